@@ -168,6 +168,7 @@ func (c *client) lastHint() string {
 
 // answers is what came up to ReadyForQuery or the end.
 type answers struct {
+	reported       bool // a ParameterStatus was among them
 	rows, complete []string
 	err            *pgproto3.ErrorResponse // the last
 	over           bool                    // the session has ended
@@ -210,6 +211,8 @@ func (c *client) read() (a answers) {
 		switch m := m.(type) {
 		case *pgproto3.DataRow:
 			a.rows = append(a.rows, string(m.Values[0]))
+		case *pgproto3.ParameterStatus:
+			a.reported = true
 		case *pgproto3.CommandComplete:
 			a.complete = append(a.complete, string(m.CommandTag))
 		case *pgproto3.ErrorResponse:
@@ -296,12 +299,15 @@ func (c *client) transaction(began time.Time) {
 		c.failed(began, a)
 		return
 	}
-	text := c.text()
+	text, reported := c.text(), a.reported
 	if c.r.IntN(2) == 0 {
 		c.think(200 * time.Millisecond)
 	}
 	if a = c.ask(&pgproto3.Query{String: insert(text)}); a.err != nil || a.over {
-		c.failed(began, a)
+		// A BEGIN that reported a changed setting is answered differently when it is repeated on another connection.
+		if differs := reported && !a.over && a.err.Code == "40001"; !differs {
+			c.failed(began, a)
+		}
 		c.believe(text, never)
 		if !a.over && c.ask(&pgproto3.Query{String: "ROLLBACK"}).over {
 			c.leave()
