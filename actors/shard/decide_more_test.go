@@ -137,7 +137,7 @@ func TestShardConfigure(t *testing.T) {
 		if v.Epoch != epoch || v.Balance != shard.Random || v.Warm != 2 || !v.Refuse || p.views() == 0 {
 			t.Errorf("view: %+v", v)
 		}
-		if len(p.watching(hostB)) != 0 || len(p.watching(hostC)) != 1 || p.monitor(hostA) != old {
+		if !slices.Equal(v.Draining, []string{hostB}) || len(p.watching(hostC)) != 1 || p.monitor(hostA) != old {
 			t.Error("monitors")
 		}
 		p.send(&shard.HostLost{Host: hostB, Expected: true, At: time.Now()}) // the lanes close what they have there
@@ -472,5 +472,35 @@ func TestShardTransitionsAreBounded(t *testing.T) {
 		if len(r.Transitions) != 100 || r.Transitions[99].Kind != "doubt over" || r.Counts.Doubts != 150 {
 			t.Errorf("%d transitions, %d doubts", len(r.Transitions), r.Counts.Doubts)
 		}
+	})
+}
+
+// A standby that leaves the list keeps its monitor while clients read there, so that their reads end if it freezes.
+func TestShardWatchesARemovedStandby(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		p.conns[hostB] = []uint64{7}
+		p.send(&shard.Connected{Host: hostB, Backend: 7, At: time.Now()}, &shard.Configure{Settings: settings(hostA)}, crash{})
+		p.run(12*time.Second, func() { p.probed(primary(hostA, 1), standby(hostB)) })
+		p.wantStandbys()
+		if v := p.shard.View(); v.Silent != nil || len(p.watching(hostB)) != 1 {
+			t.Fatalf("while it answers: silent %v, %d monitors", v.Silent, len(p.watching(hostB)))
+		}
+		p.send(&monitor.State{Host: hostB, Kind: monitor.Silent})
+		p.run(11*time.Second, func() { p.probed(primary(hostA, 1)) })
+		if v := p.shard.View(); !slices.Equal(v.Silent, []string{hostB}) {
+			t.Errorf("silent are %v", v.Silent)
+		}
+		p.probed(primary(hostB, 2))
+		p.wantElected(hostA)
+		if v := p.shard.View(); v.Floor != 1 || !slices.Contains(v.Promoted, hostB) {
+			t.Errorf("after its promotion: floor %d, promoted %v", v.Floor, v.Promoted)
+		}
+		p.send(&shard.HostLost{Host: hostB, Backend: 7, Expected: true, At: time.Now()})
+		p.run(2*time.Second, func() { p.probed(primary(hostA, 1)) })
+		if len(p.watching(hostB)) != 0 {
+			t.Error("the monitor outlives the last connection")
+		}
+		p.wantNoBugs()
 	})
 }

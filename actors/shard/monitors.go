@@ -151,11 +151,11 @@ func (m *monitors) candidates(list hostList) (hosts []string) {
 	return hosts
 }
 
-// reconcileMonitors sees that each host of the list has a monitor with the right login, and no other host has one.
+// reconcileMonitors sees that each listed or draining host has a monitor with the right login, and no other host has one.
 func (a *decider) reconcileMonitors(now time.Time) {
-	hosts := a.monitors.hosts
+	hosts, list := a.monitors.hosts, a.mem.draining.withList(a.list)
 	for h, w := range hosts {
-		if !a.list.has(h) {
+		if !list.has(h) {
 			a.stopMonitor(now, h, w)
 			delete(hosts, h)
 			if a.conns.none(h) {
@@ -163,12 +163,12 @@ func (a *decider) reconcileMonitors(now time.Time) {
 			}
 		}
 	}
-	a.monitors.order = a.list
+	a.monitors.order = list
 	login := a.mem.settings.login()
-	for _, c := range a.list {
+	for _, c := range list {
 		w := hosts[c.Host]
 		if w == nil {
-			w = &watched{standby: a.mem.wasStandby(c.Host)}
+			w = &watched{standby: a.mem.wasStandby(c.Host) || !a.list.has(c.Host)}
 			hosts[c.Host] = w
 		}
 		if standIn(c) || w.pid != nil && w.login == login {

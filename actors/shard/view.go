@@ -37,6 +37,8 @@ type View struct {
 	Late bool
 	// Promoted are the hosts that are out of recovery, elected or not: sessions that want a standby end there.
 	Promoted []string
+	// Draining are standbys that have left the list and still have connections. Lanes close these as they come to rest.
+	Draining []string
 	// Silent are standbys of which nothing was heard for unhealthy_after, on an old connection or a new one: what is unanswered there
 	// is ended.
 	Silent  []string
@@ -77,7 +79,7 @@ const (
 func (v *View) ActsLike(w *View) bool {
 	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Floor == w.Floor && v.SystemID == w.SystemID &&
 		v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
-		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) &&
+		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&
 		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked
 }

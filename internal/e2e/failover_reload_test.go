@@ -26,6 +26,15 @@ func TestReloadHosts(t *testing.T) {
 			if _, err := reader.where(false); err != nil {
 				return false, fmt.Errorf("a reader, after %s: %w", list, err)
 			}
+			for _, n := range g.nodes { // a removed host is left alone
+				if !strings.Contains(list, n.Addr()) {
+					var left int
+					const ours = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"
+					if err := n.QueryRow(t.Context(), ours, &left); err != nil || left > 0 {
+						return false, err
+					}
+				}
+			}
 			rows := g.rows("SHOW REPLICATION")
 			for _, r := range rows {
 				if !strings.Contains(list, r["host"]) || r["role"] == "unknown" {

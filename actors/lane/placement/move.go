@@ -127,6 +127,10 @@ func (m *move) reads(p *Pool, sessions bool) {
 		m.effects = append(m.effects, Effect{Kind: Cut, Pool: p})
 		return
 	}
+	// A pool with writers is left to supersede, which tells them first.
+	if !p.Writers && slices.Contains(m.now.Draining, p.Host) && !slices.Contains(m.old.Draining, p.Host) {
+		m.effects = append(m.effects, Effect{Kind: Replace, Pool: p})
+	}
 	if !slices.Contains(m.now.Promoted, p.Host) {
 		return
 	}

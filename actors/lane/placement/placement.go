@@ -35,6 +35,7 @@ type View struct {
 	// Promoted are hosts that are out of recovery, elected or not; Silent are standbys of which nothing was heard for so long that what is
 	// unanswered there is ended.
 	Promoted, Silent []string
+	Draining         []string // standbys that have left the list of hosts
 	// Late: no host of Standbys answers its monitor in time, while the elected one does: it serves what need not go to a standby.
 	Late      bool
 	Outranked bool   // no host is elected, and the fleet has chosen another server than the one elected last

@@ -11,7 +11,7 @@ import (
 
 // The scripts place and move checkouts by text.
 //
-//	view [elected=H] [standbys=H,H] [failover] [outranked] [promoted=H,H] [silent=H,H] [late] [read-only=H] [refuse] [static] [floor=N] [system=N]
+//	view [elected=H] [standbys=H,H] [failover] [outranked] [promoted=H,H] [silent=H,H] [draining=H,H] [late] [read-only=H] [refuse] [static] [floor=N] [system=N]
 //	places                        where each target may wait under the view, and where it may stay
 //	move [sessions] VIEW...       the view becomes another one; answered by the effects. What the lane holds, one line each:
 //	  pool HOST [writers]         "-" for unplaced; what follows is in it
@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 }
 
 func view(w *script.Words) View {
-	v := View{Elected: w.Text("elected", ""), Standbys: w.List("standbys"), Promoted: w.List("promoted"), Silent: w.List("silent"), Late: w.Has("late"),
+	v := View{Elected: w.Text("elected", ""), Standbys: w.List("standbys"), Promoted: w.List("promoted"), Silent: w.List("silent"), Draining: w.List("draining"), Late: w.Has("late"),
 		ReadOnly: w.Text("read-only", ""), Failover: w.Has("failover"), Outranked: w.Has("outranked"), Refuse: w.Has("refuse")}
 	v.Grants.Static, v.Grants.Floor, v.Grants.SystemID = w.Has("static"), script.Number(w, "floor", uint32(0)), script.Number(w, "system", uint64(0))
 	return v
