@@ -1,11 +1,11 @@
 package soak
 
 import (
-	"errors"
-	"fmt"
 	"io"
 	"regexp"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // Options say what a run does. DefaultOptions has what is left zero here.
@@ -40,19 +40,14 @@ func DefaultOptions() Options {
 }
 
 func (o *Options) check() error {
-	var errs []error
-	require := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	require(o.Duration >= minDuration, "duration %v: at least %v", o.Duration, minDuration)
-	require(o.Clients >= 1 && o.Clients <= 500, "clients %d: from 1 to 500", o.Clients)
-	require(o.Loops >= 1 && o.Loops <= 64, "loops %d: from 1 to 64", o.Loops)
-	require(o.Think >= 0 && o.Sabotage >= 0 && o.Restart >= 0, "think, sabotage, restart: not negative")
-	require(o.Progress > 0, "progress %v: above 0", o.Progress)
-	require(o.Binary == "" || !o.Race, "race needs a build of our own")
-	return errors.Join(errs...)
+	var bad figures.Problems
+	bad.Unless(o.Duration >= minDuration, "duration %v: at least %v", o.Duration, minDuration)
+	bad.Unless(o.Clients >= 1 && o.Clients <= 500, "clients %d: from 1 to 500", o.Clients)
+	bad.Unless(o.Loops >= 1 && o.Loops <= 64, "loops %d: from 1 to 64", o.Loops)
+	bad.Unless(o.Think >= 0 && o.Sabotage >= 0 && o.Restart >= 0, "think, sabotage, restart: not negative")
+	bad.Unless(o.Progress > 0, "progress %v: above 0", o.Progress)
+	bad.Unless(o.Binary == "" || !o.Race, "race needs a build of our own")
+	return bad.Err()
 }
 
 // minDuration leaves something to compare after the warm-up.

@@ -39,3 +39,13 @@ func (c *client) close() {
 
 // drop closes the socket without a word, as a client that crashed.
 func (c *client) drop() { c.conn.Conn().Close() }
+
+// visit runs sql in a session of its own, which ends by leave.
+func visit(ctx context.Context, addr, sql string, leave func(*client)) error {
+	c, err := dial(ctx, addr)
+	if err != nil {
+		return err
+	}
+	defer leave(c)
+	return c.query(sql)
+}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unsafe"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"fencepost/internal/poll"
@@ -41,151 +40,95 @@ func (l *lab) count(ctx context.Context, p *pooler, c cell, window time.Duration
 	defer try.Catch(&err)
 	const settle = time.Second
 	r = countResult{cell: c, Arm: p.arm, Syscalls: -1, Allocations: -1}
-	var idle mallocs
+	var perFetch float64
 	if p.fencepost != nil {
-		idle = try.Get(p.idleMallocs(ctx))
-		r.Background = idle.perSecond
+		perFetch, r.Background = p.idleMallocs(ctx)
 	}
-	type loaded struct {
-		res loadResult
-		err error
-	}
-	done := make(chan loaded, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // ends with pgbench, at the latest when ctx ends
-		ld := load{cell: c, addr: p.addr, seconds: int((window + 2*settle).Seconds()), threads: l.opts.threads, sampling: 1}
-		res, err := l.runPgbench(ctx, ld)
-		done <- loaded{res, err}
-	}()
+	var res loadResult
+	var pgbench errgroup.Group
+	pgbench.Go(func() (err error) { // ends at the latest with ctx
+		res, err = l.runPgbench(ctx, load{cell: c, addr: p.addr, seconds: int((window + 2*settle).Seconds()), threads: l.opts.threads, sampling: 1})
+		return err
+	})
 	try.To(poll.For(ctx, settle))
-	w := try.Get(p.watch(ctx, window))
-	ld := <-done
-	if ld.err != nil {
-		return r, ld.err
-	}
-	tx := float64(ld.res.endedBetween(w.from, w.to))
-	if tx == 0 || ld.res.first.After(w.from) || ld.res.last.Before(w.to) {
+
+	before := try.Get(p.mallocs(ctx))
+	tr := tracer{}
+	defer tr.close()
+	traceErr := tr.start(p.proc.PID())
+	from := time.Now()
+	try.To(poll.For(ctx, window))
+	to, calls := time.Now(), tr.read()
+	mallocs := try.Get(p.mallocs(ctx)) - before
+
+	try.To(pgbench.Wait())
+	tx := float64(res.endedBetween(from, to))
+	if tx == 0 || res.first.After(from) || res.last.Before(to) {
 		return r, errors.New("the load did not run all through the time of counting")
 	}
-	if w.traceErr != nil {
-		r.Why = w.traceErr.Error()
+	if traceErr != nil {
+		r.Why = traceErr.Error()
 	} else {
-		r.Syscalls, r.ByName = float64(w.all)/tx, map[string]float64{}
-		for name, n := range w.byName {
-			if share := float64(n) / tx; share >= 0.05 {
-				r.ByName[name] = share
+		r.Syscalls, r.ByName = calls[""]/tx, map[string]float64{}
+		for name, n := range calls {
+			if name != "" && n/tx >= 0.05 {
+				r.ByName[name] = n / tx
 			}
 		}
 	}
 	if p.fencepost != nil {
-		n := w.mallocs - idle.perFetch - idle.perSecond*w.to.Sub(w.from).Seconds()
-		r.Allocations = max(0, n/tx)
+		r.Allocations = max(0, (mallocs-perFetch-r.Background*to.Sub(from).Seconds())/tx)
 	}
 	return r, nil
 }
 
-// watched is what a pooler did between two moments.
-type watched struct {
-	from, to time.Time
-	all      uint64
-	byName   map[string]uint64
-	traceErr error // why no syscalls were counted
-	mallocs  float64
-}
-
-func (p *pooler) watch(ctx context.Context, window time.Duration) (w watched, err error) {
-	defer try.Catch(&err)
-	var m0 float64
-	if p.fencepost != nil {
-		m0 = try.Get(p.mallocs(ctx))
-	}
-	tr, err := traceSyscalls(p.pid())
-	if err != nil {
-		w.traceErr = err
-	} else {
-		defer tr.close()
-	}
-	w.from = time.Now()
-	try.To(poll.For(ctx, window))
-	w.to = time.Now()
-	if tr != nil {
-		w.all, w.byName = tr.read()
-	}
-	if p.fencepost != nil {
-		m1 := try.Get(p.mallocs(ctx))
-		w.mallocs = m1 - m0
-	}
-	return w, nil
-}
-
-// mallocs of a process without load: what asking for the number costs, and what the process does by itself.
-type mallocs struct{ perFetch, perSecond float64 }
-
+// mallocs is how many objects the process has allocated; 0 for another pooler.
 func (p *pooler) mallocs(ctx context.Context) (float64, error) {
+	if p.fencepost == nil {
+		return 0, nil
+	}
 	m, err := p.fencepost.Metrics(ctx)
-	if err != nil {
-		return 0, err
+	if err == nil && !m.Has(metricMallocs) {
+		err = fmt.Errorf("/metrics of %s has no %s", p.arm, metricMallocs)
 	}
-	v := m.Sum(metricMallocs)
-	if !m.Has(metricMallocs) {
-		return 0, fmt.Errorf("/metrics of %s has no %s", p.arm, metricMallocs)
-	}
-	return v, nil
+	return m.Sum(metricMallocs), err
 }
 
-func (p *pooler) idleMallocs(ctx context.Context) (mallocs, error) {
-	var at [4]float64
-	for i := range at {
-		if i == len(at)-1 {
-			if err := poll.For(ctx, time.Second); err != nil {
-				return mallocs{}, err
-			}
-		}
-		var err error
-		if at[i], err = p.mallocs(ctx); err != nil {
-			return mallocs{}, err
-		}
-	}
-	perFetch := at[2] - at[1] // the first fetch may still set things up
-	return mallocs{perFetch: perFetch, perSecond: max(0, at[3]-at[2]-perFetch)}, nil
+// idleMallocs measures, without load, the cost of asking for the number and the process's own rate. It fails by package try.
+func (p *pooler) idleMallocs(ctx context.Context) (perFetch, perSecond float64) {
+	try.Get(p.mallocs(ctx)) // the first fetch may still set things up
+	first, second := try.Get(p.mallocs(ctx)), try.Get(p.mallocs(ctx))
+	perFetch = second - first
+	try.To(poll.For(ctx, time.Second))
+	return perFetch, max(0, try.Get(p.mallocs(ctx))-second-perFetch)
 }
 
 // tracer counts a process's system calls with the kernel's own counters, which cost the process little.
-type tracer struct {
-	all    []int // descriptors of perf events, one per thread
-	byName map[string][]int
-}
+type tracer map[string][]int // by system call, "" for all: descriptors of perf events, one per thread
 
 // tracedSyscalls are those a pooler may use on its way; the rest only shows in the sum.
 var tracedSyscalls = []string{"sendto", "recvfrom", "read", "write", "writev", "epoll_wait", "epoll_pwait", "epoll_ctl",
 	"futex", "nanosleep", "io_uring_enter"}
 
-// traceSyscalls starts counting for all threads of a process, and those they start. It needs root and tracefs.
-func traceSyscalls(pid int) (*tracer, error) {
-	t := &tracer{byName: map[string][]int{}}
-	all, err := tracepoint("raw_syscalls/sys_enter")
-	if err != nil {
-		return nil, err
-	}
+// start starts counting for all threads of a process, and those they start. It needs root and tracefs.
+func (t tracer) start(pid int) (err error) {
+	defer try.Catch(&err)
+	all := try.Get(tracepoint("raw_syscalls/sys_enter"))
 	for _, tid := range threads(pid) {
-		fd, err := openCounter(all, tid)
-		if err != nil {
-			t.close()
-			return nil, err
-		}
-		t.all = append(t.all, fd)
+		t[""] = append(t[""], try.Get(openCounter(all, tid)))
 		for _, name := range tracedSyscalls {
 			id, err := tracepoint("syscalls/sys_enter_" + name)
 			if err != nil {
 				continue // this kernel does not have it
 			}
 			if fd, err := openCounter(id, tid); err == nil {
-				t.byName[name] = append(t.byName[name], fd)
+				t[name] = append(t[name], fd)
 			}
 		}
 	}
-	return t, nil
+	return nil
 }
 
 // tracepoint is the kernel's number for an event.
@@ -215,44 +158,23 @@ func openCounter(id uint64, tid int) (int, error) {
 	return fd, nil
 }
 
-func (t *tracer) read() (all uint64, byName map[string]uint64) {
-	sum := func(fds []int) (n uint64) {
+func (t tracer) read() map[string]float64 {
+	calls := map[string]float64{}
+	for name, fds := range t {
 		for _, fd := range fds {
 			var b [8]byte
 			if k, err := unix.Read(fd, b[:]); err == nil && k == len(b) {
-				n += binary.NativeEndian.Uint64(b[:])
+				calls[name] += float64(binary.NativeEndian.Uint64(b[:]))
 			}
 		}
-		return n
 	}
-	byName = map[string]uint64{}
-	for name, fds := range t.byName {
-		byName[name] = sum(fds)
-	}
-	return sum(t.all), byName
+	return calls
 }
 
-func (t *tracer) close() {
-	for _, fd := range t.all {
-		_ = unix.Close(fd)
-	}
-	for _, fds := range t.byName {
+func (t tracer) close() {
+	for _, fds := range t {
 		for _, fd := range fds {
 			_ = unix.Close(fd)
 		}
 	}
-}
-
-// composition lists the system calls of a result, the most frequent first.
-func (r countResult) composition() string {
-	names := make([]string, 0, len(r.ByName))
-	for name := range r.ByName {
-		names = append(names, name)
-	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(r.ByName[b], r.ByName[a]), cmp.Compare(a, b)) })
-	var parts []string
-	for _, name := range names {
-		parts = append(parts, fmt.Sprintf("%.1f %s", r.ByName[name], name))
-	}
-	return strings.Join(parts, ", ")
 }

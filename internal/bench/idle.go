@@ -10,11 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/poll"
 	"fencepost/internal/try"
 )
@@ -114,19 +116,16 @@ func (l *lab) measureMemory(ctx context.Context, arm string, n int) (res memoryR
 	defer twin.stop()
 	try.To(fillPool(ctx, twin.addr, l.opts.pool))
 	live := try.Get(twin.liveHeap(ctx))
-	res.Before = try.Get(rss(p.pid()))
+	res.Before = try.Get(rss(p.proc.PID()))
+	ctx, cancel := context.WithCancel(ctx) // kills the holders
+	defer cancel()
 	var holders []*holder
-	defer func() {
-		for _, h := range holders {
-			h.kill()
-		}
-	}()
-	res.Slowest = milliseconds(try.Get(slowestQuery(ctx, p.addr, func() (err error) {
-		holders, err = l.holdIdle(ctx, p.addr, n)
+	res.Slowest = figures.Milliseconds(try.Get(slowestQuery(ctx, p.addr, func() (err error) {
+		holders, err = holdIdle(ctx, p.addr, n)
 		return err
 	})))
 	try.To(poll.For(ctx, 3*time.Second))
-	res.With = try.Get(rss(p.pid()))
+	res.With = try.Get(rss(p.proc.PID()))
 	res.PerClient = float64(res.With-res.Before) / float64(n)
 	res.Live = (try.Get(p.liveHeap(ctx)) - live) / float64(n)
 	for _, h := range holders {
@@ -135,7 +134,7 @@ func (l *lab) measureMemory(ctx context.Context, arm string, n int) (res memoryR
 		}
 	}
 	try.To(poll.For(ctx, 11*time.Second))
-	res.After, err = rss(p.pid())
+	res.After, err = rss(p.proc.PID())
 	return res, err
 }
 
@@ -144,58 +143,28 @@ func (l *lab) measureMemory(ctx context.Context, arm string, n int) (res memoryR
 func fillPool(ctx context.Context, addr string, pool int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for range 4 * pool {
-		g.Go(func() error {
-			c, err := dial(ctx, addr)
-			if err != nil {
-				return err
-			}
-			defer c.close()
-			return c.query("SELECT pg_sleep(0.1)")
-		})
+		g.Go(func() error { return visit(ctx, addr, "SELECT pg_sleep(0.1)", (*client).close) })
 	}
 	return g.Wait()
 }
 
 // holder is a child process with idle clients.
 type holder struct {
-	cmd *exec.Cmd
-	in  io.WriteCloser
-	out *bufio.Scanner
+	wait func() error
+	in   io.WriteCloser
+	out  *bufio.Scanner
 }
 
-// holdIdle starts the children and returns when all clients are idle.
-func (l *lab) holdIdle(ctx context.Context, addr string, n int) (_ []*holder, err error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	var holders []*holder
-	defer func() {
-		if err != nil {
-			for _, h := range holders {
-				h.kill()
-			}
-		}
-	}()
+// holdIdle starts the children and returns when all clients are idle. The end of ctx kills them.
+func holdIdle(ctx context.Context, addr string, n int) (holders []*holder, err error) {
+	defer try.Catch(&err)
 	for i := range idleProcesses {
-		share := n / idleProcesses
-		if i == 0 {
-			share += n % idleProcesses
-		}
-		h := &holder{cmd: exec.CommandContext(ctx, self, idleClientsCommand, "-addr", addr, "-n", fmt.Sprint(share))}
-		h.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-		h.cmd.Stderr = os.Stderr
-		if h.in, err = h.cmd.StdinPipe(); err != nil {
-			return nil, err
-		}
-		stdout, err := h.cmd.StdoutPipe()
-		if err != nil {
-			return nil, err
-		}
-		h.out = bufio.NewScanner(stdout)
-		if err := h.cmd.Start(); err != nil {
-			return nil, err
-		}
+		cmd := exec.CommandContext(ctx, try.Get(os.Executable()), idleClientsCommand, "-addr", addr, "-n", fmt.Sprint((n+i)/idleProcesses))
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+		cmd.Stderr = os.Stderr
+		h := &holder{wait: sync.OnceValue(cmd.Wait), in: try.Get(cmd.StdinPipe()), out: bufio.NewScanner(try.Get(cmd.StdoutPipe()))}
+		try.To(cmd.Start())
+		context.AfterFunc(ctx, func() { _ = h.wait() })
 		holders = append(holders, h)
 	}
 	for _, h := range holders {
@@ -215,13 +184,5 @@ func (h *holder) expect(word string) error {
 
 // finish lets the child ask its clients for a sign of life and end.
 func (h *holder) finish() error {
-	return errors.Join(h.in.Close(), h.expect(idleAlive), h.cmd.Wait())
-}
-
-// kill ends the child if it still runs.
-func (h *holder) kill() {
-	if h.cmd.ProcessState == nil {
-		_ = h.cmd.Process.Kill()
-		_ = h.cmd.Wait()
-	}
+	return errors.Join(h.in.Close(), h.expect(idleAlive), h.wait())
 }

@@ -48,25 +48,8 @@ func (l *lab) checkLeak(ctx context.Context, arm string, n int) (res leakResult,
 	try.To(fillPool(ctx, p.addr, l.opts.pool))
 	try.To(poll.For(ctx, time.Second))
 	res.Before = try.Get(p.holds(ctx))
-	err = concurrently(n, func(i int) error {
-		c, err := dial(ctx, p.addr)
-		if err != nil {
-			return err
-		}
-		if err := c.query("SELECT 1"); err != nil {
-			c.drop()
-			return err
-		}
-		if i%2 == 0 {
-			c.drop()
-		} else {
-			c.close()
-		}
-		return nil
-	})
-	if err != nil {
-		return res, err
-	}
+	leave := []func(*client){(*client).drop, (*client).close}
+	try.To(concurrently(n, func(i int) error { return visit(ctx, p.addr, "SELECT 1", leave[i%2]) }))
 	for deadline := time.Now().Add(leakSettle); ; {
 		res.After = try.Get(p.holds(ctx))
 		res.Settled = res.After == res.Before
@@ -89,6 +72,6 @@ func (p *pooler) holds(ctx context.Context) (h held, err error) {
 	}
 	h = held{Goroutines: count(metricGoroutines), Actors: count(metricActors)}
 	try.To(poll.For(ctx, 50*time.Millisecond))
-	h.Descriptors, err = product.Descriptors(p.pid())
+	h.Descriptors, err = product.Descriptors(p.proc.PID())
 	return h, err
 }

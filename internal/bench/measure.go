@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // sample is one measurement: one arm, one cell, one round.
@@ -37,28 +39,25 @@ func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	var line *cpuLine
 	var err error
 	if p.proc != nil {
-		if before, err = readUsage(p.pid()); err != nil {
+		if before, err = readUsage(p.proc.PID()); err != nil {
 			return s, p.proc.Failed(err)
 		}
-		line = followCPU(p.pid())
+		line = followCPU(p.proc.PID())
 	}
 	res, loadErr := l.runLoad(ctx, ld)
 	if line != nil {
 		line.finish()
-		if after, err = readUsage(p.pid()); err != nil {
+		if after, err = readUsage(p.proc.PID()); err != nil {
 			return s, p.proc.Failed(err)
 		}
 	}
 	if loadErr != nil {
 		return s, loadErr
 	}
-	now := readMachineTime()
-	if total := now.total - machine.total; total > 0 {
-		s.Busy, s.Steal = (now.busy-machine.busy)/total, (now.steal-machine.steal)/total
-	}
+	s.Busy, s.Steal = machine.sharesSince()
 	s.Transactions, s.TPS, s.Servers, s.Spread = res.transactions, res.tps, res.servers, res.spread
-	s.P50 = milliseconds(quantile(res.latencies, 0.5))
-	s.P99 = milliseconds(quantile(res.latencies, 0.99))
+	s.P50 = figures.Milliseconds(quantile(res.latencies, 0.5))
+	s.P99 = figures.Milliseconds(quantile(res.latencies, 0.99))
 	if line == nil {
 		return s, nil
 	}
@@ -80,4 +79,3 @@ func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 }
 
 func microseconds(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
-func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // errUsage: the flag package has already said what is wrong with the command line.
@@ -136,33 +138,28 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 }
 
 func (o options) validate() error {
-	var errs []error
-	require := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	require(o.rounds >= 0, "-rounds %d: not negative", o.rounds)
-	require(o.seconds >= 1, "-seconds %d: at least 1", o.seconds)
-	require(o.pool >= 1, "-pool %d: at least 1", o.pool)
-	require(o.scale >= 1, "-scale %d: at least 1", o.scale)
-	require(o.threads >= 1, "-threads %d: at least 1", o.threads)
-	require(o.sampling > 0 && o.sampling <= 1, "-sampling %g: above 0, at most 1", o.sampling)
-	require(o.churn >= 0 && o.idle >= 0 && o.leak >= 0 && o.counters >= 0, "-churn, -idle, -leak, -counters: not negative")
+	var bad figures.Problems
+	bad.Unless(o.rounds >= 0, "-rounds %d: not negative", o.rounds)
+	bad.Unless(o.seconds >= 1, "-seconds %d: at least 1", o.seconds)
+	bad.Unless(o.pool >= 1, "-pool %d: at least 1", o.pool)
+	bad.Unless(o.scale >= 1, "-scale %d: at least 1", o.scale)
+	bad.Unless(o.threads >= 1, "-threads %d: at least 1", o.threads)
+	bad.Unless(o.sampling > 0 && o.sampling <= 1, "-sampling %g: above 0, at most 1", o.sampling)
+	bad.Unless(o.churn >= 0 && o.idle >= 0 && o.leak >= 0 && o.counters >= 0, "-churn, -idle, -leak, -counters: not negative")
 	for _, m := range o.modes {
-		require(slices.Contains([]string{"simple", "extended", "prepared"}, m), "-modes: %q is not a query mode of pgbench", m)
+		bad.Unless(slices.Contains([]string{"simple", "extended", "prepared"}, m), "-modes: %q is not a query mode of pgbench", m)
 	}
 	for _, p := range o.parts {
-		require(parts[p].Part != "", "-parts: there is no part %q", p)
+		bad.Unless(parts[p].Part != "", "-parts: there is no part %q", p)
 	}
-	require(slices.Contains([]string{"trust", "md5", "scram-sha-256"}, o.auth), "-auth: %q is not trust, md5 or scram-sha-256", o.auth)
+	bad.Unless(slices.Contains([]string{"trust", "md5", "scram-sha-256"}, o.auth), "-auth: %q is not trust, md5 or scram-sha-256", o.auth)
 	for i, a := range o.arms {
-		require(slices.Contains(knownArms, a) || o.peers[a] != "", "-arms: %q is none of %s", a, strings.Join(knownArms, ", "))
-		require(!slices.Contains(o.arms[:i], a), "-arms: %q is named twice", a)
+		bad.Unless(slices.Contains(knownArms, a) || o.peers[a] != "", "-arms: %q is none of %s", a, strings.Join(knownArms, ", "))
+		bad.Unless(!slices.Contains(o.arms[:i], a), "-arms: %q is named twice", a)
 	}
-	require(!slices.Contains(o.arms, armOther) || o.other != "", "-arms: the arm other needs -fencepost or the environment variable FENCEPOST")
-	require(!o.tls || !slices.Contains(o.arms, armDirect), "-arms: the arm direct speaks no TLS")
-	return errors.Join(errs...)
+	bad.Unless(!slices.Contains(o.arms, armOther) || o.other != "", "-arms: the arm other needs -fencepost or the environment variable FENCEPOST")
+	bad.Unless(!o.tls || !slices.Contains(o.arms, armDirect), "-arms: the arm direct speaks no TLS")
+	return bad.Err()
 }
 
 // directClients is the largest client count at which the arm direct is measured: hundreds of server processes take
@@ -177,12 +174,4 @@ func measures(arm string, c cell) bool {
 // maxClients is the largest number of clients any cell of the run uses.
 func (o options) maxClients() int { return max(slices.Max(append(o.clients, 0)), o.churn) }
 
-func list(s string) []string {
-	var out []string
-	for _, f := range strings.Split(s, ",") {
-		if f = strings.TrimSpace(f); f != "" {
-			out = append(out, f)
-		}
-	}
-	return out
-}
+func list(s string) []string { return strings.Fields(strings.ReplaceAll(s, ",", " ")) }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -85,10 +86,8 @@ func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) 
 	}
 	res.last, res.transactions, res.servers = time.Now(), int64(len(res.latencies)), len(servers)
 	res.tps = float64(res.transactions) / res.last.Sub(res.first).Seconds()
-	for _, a := range served {
-		for _, b := range served {
-			res.spread = max(res.spread, a/b)
-		}
+	if counts := slices.Collect(maps.Values(served)); len(counts) > 0 {
+		res.spread = slices.Max(counts) / slices.Min(counts)
 	}
 	slices.Sort(res.latencies)
 	return res, err

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -15,6 +14,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"fencepost/internal/program"
+	"fencepost/internal/try"
 )
 
 // load is one start of pgbench.
@@ -38,16 +40,11 @@ type loadResult struct {
 }
 
 // runPgbench runs select-only transactions until the time is over. It fails when pgbench reports any error.
-func (l *lab) runPgbench(ctx context.Context, ld load) (loadResult, error) {
-	dir, err := os.MkdirTemp(l.dir, "load-")
-	if err != nil {
-		return loadResult{}, err
-	}
+func (l *lab) runPgbench(ctx context.Context, ld load) (res loadResult, err error) {
+	defer try.Catch(&err)
+	dir := try.Get(os.MkdirTemp(l.dir, "load-"))
 	defer os.RemoveAll(dir)
-	host, port, ok := strings.Cut(ld.addr, ":")
-	if !ok {
-		return loadResult{}, fmt.Errorf("address %q has no port", ld.addr)
-	}
+	host, port, _ := strings.Cut(ld.addr, ":")
 	if ld.Part == "unix" {
 		host = ld.dir
 	}
@@ -68,17 +65,11 @@ func (l *lab) runPgbench(ctx context.Context, ld load) (loadResult, error) {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
-		return loadResult{}, fmt.Errorf("pgbench: %w: %s", errors.Join(err, ctx.Err()), lastLines(stderr.String(), 3))
+		return loadResult{}, fmt.Errorf("pgbench: %w: %s", errors.Join(err, ctx.Err()), program.Tail(stderr.String(), 3))
 	}
-	res, err := parsePgbench(stdout.String(), stderr.String())
-	if err != nil {
-		return res, err
-	}
-	logs, err := filepath.Glob(filepath.Join(dir, "tx.*"))
-	if err != nil {
-		return res, err
-	}
-	return res, res.readLogs(logs)
+	res = try.Get(parsePgbench(stdout.String(), stderr.String()))
+	err = res.readLogs(try.Get(filepath.Glob(filepath.Join(dir, "tx.*"))))
+	return res, err
 }
 
 var (
@@ -96,7 +87,7 @@ func parsePgbench(stdout, stderr string) (loadResult, error) {
 	}
 	processed, tps := processedLine.FindStringSubmatch(stdout), tpsLine.FindStringSubmatch(stdout)
 	if processed == nil || tps == nil {
-		return r, fmt.Errorf("pgbench printed no result: %s", lastLines(stdout+stderr, 3))
+		return r, fmt.Errorf("pgbench printed no result: %s", program.Tail(stdout+stderr, 3))
 	}
 	if f := failedLine.FindStringSubmatch(stdout); f != nil && f[1] != "0" {
 		return r, fmt.Errorf("%s transactions failed", f[1])
@@ -117,25 +108,15 @@ func (r *loadResult) readLogs(files []string) error {
 		if err != nil {
 			return err
 		}
-		s := bufio.NewScanner(bytes.NewReader(b))
-		for s.Scan() {
-			f := strings.Fields(s.Text())
-			if len(f) < 6 {
-				return fmt.Errorf("pgbench's log has the line %q", s.Text())
+		for line := range strings.Lines(string(b)) {
+			var skip, took, seconds, micros int64
+			if _, err := fmt.Sscanf(line, "%d %d %d %d %d %d", &skip, &skip, &took, &skip, &seconds, &micros); err != nil {
+				return fmt.Errorf("pgbench's log has the line %q", line)
 			}
-			var n [3]int64
-			for i, field := range []string{f[2], f[4], f[5]} {
-				if n[i], err = strconv.ParseInt(field, 10, 64); err != nil {
-					return fmt.Errorf("pgbench's log has the line %q", s.Text())
-				}
-			}
-			latency := time.Duration(n[0]) * time.Microsecond
-			end := time.Unix(n[1], n[2]*1000)
+			latency := time.Duration(took) * time.Microsecond
+			end := time.Unix(seconds, micros*1000)
 			if begin := end.Add(-latency); r.first.IsZero() || begin.Before(r.first) {
 				r.first = begin
-			}
-			if end.After(r.last) {
-				r.last = end
 			}
 			r.latencies, r.ends = append(r.latencies, latency), append(r.ends, end)
 		}
@@ -145,6 +126,7 @@ func (r *loadResult) readLogs(files []string) error {
 	}
 	slices.Sort(r.latencies)
 	slices.SortFunc(r.ends, time.Time.Compare)
+	r.last = r.ends[len(r.ends)-1]
 	return nil
 }
 
@@ -155,9 +137,4 @@ func (r *loadResult) endedBetween(from, to time.Time) int {
 		return i
 	}
 	return at(to) - at(from)
-}
-
-func lastLines(s string, n int) string {
-	lines := strings.Split(strings.TrimSpace(s), "\n")
-	return strings.Join(lines[max(0, len(lines)-n):], " | ")
 }

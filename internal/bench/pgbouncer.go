@@ -4,53 +4,38 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 
 	"fencepost/internal/debian"
 )
 
-// pgbouncerBinary is a PgBouncer that can be started.
-type pgbouncerBinary struct {
-	argv    []string // the program, behind a dynamic loader of its own where it needs one
-	version string   // "PgBouncer 1.25.2 (libevent 2.1.12-stable, OpenSSL 3.0.22)"
-	source  string   // where it is from, for the table
+// findPgBouncer takes the binary of the options, else the machine's own or Debian's newest. It returns its version and origin.
+func (l *lab) findPgBouncer(ctx context.Context) (about string, err error) {
+	source := l.opts.pgbouncer
+	l.pgbouncer = []string{source}
+	if source == "" {
+		progress("looking for a PgBouncer from 1.21 on: the machine's, or Debian's newest")
+		if l.pgbouncer, source, err = debian.Find(ctx, l.dir, debian.PgBouncer); err != nil {
+			return "", fmt.Errorf("%w (or say PGBOUNCER=path)", err)
+		}
+	}
+	out, err := exec.Command(l.pgbouncer[0], append(slices.Clone(l.pgbouncer[1:]), "-V")...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s -V: %w: %s", l.pgbouncer, err, out)
+	}
+	return pgbouncerVersion(string(out)) + ", " + source, nil
 }
 
-// findPgBouncer returns the binary at path; without a path the machine's own or Debian's newest. From 1.21 on it is worth
-// comparing with: that brought prepared statements in transaction mode.
-func findPgBouncer(ctx context.Context, path, dir string) (pgbouncerBinary, error) {
-	if path != "" {
-		return inspectPgBouncer([]string{path}, path)
-	}
-	progress("looking for a PgBouncer from 1.21 on: the machine's, or Debian's newest")
-	argv, source, err := debian.Find(ctx, dir, debian.PgBouncer)
-	if err != nil {
-		return pgbouncerBinary{}, fmt.Errorf("%w (or say PGBOUNCER=path)", err)
-	}
-	return inspectPgBouncer(argv, source)
-}
-
-// inspectPgBouncer asks the program what it is.
-func inspectPgBouncer(argv []string, source string) (pgbouncerBinary, error) {
-	out, err := exec.Command(argv[0], append(argv[1:len(argv):len(argv)], "-V")...).CombinedOutput()
-	if err != nil {
-		return pgbouncerBinary{}, fmt.Errorf("%s -V: %w: %s", strings.Join(argv, " "), err, out)
-	}
-	return pgbouncerBinary{argv: argv, version: pgbouncerVersion(string(out)), source: source}, nil
-}
+var libraries = regexp.MustCompile(`(?m)^(libevent.*)|^tls: (\S+ ?\S*)`)
 
 // pgbouncerVersion makes one line of what pgbouncer -V prints.
 func pgbouncerVersion(out string) string {
 	first, rest, _ := strings.Cut(strings.TrimSpace(out), "\n")
 	var libs []string
-	for line := range strings.Lines(rest) {
-		line = strings.TrimSpace(line)
-		if v, ok := strings.CutPrefix(line, "tls: "); ok {
-			line = strings.Join(strings.Fields(v)[:min(2, len(strings.Fields(v)))], " ")
-		} else if !strings.HasPrefix(line, "libevent") {
-			continue
-		}
-		libs = append(libs, line)
+	for _, m := range libraries.FindAllStringSubmatch(rest, -1) {
+		libs = append(libs, m[1]+m[2])
 	}
 	if len(libs) == 0 {
 		return first

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"fencepost/internal/product"
 	"fencepost/internal/program"
 	"fencepost/internal/testcert"
+	"fencepost/internal/try"
 )
 
 // What every arm serves: one database under one name, one user.
@@ -25,18 +27,10 @@ const (
 // pooler is a running arm. For the arm direct it is PostgreSQL, of which no process is measured.
 type pooler struct {
 	arm       string
-	version   string
 	addr      string             // host:port for clients
 	dir       string             // of its Unix socket
 	proc      *program.Process   // nil for direct
 	fencepost *product.Fencepost // nil where it is another pooler, or none
-}
-
-func (p *pooler) pid() int {
-	if p.proc == nil {
-		return 0
-	}
-	return p.proc.PID()
 }
 
 func (p *pooler) stop() {
@@ -53,52 +47,31 @@ type lab struct {
 	cluster   *pgcluster.Cluster
 	pair      testcert.Pair // of the poolers; empty without -tls
 	server    string        // PostgreSQL's host:port
-	pgbouncer pgbouncerBinary
-	fencepost string // binary of this tree
+	pgbouncer []string      // its command line
+	fencepost string        // binary of this tree
 	env       []string
 }
 
 // start starts an arm, a fresh process each time, and returns once it answers a query.
-func (l *lab) start(ctx context.Context, arm string) (*pooler, error) {
+func (l *lab) start(ctx context.Context, arm string) (_ *pooler, err error) {
+	defer try.Catch(&err)
 	if arm == armDirect {
 		return &pooler{arm: arm, addr: l.server}, nil
 	}
-	dir, err := program.Folder(l.dir, arm, l.account)
-	if err != nil {
-		return nil, err
-	}
-	p := &pooler{arm: arm, dir: dir}
-	switch arm {
-	case armPgBouncer, armPgBouncerAA:
-		err = l.startPgBouncer(p, dir)
-	case armOther:
-		err = l.startFencepost(ctx, p, dir, l.opts.other, variant{loops: 1, role: l.opts.hostRole})
-	case armLoops2:
-		err = l.startFencepost(ctx, p, dir, l.fencepost, variant{loops: 2, role: l.opts.hostRole})
-	case armLoops4:
-		err = l.startFencepost(ctx, p, dir, l.fencepost, variant{loops: 4, role: l.opts.hostRole})
-	case armAuto:
-		err = l.startFencepost(ctx, p, dir, l.fencepost, variant{loops: 1, role: "auto"})
-	case armAlways:
-		err = l.startFencepost(ctx, p, dir, l.fencepost, variant{loops: 1, role: "auto", fence: "always"})
-	case armFencepost, armFencepostAA:
-		err = l.startFencepost(ctx, p, dir, l.fencepost, variant{loops: 1, role: l.opts.hostRole})
+	p := &pooler{arm: arm, dir: try.Get(program.Folder(l.dir, arm, l.account))}
+	switch {
+	case arm == armPgBouncer, arm == armPgBouncerAA:
+		try.To(l.startPgBouncer(p, p.dir))
+	case arm == armOther:
+		try.To(l.startFencepost(ctx, p, p.dir, l.opts.other, variants[armFencepost]))
+	case ofThisTree(arm):
+		try.To(l.startFencepost(ctx, p, p.dir, l.fencepost, variants[arm]))
 	default:
-		err = l.startPeer(p)
+		try.To(l.startPeer(p))
 	}
-	if err != nil {
-		return nil, err
-	}
-	err = p.proc.Await(ctx, 15*time.Second, func(ctx context.Context) error {
-		c, err := dial(ctx, p.addr)
-		if err != nil {
-			return err
-		}
-		defer c.close()
-		return c.query("SELECT 1")
-	})
+	err = p.proc.Await(ctx, 15*time.Second, func(ctx context.Context) error { return visit(ctx, p.addr, "SELECT 1", (*client).close) })
 	if err == nil && l.opts.fifo {
-		err = realtime(p.pid())
+		err = realtime(p.proc.PID())
 	}
 	if err != nil {
 		p.stop()
@@ -114,8 +87,7 @@ func (l *lab) startPgBouncer(p *pooler, dir string) (err error) {
 	if p.addr, _, err = pgcluster.FreeAddr(); err != nil {
 		return err
 	}
-	p.version = l.pgbouncer.version
-	p.proc, err = pgbouncer.Start(pgbouncer.Config{Name: p.arm, Argv: append(slices.Clone(l.pgbouncer.argv), "-q"), Dir: dir, Addr: p.addr, Server: l.server,
+	p.proc, err = pgbouncer.Start(pgbouncer.Config{Name: p.arm, Argv: append(slices.Clone(l.pgbouncer), "-q"), Dir: dir, Addr: p.addr, Server: l.server,
 		Database: fmt.Sprintf("%s dbname=%s user=%s", database, database, role), User: role, Password: password, Env: l.env, As: l.account, More: fmt.Sprintf(`admin_users = %s
 pool_mode = transaction
 max_prepared_statements = 200
@@ -147,9 +119,16 @@ func (l *lab) startPeer(p *pooler) (err error) {
 // variant is what arms of Fencepost differ in.
 type variant struct {
 	loops int
-	role  string // of the host
+	role  string // of the host, "": as the options say
 	fence string // of the database, "": the default
 }
+
+var variants = map[string]variant{
+	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4},
+	armAuto: {loops: 1, role: "auto"}, armAlways: {loops: 1, role: "auto", fence: "always"},
+}
+
+func ofThisTree(arm string) bool { return variants[arm].loops > 0 }
 
 // startFencepost runs a binary with the metrics, the console and the logs on that a user would have on.
 func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string, v variant) (err error) {
@@ -157,7 +136,6 @@ func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string,
 	if v.fence != "" {
 		served["fence"] = v.fence
 	}
-	p.version = program.Version(binary, "version")
 	own := product.Section{"auth_type": l.opts.auth, "unix_socket_dir": dir, "admin_users": []string{role}, "pool_mode": "transaction", "default_pool_size": l.opts.pool,
 		"max_client_conn": l.maxClientConn(), "event_loops": v.loops}
 	if l.opts.tls {
@@ -165,7 +143,7 @@ func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string,
 	}
 	p.fencepost, err = product.Start(ctx, product.Config{Name: p.arm, Program: binary, Dir: dir, Env: l.env, Settings: product.Settings{
 		"fencepost": own,
-		"shards":    {"main": product.Section{"hosts": []product.Section{{"addr": l.server, "role": v.role}}}},
+		"shards":    {"main": product.Section{"hosts": []product.Section{{"addr": l.server, "role": cmp.Or(v.role, l.opts.hostRole)}}}},
 		"users":     {role: product.Section{"password": password}},
 		"databases": {database: served},
 	}})

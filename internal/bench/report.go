@@ -1,17 +1,15 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"fencepost/internal/figures"
 
-	"fencepost/internal/try"
+	"golang.org/x/sys/unix"
 )
 
 // report is everything a run found out; its JSON form is out/bench.json.
@@ -60,10 +58,7 @@ func newReport(opts options, begun time.Time) *report {
 	}
 	before := readMachineTime()
 	time.Sleep(time.Second)
-	after := readMachineTime()
-	if total := after.total - before.total; total > 0 {
-		r.Machine.Busy = (after.busy - before.busy) / total
-	}
+	r.Machine.Busy, _ = before.sharesSince()
 	if r.Machine.Busy > 0.1 {
 		progress("others use %.0f %% of this machine: only ratios within a round mean anything, and those little", r.Machine.Busy*100)
 	}
@@ -131,24 +126,13 @@ func (l leakResult) verdict() verdict {
 	return judge(l.Arm, fmt.Sprintf("%d connections", l.Connections), "descriptors, goroutines and actors left", value, 0, 0)
 }
 
-func (r *report) missed() int {
-	var n int
-	for _, v := range r.Verdicts {
-		if v.Outcome == missed {
-			n++
-		}
-	}
-	return n
+func (r *report) missed() bool {
+	return slices.ContainsFunc(r.Verdicts, func(v verdict) bool { return v.Outcome == missed })
 }
 
 // write prints the table and leaves it and the JSON in the output folder.
-func (r *report) write() (err error) {
-	defer try.Catch(&err)
+func (r *report) write() error {
 	table := r.markdown()
 	fmt.Print(table)
-	b := try.Get(json.MarshalIndent(r, "", "  "))
-	try.To(os.MkdirAll(r.opts.out, 0o755))
-	return errors.Join(
-		os.WriteFile(filepath.Join(r.opts.out, "bench.json"), append(b, '\n'), 0o644),
-		os.WriteFile(filepath.Join(r.opts.out, "bench.md"), []byte(table), 0o644))
+	return errors.Join(figures.SaveJSON(r.opts.out, "bench.json", r), figures.Save(r.opts.out, "bench.md", []byte(table)))
 }

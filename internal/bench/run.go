@@ -49,7 +49,7 @@ func bench(ctx context.Context, opts options) error {
 		return errors.Join(fmt.Errorf("the run was cut off after %s (-budget)", opts.budget), err)
 	case ctx.Err() != nil:
 		return errors.New("interrupted")
-	case err == nil && opts.strict && rep.missed() > 0:
+	case err == nil && opts.strict && rep.missed():
 		return errMissed
 	}
 	return err
@@ -68,21 +68,16 @@ func (l *lab) prepare(ctx context.Context, rep *report) (err error) {
 	defer try.Catch(&err)
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
-	l.dir = try.Get(os.MkdirTemp("", "fencepost-bench-"))
-	if err := os.Chmod(l.dir, 0o755); err != nil { // the server account reads here too
-		return err
-	}
+	l.dir = try.Get(program.Folder("", "fencepost-bench", nil))
 	l.account = try.Get(program.ServerAccount())
 	try.To(l.prepareTLS())
 	l.opts.pgbench = try.Get(findPgbench(l.opts.pgbench))
 	if l.uses(armPgBouncer) || l.uses(armPgBouncerAA) {
-		l.pgbouncer = try.Get(findPgBouncer(ctx, l.opts.pgbouncer, l.dir))
-		rep.Versions["pgbouncer"] = l.pgbouncer.version + ", " + l.pgbouncer.source
+		rep.Versions["pgbouncer"] = try.Get(l.findPgBouncer(ctx))
 	}
-	if l.uses(armFencepost) || l.uses(armFencepostAA) || l.uses(armLoops2) || l.uses(armLoops4) || l.uses(armAuto) || l.uses(armAlways) {
+	if slices.ContainsFunc(l.opts.arms, ofThisTree) {
 		progress("building fencepost")
-		l.fencepost = filepath.Join(l.dir, "fencepost")
-		try.To(program.Build(ctx, l.fencepost, "fencepost/cmd/fencepost"))
+		l.fencepost = try.Get(program.Binary(ctx, "", l.dir, "fencepost/cmd/fencepost"))
 		rep.Versions["fencepost"] = program.Version(l.fencepost, "version")
 	}
 	if l.uses(armOther) {
@@ -95,10 +90,11 @@ func (l *lab) prepare(ctx context.Context, rep *report) (err error) {
 func (l *lab) uses(arm string) bool { return slices.Contains(l.opts.arms, arm) }
 
 // startServer starts PostgreSQL and fills pgbench's tables, which then fit into its buffers.
-func (l *lab) startServer(ctx context.Context, rep *report) error {
+func (l *lab) startServer(ctx context.Context, rep *report) (err error) {
+	defer try.Catch(&err)
 	progress("starting PostgreSQL and filling pgbench's tables (scale %d)", l.opts.scale)
 	connections := directClients + (len(l.opts.arms)+1)*l.opts.pool + 50
-	cluster, err := pgcluster.Start(ctx, pgcluster.Options{
+	l.cluster = try.Get(pgcluster.Start(ctx, pgcluster.Options{
 		Databases: []string{database},
 		Conf: map[string]string{
 			"max_connections":    strconv.Itoa(connections),
@@ -109,24 +105,16 @@ func (l *lab) startServer(ctx context.Context, rep *report) error {
 			"wal_level":          "minimal",
 			"max_wal_senders":    "0",
 		},
-	})
-	if err != nil {
-		return err
-	}
-	l.cluster = cluster
-	primary := cluster.Primary()
+	}))
+	primary := l.cluster.Primary()
 	l.server = primary.Addr()
 	host, port := primary.Host, strconv.Itoa(primary.Port)
 	cmd := exec.CommandContext(ctx, l.opts.pgbench, "-h", host, "-p", port, "-U", role, "--initialize", "--quiet",
 		"--scale="+strconv.Itoa(l.opts.scale), database)
 	cmd.Env = cleanEnv()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("pgbench --initialize: %w: %s", err, lastLines(string(out), 3))
-	}
+	try.To(program.Run(cmd))
 	var version string
-	if err := primary.QueryRow(ctx, "SHOW server_version", &version); err != nil {
-		return err
-	}
+	try.To(primary.QueryRow(ctx, "SHOW server_version", &version))
 	rep.Versions["postgresql"] = version
 	return primary.Exec(ctx, "CHECKPOINT")
 }
@@ -137,12 +125,8 @@ func (l *lab) close() {
 		if err := l.cluster.Stop(); err != nil {
 			progress("stop PostgreSQL: %v", err)
 		}
-		l.cluster = nil
 	}
-	if l.dir != "" {
-		_ = os.RemoveAll(l.dir)
-		l.dir = ""
-	}
+	_ = os.RemoveAll(l.dir)
 }
 
 // findPgbench is the given path, or the machine's pgbench, which Debian also keeps outside of PATH.
@@ -168,13 +152,9 @@ func (l *lab) runAll(ctx context.Context, rep *report) (err error) {
 		return nil
 	}
 	poolers := map[string]*pooler{}
-	defer func() {
-		for _, p := range poolers {
-			p.stop()
-		}
-	}()
 	for _, arm := range l.opts.arms {
 		p := try.Get(l.start(ctx, arm))
+		defer p.stop()
 		poolers[arm] = p
 		if err := fillPool(ctx, p.addr, l.opts.pool); err != nil {
 			return fmt.Errorf("warm up %s: %w", arm, err)
@@ -186,25 +166,22 @@ func (l *lab) runAll(ctx context.Context, rep *report) (err error) {
 
 // runMemory measures the idle clients of PgBouncer and Fencepost, and looks for what clients leave behind. What fails
 // is a line of the report, not the end of the run.
-func (l *lab) runMemory(ctx context.Context, rep *report) error {
-	if l.opts.idle > 0 {
-		for _, arm := range l.opts.arms {
-			if !judged(arm) && arm != armPgBouncer && arm != armFencepostAA && l.opts.peers[arm] == "" {
-				continue
-			}
-			progress("%d idle clients on %s", l.opts.idle, arm)
-			m, err := l.measureMemory(ctx, arm, l.opts.idle)
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if err != nil {
-				m.Error = err.Error()
-				progress("  failed: %v", err)
-			} else {
-				progress("  %.2f KiB for each", m.PerClient/kb)
-			}
-			rep.Memory = append(rep.Memory, m)
+func (l *lab) runMemory(ctx context.Context, rep *report) (err error) {
+	defer try.Catch(&err)
+	for _, arm := range l.opts.arms {
+		if l.opts.idle == 0 || !judged(arm) && arm != armPgBouncer && arm != armFencepostAA && l.opts.peers[arm] == "" {
+			continue
 		}
+		progress("%d idle clients on %s", l.opts.idle, arm)
+		m, err := l.measureMemory(ctx, arm, l.opts.idle)
+		try.To(ctx.Err())
+		if err != nil {
+			m.Error = err.Error()
+			progress("  failed: %v", err)
+		} else {
+			progress("  %.2f KiB for each", m.PerClient/kb)
+		}
+		rep.Memory = append(rep.Memory, m)
 	}
 	for _, arm := range []string{armFencepost, armOther} {
 		if l.opts.leak == 0 || !l.uses(arm) {
@@ -212,9 +189,7 @@ func (l *lab) runMemory(ctx context.Context, rep *report) error {
 		}
 		progress("%d connections to %s, then what is left of them", l.opts.leak, arm)
 		r, err := l.checkLeak(ctx, arm, l.opts.leak)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
+		try.To(ctx.Err())
 		if err != nil {
 			r.Error = err.Error()
 			progress("  failed: %v", err)
@@ -227,7 +202,8 @@ func (l *lab) runMemory(ctx context.Context, rep *report) error {
 }
 
 // runCounters counts syscalls and allocations; a count that fails is a note in the table, not the end of the run.
-func (l *lab) runCounters(ctx context.Context, rep *report, poolers map[string]*pooler) error {
+func (l *lab) runCounters(ctx context.Context, rep *report, poolers map[string]*pooler) (err error) {
+	defer try.Catch(&err)
 	if l.opts.counters == 0 {
 		return nil
 	}
@@ -238,9 +214,7 @@ func (l *lab) runCounters(ctx context.Context, rep *report, poolers map[string]*
 				continue
 			}
 			r, err := l.count(ctx, p, c, time.Duration(l.opts.counters)*time.Second)
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
+			try.To(ctx.Err())
 			if err != nil {
 				r = countResult{cell: c, Arm: arm, Syscalls: -1, Allocations: -1, Why: err.Error()}
 			}
@@ -252,7 +226,8 @@ func (l *lab) runCounters(ctx context.Context, rep *report, poolers map[string]*
 }
 
 // runRounds does the rounds: in each, every cell, and in a cell every arm once.
-func (l *lab) runRounds(ctx context.Context, rep *report, poolers map[string]*pooler) error {
+func (l *lab) runRounds(ctx context.Context, rep *report, poolers map[string]*pooler) (err error) {
+	defer try.Catch(&err)
 	for round := range l.opts.rounds {
 		for ci, c := range l.opts.cells() {
 			for pos, arm := range order(l.opts.arms, round, ci) {
@@ -260,9 +235,7 @@ func (l *lab) runRounds(ctx context.Context, rep *report, poolers map[string]*po
 					continue
 				}
 				s, err := l.measure(ctx, poolers[arm], c)
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
+				try.To(ctx.Err())
 				s.Round, s.Position = round, pos
 				outcome := fmt.Sprintf("%7.0f tps  p99 %7.2f ms", s.TPS, s.P99)
 				if err != nil {

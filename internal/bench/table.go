@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"fencepost/internal/figures"
 )
 
 // markdown is the report for people.
@@ -91,7 +93,7 @@ func (r *report) countTable(b *strings.Builder) {
 	}
 	b.WriteString("\n## Per transaction in steady state\n\n| load | arm | syscalls | which | allocations | |\n|---|---|---|---|---|---|\n")
 	for _, c := range r.Counts {
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", c.cell, c.Arm, count(c.Syscalls, 1), c.composition(), count(c.Allocations, 3), oneLine(c.Why))
+		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", c.cell, c.Arm, count(c.Syscalls, 1), figures.Ranking(c.ByName, "%.1[2]f %[1]s"), count(c.Allocations, 3), oneLine(c.Why))
 	}
 }
 
@@ -136,8 +138,7 @@ func (iv interval) full(digits int) string {
 	if iv.N == 0 {
 		return ""
 	}
-	f := func(v float64) string { return strconv.FormatFloat(v, 'f', digits, 64) }
-	return f(iv.Median) + " (" + f(iv.Low) + "-" + f(iv.High) + ")"
+	return fmt.Sprintf("%.*f (%.*f-%.*f)", digits, iv.Median, digits, iv.Low, digits, iv.High)
 }
 
 // count is a number that may be unknown.

@@ -29,9 +29,7 @@ func (l *lab) prepareTLS() (err error) {
 	}
 	dir := try.Get(program.Folder(l.dir, "tls", l.account))
 	l.pair = testcert.New(testcert.Folder(dir)).Issue("localhost", nil)
-	if l.account != nil {
-		try.To(os.Chown(l.pair.Key, int(l.account.Uid), int(l.account.Gid)))
-	}
+	try.To(program.Give(l.pair.Key, l.account))
 	conf := filepath.Join(dir, "openssl.cnf")
 	try.To(os.WriteFile(conf, []byte(oneCipher), 0o644))
 	l.env = append(l.env, "PGSSLMODE=require", "OPENSSL_CONF="+conf)

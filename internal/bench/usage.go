@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"fencepost/internal/poll"
 	"fencepost/internal/try"
 )
 
@@ -71,28 +74,16 @@ func threads(pid int) (tids []int) {
 // afterwards: only then is it known when pgbench's clients were connected and the transactions began.
 type cpuLine struct {
 	pid  int
-	stop chan struct{}
-	wg   sync.WaitGroup
+	stop func()
 	at   []time.Time
 	used []time.Duration
 }
 
 // followCPU samples every 20 ms (one system call each) until finish.
 func followCPU(pid int) *cpuLine {
-	l := &cpuLine{pid: pid, stop: make(chan struct{})}
+	l := &cpuLine{pid: pid}
 	l.sample()
-	l.wg.Go(func() {
-		t := time.NewTicker(20 * time.Millisecond)
-		defer t.Stop()
-		for {
-			select {
-			case <-l.stop:
-				return
-			case <-t.C:
-				l.sample()
-			}
-		}
-	})
+	l.stop = poll.Start(20*time.Millisecond, 20*time.Millisecond, func(context.Context) { l.sample() })
 	return l
 }
 
@@ -104,8 +95,7 @@ func (l *cpuLine) sample() {
 
 // finish takes the last sample. The line must not be read before.
 func (l *cpuLine) finish() {
-	close(l.stop)
-	l.wg.Wait()
+	l.stop()
 	l.sample()
 }
 
@@ -118,18 +108,12 @@ func (l *cpuLine) usedAt(t time.Time) time.Duration {
 	if len(l.at) == 0 {
 		return 0
 	}
-	for i, at := range l.at {
-		if at.Before(t) {
-			continue
-		}
-		if i == 0 {
-			return l.used[0]
-		}
-		span := at.Sub(l.at[i-1])
-		part := float64(t.Sub(l.at[i-1])) / float64(span)
-		return l.used[i-1] + time.Duration(part*float64(l.used[i]-l.used[i-1]))
+	i, _ := slices.BinarySearchFunc(l.at, t, time.Time.Compare)
+	if i == 0 || i == len(l.at) {
+		return l.used[max(i-1, 0)]
 	}
-	return l.used[len(l.used)-1]
+	part := float64(t.Sub(l.at[i-1])) / float64(l.at[i].Sub(l.at[i-1]))
+	return l.used[i-1] + time.Duration(part*float64(l.used[i]-l.used[i-1]))
 }
 
 // rss is the resident memory of a process in bytes, counted page by page (VmRSS is kept per thread and may lag).
@@ -150,6 +134,13 @@ func readMachineTime() machineTime {
 	c := all.CPUTotal
 	busy := c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ // guest time is part of user time
 	return machineTime{busy, c.Steal, busy + c.Steal + c.Idle + c.Iowait}
+}
+
+// sharesSince are the shares of the machine's CPU time since m that were used, and that the hypervisor took.
+func (m machineTime) sharesSince() (busy, steal float64) {
+	now := readMachineTime()
+	total := cmp.Or(now.total-m.total, 1)
+	return (now.busy - m.busy) / total, (now.steal - m.steal) / total
 }
 
 // proc is /proc. Where there is none it says so when it is read.

@@ -7,7 +7,6 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fencepost/internal/try"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +15,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"fencepost/internal/program"
+	"fencepost/internal/try"
 )
 
 // suites are asked in this order: the newest first.
@@ -102,8 +104,5 @@ func (p Program) loaded(dir string) []string {
 // runs starts the program of such a folder to see whether it can.
 func (p Program) runs(dir string) error {
 	argv := append(p.loaded(dir), p.Version)
-	if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, out)
-	}
-	return nil
+	return program.Run(exec.Command(argv[0], argv[1:]...))
 }

@@ -151,12 +151,10 @@ func mostWAL(ctx context.Context, standbys []*pgcluster.Node) (best *pgcluster.N
 
 // awaitWrites waits until clients have written at the new primary for a while, so that each had its turn.
 func (s *stage) awaitWrites(ctx context.Context, next *pgcluster.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
 	served := func() (bool, error) {
 		return s.tally.servedBy(writer, next.Port) && (s.bouncer == nil || s.tally.servedBy(bounced, next.Port)), nil
 	}
-	if err := poll.Until(ctx, 50*time.Millisecond, served); err != nil {
+	if err := poll.Within(ctx, 30*time.Second, 50*time.Millisecond, served); err != nil {
 		return fmt.Errorf("no client wrote at %s after it was promoted: %w", next.Addr(), err)
 	}
 	return poll.For(ctx, 2*time.Second)

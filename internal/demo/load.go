@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/poll"
 	"fencepost/internal/try"
 )
@@ -16,29 +17,20 @@ import (
 func (o *Options) readers() int { return max(1, o.Clients/4) }
 func (o *Options) writers() int { return max(1, o.Clients-o.readers()) }
 
-func connect(ctx context.Context, port int, options string) (*pgx.Conn, error) {
-	cfg, err := pgx.ParseConfig(fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s dbname=app sslmode=disable", port, user, password))
-	if err != nil {
-		return nil, err
-	}
-	// PgBouncer before 1.21 has no named statements in transaction mode.
-	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec
-	if options != "" {
-		cfg.RuntimeParams["options"] = options
-	}
-	return pgx.ConnectConfig(ctx, cfg)
+// session connects to a member or to PgBouncer, which before 1.21 has no named statements in transaction mode.
+func session(port int, more string) *pgcluster.Session {
+	return &pgcluster.Session{URL: fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s dbname=app sslmode=disable default_query_exec_mode=exec %s",
+		port, user, password, more)}
 }
 
 func setUp(ctx context.Context, port int) error {
-	c, err := connect(ctx, port, "")
+	c, err := session(port, "").Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("connect through Fencepost: %w", err)
 	}
 	defer c.Close(context.WithoutCancel(ctx))
-	_, err = c.Exec(ctx, `CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL)`)
-	if err == nil {
-		_, err = c.Exec(ctx, `INSERT INTO accounts SELECT i, 1000 FROM generate_series(1, 100) i`)
-	}
+	_, err = c.Exec(ctx, `CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL);
+		INSERT INTO accounts SELECT i, 1000 FROM generate_series(1, 100) i`)
 	return err
 }
 
@@ -46,27 +38,18 @@ func setUp(ctx context.Context, port int) error {
 func (s *stage) client(ctx context.Context, k kind, i int) {
 	options, work := "", s.transfer
 	if k == reader {
-		options, work = "-c fencepost.target=standby", s.look
+		options, work = "options='-c fencepost.target=standby'", s.look
 	}
 	entry := s.port(i)
 	if k == bounced {
 		entry = s.bouncer.port
 	}
-	var c *pgx.Conn
-	defer func() {
-		if c != nil {
-			end, cancel := context.WithTimeout(context.Background(), time.Second)
-			defer cancel()
-			c.Close(end)
-		}
-	}()
+	own := session(entry, options)
+	defer own.Close()
 	name := fmt.Sprint(k, i)
 	for n := i; ctx.Err() == nil; n++ {
 		began := time.Now()
-		var err error
-		if c == nil || c.IsClosed() {
-			c, err = connect(ctx, entry, options)
-		}
+		c, err := own.Conn(ctx)
 		port := 0
 		if err == nil {
 			port, err = work(ctx, c, n)
@@ -126,7 +109,7 @@ func checkSum(port int) (err error) {
 	defer try.Catch(&err)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	c := try.Get(connect(ctx, port, ""))
+	c := try.Get(session(port, "").Conn(ctx))
 	defer c.Close(ctx)
 	var sum int
 	try.To(c.QueryRow(ctx, "SELECT sum(balance) FROM accounts").Scan(&sum))

@@ -7,12 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
 
 	"fencepost/admin"
 	"fencepost/config"
+	"fencepost/internal/try"
 	"fencepost/supervisor"
 )
 
@@ -36,31 +37,21 @@ func (s *stage) port(i int) int { return s.members[i%members].port }
 
 // begin starts the members; end, which is to be called whatever begin returns, ends them.
 func (s *stage) begin(dir string) (end func() error, err error) {
+	defer try.Catch(&err)
 	var ends []func() error
 	end = func() error {
 		s.say("Stopping Fencepost …")
-		errs := make([]error, len(ends))
-		var all sync.WaitGroup
-		for i, e := range ends {
-			all.Go(func() { errs[i] = e() })
+		var all errgroup.Group
+		for _, e := range ends {
+			all.Go(e)
 		}
-		all.Wait()
-		return errors.Join(errs...)
+		return all.Wait()
 	}
 	for i := range s.members {
 		path := filepath.Join(dir, fmt.Sprintf("m%d.toml", i+1))
-		if err := os.WriteFile(path, s.settings(i), 0o600); err != nil {
-			return end, err
-		}
-		cfg, err := config.Load(path)
-		if err != nil {
-			return end, err
-		}
-		file, err := os.Create(filepath.Join(dir, fmt.Sprintf("m%d.log", i+1)))
-		if err != nil {
-			return end, err
-		}
-		log := &logFile{file: file}
+		try.To(os.WriteFile(path, s.settings(i), 0o600))
+		cfg := try.Get(config.Load(path))
+		log := logFile{try.Get(os.Create(filepath.Join(dir, fmt.Sprintf("m%d.log", i+1))))}
 		f, err := supervisor.Start(cfg, s.options.Version, zerolog.New(log).With().Timestamp().Logger())
 		if err != nil {
 			return end, errors.Join(err, log.Close())
@@ -73,29 +64,16 @@ func (s *stage) begin(dir string) (end func() error, err error) {
 	return end, nil
 }
 
-// logFile takes no more once it is closed: the last streams between members end behind their backs.
-type logFile struct {
-	mu   sync.Mutex // guards file
-	file *os.File   // nil: closed
-}
+// logFile drops lines once it is closed: the last streams between members end after the members do.
+type logFile struct{ *os.File }
 
 // Write implements io.Writer.
-func (l *logFile) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.file == nil {
+func (l logFile) Write(b []byte) (int, error) {
+	n, err := l.File.Write(b)
+	if errors.Is(err, os.ErrClosed) {
 		return len(b), nil
 	}
-	return l.file.Write(b)
-}
-
-// Close implements io.Closer.
-func (l *logFile) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	file := l.file
-	l.file = nil
-	return file.Close()
+	return n, err
 }
 
 // settings are those of a member.

@@ -1,12 +1,15 @@
 package demo
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // kind of client.
@@ -88,11 +91,7 @@ func (t *tally) line() string {
 	t.second[bounced] = newSeen()
 	for k := range bounced {
 		s := &t.second[k]
-		slices.Sort(s.took)
-		p99 := time.Duration(0)
-		if len(s.took) > 0 {
-			p99 = s.took[len(s.took)*99/100]
-		}
+		p99 := figures.Quantile(s.took, 0.99)
 		parts = append(parts, fmt.Sprintf("%3d %s on %s, p99 %3d ms", len(s.took), k, s.where(), p99.Milliseconds()))
 		if len(s.errors) > 0 {
 			errors = append(errors, s.failures(k))
@@ -111,10 +110,7 @@ func (s *seen) where() string {
 	for _, port := range slices.Sorted(maps.Keys(s.servers)) {
 		list = append(list, fmt.Sprint(port))
 	}
-	if len(list) == 0 {
-		return "none"
-	}
-	return strings.Join(list, "+")
+	return cmp.Or(strings.Join(list, "+"), "none")
 }
 
 func (s *seen) failures(k kind) string {
@@ -134,13 +130,10 @@ func (t *tally) report(last kind) string {
 	defer t.mu.Unlock()
 	heads, pauses, counts, details := "                 ", "    longest pause", "    failures     ", ""
 	for k := range last {
-		s, failed := &t.event[k], 0
-		for _, n := range s.errors {
-			failed += n
-		}
+		s := &t.event[k]
 		heads += fmt.Sprintf("%19s", [...]string{"Fencepost, writes", "Fencepost, reads", "PgBouncer, writes"}[k])
 		pauses += fmt.Sprintf("%19s", s.pause.Round(time.Millisecond))
-		counts += fmt.Sprintf("%19d", failed)
+		counts += fmt.Sprintf("%19d", figures.Total(s.errors))
 		details += "\n    " + s.failures(k)
 	}
 	return strings.Join([]string{heads, pauses, counts, details}, "\n")

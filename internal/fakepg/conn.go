@@ -1,6 +1,7 @@
 package fakepg
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/try"
 	"fencepost/wire"
 )
 
@@ -136,7 +138,6 @@ func (c *conn) sleep(d time.Duration) *Error {
 }
 
 func (c *conn) run() {
-	defer c.server.done.Done()
 	c.serve(pgproto3.NewBackend(c.nc, nil))
 	c.leave()
 }
@@ -171,20 +172,16 @@ func (c *conn) read(b *pgproto3.Backend) {
 			return
 		}
 		select {
-		case c.in <- keep(m):
+		case c.in <- Decode(encode(m)): // a copy: m is in the reader's memory
 		case <-c.quit:
 			return
 		}
 	}
 }
 
-// keep copies a message out of the reader's memory.
-func keep(m pgproto3.FrontendMessage) pgproto3.FrontendMessage {
-	b, err := m.Encode(nil)
-	if err != nil {
-		panic(err) // it has just been decoded
-	}
-	return Decode(b)
+// encode undoes Decode.
+func encode(m pgproto3.FrontendMessage) []byte {
+	return try.Get(m.Encode(nil)) // it has just been decoded
 }
 
 func (c *conn) work() {
@@ -239,18 +236,20 @@ func (c *conn) message(m pgproto3.FrontendMessage) bool {
 		c.trouble = "crashed"
 		return false
 	}
-	e := Event{PID: c.pid, AtRest: c.engine.AtRest()}
-	e.Type, e.Text = describe(m)
+	e := Event{PID: c.pid, Type: encode(m)[0], AtRest: c.engine.AtRest()}
+	switch m := m.(type) {
+	case *pgproto3.Query:
+		e.Text = m.String
+	case *pgproto3.Parse:
+		e.Text = m.Query
+	}
 	c.watch(e)
 	c.setBusy(true)
 	defer c.setBusy(false)
 	f := &c.faults
 	switch {
 	case one(c.rand, f.Slow):
-		by := f.SlowBy
-		if by == 0 {
-			by = 50 * time.Millisecond
-		}
+		by := cmp.Or(f.SlowBy, 50*time.Millisecond)
 		_ = c.sleep(upTo(c.rand, by)) // a cancel ends the delay, no statement; a kill is seen by who reads next
 	case one(c.rand, f.Terminate):
 		c.end("terminated", true)
@@ -287,20 +286,6 @@ func (c *conn) watch(e Event) {
 	if c.server.Watch != nil {
 		c.server.Watch(e)
 	}
-}
-
-func describe(m pgproto3.FrontendMessage) (typ byte, text string) {
-	b, err := m.Encode(nil)
-	if err != nil {
-		panic(err)
-	}
-	switch m := m.(type) {
-	case *pgproto3.Query:
-		text = m.String
-	case *pgproto3.Parse:
-		text = m.Query
-	}
-	return b[0], text
 }
 
 // Decode decodes one encoded client message; nil if it is none.

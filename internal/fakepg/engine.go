@@ -2,6 +2,7 @@ package fakepg
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -215,12 +216,7 @@ func (e *Engine) start() {
 	}
 }
 
-func (e *Engine) save() {
-	e.saved = map[string]string{}
-	for k, v := range e.params {
-		e.saved[k] = v
-	}
-}
+func (e *Engine) save() { e.saved = maps.Clone(e.params) }
 
 func (e *Engine) restore() {
 	if e.saved != nil {
@@ -342,15 +338,6 @@ func errTerminated() *Error {
 
 // Terminating sends the FATAL error of a server that ends the session.
 func (e *Engine) Terminating() { e.error(errTerminated()) }
-
-// Parameters are the reported parameters with their present values.
-func (e *Engine) Parameters() map[string]string {
-	m := map[string]string{}
-	for k := range Reported() {
-		m[k] = e.params[k]
-	}
-	return m
-}
 
 // parameter finds the spelling of a parameter's name.
 func (e *Engine) parameter(name string) string {

@@ -381,14 +381,11 @@ func (e *Engine) copyData(data []byte) *Error {
 }
 
 func (e *Engine) copyLine(line []byte) *Error {
-	if len(line) == 0 {
-		return nil
+	if len(bytes.Trim(line, "0123456789")) > 0 {
+		return fail("22P02", "invalid input syntax for type integer: %q", line)
 	}
-	for _, c := range line {
-		if c < '0' || c > '9' {
-			return fail("22P02", "invalid input syntax for type integer: %q", line)
-		}
+	if len(line) > 0 {
+		e.rows++
 	}
-	e.rows++
 	return nil
 }

@@ -2,6 +2,8 @@ package fakepg
 
 import (
 	"bytes"
+	"cmp"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -23,23 +25,18 @@ func (s *Server) Serve(nc net.Conn) {
 	c := newConn(s, uint32(1000+s.logins), nc, rand.New(rand.NewPCG(s.seed, uint64(s.logins))), s.faults)
 	c.engine.TellsRole = true
 	s.conns[c.pid] = c
-	s.done.Add(1)
-	go c.accept()
+	s.done.Go(c.accept)
 }
 
 // refusal is what the login of a user fails with; nil: nothing.
 func (s *Server) refusal(user string) *Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.down != nil {
-		return s.down
-	}
-	return s.barred[user]
+	return cmp.Or(s.down, s.barred[user])
 }
 
 // accept serves one connection from its startup packet on.
 func (c *conn) accept() {
-	defer c.server.done.Done()
 	defer c.leave()
 	b := pgproto3.NewBackend(c.nc, nil)
 	m, err := b.ReceiveStartupMessage()
@@ -73,18 +70,10 @@ func (c *conn) greet(user string) bool {
 	}
 	c.send(&pgproto3.AuthenticationOk{})
 	reported := Reported()
-	for _, name := range sortedNames(reported) {
+	for _, name := range slices.Sorted(maps.Keys(reported)) {
 		c.send(&pgproto3.ParameterStatus{Name: name, Value: reported[name]})
 	}
 	c.send(&pgproto3.BackendKeyData{ProcessID: c.pid, SecretKey: c.secret})
 	c.engine.ready()
 	return c.trouble == ""
-}
-
-func sortedNames(m map[string]string) (names []string) {
-	for name := range m {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }

@@ -2,10 +2,13 @@ package fakepg
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
+	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,7 +72,7 @@ type Server struct {
 
 // NewServer makes a server whose faults follow from seed and the number of the connection alone.
 func NewServer(seed uint64, f Faults) *Server {
-	return &Server{seed: seed, faults: f, identity: Ordinary(), conns: map[uint32]*conn{}}
+	return &Server{seed: seed, faults: f, identity: Ordinary(), conns: map[uint32]*conn{}, barred: map[string]*Error{}}
 }
 
 // SetFaults changes the faults; connections that are open keep theirs.
@@ -90,9 +93,6 @@ func (s *Server) Refuse(err *Error) {
 func (s *Server) Bar(user string, err *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.barred == nil {
-		s.barred = map[string]*Error{}
-	}
 	s.barred[user] = err
 }
 
@@ -134,24 +134,17 @@ func (s *Server) Login(ctx context.Context) (*Login, error) {
 	case one(r, f.Refuse):
 		return nil, &Error{"FATAL", "53300", "sorry, too many clients already"}
 	}
-	window := f.Window
-	if window == 0 {
-		window = 8192
-	}
-	theirs, ours := memconn.Pipe(window)
+	theirs, ours := memconn.Pipe(cmp.Or(f.Window, 8192))
 	c := newConn(s, uint32(1000+n), ours, r, f)
 	s.conns[c.pid] = c
-	s.done.Add(1)
-	go c.run()
+	s.done.Go(c.run)
 	return &Login{Conn: theirs, Params: Reported(), PID: c.pid, Secret: bytes.Clone(c.secret)}, nil
 }
 
 // Cancel is what a CancelRequest does: the signal is sent after delay, and hits whatever runs on the connection then.
 func (s *Server) Cancel(pid uint32, secret []byte, delay time.Duration) {
 	time.Sleep(delay)
-	s.mu.Lock()
-	c := s.conns[pid]
-	s.mu.Unlock()
+	c := s.find(pid)
 	if c != nil && bytes.Equal(secret, c.secret) {
 		c.interrupt()
 	}
@@ -160,9 +153,7 @@ func (s *Server) Cancel(pid uint32, secret []byte, delay time.Duration) {
 // Kill ends a connection as pg_terminate_backend does, as soon as it waits for its client; one that sleeps is woken. It
 // reports whether there was one.
 func (s *Server) Kill(pid uint32) bool {
-	s.mu.Lock()
-	c := s.conns[pid]
-	s.mu.Unlock()
+	c := s.find(pid)
 	if c == nil {
 		return false
 	}
@@ -180,9 +171,7 @@ func (s *Server) Crash() {
 
 // Drop is Crash for one connection.
 func (s *Server) Drop(pid uint32) {
-	s.mu.Lock()
-	c := s.conns[pid]
-	s.mu.Unlock()
+	c := s.find(pid)
 	if c != nil {
 		c.crash()
 	}
@@ -191,9 +180,7 @@ func (s *Server) Drop(pid uint32) {
 // KillIdle ends all connections that have been at rest for at least d.
 func (s *Server) KillIdle(d time.Duration) {
 	for _, pid := range s.PIDs() {
-		s.mu.Lock()
-		c := s.conns[pid]
-		s.mu.Unlock()
+		c := s.find(pid)
 		if c != nil && c.restedFor(d) {
 			c.kill()
 		}
@@ -201,15 +188,10 @@ func (s *Server) KillIdle(d time.Duration) {
 }
 
 // PIDs are those of all open connections, in the order of login.
-func (s *Server) PIDs() (all []uint32) {
+func (s *Server) PIDs() []uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for n := 1; n <= s.logins; n++ {
-		if pid := uint32(1000 + n); s.conns[pid] != nil {
-			all = append(all, pid)
-		}
-	}
-	return all
+	return slices.Sorted(maps.Keys(s.conns))
 }
 
 // Close ends all connections and waits for their goroutines.
@@ -221,6 +203,13 @@ func (s *Server) Close() {
 	}
 	s.mu.Unlock()
 	s.done.Wait()
+}
+
+// find returns an open connection, or nil.
+func (s *Server) find(pid uint32) *conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conns[pid]
 }
 
 func (s *Server) remove(c *conn) {

@@ -46,9 +46,8 @@ func (a addr) Network() string { return "mem" }
 func (a addr) String() string  { return string(a) }
 
 // Pipe makes a connected pair. Each direction buffers up to capacity bytes; at least 1.
-func Pipe(capacity int) (*Conn, *Conn) { return pipe(capacity, "mem-a", "mem-b") }
-
-func pipe(capacity int, a, b addr) (*Conn, *Conn) {
+func Pipe(capacity int) (*Conn, *Conn) {
+	const a, b = "mem-a", "mem-b"
 	x, y := newHalf(capacity), newHalf(capacity)
 	return &Conn{in: x, out: y, local: a, peer: b}, &Conn{in: y, out: x, local: b, peer: a}
 }

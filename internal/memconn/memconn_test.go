@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"fencepost/internal/try"
 )
 
 func TestBytesAndEnd(t *testing.T) {
@@ -104,31 +102,4 @@ func TestDeadlines(t *testing.T) {
 			t.Fatalf("read with a deadline in the past: %v", err)
 		}
 	})
-}
-
-func TestListener(t *testing.T) {
-	l := Listen("server", 10)
-	c, err := l.Dial()
-	try.Must(t, err)
-	late, err := l.Dial()
-	try.Must(t, err)
-	s, err := l.Accept()
-	try.Must(t, err)
-	c.Write([]byte("x"))
-	if n, err := s.Read(make([]byte, 1)); n != 1 || err != nil {
-		t.Fatalf("read %d, %v", n, err)
-	}
-	if c.RemoteAddr() != l.Addr() || s.RemoteAddr() != c.LocalAddr() || c.LocalAddr() == late.LocalAddr() {
-		t.Fatalf("addresses %v %v %v", c.LocalAddr(), c.RemoteAddr(), s.RemoteAddr())
-	}
-	l.Close()
-	if _, err := late.Read(make([]byte, 1)); err != io.EOF {
-		t.Fatalf("a connection nobody accepted: %v", err)
-	}
-	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Fatal(err)
-	}
-	if _, err := l.Dial(); !errors.Is(err, net.ErrClosed) {
-		t.Fatal(err)
-	}
 }

@@ -4,7 +4,7 @@ package pgbouncer
 import (
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,8 +19,8 @@ type Config struct {
 	Name     string   // of the process and its log
 	Argv     []string // the program, as debian.Find has it
 	Dir      string   // a folder of the account's
-	Addr     string   // host:port for clients
-	Server   string   // host:port of PostgreSQL
+	Addr     string   // ip:port for clients
+	Server   string   // ip:port of PostgreSQL
 	Database string   // the name that clients use, and what else its connection string has, such as "app dbname=x"
 	User     string   // who may log in, without a password
 	Password string   // of User, if More sets another auth_type
@@ -41,17 +41,10 @@ func Start(c Config) (*program.Process, error) {
 
 // Write writes its settings and returns their file.
 func (c Config) Write() (string, error) {
-	_, port, err := net.SplitHostPort(c.Addr)
-	if err != nil {
-		return "", err
-	}
-	host, serverPort, err := net.SplitHostPort(c.Server)
-	if err != nil {
-		return "", err
-	}
+	own, server := netip.MustParseAddrPort(c.Addr), netip.MustParseAddrPort(c.Server)
 	name, rest, _ := strings.Cut(c.Database, " ")
 	users, file := filepath.Join(c.Dir, "users.txt"), filepath.Join(c.Dir, "pgbouncer.ini")
-	ini := fmt.Sprintf("[databases]\n%s = host=%s port=%s %s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\n"+
-		"auth_type = trust\nauth_file = %s\n%s", name, host, serverPort, rest, port, users, c.More)
+	ini := fmt.Sprintf("[databases]\n%s = host=%s port=%d %s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n"+
+		"auth_type = trust\nauth_file = %s\n%s", name, server.Addr(), server.Port(), rest, own.Port(), users, c.More)
 	return file, errors.Join(os.WriteFile(file, []byte(ini), 0o644), os.WriteFile(users, fmt.Appendf(nil, "%q %q\n", c.User, c.Password), 0o644))
 }

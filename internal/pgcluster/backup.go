@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,15 +11,6 @@ import (
 
 	"fencepost/internal/try"
 )
-
-// AddStandby starts one more standby of a running primary, which may have been written to. It returns when the standby
-// streams.
-func (c *Cluster) AddStandby(ctx context.Context) (_ *Node, err error) {
-	defer try.Catch(&err)
-	n := try.Get(c.newNode())
-	try.To(n.Rebuild(ctx, c.primary))
-	return n, c.CatchUp(ctx)
-}
 
 // Rebuild replaces what the node has by a base backup of a running server of the cluster and starts it as that server's
 // standby: the way back for a former primary that was killed. It uses the functions for a base backup and not
@@ -58,22 +48,16 @@ func (n *Node) backup(ctx context.Context, to string) (label string, err error) 
 // copyLive copies a data directory while its server changes it: files may vanish meanwhile, the WAL comes by streaming,
 // and what belongs to the running server stays behind.
 func (a account) copyLive(from, to string) error {
-	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
+	return filepath.WalkDir(from, func(path string, d fs.DirEntry, walking error) (err error) {
+		defer try.Catch(&err)
+		if errors.Is(walking, fs.ErrNotExist) {
 			return nil
 		}
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(from, path)
-		if err != nil {
-			return err
-		}
+		try.To(walking)
+		rel := try.Get(filepath.Rel(from, path))
 		target := filepath.Join(to, rel)
 		if d.IsDir() {
-			if err := os.Mkdir(target, 0o700); err != nil {
-				return err
-			}
+			try.To(os.Mkdir(target, 0o700))
 			return a.own(target)
 		}
 		dir, _, _ := strings.Cut(rel, string(filepath.Separator))
@@ -82,23 +66,16 @@ func (a account) copyLive(from, to string) error {
 			dir == "pg_wal", dir == "pg_replslot", dir == "pg_dynshmem", dir == "pg_stat_tmp":
 			return nil
 		}
-		return a.copyFile(path, target)
+		b, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		try.To(err)
+		return a.write(target, b)
 	})
 }
 
-func (a account) copyFile(from, to string) error {
-	in, err := os.Open(from)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Close(), a.own(to))
+// write writes a file that belongs to the account.
+func (a account) write(path string, b []byte) error {
+	return errors.Join(os.WriteFile(path, b, 0o600), a.own(path))
 }

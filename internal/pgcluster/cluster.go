@@ -20,6 +20,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,6 +30,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"fencepost/internal/poll"
+	"fencepost/internal/program"
 	"fencepost/internal/try"
 )
 
@@ -95,7 +97,7 @@ func New(tb TB, opts Options) *Cluster {
 	tb.Cleanup(func() {
 		if tb.Failed() {
 			for _, n := range c.Nodes {
-				tb.Logf("log of PostgreSQL %s, end:\n%s", n.Name, tail(n.Log(), 40))
+				tb.Logf("log of PostgreSQL %s, end:\n%s", n.Name, program.Tail(n.Log(), 40))
 			}
 		}
 		if err := c.Stop(); err != nil {
@@ -109,58 +111,36 @@ func New(tb TB, opts Options) *Cluster {
 // written so far. What it began is undone when it fails or ctx ends. The first start of a version also fetches its
 // programs (see Install) and runs initdb. Where FENCEPOST_PG is set it is the version of every cluster.
 func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
-	binDir, err := Install(ctx, cmp.Or(os.Getenv("FENCEPOST_PG"), opts.Version))
-	if err != nil {
-		return nil, err
-	}
-	as, err := serverAccount()
-	if err != nil {
-		return nil, err
-	}
-	from, err := template(ctx, binDir, as)
-	if err != nil {
-		return nil, err
-	}
-	if opts.Dir == "" {
-		opts.Dir = workDir()
-	}
-	dir, err := os.MkdirTemp(opts.Dir, "fencepost-pg-")
-	if err != nil {
-		return nil, err
-	}
+	defer try.Catch(&err)
+	binDir := try.Get(Install(ctx, cmp.Or(os.Getenv("FENCEPOST_PG"), opts.Version)))
+	as := account{try.Get(program.ServerAccount())}
+	from := try.Get(template(ctx, binDir, as))
+	dir := try.Get(os.MkdirTemp(cmp.Or(opts.Dir, workDir()), "fencepost-pg-"))
 	c := &Cluster{Dir: dir, opts: opts, as: as, binDir: binDir}
-	if c.end, err = startSentinel(dir); err != nil {
-		os.RemoveAll(dir)
-		return nil, err
+	if err := c.start(ctx, from); err != nil {
+		return nil, errors.Join(err, c.Stop())
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, c.Stop())
-		}
-	}()
-	if err := as.own(dir); err != nil {
-		return nil, err
-	}
-	if err := c.lay(ctx, from); err != nil {
-		return nil, err
-	}
-	if err := c.Nodes[0].Start(ctx); err != nil {
-		return nil, err
-	}
+	return c, nil
+}
+
+func (c *Cluster) start(ctx context.Context, template string) (err error) {
+	defer try.Catch(&err)
+	c.end = try.Get(startSentinel(c.Dir))
+	try.To(c.as.own(c.Dir))
+	try.To(c.lay(ctx, template))
+	try.To(c.Nodes[0].Start(ctx))
 	g, gctx := errgroup.WithContext(ctx)
 	for _, n := range c.Nodes[1:] {
 		g.Go(func() error { return n.Start(gctx) })
 	}
 	g.Go(func() error { return c.populate(gctx) })
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	return c, c.CatchUp(ctx)
+	try.To(g.Wait())
+	return c.CatchUp(ctx)
 }
 
 // newNode adds a node that has a name, a port and no data directory yet.
 func (c *Cluster) newNode() (*Node, error) {
-	port, held, err := reservePort()
+	port, held, err := ReservePort()
 	if err != nil {
 		return nil, err
 	}
@@ -171,24 +151,19 @@ func (c *Cluster) newNode() (*Node, error) {
 	}
 	c.Nodes = append(c.Nodes, n)
 	if c.opts.Upstream != nil {
-		if n.upstream, err = c.opts.Upstream(n); err != nil {
-			return nil, err
-		}
+		n.upstream, err = c.opts.Upstream(n)
 	}
-	return n, nil
+	return n, err
 }
 
 // lay makes the data directories: the template's copy for the primary, copies of that for the standbys.
 func (c *Cluster) lay(ctx context.Context, template string) (err error) {
 	defer try.Catch(&err)
-	for i := range c.opts.Standbys + 1 {
+	c.primary = try.Get(c.newNode())
+	try.To(clone(ctx, template, c.primary.DataDir, c.as))
+	try.To(renumber(c.primary.DataDir))
+	for range c.opts.Standbys {
 		n := try.Get(c.newNode())
-		if i == 0 {
-			c.primary = n
-			try.To(clone(ctx, template, n.DataDir, c.as))
-			try.To(renumber(n.DataDir))
-			continue
-		}
 		try.To(clone(ctx, c.primary.DataDir, n.DataDir, c.as))
 		try.To(n.configure())
 		try.To(n.follow(c.primary))
@@ -201,10 +176,7 @@ func (c *Cluster) populate(ctx context.Context) error {
 	var sql []string
 	for _, r := range c.opts.Roles {
 		name := pgx.Identifier{r.Name}.Sanitize()
-		enc := r.Encryption
-		if enc == "" {
-			enc = "scram-sha-256"
-		}
+		enc := cmp.Or(r.Encryption, "scram-sha-256")
 		pw := "NULL"
 		if r.Password != "" {
 			pw = quote(r.Password)
@@ -226,13 +198,7 @@ func (c *Cluster) Primary() *Node { return c.primary }
 
 // Standbys are all nodes but the primary.
 func (c *Cluster) Standbys() []*Node {
-	var nodes []*Node
-	for _, n := range c.Nodes {
-		if n != c.primary {
-			nodes = append(nodes, n)
-		}
-	}
-	return nodes
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == c.primary })
 }
 
 // CatchUp waits until every running node that follows the primary has replayed what the primary has written by now, or
@@ -256,7 +222,7 @@ func (c *Cluster) CatchUp(ctx context.Context) (err error) {
 		})
 		conn.Close(ctx)
 		if err != nil {
-			return fmt.Errorf("standby %s did not reach %s: %w\n%s", n.Name, lsn, err, tail(n.Log(), 10))
+			return fmt.Errorf("standby %s did not reach %s: %w\n%s", n.Name, lsn, err, program.Tail(n.Log(), 10))
 		}
 	}
 	return nil
@@ -280,8 +246,3 @@ func (c *Cluster) Stop() error {
 }
 
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
-
-func tail(s string, lines int) string {
-	all := strings.Split(strings.TrimSpace(s), "\n")
-	return strings.Join(all[max(0, len(all)-lines):], "\n")
-}

@@ -81,14 +81,10 @@ func TestFailover(t *testing.T) {
 	}
 	run(t, next, "INSERT INTO t VALUES (8)")
 	try.Must(t, old.Rebuild(ctx, next))
-	third, err := c.AddStandby(ctx)
-	try.Must(t, err)
 	run(t, next, "INSERT INTO t VALUES (9)")
 	try.Must(t, c.CatchUp(ctx))
-	for _, standby := range []*Node{old, third} {
-		if got := query[string](t, standby, "SELECT string_agg(n::text, ',' ORDER BY n) FROM t WHERE pg_is_in_recovery()"); got != "7,8,9" {
-			t.Errorf("%s has %q", standby.Name, got)
-		}
+	if got := query[string](t, old, "SELECT string_agg(n::text, ',' ORDER BY n) FROM t WHERE pg_is_in_recovery()"); got != "7,8,9" {
+		t.Errorf("%s has %q", old.Name, got)
 	}
 }
 
@@ -124,7 +120,7 @@ func TestEveryVersion(t *testing.T) {
 			if query[bool](t, c.Primary(), "SELECT pg_is_in_recovery()") || !query[bool](t, c.Standbys()[0], "SELECT pg_is_in_recovery()") {
 				t.Error("the roles are wrong")
 			}
-			if _, err := c.AddStandby(t.Context()); err != nil {
+			if err := errors.Join(c.Standbys()[0].Rebuild(t.Context(), c.Primary()), c.CatchUp(t.Context())); err != nil {
 				t.Error(err)
 			}
 		})

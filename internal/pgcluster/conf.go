@@ -1,6 +1,7 @@
 package pgcluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -47,10 +48,7 @@ func (n *Node) configure() error {
 	if err := n.appendFile("postgresql.conf", settings(conf)); err != nil {
 		return err
 	}
-	auth := n.c.opts.Auth
-	if auth == "" {
-		auth = "trust"
-	}
+	auth := cmp.Or(n.c.opts.Auth, "trust")
 	hba := append(slices.Clone(n.c.opts.HBA),
 		"local all,replication all trust",
 		"host replication "+Superuser+" 127.0.0.1/32 trust",
@@ -65,7 +63,7 @@ func (n *Node) Configure(conf map[string]string) error {
 	if err := n.appendFile("postgresql.conf", settings(conf)); err != nil || !n.Running() {
 		return err
 	}
-	return n.signal(syscall.SIGHUP)
+	return n.proc.Signal(syscall.SIGHUP)
 }
 
 // settings writes lines of postgresql.conf.
@@ -94,12 +92,9 @@ func (n *Node) follow(primary *Node) error {
 	return n.writeFile("standby.signal", "")
 }
 
-// major is the data directory's major version.
+// major is the data directory's major version; 0 without one.
 func (n *Node) major() int {
-	b, err := os.ReadFile(filepath.Join(n.DataDir, "PG_VERSION"))
-	if err != nil {
-		return 0
-	}
+	b, _ := os.ReadFile(filepath.Join(n.DataDir, "PG_VERSION"))
 	v, _ := strconv.Atoi(strings.TrimSpace(string(b)))
 	return v
 }
@@ -115,9 +110,5 @@ func (n *Node) appendFile(name, text string) error {
 }
 
 func (n *Node) writeFile(name, text string) error {
-	path := filepath.Join(n.DataDir, name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		return err
-	}
-	return n.c.as.own(path)
+	return n.c.as.write(filepath.Join(n.DataDir, name), []byte(text))
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/internal/poll"
+	"fencepost/internal/program"
 	"fencepost/internal/try"
 )
 
@@ -25,7 +24,6 @@ type Mode syscall.Signal
 
 // The modes.
 const (
-	Smart     = Mode(syscall.SIGTERM) // waits for the clients to leave
 	Fast      = Mode(syscall.SIGINT)  // ends the clients' sessions, writes a checkpoint
 	Immediate = Mode(syscall.SIGQUIT) // as after a crash, but every process goes in order
 )
@@ -49,8 +47,7 @@ type Node struct {
 	held      *os.File // the reservation of Port
 	upstream  string   // host:port at which others follow it
 	following *Node
-	cmd       *exec.Cmd
-	gone      chan struct{} // closed when the postmaster of cmd has been reaped
+	proc      *program.Process // the postmaster; nil before the first start
 	frozen    bool
 }
 
@@ -59,21 +56,11 @@ func (n *Node) PID() int {
 	if !n.Running() {
 		return 0
 	}
-	return n.cmd.Process.Pid
+	return n.proc.PID()
 }
 
 // Running reports whether the postmaster exists, frozen or not.
-func (n *Node) Running() bool {
-	if n.cmd == nil {
-		return false
-	}
-	select {
-	case <-n.gone:
-		return false
-	default:
-		return true
-	}
-}
+func (n *Node) Running() bool { return n.proc != nil && n.proc.Running() }
 
 // Frozen reports whether the server is stopped by Freeze.
 func (n *Node) Frozen() bool { return n.frozen && n.Running() }
@@ -84,27 +71,14 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.Running() {
 		return fmt.Errorf("start %s: it is running", n.Name)
 	}
-	log, err := os.OpenFile(n.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	p, err := program.Start(program.Command{Name: n.Name, Argv: []string{filepath.Join(n.BinDir, "postgres"), "-D", n.DataDir},
+		Env: environ(), Dir: "/", Log: n.LogFile(), As: n.c.as.credential, Outlives: true}) // the sentinel ends it
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	// The server outlives ctx: ctx is about the start.
-	cmd := n.c.as.command(context.WithoutCancel(ctx), filepath.Join(n.BinDir, "postgres"), "-D", n.DataDir)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start %s: %w", n.Name, err)
-	}
-	n.cmd, n.gone, n.frozen = cmd, make(chan struct{}), false
-	go func(gone chan struct{}) { // ends with the postmaster
-		cmd.Wait() //nolint:errcheck // how a postmaster exits says nothing its log does not
-		close(gone)
-	}(n.gone)
-
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
-	defer cancel()
-	if err := poll.Until(ctx, pollEvery, n.ready); err != nil {
-		return fmt.Errorf("start PostgreSQL %s on %s: %w\n%s", n.Name, n.Addr(), errors.Join(err, n.Kill()), tail(n.Log(), 15))
+	n.proc, n.frozen = p, false
+	if err := poll.Within(ctx, startLimit, pollEvery, n.ready); err != nil {
+		return fmt.Errorf("start PostgreSQL %s on %s: %w\n%s", n.Name, n.Addr(), errors.Join(err, n.Kill()), program.Tail(n.Log(), 15))
 	}
 	return nil
 }
@@ -115,7 +89,7 @@ func (n *Node) ready() (bool, error) {
 		return false, errors.New("the server ended")
 	}
 	lines := n.pidFile()
-	if len(lines) < 8 || lines[0] != strconv.Itoa(n.cmd.Process.Pid) {
+	if len(lines) < 8 || lines[0] != strconv.Itoa(n.proc.PID()) {
 		return false, nil
 	}
 	state := strings.TrimSpace(lines[7])
@@ -136,11 +110,11 @@ func (n *Node) Stop(ctx context.Context, mode Mode) error {
 	if !n.Running() {
 		return nil
 	}
-	if err := errors.Join(n.Thaw(), n.signal(syscall.Signal(mode))); err != nil {
+	if err := errors.Join(n.Thaw(), n.proc.Signal(syscall.Signal(mode))); err != nil {
 		return err
 	}
 	select {
-	case <-n.gone:
+	case <-n.proc.Done():
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("stop %s: %w", n.Name, ctx.Err())
@@ -162,16 +136,12 @@ func (n *Node) Kill() (err error) {
 		return nil
 	}
 	children := try.Get(n.halt())
-	for _, pid := range children {
-		try.To(kill(pid, syscall.SIGKILL))
-	}
-	try.To(n.signal(syscall.SIGKILL))
-	<-n.gone
+	try.To(kill(children, syscall.SIGKILL))
+	try.To(n.proc.Signal(syscall.SIGKILL))
+	<-n.proc.Done()
 	n.frozen = false
 	// While one of them is left a restart would find the shared memory in use.
-	ctx, cancel := context.WithTimeout(context.Background(), signalLimit)
-	defer cancel()
-	return poll.Until(ctx, pollEvery, func() (bool, error) { return !slices.ContainsFunc(children, exists), nil })
+	return poll.Within(context.Background(), signalLimit, pollEvery, func() (bool, error) { return !slices.ContainsFunc(children, exists), nil })
 }
 
 // Freeze stops every process of the server with SIGSTOP. The kernel still completes TCP handshakes for it.
@@ -182,10 +152,7 @@ func (n *Node) Freeze() (err error) {
 	}
 	children := try.Get(n.halt())
 	n.frozen = true
-	for _, pid := range children {
-		try.To(kill(pid, syscall.SIGSTOP))
-	}
-	return nil
+	return kill(children, syscall.SIGSTOP)
 }
 
 // Thaw lets a frozen server go on. One that is not frozen is left alone.
@@ -194,33 +161,19 @@ func (n *Node) Thaw() error {
 		return nil
 	}
 	n.frozen = false
-	for _, pid := range descendants(n.cmd.Process.Pid) {
-		if err := kill(pid, syscall.SIGCONT); err != nil {
-			return err
-		}
-	}
-	return n.signal(syscall.SIGCONT)
+	return kill(n.Processes(), syscall.SIGCONT)
 }
 
 // halt stops the postmaster, so that no child is born any more, and returns its children.
 func (n *Node) halt() ([]int, error) {
-	if err := n.signal(syscall.SIGSTOP); err != nil {
+	if err := n.proc.Signal(syscall.SIGSTOP); err != nil {
 		return nil, err
 	}
-	pid := n.cmd.Process.Pid
-	ctx, cancel := context.WithTimeout(context.Background(), signalLimit)
-	defer cancel()
-	if err := poll.Until(ctx, pollEvery, func() (bool, error) { return stopped(pid) || !n.Running(), nil }); err != nil {
+	pid := n.proc.PID()
+	if err := poll.Within(context.Background(), signalLimit, pollEvery, func() (bool, error) { return stopped(pid) || !n.Running(), nil }); err != nil {
 		return nil, fmt.Errorf("stop process %d of %s: %w", pid, n.Name, err)
 	}
 	return descendants(pid), nil
-}
-
-func (n *Node) signal(sig syscall.Signal) error {
-	if err := n.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("signal %s to %s: %w", sig, n.Name, err)
-	}
-	return nil
 }
 
 // Promote makes a standby the primary and waits until it takes writes. The other nodes keep following whom they followed:
@@ -247,7 +200,7 @@ func (n *Node) Follow(ctx context.Context, primary *Node) (err error) {
 	running := n.Running()
 	if running && n.following != nil && n.major() >= 13 {
 		try.To(n.follow(primary))
-		return n.signal(syscall.SIGHUP)
+		return n.proc.Signal(syscall.SIGHUP)
 	}
 	try.To(n.Stop(ctx, Fast))
 	if err := n.follow(primary); err != nil || !running {
@@ -257,13 +210,7 @@ func (n *Node) Follow(ctx context.Context, primary *Node) (err error) {
 }
 
 // Log is everything the server has logged so far.
-func (n *Node) Log() string {
-	b, err := os.ReadFile(n.LogFile())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err.Error()
-	}
-	return string(b)
-}
+func (n *Node) Log() string { return program.ReadLog(n.LogFile()) }
 
 // LogFile is the path of the server's log. Stop of the cluster removes it.
 func (n *Node) LogFile() string { return filepath.Join(n.c.Dir, n.Name+".log") }

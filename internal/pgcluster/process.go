@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -24,20 +25,17 @@ import (
 // account is the operating system user that servers run as: PostgreSQL refuses to run as root.
 type account struct{ credential *syscall.Credential } // nil: as we are
 
-func serverAccount() (account, error) {
-	as, err := program.ServerAccount()
-	return account{as}, err
-}
-
 // command prepares a program that runs as the account, in a process group of its own (a Ctrl-C at the terminal is ours to
 // handle), without any PG* variable of ours.
 func (a account) command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: a.credential, Setpgid: true}
 	cmd.Dir = "/"
-	cmd.Env = append(program.Environ("PG", "LC_", "LANG"), "LC_ALL=C")
+	cmd.Env = environ()
 	return cmd
 }
+
+func environ() []string { return append(program.Environ("PG", "LC_", "LANG"), "LC_ALL=C") }
 
 func (a account) own(path string) error { return program.Give(path, a.credential) }
 
@@ -48,14 +46,10 @@ const pollEvery = 5 * time.Millisecond
 // find its port free when it comes back.
 const firstPort, ports = 14000, 18000
 
-// ReservePort finds a port of the loopback interface that nobody listens on and that no server of this package, in this
-// process or another, is given until held is closed. The caller closes it.
-func ReservePort() (port int, held io.Closer, err error) { return reservePort() }
-
 // FreeAddr is an address of the loopback interface with such a port that is not kept for anybody, for a program that is
 // started at once and not again.
 func FreeAddr() (addr string, port int, err error) {
-	port, held, err := reservePort()
+	port, held, err := ReservePort()
 	if err != nil {
 		return "", 0, err
 	}
@@ -73,18 +67,12 @@ func (n *Node) Processes() []int {
 
 // Alive returns those of the processes that have not ended.
 func Alive(pids []int) []int {
-	var alive []int
-	for _, pid := range pids {
-		if exists(pid) {
-			alive = append(alive, pid)
-		}
-	}
-	return alive
+	return slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return !exists(pid) })
 }
 
-// reservePort finds a port nobody listens on and keeps it from other users of this package, in this process or another,
+// ReservePort finds a port nobody listens on and keeps it from other users of this package, in this process or another,
 // until held is closed: each port is one byte of a shared file, and the reservation is a lock on that byte.
-func reservePort() (port int, held *os.File, err error) {
+func ReservePort() (port int, held *os.File, err error) {
 	defer try.Catch(&err)
 	cache := try.Get(cacheDir())
 	try.To(os.MkdirAll(cache, 0o755))
@@ -171,10 +159,12 @@ func startSentinel(dir string) (end func() error, err error) {
 	return func() error { return errors.Join(in.Close(), cmd.Wait()) }, nil
 }
 
-// kill sends a signal to a process that may have ended.
-func kill(pid int, sig syscall.Signal) error {
-	if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return fmt.Errorf("signal %s to process %d: %w", sig, pid, err)
+// kill sends a signal to processes that may have ended.
+func kill(pids []int, sig syscall.Signal) error {
+	for _, pid := range pids {
+		if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return fmt.Errorf("signal %s to process %d: %w", sig, pid, err)
+		}
 	}
 	return nil
 }

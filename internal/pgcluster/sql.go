@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -24,7 +25,12 @@ func (n *Node) URL(user, password, database string) string {
 
 // Exec runs statements on the server as Superuser in the database postgres, each on its own.
 func (n *Node) Exec(ctx context.Context, sql ...string) error {
-	conn, err := n.Connect(ctx, "postgres")
+	return n.ExecIn(ctx, "postgres", sql...)
+}
+
+// ExecIn is Exec in another database.
+func (n *Node) ExecIn(ctx context.Context, database string, sql ...string) error {
+	conn, err := n.Connect(ctx, database)
 	if err != nil {
 		return err
 	}
@@ -59,4 +65,42 @@ func (n *Node) Connect(ctx context.Context, database string) (*pgx.Conn, error) 
 		return nil, fmt.Errorf("connect to %s: %w", n.Name, err)
 	}
 	return conn, nil
+}
+
+// Session is a connection that opens at its first use, and again after it has ended. It is for one goroutine.
+type Session struct {
+	URL  string
+	conn *pgx.Conn
+}
+
+// Conn returns the open connection, or blocks on a new one until ctx ends.
+func (s *Session) Conn(ctx context.Context) (_ *pgx.Conn, err error) {
+	if s.conn == nil || s.conn.IsClosed() {
+		s.conn, err = pgx.Connect(ctx, s.URL)
+	}
+	return s.conn, err
+}
+
+// QueryRow scans the only row of a query. Any error ends the connection.
+func (s *Session) QueryRow(ctx context.Context, sql string, into ...any) error {
+	conn, err := s.Conn(ctx)
+	if err == nil {
+		err = conn.QueryRow(ctx, sql).Scan(into...)
+	}
+	if err != nil {
+		s.Close()
+	}
+	return err
+}
+
+// Close ends the connection, if there is one.
+func (s *Session) Close() { HangUp(s.conn) }
+
+// HangUp closes a connection, which may be nil, within a moment even if its server is gone.
+func HangUp(conn *pgx.Conn) {
+	if conn != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+		defer cancel()
+		conn.Close(ctx)
+	}
 }

@@ -1,7 +1,6 @@
 package pgcluster
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -18,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/internal/poll"
+	"fencepost/internal/program"
 	"fencepost/internal/try"
 )
 
@@ -106,21 +106,14 @@ func template(ctx context.Context, binDir string, as account) (string, error) {
 		}
 		cmd := as.command(ctx, filepath.Join(binDir, "initdb"), "-D", filepath.Join(tmp, "data"), "-U", Superuser,
 			"-A", "trust", "-E", "UTF8", "--locale=C", "-N")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("initdb of version %s: %w\n%s", fields[2], err, bytes.TrimSpace(out))
-		}
-		return nil
+		return program.Run(cmd)
 	})
 	return filepath.Join(dir, "data"), err
 }
 
 // clone copies a data directory whose server is stopped.
 func clone(ctx context.Context, from, to string, as account) error {
-	out, err := as.command(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", from, to).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("copy data directory: %w: %s", err, bytes.TrimSpace(out))
-	}
-	return nil
+	return program.Run(as.command(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", from, to))
 }
 
 // Where a WAL segment's first page keeps the system identifier: behind XLogPageHeaderData, in XLogLongPageHeaderData

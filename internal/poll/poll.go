@@ -1,8 +1,9 @@
-// Package poll waits for what nobody tells of, by asking again and again, and for times.
+// Package poll waits for times, and for conditions that it checks repeatedly.
 package poll
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -21,6 +22,13 @@ func Until(ctx context.Context, every time.Duration, so func() (bool, error)) er
 		case <-t.C:
 		}
 	}
+}
+
+// Within is Until with a time limit.
+func Within(ctx context.Context, limit, every time.Duration, so func() (bool, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return Until(ctx, every, so)
 }
 
 // At waits for a time. It reports false if over is closed before.
@@ -53,4 +61,16 @@ func Each(ctx context.Context, every time.Duration, do func()) {
 		}
 		return ctx.Err() != nil, nil
 	})
+}
+
+// Start calls do on a goroutine of its own, first after a delay and then every so often. Stop ends do's context and waits for it.
+func Start(delay, every time.Duration, do func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if For(ctx, delay) == nil {
+			Each(ctx, every, func() { do(ctx) })
+		}
+	})
+	return func() { cancel(); running.Wait() }
 }

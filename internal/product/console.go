@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -57,13 +55,8 @@ func (c *Console) Run(ctx context.Context, command string) ([]Row, error) {
 // connect takes nothing from the environment.
 func (c *Console) connect(ctx context.Context) (err error) {
 	defer try.Catch(&err)
-	cfg := try.Get(pgconn.ParseConfig("host=localhost port=5432 user=x dbname=fencepost password=x sslmode=disable"))
-	host, text, err := net.SplitHostPort(c.Addr)
-	if err != nil {
-		return err
-	}
-	port := try.Get(strconv.ParseUint(text, 10, 16))
-	cfg.Host, cfg.Port, cfg.User, cfg.Password = host, uint16(port), c.User, c.Password
+	cfg := try.Get(pgconn.ParseConfig("postgres://x:x@" + c.Addr + "/fencepost?sslmode=disable"))
+	cfg.User, cfg.Password = c.User, c.Password
 	cfg.RuntimeParams, cfg.Fallbacks = map[string]string{}, nil
 	c.conn, err = pgconn.ConnectConfig(ctx, cfg)
 	return err

@@ -1,12 +1,12 @@
 package product
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,40 +46,28 @@ func (f *Fencepost) Metrics(ctx context.Context) (Metrics, error) {
 // ParseMetrics reads Prometheus' text format.
 func ParseMetrics(text string) (Metrics, error) {
 	m := Metrics{}
-	s := bufio.NewScanner(strings.NewReader(text))
-	for s.Scan() {
-		line := s.Text()
+	for line := range strings.SplitSeq(text, "\n") {
 		if line == "" || line[0] == '#' {
 			continue
 		}
 		i := strings.LastIndexByte(line, ' ')
-		if i < 0 {
-			return nil, fmt.Errorf("not a metric: %q", line)
-		}
 		v, err := strconv.ParseFloat(line[i+1:], 64)
-		if err != nil {
-			return nil, fmt.Errorf("metric %q: %w", line, err)
+		if i < 0 || err != nil {
+			return nil, fmt.Errorf("not a metric: %q", line)
 		}
 		m[line[:i]] = v
 	}
-	return m, s.Err()
+	return m, nil
 }
 
 // Sum adds up a metric over its labels; with pairs like database="tx" only those that have them all.
 func (m Metrics) Sum(name string, pairs ...string) float64 {
 	total := 0.0
-next:
 	for k, v := range m {
 		base, labels, _ := strings.Cut(k, "{")
-		if base != name {
-			continue
+		if base == name && containsAll(labels, pairs) {
+			total += v
 		}
-		for _, p := range pairs {
-			if !strings.Contains(labels, p) {
-				continue next
-			}
-		}
-		total += v
 	}
 	return total
 }
@@ -110,4 +98,8 @@ func (m Metrics) Has(name string) bool {
 func Descriptors(pid int) (int, error) {
 	all, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	return len(all), err
+}
+
+func containsAll(text string, parts []string) bool {
+	return !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(text, p) })
 }

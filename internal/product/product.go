@@ -10,6 +10,7 @@
 package product
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,11 +19,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/program"
 )
 
@@ -51,8 +52,7 @@ type Fencepost struct {
 	config Config
 	proc   atomic.Pointer[program.Process] // the present run, nil before the first
 
-	mu        sync.Mutex // guards tolerated
-	tolerated []string
+	tolerated figures.List[[]string]
 }
 
 // How long a start may take, and an end until a second signal overtakes a drain.
@@ -63,9 +63,7 @@ const (
 
 // Lay writes the settings.
 func Lay(c Config) (*Fencepost, error) {
-	if c.Name == "" {
-		c.Name = "fencepost"
-	}
+	c.Name = cmp.Or(c.Name, "fencepost")
 	if c.Args == nil {
 		c.Args = []string{"serve", "-c"}
 	}
@@ -168,32 +166,19 @@ func (f *Fencepost) End() error {
 func (f *Fencepost) LogFile() string { return filepath.Join(f.config.Dir, "log") }
 
 // Log is what all its runs have printed.
-func (f *Fencepost) Log() string {
-	b, err := os.ReadFile(f.LogFile())
-	if err != nil {
-		return err.Error()
-	}
-	return string(b)
-}
+func (f *Fencepost) Log() string { return program.ReadLog(f.LogFile()) }
 
 // LogEnd is the end of the log, for the report of a failure.
 func (f *Fencepost) LogEnd() string {
-	lines := strings.SplitAfter(f.Log(), "\n")
-	return fmt.Sprintf("end of the log of %s:\n%s", f.Name, strings.Join(lines[max(0, len(lines)-40):], ""))
+	return fmt.Sprintf("end of the log of %s:\n%s\n", f.Name, program.Tail(f.Log(), 40))
 }
 
 // Tolerate says that error lines with one of these texts in the log are what the run brings about.
-func (f *Fencepost) Tolerate(text ...string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.tolerated = append(f.tolerated, text...)
-}
+func (f *Fencepost) Tolerate(text ...string) { f.tolerated.Add(text) }
 
 // Errors are the lines of the log at level error and above, and those that are no line of a log, but for the tolerated ones.
 func (f *Fencepost) Errors() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return Errors(f.Name, f.Log(), f.tolerated...)
+	return Errors(f.Name, f.Log(), slices.Concat(f.tolerated.All()...)...)
 }
 
 // Errors are those of a log.
@@ -229,24 +214,17 @@ func starved(line, later string) bool {
 
 // Line is one line of a log.
 type Line struct {
-	At      time.Time
-	Level   string
-	Message string
-	Text    string // the whole line
+	At   time.Time `json:"time"`
+	Text string    `json:"-"` // the whole line
 }
 
 // Lines are those of the log since a time that contain all of the parts.
 func (f *Fencepost) Lines(since time.Time, parts ...string) []Line {
 	var found []Line
 	for text := range strings.Lines(f.Log()) {
-		var l struct {
-			Time    time.Time
-			Level   string
-			Message string
-		}
-		lacks := func(p string) bool { return !strings.Contains(text, p) }
-		if !slices.ContainsFunc(parts, lacks) && json.Unmarshal([]byte(text), &l) == nil && !l.Time.Before(since) {
-			found = append(found, Line{l.Time, l.Level, l.Message, strings.TrimSpace(text)})
+		l := Line{Text: strings.TrimSpace(text)}
+		if containsAll(text, parts) && json.Unmarshal([]byte(text), &l) == nil && !l.At.Before(since) {
+			found = append(found, l)
 		}
 	}
 	return found

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"strconv"
 
 	"github.com/BurntSushi/toml"
 
@@ -68,24 +67,14 @@ func (s Settings) Text() string {
 
 // place puts ports into settings that name none, and returns where clients and HTTP are served, "" for no HTTP.
 func (s Settings) place() (addr, http string, err error) {
-	own := maps.Clone(s["fencepost"])
-	if own == nil {
-		own = Section{}
-	}
+	own := Section{"listen_addr": "127.0.0.1", "unix_socket_dir": ""}
+	maps.Copy(own, s["fencepost"])
 	s["fencepost"] = own
-	def := func(key string, value func() (any, error)) {
-		if _, given := own[key]; !given && err == nil {
-			own[key], err = value()
-		}
+	if own["listen_port"] == nil {
+		_, own["listen_port"], err = pgcluster.FreeAddr()
 	}
-	text := func(v string) func() (any, error) { return func() (any, error) { return v, nil } }
-	def("listen_addr", text("127.0.0.1"))
-	def("unix_socket_dir", text(""))
-	def("listen_port", func() (any, error) { _, port, err := pgcluster.FreeAddr(); return port, err })
-	def("admin_http", func() (any, error) { addr, _, err := pgcluster.FreeAddr(); return addr, err })
-	if err != nil {
-		return "", "", err
+	if own["admin_http"] == nil && err == nil {
+		own["admin_http"], _, err = pgcluster.FreeAddr()
 	}
-	port, err := strconv.Atoi(fmt.Sprint(own["listen_port"]))
-	return net.JoinHostPort(fmt.Sprint(own["listen_addr"]), strconv.Itoa(port)), fmt.Sprint(own["admin_http"]), err
+	return net.JoinHostPort(fmt.Sprint(own["listen_addr"]), fmt.Sprint(own["listen_port"])), fmt.Sprint(own["admin_http"]), err
 }

@@ -10,8 +10,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"slices"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -25,6 +24,8 @@ type Command struct {
 	Log  string              // file that what it prints is appended to
 	Line func(string)        // takes each line it prints, instead of Log; nil: the file does
 	As   *syscall.Credential // the account it runs as; nil: ours
+
+	Outlives bool // it keeps running when we are killed: the caller has another way to end it
 }
 
 // Process is a program that was started. Stop or Kill ends it. All methods may be called from any goroutine.
@@ -33,34 +34,18 @@ type Process struct {
 	cmd       *exec.Cmd
 	done      chan struct{} // closed once the process has been waited for, and its lines read
 	err       error         // of Wait, once done is closed
-	tail      tail          // of the lines
-}
-
-// tail is the end of what was printed.
-type tail struct {
-	mu   sync.Mutex // guards text
-	text []byte
-}
-
-func (t *tail) add(line string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.text = append(append(t.text, line...), '\n')
-	t.text = t.text[max(0, len(t.text)-tailBytes):]
-}
-
-func (t *tail) get() ([]byte, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Clone(t.text), nil
+	tail      atomic.Value  // string: the end of the lines
 }
 
 // Start starts a program.
-func Start(c Command) (*Process, error) {
+func Start(c Command) (_ *Process, err error) {
+	var log, lines *os.File
 	if c.Line != nil {
 		c.Log = ""
+		lines, log, err = os.Pipe()
+	} else {
+		log, err = os.OpenFile(c.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	}
-	log, lines, err := c.output()
 	if err != nil {
 		return nil, err
 	}
@@ -68,6 +53,9 @@ func Start(c Command) (*Process, error) {
 	p := &Process{name: c.Name, log: c.Log, cmd: exec.Command(c.Argv[0], c.Argv[1:]...), done: make(chan struct{})}
 	p.cmd.Env, p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = c.Env, c.Dir, log, log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, Credential: c.As}
+	if c.Outlives {
+		p.cmd.SysProcAttr.Pdeathsig = 0
+	}
 	if err := p.cmd.Start(); err != nil {
 		lines.Close() //nolint:errcheck // nil, or nobody writes
 		return nil, fmt.Errorf("start %s: %w", c.Name, err)
@@ -80,16 +68,6 @@ func Start(c Command) (*Process, error) {
 	return p, nil
 }
 
-// output is where the process prints to and, if its lines are taken, where they are read.
-func (c *Command) output() (to, lines *os.File, err error) {
-	if c.Line != nil {
-		lines, to, err = os.Pipe()
-		return to, lines, err
-	}
-	to, err = os.OpenFile(c.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	return to, nil, err
-}
-
 // read passes lines on until all who may print have ended.
 func (p *Process) read(lines *os.File, take func(string)) {
 	if lines == nil {
@@ -98,8 +76,9 @@ func (p *Process) read(lines *os.File, take func(string)) {
 	defer lines.Close()
 	s := bufio.NewScanner(lines)
 	s.Buffer(nil, 4<<20)
-	for s.Scan() {
-		p.tail.add(s.Text())
+	for tail := ""; s.Scan(); {
+		tail = tail[max(0, len(tail)-tailBytes):] + s.Text() + "\n"
+		p.tail.Store(tail)
 		take(s.Text())
 	}
 	io.Copy(io.Discard, lines) //nolint:errcheck // what is no line any more
@@ -141,13 +120,9 @@ const tailBytes = 2000
 
 // Failed describes why the process is not what it should be, with the end of its output.
 func (p *Process) Failed(why error) error {
-	read := p.tail.get
+	b, _ := p.tail.Load().(string)
 	if p.log != "" {
-		read = func() ([]byte, error) { return os.ReadFile(p.log) }
-	}
-	b, err := read()
-	if err != nil {
-		b = []byte(err.Error())
+		b = ReadLog(p.log)
 	}
 	return fmt.Errorf("%s: %w; its output ends with:\n%s", p.name, why, b[max(0, len(b)-tailBytes):])
 }
@@ -169,12 +144,10 @@ func (p *Process) Stop(sig syscall.Signal, grace time.Duration) error {
 	if err := p.Signal(sig); err != nil {
 		return errors.Join(err, p.Kill())
 	}
-	late := time.NewTimer(grace)
-	defer late.Stop()
 	select {
 	case <-p.done:
 		return p.err
-	case <-late.C:
+	case <-time.After(grace):
 		return errors.Join(fmt.Errorf("%s did not end within %v of %s", p.name, grace, sig), p.Kill())
 	}
 }
@@ -196,8 +169,6 @@ func (p *Process) Kill() error {
 func (p *Process) Await(ctx context.Context, limit time.Duration, ready func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
 	end, _ := ctx.Deadline() // ctx says so a moment later than the dialer that has the same deadline
 	var last error           // the error of the last try that the end did not cut short
 	for {
@@ -213,7 +184,7 @@ func (p *Process) Await(ctx context.Context, limit time.Duration, ready func(con
 			return p.Alive()
 		case <-ctx.Done():
 			return p.Failed(fmt.Errorf("not ready: %w", last))
-		case <-tick.C:
+		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
@@ -228,4 +199,13 @@ func (p *Process) Listening(ctx context.Context, limit time.Duration, addr strin
 		}
 		return c.Close()
 	})
+}
+
+// ReadLog returns the text of a log file, or why it cannot be read.
+func ReadLog(file string) string {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return err.Error()
+	}
+	return string(b)
 }

@@ -12,11 +12,13 @@
 package program
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/user"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +35,29 @@ func Build(ctx context.Context, to, pkg string, args ...string) error {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
 	return os.Chmod(to, 0o755)
+}
+
+// Binary returns given or, if that is "", builds a command of this module into dir.
+func Binary(ctx context.Context, given, dir, pkg string, args ...string) (string, error) {
+	if given != "" {
+		return given, nil
+	}
+	to := filepath.Join(dir, filepath.Base(pkg))
+	return to, Build(ctx, to, pkg, args...)
+}
+
+// Run runs a command to its end. The error has the command line and the output.
+func Run(cmd *exec.Cmd) error {
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", cmd, err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// Tail is the last lines of a program's output.
+func Tail(output string, lines int) string {
+	all := strings.Split(strings.TrimSpace(output), "\n")
+	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
 
 // Version is the first line that a program prints when it is asked for its version, or why there is none.

@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"fencepost/internal/poll"
 )
 
 // Late is how much later than sent bytes arrive: each piece by Min to Max, none before the one sent before it. The zero
@@ -58,10 +60,7 @@ const (
 // At makes a relay at addr (host:port) for the server at server (host:port), which need not be there yet. Close ends it.
 func At(addr, server string) *Relay {
 	r := newRelay(addr, server)
-	r.down = true
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.seek()
+	r.Down()
 	return r
 }
 
@@ -225,9 +224,7 @@ func (r *Relay) listen() error {
 func (r *Relay) accept(after *filling) {
 	ln, done := r.ln, make(chan struct{})
 	r.accepted = done
-	r.running.Add(1)
-	go func() {
-		defer r.running.Done()
+	r.running.Go(func() {
 		defer close(done)
 		for {
 			c, err := ln.AcceptTCP()
@@ -235,17 +232,13 @@ func (r *Relay) accept(after *filling) {
 			case err == nil && after.has(c):
 				c.Close()
 			case err == nil:
-				r.running.Add(1)
-				go func() { // ends with the connection
-					defer r.running.Done()
-					r.serve(c)
-				}()
+				r.running.Go(func() { r.serve(c) }) // ends with the connection
 			case errors.Is(err, syscall.ECONNABORTED): // the client was faster
 			default:
 				return
 			}
 		}
-	}()
+	})
 }
 
 // seekPause is how often a dead server is looked for.
@@ -258,19 +251,13 @@ func (r *Relay) seek() {
 		return
 	}
 	r.seeking = true
-	r.running.Add(1)
-	go func() {
-		defer r.running.Done()
-		t := time.NewTicker(seekPause)
-		defer t.Stop()
+	r.running.Go(func() {
 		for !r.found() {
-			select {
-			case <-r.gone:
+			if !poll.At(time.Now().Add(seekPause), r.gone) {
 				return
-			case <-t.C:
 			}
 		}
-	}()
+	})
 }
 
 // found listens if the server does. It reports whether there is nothing to be waited for any more.

@@ -41,13 +41,10 @@ func (s *session) run(server *net.TCPConn, head []byte, toServer, toClient Way) 
 	if !s.reaches(server) {
 		return
 	}
-	back := make(chan struct{})
-	go func() { // ends with the connections
-		defer close(back)
-		(&flow{session: s, from: server, to: s.client, Way: toClient}).run(nil)
-	}()
+	var back sync.WaitGroup
+	back.Go(func() { (&flow{session: s, from: server, to: s.client, Way: toClient}).run(nil) }) // ends with the connections
 	(&flow{session: s, from: s.client, to: server, Way: toServer}).run(head)
-	<-back
+	back.Wait()
 }
 
 // reaches notes the server's connection, so that abort finds it; false if that came first.

@@ -13,14 +13,15 @@ package main
 import (
 	"flag"
 	"fmt"
+	"log"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/program"
 	"fencepost/internal/try"
 )
@@ -81,16 +82,13 @@ func main() {
 	rounds := flag.Int("rounds", 5000, "starts in each setting")
 	jobs := flag.Int("jobs", 2, "starts at a time")
 	flag.Parse()
-	if err := os.MkdirAll(r.out, 0o755); err != nil {
-		fail(err)
-	}
 	var w sync.WaitGroup
 	for job := range *jobs {
 		w.Go(func() {
 			for round := job; round < *rounds; round += *jobs {
 				for i := range settings {
 					if err := r.start(job, i); err != nil {
-						fail(err)
+						log.Fatalln("starts:", err)
 					}
 				}
 				if round%100 < *jobs {
@@ -106,11 +104,6 @@ func main() {
 			os.Exit(1)
 		}
 	}
-}
-
-func fail(err error) {
-	fmt.Fprintln(os.Stderr, "starts:", err)
-	os.Exit(1)
 }
 
 func (r *run) report() {
@@ -142,9 +135,9 @@ func (r *run) start(job, i int) (err error) {
 	late, still := r.watch(p, o, began, s)
 	took := time.Since(began)
 	if err := p.Stop(syscall.SIGQUIT, time.Minute); still || err != nil {
-		name := filepath.Join(r.out, fmt.Sprintf("%d.txt", p.PID()))
-		fmt.Printf("%s: %v; what it printed is in %s\n", s.name, err, name)
-		try.To(os.WriteFile(name, []byte(strings.Join(o.lines, "\n")), 0o644))
+		name := fmt.Sprintf("%d.txt", p.PID())
+		fmt.Printf("%s: %v; what it printed is in %s\n", s.name, err, filepath.Join(r.out, name))
+		try.To(figures.Save(r.out, name, []byte(strings.Join(o.lines, "\n"))))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -190,13 +183,10 @@ func threads(pid int) string {
 	for _, t := range tasks {
 		stat, _ := os.ReadFile(t + "/schedstat")
 		wchan, _ := os.ReadFile(t + "/wchan")
-		f := strings.Fields(string(stat))
-		if len(f) < 2 {
-			continue // it has ended
+		var ran, waited int64
+		if _, err := fmt.Sscan(string(stat), &ran, &waited); err == nil { // else it has ended
+			all = append(all, fmt.Sprintf("ran %d waited %d ms %s", ran/1e6, waited/1e6, wchan))
 		}
-		ran, _ := strconv.ParseInt(f[0], 10, 64)
-		waited, _ := strconv.ParseInt(f[1], 10, 64)
-		all = append(all, fmt.Sprintf("ran %d waited %d ms %s", ran/1e6, waited/1e6, wchan))
 	}
 	return strings.Join(all, "; ")
 }

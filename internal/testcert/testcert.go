@@ -50,9 +50,7 @@ type Pair struct{ Cert, Key string }
 // New makes an authority whose files are in the owner's folder.
 func New(t Owner) *Authority {
 	a := &Authority{t: t, dir: t.TempDir(), Pool: x509.NewCertPool()}
-	if err := os.Chmod(a.dir, 0o755); err != nil { // a server runs as another user
-		t.Fatal(err)
-	}
+	a.must(os.Chmod(a.dir, 0o755)) // a server runs as another user
 	about := &x509.Certificate{Subject: pkix.Name{CommonName: "test authority"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
 	pair := a.issue("ca", about)
 	a.CA = pair.Cert
@@ -76,28 +74,20 @@ func (a *Authority) Revoke(next time.Time, pairs ...Pair) string {
 	list := &x509.RevocationList{Number: big.NewInt(time.Now().UnixNano()), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: next}
 	for _, p := range pairs {
 		text, err := os.ReadFile(p.Cert)
-		if err != nil {
-			a.t.Fatal(err)
-		}
+		a.must(err)
 		block, _ := pem.Decode(text)
 		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			a.t.Fatal(err)
-		}
+		a.must(err)
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: time.Now()})
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, a.cert, a.key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	a.must(err)
 	return a.write("ca.crl", "X509 CRL", der, 0o644)
 }
 
 func (a *Authority) issue(name string, about *x509.Certificate) Pair {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	a.must(err)
 	about.SerialNumber = big.NewInt(time.Now().UnixNano())
 	if about.NotAfter.IsZero() {
 		about.NotBefore, about.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
@@ -107,26 +97,25 @@ func (a *Authority) issue(name string, about *x509.Certificate) Pair {
 		parent, signer = about, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, about, parent, &key.PublicKey, signer)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	a.must(err)
 	if a.cert == nil {
-		if a.cert, err = x509.ParseCertificate(der); err != nil {
-			a.t.Fatal(err)
-		}
+		a.cert, err = x509.ParseCertificate(der)
+		a.must(err)
 		a.key = key
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	a.must(err)
 	return Pair{Cert: a.write(name+".crt", "CERTIFICATE", der, 0o644), Key: a.write(name+".key", "PRIVATE KEY", private, 0o600)}
 }
 
 func (a *Authority) write(name, kind string, der []byte, mode os.FileMode) string {
 	path := filepath.Join(a.dir, name)
-	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode); err != nil {
+	a.must(os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode))
+	return path
+}
+
+func (a *Authority) must(err error) {
+	if err != nil {
 		a.t.Fatal(err)
 	}
-	return path
 }

@@ -1,10 +1,11 @@
 package cancelrace
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // Options say what a run does. DefaultOptions has what is left zero here.
@@ -40,24 +41,19 @@ func DefaultOptions() Options {
 }
 
 func (o *Options) check() error {
-	var errs []error
-	require := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	require(len(o.Pools) > 0 && len(o.Delays) > 0, "no cells: name pools and delays")
+	var bad figures.Problems
+	bad.Unless(len(o.Pools) > 0 && len(o.Delays) > 0, "no cells: name pools and delays")
 	for _, n := range o.Pools {
-		require(n >= 1 && n <= 50, "pool %d: from 1 to 50", n)
+		bad.Unless(n >= 1 && n <= 50, "pool %d: from 1 to 50", n)
 	}
 	for _, d := range o.Delays {
-		require(d >= 0 && d <= time.Second, "delay %v: from 0 to 1s", d)
+		bad.Unless(d >= 0 && d <= time.Second, "delay %v: from 0 to 1s", d)
 	}
-	require(o.PerCell >= 1 && o.Total >= 0, "per cell %d, total %d: at least 1 and 0", o.PerCell, o.Total)
-	require(o.CellLimit > 0 && o.Progress > 0, "cell limit %v, progress %v: above 0", o.CellLimit, o.Progress)
-	require(o.Victims >= 1 && o.Cancellers >= 1 && o.Victims+o.Cancellers <= 500, "from 1 victim and 1 canceller to 500 together")
-	require(o.Loops >= 1 && o.Loops <= 64, "loops %d: from 1 to 64", o.Loops)
-	return errors.Join(errs...)
+	bad.Unless(o.PerCell >= 1 && o.Total >= 0, "per cell %d, total %d: at least 1 and 0", o.PerCell, o.Total)
+	bad.Unless(o.CellLimit > 0 && o.Progress > 0, "cell limit %v, progress %v: above 0", o.CellLimit, o.Progress)
+	bad.Unless(o.Victims >= 1 && o.Cancellers >= 1 && o.Victims+o.Cancellers <= 500, "from 1 victim and 1 canceller to 500 together")
+	bad.Unless(o.Loops >= 1 && o.Loops <= 64, "loops %d: from 1 to 64", o.Loops)
+	return bad.Err()
 }
 
 // setting is what one cell does.

@@ -9,13 +9,12 @@
 package matrix
 
 import (
-	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/pgcluster"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
@@ -78,27 +77,22 @@ func DefaultOptions() Options {
 }
 
 func (o *Options) check() error {
-	var errs []error
-	require := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	require(len(o.Events) > 0 && len(o.Arms) > 0, "nothing to do: name events and arms")
+	var bad figures.Problems
+	bad.Unless(len(o.Events) > 0 && len(o.Arms) > 0, "nothing to do: name events and arms")
 	for _, e := range o.Events {
-		require(slices.Contains(Events(), e), "no event is called %q: there are %s", e, strings.Join(Events(), ", "))
+		bad.Unless(slices.Contains(Events(), e), "no event is called %q: there are %s", e, strings.Join(Events(), ", "))
 	}
 	for _, a := range o.Arms {
-		require(slices.Contains(arm.Names, a), "no arm is called %q: there are %s", a, strings.Join(arm.Names, ", "))
-		require(!o.TLS || a == arm.Fencepost || a == arm.Control, "arm %s is not set up for TLS", a)
+		bad.Unless(slices.Contains(arm.Names, a), "no arm is called %q: there are %s", a, strings.Join(arm.Names, ", "))
+		bad.Unless(!o.TLS || a == arm.Fencepost || a == arm.Control, "arm %s is not set up for TLS", a)
 	}
-	require(o.PostgreSQL == "" || slices.Contains(pgcluster.Versions(), o.PostgreSQL), "PostgreSQL %q: one of %v", o.PostgreSQL, pgcluster.Versions())
-	require(o.Mode == Transaction || o.Mode == Session, "mode %q: %s or %s", o.Mode, Transaction, Session)
-	require(o.PerEvent >= 1 && o.Others >= 0, "per event %d, for others %d: at least 1 and 0", o.PerEvent, o.Others)
-	require(o.Clients >= 1 && o.Clients <= 200, "clients %d: from 1 to 200", o.Clients)
-	require(o.Pool >= 1 && o.Pool <= 200, "pool %d: from 1 to 200", o.Pool)
-	require(o.Think > 0 && o.Backoff > 0 && o.Limit > 0 && o.Progress > 0 && o.Before >= 0 && o.After >= 0, "times: above 0")
-	return errors.Join(errs...)
+	bad.Unless(o.PostgreSQL == "" || slices.Contains(pgcluster.Versions(), o.PostgreSQL), "PostgreSQL %q: one of %v", o.PostgreSQL, pgcluster.Versions())
+	bad.Unless(o.Mode == Transaction || o.Mode == Session, "mode %q: %s or %s", o.Mode, Transaction, Session)
+	bad.Unless(o.PerEvent >= 1 && o.Others >= 0, "per event %d, for others %d: at least 1 and 0", o.PerEvent, o.Others)
+	bad.Unless(o.Clients >= 1 && o.Clients <= 200, "clients %d: from 1 to 200", o.Clients)
+	bad.Unless(o.Pool >= 1 && o.Pool <= 200, "pool %d: from 1 to 200", o.Pool)
+	bad.Unless(o.Think > 0 && o.Backoff > 0 && o.Limit > 0 && o.Progress > 0 && o.Before >= 0 && o.After >= 0, "times: above 0")
+	return bad.Err()
 }
 
 // repeats is how often an event happens to an arm.
