@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // slowWriter lets nothing through until it is opened.
@@ -61,5 +64,37 @@ func TestLogQueueWritesEverythingBeforeClose(t *testing.T) {
 	q.Close()
 	if n := strings.Count(buf.String(), "\n"); n != 4000 {
 		t.Errorf("%d lines, want 4000", n)
+	}
+}
+
+// disk takes its time for each write.
+type disk struct {
+	takes time.Duration
+	bytes atomic.Int64
+}
+
+func (d *disk) Write(b []byte) (int, error) {
+	<-time.After(d.takes)
+	d.bytes.Add(int64(len(b)))
+	return len(b), nil
+}
+
+// Of 1,000 lines in 100 s, a sound disk has each when Write returns. A slow one costs a hundredth of the time, a stalled one a single wait.
+func TestPromptLogQueue(t *testing.T) {
+	for takes, most := range map[time.Duration]time.Duration{time.Microsecond: time.Millisecond, 40 * time.Millisecond: 1100 * time.Millisecond, time.Hour: logWait} {
+		synctest.Test(t, func(t *testing.T) {
+			d, began := &disk{takes: takes}, time.Now()
+			q := NewPromptLogQueue(d)
+			defer q.Close()
+			for i := range int64(1000) {
+				if fmt.Fprintln(q); takes == time.Microsecond && d.bytes.Load() <= i {
+					t.Fatalf("line %d is not written", i)
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			if waited := time.Since(began) - 100*time.Second; waited > most {
+				t.Errorf("writes of %s: waited %s", takes, waited)
+			}
+		})
 	}
 }

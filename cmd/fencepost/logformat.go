@@ -141,6 +141,8 @@ func connectFailure(text string) string {
 	switch {
 	case strings.Contains(text, "hostname resolving error"):
 		kind = "server DNS lookup failed"
+	case strings.Contains(text, "x509: "):
+		kind = "certificate verify failed"
 	case strings.Contains(text, "timeout"), strings.Contains(text, "deadline exceeded"):
 		kind = "connect timeout"
 	}
