@@ -5,21 +5,30 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"crypto/tls"
+	"hash/maphash"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"fencepost/tlsconf"
 )
 
 // guard asks for what the settings demand. Probes of health have no credentials, and learn nothing worth keeping from them.
 func (s *Server) guard(next http.Handler) http.Handler {
+	tries := &attempts{seed: maphash.MakeSeed()}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		switch status := s.access(r); {
-		case status == http.StatusOK, r.URL.Path == "/healthz", r.URL.Path == "/readyz":
+		case r.URL.Path == "/healthz", r.URL.Path == "/readyz":
+			next.ServeHTTP(w, r)
+		case !tries.allow(r, status == http.StatusUnauthorized):
+			w.Header().Set("Retry-After", "1")
+			plain(w, http.StatusTooManyRequests, "Too many wrong passwords came from this address.\n")
+		case status == http.StatusOK:
 			next.ServeHTTP(w, r)
 		case status == http.StatusUnauthorized:
 			w.Header().Set("WWW-Authenticate", `Basic realm="Fencepost", charset="UTF-8"`)
@@ -28,6 +37,23 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			plain(w, status, "Use https://, with the password or client certificate that the settings ask for.\n")
 		}
 	})
+}
+
+// attempts counts wrong passwords by address, for IPv6 by network. Addresses share a fixed number of quotas, which bounds the memory.
+type attempts struct {
+	seed  maphash.Seed
+	wrong [1024]quota
+}
+
+// allow reports whether a request may learn if its password is right. A spent quota refuses the right one too, or guessing would go on.
+func (a *attempts) allow(r *http.Request, wrong bool) bool {
+	if _, _, given := r.BasicAuth(); !given {
+		return true
+	}
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // net/http wrote it
+	addr := from.Addr().Unmap()
+	network, _ := addr.Prefix(min(addr.BitLen(), 64)) // the length fits
+	return a.wrong[maphash.Comparable(a.seed, network)%uint64(len(a.wrong))].hasRoom(wrongPerSecond, time.Second, wrong)
 }
 
 // access is the status that a request deserves under the present settings.

@@ -39,15 +39,21 @@ type quota struct {
 	used  int
 }
 
-func (q *quota) take(most int, window time.Duration) bool {
+func (q *quota) take(most int, window time.Duration) bool { return q.hasRoom(most, window, true) }
+
+// hasRoom reports whether one more event fits, and counts it if take is set.
+func (q *quota) hasRoom(most int, window time.Duration, take bool) bool {
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if now.Sub(q.began) >= window {
 		q.began, q.used = now, 0
 	}
-	q.used++
-	return q.used <= most
+	fits := q.used < most
+	if fits && take {
+		q.used++
+	}
+	return fits
 }
 
 // authorized compares digests, which have one length. A shard without a webhook looks like a wrong secret.

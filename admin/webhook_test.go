@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -33,5 +34,33 @@ func TestWebhookQuotas(t *testing.T) {
 		if got[http.StatusUnauthorized] != 10 || got[http.StatusBadRequest] != 100 || got[http.StatusTooManyRequests] != 690 {
 			t.Errorf("statuses %v", got)
 		}
+	})
+}
+
+// Five wrong passwords shut their network out for a second. Other networks and the probes go on.
+func TestPasswordAttempts(t *testing.T) {
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.Config().Fencepost.AdminHTTPPassword = config.NewSecret("right")
+		h := NewServer(p, zerolog.Nop()).guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		try := func(from, path, password string, status, least, most int) {
+			t.Helper()
+			got := map[int]int{}
+			for i := range 9 {
+				w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
+				r.RemoteAddr = fmt.Sprintf(from, i)
+				r.SetBasicAuth("", password)
+				h.ServeHTTP(w, r)
+				got[w.Code]++
+			}
+			if got[status] < least || got[status] > most {
+				t.Error(got)
+			}
+		}
+		try("[fd00::%d]:1", "/", "wrong", 401, 5, 5)
+		try("[fd00::%d]:1", "/", "right", 429, 9, 9)
+		try("[fd00::%d]:1", "/readyz", "wrong", 200, 9, 9)
+		try("10.0.0.%d:1", "/", "right", 200, 5, 9) // one in 1,024 shares the quota
+		time.Sleep(time.Second)
+		try("[fd00::%d]:1", "/", "right", 200, 9, 9)
 	})
 }
