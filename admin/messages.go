@@ -21,6 +21,8 @@ type (
 		Admin   bool // may change things; else only SHOW
 		Step    Step
 		Formats []int16 // of the result, as in Bind
+
+		Application string // the session's application_name
 	}
 	// LoggedIn counts a login to the console. Nothing answers it.
 	LoggedIn struct{}

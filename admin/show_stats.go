@@ -3,6 +3,7 @@ package admin
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"fencepost/metrics"
@@ -64,7 +65,7 @@ func (x *execution) statistics() (by []stat, all stat, err error) {
 }
 
 // statTable makes a line per database of what pick chooses.
-func statTable(x *execution, names []string, pick func(*stat) []counters) (*table, error) {
+func statTable(x *execution, names []string, pick func(*stat) []uint64) (*table, error) {
 	by, _, err := x.statistics()
 	if err != nil {
 		return nil, err
@@ -75,10 +76,8 @@ func statTable(x *execution, names []string, pick func(*stat) []counters) (*tabl
 	}
 	for i := range by {
 		values := []any{by[i].database}
-		for _, c := range pick(&by[i]) {
-			for _, n := range c {
-				values = append(values, n)
-			}
+		for _, n := range pick(&by[i]) {
+			values = append(values, n)
 		}
 		t.row(values...)
 	}
@@ -86,16 +85,20 @@ func statTable(x *execution, names []string, pick func(*stat) []counters) (*tabl
 }
 
 func showStats(x *execution) (*table, error) {
-	return statTable(x, slices.Concat(statTotals[:], statAverages[:]), func(s *stat) []counters { return []counters{s.total, s.avg} })
+	n := len(statTotals)
+	if strings.HasPrefix(x.cmd.Application, "pgmetrics") { // it refuses the columns that PgBouncer 1.26 added; decision 0020
+		n = loginCount
+	}
+	return statTable(x, slices.Concat(statTotals[:n], statAverages[:n]), func(s *stat) []uint64 { return slices.Concat(s.total[:n], s.avg[:n]) })
 }
 
 func showStatsTotals(x *execution) (*table, error) {
-	return statTable(x, statPlain[:], func(s *stat) []counters { return []counters{s.total} })
+	return statTable(x, statPlain[:], func(s *stat) []uint64 { return s.total[:] })
 }
 
 func showStatsAverages(x *execution) (*table, error) {
 	names := slices.Concat(statPlain[:clientParseCount], statAverages[clientParseCount:])
-	return statTable(x, names, func(s *stat) []counters { return []counters{s.avg} })
+	return statTable(x, names, func(s *stat) []uint64 { return s.avg[:] })
 }
 
 func showTotals(x *execution) (*table, error) {

@@ -25,6 +25,10 @@ func (f *Frontend) openConsole() {
 		return
 	}
 	f.phase = console
+	if f.sessions.consoles == nil {
+		f.sessions.consoles = map[*Frontend]*consoleSession{}
+	}
+	f.sessions.consoles[f] = &consoleSession{f.startup.application, map[string]admin.Command{}, map[string]admin.Command{}}
 	f.deps.Consoles.Add(1)
 	f.root.Send(f.deps.Admin, &admin.LoggedIn{})
 	out := wire.AppendAuthenticationOk(nil)
@@ -69,9 +73,7 @@ func (f *Frontend) consoleData(p []byte) {
 		return
 	case wire.MsgSync:
 		f.batch = false
-		if c := f.sessions.consoles[f]; c != nil {
-			clear(c.portals)
-		}
+		clear(f.sessions.consoles[f].portals)
 		f.conn.Write(wire.AppendReadyForQuery(nil, wire.TxIdle))
 	case wire.MsgParse, wire.MsgBind, wire.MsgDescribe, wire.MsgClose, wire.MsgExecute:
 		consoleExtended(f, m.Type, m.Body)
@@ -114,6 +116,7 @@ func askConsole(f *Frontend, c admin.Command) {
 	f.req++
 	f.requested = f.now()
 	c.Req, c.From, c.User, c.Admin = f.req, f.self, f.user, f.owner || f.deps.Settings.Load().Admins[f.user]
+	c.Application = f.sessions.consoles[f].application
 	f.root.Send(f.deps.Admin, &c)
 }
 

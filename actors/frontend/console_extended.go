@@ -16,26 +16,22 @@ const (
 	maxConsoleBytes = 4 * maxCommand
 )
 
-// consoleStatements are the statements and portals of a console session, by name.
-type consoleStatements struct{ statements, portals map[string]admin.Command }
+// consoleSession is the part of a session that only consoles have.
+type consoleSession struct {
+	application         string
+	statements, portals map[string]admin.Command // by name
+}
 
 // consoleExtended answers a message of the extended protocol.
 func consoleExtended(f *Frontend, typ byte, body []byte) {
 	if f.batch {
 		return
 	}
-	s := f.sessions
-	if s.consoles == nil {
-		s.consoles = map[*Frontend]*consoleStatements{}
-	}
-	if s.consoles[f] == nil {
-		s.consoles[f] = &consoleStatements{map[string]admin.Command{}, map[string]admin.Command{}}
-	}
 	m := map[byte]pgproto3.FrontendMessage{wire.MsgParse: &pgproto3.Parse{}, wire.MsgBind: &pgproto3.Bind{},
 		wire.MsgDescribe: &pgproto3.Describe{}, wire.MsgClose: &pgproto3.Close{}, wire.MsgExecute: &pgproto3.Execute{}}[typ]
 	err := m.Decode(body)
 	if err == nil {
-		err = s.consoles[f].handle(f, m)
+		err = f.sessions.consoles[f].handle(f, m)
 	}
 	if err != nil {
 		f.batch = true
@@ -49,7 +45,7 @@ var (
 	errConsoleFull   = errors.New("too many statements or portals")
 )
 
-func (c *consoleStatements) handle(f *Frontend, message pgproto3.FrontendMessage) error {
+func (c *consoleSession) handle(f *Frontend, message pgproto3.FrontendMessage) error {
 	of := map[byte]map[string]admin.Command{wire.ObjectStatement: c.statements, wire.ObjectPortal: c.portals}
 	keep := func(in map[string]admin.Command, name string, cmd admin.Command, answer byte) error {
 		delete(in, name)
