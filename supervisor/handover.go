@@ -16,7 +16,6 @@ import (
 
 	"fencepost/admin"
 	"fencepost/config"
-	"fencepost/eventloop"
 )
 
 // A successor (-R) connects to a Unix socket beside the clients' and gets copies of the listening sockets. Both processes accept until the
@@ -113,8 +112,12 @@ func offerSockets(s *Fencepost) {
 			in.Serving()
 		}
 		_ = in.predecessor.SetDeadline(time.Now().Add(handoverLimit))
-		_, _ = in.predecessor.Write([]byte{1})      // it may have ended by itself
-		_, _ = in.predecessor.Read(make([]byte, 1)) // it has let go of offerPath
+		_, _ = in.predecessor.Write([]byte{1}) // it may have ended by itself
+		name := make([]byte, maxPassedBack)
+		if n, _ := in.predecessor.Read(name); n > 0 { // it has let go of offerPath
+			b.predecessor.socket.Store(&net.UnixAddr{Name: string(name[:n])})
+			_, _ = in.predecessor.Read(name) // and of admin_http
+		}
 		_ = in.predecessor.Close()
 		b.foreign.Store(false)
 	}
@@ -131,17 +134,7 @@ func offerSockets(s *Fencepost) {
 	offer.SetUnlinkOnClose(false)
 	b.offer = offer
 	b.offerInode, _ = os.Lstat(path)
-	go func() {
-		for {
-			if c, err := offer.AcceptUnix(); err == nil {
-				handOver(s, c)
-			} else if errors.Is(err, net.ErrClosed) {
-				return
-			} else {
-				time.Sleep(eventloop.AcceptPause)
-			}
-		}
-	}()
+	go acceptEach(offer, func(c *net.UnixConn) { handOver(s, c) })
 }
 
 func handOver(s *Fencepost, c *net.UnixConn) {
@@ -175,6 +168,7 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 	s.log.Info().Msg("a successor has taken the sockets over")
 	b.replaced.Store(true)
 	_ = b.offer.Close()
+	takeCancelsBack(s, c)
 	if b.http != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()

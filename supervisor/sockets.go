@@ -31,6 +31,8 @@ type sockets struct {
 	gossip   io.Closer // nil: no fleet
 	released bool      // the listener has the sockets for clients
 
+	predecessor predecessor
+
 	// For a successor (handover.go).
 	copies     copies
 	offer      *net.UnixListener // where it asks; nil: nowhere

@@ -99,6 +99,8 @@ type KeyTable struct {
 	// Forward passes a request on to the process that issued its key, and calls done once when that is over or cannot be
 	// done. It does not block. nil: there is nobody else.
 	Forward func(peer uint16, key wire.CancelKey, done func())
+	// PassBack is Forward for an unknown key, which the process before a restart may have issued. It may be nil.
+	PassBack func(key wire.CancelKey, done func())
 
 	unknown uint64 // requests with a key nobody has
 }
@@ -173,6 +175,10 @@ func (t *KeyTable) elsewhere(m *CancelRequest) {
 	case t.PeerID == 0 || peer == 0 || peer == t.PeerID || t.Forward == nil || m.Forwarded:
 		t.unknown++
 		t.Log.Debug().Msg("cancel request with an unknown key")
+		if t.PassBack != nil {
+			t.PassBack(m.Key, m.Done)
+			return
+		}
 	case left == 0:
 		t.Log.Debug().Uint16("peer_id", peer).Msg("cancel request was passed on too often")
 	default:

@@ -1,0 +1,88 @@
+package supervisor
+
+import (
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"fencepost/actors/frontend"
+	"fencepost/cluster"
+	"fencepost/eventloop"
+	"fencepost/wire"
+)
+
+// After -R the cancel requests of the old process's clients reach its successor. The successor passes unknown keys back over an abstract
+// Unix socket: one packet with the key, which the old process answers by a close when the cancel is over.
+
+const (
+	passBackNetwork = "unixpacket"
+	maxPassedBack   = 256 // bytes of a key, or of the socket's name
+)
+
+// predecessor is the process whose sockets this one has taken over.
+type predecessor struct {
+	socket atomic.Pointer[net.UnixAddr] // nil: there is none, or it has ended
+}
+
+// cancel passes a key back on a goroutine, and calls done within limit. The listener's budget for cancels bounds the goroutines.
+func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func()) {
+	addr := p.socket.Load()
+	if addr == nil {
+		done()
+		return
+	}
+	go func() {
+		defer done()
+		c, err := net.DialUnix(passBackNetwork, nil, addr)
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			p.socket.Store(nil)
+		}
+		if err != nil {
+			return // a cancel request has no answer
+		}
+		defer c.Close()
+		if sameUser(c) && c.SetDeadline(time.Now().Add(limit)) == nil {
+			_, _ = c.Write(frontend.KeyBytes(key))
+			_, _ = io.Copy(io.Discard, c)
+		}
+	}()
+}
+
+// takeCancelsBack tells the successor where to pass keys, and serves them until the process has stopped.
+func takeCancelsBack(s *Fencepost, successor io.Writer) {
+	ln, err := net.ListenUnix(passBackNetwork, &net.UnixAddr{Name: "@fencepost-" + rand.Text()})
+	if err != nil {
+		s.log.Warn().Err(err).Msg("cancel requests no longer reach this process")
+		return
+	}
+	_, _ = io.WriteString(successor, ln.Addr().String()) // it may have ended
+	go func() { <-s.stopped; _ = ln.Close() }()
+	go acceptEach(ln, func(c *net.UnixConn) {
+		key, n := make([]byte, maxPassedBack), 0
+		if sameUser(c) && c.SetDeadline(time.Now().Add(s.Config().Fencepost.CancelAckTimeout)) == nil {
+			n, _ = c.Read(key)
+		}
+		if n <= 0 {
+			_ = c.Close()
+			return
+		}
+		s.system.Root.Send(s.tree.cancel, &cluster.CancelFor{Key: key[:n], Done: func() { _ = c.Close() }})
+	})
+}
+
+// acceptEach serves one connection after the other until ln is closed.
+func acceptEach(ln *net.UnixListener, serve func(*net.UnixConn)) {
+	for {
+		if c, err := ln.AcceptUnix(); err == nil {
+			serve(c)
+		} else if errors.Is(err, net.ErrClosed) {
+			return
+		} else {
+			time.Sleep(eventloop.AcceptPause)
+		}
+	}
+}
