@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+	"time"
 
 	"fencepost/actors/lane"
 	"fencepost/admin"
@@ -17,7 +18,10 @@ func TestResolveNames(t *testing.T) {
 	cfg := &config.Config{Shards: map[string]*config.Shard{"s": {Hosts: []config.Host{{Addr: "db:1", Role: config.RoleAny}, {Addr: "10.0.0.9:1", Role: config.RoleAny}}}}}
 	var names map[string]admin.Name
 	var told []string
-	for _, answer := range []string{"10.0.0.1", "::ffff:10.0.0.1", "fails", "10.0.0.2"} {
+	for _, answer := range []string{"10.0.0.1", "::ffff:10.0.0.1", "fails", "10.0.0.2", "10.0.0.3"} {
+		if answer == "10.0.0.2" {
+			cfg.Fencepost.DNSMaxTTL = time.Hour // the next answer is not asked for
+		}
 		var changes []*lane.Resolved
 		names, changes = resolveNames(t.Context(), cfg, names, func(context.Context, string, string) ([]netip.Addr, error) {
 			addr, err := netip.ParseAddr(answer)

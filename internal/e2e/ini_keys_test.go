@@ -1,12 +1,14 @@
 package e2e
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -74,11 +76,16 @@ var iniKeys = []struct {
 		}
 	}},
 	{"socket mode at a takeover", "", func(t *testing.T, b *bouncer) {
-		b.file("pgbouncer.ini", plainINI+"unix_socket_mode=0700")
+		group := os.Getgid()
+		if os.Getuid() == 0 {
+			group++ // root may give a file to any group
+		}
+		b.file("pgbouncer.ini", fmt.Sprint(plainINI, "unix_socket_mode=0700\nunix_socket_group=", group))
 		b.start(nil, "-R")
 		file, err := os.Stat(b.words.Replace("$DIR/.s.PGSQL.$PORT"))
 		must(t, err)
 		same(t, "mode", file.Mode().Perm(), 0o700)
+		same(t, "group", int(file.Sys().(*syscall.Stat_t).Gid), group)
 	}},
 	{"check", "default_pool_size=1\nserver_check_delay=0\nserver_check_query=SELECT set_config('a.n', concat(current_setting('a.n', true), 'x'), false)", func(t *testing.T, b *bouncer) {
 		c := b.client()
@@ -123,6 +130,75 @@ var iniKeys = []struct {
 			c.close()
 		}
 		c.says(t, "E[0A000] EOF", query("set session fencepost.target = standby"))
+	}},
+	{"round robin", "server_round_robin=1\ndefault_pool_size=2", func(t *testing.T, b *bouncer) {
+		both := []*raw{b.holder(), b.holder()}
+		for _, c := range both {
+			c.says(t, "C[COMMIT] Z[I]", query("COMMIT"))
+		}
+		first, err := both[0].query("SELECT pg_backend_pid()")
+		must(t, err)
+		both[0].asks(t, "SELECT pg_backend_pid() = "+first, "f")
+	}},
+	{"idle automatic databases", "autodb_idle_timeout=0.1\nserver_idle_timeout=0.1\n[databases]\n* = host=127.0.0.1 port=$PGPORT", func(t *testing.T, b *bouncer) {
+		b.client().close()
+		b.client("database", b.db).close()
+		await(t, "the pool is gone", func() bool { return !strings.Contains(b.order("SHOW POOLS"), "D["+b.db) })
+		same(t, "a listed database keeps its pool", strings.Contains(b.order("SHOW POOLS"), "D[app"), true)
+	}},
+	{"levels of the log", "log_connections=0\nlog_disconnections=0\nlog_pooler_errors=0", func(t *testing.T, b *bouncer) {
+		b.client().says(t, "E[0A000] EOF", query("SET fencepost.target = standby"))
+		b.order("RELOAD")
+		b.logs("settings reloaded")
+		for _, text := range []string{"login attempt", "closing because", "pooler error", "DEBUG"} {
+			same(t, text, strings.Contains(b.log(), text), false)
+		}
+		b.start(nil, "-R", "--verbose")
+		await(t, "debug lines", func() bool {
+			return cancelKey(b.place.addr, 1, []byte("none")) == nil && strings.Contains(b.log(), "DEBUG")
+		})
+	}},
+	{"ciphers and curves", "", func(t *testing.T, b *bouncer) {
+		ca := testcert.New(t)
+		pair := ca.Issue("localhost", nil)
+		b.file("pgbouncer.ini", plainINI+"client_tls_sslmode=allow\nclient_tls_protocols=tlsv1.2\nclient_tls_ecdhcurve=secp384r1\n"+
+			"client_tls_ciphers=ECDHE-ECDSA-AES256-GCM-SHA384\nclient_tls_key_file="+pair.Key+"\nclient_tls_cert_file="+pair.Cert)
+		b.order("RELOAD")
+		c, err := tls.Dial("tcp", b.place.addr, &tls.Config{RootCAs: ca.Pool, ServerName: "localhost", NextProtos: []string{"postgresql"}})
+		must(t, err)
+		defer c.Close()
+		same(t, "cipher", c.ConnectionState().CipherSuite, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384)
+		same(t, "curve", c.ConnectionState().CurveID, tls.CurveP384)
+	}},
+	{"cancels after two takeovers", "", func(t *testing.T, b *bouncer) {
+		b.hold()
+		var old []*raw
+		for i := range 2 {
+			old = append(old, b.client())
+			must(t, old[i].blocked("runs"))
+			b.start(nil, "-R")
+			b.logs(fmt.Sprintf("(?s)(has left the shared port.*){%d}", i+1))
+		}
+		for _, c := range old {
+			must(t, c.cancel(b.place.addr))
+			got, err := c.answers(1)
+			check(t, "the statement", got, err, "E[57014] Z[I]")
+		}
+	}},
+	{"SIGQUIT", "", func(t *testing.T, b *bouncer) {
+		next := b.start(nil, "-R")
+		b.logs("LOG stopped")
+		c := b.holder()
+		must(t, errors.Join(next.Process.Signal(syscall.SIGQUIT), c.hold(conversation{{nil, "E[57P01] EOF"}})))
+	}},
+	{"views", "", func(t *testing.T, b *bouncer) {
+		b.holder()
+		for view, want := range map[string]string{"CONFIG": "pgbouncer.ini|", "ACTIVE_SOCKETS": "D[S|client|app|"} {
+			same(t, view, strings.Contains(b.order("SHOW "+view), want), true)
+		}
+		got, err := b.client("user", "ops", "database", "pgbouncer", "application_name", "pgmetrics").exchange(1, query("SHOW STATS"))
+		must(t, err)
+		same(t, "columns for pgmetrics", 1+strings.Count(got, "|")/strings.Count(got, "D["), 23)
 	}},
 	{"suspend", "", func(t *testing.T, b *bouncer) {
 		c := b.holder()

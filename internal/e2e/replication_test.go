@@ -12,8 +12,11 @@ func TestReplicationConnections(t *testing.T) {
 	g := newGroup(t, front{standbys: 1})
 	var clients []*raw
 	for _, kind := range []string{"database", "true"} {
-		c := mustLogin(t, g.transaction(), "user", "postgres", "replication", kind, "options", `-c search_path=a,\ b`)
-		c.says(t, "T D[a, b] C[SHOW] Z[I]", query("SHOW search_path"))
+		params := []string{"user", "postgres", "replication", kind, "options", `-c search_path=a,\ b`}
+		c := mustLogin(t, g.transaction(), params...)
+		want, err := mustLogin(t, g.direct(), params...).exchange(1, query("SHOW search_path")) // PostgreSQL 12 has another tag
+		check(t, "at the server", want[:min(len(want), 9)], err, "T D[a, b]")
+		c.says(t, want, query("SHOW search_path"))
 		clients = append(clients, c)
 	}
 	must(t, clients[1].send(query("START_REPLICATION "+g.value("SELECT pg_current_wal_flush_lsn()::text"))))

@@ -84,6 +84,10 @@ func TestServersSpeakTLS(t *testing.T) {
 		return got
 	}
 	check(t, "verify-full", answer(), nil, "true /CN=fencepost")
+	b := layBouncer(t, g.lab, plainINI+"server_tls_protocols=tlsv1.2\nserver_tls_ciphers=ECDHE-ECDSA-CHACHA20-POLY1305")
+	other := b.start(nil)
+	b.client().asks(t, "SELECT cipher FROM pg_stat_ssl WHERE pid = pg_backend_pid()", "ECDHE-ECDSA-CHACHA20-POLY1305")
+	must(t, other.Process.Kill())
 	plain := "SELECT count(*)::text FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE NOT ssl AND client_addr IS NOT NULL AND usename IN ('" + appUser + "', '" + anyUser + "')"
 	check(t, "connections in plain text, monitors included", g.value(plain), nil, "0")
 	if got := ask(t, g.transaction(), "user=looked_up password=secret"); got != "100000" {
