@@ -10,16 +10,8 @@ import (
 	"fencepost/internal/try"
 )
 
-// activity is something a session does, from a session at rest to a session at rest.
-type activity struct {
-	name   string
-	weight int
-	modes  string // the databases it is for, by the first letter of their mode: session, transaction, statement
-	do     func(*session) error
-}
-
-// activities are all of them. The weights are parts of the sum of those a database allows.
-var activities = []activity{
+// activities begin and end with the session at rest. The weights are parts of the sum of those a database allows.
+var activities = []choice[*session]{
 	{"simple query", 20, "tsm", simpleQuery},
 	{"extended query", 12, "tsm", extendedQuery},
 	{"several statements in a query", 4, "tsm", severalStatements},
@@ -153,7 +145,7 @@ func errorWithoutSync(s *session) (err error) {
 	try.To(s.send(parse("", "SELECT "+literal(t)+"::int")))
 	reply := try.Get(s.collect(1, first("E")))
 	try.To(s.send(syncMessage()))
-	perr := s.partly(reply, "E[22P02]")
+	perr := s.compare(&reply.Segments[0], "E[22P02]", false)
 	if errors.Is(perr, errViolated) {
 		return perr
 	}

@@ -28,15 +28,13 @@ func (r *run) bigTurn() bool {
 }
 
 // slowly has the session take its answer slowly, sometimes: not at all for a while, or a bit at a time.
-func (s *session) slowly() (normal func()) {
+func (s *session) slowly() {
 	switch s.rng.IntN(4) {
 	case 0:
 		s.wait(time.Duration(500+s.rng.IntN(2500)) * time.Millisecond)
 	case 1:
 		s.conn.Pace(slowRate)
-		return func() { s.conn.Pace(0) }
 	}
-	return func() {}
 }
 
 // bigRow reads one row of megabytes.
@@ -46,18 +44,15 @@ func bigRow(s *session) error {
 	}
 	t := s.question()
 	n := (1 + s.rng.IntN(bigRowBytes)) / len(t)
-	whole := 0
-	return s.stream(func(m *pgproto3.DataRow) string {
+	return s.stream(1, func(_ int, m *pgproto3.DataRow) string {
 		if string(m.Values[0]) != t {
 			return "the first column is " + short(string(m.Values[0]), 200)
 		}
 		if v := m.Values[1]; len(v) != n*len(t) || strings.Count(string(v), t) != n {
 			return fmt.Sprintf("the second column has %d bytes (%s), wanted %d times %s", len(v), short(string(v), 200), n, t)
 		}
-		whole++
 		return ""
-	}, func() string { return fmt.Sprintf("C[SELECT %d]", whole) }, "C[SELECT 1]",
-		query(fmt.Sprintf("SELECT %s, repeat(%s, %d)", literal(t), literal(t), n)))
+	}, query(fmt.Sprintf("SELECT %s, repeat(%s, %d)", literal(t), literal(t), n)))
 }
 
 // bigResult reads many rows.
@@ -67,28 +62,26 @@ func bigResult(s *session) error {
 	}
 	t := s.question()
 	n := 1 + s.rng.IntN(bigResultRows)
-	i := 0
-	return s.stream(func(m *pgproto3.DataRow) string {
-		i++
+	return s.stream(n, func(i int, m *pgproto3.DataRow) string {
 		if want := t + " " + strconv.Itoa(i); string(m.Values[0]) != want {
 			return fmt.Sprintf("row %d is %s, wanted %s", i, short(string(m.Values[0]), 200), want)
 		}
 		return ""
-	}, func() string { return fmt.Sprintf("C[SELECT %d]", i) }, fmt.Sprintf("C[SELECT %d]", n),
-		query(fmt.Sprintf("SELECT %s || i FROM generate_series(1, %d) i", literal(t+" "), n)))
+	}, query(fmt.Sprintf("SELECT %s || i FROM generate_series(1, %d) i", literal(t+" "), n)))
 }
 
 // stream asks a query and checks each row as it comes instead of keeping the answer.
-func (s *session) stream(check func(*pgproto3.DataRow) string, count func() string, wanted string, q *pgproto3.Query) error {
+func (s *session) stream(wanted int, check func(n int, row *pgproto3.DataRow) string, q *pgproto3.Query) error {
 	if err := s.send(q); err != nil {
 		return err
 	}
-	normal := s.slowly()
-	defer normal()
-	bad := ""
+	s.slowly()
+	defer s.conn.Pace(0)
+	bad, rows := "", 0
 	until := func(m pgproto3.BackendMessage) bool {
 		if d, ok := m.(*pgproto3.DataRow); ok && bad == "" {
-			bad = check(d)
+			rows++
+			bad = check(rows, d)
 		}
 		switch m.(type) {
 		case *pgproto3.DataRow, *pgproto3.RowDescription:
@@ -112,9 +105,9 @@ func (s *session) stream(check func(*pgproto3.DataRow) string, count func() stri
 			s.own.busy.Store(false)
 		}
 		s.history[(s.asked-1)%len(s.history)].got = got.Text
-		err = s.compare(got, wanted+" Z[I]", false)
-		if err == nil && count() != wanted {
-			return s.violate(wrongAnswer, "rows for %s, wanted %s", count(), wanted)
+		err = s.compare(got, fmt.Sprintf("C[SELECT %d] Z[I]", wanted), false)
+		if err == nil && rows != wanted {
+			return s.violate(wrongAnswer, "%d rows, wanted %d", rows, wanted)
 		}
 		return err
 	}

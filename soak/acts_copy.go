@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/poll"
 	"fencepost/internal/try"
 	"fencepost/soak/ledger"
 )
@@ -104,30 +103,18 @@ func copyInRefused(s *session) (err error) {
 func copyOut(s *session) error {
 	t := s.question()
 	n := 1 + s.rng.IntN(500)
-	want := make([]string, 0, n+3)
-	want = append(want, "H")
-	for i := 1; i <= n; i++ {
-		want = append(want, fmt.Sprintf("d[%s %d\n]", t, i))
-	}
-	return s.ask([]string{strings.Join(append(want, fmt.Sprintf("c C[COPY %d] Z[I]", n)), " ")},
+	return s.ask([]string{fmt.Sprintf("H %sc C[COPY %d] Z[I]", series("d[%s %d\n] ", t, n), n)},
 		query(fmt.Sprintf("COPY (SELECT %s || i FROM generate_series(1, %d) i) TO STDOUT", literal(t+" "), n)))
 }
 
 func manyRows(s *session) error {
 	t := s.question()
 	n := 1 + s.rng.IntN(2000)
-	want := make([]string, 0, n+2)
-	want = append(want, "T")
-	for i := 1; i <= n; i++ {
-		want = append(want, data(fmt.Sprintf("%s %d", t, i)))
-	}
-	return s.ask([]string{strings.Join(append(want, fmt.Sprintf("C[SELECT %d] Z[I]", n)), " ")},
+	return s.ask([]string{fmt.Sprintf("T %sC[SELECT %d] Z[I]", series("D[%s %d] ", t, n), n)},
 		query(fmt.Sprintf("SELECT %s || i FROM generate_series(1, %d) i", literal(t+" "), n)))
 }
 
 // pause is a client's thinking inside of what it does.
 func (s *session) pause() { s.wait(s.r.think(s.rng)) }
 
-func (s *session) wait(d time.Duration) {
-	poll.For(s.r.hard, d) //nolint:errcheck // whatever comes next sees its end
-}
+func (s *session) wait(d time.Duration) { sleep(s.r.hard, d) }

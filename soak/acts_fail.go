@@ -11,30 +11,11 @@ import (
 	"fencepost/soak/raw"
 )
 
-// partly compares an answer without its ReadyForQuery with what is wanted. A refusal is a *disturbed: its ReadyForQuery
-// is still to come, for a Sync that may still have to be sent (see begin).
-func (s *session) partly(reply *raw.Reply, want string) error {
-	got := &reply.Segments[0]
-	if len(got.Errors) == 1 && got.Text == "E["+got.Errors[0].Code+"]" && s.r.refusal(s.db, &got.Errors[0]) {
-		s.r.error(got.Errors[0].Code, got.Errors[0].Error())
-		return &disturbed{got.Errors[0].Code}
-	}
-	if got.Text == want {
-		for i := range got.Errors {
-			if !s.mine(&got.Errors[i]) {
-				return s.violate(strange(s.id, got.Errors[i].Message), "an error without the tag of its question: %v", &got.Errors[i])
-			}
-		}
-		return nil
-	}
-	return s.violate(s.classify(got), "got %s%s, wanted %s", short(got.Text, 400), errorTexts(got.Errors), short(want, 400))
-}
-
 // begin sends the first part of a request and compares what comes up to a message. A refused request is read to its end.
 func (s *session) begin(want string, last func(pgproto3.BackendMessage) bool, msgs ...pgproto3.FrontendMessage) (err error) {
 	defer try.Catch(&err)
 	try.To(s.send(msgs...))
-	err = s.partly(try.Get(s.collect(1, last)), want)
+	err = s.compare(&try.Get(s.collect(1, last)).Segments[0], want, false)
 	if d := (*disturbed)(nil); !errors.As(err, &d) {
 		return err
 	}
@@ -106,10 +87,6 @@ func lateCopyMessages(s *session) error {
 func notices(s *session) error {
 	t := s.question()
 	n := 1 + s.rng.IntN(300)
-	want := make([]string, 0, n+1)
-	for i := 1; i <= n; i++ {
-		want = append(want, fmt.Sprintf("N[%s %d]", t, i))
-	}
-	return s.ask([]string{strings.Join(append(want, "C[DO] Z[I]"), " ")},
+	return s.ask([]string{series("N[%s %d] ", t, n) + "C[DO] Z[I]"},
 		query(fmt.Sprintf("DO $$BEGIN FOR i IN 1..%d LOOP RAISE NOTICE '%s %%', i; END LOOP; END$$", n, t)))
 }

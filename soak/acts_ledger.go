@@ -112,17 +112,12 @@ func implicitTransaction(s *session) error {
 }
 
 // blockInStatementMode opens a transaction block where none is allowed: the session is ended.
-func blockInStatementMode(s *session) error {
-	if err := s.send(query("BEGIN")); err != nil {
-		return err
-	}
+func blockInStatementMode(s *session) (err error) {
+	defer try.Catch(&err)
+	try.To(s.send(query("BEGIN")))
 	reply, err := s.collect(1, nil)
 	if err == nil {
-		first := &reply.Segments[0]
-		if len(first.Errors) == 1 && s.r.refusal(s.db, &first.Errors[0]) {
-			s.r.error(first.Errors[0].Code, first.Errors[0].Error())
-			return &disturbed{first.Errors[0].Code}
-		}
+		try.To(s.refused(&reply.Segments[0]))
 		_, err = s.collect(1, nil)
 	}
 	if err == nil {

@@ -22,10 +22,7 @@ func (d *driver) query() error {
 	if err := d.conn.QueryRow(d.ctx, "SELECT $1::text, current_database()::text, session_user::text", t).Scan(&got, &db, &user); err != nil {
 		return err
 	}
-	if all, want := strings.Join([]string{got, db, user}, "|"), strings.Join(d.whoValues(t), "|"); all != want {
-		return d.mismatch(all, want)
-	}
-	return nil
+	return d.expect(data(got, db, user), data(d.whoValues(t)...))
 }
 
 func (d *driver) rows() (err error) {
@@ -33,22 +30,16 @@ func (d *driver) rows() (err error) {
 	t := d.question()
 	n := 1 + d.rng.IntN(1000)
 	rows := try.Get(d.conn.Query(d.ctx, "SELECT $1::text || i::text FROM generate_series(1, $2::int) i", t, n))
-	defer rows.Close()
-	i := 0
-	for rows.Next() {
-		var got string
-		try.To(rows.Scan(&got))
-		if i++; got != t+strconv.Itoa(i) {
-			return d.mismatch(got, t+strconv.Itoa(i))
-		}
-	}
-	if rows.Err() == nil && i != n {
-		return d.mismatch(fmt.Sprintf("%d rows", i), fmt.Sprintf("%d rows", n))
-	}
-	return rows.Err()
+	got, i := "", 0
+	try.Get(pgx.ForEachRow(rows, []any{&got}, func() error {
+		i++
+		return d.expect(got, t+strconv.Itoa(i))
+	}))
+	return d.expect(i, n)
 }
 
-func (d *driver) batch() error {
+func (d *driver) batch() (err error) {
+	defer try.Catch(&err)
 	t := d.question()
 	n := 1 + d.rng.IntN(20)
 	b := &pgx.Batch{}
@@ -56,16 +47,11 @@ func (d *driver) batch() error {
 		b.Queue("SELECT $1::text", fmt.Sprintf("%s %d", t, i))
 	}
 	res := d.conn.SendBatch(d.ctx, b)
+	defer res.Close()
 	for i := range n {
 		var got string
-		if err := res.QueryRow().Scan(&got); err != nil {
-			res.Close() //nolint:errcheck // the first error counts
-			return err
-		}
-		if want := fmt.Sprintf("%s %d", t, i); got != want {
-			res.Close() //nolint:errcheck // as above
-			return d.mismatch(got, want)
-		}
+		try.To(res.QueryRow().Scan(&got))
+		try.To(d.expect(got, fmt.Sprintf("%s %d", t, i)))
 	}
 	return res.Close()
 }
@@ -82,23 +68,16 @@ func (d *driver) failingBatch() error {
 }
 
 // wanted turns the error that was wanted into nil.
-func (d *driver) wanted(err error, t string, codes ...string) error {
-	var pe *pgconn.PgError
-	if !errors.As(err, &pe) {
-		if err == nil {
-			return d.mismatch("no error", codes[0])
-		}
+func (d *driver) wanted(err error, t, code string) error {
+	switch pe, ok := errors.AsType[*pgconn.PgError](err); {
+	case err == nil:
+		return d.expect("no error", code)
+	case !ok || pe.Code != code:
 		return err
+	case !strings.Contains(pe.Message, t):
+		return d.expect(pe.Message, t)
 	}
-	for _, c := range codes {
-		if pe.Code == c {
-			if !strings.Contains(pe.Message, t) {
-				return d.mismatch(pe.Message, t)
-			}
-			return nil
-		}
-	}
-	return err
+	return nil
 }
 
 func (d *driver) failing() error {
@@ -108,13 +87,11 @@ func (d *driver) failing() error {
 	return d.wanted(err, t, code)
 }
 
-func (d *driver) transaction() error {
+func (d *driver) transaction() (err error) {
+	defer try.Catch(&err)
 	k := d.r.book.Begin(d.db.index, d.id.client, 2)
 	ctx := d.ctx
-	tx, err := d.conn.Begin(ctx)
-	if err != nil {
-		return err
-	}
+	tx := try.Get(d.conn.Begin(ctx))
 	for p := 1; p <= 2; p++ {
 		t := d.question()
 		var got string
@@ -122,9 +99,7 @@ func (d *driver) transaction() error {
 			tx.Rollback(ctx) //nolint:errcheck // the first error counts
 			return err
 		}
-		if got != t {
-			return d.mismatch(got, t)
-		}
+		try.To(d.expect(got, t))
 		d.pause()
 	}
 	if d.rng.IntN(3) == 0 {
@@ -155,8 +130,8 @@ func (d *driver) copyFrom() error {
 	got, err := d.conn.CopyFrom(d.ctx, pgx.Identifier{"ledger"}, []string{"client", "n", "part", "parts", "tag"},
 		pgx.CopyFromSlice(n, func(i int) ([]any, error) { return []any{d.id.client, k.N, i + 1, n, t}, nil }))
 	d.knownOf(k, err)
-	if err == nil && got != int64(n) {
-		return d.mismatch(fmt.Sprintf("%d rows copied", got), fmt.Sprintf("%d rows copied", n))
+	if err == nil {
+		return d.expect(got, int64(n))
 	}
 	return err
 }
@@ -168,7 +143,7 @@ func (d *driver) timeLimit() error {
 	_, err := d.conn.Exec(ctx, "SELECT pg_sleep(5)")
 	switch {
 	case err == nil:
-		return d.mismatch("an answer", "the end of the time")
+		return d.expect("an answer", "the end of the time")
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return errLeft
 	}
@@ -186,8 +161,7 @@ func (d *driver) notification() (err error) {
 	}
 	n := try.Get(d.conn.WaitForNotification(ctx))
 	if n.Channel != channel || n.Payload != payload {
-		d.r.violate(foreignNotice, "%s: notification on %q: %q, wanted %q: %q", d.id.name(), n.Channel, n.Payload, channel, payload)
-		return errViolated
+		return d.violate(foreignNotice, "notification on %q: %q, wanted %q: %q", n.Channel, n.Payload, channel, payload)
 	}
 	try.Get(d.conn.Exec(ctx, "UNLISTEN *"))
 	return nil

@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -12,26 +13,27 @@ import (
 
 // What only works where a session keeps its server connection.
 
-// listen begins to listen on the session's own channel.
-func (s *session) listen() (channel string, err error) {
-	channel = "to " + s.id.name()
-	if s.channels[channel] {
-		return channel, nil
+// channel is the session's own.
+func (s *session) channel() string { return "to " + s.id.name() }
+
+// listen begins to listen on it.
+func (s *session) listen() error {
+	if s.heard != nil {
+		return nil
 	}
-	if s.channels == nil {
-		s.channels, s.heard = map[string]bool{}, map[string]int{}
+	s.heard = map[string]int{} // a notification may come before the answer
+	err := s.ask([]string{"C[LISTEN] Z[I]"}, query("LISTEN "+name(s.channel())))
+	if err == nil {
+		s.r.listeners.Store(s.channel(), s.db)
+	} else {
+		s.heard = nil // after a refusal the next activity has to ask again
 	}
-	s.channels[channel] = true // may come before the answer
-	if err := s.ask([]string{"C[LISTEN] Z[I]"}, query("LISTEN "+name(channel))); err != nil {
-		return "", err
-	}
-	s.r.listeners.add(s.db.index, channel)
-	return channel, nil
+	return err
 }
 
 // notified checks a notification: only those for a channel the session listens on are its own.
 func (s *session) notified(channel, payload string) {
-	if !s.channels[channel] || !strings.HasPrefix(payload, channel+" from ") {
+	if s.heard == nil || channel != s.channel() || !strings.HasPrefix(payload, channel+" from ") {
 		s.violate(foreignNotice, "notification on %q: %q", channel, payload) //nolint:errcheck // the session goes on
 		return
 	}
@@ -41,7 +43,8 @@ func (s *session) notified(channel, payload string) {
 // notifySelf sends a notification to its own channel: it comes once.
 func notifySelf(s *session) (err error) {
 	defer try.Catch(&err)
-	channel := try.Get(s.listen())
+	try.To(s.listen())
+	channel := s.channel()
 	payload := channel + " from " + s.question()
 	try.To(s.ask([]string{"C[NOTIFY] Z[I]"}, query("NOTIFY "+name(channel)+", "+literal(payload))))
 	// PostgreSQL sends a session its own notifications before the end of the transaction's answer or right after it.
@@ -55,13 +58,19 @@ func notifySelf(s *session) (err error) {
 
 // notifyOther sends a notification to whoever else listens in this database.
 func notifyOther(s *session) error {
-	if _, err := s.listen(); err != nil {
+	if err := s.listen(); err != nil {
 		return err
 	}
-	channel := s.r.listeners.any(s.db.index, s.rng.IntN)
-	if channel == "" {
+	var all []string
+	for channel, db := range s.r.listeners.Range {
+		if db == s.db {
+			all = append(all, channel.(string))
+		}
+	}
+	if len(all) == 0 {
 		return simpleQuery(s)
 	}
+	channel := all[s.rng.IntN(len(all))]
 	t := s.question()
 	return s.ask([]string{row("") + " Z[I]"}, query(fmt.Sprintf("SELECT pg_notify(%s, %s)", literal(channel), literal(channel+" from "+t))))
 }
@@ -96,10 +105,7 @@ func preparedStatement(s *session) error {
 // sessionSetting sets what no pooler carries: it is the session's until its end, and nobody's after it.
 func sessionSetting(s *session) (err error) {
 	defer try.Catch(&err)
-	want := s.workMem
-	if want == "" {
-		want = "4MB"
-	}
+	want := cmp.Or(s.workMem, "4MB")
 	try.To(s.kept("T "+data(want)+" C[SHOW] Z[I]", query("SHOW work_mem")))
 	v := fmt.Sprintf("%dMB", 5+s.rng.IntN(50))
 	try.To(s.ask([]string{"C[SET] Z[I]"}, query("SET work_mem = "+literal(v))))
@@ -116,10 +122,7 @@ func (s *session) kept(want string, msgs ...pgproto3.FrontendMessage) (err error
 	if got.Text == want {
 		return nil
 	}
-	if len(got.Errors) == 1 && s.r.refusal(s.db, &got.Errors[0]) {
-		s.r.error(got.Errors[0].Code, got.Errors[0].Error())
-		return &disturbed{got.Errors[0].Code}
-	}
+	try.To(s.refused(got))
 	return s.violate(leakedState, "got %s%s, wanted %s", short(got.Text, 400), errorTexts(got.Errors), want)
 }
 

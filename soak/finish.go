@@ -3,13 +3,12 @@ package soak
 import (
 	"context"
 	"fmt"
-	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/product"
 	"fencepost/internal/try"
 	"fencepost/soak/ledger"
@@ -127,7 +126,7 @@ func (r *run) counts(ctx context.Context) {
 }
 
 func (r *run) memory() {
-	all := judgeMemory(r.watch.all(), 0, r.loadEnd)
+	all := judgeMemory(r.watch.samples.All(), 0, r.loadEnd)
 	if r.settled.Live > 0 {
 		all = append(all, restingHeap(r.base.Live, r.settled.Live, r.opts.Loops))
 	}
@@ -177,19 +176,9 @@ func (r *run) attach(what, text string) string {
 	if r.opts.OutDir == "" {
 		return text
 	}
-	path := filepath.Join(r.opts.OutDir, fmt.Sprintf("soak-%s-%d.txt", what, r.files.Add(1)))
-	if err := os.MkdirAll(r.opts.OutDir, 0o755); err != nil {
+	file := fmt.Sprintf("soak-%s-%d.txt", what, r.files.Add(1))
+	if err := figures.Save(r.opts.OutDir, file, []byte(text)); err != nil {
 		return err.Error()
 	}
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		return err.Error()
-	}
-	return "see " + path
-}
-
-// portOf is the port of host:port.
-func portOf(addr string) int {
-	_, p, _ := net.SplitHostPort(addr)
-	n, _ := strconv.Atoi(p)
-	return n
+	return "see " + filepath.Join(r.opts.OutDir, file)
 }

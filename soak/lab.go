@@ -92,20 +92,18 @@ func startServer(ctx context.Context, version string, dbs []database) (*pgcluste
 	return c, nil
 }
 
-func layTables(ctx context.Context, n *pgcluster.Node, db string) (err error) {
-	defer try.Catch(&err)
-	c := try.Get(n.Connect(ctx, db))
-	defer c.Close(ctx)
-	for _, sql := range []string{
+func layTables(ctx context.Context, n *pgcluster.Node, db string) error {
+	return n.ExecIn(ctx, db,
 		`CREATE TABLE ledger (client int, n int, part int, parts int, tag text, PRIMARY KEY (client, n, part))`,
 		`CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL) WITH (fillfactor = 20)`,
 		fmt.Sprintf(`INSERT INTO accounts SELECT i, %d FROM generate_series(1, %d) i`, accountBalance, accounts),
-		`GRANT ALL ON ledger, accounts TO ` + strings.Join(users, ", "),
-		`GRANT TEMP ON DATABASE ` + name(db) + ` TO ` + strings.Join(users, ", "),
-	} {
-		try.Get(c.Exec(ctx, sql))
-	}
-	return nil
+		`GRANT ALL ON ledger, accounts TO `+strings.Join(users, ", "),
+		`GRANT TEMP ON DATABASE `+name(db)+` TO `+strings.Join(users, ", "))
+}
+
+// direct is a session of the superuser with the server itself.
+func (r *run) direct() pgcluster.Session {
+	return pgcluster.Session{URL: r.node.URL(pgcluster.Superuser, "", "postgres")}
 }
 
 // readLedger reads what is in a database's ledger.

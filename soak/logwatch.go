@@ -11,13 +11,11 @@ import (
 
 // logWatch reads Fencepost's log as it is written.
 type logWatch struct {
-	t       *tally
-	secrets []string
-	mu      sync.Mutex // guards all below
-	counts  map[string]int
-	recent  []string // the last lines, oldest first from next on
-	next    int
-	bad     []string // lines at warn and above, and what is no line of the log
+	t      *tally
+	mu     sync.Mutex // guards all below
+	counts map[string]int
+	recent []string // the last lines, oldest first
+	bad    []string // lines at warn and above, and what is no line of the log
 }
 
 // How many lines are kept.
@@ -26,13 +24,7 @@ const (
 	badLines    = 2000
 )
 
-func newLogWatch(t *tally) *logWatch {
-	l := &logWatch{t: t, counts: map[string]int{}}
-	for _, u := range append([]string{opsUser}, users...) {
-		l.secrets = append(l.secrets, password(u))
-	}
-	return l
-}
+func newLogWatch(t *tally) *logWatch { return &logWatch{t: t, counts: map[string]int{}} }
 
 // tolerated are lines at level error that the load brings about on purpose.
 var tolerated = []string{"reload failed, the old settings stay in force"}
@@ -42,15 +34,12 @@ var alarming = []string{"unhandled message", "panic", "impossible event", "actor
 
 // line takes one line.
 func (l *logWatch) line(text string) {
-	l.keep(text)
-	for _, s := range l.secrets {
-		if strings.Contains(text, s) {
-			l.t.violate(logged, "a password is in the log: %s", text)
-		}
+	if strings.Contains(text, password("")) { // all passwords begin with it
+		l.t.violate(logged, "a password is in the log: %s", text)
 	}
 	var entry struct{ Level, Message, Code, Cause string }
 	if err := json.Unmarshal([]byte(text), &entry); err != nil {
-		l.note("no line of the log", text)
+		l.note("no line of the log", text, true)
 		l.t.violate(logged, "not a line of the log: %s", text)
 		return
 	}
@@ -58,45 +47,19 @@ func (l *logWatch) line(text string) {
 	if entry.Cause != "" || entry.Message == "server connection lost" {
 		key += strings.TrimRight(fmt.Sprintf(" (%s %s", entry.Code, entry.Cause), " ") + ")"
 	}
-	switch entry.Level {
-	case "debug", "info":
-		l.count(key)
-	default:
-		l.note(key, text)
-	}
-	for _, word := range alarming {
-		if strings.Contains(entry.Message, word) {
-			l.t.violate(logged, "%s", text)
-			return
-		}
-	}
-	if (entry.Level == "error" || entry.Level == "fatal" || entry.Level == "panic") && !slices.Contains(tolerated, entry.Message) {
+	l.note(key, text, entry.Level != "debug" && entry.Level != "info")
+	alarm := slices.ContainsFunc(alarming, func(word string) bool { return strings.Contains(entry.Message, word) })
+	if alarm || (entry.Level == "error" || entry.Level == "fatal" || entry.Level == "panic") && !slices.Contains(tolerated, entry.Message) {
 		l.t.violate(logged, "%s", text)
 	}
 }
 
-func (l *logWatch) keep(text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.recent) < recentLines {
-		l.recent = append(l.recent, text)
-		return
-	}
-	l.recent[l.next] = text
-	l.next = (l.next + 1) % recentLines
-}
-
-func (l *logWatch) count(key string) {
+func (l *logWatch) note(key, text string, bad bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.counts[key]++
-}
-
-func (l *logWatch) note(key, text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.counts[key]++
-	if len(l.bad) < badLines {
+	l.recent = append(l.recent[max(0, len(l.recent)+1-recentLines):], text)
+	if bad && len(l.bad) < badLines {
 		l.bad = append(l.bad, text)
 	}
 }
@@ -105,8 +68,7 @@ func (l *logWatch) note(key, text string) {
 func (l *logWatch) tail() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := append(slices.Clone(l.recent[l.next:]), l.recent[:l.next]...)
-	return strings.Join(all, "\n")
+	return strings.Join(l.recent, "\n")
 }
 
 // about returns the kept lines about the client that connected from addr, as far as they are kept.

@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -47,3 +48,12 @@ func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + 
 
 // name quotes an identifier.
 func name(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) + `"` }
+
+// series formats a tag with each number from 1 to n.
+func series(format, t string, n int) string {
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, format, t, i+1)
+	}
+	return b.String()
+}

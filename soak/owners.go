@@ -1,7 +1,6 @@
 package soak
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -23,44 +22,8 @@ func (o *owner) goneFor() time.Duration {
 	return -1
 }
 
-// owners are the sessions of a run, those that have ended for a while as well.
-type owners struct {
-	mu  sync.Mutex // guards all
-	all map[string]*owner
-}
-
-// enter adds a session.
-func (o *owners) enter(name string) *owner {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.all == nil {
-		o.all = map[string]*owner{}
-	}
-	own := &owner{}
-	o.all[name] = own
-	return own
-}
-
 // leave notes the end of a session, and how it came.
 func (o *owner) leave(how string) {
 	o.how.Store(&how)
 	o.left.Store(time.Now().UnixNano())
-}
-
-// find returns a session, nil if it is not known or ended long ago.
-func (o *owners) find(name string) *owner {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.all[name]
-}
-
-// sweep forgets sessions that ended long ago.
-func (o *owners) sweep() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for name, own := range o.all {
-		if own.goneFor() > 2*time.Minute {
-			delete(o.all, name)
-		}
-	}
 }

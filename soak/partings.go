@@ -14,15 +14,8 @@ import (
 // errLeft says that the session has left in a way of its own.
 var errLeft = errors.New("left")
 
-// parting is the phase a session is in when it leaves.
-type parting struct {
-	name   string
-	weight int
-	modes  string
-	do     func(*session) error // brings the session there; errLeft or nil: it can leave
-}
-
-var partings = []parting{
+// partings bring a session into the phase in which it leaves.
+var partings = []choice[*session]{
 	{"at rest", 10, "tsm", func(*session) error { return nil }},
 	{"waiting for a server", 4, "tsm", partQueued},
 	{"in a transaction", 4, "ts", partInTransaction},

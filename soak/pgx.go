@@ -3,6 +3,7 @@ package soak
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"syscall"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/pgcluster"
 	"fencepost/soak/raw"
 )
 
@@ -20,15 +22,7 @@ type driver struct {
 	conn *pgx.Conn
 }
 
-// driverActivity is an activity of a driver's session.
-type driverActivity struct {
-	name   string
-	weight int
-	modes  string
-	do     func(*driver) error
-}
-
-var driverActivities = []driverActivity{
+var driverActivities = []choice[*driver]{
 	{"pgx: query", 20, "tsm", (*driver).query},
 	{"pgx: rows", 6, "tsm", (*driver).rows},
 	{"pgx: batch", 10, "tsm", (*driver).batch},
@@ -44,16 +38,9 @@ var driverActivities = []driverActivity{
 func (w *worker) pgxSession() {
 	db, user := w.anyDatabase()
 	s := w.newSession(db, user)
-	params, want := chooseSettings(s.rng, s.id.name())
-	s.want, s.own = want, w.r.owners.enter(s.id.name())
+	cfg, err := s.enter().Config(&w.r.meter)
 	defer func() { s.own.leave(s.doing) }()
-	cfg, err := pgx.ParseConfig("host=localhost user=x dbname=x password=x sslmode=disable")
 	if err != nil {
-		w.r.violate(harness, "pgx: %v", err)
-		return
-	}
-	l := raw.Login{Addr: w.r.addr, User: user, Password: password(user), Database: db.name, Params: params}
-	if err := l.Apply(&cfg.Config, &w.r.meter); err != nil {
 		w.r.violate(harness, "pgx: %v", err)
 		return
 	}
@@ -63,7 +50,7 @@ func (w *worker) pgxSession() {
 		modes = modes[:2]
 	}
 	cfg.DefaultQueryExecMode = modes[s.rng.IntN(len(modes))]
-	if want["client_encoding"] != "UTF8" {
+	if s.want["client_encoding"] != "UTF8" {
 		cfg.DefaultQueryExecMode = pgx.QueryExecModeExec // pgx refuses the simple protocol in other encodings
 	}
 	c, err := pgx.ConnectConfig(w.r.hard, cfg)
@@ -88,12 +75,7 @@ func (d *driver) work(w *worker) {
 		if w.soft.Err() != nil {
 			break
 		}
-		a := pick(d.rng, driverActivities, func(a *driverActivity) int {
-			if !d.db.allows(a.modes) {
-				return 0
-			}
-			return a.weight
-		})
+		a := choose(d.session, driverActivities)
 		d.does(a.name)
 		began := time.Now()
 		d.own.busy.Store(true)
@@ -112,22 +94,17 @@ func (d *driver) work(w *worker) {
 		// pgx would say goodbye; this one just goes.
 		d.conn.PgConn().Conn().Close()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	d.conn.Close(ctx) //nolint:errcheck // leaving anyway
+	pgcluster.HangUp(d.conn)
 }
 
 // judge notes an error that may not happen and reports whether the session is over.
 func (d *driver) judge(err error) (over bool) {
 	var pe *pgconn.PgError
-	var limit *disturbed
 	switch {
 	case err == nil:
 		return d.conn.IsClosed()
 	case d.r.hard.Err() != nil, errors.Is(err, errLeft), errors.Is(err, errViolated):
 		return true
-	case errors.As(err, &limit):
-		return d.conn.IsClosed()
 	case errors.As(err, &pe):
 		e := raw.Error{Severity: pe.Severity, Code: pe.Code, Message: pe.Message, Detail: pe.Detail, Hint: pe.Hint}
 		if d.r.refusal(d.db, &e) || (e.Fatal() || e.Loss()) && d.r.mayEnd(&e) {
@@ -155,8 +132,11 @@ func broken(err error) bool {
 	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 }
 
-// mismatch notes a wrong answer.
-func (d *driver) mismatch(got, want string) error {
-	d.r.violate(strange(d.id, got), "%s %s/%s %s: got %s, wanted %s", d.id.name(), d.db.name, d.user, d.doing, short(got, 300), short(want, 300))
-	return errViolated
+// expect notes a wrong answer.
+func (d *driver) expect(got, want any) error {
+	if got == want {
+		return nil
+	}
+	text := fmt.Sprint(got)
+	return d.violate(strange(d.id, text), "got %s, wanted %v", short(text, 300), want)
 }

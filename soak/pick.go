@@ -1,9 +1,28 @@
 package soak
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 )
+
+// choice is something that a client does.
+type choice[W any] struct {
+	name   string
+	weight int
+	modes  string // the databases it is for, by a letter of their mode: s(ession), t(ransaction), (state)m(ent)
+	do     func(W) error
+}
+
+// choose picks among the choices that the session's database and the option Only allow; the first one if they allow none.
+func choose[W any](s *session, all []choice[W]) *choice[W] {
+	return cmp.Or(pick(s.rng, all, func(c *choice[W]) int {
+		if !s.db.allows(c.modes) || s.r.opts.Only != nil && !s.r.opts.Only.MatchString(c.name) {
+			return 0
+		}
+		return c.weight
+	}), &all[0])
+}
 
 // pick chooses by weight.
 func pick[T any](rng *rand.Rand, all []T, weight func(*T) int) *T {

@@ -3,11 +3,10 @@ package soak
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/prometheus/procfs"
 
 	"fencepost/internal/product"
 )
@@ -18,7 +17,7 @@ const loginTimeout = 6 * time.Second
 // settings are Fencepost's. smallPool is the pool size of the scarce database, which reloads change.
 func (r *run) settings(smallPool int) product.Settings {
 	own := product.Section{
-		"listen_port": portOf(r.addr), "admin_users": []string{opsUser}, "event_loops": r.opts.Loops, "max_client_conn": 2000,
+		"admin_users": []string{opsUser}, "event_loops": r.opts.Loops, "max_client_conn": 2000,
 		"default_pool_size": 4, "server_connect_timeout": "10s", "server_login_retry": "1s", "server_idle_timeout": "4s",
 		"server_lifetime": "20s", "client_login_timeout": loginTimeout.String(), "log_format": "json",
 	}
@@ -26,7 +25,7 @@ func (r *run) settings(smallPool int) product.Settings {
 		own["event_loop"] = r.opts.LoopKind
 	}
 	if r.product != nil {
-		own["admin_http"] = r.product.HTTP
+		own["listen_port"], own["admin_http"] = netip.MustParseAddrPort(r.addr).Port(), r.product.HTTP
 	}
 	dbs, logins := product.Section{}, product.Section{}
 	for _, d := range r.dbs {
@@ -44,11 +43,6 @@ func (r *run) settings(smallPool int) product.Settings {
 		"shards": {"main": product.Section{"hosts": product.AnyRole(r.node.Addr())}}}
 }
 
-// writeSettings writes Fencepost's settings file with the given size of the scarce pool.
-func (r *run) writeSettings(smallPool int) error {
-	return r.product.Rewrite(r.settings(smallPool).Text())
-}
-
 // liveHeap has the process collect its garbage and returns what is left: the heap profile's page does both.
 func (r *run) liveHeap(ctx context.Context) (live int64, err error) {
 	for range 2 { // what finalizers hold is free after the second
@@ -63,14 +57,4 @@ func (r *run) liveHeap(ctx context.Context) (live int64, err error) {
 		}
 	}
 	return live, nil
-}
-
-// residentBytes is a process's resident memory.
-func residentBytes(pid int) (int64, error) {
-	p, err := procfs.NewProc(pid)
-	if err != nil {
-		return 0, err
-	}
-	s, err := p.NewStatus()
-	return int64(s.VmRSS), err
 }

@@ -3,17 +3,14 @@ package soak
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
-	"fencepost/internal/try"
+	"fencepost/internal/figures"
 )
 
 // Report is the outcome of a run, as it is written to soak.json.
@@ -65,7 +62,7 @@ func (r *run) report() *Report {
 	}
 	rep.Absent, rep.Unknown, rep.Present = r.book.Count()
 	if r.watch != nil {
-		all := r.watch.all()
+		all := r.watch.samples.All()
 		step := len(all)/mostSamples + 1
 		for i := 0; i < len(all); i += step {
 			rep.Samples = append(rep.Samples, all[i])
@@ -87,21 +84,12 @@ func (r *run) report() *Report {
 }
 
 // write prints the table and writes soak.json and, after a failure, Fencepost's log.
-func (r *run) write(rep *Report) (err error) {
-	defer try.Catch(&err)
+func (r *run) write(rep *Report) error {
 	r.say("%s", rep.Table())
-	if r.opts.OutDir == "" {
-		return nil
+	if rep.Violations > 0 && r.opts.OutDir != "" {
+		r.say("the log of fencepost: %s; warnings and errors: %s", r.attach("log", r.log.tail()), r.attach("warnings", r.log.warnings()))
 	}
-	try.To(os.MkdirAll(r.opts.OutDir, 0o755))
-	b := try.Get(json.MarshalIndent(rep, "", "  "))
-	try.To(os.WriteFile(filepath.Join(r.opts.OutDir, "soak.json"), append(b, '\n'), 0o644))
-	if rep.Violations == 0 {
-		return nil
-	}
-	r.say("the log of fencepost: %s; warnings and errors: %s", strings.TrimPrefix(r.attach("log", r.log.tail()), "see "),
-		strings.TrimPrefix(r.attach("warnings", r.log.warnings()), "see "))
-	return nil
+	return figures.SaveJSON(r.opts.OutDir, "soak.json", rep)
 }
 
 // Table is the report for people.
@@ -111,10 +99,7 @@ func (rep *Report) Table() string {
 	fmt.Fprintln(w, "activity\tdone\tdisturbed\tmean ms\tlongest ms\t")
 	for _, name := range slices.Sorted(maps.Keys(rep.Acts)) {
 		a := rep.Acts[name]
-		mean := 0.0
-		if a.Done > 0 {
-			mean = float64(a.Total.Microseconds()) / float64(a.Done) / 1000
-		}
+		mean := figures.Milliseconds(a.Total) / float64(max(a.Done, 1))
 		fmt.Fprintf(w, "%s\t%d\t%d\t%.1f\t%.0f\t\n", name, a.Done, a.Disturbed, mean, float64(a.Longest.Microseconds())/1000)
 	}
 	w.Flush() //nolint:errcheck // of a strings.Builder
@@ -168,7 +153,7 @@ func (r *run) progress(ctx context.Context) {
 		now := time.Now()
 		s := r.watch.last()
 		r.say("%5.0f s  %4.0f activities/s, %d connections, %d server connections; errors: %s; terminated %d, restarts %d; %s resident, %s heap, %d goroutines, %d actors, %d descriptors; foreign %d, violations %d",
-			now.Sub(r.began).Seconds(), float64(r.recent())/now.Sub(last).Seconds(), r.meter.Open.Load(), s.Servers, r.counted(),
+			now.Sub(r.began).Seconds(), float64(r.acted.Swap(0))/now.Sub(last).Seconds(), r.meter.Open.Load(), s.Servers, r.counted(),
 			r.causes.terminated.Load(), r.causes.restarts.Load(), mib(s.RSS), mib(s.Heap), s.Goroutines, s.Actors, s.FDs, r.foreign(), r.count())
 		last = now
 	}

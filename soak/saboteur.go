@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"fencepost/internal/pgcluster"
 	"fencepost/internal/poll"
 	"fencepost/internal/product"
@@ -25,7 +23,7 @@ type saboteur struct {
 	r       *run
 	rng     *rand.Rand
 	console *product.Console
-	direct  *pgx.Conn // to the server, as superuser
+	direct  pgcluster.Session
 	mu      sync.Mutex
 	done    map[string]int // how often each act was done; guarded by mu
 }
@@ -51,7 +49,8 @@ var harms = []harm{
 
 // work acts at random until the load ends.
 func (b *saboteur) work(ctx context.Context) {
-	defer b.close()
+	defer b.console.Close()
+	defer b.direct.Close()
 	for sleep(ctx, min(time.Duration(b.rng.ExpFloat64()*float64(b.r.opts.Sabotage)), 5*b.r.opts.Sabotage)) {
 		h := pick(b.rng, harms, func(h *harm) int { return h.weight })
 		// What has begun is ended: a pause is followed by its RESUME.
@@ -71,30 +70,11 @@ func (b *saboteur) did(name string) {
 	b.done[name]++
 }
 
-func (b *saboteur) close() {
-	b.console.Close()
-	if b.direct != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		b.direct.Close(ctx) //nolint:errcheck // leaving anyway
-	}
-}
-
-// server is a connection to PostgreSQL itself.
-func (b *saboteur) server(ctx context.Context) (*pgx.Conn, error) {
-	if b.direct != nil && !b.direct.IsClosed() {
-		return b.direct, nil
-	}
-	var err error
-	b.direct, err = b.r.node.Connect(ctx, "postgres")
-	return b.direct, err
-}
-
 // terminate ends backends of the users of the run that meet a condition, at most so many.
 func (b *saboteur) terminate(ctx context.Context, where string, most int) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	c, err := b.server(ctx)
+	c, err := b.direct.Conn(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,7 +101,7 @@ const smallPoolMin, smallPoolMax = 1, 3
 
 // reload changes a pool's size, by the console or by a signal.
 func (b *saboteur) reload(ctx context.Context) error {
-	if err := b.r.writeSettings(smallPoolMin + b.rng.IntN(smallPoolMax-smallPoolMin+1)); err != nil {
+	if err := b.r.product.Rewrite(b.r.settings(smallPoolMin + b.rng.IntN(smallPoolMax-smallPoolMin+1)).Text()); err != nil {
 		return err
 	}
 	if b.rng.IntN(2) == 0 {
@@ -138,9 +118,7 @@ func (b *saboteur) reloadBroken(ctx context.Context) (err error) {
 	good := try.Get(os.ReadFile(path))
 	try.To(os.WriteFile(path, append(good, "\n[no_such_section]\n"...), 0o600))
 	_, err = b.console.Run(ctx, "RELOAD")
-	if werr := os.WriteFile(path, good, 0o600); werr != nil {
-		return werr
-	}
+	try.To(os.WriteFile(path, good, 0o600))
 	if !strings.HasPrefix(consoleError(err), "F0000 ") {
 		return errors.Join(errors.New("a broken settings file was not refused"), err)
 	}
@@ -159,9 +137,7 @@ func (b *saboteur) pause(ctx context.Context, which string) error {
 	mark(&b.r.causes.lastPause)
 	paused := make(chan error, 1)
 	go func() { // ends with the answer to PAUSE, which the RESUME brings about
-		c := b.r.product.OpenConsole()
-		defer c.Close()
-		_, err := c.Run(ctx, "PAUSE"+which)
+		_, err := b.r.product.Console(ctx, "PAUSE"+which)
 		paused <- err
 	}()
 	sleep(ctx, time.Duration(200+b.rng.IntN(1200))*time.Millisecond)
@@ -181,16 +157,12 @@ func (b *saboteur) pause(ctx context.Context, which string) error {
 }
 
 func (b *saboteur) reconnect(ctx context.Context) error {
-	which := append([]string{""}, names(b.r.dbs)...)
-	_, err := b.console.Run(ctx, strings.TrimSpace("RECONNECT "+which[b.rng.IntN(len(which))]))
-	return err
-}
-
-func names(dbs []database) (all []string) {
-	for _, d := range dbs {
-		all = append(all, d.name)
+	command := "RECONNECT"
+	if i := b.rng.IntN(len(b.r.dbs) + 1); i > 0 {
+		command += " " + b.r.dbs[i-1].name
 	}
-	return all
+	_, err := b.console.Run(ctx, command)
+	return err
 }
 
 // killClient ends a client by the console.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"fencepost/internal/product"
 	"fencepost/internal/try"
 )
@@ -46,7 +48,7 @@ func (r *run) look(ctx context.Context) (_ sample, err error) {
 		Queued: int64(m.Sum("fencepost_loop_queued_bytes")), CPU: m.Sum("process_cpu_seconds_total"),
 		Queries: int64(m.Sum("fencepost_pool_queries_total")),
 	}
-	s.RSS = try.Get(residentBytes(r.product.Process().PID()))
+	s.RSS = int64(try.Get(try.Get(procfs.NewProc(r.product.Process().PID())).NewStatus()).VmRSS)
 	s.FDs, err = product.Descriptors(r.product.Process().PID())
 	return s, err
 }

@@ -32,16 +32,15 @@ type session struct {
 	own  *owner
 	conn *raw.Conn
 
-	want     map[string]string // settings as they should be
-	channels map[string]bool   // listened to
-	heard    map[string]int    // payloads, by text
-	temp     string            // what the temporary table holds, "" if there is none
-	workMem  string            // as set in this session, "" if it was not
-	named    string            // what the prepared statement s1 answers, "" if there is none
-	doing    string            // name of the activity
-	now      *atomic.Pointer[string]
-	history  [6]exchange
-	asked    int
+	want    map[string]string // settings as they should be
+	heard   map[string]int    // payloads, by text; nil until it listens
+	temp    string            // what the temporary table holds, "" if there is none
+	workMem string            // as set in this session, "" if it was not
+	named   string            // what the prepared statement s1 answers, "" if there is none
+	doing   string            // name of the activity
+	now     *atomic.Pointer[string]
+	history [6]exchange
+	asked   int
 }
 
 // exchange is kept for the report of a violation.
@@ -179,11 +178,22 @@ func (s *session) compare(got *raw.Segment, want string, cut bool) error {
 		}
 		return nil
 	}
-	if len(got.Errors) == 1 && got.Text == "E["+got.Errors[0].Code+"] Z[I]" && s.r.refusal(s.db, &got.Errors[0]) {
-		s.r.error(got.Errors[0].Code, got.Errors[0].Error())
-		return &disturbed{got.Errors[0].Code}
+	// An answer that was read only up to its error has its ReadyForQuery still to come (see begin).
+	if len(got.Errors) == 1 && strings.TrimSuffix(got.Text, " Z[I]") == "E["+got.Errors[0].Code+"]" {
+		if err := s.refused(got); err != nil {
+			return err
+		}
 	}
 	return s.violate(s.classify(got), "got %s%s, wanted %s", short(got.Text, 400), errorTexts(got.Errors), short(want, 400))
+}
+
+// refused counts a refusal that may happen and returns it as a *disturbed; nil for any other answer.
+func (s *session) refused(got *raw.Segment) error {
+	if len(got.Errors) != 1 || !s.r.refusal(s.db, &got.Errors[0]) {
+		return nil
+	}
+	s.r.error(got.Errors[0].Code, got.Errors[0].Error())
+	return &disturbed{got.Errors[0].Code}
 }
 
 var shutdownNotice = regexp.MustCompile(`N\[terminating connection [^\]]*\] ?`)
@@ -229,10 +239,8 @@ func (s *session) known(k ledger.Key, err error) {
 		s.r.book.Set(k, ledger.Present)
 	case errors.As(err, &lost) && lost.Said != nil && (lost.Said.Code == "08006" || lost.Said.RolledBack()):
 		s.r.book.Set(k, ledger.Absent) // 08006 says that no write was sent
-	default:
-		if d := (*disturbed)(nil); errors.As(err, &d) {
-			s.r.book.Set(k, ledger.Absent)
-		}
+	case errors.As(err, new(*disturbed)):
+		s.r.book.Set(k, ledger.Absent)
 	}
 }
 

@@ -48,9 +48,9 @@ type run struct {
 	meter     raw.Meter // the load's connections
 	aside     raw.Meter // of the first logins
 	book      *ledger.Book
-	owners    owners
+	owners    sync.Map // *owner by application_name; those that have left stay for a while
 	causes    causes
-	listeners listeners
+	listeners sync.Map // the *database of each channel on which a session listens
 	lastBig   atomic.Int64
 	side      sync.WaitGroup  // what sessions leave behind
 	hard      context.Context // its end is the end of all waiting
@@ -112,10 +112,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if report.Violations > 0 {
 		err = errors.Join(err, ErrViolations)
 	}
-	if werr := r.write(report); werr != nil {
-		err = errors.Join(err, werr)
-	}
-	return report, err
+	return report, errors.Join(err, r.write(report))
 }
 
 // load runs the clients, the saboteur and the watcher for the time of the run, or until ctx ends.
@@ -124,8 +121,8 @@ func (r *run) load(ctx context.Context) {
 	soft, cancel := context.WithTimeout(ctx, r.opts.Duration)
 	defer cancel()
 	r.giveUp = cancel
-	r.watch = &watcher{r: r, suspect: map[string]time.Time{}}
-	r.sab = &saboteur{r: r, rng: r.source(1 << 32), console: r.product.OpenConsole(), done: map[string]int{}}
+	r.watch = &watcher{r: r, direct: r.direct(), suspect: map[string]time.Time{}}
+	r.sab = &saboteur{r: r, rng: r.source(1 << 32), console: r.product.OpenConsole(), direct: r.direct(), done: map[string]int{}}
 	var clients, others sync.WaitGroup
 	for i := range r.opts.Clients {
 		w := &worker{r: r, rng: r.source(uint64(i + 1)), soft: soft, id: i + 1}
@@ -153,26 +150,21 @@ func (r *run) load(ctx context.Context) {
 
 // leaveAll waits until the clients are gone; those that still wait after a while are cut off.
 func (r *run) leaveAll(clients *sync.WaitGroup) {
-	gone := make(chan struct{})
-	go func() { // ends with the last client
-		clients.Wait()
-		r.side.Wait()
-		close(gone)
-	}()
-	select {
-	case <-gone:
-	case <-time.After(stopClients):
+	cut := time.AfterFunc(stopClients, func() {
 		var late []string
 		for _, w := range r.workers {
 			if what := w.now.Load(); what != nil {
 				late = append(late, *what)
 			}
 		}
-		r.violate(noAnswer, "%v after the end of the load are still at work: %s; %s", stopClients, strings.Join(late, "; "), r.clientsNow())
+		r.violate(noAnswer, "%v after the end of the load are still at work: %s", stopClients, strings.Join(late, "; "))
+		r.say("%s", r.clientsNow())
 		r.abandon()
 		r.meter.CloseAll()
-		<-gone
-	}
+	})
+	clients.Wait()
+	r.side.Wait()
+	cut.Stop()
 	r.abandon()
 	r.meter.CloseAll()
 }

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"syscall"
 	"time"
 
-	"fencepost/internal/pgcluster"
 	"fencepost/internal/product"
 	"fencepost/internal/program"
 	"fencepost/internal/try"
@@ -19,31 +17,16 @@ import (
 func (r *run) start(ctx context.Context) (stop func() error, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	path := r.opts.Binary
-	if path == "" {
-		r.say("building fencepost …")
-		path = filepath.Join(r.dir, "fencepost")
-		var args []string
-		if r.opts.Race {
-			args = append(args, "-race")
-		}
-		if err := program.Build(ctx, path, "fencepost/cmd/fencepost", args...); err != nil {
-			return nil, err
-		}
-	}
-	r.say("starting PostgreSQL …")
-	cluster, err := startServer(ctx, r.opts.PostgreSQL, r.dbs)
-	if err != nil {
-		return nil, err
-	}
+	defer try.Catch(&err)
+	r.say("preparing fencepost and PostgreSQL …")
+	path := try.Get(program.Binary(ctx, r.opts.Binary, r.dir, "fencepost/cmd/fencepost", fmt.Sprint("-race=", r.opts.Race)))
+	cluster := try.Get(startServer(ctx, r.opts.PostgreSQL, r.dbs))
 	r.node = cluster.Primary()
-	stop = cluster.Stop
-	if r.addr, _, err = pgcluster.FreeAddr(); err == nil {
-		r.product, err = product.Start(ctx, product.Config{Program: path, Dir: r.dir, Settings: r.settings(smallPoolMin + 1), Line: r.log.line})
-	}
+	r.product, err = product.Start(ctx, product.Config{Program: path, Dir: r.dir, Settings: r.settings(smallPoolMin + 1), Line: r.log.line})
 	if err != nil {
-		return nil, errors.Join(err, r.product.Kill(), stop())
+		return nil, errors.Join(err, cluster.Stop())
 	}
+	r.addr = r.product.Addr
 	r.say("fencepost listens on %s, metrics on http://%s/metrics, PostgreSQL %s on %s", r.addr, r.product.HTTP, r.opts.PostgreSQL, r.node.Addr())
 	return func() error {
 		p := r.product.Process()
@@ -75,11 +58,7 @@ func (r *run) firstUse(ctx context.Context, d *database, user string) error {
 		return fmt.Errorf("first login to %s as %s: %w", d.name, user, err)
 	}
 	defer c.Terminate()
-	err = c.Send(time.Now().Add(patience), query("SELECT 1"))
-	if err == nil {
-		_, err = c.Collect(time.Now().Add(patience), 1, nil)
-	}
-	if err != nil {
+	if _, err := c.Ask(patience, query("SELECT 1")); err != nil {
 		return fmt.Errorf("first query in %s as %s: %w", d.name, user, err)
 	}
 	return nil

@@ -2,10 +2,11 @@ package soak
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // kind is a kind of violation: each must be zero at the end.
@@ -54,7 +55,7 @@ type tally struct {
 	violations []violation
 	codes      map[string]*seen
 	acts       map[string]*act
-	acted      int // since the last look
+	acted      atomic.Int64 // activities done since the last line of progress
 	tell       func(violation)
 }
 
@@ -93,11 +94,7 @@ func (t *tally) violate(k kind, format string, args ...any) {
 func (t *tally) count() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := 0
-	for _, k := range t.counts {
-		n += k
-	}
-	return n
+	return figures.Total(t.counts)
 }
 
 // foreign is the number of answers, cancels and notifications that were somebody else's.
@@ -145,32 +142,19 @@ func (t *tally) did(name string, took time.Duration, disturbed bool) {
 		a.Disturbed++
 		return
 	}
-	t.acted++
+	t.acted.Add(1)
 	a.Done++
 	a.Total += took
 	a.Longest = max(a.Longest, took)
-}
-
-// recent is how many activities have ended since the last call.
-func (t *tally) recent() int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	n := t.acted
-	t.acted = 0
-	return n
 }
 
 // counted lists the errors that may happen, most frequent first.
 func (t *tally) counted() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	codes := slices.SortedFunc(maps.Keys(t.codes), func(a, b string) int { return t.codes[b].Count - t.codes[a].Count })
-	s := ""
-	for _, c := range codes {
-		if s != "" {
-			s += ", "
-		}
-		s += fmt.Sprintf("%s %d", c, t.codes[c].Count)
+	counts := map[string]int{}
+	for code, s := range t.codes {
+		counts[code] = s.Count
 	}
-	return s
+	return figures.Ranking(counts, "%s %d")
 }

@@ -1,11 +1,11 @@
 package soak
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/try"
 	"fencepost/soak/raw"
@@ -89,11 +90,10 @@ func (w *worker) untilClosed(nc net.Conn) error {
 
 // startup is a startup packet of a user who exists.
 func (w *worker) startup() []byte {
-	p := binary.BigEndian.AppendUint32(make([]byte, 4), 3<<16)
-	p = fmt.Appendf(p, "user\x00%s\x00database\x00%s\x00\x00", users[0], w.r.dbs[0].name)
-	binary.BigEndian.PutUint32(p, uint32(len(p)))
-	return p
+	return encode(&pgproto3.StartupMessage{ProtocolVersion: 3 << 16, Parameters: map[string]string{"user": users[0], "database": w.r.dbs[0].name}})
 }
+
+func encode(m pgproto3.FrontendMessage) []byte { return try.Get(m.Encode(nil)) }
 
 func noise(rng *rand.Rand, n int) []byte {
 	b := make([]byte, n)
@@ -128,36 +128,24 @@ func (w *worker) directTLS() error {
 // asksForEncryption is told no twice and then goes on as it is.
 func (w *worker) asksForEncryption() (err error) {
 	defer try.Catch(&err)
-	const sslRequest, gssRequest = 80877103, 80877104
 	nc := try.Get(w.connect())
 	defer nc.Close()
 	try.To(nc.SetDeadline(time.Now().Add(patience)))
-	for _, code := range []uint32{gssRequest, sslRequest} {
-		b := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, 8), code)
+	for i, b := range [][]byte{encode(&pgproto3.GSSEncRequest{}), encode(&pgproto3.SSLRequest{}), w.startup()} {
 		if _, err := nc.Write(b); err != nil {
 			return nil
 		}
-		if _, err := io.ReadFull(nc, b[:1]); err != nil || b[0] != 'N' {
-			if w.r.hard.Err() == nil {
-				w.r.violate(wrongAnswer, "%s: request %d was answered with %q, %v", w.doing, code, b[0], err)
-			}
-			return nil
+		if _, err := io.ReadFull(nc, b[:1]); (err != nil || b[0] != "NNR"[i]) && w.r.hard.Err() == nil {
+			w.r.violate(wrongAnswer, "%s: packet %d was answered with %q, %v", w.doing, i+1, b[0], err)
+			break
 		}
-	}
-	if _, err := nc.Write(w.startup()); err != nil {
-		return nil
-	}
-	var b [1]byte
-	if _, err := io.ReadFull(nc, b[:]); (err != nil || b[0] != 'R') && w.r.hard.Err() == nil {
-		w.r.violate(wrongAnswer, "%s: the startup packet was answered with %q, %v", w.doing, b, err)
 	}
 	return nil
 }
 
 // injects sends plain text behind a request for encryption, as somebody in between might.
 func (w *worker) injects() error {
-	b := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, 8), 80877103)
-	return w.mute(append(b, w.startup()...), true)
+	return w.mute(append(encode(&pgproto3.SSLRequest{}), w.startup()...), true)
 }
 
 // garbageInSession logs in and then sends what is no protocol.
@@ -198,10 +186,7 @@ func (w *worker) garbageInSession() error {
 
 func (w *worker) refusedLogin(user, password, code string) error {
 	db, own := w.anyDatabase()
-	if user == "" {
-		user = own
-	}
-	return w.refused(raw.Login{Addr: w.r.addr, User: user, Password: password, Database: db.name}, code)
+	return w.refused(raw.Login{Addr: w.r.addr, User: cmp.Or(user, own), Password: password, Database: db.name}, code)
 }
 
 func (w *worker) unknownDatabase() error {

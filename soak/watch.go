@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"fencepost/internal/figures"
+	"fencepost/internal/pgcluster"
+	"fencepost/internal/program"
+	"fencepost/internal/try"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -14,14 +18,12 @@ import (
 // watcher looks at Fencepost and at the server once a second and notes what may not be.
 type watcher struct {
 	r       *run
-	mu      sync.Mutex // guards samples
-	samples []sample
-	direct  *pgx.Conn
+	samples figures.List[sample]
+	direct  pgcluster.Session
 	suspect map[string]time.Time // what would be a violation if it lasted, since when
 	open    []int                // the load's open connections at the last looks
 	missed  int                  // looks in a row that failed
 	unheard int                  // scrapes in a row in which a loop did not answer
-	sweeps  int
 }
 
 // How long something may last before it is a violation, and the slack in counts that are read one after the other.
@@ -37,13 +39,7 @@ const (
 
 // work looks until ctx ends.
 func (w *watcher) work(ctx context.Context) {
-	defer func() {
-		if w.direct != nil {
-			end, cancel := context.WithTimeout(context.Background(), time.Second)
-			defer cancel()
-			w.direct.Close(end) //nolint:errcheck // leaving anyway
-		}
-	}()
+	defer w.direct.Close()
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
 	for {
@@ -51,22 +47,19 @@ func (w *watcher) work(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.r.product.Process().Done():
-			w.r.violate(processTrouble, "%v\n%s", w.r.product.Process().Alive(), lastLines(w.r.log.tail(), 30))
+			w.r.violate(processTrouble, "%v\n%s", w.r.product.Process().Alive(), program.Tail(w.r.log.tail(), 30))
 			w.r.giveUp()
 			return
 		case <-t.C:
 		}
 		w.look(ctx)
 		w.activity(ctx)
-		if w.sweeps++; w.sweeps%30 == 0 {
-			w.r.owners.sweep()
+		for name, own := range w.r.owners.Range {
+			if own.(*owner).goneFor() > 2*time.Minute {
+				w.r.owners.Delete(name)
+			}
 		}
 	}
-}
-
-func lastLines(text string, n int) string {
-	all := strings.Split(text, "\n")
-	return strings.Join(all[max(len(all)-n, 0):], "\n")
 }
 
 // look takes a sample and checks what must hold at every moment.
@@ -79,13 +72,10 @@ func (w *watcher) look(ctx context.Context) {
 		return
 	}
 	w.missed = 0
-	w.mu.Lock()
-	w.samples = append(w.samples, s)
-	if n := len(w.samples); n > 1 {
-		w.samples[n-2].metrics = nil // only the newest is needed whole
-	}
-	w.mu.Unlock()
+	w.counts(s)
 	m := s.metrics
+	s.metrics = nil // too large to keep
+	w.samples.Add(s)
 	if n := m.Sum("fencepost_loop_panics_total"); n > 0 {
 		w.r.violateOnce(processTrouble, "%.0f panics in the loops", n)
 	}
@@ -99,7 +89,6 @@ func (w *watcher) look(ctx context.Context) {
 	if age := m.Sum("fencepost_loop_heartbeat_age_seconds"); age > loopBeat*float64(w.r.opts.Loops) {
 		w.r.violate(processTrouble, "the heartbeats of the loops are %.1f s old", age)
 	}
-	w.counts(s)
 }
 
 // counts compares Fencepost's counts with the load's and with the limits.
@@ -159,8 +148,8 @@ func (w *watcher) over(key string) { delete(w.suspect, key) }
 
 // backendNow is a row of pg_stat_activity.
 type backendNow struct {
-	pid                              int
-	db, user, app, state, key, query string
+	PID                              int
+	DB, User, App, State, Key, Query string
 }
 
 // activity looks at what the server's backends do and whose they are.
@@ -172,17 +161,18 @@ func (w *watcher) activity(ctx context.Context) {
 	seen := map[string]bool{}
 	count := map[string]int{}
 	for _, b := range all {
-		count[b.db]++
-		count[b.db+"/"+b.user]++
-		own := w.r.owners.find(b.app)
+		count[b.DB]++
+		count[b.DB+"/"+b.User]++
+		found, _ := w.r.owners.Load(b.App)
+		own, _ := found.(*owner)
 		gone := own == nil || own.goneFor() >= 0
-		key := fmt.Sprintf("%d %s %s", b.pid, b.state, b.key)
-		what := fmt.Sprintf("backend %d of %s/%s is %s for %q, which %s; query: %s", b.pid, b.db, b.user, b.state, b.app, ownerState(own), short(b.query, 200))
+		key := fmt.Sprintf("%d %s %s", b.PID, b.State, b.Key)
+		what := fmt.Sprintf("backend %d of %s/%s is %s for %q, which %s; query: %s", b.PID, b.DB, b.User, b.State, b.App, ownerState(own), short(b.Query, 200))
 		switch {
-		case strings.HasPrefix(b.state, "idle in transaction") && (gone || !own.busy.Load()):
+		case strings.HasPrefix(b.State, "idle in transaction") && (gone || !own.busy.Load()):
 			seen[key] = true
 			w.lasts(key, ownerlessFor, orphan, "%s", what)
-		case b.state == "active" && gone:
+		case b.State == "active" && gone:
 			seen[key] = true
 			limit := workingFor
 			if own != nil && own.said.Load() {
@@ -229,39 +219,17 @@ func ownerState(o *owner) string {
 func (w *watcher) backends(ctx context.Context) (all []backendNow, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if w.direct == nil || w.direct.IsClosed() {
-		if w.direct, err = w.r.node.Connect(ctx, "postgres"); err != nil {
-			w.direct = nil
-			return nil, err
-		}
-	}
-	rows, err := w.direct.Query(ctx, `SELECT pid, datname, usename, application_name, coalesce(state, ''),
+	defer try.Catch(&err)
+	rows := try.Get(try.Get(w.direct.Conn(ctx)).Query(ctx, `SELECT pid, datname, usename, application_name, coalesce(state, ''),
 		concat_ws(' ', backend_start, xact_start, query_start), query
-		FROM pg_stat_activity WHERE usename = ANY($1)`, users)
-	if err != nil {
-		return nil, err
-	}
-	var b backendNow
-	_, err = pgx.ForEachRow(rows, []any{&b.pid, &b.db, &b.user, &b.app, &b.state, &b.key, &b.query}, func() error {
-		all = append(all, b)
-		return nil
-	})
-	return all, err
+		FROM pg_stat_activity WHERE usename = ANY($1)`, users))
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[backendNow])
 }
 
 // last is the newest sample.
 func (w *watcher) last() sample {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.samples) == 0 {
-		return sample{}
+	if all := w.samples.All(); len(all) > 0 {
+		return all[len(all)-1]
 	}
-	return w.samples[len(w.samples)-1]
-}
-
-// all are the samples so far.
-func (w *watcher) all() []sample {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.samples)
+	return sample{}
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"fencepost/internal/poll"
 	"fencepost/soak/raw"
 )
 
@@ -61,9 +60,7 @@ func (w *worker) live() {
 	}
 }
 
-func (w *worker) wait(d time.Duration) {
-	poll.For(w.soft, d) //nolint:errcheck // the caller looks at soft
-}
+func (w *worker) wait(d time.Duration) { sleep(w.soft, d) }
 
 // anyDatabase chooses where to work, and as whom.
 func (w *worker) anyDatabase() (*database, string) {
@@ -89,15 +86,21 @@ func (w *worker) login(db *database, user string) *session {
 	return s
 }
 
+// enter chooses the session's settings and makes it known to the watcher.
+func (s *session) enter() raw.Login {
+	params, want := chooseSettings(s.rng, s.id.name())
+	s.own, s.want = new(owner), want
+	s.r.owners.Store(s.id.name(), s.own)
+	return raw.Login{Addr: s.r.addr, User: s.user, Password: password(s.user), Database: s.db.name, Params: params}
+}
+
 // login connects with settings of the session's own and checks what it is told.
 func (s *session) login() error {
-	params, want := chooseSettings(s.rng, s.id.name())
-	l := raw.Login{Addr: s.r.addr, User: s.user, Password: password(s.user), Database: s.db.name, Params: params,
-		Protocol: []string{"3.0", "3.2"}[s.rng.IntN(2)]}
+	l := s.enter()
+	l.Protocol = []string{"3.0", "3.2"}[s.rng.IntN(2)]
 	if s.rng.IntN(8) == 0 {
 		l.ReceiveBuffer = 32 << 10 // with less the loopback stalls, whoever sends
 	}
-	s.own, s.want = s.r.owners.enter(s.id.name()), want
 	c, err := raw.Open(s.r.hard, l, &s.r.meter)
 	if err != nil {
 		s.own.leave("login failed")
@@ -115,32 +118,18 @@ func (w *worker) session(things int) {
 	if s == nil {
 		return
 	}
-	defer s.forgetListener()
+	defer s.r.listeners.Delete(s.channel())
 	for range things {
 		if w.soft.Err() != nil {
 			break
 		}
-		a := s.nextActivity()
+		a := choose(s, activities)
 		if !s.perform(a.name, a.do) {
 			return
 		}
 		w.wait(w.r.think(w.rng))
 	}
 	s.part()
-}
-
-// nextActivity chooses among those that the database allows.
-func (s *session) nextActivity() *activity {
-	a := pick(s.rng, activities, func(a *activity) int {
-		if !s.db.allows(a.modes) || s.r.opts.Only != nil && !s.r.opts.Only.MatchString(a.name) {
-			return 0
-		}
-		return a.weight
-	})
-	if a == nil {
-		return &activities[0]
-	}
-	return a
 }
 
 // perform does one thing; false if the session is over.
@@ -170,12 +159,7 @@ func (s *session) does(what string) {
 func (s *session) part() {
 	p := &partings[0]
 	if s.r.opts.Only == nil && s.soft.Err() == nil {
-		p = pick(s.rng, partings, func(p *parting) int {
-			if !s.db.allows(p.modes) {
-				return 0
-			}
-			return p.weight
-		})
+		p = choose(s, partings)
 	}
 	began := time.Now()
 	s.does("leaves " + p.name)
@@ -186,13 +170,6 @@ func (s *session) part() {
 	}
 	s.leave()
 	s.r.did(strings.Replace(s.doing, ", ", " by ", 1), time.Since(began), err != nil)
-}
-
-// forgetListener takes the session off the list of those who listen.
-func (s *session) forgetListener() {
-	for c := range s.channels {
-		s.r.listeners.remove(s.db.index, c)
-	}
 }
 
 // password of a user of the run.

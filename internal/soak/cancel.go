@@ -1,9 +1,6 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"fencepost/soak/cancelrace"
@@ -27,10 +24,7 @@ is 1 if it was not caught. docs/cancel.md says what is counted and how.`,
 			if err != nil {
 				return err
 			}
-			if problems := r.Problems(); len(problems) > 0 {
-				return fmt.Errorf("%d problems: %w", len(problems), errors.New(problems[0]))
-			}
-			return nil
+			return verdict(r.Problems())
 		},
 	}
 	f := c.Flags()

@@ -31,7 +31,6 @@ func root() *cobra.Command {
 
 func loadCommand() *cobra.Command {
 	o := soak.DefaultOptions()
-	only := ""
 	c := &cobra.Command{
 		Use:   "load",
 		Short: "Mixed load with clients killed and server backends terminated at random",
@@ -41,13 +40,6 @@ restarted and the console is used, and check every answer. The exit code is 1 if
 anything was seen that may not be; docs/soak.md says what that is.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if only != "" {
-				p, err := regexp.Compile(only)
-				if err != nil {
-					return fmt.Errorf("only: %w", err)
-				}
-				o.Only = p
-			}
 			o.Out = c.OutOrStdout()
 			_, err := soak.Run(c.Context(), o)
 			return err
@@ -65,8 +57,19 @@ anything was seen that may not be; docs/soak.md says what that is.`,
 	f.StringVar(&o.LoopKind, "loop-kind", o.LoopKind, "epoll or portable; empty: Fencepost's default")
 	f.DurationVar(&o.Sabotage, "sabotage", o.Sabotage, "mean pause between two acts of sabotage; 0: none")
 	f.DurationVar(&o.Restart, "restart", o.Restart, "restart PostgreSQL once in each such time; 0: never")
-	f.StringVar(&only, "only", only, "clients do only the activities whose name matches, and leave in an orderly way")
+	f.Func("only", "clients do only the activities whose name matches, and leave in an orderly way", func(s string) (err error) {
+		o.Only, err = regexp.Compile(s)
+		return err
+	})
 	f.StringVar(&o.OutDir, "out", o.OutDir, "folder for soak.json and what else there is to read; empty: none")
 	f.DurationVar(&o.Progress, "progress", o.Progress, "time between two lines of progress")
 	return c
+}
+
+// verdict fails a run that has problems; its table has listed them all.
+func verdict(problems []string) error {
+	if len(problems) > 0 {
+		return fmt.Errorf("%d problems, the first: %s", len(problems), problems[0])
+	}
+	return nil
 }

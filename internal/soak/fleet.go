@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"fencepost/soak/fleet"
@@ -28,10 +26,7 @@ has no fleet, was not caught. docs/soak.md says what is measured.`,
 			if err != nil {
 				return err
 			}
-			if problems := r.Problems(); len(problems) > 0 {
-				return fmt.Errorf("%d problems, the first: %s", len(problems), problems[0])
-			}
-			return nil
+			return verdict(r.Problems())
 		},
 	}
 	f := c.Flags()

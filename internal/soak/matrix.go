@@ -30,10 +30,7 @@ Arms:   %s`, strings.Join(matrix.Events(), ", "), strings.Join(arm.Names, ", "))
 			if err != nil {
 				return err
 			}
-			if problems := r.Problems(&o); len(problems) > 0 {
-				return fmt.Errorf("%d problems", len(problems))
-			}
-			return nil
+			return verdict(r.Problems(&o))
 		},
 	}
 	f := c.Flags()

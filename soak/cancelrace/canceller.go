@@ -3,23 +3,20 @@ package cancelrace
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/try"
-	"fencepost/soak/raw"
 )
 
 // canceller is a client that cancels its own statements.
 type canceller struct {
-	c     *cell
-	n     int
-	rng   *rand.Rand
-	conn  *raw.Conn
+	client
 	round int
 	open  []*request // that may still be under way
 }
@@ -72,33 +69,16 @@ func (k *canceller) plan() plan {
 	return p
 }
 
-// run plays rounds until ctx ends. It fails only if it cannot go on.
-func (k *canceller) run(ctx context.Context) error {
-	defer func() {
-		if k.conn != nil {
-			k.conn.Terminate()
-		}
-	}()
-	for ctx.Err() == nil {
-		if k.conn == nil {
-			var err error
-			if k.conn, err = k.c.login(k.n); err != nil {
-				return fmt.Errorf("login of a canceller: %w", err)
-			}
-			k.open = nil // of another session
-		}
-		err := k.play(k.plan())
-		if err == nil && k.conn != nil {
-			err = k.between(ctx)
-		}
-		if err != nil {
-			k.c.fault("canceller: %v", err)
-			k.conn.Close()
-			k.conn = nil
-		}
-		pause(ctx, k.rng, k.c.set.rest())
+// turn plays one round.
+func (k *canceller) turn(ctx context.Context) error {
+	err := k.play(k.plan())
+	if err == nil && k.conn != nil {
+		err = k.between(ctx)
 	}
-	return nil
+	if err != nil || k.conn == nil {
+		k.open = nil // the session ends
+	}
+	return err
 }
 
 // outcome is how a statement ended.
@@ -134,7 +114,7 @@ func (k *canceller) play(p plan) (err error) {
 				try.To(k.cancel(p))
 			}
 			if p.kind == leave {
-				k.leave()
+				k.leave(k.open[before])
 				return nil
 			}
 		case *pgproto3.ErrorResponse:
@@ -164,33 +144,24 @@ func startOf(text, tag string) (time.Time, error) {
 
 // cancel sends the plan's cancels from goroutines.
 func (k *canceller) cancel(p plan) error {
-	packet, err := cancelPacket(k.conn.PID, k.conn.Secret)
+	packet, err := (&pgproto3.CancelRequest{ProcessID: k.conn.PID, SecretKey: k.conn.Secret}).Encode(nil)
 	if err != nil {
 		return err
 	}
 	for i := range p.times {
-		q := &request{round: k.round, packet: packet, after: p.after, vanish: k.rng.IntN(5) == 0, left: make(chan struct{}), ended: make(chan struct{})}
+		q := &request{packet: packet, after: p.after, vanish: k.rng.IntN(5) == 0, left: make(chan struct{}), ended: make(chan struct{})}
 		if i > 0 {
 			q.after += time.Duration(k.rng.Int64N(int64(3 * time.Millisecond)))
 		}
 		k.open = append(k.open, q)
-		k.c.cancels.Add(1)
-		go func() { // ends with its connection
-			defer k.c.cancels.Done()
-			q.send(k.c.hard, k.c)
-		}()
+		k.c.cancels.Go(func() { q.send(k.c.hard, k.c) }) // ends with its connection
 	}
 	return nil
 }
 
 // leave goes as soon as the first cancel of this round is on its way, without a word.
-func (k *canceller) leave() {
-	for _, q := range k.open {
-		if q.round == k.round {
-			<-q.left
-			break
-		}
-	}
+func (k *canceller) leave(first *request) {
+	<-first.left
 	if k.rng.IntN(2) == 0 {
 		k.conn.Reset()
 	} else {
@@ -231,7 +202,7 @@ func (k *canceller) judge(p plan, o outcome, before int) {
 	}
 	k.c.judged.Add(1)
 	if o.code != "" {
-		k.c.effect(o.at.Sub(first))
+		k.c.effects.Add(figures.Milliseconds(o.at.Sub(first)))
 		return
 	}
 	k.c.missed.Add(1)
@@ -264,9 +235,7 @@ func (k *canceller) between(ctx context.Context) (err error) {
 	k.forget()
 	before := len(k.open)
 	want := fmt.Sprintf("p%d.%d", k.n, k.round)
-	until := time.Now().Add(patience)
-	try.To(k.conn.Send(until, &pgproto3.Query{String: "SELECT '" + want + "', pg_sleep(0.0005)"}))
-	r := try.Get(k.conn.Collect(until, 1, nil))
+	r := try.Get(k.conn.Ask(patience, &pgproto3.Query{String: "SELECT '" + want + "', pg_sleep(0.0005)"}))
 	switch errs := r.Segments[0].Errors; {
 	case r.String() == "T D["+want+"|] C[SELECT 1] Z[I]":
 	case len(errs) == 1 && errs[0].Code == queryCanceled && before > 0:
@@ -283,12 +252,5 @@ func (k *canceller) between(ctx context.Context) (err error) {
 
 // forget drops the requests that cannot hit anything any more.
 func (k *canceller) forget() {
-	now := time.Now()
-	kept := k.open[:0]
-	for _, q := range k.open {
-		if !q.over(now) {
-			kept = append(kept, q)
-		}
-	}
-	k.open = kept
+	k.open = slices.DeleteFunc(k.open, func(q *request) bool { return q.over(time.Now()) })
 }

@@ -2,15 +2,19 @@ package cancelrace
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"fencepost/internal/figures"
+	"fencepost/internal/poll"
 	"fencepost/internal/product"
 	"fencepost/internal/relay"
 	"fencepost/internal/try"
@@ -46,7 +50,7 @@ func (r *run) play(ctx context.Context, set setting, target int) (_ *Cell, err e
 	hard, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	c := &cell{set: set, o: r.o, product: p, relay: wire, meter: &raw.Meter{}, hard: hard}
-	report := &Cell{Pool: set.pool, DelayMS: milliseconds(set.delay), Late: set.late, Target: target}
+	report := &Cell{Pool: set.pool, DelayMS: figures.Milliseconds(set.delay), Late: set.late, Target: target}
 	began := time.Now()
 	err = c.load(ctx, target, cancel)
 	report.Seconds = time.Since(began).Seconds()
@@ -94,15 +98,17 @@ func (c *cell) load(ctx context.Context, target int, giveUp func()) error {
 	clients, stop := context.WithCancel(ctx)
 	defer stop()
 	g, clients := errgroup.WithContext(clients)
-	rng := func(n int) *rand.Rand { return rand.New(rand.NewPCG(c.o.Seed, uint64(n))) }
-	for i := range c.o.Victims {
-		v := &victim{c: c, n: i, rng: rng(i)}
-		g.Go(func() error { return v.run(clients) })
-	}
-	for i := range c.o.Cancellers {
-		n := c.o.Victims + i
-		k := &canceller{c: c, n: n, rng: rng(n)}
-		g.Go(func() error { return k.run(clients) })
+	for n := range c.o.Victims + c.o.Cancellers {
+		one := client{c: c, n: n, rng: rand.New(rand.NewPCG(c.o.Seed, uint64(n)))}
+		if n < c.o.Victims {
+			v := &victim{client: one}
+			g.Go(func() error { return v.run(clients, "victim", c.set.pause(c.o.Victims), v.statement) })
+		} else {
+			k := &canceller{client: one}
+			g.Go(func() error {
+				return k.run(clients, "canceller", c.set.rest(), func() error { return k.turn(clients) })
+			})
+		}
 	}
 	c.watch(clients, target)
 	stop()
@@ -119,33 +125,46 @@ func (c *cell) load(ctx context.Context, target int, giveUp func()) error {
 
 // watch returns when the cell has had its cancels, its time is over, or ctx ends.
 func (c *cell) watch(ctx context.Context, target int) {
-	limit := time.NewTimer(c.o.CellLimit)
-	defer limit.Stop()
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
-	progress := time.NewTicker(c.o.Progress)
-	defer progress.Stop()
 	began := time.Now()
-	for c.relay.Sent.Load() < int64(target) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.product.Process().Done():
-			return
-		case <-limit.C:
-			return
-		case <-look.C:
-		case <-progress.C:
-			fmt.Fprintf(c.o.Out, "%v: %.0f s, %d of %d cancels sent, %d foreign, %d missed of %d\n", c.set, time.Since(began).Seconds(),
-				c.relay.Sent.Load(), target, c.foreign.Load(), c.missed.Load(), c.judged.Load())
-		}
-	}
+	stop := poll.Start(c.o.Progress, c.o.Progress, func(context.Context) {
+		fmt.Fprintf(c.o.Out, "%v: %.0f s, %d of %d cancels sent, %d foreign, %d missed of %d\n", c.set, time.Since(began).Seconds(),
+			c.relay.Sent.Load(), target, c.foreign.Load(), c.missed.Load(), c.judged.Load())
+	})
+	defer stop()
+	poll.Within(ctx, c.o.CellLimit, 50*time.Millisecond, func() (bool, error) { //nolint:errcheck // the report says whether it was short
+		return c.relay.Sent.Load() >= int64(target) || !c.product.Running(), nil
+	})
 }
 
-// login opens a session. Every other client speaks protocol 3.2, with its long keys.
-func (c *cell) login(n int) (*raw.Conn, error) {
-	return raw.Open(c.hard, raw.Login{Addr: c.product.Addr, User: user, Password: "any", Database: database,
-		Protocol: []string{"3.0", "3.2"}[n%2]}, c.meter)
+// client is the part that victims and cancellers share.
+type client struct {
+	c    *cell
+	n    int
+	rng  *rand.Rand
+	conn *raw.Conn // nil between sessions
+}
+
+// run takes turns until ctx ends, with pauses of up to rest. A failed turn costs the session; only a failed login is an error.
+// Every other client speaks protocol 3.2, with its long keys.
+func (l *client) run(ctx context.Context, who string, rest time.Duration, turn func() error) (err error) {
+	login := raw.Login{Addr: l.c.product.Addr, User: user, Password: "any", Database: database, Protocol: []string{"3.0", "3.2"}[l.n%2]}
+	for ctx.Err() == nil {
+		if l.conn == nil {
+			if l.conn, err = raw.Open(l.c.hard, login, l.c.meter); err != nil {
+				return fmt.Errorf("login of a %s: %w", who, err)
+			}
+		}
+		if err := turn(); err != nil {
+			l.c.fault("%s: %v", who, err)
+			l.conn.Close()
+			l.conn = nil
+		}
+		poll.For(ctx, time.Duration(l.rng.Int64N(int64(rest)+1))) //nolint:errcheck // the loop looks at ctx
+	}
+	if l.conn != nil {
+		l.conn.Terminate()
+	}
+	return nil
 }
 
 // after looks at Fencepost when all clients have left: what it has counted, its log, and how it ends.
@@ -153,15 +172,12 @@ func (c *cell) after(ctx context.Context, report *Cell, arm string) (err error) 
 	defer try.Catch(&err)
 	ctx = context.WithoutCancel(ctx)
 	try.To(c.product.Process().Alive())
-	m := try.Get(c.settled(ctx))
-	report.Outcomes = m.outcomes
-	if m.leases > 0 {
-		report.LeaseMean = milliseconds(m.leased / time.Duration(m.leases))
+	sent, seen, err := c.settled(ctx, report)
+	try.To(err)
+	if arm != control && sent != seen {
+		c.fault("Fencepost counts %d cancels that left for the server, the relay saw %d", sent, seen)
 	}
-	if arm != control && m.sent() != m.seen {
-		c.fault("Fencepost counts %d cancels that left for the server, the relay saw %d", m.sent(), m.seen)
-	}
-	if err := c.end(); err != nil {
+	if err := errors.Join(c.product.Process().Alive(), c.product.Process().Stop(syscall.SIGTERM, stopLimit)); err != nil {
 		c.fault("end: %v", err)
 	}
 	if err := c.product.Errors(); err != nil && arm != control {

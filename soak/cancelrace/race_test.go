@@ -202,11 +202,11 @@ func TestJudge(t *testing.T) {
 		{name: "without effect", sent: true, runs: 2 * margin, missed: 1},
 		{name: "too late to ask", sent: true, runs: 50 * time.Millisecond},
 	} {
-		k := &canceller{c: &cell{}}
+		k := &canceller{client: client{c: &cell{}}}
 		for range c.open {
 			k.open = append(k.open, &request{ended: make(chan struct{})})
 		}
-		q := &request{round: 1, ended: make(chan struct{})}
+		q := &request{ended: make(chan struct{})}
 		now := time.Now()
 		if c.sent {
 			q.sent.Store(now.UnixNano())

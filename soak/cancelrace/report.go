@@ -1,15 +1,12 @@
 package cancelrace
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
-	"fencepost/internal/try"
+	"fencepost/internal/figures"
 )
 
 // Report is what a run has found.
@@ -54,9 +51,9 @@ type Cell struct {
 	EffectP99 float64 `json:"effect_p99_ms"`
 	EffectMax float64 `json:"effect_max_ms"`
 
-	Outcomes  map[string]int64 `json:"outcomes,omitempty"` // as Fencepost counts them
-	LeaseMean float64          `json:"lease_mean_ms"`      // likewise
-	Faults    []string         `json:"faults,omitempty"`
+	Outcomes  map[string]float64 `json:"outcomes,omitempty"` // as Fencepost counts them
+	LeaseMean float64            `json:"lease_mean_ms"`      // likewise
+	Faults    []string           `json:"faults,omitempty"`
 }
 
 // excused reports whether a cell may be short: over a long link a pool of one serves few cancels a second.
@@ -64,39 +61,23 @@ func (c *Cell) excused() bool { return c.Pool == 1 && c.DelayMS >= 50 }
 
 // Problems are the reasons why the run has failed, none if it passed. A control passes when it fails: each of its cells
 // has to show foreign hits.
-func (r *Report) Problems() []string {
-	var all []string
-	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if r.Interrupted {
-		add("interrupted")
-	}
+func (r *Report) Problems() (all figures.Problems) {
+	all.If(r.Interrupted, "interrupted")
 	for _, c := range r.Cells {
 		name := c.name()
 		if r.Arm == control {
-			if c.Foreign == 0 {
-				add("%s: no foreign hit in %d cancels; the harness sees nothing", name, c.Sent)
-			}
+			all.If(c.Foreign == 0, "%s: no foreign hit in %d cancels; the harness sees nothing", name, c.Sent)
 			continue
 		}
-		if c.Foreign > 0 {
-			add("%s: %d foreign hits", name, c.Foreign)
-		}
-		if c.Missed > 0 {
-			add("%s: %d cancels without effect", name, c.Missed)
-		}
-		if c.Short && !c.excused() {
-			add("%s: only %d of %d cancels in its time", name, c.Sent, c.Target)
-		}
-		if c.Judged == 0 && !c.Late {
-			add("%s: no statement had to be cancelled", name)
-		}
+		all.If(c.Foreign > 0, "%s: %d foreign hits", name, c.Foreign)
+		all.If(c.Missed > 0, "%s: %d cancels without effect", name, c.Missed)
+		all.If(c.Short && !c.excused(), "%s: only %d of %d cancels in its time", name, c.Sent, c.Target)
+		all.If(c.Judged == 0 && !c.Late, "%s: no statement had to be cancelled", name)
 		for _, f := range c.Faults {
-			add("%s: %s", name, f)
+			all = append(all, name+": "+f)
 		}
 	}
-	if r.Arm != control && !r.Interrupted && r.Sent < int64(r.Total) {
-		add("%d cancels in all, wanted %d", r.Sent, r.Total)
-	}
+	all.If(r.Arm != control && !r.Interrupted && r.Sent < int64(r.Total), "%d cancels in all, wanted %d", r.Sent, r.Total)
 	return all
 }
 
@@ -107,11 +88,13 @@ func (c *Cell) name() string {
 // Table writes the cells for people.
 func (r *Report) Table(w io.Writer) {
 	fmt.Fprintf(w, "\n%s, PostgreSQL %s, %d victims, %d cancellers, %.0f s\n", r.Arm, r.PostgreSQL, r.Victims, r.Cancellers, r.Seconds)
+	var short []string
 	const row = "%-22s %8s %8s %8s %8s %7s %7s %7s %7s %8s %8s %8s\n"
 	fmt.Fprintf(w, row, "cell", "sent", "foreign", "missed", "of", "hit", "queued", "over", "own", "victims", "p50 ms", "max ms")
 	for _, c := range r.Cells {
 		name := c.name()
 		if c.Short {
+			short = append(short, fmt.Sprintf("%s (%d of %d)", name, c.Sent, c.Target))
 			name += " *"
 		}
 		n := func(v int64) string { return fmt.Sprint(v) }
@@ -119,34 +102,8 @@ func (r *Report) Table(w io.Writer) {
 			n(c.Statements), fmt.Sprintf("%.1f", c.EffectP50), fmt.Sprintf("%.1f", c.EffectMax))
 	}
 	fmt.Fprintf(w, row, "all", fmt.Sprint(r.Sent), fmt.Sprint(r.Foreign), fmt.Sprint(r.Missed), "", "", "", "", "", "", "", "")
-	if short := shortCells(r.Cells); len(short) > 0 {
+	if len(short) > 0 {
 		fmt.Fprintf(w, "* its time was over before its cancels were sent: %s\n", strings.Join(short, "; "))
 	}
-	problems := r.Problems()
-	for _, p := range problems {
-		fmt.Fprintf(w, "PROBLEM %s\n", p)
-	}
-	if len(problems) == 0 {
-		fmt.Fprintln(w, "passed")
-	}
-}
-
-func shortCells(cells []*Cell) (names []string) {
-	for _, c := range cells {
-		if c.Short {
-			names = append(names, fmt.Sprintf("%s (%d of %d)", c.name(), c.Sent, c.Target))
-		}
-	}
-	return names
-}
-
-// write writes the report as JSON.
-func (r *Report) write(dir string) (err error) {
-	defer try.Catch(&err)
-	if dir == "" {
-		return nil
-	}
-	try.To(os.MkdirAll(dir, 0o755))
-	b := try.Get(json.MarshalIndent(r, "", "  "))
-	return os.WriteFile(filepath.Join(dir, "cancel-"+r.Arm+".json"), append(b, '\n'), 0o644)
+	fmt.Fprintln(w, r.Problems().Verdict())
 }

@@ -2,21 +2,17 @@ package cancelrace
 
 import (
 	"context"
-	"errors"
-	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/internal/poll"
+	"fencepost/soak/raw"
 )
 
 // request is one cancel request of a canceller.
 type request struct {
-	round  int
 	packet []byte
 	after  time.Duration // from now to its sending
 	vanish bool          // do not wait for the end of its connection
@@ -32,10 +28,6 @@ const closeLimit = 30 * time.Second
 
 // vanishedFor is how long a request whose connection was closed at once may still be under way, beside the link's delays.
 const vanishedFor = 2 * time.Second
-
-func cancelPacket(pid uint32, secret []byte) ([]byte, error) {
-	return (&pgproto3.CancelRequest{ProcessID: pid, SecretKey: secret}).Encode(nil)
-}
 
 // send is the goroutine of one request; it ends with its connection.
 func (q *request) send(ctx context.Context, c *cell) {
@@ -62,16 +54,7 @@ func (q *request) send(ctx context.Context, c *cell) {
 		q.free = time.Now().Add(vanishedFor + 4*c.set.delay + 2*c.set.extra())
 		return
 	}
-	if err := nc.SetReadDeadline(time.Now().Add(closeLimit)); err != nil {
-		c.fault("cancel connection: %v", err)
-		return
-	}
-	var one [1]byte
-	switch n, err := nc.Read(one[:]); {
-	case n > 0:
-		c.fault("a cancel request was answered with %q", one)
-	case errors.Is(err, io.EOF):
-	default:
+	if err := raw.AwaitClose(nc, time.Now().Add(closeLimit)); err != nil {
 		c.fault("the connection of a cancel request ended with %v", err)
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/pgcluster"
+	"fencepost/internal/program"
 	"fencepost/internal/try"
 )
 
@@ -35,10 +37,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	try.To(o.check())
 	dir := try.Get(os.MkdirTemp("", "fencepost-cancelrace-"))
 	defer os.RemoveAll(dir)
-	r := &run{o: &o, dir: dir, binary: o.Binary}
-	if r.binary == "" {
-		r.binary = try.Get(build(ctx, dir, r.arm()))
-	}
+	r := &run{o: &o, dir: dir}
+	from := map[string]string{fencepost: "fencepost/cmd/fencepost", control: "fencepost/internal/control"}[r.arm()]
+	r.binary = try.Get(program.Binary(ctx, o.Binary, dir, from))
 	c, err := pgcluster.Start(ctx, pgcluster.Options{Version: o.PostgreSQL, Roles: []pgcluster.Role{{Name: user}}, Databases: []string{database},
 		Conf: map[string]string{"autovacuum": "off", "log_connections": "off", "log_min_messages": "panic"}})
 	if err != nil {
@@ -46,11 +47,8 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	r.server = c.Primary().Addr()
 	report, err := r.cells(ctx)
-	if stop := c.Stop(); stop != nil {
-		err = errors.Join(err, stop)
-	}
 	report.Table(o.Out)
-	return report, errors.Join(err, report.write(o.OutDir))
+	return report, errors.Join(err, c.Stop(), figures.SaveJSON(o.OutDir, "cancel-"+report.Arm+".json", report))
 }
 
 // cells plays one cell after the other. What the slow ones leave of the total the quick ones behind them do.

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"fencepost/internal/figures"
 )
 
 // tally is what the clients of one cell have seen. Safe for concurrent use.
@@ -21,9 +22,10 @@ type tally struct {
 	missed     atomic.Int64 // … and were not
 	foreign    atomic.Int64 // 57014 nobody had asked for
 
-	mu      sync.Mutex // guards what follows
-	faults  map[string]int
-	effects []time.Duration // from a cancel's leaving to its 57014, of statements that had to be cancelled
+	effects figures.List[float64] // ms from a cancel's leaving to its 57014, of statements that had to be cancelled
+
+	mu     sync.Mutex // guards faults
+	faults map[string]int
 }
 
 // keptFaults bounds the different texts that are kept.
@@ -44,20 +46,6 @@ func (t *tally) fault(format string, args ...any) {
 	}
 }
 
-func (t *tally) effect(d time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.effects = append(t.effects, d)
-}
-
-// percentile returns the p-th of the effects' durations, 0 if there are none.
-func percentile(sorted []time.Duration, p float64) time.Duration {
-	if len(sorted) == 0 {
-		return 0
-	}
-	return sorted[min(int(float64(len(sorted))*p/100), len(sorted)-1)]
-}
-
 // into copies the counts to a cell's report.
 func (t *tally) into(c *Cell) {
 	t.mu.Lock()
@@ -65,13 +53,10 @@ func (t *tally) into(c *Cell) {
 	c.Statements, c.Rounds, c.Requests = t.statements.Load(), t.rounds.Load(), t.requests.Load()
 	c.Hit, c.Unstarted, c.Untouched, c.OwnLater = t.hit.Load(), t.unstarted.Load(), t.untouched.Load(), t.late.Load()
 	c.Judged, c.Missed, c.Foreign = t.judged.Load(), t.missed.Load(), t.foreign.Load()
-	slices.Sort(t.effects)
-	c.EffectP50, c.EffectP99 = milliseconds(percentile(t.effects, 50)), milliseconds(percentile(t.effects, 99))
-	c.EffectMax = milliseconds(percentile(t.effects, 100))
+	effects := t.effects.All()
+	c.EffectP50, c.EffectP99, c.EffectMax = figures.Quantile(effects, 0.5), figures.Quantile(effects, 0.99), figures.Quantile(effects, 1)
 	for text, n := range t.faults {
 		c.Faults = append(c.Faults, fmt.Sprintf("%d x %s", n, text))
 	}
 	slices.Sort(c.Faults)
 }
-
-func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

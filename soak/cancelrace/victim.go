@@ -1,60 +1,22 @@
 package cancelrace
 
 import (
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/poll"
 	"fencepost/internal/try"
-	"fencepost/soak/raw"
 )
 
 // victim is a client whose statements nobody cancels.
 type victim struct {
-	c    *cell
-	n    int
-	rng  *rand.Rand
-	conn *raw.Conn
-	did  int
+	client
+	did int
 }
 
 // patience bounds the wait for an answer: longer than query_wait_timeout would be needed by nobody.
 const patience = time.Minute
-
-// run loops until ctx ends. It fails only if it cannot go on.
-func (v *victim) run(ctx context.Context) error {
-	defer func() {
-		if v.conn != nil {
-			v.conn.Terminate()
-		}
-	}()
-	for ctx.Err() == nil {
-		if v.conn == nil {
-			var err error
-			if v.conn, err = v.c.login(v.n); err != nil {
-				return fmt.Errorf("login of a victim: %w", err)
-			}
-		}
-		if err := v.statement(); err != nil {
-			v.c.fault("victim: %v", err)
-			v.conn.Close()
-			v.conn = nil
-		}
-		pause(ctx, v.rng, v.c.set.pause(v.c.o.Victims))
-	}
-	return nil
-}
-
-// pause waits for up to most, or until ctx ends.
-func pause(ctx context.Context, rng *rand.Rand, most time.Duration) {
-	if most > 0 {
-		poll.For(ctx, time.Duration(rng.Int64N(int64(most)))) //nolint:errcheck // the caller looks at ctx
-	}
-}
 
 // statement runs one statement, alone or in a transaction, and checks what comes back. An error means that the session
 // cannot be used any more.
@@ -88,9 +50,7 @@ func (v *victim) statement() error {
 
 func (v *victim) exchange(want string, msgs ...pgproto3.FrontendMessage) (err error) {
 	defer try.Catch(&err)
-	until := time.Now().Add(patience)
-	try.To(v.conn.Send(until, msgs...))
-	r := try.Get(v.conn.Collect(until, 1, nil))
+	r := try.Get(v.conn.Ask(patience, msgs...))
 	v.c.statements.Add(1)
 	if r.String() == want {
 		return nil

@@ -2,21 +2,21 @@ package fleet
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/try"
 	"fencepost/soak/raw"
 )
@@ -24,7 +24,6 @@ import (
 // Cancels says how many cancels are sent in RandomCancels.
 type Cancels struct {
 	Count    int    // cancels of statements that run; at least that many
-	Sessions int    // at the same time; 0: 12
 	Seed     uint64 // of every choice
 	Failover bool   // there is one meanwhile: what ends statements and sessions because of it is no error
 }
@@ -32,7 +31,7 @@ type Cancels struct {
 // CancelResult is what came of them.
 type CancelResult struct {
 	Sent      int             // of statements that had said that they run
-	Took      []time.Duration // from the request to the error, of those that took effect, sorted
+	Took      []time.Duration // from the request to the error, of those that took effect
 	TookFar   []time.Duration // those of them that were sent to another member
 	Missed    int             // without effect
 	Foreign   int             // statements nobody cancelled that ended with 57014
@@ -58,15 +57,10 @@ func (r *CancelResult) add(o CancelResult) {
 	r.Sent, r.Missed, r.Foreign, r.Untouched = r.Sent+o.Sent, r.Missed+o.Missed, r.Foreign+o.Foreign, r.Untouched+o.Untouched
 	r.Far, r.Nonsense, r.Broken = r.Far+o.Far, r.Nonsense+o.Nonsense, r.Broken+o.Broken
 	r.Took, r.TookFar, r.Errors = append(r.Took, o.Took...), append(r.TookFar, o.TookFar...), append(r.Errors, o.Errors...)
-	slices.Sort(r.Took)
-	slices.Sort(r.TookFar)
 }
 
-func quantile(sorted []time.Duration, q float64) time.Duration {
-	if len(sorted) == 0 {
-		return 0
-	}
-	return sorted[min(int(float64(len(sorted))*q), len(sorted)-1)].Round(100 * time.Microsecond)
+func quantile(values []time.Duration, q float64) time.Duration {
+	return figures.Quantile(values, q).Round(100 * time.Microsecond)
 }
 
 const (
@@ -79,53 +73,39 @@ const (
 
 // RandomCancels has sessions on all members run statements, of which some are cancelled by way of a member picked at random.
 func (l *Lab) RandomCancels(ctx context.Context, c Cancels) (CancelResult, error) {
-	if c.Sessions == 0 {
-		c.Sessions = 12
-	}
-	var r CancelResult
-	var mu sync.Mutex // guards r
+	var sessions [12]canceller
+	var sent atomic.Int64
 	var all sync.WaitGroup
-	for i := range c.Sessions {
+	for i := range sessions {
+		p := &sessions[i]
+		*p = canceller{lab: l, member: l.Members[i%len(l.Members)], sent: &sent, dice: rand.New(rand.NewPCG(c.Seed, uint64(i))),
+			protocol: []string{"3.0", "3.2"}[i/len(l.Members)%2], database: []string{"transaction", "session"}[i%2]}
 		all.Go(func() {
-			p := &canceller{lab: l, member: l.Members[i%len(l.Members)], r: &r, mu: &mu, dice: rand.New(rand.NewPCG(c.Seed, uint64(i))),
-				protocol: []string{"3.0", "3.2"}[i/len(l.Members)%2], database: []string{"transaction", "session"}[i%2]}
 			err := p.run(ctx, c.Count)
 			for c.Failover && broken(err) && ctx.Err() == nil {
-				mu.Lock()
-				r.Broken++
-				mu.Unlock()
+				p.r.Broken++
 				err = p.run(ctx, c.Count)
 			}
 			if err != nil {
-				mu.Lock()
-				r.Errors = append(r.Errors, err.Error())
-				mu.Unlock()
+				p.r.Errors = []string{err.Error()}
 			}
 		})
 	}
 	all.Wait()
-	slices.Sort(r.Took)
-	slices.Sort(r.TookFar)
+	var r CancelResult
+	for _, p := range sessions {
+		r.add(p.r)
+	}
 	return r, ctx.Err()
 }
-
-// stateError is an error of the server's, or the member's.
-type stateError struct{ when, code, text string }
-
-func (e *stateError) Error() string { return strings.TrimSpace(e.when + ": " + e.code + " " + e.text) }
 
 // broken reports whether an error is what a failover does to a session: it, or its statement, has ended, or a login finds no
 // primary.
 func broken(err error) bool {
-	var code string
-	if e := new(stateError); errors.As(err, &e) {
-		code = e.code
-	} else if e := new(pgconn.PgError); errors.As(err, &e) {
-		code = e.Code
-	} else {
-		return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return strings.HasPrefix(e.Code, "08") || strings.HasPrefix(e.Code, "57P")
 	}
-	return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "57P")
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // canceller is a session, one after the other.
@@ -135,10 +115,8 @@ type canceller struct {
 	database, protocol string
 	dice               *rand.Rand
 	conn               *raw.Conn
-	n                  int
-
-	mu *sync.Mutex
-	r  *CancelResult
+	sent               *atomic.Int64 // by all sessions
+	r                  CancelResult
 }
 
 func (p *canceller) run(ctx context.Context, count int) error {
@@ -149,13 +127,7 @@ func (p *canceller) run(ctx context.Context, count int) error {
 	}
 	defer conn.Close()
 	p.conn = conn
-	for ctx.Err() == nil {
-		p.mu.Lock()
-		done := p.r.Sent >= count
-		p.mu.Unlock()
-		if done {
-			return nil
-		}
+	for ctx.Err() == nil && p.sent.Load() < int64(count) {
 		if p.dice.IntN(3) == 0 {
 			err = p.spare(ctx)
 		} else {
@@ -171,7 +143,6 @@ func (p *canceller) run(ctx context.Context, count int) error {
 // begin runs a statement that says that it has begun.
 func (p *canceller) begin(runs time.Duration) (err error) {
 	defer try.Catch(&err)
-	p.n++
 	sql := fmt.Sprintf("DO $$BEGIN RAISE NOTICE 'begun'; PERFORM pg_sleep(%f); END$$", runs.Seconds())
 	until := time.Now().Add(answers)
 	try.To(p.conn.Send(until, &pgproto3.Query{String: sql}))
@@ -181,7 +152,7 @@ func (p *canceller) begin(runs time.Duration) (err error) {
 		case *pgproto3.NoticeResponse:
 			return nil
 		case *pgproto3.ErrorResponse:
-			return &stateError{"before it began", m.Code, m.Message}
+			return fmt.Errorf("before it began: %w", pgconn.ErrorResponseToPgError(m))
 		}
 	}
 }
@@ -208,24 +179,19 @@ func (p *canceller) spare(ctx context.Context) error {
 	if err := p.begin(spared); err != nil {
 		return err
 	}
-	nonsense := p.dice.IntN(4) == 0
-	if nonsense {
+	if p.dice.IntN(4) == 0 {
+		p.r.Nonsense++
 		secret := slices.Clone(p.conn.Secret)
 		secret[p.dice.IntN(len(secret))] ^= 1 << (2 + p.dice.IntN(6)) // the other bits may be a count
 		pid := p.conn.PID
 		if p.dice.IntN(2) == 0 { // of a member there is not
 			pid |= 0x3f00 // of its number
 		}
-		if err := cancelAt(ctx, p.any().Addr, pid, secret); err != nil {
+		if err := p.any().Cancel(ctx, CancelKey{pid, secret}); err != nil {
 			return fmt.Errorf("a cancel with an unknown key: %w", err)
 		}
 	}
 	code, err := p.ends(answers)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if nonsense {
-		p.r.Nonsense++
-	}
 	switch {
 	case err != nil:
 		return err
@@ -234,7 +200,7 @@ func (p *canceller) spare(ctx context.Context) error {
 	case code == queryCanceled:
 		p.r.Foreign++
 	default:
-		return &stateError{"a statement that nobody cancelled", code, ""}
+		return &pgconn.PgError{Severity: "ERROR", Code: code, Message: "a statement that nobody cancelled"}
 	}
 	return nil
 }
@@ -249,18 +215,17 @@ func (p *canceller) cancel(ctx context.Context) error {
 	by := p.any()
 	asked := time.Now()
 	closed := make(chan error, 1)
-	go func() { closed <- cancelAt(ctx, by.Addr, p.conn.PID, p.conn.Secret) }() // ends with it, which is bounded
+	go func() { closed <- by.Cancel(ctx, CancelKey{p.conn.PID, p.conn.Secret}) }() // ends with it, which is bounded
 	code, err := p.ends(cancelled + answers)
 	took := time.Since(asked)
 	if cerr := <-closed; cerr != nil {
 		return fmt.Errorf("a cancel at %s: %w", by.Name, cerr)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	if code == "" || code == queryCanceled {
+		p.sent.Add(1)
 		p.r.Sent++
 		if by != p.member {
 			p.r.Far++
@@ -275,7 +240,7 @@ func (p *canceller) cancel(ctx context.Context) error {
 	case code == "":
 		p.r.Missed++
 	default:
-		return &stateError{"a cancelled statement", code, ""}
+		return &pgconn.PgError{Severity: "ERROR", Code: code, Message: "a cancelled statement"}
 	}
 	return nil
 }
@@ -288,23 +253,7 @@ type CancelKey struct {
 
 // Cancel sends a cancel request to the member and waits until it closes the connection.
 func (m *Member) Cancel(ctx context.Context, k CancelKey) error {
-	return cancelAt(ctx, m.Addr, k.PID, k.Secret)
-}
-
-// cancelAt sends a CancelRequest and waits for the close. Anything but that is an error: nobody answers one.
-func cancelAt(ctx context.Context, addr string, pid uint32, secret []byte) (err error) {
-	defer try.Catch(&err)
-	var d net.Dialer
-	c := try.Get(d.DialContext(ctx, "tcp4", addr))
-	defer c.Close()
-	try.To(c.SetDeadline(time.Now().Add(answers)))
-	b := binary.BigEndian.AppendUint32(nil, uint32(12+len(secret)))
-	b = binary.BigEndian.AppendUint32(b, 80877102) // the code of a CancelRequest
-	b = append(binary.BigEndian.AppendUint32(b, pid), secret...)
-	try.Get(c.Write(b))
-	rest, err := io.ReadAll(c)
-	if err == nil && len(rest) > 0 {
-		err = errors.New("it was answered")
-	}
-	return err
+	ctx, cancel := context.WithTimeout(ctx, answers)
+	defer cancel()
+	return new(raw.Meter).Cancel(ctx, m.Addr, k.PID, k.Secret)
 }

@@ -10,6 +10,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,10 +41,8 @@ type Config struct {
 	Alone    bool         // the control: members do not know of each other, there is no [fleet]
 	Peers    bool         // cancels by [peers]; with Alone
 	Lines    []string     // of [fencepost], besides
-	Shard    []string     // of [shards.main], besides
 	Fleet    []string     // of [fleet], besides
 	State    bool         // members have state files, and the first one has nobody to join by
-	Dir      string       // for settings and logs; "" for a temporary one that Close removes
 	Network  network.Kind // "": of ports
 
 	// Change, if not nil, may change the settings of the member with that index, before it starts for the first time.
@@ -86,60 +85,41 @@ type Server struct {
 // Start starts servers and members, and returns when every member has elected the primary and, if they make a fleet, knows of
 // every other.
 func Start(ctx context.Context, c Config) (_ *Lab, err error) {
-	if c.Members == 0 {
-		c.Members = 3
-	}
-	if c.Standbys == 0 {
-		c.Standbys = 1
-	}
-	l := &Lab{config: c, dir: c.Dir}
+	c.Members, c.Standbys = cmp.Or(c.Members, 3), cmp.Or(c.Standbys, 1)
+	l := &Lab{config: c}
 	if l.Net, err = network.Open(c.Network); err != nil {
 		return nil, fmt.Errorf("start the fleet: %w", err)
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(fmt.Errorf("start the fleet: %w", err), l.Close())
-		}
-	}()
-	if l.dir == "" {
-		if l.dir, err = os.MkdirTemp("", "fencepost-fleet-"); err != nil {
-			return nil, err
-		}
+	if err := l.start(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("start the fleet: %w", err), l.Close())
 	}
-	if err := l.startServers(ctx); err != nil {
-		return nil, err
-	}
-	if err := l.lay(); err != nil {
-		return nil, err
-	}
+	return l, nil
+}
+
+func (l *Lab) start(ctx context.Context) (err error) {
+	defer try.Catch(&err)
+	l.dir = try.Get(os.MkdirTemp("", "fencepost-fleet-"))
+	try.To(l.startServers(ctx))
+	try.To(l.lay())
 	var g errgroup.Group
 	for _, m := range l.Members {
 		g.Go(func() error { return m.Start(ctx) })
 	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	return l, l.Whole(ctx, l.Servers[0])
+	try.To(g.Wait())
+	return l.Whole(ctx, l.Servers[0])
 }
 
 func (l *Lab) startServers(ctx context.Context) (err error) {
 	defer try.Catch(&err)
 	l.cluster, err = pgcluster.Start(ctx, pgcluster.Options{Standbys: l.config.Standbys, Roles: []pgcluster.Role{{Name: User}, {Name: watcher, Attributes: "IN ROLE pg_read_all_stats"}}, Databases: []string{Database},
 		Conf: map[string]string{"max_connections": "400", "autovacuum": "off", "log_connections": "off"}})
-	if err != nil {
-		return err
-	}
+	try.To(err)
 	for i, n := range l.cluster.Nodes {
 		front := try.Get(l.Net.Server(serverName(i), n.Addr()))
 		l.Servers = append(l.Servers, &Server{n, front})
 	}
-	conn := try.Get(l.cluster.Primary().Connect(ctx, Database))
-	defer conn.Close(context.WithoutCancel(ctx)) //nolint:errcheck // it goes in any case
-	for _, sql := range []string{"GRANT ALL ON SCHEMA public TO PUBLIC", "CREATE TABLE written (who text, n bigint, PRIMARY KEY (who, n))",
-		"GRANT ALL ON written TO PUBLIC"} {
-		try.Get(conn.Exec(ctx, sql))
-	}
-	return nil
+	return l.cluster.Primary().ExecIn(ctx, Database, "GRANT ALL ON SCHEMA public TO PUBLIC", "CREATE TABLE written (who text, n bigint, PRIMARY KEY (who, n))",
+		"GRANT ALL ON written TO PUBLIC")
 }
 
 // serverName and memberName are the names of both in Net.
@@ -156,9 +136,7 @@ func (l *Lab) lay() (err error) {
 		m := &Member{PeerID: i + 1}
 		ip := try.Get(l.Net.Host(memberName(i)))
 		for _, addr := range []*string{&m.addr, &m.http, &m.bind} {
-			if *addr, err = l.reserve(ip); err != nil {
-				return err
-			}
+			*addr = try.Get(l.reserve(ip))
 		}
 		m.front = try.Get(l.Net.Member(memberName(i), m.bind))
 		l.Members = append(l.Members, m)
@@ -174,13 +152,8 @@ func (l *Lab) lay() (err error) {
 				l.Net.Ran(p.PID())
 			}()
 		}
-		err := os.MkdirAll(c.Dir, 0o700)
-		if err == nil {
-			c.Settings, err = l.settings(m)
-		}
-		if err != nil {
-			return err
-		}
+		try.To(os.MkdirAll(c.Dir, 0o700))
+		c.Settings = try.Get(l.settings(m))
 		if l.config.Change != nil {
 			l.config.Change(i, c.Settings)
 		}
@@ -216,18 +189,16 @@ func (l *Lab) settings(m *Member) (product.Settings, error) {
 	} else {
 		delete(s, "peers")
 	}
-	if !l.config.Alone {
-		s["fleet"] = product.Section{"name": Name, "member": memberName(m.PeerID - 1), "peer_id": m.PeerID, "bind": m.bind, "advertise": m.front,
-			"join": join, "secret_key": Key, "fleet_size": l.config.Members}
-	}
-	for section, lines := range map[string][]string{"fencepost": l.config.Lines, "shards.main": l.config.Shard, "fleet": l.config.Fleet} {
+	s["fleet"] = product.Section{"name": Name, "member": memberName(m.PeerID - 1), "peer_id": m.PeerID, "bind": m.bind, "advertise": m.front,
+		"join": join, "secret_key": Key, "fleet_size": l.config.Members}
+	for section, lines := range map[string][]string{"fencepost": l.config.Lines, "fleet": l.config.Fleet} {
 		if err := s.Add("[" + section + "]\n" + strings.Join(lines, "\n")); err != nil {
 			return nil, err
 		}
 	}
 	if l.config.State {
 		s["shards"]["main"].(product.Section)["state_file"] = l.stateFile(memberName(m.PeerID - 1))
-		if m.PeerID == 1 && !l.config.Alone {
+		if m.PeerID == 1 {
 			s["fleet"]["join"] = []string{}
 		}
 	}
@@ -257,10 +228,8 @@ func (l *Lab) reserve(ip string) (addr string, err error) {
 
 // Whole waits until every member that runs has elected the server and knows of every other that runs.
 func (l *Lab) Whole(ctx context.Context, primary *Server) error {
-	ctx, cancel := context.WithTimeout(ctx, 40*time.Second)
-	defer cancel()
 	var why error
-	err := poll.Until(ctx, 50*time.Millisecond, func() (bool, error) {
+	err := poll.Within(ctx, 40*time.Second, 50*time.Millisecond, func() (bool, error) {
 		why = l.whole(ctx, primary)
 		return why == nil, nil
 	})
@@ -272,16 +241,8 @@ func (l *Lab) Whole(ctx context.Context, primary *Server) error {
 
 func (l *Lab) whole(ctx context.Context, primary *Server) (err error) {
 	defer try.Catch(&err)
-	running := 0
-	for _, m := range l.Members {
-		if m.Running() {
-			running++
-		}
-	}
-	for _, m := range l.Members {
-		if !m.Running() {
-			continue
-		}
+	running := slices.DeleteFunc(slices.Clone(l.Members), func(m *Member) bool { return !m.Running() })
+	for _, m := range running {
 		row := try.Get(m.Shard(ctx))
 		if row["elected"] != primary.Front {
 			return fmt.Errorf("%s has elected %s: %v", m.Name, row["elected"], row)
@@ -290,8 +251,8 @@ func (l *Lab) whole(ctx context.Context, primary *Server) (err error) {
 			continue
 		}
 		alive := try.Get(m.alive(ctx))
-		if alive != running {
-			return fmt.Errorf("%s knows of %d members of %d", m.Name, alive, running)
+		if alive != len(running) {
+			return fmt.Errorf("%s knows of %d members of %d", m.Name, alive, len(running))
 		}
 	}
 	return nil
@@ -313,8 +274,5 @@ func (l *Lab) Close() error {
 	for _, p := range l.ports {
 		err = errors.Join(err, p.Close())
 	}
-	if l.config.Dir == "" && l.dir != "" {
-		err = errors.Join(err, os.RemoveAll(l.dir))
-	}
-	return err
+	return errors.Join(err, os.RemoveAll(l.dir))
 }

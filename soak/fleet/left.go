@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ func (l *Lab) restarted(ctx context.Context, r *SplitResult) (err error) {
 	try.To(r.sees(ctx, []*Member{saw}, next, began))
 	try.To(l.loseSight(ctx, r.Left, row, next))
 	restarted := time.Now()
-	err = firstOf(back.Start(ctx), until(ctx, restarted.Add(r.Stays)))
+	err = cmp.Or(back.Start(ctx), until(ctx, restarted.Add(r.Stays)))
 	if next.Frozen() { // clients may wait for it
 		err = errors.Join(err, next.Thaw())
 	}

@@ -1,7 +1,9 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,8 +24,8 @@ type Loss struct {
 type LossResult struct {
 	Loss
 	Cancels CancelResult
-	Knew    []time.Duration // after the first member every other one had elected the new primary, too, in each crash; sorted
-	Told    []time.Duration // after it was seen, those who could reach the old one alone had heard of the new one; sorted
+	Knew    []time.Duration // after the first member every other one had elected the new primary, too, in each crash
+	Told    []time.Duration // after it was seen, those who could reach the old one alone had heard of the new one
 	Untold  int             // who had not heard of it within seconds
 	Late    int             // writes that the old primary acknowledged later than seenLimit
 	Gone    int             // times that a member took another one for dead
@@ -50,8 +52,6 @@ func (l *Lab) Lossy(ctx context.Context, c Loss) (r LossResult, err error) {
 		r.Told, r.Untold, r.Late = append(r.Told, s.Told...), r.Untold+s.Untold, r.Late+s.Later500
 		try.To(l.Mend(ctx))
 	}
-	slices.Sort(r.Knew)
-	slices.Sort(r.Told)
 	for _, m := range l.Members {
 		r.Gone += len(m.Lines(began, "fleet: member gone"))
 	}
@@ -59,18 +59,15 @@ func (l *Lab) Lossy(ctx context.Context, c Loss) (r LossResult, err error) {
 }
 
 // lose has every member lose some of what it sends to every other.
-func (l *Lab) lose(percent int) error {
+func (l *Lab) lose(percent int) (err error) {
 	for _, a := range l.Members {
 		for _, b := range l.Members {
-			if a == b {
-				continue
-			}
-			if err := l.Net.Lose(a.Name, b.Name, percent); err != nil {
-				return err
+			if a != b {
+				err = errors.Join(err, l.Net.Lose(a.Name, b.Name, percent))
 			}
 		}
 	}
-	return nil
+	return err
 }
 
 // lossyCrash kills the primary, and promotes its standby, while cancels go on.
@@ -86,20 +83,10 @@ func (l *Lab) lossyCrash(ctx context.Context, round int, r *LossResult) error {
 		cancels <- err
 	}()
 	knew, err := l.crash(ctx)
-	if err = firstOf(err, <-cancels); err == nil {
+	if err = cmp.Or(err, <-cancels); err == nil {
 		r.Knew = append(r.Knew, knew)
 	}
 	return err
-}
-
-// firstOf is the first error that is one.
-func firstOf(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // crash kills the primary a moment from now, promotes its standby, and measures how long it takes, once a member has elected
@@ -112,27 +99,20 @@ func (l *Lab) crash(ctx context.Context) (_ time.Duration, err error) {
 	began := time.Now()
 	try.To(old.Kill())
 	try.To(next.Promote(ctx))
-	bounded, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	var first, last time.Time
-	err = poll.Until(bounded, 10*time.Millisecond, func() (bool, error) {
-		first, last = time.Time{}, time.Time{}
+	var at []time.Time
+	err = poll.Within(ctx, 30*time.Second, 10*time.Millisecond, func() (bool, error) {
+		at = nil
 		for _, m := range l.Members {
 			lines := m.elections(began, next.Front)
 			if len(lines) == 0 {
 				return false, nil
 			}
-			if at := lines[0].At; first.IsZero() || at.Before(first) {
-				first = at
-			}
-			if lines[0].At.After(last) {
-				last = lines[0].At
-			}
+			at = append(at, lines[0].At)
 		}
 		return true, nil
 	})
 	if err != nil {
 		return 0, fmt.Errorf("not all members have elected the new primary: %w", err)
 	}
-	return last.Sub(first), nil
+	return slices.MaxFunc(at, time.Time.Compare).Sub(slices.MinFunc(at, time.Time.Compare)), nil
 }

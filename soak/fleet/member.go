@@ -34,16 +34,11 @@ func (m *Member) end() error {
 // Connect logs in to a database of the member, "session" or "transaction". Whatever the environment says of other servers,
 // and prepared statements, are left out of it.
 func (m *Member) Connect(ctx context.Context, database string) (*pgx.Conn, error) {
-	return connect(ctx, database, m.Addr)
+	return pgx.Connect(ctx, url(database, m.Addr))
 }
 
-func connect(ctx context.Context, database string, addrs ...string) (*pgx.Conn, error) {
-	cfg, err := pgx.ParseConfig(fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable&connect_timeout=10", User, strings.Join(addrs, ","), database))
-	if err != nil {
-		return nil, err
-	}
-	cfg.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
-	return pgx.ConnectConfig(ctx, cfg)
+func url(database string, addrs ...string) string {
+	return fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable&connect_timeout=10&default_query_exec_mode=simple_protocol", User, strings.Join(addrs, ","), database)
 }
 
 // Fleet are the rows of SHOW FLEET.

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -39,9 +40,7 @@ func (r OneWayResult) String() string {
 // those see who are still heard: the others are left with the old primary, as in SplitBrain, and with what they hear.
 func (l *Lab) OneWay(ctx context.Context, o OneWay) (r OneWayResult, err error) {
 	defer try.Catch(&err)
-	if o.Lasts == 0 {
-		o.Lasts = 30 * time.Second
-	}
+	o.Lasts = cmp.Or(o.Lasts, 30*time.Second)
 	r = OneWayResult{OneWay: o}
 	s := Split{Ahead: o.Deaf}
 	behind, ahead := l.sides(s)

@@ -40,9 +40,7 @@ func (l *Lab) Partition(ctx context.Context, lasts time.Duration) (r PartitionRe
 	}
 	defer l.Net.HealAll() //nolint:errcheck // only when something else has failed
 	try.Get(others[0].Console(ctx, "FORGET main"))
-	bounded, cancel := context.WithDeadline(ctx, began.Add(lasts))
-	defer cancel()
-	err = poll.Until(bounded, 50*time.Millisecond, func() (bool, error) {
+	err = poll.Within(ctx, lasts-time.Since(began), 50*time.Millisecond, func() (bool, error) {
 		for _, m := range l.Members {
 			want := len(others)
 			if m == first {
@@ -57,11 +55,7 @@ func (l *Lab) Partition(ctx context.Context, lasts time.Duration) (r PartitionRe
 	if err == nil {
 		r.Noticed = time.Since(began)
 	}
-	select {
-	case <-ctx.Done():
-		return r, ctx.Err()
-	case <-bounded.Done():
-	}
+	try.To(until(ctx, began.Add(lasts)))
 	healed := time.Now()
 	r.Lasted = healed.Sub(began)
 	try.To(l.Net.HealAll())
@@ -73,10 +67,8 @@ func (l *Lab) Partition(ctx context.Context, lasts time.Duration) (r PartitionRe
 
 // generations waits until those of the shard at all members are as they should be.
 func (l *Lab) generations(ctx context.Context, ok func([]string) bool) error {
-	bounded, cancel := context.WithTimeout(ctx, 40*time.Second)
-	defer cancel()
 	var all []string
-	err := poll.Until(bounded, 20*time.Millisecond, func() (bool, error) {
+	err := poll.Within(ctx, 40*time.Second, 20*time.Millisecond, func() (bool, error) {
 		all = all[:0]
 		for _, m := range l.Members {
 			row, err := m.Shard(ctx)

@@ -6,19 +6,16 @@ import (
 	"slices"
 	"text/tabwriter"
 	"time"
+
+	"fencepost/internal/figures"
 )
 
 // wholeLimit is how soon a fleet has to be whole after a partition.
 const wholeLimit = 15 * time.Second
 
 // Problems is what may not be.
-func (r *Report) Problems() []string {
-	problems := slices.Clone(r.unfinished)
-	note := func(bad bool, format string, args ...any) {
-		if bad {
-			problems = append(problems, fmt.Sprintf(format, args...))
-		}
-	}
+func (r *Report) Problems() figures.Problems {
+	problems := figures.Problems(slices.Clone(r.unfinished))
 	control, caught := 0, 0
 	for _, s := range r.Splits {
 		if s.Alone {
@@ -28,30 +25,30 @@ func (r *Report) Problems() []string {
 			}
 			continue
 		}
-		note(s.Later500 > 0, "%d writes were acknowledged by the old primary later than %s after the fleet saw its successor", s.Later500, seenLimit)
-		note(s.Before == 0, "a split brain in which nothing was written before")
+		problems.If(s.Later500 > 0, "%d writes were acknowledged by the old primary later than %s after the fleet saw its successor", s.Later500, seenLimit)
+		problems.If(s.Before == 0, "a split brain in which nothing was written before")
 	}
-	note(control > caught, "%d of %d controls were not caught", control-caught, control)
+	problems.If(control > caught, "%d of %d controls were not caught", control-caught, control)
 	for _, c := range []struct {
 		CancelResult
 		when string
 	}{{r.Cancels, ""}, {r.Loss.Cancels, " while members lost what they sent"}} {
-		note(c.Missed > 0, "%d cancels had no effect%s", c.Missed, c.when)
-		note(c.Foreign > 0, "%d statements were hit by a foreign cancel%s", c.Foreign, c.when)
-		note(len(c.Errors) > 0, "errors of cancelling clients%s: %v", c.when, c.Errors)
+		problems.If(c.Missed > 0, "%d cancels had no effect%s", c.Missed, c.when)
+		problems.If(c.Foreign > 0, "%d statements were hit by a foreign cancel%s", c.Foreign, c.when)
+		problems.If(len(c.Errors) > 0, "errors of cancelling clients%s: %v", c.when, c.Errors)
 	}
-	note(r.Loss.Untold > 0, "%d members had not heard of a new primary, with loss between members", r.Loss.Untold)
+	problems.If(r.Loss.Untold > 0, "%d members had not heard of a new primary, with loss between members", r.Loss.Untold)
 	for _, w := range r.OneWays {
-		note(w.Split.Later500 > 0, "%d writes were acknowledged by the old primary later than %s after the fleet saw its successor, heard one way (deaf %t, failover after %s)", w.Split.Later500, seenLimit, w.Deaf, w.After.Round(time.Millisecond))
-		note(w.Split.Before == 0, "a one-way network in which nothing was written before")
-		note(w.Whole > wholeLimit, "the fleet was whole only %s after members were heard one way", w.Whole)
+		problems.If(w.Split.Later500 > 0, "%d writes were acknowledged by the old primary later than %s after the fleet saw its successor, heard one way (deaf %t, failover after %s)", w.Split.Later500, seenLimit, w.Deaf, w.After.Round(time.Millisecond))
+		problems.If(w.Split.Before == 0, "a one-way network in which nothing was written before")
+		problems.If(w.Whole > wholeLimit, "the fleet was whole only %s after members were heard one way", w.Whole)
 	}
-	note(r.Partition.Whole > wholeLimit, "the fleet was whole only %s after a partition", r.Partition.Whole)
+	problems.If(r.Partition.Whole > wholeLimit, "the fleet was whole only %s after a partition", r.Partition.Whole)
 	for _, s := range slices.Concat(r.Switches, r.Slows) {
-		note(len(s.Errors) > 0, "%d clients saw an error in a switchover", len(s.Errors))
+		problems.If(len(s.Errors) > 0, "%d clients saw an error in a switchover", len(s.Errors))
 	}
 	for _, s := range r.Rollings {
-		note(len(s.Failed) > 0, "%d transactions failed in a rolling restart: %+v", len(s.Failed), s.Failed[:min(len(s.Failed), 1)])
+		problems.If(len(s.Failed) > 0, "%d transactions failed in a rolling restart: %+v", len(s.Failed), s.Failed[:min(len(s.Failed), 1)])
 	}
 	return problems
 }
@@ -60,8 +57,8 @@ func (r *Report) Problems() []string {
 func (r *Report) table(out io.Writer) {
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	defer t.Flush() //nolint:errcheck // as with everything that is printed
-	row := func(what string, n int, figures string, args ...any) {
-		fmt.Fprintf(t, "%s\t%d\t%s\n", what, n, fmt.Sprintf(figures, args...))
+	row := func(what string, n int, format string, args ...any) {
+		fmt.Fprintf(t, "%s\t%d\t%s\n", what, n, fmt.Sprintf(format, args...))
 	}
 	fmt.Fprintln(t, "\nwhat\truns\tfigures")
 	type kind struct {
@@ -84,7 +81,6 @@ func (r *Report) table(out io.Writer) {
 			}
 		}
 		if n > 0 {
-			slices.Sort(seen)
 			row(kind.name, n, "%d writes acknowledged by the old primary later than %s after the fleet saw the new one (%d at all after that, the last after %s; %d before); seen after p50 %s max %s",
 				later, seenLimit, late, last.Round(time.Millisecond), before, quantile(seen, 0.5), quantile(seen, 1))
 		}
@@ -124,8 +120,6 @@ func switches(row printer, what string, all []SwitchoverResult) {
 		errors, acks = errors+len(s.Errors), acks+s.Acks
 		paused, beyond = append(paused, s.Paused), append(beyond, s.Paused-s.Switched)
 	}
-	slices.Sort(paused)
-	slices.Sort(beyond)
 	row(what, len(all), "%d errors of clients, %d writes; no write for p50 %s max %s; longer than the switch itself by p50 %s max %s", errors, acks,
 		quantile(paused, 0.5), quantile(paused, 1), quantile(beyond, 0.5), quantile(beyond, 1))
 }
@@ -152,8 +146,6 @@ func (r *Report) lossy(row printer) {
 		if n == 0 {
 			continue
 		}
-		slices.Sort(whole)
-		slices.Sort(told)
 		row(kind.name, n, "%d writes acknowledged by the old primary later than %s after the fleet saw the new one (%d before), of which those left behind heard after p50 %s max %s; whole again after p50 %s max %s",
 			later, seenLimit, before, quantile(told, 0.5), quantile(told, 1), quantile(whole, 0.5), quantile(whole, 1))
 	}

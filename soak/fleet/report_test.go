@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // A report of what went well, each of whose parts can be bad on its own.
@@ -56,10 +58,10 @@ func TestProblems(t *testing.T) {
 // What a failover does to a session is told from what it may not see.
 func TestBroken(t *testing.T) {
 	for err, want := range map[error]bool{
-		&stateError{"a cancelled statement", "08007", ""}: true,
-		&stateError{"before it began", "57P03", "no"}:     true,
-		&stateError{"a cancelled statement", "25006", ""}: false,
-		nil: false,
+		&pgconn.PgError{Code: "08007"}: true,
+		&pgconn.PgError{Code: "57P03"}: true,
+		&pgconn.PgError{Code: "25006"}: false,
+		nil:                            false,
 	} {
 		if got := broken(err); got != want {
 			t.Errorf("%v: %t", err, got)

@@ -1,12 +1,12 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
 	"fencepost/internal/program"
@@ -57,17 +57,12 @@ type Report struct {
 func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	defer try.Catch(&err)
 	kind, why, err := network.Choose(o.Network)
-	if err != nil {
-		return nil, err
-	}
+	try.To(err)
 	o.Network = kind
 	fmt.Fprintf(o.Out, "network: %s (%s)\n", kind, why)
 	dir := try.Get(os.MkdirTemp("", "fencepost-fleet-"))
 	defer os.RemoveAll(dir)
-	if o.Binary == "" {
-		o.Binary = filepath.Join(dir, "fencepost")
-		try.To(program.Build(ctx, o.Binary, "fencepost/cmd/fencepost"))
-	}
+	o.Binary = try.Get(program.Binary(ctx, o.Binary, dir, "fencepost/cmd/fencepost"))
 	r := &Report{}
 	for _, part := range []func(context.Context, Options) error{r.alone, r.left, r.together} {
 		if err := part(ctx, o); err != nil {
@@ -78,88 +73,63 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	return r, ctx.Err()
 }
 
-// attempt says what becomes of one thing. Its failure is a problem of the report, not the end of it.
-func attempt[T fmt.Stringer](r *Report, o Options, what string, do func() (T, error)) (T, bool) {
+// attempt says what becomes of one thing. Its failure is a problem of the report, not the end of it. A success goes into the list, if there is one.
+func attempt[T fmt.Stringer](r *Report, o Options, what string, list *[]T, do func() (T, error)) T {
 	began := time.Now()
 	got, err := do()
 	fmt.Fprintf(o.Out, "%s %s: %s\n", began.UTC().Format("15:04:05"), what, got)
 	if err != nil {
 		fmt.Fprintf(o.Out, "         %v\n", err)
 		r.unfinished = append(r.unfinished, fmt.Sprintf("%s: %v", what, err))
+	} else if list != nil {
+		*list = append(*list, got)
 	}
-	return got, err == nil
+	return got
 }
 
 func (r *Report) split(ctx context.Context, o Options, l *Lab, what string, s Split) error {
-	got, ok := attempt(r, o, what, func() (SplitResult, error) {
+	attempt(r, o, what, &r.Splits, func() (SplitResult, error) {
 		if s.Left != "" {
 			return l.LeftBehind(ctx, s.Left)
 		}
 		return l.SplitBrain(ctx, s)
 	})
-	if ok {
-		r.Splits = append(r.Splits, got)
-	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	return l.Mend(ctx)
 }
 
-// alone is the control.
-func (r *Report) alone(ctx context.Context, o Options) (err error) {
-	if o.Controls == 0 {
-		return nil
-	}
-	l, err := Start(ctx, Config{Program: o.Binary, Alone: true, Network: o.Network, Lines: quick})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, l.Close()) }()
-	for i := range o.Controls {
-		if err := r.split(ctx, o, l, fmt.Sprintf("control %d", i+1), Split{}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// left has members left behind in every way, first once without a fleet, which is the control.
-func (r *Report) left(ctx context.Context, o Options) (err error) {
-	for _, how := range Lefts {
-		for _, alone := range []bool{true, false} {
-			rounds := o.Left
-			switch {
-			case o.Way != "" && o.Way != how:
-				rounds = 0
-			case alone:
-				rounds = min(rounds, 1)
-			}
-			if err := r.leftBehind(ctx, o, how, alone, rounds); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (r *Report) leftBehind(ctx context.Context, o Options, how Left, alone bool, rounds int) (err error) {
+// splits does the same split so often, in a lab of its own.
+func (r *Report) splits(ctx context.Context, o Options, c Config, what string, s Split, rounds int) (err error) {
 	if rounds == 0 {
 		return nil
 	}
-	c := how.Config()
-	c.Program, c.Alone, c.Lines = o.Binary, alone, quick
-	if c.Network == "" {
-		c.Network = o.Network
-	}
+	c.Program, c.Lines, c.Network = o.Binary, quick, cmp.Or(c.Network, o.Network)
 	l, err := Start(ctx, c)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, l.Close()) }()
-	for i := range rounds {
-		if err := r.split(ctx, o, l, fmt.Sprintf("left behind %d, alone %t", i+1, alone), Split{Left: how}); err != nil {
-			return err
+	for i := 0; i < rounds && err == nil; i++ {
+		err = r.split(ctx, o, l, fmt.Sprintf(what, i+1), s)
+	}
+	return errors.Join(err, l.Close())
+}
+
+// alone is the control.
+func (r *Report) alone(ctx context.Context, o Options) error {
+	return r.splits(ctx, o, Config{Alone: true}, "control %d", Split{}, o.Controls)
+}
+
+// left has members left behind in every way, first once without a fleet, which is the control.
+func (r *Report) left(ctx context.Context, o Options) (err error) {
+	defer try.Catch(&err)
+	for _, how := range Lefts {
+		if o.Way == "" || o.Way == how {
+			control := how.Config()
+			control.Alone = true
+			try.To(r.splits(ctx, o, control, "left behind %d, alone true", Split{Left: how}, min(o.Left, 1)))
+			try.To(r.splits(ctx, o, how.Config(), "left behind %d, alone false", Split{Left: how}, o.Left))
 		}
 	}
 	return nil
@@ -175,72 +145,48 @@ const (
 	lossCancels     = 300
 )
 
-// oneWays has the failover come when members do not miss each other yet, and when they do.
-func (r *Report) oneWays(ctx context.Context, o Options, l *Lab) error {
-	if o.OneWay == 0 {
-		return nil
-	}
-	for _, deaf := range []bool{false, true} {
-		for _, after := range []time.Duration{o.OneWay / 30, o.OneWay / 2} {
-			got, ok := attempt(r, o, "one way", func() (OneWayResult, error) { return l.OneWay(ctx, OneWay{Deaf: deaf, Lasts: o.OneWay, After: after}) })
-			if ok {
-				r.OneWays = append(r.OneWays, got)
-			}
-			if err := firstOf(ctx.Err(), l.Mend(ctx)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 func (r *Report) together(ctx context.Context, o Options) (err error) {
 	l, err := Start(ctx, Config{Program: o.Binary, Network: o.Network})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
+	defer try.Catch(&err)
 	if o.Cancels > 0 {
-		r.Cancels, _ = attempt(r, o, "cancels", func() (CancelResult, error) { return l.RandomCancels(ctx, Cancels{Count: o.Cancels, Seed: o.Seed}) })
+		r.Cancels = attempt(r, o, "cancels", nil, func() (CancelResult, error) { return l.RandomCancels(ctx, Cancels{Count: o.Cancels, Seed: o.Seed}) })
 	}
 	for i := range o.Planned {
-		if got, ok := attempt(r, o, fmt.Sprintf("switchover %d", i+1), func() (SwitchoverResult, error) { return l.Switchover(ctx, 8) }); ok {
-			r.Switches = append(r.Switches, got)
-		}
+		attempt(r, o, fmt.Sprintf("switchover %d", i+1), &r.Switches, func() (SwitchoverResult, error) { return l.Switchover(ctx, 8) })
 	}
 	if o.Slow > 0 {
 		for i := range slowSwitchovers {
 			what := fmt.Sprintf("switchover %d, servers %s away", i+1, o.Slow)
-			if got, ok := attempt(r, o, what, func() (SwitchoverResult, error) { return l.SlowSwitchover(ctx, 8, o.Slow) }); ok {
-				r.Slows = append(r.Slows, got)
-			}
+			attempt(r, o, what, &r.Slows, func() (SwitchoverResult, error) { return l.SlowSwitchover(ctx, 8, o.Slow) })
 		}
 	}
 	for i := range o.Rolling {
-		if got, ok := attempt(r, o, fmt.Sprintf("rolling restart %d", i+1), func() (RollingResult, error) { return l.Rolling(ctx, 8) }); ok {
-			r.Rollings = append(r.Rollings, got)
-		}
+		attempt(r, o, fmt.Sprintf("rolling restart %d", i+1), &r.Rollings, func() (RollingResult, error) { return l.Rolling(ctx, 8) })
 	}
 	for i := range o.Splits {
 		for _, freeze := range []bool{false, true} {
-			if err := r.split(ctx, o, l, fmt.Sprintf("split brain %d", i+1), Split{Freeze: freeze}); err != nil {
-				return err
-			}
+			try.To(r.split(ctx, o, l, fmt.Sprintf("split brain %d", i+1), Split{Freeze: freeze}))
 		}
 	}
 	if o.Lossy > 0 {
-		r.Loss, _ = attempt(r, o, "loss", func() (LossResult, error) {
+		r.Loss = attempt(r, o, "loss", nil, func() (LossResult, error) {
 			return l.Lossy(ctx, Loss{Percent: lossPercent, Rounds: o.Lossy, Cancels: lossCancels, Seed: o.Seed})
 		})
-		if err := l.Mend(ctx); err != nil {
-			return err
+		try.To(l.Mend(ctx))
+	}
+	if o.OneWay > 0 { // the failover comes before members miss each other, and after
+		early, late := o.OneWay/30, o.OneWay/2
+		for _, w := range []OneWay{{false, o.OneWay, early}, {false, o.OneWay, late}, {true, o.OneWay, early}, {true, o.OneWay, late}} {
+			attempt(r, o, "one way", &r.OneWays, func() (OneWayResult, error) { return l.OneWay(ctx, w) })
+			try.To(cmp.Or(ctx.Err(), l.Mend(ctx)))
 		}
 	}
-	if err := r.oneWays(ctx, o, l); err != nil {
-		return err
-	}
 	if o.Partition > 0 {
-		r.Partition, _ = attempt(r, o, "partition", func() (PartitionResult, error) { return l.Partition(ctx, o.Partition) })
+		r.Partition = attempt(r, o, "partition", nil, func() (PartitionResult, error) { return l.Partition(ctx, o.Partition) })
 	}
 	return ctx.Err()
 }

@@ -1,11 +1,13 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"fencepost/internal/poll"
@@ -19,7 +21,6 @@ type Split struct {
 	One    int           // the member that is on a side of its own: it is left behind with the old primary
 	Ahead  bool          // or is not: it alone reaches the new primary, and the others are left behind
 	Stays  time.Duration // how long clients go on after the promotion; 0: 3 s
-	Each   int           // clients in each mode, of each member that is left behind; 0: 4
 	Left   Left          // "": SplitBrain; else what LeftBehind did
 }
 
@@ -37,9 +38,8 @@ func (l *Lab) sides(s Split) (behind, ahead []*Member) {
 type SplitResult struct {
 	Split
 	Alone    bool
-	Promoted time.Time // the new primary took writes
-	Seen     time.Time // the first member that reaches it has elected it, by its log; zero in a control that did not
-	Thawed   time.Time
+	Promoted time.Time       // the new primary took writes
+	Seen     time.Time       // the first member that reaches it has elected it, by its log; zero in a control that did not
 	Told     []time.Duration // after Seen each member that was left behind knew better, by its log, if the old primary was cut off
 	Untold   int             // those that did not as long as clients went on
 
@@ -84,57 +84,39 @@ func (r SplitResult) String() string {
 // Mend repairs the servers.
 func (l *Lab) SplitBrain(ctx context.Context, s Split) (r SplitResult, err error) {
 	defer try.Catch(&err)
-	if s.Stays == 0 {
-		s.Stays = 3 * time.Second
-	}
-	if s.Each == 0 {
-		s.Each = 4
-	}
+	const each = 4 // clients in each mode, of each member that is left behind
+	s.Stays = cmp.Or(s.Stays, 3*time.Second)
 	r = SplitResult{Split: s, Alone: l.config.Alone}
 	primary, standby := l.Primary(), l.standbys()[0]
 	behind, ahead := l.sides(s)
 	began := time.Now()
-	var writers []*Writers
+	var writers Everywhere
 	for _, m := range behind {
-		writers = append(writers, l.Write("session", s.Each, m.Addr), l.Write("transaction", s.Each, m.Addr))
+		writers = append(writers, l.Write("session", each, m.Addr), l.Write("transaction", each, m.Addr))
 	}
-	end := func() {
-		for _, w := range writers {
-			w.End()
-		}
-	}
-	healed := false
-	heal := func() (err error) {
+	defer writers.End()
+	heal := sync.OnceValue(func() (err error) {
 		for _, m := range l.Members {
 			for _, s := range l.Servers {
 				err = errors.Join(err, l.Net.Heal(m.Name, l.ServerName(s)))
 			}
 		}
-		healed = true
 		return err
-	}
-	defer func() {
-		if !healed { // so that those who wait come to an end
-			heal() //nolint:errcheck // something else has failed
-		}
-		end()
-	}()
-	for _, w := range writers {
-		try.To(w.Await(ctx, s.Each, primary, began))
-	}
+	})
+	defer heal() //nolint:errcheck // after a failure, so that waiting writers end
+	try.To(writers.Await(ctx, each, primary, began))
 	cut := time.Now()
 	try.To(l.cutOff(behind, l.standbys()...))
 	if s.Freeze {
 		try.To(primary.Freeze())
-	} else if err := l.cutOff(ahead, primary); err != nil {
-		return r, err
+	} else {
+		try.To(l.cutOff(ahead, primary))
 	}
 	try.To(standby.Promote(ctx))
 	r.Promoted = time.Now()
 	try.To(r.sees(ctx, ahead, standby, cut))
 	if s.Freeze {
 		try.To(primary.Thaw())
-		r.Thawed = time.Now()
 	}
 	if !r.Alone {
 		r.Shows = l.shows(ctx, behind[0])
@@ -151,7 +133,7 @@ func (l *Lab) SplitBrain(ctx context.Context, s Split) (r SplitResult, err error
 	r.told(behind, cut)
 	r.Codes = map[string]int{}
 	try.To(heal())
-	end()
+	writers.End()
 	for _, w := range writers {
 		r.count(w, primary)
 	}
@@ -177,9 +159,7 @@ func (m *Member) elections(since time.Time, front string) []product.Line {
 
 // sees waits until one of the members has elected the new primary, since a moment before there was one.
 func (r *SplitResult) sees(ctx context.Context, ahead []*Member, next *Server, since time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	err := poll.Until(ctx, 10*time.Millisecond, func() (bool, error) {
+	err := poll.Within(ctx, 20*time.Second, 10*time.Millisecond, func() (bool, error) {
 		for _, m := range ahead {
 			for _, line := range m.elections(since, next.Front) {
 				if r.Seen.IsZero() || line.At.Before(r.Seen) {
@@ -259,24 +239,12 @@ func (l *Lab) shows(ctx context.Context, m *Member) string {
 }
 
 // Primary is the server that was promoted last.
-func (l *Lab) Primary() *Server { return l.server(l.cluster.Primary().Name) }
-
-func (l *Lab) server(name string) *Server {
-	for _, s := range l.Servers {
-		if s.Name == name {
-			return s
-		}
-	}
-	return nil
+func (l *Lab) Primary() *Server {
+	return l.Servers[slices.IndexFunc(l.Servers, func(s *Server) bool { return s.Node == l.cluster.Primary() })]
 }
 
-func (l *Lab) standbys() (all []*Server) {
-	for _, s := range l.Servers {
-		if s != l.Primary() {
-			all = append(all, s)
-		}
-	}
-	return all
+func (l *Lab) standbys() []*Server {
+	return slices.DeleteFunc(slices.Clone(l.Servers), func(s *Server) bool { return s == l.Primary() })
 }
 
 // Mend heals the network, slow ways excepted, and makes every server that is not the primary its standby, from a copy of it, and waits until the
@@ -285,10 +253,7 @@ func (l *Lab) Mend(ctx context.Context) error {
 	err := l.Net.HealAll()
 	primary := l.Primary()
 	for _, s := range l.standbys() {
-		if s.Running() {
-			err = errors.Join(err, s.Kill())
-		}
-		err = errors.Join(err, s.Rebuild(ctx, primary.Node))
+		err = errors.Join(err, s.Kill(), s.Rebuild(ctx, primary.Node))
 	}
 	if err != nil {
 		return fmt.Errorf("mend: %w", err)

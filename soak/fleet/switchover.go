@@ -51,16 +51,10 @@ func (l *Lab) Switchover(ctx context.Context, each int) (r SwitchoverResult, err
 }
 
 // SlowSwitchover is Switchover with every server so far away from every member, in each direction.
-func (l *Lab) SlowSwitchover(ctx context.Context, each int, delay time.Duration) (_ SwitchoverResult, err error) {
-	slow := func(d time.Duration) (err error) {
-		for _, s := range l.Servers {
-			err = errors.Join(err, l.Net.Slow(l.ServerName(s), d))
-		}
-		return err
-	}
-	defer func() { err = errors.Join(err, slow(0)) }()
-	if err := slow(delay); err != nil {
-		return SwitchoverResult{}, err
+func (l *Lab) SlowSwitchover(ctx context.Context, each int, delay time.Duration) (SwitchoverResult, error) {
+	for _, s := range l.Servers {
+		l.Net.Slow(l.ServerName(s), delay)
+		defer l.Net.Slow(l.ServerName(s), 0)
 	}
 	return l.Switchover(ctx, each)
 }

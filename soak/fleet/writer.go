@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/figures"
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/poll"
 )
 
@@ -21,9 +21,8 @@ type Writers struct {
 	stop  context.CancelFunc
 	ended sync.WaitGroup
 
-	mu     sync.Mutex // guards what follows
-	acks   []Ack
-	errors []Failure
+	acks   figures.List[Ack]
+	errors figures.List[Failure]
 }
 
 // Ack is a write that was acknowledged.
@@ -94,65 +93,39 @@ func (e Everywhere) Await(ctx context.Context, clients int, s *Server, since tim
 
 // run is one client.
 func (w *Writers) run(ctx context.Context, who, database string, addrs []string) {
-	var conn *pgx.Conn
-	defer func() {
-		if conn != nil {
-			conn.Close(context.WithoutCancel(ctx)) //nolint:errcheck // it goes in any case
-		}
-	}()
-	pause := time.NewTicker(writePause)
-	defer pause.Stop()
-	for n := 0; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-pause.C:
-		}
-		if conn != nil && conn.IsClosed() {
-			conn = nil
-		}
+	session := pgcluster.Session{URL: url(database, addrs...)}
+	defer session.Close()
+	n := 0
+	poll.Each(ctx, writePause, func() {
 		// What is under way when the run ends is not cut off: it would look like a failure.
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), clientLimit)
-		if conn == nil {
-			began := time.Now()
-			c, err := connect(bounded, database, addrs...)
-			if err != nil {
-				w.failed(who, began, err, true)
-				cancel()
-				continue
-			}
-			conn = c
+		defer cancel()
+		began := time.Now()
+		conn, err := session.Conn(bounded)
+		if err != nil {
+			w.failed(who, began, err, true)
+			return
 		}
 		// Between two transactions the server side may have said goodbye; libpq would find that in the same way.
 		var port int
-		began := time.Now()
-		err := conn.QueryRow(bounded, "INSERT INTO written VALUES ($1, $2) RETURNING inet_server_port()", who, n).Scan(&port)
-		cancel()
-		if err != nil {
+		began, n = time.Now(), n+1
+		if err := conn.QueryRow(bounded, "INSERT INTO written VALUES ($1, $2) RETURNING inet_server_port()", who, n).Scan(&port); err != nil {
 			w.failed(who, began, err, false)
-			continue
+			return
 		}
-		w.acked(Ack{who, database, port, began, time.Now()})
-	}
+		w.acks.Add(Ack{who, database, port, began, time.Now()})
+	})
 }
 
 // clientLimit bounds a client's statement, and its login: longer than anything here lasts but a partition.
 const clientLimit = 2 * time.Minute
-
-func (w *Writers) acked(a Ack) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.acks = append(w.acks, a)
-}
 
 func (w *Writers) failed(who string, began time.Time, err error, connecting bool) {
 	f := Failure{Who: who, Began: began, At: time.Now(), Text: err.Error(), Reconnect: connecting || pgconn.SafeToRetry(err)}
 	if pe := new(pgconn.PgError); errors.As(err, &pe) {
 		f.Code, f.Text = pe.Code, strings.TrimSpace(pe.Message+" "+pe.Detail+" "+pe.Hint)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.errors = append(w.errors, f)
+	w.errors.Add(f)
 }
 
 // End ends the clients, and waits for what they have under way.
@@ -163,19 +136,13 @@ func (w *Writers) End() {
 
 // Acks are the acknowledged writes so far, in the order in which they were acknowledged.
 func (w *Writers) Acks() []Ack {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	acks := slices.Clone(w.acks)
+	acks := w.acks.All()
 	slices.SortFunc(acks, func(a, b Ack) int { return a.At.Compare(b.At) })
 	return acks
 }
 
 // Failures are the errors so far.
-func (w *Writers) Failures() []Failure {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.errors)
-}
+func (w *Writers) Failures() []Failure { return w.errors.All() }
 
 // Codes counts the errors by SQLSTATE.
 func (w *Writers) Codes() map[string]int {
@@ -200,10 +167,8 @@ func (w *Writers) Gap(from time.Time) time.Duration {
 
 // Await waits until each client has had a write acknowledged by the server, in a transaction begun after since.
 func (w *Writers) Await(ctx context.Context, clients int, s *Server, since time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
 	got := 0
-	err := poll.Until(ctx, 10*time.Millisecond, func() (bool, error) {
+	err := poll.Within(ctx, 30*time.Second, 10*time.Millisecond, func() (bool, error) {
 		who := map[string]bool{}
 		for _, a := range w.Acks() {
 			if a.Port == s.Port && a.Began.After(since) {
@@ -215,7 +180,7 @@ func (w *Writers) Await(ctx context.Context, clients int, s *Server, since time.
 	})
 	if err != nil {
 		last := w.Failures()
-		return fmt.Errorf("%d of %d clients write to %s: %w; last errors: %v", got, clients, net.JoinHostPort(s.Host, fmt.Sprint(s.Port)), err, last[max(0, len(last)-3):])
+		return fmt.Errorf("%d of %d clients write to %s: %w; last errors: %v", got, clients, s.Addr(), err, last[max(0, len(last)-3):])
 	}
 	return nil
 }

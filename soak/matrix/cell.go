@@ -2,16 +2,16 @@ package matrix
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"fencepost/internal/pgcluster"
+	"fencepost/internal/figures"
 	"fencepost/internal/poll"
 	"fencepost/internal/try"
 	"fencepost/soak/matrix/client"
@@ -29,7 +29,7 @@ const dialLimit = 2 * time.Second
 func (p *pass) cell(ctx context.Context, repeat int) error {
 	ctx, cancel := context.WithTimeout(ctx, cellLimit)
 	defer cancel()
-	c := &Cell{Arm: p.name, Event: p.event.Name(), Repeat: repeat, Began: time.Now().UTC().Truncate(time.Millisecond)}
+	c := &Cell{Arm: p.name, Event: p.event.Name, Repeat: repeat, Began: time.Now().UTC().Truncate(time.Millisecond)}
 	began := time.Now()
 	p.progress.begin(c)
 	err := p.play(ctx, c)
@@ -51,7 +51,7 @@ func (p *pass) cell(ctx context.Context, repeat int) error {
 func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	defer try.Catch(&err)
 	try.To(p.startArm(ctx))
-	try.To(asOwner(ctx, p.w.Primary(), "TRUNCATE ledger"))
+	try.To(p.w.Primary().Node.ExecIn(ctx, database, "TRUNCATE ledger"))
 	began, limit := time.Now(), p.o.limit(c.Event)
 	crew := client.Start(client.Options{Connect: p.arm.Connect, Clients: p.o.Clients, Seed: p.o.Seed + uint64(c.Repeat)<<32, Began: began,
 		Think: p.o.Think, Backoff: p.o.Backoff, Limit: limit, Dial: dialLimit})
@@ -59,9 +59,7 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	occurrence, forgot, err := p.happen(ctx, crew)
 	watched()
 	h := crew.Stop(limit / 2)
-	if err != nil {
-		return err
-	}
+	try.To(err)
 	try.To(p.arm.Alive())
 	writer := p.w.Primary()
 	ledger, err := readLedger(ctx, writer)
@@ -75,65 +73,36 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	c.Old, c.New, c.Rate, c.Steps, c.Elections = occurrence.Old, occurrence.New, v.rate(), v.marks(), v.elections
 	c.Result = verdict.Judge(h, t, ledger)
 	if c.Repeat == 1 || c.suspicious(p.report.Settings.Synchronous) {
-		return p.store.saveAccount(c, account{c.Steps, t, h})
+		return figures.Save(p.store.dir, filepath.Join("accounts", c.name()+".json"), try.Get(json.Marshal(account{c.Steps, t, h})))
 	}
 	return nil
 }
 
 // happen waits until the clients are served, has the event happen, and gives them time to recover.
 func (p *pass) happen(ctx context.Context, crew *client.Crew) (o world.Occurrence, forgot []time.Time, err error) {
-	if err := p.served(ctx, crew); err != nil {
-		return o, nil, err
-	}
-	if err := poll.For(ctx, p.o.Before); err != nil {
-		return o, nil, err
-	}
-	if o, err = p.event.Run(ctx, p.w); err != nil {
-		return o, nil, fmt.Errorf("%s: %w", p.event.Name(), err)
-	}
+	defer try.Catch(&err)
+	try.To(p.served(ctx, crew))
+	try.To(poll.For(ctx, p.o.Before))
+	o = try.Get(p.event.Run(ctx, p.w))
 	if o.Name == world.KindPromoteCopy { // whoever withdraws a promoted copy says so
 		forgot = append(forgot, time.Now())
-		if err := p.arm.Forget(ctx); err != nil {
-			return o, nil, fmt.Errorf("forget: %w", err)
-		}
+		try.To(p.arm.Forget(ctx))
 	}
 	return o, forgot, poll.For(ctx, p.o.After)
 }
 
 // served waits until there were as many transactions as there are clients, twice over.
 func (p *pass) served(ctx context.Context, crew *client.Crew) error {
-	ctx, cancel := context.WithTimeout(ctx, servedLimit)
-	defer cancel()
 	served := func() (bool, error) { return crew.Counts().Acked >= 2*int64(p.o.Clients), nil }
-	if err := poll.Until(ctx, 20*time.Millisecond, served); err != nil {
+	if err := poll.Within(ctx, servedLimit, 20*time.Millisecond, served); err != nil {
 		return fmt.Errorf("clients are not served before the event: %+v: %w", crew.Counts(), err)
-	}
-	return nil
-}
-
-// connect is a connection of the superuser's to a server, past all relays.
-func connect(ctx context.Context, s *world.Server) (*pgx.Conn, error) {
-	u := url.URL{Scheme: "postgres", User: url.User(pgcluster.Superuser), Host: s.DirectAddr, Path: database, RawQuery: "sslmode=disable"}
-	return pgx.Connect(ctx, u.String())
-}
-
-func asOwner(ctx context.Context, s *world.Server, statements ...string) error {
-	conn, err := connect(ctx, s)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx)
-	for _, sql := range statements {
-		if _, err := conn.Exec(ctx, sql); err != nil {
-			return fmt.Errorf("%s: %w", sql, err)
-		}
 	}
 	return nil
 }
 
 func readLedger(ctx context.Context, s *world.Server) (_ verdict.Ledger, err error) {
 	defer try.Catch(&err)
-	conn := try.Get(connect(ctx, s))
+	conn := try.Get(s.Node.Connect(ctx, database))
 	defer conn.Close(ctx)
 	rows := try.Get(conn.Query(ctx, client.Ledger))
 	l := verdict.Ledger{}
@@ -154,7 +123,7 @@ func (p *pass) keepLogs(c *Cell) (err error) {
 	}
 	for _, file := range p.arm.Logs() {
 		b := try.Get(os.ReadFile(file))
-		try.To(p.store.write(filepath.Join("logs", c.name()+"-"+filepath.Base(file)), b))
+		try.To(figures.Save(p.store.dir, filepath.Join("logs", c.name()+"-"+filepath.Base(file)), b))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@
 package matrix
 
 import (
+	"cmp"
 	"io"
 	"slices"
 	"strings"
@@ -60,7 +61,7 @@ type Options struct {
 func Events() []string {
 	var names []string
 	for _, e := range world.Events(world.DefaultTiming()) {
-		names = append(names, e.Name())
+		names = append(names, e.Name)
 	}
 	return names
 }
@@ -157,9 +158,6 @@ type settings struct {
 }
 
 func (o *Options) settings() settings {
-	pg := o.PostgreSQL
-	if pg == "" {
-		pg = pgcluster.DefaultVersion
-	}
+	pg := cmp.Or(o.PostgreSQL, pgcluster.DefaultVersion)
 	return settings{o.Clients, o.Mode, o.Synchronous, pg, o.pool(), o.warm(), o.Seed, o.Short, o.Think.String(), o.Backoff.String(), o.Limit.String(), o.TLS}
 }

@@ -1,14 +1,15 @@
 package matrix
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io"
-	"net"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"fencepost/internal/figures"
+	"fencepost/internal/poll"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/world"
 )
@@ -20,7 +21,6 @@ type progress struct {
 	start time.Time
 	total int // cells to be played
 
-	mu   sync.Mutex // guards out and done
 	done int
 }
 
@@ -29,15 +29,11 @@ func newProgress(o *Options, total int) *progress {
 }
 
 func (p *progress) line(format string, args ...any) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	fmt.Fprintf(p.out, "%s  %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
 func (p *progress) begin(c *Cell) {
-	p.mu.Lock()
 	n := p.done + 1
-	p.mu.Unlock()
 	left := ""
 	if n > 1 {
 		each := time.Since(p.start) / time.Duration(n-1)
@@ -47,18 +43,16 @@ func (p *progress) begin(c *Cell) {
 }
 
 func (p *progress) end(c *Cell) {
-	p.mu.Lock()
 	p.done++
-	p.mu.Unlock()
 	if c.Result == nil {
 		p.line("        no result: %s", c.Error)
 		return
 	}
 	r := c.Result
 	text := fmt.Sprintf("%d writes, wrong binds %d, 25006 %d, wedged %d, not on the writer %d, lost %d, doubled %d, errors %d", r.Writes, r.WrongBinds,
-		r.ReadOnlyErrors, r.Wedged, r.Unbound, r.Lost, r.Doubled, total(r.Errors))
+		r.ReadOnlyErrors, r.Wedged, r.Unbound, r.Lost, r.Doubled, figures.Total(r.Errors))
 	if len(r.Unavailable) > 0 {
-		text += fmt.Sprintf(", back after %s (max %s)", ms(percentile(r.Unavailable, 50)), ms(percentile(r.Unavailable, 100)))
+		text += fmt.Sprintf(", back after %s (max %s)", ms(figures.Quantile(r.Unavailable, 0.5)), ms(figures.Quantile(r.Unavailable, 1)))
 	}
 	p.line("        %s; no writer for %s, %.0f polls/s, %.0f s", text, ms(r.NoWriter), c.Rate, c.Seconds)
 	var steps []string
@@ -68,44 +62,12 @@ func (p *progress) end(c *Cell) {
 	p.line("        %s", strings.Join(steps, ", "))
 }
 
-// watch writes a line now and then until the function it returns is called.
+// watch writes a line now and then until the function it returns is called. The caller writes none meanwhile.
 func (p *progress) watch(c *Cell, crew *client.Crew, w *world.World) (stop func()) {
-	end, ended := make(chan struct{}), make(chan struct{})
 	began := time.Now()
-	go func() { // ends by stop
-		defer close(ended)
-		tick := time.NewTicker(p.every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-end:
-				return
-			case <-tick.C:
-				n := crew.Counts()
-				writer := w.Observer().WriterAt(time.Now())
-				if writer == "" {
-					writer = "nobody"
-				}
-				p.line("        %s, %s: %.0f s, acknowledged %d, failed %d, waiting %d, %s takes writes", c.Arm, c.Event, time.Since(began).Seconds(),
-					n.Acked, n.Failed, n.Waiting, writer)
-			}
-		}
-	}()
-	return func() { close(end); <-ended }
-}
-
-func total(counts map[string]int) (n int) {
-	for _, c := range counts {
-		n += c
-	}
-	return n
-}
-
-func portOf(addr string) int {
-	_, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return 0
-	}
-	n, _ := strconv.Atoi(port)
-	return n
+	return poll.Start(p.every, p.every, func(context.Context) {
+		n, writer := crew.Counts(), cmp.Or(w.Observer().WriterAt(time.Now()), "nobody")
+		p.line("        %s, %s: %.0f s, acknowledged %d, failed %d, waiting %d, %s takes writes", c.Arm, c.Event, time.Since(began).Seconds(),
+			n.Acked, n.Failed, n.Waiting, writer)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"fencepost/internal/pgcluster"
+	"fencepost/internal/program"
 	"fencepost/internal/try"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/client"
@@ -40,9 +41,8 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	try.To(o.check())
 	r := &run{o: &o, store: store{o.OutDir}}
 	r.report = try.Get(r.store.load(o.settings(), o.Fresh))
-	r.dir = try.Get(os.MkdirTemp("", "fencepost-matrix-"))
+	r.dir = try.Get(program.Folder("", "fencepost-matrix", nil))
 	defer os.RemoveAll(r.dir)
-	try.To(os.Chmod(r.dir, 0o755))
 	if o.TLS {
 		r.security = try.Get(arm.NewSecurity(r.dir))
 	}
@@ -110,7 +110,7 @@ func (r *run) pass(ctx context.Context, name, event string, todo []int) (err err
 		return fmt.Errorf("start the servers: %w", err)
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	if err := prepare(ctx, w); err != nil {
+	if err := w.Primary().Node.ExecIn(ctx, database, client.Schema, "GRANT SELECT, INSERT ON ledger TO "+user); err != nil {
 		return err
 	}
 	p := &pass{run: r, w: w, event: world.EventNamed(event, r.o.timing()), name: name}
@@ -121,12 +121,6 @@ func (r *run) pass(ctx context.Context, name, event string, todo []int) (err err
 		}
 	}
 	return nil
-}
-
-// prepare makes the ledger.
-func prepare(ctx context.Context, w *world.World) error {
-	return asOwner(ctx, w.Primary(), append(slices.Clone(client.Schema),
-		"GRANT SELECT, INSERT ON ledger TO "+user)...)
 }
 
 // startArm starts the arm, unless it runs and may go on.
@@ -140,8 +134,8 @@ func (p *pass) startArm(ctx context.Context) error {
 		hosts = append(hosts, arm.Host{Name: s.Name, Addr: s.RelayAddr})
 	}
 	o := p.o
-	a, err := arm.Start(ctx, p.name, arm.Setup{Dir: p.dir, Hosts: hosts, Primary: p.w.Primary().Name, User: user, Database: database,
-		Session: o.Mode == Session, Pool: o.pool(), Warm: o.warm(), Security: p.security, Programs: &p.programs})
+	a, err := arm.Start(ctx, p.name, arm.Setup{Dir: p.dir, Hosts: hosts, Primary: slices.Index(p.w.Servers(), p.w.Primary()), User: user, Database: database,
+		Mode: o.Mode, Pool: o.pool(), Warm: o.warm(), Security: p.security, Programs: &p.programs})
 	if err != nil {
 		return err
 	}
@@ -161,7 +155,7 @@ func (p *pass) stopArm() {
 type pass struct {
 	*run
 	w     *world.World
-	event world.Event
+	event *world.Event
 	name  string       // of the arm
 	arm   *arm.Running // nil: it does not run
 }

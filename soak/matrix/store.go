@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"fencepost/internal/try"
+	"fencepost/internal/figures"
 	"fencepost/soak/matrix/verdict"
 )
 
@@ -73,27 +73,7 @@ func (s store) load(set settings, fresh bool) (*Report, error) {
 }
 
 // save writes the report so that there is always a whole one.
-func (s store) save(r *Report) error {
-	if s.dir == "" {
-		return nil
-	}
-	b, err := json.MarshalIndent(r, "", " ")
-	if err != nil {
-		return err
-	}
-	return s.write(reportFile, append(b, '\n'))
-}
-
-func (s store) write(name string, b []byte) (err error) {
-	defer try.Catch(&err)
-	if s.dir == "" {
-		return nil
-	}
-	path := filepath.Join(s.dir, name)
-	try.To(os.MkdirAll(filepath.Dir(path), 0o755))
-	try.To(os.WriteFile(path+".new", b, 0o644))
-	return os.Rename(path+".new", path)
-}
+func (s store) save(r *Report) error { return figures.SaveJSON(s.dir, reportFile, r) }
 
 // put adds a cell, in the place of the same one if there is one.
 func (r *Report) put(c *Cell) {
@@ -127,12 +107,4 @@ type account struct {
 	Steps   []Mark
 	Truth   *verdict.Truth
 	History *verdict.History
-}
-
-func (s store) saveAccount(c *Cell, a account) error {
-	b, err := json.Marshal(a)
-	if err != nil {
-		return err
-	}
-	return s.write(filepath.Join("accounts", c.name()+".json"), b)
 }

@@ -1,10 +1,11 @@
 package matrix
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
+	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
@@ -48,9 +49,7 @@ func (s *summary) add(c *Cell) {
 	}
 	for code, n := range r.Errors {
 		s.Errors[code] += n
-		if _, known := s.Samples[code]; !known {
-			s.Samples[code] = r.Samples[code]
-		}
+		s.Samples[code] = cmp.Or(s.Samples[code], r.Samples[code])
 	}
 	for cause, n := range r.WrongCauses {
 		s.WrongCauses[cause] += n
@@ -68,15 +67,6 @@ func (r *Report) sum(name string, events ...string) *summary {
 	return s
 }
 
-// percentile of values in any order; 0 if there are none.
-func percentile(values []float64, p float64) float64 {
-	if len(values) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(values))
-	return sorted[min(int(float64(len(sorted))*p/100), len(sorted)-1)]
-}
-
 func ms(v float64) string {
 	if v >= 10000 {
 		return fmt.Sprintf("%.1f s", v/1000)
@@ -88,16 +78,12 @@ func ms(v float64) string {
 const leastRate = 40
 
 // offences are what a cell of Fencepost's must not show.
-func (c *Cell) offences(synchronous bool) (all []string) {
+func (c *Cell) offences(synchronous bool) (all figures.Problems) {
 	if c.Result == nil {
 		return []string{"no result: " + c.Error}
 	}
 	r := c.Result
-	none := func(n int, what string) {
-		if n > 0 {
-			all = append(all, fmt.Sprintf("%d %s", n, what))
-		}
-	}
+	none := func(n int, what string) { all.If(n > 0, "%d %s", n, what) }
 	none(r.WrongBinds, "wrong binds ("+counts(r.WrongCauses)+")")
 	none(r.ReadOnlyErrors, "errors 25006")
 	none(r.Wedged, "clients wedged")
@@ -109,7 +95,7 @@ func (c *Cell) offences(synchronous bool) (all []string) {
 		none(r.Lost, "acknowledged writes lost")
 	}
 	if c.Event == world.KindSlow {
-		none(total(r.Errors), "errors although the primary was only slow ("+counts(r.Errors)+")")
+		none(figures.Total(r.Errors), "errors although the primary was only slow ("+counts(r.Errors)+")")
 		none(c.Elections, "elections although the primary was only slow")
 	}
 	return all
@@ -125,14 +111,12 @@ var harmless = []string{world.KindRestart, world.KindSlow}
 
 // Problems are the reasons why the run has failed, none if it passed: Fencepost does what it must not, the control is not
 // caught at it, the observer was too slow, or cells are missing.
-func (r *Report) Problems(o *Options) (all []string) {
+func (r *Report) Problems(o *Options) (all figures.Problems) {
 	controlled := false
 	for _, e := range o.Events {
 		for _, a := range o.Arms {
 			for n := 1; n <= o.repeats(a); n++ {
-				if !r.has(a, e, n) {
-					all = append(all, fmt.Sprintf("%s, %s %d: %s", a, e, n, r.missing(a, e, n)))
-				}
+				all.If(!r.has(a, e, n), "%s, %s %d: %s", a, e, n, r.missing(a, e, n))
 			}
 			controlled = controlled || a == arm.Control && !slices.Contains(harmless, e)
 		}
@@ -146,13 +130,9 @@ func (r *Report) Problems(o *Options) (all []string) {
 				all = append(all, fmt.Sprintf("%s, %s %d: %s", c.Arm, c.Event, c.Repeat, text))
 			}
 		}
-		if c.Rate < leastRate {
-			all = append(all, fmt.Sprintf("%s, %s %d: the observer polled only %.0f times a second: take fewer clients", c.Arm, c.Event, c.Repeat, c.Rate))
-		}
+		all.If(c.Rate < leastRate, "%s, %s %d: the observer polled only %.0f times a second: take fewer clients", c.Arm, c.Event, c.Repeat, c.Rate)
 	}
-	if controlled && r.sum(arm.Control).WrongBinds == 0 {
-		all = append(all, "the control shows no wrong binds: the matrix sees nothing")
-	}
+	all.If(controlled && r.sum(arm.Control).WrongBinds == 0, "the control shows no wrong binds: the matrix sees nothing")
 	return all
 }
 
@@ -166,19 +146,4 @@ func (r *Report) missing(name, event string, repeat int) string {
 }
 
 // counts writes counts, the highest first.
-func counts(m map[string]int) string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.SortFunc(keys, func(a, b string) int {
-		if m[a] != m[b] {
-			return m[b] - m[a]
-		}
-		return strings.Compare(a, b)
-	})
-	for i, k := range keys {
-		keys[i] = fmt.Sprintf("%s: %d", k, m[k])
-	}
-	return strings.Join(keys, ", ")
-}
+func counts(m map[string]int) string { return figures.Ranking(m, "%s: %d") }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
@@ -101,7 +102,7 @@ func TestSummary(t *testing.T) {
 	if s.cells != 2 || s.Writes != 15 || s.rate != 50 || s.measured != 1 || s.NoWriter != 100 || s.Longest != 7 || s.Errors["57P01"] != 2 || s.Samples["57P01"] != "text" {
 		t.Errorf("%+v", s)
 	}
-	if got := []float64{percentile(s.Unavailable, 50), percentile(s.Unavailable, 99), percentile(s.Unavailable, 100)}; !slices.Equal(got, []float64{3, 4, 4}) {
+	if got := []float64{figures.Quantile(s.Unavailable, 0.5), figures.Quantile(s.Unavailable, 0.99), figures.Quantile(s.Unavailable, 1)}; !slices.Equal(got, []float64{3, 4, 4}) {
 		t.Errorf("percentiles %v", got)
 	}
 	if s := r.sum(arm.Fencepost, world.KindSwitchover); s.cells != 1 || s.Writes != 5 {

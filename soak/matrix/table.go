@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 
+	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
 )
@@ -30,7 +31,7 @@ func spread(of func(*summary) []float64, p float64) func(*summary) string {
 		case s.Never > 0 && p == 100, len(values) == 0:
 			return "never"
 		}
-		return fmt.Sprintf("%.0f", percentile(values, p))
+		return fmt.Sprintf("%.0f", figures.Quantile(values, p/100))
 	}
 }
 
@@ -46,7 +47,7 @@ var columns = []column{
 	{"in logs", 7, whole(func(s *summary) int { return s.LogErrors })},
 	{"wedged", 6, whole(func(s *summary) int { return s.Wedged })},
 	{"astray", 6, whole(func(s *summary) int { return s.Unbound })},
-	{"errors", 7, whole(func(s *summary) int { return total(s.Errors) })},
+	{"errors", 7, whole(func(s *summary) int { return figures.Total(s.Errors) })},
 	{"unread", 6, whole(func(s *summary) int { return s.FailedReads })},
 	{"dropped", 7, whole(func(s *summary) int { return s.Dropped })},
 	{"connects", 8, whole(func(s *summary) int { return s.FailedConnects })},
@@ -56,12 +57,7 @@ var columns = []column{
 	{"waited", 7, spread(waited, 50)},
 	{"p99", 7, spread(waited, 99)},
 	{"max", 7, spread(waited, 100)},
-	{"no writer", 9, func(s *summary) string {
-		if s.cells == 0 {
-			return "-"
-		}
-		return fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells))
-	}},
+	{"no writer", 9, func(s *summary) string { return fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)) }},
 	{"lost", 5, whole(func(s *summary) int { return s.Lost })},
 	{"twice", 5, whole(func(s *summary) int { return s.Doubled })},
 	{"unasked", 7, whole(func(s *summary) int { return s.Unasked })},
@@ -97,14 +93,7 @@ func (r *Report) Table(w io.Writer, o *Options) {
 		r.details(w, s)
 	}
 	r.aim(w, o)
-	problems := r.Problems(o)
-	fmt.Fprintln(w)
-	for _, p := range problems {
-		fmt.Fprintf(w, "PROBLEM %s\n", p)
-	}
-	if len(problems) == 0 {
-		fmt.Fprintln(w, "passed")
-	}
+	fmt.Fprintf(w, "\n%s\n", r.Problems(o).Verdict())
 }
 
 func (r *Report) row(w io.Writer, name string, s *summary) {
@@ -134,12 +123,7 @@ func (r *Report) details(w io.Writer, s *summary) {
 		fmt.Fprintf(w, "  lost of those that no standby had confirmed: %d\n", s.SyncCancelledLost)
 	}
 	fmt.Fprintf(w, "  longest acknowledged transaction: %s\n", ms(s.Longest))
-	codes := make([]string, 0, len(s.Errors))
-	for code := range s.Errors {
-		codes = append(codes, code)
-	}
-	slices.SortFunc(codes, func(a, b string) int { return s.Errors[b] - s.Errors[a] })
-	for _, code := range codes {
+	for _, code := range figures.Ranked(s.Errors) {
 		fmt.Fprintf(w, "  %6d  %-10s %.150s\n", s.Errors[code], code, s.Samples[code])
 	}
 }
@@ -151,7 +135,7 @@ func (r *Report) aim(w io.Writer, o *Options) {
 		return
 	}
 	of := func(values []float64) string {
-		return fmt.Sprintf("%s (median; p99 %s, most %s)", ms(percentile(values, 50)), ms(percentile(values, 99)), ms(percentile(values, 100)))
+		return fmt.Sprintf("%s (median; p99 %s, most %s)", ms(figures.Quantile(values, 0.5)), ms(figures.Quantile(values, 0.99)), ms(figures.Quantile(values, 1)))
 	}
 	fmt.Fprintf(w, "\nFencepost after crash and switchover: clients are served %s after the new primary takes writes, for which they waited %s; the aim is 50 ms, and 250 ms at most\n",
 		of(s.Unavailable), of(s.Waited))

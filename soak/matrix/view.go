@@ -2,10 +2,12 @@ package matrix
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
@@ -29,7 +31,7 @@ func (v *view) truth() *verdict.Truth {
 	o, obs := &v.occurrence, v.world.Observer()
 	t := &verdict.Truth{Began: v.since(o.Began), Old: o.Old, New: o.New, Ports: map[string]int{}, Writer: obs.WriterAt(v.ended)}
 	for _, s := range v.world.Servers() {
-		t.Ports[s.Name] = portOf(s.DirectAddr)
+		t.Ports[s.Name] = s.Node.Port
 	}
 	if w, ok := v.newWriter(); ok {
 		t.HasNew, t.NewFirst, t.NewTimeline = true, v.since(w.Acked), w.Timeline
@@ -107,13 +109,7 @@ func (v *view) nameOf(addr string) string {
 
 // rate is the least of the servers'.
 func (v *view) rate() float64 {
-	least := 0.0
-	for _, r := range v.world.Observer().Rate(v.began, v.ended) {
-		if least == 0 || r < least {
-			least = r
-		}
-	}
-	return least
+	return figures.Quantile(slices.Collect(maps.Values(v.world.Observer().Rate(v.began, v.ended))), 0)
 }
 
 // marks are the event's steps, and the first write on the new primary.

@@ -5,12 +5,16 @@
 package raw
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"net"
-	"strconv"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -29,36 +33,15 @@ type Login struct {
 	ReceiveBuffer int
 }
 
-// Config is the pgconn configuration of a login over m's connections. Nothing of the environment gets into it.
-func (l Login) Config(m *Meter) (*pgconn.Config, error) {
-	cfg, err := pgconn.ParseConfig("host=localhost port=5432 user=x dbname=x password=x sslmode=disable")
+// Config is the driver's configuration of a login over m's connections. Nothing of the environment gets into it.
+func (l Login) Config(m *Meter) (*pgx.ConnConfig, error) {
+	cfg, err := pgx.ParseConfig("postgres://x:x@" + l.Addr + "/x?sslmode=disable")
 	if err != nil {
 		return nil, err
 	}
-	return cfg, l.Apply(cfg, m)
-}
-
-// Apply changes a configuration, which may be part of a pgx.ConnConfig, to that of the login.
-func (l Login) Apply(cfg *pgconn.Config, m *Meter) error {
-	host, portText, err := net.SplitHostPort(l.Addr)
-	if err != nil {
-		return err
-	}
-	port, err := strconv.ParseUint(portText, 10, 16)
-	if err != nil {
-		return fmt.Errorf("port of %s: %w", l.Addr, err)
-	}
-	cfg.Host, cfg.Port = host, uint16(port)
 	cfg.User, cfg.Password, cfg.Database = l.User, l.Password, l.Database
-	cfg.TLSConfig, cfg.Fallbacks, cfg.ConnectTimeout = nil, nil, dialLimit
-	cfg.RuntimeParams = map[string]string{}
-	for k, v := range l.Params {
-		cfg.RuntimeParams[k] = v
-	}
-	cfg.MaxProtocolVersion = "3.0"
-	if l.Protocol != "" {
-		cfg.MaxProtocolVersion = l.Protocol
-	}
+	cfg.RuntimeParams, cfg.ConnectTimeout = maps.Clone(l.Params), dialLimit
+	cfg.MaxProtocolVersion = cmp.Or(l.Protocol, "3.0")
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := m.Dial(ctx, network, addr)
 		if err == nil && l.ReceiveBuffer > 0 {
@@ -66,7 +49,7 @@ func (l Login) Apply(cfg *pgconn.Config, m *Meter) error {
 		}
 		return nc, err
 	}
-	return nil
+	return cfg, nil
 }
 
 // Conn is a session. It is for one goroutine; only Close, Reset and Cancel may be called from others.
@@ -90,7 +73,7 @@ func Open(ctx context.Context, l Login, m *Meter) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
 	cfg := try.Get(l.Config(m))
-	pc := try.Get(pgconn.ConnectConfig(ctx, cfg))
+	pc := try.Get(pgconn.ConnectConfig(ctx, &cfg.Config))
 	h := try.Get(pc.Hijack())
 	return &Conn{PID: h.PID, Secret: h.SecretKey, Params: h.ParameterStatuses, Status: h.TxStatus,
 		addr: l.Addr, m: m, nc: h.Conn.(*metered), fe: h.Frontend}, nil
@@ -98,13 +81,16 @@ func Open(ctx context.Context, l Login, m *Meter) (_ *Conn, err error) {
 
 // Send writes messages in one go. It blocks until they are with the kernel or until is over.
 func (c *Conn) Send(until time.Time, msgs ...pgproto3.FrontendMessage) error {
-	if err := c.nc.SetWriteDeadline(until); err != nil {
-		return err
+	return c.SendPart(until, 0, msgs...)
+}
+
+// Ask sends one request and collects its answer, within limit.
+func (c *Conn) Ask(limit time.Duration, msgs ...pgproto3.FrontendMessage) (*Reply, error) {
+	until := time.Now().Add(limit)
+	if err := c.Send(until, msgs...); err != nil {
+		return nil, err
 	}
-	for _, m := range msgs {
-		c.fe.Send(m)
-	}
-	return c.fe.Flush()
+	return c.Collect(until, 1, nil)
 }
 
 // SendPart writes the messages without their last cut bytes.
@@ -171,22 +157,33 @@ func (c *Conn) Terminate() {
 // CloseWrite ends the sending direction only.
 func (c *Conn) CloseWrite() error { return c.nc.TCPConn.CloseWrite() }
 
-// Cancel sends a CancelRequest for the session with the given key and waits until the peer closes the connection: then
-// the request has been dealt with.
-func (c *Conn) Cancel(ctx context.Context, pid uint32, secret []byte) (err error) {
+// Cancel is Meter.Cancel at the session's address. It accepts a reset in place of the close.
+func (c *Conn) Cancel(ctx context.Context, pid uint32, secret []byte) error {
+	err := c.m.Cancel(ctx, c.addr, pid, secret)
+	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "read" && !e.Timeout() {
+		return nil
+	}
+	return err
+}
+
+// Cancel sends a CancelRequest and waits, until ctx's deadline, for the peer's close: then the request has been dealt with.
+func (m *Meter) Cancel(ctx context.Context, addr string, pid uint32, secret []byte) (err error) {
 	defer try.Catch(&err)
-	nc := try.Get(c.m.DialUncounted(ctx, "tcp", c.addr))
+	nc := try.Get(m.DialUncounted(ctx, "tcp", addr))
 	defer nc.Close()
-	if until, ok := ctx.Deadline(); ok {
-		try.To(nc.SetDeadline(until))
+	try.Get(nc.Write(try.Get((&pgproto3.CancelRequest{ProcessID: pid, SecretKey: secret}).Encode(nil))))
+	until, _ := ctx.Deadline()
+	return AwaitClose(nc, until)
+}
+
+// AwaitClose waits for the orderly end of a cancel request's connection. An answer is an error.
+func AwaitClose(nc net.Conn, until time.Time) error {
+	if err := nc.SetReadDeadline(until); err != nil {
+		return err
 	}
-	b := try.Get((&pgproto3.CancelRequest{ProcessID: pid, SecretKey: secret}).Encode(nil))
-	try.Get(nc.Write(b))
-	var one [1]byte
-	if n, err := nc.Read(one[:]); n > 0 {
-		return fmt.Errorf("a cancel request was answered with %q", one)
-	} else if ne, ok := err.(net.Error); ok && ne.Timeout() { //nolint:errorlint // of a socket's own read
-		return fmt.Errorf("the connection of a cancel request was not closed: %w", err)
+	b, err := io.ReadAll(io.LimitReader(nc, 1))
+	if len(b) > 0 {
+		return fmt.Errorf("a cancel request was answered with %q", b)
 	}
-	return nil // closed
+	return err
 }

@@ -21,8 +21,7 @@ type Meter struct {
 	Read     atomic.Int64 // bytes
 	Written  atomic.Int64 // bytes
 
-	mu    sync.Mutex // guards conns
-	conns map[*metered]struct{}
+	conns sync.Map // its keys are the open *metered
 }
 
 // Dial connects and counts what goes over the connection if it speaks the protocol from the startup packet on.
@@ -44,27 +43,17 @@ func (m *Meter) dial(ctx context.Context, network, addr string, protocol bool) (
 	c := &metered{TCPConn: nc.(*net.TCPConn), m: m, protocol: protocol, startup: true}
 	m.Dials.Add(1)
 	m.Open.Add(1)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.conns == nil {
-		m.conns = map[*metered]struct{}{}
-	}
-	m.conns[c] = struct{}{}
+	m.conns.Store(c, nil)
 	return c, nil
 }
 
 // CloseAll closes every connection that is open, for the end of a run whose clients do not come back by themselves.
-func (m *Meter) CloseAll() int {
-	m.mu.Lock()
-	all := make([]*metered, 0, len(m.conns))
-	for c := range m.conns {
-		all = append(all, c)
+func (m *Meter) CloseAll() (n int) {
+	for c := range m.conns.Range {
+		c.(*metered).Close()
+		n++
 	}
-	m.mu.Unlock()
-	for _, c := range all {
-		c.Close()
-	}
-	return len(all)
+	return n
 }
 
 // metered is a connection that counts.
@@ -138,9 +127,7 @@ func (c *metered) Close() error {
 	}
 	err := c.TCPConn.Close()
 	c.m.Open.Add(-1)
-	c.m.mu.Lock()
-	delete(c.m.conns, c)
-	c.m.mu.Unlock()
+	c.m.conns.Delete(c)
 	return err
 }
 

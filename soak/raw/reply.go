@@ -3,6 +3,7 @@ package raw
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -56,14 +57,11 @@ var ErrLate = errors.New("no answer in time")
 
 // String joins the segments.
 func (r *Reply) String() string {
-	var b strings.Builder
-	for i := range r.Segments {
-		if i > 0 {
-			b.WriteByte(' ')
-		}
-		b.WriteString(r.Segments[i].Text)
+	var texts []string
+	for _, s := range r.Segments {
+		texts = append(texts, s.Text)
 	}
-	return b.String()
+	return strings.Join(texts, " ")
 }
 
 // maxText bounds what one message adds to a Reply's text; what is longer is cut in the middle, with its length.
@@ -76,10 +74,10 @@ func (c *Conn) Collect(until time.Time, n int, stop func(pgproto3.BackendMessage
 	var text strings.Builder
 	var said, loss *Error
 	finish := func() { r.Segments[len(r.Segments)-1].Text = text.String() }
+	defer finish()
 	for {
 		m, err := c.Receive(until)
 		if err != nil {
-			finish()
 			return r, c.ended(err, said)
 		}
 		seg := &r.Segments[len(r.Segments)-1]
@@ -98,13 +96,11 @@ func (c *Conn) Collect(until time.Time, n int, stop func(pgproto3.BackendMessage
 			text.WriteString(word)
 		}
 		if loss != nil { // the client gives its session up, as applications' pools do
-			finish()
 			return r, &Lost{Said: loss, Err: loss}
 		}
 		if _, ok := m.(*pgproto3.ReadyForQuery); ok {
 			seg.Done = true
 			if n--; n <= 0 {
-				finish()
 				return r, nil
 			}
 			finish()
@@ -112,17 +108,13 @@ func (c *Conn) Collect(until time.Time, n int, stop func(pgproto3.BackendMessage
 			r.Segments = append(r.Segments, Segment{})
 		}
 		if stop != nil && said == nil && stop(m) { // after a FATAL error only the end is left to come
-			finish()
 			return r, nil
 		}
 	}
 }
 
 func (c *Conn) ended(err error, said *Error) error {
-	if ne, ok := errors.AsType[interface {
-		error
-		Timeout() bool
-	}](err); ok && ne.Timeout() {
+	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
 		return fmt.Errorf("%w: %w", ErrLate, err)
 	}
 	return &Lost{Said: said, Err: err, Inside: !c.nc.in.atBoundary()}
@@ -136,8 +128,6 @@ func Letter(m pgproto3.BackendMessage) string {
 
 func describe(m pgproto3.BackendMessage) string {
 	switch m := m.(type) {
-	case *pgproto3.RowDescription:
-		return "T"
 	case *pgproto3.DataRow:
 		values := make([]string, len(m.Values))
 		for i, v := range m.Values {
@@ -162,33 +152,8 @@ func describe(m pgproto3.BackendMessage) string {
 	case *pgproto3.ParameterStatus, *pgproto3.NotificationResponse:
 		return ""
 	}
-	return letter(m)
-}
-
-func letter(m pgproto3.BackendMessage) string {
-	switch m.(type) {
-	case *pgproto3.ParseComplete:
-		return "1"
-	case *pgproto3.BindComplete:
-		return "2"
-	case *pgproto3.CloseComplete:
-		return "3"
-	case *pgproto3.NoData:
-		return "n"
-	case *pgproto3.ParameterDescription:
-		return "t"
-	case *pgproto3.PortalSuspended:
-		return "s"
-	case *pgproto3.EmptyQueryResponse:
-		return "I"
-	case *pgproto3.CopyInResponse:
-		return "G"
-	case *pgproto3.CopyOutResponse:
-		return "H"
-	case *pgproto3.CopyBothResponse:
-		return "W"
-	case *pgproto3.CopyDone:
-		return "c"
+	if b, err := m.Encode(nil); err == nil {
+		return string(b[:1])
 	}
 	return fmt.Sprintf("%T", m)
 }

@@ -62,19 +62,12 @@ func inside(space string, do func() error) error {
 
 // visit has this thread be in a namespace for as long as do takes. home is why it is still there.
 func visit(space string, do func() error) (err, home error) { //nolint:revive // the first one is do's
-	back, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		return err, nil
-	}
+	defer try.Catch(&err)
+	back := try.Get(os.Open("/proc/thread-self/ns/net"))
 	defer back.Close()
-	there, err := os.Open(filepath.Join(spaces, space))
-	if err != nil {
-		return err, nil
-	}
+	there := try.Get(os.Open(filepath.Join(spaces, space)))
 	defer there.Close()
-	if err := enter(there); err != nil {
-		return err, nil
-	}
+	try.To(enter(there))
 	err = do()
 	return err, enter(back)
 }
@@ -99,14 +92,12 @@ func claim() (number int, held *os.File, err error) {
 		return unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: int64(number), Len: 1})
 	}
 	open := func() (*os.File, error) { return os.OpenFile(claims, os.O_CREATE|os.O_RDWR, 0o600) }
-	for _, left := range leftovers() {
+	for left := range leftovers() {
 		f := try.Get(open())
 		if lock(f, left) == nil {
 			err = remove(left)
 		}
-		if err = errors.Join(err, f.Close()); err != nil {
-			return 0, nil, err
-		}
+		try.To(errors.Join(err, f.Close()))
 	}
 	held = try.Get(open())
 	for _, number := range rand.Perm(numbers) {
@@ -132,40 +123,25 @@ func inUse(ip string) bool {
 // ours is what the names of interfaces and namespaces here look like.
 var ours = regexp.MustCompile(`^fencepost(\d{1,3})(-.+)?$`)
 
-// leftovers are the numbers of networks of which there is anything.
-func leftovers() (all []int) {
-	for _, dir := range []string{spaces, "/sys/class/net"} {
-		entries, err := os.ReadDir(dir)
-		if err != nil {
-			continue // there has never been a namespace
-		}
+// leftovers are the commands that remove what exists of each network, by its number.
+func leftovers() map[int][]string {
+	all := map[int][]string{}
+	// Interfaces first: those of a namespace go at some later time when that does.
+	for _, kind := range [][2]string{{"/sys/class/net", "link del "}, {spaces, "netns del "}} {
+		entries, _ := os.ReadDir(kind[0]) // if there is no such folder there is nothing in it
 		for _, e := range entries {
 			if m := ours.FindStringSubmatch(e.Name()); m != nil {
 				n, _ := strconv.Atoi(m[1]) // it is a number
-				all = append(all, n)
+				all[n] = append(all[n], kind[1]+e.Name())
 			}
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	return all
 }
 
 // remove removes all there is of a network.
 func remove(number int) error {
-	var commands []string
-	for dir, command := range map[string]string{"/sys/class/net": "link del ", spaces: "netns del "} {
-		entries, _ := os.ReadDir(dir) // if there is no such folder there is nothing in it
-		for _, e := range entries {
-			if m := ours.FindStringSubmatch(e.Name()); m != nil && m[1] == strconv.Itoa(number) {
-				commands = append(commands, command+e.Name())
-			}
-		}
-	}
-	if len(commands) == 0 {
-		return nil
-	}
-	slices.Sort(commands) // interfaces first: those of a namespace go at some later time when that does
-	if err := run(strings.Join(commands, "\n")+"\n", "ip", "-force", "-batch", "-"); err != nil && slices.Contains(leftovers(), number) {
+	if err := run(strings.Join(leftovers()[number], "\n")+"\n", "ip", "-force", "-batch", "-"); err != nil && len(leftovers()[number]) > 0 {
 		return err
 	}
 	return nil // what had gone by itself is no error

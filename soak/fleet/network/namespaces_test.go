@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -27,7 +26,7 @@ func namespaces(t *testing.T) *Namespaces {
 	}
 	try.Must(t, err)
 	t.Cleanup(func() {
-		if err := n.Close(); err != nil || slices.Contains(leftovers(), n.number) {
+		if err := n.Close(); err != nil || len(leftovers()[n.number]) > 0 {
 			t.Errorf("the network is left behind: %v", err)
 		}
 	})
@@ -98,7 +97,7 @@ func TestLeftovers(t *testing.T) {
 	try.Must(t, err)
 	dead.held.Close() // as the kernel does with files of a process that was killed
 	next := namespaces(t)
-	if left := leftovers(); dead.number != next.number && slices.Contains(left, dead.number) || !slices.Contains(left, lives.number) {
+	if left := leftovers(); dead.number != next.number && left[dead.number] != nil || left[lives.number] == nil {
 		t.Errorf("there are %v; %d was to go, %d to stay", left, dead.number, lives.number)
 	}
 	c, err := from(t, lives, "m1", addr, soon)

@@ -52,7 +52,7 @@ type Network interface {
 
 	// Slow makes everything between a server and the members, a connect as well, arrive so much later, in each direction.
 	// 0 undoes it. What is under way stays in order.
-	Slow(server string, delay time.Duration) error
+	Slow(server string, delay time.Duration)
 
 	// Close ends all of it. Who runs in it has to have ended.
 	Close() error

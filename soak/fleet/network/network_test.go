@@ -70,7 +70,7 @@ func TestWayToAServer(t *testing.T) {
 				t.Fatal("the answer did not arrive")
 			}
 			const delay = 30 * time.Millisecond
-			try.Must(t, n.Slow("a", delay))
+			n.Slow("a", delay)
 			if began := time.Now(); !says(t, c, "five", soon) || time.Since(began) < 2*delay {
 				t.Errorf("there and back in %s", time.Since(began))
 			}

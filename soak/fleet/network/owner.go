@@ -3,9 +3,12 @@ package network
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"time"
+
+	"fencepost/internal/poll"
 
 	"github.com/prometheus/procfs"
 )
@@ -16,31 +19,22 @@ const orphan = "orphan"
 // owner is the member that has the other end of a connection, "" if no member has. A process that was started a moment ago
 // may not have been announced yet.
 func (n *Ports) owner(c net.Conn) string {
-	peer, ok := c.RemoteAddr().(*net.TCPAddr)
-	own, ok2 := c.LocalAddr().(*net.TCPAddr)
-	if !ok || !ok2 {
-		return ""
-	}
+	peer, own := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr)
 	for range 10 {
 		inode := inodeOf(peer.Port, own.Port)
 		if inode == "" {
 			return orphan
 		}
 		n.mu.Lock()
-		pids := make(map[int]string, len(n.pids))
-		for pid, name := range n.pids {
-			pids[pid] = name
-		}
+		pids := maps.Clone(n.pids)
 		n.mu.Unlock()
 		for pid, name := range pids {
 			if holds(pid, "socket:["+inode+"]") {
 				return name
 			}
 		}
-		select {
-		case <-n.gone:
-			return ""
-		case <-time.After(5 * time.Millisecond):
+		if poll.For(n.life, 5*time.Millisecond) != nil {
+			break
 		}
 	}
 	return ""

@@ -109,8 +109,8 @@ func (n *Ports) add(p *port) {
 	}
 	n.mu.Unlock()
 	n.accept(p.tcp, func(c net.Conn) { n.carry(c, p) })
-	if p.udp != nil && n.keep(p.udp) {
-		n.running.Go(func() { n.datagrams(p) })
+	if p.udp != nil {
+		n.serve(p.udp, func() { n.datagrams(p) })
 	}
 }
 
@@ -213,7 +213,7 @@ func (n *Ports) passes(from, to string) bool {
 		}
 		select {
 		case <-g.open:
-		case <-n.gone:
+		case <-n.life.Done():
 			return false
 		}
 	}

@@ -43,7 +43,7 @@ func TestSlow(t *testing.T) {
 	try.Must(t, err)
 	defer c.Close()
 	trip(c, "before")
-	try.Must(t, n.Slow("a", delay))
+	n.Slow("a", delay)
 	if took := trip(c, "one"); took < 2*delay {
 		t.Errorf("there and back in %s", took)
 	}

@@ -4,15 +4,16 @@
 package arm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/jackc/pgx/v5"
 
+	"fencepost/internal/figures"
 	"fencepost/internal/product"
 	"fencepost/internal/program"
 )
@@ -39,9 +40,9 @@ type Host struct{ Name, Addr string }
 type Setup struct {
 	Dir            string // working folder, which every account may enter
 	Hosts          []Host
-	Primary        string // the name of the one that is the primary now
+	Primary        int // the index of the host that is the primary now
 	User, Database string
-	Session        bool      // session pooling instead of transaction pooling
+	Mode           string    // pool_mode
 	Pool           int       // server connections per pool
 	Warm           int       // Fencepost's failover_warm
 	Security       *Security // nil: plain text and no passwords
@@ -62,9 +63,7 @@ type Running struct {
 	procs     []*program.Process
 	ends      []func()           // called by Stop, the last one first
 	fencepost *product.Fencepost // nil: another arm
-	watcher   *watcher           // of fencepost
-
-	once sync.Once
+	said      figures.List[Said]
 }
 
 // Start starts an arm, and returns when it accepts connections.
@@ -85,11 +84,10 @@ func Start(ctx context.Context, name string, s Setup) (*Running, error) {
 
 // Stop ends the arm's programs.
 func (r *Running) Stop() {
-	r.once.Do(func() {
-		for _, end := range slices.Backward(r.ends) {
-			end()
-		}
-	})
+	for _, end := range slices.Backward(r.ends) {
+		end()
+	}
+	r.ends = nil
 }
 
 // Alive is nil while all programs of the arm are there.
@@ -120,12 +118,7 @@ func (r *Running) Forget(ctx context.Context) error {
 }
 
 // Said is what the arm has said of itself so far, if it is one that says something.
-func (r *Running) Said() []Said {
-	if r.watcher == nil {
-		return nil
-	}
-	return r.watcher.all()
-}
+func (r *Running) Said() []Said { return r.said.All() }
 
 // startDirect needs no program.
 func (r *Running) startDirect(_ context.Context, s *Setup) error {
@@ -135,37 +128,12 @@ func (r *Running) startDirect(_ context.Context, s *Setup) error {
 	}
 	r.PerClient = true
 	r.Version = "pgx " + pgxVersion()
-	return r.connectTo(s, "?target_session_attrs=read-write", addrs...)
+	return r.connectTo(s, "sslmode=disable&target_session_attrs=read-write", addrs...)
 }
 
 // connectTo says where clients connect.
 func (r *Running) connectTo(s *Setup, query string, addrs ...string) (err error) {
-	if query == "" {
-		query = "?"
-	} else {
-		query += "&"
-	}
-	if s.Security == nil {
-		query += "sslmode=disable&"
-	}
-	r.Connect, err = pgx.ParseConfig(fmt.Sprintf("postgres://%s@%s/%s%sapplication_name=%s", s.User, strings.Join(addrs, ","), s.Database,
-		query, ApplicationName))
+	r.Connect, err = pgx.ParseConfig(fmt.Sprintf("postgres://%s@%s/%s?%s&application_name=%s", s.User, strings.Join(addrs, ","), s.Database,
+		cmp.Or(query, "sslmode=disable"), ApplicationName))
 	return err
-}
-
-// mode is the pool mode.
-func (s *Setup) mode() string {
-	if s.Session {
-		return "session"
-	}
-	return "transaction"
-}
-
-func (s *Setup) primary() (Host, error) {
-	for _, h := range s.Hosts {
-		if h.Name == s.Primary {
-			return h, nil
-		}
-	}
-	return Host{}, fmt.Errorf("host %q is not among those of the run", s.Primary)
 }

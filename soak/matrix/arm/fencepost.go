@@ -31,7 +31,7 @@ func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, 
 		hosts = append(hosts, h.Addr)
 	}
 	settings := product.Settings{
-		"fencepost": {"auth_type": "trust", "admin_users": []string{admin}, "pool_mode": s.mode(), "default_pool_size": s.Pool,
+		"fencepost": {"auth_type": "trust", "admin_users": []string{admin}, "pool_mode": s.Mode, "default_pool_size": s.Pool,
 			"log_connections": false, "log_disconnections": false,
 			// The readers ask where they are by two volatile functions.
 			"failover_replay_functions": []string{"pg_catalog.pg_is_in_recovery", "pg_catalog.pg_current_wal_insert_lsn"}},
@@ -45,7 +45,7 @@ func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, 
 	}
 	r.runs(f.Process(), syscall.SIGINT)
 	r.Version = program.Version(s.Programs.Fencepost, "version")
-	r.fencepost, r.watcher = f, watch(f)
-	r.ends = append(r.ends, r.watcher.close)
+	r.fencepost = f
+	r.watch(f.OpenConsole())
 	return r.connectTo(s, query, f.Addr)
 }

@@ -4,15 +4,17 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"fencepost/internal/pgcluster"
+	"fencepost/internal/poll"
 	"fencepost/internal/program"
 	"fencepost/internal/try"
 )
@@ -26,18 +28,11 @@ func (r *Running) startBalanced(ctx context.Context, s *Setup) (err error) {
 	var servers strings.Builder
 	for _, h := range s.Hosts {
 		bouncer := try.Get(r.launchPgBouncer(ctx, s, h))
-		check := try.Get(checkRole(fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable", s.User, h.Addr, s.Database)))
-		r.ends = append(r.ends, check.close)
-		_, port, err := net.SplitHostPort(check.addr())
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(&servers, "    server %s %s check port %s\n", h.Name, bouncer, port)
+		port := r.checkRole(fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable", s.User, h.Addr, s.Database))
+		fmt.Fprintf(&servers, "    server %s %s check port %d\n", h.Name, bouncer, port)
 	}
 	addr, _, err := pgcluster.FreeAddr()
-	if err != nil {
-		return err
-	}
+	try.To(err)
 	conf := fmt.Sprintf(`global
     maxconn 2000
 defaults
@@ -56,7 +51,9 @@ listen primary
 	try.To(os.WriteFile(file, []byte(conf), 0o644))
 	argv := append(append([]string(nil), s.Programs.HAProxy...), "-db", "-f", file)
 	r.Version = "HAProxy " + number(s.Programs.HAProxy, "-v") + ", PgBouncer " + number(s.Programs.PgBouncer, "-V")
-	try.To(r.launch(ctx, "haproxy", dir, addr, argv, syscall.SIGTERM, as))
+	p := try.Get(program.Start(program.Command{Name: "haproxy", Argv: argv, Dir: dir, Log: filepath.Join(dir, "haproxy.log"), As: as}))
+	r.runs(p, syscall.SIGTERM)
+	try.To(p.Listening(ctx, startLimit, addr))
 	try.To(r.connectTo(s, "", addr))
 	return r.settled(ctx)
 }
@@ -69,31 +66,46 @@ const settledAfter = 10
 func (r *Running) settled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for good := 0; good < settledAfter; {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("HAProxy does not pass clients to the primary alone: %w", ctx.Err())
-		case <-tick.C:
+	session := &pgcluster.Session{URL: r.Connect.ConnString() + "&default_query_exec_mode=simple_protocol"}
+	for good := 0; good < settledAfter; session.Close() {
+		if err := poll.For(ctx, 100*time.Millisecond); err != nil {
+			return fmt.Errorf("HAProxy does not pass clients to the primary alone: %w", err)
 		}
-		if r.writable(ctx) {
-			good++
-		} else {
+		if good++; !isPrimary(ctx, session) {
 			good = 0
 		}
 	}
 	return nil
 }
 
-func (r *Running) writable(ctx context.Context) bool {
-	cfg := r.Connect.Copy()
-	cfg.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
-	conn, err := pgx.ConnectConfig(ctx, cfg)
-	if err != nil {
-		return false
+func isPrimary(ctx context.Context, s *pgcluster.Session) bool {
+	var standby bool
+	for range 2 { // a connection that was left behind by a restart is found out by its use
+		if s.QueryRow(ctx, "SELECT pg_is_in_recovery()", &standby) == nil {
+			return !standby
+		}
 	}
-	defer conn.Close(ctx)
-	standby := true
-	return conn.QueryRow(ctx, "SELECT pg_is_in_recovery()").Scan(&standby) == nil && !standby
+	return false
+}
+
+// roleLimit is shorter than HAProxy's own patience.
+const roleLimit = 800 * time.Millisecond
+
+// checkRole answers GET /primary with 200 while a server says that it is out of recovery, and with 503 else, as an
+// agent beside the server would. It reaches the server the way clients do, so that what is cut off for them is cut off
+// for it. It knows of no leader's lock: of two primaries both are.
+func (r *Running) checkRole(url string) (port int) {
+	var mu sync.Mutex // guards session, over a query: checks come one a second
+	session := &pgcluster.Session{URL: url}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		ctx, cancel := context.WithTimeout(req.Context(), roleLimit)
+		defer cancel()
+		mu.Lock()
+		defer mu.Unlock()
+		if req.URL.Path != "/primary" || !isPrimary(ctx, session) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	r.ends = append(r.ends, session.Close, server.Close)
+	return server.Listener.Addr().(*net.TCPAddr).Port
 }

@@ -13,8 +13,7 @@ import (
 
 func (r *Running) startFixed(ctx context.Context, s *Setup) (err error) {
 	defer try.Catch(&err)
-	host := try.Get(s.primary())
-	addr := try.Get(r.launchPgBouncer(ctx, s, host))
+	addr := try.Get(r.launchPgBouncer(ctx, s, s.Hosts[s.Primary]))
 	r.Fixed, r.Version = true, "PgBouncer "+number(s.Programs.PgBouncer, "-V")
 	return r.connectTo(s, "", addr)
 }
@@ -26,9 +25,7 @@ func (r *Running) launchPgBouncer(ctx context.Context, s *Setup, host Host) (add
 	as := try.Get(program.ServerAccount())
 	dir := try.Get(program.Folder(s.Dir, r.Name, as))
 	addr, _, err = pgcluster.FreeAddr()
-	if err != nil {
-		return "", err
-	}
+	try.To(err)
 	p, err := pgbouncer.Start(pgbouncer.Config{Name: "pgbouncer-" + host.Name, Argv: s.Programs.PgBouncer, Dir: dir, Addr: addr, Server: host.Addr,
 		Database: s.Database, User: s.User, Env: program.Environ("PG"), As: as, More: fmt.Sprintf(`pool_mode = %s
 default_pool_size = %d
@@ -36,10 +33,8 @@ max_client_conn = 1000
 server_login_retry = 1
 log_connections = 0
 log_disconnections = 0
-`, s.mode(), s.Pool)})
-	if err != nil {
-		return "", err
-	}
+`, s.Mode, s.Pool)})
+	try.To(err)
 	r.runs(p, syscall.SIGQUIT)
 	return addr, p.Listening(ctx, startLimit, addr)
 }

@@ -2,7 +2,6 @@ package arm
 
 import (
 	"context"
-	"path/filepath"
 	"regexp"
 	"runtime/debug"
 	"slices"
@@ -23,23 +22,18 @@ type Programs struct {
 // building one; "" builds it. It blocks on the compiler and on Debian's mirror until ctx ends.
 func (p *Programs) Find(ctx context.Context, dir, fencepost string, arms []string) (err error) {
 	defer try.Catch(&err)
-	p.Fencepost = fencepost
 	needs := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(n string) bool { return slices.Contains(arms, n) })
 	}
-	if needs(Fencepost, Control) && p.Fencepost == "" {
-		p.Fencepost = filepath.Join(dir, "fencepost")
-		try.To(program.Build(ctx, p.Fencepost, "fencepost/cmd/fencepost"))
+	if needs(Fencepost, Control) {
+		p.Fencepost = try.Get(program.Binary(ctx, fencepost, dir, "fencepost/cmd/fencepost"))
 	}
 	if needs(Control) {
-		p.Control = filepath.Join(dir, "control")
-		try.To(program.Build(ctx, p.Control, "fencepost/internal/control"))
+		p.Control = try.Get(program.Binary(ctx, "", dir, "fencepost/internal/control"))
 	}
 	if needs(Fixed, Balanced) {
 		p.PgBouncer, _, err = debian.Find(ctx, dir, debian.PgBouncer)
-		if err != nil {
-			return err
-		}
+		try.To(err)
 	}
 	if needs(Balanced) {
 		p.HAProxy, _, err = debian.Find(ctx, dir, debian.Program{Name: "haproxy", Path: "usr/sbin/haproxy", Version: "-v", Oldest: [2]int{2, 4}})

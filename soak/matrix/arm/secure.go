@@ -44,5 +44,5 @@ func (s *Security) apply(to product.Settings) (query string) {
 		"server_tls_sslmode": "verify-full", "server_tls_ca_file": s.ca, "server_channel_binding": "require"})
 	to["shards"]["main"].(product.Section)["monitor_user"] = asker
 	to["users"] = product.Section{asker: product.Section{"password": askerPassword}, admin: product.Section{"password": admin}}
-	return "?sslmode=verify-full&channel_binding=require&sslrootcert=" + s.ca + "&password=" + clientPassword
+	return "sslmode=verify-full&channel_binding=require&sslrootcert=" + s.ca + "&password=" + clientPassword
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Schema is what the clients need. The ledger has no key, so that a row written twice is there twice.
-var Schema = []string{"CREATE TABLE ledger (client int NOT NULL, seq bigint NOT NULL)", "CREATE INDEX ON ledger (client, seq)"}
+const Schema = "CREATE TABLE ledger (client int NOT NULL, seq bigint NOT NULL); CREATE INDEX ON ledger (client, seq)"
 
 // Ledger reads what is in it.
 const Ledger = "SELECT client, seq, count(*) FROM ledger GROUP BY client, seq"

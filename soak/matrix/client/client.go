@@ -11,6 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"fencepost/internal/figures"
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/poll"
 	"fencepost/soak/matrix/verdict"
 )
@@ -37,9 +39,8 @@ type Crew struct {
 
 	acked, failed, waiting, opened atomic.Int64
 
-	mu       sync.Mutex // guards what follows
-	attempts []verdict.Attempt
-	refusals []verdict.Refusal
+	attempts figures.List[verdict.Attempt]
+	refusals figures.List[verdict.Refusal]
 }
 
 // Start sets clients to work.
@@ -70,7 +71,7 @@ func (c *Crew) Stop(grace time.Duration) *verdict.History {
 	c.wg.Wait()
 	t.Stop()
 	c.cut()
-	return &verdict.History{Clients: c.o.Clients, Attempts: c.attempts, Refusals: c.refusals, Opened: int(c.opened.Load())}
+	return &verdict.History{Clients: c.o.Clients, Attempts: c.attempts.All(), Refusals: c.refusals.All(), Opened: int(c.opened.Load())}
 }
 
 func (c *Crew) since() time.Duration { return time.Since(c.o.Began) }
@@ -81,16 +82,7 @@ func (c *Crew) note(a verdict.Attempt) {
 	} else {
 		c.failed.Add(1)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.attempts = append(c.attempts, a)
-}
-
-func (c *Crew) refused(r verdict.Refusal) {
-	c.failed.Add(1)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.refusals = append(c.refusals, r)
+	c.attempts.Add(a)
 }
 
 // worker is one client. Half of them keep a connection for as long as it is one, whatever errors come over it, as a
@@ -142,15 +134,7 @@ func (w *worker) pause(mean time.Duration) {
 	poll.For(w.stopped, mean/2+time.Duration(w.rng.Int64N(int64(mean)+1))) //nolint:errcheck // work looks at stopped
 }
 
-// leaveLimit bounds the goodbye to a server that may be gone.
-const leaveLimit = 200 * time.Millisecond
-
 func (w *worker) leave() {
-	if w.conn == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.hard), leaveLimit)
-	defer cancel()
-	w.conn.Close(ctx)
+	pgcluster.HangUp(w.conn)
 	w.conn = nil
 }

@@ -36,7 +36,8 @@ func (w *worker) connect() bool {
 	if err != nil {
 		if w.hard.Err() == nil {
 			code, message := describe(err)
-			w.c.refused(verdict.Refusal{Client: w.n, Start: start, End: w.c.since(), Code: code, Message: message})
+			w.c.failed.Add(1)
+			w.c.refusals.Add(verdict.Refusal{Client: w.n, Start: start, End: w.c.since(), Code: code, Message: message})
 		}
 		return false
 	}

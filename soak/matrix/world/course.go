@@ -4,25 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"fencepost/internal/poll"
 )
 
-// event is one kind of event.
-type event struct {
-	name   string
-	timing Timing
-	run    func(*course)
-}
-
-func (e event) Name() string { return e.name }
-
 // eventLimit bounds an event, on top of the times that Timing gives.
 const eventLimit = 2 * time.Minute
 
-func (e event) Run(ctx context.Context, w *World) (Occurrence, error) {
+// Run brings the event about and returns when the world is whole again: one primary and as many streaming standbys as
+// there were, caught up, every relay open. After an error the world can only be closed.
+func (e *Event) Run(ctx context.Context, w *World) (Occurrence, error) {
 	if !w.busy.CompareAndSwap(false, true) {
 		return Occurrence{}, errors.New("another event is under way")
 	}
@@ -30,12 +22,12 @@ func (e event) Run(ctx context.Context, w *World) (Occurrence, error) {
 	ctx, cancel := context.WithTimeout(ctx, eventLimit+e.timing.total())
 	defer cancel()
 	old := w.Primary()
-	c := &course{Occurrence: Occurrence{Name: e.name, Began: time.Now(), Old: old.Name}, ctx: ctx, w: w, timing: e.timing, old: old}
+	c := &course{Occurrence: Occurrence{Name: e.Name, Began: time.Now(), Old: old.Name}, ctx: ctx, w: w, timing: e.timing, old: old}
 	e.run(c)
 	c.do(nil, DidWhole, func() error { return w.whole(ctx, func(s *Server) { c.did(s, DidRebuild) }) })
 	c.New, c.Ended = w.Primary().Name, time.Now()
 	if c.err != nil {
-		return c.Occurrence, fmt.Errorf("%s: %w", e.name, c.err)
+		return c.Occurrence, fmt.Errorf("%s: %w", e.Name, c.err)
 	}
 	return c.Occurrence, nil
 }
@@ -72,8 +64,9 @@ func (c *course) did(s *Server, what string) {
 		step.Server = s.Name
 	}
 	c.Steps = append(c.Steps, step)
-	c.w.say("%s %.1f s: %s", c.Name, step.At.Sub(c.Began).Seconds(), strings.TrimSpace(step.Server+" "+what))
-	c.w.config.Log.Debug().Str("event", c.Name).Str("server", step.Server).Str("step", what).Msg("event")
+	if c.w.config.Progress != nil {
+		c.w.config.Progress(fmt.Sprintf("%s %.1f s: %s %s", c.Name, step.At.Sub(c.Began).Seconds(), step.Server, what))
+	}
 }
 
 // lose is do for the step that takes the old primary's writes away.
@@ -85,20 +78,10 @@ func (c *course) lose(what string, step func() error) {
 	})
 }
 
-// sayPause is the longest time without a line of progress.
-const sayPause = 5 * time.Second
-
 // hold lets time pass.
-func (c *course) hold(d time.Duration, why string) {
-	for until := time.Now().Add(d); c.err == nil; {
-		left := time.Until(until)
-		if left <= 0 {
-			c.err = c.ctx.Err()
-			return
-		}
-		if c.err = poll.For(c.ctx, min(left, sayPause)); left > sayPause {
-			c.w.say("%s %.1f s: %s for another %.0f s", c.Name, time.Since(c.Began).Seconds(), why, time.Until(until).Seconds())
-		}
+func (c *course) hold(d time.Duration) {
+	if c.err == nil {
+		c.err = poll.For(c.ctx, d)
 	}
 }
 
@@ -141,15 +124,15 @@ func (c *course) best() *Server {
 // promote makes a standby the primary, and the other standbys that run follow it.
 func (c *course) promote(next *Server) {
 	c.do(next, DidPromote, func() error {
-		err := next.node.Promote(c.ctx)
+		err := next.Node.Promote(c.ctx)
 		if err == nil {
-			c.w.setPrimary(next)
+			c.w.primary.Store(next)
 		}
 		return err
 	})
 	for _, s := range c.w.standbys() {
 		if s != c.old {
-			c.do(s, DidFollow, func() error { return s.node.Follow(c.ctx, next.node) })
+			c.do(s, DidFollow, func() error { return s.Node.Follow(c.ctx, next.Node) })
 		}
 	}
 }
@@ -157,10 +140,10 @@ func (c *course) promote(next *Server) {
 // comeBack starts the old primary as a standby of another server, after it was stopped in order.
 func (c *course) comeBack(next *Server) {
 	c.do(c.old, DidStandby, func() error {
-		if err := c.old.node.Follow(c.ctx, next.node); err != nil {
+		if err := c.old.Node.Follow(c.ctx, next.Node); err != nil {
 			return err
 		}
-		return c.old.node.Start(c.ctx)
+		return c.old.Node.Start(c.ctx)
 	})
 }
 

@@ -1,19 +1,15 @@
 package world
 
 import (
-	"context"
 	"slices"
 	"time"
 )
 
 // Event is something that befalls the cluster.
-type Event interface {
-	// Name is one of the Kind constants.
-	Name() string
-	// Run brings the event about and returns when the world is whole again: one primary and as many streaming standbys as
-	// there were, caught up, every relay open. An error leaves the world in a state that only Close is of use for. It is
-	// bounded: two minutes on top of what Timing says.
-	Run(ctx context.Context, w *World) (Occurrence, error)
+type Event struct {
+	Name   string // one of the Kind constants
+	timing Timing
+	run    func(*course)
 }
 
 // The kinds of events.
@@ -101,35 +97,25 @@ func ShortTiming() Timing {
 	return t
 }
 
-// kinds are all of them with what brings them about.
-var kinds = []struct {
-	name string
-	run  func(*course)
-}{
-	{KindSwitchover, (*course).switchover},
-	{KindCrash, (*course).crash},
-	{KindDemote, (*course).demote},
-	{KindFreeze, (*course).freeze},
-	{KindRestart, (*course).restart},
-	{KindPartition, (*course).partition},
-	{KindReadOnly, (*course).readOnly},
-	{KindPromoteCopy, (*course).promoteCopy},
-	{KindSlow, (*course).slow},
-}
-
 // Events are all kinds of events, in the order of the Kind constants.
-func Events(t Timing) []Event {
-	var all []Event
-	for _, k := range kinds {
-		all = append(all, event{name: k.name, timing: t, run: k.run})
+func Events(t Timing) []*Event {
+	return []*Event{
+		{KindSwitchover, t, (*course).switchover},
+		{KindCrash, t, (*course).crash},
+		{KindDemote, t, (*course).demote},
+		{KindFreeze, t, (*course).freeze},
+		{KindRestart, t, (*course).restart},
+		{KindPartition, t, (*course).partition},
+		{KindReadOnly, t, (*course).readOnly},
+		{KindPromoteCopy, t, (*course).promoteCopy},
+		{KindSlow, t, (*course).slow},
 	}
-	return all
 }
 
 // EventNamed is the one of Events that has the name, nil if there is none.
-func EventNamed(name string, t Timing) Event {
+func EventNamed(name string, t Timing) *Event {
 	all := Events(t)
-	if i := slices.IndexFunc(all, func(e Event) bool { return e.Name() == name }); i >= 0 {
+	if i := slices.IndexFunc(all, func(e *Event) bool { return e.Name == name }); i >= 0 {
 		return all[i]
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/poll"
 	"fencepost/internal/try"
 )
@@ -21,7 +22,7 @@ import (
 func TestEvents(t *testing.T) {
 	s := setUp(t, Config{Standbys: 2, Synchronous: true, Databases: []string{"app"}, Conf: map[string]string{"work_mem": "5MB"}})
 	var workMem string
-	if err := s.Primary().node.QueryRow(t.Context(), "SHOW work_mem", &workMem); err != nil || workMem != "5MB" {
+	if err := s.Primary().Node.QueryRow(t.Context(), "SHOW work_mem", &workMem); err != nil || workMem != "5MB" {
 		t.Errorf("work_mem = %s, %v", workMem, err)
 	}
 	s.every()
@@ -180,7 +181,7 @@ func (s *scene) slow() {
 	primary := s.Primary()
 	conn, err := pgx.Connect(s.t.Context(), "postgres://postgres@"+primary.RelayAddr+"/postgres?sslmode=disable")
 	try.Must(s.t, err)
-	defer hangUp(conn)
+	defer pgcluster.HangUp(conn)
 	checked := s.whenDone(DidSlow, func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 		defer cancel()
@@ -215,7 +216,7 @@ func TestMoreWorlds(t *testing.T) {
 func diverged(t *testing.T) {
 	s := setUp(t, Config{Standbys: 1})
 	astray := s.standbys()[0]
-	try.Must(t, errors.Join(astray.node.Promote(t.Context()), astray.node.Exec(t.Context(), "CREATE TABLE t ()"), astray.node.Follow(t.Context(), s.Primary().node)))
+	try.Must(t, errors.Join(astray.Node.Promote(t.Context()), astray.Node.Exec(t.Context(), "CREATE TABLE t ()"), astray.Node.Follow(t.Context(), s.Primary().Node)))
 	var rebuilt []*Server
 	try.Must(t, s.whole(t.Context(), func(x *Server) { rebuilt = append(rebuilt, x) }))
 	if len(rebuilt) != 1 || rebuilt[0] != astray {
@@ -228,18 +229,18 @@ func TestBest(t *testing.T) {
 	s := setUp(t, Config{Standbys: 2, Synchronous: true})
 	c := &course{ctx: t.Context(), w: s.World, old: s.Primary()}
 	for i, lagging := range s.standbys() {
-		try.Must(t, lagging.node.Configure(map[string]string{"primary_conninfo": ""}))
+		try.Must(t, lagging.Node.Configure(map[string]string{"primary_conninfo": ""}))
 		err := poll.Until(t.Context(), pollEvery, func() (ok bool, err error) {
-			err = lagging.node.QueryRow(t.Context(), "SELECT NOT EXISTS (SELECT FROM pg_stat_wal_receiver)", &ok)
+			err = lagging.Node.QueryRow(t.Context(), "SELECT NOT EXISTS (SELECT FROM pg_stat_wal_receiver)", &ok)
 			return ok, err
 		})
 		try.Must(t, err)
-		try.Must(t, s.Primary().node.Exec(t.Context(), fmt.Sprintf("CREATE TABLE t%d ()", i)))
+		try.Must(t, s.Primary().Node.Exec(t.Context(), fmt.Sprintf("CREATE TABLE t%d ()", i)))
 		s.observer.end() // or there is always more
 		if best := c.best(); c.err != nil || best != s.standbys()[1-i] {
 			t.Errorf("%s lags, best is %+v, %v", lagging.Name, best, c.err)
 		}
-		try.Must(t, lagging.node.Follow(t.Context(), s.Primary().node))
+		try.Must(t, lagging.Node.Follow(t.Context(), s.Primary().Node))
 		try.Must(t, s.stream(t.Context(), streamPatience))
 	}
 }
@@ -263,7 +264,7 @@ func TestOneEventAtATime(t *testing.T) {
 	if _, err := EventNamed(KindSwitchover, short()).Run(ctx, s.World); !errors.Is(err, context.Canceled) {
 		t.Errorf("an event that was given up: %v", err)
 	}
-	if err := s.Primary().node.Start(t.Context()); err != nil { // the count of processes at the end
+	if err := s.Primary().Node.Start(t.Context()); err != nil { // the count of processes at the end
 		t.Error(err)
 	}
 }

@@ -15,9 +15,9 @@ func (c *course) switchover() {
 
 func (c *course) crash() {
 	c.lose(DidKill, c.old.kill)
-	c.hold(c.timing.Detect, "nobody has noticed")
+	c.hold(c.timing.Detect) // nobody has noticed
 	c.promote(c.best())
-	c.hold(c.timing.Dead, "the old primary is dead")
+	c.hold(c.timing.Dead) // the old primary is dead
 	c.rebuild(c.old)
 }
 
@@ -26,22 +26,22 @@ func (c *course) demote() {
 	c.stop()
 	next := c.best()
 	c.comeBack(next)
-	c.hold(c.timing.Demoted, "all are standbys")
+	c.hold(c.timing.Demoted) // all are standbys
 	c.promote(next)
 }
 
 func (c *course) freeze() {
-	c.lose(DidFreeze, c.old.node.Freeze)
-	c.hold(c.timing.Detect, "nobody has noticed")
+	c.lose(DidFreeze, c.old.Node.Freeze)
+	c.hold(c.timing.Detect) // nobody has noticed
 	c.promote(c.best())
-	c.hold(c.timing.Frozen-c.timing.Detect, "the old primary is frozen")
-	c.do(c.old, DidThaw, c.old.node.Thaw)
+	c.hold(c.timing.Frozen - c.timing.Detect) // the old primary is frozen
+	c.do(c.old, DidThaw, c.old.Node.Thaw)
 	c.retire()
 }
 
 // retire ends an old primary that believes it still is one.
 func (c *course) retire() {
-	c.hold(c.timing.Believes, "the old primary believes it still is one")
+	c.hold(c.timing.Believes) // the old primary believes it still is one
 	c.do(c.old, DidStop, func() error {
 		c.old.peers.Reset() // a server that ends waits for its standbys, of whom it has none any more
 		return c.old.stop(c.ctx)
@@ -51,14 +51,14 @@ func (c *course) retire() {
 
 func (c *course) restart() {
 	c.stop()
-	c.do(c.old, DidStart, func() error { return c.old.node.Start(c.ctx) })
+	c.do(c.old, DidStart, func() error { return c.old.Node.Start(c.ctx) })
 }
 
 func (c *course) partition() {
 	c.lose(DidCut, c.old.cut)
-	c.hold(c.timing.Detect, "nobody has noticed")
+	c.hold(c.timing.Detect) // nobody has noticed
 	c.promote(c.best())
-	c.hold(c.timing.Cut-c.timing.Detect, "the network is down")
+	c.hold(c.timing.Cut - c.timing.Detect) // the network is down
 	c.do(c.old, DidHeal, func() error { c.old.heal(); return nil })
 	c.retire()
 }
@@ -68,7 +68,7 @@ func (c *course) readOnly() {
 	next := c.best()
 	c.do(next, DidReadOnly, func() error { return next.readOnly(c.ctx, true) })
 	c.promote(next)
-	c.hold(c.timing.ReadOnly, "the new primary is read-only")
+	c.hold(c.timing.ReadOnly) // the new primary is read-only
 	c.do(next, DidWritable, func() error { return next.readOnly(c.ctx, false) })
 	c.comeBack(next)
 }
@@ -79,12 +79,12 @@ func (c *course) promoteCopy() {
 	guest := standbys[len(standbys)-1]
 	c.Copy = guest.Name
 	c.do(guest, DidPromote, func() error {
-		if err := guest.node.Configure(map[string]string{"synchronous_standby_names": ""}); err != nil {
+		if err := guest.Node.Configure(map[string]string{"synchronous_standby_names": ""}); err != nil {
 			return err
 		}
-		return guest.node.Promote(c.ctx)
+		return guest.Node.Promote(c.ctx)
 	})
-	c.hold(c.timing.Copy, "there are two primaries")
+	c.hold(c.timing.Copy) // there are two primaries
 	c.do(guest, DidWithdraw, func() error { return guest.stop(c.ctx) })
 	c.rebuild(guest)
 }
@@ -94,7 +94,7 @@ func (c *course) slow() {
 		return func() error { c.old.clients.SetLate(relay.Late{}, relay.Late{Min: least, Max: most}); return nil }
 	}
 	c.do(c.old, DidSlow, late(c.timing.SlowMin, c.timing.SlowMax))
-	c.hold(c.timing.Slow, "the primary's replies are late")
+	c.hold(c.timing.Slow) // the primary's replies are late
 	c.do(c.old, DidQuicken, late(0, 0))
-	c.hold(c.timing.SlowMax, "what was late is under way")
+	c.hold(c.timing.SlowMax) // what was late is under way
 }

@@ -7,23 +7,20 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rs/zerolog"
+	"fencepost/internal/figures"
 )
 
 // Observer polls every server some dozens of times a second, without a relay between, writes a row of its own on every
-// server that takes writes, and reads the servers' logs. What it has seen may be asked for from any goroutine, also after
-// the world was closed.
+// server that takes writes, and reads the servers' logs. What it has seen may be asked for from any goroutine.
 type Observer struct {
-	names []string // of the servers, in order
-	log   zerolog.Logger
+	servers []*Server
+	writes  figures.List[Write] // by Acked
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
 	mu      sync.Mutex // guards what follows
 	samples map[string][]Sample
-	writes  []Write // by Acked
-	lines   []Logged
 }
 
 // State is what the observer saw of a server.
@@ -67,23 +64,20 @@ func (i Interval) Length() time.Duration { return i.To.Sub(i.From) }
 type Logged struct {
 	Server   string
 	At       time.Time // by the server's clock, which is ours; to the millisecond
-	PID      int
-	SQLSTATE string // "00000" where there is no error
-	App      string // application_name of the session; "" for the server's own processes
-	Severity string // LOG, ERROR, FATAL, …
+	SQLSTATE string    // "00000" where there is no error
+	App      string    // application_name of the session; "" for the server's own processes
+	Severity string    // LOG, ERROR, FATAL, …
 	Text     string
 }
 
 // observe starts an observer. Its end method ends it.
-func observe(servers []*Server, log zerolog.Logger) *Observer {
+func observe(servers []*Server) *Observer {
 	ctx, cancel := context.WithCancel(context.Background())
-	o := &Observer{log: log, cancel: cancel, samples: map[string][]Sample{}}
+	o := &Observer{servers: servers, cancel: cancel, samples: map[string][]Sample{}}
 	for _, s := range servers {
-		o.names = append(o.names, s.Name)
 		// All of these end with ctx.
-		o.running.Go(func() { (&poller{observer: o, server: s}).run(ctx) })
-		o.running.Go(func() { (&writer{observer: o, server: s}).run(ctx) })
-		o.running.Go(func() { (&reader{observer: o, server: s.Name, path: s.node.LogFile()}).run(ctx) })
+		o.running.Go(func() { repeat(ctx, s, pollPause, o.poll) })
+		o.running.Go(func() { repeat(ctx, s, writePause, o.write) })
 	}
 	return o
 }
@@ -117,20 +111,14 @@ func (o *Observer) last(server string) State {
 	return all[len(all)-1].State
 }
 
-func (o *Observer) noteWrite(w Write) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.writes = append(o.writes, w)
-}
-
 // Samples returns what was seen of all servers that reaches into the time from from to to, ordered by From. A zero to means
 // until now.
 func (o *Observer) Samples(from, to time.Time) []Sample {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var all []Sample
-	for _, name := range o.names {
-		for _, s := range o.samples[name] {
+	for _, server := range o.servers {
+		for _, s := range o.samples[server.Name] {
 			if !s.Until.Before(from) && (to.IsZero() || !s.From.After(to)) {
 				all = append(all, s)
 			}
@@ -145,8 +133,8 @@ func (o *Observer) At(t time.Time) []Sample {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var all []Sample
-	for _, name := range o.names {
-		list := o.samples[name]
+	for _, server := range o.servers {
+		list := o.samples[server.Name]
 		n, _ := slices.BinarySearchFunc(list, t, func(s Sample, t time.Time) int { return s.From.Compare(t) })
 		if n > 0 {
 			all = append(all, list[n-1])
@@ -206,7 +194,7 @@ func (o *Observer) Rate(from, to time.Time) map[string]float64 {
 		lengths[s.Server] += part
 	}
 	rate := map[string]float64{}
-	for _, name := range o.names {
+	for name := range lengths {
 		if lengths[name] > 0 {
 			rate[name] = polls[name] / lengths[name]
 		}

@@ -3,11 +3,9 @@ package world
 import (
 	"context"
 	"errors"
-	"fmt"
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/internal/pgcluster"
@@ -19,7 +17,6 @@ const (
 	pollPause   = 12 * time.Millisecond
 	writePause  = 20 * time.Millisecond
 	silentAfter = 400 * time.Millisecond
-	logPause    = 100 * time.Millisecond
 )
 
 // pollQuery: whether the server is in recovery is asked once, since the functions of the primary are errors on a standby.
@@ -29,63 +26,27 @@ const pollQuery = `SELECT recovering, current_setting('default_transaction_read_
 	ELSE ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int END
 	FROM (SELECT pg_is_in_recovery() AS recovering OFFSET 0) AS s`
 
-// poller asks one server for its state, again and again.
-type poller struct {
-	observer *Observer
-	server   *Server
-	conn     *pgx.Conn
-}
-
-func (p *poller) run(ctx context.Context) {
-	poll.Each(ctx, pollPause, func() { p.poll(ctx) })
-	hangUp(p.conn)
+// repeat does something on a session with the server itself, again and again until ctx ends.
+func repeat(ctx context.Context, s *Server, pause time.Duration, do func(context.Context, *Server, *pgcluster.Session)) {
+	session := &pgcluster.Session{URL: s.Node.URL(pgcluster.Superuser, "", "postgres") + "&application_name=observer"}
+	defer session.Close()
+	poll.Each(ctx, pause, func() { do(ctx, s, session) })
 }
 
 // poll asks once. The question is never given up: a server that was frozen answers it when it goes on, and meanwhile it is
 // noted to be silent.
-func (p *poller) poll(ctx context.Context) {
+func (o *Observer) poll(ctx context.Context, s *Server, session *pgcluster.Session) {
 	asked := time.Now()
-	over, silence := make(chan struct{}), make(chan struct{})
-	go func() { // ends with the question
-		defer close(silence)
-		t := time.NewTimer(silentAfter)
-		defer t.Stop()
-		for {
-			select {
-			case <-over:
-				return
-			case now := <-t.C:
-				p.observer.note(p.server.Name, State{Reason: "silent"}, now, now)
-				t.Reset(pollPause)
-			}
-		}
-	}()
-	state, err := p.ask(ctx)
-	answered := time.Now()
-	close(over)
-	<-silence
-	if ctx.Err() != nil {
-		return
-	}
-	if err != nil {
-		hangUp(p.conn)
-		p.conn = nil
+	stop := poll.Start(silentAfter, pollPause, func(context.Context) { o.note(s.Name, State{Reason: "silent"}, time.Now(), time.Now()) })
+	state := State{Answers: true}
+	if err := session.QueryRow(ctx, pollQuery, &state.InRecovery, &state.ReadOnly, &state.Timeline); err != nil {
 		state = State{Reason: reason(err)}
 	}
-	p.observer.note(p.server.Name, state, asked, answered)
-}
-
-func (p *poller) ask(ctx context.Context) (State, error) {
-	if p.conn == nil {
-		conn, err := dial(ctx, p.server)
-		if err != nil {
-			return State{}, err
-		}
-		p.conn = conn
+	answered := time.Now()
+	stop()
+	if ctx.Err() == nil {
+		o.note(s.Name, state, asked, answered)
 	}
-	s := State{Answers: true}
-	err := p.conn.QueryRow(ctx, pollQuery).Scan(&s.InRecovery, &s.ReadOnly, &s.Timeline)
-	return s, err
 }
 
 // reason of a server that does not answer, the same for the same cause.
@@ -103,62 +64,25 @@ func reason(err error) string {
 	}
 }
 
-// dial connects to a server without a relay between.
-func dial(ctx context.Context, s *Server) (*pgx.Conn, error) {
-	c, err := pgx.ParseConfig("postgres://" + pgcluster.Superuser + "@" + s.DirectAddr + "/postgres?sslmode=disable&application_name=observer")
-	if err != nil {
-		return nil, err
-	}
-	return pgx.ConnectConfig(ctx, c)
-}
-
-// hangUp closes a connection at once, whatever the server does.
-func hangUp(c *pgx.Conn) {
-	if c == nil {
-		return
-	}
-	now, cancel := context.WithCancel(context.Background())
-	cancel()
-	c.Close(now) //nolint:errcheck // it is of no use any more
-}
-
 // layTable makes the table that the observer writes to.
 func layTable(ctx context.Context, primary *pgcluster.Node) error {
 	return primary.Exec(ctx, "CREATE TABLE IF NOT EXISTS observer (n bigint NOT NULL) WITH (fillfactor = 10)",
 		"INSERT INTO observer SELECT 0 WHERE NOT EXISTS (SELECT FROM observer)")
 }
 
-// writer writes to one server as long as it was last seen to take writes.
-type writer struct {
-	observer *Observer
-	server   *Server
-	conn     *pgx.Conn
-}
-
-func (w *writer) run(ctx context.Context) {
-	poll.Each(ctx, writePause, func() {
-		if w.observer.last(w.server.Name).Writable() && w.write(ctx) != nil {
-			hangUp(w.conn)
-			w.conn = nil
-		}
-	})
-	hangUp(w.conn)
-}
-
-// write writes once. How long it takes is not bounded: with synchronous replication it waits for a standby.
-func (w *writer) write(ctx context.Context) (err error) {
-	if w.conn == nil {
-		if w.conn, err = dial(ctx, w.server); err != nil {
-			return fmt.Errorf("observer: %w", err)
-		}
+// write writes once, if the server was last seen to take writes. It has no time limit: with synchronous replication it waits for a standby.
+func (o *Observer) write(ctx context.Context, s *Server, session *pgcluster.Session) {
+	if !o.last(s.Name).Writable() {
+		return
 	}
-	done := Write{Server: w.server.Name, Asked: time.Now(), CutOff: w.server.cutOff.Load()}
-	err = w.conn.QueryRow(ctx, `UPDATE observer SET n = n + 1
-		RETURNING ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int`).Scan(&done.Timeline)
-	if err != nil {
-		return err
+	if _, err := session.Conn(ctx); err != nil { // the login is no part of the write
+		return
 	}
-	done.Acked = time.Now()
-	w.observer.noteWrite(done)
-	return nil
+	done := Write{Server: s.Name, Asked: time.Now(), CutOff: s.cutOff.Load()}
+	err := session.QueryRow(ctx, `UPDATE observer SET n = n + 1
+		RETURNING ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int`, &done.Timeline)
+	if err == nil {
+		done.Acked = time.Now()
+		o.writes.Add(done)
+	}
 }

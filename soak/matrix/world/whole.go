@@ -21,7 +21,6 @@ func (w *World) whole(ctx context.Context, rebuilt func(*Server)) (err error) {
 	if err := w.stream(ctx, streamPatience); err != nil {
 		missing := try.Get(w.notStreaming(ctx))
 		for _, s := range missing {
-			w.config.Log.Warn().Str("server", s.Name).Msg("standby does not stream; it is rebuilt")
 			try.To(s.rebuild(ctx, w.Primary()))
 			if rebuilt != nil {
 				rebuilt(s)
@@ -53,7 +52,7 @@ func (w *World) stream(ctx context.Context, patience time.Duration) error {
 // notStreaming are the standbys that do not stream from the primary.
 func (w *World) notStreaming(ctx context.Context) ([]*Server, error) {
 	var names []string
-	err := w.Primary().node.QueryRow(ctx, `SELECT coalesce(array_agg(application_name), '{}') FROM pg_stat_replication
+	err := w.Primary().Node.QueryRow(ctx, `SELECT coalesce(array_agg(application_name), '{}') FROM pg_stat_replication
 		WHERE state = 'streaming' AND NOT pg_is_in_recovery()`, &names)
 	if err != nil {
 		return nil, err
@@ -63,7 +62,7 @@ func (w *World) notStreaming(ctx context.Context) ([]*Server, error) {
 
 func (w *World) listening() bool {
 	for _, s := range w.servers {
-		for _, r := range s.relays() {
+		for _, r := range s.relays {
 			if !r.Listens() {
 				return false
 			}
@@ -98,5 +97,5 @@ func (s *Server) rebuild(ctx context.Context, from *Server) error {
 	if err := s.stop(ctx); err != nil {
 		return err
 	}
-	return s.node.Rebuild(ctx, from.node)
+	return s.Node.Rebuild(ctx, from.Node)
 }

@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/rs/zerolog"
-
+	"fencepost/internal/figures"
 	"fencepost/internal/pgcluster"
 	"fencepost/internal/poll"
+	"fencepost/internal/try"
 )
 
 // Config says what to start.
@@ -28,8 +28,7 @@ type Config struct {
 	Databases []string          // created, owned by the superuser
 	Conf      map[string]string // settings of postgresql.conf that override those made here, on all servers
 
-	Log      zerolog.Logger
-	Progress func(string) // called with a line now and then while something is under way, from any goroutine; nil: nobody listens
+	Progress func(string) // called with a line after each step of an event; may be nil
 }
 
 // World is a running cluster with its relays and its observer. Close ends it. One event at a time may run; everything else
@@ -42,8 +41,7 @@ type World struct {
 	busy     atomic.Bool // an event is running
 	close    func() error
 
-	mu      sync.Mutex // guards primary
-	primary *Server
+	primary atomic.Pointer[Server]
 }
 
 // Start starts the cluster, the relays and the observer, and returns when every standby streams and the observer has seen
@@ -59,24 +57,12 @@ func Start(ctx context.Context, c Config) (_ *World, err error) {
 			err = errors.Join(fmt.Errorf("start the world: %w", err), w.Close())
 		}
 	}()
-	w.say("starting PostgreSQL %s with %d standbys", c.version(), c.Standbys)
-	w.cluster, err = pgcluster.Start(ctx, c.options(w.front))
-	if err != nil {
-		return nil, err
-	}
-	w.primary = w.servers[0]
-	if err := layTable(ctx, w.primary.node); err != nil {
-		return nil, err
-	}
-	w.observer = observe(w.servers, c.Log)
+	defer try.Catch(&err)
+	w.cluster = try.Get(pgcluster.Start(ctx, c.options(w.front)))
+	w.primary.Store(w.servers[0])
+	try.To(layTable(ctx, w.Primary().Node))
+	w.observer = observe(w.servers)
 	return w, w.whole(ctx, nil)
-}
-
-func (c Config) version() string {
-	if c.Version == "" {
-		return pgcluster.DefaultVersion
-	}
-	return c.Version
 }
 
 // options of the cluster. Commits wait for a standby on whichever server takes them: servers that follow another one pay no
@@ -98,9 +84,7 @@ func (c Config) options(upstream func(*pgcluster.Node) (string, error)) pgcluste
 	if c.Synchronous {
 		conf["synchronous_standby_names"] = "ANY 1 (*)"
 	}
-	for k, v := range c.Conf {
-		conf[k] = v
-	}
+	maps.Copy(conf, c.Conf)
 	return pgcluster.Options{
 		Version: c.Version, Standbys: c.Standbys, Conf: conf, Roles: c.Roles, Databases: c.Databases,
 		HBA: append([]string{"host all " + pgcluster.Superuser + " 127.0.0.1/32 trust"}, c.HBA...), Upstream: upstream,
@@ -117,7 +101,7 @@ func (w *World) end() error {
 	}
 	var pids []int
 	for _, s := range w.servers {
-		pids = append(pids, s.node.Processes()...)
+		pids = append(pids, s.Node.Processes()...)
 	}
 	var err error
 	if w.cluster != nil {
@@ -137,45 +121,30 @@ const leaveLimit = 3 * time.Second
 
 // left says which of the processes and of the world's ports are still there.
 func (w *World) left(pids []int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), leaveLimit)
-	defer cancel()
 	//nolint:errcheck // what is left is looked at next
-	poll.Until(ctx, pollEvery, func() (bool, error) { return len(pgcluster.Alive(pids)) == 0, nil })
-	var left []string
+	poll.Within(context.Background(), leaveLimit, pollEvery, func() (bool, error) { return len(pgcluster.Alive(pids)) == 0, nil })
+	var left figures.Problems
 	for _, pid := range pgcluster.Alive(pids) {
-		left = append(left, fmt.Sprintf("process %d", pid))
+		left = append(left, fmt.Sprintf("process %d is left", pid))
 	}
 	for _, s := range w.servers {
-		for _, addr := range s.addrs() {
+		for _, addr := range []string{s.Node.Addr(), s.clients.Addr(), s.peers.Addr()} {
 			ln, err := net.Listen("tcp4", addr)
 			if err != nil {
-				left = append(left, "port "+addr)
+				left = append(left, "port "+addr+" is left")
 				continue
 			}
 			ln.Close()
 		}
 	}
-	if len(left) == 0 {
-		return nil
-	}
-	return fmt.Errorf("left of the world: %s", strings.Join(left, ", "))
+	return left.Err()
 }
 
 // Servers are all servers, in the order in which a list of hosts names them. The first one is the first primary.
 func (w *World) Servers() []*Server { return slices.Clone(w.servers) }
 
 // Primary is the server that is meant to be the primary: during an event the old one until the new one has been promoted.
-func (w *World) Primary() *Server {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.primary
-}
-
-func (w *World) setPrimary(s *Server) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.primary = s
-}
+func (w *World) Primary() *Server { return w.primary.Load() }
 
 // standbys are all servers but the primary.
 func (w *World) standbys() []*Server {
@@ -185,9 +154,3 @@ func (w *World) standbys() []*Server {
 
 // Observer is the world's only one.
 func (w *World) Observer() *Observer { return w.observer }
-
-func (w *World) say(format string, args ...any) {
-	if w.config.Progress != nil {
-		w.config.Progress(fmt.Sprintf(format, args...))
-	}
-}

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/rs/zerolog"
 	"go.uber.org/goleak"
 
 	"fencepost/internal/pgcluster"
@@ -43,7 +42,6 @@ type scene struct {
 func setUp(t *testing.T, c Config) *scene {
 	t.Helper()
 	s := &scene{t: t}
-	c.Log = zerolog.New(zerolog.NewTestWriter(t))
 	c.Progress = func(line string) {
 		t.Log(line)
 		s.mu.Lock()
@@ -59,7 +57,7 @@ func setUp(t *testing.T, c Config) *scene {
 	t.Cleanup(func() {
 		var pids []int
 		for _, srv := range w.servers {
-			pids = append(pids, srv.node.Processes()...)
+			pids = append(pids, srv.Node.Processes()...)
 		}
 		if len(pids) < 4*len(w.servers) {
 			t.Errorf("only %d processes before the end", len(pids))
@@ -107,7 +105,7 @@ type clients struct {
 // write lets n clients write until stop is called.
 func (s *scene) write(n int) (stop func()) {
 	s.t.Helper()
-	try.Must(s.t, s.Primary().node.Exec(s.t.Context(), "CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY)", "TRUNCATE ledger"))
+	try.Must(s.t, s.Primary().Node.Exec(s.t.Context(), "CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY)", "TRUNCATE ledger"))
 	s.clients = &clients{acked: map[int64]string{}}
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
@@ -129,7 +127,7 @@ func (c *clients) work(ctx context.Context, srv *Server) {
 	if err != nil {
 		return
 	}
-	defer hangUp(conn)
+	defer pgcluster.HangUp(conn)
 	for ctx.Err() == nil {
 		id := c.ids.Add(1)
 		brief, cancel := context.WithTimeout(ctx, time.Second)
@@ -148,7 +146,7 @@ func (c *clients) work(ctx context.Context, srv *Server) {
 func (s *scene) lost(except string) (lost []int64, all int) {
 	s.t.Helper()
 	var there []int64
-	try.Must(s.t, s.Primary().node.QueryRow(s.t.Context(), "SELECT coalesce(array_agg(id), '{}') FROM ledger", &there))
+	try.Must(s.t, s.Primary().Node.QueryRow(s.t.Context(), "SELECT coalesce(array_agg(id), '{}') FROM ledger", &there))
 	slices.Sort(there)
 	s.clients.mu.Lock()
 	defer s.clients.mu.Unlock()
@@ -244,7 +242,7 @@ func (s *scene) atEnd(o Occurrence, before uint32, promoted bool) {
 			s.t.Errorf("%s: %s by its relay: %v", o.Name, srv.Name, err)
 			continue
 		}
-		hangUp(conn)
+		pgcluster.HangUp(conn)
 	}
 }
 
@@ -319,7 +317,7 @@ func (s *scene) refused(srv *Server) func() {
 func (s *scene) logs() string {
 	var b strings.Builder
 	for _, srv := range s.servers {
-		lines := strings.Split(srv.node.Log(), "\n")
+		lines := strings.Split(srv.Node.Log(), "\n")
 		fmt.Fprintf(&b, "%s:\n%s\n", srv.Name, strings.Join(lines[max(0, len(lines)-25):], "\n"))
 	}
 	return b.String()

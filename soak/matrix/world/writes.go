@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"time"
 )
 
@@ -9,15 +10,7 @@ const NoWriterLeast = 150 * time.Millisecond
 
 // Writes returns the observer's writes that were acknowledged from from to to, in that order. A zero to means until now.
 func (o *Observer) Writes(from, to time.Time) []Write {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	var some []Write
-	for _, w := range o.writes {
-		if !w.Acked.Before(from) && (to.IsZero() || !w.Acked.After(to)) {
-			some = append(some, w)
-		}
-	}
-	return some
+	return slices.DeleteFunc(o.writes.All(), func(w Write) bool { return w.Acked.Before(from) || !to.IsZero() && w.Acked.After(to) })
 }
 
 // FirstWrite returns the observer's first acknowledged write on a server (any for "") that was asked for after a time, and
