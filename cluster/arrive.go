@@ -133,7 +133,7 @@ func (f *fleet) storeMeta() {
 	f.store.meta.Store(&b)
 }
 
-// announce tells everybody what changed of this member.
+// announce sends this member's changes to all others.
 func (f *fleet) announce() {
 	f.storeMeta()
 	if f.link != nil {

@@ -37,7 +37,7 @@ type Config struct {
 	Keys     [][]byte
 	JoinWait time.Duration // before a member that starts is ready on its own; 0: it does not wait
 	Size     int           // fleet_size; above 1 a member waits for others though Join is empty
-	Fence    bool          // a member that hears less than half of Size, or nobody, may have to stop granting writes (isolated = "fence")
+	Fence    bool          // a member that hears less than half of Size, or no other member, may have to stop granting writes (isolated = "fence")
 
 	// What follows has defaults.
 	Boot      evidence.Boot // drawn at random

@@ -13,7 +13,7 @@
 //	starting --address in use--> starting, again after a while
 //
 // Beside that it is ready or not: a shard grants no write before it got Ready, which comes once, after the first exchange
-// with a member that is ready itself, after a round of attempts to join that reached somebody, or after JoinWait; at once
+// with a member that is ready itself, after a round of attempts to join that reached a member, or after JoinWait; at once
 // if there is no member to join.
 //
 // Evidence from other members is kept in a table that memberlist's callbacks read too, under a mutex. A restarted actor joins anew under

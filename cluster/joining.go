@@ -50,7 +50,7 @@ func (r *rounds) hurry(now time.Time) {
 }
 
 // retry is the time between two attempts to join a member that is missing: twice in the time that it waits when it starts. It may have
-// nobody to join by, and an old primary beside it. Many members share the attempts: one that reaches it tells the others.
+// no seed to join, and an old primary beside it. Many members share the attempts: one that reaches it tells the others.
 func retry(wait time.Duration, alive int) time.Duration {
 	return min(relookup, max(wait/2, 500*time.Millisecond)*time.Duration(max(1, alive/3)))
 }

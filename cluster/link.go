@@ -112,7 +112,7 @@ func (l *link) sendPacket(p packet) bool {
 	}
 }
 
-// write has a message written to a member, on a stream of its own. What cannot be written is said by undelivered.
+// write sends a message to a member, on a stream of its own. A failure comes back as undelivered.
 func (l *link) write(to *member, request uint64, message []byte) bool {
 	if l.waiting.Add(1) > maxMessages {
 		l.waiting.Add(-1)
@@ -197,7 +197,7 @@ func (l *link) sendOnStream(node *memberlist.Node, message []byte, streams chan 
 	return l.list.SendReliable(node, message)
 }
 
-// announce tells everybody what this member says of itself now. One at a time: of two at once, the one that read the older
+// announce broadcasts this member's current metadata. One at a time: of two at once, the one that read the older
 // metadata could come out as the later one.
 func (l *link) announce() {
 	l.work.Go(func() {

@@ -25,7 +25,7 @@ type (
 		Claims     []evidence.Record
 		Members    []netip.AddrPort
 	}
-	// Publish tells the others what a look at a host showed. Send every one: what differs from the last goes out at once, the
+	// Publish tells the others what a look at a host showed. Send every one: a changed result goes out at once, the
 	// rest now and then. Observer and Seq are set here. Nothing answers.
 	Publish struct {
 		Shard       string
@@ -199,7 +199,7 @@ type (
 	closed struct{}
 )
 
-// IgnoreDeadLetterLogging: what arrives while the actor ends is not wanted any more.
+// IgnoreDeadLetterLogging: messages that arrive while the actor ends may be dropped.
 func (*received) IgnoreDeadLetterLogging()      {}
 func (*receivedState) IgnoreDeadLetterLogging() {}
 func (*nodeSeen) IgnoreDeadLetterLogging()      {}

@@ -107,7 +107,7 @@ func (i *input) u64() uint64 {
 	return 0
 }
 
-// text of n bytes; what is not UTF-8 counts as cut off.
+// text of n bytes; invalid UTF-8 counts as cut off.
 func (i *input) text(n int) string {
 	b := i.next(n)
 	if !utf8.Valid(b) {

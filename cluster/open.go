@@ -90,7 +90,7 @@ func (f *fleet) close() {
 	}
 }
 
-// leaveTimeout bounds saying goodbye; what is still being sent may take twice that.
+// leaveTimeout bounds saying goodbye; pending sends may take twice that.
 const leaveTimeout = time.Second
 
 // leave ends a link behind the actor's back, and says closed.

@@ -21,7 +21,7 @@ const CancelWait = 10 * time.Second
 // PauseLease is how long each heartbeat of a switchover makes a member's writes wait.
 const PauseLease = 2 * time.Second
 
-// maxCancels is how many cancels for one member may wait for that. Anybody can send them, with any key, and need not stay.
+// maxCancels is how many cancels for one member may wait for that. Any client can send them, with any key, and need not stay.
 const maxCancels = 512
 
 // cancelFor passes a cancel on to the one member it is for.
@@ -109,7 +109,7 @@ func (f *fleet) operate(ctx actor.Context, now time.Time, msg *Operate) {
 	r := &request{waits: make(map[evidence.Boot]*Answer), deadline: now.Add(timeout), reply: msg.Reply}
 	f.requests[id] = r
 	asked := slices.DeleteFunc(f.roster.sorted(), func(m *member) bool { return m.state != Alive })
-	for _, m := range asked { // before anybody can answer
+	for _, m := range asked { // before a member can answer
 		a := &Answer{Member: m.Member, Boot: m.Boot, Address: m.node.addr.String()}
 		r.answers = append(r.answers, a)
 		r.waits[m.Boot] = a
@@ -207,8 +207,8 @@ func (f *fleet) finish(id uint64) {
 	if r == nil || len(r.waits) > 0 || r.settings != nil {
 		return
 	}
-	delete(f.requests, id)
-	if r.cancels != nil {
+	delete(f.requests, id) // late answers find no request, so the caller gets exactly one result
+	if r.cancels != nil {  // a cancel has no result; its end frees a place below maxCancels
 		r.cancels.cancels--
 		r.done()
 		return

@@ -28,7 +28,7 @@ func overhear(t memberlist.Transport) *overheard {
 // PacketCh implements memberlist.Transport.
 func (o *overheard) PacketCh() <-chan *memberlist.Packet { return o.packets }
 
-// Shutdown implements memberlist.Transport. What has arrived is taken meanwhile, since the sockets' end waits for that.
+// Shutdown implements memberlist.Transport. It drains received packets meanwhile, since the sockets' end waits for that.
 func (o *overheard) Shutdown() error {
 	defer o.end()
 	return o.Transport.Shutdown()
@@ -51,7 +51,7 @@ func (o *overheard) pass(from func(sender string)) {
 	}
 }
 
-// joinEvery bounds how often a member that is alone joins who sends it a packet: anybody may send some.
+// joinEvery bounds how often a member that is alone joins the sender of a packet: any host can send packets.
 const joinEvery = 250 * time.Millisecond
 
 // joinSender joins who sent a packet, if no other member is known. Only pass calls it.

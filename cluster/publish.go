@@ -121,7 +121,7 @@ func (f *fleet) refresh() time.Duration {
 	return time.Second * time.Duration(max(1, f.store.members.Load()/10))
 }
 
-// seatEvery is how often at least it is told again that a host is this member's primary: what is not told for long does not hold.
+// seatEvery is how often, at least, this member repeats which host is its primary: an old report expires.
 const seatEvery = 2 * time.Second
 
 func (f *fleet) publishFloorClaim(ctx actor.Context, now time.Time, msg *PublishFloorClaim) {
@@ -241,7 +241,7 @@ func (f *fleet) heardRecords(ctx actor.Context, now, at time.Time, message []byt
 	}
 }
 
-// ownRecord is one of this process's registers as somebody else has it. One that is ahead of it was forged: it is written
+// ownRecord is one of this process's registers as another member has it. One that is ahead of it was forged: it is written
 // anew with a higher number.
 func (f *fleet) ownRecord(now time.Time, r evidence.Record) {
 	var own evidence.Record

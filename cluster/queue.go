@@ -9,7 +9,7 @@ import (
 // retransmit is how often a record is told on, times the logarithm of the number of members.
 const retransmit = 4
 
-// queue has the registers to tell on: those told least often first, and each in its newest value, since they are encoded
+// queue has the registers to gossip: those sent least often first, and each in its newest value, since they are encoded
 // when they are sent. Every member passes on what was new to it; else gossip would reach only the first few.
 type queue struct {
 	levels []*list.List // of evidence.Key, by how often it was told

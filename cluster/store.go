@@ -58,7 +58,7 @@ func (s *store) admit() bool {
 	return true
 }
 
-// merge takes a record in and has it told on if it is news. A record that makes that fail is dropped.
+// merge stores a record and queues it for gossip if it is new. A record that makes that fail is dropped.
 func (s *store) merge(now time.Time, r evidence.Record) (out evidence.Outcome, failed any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

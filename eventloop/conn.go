@@ -194,13 +194,13 @@ func (l *loop) settle(c *conn) {
 	l.cur, l.own = nil, nil
 	switch {
 	case cur == nil:
-	case c.stash == nil || !tailOf(c.stash, cur):
+	case c.stash == nil || !tailOf(c.stash, cur): // the handler kept none of these bytes
 		if own != nil {
 			l.pool.put(own)
 		}
-	case own != nil:
+	case own != nil: // moved to the front, because the pool takes a buffer back by its start
 		c.stash = own[:copy(own[:cap(own)], c.stash)]
-	default:
+	default: // the next read of any connection overwrites the shared buffer
 		c.stash = append(l.pool.get(len(c.stash)), c.stash...)
 	}
 }

@@ -1,4 +1,4 @@
-// Package backend is the actor for one server connection: it opens it, watches it while nobody holds it, brings it to
+// Package backend is the actor for one server connection: it opens it, watches it while it is idle, brings it to
 // rest after a holder that vanished, and sends cancels for it.
 //
 //	                   fencing
@@ -74,36 +74,31 @@ const (
 
 // Backend is one server connection. All methods must be called on its loop.
 type Backend struct {
-	ID      uint64
-	Owner   any             // the lane's record
-	Tracker session.Tracker // what the server owes the present holder
+	// Set by the lane: ID for life, Owner again when the connection moves to another loop, Writes with each grant.
+	ID     uint64
+	Owner  any  // the lane's record
+	Writes bool // the next holder may write
+
+	// Kept by the backend from the server's messages, for the life of the connection.
+	Tracker session.Tracker // the answers that the server owes the present holder
 	Params  Params          // tracked values as the server reported them last
-	// Statements are the prepared statements that the server has under names of ours: in transaction and statement mode.
-	Statements prepared.Cache
-	// Listens: the server may listen to channels that are not the next holder's. It is set by a holder that shares the connection,
-	// and gets notifications apart from then on. Clean resets it.
-	Listens bool
-	// Settings are those that the server connection was given beside Params: in transaction and statement mode.
-	Settings state.Settings
-	// Unlisted: the session may have settings beyond Params and Settings. The next holder resets them all, which leads to Initial.
-	Unlisted bool
-	Initial  Params
-	// Reports are the server's last words on parameters outside of Params; Explained are those that Settings account for, set by the holder.
-	Reports, Explained Reports
-	// Pins are why the present holder keeps it between transactions although leases last no longer; set by the holder.
-	Pins state.Pins
-	// Writes: the next holder may write; set by the lane with each grant.
-	Writes bool
-	// Undone: since the last holder came, or reset it, a statement has failed or was rolled back.
-	Undone bool
-	// Soiled: the last holder has left more than Settings say. Set before Release, for the cleaning.
-	Soiled bool
-	// Journal is the holder's present request. Serve resets it.
-	Journal replay.Journal
-	// Answers is where the holder collects the answers to a request of its own. Serve resets it.
-	Answers []byte
-	// Silent is that of Close.
-	Silent bool
+	Initial Params          // Params at login
+	Reports Reports         // the last reported values of parameters outside of Params
+
+	// Session state that outlasts a holding, in transaction and statement mode. Holders set it. A cleaning resets Listens
+	// and Soiled; one that resets the session also clears Settings and Unlisted.
+	Statements prepared.Cache // prepared on the server under names of ours
+	Settings   state.Settings // given to the server connection beside Params
+	Explained  Reports        // the Reports that Settings account for
+	Unlisted   bool           // there may be settings beyond Params and Settings: the next holder resets them all, which leads to Initial
+	Listens    bool           // the server may listen to channels that are not the next holder's; the holder gets notifications apart
+	Soiled     bool           // the last holder has left more than Settings say; set before Release
+
+	// The present holding. The holder sets these, and the backend Undone. Release resets Pins, Serve the others.
+	Undone  bool           // a statement has failed or was rolled back since the holder came or reset this
+	Pins    state.Pins     // why the holder keeps the backend between transactions
+	Journal replay.Journal // the holder's present request
+	Answers []byte         // collects the answers to a request of the holder's own
 
 	// For the life of the actor: set by New and at actor.Started.
 	deps   *Deps
@@ -151,6 +146,7 @@ type Backend struct {
 
 	// How it ends: set by Close.
 	mayTerminate bool // what was sent to the server ends at a message boundary: a Terminate may follow
+	Silent       bool // see Close.Silent
 }
 
 // New makes the actor; the lane spawns it on loop with mailbox mb. It begins to dial when started.
@@ -260,7 +256,7 @@ func (b *Backend) adopt(l *Login) error {
 
 func (b *Backend) send(m any) { b.system.Root.Send(b.lane, m) }
 
-// Serve makes h the holder. The lane grants a backend before its holder calls this; nobody else may.
+// Serve makes h the holder. Only the client that the lane granted it to may call this.
 func (b *Backend) Serve(h Holder) {
 	b.holder, b.phase, b.Answers = h, held, nil
 	b.Tracker.Reset()
@@ -302,7 +298,7 @@ func (b *Backend) Write(p []byte) bool {
 	return b.conn.Write(p)
 }
 
-// Outdated implements eventloop.Doubter: what may be a write waits until it is known again who the primary is.
+// Outdated implements eventloop.Doubter: a possible write waits until the primary is known again.
 func (b *Backend) Outdated() bool {
 	return b.Writes && b.target.StoodStill != nil && b.target.StoodStill()
 }
@@ -338,7 +334,7 @@ func (b *Backend) end(expected bool, why error) {
 		return
 	}
 	was := b.phase
-	// Before anybody can act on the loss:
+	// Before the holder or the lane can act on the loss:
 	doubts := was != dialling && !expected && b.target.Lost != nil && b.target.Lost(time.Now())
 	h, outstanding := b.holder, b.Tracker.Outstanding() > 0 || b.Tracker.NeedsSync()
 	b.shut()

@@ -50,7 +50,7 @@ func SendCancel(to CancelTarget, key wire.CancelKey, limit time.Duration) Cancel
 		return CancelResult{Sent: n > 0, Timeout: isTimeout(err), Err: err}
 	}
 	// PostgreSQL answers nothing and ends the stream in order, having read the whole packet. Anything else, a reset too,
-	// may come from somebody in between who still has the packet.
+	// may come from a proxy that still has the packet.
 	switch _, err := io.Copy(io.Discard, c); {
 	case err == nil:
 		return CancelResult{Sent: true}
@@ -66,7 +66,7 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// startCancel takes a lease for h (nil: for whoever held the backend last, while it is brought to rest) and sends the
+// startCancel takes a lease for h (nil: for the last holder, while the backend is brought to rest) and sends the
 // cancel from a goroutine, which ends with the server's close, a failure, or cancel_ack_timeout. It outlives the holder
 // and the canceller; should this actor end first, its connection does, too, and nothing can be handed on.
 func (b *Backend) startCancel(h Holder, done func()) {

@@ -121,7 +121,7 @@ func (b *Backend) cleanProgress(seen Seen) {
 		return
 	}
 	if seen.Rows && !b.timer.Armed() {
-		// Patience is for statements that do something; rows have nobody to read them any more. PostgreSQL, too, fails
+		// Patience is for statements that do something; rows have lost their reader. PostgreSQL, too, fails
 		// as soon as it cannot send.
 		b.loop.SetTimer(&b.timer, b.clean.limit)
 	}
@@ -176,7 +176,7 @@ func (b *Backend) request(sql string) {
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 
-// cancelLeftover cancels what still runs, so that the server does not go on with work nobody wants, and looks again later.
+// cancelLeftover cancels the running statement, which spares the server abandoned work, and looks again later.
 func (b *Backend) cancelLeftover() {
 	if b.clean.deadline.IsZero() {
 		b.clean.deadline = b.loop.Now().Add(b.clean.limit)
@@ -186,7 +186,7 @@ func (b *Backend) cancelLeftover() {
 	b.startCancel(nil, nil)
 }
 
-// cleanTooLong cancels, again and again until the limit, and gives up then, with a last cancel on the way out: closing our
+// cleanTooLong cancels, again and again until the limit, and then closes the connection, with a last cancel on the way out: closing our
 // socket alone would not end the statement. A lease is waited for: it has a limit of its own.
 func (b *Backend) cleanTooLong() {
 	unanswered := b.clean.step == draining && b.Tracker.Outstanding() > 0

@@ -18,7 +18,7 @@ func (b *Backend) Host() string { return b.target.Host }
 func (b *Backend) LastCode() string { return b.lastCode }
 
 // Farewell reports whether the server has sent a FATAL error: its client, to whom it went, need not be told of the end. A
-// warning tells a client nothing that it acts on: a server in an immediate shutdown, or one that gives up waiting for a
+// warning tells a client nothing that it acts on: a server in an immediate shutdown, or one that stops waiting for a
 // synchronous standby, sends no more than that.
 func (b *Backend) Farewell() bool { return b.farewell }
 
@@ -47,7 +47,7 @@ func (b *Backend) Addrs() (remote, local netip.AddrPort) {
 	return b.conn.RemoteAddr(), b.conn.LocalAddr()
 }
 
-// Resting reports whether the backend is idle and nobody ever held it since it came to rest.
+// Resting reports whether the backend is idle and has had no holder since it came to rest.
 func (b *Backend) Resting() bool { return b.phase == idle && b.scanner.AtBoundary() }
 
 // AtBoundary reports whether the server's last message is complete.

@@ -54,7 +54,7 @@ type Target struct {
 	Connect *ConnectQuery
 }
 
-// Login is a server connection that is logged in and at rest. Whoever receives it owns Conn.
+// Login is a server connection that is logged in and at rest. The receiver owns Conn.
 type Login struct {
 	Conn   net.Conn
 	Params map[string]string // as reported by ParameterStatus

@@ -17,9 +17,9 @@ type (
 		// Shared: Reset runs behind the removal of a transaction's leftovers, and not in its place (server_reset_query_always).
 		Shared bool
 		Limit  time.Duration
-		// Patient: what is still running is neither cancelled nor limited in time.
+		// Patient: a running statement is neither cancelled nor limited in time.
 		Patient bool
-		// Cancel: what is still running is cancelled, even if vanished clients' statements are not.
+		// Cancel: a running statement is cancelled, even if vanished clients' statements are not.
 		Cancel bool
 	}
 	// cleanTimeout says that Clean.Limit is over.
@@ -30,7 +30,7 @@ type (
 		Goodbye bool // with a Terminate: no client's message was cut on it
 		Silent  bool // its server, a standby, says nothing any more: a holder is told so
 	}
-	// Fence asks the server, on this connection and while nobody holds it, who it is and whether it can take writes now
+	// Fence asks the server, on this connection and while it is idle, for its identity and whether it can take writes now
 	// (role.IdentityQuery). Answered once by Fenced with the same ID, unless the connection is lost before (Lost).
 	Fence struct {
 		ID uint64

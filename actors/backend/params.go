@@ -27,7 +27,7 @@ func (n Names) Index(name string) int {
 // Tracks reports whether a parameter is tracked.
 func (n Names) Tracks(name string) bool { return n.Index(name) >= 0 }
 
-// Reported tells which parameters a server with the values p reports: whatever changes them, nobody has to ask.
+// Reported tells which parameters a server with the values p reports: it announces every change of these.
 func (n Names) Reported(p Params) func(name string) bool {
 	return func(name string) bool {
 		i := n.Index(name)

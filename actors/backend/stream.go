@@ -140,7 +140,7 @@ func mayBeLong(typ byte) bool {
 	return false
 }
 
-// received notes a message in the tracker. While nobody is served, only what servers say unasked is allowed.
+// received notes a message in the tracker. Without a holder only asynchronous messages are allowed.
 func (b *Backend) received(typ byte) bool {
 	switch b.phase {
 	case idle:
@@ -151,7 +151,7 @@ func (b *Backend) received(typ byte) bool {
 	return b.Statements.Answered(typ)
 }
 
-// unheldRow takes a row while nobody holds the backend: only a fence has asked for one.
+// unheldRow takes a row while the backend has no holder: only a fence has asked for one.
 func (b *Backend) unheldRow(f *wire.Fragment, seen *Seen) error {
 	if b.phase == idle || f.Type != wire.MsgDataRow {
 		return fmt.Errorf("%w: rows without a query", errDesync)
@@ -218,7 +218,7 @@ func (b *Backend) parameterStatus(body []byte, seen *Seen) {
 	}
 	switch string(name) {
 	case "in_hot_standby", "default_transaction_read_only": // PostgreSQL 14 and newer report them
-		// A client's own SET is reported, too, and a fence too much. What a fence itself changes its answer knows.
+		// A client's own SET is reported, too, and costs one needless fence. A fence's answer covers the fence's own changes.
 		b.proof = nil
 		if string(name) == "in_hot_standby" && string(value) == "off" {
 			b.send(&Promoted{Backend: b, At: time.Now()})
@@ -240,7 +240,7 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	if fatal {
 		b.lastCode, b.farewell = e.Code, true
 	}
-	if b.phase == idle || fatal && b.phase != held { // the socket may stay open for a while, and nobody may get it any more
+	if b.phase == idle || fatal && b.phase != held { // the socket may stay open for a while, and the lane must stop granting it
 		code := "?"
 		if e != nil {
 			code = e.Code

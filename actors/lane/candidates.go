@@ -11,7 +11,7 @@ import (
 const probeEvery = time.Second
 
 // probeCandidates has a backend opened to each host that may be the primary although its monitor cannot tell, as long as a
-// write waits for one: what the server says of itself at login is what the shard waits for. One that said it some time ago is
+// write waits for one: the shard needs the identity that the server reports at login. One that said it some time ago is
 // replaced.
 func (l *Lane) probeCandidates() {
 	for _, host := range l.view.Candidates {

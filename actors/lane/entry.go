@@ -73,7 +73,7 @@ func (s entryState) closed() entryState {
 
 // lease is who has a backend.
 type lease struct {
-	to   *actor.PID // nil: nobody
+	to   *actor.PID // nil: no holder
 	kind leaseKind
 	msg  Granted // the message of the present grant: one for all of a backend's
 }

@@ -181,7 +181,7 @@ func (hp *hostPool) unfence(which func(*entry) bool) (taken []*Checkout) {
 	return taken
 }
 
-// tickFences looks at the fences that have no answer. They are collected first: what is done about one may end another (a
+// tickFences looks at the fences that have no answer. They are collected first: handling one may end another (a
 // checkout that is released is granted, and fenced, somewhere else).
 func (l *Lane) tickFences() {
 	if l.fencing == 0 {

@@ -29,7 +29,7 @@ type hostPool struct {
 	refusal  *pgerr.Error  // why the last login failed; nil after a success
 	rejected bool          // … and that is what the server said
 	reported backend.Proof // what a fence showed that the shard was told of last
-	warm     int           // backends wanted although nobody waits
+	warm     int           // backends wanted even without waiters
 	effects  []pool.Effect
 	running  bool
 }
@@ -72,7 +72,7 @@ func (l *Lane) hostPool(host string) *hostPool {
 		}
 	}
 	hp := newHostPool(l, host)
-	l.hostPools = append(l.hostPools, hp) // before anything is done that may fail: what it joins only its end leaves
+	l.hostPools = append(l.hostPools, hp) // first, so that the lane can end it if a later step panics
 	if l.shares {
 		hp.sibling = &sibling{hp: hp, lane: l.self}
 	}
@@ -101,7 +101,7 @@ func (hp *hostPool) entries(f func(*entry)) {
 
 func (hp *hostPool) step(ev pool.Event) { hp.run(hp.machine.Step(hp.lane.loop.Now(), ev)) }
 
-// run executes effects in order. Executing one may feed the machine again: what follows queues up behind.
+// run executes effects in order. Executing one may feed the machine again: the new effects queue up behind.
 func (hp *hostPool) run(effects []pool.Effect) {
 	if hp.running {
 		hp.effects = append(hp.effects, effects...)
@@ -185,7 +185,7 @@ func (hp *hostPool) opened() int {
 	return m.Size() - m.Count(pool.Dialling) - m.Count(pool.Closing)
 }
 
-// cut closes all connections, whoever holds them: their server says nothing any more.
+// cut closes all connections, leased ones too: their server has fallen silent.
 func (hp *hostPool) cut() {
 	hp.entries(func(e *entry) {
 		if e.pid != nil {
@@ -203,7 +203,7 @@ func (hp *hostPool) proceed() {
 	})
 }
 
-// setWarm keeps backends open although nobody has asked for one: for a login, one more than those that have not helped it;
+// setWarm keeps backends open ahead of demand: for a login, one more than those that have not helped it;
 // to the standby that is likely to be promoted while the primary is in question, or to all (spares); and one to a host that nothing else looks
 // at: a candidate while a write waits, and a primary whose clients are refused.
 func (hp *hostPool) setWarm() {

@@ -126,7 +126,7 @@ func (l *Lane) retireIfUnused() {
 	}
 }
 
-// stop refuses whoever waits and gives the permits back; the backends are children and close with the lane. It may have
+// stop refuses all waiters and gives the permits back; the backends are children and close with the lane. It may have
 // failed in the middle of anything: only what record has noted for this moment is to be relied on.
 func (l *Lane) stop() {
 	l.stopped = true

@@ -85,7 +85,7 @@ func (l *Lane) aim(t Target) *hostPool {
 		first = rand.IntN(n)
 	}
 	best, now := host(first), l.loop.Now()
-	for i := 1; i < n; i++ { // one that refuses logins has nobody waiting, and would look best
+	for i := 1; i < n; i++ { // one that refuses logins has an empty queue, and would look best
 		hp, refuses := host(first+i), best.machine.Refuses(now)
 		if refuses && !hp.machine.Refuses(now) || l.view.Balance == shard.LeastWaiting && !hp.machine.Refuses(now) && hp.load() < best.load() {
 			best = hp
@@ -144,7 +144,7 @@ func (l *Lane) sync(anew bool) {
 	}
 	oldPlace := l.place
 	l.place = placeView(v)
-	// The pool of the elected host is made before anything moves: what follows may not find the host without one.
+	// The pool of the elected host is made before anything moves: the later steps rely on it.
 	l.write = l.hostPool(v.Elected)
 	if old.Elected != v.Elected {
 		l.reportedAt = time.Time{} // a write that waits is news to the shard again
@@ -213,7 +213,7 @@ func (l *Lane) move(e placement.Effect) {
 	case placement.Supersede:
 		x, why := e.Connection.Owner.(*entry), l.view.Why
 		if l.view.State == health.Failover && x.b.Host() == l.view.Elected {
-			why = l.view.StateWhy // it is given up; the view's is why it was elected
+			why = l.view.StateWhy // the shard has dropped it; the view's is why it was elected
 		}
 		x.supersede(why)
 	case placement.Replace:

@@ -40,7 +40,7 @@ func (j *Judge) isRefuted(r Record) bool {
 	return slices.ContainsFunc(j.refuted, func(k Record) bool { return k.Key == r.Key && r.Seq <= k.Seq })
 }
 
-// Adopted are the claims that make the floor, the highest timelines first, at most so many: what is to be known again after
+// Adopted are the claims that make the floor, the highest timelines first, at most so many: they must be known again after
 // a restart. Member of each is its observer's name.
 func (j *Judge) Adopted(most int) (kept []FloorClaim) {
 	for _, c := range j.claims {

@@ -43,7 +43,7 @@ type ordered struct {
 	at   time.Time // when the latest one was given
 }
 
-// order records a FORGET: the one with the highest generation, by its name among several, is kept. What was seen before
+// order records a FORGET: the one with the highest generation, by its name among several, is kept. Evidence from before
 // any of them is dropped.
 func (t *Table) order(r Record) Outcome {
 	if t.raise(r.Shard, r.Floor.Generation) == Rejected {
@@ -59,7 +59,7 @@ func (t *Table) order(r Record) Outcome {
 	case c > 0:
 		o.last, outcome = r, News
 	case c == 0 && r.At.Before(o.last.At):
-		o.last.At = r.At // from somebody who knew it sooner
+		o.last.At = r.At // from a member that knew it sooner
 		return Known
 	case c == 0:
 		return Known

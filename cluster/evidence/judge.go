@@ -62,7 +62,7 @@ type mute struct {
 	until    time.Time
 }
 
-// Step takes one event in. The effects belong to the caller. Time never runs backwards.
+// Step handles one event. The effects belong to the caller. Time never runs backwards.
 func (j *Judge) Step(now time.Time, ev Event) []Effect {
 	if now.After(j.now) {
 		j.now = now
@@ -143,7 +143,7 @@ func (j *Judge) decided(e Decided) {
 	j.floor = e.Floor
 }
 
-// takeOver has the shard count on from a generation that somebody is in. That it was ordered once, to others, is no reason
+// takeOver adopts another member's generation for the shard. That it was ordered once, to others, is no reason
 // to forget anything here.
 func (j *Judge) takeOver(generation uint64) {
 	if generation > j.floor.Generation {
@@ -151,7 +151,7 @@ func (j *Judge) takeOver(generation uint64) {
 	}
 }
 
-// forget obeys an order, once: what was seen before it was given is void. What was seen since is not.
+// forget obeys an order, once: evidence from before the order is void, later evidence stays.
 func (j *Judge) forget(e ForgetOrdered) {
 	if e.Order == j.order {
 		return

@@ -23,7 +23,7 @@ type (
 	// Hosts are the shard's hosts that take part in the election, and those that do not: claims about them count for nothing. It
 	// replaces both lists.
 	Hosts struct{ List, Voteless []role.Host }
-	// Decided is the shard's view: who is elected, and the floor with identifier and generation. The floor's timeline may
+	// Decided is the shard's view: the elected host, and the floor with identifier and generation. The floor's timeline may
 	// have come from here.
 	Decided struct {
 		Elected role.Host
@@ -42,7 +42,7 @@ type (
 		Member string
 		Kept   bool
 	}
-	// GenerationKnown says that somebody is in this generation.
+	// GenerationKnown says that a member is in this generation.
 	GenerationKnown struct{ Generation uint64 }
 	// ForgetOrdered is a FORGET, given here or at another member: it began this generation.
 	ForgetOrdered struct {
@@ -92,7 +92,7 @@ type (
 		Host role.Host
 		Why  string
 	}
-	// Reconnect asks for a connection to the host that is dialled after Since: what was seen on an older one does not refute a
+	// Reconnect asks for a connection to the host that is dialled after Since: evidence from an older one does not refute a
 	// claim, because it may end at another server behind the same address.
 	Reconnect struct {
 		Host  role.Host
@@ -113,7 +113,7 @@ type (
 	}
 	// TakeOver brings the shard to a later generation. Identifier and floor stay.
 	TakeOver struct{ Generation uint64 }
-	// Forget begins a generation: what was seen before At is void.
+	// Forget begins a generation: evidence from before At is void.
 	Forget struct {
 		Generation uint64
 		At         time.Time

@@ -2,7 +2,7 @@
 // make of it. It is pure.
 //
 // A Record is a register that only one process writes: the latest observation it made of a host (Observed), or the highest
-// timeline on which it saw a host out of recovery (Claimed). Two kinds anybody may write, and the highest wins: how often
+// timeline on which it saw a host out of recovery (Claimed). Any member may write two further kinds, and the highest wins: how often
 // FORGET was given for a shard (Generation), and the last FORGET itself (Ordered), which voids what was seen before it was
 // given. A generation that arrives without its order, from a member that has it in a state file, voids nothing. A Table is
 // the join of all records; the order and the number of times in which they arrive make no difference. Records carry ages,
@@ -170,7 +170,7 @@ func NewOrdered(shard Shard, generation uint64, order Order, at time.Time) (Reco
 	return made(Record{Key: Key{Kind: Ordered, Shard: shard}, At: at, Floor: role.Floor{Generation: generation}, Order: order})
 }
 
-// made is the record as its encoding has it, so that a process's own copy is the same as everybody else's.
+// made is the record as its encoding has it, so that a process's own copy is the same as the other members'.
 func made(r Record) (Record, bool) {
 	d, err := decodeBody(r.Kind, encodeBody(nil, r), r.At, 0)
 	return d, err == nil

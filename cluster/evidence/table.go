@@ -42,7 +42,7 @@ const (
 	Rejected                // seen before FORGET, of an observer that is gone, too old, or beyond a limit
 )
 
-// Table is the join of all records. What an observer claimed about shards of Keep outlives it: of each host and cluster the
+// Table is the join of all records. An observer's claims about shards of Keep outlive it: of each host and cluster the
 // claim with the highest timeline, until FORGET. The zero value is not usable; see NewTable. It is not safe for concurrent use.
 type Table struct {
 	limits      Limits
@@ -75,7 +75,7 @@ func NewTable(limits Limits) *Table {
 	}
 }
 
-// Merge takes a record in. Merging is idempotent, and as long as no limit is reached commutative and associative.
+// Merge adds a record. Merging is idempotent, and as long as no limit is reached commutative and associative.
 func (t *Table) Merge(now time.Time, r Record) Outcome {
 	switch r.Kind {
 	case Generation:
@@ -97,7 +97,7 @@ func (t *Table) Merge(now time.Time, r Record) Outcome {
 		case later(r, *held) <= 0:
 			return Known
 		case r.Seq == held.Seq && r.Floor == held.Floor && r.Observation == held.Observation && r.Seat == held.Seat && r.Notice == held.Notice:
-			held.At = r.At // the same value, from somebody who knew it sooner
+			held.At = r.At // the same value, from a member that knew it sooner
 			return Known
 		}
 		*held = r

@@ -10,7 +10,7 @@
 //	      --Failed, something sent--> gone, spoiled     it may arrive at any time
 //	      --limit over--> gone, spoiled                 (cancel_ack_timeout)
 //
-// Leases are counted, so that two stack. A spoiled backend is never handed on again: it is closed as soon as nobody holds
+// Leases are counted, so that two stack. A spoiled backend is never handed on again: it is closed as soon as its holder releases
 // it. A lease belongs to the holder it was taken for: when that holder has left the backend no packet leaves any more.
 package cancellease
 
@@ -57,9 +57,9 @@ type Kind uint8
 // The effects.
 const (
 	Send    Kind = iota + 1 // send the cancel ID; answered by Closed or Failed
-	Drop                    // the cancel ID is not sent: nobody holds the backend any more, or too many are on their way
+	Drop                    // the cancel ID is not sent: the holder has left, or too many are on their way
 	End                     // the lease ID is over, with Outcome
-	Free                    // no lease is left: a backend nobody holds may be handed on
+	Free                    // no lease is left: a backend without a holder may be handed on
 	Spoiled                 // the backend must not be handed on again
 	Bug                     // an event came that cannot happen here
 )
@@ -103,9 +103,9 @@ func (e Effect) String() string {
 	return e.Kind.String()
 }
 
-// Machine has the leases of one backend. The zero value is ready: nobody holds the backend.
+// Machine has the leases of one backend. The zero value is ready and has no holder.
 type Machine struct {
-	holder  uint64 // 0: nobody
+	holder  uint64 // 0: none
 	taken   []taken
 	spoiled bool
 	bugs    int

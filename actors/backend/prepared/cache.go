@@ -116,7 +116,7 @@ func (c *Cache) serves(e *entry) bool { return e.version == e.st.version && e.re
 // Len is the number of statements the server has under names of ours.
 func (c *Cache) Len() int { return len(c.entries) }
 
-// Rested notes that the server is at rest: what was used before worked.
+// Rested notes that the server is at rest: the statements used so far have worked.
 func (c *Cache) Rested() {
 	c.rests++
 	c.missed = nil
@@ -201,7 +201,7 @@ func (c *Cache) pop() op {
 	return o
 }
 
-// settle lets go of what an op held.
+// settle releases the references of an op.
 func (c *Cache) settle(o *op) {
 	if o.unnamed {
 		return
@@ -222,7 +222,7 @@ func (c *Cache) Refusal(code string) *pgerr.Error {
 	return open[0].refusal
 }
 
-// changed notes that a statement could not be used as the server has it: whatever was used since the server was at rest is
+// changed notes that a statement could not be used as the server has it: every statement used since the server was at rest is
 // parsed anew before it is used again, everywhere.
 func (c *Cache) changed() {
 	for _, st := range c.used {
@@ -231,7 +231,7 @@ func (c *Cache) changed() {
 	c.forget()
 }
 
-// clear notes that all statements of the server are gone: DEALLOCATE ALL, DISCARD ALL. What was sent later stays.
+// clear notes that all statements of the server are gone: DEALLOCATE ALL, DISCARD ALL. Statements sent later stay.
 func (c *Cache) clear() {
 	c.sqlNames = false
 	for e := c.oldest; e != nil; {

@@ -2,7 +2,7 @@
 // client has (Names), which statements a server connection has (Cache), and the texts both refer to (Store). It is pure.
 //
 // A named statement is known to servers by a name of ours that stands for its text, its parameter types and the settings
-// its analysis depends on, and for nothing else as long as the process lives: whatever goes wrong with the accounting, a
+// its analysis depends on, and for nothing else as long as the process lives: even if the accounting is wrong, a
 // server that runs a statement under such a name runs the right one. Only the unnamed statement has no name of its own; a
 // Bind of it passes only behind a Parse of the same client on the same server connection.
 //

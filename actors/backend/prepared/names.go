@@ -55,7 +55,7 @@ func NewNames(store *Store) *Names { return &Names{store: store} }
 // Len is the number of named statements.
 func (n *Names) Len() int { return len(n.byName) }
 
-// Granted notes that another server connection is held: its unnamed statement is somebody else's.
+// Granted notes that another server connection is held: its unnamed statement is another client's.
 func (n *Names) Granted() { n.here = false }
 
 // Queried notes a Query, which drops the unnamed statement.
@@ -94,7 +94,7 @@ func (n *Names) Drop() {
 	n.unnamed, n.before, n.gone = unnamed{}, nil, true
 }
 
-// Cleared notes that all named statements are gone: DEALLOCATE ALL, DISCARD ALL. What was sent later to c stays.
+// Cleared notes that all named statements are gone: DEALLOCATE ALL, DISCARD ALL. Statements sent later to c stay.
 func (n *Names) Cleared(c *Cache) {
 	if len(n.byName) == 0 {
 		return
@@ -176,7 +176,7 @@ func (n *Names) sentUnnamed(c *Cache, mark byte, o op) {
 	n.charge()
 }
 
-// unnamedUndone notes that an op about the unnamed statement has not happened: what was there before is there again, if
+// unnamedUndone notes that an op about the unnamed statement has not happened: the previous statement is back, if
 // nothing later has changed it, or is what the next op has replaced. A Parse that failed has dropped what was there before,
 // one that was skipped has not.
 func (n *Names) unnamedUndone(o *op, failed bool, later []op) {

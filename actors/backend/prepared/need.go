@@ -19,7 +19,7 @@ const (
 	Unowned Verdict = iota // the client has no such statement: the server will say so
 	Ready                  // behind what was appended
 	Wait                   // not before the server has described the statement (Cache.Asked)
-	Changed                // under a name that nobody has: the client's statement is out of date, and hears so. It is on record as sent
+	Changed                // under an unused name: the client's statement is out of date, and hears so. It is on record as sent
 )
 
 // need appends what makes the server have a client's statement as the client knows it. At most limit statements stay beside it.

@@ -1,6 +1,6 @@
 // Package session knows, from the protocol alone, what a server still owes a client: which messages are unanswered,
 // whether a COPY is under way, whether anything was sent since the last Sync, and so whether the transaction is over and
-// the server connection may go to somebody else.
+// the server connection may go to another client.
 //
 // It is pure: no clock, no I/O, no bytes. The relay feeds it the type of every message that it forwards.
 //
@@ -15,7 +15,7 @@
 // An ErrorResponse to an extended-protocol message strikes out everything up to the next Sync, simple Queries included,
 // because the server skips them (PostgreSQL manual, "Extended Query"). During COPY FROM STDIN the server ignores Sync and
 // Flush (CopyGetData in copyfromparse.c), so these are struck out too. A message that does not answer the oldest open one
-// is a desync: nobody can say any more what belongs to whom, and both connections must be closed.
+// is a desync: answers can no longer be matched to requests, and both connections must be closed.
 package session
 
 import "fencepost/wire"
@@ -268,7 +268,7 @@ func (t *Tracker) copyInStarted(head byte) bool {
 		case dataMark:
 			data = true
 		default:
-			t.pinned = true // PostgreSQL fails the COPY on it: whatever follows cannot be told apart here
+			t.pinned = true // PostgreSQL fails the COPY on it: the tracker cannot attribute later answers
 		}
 	}
 	if head == wire.MsgExecute && !synced {

@@ -40,7 +40,7 @@ const (
 type Doubt struct {
 	Raised bool
 	Since  time.Time // a proof that was asked for after this is worth its full value
-	// Republished: the shard has published another view than the one that is acted on. What it was in doubt about may be
+	// Republished: the shard has published another view than the one that is acted on. Its doubt may be
 	// settled by that view and by nothing else.
 	Republished bool
 	// StoodStill: this process did not run for so long that the shard's view is void until its hosts have been asked again.

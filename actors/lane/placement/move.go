@@ -43,7 +43,7 @@ type Kind uint8
 const (
 	Withdraw    Kind = iota + 1 // take Waiter out of the queue of Pool
 	Unfence                     // Waiter waits no more for the fence on Connection; the fence goes on
-	Cut                         // the connections of Pool are closed, whoever holds them
+	Cut                         // the connections of Pool are closed, leased ones too
 	EndSessions                 // the holder of Connection ends its session with the transaction
 	EndReads                    // likewise: its server is a standby no longer
 	Supersede                   // the holder of Connection is told that its server is not the primary any more
@@ -68,7 +68,7 @@ type Effect struct {
 
 // Move says what changes in a lane when the view it acts on becomes another one. sessions: leases last as long as sessions.
 //
-// Checkouts that have to wait elsewhere are taken out of their queues first: what happens to the pools after that neither opens
+// Checkouts that have to wait elsewhere are taken out of their queues first: the later work on the pools neither opens
 // connections for them where they do not belong, nor serves them out of turn. They come back last, the first to come first:
 // it has the choice.
 func Move(old, now *View, sessions bool, pools []*Pool) []Effect {
@@ -141,7 +141,7 @@ func (m *move) reads(p *Pool, sessions bool) {
 	}
 }
 
-// supersede ends what may write on servers that are not the primary any more: idle connections now, leased ones by their
+// supersede ends the writable connections to servers that are not the primary any more: idle connections now, leased ones by their
 // holders, who know what is under way; leases that only read are left alone. While no host is elected connections stay: the
 // elected host may come back, and its connections with it.
 func (m *move) supersede(p *Pool, sessions bool) {
@@ -156,7 +156,7 @@ func (m *move) supersede(p *Pool, sessions bool) {
 			continue
 		}
 		outdated = append(outdated, c)
-		m.unfence(p, c)
+		m.unfence(p, c) // the answer could no longer lead to a grant
 		if c.Writes {
 			m.effects = append(m.effects, Effect{Kind: Supersede, Pool: p, Connection: c})
 		}
@@ -171,7 +171,7 @@ func (m *move) supersede(p *Pool, sessions bool) {
 }
 
 // replaces reports whether all connections of a pool end: it was the primary's, and another host is elected, here or by the
-// fleet, or the shard gives it up (Failover).
+// fleet, or the shard drops it (Failover).
 func (m *move) replaces(p *Pool) bool {
 	if p.Host == m.now.Elected {
 		return m.now.Failover && !m.old.Failover && m.old.Elected == m.now.Elected

@@ -31,7 +31,7 @@ func (t Target) String() string { return targetNames[t] }
 type View struct {
 	Elected  string   // the host that gets the writes, "" for none
 	Standbys []string // hosts that serve reads
-	Failover bool     // the shard has given up on the elected host, or the last one
+	Failover bool     // the shard has stopped waiting for the elected host, or the last one
 	// Promoted are hosts that are out of recovery, elected or not; Silent are standbys of which nothing was heard for so long that what is
 	// unanswered there is ended.
 	Promoted, Silent []string

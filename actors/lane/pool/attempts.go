@@ -17,7 +17,7 @@ const (
 	firstRetry = 100 * time.Millisecond
 	// setbackMax bounds the wait after backends that were of no use: the server can be reached, and may become of use at any moment.
 	setbackMax = time.Second
-	// busyEnough is how many attempts in a row a server answers with Busy before nobody waits for it any more.
+	// busyEnough is how many attempts in a row a server answers with Busy before its waiters are refused.
 	busyEnough = 2
 	// busyRetry is the wait for a busy server's next attempt: long enough for a burst to pass, short enough for who waits.
 	busyRetry = 500 * time.Millisecond
@@ -29,7 +29,7 @@ const (
 type attempts struct {
 	next     time.Time // none before this
 	failures int       // failed in a row; those that failed together count once
-	refused  int       // … to which the server answered with an error: at least busyEnough, and nobody waits for it
+	refused  int       // … to which the server answered with an error: from busyEnough on, waiters are refused
 	denied   bool      // … that waiting does not change
 	setbacks int       // backends that were of no use after they had been opened, since one was
 }
@@ -80,7 +80,7 @@ func backOff(before int, most time.Duration) time.Duration {
 }
 
 // Refuses reports whether the server has turned the last logins away and no connection is open that may become free: until
-// the next attempt nobody needs to wait.
+// the next attempt no client needs to wait.
 func (m *Machine) Refuses(now time.Time) bool {
 	return m.attempts.refused >= busyEnough && !m.attempts.due(now) && !m.paused && m.Failing()
 }

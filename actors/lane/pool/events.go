@@ -12,7 +12,7 @@ type (
 		Slot   *Slot
 		Waiter *Waiter
 	}
-	// Warm sets how many backends are to be open even though nobody waits for one, besides Config.MinSize.
+	// Warm sets how many backends are to be open even without waiters, besides Config.MinSize.
 	Warm struct{ N int }
 	// Rejoin puts a waiter that was withdrawn elsewhere, or whose backend was not granted after all, in the queue at its
 	// turn.
@@ -51,7 +51,7 @@ type (
 	Resume struct{}
 	// Reconnect replaces every backend as soon as it is at rest.
 	Reconnect struct{}
-	// Drain closes backends as they come to rest with nobody waiting.
+	// Drain closes backends as they come to rest while the queue is empty.
 	Drain struct{}
 	// Retire has one backend closed as soon as it is at rest, which may be now.
 	Retire struct {
@@ -103,7 +103,7 @@ type Kind uint8
 // The effects.
 const (
 	Grant        Kind = iota + 1 // Slot is leased to Waiter
-	Refuse                       // Waiter's time is over, or its server lets nobody in (WhyRefused)
+	Refuse                       // Waiter's time is over, or its server refuses all logins (WhyRefused)
 	Dial                         // open a backend for Slot; answered by Opened, DialFailed or Lost
 	Scrub                        // clean Slot; answered by Cleaned or Lost
 	Close                        // close Slot; answered by Lost, or by DialFailed if it was not open yet
@@ -162,7 +162,7 @@ func (l *list) push(w *Waiter) {
 	l.n++
 }
 
-// insert puts w behind everybody whose turn is not after its own. It looks from the front, where those who come back one
+// insert puts w behind every waiter whose turn is not after its own. It looks from the front, where those who come back one
 // by one belong; those who move together belong behind each other.
 func (l *list) insert(w *Waiter) {
 	if l.last != nil && l.last.Turn <= w.Turn {

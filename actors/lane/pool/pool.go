@@ -11,7 +11,7 @@
 //	any state --Lost--> gone               Closing --Lost, DialFailed--> gone
 //
 // Invariants, checked by Check: a backend has one holder; idle + leased + cleaning + dialling + closing are all the slots
-// there are and never more than the permits held; nobody waits while a backend is idle and the pool is not paused; each
+// there are and never more than the permits held; the queue is empty while a backend is idle and the pool is not paused; each
 // Waiter gets exactly one Grant or Refuse unless it was abandoned; waiters are served in the order they came.
 package pool
 
@@ -24,7 +24,7 @@ type Waiter struct {
 	Req      uint64    // the holder's request id
 	Enqueued time.Time // when the client's message came
 	Deadline time.Time // zero: none
-	// Turn is its place in the order of the lane: one who comes back stands before everybody with a higher one.
+	// Turn is its place in the order of the lane: a returning waiter stands before all with a higher one.
 	Turn uint64
 
 	prev, next *Waiter
@@ -114,7 +114,7 @@ type Machine struct {
 	counts  [Closing + 1]int
 	permits int // held from the coordinator, slots included
 
-	warm     int // backends wanted although nobody waits
+	warm     int // backends wanted even without waiters
 	paused   bool
 	draining bool
 	attempts attempts
@@ -141,7 +141,7 @@ func (m *Machine) Size() int { return len(m.slots) }
 // Waiting is the number of waiters.
 func (m *Machine) Waiting() int { return m.waiters.n }
 
-// OldestWait is when the first waiter came; zero if nobody waits.
+// OldestWait is when the first waiter came; zero for an empty queue.
 func (m *Machine) OldestWait() time.Time {
 	if m.waiters.first == nil {
 		return time.Time{}
@@ -188,7 +188,7 @@ func (m *Machine) mine(s *Slot) bool {
 	return s != nil && s.state != 0 && s.index < len(m.slots) && m.slots[s.index] == s
 }
 
-// Waiters returns who waits, in order; nil if nobody does.
+// Waiters returns the queue in order; nil if it is empty.
 func (m *Machine) Waiters() []*Waiter {
 	var all []*Waiter
 	for w := m.waiters.first; w != nil; w = w.next {
