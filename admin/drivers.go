@@ -110,11 +110,7 @@ func ignoredSet(x *execution) error {
 func selectAlias(x *execution, s statement) error {
 	args := s.args()
 	if len(args) == 3 && args[0].is("version") && args[1].kind == '(' && args[2].kind == ')' {
-		t, err := showVersion(x)
-		if err != nil {
-			return err
-		}
-		x.out = t.encode(x.out, "SELECT 1")
+		x.out = showVersion(x).encode(x.out, "SELECT 1")
 		return nil
 	}
 	if len(args) == 1 && (args[0].kind == 's' || number(args[0])) {

@@ -40,7 +40,7 @@ func queues(rows []lane.Row, err error) map[string]queue {
 }
 
 // showExplanations is SHOW EXPLANATIONS, which PgBouncer has not: each shard in sentences.
-func showExplanations(x *execution) (*table, error) {
+func showExplanations(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
 	question := askShards(x.ops, x.ops.Shards()...)
@@ -53,7 +53,7 @@ func showExplanations(x *execution) (*table, error) {
 			}
 		}
 	}
-	return t, nil
+	return t
 }
 
 // explanation puts a shard's row into words. The reasons are the election's own; it decides nothing anew.

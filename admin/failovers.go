@@ -65,7 +65,7 @@ func (l *FailoverLog) Failovers() Failovers {
 }
 
 // showFailovers is SHOW FAILOVERS.
-func showFailovers(x *execution) (*table, error) {
+func showFailovers(x *execution) *table {
 	t := &table{columns: "sqsssssss", names: []string{"time", "client", "user", "database", "kind", "result", "code", "reason", "detail"}}
 	for _, f := range x.ops.Failovers().Last {
 		result := "failed"
@@ -74,7 +74,7 @@ func showFailovers(x *execution) (*table, error) {
 		}
 		t.row(timestamp(f.At), f.Client, f.User, f.Database, f.Kind, result, orNull(f.Code), orNull(f.Reason), orNull(f.Detail))
 	}
-	return t, nil
+	return t
 }
 
 func failoverFamilies(f Failovers) []metrics.Family {

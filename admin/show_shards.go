@@ -193,7 +193,7 @@ func hint(r *shard.Row) string {
 const maxTransitions = 100
 
 // showElections is SHOW ELECTIONS, which PgBouncer has not: the last transitions of all shards, oldest first.
-func showElections(x *execution) (*table, error) {
+func showElections(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
 	type line struct {
@@ -216,5 +216,5 @@ func showElections(x *execution) (*table, error) {
 		t.row(l.At.Local().Format("2006-01-02 15:04:05.000 MST"), l.shard, l.Epoch, l.Kind, orNull(l.Host), orNull(l.Elected),
 			l.State.String(), orNull(l.Reason))
 	}
-	return t, nil
+	return t
 }

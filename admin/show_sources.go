@@ -10,7 +10,7 @@ import (
 )
 
 // showSources is SHOW SOURCES, which PgBouncer has not: the last notice of each cluster manager.
-func showSources(x *execution) (*table, error) {
+func showSources(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
 	t := &table{columns: "ssssqqsss", names: []string{"shard", "url", "state", "named", "generation", "age_ms", "notice", "reason", "last_error"}}
@@ -27,7 +27,7 @@ func showSources(x *execution) (*table, error) {
 			t.row(d.name, s.Name, s.State, orNull(s.Notice.Leader.Name), generation, age, notice, orNull(s.Ignored), orNull(s.LastErr))
 		}
 	}
-	return t, nil
+	return t
 }
 
 // sourceHint names a source that the shard does not follow; "" if there is none.

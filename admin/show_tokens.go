@@ -1,7 +1,7 @@
 package admin
 
 // showTokens is SHOW TOKENS: the commands that print passwords for servers, and what became of them.
-func showTokens(x *execution) (*table, error) {
+func showTokens(x *execution) *table {
 	t := &table{columns: "sssssis", names: []string{"user", "program", "host", "printed", "expires", "failures", "error"}}
 	for _, s := range x.ops.Logins().Tokens {
 		var failure any = null{}
@@ -11,5 +11,5 @@ func showTokens(x *execution) (*table, error) {
 		t.row(s.User, s.Program, orNull(s.Host), orNull(timestamp(s.Printed)), orNull(timestamp(s.Expires)), s.Failures, failure)
 	}
 	t.sort()
-	return t, nil
+	return t
 }
