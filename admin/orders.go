@@ -66,7 +66,7 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 	case verb == undoVerb && len(args) == 1:
 		return nil, c.undo(ctx, args[0])
 	case verb == holdVerb && len(args) == 4:
-		return c.hold(ctx, args)
+		return c.pauseWrites(ctx, args)
 	case verb == releaseVerb && len(args) == 2:
 		c.release(args[0], args[1])
 		return nil, nil
@@ -115,8 +115,8 @@ func (c *Console) undo(ctx context.Context, order string) error {
 	return x.settled(replies)
 }
 
-// hold makes writes of a shard wait here, for the milliseconds it is told, and answers how far that has come.
-func (c *Console) hold(ctx context.Context, args []string) ([][]string, error) {
+// pauseWrites makes writes of a shard wait here, for the milliseconds it is told, and answers how far that has come.
+func (c *Console) pauseWrites(ctx context.Context, args []string) ([][]string, error) {
 	h, err := c.holdShard(ctx, args)
 	if err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func askShards(ops Operations, refs ...ShardRef) shardQuestion {
 	for i, r := range q.refs {
 		pids[i] = r.PID
 	}
-	q.replies = tell(ops.System(), pids, func(r chan<- shard.Row) any { return &shard.DescribeShard{Reply: r} })
+	q.replies = sendToAll(ops.System(), pids, func(r chan<- shard.Row) any { return &shard.DescribeShard{Reply: r} })
 	return q
 }
 

@@ -27,7 +27,7 @@ func (c *Console) suspend(on bool) (replies []chan int, changed bool) {
 		return nil, false
 	}
 	c.suspended = on
-	return tell(c.ops.System(), c.ops.Sessions(), func(r chan<- int) any { return &Suspend{On: on, Reply: r} }), true
+	return sendToAll(c.ops.System(), c.ops.Sessions(), func(r chan<- int) any { return &Suspend{On: on, Reply: r} }), true
 }
 
 func (c *Console) isSuspended() bool {

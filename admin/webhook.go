@@ -39,7 +39,7 @@ type quota struct {
 	used  int
 }
 
-func (q *quota) take(most int, window time.Duration) bool { return q.hasRoom(most, window, true) }
+func (q *quota) allow(most int, window time.Duration) bool { return q.hasRoom(most, window, true) }
 
 // hasRoom reports whether one more event fits, and counts it if take is set.
 func (q *quota) hasRoom(most int, window time.Duration, take bool) bool {
@@ -86,15 +86,15 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, text string) {
 	name := r.PathValue("shard")
 	if !h.authorized(r, name) {
-		if h.logged.take(1, time.Minute) {
+		if h.logged.allow(1, time.Minute) {
 			h.log.Warn().Str("from", r.RemoteAddr).Msg("webhook: wrong secret")
 		}
-		if !h.wrong.take(wrongPerSecond, time.Second) {
+		if !h.wrong.allow(wrongPerSecond, time.Second) {
 			return http.StatusTooManyRequests, "too many requests"
 		}
 		return http.StatusUnauthorized, "the secret is wrong, or the shard has no webhook"
 	}
-	if q, _ := h.right.LoadOrStore(name, &quota{}); !q.(*quota).take(noticesPerSecond, time.Second) {
+	if q, _ := h.right.LoadOrStore(name, &quota{}); !q.(*quota).allow(noticesPerSecond, time.Second) {
 		return http.StatusTooManyRequests, "too many requests"
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), noticeLimit)

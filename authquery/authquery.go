@@ -126,7 +126,7 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	go a.watchElection(ctx, at.host, a.shard.View().Elected, stop)
-	l, fresh := a.take(at), false
+	l, fresh := a.popIdle(at), false
 	for {
 		if l == nil {
 			if l, err = a.open(ctx, at); err != nil {
@@ -174,8 +174,8 @@ func passes(err error) bool {
 	return !errors.As(err, new(*pgerr.Error)) // auth_user lacks what the server asks for
 }
 
-// take returns an idle connection to the place. Where there is none it returns nil, and closes the oldest other one to make room.
-func (a *Asker) take(at place) *link {
+// popIdle returns an idle connection to the place. Where there is none it returns nil, and closes the oldest other one to make room.
+func (a *Asker) popIdle(at place) *link {
 	var oldest *link
 	defer func() { oldest.close() }()
 	a.mu.Lock()

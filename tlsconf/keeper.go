@@ -47,7 +47,7 @@ func (k *Keeper) Apply(s Settings) error {
 	if s == k.settings && files == k.files {
 		return nil
 	}
-	return k.take(s, files)
+	return k.apply(s, files)
 }
 
 // Refresh looks whether the files have changed, and takes them if they are right. An error is told once, and not of files that somebody
@@ -63,7 +63,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 		k.refused, k.times = Files{}, 0
 		return false, nil
 	default:
-		if err = k.take(k.settings, files); err == nil {
+		if err = k.apply(k.settings, files); err == nil {
 			return true, nil
 		}
 	}
@@ -76,7 +76,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 	return false, nil
 }
 
-func (k *Keeper) take(s Settings, files Files) error {
+func (k *Keeper) apply(s Settings, files Files) error {
 	made, err := k.Make(s, files)
 	if err != nil {
 		return err

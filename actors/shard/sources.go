@@ -167,7 +167,7 @@ func (s *sources) finish(now time.Time) {
 		n.forget = false
 		a.forget(now, &Forget{})
 	}
-	if hold := n.rules.Hold(a.election); hold != n.hold {
+	if hold := n.rules.WhyPaused(a.election); hold != n.hold {
 		n.hold, a.stale = hold, true
 	}
 }

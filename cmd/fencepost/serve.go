@@ -92,7 +92,7 @@ func serve(o options) error {
 		}
 	}
 	logStart(log, cfg, inherited)
-	tell(log, daemon.SdNotifyReady)
+	notifySystemd(log, daemon.SdNotifyReady)
 	go watchdog(s, log)
 	go obey(s, signals, func() {
 		if err := file.reopen(); err != nil {
@@ -135,13 +135,13 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 			s.Order("RESUME")
 			continue
 		case syscall.SIGHUP:
-			tell(log, daemon.SdNotifyReloading+"\n"+daemon.SdNotifyMonotonicUsec())
+			notifySystemd(log, daemon.SdNotifyReloading+"\n"+daemon.SdNotifyMonotonicUsec())
 			reopen()
 			_ = s.Reload() // logged
-			tell(log, daemon.SdNotifyReady)
+			notifySystemd(log, daemon.SdNotifyReady)
 			continue
 		}
-		tell(log, daemon.SdNotifyStopping)
+		notifySystemd(log, daemon.SdNotifyStopping)
 		switch {
 		case ending || sig == syscall.SIGQUIT:
 			s.Shutdown(admin.Immediate)

@@ -15,8 +15,8 @@ import (
 	"fencepost/supervisor"
 )
 
-// tell reports the state of the process to systemd, if that started it (Type=notify).
-func tell(log zerolog.Logger, state string) {
+// notifySystemd reports the state of the process to systemd, if that started it (Type=notify).
+func notifySystemd(log zerolog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		log.Warn().Err(err).Msg("systemd was not told")
 	}
@@ -34,7 +34,7 @@ func watchdog(s *supervisor.Fencepost, log zerolog.Logger) {
 			alive = alive && time.Since(l.Stats().Heartbeat) < limit/3
 		}
 		if alive {
-			tell(log, daemon.SdNotifyWatchdog)
+			notifySystemd(log, daemon.SdNotifyWatchdog)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func succeed(f *config.Fencepost, log zerolog.Logger) (supervisor.Inherited, err
 		err = errors.New("the running process offers no sockets for this unix_socket_dir and listen_port: restart the service")
 	}
 	in.Serving = func() {
-		tell(log, fmt.Sprint("MAINPID=", os.Getpid()))
+		notifySystemd(log, fmt.Sprint("MAINPID=", os.Getpid()))
 		ready := os.NewFile(readyPipe, "ready")
 		defer ready.Close()
 		_, _ = ready.Write([]byte{1}) // the reload may have timed out

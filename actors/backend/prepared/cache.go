@@ -145,7 +145,7 @@ func (c *Cache) done() {
 		c.asked--
 		o.described.state = known
 	}
-	c.settle(&o)
+	c.releaseOp(&o)
 }
 
 // failed notes that the n oldest ops have not happened: the first because it failed, if first, the others because the
@@ -158,7 +158,7 @@ func (c *Cache) failed(n int, first bool) {
 	}
 	for range n {
 		o := c.pop()
-		c.settle(&o)
+		c.releaseOp(&o)
 	}
 }
 
@@ -201,8 +201,8 @@ func (c *Cache) pop() op {
 	return o
 }
 
-// settle releases the references of an op.
-func (c *Cache) settle(o *op) {
+// releaseOp releases the references of an op.
+func (c *Cache) releaseOp(o *op) {
 	if o.unnamed {
 		return
 	}

@@ -230,8 +230,8 @@ func (s *Sources) objection(h *host) string {
 	return ""
 }
 
-// Hold says why writes wait at their transaction boundaries, whatever failover_policy says; "" if they do not.
-func (s *Sources) Hold(m *Machine) string {
+// WhyPaused says why writes wait at their transaction boundaries, whatever failover_policy says; "" if they do not.
+func (s *Sources) WhyPaused(m *Machine) string {
 	switch {
 	case s.leaves(m), s.planned && m.elected == nil:
 		return s.ruling.says()

@@ -47,7 +47,7 @@ func (s *scene) stepWithSources(ev Event) (lines []string) {
 			lines = append(lines, e.String())
 		}
 	}
-	if why := s.consult.Sources.Hold(s.m); why != "" {
+	if why := s.consult.Sources.WhyPaused(s.m); why != "" {
 		lines = append(lines, "writes wait: "+why)
 	}
 	if h := s.m.elected; h != nil && (unfit(s.m, h) != "" || h.rec.Evidence().Timeline != s.m.bar()) {
