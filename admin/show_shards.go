@@ -57,10 +57,10 @@ func lag(h *shard.HostRow) (behind time.Duration, behindBytes uint64, ok bool) {
 
 // showReplication is SHOW REPLICATION, which PgBouncer has not: what is known of each host. read_only is whether it
 // said that it takes no writes, for whatever reason; evidence_age_ms is how long ago it was asked for what is shown.
-func showReplication(x *execution) (*table, error) {
+func showReplication(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	return replicationTable(askShards(x.ops, x.ops.Shards()...).answers(ctx)...), nil
+	return replicationTable(askShards(x.ops, x.ops.Shards()...).answers(ctx)...)
 }
 
 func replicationTable(all ...described) *table {
@@ -140,7 +140,7 @@ func note(h *shard.HostRow, now time.Time) string {
 
 // showShards is SHOW SHARDS, which PgBouncer has not. since and reason are those of the state; elected_since and
 // elected_reason those of the view. waiting are clients that wait for a server connection of the shard's pools.
-func showShards(x *execution) (*table, error) {
+func showShards(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
 	question := askShards(x.ops, x.ops.Shards()...)
@@ -148,7 +148,7 @@ func showShards(x *execution) (*table, error) {
 	if err != nil { // shards are worth showing all the same
 		x.notice("the column waiting is empty: " + err.Error())
 	}
-	return shardsTable(queues(rows, err), question.answers(ctx)...), nil
+	return shardsTable(queues(rows, err), question.answers(ctx)...)
 }
 
 func shardsTable(queued map[string]queue, all ...described) *table {

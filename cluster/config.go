@@ -116,8 +116,8 @@ func (c Config) sockets(logger *log.Logger) (memberlist.Transport, error) {
 	return nil, err
 }
 
-// Bound is c with its sockets open already, so that an address in use is known before the others hear of this member. What arrives
-// waits until the actor starts. The caller closes the Closer once the actor has ended, or if it never starts.
+// Bound is c with its sockets open already, so that an address in use is known before the others hear of this member. Packets
+// wait until the actor starts. The caller closes the Closer once the actor has ended, or if it never starts.
 func (c Config) Bound() (Config, io.Closer, error) {
 	logger := log.New(io.Discard, "", 0)
 	t, err := c.sockets(logger)

@@ -204,8 +204,8 @@ func (b *Backend) cleanTooLong() {
 	}
 }
 
-// endUnclean closes a connection that could not be brought to rest. That is no loss, which would speak against the host: what a
-// client leaves behind is enough to bring it about.
+// endUnclean closes a connection that could not be brought to rest. That is no loss, which would speak against the host: a
+// client's leftovers alone can cause it.
 func (b *Backend) endUnclean(why error) {
 	b.deps.Log.Info().Uint64("backend", b.ID).Str("host", b.target.Host).AnErr("cause", why).Msg("server connection closed: it could not be cleaned")
 	b.end(true, why)

@@ -9,8 +9,8 @@ import (
 
 // Messages to a backend, all from its lane.
 type (
-	// Clean brings a backend that its last holder left behind to rest and makes it fit for the next one: what is still
-	// being answered is read and dropped, an open COPY is failed, an open transaction rolled back, and Reset is run if
+	// Clean brings a backend that its last holder left behind to rest and makes it fit for the next one: pending
+	// answers are read and dropped, an open COPY is failed, an open transaction rolled back, and Reset is run if
 	// not empty. Answered by Cleaned, or by Lost when it takes longer than Limit.
 	Clean struct {
 		Reset string

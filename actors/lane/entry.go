@@ -16,8 +16,8 @@ import (
 	"fencepost/role"
 )
 
-// entry is a lane's record of a backend. It is the Owner of the backend and of the pool machine's slot. What has become of its
-// connection is its state:
+// entry is a lane's record of a backend. It is the Owner of the backend and of the pool machine's slot. Its state follows its
+// connection:
 //
 //	dialling --Opened--> fresh --Checkin--> used --Lost--> lost
 //	    |                  +------Lost-----> wasted
@@ -110,8 +110,8 @@ func owner(b *backend.Backend) *entry {
 	return nil
 }
 
-// entryOf is the entry of a backend; nil if its slot is gone, or of the lane that failed before this one: what is still
-// said about those changes nothing here.
+// entryOf is the entry of a backend; nil if its slot is gone, or of the lane that failed before this one: late
+// messages about those change nothing here.
 func (l *Lane) entryOf(b *backend.Backend) *entry {
 	if e := owner(b); e != nil && e.hp.lane == l {
 		return e

@@ -165,8 +165,8 @@ func (j *Judge) forget(e ForgetOrdered) {
 	j.emit(Forget{e.Generation, e.At})
 }
 
-// ownObserved records an observation of the shard's own. It drops the claims about that host which it contradicts: what others saw
-// before they told it cannot be undone by the host but by being restored or replaced, and then it is the host that is right.
+// ownObserved records an observation of the shard's own. It drops the claims about that host which it contradicts: only a
+// restore or a replacement can undo a state that others saw, and then the host is right.
 func (j *Judge) ownObserved(o role.Observation) {
 	a, ok := Address(o.Host)
 	h := j.find(a)
