@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -62,4 +63,32 @@ func TestIsolatedMember(t *testing.T) {
 	if n, _ := late(w, old, at); n > 0 {
 		t.Errorf("the old primary got %d writes after the promotion", n)
 	}
+}
+
+// A promoted server is rebuilt as a standby and promoted again, to the same timeline. A member that refuted the first claim
+// believes the second, although it cannot reach the server.
+func TestPromotedAgain(t *testing.T) {
+	t.Parallel()
+	l := startFleet(t, fleet.Config{Lines: loginWait})
+	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
+	elects := func(want bool) {
+		t.Helper()
+		await(t, fmt.Sprintf("a primary: %v", want), func() bool {
+			row, err := m.Shard(t.Context())
+			must(t, err)
+			return (row["elected"] != "NULL") == want
+		})
+	}
+	promoteUnseen := func() {
+		t.Helper()
+		must(t, l.Net.Cut(m.Name, l.ServerName(next)))
+		promoted(t, next.Node)
+		elects(false)
+	}
+	promoteUnseen()
+	must(t, next.Kill())
+	must(t, next.Rebuild(t.Context(), old.Node))
+	must(t, l.Net.Heal(m.Name, l.ServerName(next)))
+	elects(true)
+	promoteUnseen()
 }
