@@ -16,6 +16,11 @@ func entersyscallblock()
 //go:linkname exitsyscall runtime.exitsyscall
 func exitsyscall()
 
+// goyield is runtime.Gosched without waking another thread. The runtime keeps it for outside callers too.
+//
+//go:linkname goyield runtime.goyield
+func goyield()
+
 // waitBlocked is epoll_pwait for as long as it takes.
 //
 // It is not unix.Syscall6, which keeps the processor and trusts the runtime to take it away. In Go 1.26 and 1.27 a

@@ -53,6 +53,7 @@ type conn struct {
 type rare struct {
 	limit  *Timer // of CloseFlushed
 	err    error
+	unread []byte         // read ahead by an earlier batch
 	remote netip.AddrPort // unless it is IPv4
 }
 
@@ -124,6 +125,11 @@ func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error) {
 	k.taken = true
 	l.conns = append(l.conns, c)
 	l.count.Conns++
+	if k.unread != nil {
+		c.more().unread = k.unread
+		c.state |= readable
+		l.wantTurn(c)
+	}
 	if c.tls != nil {
 		l.count.Sealed++
 		c.tls.moved(c)
@@ -233,7 +239,7 @@ func (c *conn) Quiet() bool {
 	if c.stream != nil {
 		return c.stream.quiet()
 	}
-	return fdQuiet(c.fd)
+	return c.loop.batch.ahead(c) == nil && c.unread() == nil && fdQuiet(c.fd)
 }
 
 // Close ends the connection.
@@ -244,6 +250,7 @@ func (c *conn) Close() {
 	if c.tls != nil {
 		c.tls.close()
 	}
+	c.loop.batch.flush()
 	c.leave()
 	if c.stream != nil {
 		c.stream.close()
@@ -288,6 +295,7 @@ func (c *conn) CloseFlushed(limit time.Duration) {
 	if c.tls != nil {
 		c.tls.goodbye()
 	}
+	c.loop.batch.flush()
 	if c.out == nil || c.has(failed) || limit <= 0 {
 		c.closeQuietly()
 		return
@@ -335,6 +343,7 @@ func (c *conn) Detach() (Socket, error) { return c.Pass(nil) }
 
 // Pass is Detach for a known loop.
 func (c *conn) Pass(to Loop) (Socket, error) {
+	c.loop.batch.flush()
 	switch {
 	case c.has(closed | flushing | passed):
 		return nil, errDetached
@@ -352,6 +361,10 @@ func (c *conn) Pass(to Loop) (Socket, error) {
 		s.passed, c.state = c, c.state&^paused|passed
 		return s, nil
 	}
+	if e := c.loop.batch.ahead(c); e != nil {
+		e.keep()
+	}
+	s.unread = c.unread()
 	c.loop.poll.remove(c)
 	c.leave()
 	return s, nil

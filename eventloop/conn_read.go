@@ -140,7 +140,10 @@ func (l *loop) read(c *conn, left *int) bool {
 	var n int
 	var err error
 	var short bool // nothing more is in the socket
-	if c.tls == nil {
+	b := l.buf
+	if e := l.batch.ahead(c); e != nil && c.tls == nil {
+		b, n, short, e.ahead = e.ahead, len(e.ahead), e.empty, nil
+	} else if c.tls == nil {
 		n, err = c.rawRecv(l.buf)
 		short = n < len(l.buf)
 	} else if n, short, err = c.tls.recv(l.buf); err == errMore {
@@ -148,13 +151,11 @@ func (l *loop) read(c *conn, left *int) bool {
 		return true
 	}
 	if err != nil || n == 0 {
-		switch {
-		case err == errAgain && (!c.has(failed) || c.stream != nil): // a stream's reader announces its end
+		if err == errAgain && (!c.has(failed) || c.stream != nil) { // a stream's reader announces its end
 			c.state &^= readable | hungUp
 			return false
-		case err != nil && err != errAgain && c.err() == nil:
-			c.more().err = err
 		}
+		c.keepError(err)
 		c.state |= ended
 		return true
 	}
@@ -163,7 +164,7 @@ func (l *loop) read(c *conn, left *int) bool {
 	if short && !c.has(hungUp) {
 		c.state &^= readable
 	}
-	b := l.buf[:n]
+	b = b[:n]
 	var own []byte
 	if c.stash != nil {
 		own = l.pool.append(c.stash, b)
@@ -225,11 +226,48 @@ func (l *loop) unmask(mb *Mailbox) {
 	}
 }
 
-// rawRecv reads from the socket; 0 and nil is the end.
+// rawRecv reads from the socket, beginning with bytes that a batch has read ahead; 0 and nil is the end.
 func (c *conn) rawRecv(b []byte) (int, error) {
-	c.loop.count.Reads++
 	if c.stream != nil {
+		c.loop.count.Reads++
 		return c.stream.recv(b)
 	}
-	return fdRecv(c.fd, b)
+	n := 0
+	if e := c.loop.batch.ahead(c); e != nil {
+		n = copy(b, e.ahead)
+		if e.ahead = e.ahead[n:]; e.empty {
+			return n, nil
+		}
+	} else if kept := c.unread(); kept != nil {
+		n = copy(b, kept)
+		if c.rare.unread = kept[n:]; n == len(kept) {
+			c.rare.unread = nil
+		}
+	}
+	if n > 0 && n == len(b) {
+		return n, nil
+	}
+	// Callers take a short read for an empty socket, and later bytes may have had their event already.
+	c.loop.count.Reads++
+	more, err := fdRecv(c.fd, b[n:])
+	if n == 0 {
+		return more, err
+	}
+	c.keepError(err)
+	return n + more, nil
+}
+
+// unread are bytes that an earlier batch has read ahead.
+func (c *conn) unread() []byte {
+	if c.rare == nil {
+		return nil
+	}
+	return c.rare.unread
+}
+
+// keepError records the first error of a read, which the kernel reports only once.
+func (c *conn) keepError(err error) {
+	if err != nil && err != errAgain && c.err() == nil {
+		c.more().err = err
+	}
 }

@@ -20,24 +20,38 @@ func (c *conn) Write(b []byte) bool {
 }
 
 func (c *conn) rawWrite(b []byte) bool {
-	l := c.loop
-	n := 0
-	if c.out == nil && len(b) == 0 {
+	switch {
+	case len(b) == 0:
+		return c.out == nil
+	case c.loop.batch.deferWrite(c, b):
+		return true
+	case c.out != nil || c.has(held|failed):
+		return c.enqueue(b)
+	}
+	n, err := c.rawSend(b)
+	return c.wrote(b, n, err)
+}
+
+// wrote records the result of sending b and queues the rest. It reports false if bytes stay queued.
+func (c *conn) wrote(b []byte, n int, err error) bool {
+	if err != nil {
+		c.fail(err)
 		return true
 	}
-	if c.out == nil && !c.has(held) {
-		var err error
-		if n, err = c.rawSend(b); err != nil {
-			c.fail(err)
-			return true
-		}
-		l.count.BytesWritten += uint64(n)
-		if n == len(b) {
-			return true
-		}
-		l.count.ShortWrites++
+	c.loop.count.BytesWritten += uint64(n)
+	if n == len(b) {
+		return true
 	}
-	rest := b[n:]
+	c.loop.count.ShortWrites++
+	return c.enqueue(b[n:])
+}
+
+// enqueue adds rest to the write queue and reports false, unless the connection has failed.
+func (c *conn) enqueue(rest []byte) bool {
+	if c.has(failed) {
+		return true
+	}
+	l := c.loop
 	c.state &^= drained // it would be said of a queue that is not empty
 	if c.out == nil {
 		c.out, c.sent = l.pool.get(len(rest)), 0

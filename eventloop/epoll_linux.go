@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -23,6 +22,10 @@ const (
 	// waitBlocked.
 	rawWait = 8 * time.Millisecond
 
+	// yieldEvery is how often a busy loop passes through the Go scheduler. After 10 ms without that, sysmon preempts it, which
+	// costs a signal and wakes other threads.
+	yieldEvery = 2 * time.Millisecond
+
 	// Sockets are watched edge-triggered, so a pause changes nothing in the kernel. EPOLLOUT is added when bytes are first queued.
 	watched = unix.EPOLLIN | unix.EPOLLRDHUP | 1<<31 // EPOLLET, which unix has as a negative number
 
@@ -36,6 +39,8 @@ type epoll struct {
 	table []*conn // by descriptor
 	batch [batchSize]unix.EpollEvent
 	n, at int // batch[at:n] is still to be worked off
+
+	yielded time.Duration // by the loop's clock
 
 	// wakeMu guards wfd against a wake that comes when the loop has ended and the number may belong to somebody else.
 	wakeMu sync.Mutex
@@ -66,8 +71,6 @@ func (p *epoll) ctl(op, fd int, ev, gen uint32) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.fd, op, fd, &e))
 }
 
-func (p *epoll) start() { runtime.LockOSThread() }
-
 func (p *epoll) pending() bool { return false }
 
 func (p *epoll) wake() {
@@ -81,6 +84,10 @@ func (p *epoll) wake() {
 
 func (p *epoll) wait(timeout time.Duration) {
 	p.n, p.at = 0, 0
+	if now := time.Duration(p.l.clock.Load()); now-p.yielded >= yieldEvery {
+		p.yielded = now
+		goyield()
+	}
 	first := timeout
 	if timeout < 0 || timeout > rawWait {
 		first = rawWait

@@ -1,17 +1,18 @@
 // Package eventloop runs actors and their sockets on event loops.
 //
 // A Loop is an actor.Dispatcher: mailbox runs, socket callbacks and timers of everything that lives on one loop happen on
-// one thread, one at a time and never nested. That is what lets a session hand bytes from its own socket to a server's
+// one goroutine, one at a time and never nested. That is what lets a session hand bytes from its own socket to a server's
 // socket without a message, a lock or a goroutine switch, and still be an actor.
 //
-// There are two implementations behind the same interfaces, chosen at run time by Options.Kind: Epoll (Linux; a thread
-// locked to its own epoll instance) and Portable (goroutines; any net.Conn, also in-memory ones inside a
+// There are two implementations behind the same interfaces, chosen at run time by Options.Kind: Epoll (Linux; a goroutine
+// with its own epoll instance) and Portable (goroutines; any net.Conn, also in-memory ones inside a
 // testing/synctest bubble, optionally in a seeded order of steps).
 //
 // Order of one turn: a socket event is handed to its handler, then the run queue (posted functions, mailbox runs) is
 // drained, then the next event. Bytes a handler keeps with Conn.Stash stay in the loop's shared read buffer until the
 // run queue has been drained, so that a checkout answered within the turn forwards them without a copy; whatever is
-// still stashed then is copied once.
+// still stashed then is copied once. When several sockets are ready together, an Epoll loop reads them all first and sends short
+// writes last (batch.go).
 package eventloop
 
 import (
@@ -79,7 +80,8 @@ type Handler interface {
 	// OnData delivers bytes: those kept by an earlier Stash first, then what arrived now. b is valid until OnData
 	// returns; what must outlive the call is given to Conn.Stash.
 	OnData(c Conn, b []byte)
-	// OnDrained says that the queue that had made Write report false is empty again.
+	// OnDrained says that the queue is empty again. It may also follow a Write that reported true, if the socket
+	// turned out to be full at the end of the batch.
 	OnDrained(c Conn)
 	// OnClosed says that the peer closed (io.EOF) or the socket failed. Called at most once, never after Close, also
 	// while the connection is paused. Bytes that arrived before the end are delivered first unless the connection is
@@ -102,7 +104,7 @@ type Conn interface {
 	// Hold keeps what is written from now on, and what is queued, from being sent; Hold(false) sends it. Write reports false
 	// meanwhile.
 	Hold(on bool)
-	// Queued is the number of bytes accepted by Write that the kernel has not taken.
+	// Queued is the number of bytes accepted by Write that wait for room in the socket, or for Hold(false).
 	Queued() int
 	// Stash keeps b, which must be the tail of the slice handed to the running OnData. The next OnData starts with it.
 	// Until the end of the turn, and at any time with a tail of Stashed, it shortens what is stashed. An empty b is Unstash.

@@ -24,8 +24,6 @@ type task struct {
 
 // poller is what differs between the implementations: where events come from.
 type poller interface {
-	// start is called first, on the loop's goroutine.
-	start()
 	// wait waits for events, for ever if timeout < 0.
 	wait(timeout time.Duration)
 	// next takes the next event of the last wait; c is nil when there are no more.
@@ -99,6 +97,7 @@ type loop struct {
 	cur       []byte // what its running or last OnData was given
 	own       []byte // the buffer of the connection's own that cur lies in; nil if cur lies in buf
 	buf       []byte
+	batch     batch
 	waste     []byte   // for input nobody wants; made when first needed
 	sealing   *sealing // what TLS connections share; made with the first
 	pool      bufferPool

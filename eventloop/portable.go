@@ -20,8 +20,6 @@ func newPortable(l *loop) *portable {
 	return &portable{l: l, woken: make(chan struct{}, 1)}
 }
 
-func (p *portable) start() {}
-
 func (p *portable) wake() {
 	select {
 	case p.woken <- struct{}{}:

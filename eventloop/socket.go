@@ -10,6 +10,7 @@ type socket struct {
 	stream *stream // of a Portable loop; nil: fd
 	tls    *sealed // nil: plain
 	passed *conn   // see Conn.Pass; nil: no loop knows it
+	unread []byte  // read ahead by its last loop
 	fd     int32
 	taken  bool // adopted or closed
 	unix   bool

@@ -8,7 +8,6 @@ import (
 // run is the loop's goroutine, owned by the group and ended by Group.Stop.
 func (l *loop) run() {
 	defer close(l.ended)
-	l.poll.start()
 	for !l.turn() {
 	}
 	for !l.finish() {
@@ -23,13 +22,7 @@ func (l *loop) turn() (over bool) {
 	if l.isStopping() {
 		return true
 	}
-	for {
-		c, ev := l.poll.next()
-		if c == nil {
-			break
-		}
-		l.event(c, ev)
-	}
+	l.batch.run(l)
 	l.fireTimers()
 	l.runReady()
 	l.drain()

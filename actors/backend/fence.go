@@ -41,6 +41,7 @@ func (b *Backend) startFence(m *Fence) {
 	if m.Check {
 		sql = m.Query
 	}
+	b.Writes = false // of the last lease: a standstill must not hold back the question that may end it
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 
