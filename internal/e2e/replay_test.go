@@ -341,8 +341,9 @@ func TestReplayLimits(t *testing.T) {
 	await(t, "the pause", func() bool {
 		return slices.ContainsFunc(l.rows("SHOW DATABASES"), func(r product.Row) bool { return r["paused"] == "1" })
 	})
-	l.terminate()
+	l.value("SELECT pg_terminate_backend(pid)::text FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'")
 	must(t, c.expect("E[08007] Z[I]"))
+	l.terminate() // only now: without the lock the read might be answered
 	same(t, "reason", l.lastFailover(), "no_server")
 
 	// A write that follows a refused BEGIN in a packet of its own would commit alone.
