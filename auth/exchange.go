@@ -74,8 +74,14 @@ func (p Profile) NewExchange(m Method, user string, s *Secret) *Exchange {
 	if m == Trust && s.Usable(m) {
 		return e
 	}
-	// Made for known users too, so that it costs them the same.
-	mock := p.Mock(user)
+	if s.Usable(m) || s.isKnown() && s.cause != nil {
+		p = s.profile(m)
+	}
+	// Made for known users too: the work depends only on the look, which the client sees anyway.
+	mock := saltlessMock
+	if m == SCRAM || p.kind == kindSCRAM {
+		mock = p.Mock(user)
+	}
 	if s.isKnown() && s.cause != nil { // Looks has chosen one
 		e.cause = s.cause
 	} else if !s.Usable(m) {

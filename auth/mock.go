@@ -2,11 +2,13 @@ package auth
 
 import (
 	"cmp"
+	"crypto/hmac"
 	"crypto/md5"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"hash"
 	"iter"
 	"maps"
 	"slices"
@@ -23,6 +25,21 @@ var (
 	noKey      = randomBytes(sha256.Size)
 	noMD5      = [2 * md5.Size]byte(hex.AppendEncode(nil, randomBytes(md5.Size)))
 )
+
+// saltlessMock stands for every unknown user in an exchange that shows no salt.
+var saltlessMock = Mock("")
+
+// processMACs keeps HMACs that have processKey. Making one costs more than using it.
+var processMACs = sync.Pool{New: func() any { return hmac.New(sha256.New, processKey) }}
+
+func processMAC(data string) []byte {
+	h := processMACs.Get().(hash.Hash)
+	defer processMACs.Put(h)
+	h.Reset()
+	b := append(make([]byte, 0, max(len(data), sha256.Size)), data...)
+	h.Write(b)
+	return h.Sum(b[:0])
+}
 
 func randomBytes(n int) []byte {
 	b := make([]byte, n)
@@ -117,7 +134,7 @@ func (l *Looks) OrMock(m Method, user string, found *Secret, iterations int) *Se
 
 // placeOf is a number in [0, 1) that clients cannot predict and that stays the same for a user.
 func placeOf(user string) float64 {
-	return float64(binary.BigEndian.Uint32(hmacSHA256(processKey, "look\x00"+user))) / (1 << 32) // the NUL: no user's salt shows it
+	return float64(binary.BigEndian.Uint32(processMAC("look\x00"+user))) / (1 << 32) // the NUL: no user's salt shows it
 }
 
 // compare makes ties independent of the map's order.
@@ -162,9 +179,9 @@ func (p Profile) Mock(user string) *Secret {
 }
 
 func mockFactors(user string, iterations, saltLen int) scram.KeyFactors {
-	salt := hmacSHA256(processKey, user)
+	salt := processMAC(user)
 	for len(salt) < saltLen {
-		salt = append(salt, hmacSHA256(processKey, string(salt))...)
+		salt = append(salt, processMAC(string(salt))...)
 	}
 	return scram.KeyFactors{Salt: string(salt[:saltLen]), Iters: iterations}
 }

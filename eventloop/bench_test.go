@@ -217,10 +217,10 @@ func BenchmarkTimer(b *testing.B) {
 
 // An idle session's share of this package; there are tens of thousands of sessions.
 func TestSizes(t *testing.T) {
-	if n := unsafe.Sizeof(conn{}); n > 192 {
+	if n := unsafe.Sizeof(conn{}); n > 112 {
 		t.Errorf("a connection takes %d bytes", n)
 	}
-	if n := unsafe.Sizeof(Mailbox{}); n > 128 {
+	if n := unsafe.Sizeof(Mailbox{}); n > 80 {
 		t.Errorf("a mailbox takes %d bytes", n)
 	}
 	if n := unsafe.Sizeof(Timer{}); n > 32 {

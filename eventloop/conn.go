@@ -41,10 +41,9 @@ type conn struct {
 	gen    uint32 // tells apart connections that had the same fd; also the stable name in a seeded run
 	pos    int32  // in loop.conns
 	state  flags
-	port   uint16 // the peer's, with ip; 0: see rare
-	stash  []byte // bytes kept by the handler; in loop.cur during its turn, else in a buffer of its own, from its start
-	out    []byte // bytes to write, out[sent:]; nil when there are none
-	sent   int32
+	port   uint16    // the peer's, with ip; 0: see rare
+	stash  []byte    // bytes kept by the handler; in loop.cur during its turn, else in a buffer of its own, from its start
+	out    *outgoing // nil when there is nothing to write
 	ip     [4]byte
 	rare   *rare // nil until needed
 }

@@ -54,7 +54,7 @@ func (c *conn) enqueue(rest []byte) bool {
 	l := c.loop
 	c.state &^= drained // it would be said of a queue that is not empty
 	if c.out == nil {
-		c.out, c.sent = l.pool.get(len(rest)), 0
+		c.out = l.pool.getOutgoing(len(rest))
 		if !c.has(watchesOut) {
 			c.state |= watchesOut
 			if err := l.poll.rewatch(c); err != nil {
@@ -62,10 +62,10 @@ func (c *conn) enqueue(rest []byte) bool {
 				return true
 			}
 		}
-	} else if int(c.sent) > 0 && len(c.out)+len(rest) > cap(c.out) {
-		c.out, c.sent = c.out[:copy(c.out, c.out[c.sent:])], 0
+	} else if o := c.out; o.sent > 0 && len(o.buf)+len(rest) > cap(o.buf) {
+		o.buf, o.sent = o.buf[:copy(o.buf, o.buf[o.sent:])], 0
 	}
-	c.out = l.pool.append(c.out, rest)
+	c.out.buf = l.pool.append(c.out.buf, rest)
 	l.count.QueuedBytes += int64(len(rest))
 	return false
 }
@@ -93,20 +93,25 @@ func (c *conn) sendable() bool {
 }
 
 // Queued is what flush has still to send.
-func (c *conn) Queued() int { return len(c.out) - int(c.sent) }
+func (c *conn) Queued() int {
+	if c.out == nil {
+		return 0
+	}
+	return len(c.out.buf) - c.out.sent
+}
 
 // flush sends what is queued. OnDrained, or the close that waited for it, is left to pump.
 func (c *conn) flush() {
 	l := c.loop
-	n, err := c.rawSend(c.out[c.sent:])
+	n, err := c.rawSend(c.out.buf[c.out.sent:])
 	if err != nil {
 		c.fail(err)
 		return
 	}
-	c.sent += int32(n)
+	c.out.sent += n
 	l.count.BytesWritten += uint64(n)
 	l.count.QueuedBytes -= int64(n)
-	if int(c.sent) == len(c.out) {
+	if c.Queued() == 0 {
 		l.dropOut(c)
 		c.state |= drained
 		if c.has(local) { // it would report each read of its peer
@@ -120,8 +125,8 @@ func (c *conn) flush() {
 func (l *loop) dropOut(c *conn) {
 	if c.out != nil {
 		l.count.QueuedBytes -= int64(c.Queued())
-		l.pool.put(c.out)
-		c.out, c.sent = nil, 0
+		l.pool.putOutgoing(c.out)
+		c.out = nil
 	}
 }
 

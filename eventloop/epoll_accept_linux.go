@@ -24,6 +24,8 @@ type fdAcceptor struct {
 	path   string // of a unix socket, to be removed at the end if it is still the file of inode
 	inode  os.FileInfo
 	from   unix.RawSockaddrAny
+
+	lastWait uint64 // the number of the last wait that announced the listener
 }
 
 func (p *epoll) listen(nl net.Listener, accept func(Socket), failed func(error)) (Acceptor, error) {
@@ -56,9 +58,19 @@ func (p *epoll) listen(nl net.Listener, accept func(Socket), failed func(error))
 	return a, nil
 }
 
-// ready accepts what waits, within bounds.
+// ready accepts one connection, or a batch if the last wait announced the listener too. An accept that finds nothing is dear: the kernel
+// makes a socket first and frees it again.
 func (a *fdAcceptor) ready() {
-	for range acceptBatch {
+	n, wait := 1, a.p.l.count.Waits
+	if wait == a.lastWait+1 {
+		n = acceptBatch
+	}
+	a.lastWait = wait
+	a.take(n)
+}
+
+func (a *fdAcceptor) take(n int) {
+	for range n {
 		if a.fd < 0 || a.rest.Armed() {
 			return
 		}
@@ -94,7 +106,7 @@ func (a *fdAcceptor) resume() {
 }
 
 // Flush accepts a batch of what waits, ahead of the next turn.
-func (a *fdAcceptor) Flush() { a.ready() }
+func (a *fdAcceptor) Flush() { a.take(acceptBatch) }
 
 // Close stops accepting.
 func (a *fdAcceptor) Close() {

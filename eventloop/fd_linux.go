@@ -1,7 +1,6 @@
 package eventloop
 
 import (
-	"errors"
 	"net/netip"
 	"os"
 	"strconv"
@@ -64,8 +63,8 @@ func fdFailure(fd int32) error {
 
 func closeFD(fd int32) error {
 	// The descriptor is gone also when close was interrupted.
-	if err := unix.Close(int(fd)); err != nil && !errors.Is(err, unix.EINTR) {
-		return os.NewSyscallError("close", err)
+	if _, _, e := syscall.RawSyscall6(unix.SYS_CLOSE, uintptr(fd), 0, 0, 0, 0, 0); e != 0 && e != unix.EINTR {
+		return os.NewSyscallError("close", e)
 	}
 	return nil
 }

@@ -2,7 +2,8 @@ package eventloop
 
 // bufferPool keeps buffers of three sizes for bytes that outlive their turn. It belongs to one loop.
 type bufferPool struct {
-	free [len(poolSizes)][][]byte
+	free     [len(poolSizes)][][]byte
+	outgoing []*outgoing
 }
 
 var (
@@ -47,4 +48,28 @@ func (p *bufferPool) append(b, more []byte) []byte {
 		b = grown
 	}
 	return append(b, more...)
+}
+
+// outgoing is a connection's write queue: buf[sent:] is still to be sent.
+type outgoing struct {
+	buf  []byte
+	sent int
+}
+
+// getOutgoing returns an empty queue with room for n bytes.
+func (p *bufferPool) getOutgoing(n int) *outgoing {
+	k := len(p.outgoing)
+	if k == 0 {
+		return &outgoing{buf: p.get(n)}
+	}
+	o := p.outgoing[k-1]
+	p.outgoing, o.buf = p.outgoing[:k-1], p.get(n)
+	return o
+}
+
+func (p *bufferPool) putOutgoing(o *outgoing) {
+	p.put(o.buf)
+	if *o = (outgoing{}); len(p.outgoing) < poolKeeps[0] {
+		p.outgoing = append(p.outgoing, o)
+	}
 }

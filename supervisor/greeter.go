@@ -17,7 +17,8 @@ type greeter struct {
 	l         *listener
 	conn      eventloop.Conn
 	timer     eventloop.Timer
-	guest     *frontend.Guest
+	guest     frontend.Guest
+	turnOut   func() // close
 	since     time.Time
 	limit     time.Duration
 	askedTLS  bool
@@ -50,7 +51,12 @@ func (l *listener) spare() int {
 
 // greet takes a new connection.
 func (l *listener) greet(s eventloop.Socket) {
-	g := &greeter{l: l, since: l.loop.Now(), limit: l.s.config.Load().Fencepost.ClientLoginTimeout}
+	g := l.unused
+	if l.unused = nil; g == nil {
+		g = &greeter{l: l}
+		g.timer.Fire, g.turnOut = g.late, g.close
+	}
+	g.since, g.limit = l.loop.Now(), l.s.config.Load().Fencepost.ClientLoginTimeout
 	silent := len(l.greeting) - l.cancelling
 	c, err := l.loop.Adopt(s, g, nil)
 	if err != nil {
@@ -62,8 +68,7 @@ func (l *listener) greet(s eventloop.Socket) {
 		return
 	}
 	l.greeting[g] = struct{}{}
-	g.guest = l.silent.Enter(c.RemoteAddr().Addr(), maxSilent+l.s.config.Load().Fencepost.MaxClientConn, g.close)
-	g.timer.Fire = g.late
+	l.silent.Enter(&g.guest, c.RemoteAddr().Addr(), maxSilent+l.s.config.Load().Fencepost.MaxClientConn, g.turnOut)
 	if g.limit > 0 {
 		l.loop.SetTimer(&g.timer, g.limit)
 	}
@@ -217,11 +222,14 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 	}
 	g.l.s.tree.loads[at].admitted++
 	g.l.s.system.Root.Send(g.l.s.tree.sessions[at], &frontend.Admit{Socket: socket, Startup: s, Early: early, Since: g.since, Timeout: timeout})
+	// A connection that was passed on calls its old handler no more, so the next one can have this greeter.
+	*g = greeter{l: g.l, timer: eventloop.Timer{Fire: g.timer.Fire}, turnOut: g.turnOut}
+	g.l.unused = g
 }
 
 // unsafe says what client_tls_sslmode asks for and the client has not done.
 func (g *greeter) unsafe(user string) *pgerr.Error {
-	mode := g.l.s.config.Load().Fencepost.ClientTLS().Mode
+	mode := tlsconf.Mode(g.l.s.config.Load().Fencepost.ClientTLSMode)
 	switch {
 	case g.conn.IsUnix():
 	case mode.Requires() && g.conn.TLS() == nil:

@@ -29,6 +29,7 @@ type listener struct {
 	greeting   map[*greeter]struct{}
 	cancelling int            // of them: cancel requests being dealt with
 	silent     frontend.Lobby // of them: the others
+	unused     *greeter       // for the next connection; nil: none
 
 	lastShake    time.Time // when a failed TLS handshake was logged
 	shakesFailed int       // since then

@@ -16,14 +16,21 @@ import (
 )
 
 // The actor runtime keeps its names in 1024 maps, each of SHARD_COUNT maps of its own. With the default of 32 that is 32 768
-// maps which each take memory for good when a name first falls into them: 9 MiB over the first 100 000 sessions.
+// maps to make at the start, before newSystem replaces them.
 func init() { cmap.SHARD_COUNT = 1 }
 
 // newSystem makes the actor system. Its own logging would print whole messages, passwords among them: only its texts and
 // the names of actors are let through.
 func newSystem(log zerolog.Logger) *actor.ActorSystem {
-	return actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(runtimeLog{log}) }),
+	system := actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(runtimeLog{log}) }),
 		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0))
+	// One map stays in the processor's cache. Only the start and the end of an actor need it: a PID remembers its process.
+	names, all := system.ProcessRegistry.LocalPIDs, cmap.New()
+	for _, m := range names.LocalPIDs {
+		m.IterCb(all.Set)
+	}
+	names.LocalPIDs = []cmap.ConcurrentMap{all}
+	return system
 }
 
 // runtimeLog passes the actor runtime's log on without the values in it.

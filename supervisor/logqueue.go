@@ -1,10 +1,13 @@
 package supervisor
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"sync"
 	"time"
+
+	"fencepost/actors/frontend"
 )
 
 // LogQueue is a writer for log lines that a stalled pipe or disk cannot hold up, so event loops may use it. Lines are
@@ -14,6 +17,7 @@ type LogQueue struct {
 	out    io.Writer
 	gather time.Duration
 	wake   chan struct{}
+	hurry  chan struct{} // ends the wait for logRoutine
 	done   chan struct{}
 
 	mu      sync.Mutex // guards the fields below; nothing is written while it is held
@@ -22,6 +26,7 @@ type LogQueue struct {
 	dropped int
 	closed  bool
 	awake   bool // the goroutine will look at lines without being woken
+	urgent  bool // lines may not wait for logRoutine
 
 	// Of a prompt queue.
 	written chan struct{} // closed when lines have been written; nil: no writer waits for them
@@ -31,7 +36,10 @@ type LogQueue struct {
 
 const (
 	logGather = 20 * time.Millisecond
-	logMax    = 4 << 20 // bytes waiting
+	// Lines on clients that come and go wait this long, unless another line follows or they fill logBatch. Each write wakes a thread.
+	logRoutine = 250 * time.Millisecond
+	logBatch   = 32 << 10
+	logMax     = 4 << 20 // bytes waiting
 
 	logWait      = 50 * time.Millisecond // the longest wait for one line, and the credit of an idle queue
 	logWaitShare = 100                   // writers wait for one part in so many of the time
@@ -45,7 +53,7 @@ func NewLogQueue(out io.Writer) *LogQueue { return newLogQueue(out, logGather) }
 func NewPromptLogQueue(out io.Writer) *LogQueue { return newLogQueue(out, 0) }
 
 func newLogQueue(out io.Writer, gather time.Duration) *LogQueue {
-	q := &LogQueue{out: out, gather: gather, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	q := &LogQueue{out: out, gather: gather, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{})}
 	go q.run()
 	return q
 }
@@ -59,6 +67,9 @@ func (q *LogQueue) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	q.lines = append(q.lines, line...)
+	if !q.urgent && (len(q.lines) >= logBatch || !routine(line)) {
+		q.urge()
+	}
 	if !q.awake {
 		q.awake = true
 		q.wake <- struct{}{} // has room: the last one was taken before awake was cleared
@@ -90,6 +101,34 @@ func (q *LogQueue) await() {
 	q.earned = began.Add(max(q.earned.Sub(began), 0) + min(time.Since(began), logWait)*logWaitShare)
 }
 
+func routine(line []byte) bool {
+	return bytes.HasSuffix(line, []byte(frontend.LoggedIn+"\"}\n")) || bytes.HasSuffix(line, []byte(frontend.Gone+"\"}\n"))
+}
+
+// urge is called with mu held.
+func (q *LogQueue) urge() {
+	q.urgent = true
+	select {
+	case q.hurry <- struct{}{}:
+	default:
+	}
+}
+
+// linger waits for more lines.
+func (q *LogQueue) linger() {
+	q.mu.Lock()
+	closed := q.closed
+	q.mu.Unlock()
+	if closed || q.gather == 0 {
+		return
+	}
+	select {
+	case <-q.hurry:
+		time.Sleep(q.gather)
+	case <-time.After(logRoutine):
+	}
+}
+
 func (q *LogQueue) run() {
 	defer close(q.done)
 	for range q.wake {
@@ -101,17 +140,14 @@ func (q *LogQueue) run() {
 // flush waits a moment for more lines and writes them all.
 func (q *LogQueue) flush() {
 	for {
-		q.mu.Lock()
-		closed := q.closed
-		q.mu.Unlock()
-		if !closed {
-			time.Sleep(q.gather)
-		}
+		q.linger()
 		q.mu.Lock()
 		lines, dropped, written := q.lines, q.dropped, q.written
-		q.lines, q.dropped, q.written = q.spare[:0], 0, nil
+		q.lines, q.dropped, q.written, q.urgent = q.spare[:0], 0, nil, false
 		if len(lines) == 0 {
-			q.spare = lines
+			if q.spare = lines; cap(q.lines)+cap(q.spare) > logBatch { // a crowd is over
+				q.lines, q.spare = nil, nil
+			}
 			q.awake = false
 			q.mu.Unlock()
 			return
@@ -138,6 +174,7 @@ func (q *LogQueue) Close() error {
 	q.mu.Lock()
 	was := q.closed
 	q.closed = true
+	q.urge()
 	q.mu.Unlock()
 	if !was {
 		close(q.wake)

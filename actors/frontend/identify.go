@@ -111,7 +111,7 @@ func (st *startup) identified(f *Frontend, m *identified) {
 
 // prove asks the client for its proof.
 func (st *startup) prove(f *Frontend, method auth.Method, secret *auth.Secret) {
-	var out []byte
+	out := f.sessions.welcome[:0]
 	if s := &st.admit.Startup; s.NeedsNegotiation() {
 		out = wire.AppendNegotiateProtocolVersion(out, s.NegotiatedVersion(), s.UnknownOptions())
 	}

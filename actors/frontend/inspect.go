@@ -18,7 +18,7 @@ import (
 // server say what they have left (phase inspecting). Settings are given to the client's next backend (applyParams); for other
 // things the client keeps the backend that has them.
 type own struct {
-	state.Kept
+	Settings state.Settings
 	changes  *state.Changes // what was sent since the server was asked, nil while it was harmless
 	question *state.Question
 	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; back is what leads there, from the
@@ -26,6 +26,7 @@ type own struct {
 	home state.Settings
 	back *state.Return
 
+	Pins state.Pins // apart from Settings, with the other small fields
 	// sequences: the client calls currval or lastval. Its transactions begin without a number, which would be another client's.
 	sequences bool
 	repeats   uint8 // how often in a row a request of our own was cancelled
@@ -33,6 +34,8 @@ type own struct {
 	defined   bool  // the open transaction has created, altered or dropped something
 	failed    bool  // the question was not answered: it is asked again after the next transaction
 }
+
+func (o *own) kept() state.Kept { return state.Kept{Settings: o.Settings, Pins: o.Pins} }
 
 // stays reports whether the client keeps its backend between transactions.
 func (o *own) stays() bool { return o.session || o.Pins != 0 }
@@ -98,7 +101,7 @@ func (o *own) ask(b *backend.Backend, names backend.Names) bool {
 	if o.changes == nil || o.failed {
 		return false
 	}
-	q := o.changes.Question(o.Kept, b.Undone)
+	q := o.changes.Question(o.kept(), b.Undone)
 	o.question = &q
 	if q.SQL == "" {
 		o.learn(b, names, &state.Answer{})
@@ -158,7 +161,8 @@ func (o *own) answered(b *backend.Backend, names backend.Names, answers []byte) 
 
 func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	reported := names.Reported(b.Params)
-	o.Kept = o.changes.After(o.Kept, *o.question, a, reported)
+	kept := o.changes.After(o.kept(), *o.question, a, reported)
+	o.Settings, o.Pins = kept.Settings, kept.Pins
 	b.Unlisted = b.Unlisted || o.changes.May(state.Hidden)
 	if a.Lacks(b.Statements.Len()) {
 		b.Statements.Distrust()

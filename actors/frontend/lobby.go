@@ -20,7 +20,7 @@ type party struct {
 	n      int
 }
 
-// Guest is a connection in a Lobby.
+// Guest is a connection in a Lobby. The zero Guest is in none.
 type Guest struct {
 	lobby      *Lobby
 	from       netip.Prefix
@@ -29,9 +29,9 @@ type Guest struct {
 	turnOut    func()
 }
 
-// Enter adds a connection. If there are more than most then, one is removed and its turnOut called, which must not block. The zero Addr is the
+// Enter adds a connection, g, which is in no lobby. If there are more than most then, one is removed and its turnOut called, which must not block. The zero Addr is the
 // Unix socket.
-func (l *Lobby) Enter(addr netip.Addr, most int, turnOut func()) *Guest {
+func (l *Lobby) Enter(g *Guest, addr netip.Addr, most int, turnOut func()) {
 	bits := 32
 	if addr.Is6() && !addr.Is4In6() {
 		bits = 64 // what one customer gets
@@ -39,7 +39,7 @@ func (l *Lobby) Enter(addr netip.Addr, most int, turnOut func()) *Guest {
 	from, _ := addr.Unmap().WithZone("").Prefix(bits) // the zero Prefix for the zero Addr
 	l.mu.Lock()
 	l.last++
-	g := &Guest{lobby: l, from: from, turn: l.last, turnOut: turnOut}
+	*g = Guest{lobby: l, from: from, turn: l.last, turnOut: turnOut}
 	if l.from == nil {
 		l.from = map[netip.Prefix]party{}
 	}
@@ -50,16 +50,16 @@ func (l *Lobby) Enter(addr netip.Addr, most int, turnOut func()) *Guest {
 	g.prev, g.next = all.oldest.prev, all.oldest
 	g.prev.next, g.next.prev = g, g
 	l.from[from] = all
-	var out *Guest
+	var turnOldestOut func()
 	if l.n++; l.n > most {
-		out = l.heaviest()
+		out := l.heaviest()
+		turnOldestOut = out.turnOut
 		l.remove(out)
 	}
 	l.mu.Unlock()
-	if out != nil {
-		out.turnOut()
+	if turnOldestOut != nil {
+		turnOldestOut()
 	}
-	return g
 }
 
 // heaviest is the oldest connection of the address with the most, and of several such addresses the oldest of all.
@@ -87,9 +87,9 @@ func (l *Lobby) remove(g *Guest) {
 	l.n--
 }
 
-// Leave removes the connection, if it is still there: it has proved who it is, or is gone. g may be nil.
+// Leave removes the connection, if it is still there: it has proved who it is, or is gone.
 func (g *Guest) Leave() {
-	if g == nil {
+	if g.lobby == nil {
 		return
 	}
 	g.lobby.mu.Lock()

@@ -11,7 +11,9 @@ func TestLobby(t *testing.T) {
 	out := map[string]int{}
 	enter := func(addr string) *Guest {
 		a, _ := netip.ParseAddr(addr)
-		return l.Enter(a, 4, func() { out[addr]++ })
+		g := new(Guest)
+		l.Enter(g, a, 4, func() { out[addr]++ })
+		return g
 	}
 	good := enter("10.0.0.1")
 	enter("")
@@ -29,7 +31,7 @@ func TestLobby(t *testing.T) {
 	}
 	good.Leave()
 	good.Leave()
-	(*Guest)(nil).Leave()
+	new(Guest).Leave()
 	if n := l.Len(); n != 3 || out["10.0.0.1"] != 0 {
 		t.Errorf("%d inside, out %v", n, out)
 	}

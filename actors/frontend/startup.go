@@ -19,7 +19,7 @@ func (f *Frontend) begin() {
 	a := f.startup.admit
 	f.startup.timer.Fire = func() { f.root.Send(f.self, loginTimeout{}) }
 	f.startup.notePeer(a.Socket)
-	c, err := f.loop.Adopt(a.Socket, f, f.mb)
+	c, err := f.loop.Adopt(a.Socket, f, f.startup.mb)
 	if err != nil {
 		f.deps.Log.Warn().Err(err).Msg("adopt client socket")
 		f.phase = ended
@@ -35,8 +35,7 @@ func (f *Frontend) begin() {
 		f.startup.deadline = f.loop.Now().Add(a.Timeout)
 		f.loop.SetTimer(&f.startup.timer, a.Timeout)
 	}
-	root, self := f.root, f.self
-	f.startup.guest = f.deps.Lobby.Enter(c.RemoteAddr().Addr(), maxLogins+f.startup.settings.MaxClients, func() { root.Send(self, turnedOut{}) })
+	f.deps.Lobby.Enter(&f.startup.guest, c.RemoteAddr().Addr(), maxLogins+f.startup.settings.MaxClients, func() { f.root.Send(f.self, turnedOut{}) })
 	s := &a.Startup
 	f.who = f.named(who{s.User, cmp.Or(s.Database, s.User)})
 	logStep(f, "client connected")
@@ -107,6 +106,6 @@ func (st *startup) take(f *Frontend, p wire.Param) *pgerr.Error {
 
 // withHost is the name of application_name_add_host. It is cut as a server would cut it, which saves each login a question.
 func withHost(name string, from netip.AddrPort) string {
-	name += " - " + addrText(from)
+	name += " - " + string(appendAddr(nil, from))
 	return strings.ToValidUTF8(name[:min(len(name), wire.MaxName)], "")
 }
