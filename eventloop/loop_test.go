@@ -176,15 +176,12 @@ func TestHeartbeat(t *testing.T) {
 		stuck, release := make(chan time.Time), make(chan struct{})
 		on(l, func() {})
 		deadline := time.Now().Add(20 * time.Second)
-		for !l.(*loop).waiting.Load() {
-			if time.Now().After(deadline) {
-				t.Fatal("the loop never waits")
+		// The loop may still be on its way to sleep, or wake once more for the post above.
+		for asked := time.Now(); l.Stats().Heartbeat.Before(asked); asked = time.Now() {
+			if asked.After(deadline) {
+				t.Fatalf("idle, but last seen %v ago", asked.Sub(l.Stats().Heartbeat))
 			}
 			runtime.Gosched()
-		}
-		asked := time.Now()
-		if h := l.Stats().Heartbeat; h.Before(asked) {
-			t.Fatalf("idle, but last seen %v ago", asked.Sub(h))
 		}
 		l.Post(func() { stuck <- time.Now(); <-release })
 		since := get(t, stuck)

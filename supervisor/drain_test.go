@@ -162,6 +162,27 @@ func TestSuccessor(t *testing.T) {
 	c.Close()
 }
 
+// Each client may ask for TLS once, also one whose greeter has served another client.
+func TestGreetersBeginAnew(t *testing.T) {
+	_, addr, _ := running(t, "0s")
+	for range 3 {
+		c, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		f, answer := pgproto3.NewFrontend(c, c), []byte{0}
+		for i, m := range []pgproto3.FrontendMessage{&pgproto3.SSLRequest{},
+			&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "ops", "database": "fencepost"}}} {
+			f.Send(m)
+			_ = f.Flush() // the read fails too
+			if _, err := c.Read(answer); answer[0] != "NR"[i] {
+				t.Fatalf("%T: %q, %v", m, answer, err)
+			}
+		}
+	}
+}
+
 // A client of the Unix socket has no address; the log says where it came from.
 func TestLogOfUnixClients(t *testing.T) {
 	dir, port := t.TempDir(), free(t)

@@ -9,6 +9,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/frontend"
 )
 
 // slowWriter lets nothing through until it is opened.
@@ -97,4 +101,31 @@ func TestPromptLogQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOnlyRoutineLinesWaitLong(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		writes := make(lineLog, 1)
+		q := NewLogQueue(writes)
+		defer q.Close()
+		log := zerolog.New(q)
+		for _, c := range []struct {
+			user, message string
+			want          time.Duration
+		}{
+			{"u", frontend.Gone, logRoutine},
+			{"u", "stopped", logGather},
+			{"u", frontend.LoggedIn, logRoutine},
+			{strings.Repeat("u", logBatch), frontend.Gone, logGather},
+		} {
+			began := time.Now()
+			log.Info().Msg(frontend.LoggedIn)
+			synctest.Wait()
+			log.Info().Str("user", c.user).Msg(c.message)
+			if n := strings.Count(<-writes, "\n"); n != 2 || time.Since(began) != c.want {
+				t.Errorf("%s: %d lines after %v, want 2 after %v", c.message, n, time.Since(began), c.want)
+			}
+		}
+	})
 }
