@@ -504,3 +504,24 @@ func TestShardWatchesARemovedStandby(t *testing.T) {
 		p.wantNoBugs()
 	})
 }
+
+// A removed standby keeps the login it had, and counts as heard while it rejects its monitor.
+func TestShardLoginAtARemovedStandby(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		old, s := p.monitor(hostB), settings(hostA)
+		s.User = "another"
+		p.send(&shard.Connected{Host: hostB, Backend: 7, At: time.Now()}, &shard.Configure{Settings: s})
+		if p.monitor(hostB) != old {
+			t.Error("the new login goes to the removed host")
+		}
+		p.run(12*time.Second, func() {
+			p.probed(primary(hostA, 1))
+			p.send(&monitor.Failed{Host: hostB, Kind: monitor.Rejected, Code: "53300", At: time.Now()})
+		})
+		p.send(&monitor.State{Host: hostB, Kind: monitor.Unreachable})
+		if v := p.shard.View(); v.Silent != nil {
+			t.Errorf("one failed connect ends the reads at %v", v.Silent)
+		}
+	})
+}

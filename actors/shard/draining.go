@@ -28,13 +28,18 @@ func (l drainingHosts) find(h role.Host) *draining {
 
 // replace follows a new list of hosts. rows are the election's under the old list.
 func (l *drainingHosts) replace(old, list hostList, rows []election.HostRow, inUse func(role.Host) bool) {
-	*l = slices.DeleteFunc(*l, func(d *draining) bool { return list.has(d.Host) })
+	l.dropListed(list)
 	for _, row := range rows {
 		i := slices.IndexFunc(old, func(c election.HostConfig) bool { return c.Host == row.Host })
 		if i >= 0 && !list.has(row.Host) && inUse(row.Host) {
 			*l = append(*l, &draining{old[i], row.Last, row.Heard})
 		}
 	}
+}
+
+// dropListed forgets the hosts that are back in the list.
+func (l *drainingHosts) dropListed(list hostList) {
+	*l = slices.DeleteFunc(*l, func(d *draining) bool { return list.has(d.Host) })
 }
 
 // dropUnused forgets the hosts without connections.

@@ -171,7 +171,8 @@ func (a *decider) reconcileMonitors(now time.Time) {
 			w = &watched{standby: a.mem.wasStandby(c.Host) || !a.list.has(c.Host)}
 			hosts[c.Host] = w
 		}
-		if standIn(c) || w.pid != nil && w.login == login {
+		// A draining host keeps its login: a new one may be meant for other servers.
+		if standIn(c) || w.pid != nil && (w.login == login || !a.list.has(c.Host)) {
 			continue
 		}
 		a.stopMonitor(now, c.Host, w)
