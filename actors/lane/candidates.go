@@ -31,13 +31,11 @@ func (l *Lane) probeCandidates() {
 	}
 }
 
-// primaryWanted reports whether a checkout or login waits for a primary to be known.
+// primaryWanted reports whether a checkout or login waits for the primary, or would be refused for lack of one.
 func (l *Lane) primaryWanted() bool {
-	if l.write != l.unplaced {
-		return false
-	}
-	return slices.ContainsFunc(l.logins.pending, func(a *login) bool { return a.Target == ReadWrite }) ||
-		slices.ContainsFunc(l.unplaced.machine.Waiters(), func(w *pool.Waiter) bool { return w.Owner.(*Checkout).Target == ReadWrite })
+	return l.place.Refuses(ReadWrite) ||
+		slices.ContainsFunc(l.logins.pending, func(a *login) bool { return a.Target == ReadWrite }) ||
+		slices.ContainsFunc(l.write.machine.Waiters(), func(w *pool.Waiter) bool { return w.Owner.(*Checkout).Target == ReadWrite })
 }
 
 // oldestWrite is since when the first write waits for a primary, or for the first connection to it that can take writes;

@@ -142,9 +142,9 @@ func (m *monitors) ban(now time.Time, h, elected role.Host) bool {
 
 // candidates are the hosts that a client's login may look at where their monitors cannot: what answers, but does not let
 // the monitor in, may be the primary all the same.
-func (m *monitors) candidates(list hostList) (hosts []string) {
+func (m *monitors) candidates(list hostList, elected role.Host) (hosts []string) {
 	for _, c := range list {
-		if w := m.hosts[c.Host]; c.Role != election.Replica && w != nil && (w.kind == monitor.Rejected || w.kind == monitor.Senseless) {
+		if w := m.hosts[c.Host]; c.Host != elected && c.Role != election.Replica && w != nil && (w.kind == monitor.Rejected || w.kind == monitor.Senseless) {
 			hosts = append(hosts, string(c.Host))
 		}
 	}

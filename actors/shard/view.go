@@ -58,7 +58,7 @@ type View struct {
 	Outranked bool
 	// NoReads is why no host serves reads, for whoever wants a standby; none while one does.
 	NoReads role.Facts
-	// Candidates are hosts that answer but do not let their monitors look, while no primary is known: the login of a client
+	// Candidates are hosts that answer but do not let their monitors look, while the primary is unknown or unhealthy: the login of a client
 	// that waits may find that one of them is it.
 	Candidates []string
 	// Hint is what an operator can do about it, "" if nothing but wait: FORGET where the floor stands in the way.

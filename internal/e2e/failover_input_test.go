@@ -148,6 +148,24 @@ func TestMonitorCannotLogIn(t *testing.T) {
 	}
 }
 
+// While no monitor may log in, the logins of clients find the primary, and its successor after a crash.
+func TestFailoverWithoutMonitors(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []string{"hold", "refuse"} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			g := startGroup(t, front{standbys: 1, shard: []string{`monitor_dbname = "missing"`, fmt.Sprintf("failover_policy = %q", policy)}})
+			g.pooler = startPooler(t, g.settings)
+			served := func() bool { _, err := g.served(true); return err == nil }
+			await(t, "a write", served)
+			must(t, g.nodes[0].Kill())
+			g.promote(g.nodes[1])
+			await(t, "a write on the new primary", served)
+			g.elects(g.nodes[1], "healthy")
+		})
+	}
+}
+
 // A monitor needs no privilege but what everybody has. Where that was taken away its host is named and not elected: without
 // a system identifier it could be a server of any cluster.
 func TestMonitorWithoutRights(t *testing.T) {
