@@ -40,6 +40,8 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 			}
 			clear(o.shown)
 			o.forgets = true
+		case *shard.Configure: // likewise
+			o.configured(m)
 		case *cluster.PeerFloorClaim:
 			f := m.FloorClaim.Record.Floor
 			o.heard[f.SystemID] = max(o.heard[f.SystemID], f.Timeline)
@@ -104,25 +106,27 @@ func (o *oracle) logged(line []byte) {
 	}
 }
 
+// configured records new settings.
+func (o *oracle) configured(m *shard.Configure) {
+	o.hosts = m.Settings.Hosts
+	if !o.w.plan.named() { // what a host said before it was taken out of the settings is forgotten with it
+		maps.DeleteFunc(o.shown, func(host string, _ role.Observation) bool { return !o.listed(host) })
+	} else {
+		for _, s := range o.w.servers {
+			names := []string{s.addr, "db.sim:5432", fmt.Sprintf("db%d.sim:5432", s.n+1)}
+			if !slices.ContainsFunc(o.hosts, func(h shard.HostSetting) bool { return slices.Contains(names, h.Addr) }) {
+				delete(o.shown, s.addr)
+			}
+		}
+	}
+}
+
 // taken: the shard's actor has taken a message in.
 func (o *oracle) taken(message any) {
 	v := o.w.shard.View()
 	o.beat = time.Now()
 	if m := observation(message); m != nil {
 		o.observed(*m, v)
-	}
-	if m, ok := message.(*shard.Configure); ok {
-		o.hosts = m.Settings.Hosts
-		if !o.w.plan.named() { // what a host said before it was taken out of the settings is forgotten with it
-			maps.DeleteFunc(o.shown, func(host string, _ role.Observation) bool { return !o.listed(host) })
-		} else {
-			for _, s := range o.w.servers {
-				names := []string{s.addr, "db.sim:5432", fmt.Sprintf("db%d.sim:5432", s.n+1)}
-				if !slices.ContainsFunc(o.hosts, func(h shard.HostSetting) bool { return slices.Contains(names, h.Addr) }) {
-					delete(o.shown, s.addr)
-				}
-			}
-		}
 	}
 	o.w.mu.Lock()
 	if o.forgets && v.Floor < o.last.Floor { // the operator's FORGET has arrived here only now
