@@ -16,16 +16,16 @@ import (
 
 	"fencepost/admin"
 	"fencepost/config"
+	"fencepost/internal/pgcluster"
 )
 
-// free is a TCP port that nobody listens on.
+// free is a TCP port without a listener, below the range from which the kernel gives ports to other sockets.
 func free(t *testing.T) int {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	_, port, err := pgcluster.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	return port
 }
 
 // running starts a process whose server is never asked for, and returns the addresses for clients and for HTTP.
