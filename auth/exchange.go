@@ -229,10 +229,11 @@ func (e *Exchange) succeed(k *Keys) {
 }
 
 func (e *Exchange) stepPassword(body []byte) *pgerr.Error {
-	answer, fault := passwordMessage(body)
+	text, fault := passwordMessage(body)
 	if fault != nil {
 		return fault
 	}
+	answer := string(text)
 	if e.secret.kind == kindOutside {
 		if refusal := e.secret.outside(answer); refusal != nil {
 			return refusal
@@ -267,9 +268,9 @@ func (e *Exchange) stepMD5(body []byte) *pgerr.Error {
 
 // passwordMessage reads a PasswordMessage: one string, NUL at its end and
 // nowhere else.
-func passwordMessage(body []byte) (string, *pgerr.Error) {
+func passwordMessage(body []byte) ([]byte, *pgerr.Error) {
 	if i := bytes.IndexByte(body, 0); i < 0 || i != len(body)-1 {
-		return "", pgerr.ProtocolViolation("invalid password packet size")
+		return nil, pgerr.ProtocolViolation("invalid password packet size")
 	}
-	return string(body[:len(body)-1]), nil
+	return body[:len(body)-1], nil
 }

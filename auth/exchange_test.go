@@ -105,7 +105,7 @@ func TestMockMatchesNothing(t *testing.T) {
 			}
 		}
 		digits := md5Hex(string(s.md5[:]) + "salt")
-		if s.matchesMD5("md5"+string(digits[:]), [4]byte([]byte("salt"))) != nil {
+		if s.matchesMD5([]byte("md5"+string(digits[:])), [4]byte([]byte("salt"))) != nil {
 			t.Error("the right answer to its MD5 challenge matches")
 		}
 	}

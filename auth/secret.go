@@ -239,11 +239,12 @@ func (s *Secret) fits(password string, derived *Keys) (bool, *Keys) {
 
 // matchesMD5 checks the answer to an MD5 challenge: "md5" and the hex digits of
 // md5(digits of the secret, salt). It returns the secret that fits, nil for none.
-func (s *Secret) matchesMD5(answer string, salt [4]byte) *Secret {
-	digits := md5Hex(string(s.md5[:]) + string(salt[:]))
-	want := "md5" + string(digits[:])
+func (s *Secret) matchesMD5(answer []byte, salt [4]byte) *Secret {
+	var room [2*md5.Size + len(salt)]byte
+	sum := md5.Sum(append(append(room[:0], s.md5[:]...), salt[:]...))
+	want := hex.AppendEncode(append(room[:0], "md5"...), sum[:])
 	switch {
-	case subtle.ConstantTimeCompare([]byte(want), []byte(answer)) == 1 && !s.mock:
+	case subtle.ConstantTimeCompare(want, answer) == 1 && !s.mock:
 		return s
 	case s.old != nil:
 		return s.old.matchesMD5(answer, salt)
