@@ -60,6 +60,12 @@ func TestHistories(t *testing.T) {
 	t.Cleanup(func() { t.Logf("%s", all) })
 }
 
+// Histories that once showed a fault: the address of an outdated primary became a standby's, which got no reads.
+func TestPastHistories(t *testing.T) {
+	r := play(t, 220160, false, nil)
+	r.report(t)
+}
+
 // The same seed gives the same history, to the nanosecond: what failed once can be looked at.
 func TestSameSeedSameHistory(t *testing.T) {
 	for seed := range uint64(12) {
