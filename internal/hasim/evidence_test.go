@@ -39,7 +39,7 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 				clear(o.heard)
 			}
 			clear(o.shown)
-			o.forgets = true
+			o.forgets, o.agreed = true, false
 		case *shard.Configure: // likewise
 			o.configured(m)
 		case *cluster.PeerFloorClaim:
@@ -125,7 +125,7 @@ func (o *oracle) configured(m *shard.Configure) {
 func (o *oracle) taken(message any) {
 	v := o.w.shard.View()
 	o.beat = time.Now()
-	if m := observation(message); m != nil {
+	if m := observation(message); m != nil && !slices.Contains(v.Draining, string(m.Host)) { // a removed host has no say
 		o.observed(*m, v)
 	}
 	o.w.mu.Lock()
@@ -138,7 +138,8 @@ func (o *oracle) taken(message any) {
 	o.w.mu.Unlock()
 	if v.SystemID == o.last.SystemID && v.Floor < o.last.Floor || o.last.SystemID != 0 && v.SystemID != o.last.SystemID {
 		refuted := o.w.fleet != nil && v.SystemID == o.last.SystemID && v.Floor >= o.known[v.SystemID] // what another member had claimed
-		if !o.forgets && o.last.SystemID != otherCluster && !refuted {                                 // a stranger that alone has answered is found out
+		disputed := v.SystemID == 0 && !o.agreed && o.showing(otherCluster) > 0                        // one server's word against another's
+		if !o.forgets && o.last.SystemID != otherCluster && !refuted && !disputed {                    // a stranger that alone has answered is found out
 			o.w.problem("without FORGET the floor went from %d of %d to %d of %d", o.last.Floor, o.last.SystemID, v.Floor, v.SystemID)
 		}
 		o.forgets = false
@@ -190,6 +191,7 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 	promotion := o.promotion(&m)
 	if m.SystemID != 0 && m.Asked.After(o.cut) {
 		o.shown[host] = m
+		o.agreed = o.agreed || o.showing(ourCluster) > 1
 	}
 	if !m.Asked.After(o.cut) || !o.listed(host) || v.SystemID == 0 {
 		return
@@ -200,6 +202,23 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 	if promotion && m.SystemID == v.SystemID {
 		o.known[m.SystemID] = max(o.known[m.SystemID], m.Timeline)
 	}
+}
+
+// showing counts the hosts whose last answer named a cluster.
+func (o *oracle) showing(cluster uint64) (n int) {
+	for _, last := range o.shown {
+		if last.SystemID == cluster {
+			n++
+		}
+	}
+	return n
+}
+
+// lastAnswer is the last answer from a host.
+func (o *oracle) lastAnswer(host string) role.Observation {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.shown[host]
 }
 
 // promotion reports whether an answer shows that a server was promoted to its timeline: this one, or one that it follows.

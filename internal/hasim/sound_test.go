@@ -41,6 +41,9 @@ func (o *oracle) given(v *shard.View) {
 	if o.w.manager.misleads() && strings.Contains(v.Why+v.StateWhy+v.Explanation.Tell(time.Now()), "source "+managerURL) {
 		return // see manager.bounded
 	}
+	if v.Outranked && slices.ContainsFunc(o.w.members, func(q *process) bool { return q != o.w && time.Since(o.w.together(q)) < time.Second }) {
+		return // the seat of a member that is heard again may be out of date
+	}
 	o.w.mu.Lock()
 	whole := !o.w.complete.IsZero() && time.Since(o.w.complete) > settled
 	o.w.mu.Unlock()
@@ -64,6 +67,9 @@ func (w *world) agree() {
 			if p.stands(now) || q.stands(now) || !p.hears(q) || now.Sub(p.together(q)) < 2*time.Second || a.Elected == "" || b.Elected == "" ||
 				w.at(a.Elected) == w.at(b.Elected) || !w.writable(a.Elected) || !w.writable(b.Elected) || !p.finds() || !q.finds() {
 				continue
+			}
+			if x, y := p.oracle.lastAnswer(a.Elected), q.oracle.lastAnswer(b.Elected); !x.Started.IsZero() && x.Started.Equal(y.Started) {
+				continue // open connections to both addresses end at one server
 			}
 			split = p.name + "has " + a.Elected + ", " + q.name + "has " + b.Elected
 		}
