@@ -57,7 +57,7 @@ func channelFamilies(rows []channels.Row) []metrics.Family {
 	return []metrics.Family{
 		family("channels", metrics.Gauge, "Channels that clients of the pool listen to, in transaction and statement mode.", func(r *channels.Row) float64 { return float64(r.Channels) }),
 		family("channel_clients", metrics.Gauge, "Clients that listen to them.", func(r *channels.Row) float64 { return float64(r.Clients) }),
-		family("channel_notifications_total", metrics.Counter, "Notifications that came for them, since somebody has listened without a pause.", func(r *channels.Row) float64 { return float64(r.Notifications) }),
+		family("channel_notifications_total", metrics.Counter, "Notifications that came for them, since the channel last had no listener.", func(r *channels.Row) float64 { return float64(r.Notifications) }),
 		family("channel_deliveries_total", metrics.Counter, "Notifications handed to clients: one that goes to three counts thrice.", func(r *channels.Row) float64 { return float64(r.Delivered) }),
 	}
 }

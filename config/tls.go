@@ -150,7 +150,7 @@ func (r *reader) validateCertificates(c *Config) {
 	}
 	for _, rule := range c.Rules.All() {
 		if rule.ClientCert != "" {
-			r.warn(why+rule.At+" goes by the certificates of clients, and lets nobody in", nil, "fencepost", key)
+			r.warn(why+rule.At+" goes by the certificates of clients, and admits no client", nil, "fencepost", key)
 			return
 		}
 	}

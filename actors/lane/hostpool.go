@@ -189,7 +189,7 @@ func (hp *hostPool) opened() int {
 func (hp *hostPool) cut() {
 	hp.entries(func(e *entry) {
 		if e.pid != nil {
-			hp.lane.root.Send(e.pid, &backend.Close{Why: hp.host + " has answered nobody for long", Silent: true})
+			hp.lane.root.Send(e.pid, &backend.Close{Why: hp.host + " has been silent for too long", Silent: true})
 		}
 	})
 }

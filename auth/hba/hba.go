@@ -87,7 +87,7 @@ func Parse(path string, files Files, own []netip.Prefix) (*Rules, []error) {
 		}
 	}
 	if len(rules.list) == 0 && len(r.problems) == 0 {
-		r.problem(path, "there is no rule: nobody could log in")
+		r.problem(path, "there is no rule: every login would fail")
 	}
 	return rules, r.problems
 }

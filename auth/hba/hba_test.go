@@ -127,7 +127,7 @@ func TestMistakes(t *testing.T) {
 		"hostssl all all all cert clientname=X":                                                 "CN or DN",
 		"local all all md5 colour=red":                                                          `no option "colour"`,
 		"local all @nobody trust":                                                               "cannot read /etc/nobody: file does not exist",
-		"local all @empty trust":                                                                "names nobody",
+		"local all @empty trust":                                                                "contains no name",
 		"include nothing":                                                                       "cannot read /etc/nothing",
 		"include hba":                                                                           "include each other",
 		"local all @circle trust":                                                               "include each other",

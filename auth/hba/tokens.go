@@ -192,7 +192,7 @@ func (r *reader) list(path, at string, depth int) (all []token) {
 		}
 	}
 	if len(all) == 0 {
-		r.problem(at, "%s names nobody", path)
+		r.problem(at, "%s contains no name", path)
 	}
 	return all
 }

@@ -84,7 +84,7 @@ func TestRulesOfLogins(t *testing.T) {
 }
 
 // auth_query: users who are in no file. What the server says is believed and no more: expired passwords, users without one and unknown ones are
-// refused alike; an answer that makes no sense is an error and lets nobody in.
+// refused alike; an answer that makes no sense is an error and admits no client.
 func TestAuthQuery(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", `auth_type = "scram-sha-256"`, `auth_user = "`+anyUser+`"`, `auth_query = "SELECT * FROM user_lookup($1)"`, `default_pool_size = 1`,
