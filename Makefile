@@ -13,6 +13,9 @@ LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 # Not from the cache: some tests build the program and run it, which the cache does not see. make test has vetted before.
 TESTFLAGS ?= -count=1 -timeout 12m -vet=off
 
+# The end-to-end tests compile in half the time without inlining. The flags leave the product's packages alone.
+QUICKLY := '-gcflags=fencepost/internal/e2e=-l -dwarf=false'
+
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
 LONG := /internal/(e2e|hasim|demo)$$|/soak|/cluster$$
 
@@ -49,10 +52,12 @@ build-elsewhere: ## that the program builds for Linux on arm64, macOS and FreeBS
 		CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} $(GO) build -o /dev/null ./cmd/fencepost; \
 	done
 
+# The compiler and the simulations spend a third of their time collecting garbage at GOGC=100. Fencepost as a process keeps its own value.
 .PHONY: test
+test: export GOGC ?= 400
 test: test-tools ## vet and all tests, with real PostgreSQL 12 to 18
 	$(GO) vet ./...
-	@all=$$($(GO) list ./...); $(GO) test $(TESTFLAGS) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
+	@all=$$($(GO) list ./...); $(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
 
 .PHONY: test-tools
 test-tools:

@@ -25,10 +25,10 @@ func TestHugeMessages(t *testing.T) {
 		began := time.Now()
 		l.clients(at, 2, func(_ int, c *raw) error {
 			return c.hold(conversation{
-				{script(run("SELECT length($1), md5($1)", value), sync_), fmt.Sprintf("1 2 D[%d|%s] C[SELECT 1] Z[I]", size, digest)},
-				{script(query(fmt.Sprintf("SELECT repeat('0123456789abcdef', %d)", size/16))),
+				{script(run("SELECT octet_length($1::text), md5($1)", value), sync_), fmt.Sprintf("1 2 D[%d|%s] C[SELECT 1] Z[I]", size, digest)},
+				{script(query(fmt.Sprintf("SELECT repeat(repeat('0123456789abcdef', 64), %d)", size/1024))),
 					fmt.Sprintf("T D[%d bytes %.8s] C[SELECT 1] Z[I]", size, digest)},
-				{script(run(fmt.Sprintf("SELECT repeat('0123456789abcdef', %d)", size/16)), run("SELECT 'next'"), sync_),
+				{script(run(fmt.Sprintf("SELECT repeat(repeat('0123456789abcdef', 64), %d)", size/1024)), run("SELECT 'next'"), sync_),
 					fmt.Sprintf("1 2 D[%d bytes %.8s] C[SELECT 1] 1 2 D[next] C[SELECT 1] Z[I]", size, digest)},
 				{script(query("SELECT 'last'")), "T D[last] C[SELECT 1] Z[I]"},
 			})
@@ -63,7 +63,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	// And a client that sends without reading: the answers of its queries wait, and so does it.
 	flood := mustLogin(t, l.transaction())
 	must(t, flood.nc.SetWriteDeadline(time.Now().Add(2*time.Second)))
-	p, err := encode(query("SELECT repeat('x', 100000)"))
+	p, err := encode(query("SELECT repeat(repeat('x', 100), 1000)"))
 	must(t, err)
 	sent := 0
 	for err == nil {

@@ -42,9 +42,12 @@ func TestDrivers(t *testing.T) {
 }
 
 func compare(t *testing.T, l *lab, d driver, whole bool) {
+	want := ""
 	for _, mode := range []string{"session", "transaction"} {
 		e := extent{full: whole, session: whole && mode == "session"}
-		want := d.run(t, l.direct(), e)
+		if want == "" || whole && d.name != "pgbench" { // else both modes run the same script
+			want = d.run(t, l.direct(), e)
+		}
 		if t.Failed() {
 			return
 		}
@@ -75,7 +78,8 @@ func difference(want, got string) string {
 // environ is our environment with libpq's variables for the place.
 func (p place) environ() []string {
 	return append(process.Environ("PG", "LC_", "LANG"), "LC_ALL=C.UTF-8", "PGHOST="+p.host(), fmt.Sprintf("PGPORT=%d", p.port()), "PGDATABASE="+p.database,
-		"PGUSER="+appUser, "PGPASSWORD="+appPassword, "PGSSLMODE="+p.sslmode(), "PGGSSENCMODE=disable", "PGCLIENTENCODING=UTF8")
+		"PGUSER="+appUser, "PGPASSWORD="+appPassword, "PGSSLMODE="+p.sslmode(), "PGGSSENCMODE=disable", "PGCLIENTENCODING=UTF8",
+		"PYTHONPATH=testdata/drivers/site")
 }
 
 // command runs a client program and returns what it prints, and whether it succeeded. The environment is ours and

@@ -82,10 +82,10 @@ func promoted(t testing.TB, n *pgcluster.Node) (at time.Time) {
 	seen := make(chan error, 1)
 	go func() { // ends with the promotion or ctx
 		var err error
-		for standby := true; standby && err == nil; {
+		for standby := true; standby && err == nil; <-time.After(time.Millisecond) {
 			err = conn.QueryRow(ctx, "SELECT pg_is_in_recovery()").Scan(&standby)
+			at = time.Now()
 		}
-		at = time.Now()
 		seen <- err
 	}()
 	must(t, n.Promote(ctx))

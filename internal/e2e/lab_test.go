@@ -65,14 +65,7 @@ func newDatabase(t testing.TB, version string) (*pgcluster.Node, string) {
 	n := server(t, version)
 	name := fmt.Sprintf("e2e_%d", databases.Add(1))
 	ctx := t.Context()
-	err := n.Exec(ctx, "CREATE DATABASE "+name, "GRANT ALL ON DATABASE "+name+" TO PUBLIC")
-	must(t, err)
-	conn, err := n.Connect(ctx, name)
-	must(t, err)
-	defer conn.Close(ctx)
-	if _, err := conn.Exec(ctx, "GRANT ALL ON SCHEMA public TO PUBLIC"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Exec(ctx, n.CreateDatabase(name), "GRANT ALL ON DATABASE "+name+" TO PUBLIC"))
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(ctx)
 		if err := n.Exec(ctx, terminateAll(name), "DROP DATABASE "+name); err != nil {
@@ -135,8 +128,12 @@ func (l *lab) admin() *pgx.Conn {
 // backends is how many server processes in the test's database meet a condition on pg_stat_activity.
 func (l *lab) backends(where string) int {
 	l.t.Helper()
-	var n int
-	err := l.node.QueryRow(l.t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE datname = '"+l.db+
+	return l.countBackends(l.node.QueryRow, where)
+}
+
+func (l *lab) countBackends(ask func(context.Context, string, ...any) error, where string) (n int) {
+	l.t.Helper()
+	err := ask(l.t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE datname = '"+l.db+
 		"' AND backend_type = 'client backend' AND ("+where+")", &n)
 	must(l.t, err)
 	return n
@@ -150,8 +147,11 @@ func (l *lab) pids() string {
 // eventually waits until as many backends as wanted meet the condition.
 func (l *lab) eventually(want int, where string) {
 	l.t.Helper()
-	n := -1
-	if err := poll(patience, func() (bool, error) { n = l.backends(where); return n == want, nil }); err != nil {
+	n, ask := -1, l.node.QueryRow
+	if w, shared := watchers.Load(l.node); shared {
+		ask = w.(*watcher).look
+	}
+	if err := poll(patience, func() (bool, error) { n = l.countBackends(ask, where); return n == want, nil }); err != nil {
 		l.t.Errorf("%d backends with %s, want %d, %v; pg_stat_activity:\n%s", n, where, want, err, l.activity())
 	}
 }

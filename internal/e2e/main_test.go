@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -46,6 +47,11 @@ func runTests(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	workDir = dir
 	defer stopServers()
+	os.Unsetenv("GOGC") // make test sets it for this process; Fencepost chooses its own
+	// Debian's /usr/bin/psql and pgbench are a Perl script that looks for these.
+	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pgbench"); len(found) > 0 {
+		os.Setenv("PATH", filepath.Dir(found[len(found)-1])+":"+os.Getenv("PATH"))
+	}
 	// Most tests wait for a server or a clock most of the time.
 	flag.Parse()
 	if err := flag.Set("test.parallel", strconv.Itoa(5*runtime.GOMAXPROCS(0))); err != nil {
@@ -79,6 +85,23 @@ var servers = struct {
 	started map[string]func() (*pgcluster.Cluster, error)
 }{started: map[string]func() (*pgcluster.Cluster, error){}}
 
+// watchers has a watcher for the node of each shared server.
+var watchers sync.Map
+
+// watcher is the session that polls pg_stat_activity: a new server process costs as much as many looks.
+type watcher struct {
+	sync.Mutex
+	pgcluster.Session
+}
+
+// look first waits as long as a login takes, so that a statement under way has reached its server.
+func (w *watcher) look(ctx context.Context, sql string, into ...any) error {
+	<-time.After(20 * time.Millisecond)
+	w.Lock()
+	defer w.Unlock()
+	return w.QueryRow(ctx, sql, into...)
+}
+
 // server returns the running server of a version, starting it when it is first asked for.
 func server(t testing.TB, version string) *pgcluster.Node {
 	t.Helper()
@@ -86,7 +109,13 @@ func server(t testing.TB, version string) *pgcluster.Node {
 	start := servers.started[version]
 	if start == nil {
 		start = sync.OnceValues(func() (*pgcluster.Cluster, error) {
-			return pgcluster.Start(context.Background(), serverOptions(version))
+			c, err := pgcluster.Start(context.Background(), serverOptions(version))
+			if err != nil {
+				return nil, err
+			}
+			n := c.Primary()
+			watchers.Store(n, &watcher{Session: pgcluster.Session{URL: n.URL(pgcluster.Superuser, "", "postgres")}})
+			return c, n.ExecIn(context.Background(), "template1", "GRANT ALL ON SCHEMA public TO PUBLIC")
 		})
 		servers.started[version] = start
 	}

@@ -184,7 +184,7 @@ func (c *Cluster) populate(ctx context.Context) error {
 		sql = append(sql, "SET password_encryption = "+quote(enc), "CREATE ROLE "+name+" LOGIN PASSWORD "+pw+" "+r.Attributes)
 	}
 	for _, db := range c.opts.Databases {
-		sql = append(sql, "CREATE DATABASE "+pgx.Identifier{db}.Sanitize())
+		sql = append(sql, c.primary.CreateDatabase(db))
 	}
 	if len(sql) == 0 {
 		return nil

@@ -24,6 +24,7 @@ func (n *Node) configure() error {
 		// Tests kill servers, not machines: the kernel keeps what was written.
 		"fsync":            "off",
 		"full_page_writes": "off",
+		"wal_init_zero":    "off",
 		// A killed server then leaves nothing outside its data directory but a System V segment.
 		"dynamic_shared_memory_type":  "mmap",
 		"shared_buffers":              "32MB",

@@ -35,7 +35,10 @@ func (a account) command(ctx context.Context, name string, args ...string) *exec
 	return cmd
 }
 
-func environ() []string { return append(program.Environ("PG", "LC_", "LANG"), "LC_ALL=C") }
+// environ saves CPU: the postmaster binds symbols once for all its children, and malloc keeps freed blocks of up to 4 MiB.
+func environ() []string {
+	return append(program.Environ("PG", "LC_", "LANG"), "LC_ALL=C", "LD_BIND_NOW=1", "MALLOC_MMAP_THRESHOLD_=4194304", "MALLOC_TRIM_THRESHOLD_=8388608")
+}
 
 func (a account) own(path string) error { return program.Give(path, a.credential) }
 

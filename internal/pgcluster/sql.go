@@ -28,6 +28,11 @@ func (n *Node) Exec(ctx context.Context, sql ...string) error {
 	return n.ExecIn(ctx, "postgres", sql...)
 }
 
+// CreateDatabase is the statement that makes a database at the least cost.
+func (n *Node) CreateDatabase(name string) string {
+	return "CREATE DATABASE " + pgx.Identifier{name}.Sanitize() + map[bool]string{true: " STRATEGY FILE_COPY"}[n.major() >= 15]
+}
+
 // ExecIn is Exec in another database.
 func (n *Node) ExecIn(ctx context.Context, database string, sql ...string) error {
 	conn, err := n.Connect(ctx, database)

@@ -99,21 +99,25 @@ func template(ctx context.Context, binDir string, as account) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(cache, "templates", fields[2])
+	dir := filepath.Join(cache, "templates", fields[2]+"-small")
 	err = once(ctx, dir, func(tmp string) error {
 		if err := as.own(tmp); err != nil {
 			return err
 		}
 		cmd := as.command(ctx, filepath.Join(binDir, "initdb"), "-D", filepath.Join(tmp, "data"), "-U", Superuser,
 			"-A", "trust", "-E", "UTF8", "--locale=C", "-N")
-		return program.Run(cmd)
+		// Each server is a copy, so the template loses half its bytes: template0, and the WAL of initdb.
+		trim := as.command(ctx, filepath.Join(binDir, "postgres"), "--single", "-F", "-D", filepath.Join(tmp, "data"),
+			"--exit_on_error=on", "--wal_recycle=off", "--wal_init_zero=off", "postgres")
+		trim.Stdin = strings.NewReader("ALTER DATABASE template0 IS_TEMPLATE false\nDROP DATABASE template0\nSELECT pg_switch_wal()\n")
+		return errors.Join(program.Run(cmd), program.Run(trim))
 	})
 	return filepath.Join(dir, "data"), err
 }
 
 // clone copies a data directory whose server is stopped.
 func clone(ctx context.Context, from, to string, as account) error {
-	return program.Run(as.command(ctx, "cp", "-a", "--reflink=auto", "--sparse=always", from, to))
+	return program.Run(as.command(ctx, "cp", "-R", "--reflink=auto", from, to))
 }
 
 // Where a WAL segment's first page keeps the system identifier: behind XLogPageHeaderData, in XLogLongPageHeaderData

@@ -34,7 +34,7 @@ type Config struct {
 	Args     []string // before the settings file; nil: serve -c
 	Settings Settings // the addresses it leaves out are free ones of the loopback interface
 	Dir      string   // an existing folder for the settings file and the log
-	Env      []string // nil: ours, without what libpq would take from it
+	Env      []string // nil: ours, without libpq's variables and GOGC
 
 	Run     func(argv ...string) []string // how it is run; nil: as it is
 	Started func(*program.Process)        // told of each run at its very beginning; nil: nobody is
@@ -71,7 +71,7 @@ func Lay(c Config) (*Fencepost, error) {
 		c.Run = func(argv ...string) []string { return argv }
 	}
 	if c.Env == nil {
-		c.Env = program.Environ("PG")
+		c.Env = program.Environ("PG", "GOGC")
 	}
 	addr, http, err := c.Settings.place()
 	if err != nil {
