@@ -53,7 +53,12 @@ func (r *run) mayRefuseLogin(db *database, e *raw.Error) bool {
 	if e.Code == "08P01" {
 		return e.Message == "client_login_timeout" && r.causes.down()
 	}
-	return strings.HasPrefix(e.Message, "query_wait_timeout") && r.refusal(db, &raw.Error{Severity: "ERROR", Code: e.Code, Message: e.Message})
+	return stillOpening(db, e) || strings.HasPrefix(e.Message, "query_wait_timeout") && r.refusal(db, &raw.Error{Severity: "ERROR", Code: e.Code, Message: e.Message})
+}
+
+// stillOpening reports whether the small pool's short query_wait_timeout ended while it opened its connections, as after RESUME or RECONNECT.
+func stillOpening(db *database, e *raw.Error) bool {
+	return db.scarce && e.Code == "57P03" && e.Detail == "the server has not answered the login yet"
 }
 
 // down reports whether PostgreSQL was restarted recently.
@@ -68,6 +73,8 @@ func (r *run) refusal(db *database, e *raw.Error) bool {
 		return db.scarce || r.causes.down()
 	case e.Code == "57P03" && strings.HasPrefix(e.Message, "query_wait_timeout: database"):
 		return db.scarce && recent(&r.causes.lastPause)
+	case stillOpening(db, e):
+		return true
 	case e.Code == "57P03": // in the small pool a login that was terminated may have been all there was to wait for
 		return r.causes.down() || db.scarce && r.causes.harmed()
 	}
