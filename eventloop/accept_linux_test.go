@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"fencepost/internal/try"
 )
 
 // listen starts an echo server on a loop.
@@ -212,5 +214,27 @@ func starve(t *testing.T, kind Kind) {
 	}
 	if n := len(failures); n > 0 {
 		t.Fatalf("%d more failures", n)
+	}
+}
+
+// A listener takes one connection after a quiet wait, and whole batches while more are queued.
+func TestAcceptOneThenBatches(t *testing.T) {
+	t.Parallel()
+	l := newGroup(t, Options{Kind: Epoll}).loops[0]
+	ln := try.Get(net.Listen("unix", filepath.Join(t.TempDir(), "s"))) // a connection is queued when Dial returns
+	waits := make(chan uint64, 1+acceptBatch+2)
+	for range cap(waits) {
+		try.Get(net.Dial("unix", ln.Addr().String())).Close()
+	}
+	on(l, func() {
+		l.count.Waits++ // the quiet wait
+		try.Get(l.Listen(ln, func(s Socket) { s.Close(); waits <- l.count.Waits }, nil))
+	})
+	first, got := get(t, waits), map[uint64]int{0: 1}
+	for range cap(waits) - 1 {
+		got[get(t, waits)-first]++
+	}
+	if got[0] != 1 || got[1] != acceptBatch || got[2] != 2 {
+		t.Errorf("connections by wait: %v", got)
 	}
 }
