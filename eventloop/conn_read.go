@@ -47,8 +47,12 @@ func (c *conn) note(ev events) {
 	if ev&evHangup != 0 {
 		c.state |= hungUp
 	}
-	if ev&evWritable != 0 && c.out != nil && c.sendable() {
-		c.flush()
+	if ev&evWritable != 0 && c.out != nil && !c.has(held) {
+		if d, ok := c.h.(Doubter); ok && d.Outdated() {
+			c.state |= held
+		} else {
+			c.flush()
+		}
 	}
 }
 

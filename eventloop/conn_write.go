@@ -70,6 +70,9 @@ func (c *conn) enqueue(rest []byte) bool {
 	return false
 }
 
+// Push sends the deferred writes, those of other connections too: their order holds.
+func (c *conn) Push() { c.loop.batch.flush() }
+
 // Hold keeps bytes from being sent.
 func (c *conn) Hold(on bool) {
 	switch {
@@ -82,14 +85,6 @@ func (c *conn) Hold(on bool) {
 			c.loop.wantTurn(c)
 		}
 	}
-}
-
-// sendable reports whether what is queued may be sent now.
-func (c *conn) sendable() bool {
-	if d, ok := c.h.(Doubter); ok && !c.has(held) && d.Outdated() {
-		c.state |= held
-	}
-	return !c.has(held)
 }
 
 // Queued is what flush has still to send.

@@ -101,6 +101,8 @@ type Conn interface {
 	// then pause the source of these bytes until OnDrained, which bounds the queue. b is not kept. After Close, or once
 	// the socket failed, it drops b and reports true (OnClosed tells).
 	Write(b []byte) bool
+	// Push sends now what Write has deferred to the end of the batch. Call it before anything that reaches the peer by another way.
+	Push()
 	// Hold keeps what is written from now on, and what is queued, from being sent; Hold(false) sends it. Write reports false
 	// meanwhile.
 	Hold(on bool)

@@ -98,6 +98,9 @@ func (b *Backend) startCancel(h Holder, done func()) {
 }
 
 func (b *Backend) sendCancel(id uint64, done func()) {
+	if b.conn != nil {
+		b.conn.Push() // a server ignores a cancel that overtakes its query
+	}
 	to := CancelTarget{Addr: b.addr}
 	if b.conn != nil && b.conn.TLS() != nil {
 		to.TLS, to.Name = b.target.TLS.For(b.target.Name, b.target.Host), b.target.Name
