@@ -525,3 +525,32 @@ func TestShardLoginAtARemovedStandby(t *testing.T) {
 		}
 	})
 }
+
+// Reads on a frozen standby end, however its removal crosses restarts of the actor and the lanes' reports.
+func TestShardRemembersAFrozenStandby(t *testing.T) {
+	t.Parallel()
+	for _, story := range []string{
+		"count remove list", "count remove list remove", "count remove list crash count",
+		"count remove crash tick count", "count crash remove count", "remove count",
+	} {
+		inPlace(t, settings(hostA, hostB), func(p *place) {
+			p.healthy()
+			beat := func() { p.probed(primary(hostA, 1)) }
+			for step := range strings.FieldsSeq(story) {
+				if step == "tick" {
+					p.run(2*time.Second, beat)
+					continue
+				}
+				p.send(map[string]any{"count": &shard.Connected{Host: hostB, At: time.Now()}, "crash": crash{},
+					"remove": &shard.Configure{Settings: settings(hostA)}, "list": &shard.Configure{Settings: p.settings}}[step])
+			}
+			p.send(&monitor.State{Host: hostB, Kind: monitor.Silent})
+			early := p.shard.View().Silent
+			p.run(11*time.Second, beat)
+			if late := p.shard.View().Silent; early != nil || !slices.Equal(late, []string{hostB}) {
+				t.Errorf("%s: silent are %v, then %v", story, early, late)
+			}
+			p.wantNoBugs()
+		})
+	}
+}

@@ -8,47 +8,76 @@ import (
 	"fencepost/role"
 )
 
-// draining is a standby that has left the list, by RELOAD or DNS, and still has connections. It keeps its monitor until the last one
-// is closed: a frozen standby often leaves DNS for that very reason, and its reads would otherwise wait for ever. Its answers count
-// neither in the election nor in the fleet.
-type draining struct {
+// knownStandby is a host that was seen in recovery. It is draining while it is out of the list, by RELOAD or DNS, and has connections.
+// It then keeps a monitor: a frozen standby often leaves DNS for that very reason, and its reads would otherwise wait for ever. Its
+// answers count neither in the election nor in the fleet.
+type knownStandby struct {
 	election.HostConfig
 	last  role.Observation
 	heard time.Time
 }
 
-type drainingHosts []*draining
+// knownStandbys are in the order in which they were first seen.
+type knownStandbys []*knownStandby
 
-func (l drainingHosts) find(h role.Host) *draining {
-	if i := slices.IndexFunc(l, func(d *draining) bool { return d.Host == h }); i >= 0 {
+// spareStandbys is how many standbys beyond the list stay known without a connection. A lane may still report one: after a restart
+// of the actor, or if its login crossed the removal.
+const spareStandbys = 64
+
+func (l knownStandbys) find(h role.Host) *knownStandby {
+	if i := slices.IndexFunc(l, func(s *knownStandby) bool { return s.Host == h }); i >= 0 {
 		return l[i]
 	}
 	return nil
 }
 
-// replace follows a new list of hosts. rows are the election's under the old list.
-func (l *drainingHosts) replace(old, list hostList, rows []election.HostRow, inUse func(role.Host) bool) {
-	l.dropListed(list)
-	for _, row := range rows {
-		i := slices.IndexFunc(old, func(c election.HostConfig) bool { return c.Host == row.Host })
-		if i >= 0 && !list.has(row.Host) && inUse(row.Host) {
-			*l = append(*l, &draining{old[i], row.Last, row.Heard})
-		}
+// hear notes a sign of life.
+func (l knownStandbys) hear(h role.Host, at time.Time) {
+	if s := l.find(h); s != nil && at.After(s.heard) {
+		s.heard = at
 	}
 }
 
-// dropListed forgets the hosts that are back in the list.
-func (l *drainingHosts) dropListed(list hostList) {
-	*l = slices.DeleteFunc(*l, func(d *draining) bool { return list.has(d.Host) })
+// learn follows the election's rows. The election knows nothing of a host that is back in the list, so learn fills in when a
+// standby with connections was heard last.
+func (l *knownStandbys) learn(rows []election.HostRow, conns connections) {
+	for i, row := range rows {
+		s := l.find(row.Host)
+		switch {
+		case row.Last.Verdict.OutOfRecovery():
+			*l = slices.DeleteFunc(*l, func(other *knownStandby) bool { return other == s })
+		case row.Last.Verdict == role.InRecovery:
+			if s == nil {
+				s = new(knownStandby)
+				*l = append(*l, s)
+			}
+			s.HostConfig, s.last = election.HostConfig{Host: row.Host, Name: row.Name, Role: row.Role}, row.Last
+		case s != nil && row.Heard.IsZero() && !conns.none(row.Host):
+			rows[i].Heard = s.heard
+		}
+		l.hear(row.Host, row.Heard)
+	}
 }
 
-// dropUnused forgets the hosts without connections.
-func (l *drainingHosts) dropUnused(conns connections) {
-	*l = slices.DeleteFunc(*l, func(d *draining) bool { return conns.none(d.Host) })
+// draining returns the standbys that are draining, and forgets the oldest unused ones beyond spareStandbys.
+func (l *knownStandbys) draining(list hostList, conns connections) (found knownStandbys) {
+	surplus := len(*l) - len(list) - spareStandbys
+	*l = slices.DeleteFunc(*l, func(s *knownStandby) bool {
+		switch {
+		case list.has(s.Host):
+		case conns.none(s.Host):
+			surplus--
+			return surplus >= 0
+		default:
+			found = append(found, s)
+		}
+		return false
+	})
+	return found
 }
 
 // withList returns list and these hosts behind it.
-func (l drainingHosts) withList(list hostList) hostList {
+func (l knownStandbys) withList(list hostList) hostList {
 	for _, d := range l {
 		list = append(slices.Clip(list), d.HostConfig)
 	}
@@ -56,7 +85,7 @@ func (l drainingHosts) withList(list hostList) hostList {
 }
 
 // withRows returns rows and a row for each of these hosts behind them.
-func (l drainingHosts) withRows(rows []election.HostRow) []election.HostRow {
+func (l knownStandbys) withRows(rows []election.HostRow) []election.HostRow {
 	for _, d := range l {
 		rows = append(slices.Clip(rows), election.HostRow{Host: d.Host, Last: d.last, Heard: d.heard})
 	}

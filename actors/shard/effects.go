@@ -153,7 +153,6 @@ func (a *decider) ticked(now time.Time) {
 	if a.monitors.names == nil {
 		a.watchNames()
 	}
-	a.mem.draining.dropUnused(a.conns)
 	a.reconcileMonitors(now)
 	a.sources.reconcile()
 	a.stale = true // bans end, and answers age

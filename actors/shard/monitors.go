@@ -153,7 +153,8 @@ func (m *monitors) candidates(list hostList, elected role.Host) (hosts []string)
 
 // reconcileMonitors sees that each listed or draining host has a monitor with the right login, and no other host has one.
 func (a *decider) reconcileMonitors(now time.Time) {
-	hosts, list := a.monitors.hosts, a.mem.draining.withList(a.list)
+	a.draining = a.mem.standbys.draining(a.list, a.conns)
+	hosts, list := a.monitors.hosts, a.draining.withList(a.list)
 	for h, w := range hosts {
 		if !list.has(h) {
 			a.stopMonitor(now, h, w)
@@ -168,7 +169,7 @@ func (a *decider) reconcileMonitors(now time.Time) {
 	for _, c := range list {
 		w := hosts[c.Host]
 		if w == nil {
-			w = &watched{standby: a.mem.wasStandby(c.Host) || !a.list.has(c.Host)}
+			w = &watched{standby: a.mem.standbys.find(c.Host) != nil}
 			hosts[c.Host] = w
 		}
 		// A draining host keeps its login: a new one may be meant for other servers.

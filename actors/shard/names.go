@@ -222,9 +222,6 @@ func (a *decider) replaceHosts(now time.Time, why string) {
 	if slices.Equal(list, a.list) {
 		return
 	}
-	a.mem.draining.replace(a.list, list, a.election.Hosts(now), func(h role.Host) bool {
-		return a.monitors.hosts[h].standby && !a.conns.none(h)
-	})
 	a.list, a.stale = list, true
 	a.cfg.Shard.setNames(list)
 	a.judge(now, list.voters())

@@ -142,11 +142,6 @@ func (w *watched) silent(now time.Time, row election.HostRow, after time.Duratio
 	return false
 }
 
-// wasStandby reports whether a host's last answer said that it is in recovery, also if the actor was restarted since.
-func (m *memory) wasStandby(h role.Host) bool {
-	return slices.ContainsFunc(m.named, func(o role.Observation) bool { return o.Host == h && o.Verdict == role.InRecovery })
-}
-
 // unanswered is when the primary was heard last, if its monitor waits for an answer; zero if not.
 func (s reads) unanswered(rows []election.HostRow) time.Time {
 	i := slices.IndexFunc(rows, func(r election.HostRow) bool { return r.Elected })
