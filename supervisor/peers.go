@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"net"
+	"sync/atomic"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
@@ -25,15 +26,30 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 		return
 	}
 	s.cancels.Add(1)
-	go func() {
-		defer s.cancels.Add(-1)
-		defer done()
+	s.toPeers.start(func() { done(); s.cancels.Add(-1) }, func() {
 		name, _, _ := net.SplitHostPort(p.Addr)
 		if err := secured.Login(func(mode tlsconf.Mode) error {
 			return backend.SendCancel(backend.CancelTarget{Addr: peerAddr(p.Addr), TLS: secured, Mode: mode, Name: name}, key, cfg.Fencepost.CancelAckTimeout).Err
 		}); err != nil {
 			s.log.Warn().Err(err).Int("peer_id", p.ID).Str("addr", p.Addr).Msg("cancel request could not be passed on")
 		}
+	})
+}
+
+// passing bounds the cancel requests on their way to other processes. They need no valid key, and the listener's budget does not
+// bound them: a canceller that hangs up returns its share at once.
+type passing struct{ running atomic.Int32 }
+
+// start runs pass on a goroutine, or drops it beyond maxCancelling. It calls done at the end of either.
+func (p *passing) start(done, pass func()) {
+	end := func() { p.running.Add(-1); done() }
+	if p.running.Add(1) > maxCancelling {
+		end()
+		return
+	}
+	go func() {
+		defer end()
+		pass()
 	}()
 }
 

@@ -25,18 +25,18 @@ const (
 
 // predecessor is the process whose sockets this one has taken over.
 type predecessor struct {
-	socket atomic.Pointer[net.UnixAddr] // nil: there is none, or it has ended
+	socket  atomic.Pointer[net.UnixAddr] // nil: there is none, or it has ended
+	passing passing
 }
 
-// cancel passes a key back on a goroutine, and calls done within limit. The listener's budget for cancels bounds the goroutines.
+// cancel passes a key back on a goroutine, and calls done within limit.
 func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func()) {
 	addr := p.socket.Load()
 	if addr == nil {
 		done()
 		return
 	}
-	go func() {
-		defer done()
+	p.passing.start(done, func() {
 		c, err := net.DialUnix(passBackNetwork, nil, addr)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			p.socket.Store(nil)
@@ -49,7 +49,7 @@ func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func(
 			_, _ = c.Write(frontend.KeyBytes(key))
 			_, _ = io.Copy(io.Discard, c)
 		}
-	}()
+	})
 }
 
 // takeCancelsBack tells the successor where to pass keys, and serves them until the process has stopped.
