@@ -75,13 +75,24 @@ func TestStopTheWorldMeetsTheRawWait(t *testing.T) {
 	var stats runtime.MemStats
 	for range 200 {
 		for i := range 2 {
-			on(g.Loop(i), func() {}) // it waits raw from now on
+			on(g.Loop(i), func() {}) // after a few rounds it is busy and waits raw
 		}
 		began := time.Now()
 		runtime.ReadMemStats(&stats)
 		if took := time.Since(began); took > 5*time.Second {
 			t.Fatalf("the world took %v to stop", took)
 		}
+	}
+}
+
+func TestEveryLoopHasAProcessor(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	newGroup(t, Options{Kind: Epoll, Loops: 4}).Stop()
+	for range 3 {
+		newGroup(t, Options{Kind: Epoll, Loops: 2})
+	}
+	if n := runtime.GOMAXPROCS(0); n != 7 {
+		t.Errorf("%d processors for six loops, want 7", n)
 	}
 }
 

@@ -16,10 +16,9 @@ import (
 const (
 	defaultKind = Epoll
 
-	// rawWait is how long the loop waits without telling the Go scheduler. While it does, sysmon has nothing to retake
+	// rawWait is how long a busy loop waits without telling the Go scheduler. While it does, sysmon has nothing to retake
 	// and no other thread is woken; it is below the 10 ms after which sysmon would send a preemption signal. A
-	// stop-the-world gets through because its signals, one each 100 us, interrupt the wait. What waits longer goes through
-	// waitBlocked.
+	// stop-the-world gets through because its signals, one each 100 us, interrupt the wait. A calm loop uses waitBlocked instead.
 	rawWait = 8 * time.Millisecond
 
 	// yieldEvery is how often a busy loop passes through the Go scheduler. After 10 ms without that, sysmon preempts it, which
@@ -40,6 +39,7 @@ type epoll struct {
 	batch [batchSize]unix.EpollEvent
 	n, at int // batch[at:n] is still to be worked off
 
+	pace    pace
 	yielded time.Duration // by the loop's clock
 
 	// wakeMu guards wfd against a wake that comes when the loop has ended and the number may belong to somebody else.
@@ -83,30 +83,24 @@ func (p *epoll) wake() {
 }
 
 func (p *epoll) wait(timeout time.Duration) {
+	now := time.Duration(p.l.clock.Load())
+	busy := p.pace.step(now, p.n > 0)
 	p.n, p.at = 0, 0
-	if now := time.Duration(p.l.clock.Load()); now-p.yielded >= yieldEvery {
+	if !busy && timeout != 0 {
+		if n, e := waitBlocked(p.fd, p.batch[:], millis(timeout)); e == 0 {
+			p.n = n
+		}
+		return
+	}
+	if now-p.yielded >= yieldEvery {
 		p.yielded = now
 		goyield()
 	}
-	first := timeout
 	if timeout < 0 || timeout > rawWait {
-		first = rawWait
+		timeout = rawWait
 	}
-	n, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.batch[0])), batchSize, millis(first), 0, 0)
-	if e == 0 && n > 0 {
+	if n, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.batch[0])), batchSize, millis(timeout), 0, 0); e == 0 {
 		p.n = int(n)
-		return
-	}
-	if first == timeout && e == 0 {
-		return
-	}
-	if timeout > 0 {
-		if timeout = p.l.untilTimer(); timeout == 0 {
-			return
-		}
-	}
-	if n, e := waitBlocked(p.fd, p.batch[:], millis(timeout)); e == 0 {
-		p.n = n
 	}
 }
 

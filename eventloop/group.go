@@ -24,8 +24,23 @@ type Group struct {
 	streams map[*stream]int // how many of its goroutines run
 }
 
-// NewGroup starts the loops. For Epoll loops it raises GOMAXPROCS to one more than their number if it is lower, and fixes
-// it: a loop that waits keeps its processor for some milliseconds, and everything else needs one too.
+// epollLoops counts the Epoll loops of all groups: the demo runs several members in one process.
+var epollLoops struct {
+	sync.Mutex
+	n int
+}
+
+// reserveProcessors adds n loops, or removes them if n is negative. It sets GOMAXPROCS even where that is high enough: once set, the runtime
+// does not lower it when the process is given fewer cores.
+func reserveProcessors(n int) {
+	epollLoops.Lock()
+	defer epollLoops.Unlock()
+	epollLoops.n += n
+	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), epollLoops.n+1))
+}
+
+// NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll loops, if it is lower:
+// a busy loop keeps its processor while it waits, and everything else needs one too.
 func NewGroup(opt Options) (*Group, error) {
 	if opt.Kind == "" {
 		opt.Kind = defaultKind
@@ -58,8 +73,7 @@ func NewGroup(opt Options) (*Group, error) {
 		g.loops = append(g.loops, l)
 	}
 	if opt.Kind == Epoll {
-		// Also where it is high enough: once set, the runtime does not lower it when the process is given fewer cores.
-		runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), opt.Loops+1))
+		reserveProcessors(opt.Loops)
 	}
 	g.shakers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-opt.Loops)) // each loop keeps a processor
 	if opt.Seed != nil {
@@ -114,6 +128,9 @@ func (g *Group) Stop() {
 	g.once.Do(func() {
 		for _, l := range g.loops {
 			l.stop()
+		}
+		if g.opt.Kind == Epoll {
+			reserveProcessors(-len(g.loops))
 		}
 	})
 	for _, l := range g.loops {

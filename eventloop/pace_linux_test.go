@@ -1,0 +1,38 @@
+package eventloop
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPace(t *testing.T) {
+	const ms = time.Millisecond
+	var p pace
+	var now time.Duration
+	for _, c := range []struct {
+		what    string
+		waits   int
+		each    time.Duration
+		events  bool
+		changes int
+	}{
+		{"a login alone is calm", 8, ms / 10, true, 0},
+		{"so are 80 events a second", 500, 12 * ms, true, 0},
+		{"and timers", 500, ms, false, 0},
+		{"200 events a second are busy", 500, 5 * ms, true, 1},
+		{"also through a pause", 20, rawWait, false, 0},
+		{"until the credit is used up", 6, rawWait, false, 1},
+		{"a burst is busy at once", 20, ms / 10, true, 1},
+	} {
+		changes := 0
+		for range c.waits {
+			now += c.each
+			if was := p.busy; p.step(now, c.events) != was {
+				changes++
+			}
+		}
+		if changes != c.changes {
+			t.Fatalf("%s: %d changes, want %d", c.what, changes, c.changes)
+		}
+	}
+}
