@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -168,8 +169,20 @@ func newLogger(f *config.Fencepost, out *logFile, o options) (zerolog.Logger, fu
 		zerolog.SetGlobalLevel(zerolog.DebugLevel)
 	}
 	zerolog.DurationFieldFormat = zerolog.DurationFormatString
-	zerolog.TimeFieldFormat = "2006-01-02T15:04:05.000Z07:00"
-	return zerolog.New(queue).With().Timestamp().Logger(), func() { queue.Close() }
+	zerolog.TimeFieldFormat = logTimeLayout
+	return zerolog.New(queue).Hook(zerolog.HookFunc(stamp)), func() { queue.Close() }
+}
+
+func stamp(line *zerolog.Event, _ zerolog.Level, _ string) {
+	line.Bytes(zerolog.TimestampFieldName, appendLogTime(make([]byte, 0, 32), time.Now()))
+}
+
+const logTimeLayout = "2006-01-02T15:04:05.000Z07:00"
+
+// appendLogTime writes logTimeLayout by way of RFC 3339, for which package time has a short path. The long one took 1.5 % of a login.
+func appendLogTime(dst []byte, t time.Time) []byte {
+	ms := t.Nanosecond() / int(time.Millisecond)
+	return slices.Insert(t.AppendFormat(dst, time.RFC3339), len(dst)+len(time.DateTime), '.', '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10))
 }
 
 func writePidfile(path string) error {
