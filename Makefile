@@ -20,7 +20,7 @@ QUICKLY := '-gcflags=fencepost/internal/e2e=-l -dwarf=false'
 LONG := /internal/(e2e|hasim|demo)$$|/soak|/cluster$$
 
 # For make bench: the loads beside pgbench over TCP.
-PARTS ?= $(if $(QUICK),,unix,copy-in,copy-out,bursts,skew)
+PARTS ?= $(if $(QUICK),,unix,trickle,copy-in,copy-out,bursts,skew)
 
 # For make sim: how many histories, and the seed of the first.
 HISTORIES ?= 10000

@@ -86,7 +86,7 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 	modes := fs.String("modes", modesOf, "pgbench query modes: simple, extended, prepared")
 	clients := fs.String("clients", clientsOf, "client counts")
 	fs.IntVar(&o.churn, "churn", 8, "clients that reconnect for every transaction; 0: no such cell")
-	more := fs.String("parts", getenv("PARTS"), "further loads: unix, copy-in, copy-out, bursts, skew (environment PARTS)")
+	more := fs.String("parts", getenv("PARTS"), "further loads: unix, trickle, copy-in, copy-out, bursts, skew (environment PARTS)")
 	peers := fs.String("peers", getenv("PEERS"), "other poolers, as in \"name=path name=path\"; see docs/benchmarks.md (environment PEERS)")
 	fs.StringVar(&o.auth, "auth", "trust", "how clients log in: trust, md5, scram-sha-256")
 	fs.IntVar(&o.threads, "threads", 1, "threads of pgbench")
@@ -117,7 +117,7 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 			o.arms = append(o.arms, armOther)
 		}
 		if slices.Contains(o.parts, "bursts") || slices.Contains(o.parts, "skew") {
-			o.arms = append(o.arms, armLoops2)
+			o.arms = append(o.arms, armLoops2, armLoops4)
 		}
 	}
 	for peer := range strings.FieldsSeq(*peers) {

@@ -15,11 +15,14 @@ import (
 // parts are the loads beside pgbench over TCP, each a cell of its own.
 var parts = map[string]cell{
 	"unix":     {Mode: "simple", Clients: 1, Part: "unix"},
+	"trickle":  {Mode: "simple", Clients: 1, Part: "trickle"},
 	"copy-in":  {Clients: 1, Part: "copy-in"},
 	"copy-out": {Clients: 1, Part: "copy-out"},
-	"bursts":   {Clients: 48, Part: "bursts"},
-	"skew":     {Clients: 40, Part: "skew"},
+	"bursts":   {Clients: 96, Part: "bursts"},
+	"skew":     {Clients: 56, Part: "skew"},
 }
+
+var busyInSkew = [4]int{14, 3, 6, 1}
 
 var megabyte = strings.Repeat(strings.Repeat("x", 99)+"\n", 10000)
 
@@ -40,8 +43,8 @@ func (c *client) transact(ctx context.Context, part string) (pid string, err err
 	return pid, err
 }
 
-// runLoad runs a cell. Clients that connect one after the other go to the loops in turn, so even and odd ones are on different
-// loops. In bursts the two halves alternate; skew keeps 20 even and 4 odd clients busy.
+// runLoad runs a cell. Clients that connect one after the other go to the loops in turn, so every fourth is on the same
+// loop, of two or of four. In bursts these quarters take turns; skew keeps busyInSkew of each busy.
 func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) {
 	if ld.Mode != "" {
 		return l.runPgbench(ctx, ld)
@@ -62,10 +65,10 @@ func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) 
 	var mu sync.Mutex // guards res and the maps
 	servers, served := map[string]bool{}, map[int]float64{}
 	res.first = time.Now()
-	for half := 0; err == nil && time.Since(res.first) < length; half ^= 1 {
+	for turn := 0; err == nil && time.Since(res.first) < length; turn++ {
 		var g errgroup.Group
 		for i, c := range clients {
-			if ld.Part == "bursts" && i%2 != half || ld.Part == "skew" && i%2 == 1 && i > 8 {
+			if ld.Part == "bursts" && i%4 != turn%4 || ld.Part == "skew" && i/4 >= busyInSkew[i%4] {
 				continue
 			}
 			g.Go(func() error {

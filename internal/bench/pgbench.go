@@ -51,7 +51,9 @@ func (l *lab) runPgbench(ctx context.Context, ld load) (res loadResult, err erro
 	args := []string{"-h", host, "-p", port, "-U", role, "--no-vacuum", "--select-only",
 		"--protocol=" + ld.Mode, "--client=" + strconv.Itoa(ld.Clients), "--jobs=" + strconv.Itoa(min(ld.threads, ld.Clients)),
 		"--time=" + strconv.Itoa(ld.seconds), "--log", "--log-prefix=" + filepath.Join(dir, "tx")}
-	if ld.sampling < 1 {
+	if ld.Part == "trickle" {
+		args = append(args, "--rate=40")
+	} else if ld.sampling < 1 {
 		args = append(args, fmt.Sprintf("--sampling-rate=%g", ld.sampling))
 	}
 	if ld.Churn {

@@ -76,7 +76,7 @@ func judge(arm, cell, figure string, value interval, aim, limit float64) verdict
 var cpuBounds = map[int]struct{ aim, limit float64 }{16: {1.0, 1.1}, 64: {0.9, 1.0}, 500: {0.9, 1.0}}
 
 const (
-	churnAim, churnLimit = 1.2, 1.4
+	churnAim, churnLimit = 1.0, 1.4
 	slowdownBound        = 1.1       // of p99, and of PgBouncer's tps over ours
 	allocationBound      = 0.05      // per transaction: less than this is the process's housekeeping
 	memoryBound          = 1.25 * kb // per idle client
@@ -84,7 +84,7 @@ const (
 	kb                   = 1024
 )
 
-// judged tells the arms that the bounds are for. Two loops are reported only.
+// judged tells the arms that the bounds are for. Several loops are reported only.
 func judged(arm string) bool { return slices.Contains([]string{armFencepost, armOther}, arm) }
 
 // summarizeRows makes the table's rows, in the order of cells and arms.
