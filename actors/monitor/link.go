@@ -61,10 +61,10 @@ func (noControl) denied() prober { return nil }
 func (aurora) query() string     { return role.AuroraQuery }
 func (aurora) denied() prober    { return nil }
 
-// connect dials and logs in. It blocks until that is done or has failed, at the latest for cfg.Login; the end of life
+// connect dials and logs in. It blocks until that is done or has failed, at the latest for limit; the end of life
 // ends it, and later closes the link.
-func connect(life context.Context, cfg *Config) (*link, *failure) {
-	ctx, cancel := context.WithTimeout(life, cfg.Login)
+func connect(life context.Context, cfg *Config, limit time.Duration) (*link, *failure) {
+	ctx, cancel := context.WithTimeout(life, limit)
 	defer cancel()
 	host, port, err := splitHost(cfg.Host)
 	if err != nil {

@@ -273,3 +273,22 @@ func TestPromotionOnAConnection(t *testing.T) {
 		}
 	})
 }
+
+// A full server freezes: that shows as soon as with a connection. A slow login still gets its whole time afterwards.
+func TestFreezeAfterRejection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		freezes := time.Now().Add(10 * time.Millisecond)
+		h := newFake(handler{serve: func(c *fakeConn) {
+			if c.be.ReceiveStartupMessage(); time.Now().Before(freezes) {
+				c.fail("FATAL", "53300")
+			} else {
+				hang(c)
+			}
+		}})
+		started(t, h, func(c *Config) { c.Unanswered = 2 * time.Second })
+		time.Sleep(13 * time.Second)
+		if got, want := h.times(), ms(0, 25, 2075, 12175); !slices.Equal(got, want) {
+			t.Errorf("attempts at %v, want %v", got, want)
+		}
+	})
+}

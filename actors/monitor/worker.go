@@ -19,6 +19,8 @@ type worker struct {
 	jobs   chan job // holds one, so that the actor never waits
 	report func(any)
 	link   *link
+
+	rejected bool // the last login was
 }
 
 // job is an order to the worker.
@@ -65,8 +67,12 @@ func (w *worker) do(j job) (r any) {
 	}()
 	if j.hold == nil {
 		w.close()
-		l, f := connect(w.life, w.cfg)
-		w.link = l
+		limit := w.cfg.Login
+		if w.rejected { // logins take the place of probes, so a freeze must show as soon
+			limit = min(limit, w.cfg.Unanswered)
+		}
+		l, f := connect(w.life, w.cfg, limit)
+		w.link, w.rejected = l, f != nil && f.kind == Rejected
 		return dialed{w, f}
 	}
 	if f := w.link.watch(j.hold); f != nil {
