@@ -24,7 +24,8 @@ type Judge struct {
 	raised  Floor     // the last effect of that type
 	again   bool      // it is to be said again
 	seats   []seat
-	seat    Seat // the last effect of that type
+	silence time.Duration // of Decided
+	seat    Seat          // the last effect of that type
 	effects []Effect
 
 	isolation isolation
@@ -130,6 +131,7 @@ func (j *Judge) replace(e Hosts) {
 // decided takes the shard's view in. For another cluster nothing of before holds; claims that were made about it already are
 // among those that were kept.
 func (j *Judge) decided(e Decided) {
+	j.silence = e.Silence
 	j.elected, _ = Address(e.Elected)
 	if e.Floor.SystemID != j.floor.SystemID {
 		for _, c := range j.claims {

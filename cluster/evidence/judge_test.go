@@ -81,6 +81,9 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64, repeated *
 		return Hosts{List: list}
 	case "decided":
 		e := Decided{Floor: floor(f[2])}
+		if len(f) > 3 {
+			e.Silence, _ = time.ParseDuration(strings.TrimPrefix(f[3], "silence="))
+		}
 		if f[1] != "nobody" {
 			e.Elected = hostOf(f[1])
 		}
@@ -190,7 +193,7 @@ func TestJudgeKeepsItsPace(t *testing.T) {
 				maps.DeleteFunc(probes, gone)
 				ev = Hosts{List: list}
 			case 1:
-				current = Decided{h, role.Floor{SystemID: uint64(rnd.IntN(2)), Generation: current.Floor.Generation + uint64(rnd.IntN(2)), Timeline: 1}}
+				current = Decided{Elected: h, Floor: role.Floor{SystemID: uint64(rnd.IntN(2)), Generation: current.Floor.Generation + uint64(rnd.IntN(2)), Timeline: 1}}
 				ev = current
 			case 2, 3:
 				if r, ok := NewObserved(ShardOf("main"), b, uint64(i+1), o, 0); ok {
@@ -227,7 +230,7 @@ func TestJudgeKeepsItsPace(t *testing.T) {
 func TestJudgeIsBounded(t *testing.T) {
 	j, now, seq := &Judge{}, epoch, uint64(0)
 	j.Step(now, Hosts{List: []role.Host{hostOf("a")}})
-	j.Step(now, Decided{hostOf("a"), role.Floor{SystemID: 7, Timeline: 1}})
+	j.Step(now, Decided{Elected: hostOf("a"), Floor: role.Floor{SystemID: 7, Timeline: 1}})
 	claims := func(observer int, h role.Host) {
 		seq++
 		r, _ := NewClaimed(ShardOf("main"), boot(fmt.Sprint("liar", observer)), seq, h, role.Floor{SystemID: 7, Timeline: 9}, now)
@@ -261,7 +264,7 @@ func TestJudgeForgetsTheFloodNotTheOthers(t *testing.T) {
 		j.Step(epoch, FloorClaim{Record: r, Member: "liar"})
 	}
 	j.Step(epoch, Hosts{List: []role.Host{hostOf("a"), hostOf("b")}})
-	effects := j.Step(epoch, Decided{hostOf("a"), role.Floor{SystemID: 7, Timeline: 1}})
+	effects := j.Step(epoch, Decided{Elected: hostOf("a"), Floor: role.Floor{SystemID: 7, Timeline: 1}})
 	if len(j.claims) > MaxClaimsPerObserver+1 {
 		t.Errorf("%d claims kept", len(j.claims))
 	}

@@ -53,6 +53,9 @@ func (j *Judge) settleSeat() {
 	var first *seat
 	for i := range j.seats {
 		s := &j.seats[i]
+		if j.silence > 0 && j.now.Sub(s.at) >= j.silence {
+			continue // the election would ignore it, and never hear of the next one
+		}
 		if j.refutes(s) || s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
 			continue
 		}

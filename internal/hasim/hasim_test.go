@@ -60,10 +60,15 @@ func TestHistories(t *testing.T) {
 	t.Cleanup(func() { t.Logf("%s", all) })
 }
 
-// Histories that once showed a fault: the address of an outdated primary became a standby's, which got no reads.
+// Histories that once showed a fault.
 func TestPastHistories(t *testing.T) {
-	r := play(t, 220160, false, nil)
-	r.report(t)
+	for _, seed := range []uint64{
+		220160, // the address of an outdated primary became a standby's, which got no reads
+		304878, // a dead member's seat hid a living one's, and the fleet kept two primaries
+	} {
+		r := play(t, seed, false, nil)
+		r.report(t)
+	}
 }
 
 // The same seed gives the same history, to the nanosecond: what failed once can be looked at.
