@@ -38,9 +38,9 @@ type Config struct {
 	Mode Mode // how to begin; zero fields: 1 s and LongBackoff
 	// How long things may take; 0: the default.
 	Late       time.Duration // a probe before Late is reported: 1 s
-	Unanswered time.Duration // a probe, or a login after a rejected one, before the connection is given up: 10 s
+	Unanswered time.Duration // a probe before the connection is given up: 10 s
 	Connect    time.Duration // until connected: 3 s
-	Login      time.Duration // until logged in, the time to connect included: 10 s
+	Login      time.Duration // until logged in, the time to connect included: 10 s; after a rejection at most Unanswered + Late
 
 	Log zerolog.Logger
 }

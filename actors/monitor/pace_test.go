@@ -286,8 +286,8 @@ func TestFreezeAfterRejection(t *testing.T) {
 			}
 		}})
 		started(t, h, func(c *Config) { c.Unanswered = 2 * time.Second })
-		time.Sleep(13 * time.Second)
-		if got, want := h.times(), ms(0, 25, 2075, 12175); !slices.Equal(got, want) {
+		time.Sleep(14 * time.Second)
+		if got, want := h.times(), ms(0, 25, 3075, 13175); !slices.Equal(got, want) {
 			t.Errorf("attempts at %v, want %v", got, want)
 		}
 	})

@@ -68,8 +68,8 @@ func (w *worker) do(j job) (r any) {
 	if j.hold == nil {
 		w.close()
 		limit := w.cfg.Login
-		if w.rejected { // logins take the place of probes, so a freeze must show as soon
-			limit = min(limit, w.cfg.Unanswered)
+		if w.rejected { // logins take the place of probes, and get the time of an unanswered one and of its reconnect
+			limit = min(limit, w.cfg.Unanswered+w.cfg.Late)
 		}
 		l, f := connect(w.life, w.cfg, limit)
 		w.link, w.rejected = l, f != nil && f.kind == Rejected

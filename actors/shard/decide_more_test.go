@@ -554,3 +554,18 @@ func TestShardRemembersAFrozenStandby(t *testing.T) {
 		})
 	}
 }
+
+// A new monitor gets time to connect, however long the old one was unable to ask.
+func TestShardWaitsForANewMonitor(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		p.send(&monitor.State{Host: hostB, Kind: monitor.Local})
+		p.run(12*time.Second, func() { p.probed(primary(hostA, 1)) })
+		s := settings(hostA, hostB)
+		s.User = "repaired"
+		p.send(&shard.Configure{Settings: s})
+		if v := p.shard.View(); v.Silent != nil {
+			t.Errorf("the reads at %v are ended", v.Silent)
+		}
+	})
+}

@@ -177,7 +177,7 @@ func (a *decider) reconcileMonitors(now time.Time) {
 			continue
 		}
 		a.stopMonitor(now, c.Host, w)
-		w.login = login
+		w.login, w.since = login, now
 		w.mode = a.monitors.mode
 		w.pid = a.monitors.start(a.ctx, c, login)
 	}
