@@ -26,7 +26,8 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 		return
 	}
 	s.cancels.Add(1)
-	s.toPeers.start(func() { done(); s.cancels.Add(-1) }, func() {
+	toPeer, _ := s.toPeers.LoadOrStore(peer, new(passing))
+	toPeer.(*passing).start(func() { done(); s.cancels.Add(-1) }, func() {
 		name, _, _ := net.SplitHostPort(p.Addr)
 		if err := secured.Login(func(mode tlsconf.Mode) error {
 			return backend.SendCancel(backend.CancelTarget{Addr: peerAddr(p.Addr), TLS: secured, Mode: mode, Name: name}, key, cfg.Fencepost.CancelAckTimeout).Err
