@@ -31,12 +31,13 @@ var epollLoops struct {
 }
 
 // reserveProcessors adds n loops, or removes them if n is negative. It sets GOMAXPROCS even where that is high enough: once set, the runtime
-// does not lower it when the process is given fewer cores.
-func reserveProcessors(n int) {
+// does not lower it when the process is given fewer cores. It returns the number of loops.
+func reserveProcessors(n int) int {
 	epollLoops.Lock()
 	defer epollLoops.Unlock()
 	epollLoops.n += n
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), epollLoops.n+1))
+	return epollLoops.n
 }
 
 // NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll loops, if it is lower:
@@ -72,10 +73,11 @@ func NewGroup(opt Options) (*Group, error) {
 		}
 		g.loops = append(g.loops, l)
 	}
+	loops := opt.Loops
 	if opt.Kind == Epoll {
-		reserveProcessors(opt.Loops)
+		loops = reserveProcessors(opt.Loops)
 	}
-	g.shakers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-opt.Loops)) // each loop keeps a processor
+	g.shakers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-loops)) // each loop keeps a processor
 	if opt.Seed != nil {
 		g.sim = newSimulation(g, *opt.Seed)
 		go g.sim.run()
