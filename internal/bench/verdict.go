@@ -118,7 +118,7 @@ func summarizeRow(samples []sample, c cell, arm string) row {
 	}
 	r.TPSRatio = summarize(ratios(samples, c, arm, armPgBouncer, tpsOf))
 	r.P99Ratio = summarize(ratios(samples, c, arm, armPgBouncer, p99Of))
-	if judged(arm) {
+	if judged(arm) && c.Part != "trickle" { // pgbench draws its rate at random
 		r.Verdicts = r.judge(samples)
 	}
 	return r
