@@ -36,7 +36,7 @@ type cell struct {
 // afterLimit bounds how long the clients of a cell may need to come to an end.
 const afterLimit = 2 * time.Minute
 
-// play runs a cell until target cancels were sent to the server, its time is over or ctx ends.
+// play runs a cell until at least target cancels were sent to the server, its time is over or ctx ends.
 func (r *run) play(ctx context.Context, set setting, target int) (_ *Cell, err error) {
 	defer try.Catch(&err)
 	dir := try.Get(os.MkdirTemp(r.dir, "cell-"))
@@ -123,7 +123,7 @@ func (c *cell) load(ctx context.Context, target int, giveUp func()) error {
 	return err
 }
 
-// watch returns when the cell has had its cancels, its time is over, or ctx ends.
+// watch returns when the cell has had its cancels and is conclusive, its time is over, or ctx ends.
 func (c *cell) watch(ctx context.Context, target int) {
 	began := time.Now()
 	stop := poll.Start(c.o.Progress, c.o.Progress, func(context.Context) {
@@ -132,8 +132,17 @@ func (c *cell) watch(ctx context.Context, target int) {
 	})
 	defer stop()
 	poll.Within(ctx, c.o.CellLimit, 50*time.Millisecond, func() (bool, error) { //nolint:errcheck // the report says whether it was short
-		return c.relay.Sent.Load() >= int64(target) || !c.product.Running(), nil
+		return c.relay.Sent.Load() >= int64(target) && c.conclusive() || !c.product.Running(), nil
 	})
+}
+
+// conclusive reports whether the chance event has come that Report.Problems asks of every cell. A fixed count does not
+// ensure it: on a busy machine only one of 30 cancels of the control hits another client.
+func (c *cell) conclusive() bool {
+	if c.o.Control {
+		return c.foreign.Load() > 0
+	}
+	return c.set.late || c.judged.Load() > 0
 }
 
 // client is the part that victims and cancellers share.
