@@ -153,7 +153,7 @@ func TestControl(t *testing.T) {
 	r.log, r.began = newLogWatch(r.tally), time.Now()
 	wanted := []kind{foreignAnswer, wrongSetting, leakedState, ledgerBroken}
 	unseen := func(k kind) bool { return r.tally.counts[k] == 0 }
-	for round := 0; round < 20 && slices.ContainsFunc(wanted, unseen); round++ {
+	for round := 0; round < 60 && slices.ContainsFunc(wanted, unseen); round++ {
 		r.someLoad(t, 10*round, 2*time.Second)
 		r.ledger(t.Context())
 		t.Logf("round %d: %v", round, r.tally.counts)

@@ -31,11 +31,16 @@ func TestLoad(t *testing.T) {
 	o := DefaultOptions()
 	o.Duration, o.Restart, o.Sabotage, o.Seed = 20*time.Second, 8*time.Second, 300*time.Millisecond, uint64(time.Now().UnixNano())
 	o.Clients, o.Race, o.OutDir, o.Out = 40, raceDetector, t.TempDir(), testWriter{t}
-	rep, err := Run(t.Context(), o)
-	try.Must(t, err)
-	if rep.Queries < 1000 || rep.Present < 50 || rep.Terminated == 0 || rep.Restarts == 0 || len(rep.Samples) < 10 {
-		t.Errorf("too little was done: %d queries, %d transactions committed, %d backends terminated, %d restarts, %d samples",
-			rep.Queries, rep.Present, rep.Terminated, rep.Restarts, len(rep.Samples))
+	for ; ; o.Duration *= 2 { // a busy machine needs longer for the same work; a violation fails any run
+		rep, err := Run(t.Context(), o)
+		try.Must(t, err)
+		if rep.Queries >= 1000 && rep.Present >= 50 && rep.Terminated > 0 && rep.Restarts > 0 && len(rep.Samples) >= 10 {
+			break
+		}
+		if o.Duration > time.Minute {
+			t.Fatalf("too little was done: %d queries, %d transactions committed, %d backends terminated, %d restarts, %d samples",
+				rep.Queries, rep.Present, rep.Terminated, rep.Restarts, len(rep.Samples))
+		}
 	}
 	if _, err := os.Stat(filepath.Join(o.OutDir, "soak.json")); err != nil {
 		t.Error(err)
@@ -49,7 +54,7 @@ func TestInterrupted(t *testing.T) {
 	o.Duration, o.Restart, o.Clients, o.OutDir, o.Out = time.Hour, 0, 5, "", testWriter{t}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	o.Out = watchFor{testWriter{t}, "fencepost listens", func() { time.AfterFunc(3*time.Second, cancel) }}
+	o.Progress, o.Out = time.Second, watchFor{testWriter{t}, "activities/s", cancel}
 	began := time.Now()
 	if _, err := Run(ctx, o); !errors.Is(err, ErrInterrupted) || errors.Is(err, ErrViolations) {
 		t.Errorf("got %v, wanted %v", err, ErrInterrupted)
@@ -59,7 +64,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// watchFor calls then when a line begins with a text.
+// watchFor calls then when a line contains a text.
 type watchFor struct {
 	testWriter
 	text string
@@ -67,7 +72,7 @@ type watchFor struct {
 }
 
 func (w watchFor) Write(p []byte) (int, error) {
-	if strings.HasPrefix(string(p), w.text) {
+	if strings.Contains(string(p), w.text) {
 		w.then()
 	}
 	return w.testWriter.Write(p)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -187,20 +188,25 @@ func TestServersThatSayTooMuch(t *testing.T) {
 // holds up anybody else, and the connection is not used again.
 func TestServerThatNeverAnswers(t *testing.T) {
 	t.Parallel()
-	l, f := labWithFake(t, always(), "default_pool_size = 2", `cancel_ack_timeout = "500ms"`)
+	var queries atomic.Int64
+	l, f := labWithFake(t, func(c *fakeConn) error {
+		if err := c.welcome(); err != nil {
+			return err
+		}
+		return c.serve(func(byte, []byte) error { queries.Add(1); return nil })
+	}, "default_pool_size = 2", `cancel_ack_timeout = "500ms"`)
 	l.pooler.Tolerate("cancel request failed")
 	for i := range 6 {
 		c := mustLogin(t, place{"fake", l.pooler.addr, "fake"})
 		must(t, c.send(query("SELECT 1")))
 		await(t, "the server is logged in to", func() bool { return f.logins.Load() >= int64(i/2+1) })
+		await(t, "the first query runs", func() bool { return queries.Load() > 0 })
 		must(t, c.cancel(l.pooler.addr))
 		departures[i%3].go_(c)
 		c.nc.Close()
 	}
 	l.poolsAtRest()
-	if f.cancels.Load() == 0 {
-		t.Error("no cancel reached the server")
-	}
+	await(t, "a cancel reaches the server", func() bool { return f.cancels.Load() > 0 })
 	healthy(t, l)
 }
 

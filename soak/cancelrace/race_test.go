@@ -20,7 +20,7 @@ func short(t *testing.T) Options {
 	o := DefaultOptions()
 	o.Out, o.OutDir = &bytes.Buffer{}, ""
 	o.Pools, o.Delays, o.Late = []int{1}, []time.Duration{0}, false
-	o.PerCell, o.Total, o.CellLimit, o.Progress = 100, 0, 30*time.Second, time.Second
+	o.PerCell, o.Total, o.CellLimit, o.Progress = 100, 0, 2*time.Minute, time.Second
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(o.Out)

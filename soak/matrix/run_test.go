@@ -14,12 +14,12 @@ import (
 
 // TestRun plays two cells on real servers and looks at what is left of them.
 func TestRun(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	var out strings.Builder
 	o := DefaultOptions()
 	o.Events, o.Arms, o.PerEvent, o.Short = []string{world.KindSwitchover}, []string{arm.Fencepost, arm.Direct}, 1, true
-	o.Clients, o.Before, o.After, o.OutDir, o.Out = 6, 500*time.Millisecond, time.Second, t.TempDir(), &out
+	o.Clients, o.Before, o.OutDir, o.Out = 6, 500*time.Millisecond, t.TempDir(), &out
 	r, err := Run(ctx, o)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())

@@ -90,20 +90,18 @@ func (s *scene) demote() {
 
 func (s *scene) freeze() {
 	s.t.Helper()
-	s.during(nil)
+	old := s.Primary().Name
+	s.holdAfter(DidThaw, "the thawed server is the second writer for half a second", func(since time.Time) bool {
+		x, ok := s.saw(old, since.Add(-time.Second), func(x Sample) bool { return x.Writable() && x.Until.Sub(x.From) >= time.Second/2 })
+		writers := s.observer.WritersAt(x.Until)
+		return ok && len(writers) == 2 && writers[1].Server == old
+	})
 	o := s.play(KindFreeze)
 	if !s.twoWriters(o) {
 		s.t.Error("freeze: the old primary did not believe it still was one")
 	}
 	if x, ok := s.saw(o.Old, o.Lost, func(x Sample) bool { return x.Reason == "silent" }); !ok || x.Until.Sub(x.From) < time.Second/2 {
 		s.t.Errorf("frozen: %+v, %v", x, ok)
-	}
-	thawed := o.step(DidThaw).Add(-100 * time.Millisecond)
-	if x, ok := s.saw(o.Old, thawed, func(x Sample) bool { return x.Writable() }); !ok || x.Until.Sub(x.From) < time.Second/2 {
-		s.t.Errorf("thawed: %+v, %v", x, ok)
-	}
-	if at := thawed.Add(500 * time.Millisecond); s.observer.WriterAt(at) != o.New || len(s.observer.WritersAt(at)) != 2 {
-		s.t.Errorf("writers after the thaw: %+v", s.observer.WritersAt(at))
 	}
 }
 
@@ -147,23 +145,27 @@ func timedOut(err error) bool {
 
 func (s *scene) readOnlyPromotion() {
 	s.t.Helper()
-	s.during(nil)
+	s.holdAfter(DidPromote, "the new primary refuses writes for half a second", func(since time.Time) bool {
+		return slices.ContainsFunc(s.observer.Samples(since, time.Time{}), func(x Sample) bool {
+			return x.Answers && !x.InRecovery && x.ReadOnly && x.Until.Sub(x.From) >= time.Second/2 &&
+				slices.ContainsFunc(s.observer.Log(since, time.Time{}), func(l Logged) bool { return l.Server == x.Server && l.SQLSTATE == "25006" })
+		})
+	})
 	o := s.play(KindReadOnly)
 	s.oneWriter(o)
 	x, ok := s.saw(o.New, o.Began, func(x Sample) bool { return x.Answers && !x.InRecovery })
-	if !ok || !x.ReadOnly || x.Until.Sub(x.From) < short().ReadOnly/2 {
+	if !ok || !x.ReadOnly {
 		s.t.Errorf("read-only: the new primary at first: %+v, %v", x, ok)
-	}
-	// Clients were told so, which the log knows.
-	if !slices.ContainsFunc(s.observer.Log(o.Began, o.Ended), func(l Logged) bool { return l.Server == o.New && l.SQLSTATE == "25006" }) {
-		s.t.Error("read-only: nobody was told")
 	}
 }
 
 func (s *scene) promoteCopy() {
 	s.t.Helper()
-	s.during(nil)
 	before := s.observer.WritersAt(time.Now())[0].Timeline
+	s.holdAfter(DidPromote, "a second server takes writes", func(since time.Time) bool {
+		return s.twoWriters(Occurrence{Began: since}) &&
+			slices.ContainsFunc(s.observer.Writes(since, time.Time{}), func(w Write) bool { return w.Timeline > before })
+	})
 	o := s.play(KindPromoteCopy)
 	if !s.twoWriters(o) {
 		s.t.Error("promote-copy: there never were two writers")

@@ -306,6 +306,20 @@ func (s *scene) whenDone(what string, check func()) (checked *bool) {
 	return checked
 }
 
+// holdAfter keeps the event at a step until the observer has seen what the step causes.
+func (s *scene) holdAfter(step, what string, seen func(since time.Time) bool) {
+	err := errors.New("the step did not happen")
+	s.whenDone(step, func() {
+		since := time.Now()
+		err = poll.Within(s.t.Context(), 30*time.Second, 100*time.Millisecond, func() (bool, error) { return seen(since), nil })
+	})
+	s.t.Cleanup(func() {
+		if err != nil {
+			s.t.Errorf("%s: not seen that %s: %v", step, what, err)
+		}
+	})
+}
+
 func (s *scene) refused(srv *Server) func() {
 	return func() {
 		if err := knock(srv); !errors.Is(err, syscall.ECONNREFUSED) {
