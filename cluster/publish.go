@@ -121,7 +121,7 @@ func (f *fleet) refresh() time.Duration {
 	return time.Second * time.Duration(max(1, f.store.members.Load()/10))
 }
 
-// seatEvery is how often, at least, this member repeats which host is its primary: an old report expires.
+// seatEvery is how often, at least, this member repeats which host is its primary: an old report expires (election.Config.SeatTTL).
 const seatEvery = 2 * time.Second
 
 func (f *fleet) publishFloorClaim(ctx actor.Context, now time.Time, msg *PublishFloorClaim) {

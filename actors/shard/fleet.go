@@ -94,7 +94,7 @@ func (a *decider) feedJudge(now time.Time) {
 		return
 	}
 	v := a.election.View()
-	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.UnhealthyAfter})
+	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL()})
 	for _, h := range a.mem.peers.untold(a.list, v) {
 		if o := a.election.Last(h); !o.Asked.IsZero() {
 			a.publishObserved(now, o)

@@ -28,7 +28,7 @@ type (
 	Decided struct {
 		Elected role.Host
 		Floor   role.Floor
-		Silence time.Duration // unhealthy_after: the election ignores a seat of this age; 0: no limit
+		Silence time.Duration // the election ignores a seat of this age; 0: no limit
 	}
 	// OwnObserved is an observation of the shard's own.
 	OwnObserved struct{ Observation role.Observation }

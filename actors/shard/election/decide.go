@@ -100,7 +100,7 @@ func (m *Machine) decide() {
 			m.unseat(why)
 		}
 	}
-	if m.elected != nil && m.seats.outrank(m.now, m.cfg.UnhealthyAfter, m.elected) {
+	if m.elected != nil && m.seats.outrank(m.now, m.cfg.SeatTTL(), m.elected) {
 		why := fmt.Sprintf("%s, before %s was elected here; what %s has acknowledged since %s is not on %s", m.seats.why(), m.elected.Host,
 			m.elected.Host, m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
 		m.emit(Outranked{m.elected.Host, why})
@@ -141,7 +141,7 @@ func (m *Machine) static() bool {
 // elect is the one writer of elected: a host, or nil for none, and why.
 func (m *Machine) elect(h *host, why string) {
 	m.elected = h
-	m.seats.take(m.now, m.cfg.UnhealthyAfter, h)
+	m.seats.take(m.now, m.cfg.SeatTTL(), h)
 	m.reasons = append(m.reasons, why)
 }
 
@@ -202,7 +202,7 @@ func (m *Machine) yield(rivals []*host) {
 		m.settleConflict(rivals)
 		return
 	}
-	if m.seats.bars(m.now, m.cfg.UnhealthyAfter, rivals[0]) {
+	if m.seats.bars(m.now, m.cfg.SeatTTL(), rivals[0]) {
 		return // it would have to go again at once
 	}
 	if m.elected.gone {
@@ -224,7 +224,7 @@ func (m *Machine) choose() {
 	proven := m.proven(nil)
 	if rivals := m.stillThere(proven); !oneServer(rivals) {
 		last := m.last
-		if m.seats.rules(m.now, m.cfg.UnhealthyAfter) {
+		if m.seats.rules(m.now, m.cfg.SeatTTL()) {
 			last = m.seats.fleet.Host
 		}
 		if h := find(proven, last); h != nil && m.cfg.TwoWriters == Sitting {
@@ -237,7 +237,7 @@ func (m *Machine) choose() {
 	if len(proven) == 0 {
 		proven = m.fresh()
 	}
-	if len(proven) > 0 && oneServer(proven) && !m.seats.bars(m.now, m.cfg.UnhealthyAfter, proven[0]) {
+	if len(proven) > 0 && oneServer(proven) && !m.seats.bars(m.now, m.cfg.SeatTTL(), proven[0]) {
 		m.seat(proven[0])
 	}
 }

@@ -249,7 +249,7 @@ func (m *Machine) Next() time.Time {
 	}
 	m.sources.next(add)
 	if m.seats.fleet.Host != "" {
-		add(m.seats.fleet.At.Add(m.cfg.UnhealthyAfter))
+		add(m.seats.fleet.At.Add(m.cfg.SeatTTL()))
 	}
 	for _, h := range m.hosts {
 		add(h.rec.Expires(m.now, m.cfg.TTL))

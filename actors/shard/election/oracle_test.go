@@ -475,7 +475,7 @@ func (o *oracle) elected(v View, m *Machine) error {
 // barred: another member has another server as the primary on the timeline of a host.
 func (o *oracle) barred(h role.Host, p role.Observation) bool {
 	s := o.seat
-	return s.Host != "" && o.now.Before(s.At.Add(o.cfg.UnhealthyAfter)) && s.Host != h && s.Timeline == p.Timeline && (s.Started.IsZero() || !s.Started.Equal(p.Started))
+	return s.Host != "" && o.now.Before(s.At.Add(max(o.cfg.UnhealthyAfter, 5*time.Second))) && s.Host != h && s.Timeline == p.Timeline && (s.Started.IsZero() || !s.Started.Equal(p.Started))
 }
 
 // unseated: who is elected stays, unless there is a reason.

@@ -38,7 +38,7 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 			Host: h.Host, Name: h.Name, Role: h.Role, Elected: h == m.elected, Strength: h.rec.Strength(now, m.cfg.TTL),
 			Last: last, Evidence: h.rec.Evidence(), Why: h.rec.Why(now, m.cfg.TTL),
 			Objection: m.objection(h), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
-			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.UnhealthyAfter, h),
+			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
 		}
 		if !last.Asked.IsZero() {
 			row.Age = now.Sub(last.Asked)
@@ -86,7 +86,7 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 	if len(m.conflict.Hosts) > 0 {
 		facts = append(facts, role.Fact{Why: "several servers are writable on one timeline (on_two_writers)"})
 	}
-	if m.elected == nil && m.seats.rules(m.now, m.cfg.UnhealthyAfter) {
+	if m.elected == nil && m.seats.rules(m.now, m.cfg.SeatTTL()) {
 		facts = append(facts, role.Fact{Why: m.seats.why()})
 	}
 	if m.dissent != "" {

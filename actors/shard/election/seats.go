@@ -9,6 +9,12 @@ import (
 // ones. All follow the member whose primary is the oldest; one that cannot do so has none. Nothing is elected by that: it
 // settles what a member's own evidence leaves open.
 
+// minSeatTTL outlasts the pause between two reports of an unchanged seat: a member repeats it with its first probe after 2 s.
+const minSeatTTL = 5 * time.Second
+
+// SeatTTL is how long another member's seat counts after that member's last look at the host.
+func (c Config) SeatTTL() time.Duration { return max(c.UnhealthyAfter, minSeatTTL) }
+
 // seats are the primaries of this member and of the others.
 type seats struct {
 	own   uint64 // of the elected host; 0: nobody is
@@ -16,28 +22,28 @@ type seats struct {
 }
 
 // rules reports whether the others' seat is fresh: one that nobody has seen for so long holds nobody up.
-func (s *seats) rules(now time.Time, silence time.Duration) bool {
-	return s.fleet.Host != "" && now.Before(s.fleet.At.Add(silence))
+func (s *seats) rules(now time.Time, ttl time.Duration) bool {
+	return s.fleet.Host != "" && now.Before(s.fleet.At.Add(ttl))
 }
 
 // bars reports whether the others have another server as the primary on the timeline of a host.
-func (s *seats) bars(now time.Time, silence time.Duration, h *host) bool {
+func (s *seats) bars(now time.Time, ttl time.Duration, h *host) bool {
 	o, f := h.rec.Evidence(), s.fleet
-	return s.rules(now, silence) && f.Host != h.Host && f.Timeline == o.Timeline && (f.Started.IsZero() || !f.Started.Equal(o.Started))
+	return s.rules(now, ttl) && f.Host != h.Host && f.Timeline == o.Timeline && (f.Started.IsZero() || !f.Started.Equal(o.Started))
 }
 
 // outrank reports whether they have had it since before the elected host was elected here. The number is compared, and for what has the
 // same number the name: every member comes to the same end.
-func (s *seats) outrank(now time.Time, silence time.Duration, elected *host) bool {
-	return s.bars(now, silence, elected) && (s.fleet.Tag < s.own || s.fleet.Tag == s.own && s.fleet.Host < elected.Host)
+func (s *seats) outrank(now time.Time, ttl time.Duration, elected *host) bool {
+	return s.bars(now, ttl, elected) && (s.fleet.Tag < s.own || s.fleet.Tag == s.own && s.fleet.Host < elected.Host)
 }
 
 // take has this member sit on a host, or on none: where others did before, since they did.
-func (s *seats) take(now time.Time, silence time.Duration, h *host) {
+func (s *seats) take(now time.Time, ttl time.Duration, h *host) {
 	switch {
 	case h == nil:
 		s.own = 0
-	case s.rules(now, silence) && s.fleet.Host == h.Host:
+	case s.rules(now, ttl) && s.fleet.Host == h.Host:
 		s.own = s.fleet.Tag
 	default:
 		s.own = uint64(now.UnixMicro())

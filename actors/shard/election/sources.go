@@ -207,7 +207,7 @@ func (s *Sources) blocks(m *Machine) bool {
 	if m.elected != nil && unfit(m, m.elected) == "" {
 		return !r.names(m.elected) || s.leaves(m)
 	}
-	if h := r.holder(m); h != nil && !m.seats.bars(m.now, m.cfg.UnhealthyAfter, h) {
+	if h := r.holder(m); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
 		return false
 	}
 	return slices.ContainsFunc(m.hosts, func(h *host) bool { return !r.names(h) && unfit(m, h) == "" })
