@@ -3,6 +3,9 @@ package supervisor
 import (
 	"net"
 	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
@@ -26,8 +29,9 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 		return
 	}
 	s.cancels.Add(1)
-	toPeer, _ := s.toPeers.LoadOrStore(peer, new(passing))
-	toPeer.(*passing).start(func() { done(); s.cancels.Add(-1) }, func() {
+	stored, _ := s.toPeers.LoadOrStore(peer, &toPeer{drops: zerolog.BurstSampler{Burst: 1, Period: time.Minute}})
+	to, share := stored.(*toPeer), max(minPeerShare, maxCancelling/len(cfg.Peers))
+	started := to.start(share, func() { done(); s.cancels.Add(-1) }, func() {
 		name, _, _ := net.SplitHostPort(p.Addr)
 		if err := secured.Login(func(mode tlsconf.Mode) error {
 			return backend.SendCancel(backend.CancelTarget{Addr: peerAddr(p.Addr), TLS: secured, Mode: mode, Name: name}, key, cfg.Fencepost.CancelAckTimeout).Err
@@ -35,23 +39,36 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 			s.log.Warn().Err(err).Int("peer_id", p.ID).Str("addr", p.Addr).Msg("cancel request could not be passed on")
 		}
 	})
+	if !started && to.drops.Sample(zerolog.WarnLevel) {
+		s.log.Warn().Int("peer_id", p.ID).Str("addr", p.Addr).Int("limit", share).Msg("cancel requests are dropped: too many wait for this peer")
+	}
+}
+
+// minPeerShare is how many cancel requests may wait for one peer, however many peers divide maxCancelling.
+const minPeerShare = 16
+
+// toPeer counts the cancel requests for one peer.
+type toPeer struct {
+	passing
+	drops zerolog.BurstSampler
 }
 
 // passing bounds the cancel requests on their way to other processes. They need no valid key, and the listener's budget does not
 // bound them: a canceller that hangs up returns its share at once.
 type passing struct{ running atomic.Int32 }
 
-// start runs pass on a goroutine, or drops it beyond maxCancelling. It calls done at the end of either.
-func (p *passing) start(done, pass func()) {
+// start runs pass on a goroutine, or drops it beyond limit and returns false. It calls done at the end of either.
+func (p *passing) start(limit int, done, pass func()) bool {
 	end := func() { p.running.Add(-1); done() }
-	if p.running.Add(1) > maxCancelling {
+	if int(p.running.Add(1)) > limit {
 		end()
-		return
+		return false
 	}
 	go func() {
 		defer end()
 		pass()
 	}()
+	return true
 }
 
 // peerAddr is a peer's address as the settings have it, which may be a name.

@@ -36,7 +36,7 @@ func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func(
 		done()
 		return
 	}
-	p.passing.start(done, func() {
+	p.passing.start(maxCancelling, done, func() {
 		c, err := net.DialUnix(passBackNetwork, nil, addr)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			p.socket.Store(nil)
