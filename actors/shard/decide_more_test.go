@@ -531,7 +531,7 @@ func TestShardRemembersAFrozenStandby(t *testing.T) {
 	t.Parallel()
 	for _, story := range []string{
 		"count remove list", "count remove list remove", "count remove list crash count",
-		"count remove crash tick count", "count crash remove count", "remove count",
+		"count remove crash tick count", "count crash remove count", "remove count", "count crash recount",
 	} {
 		inPlace(t, settings(hostA, hostB), func(p *place) {
 			p.healthy()
@@ -542,7 +542,8 @@ func TestShardRemembersAFrozenStandby(t *testing.T) {
 					continue
 				}
 				p.send(map[string]any{"count": &shard.Connected{Host: hostB, At: time.Now()}, "crash": crash{},
-					"remove": &shard.Configure{Settings: settings(hostA)}, "list": &shard.Configure{Settings: p.settings}}[step])
+					"recount": &shard.Connected{Host: hostB, At: time.Now().Add(-time.Hour)},
+					"remove":  &shard.Configure{Settings: settings(hostA)}, "list": &shard.Configure{Settings: p.settings}}[step])
 			}
 			p.send(&monitor.State{Host: hostB, Kind: monitor.Silent})
 			early := p.shard.View().Silent
@@ -566,6 +567,24 @@ func TestShardWaitsForANewMonitor(t *testing.T) {
 		p.send(&shard.Configure{Settings: s})
 		if v := p.shard.View(); v.Silent != nil {
 			t.Errorf("the reads at %v are ended", v.Silent)
+		}
+	})
+}
+
+// The report of an old connection may be the first message after the evidence has expired. The doubt does not take its age.
+func TestOldConnectionDoesNotBackdateADoubt(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		opened := time.Now()
+		time.Sleep(7100 * time.Millisecond)
+		o := primary(hostA, 1)
+		expiry := o.Asked.Add(p.settings.Election.TTL)
+		time.Sleep(time.Until(expiry) - time.Microsecond) // the actor's alarm takes a millisecond at least
+		p.probed(o)
+		time.Sleep(2 * time.Microsecond)
+		p.send(&shard.Connected{Host: hostA, At: opened})
+		if since, doubted := p.shard.InDoubt(); !doubted || since.Before(expiry) {
+			t.Errorf("in doubt: %t, since %v before the expiry", doubted, expiry.Sub(since))
 		}
 	})
 }

@@ -52,7 +52,7 @@ func (l *knownStandbys) learn(rows []election.HostRow, conns connections) {
 				*l = append(*l, s)
 			}
 			s.HostConfig, s.last = election.HostConfig{Host: row.Host, Name: row.Name, Role: row.Role}, row.Last
-		case s != nil && row.Heard.IsZero() && !conns.none(row.Host):
+		case s != nil && row.Heard.Before(s.heard) && !conns.none(row.Host):
 			rows[i].Heard = s.heard
 		}
 		l.hear(row.Host, row.Heard)
