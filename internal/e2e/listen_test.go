@@ -166,6 +166,14 @@ func (l *lab) listensTo(at place, steps []string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", step, err)
 		}
+		if strings.Contains(step, "'once'") && !strings.Contains(answer, "A[") {
+			// It takes the way of the connection that listens for all, which the next step might overtake.
+			own, err := c.first("A")
+			if err != nil {
+				return "", fmt.Errorf("%s: %w", step, err)
+			}
+			answer += " " + own
+		}
 		trace = append(trace, answer)
 	}
 	l.sql("NOTIFY a, '1'", `NOTIFY "A b"`, "NOTIFY b", "NOTIFY c", "NOTIFY a, '2'", "NOTIFY last")
