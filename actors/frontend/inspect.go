@@ -175,7 +175,9 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 // settled goes on when it is known what a transaction that is over has left: the client keeps its backend or gives it back. It
 // reports false if that has ended the session.
 func settled(f *Frontend) bool {
-	if f.phase = active; f.own.Pins != f.backend.Pins {
+	f.phase = active
+	f.listening.sendReady()
+	if f.own.Pins != f.backend.Pins {
 		if e := pinned(f); e != nil {
 			f.fail(e)
 			return false

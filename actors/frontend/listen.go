@@ -22,7 +22,8 @@ type listening struct {
 	f        *Frontend
 	channels map[string]bool // its channels; false: they are being handed over
 
-	changed bool // by a LISTEN, perhaps, since the server was last asked
+	changed  bool // by a LISTEN, perhaps, since the server was last asked
+	withheld bool // the client lacks the ReadyForQuery of its transaction: from withholdReady to sendReady
 
 	// UNLISTEN in the transaction under way. Names are those of channels, "" is all of them.
 	said    []string // in what was sent and is not answered
@@ -73,6 +74,27 @@ func noteChannels(f *Frontend, seen backend.Seen) {
 			l.leaving = append(l.leaving, l.said...)
 		}
 		l.said, l.carried = nil, 0
+	}
+}
+
+// readyIdle is the ReadyForQuery that ends a transaction.
+var readyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
+
+// withholdReady returns an answer without its ReadyForQuery if that ends a transaction that may have added a channel to others.
+// Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
+// So the client must not take the LISTEN for finished before.
+func (l *listening) withholdReady(p []byte, seen backend.Seen) []byte {
+	if l.changed && len(l.channels) > 0 && seen.Ready > 0 && l.f.backend.Tracker.Idle() {
+		p, l.withheld = bytes.CutSuffix(p, readyIdle)
+	}
+	return p
+}
+
+// sendReady sends the ReadyForQuery that was withheld, unless the server is still being asked about the transaction.
+func (l *listening) sendReady() {
+	if l != nil && l.withheld && l.f.phase != inspecting && l.f.phase != moving {
+		l.withheld = false
+		l.f.conn.Write(readyIdle)
 	}
 }
 

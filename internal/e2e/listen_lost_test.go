@@ -2,9 +2,13 @@ package e2e
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/wire"
 )
@@ -58,6 +62,63 @@ func (l *lab) hears(c *raw, payload string) {
 	l.sql("NOTIFY a, '" + payload + "'")
 	got, err := c.first("AE")
 	check(l.t, "notified", got, err, "A[a|"+payload+"]")
+}
+
+// A further LISTEN is answered when its channel is handed over. Until then the old and the new channel come by two connections, and
+// a notification on the new one would overtake earlier ones on the old.
+func TestListenKeepsTheOrderOfChannels(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, sql, tags string
+		signal          syscall.Signal // for the frozen connection that listens for all
+		want            string
+	}{
+		{"alone", "LISTEN b", "C[LISTEN]", syscall.SIGCONT, "Z[I] A[a|1] A[b|2]"},
+		{"with a question about the session", "SET work_mem = '5MB'; LISTEN b", "C[SET] C[LISTEN]", syscall.SIGCONT, "Z[I] A[a|1] A[b|2]"},
+		{"the answer precedes a failure", "LISTEN b", "C[LISTEN]", syscall.SIGTERM, "Z[I] E[57P01] EOF"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			const common = "application_name = 'fencepost channels' AND datname = current_database()"
+			l := newLab(t, "18", "default_pool_size = 1")
+			client := l.listener("a")
+			_, err := client.query("SELECT 1") // waits for the first channel to be handed over
+			must(t, err)
+			pid, err := strconv.Atoi(l.value("SELECT pid::text FROM pg_stat_activity WHERE " + common))
+			must(t, err)
+			l.eventually(1, fmt.Sprintf("pid = %d AND wait_event = 'ClientRead'", pid))
+			must(t, syscall.Kill(pid, syscall.SIGSTOP))
+			defer syscall.Kill(pid, syscall.SIGCONT) //nolint:errcheck // it may be gone
+
+			must(t, client.hold(conversation{{script(query(c.sql)), c.tags}}))
+			l.eventually(1, "state = 'idle' AND query LIKE '%pg_listening_channels()'")
+			l.sql("NOTIFY b, 'meanwhile'")
+			must(t, client.expect("A[b|meanwhile]"))
+
+			must(t, syscall.Kill(pid, c.signal))
+			syscall.Kill(pid, syscall.SIGCONT) //nolint:errcheck // it may be gone
+			answer, rest, _ := strings.Cut(c.want, " ")
+			must(t, client.expect(answer))
+			l.sql("NOTIFY a, '1'", "NOTIFY b, '2'")
+			must(t, client.expect(rest))
+		})
+	}
+}
+
+// A client in the middle of its next message keeps its server connection. No handover begins, so the answer must not wait for one.
+func TestListenBeforeHalfAMessage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "18", "default_pool_size = 1")
+	c := l.listener("a")
+	_, err := c.query("SELECT 1") // waits for the first channel to be handed over
+	must(t, err)
+	p, err := encode(query("LISTEN b"), &pgproto3.CopyData{Data: []byte("ignored outside of a COPY")})
+	must(t, err)
+	must(t, c.write(p[:len(p)-1]))
+	must(t, c.expect("C[LISTEN] Z[I]"))
+	must(t, c.write(p[len(p)-1:]))
+	must(t, c.hold(conversation{{script(query("SELECT 1")), "T D[1] C[SELECT 1] Z[I]"}}))
+	l.hears(c, "still")
 }
 
 // What an operator does leaves clients that listen alone, until the connection that listens for them is ended, or Fencepost is.
