@@ -1,5 +1,7 @@
 package backend
 
+import "fencepost/wire"
+
 // ChannelsSeen is what a chunk says about LISTEN: the last that it has, so that the holder learns of each in its order.
 type ChannelsSeen uint8
 
@@ -23,4 +25,9 @@ func (s *Seen) noteChannels(tag []byte) {
 	case "ROLLBACK":
 		s.Undone = true
 	}
+}
+
+// readyInPieces reports whether the ReadyForQuery that p may begin with must wait for its end: a holder that listens may withhold it.
+func readyInPieces(b *Backend, p []byte) bool {
+	return b.Listens && b.phase == held && p[0] == wire.MsgReadyForQuery && len(p) <= wire.HeaderSize
 }

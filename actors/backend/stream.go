@@ -79,7 +79,7 @@ func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
 	edits := b.Tracker.Edits() || b.Listens // only a holder begins that
 scan:
 	for n < len(p) {
-		if edits && b.scanner.AtBoundary() && apart(b, p[n]) || p[n] == wire.MsgErrorResponse && errorInPieces(b, p[n:]) {
+		if edits && b.scanner.AtBoundary() && (apart(b, p[n]) || readyInPieces(b, p[n:])) || p[n] == wire.MsgErrorResponse && errorInPieces(b, p[n:]) {
 			break
 		}
 		k, err := b.scanner.Scan(p[n:], &f)
