@@ -153,11 +153,9 @@ func writeState(path string, s *state) error {
 	return dir.Sync()
 }
 
+// stamp is a time for the file, unrounded: a FORGET voids what is not later, and the first answers follow it within a millisecond.
 func stamp(t time.Time) time.Time {
-	if t.IsZero() {
-		return t
-	}
-	return t.Round(0).UTC().Truncate(time.Millisecond)
+	return t.Round(0).UTC()
 }
 
 func writeSynced(path string, text []byte) error {

@@ -27,3 +27,17 @@ func TestStateFileAfterAClockStep(t *testing.T) {
 		}
 	})
 }
+
+// FORGET voids what was seen before it, and the probes that it causes follow within a millisecond.
+func TestStateFileKeepsTheOrderOfTimes(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state")
+	synctest.Test(t, func(t *testing.T) {
+		ordered := time.Now().Add(-time.Second)
+		if err := writeState(path, &state{ordered: ordered, seen: ordered.Add(100 * time.Microsecond)}); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := readState(path, "main"); err != nil || !s.seen.After(s.ordered) {
+			t.Errorf("%+v, %v", s, err)
+		}
+	})
+}

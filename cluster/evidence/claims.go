@@ -12,7 +12,8 @@ import (
 // keepClaim keeps a claim; settle judges it.
 func (j *Judge) keepClaim(e FloorClaim) {
 	r := e.Record
-	if r.Kind != Claimed || j.isMuted(r, r.Floor.Timeline) || j.isRefuted(r) || !r.At.After(j.ordered) {
+	forgotten := !e.Kept && !r.At.After(j.ordered) // a kept claim has outlasted that order, whatever the clock has done since
+	if r.Kind != Claimed || j.isMuted(r, r.Floor.Timeline) || j.isRefuted(r) || forgotten {
 		return
 	}
 	// A second promotion: the observer's sightings and its seat count again, too.
