@@ -1,6 +1,7 @@
 package shard_test
 
 import (
+	"context"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"fencepost/actors/shard"
 	fleet "fencepost/cluster"
 	"fencepost/cluster/evidence"
+	"fencepost/pgerr"
 	"fencepost/role"
 )
 
@@ -123,6 +125,42 @@ func TestShardStoodStill(t *testing.T) {
 		p.wantElected("") // b has not answered yet
 		p.probed(primary(hostB, 2))
 		p.wantElected(hostB)
+	})
+}
+
+// Open transactions go on during a pause of writes. After a standstill they must wait, also if the actor has not run yet.
+func TestShardStoodStillInAPause(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		blocked := make(chan shard.PauseState)
+		p.pause("switchover")
+		p.send(&shard.PauseWrites{ID: "frozen", For: time.Second, Reply: blocked}) // the actor stands still until this is read
+		time.Sleep(4 * time.Second)
+		if v := p.shard.Current(); !v.StoodStill {
+			t.Errorf("view: %+v", v)
+		}
+		<-blocked
+	})
+}
+
+// A primary that rejects its monitor gets the open transactions after a standstill, but not before the other hosts had their time to answer.
+func TestShardStoodStillWithoutAMonitor(t *testing.T) {
+	s := settings(hostA, hostB)
+	inPlace(t, s, func(p *place) {
+		p.healthy()
+		blocked := make(chan shard.PauseState)
+		p.send(&shard.PauseWrites{ID: "frozen", For: time.Second, Reply: blocked})
+		time.Sleep(4 * time.Second)
+		<-blocked
+		p.send(&monitor.State{Host: hostA, Kind: monitor.Rejected, Code: pgerr.InvalidPassword, Err: context.Canceled})
+		if v := p.shard.View(); !v.StoodStill {
+			t.Errorf("before b has answered: %+v", v)
+		}
+		p.pass(s.Election.FirstWait)
+		p.settle()
+		if v := p.shard.View(); v.StoodStill {
+			t.Errorf("after the wait: %+v", v)
+		}
 	})
 }
 

@@ -53,8 +53,8 @@ type View struct {
 	// ReadOnly is the host that was the primary until it became read-only by its own settings, while nobody else is: what
 	// sessions hold there ends with their transactions. "" for none.
 	ReadOnly string
-	// Outranked: no host is elected, and the fleet has chosen another server than the last primary, or a source has deposed it.
-	// Leases for writes end as after an election.
+	// Outranked: Elected is "", and the fleet has chosen another server than the last primary, or a source has deposed it, or
+	// another host is elected while writes are paused. Leases for writes end as after an election.
 	Outranked bool
 	// NoReads is why no host serves reads, for whoever wants a standby; none while one does.
 	NoReads role.Facts

@@ -62,11 +62,20 @@ func TestHistories(t *testing.T) {
 
 // Histories that once showed a fault.
 func TestPastHistories(t *testing.T) {
-	for _, seed := range []uint64{
-		220160, // the address of an outdated primary became a standby's, which got no reads
-		304878, // a dead member's seat hid a living one's, and the fleet kept two primaries
+	defer func(loops int) { *loopsFlag = loops }(*loopsFlag)
+	for _, past := range []struct {
+		seed  uint64
+		loops int
+	}{
+		{220160, 0}, // the address of an outdated primary became a standby's, which got no reads
+		{304878, 0}, // a dead member's seat hid a living one's, and the fleet kept two primaries
+		{403224, 3}, // the state file rounded a claim to the time of the FORGET before it, and a restart lost the floor
+		{406555, 3}, // another server was elected while writes were paused, and sessions went on writing to the last one
+		{407482, 3}, // after a standstill a COMMIT went to an old primary that its monitor could not ask
+		{408250, 3}, // … and to one whose writes were paused
 	} {
-		r := play(t, seed, false, nil)
+		*loopsFlag = past.loops
+		r := play(t, past.seed, false, nil)
 		r.report(t)
 	}
 }

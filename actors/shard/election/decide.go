@@ -106,7 +106,7 @@ func (m *Machine) decide() {
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
 	}
-	if m.waiting() {
+	if m.Waiting() {
 		m.settleConflict(nil)
 		return
 	}

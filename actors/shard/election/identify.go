@@ -25,7 +25,7 @@ func (m *Machine) identify() {
 	case servers > 1:
 		m.teacher = ""
 	}
-	if m.waiting() {
+	if m.Waiting() {
 		return
 	}
 	if m.floor.SystemID == 0 && dissent != m.dissent {

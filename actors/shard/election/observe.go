@@ -222,8 +222,8 @@ func (m *Machine) configure(cfg Config) {
 	}
 }
 
-// waiting reports whether the first election still waits for somebody.
-func (m *Machine) waiting() bool {
+// Waiting reports whether the first election, after a start or a standstill, still waits for a host or a source.
+func (m *Machine) Waiting() bool {
 	if !m.now.Before(m.waitUntil) {
 		return false
 	}
@@ -244,7 +244,7 @@ func (m *Machine) Next() time.Time {
 			next = t
 		}
 	}
-	if m.waiting() {
+	if m.Waiting() {
 		add(m.waitUntil)
 	}
 	m.sources.next(add)

@@ -47,7 +47,7 @@ func (s *Sources) screen(m *Machine) bool {
 	for _, r := range s.reports {
 		switch {
 		case !r.Lock || s.cfg.Hint || s.dispute.overruled:
-		case m.elected == nil && m.last == "" && m.waiting():
+		case m.elected == nil && m.last == "" && m.Waiting():
 			return false
 		case s.Obeyed(m, r.Name) && r.Stance != Abstains && (lock == nil || r.outranks(lock)):
 			lock = r
