@@ -162,7 +162,7 @@ func (j *Judge) forget(e ForgetOrdered) {
 	if e.At.After(j.ordered) {
 		j.ordered = e.At
 	}
-	j.claims = slices.DeleteFunc(j.claims, func(c *claim) bool { return !c.record.At.After(j.ordered) })
+	j.claims = slices.DeleteFunc(j.claims, func(c *claim) bool { return !c.record.At.After(e.At) })
 	j.again = true
 	j.emit(Forget{e.Generation, e.At})
 }
