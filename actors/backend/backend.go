@@ -303,9 +303,9 @@ func (b *Backend) Outdated() bool {
 	return b.Writes && b.target.StoodStill != nil && b.target.StoodStill()
 }
 
-// Proceed sends what was held back: the server is still the primary.
+// Proceed sends what was held back: the server is still the primary. It asks again, because the caller's view may predate the standstill.
 func (b *Backend) Proceed() {
-	if b.conn != nil {
+	if b.conn != nil && !b.Outdated() {
 		b.conn.Hold(false)
 	}
 }

@@ -140,6 +140,9 @@ func (l *Lane) sync(anew bool) {
 	old := l.view
 	l.view = v // also if lanes do the same under it: proofs are weighed against the published one (grant.Doubt)
 	if !anew && v.ActsLike(old) {
+		if !v.StoodStill { // a standstill may have come and gone between the two views
+			l.all((*hostPool).proceed)
+		}
 		return
 	}
 	oldPlace := l.place
