@@ -73,6 +73,7 @@ func TestPastHistories(t *testing.T) {
 		{406555, 3}, // another server was elected while writes were paused, and sessions went on writing to the last one
 		{407482, 3}, // after a standstill a COMMIT went to an old primary that its monitor could not ask
 		{408250, 3}, // … and to one whose writes were paused
+		{410673, 3}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
 	} {
 		*loopsFlag = past.loops
 		r := play(t, past.seed, false, nil)
