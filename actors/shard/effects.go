@@ -115,7 +115,7 @@ func (a *decider) finish(now time.Time) {
 	if elected := a.election.View().Elected; a.mem.addresses.dropGone(elected) {
 		a.replaceHosts(now, "an address is gone from its name")
 	}
-	a.endPause(now, a.mem.pause.over(now, a.election.View().Elected))
+	a.endPause(now, a.mem.pause.over(now, a.election.View()))
 	a.feedJudge(now)
 	a.sources.finish(now)
 	a.feedProof(now)

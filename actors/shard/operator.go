@@ -75,11 +75,11 @@ func (a *decider) describe(now time.Time) Row {
 }
 
 func (a *decider) pauseWrites(now time.Time, m *PauseWrites) {
-	elected := a.election.View().Elected
-	a.endPause(now, a.mem.pause.over(now, elected)) // its time may be over since before this process was frozen
-	answer, began := a.mem.pause.request(now, m, elected)
+	v := a.election.View()
+	a.endPause(now, a.mem.pause.over(now, v)) // its time may be over since before this process was frozen
+	answer, began := a.mem.pause.request(now, m, v)
 	if began {
-		a.logTransition(now, zerolog.InfoLevel, "switchover", elected, "writes wait for another primary")
+		a.logTransition(now, zerolog.InfoLevel, "switchover", v.Elected, "writes wait for another primary")
 		a.monitors.probeAll(a.ctx)
 	}
 	a.stale = true

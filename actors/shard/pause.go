@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/election"
 	"fencepost/role"
 )
 
@@ -15,6 +16,7 @@ var ErrNoPrimaryToPause = errors.New("no primary is known")
 type pause struct {
 	id    string
 	from  role.Host
+	of    role.Observation // the server behind from
 	began time.Time
 	until time.Time
 	ended bool
@@ -31,7 +33,8 @@ type pastPause struct {
 const maxPastPauses = 100
 
 // request begins a pause of writes to the elected host, or prolongs the one with the same ID.
-func (p *pause) request(now time.Time, m *PauseWrites, elected role.Host) (answer PauseState, began bool) {
+func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer PauseState, began bool) {
+	elected := p.primary(v)
 	answer.Elected = string(elected)
 	past := slices.IndexFunc(p.past, func(p pastPause) bool { return p.id == m.ID })
 	switch {
@@ -48,7 +51,7 @@ func (p *pause) request(now time.Time, m *PauseWrites, elected role.Host) (answe
 		if p.id != "" {
 			p.past = append(p.past[max(0, len(p.past)-maxPastPauses+1):], pastPause{p.id, p.from})
 		}
-		*p = pause{id: m.ID, from: elected, began: now, until: now.Add(m.For), past: p.past}
+		*p = pause{id: m.ID, from: elected, of: v.Evidence, began: now, until: now.Add(m.For), past: p.past}
 		began = true
 	}
 	if p.id == m.ID {
@@ -60,9 +63,17 @@ func (p *pause) request(now time.Time, m *PauseWrites, elected role.Host) (answe
 // active reports whether writes wait for a switchover.
 func (p *pause) active() bool { return p.id != "" && !p.ended }
 
+// primary is the elected host. The paused server stays p.from under any of its addresses: the operator is about to demote it.
+func (p *pause) primary(v election.View) role.Host {
+	if p.active() && v.Evidence.SameServer(p.of) {
+		return p.from
+	}
+	return v.Elected
+}
+
 // over says why an active pause ends now; "" if it does not.
-func (p *pause) over(now time.Time, elected role.Host) string {
-	switch {
+func (p *pause) over(now time.Time, v election.View) string {
+	switch elected := p.primary(v); {
 	case !p.active():
 	case elected != "" && elected != p.from:
 		return "another host is the primary: writes resume"

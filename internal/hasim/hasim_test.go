@@ -74,6 +74,7 @@ func TestPastHistories(t *testing.T) {
 		{407482, 3}, // after a standstill a COMMIT went to an old primary that its monitor could not ask
 		{408250, 3}, // … and to one whose writes were paused
 		{410673, 3}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
+		{417611, 3}, // a SWITCHOVER took another address of the paused server for the new primary
 	} {
 		*loopsFlag = past.loops
 		r := play(t, past.seed, false, nil)
