@@ -18,19 +18,26 @@ func TestListenSlow(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", "default_pool_size = 2")
 	slow, quick := l.listener("a"), l.listener("a")
-	const n = 3000
-	l.sql(fmt.Sprintf("SELECT pg_notify('a', i || repeat('x', 7000)) FROM generate_series(1, %d) i", n))
-	heard := make(chan error, 1)
-	go func() { heard <- quick.counts(n) }() // meanwhile: the slow one has five seconds to read what it is told
-	must(t, poll(patience, func() (bool, error) { return l.rows("SHOW CHANNELS")[0]["clients"] == "1", nil }))
-	last, err := slow.first("E")
+	clients := func() string { return l.rows("SHOW CHANNELS")[0]["clients"] }
+	must(t, poll(patience, func() (bool, error) { return len(l.rows("SHOW CHANNELS")) == 1 && clients() == "2", nil }))
+	const batch, most = 100, 10000 // a batch is far below the limit, so the quick one may take its time
+	sent := 0
+	round := func() {
+		l.sql(fmt.Sprintf("SELECT pg_notify('a', i || repeat('x', 7000)) FROM generate_series(%d, %d) i", sent+1, sent+batch))
+		must(t, quick.counts(sent+1, sent+batch))
+		sent += batch
+	}
+	for sent < most && clients() != "1" {
+		round()
+	}
+	last, err := slow.first("E") // at once: it has five seconds to read what it is told
 	if err != nil || !strings.HasSuffix(last, " E[54000]") {
 		t.Errorf("the slow client: %s, %v", short(last), err)
 	}
-	should(t, <-heard)
-	if said := strings.Count(last, "A["); said == 0 || said >= n {
-		t.Errorf("%d of %d notifications before the error", said, n)
+	if said := strings.Count(last, "A["); said == 0 || said >= sent {
+		t.Errorf("%d of %d notifications before the error", said, sent)
 	}
+	round()
 }
 
 // listener is a client in transaction mode that listens to a channel.
@@ -42,9 +49,9 @@ func (l *lab) listener(channel string) *raw {
 	return c
 }
 
-// counts reads notifications whose payloads begin with 1 to n.
-func (c *raw) counts(n int) error {
-	for i := 1; i <= n; i++ {
+// counts reads notifications whose payloads begin with first to last.
+func (c *raw) counts(first, last int) error {
+	for i := first; i <= last; i++ {
 		m, err := c.next()
 		if err != nil {
 			return err
