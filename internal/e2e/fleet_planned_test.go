@@ -45,16 +45,18 @@ func startPlanned(t *testing.T, c fleet.Config) *planned {
 // pause gives a SWITCHOVER and returns when writes are paused. One that ends before, because a member was slow to answer, is given again.
 func (p *planned) pause(m *fleet.Member, sql string) (o *order) {
 	p.t.Helper()
+	var last error
 	err := poll(patience, func() (bool, error) {
 		o = p.give(m, sql)
 		select {
 		case <-o.paused:
 			return true, nil
 		case <-o.ended:
+			last = o.err
 			return false, nil
 		}
 	})
-	must(p.t, err, "waiting until writes are paused:", o.err)
+	must(p.t, err, "waiting until writes are paused:", last)
 	return o
 }
 
