@@ -61,7 +61,9 @@ var scenarios = []scenario{
 func (w *world) draw(r *rand.Rand) scenario {
 	if *onlyFlag != "" {
 		all := append(scenarios, fleetScenarios...)
-		return all[slices.IndexFunc(all, func(s scenario) bool { return s.name == *onlyFlag })]
+		if i := slices.IndexFunc(all, func(s scenario) bool { return s.name == *onlyFlag }); i < len(scenarios) || w.plan.members > 1 {
+			return all[i] // a single process cannot play a fleet's
+		}
 	}
 	if w.plan.members > 1 && r.IntN(2) == 0 {
 		return fleetScenarios[r.IntN(len(fleetScenarios))]
