@@ -115,7 +115,7 @@ func slowestQuery(ctx context.Context, addr string, during func() error) (slowes
 			slowest = max(slowest, time.Since(began))
 		}
 	}
-	<-over
+	<-over //nolint:errcheck // the query's error came first
 	return 0, err
 }
 
