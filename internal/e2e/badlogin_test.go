@@ -197,10 +197,10 @@ func TestLoginTimeout(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", `auth_type = "scram-sha-256"`, `client_login_timeout = "700ms"`)
 	l.each(4, func(i int) error {
+		began := time.Now() // the limit counts from the accept
 		c := try.Get(dial(l.pooler.addr))
 		defer c.close()
 		packet := startupPacket(version30, "user", appUser, "database", "transaction")
-		began := time.Now()
 		try.To(c.write([][]byte{nil, packet[:9], packet, append(packet, sasl(scram, int32(len(clientFirst)), clientFirst)...)}[i]))
 		got, err := c.answers(1)
 		want := []string{"EOF", "EOF", "R[10] E[08P01] EOF", "R[10] R[11] E[08P01] EOF"}[i]
