@@ -209,3 +209,20 @@ func TestShardHearsOfAPromotion(t *testing.T) {
 		}
 	})
 }
+
+// A primary that has turned read-only is never elected again, so the wait for the hosts has to end without an election.
+func TestShardRestartsAfterAStandstill(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.healthy()
+		blocked := make(chan shard.PauseState)
+		p.send(&shard.PauseWrites{ID: "frozen", For: time.Second, Reply: blocked})
+		time.Sleep(4 * time.Second)
+		<-blocked
+		p.settle()
+		p.send(crash{})
+		p.run(time.Minute, func() { p.probed(answer(hostA, role.ReadOnly, 1), standby(hostB)) })
+		if v := p.shard.View(); v.StoodStill || v.ReadOnly != hostA {
+			t.Errorf("view: %+v", v)
+		}
+	})
+}

@@ -98,7 +98,7 @@ func (s *sources) named(now time.Time, m *source.Named) {
 	a.stale = true
 	a.finish(now)
 	if a.cfg.Shard.View().Outranked {
-		receipt.Open = len(a.conns[a.health.Host()])
+		receipt.Open = len(a.conns[a.mem.lastPrimary(a.health)])
 	}
 	for _, r := range n.rules.Rows(now) {
 		if r.Name == m.Source {
@@ -118,7 +118,7 @@ func (s *sources) discover(now time.Time) {
 	}
 	var names []string
 	for _, h := range a.list {
-		if h.Host == a.health.Host() {
+		if h.Host == a.mem.lastPrimary(a.health) {
 			names = append(names, h.Name)
 		}
 	}
