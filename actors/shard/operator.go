@@ -76,6 +76,9 @@ func (a *decider) describe(now time.Time) Row {
 
 func (a *decider) pauseWrites(now time.Time, m *PauseWrites) {
 	v := a.election.View()
+	if o := a.election.Last(v.Elected); o.Verdict.OutOfRecovery() {
+		v.Evidence = o // the server may have restarted since its election
+	}
 	a.endPause(now, a.mem.pause.over(now, v)) // its time may be over since before this process was frozen
 	answer, began := a.mem.pause.request(now, m, v)
 	if began {

@@ -56,6 +56,9 @@ func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer 
 	}
 	if p.id == m.ID {
 		answer.Paused, answer.From = !p.ended, string(p.from)
+		if v.Evidence.SameServer(p.of) { // a lapsed pause must not pass for a switchover that is done
+			answer.Elected = answer.From
+		}
 	}
 	return answer, began
 }

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
+	"fencepost/role"
 )
 
 // pause gives an order and returns the answer.
@@ -67,5 +69,33 @@ func TestPauseIsOverBeforeItsTimer(t *testing.T) {
 		}
 		p.settle()
 		p.wantElected(hostA)
+	})
+}
+
+// hostC is another address of hostA's server, which has restarted since it was elected.
+func TestPauseKnowsItsServerUnderAnotherAddress(t *testing.T) {
+	inPlace(t, settings(hostA, hostB, hostC), func(p *place) {
+		started := time.Unix(100, 0)
+		as := func(host string) role.Observation {
+			o := primary(host, 1)
+			o.Started = started
+			return o
+		}
+		beat := func() { p.probed(as(hostA), standby(hostB), as(hostC)) }
+		beat()
+		p.send(&monitor.Lost{Host: hostA, Kind: monitor.Broken, At: time.Now()})
+		started = started.Add(time.Hour)
+		p.run(2*time.Second, beat)
+		p.wantElected(hostA)
+		p.pause("s")
+		p.crashed(hostA) // the address fails, not the server
+		p.probed(as(hostC))
+		if s := p.pause("s"); !s.Paused {
+			t.Errorf("the pause has ended: %+v", s)
+		}
+		p.run(2500*time.Millisecond, func() { p.probed(standby(hostB), as(hostC)) })
+		if s := p.pause("s"); s.Paused || s.Elected != s.From {
+			t.Errorf("a pause that has lapsed must not look like a switchover that is done: %+v", s)
+		}
 	})
 }
