@@ -54,4 +54,9 @@ func (b *Backend) Resting() bool { return b.phase == idle && b.scanner.AtBoundar
 func (b *Backend) AtBoundary() bool { return b.scanner.AtBoundary() }
 
 // Queued is the number of bytes written and not taken by the kernel.
-func (b *Backend) Queued() int { return b.conn.Queued() }
+func (b *Backend) Queued() int {
+	if b.conn == nil {
+		return 0
+	}
+	return b.conn.Queued()
+}

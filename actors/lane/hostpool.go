@@ -197,7 +197,7 @@ func (hp *hostPool) cut() {
 // proceed lets those go on who may write still, and were held back after a standstill.
 func (hp *hostPool) proceed() {
 	hp.entries(func(e *entry) {
-		if e.lease.kind != superseded {
+		if !e.closeStranded() && e.lease.kind != superseded {
 			e.b.Proceed()
 		}
 	})

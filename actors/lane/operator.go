@@ -58,12 +58,10 @@ func (l *Lane) reload(spec *PoolSpec) {
 	var waiters []*Checkout
 	for _, hp := range l.hostPools {
 		waiters = append(waiters, hp.unfence(func(*entry) bool { return true })...)
-		if old.Shard != spec.Shard && !old.Shard.View().Static {
-			// The lane hears of the old shard's elections no more.
-			hp.entries(func(e *entry) { e.supersede("the database is on another shard now") })
-			hp.writers = false
-		}
 		hp.step(pool.Reconnect{})
+		if old.Shard != spec.Shard {
+			hp.leaveShard(old.Shard, "the database is on another shard now")
+		}
 		hp.closeFast()
 	}
 	l.params.forget()
@@ -74,6 +72,18 @@ func (l *Lane) reload(spec *PoolSpec) {
 	for _, co := range waiters {
 		l.requeue(co)
 	}
+}
+
+// leaveShard ends the writes on a shard of whose elections the lane will hear no more. Its connections are being replaced already.
+func (hp *hostPool) leaveShard(s *shard.Shard, why string) {
+	if s.View().Static {
+		return
+	}
+	hp.writers = false
+	hp.entries(func(e *entry) {
+		e.supersede(why)
+		e.closeStranded()
+	})
 }
 
 // closeFast ends the sessions whose backends are to be replaced, each at its transaction boundary.

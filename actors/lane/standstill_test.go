@@ -1,9 +1,13 @@
 package lane
 
 import (
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/fakepg"
 	"fencepost/wire"
 )
 
@@ -27,4 +31,48 @@ func TestHeldWriteGoesOnAfterAnUnseenStandstill(t *testing.T) {
 			}
 		})
 	})
+}
+
+// Nobody holds the backend of a client that has left, so nobody can be told that its server is superseded.
+func TestHeldWriteOfAClientThatLeft(t *testing.T) {
+	const insert = "INSERT INTO t VALUES (1)"
+	for _, c := range []struct {
+		elected     string
+		leavesFirst bool
+	}{{hostA, true}, {hostB, true}, {hostB, false}} {
+		inRoles(t, 1, func(r *roles) {
+			var arrived atomic.Bool
+			a := r.hosts[hostA].server
+			watch := a.Watch
+			a.Watch = func(e fakepg.Event) {
+				arrived.CompareAndSwap(false, e.Text == insert)
+				watch(e)
+			}
+			p, b := r.holding(ReadWrite)
+			r.publish(func(v *shard.View) { v.Elected, v.StoodStill = "", true })
+			r.on(0, func() {
+				b.Tracker.Sent(wire.MsgQuery)
+				b.Write(wire.AppendQuery(nil, insert))
+				b.Release()
+			})
+			leave := &Checkin{Backend: b, Condition: pool.Dirty, Patient: true}
+			if c.leavesFirst {
+				r.system.Root.Send(p.lane, leave)
+				r.settle()
+			}
+			r.publish(func(v *shard.View) {
+				if v.Elected, v.StoodStill = c.elected, false; c.elected == hostB {
+					r.hosts[hostB].server.SetIdentity(primary(2))
+					v.Floor, v.Standbys = 2, nil
+				}
+			})
+			if !c.leavesFirst {
+				r.system.Root.Send(p.lane, leave)
+			}
+			r.sleep(5 * time.Second)
+			if left := r.state(hostA, pool.Cleaning); arrived.Load() != (c.elected == hostA) || left > 0 {
+				t.Errorf("%+v: the write has reached a: %v; %d backends wait there", c, arrived.Load(), left)
+			}
+		})
+	}
 }

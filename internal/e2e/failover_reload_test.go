@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"fencepost/internal/product"
 )
 
 // Hosts come, go and change places while clients write and read: no client notices, no server connection to the primary
@@ -97,4 +99,27 @@ func (g *group) fences() map[string]float64 {
 	m, err := g.pooler.Metrics(g.t.Context())
 	must(g.t, err)
 	return m.By("fencepost_pool_fences_total", "database", `verdict="ok"`)
+}
+
+// Nobody watches the primary of a shard that is gone: a transaction on it ends, and gives up its locks.
+func TestReloadRemovesAShard(t *testing.T) {
+	t.Parallel()
+	g := startGroup(t, front{standbys: 1})
+	g.settings.sections = "[shards.extra]\n" + hosts(g.nodes...) + "\n[databases.extra]\nshard = \"extra\"\ndbname = \"e2e\"\n"
+	g.pooler = startPooler(t, g.settings)
+	c := mustLogin(t, g.mode("extra"))
+	_, err := c.query("BEGIN; LOCK written")
+	must(t, err)
+	g.pooler.rewrite(t, func(text string) string {
+		s := product.Settings{}
+		must(t, s.Add(text))
+		delete(s["shards"], "extra")
+		delete(s["databases"], "extra")
+		return s.Text()
+	})
+	g.command("RELOAD")
+	if said, err := c.first("E"); err != nil || !strings.HasSuffix(said, "E[57P01]") {
+		t.Fatalf("the open transaction: %s, %v", said, err)
+	}
+	g.sql("SET lock_timeout = '20s'; LOCK written")
 }
