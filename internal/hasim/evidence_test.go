@@ -128,8 +128,9 @@ func (o *oracle) taken(message any) {
 	if m := observation(message); m != nil && !slices.Contains(v.Draining, string(m.Host)) { // a removed host has no say
 		o.observed(*m, v)
 	}
+	refuted := o.w.fleet != nil && v.SystemID == o.last.SystemID && v.Floor >= o.known[v.SystemID] // what another member had claimed
 	o.w.mu.Lock()
-	if o.forgets && v.Floor < o.last.Floor { // the operator's FORGET has arrived here only now
+	if (o.forgets || refuted) && v.Floor < o.last.Floor { // the operator's FORGET may have arrived here only now
 		o.w.lessons = nil
 	}
 	if v.SystemID == ourCluster {
@@ -137,9 +138,8 @@ func (o *oracle) taken(message any) {
 	}
 	o.w.mu.Unlock()
 	if v.SystemID == o.last.SystemID && v.Floor < o.last.Floor || o.last.SystemID != 0 && v.SystemID != o.last.SystemID {
-		refuted := o.w.fleet != nil && v.SystemID == o.last.SystemID && v.Floor >= o.known[v.SystemID] // what another member had claimed
-		disputed := v.SystemID == 0 && !o.agreed && o.showing(otherCluster) > 0                        // one server's word against another's
-		if !o.forgets && o.last.SystemID != otherCluster && !refuted && !disputed {                    // a stranger that alone has answered is found out
+		disputed := v.SystemID == 0 && !o.agreed && o.showing(otherCluster) > 0     // one server's word against another's
+		if !o.forgets && o.last.SystemID != otherCluster && !refuted && !disputed { // a stranger that alone has answered is found out
 			o.w.problem("without FORGET the floor went from %d of %d to %d of %d", o.last.Floor, o.last.SystemID, v.Floor, v.SystemID)
 		}
 		o.forgets = false
@@ -204,14 +204,15 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 	}
 }
 
-// showing counts the hosts whose last answer named a cluster.
-func (o *oracle) showing(cluster uint64) (n int) {
+// showing counts the servers whose last answer named a cluster.
+func (o *oracle) showing(cluster uint64) int {
+	var servers []role.Observation // two addresses of one server are one witness
 	for _, last := range o.shown {
-		if last.SystemID == cluster {
-			n++
+		if last.SystemID == cluster && !slices.ContainsFunc(servers, last.SameServer) {
+			servers = append(servers, last)
 		}
 	}
-	return n
+	return len(servers)
 }
 
 // lastAnswer is the last answer from a host.
