@@ -75,6 +75,7 @@ func TestPastHistories(t *testing.T) {
 		{408250, 3}, // … and to one whose writes were paused
 		{410673, 3}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
 		{417611, 3}, // a SWITCHOVER took another address of the paused server for the new primary
+		{432683, 3}, // while a source held writes, the errors did not say that FORGET was needed
 	} {
 		*loopsFlag = past.loops
 		r := play(t, past.seed, false, nil)
