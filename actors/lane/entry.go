@@ -73,19 +73,23 @@ func (s entryState) closed() entryState {
 
 // lease is who has a backend.
 type lease struct {
-	to   *actor.PID // nil: no holder
-	kind leaseKind
-	msg  Granted // the message of the present grant: one for all of a backend's
+	to      *actor.PID // nil: no holder
+	kind    leaseKind
+	standby bool    // the holder wants nothing but a standby, and was not told that it has one no longer
+	msg     Granted // the message of the present grant: one for all of a backend's
 }
 
+// leaseKind follows the server, not the holder's target: a primary takes the writes of whoever has a connection to it.
 type leaseKind uint8
 
 const (
-	reads        leaseKind = iota
-	standbyReads           // for nothing but a standby
-	writes                 // for writes
-	superseded             // for either of both, and the holder was told that its server is not that any more
+	reads      leaseKind = iota // its host has not been elected during the lease
+	writes                      // its host is elected, or was
+	superseded                  // the holder was told to end it at once
 )
+
+// held reports whether there is a holder that was not told to end its lease at once.
+func (e *entry) held() bool { return e.lease.to != nil && e.lease.kind != superseded }
 
 // writing reports whether a holder may write and does not know that it must not.
 func (e *entry) writing() bool { return e.lease.to != nil && e.lease.kind == writes }

@@ -81,7 +81,9 @@ func (hp *hostPool) leaveShard(s *shard.Shard, why string) {
 	}
 	hp.writers = false
 	hp.entries(func(e *entry) {
-		e.supersede(why)
+		if e.writing() {
+			e.supersede(why)
+		}
 		e.closeStranded()
 	})
 }

@@ -175,7 +175,7 @@ func (l *Lane) snapshot() (pools []*placement.Pool) {
 			p.Waiting = append(p.Waiting, placement.Waiter{Owner: co, Target: co.Target, Turn: co.Turn})
 		}
 		hp.entries(func(e *entry) {
-			c := placement.Connection{Owner: e, Known: e.known(), Writes: e.writing(), Standby: e.lease.to != nil && e.lease.kind == standbyReads,
+			c := placement.Connection{Owner: e, Known: e.known(), Writes: e.writing(), Reads: e.held() && !e.writing(), Standby: e.held() && e.lease.standby,
 				Kept: e.b.Pins != 0}
 			if e.fence != nil && e.fence.co != nil {
 				co := e.fence.co
@@ -208,9 +208,7 @@ func (l *Lane) move(e placement.Effect) {
 		x := e.Connection.Owner.(*entry)
 		l.root.Send(x.lease.to, &Superseded{Backend: x.b, Why: l.view.Why, AtBoundary: true})
 	case placement.EndReads:
-		x := e.Connection.Owner.(*entry)
-		x.lease.kind = superseded
-		l.root.Send(x.lease.to, &Superseded{Backend: x.b, Why: "its server, " + hp.host + ", is out of recovery", AtBoundary: true, Promoted: true})
+		e.Connection.Owner.(*entry).endReads()
 	case placement.Cut:
 		hp.cut()
 	case placement.Supersede:
@@ -228,7 +226,7 @@ func (l *Lane) move(e placement.Effect) {
 		hp.step(pool.Configure{Config: l.limits(hp.host)})
 		hp.step(pool.Abort{})
 	case placement.Promote:
-		hp.writers = true
+		hp.elected()
 		hp.step(pool.Kick{})
 		hp.step(pool.Configure{Config: l.limits(hp.host)})
 	case placement.Requeue:
@@ -311,8 +309,7 @@ func (e *entry) kept() {
 	case l.view.Static:
 	case e.writing() && l.place.ReadOnly == host:
 		l.root.Send(e.lease.to, &Superseded{Backend: e.b, Why: l.view.Why, AtBoundary: true})
-	case e.lease.to != nil && e.lease.kind == standbyReads && slices.Contains(l.place.Promoted, host):
-		e.lease.kind = superseded
-		l.root.Send(e.lease.to, &Superseded{Backend: e.b, Why: "its server, " + host + ", is out of recovery", AtBoundary: true, Promoted: true})
+	case e.held() && e.lease.standby && slices.Contains(l.place.Promoted, host):
+		e.endReads()
 	}
 }

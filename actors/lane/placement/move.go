@@ -30,10 +30,11 @@ type Connection struct {
 	Known *role.Proof // what the server said last, nil if it was not asked
 	// FencedFor is the checkout that waits for the answer to a fence on it, nil if none does.
 	FencedFor *Waiter
-	// Writes: it is leased for writes, and its holder has not been told that it may write no more. Standby: it is leased to a holder that
-	// wants nothing but a standby, and was not told that it is one no longer.
-	Writes, Standby bool
-	Kept            bool // its holder keeps it between transactions, whatever the pool mode is
+	// It has a holder, who was not told to end the lease at once. Writes: its host has been elected during the lease, whatever the
+	// holder's target is. Reads: it has not.
+	Writes, Reads bool
+	Standby       bool // its holder wants nothing but a standby, and was not told that it has one no longer
+	Kept          bool // its holder keeps it between transactions, whatever the pool mode is
 }
 
 // Kind is what an Effect asks for.
@@ -141,23 +142,26 @@ func (m *move) reads(p *Pool, sessions bool) {
 	}
 }
 
-// supersede ends the writable connections to servers that are not the primary any more: idle connections now, leased ones by their
-// holders, who know what is under way; leases that only read are left alone. While no host is elected connections stay: the
-// elected host may come back, and its connections with it.
+// supersede ends the connections to servers that take writes and are not the primary: idle connections now, leased ones by their
+// holders, who know what is under way. A former primary that is a standby by now keeps its readers. While no host is elected
+// connections stay: the elected host may come back, and its connections with it.
 func (m *move) supersede(p *Pool, sessions bool) {
 	if p.Writers && m.now.ReadOnly == p.Host && m.old.ReadOnly != p.Host {
 		m.endSessions(p, sessions)
 	}
 	all := m.replaces(p)
+	rival := m.now.Elected != "" && p.Host != m.now.Elected && slices.Contains(m.now.Promoted, p.Host)
 	var outdated []*Connection
 	for i := range p.Connections {
 		c := &p.Connections[i]
-		if _, no := grant.Outdates(m.now.Grants, c.Known); !all && !no && !m.leaves(p, c) {
+		_, no := grant.Outdates(m.now.Grants, c.Known)
+		no = no || rival && c.Reads && !c.Standby // who wants a standby leaves with its transaction (reads)
+		if !all && !no && !m.leaves(p, c) {
 			continue
 		}
 		outdated = append(outdated, c)
 		m.unfence(p, c) // the answer could no longer lead to a grant
-		if c.Writes {
+		if c.Writes || c.Reads && no {
 			m.effects = append(m.effects, Effect{Kind: Supersede, Pool: p, Connection: c})
 		}
 	}

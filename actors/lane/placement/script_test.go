@@ -16,7 +16,7 @@ import (
 //	move [sessions] VIEW...       the view becomes another one; answered by the effects. What the lane holds, one line each:
 //	  pool HOST [writers]         "-" for unplaced; what follows is in it
 //	    waiter NAME TARGET TURN
-//	    connection NAME [unknown] [timeline=N] [system=N] [recovery] [writes] [standby] [fenced-for=NAME:TURN]
+//	    connection NAME [unknown] [timeline=N] [system=N] [recovery] [writes] [reads] [standby] [fenced-for=NAME:TURN]
 func TestScripts(t *testing.T) {
 	script.Run(t, func() func(*script.Words, string) string {
 		var v View
@@ -108,7 +108,7 @@ func pools(t *testing.T, text string) (pools []*Pool) {
 }
 
 func connection(w *script.Words) Connection {
-	c := Connection{Owner: w.Next(), Standby: w.Has("standby"), Writes: w.Has("writes")}
+	c := Connection{Owner: w.Next(), Standby: w.Has("standby"), Writes: w.Has("writes"), Reads: w.Has("reads")}
 	if who, turn, ok := strings.Cut(w.Text("fenced-for", ""), ":"); ok {
 		c.FencedFor = &Waiter{Owner: who}
 		fmt.Sscan(turn, &c.FencedFor.Turn)
