@@ -210,7 +210,7 @@ func setKeys(ring *memberlist.Keyring, keys [][]byte) {
 	if len(keys) > 0 {
 		_ = ring.UseKey(keys[0])
 	}
-	for _, k := range ring.GetKeys() {
+	for _, k := range slices.Clone(ring.GetKeys()) { // RemoveKey shifts the ring's own slice
 		if !slices.ContainsFunc(keys, func(l []byte) bool { return slices.Equal(k, l) }) {
 			_ = ring.RemoveKey(k)
 		}
