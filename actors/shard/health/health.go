@@ -7,9 +7,9 @@
 //	Unhealthy --> Healthy     the primary is proven by something asked for after the last loss, and its monitor hears it
 //	Unhealthy --> Failover    failover_disconnect_ratio of the connections that were there when it became Unhealthy are lost,
 //	                          failover_min_time has passed, and the monitor is down
-//	Healthy, Unhealthy --> Failover, at once: another host is elected; a shutdown was announced and a reconnect of the monitor that
-//	                          began after that was refused, was closed before the first byte, or found the server shutting
-//	                          down or in recovery;
+//	Healthy, Unhealthy --> Failover, at once: another host is elected; a shutdown was announced, and the monitor finds the server in
+//	                          recovery, or no connection is left and a reconnect of the monitor that began after the notice was
+//	                          refused, was closed before the first byte, or found the server shutting down;
 //	                          a notification source says so
 //	Failover  --> Healthy     as from Unhealthy
 //
@@ -86,10 +86,11 @@ type Machine struct {
 	effects []Effect
 }
 
-// notice is an announced shutdown that nothing has confirmed or refuted yet.
+// notice is an announced shutdown.
 type notice struct {
-	at   time.Time // zero: none
-	code string
+	at        time.Time // zero: none
+	code      string
+	confirmed string // by what a reconnect of the monitor met; "": not yet
 }
 
 // New is the state of a shard of which nothing is known yet: Unhealthy.

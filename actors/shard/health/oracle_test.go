@@ -283,13 +283,14 @@ func (o *oracle) silent() bool {
 	return true
 }
 
-// confirmed: a shutdown was announced, and what the monitor found last by a reconnect that began after that confirms it.
+// confirmed: a shutdown was announced, and a reconnect of the monitor that began after that confirms it. That no connection may be left the
+// scripts show.
 func (o *oracle) confirmed() bool {
 	var announced time.Time
-	confirmed := false
+	confirmed, standby := false, false
 	announces := func(code string) bool { return code == pgerr.AdminShutdown || code == pgerr.CrashShutdown }
 	for _, s := range o.said {
-		confirmed = false
+		standby = false
 		switch e := s.ev.(type) {
 		case ShutdownNotice:
 			if e.Host == o.last && announces(e.Code) && announced.IsZero() {
@@ -301,17 +302,17 @@ func (o *oracle) confirmed() bool {
 			}
 		case MonitorState:
 			found := e.Kind == MonitorRefused || e.Kind == MonitorReset || e.Kind == MonitorStarting
-			confirmed = e.Host == o.last && found && !announced.IsZero() && e.Asked.After(announced)
+			confirmed = confirmed || e.Host == o.last && found && !announced.IsZero() && e.Asked.After(announced)
 		case MonitorAnswered:
 			if e.Host == o.last && !e.Asked.IsZero() && !e.Asked.After(s.at) && !announced.IsZero() {
-				confirmed = e.InRecovery
+				standby = e.InRecovery
 				if e.Asked.After(announced) {
-					announced = time.Time{}
+					announced, confirmed = time.Time{}, false
 				}
 			}
 		}
 	}
-	return confirmed
+	return confirmed || standby
 }
 
 // given: unhealthy for long enough, and the monitor down. That the share is right the scripts show.

@@ -166,7 +166,7 @@ func (m *Machine) monitor(e MonitorState) {
 	// are ended: its loss confirms nothing. What a reconnect finds does, if it began when the shutdown was announced already.
 	if n := m.notice; e.Host == m.last && !n.at.IsZero() && e.Asked.After(n.at) &&
 		(e.Kind == MonitorRefused || e.Kind == MonitorReset || e.Kind == MonitorStarting) {
-		m.fail("its shutdown was announced (" + n.code + "), and its monitor: " + e.Kind.String())
+		m.notice.confirmed = "its shutdown was announced (" + n.code + "), and its monitor: " + e.Kind.String()
 	}
 }
 
@@ -192,7 +192,7 @@ func (m *Machine) announced(e ShutdownNotice) {
 		return
 	}
 	if m.notice.at.IsZero() { // the first of many counts: a reconnect may have been under way since
-		m.notice = notice{m.now, e.Code}
+		m.notice = notice{at: m.now, code: e.Code}
 	}
 }
 
@@ -201,6 +201,10 @@ func (m *Machine) settle() {
 	h := m.of(m.last)
 	if !m.notice.at.IsZero() && h.monitorAsked.After(m.notice.at) {
 		m.notice = notice{} // the monitor was answered after it
+	}
+	// A shutdown ends every session. While one lives, somebody may have ended the others and closed the port for a moment.
+	if m.notice.confirmed != "" && h.conns == 0 {
+		m.fail(m.notice.confirmed)
 	}
 	if m.state == Healthy && m.silent(h) {
 		m.suspect("nothing was heard from it for " + m.cfg.UnhealthyAfter.String())
