@@ -60,11 +60,11 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 	case election.Outrun:
 		a.logTransition(now, zerolog.WarnLevel, "outrun", e.Host, fmt.Sprintf("a newer connection to this address leads to another server (%s, timeline %d) than its monitor's: the monitor connects anew", e.Newer.Verdict, e.Newer.Timeline))
 		a.monitors.reconnect(a.ctx, e.Host, e.Newer.Dialled)
-	case election.SourceChanged, election.Deposed, election.Noticed, election.ForgetDue:
+	case election.SourceChanged, election.Deposed, election.Noticed:
 		a.sources.effect(now, e)
 	case election.ProbeNow:
 		a.monitors.probe(a.ctx, e.Host)
-	case election.ClaimRefused, election.Stale:
+	case election.Stale:
 		a.log.Debug().Stringer("effect", e).Msg("shard: dropped")
 	case election.Bug:
 		a.bugs.bug(now, a.log, e.What)

@@ -16,13 +16,12 @@ type explainer struct {
 	shard    string
 	election *election.Machine
 	health   *health.Machine
-	claim    string // whose claim raises the floor above what this process saw itself; "": none does
-	conflict bool   // several servers are writable on one timeline
-	fixedID  bool   // system_identifier is in the settings
+	conflict bool // several servers are writable on one timeline
+	fixedID  bool // system_identifier is in the settings
 }
 
 func (a *decider) explainer() explainer {
-	return explainer{a.cfg.Shard.Name, a.election, a.health, a.mem.peers.claimedBy(a.election.View()), a.conflict, a.mem.settings.Election.SystemID != 0}
+	return explainer{a.cfg.Shard.Name, a.election, a.health, a.conflict, a.mem.settings.Election.SystemID != 0}
 }
 
 // needed reports whether the view says what each host last said.
@@ -37,8 +36,8 @@ func (e explainer) explain(now time.Time) role.Facts {
 		return nil
 	case v.Elected == "":
 		reasons := role.Facts{{Why: "no primary has been known since " + clock(v.Since)}}
-		if e.claim != "" {
-			reasons = append(reasons, role.Fact{Why: e.claim})
+		if v.Floor.Timeline > v.Own || missing(v, e.election.Hosts(now)) {
+			reasons = append(reasons, role.Fact{Why: v.Claim.Why})
 		}
 		return append(append(reasons, e.election.Explain(now)...), role.Fact{Why: "the shard is " + e.health.State().String()})
 	}
@@ -48,14 +47,18 @@ func (e explainer) explain(now time.Time) role.Facts {
 // hint is what an operator can do so that there is a primary again; "" if there is nothing but to wait.
 func (e explainer) hint(rows []election.HostRow) string {
 	foreign := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Foreign && r.Last.Verdict == role.Writable })
+	v := e.election.View()
 	switch behind := e.election.BehindFloor(); {
 	case e.election.Disagreement() != "":
 		return "Hosts of the shard belong to different clusters. Take the wrong ones out of hosts, or set system_identifier, and RELOAD."
 	case e.conflict:
 		return "Stop or demote all but one of the writable servers."
-	case behind && e.claim != "":
-		return "Another member sees a primary on a later timeline that this member cannot reach: check the network between them. If that server is gone for good, run FORGET " +
-			e.shard + " on the admin console."
+	case missing(v, rows):
+		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
+			"If that server is gone for good, run FORGET %s on the admin console.", v.Floor.Timeline, v.Claim.Host, e.shard)
+	case behind && v.Floor.Timeline > v.Own:
+		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's way to %s. "+
+			"If that server is gone for good or was withdrawn, run FORGET %s on the admin console.", v.Claim.Host, e.shard)
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
 	case behind:
@@ -64,6 +67,14 @@ func (e explainer) hint(rows []election.HostRow) string {
 			"If it is the right server, run FORGET " + e.shard + " on the admin console."
 	}
 	return ""
+}
+
+// missing reports whether the floor is that of a host which only other members list, and no listed host was writable on it.
+func missing(v election.View, rows []election.HostRow) bool {
+	return v.Claim.Host != "" && v.Claim.Floor.Timeline == v.Floor.Timeline &&
+		!slices.ContainsFunc(rows, func(r election.HostRow) bool {
+			return r.Host == v.Claim.Host || r.Evidence.Timeline == v.Floor.Timeline
+		})
 }
 
 // clock is a time for people.

@@ -18,10 +18,9 @@ import (
 // peers is what is kept of the fleet over a restart of the actor.
 type peers struct {
 	judge     evidence.Judge
-	claim     election.FloorClaim // the one in force
-	seat      election.Seat       // likewise
-	ready     bool                // the shard may grant writes, as far as the fleet is concerned
-	isolated  string              // why it may not, because this member may have been cut off; "": it may
+	seat      election.Seat // the one in force
+	ready     bool          // the shard may grant writes, as far as the fleet is concerned
+	isolated  string        // why it may not, because this member may have been cut off; "": it may
 	published map[role.Host]published
 	claimed   map[role.Host]claimed // told to the others: who was seen on the floor
 	ordered   time.Time             // when the last FORGET was given
@@ -60,9 +59,6 @@ func (a *decider) joinFleet(now time.Time) {
 		for _, c := range s.claims {
 			a.judge(now, c)
 		}
-	}
-	if c := p.claim; c.Floor.Timeline != 0 { // a restart has lost it
-		a.elect(now, now, c)
 	}
 	if p.seat.Host != "" {
 		a.elect(now, now, p.seat)
@@ -109,8 +105,7 @@ func (a *decider) feedJudge(now time.Time) {
 	}
 }
 
-// unclaimed says who was seen on the floor, once for each host and start of its server: one that was promoted and withdrawn again refutes what was said of
-// itself, and not what was said of another.
+// unclaimed says who was seen on the floor, once for each host and start of its server.
 func (p *peers) unclaimed(m *election.Machine, file *state) (news []*cluster.PublishFloorClaim) {
 	v := m.View()
 	own := v.Floor
@@ -172,15 +167,6 @@ func (p *peers) untold(list hostList, v election.View) (hosts []role.Host) {
 	return hosts
 }
 
-// claimedBy names the claim that raises the floor above what this process saw itself; "" if none does.
-func (p *peers) claimedBy(v election.View) string {
-	c := p.claim
-	if c.Floor.Timeline <= v.Own || c.Floor.Timeline != v.Floor.Timeline || c.Floor.Generation != v.Floor.Generation {
-		return ""
-	}
-	return c.Why
-}
-
 // judge gives the judge an event, and executes what it makes of it.
 func (a *decider) judge(now time.Time, e evidence.Event) {
 	switch e.(type) {
@@ -191,8 +177,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 		switch e := e.(type) {
 		case evidence.Floor:
 			a.mem.peers.stale = true
-			a.mem.peers.claim = election.FloorClaim{Host: e.Host, Floor: e.Floor, Why: e.Why}
-			a.elect(now, now, a.mem.peers.claim)
+			a.elect(now, now, election.FloorClaim(e))
 		case evidence.Doubt:
 			a.elect(now, now, election.Hint{Host: e.Host, Why: "reported by a peer: " + e.Why})
 			a.monitors.probeAfterLoss(a.ctx, e.Host, a.election.View().Elected)
@@ -201,8 +186,6 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 		case evidence.Seat:
 			a.mem.peers.seat = election.Seat(e)
 			a.elect(now, now, a.mem.peers.seat)
-		case evidence.Reconnect:
-			a.monitors.reconnect(a.ctx, e.Host, e.Since)
 		case evidence.Isolated:
 			level, why := a.mem.peers.isolate(e)
 			a.logTransition(now, level, "isolated", "", why)
@@ -218,7 +201,6 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: system identifier and floor were cleared, except for what was seen since it was given")
 			a.elect(now, now, election.Forget{Generation: e.Generation, At: e.At})
 		case evidence.Refused:
-			a.mem.peers.stale = true
 			a.log.Warn().Str("host", string(e.Host)).Str("member", e.Member).Str("reason", e.Why).Msg("shard: a peer's claim was rejected")
 		}
 	}

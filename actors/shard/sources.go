@@ -21,7 +21,6 @@ type notices struct {
 	rules    election.Sources
 	members  map[string][]source.Member // by source
 	discover bool                       // the settings list no hosts: the members are the hosts
-	forget   bool                       // the election has asked for a FORGET
 	hold     string                     // as published
 }
 
@@ -154,19 +153,12 @@ func (s *sources) effect(now time.Time, e election.Effect) {
 		if a.cfg.Fleet != nil {
 			a.ctx.Send(a.cfg.Fleet, &cluster.PublishNotice{Shard: a.cfg.Shard.Name, Host: e.Host, Notice: evidence.Notice{Deposed: e.Deposed, Generation: e.Generation}})
 		}
-	case election.ForgetDue:
-		a.mem.notices.forget = true // behind the other effects of this step, which are about the present generation
-		a.logTransition(now, zerolog.WarnLevel, "source", "", "automatic FORGET: "+e.Why)
 	}
 }
 
 // finish runs before the view is composed.
 func (s *sources) finish(now time.Time) {
 	a, n := s.a, &s.a.mem.notices
-	if n.forget {
-		n.forget = false
-		a.forget(now, &Forget{})
-	}
 	if hold := n.rules.WhyPaused(a.election); hold != n.hold {
 		n.hold, a.stale = hold, true
 	}

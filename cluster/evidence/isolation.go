@@ -56,7 +56,7 @@ func (j *Judge) alone() string {
 		return ""
 	}
 	for _, h := range j.hosts {
-		if h.addr != j.elected && !j.now.Before(h.asked.Add(i.members.TTL)) {
+		if h.addr != j.elected && !j.now.Before(h.last.Asked.Add(i.members.TTL)) {
 			return fmt.Sprintf("this member hears too few others of its fleet, and %s does not answer it: another server may have been promoted "+
 				"(isolated = fence)", h.name)
 		}

@@ -20,9 +20,9 @@ type Effect interface {
 }
 
 type (
-	// Hosts are the shard's hosts that take part in the election, and those that do not: claims about them count for nothing. It
+	// Hosts are the shard's hosts that take part in the election, and those of role replica: no claim about them is adopted. It
 	// replaces both lists.
-	Hosts struct{ List, Voteless []role.Host }
+	Hosts struct{ List, Replicas []role.Host }
 	// Decided is the shard's view: the elected host, and the floor with identifier and generation. The floor's timeline may
 	// have come from here.
 	Decided struct {
@@ -37,7 +37,7 @@ type (
 		Record Record
 		Member string
 	}
-	// FloorClaim is another member's claim. Kept: an earlier process has adopted it, and its host may have left the list since.
+	// FloorClaim is another member's claim. Kept: an earlier process has adopted it.
 	FloorClaim struct {
 		Record Record
 		Member string
@@ -76,8 +76,8 @@ func (e ForgetOrdered) String() string {
 }
 
 type (
-	// Floor is the least that the floor has to be according to other members. It replaces the one before. With timeline 0 there is
-	// none any more: the floor is what the shard saw itself. Host is who was seen on it, Why the reason.
+	// Floor is the least that the floor has to be according to other members. Host is who was seen on it, and need not be in the
+	// list; Why is the reason. It is said again after a Forget that it outlasts.
 	Floor struct {
 		Host  role.Host
 		Floor role.Floor
@@ -92,13 +92,6 @@ type (
 	Probe struct {
 		Host role.Host
 		Why  string
-	}
-	// Reconnect asks for a connection to the host that is dialled after Since: evidence from an older one does not refute a
-	// claim, because it may end at another server behind the same address.
-	Reconnect struct {
-		Host  role.Host
-		Since time.Time
-		Why   string
 	}
 	// Seat says which host another member has as the primary, on the floor, since before any other such member: where
 	// several servers are writable on one timeline, all members are to have this one, or none. It replaces the one before; with Host
@@ -119,28 +112,24 @@ type (
 		Generation uint64
 		At         time.Time
 	}
-	// Refused says that a claim was not followed, or not any more. Once per claim and reason.
+	// Refused says that a claim was not followed. Once per claim and reason.
 	Refused struct {
-		Host     role.Host
-		Observer Boot
-		Member   string
-		Why      string
+		Host        role.Host
+		Member, Why string
 	}
 )
 
-func (Floor) effect()     {}
-func (Doubt) effect()     {}
-func (Probe) effect()     {}
-func (Reconnect) effect() {}
-func (Seat) effect()      {}
-func (TakeOver) effect()  {}
-func (Forget) effect()    {}
-func (Refused) effect()   {}
+func (Floor) effect()    {}
+func (Doubt) effect()    {}
+func (Probe) effect()    {}
+func (Seat) effect()     {}
+func (TakeOver) effect() {}
+func (Forget) effect()   {}
+func (Refused) effect()  {}
 
-func (e Floor) String() string     { return fmt.Sprintf("floor %s on %s: %s", e.Host, e.Floor, e.Why) }
-func (e Doubt) String() string     { return fmt.Sprintf("doubt %s: %s", e.Host, e.Why) }
-func (e Probe) String() string     { return fmt.Sprintf("probe %s: %s", e.Host, e.Why) }
-func (e Reconnect) String() string { return fmt.Sprintf("reconnect %s: %s", e.Host, e.Why) }
+func (e Floor) String() string { return fmt.Sprintf("floor %s on %s: %s", e.Host, e.Floor, e.Why) }
+func (e Doubt) String() string { return fmt.Sprintf("doubt %s: %s", e.Host, e.Why) }
+func (e Probe) String() string { return fmt.Sprintf("probe %s: %s", e.Host, e.Why) }
 func (e Seat) String() string {
 	if e.Host == "" {
 		return "seat nobody"
@@ -153,12 +142,8 @@ func (e Refused) String() string  { return fmt.Sprintf("refused %s of %s: %s", e
 
 // Bounds of a Judge.
 const (
-	// MuteFor is how long an observer is not believed about a host that contradicted it.
-	MuteFor = time.Minute
 	// Pace is the least time between two doubts, and between two probes, of one host.
 	Pace = time.Second
 	// MaxClaims is how many claims a Judge keeps, adopted or not.
 	MaxClaims = 1024
-	// MaxClaimsPerObserver is how many of them may be of one observer.
-	MaxClaimsPerObserver = 128
 )

@@ -41,16 +41,16 @@ func number(t *testing.T, s string) uint64 {
 	return n
 }
 
-// parse reads an event: "hosts a b [but c]", "decided a|nobody SYSTEM/GENERATION/TIMELINE", "look a VERDICT TIMELINE [id=N] [asked=-1s] [dialled=-1s]",
+// parse reads an event: "hosts a b [but c]", "decided a|nobody SYSTEM/GENERATION/TIMELINE", "look a VERDICT TIMELINE [id=N] [asked=-1s]",
 // "told M a VERDICT TIMELINE [...] [seat=N]", "claim M a SYSTEM/GENERATION/TIMELINE [AGO]", "kept" like that, "generation N", "order N AGO".
-func parseEvent(t *testing.T, now time.Time, line string, seq uint64, repeated *FloorClaim) Event {
+func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 	f := strings.Fields(line)
 	floor := func(s string) role.Floor {
 		p := strings.Split(s, "/")
 		return role.Floor{SystemID: number(t, p[0]), Generation: number(t, p[1]), Timeline: uint32(number(t, p[2]))}
 	}
 	observation := func(f []string) role.Observation {
-		o := role.Observation{Host: hostOf(f[0]), SystemID: 7, Timeline: uint32(number(t, f[2])), Asked: now, Dialled: now}
+		o := role.Observation{Host: hostOf(f[0]), SystemID: 7, Timeline: uint32(number(t, f[2])), Asked: now}
 		o.Verdict = map[string]role.Verdict{"unknown": 0, "writable": 1, "read-only": 2, "standby": 3}[f[1]]
 		for _, opt := range f[3:] {
 			k, v, _ := strings.Cut(opt, "=")
@@ -60,9 +60,6 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64, repeated *
 			case "asked":
 				d, _ := time.ParseDuration(v)
 				o.Asked = now.Add(d)
-			case "dialled":
-				d, _ := time.ParseDuration(v)
-				o.Dialled = now.Add(d)
 			case "aurora":
 				o.NoTimelines, o.SystemID = true, 0
 			}
@@ -76,7 +73,7 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64, repeated *
 			list = append(list, hostOf(h))
 		}
 		if i := slices.Index(list, hostOf("but")); i >= 0 {
-			return Hosts{List: list[:i], Voteless: list[i+1:]}
+			return Hosts{List: list[:i], Replicas: list[i+1:]}
 		}
 		return Hosts{List: list}
 	case "decided":
@@ -110,19 +107,12 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64, repeated *
 		if !ok {
 			t.Fatalf("%s: cannot be claimed", line)
 		}
-		if len(f) > 5 { // the server's start, which must survive the encoding
-			r.Started = time.Unix(int64(number(t, f[5])), 0)
-			r, _ = made(r)
-		}
-		*repeated = FloorClaim{Record: r, Member: f[1], Kept: f[0] == "kept"}
-		return *repeated
+		return FloorClaim{Record: r, Member: f[1], Kept: f[0] == "kept"}
 	case "notice": // M HOST named|deposed SECONDS-AGO
 		r, _ := NewNoticed(ShardOf("main"), boot(f[1]), seq, hostOf(f[2]), Notice{f[3] == "deposed", 9}, now.Add(-time.Duration(number(t, f[4]))*time.Second))
 		e := PeerObserved{Member: f[1]}
 		Decode(Append(Header(), now, r), now, func(r Record) { e.Record = r })
 		return e
-	case "repeat": // the last claim, by whoever has accepted it
-		return *repeated
 	case "heard": // so many members, of a quorum of two
 		return MembersHeard{int(number(t, f[1])), 2, 3 * time.Second}
 	case "generation":
@@ -141,7 +131,7 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64, repeated *
 // TestJudge runs the scripts that specify what gossip may do.
 func TestJudge(t *testing.T) {
 	datadriven.Walk(t, "testdata/judge", func(t *testing.T, path string) {
-		j, now, seq, claim := &Judge{}, epoch, uint64(0), FloorClaim{}
+		j, now, seq := &Judge{}, epoch, uint64(0)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var out strings.Builder
 			if d.Cmd == "new" {
@@ -158,7 +148,7 @@ func TestJudge(t *testing.T) {
 					continue
 				}
 				seq++
-				for _, e := range j.Step(now, parseEvent(t, now, line, seq, &claim)) {
+				for _, e := range j.Step(now, parseEvent(t, now, line, seq)) {
 					fmt.Fprintf(&out, "%s -> %s\n", line, spell(e.String()))
 				}
 			}
@@ -171,12 +161,12 @@ func TestJudge(t *testing.T) {
 }
 
 // TestJudgeKeepsItsPace: whatever comes, doubts and probes of one host are a second apart, and the only floor there is was
-// claimed for the shard's identifier and generation.
+// claimed for the shard's identifier, and never falls.
 func TestJudgeKeepsItsPace(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		j, now := &Judge{}, epoch
-		current := Decided{}
+		current, floor := Decided{}, uint32(0)
 		doubts, probes := map[role.Host]time.Time{}, map[role.Host]time.Time{}
 		for i := range 400 {
 			now = now.Add(time.Duration(rnd.IntN(300)) * time.Millisecond)
@@ -207,9 +197,10 @@ func TestJudgeKeepsItsPace(t *testing.T) {
 			for _, e := range j.Step(now, ev) {
 				switch e := e.(type) {
 				case Floor:
-					if e.Floor.Timeline != 0 && (e.Floor.SystemID != current.Floor.SystemID || e.Floor.Generation != current.Floor.Generation) {
+					if e.Floor.SystemID != current.Floor.SystemID || e.Floor.Timeline < floor {
 						t.Fatalf("seed %d: %s under %s", seed, e, current)
 					}
+					floor = e.Floor.Timeline
 				case Doubt:
 					if last, ok := doubts[e.Host]; ok && now.Sub(last) < Pace {
 						t.Fatalf("seed %d: two doubts within %s", seed, now.Sub(last))
@@ -226,52 +217,22 @@ func TestJudgeKeepsItsPace(t *testing.T) {
 	}
 }
 
-// TestJudgeIsBounded: however many observers claim, and are contradicted, about however many hosts.
+// TestJudgeIsBounded: however many claims come, the one that makes the floor stays.
 func TestJudgeIsBounded(t *testing.T) {
-	j, now, seq := &Judge{}, epoch, uint64(0)
-	j.Step(now, Hosts{List: []role.Host{hostOf("a")}})
-	j.Step(now, Decided{Elected: hostOf("a"), Floor: role.Floor{SystemID: 7, Timeline: 1}})
-	claims := func(observer int, h role.Host) {
-		seq++
-		r, _ := NewClaimed(ShardOf("main"), boot(fmt.Sprint("liar", observer)), seq, h, role.Floor{SystemID: 7, Timeline: 9}, now)
-		j.Step(now, FloorClaim{Record: r, Member: "liar"})
-	}
-	for observer := range 3 * MaxClaims / MaxClaimsPerObserver {
-		for i := range MaxClaimsPerObserver {
-			claims(observer, role.Host(fmt.Sprintf("10.1.%d.%d:5432", i/250, i%250+1)))
-		}
-	}
-	if len(j.claims) != MaxClaims {
-		t.Errorf("%d claims are kept", len(j.claims))
-	}
-	for observer := range 2 * MaxClaims {
-		claims(observer, hostOf("a"))
-		now = now.Add(time.Millisecond)
-		j.Step(now, OwnObserved{role.Observation{Host: hostOf("a"), Verdict: role.Writable, SystemID: 7, Timeline: 1, Asked: now, Dialled: now}})
-	}
-	if len(j.muted) != MaxClaims {
-		t.Errorf("%d mutes are kept", len(j.muted))
-	}
-}
-
-func TestJudgeForgetsTheFloodNotTheOthers(t *testing.T) {
 	j := &Judge{}
-	honest, _ := NewClaimed(ShardOf("main"), boot("honest"), 1, hostOf("b"), role.Floor{SystemID: 7, Timeline: 5}, epoch)
-	j.Step(epoch, FloorClaim{Record: honest, Member: "honest"})
-	for i := range 5000 {
+	j.Step(epoch, Decided{Floor: role.Floor{SystemID: 7, Timeline: 1}})
+	claim := func(h role.Host, f role.Floor) FloorClaim {
+		r, _ := NewClaimed(ShardOf("main"), boot("m2"), 1, h, f, epoch)
+		c := FloorClaim{Record: r, Member: "m2"}
+		j.Step(epoch, c)
+		return c
+	}
+	top := claim(hostOf("b"), role.Floor{SystemID: 7, Timeline: 5})
+	for i := range 2 * MaxClaims {
 		h := role.Host(fmt.Sprintf("10.1.%d.%d:5432", i/250, i%250+1))
-		r, _ := NewClaimed(ShardOf("main"), boot("liar"), uint64(i+1), h, role.Floor{SystemID: 7, Timeline: 9}, epoch)
-		j.Step(epoch, FloorClaim{Record: r, Member: "liar"})
+		claim(h, []role.Floor{{SystemID: 7, Timeline: 4}, {SystemID: 8, Timeline: 9}}[i%2])
 	}
-	j.Step(epoch, Hosts{List: []role.Host{hostOf("a"), hostOf("b")}})
-	effects := j.Step(epoch, Decided{Elected: hostOf("a"), Floor: role.Floor{SystemID: 7, Timeline: 1}})
-	if len(j.claims) > MaxClaimsPerObserver+1 {
-		t.Errorf("%d claims kept", len(j.claims))
+	if got := j.Adopted(1); len(j.claims) != MaxClaims || len(got) != 1 || got[0] != top {
+		t.Errorf("%d claims are kept, the highest is %v", len(j.claims), got)
 	}
-	for _, e := range effects {
-		if f, ok := e.(Floor); ok && f.Host == hostOf("b") && f.Floor.Timeline == 5 {
-			return
-		}
-	}
-	t.Errorf("the honest claim is gone: %v", effects)
 }

@@ -10,12 +10,9 @@
 //
 // A Judge is the part of a shard that hears the fleet:
 //
-//	a claim    --names a host and the identifier of the shard--> adopted: raises the floor
-//	           --identifier or host not known yet, or of a later generation--> kept
-//	adopted    --that very host, asked on a connection dialled after the claim arrived, contradicts--> refuted: dropped for good, its observer not believed about that host for a while
-//	           --it contradicts on an older connection--> its monitor connects anew
-//	           --FORGET given after it was seen--> dropped
-//	           --another identifier--> kept
+//	a claim    --about the shard's cluster, and not about a host of role replica--> adopted: raises the floor
+//	           --otherwise, or while the identifier is not known--> kept, and judged again when that changes
+//	           --FORGET given after it was seen--> dropped; nothing else ends an adopted claim
 //	generation --a later one than the shard's--> taken over; the floor stays
 //	an order   --not obeyed yet--> forget what was seen before it was given
 //	a sighting --contradicts what the shard believes of the elected host, or shows another one writable--> doubt, once per host and second
@@ -140,7 +137,8 @@ type Record struct {
 	Seat uint64
 	// Floor of a Claimed. Of a Generation and an Ordered, only Floor.Generation means something.
 	Floor role.Floor
-	// Started of a Claimed is when the server started, by its own clock; zero if unknown. It tells two promotions to one timeline apart.
+	// Started of a Claimed is when the server started, by its own clock; zero if unknown. Members of older versions, which
+	// drop a claim when its host contradicts it, tell a second promotion by it.
 	Started time.Time
 	Order   Order  // of an Ordered
 	Notice  Notice // of a Noticed

@@ -56,7 +56,7 @@ func (j *Judge) settleSeat() {
 		if j.silence > 0 && j.now.Sub(s.at) >= j.silence {
 			continue // the election would ignore it, and never hear of the next one
 		}
-		if j.refutes(s) || s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
+		if j.outdated(s) || s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
 			continue
 		}
 		if first == nil || cmp.Or(cmp.Compare(s.tag, first.tag), s.addr.Compare(first.addr), first.at.Compare(s.at)) < 0 {
@@ -73,10 +73,10 @@ func (j *Judge) settleSeat() {
 	}
 }
 
-// refutes reports whether the host is none of the shard's, or has shown since that it is not writable on that timeline.
-func (j *Judge) refutes(s *seat) bool {
+// outdated reports whether the host is none of the shard's, or has shown since that it is not writable on that timeline.
+func (j *Judge) outdated(s *seat) bool {
 	h := j.find(s.addr)
-	if h == nil || j.isMuted(Record{Key: Key{Observer: s.observer, Host: s.addr}}, s.seen.Timeline) {
+	if h == nil {
 		return true
 	}
 	o := h.last

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -93,23 +92,17 @@ func TestStrangerAtTheStart(t *testing.T) {
 	same(t, "the stranger's writes", stranger.value("SELECT count(*)::text FROM written"), "0")
 }
 
-// A stranger that alone answers at first is contradicted by the primary when that can be reached: it keeps the writes no
-// longer, and is not written down as the shard's.
+// A stranger that alone answers at first is served, and so stays the shard's cluster until a person names the right one.
 func TestStrangerAnswersFirst(t *testing.T) {
 	t.Parallel()
 	g, stranger := startGroup(t, front{lines: shortWait}), startGroup(t, front{})
 	late := startRelay(t, "")
-	state := filepath.Join(t.TempDir(), "main.state")
 	list := fmt.Sprintf("hosts = [%q, %q]", stranger.node.Addr(), late.Addr())
-	g.settings.shard = fmt.Sprintf("%s\nstate_file = %q", list, state)
+	g.settings.shard = fmt.Sprintf("%s\nstate_file = %q", list, filepath.Join(t.TempDir(), "main.state"))
 	g.pooler = startPooler(t, g.settings)
 	g.elects(stranger.node, "healthy")
-	if text, err := os.ReadFile(state); err == nil {
-		t.Errorf("the state file has what a stranger said: %s", text)
-	}
 	lead(late, g.node.Addr())
-	g.elects(nil, "unhealthy")
-	g.loginRefused("the hosts belong to different clusters", late.Addr()+" has system identifier")
+	g.logs("shard: foreign", late.Addr())
 	id := g.value("SELECT system_identifier::text FROM pg_control_system()")
 	g.pooler.rewrite(t, func(text string) string { return strings.Replace(text, list, list+"\nsystem_identifier = "+id, 1) })
 	g.command("RELOAD")

@@ -65,8 +65,8 @@ func TestIsolatedMember(t *testing.T) {
 	}
 }
 
-// A promoted server is rebuilt as a standby and promoted again, to the same timeline. A member that refuted the first claim
-// believes the second, although it cannot reach the server.
+// A promoted server is rebuilt as a standby and, after FORGET, promoted again to the same timeline. A member that cannot reach it
+// believes both reports.
 func TestPromotedAgain(t *testing.T) {
 	t.Parallel()
 	l := startFleet(t, fleet.Config{Lines: loginWait})
@@ -89,6 +89,14 @@ func TestPromotedAgain(t *testing.T) {
 	must(t, next.Kill())
 	must(t, next.Rebuild(t.Context(), old.Node))
 	must(t, l.Net.Heal(m.Name, l.ServerName(next)))
-	elects(true)
+	await(t, "the member sees the standby", func() bool {
+		rows, err := m.Console(t.Context(), "SHOW REPLICATION")
+		must(t, err)
+		return rows[1]["reads"] == "yes"
+	})
+	elects(false)
+	_, err := l.Forget(t.Context(), m)
+	must(t, err)
+	must(t, l.Whole(t.Context(), old))
 	promoteUnseen()
 }

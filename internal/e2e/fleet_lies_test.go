@@ -6,22 +6,14 @@ import (
 	"time"
 
 	"fencepost/cluster"
-	"fencepost/internal/product"
 	"fencepost/role"
 	"fencepost/soak/fleet"
 )
 
-// A member that lies about roles and timelines makes the others careful, until they have looked for themselves.
-func fleetLies(t *testing.T, l *fleet.Lab) { lies(t, l, 4) }
-
-// A monitor without any privilege sees enough of a standby to refute a claim about it.
-func TestFleetLiesWithoutRights(t *testing.T) {
-	t.Parallel()
-	lies(t, startFleet(t, fleet.Config{Members: 2, Change: sharded(product.Section{"monitor_user": fleet.User})}), 2)
-}
-
-// lies tells the members of a fleet lies while clients write.
-func lies(t *testing.T, l *fleet.Lab, clients int) {
+// A member that lies about roles makes the others careful, until they have looked for themselves. One that lies about timelines stops
+// their writes until FORGET.
+func fleetLies(t *testing.T, l *fleet.Lab) {
+	const clients = 4
 	primary, standby := l.Servers[0], l.Servers[1]
 	var id, generation uint64
 	learnt := func() (bool, error) { // FORGET came before
@@ -41,9 +33,6 @@ func lies(t *testing.T, l *fleet.Lab, clients int) {
 	settled()
 	liar := joinFleet(t, l, "liar", nil)
 	liar.sees(len(l.Members) + 1)
-	floor := func(s *fleet.Server, timeline uint32) {
-		liar.send(&cluster.PublishFloorClaim{Shard: "main", Host: role.Host(s.Front), Floor: role.Floor{SystemID: id, Generation: generation, Timeline: timeline}, At: time.Now()})
-	}
 	seen := func(s *fleet.Server, v role.Verdict, timeline uint32) {
 		liar.send(&cluster.Publish{Shard: "main", Observation: role.Observation{Host: role.Host(s.Front), Verdict: v, SystemID: id, Timeline: timeline, Asked: time.Now()}})
 	}
@@ -54,8 +43,6 @@ func lies(t *testing.T, l *fleet.Lab, clients int) {
 	}{
 		{"the standby is writable", func() { seen(standby, role.Writable, 50) }, "doubt"},
 		{"the primary is a standby", func() { seen(primary, role.InRecovery, 1) }, ""}, // at most one doubt a second
-		{"the standby was writable on a later timeline", func() { floor(standby, 98) }, "a peer's claim was rejected"},
-		{"the primary was, too", func() { floor(primary, 99) }, "a peer's claim was rejected"},
 	} {
 		since = time.Now()
 		lie.tell()
@@ -74,6 +61,17 @@ func lies(t *testing.T, l *fleet.Lab, clients int) {
 		since = time.Now()
 		settled()
 		t.Logf("%s: no write for %s", lie.name, w.Gap(told).Round(time.Millisecond))
+	}
+	for _, s := range []*fleet.Server{standby, primary} {
+		liar.send(&cluster.PublishFloorClaim{Shard: "main", Host: role.Host(s.Front), Floor: role.Floor{SystemID: id, Generation: generation, Timeline: 99}, At: time.Now()})
+		for _, m := range l.Members {
+			shardShows(t, m, "floor", "99")
+			shardShows(t, m, "hint", "FORGET main")
+		}
+		_, err := l.Forget(t.Context(), l.Members[0])
+		must(t, err)
+		since = time.Now()
+		settled()
 	}
 	w.End()
 	onlyAt(t, w, primary)

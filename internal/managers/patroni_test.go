@@ -80,7 +80,8 @@ func TestPatroniEtcd(t *testing.T) {
 	r := newRig(t)
 	stores, etcds := r.etcd(3)
 	nodes, rest := r.patroni(`etcd3: {hosts: "%s", use_proxies: true}`, stores...)
-	byEtcd, byREST := r.arm("etcd", url("patroni+etcd3://%s/main", strings.Join(stores, ","))), r.arm("rest", url("%s", rest))
+	r.arm("etcd", url("patroni+etcd3://%s/main", strings.Join(stores, ",")))
+	byREST := r.arm("rest", url("%s", rest))
 	r.arm("none")
 	noticed := r.deletions(stores[0])
 	var p, next *node
@@ -97,10 +98,6 @@ func TestPatroniEtcd(t *testing.T) {
 	}
 	both := func(s syscall.Signal) func() { return func() { p.agent.Signal(s); signal(p.data, s) } }
 	relaunch := func() { r.launch(p) }
-	pause := func(on bool) {
-		call("PATCH", "http://"+p.api+"/config", fmt.Sprintf(`{"pause": %t}`, on))
-		wait(3 * time.Second)
-	}
 	for _, e := range []event{
 		{name: "switchover", clean: "etcd", do: func() { switchover("") }},
 		{name: "scheduled", clean: "etcd rest", do: func() { switchover(`, "scheduled_at": "` + time.Now().Add(5*time.Second).Format(time.RFC3339) + `"`) }},
@@ -131,17 +128,6 @@ func TestPatroniEtcd(t *testing.T) {
 				}
 			}
 			wait(6 * time.Second)
-		}},
-		{name: "promotion by hand", stays: true, clean: "etcd", do: func() { pause(true); r.run("pg_ctl promote -D %s", next.data); wait(3 * time.Second) }, heal: func() {
-			// The arm without the lock has followed the stray. Given the lock by a reload, it forgets that floor once Patroni has rewound it.
-			text, own := string(get(os.ReadFile(byREST.File))), get(byEtcd.Console(r.Context(), "SHOW SOURCES"))[0]["url"]
-			must(byREST.Rewrite(strings.Replace(text, rest, own, 1)))
-			get(byREST.Console(r.Context(), "RELOAD"))
-			r.sql(next.relays[0].Addr(), "postgres", "CHECKPOINT") // pg_rewind reads the timeline from the control file
-			pause(false)
-			r.until("an automatic FORGET", func() bool { return strings.Contains(byREST.Log(), "automatic FORGET") })
-			r.arms = r.arms[:2]
-			r.serves("")
 		}},
 	} {
 		if regexp.MustCompile(os.Getenv("FENCEPOST_EVENTS")).MatchString(e.name) {

@@ -2,65 +2,18 @@ package election
 
 import (
 	"fmt"
-	"iter"
 	"slices"
 
 	"fencepost/role"
 )
 
 // votes reports whether the host can be elected by its role or at least raises the floor.
-func (m *Machine) votes(h *host) bool { return h.Role == Auto || h.Role == Primary }
-
-// raise lifts the floor to the highest timeline to which a server was promoted, as far as anybody has seen.
-func (m *Machine) raise() {
-	var highest *host
-	for _, h := range m.hosts {
-		if t := h.out(m.floor.SystemID).Timeline; m.votes(h) && m.floor.SystemID != 0 && t > m.floor.Timeline && !m.sources.strays.has(h) {
-			m.floor.Timeline, highest = t, h
-		}
-	}
-	if highest != nil {
-		m.reason("%s", promotion(highest.out(m.floor.SystemID)))
-	}
-	if o, ok := Latest(m.OnFloor()); ok && o.Asked.After(m.seen) {
-		m.seen = o.Asked
-	}
-}
-
-// promotion says what an observation shows that raises the floor.
-func promotion(o role.Observation) string {
-	if o.Verdict == role.InRecovery {
-		return fmt.Sprintf("%s, a standby, went over to timeline %d: a server was promoted to that", o.Host, o.Timeline)
-	}
-	return fmt.Sprintf("%s was seen out of recovery on timeline %d", o.Host, o.Timeline)
-}
-
-// OnFloor are the last observations, one of each host, that the floor, as far as it was seen here, rests on; none if it came from a state
-// file or an earlier view.
-func (m *Machine) OnFloor() iter.Seq[role.Observation] {
-	return func(yield func(role.Observation) bool) {
-		for _, h := range m.hosts {
-			if o := h.out(m.floor.SystemID); m.votes(h) && m.floor.Timeline != 0 && o.Timeline == m.floor.Timeline && !yield(o) {
-				return
-			}
-		}
-	}
-}
-
-// Latest is the one of several observations that was asked for last; false if there is none.
-func Latest(all iter.Seq[role.Observation]) (last role.Observation, ok bool) {
-	for o := range all {
-		if o.Asked.After(last.Asked) {
-			last = o
-		}
-	}
-	return last, last.Timeline != 0
-}
+func (h *host) votes() bool { return h.Role == Auto || h.Role == Primary }
 
 // electable reports whether the role of a host lets it be elected.
-func (m *Machine) electable(h *host) bool {
+func (l hosts) electable(h *host) bool {
 	if h.Role == Auto {
-		return !slices.ContainsFunc(m.hosts, func(h *host) bool { return h.Role == Primary })
+		return !slices.ContainsFunc(l, func(h *host) bool { return h.Role == Primary })
 	}
 	return h.Role == Primary
 }
@@ -78,7 +31,7 @@ func (m *Machine) objection(h *host) string {
 func unfit(m *Machine, h *host) string {
 	o := h.rec.Evidence()
 	switch s := h.rec.Strength(m.now, m.cfg.TTL); {
-	case !m.electable(h):
+	case !m.hosts.electable(h):
 		return "its role does not allow it"
 	case s == role.Demoted, s == role.None:
 		return h.rec.Why(m.now, m.cfg.TTL)
@@ -121,7 +74,7 @@ func (m *Machine) decide() {
 func (m *Machine) static() bool {
 	var first *host
 	for _, h := range m.hosts {
-		if m.votes(h) {
+		if h.votes() {
 			return false
 		}
 		if h.Role == Any && first == nil {

@@ -20,6 +20,8 @@
 //
 // The identifier is what all hosts that answer agree on. While they disagree nobody is elected.
 //
+// Only FORGET, or another identifier in the settings, takes the identifier or the floor back (floor.go).
+//
 // Whatever is not known counts against a host: no identifier, no timeline, an answer with impossible times, two writers
 // with none of them elected before.
 package election
@@ -99,12 +101,12 @@ type View struct {
 	Epoch   uint64
 	Elected role.Host // "": nobody
 	Floor   role.Floor
-	Teacher role.Host // the host that alone has told the identifier of Floor; "": that is certain
-	Own     uint32    // the timeline of Floor as far as this process saw it itself: without claims of other members
-	Seen    time.Time // when a host was last seen out of recovery on Own; zero: not known
-	Seat    uint64    // of Elected, by which a fleet orders its members' primaries (evidence.Seat); 0: nobody is elected
-	Why     string    // what led to this view
-	Since   time.Time // when Elected became what it is
+	Own     uint32     // the timeline of Floor as far as this process saw it itself
+	Claim   FloorClaim // the highest one of other members
+	Seen    time.Time  // when a host was last seen out of recovery on Own; zero: not known
+	Seat    uint64     // of Elected, by which a fleet orders its members' primaries (evidence.Seat); 0: nobody is elected
+	Why     string     // what led to this view
+	Since   time.Time  // when Elected became what it is
 	// Evidence on which Elected was chosen, or which it had when the floor rose last. Asked is zero if nobody is elected,
 	// or without evidence (role any).
 	Evidence role.Observation
@@ -160,8 +162,7 @@ type Machine struct {
 	hosts      hosts
 	floor      role.Floor // as seen here
 	seen       time.Time  // … last
-	claim      FloorClaim // of other members, in the generation and cluster of floor
-	teacher    role.Host  // who alone has told the identifier of floor, and may be a stranger; "": it is certain
+	claim      FloorClaim // the highest one of other members about the cluster of floor
 	dissent    string     // which hosts belong to different clusters while the identifier is not known
 	elected    *host
 	last       role.Host // elected last, in this generation
@@ -188,7 +189,7 @@ type Machine struct {
 func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *View) *Machine {
 	m := &Machine{cfg: cfg, floor: floor, now: now, sources: &Sources{}}
 	if last != nil {
-		m.view, m.began, m.seen, m.teacher = *last, now, last.Seen, last.Teacher
+		m.view, m.began, m.seen = *last, now, last.Seen
 		own := last.Floor
 		own.Timeline = last.Own
 		if last.Floor.SystemID == floor.SystemID || last.Floor.Generation < floor.Generation {
@@ -196,9 +197,6 @@ func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *
 		} else {
 			m.floor = own
 		}
-	}
-	if cfg.SystemID != 0 || last != nil && m.floor.SystemID != last.Floor.SystemID {
-		m.teacher = ""
 	}
 	if cfg.SystemID != 0 && m.floor.SystemID != cfg.SystemID {
 		m.floor = role.Floor{SystemID: cfg.SystemID, Generation: m.floor.Generation}
@@ -208,6 +206,9 @@ func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *
 	}
 	m.replace(hosts)
 	if last != nil {
+		if last.Floor.SystemID == m.floor.SystemID {
+			m.claim = last.Claim
+		}
 		m.restore(*last)
 	}
 	m.reason("started")
@@ -272,17 +273,11 @@ func (m *Machine) apply(ev Event) {
 	case Hosts:
 		m.replace(e.List)
 	case Forget:
-		m.forget(e, false)
+		m.forget(e)
 	case TakeOver:
-		m.forget(Forget{Generation: e.Generation}, true)
+		m.takeOver(e.Generation)
 	case StoodStill:
-		// What was learnt of the cluster stays what it was: one server's word stays one that another may contradict.
-		claim, seen, teacher, named := m.claim, m.seen, m.teacher, m.Named(nil)
-		m.restart(m.floor, fmt.Sprintf("this process stood still for %v: the hosts are asked again", e.For.Round(time.Millisecond)))
-		m.claim, m.seen, m.teacher = claim, seen, teacher
-		m.Recall(named)
-		// The standstill itself makes probes time out: such a failure must not hide a server that was promoted meanwhile.
-		m.retryUntil = m.waitUntil
+		m.stoodStill(e.For)
 	case Seat:
 		m.seats.learn(e, m.elected)
 	case FloorKept:

@@ -60,10 +60,8 @@ type (
 	AddressBack struct{ Host role.Host }
 	// Hosts replaces the list. What is known of hosts that stay is kept.
 	Hosts struct{ List []HostConfig }
-	// Forget clears the identifier, unless it is set, the floor and all evidence. Generation is the new one, or 0 for the
-	// present one + 1; one that is not higher than the present one was obeyed before.
-	// At, if it is not zero, is when the order was given, at another member: what was seen since is not forgotten, and the
-	// generation is taken over like TakeOver's.
+	// Forget clears the identifier, unless it is set, the floor and all evidence. Generation is the new one. At is when the order
+	// was given, here or at another member: if the floor was seen here since, only the claims are cleared.
 	Forget struct {
 		Generation uint64
 		At         time.Time
@@ -76,8 +74,8 @@ type (
 	StoodStill struct{ For time.Duration }
 	// FloorKept says when the floor that New was given was seen last.
 	FloorKept struct{ Seen time.Time }
-	// FloorClaim is what the floor has to be at least by the word of other members, who saw the host out of recovery on a
-	// timeline. It replaces the one before; with timeline 0 there is none any more. Why says who saw what.
+	// FloorClaim is what the floor has to be at least by the word of other members, who saw the host on a timeline. The host need not
+	// be in the list. Why says who saw what.
 	FloorClaim struct {
 		Host  role.Host
 		Floor role.Floor
@@ -210,11 +208,6 @@ type (
 	// Disagreement says that hosts belong to different clusters while the shard's is not known: nobody is elected. Which names
 	// two of them.
 	Disagreement struct{ Which string }
-	// ClaimRefused says that another member's word was not followed.
-	ClaimRefused struct {
-		Host role.Host
-		Why  string
-	}
 	// Outrun says that the host's monitor has an older connection, which ends at another server than the one on which Newer was
 	// seen. The monitor is to connect anew.
 	Outrun struct {
@@ -237,8 +230,6 @@ type (
 		Deposed    bool
 		Generation uint64
 	}
-	// ForgetDue asks for a FORGET: the floor is that of a server which the manager has rewound.
-	ForgetDue struct{ Why string }
 	// ProbeNow asks for a probe of the host as soon as its connection is free.
 	ProbeNow struct{ Host role.Host }
 	// Stale says that an event was dropped because it belongs to a time, a host or a generation that is over.
@@ -259,12 +250,10 @@ func (Outranked) effect()     {}
 func (ConflictOver) effect()  {}
 func (Foreign) effect()       {}
 func (Disagreement) effect()  {}
-func (ClaimRefused) effect()  {}
 func (Outrun) effect()        {}
 func (SourceChanged) effect() {}
 func (Deposed) effect()       {}
 func (Noticed) effect()       {}
-func (ForgetDue) effect()     {}
 func (ProbeNow) effect()      {}
 func (Stale) effect()         {}
 func (Bug) effect()           {}
@@ -287,14 +276,12 @@ func (e Foreign) String() string {
 	return fmt.Sprintf("foreign %s: system identifier %d instead of %d", e.Host, e.SystemID, e.Want)
 }
 func (e Disagreement) String() string { return "disagreement: " + e.Which }
-func (e ClaimRefused) String() string { return fmt.Sprintf("claim refused %s: %s", e.Host, e.Why) }
 func (e Outrun) String() string {
 	return fmt.Sprintf("outrun %s: a newer connection shows %s", e.Host, e.Newer)
 }
 func (e SourceChanged) String() string { return e.Why }
 func (e Deposed) String() string       { return fmt.Sprintf("deposed %s", e.Host) }
 func (e Noticed) String() string       { return fmt.Sprintf("noticed %s deposed=%t", e.Host, e.Deposed) }
-func (e ForgetDue) String() string     { return "forget due: " + e.Why }
 func (e ProbeNow) String() string      { return fmt.Sprintf("probe now %s", e.Host) }
 func (e Stale) String() string         { return fmt.Sprintf("stale %s: %s", e.Host, e.Why) }
 func (e Bug) String() string           { return "bug: " + e.What }

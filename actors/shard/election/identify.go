@@ -2,9 +2,7 @@ package election
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"fencepost/role"
 )
@@ -13,36 +11,46 @@ import (
 // hosts that have answered. While they disagree there is none, and so no primary: nobody here can know which of them are
 // strangers, and what a stranger acknowledges is lost.
 //
-// What two servers agree on, or the only host of the shard says, is the identifier for good, and one that says otherwise
-// later is refused. What a writable server alone has said, because nobody else answered, is one until another host says
-// otherwise: that server may be a stranger, and the others the shard's own.
+// It takes two servers, the only host of the shard, or a writable one. That one gets writes at once, so its word is final, too: a
+// host that says otherwise later is refused.
 func (m *Machine) identify() {
+	if m.floor.SystemID != 0 || m.Waiting() {
+		return
+	}
 	id, servers, dissent := m.hosts.told()
-	switch {
-	case m.teacher == "":
-	case m.hosts.contradict(m.teacher, m.floor.SystemID):
-		m.unlearn()
-	case servers > 1:
-		m.teacher = ""
+	if dissent != m.dissent && dissent != "" {
+		m.emit(Disagreement{dissent})
+		m.reason("the hosts belong to different clusters: %s", dissent)
 	}
-	if m.Waiting() {
-		return
-	}
-	if m.floor.SystemID == 0 && dissent != m.dissent {
-		m.dissent = dissent
-		if dissent != "" {
-			m.emit(Disagreement{dissent})
-			m.reason("the hosts belong to different clusters: %s", dissent)
-		}
-	}
-	if m.floor.SystemID != 0 || id == 0 || dissent != "" {
-		return
-	}
-	if servers > 1 || len(m.hosts.members()) == 1 {
+	m.dissent = dissent
+	switch writer := m.witness(); {
+	case id == 0:
+	case servers > 1 || len(m.hosts.members()) == 1:
 		m.learn(id, "learnt from the agreement of the hosts")
-	} else if h := m.witness(); h != nil {
-		m.teacher = h.Host
-		m.learn(id, fmt.Sprintf("learnt from %s, which is writable", h.Host))
+	case writer != nil:
+		m.learn(id, fmt.Sprintf("learnt from %s, which is writable", writer.Host))
+	}
+}
+
+func (m *Machine) learn(id uint64, how string) {
+	m.floor.SystemID, m.dissent = id, ""
+	m.reason("system identifier %d %s", id, how)
+}
+
+// configure takes the settings in. Another identifier than the shard's is as good as FORGET.
+func (m *Machine) configure(cfg Config) {
+	m.cfg = cfg
+	switch id := cfg.SystemID; {
+	case id == 0, id == m.floor.SystemID:
+	case m.floor.SystemID != 0:
+		m.restart(role.Floor{SystemID: id, Generation: m.floor.Generation}, fmt.Sprintf("the system identifier was set to %d", id))
+	default:
+		m.learn(id, "was set")
+		for _, h := range m.hosts.members() {
+			if last := h.rec.Last(); last.SystemID != 0 && last.SystemID != id {
+				m.on(h.Host, "", func(h *host) { m.refuseForeign(h, last) })
+			}
+		}
 	}
 }
 
@@ -62,33 +70,6 @@ func (m *Machine) Recall(answers []role.Observation) {
 	for _, o := range answers {
 		if h := m.find(o.Host); h != nil && o.Asked.After(h.named.Asked) {
 			h.named = o
-		}
-	}
-}
-
-func (m *Machine) learn(id uint64, how string) {
-	m.floor.SystemID, m.dissent = id, ""
-	m.reason("system identifier %d %s", id, how)
-	for _, h := range m.hosts {
-		h.foreign = false
-	}
-}
-
-// contradict reports whether another host than the one that alone told the identifier says otherwise.
-func (l hosts) contradict(teacher role.Host, id uint64) bool {
-	return slices.ContainsFunc(l.members(), func(h *host) bool {
-		return h.Host != teacher && h.named.SystemID != 0 && h.named.SystemID != id
-	})
-}
-
-// unlearn takes back an identifier that one server alone has told.
-func (m *Machine) unlearn() {
-	m.floor = role.Floor{Generation: m.floor.Generation}
-	m.claim, m.teacher, m.seen = FloorClaim{}, "", time.Time{}
-	for _, h := range m.hosts {
-		if h.Role != Any {
-			h.foreign = false
-			m.probe(h)
 		}
 	}
 }
@@ -136,7 +117,7 @@ func (l hosts) told() (id uint64, servers int, dissent string) {
 // witness is a host that is writable as far as anybody knows.
 func (m *Machine) witness() *host {
 	for _, h := range m.hosts {
-		if h.rec.Evidence().SystemID != 0 && m.votes(h) && h.rec.Electable(m.now, m.cfg.TTL) {
+		if h.rec.Evidence().SystemID != 0 && h.votes() && h.rec.Electable(m.now, m.cfg.TTL) {
 			return h
 		}
 	}

@@ -174,7 +174,7 @@ func (r *report) againstLeader(m *Machine) (why string) {
 	}
 	for _, h := range m.hosts {
 		switch last := h.rec.Last(); {
-		case !r.names(h) || !m.electable(h):
+		case !r.names(h) || !m.hosts.electable(h):
 		case h.foreign:
 			why = "that server belongs to another cluster"
 		case last.Verdict.OutOfRecovery() && last.Timeline != 0 && last.Timeline < m.bar():

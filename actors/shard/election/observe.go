@@ -12,7 +12,7 @@ import (
 // observed takes an answer in.
 func (m *Machine) observed(o role.Observation) {
 	if o.Source == role.Gossip {
-		m.emit(ClaimRefused{o.Host, "what another member saw is not evidence"})
+		m.emit(Stale{o.Host, "what another member saw is not evidence"})
 		return
 	}
 	m.on(o.Host, "observation", func(h *host) {
@@ -43,8 +43,7 @@ func (m *Machine) observed(o role.Observation) {
 		if o.SystemID != 0 && !o.Asked.Before(h.named.Asked) && h.name(o) || o.Verdict.OutOfRecovery() && o.SystemID != 0 {
 			h.keepOut(o)
 		}
-		// One that contradicts what another host alone has said is no stranger yet: see identify.
-		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID && (m.teacher == "" || m.teacher == h.Host) {
+		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID {
 			m.refuseForeign(h, o)
 			return
 		}
@@ -136,62 +135,10 @@ func (m *Machine) wait(h *host) {
 	m.probe(h)
 }
 
-// forget begins a new generation: what is known is dropped, or stays where nobody here was told to, or the floor was seen since
-// that was ordered.
-func (m *Machine) forget(e Forget, stays bool) {
-	generation := e.Generation
-	if generation == 0 {
-		generation = m.floor.Generation + 1
-	}
-	stays = stays || !e.At.IsZero() && m.seen.After(e.At)
-	switch {
-	case generation <= m.floor.Generation && (stays || e.At.IsZero()):
-		m.emit(Stale{"", fmt.Sprintf("generation %d in generation %d", generation, m.floor.Generation)})
-	case stays:
-		m.floor.Generation, m.claim.Floor.Generation = generation, generation
-		m.reason("generation %d of another member is taken over; the floor stays", generation)
-	default:
-		generation = max(generation, m.floor.Generation)
-		m.restart(role.Floor{SystemID: m.cfg.SystemID, Generation: generation}, fmt.Sprintf("FORGET: generation %d begins", generation))
-	}
-}
-
-// claimed takes the word of other members in: about this cluster and generation, and a host that can raise the floor.
-func (m *Machine) claimed(e FloorClaim) {
-	if e.Floor.Timeline == 0 {
-		if m.claim.Floor.Timeline > m.floor.Timeline {
-			m.reason("%s", e.Why)
-		}
-		m.claim = FloorClaim{}
-		return
-	}
-	h := m.find(e.Host)
-	switch {
-	case h != nil && !m.votes(h): // one that has left the list was believed while it was there, and its timeline is used
-		m.emit(ClaimRefused{e.Host, "its role does not raise the floor"})
-		return
-	case m.floor.SystemID == 0 || e.Floor.SystemID != m.floor.SystemID || e.Floor.Generation != m.floor.Generation:
-		m.emit(ClaimRefused{e.Host, "it is of another cluster or generation"})
-		return
-	}
-	if e.Floor.Timeline > m.bar() {
-		m.reason("%s", e.Why)
-	}
-	if e.Host != m.teacher && e.Floor.Timeline > m.floor.Timeline { // the identifier is two servers' word by now
-		m.teacher = ""
-	}
-	m.claim = e
-}
-
-// bar is the timeline below which nobody is the primary.
-func (m *Machine) bar() uint32 { return max(m.floor.Timeline, m.claim.Floor.Timeline) }
-
-// restart drops what is known, for a new generation or another cluster.
-func (m *Machine) restart(floor role.Floor, why string) {
-	m.claim, m.seen, m.teacher, m.dissent = FloorClaim{}, time.Time{}, "", ""
-	m.floor, m.began, m.waitUntil = floor, m.now, m.now
+// askAnew drops all evidence: the next election waits for the hosts as the first one does.
+func (m *Machine) askAnew(why string) {
+	m.began, m.waitUntil, m.dissent, m.last = m.now, m.now, "", ""
 	m.elect(nil, why)
-	m.last = ""
 	for _, h := range m.hosts {
 		heard := h.rec.Heard()
 		*h = host{HostConfig: h.HostConfig, gone: h.gone, flows: h.flows} // whatever is forgotten, connections are as old as they are
@@ -202,24 +149,12 @@ func (m *Machine) restart(floor role.Floor, why string) {
 	}
 }
 
-func (m *Machine) configure(cfg Config) {
-	m.cfg = cfg
-	if cfg.SystemID != 0 {
-		m.teacher, m.dissent = "", ""
-	}
-	if cfg.SystemID != 0 && cfg.SystemID != m.floor.SystemID {
-		if m.floor.SystemID == 0 {
-			m.floor.SystemID = cfg.SystemID
-			m.reason("the system identifier was set to %d", cfg.SystemID)
-			for _, h := range m.hosts.members() {
-				if id := h.rec.Last().SystemID; id != 0 && id != cfg.SystemID {
-					m.on(h.Host, "", func(h *host) { m.refuseForeign(h, h.rec.Last()) })
-				}
-			}
-			return
-		}
-		m.restart(role.Floor{SystemID: cfg.SystemID, Generation: m.floor.Generation}, fmt.Sprintf("the system identifier was set to %d", cfg.SystemID))
-	}
+func (m *Machine) stoodStill(d time.Duration) {
+	named := m.Named(nil)
+	m.askAnew(fmt.Sprintf("this process stood still for %v: the hosts are asked again", d.Round(time.Millisecond)))
+	m.Recall(named)
+	// The standstill itself makes probes time out: such a failure must not hide a server that was promoted meanwhile.
+	m.retryUntil = m.waitUntil
 }
 
 // Waiting reports whether the first election, after a start or a standstill, still waits for a host or a source.

@@ -23,6 +23,7 @@ type oracle struct {
 	view      View      // before the step
 	fresh     bool      // no step was judged yet
 	forgot    bool      // in this step
+	ordered   bool      // FORGET was given in this step, whatever it has cleared
 	restarted bool
 	seat      Seat   // of the other members
 	own       uint64 // of the view before the step
@@ -122,7 +123,7 @@ func (o *oracle) feed(m *Machine, now time.Time, ev Event) (effects []Effect, er
 
 // took notes an event that a machine was given.
 func (o *oracle) took(now time.Time, ev Event) {
-	o.forgot = false
+	o.forgot, o.ordered = false, false
 	if now.After(o.now) {
 		o.now = now
 	}
@@ -181,7 +182,8 @@ func (o *oracle) took(now time.Time, ev Event) {
 	case Seat:
 		o.seat = e
 	case Forget:
-		if e.At.IsZero() && (e.Generation == 0 || e.Generation > o.view.Floor.Generation) || !e.At.IsZero() && !o.view.Seen.After(e.At) {
+		o.ordered = true
+		if !o.view.Seen.After(e.At) {
 			o.forget()
 		}
 	case Configure:
@@ -370,10 +372,10 @@ func (o *oracle) moved(v View) error {
 	return nil
 }
 
-// floor: it only rises within a generation and a cluster, to what was seen, and no voter was seen above it.
+// floor: it only rises but for FORGET and another cluster, to what was seen, and no voter was seen above it.
 func (o *oracle) floor(v View) error {
 	f, g := o.view.Floor, v.Floor
-	f.Timeline, g.Timeline = o.view.Own, v.Own // what others claimed comes and goes
+	f.Timeline, g.Timeline = o.view.Own, v.Own
 	switch {
 	case o.cfg.SystemID != 0 && g.SystemID != o.cfg.SystemID:
 		return fmt.Errorf("the identifier is %d and set to %d", g.SystemID, o.cfg.SystemID)
@@ -381,15 +383,15 @@ func (o *oracle) floor(v View) error {
 		return nil
 	case g.Generation < f.Generation:
 		return fmt.Errorf("the generation fell: %v to %v", f, g)
-	case g.SystemID != 0 && f.SystemID == 0 && o.cfg.SystemID == 0 && !o.restarted && o.disagree("", g.SystemID):
+	case g.SystemID != 0 && f.SystemID == 0 && o.cfg.SystemID == 0 && !o.restarted && o.disagree(g.SystemID):
 		return fmt.Errorf("the identifier became %d, and a host said otherwise", g.SystemID)
-	case v.Teacher != "" && o.disagree(v.Teacher, g.SystemID):
-		return fmt.Errorf("the identifier is %d by the word of %s alone, and another host said otherwise", g.SystemID, v.Teacher)
-	case g.Generation == f.Generation && g.SystemID != f.SystemID && o.view.Teacher != "" && o.disagree(o.view.Teacher, f.SystemID) && (g.SystemID == 0 || !o.disagree("", g.SystemID)):
-		return nil // taken back
-	case g.Generation == f.Generation && g.SystemID != f.SystemID && f.SystemID != 0 && o.cfg.SystemID != g.SystemID:
+	case o.ordered:
+		return nil
+	case g.SystemID == f.SystemID && v.Floor.Timeline < o.view.Floor.Timeline:
+		return fmt.Errorf("the floor fell: %v to %v", o.view.Floor, v.Floor)
+	case g.SystemID != f.SystemID && f.SystemID != 0 && o.cfg.SystemID != g.SystemID:
 		return fmt.Errorf("the identifier changed by itself: %v to %v", f, g)
-	case g.Generation == f.Generation && g.SystemID == f.SystemID && g.Timeline < f.Timeline:
+	case g.SystemID == f.SystemID && g.Timeline < f.Timeline:
 		return fmt.Errorf("the floor fell: %v to %v", f, g)
 	}
 	reached := g.Timeline == 0 || g.Timeline == f.Timeline
@@ -410,8 +412,8 @@ func (o *oracle) floor(v View) error {
 	return nil
 }
 
-// disagree reports whether the last answer with an identifier of some host but one was of another cluster.
-func (o *oracle) disagree(but role.Host, id uint64) bool {
+// disagree reports whether the last answer with an identifier of some host was of another cluster.
+func (o *oracle) disagree(id uint64) bool {
 	return slices.ContainsFunc(o.list, func(c HostConfig) bool {
 		var last role.Observation
 		for _, ob := range o.facts[c.Host].foreign {
@@ -419,7 +421,7 @@ func (o *oracle) disagree(but role.Host, id uint64) bool {
 				last = ob
 			}
 		}
-		return c.Role != Any && c.Host != but && last.SystemID != 0 && last.SystemID != id
+		return c.Role != Any && last.SystemID != 0 && last.SystemID != id
 	})
 }
 

@@ -193,12 +193,12 @@ func (w *cluster) event() Event {
 		w.list = w.hosts()
 		return Hosts{w.list}
 	case n < 95:
-		return Forget{Generation: uint64(w.rand.IntN(3))}
+		return Forget{Generation: uint64(w.rand.IntN(3)), At: w.now.Add(-time.Duration(w.rand.IntN(2)) * time.Second)}
 	case n < 97:
 		w.cfg = w.config()
 		return Configure{w.cfg}
 	case n < 98:
-		return FloorClaim{Host: h, Floor: role.Floor{SystemID: 7, Generation: 9, Timeline: 9}}
+		return FloorClaim{Host: h, Floor: role.Floor{SystemID: 7, Timeline: uint32(w.rand.IntN(4))}, Why: "a member saw it"}
 	}
 	o := role.Observation{Host: h, Verdict: role.Verdict(w.rand.IntN(4)), SystemID: 7, Timeline: 9, Asked: w.now.Add(time.Second), Answered: w.now}
 	switch w.rand.IntN(4) {
@@ -307,7 +307,7 @@ func TestProperties(t *testing.T) {
 			}
 		}
 	}
-	for _, e := range []Effect{ViewChanged{}, Doubt{}, DoubtOver{}, Demoted{}, Conflict{}, ConflictOver{}, Foreign{}, Disagreement{}, ClaimRefused{}, ProbeNow{}, Stale{}, Bug{}} {
+	for _, e := range []Effect{ViewChanged{}, Doubt{}, DoubtOver{}, Demoted{}, Conflict{}, ConflictOver{}, Foreign{}, Disagreement{}, ProbeNow{}, Stale{}, Bug{}} {
 		if kind := fmt.Sprintf("%T", e); seen[kind] < 100 {
 			t.Errorf("in all histories there were only %d of %s", seen[kind], kind)
 		}
@@ -319,7 +319,7 @@ func TestProperties(t *testing.T) {
 func settles(m *Machine, w *cluster, check *oracle) error {
 	w.now = w.now.Add(time.Second)
 	w.cfg.SystemID = 0
-	events := []Event{Configure{w.cfg}, Hosts{[]HostConfig{{Host: "a"}, {Host: "b"}, {Host: "c", Role: Replica}}}, Seat{}, Forget{}}
+	events := []Event{Configure{w.cfg}, Hosts{[]HostConfig{{Host: "a"}, {Host: "b"}, {Host: "c", Role: Replica}}}, Seat{}, Forget{Generation: 3, At: w.now.Add(time.Second)}}
 	for range 2 {
 		for _, h := range []role.Host{"c", "b", "a"} {
 			o := role.Observation{Host: h, Verdict: role.InRecovery, SystemID: 9, Timeline: 3}

@@ -65,12 +65,12 @@ func (m *Machine) Last(name role.Host) role.Observation {
 // Explain says what is known about each host that could be the primary, for the error of who waits for one.
 func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 	for _, h := range m.hosts {
-		if !m.votes(h) {
+		if !h.votes() {
 			continue
 		}
 		f := h.rec.Against(now, m.cfg.TTL)
 		switch objection := m.objection(h); {
-		case !m.electable(h):
+		case !m.hosts.electable(h):
 			f = role.Fact{Why: objection}
 		case objection != "" && objection != f.Why: // to what it said of itself
 			f = role.Fact{At: h.rec.Evidence().Asked, Why: objection}
@@ -109,7 +109,7 @@ func (m *Machine) BehindFloor() bool {
 	}
 	return slices.ContainsFunc(m.hosts, func(h *host) bool {
 		last := h.rec.Last()
-		return m.electable(h) && last.Verdict == role.Writable && h.rec.Failure().At.Before(last.Asked) &&
+		return m.hosts.electable(h) && last.Verdict == role.Writable && h.rec.Failure().At.Before(last.Asked) &&
 			(h.foreign || last.Timeline < m.bar())
 	})
 }

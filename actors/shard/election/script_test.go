@@ -18,7 +18,7 @@ import (
 //	  +100ms                     time passes (no event)
 //	  HOST writable TIMELINE | readonly TIMELINE | standby | senseless | aurora   [id=7] [asked=50ms ago] [on=N] [fence|login|gossip] [started=N]
 //	  late HOST   lost HOST   closed HOST   refused HOST [after-loss] [CODE]   failed HOST   heard HOST   hint HOST
-//	  gone HOST   back HOST   hosts HOST[:ROLE]...   forget [GENERATION [ordered=AGO]]   takeover GENERATION   stood still D   kept AGO   seat [HOST TIMELINE TAG [started=N]]   claim HOST [TIMELINE [system=N] [generation=N]]   configure key=value...   tick
+//	  gone HOST   back HOST   hosts HOST[:ROLE]...   forget [GENERATION [ordered=AGO]]   takeover GENERATION   stood still D   kept AGO   seat [HOST TIMELINE TAG [started=N]]   claim HOST TIMELINE [system=N] [generation=N]   configure key=value...   tick
 //	  restart [answers-kept]     the machine is made anew from its last view, and what the hosts said of their cluster
 //	state                        view, doubt, and what is known about the hosts
 //	explain                      what is said to who waits
@@ -133,10 +133,7 @@ func (s *scene) event(w *script.Words) Event {
 		s.cfg = configured(w, s.cfg)
 		return Configure{s.cfg}
 	case "forget":
-		e := Forget{}
-		if ago := w.Duration("ordered", -1); ago >= 0 {
-			e.At = s.Now.Add(-ago)
-		}
+		e := Forget{Generation: s.m.View().Floor.Generation + 1, At: s.Now.Add(-w.Duration("ordered", 0))}
 		if generation := w.All(); len(generation) > 0 {
 			fmt.Sscan(generation[0], &e.Generation)
 		}
@@ -168,11 +165,7 @@ func (s *scene) event(w *script.Words) Event {
 		return Refused{Host: h, AfterLoss: w.Has("after-loss"), Code: w.Next()}
 	case "claim":
 		c := FloorClaim{Host: h, Floor: role.Floor{SystemID: script.Number(w, "system", uint64(7)), Generation: script.Number(w, "generation", uint64(0))}}
-		timeline := w.All()
-		if len(timeline) == 0 {
-			return FloorClaim{Host: h, Why: "no claim stands any more"}
-		}
-		fmt.Sscan(timeline[0], &c.Floor.Timeline)
+		c.Floor.Timeline = script.NextNumber[uint32](w)
 		c.Why = fmt.Sprintf("a member saw %s on timeline %d", h, c.Floor.Timeline)
 		return c
 	case "seat": // of another member; tags count from the beginning

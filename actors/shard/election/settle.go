@@ -12,9 +12,7 @@ func (m *Machine) settle() {
 	before := m.view.Elected
 	if !m.static() {
 		m.identify()
-		if m.sources.screen(m) {
-			m.raise()
-		}
+		m.raise()
 		m.sources.rule(m)
 		m.decide()
 	}
@@ -22,7 +20,7 @@ func (m *Machine) settle() {
 	m.emitDoubt(m.view.Elected != before)
 	if m.elected == nil && before != "" {
 		for _, h := range m.hosts {
-			if m.votes(h) {
+			if h.votes() {
 				m.probe(h)
 			}
 		}
@@ -40,13 +38,13 @@ func (m *Machine) probe(h *host) {
 func (m *Machine) publish() {
 	v := m.view
 	v.Elected, v.Evidence, v.Floor = "", role.Observation{}, m.floor
-	v.Floor.Timeline, v.Own, v.Seen, v.Teacher, v.Seat = m.bar(), m.floor.Timeline, m.seen, m.teacher, m.seats.own
+	v.Floor.Timeline, v.Own, v.Claim, v.Seen, v.Seat = m.bar(), m.floor.Timeline, m.claim, m.seen, m.seats.own
 	if m.elected != nil {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
 		m.last = m.elected.Host
 	}
 	if v.Elected == m.view.Elected && v.Floor == m.view.Floor && m.view.Epoch > 0 {
-		m.view.Own, m.view.Seen, m.view.Teacher, m.view.Seat = v.Own, v.Seen, v.Teacher, m.seats.own
+		m.view.Own, m.view.Claim, m.view.Seen, m.view.Seat = v.Own, v.Claim, v.Seen, v.Seat
 		return
 	}
 	v.Epoch++

@@ -32,7 +32,6 @@ type Sources struct {
 	reports []*report
 	ruling  *report // nil: the servers alone decide
 	dispute dispute
-	strays  strays
 	last    role.Host // elected last, also before a restart or a FORGET
 	deposed bool      // the ruling is against last
 	planned bool      // the present change of the primary was announced
@@ -118,6 +117,11 @@ func (s *Sources) failed(m *Machine, e SourceFailed) {
 		m.emit(SourceChanged{Why: fmt.Sprintf("source %s gives no usable answer: %s", r.Name, e.Why), Warn: true})
 	}
 	r.failure = e.Why
+}
+
+// awaited reports whether the first election waits for a lock, as it does for a host.
+func (s *Sources) awaited() bool {
+	return !s.cfg.Hint && slices.ContainsFunc(s.reports, func(r *report) bool { return r.Lock && r.heard.IsZero() && r.failure == "" })
 }
 
 // rule finds the notice that the election follows. It runs after the floor has risen and before a host is elected.
@@ -221,10 +225,7 @@ func (s *Sources) leaves(m *Machine) bool {
 
 // objection is what the sources have against a host; "" for nothing.
 func (s *Sources) objection(h *host) string {
-	switch {
-	case s.strays.has(h):
-		return "it was promoted while another server holds the manager's lock"
-	case s.ruling != nil && !s.ruling.names(h):
+	if s.ruling != nil && !s.ruling.names(h) {
 		return s.ruling.says()
 	}
 	return ""
@@ -232,11 +233,8 @@ func (s *Sources) objection(h *host) string {
 
 // WhyPaused says why writes wait at their transaction boundaries, whatever failover_policy says; "" if they do not.
 func (s *Sources) WhyPaused(m *Machine) string {
-	switch {
-	case s.leaves(m), s.planned && m.elected == nil:
+	if s.leaves(m) || s.planned && m.elected == nil {
 		return s.ruling.says()
-	case s.strays.unconfirmed():
-		return "a second server was promoted: the manager is asked which one is the primary"
 	}
 	return ""
 }
@@ -264,9 +262,6 @@ func (s *Sources) next(add func(time.Time)) {
 		add(r.heard.Add(s.cfg.TTL))
 	}
 	add(s.dispute.since.Add(s.cfg.TTL))
-	for _, x := range s.strays.list {
-		add(x.since.Add(confirmWithin))
-	}
 }
 
 // SourceRow describes a source; a copy.

@@ -1,0 +1,99 @@
+package election
+
+import (
+	"fmt"
+	"iter"
+	"time"
+
+	"fencepost/role"
+)
+
+// The floor has two parts: what was seen here, and what other members claim. Both only rise, in raise and claimed. They are kept apart
+// because a member tells the others only what it saw itself.
+
+// bar is the timeline below which nobody is the primary.
+func (m *Machine) bar() uint32 { return max(m.floor.Timeline, m.claim.Floor.Timeline) }
+
+// claimed takes the word of other members in.
+func (m *Machine) claimed(e FloorClaim) {
+	if m.floor.SystemID == 0 || e.Floor.SystemID != m.floor.SystemID || e.Floor.Timeline < m.claim.Floor.Timeline {
+		m.emit(Stale{e.Host, "claim about another cluster, or below an earlier one"})
+		return
+	}
+	if e.Floor.Timeline > m.bar() {
+		m.reason("%s", e.Why)
+	}
+	m.claim = e
+}
+
+// raise lifts the floor to the highest timeline to which a server was promoted, as far as anybody has seen.
+func (m *Machine) raise() {
+	var highest *host
+	for _, h := range m.hosts {
+		if t := h.out(m.floor.SystemID).Timeline; h.votes() && m.floor.SystemID != 0 && t > m.floor.Timeline {
+			m.floor.Timeline, highest = t, h
+		}
+	}
+	if highest != nil {
+		m.reason("%s", promotion(highest.out(m.floor.SystemID)))
+	}
+	if o, ok := Latest(m.OnFloor()); ok && o.Asked.After(m.seen) {
+		m.seen = o.Asked
+	}
+}
+
+// promotion says what an observation shows that raises the floor.
+func promotion(o role.Observation) string {
+	if o.Verdict == role.InRecovery {
+		return fmt.Sprintf("%s, a standby, went over to timeline %d: a server was promoted to that", o.Host, o.Timeline)
+	}
+	return fmt.Sprintf("%s was seen out of recovery on timeline %d", o.Host, o.Timeline)
+}
+
+// OnFloor are the last observations, one of each host, that the floor, as far as it was seen here, rests on; none if it came from a state
+// file or an earlier view.
+func (m *Machine) OnFloor() iter.Seq[role.Observation] {
+	return func(yield func(role.Observation) bool) {
+		for _, h := range m.hosts {
+			if o := h.out(m.floor.SystemID); h.votes() && m.floor.Timeline != 0 && o.Timeline == m.floor.Timeline && !yield(o) {
+				return
+			}
+		}
+	}
+}
+
+// Latest is the one of several observations that was asked for last; false if there is none.
+func Latest(all iter.Seq[role.Observation]) (last role.Observation, ok bool) {
+	for o := range all {
+		if o.Asked.After(last.Asked) {
+			last = o
+		}
+	}
+	return last, last.Timeline != 0
+}
+
+// forget obeys FORGET. What was seen here since another member was given it stays; claims that were are told again.
+func (m *Machine) forget(e Forget) {
+	m.claim = FloorClaim{}
+	generation := max(e.Generation, m.floor.Generation)
+	why := fmt.Sprintf("FORGET: generation %d begins", generation)
+	if m.seen.After(e.At) {
+		m.floor.Generation = generation
+		m.reason("%s; what was seen since it was given stays", why)
+		return
+	}
+	m.restart(role.Floor{SystemID: m.cfg.SystemID, Generation: generation}, why)
+}
+
+func (m *Machine) takeOver(generation uint64) {
+	if generation > m.floor.Generation {
+		m.floor.Generation = generation
+		m.reason("generation %d of another member is taken over; the floor stays", generation)
+	}
+}
+
+// restart drops what is known, for a new generation or another cluster.
+func (m *Machine) restart(floor role.Floor, why string) {
+	m.floor, m.seen, m.claim = floor, time.Time{}, FloorClaim{}
+	m.askAnew(why)
+}
