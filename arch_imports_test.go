@@ -11,7 +11,7 @@ import (
 
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
-	"wire", "role", "actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/shard/election", "actors/shard/health",
+	"wire", "role", "actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/shard/election", "actors/shard/health", "actors/shard/trail",
 	"actors/frontend/state", "actors/frontend/replay", "actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease", "actors/channels/registry", "cluster/evidence", "auth/hba",
 }
 

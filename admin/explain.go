@@ -206,6 +206,9 @@ func (e *explanation) advise(q queue) {
 	case !serves:
 		e.say("If this lasts, check the load of %s and the network to it.", e.View.Elected)
 	}
+	if best := furthestAhead(e.Row); best != "" && !serves && e.withheld == "" && (e.View.Elected == "" || e.State != health.Healthy) {
+		e.say("%s", best)
+	}
 	for i := range e.Hosts {
 		if h := &e.Hosts[i]; serves && hostRole(h) == roleUnknown {
 			e.say("Bring %s back as a standby, or remove it from hosts. SHOW REPLICATION has its error.", h.Host)

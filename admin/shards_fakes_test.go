@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/trail"
 	"fencepost/role"
 )
 
@@ -169,7 +170,7 @@ func hostRows(now time.Time) []shard.HostRow {
 	elected.Elected, elected.Strength, elected.Last.Source, elected.ReadsWhy = true, role.Proven, role.Fence, "it is the primary"
 	standby := row("pg2.example:5433", "10.0.0.2:5433", seen(role.InRecovery, 900*time.Millisecond))
 	standby.Strength, standby.Cause, standby.Why, standby.Objection = role.Demoted, role.CauseInRecovery, "it is in recovery", "it is in recovery"
-	standby.Last.Lag, standby.Last.LagKnown, standby.Last.LagBytes, standby.Reads = 120*time.Millisecond, true, 4096, true
+	standby.Lag, standby.Reads = trail.Lag{Time: 120 * time.Millisecond, TimeKnown: true, Bytes: 4096, BytesKnown: true}, true
 	bare := row("pg3.example:5433", "10.0.0.3:5433", role.Observation{Verdict: role.InRecovery, Asked: now, Source: role.Login})
 	bare.Role, bare.Strength, bare.ReadsWhy, bare.BannedUntil = election.Replica, role.Demoted, "it is banned", now.Add(30*time.Second)
 	readOnly := row("", "10.0.0.4:5433", seen(role.ReadOnly, time.Second))
@@ -179,6 +180,7 @@ func hostRows(now time.Time) []shard.HostRow {
 	foreign := row("pg6.example:5433", "10.0.0.6:5433", seen(role.Writable, time.Second))
 	foreign.Last.SystemID, foreign.Foreign, foreign.Strength, foreign.AddressGone = otherCluster, true, role.Demoted, true
 	down := row("pg7.example:5433", "10.0.0.7:5433", seen(role.InRecovery, time.Minute))
+	down.Lag.BytesKnown = true
 	down.BannedUntil, down.ReadsWhy = now.Add(-time.Second), "its monitor: closed" // the ban is over
 	down.Failure, down.Strength, down.Why = role.Fact{At: now.Add(-time.Second), Why: "refused"}, role.Doubted, "it refused a connection"
 	down.Monitor, down.MonitorErr = monitor.Closed, "connect: connection refused"

@@ -46,15 +46,6 @@ func hostRole(h *shard.HostRow) string {
 	return roleUnknown
 }
 
-// lag is how far a standby is behind; ok is false for other hosts, which have none.
-func lag(h *shard.HostRow) (behind time.Duration, behindBytes uint64, ok bool) {
-	o := &h.Last
-	if o.Asked.IsZero() || o.Verdict != role.InRecovery {
-		return 0, 0, false
-	}
-	return o.Lag, o.LagBytes, true
-}
-
 // showReplication is SHOW REPLICATION, which PgBouncer has not: what is known of each host. read_only is whether it
 // said that it takes no writes, for whatever reason; evidence_age_ms is how long ago it was asked for what is shown.
 func showReplication(x *execution) *table {
@@ -96,13 +87,11 @@ func (t *table) host(name string, h *shard.HostRow, now time.Time) {
 			readOnly = yesNo(o.Verdict != role.Writable)
 		}
 	}
-	if behind, behindBytes, ok := lag(h); ok {
-		if o.LagKnown {
-			lagTime = behind.Milliseconds()
-		}
-		if o.LSN != 0 {
-			lagBytes = behindBytes
-		}
+	if h.Lag.TimeKnown {
+		lagTime = h.Lag.Time.Milliseconds()
+	}
+	if h.Lag.BytesKnown {
+		lagBytes = h.Lag.Bytes
 	}
 	t.row(name, cmp.Or(h.Name, string(h.Host)), string(h.Host), hostRole(h), h.Role.String(), h.Strength.String(),
 		orNone(uint64(o.Timeline)), lsn, lagTime, lagBytes, age, source, orNone(o.SystemID), readOnly, yesNo(h.Reads),
@@ -186,7 +175,7 @@ func hint(r *shard.Row) string {
 			return fmt.Sprintf("%s does not let the monitor in (%s): set monitor_user and monitor_password of the shard.", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
 		}
 	}
-	return sourceHint(r)
+	return cmp.Or(sourceHint(r), standbyHint(r))
 }
 
 // maxTransitions bounds SHOW ELECTIONS.

@@ -86,6 +86,8 @@ func verdict(r *shard.Row) (story.Tone, string) {
 		return story.Away, "has more than one writable server"
 	case r.State != health.Healthy || r.Doubt != "":
 		return story.Doubted, "doubts its primary"
+	case slices.ContainsFunc(r.Hosts, leftBehind):
+		return story.Doubted, "has a standby that is left behind"
 	case hint(r) != "":
 		return story.Doubted, "needs an operator"
 	case slices.ContainsFunc(r.Hosts, func(h shard.HostRow) bool { return hostRole(&h) == roleUnknown }):

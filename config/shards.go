@@ -76,9 +76,9 @@ type Shard struct {
 
 	// How reads are spread over the standbys: least_waiting (where fewest clients wait), round_robin or random.
 	StandbyBalance Balance `group:"Standbys" key:"standby_balance" default:"least_waiting" reload:"yes"`
-	// A standby whose last replayed transaction lags by more gets no reads. "0s" is no limit.
+	// A standby gets no reads while it lacks WAL that the primary has had for longer. "0s" is no limit.
 	MaxLagTime time.Duration `key:"max_lag_time" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// A standby that lags by more WAL gets no reads. 0 is no limit.
+	// A standby gets no reads while its replay is further than this behind the end of the primary's WAL. 0 is no limit.
 	MaxLagBytes int64 `key:"max_lag_bytes" default:"0" min:"0" max:"1000000000000000" unit:"bytes" reload:"yes"`
 
 	// server_tls_sslmode for this shard's hosts. A single host takes this key and the next four beside its addr.

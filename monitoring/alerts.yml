@@ -27,6 +27,29 @@ groups:
           summary: "{{ $value }} servers of shard {{ $labels.shard }} take writes"
           description: "Fencepost writes to at most one; other clients can write to any. Stop the wrong one. Run: fencepost explain {{ $labels.shard }}"
 
+      - alert: FencepostCommitsLost
+        expr: increase(fencepost_shard_lost_wal_bytes_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A failover of shard {{ $labels.shard }} may have lost acknowledged commits"
+          description: "Copy the old primary's data before it is rewound. SHOW ELECTIONS at {{ $labels.instance }} says how much WAL is missing, and since when."
+
+      - alert: FencepostStandbyLeftBehind
+        expr: fencepost_host_left_behind == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Standby {{ $labels.host }} does not follow the primary of {{ $labels.shard }}"
+          description: "It gets no reads. Run: fencepost explain {{ $labels.shard }}"
+
+      - alert: FencepostStandbyLags
+        expr: fencepost_host_lag_seconds > 30 unless fencepost_host_left_behind == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Standby {{ $labels.host }} of {{ $labels.shard }} is {{ $value | humanizeDuration }} behind the primary"
+          description: It serves old data unless max_lag_time is set. Read its log, and pg_stat_replication on the primary.
+
       - alert: FencepostLongDoubt
         expr: fencepost_shard_doubt == 1 and fencepost_shard_primary_missing == 0
         for: 1m

@@ -40,7 +40,7 @@ const (
 		readOnlyColumns +
 		` NULL, NULL, NULL, NULL,` +
 		` (SELECT (pg_catalog.max(replica_lag_in_msec) OPERATOR(pg_catalog.*) 1000)::bigint FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.<>) 'MASTER_SESSION_ID'),` +
-		` NULL, pg_catalog.pg_backend_pid(),` + startColumn + ` FROM self`
+		` NULL, pg_catalog.pg_backend_pid(),` + startColumn + `, NULL, NULL, NULL FROM self`
 
 	// AuroraCheck tells Aurora from PostgreSQL: one row with one boolean. It fails on neither.
 	AuroraCheck = `SELECT pg_catalog.to_regprocedure('pg_catalog.aurora_replica_status()') IS NOT NULL`
@@ -66,13 +66,20 @@ const (
 
 	controlTimeline = `greatest((pg_catalog.pg_control_checkpoint()).timeline_id, (pg_catalog.pg_control_recovery()).min_recovery_end_timeline)`
 
+	// What standbys and a successor are measured against. Of the transactions below a snapshot's xmax all have ended but those that it lists.
+	primaryColumns = `, CASE WHEN NOT self.in_recovery THEN pg_catalog.pg_current_wal_flush_lsn() END,` +
+		` CASE WHEN NOT self.in_recovery THEN pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())` +
+		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot())) END,` +
+		` pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''` +
+		` AND pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')`
+
 	identityTail = ` END,` +
 		` CASE WHEN self.in_recovery THEN wal.received ELSE pg_catalog.pg_current_wal_insert_lsn() END,` +
 		` CASE WHEN NOT self.in_recovery THEN 0` +
 		` WHEN wal.received OPERATOR(pg_catalog.>) wal.replayed THEN (extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) pg_catalog.pg_last_xact_replay_timestamp()) OPERATOR(pg_catalog.*) 1000000)::bigint` +
 		` WHEN EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver) THEN 0 END,` +
-		` CASE WHEN self.in_recovery THEN wal.replayed END,` +
-		` pg_catalog.pg_backend_pid(),` + startColumn +
+		` wal.replayed,` +
+		` pg_catalog.pg_backend_pid(),` + startColumn + primaryColumns +
 		` FROM self, (SELECT greatest(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()) AS received,` +
 		` pg_catalog.pg_last_wal_replay_lsn() AS replayed) AS wal`
 )
@@ -91,6 +98,9 @@ const (
 	colReplayed
 	colBackendPID
 	colStarted
+	colFlushed
+	colEnded
+	colSynchronous
 	columns
 )
 
@@ -109,8 +119,10 @@ type Identity struct {
 	Timeline uint32
 	// LSN is where the next record goes; in recovery the furthest position received or replayed. 0: not known.
 	LSN uint64
-	// Replayed is the position up to which a server in recovery has replayed; 0 out of recovery or not known.
+	// Replayed is the position up to which the server has replayed. Out of recovery it is where a promotion or a crash recovery
+	// ended; 0: there was none since it started, or not known.
 	Replayed uint64
+	Writing
 	// Lag is how old what was replayed last is, while there is something to replay; 0 when all that was received is
 	// replayed and a receiver runs. By the two servers' clocks; below zero is taken for zero.
 	Lag      time.Duration
@@ -120,6 +132,16 @@ type Identity struct {
 	BackendPID  uint32 // of the session that was asked
 	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server.
 	Started time.Time
+}
+
+// Writing is what a server out of recovery says of its WAL besides the insert position; zero in recovery.
+type Writing struct {
+	// Flushed is how far standbys can have received it; 0: not known.
+	Flushed uint64
+	// Ended grows whenever a transaction that has written commits or rolls back; 0: not known.
+	Ended uint64
+	// Synchronous: commits wait for a standby, in sessions with the settings of the one that was asked.
+	Synchronous bool
 }
 
 // Proof is what a server said of itself on a connection in answer to an identity query. It holds for the life of the
@@ -176,6 +198,7 @@ func (p *identityParser) wal(id *Identity) {
 		id.Timeline = uint32(p.number(colReceivedTimeline, 10, 32, false))
 		return
 	}
+	id.Writing = Writing{p.lsn(colFlushed, false), p.number(colEnded, 10, 64, false), p.word(colSynchronous, "f", "t")}
 	file := p.text(colWALFile, true)
 	if len(file) != 24 && p.err == nil {
 		p.fail(colWALFile, errors.New("not the name of a WAL file"))

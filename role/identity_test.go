@@ -28,19 +28,20 @@ func TestParseIdentity(t *testing.T) {
 		row  string
 		want Identity
 	}{
-		"primary": {"postgres|f|off|-|6519739359121094549|0000000A0000000000000001|-|16/3550|0|-|17475|1796011435617858",
-			Identity{SystemID: 6519739359121094549, Timeline: 10, LSN: 0x16_0000_3550, LagKnown: true, BackendPID: 17475, Started: begun}},
-		"standby": {"postgres|t|off|-|77|-|3|0/200|1500000|0/100|7|1796011435617858", Identity{InRecovery: true, SystemID: 77, Timeline: 3,
+		"primary": {"postgres|f|off|-|6519739359121094549|0000000A0000000000000001|-|16/3550|0|-|17475|1796011435617858|16/3000|731|t",
+			Identity{SystemID: 6519739359121094549, Timeline: 10, LSN: 0x16_0000_3550, LagKnown: true, BackendPID: 17475, Started: begun,
+				Writing: Writing{Flushed: 0x16_0000_3000, Ended: 731, Synchronous: true}}},
+		"standby": {"postgres|t|off|-|77|-|3|0/200|1500000|0/100|7|1796011435617858|-|-|f", Identity{InRecovery: true, SystemID: 77, Timeline: 3,
 			LSN: 0x200, Replayed: 0x100, Lag: 1500 * time.Millisecond, LagKnown: true, BackendPID: 7, Started: begun}},
-		"standby that nobody may ask more of": {"postgres|t|off|-|-|-|-|-|-|-|7|1796011435617858", Identity{InRecovery: true, BackendPID: 7, Started: begun}},
-		"clocks apart": {"postgres|t|off|-|-|-|-|0/2|-250000|0/1|7|1796011435617858",
+		"standby that nobody may ask more of": {"postgres|t|off|-|-|-|-|-|-|-|7|1796011435617858|-|-|f", Identity{InRecovery: true, BackendPID: 7, Started: begun}},
+		"clocks apart": {"postgres|t|off|-|-|-|-|0/2|-250000|0/1|7|1796011435617858|-|-|f",
 			Identity{InRecovery: true, LSN: 2, Replayed: 1, LagKnown: true, BackendPID: 7, Started: begun}},
-		"lag without end": {"postgres|t|off|-|-|-|-|0/2|9223372036854775807|0/1|7|1796011435617858",
+		"lag without end": {"postgres|t|off|-|-|-|-|0/2|9223372036854775807|0/1|7|1796011435617858|-|-|f",
 			Identity{InRecovery: true, LSN: 2, Replayed: 1, Lag: 1 << 52 * time.Microsecond, LagKnown: true, BackendPID: 7, Started: begun}},
-		"identifier made after 2038": {"postgres|f|off|-|-9223372036854775807|000000010000000000000001|-|0/1|0|-|7|1796011435617858",
+		"identifier made after 2038": {"postgres|f|off|-|-9223372036854775807|000000010000000000000001|-|0/1|0|-|7|1796011435617858|-|-|f",
 			Identity{SystemID: 1<<63 + 1, Timeline: 1, LSN: 1, LagKnown: true, BackendPID: 7, Started: begun}},
-		"aurora": {"aurora|f|off|-|-|-|-|-|-|-|7|1796011435617858", Identity{NoTimelines: true, BackendPID: 7, Started: begun}},
-		"aurora reader": {"aurora|t|off|-|-|-|-|-|21500|-|7|1796011435617858",
+		"aurora": {"aurora|f|off|-|-|-|-|-|-|-|7|1796011435617858|-|-|f", Identity{NoTimelines: true, BackendPID: 7, Started: begun}},
+		"aurora reader": {"aurora|t|off|-|-|-|-|-|21500|-|7|1796011435617858|-|-|f",
 			Identity{NoTimelines: true, InRecovery: true, Lag: 21500 * time.Microsecond, LagKnown: true, BackendPID: 7, Started: begun}},
 	} {
 		got, err := ParseIdentity(rowOf(c.row))
@@ -56,7 +57,7 @@ func TestReadOnlySources(t *testing.T) {
 		"configuration file": true, "command line": true, "default": false, "environment variable": false, "global": false, "database": false,
 		"user": false, "database user": false, "client": false, "override": false, "session": false, "something new": false,
 	} {
-		id, err := ParseIdentity(rowOf("postgres|f|on|" + source + "|1|000000010000000000000001|-|0/1|0|-|7|1"))
+		id, err := ParseIdentity(rowOf("postgres|f|on|" + source + "|1|000000010000000000000001|-|0/1|0|-|7|1|-|-|f"))
 		if err != nil || id.ReadOnly != own || id.ReadOnlySource != source {
 			t.Errorf("%s: %+v, %v", source, id, err)
 		}
@@ -65,7 +66,7 @@ func TestReadOnlySources(t *testing.T) {
 
 // Nothing is made up: what every server says must be there and make sense.
 func TestIdentityWithoutSense(t *testing.T) {
-	const good = "postgres|f|off|-|77|000000010000000000000001|-|0/1|0|-|7|1"
+	const good = "postgres|f|off|-|77|000000010000000000000001|-|0/1|0|-|7|1|-|-|f"
 	if _, err := ParseIdentity(rowOf(good)); err != nil {
 		t.Fatal(err)
 	}
@@ -73,6 +74,7 @@ func TestIdentityWithoutSense(t *testing.T) {
 		colKind: {"-", "", "oracle", "POSTGRES"}, colInRecovery: {"-", "", "true", "T", "1"}, colReadOnly: {"-", "", "true", "ON"},
 		colSystemID: {"0", "x", "99999999999999999999"}, colWALFile: {"-", "", "0", "00000000000000000000000g", "00000000000000000000000100", "000000000000000000000001", "xxxxxxxx0000000000000001"},
 		colLSN: {"-", "", "1", "/", "0/", "/0", "0/100000000", "g/0", "-1/0"}, colLag: {"x", "1.5"}, colReplayed: {"x"},
+		colFlushed: {"x"}, colEnded: {"x", "-1"}, colSynchronous: {"-", "on"},
 		colBackendPID: {"-", "", "0", "-1", "4294967296"}, colStarted: {"-", "", "0", "-5", "2026-01-01"},
 	} {
 		for _, v := range values {
@@ -88,7 +90,7 @@ func TestIdentityWithoutSense(t *testing.T) {
 			t.Errorf("%d columns: %+v", len(row), id)
 		}
 	}
-	if _, err := ParseIdentity(rowOf("postgres|f|on|-|77|000000010000000000000001|-|0/1|0|-|7|1")); err == nil {
+	if _, err := ParseIdentity(rowOf("postgres|f|on|-|77|000000010000000000000001|-|0/1|0|-|7|1|-|-|f")); err == nil {
 		t.Error("read-only from nowhere")
 	}
 	_, err := ParseIdentity(rowOf(strings.Replace(good, "off", strings.Repeat("x", 5000), 1)))
@@ -118,9 +120,9 @@ func TestQueriesAreOneStatement(t *testing.T) {
 }
 
 func FuzzParseIdentity(f *testing.F) {
-	f.Add("postgres|f|off|-|77|0000000A0000000000000001|-|0/1|0|-|7|1")
-	f.Add("postgres|t|on|configuration file|-|-|3|0/200|-5|0/100|7|1")
-	f.Add("aurora|t|off|-|-|-|-|-|21500|-|7|1")
+	f.Add("postgres|f|off|-|77|0000000A0000000000000001|-|0/1|0|-|7|1|-|-|f")
+	f.Add("postgres|t|on|configuration file|-|-|3|0/200|-5|0/100|7|1|-|-|f")
+	f.Add("aurora|t|off|-|-|-|-|-|21500|-|7|1|-|-|f")
 	f.Add("||||||||")
 	f.Fuzz(func(t *testing.T, text string) {
 		row := rowOf(text)

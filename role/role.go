@@ -73,6 +73,9 @@ type Observation struct {
 	Lag      time.Duration
 	LagKnown bool
 	LagBytes uint64 // received and not yet replayed
+	// Recovered is Identity.Replayed of a server out of recovery. Members of a fleet tell each other neither this nor Writing.
+	Recovered uint64
+	Writing
 	// NoTimelines: the server has no WAL functions (Aurora), so neither timeline nor floor mean anything.
 	NoTimelines bool
 	// Started is when the server was started, by its own clock; equal for two addresses of one server. Zero: not known.
@@ -134,7 +137,7 @@ func (o Observation) String() string {
 func (id Identity) Observation(h Host, source Source, asked, answered time.Time) Observation {
 	o := Observation{
 		Host: h, Verdict: Writable, SystemID: id.SystemID, Timeline: id.Timeline, LSN: id.LSN, Lag: id.Lag, LagKnown: id.LagKnown,
-		NoTimelines: id.NoTimelines, Started: id.Started, Source: source, Asked: asked, Answered: answered,
+		NoTimelines: id.NoTimelines, Started: id.Started, Source: source, Asked: asked, Answered: answered, Writing: id.Writing,
 	}
 	switch {
 	case id.InRecovery:
@@ -142,7 +145,9 @@ func (id Identity) Observation(h Host, source Source, asked, answered time.Time)
 	case id.ReadOnly:
 		o.Verdict = ReadOnly
 	}
-	if id.Replayed != 0 && id.LSN > id.Replayed {
+	if !id.InRecovery {
+		o.Recovered = id.Replayed
+	} else if id.Replayed != 0 && id.LSN > id.Replayed {
 		o.LagBytes = id.LSN - id.Replayed
 	}
 	return o

@@ -31,7 +31,7 @@ func TestObservationOfIdentity(t *testing.T) {
 	id := Identity{SystemID: 7, Timeline: 3, LSN: 100, Replayed: 90, Lag: time.Second, LagKnown: true, Started: at(0)}
 	o := id.Observation("a", Fence, at(1), at(2))
 	want := Observation{Host: "a", Verdict: Writable, SystemID: 7, Timeline: 3, LSN: 100, Lag: time.Second, LagKnown: true,
-		LagBytes: 10, Started: at(0), Source: Fence, Asked: at(1), Answered: at(2)}
+		Recovered: 90, Started: at(0), Source: Fence, Asked: at(1), Answered: at(2)}
 	if o != want {
 		t.Errorf("%+v instead of %+v", o, want)
 	}

@@ -373,8 +373,8 @@ func TestDenied(t *testing.T) {
 
 // Aurora is recognised and asked in its own way.
 func TestAurora(t *testing.T) {
-	reader := []string{"aurora", "t", "off", "", "", "", "", "", "21500", "", "7", "1000000"}
-	writer := []string{"aurora", "f", "off", "", "", "", "", "", "", "", "7", "1000000"}
+	reader := []string{"aurora", "t", "off", "", "", "", "", "", "21500", "", "7", "1000000", "", "", ""}
+	writer := []string{"aurora", "f", "off", "", "", "", "", "", "", "", "7", "1000000", "", "", ""}
 	bubble(t, func(t *testing.T) {
 		h := newFake(handler{serve: func(c *fakeConn) {
 			c.login()

@@ -147,7 +147,7 @@ func (c *fakeConn) fail(severity, code string) {
 }
 
 // writable is the row of a primary on timeline 3.
-var writable = []string{"postgres", "f", "off", "", "77", "000000030000000000000001", "", "0/2000000", "0", "", "7", "1000000"}
+var writable = []string{"postgres", "f", "off", "", "77", "000000030000000000000001", "", "0/2000000", "0", "", "7", "1000000", "", "", "f"}
 
 // serving answers every probe with what answer does, after the login and the first question.
 func serving(answer func(c *fakeConn, n int) bool) handler {

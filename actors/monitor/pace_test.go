@@ -257,7 +257,7 @@ func TestPace(t *testing.T) {
 
 // What a promotion looks like on one open connection.
 func TestPromotionOnAConnection(t *testing.T) {
-	standby := []string{"postgres", "t", "off", "", "77", "", "2", "0/1800000", "1500000", "0/1700000", "7", "1000000"}
+	standby := []string{"postgres", "t", "off", "", "77", "", "2", "0/1800000", "1500000", "0/1700000", "7", "1000000", "", "", "f"}
 	bubble(t, func(t *testing.T) {
 		s := started(t, newFake(serving(func(c *fakeConn, n int) bool {
 			c.row([][]string{standby, writable}[min(n, 1)]...)

@@ -246,16 +246,20 @@ func TestShardLag(t *testing.T) {
 		p.probed(unknown)
 		p.wantStandbys(hostC, hostB)
 		// It has all that it received, but the primary is far ahead.
-		p.probed(at(primary(hostA, 1), 9000), at(standby(hostC), 8500), behind(0, 0, 5000))
+		flushed := func(lsn uint64) role.Observation { o := at(primary(hostA, 1), lsn); o.Flushed = lsn; return o }
+		for _, lsn := range []uint64{5000, 9000} {
+			p.probed(flushed(lsn))
+		}
+		p.probed(at(standby(hostC), 8500), behind(0, 0, 5000))
 		p.wantStandbys(hostC)
 		p.probed(behind(0, 0, 8500))
 		p.wantStandbys(hostC, hostB)
 		// An older answer of the primary proves nothing, but takes nothing back either.
-		p.probed(at(primary(hostA, 1), 20000))
+		p.probed(flushed(10000))
 		p.wantStandbys(hostC, hostB)
 
 		// Two that follow do not change places by turns.
-		p.probed(at(primary(hostA, 1), 10000), at(standby(hostC), 9500))
+		p.probed(flushed(10000), at(standby(hostC), 9500))
 		p.views()
 		for lsn := uint64(9510); lsn < 9600; lsn += 20 {
 			p.probed(behind(0, 0, lsn))

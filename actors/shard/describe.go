@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/story"
+	"fencepost/actors/shard/trail"
 	"fencepost/auth"
 	"fencepost/config"
 	"fencepost/role"
@@ -79,13 +80,14 @@ type HostRow struct {
 	Reads       bool   // serves reads now
 	ReadsWhy    string // why not
 	BannedUntil time.Time
+	Lag         trail.Lag // as of Last
 }
 
 // Transition is one line of SHOW ELECTIONS.
 type Transition struct {
 	At      time.Time
 	Epoch   uint64
-	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, foreign, disagreement, outranked, outrun, silent, forget, hosts, source
+	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of trail.go
 	Host    string
 	Elected string
 	State   health.State
@@ -100,4 +102,7 @@ type Counts struct {
 	States    [3]uint64 // entered, by health.State
 	Forgets   uint64
 	Restarts  uint64 // of the actor
+	// LostTails are failovers that may have lost acknowledged commits, LostBytes their WAL, and LostSince is trail.Tail.Since of the last one.
+	LostTails, LostBytes uint64
+	LostSince            time.Time
 }

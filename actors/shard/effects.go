@@ -120,11 +120,13 @@ func (a *decider) finish(now time.Time) {
 	a.sources.finish(now)
 	a.feedProof(now)
 	a.mem.stood = a.mem.stood && a.election.View().Elected == ""
+	a.mem.trail.Elected(a.election.Last(a.election.View().Elected))
 	a.setPace(now)
 	if a.stale || a.explainer().needed() { // explanations have ages
 		a.publish(now)
 		a.stale = false
 	}
+	tellTrail(a, now)
 	// Behind the view: a lane that sees the doubt over also sees who is elected, and never grants on the old view without it.
 	if _, doubted := a.election.InDoubt(); !doubted && a.cfg.Shard.doubted.Load() {
 		a.cfg.Shard.Doubted(false, now)

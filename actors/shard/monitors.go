@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -28,8 +29,8 @@ type watched struct {
 	// standby: its last answer said that it is in recovery, perhaps to the actor before a restart.
 	standby bool
 	ban     ban
-	// behind is how many bytes it lacked at its last answer, at least.
-	behind uint64
+	// detached: by that answer it has no receiver, and nothing to replay.
+	detached bool
 }
 
 // monitorLogin is what a monitor cannot be told while it runs.
@@ -101,11 +102,16 @@ func (m *monitors) probeAfterLoss(ctx actor.Context, h, elected role.Host) {
 
 // setMode tells the monitors how often to probe, if that is new. Standbys are asked more often than the primary: that one was
 // promoted while the old primary lives is seen nowhere else, and each write that the old one takes meanwhile is lost.
-func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode) {
+// So is the primary where its position is needed: for a limit of lag (limited), and while a standby receives nothing.
+func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, limited bool) {
 	m.mode = mode
+	measured := slices.ContainsFunc(m.order, func(h election.HostConfig) bool {
+		w := m.hosts[h.Host]
+		return w.standby && (limited || w.detached)
+	})
 	for _, h := range m.order {
 		w, own := m.hosts[h.Host], mode
-		if w.standby {
+		if w.standby || measured {
 			own.Interval = min(own.Interval, monitor.StandbyInterval)
 		}
 		if w.pid != nil && own != w.mode {
@@ -216,7 +222,8 @@ func (a *decider) terminated(who *actor.PID) {
 func (a *decider) setPace(now time.Time) {
 	_, doubted := a.election.InDoubt()
 	urgent := doubted || a.election.View().Elected == "" || a.health.State() != health.Healthy
-	a.monitors.setMode(a.ctx, a.pacer.mode(now, a.mem.settings.Interval, urgent))
+	s := &a.mem.settings
+	a.monitors.setMode(a.ctx, a.pacer.mode(now, s.Interval, urgent), s.MaxLagTime > 0 || s.MaxLagBytes > 0)
 }
 
 // pacer decides how often monitors probe.

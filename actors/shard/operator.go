@@ -58,7 +58,7 @@ func (a *decider) describe(now time.Time) Row {
 	rows := a.election.Hosts(now)
 	why, _ := a.reads().objections(now, rows)
 	for i, h := range rows {
-		r := HostRow{HostRow: h, ReadsWhy: why[i]}
+		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.Lag(h.Last)}
 		r.Reads = r.ReadsWhy == ""
 		if w := a.monitors.hosts[h.Host]; w != nil {
 			r.Monitor, r.MonitorCode, r.MonitorErr, r.Late = w.kind, w.code, w.err, w.late

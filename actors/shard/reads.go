@@ -7,6 +7,7 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/trail"
 	"fencepost/role"
 )
 
@@ -25,35 +26,14 @@ type ban struct {
 
 func (w *watched) banned(now time.Time) bool { return now.Before(w.ban.until) }
 
-// answered records a monitor's answer: it ends a ban, and shows how much the host lacks. primary is where the primary's
-// log ended when it was asked before; 0: not known.
-func (w *watched) answered(o role.Observation, primary uint64) {
+// answered records a monitor's answer, which ends a ban.
+func (w *watched) answered(o role.Observation) {
 	if o.Asked.After(w.ban.since) {
 		w.ban = ban{}
 	}
 	w.late = false
 	w.standby = o.Verdict == role.InRecovery
-	switch {
-	case !w.standby:
-		w.behind = 0
-	case primary > o.LSN:
-		w.behind = primary - o.LSN + o.LagBytes
-	case primary != 0 || w.behind < o.LagBytes:
-		w.behind = o.LagBytes
-	}
-}
-
-// primaryLSN is where the log of the elected host ended when it was asked, not after the host of the observation was: what
-// that one has not got of it, it lacks. 0: not known.
-func primaryLSN(m *election.Machine, of role.Observation) uint64 {
-	elected := m.View().Elected
-	if elected == of.Host {
-		return 0
-	}
-	if last := m.Last(elected); !last.Asked.After(of.Asked) && last.SystemID == of.SystemID {
-		return last.LSN
-	}
-	return 0
+	w.detached = w.standby && !o.LagKnown
 }
 
 // reads decides which hosts serve reads, and in what order.
@@ -62,10 +42,12 @@ type reads struct {
 	hosts    map[role.Host]*watched
 	before   []string // those that served before
 	sources  *sources
+	trail    *trail.Trail
+	primary  bool // one is elected
 }
 
 func (a *decider) reads() reads {
-	return reads{&a.mem.settings, a.monitors.hosts, a.cfg.Shard.View().Standbys, &a.sources}
+	return reads{&a.mem.settings, a.monitors.hosts, a.cfg.Shard.View().Standbys, &a.sources, &a.mem.trail, a.election.View().Elected != ""}
 }
 
 // objection says why a host serves no reads; "" if it does.
@@ -92,10 +74,16 @@ func (s reads) objection(now time.Time, row election.HostRow) string {
 		return "it has not answered yet"
 	case last.Verdict != role.InRecovery:
 		return "it is not in recovery"
-	case s.settings.MaxLagTime > 0 && last.LagKnown && last.Lag > s.settings.MaxLagTime:
-		return fmt.Sprintf("it lags %v (max_lag_time)", last.Lag.Round(time.Millisecond))
-	case s.settings.MaxLagBytes > 0 && w.behind > s.settings.MaxLagBytes:
-		return fmt.Sprintf("it lags %d bytes (max_lag_bytes)", w.behind)
+	}
+	switch lag := s.trail.Lag(last); {
+	case s.primary && lag.Astray != "":
+		return lag.Astray
+	case s.settings.MaxLagTime > 0 && lag.TimeKnown && lag.Time > s.settings.MaxLagTime:
+		return fmt.Sprintf("it lags %v (max_lag_time)", lag.Time.Round(time.Millisecond))
+	case s.settings.MaxLagTime > 0 && lag.Unbounded:
+		return "it has lagged since before this process first asked the primary (max_lag_time)"
+	case s.settings.MaxLagBytes > 0 && lag.Bytes > s.settings.MaxLagBytes:
+		return fmt.Sprintf("it lags %d bytes (max_lag_bytes)", lag.Bytes)
 	}
 	return ""
 }

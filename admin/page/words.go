@@ -46,6 +46,9 @@ func Summary(s story.Story) string {
 	if losses != nil {
 		text += " Clients that lost a server connection: " + strings.Join(losses, ", ") + "."
 	}
+	if s.Tail != "" {
+		text += " In this failover " + s.Tail + "."
+	}
 	return text
 }
 

@@ -68,7 +68,8 @@ func TestStandbyFollowsAnotherServer(t *testing.T) {
 	g.forget("1")
 	g.elects(primary, "healthy")
 	g.writes(primary)
-	g.reads("standby", standby)
+	g.notes(standby.Addr(), "reads=no", "note=it is on timeline 2, the primary on 1")
+	g.reads("prefer-standby", primary)
 	g.none()
 }
 

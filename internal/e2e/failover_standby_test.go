@@ -41,6 +41,7 @@ func TestStandbyPromoted(t *testing.T) {
 	busy.says(t, "T D[2] C[SELECT 1] Z[T]", query("SELECT 2"))
 	busy.says(t, "C[COMMIT] Z[I]", query("COMMIT"))
 	g.ends("behind the transaction", busy, "", "57P01", "no longer a standby")
+	must(t, other.Follow(t.Context(), next))
 	g.by("a read in transaction mode", other)(moves.where(false))
 	g.by("a session that prefers a standby", next)(prefers.where(false))
 }

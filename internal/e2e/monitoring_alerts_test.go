@@ -93,7 +93,7 @@ func TestMonitoringCalm(t *testing.T) {
 func TestMonitoringAlerts(t *testing.T) {
 	t.Parallel()
 	ca, ctx := testcert.New(t), t.Context()
-	l := startFleet(t, fleet.Config{Lines: tlsLines("allow", ca.Issue("localhost", nil), "default_pool_size = 1", "max_client_conn = 5", `query_wait_timeout = "0s"`)})
+	l := startFleet(t, fleet.Config{Standbys: 2, Lines: tlsLines("allow", ca.Issue("localhost", nil), "default_pool_size = 1", "max_client_conn = 5", `query_wait_timeout = "0s"`)})
 	series, rules := prometheus(t, l), file(t, "../../monitoring/alerts.yml")
 	stage := func(alerts string, fault func()) {
 		firing := `count by (alertname) (ALERTS{alertstate="firing", alertname=~"Fencepost(` + alerts + `)"})`
@@ -108,7 +108,13 @@ func TestMonitoringAlerts(t *testing.T) {
 		t.Log(alerts, "after", time.Since(began).Round(time.Second))
 		rules = regexp.MustCompile("alert: Fencepost("+alerts+")").ReplaceAllString(rules, "")
 	}
-	stage("ClientsWait|PoolSaturated|ClientLimitNear|CertificateExpires|FleetSplit", func() {
+	stage("ClientsWait|PoolSaturated|ClientLimitNear|CertificateExpires|FleetSplit|StandbyLags", func() {
+		standby, receives := l.Servers[1], true
+		must(t, standby.Configure(map[string]string{"primary_conninfo": ""}))
+		await(t, "the standby's receiver has ended", func() bool {
+			return standby.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_stat_wal_receiver)", &receives) == nil && !receives
+		})
+		must(t, l.Servers[0].Exec(ctx, "CREATE TABLE lost ()"))
 		for range 5 {
 			c, err := l.Members[0].Connect(ctx, "transaction")
 			must(t, err)
@@ -118,7 +124,7 @@ func TestMonitoringAlerts(t *testing.T) {
 		must(t, cmp.Or(l.Net.Cut("m3", "m1"), l.Net.Cut("m3", "m2")))
 	})
 	stage("LongDoubt|Down", func() { must(t, cmp.Or(l.Servers[0].Freeze(), l.Members[2].Kill())) })
-	stage("TwoWriters", func() { must(t, cmp.Or(l.Servers[0].Thaw(), l.Servers[1].Promote(ctx))) })
+	stage("TwoWriters|CommitsLost|StandbyLeftBehind", func() { must(t, cmp.Or(l.Servers[0].Thaw(), l.Servers[1].Promote(ctx))) })
 	stage("NoPrimary", func() { must(t, l.Servers[1].Kill()) })
 	same(t, "alerts without a fault", strings.Count(rules, "alert: "), 0)
 }

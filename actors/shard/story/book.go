@@ -218,6 +218,18 @@ func (b *Book) Loss(now time.Time, code string) {
 	b.draft(now).Clients.Losses[code]++
 }
 
+// Tail takes what is missing of a former primary's WAL, for the last story in which writes left that host.
+func (b *Book) Tail(from, text string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, s := range slices.Backward(b.stories) {
+		if s.From.Host == from {
+			s.Tail = text
+			return
+		}
+	}
+}
+
 func (b *Book) last() *Story {
 	if len(b.stories) == 0 {
 		return nil

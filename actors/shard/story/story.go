@@ -27,6 +27,7 @@ type Story struct {
 	Bands   []Band
 	Hosts   []Host // as of the election, or of now before it
 	Clients Clients
+	Tail    string // what To lacks of the WAL of From, in words; "": nothing is known to be missing
 }
 
 // Primary is an elected host, with the shard's floor at that time.

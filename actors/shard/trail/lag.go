@@ -1,0 +1,179 @@
+package trail
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"fencepost/role"
+)
+
+// Lag is how far a standby was behind at an answer, at least. The zero value says nothing.
+type Lag struct {
+	// Time is for how long the primary has had WAL that the standby has not replayed.
+	Time      time.Duration
+	TimeKnown bool
+	// Unbounded: it lacks WAL that was there before this process looked, so Time may be far too small.
+	Unbounded bool
+	// Bytes is how much of the primary's flushed WAL it has not replayed.
+	Bytes      uint64
+	BytesKnown bool
+	// Measured against a primary. If not, Time and Bytes are the standby's own word on what it has received and not replayed.
+	Measured bool
+	// Astray says, as "it ...", that the standby does not replay the WAL of the primary or of the last one; "" if it may.
+	Astray string
+}
+
+// LeftBehind says that a standby has been astray for longer than it takes to follow a promotion.
+type LeftBehind struct {
+	Host role.Host
+	Why  string
+}
+
+// Follows says that a standby that was LeftBehind is so no longer.
+type Follows struct{ Host role.Host }
+
+func (LeftBehind) effect() {}
+func (Follows) effect()    {}
+
+// grace is how long a standby that shows an old timeline may go without receiving what the primary has, and how long it is astray
+// before that is told.
+const grace = 2 * time.Second
+
+// standby is a server in recovery, since it was started.
+type standby struct {
+	last, before role.Observation // two, because it may be asked at the same moments as the server that it is compared with
+	ahead        bool             // it has replayed WAL that the primary does not have
+	others       uint64           // what other standbys had replayed of the line while this one was still in recovery
+	astray       time.Time        // since when; zero: it is not
+	told         bool
+}
+
+func replayed(o role.Observation) uint64 { return o.LSN - min(o.LagBytes, o.LSN) }
+
+func (t *Trail) standby(h role.Host) *standby {
+	if i := slices.IndexFunc(t.standbys, func(s *standby) bool { return s.last.Host == h }); i >= 0 {
+		return t.standbys[i]
+	}
+	return nil
+}
+
+// answeredBy is the last answer that was there at a time; its LSN is 0 if there is none.
+func (s *standby) answeredBy(at time.Time) role.Observation {
+	for _, o := range []role.Observation{s.last, s.before} {
+		if !o.Answered.After(at) {
+			return o
+		}
+	}
+	return role.Observation{}
+}
+
+// compare takes an answer of the primary. A follower never has more than the primary has flushed. One that had, on an older timeline,
+// stays astray when the primary passes its position: it needs pg_rewind, and so a restart.
+func (s *standby) compare(primary role.Observation) {
+	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
+		s.ahead = replayed(o) > primary.Flushed || s.ahead && s.last.Timeline < primary.Timeline
+	}
+}
+
+func (t *Trail) heardStandby(o role.Observation) {
+	s := t.standby(o.Host)
+	switch {
+	case s == nil:
+		s = new(standby)
+		t.standbys = append(t.standbys, s)
+	case !o.Asked.After(s.last.Asked):
+		return
+	case !o.Started.Equal(s.last.Started):
+		*s = standby{astray: s.astray, told: s.told}
+	}
+	s.before, s.last = s.last, o
+	for _, other := range t.standbys {
+		if seen := other.answeredBy(o.Asked); other != s && replayed(seen) > s.others {
+			if l := t.Lag(seen); l.Measured && l.Astray == "" {
+				s.others = replayed(seen)
+			}
+		}
+	}
+	switch why := t.Lag(o).Astray; {
+	case why == "":
+		if s.told {
+			t.news = append(t.news, Follows{o.Host})
+		}
+		s.astray, s.told = time.Time{}, false
+	case s.astray.IsZero():
+		s.astray = o.Asked
+	case !s.told && t.line.last.Asked.Sub(s.astray) >= grace:
+		s.told, t.news = true, append(t.news, LeftBehind{o.Host, why})
+	}
+}
+
+// Lag measures a host's answer. Its time stands still while no primary answers, so that an outage takes no standby's reads.
+func (t *Trail) Lag(o role.Observation) Lag {
+	if o.Verdict != role.InRecovery {
+		return Lag{}
+	}
+	own := Lag{Time: o.Lag, TimeKnown: o.LagKnown, Bytes: o.LagBytes, BytesKnown: o.LSN != 0}
+	if o.LSN == 0 || len(t.flushed) == 0 || o.SystemID != t.line.last.SystemID {
+		return own
+	}
+	l, primary := Lag{Measured: true, Astray: t.astray(o)}, &t.line.last
+	has, received := replayed(o), o.LSN
+	if s := t.standby(o.Host); o.Timeline > primary.Timeline || s != nil && s.ahead {
+		if t.line.fork == 0 || o.Timeline >= primary.Timeline {
+			return l // nobody knows where their histories part
+		}
+		has, received = min(has, t.line.fork), min(received, t.line.fork)
+	}
+	known := t.flushed.until(o.Asked)
+	l.TimeKnown, l.BytesKnown, l.Bytes = true, true, max(received, known.last().lsn)-has
+	i := known.after(has)
+	if i == len(known) || i == len(known)-1 && reached(has, received, known[i].lsn) {
+		return l
+	}
+	since := known[i].at
+	if reached(has, received, known[i].lsn) {
+		since = known[i+1].at // the rest of the record came no sooner
+	}
+	l.Time = t.waited(o, since)
+	if i == 0 {
+		// The age of its last replayed transaction is the only bound. A standby that has nothing to replay does not give it.
+		if l.Unbounded = o.LagBytes == 0 || !o.LagKnown; !l.Unbounded {
+			l.Time = max(l.Time, o.Lag)
+		}
+	}
+	return l
+}
+
+// reached reports whether a standby has replayed all that can be replayed of what was flushed, as far as that can be told.
+func reached(replayed, received, flushed uint64) bool {
+	return replayed >= flushed || midRecord(flushed) && received >= flushed
+}
+
+// waited is the time from since to a standby's answer, or to the primary's last one if that is older.
+func (t *Trail) waited(o role.Observation, since time.Time) time.Duration {
+	return max(0, min(o.Asked.Sub(since), t.line.last.Answered.Sub(since)))
+}
+
+// astray says why a standby does not replay the primary's WAL. To a role without privileges a standby shows the timeline of its control
+// file, which stays the old one for minutes after it has followed a promotion. So one that shows an older timeline counts as
+// following while its positions say so: it has replayed into this line, has never been ahead of it, and goes on receiving it.
+func (t *Trail) astray(o role.Observation) string {
+	s, timeline := t.standby(o.Host), t.line.last.Timeline
+	ahead := s != nil && s.ahead
+	switch {
+	case o.Timeline > timeline:
+		return fmt.Sprintf("it is on timeline %d, the primary on %d", o.Timeline, timeline)
+	case o.Timeline == timeline && ahead:
+		return "it has WAL that the primary does not have"
+	case o.Timeline == timeline, o.Timeline == 0:
+		return ""
+	case ahead:
+		return fmt.Sprintf("it is left behind on timeline %d, with WAL that the primary on %d does not have", o.Timeline, timeline)
+	}
+	i := t.flushed.after(o.LSN)
+	if reached(replayed(o), o.LSN, t.line.first.lsn) && (i == len(t.flushed) || t.waited(o, t.flushed[i].at) < grace) {
+		return ""
+	}
+	return fmt.Sprintf("it is left behind on timeline %d, the primary is on %d", o.Timeline, timeline)
+}

@@ -1,0 +1,108 @@
+package trail
+
+import (
+	"fmt"
+	"time"
+
+	"fencepost/role"
+)
+
+// Tail is WAL of a former primary that its successor does not have.
+type Tail struct {
+	From, To role.Host
+	Fork     uint64 // To has nothing of From beyond this position
+	Bytes    uint64 // at least
+	// Told is the Bytes of the lost Tail that this one corrects; 0: it is the first of its failover.
+	Told uint64
+	// Lost: acknowledged commits may be in it. If not, From made its commits wait for a standby, and no standby was seen to have it.
+	Lost bool
+	// Since is the last time at which all that was acknowledged had a position that arrived. With Earlier no such time is known, and
+	// Since is one at which that was over.
+	Since   time.Time
+	Earlier bool
+}
+
+func (Tail) effect() {}
+
+// String tells it to an operator.
+func (t Tail) String() string {
+	text := fmt.Sprintf("at least %d bytes of WAL of %s, from %X/%X on, did not arrive at %s: ", t.Bytes, t.From, t.Fork>>32, uint32(t.Fork), t.To)
+	since := t.Since.UTC().Format("2006-01-02 15:04:05.000 UTC")
+	switch {
+	case !t.Lost:
+		return text + "replication was synchronous, so only commits that did not wait for a listed standby can be missing"
+	case t.Earlier:
+		return text + "commits acknowledged since " + since + " may be missing, and earlier ones too"
+	}
+	return text + "commits acknowledged since " + since + " may be missing"
+}
+
+// settle is how long after an election the former primary may still finish what clients had sent it.
+const settle = time.Second
+
+// former is the line of the primary before this one, until that server has had its last word: what it took after its last probe
+// is known only if it answers again.
+type former struct {
+	line
+	tail     Tail   // as told last
+	bound    uint64 // of the commits at that time
+	replaced time.Time
+	others   uint64 // see standby
+	received uint64 // by the successor
+}
+
+// replace compares the line of the old primary with the first answer of the new one.
+func (t *Trail) replace(old line, heir role.Observation) {
+	t.former = &former{line: old, tail: Tail{From: old.last.Host, To: heir.Host, Fork: t.line.fork}, replaced: heir.Answered}
+	if s := t.standby(heir.Host); s != nil {
+		t.former.others, t.former.received = s.others, s.last.LSN
+	}
+	t.tell(false)
+}
+
+// heardFormer takes an answer out of recovery that is not the primary's.
+func (t *Trail) heardFormer(o role.Observation) {
+	f := t.former
+	if !f.goesOn(o) || !o.Asked.After(f.last.Asked) {
+		return
+	}
+	restarted := !o.Started.Equal(f.last.Started)
+	if restarted { // only what its crash recovery found was written while it was the primary
+		o.LSN, o.Flushed, o.Synchronous = o.Recovered, o.Recovered, f.last.Synchronous
+	}
+	final := restarted || o.Asked.Sub(f.replaced) >= settle
+	if o.Flushed >= f.last.Flushed {
+		f.add(o)
+	}
+	if t.tell(final); final {
+		t.former = nil
+	}
+}
+
+// tell reports the former primary's tail when it is first seen, when it turns out to be lost, and at the last word if more commits are in it.
+func (t *Trail) tell(final bool) {
+	f := t.former
+	tail, end, bound := f.tail, f.others, f.commits.last().lsn
+	if flushed := f.last.Flushed; !reached(tail.Fork, f.received, flushed) {
+		end = max(end, flushed)
+	}
+	if end <= tail.Fork {
+		return
+	}
+	tail.Bytes, tail.Lost = end-tail.Fork, max(f.unguarded, f.others) > tail.Fork
+	switch {
+	case !tail.Lost && (!f.last.Synchronous || f.tail.Bytes != 0): // checkpoints and the like, or told
+		return
+	case f.tail.Lost && (!final || bound == f.bound || tail.Bytes <= f.tail.Bytes):
+		return
+	case f.tail.Lost:
+		tail.Told = f.tail.Bytes
+	}
+	i := f.commits.after(tail.Fork)
+	if tail.Earlier = i == 0; tail.Earlier {
+		tail.Since = f.first.at
+	} else {
+		tail.Since = f.commits[i-1].at
+	}
+	f.tail, f.bound, t.news = tail, bound, append(t.news, tail)
+}

@@ -1,0 +1,123 @@
+// Package trail remembers where the primary's WAL ended at each of its answers, and measures against that: how far a standby lags,
+// whether it is left behind on another timeline, and what a new primary lacks of the old one's WAL.
+//
+// A standby cannot say that of itself: one that receives nothing has replayed all that it has. All times are of this process's
+// clock, and every figure is a lower bound. The election does not depend on any of it. Decision 0038 has the reasons.
+package trail
+
+import (
+	"slices"
+
+	"fencepost/role"
+)
+
+// Trail is what is known of the WAL of one shard. The zero value knows nothing. It is not safe for concurrent use.
+type Trail struct {
+	line     line   // of the primary, or of the last one
+	flushed  series // at: when the primary was first known to have flushed that far
+	former   *former
+	standbys []*standby
+	news     []Effect
+}
+
+// Effect is something to tell the operator: a Tail, LeftBehind or Follows.
+type Effect interface{ effect() }
+
+// News returns what there is to tell since the last call.
+func (t *Trail) News() (news []Effect) {
+	news, t.news = t.news, nil
+	return news
+}
+
+// Elected takes the last answer of the elected host. The same one may be given again.
+func (t *Trail) Elected(o role.Observation) {
+	switch last := t.line.last; {
+	case o.NoTimelines:
+		*t = Trail{}
+	case !positioned(o):
+	case t.line.goesOn(o):
+		t.advance(o)
+	case o.Host != last.Host || o.Asked.After(last.Answered): // else it was overtaken by a later answer
+		t.succeed(o)
+	}
+}
+
+// Heard takes an answer of any host.
+func (t *Trail) Heard(o role.Observation) {
+	switch {
+	case o.Verdict == role.InRecovery && o.LSN != 0:
+		t.heardStandby(o)
+	case !positioned(o):
+	case t.line.goesOn(o): // also while it is not elected
+		t.advance(o)
+	case t.former != nil:
+		t.heardFormer(o)
+	}
+}
+
+// Keep forgets the standbys that are no longer listed.
+func (t *Trail) Keep(listed func(role.Host) bool) {
+	t.standbys = slices.DeleteFunc(t.standbys, func(s *standby) bool { return !listed(s.last.Host) })
+}
+
+func positioned(o role.Observation) bool { return o.Verdict.OutOfRecovery() && o.Flushed != 0 }
+
+func (t *Trail) advance(o role.Observation) {
+	if !o.Asked.After(t.line.last.Asked) {
+		return
+	}
+	t.line.add(o)
+	if len(t.flushed) == 0 || o.Flushed > t.flushed.last().lsn {
+		t.flushed.add(mark{o.Flushed, o.Answered})
+	}
+	for _, s := range t.standbys {
+		s.compare(o)
+	}
+}
+
+// succeed begins the line of a new primary.
+func (t *Trail) succeed(o role.Observation) {
+	old := t.line
+	t.line, t.former = line{first: mark{o.Flushed, o.Answered}}, nil
+	if old.last.SystemID != o.SystemID || old.last.Timeline > o.Timeline { // no position compares
+		t.flushed = nil
+	} else {
+		// Where the server's last recovery ended is where it was promoted, or later if it has been restarted since.
+		if t.line.fork = o.Recovered; o.Recovered == 0 {
+			t.line.fork = o.Flushed
+		}
+		t.flushed = t.flushed[:t.flushed.after(t.line.fork)]
+		t.replace(old, o)
+	}
+	for _, s := range t.standbys {
+		s.ahead, s.others = false, 0
+	}
+	t.advance(o)
+}
+
+// line is the WAL that one primary has written on one timeline.
+type line struct {
+	last  role.Observation
+	first mark   // flushed at its first answer
+	fork  uint64 // it has nothing of its predecessor beyond this; 0: not known
+	// commits bound the commits: all that were acknowledged before a mark's time lie below its position.
+	commits series
+	// unguarded is such a bound for the commits that did not have to wait for a standby.
+	unguarded uint64
+}
+
+// goesOn reports whether an answer continues the line, perhaps after a restart of its server or under another address.
+func (l *line) goesOn(o role.Observation) bool {
+	return (o.Host == l.last.Host || o.SameServer(l.last)) && o.SystemID == l.last.SystemID && o.Timeline == l.last.Timeline && o.Flushed >= l.last.Flushed
+}
+
+func (l *line) add(o role.Observation) {
+	if len(l.commits) == 0 || o.Ended != l.last.Ended {
+		l.commits.add(mark{o.LSN, o.Asked})
+	}
+	bound := &l.commits[len(l.commits)-1]
+	if bound.at = o.Asked; !o.Synchronous {
+		l.unguarded = bound.lsn
+	}
+	l.last = o
+}

@@ -1,0 +1,262 @@
+package trail
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/role"
+)
+
+// world has hosts answer one after the other, each a millisecond after it was asked.
+type world struct {
+	*testing.T
+	Trail
+	now time.Time
+}
+
+var start = time.Unix(1_800_000_000, 0)
+
+func newWorld(t *testing.T) *world { return &world{T: t, now: start} }
+
+func (w *world) pass(d time.Duration) { w.now = w.now.Add(d) }
+
+func (w *world) answer(o role.Observation, changes []change) role.Observation {
+	o.SystemID, o.Started, o.Asked = 7, time.Unix(int64(o.Host[0]), 0), w.now
+	w.pass(time.Millisecond)
+	o.Answered = w.now
+	for _, c := range changes {
+		c(&o)
+	}
+	w.Heard(o)
+	return o
+}
+
+type change func(*role.Observation)
+
+func synchronous(o *role.Observation) { o.Synchronous = true }
+func restarted(o *role.Observation)   { o.Started = o.Started.Add(time.Hour) }
+func recovered(lsn uint64) change     { return func(o *role.Observation) { o.Recovered = lsn } }
+func inserted(lsn uint64) change      { return func(o *role.Observation) { o.LSN = lsn } }
+func received(lsn uint64) change {
+	return func(o *role.Observation) { o.LSN, o.LagBytes = lsn, lsn-o.LSN }
+}
+
+func (w *world) writable(h role.Host, timeline uint32, flushed, ended uint64, changes ...change) role.Observation {
+	return w.answer(role.Observation{Host: h, Verdict: role.Writable, Timeline: timeline, LSN: flushed, Writing: role.Writing{Flushed: flushed, Ended: ended}}, changes)
+}
+
+func (w *world) primary(h role.Host, timeline uint32, flushed, ended uint64, changes ...change) {
+	w.Elected(w.writable(h, timeline, flushed, ended, changes...))
+}
+
+func (w *world) standby(h role.Host, timeline uint32, replayed uint64, changes ...change) Lag {
+	return w.Lag(w.answer(role.Observation{Host: h, Verdict: role.InRecovery, Timeline: timeline, LSN: replayed, LagKnown: true}, changes))
+}
+
+func (w *world) lags(l Lag, seconds int, bytes uint64) {
+	w.Helper()
+	if !l.TimeKnown || !l.BytesKnown || l.Unbounded || l.Time.Round(time.Second) != time.Duration(seconds)*time.Second || l.Bytes != bytes {
+		w.Errorf("%+v, want %d s and %d bytes", l, seconds, bytes)
+	}
+}
+
+func (w *world) astray(l Lag, want string) {
+	w.Helper()
+	if (l.Astray == "") != (want == "") || !strings.Contains(l.Astray, want) {
+		w.Errorf("astray: %q, want %q", l.Astray, want)
+	}
+}
+
+// tells checks the news of tails; 0 bytes for none.
+func (w *world) tells(bytes uint64, lost bool) (tail Tail) {
+	w.Helper()
+	for _, e := range w.News() {
+		if e, ok := e.(Tail); ok {
+			tail = e
+		}
+	}
+	if tail.Bytes != bytes || tail.Lost != lost {
+		w.Errorf("%+v, want %d bytes, lost %t", tail, bytes, lost)
+	}
+	return tail
+}
+
+func TestLag(t *testing.T) {
+	w := newWorld(t)
+	if l := w.standby("b", 1, 90, received(100)); l.Measured || l.Bytes != 10 {
+		t.Errorf("without a primary: %+v", l)
+	}
+	w.primary("a", 1, 100, 1)
+	if l := w.standby("b", 1, 90); !l.Unbounded {
+		t.Errorf("behind the first answer: %+v", l)
+	}
+	w.lags(w.standby("b", 1, 90, received(100), func(o *role.Observation) { o.Lag = time.Minute }), 60, 10)
+
+	w.pass(time.Hour)
+	w.primary("a", 1, 100, 1, inserted(150))
+	w.lags(w.standby("b", 1, 100), 0, 0)
+	w.primary("a", 1, 200, 2)
+	w.lags(w.standby("b", 1, 100, received(200), func(o *role.Observation) { o.Lag = time.Hour }), 0, 100)
+	w.pass(5 * time.Second)
+	w.primary("a", 1, 300, 3)
+	w.lags(w.standby("b", 1, 100), 5, 200)
+	w.pass(time.Hour) // the primary is away
+	w.lags(w.standby("b", 1, 100), 5, 200)
+	w.lags(w.standby("b", 1, 200), 0, 100)
+}
+
+func TestHalfARecord(t *testing.T) {
+	w := newWorld(t)
+	w.primary("a", 1, 100, 1)
+	w.primary("a", 1, pageSize, 1)
+	w.pass(9 * time.Second)
+	w.primary("a", 1, pageSize, 1)
+	w.lags(w.standby("b", 1, 8000), 9, 192)
+	w.lags(w.standby("b", 1, 8000, received(pageSize)), 0, 192)
+	w.primary("a", 1, 2*pageSize, 1)
+	w.pass(3 * time.Second)
+	w.primary("a", 1, 2*pageSize, 1)
+	w.lags(w.standby("b", 1, 8000, received(2*pageSize)), 3, 2*pageSize-8000)
+}
+
+func TestOldTimeline(t *testing.T) {
+	w := newWorld(t)
+	w.primary("a", 1, 100, 1)
+	w.standby("d", 1, 500)
+	w.primary("b", 2, 150, 1, recovered(100))
+	w.astray(w.standby("c", 1, 100), "left behind on timeline 1")
+	w.astray(w.standby("c", 1, 150), "")
+	w.astray(w.standby("d", 1, 500), "with WAL that")
+	w.astray(w.standby("e", 3, 500), "on timeline 3")
+
+	w.primary("b", 2, 600, 2)
+	w.astray(w.standby("c", 1, 150), "")
+	w.pass(grace)
+	w.primary("b", 2, 600, 2)
+	w.astray(w.standby("c", 1, 150), "left behind") // it was the old primary's 150
+	w.astray(w.standby("c", 1, 150, received(600)), "")
+	w.astray(w.standby("f", 2, 100), "") // it only lags
+	beyond := w.standby("d", 1, 600)
+	w.astray(beyond, "with WAL that")
+	w.lags(beyond, 2, 500)
+	w.astray(w.standby("d", 1, 600, restarted), "")
+	if news := w.News(); len(news) != 2 || news[0].(LeftBehind).Host != "d" || news[1] != (Follows{"d"}) {
+		t.Errorf("news: %v", news)
+	}
+}
+
+func TestTail(t *testing.T) {
+	for name, story := range map[string]func(w *world){
+		"asynchronous": func(w *world) {
+			w.pass(time.Minute)
+			whole := w.now
+			w.primary("a", 1, 120, 1)
+			w.pass(time.Minute)
+			w.primary("a", 1, 400, 2)
+			w.primary("b", 2, 150, 1, recovered(100))
+			if tail := w.tells(300, true); !tail.Since.Equal(whole) || tail.Earlier {
+				w.Errorf("%+v", tail)
+			}
+		},
+		"lost before the first answer": func(w *world) {
+			w.primary("b", 2, 90, 1, recovered(50))
+			if tail := w.tells(50, true); !tail.Earlier {
+				w.Errorf("%+v", tail)
+			}
+		},
+		"the heir has restarted since": func(w *world) {
+			w.primary("a", 1, 400, 2)
+			w.primary("b", 2, 150, 1)
+			w.tells(250, true)
+		},
+		"a commit that was flushed later": func(w *world) {
+			w.primary("a", 1, 100, 2, inserted(400))
+			w.primary("a", 1, 400, 2)
+			w.primary("b", 2, 150, 1, recovered(100))
+			w.tells(300, true)
+		},
+		"a restart that loses WAL": func(w *world) {
+			w.primary("a", 1, 400, 2)
+			w.pass(time.Second)
+			w.primary("a", 1, 300, 2, restarted, recovered(200))
+			w.tells(200, true)
+		},
+		"a restart": func(w *world) {
+			w.primary("a", 1, 400, 2)
+			w.primary("a", 1, 500, 2, restarted, recovered(390))
+			w.tells(0, false)
+		},
+		"no transaction": func(w *world) {
+			w.primary("a", 1, 400, 1)
+			w.primary("b", 2, 150, 1, recovered(100))
+			w.tells(0, false)
+		},
+		"half a record": func(w *world) {
+			w.primary("a", 1, pageSize, 2, inserted(9000))
+			w.standby("b", 1, 8000, received(pageSize))
+			w.primary("b", 2, 8050, 2, recovered(8000))
+			w.tells(0, false)
+		},
+		"another cluster": func(w *world) {
+			w.primary("b", 2, 50, 1, func(o *role.Observation) { o.SystemID++ })
+			w.tells(0, false)
+		},
+		"synchronous": func(w *world) {
+			w.primary("a", 1, 400, 2, synchronous)
+			w.primary("b", 2, 250, 1, recovered(200))
+			w.tells(200, false)
+		},
+		"synchronous, and the wrong standby is promoted": func(w *world) {
+			w.primary("a", 1, 400, 2, synchronous)
+			w.standby("c", 1, 400)
+			w.standby("b", 1, 200)
+			w.primary("b", 2, 250, 1, recovered(200))
+			w.tells(200, true)
+		},
+		"a standby follows before the promotion is seen": func(w *world) {
+			w.standby("b", 1, 100)
+			w.standby("c", 1, 150)
+			w.primary("b", 2, 150, 1, recovered(100))
+			w.tells(0, false)
+		},
+		"the old primary lives on": func(w *world) {
+			w.primary("b", 2, 150, 1, recovered(100))
+			w.tells(0, false)
+			w.writable("a", 1, 200, 2)
+			w.tells(100, true)
+			w.writable("a", 1, 300, 3)
+			w.tells(0, false)
+			w.pass(settle)
+			w.writable("a", 1, 300, 3)
+			if tail := w.tells(200, true); tail.Told != 100 {
+				w.Errorf("%+v", tail)
+			}
+			w.writable("a", 1, 900, 4)
+			w.tells(0, false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.primary("a", 1, 100, 1)
+			story(w)
+		})
+	}
+}
+
+// A full series never makes a lag longer, and shortens none by more than a twentieth.
+func TestThinnedSeries(t *testing.T) {
+	const n, step = 8000, 100 * time.Millisecond
+	var s series
+	for i := range uint64(n) {
+		s.add(mark{i + 1, start.Add(time.Duration(i) * step)})
+	}
+	for range 1000 {
+		has := rand.N[uint64](n)
+		got, want := s.last().at.Sub(s[s.after(has)].at), time.Duration(n-1-has)*step
+		if got > want || got < want-want/20 || len(s) > maxMarks {
+			t.Fatalf("%v instead of %v, of %d marks", got, want, len(s))
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"fencepost/actors/shard"
+)
+
+// leftBehind reports whether a standby gets no reads because it does not follow the primary.
+func leftBehind(h shard.HostRow) bool { return h.Lag.Astray != "" && h.ReadsWhy == h.Lag.Astray }
+
+// standbyHint is what to do about the first standby that is left behind; "" if none is.
+func standbyHint(r *shard.Row) string {
+	i := slices.IndexFunc(r.Hosts, leftBehind)
+	if i < 0 || r.View.Elected == "" {
+		return ""
+	}
+	return fmt.Sprintf("The standby %s does not follow %s. Point its primary_conninfo there; if it has WAL that the primary lacks, run pg_rewind or copy it anew.",
+		r.Hosts[i].Host, r.View.Elected)
+}
+
+// furthestAhead names the standbys, of those that answer, whose promotion would lose the least; "" if none has a position.
+func furthestAhead(r *shard.Row) string {
+	all := slices.DeleteFunc(slices.Clone(r.Hosts), func(h shard.HostRow) bool { return hostRole(&h) != roleStandby || h.Last.LSN == 0 })
+	if len(all) == 0 {
+		return ""
+	}
+	// A position counts only on the last primary's history. The timeline that a standby shows may be an old one, so it decides
+	// only where no primary was seen.
+	further := func(a, b shard.HostRow) int {
+		history := cmp.Compare(a.Last.Timeline, b.Last.Timeline)
+		if a.Lag.Measured && b.Lag.Measured {
+			history = cmp.Compare(truth(a.Lag.Astray == "" || a.Last.Timeline > r.Floor.Timeline), truth(b.Lag.Astray == "" || b.Last.Timeline > r.Floor.Timeline))
+		}
+		return cmp.Or(history, cmp.Compare(a.Last.LSN, b.Last.LSN))
+	}
+	best := slices.MaxFunc(all, further)
+	text := fmt.Sprintf("The standby that is furthest ahead is %s, with WAL up to %s.", best.Host, logPosition(best.Last.LSN))
+	var level []string
+	for _, h := range all {
+		if h.Host != best.Host && further(h, best) == 0 {
+			level = append(level, string(h.Host))
+		}
+	}
+	if level != nil {
+		text += " Equally far: " + strings.Join(level, ", ") + "."
+	}
+	if unreplayed := best.Last.LagBytes; best.Lag.Measured && best.Lag.Bytes > unreplayed {
+		text += fmt.Sprintf(" It lacks at least %d bytes of the last primary's WAL.", best.Lag.Bytes-unreplayed)
+	}
+	return text
+}
