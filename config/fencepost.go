@@ -96,8 +96,8 @@ type Fencepost struct {
 	// Longest time for a client to log in. "0s" is no limit.
 	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes"`
 	// Longest time from a client's request to its answer, the wait for a server connection included. Then what runs is cancelled, and
-	// the client gets the server's error (57014); a server that does not take the cancel for 5 seconds costs the client its session. This and the
-	// following three are kept to within a quarter of a second. "0s" is no limit.
+	// the client gets the server's error (57014); a server that does not take the cancel for 5 seconds costs the client its session, and so
+	// does a request that may have committed (08007). This and the following three are kept to within a quarter of a second. "0s" is no limit.
 	QueryTimeout time.Duration `key:"query_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 	// Longest time a client may send nothing inside a transaction. Then its session ends and the transaction is rolled back. "0s" is no limit.
 	IdleTransactionTimeout time.Duration `key:"idle_transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
@@ -106,7 +106,8 @@ type Fencepost struct {
 	// Longest time a client may ask for nothing. Then its session ends. A client that holds a server connection, as in session mode, may
 	// be idle for longer. "0s" is no limit.
 	ClientIdleTimeout time.Duration `key:"client_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// Cancel what a client is running when it disconnects, instead of letting it run to its end.
+	// Cancel what a client is running when it disconnects, instead of letting it run to its end. What it sent before a Terminate is carried
+	// out, and a commit that waits for a synchronous standby is never cancelled.
 	CancelOnDisconnect bool `key:"cancel_on_disconnect" default:"true" reload:"yes"`
 	// Longest wait for PostgreSQL to take a cancel request; then the server connection it was meant for is closed
 	// instead of reused.

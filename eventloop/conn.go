@@ -54,6 +54,7 @@ type rare struct {
 	err    error
 	unread []byte         // read ahead by an earlier batch
 	remote netip.AddrPort // unless it is IPv4
+	spent  bool           // see ReadRest
 }
 
 func (c *conn) more() *rare {

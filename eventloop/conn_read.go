@@ -76,7 +76,7 @@ func (l *loop) pump(c *conn) {
 func (c *conn) due() bool {
 	switch {
 	case c.has(closed | reported | passed):
-		return false
+		return restDue(c)
 	case c.has(drained | ended | hungUp):
 		return true
 	}
@@ -87,7 +87,7 @@ func (c *conn) due() bool {
 func (l *loop) step(c *conn, left *int) bool {
 	switch {
 	case c.has(closed | reported | passed):
-		return false
+		return restDue(c) && stepRest(l, c, left)
 	case c.has(flushing):
 		return l.stepFlushing(c)
 	case c.mb != nil && c.mb.suspended:
@@ -111,18 +111,21 @@ func (l *loop) step(c *conn, left *int) bool {
 	case c.has(paused):
 		return false
 	case c.has(again):
-		c.state &^= again
-		if c.stash != nil {
-			own := c.stash
-			c.stash = nil
-			*left -= len(own)
-			l.deliver(c, own, own)
-		}
+		deliverStash(l, c, left)
 		return true
 	case c.has(readable):
 		return l.read(c, left)
 	}
 	return false
+}
+
+func deliverStash(l *loop, c *conn, left *int) {
+	c.state &^= again
+	if own := c.stash; own != nil {
+		c.stash = nil
+		*left -= len(own)
+		l.deliver(c, own, own)
+	}
 }
 
 // stepFlushing keeps a closing connection's input from filling up, and its errors from being missed.

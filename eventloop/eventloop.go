@@ -85,7 +85,7 @@ type Handler interface {
 	OnDrained(c Conn)
 	// OnClosed says that the peer closed (io.EOF) or the socket failed. Called at most once, never after Close, also
 	// while the connection is paused. Bytes that arrived before the end are delivered first unless the connection is
-	// paused. The handler must call Close.
+	// paused; see ReadRest for those. The handler must call Close.
 	OnClosed(c Conn, err error)
 }
 

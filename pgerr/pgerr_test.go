@@ -51,6 +51,8 @@ func table() []row {
 		{"Queued", Queued(), "NOTICE", "00000", "No server connection available in postgres backend, client being queued", true},
 		{"QueryTimeout", QueryTimeout(), e, "57014", "query_timeout", false},
 		{"QueryNotCanceled", QueryNotCanceled(), f, "57014", "query timeout", false},
+		{"CommitWaits", CommitWaits(), f, "08007", "query timeout", false},
+		{"CancelledTooLate", CancelledTooLate(), f, "08007", "query timeout", false},
 		{"IdleTransactionTimeout", IdleTransactionTimeout(), f, "25P03", "idle transaction timeout", false},
 		{"TransactionTimeLimit", TransactionTimeLimit(), f, "25P04", "transaction timeout", false},
 		{"ClientIdleTimeout", ClientIdleTimeout(), f, "57P05", "client_idle_timeout", false},

@@ -2,6 +2,7 @@ package pgerr
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -154,10 +155,30 @@ func ClientIdleTimeout() *Error {
 		Hint: "Let the application close connections that it does not use, or raise client_idle_timeout."}
 }
 
+// CommitWaits is for a request whose commit still waits for a synchronous standby when query_timeout is over.
+func CommitWaits() *Error {
+	return &Error{Severity: SeverityFatal, Code: TransactionOutcomeUnknown, Message: "query timeout",
+		Detail: "The commit waits for a synchronous standby and was not cancelled: it may or may not take effect.",
+		Hint:   checkFirst + " Look at pg_stat_replication on the primary."}
+}
+
+// CancelledTooLate takes the place of a success that followed the cancel for query_timeout.
+func CancelledTooLate() *Error {
+	return &Error{Severity: SeverityFatal, Code: TransactionOutcomeUnknown, Message: "query timeout",
+		Detail: "The request was cancelled and finished all the same. If it has committed, a synchronous standby may lack it.",
+		Hint:   checkFirst}
+}
+
+const checkFirst = "Check whether the change was made before you repeat it."
+
 // OutcomeUnknown returns e as it is told to a client whose last request was sent to the server and not answered.
 func (e *Error) OutcomeUnknown() *Error {
+	if e.Code == TransactionOutcomeUnknown {
+		return e
+	}
 	c := *e
 	c.Code = TransactionOutcomeUnknown
 	c.Detail = "The server had not answered yet: the request may or may not have taken effect."
+	c.Hint = strings.TrimSpace(checkFirst + " " + e.Hint)
 	return &c
 }

@@ -104,6 +104,10 @@ func (g *greeter) OnData(c eventloop.Conn, b []byte) {
 	if g.cancelled {
 		return
 	}
+	if wire.Terminates(b) {
+		g.close()
+		return
+	}
 	s, n, err := wire.ParseStartup(b)
 	if err != nil {
 		if s.Kind == wire.DirectTLS && g.secure(b, true) {
@@ -138,6 +142,8 @@ func (g *greeter) encryption(kind wire.Kind, rest []byte) {
 		asked = &g.askedGSS
 	}
 	switch {
+	case wire.Terminates(rest):
+		g.close()
 	case len(rest) > 0:
 		g.refuse(pgerr.UnencryptedData(kind.String()))
 	case *asked:

@@ -95,6 +95,12 @@ type Startup struct {
 	CancelKey CancelKey
 }
 
+// Terminates reports whether b begins like a Terminate, which drivers send in place of the first packet when they are closed early. No
+// packet begins so.
+func Terminates(b []byte) bool {
+	return len(b) >= lengthSize && string(b[:lengthSize]) == "X\x00\x00\x00"
+}
+
 // ParseStartup reads the first packet of a connection from b, which holds everything received so far. n is the number
 // of bytes it takes; 0 without an error means that more are needed. Bytes behind it are not looked at.
 //

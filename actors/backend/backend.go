@@ -55,6 +55,7 @@ type Seen struct {
 	Discarded bool // DISCARD ALL
 	Undone    bool // a ROLLBACK, also one to a savepoint
 	Set       bool // a SET or LOAD
+	Doubted   bool // a success was left out, and all behind it is: see Cancel.MayCommit
 	Channels  ChannelsSeen
 	// Described: the server has answered all that we asked about statements.
 	Described bool
@@ -99,6 +100,11 @@ type Backend struct {
 	Pins    state.Pins     // why the holder keeps the backend between transactions
 	Journal replay.Journal // the holder's present request
 	Answers []byte         // collects the answers to a request of the holder's own
+	// MayCommit: what the holder leaves unanswered may commit; set before Release.
+	MayCommit bool
+	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
+	Interrupting bool
+	Flushed      bool // the holder has sent a Flush of its own for the oldest unanswered request
 
 	// For the life of the actor: set by New and at actor.Started.
 	deps   *Deps
@@ -138,13 +144,16 @@ type Backend struct {
 	proof    *Proof
 	shadowed bool // another pooler is in between: never reset
 
-	// Cancels (cancel.go). holding numbers the present or last holding, whose client asked for a cancel if unwanted.
+	// Cancels (cancel.go). holding numbers the present or last holding, whose client asked to cancel its unanswered requests if unwanted.
 	leases   Leases
 	leaseID  uint64
 	holding  uint64
 	unwanted bool
+	question *question
+	screen   *screen
 
-	// How it ends: set by Close.
+	// How it ends: set by Close and Terminate.
+	terminated   bool
 	mayTerminate bool // what was sent to the server ends at a message boundary: a Terminate may follow
 	Silent       bool // see Close.Silent
 }
@@ -170,13 +179,15 @@ func (b *Backend) Receive(ctx actor.Context) {
 		b.startCleaning(m)
 	case *Fence:
 		b.startFence(m)
+	case Hurry:
+		hurry(b)
 	case cleanTimeout:
 		b.cleanTooLong()
 	case *Close:
 		b.mayTerminate, b.Silent = m.Goodbye, m.Silent
 		b.end(true, errors.New(m.Why))
 	case *Cancel:
-		b.startCancel(m.Holder, m.Done)
+		interrupt(b, m)
 	case *actor.Stopping:
 		b.release()
 	case *actor.Stopped, *actor.Restarting, *actor.Terminated:
@@ -262,7 +273,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Tracker.Reset()
 	b.Journal.Reset()
 	b.holding++
-	b.unwanted, b.Undone = false, false
+	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	b.Statements.Reading.Change = 0
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")
@@ -296,6 +307,14 @@ func (b *Backend) Write(p []byte) bool {
 		b.conn.Hold(true)
 	}
 	return b.conn.Write(p)
+}
+
+// Terminate passes a client's Terminate on, once. The server's close that follows is no loss.
+func Terminate(b *Backend) {
+	if !b.terminated {
+		b.terminated = true
+		b.Write(terminate)
+	}
 }
 
 // Outdated implements eventloop.Doubter: a possible write waits until the primary is known again.
@@ -359,6 +378,7 @@ func (b *Backend) shut() {
 		b.stopDial()
 	}
 	b.loop.StopTimer(&b.timer)
+	outdate(b)
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {
 			b.conn.Write(terminate)

@@ -22,13 +22,19 @@ type cleanup struct {
 	reset    string
 	then     string // a second reset query
 	limit    time.Duration
+	cancels  bool // what the last holder has left running is cancelled
+	hurried  bool
 	deadline time.Time     // of the cancels; zero before the first
 	wait     time.Duration // until the next one
+	rows     time.Time     // when the present answer's first rows came
 }
 
 // firstCancelRetry is how soon a statement that did not end is cancelled again; the wait doubles. The first cancel may come
 // too early: a server that has not begun with the statement ignores it.
 const firstCancelRetry = 100 * time.Millisecond
+
+// maxCommitWait bounds the growing pause between two questions about a commit that waits for a standby.
+const maxCommitWait = 30 * time.Second
 
 type cleanStep uint8
 
@@ -55,12 +61,15 @@ func (b *Backend) startCleaning(m *Clean) {
 			b.clean.reset, b.clean.then = first, m.Reset
 		}
 	}
+	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && (!m.Patient || b.unwanted)
 	switch {
-	case m.Patient && !b.unwanted:
-	case b.Tracker.Outstanding() > 0 && (m.Cancel || b.deps.CancelVanished()):
-		b.cancelLeftover()
-	default:
+	case b.Tracker.Outstanding() == 0:
 		b.loop.SetTimer(&b.timer, m.Limit)
+	case !b.clean.cancels:
+	case b.MayCommit && b.deps.Commits != nil: // most requests end sooner than a question, and a short one is never far from its commit
+		askLeftover(b, firstCancelRetry)
+	default:
+		b.cancelLeftover()
 	}
 	b.endRequests()
 	b.cleanNext()
@@ -120,10 +129,16 @@ func (b *Backend) cleanProgress(seen Seen) {
 		b.endUnclean(errors.New("the reset query failed"))
 		return
 	}
-	if seen.Rows && !b.timer.Armed() {
-		// Patience is for statements that do something; rows have lost their reader. PostgreSQL, too, fails
-		// as soon as it cannot send.
-		b.loop.SetTimer(&b.timer, b.clean.limit)
+	switch now := b.loop.Now(); {
+	case seen.Ready > 0:
+		b.clean.rows = time.Time{}
+	case !seen.Rows:
+	case b.clean.rows.IsZero():
+		b.clean.rows = now
+	case !b.clean.cancels && now.Sub(b.clean.rows) > b.clean.limit:
+		// Patience is for statements that do something; rows have lost their reader. PostgreSQL fails as soon as it cannot send.
+		b.endUnclean(errNotAtRest)
+		return
 	}
 	if b.clean.step == draining {
 		b.endRequests() // a COPY may have begun, or an error skip to a Sync, after the client had left
@@ -187,20 +202,60 @@ func (b *Backend) cancelLeftover() {
 }
 
 // cleanTooLong cancels, again and again until the limit, and then closes the connection, with a last cancel on the way out: closing our
-// socket alone would not end the statement. A lease is waited for: it has a limit of its own.
+// socket alone would not end the statement. A lease and a question are waited for: they have limits of their own.
 func (b *Backend) cleanTooLong() {
-	unanswered := b.clean.step == draining && b.Tracker.Outstanding() > 0
 	switch {
 	case b.phase != cleaning:
-	case b.leases.InFlight() > 0:
+	case b.leases.InFlight() > 0 || b.question != nil:
 		b.loop.SetTimer(&b.timer, firstCancelRetry)
-	case unanswered && (b.clean.deadline.IsZero() || b.loop.Now().Before(b.clean.deadline)):
-		b.cancelLeftover()
-	default:
-		if unanswered {
-			b.startCancel(nil, nil)
-		}
+	case !b.clean.cancels || b.clean.step != draining || b.Tracker.Outstanding() == 0:
 		b.endUnclean(errNotAtRest)
+	case b.MayCommit:
+		askLeftover(b, 0)
+	default:
+		cancelAgain(b)
+	}
+}
+
+func cancelAgain(b *Backend) {
+	if b.clean.deadline.IsZero() || b.loop.Now().Before(b.clean.deadline) {
+		b.cancelLeftover()
+		return
+	}
+	b.startCancel(nil, nil)
+	b.endUnclean(errNotAtRest)
+}
+
+func hurry(b *Backend) {
+	if c := &b.clean; b.phase == cleaning && c.step == draining && b.Tracker.Outstanding() > 0 {
+		c.cancels, c.hurried = true, true
+		b.loop.SetTimer(&b.timer, firstCancelRetry)
+	}
+}
+
+func askLeftover(b *Backend, after time.Duration) {
+	askCommit(b, after, func(s Stage, over bool, err error) { leftoverAsked(b, s == Waits, over, err) })
+}
+
+// leftoverAsked goes on with a request that may commit. While it waits for a standby, or that is not known, it is not cancelled and keeps
+// its place in the pool: its server process is there whether or not we close the connection.
+func leftoverAsked(b *Backend, waits, over bool, err error) {
+	switch c := &b.clean; {
+	case b.phase != cleaning || c.step != draining || !c.cancels: // perhaps a later cleaning
+	case over:
+		if !b.timer.Armed() {
+			b.loop.SetTimer(&b.timer, firstCancelRetry)
+		}
+	case (waits || err != nil) && c.hurried:
+		b.endUnclean(errors.New("its commit may wait for a synchronous standby"))
+	case waits || err != nil:
+		c.deadline, c.wait = time.Time{}, min(2*c.wait, maxCommitWait)
+		b.loop.SetTimer(&b.timer, c.wait)
+	default:
+		if c.deadline.IsZero() {
+			c.wait = firstCancelRetry
+		}
+		cancelAgain(b)
 	}
 }
 

@@ -118,8 +118,8 @@ func TestCleanResetFails(t *testing.T) {
 	})
 }
 
-// What runs longer than the limit is cancelled, and the connection kept.
-func TestCleanCancelsWhatRunsTooLong(t *testing.T) {
+// Without cancel_on_disconnect a statement runs to its end, and the connection is kept.
+func TestCleanWaitsForWhatRuns(t *testing.T) {
 	bubble(t, func(r *rig) {
 		r.open()
 		h := r.hold()
@@ -127,8 +127,9 @@ func TestCleanCancelsWhatRunsTooLong(t *testing.T) {
 		h.release()
 		began := time.Now()
 		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+		r.silent(999 * time.Second)
 		hear[*backend.Cleaned](r)
-		if took := time.Since(began); took < time.Second || took > 6*time.Second {
+		if took := time.Since(began); took < 1000*time.Second {
 			t.Errorf("it took %v", took)
 		}
 		if got := r.hold().ask("SELECT 'mine'"); got != "mine" {

@@ -21,7 +21,8 @@ type Deps struct {
 	CancelLimit func() time.Duration // cancel_ack_timeout
 	// CancelVanished says whether what a client that vanished was running is cancelled (cancel_on_disconnect).
 	CancelVanished func() bool
-	Cancels        *atomic.Int64   // CancelRequests on their way
+	Commits        Commits         // nil: no server has a synchronous standby
+	Cancels        *atomic.Int64   // CancelRequests on their way, and the questions before them
 	Tracer         *tracing.Tracer // may be nil
 	Leases         func() Leases   // of one backend: new(cancellease.Machine)
 }

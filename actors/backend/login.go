@@ -47,6 +47,8 @@ type Target struct {
 	// TLS is how the connection is secured, Name the host's in the settings, without port. nil: it stays plain.
 	TLS  *tlsconf.Keeper
 	Name string
+	// Addr, if not empty, is the TCP address that is dialled for Host.
+	Addr string
 	// Hosts, if not nil, chooses Host and Name.
 	Hosts *Rotation
 	// Params go into the startup packet. Connect, if not nil, runs behind the login.
@@ -182,7 +184,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 // pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may
 // leak into a server login.
 func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*pgconn.Config, error) {
-	host, portText, err := SplitHost(t.Host)
+	host, portText, err := SplitHost(cmp.Or(t.Addr, t.Host))
 	if err != nil {
 		return nil, err
 	}

@@ -11,17 +11,19 @@ import (
 type (
 	// Clean brings a backend that its last holder left behind to rest and makes it fit for the next one: pending
 	// answers are read and dropped, an open COPY is failed, an open transaction rolled back, and Reset is run if
-	// not empty. Answered by Cleaned, or by Lost when it takes longer than Limit.
+	// not empty. Answered by Cleaned, or by Lost when it takes longer than Limit. A statement that is not cancelled has no limit.
 	Clean struct {
 		Reset string
 		// Shared: Reset runs behind the removal of a transaction's leftovers, and not in its place (server_reset_query_always).
 		Shared bool
 		Limit  time.Duration
-		// Patient: a running statement is neither cancelled nor limited in time.
+		// Patient: a running statement is not cancelled, unless its client has asked for that.
 		Patient bool
 		// Cancel: a running statement is cancelled, even if vanished clients' statements are not.
 		Cancel bool
 	}
+	// Hurry gives a cleaning an end: what runs is cancelled, and a connection whose commit waits for a standby is closed. No answer of its own.
+	Hurry struct{}
 	// cleanTimeout says that Clean.Limit is over.
 	cleanTimeout struct{}
 	// Close ends the backend. Answered by Lost{Expected: true}.
@@ -44,6 +46,10 @@ type (
 	Cancel struct {
 		Holder Holder
 		Done   func()
+		// MayCommit: the cancel is our own, for requests that may commit. If one waits for a synchronous standby, none is sent, and Spared is
+		// called before Done. Otherwise a success that follows is kept from the holder (Seen.Doubted).
+		MayCommit bool
+		Spared    func()
 	}
 )
 

@@ -56,7 +56,10 @@ func deliver(b *Backend, p []byte) {
 		}
 		switch b.phase {
 		case held:
-			if len(out) > 0 || seen.Described {
+			if b.screen != nil {
+				out = screened(b, out, &seen)
+				b.holder.ServerData(out, seen)
+			} else if len(out) > 0 || seen.Described {
 				b.holder.ServerData(out, seen)
 			}
 		case cleaning:
@@ -188,7 +191,9 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		}
 		if b.Tracker.AtRest() {
 			b.Statements.Rested()
+			b.unwanted = false
 		}
+		outdate(b)
 		b.lastCode = "" // a warning was no announcement: a server that ends is not ready for anything
 		seen.Ready++
 	case wire.MsgParameterStatus:
@@ -303,5 +308,5 @@ func (b *Backend) OnClosed(_ eventloop.Conn, err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("server closed the connection")
 	}
-	b.end(false, err)
+	b.end(b.terminated, err)
 }

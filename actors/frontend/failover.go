@@ -239,7 +239,9 @@ func (r *failover) repeat() {
 // lostAgain deals with the loss of the replacement.
 func (r *failover) lostAgain() {
 	f := r.f
-	if (r.step == proving || r.step == guarding) && f.loop.Now().Before(f.checkout.Deadline) {
+	// The proof waits for the read's locks, so whoever ends it means the read. A connection that was dead before has answered nothing.
+	terminated := f.backend.LastCode() == pgerr.AdminShutdown && r.step == proving && len(r.answers) > 0
+	if (r.step == proving || r.step == guarding) && !terminated && f.loop.Now().Before(f.checkout.Deadline) {
 		r.step, f.cancelled = queued, false // nothing of the client's has run there
 		f.waitAgain()
 		return

@@ -17,8 +17,8 @@ func (f *Frontend) relay(p []byte) (tail []byte) {
 		b.Journal.Begin(&f.route.Failover, inBlock, f.own.changes != nil)
 	}
 	if b.Tracker.Outstanding() == 0 && f.failover == nil { // a replay has the time of its first attempt
-		f.requested = f.now()
-		if !inBlock {
+		f.requested, b.Flushed = f.now(), false
+		if b.Tracker.Idle() {
 			f.txBegan = f.requested
 		}
 	}
@@ -35,6 +35,7 @@ func (f *Frontend) relay(p []byte) (tail []byte) {
 		hasText := rest[0] == wire.MsgQuery || rest[0] == wire.MsgParse
 		if (hasText || f.route.MaxPacket > 0) && f.scanner.AtBoundary() {
 			if e := f.route.forbids(rest); e != nil {
+				b.Journal.Sent(p[:len(p)-len(rest)])
 				f.forward(ed.rest(p[:len(p)-len(rest)]))
 				f.fail(e)
 				return nil
@@ -55,6 +56,7 @@ func (f *Frontend) relay(p []byte) (tail []byte) {
 		if f.mode != Session && lookedAt(rest[0]) && f.scanner.AtBoundary() {
 			before := p[:len(p)-len(rest)]
 			if e := ed.statement(f, rest, before); e != nil {
+				b.Journal.Sent(before)
 				f.forward(ed.rest(before))
 				f.fail(e)
 				return nil

@@ -3,6 +3,7 @@ package frontend
 import (
 	"time"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/lane"
 	"fencepost/pgerr"
 	"fencepost/wire"
@@ -93,10 +94,10 @@ func exceeds(took, limit time.Duration) bool { return limit > 0 && took > limit 
 // of it, and the session goes on.
 func limitHolder(f *Frontend, now moment, l *TimeLimits) {
 	t, running := &f.backend.Tracker, f.phase == active
-	between := running && t.AtRest()
-	if between && t.Status() == wire.TxIdle {
+	if running && t.Idle() {
 		return
 	}
+	between := running && t.Answered()
 	took := now.Sub(f.requested)
 	switch {
 	case running && exceeds(now.Sub(f.txBegan), l.Transaction):
@@ -104,23 +105,48 @@ func limitHolder(f *Frontend, now moment, l *TimeLimits) {
 	case between && exceeds(took, l.IdleTransaction):
 		overtime(f, pgerr.IdleTransactionTimeout())
 	case between || !exceeds(took, l.Query):
+	case running && t.NeedsSync() && !f.backend.Flushed && !f.terminated && f.scanner.AtBoundary():
+		f.backend.Flushed = true // perhaps nothing runs, and the server keeps its answers back
+		f.backend.Write(flush)
 	case f.deps.Settings.Load().LikePgBouncer:
 		overtime(f, pgerr.QueryNotCanceled().WithHint("The request took longer than query_timeout and is being cancelled."))
 	case took > l.Query+cancelEffect:
 		overtime(f, pgerr.QueryNotCanceled())
-	case running && !f.timedOut:
+	case running && !f.timedOut && !f.backend.Interrupting:
 		f.timedOut = true
 		f.deps.Log.Info().Uint64("client", f.id).Str("user", f.user).Str("database", f.database).Dur("query_timeout", l.Query).Msg("statement cancelled: it took longer than query_timeout")
-		f.cancelBackend(func() {})
+		interrupt(f)
 	}
 }
 
-// overtime ends a session whose backend is to be had again soon, whatever runs there. Of what was sent and not answered nobody knows
-// what becomes, unless it cannot commit.
+// interrupt cancels what runs, for query_timeout. The client's further requests wait until the cancel has arrived: it could hit their commit.
+func interrupt(f *Frontend) {
+	b := f.backend
+	b.Interrupting = true
+	holds := func() bool { return f.backend == b && f.phase != ended }
+	f.cancelBackend(&backend.Cancel{
+		MayCommit: mayHaveCommitted(f, f.phase),
+		Spared: func() {
+			if holds() {
+				overtime(f, pgerr.CommitWaits())
+			}
+		},
+		Done: func() {
+			switch {
+			case holds() && b.Spoiled(): // it may arrive at any time
+				overtime(f, pgerr.QueryNotCanceled())
+			case holds():
+				b.Interrupting = false
+				fallthrough
+			case f.phase == idle:
+				f.conn.Resume()
+			}
+		},
+	})
+}
+
+// overtime ends a session whose backend is to be had again soon, whatever runs there.
 func overtime(f *Frontend, e *pgerr.Error) {
-	if t := &f.backend.Tracker; f.phase == active && !t.AtRest() && (t.Status() == wire.TxIdle || t.Pinned() || f.unanswered&mayCommit != 0) {
-		e = e.OutcomeUnknown()
-	}
 	f.checkin.Cancel = true
 	f.fail(e)
 }

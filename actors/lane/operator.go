@@ -27,6 +27,15 @@ func (l *Lane) control(v Verb) {
 		l.replaced, ev = time.Now(), pool.Reconnect{}
 	case Drain:
 		l.draining, ev = true, pool.Drain{}
+	case Kill:
+		l.all(func(hp *hostPool) {
+			hp.entries(func(e *entry) {
+				if e.State() == pool.Cleaning {
+					l.root.Send(e.pid, backend.Hurry{})
+				}
+			})
+		})
+		return
 	}
 	l.all(func(hp *hostPool) {
 		hp.step(ev)

@@ -31,7 +31,8 @@ var badMessages = map[string]string{
 	"FunctionCall of 2^30 and one": "F" + word(0x40000001),
 }
 
-// Messages whose length is wrong, or whose type does not exist, in a session. Each ends it with 08P01.
+// Messages whose length is wrong, or whose type does not exist, in a session. Each ends it with 08P01, or with 08007 behind an
+// unanswered request that may commit.
 func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", "default_pool_size = 2")
@@ -48,7 +49,8 @@ func TestBadMessages(t *testing.T) {
 				if name == "Terminate of 2^31-1" && strings.HasSuffix(got, "EOF") {
 					continue // goodbye, whatever its length
 				}
-				if cut := strings.TrimPrefix(got, want); err != nil || cut != "E[08P01] EOF" && !(want != "" && got == "E[08P01] EOF") {
+				unanswered := map[string]string{"BEGIN": "E[08P01] EOF", "SELECT 1; BEGIN; SELECT 2": "E[08007] EOF"}[before]
+				if err != nil || got != want+"E[08P01] EOF" && got != unanswered {
 					t.Errorf("%s after %q in %s: %s, %v", name, before, at.name, got, err)
 				}
 			}

@@ -21,8 +21,8 @@ func TestOperatorCommands(t *testing.T) {
 	must(t, mustLogin(t, l.transaction()).hold(one))
 
 	l.command("KILL transaction")
-	for _, c := range []*raw{idle, busy} {
-		if got, err := c.first("E"); err != nil || got != "E[57P01]" && got != "T E[57P01]" {
+	for c, want := range map[*raw]string{idle: "E[57P01]", busy: "E[08007]"} { // a SELECT may write
+		if got, err := c.first("E"); err != nil || got != want && got != "T "+want {
 			t.Error(got, err)
 		}
 	}

@@ -210,7 +210,7 @@ func TestWaitersThatGiveUp(t *testing.T) {
 	l.each(100, func(i int) error {
 		c := try.Get(l.transaction().login())
 		try.To(c.send(query("INSERT INTO late VALUES (1)")))
-		departures[i%3].go_(c)
+		departures[1+i%2].go_(c) // with Terminate they would mean it
 		return nil
 	})
 	l.waiting(4)

@@ -75,6 +75,9 @@ func (t *Tracker) AtRest() bool {
 	return t.open.n == 0 && !t.unsynced && !t.skipping && t.copying == noCopy && !t.pinned
 }
 
+// Answered reports whether every message has its answer. Unlike at rest, a batch may lack its Sync, as behind a suspended portal.
+func (t *Tracker) Answered() bool { return !t.pinned && t.head() == 0 }
+
 // CopyingIn reports whether the server waits for CopyData from the client.
 func (t *Tracker) CopyingIn() bool { return t.copying == copyIn }
 

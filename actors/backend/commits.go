@@ -1,0 +1,170 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/wire"
+)
+
+// A cancel ends a commit's wait for a synchronous standby: the transaction becomes visible although no standby has it, and the server
+// reports success. So a cancel of our own goes out only after the server has said that the process does not wait there
+// (docs/decisions/0035-our-cancels-and-commits.md).
+
+// Commits finds out what a server process does. It is called on goroutines.
+type Commits interface {
+	// Stage says where process pid of t's server stands. It blocks until it knows, or ctx ends.
+	Stage(ctx context.Context, t Target, pid uint32) (Stage, error)
+}
+
+// Stage is how near a server process is to a wait for a synchronous standby.
+type Stage string
+
+// The stages.
+const (
+	Unreplicated Stage = "unreplicated" // its server has no synchronous standby
+	Runs         Stage = "runs"
+	Waits        Stage = "waits"
+	writesWAL    Stage = "writes" // perhaps its commit record
+)
+
+// askLimit bounds one question, its login included.
+const askLimit = 2 * time.Second
+
+// askCommit asks, after a pause, whether the running request waits for a standby, on a goroutine that ends with the answer or askLimit. then is
+// called on the loop, once; over: the server has answered a request meanwhile, or the connection is gone, so the answer is stale.
+func askCommit(b *Backend, after time.Duration, then func(s Stage, over bool, err error)) {
+	if b.deps.Commits == nil || b.login == nil {
+		then(Unreplicated, false, nil)
+		return
+	}
+	t, pid := b.target, b.login.PID
+	t.Hosts, t.Connect, t.Identify, t.Params = nil, nil, false, map[string]string{"application_name": "fencepost cancel", "statement_timeout": "0"}
+	if a, ok := b.addr.(*net.TCPAddr); ok { // the very server, whatever its name resolves to by now
+		t.Addr = a.String()
+	}
+	outdate(b)
+	ctx, stop := context.WithTimeout(context.Background(), after+askLimit)
+	q := &question{stop}
+	b.question = q
+	b.deps.Cancels.Add(1)
+	go func() {
+		stage, err := Runs, pause(ctx, after)
+		if err == nil {
+			stage, err = b.deps.Commits.Stage(ctx, t, pid)
+		}
+		posted := b.loop.Post(func() {
+			defer b.deps.Cancels.Add(-1) // behind the cancel that may follow: a drain waits for both
+			b.mb.Run(func() {
+				over := b.question != q
+				if !over {
+					outdate(b)
+				}
+				if err != nil && !over {
+					b.deps.Log.Warn().Err(err).Uint64("backend", b.ID).Str("host", t.Host).Msg("cannot ask the server whether a statement commits")
+				}
+				then(stage, over, err)
+			})
+		})
+		if !posted {
+			stop()
+			b.deps.Cancels.Add(-1)
+		}
+	}()
+}
+
+// question is the one of askCommit whose answer still counts.
+type question struct{ stop context.CancelFunc }
+
+func outdate(b *Backend) {
+	if b.question != nil {
+		b.question.stop()
+		b.question = nil
+	}
+}
+
+// ServerCommits implements Commits with a short connection of the pool's own login, which may see its own processes.
+type ServerCommits struct {
+	Dialer Dialer
+	turns  sync.Map // by host, a channel with room for maxAsking
+}
+
+// maxAsking bounds these connections for each host: no pool counts them, and clients leave in crowds.
+const maxAsking = 2
+
+// commitQuery returns a Stage. Behind another pooler the process is not known, so that any counts.
+const commitQuery = `SET ROLE NONE; SELECT CASE WHEN pg_catalog.bool_or(wait_event = 'SyncRep') THEN 'waits'
+WHEN pg_catalog.current_setting('synchronous_standby_names') = '' THEN 'unreplicated'
+WHEN pg_catalog.bool_or(wait_event ILIKE 'wal%%' AND backend_xid IS NOT NULL) THEN 'writes'
+ELSE 'runs' END FROM pg_catalog.pg_stat_get_activity(NULL) WHERE pid = %[1]d OR NOT EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(%[1]d))`
+
+// askAgain is the pause after the answer writesWAL.
+const askAgain = 10 * time.Millisecond
+
+// Stage implements Commits.
+func (s *ServerCommits) Stage(ctx context.Context, t Target, pid uint32) (Stage, error) {
+	v, _ := s.turns.LoadOrStore(t.Host, make(chan struct{}, maxAsking))
+	turns, _ := v.(chan struct{})
+	select {
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	l, err := s.Dialer.Dial(ctx, t)
+	if err != nil {
+		return "", err
+	}
+	defer l.discard()
+	defer context.AfterFunc(ctx, l.discard)()
+	defer l.Conn.Write(terminate) //nolint:errcheck // a courtesy
+	for {
+		state, err := askValue(l.Conn, fmt.Sprintf(commitQuery, int32(pid)))
+		if err != nil || Stage(state) != writesWAL {
+			return Stage(state), err
+		}
+		if err := pause(ctx, askAgain); err != nil {
+			return "", err
+		}
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// askValue runs a query of one value on a connection at rest.
+func askValue(c net.Conn, sql string) (value string, err error) {
+	if _, err := c.Write(wire.AppendQuery(nil, sql)); err != nil {
+		return "", err
+	}
+	for answers := pgproto3.NewFrontend(c, c); ; {
+		m, err := answers.Receive()
+		if err != nil {
+			return "", err
+		}
+		switch m := m.(type) {
+		case *pgproto3.DataRow:
+			if len(m.Values) == 1 {
+				value = string(m.Values[0])
+			}
+		case *pgproto3.ErrorResponse:
+			return "", errors.New(m.Message)
+		case *pgproto3.ReadyForQuery:
+			if value == "" {
+				return "", errNotOneRow
+			}
+			return value, nil
+		}
+	}
+}
