@@ -60,6 +60,9 @@ func TestRolesAndPromotion(t *testing.T) {
 				o.Source != role.Probe || o.Asked.IsZero() || o.Answered.Before(o.Asked) || o.Started.IsZero() || o.NoTimelines {
 				t.Errorf("primary %s: %+v", id, o)
 			}
+			if o.Flushed == 0 || o.Ended == 0 || o.Recovered != 0 || o.Synchronous {
+				t.Errorf("the primary's WAL: %+v", o)
+			}
 			s := watch(t, config(second))
 			defer s.stop()
 			o = find[*Observed](t, s, "observation", nil)
@@ -79,6 +82,11 @@ func TestRolesAndPromotion(t *testing.T) {
 			o = find(t, s, "observation of the promotion", verdict(role.Writable))
 			if o.Timeline != 2 || fmt.Sprint(o.SystemID) != id {
 				t.Errorf("after the promotion: %+v", o)
+			}
+			history, err := os.ReadFile(filepath.Join(second.DataDir, "pg_wal", "00000002.history"))
+			must(t, err)
+			if fork := fmt.Sprintf("1\t%X/%X\t", o.Recovered>>32, uint32(o.Recovered)); !strings.HasPrefix(string(history), fork) || o.Flushed <= o.Recovered {
+				t.Errorf("the timeline's history is %q: %+v", history, o)
 			}
 			t.Logf("the promotion was seen by what was asked %v after the server took writes", o.Asked.Sub(promoted))
 			find(t, m, "observation of the promotion", func(o *Observed) bool {

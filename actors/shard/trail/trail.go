@@ -13,8 +13,9 @@ import (
 
 // Trail is what is known of the WAL of one shard. The zero value knows nothing. It is not safe for concurrent use.
 type Trail struct {
-	line     line   // of the primary, or of the last one
-	flushed  series // at: when the primary was first known to have flushed that far
+	line     line             // of the primary, or of the last one
+	flushed  series           // at: when the primary was first known to have flushed that far
+	elected  role.Observation // as given last
 	former   *former
 	standbys []*standby
 	news     []Effect
@@ -31,13 +32,16 @@ func (t *Trail) News() (news []Effect) {
 
 // Elected takes the last answer of the elected host. The same one may be given again.
 func (t *Trail) Elected(o role.Observation) {
-	switch last := t.line.last; {
+	if o == t.elected {
+		return
+	}
+	switch t.elected = o; {
 	case o.NoTimelines:
 		*t = Trail{}
 	case !positioned(o):
 	case t.line.goesOn(o):
 		t.advance(o)
-	case o.Host != last.Host || o.Asked.After(last.Answered): // else it was overtaken by a later answer
+	case !t.line.wrote(o) || o.Asked.After(t.line.last.Answered): // else a later answer has overtaken it
 		t.succeed(o)
 	}
 }
@@ -106,14 +110,19 @@ type line struct {
 	unguarded uint64
 }
 
-// goesOn reports whether an answer continues the line, perhaps after a restart of its server or under another address.
-func (l *line) goesOn(o role.Observation) bool {
-	return (o.Host == l.last.Host || o.SameServer(l.last)) && o.SystemID == l.last.SystemID && o.Timeline == l.last.Timeline && o.Flushed >= l.last.Flushed
+// wrote reports whether an answer is of the line's server, perhaps after a restart or under another address.
+func (l *line) wrote(o role.Observation) bool {
+	return (o.Host == l.last.Host || o.SameServer(l.last)) && o.SystemID == l.last.SystemID && o.Timeline == l.last.Timeline
 }
 
+// goesOn reports whether an answer continues the line.
+func (l *line) goesOn(o role.Observation) bool { return l.wrote(o) && o.Flushed >= l.last.Flushed }
+
 func (l *line) add(o role.Observation) {
-	if len(l.commits) == 0 || o.Ended != l.last.Ended {
+	if len(l.commits) == 0 {
 		l.commits.add(mark{o.LSN, o.Asked})
+	} else if o.Ended > l.last.Ended {
+		l.commits.add(mark{max(o.LSN, l.commits.last().lsn), o.Asked})
 	}
 	bound := &l.commits[len(l.commits)-1]
 	if bound.at = o.Asked; !o.Synchronous {

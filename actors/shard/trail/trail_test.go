@@ -188,6 +188,15 @@ func TestTail(t *testing.T) {
 			w.primary("a", 1, 500, 2, restarted, recovered(390))
 			w.tells(0, false)
 		},
+		"two addresses of one server": func(w *world) {
+			second := func(o *role.Observation) { o.Host = "other" }
+			first := w.writable("a", 1, 200, 2, recovered(50))
+			w.writable("a", 1, 300, 3, recovered(50), second)
+			w.Elected(first)
+			w.writable("a", 1, 400, 3, recovered(300), second, restarted)
+			w.Elected(first)
+			w.tells(0, false)
+		},
 		"no transaction": func(w *world) {
 			w.primary("a", 1, 400, 1)
 			w.primary("b", 2, 150, 1, recovered(100))
