@@ -30,8 +30,8 @@ FIRST ?= 0
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
-	@echo "  Needs Go 1.26 or newer. 'make test', 'demo', 'bench' and 'soak' need PostgreSQL; 'make test' also npm (for other"
-	@echo "  versions of PostgreSQL) and psycopg; race tests need gcc. As root on Debian they are installed when missing."
+	@echo "  Needs Go 1.26 or newer. 'make test', 'demo', 'bench' and 'soak' need PostgreSQL; 'make test' also psycopg; race"
+	@echo "  tests need gcc. As root on Debian they are installed when missing. Other versions of PostgreSQL need micromamba."
 
 .PHONY: build
 build: ## bin/fencepost
@@ -55,17 +55,20 @@ build-elsewhere: ## that the program builds for Linux on arm64, macOS and FreeBS
 # The compiler and the simulations spend a third of their time collecting garbage at GOGC=100. Fencepost as a process keeps its own value.
 .PHONY: test
 test: export GOGC ?= 400
-test: test-tools ## vet and all tests, with real PostgreSQL 12 to 18
+test: test-tools ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none of them may be missing)
 	$(GO) vet ./...
 	@all=$$($(GO) list ./...); $(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
+	@$(GO) run ./internal/pgversions
 
 .PHONY: test-tools
 test-tools:
-	@scripts/install.sh ca-certificates postgresql npm psycopg
+	@scripts/install.sh ca-certificates postgresql psycopg
+	$(GO) run ./internal/pgversions $(if $(ALL_VERSIONS),-all)
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
 .PHONY: test-drivers
 test-drivers: test-tools ## every driver, JDBC and node-postgres too, against every version (needs Java, Maven, Node)
+	@scripts/install.sh node
 	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./internal/e2e
 
 .PHONY: test-pam
@@ -147,13 +150,13 @@ demo: ## a primary, two standbys, three members, a live load, and a failover aft
 
 .PHONY: soak
 soak: ## failovers of three kinds with Fencepost and with a control that has to fail: under five minutes
-	@scripts/install.sh ca-certificates postgresql npm
+	@scripts/install.sh ca-certificates postgresql
 	$(GO) run ./internal/soak matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
 		-per-event 1 -arms fencepost,control -clients 20 $(SOAKFLAGS)
 
 .PHONY: soak-long
 soak-long: ## failovers of every kind with five arms, about an hour; goes on where it was interrupted
-	@scripts/install.sh ca-certificates postgresql npm
+	@scripts/install.sh ca-certificates postgresql
 	$(GO) run ./internal/soak matrix $(SOAKFLAGS)
 
 .PHONY: soak-minute
@@ -166,7 +169,7 @@ soak-load: test-tools ## twenty minutes of the same
 
 .PHONY: soak-cancel
 soak-cancel: ## 45 minutes of cancels at random moments, and the control that has to be caught
-	@scripts/install.sh ca-certificates postgresql npm
+	@scripts/install.sh ca-certificates postgresql
 	$(GO) run ./internal/soak cancel $(SOAKFLAGS)
 	$(GO) run ./internal/soak cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
 

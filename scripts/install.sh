@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs the named things if they are missing: scripts/install.sh postgresql npm psycopg …
+# Installs the named things if they are missing: scripts/install.sh postgresql psycopg …
 # As root (or with sudo that asks nothing) on Debian and its kin it uses apt-get; elsewhere it says what to install and
 # fails. Fencepost itself needs none of this: it is for tests, the demo and the benchmarks.
 set -euo pipefail
@@ -7,13 +7,6 @@ set -euo pipefail
 say() { printf '== %s\n' "$*"; }
 
 have_postgresql() { compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; }
-have_npm() { # wanted only for the PostgreSQL versions that the system lacks
-	command -v npm >/dev/null && return
-	local v
-	for v in 12 14 15 16 17 18; do
-		[ -x "/usr/lib/postgresql/$v/bin/postgres" ] || return 1
-	done
-}
 have_gcc() { command -v gcc >/dev/null; }
 have_pam() { [ -e /usr/include/security/pam_appl.h ]; }
 have_pam-wrapper() { compgen -G '/usr/lib/*/pam_wrapper/pam_matrix.so' >/dev/null; }
@@ -36,7 +29,7 @@ have_ca-certificates() { [ -s /etc/ssl/certs/ca-certificates.crt ] || [ -n "${SS
 packages_of() {
 	case $1 in
 	postgresql) echo postgresql postgresql-client ;;
-	npm | node) echo npm ;;
+	node) echo npm ;;
 	managers) echo patroni python3-etcd python3-consul etcd-server pg-auto-failover-cli postgresql-15-auto-failover postgresql-15-repmgr ;;
 	gcc) echo gcc libc6-dev ;;
 	pam) echo libpam0g-dev ;;

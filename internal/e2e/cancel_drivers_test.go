@@ -80,6 +80,7 @@ func libpqEnv(t *testing.T, protocol string) []string {
 		return nil
 	}
 	env := []string{"PGMAXPROTOCOLVERSION=" + protocol}
+	pgcluster.Need(t, "18")
 	bin, err := pgcluster.Install(t.Context(), "18") // the first libpq that speaks 3.2
 	must(t, err)
 	if lib := filepath.Join(filepath.Dir(bin), "lib"); exists(filepath.Join(lib, "libpq.so.5")) {

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -105,6 +106,7 @@ func (w *watcher) look(ctx context.Context, sql string, into ...any) error {
 // server returns the running server of a version, starting it when it is first asked for.
 func server(t testing.TB, version string) *pgcluster.Node {
 	t.Helper()
+	version = pgcluster.ForTest(t, version)
 	servers.Lock()
 	start := servers.started[version]
 	if start == nil {
@@ -152,11 +154,15 @@ func stopServers() {
 	}
 }
 
-// versions returns the versions to test on: those named, and in a full run every one.
+// versions returns the versions to test on: those named, and in a full run every one, as far as they can be had.
 func versions(t testing.TB, named ...string) []string {
 	t.Helper()
 	if full {
-		return pgcluster.Versions()
+		named = pgcluster.Versions()
 	}
-	return named
+	var here []string
+	for _, version := range named {
+		here = append(here, pgcluster.ForTest(t, version))
+	}
+	return slices.Compact(here)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/try"
 	"fencepost/wire"
 )
@@ -206,6 +207,7 @@ func TestBytesBehindEncryptionRequest(t *testing.T) {
 // Field case 5.04, and protocol 3.2: what a server of version 18 answers.
 func TestProtocolNegotiation(t *testing.T) {
 	t.Parallel()
+	pgcluster.Need(t, "18") // the first server that speaks 3.2
 	l := newLab(t, "18")
 	atEach(t, l, func(t *testing.T, at place) {
 		for _, v := range []struct {

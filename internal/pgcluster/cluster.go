@@ -79,17 +79,20 @@ type Cluster struct {
 // TB is what New needs of testing.TB.
 type TB interface {
 	Helper()
+	Name() string
 	Context() context.Context
 	Cleanup(func())
 	Failed() bool
 	Logf(format string, args ...any)
+	Skipf(format string, args ...any)
 	Fatalf(format string, args ...any)
 }
 
 // New starts a cluster for a test, fails the test if that is impossible and stops the cluster when the test ends. The
-// servers' logs are printed if the test failed.
+// servers' logs are printed if the test failed. ForTest says what becomes of a version that is not available.
 func New(tb TB, opts Options) *Cluster {
 	tb.Helper()
+	opts.Version = ForTest(tb, opts.Version)
 	c, err := Start(tb.Context(), opts)
 	if err != nil {
 		tb.Fatalf("pgcluster: %v", err)

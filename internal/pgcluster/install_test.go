@@ -1,75 +1,60 @@
 package pgcluster
 
 import (
-	"archive/tar"
-	"bytes"
-	"compress/gzip"
-	"crypto/sha512"
-	"encoding/base64"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"fencepost/internal/try"
 )
 
-func archive(t *testing.T, files ...string) (tgz []byte, integrity string) {
+// bare leaves a test the system's versions, an empty cache and an empty folder as its PATH. It returns a version that
+// the system lacks.
+func bare(t *testing.T) (lacking, path string) {
 	t.Helper()
-	var b bytes.Buffer
-	zw := gzip.NewWriter(&b)
-	tw := tar.NewWriter(zw)
-	for i := 0; i < len(files); i += 2 {
-		try.Must(t, tw.WriteHeader(&tar.Header{Name: files[i], Mode: 0o755, Size: int64(len(files[i+1])), Typeflag: tar.TypeReg}))
-		if _, err := tw.Write([]byte(files[i+1])); err != nil {
-			t.Fatal(err)
-		}
+	path = t.TempDir()
+	t.Setenv("FENCEPOST_PG_CACHE", t.TempDir())
+	t.Setenv("PATH", path)
+	i := slices.IndexFunc(Versions(), func(v string) bool { return !Available(v) })
+	if i < 0 {
+		t.Skip("the system has every version")
 	}
-	try.Must(t, tw.Close())
-	try.Must(t, zw.Close())
-	sum := sha512.Sum512(b.Bytes())
-	return b.Bytes(), "sha512-" + base64.StdEncoding.EncodeToString(sum[:])
+	return Versions()[i], path
 }
 
-func TestInstallUnpacksAndLinks(t *testing.T) {
-	tgz, integrity := archive(t, "package/native/bin/postgres", "program", "package/native/lib/libpq.so.5.1", "library",
-		"package/native/pg-symlinks.json", `[{"source":"native/lib/libpq.so.5.1","target":"native/lib/libpq.so.5"}]`)
-	dir := t.TempDir()
-	try.Must(t, (release{"1", integrity}).install(tgz, dir))
-	if fi, err := os.Stat(filepath.Join(dir, "native/bin/postgres")); err != nil || fi.Mode().Perm() != 0o755 {
-		t.Errorf("program: %v, %v", fi, err)
-	}
-	if to, err := os.Readlink(filepath.Join(dir, "native/lib/libpq.so.5")); err != nil || to != "libpq.so.5.1" {
-		t.Errorf("link leads to %q, %v", to, err)
-	}
+type namedTest struct {
+	TB
+	name, skipped string
 }
 
-func TestInstallRefusesAnotherArchive(t *testing.T) {
-	tgz, _ := archive(t, "package/native/bin/postgres", "program")
-	_, other := archive(t, "package/native/bin/postgres", "another program")
-	dir := t.TempDir()
-	if err := (release{"1", other}).install(tgz, dir); err == nil || !strings.Contains(err.Error(), "digest") {
+func (n *namedTest) Name() string                     { return n.name }
+func (n *namedTest) Skipf(format string, args ...any) { n.skipped = fmt.Sprintf(format, args...) }
+
+func TestWithoutMicromamba(t *testing.T) {
+	lacking, _ := bare(t)
+	if _, err := Install(t.Context(), lacking); !errors.Is(err, ErrMissing) {
 		t.Errorf("error = %v", err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) != 0 {
-		t.Errorf("unpacked before the digest was compared: %v", left)
+	general := &namedTest{TB: t, name: "TestCopy/2" + lacking + "0_rows"}
+	if got := ForTest(general, lacking); !Available(got) || general.skipped != "" {
+		t.Errorf("a test of any version runs on %s, and is skipped with %q", got, general.skipped)
+	}
+	special := &namedTest{TB: t, name: "TestCopy/" + lacking + "/direct"}
+	if ForTest(special, lacking); !strings.Contains(special.skipped, "PostgreSQL "+lacking) {
+		t.Errorf("a test of version %s is skipped with %q", lacking, special.skipped)
 	}
 }
 
-func TestInstallStaysInItsFolder(t *testing.T) {
-	outside := t.TempDir()
-	dir := filepath.Join(outside, "inside")
-	try.Must(t, os.Mkdir(dir, 0o755))
-	for _, files := range [][]string{
-		{"package/../../outside", "x"},
-		{"package/native/pg-symlinks.json", `[{"source":"native/x","target":"../outside"}]`},
-	} {
-		tgz, integrity := archive(t, files...)
-		if err := (release{"1", integrity}).install(tgz, dir); err == nil {
-			t.Errorf("%q was accepted", files[0])
-		}
-		if _, err := os.Lstat(filepath.Join(outside, "outside")); err == nil {
-			t.Errorf("%q wrote outside", files[0])
+func TestFailedInstallationLeavesNothing(t *testing.T) {
+	lacking, path := bare(t)
+	try.Must(t, os.WriteFile(filepath.Join(path, "micromamba"), []byte("#!/bin/sh\necho no such package\nexit 1\n"), 0o755))
+	for range 2 {
+		if _, err := Install(t.Context(), lacking); err == nil || !strings.Contains(err.Error(), "no such package") {
+			t.Errorf("error = %v", err)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type Node struct {
 	Port      int    // the same over restarts
 	SocketDir string // folder of the unix socket .s.PGSQL.Port
 	DataDir   string
-	BinDir    string // initdb, pg_ctl, postgres; psql and the rest only where the version is the operating system's own
+	BinDir    string // initdb, pg_ctl, postgres, psql and the rest
 
 	c         *Cluster
 	held      *os.File // the reservation of Port

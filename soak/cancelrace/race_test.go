@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/relay"
 	"fencepost/internal/try"
 )
@@ -18,6 +19,7 @@ import (
 // short is a run of some seconds.
 func short(t *testing.T) Options {
 	o := DefaultOptions()
+	o.PostgreSQL = pgcluster.ForTest(t, o.PostgreSQL)
 	o.Out, o.OutDir = &bytes.Buffer{}, ""
 	o.Pools, o.Delays, o.Late = []int{1}, []time.Duration{0}, false
 	o.PerCell, o.Total, o.CellLimit, o.Progress = 100, 0, 2*time.Minute, time.Second
