@@ -3,6 +3,7 @@ package evidence
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"net/netip"
 	"time"
 )
@@ -67,20 +68,8 @@ func (t *Table) order(r Record) Outcome {
 	if r.At.After(o.at) {
 		o.at = r.At
 	}
-	for _, obs := range t.sortedObservers() {
-		for e := obs.records.Front(); e != nil; {
-			next := e.Next()
-			if t.forgotten(*e.Value.(*Record)) {
-				t.drop(e)
-			}
-			e = next
-		}
-	}
-	for _, k := range sortedKeys(t.departed, departedKey.compare) {
-		if t.forgotten(*t.departed[k]) {
-			delete(t.departed, k)
-		}
-	}
+	t.drop(t.forgotten)
+	maps.DeleteFunc(t.departed, func(_ departedKey, r *Record) bool { return t.forgotten(*r) })
 	return outcome
 }
 

@@ -1,8 +1,9 @@
 package evidence
 
 import (
+	"bytes"
 	"cmp"
-	"container/list"
+	"maps"
 	"slices"
 	"time"
 )
@@ -46,33 +47,27 @@ const (
 // claim with the highest timeline, until FORGET. The zero value is not usable; see NewTable. It is not safe for concurrent use.
 type Table struct {
 	limits      Limits
-	records     map[Key]*list.Element // of *Record, in the observer's list
 	observers   map[Boot]*observer
-	strangers   *list.List // of *observer, the one that has been silent for longest in front
+	retired     []Boot // oldest first
 	generations map[Shard]uint64
 	orders      map[Shard]*ordered
 	kept        map[Shard]bool // there is always room for their generations, and claims about them outlive their observers
 	departed    map[departedKey]*Record
-	retired     map[Boot]bool
-	retiredList *list.List // of Boot, oldest in front
 }
 
-// observer is who wrote records.
+// observer is who wrote records. One that is no member, because it has left or is not heard by those who say who is, is a stranger: it
+// is forgotten when it has been silent for a while.
 type observer struct {
-	boot     Boot
-	member   bool
-	since    time.Time     // when it became a stranger, or had something new as one
-	stranger *list.Element // nil for a member
-	records  *list.List    // of *Record, the one that changed longest ago in front
+	boot    Boot
+	member  bool
+	since   time.Time // when it became a stranger, or had something new
+	records map[Key]*Record
 }
 
 // NewTable makes an empty table.
 func NewTable(limits Limits) *Table {
-	return &Table{
-		limits: limits.withDefaults(), records: make(map[Key]*list.Element), observers: make(map[Boot]*observer), strangers: list.New(),
-		generations: make(map[Shard]uint64), orders: make(map[Shard]*ordered), kept: make(map[Shard]bool),
-		departed: make(map[departedKey]*Record), retired: make(map[Boot]bool), retiredList: list.New(),
-	}
+	return &Table{limits: limits.withDefaults(), observers: map[Boot]*observer{}, generations: map[Shard]uint64{},
+		orders: map[Shard]*ordered{}, kept: map[Shard]bool{}, departed: map[departedKey]*Record{}}
 }
 
 // Merge adds a record. Merging is idempotent, and as long as no limit is reached commutative and associative.
@@ -91,67 +86,74 @@ func (t *Table) Merge(now time.Time, r Record) Outcome {
 			return Rejected
 		}
 	}
-	if e, ok := t.records[r.Key]; ok {
-		held := e.Value.(*Record)
-		switch {
-		case later(r, *held) <= 0:
-			return Known
-		case r.Seq == held.Seq && r.Floor == held.Floor && r.Observation == held.Observation && r.Seat == held.Seat && r.Notice == held.Notice:
-			held.At = r.At // the same value, from a member that knew it sooner
-			return Known
-		}
-		*held = r
-		o := t.observers[r.Observer]
-		o.records.MoveToBack(e)
-		t.talks(now, o)
-		return News
-	}
-	return t.add(now, r)
-}
-
-func (t *Table) add(now time.Time, r Record) Outcome {
 	o := t.observers[r.Observer]
+	if o == nil && slices.Contains(t.retired, r.Observer) {
+		return t.depart(r)
+	}
 	if o == nil {
-		if t.retired[r.Observer] {
-			return t.depart(r)
+		if strangers := t.strangers(); len(strangers) >= t.limits.Strangers {
+			t.forget(strangers[0])
 		}
-		o = t.observe(now, r.Observer)
+		o = t.observer(r.Observer)
 	}
-	if o.records.Len() >= t.limits.PerObserver {
-		t.drop(o.records.Front())
+	switch held := o.records[r.Key]; {
+	case held == nil && !t.makeRoom(o):
+		return Rejected
+	case held == nil:
+	case later(r, *held) <= 0:
+		return Known
+	case r.Seq == held.Seq && r.Floor == held.Floor && r.Observation == held.Observation && r.Seat == held.Seat && r.Notice == held.Notice:
+		held.At = r.At // the same value, from a member that knew it sooner
+		return Known
 	}
-	for len(t.records) >= t.limits.Total {
-		if s := t.strangers.Front(); s != nil && s.Value.(*observer) != o {
-			t.forget(s.Value.(*observer))
-		} else if o.records.Len() > 0 {
-			t.drop(o.records.Front())
-		} else {
-			return Rejected
-		}
-	}
-	t.records[r.Key] = o.records.PushBack(&r)
-	t.talks(now, o)
+	o.records[r.Key], o.since = &r, now
 	return News
 }
 
-// talks notes that an observer had something new. One that is no member, because it is not heard by those who say who is, is
-// forgotten only when it has been silent for a while.
-func (t *Table) talks(now time.Time, o *observer) {
-	if o.stranger != nil {
-		o.since = now
-		t.strangers.MoveToBack(o.stranger)
+// makeRoom makes room for one more record of an observer, at the cost of strangers or else of what it wrote longest ago.
+func (t *Table) makeRoom(o *observer) bool {
+	for len(o.records) >= t.limits.PerObserver || t.live() >= t.limits.Total {
+		switch strangers := t.strangers(); {
+		case len(o.records) < t.limits.PerObserver && len(strangers) > 0 && strangers[0] != o:
+			t.forget(strangers[0])
+		case len(o.records) == 0:
+			return false
+		default:
+			oldest := slices.MinFunc(slices.Collect(maps.Values(o.records)), func(a, b *Record) int {
+				return cmp.Or(cmp.Compare(a.Seq, b.Seq), a.Key.compare(b.Key))
+			})
+			delete(o.records, oldest.Key)
+		}
 	}
+	return true
 }
 
-// observe begins the records of an observer, which is a stranger until Joined.
-func (t *Table) observe(now time.Time, b Boot) *observer {
-	if t.strangers.Len() >= t.limits.Strangers {
-		t.forget(t.strangers.Front().Value.(*observer))
+// live is how many records the observers have.
+func (t *Table) live() (n int) {
+	for _, o := range t.observers {
+		n += len(o.records)
 	}
-	o := &observer{boot: b, since: now, records: list.New()}
-	o.stranger = t.strangers.PushBack(o)
-	t.observers[b] = o
-	return o
+	return n
+}
+
+// observer finds an observer, or adds it as a stranger.
+func (t *Table) observer(b Boot) *observer {
+	if t.observers[b] == nil {
+		t.observers[b] = &observer{boot: b, records: map[Key]*Record{}}
+	}
+	return t.observers[b]
+}
+
+// strangers are the observers that are no members, the one that has been silent for longest first.
+func (t *Table) strangers() []*observer {
+	all := slices.DeleteFunc(slices.Collect(maps.Values(t.observers)), func(o *observer) bool { return o.member })
+	slices.SortFunc(all, func(a, b *observer) int { return cmp.Or(a.since.Compare(b.since), bytes.Compare(a.boot[:], b.boot[:])) })
+	return all
+}
+
+// sortedKeys are the keys of a map in an order that does not depend on chance.
+func sortedKeys[K comparable, V any](m map[K]V, compare func(K, K) int) []K {
+	return slices.SortedFunc(maps.Keys(m), compare)
 }
 
 // Keep says that a shard is one of this process's own: its generation is kept however many others are heard of, and what
@@ -174,95 +176,44 @@ func (t *Table) raise(s Shard, generation uint64) Outcome {
 
 const maxJump = 1 << 20
 
-func (t *Table) drop(e *list.Element) {
-	r := e.Value.(*Record)
-	t.observers[r.Observer].records.Remove(e)
-	delete(t.records, r.Key)
-}
-
 func (t *Table) forget(o *observer) {
-	for o.records.Len() > 0 {
-		t.depart(*o.records.Front().Value.(*Record))
-		t.drop(o.records.Front())
-	}
-	if o.stranger != nil {
-		t.strangers.Remove(o.stranger)
+	for _, k := range sortedKeys(o.records, Key.compare) {
+		t.depart(*o.records[k])
 	}
 	delete(t.observers, o.boot)
 }
 
+// drop removes records of all observers.
+func (t *Table) drop(void func(Record) bool) {
+	for _, o := range t.observers {
+		maps.DeleteFunc(o.records, func(_ Key, r *Record) bool { return void(*r) })
+	}
+}
+
 // Joined says that the process is a member.
 func (t *Table) Joined(b Boot) {
-	if t.retired[b] {
-		delete(t.retired, b)
-		for e := t.retiredList.Front(); e != nil; e = e.Next() {
-			if e.Value.(Boot) == b {
-				t.retiredList.Remove(e)
-				break
-			}
-		}
-	}
-	o := t.observers[b]
-	if o == nil {
-		o = &observer{boot: b, records: list.New()}
-		t.observers[b] = o
-	}
-	if o.stranger != nil {
-		t.strangers.Remove(o.stranger)
-		o.stranger = nil
-	}
-	o.member = true
+	t.retired = slices.DeleteFunc(t.retired, func(r Boot) bool { return r == b })
+	t.observer(b).member = true
 }
 
 // Left says that the process is no member any more, for whatever reason. Its records stay for a while.
 func (t *Table) Left(now time.Time, b Boot) {
 	if o := t.observers[b]; o != nil && o.member {
 		o.member, o.since = false, now
-		o.stranger = t.strangers.PushBack(o)
 	}
 }
 
 // Expire drops the records of observers that have not been members for a while, and observations that are too old.
 func (t *Table) Expire(now time.Time) (dropped int) {
-	before := len(t.records)
-	for e := t.strangers.Front(); e != nil; {
-		next, o := e.Next(), e.Value.(*observer)
+	before := t.live()
+	for _, o := range t.strangers() {
 		if now.Sub(o.since) >= t.limits.Stranger {
 			t.forget(o)
-			t.retire(o.boot)
-		}
-		e = next
-	}
-	for _, o := range t.sortedObservers() {
-		for e := o.records.Front(); e != nil; {
-			next := e.Next()
-			if r := e.Value.(*Record); r.Kind.fades() && now.Sub(r.At) > t.limits.MaxAge {
-				t.drop(e)
-			}
-			e = next
+			t.retired = append(t.retired[max(0, len(t.retired)-t.limits.Retired+1):], o.boot)
 		}
 	}
-	return before - len(t.records)
-}
-
-func (t *Table) retire(b Boot) {
-	if t.retired[b] {
-		return
-	}
-	if t.retiredList.Len() >= t.limits.Retired {
-		delete(t.retired, t.retiredList.Remove(t.retiredList.Front()).(Boot))
-	}
-	t.retired[b] = true
-	t.retiredList.PushBack(b)
-}
-
-func (t *Table) sortedObservers() []*observer {
-	boots := sortedKeys(t.observers, func(a, b Boot) int { return slices.Compare(a[:], b[:]) })
-	all := make([]*observer, len(boots))
-	for i, b := range boots {
-		all[i] = t.observers[b]
-	}
-	return all
+	t.drop(func(r Record) bool { return r.Kind.fades() && now.Sub(r.At) > t.limits.MaxAge })
+	return before - t.live()
 }
 
 // Get returns a register's value. Of a Generation the key needs no more than Kind and Shard.
@@ -278,8 +229,8 @@ func (t *Table) Get(k Key) (Record, bool) {
 		}
 		return Record{}, false
 	}
-	if e, ok := t.records[k]; ok {
-		return *e.Value.(*Record), true
+	if o := t.observers[k.Observer]; o != nil && o.records[k] != nil {
+		return *o.records[k], true
 	}
 	for _, d := range sortedKeys(t.departed, departedKey.compare) {
 		if r := t.departed[d]; r.Key == k {
@@ -294,13 +245,13 @@ func (t *Table) GenerationOf(s Shard) uint64 { return t.generations[s] }
 
 // Len is how many records there are, generations and orders not counted, and of how many observers, members or not.
 func (t *Table) Len() (records, observers int) {
-	return len(t.records) + len(t.departed), len(t.observers)
+	return t.live() + len(t.departed), len(t.observers)
 }
 
 // All returns every record, generations and orders first, in a stable order.
 func (t *Table) All() []Record {
 	shards := sortedKeys(t.generations, func(a, b Shard) int { return slices.Compare(a[:], b[:]) })
-	all := make([]Record, 0, len(shards)+len(t.records))
+	all := make([]Record, 0, len(shards)+t.live())
 	for _, s := range shards {
 		if r, ok := t.Get(Key{Kind: Generation, Shard: s}); ok {
 			all = append(all, r)
@@ -312,9 +263,13 @@ func (t *Table) All() []Record {
 	for _, k := range sortedKeys(t.departed, departedKey.compare) {
 		all = append(all, *t.departed[k])
 	}
-	for _, k := range sortedKeys(t.records, Key.compare) {
-		all = append(all, *t.records[k].Value.(*Record))
+	live := len(all)
+	for _, o := range t.observers {
+		for _, r := range o.records {
+			all = append(all, *r)
+		}
 	}
+	slices.SortFunc(all[live:], func(a, b Record) int { return a.Key.compare(b.Key) })
 	return all
 }
 
