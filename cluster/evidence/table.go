@@ -1,7 +1,6 @@
 package evidence
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -47,7 +46,7 @@ const (
 // claim with the highest timeline, until FORGET. The zero value is not usable; see NewTable. It is not safe for concurrent use.
 type Table struct {
 	limits      Limits
-	observers   map[Boot]*observer
+	observers   []*observer
 	retired     []Boot // oldest first
 	generations map[Shard]uint64
 	orders      map[Shard]*ordered
@@ -66,7 +65,7 @@ type observer struct {
 
 // NewTable makes an empty table.
 func NewTable(limits Limits) *Table {
-	return &Table{limits: limits.withDefaults(), observers: map[Boot]*observer{}, generations: map[Shard]uint64{},
+	return &Table{limits: limits.withDefaults(), generations: map[Shard]uint64{},
 		orders: map[Shard]*ordered{}, kept: map[Shard]bool{}, departed: map[departedKey]*Record{}}
 }
 
@@ -86,7 +85,7 @@ func (t *Table) Merge(now time.Time, r Record) Outcome {
 			return Rejected
 		}
 	}
-	o := t.observers[r.Observer]
+	o := t.find(r.Observer)
 	if o == nil && slices.Contains(t.retired, r.Observer) {
 		return t.depart(r)
 	}
@@ -136,18 +135,26 @@ func (t *Table) live() (n int) {
 	return n
 }
 
+// find is nil for an observer that is not known.
+func (t *Table) find(b Boot) *observer {
+	if i := slices.IndexFunc(t.observers, func(o *observer) bool { return o.boot == b }); i >= 0 {
+		return t.observers[i]
+	}
+	return nil
+}
+
 // observer finds an observer, or adds it as a stranger.
 func (t *Table) observer(b Boot) *observer {
-	if t.observers[b] == nil {
-		t.observers[b] = &observer{boot: b, records: map[Key]*Record{}}
+	if t.find(b) == nil {
+		t.observers = append(t.observers, &observer{boot: b, records: map[Key]*Record{}})
 	}
-	return t.observers[b]
+	return t.find(b)
 }
 
 // strangers are the observers that are no members, the one that has been silent for longest first.
 func (t *Table) strangers() []*observer {
-	all := slices.DeleteFunc(slices.Collect(maps.Values(t.observers)), func(o *observer) bool { return o.member })
-	slices.SortFunc(all, func(a, b *observer) int { return cmp.Or(a.since.Compare(b.since), bytes.Compare(a.boot[:], b.boot[:])) })
+	all := slices.DeleteFunc(slices.Clone(t.observers), func(o *observer) bool { return o.member })
+	slices.SortStableFunc(all, func(a, b *observer) int { return a.since.Compare(b.since) })
 	return all
 }
 
@@ -180,7 +187,7 @@ func (t *Table) forget(o *observer) {
 	for _, k := range sortedKeys(o.records, Key.compare) {
 		t.depart(*o.records[k])
 	}
-	delete(t.observers, o.boot)
+	t.observers = slices.DeleteFunc(t.observers, func(p *observer) bool { return p == o })
 }
 
 // drop removes records of all observers.
@@ -198,7 +205,7 @@ func (t *Table) Joined(b Boot) {
 
 // Left says that the process is no member any more, for whatever reason. Its records stay for a while.
 func (t *Table) Left(now time.Time, b Boot) {
-	if o := t.observers[b]; o != nil && o.member {
+	if o := t.find(b); o != nil && o.member {
 		o.member, o.since = false, now
 	}
 }
@@ -229,7 +236,7 @@ func (t *Table) Get(k Key) (Record, bool) {
 		}
 		return Record{}, false
 	}
-	if o := t.observers[k.Observer]; o != nil && o.records[k] != nil {
+	if o := t.find(k.Observer); o != nil && o.records[k] != nil {
 		return *o.records[k], true
 	}
 	for _, d := range sortedKeys(t.departed, departedKey.compare) {
@@ -263,13 +270,14 @@ func (t *Table) All() []Record {
 	for _, k := range sortedKeys(t.departed, departedKey.compare) {
 		all = append(all, *t.departed[k])
 	}
-	live := len(all)
+	var live []*Record
 	for _, o := range t.observers {
-		for _, r := range o.records {
-			all = append(all, *r)
-		}
+		live = slices.AppendSeq(live, maps.Values(o.records))
 	}
-	slices.SortFunc(all[live:], func(a, b Record) int { return a.Key.compare(b.Key) })
+	slices.SortFunc(live, func(a, b *Record) int { return a.Key.compare(b.Key) })
+	for _, r := range live {
+		all = append(all, *r)
+	}
 	return all
 }
 

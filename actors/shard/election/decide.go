@@ -7,17 +7,6 @@ import (
 	"fencepost/role"
 )
 
-// votes reports whether the host can be elected by its role or at least raises the floor.
-func (h *host) votes() bool { return h.Role == Auto || h.Role == Primary }
-
-// electable reports whether the role of a host lets it be elected.
-func (l hosts) electable(h *host) bool {
-	if h.Role == Auto {
-		return !slices.ContainsFunc(l, func(h *host) bool { return h.Role == Primary })
-	}
-	return h.Role == Primary
-}
-
 // objection says why the host cannot be the primary, leaving aside how good its evidence is; "" if it can.
 func (m *Machine) objection(h *host) string {
 	if why := unfit(m, h); why != "" {

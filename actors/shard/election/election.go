@@ -28,40 +28,10 @@ package election
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"fencepost/role"
 )
-
-// Role is what a host may be in the election.
-type Role uint8
-
-// The roles.
-const (
-	Auto    Role = iota // takes part
-	Primary             // the only one that may be elected (where several are named, one of them), still checked
-	Replica             // never elected, never raises the floor
-	Any                 // no check at all: not in the election, unless no host is Auto or Primary: then the first one is elected
-)
-
-var roleNames = [...]string{"auto", "primary", "replica", "any"}
-
-func (r Role) String() string {
-	if int(r) < len(roleNames) {
-		return roleNames[r]
-	}
-	return fmt.Sprintf("invalid(%d)", uint8(r))
-}
-
-// HostConfig is a host of the shard.
-type HostConfig struct {
-	Host role.Host
-	Role Role
-	Name string // as configured, for people; several hosts may have one name
-}
-
-func (h HostConfig) String() string { return fmt.Sprintf("%s %s", h.Host, h.Role) }
 
 // TwoWriters is what is done when two servers are proven writable on one timeline.
 type TwoWriters uint8
@@ -118,42 +88,6 @@ func (v View) String() string {
 		elected = "nobody"
 	}
 	return fmt.Sprintf("epoch %d elected %s floor %d/%d/%d", v.Epoch, elected, v.Floor.SystemID, v.Floor.Generation, v.Floor.Timeline)
-}
-
-// host is a host of the list with what is known about it.
-type host struct {
-	HostConfig
-	rec      role.Record
-	answered bool               // or failed, since it was added and since the last FORGET
-	gone     bool               // its address left DNS
-	named    role.Observation   // its last answer with an identifier, see name; Asked zero: none
-	foreign  bool               // its last answer was another cluster's
-	outs     []role.Observation // the last ones that showed a promotion to the highest timeline, of each cluster
-	flows    flows
-}
-
-// out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked
-// zero: never.
-func (h *host) out(id uint64) role.Observation {
-	for _, o := range h.outs {
-		if o.SystemID == id {
-			return o
-		}
-	}
-	return role.Observation{}
-}
-
-// maxOuts is of how many clusters that is kept: while the shard's is not known, an address may lead to several.
-const maxOuts = 4
-
-func (h *host) keepOut(o role.Observation) {
-	i := slices.IndexFunc(h.outs, func(p role.Observation) bool { return p.SystemID == o.SystemID })
-	switch {
-	case i < 0:
-		h.outs = append(h.outs[max(0, len(h.outs)-maxOuts+1):len(h.outs):len(h.outs)], o)
-	case o.Timeline >= h.outs[i].Timeline:
-		h.outs[i] = o
-	}
 }
 
 // Machine is the election of one shard.
@@ -314,17 +248,6 @@ func (m *Machine) at(t time.Time) time.Time {
 		return m.now
 	}
 	return t
-}
-
-func (m *Machine) find(name role.Host) *host { return find(m.hosts, name) }
-
-func find(hosts []*host, name role.Host) *host {
-	for _, h := range hosts {
-		if h.Host == name {
-			return h
-		}
-	}
-	return nil
 }
 
 // on applies f to a host and says what that did to its evidence.

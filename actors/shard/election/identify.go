@@ -74,19 +74,6 @@ func (m *Machine) Recall(answers []role.Observation) {
 	}
 }
 
-// hosts are those of the list, in its order.
-type hosts []*host
-
-// members are the hosts that have a say.
-func (l hosts) members() (hosts []*host) {
-	for _, h := range l {
-		if h.Role != Any {
-			hosts = append(hosts, h)
-		}
-	}
-	return hosts
-}
-
 // told is the identifier that the hosts have told, and how many servers have: two addresses of one server are one. dissent
 // names two hosts that disagree. An answer counts until the host gives another one: that a host is silent for a moment does
 // not make a stranger of all others the primary.

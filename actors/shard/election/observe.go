@@ -2,7 +2,6 @@ package election
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"fencepost/pgerr"
@@ -94,45 +93,6 @@ func refusal(code string) string {
 		return "it refused a connection"
 	}
 	return "it refused a connection with " + code
-}
-
-// replace takes a new list of hosts in. Hosts that stay keep what is known about them. An address that is there twice,
-// under two names, is one host: a replica if it is one under either.
-func (m *Machine) replace(list []HostConfig) {
-	var hosts, added []*host
-	for _, c := range list {
-		if twin := find(hosts, c.Host); twin != nil {
-			if c.Role == Replica {
-				twin.Role = Replica
-			}
-			continue
-		}
-		h := m.find(c.Host)
-		if h == nil || h.Role == Any && c.Role != Any { // nobody had to ask it before
-			h = &host{}
-			added = append(added, h)
-		}
-		h.HostConfig = c
-		hosts = append(hosts, h)
-	}
-	m.hosts = hosts
-	for _, h := range added {
-		if h.Role != Any {
-			m.wait(h)
-		}
-	}
-	if m.elected != nil && !slices.Contains(hosts, m.elected) {
-		m.elect(nil, fmt.Sprintf("%s is no longer a host of the shard, or not without a check", m.elected.Host))
-	}
-}
-
-// wait lets the next election wait for a new host. A wait under way is not prolonged, or names that resolve to something
-// else every time could put elections off for ever.
-func (m *Machine) wait(h *host) {
-	if !m.now.Before(m.waitUntil) {
-		m.waitUntil = m.now.Add(m.cfg.FirstWait)
-	}
-	m.probe(h)
 }
 
 // askAnew drops all evidence: the next election waits for the hosts as the first one does.
