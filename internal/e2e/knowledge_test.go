@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"fencepost/cluster"
+	"fencepost/internal/pgcluster"
 	"fencepost/internal/product"
 	"fencepost/soak/fleet"
 	"fencepost/soak/fleet/network"
@@ -168,6 +169,16 @@ func TestRefusedConnectsCutNothing(t *testing.T) {
 			same(t, "rows", g.value("SELECT count(*)::text FROM written"), "4")
 		})
 	}
+}
+
+// A real shutdown ends every connection, and is a failover at once.
+func TestShutdownIsAFailover(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, front{})
+	mustLogin(t, g.transaction()).says(t, "C[BEGIN] C[INSERT 0 1] Z[T]", query("BEGIN; INSERT INTO written VALUES ('open', 1)"))
+	g.writes(g.node) // leaves an idle connection
+	must(t, g.node.Stop(t.Context(), pgcluster.Fast))
+	g.logs("shard: state", `"state":"failover"`, "its shutdown was announced")
 }
 
 // A reload that replaces two keys at once leaves neither of them valid.
