@@ -45,18 +45,16 @@ type Holder interface {
 
 // Seen sums up one chunk of server bytes.
 type Seen struct {
-	Ready     int  // ReadyForQuery messages
-	Params    bool // a tracked parameter changed: Backend.Params is new
-	Rows      bool // rows or COPY data
-	Failed    bool // an ErrorResponse
-	Boundary  bool // the chunk ends at a message boundary
-	Cleared   bool // the server has dropped all prepared statements
-	Defined   bool // a CREATE, ALTER or DROP
-	Discarded bool // DISCARD ALL
-	Undone    bool // a ROLLBACK, also one to a savepoint
-	Set       bool // a SET or LOAD
-	Doubted   bool // a success was left out, and all behind it is: see Cancel.MayCommit
-	Channels  ChannelsSeen
+	Ready    int  // ReadyForQuery messages
+	Params   bool // a tracked parameter changed: Backend.Params is new
+	Rows     bool // rows or COPY data
+	Failed   bool // an ErrorResponse
+	Boundary bool // the chunk ends at a message boundary
+	Cleared  bool // the server has dropped all prepared statements
+	Undone   bool // a ROLLBACK, also one to a savepoint
+	Set      bool // a SET or LOAD
+	Doubted  bool // a success was left out, and all behind it is: see Cancel.MayCommit
+	Channels ChannelsSeen
 	// Described: the server has answered all that we asked about statements.
 	Described bool
 }
@@ -274,7 +272,6 @@ func (b *Backend) Serve(h Holder) {
 	b.Journal.Reset()
 	b.holding++
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
-	b.Statements.Reading.Change = 0
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")
 	}

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"bytes"
 	"encoding/binary"
 
 	"fencepost/actors/backend/session"
@@ -13,14 +12,36 @@ import (
 // PostgreSQL allows.
 const maxEdited = 512 << 10
 
-var (
-	parseComplete = []byte{wire.MsgParseComplete, 0, 0, 0, 4}
-	deallocated   = wire.AppendCommandComplete(nil, "DEALLOCATE")
-)
+var deallocated = wire.AppendCommandComplete(nil, "DEALLOCATE")
 
-// apart reports whether a message that begins with typ is not passed on with others: the client must not get it as it is.
-func apart(b *Backend, typ byte) bool {
-	return b.Statements.Edited(typ) || b.Listens && b.phase == held && typ == wire.MsgNotificationResponse
+// apart reports whether the message that p begins with is not passed on with others: the client must not get it as it is, or it must be
+// seen whole and is not.
+func apart(b *Backend, p []byte) bool {
+	switch typ := p[0]; {
+	case b.Statements.Edited(typ):
+		return true
+	case typ == wire.MsgNotificationResponse:
+		return b.Listens && b.phase == held
+	case typ == wire.MsgErrorResponse:
+		body, whole := wholeBody(p)
+		return whole && b.Statements.Misnames(body)
+	case b.Statements.Describes(typ):
+		_, whole := wholeBody(p)
+		return !whole
+	}
+	return false
+}
+
+// wholeBody is the body of the message that p begins with, if all of it is there.
+func wholeBody(p []byte) (body []byte, whole bool) {
+	if len(p) < wire.HeaderSize {
+		return nil, false
+	}
+	n := 1 + int(binary.BigEndian.Uint32(p[1:]))
+	if n < wire.HeaderSize || n > len(p) {
+		return nil, false
+	}
+	return p[wire.HeaderSize:n], true
 }
 
 // edit takes such a message, of n bytes, and returns what the client gets for it. n is 0 while it is incomplete.
@@ -47,6 +68,8 @@ func (b *Backend) edit(p []byte, seen *Seen) (out []byte, n int, err error) {
 		if f, _ := wire.ErrorFields(body); string(f.Severity) == pgerr.SeverityError {
 			if e := b.Statements.Refusal(string(f.Code)); e != nil {
 				out = wire.AppendError(nil, e)
+			} else if b.Statements.Misnames(body) {
+				out = b.Statements.Renamed(body)
 			}
 		}
 		seen.Failed = true
@@ -59,10 +82,7 @@ func (b *Backend) edit(p []byte, seen *Seen) (out []byte, n int, err error) {
 		return nil, n, errDesync
 	}
 	seen.Described = head == session.InjectedDescribe && !b.Statements.Asked()
-	switch head {
-	case session.ParseKnown:
-		out = parseComplete
-	case session.Deallocate:
+	if head == session.Deallocate {
 		out = deallocated
 	}
 	return out, n, nil
@@ -80,10 +100,5 @@ func telling(f *wire.Fragment) bool {
 	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD":
 		return true
 	}
-	return defines(f.Body)
-}
-
-// defines reports whether a command tag is that of a CREATE, ALTER or DROP.
-func defines(tag []byte) bool {
-	return bytes.HasPrefix(tag, []byte("CREATE")) || bytes.HasPrefix(tag, []byte("ALTER")) || bytes.HasPrefix(tag, []byte("DROP"))
+	return false
 }

@@ -37,7 +37,7 @@ func deliver(b *Backend, p []byte) {
 		out, seen := p, Seen{}
 		var n int
 		var err error
-		if (b.Tracker.Edits() || b.Listens) && b.scanner.AtBoundary() && apart(b, p[0]) {
+		if (b.Tracker.Marked() > 0 || b.Listens || p[0] == wire.MsgErrorResponse) && b.scanner.AtBoundary() && apart(b, p) {
 			out, n, err = b.edit(p, &seen)
 		} else if n, err = b.scan(p, &seen); err == nil {
 			out = p[:n]
@@ -79,10 +79,10 @@ func deliver(b *Backend, p []byte) {
 // how far it got.
 func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
 	var f wire.Fragment
-	edits := b.Tracker.Edits() || b.Listens // only a holder begins that
+	edits := b.Tracker.Marked() > 0 || b.Listens // only a holder begins that
 scan:
 	for n < len(p) {
-		if edits && b.scanner.AtBoundary() && (apart(b, p[n]) || readyInPieces(b, p[n:])) || p[n] == wire.MsgErrorResponse && errorInPieces(b, p[n:]) {
+		if (edits || p[n] == wire.MsgErrorResponse) && b.scanner.AtBoundary() && breaksOff(b, p[n:]) {
 			break
 		}
 		k, err := b.scanner.Scan(p[n:], &f)
@@ -111,6 +111,9 @@ scan:
 				return n, nil
 			}
 		default:
+			if edits && f.First && b.Statements.Describes(f.Type) {
+				b.Statements.Described(f.Type, f.Body)
+			}
 			if f.First && !b.received(f.Type) {
 				return n, fmt.Errorf("%w: unexpected %q", errDesync, f.Type)
 			}
@@ -126,6 +129,11 @@ scan:
 	}
 	seen.Boundary = b.scanner.AtBoundary()
 	return n, nil
+}
+
+// breaksOff reports whether scan stops in front of the message that p begins with.
+func breaksOff(b *Backend, p []byte) bool {
+	return apart(b, p) || readyInPieces(b, p) || p[0] == wire.MsgErrorResponse && errorInPieces(b, p)
 }
 
 // maxShort is the longest message of a type that is never long. Without it a server that does not speak the protocol (an
@@ -206,8 +214,6 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		tag := bytes.TrimSuffix(body, []byte{0})
 		b.Undone = b.Undone || string(tag) == "ROLLBACK"
 		seen.Cleared = b.Statements.Completed(tag) || seen.Cleared
-		seen.Discarded = string(tag) == "DISCARD ALL"
-		seen.Defined = seen.Defined || defines(tag)
 		seen.Set = seen.Set || string(tag) == "SET" || string(tag) == "LOAD"
 		seen.noteChannels(tag)
 	case wire.MsgDataRow:
@@ -257,9 +263,6 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	}
 	if b.phase == fencing && e != nil {
 		b.fence.fail(e)
-	}
-	if e != nil {
-		b.Statements.ServerError(e.Code)
 	}
 	b.Statements.Answered(wire.MsgErrorResponse)
 	return nil

@@ -74,8 +74,8 @@ func (f *Frontend) answeredUs(p []byte) {
 		f.paramsAnswered(answers)
 		return
 	}
-	if f.own.back != nil {
-		restored(f, answers)
+	if w := f.own.way; w != nil && w.asks {
+		respelt(f, answers)
 		return
 	}
 	if out := f.own.answered(b, f.deps.Names, answers); len(out) > 0 {

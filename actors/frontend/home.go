@@ -3,94 +3,285 @@ package frontend
 import (
 	"bytes"
 	"encoding/binary"
+	"maps"
 
-	"fencepost/actors/backend"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/state"
 	"fencepost/wire"
 )
 
-// A client's RESET leads back to the settings of its startup packet (own.home), although a server connection begins with others. Where a text shows
-// that it resets something it is sent with other words, or what is missing is set behind it, before anything else of the client's is sent.
+// A client's RESET leads back to the settings of its startup packet (own.home), although a server connection begins with others. So SET statements
+// are added behind it, to the text of a Query or as messages behind an Execute, and relayed as if they were the client's. It does not see their answers.
 
-// homeward looks at the message that p begins with. wait: it cannot be sent yet. Otherwise turned is nil, or takes the place of p.
-func homeward(f *Frontend, p []byte) (turned []byte, wait bool) {
-	o, t := &f.own, &f.backend.Tracker
-	switch {
-	case o.back != nil && !t.NeedsSync(): // nothing runs between a reset and what follows from it
-		f.stalled = true
-		return nil, true
-	case p[0] != wire.MsgQuery && p[0] != wire.MsgParse:
-		return nil, false
-	case len(p) < wire.HeaderSize:
-		return nil, true
+// way is what a client needs for that; nil while nothing is under way or prepared.
+type way struct {
+	// statements and portals are those that reset something, by their names.
+	statements, portals map[string]*state.Return
+	// before is what statements was before a Parse that is not answered yet, of the batch with that number.
+	before map[string]*state.Return
+	batch  uint32
+
+	turned bool // the next message has its additions
+	waits  bool // the next message waits until the server owes nothing
+	hiding
+
+	// A list is misspelt (state.Respell) in the session, in the block; asks: the request that respells it is due.
+	misspelt, misspeltInBlock, asks bool
+}
+
+// ourName is that of the statement and the portal that are added.
+const ourName = "fencepost home"
+
+// homeward looks at the message that p begins with, behind before. It waits (ed.wait), or turned takes the place of p unless it is nil.
+func (ed *edit) homeward(f *Frontend, p, before []byte) (turned []byte) {
+	ed.f = f
+	w, t := f.own.way, &f.backend.Tracker
+	if w != nil {
+		passes := w.turned
+		w.turned, w.waits = false, false
+		if passes || w.before != nil && w.batch != t.Batch() && ed.untilAnswered(before) {
+			return nil
+		}
+	}
+	if !lookedAt(p[0]) && p[0] != wire.MsgExecute || t.Skipping() || t.CopyingIn() || t.Pinned() {
+		return nil
+	}
+	if ed.wait = len(p) < wire.HeaderSize; ed.wait {
+		return nil
 	}
 	size := messageSize(p)
-	if size < 0 || size > state.MaxRead || t.Skipping() || t.CopyingIn() {
-		return nil, false
-	}
 	body := messageBody(p, size)
-	if len(body) < size {
-		return nil, true
+	if p[0] == wire.MsgBind {
+		if ed.wait, _ = incomplete(p); !ed.wait {
+			w.bind(body)
+		}
+		return nil
 	}
-	var name []byte
-	if p[0] == wire.MsgParse {
-		name = body[:bytes.IndexByte(body, 0)+1]
+	if size < 0 || size > state.MaxRead {
+		return nil
 	}
-	text := body[len(name):]
-	back := state.Home(text, o.home, p[0] == wire.MsgQuery && t.AtRest())
-	if back.Behind != "" && p[0] == wire.MsgQuery {
-		behind := back // so that only this is allocated
-		o.back = &behind
+	if ed.wait = len(body) < size; ed.wait {
+		return nil
 	}
-	if back.Text == nil {
-		return nil, false
+	if w != nil && (p[0] == wire.MsgQuery || p[0] == wire.MsgClose && string(body) == "S\x00") {
+		delete(w.statements, "")
 	}
-	types := text[max(bytes.IndexByte(text, 0), 0):]
-	turned = append([]byte{p[0], 0, 0, 0, 0}, name...)
-	turned = append(append(turned, back.Text...), types...)
+	switch p[0] {
+	case wire.MsgQuery:
+		turned = ed.homewardQuery(body, before)
+	case wire.MsgParse:
+		turned = ed.homewardParse(body, before)
+	case wire.MsgExecute:
+		turned = ed.homewardExecute(p[:wire.HeaderSize+size], before)
+	}
+	if turned == nil {
+		return nil
+	}
+	return append(turned, p[wire.HeaderSize+size:]...)
+}
+
+func (ed *edit) homewardQuery(sql, before []byte) []byte {
+	back := state.Home(sql, ed.f.own.home, true)
+	if back.Text == nil && back.Behind == nil {
+		ed.f.own.way.respellBefore(ed, sql)
+		return nil
+	}
+	if ed.untilAnswered(before) {
+		return nil
+	}
+	w := ed.f.own.way
+	if back.Text == nil { // DISCARD ALL takes the way of an Execute. Like the Query, that leaves no unnamed statement
+		w.hiding = hiding{now: 3}
+		return appendMessages(nil, &pgproto3.Parse{Query: string(bytes.TrimSuffix(sql, []byte{0}))}, &pgproto3.Bind{},
+			&pgproto3.Close{ObjectType: wire.ObjectStatement}, &pgproto3.Execute{}, &pgproto3.Sync{})
+	}
+	w.hiding = hiding{behind: back.Added}
+	w.sends(&back)
+	return wire.AppendQuery(nil, string(back.Text))
+}
+
+func (ed *edit) homewardParse(body, before []byte) []byte {
+	o := &ed.f.own
+	parsed, ok := prepared.ReadParse(body)
+	if !ok {
+		return nil
+	}
+	back := state.Home(parsed.Text, o.home, false)
+	resets := back.Text != nil || back.Behind != nil
+	if !resets && len(parsed.Name) == 0 && o.way.respellBefore(ed, parsed.Text) {
+		return nil
+	}
+	if !resets && (o.way == nil || o.way.statements[string(parsed.Name)] == nil) || ed.untilAnswered(before) {
+		return nil
+	}
+	w := o.way
+	w.before, w.batch = w.statements, ed.f.backend.Tracker.Batch()
+	w.statements = maps.Clone(w.before)
+	delete(w.statements, string(parsed.Name))
+	if resets {
+		noteReset(w.statements, string(parsed.Name), new(back))
+	}
+	if w.turned = back.Text != nil; !w.turned {
+		return nil
+	}
+	turned := append([]byte{wire.MsgParse, 0, 0, 0, 0}, body[:len(body)-len(parsed.Text)]...)
+	turned = append(append(turned, back.Text...), parsed.Text[bytes.IndexByte(parsed.Text, 0):]...)
 	binary.BigEndian.PutUint32(turned[1:], uint32(len(turned)-1))
-	return append(turned, p[wire.HeaderSize+size:]...), false
+	return turned
 }
 
-// heard notes what a server's answer says of resets.
-func (o *own) heard(seen backend.Seen) {
-	switch {
-	case seen.Discarded:
-		back := state.Behind(o.home.List(), false)
-		o.back = &back
-	case seen.Failed && o.back != nil && !o.back.Discards:
-		o.back = &state.Return{} // nothing was reset
+// maxResets bounds the statements, and the portals, that are known to reset something. Drivers have one of each text, and names that are
+// not used again stay here.
+const maxResets = 1024
+
+func noteReset(names map[string]*state.Return, name string, back *state.Return) {
+	for other := range names {
+		if len(names) < maxResets {
+			break
+		}
+		delete(names, other)
+	}
+	names[name] = back
+}
+
+// firstName splits off the name that a message's body begins with, as far as PostgreSQL compares it.
+func firstName(body []byte) (name, rest []byte) {
+	name, rest, _ = bytes.Cut(body, []byte{0})
+	return name[:min(len(name), wire.MaxName)], rest
+}
+
+// bind notes a Bind. One that fails ends its transaction, and the portal of that name with it.
+func (w *way) bind(body []byte) {
+	if w == nil {
+		return
+	}
+	portal, rest := firstName(body)
+	statement, _ := firstName(rest)
+	if back := w.statements[string(statement)]; back != nil {
+		noteReset(w.portals, string(portal), back)
+	} else {
+		delete(w.portals, string(portal))
 	}
 }
 
-// restore sets what a reset has led to the server's values. It reports false if there is nothing to set.
-func restore(f *Frontend) bool {
-	b, back := f.backend, f.own.back
-	if back.Behind == "" || back.Discards || b.Tracker.Status() == wire.TxFailed {
-		f.own.back, f.stalled = nil, false
-		f.conn.Resume()
+func (ed *edit) homewardExecute(execute, before []byte) (turned []byte) {
+	w := ed.f.own.way
+	portal, _ := firstName(execute[wire.HeaderSize:])
+	back := w.portals[string(portal)]
+	if back == nil || ed.untilAnswered(before) {
+		return nil
+	}
+	delete(w.portals, string(portal))
+	w.sends(back)
+	turned = bytes.Clone(execute)
+	if back.Behind == nil {
+		return turned
+	}
+	free := &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: ourName}
+	turned = appendMessages(turned, free)
+	for _, sql := range back.Behind {
+		turned = appendMessages(turned, &pgproto3.Parse{Name: ourName, Query: sql}, &pgproto3.Bind{DestinationPortal: ourName, PreparedStatement: ourName},
+			&pgproto3.Execute{Portal: ourName}, &pgproto3.Close{ObjectType: wire.ObjectPortal, Name: ourName}, free)
+	}
+	w.hiding = hiding{behind: []int{1 + 5*len(back.Behind)}}
+	return turned
+}
+
+func appendMessages(out []byte, messages ...pgproto3.FrontendMessage) []byte {
+	for _, m := range messages {
+		out, _ = m.Encode(out) // it fails for a gigabyte
+	}
+	return out
+}
+
+// sends notes that the next message runs back.
+func (w *way) sends(back *state.Return) {
+	w.turned = true
+	w.misspelt, w.misspeltInBlock = w.misspelt || back.Misspells, w.misspeltInBlock || back.Misspells
+}
+
+// untilAnswered has the next message wait while the server owes anything, so that the next answer is known to be that message's. It reports
+// whether it waits. The client has a way afterwards.
+func (ed *edit) untilAnswered(before []byte) bool {
+	f := ed.f
+	if f.own.way == nil {
+		f.own.way = &way{statements: map[string]*state.Return{}, portals: map[string]*state.Return{}}
+	}
+	if f.own.way.waits = owes(f); f.own.way.waits {
+		ed.stall(before)
+	}
+	return ed.wait
+}
+
+func owes(f *Frontend) bool {
+	t := &f.backend.Tracker
+	return !t.Pinned() && !t.CopyingIn() && (t.Outstanding() > 0 || !f.backend.AtBoundary())
+}
+
+// holdsBack reports whether the client's next message still waits. w may be nil, as for busy and pass.
+func (w *way) holdsBack(f *Frontend) bool { return w != nil && (w.asks || w.waits && owes(f)) }
+
+// busy reports whether something of ours is among what was sent, or is due.
+func (w *way) busy() bool { return w != nil && (w.asks || w.before != nil || w.hides()) }
+
+// pass returns what the client gets of the server's answers.
+func (w *way) pass(p []byte) []byte {
+	if w == nil || w.before == nil && !w.hides() {
+		return p
+	}
+	return w.filter(p, func(failed bool) {
+		if w.before != nil && failed {
+			w.statements = w.before
+		}
+		w.before = nil
+	})
+}
+
+// respellBefore has a block's first statement that takes a snapshot anyway wait for the request that respells. It reports whether it waits.
+func (w *way) respellBefore(ed *edit, sql []byte) bool {
+	if t := &ed.f.backend.Tracker; w != nil && w.misspeltInBlock && t.AtRest() && t.Status() == wire.TxOpen && state.Plain(sql) {
+		w.asks, ed.f.stalled, ed.wait = true, true, true
+	}
+	return ed.wait
+}
+
+// respell sends the request that gives lists the client's spelling, to a server at rest. It reports false if none is due.
+func respell(f *Frontend) bool {
+	b, w := f.backend, f.own.way
+	idle := b.Tracker.Status() == wire.TxIdle
+	if idle {
+		clear(w.portals)
+		w.asks, w.misspelt = w.asks || w.misspelt, false
+	}
+	if !w.asks {
+		if idle && len(w.statements) == 0 {
+			f.own.way = nil
+		}
 		return false
 	}
-	if f.mode != Session {
-		runs(f, &state.Report{Does: state.Sets, Names: back.Names})
+	sql, names := state.Respell(f.own.home, !idle)
+	if idle && f.mode != Session {
+		runs(f, &state.Report{Does: state.Sets, Names: names})
 	}
-	f.phase = inspecting
+	f.phase, w.misspeltInBlock = inspecting, false
 	b.Tracker.Sent(wire.MsgQuery)
-	b.Write(wire.AppendQuery(nil, back.Behind))
+	b.Write(wire.AppendQuery(nil, sql))
 	return true
 }
 
-// restored goes on with the client behind its reset.
-func restored(f *Frontend, answers []byte) {
+// respelt goes on with the client behind that request.
+func respelt(f *Frontend, answers []byte) {
 	if f.own.repeat(f.backend, answers) {
-		restore(f)
+		respell(f)
 		return
 	}
 	if e := firstError(answers); e != nil {
 		f.fail(e)
 		return
 	}
-	f.own.back, f.stalled = nil, false
+	f.own.way.asks, f.stalled = false, false
 	if out := unasked(answers); len(out) > 0 {
 		f.conn.Write(out)
 	}

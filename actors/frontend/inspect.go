@@ -21,17 +21,15 @@ type own struct {
 	Settings state.Settings
 	changes  *state.Changes // what was sent since the server was asked, nil while it was harmless
 	question *state.Question
-	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; back is what leads there, from the
-	// moment that a reset is sent until it is done.
+	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; way is what leads back there.
 	home state.Settings
-	back *state.Return
+	way  *way
 
 	Pins state.Pins // apart from Settings, with the other small fields
 	// sequences: the client calls currval or lastval. Its transactions begin without a number, which would be another client's.
 	sequences bool
 	repeats   uint8 // how often in a row a request of our own was cancelled
 	session   bool  // session mode: the client keeps its backend whatever it does
-	defined   bool  // the open transaction has created, altered or dropped something
 	failed    bool  // the question was not answered: it is asked again after the next transaction
 }
 
@@ -61,10 +59,12 @@ func runs(f *Frontend, r *state.Report) {
 	}
 	f.stats.Examined++
 	if r.Does&(state.Reinterprets|state.Resets|state.ResetsAll) != 0 {
-		f.sessions.readings++
-		f.backend.Statements.Reading.Change = f.sessions.readings
+		f.backend.Statements.Reinterprets()
 	}
-	if r.Does == state.Reinterprets { // SET LOCAL
+	if r.Does&state.Hidden != 0 {
+		f.backend.Statements.Hides()
+	}
+	if r.Does&^state.Reinterprets == 0 { // SET LOCAL, ALTER
 		return
 	}
 	o := &f.own
@@ -162,11 +162,14 @@ func (o *own) answered(b *backend.Backend, names backend.Names, answers []byte) 
 func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	reported := names.Reported(b.Params)
 	kept := o.changes.After(o.kept(), *o.question, a, reported)
+	// PostgreSQL notices only the first temporary object of a connection, which may have been another client's.
+	temporary := kept.Pins&state.Temporary != 0 && (o.Pins&state.Temporary == 0 || o.changes.May(state.Leaves))
 	o.Settings, o.Pins = kept.Settings, kept.Pins
 	b.Unlisted = b.Unlisted || o.changes.May(state.Hidden)
-	if a.Lacks(b.Statements.Len()) {
+	if temporary || a.Lacks(b.Statements.Len()) {
 		b.Statements.Distrust()
 	}
+	b.Statements.Committed(!b.Undone)
 	o.changes, o.question = nil, nil
 	b.Settings, b.Undone = o.Settings, false
 	o.Settings = o.Settings.Beside(o.home, reported) // a function may have reset them

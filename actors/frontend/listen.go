@@ -275,7 +275,7 @@ func (l *listening) end() {
 // over gives the backend back at the end of a transaction.
 func over(f *Frontend) {
 	if f.names != nil && f.sessions.statementLimit() == 0 {
-		f.names.Cleared(nil)
+		f.names.Cleared()
 	}
 	f.giveBack(condition(f.backend))
 	spareCheckout(f)

@@ -81,7 +81,7 @@ func assess(f *Frontend) (replay.Loss, replay.Request) {
 	return replay.Loss{
 		Kind: request.Kind, Status: status, Standby: b.Silent, Forwarded: j.Forwarded || f.midAnswer, TooLong: !kept,
 		Uncommitted: f.unanswered&mayCommit == 0 && !b.Tracker.Pinned(), // a pinned tracker cannot say what is answered
-		Stateful:    f.mode == Session || f.own.Pins != 0 || j.Changed || quiet && f.own.back != nil,
+		Stateful:    f.mode == Session || f.own.Pins != 0 || j.Changed || f.own.way.busy(),
 		Ending:      f.ending != nil || f.terminated || f.mode == Statement && request.Kind == replay.Opens,
 		Disabled:    !f.route.Failover.Enabled, Cancelled: j.Cancelled, Again: f.failover != nil,
 	}, request
@@ -92,7 +92,7 @@ func rewind(f *Frontend, sent []byte) {
 	f.conn.Stash(slices.Concat(sent, f.conn.Stashed()))
 	f.conn.Pause()
 	f.scanner.Reset()
-	f.own.changes, f.own.back, f.stalled, f.unanswered = nil, nil, false, 0
+	f.own.changes, f.stalled, f.unanswered = nil, false, 0
 	if f.listening != nil {
 		f.listening.said = nil
 	}

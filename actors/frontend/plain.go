@@ -11,7 +11,7 @@ import (
 // (docs/decisions/0029-cost-of-a-client.md).
 func notePlain(f *Frontend, p []byte) (rest []byte) {
 	t := &f.backend.Tracker
-	if !f.scanner.AtBoundary() || !t.AtRest() || f.own.back != nil || f.listening != nil || f.route.MaxPacket > 0 {
+	if !f.scanner.AtBoundary() || !t.AtRest() || f.own.way != nil || f.listening != nil || f.route.MaxPacket > 0 {
 		return p
 	}
 	switch typ, body, rest := wholeMessage(p); {

@@ -41,9 +41,9 @@ func (f *Frontend) relay(p []byte) (tail []byte) {
 				return nil
 			}
 		}
-		if f.own.home != none && (hasText || f.own.back != nil) && f.scanner.AtBoundary() {
-			turned, wait := homeward(f, rest)
-			if wait {
+		if f.own.home != none && (hasText || f.own.way != nil) && f.scanner.AtBoundary() {
+			turned := ed.homeward(f, rest, p[:len(p)-len(rest)])
+			if ed.wait {
 				p, tail = p[:len(p)-len(rest)], rest
 				break
 			}
@@ -111,10 +111,7 @@ func (f *Frontend) sent(m *wire.Fragment, noted bool) error {
 	switch m.Type {
 	case wire.MsgQuery:
 		if f.mode != Session && !noted && !f.backend.Tracker.Skipping() {
-			runs(f, whatRuns(m))
-			if f.names != nil {
-				noteQuery(f.names, m)
-			}
+			noteQuery(f, whatRuns(m))
 		}
 	case wire.MsgFunctionCall:
 		if f.mode != Session {

@@ -136,7 +136,6 @@ func (ed *edit) statement(f *Frontend, p, before []byte) *pgerr.Error {
 		f.names = prepared.NewNames(&f.sessions.statements)
 	}
 	c := &f.backend.Statements
-	f.sessions.statements.Definitions = f.deps.definitions.Load()
 	c.Counts, c.Reading.Values = &f.stats.Statements, f.deps.Names.Reading(f.backend)
 	switch p[0] {
 	case wire.MsgParse:
@@ -180,11 +179,10 @@ func (ed *edit) parse(body []byte, size int, before []byte) *pgerr.Error {
 		f.names.ParseUnnamed(c, text)
 		ed.noted = true
 		return nil
-	case ed.unsure():
+	case ed.unsure(before):
 		return ed.uncertain()
 	}
 	ed.begin(before, f.sessions.scratch)
-	parsed.Anew = f.own.changes != nil || f.own.Pins != 0
 	ed.out = f.names.Parse(ed.out, c, parsed, c.Reading.Values+f.own.searchPath(f.deps.Names, f.params), f.sessions.statementLimit())
 	ed.noted = true
 	ed.drop(wire.HeaderSize + size)
@@ -202,11 +200,12 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 		return nil // malformed
 	case length == 0:
 		e := ed.useUnnamed(before)
-		if e == nil && !ed.wait {
-			ed.executes(f.names.UnnamedRuns(), body, size, before)
+		if e == nil && !ed.wait && !ed.noted {
+			plain := f.backend.Statements.Reading.Change == 0 || state.Plain(f.names.Known(nil)) // read only where it matters
+			ed.executes(f.names.UnnamedRuns(), plain, body, size, before)
 		}
 		return e
-	case ed.unsure():
+	case ed.unsure(before):
 		return ed.uncertain()
 	}
 	name := body[portal+1 : portal+1+length]
@@ -219,7 +218,7 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	if !ready {
 		return nil
 	}
-	if !ed.noted && !ed.executes(f.names.Runs, body, size, before) {
+	if !ed.noted && !ed.executes(f.names.Runs, f.names.Plain, body, size, before) {
 		return nil
 	}
 	ed.out = append(ed.out, wire.MsgBind)
@@ -230,22 +229,33 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 }
 
 // executes notes what the statement of a Bind may do to the session. It reports false if the Bind must wait.
-func (ed *edit) executes(r *state.Report, body []byte, size int, before []byte) bool {
+func (ed *edit) executes(r *state.Report, plain bool, body []byte, size int, before []byte) bool {
 	f := ed.f
+	parameter := func(n int) []byte { return wire.BindParameter(body, n) }
 	switch {
 	case r == nil:
-	case len(r.Parameters) > 0 && len(body) < min(size, state.MaxRead):
+	case len(r.Parameters)+len(r.Locals) > 0 && len(body) < min(size, state.MaxRead):
 		ed.wait = true
 	case len(r.Parameters) > 0:
-		r = r.Bound(func(n int) []byte { return wire.BindParameter(body, n) })
-	case r.Drops != "" && !ed.unsure() && f.names.Has([]byte(r.Drops)):
+		r = r.Bound(parameter)
+	case r.Drops != "" && !ed.unsure(before) && f.names.Has([]byte(r.Drops)):
 		ed.begin(before, f.sessions.scratch)
 		ed.out = f.names.Deallocating(ed.out, &f.backend.Statements, r.Drops)
 	}
-	if !ed.wait {
-		runs(f, r)
+	if ed.wait {
+		return false
 	}
-	return !ed.wait
+	if !plain {
+		f.backend.Statements.MayUndo()
+	}
+	if r.May(state.Clears) {
+		f.names.MayClearLater()
+	}
+	if r != nil && r.SetsReading(parameter) {
+		f.backend.Statements.Reinterprets()
+	}
+	runs(f, r)
+	return true
 }
 
 // fromSQL reports whether a name may be one that the client has made by SQL's PREPARE: the server knows it as it is.
@@ -258,8 +268,12 @@ func (ed *edit) describe(name, before []byte) *pgerr.Error {
 	f := ed.f
 	switch {
 	case len(name) == 0:
-		return ed.useUnnamed(before)
-	case ed.unsure():
+		e := ed.useUnnamed(before)
+		if e == nil && !ed.wait && !ed.noted && !f.backend.Tracker.Pinned() {
+			ed.noted = f.names.DescribeUnnamed(&f.backend.Statements)
+		}
+		return e
+	case ed.unsure(before):
 		return ed.uncertain()
 	case ed.fromSQL(name):
 		return nil
@@ -287,7 +301,7 @@ func (ed *edit) close(name, before []byte) *pgerr.Error {
 		f.names.CloseUnnamed(c)
 		ed.noted = true
 		return nil
-	case ed.unsure():
+	case ed.unsure(before):
 		return ed.uncertain()
 	case ed.fromSQL(name):
 		runs(f, &state.Report{Does: state.Frees})
@@ -309,10 +323,10 @@ func (ed *edit) deallocate(sql, before []byte) {
 		return
 	}
 	name := state.Deallocates(sql)
-	if name == "" || ed.unsure() {
+	if name == "" || ed.unsure(before) {
 		return
 	}
-	if t.QueryOpen() {
+	if t.Open(wire.MsgQuery) {
 		f.stalled, ed.wait = true, true
 	} else if f.names.Has([]byte(name)) && t.Status() != wire.TxFailed {
 		ed.begin(before, f.sessions.scratch)
@@ -337,6 +351,13 @@ func (ed *edit) need(name []byte, complete bool, whole int) (server string, read
 	}
 	var v prepared.Verdict
 	ed.out, server, v = f.names.Need(ed.out, c, name, limit)
+	ed.follow(v)
+	return server, v == prepared.Ready || v == prepared.Changed
+}
+
+// follow does what a verdict says about the next message.
+func (ed *edit) follow(v prepared.Verdict) {
+	f := ed.f
 	switch v {
 	case prepared.Unowned:
 		f.stats.UnownedStatements++
@@ -345,7 +366,6 @@ func (ed *edit) need(name []byte, complete bool, whole int) (server string, read
 	case prepared.Changed:
 		ed.noted = true
 	}
-	return server, v == prepared.Ready || v == prepared.Changed
 }
 
 // useUnnamed is for a Bind or Describe of the unnamed statement.
@@ -365,23 +385,31 @@ func (ed *edit) useUnnamed(before []byte) *pgerr.Error {
 		return nil
 	}
 	ed.begin(before, f.sessions.scratch)
-	var own bool
-	if ed.out, own = f.names.NeedUnnamed(ed.out, c); !own {
-		f.stats.UnownedStatements++
-	}
+	var v prepared.Verdict
+	ed.out, v = f.names.NeedUnnamed(ed.out, c)
+	ed.follow(v)
 	return nil
 }
 
 // unsure reports whether a message with a name cannot be sent now: it waits for answers, or (uncertain) there is no telling.
-func (ed *edit) unsure() bool {
+func (ed *edit) unsure(before []byte) bool {
 	f := ed.f
 	if f.backend.Tracker.Pinned() {
 		return true
 	}
 	if f.names.Unsure(&f.backend.Statements) {
-		f.stalled, ed.wait = true, true
+		ed.stall(before)
 	}
 	return ed.wait
+}
+
+// stall has the next message wait for answers to what was sent, which the server keeps until a Sync or a Flush.
+func (ed *edit) stall(before []byte) {
+	f := ed.f
+	if f.stalled, ed.wait = true, true; f.backend.Tracker.NeedsSync() {
+		ed.begin(before, f.sessions.scratch)
+		ed.out = prepared.AppendFlush(ed.out)
+	}
 }
 
 func (ed *edit) uncertain() *pgerr.Error {
@@ -392,31 +420,22 @@ func (ed *edit) uncertain() *pgerr.Error {
 	return nil
 }
 
-// maxLookedAt is how long SQL may be that is searched for words. A named message behind longer SQL that is not answered yet waits.
+// maxLookedAt is how long a Query may be that drops one statement.
 const maxLookedAt = 512
 
-// noteQuery notes a Query, which is not skipped, in the names.
-func noteQuery(n *prepared.Names, m *wire.Fragment) {
-	n.Queried()
-	if !m.Last || len(m.Body) > maxLookedAt || mayClear(m.Body) {
-		n.MayClear()
-	}
-}
-
-// mayClear reports whether SQL may drop all prepared statements: it has the word DEALLOCATE or DISCARD.
-func mayClear(sql []byte) bool {
-	for len(sql) > 0 {
-		i := bytes.IndexAny(sql, "dD")
-		if i < 0 {
-			return false
+// noteQuery notes a Query, which is not skipped, with the report on its text.
+func noteQuery(f *Frontend, r *state.Report) {
+	f.backend.Statements.MayUndo()
+	runs(f, r)
+	if r.May(state.Clears) {
+		if f.names == nil { // its first Parse may follow at once
+			f.names = prepared.NewNames(&f.sessions.statements)
 		}
-		word, rest := keyword(sql[i:])
-		if is(word, "deallocate") || is(word, "discard") {
-			return true
-		}
-		sql = rest
+		f.names.MayClear()
 	}
-	return false
+	if f.names != nil {
+		f.names.Queried()
+	}
 }
 
 // clearUp reports whether it is known now what the names mean that a client's next message waits for. It goes on as well

@@ -35,9 +35,6 @@ var resets = []string{
 
 const away = "SET search_path = pg_catalog; SET TimeZone = 'Asia/Tokyo'; SET statement_timeout = '9s'; SET app.tenant = 'x'; SET application_name = 'y'"
 
-// sameTag: what leads back to the startup packet may have another command tag than a RESET.
-var sameTag = strings.NewReplacer("C[DO]", "C[SET]", "C[RESET]", "C[SET]")
-
 // everySetting is the whole of pg_settings, and what it does not show.
 const everySetting = `SELECT string_agg(name || '=' || setting, E'\n' ORDER BY name) || E'\nrole=' || current_setting('role') ||
 	E'\napp.tenant=' || coalesce(current_setting('app.tenant', true), '') || E'\nuser=' || current_user FROM pg_settings
@@ -90,7 +87,7 @@ func sessionOf(t *testing.T, at place, packet, statements []string) (parts []str
 		must(t, err)
 		all, err := c.query(everySetting)
 		must(t, err)
-		parts = append(parts, sql+"\n"+sameTag.Replace(got)+"\n"+all)
+		parts = append(parts, sql+"\n"+got+"\n"+all)
 	}
 	return parts
 }

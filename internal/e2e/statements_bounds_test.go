@@ -25,7 +25,8 @@ func TestStatementsInBulk(t *testing.T) {
 		parses = append(parses, parse(name(i), "SELECT 1"))
 	}
 	c.says(t, strings.Repeat("1 ", 10_000)+"Z[I]", append(parses, sync_)...)
-	same(t, "hits", l.measured("pool_statement_cache_hits_total"), 9999)
+	same(t, "Parses", l.measured("pool_statement_cache_misses_total"), 10_000)
+	c.asks(t, "SELECT count(*) FROM pg_prepared_statements", "1")
 	for i := range 1000 {
 		if i == 500 {
 			runs = append(runs, divide...)

@@ -2,7 +2,6 @@ package prepared
 
 import (
 	"fencepost/actors/backend/session"
-	"fencepost/pgerr"
 	"fencepost/wire"
 )
 
@@ -35,7 +34,7 @@ func (c *Cache) Edited(typ byte) bool {
 	case wire.MsgParseComplete:
 		return head == session.InjectedParse
 	case wire.MsgCloseComplete:
-		return head == session.InjectedClose || head == session.ParseKnown || head == session.Deallocate
+		return head == session.InjectedClose || head == session.Deallocate
 	case wire.MsgParameterDescription, wire.MsgRowDescription, wire.MsgNoData:
 		return head == session.InjectedDescribe
 	case wire.MsgErrorResponse:
@@ -54,13 +53,4 @@ func (c *Cache) Completed(tag []byte) (cleared bool) {
 		return true
 	}
 	return false
-}
-
-// ServerError notes an error's SQLSTATE. Two tell of statements that are not what they were: a table has changed, or they are
-// gone.
-func (c *Cache) ServerError(code string) {
-	switch code {
-	case pgerr.FeatureUnsupported, pgerr.InvalidStatementName:
-		c.changed()
-	}
 }

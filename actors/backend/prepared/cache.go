@@ -15,21 +15,26 @@ const maxSpareOps = 64
 // be set before the first use; it and the cache are told of the same messages.
 type Cache struct {
 	Tracker *session.Tracker
-	// Counts is where the cache counts, and Reading how the server reads a text now (state.Interpreting). The holder sets both before each use.
+	// Counts is where the cache counts. The holder sets it and Reading.Values before each use.
 	Counts  *Counts
 	Reading Reading
 
-	store          *Store
-	entries        map[*Statement]*entry
-	newest, oldest *entry
-	bytes          int
-	ops            []op // those before head are over
-	head           int
-	used           []*Statement // bound since the server was at rest, as far as it is kept
-	missed         *Statement   // a message waits for it, and is no hit when it comes again
-	sqlNames       bool
-	asked          int    // Describes of ours that are unanswered
-	rests          uint32 // how often the server was at rest
+	store *Store
+	id    uint64 // of the connection, from the Clock
+	since uint64 // the Clock before the present holding began
+	held  uint32 // the number of the present holding
+	batch uint32 // that in which Reading.Change was known to hold last
+
+	entries
+
+	ops  []op // those before head are over
+	head int
+	uses []use // since the server was at rest
+
+	missed   *entry // a message waits for it, and is no hit when it comes again
+	asked    int    // Describes of ours that are unanswered
+	sqlNames bool
+	hidden   bool // see Hides
 }
 
 // Counts are events of the caches of a pool.
@@ -39,42 +44,20 @@ type Counts struct {
 	Evictions uint64
 }
 
-// Reading stands for the settings under which a server reads a text. A statement serves only under the Reading of its Parse.
-type Reading struct {
-	Values string
-	// Change is not 0 while Values may be out of date, and another number after each statement that may have changed them.
-	Change uint64
-}
-
-type entry struct {
-	name         string // on this server: that of st on the event loop where it was parsed
-	reading      Reading
-	st           *Statement
-	version      uint32
-	shape        *shape
-	parsed       uint32 // rests when it was parsed
-	definitions  uint32 // the store's when it was parsed
-	newer, older *entry
-}
-
 // op is a change that was sent and not answered.
 type op struct {
 	batch uint32
 	// Of the server connection: parsed is a statement it has when this succeeds, closed one that it has no more.
-	parsed, closed *Statement
-	version        uint32
-	closedAs       string  // … its entry's name
-	shape          *shape  // … of closed
-	reading        Reading // … of closed
-	described      *shape  // … that is asked for
-	// Of the client: name means now instead of was; unnamed: it is a Parse of the unnamed statement.
+	parsed, closed *entry
+	described      *shape // … that is asked for
+	// Of the client: a name is that of now, or no longer that of was; unnamed: it is a Parse of the unnamed statement.
 	names    *Names
-	name     string
-	now, was owned
+	now, was *owned
 	unnamed  bool
 	change   uint32
 	prior    unnamed
 	carried  bool // … sent by us, of what the client parsed on another server connection
+	told     bool // the client's Describe of the unnamed statement of that change
 	// refusal takes the place of the server's error, if that has the SQLSTATE code or code is empty.
 	refusal *pgerr.Error
 	code    string
@@ -103,35 +86,15 @@ func (c *Cache) SQLNames() bool { return c.sqlNames }
 // MayHaveSQLNames notes that a PREPARE may have run without its tag having been seen.
 func (c *Cache) MayHaveSQLNames() { c.sqlNames = true }
 
-// Distrust notes that the server may lack any of the statements: each is closed and parsed before its next use.
-func (c *Cache) Distrust() {
-	for e := c.oldest; e != nil; e = e.newer {
-		e.version--
-	}
-}
-
-// serves reports whether e may be used as it is.
-func (c *Cache) serves(e *entry) bool { return e.version == e.st.version && e.reading == c.Reading }
-
 // Len is the number of statements the server has under names of ours.
-func (c *Cache) Len() int { return len(c.entries) }
+func (c *Cache) Len() int { return c.count }
 
-// Rested notes that the server is at rest: the statements used so far have worked.
+// Rested notes that the server is at rest.
 func (c *Cache) Rested() {
-	c.rests++
 	c.missed = nil
-	c.forget()
-}
-
-func (c *Cache) forget() {
-	clear(c.used)
-	c.used = c.used[:0]
-}
-
-// touch notes that st was used.
-func (c *Cache) touch(st *Statement) {
-	if len(c.used) < 64 {
-		c.used = append(c.used, st)
+	clear(c.uses)
+	if c.uses = c.uses[:0]; cap(c.uses) > maxSpareOps {
+		c.uses = nil
 	}
 }
 
@@ -165,23 +128,24 @@ func (c *Cache) failed(n int, first bool) {
 func (c *Cache) undo(o *op, failed bool, later []op) {
 	switch {
 	case o.parsed != nil:
-		c.remove(o.parsed)
-	case o.closed != nil && c.entries[o.closed] == nil:
-		e := c.add(o.closed, o.version, o.shape)
-		e.name, e.reading = o.closedAs, o.reading
+		c.remove(o.parsed, c.store)
+	case o.closed != nil:
+		c.add(o.closed)
 	case o.described != nil:
 		c.asked--
 		o.described.state = lost
 	}
 	switch {
-	case o.names == nil:
+	case o.names == nil, o.told:
 	case o.carried:
 		o.names.pending--
 		o.names.here = false
 	case o.unnamed:
 		o.names.unnamedUndone(o, failed, later)
+	case o.now != nil:
+		o.names.remove(o.now.name)
 	default:
-		o.names.set(o.name, o.was)
+		o.names.add(o.was)
 	}
 }
 
@@ -203,13 +167,11 @@ func (c *Cache) pop() op {
 
 // releaseOp releases the references of an op.
 func (c *Cache) releaseOp(o *op) {
-	if o.unnamed {
-		return
+	if o.closed != nil {
+		c.store.release(o.closed.st)
 	}
-	for _, st := range [...]*Statement{o.parsed, o.closed, o.now.st, o.was.st} {
-		if st != nil {
-			c.store.release(st)
-		}
+	if o.was != nil {
+		c.store.release(o.was.st)
 	}
 }
 
@@ -222,88 +184,19 @@ func (c *Cache) Refusal(code string) *pgerr.Error {
 	return open[0].refusal
 }
 
-// changed notes that a statement could not be used as the server has it: every statement used since the server was at rest is
-// parsed anew before it is used again, everywhere.
-func (c *Cache) changed() {
-	for _, st := range c.used {
-		st.version++
-	}
-	c.forget()
-}
-
-// clear notes that all statements of the server are gone: DEALLOCATE ALL, DISCARD ALL. Statements sent later stay.
+// clear notes that all statements of the server are gone: DEALLOCATE ALL, DISCARD ALL. None was sent behind that (Names.Unsure).
 func (c *Cache) clear() {
 	c.sqlNames = false
-	for e := c.oldest; e != nil; {
-		next := e.newer
-		if !c.awaited(e.st) {
-			c.remove(e.st)
-		}
-		e = next
+	for c.oldest != nil {
+		c.remove(c.oldest, c.store)
 	}
-}
-
-func (c *Cache) awaited(st *Statement) bool {
-	open := c.open()
-	for i := range open {
-		if open[i].parsed == st {
-			return true
-		}
-	}
-	return false
 }
 
 // Drop lets go of everything: the connection is gone, or nothing certain is known of it any more. Unanswered ops are undone.
 func (c *Cache) Drop() {
 	c.failed(len(c.open()), false)
 	for c.oldest != nil {
-		c.remove(c.oldest.st)
+		c.remove(c.oldest, c.store)
 	}
-	c.used, c.asked = nil, 0
-}
-
-func (c *Cache) add(st *Statement, version uint32, s *shape) *entry {
-	if c.entries == nil {
-		c.entries = map[*Statement]*entry{}
-	}
-	e := &entry{name: st.name, st: st, version: version, shape: s, parsed: c.rests}
-	c.entries[st] = e
-	st.refs++
-	c.bytes += st.size()
-	c.link(e)
-	return e
-}
-
-func (c *Cache) remove(st *Statement) {
-	e := c.entries[st]
-	if e == nil {
-		return
-	}
-	delete(c.entries, st)
-	c.bytes -= st.size()
-	c.unlink(e)
-	c.store.release(st)
-}
-
-func (c *Cache) link(e *entry) {
-	e.older, e.newer = c.newest, nil
-	if c.newest != nil {
-		c.newest.newer = e
-	} else {
-		c.oldest = e
-	}
-	c.newest = e
-}
-
-func (c *Cache) unlink(e *entry) {
-	if e.newer != nil {
-		e.newer.older = e.older
-	} else {
-		c.newest = e.older
-	}
-	if e.older != nil {
-		e.older.newer = e.newer
-	} else {
-		c.oldest = e.newer
-	}
+	c.uses, c.missed, c.asked = nil, nil, 0
 }

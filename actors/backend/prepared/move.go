@@ -1,45 +1,31 @@
 package prepared
 
-import "math"
-
 // Pack makes a cache whose server is at rest independent of its event loop: it gets private copies of its statements.
 func (c *Cache) Pack() {
-	c.forget()
-	c.Counts, c.missed = nil, nil
-	copies := make([]Statement, 0, len(c.entries))
-	clear(c.entries)
-	for e := c.oldest; e != nil; e = e.newer {
-		copies = append(copies, *e.st)
-		c.store.release(e.st)
-		e.st = &copies[len(copies)-1]
-		e.st.refs, e.st.owners = 1, 0
-		c.entries[e.st] = e
-		if e.reading.Change != 0 {
-			e.reading.Change = math.MaxUint64 // the next loop uses the same numbers for other changes
-		}
-	}
+	c.Rested()
+	c.Counts = nil
+	from := c.store
 	c.store = new(Store)
+	c.rehome(func(st *Statement) *Statement {
+		from.release(st)
+		return c.store.adopt(st)
+	})
 }
 
-// Unpack makes the statements of a cache those of the store. A holder calls it before any other use of the cache.
-func (s *Store) Unpack(c *Cache) {
-	if c.store != s {
-		s.unpack(c)
-	}
-}
-
+// unpack makes the statements of a cache those of the store.
 func (s *Store) unpack(c *Cache) {
 	c.store = s
-	clear(c.entries)
-	for e := c.oldest; e != nil; e = e.newer {
-		st := s.byKey[e.st.key]
-		if st == nil {
-			st = new(*e.st)
-			s.add(st)
-		} else {
-			st.refs++
-			st.version = max(st.version, e.st.version) // an entry that either loop has outdated is parsed anew
-		}
-		e.st, c.entries[st] = st, e
+	c.rehome(s.adopt)
+}
+
+// adopt finds or makes the store's own equal of another store's statement, and holds it once more.
+func (s *Store) adopt(other *Statement) *Statement {
+	st := s.byKey[other.key]
+	if st == nil {
+		st = new(*other)
+		st.refs, st.owners = 0, 0
+		s.add(st)
 	}
+	st.refs++
+	return st
 }

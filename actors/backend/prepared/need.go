@@ -1,14 +1,64 @@
 package prepared
 
 import (
+	"math"
+	"strconv"
+	"strings"
+
 	"fencepost/actors/backend/session"
 	"fencepost/pgerr"
 )
 
-// owned is a client's named statement, with the shape that the client was told.
+// owned is a client's named statement.
 type owned struct {
-	st    *Statement
-	shape *shape
+	name    string
+	st      *Statement
+	shape   *shape // what the client's Parse resolved
+	holding *holding
+	serial  uint64 // of the client's Parse
+}
+
+// holding is the time in which a client held the server connection on which it parsed. The Parse saw what the client's transaction
+// had defined, which other connections see only once that has committed: for them it has happened when the holding has ended.
+type holding struct {
+	connection uint64 // Cache.id
+	ended      uint64 // by the Clock
+}
+
+// present is the holding of c that is under way.
+func (n *Names) present(c *Cache) *holding {
+	if n.holding == nil {
+		n.holding = &holding{connection: c.id, ended: math.MaxUint64}
+	}
+	return n.holding
+}
+
+// Begin notes that a client begins to hold the server connection of c, before anything else is done with either. n is nil if the client
+// has had no statements.
+func (s *Store) Begin(c *Cache, n *Names) {
+	if n != nil {
+		if n.holding != nil {
+			n.holding.ended, n.holding = s.Clock.Add(1), nil
+		}
+		n.Granted()
+	}
+	if c.store != s {
+		s.unpack(c)
+	}
+	if c.id == 0 {
+		c.id = s.Clock.Add(1)
+	}
+	c.Committed(false) // as far as anybody knows, if the last holder left in the middle of a transaction
+	c.Rested()
+	c.held++
+	c.since, c.Reading.Change = s.Clock.Load(), 0
+}
+
+// serves is the rule: it reports whether a Bind of o may go to e, which fits its shape. A server sees what others have committed before
+// its transaction began, and perhaps no more: for other connections' clients e was parsed when its holding began.
+func (c *Cache) serves(e *entry, o *owned) bool {
+	later := e.since >= o.holding.ended || c.id == o.holding.connection && e.serial >= o.serial
+	return later && e.reading == c.Reading && !e.distrusted
 }
 
 // Verdict says whether a message that names a statement may be sent.
@@ -22,79 +72,74 @@ const (
 	Changed                // under an unused name: the client's statement is out of date, and hears so. It is on record as sent
 )
 
-// need appends what makes the server have a client's statement as the client knows it. At most limit statements stay beside it.
-// What was parsed at another time may have another shape: then it is parsed anew, and if that does not help the client's is
-// out of date.
-func (c *Cache) need(out []byte, store *Store, o owned, limit int) ([]byte, Verdict) {
-	e := c.entries[o.st]
-	if e != nil && c.serves(e) {
-		switch {
-		case o.shape.fits(e.shape):
-			c.unlink(e)
-			c.link(e)
-			if c.missed != o.st {
-				c.Counts.Hits++
-			}
-			c.missed = nil
-			return out, Ready
-		case c.asked > 0 && (e.shape.state == asked || o.shape.state == asked):
-			return appendFlush(out), Wait
-		case e.shape.state == known && e.parsed == c.rests:
-			e.changed()
-			c.sent(session.Refused, op{refusal: pgerr.ResultTypeChanged(), code: pgerr.InvalidStatementName})
-			return out, Changed
+// need appends what makes the server have a statement that serves o. At most limit statements stay beside it. If the text has other
+// columns by now, the client's statement is out of date.
+func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) {
+	c.checkReading()
+	var stale *entry
+	for e := c.first[o.st]; e != nil; e = e.sibling {
+		if !o.shape.fits(e.shape) {
+			continue
 		}
-		out = c.close(out, e)
+		if c.serves(e, o) {
+			c.use(e, o)
+			return out, e, Ready
+		}
+		stale = e
 	}
-	out, _ = c.makeRoom(out, store, o.st, limit)
-	c.missed = o.st
-	c.sent(session.InjectedParse, c.parse(o.st))
-	out = appendParse(out, o.st.name, o.st.text)
-	out = c.describe(out, o.st, c.entries[o.st].shape)
-	return appendFlush(out), Wait
+	switch m := c.missed; {
+	case c.asked > 0:
+		return AppendFlush(out), nil, Wait
+	case m != nil && m.present && m.st == o.st && m.shape.state == known && !o.shape.fits(m.shape):
+		out = c.close(out, m)
+		c.outOfDate()
+		return out, nil, Changed
+	}
+	out, e := c.parse(out, o, stale, limit, op{})
+	if c.missed = e; o.shape.state == lost { // nothing was resolved that the client could know of
+		o.shape = e.shape
+	}
+	return AppendFlush(c.describe(out, e.name, e.shape)), nil, Wait
 }
 
-// makeRoom appends the Closes before a Parse of st; fresh is false if the server has st already.
-func (c *Cache) makeRoom(out []byte, store *Store, st *Statement, limit int) (_ []byte, fresh bool) {
-	c.store = store
-	if e := c.entries[st]; e != nil {
-		c.unlink(e)
-		c.link(e)
-		if c.serves(e) {
-			return out, false
-		}
-		out = c.close(out, e)
+// outOfDate notes a message that names no statement of the server's, and whose client hears that the columns have changed.
+func (c *Cache) outOfDate() {
+	c.sent(session.Refused, op{refusal: pgerr.ResultTypeChanged(), code: pgerr.InvalidStatementName})
+}
+
+// parse appends a Parse of o in place of the statement replaced, which may be nil. It is the client's own if own has its names.
+func (c *Cache) parse(out []byte, o *owned, replaced *entry, limit int, own op) ([]byte, *entry) {
+	c.checkReading()
+	if replaced != nil {
+		out = c.close(out, replaced)
 	}
-	for c.oldest != nil && (len(c.entries) >= limit || c.bytes+st.size() > MaxCacheBytes) {
+	for c.oldest != nil && (c.count >= limit || c.bytes+o.st.size() > MaxCacheBytes) {
 		c.Counts.Evictions++
 		out = c.close(out, c.oldest)
 	}
-	return out, true
+	c.Counts.Misses++
+	e := &entry{st: o.st, shape: new(shape), reading: c.Reading, since: c.since, serial: c.store.Clock.Add(1), held: c.held}
+	if replaced != nil {
+		e.name = replaced.name
+	} else {
+		e.name = Prefix + strconv.FormatUint(e.serial, 36)
+	}
+	c.add(e)
+	mark := session.InjectedParse
+	if own.parsed = e; own.names != nil {
+		mark = session.ClientParse
+	}
+	c.sent(mark, own)
+	text := o.st.text
+	if o.shape.state == known { // a ParameterDescription lists the types as a Parse does
+		text = text[:strings.IndexByte(text, 0)+1] + o.shape.types.Value()
+	}
+	return appendParse(out, e.name, text), e
 }
 
 func (c *Cache) close(out []byte, e *entry) []byte {
-	st := e.st
-	c.sent(session.InjectedClose, op{closed: st, closedAs: e.name, version: e.version, shape: e.shape, reading: e.reading})
-	st.refs++ // the op's
-	c.remove(st)
+	c.sent(session.InjectedClose, op{closed: e})
+	e.st.refs++ // the op's
+	c.remove(e, c.store)
 	return appendClose(out, e.name)
-}
-
-// parse is the op of a Parse of st, from now on one of the server's.
-func (c *Cache) parse(st *Statement) op {
-	c.Counts.Misses++
-	st.refs++ // the op's
-	e := c.add(st, st.version, new(shape))
-	e.definitions, e.reading = c.store.Definitions, c.Reading
-	return op{parsed: st, version: st.version}
-}
-
-// changed notes that the server describes e's statement in another way than a client knows it: other server connections, which may
-// still know it as that client does, parse it anew.
-func (e *entry) changed() {
-	if e.st.news != e.shape.hash {
-		e.st.news = e.shape.hash
-		e.st.version++
-		e.version = e.st.version
-	}
 }

@@ -31,7 +31,7 @@ func (n *Names) Define(name, text []byte, env string) *pgerr.Error {
 	if !n.store.Budget.Fits(st.cost(len(name))) {
 		return pgerr.TooManyStatements()
 	}
-	n.set(string(significant(name)), owned{st: st, shape: &shape{state: lost}})
+	n.add(&owned{name: string(significant(name)), st: st, shape: &shape{state: lost}, holding: new(holding)})
 	return nil
 }
 
@@ -41,5 +41,5 @@ func (n *Names) Forget(name []byte) {
 		n.Queried()
 		return
 	}
-	n.set(string(significant(name)), owned{})
+	n.remove(string(significant(name)))
 }

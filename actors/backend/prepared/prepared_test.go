@@ -3,6 +3,7 @@ package prepared
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"fencepost/actors/backend/session"
@@ -14,6 +15,8 @@ type server struct {
 	cache   Cache
 	tracker session.Tracker
 	has     map[string]string // name: text
+	parsed  map[string]int    // name: when
+	time    *int              // of all servers
 }
 
 type budget int
@@ -40,6 +43,8 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 		case wire.MsgFlush:
 			continue
 		case wire.MsgDescribe:
+			s.cache.Described(wire.MsgParameterDescription, []byte{0, 0})
+			s.cache.Described(wire.MsgNoData, nil)
 			answer = wire.MsgNoData
 		case wire.MsgParse:
 			p, ok := ReadParse(m.Body)
@@ -49,7 +54,8 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 			if _, taken := s.has[string(p.Name)]; taken {
 				t.Fatalf("%s is parsed again", p.Name)
 			}
-			s.has[string(p.Name)] = string(p.Text)
+			*s.time++
+			s.has[string(p.Name)], s.parsed[string(p.Name)] = string(p.Text), *s.time
 			answer = wire.MsgParseComplete
 		case wire.MsgClose:
 			delete(s.has, string(m.Body[1:len(m.Body)-1]))
@@ -69,15 +75,17 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 }
 
 // Whatever clients parse, close and bind on whatever connections, with batches that fail: a statement that is named to a
-// server is there with the client's text, no connection has more than it may, and nothing is left when all are gone.
+// server is there with the client's text and no older than the client's Parse, no connection has more than it may, and nothing is left when all are gone.
 func TestStatementsAreTheClients(t *testing.T) {
 	const limit = 4
 	r := rand.New(rand.NewPCG(1, 2))
 	var used budget
-	stores := [2]Store{{Budget: &used}, {Budget: &used, Loop: 1}}
+	var clock atomic.Uint64
+	stores := [2]Store{{Budget: &used, Clock: &clock}, {Budget: &used, Clock: &clock}}
+	now, parsed := 0, map[string]int{} // by client and name
 	servers := make([]*server, 3)
 	for i := range servers {
-		servers[i] = &server{has: map[string]string{}}
+		servers[i] = &server{has: map[string]string{}, parsed: map[string]int{}, time: &now}
 		servers[i].tracker.Reset()
 		servers[i].cache = Cache{Tracker: &servers[i].tracker, Counts: new(Counts)}
 	}
@@ -90,9 +98,9 @@ func TestStatementsAreTheClients(t *testing.T) {
 		n, own, s := clients[i], texts[i], servers[r.IntN(len(servers))]
 		if s.cache.store != n.store { // the connection comes from the other loop
 			s.cache.Pack()
-			n.store.Unpack(&s.cache)
 			s.cache.Counts = new(Counts)
 		}
+		n.store.Begin(&s.cache, n)
 		name := fmt.Sprint("s", r.IntN(3))
 		fail := r.IntN(5) == 0
 		if fail { // an Execute that fails, and all behind it is skipped
@@ -109,7 +117,7 @@ func TestStatementsAreTheClients(t *testing.T) {
 			text := fmt.Sprintf("SELECT %d\x00\x00\x00", r.IntN(12))
 			out = n.Parse(out, &s.cache, Parsed{Name: []byte(name), Text: []byte(text)}, "", limit)
 			if !fail {
-				own[name] = text
+				own[name], parsed[fmt.Sprint(i, name)] = text, now+1
 			}
 		}
 		s.take(t, out, fail)
@@ -124,6 +132,9 @@ func TestStatementsAreTheClients(t *testing.T) {
 			}
 			if s.has[known] != text {
 				t.Fatalf("%s is %q on the server, want %q", name, s.has[known], text)
+			}
+			if at, own := s.parsed[known], parsed[fmt.Sprint(i, name)]; at < own {
+				t.Fatalf("%s was parsed at %d on the server, before the client's Parse at %d", name, at, own)
 			}
 		}
 		if n.Len() != len(own) {

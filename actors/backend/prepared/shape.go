@@ -3,6 +3,7 @@ package prepared
 import (
 	"bytes"
 	"encoding/binary"
+	"unique"
 
 	"fencepost/actors/backend/session"
 	"fencepost/wire"
@@ -15,8 +16,9 @@ import (
 //	asked -> known: the server has described the statement
 //	asked -> lost:  it has not, since something failed before
 type shape struct {
-	state shapeState
-	hash  uint64
+	state   shapeState
+	types   unique.Handle[string] // the body of a ParameterDescription
+	columns uint64                // hashColumns
 }
 
 type shapeState uint8
@@ -29,7 +31,7 @@ const (
 
 // fits reports whether a client that was given s may use a statement whose shape is on.
 func (s *shape) fits(on *shape) bool {
-	return s == on || on.state == known && (s.state == lost || s.state == known && s.hash == on.hash)
+	return s == on || s.state == known && *s == *on
 }
 
 // FNV-1a.
@@ -38,59 +40,74 @@ const (
 	hashPrime = 1099511628211
 )
 
-func (s *shape) add(b []byte) {
+// noColumns is the hash of the columns of a statement without a result.
+const noColumns = hashSeed
+
+func hash(h uint64, b []byte) uint64 {
 	for _, x := range b {
-		s.hash = (s.hash ^ uint64(x)) * hashPrime
+		h = (h ^ uint64(x)) * hashPrime
 	}
+	return h
 }
 
-// addColumns adds what PostgreSQL compares of a RowDescription (equalRowTypes in tupdesc.c): names, types and type modifiers, not
-// where the columns come from.
-func (s *shape) addColumns(body []byte) {
+// hashColumns hashes what PostgreSQL compares of a RowDescription (equalRowTypes in tupdesc.c): names, types and type modifiers, not
+// where the columns come from. The body of a NoData gives noColumns.
+func hashColumns(body []byte) uint64 {
 	if len(body) < 2 {
-		return
+		return noColumns
 	}
-	s.add(body[:2])
+	h := hash(hashSeed, body[:2])
 	for p := body[2:]; ; {
 		end := bytes.IndexByte(p, 0)
 		if end < 0 || len(p) < end+1+18 {
-			return
+			return h
 		}
-		s.add(p[:end+1])
+		h = hash(h, p[:end+1])
 		f := p[end+1:]
-		s.add(f[6:10])  // type
-		s.add(f[12:16]) // type modifier
+		h = hash(h, f[6:10])  // type
+		h = hash(h, f[12:16]) // type modifier
 		p = f[18:]
 	}
 }
 
-// describe appends a Describe of st, which a Parse before has made to be on the server, and whose shape is s.
-func (c *Cache) describe(out []byte, st *Statement, s *shape) []byte {
+// describe appends a Describe of a statement that a Parse before has made to be on the server, and whose shape is s.
+func (c *Cache) describe(out []byte, name string, s *shape) []byte {
 	c.asked++
 	c.sent(session.InjectedDescribe, op{described: s})
-	out = appendMessage(out, wire.MsgDescribe, 1+len(st.name)+1)
-	return append(append(append(out, wire.ObjectStatement), st.name...), 0)
+	out = appendMessage(out, wire.MsgDescribe, 1+len(name)+1)
+	return append(append(append(out, wire.ObjectStatement), name...), 0)
 }
 
-// Described notes what the server says about a statement in answer to our Describe, before Answered is told of it.
+// Describes reports whether an answer that begins with typ must be given to Described as a whole.
+func (c *Cache) Describes(typ byte) bool {
+	if c.Tracker.Marked() == 0 || typ != wire.MsgParameterDescription && typ != wire.MsgRowDescription && typ != wire.MsgNoData {
+		return false
+	}
+	head := c.Tracker.Head()
+	return (head == session.InjectedDescribe || head == session.ClientDescribe) && !c.Tracker.Pinned()
+}
+
+// Described notes what the server says about a statement, before Answered is told of it.
 func (c *Cache) Described(typ byte, body []byte) {
 	open := c.open()
-	if len(open) == 0 || open[0].described == nil {
+	if len(open) == 0 {
 		return
 	}
-	s := open[0].described
-	switch typ {
-	case wire.MsgParameterDescription:
-		s.hash = hashSeed
-		s.add(body)
-	case wire.MsgRowDescription:
-		s.addColumns(body)
+	switch o := &open[0]; {
+	case o.told && o.change == o.names.change && o.names.kept:
+		o.names.told(typ, body)
+	case o.described == nil:
+	case typ == wire.MsgParameterDescription:
+		o.described.types = unique.Make(string(body))
+	default:
+		o.described.columns = hashColumns(body)
 	}
 }
 
 // Asked reports whether descriptions are awaited.
 func (c *Cache) Asked() bool { return c.asked > 0 }
 
-func appendFlush(out []byte) []byte {
+// AppendFlush appends a Flush: a message that waits for an answer may stand in front of the client's own Sync.
+func AppendFlush(out []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(out, wire.MsgFlush), 4)
 }

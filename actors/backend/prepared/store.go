@@ -3,7 +3,6 @@ package prepared
 import (
 	"bytes"
 	"encoding/binary"
-	"strconv"
 
 	"fencepost/actors/frontend/state"
 	"fencepost/wire"
@@ -31,23 +30,26 @@ type Budget interface {
 	Add(bytes int)
 }
 
+// Clock orders the Parses of all event loops. It only counts up; *atomic.Uint64 is one.
+type Clock interface {
+	Load() uint64
+	Add(delta uint64) uint64
+}
+
 // The memory that a name and a statement take beside their characters: structs and entries of maps.
 const (
-	nameCost      = 96
+	nameCost      = 160
 	statementCost = 192
 )
 
 // Statement is a text with its parameter types, shared by all clients and server connections of an event loop that have it.
 type Statement struct {
-	name    string // for the next Parse on a server
-	text    string // what follows the name in a Parse: SQL, a zero byte, the parameter types
-	key     string
-	refs    int
-	owners  int    // of refs: names of clients. It counts against the Budget while there are any
-	timely  bool   // it has a literal such as 'now', which the server converts when it parses
-	version uint32 // servers that have an older one parse it anew
-	news    uint64 // hash of the shape that a client was refused for last
-	does    *state.Report
+	text   string // what follows the name in a Parse: SQL, a zero byte, the parameter types that the client declared
+	key    string
+	refs   int
+	owners int // of refs: names of clients. It counts against the Budget while there are any
+	does   *state.Report
+	plain  bool // state.Plain
 }
 
 // size is what the statement counts for in bounds on bytes.
@@ -61,31 +63,15 @@ func (s *Statement) cost(name int) int {
 	return nameCost + name + statementCost + len(s.key)
 }
 
-func timely(text []byte) bool {
-	for part := range bytes.SplitSeq(text, []byte("'")) {
-		for _, word := range [...]string{"now", "today", "tomorrow", "yesterday"} {
-			if len(part) >= len(word) && bytes.EqualFold(part[:len(word)], []byte(word)) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // significant is the part of a statement's name that PostgreSQL compares.
 func significant(name []byte) []byte { return name[:min(len(name), wire.MaxName)] }
 
-// Store holds the statements of an event loop. Budget must be set before the first use.
+// Store holds the statements of an event loop. Budget and Clock must be set before the first use.
 type Store struct {
 	Budget Budget
-	// Loop is the index of the event loop. It goes into names, because a server connection may have statements of several stores.
-	Loop int
-	// Definitions changes when a client has created, altered or dropped something. Texts may mean something else then, so the next Parse of
-	// each goes to the server.
-	Definitions uint32
+	Clock  Clock
 
 	byKey map[string]*Statement
-	last  uint64
 	key   []byte
 }
 
@@ -98,9 +84,8 @@ func (s *Store) intern(env string, text []byte) *Statement {
 		return st
 	}
 	key := string(s.key)
-	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, does: state.Read(text)}
+	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, does: state.Read(text), plain: state.Plain(text)}
 	s.add(st)
-	st.timely = timely(text)
 	if cap(s.key) > 64<<10 {
 		s.key = nil
 	}
@@ -110,10 +95,6 @@ func (s *Store) intern(env string, text []byte) *Statement {
 func (s *Store) add(st *Statement) {
 	if s.byKey == nil {
 		s.byKey = map[string]*Statement{}
-	}
-	s.last++
-	if st.name = Prefix + strconv.FormatUint(s.last, 36); s.Loop > 0 {
-		st.name += "_" + strconv.Itoa(s.Loop)
 	}
 	s.byKey[st.key] = st
 }
@@ -128,7 +109,6 @@ func (s *Store) release(st *Statement) {
 type Parsed struct {
 	Name []byte
 	Text []byte // SQL, a zero byte, the parameter types
-	Anew bool   // set by the caller: the client's session may give the text a meaning of its own
 }
 
 // ReadParse reads the body of a Parse; ok is false if it is malformed.

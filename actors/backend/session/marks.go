@@ -9,7 +9,7 @@ const (
 	ClientClose                         // the client's Close
 	InjectedParse                       // our Parse: the client does not see its answer
 	InjectedClose                       // our Close, likewise
-	ParseKnown                          // the client's Parse of what the server has, sent as a Close of nothing: CloseComplete means ParseComplete
+	ClientDescribe                      // the client's Describe of the unnamed statement
 	Refused                             // a Bind or Parse that fails: the client sees another error instead
 	InjectedDescribe                    // our Describe of a statement that was parsed anew
 	Deallocate                          // the client's Query DEALLOCATE name, sent as a Close of nothing and a Sync: CloseComplete means CommandComplete
@@ -31,15 +31,15 @@ func (t *Tracker) SentMarked(mark byte) {
 
 // edits reports whether the answer to a message does not reach the client as it is.
 func edits(mark byte) bool {
-	return mark == InjectedParse || mark == InjectedClose || mark == ParseKnown || mark == Refused || mark == InjectedDescribe || mark == Deallocate
+	return mark == InjectedParse || mark == InjectedClose || mark == Refused || mark == InjectedDescribe || mark == Deallocate
 }
 
 func (t *Tracker) unmark(m byte) {
 	switch m {
-	case InjectedParse, InjectedClose, ParseKnown, Refused, InjectedDescribe, Deallocate:
+	case InjectedParse, InjectedClose, Refused, InjectedDescribe, Deallocate:
 		t.edited--
 		t.marked--
-	case ClientParse, ClientClose:
+	case ClientParse, ClientClose, ClientDescribe:
 		t.marked--
 	}
 }
@@ -53,10 +53,10 @@ func (t *Tracker) strikeMarked(head, one, other byte) bool {
 	return true
 }
 
-// QueryOpen reports whether a Query is unanswered.
-func (t *Tracker) QueryOpen() bool {
+// Open reports whether a message of type typ, without a mark, is unanswered.
+func (t *Tracker) Open(typ byte) bool {
 	for i := range t.open.n {
-		if t.open.at(i) == wire.MsgQuery {
+		if t.open.at(i) == typ {
 			return true
 		}
 	}
@@ -75,17 +75,13 @@ func (t *Tracker) Edits() bool { return t.edited > 0 && !t.pinned }
 // Head is the oldest open message: its type or mark, 0 if none.
 func (t *Tracker) Head() byte { return t.head() }
 
-// Succeeding reports whether a message sent now is either skipped or finds a transaction that has not failed: the server
-// said so last, and nothing that could have changed it is open.
-func (t *Tracker) Succeeding() bool {
-	if t.status == wire.TxFailed {
-		return false
-	}
-	for i := range t.open.n {
-		switch t.open.at(i) {
-		case wire.MsgSync, wire.MsgQuery, wire.MsgFunctionCall:
-			return false
-		}
-	}
-	return true
+// Positions are those of the oldest open message and of the next one to be sent, among all since Reset. They wrap around.
+func (t *Tracker) Positions() (head, next uint32) {
+	return t.open.popped, t.open.popped + uint32(t.open.n)
+}
+
+// InBlock reports whether a message sent now is either skipped or finds the transaction block that the server reported last: nothing
+// is open that would tell of its end.
+func (t *Tracker) InBlock() bool {
+	return t.status == wire.TxOpen && !t.Open(wire.MsgSync) && !t.Open(wire.MsgQuery) && !t.Open(wire.MsgFunctionCall)
 }

@@ -3,10 +3,11 @@ package session
 // queue is a first-in first-out queue of message types. Up to len(small) of them need no memory besides the tracker's
 // own; a deeper pipeline borrows a slice, given back when the queue runs empty.
 type queue struct {
-	small [16]byte
-	big   []byte
-	head  int32
-	n     int32
+	small  [16]byte
+	big    []byte
+	head   int32
+	n      int32
+	popped uint32
 }
 
 func (q *queue) len() int { return int(q.n) }
@@ -55,6 +56,7 @@ func (q *queue) last() byte {
 
 func (q *queue) pop() {
 	q.n--
+	q.popped++
 	if q.big != nil {
 		q.head++
 		if q.n == 0 {

@@ -157,11 +157,11 @@ func (t *Tracker) Received(typ byte) bool {
 	case wire.MsgBindComplete:
 		return t.strike(head, wire.MsgBind)
 	case wire.MsgCloseComplete:
-		return t.strike(head, wire.MsgClose) || t.strikeMarked(head, ClientClose, InjectedClose) || t.strikeMarked(head, ParseKnown, Deallocate)
+		return t.strike(head, wire.MsgClose) || t.strikeMarked(head, ClientClose, InjectedClose) || t.strikeMarked(head, Deallocate, 0)
 	case wire.MsgNoData:
-		return t.strike(head, wire.MsgDescribe) || t.strikeMarked(head, InjectedDescribe, 0)
+		return t.strike(head, wire.MsgDescribe) || t.strikeMarked(head, InjectedDescribe, ClientDescribe)
 	case wire.MsgRowDescription:
-		return head == wire.MsgQuery || t.strike(head, wire.MsgDescribe) || t.strikeMarked(head, InjectedDescribe, 0)
+		return head == wire.MsgQuery || t.strike(head, wire.MsgDescribe) || t.strikeMarked(head, InjectedDescribe, ClientDescribe)
 	case wire.MsgCommandComplete, wire.MsgEmptyQueryResponse:
 		t.copying = noCopy
 		return head == wire.MsgQuery || t.strike(head, wire.MsgExecute)
@@ -228,7 +228,7 @@ func (t *Tracker) failed() {
 	t.copying = noCopy
 	switch t.head() {
 	case wire.MsgParse, wire.MsgBind, wire.MsgDescribe, wire.MsgClose, wire.MsgExecute:
-	case ClientParse, InjectedParse, ClientClose, InjectedClose, ParseKnown, Refused, InjectedDescribe, Deallocate:
+	case ClientParse, InjectedParse, ClientClose, InjectedClose, ClientDescribe, Refused, InjectedDescribe, Deallocate:
 	default:
 		return
 	}

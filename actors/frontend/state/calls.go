@@ -86,12 +86,14 @@ func (r *reader) calls(head token) {
 			}
 			switch {
 			case r.is(t, "into") && !r.is(last, "insert", "merge"):
-				r.Does |= Keeps
+				r.Does |= Keeps | Reinterprets
 			case r.is(lead, "update", "only") && is(bytes.Trim(r.sql[t.start:t.end], `"`), settingsView):
 				r.Does |= Hidden | Reinterprets
 			case r.is(t, "hold") && r.is(last, "with"):
 				r.Does |= Keeps | Leaves
-			case r.is(t, "create", "execute") && r.is(head, "explain"):
+			case r.is(t, "create") && r.is(head, "explain"):
+				r.Does |= Keeps | Hidden | Reinterprets
+			case r.is(t, "execute") && r.is(head, "explain"):
 				r.Does |= Keeps | Hidden
 			case r.is(t, "on") && r.is(last, "distinct"):
 				distinctOn = true

@@ -2,35 +2,34 @@ package state
 
 import (
 	"bytes"
-	"strings"
+	"slices"
 )
 
 // A client whose startup packet has settings finds these again after RESET, DISCARD ALL and SET … TO DEFAULT, which lead a shared server connection
 // back to the server's own values.
 
-// Return is what makes a text lead back to where its client began.
+// Return is what makes a text lead back to where its client began. It consists of SET statements, because these take no snapshot: the client
+// may be in a block whose isolation level or snapshot is yet to come.
 type Return struct {
-	// Text takes the place of the client's; nil: that is sent.
-	Text []byte
-	// Behind is to be run when the client's text has succeeded, or, if Discards, when it has discarded all; "" is nothing. Names are the settings
-	// that it sets.
-	Behind   string
-	Names    []string
-	Discards bool
+	// Text takes the place of the client's; nil: that is sent. Added has, for each RESET in it, the number of our statements behind that.
+	Text  []byte
+	Added []int
+	// Behind are to be run behind a text to which nothing can be added: that of a Parse, and DISCARD ALL.
+	Behind []string
+	// Misspells: a list gets its meaning back, but SET spells it in another way than the client did. See Respell.
+	Misspells bool
 }
 
-// leading is a statement that leads settings back: all of them, or one.
+// leading is a statement that may lead settings back: all of them, or one.
 type leading struct {
-	start, end  int
-	name        string // "" is all
-	local       bool
-	discards    bool
-	isLast      bool
-	ofTheClient []Setting // where they lead back to
+	start, end       int
+	local            bool
+	resets, discards bool
+	ofTheClient      []Setting // where they lead back to
 }
 
-// Home is the Return of a text whose client began with home. alone: it is a Query, and nothing else is under way. A zero byte ends the text.
-func Home(sql []byte, home Settings, alone bool) (back Return) {
+// Home is the Return of a text whose client began with home. simple: it is that of a Query. A zero byte ends the text.
+func Home(sql []byte, home Settings, simple bool) (back Return) {
 	if n := bytes.IndexByte(sql, 0); n >= 0 {
 		sql = sql[:n]
 	}
@@ -39,33 +38,39 @@ func Home(sql []byte, home Settings, alone bool) (back Return) {
 	}
 	r := reader{lexer: lexer{sql: sql}}
 	var all []leading
-	for more := true; more; {
-		var l leading
-		if l, more = r.leads(home); l.ofTheClient != nil {
+	for l, more := r.leads(home); more; l, more = r.leads(home) {
+		if l.resets || l.ofTheClient != nil {
 			all = append(all, l)
+			back.Misspells = back.Misspells || slices.ContainsFunc(l.ofTheClient, misspelt)
 		}
 	}
 	switch {
-	case len(all) == 0 || r.unsure:
-	case len(all) == 1 && all[0].isLast && (alone || all[0].discards):
-		back = Behind(all[0].ofTheClient, all[0].local)
-		back.Discards = all[0].discards
-	default:
-		back.Text = inPlace(sql, all)
+	case r.unsure || !slices.ContainsFunc(all, func(l leading) bool { return l.ofTheClient != nil }):
+		return Return{}
+	case r.Statements == 1 && all[0].discards: // it commits by itself, and no later error may undo our part
+		back.Behind = slices.Concat([]string{"BEGIN"}, all[0].sets(), []string{"COMMIT"})
+	case r.Statements == 1 && all[0].resets && !simple:
+		back.Behind = all[0].sets()
+	case r.Statements == 1 || simple:
+		back.Text, back.Added = inPlace(sql, all)
 	}
 	return back
 }
 
-// Behind is the Return that sets what is in list.
-func Behind(list []Setting, local bool) (back Return) {
-	var b strings.Builder
-	for _, x := range list {
-		begin(&b)
-		SetConfig(&b, x.Name, x.Value, local)
-		back.Names = append(back.Names, x.Name)
+// sets are the statements that lead to the client's values. The role comes last, since it may not be allowed to set the others.
+func (l leading) sets() (sql []string) {
+	last := ""
+	for _, x := range l.ofTheClient {
+		if x.Name == role {
+			last = setStatement(x, l.local)
+		} else {
+			sql = append(sql, setStatement(x, l.local))
+		}
 	}
-	back.Behind = b.String()
-	return back
+	if last != "" {
+		sql = append(sql, last)
+	}
+	return sql
 }
 
 // stays is a quick look: one statement of a usual kind.
@@ -90,12 +95,21 @@ func (r *reader) leads(home Settings) (l leading, more bool) {
 	if t.kind == end {
 		return l, false
 	}
-	l.start = t.start
+	if t.kind == sign && t.sign == ';' {
+		return l, true
+	}
+	r.Statements++
+	l.start, l.resets = t.start, r.is(t, "reset")
 	name := ""
 	switch {
 	case r.is(t, "reset"):
 		if t = r.next(); r.is(t, "all") {
-			l.ofTheClient, t = home.List(), r.next()
+			t = r.next()
+			for _, x := range home.List() {
+				if x.Name != role { // RESET ALL leaves it
+					l.ofTheClient = append(l.ofTheClient, x)
+				}
+			}
 		} else if !r.is(t, "session", "transaction") && (t.kind == word || t.kind == quoted) {
 			name, t = r.settingName(t)
 		}
@@ -116,47 +130,30 @@ func (r *reader) leads(home Settings) (l leading, more bool) {
 		}
 	}
 	if value, ok := home.Value(name); ok {
-		l.name, l.ofTheClient = name, []Setting{{name, value}}
+		l.ofTheClient = []Setting{{name, value}}
 	}
 	for t.kind != end && (t.kind != sign || t.sign != ';') {
 		t = r.next()
 	}
 	l.end = t.start
-	ahead := r.lexer
-	for t.kind != end {
-		if t = ahead.next(); t.kind != sign || t.sign != ';' {
-			break
-		}
-	}
-	l.isLast = t.kind == end
 	return l, true
 }
 
-// inPlace puts blocks that lead back to the client's values in place of the statements that lead back to the server's. DISCARD ALL, which the server
-// refuses beside other statements, stays.
-func inPlace(sql []byte, all []leading) (text []byte) {
+// inPlace puts a SET in place of each SET … TO DEFAULT, and behind each RESET, whose command tag the client expects. DISCARD ALL, which the
+// server refuses beside other statements, stays.
+func inPlace(sql []byte, all []leading) (text []byte, added []int) {
 	at := 0
 	for _, l := range all {
-		if l.discards {
-			continue
+		switch sets := l.sets(); {
+		case l.resets:
+			text, added = append(text, sql[at:l.end]...), append(added, len(sets))
+			for _, set := range sets {
+				text = append(append(text, "\n;"...), set...) // a comment may end the line
+			}
+			at = l.end
+		case !l.discards:
+			text, at = append(append(text, sql[at:l.start]...), sets[0]...), l.end
 		}
-		var block, b strings.Builder
-		block.WriteString("BEGIN ")
-		if l.name == "" {
-			block.WriteString("RESET ALL;")
-		}
-		for i, x := range l.ofTheClient {
-			block.WriteString([]string{"PERFORM ", ","}[min(i, 1)])
-			SetConfig(&block, x.Name, x.Value, l.local)
-		}
-		block.WriteString(";END")
-		b.WriteString("DO ")
-		Quote(&b, block.String())
-		text = append(append(text, sql[at:l.start]...), b.String()...)
-		at = l.end
 	}
-	if at == 0 {
-		return nil
-	}
-	return append(text, sql[at:]...)
+	return append(text, sql[at:]...), added
 }

@@ -1,49 +1,43 @@
 package state
 
 import (
-	"strings"
+	"cmp"
+	"fmt"
+	"slices"
 	"testing"
 )
 
-// What leads settings back leads to those that the client began with: by what is set behind it, or by what is sent in its place. The others are sent
-// as they are.
+// What leads settings back leads to those that the client began with, by SET statements in its place or behind it. The others are sent as they are.
 func TestHome(t *testing.T) {
-	home := MakeSettings([]Setting{{"search_path", "a, b"}, {"timezone", "Asia/Tokyo"}, {"app.x", `it's \`}})
-	const all = "SELECT pg_catalog.set_config('app.x', E'it''s \\\\',false),pg_catalog.set_config('search_path','a, b',false),pg_catalog.set_config('timezone','Asia/Tokyo',false)"
-	const path = "SELECT pg_catalog.set_config('search_path','a, b',false)"
-	inBlock := func(sql string) string {
-		return "DO 'BEGIN " + strings.ReplaceAll(strings.Replace(sql, "SELECT", "PERFORM", 1), "'", "''") + ";END'"
-	}
-	for _, c := range []struct {
-		sql, alone string // what is set behind, if the text is alone; "" sends it as it is
-		beside     string // what is sent in its place, if it is not
-	}{
+	home := MakeSettings([]Setting{{"search_path", "a, b"}, {"timezone", "Asia/Tokyo"}, {"app.x", `it's \`}, {"role", "r"}})
+	const path, zone, x, role = `SET "search_path"='a','b'`, `SET "timezone"='Asia/Tokyo'`, `SET "app.x"= E'it''s \\'`, `SET "role"='r'`
+	for _, c := range []struct{ sql, query, parse string }{ // text, added, behind
 		{sql: "SELECT 1"}, {sql: " /* RESET ALL */ SELECT 'RESET ALL';"}, {sql: "SET search_path = x"}, {sql: "RESET work_mem"}, {sql: "SET work_mem TO DEFAULT"},
 		{sql: "RESET SESSION AUTHORIZATION"}, {sql: "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY"}, {sql: "RESET 'x"}, {sql: "DISCARD TEMP"},
 		{sql: "CREATE TABLE reset (x text DEFAULT 'a')"}, {sql: "SET search_path = 'default'"}, {sql: "SET LOCAL TRANSACTION READ ONLY"},
-		{"RESET search_path", path, inBlock(path)},
-		{"reset \"search_path\" ; ;", path, inBlock(path) + "; ;"},
-		{"SET SESSION Search_Path = Default", path, inBlock(path)},
-		{"SET LOCAL search_path TO DEFAULT", strings.Replace(path, "false", "true", 1), inBlock(strings.Replace(path, "false", "true", 1))},
-		{"SET TIME ZONE LOCAL", "SELECT pg_catalog.set_config('timezone','Asia/Tokyo',false)", inBlock("SELECT pg_catalog.set_config('timezone','Asia/Tokyo',false)")},
-		{"RESET TIME ZONE", "SELECT pg_catalog.set_config('timezone','Asia/Tokyo',false)", inBlock("SELECT pg_catalog.set_config('timezone','Asia/Tokyo',false)")},
-		{"SELECT 1; RESET search_path", path, "SELECT 1; " + inBlock(path)},
-		{"RESET app.x", `SELECT pg_catalog.set_config('app.x', E'it''s \\',false)`, `DO  E'BEGIN PERFORM pg_catalog.set_config(''app.x'', E''it''''s \\\\'',false);END'`},
+		{"RESET search_path", "RESET search_path\n;" + path + "[1][]", "[][" + path + "]"},
+		{`; reset "search_path" ; ;`, "; reset \"search_path\" \n;" + path + "; ;[1][]", "[][" + path + "]"},
+		{"SET SESSION Search_Path = Default", path + "[][]", path + "[][]"},
+		{"SET LOCAL TIME ZONE LOCAL", `SET LOCAL "timezone"='Asia/Tokyo'[][]`, `SET LOCAL "timezone"='Asia/Tokyo'[][]`},
+		{"RESET work_mem; RESET app.x -- x", "RESET work_mem; RESET app.x -- x\n;" + x + "[0 1][]", "[][]"},
+		{"RESET ALL", "RESET ALL\n;" + x + "\n;" + path + "\n;" + zone + "[3][]", fmt.Sprint("[]", []string{x, path, zone})},
+		{"DISCARD ALL", fmt.Sprint("[]", []string{"BEGIN", x, path, zone, role, "COMMIT"}), fmt.Sprint("[]", []string{"BEGIN", x, path, zone, role, "COMMIT"})},
 	} {
-		if got := Home([]byte(c.sql+"\x00\x00"), home, true); got.Behind != c.alone || got.Text != nil {
-			t.Errorf("%s, alone: %+v, text %s", c.sql, got, got.Text)
-		}
-		if got := Home([]byte(c.sql), home, false); string(got.Text) != c.beside || got.Behind != "" {
-			t.Errorf("%s: %+v\ngot  %s\nwant %s", c.sql, got, got.Text, c.beside)
-		}
-	}
-	for _, alone := range []bool{true, false} {
-		if got := Home([]byte("DISCARD ALL"), home, alone); !got.Discards || got.Behind != strings.ReplaceAll(all, `\\\\`, `\\`) {
-			t.Errorf("DISCARD ALL: %+v", got)
+		for simple, want := range map[bool]string{true: c.query, false: c.parse} {
+			back := Home([]byte(c.sql+"\x00\x00"), home, simple)
+			if got := fmt.Sprintf("%s%v%v", back.Text, back.Added, back.Behind); got != cmp.Or(want, "[][]") || back.Misspells {
+				t.Errorf("%s, simple %t: %+v\ngot  %s\nwant %s", c.sql, simple, back, got, want)
+			}
 		}
 	}
-	first := Home([]byte("RESET ALL; SELECT 1"), home, true)
-	if !strings.HasPrefix(string(first.Text), "DO  E'BEGIN RESET ALL;PERFORM ") || !strings.HasSuffix(string(first.Text), ";END'; SELECT 1") {
-		t.Errorf("got %s", first.Text)
+}
+
+func TestItemsOfLists(t *testing.T) {
+	for value, want := range map[string][]string{
+		"a": {"a"}, "": {""}, "A,b": {"a", "b"}, ` "$user" , "A,""b" ,c `: {"$user", `A,"b`, "c"},
+	} {
+		if got := items(Setting{"search_path", value}); !slices.Equal(got, want) {
+			t.Errorf("%s: %q, want %q", value, got, want)
+		}
 	}
 }

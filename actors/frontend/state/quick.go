@@ -17,6 +17,16 @@ func OneSelect(text []byte) bool {
 	return n >= 0 && selects(text) && single(text[:n])
 }
 
+// Plain reports whether a text, which a zero byte ends, is certainly one SELECT, INSERT, UPDATE, DELETE or the like. It ends no
+// transaction, and its kind says whether it has columns.
+func Plain(text []byte) bool {
+	text, _, _ = bytes.Cut(text, []byte{0})
+	r := reader{lexer: lexer{sql: text}}
+	return r.in(r.next(), plainHeads) && single(text)
+}
+
+var plainHeads = keywords(`select insert update delete merge with values table`)
+
 // selects reports whether sql begins with SELECT and a space, as most texts do.
 func selects(sql []byte) bool {
 	const word = 's' | 'e'<<8 | 'l'<<16 | 'e'<<24 | 'c'<<32 | 't'<<40 | ' '<<48

@@ -21,8 +21,9 @@ const (
 	Sticks                        // does what cannot be asked for, nor undone but by closing the connection
 	Sequences                     // asks for the last value that this session had of a sequence
 	Leaves                        // plainly Keeps something beyond its transaction, if it succeeds
-	Reinterprets                  // changes how the server reads later texts, perhaps only until the transaction ends
+	Reinterprets                  // changes how the server reads later texts, by settings or definitions, perhaps only until the transaction ends
 	TooLong                       // was not read
+	Clears                        // drops all prepared statements
 )
 
 // Report is what Read has found. It is not changed any more.
@@ -32,9 +33,13 @@ type Report struct {
 	Names      []string  // of settings, in lower case
 	Functions  []string  // called and not built in, without their schemas
 	Parameters []int     // $n whose values are names of settings
+	Locals     []int     // the same for settings that last as long as the transaction
 	Drops      string    // the name in a text that is one DEALLOCATE
 	Channels   []Channel // of LISTEN and UNLISTEN, in order
 }
+
+// May reports whether the text may do any of d. r may be nil.
+func (r *Report) May(d Does) bool { return r != nil && r.Does&d != 0 }
 
 // Channel is a LISTEN or UNLISTEN in the text from Start to End, which is behind its semicolon if it has one. An UNLISTEN
 // with an empty Name is UNLISTEN *.
@@ -47,7 +52,10 @@ type Channel struct {
 // MaxRead is how long a text may be that is read. To ask the server costs less than to read more.
 const MaxRead = 256 << 10
 
-var unread = &Report{Does: Hidden | Keeps | TooLong}
+// anything is what a text may do that cannot be read for certain.
+const anything = Hidden | Keeps | Reinterprets | Clears
+
+var unread = &Report{Does: anything | TooLong}
 
 // Unread is the report on what is too long, or not there as a whole.
 func Unread() *Report { return unread }
@@ -67,9 +75,9 @@ func Read(sql []byte) *Report {
 	for r.statement() {
 	}
 	if r.unsure {
-		r.Does |= Hidden | Keeps
+		r.Does |= anything
 	}
-	if r.Does == 0 {
+	if r.Does == 0 && r.Locals == nil {
 		return nil
 	}
 	report := r.Report
@@ -134,6 +142,9 @@ var lookedInto = keywords(`select insert update delete merge with values table b
 	release show fetch move notify lock truncate vacuum analyze analyse checkpoint reindex cluster comment grant revoke refresh explain
 	copy import security reassign alter`)
 
+// defining begin statements that may change what a name in a later text stands for.
+var defining = keywords(`create alter drop grant revoke import reassign discard do`)
+
 // statement reads one, with its semicolon; false at the end of the text.
 func (r *reader) statement() bool {
 	t := r.next()
@@ -144,6 +155,9 @@ func (r *reader) statement() bool {
 		return true
 	}
 	r.Statements++
+	if r.in(t, defining) {
+		r.Does |= Reinterprets
+	}
 	switch {
 	case r.is(t, "set"):
 		r.set()
@@ -151,7 +165,7 @@ func (r *reader) statement() bool {
 		r.reset(r.next())
 	case r.is(t, "discard"):
 		if r.is(r.next(), "all") {
-			r.Does |= ResetsAll
+			r.Does |= ResetsAll | Clears
 		}
 		r.Does |= Frees
 	case r.is(t, "listen", "unlisten"):
@@ -164,8 +178,8 @@ func (r *reader) statement() bool {
 		}
 	case r.is(t, "drop", "close", "deallocate"):
 		r.Does |= Frees
-		if r.is(t, "deallocate") && r.namesShared() {
-			r.Does |= Keeps // the question counts the shared statements
+		if r.is(t, "deallocate") {
+			r.deallocate()
 		}
 	case r.is(t, "prepare"):
 		if next := r.next(); !r.is(next, "transaction") {
@@ -193,14 +207,18 @@ func (r *reader) statement() bool {
 // SharedPrefix begins the names under which servers know the prepared statements that clients share.
 const SharedPrefix = "fencepost_"
 
-// namesShared looks ahead for the name of a shared statement behind DEALLOCATE.
-func (r *reader) namesShared() bool {
+// deallocate looks ahead for what follows DEALLOCATE.
+func (r *reader) deallocate() {
 	ahead := r.lexer
 	t := ahead.next()
 	if r.is(t, "prepare") {
 		t = ahead.next()
 	}
-	return strings.HasPrefix(r.identifier(t), SharedPrefix)
+	if r.is(t, "all") {
+		r.Does |= Clears
+	} else if strings.HasPrefix(r.identifier(t), SharedPrefix) {
+		r.Does |= Keeps // the question counts the shared statements
+	}
 }
 
 // temporary looks ahead for what follows CREATE: a temporary object that outlives its transaction.

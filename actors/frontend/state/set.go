@@ -114,7 +114,10 @@ func (r *reader) setConfig() {
 	literal := r.sql[name.start:name.end]
 	switch {
 	case r.local():
-		if interprets(literal) {
+		if t.sign == ',' && parameter && len(r.Locals) < maxNamed {
+			n, _ := strconv.Atoi(string(literal))
+			r.Locals = append(r.Locals, n)
+		} else if t.sign != ',' || name.kind != text || interprets(unquote(literal)) {
 			r.Does |= Reinterprets
 		}
 	case t.sign == ',' && parameter && len(r.Parameters) < maxNamed:
@@ -165,6 +168,16 @@ func (r *Report) Bound(value func(n int) []byte) *Report {
 		}
 	}
 	return &bound.Report
+}
+
+// SetsReading reports whether one of the Locals is among the Interpreting in one execution. value is as for Bound.
+func (r *Report) SetsReading(value func(n int) []byte) bool {
+	for _, n := range r.Locals {
+		if name := value(n); name == nil || interprets(name) {
+			return true
+		}
+	}
+	return false
 }
 
 // unquote returns the contents of a string. Escapes by backslash stay.

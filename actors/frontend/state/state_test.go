@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-var doesNames = []string{"sets", "resets", "resets-all", "keeps", "frees", "listens", "hidden", "sticks", "sequences", "leaves", "reinterprets", "too-long"}
+var doesNames = []string{"sets", "resets", "resets-all", "keeps", "frees", "listens", "hidden", "sticks", "sequences", "leaves", "reinterprets", "too-long", "clears"}
 
 func (d Does) String() string {
 	var on []string

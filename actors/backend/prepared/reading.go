@@ -1,0 +1,53 @@
+package prepared
+
+// Reading stands for the state of a session in which a server reads a text. A statement serves only under the Reading of its Parse: the
+// server analyses it anew when it sees fit, so one that was merely used in another state may have taken its meaning from there.
+type Reading struct {
+	// Values are those of the settings in state.Interpreting.
+	Values string
+	// Change is 0 unless the holder has made a state that Values do not show, by settings or by definitions that it has not committed.
+	// Then it is another number after everything that may have changed that state, or undone it.
+	Change uint64
+}
+
+// Reinterprets notes a statement that may change how the server reads later texts.
+func (c *Cache) Reinterprets() { c.Reading.Change, c.batch = c.store.Clock.Add(1), c.Tracker.Batch() }
+
+// MayUndo notes a statement that may end a transaction or go back to a savepoint.
+func (c *Cache) MayUndo() {
+	if c.Reading.Change != 0 {
+		c.Reinterprets()
+	}
+}
+
+// checkReading accounts for the Syncs since the last statement: outside of a block each ends a transaction.
+func (c *Cache) checkReading() {
+	if c.Reading.Change != 0 && c.batch != c.Tracker.Batch() {
+		if c.batch = c.Tracker.Batch(); !c.Tracker.InBlock() {
+			c.Reinterprets()
+		}
+	}
+}
+
+// Hides notes a call of a function, which may define things. To give each call a Reading of its own would cost every statement behind it a
+// Parse, so that is paid only if the transaction does not commit.
+func (c *Cache) Hides() { c.hidden = true }
+
+// Committed notes the end of the holder's transactions. Unless all of them have committed whole, what was used behind a function
+// may mean something that never came to be.
+func (c *Cache) Committed(whole bool) {
+	if c.hidden && !whole {
+		for e := c.oldest; e != nil; e = e.newer {
+			e.distrusted = e.distrusted || e.held == c.held
+		}
+	}
+	c.hidden = false
+}
+
+// Distrust has each statement closed and parsed before its next use: the server may lack it, or a temporary object may have taken a name
+// that it refers to.
+func (c *Cache) Distrust() {
+	for e := c.oldest; e != nil; e = e.newer {
+		e.distrusted = true
+	}
+}

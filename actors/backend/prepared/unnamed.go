@@ -1,0 +1,181 @@
+package prepared
+
+import (
+	"bytes"
+
+	"fencepost/actors/backend/session"
+	"fencepost/actors/frontend/state"
+	"fencepost/wire"
+)
+
+// unnamed is an unnamed statement: there, if exists, and text is it, if kept.
+type unnamed struct {
+	text         []byte
+	exists, kept bool
+	described    bool // to the client: text has the resolved parameter types, and columns is the hash of the columns
+	columns      uint64
+	does         *state.Report
+}
+
+// Granted notes that another server connection is held: its unnamed statement is another client's.
+func (n *Names) Granted() { n.here, n.checking = false, false }
+
+// Queried notes a Query, which drops the unnamed statement.
+func (n *Names) Queried() {
+	n.exists, n.kept, n.here = false, false, false
+	if n.pending == 0 && cap(n.text)+cap(n.before) > maxSpareText {
+		n.text, n.before = nil, nil
+	}
+	n.change++
+	n.charge()
+}
+
+// charge lets go of a long unnamed text that was replaced, and counts the present one.
+func (n *Names) charge() {
+	if cap(n.before) > maxShortText {
+		n.before = nil
+	}
+	long := 0
+	switch {
+	case cap(n.text) <= maxShortText:
+	case n.kept && !n.gone:
+		long = cap(n.text)
+	default:
+		n.text = nil
+	}
+	if long != n.charged {
+		n.store.Budget.Add(long - n.charged)
+		n.charged = long
+	}
+}
+
+// KeepsUnnamed reports whether the text of an unnamed statement is kept if its Parse has a body of this length.
+func KeepsUnnamed(body int) bool { return body <= MaxClientBytes }
+
+// ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
+func (n *Names) ParseUnnamed(c *Cache, text []byte) {
+	prior := n.prior()
+	n.does = state.Unread()
+	if text != nil {
+		n.does = state.Read(text)
+	}
+	if len(text) > maxShortText && !n.store.Budget.Spares(len(text)-n.charged) {
+		text = nil
+	}
+	n.text = append(n.text[:0], text...)
+	n.exists, n.kept, n.here, n.described, n.checking = true, text != nil, true, false, false
+	n.sentUnnamed(c, session.ClientParse, op{prior: prior})
+}
+
+// prior is the unnamed statement, to go back to. Its memory is the op's until that is answered.
+func (n *Names) prior() unnamed {
+	p := n.unnamed
+	if n.pending == 0 {
+		n.text, n.before = n.before, n.text
+	} else {
+		n.text = nil
+	}
+	return p
+}
+
+func (n *Names) sentUnnamed(c *Cache, mark byte, o op) {
+	n.pending++
+	n.change++
+	n.batch = c.Tracker.Batch()
+	o.names, o.unnamed, o.change = n, true, n.change
+	c.sent(mark, o)
+	n.charge()
+}
+
+// unnamedUndone notes that an op about the unnamed statement has not happened: the previous statement is back, if
+// nothing later has changed it, or is what the next op has replaced. A Parse that failed has dropped what was there before,
+// one that was skipped has not.
+func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
+	n.pending--
+	if failed {
+		o.prior = unnamed{}
+	}
+	if o.change == n.change {
+		n.unnamed, n.here, n.before = o.prior, false, nil // o.prior's text may be what before was
+		n.change = o.change - 1
+		n.charge()
+		return
+	}
+	for i := range later {
+		if l := &later[i]; l.names == n && l.unnamed && !l.carried {
+			l.prior = o.prior
+			return
+		}
+	}
+}
+
+// UnnamedRuns is what the unnamed statement may do to the session.
+func (n *Names) UnnamedRuns() *state.Report { return n.does }
+
+// UnnamedHere reports whether the server connection has the client's unnamed statement.
+func (n *Names) UnnamedHere() bool { return n.here && !n.checking }
+
+// UnnamedUnsure reports whether it is not known if the unnamed statement is the one that was sent.
+func (n *Names) UnnamedUnsure(c *Cache) bool { return n.pending > 0 && n.batch != c.Tracker.Batch() }
+
+// MayHoldUnnamed reports whether a server connection of which nothing is certain but that it was not given away has the
+// client's own unnamed statement, or none.
+func (n *Names) MayHoldUnnamed() bool { return n.here && n.pending == 0 }
+
+// CloseUnnamed notes that a Close of the unnamed statement is sent as it is.
+func (n *Names) CloseUnnamed(c *Cache) {
+	prior := n.prior()
+	n.exists, n.kept, n.here = false, false, false
+	n.sentUnnamed(c, session.ClientClose, op{prior: prior})
+}
+
+// NeedUnnamed appends what must be sent to c before a Bind or Describe of the unnamed statement. Unowned: the client has none that
+// could be given to this server connection.
+func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
+	switch {
+	case n.here && n.checking && n.carried.state == asked:
+		return out, Wait
+	case n.here && n.checking && n.carried.state == known && n.carried.columns != n.columns:
+		n.Granted()
+		c.sent(session.InjectedClose, op{})
+		c.outOfDate()
+		return appendClose(out, ""), Changed
+	case n.here && !(n.checking && n.carried.state == lost):
+		n.checking = false
+		return out, Ready
+	case !n.exists || !n.kept:
+		c.sent(session.InjectedClose, op{})
+		return appendClose(out, ""), Unowned
+	}
+	n.here = true
+	n.pending++
+	n.batch = c.Tracker.Batch()
+	c.sent(session.InjectedParse, op{names: n, unnamed: true, carried: true})
+	out = appendParse(out, "", n.text)
+	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
+	if n.checking = n.described && (n.columns != noColumns || !state.Plain(n.text)); !n.checking {
+		return out, Ready
+	}
+	n.carried = shape{}
+	return AppendFlush(c.describe(out, "", &n.carried)), Wait
+}
+
+// DescribeUnnamed reports whether it has noted the client's Describe of the unnamed statement, which is sent as it is. The client
+// writes and reads values as the answer says, also on the next server connection.
+func (n *Names) DescribeUnnamed(c *Cache) bool {
+	if !n.kept || n.described {
+		return false
+	}
+	c.sent(session.ClientDescribe, op{names: n, told: true, change: n.change})
+	return true
+}
+
+// told notes an answer to that Describe.
+func (n *Names) told(typ byte, body []byte) {
+	if typ == wire.MsgParameterDescription {
+		n.text = append(n.text[:bytes.IndexByte(n.text, 0)+1], body...) // a Parse lists the types in the same way
+		n.charge()
+		return
+	}
+	n.described, n.columns = true, hashColumns(body)
+}

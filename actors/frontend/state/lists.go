@@ -1,0 +1,81 @@
+package state
+
+import (
+	"slices"
+	"strings"
+)
+
+// quotedLists are the settings of which SET takes each item as a value of its own and quotes it (GUC_LIST_QUOTE), and whether an item
+// without quotes is folded to lower case.
+var quotedLists = map[string]bool{"search_path": true, "temp_tablespaces": true, "local_preload_libraries": false, "session_preload_libraries": false}
+
+// items are the values that SET takes for a setting. A server has accepted it.
+func items(x Setting) (list []string) {
+	folds, isList := quotedLists[x.Name]
+	if !isList {
+		return []string{x.Value}
+	}
+	const spaces = " \t\n\r\f\v"
+	for rest, more := x.Value, true; more; {
+		var item string
+		if rest = strings.TrimLeft(rest, spaces); strings.HasPrefix(rest, `"`) {
+			l := lexer{sql: []byte(rest), at: 1}
+			l.until('"')
+			item = strings.ReplaceAll(strings.TrimSuffix(rest[1:l.at], `"`), `""`, `"`)
+			_, rest, more = strings.Cut(rest[l.at:], ",")
+		} else {
+			item, rest, more = strings.Cut(rest, ",")
+			if item = strings.TrimRight(item, spaces); folds {
+				item = string(lower([]byte(item)))
+			}
+		}
+		list = append(list, item)
+	}
+	return list
+}
+
+// setStatement gives a setting its value, until the transaction ends if local.
+func setStatement(x Setting, local bool) string {
+	var b strings.Builder
+	if b.WriteString("SET "); local {
+		b.WriteString("LOCAL ")
+	}
+	b.WriteString(`"` + strings.ReplaceAll(x.Name, `"`, `""`) + `"`)
+	for i, item := range items(x) {
+		b.WriteByte("=,"[min(i, 1)])
+		quoteBytes(&b, item)
+	}
+	return b.String()
+}
+
+// misspelt reports whether a setting may read in another way after its setStatement.
+func misspelt(x Setting) bool {
+	if _, isList := quotedLists[x.Name]; !isList {
+		return false
+	}
+	list := items(x)
+	quoted := func(item string) bool { return item == "" || strings.Trim(item, "abcdefghijklmnopqrstuvwxyz_") != "" }
+	return x.Value != strings.Join(list, ", ") || slices.ContainsFunc(list, quoted)
+}
+
+// Respell is the query that gives the lists in home the client's own spelling, where they read as SET has left them, and their names. It
+// takes a snapshot.
+func Respell(home Settings, local bool) (sql string, names []string) {
+	var b strings.Builder
+	for _, x := range home.List() {
+		if !misspelt(x) {
+			continue
+		}
+		names = append(names, x.Name)
+		b.WriteString("SELECT ")
+		SetConfig(&b, x.Name, x.Value, local)
+		b.WriteString(" WHERE pg_catalog.current_setting('" + x.Name + "') OPERATOR(pg_catalog.=) pg_catalog.concat_ws(', '")
+		for _, item := range items(x) {
+			b.WriteString(",pg_catalog.quote_ident(")
+			quoteBytes(&b, item)
+			b.WriteByte(')')
+		}
+		b.WriteString(");")
+	}
+	return b.String(), names
+}
