@@ -1,7 +1,13 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 20m
+  build-tags: [managers, monitoring]
+
+issues:
+  new-from-rev: bf8ab11 # the first release: older code is left as it is
+  max-issues-per-linter: 0
+  max-same-issues: 0
 
 formatters:
   enable:

@@ -119,7 +119,7 @@ race: test-tools ## all tests under the race detector (cgo, so gcc)
 	CGO_ENABLED=1 $(GO) test -race -timeout 20m -p 1 ./...
 
 .PHONY: lint
-lint: ## golangci-lint, with gofmt and vet (built from its module on first use: minutes)
+lint: ## golangci-lint, with gofmt and vet, on what is new since bf8ab11, tests too (built from its module on first use: minutes)
 	$(GO) run $(LINT) run ./...
 
 .PHONY: check
