@@ -50,6 +50,9 @@ func newConn(s *Server, pid uint32, nc net.Conn, r *rand.Rand, f Faults) *conn {
 	if s.Committed != nil {
 		c.engine.Committed = func(texts []string) { s.Committed(pid, texts) }
 	}
+	if s.Standby != nil {
+		c.engine.Replicate = c.replicate
+	}
 	return c
 }
 
@@ -172,11 +175,19 @@ func (c *conn) read(b *pgproto3.Backend) {
 			return
 		}
 		select {
-		case c.in <- Decode(encode(m)): // a copy: m is in the reader's memory
+		case c.in <- clone(m):
 		case <-c.quit:
 			return
 		}
 	}
+}
+
+// clone copies a message out of the reader's memory.
+func clone(m pgproto3.FrontendMessage) pgproto3.FrontendMessage {
+	if q, ok := m.(*pgproto3.Query); ok {
+		return &pgproto3.Query{String: q.String}
+	}
+	return Decode(encode(m))
 }
 
 // encode undoes Decode.
@@ -236,14 +247,9 @@ func (c *conn) message(m pgproto3.FrontendMessage) bool {
 		c.trouble = "crashed"
 		return false
 	}
-	e := Event{PID: c.pid, Type: encode(m)[0], AtRest: c.engine.AtRest()}
-	switch m := m.(type) {
-	case *pgproto3.Query:
-		e.Text = m.String
-	case *pgproto3.Parse:
-		e.Text = m.Query
+	if c.server.Watch != nil {
+		c.watch(c.event(m))
 	}
-	c.watch(e)
 	c.setBusy(true)
 	defer c.setBusy(false)
 	f := &c.faults
@@ -280,6 +286,17 @@ func (c *conn) message(m pgproto3.FrontendMessage) bool {
 	}
 	c.engine.Flush = flush
 	return more
+}
+
+func (c *conn) event(m pgproto3.FrontendMessage) Event {
+	e := Event{PID: c.pid, Type: encode(m)[0], AtRest: c.engine.AtRest()}
+	switch m := m.(type) {
+	case *pgproto3.Query:
+		e.Text = m.String
+	case *pgproto3.Parse:
+		e.Text = m.Query
+	}
+	return e
 }
 
 func (c *conn) watch(e Event) {

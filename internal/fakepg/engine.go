@@ -23,6 +23,8 @@ type Engine struct {
 	Identity func() (Identity, uint32)
 	// Committed, if not nil, takes the texts that a transaction has inserted, when it is committed.
 	Committed func(texts []string)
+	// Replicate, if not nil, follows Committed, and returns when the client may be told.
+	Replicate func()
 	// TellsRole: the role of the server is reported, too, as far as the client has not been told (PostgreSQL 14 and newer).
 	TellsRole bool
 
@@ -247,6 +249,9 @@ func (e *Engine) finish(committed bool) *Error {
 	}
 	if e.Committed != nil && len(e.inserted) > 0 {
 		e.Committed(e.inserted)
+	}
+	if e.Replicate != nil && len(e.inserted) > 0 {
+		e.Replicate()
 	}
 	e.over()
 	return nil

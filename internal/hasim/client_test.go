@@ -1,6 +1,7 @@
 package hasim
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -34,6 +35,8 @@ type client struct {
 	served time.Time  // when what was last done as asked began
 	hint   string     // of the last error
 	hinted time.Time  // … whose request began then
+	doing  string     // the text of what it does, until that is over; "": nothing
+	asked  time.Time  // since when it waits for an answer; zero: it does not
 	told   map[string]outcome
 	ended  bool
 }
@@ -67,8 +70,6 @@ func (w *world) newClient(id int) *client {
 	}
 	return c
 }
-
-func (c *client) writes() bool { return c.target == "" }
 
 // run lives until the history is over.
 func (c *client) run() {
@@ -184,7 +185,9 @@ func (c *client) ask(messages ...pgproto3.FrontendMessage) answers {
 	if _, err := c.nc.Write(b); err != nil {
 		c.w.trace(c.name, "write: %v", err)
 	}
+	c.locked(func() { c.asked = time.Now() })
 	a := c.read()
+	c.locked(func() { c.asked = time.Time{} })
 	want := wire.TxIdle
 	if q, ok := messages[0].(*pgproto3.Query); ok && (q.String == "BEGIN" && a.err == nil || c.inBlock && q.String != "COMMIT" && q.String != "ROLLBACK") {
 		if want = wire.TxOpen; a.err != nil {
@@ -231,11 +234,18 @@ func (c *client) read() (a answers) {
 	}
 }
 
+func (c *client) locked(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
 func (c *client) act() {
+	defer c.locked(func() { c.doing = "" })
 	switch began := time.Now(); {
-	case !c.writes():
+	case c.target != "" && c.r.IntN(2) == 0:
 		c.readOne(began)
-	case c.r.IntN(40) == 0:
+	case c.r.IntN(40) == 0, c.w.isSevered() && c.r.IntN(4) == 0:
 		c.vanish()
 	case c.w.plan.mode == frontend.Transaction && c.id%2 == 1 && c.r.IntN(6) == 0:
 		c.pinned(began)
@@ -250,13 +260,32 @@ func (c *client) act() {
 
 func (c *client) text() string {
 	c.seq++
-	return fmt.Sprintf("c%d.%d", c.id, c.seq)
+	text := fmt.Sprintf("c%d.%d", c.id, c.seq)
+	c.locked(func() { c.doing = text })
+	return text
+}
+
+// textIn finds a client's text in what is sent to a server; "": there is none.
+func textIn(b []byte) string {
+	for {
+		_, rest, ok := bytes.Cut(b, []byte("'c"))
+		if !ok {
+			return ""
+		}
+		if text, _, _ := bytes.Cut(rest, []byte("'")); len(text) > 0 && len(bytes.Trim(text, ".0123456789")) == 0 {
+			return "c" + string(text)
+		}
+		b = rest
+	}
 }
 
 func (c *client) readOne(began time.Time) {
 	text := c.text()
 	a := c.ask(&pgproto3.Query{String: "SELECT '" + text + "'"})
 	c.hangs(began)
+	if a.err != nil && a.err.Code == "25006" {
+		c.w.problem("%s: a read was refused: %s", c.name, a.err.Message)
+	}
 	if a.err != nil || a.over {
 		c.failed(began, a)
 		return
@@ -264,7 +293,7 @@ func (c *client) readOne(began time.Time) {
 	if !slices.Equal(a.rows, []string{text}) {
 		c.w.problem("%s: read %v, not %s", c.name, a.rows, text)
 	}
-	if !c.writes() {
+	if c.target != "" {
 		c.worked(began)
 	}
 }
@@ -363,6 +392,10 @@ func (c *client) vanish() {
 	text := c.text()
 	b, _ := (&pgproto3.Query{String: insert(text)}).Encode(nil)
 	c.w.trace(c.name, "> %s, and vanishes", text)
+	p := c.at()
+	c.w.mu.Lock()
+	c.w.left[text] = p
+	c.w.mu.Unlock()
 	c.nc.Write(b) //nolint:errcheck // nobody waits for what becomes of it
 	c.believe(text, unknown)
 	c.think(20 * time.Millisecond)
@@ -378,6 +411,7 @@ func (c *client) worked(began time.Time) {
 func (c *client) believe(text string, o outcome) {
 	if o == done {
 		c.at().acknowledged(text)
+		c.at().serve(c, text)
 	}
 	c.mu.Lock()
 	c.told[text] = o
@@ -386,7 +420,7 @@ func (c *client) believe(text string, o outcome) {
 
 // certain are the codes after which nothing was done: nothing was sent, the server refused it, or the transaction was not
 // committed. pgerr says so in its hints.
-var certain = []string{"57P03", "53300", "08006", "57P01", "25006"}
+var certain = []string{"57P03", "53300", "08006", "57P01", "25006", "40001", "57014", "25P03", "25P04", "57P05"}
 
 // failed says what is known of a request that failed, and ends a session that is over.
 func (c *client) failed(began time.Time, a answers) outcome {
@@ -397,6 +431,7 @@ func (c *client) failed(began time.Time, a answers) outcome {
 		return unknown
 	}
 	c.note(began, a.err)
+	c.suffered(began, a.err)
 	if slices.Contains(certain, a.err.Code) {
 		return never
 	}
@@ -408,12 +443,26 @@ func (c *client) note(began time.Time, e *pgproto3.ErrorResponse) {
 	c.mu.Lock()
 	c.hint, c.hinted = e.Hint, began
 	c.mu.Unlock()
-	if !slices.Contains(certain, e.Code) && e.Code != "08007" && e.Code != "58000" && e.Code != "53200" {
+	if !c.w.plan.explains(e.Code) {
 		c.w.problem("%s: %s %s %s", c.name, e.Severity, e.Code, e.Message)
 	}
-	if e.Code == "25006" && !c.writes() {
-		c.w.problem("%s: a read was refused: %s", c.name, e.Message)
+}
+
+// explains reports whether a history of this plan can have a reason for an error.
+func (p *plan) explains(code string) bool {
+	switch code {
+	case "57014":
+		return p.limits.Query > 0
+	case "25P03":
+		return p.limits.IdleTransaction > 0
+	case "25P04":
+		return p.limits.Transaction > 0
+	case "57P05":
+		return p.limits.Idle > 0
+	case "40001": // but see transaction
+		return false
 	}
+	return slices.Contains(certain, code) || code == "08007" || code == "58000" || code == "53200"
 }
 
 // verify holds what the client was told of its writes against what the servers did.
@@ -429,6 +478,8 @@ func (c *client) verify() {
 			c.w.problem("%s: %s was written by %v", c.name, text, wrote)
 		case o == done && len(wrote) == 0:
 			c.w.problem("%s: %s was acknowledged and never written", c.name, text)
+		case o == done && c.w.plan.synchronous && !c.w.copied[text]:
+			c.w.problem("%s: %s was acknowledged, and no synchronous standby has it", c.name, text)
 		case o == never && len(wrote) > 0:
 			c.w.problem("%s: %s failed with an error that says it was not done, and was written by %v", c.name, text, wrote)
 		}

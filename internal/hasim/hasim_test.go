@@ -21,6 +21,7 @@ var (
 	stopFlag      = flag.Int("stop", 10, "stop after so many that failed")
 	onlyFlag      = flag.String("only", "", "the one scenario to play")
 	loopsFlag     = flag.Int("loops", 0, "event loops of each process; 0: as the seed has it")
+	plainFlag     = flag.Bool("plain", false, "as in TestPastHistories: no time limits, synchronous standbys, or scenarios of stakes")
 	progressFlag  = flag.Bool("progress", false, "show how far it is")
 )
 
@@ -36,7 +37,7 @@ func pass(d time.Duration) { time.Sleep(d) }
 //	make sim                                  plays 10 000
 func TestHistories(t *testing.T) {
 	if *seedFlag >= 0 {
-		r := play(t, uint64(*seedFlag), true, nil)
+		r := play(t, flagged(uint64(*seedFlag)), true)
 		t.Logf("%s", strings.Join(r.trace, "\n"))
 		r.report(t)
 		return
@@ -51,7 +52,7 @@ func TestHistories(t *testing.T) {
 				if n >= uint64(*historiesFlag) || all.failed() >= *stopFlag {
 					return
 				}
-				r := play(t, *firstFlag+n, false, nil)
+				r := play(t, flagged(*firstFlag+n), false)
 				r.report(t)
 				all.add(r)
 			}
@@ -62,7 +63,6 @@ func TestHistories(t *testing.T) {
 
 // Histories that once showed a fault.
 func TestPastHistories(t *testing.T) {
-	defer func(loops int) { *loopsFlag = loops }(*loopsFlag)
 	for _, past := range []struct {
 		seed  uint64
 		loops int
@@ -75,10 +75,10 @@ func TestPastHistories(t *testing.T) {
 		{408250, 3}, // … and to one whose writes were paused
 		{410673, 3}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
 		{417611, 3}, // a SWITCHOVER took another address of the paused server for the new primary
+		{417691, 3}, // a claim came after its server was rebuilt as a standby, and a probe took the floor back
 		{432683, 3}, // while a source held writes, the errors did not say that FORGET was needed
 	} {
-		*loopsFlag = past.loops
-		r := play(t, past.seed, false, nil)
+		r := play(t, setup{seed: past.seed, loops: past.loops, plain: true}, false)
 		r.report(t)
 	}
 }
@@ -102,7 +102,7 @@ func TestSameSeedSameHistory(t *testing.T) {
 // history is the trace of a seed until service is back; what happens in one instant is told in any order, and how the connections end
 // behind it, all at once, in another each time.
 func history(t *testing.T, seed uint64) []string {
-	trace := play(t, seed, true, nil).trace
+	trace := play(t, flagged(seed), true).trace
 	if back := slices.IndexFunc(trace, func(line string) bool { return strings.HasSuffix(line, "service is back") }); back >= 0 {
 		trace = trace[:back+1]
 	}
@@ -152,9 +152,24 @@ func (r *result) report(t *testing.T) {
 	}
 }
 
-// play plays one history, perhaps without one of the rules.
-func play(t *testing.T, seed uint64, verbose bool, without *rule) (r result) {
+// setup names a history.
+type setup struct {
+	seed    uint64
+	loops   int    // of each process; 0: as the seed has it
+	only    string // the one scenario; "": any
+	plain   bool   // without what drawStakes and the scenarios of stakes add
+	without *rule  // that is switched off; nil: none
+}
+
+// flagged is the history of a seed as the command line has it.
+func flagged(seed uint64) setup {
+	return setup{seed: seed, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag}
+}
+
+// play plays one history.
+func play(t *testing.T, s setup, verbose bool) (r result) {
 	t.Helper()
+	seed := s.seed
 	watch := time.AfterFunc(2*time.Minute, func() { fmt.Fprintf(os.Stderr, "seed %d takes more than two minutes\n", seed) })
 	defer watch.Stop()
 	defer func() {
@@ -164,7 +179,7 @@ func play(t *testing.T, seed uint64, verbose bool, without *rule) (r result) {
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(seed, without)
+		w := newWorld(s)
 		w.quiet = !verbose
 		w.trace("plan", "%s", w.plan.String())
 		w.start(t)

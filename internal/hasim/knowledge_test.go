@@ -69,14 +69,8 @@ func (w *process) asleep(c written) string {
 // overslept is asleep with world.mu held.
 func (w *process) overslept(c written) string {
 	by := w.overtaken(c)
-	if by == nil || w.stood <= longest || !c.sent.After(w.thawed) || by.promoted.After(w.thawed.Add(-bound)) || !by.link.clean() || w.routes[by.addr] != by || !w.found() {
+	if by == nil || w.stood <= longest || !c.sent.After(w.thawed) || by.promoted.After(w.thawed.Add(-bound)) || w.excused(asksAfterStandstill, incident{on: by, since: time.Now()}) {
 		return ""
-	}
-	if !by.truthAt(w.thawed).up {
-		return "" // it refused the connection
-	}
-	if id := by.truthAt(w.thawed.Add(bound)).id; time.Since(w.thawed) >= w.plan.base.Election.FirstWait && (id.Trouble != nil || id.Garbage != "") {
-		return "" // it was waited for in vain, like a server that cannot be reached
 	}
 	return by.addr
 }
@@ -106,13 +100,40 @@ func (w *process) found() bool {
 // longest is the longest evidence_ttl there is.
 const longest = 3 * time.Second
 
+// deposed says why a process must have left a server by now, which another one has overtaken; "": it need not. With world.mu held.
+func (w *process) deposed(c written, limit time.Duration) string {
+	now, by := time.Now(), w.overtaken(c)
+	if by == nil || c.on == w.foreign {
+		return ""
+	}
+	for _, q := range w.members {
+		if w.excused(heedsItsFleet, incident{peer: q, since: now.Add(-limit)}) {
+			continue
+		}
+		// Before by was promoted, what q knew was another server's timeline, or an earlier promotion that was undone.
+		if knew := q.knew(c.timeline); !knew.IsZero() && now.Sub(later(knew, by.promoted)) > limit {
+			return fmt.Sprintf("%sknew of the later timeline of %s since %v", q.name, by.addr, knew.Sub(epoch))
+		}
+		if since := now.Add(-settled - limit); by.promoted.Before(since) && !q.excused(seesPromotions, incident{on: by, since: since}) {
+			return fmt.Sprintf("%scould see the later timeline of %s since %v", q.name, by.addr, by.promoted.Sub(epoch))
+		}
+	}
+	return ""
+}
+
+// grace is how long it may take to leave a server. A lane that is not told of a view sees it at its next tick; in a process that is
+// not simulated all are told.
+func (w *process) grace() time.Duration {
+	if time.Since(time.Unix(0, w.lossyAt.Load())) < slack {
+		return slack
+	}
+	return bound
+}
+
 // acknowledged: a client was told by a process that its write is done.
 func (w *process) acknowledged(text string) {
-	now, problem, limit := time.Now(), "", bound
-	if now.Sub(time.Unix(0, w.lossyAt.Load())) < slack { // a lane that is not told of a view sees it at its next tick; in a process that is not simulated all are told
-		limit = slack
-	}
-	if v := w.shard.View(); v.Elected == "" && strings.Contains(v.Why, "was elected here") && now.Sub(v.Since) > limit && !w.stands(now) {
+	now, problem := time.Now(), ""
+	if v := w.shard.View(); v.Elected == "" && strings.Contains(v.Why, "was elected here") && now.Sub(v.Since) > w.grace() && !w.stands(now) {
 		problem = text + " was acknowledged although " + v.Why
 	}
 	w.mu.Lock()
@@ -123,22 +144,8 @@ func (w *process) acknowledged(text string) {
 		if c.on == w.promised.on && c.timeline == w.promised.timeline && now.Before(w.paused) {
 			problem = fmt.Sprintf("%s was acknowledged by %s while writes are paused at every member", text, c)
 		}
-		by := w.overtaken(c)
-		if by == nil || !w.found() {
-			continue
-		}
-		for _, q := range w.members {
-			knew := q.knew(c.timeline)
-			if knew.IsZero() || q.dead.Load() || q.frozen.Load() || q.island != w.island {
-				continue
-			}
-			knew = later(knew, by.promoted) // before, it was another server's, or an earlier promotion that was undone
-			if q != w {
-				knew = later(later(knew, w.meeting(q).Add(contact)), w.complete)
-			}
-			if now.Sub(knew) > limit {
-				problem = fmt.Sprintf("%s was acknowledged by %s, and %sknew of the later timeline of %s since %v", text, c, q.name, by.addr, knew.Sub(epoch))
-			}
+		if why := w.deposed(c, w.grace()); why != "" {
+			problem = fmt.Sprintf("%s was acknowledged by %s, and %s", text, c, why)
 		}
 	}
 	w.mu.Unlock()

@@ -1,6 +1,7 @@
 package hasim
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -30,6 +31,8 @@ type link struct {
 	pending []*serverEnd      // have ended without the peer being able to see it
 	open    map[*serverEnd]bool
 	touched time.Time // when it was changed last
+	refuses time.Time // until then connects are refused; connections stay
+	losses  time.Time // when the server or the network ended a client's connection last
 }
 
 func newLink() *link {
@@ -82,6 +85,7 @@ func (l *link) breakThose(which func(*serverEnd) bool) {
 	l.mu.Unlock()
 	slices.SortFunc(all, func(a, b *serverEnd) int { return cmp.Compare(a.n, b.n) })
 	for _, c := range all {
+		c.fail()
 		c.Break(errReset)
 	}
 }
@@ -132,6 +136,7 @@ type serverEnd struct {
 	from *process
 	n    int    // of the history's dials
 	addr string // that was dialled
+	near *clientEnd
 	once sync.Once
 	gone chan struct{} // closed with the end
 
@@ -153,6 +158,16 @@ func (c *serverEnd) pass(in bool) bool {
 	return travel(c.gone, r, latency+most) && l.wait(c.gone, r, func(l *link) bool { return l.frozen || l.cut[c.from] || in && l.in || !in && l.out })
 }
 
+// fail notes that the server or the network ends the connection, unless Fencepost has done so.
+func (c *serverEnd) fail() {
+	if c.near.closed.Load() || c.near.failed.Swap(true) || c.near.monitors.Load() {
+		return
+	}
+	c.link.mu.Lock()
+	c.link.losses = time.Now()
+	c.link.mu.Unlock()
+}
+
 // Read implements net.Conn.
 func (c *serverEnd) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
@@ -164,6 +179,9 @@ func (c *serverEnd) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *serverEnd) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("SFATAL\x00")) {
+		c.fail()
+	}
 	if !c.pass(false) {
 		return 0, net.ErrClosed
 	}
@@ -173,6 +191,7 @@ func (c *serverEnd) Write(b []byte) (int, error) {
 // Close ends the connection; the peer sees it as soon as it can see anything.
 func (c *serverEnd) Close() error {
 	c.once.Do(func() {
+		c.fail()
 		close(c.gone)
 		l := c.link
 		l.mu.Lock()
@@ -206,14 +225,31 @@ func (c *serverEnd) end() {
 // clientEnd is Fencepost's end: it knows the address it was dialled at.
 type clientEnd struct {
 	*memconn.Conn
+	to     *server
 	remote net.Addr
 	sent   atomic.Int64 // when something was written last
+
+	monitors atomic.Bool // it is a monitor's
+	closed   atomic.Bool // by Fencepost
+	failed   atomic.Bool // the server or the network has ended it before that
 }
 
 // Write implements net.Conn.
 func (c *clientEnd) Write(b []byte) (int, error) {
 	c.sent.Store(time.Now().UnixNano())
+	if text := textIn(b); text != "" {
+		w := c.to.w
+		w.mu.Lock()
+		w.carried[text] = c
+		w.mu.Unlock()
+	}
 	return c.Conn.Write(b)
+}
+
+// Close implements net.Conn.
+func (c *clientEnd) Close() error {
+	c.closed.Store(true)
+	return c.Conn.Close()
 }
 
 // RemoteAddr implements net.Conn.
@@ -225,6 +261,7 @@ func (w *process) dial(ctx context.Context, _, address string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
+	c.monitors.Store(true)
 	return c, nil
 }
 
@@ -248,7 +285,7 @@ func (w *process) connectTo(ctx context.Context, address string) (*clientEnd, *s
 		return nil, nil, dialError(ctx.Err())
 	}
 	s.link.mu.Lock()
-	dead := s.link.dead
+	dead := s.link.dead || time.Now().Before(s.link.refuses)
 	s.link.mu.Unlock()
 	if dead || s != w.at(address) {
 		return nil, nil, errRefused
@@ -258,12 +295,13 @@ func (w *process) connectTo(ctx context.Context, address string) (*clientEnd, *s
 		return nil, nil, err
 	}
 	ours, theirs := memconn.Pipe(1 << 14)
-	end := &serverEnd{Conn: theirs, link: s.link, from: w, n: n, addr: address, gone: make(chan struct{}), reads: r, writes: rand.New(rand.NewPCG(r.Uint64(), 1))}
+	near := &clientEnd{Conn: ours, to: s, remote: remote}
+	end := &serverEnd{Conn: theirs, near: near, link: s.link, from: w, n: n, addr: address, gone: make(chan struct{}), reads: r, writes: rand.New(rand.NewPCG(r.Uint64(), 1))}
 	s.link.mu.Lock()
 	s.link.open[end] = true
 	s.link.mu.Unlock()
 	s.pg.Serve(end)
-	return &clientEnd{Conn: ours, remote: remote}, s, nil
+	return near, s, nil
 }
 
 // at is the server that an address leads to.

@@ -69,13 +69,19 @@ type process struct {
 	buried  chan struct{}
 
 	// Guarded by world.mu.
-	island   int // members on different ones do not hear each other
-	landed   time.Time
-	stood    time.Duration // until thawed
-	thawed   time.Time
-	lessons  []lesson
-	complete time.Time       // since when its list of hosts is whole; zero: it is not
-	front    []*memconn.Conn // the clients' ends
+	island    int // members on different ones do not hear each other
+	landed    time.Time
+	stood     time.Duration // until thawed
+	thawed    time.Time
+	lessons   []lesson
+	served    written         // the last write that it has acknowledged
+	ended     time.Time       // when an operator ended sessions last
+	obeyed    time.Time       // when a FORGET arrived last
+	held      time.Time       // until when PAUSE held its pool
+	panicked  time.Time       // when an actor was made to panic last
+	restarted time.Time       // when its shard's actor began anew last
+	complete  time.Time       // since when its list of hosts is whole; zero: it is not
+	front     []*memconn.Conn // the clients' ends
 }
 
 // newProcess makes the process that is to be the member at a place.
@@ -183,7 +189,7 @@ func (w *process) start() {
 	log := zerolog.New(simLog{w}).Level(zerolog.InfoLevel)
 	seed := w.rand.Uint64()
 	var err error
-	w.group, err = eventloop.NewGroup(eventloop.Options{Kind: eventloop.Portable, Seed: &seed, Loops: w.plan.loops + 1, Rest: w.rest, Panicked: w.panicked, Escalated: w.panicked})
+	w.group, err = eventloop.NewGroup(eventloop.Options{Kind: eventloop.Portable, Seed: &seed, Loops: w.plan.loops + 1, Rest: w.rest, Panicked: w.caught, Escalated: w.caught})
 	if err != nil {
 		panic(err)
 	}
@@ -206,9 +212,9 @@ func (w *process) start() {
 	w.settings.Store(&frontend.Settings{
 		MaxClients: 1000, Access: auth.NewAccess(auth.Trust, nil, nil, nil),
 		Route: func(database, user string) (*frontend.Route, *pgerr.Error) {
-			return &frontend.Route{Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, Failover: w.policy()}, nil
+			return &frontend.Route{Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}, nil
 		},
-		PeerID: 1,
+		PeerID: 1, TimeLimits: w.plan.limits != frontend.TimeLimits{},
 	})
 	w.root, err = actortest.Tree(w.system, strategy.ByChild(func(child *actor.PID) actor.SupervisorStrategy {
 		if child.Equal(w.shardPID) {
@@ -240,7 +246,7 @@ func (w *process) rest() {
 	w.oracle.between()
 }
 
-func (w *process) panicked(reason any, stack []byte) {
+func (w *process) caught(reason any, stack []byte) {
 	if !actortest.Injected(reason) {
 		w.problem("panic: %v\n%s", reason, stack)
 	}
@@ -315,11 +321,13 @@ func (l simLog) Write(p []byte) (int, error) { return l.WriteLevel(zerolog.NoLev
 func (l simLog) WriteLevel(level zerolog.Level, p []byte) (int, error) {
 	w := l.w
 	if bytes.Contains(p, []byte("hasim.crash")) && bytes.Contains(p, []byte("unhandled message")) {
+		w.mark(&w.panicked, 0)
 		panic(actortest.ErrInjected)
 	}
 	w.oracle.logged(p)
 	if text := w.poison.Load(); text != nil && bytes.Contains(p, []byte(*text)) && w.poison.CompareAndSwap(text, nil) {
 		w.trace("event", "the actor that logs %q panics", *text)
+		w.mark(&w.panicked, 0)
 		panic(actortest.ErrInjected)
 	}
 	w.trace("log", "%s", strings.ReplaceAll(strings.TrimSpace(string(p)), w.dir, ""))

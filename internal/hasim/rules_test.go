@@ -104,7 +104,7 @@ func TestRules(t *testing.T) {
 		t.Run(rules[i].name, func(t *testing.T) {
 			t.Parallel()
 			for n := range *withinFlag {
-				if r := play(t, *firstFlag+uint64(n), false, &rules[i]); len(r.problems) > 0 {
+				if r := play(t, setup{seed: *firstFlag + uint64(n), without: &rules[i]}, false); len(r.problems) > 0 {
 					t.Logf("missed after %d histories: %s", n+1, r.problems[0])
 					return
 				}

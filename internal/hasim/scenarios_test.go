@@ -59,11 +59,23 @@ var scenarios = []scenario{
 
 // draw chooses one of those that the history can have.
 func (w *world) draw(r *rand.Rand) scenario {
-	if *onlyFlag != "" {
-		all := append(scenarios, fleetScenarios...)
-		if i := slices.IndexFunc(all, func(s scenario) bool { return s.name == *onlyFlag }); i < len(scenarios) || w.plan.members > 1 {
-			return all[i] // a single process cannot play a fleet's
+	if w.only != "" {
+		all := slices.Concat(scenarios, stakeScenarios)
+		if w.plan.members > 1 { // a single process cannot play a fleet's
+			all = slices.Concat(all, fleetScenarios, fleetStakeScenarios)
 		}
+		if i := slices.IndexFunc(all, func(s scenario) bool { return s.name == w.only }); i >= 0 {
+			return all[i]
+		}
+	}
+	switch {
+	case w.plain:
+	case w.plan.synchronous && w.stakes.IntN(3) == 0:
+		return scenario{"standbys are cut off", (*process).sever}
+	case w.plan.members > 1 && w.stakes.IntN(6) == 0:
+		return pick(w.stakes, fleetStakeScenarios...)
+	case w.stakes.IntN(6) == 0:
+		return pick(w.stakes, stakeScenarios...)
 	}
 	if w.plan.members > 1 && r.IntN(2) == 0 {
 		return fleetScenarios[r.IntN(len(fleetScenarios))]
@@ -313,7 +325,9 @@ func (w *world) refuseLogins() {
 	s := w.any()
 	w.trace("event", "too many connections to %s", s)
 	s.pg.Refuse(&fakepg.Error{Severity: "FATAL", Code: "53300", Message: "sorry, too many clients already"})
-	w.in(w.upTo(3*time.Second), func() {
+	d := w.upTo(3 * time.Second)
+	w.mark(&s.full, d)
+	w.in(d, func() {
 		if l, _ := s.state(); l == alive {
 			s.pg.Refuse(nil)
 		}

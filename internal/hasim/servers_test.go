@@ -28,6 +28,10 @@ type server struct {
 	life     life
 	truth    []truth // oldest first
 	promoted time.Time
+	// Until when …
+	disturbed time.Time // … an address of it was meddled with
+	full      time.Time // … it had too many connections
+	barred    time.Time // … it did not let monitors in
 }
 
 // life is what a server's process is up to.
@@ -58,6 +62,9 @@ func (w *world) newServer(n int, cluster uint64) *server {
 		if left >= 0 {
 			s.pg.Drop(pid)
 		}
+	}
+	if w.plan.synchronous {
+		s.pg.Standby = replication{s}
 	}
 	s.id = fakepg.Identity{SystemID: cluster, Timeline: 1, LSN: 0x1000000, InRecovery: true}
 	s.id.Started = w.boot()

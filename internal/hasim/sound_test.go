@@ -2,8 +2,9 @@ package hasim
 
 import (
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
@@ -15,40 +16,108 @@ import (
 // settled is how long nothing may have happened to a primary before it counts as sound.
 const settled = 3 * time.Second
 
-// sound reports whether a server has been the cluster's primary for a while, with nothing in the way of anybody: what its sessions
-// are ended by is no fault of its.
-func (s *server) sound() bool {
-	w, now := s.w, time.Now()
+// well reports whether a server has been a writable primary since some time, with nothing in the way of its connections. With world.mu held.
+func (s *server) well(since time.Time) bool {
+	return s != s.w.foreign && !s.id.InRecovery && !s.id.ReadOnly && s.answers(since) && s.reached(since)
+}
+
+// answers reports whether it has been what it is since some time, and says so. With world.mu held.
+func (s *server) answers(since time.Time) bool {
+	return s.life == alive && s.id.Trouble == nil && s.id.Garbage == "" && s.truth[len(s.truth)-1].at.Before(since)
+}
+
+// reached reports whether nothing has stalled the way to it since some time.
+func (s *server) reached(since time.Time) bool {
 	s.link.mu.Lock()
-	open := now.Sub(s.link.touched) > settled
+	untouched := s.link.touched.Before(since)
 	s.link.mu.Unlock()
-	open = open && s.link.clean()
+	return untouched && s.link.clean()
+}
+
+// sound reports whether a server has been the cluster's only primary for a while, with nothing in the way of anybody.
+func (s *server) sound() bool {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	i := incident{on: s, since: time.Now().Add(-settled)}
+	return s.well(i.since) && !i.refused() && !i.readdressed() && !slices.ContainsFunc(s.w.servers, func(o *server) bool { return o != s && !o.id.InRecovery })
+}
+
+// wrongs reports whether it is the fault of a process that it does not keep a promise to a server, for something that began at some time.
+func (w *process) wrongs(broken promise, s *server, began time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	last := s.truth[len(s.truth)-1]
-	rival := slices.ContainsFunc(w.servers, func(o *server) bool { return o != s && !o.id.InRecovery })
-	return open && !rival && s.life == alive && !s.id.InRecovery && !s.id.ReadOnly && s.id.Trouble == nil && s.id.Garbage == "" && w.routes[s.addr] == s &&
-		now.Sub(last.at) > settled && now.Sub(w.moved) > settled && now.Sub(w.disturbed) > settled
+	i := incident{on: s, began: began, since: began.Add(-settled)}
+	return s.well(i.since) && !w.excused(broken, i)
 }
 
 // given looks at a view that is new: nobody gives up a sound primary.
 func (o *oracle) given(v *shard.View) {
 	host := o.last.Elected
 	s := o.w.at(host)
-	if s == nil || v.Elected == host && (v.State != health.Failover || o.last.State == health.Failover) || o.forgets || o.w.pausing.Load() {
+	if s == nil || v.Elected == host && (v.State != health.Failover || o.last.State == health.Failover) {
 		return
 	}
-	if o.w.manager.misleads() && strings.Contains(v.Why+v.StateWhy+v.Explanation.Tell(time.Now()), "source "+managerURL) {
-		return // see manager.bounded
-	}
-	if v.Outranked && slices.ContainsFunc(o.w.members, func(q *process) bool { return q != o.w && time.Since(o.w.together(q)) < time.Second }) {
-		return // the seat of a member that is heard again may be out of date
-	}
-	o.w.mu.Lock()
-	whole := !o.w.complete.IsZero() && time.Since(o.w.complete) > settled
-	o.w.mu.Unlock()
-	if whole && time.Since(o.cut) > settled && !o.w.stands(time.Now()) && s.sound() {
+	if o.w.wrongs(keepsItsPrimary, s, time.Now()) {
 		o.w.problem("%s is sound and was given up: %s, elected %q: %s", s, v.State, v.Elected, v.Why+"; "+v.StateWhy)
+	}
+}
+
+// serve notes a write that was acknowledged on the primary, as a process has it.
+func (w *process) serve(c *client, text string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if wrote := w.wrote[text]; c.target == "" && len(wrote) > 0 {
+		w.served = wrote[0]
+	}
+}
+
+// suffered looks at an error: work on a living connection to a healthy primary is not cut, and the primary that has taken writes takes more.
+func (c *client) suffered(began time.Time, e *pgproto3.ErrorResponse) {
+	p, on := c.at(), c.connection()
+	c.w.mu.Lock()
+	served := p.served
+	c.w.mu.Unlock()
+	switch e.Code {
+	case "57P01", "08006", "08007", "40001":
+		if on != nil && !on.failed.Load() && c.target != "standby" && p.wrongs(sparesWork, on.to, began) {
+			p.problem("%s: its work on %s, which is healthy, was cut: %s %s; %s", c.name, on.to, e.Code, e.Message, e.Detail)
+		}
+	case "57P03":
+		if c.target == "" && served.on != nil && served.sent.Before(began) && p.wrongs(goesOnServing, served.on, served.sent) {
+			p.problem("%s: %s is healthy and was served, and now: %s; %s", c.name, served.on, e.Message, e.Detail)
+		}
+	}
+}
+
+// connection is the one to a server that has what the client does; nil: none has yet.
+func (c *client) connection() *clientEnd {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	return c.w.carried[c.doing]
+}
+
+// waits looks at a client between two steps: it does not wait for a primary that is deposed. A step.
+func (c *client) waits() {
+	var asked time.Time
+	c.locked(func() { asked = c.asked })
+	if asked.IsZero() || time.Since(asked) < slack {
+		return
+	}
+	p, on := c.at(), c.connection()
+	if on == nil || on.closed.Load() || p.stands(time.Now()) {
+		return
+	}
+	why := ""
+	c.w.mu.Lock()
+	if s := on.to; !s.id.InRecovery && !s.truthAt(asked).id.InRecovery {
+		why = p.deposed(written{on: s, timeline: s.id.Timeline}, slack)
+	}
+	c.w.mu.Unlock()
+	if why != "" {
+		p.problem("%s (target %q) waits for %s since %v, and %s", c.name, c.target, on.to, asked.Sub(epoch), why)
+		c.locked(func() { c.asked = time.Time{} })
 	}
 }
 

@@ -1,0 +1,158 @@
+package hasim
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// promise is something that Fencepost does, but for the exemptions.
+type promise uint16
+
+const (
+	seesPromotions      promise = 1 << iota // a process comes to know of a promoted server
+	asksAfterStandstill                     // … before it passes on a write, if it stood still
+	heedsItsFleet                           // what one member knows, all act on
+	knowsItsCluster                         // a stranger gets no writes
+	keepsItsPrimary                         // a healthy primary stays elected
+	goesOnServing                           // … and writes for it are not refused
+	sparesWork                              // … and what runs on it is not cut
+	letsCommitsWait                         // a commit that waits for a standby is not cancelled for a client that has left
+
+	looks  = seesPromotions | asksAfterStandstill
+	grants = keepsItsPrimary | goesOnServing
+	trusts = grants | sparesWork
+)
+
+// incident is a promise that was not kept.
+type incident struct {
+	*process              // by whom
+	on          *server   // that it is about
+	peer        *process  // that knew better
+	began       time.Time // of the request
+	since       time.Time // what happened before this is no reason
+	ownAnswered bool      // a host has named the shard's own cluster
+}
+
+// exemptions are all that the oracle excuses, each with the sentence of docs/failover.md that tells users of it. They are called with world.mu held.
+var exemptions = []struct {
+	from   promise
+	says   string
+	covers func(incident) bool
+}{
+	{seesPromotions, "A living old primary gets writes until Fencepost has seen the new one.", func(i incident) bool {
+		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.on.barred.After(i.since) || i.born.After(i.since)
+	}},
+	{asksAfterStandstill, "A promoted server that gives no valid answer in that second stays unknown until it does.", func(i incident) bool {
+		id := i.on.truthAt(i.thawed.Add(bound)).id
+		senseless := time.Since(i.thawed) >= i.plan.base.Election.FirstWait && (id.Trouble != nil || id.Garbage != "")
+		i.since = i.thawed
+		return senseless || !i.on.link.clean() || !i.on.truthAt(i.thawed).up || i.refused()
+	}},
+	{looks | trusts, "Only a new connection reveals a move, so prefer the servers' own addresses.", incident.readdressed},
+	{looks | trusts, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {
+		return i.plan.named() && i.moved.After(i.since.Add(-10*time.Second))
+	}},
+	{looks | trusts, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
+		return i.complete.IsZero() || i.complete.After(i.since) || !i.plan.lists(i.on)
+	}},
+	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
+		q := i.peer
+		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
+	}},
+	{knowsItsCluster, "Otherwise all answering hosts must agree", func(i incident) bool { return !i.ownAnswered }},
+	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
+		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
+			i.rivalled(func(t truth, until time.Time) bool { return t.id.Timeline > i.on.id.Timeline && until.After(i.since) })
+	}},
+	{trusts, "With `\"refuse\"` there is none until one is gone.", func(i incident) bool {
+		return i.rivalled(func(t truth, until time.Time) bool {
+			return t.id.Timeline == i.on.id.Timeline && !until.Before(i.began)
+		})
+	}},
+	{trusts | seesPromotions, "`FORGET main` on the console clears the shard's floor and its system identifier", func(i incident) bool {
+		return later(i.forgot, i.obeyed).After(i.since)
+	}},
+	{grants | seesPromotions, "A process that was frozen for that long asks every host again", func(i incident) bool { return i.frozen.Load() || i.thawed.After(i.since) }},
+	{grants, "it refused a connection right after one was lost", incident.refused},
+	{sparesWork, "closes the write connections to the failed host", func(i incident) bool {
+		i.on.link.mu.Lock()
+		lost := i.on.link.losses.After(i.since)
+		i.on.link.mu.Unlock()
+		return lost && i.refused()
+	}},
+	{goesOnServing, "the server refuses logins", func(i incident) bool { return i.on.full.After(i.since) }},
+	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},
+	{trusts, "A cluster manager that is wrong can take the role from a healthy primary, for `source_ttl` at most.", func(i incident) bool {
+		return i.manager.misleads() // see manager.bounded
+	}},
+	{sparesWork | letsCommitsWait, "`KILL`, a shutdown and the time limits end work on a healthy primary, too.", func(i incident) bool {
+		l, took := i.plan.limits, time.Since(i.began)
+		return i.ended.After(i.since) || !i.began.IsZero() && (l.Query > 0 && took >= l.Query || l.Transaction > 0 && took >= l.Transaction)
+	}},
+	{trusts | seesPromotions | letsCommitsWait, "After an internal error Fencepost ends the sessions concerned, and asks the hosts anew.", func(i incident) bool {
+		return later(i.panicked, i.restarted).After(i.since)
+	}},
+}
+
+// excused reports whether an exemption covers an incident of this process. With world.mu held.
+func (w *process) excused(broken promise, i incident) bool {
+	i.process = w
+	for _, e := range exemptions {
+		if e.from&broken != 0 && e.covers(i) {
+			return true
+		}
+	}
+	return false
+}
+
+// exempt is excused without world.mu held.
+func (w *process) exempt(broken promise, i incident) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.excused(broken, i)
+}
+
+// refused reports whether the server has refused connects.
+func (i incident) refused() bool {
+	i.on.link.mu.Lock()
+	defer i.on.link.mu.Unlock()
+	return i.on.link.refuses.After(i.since)
+}
+
+// readdressed reports whether the server's address leads elsewhere, or one has moved to it or from it.
+func (i incident) readdressed() bool {
+	return i.on.w.routes[i.on.addr] != i.on || i.on.disturbed.After(i.since)
+}
+
+// rivalled reports whether another server was ever out of recovery in a certain way, and until some time.
+func (i incident) rivalled(so func(t truth, until time.Time) bool) bool {
+	return slices.ContainsFunc(i.servers, func(s *server) bool {
+		for n, t := range s.truth {
+			until := time.Now()
+			if n+1 < len(s.truth) {
+				until = s.truth[n+1].at
+			}
+			if s != i.on && !t.id.InRecovery && so(t, until) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// What the oracle excuses, users are told.
+func TestExemptionsAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../docs/failover.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(strings.Fields(string(page)), " ")
+	for _, e := range exemptions {
+		if !strings.Contains(text, e.says) {
+			t.Errorf("docs/failover.md does not say: %s", e.says)
+		}
+	}
+}
