@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -138,18 +139,21 @@ func (e *Engine) executeMessage(m *pgproto3.Execute) *Error {
 	return e.execute(p.s, limit, p)
 }
 
+func column(name string) pgproto3.FieldDescription {
+	return pgproto3.FieldDescription{Name: []byte(name), DataTypeOID: 25, DataTypeSize: -1, TypeModifier: -1}
+}
+
+// identityColumns is made once: most of what a simulated cluster is asked is who it is.
+var identityColumns = &pgproto3.RowDescription{Fields: slices.Repeat([]pgproto3.FieldDescription{column("?column?")}, len(Ordinary().Row(0)))}
+
 func (e *Engine) describe(s *statement) *pgproto3.RowDescription {
-	column := func(name string) pgproto3.FieldDescription {
-		return pgproto3.FieldDescription{Name: []byte(name), DataTypeOID: 25, DataTypeSize: -1, TypeModifier: -1}
-	}
 	d := &pgproto3.RowDescription{}
 	if s.kind == sleep {
 		d.Fields = append(d.Fields, column("pg_sleep"))
 	}
 	if s.kind == identity {
-		id, pid := e.Identity()
-		for range len(id.Row(pid)) - 1 {
-			d.Fields = append(d.Fields, column("?column?"))
+		if id, _ := e.Identity(); id.Garbage == "" {
+			return identityColumns
 		}
 	}
 	d.Fields = append(d.Fields, column("?column?"))

@@ -410,7 +410,7 @@ func (c *client) worked(began time.Time) {
 
 func (c *client) believe(text string, o outcome) {
 	if o == done {
-		c.at().acknowledged(text)
+		c.at().acknowledged(text, c.target)
 		c.at().serve(c, text)
 	}
 	c.mu.Lock()

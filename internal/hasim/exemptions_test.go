@@ -33,6 +33,7 @@ type incident struct {
 	peer        *process  // that knew better
 	began       time.Time // of the request
 	since       time.Time // what happened before this is no reason
+	target      string    // of the client
 	ownAnswered bool      // a host has named the shard's own cluster
 }
 
@@ -83,6 +84,7 @@ var exemptions = []struct {
 		i.on.link.mu.Unlock()
 		return lost && i.refused()
 	}},
+	{sparesWork, "asks for target `standby`, and its server was promoted", func(i incident) bool { return i.target == "standby" }},
 	{goesOnServing, "the server refuses logins", func(i incident) bool { return i.on.full.After(i.since) }},
 	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},
 	{trusts, "A cluster manager that is wrong can take the role from a healthy primary, for `source_ttl` at most.", func(i incident) bool {

@@ -131,7 +131,7 @@ func (w *process) grace() time.Duration {
 }
 
 // acknowledged: a client was told by a process that its write is done.
-func (w *process) acknowledged(text string) {
+func (w *process) acknowledged(text, target string) {
 	now, problem := time.Now(), ""
 	if v := w.shard.View(); v.Elected == "" && strings.Contains(v.Why, "was elected here") && now.Sub(v.Since) > w.grace() && !w.stands(now) {
 		problem = text + " was acknowledged although " + v.Why
@@ -150,7 +150,7 @@ func (w *process) acknowledged(text string) {
 	}
 	w.mu.Unlock()
 	if problem != "" {
-		w.problem("%s", problem)
+		w.problem("target %q: %s", target, problem)
 	}
 }
 

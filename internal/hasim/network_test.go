@@ -68,6 +68,18 @@ func (l *link) clean() bool {
 	return !l.frozen && !l.dead && !l.in && !l.out && l.slowIn+l.slowOut == 0 && len(l.cut) == 0
 }
 
+// busy reports whether the server has yet to see the end of a connection, and what was sent before it.
+func (l *link) busy() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.open {
+		if c.near.closed.Load() {
+			return true
+		}
+	}
+	return false
+}
+
 // hides reports whether a peer does not see that a connection has ended.
 func (l *link) hides(c *serverEnd) bool { return l.out || l.cut[c.from] }
 
@@ -240,7 +252,7 @@ func (c *clientEnd) Write(b []byte) (int, error) {
 	if text := textIn(b); text != "" {
 		w := c.to.w
 		w.mu.Lock()
-		w.carried[text] = c
+		w.carried[text] = append(w.carried[text], c)
 		w.mu.Unlock()
 	}
 	return c.Conn.Write(b)

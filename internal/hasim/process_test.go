@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -367,7 +368,10 @@ func (w *process) stop() {
 			}
 		})
 	})
-	pass(3 * time.Second)
+	w.await(3*time.Second, func() bool {
+		_, doubted := w.shard.InDoubt()
+		return !doubted && !slices.ContainsFunc(w.lanes, func(p *actor.PID) bool { _, ok := w.system.ProcessRegistry.GetLocal(p.Id); return ok })
+	})
 	if since, doubted := w.shard.InDoubt(); doubted {
 		w.problem("in doubt since %v with the lanes gone", since.Sub(epoch))
 	}

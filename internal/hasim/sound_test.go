@@ -42,12 +42,12 @@ func (s *server) sound() bool {
 	return s.well(i.since) && !i.refused() && !i.readdressed() && !slices.ContainsFunc(s.w.servers, func(o *server) bool { return o != s && !o.id.InRecovery })
 }
 
-// wrongs reports whether it is the fault of a process that it does not keep a promise to a server, for something that began at some time.
-func (w *process) wrongs(broken promise, s *server, began time.Time) bool {
+// wrongs reports whether it is the fault of a process that it does not keep a promise to a server.
+func (w *process) wrongs(broken promise, i incident) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := incident{on: s, began: began, since: began.Add(-settled)}
-	return s.well(i.since) && !w.excused(broken, i)
+	i.since = i.began.Add(-settled)
+	return i.on.well(i.since) && !w.excused(broken, i)
 }
 
 // given looks at a view that is new: nobody gives up a sound primary.
@@ -57,7 +57,7 @@ func (o *oracle) given(v *shard.View) {
 	if s == nil || v.Elected == host && (v.State != health.Failover || o.last.State == health.Failover) {
 		return
 	}
-	if o.w.wrongs(keepsItsPrimary, s, time.Now()) {
+	if o.w.wrongs(keepsItsPrimary, incident{on: s, began: time.Now()}) {
 		o.w.problem("%s is sound and was given up: %s, elected %q: %s", s, v.State, v.Elected, v.Why+"; "+v.StateWhy)
 	}
 }
@@ -73,24 +73,24 @@ func (w *process) serve(c *client, text string) {
 
 // suffered looks at an error: work on a living connection to a healthy primary is not cut, and the primary that has taken writes takes more.
 func (c *client) suffered(began time.Time, e *pgproto3.ErrorResponse) {
-	p, on := c.at(), c.connection()
+	p, on := c.at(), c.connections()
 	c.w.mu.Lock()
 	served := p.served
 	c.w.mu.Unlock()
 	switch e.Code {
 	case "57P01", "08006", "08007", "40001":
-		if on != nil && !on.failed.Load() && c.target != "standby" && p.wrongs(sparesWork, on.to, began) {
-			p.problem("%s: its work on %s, which is healthy, was cut: %s %s; %s", c.name, on.to, e.Code, e.Message, e.Detail)
+		if len(on) > 0 && !on[0].failed.Load() && !on[len(on)-1].failed.Load() && p.wrongs(sparesWork, incident{on: on[0].to, began: began, target: c.target}) {
+			p.problem("%s: its work on %s, which is healthy, was cut: %s %s; %s", c.name, on[0].to, e.Code, e.Message, e.Detail)
 		}
 	case "57P03":
-		if c.target == "" && served.on != nil && served.sent.Before(began) && p.wrongs(goesOnServing, served.on, served.sent) {
+		if c.target == "" && served.on != nil && served.sent.Before(began) && p.wrongs(goesOnServing, incident{on: served.on, began: served.sent}) {
 			p.problem("%s: %s is healthy and was served, and now: %s; %s", c.name, served.on, e.Message, e.Detail)
 		}
 	}
 }
 
-// connection is the one to a server that has what the client does; nil: none has yet.
-func (c *client) connection() *clientEnd {
+// connections are those that have carried what the client does to a server: more than one if it was replayed.
+func (c *client) connections() []*clientEnd {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.w.mu.Lock()
@@ -105,11 +105,11 @@ func (c *client) waits() {
 	if asked.IsZero() || time.Since(asked) < slack {
 		return
 	}
-	p, on := c.at(), c.connection()
-	if on == nil || on.closed.Load() || p.stands(time.Now()) {
+	p, all := c.at(), c.connections()
+	if len(all) == 0 || all[len(all)-1].closed.Load() || p.stands(time.Now()) {
 		return
 	}
-	why := ""
+	on, why := all[len(all)-1], ""
 	c.w.mu.Lock()
 	if s := on.to; !s.id.InRecovery && !s.truthAt(asked).id.InRecovery {
 		why = p.deposed(written{on: s, timeline: s.id.Timeline}, slack)
