@@ -36,6 +36,7 @@ type conn struct {
 	busy    bool       // works on a message: a cancel is not in vain
 	resting time.Time  // since when nothing was open and no message came; zero while something is open
 	signals chan struct{}
+	user    string // that has logged in over Serve
 	cancel  bool
 	killed  bool
 	crashed bool

@@ -35,6 +35,21 @@ func (s *Server) refusal(user string) *Error {
 	return cmp.Or(s.down, s.barred[user])
 }
 
+// KillUser is Kill for all connections of a user that came over Serve.
+func (s *Server) KillUser(user string) {
+	for _, pid := range s.PIDs() {
+		if c := s.find(pid); c != nil && c.isOf(user) {
+			c.kill()
+		}
+	}
+}
+
+func (c *conn) isOf(user string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.user == user
+}
+
 // accept serves one connection from its startup packet on.
 func (c *conn) accept() {
 	defer c.leave()
@@ -68,6 +83,9 @@ func (c *conn) greet(user string) bool {
 		c.trouble = "refused"
 		return false
 	}
+	c.mu.Lock()
+	c.user = user
+	c.mu.Unlock()
 	c.send(&pgproto3.AuthenticationOk{})
 	reported := Reported()
 	for _, name := range slices.Sorted(maps.Keys(reported)) {

@@ -137,7 +137,7 @@ func lineAt(trace []string, n int) string {
 
 // result is what came of a history.
 type result struct {
-	seed      uint64
+	setup
 	problems  []string
 	trace     []string
 	counts    counts
@@ -148,7 +148,7 @@ type result struct {
 func (r *result) report(t *testing.T) {
 	t.Helper()
 	if len(r.problems) > 0 {
-		t.Errorf("seed %d (go test ./internal/hasim -run TestHistories -v -seed %d):\n\t%s", r.seed, r.seed, strings.Join(r.problems, "\n\t"))
+		t.Errorf("seed %d (go test ./internal/hasim -run TestHistories -v %s):\n\t%s", r.seed, r.flags(), strings.Join(r.problems, "\n\t"))
 	}
 }
 
@@ -164,6 +164,21 @@ type setup struct {
 // flagged is the history of a seed as the command line has it.
 func flagged(seed uint64) setup {
 	return setup{seed: seed, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag}
+}
+
+// flags are those that play the history again.
+func (s setup) flags() string {
+	flags := fmt.Sprintf("-seed %d", s.seed)
+	if s.loops > 0 {
+		flags += fmt.Sprintf(" -loops %d", s.loops)
+	}
+	if s.only != "" {
+		flags += fmt.Sprintf(" -only %q", s.only)
+	}
+	if s.plain {
+		flags += " -plain"
+	}
+	return flags
 }
 
 // play plays one history.
@@ -184,7 +199,7 @@ func play(t *testing.T, s setup, verbose bool) (r result) {
 		w.trace("plan", "%s", w.plan.String())
 		w.start(t)
 		w.play()
-		r = result{seed: seed, counts: w.stop(), problems: w.problems, took: w.took, forgotten: w.forgotten}
+		r = result{setup: s, counts: w.stop(), problems: w.problems, took: w.took, forgotten: w.forgotten}
 		for _, l := range w.lines {
 			r.trace = append(r.trace, fmt.Sprintf("%14v %-14s %s", l.at, l.who, l.text))
 		}

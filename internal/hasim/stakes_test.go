@@ -114,6 +114,10 @@ func (w *process) refuseConnects() {
 	p.link.mu.Lock()
 	p.link.refuses = time.Now().Add(d)
 	p.link.mu.Unlock()
+	if w.rand.IntN(3) > 0 {
+		p.pg.KillUser(watcher)
+		return
+	}
 	p.link.breakThose(func(c *serverEnd) bool { return c.near.monitors.Load() })
 }
 
