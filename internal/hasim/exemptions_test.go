@@ -63,7 +63,7 @@ var exemptions = []struct {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
 	}},
-	{knowsItsCluster, "Otherwise all answering hosts must agree", func(i incident) bool { return !i.ownAnswered }},
+	{knowsItsCluster, "So a stranger that alone answers at the first start gets the writes and keeps them", func(i incident) bool { return !i.ownAnswered }},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
 			i.rivalled(func(t truth, until time.Time) bool { return t.id.Timeline > i.on.id.Timeline && until.After(i.since) })

@@ -133,11 +133,13 @@ func (w *process) grace() time.Duration {
 // acknowledged: a client was told by a process that its write is done.
 func (w *process) acknowledged(text, target string) {
 	now, problem := time.Now(), ""
-	if v := w.shard.View(); v.Elected == "" && strings.Contains(v.Why, "was elected here") && now.Sub(v.Since) > w.grace() && !w.stands(now) {
-		problem = text + " was acknowledged although " + v.Why
-	}
+	v := w.shard.View()
+	outranked := v.Elected == "" && now.Sub(v.Since) > w.grace() && !w.stands(now)
 	w.mu.Lock()
 	for _, c := range w.wrote[text] {
+		if outranked && strings.Contains(v.Why, "before "+c.on.addr+" was elected here") && w.routes[c.on.addr] == c.on {
+			problem = text + " was acknowledged although " + v.Why
+		}
 		if by := w.overslept(c); by != "" {
 			problem = fmt.Sprintf("%s was acknowledged by %s: it stood still while %s was promoted", text, c, by)
 		}

@@ -156,13 +156,15 @@ func (w *world) agree() {
 
 // misplaced reports whether a lease is on a server that is not what its client asked for.
 func misplaced(v *shard.View, h *held) bool {
-	switch h.target {
-	case lane.ReadWrite:
+	switch {
+	case h.ignored:
+		return false
+	case h.target == lane.ReadWrite:
 		return v.Elected != "" && (v.Elected != h.host || h.timeline != 0 && h.timeline < v.Floor)
-	case lane.Standby:
+	case h.target == lane.Standby:
 		return slices.Contains(v.Promoted, h.host)
 	}
-	return false
+	return v.Elected != "" && v.Elected != h.host && slices.Contains(v.Promoted, h.host)
 }
 
 // hangs looks at a read that has ended: a silent standby is left after unhealthy_after.
