@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -27,10 +28,11 @@ type conn struct {
 	in     chan pgproto3.FrontendMessage // closed at the end of input
 	quit   chan struct{}                 // closed when the worker ends
 
-	out     []byte
-	trouble string
-	said    bool  // its last word, a FATAL error
-	garbage error // set before in is closed
+	out         []byte
+	trouble     string
+	said        bool        // its last word, a FATAL error
+	replicating atomic.Bool // its commit waits for the standby
+	garbage     error       // set before in is closed
 
 	mu      sync.Mutex // guards what follows
 	busy    bool       // works on a message: a cancel is not in vain
@@ -52,7 +54,7 @@ func newConn(s *Server, pid uint32, nc net.Conn, r *rand.Rand, f Faults) *conn {
 		c.engine.Committed = func(texts []string) { s.Committed(pid, texts) }
 	}
 	if s.Standby != nil {
-		c.engine.Replicate = c.replicate
+		c.engine.Replicate, c.engine.Stage = c.replicate, s.stage
 	}
 	return c
 }

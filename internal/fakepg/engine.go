@@ -25,6 +25,8 @@ type Engine struct {
 	Committed func(texts []string)
 	// Replicate, if not nil, follows Committed, and returns when the client may be told.
 	Replicate func()
+	// Stage says how far the commit of another session is, in the words of backend.Stage.
+	Stage func(pid uint32) string
 	// TellsRole: the role of the server is reported, too, as far as the client has not been told (PostgreSQL 14 and newer).
 	TellsRole bool
 
@@ -92,7 +94,7 @@ func Reported() map[string]string {
 // NewEngine makes a session at rest.
 func NewEngine(send func(pgproto3.BackendMessage)) *Engine {
 	e := &Engine{Send: send, params: Reported(), defaults: Reported(), reported: Reported(),
-		Identity: func() (Identity, uint32) { return Ordinary(), 1 }}
+		Identity: func() (Identity, uint32) { return Ordinary(), 1 }, Stage: func(uint32) string { return "unreplicated" }}
 	e.forget()
 	return e
 }

@@ -196,6 +196,9 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 			e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("p"), []byte("1"), nil}})
 			tag = "SELECT 1"
 		}
+	case stage:
+		e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(e.Stage(uint32(s.n)))}})
+		tag = "SELECT 1"
 	case raise:
 		return fail("P0001", "%s", s.text)
 	case notice:

@@ -36,6 +36,7 @@ const (
 	call                   // SELECT write('text'): inserts like the one above
 	guard                  // replay.Guard; with a text, replay.ShowTrees
 	lookUp                 // a replay's question to the catalogue, which has one function
+	stage                  // the question whether the commit of process n waits for a standby
 	defer1                 // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
 )
 
@@ -51,7 +52,7 @@ type statement struct {
 // returnsRows reports whether the statement has a row description.
 func (s *statement) returnsRows() bool {
 	return s.kind == selectRows || s.kind == sleep || s.kind == show || s.kind == configure || s.kind == identity ||
-		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call
+		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == stage
 }
 
 // ends reports whether the statement is allowed in a failed transaction.
@@ -96,6 +97,11 @@ func parse(sql string) (all []statement, ok bool) {
 	}
 	if strings.HasPrefix(sql, replay.LookUp) {
 		return []statement{{kind: lookUp, n: strings.Count(sql, writeOID)}}, true
+	}
+	if _, rest, ok := strings.Cut(sql, "pg_stat_get_activity(NULL) WHERE pid = "); ok {
+		pid, _, _ := strings.Cut(rest, " ")
+		n, err := strconv.Atoi(pid)
+		return []statement{{kind: stage, n: n}}, err == nil
 	}
 	if sql == state.Reset || sql == state.ResetSettings {
 		return []statement{{kind: reset, n: 1}}, true

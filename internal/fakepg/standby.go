@@ -16,6 +16,8 @@ const standbyPace = 100 * time.Millisecond
 // replicate waits for the standby as SyncRepWaitForLSN does: the transaction is committed whatever ends the wait, and a client
 // that leaves is not noticed. The warnings are left out, as with client_min_messages = error.
 func (c *conn) replicate() {
+	c.replicating.Store(true)
+	defer c.replicating.Store(false)
 	for !c.isCrashed() && !c.server.Standby.Confirms(c.pid) {
 		switch err := c.sleep(1 + upTo(c.rand, standbyPace)); {
 		case err == nil:
@@ -27,4 +29,12 @@ func (c *conn) replicate() {
 			return
 		}
 	}
+}
+
+// stage is Engine.Stage with a synchronous standby.
+func (s *Server) stage(pid uint32) string {
+	if c := s.find(pid); c != nil && c.replicating.Load() {
+		return "waits"
+	}
+	return "runs"
 }

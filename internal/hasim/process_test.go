@@ -205,7 +205,7 @@ func (w *process) start() {
 	ids, clients, cancels := &atomic.Uint64{}, &atomic.Int64{}, &atomic.Int64{}
 	next := func() uint64 { return ids.Add(1) }
 	w.laneDeps = &lane.Deps{Loops: w.plan.loops, Budgets: w.budgets, Log: log, NextID: next, ShardOf: func(string) *actor.PID { return w.shardPID },
-		Backend: &backend.Deps{Group: w.group, Dialer: dialer{w}, Names: backend.BaseNames, Log: log, Cancels: cancels,
+		Backend: &backend.Deps{Group: w.group, Dialer: dialer{w}, Commits: &backend.ServerCommits{Dialer: dialer{w}}, Names: backend.BaseNames, Log: log, Cancels: cancels,
 			CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return true },
 			Leases: func() backend.Leases { return &cancellease.Machine{} }}}
 	w.deps = &frontend.Deps{Settings: &w.settings, Names: backend.BaseNames, Clients: clients, Draining: &atomic.Bool{}, NextID: next, Version: "simulated", Log: log}

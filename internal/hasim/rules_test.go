@@ -37,20 +37,20 @@ const (
 )
 
 var rules = []rule{
-	{name: "a later generation that merely arrives lowers no floor", only: "promoted unseen", told: func(_ *process, m any) any {
+	{name: "a later generation that merely arrives lowers no floor", only: "promoted unseen", shows: "knew of the later timeline", told: func(_ *process, m any) any {
 		if g, ok := m.(*cluster.Generation); ok {
 			return &cluster.ForgetOrdered{Shard: g.Shard, ForgetOrdered: evidence.ForgetOrdered{Generation: g.Generation, Order: evidence.Order{byte(g.Generation)}, At: time.Now()}}
 		}
 		return m
 	}},
-	{name: noMemory, only: "promoted unseen"},
-	{name: noWaiting, only: "promoted unseen"},
-	{name: "the identifier is what all hosts agree on", only: "start among strangers", told: observing(func(p *process, o *role.Observation) {
+	{name: noMemory, only: "promoted unseen", shows: "knew of the later timeline"},
+	{name: noWaiting, only: "promoted unseen", shows: "the fleet was not heard yet"},
+	{name: "the identifier is what all hosts agree on", only: "start among strangers", seed: 1, shows: "belongs to another cluster", told: observing(func(p *process, o *role.Observation) {
 		if o.Verdict == role.InRecovery && time.Since(p.born) < 5*time.Second {
 			o.SystemID = 0 // only writable servers have a say at first
 		}
 	})},
-	{name: "of two promoted at once all members have the same one", only: "two promoted", told: func(_ *process, m any) any {
+	{name: "of two promoted at once all members have the same one", only: "two promoted", shows: "two primaries", told: func(_ *process, m any) any {
 		if o, ok := m.(*cluster.PeerObserved); ok {
 			c := *o
 			c.PeerObserved.Record.Seat = 0
@@ -58,30 +58,30 @@ var rules = []rule{
 		}
 		return m
 	}},
-	{name: "the loss of a monitor's connection confirms no shutdown", only: "idle sessions are ended", told: func(_ *process, m any) any {
+	{name: "the loss of a monitor's connection confirms no shutdown", only: "idle sessions are ended", seed: 2, shows: "was given up", told: func(_ *process, m any) any {
 		if l, ok := m.(*monitor.Lost); ok && l.Code == "57P01" {
 			return &monitor.Refused{Host: l.Host, Kind: monitor.Closed, Asked: l.At, At: l.At}
 		}
 		return m
 	}},
-	{name: "the newest connection to an address is believed", only: "moved address", told: observing(func(_ *process, o *role.Observation) { o.Dialled = time.Time{} })},
-	{name: "a silent standby is left", only: "frozen standby", seen: func(v *shard.View) bool {
+	{name: "the newest connection to an address is believed", only: "moved address", seed: 3, shows: "is not served", told: observing(func(_ *process, o *role.Observation) { o.Dialled = time.Time{} })},
+	{name: "a silent standby is left", only: "frozen standby", seed: 50, shows: "a read took", seen: func(v *shard.View) bool {
 		was := len(v.Silent) > 0 || v.Late
 		v.Silent, v.Late = nil, false
 		return was
 	}},
-	{name: "leases on an outranked primary end", only: "two promoted", seen: func(v *shard.View) (was bool) {
+	{name: "leases on an outranked primary end", only: "two promoted", shows: "was acknowledged although", seen: func(v *shard.View) (was bool) {
 		was, v.Outranked = v.Outranked, false
 		return was
 	}},
-	{name: "a claim about a host that is not listed counts", only: "promoted unlisted", shows: "knew of the later timeline", told: func(p *process, m any) any {
+	{name: "a claim about a host that is not listed counts", only: "promoted unlisted", seed: 5, shows: "knew of the later timeline", told: func(p *process, m any) any {
 		if c, ok := m.(*cluster.PeerFloorClaim); ok && !p.oracle.listed(c.FloorClaim.Record.Host.String()) {
 			return &cluster.Generation{Shard: c.Shard}
 		}
 		return m
 	}},
-	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", shows: "paused at every member"},
-	{name: noExpiry, only: "frozen process", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
+	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
+	{name: noExpiry, only: "frozen process", shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
 }
 
 // observing changes what the shard's actor is told of hosts.
