@@ -72,7 +72,7 @@ func limit(f *Frontend, now moment) {
 		switch {
 		case exceeds(took, l.Query):
 			f.takeBack()
-			f.refuse(pgerr.QueryTimeout())
+			f.refuse(waitedInVain(f))
 		case exceeds(took, l.Notify) && !f.timedOut:
 			f.timedOut = true
 			f.conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
@@ -86,6 +86,14 @@ func limit(f *Frontend, now moment) {
 	case active, applyingParams, inspecting, moving:
 		limitHolder(f, now, l)
 	}
+}
+
+// waitedInVain is the error for query_timeout in the queue. Where only an operator can give the shard a primary, the hint says how.
+func waitedInVain(f *Frontend) *pgerr.Error {
+	if v := f.route.Spec.Shard.View(); v.Elected == "" && v.Hint != "" {
+		return pgerr.QueryTimeout().WithHint("Nothing was sent, so it is safe to retry. " + v.Hint)
+	}
+	return pgerr.QueryTimeout()
 }
 
 func exceeds(took, limit time.Duration) bool { return limit > 0 && took > limit }
