@@ -63,22 +63,20 @@ func TestHistories(t *testing.T) {
 
 // Histories that once showed a fault.
 func TestPastHistories(t *testing.T) {
-	for _, past := range []struct {
-		seed  uint64
-		loops int
-	}{
-		{220160, 0}, // the address of an outdated primary became a standby's, which got no reads
-		{304878, 0}, // a dead member's seat hid a living one's, and the fleet kept two primaries
-		{403224, 3}, // the state file rounded a claim to the time of the FORGET before it, and a restart lost the floor
-		{406555, 3}, // another server was elected while writes were paused, and sessions went on writing to the last one
-		{407482, 3}, // after a standstill a COMMIT went to an old primary that its monitor could not ask
-		{408250, 3}, // … and to one whose writes were paused
-		{410673, 3}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
-		{417611, 3}, // a SWITCHOVER took another address of the paused server for the new primary
-		{417691, 3}, // a claim came after its server was rebuilt as a standby, and a probe took the floor back
-		{432683, 3}, // while a source held writes, the errors did not say that FORGET was needed
+	for _, past := range []setup{
+		{seed: 220160, plain: true},           // the address of an outdated primary became a standby's, which got no reads
+		{seed: 304878, plain: true},           // a dead member's seat hid a living one's, and the fleet kept two primaries
+		{seed: 403224, loops: 3, plain: true}, // the state file rounded a claim to the time of the FORGET before it, and a restart lost the floor
+		{seed: 406555, loops: 3, plain: true}, // another server was elected while writes were paused, and sessions went on writing to the last one
+		{seed: 407482, loops: 3, plain: true}, // after a standstill a COMMIT went to an old primary that its monitor could not ask
+		{seed: 408250, loops: 3, plain: true}, // … and to one whose writes were paused
+		{seed: 410673, loops: 3, plain: true}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
+		{seed: 417611, loops: 3, plain: true}, // a SWITCHOVER took another address of the paused server for the new primary
+		{seed: 417691, loops: 3, plain: true}, // a claim came after its server was rebuilt as a standby, and a probe took the floor back
+		{seed: 432683, loops: 3, plain: true}, // while a source held writes, the errors did not say that FORGET was needed
+		{seed: 62, loops: 2},                  // … nor did those of query_timeout
 	} {
-		r := play(t, setup{seed: past.seed, loops: past.loops, plain: true}, false)
+		r := play(t, past, false)
 		r.report(t)
 	}
 }

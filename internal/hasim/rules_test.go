@@ -37,20 +37,20 @@ const (
 )
 
 var rules = []rule{
-	{name: "a later generation that merely arrives lowers no floor", only: "promoted unseen", shows: "knew of the later timeline", told: func(_ *process, m any) any {
+	{name: "a later generation that merely arrives lowers no floor", only: "promoted unseen", seed: 5, shows: "knew of the later timeline", told: func(_ *process, m any) any {
 		if g, ok := m.(*cluster.Generation); ok {
 			return &cluster.ForgetOrdered{Shard: g.Shard, ForgetOrdered: evidence.ForgetOrdered{Generation: g.Generation, Order: evidence.Order{byte(g.Generation)}, At: time.Now()}}
 		}
 		return m
 	}},
-	{name: noMemory, only: "promoted unseen", shows: "knew of the later timeline"},
-	{name: noWaiting, only: "promoted unseen", shows: "the fleet was not heard yet"},
+	{name: noMemory, only: "promoted unseen", seed: 83, shows: "knew of the later timeline"},
+	{name: noWaiting, only: "promoted unseen", seed: 3, shows: "the fleet was not heard yet"},
 	{name: "the identifier is what all hosts agree on", only: "start among strangers", seed: 1, shows: "belongs to another cluster", told: observing(func(p *process, o *role.Observation) {
 		if o.Verdict == role.InRecovery && time.Since(p.born) < 5*time.Second {
 			o.SystemID = 0 // only writable servers have a say at first
 		}
 	})},
-	{name: "of two promoted at once all members have the same one", only: "two promoted", shows: "two primaries", told: func(_ *process, m any) any {
+	{name: "of two promoted at once all members have the same one", only: "two promoted", seed: 9, shows: "two primaries", told: func(_ *process, m any) any {
 		if o, ok := m.(*cluster.PeerObserved); ok {
 			c := *o
 			c.PeerObserved.Record.Seat = 0
@@ -70,7 +70,7 @@ var rules = []rule{
 		v.Silent, v.Late = nil, false
 		return was
 	}},
-	{name: "leases on an outranked primary end", only: "two promoted", shows: "was acknowledged although", seen: func(v *shard.View) (was bool) {
+	{name: "leases on an outranked primary end", only: "two promoted", seed: 38, shows: "was acknowledged although", seen: func(v *shard.View) (was bool) {
 		was, v.Outranked = v.Outranked, false
 		return was
 	}},
@@ -81,7 +81,7 @@ var rules = []rule{
 		return m
 	}},
 	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
-	{name: noExpiry, only: "frozen process", shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
+	{name: noExpiry, only: "frozen process", seed: 10, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
 }
 
 // observing changes what the shard's actor is told of hosts.
