@@ -1,11 +1,13 @@
 package admin
 
 import (
+	"context"
 	"net/netip"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/shard"
 	"fencepost/auth/tokens"
 	"fencepost/config"
 	"fencepost/eventloop"
@@ -50,6 +52,9 @@ type Operations interface {
 	Failovers() Failovers
 	// Names are the host names that dns_max_ttl watches; not to be changed.
 	Names() map[string]Name
+	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have
+	// answered, ctx ends or two seconds are over.
+	Others(ctx context.Context, name string, notice *shard.KeptNotice) []Other
 	// Version of Fencepost.
 	Version() string
 	// System is the actor system.

@@ -171,7 +171,7 @@ func hint(r *shard.Row) string {
 		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
 	}
 	for _, h := range r.Hosts {
-		if h.Monitor == monitor.Rejected {
+		if h.Monitor == monitor.Rejected || h.Monitor == monitor.Up && h.MonitorCode != "" {
 			return fmt.Sprintf("%s does not let the monitor in (%s): set monitor_user and monitor_password of the shard.", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
 		}
 	}

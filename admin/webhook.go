@@ -6,13 +6,14 @@ import (
 	"crypto/subtle"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	notices "fencepost/actors/monitor/source"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
 	"fencepost/config"
 )
 
@@ -23,6 +24,7 @@ type webhook struct {
 	// Wrong secrets have a quota of their own, so that a stranger cannot shut the manager out.
 	wrong, logged quota
 	right         sync.Map // *quota by shard
+	unfollowed    quota    // of the log
 }
 
 const (
@@ -30,6 +32,7 @@ const (
 	noticesPerSecond = 50
 	maxNotice        = 4 << 10
 	noticeLimit      = 5 * time.Second
+	spreadLimit      = 2 * time.Second
 )
 
 // quota counts events in fixed windows.
@@ -113,8 +116,39 @@ func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, tex
 		return http.StatusServiceUnavailable, noAnswer
 	case receipt.Rejected != "":
 		return http.StatusConflict, receipt.Rejected
-	case receipt.State != "followed":
-		return http.StatusAccepted, strings.TrimSuffix(receipt.State+": "+receipt.Ignored, ": ")
 	}
-	return http.StatusOK, receipt.State
+	return h.spread(ctx, name, notice, receipt)
+}
+
+// spread passes a recorded notice to the other processes on this port and waits for its file. 200 says that all of them follow it.
+func (h *webhook) spread(ctx context.Context, name string, notice election.Notice, receipt notices.Receipt) (status int, text string) {
+	status, text = http.StatusOK, receipt.State
+	if why := receipt.Refusal(); why != "" {
+		status, text = http.StatusAccepted, why
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), spreadLimit) // also for a sender that does not wait
+	defer cancel()
+	for _, o := range h.ops.Others(ctx, name, shard.Keep(election.Kept{Notice: notice})) {
+		if o.Refusal != "" {
+			status, text = http.StatusAccepted, text+"; "+o.String()+" on the same port does not follow it: "+o.Refusal
+			if h.unfollowed.allow(1, time.Minute) {
+				h.log.Warn().Str("shard", name).Int("pid", o.PID).Str("reason", o.Refusal).Msg("webhook: another process on this port does not follow the notice")
+			}
+		}
+	}
+	if k := receipt.Keeping; k != nil {
+		select {
+		case <-k.Done:
+		case <-ctx.Done():
+		}
+		select {
+		case <-k.Done:
+			if k.Err != nil {
+				text += "; a restart would forget it: " + k.Err.Error()
+			}
+		default:
+			text += "; a restart would forget it: its file is not written yet"
+		}
+	}
+	return status, text
 }

@@ -35,7 +35,7 @@ type Inherited struct {
 	Activated bool
 	// Serving is called when this process serves, before its predecessor is told to end. It may be nil.
 	Serving     func()
-	predecessor net.Conn
+	predecessor *net.UnixConn
 }
 
 // take removes and returns a predecessor's socket for an address of the settings; nil if there is none.
@@ -115,6 +115,8 @@ func offerSockets(s *Fencepost) {
 		_, _ = in.predecessor.Write([]byte{1}) // it may have ended by itself
 		name := make([]byte, maxPassedBack)
 		if n, _ := in.predecessor.Read(name); n > 0 { // it has let go of offerPath
+			b.predecessor.pid = peerPID(in.predecessor)
+			s.others.before.Store(&b.predecessor)
 			b.predecessor.socket.Store(&net.UnixAddr{Name: string(name[:n])})
 			_, _ = in.predecessor.Read(name) // and of admin_http
 		}

@@ -27,6 +27,21 @@ const (
 type predecessor struct {
 	socket  atomic.Pointer[net.UnixAddr] // nil: there is none, or it has ended
 	passing passing
+	pid     int // set before others.before
+}
+
+// lives reports whether the process may be there still.
+func (p *predecessor) lives() bool {
+	addr := p.socket.Load()
+	if addr == nil {
+		return false
+	}
+	c, err := net.DialUnix(passBackNetwork, nil, addr)
+	if err == nil {
+		defer c.Close()
+		return sameUser(c)
+	}
+	return !errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // cancel passes a key back on a goroutine, and calls done within limit.

@@ -65,6 +65,8 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 	if section := cfg.Shards[sh.Name]; section != nil && section.HasRoles() {
 		c.Settings = shardSettings(t.s, cfg, section)
 	}
+	c.Recalled = t.s.others.recalled[sh.Name]
+	delete(t.s.others.recalled, sh.Name)
 	t.spawned++
 	pid, err := ctx.SpawnNamed(t.s.parts.Shard(c), shardPrefix+url.QueryEscape(sh.Name)+"-"+strconv.Itoa(t.spawned))
 	if err != nil {

@@ -97,3 +97,18 @@ func sameUser(c *net.UnixConn) (same bool) {
 	}
 	return same
 }
+
+// knowsPeers: sameUser can tell.
+const knowsPeers = true
+
+// peerPID is the process at the other end; 0 if it is not known.
+func peerPID(c *net.UnixConn) (pid int) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				pid = int(peer.Pid)
+			}
+		})
+	}
+	return pid
+}

@@ -20,3 +20,7 @@ func ignoreConnects([]int) error { return errors.ErrUnsupported }
 
 // sameUser cannot tell here, so no sockets are handed over.
 func sameUser(*net.UnixConn) bool { return false }
+
+const knowsPeers = false
+
+func peerPID(*net.UnixConn) int { return 0 }

@@ -161,6 +161,9 @@ func (e *entry) opened() {
 	if p := e.b.Proof(); p != nil {
 		o := p.Observation(role.Host(hp.host), role.Fence)
 		connected.Observation = &o
+		if e.shard == l.spec.Shard {
+			e.shard.Lend(l.key.ServerUser, l.spec.DBName, l.spec.Source)
+		}
 	}
 	e.known()
 	e.counted = connected.At

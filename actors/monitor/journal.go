@@ -82,6 +82,11 @@ func (j *journal) state(now time.Time, s *State) {
 		if ev := j.transition(now, j.log.Info()); ev != nil {
 			ev.Msg("monitor is up")
 		}
+		if s.Err != nil {
+			if ev := j.transition(now, j.log.Warn()); ev != nil {
+				ev.Str("code", s.Code).Err(s.Err).Msg("monitor has borrowed a pool's login")
+			}
+		}
 	default:
 		j.failing = repeated{logged: now}
 		if ev := j.transition(now, j.log.Warn()); ev != nil {

@@ -50,6 +50,8 @@ type machine struct {
 	askedAt   time.Time
 	lateTold  bool
 	again     bool // ProbeNow came while a probe was under way
+
+	borrowed *failure // why the connection has a pool's login; nil: it has the monitor's own
 }
 
 // What there is to do: dial, ask, or send a message to the shard.
@@ -172,7 +174,7 @@ func (m *machine) answered(now time.Time, id role.Identity) []effect {
 	m.good = true
 	o := &Observed{id.Observation(m.host, role.Probe, m.askedAt, now)}
 	o.Dialled = m.dialedAt
-	return m.goOn(now, m.enter([]effect{o}, Up, nil))
+	return m.goOn(now, m.enter([]effect{o}, Up, m.borrowed))
 }
 
 // senseless: the probe under way was answered with an error or with nonsense, and the connection goes on.

@@ -75,7 +75,7 @@ type (
 		Host role.Host
 		Kind Kind
 		Code string
-		Err  error // nil if Kind is Up or Connecting
+		Err  error // nil with Connecting; with Up, why the monitor has borrowed a pool's login, if it has
 	}
 )
 
@@ -113,9 +113,12 @@ type tick struct{ id uint64 }
 type (
 	// dialed: logged in, or not.
 	dialed struct {
-		by     *worker
-		failed *failure
+		by       *worker
+		failed   *failure
+		borrowed *failure // what became of the monitor's own login, if a pool's got in
 	}
+	// admitted: the monitor's own login works again.
+	admitted struct{ by *worker }
 	// probed: the answer to a probe; with senseless the connection goes on too.
 	probed struct {
 		by        *worker
@@ -144,12 +147,13 @@ type (
 )
 
 // IgnoreDeadLetterLogging: what arrives while the actor ends is not wanted any more.
-func (tick) IgnoreDeadLetterLogging()    {}
-func (dialed) IgnoreDeadLetterLogging()  {}
-func (probed) IgnoreDeadLetterLogging()  {}
-func (dropped) IgnoreDeadLetterLogging() {}
-func (lookDue) IgnoreDeadLetterLogging() {}
-func (looked) IgnoreDeadLetterLogging()  {}
+func (tick) IgnoreDeadLetterLogging()     {}
+func (dialed) IgnoreDeadLetterLogging()   {}
+func (admitted) IgnoreDeadLetterLogging() {}
+func (probed) IgnoreDeadLetterLogging()   {}
+func (dropped) IgnoreDeadLetterLogging()  {}
+func (lookDue) IgnoreDeadLetterLogging()  {}
+func (looked) IgnoreDeadLetterLogging()   {}
 
 // Kind is how a host is reached or not.
 type Kind uint8

@@ -28,6 +28,8 @@ type Config struct {
 	User, Database string
 	// Source is asked at every connect. nil: there is no password.
 	Source auth.Source
+	// Borrow has the logins for a host that refuses this one; nil: none.
+	Borrow *Logins
 	// Dial connects, as net.Dialer.DialContext does; nil: that, without keep-alive.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -109,6 +111,10 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.dialed(ctx, now, msg)
 	case probed:
 		m.probed(ctx, now, msg)
+	case admitted:
+		if msg.by == m.worker {
+			m.execute(ctx, now, m.machine.reconnect(now, now))
+		}
 	case dropped:
 		if msg.by == m.worker {
 			m.endListening()
@@ -145,6 +151,7 @@ func (m *monitor) dialed(ctx actor.Context, now time.Time, msg dialed) {
 		m.execute(ctx, now, m.machine.refused(now, msg.failed))
 	default:
 		m.listen()
+		m.machine.borrowed = msg.borrowed
 		m.execute(ctx, now, m.machine.connected(now))
 	}
 }

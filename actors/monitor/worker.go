@@ -20,7 +20,8 @@ type worker struct {
 	report func(any)
 	link   *link
 
-	rejected bool // the last login was
+	rejected  bool               // the last login was
+	endTrials context.CancelFunc // ends tryOwn; nil: the link's login is not borrowed
 }
 
 // job is an order to the worker.
@@ -61,7 +62,7 @@ func (w *worker) do(j job) (r any) {
 			w.cfg.Log.Error().Str("host", string(w.cfg.Host)).Interface("reason", p).Bytes("stack", debug.Stack()).Msg("monitor's worker failed")
 			f := &failure{kind: Local, expected: true, err: fmt.Errorf("worker failed: %v", p)}
 			if r = (dropped{w, f}); j.hold == nil {
-				r = dialed{w, f}
+				r = dialed{by: w, failed: f}
 			}
 		}
 	}()
@@ -73,7 +74,12 @@ func (w *worker) do(j job) (r any) {
 		}
 		l, f := connect(w.life, w.cfg, limit)
 		w.link, w.rejected = l, f != nil && f.kind == Rejected
-		return dialed{w, f}
+		if f != nil && f.concernsLogin() {
+			if w.link, f = w.borrow(f, limit); w.link != nil {
+				return dialed{by: w, borrowed: f}
+			}
+		}
+		return dialed{by: w, failed: f}
 	}
 	if f := w.link.watch(j.hold); f != nil {
 		return dropped{w, f}
@@ -95,6 +101,10 @@ func (w *worker) discard(cause *failure) {
 }
 
 func (w *worker) close() {
+	if w.endTrials != nil {
+		w.endTrials()
+		w.endTrials = nil
+	}
 	if w.link != nil {
 		w.link.close()
 		w.link = nil

@@ -131,7 +131,7 @@ func TestShardMonitorRejected(t *testing.T) {
 		o := fence(hostA)
 		p.send(&shard.Connected{Host: hostA, Observation: &o, At: time.Now()})
 		p.wantElected(hostA)
-		p.wantState(health.Healthy)
+		p.wantState(health.Unhealthy)
 		if r := p.row(); r.Connections != 1 {
 			t.Errorf("%d connections", r.Connections)
 		}

@@ -125,7 +125,7 @@ func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, limited bool) {
 func (m *monitors) start(ctx actor.Context, h election.HostConfig, login monitorLogin) *actor.PID {
 	c := monitor.Config{
 		Host: h.Host, User: login.user, Database: login.database, Dial: m.cfg.Dial, Mode: m.mode, Log: m.log, Unanswered: login.unanswered, TLS: login.tls.For(hostOf(h.Name), string(h.Host)), ServerName: hostOf(h.Name),
-		Source: login.source,
+		Source: login.source, Borrow: &m.cfg.Shard.logins,
 	}
 	if named(HostSetting{Addr: h.Name, Role: h.Role}) {
 		c.Names, c.Name = m.names, h.Name

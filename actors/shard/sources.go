@@ -22,6 +22,8 @@ type notices struct {
 	members  map[string][]source.Member // by source
 	discover bool                       // the settings list no hosts: the members are the hosts
 	hold     string                     // as published
+	kept     election.Kept              // the webhook's, as published
+	file     noticeKeeper
 }
 
 // sources runs the actors of a shard's sources and passes their notices to the election.
@@ -105,6 +107,7 @@ func (s *sources) named(now time.Time, m *source.Named) {
 		}
 	}
 	if m.Reply != nil {
+		receipt.Keeping = s.keep(now)
 		m.Reply <- receipt
 	}
 }
@@ -162,6 +165,7 @@ func (s *sources) finish(now time.Time) {
 	if hold := n.rules.WhyPaused(a.election); hold != n.hold {
 		n.hold, a.stale = hold, true
 	}
+	s.keep(now)
 }
 
 // noReads says why a manager keeps reads from a host; "" if none does.

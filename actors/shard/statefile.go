@@ -137,8 +137,12 @@ func writeState(path string, s *state) error {
 	if err != nil {
 		return err
 	}
-	fresh := path + ".new"
-	if err := writeSynced(fresh, append(text, '\n')); err != nil {
+	return replaceFile(path, path+".new", append(text, '\n'))
+}
+
+// replaceFile writes text to fresh and gives it the name path.
+func replaceFile(path, fresh string, text []byte) error {
+	if err := writeSynced(fresh, text); err != nil {
 		os.Remove(fresh)
 		return err
 	}

@@ -1,6 +1,10 @@
 package source
 
-import "fencepost/actors/shard/election"
+import (
+	"strings"
+
+	"fencepost/actors/shard/election"
+)
 
 // Messages to the shard's actor. Source is the source's URL.
 type (
@@ -27,6 +31,22 @@ type Receipt struct {
 	Rejected       string // why the notice was dropped; "": it was recorded
 	State, Ignored string // as in election.SourceRow
 	Open           int    // connections that a deposed primary still has
+	// Keeping is the write of the webhook's notice to its file; nil: there is none.
+	Keeping *Keeping
+}
+
+// Refusal says why the notice is not followed; "" if it is.
+func (r Receipt) Refusal() string {
+	if r.Rejected != "" || r.State == "followed" {
+		return r.Rejected
+	}
+	return strings.TrimSuffix(r.State+": "+r.Ignored, ": ")
+}
+
+// Keeping is a write to a file.
+type Keeping struct {
+	Done chan struct{} // closed at its end
+	Err  error         // to be read after that
 }
 
 // panicked carries the worker's panic to its actor, whose supervisor restarts both.

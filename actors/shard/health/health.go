@@ -12,6 +12,7 @@
 //	                          refused, was closed before the first byte, or found the server shutting down;
 //	                          a notification source says so
 //	Failover  --> Healthy     as from Unhealthy
+//	Healthy, Failover --> Unhealthy: the primary is proven, and answers its monitor with errors only
 //
 // What is counted are the connections to the host that was elected last, its monitor's among them.
 package health

@@ -187,6 +187,19 @@ func (o *oracle) well() bool {
 	return o.elected && proven && !o.silent() && (login || heard && monitor == MonitorUp)
 }
 
+// unwatched: the last word of the monitor is that it cannot ask.
+func (o *oracle) unwatched() (login bool) {
+	for _, s := range o.said {
+		if e, ok := s.ev.(MonitorState); ok && e.Host == o.last && e.Kind <= MonitorLogin {
+			login = e.Kind == MonitorLogin
+		}
+		if e, ok := s.ev.(MonitorAnswered); ok && e.Host == o.last && !e.Asked.IsZero() && !e.Asked.After(s.at) {
+			login = false
+		}
+	}
+	return login
+}
+
 // entered says what is wrong with a transition.
 func (o *oracle) entered(e Entered, ev Event, host role.Host) error {
 	if e.From != o.state || e.State == e.From || e.Reason == "" {
@@ -196,11 +209,14 @@ func (o *oracle) entered(e Entered, ev Event, host role.Host) error {
 	o.state, o.since = e.State, o.now
 	switch e.State {
 	case Healthy:
-		if !o.well() {
+		if !o.well() || o.unwatched() {
 			return fmt.Errorf("%v: not proven after the last loss, or its monitor does not hear it", e)
 		}
 	case Unhealthy:
-		if e.From != Healthy || !o.lossIs(ev) && !o.silent() {
+		if e.From == Failover && o.well() && o.unwatched() {
+			return nil
+		}
+		if e.From != Healthy || !o.lossIs(ev) && !o.silent() && !o.unwatched() {
 			return fmt.Errorf("%v without a loss by %v", e, ev)
 		}
 		if strings.Contains(e.Reason, "nothing was heard") {
@@ -331,7 +347,10 @@ func (o *oracle) given(from State, since time.Time) bool {
 
 // missed: what should have happened and did not.
 func (o *oracle) missed() error {
-	if o.state != Healthy && o.last != "" && o.well() {
+	if o.state == Healthy && o.unwatched() {
+		return fmt.Errorf("healthy, and its monitor cannot ask")
+	}
+	if o.state != Healthy && o.last != "" && o.well() && (o.state == Failover || !o.unwatched()) {
 		return fmt.Errorf("proven and %v", o.state)
 	}
 	if o.state == Healthy && (o.silent() || !o.elected) {

@@ -149,13 +149,10 @@ func TestProperties(t *testing.T) {
 			t.Fatalf("seed %d: all is well, and the shard is %v: %s", seed, m.State(), m.Reason())
 		}
 	}
-	for _, way := range []string{"healthy -> unhealthy", "unhealthy -> healthy", "unhealthy -> failover", "healthy -> failover", "failover -> healthy"} {
+	for _, way := range []string{"healthy -> unhealthy", "unhealthy -> healthy", "unhealthy -> failover", "healthy -> failover", "failover -> healthy", "failover -> unhealthy"} {
 		if seen[way] < 100 {
 			t.Errorf("in all histories %s came only %d times", way, seen[way])
 		}
-	}
-	if seen["failover -> unhealthy"] > 0 {
-		t.Error("Failover ends with Healthy alone")
 	}
 	t.Log(seen)
 }

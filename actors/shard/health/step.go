@@ -209,9 +209,17 @@ func (m *Machine) settle() {
 	if m.state == Healthy && m.silent(h) {
 		m.suspect("nothing was heard from it for " + m.cfg.UnhealthyAfter.String())
 	}
+	if m.state == Healthy && h.monitor == MonitorLogin {
+		m.suspect("its monitor cannot ask it")
+	}
 	if m.state != Healthy && m.elected && m.wellHeard(h) {
-		m.total, m.lost = 0, 0
-		m.enter(Healthy, "it was proven by an answer requested after the last loss")
+		if h.monitor == MonitorUp {
+			m.total, m.lost = 0, 0
+			m.enter(Healthy, "it was proven by an answer requested after the last loss")
+		} else if m.state == Failover {
+			m.total, m.lost = h.conns, 0
+			m.enter(Unhealthy, "a client's connection has proven it, and its monitor cannot ask it")
+		}
 		return
 	}
 	if m.state == Unhealthy && m.last != "" && m.given(h) {
@@ -223,7 +231,7 @@ func (m *Machine) settle() {
 func (m *Machine) silent(h *host) bool { return !m.now.Before(h.heard.Add(m.cfg.UnhealthyAfter)) }
 
 // wellHeard reports whether the host is proven by something asked for after the last loss, and its monitor hears it. A
-// monitor that the server does not let in cannot: then a client's fence is enough.
+// monitor that the server does not let in cannot: then a client's fence is enough to end a Failover.
 func (m *Machine) wellHeard(h *host) bool {
 	if !h.proven.After(h.loss) || m.silent(h) {
 		return false

@@ -1,0 +1,235 @@
+package supervisor
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"fencepost/actors/monitor/source"
+	"fencepost/actors/shard"
+	"fencepost/admin"
+	"fencepost/config"
+)
+
+// Processes that serve one port, such as a successor and a predecessor that lingers, find each other by a Unix socket that each has
+// beside the offer: ".s.FENCE.<port>.<pid>-<random>". A connection carries one question and its answer, as JSON. Decision 0037.
+
+const (
+	othersLimit = 2 * time.Second // for another process to answer
+	maxQuestion = 1 << 20         // bytes, also of an answer
+	memberMark  = "-m"            // ends the name of the socket of a fleet's member
+	staleAfter  = time.Minute     // a socket's file is older than its listener by a moment
+)
+
+// question gives a notice for a shard; without one it asks for the notices that the other process has.
+type question struct {
+	Shard  string            `json:"shard,omitempty"`
+	Notice *shard.KeptNotice `json:"notice,omitempty"`
+}
+
+type answer struct {
+	pid     int
+	member  bool
+	Refusal string                       `json:"refusal,omitempty"` // why the notice is not followed
+	Notices map[string]*shard.KeptNotice `json:"notices,omitempty"` // by shard
+}
+
+// others are the other processes on this one's port.
+type others struct {
+	prefix string            // of their sockets' names; "": they cannot be found
+	own    *net.UnixListener // nil: they cannot find this one
+	// before is the predecessor. If it is of a version without such a socket, the one for its cancels shows that it lives.
+	before atomic.Pointer[predecessor]
+	// recalled are the notices that they had when this process started, by shard. The root actor takes them.
+	recalled map[string][]*shard.KeptNotice
+}
+
+// meetOthers lets the others find this process, and then asks for their notices: one that comes in between arrives by both ways.
+func meetOthers(s *Fencepost, cfg *config.Config) {
+	f := &cfg.Fencepost
+	if f.UnixSocketDir == "" || s.parts.Inherited.Activated || !knowsPeers {
+		return
+	}
+	o := &s.others
+	o.prefix, o.recalled = offerPath(f)+".", map[string][]*shard.KeptNotice{}
+	name := fmt.Sprintf("%s%d-%.4s", o.prefix, os.Getpid(), rand.Text())
+	if cfg.Fleet != nil {
+		name += memberMark
+	}
+	var err error
+	if o.own, err = net.ListenUnix("unix", &net.UnixAddr{Name: name}); err != nil {
+		s.log.Warn().Err(err).Msg("other processes on this port cannot find this one: unix_socket_dir must be writable, and its name short")
+	}
+	for _, a := range o.ask(context.Background(), &question{}) {
+		if a.Refusal != "" {
+			s.log.Warn().Int("pid", a.pid).Str("reason", a.Refusal).Msg("another process on this port did not tell its notices")
+		}
+		for name, n := range a.Notices {
+			o.recalled[name] = append(o.recalled[name], n)
+		}
+	}
+}
+
+// serveOthers answers them until the socket is closed.
+func serveOthers(s *Fencepost) {
+	acceptEach(s.others.own, func(c *net.UnixConn) {
+		defer c.Close()
+		var q question
+		if !sameUser(c) || c.SetDeadline(time.Now().Add(othersLimit)) != nil || json.NewDecoder(io.LimitReader(c, maxQuestion)).Decode(&q) != nil {
+			return // a look whether this process lives has no question
+		}
+		var a answer
+		if q.Notice != nil {
+			a.Refusal = followNotice(s, q)
+		} else {
+			a.Notices = keptNotices(s)
+		}
+		_ = json.NewEncoder(c).Encode(a) // who has given up knows that there was no answer
+	})
+}
+
+func keptNotices(s *Fencepost) map[string]*shard.KeptNotice {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	all := map[string]*shard.KeptNotice{}
+	for name, sh := range s.shards {
+		if n := sh.Notice(); n != nil {
+			all[name] = n
+		}
+	}
+	return all
+}
+
+// followNotice gives a notice to its shard, and says why that does not follow it; "" if it does, or if there is no such shard here.
+func followNotice(s *Fencepost, q question) string {
+	section, pid := s.Config().Shards[q.Shard], s.tree.shardPID(q.Shard)
+	switch {
+	case section == nil || pid == nil:
+		return ""
+	case !section.HasRoles():
+		return "its shard has no roles"
+	}
+	reply := make(chan source.Receipt, 1)
+	s.system.Root.Send(pid, &source.Named{Source: config.Webhook, Notice: q.Notice.Open(time.Now()).Notice, Reply: reply})
+	select {
+	case r := <-reply:
+		return r.Refusal()
+	case <-time.After(othersLimit):
+		return "its shard does not answer"
+	}
+}
+
+// Others implements admin.Operations.
+func (o *others) Others(ctx context.Context, name string, notice *shard.KeptNotice) (all []admin.Other) {
+	var q *question
+	if notice != nil {
+		q = &question{name, notice}
+	}
+	for _, a := range o.ask(ctx, q) {
+		all = append(all, admin.Other{PID: a.pid, Member: a.member, Refusal: a.Refusal})
+	}
+	if p := o.before.Load(); p != nil && !slices.ContainsFunc(all, func(o admin.Other) bool { return o.PID == p.pid }) && p.lives() {
+		all = append(all, admin.Other{PID: p.pid, Refusal: "its version cannot be told"})
+	}
+	return all
+}
+
+// ask puts a question to all others at once, for othersLimit at most; nil only looks who is there. A process that may be there counts as one that is.
+func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
+	if o.prefix == "" {
+		return nil
+	}
+	names, err := socketsLike(o.prefix)
+	if err != nil {
+		return []*answer{{Refusal: "it cannot be looked for: " + err.Error()}}
+	}
+	ctx, cancel := context.WithTimeout(ctx, othersLimit)
+	defer cancel()
+	var talks sync.WaitGroup
+	for _, name := range names {
+		number, _, _ := strings.Cut(strings.TrimPrefix(name, o.prefix), "-")
+		pid, err := strconv.Atoi(number)
+		if err != nil || o.own != nil && name == o.own.Addr().String() {
+			continue
+		}
+		c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: name})
+		switch {
+		case errors.Is(err, syscall.ECONNREFUSED):
+			removeStale(name)
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):
+		case err != nil:
+			all = append(all, &answer{pid: pid, Refusal: "it cannot be reached: " + err.Error()})
+		case !sameUser(c):
+			_ = c.Close()
+		default:
+			a := &answer{pid: pid, member: strings.HasSuffix(name, memberMark)}
+			all = append(all, a)
+			talks.Go(func() {
+				defer c.Close()
+				defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+				if q != nil && exchange(c, q, a) != nil {
+					a.Refusal = "it does not answer"
+				}
+			})
+		}
+	}
+	talks.Wait()
+	return all
+}
+
+func exchange(c *net.UnixConn, q *question, a *answer) error {
+	if err := json.NewEncoder(c).Encode(q); err != nil {
+		return err
+	}
+	return json.NewDecoder(io.LimitReader(c, maxQuestion)).Decode(a)
+}
+
+// socketsLike lists the names that begin with a prefix, in its folder or among the abstract sockets.
+func socketsLike(prefix string) (names []string, err error) {
+	if prefix[0] == '@' {
+		table, err := os.ReadFile("/proc/net/unix")
+		for line := range strings.Lines(string(table)) {
+			if _, rest, ok := strings.Cut(line, " "+prefix); ok {
+				names = append(names, prefix+strings.TrimSpace(rest))
+			}
+		}
+		slices.Sort(names)
+		return slices.Compact(names), err // a connection has the name of its listener
+	}
+	dir, begin := filepath.Split(prefix)
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), begin) {
+			names = append(names, dir+e.Name())
+		}
+	}
+	return names, err
+}
+
+// removeStale removes the socket of a process that was killed.
+func removeStale(name string) {
+	if f, err := os.Lstat(name); err == nil && f.Mode()&fs.ModeSocket != 0 && time.Since(f.ModTime()) > staleAfter {
+		_ = os.Remove(name) // it only costs a connect
+	}
+}
+
+// leave ends what meetOthers began.
+func (o *others) leave() {
+	if o.own != nil {
+		_ = o.own.Close()
+	}
+}
