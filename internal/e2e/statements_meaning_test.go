@@ -270,3 +270,28 @@ func TestResetTakesNoSnapshot(t *testing.T) {
 		c.asks(t, settings, `6MB "A b",public`)
 	}
 }
+
+// Clients that reconnect and prepare anew cost the server at most one more Parse for each Bind, and for each server connection.
+func TestParsesOfClientsThatReconnect(t *testing.T) {
+	t.Parallel()
+	const pool, lives = 4, 20
+	l := newLab(t, "", fmt.Sprint("default_pool_size = ", pool))
+	for _, load := range []struct{ clients, binds int }{{4, 1}, {16, 1}, {4, 5}, {16, 5}, {4, 30}, {16, 30}} {
+		before := l.measured("pool_statement_cache_misses_total")
+		l.each(load.clients, func(i int) (err error) {
+			for life := 0; life < lives && err == nil; life++ {
+				talk := conversation{{script(parse("s", "SELECT 1"), sync_), "1 Z[I]"}}
+				for range load.binds - load.binds*i*max(1-life, 0)/load.clients { // so that they do not reconnect in step
+					talk = append(talk, turn{once("s"), reads("1")})
+				}
+				err = converse(l.transaction(), talk)
+			}
+			return err
+		})
+		ratio := float64(l.measured("pool_statement_cache_misses_total")-before) / float64(load.clients*lives)
+		t.Logf("%d clients, %d Binds in a life: %.2f Parses for each of a client", load.clients, load.binds, ratio)
+		if ratio < 1 || ratio > float64(min(1+load.binds, pool)) {
+			t.Error("that is out of bounds")
+		}
+	}
+}

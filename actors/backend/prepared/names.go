@@ -24,7 +24,7 @@ type Names struct {
 	store  *Store
 	byName map[string]*owned
 	bytes  int
-	// holding is that in which the client has parsed last, until its next one begins.
+	// holding is the present one, if the client has parsed in it.
 	holding *holding
 
 	// The unnamed statement, as it is if what was sent is not undone. here: the server connection held now has it. pending

@@ -33,13 +33,18 @@ func (n *Names) present(c *Cache) *holding {
 	return n.holding
 }
 
+// Released notes that the client holds its server connection no more.
+func (n *Names) Released() {
+	if n.holding != nil {
+		n.holding.ended, n.holding = n.store.Clock.Add(1), nil
+	}
+}
+
 // Begin notes that a client begins to hold the server connection of c, before anything else is done with either. n is nil if the client
 // has had no statements.
 func (s *Store) Begin(c *Cache, n *Names) {
 	if n != nil {
-		if n.holding != nil {
-			n.holding.ended, n.holding = s.Clock.Add(1), nil
-		}
+		n.Released() // if its last connection was lost
 		n.Granted()
 	}
 	if c.store != s {
