@@ -140,7 +140,7 @@ func (hp *hostPool) dial(s *pool.Slot) {
 	e := &entry{hp: hp, shard: l.spec.Shard, slot: s}
 	id := l.deps.NextID()
 	l.stats.Dials++
-	s.Owner = e
+	s.Owner, s.ID = e, id
 	pid, err := l.spawner.SpawnNamed(l.ctx, fmt.Sprintf("b%d", id), func(mb *eventloop.Mailbox) actor.Actor {
 		e.b = backend.New(id, l.deps.Backend, l.loop, mb, l.self, e, e.target(), l.view.Epoch)
 		e.lease.msg.Backend = e.b

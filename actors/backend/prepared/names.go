@@ -25,7 +25,9 @@ type Names struct {
 	byName map[string]*owned
 	bytes  int
 	// holding is the present one, if the client has parsed in it.
-	holding *holding
+	holding    *holding
+	preferred  uint64 // see Preferred, for so many more holdings
+	preferring int
 
 	// The unnamed statement, as it is if what was sent is not undone. here: the server connection held now has it. pending
 	// ops about it are unanswered, the last of them of batch. Each change has a number, change is the last one's.

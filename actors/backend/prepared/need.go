@@ -33,18 +33,36 @@ func (n *Names) present(c *Cache) *holding {
 	return n.holding
 }
 
-// Released notes that the client holds its server connection no more.
-func (n *Names) Released() {
+// preferringHoldings is for how many holdings behind its Parse a client prefers its last server connection, since any other costs a Parse.
+// Later it takes any, so that those which a pool does not need fall idle.
+const preferringHoldings = 128
+
+// Released notes that the client holds its server connection no more, whose number that was.
+func (n *Names) Released(backend uint64) {
 	if n.holding != nil {
 		n.holding.ended, n.holding = n.store.Clock.Add(1), nil
+		n.preferring = preferringHoldings
 	}
+	if n.preferred = 0; n.preferring > 0 {
+		n.preferring, n.preferred = n.preferring-1, backend
+	}
+}
+
+// Preferred is the number of the server connection that the client should get if that is idle; 0: any. n may be nil.
+func (n *Names) Preferred() uint64 {
+	if n == nil {
+		return 0
+	}
+	return n.preferred
 }
 
 // Begin notes that a client begins to hold the server connection of c, before anything else is done with either. n is nil if the client
 // has had no statements.
 func (s *Store) Begin(c *Cache, n *Names) {
 	if n != nil {
-		n.Released() // if its last connection was lost
+		if n.holding != nil { // its last connection was lost
+			n.Released(0)
+		}
 		n.Granted()
 	}
 	if c.store != s {

@@ -26,6 +26,8 @@ type Waiter struct {
 	Deadline time.Time // zero: none
 	// Turn is its place in the order of the lane: a returning waiter stands before all with a higher one.
 	Turn uint64
+	// Prefers is the ID of the backend that it gets if that is idle; 0: none.
+	Prefers uint64
 
 	prev, next *Waiter
 	queued     bool
@@ -52,7 +54,8 @@ func (s State) String() string { return stateNames[s] }
 
 // Slot is the record of one backend. Its memory belongs to the caller; the fields are the machine's.
 type Slot struct {
-	Owner any // whatever the lane needs to find the backend
+	Owner any    // whatever the lane needs to find the backend
+	ID    uint64 // set by the lane, for Waiter.Prefers
 
 	state     State
 	opened    time.Time // login finished

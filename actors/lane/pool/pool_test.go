@@ -137,3 +137,15 @@ func TestLimitsAreSpread(t *testing.T) {
 		t.Errorf("all end in %d spans of 36 s", len(ends))
 	}
 }
+
+func TestPreferredBackend(t *testing.T) {
+	m, slots, now := opened(t, Config{Concurrency: 8}, 3)
+	for i, s := range slots {
+		s.ID = uint64(i + 1)
+	}
+	for _, want := range []uint64{1, 3} { // its own; that is leased then, so the one idle shortest
+		if e := m.Checkout(now, &Waiter{Prefers: 1}); len(e) != 1 || e[0].Slot.ID != want {
+			t.Fatalf("%+v, want a grant of %d", e, want)
+		}
+	}
+}

@@ -104,7 +104,8 @@ func (m *Machine) checkout(now time.Time, w *Waiter) {
 // serve grants idle backends to waiters in order and opens what is missing.
 func (m *Machine) serve(now time.Time) {
 	for m.waiters.n > 0 && len(m.idle) > 0 && !m.paused {
-		m.grant(now, m.popIdle(), m.waiters.pop())
+		w := m.waiters.pop()
+		m.grant(now, m.popIdle(w.Prefers), w)
 	}
 	if m.waiters.n == 0 && m.permits == len(m.slots) && len(m.slots)-m.counts[Closing] >= max(m.warm, m.cfg.MinSize) {
 		return // the usual case, twice a transaction
@@ -113,11 +114,17 @@ func (m *Machine) serve(now time.Time) {
 	m.turnAway(now)
 }
 
-func (m *Machine) popIdle() *Slot {
+func (m *Machine) popIdle(preferred uint64) *Slot {
 	if m.cfg.RoundRobin {
 		s := m.idle[0]
 		m.idle = append(m.idle[:0], m.idle[1:]...)
 		return s
+	}
+	for i := len(m.idle) - 1; preferred != 0 && i >= 0; i-- {
+		if s := m.idle[i]; s.ID == preferred {
+			m.idle = append(m.idle[:i], m.idle[i+1:]...)
+			return s
+		}
 	}
 	s := m.idle[len(m.idle)-1]
 	m.idle = m.idle[:len(m.idle)-1]
