@@ -1,6 +1,6 @@
 package eventloop
 
-// ReadRest, inside OnClosed, adds to the stash what the peer sent and OnData was not given; the socket's buffer bounds that. If the stash
+// ReadRest is for OnClosed: it stashes what the peer sent and OnData was not given; the socket's buffer bounds that. If the stash
 // is not empty then, the connection is Spent until Close: the stash is delivered as Pause and Resume say, and what is queued or written
 // is dropped.
 func ReadRest(of Conn) {

@@ -34,11 +34,11 @@ func (c *causes) harmed() bool { return recent(&c.lastHarm) || recent(&c.lastDow
 
 // mayEnd reports whether a FATAL error, or one about a lost server connection, can be explained.
 func (r *run) mayEnd(e *raw.Error) bool {
+	if e.Message == "admin forced disconnect" && (e.Code == "57P01" || e.Code == "08007") {
+		return recent(&r.causes.lastKill)
+	}
 	switch e.Code {
 	case "57P01":
-		if e.Message == "admin forced disconnect" {
-			return recent(&r.causes.lastKill)
-		}
 		return (e.RolledBack() || strings.HasPrefix(e.Message, "terminating connection")) && r.causes.harmed()
 	case "08006", "08007":
 		return r.causes.harmed()

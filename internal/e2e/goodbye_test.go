@@ -98,10 +98,11 @@ func TestLastWordsOfAWaitingClient(t *testing.T) {
 			must(t, way(c))
 			c.nc.Close()
 		}
-		late := mustLogin(t, at) // its Terminate is still in the socket when that is closed
+		late := mustLogin(t, at) // its Terminate is still in the socket when that is reset
 		must(t, late.send(query(insert)))
 		l.waiting(len(ways) + 1)
-		late.close()
+		must(t, late.send(goodbye))
+		late.rst()
 		holder.close()
 		l.holds(t, rowsSaid, fmt.Sprint(len(ways)+1))
 		for i := range 20 { // they wait for their settings
@@ -110,6 +111,14 @@ func TestLastWordsOfAWaitingClient(t *testing.T) {
 			c.nc.Close()
 		}
 		l.holds(t, rowsSaid, fmt.Sprint(len(ways)+21))
+		for i := range 5 { // they wait for their logins
+			c := mustDial(t, at.addr)
+			words, err := encode(query(insert), goodbye)
+			must(t, err)
+			must(t, c.write(append(startupPacket(pgproto3.ProtocolVersion30, "user", anyUser, "database", at.database, "work_mem", fmt.Sprint(1000+i)), words...)))
+			c.nc.Close()
+		}
+		l.holds(t, rowsSaid, fmt.Sprint(len(ways)+26))
 		l.poolsAtRest()
 	}
 }

@@ -1,12 +1,15 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/pgcluster"
+	"fencepost/internal/product"
 )
 
 // newCutOffLab has a server of its own whose synchronous standby is not there: every commit of a client waits.
@@ -151,4 +154,37 @@ func TestNoCancelOnDisconnect(t *testing.T) {
 	w.atRest()
 	same(t, "rows", w.value(rowsSaid), "2")
 	w.counted("")
+}
+
+// Where the server has no room for the question, a time limit still cancels, and a vanished client's statement is cancelled once there is.
+func TestCancelWithoutRoomToAsk(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "18", "default_pool_size = 1", `query_timeout = "2s"`)
+	c := mustLogin(t, l.transaction())
+	c.asks(t, "SELECT 1", "1")
+	l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT 1")
+	c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
+	must(t, c.begun("vanishes", time.Minute))
+	c.rst()
+	l.sql("SELECT pg_sleep(0.5)")
+	same(t, "statements that run", l.backends("wait_event = 'PgSleep'"), 1)
+	l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT -1")
+	l.atRest()
+	l.poolsAtRest()
+}
+
+// What a client has left running on a primary does not keep its connection when that server is deposed.
+func TestLeftoverOnADeposedPrimary(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, front{standbys: 1, lines: []string{"cancel_on_disconnect = false"}})
+	c := mustLogin(t, g.transaction())
+	must(t, c.begun("left", 10*time.Minute))
+	c.rst()
+	cleaned := func() bool {
+		return slices.ContainsFunc(g.rows("SHOW SERVERS"), func(r product.Row) bool { return r["state"] == "used" })
+	}
+	await(t, "the pool waits for the statement", cleaned)
+	g.promote(g.nodes[1])
+	g.elects(g.node, "healthy")
+	await(t, "the connection is closed", func() bool { return !cleaned() })
 }
