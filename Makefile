@@ -22,8 +22,9 @@ LONG := /internal/(e2e|hasim|demo)$$|/soak|/cluster$$
 # For make bench: the loads beside pgbench over TCP.
 PARTS ?= $(if $(QUICK),,unix,trickle,copy-in,copy-out,bursts,skew)
 
-# For make sim: how many histories, and the seed of the first.
+# For make sim and make twins: how many histories or scripts, and the seed of the first.
 HISTORIES ?= 10000
+SCRIPTS ?= 10000
 FIRST ?= 0
 
 .PHONY: help
@@ -70,6 +71,11 @@ test-tools:
 test-drivers: test-tools ## every driver, JDBC and node-postgres too, against every version (needs Java, Maven, Node)
 	@scripts/install.sh node
 	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./internal/e2e
+
+.PHONY: test-asyncpg
+test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=version, RUN=its tests); about five minutes
+	@scripts/install.sh ca-certificates postgresql
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost scripts/test-asyncpg.sh -pg '$(PG)' -only '$(RUN)'
 
 .PHONY: test-pam
 test-pam: build-pam ## logins by PAM, with the system's library
@@ -186,6 +192,11 @@ sim: ## 10000 simulated histories of a cluster (HISTORIES=n, FIRST=seed, LOOPS=n
 .PHONY: sim-rules
 sim-rules: ## the simulation with each rule switched off in turn: within how many histories (HISTORIES=n) it is missed
 	$(GO) test -count=1 -timeout 6h -v ./internal/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
+
+.PHONY: twins
+twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version); a failure prints its seed
+	@scripts/install.sh ca-certificates postgresql
+	$(GO) test -count=1 -timeout 6h -v ./internal/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)'
 
 .PHONY: clean
 clean: ## what the targets above left in this folder

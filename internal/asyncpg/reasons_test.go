@@ -1,0 +1,38 @@
+//go:build asyncpg
+
+package asyncpg
+
+import (
+	"regexp"
+	"strings"
+)
+
+// reasons say why a test may fail through Fencepost alone, and with which words. docs/drivers.md has them for users.
+var reasons = []struct{ mode, tests, words, why string }{
+	{"", `test_listen_(01|02|notletters)$`, "First differing element 1",
+		"compares the driver's process number, which is Fencepost's, with that in a notification"},
+	{"", `test_pool_min_size_restored_after_idle_connection_loss$`, "terminated.wait()",
+		"gives the driver's process number to pg_terminate_backend"},
+	{"", `test_type_cache_invalidation_in_pool$`, "ObjectInUseError",
+		"drops a database to which the pool still has an idle connection"},
+	{"", `test_execute_script_interrupted_by_server$`, "lost before the answer",
+		"expects the server's 57P01 for a terminated statement; Fencepost says 08007, since it may have been committed"},
+	{"", `^test_pool\.`, "unexpected connection_lost() call",
+		"a race in asyncpg: its pool closes and cancels a connect that has sent nothing yet"},
+	{"transaction", `test_pool_remote_close$`, "lost before the answer",
+		"terminates the pg_backend_pid() of another client's earlier transaction, and is by then on that connection itself"},
+	{"transaction", `test_copy_records_to_table_no_stmt_cache$`, " != 0",
+		"counts the rows of pg_prepared_statements"},
+	{"transaction", `test_prepare_explicitly_named$`, `"foobar" does not exist`,
+		"runs a statement of the extended protocol by SQL's EXECUTE"},
+}
+
+// reason is why a test has failed in a pool mode, "" if that is not known.
+func reason(mode, name, failure string) string {
+	for _, r := range reasons {
+		if (r.mode == "" || r.mode == mode) && regexp.MustCompile(r.tests).MatchString(name) && strings.Contains(failure, r.words) {
+			return r.why
+		}
+	}
+	return ""
+}

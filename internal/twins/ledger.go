@@ -1,0 +1,64 @@
+package twins
+
+import (
+	"maps"
+	"slices"
+)
+
+// ledger is what a session has, as far as its messages and their answers show.
+type ledger struct {
+	statements map[string]*prepared
+	status     byte   // of the last ReadyForQuery
+	midBatch   bool   // messages have followed it
+	pending    Effect // of all that the present transaction has begun to run
+	touched    Effect // of the transactions that the present step has been part of
+}
+
+// prepared is a statement of a session.
+type prepared struct {
+	Message        // its Parse
+	step    int    // of the Parse
+	first   answer // to a Describe right behind the Parse; only direct runs ask
+}
+
+func newLedger() ledger { return ledger{statements: map[string]*prepared{}, status: 'I'} }
+
+// holds reports whether the session is in a transaction, and so needs its server connection and may have locks.
+func (l *ledger) holds() bool { return l.status != 'I' || l.midBatch }
+
+// effect is what a message may set off.
+func (l *ledger) effect(m Message) Effect {
+	if s := l.statements[m.Name]; s != nil && m.Kind == bind {
+		return s.Effect
+	}
+	return m.Effect
+}
+
+// note enters a message of a step and its answer.
+func (l *ledger) note(step int, m Message, a answer) {
+	l.midBatch = l.midBatch || m.Kind != flush
+	if a.lines == nil { // skipped
+		return
+	}
+	if m.Kind != parse {
+		l.pending |= l.effect(m)
+	}
+	l.touched |= l.pending
+	if m.Kind == query || m.Kind == parse && m.Name == "" {
+		delete(l.statements, "")
+	}
+	switch {
+	case slices.Contains(a.tags, "DEALLOCATE ALL"), slices.Contains(a.tags, "DISCARD ALL"):
+		maps.DeleteFunc(l.statements, func(name string, _ *prepared) bool { return name != "" })
+	case a.ok && m.Kind == parse:
+		l.statements[m.Name] = &prepared{Message: m, step: step}
+	case a.ok && (m.Kind == closeStatement || m.Kind == query):
+		delete(l.statements, m.Name)
+	}
+	if a.status != 0 {
+		l.status, l.midBatch = a.status, false
+	}
+	if a.status == 'I' {
+		l.pending = 0
+	}
+}

@@ -1,0 +1,135 @@
+package twins
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Script is what clients do, one step at a time. Any part of its steps is a script too: a run leaves out the steps that
+// would wait for another client for ever.
+type Script struct {
+	Pool   int      // server connections, 1 to maxPool
+	Fresh  bool     // each direct client logs in and leaves; otherwise it takes a connection behind DISCARD ALL, which is cheaper
+	Setup  []string // makes the objects, in the empty schemas own and common
+	Logins []int    // of each client, an index of startups
+	Steps  []Step
+}
+
+// Step is one write of one client, and the wait for its answers. A client logs in at its first step.
+type Step struct {
+	Client   int // an index of Logins, or outside
+	Messages []Message
+	Crowded  bool    // no server connection is free until the step has been sent
+	Leave    Leaving // what follows the messages in the same write
+}
+
+// outside is the client that always goes straight to the server, as migrations do.
+const outside = -1
+
+// Leaving is a way to end a session.
+type Leaving string
+
+// Only Terminate may follow messages (see accepted).
+const (
+	stays          Leaving = ""
+	terminates     Leaving = "Terminate, close"
+	awaitsTheClose Leaving = "Terminate, wait for the close"
+	closes         Leaving = "close"
+	resets         Leaving = "reset"
+)
+
+// Kind is the type of a message.
+type Kind string
+
+const (
+	query          Kind = "Query"
+	parse          Kind = "Parse"
+	bind           Kind = "Bind"
+	describe       Kind = "Describe"
+	describePortal Kind = "DescribePortal"
+	execute        Kind = "Execute"
+	closeStatement Kind = "Close"
+	closePortal    Kind = "ClosePortal"
+	flush          Kind = "Flush"
+	syncs          Kind = "Sync"
+)
+
+// Effect is what running a text may do besides answering. A run needs it to keep clients from waiting for each other's
+// locks, and to know when to wait for Fencepost and where to look for a later reading; it excuses no difference.
+type Effect uint8
+
+const (
+	stores Effect = 1 << iota // changes rows without showing them
+	sets                      // changes settings
+	alters                    // changes the catalog
+	calls                     // runs code of the user's, behind which Fencepost asks the server what it left
+)
+
+// Message is a message of the protocol.
+type Message struct {
+	Kind   Kind
+	Name   string // of the statement; in a Query the one that it deallocates
+	Portal string
+	SQL    string
+	Effect Effect   // of SQL
+	Types  []uint32 // the parameter types that a Parse declares
+	Values []string // of a Bind, as text
+	Binary bool     // a Bind asks for binary results
+	Rows   uint32   // the most that an Execute asks for; 0: all
+}
+
+func (m Message) String() string {
+	words := []string{string(m.Kind)}
+	add := func(so bool, format string, v any) {
+		if so {
+			words = append(words, fmt.Sprintf(format, v))
+		}
+	}
+	add(m.Name != "" && m.Kind != query, "%s", m.Name)
+	add(m.Portal != "", "portal %s", m.Portal)
+	add(m.Kind == query || m.Kind == parse, "[%s]", m.SQL)
+	add(m.Types != nil, "types %v", m.Types)
+	add(m.Values != nil, "%q", m.Values)
+	add(m.Binary, "%s", "binary")
+	add(m.Rows > 0, "rows %d", m.Rows)
+	return strings.Join(words, " ")
+}
+
+// endsBatch reports whether the server answers the message with ReadyForQuery.
+func (m Message) endsBatch() bool { return m.Kind == query || m.Kind == syncs }
+
+func (s Step) String() string {
+	var parts []string
+	for _, m := range s.Messages {
+		parts = append(parts, m.String())
+	}
+	if s.Leave != stays {
+		parts = append(parts, string(s.Leave))
+	}
+	who := fmt.Sprint("client ", s.Client)
+	if s.Client == outside {
+		who = "past Fencepost"
+	}
+	if s.Crowded {
+		who += ", while the pool is taken"
+	}
+	return who + ": " + strings.Join(parts, "; ")
+}
+
+func (s Script) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "pool of %d, search_path = %s\n", s.Pool, defaultPath)
+	for _, sql := range s.Setup {
+		fmt.Fprintf(&b, "    %s\n", sql)
+	}
+	for client, login := range s.Logins {
+		if startups[login] != nil && slices.ContainsFunc(s.Steps, func(s Step) bool { return s.Client == client }) {
+			fmt.Fprintf(&b, "    client %d logs in with %q\n", client, startups[login])
+		}
+	}
+	for i, step := range s.Steps {
+		fmt.Fprintf(&b, "%3d %s\n", i, step)
+	}
+	return b.String()
+}
