@@ -44,7 +44,10 @@ var exemptions = []struct {
 	covers func(incident) bool
 }{
 	{seesPromotions, "A living old primary gets writes until Fencepost has seen the new one.", func(i incident) bool {
-		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.on.barred.After(i.since) || i.born.After(i.since)
+		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.born.After(i.since)
+	}},
+	{seesPromotions, "A promotion on a host that refuses every login goes unseen.", func(i incident) bool {
+		return i.on.barred.After(i.since) && (i.first.IsZero() || i.first.After(i.since)) // no pool has logged in, whose login the monitor could borrow
 	}},
 	{asksAfterStandstill, "A promoted server that gives no valid answer in that second stays unknown until it does.", func(i incident) bool {
 		id := i.on.truthAt(i.thawed.Add(bound)).id

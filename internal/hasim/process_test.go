@@ -76,6 +76,7 @@ type process struct {
 	thawed    time.Time
 	lessons   []lesson
 	served    written         // the last write that it has acknowledged
+	first     time.Time       // when it acknowledged one first
 	ended     time.Time       // when an operator ended sessions last
 	obeyed    time.Time       // when a FORGET arrived last
 	held      time.Time       // until when PAUSE held its pool

@@ -1,6 +1,7 @@
 package hasim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -67,7 +68,7 @@ func (w *process) serve(c *client, text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if wrote := w.wrote[text]; c.target == "" && len(wrote) > 0 {
-		w.served = wrote[0]
+		w.served, w.first = wrote[0], cmp.Or(w.first, time.Now())
 	}
 }
 

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/admin"
+	"fencepost/internal/fakepg"
 )
 
 // The scenarios in which Fencepost itself can do the harm: by what it ends, or by what it makes of a little trouble.
@@ -17,6 +19,7 @@ var (
 		{"standbys are cut off", (*process).sever},
 		{"connects are refused", (*process).refuseConnects},
 		{"a standby returns as a stranger", (*process).returnAsStranger},
+		{"promoted unwatched", (*process).promoteUnwatched},
 		{"promoted beside", (*process).promoteBesideReaders},
 	}
 	fleetStakeScenarios = []scenario{
@@ -50,6 +53,9 @@ func (w *process) endAll() {
 	w.mark(&w.ended, 0)
 	for _, s := range w.sessions {
 		w.system.Root.Send(s, m)
+	}
+	if _, kill := m.(*admin.Kill); kill {
+		w.in(time.Millisecond, func() { w.control(lane.Kill) })
 	}
 }
 
@@ -154,6 +160,20 @@ func (w *process) promoteBesideReaders() {
 	}
 	w.promoteBeside(time.Second + w.upTo(200*time.Millisecond))
 	w.last(4 * time.Second)
+}
+
+// promoteUnwatched promotes a standby beside the living primary while no server lets the monitors in.
+func (w *process) promoteUnwatched() {
+	const d = 6 * time.Second
+	w.trace("event", "no monitors anywhere")
+	for _, s := range w.servers {
+		s.pg.Bar(watcher, &fakepg.Error{Severity: "FATAL", Code: "28P01", Message: "password authentication failed"})
+		s.pg.KillUser(watcher)
+		w.mark(&s.barred, d)
+		w.in(d, func() { s.pg.Bar(watcher, nil) })
+	}
+	w.promoteBeside(w.upTo(time.Second))
+	w.last(d)
 }
 
 // leadBack: after a promotion that only this member has seen, the new primary's address leads the others to the old one for a while.
