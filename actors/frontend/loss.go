@@ -79,7 +79,7 @@ func assess(f *Frontend) (replay.Loss, replay.Request) {
 		request = replay.Read(slices.Concat(sent, f.conn.Stashed()), len(sent), clientStatements{f}.Text)
 	}
 	return replay.Loss{
-		Kind: request.Kind, Status: status, Standby: b.Silent, Forwarded: j.Forwarded || f.midAnswer, TooLong: !kept,
+		Kind: request.Kind, Status: status, Forwarded: j.Forwarded || f.midAnswer, TooLong: !kept,
 		Uncommitted: f.unanswered&mayCommit == 0 && !b.Tracker.Pinned(), // a pinned tracker cannot say what is answered
 		Stateful:    f.mode == Session || f.own.Pins != 0 || j.Changed || f.own.way.busy(),
 		Ending:      f.ending != nil || f.terminated || f.mode == Statement && request.Kind == replay.Opens,

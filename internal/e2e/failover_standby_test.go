@@ -110,7 +110,7 @@ func TestFrozenStandby(t *testing.T) {
 				last = max(last, e.took)
 			}
 			t.Logf("the last of %d clients had its answer or its error after %s; errors %v", clients, last.Round(time.Millisecond), codes)
-			if last > soon || codes["08006"] == 0 || codes["08006"]+codes[""] != clients {
+			if last > soon || codes["08007"] == 0 || codes["08007"]+codes[""] != clients {
 				t.Errorf("errors %v", codes)
 			}
 			g.logs("shard: silent", frozen.Addr())

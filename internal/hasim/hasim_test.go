@@ -75,6 +75,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 417691, loops: 3, plain: true}, // a claim came after its server was rebuilt as a standby, and a probe took the floor back
 		{seed: 432683, loops: 3, plain: true}, // while a source held writes, the errors did not say that FORGET was needed
 		{seed: 62, loops: 2},                  // … nor did those of query_timeout
+		{seed: 1472},                          // a SELECT on a silent standby failed with 08006, and wrote after the promotion
 	} {
 		r := play(t, past, false)
 		r.report(t)

@@ -10,7 +10,6 @@ type Loss struct {
 	Kind        Kind // of the unanswered request; Opaque if Forwarded or TooLong
 	Status      byte // of the last ReadyForQuery
 	Uncommitted bool // the relay saw that nothing unanswered can commit the open block
-	Standby     bool // the server is a silent standby
 	Forwarded   bool // the client has a part of the answer
 	TooLong     bool // the request was not kept
 	Stateful    bool // the session may have had state on that connection alone
@@ -124,9 +123,7 @@ func (l Loss) outcome() Outcome {
 		return RolledBack
 	case l.Kind == Idle:
 		return NoWork
-	case l.Kind == Write, l.Kind == Commit && inBlock: // a silent standby may have been promoted unnoticed
-		return Unknown
-	case !l.Standby && (inBlock || l.Kind == Opaque || l.Kind == Select):
+	case inBlock, l.Kind == Write, l.Kind == Opaque, l.Kind == Select: // also on a standby: it may be promoted before it runs the request
 		return Unknown
 	}
 	return NoEffect
