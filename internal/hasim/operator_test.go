@@ -2,11 +2,13 @@ package hasim
 
 import (
 	"bytes"
+	"context"
 	"strings"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/shard"
 	"fencepost/admin"
 	"fencepost/cluster"
 	"fencepost/config"
@@ -27,6 +29,8 @@ func (d desk) Lanes() []*actor.PID        { return d.p.lanes }
 func (d desk) Shards() []admin.ShardRef   { return []admin.ShardRef{{Name: "main", PID: d.p.shardPID}} }
 func (d desk) Fleet() *actor.PID          { return d.p.fleet }
 func (d desk) System() *actor.ActorSystem { return d.p.system }
+
+func (desk) Others(context.Context, string, *shard.KeptNotice) []admin.Other { return nil }
 
 // switchoverByConsole gives SWITCHOVER at this process, and does what it says: when writes are paused at every member, and not
 // before, another server takes over.

@@ -58,7 +58,7 @@ var rules = []rule{
 		}
 		return m
 	}},
-	{name: "the loss of a monitor's connection confirms no shutdown", only: "idle sessions are ended", seed: 2, shows: "was given up", told: func(_ *process, m any) any {
+	{name: "the loss of a monitor's connection confirms no shutdown", only: "idle sessions are ended", seed: 5, shows: "was given up", told: func(_ *process, m any) any {
 		if l, ok := m.(*monitor.Lost); ok && l.Code == "57P01" {
 			return &monitor.Refused{Host: l.Host, Kind: monitor.Closed, Asked: l.At, At: l.At}
 		}
