@@ -20,8 +20,6 @@ def toml(value):
 
 
 for kind, text in re.findall(r"^```(toml|ini)\n(.*?)^```", page.read_text(), re.M | re.S):
-    if text.startswith("--8<--"):  # the example file has its own test
-        continue
     print(text, flush=True)
     if kind == "toml":
         settings = tomllib.loads(text)
