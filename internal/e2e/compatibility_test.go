@@ -27,6 +27,7 @@ var verdicts = map[string]string{
 	"connect_query":             "better | its settings outlast a reset; it runs twice for a pool's first connection",
 	"server_reset_query_always": "differs | clients keep their settings",
 	"max_user_connections":      "differs | counted for each server",
+	"max_db_connections":        "differs | counted for each server; 0 in a database is no limit, not the global one",
 	"max_packet_size":           "differs | limits clients' messages alone",
 	"auth_hba_file":             "differs | a broken line refuses the whole file",
 	"client_tls_ciphers":        "differs | Go's defaults stand for OpenSSL's groups",
@@ -36,6 +37,9 @@ var verdicts = map[string]string{
 	"SUSPEND":                   "differs | logins go on, and it outlives its console",
 	"SHOW MEM":                  "differs | no rows", "SHOW DNS_ZONES": "differs | no rows", "SHOW PEER_POOLS": "differs | no rows",
 	"SHOW SOCKETS": "differs | the columns of buffers are 0", "SHOW ACTIVE_SOCKETS": "differs | as `SHOW SOCKETS`",
+	"SHOW STATS": "differs | the count of servers' Parses repeats the clients'", "SHOW STATS_TOTALS": "differs | as `SHOW STATS`",
+	"SHOW STATS_AVERAGES": "differs | as `SHOW STATS`", "SHOW TOTALS": "differs | as `SHOW STATS`", "SHOW VERSION": "differs | it names Fencepost",
+	"SHOW CLIENTS": "differs | it has clients that log in, too; `prepared_statements` is 0", "SHOW SERVERS": "differs | `prepared_statements` is 0",
 	"--reboot": "differs | clients stay with the old process",
 	"SIGINT":   "differs | idle clients end at once; the port stays open for cancels",
 	"SIGTERM":  "differs | without `so_reuseport` the port stays open for cancels",
@@ -45,7 +49,7 @@ var verdicts = map[string]string{
 // FENCEPOST_E2E_REWRITE=1 writes them.
 func TestCompatibilityPage(t *testing.T) {
 	t.Parallel()
-	const path, mark = "../../docs/compatibility.md", "<!-- TestCompatibilityPage writes the rest. -->\n"
+	const path, mark = "../../docs/compatibility.md", "<!-- The rest is generated: see CONTRIBUTING.md. -->\n"
 	theirs, err := os.ReadFile("testdata/pgbouncer.txt")
 	must(t, err)
 	b := layBouncer(t, bareLab(t), plainINI)
