@@ -11,9 +11,8 @@ theme:
 markdown_extensions:
   - toc: {permalink: true}
   - pymdownx.superfences
-  - pymdownx.snippets: {check_paths: true}
 validation: {omitted_files: warn, unrecognized_links: warn, anchors: warn}
-not_in_nav: decisions/*
+not_in_nav: decisions/0*
 nav:
   - Home: index.md
   - Start:
@@ -31,10 +30,14 @@ nav:
       - Monitoring: monitoring.md
       - Logs: logs.md
       - Sizing: sizing.md
+      - Troubleshooting: troubleshooting.md
+      - Upgrading Fencepost: upgrading.md
       - Upgrading PostgreSQL: upgrade-postgresql.md
   - Reference:
+      - Limits: limits.md
       - Settings: settings.md
       - Every setting: all-settings.md
+      - Command line: command-line.md
       - Console: console.md
       - Metrics: metrics.md
       - Errors: errors.md
@@ -45,7 +48,9 @@ nav:
       - Lost connections: replay.md
       - Cluster managers: managers.md
       - Cancels: cancel.md
+      - Decisions: decisions/index.md
   - Evidence:
       - Benchmarks: benchmarks.md
       - Soak runs: soak.md
       - Tests: testing.md
+      - At each Go release: go-releases.md
