@@ -6,7 +6,7 @@ import "fencepost/wire"
 // ends it: the server skips the rest.
 type hiding struct {
 	now    int   // so many of the next answers are hidden
-	behind []int // and so many behind each of the next command tags RESET and DISCARD ALL
+	behind []int // and so many behind each of the next command tags SET, RESET and DISCARD ALL
 
 	scanner wire.Scanner
 	hidden  bool   // the present message
@@ -40,7 +40,7 @@ func (h *hiding) filter(p []byte, answered func(failed bool)) (out []byte) {
 			continue
 		case h.hidden:
 			h.now--
-		case len(h.behind) > 0 && (string(h.tag) == "RESET\x00" || string(h.tag) == "DISCARD ALL\x00"):
+		case len(h.behind) > 0 && leadsBack(string(h.tag)):
 			h.now, h.behind = h.behind[0], h.behind[1:]
 		}
 		if answered(m.Type == wire.MsgErrorResponse); !h.hides() {
@@ -48,6 +48,10 @@ func (h *hiding) filter(p []byte, answered func(failed bool)) (out []byte) {
 		}
 	}
 	return append(out, p...)
+}
+
+func leadsBack(tag string) bool {
+	return tag == "SET\x00" || tag == "RESET\x00" || tag == "DISCARD ALL\x00"
 }
 
 // completes reports whether a message of type typ is the answer to a Parse, Bind, Close or statement without rows.

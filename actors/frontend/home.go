@@ -19,7 +19,7 @@ import (
 type way struct {
 	// statements and portals are those that reset something, by their names.
 	statements, portals map[string]*state.Return
-	// before is what statements was before a Parse that is not answered yet, of the batch with that number.
+	// before is what statements was before a message that is not answered yet, of the batch with that number.
 	before map[string]*state.Return
 	batch  uint32
 
@@ -65,14 +65,16 @@ func (ed *edit) homeward(f *Frontend, p, before []byte) (turned []byte) {
 	if ed.wait = len(body) < size; ed.wait {
 		return nil
 	}
-	if w != nil && (p[0] == wire.MsgQuery || p[0] == wire.MsgClose && string(body) == "S\x00") {
-		delete(w.statements, "")
-	}
 	switch p[0] {
 	case wire.MsgQuery:
 		turned = ed.homewardQuery(body, before)
 	case wire.MsgParse:
 		turned = ed.homewardParse(body, before)
+	case wire.MsgClose:
+		if name, ok := bytes.CutPrefix(body, []byte{wire.ObjectStatement}); ok {
+			name, _ = firstName(name)
+			ed.restate(string(name), nil, before)
+		}
 	case wire.MsgExecute:
 		turned = ed.homewardExecute(p[:wire.HeaderSize+size], before)
 	}
@@ -84,6 +86,12 @@ func (ed *edit) homeward(f *Frontend, p, before []byte) (turned []byte) {
 
 func (ed *edit) homewardQuery(sql, before []byte) []byte {
 	back := state.Home(sql, ed.f.own.home, true)
+	if w := ed.f.own.way; w != nil {
+		delete(w.statements, "")
+		if name := state.Deallocates(sql); name != "" {
+			ed.restate(name, nil, before)
+		}
+	}
 	if back.Text == nil && back.Behind == nil {
 		ed.f.own.way.respellBefore(ed, sql)
 		return nil
@@ -109,32 +117,38 @@ func (ed *edit) homewardParse(body, before []byte) []byte {
 		return nil
 	}
 	back := state.Home(parsed.Text, o.home, false)
-	resets := back.Text != nil || back.Behind != nil
-	if !resets && len(parsed.Name) == 0 && o.way.respellBefore(ed, parsed.Text) {
+	var runs *state.Return
+	if back.Text != nil || back.Behind != nil {
+		runs = &state.Return{Behind: back.Behind, Misspells: back.Misspells}
+	} else if len(parsed.Name) == 0 && o.way.respellBefore(ed, parsed.Text) {
 		return nil
 	}
-	if !resets && (o.way == nil || o.way.statements[string(parsed.Name)] == nil) || ed.untilAnswered(before) {
+	if ed.restate(string(parsed.Name), runs, before); ed.wait || back.Text == nil {
 		return nil
 	}
-	w := o.way
-	w.before, w.batch = w.statements, ed.f.backend.Tracker.Batch()
-	w.statements = maps.Clone(w.before)
-	delete(w.statements, string(parsed.Name))
-	if resets {
-		noteReset(w.statements, string(parsed.Name), new(back))
-	}
-	if w.turned = back.Text != nil; !w.turned {
-		return nil
-	}
+	o.way.turned = true
 	turned := append([]byte{wire.MsgParse, 0, 0, 0, 0}, body[:len(body)-len(parsed.Text)]...)
 	turned = append(append(turned, back.Text...), parsed.Text[bytes.IndexByte(parsed.Text, 0):]...)
 	binary.BigEndian.PutUint32(turned[1:], uint32(len(turned)-1))
 	return turned
 }
 
-// maxResets bounds the statements, and the portals, that are known to reset something. Drivers have one of each text, and names that are
-// not used again stay here.
-const maxResets = 1024
+// restate notes that a name stands for back, nil if it resets nothing, unless the next message fails. That may have to wait.
+func (ed *edit) restate(name string, back *state.Return, before []byte) {
+	o := &ed.f.own
+	if back == nil && (o.way == nil || o.way.statements[name] == nil) || ed.untilAnswered(before) {
+		return
+	}
+	w := o.way
+	w.before, w.batch = w.statements, ed.f.backend.Tracker.Batch()
+	w.statements = maps.Clone(w.before)
+	if delete(w.statements, name); back != nil {
+		noteReset(w.statements, name, back)
+	}
+}
+
+// maxResets bounds the statements, and the portals, that are known to reset something. Drivers have one of each text.
+const maxResets = 128
 
 func noteReset(names map[string]*state.Return, name string, back *state.Return) {
 	for other := range names {

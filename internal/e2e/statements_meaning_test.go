@@ -158,6 +158,25 @@ var meanings = map[string]func(*cast){
 		c.runs("new", "COMMIT")
 		c.says("new", reads("1"), once("b"))
 	},
+	"a function changes a setting for its transaction": func(c *cast) {
+		const text = "SELECT extract(month FROM '01/02/2026'::date)::int"
+		c.bypass("CREATE FUNCTION public.dmy() RETURNS int LANGUAGE sql AS $$SELECT length(set_config('DateStyle', 'DMY', true))$$")
+		call := "1 2 D[8] C[SELECT 1] "
+		c.warm(text, reads("1"))
+		c.says("new", call+"1 Z[I]", run("SELECT public.dmy()"), parse("s", text), sync_)
+		c.onBoth(func() {
+			c.says("old", reads("1"), once("s"))
+			c.says("new", call+reads("2"), run("SELECT public.dmy()"), once("s"))
+			c.says("old", reads("1"), once("s"))
+		})
+	},
+	"a FETCH has the columns of its cursor": func(c *cast) {
+		c.says("new", "1 Z[I]", parse("s", "FETCH ALL FROM c"), sync_)
+		c.onBoth(func() {
+			c.runs("new", "BEGIN", "DECLARE c CURSOR FOR SELECT 7")
+			c.says("new", "2 D[7] C[FETCH 1] Z[T] C[COMMIT] Z[I]", once("s"), query("COMMIT"))
+		})
+	},
 	"all are dropped in a pipeline": func(c *cast) {
 		for _, sql := range []string{"DEALLOCATE ALL", "DISCARD ALL"} {
 			c.says(sql, "1 Z[I]", parse("s", "SELECT 1"), sync_)

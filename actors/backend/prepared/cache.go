@@ -34,7 +34,6 @@ type Cache struct {
 	missed   *entry // a message waits for it, and is no hit when it comes again
 	asked    int    // Describes of ours that are unanswered
 	sqlNames bool
-	hidden   bool // see Hides
 }
 
 // Counts are events of the caches of a pool.

@@ -81,7 +81,7 @@ func (s *Store) Begin(c *Cache, n *Names) {
 // its transaction began, and perhaps no more: for other connections' clients e was parsed when its holding began.
 func (c *Cache) serves(e *entry, o *owned) bool {
 	later := e.since >= o.holding.ended || c.id == o.holding.connection && e.serial >= o.serial
-	return later && e.reading == c.Reading && !e.distrusted
+	return later && e.reading == c.readingOf(e.st) && !e.distrusted
 }
 
 // Verdict says whether a message that names a statement may be sent.
@@ -101,7 +101,7 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 	c.checkReading()
 	var stale *entry
 	for e := c.first[o.st]; e != nil; e = e.sibling {
-		if !o.shape.fits(e.shape) {
+		if !o.fits(e) {
 			continue
 		}
 		if c.serves(e, o) {
@@ -113,7 +113,7 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 	switch m := c.missed; {
 	case c.asked > 0:
 		return AppendFlush(out), nil, Wait
-	case m != nil && m.present && m.st == o.st && m.shape.state == known && !o.shape.fits(m.shape):
+	case m != nil && m.present && m.st == o.st && m.shape.state == known && !o.fits(m):
 		out = c.close(out, m)
 		c.outOfDate()
 		return out, nil, Changed
@@ -141,7 +141,7 @@ func (c *Cache) parse(out []byte, o *owned, replaced *entry, limit int, own op) 
 		out = c.close(out, c.oldest)
 	}
 	c.Counts.Misses++
-	e := &entry{st: o.st, shape: new(shape), reading: c.Reading, since: c.since, serial: c.store.Clock.Add(1), held: c.held}
+	e := &entry{st: o.st, shape: new(shape), reading: c.readingOf(o.st), since: c.since, serial: c.store.Clock.Add(1), held: c.held}
 	if replaced != nil {
 		e.name = replaced.name
 	} else {

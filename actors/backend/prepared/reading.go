@@ -8,6 +8,17 @@ type Reading struct {
 	// Change is 0 unless the holder has made a state that Values do not show, by settings or by definitions that it has not committed.
 	// Then it is another number after everything that may have changed that state, or undone it.
 	Change uint64
+	// Call is 0 until the holder calls a function, which may change any setting until the transaction ends, and then a number of its own.
+	Call uint64
+}
+
+// readingOf is the Reading under which st is read now. Most texts mean the same under all settings.
+func (c *Cache) readingOf(st *Statement) Reading {
+	r := c.Reading
+	if !st.sensitive {
+		r.Call = 0
+	}
+	return r
 }
 
 // Reinterprets notes a statement that may change how the server reads later texts.
@@ -29,19 +40,23 @@ func (c *Cache) checkReading() {
 	}
 }
 
-// Hides notes a call of a function, which may define things. To give each call a Reading of its own would cost every statement behind it a
-// Parse, so that is paid only if the transaction does not commit.
-func (c *Cache) Hides() { c.hidden = true }
+// Hides notes a call of a function. It may define things, too, but a Reading for that would cost every statement behind it a Parse: that is
+// paid only if the transaction does not commit.
+func (c *Cache) Hides() {
+	if c.Reading.Call == 0 {
+		c.Reading.Call = c.store.Clock.Add(1)
+	}
+}
 
 // Committed notes the end of the holder's transactions. Unless all of them have committed whole, what was used behind a function
 // may mean something that never came to be.
 func (c *Cache) Committed(whole bool) {
-	if c.hidden && !whole {
+	if c.Reading.Call != 0 && !whole {
 		for e := c.oldest; e != nil; e = e.newer {
 			e.distrusted = e.distrusted || e.held == c.held
 		}
 	}
-	c.hidden = false
+	c.Reading.Call = 0
 }
 
 // Distrust has each statement closed and parsed before its next use: the server may lack it, or a temporary object may have taken a name

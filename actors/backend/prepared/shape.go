@@ -29,9 +29,10 @@ const (
 	lost
 )
 
-// fits reports whether a client that was given s may use a statement whose shape is on.
-func (s *shape) fits(on *shape) bool {
-	return s == on || s.state == known && *s == *on
+// fits reports whether the client of o may use e, as far as shapes tell.
+func (o *owned) fits(e *entry) bool {
+	s, on := o.shape, e.shape
+	return s == on || s.state == known && on.state == known && s.types == on.types && (s.columns == on.columns || o.st.borrows)
 }
 
 // FNV-1a.

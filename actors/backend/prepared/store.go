@@ -49,7 +49,8 @@ type Statement struct {
 	refs   int
 	owners int // of refs: names of clients. It counts against the Budget while there are any
 	does   *state.Report
-	plain  bool // state.Plain
+
+	plain, sensitive, borrows bool // state.Plain and so on
 }
 
 // size is what the statement counts for in bounds on bytes.
@@ -84,7 +85,8 @@ func (s *Store) intern(env string, text []byte) *Statement {
 		return st
 	}
 	key := string(s.key)
-	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, does: state.Read(text), plain: state.Plain(text)}
+	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, does: state.Read(text)}
+	st.plain, st.sensitive, st.borrows = state.Plain(text), state.Sensitive(text), state.Borrows(text)
 	s.add(st)
 	if cap(s.key) > 64<<10 {
 		s.key = nil

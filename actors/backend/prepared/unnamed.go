@@ -153,7 +153,7 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 	c.sent(session.InjectedParse, op{names: n, unnamed: true, carried: true})
 	out = appendParse(out, "", n.text)
 	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
-	if n.checking = n.described && (n.columns != noColumns || !state.Plain(n.text)); !n.checking {
+	if n.checking = n.described && (n.columns != noColumns || !state.Plain(n.text)) && !state.Borrows(n.text); !n.checking {
 		return out, Ready
 	}
 	n.carried = shape{}

@@ -11,7 +11,7 @@ import (
 // Return is what makes a text lead back to where its client began. It consists of SET statements, because these take no snapshot: the client
 // may be in a block whose isolation level or snapshot is yet to come.
 type Return struct {
-	// Text takes the place of the client's; nil: that is sent. Added has, for each RESET in it, the number of our statements behind that.
+	// Text takes the place of the client's; nil: that is sent. Added has, for each SET and RESET in it, the number of our statements behind that.
 	Text  []byte
 	Added []int
 	// Behind are to be run behind a text to which nothing can be added: that of a Parse, and DISCARD ALL.
@@ -24,7 +24,8 @@ type Return struct {
 type leading struct {
 	start, end       int
 	local            bool
-	resets, discards bool
+	tagged           bool      // its command tag is SET or RESET
+	resets, discards bool      // it stays, and ours follow
 	ofTheClient      []Setting // where they lead back to
 }
 
@@ -39,7 +40,7 @@ func Home(sql []byte, home Settings, simple bool) (back Return) {
 	r := reader{lexer: lexer{sql: sql}}
 	var all []leading
 	for l, more := r.leads(home); more; l, more = r.leads(home) {
-		if l.resets || l.ofTheClient != nil {
+		if l.tagged || l.ofTheClient != nil {
 			all = append(all, l)
 			back.Misspells = back.Misspells || slices.ContainsFunc(l.ofTheClient, misspelt)
 		}
@@ -99,7 +100,7 @@ func (r *reader) leads(home Settings) (l leading, more bool) {
 		return l, true
 	}
 	r.Statements++
-	l.start, l.resets = t.start, r.is(t, "reset")
+	l.start, l.resets, l.tagged = t.start, r.is(t, "reset"), r.is(t, "reset")
 	name := ""
 	switch {
 	case r.is(t, "reset"):
@@ -110,7 +111,9 @@ func (r *reader) leads(home Settings) (l leading, more bool) {
 					l.ofTheClient = append(l.ofTheClient, x)
 				}
 			}
-		} else if !r.is(t, "session", "transaction") && (t.kind == word || t.kind == quoted) {
+		} else if r.is(t, "session") { // AUTHORIZATION, which resets the role
+			name = role
+		} else if !r.is(t, "transaction") && (t.kind == word || t.kind == quoted) {
 			name, t = r.settingName(t)
 		}
 	case r.is(t, "discard"):
@@ -122,7 +125,14 @@ func (r *reader) leads(home Settings) (l leading, more bool) {
 			l.local = r.is(t, "local")
 			t = r.next()
 		}
-		if !r.is(t, "authorization", "characteristics", "transaction", "constraints") && (t.kind == word || t.kind == quoted) {
+		if l.tagged = !r.is(t, "constraints"); r.is(t, "session") {
+			t = r.next()
+		}
+		if r.is(t, "authorization") {
+			if t = r.next(); r.is(t, "default") {
+				name, l.resets = role, true
+			}
+		} else if !r.is(t, "characteristics", "transaction", "constraints") && (t.kind == word || t.kind == quoted) {
 			set, value := r.settingName(t)
 			if t = value; r.is(t, "default") || set == "timezone" && r.is(t, "local") {
 				name, t = set, r.next()
@@ -145,14 +155,15 @@ func inPlace(sql []byte, all []leading) (text []byte, added []int) {
 	at := 0
 	for _, l := range all {
 		switch sets := l.sets(); {
-		case l.resets:
+		case l.resets || l.ofTheClient == nil:
 			text, added = append(text, sql[at:l.end]...), append(added, len(sets))
 			for _, set := range sets {
 				text = append(append(text, "\n;"...), set...) // a comment may end the line
 			}
 			at = l.end
 		case !l.discards:
-			text, at = append(append(text, sql[at:l.start]...), sets[0]...), l.end
+			text, added = append(append(text, sql[at:l.start]...), sets[0]...), append(added, 0)
+			at = l.end
 		}
 	}
 	return append(text, sql[at:]...), added
