@@ -155,10 +155,10 @@ func ClientIdleTimeout() *Error {
 		Hint: "Let the application close connections that it does not use, or raise client_idle_timeout."}
 }
 
-// CommitWaits is for a request whose commit still waits for a synchronous standby when query_timeout is over.
+// CommitWaits is for a request whose commit still waits for a synchronous standby when query_timeout is over, or may do so.
 func CommitWaits() *Error {
 	return &Error{Severity: SeverityFatal, Code: TransactionOutcomeUnknown, Message: "query timeout",
-		Detail: "The commit waits for a synchronous standby and was not cancelled: it may or may not take effect.",
+		Detail: "The request was not cancelled, since its commit may be waiting for a synchronous standby: it may or may not take effect.",
 		Hint:   checkFirst + " Look at pg_stat_replication on the primary."}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -19,7 +20,8 @@ import (
 
 // Commits finds out what a server process does. It is called on goroutines.
 type Commits interface {
-	// Stage says where process pid of t's server stands. It blocks until it knows, or ctx ends.
+	// Stage says where process pid of t's server stands. It blocks until it knows, or ctx ends. Beside an error the stage is Unreplicated
+	// unless the server had a synchronous standby when it answered last.
 	Stage(ctx context.Context, t Target, pid uint32) (Stage, error)
 }
 
@@ -38,7 +40,8 @@ const (
 const askLimit = 2 * time.Second
 
 // askCommit asks, after a pause, whether the running request waits for a standby, on a goroutine that ends with the answer or askLimit. then is
-// called on the loop, once; over: the server has answered a request meanwhile, or the connection is gone, so the answer is stale.
+// called on the loop, once; over: the server has answered a request meanwhile, or the connection is gone, so the answer is stale. With an error the
+// server has a synchronous standby as far as is known, and nobody can tell whether the request waits for it.
 func askCommit(b *Backend, after time.Duration, then func(s Stage, over bool, err error)) {
 	if b.deps.Commits == nil || b.login == nil {
 		then(Unreplicated, false, nil)
@@ -69,6 +72,9 @@ func askCommit(b *Backend, after time.Duration, then func(s Stage, over bool, er
 				if err != nil && !over {
 					b.deps.Log.Warn().Err(err).Uint64("backend", b.ID).Str("host", t.Host).Msg("cannot ask the server whether a statement commits")
 				}
+				if stage == Unreplicated && (t.Synchronous == nil || !t.Synchronous()) {
+					err = nil // a role whose connection limit is the pool's size must not lose its cancels
+				}
 				then(stage, over, err)
 			})
 		})
@@ -92,7 +98,12 @@ func outdate(b *Backend) {
 // ServerCommits implements Commits with a short connection of the pool's own login, which may see its own processes.
 type ServerCommits struct {
 	Dialer Dialer
-	turns  sync.Map // by host, a channel with room for maxAsking
+	hosts  sync.Map // *askedHost by host
+}
+
+type askedHost struct {
+	turns      chan struct{} // with room for maxAsking
+	replicated atomic.Bool   // by its last answer
 }
 
 // maxAsking bounds these connections for each host: no pool counts them, and clients leave in crowds.
@@ -109,8 +120,18 @@ const askAgain = 10 * time.Millisecond
 
 // Stage implements Commits.
 func (s *ServerCommits) Stage(ctx context.Context, t Target, pid uint32) (Stage, error) {
-	v, _ := s.turns.LoadOrStore(t.Host, make(chan struct{}, maxAsking))
-	turns, _ := v.(chan struct{})
+	v, _ := s.hosts.LoadOrStore(t.Host, &askedHost{turns: make(chan struct{}, maxAsking)})
+	h, _ := v.(*askedHost)
+	stage, err := s.ask(ctx, t, pid, h.turns)
+	if err == nil {
+		h.replicated.Store(stage != Unreplicated)
+	} else if !h.replicated.Load() {
+		stage = Unreplicated
+	}
+	return stage, err
+}
+
+func (s *ServerCommits) ask(ctx context.Context, t Target, pid uint32, turns chan struct{}) (Stage, error) {
 	select {
 	case turns <- struct{}{}:
 		defer func() { <-turns }()

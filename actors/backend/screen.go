@@ -102,10 +102,10 @@ func interrupt(b *Backend, m *Cancel) {
 		m.Done()
 		return
 	}
-	askCommit(b, 0, func(s Stage, over bool, _ error) { // without an answer the time limit still holds, and the screen tells the truth
+	askCommit(b, 0, func(s Stage, over bool, err error) {
 		switch {
 		case over || b.holder != m.Holder || b.Tracker.Answered():
-		case s == Waits:
+		case s == Waits || err != nil:
 			m.Spared()
 		default:
 			if b.screen == nil || b.screen.lifted {

@@ -16,7 +16,7 @@ func (f *Frontend) relay(p []byte) (tail []byte) {
 	if b.Tracker.AtRest() && f.scanner.AtBoundary() {
 		b.Journal.Begin(&f.route.Failover, inBlock, f.own.changes != nil)
 	}
-	if b.Tracker.Outstanding() == 0 && f.failover == nil { // a replay has the time of its first attempt
+	if !b.Tracker.Running() && f.failover == nil { // a replay has the time of its first attempt
 		f.requested, b.Flushed = f.now(), false
 		if b.Tracker.Idle() {
 			f.txBegan = f.requested

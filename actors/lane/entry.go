@@ -130,6 +130,7 @@ func (e *entry) target() backend.Target {
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func() bool { return e.shard.Current().StoodStill }
+		target.Synchronous = e.shard.Synchronous.Load
 	}
 	return target
 }

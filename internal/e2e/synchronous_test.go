@@ -156,7 +156,7 @@ func TestNoCancelOnDisconnect(t *testing.T) {
 	w.counted("")
 }
 
-// Where the server has no room for the question, a time limit still cancels, and a vanished client's statement is cancelled once there is.
+// Where the server has no room for the question and no synchronous standby, cancels go out all the same.
 func TestCancelWithoutRoomToAsk(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", "default_pool_size = 1", `query_timeout = "2s"`)
@@ -166,11 +166,31 @@ func TestCancelWithoutRoomToAsk(t *testing.T) {
 	c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
 	must(t, c.begun("vanishes", time.Minute))
 	c.rst()
-	l.sql("SELECT pg_sleep(0.5)")
-	same(t, "statements that run", l.backends("wait_event = 'PgSleep'"), 1)
-	l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT -1")
 	l.atRest()
 	l.poolsAtRest()
+}
+
+// With a synchronous standby, which the monitor has seen, they do not.
+func TestCommitWithoutRoomToAsk(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, front{lines: []string{"default_pool_size = 1", `query_timeout = "2s"`}})
+	g.sql("CREATE TABLE said (n int)", "GRANT ALL ON said TO PUBLIC")
+	c := mustLogin(t, g.transaction())
+	c.asks(t, "SELECT 1", "1")
+	g.sql("ALTER DATABASE " + g.db + " CONNECTION LIMIT 1")
+	g.awaitStandby("away")
+	c.says(t, "E[08007] EOF", query("INSERT INTO said VALUES (1)"))
+	g.goOnWaiting(1)
+}
+
+// The time of a request begins with what runs, not with a Parse whose answer the server has kept.
+func TestQueryTimeoutBehindAnEarlyParse(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "", `query_timeout = "4s"`)
+	c := mustLogin(t, l.transaction())
+	must(t, c.send(parse("", "SELECT 1 FROM pg_sleep(2.5)")))
+	l.sql("SELECT pg_sleep(3)")
+	c.says(t, "1 2 D[1] C[SELECT 1] Z[I]", once("")...)
 }
 
 // What a client has left running on a primary does not keep its connection when that server is deposed.

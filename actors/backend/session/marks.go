@@ -75,6 +75,12 @@ func (t *Tracker) Edits() bool { return t.edited > 0 && !t.pinned }
 // Head is the oldest open message: its type or mark, 0 if none.
 func (t *Tracker) Head() byte { return t.head() }
 
+// Running reports whether something is unanswered that runs a statement or ends a transaction. A server keeps the answer to a mere Parse or
+// Bind until more comes.
+func (t *Tracker) Running() bool {
+	return t.pinned || t.open.n > 0 && (t.Open(wire.MsgExecute) || t.Open(wire.MsgSync) || t.Open(wire.MsgQuery) || t.Open(wire.MsgFunctionCall))
+}
+
 // Positions are those of the oldest open message and of the next one to be sent, among all since Reset. They wrap around.
 func (t *Tracker) Positions() (head, next uint32) {
 	return t.open.popped, t.open.popped + uint32(t.open.n)
