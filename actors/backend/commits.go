@@ -104,6 +104,24 @@ type ServerCommits struct {
 type askedHost struct {
 	turns      chan struct{} // with room for maxAsking
 	replicated atomic.Bool   // by its last answer
+
+	mu      sync.Mutex // guards settled; nothing blocks while it is held
+	settled time.Time  // when the effects of the last cancel that an answer has allowed are over
+}
+
+// settling is how long a cancel takes to arrive, and whoever waited for its statement's locks to reach a commit.
+const settling = 100 * time.Millisecond
+
+// allow returns how much longer a process that was seen running at that time must wait before it is looked at again; 0: it may be cancelled. So a
+// cancel of ours does not set a commit going between the question about it and its own cancel.
+func (h *askedHost) allow(seen time.Time) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if seen.Before(h.settled) {
+		return max(time.Until(h.settled), time.Millisecond)
+	}
+	h.settled = time.Now().Add(settling)
+	return 0
 }
 
 // maxAsking bounds these connections for each host: no pool counts them, and clients leave in crowds.
@@ -122,19 +140,17 @@ const askAgain = 10 * time.Millisecond
 func (s *ServerCommits) Stage(ctx context.Context, t Target, pid uint32) (Stage, error) {
 	v, _ := s.hosts.LoadOrStore(t.Host, &askedHost{turns: make(chan struct{}, maxAsking)})
 	h, _ := v.(*askedHost)
-	stage, err := s.ask(ctx, t, pid, h.turns)
-	if err == nil {
-		h.replicated.Store(stage != Unreplicated)
-	} else if !h.replicated.Load() {
+	stage, err := s.ask(ctx, t, pid, h)
+	if err != nil && !h.replicated.Load() {
 		stage = Unreplicated
 	}
 	return stage, err
 }
 
-func (s *ServerCommits) ask(ctx context.Context, t Target, pid uint32, turns chan struct{}) (Stage, error) {
+func (s *ServerCommits) ask(ctx context.Context, t Target, pid uint32, h *askedHost) (Stage, error) {
 	select {
-	case turns <- struct{}{}:
-		defer func() { <-turns }()
+	case h.turns <- struct{}{}:
+		defer func() { <-h.turns }()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
@@ -146,11 +162,23 @@ func (s *ServerCommits) ask(ctx context.Context, t Target, pid uint32, turns cha
 	defer context.AfterFunc(ctx, l.discard)()
 	defer l.Conn.Write(terminate) //nolint:errcheck // a courtesy
 	for {
+		asked := time.Now()
 		state, err := askValue(l.Conn, fmt.Sprintf(commitQuery, int32(pid)))
-		if err != nil || Stage(state) != writesWAL {
-			return Stage(state), err
+		if err != nil {
+			return "", err
 		}
-		if err := pause(ctx, askAgain); err != nil {
+		h.replicated.Store(Stage(state) != Unreplicated)
+		var again time.Duration
+		switch Stage(state) {
+		case writesWAL:
+			again = askAgain
+		case Runs:
+			again = h.allow(asked)
+		}
+		if again == 0 {
+			return Stage(state), nil
+		}
+		if err := pause(ctx, again); err != nil {
 			return "", err
 		}
 	}

@@ -169,6 +169,7 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	if temporary || a.Lacks(b.Statements.Len()) {
 		b.Statements.Distrust()
 	}
+	b.Statements.TemporarySchema = b.Statements.TemporarySchema || a.TemporarySchema
 	b.Statements.Committed(!b.Undone)
 	o.changes, o.question = nil, nil
 	b.Settings, b.Undone = o.Settings, false

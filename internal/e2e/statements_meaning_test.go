@@ -170,6 +170,23 @@ var meanings = map[string]func(*cast){
 			c.says("old", reads("1"), once("s"))
 		})
 	},
+	"a function makes a temporary table": func(c *cast) {
+		c.bypass(twoSchemas + "CREATE FUNCTION public.make() RETURNS void LANGUAGE sql AS $$CREATE TEMP TABLE orders ON COMMIT DROP AS SELECT 'temporary' AS a$$")
+		c.onBoth(func() { c.runs("other", "SELECT public.make()") })
+		c.warm("SELECT a FROM orders", reads("common"))
+		c.runs("old", "BEGIN", "SELECT public.make()")
+		c.says("old", "2 D[temporary] C[SELECT 1] Z[T] C[COMMIT] Z[I]", once("s"), query("COMMIT"))
+	},
+	"a constant is worked out under the client's settings": func(c *cast) {
+		const text = "SELECT (0.1::float8 + 0.2::float8)::text"
+		c.warm(text, reads("0.30000000000000004"))
+		c.runs("new", "SET extra_float_digits = 0")
+		c.says("new", "1 Z[I]", parse("s", text), sync_)
+		c.onBoth(func() {
+			c.says("new", reads("0.3"), once("s"))
+			c.says("old", reads("0.30000000000000004"), once("s"))
+		})
+	},
 	"a FETCH has the columns of its cursor": func(c *cast) {
 		c.says("new", "1 Z[I]", parse("s", "FETCH ALL FROM c"), sync_)
 		c.onBoth(func() {
@@ -219,6 +236,7 @@ func TestMeaningOfStatements(t *testing.T) {
 		for _, at := range []place{l.direct(), l.transaction()} {
 			t.Run(name+", "+at.name, func(t *testing.T) {
 				l.sql("DROP SCHEMA IF EXISTS own, common, a, b, public CASCADE", "CREATE SCHEMA public", "GRANT ALL ON SCHEMA public TO PUBLIC")
+				l.command("RECONNECT")
 				story(&cast{t, l, at, map[string]*raw{}})
 			})
 		}

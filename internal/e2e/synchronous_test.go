@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -105,6 +106,25 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 			l.goOnWaiting(len(clients))
 		})
 	}
+}
+
+// The cancel for one client that has left frees a lock, for which another that has left is waiting. That one is cancelled before it commits, or not at all.
+func TestCancelFreesACommit(t *testing.T) {
+	t.Parallel()
+	l := newCutOffLab(t)
+	for round := range 8 {
+		lock := fmt.Sprintf("INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock(%d)", round)
+		holder, waiter := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+		must(t, holder.send(query(lock+"; SELECT pg_sleep(60)")))
+		l.eventually(1, "wait_event = 'PgSleep'")
+		must(t, waiter.send(query(lock)))
+		l.eventually(1, "wait_event = 'advisory'")
+		holder.rst()
+		waiter.rst()
+		l.eventually(0, "wait_event IN ('PgSleep', 'advisory')")
+	}
+	l.sql("SELECT pg_sleep(0.5)")
+	same(t, "rows that no standby has and everybody sees", l.value(rowsSaid), "0")
 }
 
 // The server answers an interrupted wait for a standby with success, and so does a statement that traps the cancel.

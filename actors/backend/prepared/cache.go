@@ -18,6 +18,8 @@ type Cache struct {
 	// Counts is where the cache counts. The holder sets it and Reading.Values before each use.
 	Counts  *Counts
 	Reading Reading
+	// TemporarySchema: the connection has had temporary objects, so that the server will not notice the next one. Holders set it.
+	TemporarySchema bool
 
 	store *Store
 	id    uint64 // of the connection, from the Clock

@@ -12,10 +12,11 @@ type Reading struct {
 	Call uint64
 }
 
-// readingOf is the Reading under which st is read now. Most texts mean the same under all settings.
+// readingOf is the Reading under which st is read now. Most texts mean the same under all settings, but any may name a
+// temporary table that a function has made.
 func (c *Cache) readingOf(st *Statement) Reading {
 	r := c.Reading
-	if !st.sensitive {
+	if !st.sensitive && !c.TemporarySchema {
 		r.Call = 0
 	}
 	return r

@@ -170,7 +170,8 @@ const (
 		` FROM pg_catalog.pg_proc AS p WHERE p.pronamespace OPERATOR(pg_catalog.<>) 11 AND p.proname OPERATOR(pg_catalog.=) ANY (`
 )
 
-// thingsQuery has a row for each kind of thing that pins: the number of its bit. One more row counts the shared statements.
+// thingsQuery has a row for each kind of thing that pins: the number of its bit. One more row counts the shared statements,
+// and one is there if the connection has a schema for temporary objects.
 const thingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_depend AS d` +
 	` WHERE d.refclassid OPERATOR(pg_catalog.=) 2615 AND d.refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema())` +
 	` UNION ALL SELECT 'p', '1', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_locks AS l` +
@@ -178,6 +179,7 @@ const thingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.
 	` UNION ALL SELECT 'p', '2', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_cursors AS c WHERE c.is_holdable)` +
 	` UNION ALL SELECT 'p', '3', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_prepared_statements AS s WHERE s.from_sql)` +
 	` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
+	` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` +
 	` UNION ALL SELECT 'n', pg_catalog.count(*)::pg_catalog.text, NULL FROM pg_catalog.pg_prepared_statements AS s` +
 	` WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + SharedPrefix + `')`
 
@@ -205,6 +207,8 @@ type Answer struct {
 	pins     Pins
 	shared   int
 	counted  bool
+	// TemporarySchema: the connection has had temporary objects.
+	TemporarySchema bool
 }
 
 // Lacks reports whether the server has fewer than n shared statements: SQL has dropped some.
@@ -216,6 +220,8 @@ func (a *Answer) Row(kind, name, value []byte) {
 	switch {
 	case len(kind) == 1 && kind[0] == 'p' && len(name) == 1:
 		a.pins |= 1 << (name[0] - '0')
+	case string(kind) == "t":
+		a.TemporarySchema = true
 	case string(kind) == "n":
 		a.shared, _ = strconv.Atoi(setting) // 0 is the safe side
 		a.counted = true

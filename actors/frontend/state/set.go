@@ -88,10 +88,11 @@ func (r *reader) changes(name string, back bool) {
 	}
 }
 
-// Interpreting are the settings under which one text becomes different statements: the server converts literals when it parses.
+// Interpreting are the settings under which one text becomes different statements: the server converts literals when it parses,
+// and works out constants when it plans.
 // search_path and the role are missing because the server itself analyses a statement anew when they change.
 var Interpreting = []string{"client_encoding", "datestyle", "timezone", "intervalstyle", "standard_conforming_strings", "backslash_quote",
-	"array_nulls", "transform_null_equals", "lc_monetary", "timezone_abbreviations", "xmloption"}
+	"array_nulls", "transform_null_equals", "lc_monetary", "timezone_abbreviations", "xmloption", "extra_float_digits", "bytea_output", "quote_all_identifiers"}
 
 func interprets(name []byte) bool {
 	name = bytes.Trim(name, `"'`)
