@@ -22,7 +22,6 @@ grep -qE '^```(sh|psql|sql)$' "$page" || exit 0
 
 servers
 printf '[databases]\napp = host=10.0.0.1\n[pgbouncer]\nauth_type = trust\n' >pgbouncer.ini
-[ "$1" != README.md ] || blocks "$page" toml >fencepost.toml
 if ! grep -qE 'fencepost (serve|pgbouncer)' <(blocks "$page"); then # the page takes a running process for granted
 	fencepost init ../running.toml --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --user app --password env:APP_PASSWORD --admin-password env:OPS_PASSWORD
 	fencepost serve ../running.toml 2>../log &
