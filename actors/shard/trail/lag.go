@@ -44,7 +44,8 @@ const grace = 2 * time.Second
 type standby struct {
 	last, before role.Observation // two, because it may be asked at the same moments as the server that it is compared with
 	ahead        bool             // it has replayed WAL that the primary does not have
-	others       uint64           // what other standbys had replayed of the line while this one was still in recovery
+	beyond       uint64           // the last position that it had received and the primary did not have
+	others       uint64           // what other standbys had received of the line while this one was still in recovery
 	astray       time.Time        // since when; zero: it is not
 	told         bool
 }
@@ -73,6 +74,9 @@ func (s *standby) answeredBy(at time.Time) role.Observation {
 func (s *standby) compare(primary role.Observation) {
 	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
 		s.ahead = replayed(o) > primary.Flushed || s.ahead && s.last.Timeline < primary.Timeline
+		if o.LSN > primary.Flushed {
+			s.beyond = o.LSN
+		}
 	}
 }
 
@@ -89,9 +93,9 @@ func (t *Trail) heardStandby(o role.Observation) {
 	}
 	s.before, s.last = s.last, o
 	for _, other := range t.standbys {
-		if seen := other.answeredBy(o.Asked); other != s && replayed(seen) > s.others {
+		if seen := other.answeredBy(o.Asked); other != s && seen.LSN > s.others {
 			if l := t.Lag(seen); l.Measured && l.Astray == "" {
-				s.others = replayed(seen)
+				s.others = seen.LSN
 			}
 		}
 	}
@@ -157,7 +161,7 @@ func (t *Trail) waited(o role.Observation, since time.Time) time.Duration {
 
 // astray says why a standby does not replay the primary's WAL. To a role without privileges a standby shows the timeline of its control
 // file, which stays the old one for minutes after it has followed a promotion. So one that shows an older timeline counts as
-// following while its positions say so: it has replayed into this line, has never been ahead of it, and goes on receiving it.
+// following while its positions say so: it has received this line, has never been ahead of it, and goes on receiving it.
 func (t *Trail) astray(o role.Observation) string {
 	s, timeline := t.standby(o.Host), t.line.last.Timeline
 	ahead := s != nil && s.ahead
@@ -171,8 +175,8 @@ func (t *Trail) astray(o role.Observation) string {
 	case ahead:
 		return fmt.Sprintf("it is left behind on timeline %d, with WAL that the primary on %d does not have", o.Timeline, timeline)
 	}
-	i := t.flushed.after(o.LSN)
-	if reached(replayed(o), o.LSN, t.line.first.lsn) && (i == len(t.flushed) || t.waited(o, t.flushed[i].at) < grace) {
+	i, foreign := t.flushed.after(o.LSN), s != nil && s.beyond == o.LSN
+	if o.LSN >= t.line.first.lsn && !foreign && (i == len(t.flushed) || t.waited(o, t.flushed[i].at) < grace) {
 		return ""
 	}
 	return fmt.Sprintf("it is left behind on timeline %d, the primary is on %d", o.Timeline, timeline)

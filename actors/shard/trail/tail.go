@@ -40,60 +40,70 @@ func (t Tail) String() string {
 // settle is how long after an election the former primary may still finish what clients had sent it.
 const settle = time.Second
 
-// former is the line of the primary before this one, until that server has had its last word: what it took after its last probe
-// is known only if it answers again.
+// former is the line of the primary before this one. What it took after its last probe is known only if it answers again, or from
+// a host that holds it.
 type former struct {
 	line
 	tail     Tail   // as told last
 	bound    uint64 // of the commits at that time
 	replaced time.Time
-	others   uint64 // see standby
+	over     bool   // it has had its last word as a primary
+	own      uint64 // what it holds of the line as a standby
+	others   uint64 // what any other host has received of the line
 	received uint64 // by the successor
+	// witnesses are the standbys' positions since it was replaced.
+	witnesses map[role.Host]uint64
+	// dismissed are the hosts that have no more to say of the line.
+	dismissed map[role.Host]bool
 }
 
-// replace compares the line of the old primary with the first answer of the new one.
-func (t *Trail) replace(old line, heir role.Observation) {
-	t.former = &former{line: old, tail: Tail{From: old.last.Host, To: heir.Host, Fork: t.line.fork}, replaced: heir.Answered}
+// replace takes the first answer of a new primary.
+func (t *Trail) replace(old line, heir role.Observation, strangers map[role.Host]bool) {
+	t.former = &former{line: old, tail: Tail{From: old.last.Host, To: heir.Host, Fork: t.line.fork}, replaced: heir.Answered,
+		witnesses: map[role.Host]uint64{}, dismissed: strangers}
 	if s := t.standby(heir.Host); s != nil {
 		t.former.others, t.former.received = s.others, s.last.LSN
 	}
-	t.tell(false)
 }
 
 // heardFormer takes an answer out of recovery that is not the primary's.
 func (t *Trail) heardFormer(o role.Observation) {
 	f := t.former
-	if !f.goesOn(o) || !o.Asked.After(f.last.Asked) {
+	if f.over || !f.goesOn(o) || !o.Asked.After(f.last.Asked) {
 		return
 	}
 	restarted := !o.Started.Equal(f.last.Started)
 	if restarted { // only what its crash recovery found was written while it was the primary
 		o.LSN, o.Flushed, o.Synchronous = o.Recovered, o.Recovered, f.last.Synchronous
 	}
-	final := restarted || o.Asked.Sub(f.replaced) >= settle
+	f.over = restarted || o.Asked.Sub(f.replaced) >= settle
 	if o.Flushed >= f.last.Flushed {
 		f.add(o)
 	}
-	if t.tell(final); final {
-		t.former = nil
-	}
+	t.tell(f.over && f.commits.last().lsn != f.bound)
 }
 
-// tell reports the former primary's tail when it is first seen, when it turns out to be lost, and at the last word if more commits are in it.
+// tell reports the former primary's tail when it is first seen, when it turns out to be lost, and after a last word if it has grown.
 func (t *Trail) tell(final bool) {
 	f := t.former
-	tail, end, bound := f.tail, f.others, f.commits.last().lsn
-	if flushed := f.last.Flushed; !reached(tail.Fork, f.received, flushed) {
-		end = max(end, flushed)
+	tail, end, bound := f.tail, uint64(0), f.commits.last().lsn
+	missing := func(lsn uint64) bool { return !reached(tail.Fork, f.received, lsn) }
+	for _, lsn := range []uint64{f.last.Flushed, f.own, f.others} {
+		if missing(lsn) {
+			end = max(end, lsn)
+		}
 	}
-	if end <= tail.Fork {
+	if end == 0 {
 		return
 	}
-	tail.Bytes, tail.Lost = end-tail.Fork, max(f.unguarded, f.others) > tail.Fork
+	// A commit is acknowledged once a standby has it, or without one once the primary has. WAL that no probe saw may hold commits.
+	acknowledged := func(lsn uint64) bool { return missing(lsn) && (bound > tail.Fork || lsn > f.last.LSN) }
+	tail.Bytes = end - tail.Fork
+	tail.Lost = f.tail.Lost || f.unguarded > tail.Fork || acknowledged(f.others) || !f.last.Synchronous && acknowledged(f.own)
 	switch {
 	case !tail.Lost && (!f.last.Synchronous || f.tail.Bytes != 0): // checkpoints and the like, or told
 		return
-	case f.tail.Lost && (!final || bound == f.bound || tail.Bytes <= f.tail.Bytes):
+	case f.tail.Lost && (!final || tail.Bytes <= f.tail.Bytes):
 		return
 	case f.tail.Lost:
 		tail.Told = f.tail.Bytes

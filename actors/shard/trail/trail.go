@@ -77,11 +77,14 @@ func (t *Trail) advance(o role.Observation) {
 	for _, s := range t.standbys {
 		s.compare(o)
 	}
+	if t.former != nil {
+		t.question(o)
+	}
 }
 
 // succeed begins the line of a new primary.
 func (t *Trail) succeed(o role.Observation) {
-	old := t.line
+	old, strangers := t.line, t.strangers()
 	t.line, t.former = line{first: mark{o.Flushed, o.Answered}}, nil
 	if old.last.SystemID != o.SystemID || old.last.Timeline > o.Timeline { // no position compares
 		t.flushed = nil
@@ -91,10 +94,10 @@ func (t *Trail) succeed(o role.Observation) {
 			t.line.fork = o.Flushed
 		}
 		t.flushed = t.flushed[:t.flushed.after(t.line.fork)]
-		t.replace(old, o)
+		t.replace(old, o, strangers)
 	}
 	for _, s := range t.standbys {
-		s.ahead, s.others = false, 0
+		s.ahead, s.beyond, s.others = false, 0, 0
 	}
 	t.advance(o)
 }

@@ -126,6 +126,7 @@ func TestOldTimeline(t *testing.T) {
 	w.primary("a", 1, 100, 1)
 	w.standby("d", 1, 500)
 	w.primary("b", 2, 150, 1, recovered(100))
+	w.tells(400, true) // what d holds
 	w.astray(w.standby("c", 1, 100), "left behind on timeline 1")
 	w.astray(w.standby("c", 1, 150), "")
 	w.astray(w.standby("d", 1, 500), "with WAL that")
