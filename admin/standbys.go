@@ -48,6 +48,10 @@ func furthestAhead(r *shard.Row) string {
 	if level != nil {
 		text += " Equally far: " + strings.Join(level, ", ") + "."
 	}
+	if !best.Lag.Measured && len(all) > 1+len(level) {
+		text += " This process has seen no primary: one that an earlier failover left behind may only seem to be ahead." +
+			" Before you promote, check in the standbys' logs that they last streamed the same timeline."
+	}
 	if unreplayed := best.Last.LagBytes; best.Lag.Measured && best.Lag.Bytes > unreplayed {
 		text += fmt.Sprintf(" It lacks at least %d bytes of the last primary's WAL.", best.Lag.Bytes-unreplayed)
 	}
