@@ -46,6 +46,14 @@ type answer struct {
 	member  bool
 	Refusal string                       `json:"refusal,omitempty"` // why the notice is not followed
 	Notices map[string]*shard.KeptNotice `json:"notices,omitempty"` // by shard
+	// Lingering are the predecessors that it knows of, so that they stay known when it has ended.
+	Lingering []lingerer `json:"lingering,omitempty"`
+}
+
+// lingerer is a process that has handed its sockets over, and the socket for its cancels.
+type lingerer struct {
+	PID    int    `json:"pid"`
+	Socket string `json:"socket"`
 }
 
 // others are the other processes on this one's port.
@@ -54,6 +62,8 @@ type others struct {
 	own    *net.UnixListener // nil: they cannot find this one
 	// before is the predecessor. If it is of a version without such a socket, the one for its cancels shows that it lives.
 	before atomic.Pointer[predecessor]
+	// earlier are the predecessors that the others knew of when this process started.
+	earlier []lingerer
 	// recalled are the notices that they had when this process started, by shard. The root actor takes them.
 	recalled map[string][]*shard.KeptNotice
 }
@@ -78,6 +88,7 @@ func meetOthers(s *Fencepost, cfg *config.Config) {
 		if a.Refusal != "" {
 			s.log.Warn().Int("pid", a.pid).Str("reason", a.Refusal).Msg("another process on this port did not tell its notices")
 		}
+		o.earlier = append(o.earlier, a.Lingering...)
 		for name, n := range a.Notices {
 			o.recalled[name] = append(o.recalled[name], n)
 		}
@@ -96,7 +107,7 @@ func serveOthers(s *Fencepost) {
 		if q.Notice != nil {
 			a.Refusal = followNotice(s, q)
 		} else {
-			a.Notices = keptNotices(s)
+			a.Notices, a.Lingering = keptNotices(s), s.others.lingering()
 		}
 		_ = json.NewEncoder(c).Encode(a) // who has given up knows that there was no answer
 	})
@@ -142,8 +153,26 @@ func (o *others) Others(ctx context.Context, name string, notice *shard.KeptNoti
 	for _, a := range o.ask(ctx, q) {
 		all = append(all, admin.Other{PID: a.pid, Member: a.member, Refusal: a.Refusal})
 	}
-	if p := o.before.Load(); p != nil && !slices.ContainsFunc(all, func(o admin.Other) bool { return o.PID == p.pid }) && p.lives() {
-		all = append(all, admin.Other{PID: p.pid, Refusal: "its version cannot be told"})
+	for _, l := range o.lingering() {
+		if !slices.ContainsFunc(all, func(o admin.Other) bool { return o.PID == l.PID }) {
+			all = append(all, admin.Other{PID: l.PID, Refusal: "its version cannot be told"})
+		}
+	}
+	return all
+}
+
+// lingering lists the predecessors, of any generation, that may be there still.
+func (o *others) lingering() (all []lingerer) {
+	known := slices.Clone(o.earlier)
+	if p := o.before.Load(); p != nil {
+		if addr := p.socket.Load(); addr != nil {
+			known = append(known, lingerer{p.pid, addr.Name})
+		}
+	}
+	for _, l := range known {
+		if !slices.Contains(all, l) && l.lives() {
+			all = append(all, l)
+		}
 	}
 	return all
 }

@@ -31,12 +31,8 @@ type predecessor struct {
 }
 
 // lives reports whether the process may be there still.
-func (p *predecessor) lives() bool {
-	addr := p.socket.Load()
-	if addr == nil {
-		return false
-	}
-	c, err := net.DialUnix(passBackNetwork, nil, addr)
+func (l lingerer) lives() bool {
+	c, err := net.DialUnix(passBackNetwork, nil, &net.UnixAddr{Name: l.Socket})
 	if err == nil {
 		defer c.Close()
 		return sameUser(c)

@@ -1,0 +1,41 @@
+package supervisor
+
+import (
+	"crypto/rand"
+	"net"
+	"testing"
+
+	"fencepost/config"
+	"fencepost/internal/try"
+)
+
+// A process of a version without a socket for the others stays known when those that took over from it have ended.
+func TestLingererIsHandedOn(t *testing.T) {
+	t.Parallel()
+	addr := &net.UnixAddr{Name: "@" + rand.Text()}
+	lingerer := try.Get(net.ListenUnix(passBackNetwork, addr))
+	defer lingerer.Close()
+	cfg := new(config.Config)
+	cfg.Fencepost.UnixSocketDir = "@" + rand.Text()
+	start := func() *Fencepost {
+		s := new(Fencepost)
+		meetOthers(s, cfg)
+		go serveOthers(s)
+		t.Cleanup(s.others.leave)
+		return s
+	}
+	s, p := start(), &predecessor{pid: 1}
+	p.socket.Store(addr)
+	s.others.before.Store(p)
+	for range 2 {
+		next := start()
+		s.others.leave()
+		if s = next; len(s.Others(t.Context(), "", nil)) != 1 {
+			t.Fatalf("others: %v", s.Others(t.Context(), "", nil))
+		}
+	}
+	lingerer.Close()
+	if all := s.Others(t.Context(), "", nil); len(all) != 0 {
+		t.Errorf("after its end: %v", all)
+	}
+}
