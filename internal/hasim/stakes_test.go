@@ -109,8 +109,16 @@ func (r replication) Abandoned(pid uint32) {
 	}
 }
 
-// refuseConnects: the monitors lose their connections to the primary, which takes no new ones for a moment. The others live.
+// refuseConnects has the primary falter three times, once it has been left alone for long enough to count as healthy.
 func (w *process) refuseConnects() {
+	for n := range time.Duration(3) {
+		w.in(settled+n*time.Second, w.falter)
+	}
+	w.last(settled + 3*time.Second)
+}
+
+// falter: the monitors lose their connections to the primary, which takes no new ones for a moment. The others live.
+func (w *world) falter() {
 	p := w.primary()
 	if p == nil {
 		return
