@@ -15,6 +15,7 @@ const (
 	seesPromotions      promise = 1 << iota // a process comes to know of a promoted server
 	asksAfterStandstill                     // … before it passes on a write, if it stood still
 	heedsItsFleet                           // what one member knows, all act on
+	leavesTheDeposed                        // nobody goes on waiting for a server that was overtaken
 	knowsItsCluster                         // a stranger gets no writes
 	keepsItsPrimary                         // a healthy primary stays elected
 	goesOnServing                           // … and writes for it are not refused
@@ -34,6 +35,7 @@ type incident struct {
 	began       time.Time // of the request
 	since       time.Time // what happened before this is no reason
 	target      string    // of the client
+	standby     bool      // the server was one when it answered last
 	ownAnswered bool      // a host has named the shard's own cluster
 }
 
@@ -65,6 +67,9 @@ var exemptions = []struct {
 	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
+	}},
+	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
+		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
 	}},
 	{knowsItsCluster, "So a stranger that alone answers at the first start gets the writes and keeps them", func(i incident) bool { return !i.ownAnswered }},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {

@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
+	"fencepost/role"
 )
 
 // What must not become of a cluster in which nothing is wrong, or not for long.
@@ -111,8 +112,9 @@ func (c *client) waits() {
 		return
 	}
 	on, why := all[len(all)-1], ""
+	i := incident{began: asked, standby: p.oracle.lastAnswer(on.remote.String()).Verdict == role.InRecovery}
 	c.w.mu.Lock()
-	if s := on.to; !s.id.InRecovery && !s.truthAt(asked).id.InRecovery {
+	if s := on.to; !s.id.InRecovery && !s.truthAt(asked).id.InRecovery && !p.excused(leavesTheDeposed, i) {
 		why = p.deposed(written{on: s, timeline: s.id.Timeline}, slack)
 	}
 	c.w.mu.Unlock()
@@ -168,11 +170,13 @@ func misplaced(v *shard.View, h *held) bool {
 	return v.Elected != "" && v.Elected != h.host && slices.Contains(v.Promoted, h.host)
 }
 
+// readLimit is how long a read may take whose standby is silent.
+func (p *plan) readLimit() time.Duration { return p.base.Election.UnhealthyAfter + p.wait + settled }
+
 // hangs looks at a read that has ended: a silent standby is left after unhealthy_after.
 func (c *client) hangs(began time.Time) {
 	p, took := c.at(), time.Since(began)
-	limit := c.w.plan.base.Election.UnhealthyAfter + c.w.plan.wait + settled
-	if took > limit && !p.stands(time.Now()) && p.thawed.Before(began) && (c.target == "standby" || c.target == "prefer-standby") {
+	if took > c.w.plan.readLimit() && !p.stands(time.Now()) && p.thawed.Before(began) && (c.target == "standby" || c.target == "prefer-standby") {
 		c.w.problem("%s: a read took %v", c.name, took)
 	}
 }
