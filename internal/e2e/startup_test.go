@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -161,12 +162,18 @@ func TestPasswordInPieces(t *testing.T) {
 	}
 }
 
+// asksForGSS tells the request for which the server is no reference: Debian's and conda-forge's builds accept it, Fencepost declines.
+func asksForGSS(request []byte) bool { return slices.Equal(request, gssencRequest) }
+
 // Field case 5.06: libpq asks for GSSAPI first when there is a ticket, then for TLS, then starts up; or the other way.
 func TestEncryptionRequests(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18")
 	atEach(t, l, func(t *testing.T, at place) {
 		for _, order := range [][][]byte{{gssencRequest, sslRequest}, {sslRequest, gssencRequest}, {sslRequest}, {gssencRequest}} {
+			if at.name == "direct" && slices.ContainsFunc(order, asksForGSS) {
+				continue
+			}
 			c := mustDial(t, at.addr)
 			for _, p := range order {
 				must(t, c.drip(p))
@@ -186,6 +193,9 @@ func TestBytesBehindEncryptionRequest(t *testing.T) {
 	l := newLab(t, "18")
 	atEach(t, l, func(t *testing.T, at place) {
 		for _, p := range [][]byte{sslRequest, gssencRequest} {
+			if at.name == "direct" && asksForGSS(p) {
+				continue
+			}
 			c := mustDial(t, at.addr)
 			must(t, c.write(append(p[:8:8], startupPacket(version30, "user", anyUser, "database", at.database)...)))
 			must(t, c.nc.SetReadDeadline(time.Now().Add(patience)))
