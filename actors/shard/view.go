@@ -56,6 +56,8 @@ type View struct {
 	// Outranked: Elected is "", and the fleet has chosen another server than the last primary, or a source has deposed it, or
 	// another host is elected while writes are paused. Leases for writes end as after an election.
 	Outranked bool
+	// Rivals: Elected is "", and these hosts are out of recovery and known not to be the primary. No view need ever have named them.
+	Rivals []string
 	// NoReads is why no host serves reads, for whoever wants a standby; none while one does.
 	NoReads role.Facts
 	// Candidates are hosts that answer but do not let their monitors look, while the primary is unknown or unhealthy: the login of a client
@@ -81,7 +83,7 @@ func (v *View) ActsLike(w *View) bool {
 		v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
 		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&
-		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked
+		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked && slices.Equal(v.Rivals, w.Rivals)
 }
 
 // ReadsLike reports whether clients that are refused hear the same under both views.

@@ -76,6 +76,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 432683, loops: 3, plain: true}, // while a source held writes, the errors did not say that FORGET was needed
 		{seed: 62, loops: 2},                  // … nor did those of query_timeout
 		{seed: 1472},                          // a SELECT on a silent standby failed with 08006, and wrote after the promotion
+		{seed: 2000614},                       // a standby was promoted and outranked before any view named it, and its readers went on writing there
 	} {
 		r := play(t, past, false)
 		r.report(t)

@@ -150,7 +150,7 @@ func (m *move) supersede(p *Pool, sessions bool) {
 		m.endSessions(p, sessions)
 	}
 	all := m.replaces(p)
-	rival := m.now.Elected != "" && p.Host != m.now.Elected && slices.Contains(m.now.Promoted, p.Host)
+	rival := m.now.Elected != "" && p.Host != m.now.Elected && slices.Contains(m.now.Promoted, p.Host) || slices.Contains(m.now.Rivals, p.Host)
 	var outdated []*Connection
 	for i := range p.Connections {
 		c := &p.Connections[i]

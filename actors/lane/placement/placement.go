@@ -38,9 +38,10 @@ type View struct {
 	Draining         []string // standbys that have left the list of hosts
 	// Late: no host of Standbys answers its monitor in time, while the elected one does: it serves what need not go to a standby.
 	Late      bool
-	Outranked bool   // no host is elected, and the one elected last has been replaced or deposed
-	ReadOnly  string // the host that was elected until it became read-only by its own settings, "" for none
-	Refuse    bool   // writes do not wait for a primary (failover_policy = "refuse")
+	Outranked bool     // no host is elected, and the one elected last has been replaced or deposed
+	Rivals    []string // no host is elected, and these take writes and are not the primary
+	ReadOnly  string   // the host that was elected until it became read-only by its own settings, "" for none
+	Refuse    bool     // writes do not wait for a primary (failover_policy = "refuse")
 	Grants    grant.View
 }
 
