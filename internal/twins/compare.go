@@ -37,7 +37,14 @@ func (d *Difference) odd() (through, direct []string) {
 
 // closer reports whether a run with this difference has more in common with the record than one with another.
 func (d *Difference) closer(other *Difference) bool {
-	size := func(d *Difference) int { return len(slices.Concat(d.odd())) }
+	size := func(d *Difference) (n int) {
+		for _, line := range slices.Concat(d.odd()) {
+			if n++; !strings.HasPrefix(line, "complete ") { // a wrong row is no progress for making the count of rows right
+				n += 2
+			}
+		}
+		return n
+	}
 	return d == nil || other.at.before(d.at) || d.at == other.at && size(d) < size(other)
 }
 

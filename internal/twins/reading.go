@@ -152,11 +152,11 @@ func (r *replay) read(at place, c *client) (_ answer, err error) {
 			r.settings[at] = try.Get(settingsOf(c))
 		}
 		parsed, refused, err := r.prepareLater(at, c)
-		if err != nil || !parsed.ok {
-			return parsed, err
+		if try.To(err); refused {
+			parsed = try.Get(aside(c, `DO $$BEGIN RAISE feature_not_supported USING MESSAGE = 'cached plan must not change result type'; END$$`))
 		}
-		if refused {
-			return aside(c, `DO $$BEGIN RAISE feature_not_supported USING MESSAGE = 'cached plan must not change result type'; END$$`)
+		if !parsed.ok {
+			return r.withParameters(at, c, parsed), nil
 		}
 	}
 	name := m.Name
@@ -166,4 +166,15 @@ func (r *replay) read(at place, c *client) (_ answer, err error) {
 		a.lines[i] = strings.ReplaceAll(line, m.Name, name)
 	}
 	return a, nil
+}
+
+// withParameters is the error of a Describe as PostgreSQL's own analysis gives it, behind the ParameterDescription of the first Parse, if
+// the record has one. Where Fencepost's Parse fails there is none.
+func (r *replay) withParameters(at place, c *client, failed answer) answer {
+	m := r.Steps[at.step].Messages[at.message]
+	first, seen := c.statements[m.Name].first.lines, r.seen[at.step]
+	if m.Kind == describe && !r.readings[at].anew && len(first) > 0 && at.message < len(seen) && len(seen[at.message]) > len(failed.lines) {
+		failed.lines = slices.Concat(first[:1], failed.lines)
+	}
+	return failed
 }
