@@ -32,9 +32,20 @@ func TestPages(t *testing.T) {
 	must(t, err)
 	pages, err := filepath.Glob("../../docs/*.md")
 	must(t, err)
+	decisions, err := filepath.Glob("../../docs/decisions/*.md")
+	must(t, err)
+	for _, path := range decisions {
+		if name := filepath.Base(path); name != "index.md" && !strings.Contains(file(t, "../../docs/decisions/index.md"), "("+name+")") {
+			t.Errorf("docs/decisions/index.md lacks %s", name)
+		}
+	}
+	pages = append(pages, decisions...)
 	makefile, named := file(t, "../../Makefile"), 0
 	for _, path := range append(pages, "../../README.md", "../../ARCHITECTURE.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
 		page := file(t, path)
+		if name := testName.FindString(page); name != "" && !slices.Contains([]string{"testing.md", "CONTRIBUTING.md"}, filepath.Base(path)) {
+			t.Errorf("%s names %s: names of tests belong to docs/testing.md", path, name)
+		}
 		for _, m := range testName.FindAllStringSubmatch(page, -1) {
 			named++
 			if !slices.ContainsFunc(tests, func(n string) bool { return n == m[1] || m[2] != "" && strings.HasPrefix(n, m[1]) }) {
@@ -59,12 +70,14 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// docs/failover.md names the tests of what it says, and every setting of a shard.
+// docs/failover.md names every setting of a shard, and docs/testing.md the tests of what it says.
 func TestFailoverPage(t *testing.T) {
 	t.Parallel()
 	page := file(t, "../../docs/failover.md")
-	if n := len(testName.FindAllString(page, -1)); n < 20 {
-		t.Errorf("it names %d tests", n)
+	_, tests, _ := strings.Cut(file(t, "../../docs/testing.md"), "\n### Failover\n")
+	tests, _, _ = strings.Cut(tests, "\n#")
+	if n := len(testName.FindAllString(tests, -1)); n < 20 {
+		t.Errorf("docs/testing.md names %d tests for it", n)
 	}
 	_, shards, _ := strings.Cut(file(t, "../../docs/fencepost.toml"), "\n[shards.main]\n")
 	shards, _, _ = strings.Cut(shards, "\n[databases.app]\n")
