@@ -76,7 +76,7 @@ func (m *Machine) refuseForeign(h *host, o role.Observation) {
 // refused demotes a host that refuses its reconnect right after a loss. A server that lets nobody in for another reason,
 // such as too many connections or a wrong password, is alive: that is no more than a failure.
 func (m *Machine) refused(h *host, e Refused) {
-	h.answered = true
+	h.answered = h.answered || !m.now.Before(m.retryUntil)
 	switch {
 	case e.Code != "" && e.Code != pgerr.CannotConnectNow:
 		h.rec.Hear(m.at(e.At))
@@ -113,7 +113,7 @@ func (m *Machine) stoodStill(d time.Duration) {
 	named := m.Named(nil)
 	m.askAnew(fmt.Sprintf("this process stood still for %v: the hosts are asked again", d.Round(time.Millisecond)))
 	m.Recall(named)
-	// The standstill itself makes probes time out: such a failure must not hide a server that was promoted meanwhile.
+	// The standstill itself makes probes time out, and a refusal may have lain in its socket since: such a failure must not hide a server that was promoted meanwhile.
 	m.retryUntil = m.waitUntil
 }
 
