@@ -188,6 +188,8 @@ func (n *Names) Close(out []byte, c *Cache, name []byte) []byte {
 func (n *Names) Deallocate(out []byte, c *Cache, name []byte) []byte {
 	out = n.close(out, c, name, session.Deallocate)
 	n.Queried()
+	c.sent(session.InjectedClose, op{}) // a Query drops the unnamed portal
+	out = append(appendMessage(out, wire.MsgClose, 2), wire.ObjectPortal, 0)
 	return wire.AppendSync(out)
 }
 
