@@ -52,7 +52,11 @@ var exemptions = []struct {
 		return i.on.barred.After(i.since) && (i.first.IsZero() || i.first.After(i.since)) // no pool has logged in, whose login the monitor could borrow
 	}},
 	{asksAfterStandstill, "A promoted server that gives no valid answer in that second stays unknown until it does.", func(i incident) bool {
-		id := i.on.truthAt(i.thawed.Add(bound)).id
+		then := i.on.truthAt(i.thawed.Add(bound))
+		if !then.up { // it has crashed before it could mend its answers
+			then = i.on.truthAt(i.thawed)
+		}
+		id := then.id
 		senseless := time.Since(i.thawed) >= i.plan.base.Election.FirstWait && (id.Trouble != nil || id.Garbage != "")
 		i.since = i.thawed
 		return senseless || !i.on.link.clean() || !i.on.truthAt(i.thawed).up || i.refused()

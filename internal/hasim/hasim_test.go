@@ -77,6 +77,8 @@ func TestPastHistories(t *testing.T) {
 		{seed: 62, loops: 2},                  // … nor did those of query_timeout
 		{seed: 1472},                          // a SELECT on a silent standby failed with 08006, and wrote after the promotion
 		{seed: 2000614},                       // a standby was promoted and outranked before any view named it, and its readers went on writing there
+		{seed: 3010708},                       // a refusal from before a standstill ended the wait for a host that had been promoted meanwhile
+		{seed: 3010713},                       // while logins waited for a primary, two loops took spare connections from each other without end
 	} {
 		r := play(t, past, false)
 		r.report(t)
