@@ -189,7 +189,7 @@ var fieldDocs = map[string]string{
 	"shards.standby_balance":                  "How reads are spread over the standbys: least_waiting (where fewest clients wait), round_robin or random.",
 	"shards.state_file":                       "File that keeps the cluster's identity and its highest timeline over a restart, so that a server left behind by an earlier failover gets no writes from the start. Relative to the settings file's directory; each shard has its own. \"\" is none.",
 	"shards.system_identifier":                "Identifier of the cluster (system_identifier of pg_control_system()); a host of another one is never used. Digits, in quotes or without. Absent: learnt from the hosts.",
-	"shards.unhealthy_after":                  "Silence of the primary after which the shard is unhealthy: connections stay, but each must prove that it can write; at least twice role_check_interval. A primary silent for this long also yields to another one on its timeline; what a standby silent for this long has not answered ends with 08006.",
+	"shards.unhealthy_after":                  "Silence of the primary after which the shard is unhealthy: connections stay, but each must prove that it can write; at least twice role_check_interval. A primary silent for this long also yields to another one on its timeline; what a standby silent for this long has not answered is ended.",
 	"users.client_idle_timeout":               "client_idle_timeout for this user.",
 	"users.failover_enabled":                  "failover_enabled for this user.",
 	"users.failover_max_reconnect":            "failover_max_reconnect for this user.",
