@@ -23,6 +23,8 @@ type Commits interface {
 	// Stage says where process pid of t's server stands. It blocks until it knows, or ctx ends. Beside an error the stage is Unreplicated
 	// unless the server had a synchronous standby when it answered last.
 	Stage(ctx context.Context, t Target, pid uint32) (Stage, error)
+	// Cancelling notes that a cancel of our own is on its way to a host, until arrived is called. It does not block.
+	Cancelling(host string) (arrived func())
 }
 
 // Stage is how near a server process is to a wait for a synchronous standby.
@@ -105,18 +107,40 @@ type askedHost struct {
 	turns      chan struct{} // with room for maxAsking
 	replicated atomic.Bool   // by its last answer
 
-	mu      sync.Mutex // guards settled; nothing blocks while it is held
-	settled time.Time  // when the effects of the last cancel that an answer has allowed are over
+	mu      sync.Mutex // guards what follows; nothing blocks while it is held
+	cancels int        // of our own, on their way
+	settled time.Time  // when the effects of the last one are over
 }
 
-// settling is how long a cancel takes to arrive, and whoever waited for its statement's locks to reach a commit.
+// settling is how long it takes whoever waited for the locks of a cancelled statement to reach a commit.
 const settling = 100 * time.Millisecond
+
+func (s *ServerCommits) host(name string) *askedHost {
+	v, _ := s.hosts.LoadOrStore(name, &askedHost{turns: make(chan struct{}, maxAsking)})
+	h, _ := v.(*askedHost)
+	return h
+}
+
+// Cancelling implements Commits.
+func (s *ServerCommits) Cancelling(host string) (arrived func()) {
+	h := s.host(host)
+	count := func(n int) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.cancels, h.settled = h.cancels+n, time.Now().Add(settling)
+	}
+	count(1)
+	return func() { count(-1) }
+}
 
 // allow returns how much longer a process that was seen running at that time must wait before it is looked at again; 0: it may be cancelled. So a
 // cancel of ours does not set a commit going between the question about it and its own cancel.
 func (h *askedHost) allow(seen time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.cancels > 0 {
+		return settling
+	}
 	if seen.Before(h.settled) {
 		return max(time.Until(h.settled), time.Millisecond)
 	}
@@ -138,8 +162,7 @@ const askAgain = 10 * time.Millisecond
 
 // Stage implements Commits.
 func (s *ServerCommits) Stage(ctx context.Context, t Target, pid uint32) (Stage, error) {
-	v, _ := s.hosts.LoadOrStore(t.Host, &askedHost{turns: make(chan struct{}, maxAsking)})
-	h, _ := v.(*askedHost)
+	h := s.host(t.Host)
 	stage, err := s.ask(ctx, t, pid, h)
 	if err != nil && !h.replicated.Load() {
 		stage = Unreplicated
