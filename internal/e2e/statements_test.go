@@ -117,6 +117,8 @@ var statementConversations = []struct {
 		{script(bind("", "j"), sync_, bind("", "K k"), sync_), "E[26000] Z[I] E[26000] Z[I]"},
 		{script(query("BEGIN"), query("SELECT 1/0"), query("DEALLOCATE l"), query("ROLLBACK")), "C[BEGIN] Z[T] E[22012] Z[E] E[25P02] Z[E] C[ROLLBACK] Z[I]"},
 		{script(bind("", "l"), execute("", 0), sync_, query("DEALLOCATE l"), query("DEALLOCATE l")), "2 D[3] C[SELECT 1] Z[I] C[DEALLOCATE] Z[I] E[26000] Z[I]"},
+		{script(parse("l", "SELECT 3"), sync_, query("BEGIN"), query("DEALLOCATE l"), query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"), query("ROLLBACK")),
+			"1 Z[I] C[BEGIN] Z[T] C[DEALLOCATE] Z[T] E[25001] Z[E] C[ROLLBACK] Z[I]"},
 		{script(parse("l", "SELECT 3"), run("BEGIN"), sync_, query("DEALLOCATE l"), execute("", 0), sync_, query("ROLLBACK")),
 			"1 1 2 C[BEGIN] Z[T] C[DEALLOCATE] Z[T] E[34000] Z[E] C[ROLLBACK] Z[I]"},
 		{script(parse("", "SELECT 1"), parse("l", "SELECT 3"), query("DEALLOCATE l"), bind("", ""), sync_), "1 1 C[DEALLOCATE] Z[I] E[26000] Z[I]"},

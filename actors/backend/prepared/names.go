@@ -186,7 +186,8 @@ func (n *Names) Close(out []byte, c *Cache, name []byte) []byte {
 // Deallocate appends what a client's Query becomes that has nothing but DEALLOCATE of a statement of its own: a Close, and a
 // Sync, which is for the caller to note.
 func (n *Names) Deallocate(out []byte, c *Cache, name []byte) []byte {
-	out = n.close(out, c, name, session.Deallocate)
+	c.sent(session.InjectedParse, op{}) // it takes a block's snapshot, as DEALLOCATE does
+	out = n.close(appendParse(out, "", "SELECT"+emptyText), c, name, session.Deallocate)
 	n.Queried()
 	c.sent(session.InjectedClose, op{}) // a Query drops the unnamed portal
 	out = append(appendMessage(out, wire.MsgClose, 2), wire.ObjectPortal, 0)
