@@ -36,6 +36,7 @@ func challenge(t testing.TB, at place, user string) string {
 // With auth_query a user or a database that does not exist is asked for the same as one that does. With auth_dbname the console's users are looked up too.
 func TestLookupsTellNothing(t *testing.T) {
 	t.Parallel()
+	pgcluster.Need(t, "18") // for scram_iterations
 	l := newLab(t, "18", `auth_type = "md5"`, `auth_user = "`+pgcluster.Superuser+`"`, "scram_iterations = 77")
 	a := l.account(scramUsers, "secret")
 	l.sql("SET scram_iterations = 55; ALTER ROLE " + a.name + " PASSWORD 'secret'")
