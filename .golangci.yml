@@ -85,7 +85,7 @@ linters:
       - source: '[cC]lose(Write)?\('
         linters: [errcheck]
       # System calls whose failure changes nothing, and errors that come from the kernel unwrapped.
-      - path: ^eventloop/
+      - path: ^internal/eventloop/
         linters: [errcheck, errorlint]
       - path: _test\.go
         linters: [errcheck, errorlint, unparam, bodyclose, misspell]

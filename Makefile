@@ -14,10 +14,10 @@ LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 TESTFLAGS ?= -count=1 -timeout 12m -vet=off
 
 # The end-to-end tests compile in half the time without inlining. The flags leave the product's packages alone.
-QUICKLY := '-gcflags=fencepost/internal/e2e=-l -dwarf=false'
+QUICKLY := '-gcflags=fencepost/test/e2e=-l -dwarf=false'
 
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
-LONG := /internal/(e2e|hasim|demo)$$|/soak|/cluster$$
+LONG := /test/(e2e|hasim)$$|/soak/(demo|load|fleet|matrix|cancelrace)|/cluster$$
 
 # For make bench: the loads beside pgbench over TCP.
 PARTS ?= $(if $(QUICK),,unix,trickle,copy-in,copy-out,bursts,skew)
@@ -59,18 +59,18 @@ test: export GOGC ?= 400
 test: test-tools ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none of them may be missing)
 	$(GO) vet ./...
 	@all=$$($(GO) list ./...); $(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
-	@$(GO) run ./internal/pgversions
+	@$(GO) run ./test/kit/pgversions
 
 .PHONY: test-tools
 test-tools:
 	@scripts/install.sh ca-certificates postgresql psycopg
-	$(GO) run ./internal/pgversions $(if $(ALL_VERSIONS),-all)
+	$(GO) run ./test/kit/pgversions $(if $(ALL_VERSIONS),-all)
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
 .PHONY: test-drivers
 test-drivers: test-tools ## every driver, JDBC and node-postgres too, against every version (needs Java, Maven, Node)
 	@scripts/install.sh node
-	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./internal/e2e
+	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./test/e2e
 
 .PHONY: test-asyncpg
 test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=version, RUN=its tests); about five minutes
@@ -80,7 +80,7 @@ test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=versi
 .PHONY: test-pam
 test-pam: build-pam ## logins by PAM, with the system's library
 	@scripts/install.sh postgresql pam-wrapper
-	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost CGO_ENABLED=1 $(GO) test -count=1 -tags pam -run PAM ./internal/e2e
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost CGO_ENABLED=1 $(GO) test -count=1 -tags pam -run PAM ./test/e2e
 
 .PHONY: release
 release: ## out/release: packages, archives, chart, SBOMs, checksums (VERSION=1.2.3, ARCHES="amd64 arm64")
@@ -108,12 +108,12 @@ test-monitoring: ## the status page in Chromium, its cost, and the alerts in Pro
 	@command -v prometheus promtool >/dev/null || { echo '== install Prometheus first (Debian: prometheus; the package starts a service)'; exit 1; }
 	@scripts/install.sh postgresql node chromium
 	npm install --prefix out/browser --ignore-scripts --no-audit --no-fund playwright-core@1.66.1 axe-core@4.14.1
-	NODE_PATH=$(CURDIR)/out/browser/node_modules $(GO) test -count=1 -timeout 2h -v -tags monitoring -run '^TestMonitoring' ./internal/e2e
+	NODE_PATH=$(CURDIR)/out/browser/node_modules $(GO) test -count=1 -timeout 2h -v -tags monitoring -run '^TestMonitoring' ./test/e2e
 
 .PHONY: test-managers
 test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and repmgr (RUN=tests; docs/managers.md); about 15 minutes
 	@scripts/install.sh postgresql managers
-	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|Gossip)' ./internal/managers
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|Gossip)' ./test/managers
 
 .PHONY: arch
 arch: ## the rules a machine can check: imports, purity, package docs, SQLSTATEs
@@ -144,7 +144,7 @@ fuzz: ## every fuzz target for FUZZTIME (10s)
 .PHONY: bench
 bench: ## pgbench through Fencepost and PgBouncer in one run (QUICK=1: under five minutes; PGBOUNCER=path; PEERS; PARTS)
 	@scripts/install.sh ca-certificates postgresql
-	$(GO) run ./internal/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+	$(GO) run ./soak/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
 .PHONY: demo
 demo: ## a primary, two standbys, three members, a live load, and a failover after 30 s; Ctrl-C ends and cleans up
@@ -157,46 +157,46 @@ demo: ## a primary, two standbys, three members, a live load, and a failover aft
 .PHONY: soak
 soak: ## failovers of three kinds with Fencepost and with a control that has to fail: under five minutes
 	@scripts/install.sh ca-certificates postgresql
-	$(GO) run ./internal/soak matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
+	$(GO) run ./soak/cmd matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
 		-per-event 1 -arms fencepost,control -clients 20 $(SOAKFLAGS)
 
 .PHONY: soak-long
 soak-long: ## failovers of every kind with five arms, about an hour; goes on where it was interrupted
 	@scripts/install.sh ca-certificates postgresql
-	$(GO) run ./internal/soak matrix $(SOAKFLAGS)
+	$(GO) run ./soak/cmd matrix $(SOAKFLAGS)
 
 .PHONY: soak-minute
 soak-minute: test-tools ## one minute of mixed load with clients and backends killed at random
-	$(GO) run ./internal/soak load -duration 1m -restart 20s $(SOAKFLAGS)
+	$(GO) run ./soak/cmd load -duration 1m -restart 20s $(SOAKFLAGS)
 
 .PHONY: soak-load
 soak-load: test-tools ## twenty minutes of the same
-	$(GO) run ./internal/soak load -duration 20m $(SOAKFLAGS)
+	$(GO) run ./soak/cmd load -duration 20m $(SOAKFLAGS)
 
 .PHONY: soak-cancel
 soak-cancel: ## 45 minutes of cancels at random moments, and the control that has to be caught
 	@scripts/install.sh ca-certificates postgresql
-	$(GO) run ./internal/soak cancel $(SOAKFLAGS)
-	$(GO) run ./internal/soak cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
+	$(GO) run ./soak/cmd cancel $(SOAKFLAGS)
+	$(GO) run ./soak/cmd cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
 
 .PHONY: soak-fleet
 soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, a partition, switchovers, restarts; about 20 minutes
 	@scripts/install.sh ca-certificates postgresql
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the network is one of ports'
-	$(GO) run ./internal/soak fleet $(SOAKFLAGS)
+	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
 .PHONY: sim
 sim: ## 10000 simulated histories of a cluster (HISTORIES=n, FIRST=seed, LOOPS=n); a failure prints its seed
-	$(GO) test -count=1 -timeout 6h -v ./internal/hasim -run TestHistories -histories $(HISTORIES) -first $(FIRST) $(if $(LOOPS),-loops $(LOOPS)) -progress
+	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestHistories -histories $(HISTORIES) -first $(FIRST) $(if $(LOOPS),-loops $(LOOPS)) -progress
 
 .PHONY: sim-rules
 sim-rules: ## the simulation with each rule switched off in turn: within how many histories (HISTORIES=n) it is missed
-	$(GO) test -count=1 -timeout 6h -v ./internal/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
+	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
 
 .PHONY: twins
 twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version); a failure prints its seed
 	@scripts/install.sh ca-certificates postgresql
-	$(GO) test -count=1 -timeout 6h -v ./internal/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)'
+	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)'
 
 .PHONY: clean
 clean: ## what the targets above left in this folder

@@ -11,29 +11,41 @@ import (
 
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
-	"wire", "role", "actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/shard/election", "actors/shard/health", "actors/shard/trail",
-	"actors/frontend/state", "actors/frontend/replay", "actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease", "actors/channels/registry", "cluster/evidence", "auth/hba",
+	"internal/wire", "internal/role", "internal/state", "internal/replay", "internal/auth/hba",
+	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
+	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
+	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
+	"actors/channels/registry", "cluster/evidence",
 }
 
-// order is who may import whom: a package may import those on earlier lines. Pure packages may also import each other.
+// order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
-	{"pgerr"},
-	pure,
-	{"tlsconf", "auth/pam"},
-	{"config", "metrics", "tracing", "actors/shard/story"},
-	{"eventloop", "actors/strategy", "standstill", "config/pgbouncer"},
-	{"auth/directory"},
-	{"auth"},
-	{"auth/tokens"},
+	{"internal/pgerr"},
+	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
+	{"internal/state", "internal/tlsconf"},
+	{"internal/replay", "internal/config", "internal/metrics", "internal/tracing"},
+	{"internal/eventloop", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},
+	{"internal/auth"},
+	{"internal/auth/tokens"},
+
+	{"actors/strategy", "actors/backend/session", "actors/backend/cancellease", "cluster/evidence"},
+	{"actors/backend/prepared"},
 	{"actors/monitor", "actors/backend", "cluster"},
-	{"actors/monitor/source"},
+	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/story"},
+	{"actors/shard/source"},
 	{"actors/shard"},
-	{"actors/lane", "authquery"},
-	{"actors/channels", "admin/page"},
-	{"admin", "top"},
+	{"actors/lane/pool", "actors/lane/grant"},
+	{"actors/lane/placement"},
+	{"actors/lane"},
+	{"actors/channels/registry"},
+	{"actors/channels"},
+	{"actors/admin/page"},
+	{"actors/admin"},
 	{"actors/frontend"},
+
+	{"supervisor/authquery"},
 	{"supervisor"},
-	{"soak"},
+	{"cmd/fencepost/top"},
 	{"cmd/fencepost"},
 }
 
@@ -41,45 +53,43 @@ func level(pkg string) int {
 	return slices.IndexFunc(order, func(l []string) bool { return slices.Contains(l, pkg) })
 }
 
-func checkImports(s source) (problems []string) {
-	if strings.HasPrefix(s.name, "soak/") && !s.isTest() {
-		return checkSoakImports(s)
+// room is the top-level folder of a package.
+func room(pkg string) string {
+	top, _, _ := strings.Cut(pkg, "/")
+	return top
+}
+
+// mayImport is the whole rule. The soak knows the program from outside, and the command ships parts of it. What is under
+// test may know everything and is known to nothing.
+func mayImport(pkg, to string) bool {
+	switch {
+	case room(pkg) == "test":
+		return true
+	case room(pkg) == "soak":
+		return room(to) == "soak" || pkg == "soak/demo"
+	case room(to) == "soak":
+		return pkg == "cmd/fencepost"
 	}
-	if s.support() {
+	return level(to) >= 0 && level(to) < level(pkg)
+}
+
+func checkImports(s source) (problems []string) {
+	if s.isTest() {
 		return nil
 	}
-	own := level(s.dir())
-	if own < 0 {
+	if !s.support() && level(s.dir()) < 0 {
 		return []string{fmt.Sprintf("%s: package %s has no place in the order of imports", s.name, s.dir())}
 	}
 	for _, p := range sortedKeys(s.imports()) {
-		pkg, ok := strings.CutPrefix(p, module+"/")
-		switch {
-		case !ok, slices.Contains(pure, s.dir()) && slices.Contains(pure, pkg):
-		case pkg == "soak", strings.HasPrefix(pkg, "soak/"), strings.HasPrefix(pkg, "internal/"):
-			if !strings.HasPrefix(s.name, "cmd/") { // the demo starts PostgreSQL
-				problems = append(problems, fmt.Sprintf("%s imports test support (%s)", s.name, pkg))
-			}
-		case level(pkg) < 0 || level(pkg) >= own:
+		if pkg, ok := strings.CutPrefix(p, module+"/"); ok && !mayImport(s.dir(), pkg) {
 			problems = append(problems, fmt.Sprintf("%s imports %s, which is not below %s", s.name, pkg, s.dir()))
 		}
 	}
 	return problems
 }
 
-// checkSoakImports: what judges the product from outside knows nothing of its inside.
-func checkSoakImports(s source) (problems []string) {
-	for _, p := range sortedKeys(s.imports()) {
-		pkg, ok := strings.CutPrefix(p, module+"/")
-		if ok && !strings.HasPrefix(pkg, "soak/") && !strings.HasPrefix(pkg, "internal/") {
-			problems = append(problems, fmt.Sprintf("%s imports %s; soak uses the public protocol and test support alone", s.name, pkg))
-		}
-	}
-	return problems
-}
-
 // Over any number of steps, a package reaches only those below it, on every system the program is built for: no actor
-// knows one further up, and test support is in no program but the demo's, on Linux, and the soak.
+// knows one further up, and nothing under test is shipped.
 func TestNothingReachesUpwards(t *testing.T) {
 	for _, system := range []string{"linux", "darwin", "freebsd"} {
 		list := exec.Command("go", "list", "-f", `{{.ImportPath}} {{join .Deps " "}}`, "./...")
@@ -97,7 +107,7 @@ func TestNothingReachesUpwards(t *testing.T) {
 			}
 			seen++
 			for _, to := range reached[1:] {
-				if to, ok := strings.CutPrefix(to, module+"/"); ok && !mayReach(system, pkg, to) {
+				if to, ok := strings.CutPrefix(to, module+"/"); ok && !mayImport(pkg, to) {
 					t.Errorf("%s: %s reaches %s", system, pkg, to)
 				}
 			}
@@ -106,16 +116,6 @@ func TestNothingReachesUpwards(t *testing.T) {
 			t.Errorf("%s: %d packages of the order are there, not %d", system, seen, want)
 		}
 	}
-}
-
-func mayReach(system, pkg, to string) bool {
-	switch {
-	case strings.HasPrefix(to, "internal/"), to == "soak", strings.HasPrefix(to, "soak/"):
-		return pkg == "soak" || pkg == "cmd/fencepost" && system == "linux"
-	case slices.Contains(pure, pkg) && slices.Contains(pure, to):
-		return true
-	}
-	return level(to) >= 0 && level(to) < level(pkg)
 }
 
 // What the lists of this file name is there.

@@ -42,7 +42,7 @@ func (s source) isTest() bool { return strings.HasSuffix(s.name, "_test.go") }
 
 // support reports whether the file is there for tests only.
 func (s source) support() bool {
-	return s.isTest() || strings.HasPrefix(s.name, "internal/") || strings.HasPrefix(s.name, "soak/")
+	return s.isTest() || room(s.name) == "test" || room(s.name) == "soak"
 }
 
 func (s source) at(n ast.Node) string {
@@ -128,7 +128,7 @@ func TestRules(t *testing.T) {
 }
 
 var (
-	impureImports = regexp.MustCompile(`^(net|os|io/ioutil|math/rand|crypto/rand|sync|log|runtime|syscall|context|fencepost/eventloop|` +
+	impureImports = regexp.MustCompile(`^(net|os|io/ioutil|math/rand|crypto/rand|sync|log|runtime|syscall|context|fencepost/internal/eventloop|` +
 		`github\.com/rs/zerolog|github\.com/asynkron/protoactor-go|golang\.org/x/sys)(/|$)`)
 	clock = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 )
@@ -187,7 +187,7 @@ func checkActors(s source) (problems []string) {
 var sqlstate = regexp.MustCompile(`^(0[012389ABFLPZ]|2[0-8BDF]|3[489BDF]|4[024]|5[34578]|72|F0|HV|P0|XX)[0-9A-Z]{3}$`)
 
 func checkSQLSTATEs(s source) (problems []string) {
-	if s.support() || s.dir() == "pgerr" {
+	if s.support() || s.dir() == "internal/pgerr" {
 		return nil
 	}
 	ast.Inspect(s.ast, func(n ast.Node) bool {
@@ -204,8 +204,7 @@ func checkSQLSTATEs(s source) (problems []string) {
 // checkMessageTypes: where messages of the protocol are handled, bytes have names (wire/messages.go). A letter or digit is
 // left as such where it is text, which is compared by order.
 func checkMessageTypes(s source) (problems []string) {
-	if s.isTest() || !regexp.MustCompile(`^(actors/(frontend|backend|lane|monitor)|supervisor|internal/fakepg)(/|$)`).MatchString(s.dir()) ||
-		s.dir() == "actors/frontend/state" { // its letters are SQL's
+	if s.isTest() || !regexp.MustCompile(`^(actors/(frontend|backend|lane|monitor)|supervisor|test/kit/fakepg)(/|$)`).MatchString(s.dir()) {
 		return nil
 	}
 	text := map[ast.Expr]bool{}
@@ -249,21 +248,23 @@ func sortedKeys[V any](m map[string]V) []string {
 // The rules themselves must be able to fail: each of these breaks one of them.
 func TestRulesSeeOffences(t *testing.T) {
 	for _, c := range []struct{ rule, name, text string }{
-		{"imports", "wire/x.go", `package wire; import "fencepost/auth"`},
-		{"imports", "wire/x.go", `package wire; import "fencepost/eventloop"`},
-		{"imports", "wire/x.go", `package wire; import "fencepost/internal/pgcluster"`},
-		{"imports", "soak/x.go", `package soak; import "fencepost/wire"`},
+		{"imports", "internal/wire/x.go", `package wire; import "fencepost/internal/auth"`},
+		{"imports", "internal/wire/x.go", `package wire; import "fencepost/internal/eventloop"`},
+		{"imports", "internal/wire/x.go", `package wire; import "fencepost/soak/rig/pgcluster"`},
+		{"imports", "soak/x.go", `package soak; import "fencepost/internal/wire"`},
+		{"imports", "cmd/fencepost/x.go", `package main; import "fencepost/test/kit/fakepg"`},
+		{"imports", "soak/load/x.go", `package load; import "fencepost/test/kit/fakepg"`},
 		{"imports", "somewhere/x.go", `package somewhere`},
-		{"purity", "role/x.go", `package role; import "os"`},
-		{"purity", "role/x.go", `package role; import "math/rand/v2"`},
-		{"purity", "role/x.go", `package role; import clock "time"; var x = clock.Now()`},
-		{"purity", "role/x.go", `package role; func f() { go f() }`},
-		{"actors", "admin/x.go", `package admin; import "github.com/asynkron/protoactor-go/remote"`},
-		{"actors", "admin/x.go", `package admin; import "github.com/asynkron/protoactor-go/actor"; func f(c actor.Context) { c.Stash() }`},
-		{"sqlstates", "wire/x.go", "package wire; const x = `57P01`"},
+		{"purity", "internal/role/x.go", `package role; import "os"`},
+		{"purity", "internal/role/x.go", `package role; import "math/rand/v2"`},
+		{"purity", "internal/role/x.go", `package role; import clock "time"; var x = clock.Now()`},
+		{"purity", "internal/role/x.go", `package role; func f() { go f() }`},
+		{"actors", "actors/admin/x.go", `package admin; import "github.com/asynkron/protoactor-go/remote"`},
+		{"actors", "actors/admin/x.go", `package admin; import "github.com/asynkron/protoactor-go/actor"; func f(c actor.Context) { c.Stash() }`},
+		{"sqlstates", "internal/wire/x.go", "package wire; const x = `57P01`"},
 		{"message types", "actors/lane/x.go", "package lane; func f(t byte) bool { return t == 'Q' }"},
 		{"message types", "actors/lane/x.go", "package lane; func f(t byte) { switch t { case 'Q': } }"},
-		{"size", "wire/x.go", "package wire" + strings.Repeat("\n", maxLines+1)},
+		{"size", "internal/wire/x.go", "package wire" + strings.Repeat("\n", maxLines+1)},
 	} {
 		if problems := rules[c.rule](parse(t, c.name, c.text)); len(problems) != 1 {
 			t.Errorf("%s found %d problems instead of 1 in %s: %.120s\n%s", c.rule, len(problems), c.name, c.text, strings.Join(problems, "\n"))
@@ -390,7 +391,7 @@ var methods = map[string]struct {
 	"actors/shard/election.Machine": {60, "one method for each event and each rule"},
 	"cluster.fleet":                 {65, "its operations between members have yet to be taken out"},
 	"supervisor.Fencepost":          {42, "its start and end, and admin.Operations"},
-	"eventloop.loop":                {51, "the loop's interface to connections, timers and mailboxes"},
+	"internal/eventloop.loop":       {51, "the loop's interface to connections, timers and mailboxes"},
 }
 
 func TestTypesAreNotTooBig(t *testing.T) {

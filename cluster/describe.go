@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
-	"fencepost/metrics"
-	"fencepost/role"
+	"fencepost/internal/metrics"
+	"fencepost/internal/role"
 )
 
 // Description is the fleet as this member sees it, for SHOW FLEET and SHOW EVIDENCE. It is a copy.

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // TestManyTwins: a fleet whose members all have the same settings file is one problem for the name and one for the number,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"fencepost/internal/memconn"
+	"fencepost/test/kit/memconn"
 )
 
 // memnet is a network in memory, whose packets are lost, late and doubled as a seed decides, and which can be split.

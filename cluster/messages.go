@@ -7,8 +7,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/cluster/evidence"
-	"fencepost/metrics"
-	"fencepost/role"
+	"fencepost/internal/metrics"
+	"fencepost/internal/role"
 )
 
 // Messages to the fleet, from shards.

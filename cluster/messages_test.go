@@ -13,7 +13,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/cluster/evidence"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // TestCancelReachesTheMemberOfItsKey, once, and nobody else; one for an unknown member goes nowhere.

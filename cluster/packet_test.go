@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 func messages() []*message {

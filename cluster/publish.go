@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // own notes the name of one of this process's shards.

@@ -13,9 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
-	"fencepost/internal/actortest"
-	"fencepost/metrics"
-	"fencepost/role"
+	"fencepost/internal/metrics"
+	"fencepost/internal/role"
+	"fencepost/test/kit/actortest"
 )
 
 // inbox is an actor that keeps what it gets.

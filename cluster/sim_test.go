@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // bubble runs f where time is simulated, and lets what was left behind run out.

@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"fencepost/internal/actortest"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/test/kit/actortest"
 )
 
 // realFleet starts members on loopback sockets.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs asyncpg's own tests directly and through Fencepost (internal/asyncpg). The driver and its source package, which has
+# Runs asyncpg's own tests directly and through Fencepost (test/asyncpg). The driver and its source package, which has
 # the tests, are fetched once into the user's cache folder. Arguments go to go test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -15,4 +15,4 @@ if [ ! -d "$dir/tests" ]; then
 	# The tests alone: beside them the sources would hide the driver that is built.
 	tar -xzf "$dir/asyncpg-$version.tar.gz" -C "$dir" --no-same-owner --strip-components=1 "asyncpg-$version/tests"
 fi
-FENCEPOST_ASYNCPG=$dir exec "$(scripts/go.sh)" test -count=1 -timeout 40m -v -tags asyncpg ./internal/asyncpg "$@"
+FENCEPOST_ASYNCPG=$dir exec "$(scripts/go.sh)" test -count=1 -timeout 40m -v -tags asyncpg ./test/asyncpg "$@"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/config"
-	"fencepost/tlsconf"
+	"fencepost/internal/config"
+	"fencepost/internal/tlsconf"
 )
 
 // serverTLS is how connections to the servers of each shard, and to peers, are secured. Any goroutine.

@@ -14,11 +14,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/monitor/source"
-	"fencepost/authquery"
-	"fencepost/config"
-	"fencepost/role"
-	"fencepost/tlsconf"
+	"fencepost/actors/shard/source"
+	"fencepost/internal/config"
+	"fencepost/internal/role"
+	"fencepost/internal/tlsconf"
+	"fencepost/supervisor/authquery"
 )
 
 // checkupLimit bounds each login of a Checkup.

@@ -7,9 +7,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/lane"
-	"fencepost/auth"
-	"fencepost/auth/tokens"
-	"fencepost/config"
+	"fencepost/internal/auth"
+	"fencepost/internal/auth/tokens"
+	"fencepost/internal/config"
 )
 
 // keyring has what logs in to servers. It outlives reloads: keys are derived once, and which of two passwords a server takes is found out once.

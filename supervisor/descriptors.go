@@ -4,7 +4,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // descriptors are the shares of the files that the process may have open: each client and each server connection takes one.

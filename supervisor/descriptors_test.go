@@ -3,7 +3,7 @@ package supervisor
 import (
 	"testing"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // What the settings allow is counted; a limit below it is shared so that clients leave room for server connections.

@@ -14,9 +14,9 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/rs/zerolog"
 
-	"fencepost/admin"
-	"fencepost/config"
-	"fencepost/internal/pgcluster"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
+	"fencepost/soak/rig/pgcluster"
 )
 
 // free is a TCP port without a listener, below the range from which the kernel gives ports to other sockets.

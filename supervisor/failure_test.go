@@ -11,9 +11,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/admin"
-	"fencepost/config"
-	"fencepost/internal/actortest"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
+	"fencepost/test/kit/actortest"
 )
 
 // crash is a message that nobody handles: the log line about it panics, within Receive.

@@ -10,7 +10,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/cluster"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // fleetConfig is the section [fleet] as package cluster takes it.

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/rs/zerolog"
 
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
 )
 
 // member starts a member of a fleet on loopback.

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"fencepost/actors/frontend"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/tlsconf"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/wire"
 )
 
 // greeter is a connection whose startup packet is not complete. It is not an actor: most that is odd about clients

@@ -14,8 +14,8 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
 )
 
 // A successor (-R) connects to a Unix socket beside the clients' and gets copies of the listening sockets. Both processes accept until the

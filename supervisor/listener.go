@@ -11,8 +11,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/frontend"
-	"fencepost/eventloop"
-	"fencepost/tlsconf"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/tlsconf"
 )
 
 // listener accepts clients on the first loop and reads their startup packets; a client whose packet is complete is

@@ -10,7 +10,7 @@ import (
 	cmap "github.com/orcaman/concurrent-map"
 	"github.com/rs/zerolog"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 
 	"fencepost/actors/frontend"
 )

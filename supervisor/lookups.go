@@ -7,10 +7,10 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
-	"fencepost/auth"
-	"fencepost/authquery"
-	"fencepost/config"
-	"fencepost/pgerr"
+	"fencepost/internal/auth"
+	"fencepost/internal/config"
+	"fencepost/internal/pgerr"
+	"fencepost/supervisor/authquery"
 )
 
 // lookups find users who are not in the settings: an Asker for each database in which auth_query runs, made when it is first needed.

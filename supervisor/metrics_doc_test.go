@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/admin"
-	"fencepost/metrics"
+	"fencepost/actors/admin"
+	"fencepost/internal/metrics"
 )
 
 var update = flag.Bool("update", false, "write docs/metrics.md")
@@ -59,7 +59,7 @@ func TestMetricsPage(t *testing.T) {
 	registry, scrape := metrics.NewRegistry(), httptest.NewRecorder()
 	registry.MustRegister(collector)
 	metrics.Handler(registry).ServeHTTP(scrape, httptest.NewRequest(http.MethodGet, "/metrics", nil))
-	for _, name := range regexp.MustCompile(`fencepost_\w+`).FindAllString(scrape.Body.String()+read("../monitoring/alerts.yml")+read("../monitoring/dashboard.json"), -1) {
+	for _, name := range regexp.MustCompile(`fencepost_\w+`).FindAllString(scrape.Body.String()+read("../packaging/monitoring/alerts.yml")+read("../packaging/monitoring/dashboard.json"), -1) {
 		if !strings.Contains(page, "`"+strings.TrimSuffix(name, "_bucket")+"`") {
 			t.Errorf("%s is not on the page", name)
 		}

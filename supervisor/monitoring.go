@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
-	"fencepost/config"
-	"fencepost/tracing"
+	"fencepost/internal/config"
+	"fencepost/internal/tracing"
 )
 
 // startMonitoring starts the tracer and gives the HTTP server its parts of the process.

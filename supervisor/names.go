@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin"
 	"fencepost/actors/lane"
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // lookupLimit bounds one lookup of a name.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin"
 	"fencepost/actors/lane"
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // Lanes hear of a name's new addresses, and neither of the same ones nor of a failed lookup.

@@ -19,10 +19,10 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/actors/monitor/source"
+	"fencepost/actors/admin"
 	"fencepost/actors/shard"
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/actors/shard/source"
+	"fencepost/internal/config"
 )
 
 // Processes that serve one port, such as a successor and a predecessor that lingers, find each other by a Unix socket that each has

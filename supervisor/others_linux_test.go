@@ -5,8 +5,8 @@ import (
 	"net"
 	"testing"
 
-	"fencepost/config"
-	"fencepost/internal/try"
+	"fencepost/internal/config"
+	"fencepost/soak/rig/try"
 )
 
 // A process of a version without a socket for the others stays known when those that took over from it have ended.

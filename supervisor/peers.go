@@ -9,9 +9,9 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
-	"fencepost/config"
-	"fencepost/tlsconf"
-	"fencepost/wire"
+	"fencepost/internal/config"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/wire"
 )
 
 // forwardCancel passes a cancel on to the process that issued its key: to a [peers] section's, as PgBouncer does, else over

@@ -7,10 +7,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/admin"
-	"fencepost/config"
-	"fencepost/internal/try"
-	"fencepost/wire"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/try"
 )
 
 // A silent peer holds its share of the forwarded cancels and no more. The log names it, and other peers get theirs.

@@ -7,7 +7,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // limitPool sets the limits of a pool beside its size.

@@ -11,8 +11,8 @@ import (
 
 	"fencepost/actors/frontend"
 	"fencepost/cluster"
-	"fencepost/eventloop"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/wire"
 )
 
 // After -R the cancel requests of the old process's clients reach its successor. The successor passes unknown keys back over an abstract

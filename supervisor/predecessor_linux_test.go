@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/try"
-	"fencepost/wire"
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/try"
 )
 
 // A frozen predecessor holds a bounded number of this process's sockets, however many unknown keys arrive.

@@ -4,7 +4,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // refreshEvery is how often the files that the settings refer to are looked at.

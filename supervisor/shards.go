@@ -9,7 +9,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // handles makes the handles of shards; those that are there already are kept. A shard whose hosts get roles, or lose

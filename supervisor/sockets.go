@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/admin"
+	"fencepost/actors/admin"
 	"fencepost/cluster"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // sockets are all that the process listens on. They are open before anything else begins: a port in use ends a start that no

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // control sets the options of a listening socket; on Linux accepted sockets inherit those of TCP.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // The kernel reports the tcp_* settings and listen_backlog of a listening socket.

@@ -7,7 +7,7 @@ import (
 	"net"
 	"syscall"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 func control(syscall.RawConn, *config.Fencepost) error { return nil }

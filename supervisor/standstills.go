@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"time"
 
-	"fencepost/eventloop"
-	"fencepost/standstill"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/standstill"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/config"
-	"fencepost/eventloop"
-	"fencepost/standstill"
+	"fencepost/internal/config"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/standstill"
 )
 
 // logged is a log that can be read meanwhile.

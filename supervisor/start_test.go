@@ -13,8 +13,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
 )
 
 // visited is a port that counts who connects to it.

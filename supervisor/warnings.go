@@ -3,7 +3,7 @@ package supervisor
 import (
 	"github.com/rs/zerolog"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // warnOf logs what the settings allow and hardly anybody wants, and what this process cannot have of it.

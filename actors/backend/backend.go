@@ -26,11 +26,11 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/backend/session"
-	"fencepost/actors/frontend/replay"
-	"fencepost/actors/frontend/state"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // Holder is who holds a backend, on the same loop. Its methods are called from the backend's socket callbacks.

@@ -9,9 +9,9 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
-	"fencepost/internal/fakepg"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
 )
 
 func TestOpen(t *testing.T) {

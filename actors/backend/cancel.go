@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"fencepost/actors/backend/cancellease"
-	"fencepost/tlsconf"
-	"fencepost/tracing"
-	"fencepost/wire"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/tracing"
+	"fencepost/internal/wire"
 )
 
 // errCancelUnanswered says that the server did not close a cancel connection in time.

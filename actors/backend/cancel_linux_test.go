@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/eventloop"
-	"fencepost/internal/try"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/try"
 )
 
 // socketPair returns a connection and the descriptor of its far end. A write has arrived when it returns.

@@ -1,6 +1,6 @@
 package backend
 
-import "fencepost/wire"
+import "fencepost/internal/wire"
 
 // ChannelsSeen is what a chunk says about LISTEN: the last that it has, so that the holder learns of each in its order.
 type ChannelsSeen uint8

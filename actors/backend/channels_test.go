@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // chunks is a holder that keeps what each call has brought.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/actors/frontend/state"
-	"fencepost/wire"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // cleanup is the state of bringing a backend to rest. Each step is one request; the next follows when the server is at

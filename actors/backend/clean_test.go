@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 func query(sql string) pgproto3.FrontendMessage { return &pgproto3.Query{String: sql} }

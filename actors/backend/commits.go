@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // A cancel ends a commit's wait for a synchronous standby: the transaction becomes visible although no standby has it, and the server

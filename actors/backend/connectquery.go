@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/actors/frontend/state"
+	"fencepost/internal/state"
 )
 
 // ConnectQuery is the connect_query of a pool. Safe for any goroutine.

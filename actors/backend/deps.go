@@ -8,8 +8,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend/cancellease"
-	"fencepost/eventloop"
-	"fencepost/tracing"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/tracing"
 )
 
 // Deps are what all backends share.

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
-	"fencepost/internal/fakepg"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
+	"fencepost/test/kit/fakepg"
 )
 
 // doubted says when doubt was raised, if it was.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/role"
-	"fencepost/wire"
+	"fencepost/internal/role"
+	"fencepost/internal/wire"
 )
 
 // fence is a fence under way.

@@ -10,11 +10,11 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
-	"fencepost/internal/fakepg"
-	"fencepost/internal/memconn"
-	"fencepost/pgerr"
-	"fencepost/role"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
+	"fencepost/test/kit/memconn"
 )
 
 // proof is what the backend knows, copied on its loop.

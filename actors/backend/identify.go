@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // identify asks a server that has just been logged in to who it is, and returns which query it understood. The question

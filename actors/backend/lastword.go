@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // A server that ends flushes the beginning of its answer together with its last word. A holder with an open Journal gets neither, so

@@ -16,12 +16,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/auth"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/role"
-	"fencepost/tlsconf"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/wire"
 )
 
 // Target says where and as whom a backend logs in.

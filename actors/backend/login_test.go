@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/auth"
-	"fencepost/internal/testcert"
-	"fencepost/pgerr"
-	"fencepost/tlsconf"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/testcert"
 )
 
 // During a slow write pgconn reads on a goroutine. If the answer comes before the write returns, that goroutine begins another read, and would

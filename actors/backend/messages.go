@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend/cancellease"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // Messages to a backend, all from its lane.

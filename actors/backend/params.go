@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unique"
 
-	"fencepost/actors/frontend/state"
+	"fencepost/internal/state"
 )
 
 // Names are the parameters that are carried from client to backend: those a server reports by ParameterStatus and a

@@ -7,8 +7,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/replay"
-	"fencepost/eventloop"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/replay"
 )
 
 // Parcel is an idle server connection between two event loops, with its proof, settings and statements. Its owner calls Open or

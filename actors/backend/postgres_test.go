@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/auth"
-	"fencepost/internal/pgcluster"
-	"fencepost/pgerr"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/soak/rig/pgcluster"
 )
 
 const plain, secret = "plain", "a b'c" // a role without any privilege

@@ -14,13 +14,13 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
-	"fencepost/eventloop"
-	"fencepost/internal/actortest"
-	"fencepost/internal/fakepg"
-	"fencepost/internal/fakepg/fakedial"
-	"fencepost/internal/memconn"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/actortest"
+	"fencepost/test/kit/fakepg"
+	"fencepost/test/kit/fakepg/fakedial"
+	"fencepost/test/kit/memconn"
 )
 
 // rig is one backend on a loop, with a fake server and a lane that only listens. All in a synctest bubble.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // banTime is how long the other hosts of a Rotation go before one that failed.

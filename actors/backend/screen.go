@@ -3,7 +3,7 @@ package backend
 import (
 	"bytes"
 
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // screen keeps the successes from a holder that follow a cancel of our own, for requests that may commit. It is there from the cancel

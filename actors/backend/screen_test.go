@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // answerOf encodes messages: E an error, N a notice, I and T a ReadyForQuery, any other word a command tag.

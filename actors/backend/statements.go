@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 
 	"fencepost/actors/backend/session"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // maxEdited bounds an answer that is swallowed: the longest is the description of a statement with as many parameters, or columns, as

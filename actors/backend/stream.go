@@ -7,9 +7,9 @@ import (
 	"io"
 	"time"
 
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // maxCarry bounds the body of a message that is looked at whole. Longer ones are passed on unread.

@@ -20,8 +20,8 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
 )
 
 // checkEvery is how often each connection must show that it is alive: one on which nothing comes looks like one that is dead.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"fencepost/actors/lane"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // One connection listens for all; each client gets what its channels are sent, in order, and nothing else. With the last of

@@ -10,8 +10,8 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // This file is what a listener does with its server connection, which it leases as a client in session mode would.

@@ -11,7 +11,7 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 var (

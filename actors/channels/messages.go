@@ -4,7 +4,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // Messages to Channels from frontends.

@@ -23,13 +23,13 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/auth"
-	"fencepost/eventloop"
-	"fencepost/internal/actortest"
-	"fencepost/internal/fakepg"
-	"fencepost/internal/memconn"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/actortest"
+	"fencepost/test/kit/fakepg"
+	"fencepost/test/kit/memconn"
 )
 
 // rig is a Channels actor with a lane, a server that understands LISTEN, and clients that are only probes. All in a synctest

@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend/state"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // maxParamAnswers bounds what is kept of the answers to our own SET statements.

@@ -1,9 +1,9 @@
 package frontend
 
 import (
-	"fencepost/admin"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/actors/admin"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // consoleHeads is the database that consoles are counted under, whichever name they use.

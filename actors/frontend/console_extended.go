@@ -5,9 +5,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/admin"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/actors/admin"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // These bound the statements of a console session, and likewise its portals.

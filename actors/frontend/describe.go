@@ -1,8 +1,8 @@
 package frontend
 
 import (
-	"fencepost/admin"
-	"fencepost/pgerr"
+	"fencepost/actors/admin"
+	"fencepost/internal/pgerr"
 )
 
 // row describes the session for SHOW CLIENTS.

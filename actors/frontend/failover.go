@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"time"
 
-	"fencepost/actors/frontend/replay"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
+	"fencepost/internal/wire"
 )
 
 // failover is a session's way from the loss of a backend back to ordinary work. Package replay has the diagram.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/eventloop"
-	"fencepost/wire"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/wire"
 )
 
 // What a client sends before Terminate is carried out, as a server would, whether or not the client waits for the close

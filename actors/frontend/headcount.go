@@ -3,7 +3,7 @@ package frontend
 import (
 	"sync"
 
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // ClientLimits are how many clients a database and a user may have at a time; 0 is no limit.

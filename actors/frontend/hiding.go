@@ -1,6 +1,6 @@
 package frontend
 
-import "fencepost/wire"
+import "fencepost/internal/wire"
 
 // hiding takes the answers to what was added to a reset out of the stream to the client. It begins while the server owes nothing. An error
 // ends it: the server skips the rest.

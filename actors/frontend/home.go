@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/state"
-	"fencepost/wire"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // A client's RESET leads back to the settings of its startup packet (own.home), although a server connection begins with others. So SET statements

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend/state"
-	"fencepost/wire"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // Almost every client has an application_name, and with it settings that a reset leads back to: its ordinary statements cost no memory for that.

@@ -8,11 +8,11 @@ import (
 	"os"
 	"time"
 
-	"fencepost/auth"
-	"fencepost/auth/hba"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/auth/hba"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // lookupLimit bounds the search for a user where clients may take any time to log in.

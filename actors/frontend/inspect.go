@@ -7,10 +7,10 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/state"
 	"fencepost/actors/lane"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // own is what PostgreSQL keeps for a session beside the parameters that it reports. In transaction and statement mode that belongs

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // Cancel keys are ours, never the server's. Layout, for both lengths of secret; byte 0 is the first of what BackendKeyData

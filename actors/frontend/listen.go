@@ -9,10 +9,10 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/channels"
-	"fencepost/actors/frontend/state"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // listening is what a client in transaction or statement mode has of channels, from its first LISTEN on. While it holds a server

@@ -3,13 +3,13 @@ package frontend
 import (
 	"slices"
 
+	"fencepost/actors/admin"
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/replay"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
-	"fencepost/admin"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
+	"fencepost/internal/wire"
 )
 
 // lose deals with a backend that is gone or superseded, in phase active or replaying. why is a sentence for the client.

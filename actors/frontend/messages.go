@@ -5,10 +5,10 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/auth"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // Messages to the sessions of a loop (Sessions).

@@ -3,7 +3,7 @@ package frontend
 import (
 	"bytes"
 
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // unanswered is what may become of a transaction block if its server vanishes now, judged by the messages sent since the

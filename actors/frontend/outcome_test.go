@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/fakepg"
-	"fencepost/wire"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
 )
 
 func TestEffectOfStatements(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane"
-	"fencepost/eventloop"
+	"fencepost/internal/eventloop"
 )
 
 // place is what all sessions of a loop have in common. Each pays one pointer for it.

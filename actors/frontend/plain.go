@@ -2,8 +2,8 @@ package frontend
 
 import (
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/state"
-	"fencepost/wire"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // notePlain is the short way of relay for the two usual requests to a server at rest: a harmless Query, and a SELECT as the unnamed

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // relay forwards what the client sends to its backend, noting each message. An incomplete header at the end is not

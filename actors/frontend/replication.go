@@ -5,7 +5,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // A replication client has a lane and a server connection of its own (lane.PoolKey.Replication), and is a session in every pool mode.

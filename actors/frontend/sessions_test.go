@@ -9,13 +9,13 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/xdg-go/scram"
 
-	"fencepost/admin"
-	"fencepost/auth"
-	"fencepost/internal/fakepg"
-	"fencepost/internal/memconn"
-	"fencepost/internal/try"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/actors/admin"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/try"
+	"fencepost/test/kit/fakepg"
+	"fencepost/test/kit/memconn"
 )
 
 // A client that was admitted and whose actor has not begun is told why it ends, like any other.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // act does one random thing and checks what comes of it.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/fakepg"
-	"fencepost/internal/memconn"
-	"fencepost/wire"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
+	"fencepost/test/kit/memconn"
 )
 
 // client is one scripted client. It checks everything it is told: rows, notices and errors must carry the tag of the very

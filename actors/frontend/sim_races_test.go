@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/fakepg"
+	"fencepost/test/kit/fakepg"
 )
 
 // A race is one short scenario, played with many seeds, so that every order of the few steps in question comes up.

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"fencepost/auth"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // loginMessageLimit bounds messages before the session is ready.

@@ -6,10 +6,10 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/state"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // In transaction and statement mode every message about a prepared statement is made to mean the client's own: relay asks

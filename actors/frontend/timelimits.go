@@ -5,8 +5,8 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // TimeLimits are how long a client may take over what it does; 0 is no limit.

@@ -1,8 +1,8 @@
 package frontend
 
 import (
-	"fencepost/pgerr"
-	"fencepost/tracing"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/tracing"
 )
 
 // traceWait sends a span for a checkout that was slow or that its client cancelled. refusal is nil after a grant.

@@ -4,11 +4,11 @@ import (
 	"strings"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend/state"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // A client's startup packet may set whatever its role may set. What a server makes of that (its spelling, or an error) is found out by setting it

@@ -6,7 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/shard"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // The loss of a connection to a standby puts the primary beyond it in no doubt; that of one to the primary does.

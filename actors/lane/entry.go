@@ -11,9 +11,9 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/eventloop"
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // entry is a lane's record of a backend. It is the Owner of the backend and of the pool machine's slot. Its state follows its

@@ -7,8 +7,8 @@ import (
 	"fencepost/actors/lane/grant"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // fence is a question to a backend that is about to be leased for writes: can you take them now? The backend is leased in

@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/eventloop"
+	"fencepost/internal/eventloop"
 )
 
 // parcel is a connection on its way to a sibling, with one permit of each budget. The shard goes on counting it. It lies in an

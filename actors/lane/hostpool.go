@@ -6,7 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // hostPool is a lane's part on one host: its backends there, and who waits for one of them. Host pools are made when a host

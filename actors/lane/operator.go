@@ -11,7 +11,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // What an operator does to a lane: PAUSE and its kin, a reload, the end.

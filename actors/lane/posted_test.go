@@ -8,7 +8,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/lane/pool"
-	"fencepost/eventloop"
+	"fencepost/internal/eventloop"
 )
 
 // brokenSockets fails for the first connections it is given.

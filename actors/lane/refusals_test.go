@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"fencepost/actors/lane/pool"
-	"fencepost/internal/fakepg"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
+	"fencepost/test/kit/fakepg"
 )
 
 func fatal(code, message string) *fakepg.Error {

@@ -11,7 +11,7 @@ import (
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/internal/fakepg"
+	"fencepost/test/kit/fakepg"
 )
 
 // However clients are spread over loops, each is served about as often, the pool stays busy, and no connection is opened twice.

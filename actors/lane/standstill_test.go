@@ -7,8 +7,8 @@ import (
 
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/internal/fakepg"
-	"fencepost/wire"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
 )
 
 // Views coalesce: a lane may see the same view before and after a standstill, and none in between.

@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // waiters are the checkouts that have no answer yet, wherever they are.

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // failure is what went wrong with an attempt to connect, a probe or a connection.

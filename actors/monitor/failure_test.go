@@ -14,9 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/auth"
-	"fencepost/role"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/role"
+	"fencepost/internal/wire"
 )
 
 // What a first attempt to connect may come to, and what a shard is told of it within the time given.

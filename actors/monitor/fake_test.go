@@ -17,9 +17,9 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/rs/zerolog"
 
-	"fencepost/internal/memconn"
-	"fencepost/role"
-	"fencepost/wire"
+	"fencepost/internal/role"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/memconn"
 )
 
 // fakeHost is a scripted server: each connection gets the next handler, and the last handler serves all that follow.

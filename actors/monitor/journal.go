@@ -5,7 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 const (

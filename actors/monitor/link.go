@@ -15,10 +15,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/auth"
-	"fencepost/role"
-	"fencepost/tlsconf"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/role"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/wire"
 )
 
 // maxMessage bounds the body of one message of a server, in bytes.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/auth"
+	"fencepost/internal/auth"
 )
 
 // Login is who logs in to which database, and with what.

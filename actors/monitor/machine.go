@@ -3,7 +3,7 @@ package monitor
 import (
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // phase is what a monitor is doing.

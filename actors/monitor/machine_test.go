@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/script"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/test/kit/script"
 )
 
 // The scripts give the machine one event per command, at a time in milliseconds, and show what it wants done, its phase,

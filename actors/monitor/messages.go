@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Messages to a monitor, from its shard. Nothing answers them but what a monitor reports anyway.

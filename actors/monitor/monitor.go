@@ -8,9 +8,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
-	"fencepost/auth"
-	"fencepost/role"
-	"fencepost/tlsconf"
+	"fencepost/internal/auth"
+	"fencepost/internal/role"
+	"fencepost/internal/tlsconf"
 )
 
 // Config says what a monitor watches and how.

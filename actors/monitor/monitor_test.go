@@ -11,8 +11,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/goleak"
 
-	"fencepost/internal/actortest"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/test/kit/actortest"
 )
 
 func TestMain(m *testing.M) {

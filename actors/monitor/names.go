@@ -13,7 +13,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Resolver finds the addresses of a name. net.Resolver is one. It returns when ctx ends.

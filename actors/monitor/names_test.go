@@ -16,7 +16,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // zone is a resolver whose answers change.

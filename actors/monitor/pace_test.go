@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // observed waits for n observations and gives when each was asked, since the start.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/auth"
-	"fencepost/internal/pgcluster"
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/soak/rig/pgcluster"
 )
 
 // watcher is the role without any privilege that monitors log in as.

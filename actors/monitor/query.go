@@ -8,9 +8,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/pgerr"
-	"fencepost/role"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/internal/wire"
 )
 
 // askAgain is when a query that was refused for lack of privilege is tried again: the privilege may have been granted. The

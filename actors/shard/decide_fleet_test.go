@@ -14,8 +14,8 @@ import (
 	"fencepost/actors/shard"
 	fleet "fencepost/cluster"
 	"fencepost/cluster/evidence"
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // inFleet is inPlace with a fleet that says nothing but that it was heard.

@@ -16,10 +16,10 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/auth"
-	"fencepost/internal/actortest"
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/test/kit/actortest"
 )
 
 // children of the shard's actor.

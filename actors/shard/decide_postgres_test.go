@@ -13,9 +13,9 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
-	"fencepost/internal/actortest"
-	"fencepost/internal/pgcluster"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/test/kit/actortest"
 )
 
 // onServers runs the actor of a shard with real monitors.

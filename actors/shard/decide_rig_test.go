@@ -19,9 +19,9 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/auth"
-	"fencepost/internal/actortest"
-	"fencepost/role"
+	"fencepost/internal/auth"
+	"fencepost/internal/role"
+	"fencepost/test/kit/actortest"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // FORGET clears the floor: what a restored server on an older timeline needs, and what the hint says.

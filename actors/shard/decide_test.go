@@ -16,10 +16,10 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
-	"fencepost/auth"
-	"fencepost/pgerr"
-	"fencepost/role"
-	"fencepost/wire"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
+	"fencepost/internal/wire"
 )
 
 // LookupNetIP implements monitor.Resolver.

@@ -8,10 +8,10 @@ import (
 	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/story"
 	"fencepost/actors/shard/trail"
-	"fencepost/auth"
-	"fencepost/config"
-	"fencepost/role"
-	"fencepost/tlsconf"
+	"fencepost/internal/auth"
+	"fencepost/internal/config"
+	"fencepost/internal/role"
+	"fencepost/internal/tlsconf"
 )
 
 // Settings of a shard with roles, as its actor needs them.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/election"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // knownStandby is a host that was seen in recovery. It is draining while it is out of the list, by RELOAD or DNS, and has connections.

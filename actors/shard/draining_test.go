@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"fencepost/actors/shard/election"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Addresses that come and go take bounded memory, and never displace a standby with connections.

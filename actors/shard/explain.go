@@ -8,7 +8,7 @@ import (
 
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // explainer says in words why clients wait, and what an operator can do about it.

@@ -10,7 +10,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/cluster"
 	"fencepost/cluster/evidence"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // This file is what a shard tells the fleet, and what it makes of what the fleet says: see evidence.Judge.

@@ -6,7 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/shard/story"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // keptTransitions is how many are kept for the console.

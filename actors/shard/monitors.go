@@ -10,9 +10,9 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/auth"
-	"fencepost/role"
-	"fencepost/tlsconf"
+	"fencepost/internal/auth"
+	"fencepost/internal/role"
+	"fencepost/internal/tlsconf"
 )
 
 // watched is a host of the list with its monitor.

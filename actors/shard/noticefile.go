@@ -13,10 +13,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/monitor/source"
 	"fencepost/actors/shard/election"
-	"fencepost/config"
-	"fencepost/role"
+	"fencepost/actors/shard/source"
+	"fencepost/internal/config"
+	"fencepost/internal/role"
 )
 
 // noticeSuffix makes the name of the notice's file from that of the state file, whose older readers refuse keys that they do not know.

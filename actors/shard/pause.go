@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/election"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // ErrNoPrimaryToPause says that there is nothing to switch over from.

@@ -7,7 +7,7 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // pause gives an order and returns the answer.

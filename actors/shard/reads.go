@@ -8,7 +8,7 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/trail"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Bans. A standby that drops its connections or takes none serves no reads for a while.

@@ -8,12 +8,12 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
-	"fencepost/actors/monitor/source"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/source"
 	"fencepost/cluster"
 	"fencepost/cluster/evidence"
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // notices is what the sources have said. It outlives a restart of the actor.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/monitor/source"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/config"
+	"fencepost/actors/shard/source"
+	"fencepost/internal/config"
 )
 
 // A shard without hosts, and the real actor of a source around a scripted adapter.

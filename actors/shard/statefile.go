@@ -18,7 +18,7 @@ import (
 
 	"fencepost/actors/shard/election"
 	"fencepost/cluster/evidence"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // state is what is known of a shard beyond the life of the process.

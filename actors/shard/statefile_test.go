@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // The system's clock was set between two runs of the process: the floor is kept, and nothing in the file is from the future.

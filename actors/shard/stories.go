@@ -8,8 +8,8 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/story"
 	"fencepost/cluster/evidence"
-	"fencepost/role"
-	"fencepost/tracing"
+	"fencepost/internal/role"
+	"fencepost/internal/tracing"
 )
 
 // recordView gives the shard's stories a view. It comes before the view is published, so that the first grant finds the election there.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/health"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // View is what a shard has decided; immutable. Lanes grant by it without asking.

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // A message is the version byte and any number of records: kind, length of what follows, age in milliseconds, body. All

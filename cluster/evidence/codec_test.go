@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 func TestEncodingIsFixedWidthAndExact(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Judge decides what a shard makes of the fleet's words. The zero value knows no host. It is not safe for concurrent use.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Event is what a Judge hears: one of the types below.

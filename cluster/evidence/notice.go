@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Notice is what a member's source has said of a host.

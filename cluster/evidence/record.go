@@ -32,7 +32,7 @@ import (
 	"net/netip"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Shard names a shard to other members: the digest of its name, which has a fixed length and tells nothing.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // randomRecords are what a few observers, honest and not, may have written.

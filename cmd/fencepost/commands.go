@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"fencepost/auth"
-	"fencepost/config"
-	"fencepost/config/pgbouncer"
+	"fencepost/internal/auth"
+	"fencepost/internal/config"
+	"fencepost/internal/config/pgbouncer"
 	"fencepost/supervisor"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // The commands of the first minutes, in an order in which a user might give them.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"fencepost/internal/demo"
-	"fencepost/internal/program"
+	"fencepost/soak/demo"
+	"fencepost/soak/rig/program"
 )
 
 // extraCommands are those that exist on this system alone. The demo runs on test support, which is written for Linux.

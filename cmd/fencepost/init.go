@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // answers are the choices that init writes into settings.

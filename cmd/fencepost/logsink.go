@@ -9,7 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // sink takes whole lines of JSON from the log's queue, on its goroutine, and writes them in log_format to each destination.

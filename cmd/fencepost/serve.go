@@ -16,9 +16,9 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"fencepost/admin"
-	"fencepost/config"
-	"fencepost/config/pgbouncer"
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
+	"fencepost/internal/config/pgbouncer"
 	"fencepost/supervisor"
 )
 

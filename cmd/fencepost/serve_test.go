@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 )
 
 // A log that goes to a file has no colour codes, and durations have their unit.

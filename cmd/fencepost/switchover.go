@@ -14,9 +14,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/spf13/cobra"
 
-	"fencepost/actors/monitor/source"
-	"fencepost/admin"
-	"fencepost/config"
+	"fencepost/actors/admin"
+	"fencepost/actors/shard/source"
+	"fencepost/internal/config"
 )
 
 // switchover is one run of fencepost switchover.

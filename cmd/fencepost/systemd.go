@@ -11,7 +11,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/rs/zerolog"
 
-	"fencepost/config"
+	"fencepost/internal/config"
 	"fencepost/supervisor"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/spf13/cobra"
 
-	"fencepost/config"
-	"fencepost/top"
+	"fencepost/cmd/fencepost/top"
+	"fencepost/internal/config"
 )
 
 // environment is as it was before main cleared it: a client of the console honours PGPASSWORD and the like.

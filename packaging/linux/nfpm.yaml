@@ -19,7 +19,7 @@ contents:
   - {src: out/stage/completions/zsh, dst: /usr/share/zsh/vendor-completions/_fencepost, packager: deb}
   - {src: out/stage/completions/zsh, dst: /usr/share/zsh/site-functions/_fencepost, packager: rpm}
   - {dst: /usr/share/fencepost, type: dir}
-  - {src: monitoring/*, dst: /usr/share/fencepost/}
+  - {src: packaging/monitoring/*, dst: /usr/share/fencepost/}
   - {dst: /usr/share/doc/fencepost, type: dir}
   - {src: docs/fencepost.toml, dst: /usr/share/doc/fencepost/fencepost.toml}
   - {src: out/stage/LICENSES, dst: /usr/share/doc/fencepost/copyright}

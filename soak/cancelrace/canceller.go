@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/try"
 )
 
 // canceller is a client that cancels its own statements.

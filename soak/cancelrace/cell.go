@@ -13,12 +13,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/poll"
-	"fencepost/internal/product"
-	"fencepost/internal/relay"
-	"fencepost/internal/try"
 	"fencepost/soak/raw"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/relay"
+	"fencepost/soak/rig/try"
 )
 
 // cell is one pool size over one link while it runs.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"fencepost/internal/figures"
+	"fencepost/soak/rig/figures"
 )
 
 // Options say what a run does. DefaultOptions has what is left zero here.

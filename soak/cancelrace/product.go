@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/product"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/try"
 )
 
 // The two arms.

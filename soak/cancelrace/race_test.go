@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/relay"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/relay"
+	"fencepost/soak/rig/try"
 )
 
 // short is a run of some seconds.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/figures"
+	"fencepost/soak/rig/figures"
 )
 
 // Report is what a run has found.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"fencepost/internal/poll"
 	"fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 // request is one cancel request of a canceller.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/program"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // run is a run's surroundings: the server, the program, a folder.
@@ -38,7 +38,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	dir := try.Get(os.MkdirTemp("", "fencepost-cancelrace-"))
 	defer os.RemoveAll(dir)
 	r := &run{o: &o, dir: dir}
-	from := map[string]string{fencepost: "fencepost/cmd/fencepost", control: "fencepost/internal/control"}[r.arm()]
+	from := map[string]string{fencepost: "fencepost/cmd/fencepost", control: "fencepost/test/control"}[r.arm()]
 	r.binary = try.Get(program.Binary(ctx, o.Binary, dir, from))
 	c, err := pgcluster.Start(ctx, pgcluster.Options{Version: o.PostgreSQL, Roles: []pgcluster.Role{{Name: user}}, Databases: []string{database},
 		Conf: map[string]string{"autovacuum": "off", "log_connections": "off", "log_min_messages": "panic"}})

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"fencepost/internal/figures"
+	"fencepost/soak/rig/figures"
 )
 
 // tally is what the clients of one cell have seen. Safe for concurrent use.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // victim is a client whose statements nobody cancels.

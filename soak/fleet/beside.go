@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/internal/try"
 	"fencepost/soak/fleet/network"
+	"fencepost/soak/rig/try"
 )
 
 // The ways in which members that go on could.

@@ -16,9 +16,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/try"
 	"fencepost/soak/raw"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/try"
 )
 
 // Cancels says how many cancels are sent in RandomCancels.

@@ -25,12 +25,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
-	"fencepost/internal/product"
-	"fencepost/internal/program"
-	"fencepost/internal/try"
 	"fencepost/soak/fleet/network"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // Config says what to start.

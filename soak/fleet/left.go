@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/product"
-	"fencepost/internal/try"
 	"fencepost/soak/fleet/network"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/try"
 )
 
 // Left is a way in which members could take an old primary that lives for the primary, although others have seen its successor.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // Loss says what is lost between all members, both ways, and what happens meanwhile.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"fencepost/internal/product"
+	"fencepost/soak/rig/product"
 )
 
 // Member is one Fencepost.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // OneWay says how the first member is heard and does not hear, or the reverse.

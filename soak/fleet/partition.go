@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // PartitionResult is what came of Partition.

@@ -7,7 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"fencepost/internal/figures"
+	"fencepost/soak/rig/figures"
 )
 
 // wholeLimit is how soon a fleet has to be whole after a partition.

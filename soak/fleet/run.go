@@ -9,9 +9,9 @@ import (
 	"os"
 	"time"
 
-	"fencepost/internal/program"
-	"fencepost/internal/try"
 	"fencepost/soak/fleet/network"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // Options say what Run does.

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/product"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/try"
 )
 
 // Split says how the cluster is split in SplitBrain.

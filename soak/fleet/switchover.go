@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/try"
 )
 
 // SwitchoverResult is what came of Switchover.

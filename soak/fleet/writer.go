@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // Writers are clients that write all the time, and what they saw.

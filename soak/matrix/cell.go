@@ -11,12 +11,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // servedLimit bounds the wait for all clients to be served before the event.

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/pgcluster"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/pgcluster"
 )
 
 // Modes of pooling.

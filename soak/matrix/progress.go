@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/poll"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/poll"
 )
 
 // progress says what goes on, line by line.

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/program"
-	"fencepost/internal/try"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // What the clients use.

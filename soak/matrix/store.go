@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"fencepost/internal/figures"
 	"fencepost/soak/matrix/verdict"
+	"fencepost/soak/rig/figures"
 )
 
 // Report is what is kept of a run.

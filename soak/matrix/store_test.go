@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/try"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/try"
 )
 
 // A run goes on where an earlier one with the same settings ended; cells without a result are played again.

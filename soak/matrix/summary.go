@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
 )
 
 // summary is several cells added up.

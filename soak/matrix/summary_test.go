@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
 )
 
 // small is a run of two cells.

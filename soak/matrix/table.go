@@ -5,9 +5,9 @@ import (
 	"io"
 	"slices"
 
-	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
 )
 
 // column is one of the table's.

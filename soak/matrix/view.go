@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/figures"
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
 )
 
 // view is what the world knows of one cell, with times since the cell's beginning.

@@ -18,7 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // Login says where and as whom to log in.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // TestFramer gives messages in pieces of every size.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/script"
+	"fencepost/test/kit/script"
 )
 
 // Scripts: one event a line, an optional "+5s" first lets time pass. After each line: the effects, then the state.

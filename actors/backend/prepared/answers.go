@@ -2,7 +2,7 @@ package prepared
 
 import (
 	"fencepost/actors/backend/session"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // Answered notes an answer other than ReadyForQuery in the tracker, and here what it says of ops. It reports false on a

@@ -2,7 +2,7 @@ package prepared
 
 import (
 	"fencepost/actors/backend/session"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // MaxCacheBytes bounds the texts of the statements of one server connection.

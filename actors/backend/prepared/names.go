@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"fencepost/actors/backend/session"
-	"fencepost/actors/frontend/state"
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // Bounds of one client.

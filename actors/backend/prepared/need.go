@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"fencepost/actors/backend/session"
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // owned is a client's named statement.

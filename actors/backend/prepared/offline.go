@@ -3,7 +3,7 @@ package prepared
 import (
 	"bytes"
 
-	"fencepost/pgerr"
+	"fencepost/internal/pgerr"
 )
 
 // Known is Text for a statement that the client has now; empty for any other.

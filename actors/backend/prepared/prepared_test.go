@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"fencepost/actors/backend/session"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // server is a connection whose server knows statements by their names on it, and answers what is sent in order.

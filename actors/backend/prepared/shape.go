@@ -6,7 +6,7 @@ import (
 	"unique"
 
 	"fencepost/actors/backend/session"
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // shape is what a statement was when it was parsed: the types of its parameters, and the names and types of its columns. A

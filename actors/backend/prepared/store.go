@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"fencepost/actors/frontend/state"
-	"fencepost/wire"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // Prefix begins the names of statements on servers.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"fencepost/actors/backend/session"
-	"fencepost/actors/frontend/state"
-	"fencepost/wire"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // unnamed is an unnamed statement: there, if exists, and text is it, if kept.

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"fencepost/pgerr"
-	"fencepost/wire"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
 )
 
 // use is a Bind or Describe that was sent under a name of ours. An error about it must speak of the client's.

@@ -1,6 +1,6 @@
 package session
 
-import "fencepost/wire"
+import "fencepost/internal/wire"
 
 // Marks stand in the queue of open messages for those of the extended protocol that the relay has sent of its own or
 // rewritten (package prepared). They are answered and skipped like the messages they are.

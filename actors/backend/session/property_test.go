@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/fakepg"
-	"fencepost/wire"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
 )
 
 // line is a client, a server and the two directions between them, with a tracker where the relay is: it notes what the

@@ -18,7 +18,7 @@
 // is a desync: answers can no longer be matched to requests, and both connections must be closed.
 package session
 
-import "fencepost/wire"
+import "fencepost/internal/wire"
 
 // Tracker follows one client and the server connection it holds. The zero value is not ready: call Reset.
 type Tracker struct {

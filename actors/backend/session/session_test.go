@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"fencepost/wire"
+	"fencepost/internal/wire"
 )
 
 // The scripts in testdata say what a client sends and a server answers, one token a message: ">Q" sent, "<T" received,

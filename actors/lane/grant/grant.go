@@ -15,7 +15,7 @@ package grant
 import (
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // View is what the rules need of the shard's decision.

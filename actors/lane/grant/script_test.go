@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/script"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/test/kit/script"
 )
 
 // scene weighs connections by text. Times are milliseconds of one clock. What is set stays until it is set again.

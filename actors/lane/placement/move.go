@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"fencepost/actors/lane/grant"
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Pool is what a lane holds for one host, at the moment of a move. The Owner fields are the caller's.

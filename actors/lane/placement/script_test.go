@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/script"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/test/kit/script"
 )
 
 // The scripts place and move checkouts by text.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/script"
+	"fencepost/test/kit/script"
 )
 
 // scene is one machine, driven by text. Backends are called s1, s2 ... in the order in which they were dialled, waiters by

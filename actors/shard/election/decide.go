@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // objection says why the host cannot be the primary, leaving aside how good its evidence is; "" if it can.

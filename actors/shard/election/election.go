@@ -30,7 +30,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // TwoWriters is what is done when two servers are proven writable on one timeline.

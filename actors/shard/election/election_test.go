@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 var start = time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // The floor has two parts: what was seen here, and what other members claim. Both only rise, in raise and claimed. They are kept apart

@@ -3,7 +3,7 @@ package election
 import (
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // flows is what is known of the connections to one address. It may be that of a service, or move from one server to another:

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Role is what a host may be in the election.

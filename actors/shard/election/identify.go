@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // identify learns the shard's system identifier, if it is in neither the settings nor a state file: from the agreement of all

@@ -3,7 +3,7 @@ package election
 import (
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Kept is the last notice of a source that pushes, as a later process needs it: nobody will say it again.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Stance is the kind of a Notice.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // observed takes an answer in.

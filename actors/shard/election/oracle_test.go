@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // oracle keeps everything that was ever said and judges a machine's view by it, the slow way: every rule is a search

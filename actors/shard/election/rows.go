@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // HostRow is what is known about a host, for people. It is a copy.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/script"
-	"fencepost/role"
+	"fencepost/internal/role"
+	"fencepost/test/kit/script"
 )
 
 // scene is one machine, driven by text. 10 ms pass before every event. Observations were asked for 5 ms before they come

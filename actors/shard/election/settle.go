@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // settle draws the conclusions of a step.

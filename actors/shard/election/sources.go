@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // SourceConfig are the settings of a shard's sources.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/script"
+	"fencepost/test/kit/script"
 )
 
 // sourceEvent reads the lines about sources; nil for any other. A source is called MANAGER[+VARIANT]; +lock reads the lock, webhook pushes.

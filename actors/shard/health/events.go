@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Event is what happens to a shard: one of the types below. Where an event has At it is when that happened, at the latest

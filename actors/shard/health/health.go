@@ -21,7 +21,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // State of a shard.

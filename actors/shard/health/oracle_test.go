@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // oracle keeps all that was said and judges each transition by a search through it.

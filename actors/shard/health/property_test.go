@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 const histories = 2000

@@ -3,8 +3,8 @@ package health
 import (
 	"time"
 
-	"fencepost/pgerr"
-	"fencepost/role"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 func (m *Machine) apply(ev Event) {

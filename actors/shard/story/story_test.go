@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/script"
+	"fencepost/test/kit/script"
 )
 
 var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

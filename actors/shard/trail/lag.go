@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Lag is how far a standby was behind at an answer, at least. The zero value says nothing.

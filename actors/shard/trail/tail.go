@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Tail is WAL of a former primary that its successor does not have.

@@ -8,7 +8,7 @@ package trail
 import (
 	"slices"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // Trail is what is known of the WAL of one shard. The zero value knows nothing. It is not safe for concurrent use.

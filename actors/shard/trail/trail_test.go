@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/role"
+	"fencepost/internal/role"
 )
 
 // world has hosts answer one after the other, each a millisecond after it was asked.

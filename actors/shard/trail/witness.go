@@ -1,6 +1,6 @@
 package trail
 
-import "fencepost/role"
+import "fencepost/internal/role"
 
 // strangers are the standbys whose positions are not of the primary's line.
 func (t *Trail) strangers() map[role.Host]bool {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // Both ways to ask the kernel give the same answer.

@@ -18,7 +18,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // spaces is where ip keeps the namespaces that it has made.

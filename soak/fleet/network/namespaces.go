@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // Namespaces is a network of the kernel's: each member and each server has a network namespace with an address, and a bridge

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // namespaces is a network that is closed when the test ends, and of which nothing is left then.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 // kinds are the networks, each with how a test is where a member is. That of ports takes this process for m1.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/poll"
+	"fencepost/soak/rig/poll"
 
 	"github.com/prometheus/procfs"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/internal/try"
+	"fencepost/soak/rig/try"
 )
 
 func TestStrangersAreRefused(t *testing.T) {

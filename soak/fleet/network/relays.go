@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/relay"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/relay"
 )
 
 // relays are connections that are passed on, until close. Whoever embeds it says where to.

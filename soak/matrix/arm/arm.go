@@ -13,9 +13,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/product"
-	"fencepost/internal/program"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
 )
 
 // The arms.

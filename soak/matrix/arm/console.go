@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/product"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
 )
 
 // Said is what Fencepost's console said, each time it was something new.

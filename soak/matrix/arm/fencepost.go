@@ -4,8 +4,8 @@ import (
 	"context"
 	"syscall"
 
-	"fencepost/internal/product"
-	"fencepost/internal/program"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
 )
 
 // admin is the console's user.

@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
-	"fencepost/internal/program"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // startBalanced puts HAProxy in front of a PgBouncer for each host. Clients are with the host whose role check says that

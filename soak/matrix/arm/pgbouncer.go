@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"syscall"
 
-	"fencepost/internal/pgbouncer"
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/program"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgbouncer"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 func (r *Running) startFixed(ctx context.Context, s *Setup) (err error) {

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/internal/program"
+	"fencepost/soak/rig/program"
 )
 
 // startLimit bounds the start of a program, stopLimit its end.

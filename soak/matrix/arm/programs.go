@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"fencepost/internal/debian"
-	"fencepost/internal/program"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/debian"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
 )
 
 // Programs are what the arms run.
@@ -29,7 +29,7 @@ func (p *Programs) Find(ctx context.Context, dir, fencepost string, arms []strin
 		p.Fencepost = try.Get(program.Binary(ctx, fencepost, dir, "fencepost/cmd/fencepost"))
 	}
 	if needs(Control) {
-		p.Control = try.Get(program.Binary(ctx, "", dir, "fencepost/internal/control"))
+		p.Control = try.Get(program.Binary(ctx, "", dir, "fencepost/test/control"))
 	}
 	if needs(Fixed, Balanced) {
 		p.PgBouncer, _, err = debian.Find(ctx, dir, debian.PgBouncer)

@@ -3,11 +3,11 @@ package arm
 import (
 	"maps"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/product"
-	"fencepost/internal/program"
-	"fencepost/internal/testcert"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/testcert"
+	"fencepost/soak/rig/try"
 )
 
 // Fencepost knows the password of asker alone, who runs auth_query and the monitors. Servers are logged in to with the clients' proofs.

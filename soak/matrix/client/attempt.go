@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
 	"fencepost/soak/matrix/verdict"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // Schema is what the clients need. The ledger has no key, so that a row written twice is there twice.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
 	"fencepost/soak/matrix/verdict"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // Options say who the clients are. Equal options make clients that want the same things in the same order.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"fencepost/internal/poll"
+	"fencepost/soak/rig/poll"
 )
 
 // eventLimit bounds an event, on top of the times that Timing gives.

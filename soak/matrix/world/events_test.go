@@ -13,9 +13,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // Every kind of event, with synchronous replication: no acknowledged write is lost.

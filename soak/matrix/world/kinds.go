@@ -3,7 +3,7 @@ package world
 import (
 	"time"
 
-	"fencepost/internal/relay"
+	"fencepost/soak/rig/relay"
 )
 
 // A server that is stopped in order sends all it has to the standbys that are connected before it ends.

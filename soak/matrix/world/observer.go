@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/internal/figures"
+	"fencepost/soak/rig/figures"
 )
 
 // Observer polls every server some dozens of times a second, without a relay between, writes a row of its own on every

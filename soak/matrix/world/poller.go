@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // How often the observer does what it does, and how long without an answer is silence.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
-	"fencepost/internal/relay"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/relay"
 )
 
 // Server is one of the cluster's servers, whatever its role.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // streamPatience is how long a standby may take to stream from a server that it was told to follow. One that does not has

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"fencepost/internal/figures"
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // Config says what to start.

@@ -18,9 +18,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/goleak"
 
-	"fencepost/internal/pgcluster"
-	"fencepost/internal/poll"
-	"fencepost/internal/try"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
 )
 
 // full is set for all kinds of events and for other versions of PostgreSQL: minutes.

@@ -1,0 +1,227 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/page"
+	"fencepost/actors/lane"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/health"
+	"fencepost/internal/config"
+	"fencepost/internal/role"
+)
+
+// queue is the clients that wait in the pools of a shard.
+type queue struct {
+	waiting int
+	oldest  time.Duration
+	paused  bool
+	failing bool
+}
+
+// queues are those of all shards by name; nil if a loop did not answer.
+func queues(rows []lane.Row, err error) map[string]queue {
+	if err != nil {
+		return nil
+	}
+	all := map[string]queue{}
+	for i := range rows {
+		if r := &rows[i]; r.Spec != nil && r.Spec.Shard != nil {
+			q := all[r.Spec.Shard.Name]
+			all[r.Spec.Shard.Name] = queue{q.waiting + r.Waiting, max(q.oldest, r.OldestWait), q.paused || r.Paused, q.failing || r.Failing}
+		}
+	}
+	return all
+}
+
+// showExplanations is SHOW EXPLANATIONS, which PgBouncer has not: each shard in sentences.
+func showExplanations(x *execution) *table {
+	ctx, cancel := x.limited()
+	defer cancel()
+	question := askShards(x.ops, x.ops.Shards()...)
+	queued := queues(briefLanes(ctx, x.ops))
+	t := &table{columns: "sss", names: []string{"shard", "topic", "text"}}
+	for _, d := range question.answers(ctx) {
+		for _, topic := range explain(d, x.ops.Config(), queued, time.Now()) {
+			for _, s := range topic.Sentences {
+				t.row(d.name, topic.Name, s)
+			}
+		}
+	}
+	return t
+}
+
+// explanation puts a shard's row into words. The reasons are the election's own; it decides nothing anew.
+type explanation struct {
+	*shard.Row
+	now    time.Time
+	topics []page.Topic
+	// withheld is the host that won the election while the view hides it, for a switchover or for the fleet.
+	withheld string
+}
+
+func (e *explanation) topic(name string) { e.topics = append(e.topics, page.Topic{Name: name}) }
+
+func (e *explanation) say(format string, args ...any) {
+	t := &e.topics[len(e.topics)-1]
+	t.Sentences = append(t.Sentences, fmt.Sprintf(format, args...))
+}
+
+func explain(d described, cfg *config.Config, queued map[string]queue, now time.Time) []page.Topic {
+	e := &explanation{Row: d.row, now: now}
+	if e.topic("Primary"); d.row == nil {
+		e.say("The shard's actor did not answer in time. Read the log.")
+		return e.topics
+	}
+	for i := range e.Hosts {
+		if e.Hosts[i].Elected && e.View.Elected == "" {
+			e.withheld = string(e.Hosts[i].Host)
+		}
+	}
+	e.primary()
+	e.hosts()
+	e.change(cmp.Or(cfg.Shards[d.name], &config.Shard{}))
+	for i := range e.Sources {
+		if s := &e.Sources[i]; s.State == "followed" {
+			e.say("The shard also follows the source %s, which can keep writes from a host. SHOW SOURCES has its notice.", s.Name)
+		}
+	}
+	e.topic("Waiting")
+	switch q := queued[d.name]; {
+	case queued == nil:
+		e.say("The queues are unknown: an event loop did not answer in time.")
+	case q.waiting > 0:
+		e.say("The queues hold %s; the first has waited %s.", page.Count(q.waiting, "client"), page.Duration(q.oldest))
+	case e.View.Refuse && (e.View.Elected == "" || e.State == health.Failover):
+		e.say("Writes are refused at once (failover_policy).")
+	default:
+		e.say("The queues are empty.")
+	}
+	e.advise(queued[d.name])
+	if all := e.Stories.Stories(); len(all) > 0 && !all[len(all)-1].Elected.IsZero() {
+		s := all[len(all)-1]
+		e.topic("Last failover")
+		e.say("%s at %s. %s", page.Title(s), page.UTC(s.Elected), page.Summary(s))
+	}
+	return e.topics
+}
+
+func (e *explanation) primary() {
+	switch v := &e.View; {
+	case e.Static || v.Static:
+		e.say("All requests go to %s. Its role is \"any\", so Fencepost does not check that it takes writes.", v.Elected)
+	case replicasOnly(e.Row):
+		e.say("There is none: every host has the role \"replica\".")
+	case e.withheld != "":
+		e.say("%s is elected but gets no writes: %s.", e.withheld, v.Explanation.Tell(e.now))
+	case v.Elected == "":
+		e.say("There has been no primary for %s. Reason: %s.", page.Duration(e.now.Sub(v.Since)), v.Why)
+		for _, f := range v.Explanation {
+			if !slices.ContainsFunc(e.Hosts, func(h shard.HostRow) bool { return strings.HasPrefix(f.Why, string(h.Host)+": ") }) &&
+				!strings.HasPrefix(f.Why, "no primary has been known") && !strings.HasPrefix(f.Why, "the shard is ") { // said elsewhere
+				e.say("Also: %s.", f.Why)
+			}
+		}
+	default:
+		e.say("%s has been the primary for %s. Reason: %s.", v.Elected, page.Duration(e.now.Sub(v.Since)), v.Why)
+		if e.Doubt != "" {
+			e.say("It has been in doubt for %s: %s.", page.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
+		}
+		if e.State != health.Healthy {
+			e.say("The shard's state is %s: %s.", e.State, e.StateReason)
+		}
+	}
+}
+
+func (e *explanation) hosts() {
+	if len(e.Hosts) > 0 {
+		e.topic("Hosts")
+	}
+	for i := range e.Hosts {
+		h, said := &e.Hosts[i], "has never answered"
+		if !h.Last.Asked.IsZero() {
+			if said = fmt.Sprintf("said %s ago that it is %s", page.Duration(max(h.Age, time.Microsecond)), h.Last.Verdict); h.Last.Timeline != 0 {
+				said += fmt.Sprintf(" on timeline %d", h.Last.Timeline)
+			}
+		}
+		if h.Role != election.Auto {
+			said += fmt.Sprintf("; the settings give it the role %q", h.Role)
+		}
+		switch {
+		case h.Failure.At.After(h.Last.Asked):
+			said += "; then " + h.Failure.Why
+		case h.Reads:
+			said += "; it serves reads"
+		case h.Objection != "":
+			said += "; " + h.Objection
+		case h.Last.Verdict != role.InRecovery:
+			said = strings.TrimSuffix(said+"; "+h.Why, "; ")
+		default:
+			said += "; it serves no reads: " + h.ReadsWhy
+		}
+		e.say("%s %s.", h.Host, said)
+	}
+}
+
+func (e *explanation) change(settings *config.Shard) {
+	e.topic("What would change it")
+	switch v := &e.View; {
+	case e.Static || v.Static || replicasOnly(e.Row):
+		e.say("Only other hosts or roles in the settings, and RELOAD.")
+	case e.withheld != "":
+		e.say("Writes resume when that reason ends.")
+	case v.Elected == "" && v.Floor == 0:
+		e.say("A host is elected when it answers as the only writable server of the cluster.")
+	case v.Elected == "":
+		e.say("A host of this cluster that answers as writable on timeline %d or later is elected, unless another one does so on the same timeline.", v.Floor)
+	default:
+		if !v.NoTimelines {
+			e.say("A promotion: a host of this cluster that is writable on a timeline above %d takes over.", v.Floor)
+		}
+		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. An answer older than %s (evidence_ttl) only puts it in doubt.",
+			v.Elected, page.Duration(settings.EvidenceTTL))
+	}
+}
+
+func (e *explanation) advise(q queue) {
+	e.topic("What to do")
+	serves := e.View.Elected != "" && e.Doubt == "" && e.State == health.Healthy || replicasOnly(e.Row)
+	if len(writers(e.Row)) > 1 && e.View.Elected != "" && e.View.Hint == "" {
+		e.say("Stop or demote all writable servers but the primary: clients that bypass Fencepost can write to them.")
+	}
+	switch {
+	case hint(e.Row) != "":
+		e.say("%s", hint(e.Row))
+	case e.withheld != "":
+		e.say("Finish the switchover if one is under way; else look for missing members in SHOW FLEET.")
+	case !serves && e.View.Elected == "" && len(e.Sources) > 0:
+		e.say("Check the cluster manager and SHOW SOURCES. Promote through the manager, not by hand.")
+	case !serves && e.View.Elected == "":
+		e.say("Bring the primary back, or make sure that it is stopped and promote a standby. Fencepost promotes no server; it follows by itself.")
+	case !serves:
+		e.say("If this lasts, check the load of %s and the network to it.", e.View.Elected)
+	}
+	if best := furthestAhead(e.Row); best != "" && !serves && e.withheld == "" && (e.View.Elected == "" || e.State != health.Healthy) {
+		e.say("%s", best)
+	}
+	for i := range e.Hosts {
+		if h := &e.Hosts[i]; serves && hostRole(h) == roleUnknown {
+			e.say("Bring %s back as a standby, or remove it from hosts. SHOW REPLICATION has its error.", h.Host)
+		}
+	}
+	switch {
+	case q.paused:
+		e.say("A database of this shard is paused: RESUME lets its clients go on.")
+	case serves && q.failing:
+		e.say("A pool gets no server connection: the log and its clients' errors say why.")
+	case serves && q.oldest > time.Second:
+		e.say("Look for a full pool and long transactions in fencepost top.")
+	case e.topics[len(e.topics)-1].Sentences == nil:
+		e.say("Nothing.")
+	}
+}

@@ -1,0 +1,90 @@
+package admin
+
+import (
+	"encoding/binary"
+	"strconv"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// extended answers a Describe or an Execute. Only SHOW and SELECT have columns; they change nothing, so a Describe runs them.
+func (x *execution) extended(all []statement) {
+	var err error
+	switch {
+	case len(all) > 1:
+		err = pgerr.ConsoleError("cannot insert multiple commands into a prepared statement")
+	case len(all) == 0:
+		x.out = wire.AppendEmptyQueryResponse(x.out)
+	case x.cmd.Step == Execute || all[0].verb() == "show" || all[0].verb() == "select":
+		err = x.statement(all[0])
+	}
+	if err == nil {
+		x.out, err = reshape(x.out, x.cmd)
+	}
+	if x.succeeded = err == nil; err != nil {
+		x.out = wire.AppendError(x.out, asError(err))
+	}
+}
+
+// reshape makes the answer to a step of the answer to a simple query.
+func reshape(simple []byte, cmd *Command) (out []byte, err error) {
+	var columns pgproto3.RowDescription
+	var sc wire.Scanner
+	for len(simple) > 0 && err == nil {
+		m, n, bad := sc.Next(simple)
+		switch {
+		case bad != nil:
+			err = bad
+		case m.Type == wire.MsgRowDescription:
+			err = columns.Decode(m.Body)
+			for i := 0; i < len(columns.Fields) && len(cmd.Formats) > 0; i++ {
+				columns.Fields[i].Format = cmd.Formats[min(i, len(cmd.Formats)-1)]
+			}
+		case m.Type == wire.MsgDataRow:
+			out, err = appendRow(out, m.Body, columns.Fields)
+		default:
+			out = append(out, simple[:n]...)
+		}
+		simple = simple[n:]
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case cmd.Step == Execute:
+		return out, nil
+	case len(columns.Fields) == 0:
+		return (&pgproto3.NoData{}).Encode(nil)
+	}
+	return columns.Encode(nil)
+}
+
+// appendRow appends a row of texts in the formats of its columns. All numbers of the console are whole, and numerics are counters.
+func appendRow(out, body []byte, columns []pgproto3.FieldDescription) ([]byte, error) {
+	var row pgproto3.DataRow
+	if err := row.Decode(body); err != nil {
+		return nil, err
+	}
+	for i, c := range columns {
+		if c.Format == pgproto3.TextFormat || c.DataTypeOID == wire.OIDText || row.Values[i] == nil {
+			continue
+		}
+		n, err := strconv.ParseInt(string(row.Values[i]), 10, 64)
+		if err != nil {
+			return nil, err
+		}
+		if c.DataTypeOID != wire.OIDNumeric {
+			row.Values[i] = binary.BigEndian.AppendUint64(nil, uint64(n))[8-c.DataTypeSize:]
+			continue
+		}
+		var digits []byte // to the base of 10,000
+		for ; n > 0; n /= 10000 {
+			digits = append(binary.BigEndian.AppendUint16(nil, uint16(n%10000)), digits...)
+		}
+		count := byte(len(digits) / 2)
+		row.Values[i] = append([]byte{0, count, 0, max(count, 1) - 1, 0, 0, 0, 0}, digits...) // count, weight, sign, scale
+	}
+	return row.Encode(out)
+}

@@ -1,0 +1,87 @@
+package admin
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/actors/shard"
+	"fencepost/internal/auth/tokens"
+	"fencepost/internal/config"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/tlsconf"
+)
+
+// Operations is what the console needs of the process; the supervisor implements it. Safe for any goroutine.
+type Operations interface {
+	// Config is the present settings; not to be changed.
+	Config() *config.Config
+	// Reload reads the settings file again, as SIGHUP does. On an error everything stays as it was.
+	Reload() error
+	// Set changes a setting of [fencepost] until the next Reload.
+	Set(key, value string) error
+	// Shutdown ends the process: it returns at once and the end follows.
+	Shutdown(how Shutdown)
+	// Loops, Lanes (the parents of all lanes, one a loop) and Sessions (the parents of all frontends, one a loop).
+	Loops() []eventloop.Loop
+	Lanes() []*actor.PID
+	Sessions() []*actor.PID
+	// Shards are the shards with their actors, by name.
+	Shards() []ShardRef
+	// Fleet is the fleet's actor, nil without a fleet.
+	Fleet() *actor.PID
+	// Channels is the actor that listens for clients that share server connections (package channels).
+	Channels() *actor.PID
+	// Clients is the number of admitted clients, console sessions included.
+	Clients() int64
+	// ServerConnections is the number of server connections of a database.
+	ServerConnections(database string) int
+	// Draining reports whether the process was ordered to end. New clients are refused, or will be after drain_grace.
+	Draining() bool
+	// Actors is the number of live actors of the process.
+	Actors() int
+	// Standstills is how often the process did not run for more than a second, and how long in all.
+	Standstills() (n uint64, length time.Duration)
+	// StatementBytes is the memory that the prepared statements of all clients take.
+	StatementBytes() int64
+	// Logins is what there is to say of passwords and certificates; a copy.
+	Logins() Logins
+	// Failovers is what became of clients that lost their server connections; a copy.
+	Failovers() Failovers
+	// Names are the host names that dns_max_ttl watches; not to be changed.
+	Names() map[string]Name
+	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have
+	// answered, ctx ends or two seconds are over.
+	Others(ctx context.Context, name string, notice *shard.KeptNotice) []Other
+	// Version of Fencepost.
+	Version() string
+	// System is the actor system.
+	System() *actor.ActorSystem
+}
+
+// Logins are Operations.Logins.
+type Logins struct {
+	Tokens      []tokens.Status           // of each password_command
+	WithClients tlsconf.Counts            // TLS handshakes
+	WithServers map[string]tlsconf.Counts // by shard
+	// Expires is when the certificates that this process shows run out, by shard; "" is for those that clients see. Zero: it shows none.
+	Expires map[string]time.Time
+}
+
+// Shutdown says how the process ends.
+type Shutdown uint8
+
+// The ways to end.
+const (
+	Immediate      Shutdown = iota // now
+	WaitForServers                 // each session at its next transaction boundary (57P01), then the process
+	WaitForClients                 // when the last client has left
+)
+
+// Name is the last answer for a host name, and when the next lookup is due.
+type Name struct {
+	Addrs []netip.Addr
+	Until time.Time
+}

@@ -1,0 +1,37 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+
+	"fencepost/internal/pgerr"
+)
+
+// Other is another process on this one's port: a predecessor that lingers, or a successor.
+type Other struct {
+	PID     int    // 0: not known
+	Member  bool   // of a fleet
+	Refusal string // why it does not follow a notice; "": it does
+}
+
+func (o Other) String() string {
+	if o.PID == 0 {
+		return "another process"
+	}
+	return fmt.Sprintf("process %d", o.PID)
+}
+
+// alone is an error that names the other processes on this port, which no pause holds; nil if there are none.
+func alone(x *execution) *pgerr.Error {
+	var names []string
+	for _, o := range x.ops.Others(x.ctx, "", nil) {
+		if !o.Member || x.ops.Fleet() == nil { // the fleet's pauses reach its members
+			names = append(names, o.String())
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return pgerr.ConsoleError("the clients of " + strings.Join(names, " and ") + " on the same port would go on writing").
+		WithHint("After a restart the old process lingers. Wait for its end, or send it SIGTERM to begin its drain; then connect to the console again.")
+}

@@ -1,0 +1,158 @@
+package admin
+
+import (
+	"context"
+	"encoding/xml"
+	"fmt"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/admin/page"
+	"fencepost/actors/lane"
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/story"
+	"fencepost/internal/role"
+)
+
+// fetch reads a path for five seconds at most.
+func fetch(p *process, path, accept string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
+	r.Header.Set("Accept", accept)
+	NewServer(p, zerolog.Nop()).handler(false).ServeHTTP(w, r)
+	return w.Body.String()
+}
+
+// With the clock stopped, ages are the same too.
+func TestPageHasTheConsolesFigures(t *testing.T) {
+	t.Parallel()
+	fleetTest(t, func(t *testing.T, p, _ *process, _ *fakeFleet, _ *fakeMember) {
+		body, compared, markup := fetch(p, "/", "text/html"), 0, regexp.MustCompile(` <small>.*</small>|<[^>]*>|\n`)
+		for _, show := range []string{"REPLICATION", "FLEET"} {
+			console := p.session("ops").query("SHOW " + show)
+			rows := strings.Split(regexp.MustCompile(`(?s)data-show="`+show+`".*?</table>`).FindString(body), "<tr>")
+			for k, c := range regexp.MustCompile(`data-column="(\w+)"`).FindAllStringSubmatch(rows[1], -1) {
+				for i, row := range rows[2:] {
+					got := html.UnescapeString(markup.ReplaceAllString(strings.Split(strings.ReplaceAll(row, "<td", "\x00<td"), "\x00")[k], ""))
+					if compared++; got != strings.TrimPrefix(column(t, console, c[1])[i], "NULL") {
+						t.Errorf("%s of row %d is %q:\n%s", c[1], i, got, console)
+					}
+				}
+			}
+		}
+		if compared < 60 || !strings.Contains(body, ">2.5 s<") {
+			t.Errorf("%d figures in %s", compared, body)
+		}
+	})
+}
+
+// Names from clients, servers and members are text on every page, and silent actors cost only their part.
+func TestPagesWithBadInput(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		const evil = "\"><evil>\r\rdata:\x01\xff"
+		book := &story.Book{Shard: evil}
+		for _, host := range []string{evil, "", evil + "2"} {
+			book.Reported(time.Now(), evil, host, story.State{}, true)
+			book.Decided(time.Now(), story.Primary{Host: host}, evil, false, []story.Host{{Addr: evil, Failure: evil}})
+		}
+		p.shards[0].set(func(s *fakeShard) { s.row.Stories = book })
+		p.shards[1].set(func(s *fakeShard) { s.mute = true })
+		p.lanes[0].set(func(l *fakeLanes) { l.rows[0].Pool.Database = evil })
+		p.lanes[1].set(func(l *fakeLanes) { l.mute = true })
+		link := "/failovers/" + book.Stories()[0].ID
+		for path, want := range map[string]string{"/": "actor did not answer in time", "/pools": "pools are incomplete", "/events": "\n\ndata: ",
+			link: "Writes moved", link + ".svg": "Writes moved", link + "0": "no such failover", "/assets/page.html": "not found"} {
+			body := fetch(p, path, "text/html")
+			if !strings.Contains(body, want) || strings.Contains(body, "<evil") || path == "/events" && strings.Contains(body, "\r") {
+				t.Errorf("%s: %s", path, body)
+			}
+		}
+		if err := xml.Unmarshal([]byte(fetch(p, link+".svg", "")), new(any)); err != nil {
+			t.Error(err)
+		}
+		if body := fetch(p, "/metrics", "application/openmetrics-text"); !strings.HasSuffix(body, "# EOF\n") || strings.Count(body, "TYPE go_memstats_alloc_bytes ") != 1 {
+			t.Error("no OpenMetrics")
+		}
+	})
+}
+
+func TestExplanations(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		lose := func(r *shard.Row) { r.View.Elected, r.Hosts[0].Elected = "", false }
+		for want, change := range map[string]func(*shard.Row){
+			"Nothing.":           func(*shard.Row) {},
+			"promote a standby":  lose,
+			"What to do [FORGET": func(r *shard.Row) { lose(r); r.View.Hint = "FORGET" },
+			"refused at once":    func(r *shard.Row) { lose(r); r.View.Refuse = true },
+			"Also: m2 claims":    func(r *shard.Row) { lose(r); r.View.Explanation = role.Facts{{Why: "m2 claims"}} },
+			"but gets no writes": func(r *shard.Row) { r.View.Elected = "" },
+			"to do [Nothing.]":   func(r *shard.Row) { r.Hosts[1].Last.Verdict, r.Hosts[1].Late = role.Writable, true },
+			"not by hand":        func(r *shard.Row) { lose(r); r.Sources = make([]election.SourceRow, 1) },
+			"check the load":     func(r *shard.Row) { r.Doubt = "it is late" },
+			"Stop or demote":     func(r *shard.Row) { r.Hosts[1].Last.Verdict = role.Writable },
+		} {
+			r := shardRows(time.Now())[0]
+			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
+			change(&r)
+			if got := fmt.Sprint(explain(described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
+				t.Errorf("no %q in %s", want, got)
+			}
+		}
+	})
+}
+
+// somePools has a pool for each letter, with n transactions.
+func somePools(names string, n int) (all []*poolRow) {
+	for _, name := range names {
+		all = append(all, &poolRow{key: lane.PoolKey{Database: string(name)}, stats: lane.Stats{Transactions: uint64(n)}})
+	}
+	return all
+}
+
+func TestPoolBound(t *testing.T) {
+	t.Parallel()
+	var b poolBound
+	for _, c := range []struct {
+		pools string
+		whole bool
+		want  string
+	}{
+		{"cd", true, "c1 d1 "}, {"abcd", true, "c1 d1 (other)2 "}, {"ac", false, "c1 "},
+		{"bc", true, "c1 (other)2 "}, {"bcef", true, "c1 e1 (other)3 "}, // a has ended, and b stays in the sum
+	} {
+		got := ""
+		for _, p := range b.fold(somePools(c.pools, 1), 2, c.whole) {
+			got += fmt.Sprint(p.key.Database, p.stats.Transactions, " ")
+		}
+		if got != c.want {
+			t.Errorf("%v: %s", c, got)
+		}
+	}
+}
+
+func TestChartsKeepAnHour(t *testing.T) {
+	t.Parallel()
+	var c Charts
+	began := time.Now()
+	for s := 0; s <= 7200; s += 5 {
+		all := somePools("ab", s*7)
+		all[0].oldest = map[int]time.Duration{100: time.Minute, 5000: 3 * time.Second}[s]
+		c.add(began.Add(time.Duration(s)*time.Second), all, 1)
+	}
+	all := c.ofAll()
+	got := fmt.Sprintln(len(c.pools[lane.PoolKey{Database: "a"}].points), len(c.pools[lane.PoolKey{Database: "b"}].points), all[page.Transactions].Last, all[page.Wait].Peak, all[0].Span)
+	if got != "360 0 14 ≤ 3 s 60 min\n" {
+		t.Error(got)
+	}
+}

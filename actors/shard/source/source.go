@@ -1,0 +1,288 @@
+// Package source hears cluster managers: one actor for each source of a shard, with a worker that runs the manager's adapter.
+//
+//	watching --an answer--> Named to the shard, which sends a receipt --> watching
+//	watching --an error, or no answer in time--> Silent to the shard --a pause--> watching, at the next endpoint
+//
+// The worker waits for each receipt, so a manager that floods fills no mailbox. Adapters translate and decide nothing: the rules are
+// those of election.Sources.
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/asynkron/protoactor-go/actor"
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard/election"
+	"fencepost/internal/config"
+	"fencepost/internal/role"
+)
+
+// Answer is what an adapter makes of a manager's document. Its servers have names, and no addresses yet.
+type Answer struct {
+	election.Notice
+	Members []Member
+}
+
+// Report passes an answer to the shard and blocks until the receipt. It fails for an answer that is unusable or rejected.
+type Report func(Answer) (Receipt, error)
+
+// Watcher is an adapter. It reports again and again until it fails or ctx ends, and returns why. attempt counts the calls.
+type Watcher func(ctx context.Context, attempt int, report Report) error
+
+// NewWatcher returns the adapter for a source other than a webhook. hint: the shard does not obey it.
+func NewWatcher(c config.Source, hint bool) Watcher {
+	switch {
+	case c.Manager == config.Stolon:
+		return newStolon(c, hint).watch
+	case c.Manager == config.PgAutoFailover:
+		return autoFailover{c}.watch
+	case c.Manager == config.Repmgr:
+		return repmgr{c}.watch
+	case c.Manager == config.RDS:
+		return (&rds{Source: c}).watch
+	case c.Store != "":
+		return patroni{c}.watchStore
+	}
+	return patroni{c}.watchREST
+}
+
+// Ask returns the first usable answer of any endpoint of a source other than a webhook. It registers nowhere.
+func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watch, answered := NewWatcher(c, true), false
+	for attempt := range max(1, len(c.Endpoints)) {
+		err = watch(ctx, attempt, func(a Answer) (Receipt, error) {
+			if err := new(book).locate(ctx, &a); err != nil {
+				return Receipt{}, err
+			}
+			first, answered = a, true
+			cancel()
+			return Receipt{}, ctx.Err()
+		})
+		if answered {
+			return first, nil
+		}
+	}
+	return first, errors.New(printable(err.Error()))
+}
+
+// Spec describes a source to the election.
+func Spec(c config.Source) election.SourceSpec {
+	return election.SourceSpec{Name: c.URL, Manager: c.Manager, Lock: c.Manager == config.Patroni && c.Store != "", Pushes: c.Manager == config.Webhook}
+}
+
+// Config is what a source's actor is made of.
+type Config struct {
+	Name     string
+	Watcher  Watcher
+	Resolver monitor.Resolver // nil: net.DefaultResolver
+	Log      zerolog.Logger
+}
+
+// Props spawns the actor of a source, which reports to its parent.
+func Props(c Config) *actor.Props {
+	return actor.PropsFromProducer(func() actor.Actor { return &source{cfg: c} })
+}
+
+type source struct {
+	cfg Config
+	end context.CancelFunc
+}
+
+// Receive implements actor.Actor.
+func (s *source) Receive(ctx actor.Context) {
+	switch m := ctx.Message().(type) {
+	case *actor.Started:
+		s.start(ctx)
+	case panicked:
+		s.cfg.Log.Error().Str("source", s.cfg.Name).Str("reason", fmt.Sprint(m.reason)).Msg("source: adapter failed")
+		panic(m.reason)
+	case *actor.Stopping, *actor.Restarting:
+		s.end()
+	case *actor.Stopped:
+	default:
+		s.cfg.Log.Error().Type("message_type", m).Msg("source: unhandled message")
+	}
+}
+
+func (s *source) start(ctx actor.Context) {
+	life, end := context.WithCancel(context.Background())
+	s.end = end
+	root, self, parent := ctx.ActorSystem().Root, ctx.Self(), ctx.Parent()
+	w := &worker{cfg: s.cfg, send: func(m any) { root.Send(parent, m) }, book: book{resolver: s.cfg.Resolver}}
+	go func() { // ends with the actor
+		defer func() {
+			if reason := recover(); reason != nil && pause(life, longestPause) == nil { // the same document may come again
+				root.Send(self, panicked{reason})
+			}
+		}()
+		w.run(life)
+	}()
+}
+
+const (
+	firstPause   = 50 * time.Millisecond
+	longestPause = time.Second
+	answerLimit  = 2 * time.Second        // for one question to a manager
+	heartbeat    = 500 * time.Millisecond // between two reads of a manager that also pushes
+	leastGap     = 10 * time.Millisecond  // … however much it pushes
+	maxMembers   = 64
+	maxText      = 300
+)
+
+type worker struct {
+	cfg  Config
+	send func(any)
+	book book
+}
+
+func (w *worker) run(ctx context.Context) {
+	for attempt, wait := 0, firstPause; ; attempt, wait = attempt+1, min(2*wait, longestPause) {
+		began := time.Now()
+		err := w.cfg.Watcher(ctx, attempt, func(a Answer) (Receipt, error) { return w.report(ctx, a) })
+		if ctx.Err() != nil {
+			return
+		}
+		w.send(&Silent{Source: w.cfg.Name, Why: printable(err.Error())})
+		if time.Since(began) > longestPause {
+			wait = firstPause
+		}
+		if pause(ctx, wait) != nil {
+			return
+		}
+	}
+}
+
+func (w *worker) report(ctx context.Context, a Answer) (Receipt, error) {
+	if err := errors.Join(w.book.locate(ctx, &a), ctx.Err()); err != nil {
+		return Receipt{}, err
+	}
+	reply := make(chan Receipt, 1)
+	w.send(&Named{Source: w.cfg.Name, Notice: a.Notice, Members: a.Members, Reply: reply})
+	select {
+	case <-ctx.Done():
+		return Receipt{}, ctx.Err()
+	case r := <-reply:
+		if r.Rejected != "" { // another endpoint may know better
+			return r, errors.New(r.Rejected)
+		}
+		return r, nil
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}
+
+// printable makes a text that a manager has chosen fit for the log and the console.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text[:min(len(text), maxText)])
+}
+
+// book keeps the addresses of the names in the last answer.
+type book struct {
+	resolver monitor.Resolver
+	entries  map[string]*entry
+}
+
+type entry struct {
+	addrs []role.Host
+	at    time.Time
+}
+
+const (
+	lookupEvery = 5 * time.Second
+	// lookupLimit is short because the notice waits for it. A name without addresses still matches a host of that name.
+	lookupLimit = 100 * time.Millisecond
+)
+
+var hostName = regexp.MustCompile(`^\w[\w.-]{0,252}$`)
+
+// dialable reports whether a name is a TCP address. A manager must not send monitors to a local socket.
+func dialable(name string) bool {
+	host, port, _ := net.SplitHostPort(name)
+	n, err := strconv.ParseUint(port, 10, 16)
+	ip, _ := netip.ParseAddr(host)
+	return err == nil && n != 0 && (ip.IsValid() && ip.Zone() == "" || hostName.MatchString(host))
+}
+
+// locate checks an answer's names and adds their addresses. Members without a usable name are left out.
+func (b *book) locate(ctx context.Context, a *Answer) error {
+	if len(a.Members) > maxMembers {
+		return fmt.Errorf("the answer lists more than %d members", maxMembers)
+	}
+	var servers []*election.Server
+	if a.Stance == election.Names || a.Stance == election.Leaving {
+		if !dialable(a.Leader.Name) {
+			return fmt.Errorf("the primary's address %q is not host:port", printable(a.Leader.Name))
+		}
+		servers = append(servers, &a.Leader)
+	}
+	members := make([]Member, 0, len(a.Members))
+	for _, m := range a.Members {
+		if dialable(m.Name) {
+			members = append(members, m)
+			servers = append(servers, &members[len(members)-1].Server)
+		}
+	}
+	a.Members = members
+	b.refresh(ctx, servers)
+	for _, s := range servers {
+		s.Addrs = b.entries[s.Name].addrs
+	}
+	return nil
+}
+
+func (b *book) refresh(ctx context.Context, servers []*election.Server) {
+	if b.resolver == nil {
+		b.resolver = net.DefaultResolver
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
+	defer cancel()
+	var lookups sync.WaitGroup
+	entries := map[string]*entry{}
+	for _, s := range servers {
+		if entries[s.Name] != nil {
+			continue
+		}
+		e := b.entries[s.Name]
+		if e == nil {
+			e = &entry{}
+		}
+		if entries[s.Name] = e; time.Since(e.at) < lookupEvery {
+			continue
+		}
+		e.at = time.Now()
+		lookups.Go(func() {
+			if addrs, err := monitor.Resolve(ctx, b.resolver, s.Name); err == nil {
+				e.addrs = addrs
+			}
+		})
+	}
+	lookups.Wait()
+	b.entries = entries
+}
+
+func member(name, noReads string) Member { return Member{election.Server{Name: name}, noReads} }

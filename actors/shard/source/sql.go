@@ -1,0 +1,225 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/actors/shard/election"
+	"fencepost/internal/config"
+)
+
+// session is a connection to a database in which a manager keeps its state.
+type session struct {
+	conn     *pgconn.PgConn
+	notified bool
+}
+
+// login takes the manager's usual user and database where the URL has none.
+func login(c config.Source, endpoint, user, database string) (*pgconn.Config, error) {
+	options := url.Values{"application_name": {"fencepost-source"}}
+	for key, values := range c.Options {
+		if strings.HasPrefix(key, "ssl") {
+			options[key] = values
+		}
+	}
+	u := url.URL{Scheme: "postgres", User: url.User(cmp.Or(c.User, user)), Host: endpoint, Path: "/" + cmp.Or(c.Path, database), RawQuery: options.Encode()}
+	cfg, err := pgconn.ParseConfig(u.String())
+	if err != nil {
+		return nil, err
+	}
+	cfg.Password, cfg.MaxProtocolMessageBodyLen = c.Secret.Reveal(), 64<<10
+	return cfg, nil
+}
+
+func connect(ctx context.Context, c config.Source, endpoint, user, database string) (*session, error) {
+	cfg, err := login(c, endpoint, user, database)
+	if err != nil {
+		return nil, err
+	}
+	s := &session{}
+	cfg.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) { s.notified = true }
+	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	defer cancel()
+	if s.conn, err = pgconn.ConnectConfig(ctx, cfg); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *session) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+	defer cancel()
+	_ = s.conn.Close(ctx)
+}
+
+// rows runs a query that has so many columns, and a row for each member. NULL is "".
+func (s *session) rows(ctx context.Context, columns int, query string, args ...[]byte) (rows [][]string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	defer cancel()
+	result := s.conn.ExecParams(ctx, query, args, nil, nil, nil)
+	for result.NextRow() && len(rows) <= maxMembers {
+		row := make([]string, columns)
+		for i, value := range result.Values()[:min(columns, len(result.Values()))] {
+			row[i] = string(value)
+		}
+		rows = append(rows, row)
+	}
+	_, err = result.Close()
+	return rows, err
+}
+
+// await returns at a notification, which may have come during the last query, or after a time.
+func (s *session) await(ctx context.Context, limit time.Duration) (err error) {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if !s.notified {
+		err = s.conn.WaitForNotification(limited)
+	}
+	if s.notified = false; limited.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+// autoFailover listens to the monitor of pg_auto_failover.
+type autoFailover struct{ config.Source }
+
+const autoFailoverQuery = `SELECT nodehost, nodeport, goalstate, health, sysidentifier, (SELECT pg_catalog.max(eventid) FROM pgautofailover.event)
+ FROM pgautofailover.node WHERE formationid = $1 AND groupid = $2 ORDER BY nodeid`
+
+func (p autoFailover) watch(ctx context.Context, attempt int, report Report) error {
+	s, err := connect(ctx, p.Source, p.Endpoints[attempt%len(p.Endpoints)], "autoctl_node", "pg_auto_failover")
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	for _, err = s.rows(ctx, 0, "LISTEN state"); err == nil; err = s.await(ctx, cmp.Or(p.Interval, heartbeat)) {
+		asked := time.Now()
+		rows, err := s.rows(ctx, 6, autoFailoverQuery, []byte(cmp.Or(p.Options.Get("formation"), "default")), []byte(cmp.Or(p.Options.Get("group"), "0")))
+		if err != nil {
+			return err
+		}
+		if len(rows) == 0 {
+			return errors.New("the monitor has no node in this formation and group")
+		}
+		a := autoFailoverAnswer(rows)
+		a.Asked = asked
+		if _, err := report(a); err != nil {
+			return err
+		}
+		_ = pause(ctx, leastGap-time.Since(asked))
+	}
+	return err
+}
+
+// autoFailoverAnswer goes by the states that the monitor has assigned: they come before the nodes act.
+func autoFailoverAnswer(rows [][]string) (a Answer) {
+	var primary, leaving election.Server
+	deposed := false
+	for _, row := range rows {
+		m, goal, healthy := member(net.JoinHostPort(row[0], row[1]), ""), row[2], row[3] == "1"
+		switch goal {
+		case "single", "primary", "wait_primary", "join_primary", "apply_settings", "stop_replication":
+			primary = m.Server
+		case "draining", "prepare_maintenance":
+			if deposed = true; healthy {
+				leaving = m.Server
+			}
+		case "demote_timeout", "demoted", "prepare_promotion":
+			deposed = true
+		case "maintenance", "wait_maintenance", "dropped":
+			m.NoReads = goal
+		}
+		id, _ := strconv.ParseInt(row[4], 10, 64)
+		a.Members, a.SystemID = append(a.Members, m), cmp.Or(a.SystemID, uint64(id))
+		a.Generation, _ = strconv.ParseUint(row[5], 10, 64)
+	}
+	switch {
+	case primary.Name != "":
+		a.Stance, a.Leader = election.Names, primary
+	case leaving.Name != "":
+		a.Stance, a.Leader = election.Leaving, leaving
+	case deposed:
+		a.Stance = election.Vacant
+	default:
+		a.Why = "no node is assigned the state of a primary"
+	}
+	return a
+}
+
+// repmgr reads repmgr's tables on each node. The number of promotions orders the nodes' copies.
+type repmgr struct{ config.Source }
+
+const repmgrQuery = `SELECT conninfo, type, active, (SELECT system_identifier FROM pg_catalog.pg_control_system()),
+ (SELECT pg_catalog.count(*) FROM repmgr.events WHERE event = 'standby_promote' AND successful)
+ FROM repmgr.nodes WHERE type IN ('primary', 'standby') ORDER BY node_id`
+
+func (p repmgr) watch(ctx context.Context, _ int, report Report) error {
+	return pollAll(ctx, p.Endpoints, cmp.Or(p.Interval, heartbeat), p.ask, report)
+}
+
+func (p repmgr) ask(ctx context.Context, endpoint string, each func(Answer) error) error {
+	s, err := connect(ctx, p.Source, endpoint, "repmgr", "repmgr")
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	for {
+		asked := time.Now()
+		rows, err := s.rows(ctx, 5, repmgrQuery)
+		if err != nil {
+			return fmt.Errorf("%s: %w", endpoint, err)
+		}
+		a := repmgrAnswer(rows)
+		a.Asked = asked
+		if err := each(a); err != nil {
+			return err
+		}
+	}
+}
+
+func repmgrAnswer(rows [][]string) (a Answer) {
+	var primaries []election.Server
+	for _, row := range rows {
+		m := member(conninfoAddr(row[0]), "")
+		if row[2] != "t" {
+			m.NoReads = "inactive"
+		} else if row[1] == "primary" {
+			primaries = append(primaries, m.Server)
+		}
+		id, _ := strconv.ParseInt(row[3], 10, 64)
+		a.Members, a.SystemID = append(a.Members, m), uint64(id)
+		a.Generation, _ = strconv.ParseUint(row[4], 10, 64)
+	}
+	if len(primaries) == 1 {
+		a.Stance, a.Leader = election.Names, primaries[0]
+	} else {
+		a.Why = fmt.Sprintf("it lists %d active primaries", len(primaries))
+	}
+	return a
+}
+
+var conninfoPair = regexp.MustCompile(`(\w+)\s*=\s*('(?:[^'\\]|\\.)*'|\S*)`)
+
+// conninfoAddr takes host and port from a connection string. pgconn's parser would also open the files that the string names.
+func conninfoAddr(text string) string {
+	if u, err := url.Parse(text); err == nil && slices.Contains([]string{"postgres", "postgresql"}, u.Scheme) {
+		return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "5432"))
+	}
+	pairs := map[string]string{}
+	for _, m := range conninfoPair.FindAllStringSubmatch(text, -1) {
+		pairs[m[1]] = strings.Trim(m[2], "'")
+	}
+	return net.JoinHostPort(cmp.Or(pairs["host"], pairs["hostaddr"]), cmp.Or(pairs["port"], "5432"))
+}

@@ -1,0 +1,123 @@
+package source
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"fencepost/internal/config"
+)
+
+// web is the HTTP client of one endpoint. It follows no redirect, which would carry the secret elsewhere.
+type web struct {
+	transport *http.Transport
+	base      string
+	header    http.Header
+	limit     time.Duration
+}
+
+const maxDocument = 4 << 20
+
+// newWeb reads the certificates, so that each attempt has the present ones. The caller closes it.
+func newWeb(c config.Source, endpoint string) (*web, error) {
+	secure := &tls.Config{MinVersion: tls.VersionTLS12}
+	if c.CAFile != "" {
+		pem, err := os.ReadFile(c.CAFile)
+		if err != nil {
+			return nil, err
+		}
+		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s holds no certificate", c.CAFile)
+		}
+	}
+	if c.CertFile != "" {
+		pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		secure.Certificates = []tls.Certificate{pair}
+	}
+	w := &web{base: "http://" + endpoint, header: http.Header{}, limit: answerLimit, transport: &http.Transport{TLSClientConfig: secure,
+		DialContext: (&net.Dialer{Timeout: answerLimit}).DialContext, TLSHandshakeTimeout: answerLimit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
+	if c.HTTPS {
+		w.base = "https://" + endpoint
+	}
+	return w, nil
+}
+
+func (w *web) close() { w.transport.CloseIdleConnections() }
+
+// refusal is an answer with another status than 200.
+type refusal struct {
+	status int
+	body   []byte
+}
+
+func (r *refusal) Error() string {
+	return fmt.Sprintf("status %d: %s", r.status, printable(string(bytes.TrimSpace(r.body))))
+}
+
+// open sends a request. body is nil, bytes, or a value for JSON. The caller closes the response.
+func (w *web) open(ctx context.Context, method, path string, body any) (_ *http.Response, err error) {
+	content, raw := body.([]byte)
+	if !raw && body != nil {
+		if content, err = json.Marshal(body); err != nil {
+			return nil, err
+		}
+	}
+	request, err := http.NewRequestWithContext(ctx, method, w.base+path, bytes.NewReader(content))
+	if err != nil {
+		return nil, err
+	}
+	request.Header = w.header.Clone()
+	response, err := w.transport.RoundTrip(request)
+	if err != nil || response.StatusCode == http.StatusOK {
+		return response, err
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(response.Body, 4<<10))
+	return nil, &refusal{response.StatusCode, text}
+}
+
+// call reads a whole answer within the limits. into is nil, *[]byte, or a pointer for JSON.
+func (w *web) call(ctx context.Context, method, path string, body, into any) (_ http.Header, err error) {
+	ctx, cancel := context.WithTimeout(ctx, w.limit)
+	defer cancel()
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%s%s: %w", w.base, path, err)
+		}
+	}()
+	response, err := w.open(ctx, method, path, body)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocument+1))
+	switch raw, ok := into.(*[]byte); {
+	case err != nil:
+	case len(text) > maxDocument:
+		err = fmt.Errorf("the answer is longer than %d bytes", maxDocument)
+	case ok:
+		*raw = text
+	case into != nil:
+		err = json.Unmarshal(text, into)
+	}
+	return response.Header, err
+}
+
+// clockOf is the time at the other end. Its Date has whole seconds, so our own clock serves while the two are close.
+func clockOf(h http.Header) time.Time {
+	if theirs, err := http.ParseTime(h.Get("Date")); err == nil && time.Since(theirs).Abs() > 2*time.Second {
+		return theirs.Add(time.Second / 2)
+	}
+	return time.Now()
+}

@@ -1,0 +1,158 @@
+// Package directory checks passwords at LDAP servers, as PostgreSQL's method ldap does.
+package directory
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"fencepost/internal/auth/hba"
+)
+
+const (
+	// limit bounds a whole check, the wait for a turn included; connecting bounds that to one server.
+	limit, connecting = 10 * time.Second, 3 * time.Second
+	// atOnce is how many checks there may be at a time.
+	atOnce = 32
+)
+
+var turns = make(chan struct{}, atOnce)
+
+// Errors of a check that was answered.
+var (
+	ErrEmpty   = errors.New("empty password") // which servers take for a wish to stay anonymous
+	errNobody  = errors.New("the search for the user finds no entry")
+	errSeveral = errors.New("the search for the user finds more than one entry")
+)
+
+// Check returns nil if the directory takes the user's password. It blocks until that is known, for 10 seconds at most.
+func Check(o *hba.LDAP, user, password string) error {
+	if password == "" {
+		return ErrEmpty
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	select {
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
+	case <-ctx.Done():
+		return fmt.Errorf("no turn to ask the LDAP server within %s", limit)
+	}
+	c, err := connect(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	dn := o.Prefix + name(o, user) + o.Suffix
+	if o.BaseDN != "" {
+		if dn, err = find(c, o, user); err != nil {
+			return err
+		}
+	}
+	if err := c.Bind(dn, password); err != nil {
+		return fmt.Errorf("bind as %q: %w", dn, err)
+	}
+	return nil
+}
+
+// name is a user's as it stands in a distinguished name; others, such as user@domain, have it as it is.
+func name(o *hba.LDAP, user string) string {
+	if strings.Contains(o.Prefix, "=") {
+		return ldap.EscapeDN(user)
+	}
+	return user
+}
+
+// connect tries the servers one after the other.
+func connect(ctx context.Context, o *hba.LDAP) (c *ldap.Conn, err error) {
+	for _, host := range o.Servers {
+		if c, err = open(ctx, o, host); err == nil {
+			return c, nil
+		}
+	}
+	return nil, fmt.Errorf("connect to the LDAP server: %w", err)
+}
+
+// open connects to one server. The socket closes when ctx ends: the library's own time limit does not cover a TLS handshake.
+func open(ctx context.Context, o *hba.LDAP, host string) (*ldap.Conn, error) {
+	secure, err := security(host)
+	if err != nil {
+		return nil, err
+	}
+	soon, cancel := context.WithTimeout(ctx, connecting)
+	defer cancel()
+	var dialer interface {
+		DialContext(ctx context.Context, network, addr string) (net.Conn, error)
+	} = &net.Dialer{}
+	if o.Secure {
+		dialer = &tls.Dialer{Config: secure}
+	}
+	socket, err := dialer.DialContext(soon, "tcp", net.JoinHostPort(host, strconv.Itoa(o.Port)))
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { socket.Close() })
+	c := ldap.NewConn(socket, o.Secure)
+	c.Start()
+	c.SetTimeout(limit)
+	if o.StartTLS {
+		if err := c.StartTLS(secure); err != nil {
+			c.Close()
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// security trusts the system's authorities, and those in the file that LDAPTLS_CACERT names, as OpenLDAP's library does.
+func security(host string) (*tls.Config, error) {
+	c := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
+	path := os.Getenv("LDAPTLS_CACERT")
+	if path == "" {
+		return c, nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("LDAPTLS_CACERT: %w", err)
+	}
+	if c.RootCAs, err = x509.SystemCertPool(); err != nil {
+		c.RootCAs = x509.NewCertPool()
+	}
+	if !c.RootCAs.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("LDAPTLS_CACERT: %s holds no certificate", path)
+	}
+	return c, nil
+}
+
+var scopes = map[string]int{"base": ldap.ScopeBaseObject, "one": ldap.ScopeSingleLevel, "sub": ldap.ScopeWholeSubtree}
+
+// find looks for the user's entry.
+func find(c *ldap.Conn, o *hba.LDAP, user string) (dn string, err error) {
+	if o.BindDN != "" {
+		if err := c.Bind(o.BindDN, o.BindPassword); err != nil {
+			return "", fmt.Errorf("bind as ldapbinddn %q: %w", o.BindDN, err)
+		}
+	}
+	filter := strings.ReplaceAll(o.Filter, "$username", ldap.EscapeFilter(user))
+	found, err := c.Search(ldap.NewSearchRequest(o.BaseDN, scopes[o.Scope], ldap.NeverDerefAliases, 2, int(limit/time.Second), false, filter, []string{"1.1"}, nil))
+	switch {
+	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded):
+		return "", errSeveral
+	case err != nil:
+		return "", fmt.Errorf("search for %s below %q: %w", filter, o.BaseDN, err)
+	case len(found.Entries) == 0:
+		return "", errNobody
+	case len(found.Entries) > 1:
+		return "", errSeveral
+	}
+	return found.Entries[0].DN, nil
+}

@@ -1,0 +1,330 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/internal/auth/hba"
+	"fencepost/internal/auth/pam"
+)
+
+// Again reads anew what the settings refer to (secrets in files, auth_file, rules and maps); the settings themselves stay as they
+// were loaded, whatever their file says by now.
+func (c *Config) Again() (*Config, error) {
+	return c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)})
+}
+
+// Changed names the files besides the settings file that are not any more as they were read, with their present state; "" for none. It
+// blocks on the disk.
+func (c *Config) Changed() string {
+	var changed []string
+	for _, path := range sortedKeys(c.files) {
+		if now := stamp(path); now != c.files[path] {
+			changed = append(changed, path+" "+now)
+		}
+	}
+	return strings.Join(changed, ", ")
+}
+
+// stamp is what a file looks like from outside, "" if it is not there.
+func stamp(path string) string {
+	i, err := os.Stat(path)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("(%d bytes, %s)", i.Size(), i.ModTime().Format(time.RFC3339Nano))
+}
+
+// noted is a secretSource that remembers the files that were asked for, as they were then.
+type noted struct {
+	secretSource
+	dir   string
+	files map[string]string
+}
+
+func (n noted) note(path string) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(n.dir, path)
+	}
+	n.files[path] = stamp(path)
+}
+
+func (n noted) file(path string) (string, error) { n.note(path); return n.secretSource.file(path) }
+func (n noted) text(path string) (string, error) { n.note(path); return n.secretSource.text(path) }
+func (n noted) list(path string) ([]string, error) {
+	n.note(path)
+	return n.secretSource.list(path)
+}
+
+// hbaFiles are the files of rules as package hba reads them.
+type hbaFiles struct{ from secretSource }
+
+func (f hbaFiles) Read(path string) ([]byte, error) {
+	text, err := f.from.text(path)
+	return []byte(text), err
+}
+
+func (f hbaFiles) List(dir string) ([]string, error) { return f.from.list(dir) }
+
+// readAccess reads the files that say who may log in, and how.
+func (r *reader) readAccess(c *Config) {
+	f := &c.Fencepost
+	if f.AuthFile != "" {
+		r.readUserlist(c)
+	}
+	if f.AuthType == AuthLDAP && r.sound("fencepost", "auth_type") {
+		r.readDirectory(c)
+	}
+	if f.AuthType == AuthPAM { // PgBouncer's service, so that its file in pam.d goes on working
+		c.Rules, _ = hba.Parse("auth_type", oneFile("local all all pam pamservice=pgbouncer\nhost all all all pam pamservice=pgbouncer"), nil)
+		if !pam.Built {
+			r.problem("cannot be used: "+pam.ErrNotBuilt.Error(), string(AuthPAM), "fencepost", "auth_type")
+		}
+	}
+	if f.AuthType != AuthHBA || !r.sound("fencepost", "auth_type") {
+		return
+	}
+	if f.AuthHBAFile == "" {
+		r.problem(`must be set: auth_type is "hba"`, nil, "fencepost", "auth_hba_file")
+		return
+	}
+	var problems []error
+	if f.AuthIdentFile != "" {
+		c.Maps, problems = hba.ParseMaps(f.AuthIdentFile, hbaFiles{r.secrets})
+		r.accessProblems("auth_ident_file", problems)
+	}
+	c.Rules, problems = hba.Parse(f.AuthHBAFile, hbaFiles{r.secrets}, ownNetworks())
+	for _, rule := range c.Rules.All() {
+		if rule.Method == hba.PAM && !pam.Built {
+			problems = append(problems, fmt.Errorf("%s: the method pam cannot be used: %w", rule.At, pam.ErrNotBuilt))
+		}
+		if rule.Map != "" && !c.Maps.Has(rule.Map) && r.sound("fencepost", "auth_ident_file") {
+			problems = append(problems, fmt.Errorf("%s: there is no map %q in auth_ident_file", rule.At, rule.Map))
+		}
+	}
+	r.accessProblems("auth_hba_file", problems)
+}
+
+// readDirectory makes the rule of auth_type "ldap", for all clients.
+func (r *reader) readDirectory(c *Config) {
+	options := strings.ReplaceAll(c.Fencepost.AuthLDAPOptions, "\n", " ")
+	problems := []error{errors.New(`must be set: auth_type is "ldap"`)}
+	if options != "" {
+		for _, kind := range []string{"local all all ldap ", "host all all all ldap "} {
+			var rules *hba.Rules
+			rules, problems = hba.Parse("options", oneFile(kind+options), nil)
+			c.Rules = c.Rules.And(rules)
+		}
+	}
+	for _, p := range problems {
+		r.problem(strings.TrimPrefix(p.Error(), "options:1: "), nil, "fencepost", "auth_ldap_options")
+	}
+}
+
+// oneFile is rules that are in no file.
+type oneFile string
+
+func (f oneFile) Read(string) ([]byte, error)   { return []byte(f), nil }
+func (f oneFile) List(string) ([]string, error) { return nil, fs.ErrNotExist }
+
+func (r *reader) accessProblems(key string, problems []error) {
+	for _, p := range problems {
+		r.problem(p.Error(), nil, "fencepost", key)
+	}
+}
+
+// ownNetworks are this machine's addresses with their networks.
+func ownNetworks() (all []netip.Prefix) {
+	addrs, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil // samehost and samenet let nobody in
+	}
+	for _, a := range addrs {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// readUserlist adds the users of auth_file. What a section [users.NAME] says of one comes first.
+func (r *reader) readUserlist(c *Config) {
+	path := c.Fencepost.AuthFile
+	text, err := r.secrets.text(path)
+	if err != nil {
+		rule := "cannot be read: " + reason(err)
+		if errors.Is(err, fs.ErrNotExist) {
+			rule = "there is no such file"
+		}
+		r.problem(rule, path, "fencepost", "auth_file")
+		return
+	}
+	n := 0
+	for line := range strings.Lines(text) {
+		n++
+		name, written, rule := userlistLine(strings.TrimRight(line, "\r\n"))
+		if name == "" && rule == "" {
+			continue
+		}
+		if rule == "" {
+			rule = nameRule(name)
+		}
+		var secret Secret
+		if rule == "" {
+			secret, rule = listedSecret(written)
+		}
+		if rule != "" {
+			r.problem(fmt.Sprintf("%s:%d: %s", path, n, rule), nil, "fencepost", "auth_file")
+			continue
+		}
+		u := c.Users[name]
+		if u == nil {
+			u = &User{Name: name}
+			c.Users[name] = u
+		}
+		if !r.has("users", name, "password") {
+			u.Password, u.listed = secret, true // the last line counts, as in PgBouncer
+		}
+	}
+}
+
+// userlistLine reads a line "name" "secret" of a userlist.txt, or "name" "secret" "old secret", of which PgBouncer ignores the third word; so
+// is what is behind it. The name is "" where there is nothing. rule says what is wrong, without the secrets.
+func userlistLine(line string) (name string, secrets [2]string, rule string) {
+	line = strings.TrimLeft(line, " \t")
+	if line == "" || line[0] == ';' || line[0] == '#' {
+		return "", secrets, ""
+	}
+	name, line, ok := quotedWord(line)
+	if !ok {
+		return "", secrets, `a line must begin with a name in double quotes`
+	}
+	if secrets[0], line, ok = quotedWord(strings.TrimLeft(line, " \t")); !ok {
+		return "", secrets, "the name must be followed by a secret in double quotes"
+	}
+	if name == "" {
+		return "", secrets, "the name is empty"
+	}
+	secrets[1], _, _ = quotedWord(strings.TrimLeft(line, " \t"))
+	return name, secrets, ""
+}
+
+// listedSecret is what a line of a userlist.txt has of its user.
+func listedSecret(written [2]string) (s Secret, rule string) {
+	for _, text := range written {
+		if text != "" && rule == "" {
+			rule = secretRule(text)
+		}
+	}
+	s = NewSecret(written[0])
+	if rule != "" || written[0] == "" || written[1] == "" {
+		return s, rule
+	}
+	return s.changing(NewSecret(written[1]))
+}
+
+// quotedWord reads "…", in which "" stands for one quote.
+func quotedWord(s string) (word, rest string, ok bool) {
+	if !strings.HasPrefix(s, `"`) {
+		return "", s, false
+	}
+	var b strings.Builder
+	for s = s[1:]; ; {
+		part, after, closed := strings.Cut(s, `"`)
+		b.WriteString(part)
+		if !closed {
+			return "", "", false
+		}
+		if s = after; !strings.HasPrefix(s, `"`) {
+			return b.String(), s, true
+		}
+		b.WriteByte('"')
+		s = s[1:]
+	}
+}
+
+// Lookup is how users are looked up on a server who are not in the settings.
+type Lookup struct {
+	User     string // who asks (auth_user)
+	Password Secret // that user's; not set: the server must ask for none
+	Query    string // auth_query
+	Database *Database
+	DBName   string // auth_dbname, also where it names no database
+}
+
+// Lookup returns how users of a database are looked up. false: they are not. For a name that is no database it is that of another one, so
+// that the client waits as long for its answer.
+func (c *Config) Lookup(database string) (l Lookup, ok bool) {
+	f := &c.Fencepost
+	db, found := c.Database(database)
+	if !found && f.AuthDBName == "" {
+		if IsConsole(database) {
+			return l, false
+		}
+		for _, name := range sortedKeys(c.Databases) {
+			if d := c.Databases[name]; name != "*" && cmp.Or(d.AuthUser, f.AuthUser) != "" {
+				db = d
+				break
+			}
+		}
+	}
+	l = Lookup{User: f.AuthUser, Query: f.AuthQuery, Database: db}
+	at := f.AuthDBName
+	if db != nil {
+		l.User, l.Query, at = cmp.Or(db.AuthUser, l.User), cmp.Or(db.AuthQuery, l.Query), cmp.Or(db.AuthDBName, at)
+	}
+	if l.DBName = at; at != "" {
+		l.Database, _ = c.Database(at)
+	}
+	if l.User == "" || l.Database == nil {
+		return l, false
+	}
+	if u := c.Users[l.User]; u != nil && u.forServers().logsIn() {
+		l.Password = u.forServers()
+	}
+	return l, true
+}
+
+// validateLookups checks auth_user, auth_query and auth_dbname.
+func (r *reader) validateLookups(c *Config) {
+	check := func(user, query, dbname string, path ...string) {
+		at := func(key string) []string { return append(slices.Clone(path), key) }
+		if dbname != "" {
+			if _, ok := c.Database(dbname); !ok {
+				r.strict("must be the name of a [databases.NAME] section"+didYouMean(dbname, sortedKeys(c.Databases)), dbname, at("auth_dbname")...)
+			}
+		}
+		if query != "" && !strings.Contains(query, "$1") {
+			r.strict("must have $1, which stands for the user's name", query, at("auth_query")...)
+		}
+		if u := c.Users[user]; user != "" && u != nil && u.forServers().IsSet() && !u.forServers().logsIn() {
+			r.strict("must be a user whose password is known: a SCRAM verifier is not enough to log in to a server", user, at("auth_user")...)
+		}
+	}
+	f := &c.Fencepost
+	if f.LikePgBouncer && IsConsole(f.AuthDBName) {
+		r.problem(`cannot use the reserved "pgbouncer" database as an auth_dbname`, nil, "fencepost", "auth_dbname")
+	}
+	check(f.AuthUser, f.AuthQuery, f.AuthDBName, "fencepost")
+	for _, name := range sortedKeys(c.Databases) {
+		db := c.Databases[name]
+		check(db.AuthUser, db.AuthQuery, db.AuthDBName, "databases", name)
+		if (db.AuthQuery != "" || db.AuthDBName != "") && cmp.Or(db.AuthUser, f.AuthUser) == "" {
+			r.strict("must be set, here or in [fencepost]: it runs auth_query", nil, "databases", name, "auth_user")
+		}
+	}
+}
+
+// looksUp reports whether any users are looked up.
+func (c *Config) looksUp() bool {
+	return c.Fencepost.AuthUser != "" || slices.ContainsFunc(sortedKeys(c.Databases), func(n string) bool { return c.Databases[n].AuthUser != "" })
+}

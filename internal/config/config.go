@@ -1,0 +1,126 @@
+// Package config reads Fencepost's settings file (fencepost.toml) and answers what holds for a database and a user.
+//
+// The settings are the fields of Fencepost, Shard, Database, User, Fleet and Peer. A field's comment and tags are the
+// single source of its meaning, key, unit, default, range and reloadability: decoding, validation, SHOW CONFIG (Rows),
+// reload (Changes, Reloaded) and the commented example file (Example) are all derived from them.
+//
+// Tags: key (the TOML key), default (as it would be written, without quotes; absent: inherited or none), min and max
+// (inclusive, in the field's type), unit (where the type does not say it), reload ("yes", or "restart" when only a new
+// process applies a change), example (the value Example shows where there is no default), group (the heading in Example
+// that begins here).
+//
+// Nothing is ever corrected: a file either holds, or Load returns every problem in it.
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"fencepost/internal/auth/hba"
+)
+
+// Config is one settings file, complete and valid. It is immutable once loaded and may be shared by any goroutine.
+type Config struct {
+	// Path of the file as given to Load.
+	Path string
+	// Fencepost is the section [fencepost], defaults filled in.
+	Fencepost Fencepost
+	// Shards by name: the sections [shards.NAME] and one for each distinct list of hosts written in a database. The
+	// names of the latter are made of their hosts and always contain a colon, which a written name never does.
+	Shards map[string]*Shard
+	// Databases by name as clients ask for it; "*" applies to every name that is not listed. Use Config.Database.
+	Databases map[string]*Database
+	// Users by name. Empty is possible only with auth_type = "trust".
+	Users map[string]*User
+	// Fleet is the section [fleet]; nil: none.
+	Fleet *Fleet
+	// Peers by peer_id: the sections [peers.NUMBER].
+	Peers map[int]*Peer
+
+	// Rules and Maps say who may log in how, with auth_type = "hba"; else nil.
+	Rules *hba.Rules
+	Maps  *hba.Maps
+
+	// NeedRestart are the keys whose values in the file only a new process applies; set by Reloaded.
+	NeedRestart []string
+	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
+	Half [2]string
+
+	warnings []Problem
+	origin   origin
+	source   Secret            // the file's text: it may hold secrets
+	files    map[string]string // read besides, with their stamps
+}
+
+// Load reads and validates the file at path and resolves its secrets. The error is a *Problems that lists everything
+// wrong with the contents, or wraps the error of reading the file. It blocks on the disk only.
+func Load(path string) (*Config, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read settings: %w", err)
+	}
+	return Parse(path, data)
+}
+
+// Parse is Load for contents already in memory. path is used in messages, and its directory is where relative paths of
+// secrets ("file:…") begin.
+func Parse(path string, data []byte) (*Config, error) {
+	return parse(path, data, osSecrets{dir: filepath.Dir(path)})
+}
+
+func parse(path string, data []byte, secrets secretSource) (*Config, error) {
+	return origin{}.parse(path, data, secrets)
+}
+
+// origin is what of settings is not in their text.
+type origin struct {
+	set  map[string]any // by Set: other values for keys of [fencepost]
+	made *Translation
+}
+
+func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, error) {
+	seen := noted{secrets, filepath.Dir(path), map[string]string{}}
+	r := reader{path: path, data: data, secrets: seen, set: o.set}
+	c := r.read()
+	if len(r.problems) > 0 {
+		return nil, &Problems{Path: path, List: o.made.places(r.inOrder(r.problems))}
+	}
+	c.warnings = o.made.places(r.inOrder(r.warnings))
+	if o.made != nil {
+		c.warnings = append(slices.Clone(o.made.Notes), c.warnings...)
+	}
+	c.source, c.files, c.origin = NewSecret(string(data)), seen.files, o
+	return c, nil
+}
+
+// Reload reads the file again, in the form in which it was.
+func (c *Config) Reload() (*Config, error) {
+	if c.origin.made != nil {
+		return c.origin.made.Load(c.Path)
+	}
+	return Load(c.Path)
+}
+
+// Translation is a settings file in this package's form that was made of one in another.
+type Translation struct {
+	Text  string
+	At    []string                           // for each line of Text the one that it was made of, as file:line
+	Notes []Problem                          // what Text lacks, for Warnings
+	Load  func(path string) (*Config, error) // makes it again
+}
+
+// Parse is Parse for the text, with problems and warnings at the lines of the original. path is the original's.
+func (t *Translation) Parse(path string) (*Config, error) {
+	return origin{made: t}.parse(path, []byte(t.Text), osSecrets{dir: filepath.Dir(path)})
+}
+
+func (t *Translation) places(all []Problem) []Problem {
+	for i := range all {
+		if t != nil && all[i].Line > 0 && all[i].Line <= len(t.At) {
+			all[i].At = t.At[all[i].Line-1]
+		}
+	}
+	return all
+}

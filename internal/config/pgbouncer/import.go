@@ -1,0 +1,233 @@
+// Package pgbouncer makes Fencepost's settings of a pgbouncer.ini.
+package pgbouncer
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"fencepost/internal/config"
+)
+
+// Load reads a pgbouncer.ini as settings. What Fencepost does not have is a warning; problems are named by the ini's own lines.
+func Load(path string) (*config.Config, error) { return load(path, true) }
+
+func load(path string, mayBeEmpty bool) (*config.Config, error) {
+	t, err := translate(path, mayBeEmpty)
+	if err != nil {
+		return nil, err
+	}
+	return t.Parse(path)
+}
+
+// Import returns the settings that do what a pgbouncer.ini does, with PgBouncer's defaults where Fencepost's are others, and a
+// note for each setting that Fencepost does not have; those are comments in the text. An error is one of reading the files.
+func Import(path string) (*config.Translation, error) { return translate(path, true) }
+
+// translate is Import. A start takes a [pgbouncer] without keys. A reload refuses one that has lost them all: an editor may be writing it.
+func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
+	entries, err := readINI(path)
+	if err != nil {
+		return nil, err
+	}
+	empty := !slices.ContainsFunc(entries, func(e entry) bool { return e.section == "pgbouncer" })
+	if empty {
+		if text, err := os.ReadFile(path); err != nil || !mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
+			return nil, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path)
+		}
+	}
+	im := importer{socketDir: "/tmp", file: filepath.Base(path), at: filepath.Base(path)}
+	im.made.Load = func(path string) (*config.Config, error) { return load(path, empty) }
+	for _, e := range entries {
+		if e.section == "pgbouncer" && e.key == "unix_socket_dir" && e.value != "" {
+			im.socketDir = e.value
+		}
+		if e.section == "pgbouncer" && e.key == "peer_id" {
+			im.peerID = e.value
+		}
+	}
+	im.line("# Made of %s. Look for mistakes with: fencepost check -c FILE", path)
+	for _, write := range []func([]entry) error{im.process, im.databases, im.users, im.peers} {
+		im.at = im.file
+		if err := write(entries); err != nil {
+			return nil, err
+		}
+	}
+	for _, e := range entries {
+		if !slices.Contains([]string{"pgbouncer", "databases", "users", "peers"}, e.section) {
+			im.note(e, "there is no section ["+e.section+"]")
+		}
+	}
+	im.made.Text = im.out.String()
+	return &im.made, nil
+}
+
+type importer struct {
+	made      config.Translation
+	out       strings.Builder
+	file, at  string // the file, and the line of it that is being written anew
+	socketDir string
+	peerID    string
+}
+
+func (im *importer) line(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	im.out.WriteString(text + "\n")
+	for range strings.Count(text, "\n") + 1 {
+		im.made.At = append(im.made.At, im.at)
+	}
+}
+
+func (im *importer) note(e entry, what string) {
+	im.made.Notes = append(im.made.Notes, config.Problem{At: e.at, Key: e.key, Rule: what})
+}
+
+// defaults are PgBouncer's where Fencepost has others.
+var defaults = []struct{ key, value string }{
+	{"listen_addr", `""`}, {"listen_backlog", "128"}, {"pool_mode", `"session"`}, {"max_client_conn", "100"},
+	{"ignore_startup_parameters", "[]"}, {"auth_type", `"md5"`}, {"sigterm", `"wait_for_clients"`}, {"admin_http", `""`}, {"query_wait_notify", `"5s"`},
+	{"like_pgbouncer", "true"}, {"trust_listed_only", "true"}, {"log_format", `"pgbouncer"`}, {"log_stats", "true"}, {"syslog_ident", `"pgbouncer"`},
+	{"server_check_query", `"<empty>"`}, {"tcp_defer_accept", "true"}, {"cancel_ack_timeout", `"10s"`},
+}
+
+// renamed are settings with another name here.
+var renamed = map[string]string{"cancel_wait_timeout": "cancel_ack_timeout", "reserve_pool": "reserve_pool_size"}
+
+func (im *importer) process(entries []entry) error {
+	im.line("\n[fencepost]")
+	written := map[string]bool{}
+	for _, e := range entries {
+		if e.section != "pgbouncer" {
+			continue
+		}
+		im.at = e.at
+		if e.key == "verbose" {
+			if e.value != "0" {
+				im.line(`log_level = "debug"`)
+			}
+			continue
+		}
+		if first, _, _ := strings.Cut(e.value, ":"); strings.HasSuffix(e.key, "_tls_ciphers") && slices.Contains([]string{"HIGH", "DEFAULT", "ALL"}, first) {
+			im.note(e, "Go's default ciphers take the place of OpenSSL's groups; name single ciphers to narrow them")
+			e.value = "default"
+		}
+		e = respelled(e)
+		im.setting(e, reflect.TypeFor[config.Fencepost]())
+		written[e.key] = true
+	}
+	im.at = im.file
+	im.line("# PgBouncer's defaults where Fencepost has others:")
+	for _, d := range defaults {
+		if !written[d.key] {
+			im.line("%s = %s", d.key, d.value)
+		}
+	}
+	return nil
+}
+
+// databases writes a section for each entry of [databases]; its hosts have the role any, as PgBouncer asks none what it is.
+func (im *importer) databases(entries []entry) error {
+	for _, e := range entries {
+		if e.section != "databases" {
+			continue
+		}
+		im.at = e.at
+		all, err := pairs(e)
+		if err != nil {
+			return err
+		}
+		im.line("\n[databases.%s]", quote(e.key))
+		host, port := im.socketDir, "5432"
+		var rest []entry
+		for _, p := range all {
+			switch {
+			case p.value == "": // as if it were not there
+			case p.key == "host":
+				host = p.value
+			case p.key == "port":
+				port = p.value
+			case p.key == "password" && !slices.ContainsFunc(all, func(o entry) bool { return o.key == "user" }):
+				im.note(p, "has no effect without user")
+			case p.key == "password" && (strings.HasPrefix(p.value, "file:") || strings.HasPrefix(p.value, "env:")):
+				im.note(p, "names a file or a variable here; a password that begins like this belongs into auth_file")
+				rest = append(rest, p)
+			case inherits(p):
+			default:
+				rest = append(rest, respelled(p))
+			}
+		}
+		im.hosts(strings.Split(host, ","), strings.Split(port, ","))
+		for _, p := range rest {
+			im.setting(p, reflect.TypeFor[config.Database]())
+		}
+	}
+	return nil
+}
+
+func (im *importer) hosts(hosts, ports []string) {
+	var addrs []string
+	for i, h := range hosts {
+		if h = strings.TrimSpace(h); strings.Contains(h, ":") {
+			h = "[" + h + "]"
+		}
+		if addr := quote(h + ":" + strings.TrimSpace(ports[min(i, len(ports)-1)])); !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	if len(addrs) > 1 {
+		im.line("# These hosts take turns. If they are a primary and its standbys, let Fencepost follow the primary (docs/failover.md):")
+		im.line("# hosts = [%s]", strings.Join(addrs, ", "))
+	}
+	im.line(`hosts = [{ addr = %s, role = "any" }]`, strings.Join(addrs, `, role = "any" }, { addr = `))
+}
+
+// users writes a section for everybody in [users]; those of auth_file are read from there.
+func (im *importer) users(entries []entry) error {
+	for _, e := range entries {
+		if e.section != "users" {
+			continue
+		}
+		im.at = e.at
+		all, err := pairs(e)
+		if err != nil {
+			return err
+		}
+		im.line("\n[users.%s]", quote(e.key))
+		for _, p := range all {
+			if !inherits(p) {
+				im.setting(respelled(p), reflect.TypeFor[config.User]())
+			}
+		}
+	}
+	return nil
+}
+
+func (im *importer) peers(entries []entry) error {
+	for _, e := range entries {
+		if e.section != "peers" || e.key == im.peerID { // all peers may share one list
+			continue
+		}
+		im.at = e.at
+		all, err := pairs(e)
+		if err != nil {
+			return err
+		}
+		host, port := "", "6432"
+		for _, p := range all {
+			switch p.key {
+			case "host":
+				host = p.value
+			case "port":
+				port = p.value
+			default:
+				im.note(p, "has no effect: each cancel for a peer has a connection of its own")
+			}
+		}
+		im.line("\n[peers.%s]\naddr = %s", quote(e.key), quote(net.JoinHostPort(host, port)))
+	}
+	return nil
+}

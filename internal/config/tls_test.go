@@ -1,0 +1,52 @@
+package config
+
+import (
+	"crypto/x509"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/testcert"
+)
+
+// What is wrong with TLS with clients is said with its key, before anybody connects; a certificate's dates are a warning.
+func TestTLSWithClients(t *testing.T) {
+	a := testcert.New(t)
+	good, other := a.Issue("good", nil), a.Issue("other", nil)
+	old := a.Issue("old", func(c *x509.Certificate) { c.NotBefore, c.NotAfter = time.Unix(0, 0), time.Unix(1e9, 0) })
+	files := func(cert, key string) string {
+		return fmt.Sprintf("client_tls_cert_file = %q\nclient_tls_key_file = %q\n", cert, key)
+	}
+	for name, test := range map[string]struct{ text, problem, warning string }{
+		"good":           {"client_tls_sslmode = \"require\"\n" + files(good.Cert, good.Key), "", ""},
+		"off":            {"client_tls_sslmode = \"disable\"\n" + files("/missing", "/missing"), "", ""},
+		"no certificate": {"client_tls_sslmode = \"allow\"\n", "fencepost.client_tls_cert_file: must be set, with key_file", ""},
+		"another's key":  {"client_tls_sslmode = \"allow\"\n" + files(good.Cert, other.Key), "fencepost.client_tls_key_file = ", ""},
+		"a missing file": {"client_tls_sslmode = \"allow\"\n" + files("missing.crt", good.Key),
+			`fencepost.client_tls_cert_file = "missing.crt": cannot be read: no such file or directory`, ""},
+		"no authority": {"client_tls_sslmode = \"verify-full\"\n" + files(good.Cert, good.Key), "fencepost.client_tls_ca_file: must be set", ""},
+		"ciphers":      {"client_tls_ciphers = \"HIGH\"\n", `fencepost.client_tls_ciphers = "HIGH": must be "default" or names`, ""},
+		"TLS 1.3":      {"client_tls13_ciphers = \"x\"\n", "instead of this setting of PgBouncer use none", ""},
+		"cert":         {"auth_type = \"cert\"\nclient_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_ca_file = %q\n", a.CA), "", ""},
+		"cert alone": {"auth_type = \"cert\"\nclient_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key),
+			`fencepost.client_tls_ca_file: must be set: auth_type "cert" goes by`, ""},
+		"cert, no TLS":       {"auth_type = \"cert\"\n", `fencepost.client_tls_sslmode: must not be "disable"`, ""},
+		"one more, expired":  {"client_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_more_certs = [%q]\n", old.Cert), "", "number 1 holds a certificate that expired"},
+		"a host's mode":      {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'on'}]\n", "server_tls_sslmode out of", ""},
+		"a host's authority": {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'verify-ca'}]\n", "h:5432: server_tls_ca_file: must be set", ""},
+		"a database's host":  {"[databases.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'require'}]\n", "must stand in a [shards.NAME]", ""},
+		"a peer's authority": {"peer_id = 1\n[peers.2]\naddr = 'h:1'\nserver_tls_sslmode = 'verify-ca'\n", "peers.2.server_tls_ca_file: must be set", ""},
+		"bound without TLS":  {"server_channel_binding = 'require'\nserver_tls_sslmode = 'disable'\n", "is reached without TLS", ""},
+		"expired":            {"client_tls_sslmode = \"allow\"\n" + files(old.Cert, old.Key), "", "holds a certificate that expired on 2001-09-09"},
+	} {
+		c, err := Parse("f.toml", []byte("[fencepost]\n"+test.text+rest))
+		if (err == nil) != (test.problem == "") || err != nil && !strings.Contains(err.Error(), test.problem) {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		if err == nil && (len(c.Warnings()) == 0) != (test.warning == "") || test.warning != "" && !strings.Contains(c.Warnings()[0].String(), test.warning) {
+			t.Errorf("%s: warnings %v", name, c.Warnings())
+		}
+	}
+}

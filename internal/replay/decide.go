@@ -1,0 +1,130 @@
+package replay
+
+import (
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// Loss is what is known of a client at the moment when it loses its server connection.
+type Loss struct {
+	Kind        Kind // of the unanswered request; Opaque if Forwarded or TooLong
+	Status      byte // of the last ReadyForQuery
+	Uncommitted bool // the relay saw that nothing unanswered can commit the open block
+	Forwarded   bool // the client has a part of the answer
+	TooLong     bool // the request was not kept
+	Stateful    bool // the session may have had state on that connection alone
+	Ending      bool // the session was to end anyway
+	Disabled    bool // failover_enabled is off
+	Cancelled   bool
+	Again       bool // the request was a replay already
+}
+
+// Action is what the frontend does about a loss; see the package's diagram.
+type Action uint8
+
+// The actions.
+const (
+	End Action = iota
+	FailBlock
+	FailStatement
+	Prove
+	Resend
+	Move
+)
+
+// Outcome is the most that can be said about the client's work.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Unknown    Outcome = iota // it may have been committed
+	RolledBack                // its block was not committed
+	NoEffect                  // it was not sent, or changes nothing
+	NoWork                    // the client was between transactions
+)
+
+// Tell is the error for the client. why says how the server was lost.
+func (o Outcome) Tell(why string) *pgerr.Error {
+	switch o {
+	case RolledBack:
+		return pgerr.LostTransaction(why)
+	case NoEffect:
+		return pgerr.LostWithoutEffect(why)
+	case NoWork:
+		return pgerr.LostSession(why)
+	}
+	return pgerr.LostUnanswered(why)
+}
+
+// Reason says why a loss was not hidden, in the log, the console and the metrics.
+type Reason string
+
+// The reasons.
+const (
+	Disabled      Reason = "disabled"
+	Ending        Reason = "session_ending"
+	SessionState  Reason = "session_state"
+	PartialAnswer Reason = "partial_answer"
+	TooLong       Reason = "too_long"
+	InTransaction Reason = "in_transaction"
+	Unreadable    Reason = "unclassified"
+	MayWrite      Reason = "write"
+	Cancelled     Reason = "cancelled"
+	LostAgain     Reason = "lost_again"
+	NotProved     Reason = "not_proved"
+	NoServer      Reason = "no_server"
+	Differs       Reason = "results_differ"
+)
+
+// Decision is the answer to a Loss. For a replay Outcome is what the client hears if that fails, and Reason is empty.
+type Decision struct {
+	Action  Action
+	Outcome Outcome
+	Reason  Reason
+}
+
+// Decide depends on the client's side alone: every kind of death has the same result.
+func Decide(l Loss) Decision {
+	o := l.outcome()
+	switch {
+	case o == NoWork && !l.Stateful && !l.Forwarded && !l.Ending:
+		return Decision{Move, o, ""}
+	case l.Disabled:
+		return Decision{End, o, Disabled}
+	case l.Ending:
+		return Decision{End, o, Ending}
+	case l.Forwarded:
+		return Decision{End, o, PartialAnswer}
+	case l.Stateful:
+		return Decision{End, o, SessionState}
+	case l.TooLong:
+		return Decision{End, o, TooLong}
+	case o == RolledBack:
+		return Decision{FailBlock, o, InTransaction}
+	case l.Kind == Opaque: // the client may believe that a block is open: no status byte is safe
+		return Decision{End, o, Unreadable}
+	case l.Kind == Write || l.Status != wire.TxIdle:
+		return Decision{FailStatement, o, MayWrite}
+	case l.Cancelled:
+		return Decision{FailStatement, o, Cancelled}
+	case l.Again:
+		return Decision{FailStatement, o, LostAgain}
+	case l.Kind == Select:
+		return Decision{Prove, o, ""}
+	}
+	return Decision{Resend, o, ""}
+}
+
+func (l Loss) outcome() Outcome {
+	inBlock := l.Status != wire.TxIdle
+	commits := l.Kind == Opaque && !l.Uncommitted || l.Kind == Commit && l.Status == wire.TxOpen
+	switch {
+	case inBlock && !commits, l.Kind == Opens:
+		return RolledBack
+	case l.Kind == Idle:
+		return NoWork
+	case inBlock, l.Kind == Write, l.Kind == Opaque, l.Kind == Select: // also on a standby: it may be promoted before it runs the request
+		return Unknown
+	}
+	return NoEffect
+}

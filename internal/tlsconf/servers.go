@@ -1,0 +1,182 @@
+package tlsconf
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// ForServers is what we are to servers as a client, but for the server's name; nil with the mode disable. Below verify-ca their
+// certificates are not looked at, as in PgBouncer. Errors are *Fault.
+func (s Settings) ForServers(f Files) (*tls.Config, error) {
+	c, authorities, err := s.base(f)
+	switch {
+	case err != nil || s.Mode == Disable:
+		return nil, err
+	case s.Mode.Verifies() && authorities == nil:
+		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks servers for a certificate of an authority listed there", s.Mode)}
+	}
+	revoked, err := parseRevocations(f.CRL)
+	if err != nil {
+		return nil, &Fault{"crl_file", err}
+	}
+	if s.Mode == VerifyFull {
+		revoked.refuse(c)
+	}
+	c.RootCAs = authorities
+	c.InsecureSkipVerify = s.Mode != VerifyFull
+	if s.Mode == VerifyFull && s.CommonName {
+		c.ServerName = nameInSecure
+	}
+	if s.Mode == VerifyCA || c.ServerName == nameInSecure {
+		c.VerifyConnection = func(st tls.ConnectionState) error {
+			opts := x509.VerifyOptions{Roots: authorities, Intermediates: x509.NewCertPool()}
+			for _, between := range st.PeerCertificates[1:] {
+				opts.Intermediates.AddCert(between)
+			}
+			chains, err := st.PeerCertificates[0].Verify(opts)
+			if err != nil {
+				return err
+			}
+			return revoked.check(chains, time.Now())
+		}
+	}
+	return c, nil
+}
+
+// ErrRefused says that a server does not speak TLS. libpq's text.
+var ErrRefused = errors.New("server does not support SSL, but SSL was required")
+
+// handshakeError is a TLS handshake with a server that failed.
+type handshakeError struct{ error }
+
+func (e handshakeError) Unwrap() error { return e.error }
+
+// Secured reports whether a connection that Secure returned speaks TLS.
+func Secured(nc net.Conn) bool {
+	_, ok := nc.(*tls.Conn)
+	return ok
+}
+
+// Login runs login with the mode in which it should connect, and where libpq would try again with TLS instead of without, or without
+// instead of with it, once more: after a handshake that failed, and where the server's pg_hba.conf wants it otherwise. k may be nil.
+func (k *Keeper) Login(login func(Mode) error) error {
+	mode := Disable
+	if k != nil {
+		k.mu.Lock()
+		mode = k.settings.Mode
+		k.mu.Unlock()
+	}
+	other := Disable
+	switch mode {
+	case Allow:
+		mode, other = Disable, Require
+	case Prefer:
+	default:
+		return login(mode)
+	}
+	err := login(mode)
+	var answer interface{ SQLState() string }
+	// In TLS 1.3 a server refuses a missing certificate by an alert, after the handshake has ended here.
+	if errors.As(err, new(handshakeError)) || ReasonOf(err) == Alert || errors.As(err, &answer) && answer.SQLState() == pgerr.InvalidAuthorization {
+		// A server that takes this kind of connection has the better reason: a wrong password, a missing database.
+		if again := login(other); again == nil || errors.As(again, &answer) && answer.SQLState() != pgerr.InvalidAuthorization {
+			return again
+		}
+	}
+	return err
+}
+
+// Answers is where a login writes what it proves itself with: w, wrapped where channel binding is disabled or
+// required. k may be nil.
+func (k *Keeper) Answers(w io.Writer) io.Writer {
+	if k == nil {
+		return w
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.settings.Binding == Disable {
+		return struct{ io.Writer }{w}
+	}
+	if k.settings.Binding == Require {
+		return bound{w}
+	}
+	return w
+}
+
+// bound is a connection on which a login has to use channel binding.
+type bound struct{ io.Writer }
+
+// RequiresBinding marks the connection for auth.Credentials.Login.
+func (bound) RequiresBinding() {}
+
+// ConnectionState is empty for a plain connection.
+func (b bound) ConnectionState() tls.ConnectionState {
+	if tc, ok := b.Writer.(*tls.Conn); ok {
+		return tc.ConnectionState()
+	}
+	return tls.ConnectionState{}
+}
+
+// Secure asks the server at the other end of nc, which has just been connected, for TLS, and shakes hands. host is its name in the settings.
+// With prefer it returns nc if the server declines; Unix sockets stay plain. It blocks until ctx ends. With an error nc must be closed.
+func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode) (net.Conn, error) {
+	if k == nil || mode == Disable || nc.RemoteAddr().Network() == "unix" {
+		return nc, nil
+	}
+	cfg := k.Config()
+	if cfg == nil {
+		return nil, errors.New("the settings of TLS for this host have changed meanwhile")
+	}
+	cfg = cfg.Clone()
+	if chain := cfg.VerifyConnection; cfg.ServerName == nameInSecure {
+		cfg.InsecureSkipVerify = true // chain and verifyName take the place of crypto/tls's check
+		cfg.VerifyConnection = func(st tls.ConnectionState) error {
+			return errors.Join(chain(st), verifyName(st.PeerCertificates[0], host))
+		}
+	}
+	cfg.ServerName = host
+	interrupted := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
+	defer interrupted()
+	answer := [1]byte{}
+	if _, err := nc.Write(wire.AppendSSLRequest(nil)); err != nil {
+		return nil, fmt.Errorf("ask for TLS: %w", err)
+	}
+	if _, err := nc.Read(answer[:]); err != nil {
+		return nil, fmt.Errorf("ask for TLS: %w", err)
+	}
+	switch {
+	case answer[0] == wire.EncryptionRefused && !mode.Requires():
+		return nc, ctx.Err()
+	case answer[0] == wire.EncryptionRefused:
+		return nil, ErrRefused
+	case answer[0] != wire.EncryptionAccepted:
+		return nil, fmt.Errorf("ask for TLS: the server answers %q", answer[0])
+	}
+	tc := tls.Client(nc, cfg)
+	err := tc.HandshakeContext(ctx)
+	k.Done(ReasonOf(err))
+	if err != nil {
+		return nil, handshakeError{fmt.Errorf("TLS handshake: %w", err)}
+	}
+	return tc, nil
+}
+
+// nameInSecure is the ServerName of a configuration with Settings.CommonName. No certificate has it, so any use but Secure's fails.
+const nameInSecure = "(checked by Secure)"
+
+func verifyName(c *x509.Certificate, host string) error {
+	if len(c.DNSNames)+len(c.IPAddresses) == 0 && host != "" && strings.EqualFold(c.Subject.CommonName, host) {
+		return nil
+	}
+	return c.VerifyHostname(host)
+}

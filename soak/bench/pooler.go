@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"fencepost/soak/rig/pgbouncer"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/testcert"
+	"fencepost/soak/rig/try"
+)
+
+// What every arm serves: one database under one name, one user.
+const (
+	database = "bench"
+	role     = "postgres"
+	password = "bench" // with -auth
+)
+
+// pooler is a running arm. For the arm direct it is PostgreSQL, of which no process is measured.
+type pooler struct {
+	arm       string
+	addr      string             // host:port for clients
+	dir       string             // of its Unix socket
+	proc      *program.Process   // nil for direct
+	fencepost *product.Fencepost // nil where it is another pooler, or none
+}
+
+func (p *pooler) stop() {
+	if p.proc != nil {
+		_ = p.proc.Stop(syscall.SIGINT, 2*time.Second) // how it ends is not measured
+	}
+}
+
+// lab is what the arms are started from.
+type lab struct {
+	opts      options
+	dir       string // working folder, removed at the end; everybody may read it
+	account   *syscall.Credential
+	cluster   *pgcluster.Cluster
+	pair      testcert.Pair // of the poolers; empty without -tls
+	server    string        // PostgreSQL's host:port
+	pgbouncer []string      // its command line
+	fencepost string        // binary of this tree
+	env       []string
+}
+
+// start starts an arm, a fresh process each time, and returns once it answers a query.
+func (l *lab) start(ctx context.Context, arm string) (_ *pooler, err error) {
+	defer try.Catch(&err)
+	if arm == armDirect {
+		return &pooler{arm: arm, addr: l.server}, nil
+	}
+	p := &pooler{arm: arm, dir: try.Get(program.Folder(l.dir, arm, l.account))}
+	switch {
+	case arm == armPgBouncer, arm == armPgBouncerAA:
+		try.To(l.startPgBouncer(p, p.dir))
+	case arm == armOther:
+		try.To(l.startFencepost(ctx, p, p.dir, l.opts.other, variants[armFencepost]))
+	case ofThisTree(arm):
+		try.To(l.startFencepost(ctx, p, p.dir, l.fencepost, variants[arm]))
+	default:
+		try.To(l.startPeer(p))
+	}
+	err = p.proc.Await(ctx, 15*time.Second, func(ctx context.Context) error { return visit(ctx, p.addr, "SELECT 1", (*client).close) })
+	if err == nil && l.opts.fifo {
+		err = realtime(p.proc.PID())
+	}
+	if err != nil {
+		p.stop()
+		return nil, err
+	}
+	return p, nil
+}
+
+// maxClientConn leaves room for every measurement and for the harness's own connections.
+func (l *lab) maxClientConn() int { return max(l.opts.maxClients(), l.opts.idle) + 500 }
+
+func (l *lab) startPgBouncer(p *pooler, dir string) (err error) {
+	if p.addr, _, err = pgcluster.FreeAddr(); err != nil {
+		return err
+	}
+	p.proc, err = pgbouncer.Start(pgbouncer.Config{Name: p.arm, Argv: append(slices.Clone(l.pgbouncer), "-q"), Dir: dir, Addr: p.addr, Server: l.server,
+		Database: fmt.Sprintf("%s dbname=%s user=%s", database, database, role), User: role, Password: password, Env: l.env, As: l.account, More: fmt.Sprintf(`admin_users = %s
+pool_mode = transaction
+max_prepared_statements = 200
+default_pool_size = %d
+max_client_conn = %d
+logfile = %s
+unix_socket_dir = %s
+auth_type = %s
+%s`, role, l.opts.pool, l.maxClientConn(), filepath.Join(dir, "clients.log"), dir, l.opts.auth, l.pgbouncerTLS())})
+	return err
+}
+
+// startPeer runs a program that writes another pooler's settings and replaces itself with that pooler.
+func (l *lab) startPeer(p *pooler) (err error) {
+	var port int
+	if p.addr, port, err = pgcluster.FreeAddr(); err != nil {
+		return err
+	}
+	path, err := filepath.Abs(l.opts.peers[p.arm])
+	if err != nil {
+		return err
+	}
+	env := append(slices.Clone(l.env), fmt.Sprint("PORT=", port), fmt.Sprint("SERVER_PORT=", l.cluster.Primary().Port),
+		fmt.Sprint("POOL_SIZE=", l.opts.pool), fmt.Sprint("MAX_CLIENTS=", l.maxClientConn()))
+	p.proc, err = program.Start(program.Command{Name: p.arm, Argv: []string{path}, Env: env, Dir: p.dir, Log: filepath.Join(p.dir, "log"), As: l.account})
+	return err
+}
+
+// variant is what arms of Fencepost differ in.
+type variant struct {
+	loops int
+	role  string // of the host, "": as the options say
+	fence string // of the database, "": the default
+}
+
+var variants = map[string]variant{
+	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4},
+	armAuto: {loops: 1, role: "auto"}, armAlways: {loops: 1, role: "auto", fence: "always"},
+}
+
+func ofThisTree(arm string) bool { return variants[arm].loops > 0 }
+
+// startFencepost runs a binary with the metrics, the console and the logs on that a user would have on.
+func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string, v variant) (err error) {
+	served := product.Section{"shard": "main", "dbname": database, "user": role}
+	if v.fence != "" {
+		served["fence"] = v.fence
+	}
+	own := product.Section{"auth_type": l.opts.auth, "unix_socket_dir": dir, "admin_users": []string{role}, "pool_mode": "transaction", "default_pool_size": l.opts.pool,
+		"max_client_conn": l.maxClientConn(), "event_loops": v.loops}
+	if l.opts.tls {
+		own["client_tls_sslmode"], own["client_tls_cert_file"], own["client_tls_key_file"] = "require", l.pair.Cert, l.pair.Key
+	}
+	p.fencepost, err = product.Start(ctx, product.Config{Name: p.arm, Program: binary, Dir: dir, Env: l.env, Settings: product.Settings{
+		"fencepost": own,
+		"shards":    {"main": product.Section{"hosts": []product.Section{{"addr": l.server, "role": cmp.Or(v.role, l.opts.hostRole)}}}},
+		"users":     {role: product.Section{"password": password}},
+		"databases": {database: served},
+	}})
+	if err != nil {
+		return err
+	}
+	p.addr, p.proc = p.fencepost.Addr, p.fencepost.Process()
+	return nil
+}
+
+// cleanEnv is the environment without what libpq, Go's runtime or a pooler would take from it.
+func cleanEnv() []string {
+	return append(program.Environ("PG", "GO", "LC_", "LANG"), "LC_ALL=C", "PGPASSWORD="+password, "PGSSLMODE=disable", "PGGSSENCMODE=disable")
+}

@@ -1,0 +1,148 @@
+// Package demo runs Fencepost's main job on one machine: a real primary and two streaming standbys, a fleet of three
+// Fenceposts in front of them, clients that write and read through all of them, and after a while the end of the primary.
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"fencepost/soak/rig/pgcluster"
+)
+
+// Options of a demo.
+type Options struct {
+	Out       io.Writer
+	Port      int             // of the first member, and the next ones of the others; free ones are taken for those in use
+	Clients   int             // sample clients, spread over the members; a quarter of them, at least one, reads from standbys
+	Version   string          // of Fencepost
+	PgBouncer string          // the program to compare with; "": none
+	For       time.Duration   // 0: until ctx ends
+	Failover  time.Duration   // when the primary is killed; 0: only when asked
+	Again     <-chan struct{} // each value asks for a failover; nil: none
+}
+
+const (
+	user     = "app"
+	password = "demo"
+	poolSize = 4
+	members  = 3
+)
+
+// stage is what a running demo consists of.
+type stage struct {
+	say     func(format string, args ...any)
+	options Options
+	cluster *pgcluster.Cluster
+	members [members]member
+	tally   *tally
+	bouncer *bouncer // nil: no comparison
+}
+
+// Run runs the demo until ctx ends, and removes everything it made.
+func Run(ctx context.Context, o Options) (err error) {
+	if o.For > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.For)
+		defer cancel()
+	}
+	s := &stage{say: func(format string, args ...any) { fmt.Fprint(o.Out, wrap(fmt.Sprintf(format, args...))) }, options: o, tally: newTally()}
+	dir, err := os.MkdirTemp("", "fencepost-demo-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+
+	s.say("Starting PostgreSQL: a primary and two streaming standbys …")
+	began := time.Now()
+	s.cluster, err = pgcluster.Start(ctx, pgcluster.Options{Standbys: 2, Auth: "scram-sha-256", Databases: []string{"app"},
+		Roles: []pgcluster.Role{{Name: user, Password: password, Attributes: "SUPERUSER"}}})
+	if err != nil {
+		return unlessEnded(ctx, fmt.Errorf("start PostgreSQL: %w", err))
+	}
+	defer func() {
+		s.say("Stopping PostgreSQL …")
+		err = errors.Join(err, s.cluster.Stop())
+	}()
+	s.say("  %s is the primary, %s and %s are standbys (%.1f s)", s.cluster.Nodes[0].Addr(), s.cluster.Nodes[1].Addr(),
+		s.cluster.Nodes[2].Addr(), time.Since(began).Seconds())
+
+	s.place()
+	s.say("Starting a fleet of %d Fenceposts, whose settings list the three servers without roles (%s) …", members, filepath.Join(dir, "m1.toml"))
+	end, err := s.begin(dir)
+	defer func() { err = errors.Join(err, end()) }()
+	if err != nil {
+		return err
+	}
+	if err := setUp(ctx, s.port(0)); err != nil {
+		return unlessEnded(ctx, err)
+	}
+	if o.PgBouncer != "" {
+		b := new(bouncer)
+		defer func() { err = errors.Join(err, b.stop()) }()
+		if err := b.start(ctx, o.PgBouncer, s.cluster.Primary().Addr()); err != nil {
+			s.say("The demo goes on without PgBouncer: %v", err)
+		} else {
+			s.bouncer = b
+		}
+	}
+	s.banner(dir)
+	return s.play(ctx)
+}
+
+// unlessEnded drops an error that Ctrl-C has caused.
+func unlessEnded(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // Ctrl-C is how the demo ends
+	}
+	return err
+}
+
+const columns = 80
+
+// wrap breaks long lines between words, and keeps their indent.
+func wrap(text string) (out string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		indent := len(line) - len(strings.TrimLeft(line, " *"))
+		for len(line) > columns {
+			at := strings.LastIndexByte(line[:columns+1], ' ')
+			if at <= indent {
+				break
+			}
+			out, line = out+line[:at]+"\n", strings.Repeat(" ", indent)+line[at+1:]
+		}
+		out += line + "\n"
+	}
+	return out
+}
+
+func (s *stage) banner(dir string) {
+	m := s.members
+	s.say(`
+The members listen on 127.0.0.1, ports %[1]d, %[8]d and %[9]d. %[2]d clients write and %[3]d read from standbys. `+
+		`A member opens at most %[4]d connections to each server. Open http://%[6]s/ in a browser, or try in another terminal:
+
+  export PGHOST=127.0.0.1 PGPORT=%[1]d PGUSER=app PGPASSWORD=%[5]s
+  psql app                                         # on the primary
+  psql app_read -c 'SELECT pg_is_in_recovery()'    # on a standby
+  psql fencepost -c 'SHOW FLEET' -c 'SHOW HELP'    # the console
+  pgbench -i app && pgbench -c 50 -T 10 app
+  curl -s http://%[6]s/metrics | grep fencepost_shard
+
+The members' logs: %[7]s`, m[0].port, s.options.writers(), s.options.readers(), poolSize, password, m[0].http, filepath.Join(dir, "m*.log"),
+		m[1].port, m[2].port)
+	if d := s.options.Failover; d > 0 {
+		s.say("In %s the primary will be killed and a standby promoted.", d)
+	}
+	if s.options.Again != nil {
+		s.say("Press Enter to start a failover at any time, as often as you like.")
+	}
+	s.say("Ctrl-C ends the demo and removes everything it made.\n")
+	s.say("Each line is one second: the transactions that succeeded, the ports of the servers that ran them, and the time within which 99 %% ended (p99). " +
+		"A client rests 50 ms between transactions, so these figures are no benchmark.\n")
+}

@@ -1,0 +1,256 @@
+// Package authquery looks up users who are not in the settings: an Asker runs auth_query on a server, over connections of its own. They
+// take nothing from the pools of clients, and carry nothing that a client has asked for: neither its settings, nor its name other than as
+// a parameter of the query.
+package authquery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/shard"
+	"fencepost/internal/pgerr"
+)
+
+const (
+	// maxLosses is how many new connections may end during one Ask: the query itself may be what ends them.
+	maxLosses = 3
+	// unused is when an idle connection is closed.
+	unused = time.Minute
+	// patience bounds each login to a server, and each answer.
+	patience = 5 * time.Second
+	// pause is the time between attempts while no server answers.
+	pause = 100 * time.Millisecond
+	// glance is how often a query that waits looks for a new primary.
+	glance = 20 * time.Millisecond
+)
+
+// Asker runs one query in the databases of one shard. It is safe for any goroutine.
+type Asker struct {
+	shard  *shard.Shard
+	dialer backend.Dialer
+	target backend.Target
+	query  string
+	turns  chan struct{}
+
+	mu     sync.Mutex // guards idle and closed
+	idle   []*link
+	closed bool
+}
+
+// place is where the query runs.
+type place struct{ host, database string }
+
+// link is a connection to a place. It belongs to the Asker's idle ones or to one Ask.
+type link struct {
+	place
+	conn *pgconn.PgConn
+	last time.Time
+}
+
+// New makes an Asker. target is the login, without a database and a host: that is the shard's primary, or a standby while there is none.
+// connections is how many queries run at once; the other logins wait for their turn.
+func New(s *shard.Shard, d backend.Dialer, target backend.Target, query string, connections int) *Asker {
+	return &Asker{shard: s, dialer: d, target: target, query: query, turns: make(chan struct{}, connections)}
+}
+
+// Errors of an answer that says nothing about the user.
+var (
+	errRows    = errors.New("auth_query returned more than one row")
+	errColumns = errors.New("auth_query must return two columns, the name and the secret")
+	errName    = errors.New("auth_query returned another user's row")
+	errBusy    = errors.New("no turn to run auth_query in time")
+	errNobody  = errors.New("no server to run auth_query on")
+	errLost    = errors.New("the connection ended during auth_query")
+)
+
+// NoDatabase reports whether an error of Ask says that the server has no such database.
+func NoDatabase(err error) bool {
+	var refused *pgconn.PgError
+	return errors.As(err, &refused) && refused.Code == pgerr.InvalidCatalogName
+}
+
+// Ask returns a user's secret as the server stores it, "" for one without a password. found is false if there is no such user. It tries
+// again until ctx ends while servers cannot be reached; an answer that makes no sense, or none at all, is an error at once.
+func (a *Asker) Ask(ctx context.Context, database, user string) (secret string, found bool, err error) {
+	select {
+	case a.turns <- struct{}{}:
+	case <-ctx.Done():
+		return "", false, errBusy
+	}
+	defer func() { <-a.turns }()
+	err = errNobody
+	for losses := 0; ; {
+		for _, host := range a.hosts() {
+			var again bool
+			secret, found, again, err = a.askHost(ctx, place{host, database}, user)
+			if errors.Is(err, errLost) {
+				losses++
+			}
+			if !again || losses == maxLosses || ctx.Err() != nil {
+				return secret, found, err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return "", false, err
+		case <-time.After(pause):
+		}
+	}
+}
+
+// hosts are where to ask, the best first.
+func (a *Asker) hosts() (all []string) {
+	v := a.shard.View()
+	if v.Elected != "" {
+		all = append(all, v.Elected)
+	}
+	for _, h := range slices.Concat(v.Standbys, v.Candidates) {
+		if !slices.Contains(all, h) {
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
+// askHost asks one host. again: it could not be reached, ended the connection, or another host was elected meanwhile.
+func (a *Asker) askHost(ctx context.Context, at place, user string) (secret string, found, again bool, err error) {
+	// A client that leaves does not interrupt the query, which would cost the connection; patience bounds it.
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	go a.watchElection(ctx, at.host, a.shard.View().Elected, stop)
+	l, fresh := a.popIdle(at), false
+	for {
+		if l == nil {
+			if l, err = a.open(ctx, at); err != nil {
+				return "", false, passes(err), err
+			}
+			fresh = true
+		}
+		secret, found, err = l.ask(ctx, a.query, user)
+		switch {
+		case !l.conn.IsClosed():
+			a.put(l)
+			return secret, found, err != nil && ctx.Err() != nil, err
+		case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
+			return "", false, ctx.Err() != nil, err
+		case fresh:
+			return "", false, true, fmt.Errorf("%w: %w", errLost, err)
+		}
+		l = nil // it had ended while it was idle
+	}
+}
+
+// watchElection calls stop when a host other than the asked one becomes the primary: a frozen server must not hold logins beyond its
+// failover. It ends with ctx.
+func (a *Asker) watchElection(ctx context.Context, asked, before string, stop func()) {
+	tick := time.NewTicker(glance)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			if now := a.shard.View().Elected; now != "" && now != before && now != asked {
+				stop()
+			}
+		}
+	}
+}
+
+// passes reports whether a failed login is worth another try: the server cannot be reached, starts, stops or is full.
+func passes(err error) bool {
+	var refused *pgconn.PgError
+	if errors.As(err, &refused) {
+		return strings.HasPrefix(refused.Code, "57") || strings.HasPrefix(refused.Code, "53")
+	}
+	return !errors.As(err, new(*pgerr.Error)) // auth_user lacks what the server asks for
+}
+
+// popIdle returns an idle connection to the place. Where there is none it returns nil, and closes the oldest other one to make room.
+func (a *Asker) popIdle(at place) *link {
+	var oldest *link
+	defer func() { oldest.close() }()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i, l := range a.idle {
+		if l.place == at {
+			a.idle = slices.Delete(a.idle, i, i+1)
+			return l
+		}
+	}
+	if len(a.idle)+len(a.turns) > cap(a.turns) {
+		oldest, a.idle = a.idle[0], a.idle[1:]
+	}
+	return nil
+}
+
+// put gives a connection back, or closes it after Close.
+func (a *Asker) put(l *link) {
+	l.last = time.Now()
+	a.mu.Lock()
+	if !a.closed {
+		a.idle = append(a.idle, l)
+		l = nil
+		time.AfterFunc(unused, a.tidy)
+	}
+	a.mu.Unlock()
+	l.close()
+}
+
+// tidy closes what was idle for too long.
+func (a *Asker) tidy() {
+	a.end(func(l *link) bool { return time.Since(l.last) >= unused })
+}
+
+// Close ends the idle connections at once, and the others when they are given back.
+func (a *Asker) Close() {
+	a.mu.Lock()
+	a.closed = true
+	a.mu.Unlock()
+	a.end(func(*link) bool { return true })
+}
+
+func (a *Asker) end(which func(*link) bool) {
+	var over []*link
+	a.mu.Lock()
+	a.idle = slices.DeleteFunc(a.idle, func(l *link) bool {
+		if !which(l) {
+			return false
+		}
+		over = append(over, l)
+		return true
+	})
+	a.mu.Unlock()
+	for _, l := range over {
+		l.close()
+	}
+}
+
+func (l *link) close() {
+	if l == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = l.conn.Close(ctx) // it is gone either way
+}
+
+func (a *Asker) open(ctx context.Context, at place) (*link, error) {
+	t := a.target
+	t.Host, t.Database, t.Name, t.Timeout = at.host, at.database, a.shard.NameOf(at.host), min(t.Timeout, patience)
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	login, err := a.dialer.Dial(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return newLink(t, login)
+}

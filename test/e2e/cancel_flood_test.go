@@ -1,0 +1,134 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/relay"
+)
+
+// A flood of false keys neither keeps clients from logging in nor true cancels from being served.
+func TestFloodOfFalseKeys(t *testing.T) {
+	// Not parallel: its load would hold up the relays of the fleet tests.
+	w := newWired(t, "18", "default_pool_size = 2")
+	var sent atomic.Int64
+	end := make(chan struct{})
+	var flood sync.WaitGroup
+	for range 40 {
+		flood.Go(func() {
+			for {
+				select {
+				case <-end:
+					return
+				default:
+				}
+				secret := make([]byte, 32)
+				rand.Read(secret)
+				if _, err := silentCancel(w.pooler.addr, binary.BigEndian.Uint32(secret), secret); err == nil {
+					sent.Add(1)
+				}
+			}
+		})
+	}
+	defer flood.Wait()
+	defer sync.OnceFunc(func() { close(end) })()
+	await(t, "false keys are sent", func() bool { return sent.Load() > 1000 })
+	var logins, cancels []time.Duration
+	for range 20 {
+		login, cancel := loginCancelGo(t, w)
+		logins, cancels = append(logins, login), append(cancels, cancel)
+	}
+	mostly(t, "logins", time.Second, logins)
+	mostly(t, "cancels", time.Second, cancels)
+	t.Logf("%d false keys", sent.Load())
+}
+
+// loginCancelGo logs in, has a statement cancelled and leaves. It returns how long the first two took.
+func loginCancelGo(t *testing.T, w *wired) (login, cancel time.Duration) {
+	t.Helper()
+	began := time.Now()
+	c, err := w.transaction().login()
+	must(t, err)
+	defer c.close()
+	login = time.Since(began)
+	must(t, c.begun("flooded", time.Minute))
+	began = time.Now()
+	must(t, c.cancel(w.pooler.addr))
+	must(t, c.expect("E[57014] Z[I]"))
+	return login, time.Since(began)
+}
+
+// More true cancels than there is room for, all of them waiting for a server that does not answer: what is above the
+// budget is closed at once, and logins do not notice.
+func TestMoreCancelsThanTheBudget(t *testing.T) {
+	t.Parallel()
+	const clients, each, budget = 150, 4, 512
+	f := startFake(t, func(c *fakeConn) error {
+		if err := c.welcome(); err != nil {
+			return err
+		}
+		return c.serve(func(byte, []byte) error { return nil }) // no query is ever answered
+	})
+	w := startWired(t, f.addr, "any", fmt.Sprintf("default_pool_size = %d", clients+10))
+	w.pooler.Tolerate("cancel request failed")
+	w.treat(relay.Treatment{Fate: relay.Hang})
+	var all []*raw
+	for range clients {
+		c := mustLogin(t, w.transaction())
+		must(t, c.send(query("SELECT 1")))
+		all = append(all, c)
+	}
+	await(t, "all run", func() bool { return w.active() == clients })
+	var open, closed atomic.Int64
+	var cancels sync.WaitGroup
+	for _, c := range all {
+		for range each {
+			open.Add(1)
+			cancels.Go(func() {
+				if _, err := silentCancel(w.pooler.addr, c.pid, c.secret); err == nil {
+					closed.Add(1)
+				}
+				open.Add(-1)
+			})
+		}
+	}
+	await(t, "as many cancels hang as the budget has", func() bool { return open.Load() == budget && w.wire.Hanging.Load() == budget })
+	logins := make([]time.Duration, 5)
+	for i := range logins {
+		began := time.Now()
+		c := mustLogin(t, w.transaction())
+		logins[i] = time.Since(began)
+		c.close()
+	}
+	mostly(t, "logins", time.Second, logins)
+	cancels.Wait()
+	if closed.Load() != clients*each {
+		t.Errorf("%d of %d cancel connections were closed in order", closed.Load(), clients*each)
+	}
+	w.counted(fmt.Sprintf("timed_out %d", budget))
+	w.wire.Close() // ends the sessions: their statements would not end
+}
+
+// active is sv_active of the database transaction.
+func (w *wired) active() int {
+	w.t.Helper()
+	for _, row := range w.rows("SHOW POOLS") {
+		if row["database"] == "transaction" {
+			return atoi(w.t, row["sv_active"])
+		}
+	}
+	return 0
+}
+
+func atoi(t testing.TB, s string) (n int) {
+	t.Helper()
+	if _, err := fmt.Sscan(s, &n); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}

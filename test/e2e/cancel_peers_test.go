@@ -1,0 +1,216 @@
+package e2e
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/debian"
+	"fencepost/soak/rig/pgbouncer"
+	process "fencepost/soak/rig/program"
+	"fencepost/soak/rig/relay"
+)
+
+// The peer_ids of this test: Fencepost's, PgBouncer's, one that nobody has, one that each of the two says is the other, and
+// one that Fencepost says is Fencepost.
+const (
+	fencepostPeer = 300 // more than eight bits
+	pgbouncerPeer = 2
+	nobodysPeer   = 4711
+	eachOthers    = 77
+	itself        = 78
+)
+
+// peered is Fencepost and a PgBouncer that name each other in [peers], in front of the same server.
+type peered struct {
+	*lab
+	bouncer  string       // address of PgBouncer's
+	circle   *relay.Relay // Fencepost's way to PgBouncer for eachOthers
+	onItself *relay.Relay // Fencepost's way to itself
+}
+
+// Cancels between Fencepost and a real PgBouncer, each of which names the other one in [peers].
+func TestPgBouncerPeers(t *testing.T) {
+	t.Parallel()
+	p := startPeered(t)
+	fencepost := place{"Fencepost", p.pooler.addr, "transaction"}
+	pgbouncer := place{"PgBouncer", p.bouncer, "transaction"}
+	for _, way := range []struct{ of, by place }{{pgbouncer, fencepost}, {fencepost, pgbouncer}} {
+		t.Run("a client of "+way.of.name+" by way of "+way.by.name, func(t *testing.T) {
+			t.Parallel()
+			p.hits(t, way.of, way.by)
+			p.misses(t, way.of, way.by)
+		})
+	}
+	// Its keys have another length, which PgBouncer does not take (as of 1.26); that may change.
+	t.Run("protocol 3.2", func(t *testing.T) {
+		t.Parallel()
+		c := loginKey(t, fencepost.addr, version32)
+		defer c.close()
+		must(t, c.begun("long key", time.Second))
+		if n, err := silentCancel(pgbouncer.addr, c.pid, c.secret); err != nil || n > 0 {
+			t.Errorf("%d bytes came back, %v", n, err)
+		}
+		got, err := c.answers(1)
+		if err != nil || got != "C[DO] Z[I]" && got != "E[57014] Z[I]" {
+			t.Errorf("%s, %v", got, err)
+		}
+		t.Logf("by way of PgBouncer: %s", got)
+	})
+	// Alone: of two cancels for one peer at the same moment, PgBouncer may keep the second until its cancel_wait_timeout.
+	t.Run("nobody's", func(t *testing.T) {
+		p.nobodys(t, fencepost, pgbouncer)
+	})
+}
+
+// startPeered starts both. The test is skipped if there is no PgBouncer.
+func startPeered(t *testing.T) *peered {
+	t.Helper()
+	as, err := process.ServerAccount()
+	must(t, err)
+	dir, err := process.Folder("", "fencepost-peers", as)
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	argv, source, err := debian.Find(t.Context(), dir, debian.PgBouncer)
+	if err != nil {
+		t.Skipf("there is no PgBouncer from 1.21 on: %v", err)
+	}
+	t.Logf("PgBouncer is %s", source)
+	n, db := newDatabase(t, "17")
+	p := &peered{lab: &lab{t: t, node: n, db: db}, bouncer: freeAddr(t)}
+	p.circle = startRelay(t, p.bouncer)
+	peer := func(id int, addr string) string {
+		mode := "disable" // a relay counts a cancel only where it is the first packet
+		if id == pgbouncerPeer {
+			mode = "prefer"
+		}
+		return fmt.Sprintf("[peers.%d]\naddr = %q\nserver_tls_sslmode = %q\n", id, addr, mode)
+	}
+	p.pooler = startPooler(t, settings{host: n.Addr(), dbname: db, lines: []string{fmt.Sprintf("peer_id = %d", fencepostPeer)},
+		sections: peer(pgbouncerPeer, p.bouncer) + peer(eachOthers, p.circle.Addr())})
+	p.onItself = startRelay(t, p.pooler.addr)
+	text, err := os.ReadFile(p.pooler.File)
+	must(t, errors.Join(err, os.WriteFile(p.pooler.File, append(text, peer(itself, p.onItself.Addr())...), 0o600)))
+	p.command("RELOAD")
+	p.startPgBouncer(dir, argv, as)
+	return p
+}
+
+func (p *peered) startPgBouncer(dir string, argv []string, as *syscall.Credential) {
+	p.t.Helper()
+	host, port, _ := net.SplitHostPort(p.pooler.addr)
+	fencepost := fmt.Sprintf("host=%s port=%s", host, port)
+	proc, err := pgbouncer.Start(pgbouncer.Config{Name: "pgbouncer", Argv: argv, Dir: dir, Addr: p.bouncer, Server: p.node.Addr(), Database: "transaction dbname=" + p.db,
+		User: anyUser, Env: []string{}, As: as, More: fmt.Sprintf("pool_mode = transaction\npeer_id = %d\n[peers]\n%d = %s\n%d = %s\n",
+			pgbouncerPeer, fencepostPeer, fencepost, eachOthers, fencepost)})
+	must(p.t, err)
+	p.t.Cleanup(func() {
+		if p.t.Failed() {
+			b, _ := os.ReadFile(proc.Log())
+			lines := bytes.SplitAfter(b, []byte("\n"))
+			p.t.Logf("end of the log of PgBouncer:\n%s", bytes.Join(lines[max(0, len(lines)-30):], nil))
+		}
+		if err := proc.Stop(syscall.SIGQUIT, patience); err != nil {
+			p.t.Log(err)
+		}
+	})
+	must(p.t, proc.Listening(p.t.Context(), patience, p.bouncer))
+}
+
+// hits checks that a cancel ends what runs, the whole of its way, and nothing of another session.
+func (p *peered) hits(t *testing.T, of, by place) {
+	other := mustLogin(t, of)
+	must(t, other.begun("other", 2*time.Second))
+	for i := range 5 {
+		c := mustLogin(t, of)
+		tag := fmt.Sprintf("cancelled %s %d", of.name, i)
+		must(t, c.begun(tag, time.Minute))
+		began := time.Now()
+		if n, err := silentCancel(by.addr, c.pid, c.secret); err != nil || n > 0 {
+			t.Errorf("%d bytes came back, %v", n, err)
+		}
+		must(t, c.expect("E[57014] Z[I]"), "a cancel by way of", by.name)
+		if took := time.Since(began); i == 0 {
+			t.Logf("cancelled after %s", took.Round(100*time.Microsecond))
+		}
+		// Either of them closes the canceller's connection when the request has been dealt with.
+		c.asks(t, "SELECT 'next'", "next")
+		c.close()
+	}
+	check(t, "a session that nobody cancelled", rest(other), nil, "C[DO] Z[I]")
+	other.close()
+}
+
+// rest is the rest of an answer, or what went wrong.
+func rest(c *raw) string {
+	got, err := c.answers(1)
+	if err != nil {
+		return err.Error()
+	}
+	return got
+}
+
+// misses checks that keys that are almost right do nothing.
+func (p *peered) misses(t *testing.T, of, by place) {
+	c := mustLogin(t, of)
+	must(t, c.begun("missed "+of.name, time.Second))
+	for i, key := range []func() (uint32, []byte){
+		func() (uint32, []byte) { return c.pid ^ 1, c.secret },
+		func() (uint32, []byte) { return c.pid ^ 1<<24, c.secret },
+		func() (uint32, []byte) { return c.pid, flipped(c.secret, 0, 1) },
+		func() (uint32, []byte) { return c.pid, flipped(c.secret, 3, 4) },
+		func() (uint32, []byte) { return c.pid, make([]byte, 4) },
+	} {
+		pid, secret := key()
+		if n, err := silentCancel(by.addr, pid, secret); err != nil || n > 0 {
+			t.Errorf("wrong key %d: %d bytes came back, %v", i, n, err)
+		}
+	}
+	check(t, "a session that was almost cancelled", rest(c), nil, "C[DO] Z[I]")
+	c.close()
+}
+
+// flipped is a copy of a secret with another value of a bit.
+func flipped(secret []byte, at int, bit byte) []byte {
+	s := bytes.Clone(secret)
+	s[at] ^= bit
+	return s
+}
+
+// nobodys sends cancels that are for nobody: they are dropped, also where two take each other, or one takes itself, for the
+// one they are for.
+func (p *peered) nobodys(t *testing.T, fencepost, pgbouncer place) {
+	c := mustLogin(t, fencepost)
+	must(t, c.begun("for nobody", 2*time.Second))
+	var closed []time.Duration
+	for _, at := range []place{fencepost, pgbouncer} {
+		for _, peer := range []uint32{fencepostPeer, pgbouncerPeer, nobodysPeer, eachOthers, itself} {
+			pid := c.pid&^0xffff00 | peerBits(peer) // the rest of the key is that of a session
+			secret := c.secret
+			if peer == fencepostPeer {
+				secret = flipped(secret, 1, 1)
+			}
+			began := time.Now()
+			if n, err := silentCancel(at.addr, pid, secret); err != nil || n > 0 {
+				t.Errorf("%d at %s: %d bytes came back, %v", peer, at.name, n, err)
+			}
+			closed = append(closed, time.Since(began))
+		}
+	}
+	mostly(t, "cancels for nobody", time.Second, closed)
+	check(t, "a session whose key was used in part", rest(c), nil, "C[DO] Z[I]")
+	// A key may be passed on three times. From Fencepost: to PgBouncer, back, to PgBouncer; from PgBouncer: to Fencepost,
+	// to PgBouncer, back.
+	same(t, "cancels that Fencepost passed on to PgBouncer, where each takes the other for their owner", p.circle.Seen.Load(), 3)
+	same(t, "cancels that Fencepost passed on to itself", p.onItself.Seen.Load(), 3) // PgBouncer knows nobody of that number
+	if log := p.pooler.Log(); strings.Contains(log, "could not be passed on") {
+		t.Error("a cancel could not be passed on")
+	}
+	c.close()
+}

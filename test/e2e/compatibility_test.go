@@ -1,0 +1,120 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/internal/config"
+)
+
+// verdicts are the rows of docs/compatibility.md that say more than "same". A key that Fencepost lacks gets its note from package config.
+var verdicts = map[string]string{
+	"cancel_wait_timeout": "better | also ends a cancel that the server leaves unanswered; shown as `cancel_ack_timeout`", "verbose": "same | one level, shown as `log_level`",
+	"pkt_buf": "needless", "sbuf_loopcnt": "needless", "job_name": "needless", "suspend_timeout": "needless", "dns_nxdomain_ttl": "needless",
+	"query_timeout":             "better | the statement is cancelled, and its connection used again",
+	"server_login_retry":        "better | the upper bound of a wait that starts at 100 ms",
+	"max_prepared_statements":   "better | PostgreSQL's errors, and the session goes on",
+	"track_extra_parameters":    "better | other settings follow their client, too",
+	"ignore_startup_parameters": "better | other parameters take effect",
+	"load_balance_hosts":        "better | the same attempt goes on to the next host",
+	"connect_query":             "better | its settings outlast a reset; it runs twice for a pool's first connection",
+	"server_reset_query_always": "differs | clients keep their settings",
+	"max_user_connections":      "differs | counted for each server",
+	"max_db_connections":        "differs | counted for each server; 0 in a database is no limit, not the global one",
+	"max_packet_size":           "differs | limits clients' messages alone",
+	"auth_hba_file":             "differs | a broken line refuses the whole file",
+	"client_tls_ciphers":        "differs | Go's defaults stand for OpenSSL's groups",
+	"server_tls_ciphers":        "differs | Go's defaults stand for OpenSSL's groups",
+	"tcp_defer_accept":          "differs | off with `so_reuseport`, where a restart would lose deferred connections",
+	"host":                      "differs | no abstract sockets (`@name`)",
+	"SUSPEND":                   "differs | logins go on, and it outlives its console",
+	"SHOW MEM":                  "differs | no rows", "SHOW DNS_ZONES": "differs | no rows", "SHOW PEER_POOLS": "differs | no rows",
+	"SHOW SOCKETS": "differs | the columns of buffers are 0", "SHOW ACTIVE_SOCKETS": "differs | as `SHOW SOCKETS`",
+	"SHOW STATS": "differs | the count of servers' Parses repeats the clients'", "SHOW STATS_TOTALS": "differs | as `SHOW STATS`",
+	"SHOW STATS_AVERAGES": "differs | as `SHOW STATS`", "SHOW TOTALS": "differs | as `SHOW STATS`", "SHOW VERSION": "differs | it names Fencepost",
+	"SHOW CLIENTS": "differs | it has clients that log in, too; `prepared_statements` is 0", "SHOW SERVERS": "differs | `prepared_statements` is 0",
+	"--reboot": "differs | clients stay with the old process",
+	"SIGINT":   "differs | idle clients end at once; the port stays open for cancels",
+	"SIGTERM":  "differs | without `so_reuseport` the port stays open for cancels",
+}
+
+// The tables of docs/compatibility.md are what a running process has of PgBouncer's names, columns and types (testdata/pgbouncer.txt).
+// FENCEPOST_E2E_REWRITE=1 writes them.
+func TestCompatibilityPage(t *testing.T) {
+	t.Parallel()
+	const path, mark = "../../docs/compatibility.md", "<!-- The rest is generated: see CONTRIBUTING.md. -->\n"
+	theirs, err := os.ReadFile("testdata/pgbouncer.txt")
+	must(t, err)
+	b := layBouncer(t, bareLab(t), plainINI)
+	b.start(nil)
+	c, err := pgconn.Connect(t.Context(), "postgres://ops@"+b.place.addr+"/pgbouncer")
+	must(t, err)
+	defer c.Close(t.Context())
+	run := func(args ...string) string {
+		out, err := exec.Command(b.program, args...).CombinedOutput()
+		must(t, err, string(out))
+		return string(out)
+	}
+	settings := map[string]string{}
+	for _, r := range c.ExecParams(t.Context(), "SHOW CONFIG", nil, nil, nil, nil).Read().Rows {
+		settings[string(r[0])] = map[string]string{"yes": "same | ", "no": "same | a change needs a restart"}[string(r[3])]
+	}
+	help, tables := run("pgbouncer", "--help")+run("serve", "--help"), map[string]string{}
+	for line := range strings.Lines(string(theirs)) {
+		kind, names := strings.Fields(line)[0], strings.Fields(line)[1:]
+		if kind == strings.ToUpper(kind) {
+			r := c.ExecParams(t.Context(), "SHOW "+kind, nil, nil, nil, nil)
+			ours := ""
+			for _, f := range r.FieldDescriptions() {
+				ours += fmt.Sprintf("%s:%d ", f.Name, f.DataTypeOID)
+			}
+			if _, err := r.Close(); ours != strings.Join(names, " ")+" " {
+				t.Error(line, ours, err)
+			}
+			columns := regexp.MustCompile(`:\d+`).ReplaceAllString(strings.Join(names, ", "), "")
+			tables["views"] += fmt.Sprintf("| `SHOW %s` | %s (%s) |\n", kind, cmp.Or(verdicts["SHOW "+kind], "same |"), columns)
+			continue
+		}
+		if kind == "databases" || kind == "users" {
+			b.file("all.ini", plainINI+"["+kind+"]\nall = "+strings.Join(names, " "))
+			same(t, kind+" with warnings", strings.Contains(run("check", "-c", b.dir+"/all.ini"), "warning"), false)
+		}
+		for _, name := range names {
+			name, _, _ = strings.Cut(name, "=")
+			verdict := cmp.Or(verdicts[name], "same | ")
+			switch kind {
+			case "keys":
+				if verdict = cmp.Or(verdicts[name], settings[name], "not"); !strings.Contains(verdict, "|") {
+					verdict += " | " + strings.TrimPrefix(config.InsteadOf(name), "use none: ")
+				}
+				same(t, name+" is known", settings[name]+config.InsteadOf(name) != "", true)
+			case "commands": // a known one is refused to a user who may only look
+				b.order("SET stats_users=" + anyUser)
+				_, err := b.client("database", "pgbouncer").query(name + " a=b")
+				same(t, name+" is known", strings.Contains(fmt.Sprint(err), "admin access needed"), true)
+			case "flags", "signals":
+				same(t, name+" is in the help", strings.Contains(help, name), true)
+			}
+			tables[kind] += fmt.Sprintf("| `%s` | %s |\n", name, verdict)
+		}
+	}
+	page, err := os.ReadFile(path)
+	must(t, err)
+	want, _, _ := strings.Cut(string(page), mark)
+	want += mark
+	for _, kind := range strings.Fields("keys databases users commands views flags signals") {
+		want += "\n| " + kind + " | verdict | note |\n|---|---|---|\n" + tables[kind]
+	}
+	if os.Getenv("FENCEPOST_E2E_REWRITE") != "" {
+		must(t, os.WriteFile(path, []byte(want), 0o644))
+	} else if want != string(page) {
+		t.Error("the page is out of date: run this test with FENCEPOST_E2E_REWRITE=1")
+	}
+}

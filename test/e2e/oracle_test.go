@@ -1,0 +1,122 @@
+package e2e
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/rig/testcert"
+)
+
+// lapse is a proxy that ends TLS with a certificate of its own before a server that speaks TLS.
+func lapse(t testing.TB, server string, pair testcert.Pair) (addr string) {
+	t.Helper()
+	own, err := tls.LoadX509KeyPair(pair.Cert, pair.Key)
+	must(t, err)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { ln.Close() })
+	serve := func(c net.Conn) {
+		defer c.Close()
+		up, err := net.Dial("tcp", server)
+		if err != nil {
+			return
+		}
+		defer up.Close()
+		first := make([]byte, len(askTLS)+1)
+		_, _ = io.ReadFull(c, first[1:]) // what fails here fails there
+		_, _ = up.Write(askTLS)
+		_, _ = io.ReadFull(up, first[:1])
+		_, _ = c.Write(first[:1])
+		near, far := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{own}}), tls.Client(up, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's
+		go func() { _, _ = io.Copy(far, near); up.Close() }()
+		_, _ = io.Copy(near, far)
+	}
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			go serve(c)
+		}
+	}()
+	return ln.Addr().String()
+}
+
+// Behind a proxy that ends TLS logins to the server need server_channel_binding = "disable".
+func TestServerBehindATLSProxy(t *testing.T) {
+	t.Parallel()
+	a := testcert.New(t)
+	g := startGroup(t, front{})
+	g.sql("CREATE ROLE bound LOGIN PASSWORD 'secret'")
+	hba := filepath.Join(g.node.DataDir, "pg_hba.conf")
+	must(t, os.WriteFile(hba, []byte("hostssl all bound all scram-sha-256\n"+file(t, hba)), 0o600))
+	offerTLS(t, g.node, a, a.Issue("server", nil))
+	addr := lapse(t, g.node.Addr(), a.Issue("proxy", nil))
+	l := &lab{t: t, node: g.node, db: "postgres", pooler: startPooler(t, settings{host: addr, dbname: "postgres",
+		lines: []string{`server_tls_sslmode = "require"`, `server_channel_binding = "prefer"`}, sections: "[users.bound]\npassword = \"secret\"\n"})}
+	if _, err := whoIs(t.Context(), l.transaction(), "bound", ""); err == nil || !strings.Contains(err.Error(), "channel binding") {
+		t.Errorf("bound to the proxy's certificate: %v", err)
+	}
+	l.pooler.rewrite(t, func(s string) string {
+		return replaceLine(s, "server_channel_binding", `server_channel_binding = "disable"`)
+	})
+	l.reload()
+	await(t, "a login that is not bound", func() bool {
+		who, err := whoIs(t.Context(), l.transaction(), "bound", "")
+		return err == nil && who == "bound"
+	})
+}
+
+// An unknown user, a wrong password and a wrong database look the same. In a full run (FENCEPOST_E2E_FULL=1) they also take the same: each the median
+// of many by turns, on a machine that does nothing else.
+func TestRefusalsAreTheSame(t *testing.T) {
+	t.Parallel()
+	for _, method := range []string{"scram-sha-256", "md5", "password"} {
+		t.Run(method, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, "15", fmt.Sprintf("auth_type = %q", method), "log_pooler_errors = false")
+			a := l.account(scramUsers, "right")
+			l.setSecret(a.name, a.password)
+			tries := map[string][2]string{"wrong password": {a.name, "transaction"}, "unknown user": {a.name[:len(a.name)-1] + "x", "transaction"}, "wrong database": {a.name, "transactiom"}}
+			took, said := map[string][]time.Duration{}, map[string]string{}
+			rounds := 2
+			if full {
+				rounds = 300
+			}
+			for range rounds {
+				for what, try := range tries {
+					began := time.Now()
+					_, err := pgconn.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s password=wrong sslmode=disable", l.transaction().host(), l.transaction().port(), try[0], try[1]))
+					took[what] = append(took[what], time.Since(began))
+					refusal := new(pgconn.PgError)
+					if !errors.As(err, &refusal) {
+						t.Fatalf("%s: %v", what, err)
+					}
+					said[what] = strings.ReplaceAll(fmt.Sprintf("%+v", *refusal), try[0], "…")
+				}
+			}
+			median := func(what string) time.Duration { slices.Sort(took[what]); return took[what][len(took[what])/2] }
+			base := median("wrong password")
+			for what := range tries {
+				check(t, what, said[what], nil, said["wrong password"])
+				m := median(what)
+				t.Logf("%s: %s", what, m)
+				if full && (m > base*5/4 || m < base*3/4) {
+					t.Errorf("%s takes %s, a wrong password %s", what, m, base)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,62 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"fencepost/soak/fleet"
+	"fencepost/soak/rig/product"
+)
+
+// Where a standby is promoted beside the living primary, the old one gets no write for longer than it takes to ask the standbys:
+// 100 ms, or, where a client reads from the standby, until the server tells that client's connection (PostgreSQL 14 and newer).
+func TestPromotedBesideTheLiving(t *testing.T) {
+	t.Parallel()
+	for _, reads := range []bool{false, true} {
+		t.Run(fmt.Sprintf("reads %t", reads), func(t *testing.T) {
+			t.Parallel()
+			l := startFleet(t, fleet.Config{Members: 1, Alone: true, Change: sharded(product.Section{"role_check_interval": "5s", "evidence_ttl": "10s"})})
+			old, next := l.Servers[0], l.Servers[1]
+			lasts := make([]time.Duration, 3)
+			for i := range lasts {
+				w := writeAll(t, l, 4, old)[0]
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				read := make(chan error, 1)
+				if reads { // logged in before the promotion: later there is no standby
+					c, err := pgx.Connect(ctx, "postgres://"+fleet.User+"@"+l.Members[0].Addr+"/transaction?sslmode=disable&default_query_exec_mode=simple_protocol&options=-c%20fencepost.target%3Dstandby")
+					must(t, err)
+					go func() { read <- readUntil(ctx, c) }()
+				}
+				since := promoted(t, next.Node)
+				should(t, w.Await(t.Context(), 4, next, since))
+				w.End()
+				stop()
+				if reads {
+					should(t, <-read)
+				}
+				n, last := late(w, old, since)
+				t.Logf("%d writes that began after the promotion were acknowledged by the old primary, the last begun after %s", n, last.Round(time.Millisecond))
+				lasts[i] = last
+				must(t, l.Mend(t.Context()))
+				old, next = next, old
+			}
+			mostly(t, "writes on the old primary", time.Second, lasts) // aimed at are 100 ms; the primary itself is asked every 5 s
+		})
+	}
+}
+
+// readUntil reads until ctx ends, and closes the connection.
+func readUntil(ctx context.Context, c *pgx.Conn) error {
+	defer c.Close(context.WithoutCancel(ctx)) //nolint:errcheck // the test is over
+	for ctx.Err() == nil {
+		if _, err := c.Exec(ctx, "SELECT 1"); err != nil && ctx.Err() == nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"fencepost/soak/fleet"
+	"fencepost/soak/rig/product"
+)
+
+// A process that was frozen while a standby was promoted beside the living primary grants no write on the old one when it goes
+// on: what it knew is void, and the hosts are asked first.
+func TestFrozenProcess(t *testing.T) {
+	t.Parallel()
+	l := startFleet(t, fleet.Config{Members: 1, Alone: true, Change: sharded(product.Section{"role_check_interval": "500ms", "evidence_ttl": "1s"})})
+	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
+	for range 3 {
+		w := writeAll(t, l, 8, old)[0]
+		began := time.Now()
+		holders := l.Write("session", 4, m.Addr)
+		t.Cleanup(holders.End)
+		must(t, holders.Await(t.Context(), 4, old, began))
+		freeze(t, m)
+		stopped := time.Now()
+		must(t, next.Promote(t.Context()))
+		select {
+		case <-t.Context().Done():
+		case <-time.After(time.Until(stopped.Add(1500 * time.Millisecond))):
+		}
+		thawed := time.Now()
+		must(t, m.Signal(syscall.SIGCONT))
+		should(t, w.Await(t.Context(), 8, next, thawed))
+		should(t, holders.Await(t.Context(), 4, next, thawed))
+		w.End()
+		holders.End()
+		n, last := late(w, old, stopped)
+		same(t, "writes that the old primary acknowledged after the thaw", n, 0)
+		n, _ = late(holders, old, stopped)
+		same(t, "writes of sessions that held a connection through it", n, 0)
+		t.Logf("the last of them began after %s; errors %v", last, w.Codes())
+		must(t, l.Mend(t.Context()))
+		old, next = next, old
+	}
+}

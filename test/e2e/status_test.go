@@ -1,0 +1,106 @@
+package e2e
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/testcert"
+)
+
+// admin_http serves a password or a listed name's certificate, and probes without either. An open page does not hold up the end.
+func TestStatusAccess(t *testing.T) {
+	t.Parallel()
+	ca := testcert.New(t)
+	ops, app, revoked := ca.Issue("ops", nil), ca.Issue("app", nil), ca.Issue("gone", nil)
+	p := startPooler(t, settings{host: "127.0.0.1:1", dbname: "none", lines: tlsLines("require", ca.Issue("localhost", nil), `admin_http_password = "sesame"`,
+		"admin_http_cert = true", `stats_users = ["gone"]`, fmt.Sprintf("client_tls_ca_file = %q\nclient_tls_crl_file = %q", ca.CA, ca.Revoke(time.Now().AddDate(1, 0, 0), revoked))),
+		sections: "[users.gone]\npassword = \"x\""})
+	await(t, "/readyz is open", func() bool { text, _ := p.Get(t.Context(), "/readyz"); return text == "ok\n" })
+	for _, c := range []struct {
+		url  string
+		pair testcert.Pair
+		want int // 0: no handshake
+	}{
+		{url: "http://*/", want: 403}, {url: "http://x:sesame@*/", want: 403}, {url: "https://*/metrics", want: 401}, {url: "https://x:@*/events", want: 401},
+		{url: "https://x:sesam@*/debug/pprof/", want: 401}, {url: "https://*/healthz/../pools", want: 401}, {url: "https://x:sesame@*/events", want: 200},
+		{"https://*/events", ops, 200}, {"https://*/", app, 401}, {"https://*/", revoked, 0}, {"https://*/", testcert.New(t).Issue("ops", nil), 0},
+	} {
+		shown, _ := tls.LoadX509KeyPair(c.pair.Cert, c.pair.Key) // or none
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool,
+			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil }}}}
+		got := 0
+		if r, err := client.Get(strings.Replace(c.url, "*", p.HTTP, 1)); err == nil {
+			defer r.Body.Close()
+			got = r.StatusCode
+		}
+		same(t, fmt.Sprint(c), got, c.want)
+	}
+	p.end(t)
+}
+
+// Two processes put one promotion into one trace; a wait and a cancel join their client's. fencepost explain follows the failover.
+func TestTracesAndExplain(t *testing.T) {
+	t.Parallel()
+	var traces sync.Map // by the name of a span and the process
+	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var export struct {
+			ResourceSpans [1]struct {
+				ScopeSpans [1]struct {
+					Spans []struct{ Name, TraceID, ParentSpanID string }
+				}
+			}
+		}
+		body, _ := io.ReadAll(r.Body)
+		_ = json.Unmarshal(body, &export) // else spans are missed
+		same(t, "a span has a statement", strings.Contains(string(body), "pg_sleep"), false)
+		for _, s := range export.ResourceSpans[0].ScopeSpans[0].Spans {
+			traces.Store(r.URL.Path+" "+s.Name+" "+s.TraceID+"-"+s.ParentSpanID, nil)
+		}
+	}))
+	t.Cleanup(collector.Close)
+	lines := func(name string) []string {
+		return []string{`trace_wait = "1ms"`, fmt.Sprintf("trace_endpoint = %q", collector.URL+name)}
+	}
+	g := newGroup(t, front{standbys: 1, lines: lines("/a"), shard: []string{`evidence_ttl = "1m"`}}) // a starved process would tell one more story
+	other := *g
+	other.settings.lines, other.lab = lines("/b"), &lab{t: t}
+	other.pooler = startPooler(t, other.settings)
+	other.elects(g.node, "healthy")
+	explains := func(want string, args ...string) {
+		path, _ := program()
+		await(t, "explain says "+want, func() bool {
+			out, _ := exec.Command(path, append([]string{"explain"}, args...)...).CombinedOutput()
+			return strings.Contains(strings.Join(strings.Fields(string(out)), " "), want)
+		})
+	}
+	const parent = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
+	c := mustLogin(t, g.transaction())
+	must(t, g.node.Kill())
+	g.elects(nil, "unhealthy failover")
+	must(t, c.send(query("SELECT pg_sleep(600) /*traceparent='00-"+parent+"-01'*/")))
+	explains("The queues hold 1 client", "-c", g.pooler.File)
+	explains("no such shard; this process has: main", "-d", "postgres://ops@"+g.pooler.addr, "mian")
+	g.promote(g.nodes[1])
+	g.eventually(1, "wait_event = 'PgSleep'")
+	must(t, c.cancel(g.pooler.addr))
+	has := func(key string) bool { _, ok := traces.Load(key); return ok }
+	await(t, "the client's spans", func() bool { return has("/a checkout "+parent) && has("/a cancel "+parent) })
+	await(t, "one trace of both", func() bool {
+		for key := range traces.Range {
+			if id, ok := strings.CutPrefix(key.(string), "/a failover "); ok && has("/b failover "+id) {
+				return true
+			}
+		}
+		return false
+	})
+	explains("1 request waited and got the primary", "-c", g.pooler.File, "main")
+}

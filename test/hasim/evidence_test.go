@@ -1,0 +1,242 @@
+package hasim
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/actors/monitor"
+	"fencepost/actors/shard"
+	"fencepost/cluster"
+	"fencepost/internal/role"
+)
+
+// What the shard's actor takes in, as the oracle sees it.
+
+// watchShard looks at the shard's actor before and after each message.
+func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
+	return func(c actor.ReceiverContext, e *actor.MessageEnvelope) {
+		o.mu.Lock()
+		o.taking = doubtful(e.Message)
+		if now := time.Now(); !o.beat.IsZero() && now.Sub(o.beat) > o.w.plan.base.Election.TTL {
+			o.cut = now // it stood still: what was asked for before is dropped
+		}
+		switch m := e.Message.(type) {
+		case *actor.Started:
+			o.starts++
+			if o.starts > 1 {
+				o.counts.restarts++
+				o.w.mark(&o.w.restarted, 0)
+				o.cut = time.Now()
+			}
+		case *shard.Forget, *cluster.ForgetOrdered: // before: the actor may panic behind it
+			o.cut = time.Now()
+			clear(o.known)
+			if o.w.fleet == nil { // else a claim that was made since may have come before the order
+				clear(o.heard)
+			}
+			clear(o.shown)
+			o.forgets = true
+			o.w.mark(&o.w.obeyed, 0)
+		case *shard.Configure: // likewise
+			o.configured(m)
+		case *cluster.PeerFloorClaim:
+			f := m.FloorClaim.Record.Floor
+			o.heard[f.SystemID] = max(o.heard[f.SystemID], f.Timeline)
+		default:
+			if m := observation(m); m != nil && m.Asked.After(o.cut) && o.promotion(m) {
+				o.heard[m.SystemID] = max(o.heard[m.SystemID], m.Timeline)
+			}
+		}
+		o.mu.Unlock()
+		defer func() {
+			o.mu.Lock()
+			o.taking = false
+			o.mu.Unlock()
+		}()
+		o.w.tellShard(next, c, e)
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.taken(e.Message)
+	}
+}
+
+// tellShard gives the shard's actor a message, as it is without the rule that is switched off.
+func (w *process) tellShard(next actor.ReceiverFunc, c actor.ReceiverContext, e *actor.MessageEnvelope) {
+	if w.without != nil && w.without.told != nil {
+		changed := *e
+		changed.Message = w.without.told(w, e.Message)
+		e = &changed
+	}
+	next(c, e)
+	if w.without != nil && w.without.seen != nil {
+		if v := *w.shard.View(); w.without.seen(&v) {
+			w.shard.Publish(&v)
+		}
+	}
+}
+
+func doubtful(message any) bool {
+	switch m := message.(type) {
+	case *shard.HostLost:
+		return m.Doubts
+	case *shard.ConnectFailed:
+		return m.Doubts
+	case *shard.Hinted:
+		return m.Doubts
+	}
+	return false
+}
+
+// logged looks at a line of the log: while the shard's actor takes in what doubt was raised for, the doubt stands until
+// the view that follows from it is there.
+func (o *oracle) logged(line []byte) {
+	if !bytes.Contains(line, []byte(`"message":"shard: `)) {
+		return
+	}
+	if bytes.Contains(line, []byte(`"reason":"ended: writes resume"`)) { // a SWITCHOVER was given up: its operator hears a moment later
+		o.w.promise(nil, time.Time{})
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.taking {
+		o.mustDoubt("doubt was settled before the view that follows from it")
+	}
+}
+
+// configured records new settings.
+func (o *oracle) configured(m *shard.Configure) {
+	o.hosts = m.Settings.Hosts
+	if !o.w.plan.named() { // what a host said before it was taken out of the settings is forgotten with it
+		maps.DeleteFunc(o.shown, func(host string, _ role.Observation) bool { return !o.listed(host) })
+	} else {
+		for _, s := range o.w.servers {
+			names := []string{s.addr, "db.sim:5432", fmt.Sprintf("db%d.sim:5432", s.n+1)}
+			if !slices.ContainsFunc(o.hosts, func(h shard.HostSetting) bool { return slices.Contains(names, h.Addr) }) {
+				delete(o.shown, s.addr)
+			}
+		}
+	}
+}
+
+// taken: the shard's actor has taken a message in.
+func (o *oracle) taken(message any) {
+	v := o.w.shard.View()
+	o.beat = time.Now()
+	if m := observation(message); m != nil && !slices.Contains(v.Draining, string(m.Host)) { // a removed host has no say
+		o.observed(*m, v)
+	}
+	o.w.mu.Lock()
+	if o.forgets && v.Floor < o.last.Floor { // the operator's FORGET may have arrived here only now
+		o.w.lessons = nil
+	}
+	if v.SystemID == ourCluster {
+		o.w.learn(v.Floor)
+	}
+	o.w.mu.Unlock()
+	if v.SystemID == o.last.SystemID && v.Floor < o.last.Floor || o.last.SystemID != 0 && v.SystemID != o.last.SystemID {
+		if !o.forgets {
+			o.w.problem("without FORGET the floor went from %d of %d to %d of %d", o.last.Floor, o.last.SystemID, v.Floor, v.SystemID)
+		}
+		o.forgets = false
+	}
+	if v.Epoch < o.last.Epoch {
+		o.w.problem("epoch %d came after %d", v.Epoch, o.last.Epoch)
+	}
+	if known := o.known[v.SystemID]; v.SystemID != 0 && known > v.Floor {
+		o.w.problem("timeline %d was taken in and the floor is %d", known, v.Floor)
+	}
+	if heard := max(o.heard[v.SystemID], o.last.Floor); v.SystemID != 0 && v.Floor > heard && !o.forgets {
+		o.w.problem("the floor is %d, and nobody was seen above %d since it counts", v.Floor, heard)
+	}
+	if v.SystemID != o.last.SystemID {
+		o.fooled = v.SystemID == otherCluster && o.w.exempt(knowsItsCluster, incident{ownAnswered: o.ownAnswered()})
+	}
+	if v != o.last {
+		o.given(v)
+	}
+	if v != o.last && v.Epoch != o.last.Epoch {
+		o.w.trace("view", "epoch %d elected %q floor %d of %d, %s: %s", v.Epoch, v.Elected, v.Floor, v.SystemID, v.State, v.Why)
+	}
+	if v.Elected != "" && v.Elected != o.last.Elected {
+		o.counts.elections++
+	}
+	o.last = v
+	o.elected[v.Elected] = time.Now()
+}
+
+// observation is what a message to the shard's actor says of a host; nil: nothing.
+func observation(message any) *role.Observation {
+	switch m := message.(type) {
+	case *monitor.Observed:
+		return &m.Observation
+	case *shard.Observed:
+		return &m.Observation
+	case *shard.Connected:
+		return m.Observation
+	}
+	return nil
+}
+
+func (o *oracle) observed(m role.Observation, v *shard.View) {
+	host := string(m.Host)
+	writable := m.SystemID == v.SystemID && m.Verdict == role.Writable
+	if writable {
+		o.positive[host] = later(o.positive[host], m.Asked)
+	}
+	promotion := o.promotion(&m)
+	if m.SystemID != 0 && m.Asked.After(o.cut) {
+		o.shown[host] = m
+	}
+	if !m.Asked.After(o.cut) || !o.listed(host) || v.SystemID == 0 {
+		return
+	}
+	if !writable {
+		o.against[host] = later(o.against[host], m.Answered)
+	}
+	if promotion && m.SystemID == v.SystemID {
+		o.known[m.SystemID] = max(o.known[m.SystemID], m.Timeline)
+	}
+}
+
+// lastAnswer is the last answer from a host.
+func (o *oracle) lastAnswer(host string) role.Observation {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.shown[host]
+}
+
+// promotion reports whether an answer shows that a server was promoted to its timeline: this one, or one that it follows.
+func (o *oracle) promotion(m *role.Observation) bool {
+	last := o.shown[string(m.Host)]
+	return m.Verdict.OutOfRecovery() || m.Verdict == role.InRecovery && last.Verdict == role.InRecovery && m.SameServer(last) && m.Timeline > last.Timeline
+}
+
+// ownAnswered reports whether the last answer of some host named our cluster.
+func (o *oracle) ownAnswered() bool {
+	for host, last := range o.shown {
+		if o.listed(host) && last.SystemID == ourCluster {
+			return true
+		}
+	}
+	return false
+}
+
+// listed reports whether an address is a host of the shard for sure.
+func (o *oracle) listed(host string) bool {
+	if o.w.plan.named() {
+		return time.Since(o.w.lastMove()) > 10*time.Second
+	}
+	return slices.ContainsFunc(o.hosts, func(h shard.HostSetting) bool { return h.Addr == host })
+}
+
+func later(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,288 @@
+package hasim
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seedFlag      = flag.Int64("seed", -1, "play this history alone and print its trace")
+	historiesFlag = flag.Int("histories", 200, "how many histories to play")
+	firstFlag     = flag.Uint64("first", 0, "seed of the first")
+	stopFlag      = flag.Int("stop", 10, "stop after so many that failed")
+	onlyFlag      = flag.String("only", "", "the one scenario to play")
+	loopsFlag     = flag.Int("loops", 0, "event loops of each process; 0: as the seed has it")
+	plainFlag     = flag.Bool("plain", false, "as in TestPastHistories: no time limits, synchronous standbys, or scenarios of stakes")
+	progressFlag  = flag.Bool("progress", false, "show how far it is")
+)
+
+// Histories are short and leave all of their memory behind: a collection for each few megabytes costs a quarter of the time.
+func init() { debug.SetGCPercent(800) }
+
+// pass lets time pass in the bubble.
+func pass(d time.Duration) { time.Sleep(d) }
+
+// Random histories of a cluster: nothing is granted that must not be, and service comes back by itself.
+//
+//	go test ./test/hasim -seed 17 -v      plays one again, with its trace
+//	make sim                                  plays 10 000
+func TestHistories(t *testing.T) {
+	if *seedFlag >= 0 {
+		r := play(t, flagged(uint64(*seedFlag)), true)
+		t.Logf("%s", strings.Join(r.trace, "\n"))
+		r.report(t)
+		return
+	}
+	all := &tally{start: time.Now(), total: *historiesFlag}
+	var next atomic.Uint64
+	for worker := range 2 {
+		t.Run(fmt.Sprintf("worker%d", worker), func(t *testing.T) {
+			t.Parallel()
+			for {
+				n := next.Add(1) - 1
+				if n >= uint64(*historiesFlag) || all.failed() >= *stopFlag {
+					return
+				}
+				r := play(t, flagged(*firstFlag+n), false)
+				r.report(t)
+				all.add(r)
+			}
+		})
+	}
+	t.Cleanup(func() { t.Logf("%s", all) })
+}
+
+// Histories that once showed a fault.
+func TestPastHistories(t *testing.T) {
+	for _, past := range []setup{
+		{seed: 220160, plain: true},           // the address of an outdated primary became a standby's, which got no reads
+		{seed: 304878, plain: true},           // a dead member's seat hid a living one's, and the fleet kept two primaries
+		{seed: 403224, loops: 3, plain: true}, // the state file rounded a claim to the time of the FORGET before it, and a restart lost the floor
+		{seed: 406555, loops: 3, plain: true}, // another server was elected while writes were paused, and sessions went on writing to the last one
+		{seed: 407482, loops: 3, plain: true}, // after a standstill a COMMIT went to an old primary that its monitor could not ask
+		{seed: 408250, loops: 3, plain: true}, // … and to one whose writes were paused
+		{seed: 410673, loops: 3, plain: true}, // the shard's actor restarted as its primary was outranked, and sessions stayed there
+		{seed: 417611, loops: 3, plain: true}, // a SWITCHOVER took another address of the paused server for the new primary
+		{seed: 417691, loops: 3, plain: true}, // a claim came after its server was rebuilt as a standby, and a probe took the floor back
+		{seed: 432683, loops: 3, plain: true}, // while a source held writes, the errors did not say that FORGET was needed
+		{seed: 62, loops: 2},                  // … nor did those of query_timeout
+		{seed: 1472},                          // a SELECT on a silent standby failed with 08006, and wrote after the promotion
+		{seed: 2000614},                       // a standby was promoted and outranked before any view named it, and its readers went on writing there
+		{seed: 3010708},                       // a refusal from before a standstill ended the wait for a host that had been promoted meanwhile
+		{seed: 3010713},                       // while logins waited for a primary, two loops took spare connections from each other without end
+	} {
+		r := play(t, past, false)
+		r.report(t)
+	}
+}
+
+// The same seed gives the same history, to the nanosecond: what failed once can be looked at.
+func TestSameSeedSameHistory(t *testing.T) {
+	for seed := range uint64(12) {
+		first, again := history(t, seed), history(t, seed)
+		if n := prefix(first, again); n < max(len(first), len(again)) {
+			t.Errorf("seed %d: the same up to line %d, then\n%s\nand\n%s", seed, n, lineAt(first, n), lineAt(again, n))
+		}
+		if len(first) < 100 {
+			t.Errorf("seed %d: a trace of %d lines", seed, len(first))
+		}
+	}
+	if slices.Equal(history(t, 1), history(t, 2)) {
+		t.Error("another seed gives the same history")
+	}
+}
+
+// history is the trace of a seed until service is back; what happens in one instant is told in any order, and how the connections end
+// behind it, all at once, in another each time.
+func history(t *testing.T, seed uint64) []string {
+	trace := play(t, flagged(seed), true).trace
+	if back := slices.IndexFunc(trace, func(line string) bool { return strings.HasSuffix(line, "service is back") }); back >= 0 {
+		trace = trace[:back+1]
+	}
+	when := func(line string) string { return strings.Fields(line + " .")[0] }
+	for from := 0; from < len(trace); {
+		to := from + 1
+		for to < len(trace) && when(trace[to]) == when(trace[from]) {
+			to++
+		}
+		slices.Sort(trace[from:to])
+		from = to
+	}
+	return trace
+}
+
+// prefix is how many lines two traces have in common at their beginning.
+func prefix(a, b []string) int {
+	n := 0
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+// lineAt is a line of a trace.
+func lineAt(trace []string, n int) string {
+	if n < len(trace) {
+		return trace[n]
+	}
+	return "the end"
+}
+
+// result is what came of a history.
+type result struct {
+	setup
+	problems  []string
+	trace     []string
+	counts    counts
+	took      time.Duration
+	forgotten bool
+}
+
+func (r *result) report(t *testing.T) {
+	t.Helper()
+	if len(r.problems) > 0 {
+		t.Errorf("seed %d (go test ./test/hasim -run TestHistories -v %s):\n\t%s", r.seed, r.flags(), strings.Join(r.problems, "\n\t"))
+	}
+}
+
+// setup names a history.
+type setup struct {
+	seed    uint64
+	loops   int    // of each process; 0: as the seed has it
+	only    string // the one scenario; "": any
+	plain   bool   // without what drawStakes and the scenarios of stakes add
+	without *rule  // that is switched off; nil: none
+}
+
+// flagged is the history of a seed as the command line has it.
+func flagged(seed uint64) setup {
+	return setup{seed: seed, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag}
+}
+
+// flags are those that play the history again.
+func (s setup) flags() string {
+	flags := fmt.Sprintf("-seed %d", s.seed)
+	if s.loops > 0 {
+		flags += fmt.Sprintf(" -loops %d", s.loops)
+	}
+	if s.only != "" {
+		flags += fmt.Sprintf(" -only %q", s.only)
+	}
+	if s.plain {
+		flags += " -plain"
+	}
+	return flags
+}
+
+// play plays one history.
+func play(t *testing.T, s setup, verbose bool) (r result) {
+	t.Helper()
+	seed := s.seed
+	watch := time.AfterFunc(2*time.Minute, func() { fmt.Fprintf(os.Stderr, "seed %d takes more than two minutes\n", seed) })
+	defer watch.Stop()
+	defer func() {
+		if p := recover(); p != nil {
+			fmt.Fprintf(os.Stderr, "seed %d: %v\n", seed, p)
+			panic(p)
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(s)
+		w.quiet = !verbose
+		w.trace("plan", "%s", w.plan.String())
+		w.start(t)
+		w.play()
+		r = result{setup: s, counts: w.stop(), problems: w.problems, took: w.took, forgotten: w.forgotten}
+		for _, l := range w.lines {
+			r.trace = append(r.trace, fmt.Sprintf("%14v %-14s %s", l.at, l.who, l.text))
+		}
+	})
+	return r
+}
+
+// tally counts.
+type tally struct {
+	start time.Time
+	total int
+
+	mu        sync.Mutex // guards what follows
+	played    int
+	bad       []uint64
+	counts    counts
+	forgotten int
+	took      []time.Duration
+	shown     time.Time
+}
+
+func (a *tally) failed() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.bad)
+}
+
+func (a *tally) add(r result) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.played++
+	a.counts.add(r.counts)
+	if len(r.problems) > 0 {
+		a.bad = append(a.bad, r.seed)
+	} else {
+		a.took = append(a.took, r.took)
+	}
+	if r.forgotten {
+		a.forgotten++
+	}
+	if *progressFlag && time.Since(a.shown) > 5*time.Second {
+		a.shown = time.Now()
+		fmt.Fprintf(os.Stderr, "%6d of %d histories, %v, failed: %v\n", a.played, a.total, time.Since(a.start).Round(time.Second), a.bad)
+	}
+}
+
+func (a *tally) String() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	slices.Sort(a.took)
+	at := func(p float64) time.Duration {
+		if len(a.took) == 0 {
+			return 0
+		}
+		return a.took[min(len(a.took)-1, int(p*float64(len(a.took))))].Round(time.Millisecond)
+	}
+	return fmt.Sprintf("%d histories in %v: %+v, %d needed FORGET; service was back after %v (median), %v (99 of 100), %v (longest); failed seeds: %v",
+		a.played, time.Since(a.start).Round(time.Second), a.counts, a.forgotten, at(0.5), at(0.99), at(1), a.bad)
+}
+
+// counts say what the histories have come by.
+type counts struct {
+	grants     int // of writes
+	fences     int // asked
+	elections  int // of another host than before
+	losses     int // of connections, unexpected
+	hints      int
+	superseded int // leases
+	moves      int // of connections between loops
+	refused    int // checkouts
+	restarts   int // of the shard's actor
+}
+
+func (c *counts) add(d counts) {
+	c.grants += d.grants
+	c.fences += d.fences
+	c.elections += d.elections
+	c.losses += d.losses
+	c.hints += d.hints
+	c.superseded += d.superseded
+	c.moves += d.moves
+	c.refused += d.refused
+	c.restarts += d.restarts
+}

@@ -1,0 +1,313 @@
+//go:build managers
+
+// Package managers tries Fencepost's sources against real cluster managers: make test-managers (docs/managers.md).
+package managers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
+)
+
+const (
+	pgBin   = "/usr/lib/postgresql/15/bin"
+	clients = 60
+	bound   = 200 * time.Millisecond // from a notice to the old primary's last acknowledgement
+)
+
+// rig is one managed cluster with several Fenceposts side by side, each under the same load.
+type rig struct {
+	*testing.T
+	dir, program string
+	as           *syscall.Credential
+	hosts        []string
+	more         string // settings of the next arm
+	arms         []*arm
+}
+
+// arm is one Fencepost; the one called none has no source.
+type arm struct {
+	*product.Fencepost
+	mu     sync.Mutex // guards the rest
+	acks   []ack
+	errors map[string]int
+}
+
+type ack struct {
+	at   time.Time
+	port string
+}
+
+func get[T any](v T, err error) T { must(err); return v }
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func free() string {
+	addr, _, err := pgcluster.FreeAddr()
+	must(err)
+	return addr
+}
+
+func port(addr string) string { return addr[strings.LastIndex(addr, ":")+1:] }
+
+func newRig(t *testing.T) *rig {
+	r := &rig{T: t, as: get(program.ServerAccount()), program: os.Getenv("FENCEPOST_E2E_PROGRAM")}
+	r.dir = get(program.Folder(os.TempDir(), "managers", r.as))
+	r.program = r.write("fencepost", "%s", get(os.ReadFile(r.program))) // where the servers' account can run it
+	t.Cleanup(func() {                                                  // managers detach their servers
+		for _, file := range append(get(filepath.Glob(r.dir+"/*/postmaster.pid")), get(filepath.Glob(r.dir+"/*/*/postmaster.pid"))...) {
+			signal(filepath.Dir(file), syscall.SIGQUIT, syscall.SIGCONT)
+		}
+		if t.Failed() {
+			t.Log("the logs are in", r.dir)
+		} else {
+			os.RemoveAll(r.dir)
+		}
+	})
+	return r
+}
+
+// signal signals the postmaster of a data directory, if that runs.
+func signal(data string, signals ...syscall.Signal) {
+	text, _ := os.ReadFile(data + "/postmaster.pid")
+	first, _, _ := strings.Cut(string(text), "\n")
+	if line, _ := os.ReadFile("/proc/" + first + "/cmdline"); first != "" && strings.Contains(string(line), data) {
+		for _, s := range signals {
+			syscall.Kill(get(strconv.Atoi(first)), s)
+		}
+	}
+}
+
+func (r *rig) write(name, format string, args ...any) string {
+	must(os.WriteFile(r.dir+"/"+name, fmt.Appendf(nil, format, args...), 0o755))
+	return r.dir + "/" + name
+}
+
+func (r *rig) start(name, format string, args ...any) *program.Process {
+	p := get(program.Start(program.Command{Name: name, Argv: []string{"/bin/sh", "-c", "exec " + fmt.Sprintf(format, args...)}, Dir: r.dir, Log: r.dir + "/" + name + ".log", As: r.as,
+		Env: []string{"HOME=" + r.dir, "XDG_RUNTIME_DIR=" + r.dir, "PATH=" + r.dir + ":" + pgBin + ":" + os.Getenv("MANAGERS_PATH") + ":/usr/bin:/bin"}}))
+	r.Cleanup(func() { p.Kill() })
+	return p
+}
+
+func (r *rig) run(format string, args ...any) {
+	p := r.start("command", format, args...)
+	if <-p.Done(); p.Stop(syscall.SIGTERM, time.Second) != nil {
+		r.Fatal(p.Alive())
+	}
+}
+
+func (r *rig) until(what string, so func() bool) {
+	r.Helper()
+	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Minute)
+	defer cancel()
+	if poll.Until(ctx, 200*time.Millisecond, func() (bool, error) { return so(), nil }) != nil {
+		r.Fatal("waited in vain:", what)
+	}
+}
+
+func call(method, url, body string) string {
+	response, err := (&http.Client{Timeout: 30 * time.Second}).Do(get(http.NewRequest(method, url, strings.NewReader(body))))
+	if err != nil {
+		return ""
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body)
+	return string(text)
+}
+
+// sql returns the first value; "" on any failure.
+func (r *rig) sql(addr, database, query string) string {
+	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+	defer cancel()
+	c, err := pgconn.Connect(ctx, "postgres://postgres:secret@"+addr+"/"+database+"?sslmode=disable")
+	if err != nil {
+		return ""
+	}
+	defer c.Close(ctx)
+	if all, err := c.Exec(ctx, query).ReadAll(); err == nil && len(all[0].Rows) > 0 {
+		return string(all[0].Rows[0][0])
+	}
+	return ""
+}
+
+// whole waits until all other hosts stream from one, and returns its index.
+func (r *rig) whole() (primary int) {
+	r.Helper()
+	r.until("a whole cluster", func() bool {
+		primary = (primary + 1) % len(r.hosts)
+		return r.sql(r.hosts[primary], "postgres", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND replay_lsn IS NOT NULL; CREATE TABLE IF NOT EXISTS t (n int)") == strconv.Itoa(len(r.hosts)-1)
+	})
+	return primary
+}
+
+func (r *rig) etcd(n int) (addrs []string, all []*program.Process) {
+	var peers []string
+	for i := range n {
+		addrs, peers = append(addrs, free()), append(peers, fmt.Sprintf("e%d=http://%s", i, free()))
+	}
+	for i := range n {
+		all = append(all, r.start(fmt.Sprint("etcd", i), "etcd --name e%d --listen-client-urls http://%s --advertise-client-urls http://%[2]s --listen-peer-urls %s --initial-advertise-peer-urls %[3]s --initial-cluster %s",
+			i, addrs[i], peers[i][3:], strings.Join(peers, ",")))
+	}
+	r.until("etcd", func() bool { return strings.Contains(call("GET", "http://"+addrs[0]+"/health", ""), "true") })
+	return addrs, all
+}
+
+func (r *rig) consul() string {
+	addr := free()
+	r.start("consul", "consul agent -dev -log-level warn -bind 127.0.0.1 -http-port %s -server-port %s -serf-lan-port %s -serf-wan-port -1 -dns-port -1 -grpc-port -1 -hcl disable_update_check=true", port(addr), port(free()), port(free()))
+	r.until("Consul", func() bool { return strings.Contains(call("GET", "http://"+addr+"/v1/status/leader", ""), ":") })
+	return addr
+}
+
+// arm starts a Fencepost with its clients. One with a source has no hosts in its settings.
+func (r *rig) arm(name string, sources ...product.Section) *arm {
+	shard := product.Section{"hosts": r.hosts}
+	if len(sources) > 0 {
+		shard = product.Section{"sources": sources}
+	}
+	settings := product.Settings{
+		"fencepost": {"pool_mode": "transaction", "auth_type": "trust", "default_pool_size": 8, "admin_users": []string{"admin"}},
+		"shards":    {"main": shard}, "databases": {"postgres": product.Section{"shard": "main"}},
+		"users": {"postgres": product.Section{"password": "secret"}, "admin": product.Section{"password": "secret"}}}
+	must(settings.Add(r.more))
+	a := &arm{errors: map[string]int{}, Fencepost: get(product.Start(r.Context(), product.Config{Name: name, Program: r.program, Dir: get(program.Folder(r.dir, name, nil)), Settings: settings}))}
+	var load sync.WaitGroup
+	for range clients {
+		load.Go(func() { a.client(r.Context()) })
+	}
+	r.Cleanup(func() {
+		if load.Wait(); a.End() != nil {
+			r.Error(a.End())
+		}
+	})
+	r.arms = append(r.arms, a)
+	return a
+}
+
+// client writes in every transaction, so each wrong bind is an error 25006.
+func (a *arm) client(ctx context.Context) {
+	var c *pgconn.PgConn
+	for poll.For(ctx, rand.N(time.Second)) == nil {
+		var results []*pgconn.Result
+		var err error
+		if c == nil {
+			c, err = pgconn.Connect(ctx, "postgres://postgres@"+a.Addr+"/postgres?sslmode=disable")
+		}
+		if err == nil {
+			results, err = c.Exec(ctx, "BEGIN; INSERT INTO t VALUES (1) RETURNING inet_server_port()").ReadAll()
+		}
+		if err == nil {
+			poll.For(ctx, 20*time.Millisecond) // some transaction is open at every moment
+			_, err = c.Exec(ctx, "COMMIT").ReadAll()
+		}
+		a.mu.Lock()
+		if e, _ := errors.AsType[*pgconn.PgError](err); err != nil {
+			a.errors[cmp.Or(e, &pgconn.PgError{Code: "closed"}).Code]++
+		} else {
+			a.acks = append(a.acks, ack{time.Now(), string(results[1].Rows[0][0])})
+		}
+		if a.mu.Unlock(); err != nil && c != nil {
+			c.Close(ctx)
+			c = nil
+		}
+	}
+}
+
+// serves waits until each arm has committed for a while on one server other than not, and returns its port.
+func (r *rig) serves(not string) (at string) {
+	r.Helper()
+	since := time.Now()
+	for _, a := range r.arms {
+		r.until("writes through "+a.Name, func() bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			n := len(a.acks)
+			if n < 3*clients {
+				return false
+			}
+			at = a.acks[n-1].port
+			return at != not && a.acks[n-3*clients].port == at && a.acks[n-3*clients].at.After(since)
+		})
+	}
+	return at
+}
+
+// event is something that happens to the cluster.
+type event struct {
+	name  string
+	stays bool   // the primary need not change
+	clean string // the arms that must see no error
+	do    func()
+	heal  func()
+	// noticed is when the manager deposed the primary, by a witness other than Fencepost; nil or zero: not known.
+	noticed func(after time.Time) time.Time
+}
+
+func (r *rig) play(e event) {
+	old := r.serves("")
+	for _, a := range r.arms {
+		a.mu.Lock()
+		a.acks, a.errors = a.acks[len(a.acks)-1:], map[string]int{}
+		a.mu.Unlock()
+	}
+	began, noticed := time.Now(), time.Time{}
+	if e.do(); e.stays {
+		r.serves("")
+	} else if r.serves(old); e.noticed != nil {
+		noticed = e.noticed(began)
+	}
+	for _, a := range r.arms {
+		a.mu.Lock()
+		var gap, lastOld, resumed time.Duration
+		late, elsewhere := 0, 0
+		for i, k := range a.acks[1:] {
+			gap = max(gap, k.at.Sub(a.acks[i].at))
+			if k.port != old {
+				elsewhere++
+				resumed = cmp.Or(resumed, k.at.Sub(began))
+			} else if !noticed.IsZero() {
+				if lastOld = k.at.Sub(noticed); lastOld > bound {
+					late++
+				}
+			}
+		}
+		r.Logf("%-18s %-6s longest gap %5d ms; new primary at %5d ms (%4d writes); old one's last write %+6d ms from the notice, %3d late; errors %v",
+			e.name, a.Name, gap.Milliseconds(), resumed.Milliseconds(), elsewhere, lastOld.Milliseconds(), late, a.errors)
+		if clean := strings.Contains(e.clean, a.Name); a.errors["25006"] > 0 || a.Name != "none" && late > 0 || clean && (len(a.errors) > 0 || e.stays && elsewhere > 0) {
+			r.Errorf("%s: %s failed", e.name, a.Name)
+		}
+		a.mu.Unlock()
+	}
+	if e.heal != nil {
+		e.heal()
+	}
+}
+
+func url(format string, args ...any) product.Section {
+	return product.Section{"url": fmt.Sprintf(format, args...)}
+}

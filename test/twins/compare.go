@@ -1,0 +1,149 @@
+package twins
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"fencepost/soak/rig/try"
+)
+
+// Difference is the first thing that the twins do not have in common.
+type Difference struct {
+	Script          Script // the steps that were run, up to the one that differs
+	at              place
+	through, direct []string
+	broken          bool // the step had no end through Fencepost
+}
+
+// differ compares the lines of one place. It returns nil if they are equal.
+func differ(at place, through, direct []string) *Difference {
+	if slices.Equal(through, direct) {
+		return nil
+	}
+	return &Difference{at: at, through: through, direct: direct}
+}
+
+// odd are the lines that one twin has and the other has not.
+func (d *Difference) odd() (through, direct []string) {
+	without := func(these, those []string) []string {
+		return slices.DeleteFunc(slices.Clone(these), func(line string) bool { return slices.Contains(those, line) })
+	}
+	return without(d.through, d.direct), without(d.direct, d.through)
+}
+
+// closer reports whether a run with this difference has more in common with the record than one with another.
+func (d *Difference) closer(other *Difference) bool {
+	size := func(d *Difference) (n int) {
+		for _, line := range slices.Concat(d.odd()) {
+			if n++; !strings.HasPrefix(line, "complete ") { // a wrong row is no progress for making the count of rows right
+				n += 2
+			}
+		}
+		return n
+	}
+	return d == nil || other.at.before(d.at) || d.at == other.at && size(d) < size(other)
+}
+
+func (d *Difference) String() string {
+	where := "the final tables"
+	if steps := d.Script.Steps; d.at.step < len(steps) {
+		where = fmt.Sprint("step ", d.at.step)
+		if messages := steps[d.at.step].Messages; d.at.message < len(messages) {
+			where += fmt.Sprintf(", message %d (%s)", d.at.message, messages[d.at.message].Kind)
+		}
+	}
+	through, direct := d.odd()
+	if len(through)+len(direct) == 0 { // the order differs
+		through, direct = d.through, d.direct
+	}
+	return fmt.Sprintf("%sdifference in %s\n    through Fencepost: %s\n    directly:          %s",
+		d.Script, where, strings.Join(through, " | "), strings.Join(direct, " | "))
+}
+
+// Outcome is how a script went.
+type Outcome struct {
+	Difference *Difference // nil: the twins are equal
+	Steps      int         // that were run
+	Readings   int         // messages that were answered as if their statement had been prepared later
+	Replays    int         // direct runs
+}
+
+// Compare runs a script on both twins. An error is one of the rig, not of Fencepost.
+func (r *Rig) Compare(ctx context.Context, s Script) (Outcome, error) {
+	rec, err := r.record(ctx, s)
+	if err != nil {
+		return Outcome{}, err
+	}
+	return r.explain(rec)
+}
+
+// explain looks for readings with which the direct run equals the record. It keeps each that brings the run closer, so it
+// may miss some that only help together; it cannot excuse anything that PostgreSQL has not done.
+func (r *Rig) explain(rec *record) (o Outcome, err error) {
+	defer try.Catch(&err)
+	readings := map[place]reading{}
+	o = Outcome{Steps: len(rec.Steps), Replays: 1}
+	differs, doubts, err := r.replay(rec, readings)
+	try.To(err)
+search:
+	for differs != nil {
+		for _, trial := range trials(rec, readings, differs, doubts) {
+			o.Replays++
+			d, more, err := r.replay(rec, trial)
+			if errors.Is(err, errNoReading) {
+				continue
+			}
+			try.To(err)
+			if d.closer(differs) {
+				readings, differs, doubts = trial, d, more
+				continue search
+			}
+		}
+		differs.Script = rec.Script
+		differs.Script.Steps = rec.Steps[:min(differs.at.step+1, len(rec.Steps))]
+		break
+	}
+	o.Difference, o.Readings = differs, len(readings)
+	return o, nil
+}
+
+// trials are the readings with one more, or one other, that may end a difference; the likeliest come first.
+func trials(rec *record, readings map[place]reading, d *Difference, doubts []doubt) (all []map[place]reading) {
+	odd := strings.Join(slices.Concat(d.odd()), "\n")
+	var likely, others []doubt
+	for _, doubt := range slices.Backward(doubts) {
+		values := rec.Steps[doubt.step].Messages[doubt.message].Values
+		switch {
+		case d.at.before(doubt.place), doubt.step < d.at.step && !doubt.lasting:
+		case doubt.lasting && len(values) > 0 && strings.Contains(odd, values[0]): // the id of a row that differs
+			likely = slices.Insert(likely, 0, doubt)
+		case doubt.step == d.at.step:
+			likely = append(likely, doubt)
+		default:
+			others = append(others, doubt)
+		}
+	}
+	for _, group := range [][]doubt{likely, others} {
+		for _, first := range []bool{true, false} {
+			for _, doubt := range group {
+				moments := doubt.moments[1:]
+				if first {
+					moments = doubt.moments[:1]
+				}
+				for _, moment := range moments {
+					for _, anew := range []bool{false, true} {
+						trial := maps.Clone(readings)
+						trial[doubt.place] = reading{moment, anew}
+						all = append(all, trial)
+					}
+				}
+			}
+		}
+	}
+	// A server process that falls behind the invalidations of others analyses all its statements anew, which the next run may not.
+	return append(all, readings)
+}

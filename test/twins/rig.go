@@ -1,0 +1,181 @@
+package twins
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
+)
+
+const maxPool = 3
+
+// Rig is a server with the two databases, and a Fencepost with a pool of each size in front of one of them. It runs one
+// script at a time, and leaves nothing of it that the next could notice.
+type Rig struct {
+	// Patience is how long an answer may take before it counts as missing.
+	Patience time.Duration
+
+	cluster         *pgcluster.Cluster
+	fencepost       *product.Fencepost
+	console         *product.Console
+	through, direct *database
+	crowds          [maxPool + 1][]*client // for each pool as many clients as it has connections
+	spoiled         bool                   // a run was broken off, so Fencepost may still have some of it
+}
+
+// Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir.
+func Start(ctx context.Context, version, path, dir string) (*Rig, error) {
+	r := &Rig{Patience: 20 * time.Second}
+	if err := r.start(ctx, version, path, dir); err != nil {
+		return nil, errors.Join(err, r.Stop())
+	}
+	return r, nil
+}
+
+func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) {
+	defer try.Catch(&err)
+	r.cluster = try.Get(pgcluster.Start(ctx, pgcluster.Options{
+		Version: version, Databases: []string{"through", "direct"},
+		Roles: []pgcluster.Role{{Name: "own"}, {Name: user, Attributes: "IN ROLE own"}},
+		Conf: map[string]string{"autovacuum": "off", "synchronous_commit": "off", "search_path": defaultPath, "log_min_messages": "fatal",
+			"max_wal_size": "128MB"},
+	}))
+	r.through, r.direct = try.Get(r.furnish(ctx, "through")), try.Get(r.furnish(ctx, "direct"))
+	settings := product.Settings{
+		// In turns, so that a client's next transaction meets another connection; with room for few statements, so that some go.
+		"fencepost": {"auth_type": "trust", "admin_users": []string{"ops"}, "log_level": "warn", "server_round_robin": true, "max_prepared_statements": 6},
+		"shards":    {"main": product.Section{"hosts": product.AnyRole(fmt.Sprint(r.cluster.Primary().SocketDir, ":", r.cluster.Primary().Port))}},
+		"databases": {},
+		"users":     {user: product.Section{"password": "any"}, "ops": product.Section{"password": "any"}},
+	}
+	for size := 1; size <= maxPool; size++ {
+		settings["databases"][poolName(size)] = product.Section{"shard": "main", "dbname": r.through.name, "pool_size": size}
+	}
+	// One thing happens at a time, so further threads would only spin.
+	r.fencepost = try.Get(product.Lay(product.Config{Program: path, Dir: dir, Settings: settings, Env: append(program.Environ("PG", "GOGC"), "GOMAXPROCS=1")}))
+	r.console = r.fencepost.OpenConsole()
+	return r.restart(ctx)
+}
+
+// socket is the server's, which costs less than TCP.
+func (r *Rig) socket() string {
+	server := r.cluster.Primary()
+	return filepath.Join(server.SocketDir, fmt.Sprint(".s.PGSQL.", server.Port))
+}
+
+func poolName(size int) string { return fmt.Sprint("pool", size) }
+
+func (r *Rig) furnish(ctx context.Context, name string) (_ *database, err error) {
+	defer try.Catch(&err)
+	server := r.cluster.Primary()
+	try.To(server.ExecIn(ctx, name, append([]string{"ALTER DATABASE " + name + " OWNER TO " + user}, furniture...)...))
+	outside := try.Get(login(r.socket(), name, nil, time.Minute))
+	return &database{addr: r.socket(), name: name, outside: outside, spare: map[int][]*client{}}, nil
+}
+
+// restart gives the rig a Fencepost that has seen no script.
+func (r *Rig) restart(ctx context.Context) (err error) {
+	defer try.Catch(&err)
+	r.disperse()
+	try.To(r.fencepost.Kill())
+	try.To(r.fencepost.Start(ctx))
+	for size := 1; size <= maxPool; size++ {
+		// The first login with each startup packet takes a turn of the connections, which later ones do not.
+		for _, startup := range startups {
+			try.Get(login(r.fencepost.Addr, poolName(size), startup, time.Minute)).conn.Close()
+		}
+		for range size {
+			r.crowds[size] = append(r.crowds[size], try.Get(login(r.fencepost.Addr, poolName(size), nil, time.Minute)))
+		}
+	}
+	r.spoiled = false
+	return nil
+}
+
+func (r *Rig) disperse() {
+	r.console.Close()
+	for size, crowd := range r.crowds {
+		for _, c := range crowd {
+			c.conn.Close()
+		}
+		r.crowds[size] = nil
+	}
+}
+
+// level makes the connections of a pool alike, all open and without statements or settings, so that a seed gives the same
+// run alone as behind others.
+func (r *Rig) level(ctx context.Context, size int) (err error) {
+	defer try.Catch(&err)
+	if r.spoiled {
+		try.To(r.restart(ctx))
+	}
+	try.To(r.crowd(size, size, "BEGIN; DEALLOCATE ALL"))
+	try.To(r.crowd(size, size, "COMMIT"))
+	return r.settle(ctx, size, 0, 0)
+}
+
+// crowd has n clients that are in no script send a Query, one after the other.
+func (r *Rig) crowd(size, n int, sql string) error {
+	for _, c := range r.crowds[size][:n] {
+		c.patience = r.Patience
+		if _, err := c.command(sql); err != nil {
+			return fmt.Errorf("take or free a connection of the pool: %w", err)
+		}
+	}
+	return nil
+}
+
+// settle waits until a pool has a script's clients and no others, and has finished what it does behind an answer or a
+// client that left: every connection is idle, but for those that are held.
+func (r *Rig) settle(ctx context.Context, size, clients, held int) error {
+	var pool product.Row
+	count := func(column string) int {
+		n, _ := strconv.Atoi(pool[column])
+		return n
+	}
+	err := poll.Within(ctx, r.Patience, time.Millisecond, func() (_ bool, err error) {
+		pool, err = r.pool(ctx, size)
+		return count("cl_active") == size+clients && count("sv_active") <= held &&
+			count("cl_waiting")+count("sv_used")+count("sv_being_canceled")+count("sv_login") == 0, err
+	})
+	if err != nil {
+		return fmt.Errorf("the pool does not come to rest with %d clients, %d of them in transactions: %v: %w", size+clients, held, pool, err)
+	}
+	return nil
+}
+
+// pool is a row of SHOW POOLS.
+func (r *Rig) pool(ctx context.Context, size int) (product.Row, error) {
+	rows, err := r.console.Run(ctx, "SHOW POOLS")
+	for _, row := range rows {
+		if row["database"] == poolName(size) {
+			return row, nil
+		}
+	}
+	return nil, err
+}
+
+// Stop ends Fencepost and the server. Errors in Fencepost's log are its error.
+func (r *Rig) Stop() (err error) {
+	if r.fencepost != nil {
+		r.disperse()
+		err = errors.Join(r.fencepost.Kill(), r.fencepost.Errors())
+	}
+	for _, d := range []*database{r.through, r.direct} {
+		if d != nil {
+			d.close()
+		}
+	}
+	if r.cluster != nil {
+		err = errors.Join(err, r.cluster.Stop())
+	}
+	return err
+}
