@@ -40,9 +40,9 @@ var order = [][]string{
 	{"actors/lane"},
 	{"actors/channels/registry"},
 	{"actors/channels"},
+	{"actors/frontend"},
 	{"actors/admin/page"},
 	{"actors/admin"},
-	{"actors/frontend"},
 
 	{"supervisor/authquery"},
 	{"supervisor"},

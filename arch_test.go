@@ -384,7 +384,7 @@ var methods = map[string]struct {
 	why  string
 }{
 	"actors/backend.Backend":        {58, "a server connection: login, identity, fences, idle watch, cleaning, cancels, answers that are edited, writes held back"},
-	"actors/frontend.Frontend":      {66, "a client session; its parts have yet to be taken out"},
+	"actors/frontend.Frontend":      {63, "a client session; its parts have yet to be taken out"},
 	"actors/lane.Lane":              {60, "one method for each message, and what ties host pools, logins and checkouts together"},
 	"actors/lane/pool.Machine":      {46, "one method for each thing that can happen to a pool"},
 	"actors/shard.decider":          {50, "one method for each message of lanes, monitors, fleet and console"},

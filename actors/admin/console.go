@@ -11,6 +11,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/frontend"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -58,17 +59,17 @@ func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console
 // Receive implements actor.Actor.
 func (c *Console) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
-	case *Command:
+	case *frontend.Command:
 		go c.serve(c.ctx, m)
 	case *cluster.Operation:
 		go c.operation(c.ctx, m)
 	case *Order:
 		go c.order(c.ctx, m.Text)
-	case *LoggedIn:
+	case *frontend.ConsoleLogin:
 		c.mu.Lock()
 		c.own[loginCount]++
 		c.mu.Unlock()
-	case *Interrupt:
+	case *frontend.Interrupt:
 		c.interrupt(m.From)
 	case tick:
 		if m.gen == c.gen {
@@ -142,12 +143,12 @@ func (c *Console) interrupt(from *actor.PID) {
 }
 
 // serve carries out a command and answers it.
-func (c *Console) serve(ctx context.Context, cmd *Command) {
+func (c *Console) serve(ctx context.Context, cmd *frontend.Command) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	c.mu.Lock()
 	c.running[cmd.From.Id] = cancel
-	if cmd.Step != Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
+	if cmd.Step != frontend.Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
 		c.own[xactCount]++
 		c.own[queryCount]++
 	}
@@ -159,7 +160,7 @@ func (c *Console) serve(ctx context.Context, cmd *Command) {
 	delete(c.running, cmd.From.Id)
 	c.own.command(time.Since(began), len(cmd.Text), x.sent+len(x.out))
 	c.mu.Unlock()
-	c.ops.System().Root.Send(cmd.From, &Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != Query && !x.succeeded})
+	c.ops.System().Root.Send(cmd.From, &frontend.Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != frontend.Query && !x.succeeded})
 }
 
 // execution is one command on its way to its answer.
@@ -167,7 +168,7 @@ type execution struct {
 	c   *Console
 	ops Operations
 	ctx context.Context
-	cmd *Command
+	cmd *frontend.Command
 	out []byte
 	// sent is what of the answer went out early.
 	sent int
@@ -179,7 +180,7 @@ type execution struct {
 
 // flush sends what there is of the answer; the rest follows.
 func (x *execution) flush() {
-	x.ops.System().Root.Send(x.cmd.From, &Answer{Req: x.cmd.Req, Bytes: x.out, More: true})
+	x.ops.System().Root.Send(x.cmd.From, &frontend.Answer{Req: x.cmd.Req, Bytes: x.out, More: true})
 	x.sent, x.out = x.sent+len(x.out), nil
 }
 
@@ -210,7 +211,7 @@ func (x *execution) run() {
 		x.out = wire.AppendError(x.out, err)
 		return
 	}
-	if x.cmd.Step != Query {
+	if x.cmd.Step != frontend.Query {
 		x.extended(statements)
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/actors/frontend"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -18,7 +19,7 @@ func (x *execution) extended(all []statement) {
 		err = pgerr.ConsoleError("cannot insert multiple commands into a prepared statement")
 	case len(all) == 0:
 		x.out = wire.AppendEmptyQueryResponse(x.out)
-	case x.cmd.Step == Execute || all[0].verb() == "show" || all[0].verb() == "select":
+	case x.cmd.Step == frontend.Execute || all[0].verb() == "show" || all[0].verb() == "select":
 		err = x.statement(all[0])
 	}
 	if err == nil {
@@ -30,7 +31,7 @@ func (x *execution) extended(all []statement) {
 }
 
 // reshape makes the answer to a step of the answer to a simple query.
-func reshape(simple []byte, cmd *Command) (out []byte, err error) {
+func reshape(simple []byte, cmd *frontend.Command) (out []byte, err error) {
 	var columns pgproto3.RowDescription
 	var sc wire.Scanner
 	for len(simple) > 0 && err == nil {
@@ -53,7 +54,7 @@ func reshape(simple []byte, cmd *Command) (out []byte, err error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case cmd.Step == Execute:
+	case cmd.Step == frontend.Execute:
 		return out, nil
 	case len(columns.Fields) == 0:
 		return (&pgproto3.NoData{}).Encode(nil)

@@ -19,6 +19,7 @@ import (
 
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/channels"
+	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
@@ -134,11 +135,11 @@ func (p *process) ServerConnections(string) int { return 4 }
 func (p *process) Draining() bool               { return p.draining.Load() }
 func (p *process) Actors() int                  { return 11 }
 func (p *process) Version() string              { return "0.1.0" }
-func (p *process) Failovers() Failovers {
-	var l FailoverLog
+func (p *process) Failovers() frontend.Failovers {
+	var l frontend.FailoverLog
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	l.AddFailover(Failover{at, 7, "app", "shop", "select", "", "", ""})
-	l.AddFailover(Failover{at, 8, "app", "shop", "select", "08007", "not_proved", "function public.f"})
+	l.AddFailover(frontend.Failover{At: at, Client: 7, User: "app", Database: "shop", Kind: "select"})
+	l.AddFailover(frontend.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f"})
 	return l.Failovers()
 }
 func (p *process) Logins() Logins {
@@ -212,7 +213,7 @@ func (fakeChannels) Receive(ctx actor.Context) {
 type fakeSessions struct {
 	pid  *actor.PID
 	mu   sync.Mutex
-	rows []ClientRow
+	rows []frontend.ClientRow
 	mute bool
 	kill []uint64
 }
@@ -224,12 +225,12 @@ func (s *fakeSessions) Receive(ctx actor.Context) {
 		return
 	}
 	switch m := ctx.Message().(type) {
-	case *DescribeClients:
+	case *frontend.DescribeClients:
 		m.Reply <- slices.Clone(s.rows)
-	case *Suspend:
+	case *frontend.Suspend:
 		m.Reply <- len(s.rows)
-	case *Kill:
-		found := slices.ContainsFunc(s.rows, func(r ClientRow) bool { return r.ID == m.ID })
+	case *frontend.Kill:
+		found := slices.ContainsFunc(s.rows, func(r frontend.ClientRow) bool { return r.ID == m.ID })
 		if found {
 			s.kill = append(s.kill, m.ID)
 		}
@@ -293,17 +294,17 @@ type session struct {
 	user    string
 	admin   bool
 	req     uint64
-	answers chan *Answer
+	answers chan *frontend.Answer
 }
 
 func (p *process) session(user string) *session {
-	s := &session{p: p, user: user, admin: user == "ops", answers: make(chan *Answer, 1)}
+	s := &session{p: p, user: user, admin: user == "ops", answers: make(chan *frontend.Answer, 1)}
 	s.pid = p.spawn(s)
 	return s
 }
 
 func (s *session) Receive(ctx actor.Context) {
-	if m, ok := ctx.Message().(*Answer); ok {
+	if m, ok := ctx.Message().(*frontend.Answer); ok {
 		s.answers <- m
 	}
 }
@@ -311,7 +312,7 @@ func (s *session) Receive(ctx actor.Context) {
 // send gives a command without waiting.
 func (s *session) send(text string) {
 	s.req++
-	s.p.system.Root.Send(s.p.console, &Command{Req: s.req, From: s.pid, Text: text, User: s.user, Admin: s.admin})
+	s.p.system.Root.Send(s.p.console, &frontend.Command{Req: s.req, From: s.pid, Text: text, User: s.user, Admin: s.admin})
 }
 
 // query gives a command and returns its answer in words.
@@ -430,10 +431,10 @@ func laneRows(i int, now time.Time) []lane.Row {
 	return []lane.Row{row, other}
 }
 
-func clientRows(i int, now time.Time) []ClientRow {
+func clientRows(i int, now time.Time) []frontend.ClientRow {
 	tcp := func(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
 	if i == 0 {
-		return []ClientRow{
+		return []frontend.ClientRow{
 			{ID: 2, User: "ops", Database: "fencepost", State: "idle", Console: true, Connected: now, Requested: now},
 			{ID: 1, User: "alice", Database: "app", State: "active", Remote: tcp("[::ffff:192.0.2.7]:50001"), Local: tcp("192.0.2.1:6432"),
 				Connected: now.Add(-time.Minute), Requested: now, Backend: 11, BackendPID: 4011, ApplicationName: "web", ServerUser: "app_owner"},
@@ -441,7 +442,7 @@ func clientRows(i int, now time.Time) []ClientRow {
 			{ID: 6, User: "alice", Database: "app", State: "ended", Connected: now},
 		}
 	}
-	return []ClientRow{{ID: 3, User: "bob", Database: "app", State: "waiting", Remote: tcp("192.0.2.7:50003"), Local: tcp("192.0.2.1:6432"),
+	return []frontend.ClientRow{{ID: 3, User: "bob", Database: "app", State: "waiting", Remote: tcp("192.0.2.7:50003"), Local: tcp("192.0.2.1:6432"),
 		Connected: now, Requested: now.Add(-2500 * time.Millisecond), Wait: 2500 * time.Millisecond, ServerUser: "app_owner"}}
 }
 

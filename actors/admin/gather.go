@@ -10,6 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/metrics"
@@ -95,17 +96,17 @@ func briefLanes(ctx context.Context, ops Operations) ([]lane.Row, error) {
 }
 
 // clients asks for every client's row, sorted by id.
-func clients(ctx context.Context, ops Operations) ([]ClientRow, error) {
-	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []ClientRow) any { return &DescribeClients{Reply: r} })
+func clients(ctx context.Context, ops Operations) ([]frontend.ClientRow, error) {
+	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []frontend.ClientRow) any { return &frontend.DescribeClients{Reply: r} })
 	rows := slices.Concat(answers...)
-	slices.SortFunc(rows, func(a, b ClientRow) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(rows, func(a, b frontend.ClientRow) int { return cmp.Compare(a.ID, b.ID) })
 	return rows, err
 }
 
 // consoles counts the console's own sessions.
 func consoles(ctx context.Context, ops Operations) (int, error) {
-	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []ClientRow) any {
-		return &DescribeClients{Reply: r, ConsoleOnly: true}
+	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []frontend.ClientRow) any {
+		return &frontend.DescribeClients{Reply: r, ConsoleOnly: true}
 	})
 	n := 0
 	for _, rows := range answers {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fencepost/actors/frontend"
 	"fencepost/internal/pgerr"
 )
 
@@ -27,7 +28,7 @@ func (c *Console) suspend(on bool) (replies []chan int, changed bool) {
 		return nil, false
 	}
 	c.suspended = on
-	return sendToAll(c.ops.System(), c.ops.Sessions(), func(r chan<- int) any { return &Suspend{On: on, Reply: r} }), true
+	return sendToAll(c.ops.System(), c.ops.Sessions(), func(r chan<- int) any { return &frontend.Suspend{On: on, Reply: r} }), true
 }
 
 func (c *Console) isSuspended() bool {

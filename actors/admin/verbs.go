@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
 )
@@ -282,7 +283,7 @@ func killClient(x *execution, s statement) error {
 	}
 	ctx, cancel := x.limited()
 	defer cancel()
-	found, err := ask(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &Kill{ID: id, Reply: r} })
+	found, err := ask(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{ID: id, Reply: r} })
 	switch {
 	case slices.Contains(found, true):
 		return x.done("KILL_CLIENT")
@@ -325,7 +326,7 @@ func killAll(x *execution, s statement) error {
 	} // else all are paused already
 	ctx, cancel := x.limited()
 	defer cancel()
-	if _, err := ask(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &Kill{Database: db, Reply: r} }); err != nil {
+	if _, err := ask(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{Database: db, Reply: r} }); err != nil {
 		return err
 	}
 	if err := x.settled(x.c.control(lane.Kill, db)); err != nil {

@@ -1,7 +1,13 @@
 package frontend
 
 import (
-	"fencepost/actors/admin"
+	"slices"
+	"strconv"
+
+	"github.com/asynkron/protoactor-go/actor"
+	"github.com/rs/zerolog"
+
+	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -9,131 +15,174 @@ import (
 // consoleHeads is the database that consoles are counted under, whichever name they use.
 const consoleHeads = "pgbouncer"
 
-// openConsole ends the login of a client of the console's database.
+// console is the actor for a client that has logged in to the console's database. It carries statements to the admin actor, one at a
+// time, and lives on the loop of the Frontend that it took the socket from.
+type console struct {
+	*place
+	*who
+	id          uint64
+	self        *actor.PID
+	conn        eventloop.Conn
+	key         keyHead
+	application string
+	owner       bool // of this process
+
+	connected, requested moment
+	statements, portals  map[string]Command // by name
+
+	req      uint64 // numbers the commands: an answer with another number is stale
+	busy     bool   // an answer is owed
+	skipping bool   // an extended batch has failed, and what follows is dropped up to its Sync
+	ended    bool
+}
+
+// openConsole ends the login of a client of the console's database, and with it the Frontend.
 func (f *Frontend) openConsole() {
-	st := f.startup.settings
-	if !f.owner && !st.Admins[f.user] && !st.Stats[f.user] {
-		f.fail(pgerr.NotAllowed())
-		return
-	}
-	var limits ClientLimits
-	if !f.owner && !st.Admins[f.user] && st.ConsoleLimits != nil {
-		limits = st.ConsoleLimits(f.user)
-	}
-	if e := f.deps.heads.enter(consoleHeads, f.user, limits); e != nil {
+	st := f.startup
+	c := &console{place: f.place, who: f.who, id: f.id, conn: f.conn, application: st.application, owner: st.owner, connected: f.connected,
+		statements: map[string]Command{}, portals: map[string]Command{}}
+	if e := c.enter(st.settings); e != nil {
 		f.fail(e)
 		return
 	}
-	f.phase = console
-	if f.sessions.consoles == nil {
-		f.sessions.consoles = map[*Frontend]*consoleSession{}
+	f.phase, f.conn, f.startup = ended, nil, nil
+	f.loop.StopTimer(&st.timer)
+	st.leave()
+	f.sessions.unlist(f)
+	f.stop()
+	c.greet(st.settings, st.signature, st.admit.Startup.NegotiatedVersion())
+}
+
+// enter counts the client and gives the socket to a new actor, or says why not.
+func (c *console) enter(st *Settings) *pgerr.Error {
+	admin := c.owner || st.Admins[c.user]
+	if !admin && !st.Stats[c.user] {
+		return pgerr.NotAllowed()
 	}
-	f.sessions.consoles[f] = &consoleSession{f.startup.application, map[string]admin.Command{}, map[string]admin.Command{}}
-	f.deps.Consoles.Add(1)
-	f.root.Send(f.deps.Admin, &admin.LoggedIn{})
-	out := wire.AppendAuthenticationOk(nil)
+	var limits ClientLimits
+	if !admin && st.ConsoleLimits != nil {
+		limits = st.ConsoleLimits(c.user)
+	}
+	if e := c.deps.heads.enter(consoleHeads, c.user, limits); e != nil {
+		return e
+	}
+	s := c.sessions
+	var mailbox *eventloop.Mailbox
+	self, err := s.spawner.SpawnNamed(s.parent, "console-"+strconv.FormatUint(c.id, 36), func(mb *eventloop.Mailbox) actor.Actor {
+		mailbox = mb
+		return c
+	})
+	if err != nil {
+		c.deps.heads.leave(consoleHeads, c.user)
+		return pgerr.Internal(err)
+	}
+	c.self = self
+	eventloop.HandOver(c.conn, c, mailbox)
+	s.consoles = append(s.consoles, c)
+	c.deps.Consoles.Add(1)
+	return nil
+}
+
+// greet ends the login; signature is the last message of SCRAM, if any.
+func (c *console) greet(st *Settings, signature []byte, protocol uint32) {
+	key := newKey(st.PeerID, protocol)
+	c.key = headOf(key)
+	c.root.Send(c.deps.Cancel, &Bind{Key: key, PID: c.self})
+	c.root.Send(c.deps.Admin, &ConsoleLogin{})
+	out := wire.AppendAuthenticationOk(signature)
 	for _, p := range [][2]string{
-		{"server_version", "18.0 (Fencepost " + f.deps.Version + ")"}, {"client_encoding", "UTF8"}, {"server_encoding", "UTF8"},
+		{"server_version", "18.0 (Fencepost " + c.deps.Version + ")"}, {"client_encoding", "UTF8"}, {"server_encoding", "UTF8"},
 		{"standard_conforming_strings", "on"}, {"DateStyle", "ISO"}, {"TimeZone", "UTC"}, {"integer_datetimes", "on"},
 	} {
 		out = wire.AppendParameterStatus(out, p[0], p[1])
 	}
-	f.ready(out)
+	if st.LogConnections {
+		c.line().Str("tls", c.conn.TLS().String()).Bool("replication", false).Msg(LoggedIn)
+	}
+	c.conn.Write(appendReady(out, key, st))
+	c.conn.Resume()
 }
 
-// consoleData handles what a console client sends. After an error in an extended batch it skips to the Sync.
-func (f *Frontend) consoleData(p []byte) {
-	if f.busy || f.conn.Queued() > 0 { // until the answer, or OnDrained: answers must not pile up for a client that never reads
-		f.conn.Stash(p)
-		f.conn.Pause()
-		return
-	}
-	if len(p) < 5 {
-		f.conn.Stash(p)
-		return
-	}
-	var sc wire.Scanner
-	m, n, err := sc.Next(p)
-	switch {
-	case err != nil:
-		f.fail(pgerr.As(err))
-		return
-	case m.Len > maxCommand:
-		f.fail(pgerr.ProtocolViolation("console command too long"))
-		return
-	case !m.Last:
-		f.conn.Stash(p)
-		return
-	}
-	switch m.Type {
-	case wire.MsgQuery:
-		f.command(m.Body)
-	case wire.MsgTerminate:
-		f.vanish(nil)
-		return
-	case wire.MsgSync:
-		f.batch = false
-		clear(f.sessions.consoles[f].portals)
-		f.conn.Write(wire.AppendReadyForQuery(nil, wire.TxIdle))
-	case wire.MsgParse, wire.MsgBind, wire.MsgDescribe, wire.MsgClose, wire.MsgExecute:
-		consoleExtended(f, m.Type, m.Body)
-	case wire.MsgFunctionCall:
-		if !f.batch {
-			f.conn.Write(wire.AppendReadyForQuery(wire.AppendError(nil, pgerr.FeatureNotSupported("the console has no functions")), wire.TxIdle))
-		}
-	case wire.MsgFlush, wire.MsgCopyData, wire.MsgCopyDone, wire.MsgCopyFail:
+// Receive implements actor.Actor.
+func (c *console) Receive(ctx actor.Context) {
+	switch m := ctx.Message().(type) {
+	case *Answer:
+		c.answered(m)
+	case *CancelQuery:
+		c.root.Send(c.deps.Admin, &Interrupt{From: c.self})
+		m.Done()
+	case *actor.Stopping:
+		c.close(pgerr.Internal(errFailed).Fatal(), errFailed.Error())
+	case *actor.Stopped:
+		s := c.sessions
+		s.consoles = slices.DeleteFunc(s.consoles, func(other *console) bool { return other == c })
+		s.countEnd()
+	case *actor.Started, *actor.Restarting:
 	default:
-		f.fail(pgerr.ProtocolViolation("unexpected message type " + printable(m.Type)))
+		c.deps.Log.Error().Type("message_type", m).Uint64("client", c.id).Msg("console session: unhandled message")
+	}
+}
+
+// OnDrained implements eventloop.Handler.
+func (c *console) OnDrained(eventloop.Conn) { c.conn.Resume() }
+
+// OnClosed implements eventloop.Handler.
+func (c *console) OnClosed(_ eventloop.Conn, err error) {
+	c.vanish(err)
+	c.conn.Close() // nobody is there to read what may be queued
+}
+
+// vanish ends the session of a client that is gone or has said Terminate.
+func (c *console) vanish(err error) {
+	why := "client closed the connection"
+	if err != nil {
+		why = err.Error()
+	}
+	c.close(nil, why)
+}
+
+// fail ends the session with an error the client is told.
+func (c *console) fail(e *pgerr.Error) { c.close(e.Fatal(), e.Code+" "+e.Message) }
+
+// close ends the session, once. The client hears e, if any.
+func (c *console) close(e *pgerr.Error, why string) {
+	if c.ended {
 		return
 	}
-	if rest := p[n:]; len(rest) > 0 {
-		f.conn.Stash(rest)
-		f.conn.Pause()
-		if !f.busy {
-			f.conn.Resume()
+	c.ended = true
+	c.deps.Consoles.Add(-1)
+	c.deps.heads.leave(consoleHeads, c.user)
+	c.root.Send(c.deps.Cancel, &Unbind{head: c.key, pid: c.self})
+	st := c.deps.Settings.Load()
+	if e != nil {
+		if st.LikePgBouncer {
+			e = e.LikePgBouncer()
+			why = e.Message
 		}
+		if st.LogErrors {
+			c.line().Str("code", e.Code).Str("error", e.Message).Msg("error sent to client")
+		}
+		c.conn.Write(wire.AppendError(nil, e))
 	}
+	if st.LogDisconnects {
+		c.line().Str("reason", why).Dur("age", c.now().Sub(c.connected)).Msg(Gone)
+	}
+	c.conn.CloseFlushed(flushLimit)
+	c.stop()
 }
 
-// maxCommand bounds a console statement.
-const maxCommand = 64 << 10
+func (c *console) stop() { c.root.Stop(c.self) }
 
-func (f *Frontend) command(body []byte) {
-	if f.batch {
-		return // skipped up to the Sync
-	}
-	text, ok := wire.QueryText(body)
-	if !ok {
-		f.fail(pgerr.ProtocolViolation("query without end"))
-		return
-	}
-	askConsole(f, admin.Command{Text: string(text)})
+// line begins a line of the log about the client.
+func (c *console) line() *zerolog.Event {
+	return c.deps.Log.Info().Uint64("client", c.id).Str("user", c.user).Str("database", c.database).Bytes("addr", appendAddr(nil, c.conn.RemoteAddr()))
 }
 
-// askConsole sends a command in the name of the client, whose next message waits for the answer.
-func askConsole(f *Frontend, c admin.Command) {
-	f.busy = true
-	f.req++
-	f.requested = f.now()
-	c.Req, c.From, c.User, c.Admin = f.req, f.self, f.user, f.owner || f.deps.Settings.Load().Admins[f.user]
-	c.Application = f.sessions.consoles[f].application
-	f.root.Send(f.deps.Admin, &c)
-}
-
-func (f *Frontend) answered(m *admin.Answer) {
-	if f.phase != console || m.Req != f.req {
-		return
+// row describes the session for SHOW CLIENTS.
+func (c *console) row() ClientRow {
+	r := ClientRow{Console: true, ID: c.id, User: c.user, Database: c.database, State: "ended", Connected: c.timeOf(c.connected), Requested: c.timeOf(c.requested), PID: c.key.pid}
+	if !c.ended {
+		r.State, r.Remote, r.Local, r.TLS = "idle", c.conn.RemoteAddr(), c.conn.LocalAddr(), c.conn.TLS().String()
 	}
-	if m.More {
-		f.conn.Write(m.Bytes)
-		return
-	}
-	f.busy = false
-	if m.Step == admin.Query {
-		f.conn.Write(wire.AppendReadyForQuery(m.Bytes, wire.TxIdle))
-	} else {
-		f.batch = m.Failed
-		f.conn.Write(m.Bytes)
-	}
-	f.conn.Resume()
+	return r
 }

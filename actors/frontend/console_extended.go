@@ -5,7 +5,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/actors/admin"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -16,26 +15,20 @@ const (
 	maxConsoleBytes = 4 * maxCommand
 )
 
-// consoleSession is the part of a session that only consoles have.
-type consoleSession struct {
-	application         string
-	statements, portals map[string]admin.Command // by name
-}
-
-// consoleExtended answers a message of the extended protocol.
-func consoleExtended(f *Frontend, typ byte, body []byte) {
-	if f.batch {
+// extended answers a message of the extended protocol.
+func (c *console) extended(typ byte, body []byte) {
+	if c.skipping {
 		return
 	}
 	m := map[byte]pgproto3.FrontendMessage{wire.MsgParse: &pgproto3.Parse{}, wire.MsgBind: &pgproto3.Bind{},
 		wire.MsgDescribe: &pgproto3.Describe{}, wire.MsgClose: &pgproto3.Close{}, wire.MsgExecute: &pgproto3.Execute{}}[typ]
 	err := m.Decode(body)
 	if err == nil {
-		err = f.sessions.consoles[f].handle(f, m)
+		err = c.handle(m)
 	}
 	if err != nil {
-		f.batch = true
-		f.conn.Write(wire.AppendError(nil, pgerr.ConsoleError(err.Error())))
+		c.skipping = true
+		c.conn.Write(wire.AppendError(nil, pgerr.ConsoleError(err.Error())))
 	}
 }
 
@@ -45,9 +38,9 @@ var (
 	errConsoleFull   = errors.New("too many statements or portals")
 )
 
-func (c *consoleSession) handle(f *Frontend, message pgproto3.FrontendMessage) error {
-	of := map[byte]map[string]admin.Command{wire.ObjectStatement: c.statements, wire.ObjectPortal: c.portals}
-	keep := func(in map[string]admin.Command, name string, cmd admin.Command, answer byte) error {
+func (c *console) handle(message pgproto3.FrontendMessage) error {
+	of := map[byte]map[string]Command{wire.ObjectStatement: c.statements, wire.ObjectPortal: c.portals}
+	keep := func(in map[string]Command, name string, cmd Command, answer byte) error {
 		delete(in, name)
 		size := len(name) + len(cmd.Text) + 2*len(cmd.Formats)
 		for name, cmd := range in {
@@ -57,14 +50,14 @@ func (c *consoleSession) handle(f *Frontend, message pgproto3.FrontendMessage) e
 			return errConsoleFull
 		}
 		in[name] = cmd
-		f.conn.Write([]byte{answer, 0, 0, 0, 4})
+		c.conn.Write([]byte{answer, 0, 0, 0, 4})
 		return nil
 	}
-	var cmd admin.Command
+	var cmd Command
 	var found bool
 	switch m := message.(type) {
 	case *pgproto3.Parse:
-		return keep(c.statements, m.Name, admin.Command{Text: m.Query}, wire.MsgParseComplete)
+		return keep(c.statements, m.Name, Command{Text: m.Query}, wire.MsgParseComplete)
 	case *pgproto3.Bind:
 		if len(m.Parameters) > 0 {
 			return errConsoleParams
@@ -75,21 +68,21 @@ func (c *consoleSession) handle(f *Frontend, message pgproto3.FrontendMessage) e
 		}
 	case *pgproto3.Close:
 		delete(of[m.ObjectType], m.Name)
-		f.conn.Write([]byte{wire.MsgCloseComplete, 0, 0, 0, 4})
+		c.conn.Write([]byte{wire.MsgCloseComplete, 0, 0, 0, 4})
 		return nil
 	case *pgproto3.Describe:
 		if cmd, found = of[m.ObjectType][m.Name]; found && m.ObjectType == wire.ObjectStatement {
-			f.conn.Write([]byte{wire.MsgParameterDescription, 0, 0, 0, 6, 0, 0})
+			c.conn.Write([]byte{wire.MsgParameterDescription, 0, 0, 0, 6, 0, 0})
 		}
-		cmd.Step = admin.Describe
+		cmd.Step = Describe
 	case *pgproto3.Execute: // to the end, whatever its limit of rows
 		cmd, found = c.portals[m.Portal]
-		cmd.Step = admin.Execute
+		cmd.Step = Execute
 		delete(c.portals, m.Portal)
 	}
 	if !found {
 		return errConsoleName
 	}
-	askConsole(f, cmd)
+	c.ask(cmd)
 	return nil
 }

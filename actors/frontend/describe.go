@@ -1,13 +1,16 @@
 package frontend
 
 import (
-	"fencepost/actors/admin"
+	"net/netip"
+	"time"
+
+	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
 )
 
 // row describes the session for SHOW CLIENTS.
-func (f *Frontend) row() admin.ClientRow {
-	r := admin.ClientRow{Console: f.phase == console, ID: f.id, User: f.user, Database: f.database, State: phaseNames[f.phase], Connected: f.timeOf(f.connected), Requested: f.timeOf(f.requested), PID: f.key.pid}
+func (f *Frontend) row() ClientRow {
+	r := ClientRow{ID: f.id, User: f.user, Database: f.database, State: phaseNames[f.phase], Connected: f.timeOf(f.connected), Requested: f.timeOf(f.requested), PID: f.key.pid}
 	if f.conn != nil && f.phase != ended {
 		r.Remote, r.Local = f.conn.RemoteAddr(), f.conn.LocalAddr()
 		r.TLS = f.conn.TLS().String()
@@ -43,4 +46,24 @@ func (f *Frontend) kill() {
 		return
 	}
 	f.fail(pgerr.AdminDisconnect())
+}
+
+// ClientRow describes a client; a copy.
+type ClientRow struct {
+	ID              uint64
+	User, Database  string
+	State           string // login, idle, waiting, active, ended
+	Console         bool
+	Remote, Local   netip.AddrPort // not valid for unix sockets
+	Connected       time.Time
+	Requested       time.Time     // last request
+	Wait            time.Duration // so far, in the queue for a backend
+	Backend         uint64        // id of the linked backend, 0 if none
+	BackendPID      uint32
+	PID             uint32 // of the cancel key
+	ApplicationName string
+	ServerUser      string
+	TLS             string            // version and cipher; "" for none
+	Pinned          string            // why it keeps its server connection between transactions; "" if it does not, and in session mode
+	Replication     *lane.Replication // nil for an ordinary client
 }

@@ -45,7 +45,7 @@ func part(f *Frontend) {
 // outlives reports whether the session goes on although its client has closed the socket: the client's last message, which we have not
 // come to yet, is Terminate. One that has left without it has given up its requests.
 func outlives(f *Frontend) bool {
-	if f.terminated || f.phase == login || f.phase == console || f.phase == ended {
+	if f.terminated || f.phase == login || f.phase == ended {
 		return false
 	}
 	eventloop.ReadRest(f.conn)

@@ -27,7 +27,7 @@ func (r LookupRefusal) Error() string { return r.Err.Error() }
 // message.
 func (st *startup) identify(f *Frontend) {
 	if Consoles[f.database] && Consoles[f.user] && st.peerKnown && st.peer == uint32(os.Geteuid()) {
-		f.owner = true // whoever runs this process may as well read its memory
+		st.owner = true // whoever runs this process may as well read its memory
 		st.prove(f, auth.Trust, nil)
 		st.early(f)
 		return

@@ -3,7 +3,6 @@ package frontend
 import (
 	"slices"
 
-	"fencepost/actors/admin"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
@@ -216,7 +215,7 @@ func (r *failover) record(reason replay.Reason, more string, e *pgerr.Error) {
 	}
 	r.recorded = true
 	f := r.f
-	row := admin.Failover{At: f.loop.Now(), Client: f.id, User: f.user, Database: f.database, Kind: r.request.Kind.String(), Reason: string(reason), Detail: more}
+	row := Failover{At: f.loop.Now(), Client: f.id, User: f.user, Database: f.database, Kind: r.request.Kind.String(), Reason: string(reason), Detail: more}
 	message := "failover survived"
 	if e != nil {
 		row.Code, message = e.Code, "failover failed"

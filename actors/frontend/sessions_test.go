@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/xdg-go/scram"
 
-	"fencepost/actors/admin"
 	"fencepost/internal/auth"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -21,7 +20,7 @@ import (
 // A client that was admitted and whose actor has not begun is told why it ends, like any other.
 func TestEndsBeforeItHasBegun(t *testing.T) {
 	for name, order := range map[string]any{
-		"drain": &admin.Drain{}, "at once": &admin.Drain{AtOnce: true}, "kill": &admin.Kill{Reply: make(chan bool, 1)},
+		"drain": &Drain{}, "at once": &Drain{AtOnce: true}, "kill": &Kill{Reply: make(chan bool, 1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

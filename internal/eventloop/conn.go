@@ -137,6 +137,13 @@ func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error) {
 	return c, nil
 }
 
+// HandOver gives a connection to another actor of its loop, as it stands: with what is stashed and queued, and paused if it was. It may be
+// called from a callback of the connection.
+func HandOver(of Conn, h Handler, mb *Mailbox) {
+	c, _ := of.(*conn)
+	c.h, c.mb = h, mb
+}
+
 func (c *conn) has(f flags) bool { return c.state&f != 0 }
 
 // Loop is the connection's loop.

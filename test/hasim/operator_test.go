@@ -9,6 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/frontend"
 	"fencepost/actors/shard"
 	"fencepost/cluster"
 	"fencepost/internal/config"
@@ -42,7 +43,7 @@ func (w *process) switchoverByConsole() {
 	w.pausing.Store(true)
 	generation, over := w.generation, time.Now().Add(4400*time.Millisecond) // from then on it may give up
 	operator := w.system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
-		m, ok := ctx.Message().(*admin.Answer)
+		m, ok := ctx.Message().(*frontend.Answer)
 		switch {
 		case !ok:
 		case m.More:
@@ -62,7 +63,7 @@ func (w *process) switchoverByConsole() {
 			ctx.Stop(ctx.Self())
 		}
 	}))
-	w.system.Root.Send(w.admin, &admin.Command{Req: 1, From: operator, Text: "SWITCHOVER main 5", User: "ops", Admin: true})
+	w.system.Root.Send(w.admin, &frontend.Command{Req: 1, From: operator, Text: "SWITCHOVER main 5", User: "ops", Admin: true})
 }
 
 // promise notes until when nobody writes on a server, as the console of this process has said.

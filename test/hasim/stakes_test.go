@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/test/kit/fakepg"
@@ -48,13 +48,13 @@ func (w *process) endSessions() {
 }
 
 func (w *process) endAll() {
-	m := pick[any](w.rand, &admin.Kill{Database: "db", Reply: make(chan bool, len(w.sessions))}, &admin.Drain{AtOnce: true}, &admin.Drain{})
+	m := pick[any](w.rand, &frontend.Kill{Database: "db", Reply: make(chan bool, len(w.sessions))}, &frontend.Drain{AtOnce: true}, &frontend.Drain{})
 	w.trace("event", "an operator ends the sessions: %T", m)
 	w.mark(&w.ended, 0)
 	for _, s := range w.sessions {
 		w.system.Root.Send(s, m)
 	}
-	if _, kill := m.(*admin.Kill); kill {
+	if _, kill := m.(*frontend.Kill); kill {
 		w.in(time.Millisecond, func() { w.control(lane.Kill) })
 	}
 }
