@@ -41,8 +41,10 @@ var order = [][]string{
 	{"actors/channels/registry"},
 	{"actors/channels"},
 	{"actors/frontend"},
-	{"actors/admin/page"},
+	{"actors/admin/prose"},
 	{"actors/admin"},
+	{"actors/admin/web/page"},
+	{"actors/admin/web"},
 
 	{"supervisor/authquery"},
 	{"supervisor"},

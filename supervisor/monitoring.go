@@ -17,6 +17,6 @@ func startMonitoring(s *Fencepost, cfg *config.Config) {
 	s.tracer = tracing.Start(tracing.Config{Endpoint: f.TraceEndpoint, Wait: f.TraceWait, Log: s.log,
 		Resource: tracing.Attributes{"service.name": "fencepost", "service.version": s.version, "service.instance.id": name}})
 	if h := s.sockets.http; h != nil {
-		h.Name, h.TLS, h.Tracer, s.charts = name, &s.clientTLS, s.tracer, &h.Charts
+		h.Name, h.TLS, h.Tracer = name, &s.clientTLS, s.tracer
 	}
 }

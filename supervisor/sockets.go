@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/web"
 	"fencepost/cluster"
 	"fencepost/internal/config"
 )
@@ -24,9 +24,9 @@ import (
 type sockets struct {
 	tcp      []net.Listener
 	unix     []net.Listener
-	path     string        // of the Unix socket's file; "": it has none
-	inode    os.FileInfo   // of that file: a successor may have put its own there by the end
-	http     *admin.Server // nil: none
+	path     string      // of the Unix socket's file; "": it has none
+	inode    os.FileInfo // of that file: a successor may have put its own there by the end
+	http     *web.Server // nil: none
 	fleet    cluster.Config
 	gossip   io.Closer // nil: no fleet
 	released bool      // the listener has the sockets for clients
@@ -133,7 +133,7 @@ func (b *sockets) listenHTTP(s *Fencepost, f *config.Fencepost) error {
 	if f.AdminHTTP == "" {
 		return nil
 	}
-	b.http = admin.NewServer(s, s.log)
+	b.http = web.NewServer(s, s.log)
 	if ln := s.parts.Inherited.take("tcp", f.AdminHTTP); ln != nil {
 		b.http.Use(ln)
 		return nil

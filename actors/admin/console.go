@@ -21,8 +21,8 @@ import (
 // STATS. Receive never blocks: each command runs on a goroutine that ends with its answer, at the latest when the actor
 // stops; a session has one command at a time. What the console knows survives a restart of the actor.
 type Console struct {
-	// Charts gets each sample too; it may be nil, and is set before the actor starts.
-	Charts *Charts
+	// Sampled gets each sample too, on any goroutine; it may be nil, and is set before the actor starts.
+	Sampled func(at time.Time, all []*PoolRow)
 
 	ops      Operations
 	log      zerolog.Logger

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"fencepost/actors/admin/page"
+	"fencepost/actors/admin/prose"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
@@ -43,13 +43,13 @@ func queues(rows []lane.Row, err error) map[string]queue {
 func showExplanations(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	question := askShards(x.ops, x.ops.Shards()...)
-	queued := queues(briefLanes(ctx, x.ops))
+	question := AskShards(x.ops, x.ops.Shards()...)
+	queued := queues(BriefLanes(ctx, x.ops))
 	t := &table{columns: "sss", names: []string{"shard", "topic", "text"}}
-	for _, d := range question.answers(ctx) {
+	for _, d := range question.Answers(ctx) {
 		for _, topic := range explain(d, x.ops.Config(), queued, time.Now()) {
 			for _, s := range topic.Sentences {
-				t.row(d.name, topic.Name, s)
+				t.row(d.Name, topic.Name, s)
 			}
 		}
 	}
@@ -60,21 +60,21 @@ func showExplanations(x *execution) *table {
 type explanation struct {
 	*shard.Row
 	now    time.Time
-	topics []page.Topic
+	topics []prose.Topic
 	// withheld is the host that won the election while the view hides it, for a switchover or for the fleet.
 	withheld string
 }
 
-func (e *explanation) topic(name string) { e.topics = append(e.topics, page.Topic{Name: name}) }
+func (e *explanation) topic(name string) { e.topics = append(e.topics, prose.Topic{Name: name}) }
 
 func (e *explanation) say(format string, args ...any) {
 	t := &e.topics[len(e.topics)-1]
 	t.Sentences = append(t.Sentences, fmt.Sprintf(format, args...))
 }
 
-func explain(d described, cfg *config.Config, queued map[string]queue, now time.Time) []page.Topic {
-	e := &explanation{Row: d.row, now: now}
-	if e.topic("Primary"); d.row == nil {
+func explain(d Described, cfg *config.Config, queued map[string]queue, now time.Time) []prose.Topic {
+	e := &explanation{Row: d.Row, now: now}
+	if e.topic("Primary"); d.Row == nil {
 		e.say("The shard's actor did not answer in time. Read the log.")
 		return e.topics
 	}
@@ -85,28 +85,28 @@ func explain(d described, cfg *config.Config, queued map[string]queue, now time.
 	}
 	e.primary()
 	e.hosts()
-	e.change(cmp.Or(cfg.Shards[d.name], &config.Shard{}))
+	e.change(cmp.Or(cfg.Shards[d.Name], &config.Shard{}))
 	for i := range e.Sources {
 		if s := &e.Sources[i]; s.State == "followed" {
 			e.say("The shard also follows the source %s, which can keep writes from a host. SHOW SOURCES has its notice.", s.Name)
 		}
 	}
 	e.topic("Waiting")
-	switch q := queued[d.name]; {
+	switch q := queued[d.Name]; {
 	case queued == nil:
 		e.say("The queues are unknown: an event loop did not answer in time.")
 	case q.waiting > 0:
-		e.say("The queues hold %s; the first has waited %s.", page.Count(q.waiting, "client"), page.Duration(q.oldest))
+		e.say("The queues hold %s; the first has waited %s.", prose.Count(q.waiting, "client"), prose.Duration(q.oldest))
 	case e.View.Refuse && (e.View.Elected == "" || e.State == health.Failover):
 		e.say("Writes are refused at once (failover_policy).")
 	default:
 		e.say("The queues are empty.")
 	}
-	e.advise(queued[d.name])
+	e.advise(queued[d.Name])
 	if all := e.Stories.Stories(); len(all) > 0 && !all[len(all)-1].Elected.IsZero() {
 		s := all[len(all)-1]
 		e.topic("Last failover")
-		e.say("%s at %s. %s", page.Title(s), page.UTC(s.Elected), page.Summary(s))
+		e.say("%s at %s. %s", prose.Title(s), prose.UTC(s.Elected), prose.Summary(s))
 	}
 	return e.topics
 }
@@ -115,12 +115,12 @@ func (e *explanation) primary() {
 	switch v := &e.View; {
 	case e.Static || v.Static:
 		e.say("All requests go to %s. Its role is \"any\", so Fencepost does not check that it takes writes.", v.Elected)
-	case replicasOnly(e.Row):
+	case ReplicasOnly(e.Row):
 		e.say("There is none: every host has the role \"replica\".")
 	case e.withheld != "":
 		e.say("%s is elected but gets no writes: %s.", e.withheld, v.Explanation.Tell(e.now))
 	case v.Elected == "":
-		e.say("There has been no primary for %s. Reason: %s.", page.Duration(e.now.Sub(v.Since)), v.Why)
+		e.say("There has been no primary for %s. Reason: %s.", prose.Duration(e.now.Sub(v.Since)), v.Why)
 		for _, f := range v.Explanation {
 			if !slices.ContainsFunc(e.Hosts, func(h shard.HostRow) bool { return strings.HasPrefix(f.Why, string(h.Host)+": ") }) &&
 				!strings.HasPrefix(f.Why, "no primary has been known") && !strings.HasPrefix(f.Why, "the shard is ") { // said elsewhere
@@ -128,9 +128,9 @@ func (e *explanation) primary() {
 			}
 		}
 	default:
-		e.say("%s has been the primary for %s. Reason: %s.", v.Elected, page.Duration(e.now.Sub(v.Since)), v.Why)
+		e.say("%s has been the primary for %s. Reason: %s.", v.Elected, prose.Duration(e.now.Sub(v.Since)), v.Why)
 		if e.Doubt != "" {
-			e.say("It has been in doubt for %s: %s.", page.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
+			e.say("It has been in doubt for %s: %s.", prose.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
 		}
 		if e.State != health.Healthy {
 			e.say("The shard's state is %s: %s.", e.State, e.StateReason)
@@ -145,7 +145,7 @@ func (e *explanation) hosts() {
 	for i := range e.Hosts {
 		h, said := &e.Hosts[i], "has never answered"
 		if !h.Last.Asked.IsZero() {
-			if said = fmt.Sprintf("said %s ago that it is %s", page.Duration(max(h.Age, time.Microsecond)), h.Last.Verdict); h.Last.Timeline != 0 {
+			if said = fmt.Sprintf("said %s ago that it is %s", prose.Duration(max(h.Age, time.Microsecond)), h.Last.Verdict); h.Last.Timeline != 0 {
 				said += fmt.Sprintf(" on timeline %d", h.Last.Timeline)
 			}
 		}
@@ -171,7 +171,7 @@ func (e *explanation) hosts() {
 func (e *explanation) change(settings *config.Shard) {
 	e.topic("What would change it")
 	switch v := &e.View; {
-	case e.Static || v.Static || replicasOnly(e.Row):
+	case e.Static || v.Static || ReplicasOnly(e.Row):
 		e.say("Only other hosts or roles in the settings, and RELOAD.")
 	case e.withheld != "":
 		e.say("Writes resume when that reason ends.")
@@ -184,19 +184,19 @@ func (e *explanation) change(settings *config.Shard) {
 			e.say("A promotion: a host of this cluster that is writable on a timeline above %d takes over.", v.Floor)
 		}
 		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. An answer older than %s (evidence_ttl) only puts it in doubt.",
-			v.Elected, page.Duration(settings.EvidenceTTL))
+			v.Elected, prose.Duration(settings.EvidenceTTL))
 	}
 }
 
 func (e *explanation) advise(q queue) {
 	e.topic("What to do")
-	serves := e.View.Elected != "" && e.Doubt == "" && e.State == health.Healthy || replicasOnly(e.Row)
-	if len(writers(e.Row)) > 1 && e.View.Elected != "" && e.View.Hint == "" {
+	serves := e.View.Elected != "" && e.Doubt == "" && e.State == health.Healthy || ReplicasOnly(e.Row)
+	if len(Writers(e.Row)) > 1 && e.View.Elected != "" && e.View.Hint == "" {
 		e.say("Stop or demote all writable servers but the primary: clients that bypass Fencepost can write to them.")
 	}
 	switch {
-	case hint(e.Row) != "":
-		e.say("%s", hint(e.Row))
+	case Hint(e.Row) != "":
+		e.say("%s", Hint(e.Row))
 	case e.withheld != "":
 		e.say("Finish the switchover if one is under way; else look for missing members in SHOW FLEET.")
 	case !serves && e.View.Elected == "" && len(e.Sources) > 0:
@@ -210,7 +210,7 @@ func (e *explanation) advise(q queue) {
 		e.say("%s", best)
 	}
 	for i := range e.Hosts {
-		if h := &e.Hosts[i]; serves && hostRole(h) == roleUnknown {
+		if h := &e.Hosts[i]; serves && HostRole(h) == RoleUnknown {
 			e.say("Bring %s back as a standby, or remove it from hosts. SHOW REPLICATION has its error.", h.Host)
 		}
 	}

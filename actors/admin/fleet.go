@@ -165,7 +165,7 @@ func (c *Console) everywhere(ctx context.Context, limit time.Duration, verb stri
 	c.ops.System().Root.Send(fleet, &cluster.Operate{Verb: verb, Args: args, Timeout: limit, Reply: reply})
 	ctx, cancel := context.WithTimeoutCause(ctx, limit+returnLimit, errSilentFleet)
 	defer cancel()
-	result, ok := receive(ctx, reply)
+	result, ok := Await(ctx, reply)
 	switch {
 	case !ok:
 		return nil, context.Cause(ctx)

@@ -62,7 +62,7 @@ func (f *fakeFleet) Receive(ctx actor.Context) {
 		}
 		m.Reply <- &d
 	case *cluster.Scrape:
-		m.Reply <- []metrics.Family{{Name: "fleet_size", Type: metrics.Gauge, Samples: single(3), Help: "Members."}}
+		m.Reply <- []metrics.Family{{Name: "fleet_size", Type: metrics.Gauge, Samples: []metrics.Sample{{Value: 3}}, Help: "Members."}}
 	}
 }
 

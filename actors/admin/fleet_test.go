@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
-	"github.com/rs/zerolog"
 
 	"fencepost/actors/frontend"
 	"fencepost/cluster"
@@ -278,7 +277,7 @@ func TestFleetMetrics(t *testing.T) {
 
 func scrape(t *testing.T, p *process) string {
 	t.Helper()
-	_, body := get(NewServer(p, zerolog.Nop()).handler(false), "/metrics")
+	_, body := get(WebHandler(p, false), "/metrics")
 	return body
 }
 

@@ -43,7 +43,7 @@ func (x *execution) shard(s statement, name string) (ShardRef, error) {
 func (x *execution) forget(ref ShardRef) error {
 	ctx, cancel := x.limited()
 	defer cancel()
-	row, ok := receive(ctx, askShards(x.ops, ref).replies[0])
+	row, ok := Await(ctx, AskShards(x.ops, ref).replies[0])
 	switch {
 	case !ok:
 		return x.silence(ref)
@@ -53,7 +53,7 @@ func (x *execution) forget(ref ShardRef) error {
 	}
 	reply := make(chan uint64, 1)
 	x.ops.System().Root.Send(ref.PID, &shard.Forget{Reply: reply})
-	generation, ok := receive(ctx, reply)
+	generation, ok := Await(ctx, reply)
 	if !ok {
 		return x.silence(ref)
 	}

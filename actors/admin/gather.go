@@ -53,7 +53,7 @@ func collect[T any](ctx context.Context, replies []chan T) ([]T, error) {
 	var answers []T
 	var missing []int
 	for i, reply := range replies {
-		if a, ok := receive(ctx, reply); ok {
+		if a, ok := Await(ctx, reply); ok {
 			answers = append(answers, a)
 		} else {
 			missing = append(missing, i)
@@ -65,8 +65,8 @@ func collect[T any](ctx context.Context, replies []chan T) ([]T, error) {
 	return answers, nil
 }
 
-// receive waits for one answer until ctx ends.
-func receive[T any](ctx context.Context, reply <-chan T) (answer T, ok bool) {
+// Await waits for one answer until ctx ends.
+func Await[T any](ctx context.Context, reply <-chan T) (answer T, ok bool) {
 	select {
 	case answer = <-reply:
 		return answer, true
@@ -86,8 +86,8 @@ func lanes(ctx context.Context, ops Operations) ([]lane.Row, error) {
 	return slices.Concat(answers...), err
 }
 
-// briefLanes is lanes for a caller that wants the counts and no row of each backend.
-func briefLanes(ctx context.Context, ops Operations) ([]lane.Row, error) {
+// BriefLanes is lanes for a caller that wants the counts and no row of each backend.
+func BriefLanes(ctx context.Context, ops Operations) ([]lane.Row, error) {
 	answers, err := ask(ctx, ops.System(), ops.Lanes(), func(r chan<- []lane.Row) any { return &lane.Describe{Reply: r, Brief: true} })
 	if len(answers) == 1 {
 		return answers[0], err
@@ -119,82 +119,82 @@ func consoles(ctx context.Context, ops Operations) (int, error) {
 	return n, err
 }
 
-// poolRow is a pool: its lanes on all loops together.
-type poolRow struct {
-	key             lane.PoolKey
-	spec            *lane.PoolSpec
-	clients         int
-	waiting         int
-	oldest          time.Duration
-	servers         [pool.Closing + 1]int // by state, without those being cancelled
-	beingCanceled   int                   // no longer leased, a cancel is still on its way to them
-	cancelling      int                   // cancel requests on their way
-	paused, failing bool
-	pinned          [len(state.PinNames)]int // server connections that their clients keep, by reason
-	stats           lane.Stats
+// PoolRow is a pool: its lanes on all loops together.
+type PoolRow struct {
+	Key             lane.PoolKey
+	Spec            *lane.PoolSpec
+	Clients         int
+	Waiting         int
+	Oldest          time.Duration
+	Servers         [pool.Closing + 1]int // by state, without those being cancelled
+	BeingCanceled   int                   // no longer leased, a cancel is still on its way to them
+	Cancelling      int                   // cancel requests on their way
+	Paused, Failing bool
+	Pinned          [len(state.PinNames)]int // server connections that their clients keep, by reason
+	Stats           lane.Stats
 }
 
 // size is the number of server connections, whatever their state.
-func (p *poolRow) size() int {
-	n := p.beingCanceled
-	for _, k := range p.servers {
+func (p *PoolRow) size() int {
+	n := p.BeingCanceled
+	for _, k := range p.Servers {
 		n += k
 	}
 	return n
 }
 
-// pools merges the lanes of each pool, sorted by database and user. Connections that listen for a pool are not its own: SHOW CHANNELS has them.
-func pools(rows []lane.Row) []*poolRow {
-	byKey := map[lane.PoolKey]*poolRow{}
-	var all []*poolRow
+// Pools merges the lanes of each pool, sorted by database and user. Connections that listen for a pool are not its own: SHOW CHANNELS has them.
+func Pools(rows []lane.Row) []*PoolRow {
+	byKey := map[lane.PoolKey]*PoolRow{}
+	var all []*PoolRow
 	for i := range rows {
 		if rows[i].Pool.Listens {
 			continue
 		}
 		p := byKey[rows[i].Pool.Shared()]
 		if p == nil {
-			p = &poolRow{key: rows[i].Pool.Shared(), spec: rows[i].Spec, failing: true}
-			byKey[p.key] = p
+			p = &PoolRow{Key: rows[i].Pool.Shared(), Spec: rows[i].Spec, Failing: true}
+			byKey[p.Key] = p
 			all = append(all, p)
 		}
 		p.add(&rows[i])
 	}
-	slices.SortFunc(all, func(a, b *poolRow) int {
-		return cmp.Or(cmp.Compare(a.key.Database, b.key.Database), cmp.Compare(a.key.ServerUser, b.key.ServerUser))
+	slices.SortFunc(all, func(a, b *PoolRow) int {
+		return cmp.Or(cmp.Compare(a.Key.Database, b.Key.Database), cmp.Compare(a.Key.ServerUser, b.Key.ServerUser))
 	})
 	return all
 }
 
-func (p *poolRow) add(r *lane.Row) {
-	if p.spec == nil {
-		p.spec = r.Spec
+func (p *PoolRow) add(r *lane.Row) {
+	if p.Spec == nil {
+		p.Spec = r.Spec
 	}
-	p.clients += r.Clients
-	p.waiting += r.Waiting
-	p.oldest = max(p.oldest, r.OldestWait)
-	p.cancelling += r.Cancelling
-	p.paused = p.paused || r.Paused
-	p.failing = p.failing && r.Failing
+	p.Clients += r.Clients
+	p.Waiting += r.Waiting
+	p.Oldest = max(p.Oldest, r.OldestWait)
+	p.Cancelling += r.Cancelling
+	p.Paused = p.Paused || r.Paused
+	p.Failing = p.Failing && r.Failing
 	for s, n := range r.Counts {
-		p.servers[s] += n
+		p.Servers[s] += n
 	}
 	for _, b := range r.Backends {
-		for i := range p.pinned {
-			p.pinned[i] += int(b.Pins >> i & 1)
+		for i := range p.Pinned {
+			p.Pinned[i] += int(b.Pins >> i & 1)
 		}
-		if beingCanceled(&b) && p.servers[b.State] > 0 {
-			p.servers[b.State]--
-			p.beingCanceled++
+		if beingCanceled(&b) && p.Servers[b.State] > 0 {
+			p.Servers[b.State]--
+			p.BeingCanceled++
 		}
 	}
-	addStats(&p.stats, &r.Stats)
+	AddStats(&p.Stats, &r.Stats)
 }
 
 // beingCanceled is PgBouncer's state of a server connection that its client has left before a cancel for it was done.
 func beingCanceled(b *lane.BackendRow) bool { return b.Cancelling && b.State != pool.Leased }
 
-// addStats adds what one lane has counted.
-func addStats(to *lane.Stats, s *lane.Stats) {
+// AddStats adds what one lane has counted.
+func AddStats(to *lane.Stats, s *lane.Stats) {
 	for _, c := range [...]struct {
 		to *uint64
 		n  uint64

@@ -118,9 +118,11 @@ func (c *Console) takeSample(ctx context.Context, self *actor.PID, gen uint64) {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
 	m := sampled{gen: gen}
-	if rows, err := briefLanes(ctx, c.ops); err == nil {
+	if rows, err := BriefLanes(ctx, c.ops); err == nil {
 		m.sample = c.sampleNow(rows)
-		c.Charts.add(m.sample.at, pools(rows), c.ops.Config().Fencepost.MetricsMaxPools)
+		if c.Sampled != nil {
+			c.Sampled(m.sample.at, Pools(rows))
+		}
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return // the actor has stopped

@@ -69,7 +69,7 @@ func (c *Console) holdShard(ctx context.Context, args []string) (*holding, error
 	if !ok {
 		return nil, pgerr.ConsoleError("no such shard: " + name)
 	}
-	row, ok := receive(ctx, askShards(c.ops, ref).replies[0])
+	row, ok := Await(ctx, AskShards(c.ops, ref).replies[0])
 	switch {
 	case !ok:
 		return nil, x.silence(ref)
@@ -88,7 +88,7 @@ func (c *Console) holdShard(ctx context.Context, args []string) (*holding, error
 	}
 	h := &holding{held: state.Paused, from: state.From, elected: state.Elected}
 	// What the shard's actor answers now comes behind its new view, and what the lanes answer behind the notice of it.
-	if row, ok = receive(ctx, askShards(c.ops, ref).replies[0]); !ok {
+	if row, ok = Await(ctx, AskShards(c.ops, ref).replies[0]); !ok {
 		return nil, x.silence(ref)
 	}
 	if !h.held {
@@ -116,7 +116,7 @@ func (c *Console) holdNow(ctx context.Context, ref ShardRef, order string, d tim
 	if withdrawn {
 		return shard.PauseState{}, errWithdrawn
 	}
-	state, ok := receive(ctx, reply)
+	state, ok := Await(ctx, reply)
 	switch {
 	case !ok:
 		return state, &silentShard{ref.Name}

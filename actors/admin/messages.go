@@ -1,4 +1,4 @@
-// Package admin is the console (databases fencepost and pgbouncer) and the HTTP server for the status page, metrics and health.
+// Package admin is the console (databases fencepost and pgbouncer), and gathers from all actors what it and package web show.
 package admin
 
 // Order carries out a statement that may be given to a fleet, as PAUSE, for whoever owns the process. The log has the result.

@@ -12,10 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
-	"fencepost/actors/admin/page"
-	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/story"
@@ -28,7 +24,7 @@ func fetch(p *process, path, accept string) string {
 	defer cancel()
 	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
 	r.Header.Set("Accept", accept)
-	NewServer(p, zerolog.Nop()).handler(false).ServeHTTP(w, r)
+	WebHandler(p, false).ServeHTTP(w, r)
 	return w.Body.String()
 }
 
@@ -105,54 +101,9 @@ func TestExplanations(t *testing.T) {
 			r := shardRows(time.Now())[0]
 			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
 			change(&r)
-			if got := fmt.Sprint(explain(described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
+			if got := fmt.Sprint(explain(Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
 				t.Errorf("no %q in %s", want, got)
 			}
 		}
 	})
-}
-
-// somePools has a pool for each letter, with n transactions.
-func somePools(names string, n int) (all []*poolRow) {
-	for _, name := range names {
-		all = append(all, &poolRow{key: lane.PoolKey{Database: string(name)}, stats: lane.Stats{Transactions: uint64(n)}})
-	}
-	return all
-}
-
-func TestPoolBound(t *testing.T) {
-	t.Parallel()
-	var b poolBound
-	for _, c := range []struct {
-		pools string
-		whole bool
-		want  string
-	}{
-		{"cd", true, "c1 d1 "}, {"abcd", true, "c1 d1 (other)2 "}, {"ac", false, "c1 "},
-		{"bc", true, "c1 (other)2 "}, {"bcef", true, "c1 e1 (other)3 "}, // a has ended, and b stays in the sum
-	} {
-		got := ""
-		for _, p := range b.fold(somePools(c.pools, 1), 2, c.whole) {
-			got += fmt.Sprint(p.key.Database, p.stats.Transactions, " ")
-		}
-		if got != c.want {
-			t.Errorf("%v: %s", c, got)
-		}
-	}
-}
-
-func TestChartsKeepAnHour(t *testing.T) {
-	t.Parallel()
-	var c Charts
-	began := time.Now()
-	for s := 0; s <= 7200; s += 5 {
-		all := somePools("ab", s*7)
-		all[0].oldest = map[int]time.Duration{100: time.Minute, 5000: 3 * time.Second}[s]
-		c.add(began.Add(time.Duration(s)*time.Second), all, 1)
-	}
-	all := c.ofAll()
-	got := fmt.Sprintln(len(c.pools[lane.PoolKey{Database: "a"}].points), len(c.pools[lane.PoolKey{Database: "b"}].points), all[page.Transactions].Last, all[page.Wait].Peak, all[0].Span)
-	if got != "360 0 14 ≤ 3 s 60 min\n" {
-		t.Error(got)
-	}
 }

@@ -2,12 +2,15 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
 	"fencepost/internal/config"
+	"fencepost/internal/role"
 )
 
 // ShardRef is a shard's name and its actor.
@@ -26,21 +29,21 @@ func (c *Console) shardRef(name string) (ShardRef, bool) {
 	return ShardRef{}, false
 }
 
-// described is a shard's description; row is nil if its actor did not answer in time.
-type described struct {
-	name string
-	row  *shard.Row
+// Described is a shard's description; Row is nil if its actor did not answer in time.
+type Described struct {
+	Name string
+	Row  *shard.Row
 }
 
-// shardQuestion is what was asked of the shards' actors and is not answered yet.
-type shardQuestion struct {
+// ShardQuestion is what was asked of the shards' actors and is not answered yet.
+type ShardQuestion struct {
 	refs    []ShardRef
 	replies []chan shard.Row
 }
 
-// askShards asks shards for their rows, without waiting: what lanes are asked meanwhile shares the time limit.
-func askShards(ops Operations, refs ...ShardRef) shardQuestion {
-	q := shardQuestion{refs: refs}
+// AskShards asks shards for their rows, without waiting: what lanes are asked meanwhile shares the time limit.
+func AskShards(ops Operations, refs ...ShardRef) ShardQuestion {
+	q := ShardQuestion{refs: refs}
 	pids := make([]*actor.PID, len(q.refs))
 	for i, r := range q.refs {
 		pids[i] = r.PID
@@ -49,13 +52,13 @@ func askShards(ops Operations, refs ...ShardRef) shardQuestion {
 	return q
 }
 
-// answers waits until ctx ends and returns every shard, also those whose actor is silent: the others are worth showing.
-func (q shardQuestion) answers(ctx context.Context) []described {
-	all := make([]described, len(q.refs))
+// Answers waits until ctx ends and returns every shard, also those whose actor is silent: the others are worth showing.
+func (q ShardQuestion) Answers(ctx context.Context) []Described {
+	all := make([]Described, len(q.refs))
 	for i, reply := range q.replies {
-		all[i].name = q.refs[i].Name
-		if row, ok := receive(ctx, reply); ok {
-			all[i].row = &row
+		all[i].Name = q.refs[i].Name
+		if row, ok := Await(ctx, reply); ok {
+			all[i].Row = &row
 		}
 	}
 	return all
@@ -86,10 +89,26 @@ func electedHosts(ctx context.Context, ops Operations, rows []lane.Row) map[stri
 			unknown = append(unknown, r)
 		}
 	}
-	for _, d := range askShards(ops, unknown...).answers(ctx) {
-		if d.row != nil {
-			elected[d.name] = d.row.View.Elected
+	for _, d := range AskShards(ops, unknown...).Answers(ctx) {
+		if d.Row != nil {
+			elected[d.Name] = d.Row.View.Elected
 		}
 	}
 	return elected
+}
+
+// ReplicasOnly reports whether the settings rule out a primary.
+func ReplicasOnly(r *shard.Row) bool {
+	return len(r.Hosts) > 0 && !slices.ContainsFunc(r.Hosts, func(h shard.HostRow) bool { return h.Role != election.Replica })
+}
+
+// Writers are the last answers of the servers that take writes. A server with two addresses counts once.
+func Writers(r *shard.Row) (all []role.Observation) {
+	for i := range r.Hosts {
+		h := &r.Hosts[i]
+		if h.Last.Verdict == role.Writable && !h.Foreign && !h.Late && !h.Failure.At.After(h.Last.Asked) && !slices.ContainsFunc(all, h.Last.SameServer) {
+			all = append(all, h.Last)
+		}
+	}
+	return all
 }

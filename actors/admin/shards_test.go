@@ -35,9 +35,9 @@ func column(t *testing.T, result, name string) (values []string) {
 // A shard whose actor does not answer has a row that says so; the other shards are shown, and what needs the actor fails.
 func TestShardThatDoesNotAnswer(t *testing.T) {
 	for query, want := range map[string]string{
-		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + noAnswer + "|NULL|NULL|NULL\nreports|healthy|",
-		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + noAnswer + "\nreports|/run/postgresql:5432|",
-		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + noAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
+		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + NoAnswer + "|NULL|NULL|NULL\nreports|healthy|",
+		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + NoAnswer + "\nreports|/run/postgresql:5432|",
+		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + NoAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
 		"FORGET main":      "ERROR 08P01 no answer in time from the actor of shard main\n",
 	} {
 		t.Run(query, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestCancelWhileAShardIsSilent(t *testing.T) {
 			s.send(query)
 			time.Sleep(time.Second)
 			p.system.Root.Send(p.console, &frontend.Interrupt{From: s.pid})
-			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, noAnswer) {
+			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, NoAnswer) {
 				t.Errorf("%s: %s", query, got)
 			}
 		})

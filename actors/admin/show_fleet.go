@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"fencepost/cluster"
-	"fencepost/internal/metrics"
 )
 
 // maxProblems bounds the problems that SHOW FLEET has, the latest ones.
@@ -23,7 +22,7 @@ func (x *execution) describeFleet() (*cluster.Description, error) {
 	defer cancel()
 	reply := make(chan *cluster.Description, 1)
 	x.ops.System().Root.Send(fleet, &cluster.Describe{Reply: reply})
-	switch d, ok := receive(ctx, reply); {
+	switch d, ok := Await(ctx, reply); {
 	case ok:
 		return d, nil
 	case x.ctx.Err() != nil: // the session has ended: that the fleet is silent means nothing
@@ -129,24 +128,3 @@ func (t *table) evidence(r *cluster.EvidenceRow) {
 
 // logPosition is an LSN as PostgreSQL writes it.
 func logPosition(lsn uint64) string { return fmt.Sprintf("%X/%X", lsn>>32, uint32(lsn)) }
-
-// askFleet asks the fleet's actor for its metrics, without waiting; nil without a fleet.
-func askFleet(ops Operations) chan []metrics.Family {
-	fleet := ops.Fleet()
-	if fleet == nil {
-		return nil
-	}
-	reply := make(chan []metrics.Family, 1)
-	ops.System().Root.Send(fleet, &cluster.Scrape{Reply: reply})
-	return reply
-}
-
-// fleetFamilies are the metrics of the fleet. Without a fleet there are none; without an answer fleet_answered is 0.
-func fleetFamilies(ctx context.Context, reply chan []metrics.Family) []metrics.Family {
-	if reply == nil {
-		return nil
-	}
-	families, ok := receive(ctx, reply)
-	return append(families, metrics.Family{Name: "fleet_answered", Type: metrics.Gauge, Samples: single(truth(ok)),
-		Help: "1 if the fleet's actor answered this scrape in time; 0 if the fleet is missing from it."})
-}

@@ -15,7 +15,7 @@ import (
 func showPools(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := briefLanes(ctx, x.ops)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -26,15 +26,15 @@ func showPools(x *execution) (*table, error) {
 	t := &table{columns: "ssiiiiiiiiiiiiiss", names: []string{"database", "user", "cl_active", "cl_waiting",
 		"cl_active_cancel_req", "cl_waiting_cancel_req", "sv_active", "sv_active_cancel", "sv_being_canceled", "sv_idle",
 		"sv_used", "sv_tested", "sv_login", "maxwait", "maxwait_us", "pool_mode", "load_balance_hosts"}}
-	for _, p := range pools(rows) {
+	for _, p := range Pools(rows) {
 		mode := ""
-		if p.spec != nil {
-			mode = p.spec.Mode
+		if p.Spec != nil {
+			mode = p.Spec.Mode
 		}
-		t.row(p.key.Database, p.key.ServerUser, max(p.clients-p.waiting, 0), p.waiting, p.cancelling, 0,
-			p.servers[pool.Leased], p.cancelling, p.beingCanceled, p.servers[pool.Idle],
-			p.servers[pool.Cleaning]+p.servers[pool.Closing], 0, p.servers[pool.Dialling],
-			whole(p.oldest), micros(p.oldest), mode, hostOrder(x.ops.Config(), p.key.Database))
+		t.row(p.Key.Database, p.Key.ServerUser, max(p.Clients-p.Waiting, 0), p.Waiting, p.Cancelling, 0,
+			p.Servers[pool.Leased], p.Cancelling, p.BeingCanceled, p.Servers[pool.Idle],
+			p.Servers[pool.Cleaning]+p.Servers[pool.Closing], 0, p.Servers[pool.Dialling],
+			whole(p.Oldest), micros(p.Oldest), mode, hostOrder(x.ops.Config(), p.Key.Database))
 	}
 	t.row(consoleDatabase, consoleDatabase, own, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, "statement", null{})
 	t.sort()
@@ -53,7 +53,7 @@ func (t *table) sort() {
 func showDatabases(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := briefLanes(ctx, x.ops)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func showDatabases(x *execution) (*table, error) {
 func showUsers(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := briefLanes(ctx, x.ops)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -113,8 +113,8 @@ func showUsers(x *execution) (*table, error) {
 		return nil, err
 	}
 	servers, attached := map[string]int{}, map[string]int{}
-	for _, p := range pools(rows) {
-		servers[p.key.ServerUser] += p.size()
+	for _, p := range Pools(rows) {
+		servers[p.Key.ServerUser] += p.size()
 	}
 	for i := range cl {
 		if cl[i].State != ended {
@@ -142,7 +142,7 @@ func showUsers(x *execution) (*table, error) {
 func showLists(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := briefLanes(ctx, x.ops)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -150,11 +150,11 @@ func showLists(x *execution) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := pools(rows)
+	all := Pools(rows)
 	servers, attached := 0, own
 	for _, p := range all {
 		servers += p.size()
-		attached += p.clients
+		attached += p.Clients
 	}
 	cfg := x.ops.Config()
 	used := int(x.ops.Clients())

@@ -13,8 +13,8 @@ import (
 	"fencepost/internal/role"
 )
 
-// noAnswer stands in the row of a shard whose actor did not answer in time, under reason or note; all else is NULL.
-const noAnswer = "no answer in time from the shard's actor"
+// NoAnswer stands in the row of a shard whose actor did not answer in time, under reason or note; all else is NULL.
+const NoAnswer = "no answer in time from the shard's actor"
 
 // What a host is now, in SHOW REPLICATION and metrics.
 const (
@@ -23,15 +23,15 @@ const (
 	roleReadOnly = "read-only" // out of recovery, but read-only by its own settings
 	roleWritable = "writable"  // says it could be the primary, and is not elected
 	roleForeign  = "foreign"   // of another cluster
-	roleUnknown  = "unknown"   // has not answered, or something failed since it did
+	RoleUnknown  = "unknown"   // has not answered, or something failed since it did
 )
 
-func hostRole(h *shard.HostRow) string {
+func HostRole(h *shard.HostRow) string {
 	switch {
 	case h.Elected:
 		return rolePrimary
 	case h.Last.Asked.IsZero(), h.Failure.At.After(h.Last.Asked):
-		return roleUnknown
+		return RoleUnknown
 	case h.Foreign:
 		return roleForeign
 	}
@@ -43,7 +43,7 @@ func hostRole(h *shard.HostRow) string {
 	case role.InRecovery:
 		return roleStandby
 	}
-	return roleUnknown
+	return RoleUnknown
 }
 
 // showReplication is SHOW REPLICATION, which PgBouncer has not: what is known of each host. read_only is whether it
@@ -51,23 +51,23 @@ func hostRole(h *shard.HostRow) string {
 func showReplication(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	return replicationTable(askShards(x.ops, x.ops.Shards()...).answers(ctx)...)
+	return replicationTable(AskShards(x.ops, x.ops.Shards()...).Answers(ctx)...)
 }
 
-func replicationTable(all ...described) *table {
+func replicationTable(all ...Described) *table {
 	t := &table{columns: "ssssssqsqqqssssss", names: []string{"shard", "host", "address", "role", "configured_role", "strength",
 		"timeline", "lsn", "lag_ms", "lag_bytes", "evidence_age_ms", "source", "system_identifier", "read_only", "reads", "monitor", "note"}}
 	now := time.Now()
 	for _, d := range all {
 		switch {
-		case d.row == nil:
-			t.blank(map[string]any{"shard": d.name, "note": noAnswer})
-		case d.row.Static:
-			t.blank(map[string]any{"shard": d.name, "host": d.row.View.Elected, "address": d.row.View.Elected, "role": roleUnknown,
+		case d.Row == nil:
+			t.blank(map[string]any{"shard": d.Name, "note": NoAnswer})
+		case d.Row.Static:
+			t.blank(map[string]any{"shard": d.Name, "host": d.Row.View.Elected, "address": d.Row.View.Elected, "role": RoleUnknown,
 				"configured_role": election.Any.String(), "reads": yesNo(true), "note": "role any: it has no monitor"})
 		default:
-			for i := range d.row.Hosts {
-				t.host(d.name, &d.row.Hosts[i], now)
+			for i := range d.Row.Hosts {
+				t.host(d.Name, &d.Row.Hosts[i], now)
 			}
 		}
 	}
@@ -93,7 +93,7 @@ func (t *table) host(name string, h *shard.HostRow, now time.Time) {
 	if h.Lag.BytesKnown {
 		lagBytes = h.Lag.Bytes
 	}
-	t.row(name, cmp.Or(h.Name, string(h.Host)), string(h.Host), hostRole(h), h.Role.String(), h.Strength.String(),
+	t.row(name, cmp.Or(h.Name, string(h.Host)), string(h.Host), HostRole(h), h.Role.String(), h.Strength.String(),
 		orNone(uint64(o.Timeline)), lsn, lagTime, lagBytes, age, source, orNone(o.SystemID), readOnly, yesNo(h.Reads),
 		h.Monitor.String(), orNull(note(h, now)))
 }
@@ -132,41 +132,41 @@ func note(h *shard.HostRow, now time.Time) string {
 func showShards(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	question := askShards(x.ops, x.ops.Shards()...)
-	rows, err := briefLanes(ctx, x.ops)
+	question := AskShards(x.ops, x.ops.Shards()...)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil { // shards are worth showing all the same
 		x.notice("the column waiting is empty: " + err.Error())
 	}
-	return shardsTable(queues(rows, err), question.answers(ctx)...)
+	return shardsTable(queues(rows, err), question.Answers(ctx)...)
 }
 
-func shardsTable(queued map[string]queue, all ...described) *table {
+func shardsTable(queued map[string]queue, all ...Described) *table {
 	t := &table{columns: "sssqqqssiisssss", names: []string{"name", "state", "elected", "epoch", "floor", "generation",
 		"system_identifier", "doubt", "waiting", "connections", "since", "reason", "elected_since", "elected_reason", "hint"}}
 	for _, d := range all {
-		var n any = queued[d.name].waiting
+		var n any = queued[d.Name].waiting
 		if queued == nil {
 			n = null{}
 		}
-		r := d.row
+		r := d.Row
 		if r == nil {
-			t.blank(map[string]any{"name": d.name, "waiting": n, "reason": noAnswer})
+			t.blank(map[string]any{"name": d.Name, "waiting": n, "reason": NoAnswer})
 			continue
 		}
 		var generation any = r.Floor.Generation
 		if r.Static {
 			generation = null{}
 		}
-		t.row(d.name, r.State.String(), orNull(r.View.Elected), r.View.Epoch, orNone(uint64(r.Floor.Timeline)), generation,
+		t.row(d.Name, r.State.String(), orNull(r.View.Elected), r.View.Epoch, orNone(uint64(r.Floor.Timeline)), generation,
 			orNone(r.Floor.SystemID), orNull(r.Doubt), n, r.Connections, orNull(timestamp(r.StateSince)),
-			orNull(r.StateReason), orNull(timestamp(r.View.Since)), orNull(r.View.Why), orNull(hint(r)))
+			orNull(r.StateReason), orNull(timestamp(r.View.Since)), orNull(r.View.Why), orNull(Hint(r)))
 	}
 	return t
 }
 
-// hint is what an operator can do about a shard, also about one that is served: without its monitor a failover is noticed late, and writes
+// Hint is what an operator can do about a shard, also about one that is served: without its monitor a failover is noticed late, and writes
 // wait for a fence each.
-func hint(r *shard.Row) string {
+func Hint(r *shard.Row) string {
 	if r.View.Hint != "" {
 		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
 	}
@@ -191,13 +191,13 @@ func showElections(x *execution) *table {
 	}
 	var lines []line
 	t := &table{columns: "ssqsssss", names: []string{"at", "shard", "epoch", "kind", "host", "elected", "state", "reason"}}
-	for _, d := range askShards(x.ops, x.ops.Shards()...).answers(ctx) {
-		if d.row == nil {
-			t.blank(map[string]any{"shard": d.name, "reason": noAnswer})
+	for _, d := range AskShards(x.ops, x.ops.Shards()...).Answers(ctx) {
+		if d.Row == nil {
+			t.blank(map[string]any{"shard": d.Name, "reason": NoAnswer})
 			continue
 		}
-		for _, tr := range d.row.Transitions {
-			lines = append(lines, line{d.name, tr})
+		for _, tr := range d.Row.Transitions {
+			lines = append(lines, line{d.Name, tr})
 		}
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return a.At.Compare(b.At) })

@@ -34,7 +34,7 @@ type stat struct {
 func (x *execution) statistics() (by []stat, all stat, err error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := briefLanes(ctx, x.ops)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, stat{}, err
 	}
@@ -121,15 +121,15 @@ func showTotals(x *execution) (*table, error) {
 func showLatency(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := briefLanes(ctx, x.ops)
+	rows, err := BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
 	t := &table{columns: "sssqqqq", names: []string{"database", "user", "kind", "count", "p50_us", "p95_us", "p99_us"}}
-	for _, p := range pools(rows) {
-		for i, h := range []*metrics.Histogram{&p.stats.Wait, &p.stats.Query, &p.stats.Transaction} {
+	for _, p := range Pools(rows) {
+		for i, h := range []*metrics.Histogram{&p.Stats.Wait, &p.Stats.Query, &p.Stats.Transaction} {
 			at := func(percent uint64) any { return orNone(uint64(h.Percentile(percent).Microseconds())) }
-			t.row(p.key.Database, p.key.ServerUser, []string{"wait", "query", "xact"}[i], h.Count(), at(50), at(95), at(99))
+			t.row(p.Key.Database, p.Key.ServerUser, []string{"wait", "query", "xact"}[i], h.Count(), at(50), at(95), at(99))
 		}
 	}
 	return t, nil

@@ -9,12 +9,12 @@ import (
 	"fencepost/actors/shard"
 )
 
-// leftBehind reports whether a standby gets no reads because it does not follow the primary.
-func leftBehind(h shard.HostRow) bool { return h.Lag.Astray != "" && h.ReadsWhy == h.Lag.Astray }
+// LeftBehind reports whether a standby gets no reads because it does not follow the primary.
+func LeftBehind(h shard.HostRow) bool { return h.Lag.Astray != "" && h.ReadsWhy == h.Lag.Astray }
 
 // standbyHint is what to do about the first standby that is left behind; "" if none is.
 func standbyHint(r *shard.Row) string {
-	i := slices.IndexFunc(r.Hosts, leftBehind)
+	i := slices.IndexFunc(r.Hosts, LeftBehind)
 	if i < 0 || r.View.Elected == "" {
 		return ""
 	}
@@ -24,16 +24,22 @@ func standbyHint(r *shard.Row) string {
 
 // furthestAhead names the standbys, of those that answer, whose promotion would lose the least; "" if none has a position.
 func furthestAhead(r *shard.Row) string {
-	all := slices.DeleteFunc(slices.Clone(r.Hosts), func(h shard.HostRow) bool { return hostRole(&h) != roleStandby || h.Last.LSN == 0 })
+	all := slices.DeleteFunc(slices.Clone(r.Hosts), func(h shard.HostRow) bool { return HostRole(&h) != roleStandby || h.Last.LSN == 0 })
 	if len(all) == 0 {
 		return ""
+	}
+	onHistory := func(h shard.HostRow) int {
+		if h.Lag.Astray == "" || h.Last.Timeline > r.Floor.Timeline {
+			return 1
+		}
+		return 0
 	}
 	// A position counts only on the last primary's history. The timeline that a standby shows may be an old one, so it decides
 	// only where no primary was seen.
 	further := func(a, b shard.HostRow) int {
 		history := cmp.Compare(a.Last.Timeline, b.Last.Timeline)
 		if a.Lag.Measured && b.Lag.Measured {
-			history = cmp.Compare(truth(a.Lag.Astray == "" || a.Last.Timeline > r.Floor.Timeline), truth(b.Lag.Astray == "" || b.Last.Timeline > r.Floor.Timeline))
+			history = cmp.Compare(onHistory(a), onHistory(b))
 		}
 		return cmp.Or(history, cmp.Compare(a.Last.LSN, b.Last.LSN))
 	}

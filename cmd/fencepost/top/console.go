@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
-	"fencepost/actors/admin/page"
+	"fencepost/actors/admin/prose"
 )
 
 // How long a SHOW may take, and a command such as PAUSE, which is cancelled and so undone then.
@@ -105,7 +105,7 @@ func explanation(rows []row, width int) (lines []string) {
 		if r["topic"] != last["topic"] {
 			lines = append(lines, "", printable(r["topic"]))
 		}
-		for _, l := range page.Wrap(printable(r["text"]), width-2) {
+		for _, l := range prose.Wrap(printable(r["text"]), width-2) {
 			lines = append(lines, "  "+l)
 		}
 		last = r

@@ -1,15 +1,12 @@
-package admin
+package web
 
 import (
-	"slices"
-
-	"fencepost/actors/lane"
+	"fencepost/actors/admin"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/internal/metrics"
-	"fencepost/internal/role"
 )
 
 // shardColumns are the metrics with one value per shard.
@@ -22,8 +19,8 @@ var shardColumns = []struct {
 	{"floor_timeline", "Lowest timeline that may get writes; 0 before one was seen.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Timeline) }},
 	{"generation", "Number of FORGETs carried out; kept over a restart with a state_file.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
 	{"doubt", "1 while every write needs a fence because evidence speaks against the primary.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.Doubt != "") }},
-	{"primary_missing", "1 while no host gets writes; always 0 for a shard of replicas alone.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !replicasOnly(r)) }},
-	{"writable_servers", "Servers of the shard's cluster that take writes by their last answer, elected or not.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(writers(r))) }},
+	{"primary_missing", "1 while no host gets writes; always 0 for a shard of replicas alone.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !admin.ReplicasOnly(r)) }},
+	{"writable_servers", "Servers of the shard's cluster that take writes by their last answer, elected or not.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(admin.Writers(r))) }},
 	{"primary_connections", "Open connections to the primary, or the last one.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Connections) }},
 	{"elections_total", "Changes of the primary, including to none.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Elections) }},
 	{"demotions_total", "Times a host that took writes showed that it no longer does.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Demotions) }},
@@ -35,36 +32,20 @@ var shardColumns = []struct {
 	{"restarts_total", "Restarts of the shard's actor after a failure.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Restarts) }},
 }
 
-// replicasOnly reports whether the settings rule out a primary.
-func replicasOnly(r *shard.Row) bool {
-	return len(r.Hosts) > 0 && !slices.ContainsFunc(r.Hosts, func(h shard.HostRow) bool { return h.Role != election.Replica })
-}
-
-// writers are the last answers of the servers that take writes. A server with two addresses counts once.
-func writers(r *shard.Row) (all []role.Observation) {
-	for i := range r.Hosts {
-		h := &r.Hosts[i]
-		if h.Last.Verdict == role.Writable && !h.Foreign && !h.Late && !h.Failure.At.After(h.Last.Asked) && !slices.ContainsFunc(all, h.Last.SameServer) {
-			all = append(all, h.Last)
-		}
-	}
-	return all
-}
-
 // shardStates are all states a shard can be in.
 var shardStates = []health.State{health.Unhealthy, health.Healthy, health.Failover}
 
 // shardFamilies are the metrics of shards and their hosts. A shard whose actor did not answer is missing from them, and
 // shards_answered is 0.
-func shardFamilies(all []described) []metrics.Family {
+func shardFamilies(all []admin.Described) []metrics.Family {
 	var rows []*shard.Row
 	answered := true
 	for _, d := range all {
-		if d.row == nil {
+		if d.Row == nil {
 			answered = false
 			continue
 		}
-		rows = append(rows, d.row)
+		rows = append(rows, d.Row)
 	}
 	families := []metrics.Family{{Name: "shards_answered", Type: metrics.Gauge, Samples: single(truth(answered)),
 		Help: "1 if every shard answered this scrape in time; 0 if shards are missing from it."}}
@@ -111,7 +92,7 @@ var hostColumns = []struct {
 	{"lag_bytes", "How much of the primary's WAL a standby has not replayed, by its last answer.", func(h *shard.HostRow) (float64, bool) {
 		return float64(h.Lag.Bytes), h.Lag.BytesKnown
 	}},
-	{"left_behind", "1 while a standby gets no reads because it does not follow the primary's timeline.", func(h *shard.HostRow) (float64, bool) { return truth(leftBehind(*h)), true }},
+	{"left_behind", "1 while a standby gets no reads because it does not follow the primary's timeline.", func(h *shard.HostRow) (float64, bool) { return truth(admin.LeftBehind(*h)), true }},
 }
 
 func hostFamilies(rows []*shard.Row) []metrics.Family {
@@ -134,7 +115,7 @@ func hostFamilies(rows []*shard.Row) []metrics.Family {
 			if r.Static {
 				continue // role any: it has no monitor
 			}
-			roles.Samples = append(roles.Samples, metrics.Sample{Labels: append(labels[:2:2], hostRole(h)), Value: 1})
+			roles.Samples = append(roles.Samples, metrics.Sample{Labels: append(labels[:2:2], admin.HostRole(h)), Value: 1})
 			for j, c := range hostColumns {
 				if v, ok := c.value(h); ok {
 					families[j].Samples = append(families[j].Samples, metrics.Sample{Labels: labels, Value: v})
@@ -148,14 +129,27 @@ func hostFamilies(rows []*shard.Row) []metrics.Family {
 	return append(families, elected, roles)
 }
 
-// fenceFamily counts fences by what the server said.
-func fenceFamily(all []*poolRow) metrics.Family {
-	f := metrics.Family{Name: "pool_fences_total", Type: metrics.Counter, Labels: []string{"database", "user", "verdict"},
-		Help: "Fences by verdict: ok, no (it cannot take writes), failed, or slow (no answer before the client's time was over)."}
-	for _, p := range all {
-		for v, n := range p.stats.Fences {
-			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{p.key.Database, p.key.ServerUser, lane.FenceVerdict(v).String()}, Value: float64(n)})
+var sourceColumns = []struct {
+	name, help string
+	typ        metrics.Type
+	value      func(election.SourceRow) float64
+}{
+	{"source_up", "0 while the source gives no usable answer.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.State != "silent") }},
+	{"source_ignored", "1 while servers or other sources contradict the source's notice.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.Ignored != "") }},
+	{"source_notices_total", "Notices that said something new.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Changes) }},
+	{"source_failures_total", "Failed attempts to ask the source, and rejected notices.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Failures) }},
+}
+
+// sourceFamilies are the metrics of sources.
+func sourceFamilies(rows []*shard.Row) (families []metrics.Family) {
+	for _, c := range sourceColumns {
+		f := metrics.Family{Name: c.name, Help: c.help, Type: c.typ, Labels: []string{"shard", "source"}}
+		for _, r := range rows {
+			for _, s := range r.Sources {
+				f.Samples = append(f.Samples, metrics.Sample{Labels: []string{r.Name, s.Name}, Value: c.value(s)})
+			}
 		}
+		families = append(families, f)
 	}
-	return f
+	return families
 }

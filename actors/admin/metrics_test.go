@@ -1,10 +1,6 @@
 package admin
 
 import (
-	"context"
-	"errors"
-	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -13,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"fencepost/actors/shard/health"
-	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 )
+
+// WebHandler is the handler of package web, which is above this one. Its answers are tested here, against the fakes that the console's are.
+var WebHandler func(ops Operations, profiles bool) http.Handler
 
 func get(h http.Handler, path string) (int, string) {
 	w := httptest.NewRecorder()
@@ -28,7 +24,7 @@ func get(h http.Handler, path string) (int, string) {
 
 func TestMetrics(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
-		h := NewServer(p, zerolog.Nop()).handler(false)
+		h := WebHandler(p, false)
 		status, body := get(h, "/metrics")
 		if status != http.StatusOK {
 			t.Fatalf("%d %s", status, body)
@@ -80,7 +76,7 @@ func TestMetricsOfALoopThatDoesNotAnswer(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		p.lanes[0].set(func(l *fakeLanes) { l.mute = true })
 		began := time.Now()
-		status, body := get(NewServer(p, zerolog.Nop()).handler(false), "/metrics")
+		status, body := get(WebHandler(p, false), "/metrics")
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("took %v", took)
 		}
@@ -109,7 +105,7 @@ func (p stuckProcess) Loops() []eventloop.Loop { return p.loops }
 
 func TestHealth(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
-		h := NewServer(p, zerolog.Nop()).handler(false)
+		h := WebHandler(p, false)
 		for _, path := range []string{"/healthz", "/readyz"} {
 			if status, body := get(h, path); status != http.StatusOK || body != "ok\n" {
 				t.Errorf("%s: %d %s", path, status, body)
@@ -132,8 +128,8 @@ func TestHealth(t *testing.T) {
 		p.draining.Store(false)
 
 		loops := slices.Clone(p.Loops())
-		loops[1] = stuckLoop{loops[1], time.Now().Add(-heartbeatLimit - time.Second)}
-		h = NewServer(stuckProcess{p, loops}, zerolog.Nop()).handler(false)
+		loops[1] = stuckLoop{loops[1], time.Now().Add(-6 * time.Second)}
+		h = WebHandler(stuckProcess{p, loops}, false)
 		for _, path := range []string{"/healthz", "/readyz"} {
 			if status, body := get(h, path); status != http.StatusServiceUnavailable || body != "event loop 1 was last seen 6s ago\n" {
 				t.Errorf("%s: %d %s", path, status, body)
@@ -144,7 +140,7 @@ func TestHealth(t *testing.T) {
 
 func TestPaths(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
-		h := NewServer(p, zerolog.Nop()).handler(false)
+		h := WebHandler(p, false)
 		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "Fencepost 0.1.0") ||
 			!strings.Contains(body, "\nShards\n  main: healthy, primary 10.0.0.1:5433\n    pg8.example:5433 does not let the monitor in (password authentication failed)") ||
 			!strings.Contains(body, "\n  reports: healthy, one host /run/postgresql:5432\n") {
@@ -153,10 +149,10 @@ func TestPaths(t *testing.T) {
 		p.shards[0].set(func(s *fakeShard) { s.row.View.Elected, s.row.State = "", health.Failover })
 		p.shards[1].set(func(s *fakeShard) { s.mute = true })
 		began := time.Now()
-		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "\n  main: failover, no primary\n") || !strings.Contains(body, "\n  reports: "+noAnswer+"\n") {
+		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "\n  main: failover, no primary\n") || !strings.Contains(body, "\n  reports: "+NoAnswer+"\n") {
 			t.Errorf("%d %s", status, body)
 		}
-		if took := time.Since(began); took > indexLimit {
+		if took := time.Since(began); took > time.Second {
 			t.Errorf("took %v", took)
 		}
 		// No primary is no reason to send clients elsewhere: standbys serve and writes wait.
@@ -173,94 +169,8 @@ func TestPaths(t *testing.T) {
 		if w.Code != http.StatusMethodNotAllowed {
 			t.Errorf("POST: %d", w.Code)
 		}
-		if status, _ := get(NewServer(p, zerolog.Nop()).handler(true), "/debug/pprof/cmdline"); status != http.StatusOK {
+		if status, _ := get(WebHandler(p, true), "/debug/pprof/cmdline"); status != http.StatusOK {
 			t.Errorf("profiles: %d", status)
 		}
 	})
-}
-
-func TestIsLoopback(t *testing.T) {
-	for addr, want := range map[string]bool{"127.0.0.1:1": true, "127.3.4.5:1": true, "[::1]:1": true, "0.0.0.0:1": false, "[::]:1": false, "192.0.2.1:1": false} {
-		a, err := net.ResolveTCPAddr("tcp", addr)
-		if err != nil || isLoopback(a) != want {
-			t.Errorf("%s: %v, %v", addr, isLoopback(a), err)
-		}
-	}
-}
-
-// Two processes can share the port when told so, and only then; after Stop nothing listens.
-func TestStartAndStop(t *testing.T) {
-	p := &process{t: t, config: &config.Config{}}
-	a := NewServer(p, zerolog.Nop())
-	if err := a.Listen("127.0.0.1:0", true); err != nil {
-		t.Fatal(err)
-	}
-	a.Serve()
-	addr := a.Addr().String()
-	b := NewServer(p, zerolog.Nop())
-	if err := b.Listen(addr, false); err == nil {
-		t.Error("the port was shared without so_reuseport")
-	}
-	b = NewServer(p, zerolog.Nop())
-	if err := b.Listen(addr, true); err != nil {
-		t.Error(err)
-	}
-	b.Serve()
-	resp, err := http.Get("http://" + addr + "/debug/pprof/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, _ = io.Copy(io.Discard, resp.Body)
-	resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		t.Errorf("profiles on a loopback address: %d", resp.StatusCode)
-	}
-	http.DefaultClient.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	for _, s := range []*Server{a, b} {
-		if err := s.Stop(ctx); err != nil {
-			t.Error(err)
-		}
-	}
-	if c, err := net.Dial("tcp", addr); err == nil {
-		c.Close()
-		t.Error("still listens")
-	}
-	unserved := NewServer(p, zerolog.Nop())
-	if err := errors.Join(unserved.Listen(addr, false), unserved.Stop(ctx)); err != nil {
-		t.Error(err)
-	}
-	if c, err := net.Dial("tcp", addr); err == nil {
-		c.Close()
-		t.Error("listens without Serve, after Stop")
-	}
-	none := NewServer(p, zerolog.Nop())
-	if err := none.Listen("", false); err != nil || none.Addr() != nil || none.Stop(ctx) != nil {
-		t.Errorf("without an address: %v", err)
-	}
-}
-
-// A client that sends nothing does not keep Stop waiting beyond its limit.
-func TestStopCutsOff(t *testing.T) {
-	s := NewServer(&process{t: t}, zerolog.Nop())
-	if err := s.Listen("127.0.0.1:0", false); err != nil {
-		t.Fatal(err)
-	}
-	s.Serve()
-	c, err := net.Dial("tcp", s.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if _, err := c.Write([]byte("GET / HTTP/1.1\r\nHost: x\r\n")); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	began := time.Now()
-	_ = s.Stop(ctx)
-	if took := time.Since(began); took > 3*time.Second {
-		t.Errorf("Stop took %v", took)
-	}
 }

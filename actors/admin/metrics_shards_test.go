@@ -6,15 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"fencepost/actors/shard/health"
 )
 
 // shardMetrics returns the lines of a scrape of shards and hosts, without comments.
 func shardMetrics(t *testing.T, p *process) []string {
 	t.Helper()
-	status, body := get(NewServer(p, zerolog.Nop()).handler(false), "/metrics")
+	status, body := get(WebHandler(p, false), "/metrics")
 	if status != http.StatusOK || !strings.Contains(body, "fencepost_scrape_complete 1\n") {
 		t.Fatalf("%d %s", status, body)
 	}

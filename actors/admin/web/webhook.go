@@ -1,4 +1,4 @@
-package admin
+package web
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/admin"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	notices "fencepost/actors/shard/source"
@@ -19,7 +20,7 @@ import (
 
 // webhook serves POST /sources/{shard}: a notice from a script (docs/managers.md).
 type webhook struct {
-	ops Operations
+	ops admin.Operations
 	log zerolog.Logger
 	// Wrong secrets have a quota of their own, so that a stranger cannot shut the manager out.
 	wrong, logged quota
@@ -107,13 +108,13 @@ func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, tex
 		return http.StatusBadRequest, err.Error()
 	}
 	refs, reply := h.ops.Shards(), make(chan notices.Receipt, 1)
-	if i := slices.IndexFunc(refs, func(r ShardRef) bool { return r.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(refs, func(r admin.ShardRef) bool { return r.Name == name }); i >= 0 {
 		h.ops.System().Root.Send(refs[i].PID, &notices.Named{Source: config.Webhook, Notice: notice, Reply: reply})
 	}
-	receipt, ok := receive(ctx, reply)
+	receipt, ok := admin.Await(ctx, reply)
 	switch {
 	case !ok:
-		return http.StatusServiceUnavailable, noAnswer
+		return http.StatusServiceUnavailable, admin.NoAnswer
 	case receipt.Rejected != "":
 		return http.StatusConflict, receipt.Rejected
 	}

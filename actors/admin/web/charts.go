@@ -1,4 +1,4 @@
-package admin
+package web
 
 import (
 	"html/template"
@@ -6,7 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/actors/admin/page"
+	"fencepost/actors/admin"
+	"fencepost/actors/admin/web/page"
 	"fencepost/actors/lane"
 	"fencepost/internal/metrics"
 )
@@ -14,9 +15,9 @@ import (
 // A chart has the points of the last hour, which are at least chartStep apart: 360 of 28 bytes at most.
 const chartSpan, chartStep = time.Hour, 10 * time.Second
 
-// Charts keeps the last hour of each pool. It asks nothing itself: it gets the samples of SHOW STATS, and those of a page that is
+// charts keeps the last hour of each pool. It asks nothing itself: it gets the samples of SHOW STATS, and those of a page that is
 // being watched. The zero value is empty. Safe for any goroutine.
-type Charts struct {
+type charts struct {
 	mu          sync.Mutex // guards what follows
 	first, last time.Time  // samples
 	pools       map[lane.PoolKey]*track
@@ -37,11 +38,8 @@ type activity struct {
 	wait, query  metrics.Histogram
 }
 
-// add takes a sample of all pools, and keeps points for limit of them (0: all). c may be nil.
-func (c *Charts) add(now time.Time, all []*poolRow, limit int) {
-	if c == nil {
-		return
-	}
+// add takes a sample of all pools, and keeps points for limit of them (0: all).
+func (c *charts) add(now time.Time, all []*admin.PoolRow, limit int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.first.IsZero() {
@@ -53,12 +51,12 @@ func (c *Charts) add(now time.Time, all []*poolRow, limit int) {
 	var total activity
 	tracks := make(map[lane.PoolKey]*track, len(all))
 	for i, p := range all {
-		t, s := c.pools[p.key], &p.stats
+		t, s := c.pools[p.Key], &p.Stats
 		if t == nil {
 			t = &track{}
 		}
-		a := activity{p.clients, p.oldest, s.Transactions - min(t.transactions, s.Transactions), s.Wait.Since(&t.wait), s.Query.Since(&t.query)}
-		t.activity, t.drawn, tracks[p.key] = activity{p.clients, p.oldest, s.Transactions, s.Wait, s.Query}, nil, t
+		a := activity{p.Clients, p.Oldest, s.Transactions - min(t.transactions, s.Transactions), s.Wait.Since(&t.wait), s.Query.Since(&t.query)}
+		t.activity, t.drawn, tracks[p.Key] = activity{p.Clients, p.Oldest, s.Transactions, s.Wait, s.Query}, nil, t
 		if t.points = c.extend(t.points, now, &a); limit > 0 && i >= limit {
 			t.points = nil
 		}
@@ -72,7 +70,7 @@ func (c *Charts) add(now time.Time, all []*poolRow, limit int) {
 	c.pools, c.last = tracks, now
 }
 
-func (c *Charts) extend(points []page.Point, now time.Time, a *activity) []page.Point {
+func (c *charts) extend(points []page.Point, now time.Time, a *activity) []page.Point {
 	at := func(h *metrics.Histogram, percent uint64) float32 {
 		if d := h.Percentile(percent); d > 0 || h.Count() == 0 {
 			return float32(d.Seconds())
@@ -89,20 +87,20 @@ func (c *Charts) extend(points []page.Point, now time.Time, a *activity) []page.
 	return append(slices.Delete(points, 0, old), p)
 }
 
-func (c *Charts) span() int32 { return int32(min(c.last.Sub(c.first), chartSpan).Seconds()) }
+func (c *charts) span() int32 { return int32(min(c.last.Sub(c.first), chartSpan).Seconds()) }
 
 // ofAll draws the sum of all pools.
-func (c *Charts) ofAll() (charts []page.Chart) {
+func (c *charts) ofAll() (drawn []page.Chart) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range []page.Series{page.Clients, page.Transactions, page.Wait, page.QueryP50, page.QueryP99} {
-		charts = append(charts, page.Draw(c.total, s, c.span()))
+		drawn = append(drawn, page.Draw(c.total, s, c.span()))
 	}
-	return charts
+	return drawn
 }
 
 // of draws a pool's cells of the table.
-func (c *Charts) of(key lane.PoolKey) []template.HTML {
+func (c *charts) of(key lane.PoolKey) []template.HTML {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.pools[key]
@@ -115,4 +113,9 @@ func (c *Charts) of(key lane.PoolKey) []template.HTML {
 		}
 	}
 	return t.drawn
+}
+
+// Sample adds to the charts what all pools have counted at a moment. Safe for any goroutine.
+func (s *Server) Sample(at time.Time, all []*admin.PoolRow) {
+	s.charts.add(at, all, s.ops.Config().Fencepost.MetricsMaxPools)
 }

@@ -1,6 +1,7 @@
-package admin
+package web
 
 import (
+	"fencepost/actors/admin"
 	"fencepost/actors/channels"
 	"fencepost/actors/lane"
 )
@@ -18,7 +19,7 @@ type poolBound struct {
 }
 
 // fold returns at most limit pools (0: all) and the sum of the others. whole: every loop answered, so a missing pool has ended.
-func (b *poolBound) fold(all []*poolRow, limit int, whole bool) (rows []*poolRow) {
+func (b *poolBound) fold(all []*admin.PoolRow, limit int, whole bool) (rows []*admin.PoolRow) {
 	if limit != b.limit {
 		*b = poolBound{limit: limit}
 	}
@@ -27,33 +28,33 @@ func (b *poolBound) fold(all []*poolRow, limit int, whole bool) (rows []*poolRow
 	}
 	named, summed := map[lane.PoolKey]bool{}, map[lane.PoolKey]*lane.Stats{}
 	for _, p := range all {
-		if b.named[p.key] {
-			named[p.key], rows = true, append(rows, p)
+		if b.named[p.Key] {
+			named[p.Key], rows = true, append(rows, p)
 		}
 	}
 	if !whole && b.named != nil {
 		return rows
 	}
-	sum := &poolRow{key: otherPools, spec: &lane.PoolSpec{}}
+	sum := &admin.PoolRow{Key: otherPools, Spec: &lane.PoolSpec{}}
 	for _, p := range all {
 		switch {
-		case named[p.key]:
-		case b.summed[p.key] == nil && len(rows) < limit:
-			named[p.key], rows = true, append(rows, p)
+		case named[p.Key]:
+		case b.summed[p.Key] == nil && len(rows) < limit:
+			named[p.Key], rows = true, append(rows, p)
 		default:
-			summed[p.key] = &p.stats
-			sum.merge(p)
+			summed[p.Key] = &p.Stats
+			merge(sum, p)
 		}
 	}
 	for key, last := range b.summed {
 		if now := summed[key]; now == nil || now.Logins < last.Logins || now.Assignments < last.Assignments {
-			addStats(&b.ended, last)
+			admin.AddStats(&b.ended, last)
 		}
 	}
 	if b.named, b.summed = named, summed; len(summed) == 0 {
 		return rows
 	}
-	addStats(&sum.stats, &b.ended)
+	admin.AddStats(&sum.Stats, &b.ended)
 	return append(rows, sum)
 }
 
@@ -68,20 +69,20 @@ func (b *poolBound) listeners(all []channels.Row, _ bool) (rows []channels.Row) 
 }
 
 // merge adds a pool to a sum, which has a spec of its own.
-func (p *poolRow) merge(o *poolRow) {
-	if o.spec != nil {
-		p.spec.Size += o.spec.Size
+func merge(p, o *admin.PoolRow) {
+	if o.Spec != nil {
+		p.Spec.Size += o.Spec.Size
 	}
-	p.clients += o.clients
-	p.waiting += o.waiting
-	p.beingCanceled += o.beingCanceled
-	p.cancelling += o.cancelling
-	p.oldest, p.paused, p.failing = max(p.oldest, o.oldest), p.paused || o.paused, p.failing || o.failing
-	for i, n := range o.servers {
-		p.servers[i] += n
+	p.Clients += o.Clients
+	p.Waiting += o.Waiting
+	p.BeingCanceled += o.BeingCanceled
+	p.Cancelling += o.Cancelling
+	p.Oldest, p.Paused, p.Failing = max(p.Oldest, o.Oldest), p.Paused || o.Paused, p.Failing || o.Failing
+	for i, n := range o.Servers {
+		p.Servers[i] += n
 	}
-	for i, n := range o.pinned {
-		p.pinned[i] += n
+	for i, n := range o.Pinned {
+		p.Pinned[i] += n
 	}
-	addStats(&p.stats, &o.stats)
+	admin.AddStats(&p.Stats, &o.Stats)
 }

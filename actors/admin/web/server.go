@@ -1,4 +1,6 @@
-package admin
+// Package web is the HTTP server: the status page, the metrics, the probes of health and the webhook. It knows of the process what package
+// admin tells it.
+package web
 
 import (
 	"context"
@@ -17,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
+	"fencepost/actors/admin"
 	"fencepost/internal/metrics"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
@@ -28,12 +31,12 @@ type Server struct {
 	Name   string          // of this process, for people
 	TLS    *tlsconf.Keeper // the clients'; may be nil
 	Tracer *tracing.Tracer // for its metrics; may be nil
-	Charts Charts
 
+	charts   charts
 	frames   frames
 	spared   sync.Map // connections that Stop closes at once
 	stopping atomic.Bool
-	ops      Operations
+	ops      admin.Operations
 	log      zerolog.Logger
 	http     *http.Server
 	listener net.Listener
@@ -41,7 +44,7 @@ type Server struct {
 }
 
 // NewServer makes the HTTP server of a process: Listen opens its port, Serve begins to answer.
-func NewServer(ops Operations, log zerolog.Logger) *Server {
+func NewServer(ops admin.Operations, log zerolog.Logger) *Server {
 	return &Server{ops: ops, log: log}
 }
 
@@ -77,7 +80,7 @@ func (s *Server) Serve() {
 		return
 	}
 	s.http = &http.Server{
-		Handler:           s.handler(isLoopback(l.Addr())),
+		Handler:           s.Handler(isLoopback(l.Addr())),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
 		WriteTimeout:      2 * time.Minute, // a profile may be asked for that long
@@ -93,7 +96,7 @@ func (s *Server) Serve() {
 			c.(net.Conn).Close()
 		}
 	})
-	s.Charts.add(time.Now(), nil, 0)
+	s.charts.add(time.Now(), nil, 0)
 	s.served = make(chan struct{})
 	go func() { // ended by Stop
 		defer close(s.served)
@@ -182,26 +185,26 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), indexLimit)
 	defer cancel()
 	var shards strings.Builder
-	for _, d := range askShards(s.ops, s.ops.Shards()...).answers(ctx) {
+	for _, d := range admin.AskShards(s.ops, s.ops.Shards()...).Answers(ctx) {
 		switch {
-		case d.row == nil:
-			fmt.Fprintf(&shards, "  %s: %s\n", d.name, noAnswer)
-		case d.row.View.Elected == "":
-			fmt.Fprintf(&shards, "  %s: %s, no primary\n", d.name, d.row.State)
-		case d.row.Static:
-			fmt.Fprintf(&shards, "  %s: %s, one host %s\n", d.name, d.row.State, d.row.View.Elected)
+		case d.Row == nil:
+			fmt.Fprintf(&shards, "  %s: %s\n", d.Name, admin.NoAnswer)
+		case d.Row.View.Elected == "":
+			fmt.Fprintf(&shards, "  %s: %s, no primary\n", d.Name, d.Row.State)
+		case d.Row.Static:
+			fmt.Fprintf(&shards, "  %s: %s, one host %s\n", d.Name, d.Row.State, d.Row.View.Elected)
 		default:
-			fmt.Fprintf(&shards, "  %s: %s, primary %s\n", d.name, d.row.State, d.row.View.Elected)
+			fmt.Fprintf(&shards, "  %s: %s, primary %s\n", d.Name, d.Row.State, d.Row.View.Elected)
 		}
-		if d.row != nil && hint(d.row) != "" {
-			fmt.Fprintf(&shards, "    %s\n", hint(d.row))
+		if d.Row != nil && admin.Hint(d.Row) != "" {
+			fmt.Fprintf(&shards, "    %s\n", admin.Hint(d.Row))
 		}
 	}
 	plain(w, http.StatusOK, fmt.Sprintf(indexText, s.ops.Version(), shards.String()))
 }
 
-// handler serves everything; profiles only if profiles is set.
-func (s *Server) handler(profiles bool) http.Handler {
+// Handler serves everything; profiles only if profiles is set.
+func (s *Server) Handler(profiles bool) http.Handler {
 	mux := http.NewServeMux()
 	registry := metrics.NewRegistry()
 	registry.MustRegister(metrics.NewCollector(Source(s.ops, s.Tracer), 0, func(err error) {
@@ -242,7 +245,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 }
 
 // stuck names the loops without a sign of life, "" if there are none.
-func stuck(ops Operations, now time.Time) string {
+func stuck(ops admin.Operations, now time.Time) string {
 	var reasons []string
 	for _, l := range ops.Loops() {
 		if age := now.Sub(l.Stats().Heartbeat); age > heartbeatLimit {

@@ -1,10 +1,11 @@
-package admin
+package web
 
 import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -14,10 +15,11 @@ import (
 
 // A flood of wrong secrets leaves the right one its own quota. The empty body of a request that gets through is a bad request.
 func TestWebhookQuotas(t *testing.T) {
-	inProcess(t, "", func(t *testing.T, p *process) {
+	synctest.Test(t, func(t *testing.T) {
+		p := settled{config: &config.Config{Shards: map[string]*config.Shard{"main": {}}}}
 		p.Config().Shards["main"].Sources = []config.Source{{Manager: config.Webhook, Secret: config.NewSecret("right")}}
 		p.Config().Fencepost.AdminHTTPPassword = config.NewSecret("wrong")
-		h, got := NewServer(p, zerolog.Nop()).handler(false), map[int]int{}
+		h, got := NewServer(p, zerolog.Nop()).Handler(false), map[int]int{}
 		for range 2 {
 			for _, c := range [][2]string{{"other", "right"}, {"main", ""}, {"main", "wrong"}, {"main", "right"}} {
 				for range 100 {
@@ -39,7 +41,8 @@ func TestWebhookQuotas(t *testing.T) {
 
 // Five wrong passwords shut their network out for a second. Other networks and the probes go on.
 func TestPasswordAttempts(t *testing.T) {
-	inProcess(t, "", func(t *testing.T, p *process) {
+	synctest.Test(t, func(t *testing.T) {
+		p := settled{config: &config.Config{Shards: map[string]*config.Shard{"main": {}}}}
 		p.Config().Fencepost.AdminHTTPPassword = config.NewSecret("right")
 		h := NewServer(p, zerolog.Nop()).guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		try := func(from, path, password string, status, least, most int) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/prose"
 	"fencepost/actors/shard/story"
 )
 
@@ -33,12 +34,12 @@ func Picture(s story.Story, self string, now time.Time) []byte {
 	style, _ := Assets.ReadFile("style.css") // embedded
 	c := &canvas{s: s, self: self, y: 40}
 	fmt.Fprintf(c, `<style>%s</style><rect class="paper" width="100%%" height="100%%"/>`, style)
-	c.line(margin, "title", Title(s))
-	c.line(margin, "soft", fmt.Sprintf("Shard %s, %s, as Fencepost %s saw it", s.Shard, UTC(s.Began), self))
+	c.line(margin, "title", prose.Title(s))
+	c.line(margin, "soft", fmt.Sprintf("Shard %s, %s, as Fencepost %s saw it", s.Shard, prose.UTC(s.Began), self))
 	c.y -= 8
 	c.timeline(now)
 	c.y += 16
-	c.line(margin, "", Summary(s))
+	c.line(margin, "", prose.Summary(s))
 	c.y += 16
 	c.line(margin, "strong", "What happened")
 	for _, e := range s.Events {
@@ -48,7 +49,7 @@ func Picture(s story.Story, self string, now time.Time) []byte {
 		c.line(margin+340, "", sentence(e))
 	}
 	if s.Omitted > 0 {
-		c.line(margin, "soft", Count(s.Omitted, "event")+" in the middle left out")
+		c.line(margin, "soft", prose.Count(s.Omitted, "event")+" in the middle left out")
 	}
 	c.y += 16
 	c.line(margin, "strong", "What each host last said")
@@ -67,7 +68,7 @@ func inline(s story.Story, self string, now time.Time) template.HTML {
 
 func (c *canvas) svg() string {
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" class="picture" role="img" aria-label="Time line: %s" width="%.0f" height="%.0f" viewBox="0 0 %.0[2]f %.0f">%s</svg>`,
-		escape(Title(c.s)), width, c.y, c.String())
+		escape(prose.Title(c.s)), width, c.y, c.String())
 }
 
 func (c *canvas) text(x, y float64, class, text string) {
@@ -76,7 +77,7 @@ func (c *canvas) text(x, y float64, class, text string) {
 
 // line writes a paragraph and moves down.
 func (c *canvas) line(x float64, class, text string) {
-	for _, l := range Wrap(text, int((right-x)/letter)) {
+	for _, l := range prose.Wrap(text, int((right-x)/letter)) {
 		c.text(x, c.y, class, l)
 		c.y += 18
 	}
@@ -119,7 +120,7 @@ func (c *canvas) timeline(now time.Time) {
 	if n := s.Clients.Served + s.Clients.Refused + s.Clients.Waiting; n > 0 {
 		c.y += 12
 		c.text(margin, c.y+16, "strong", "Clients")
-		c.box(c.x(s.Clients.From), c.x(s.Clients.Until), story.State{Tone: story.Doubted, Label: Count(n, "request") + " waited"})
+		c.box(c.x(s.Clients.From), c.x(s.Clients.Until), story.State{Tone: story.Doubted, Label: prose.Count(n, "request") + " waited"})
 		c.y += pitch
 	}
 	bands := c.String()
@@ -133,12 +134,12 @@ func (c *canvas) timeline(now time.Time) {
 func (c *canvas) figures(now time.Time) {
 	s, first, longest := &c.s, "–", "–"
 	if !s.FirstWrite.IsZero() {
-		first = Duration(s.FirstWrite.Sub(s.Elected))
+		first = prose.Duration(s.FirstWrite.Sub(s.Elected))
 	}
 	if s.Clients.Longest > 0 {
-		longest = Duration(s.Clients.Longest)
+		longest = prose.Duration(s.Clients.Longest)
 	}
-	for i, f := range [][2]string{{Duration(s.Lost.Sub(s.Began)), "first sign until the primary was lost"}, {pause(*s, now), "without a primary"},
+	for i, f := range [][2]string{{prose.Duration(s.Lost.Sub(s.Began)), "first sign until the primary was lost"}, {pause(*s, now), "without a primary"},
 		{first, "election until first write"}, {longest, "longest wait in a queue"}} {
 		c.text(margin+float64(i)*270, c.y+36, "figure", f[0])
 		c.text(margin+float64(i)*270, c.y+56, "soft", f[1])
@@ -205,7 +206,7 @@ func (c *canvas) axis() {
 	for d := time.Duration(0); c.s.Began.Add(d).Before(c.until); d += step {
 		x := c.x(c.s.Began.Add(d))
 		fmt.Fprintf(c, `<path class="axis" d="M%.1f %.0fv5"/>`, x, c.y+4)
-		c.text(x, c.y+24, "soft middle", Duration(d))
+		c.text(x, c.y+24, "soft middle", prose.Duration(d))
 	}
 	c.y += 36
 }

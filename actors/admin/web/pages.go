@@ -1,4 +1,4 @@
-package admin
+package web
 
 import (
 	"bytes"
@@ -10,7 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"fencepost/actors/admin/page"
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/admin/web/page"
 	"fencepost/actors/shard/story"
 )
 
@@ -78,7 +79,7 @@ func (s *Server) failover(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "image/svg+xml")
 		_, _ = w.Write(page.Picture(st.Stories[i], s.Name, st.At))
 	default:
-		st.Root, st.Headline, st.Stories = "../", page.Title(st.Stories[i]), st.Stories[i:]
+		st.Root, st.Headline, st.Stories = "../", prose.Title(st.Stories[i]), st.Stories[i:]
 		s.render(w, "failover", st)
 	}
 }

@@ -4,12 +4,13 @@ package page
 import (
 	"bytes"
 	"embed"
-	"fmt"
 	"html/template"
 	"strings"
 	"sync"
 	"time"
 
+	"fencepost/actors/admin"
+	"fencepost/actors/admin/prose"
 	"fencepost/actors/shard/story"
 )
 
@@ -23,8 +24,8 @@ var source string
 
 // templates are parsed when the first page is asked for.
 var templates = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": Title, "summary": Summary, "since": since, "sentence": sentence,
-		"duration": Duration, "utc": UTC, "lastWord": lastWord, "pause": pause}).Parse(source))
+	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
+		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause}).Parse(source))
 })
 
 // Status is everything that a page shows.
@@ -37,27 +38,18 @@ type Status struct {
 	Problems      []string // of the process
 	Shards        []Shard
 	Stories       []story.Story // newest first
-	Fleet         []Row         // SHOW FLEET
+	Fleet         []admin.Row   // SHOW FLEET
 	Charts        []Chart
 	Pools         []Pool
 	AllPools      int // Pools may have fewer
 }
 
-// Row is a row of the console by column; NULL is "".
-type Row map[string]string
-
 // Shard is a shard's row of SHOW SHARDS, its rows of SHOW REPLICATION, and its explanation.
 type Shard struct {
-	Row         Row
+	Row         admin.Row
 	Tone        story.Tone
-	Hosts       []Row
-	Explanation []Topic
-}
-
-// Topic is a part of an explanation.
-type Topic struct {
-	Name      string
-	Sentences []string
+	Hosts       []admin.Row
+	Explanation []prose.Topic
 }
 
 // Pool has figures of SHOW POOLS and SHOW LATENCY, and charts.
@@ -75,34 +67,6 @@ func Render(name string, s *Status) ([]byte, error) {
 	var b bytes.Buffer
 	err := templates().ExecuteTemplate(&b, name, s)
 	return b.Bytes(), err
-}
-
-// Duration writes d for people, with three digits.
-func Duration(d time.Duration) string {
-	switch {
-	case d <= 0:
-		return "0"
-	case d < 999*time.Microsecond:
-		return fmt.Sprintf("%d µs", d.Microseconds())
-	case d < 999*time.Millisecond:
-		return fmt.Sprintf("%.3g ms", d.Seconds()*1000)
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%.3g s", d.Seconds())
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%.3g min", d.Minutes())
-	}
-	return fmt.Sprintf("%.1f h", d.Hours())
-}
-
-// UTC writes a time so that it means the same to every reader.
-func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
-
-// Count writes a number with its noun.
-func Count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // escape is for text in SVG, where a control character would make the whole file unreadable.

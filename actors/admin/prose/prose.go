@@ -1,0 +1,55 @@
+// Package prose writes figures and failovers for people: for the console, the status page and the terminal alike.
+package prose
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Topic is a part of an explanation.
+type Topic struct {
+	Name      string
+	Sentences []string
+}
+
+// Duration writes d for people, with three digits.
+func Duration(d time.Duration) string {
+	switch {
+	case d <= 0:
+		return "0"
+	case d < 999*time.Microsecond:
+		return fmt.Sprintf("%d µs", d.Microseconds())
+	case d < 999*time.Millisecond:
+		return fmt.Sprintf("%.3g ms", d.Seconds()*1000)
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%.3g s", d.Seconds())
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%.3g min", d.Minutes())
+	}
+	return fmt.Sprintf("%.1f h", d.Hours())
+}
+
+// UTC writes a time so that it means the same to every reader.
+func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+
+// Count writes a number with its noun.
+func Count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Wrap breaks text into lines of at most width characters, except for longer words.
+func Wrap(text string, width int) []string {
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if n := len(lines) - 1; n >= 0 && len(lines[n])+len(word) < width {
+			lines[n] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return lines
+}

@@ -1,0 +1,152 @@
+package web
+
+import (
+	"context"
+	"maps"
+	"runtime"
+	"slices"
+	"strconv"
+	"time"
+
+	"fencepost/actors/admin"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/metrics"
+	"fencepost/internal/tlsconf"
+	"fencepost/internal/tracing"
+)
+
+// Source answers a scrape: a message to the lanes of each loop and to each shard's actor, and counters that anybody may
+// read. A loop that does not answer in time costs the scrape its pools only, a shard itself and its hosts, the fleet itself.
+func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
+	var bound poolBound
+	return func(ctx context.Context) []metrics.Family {
+		f := processFamilies(ops)
+		f = append(f, loopFamilies(ops.Loops())...)
+		f = append(f, loginFamilies(ops.Logins())...)
+		f = append(f, failoverFamilies(ops.Failovers())...)
+		sent, dropped := tracer.Counts()
+		f = append(f, metrics.Family{Name: "trace_spans_total", Type: metrics.Counter, Labels: []string{"outcome"},
+			Samples: append(single(float64(sent), "sent"), single(float64(dropped), "dropped")...), Help: "Spans that trace_endpoint took (sent), and the others (dropped)."})
+		shards, fleet, listening := admin.AskShards(ops, ops.Shards()...), askFleet(ops), admin.AskChannels(ops)
+		rows, err := admin.BriefLanes(ctx, ops)
+		f = append(f, metrics.Family{Name: "loops_answered", Type: metrics.Gauge, Samples: single(truth(err == nil)),
+			Help: "1 if every event loop answered this scrape in time; 0 if pools are missing from it."})
+		f = append(f, poolFamilies(bound.fold(admin.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil))...)
+		f = append(f, metrics.Family{Name: "pools_summed", Type: metrics.Gauge, Samples: single(float64(len(bound.summed))),
+			Help: "Pools beyond metrics_max_pools; the database (other) has their sum."})
+		f = append(f, shardFamilies(shards.Answers(ctx))...)
+		f = append(f, channelFamilies(bound.listeners(listening.Rows(ctx)))...)
+		return append(f, fleetFamilies(ctx, fleet)...)
+	}
+}
+
+func single(v float64, labels ...string) []metrics.Sample {
+	return []metrics.Sample{{Value: v, Labels: labels}}
+}
+
+func processFamilies(ops admin.Operations) []metrics.Family {
+	standstills, standstill := ops.Standstills()
+	return []metrics.Family{
+		{Name: "build_info", Type: metrics.Gauge, Labels: []string{"version", "goversion"},
+			Samples: single(1, ops.Version(), runtime.Version()), Help: "Always 1; the labels say what runs."},
+		{Name: "actors", Type: metrics.Gauge, Samples: single(float64(ops.Actors())), Help: "Live actors."},
+		{Name: "clients", Type: metrics.Gauge, Samples: single(float64(ops.Clients())),
+			Help: "Client connections, including those still logging in and console sessions."},
+		{Name: "max_client_conn", Type: metrics.Gauge, Samples: single(float64(ops.Config().Fencepost.MaxClientConn)),
+			Help: "Most client connections allowed (max_client_conn)."},
+		{Name: "prepared_bytes", Type: metrics.Gauge, Samples: single(float64(ops.StatementBytes())),
+			Help: "Memory that the prepared statements of all clients take (max_prepared_bytes)."},
+		{Name: "standstills_total", Type: metrics.Counter, Samples: single(float64(standstills)),
+			Help: "Times the process did not run for more than a second: frozen, without a CPU, asleep with its machine, or held up in Go's runtime."},
+		{Name: "standstill_seconds_total", Type: metrics.Counter, Samples: single(standstill.Seconds()), Help: "How long all of these were."},
+		{Name: "draining", Type: metrics.Gauge, Samples: single(truth(ops.Draining())),
+			Help: "1 once the process was ordered to end; it refuses new clients when drain_grace is over."},
+	}
+}
+
+// loginFamilies are TLS handshakes by outcome, and programs that print passwords.
+func loginFamilies(l admin.Logins) []metrics.Family {
+	done := metrics.Family{Name: "tls_handshakes_total", Type: metrics.Counter, Labels: []string{"with", "shard"},
+		Help: "TLS handshakes that succeeded, with clients and with the servers of each shard."}
+	failed := metrics.Family{Name: "tls_handshake_failures_total", Type: metrics.Counter, Labels: []string{"with", "shard", "reason"},
+		Help: "TLS handshakes that failed: timeout, closed (the peer left), revoked, certificate (the peer's), alert (the peer refused, perhaps our certificate) or protocol."}
+	add := func(with, shard string, c tlsconf.Counts) {
+		for reason, n := range c {
+			if r := tlsconf.Reason(reason); r == tlsconf.None {
+				done.Samples = append(done.Samples, metrics.Sample{Value: float64(n), Labels: []string{with, shard}})
+			} else {
+				failed.Samples = append(failed.Samples, metrics.Sample{Value: float64(n), Labels: []string{with, shard, r.String()}})
+			}
+		}
+	}
+	add("clients", "", l.WithClients)
+	for _, shard := range slices.Sorted(maps.Keys(l.WithServers)) {
+		add("servers", shard, l.WithServers[shard])
+	}
+	failures := metrics.Family{Name: "password_command_failures", Type: metrics.Gauge, Labels: []string{"user", "host"},
+		Help: "Failures of a user's password_command since it last succeeded."}
+	for _, t := range l.Tokens {
+		failures.Samples = append(failures.Samples, metrics.Sample{Value: float64(t.Failures), Labels: []string{t.User, t.Host}})
+	}
+	expiry := metrics.Family{Name: "certificate_expiry_timestamp_seconds", Type: metrics.Gauge, Labels: []string{"with", "shard"},
+		Help: "When the first of the certificates that Fencepost shows to clients, or to the servers of a shard, expires."}
+	for shard, at := range l.Expires {
+		with := "servers"
+		if shard == "" {
+			with = "clients"
+		}
+		if !at.IsZero() {
+			expiry.Samples = append(expiry.Samples, single(float64(at.Unix()), with, shard)...)
+		}
+	}
+	return []metrics.Family{done, failed, failures, expiry}
+}
+
+func loopFamilies(loops []eventloop.Loop) []metrics.Family {
+	type column struct {
+		name, help string
+		typ        metrics.Type
+		value      func(*eventloop.Stats) float64
+	}
+	columns := []column{
+		{"turns_total", "Events handled.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Turns) }},
+		{"waits_total", "Waits in the kernel.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Waits) }},
+		{"wakeups_total", "Wake-ups from other threads.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Wakeups) }},
+		{"posted_total", "Functions and mailbox runs queued.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Posted) }},
+		{"reads_total", "Reads from sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Reads) }},
+		{"writes_total", "Writes to sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Writes) }},
+		{"short_writes_total", "Writes that had to be queued.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.ShortWrites) }},
+		{"read_bytes_total", "Bytes read from sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.BytesRead) }},
+		{"written_bytes_total", "Bytes written to sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.BytesWritten) }},
+		{"panics_total", "Panics recovered.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Panics) }},
+		{"stale_events_total", "Events for connections already gone.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.StaleEvents) }},
+		{"accept_failures_total", "Connections that could not be accepted.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.AcceptFailures) }},
+		{"connections", "Open sockets.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.Conns) }},
+		{"tls_connections", "Open sockets with TLS, clients' and servers'.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.Sealed) }},
+		{"timers", "Armed timers.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.Timers) }},
+		{"queued_bytes", "Bytes the kernel has not taken yet.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.QueuedBytes) }},
+		{"heartbeat_age_seconds", "Time since the loop was last seen alive.", metrics.Gauge, func(s *eventloop.Stats) float64 {
+			return max(time.Since(s.Heartbeat), 0).Seconds()
+		}},
+	}
+	stats := make([]eventloop.Stats, len(loops))
+	for i, l := range loops {
+		stats[i] = l.Stats()
+	}
+	var all []metrics.Family
+	for _, c := range columns {
+		f := metrics.Family{Name: "loop_" + c.name, Help: c.help, Type: c.typ, Labels: []string{"loop"}}
+		for i := range stats {
+			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{strconv.Itoa(loops[i].Index())}, Value: c.value(&stats[i])})
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+func truth(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}

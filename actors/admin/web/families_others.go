@@ -1,0 +1,67 @@
+package web
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"fencepost/actors/admin"
+	"fencepost/actors/channels"
+	"fencepost/actors/frontend"
+	"fencepost/cluster"
+	"fencepost/internal/metrics"
+)
+
+func failoverFamilies(f frontend.Failovers) []metrics.Family {
+	samples := func(counts map[string]uint64) (all []metrics.Sample) {
+		for _, label := range slices.Sorted(maps.Keys(counts)) {
+			all = append(all, single(float64(counts[label]), label)...)
+		}
+		return all
+	}
+	return []metrics.Family{
+		{Name: "failovers_survived_total", Type: metrics.Counter, Labels: []string{"kind"}, Samples: samples(f.Survived),
+			Help: "Lost server connections that their clients did not notice, by the kind of request."},
+		{Name: "failovers_failed_total", Type: metrics.Counter, Labels: []string{"reason"}, Samples: samples(f.Failed),
+			Help: "Lost server connections that their clients were told of, by reason."},
+		{Name: "outcomes_unknown_total", Type: metrics.Counter, Samples: single(float64(f.Unknown)),
+			Help: "Requests that lost their server connection and may or may not have taken effect."},
+	}
+}
+
+func channelFamilies(rows []channels.Row) []metrics.Family {
+	family := func(name string, typ metrics.Type, help string, value func(*channels.Row) float64) metrics.Family {
+		f := metrics.Family{Name: name, Type: typ, Help: help, Labels: []string{"database", "user"}}
+		for i := range rows {
+			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{rows[i].Pool.Database, rows[i].Pool.ServerUser}, Value: value(&rows[i])})
+		}
+		return f
+	}
+	return []metrics.Family{
+		family("channels", metrics.Gauge, "Channels that clients of the pool listen to, in transaction and statement mode.", func(r *channels.Row) float64 { return float64(r.Channels) }),
+		family("channel_clients", metrics.Gauge, "Clients that listen to them.", func(r *channels.Row) float64 { return float64(r.Clients) }),
+		family("channel_notifications_total", metrics.Counter, "Notifications that came for them, since the channel last had no listener.", func(r *channels.Row) float64 { return float64(r.Notifications) }),
+		family("channel_deliveries_total", metrics.Counter, "Notifications handed to clients: one that goes to three counts thrice.", func(r *channels.Row) float64 { return float64(r.Delivered) }),
+	}
+}
+
+// askFleet asks the fleet's actor for its metrics, without waiting; nil without a fleet.
+func askFleet(ops admin.Operations) chan []metrics.Family {
+	fleet := ops.Fleet()
+	if fleet == nil {
+		return nil
+	}
+	reply := make(chan []metrics.Family, 1)
+	ops.System().Root.Send(fleet, &cluster.Scrape{Reply: reply})
+	return reply
+}
+
+// fleetFamilies are the metrics of the fleet. Without a fleet there are none; without an answer fleet_answered is 0.
+func fleetFamilies(ctx context.Context, reply chan []metrics.Family) []metrics.Family {
+	if reply == nil {
+		return nil
+	}
+	families, ok := admin.Await(ctx, reply)
+	return append(families, metrics.Family{Name: "fleet_answered", Type: metrics.Gauge, Samples: single(truth(ok)),
+		Help: "1 if the fleet's actor answered this scrape in time; 0 if the fleet is missing from it."})
+}

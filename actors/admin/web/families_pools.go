@@ -1,0 +1,136 @@
+package web
+
+import (
+	"fencepost/actors/admin"
+	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/metrics"
+	"fencepost/internal/state"
+)
+
+// poolColumn is one metric per pool.
+type poolColumn struct {
+	name, help string
+	typ        metrics.Type
+	value      func(*admin.PoolRow) float64
+	histogram  func(*admin.PoolRow) *metrics.Histogram
+}
+
+var poolColumns = []poolColumn{
+	{name: "clients", typ: metrics.Gauge, help: "Clients that are logged in or wait for their login.", value: func(p *admin.PoolRow) float64 { return float64(p.Clients) }},
+	{name: "clients_waiting", typ: metrics.Gauge, help: "Clients that wait for a server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Waiting) }},
+	{name: "max_wait_seconds", typ: metrics.Gauge, help: "Wait so far of the client that has waited longest.", value: func(p *admin.PoolRow) float64 { return p.Oldest.Seconds() }},
+	{name: "paused", typ: metrics.Gauge, help: "Whether the pool is paused.", value: func(p *admin.PoolRow) float64 { return truth(p.Paused) }},
+	{name: "failing", typ: metrics.Gauge, help: "Whether no server connection is open and the last attempt failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
+	{name: "cancels_in_flight", typ: metrics.Gauge, help: "Cancel requests on their way to a server.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
+	{name: "size", typ: metrics.Gauge, help: "Server connections the pool may open.", value: func(p *admin.PoolRow) float64 {
+		if p.Spec == nil {
+			return 0
+		}
+		return float64(p.Spec.Size)
+	}},
+
+	{name: "assignments_total", typ: metrics.Counter, help: "Server connections given to clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Assignments) }},
+	{name: "transactions_total", typ: metrics.Counter, help: "Transactions.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Transactions) }},
+	{name: "queries_total", typ: metrics.Counter, help: "Queries.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Queries) }},
+	{name: "received_bytes_total", typ: metrics.Counter, help: "Bytes from clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Received) }},
+	{name: "sent_bytes_total", typ: metrics.Counter, help: "Bytes to clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Sent) }},
+	{name: "transaction_time_seconds_total", typ: metrics.Counter, help: "Time in transactions.", value: func(p *admin.PoolRow) float64 { return p.Stats.TransactionTime.Seconds() }},
+	{name: "query_time_seconds_total", typ: metrics.Counter, help: "Time in queries.", value: func(p *admin.PoolRow) float64 { return p.Stats.QueryTime.Seconds() }},
+	{name: "wait_time_seconds_total", typ: metrics.Counter, help: "Time clients waited for a server connection.", value: func(p *admin.PoolRow) float64 { return p.Stats.WaitTime.Seconds() }},
+	{name: "client_logins_total", typ: metrics.Counter, help: "admin.Logins of clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Logins) }},
+	{name: "parses_total", typ: metrics.Counter, help: "Parse messages.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Parses) }},
+	{name: "binds_total", typ: metrics.Counter, help: "Bind messages.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Binds) }},
+	{name: "unowned_statements_total", typ: metrics.Counter, help: "Messages about prepared statements that their client did not have (SQLSTATE 26000).", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.UnownedStatements) }},
+	{name: "statement_cache_hits_total", typ: metrics.Counter, help: "Messages that found their named statement on the server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Hits) }},
+	{name: "statement_cache_misses_total", typ: metrics.Counter, help: "Named statements that a server connection had to parse.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Misses) }},
+	{name: "statement_cache_evictions_total", typ: metrics.Counter, help: "Statements closed on a server connection to make room.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Evictions) }},
+	{name: "statements_examined_total", typ: metrics.Counter, help: "Statements whose text showed that they may change the session.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Examined) }},
+	{name: "session_inspections_total", typ: metrics.Counter, help: "Questions to a server about what a transaction left in the session.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Inspections) }},
+	{name: "settings_carried_total", typ: metrics.Counter, help: "Requests that gave a server connection the settings of its next client.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Carried) }},
+	{name: "refused_total", typ: metrics.Counter, help: "Requests refused because query_wait_timeout was over.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Refused) }},
+	{name: "server_dials_total", typ: metrics.Counter, help: "Attempts to open a server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Dials) }},
+	{name: "server_moves_total", typ: metrics.Counter, help: "Server connections that one event loop handed to another.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Moves) }},
+	{name: "server_dial_failures_total", typ: metrics.Counter, help: "Attempts to open a server connection that failed.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.DialFailures) }},
+	{name: "server_losses_total", typ: metrics.Counter, help: "Server connections lost unexpectedly.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Losses) }},
+
+	{name: "wait_seconds", typ: metrics.Distribution, help: "Wait of clients for a server connection.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Wait }},
+	{name: "query_seconds", typ: metrics.Distribution, help: "Duration of queries.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Query }},
+	{name: "cancel_lease_seconds", typ: metrics.Distribution, help: "How long cancels kept a server connection from the next client.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.CancelLease }},
+	{name: "fence_seconds", typ: metrics.Distribution, help: "Time from a fence's question to its answer.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.FenceTime }},
+	{name: "primary_wait_seconds", typ: metrics.Distribution, help: "Wait of writes that found no primary.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.PrimaryWait }},
+	{name: "transaction_seconds", typ: metrics.Distribution, help: "Duration of transactions.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Transaction }},
+}
+
+func poolFamilies(all []*admin.PoolRow) []metrics.Family {
+	families := make([]metrics.Family, 0, len(poolColumns)+1)
+	for _, c := range poolColumns {
+		f := metrics.Family{Name: "pool_" + c.name, Help: c.help, Type: c.typ, Labels: []string{"database", "user"}}
+		for _, p := range all {
+			s := metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser}}
+			if c.histogram != nil {
+				s.Histogram = c.histogram(p)
+			} else {
+				s.Value = c.value(p)
+			}
+			f.Samples = append(f.Samples, s)
+		}
+		families = append(families, f)
+	}
+	servers := metrics.Family{Name: "pool_servers", Type: metrics.Gauge, Labels: []string{"database", "user", "state"},
+		Help: "Server connections by state."}
+	for _, p := range all {
+		for state := pool.Dialling; state <= pool.Closing; state++ {
+			servers.Samples = append(servers.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, state.String()},
+				Value: float64(p.Servers[state])})
+		}
+		servers.Samples = append(servers.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, "being_canceled"},
+			Value: float64(p.BeingCanceled)})
+	}
+	return append(families, servers, cancelFamily(all), fenceFamily(all), pinFamily(all))
+}
+
+// pinFamily counts clients that keep a server connection, by reason; one may have several.
+func pinFamily(all []*admin.PoolRow) metrics.Family {
+	f := metrics.Family{Name: "pool_pinned", Type: metrics.Gauge, Labels: []string{"database", "user", "reason"},
+		Help: "Server connections that a client of transaction or statement mode keeps between transactions, by what it has left there."}
+	for _, p := range all {
+		for i, n := range p.Pinned {
+			if state.Pins(1)<<i == state.Channels { // LISTEN keeps none
+				continue
+			}
+			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, state.PinNames[i]}, Value: float64(n)})
+		}
+	}
+	return f
+}
+
+// cancelFamily counts cancels by what became of them. Those of outcome timed_out ran into cancel_ack_timeout.
+func cancelFamily(all []*admin.PoolRow) metrics.Family {
+	f := metrics.Family{Name: "pool_cancels_total", Type: metrics.Counter, Labels: []string{"database", "user", "outcome"},
+		Help: "Cancels by outcome: sent to a server (delivered, not_sent, uncertain, timed_out), dropped because the client had left, or of a client in the queue or idle."}
+	for _, p := range all {
+		add := func(outcome string, n uint64) {
+			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, outcome}, Value: float64(n)})
+		}
+		for o, n := range p.Stats.Cancels {
+			add(cancellease.Outcome(o).String(), n)
+		}
+		add("queue", p.Stats.QueueCancels)
+		add("idle", p.Stats.IdleCancels)
+	}
+	return f
+}
+
+// fenceFamily counts fences by what the server said.
+func fenceFamily(all []*admin.PoolRow) metrics.Family {
+	f := metrics.Family{Name: "pool_fences_total", Type: metrics.Counter, Labels: []string{"database", "user", "verdict"},
+		Help: "Fences by verdict: ok, no (it cannot take writes), failed, or slow (no answer before the client's time was over)."}
+	for _, p := range all {
+		for v, n := range p.Stats.Fences {
+			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, lane.FenceVerdict(v).String()}, Value: float64(n)})
+		}
+	}
+	return f
+}

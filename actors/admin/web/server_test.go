@@ -1,0 +1,110 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/admin"
+	"fencepost/internal/config"
+)
+
+// settled is a process of which only the settings are asked.
+type settled struct {
+	admin.Operations
+	config *config.Config
+}
+
+func (p settled) Config() *config.Config { return p.config }
+
+func TestIsLoopback(t *testing.T) {
+	for addr, want := range map[string]bool{"127.0.0.1:1": true, "127.3.4.5:1": true, "[::1]:1": true, "0.0.0.0:1": false, "[::]:1": false, "192.0.2.1:1": false} {
+		a, err := net.ResolveTCPAddr("tcp", addr)
+		if err != nil || isLoopback(a) != want {
+			t.Errorf("%s: %v, %v", addr, isLoopback(a), err)
+		}
+	}
+}
+
+// Two processes can share the port when told so, and only then; after Stop nothing listens.
+func TestStartAndStop(t *testing.T) {
+	p := settled{config: &config.Config{}}
+	a := NewServer(p, zerolog.Nop())
+	if err := a.Listen("127.0.0.1:0", true); err != nil {
+		t.Fatal(err)
+	}
+	a.Serve()
+	addr := a.Addr().String()
+	b := NewServer(p, zerolog.Nop())
+	if err := b.Listen(addr, false); err == nil {
+		t.Error("the port was shared without so_reuseport")
+	}
+	b = NewServer(p, zerolog.Nop())
+	if err := b.Listen(addr, true); err != nil {
+		t.Error(err)
+	}
+	b.Serve()
+	resp, err := http.Get("http://" + addr + "/debug/pprof/cmdline")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _ = io.Copy(io.Discard, resp.Body)
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Errorf("profiles on a loopback address: %d", resp.StatusCode)
+	}
+	http.DefaultClient.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	for _, s := range []*Server{a, b} {
+		if err := s.Stop(ctx); err != nil {
+			t.Error(err)
+		}
+	}
+	if c, err := net.Dial("tcp", addr); err == nil {
+		c.Close()
+		t.Error("still listens")
+	}
+	unserved := NewServer(p, zerolog.Nop())
+	if err := errors.Join(unserved.Listen(addr, false), unserved.Stop(ctx)); err != nil {
+		t.Error(err)
+	}
+	if c, err := net.Dial("tcp", addr); err == nil {
+		c.Close()
+		t.Error("listens without Serve, after Stop")
+	}
+	none := NewServer(p, zerolog.Nop())
+	if err := none.Listen("", false); err != nil || none.Addr() != nil || none.Stop(ctx) != nil {
+		t.Errorf("without an address: %v", err)
+	}
+}
+
+// A client that sends nothing does not keep Stop waiting beyond its limit.
+func TestStopCutsOff(t *testing.T) {
+	s := NewServer(settled{}, zerolog.Nop())
+	if err := s.Listen("127.0.0.1:0", false); err != nil {
+		t.Fatal(err)
+	}
+	s.Serve()
+	c, err := net.Dial("tcp", s.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Write([]byte("GET / HTTP/1.1\r\nHost: x\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+	defer cancel()
+	began := time.Now()
+	_ = s.Stop(ctx)
+	if took := time.Since(began); took > 3*time.Second {
+		t.Errorf("Stop took %v", took)
+	}
+}
