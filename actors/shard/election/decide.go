@@ -179,8 +179,11 @@ func (m *Machine) choose() {
 	if len(proven) == 0 {
 		proven = m.fresh()
 	}
-	if len(proven) > 0 && oneServer(proven) && !m.seats.bars(m.now, m.cfg.SeatTTL(), proven[0]) {
-		m.seat(proven[0])
+	if !oneServer(proven) {
+		proven = nil
+	}
+	if h := m.route.among(m, proven); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
+		m.seat(h)
 	}
 }
 

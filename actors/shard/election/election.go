@@ -15,6 +15,8 @@
 // that is elected anew must be proven, or in doubt by no more than lateness or a hint; who is elected stays through any
 // doubt. Doubt takes nothing away, but every write grant then needs a fence, and each fence is evidence.
 //
+// A server with several addresses is elected at the one that it had last; if that refuses connects, the others wait first_wait for it (route.go).
+//
 // Connections to one address may end at different servers. The newest one is believed: an answer on an older one that shows
 // another server, in another role, is no evidence.
 //
@@ -108,6 +110,7 @@ type Machine struct {
 	inDoubt    bool      // Doubt was said of the elected host
 	conflict   Conflict
 	seats      seats
+	route      route
 	sources    *Sources
 
 	// Of the step being made.

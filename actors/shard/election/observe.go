@@ -142,6 +142,7 @@ func (m *Machine) Next() time.Time {
 	if m.Waiting() {
 		add(m.waitUntil)
 	}
+	add(m.route.until)
 	m.sources.next(add)
 	if m.seats.fleet.Host != "" {
 		add(m.seats.fleet.At.Add(m.cfg.SeatTTL()))

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,6 +28,9 @@ type oracle struct {
 	restarted bool
 	seat      Seat   // of the other members
 	own       uint64 // of the view before the step
+
+	served role.Observation // the evidence of the host elected last
+	detour time.Time        // since when that server is proven at another address alone; zero: it is not
 }
 
 type facts struct {
@@ -337,6 +341,9 @@ func (o *oracle) electable(h role.Host) bool {
 func (o *oracle) holds(m *Machine) error {
 	v := m.View()
 	defer func() { o.view, o.fresh, o.restarted, o.own = v, false, false, v.Seat }()
+	if v.Elected != "" {
+		o.served = v.Evidence
+	}
 	if !o.fresh {
 		if err := o.moved(v); err != nil {
 			return err
@@ -385,9 +392,11 @@ func (o *oracle) floor(v View) error {
 		return fmt.Errorf("the generation fell: %v to %v", f, g)
 	case g.SystemID != 0 && f.SystemID == 0 && o.cfg.SystemID == 0 && !o.restarted && o.disagree(g.SystemID):
 		return fmt.Errorf("the identifier became %d, and a host said otherwise", g.SystemID)
-	case o.ordered:
+	case o.ordered && o.forgot && (v.Floor.Timeline != 0 || g.SystemID != o.cfg.SystemID):
+		return fmt.Errorf("FORGET has left %v", v.Floor)
+	case o.ordered && o.forgot:
 		return nil
-	case g.SystemID == f.SystemID && v.Floor.Timeline < o.view.Floor.Timeline:
+	case g.SystemID == f.SystemID && v.Floor.Timeline < o.view.Floor.Timeline && !o.ordered: // a FORGET that leaves what was seen here drops the claims
 		return fmt.Errorf("the floor fell: %v to %v", o.view.Floor, v.Floor)
 	case g.SystemID != f.SystemID && f.SystemID != 0 && o.cfg.SystemID != g.SystemID:
 		return fmt.Errorf("the identifier changed by itself: %v to %v", f, g)
@@ -516,8 +525,10 @@ func (o *oracle) writers(v View, age time.Duration) (hosts []role.Host) {
 	return hosts
 }
 
-// missed: if there is one writer, and nothing and nobody beside it, it is elected.
+// missed: if there is one writer, and nothing and nobody beside it, it is elected; at another address than the last time, after first_wait at most.
 func (o *oracle) missed(v View) error {
+	detour := cmp.Or(o.detour, o.now)
+	o.detour = time.Time{}
 	if v.Elected != "" || o.waiting() {
 		return nil
 	}
@@ -530,6 +541,9 @@ func (o *oracle) missed(v View) error {
 		return nil
 	}
 	if p := f.latest(v.Floor.SystemID); !o.expired(p.Asked) && !since(f.doubted, p.Asked) && !since(f.late, p.Asked) {
+		if o.detour = detour; w[0] != o.served.Host && p.SameServer(o.served) && o.now.Sub(detour) < o.cfg.FirstWait {
+			return nil
+		}
 		return fmt.Errorf("%s is proven, and nobody is elected", w[0])
 	}
 	return nil
