@@ -155,7 +155,7 @@ func (m *move) supersede(p *Pool, sessions bool) {
 	for i := range p.Connections {
 		c := &p.Connections[i]
 		_, no := grant.Outdates(m.now.Grants, c.Known)
-		no = no || rival && c.Reads && !c.Standby // who wants a standby leaves with its transaction (reads)
+		no = no || rival && c.Reads // also who wants a standby: one request can end its transaction and write
 		if !all && !no && !m.leaves(p, c) {
 			continue
 		}
