@@ -164,11 +164,11 @@ func promoted(rows []election.HostRow) (hosts []string) {
 
 // standbys are the hosts that serve reads, those with the most of the log first, else in the order of the list; late: see objections.
 func (s reads) standbys(now time.Time, rows []election.HostRow) (list []string, late bool) {
-	var serve []election.HostRow
+	var serve []*election.HostRow
 	why, late := s.objections(now, rows)
-	for i, row := range rows {
+	for i := range rows {
 		if why[i] == "" {
-			serve = append(serve, row)
+			serve = append(serve, &rows[i])
 		}
 	}
 	s.keepOrder(serve)
@@ -184,14 +184,14 @@ func (s reads) standbys(now time.Time, rows []election.HostRow) (list []string, 
 }
 
 // keepOrder puts the hosts in the order they were published in, new ones last.
-func (s reads) keepOrder(rows []election.HostRow) {
-	place := func(r election.HostRow) int {
+func (s reads) keepOrder(rows []*election.HostRow) {
+	place := func(r *election.HostRow) int {
 		if i := slices.Index(s.before, string(r.Host)); i >= 0 {
 			return i
 		}
 		return len(s.before)
 	}
-	slices.SortStableFunc(rows, func(a, b election.HostRow) int { return place(a) - place(b) })
+	slices.SortStableFunc(rows, func(a, b *election.HostRow) int { return place(a) - place(b) })
 }
 
 // none says why each host serves no reads: as of its last answer, or since when its monitor has none to ask.
@@ -208,6 +208,6 @@ func (s reads) none(now time.Time, rows []election.HostRow) role.Facts {
 
 // ahead reports whether r has more of the log than s for sure: it had when it was asked, not later than s. Two that are
 // asked by turns while both follow would change places with every answer otherwise.
-func ahead(r, s election.HostRow) bool {
+func ahead(r, s *election.HostRow) bool {
 	return r.Last.LSN > s.Last.LSN && !r.Last.Asked.After(s.Last.Asked)
 }

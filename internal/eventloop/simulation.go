@@ -47,9 +47,10 @@ func newSimulation(g *Group, seed uint64) *simulation {
 // run ends when the loops are stopped.
 func (s *simulation) run() {
 	for {
-		time.Sleep(time.Nanosecond)
 		if rest := s.group.opt.Rest; rest != nil {
 			rest()
+		} else {
+			time.Sleep(time.Nanosecond)
 		}
 		stopping := s.gather()
 		if len(s.steps) == 0 {

@@ -185,8 +185,8 @@ func observation(message any) *role.Observation {
 func (o *oracle) observed(m role.Observation, v *shard.View) {
 	host := string(m.Host)
 	writable := m.SystemID == v.SystemID && m.Verdict == role.Writable
-	if writable {
-		o.positive[host] = later(o.positive[host], m.Asked)
+	if as := (hostOf{host, m.SystemID}); m.Verdict == role.Writable { // the shard may come to know its cluster by this answer and later ones
+		o.positive[as] = later(o.positive[as], m.Asked)
 	}
 	promotion := o.promotion(&m)
 	if m.SystemID != 0 && m.Asked.After(o.cut) {

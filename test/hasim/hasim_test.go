@@ -79,6 +79,10 @@ func TestPastHistories(t *testing.T) {
 		{seed: 2000614},                       // a standby was promoted and outranked before any view named it, and its readers went on writing there
 		{seed: 3010708},                       // a refusal from before a standstill ended the wait for a host that had been promoted meanwhile
 		{seed: 3010713},                       // while logins waited for a primary, two loops took spare connections from each other without end
+		{seed: 5003932},                       // the question before a cancel failed on a server with a synchronous standby
+		{seed: 5004334},                       // an immediate shutdown put 57P01 right behind the 08007 of a lost COMMIT
+		{seed: 5006788},                       // after FORGET a host was elected whose answers had been a stranger's until then
+		{seed: 5007769},                       // a primary refused connects for a moment, and its other address was elected
 	} {
 		r := play(t, past, false)
 		r.report(t)

@@ -35,7 +35,7 @@ type oracle struct {
 	left     map[string]bool
 	leases   map[*backend.Backend]*held
 	against  map[string]time.Time        // what spoke against a host last, as far as it is known here
-	positive map[string]time.Time        // when the last writable answer that was taken in was asked for
+	positive map[hostOf]time.Time        // when the last writable answer that was taken in was asked for
 	known    map[uint64]uint32           // the highest timeline out of recovery that was taken in for sure, by cluster
 	heard    map[uint64]uint32           // … or perhaps
 	shown    map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
@@ -53,6 +53,12 @@ type oracle struct {
 	served   []*ask // in the present step
 	closing  bool   // in the present step a backend was closed: perhaps one that somebody was to get
 	counts   counts
+}
+
+// hostOf is a host as a server of one cluster.
+type hostOf struct {
+	host    string
+	cluster uint64
 }
 
 type askID struct {
@@ -89,7 +95,7 @@ type idle struct{ wrong time.Time }
 
 func newOracle(w *process) *oracle {
 	return &oracle{w: w, asks: map[askID]*ask{}, gone: map[askID]bool{}, left: map[string]bool{}, leases: map[*backend.Backend]*held{},
-		against: map[string]time.Time{}, positive: map[string]time.Time{}, known: map[uint64]uint32{}, heard: map[uint64]uint32{}, shown: map[string]role.Observation{},
+		against: map[string]time.Time{}, positive: map[hostOf]time.Time{}, known: map[uint64]uint32{}, heard: map[uint64]uint32{}, shown: map[string]role.Observation{},
 		hosts: w.plan.full, elected: map[string]time.Time{}, open: map[*backend.Backend]*idle{}, last: &shard.View{}}
 }
 
@@ -319,7 +325,7 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if known := o.known[p.SystemID]; known > p.Timeline {
 		bad("its timeline is %d, and %d was seen out of recovery", p.Timeline, known)
 	}
-	if against := o.against[host]; !p.Asked.After(against) && !o.positive[host].After(against) {
+	if against := o.against[host]; !p.Asked.After(against) && !o.positive[hostOf{host, p.SystemID}].After(against) {
 		bad("at %v something spoke against it, its proof is of %v", against.Sub(epoch), p.Asked.Sub(epoch))
 	}
 }
@@ -343,7 +349,8 @@ func (o *oracle) inspect() {
 	}
 	for b, h := range o.leases {
 		oneTransaction := o.w.plan.mode != frontend.Session && b.Pins == 0 // such a lease ends by itself, and its session is not told
-		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Tracker.Idle() && !b.Tracker.Pinned()
+		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Tracker.Idle() && !b.Tracker.Pinned() &&
+			(v.Elected == "" || v.Elected == h.host) // nobody finishes on a rival
 		switch {
 		case !misplaced(v, h), h.finishes:
 			h.wrong = time.Time{}

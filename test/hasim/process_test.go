@@ -58,7 +58,6 @@ type process struct {
 	lanes    []*actor.PID
 	sessions []*actor.PID // by loop
 	oracle   *oracle
-	baseline int
 
 	poison  atomic.Pointer[string] // the next log line with this in it panics
 	lossyAt atomic.Int64           // when one could get lost last, in Unix nanoseconds
@@ -127,9 +126,7 @@ const turns = 64
 
 // turn waits for the next instant of a group, and until everything else has come to rest.
 func turn(group int) {
-	if d := (group - int(time.Now().UnixNano()%turns) + turns) % turns; d > 0 {
-		pass(time.Duration(d))
-	}
+	pass(time.Duration(1 + (group-1-int(time.Now().UnixNano()%turns)+2*turns)%turns))
 	synctest.Wait()
 }
 
@@ -186,6 +183,9 @@ func (w *process) blind(servers []*server, on bool) {
 	}
 }
 
+// builtIn are the actors that every system has.
+var builtIn = actortest.Names(actortest.NewSystem())
+
 // start spawns the tree.
 func (w *process) start() {
 	log := zerolog.New(simLog{w}).Level(zerolog.InfoLevel)
@@ -196,7 +196,6 @@ func (w *process) start() {
 		panic(err)
 	}
 	w.system = actortest.NewSystem()
-	w.baseline = len(actortest.Names(w.system))
 	w.system.Root.WithSenderMiddleware(w.watchRoot)
 	w.system.EventStream.Subscribe(func(e any) {
 		if d, ok := e.(*actor.DeadLetterEvent); ok {
@@ -378,8 +377,8 @@ func (w *process) stop() {
 	}
 	w.stopActor(w.root)
 	pass(3 * time.Second)
-	if names := actortest.Names(w.system); len(names) != w.baseline {
-		w.problem("%d actors are left, %d there were: %v", len(names), w.baseline, names)
+	if names := actortest.Names(w.system); !slices.Equal(names, builtIn) {
+		w.problem("actors are left: %v", names)
 	}
 	key := lane.PoolKey{Database: "db", ServerUser: "u"}
 	for _, s := range w.servers {

@@ -66,7 +66,7 @@ func (w *world) newServer(n int, cluster uint64) *server {
 	if w.plan.synchronous {
 		s.pg.Standby = replication{s}
 	}
-	s.id = fakepg.Identity{SystemID: cluster, Timeline: 1, LSN: 0x1000000, InRecovery: true}
+	s.id = fakepg.Identity{SystemID: cluster, Timeline: 1, LSN: 0x1000000, InRecovery: true, Synchronous: w.plan.synchronous}
 	s.id.Started = w.boot()
 	s.note()
 	return s

@@ -2,7 +2,6 @@ package fakepg
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -220,7 +219,8 @@ func (e *Engine) start() {
 	}
 }
 
-func (e *Engine) save() { e.saved = maps.Clone(e.params) }
+// save needs no copy: params is replaced, never changed.
+func (e *Engine) save() { e.saved = e.params }
 
 func (e *Engine) restore() {
 	if e.saved != nil {

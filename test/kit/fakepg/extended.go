@@ -208,6 +208,7 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 		if strings.Contains(s.text, "bad") {
 			return fail("22023", "invalid value for parameter %q: %q", s.name, s.text)
 		}
+		e.params = maps.Clone(e.params)
 		e.params[e.parameter(s.name)] = s.text
 		if tag = "SET"; s.kind == configure {
 			e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(s.text)}})

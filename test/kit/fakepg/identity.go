@@ -16,6 +16,8 @@ type Identity struct {
 	SystemID   uint64
 	Timeline   uint32 // 0: not known
 	LSN        uint64
+	// Synchronous: it names synchronous standbys. Server.Standby makes commits wait for one.
+	Synchronous bool
 	// PID is the process that serves the session; 0: the one named at login.
 	PID uint32
 	// Started is when the server was started, in microseconds since 1970; 0: the same for every server.
@@ -42,7 +44,7 @@ func (id Identity) Row(pid uint32) [][]byte {
 	if id.InRecovery {
 		row[1], row[9] = text("t"), row[7]
 		if id.Timeline != 0 {
-			row[6] = fmt.Append(nil, id.Timeline)
+			row[6] = strconv.AppendUint(nil, uint64(id.Timeline), 10)
 		}
 	} else {
 		row[5] = fmt.Appendf(nil, "%08X%016X", id.Timeline, 1)
@@ -50,13 +52,16 @@ func (id Identity) Row(pid uint32) [][]byte {
 	if id.ReadOnly {
 		row[2], row[3] = text("on"), text("configuration file")
 	}
+	if id.Synchronous {
+		row[14] = text("t")
+	}
 	if id.PID != 0 {
 		pid = id.PID
 	}
 	if id.Started != 0 {
-		row[11] = fmt.Append(nil, id.Started)
+		row[11] = strconv.AppendInt(nil, id.Started, 10)
 	}
-	row[10] = fmt.Append(nil, pid)
+	row[10] = strconv.AppendUint(nil, uint64(pid), 10)
 	return row
 }
 
