@@ -15,7 +15,7 @@ var pure = []string{
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
-	"actors/channels/registry", "cluster/evidence",
+	"actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
 }
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
@@ -39,7 +39,7 @@ var order = [][]string{
 	{"actors/lane/placement"},
 	{"actors/lane"},
 	{"actors/channels/registry"},
-	{"actors/channels"},
+	{"actors/channels", "actors/frontend/phase"},
 	{"actors/frontend"},
 	{"actors/admin/prose"},
 	{"actors/admin"},

@@ -111,7 +111,7 @@ var parsed []source
 // rules look at one file each and say what is wrong with it.
 var rules = map[string]func(source) []string{
 	"imports": checkImports, "purity": checkPurity, "actors": checkActors, "sqlstates": checkSQLSTATEs,
-	"size": checkSize, "message types": checkMessageTypes,
+	"frontend": checkFrontend, "size": checkSize, "message types": checkMessageTypes,
 }
 
 func TestRules(t *testing.T) {
@@ -264,6 +264,11 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"sqlstates", "internal/wire/x.go", "package wire; const x = `57P01`"},
 		{"message types", "actors/lane/x.go", "package lane; func f(t byte) bool { return t == 'Q' }"},
 		{"message types", "actors/lane/x.go", "package lane; func f(t byte) { switch t { case 'Q': } }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; type part struct{ f *Frontend }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func step(f *Frontend) {}"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.n, f.phase = 1, 2 }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.conn.Resume() }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.backend.Tracker.Sent(0) }"},
 		{"size", "internal/wire/x.go", "package wire" + strings.Repeat("\n", maxLines+1)},
 	} {
 		if problems := rules[c.rule](parse(t, c.name, c.text)); len(problems) != 1 {
@@ -384,7 +389,7 @@ var methods = map[string]struct {
 	why  string
 }{
 	"actors/backend.Backend":        {58, "a server connection: login, identity, fences, idle watch, cleaning, cancels, answers that are edited, writes held back"},
-	"actors/frontend.Frontend":      {63, "a client session; its parts have yet to be taken out"},
+	"actors/frontend.Frontend":      {73, "a client session: its callbacks, and what carries out the decisions of its parts. No function beside them knows it"},
 	"actors/lane.Lane":              {60, "one method for each message, and what ties host pools, logins and checkouts together"},
 	"actors/lane/pool.Machine":      {46, "one method for each thing that can happen to a pool"},
 	"actors/shard.decider":          {50, "one method for each message of lanes, monitors, fleet and console"},

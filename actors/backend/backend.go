@@ -97,7 +97,6 @@ type Backend struct {
 	Undone  bool           // a statement has failed or was rolled back since the holder came or reset this
 	Pins    state.Pins     // why the holder keeps the backend between transactions
 	Journal replay.Journal // the holder's present request
-	Answers []byte         // collects the answers to a request of the holder's own
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
@@ -267,7 +266,7 @@ func (b *Backend) send(m any) { b.system.Root.Send(b.lane, m) }
 
 // Serve makes h the holder. Only the client that the lane granted it to may call this.
 func (b *Backend) Serve(h Holder) {
-	b.holder, b.phase, b.Answers = h, held, nil
+	b.holder, b.phase = h, held
 	b.Tracker.Reset()
 	b.Journal.Reset()
 	b.holding++
@@ -326,11 +325,14 @@ func (b *Backend) Proceed() {
 	}
 }
 
-// Pause stops reading from the server, Resume continues.
-func (b *Backend) Pause() { b.conn.Pause() }
-
-// Resume continues reading from the server.
-func (b *Backend) Resume() { b.conn.Resume() }
+// Read says whether the server is read: not while its client takes nothing.
+func (b *Backend) Read(on bool) {
+	if on {
+		b.conn.Resume()
+	} else {
+		b.conn.Pause()
+	}
+}
 
 // peekAfter is how long a backend is trusted to be alive without a look: the loop hears of a closed socket within a turn.
 const peekAfter = 5 * time.Millisecond

@@ -7,6 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/frontend/phase"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -45,11 +46,11 @@ func (f *Frontend) openConsole() {
 		f.fail(e)
 		return
 	}
-	f.phase, f.conn, f.startup = ended, nil, nil
-	f.loop.StopTimer(&st.timer)
+	f.enter(phase.Ended)
+	f.conn, f.startup = nil, nil
 	st.leave()
 	f.sessions.unlist(f)
-	f.stop()
+	f.root.Stop(f.self)
 	c.greet(st.settings, st.signature, st.admit.Startup.NegotiatedVersion())
 }
 
@@ -100,6 +101,7 @@ func (c *console) greet(st *Settings, signature []byte, protocol uint32) {
 		c.line().Str("tls", c.conn.TLS().String()).Bool("replication", false).Msg(LoggedIn)
 	}
 	c.conn.Write(appendReady(out, key, st))
+	c.conn.Pause() // for what the client has sent early
 	c.conn.Resume()
 }
 

@@ -4,18 +4,18 @@ import (
 	"net/netip"
 	"time"
 
+	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
-	"fencepost/internal/pgerr"
 )
 
 // row describes the session for SHOW CLIENTS.
 func (f *Frontend) row() ClientRow {
-	r := ClientRow{ID: f.id, User: f.user, Database: f.database, State: phaseNames[f.phase], Connected: f.timeOf(f.connected), Requested: f.timeOf(f.requested), PID: f.key.pid}
-	if f.conn != nil && f.phase != ended {
+	r := ClientRow{ID: f.id, User: f.user, Database: f.database, State: f.phase.State(), Connected: f.timeOf(f.connected), Requested: f.timeOf(f.requested), PID: f.key.pid}
+	if f.conn != nil && f.phase != phase.Ended {
 		r.Remote, r.Local = f.conn.RemoteAddr(), f.conn.LocalAddr()
 		r.TLS = f.conn.TLS().String()
 	}
-	if f.phase == waiting {
+	if f.phase == phase.Waiting {
 		r.Wait = f.now().Sub(f.requested)
 	}
 	if b := f.backend; b != nil {
@@ -28,24 +28,14 @@ func (f *Frontend) row() ClientRow {
 		}
 	}
 	r.Pinned = f.own.Pins.String()
-	if f.params.Known() {
-		r.ApplicationName = f.deps.Names.Value(f.params, "application_name")
+	if f.own.params.Known() {
+		r.ApplicationName = f.deps.Names.Value(f.own.params, "application_name")
 	}
 	if f.route != nil {
 		r.ServerUser = f.route.Pool.ServerUser
 		r.Replication = f.route.Pool.Replication
 	}
 	return r
-}
-
-// kill ends the session, and what it runs.
-func (f *Frontend) kill() {
-	f.checkin.Cancel = true
-	if f.self == nil {
-		f.ending = pgerr.AdminDisconnect() // begin ends it
-		return
-	}
-	f.fail(pgerr.AdminDisconnect())
 }
 
 // ClientRow describes a client; a copy.

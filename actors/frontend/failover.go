@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"time"
 
-	"fencepost/actors/lane/pool"
+	"fencepost/actors/backend"
+	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
@@ -12,7 +13,7 @@ import (
 
 // failover is a session's way from the loss of a backend back to ordinary work. Package replay has the diagram.
 type failover struct {
-	f        *Frontend
+	*client
 	step     failoverStep
 	why      string
 	request  replay.Request // the one that was unanswered
@@ -24,8 +25,7 @@ type failover struct {
 	repeated int             // how many of its requests were sent again
 	block    replay.Block    // in step aborted
 
-	answers []byte       // to requests of our own
-	read    []byte       // the request, in step guarded
+	read    []byte       // the request, from step guarded on
 	unsent  []byte       // the part of a replayed request that waits for a statement's description
 	scanner wire.Scanner // of the answer, in step guarded
 }
@@ -34,14 +34,36 @@ type failoverStep uint8
 
 // The steps, with the frontend's phases.
 const (
-	queued    failoverStep = iota // waiting, applyingParams
-	resent                        // active, until the first byte of the answer
-	proving                       // replaying
-	guarding                      // replaying: BEGIN READ ONLY is under way
-	guarded                       // active
-	closing                       // replaying
-	repeating                     // replaying
-	aborted                       // doomed, skipping
+	queued    failoverStep = iota // Waiting, Asking
+	resent                        // Active, until the first byte of the answer
+	proving                       // Asking
+	guarding                      // Asking: BEGIN READ ONLY is under way
+	guarded                       // Active
+	closing                       // Asking
+	repeating                     // Asking
+	aborted                       // Doomed, Skipping
+)
+
+// move is what a failover wants done next.
+type move struct {
+	do       deed
+	messages []byte
+	reason   replay.Reason
+	more     string // a detail of the reason
+}
+
+type deed uint8
+
+const (
+	nothingToDo deed = iota
+	askServer        // the messages, or what is unsent
+	runGuarded       // the read
+	sendRequest      // that the client waits for, behind its repeated block
+	carryOn          // the client has its answer
+	tryAnother       // nothing of the client's has run on the replacement that is lost
+	letGo            // of the replacement that is lost when the client has its answer
+	endSession
+	giveUp
 )
 
 // maxTrees bounds the answers to one step of a proof.
@@ -55,125 +77,101 @@ func (r *failover) pending() bool {
 	return r.in(queued) || r.in(proving) || r.in(guarding) || r.in(repeating)
 }
 
-// deadline is that of the checkout for a request that has waited before. limit sees to query_timeout.
-func (r *failover) deadline(waited time.Duration) time.Time {
-	left := r.f.route.Failover.MaxReconnect
-	if limit := r.f.route.Spec.WaitLimit; limit > 0 {
+// queue returns the deadline of the checkout for a request that has waited before. limit sees to query_timeout.
+func (r *failover) queue(prove bool, waited time.Duration) time.Time {
+	if prove {
+		r.proof = &replay.Proof{Texts: [][]byte{r.request.Text}, Functions: r.route.Failover.Functions}
+	}
+	left := r.route.Failover.MaxReconnect
+	if limit := r.route.Spec.WaitLimit; limit > 0 {
 		left = min(left, max(limit-waited, 0))
 	}
-	return r.f.loop.Now().Add(left)
+	return r.loop.Now().Add(left)
 }
 
-// wait asks for a replacement, at the turn of the checkout that got the lost backend.
-func (r *failover) wait(prove bool) {
-	f := r.f
-	if prove {
-		r.proof = &replay.Proof{Texts: [][]byte{r.request.Text}, Functions: f.route.Failover.Functions}
-	}
-	var waited time.Duration
-	if !f.own.session {
-		waited = f.timeOf(f.txBegan).Sub(f.checkout.Enqueued)
-	}
-	f.checkout.Enqueued, f.checkout.Deadline, f.cancelled = f.loop.Now(), r.deadline(waited), false
-	f.waitAgain()
-}
-
-// recall asks for a backend on which to repeat a block, whose client goes on with p. The client's own BEGIN decides whether the block
-// is READ ONLY, so no function is trusted for being on a list.
-func (r *failover) recall(p []byte) {
+// recall is queue for a block that is repeated. The client's own BEGIN decides whether the block is READ ONLY, so no function is
+// trusted for being on a list.
+func (r *failover) recall() time.Time {
 	r.step, r.proof = queued, &replay.Proof{Texts: r.history.Reads, Block: true}
-	r.f.conn.Stash(p)
-	r.f.conn.Pause()
-	r.f.checkOut(r.deadline(0))
+	return r.queue(false, 0)
 }
 
-// start has the replacement, with the client's settings. It reports false if the request may simply be sent.
-func (r *failover) start() bool {
+// start has the replacement, with the client's settings.
+func (r *failover) start(b *backend.Backend) move {
 	if r.proof == nil {
 		r.step = resent
-		return false
+		return move{}
 	}
-	r.f.backend.Journal.Guarded = true
-	r.ask(proving, r.proof.Start())
-	return true
+	b.Journal.Guarded = true
+	return r.ask(proving, r.proof.Start())
 }
 
-// ask sends messages of our own.
-func (r *failover) ask(step failoverStep, messages []byte) {
-	f := r.f
-	f.phase, r.step, r.answers = replaying, step, nil
-	for p := messages; len(p) > 0; p = p[wire.HeaderSize+messageSize(p):] {
-		f.backend.Tracker.Sent(p[0])
-	}
-	if f.names != nil {
-		f.names.Granted() // they replace the unnamed statement
-	}
-	f.backend.Write(messages)
+func (r *failover) ask(step failoverStep, messages []byte) move {
+	r.step = step
+	return move{do: askServer, messages: messages}
 }
 
-// heard takes what the server sends in phase replaying. The client gets none of it.
-func (r *failover) heard(p []byte) {
-	b := r.f.backend
-	if r.step == repeating {
-		b.Journal.Answered(p)
-		r.feed()
-	} else if r.answers = append(r.answers, p...); len(r.answers) > maxTrees && r.step == proving {
-		r.abandon(replay.NotProved, "the analysis is too long")
+// answered goes on behind a request of our own.
+func (r *failover) answered(b *backend.Backend, answers []byte) move {
+	switch status := b.Tracker.Status(); {
+	case r.step == proving:
+		return r.prove(b, answers)
+	case r.step == repeating:
+		return r.repeat(b)
+	case r.step == guarding && status == wire.TxOpen:
+		return move{do: runGuarded}
+	case r.step == guarding:
+		return move{do: giveUp, reason: replay.NoServer, more: "the server refused " + replay.Guard}
+	case status != wire.TxIdle: // a late cancel has hit our ROLLBACK
+		return move{do: letGo}
 	}
-	if r.f.phase != replaying || !b.Tracker.AtRest() || !b.AtBoundary() {
-		return
-	}
-	switch r.step {
-	case proving:
-		r.prove()
-	case guarding:
-		r.run()
-	case repeating:
-		r.repeat()
-	case closing:
-		r.closed()
-	}
+	b.Journal.Guarded = false
+	return move{do: carryOn}
 }
 
-func (r *failover) prove() {
-	switch next, against := r.proof.Step(r.answers); {
+func (r *failover) prove(b *backend.Backend, answers []byte) move {
+	if bytes.Equal(answers, tooLong) {
+		return move{do: giveUp, reason: replay.NotProved, more: "the analysis is too long"}
+	}
+	switch next, against := r.proof.Step(answers); {
 	case against != "":
-		r.abandon(replay.NotProved, against)
+		return move{do: giveUp, reason: replay.NotProved, more: against}
 	case next != nil:
-		r.ask(proving, next)
+		return r.ask(proving, next)
 	case r.history != nil:
-		r.step, r.f.backend.Journal.Guarded = repeating, false
-		r.repeat()
-	default:
-		if !r.proof.Trusted {
-			r.outcome = replay.NoEffect
-		}
-		r.ask(guarding, wire.AppendQuery(nil, replay.Guard))
+		b.Journal.Guarded = false
+		return r.repeat(b)
 	}
+	if !r.proof.Trusted {
+		r.outcome = replay.NoEffect
+	}
+	return r.ask(guarding, wire.AppendQuery(nil, replay.Guard))
 }
 
-// run sends the read alone: whatever the client has sent behind it stays out of our block.
-func (r *failover) run() {
-	f := r.f
-	if f.backend.Tracker.Status() != wire.TxOpen {
-		r.abandon(replay.NoServer, "the server refused "+replay.Guard)
-		return
-	}
-	stash := f.conn.Stashed()
-	r.unsent = bytes.Clone(stash[:r.request.Len])
-	r.read = r.unsent
-	f.conn.Stash(stash[r.request.Len:])
-	f.phase, r.step = active, guarded
-	r.feed()
+// take takes the read out of the client's stash, and returns the rest.
+func (r *failover) take(stash []byte) []byte {
+	r.read = bytes.Clone(stash[:r.request.Len])
+	r.step, r.unsent = guarded, r.read
+	return stash[r.request.Len:]
 }
 
-// feed relays as much of a replayed request as the server can take.
-func (r *failover) feed() {
-	f := r.f
-	if len(r.unsent) > 0 && (!f.stalled || clearUp(f.backend, f.names)) {
-		f.stalled = false
-		r.unsent = f.relay(r.unsent)
+// close ends our block around a read that is answered.
+func (r *failover) close() move { return r.ask(closing, wire.AppendQuery(nil, "ROLLBACK")) }
+
+// repeat has the next answered request of a block sent, and behind the last one the request that the client waits for.
+func (r *failover) repeat(b *backend.Backend) move {
+	r.step = repeating
+	switch h := r.history; {
+	case r.repeated > 0 && b.Tracker.Status() != wire.TxOpen, r.repeated == len(h.Requests) && !bytes.Equal(b.Journal.Digest(), h.Digest):
+		return move{do: giveUp, reason: replay.Differs}
+	case r.repeated < len(h.Requests):
+		r.unsent = h.Requests[r.repeated]
+		r.repeated++
+		return move{do: askServer}
 	}
+	b.Journal.DropHistory() // at most once
+	r.record("", "", nil)
+	return move{do: sendRequest}
 }
 
 // pass returns what the client gets for a part of the answer to its replayed request.
@@ -181,7 +179,6 @@ func (r *failover) pass(p []byte) (out []byte) {
 	if r.step == resent {
 		if len(p) > 0 {
 			r.record("", "", nil)
-			r.f.failover = nil
 		}
 		return p
 	}
@@ -205,90 +202,28 @@ func (r *failover) pass(p []byte) (out []byte) {
 	return out
 }
 
-// closed goes on behind the ROLLBACK of our block.
-func (r *failover) closed() {
-	f := r.f
-	if f.backend.Tracker.Status() != wire.TxIdle { // a late cancel has hit it
-		r.lostAgain()
-		return
-	}
-	f.backend.Journal.Guarded, f.failover, f.phase = false, nil, active
-	if f.done(); f.phase != ended {
-		f.conn.Resume()
-	}
-}
-
-// repeat sends the next answered request of a block, and behind the last one the request that the client waits for.
-func (r *failover) repeat() {
-	f, h := r.f, r.history
-	switch j := &f.backend.Journal; {
-	case r.repeated > 0 && f.backend.Tracker.Status() != wire.TxOpen, r.repeated == len(h.Requests) && !bytes.Equal(j.Digest(), h.Digest):
-		r.abandon(replay.Differs, "")
-	case r.repeated < len(h.Requests):
-		r.unsent = h.Requests[r.repeated]
-		r.repeated++
-		r.feed()
-	default:
-		j.DropHistory() // at most once
-		r.record("", "", nil)
-		f.failover, f.unanswered = nil, 0
-		f.activate()
-	}
-}
-
-// lostAgain deals with the loss of the replacement.
-func (r *failover) lostAgain() {
-	f := r.f
+// lostAgain deals with the loss of the replacement, which has answered something of our request or not.
+func (r *failover) lostAgain(b *backend.Backend, answered bool, co *lane.Checkout) move {
 	// The proof waits for the read's locks, so whoever ends it means the read. A connection that was dead before has answered nothing.
-	terminated := f.backend.LastCode() == pgerr.AdminShutdown && r.step == proving && len(r.answers) > 0
-	if (r.step == proving || r.step == guarding) && !terminated && f.loop.Now().Before(f.checkout.Deadline) {
-		r.step, f.cancelled = queued, false // nothing of the client's has run there
-		f.waitAgain()
-		return
-	}
-	forwarded := f.backend.Journal.Forwarded
-	discard(f, pool.Broken)
+	terminated := b.LastCode() == pgerr.AdminShutdown && r.step == proving && answered
 	switch {
-	case r.step == closing: // the client has its answer
-		f.own.changes = nil
-		rest(f)
-	case r.step == guarded && forwarded:
-		f.fail(r.failed(replay.PartialAnswer, ""))
-	default:
-		rewind(f, r.read)
-		r.abandon(replay.LostAgain, "")
+	case (r.step == proving || r.step == guarding) && !terminated && r.loop.Now().Before(co.Deadline):
+		r.step = queued
+		return move{do: tryAnother}
+	case r.step == closing:
+		return move{do: letGo}
+	case r.step == guarded && b.Journal.Forwarded:
+		return move{do: endSession, reason: replay.PartialAnswer}
 	}
+	return move{do: giveUp, reason: replay.LostAgain}
 }
 
-// abandon ends a replay whose request is in the stash, and tells the client.
-func (r *failover) abandon(reason replay.Reason, more string) {
-	f := r.f
-	if b := f.backend; b != nil && r.step == repeating {
-		b.Statements.Drop() // late answers must not change the client's names
-		discard(f, pool.Broken)
-	} else if b != nil {
-		discard(f, pool.Dirty)
-	}
-	if r.step == repeating {
-		rewind(f, nil)
-		clientStatements{f}.Forget(nil) // it may be one from the middle of the block
-	}
-	if e := r.failed(reason, more); r.history != nil {
-		r.history = nil
-		r.failBlock(e)
-	} else {
-		f.failover = nil
-		f.refuse(e)
-	}
-}
-
-// refused ends a replay that got no backend. e itself would say that nothing was sent.
-func (r *failover) refused(e *pgerr.Error) {
+// refusedReplay ends a replay that got no backend. e itself would say that nothing was sent.
+func refusedReplay(e *pgerr.Error) move {
 	if e.Code == pgerr.QueryCanceled {
-		r.abandon(replay.Cancelled, "")
-	} else {
-		r.abandon(replay.NoServer, e.Message)
+		return move{do: giveUp, reason: replay.Cancelled}
 	}
+	return move{do: giveUp, reason: replay.NoServer, more: e.Message}
 }
 
 // ended returns the last error of a session that ends with e, which may be nil, in the middle of a failover.
@@ -297,4 +232,40 @@ func (r *failover) ended(e *pgerr.Error) *pgerr.Error {
 		return told.Fatal()
 	}
 	return e
+}
+
+// failed records a loss that the client is told of, and returns the error. more is a detail of the reason.
+func (r *failover) failed(reason replay.Reason, more string) *pgerr.Error {
+	why := r.why
+	if more != "" {
+		why += " It was not replayed: " + more + "."
+	}
+	e := r.outcome.Tell(why)
+	switch {
+	case reason == replay.Differs:
+		e = pgerr.ReplayDiffers(why)
+	case reason == replay.Cancelled && r.outcome == replay.NoEffect: // else 57014 would deny a write that may have happened
+		e = pgerr.Canceled()
+	}
+	r.record(reason, more, e)
+	return e
+}
+
+// record makes one log line, one count and one row of SHOW FAILOVERS for a loss. e is nil if the client noticed nothing.
+func (r *failover) record(reason replay.Reason, more string, e *pgerr.Error) {
+	if r.recorded {
+		return
+	}
+	r.recorded = true
+	row := Failover{At: r.loop.Now(), Client: r.id, User: r.user, Database: r.database, Kind: r.request.Kind.String(), Reason: string(reason), Detail: more}
+	message := "failover survived"
+	if e != nil {
+		row.Code, message = e.Code, "failover failed"
+	} else if r.outcome == replay.RolledBack {
+		row.Kind = "transaction"
+	}
+	r.deps.Failovers.AddFailover(row)
+	r.route.Spec.Shard.Stories.Loss(row.At, row.Code)
+	r.about(r.deps.Log.Info()).Str("kind", row.Kind).
+		Str("reason", row.Reason).Str("detail", more).Str("code", row.Code).Msg(message)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -35,9 +36,8 @@ type way struct {
 const ourName = "fencepost home"
 
 // homeward looks at the message that p begins with, behind before. It waits (ed.wait), or turned takes the place of p unless it is nil.
-func (ed *edit) homeward(f *Frontend, p, before []byte) (turned []byte) {
-	ed.f = f
-	w, t := f.own.way, &f.backend.Tracker
+func (ed *edit) homeward(p, before []byte) (turned []byte) {
+	w, t := ed.own.way, &ed.b.Tracker
 	if w != nil {
 		passes := w.turned
 		w.turned, w.waits = false, false
@@ -85,21 +85,21 @@ func (ed *edit) homeward(f *Frontend, p, before []byte) (turned []byte) {
 }
 
 func (ed *edit) homewardQuery(sql, before []byte) []byte {
-	back := state.Home(sql, ed.f.own.home, true)
-	if w := ed.f.own.way; w != nil {
+	back := state.Home(sql, ed.own.home, true)
+	if w := ed.own.way; w != nil {
 		delete(w.statements, "")
 		if name := state.Deallocates(sql); name != "" {
 			ed.restate(name, nil, before)
 		}
 	}
 	if back.Text == nil && back.Behind == nil {
-		ed.f.own.way.respellBefore(ed, sql)
+		ed.own.way.respellBefore(ed, sql)
 		return nil
 	}
 	if ed.untilAnswered(before) {
 		return nil
 	}
-	w := ed.f.own.way
+	w := ed.own.way
 	if back.Text == nil { // DISCARD ALL takes the way of an Execute. Like the Query, that leaves no unnamed statement
 		w.hiding = hiding{now: 3}
 		return appendMessages(nil, &pgproto3.Parse{Query: string(bytes.TrimSuffix(sql, []byte{0}))}, &pgproto3.Bind{},
@@ -111,7 +111,7 @@ func (ed *edit) homewardQuery(sql, before []byte) []byte {
 }
 
 func (ed *edit) homewardParse(body, before []byte) []byte {
-	o := &ed.f.own
+	o := ed.own
 	parsed, ok := prepared.ReadParse(body)
 	if !ok {
 		return nil
@@ -135,12 +135,12 @@ func (ed *edit) homewardParse(body, before []byte) []byte {
 
 // restate notes that a name stands for back, nil if it resets nothing, unless the next message fails. That may have to wait.
 func (ed *edit) restate(name string, back *state.Return, before []byte) {
-	o := &ed.f.own
+	o := ed.own
 	if back == nil && (o.way == nil || o.way.statements[name] == nil) || ed.untilAnswered(before) {
 		return
 	}
 	w := o.way
-	w.before, w.batch = w.statements, ed.f.backend.Tracker.Batch()
+	w.before, w.batch = w.statements, ed.b.Tracker.Batch()
 	w.statements = maps.Clone(w.before)
 	if delete(w.statements, name); back != nil {
 		noteReset(w.statements, name, back)
@@ -181,7 +181,7 @@ func (w *way) bind(body []byte) {
 }
 
 func (ed *edit) homewardExecute(execute, before []byte) (turned []byte) {
-	w := ed.f.own.way
+	w := ed.own.way
 	portal, _ := firstName(execute[wire.HeaderSize:])
 	back := w.portals[string(portal)]
 	if back == nil || ed.untilAnswered(before) {
@@ -219,25 +219,21 @@ func (w *way) sends(back *state.Return) {
 // untilAnswered has the next message wait while the server owes anything, so that the next answer is known to be that message's. It reports
 // whether it waits. The client has a way afterwards.
 func (ed *edit) untilAnswered(before []byte) bool {
-	f := ed.f
-	if f.own.way == nil {
-		f.own.way = &way{statements: map[string]*state.Return{}, portals: map[string]*state.Return{}}
+	if ed.own.way == nil {
+		ed.own.way = &way{statements: map[string]*state.Return{}, portals: map[string]*state.Return{}}
 	}
-	if f.own.way.waits = owes(f); f.own.way.waits {
+	if ed.own.way.waits = owes(ed.b); ed.own.way.waits {
 		ed.stall(before)
 	}
 	return ed.wait
 }
 
-func owes(f *Frontend) bool {
-	t := &f.backend.Tracker
-	return !t.Pinned() && !t.CopyingIn() && (t.Outstanding() > 0 || !f.backend.AtBoundary())
+func owes(b *backend.Backend) bool {
+	t := &b.Tracker
+	return !t.Pinned() && !t.CopyingIn() && (t.Outstanding() > 0 || !b.AtBoundary())
 }
 
-// holdsBack reports whether the client's next message still waits. w may be nil, as for busy and pass.
-func (w *way) holdsBack(f *Frontend) bool { return w != nil && (w.asks || w.waits && owes(f)) }
-
-// busy reports whether something of ours is among what was sent, or is due.
+// busy reports whether something of ours is among what was sent, or is due. w may be nil, as for pass.
 func (w *way) busy() bool { return w != nil && (w.asks || w.before != nil || w.hides()) }
 
 // pass returns what the client gets of the server's answers.
@@ -255,68 +251,30 @@ func (w *way) pass(p []byte) []byte {
 
 // respellBefore has a block's first statement that takes a snapshot anyway wait for the request that respells. It reports whether it waits.
 func (w *way) respellBefore(ed *edit, sql []byte) bool {
-	if t := &ed.f.backend.Tracker; w != nil && w.misspeltInBlock && t.AtRest() && t.Status() == wire.TxOpen && state.Plain(sql) {
-		w.asks, ed.f.stalled, ed.wait = true, true, true
+	if t := &ed.b.Tracker; w != nil && w.misspeltInBlock && t.AtRest() && t.Status() == wire.TxOpen && state.Plain(sql) {
+		w.asks, ed.stalled, ed.wait = true, true, true
 	}
 	return ed.wait
 }
 
-// respell sends the request that gives lists the client's spelling, to a server at rest. It reports false if none is due.
-func respell(f *Frontend) bool {
-	b, w := f.backend, f.own.way
-	idle := b.Tracker.Status() == wire.TxIdle
-	if idle {
+// misspelt reports whether the request that gives lists the client's spelling is due, on a server at rest.
+func (o *own) misspelt(b *backend.Backend) bool {
+	w := o.way
+	if b.Tracker.Status() == wire.TxIdle {
 		clear(w.portals)
-		w.asks, w.misspelt = w.asks || w.misspelt, false
-	}
-	if !w.asks {
-		if idle && len(w.statements) == 0 {
-			f.own.way = nil
+		if w.asks, w.misspelt = w.asks || w.misspelt, false; !w.asks && len(w.statements) == 0 {
+			o.way = nil
 		}
-		return false
 	}
-	sql, names := state.Respell(f.own.home, !idle)
-	if idle && f.mode != Session {
-		runs(f, &state.Report{Does: state.Sets, Names: names})
-	}
-	f.phase, w.misspeltInBlock = inspecting, false
-	b.Tracker.Sent(wire.MsgQuery)
-	b.Write(wire.AppendQuery(nil, sql))
-	return true
+	return w.asks
 }
 
-// respelt goes on with the client behind that request.
-func respelt(f *Frontend, answers []byte) {
-	if f.own.repeat(f.backend, answers) {
-		respell(f)
-		return
+// respell returns that request.
+func (o *own) respell(c *client, b *backend.Backend) string {
+	idle := b.Tracker.Status() == wire.TxIdle
+	sql, names := state.Respell(o.home, !idle)
+	if o.way.misspeltInBlock = false; idle && c.mode != Session {
+		o.runs(c, b, &state.Report{Does: state.Sets, Names: names})
 	}
-	if e := firstError(answers); e != nil {
-		f.fail(e)
-		return
-	}
-	f.own.way.asks, f.stalled = false, false
-	if out := unasked(answers); len(out) > 0 {
-		f.conn.Write(out)
-	}
-	f.params, f.phase = f.backend.Params, active
-	if f.done(); f.phase != ended {
-		f.conn.Resume()
-	}
-}
-
-// unasked are those of the answers to a request of our own that are for the client.
-func unasked(answers []byte) (out []byte) {
-	var sc wire.Scanner
-	for len(answers) > 0 {
-		m, n, err := sc.Next(answers)
-		if err != nil {
-			break // the backend has read it before and would have failed
-		}
-		if m.Type == wire.MsgNotificationResponse || m.Type == wire.MsgParameterStatus {
-			out = append(out, answers[:n]...)
-		}
-		answers = answers[n:]
-	}
-	return out
+	return sql
 }

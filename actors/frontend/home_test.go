@@ -15,7 +15,7 @@ func TestHomewardAllocatesNothing(t *testing.T) {
 	f.own.home = state.MakeSettings([]state.Setting{{Name: applicationName, Value: "x"}})
 	p := wire.AppendQuery(nil, "SELECT abalance FROM pgbench_accounts WHERE aid = 1;")
 	if n := testing.AllocsPerRun(100, func() {
-		if ed := (edit{}); ed.homeward(f, p, nil) != nil || ed.wait {
+		if ed := (edit{own: &f.own, b: f.backend}); ed.homeward(p, nil) != nil || ed.wait {
 			t.Error("an ordinary statement is held or changed")
 		}
 	}); n != 0 {

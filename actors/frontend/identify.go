@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"os"
+	"slices"
 	"time"
 
 	"fencepost/internal/auth"
@@ -25,46 +27,38 @@ func (r LookupRefusal) Error() string { return r.Err.Error() }
 
 // identify finds out what the client has to show, and asks for it. What takes more than the settings runs on a goroutine that answers by
 // message.
-func (st *startup) identify(f *Frontend) {
-	if Consoles[f.database] && Consoles[f.user] && st.peerKnown && st.peer == uint32(os.Geteuid()) {
+func (st *startup) identify() *pgerr.Error {
+	if Consoles[st.database] && Consoles[st.user] && st.peerKnown && st.peer == uint32(os.Geteuid()) {
 		st.owner = true // whoever runs this process may as well read its memory
-		st.prove(f, auth.Trust, nil)
-		st.early(f)
-		return
+		return st.prove(auth.Trust, nil)
 	}
 	access := st.settings.Access
-	secured := f.conn.TLS()
-	demand, refusal := access.Demand(hba.Client{User: f.user, Database: f.database, Addr: f.conn.RemoteAddr().Addr(), TLS: secured != nil, Physical: st.physical()})
+	secured := st.conn.TLS()
+	demand, refusal := access.Demand(hba.Client{User: st.user, Database: st.database, Addr: st.conn.RemoteAddr().Addr(), TLS: secured != nil, Physical: st.physical()})
 	if refusal == nil {
-		refusal = access.CheckCertificate(demand, secured.Verified(), f.user)
+		refusal = access.CheckCertificate(demand, secured.Verified(), st.user)
 	}
 	if refusal != nil {
-		f.fail(refusal)
-		return
+		return refusal
 	}
-	secret := cmp.Or(demand.Secret, access.Secret(f.user))
+	secret := cmp.Or(demand.Secret, access.Secret(st.user))
 	var lookup func(context.Context, string) (*auth.Secret, error)
-	unlisted := demand.Method == auth.Trust && !demand.Peer && !demand.Listed && st.settings.Knows != nil && !st.settings.Knows(f.user)
+	unlisted := demand.Method == auth.Trust && !demand.Peer && !demand.Listed && st.settings.Knows != nil && !st.settings.Knows(st.user)
 	missing := unlisted || demand.Method != auth.Trust && !secret.HasPassword() || demand.Listed && secret == nil
 	if missing && st.settings.Lookup != nil {
-		lookup = st.settings.Lookup(f.database, demand.Method)
+		lookup = st.settings.Lookup(st.database, demand.Method)
 	}
 	if demand.Listed && secret == nil && lookup == nil {
-		f.fail(pgerr.CertificateFailed(f.user, false))
-		return
+		return pgerr.CertificateFailed(st.user, false)
 	}
 	if unlisted && lookup == nil {
-		f.fail(pgerr.NotListed(false))
-		return
+		return pgerr.NotListed(false)
 	}
 	if !demand.Peer && lookup == nil {
-		st.prove(f, demand.Method, secret)
-		st.early(f)
-		return
+		return st.prove(demand.Method, secret)
 	}
 	st.stepping = true
-	st.early(f)
-	root, self, user, until := f.root, f.self, f.user, st.deadline
+	root, self, user, until := st.root, st.self, st.user, st.deadline
 	uid, known := st.peer, st.peerKnown
 	if until.IsZero() {
 		until = time.Now().Add(lookupLimit)
@@ -91,69 +85,116 @@ func (st *startup) identify(f *Frontend) {
 		}
 		root.Send(self, m)
 	}()
+	return nil
 }
 
-// identified goes on with a client whose user was looked up.
-func (st *startup) identified(f *Frontend, m *identified) {
-	if st == nil || f.phase != login {
-		return
+// heard takes a message about the login.
+func (st *startup) heard(m any) *pgerr.Error {
+	switch m := m.(type) {
+	case loginTimeout:
+		return pgerr.LoginTimeout()
+	case *identified:
+		if st.stepping = false; m.err != nil {
+			return st.failed(m.err)
+		}
+		return st.prove(m.method, m.secret)
+	case *authenticated:
+		return st.stepped(m)
 	}
-	st.stepping = false
-	if m.err != nil {
-		f.loginFailed(m.err)
-		return
-	}
-	st.prove(f, m.method, m.secret)
-	if f.phase == login {
-		f.conn.Resume()
-	}
+	return pgerr.TooManyLogins()
 }
 
 // prove asks the client for its proof.
-func (st *startup) prove(f *Frontend, method auth.Method, secret *auth.Secret) {
-	out := f.sessions.welcome[:0]
+func (st *startup) prove(method auth.Method, secret *auth.Secret) *pgerr.Error {
+	out := st.sessions.welcome[:0]
 	if s := &st.admit.Startup; s.NeedsNegotiation() {
 		out = wire.AppendNegotiateProtocolVersion(out, s.NegotiatedVersion(), s.UnknownOptions())
 	}
 	if method == auth.Trust && secret == nil {
-		secret, _ = auth.ParseSecret(f.user, "")
+		secret, _ = auth.ParseSecret(st.user, "")
 	}
-	e := st.settings.Access.NewExchange(method, f.user, secret)
+	e := st.settings.Access.NewExchange(method, st.user, secret)
 	st.exchange = e
-	if secured := f.conn.TLS(); secured != nil && secured.Own != nil {
+	if secured := st.conn.TLS(); secured != nil && secured.Own != nil {
 		e.Bind(auth.EndPoint(secured.Own))
 	}
 	if out = e.Start(out); len(out) > 0 {
 		st.sasl = bytes.Contains(out, []byte("SCRAM-SHA-256"))
-		f.conn.Write(out)
+		st.conn.Write(out)
 	}
-	switch {
-	case e.Done():
-		f.loggedIn()
-	case e.Err() != nil:
-		f.loginFailed(e.Err())
-	}
+	st.proved = e.Done()
+	return st.failed(e.Err())
 }
 
-// early delivers what the client sent behind its startup packet, when its turn has come.
-func (st *startup) early(f *Frontend) {
-	early := st.admit.Early
-	if len(early) == 0 || f.phase == ended {
-		return
+// password splits off the body of the password message that p begins with. rest is p while that is incomplete. Terminate is io.EOF.
+func password(p []byte) (body, rest []byte, err error) {
+	if len(p) < wire.HeaderSize {
+		return nil, p, nil
 	}
-	f.conn.Pause()
-	f.conn.Stash(early)
-	if f.phase != attaching && !st.stepping {
-		f.conn.Resume()
+	var sc wire.Scanner
+	switch m, n, err := sc.Next(p); {
+	case err != nil:
+		return nil, nil, err
+	case m.Type == wire.MsgTerminate:
+		return nil, nil, io.EOF
+	case m.Type != wire.MsgPasswordResponse:
+		return nil, nil, pgerr.ProtocolViolation("expected a password message")
+	case m.Len > auth.MaxMessage:
+		return nil, nil, pgerr.ProtocolViolation("password message too long")
+	case m.Last:
+		return m.Body, p[n:], nil
 	}
+	return nil, p, nil
+}
+
+// step takes one message of the exchange; what costs milliseconds runs on a goroutine that answers by message.
+func (st *startup) step(body []byte) *pgerr.Error {
+	e := st.exchange
+	if !e.Slow() {
+		out, done, err := e.Step(st.sessions.welcome[:0], body)
+		return st.stepped(&authenticated{out, done, err})
+	}
+	st.stepping = true
+	root, self, kept := st.root, st.self, slices.Clone(body)
+	go func() {
+		out, done, err := e.Step(nil, kept)
+		root.Send(self, &authenticated{out, done, err})
+	}()
+	return nil
+}
+
+func (st *startup) stepped(m *authenticated) *pgerr.Error {
+	if st.stepping, st.proved = false, m.done; m.done {
+		st.signature = slices.Clone(m.out)
+	} else if len(m.out) > 0 {
+		st.conn.Write(m.out)
+	}
+	return st.failed(m.err)
+}
+
+// failed is what the client hears of err, which may be nil.
+func (st *startup) failed(err error) *pgerr.Error {
+	if cause := errors.Unwrap(err); cause != nil && st.settings.LogErrors {
+		st.deps.Log.Info().Str("user", st.user).Str("database", st.database).Err(cause).Msg("login refused")
+	}
+	if err != nil && st.sasl && st.settings.LikePgBouncer && pgerr.As(err).Code == pgerr.InvalidPassword {
+		return pgerr.SASLFailed()
+	}
+	return pgerr.As(err)
 }
 
 // leave frees the places of a client that ends during its login: in the lobby, and in the queue for auth_query, which only this bounds.
-func (st *startup) leave() {
+// It returns what the client has not been sent. st may be nil.
+func (st *startup) leave() (unsent []byte) {
+	if st == nil || st.client == nil {
+		return nil
+	}
+	st.loop.StopTimer(&st.timer)
 	st.guest.Leave()
 	if st.stopLookup != nil {
 		st.stopLookup()
 	}
+	return st.signature
 }
 
 // notePeer asks who is behind a Unix socket, before the loop takes it.

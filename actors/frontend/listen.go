@@ -5,11 +5,9 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/actors/backend"
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/channels"
-	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -17,9 +15,11 @@ import (
 
 // listening is what a client in transaction or statement mode has of channels, from its first LISTEN on. While it holds a server
 // connection the server carries out its LISTEN and UNLISTEN, and notifies it on that connection. When the transaction is over the
-// channels are handed over to the connection that listens for all clients of the pool (package channels), in phase moving.
+// channels are handed over to the connection that listens for all clients of the pool (package channels).
+//
+// A client without channels has a nil one.
 type listening struct {
-	f        *Frontend
+	*client
 	channels map[string]bool // its channels; false: they are being handed over
 
 	changed  bool // by a LISTEN, perhaps, since the server was last asked
@@ -31,8 +31,7 @@ type listening struct {
 	leaving []string // what takes effect with COMMIT
 	undone  bool     // something failed or was rolled back behind them: they may not take effect
 
-	// In phase moving.
-	answers   []byte // to the question what the server connection listens to
+	// While channels are handed over.
 	id        uint64 // of the request to Channels; 0: there is none yet
 	marked    bool   // the mark has come on the server connection: what comes behind it is not from here
 	confirmed bool   // the mark has come to Channels: what comes behind it is from there
@@ -44,21 +43,21 @@ type listening struct {
 }
 
 // listens notes that the client's server connection may listen to channels.
-func listens(f *Frontend) {
-	if f.listening == nil {
-		f.listening = &listening{f: f, channels: map[string]bool{}}
+func (l *listening) listens(c *client, b *backend.Backend) *listening {
+	if l == nil {
+		l = &listening{client: c, channels: map[string]bool{}}
 	}
-	f.listening.changed, f.backend.Listens = true, true
+	l.changed, b.Listens = true, true
+	return l
 }
 
-// noteChannels notes what the server said of channels, before the client hears it.
-func noteChannels(f *Frontend, seen backend.Seen) {
+// answered notes what the server said of channels, before the client hears it.
+func (l *listening) answered(c *client, b *backend.Backend, seen backend.Seen) *listening {
 	if seen.Channels == backend.Listened {
-		listens(f)
+		l = l.listens(c, b)
 	}
-	l := f.listening
 	if l == nil {
-		return
+		return nil
 	}
 	if (seen.Failed || seen.Undone) && (l.carried > 0 || len(l.leaving) > 0) {
 		l.undone = true
@@ -69,12 +68,13 @@ func noteChannels(f *Frontend, seen backend.Seen) {
 	case backend.Discarded:
 		l.leaving = []string{""}
 	}
-	if seen.Ready > 0 && f.backend.Tracker.AtRest() {
+	if seen.Ready > 0 && b.Tracker.AtRest() {
 		if l.carried == len(l.said) { // else some were not carried out, and nobody knows which
 			l.leaving = append(l.leaving, l.said...)
 		}
 		l.said, l.carried = nil, 0
 	}
+	return l
 }
 
 // readyIdle is the ReadyForQuery that ends a transaction.
@@ -83,24 +83,30 @@ var readyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
 // withholdReady returns an answer without its ReadyForQuery if that ends a transaction that may have added a channel to others.
 // Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
 // So the client must not take the LISTEN for finished before.
-func (l *listening) withholdReady(p []byte, seen backend.Seen) []byte {
-	if l.changed && len(l.channels) > 0 && seen.Ready > 0 && l.f.backend.Tracker.Idle() {
+func (l *listening) withholdReady(p []byte, ends bool) []byte {
+	if l != nil && ends && l.changed && len(l.channels) > 0 {
 		p, l.withheld = bytes.CutSuffix(p, readyIdle)
 	}
 	return p
 }
 
-// sendReady sends the ReadyForQuery that was withheld, unless the server is still being asked about the transaction.
+// sendReady sends the ReadyForQuery that was withheld.
 func (l *listening) sendReady() {
-	if l != nil && l.withheld && l.f.phase != inspecting && l.f.phase != moving {
+	if l != nil && l.withheld {
 		l.withheld = false
-		l.f.conn.Write(readyIdle)
+		l.conn.Write(readyIdle)
 	}
 }
 
 // sent looks for UNLISTEN in a message about to be forwarded: the server does not say what it was about.
-func (l *listening) sent(m *wire.Fragment) {
-	if len(l.channels) == 0 || !m.Last || l.f.names == nil && m.Type == wire.MsgBind || l.f.backend.Tracker.Skipping() {
+func (l *listening) sent(m *wire.Fragment, names *prepared.Names, b *backend.Backend) {
+	if l != nil {
+		l.noteUnlisten(m, names, b)
+	}
+}
+
+func (l *listening) noteUnlisten(m *wire.Fragment, names *prepared.Names, b *backend.Backend) {
+	if len(l.channels) == 0 || !m.Last || names == nil && m.Type == wire.MsgBind || b.Tracker.Skipping() {
 		return
 	}
 	sql := m.Body
@@ -109,7 +115,7 @@ func (l *listening) sent(m *wire.Fragment) {
 	case wire.MsgBind:
 		_, rest, _ := bytes.Cut(m.Body, []byte{0})
 		name, _, _ := bytes.Cut(rest, []byte{0})
-		sql = l.f.names.Text(name)
+		sql = names.Text(name)
 	default:
 		return
 	}
@@ -122,26 +128,67 @@ func (l *listening) sent(m *wire.Fragment) {
 	}
 }
 
-// move begins to hand over what the transaction that is over has changed. It reports false if there is nothing that takes time.
-func (l *listening) move() bool {
-	f := l.f
-	if l.undone {
-		l.leaving = nil
-	}
-	l.undone = false
-	if !l.changed {
-		l.leave(nil)
+// moves reports whether the transaction that is over may have added channels. If not, it takes back those that the client has left.
+func (l *listening) moves() bool {
+	if l == nil {
 		return false
 	}
-	l.changed = false
-	if f.names != nil {
-		f.names.Granted() // our Query drops the unnamed statement
+	if l.undone {
+		l.leaving, l.undone = nil, false
 	}
-	f.phase = moving
-	l.answers, l.id, l.marked, l.confirmed = nil, 0, false, false
-	f.backend.Tracker.Sent(wire.MsgQuery)
-	f.backend.Write(wire.AppendQuery(nil, "LISTEN "+channels.Quote(f.deps.ChannelMark)+"; SELECT pg_catalog.pg_listening_channels()"))
-	return true
+	if !l.changed {
+		l.leave(nil)
+	}
+	return l.changed
+}
+
+// question asks the server connection what it listens to.
+func (l *listening) question() string {
+	l.changed = false
+	return "LISTEN " + channels.Quote(l.deps.ChannelMark) + "; SELECT pg_catalog.pg_listening_channels()"
+}
+
+// handOver asks Channels to listen to what is new in the answers.
+func (l *listening) handOver(answers []byte) error {
+	if e := firstError(answers); e != nil {
+		return e
+	}
+	now := map[string]bool{}
+	for m := range wire.Messages(answers) {
+		if m.Type != wire.MsgDataRow {
+			continue
+		}
+		row, ok := wire.Columns(m.Body, 1)
+		if !ok {
+			return errors.New("the server does not say what it listens to")
+		}
+		now[string(row[0])] = true
+	}
+	delete(now, l.deps.ChannelMark)
+	l.leave(now)
+	m := &channels.Listen{ID: l.deps.NextID(), From: l.self, Pool: l.route.Pool, Spec: l.route.Spec}
+	for name := range now {
+		if !l.channels[name] {
+			l.channels[name] = false
+			m.Channels = append(m.Channels, name)
+		}
+	}
+	if len(m.Channels) > 0 { // else all was rolled back, or is listened to already
+		l.id = m.ID
+		l.root.Send(l.deps.Channels, m)
+	}
+	return nil
+}
+
+// handedOver reports whether no channel is on its way: both connections have passed the mark.
+func (l *listening) handedOver() bool {
+	if l.marked && l.confirmed {
+		for name := range l.channels {
+			l.channels[name] = true
+		}
+		l.id, l.marked, l.confirmed = 0, false, false
+	}
+	return l.id == 0
 }
 
 // leave takes back the channels that the client has left, but those that it has listened to again since.
@@ -157,7 +204,7 @@ func (l *listening) leave(again map[string]bool) {
 		}
 	}
 	l.leaving = nil
-	m := &channels.Unlisten{From: l.f.self, Pool: l.f.route.Pool}
+	m := &channels.Unlisten{From: l.self, Pool: l.route.Pool}
 	for _, name := range gone {
 		if _, ok := l.channels[name]; ok && !again[name] {
 			delete(l.channels, name)
@@ -165,70 +212,27 @@ func (l *listening) leave(again map[string]bool) {
 		}
 	}
 	if len(m.Channels) > 0 {
-		l.f.root.Send(l.f.deps.Channels, m)
+		l.root.Send(l.deps.Channels, m)
 	}
 }
 
-// moved takes what the server sends in phase moving.
-func (l *listening) moved(p []byte) {
-	l.answers = append(l.answers, p...)
-	f := l.f
-	if b := f.backend; b.LastCode() != "" || !b.Tracker.AtRest() || !b.AtBoundary() || l.id != 0 {
-		return
-	}
-	if f.own.repeat(f.backend, l.answers) {
-		l.changed = true
-		l.move()
-		return
-	}
-	now, err := listensTo(l.answers)
-	l.answers = nil
-	if err != nil {
-		f.fail(pgerr.NotificationsMissed(err))
-		return
-	}
-	delete(now, f.deps.ChannelMark)
-	l.leave(now)
-	m := &channels.Listen{ID: f.deps.NextID(), From: f.self, Pool: f.route.Pool, Spec: f.route.Spec}
-	for name := range now {
-		if !l.channels[name] {
-			l.channels[name] = false
-			m.Channels = append(m.Channels, name)
+// heard takes a message from Channels. An error ends the session.
+func (l *listening) heard(m any) *pgerr.Error {
+	switch m := m.(type) {
+	case *channels.Listening:
+		l.confirmed = l.confirmed || m.ID == l.id
+	case *channels.Refused:
+		if m.ID == l.id {
+			return m.Err
+		}
+	case *channels.Notified:
+		l.notified(m.Notifications)
+	case *channels.Missed:
+		if len(l.channels) > 0 { // else it has left them in time
+			return m.Err
 		}
 	}
-	if len(m.Channels) == 0 { // all was rolled back, or is listened to already
-		l.end()
-		return
-	}
-	l.id = m.ID
-	f.root.Send(f.deps.Channels, m)
-}
-
-// listensTo reads the answer to the question that move asks.
-func listensTo(answers []byte) (map[string]bool, error) {
-	if e := firstError(answers); e != nil {
-		return nil, e
-	}
-	names := map[string]bool{}
-	var sc wire.Scanner
-	for len(answers) > 0 {
-		m, n, err := sc.Next(answers)
-		if err != nil {
-			return nil, err
-		}
-		if m.Type == wire.MsgDataRow {
-			var row pgproto3.DataRow
-			if err := row.Decode(m.Body); err != nil {
-				return nil, err
-			}
-			if len(row.Values) != 1 {
-				return nil, errors.New("the server does not say what it listens to")
-			}
-			names[string(row.Values[0])] = true
-		}
-		answers = answers[n:]
-	}
-	return names, nil
+	return nil
 }
 
 // notifiedHere takes a notification that has come on the client's server connection.
@@ -236,84 +240,10 @@ func (l *listening) notifiedHere(m []byte) {
 	channel, payload, _ := wire.Notification(m[wire.HeaderSize:])
 	switch {
 	case l == nil:
-	case string(channel) == l.f.deps.ChannelMark:
-		if l.id != 0 && string(payload) == strconv.FormatUint(l.id, 10) {
-			l.marked = true
-			l.bothMarked()
-		}
-	case l.marked || l.channels[string(channel)]: // it comes from Channels as well
-	case !l.f.conn.Write(m):
-		l.f.backend.Pause()
-	}
-}
-
-// bothMarked ends the handing over when both connections have passed the mark.
-func (l *listening) bothMarked() {
-	if !l.marked || !l.confirmed {
-		return
-	}
-	for name := range l.channels {
-		l.channels[name] = true
-	}
-	l.end()
-}
-
-// end ends phase moving: the server connection is another client's.
-func (l *listening) end() {
-	f := l.f
-	l.id, l.marked, l.confirmed = 0, false, false
-	if !settled(f) {
-		return
-	}
-	if f.ending != nil {
-		f.boundary()
-		return
-	}
-	f.conn.Resume()
-}
-
-// over gives the backend back at the end of a transaction.
-func over(f *Frontend) {
-	if f.names != nil && f.sessions.statementLimit() == 0 {
-		f.names.Cleared()
-	}
-	f.giveBack(condition(f.backend))
-	spareCheckout(f)
-	f.phase = idle
-	if l := f.listening; l != nil {
-		l.deliver()
-		if len(l.channels) == 0 && len(l.queue) == 0 {
-			f.listening = nil
-		}
-	}
-}
-
-// lost ends the session of a client whose server connection is gone before its channels were handed over.
-func (l *listening) lost(why error) { l.f.fail(pgerr.NotificationsMissed(why)) }
-
-// heard takes a message from Channels.
-func (l *listening) heard(m any) {
-	if l == nil || l.f.phase == ended {
-		return
-	}
-	f := l.f
-	switch m := m.(type) {
-	case *channels.Listening:
-		l.confirmed = l.confirmed || m.ID == l.id
-		l.bothMarked()
-	case *channels.Refused:
-		if m.ID == l.id {
-			f.fail(m.Err)
-		}
-	case *channels.Notified:
-		l.notified(m.Notifications)
-	case *channels.Missed:
-		switch {
-		case f.phase == moving:
-			f.fail(m.Err)
-		case len(l.channels) > 0: // else it has left them in time
-			f.drain(m.Err, false)
-		}
+	case string(channel) == l.deps.ChannelMark:
+		l.marked = l.marked || l.id != 0 && string(payload) == strconv.FormatUint(l.id, 10)
+	case !l.marked && !l.channels[string(channel)]: // else it comes from Channels as well
+		l.conn.Write(m)
 	}
 }
 
@@ -328,17 +258,20 @@ func (l *listening) notified(all []channels.Notification) {
 			l.size += len(n.Message)
 		}
 	}
-	l.deliver()
-	if l.size > maxUnread {
-		l.queue, l.size, l.full = nil, 0, true
-		l.f.drain(pgerr.NotificationsUnread(maxUnread), false)
-	}
 }
 
-// deliver sends the client what waits, if it is between transactions, and as fast as it reads.
+// overflows reports, once, that too many notifications wait.
+func (l *listening) overflows() bool {
+	if l.size <= maxUnread {
+		return false
+	}
+	l.queue, l.size, l.full = nil, 0, true
+	return true
+}
+
+// deliver sends a client that is between transactions what waits, as fast as it reads.
 func (l *listening) deliver() {
-	f := l.f
-	for len(l.queue) > 0 && between(f) && f.conn.Queued() == 0 {
+	for len(l.queue) > 0 && l.conn.Queued() == 0 {
 		var out []byte
 		n := 0
 		for n < len(l.queue) && len(out) < 64<<10 {
@@ -348,30 +281,16 @@ func (l *listening) deliver() {
 		clear(l.queue[:n])
 		l.queue = l.queue[n:]
 		l.size -= len(out)
-		f.conn.Write(out)
+		l.conn.Write(out)
 	}
 	if len(l.queue) == 0 {
 		l.queue = nil
 	}
 }
 
-// between reports whether a client is between transactions.
-func between(f *Frontend) bool {
-	if b := f.backend; b != nil { // which it keeps
-		return f.phase == active && b.Tracker.Idle() && b.AtBoundary() && f.scanner.AtBoundary()
-	}
-	return f.phase == idle || f.phase == waiting
-}
-
 // close ends what the client has of channels.
 func (l *listening) close() {
 	if l != nil {
-		l.f.root.Send(l.f.deps.Channels, &channels.Unlisten{From: l.f.self, Pool: l.f.route.Pool, All: true})
+		l.root.Send(l.deps.Channels, &channels.Unlisten{From: l.self, Pool: l.route.Pool, All: true})
 	}
-}
-
-// moveCut ends a handing over whose server is not the primary any more.
-func (l *listening) moveCut(why string) {
-	l.f.giveBack(pool.Broken)
-	l.lost(errors.New(why))
 }

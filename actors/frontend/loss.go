@@ -1,9 +1,11 @@
 package frontend
 
 import (
+	"errors"
 	"slices"
+	"time"
 
-	"fencepost/actors/backend/prepared"
+	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
@@ -11,58 +13,133 @@ import (
 	"fencepost/internal/wire"
 )
 
-// lose deals with a backend that is gone or superseded, in phase active or replaying. why is a sentence for the client.
-func lose(f *Frontend, why string) {
-	b := f.backend
-	b.Statements.Drop() // the client's names are as before its unanswered messages
-	if r := f.failover; r != nil && r.step != resent {
-		r.lostAgain()
-		return
+// ServerLost implements backend.Holder.
+func (f *Frontend) ServerLost(e *pgerr.Error) {
+	switch b := f.backend; {
+	case f.terminated && b.Tracker.Pinned():
+		f.giveBack(pool.Broken)
+		f.vanish(nil)
+	case b.Journal.Garbled && (f.phase == phase.Active && !b.Farewell() || f.asked.on(replaying)):
+		f.giveBack(pool.Broken)
+		f.fail(e)
+	case b.Silent:
+		f.cut("The standby does not answer: " + e.Detail + ".")
+	case b.LastCode() != "":
+		f.cut("The server ended the connection with SQLSTATE " + b.LastCode() + ".")
+	default:
+		f.cut("The server connection ended.")
 	}
-	// All is asked before the backend goes back: from then on it is the lane's.
-	loss, request := assess(f)
-	d := replay.Decide(loss)
-	r := &failover{f: f, why: why, request: request, outcome: d.Outcome}
-	f.failover = nil
-	if d.Action == replay.End {
-		discard(f, pool.Broken)
-		e := r.failed(d.Reason, "").Fatal()
-		if loss.Kind == replay.Idle && d.Outcome == replay.RolledBack && !loss.Forwarded {
-			f.doom(e) // an error that comes unasked would be read as the answer to the next message
-		} else {
-			f.fail(e)
+	f.endTurn()
+}
+
+// superseded ends the lease of a server that is not the primary any more: nothing that it does from now on may reach the
+// client, and nothing of the client's may reach it. What the client is told is no more certain than what is known.
+func (f *Frontend) superseded(m *lane.Superseded) {
+	switch {
+	case f.backend == nil || f.backend != m.Backend: // it was given back before it was told
+	case m.Obsolete:
+		f.drain(pgerr.DatabaseChanged(), false)
+	case m.Promoted:
+		f.drain(pgerr.StandbyPromoted(m.Why), false)
+	case m.AtBoundary:
+		f.drain(pgerr.Superseded(m.Why), false)
+	default:
+		f.cut("Its server is no longer the primary: " + m.Why + ".")
+	}
+}
+
+// cut ends the holding of a backend that is lost or superseded. why is a sentence for the client.
+func (f *Frontend) cut(why string) {
+	switch b := f.backend; {
+	case f.asked.on(before):
+		f.waitAgain()
+	case f.asked.on(handover):
+		f.giveBack(pool.Broken)
+		f.fail(pgerr.NotificationsMissed(errors.New(why)))
+	case f.asked.on(behind):
+		r := failover{client: &f.client, why: why, request: replay.Request{Kind: replay.Idle}, outcome: replay.NoWork}
+		if b.Tracker.Status() != wire.TxIdle {
+			r.outcome = replay.RolledBack
 		}
+		f.giveBack(pool.Broken)
+		f.fail(r.failed(replay.SessionState, ""))
+	case f.phase == phase.Active && b.Farewell(): // the client has a FATAL error about its own session
+		f.giveBack(pool.Broken)
+		f.close(nil, "server ended the connection: "+b.LastCode(), false)
+	case f.failover != nil && !f.failover.in(resent):
+		b.Statements.Drop()
+		f.replay(f.failover.lostAgain(b, f.asked != nil && len(f.asked.answers) > 0, f.checkout))
+	default:
+		b.Statements.Drop() // the client's names are as before its unanswered messages
+		f.lose(why)
+	}
+}
+
+// waitAgain goes back to waiting, at the turn that the checkout had: of the client's nothing was sent.
+func (f *Frontend) waitAgain() {
+	if f.asked != nil && f.asked.cancelled {
+		f.stats.QueueCancels++
+		f.giveBack(pool.Broken)
+		f.refuse(pgerr.Canceled())
 		return
 	}
-	sent, _ := b.Journal.Request()
-	rewind(f, sent)
+	b := f.backend
+	f.backend = nil
+	b.Release()
+	f.enter(phase.Waiting)
+	f.root.Send(f.lane, &lane.Spoiled{Backend: b, Checkout: f.checkout})
+}
+
+// lose carries out what package replay decides for a client at work.
+func (f *Frontend) lose(why string) {
+	b := f.backend
+	loss, request := f.assess() // before the backend goes back: from then on it is the lane's
+	d := replay.Decide(loss)
+	r := &failover{client: &f.client, why: why, request: request, outcome: d.Outcome}
+	if f.failover = nil; d.Action != replay.End {
+		sent, _ := b.Journal.Request()
+		f.rewind(sent)
+	}
 	switch d.Action {
+	case replay.End:
+		f.giveBack(pool.Broken)
+		e := r.failed(d.Reason, "").Fatal()
+		if loss.Kind != replay.Idle || d.Outcome != replay.RolledBack || loss.Forwarded || f.ending != nil {
+			f.fail(e)
+			return
+		}
+		f.enter(phase.Doomed) // an error that comes unasked would be read as the answer to the next message
+		f.ending = e
 	case replay.Move:
-		discard(f, pool.Broken)
+		f.giveBack(pool.Broken)
 		r.record("", "", nil)
-		rest(f)
+		f.rest()
 	case replay.FailStatement:
-		discard(f, pool.Broken)
+		f.giveBack(pool.Broken)
 		f.refuse(r.failed(d.Reason, ""))
 	case replay.FailBlock:
 		r.block.Failed = loss.Status == wire.TxFailed
 		if loss.Status == wire.TxOpen && f.route.Failover.Transactions {
-			r.history = b.Journal.History(request, clientStatements{f}.Text)
+			r.history = b.Journal.History(request, clientStatements{&f.client, &f.own}.Text)
 		}
-		discard(f, pool.Broken)
+		f.giveBack(pool.Broken)
 		if f.failover = r; r.history == nil {
-			r.failBlock(r.failed(d.Reason, ""))
-			return
+			f.failBlock(r.failed(d.Reason, ""))
+		} else {
+			f.failBlock(r.outcome.Tell(why))
 		}
-		r.failBlock(r.outcome.Tell(why))
 	default:
-		f.failover = r
-		r.wait(d.Action == replay.Prove)
+		var waited time.Duration
+		if !f.own.session {
+			waited = f.timeOf(f.txBegan).Sub(f.checkout.Enqueued)
+		}
+		f.failover, f.checkout.Enqueued, f.checkout.Deadline = r, f.loop.Now(), r.queue(d.Action == replay.Prove, waited)
+		f.waitAgain()
 	}
 }
 
 // assess gathers the facts of a loss.
-func assess(f *Frontend) (replay.Loss, replay.Request) {
+func (f *Frontend) assess() (replay.Loss, replay.Request) {
 	b := f.backend
 	j, status := &b.Journal, b.Tracker.Status()
 	quiet := b.Tracker.AtRest() && f.scanner.AtBoundary()
@@ -75,7 +152,7 @@ func assess(f *Frontend) (replay.Loss, replay.Request) {
 	case quiet:
 		request.Kind = replay.Idle
 	case kept && !j.Forwarded:
-		request = replay.Read(slices.Concat(sent, f.conn.Stashed()), len(sent), clientStatements{f}.Text)
+		request = replay.Read(slices.Concat(sent, f.conn.Stashed()), len(sent), clientStatements{&f.client, &f.own}.Text)
 	}
 	return replay.Loss{
 		Kind: request.Kind, Status: status, Forwarded: j.Forwarded || f.midAnswer, TooLong: !kept,
@@ -87,9 +164,8 @@ func assess(f *Frontend) (replay.Loss, replay.Request) {
 }
 
 // rewind puts unanswered bytes back in front of the client's stash, and forgets what the relay noted about them.
-func rewind(f *Frontend, sent []byte) {
+func (f *Frontend) rewind(sent []byte) {
 	f.conn.Stash(slices.Concat(sent, f.conn.Stashed()))
-	f.conn.Pause()
 	f.scanner.Reset()
 	f.own.changes, f.stalled, f.unanswered = nil, false, 0
 	if f.listening != nil {
@@ -97,133 +173,104 @@ func rewind(f *Frontend, sent []byte) {
 	}
 }
 
-// discard gives the backend back, with a message of its own: Cancel must not stay in the frontend's.
-func discard(f *Frontend, c pool.Condition) {
-	b := f.backend
-	f.backend = nil
-	b.Release()
-	f.root.Send(f.lane, &lane.Checkin{Backend: b, Condition: c, Cancel: c == pool.Dirty})
+// replay carries out the next move of a failover.
+func (f *Frontend) replay(m move) {
+	r := f.failover
+	switch m.do {
+	case askServer:
+		f.ask(&question{errand: replaying, messages: m.messages, limit: maxTrees, then: func(f *Frontend, answers []byte) {
+			f.replay(r.answered(f.backend, answers))
+		}})
+		f.feed()
+	case runGuarded: // alone: whatever the client has sent behind it stays out of our block
+		f.conn.Stash(r.take(f.conn.Stashed()))
+		f.enter(phase.Active)
+		f.feed()
+	case sendRequest:
+		f.failover, f.unanswered = nil, 0
+		f.activate()
+	case carryOn:
+		f.failover = nil
+		f.resume()
+	case tryAnother:
+		f.waitAgain()
+	case letGo:
+		f.giveBack(pool.Broken)
+		f.own.changes = nil
+		f.rest()
+	case endSession:
+		f.giveBack(pool.Broken)
+		f.fail(r.failed(m.reason, ""))
+	case giveUp:
+		f.abandon(m)
+	}
 }
 
-// rest goes on with a client that has no backend and no transaction any more.
-func rest(f *Frontend) {
-	f.phase, f.failover, f.requested = idle, nil, f.now()
-	f.conn.Resume()
-	if f.listening != nil {
-		f.listening.deliver()
+// feed relays as much of a replayed request as the server can take.
+func (f *Frontend) feed() {
+	if r := f.failover; len(r.unsent) > 0 && !(f.stalled && f.own.holdsBack(f.backend)) {
+		f.stalled = false
+		r.unsent = f.relay(r.unsent)
 	}
-	if f.ending != nil {
-		f.boundary()
+}
+
+// abandon ends a replay, and tells the client.
+func (f *Frontend) abandon(m move) {
+	r := f.failover
+	switch b := f.backend; {
+	case b == nil:
+	case m.reason == replay.LostAgain || r.step == repeating:
+		b.Statements.Drop() // late answers must not change the client's names
+		f.giveBack(pool.Broken)
+		f.rewind(r.read)
+	default:
+		f.checkin.Cancel = true
+		f.giveBack(pool.Dirty)
+	}
+	if r.step == repeating {
+		clientStatements{&f.client, &f.own}.Forget(nil) // it may be one from the middle of the block
+	}
+	if e := r.failed(m.reason, m.more); r.history != nil {
+		r.history = nil
+		f.failBlock(e)
+	} else {
+		f.failover = nil
+		f.refuse(e)
 	}
 }
 
 // failBlock begins to answer for the client's lost block; e is the first refusal.
-func (r *failover) failBlock(e *pgerr.Error) {
-	r.step, r.block.Lost = aborted, e
-	if r.f.phase = doomed; r.f.ending != nil {
-		r.f.fail(e)
-		return
+func (f *Frontend) failBlock(e *pgerr.Error) {
+	f.failover.step, f.failover.block.Lost = aborted, e
+	if f.enter(phase.Doomed); f.ending != nil {
+		f.fail(e)
 	}
-	r.f.conn.Resume()
 }
 
-// answer takes the client's next message in phase doomed, and returns the bytes that request may go on with.
-func (r *failover) answer(p []byte) []byte {
-	f := r.f
-	if f.conn.Queued() > 0 { // OnDrained goes on with a client that reads slowly
-		f.conn.Stash(p)
-		f.conn.Pause()
-		return nil
-	}
+// inLostBlock takes the next message of a client whose block is lost. It returns the bytes to go on with, and has stashed any others.
+func (f *Frontend) inLostBlock(p []byte) []byte {
+	r, statements := f.failover, clientStatements{&f.client, &f.own}
 	if r.block.Over && p[0] != wire.MsgSync { // the batch goes on behind its ROLLBACK
-		f.conn.Stash(p)
-		f.conn.Pause()
-		rest(f)
-		return nil
+		f.rest()
+		return p
 	}
 	if r.history != nil {
-		if replay.Read(p, len(p), clientStatements{f}.Text).Kind != replay.Rollback {
-			r.recall(p)
-			return nil
+		if replay.Read(p, len(p), statements.Text).Kind != replay.Rollback {
+			f.checkOut(r.recall())
+			return p
 		}
 		r.history = nil
 		r.record("", "", nil)
 	}
-	out, n, e := r.block.Answer(p, clientStatements{f})
+	out, n, e := r.block.Answer(p, statements)
 	if e != nil || n == 0 {
 		if f.conn.Stash(p); e != nil {
-			f.conn.Pause()
 			f.refuse(e)
 		}
 		return nil
 	}
-	f.conn.Write(out)
-	if r.block.Over && p[0] != wire.MsgExecute {
-		f.conn.Stash(p[n:])
-		f.conn.Pause()
-		rest(f)
-		return nil
+	if f.conn.Write(out); r.block.Over && p[0] != wire.MsgExecute {
+		f.rest()
 	}
 	return p[n:]
-}
-
-// clientStatements implements replay.Statements.
-type clientStatements struct{ f *Frontend }
-
-func (s clientStatements) Text(name []byte) []byte {
-	if s.f.names == nil {
-		return nil
-	}
-	return s.f.names.Known(name)
-}
-
-func (s clientStatements) Define(name, text []byte) *pgerr.Error {
-	f := s.f
-	if f.names == nil {
-		f.names = prepared.NewNames(&f.sessions.statements)
-	}
-	return f.names.Define(name, text, f.own.searchPath(f.deps.Names, f.params))
-}
-
-func (s clientStatements) Forget(name []byte) {
-	if s.f.names != nil {
-		s.f.names.Forget(name)
-	}
-}
-
-// failed records a loss that the client is told of, and returns the error. more is a detail of the reason.
-func (r *failover) failed(reason replay.Reason, more string) *pgerr.Error {
-	why := r.why
-	if more != "" {
-		why += " It was not replayed: " + more + "."
-	}
-	e := r.outcome.Tell(why)
-	switch {
-	case reason == replay.Differs:
-		e = pgerr.ReplayDiffers(why)
-	case reason == replay.Cancelled && r.outcome == replay.NoEffect: // else 57014 would deny a write that may have happened
-		e = pgerr.Canceled()
-	}
-	r.record(reason, more, e)
-	return e
-}
-
-// record makes one log line, one count and one row of SHOW FAILOVERS for a loss. e is nil if the client noticed nothing.
-func (r *failover) record(reason replay.Reason, more string, e *pgerr.Error) {
-	if r.recorded {
-		return
-	}
-	r.recorded = true
-	f := r.f
-	row := Failover{At: f.loop.Now(), Client: f.id, User: f.user, Database: f.database, Kind: r.request.Kind.String(), Reason: string(reason), Detail: more}
-	message := "failover survived"
-	if e != nil {
-		row.Code, message = e.Code, "failover failed"
-	} else if r.outcome == replay.RolledBack {
-		row.Kind = "transaction"
-	}
-	f.deps.Failovers.AddFailover(row)
-	f.route.Spec.Shard.Stories.Loss(row.At, row.Code)
-	f.deps.Log.Info().Uint64("client", f.id).Str("user", f.user).Str("database", f.database).Str("kind", row.Kind).
-		Str("reason", row.Reason).Str("detail", more).Str("code", row.Code).Msg(message)
 }

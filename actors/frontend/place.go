@@ -73,10 +73,9 @@ func (p *place) newCheckout() *lane.Checkout {
 	return co
 }
 
-// spareCheckout takes the checkout of a session whose lease is over: the lane has answered it and keeps no pointer.
-func spareCheckout(f *Frontend) {
-	if f.checkout != nil && len(f.checkouts) < maxSpareCheckouts {
-		f.checkouts = append(f.checkouts, f.checkout)
+// spareCheckout takes the checkout, if any, of a session whose lease is over: the lane has answered it and keeps no pointer.
+func (p *place) spareCheckout(co *lane.Checkout) {
+	if co != nil && len(p.checkouts) < maxSpareCheckouts {
+		p.checkouts = append(p.checkouts, co)
 	}
-	f.checkout = nil
 }

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"fmt"
 
+	"fencepost/actors/frontend/phase"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
-// relay forwards what the client sends to its backend, noting each message. An incomplete header at the end is not
-// forwarded but returned, for the caller to hold: what is behind it may be something no server must get.
-func (f *Frontend) relay(p []byte) (tail []byte) {
+// relay forwards what the client sends to its backend, noting each message. What must wait is returned, for the caller to hold. So is
+// an incomplete header: what is behind it may be something no server must get.
+func (f *Frontend) relay(p []byte) (rest []byte) {
 	b := f.backend
 	inBlock := b.Tracker.Status() != wire.TxIdle
 	if b.Tracker.AtRest() && f.scanner.AtBoundary() {
@@ -22,114 +23,102 @@ func (f *Frontend) relay(p []byte) (tail []byte) {
 			f.txBegan = f.requested
 		}
 	}
-	if !inBlock {
-		f.unanswered = mayCommit
-	}
-	rest := p
-	if !inBlock {
-		rest = notePlain(f, p)
+	ed := edit{client: &f.client, own: &f.own, b: b}
+	if rest = p; !inBlock {
+		if f.unanswered = mayCommit; f.scanner.AtBoundary() && f.listening == nil {
+			rest = ed.plain(p)
+		}
 	}
 	var m wire.Fragment
-	var ed edit
+	var turned []byte
+	var e *pgerr.Error
 	for len(rest) > 0 {
-		hasText := rest[0] == wire.MsgQuery || rest[0] == wire.MsgParse
-		if (hasText || f.route.MaxPacket > 0) && f.scanner.AtBoundary() {
-			if e := f.route.forbids(rest); e != nil {
-				b.Journal.Sent(p[:len(p)-len(rest)])
-				f.forward(ed.rest(p[:len(p)-len(rest)]))
-				f.fail(e)
-				return nil
-			}
-		}
-		if f.own.home != none && (hasText || f.own.way != nil) && f.scanner.AtBoundary() {
-			turned := ed.homeward(f, rest, p[:len(p)-len(rest)])
-			if ed.wait {
-				p, tail = p[:len(p)-len(rest)], rest
-				break
-			}
-			if turned != nil {
-				b.Journal.Sent(p[:len(p)-len(rest)])
-				f.forward(ed.rest(p[:len(p)-len(rest)]))
-				return f.relay(turned)
-			}
-		}
-		if f.mode != Session && lookedAt(rest[0]) && f.scanner.AtBoundary() {
-			before := p[:len(p)-len(rest)]
-			if e := ed.statement(f, rest, before); e != nil {
-				b.Journal.Sent(before)
-				f.forward(ed.rest(before))
-				f.fail(e)
-				return nil
-			}
-			if ed.wait {
-				p, tail = before, rest
+		if f.scanner.AtBoundary() {
+			if turned, e = ed.look(rest, p[:len(p)-len(rest)]); turned != nil || e != nil || ed.wait {
 				break
 			}
 		}
 		n, err := f.scanner.Scan(rest, &m)
 		if err == nil && m.First {
-			err = f.sent(&m, ed.take())
-			if inBlock {
+			f.listening.sent(&m, f.own.names, b)
+			if err = ed.sent(&m); inBlock {
 				f.unanswered = f.unanswered.with(&m)
 			}
 		}
-		if err != nil || m.Type == wire.MsgTerminate {
-			// What came before is on record as sent. Terminate is the client's goodbye to us, not to the server.
-			b.Journal.Sent(p[:len(p)-len(rest)])
-			f.forward(ed.rest(p[:len(p)-len(rest)]))
+		// Terminate is the client's goodbye to us, not to the server.
+		if e = pgerr.As(err); e != nil || m.Type == wire.MsgTerminate || m.Type == 0 {
 			f.scanner.Reset()
-			if err != nil {
-				f.fail(pgerr.As(err))
-			} else {
-				f.terminate()
-			}
-			return nil
-		}
-		if m.Type == 0 {
-			f.scanner.Reset()
-			p, tail = p[:len(p)-len(rest)], rest
 			break
 		}
 		rest = rest[n:]
 	}
+	p = p[:len(p)-len(rest)]
 	b.Journal.Sent(p)
-	f.forward(ed.rest(p))
-	f.sessions.keepScratch(ed.out)
-	// A late CopyData may have been all that kept the transaction from being over.
-	if b.Tracker.Outstanding() == 0 && f.phase != replaying {
-		f.done()
+	if out := ed.rest(p); len(out) > 0 {
+		f.stats.Received += uint64(len(out))
+		b.Write(out)
 	}
-	return tail
+	f.sessions.keepScratch(ed.out)
+	switch f.stalled = f.stalled || ed.stalled; {
+	case e != nil:
+		f.fail(e)
+		return nil
+	case turned != nil:
+		return f.relay(turned)
+	case m.Type == wire.MsgTerminate:
+		f.terminate()
+		return nil
+	case b.Tracker.Outstanding() == 0 && f.phase == phase.Active: // a late CopyData may have been all that kept the transaction open
+		f.proceed()
+	}
+	return rest
+}
+
+// look is for the message that p begins with, behind before. That may have to wait (ed.wait), or turned takes the place of p, or an error
+// ends the session.
+func (ed *edit) look(p, before []byte) (turned []byte, e *pgerr.Error) {
+	hasText := p[0] == wire.MsgQuery || p[0] == wire.MsgParse
+	if hasText || ed.route.MaxPacket > 0 {
+		if e := ed.route.forbids(p); e != nil {
+			return nil, e
+		}
+	}
+	if ed.own.home != none && (hasText || ed.own.way != nil) {
+		if turned := ed.homeward(p, before); turned != nil || ed.wait {
+			return turned, nil
+		}
+	}
+	if ed.mode != Session && lookedAt(p[0]) {
+		return nil, ed.statement(p, before)
+	}
+	return nil, nil
 }
 
 // sent notes a message about to be forwarded, in the tracker unless statement has noted it there; an error if no client may
 // send it.
-func (f *Frontend) sent(m *wire.Fragment, noted bool) error {
-	if f.listening != nil {
-		f.listening.sent(m)
-	}
-	switch m.Type {
+func (ed *edit) sent(m *wire.Fragment) error {
+	noted := ed.noted
+	switch ed.noted = false; m.Type {
 	case wire.MsgQuery:
-		if f.mode != Session && !noted && !f.backend.Tracker.Skipping() {
-			noteQuery(f, whatRuns(m))
+		if ed.mode != Session && !noted && !ed.b.Tracker.Skipping() {
+			ed.query(whatRuns(m))
 		}
 	case wire.MsgFunctionCall:
-		if f.mode != Session {
-			runs(f, whatRuns(m))
+		if ed.mode != Session {
+			ed.runs(whatRuns(m))
 		}
-	case wire.MsgSync, wire.MsgCopyData: // the usual ones, of any length as far as PostgreSQL takes it
 	case wire.MsgTerminate:
 		return nil
 	case wire.MsgParse:
-		f.stats.Parses++
+		ed.stats.Parses++
 	case wire.MsgBind:
-		f.stats.Binds++
+		ed.stats.Binds++
 	}
 	if err := allowed(m); err != nil {
 		return err
 	}
-	if !noted && !f.backend.Tracker.Sent(m.Type) {
-		return pgerr.ProtocolViolation("unexpected message type " + printable(m.Type))
+	if !noted && !ed.b.Tracker.Sent(m.Type) {
+		return unexpected(m.Type)
 	}
 	return nil
 }
@@ -161,21 +150,15 @@ func allowed(m *wire.Fragment) error {
 	limit := wire.ClientMessageLimit(m.Type)
 	switch {
 	case limit == 0:
-		return pgerr.ProtocolViolation("unexpected message type " + printable(m.Type))
+		return unexpected(m.Type)
 	case m.Len > limit:
 		return pgerr.ProtocolViolation(fmt.Sprintf("invalid message length %d for message type %s", m.Len, printable(m.Type)))
 	}
 	return nil
 }
 
-func (f *Frontend) forward(p []byte) {
-	if len(p) == 0 {
-		return
-	}
-	f.stats.Received += uint64(len(p))
-	if !f.backend.Write(p) {
-		f.conn.Pause()
-	}
+func unexpected(typ byte) *pgerr.Error {
+	return pgerr.ProtocolViolation("unexpected message type " + printable(typ))
 }
 
 func printable(typ byte) string {

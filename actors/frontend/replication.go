@@ -12,7 +12,7 @@ import (
 // Its settings go into the server's startup packet, since a physical connection takes no SET.
 
 // replicates reports whether the session is a replication client's.
-func replicates(f *Frontend) bool { return f.route != nil && f.route.Pool.Replication != nil }
+func (c *client) replicates() bool { return c.route != nil && c.route.Pool.Replication != nil }
 
 // forReplication is the route of a replication client; r itself for nil. A stream has no end that a time limit could wait for.
 func (r *Route) forReplication(own *lane.Replication) *Route {

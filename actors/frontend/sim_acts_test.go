@@ -11,7 +11,7 @@ import (
 )
 
 // act does one random thing and checks what comes of it.
-func (c *client) act() {
+func (c *simClient) act() {
 	if c.status != wire.TxIdle {
 		c.finish()
 		return
@@ -48,7 +48,7 @@ func (c *client) act() {
 
 func sel(tag string) string { return "SELECT '" + tag + "'" }
 
-func (c *client) simple(tag string) bool {
+func (c *simClient) simple(tag string) bool {
 	sql := sel(tag)
 	if c.r.IntN(2) == 0 { // long enough for something to hit it
 		sql = fmt.Sprintf("SELECT pg_sleep(%.3f), '%s'", c.r.Float64()/20, tag)
@@ -58,7 +58,7 @@ func (c *client) simple(tag string) bool {
 }
 
 // many reads an answer that does not fit any buffer, slowly.
-func (c *client) many() {
+func (c *simClient) many() {
 	tag, n := c.tag(), 1+c.r.IntN(600)
 	if c.r.IntN(3) == 0 {
 		n = 3000
@@ -78,7 +78,7 @@ func (c *client) many() {
 
 func raise(tag string) string { return "DO $$BEGIN RAISE EXCEPTION '" + tag + "'; END$$" }
 
-func (c *client) failing() {
+func (c *simClient) failing() {
 	tag := c.tag()
 	switch c.r.IntN(3) {
 	case 0:
@@ -104,7 +104,7 @@ func extended(sql ...string) (all []pgproto3.FrontendMessage) {
 	return append(all, &pgproto3.Sync{})
 }
 
-func (c *client) batch() {
+func (c *simClient) batch() {
 	tag, n := c.tag(), 1+c.r.IntN(4)
 	var sql, want []string
 	for range n {
@@ -115,7 +115,7 @@ func (c *client) batch() {
 }
 
 // pipeline sends several requests before it reads the first answer. Each is answered by its own.
-func (c *client) pipeline() {
+func (c *simClient) pipeline() {
 	type sent struct {
 		tag string
 		q   request
@@ -147,7 +147,7 @@ func (c *client) pipeline() {
 }
 
 // flushed asks for answers by Flush in the middle of a batch: it keeps its server connection until the Sync.
-func (c *client) flushed() {
+func (c *simClient) flushed() {
 	tag := c.tag()
 	c.send(&pgproto3.Parse{Query: sel(tag)}, &pgproto3.Bind{}, &pgproto3.Execute{}, &pgproto3.Flush{})
 	a := c.read(0)
@@ -169,7 +169,7 @@ func (c *client) flushed() {
 }
 
 // transaction is BEGIN, some statements with pauses between them, and an end.
-func (c *client) transaction() {
+func (c *simClient) transaction() {
 	begin := c.tag()
 	c.send(&pgproto3.Query{String: "BEGIN; SELECT '" + begin + "'"})
 	a := c.read(1)
@@ -213,7 +213,7 @@ func (c *client) transaction() {
 }
 
 // finish ends an open transaction.
-func (c *client) finish() {
+func (c *simClient) finish() {
 	if c.over || c.status == wire.TxIdle {
 		return
 	}
@@ -221,7 +221,7 @@ func (c *client) finish() {
 	c.verify(request{status: wire.TxIdle}, "", c.read(1))
 }
 
-func (c *client) sleepAndCancel() {
+func (c *simClient) sleepAndCancel() {
 	tag := c.tag()
 	c.send(&pgproto3.Query{String: fmt.Sprintf("SELECT pg_sleep(%.3f), '%s'", c.r.Float64()*3, tag)})
 	if c.r.IntN(3) > 0 {
@@ -237,7 +237,7 @@ func (c *client) sleepAndCancel() {
 
 // cancelAtOnce cancels what is over as soon as it began: the cancel arrives before it, in it, behind it or when the server
 // connection is somebody else's already.
-func (c *client) cancelAtOnce() {
+func (c *simClient) cancelAtOnce() {
 	c.cancelled = true
 	for range 1 + c.r.IntN(3) {
 		if c.over {
@@ -256,7 +256,7 @@ func (c *client) cancelAtOnce() {
 }
 
 // mark leaves something in the server session and looks whether somebody else did. Only session mode promises anything.
-func (c *client) mark() {
+func (c *simClient) mark() {
 	if c.w.mode != Session {
 		return
 	}
@@ -276,7 +276,7 @@ func (c *client) mark() {
 }
 
 // parameter sets what is carried from server connection to server connection, and looks whether it is.
-func (c *client) parameter() {
+func (c *simClient) parameter() {
 	if c.status != wire.TxIdle {
 		return // a rollback would take it back
 	}
@@ -293,7 +293,7 @@ func (c *client) parameter() {
 	c.verify(request{rows: []string{c.appName}}, "", c.read(1))
 }
 
-func (c *client) copyOut() {
+func (c *simClient) copyOut() {
 	tag, n := c.tag(), c.r.IntN(50)
 	c.send(&pgproto3.Query{String: fmt.Sprintf("COPY (SELECT '%s' FROM generate_series(1,%d)) TO STDOUT", tag, n)})
 	c.think(100 * time.Millisecond)
@@ -305,7 +305,7 @@ func (c *client) copyOut() {
 }
 
 // copyIn copies some rows, good or bad, by the simple or the extended protocol; it may give up.
-func (c *client) copyIn() {
+func (c *simClient) copyIn() {
 	tag := c.tag()
 	sql := "COPY t FROM STDIN /* " + tag + " */"
 	simple := c.r.IntN(2) == 0
@@ -362,7 +362,7 @@ func (c *client) copyIn() {
 }
 
 // leave ends the session: politely, or in the middle of whatever it is doing.
-func (c *client) leave() {
+func (c *simClient) leave() {
 	defer c.close()
 	if c.over {
 		return

@@ -17,9 +17,9 @@ import (
 	"fencepost/test/kit/memconn"
 )
 
-// client is one scripted client. It checks everything it is told: rows, notices and errors must carry the tag of the very
+// simClient is one scripted client. It checks everything it is told: rows, notices and errors must carry the tag of the very
 // request they answer, the transaction status must be the one its own statements led to, and every request is answered.
-type client struct {
+type simClient struct {
 	w    *world
 	id   int
 	name string
@@ -40,29 +40,29 @@ type client struct {
 
 // patience is how long a client waits for an answer before it says that there is none. Where things go wrong nothing may
 // take much longer than the limits that are set: query_wait_timeout (10 s), client_login_timeout (20 s), cleanLimit.
-func (c *client) patience() time.Duration {
+func (c *simClient) patience() time.Duration {
 	if c.w.calm {
 		return time.Hour
 	}
 	return 30 * time.Second
 }
 
-func (w *world) newClient(id int) *client {
-	return &client{w: w, id: id, name: fmt.Sprintf("client %d", id), r: rand.New(rand.NewPCG(w.seed, 1000+uint64(id)))}
+func (w *world) newClient(id int) *simClient {
+	return &simClient{w: w, id: id, name: fmt.Sprintf("client %d", id), r: rand.New(rand.NewPCG(w.seed, 1000+uint64(id)))}
 }
 
-func (c *client) tag() string {
+func (c *simClient) tag() string {
 	c.seq++
 	return fmt.Sprintf("c%d.%d", c.id, c.seq)
 }
 
-func (c *client) problem(format string, args ...any) {
+func (c *simClient) problem(format string, args ...any) {
 	c.w.note(c.name, "PROBLEM "+format, args...)
 	c.w.problem(c.name+": "+format, args...)
 }
 
 // run plays some sessions one after the other.
-func (c *client) run() {
+func (c *simClient) run() {
 	pass(time.Duration(1+c.id) * time.Microsecond) // two at the same instant would come in any order
 	for range 1 + c.r.IntN(3) {
 		c.think(time.Second)
@@ -85,7 +85,7 @@ func (c *client) run() {
 	}
 }
 
-func (c *client) think(most time.Duration) {
+func (c *simClient) think(most time.Duration) {
 	if c.w.busy {
 		most /= 20
 	}
@@ -94,14 +94,14 @@ func (c *client) think(most time.Duration) {
 	}
 }
 
-func (c *client) close() {
+func (c *simClient) close() {
 	if c.nc != nil {
 		c.nc.Close()
 	}
 }
 
 // login connects; it reports false when the session is refused, which is a problem when nothing goes wrong.
-func (c *client) login() bool {
+func (c *simClient) login() bool {
 	c.status, c.cancelled, c.over, c.leaving = wire.TxIdle, false, false, false
 	c.appName, c.marked = "", ""
 	if c.r.IntN(2) == 0 {
@@ -164,7 +164,7 @@ func (a *answers) code() string {
 
 // read reads up to the n-th ReadyForQuery, or a CopyInResponse, or with n = 0 whatever ends a Flush (CommandComplete or an
 // error), or the end of the session.
-func (c *client) read(n int) (a answers) {
+func (c *simClient) read(n int) (a answers) {
 	a.params = map[string]string{}
 	c.nc.SetReadDeadline(time.Now().Add(c.patience()))
 	for {
@@ -233,7 +233,7 @@ func brief(m pgproto3.BackendMessage) string {
 }
 
 // ended notes the end of the connection where an answer was waited for.
-func (c *client) ended(err error) {
+func (c *simClient) ended(err error) {
 	c.over = true
 	c.w.note(c.name, "end: %v", err)
 	switch {
@@ -249,7 +249,7 @@ func (c *client) ended(err error) {
 }
 
 // finished follows a FATAL error: nothing but the end may come.
-func (c *client) finished(e *pgproto3.ErrorResponse) {
+func (c *simClient) finished(e *pgproto3.ErrorResponse) {
 	c.over = true
 	if c.w.calm && (c.w.mode != Statement || e.Code != "0A000") {
 		c.problem("FATAL %s %s", e.Code, e.Message)
@@ -263,7 +263,7 @@ func (c *client) finished(e *pgproto3.ErrorResponse) {
 }
 
 // send writes messages in one go, or cut somewhere.
-func (c *client) send(all ...pgproto3.FrontendMessage) {
+func (c *simClient) send(all ...pgproto3.FrontendMessage) {
 	var b []byte
 	for _, m := range all {
 		c.w.note(c.name, "> %s", strings.TrimPrefix(fmt.Sprintf("%T %.60v", m, fmt.Sprint(m)), "*pgproto3."))
@@ -286,7 +286,7 @@ func (c *client) send(all ...pgproto3.FrontendMessage) {
 
 // killIdle ends idle server connections at a bad moment: where no client may notice, right before a request is sent; where
 // errors are in order, while it asks for a connection. Those just used are left alone: a pooler need not look at them again.
-func (c *client) killIdle() (after func()) {
+func (c *simClient) killIdle() (after func()) {
 	const rested = 10 * time.Millisecond
 	kill := func() { c.w.server.KillIdle(rested) }
 	k, steps := c.r.IntN(6), c.r.IntN(12)
@@ -300,7 +300,7 @@ func (c *client) killIdle() (after func()) {
 }
 
 // write leaves it to the next read to notice the end of the session: there is something to read before it.
-func (c *client) write(b []byte) {
+func (c *simClient) write(b []byte) {
 	if _, err := c.nc.Write(b); errors.Is(err, os.ErrDeadlineExceeded) {
 		c.problem("nobody reads what was sent (request %d)", c.seq)
 	}
@@ -325,7 +325,7 @@ type request struct {
 
 // verify checks an answer. It reports whether it was the expected one; another is a problem unless something may have gone
 // wrong, and even then it must not be somebody else's.
-func (c *client) verify(q request, tag string, a answers) bool {
+func (c *simClient) verify(q request, tag string, a answers) bool {
 	c.foreign(tag, a)
 	if c.over {
 		return false
@@ -359,7 +359,7 @@ func (a *answers) message() string {
 }
 
 // excused reports whether an error that was not asked for may come all the same.
-func (c *client) excused(code string) bool {
+func (c *simClient) excused(code string) bool {
 	switch code {
 	case "57014":
 		return c.cancelled
@@ -372,7 +372,7 @@ func (c *client) excused(code string) bool {
 }
 
 // foreign looks for answers to other requests, of this client or another.
-func (c *client) foreign(tag string, a answers) {
+func (c *simClient) foreign(tag string, a answers) {
 	texts := append(append(slices.Clone(a.rows), a.copied...), a.notices...)
 	for _, e := range append(slices.Clone(a.errors), a.fatal) {
 		if e != nil {

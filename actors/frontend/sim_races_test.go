@@ -33,7 +33,7 @@ func scenario(t *testing.T, seed uint64, size int, f func(w *world)) {
 	})
 }
 
-func (w *world) loggedIn(id int) *client {
+func (w *world) loggedIn(id int) *simClient {
 	c := w.newClient(id)
 	if !c.login() {
 		w.problem("client %d is refused", id)

@@ -6,7 +6,6 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -25,17 +24,21 @@ const maxStatementNames = 32 << 10
 // edit is what relay makes of a chunk in which messages are replaced. As long as none is, it stays empty and the chunk goes
 // on as it is.
 type edit struct {
-	f     *Frontend
-	out   []byte // in place of chunk[:from]
-	from  int
-	noted bool // statement has told the tracker of the message that comes next
-	wait  bool // the message that comes next must not be sent yet
+	*client
+	own *own
+	b   *backend.Backend
+
+	out     []byte // in place of chunk[:from]
+	from    int
+	noted   bool // statement has told the tracker of the message that comes next
+	wait    bool // the message that comes next must not be sent yet
+	stalled bool // … and not before the server has answered
 }
 
 // begin prepares for appending to out what goes between before and the next message.
-func (ed *edit) begin(before, scratch []byte) {
+func (ed *edit) begin(before []byte) {
 	if ed.out == nil {
-		ed.out = scratch[:0]
+		ed.out = ed.sessions.scratch[:0]
 	}
 	ed.out = append(ed.out, before[ed.from:]...)
 	ed.from = len(before)
@@ -43,13 +46,6 @@ func (ed *edit) begin(before, scratch []byte) {
 
 // drop leaves out the next n bytes.
 func (ed *edit) drop(n int) { ed.from += n }
-
-// take reports whether the tracker knows of the next message, once.
-func (ed *edit) take() bool {
-	noted := ed.noted
-	ed.noted = false
-	return noted
-}
 
 // rest is what goes to the server in place of chunk.
 func (ed *edit) rest(chunk []byte) []byte {
@@ -106,20 +102,19 @@ func messageBody(p []byte, size int) []byte {
 // statement looks at the message that p begins with, behind before: names are replaced, and what the server lacks is put in
 // front of it. The message waits (ed.wait) while it is incomplete, or while it is not known what its name means. An error
 // ends the session.
-func (ed *edit) statement(f *Frontend, p, before []byte) *pgerr.Error {
-	ed.f = f
+func (ed *edit) statement(p, before []byte) *pgerr.Error {
 	if p[0] == wire.MsgQuery {
 		more, e := incomplete(p)
 		ed.wait = more
 		switch {
 		case more || e != nil:
-		case f.route.RefusePins && refusePin(ed, p, before):
-		case f.names != nil && f.names.Len() > 0:
+		case ed.route.RefusePins && ed.refusePin(p, before):
+		case ed.own.names != nil && ed.own.names.Len() > 0:
 			ed.deallocate(messageBody(p, messageSize(p)), before)
 		}
 		return e
 	}
-	t := &f.backend.Tracker
+	t := &ed.b.Tracker
 	if t.Skipping() || t.CopyingIn() {
 		return nil // the server does not carry it out either
 	}
@@ -132,11 +127,9 @@ func (ed *edit) statement(f *Frontend, p, before []byte) *pgerr.Error {
 		return nil
 	}
 	body := messageBody(p, size)
-	if f.names == nil {
-		f.names = prepared.NewNames(&f.sessions.statements)
-	}
-	c := &f.backend.Statements
-	c.Counts, c.Reading.Values = &f.stats.Statements, f.deps.Names.Reading(f.backend)
+	ed.own.statements(ed.place)
+	c := &ed.b.Statements
+	c.Counts, c.Reading.Values = &ed.stats.Statements, ed.deps.Names.Reading(ed.b)
 	switch p[0] {
 	case wire.MsgParse:
 		return ed.parse(body, size, before)
@@ -153,44 +146,42 @@ func (ed *edit) statement(f *Frontend, p, before []byte) *pgerr.Error {
 }
 
 func (ed *edit) parse(body []byte, size int, before []byte) *pgerr.Error {
-	f := ed.f
-	c := &f.backend.Statements
+	c := &ed.b.Statements
 	parsed, ok := prepared.ReadParse(body)
 	unnamed := len(body) > 0 && body[0] == 0
 	switch {
 	case len(body) == size && !ok:
 		return nil // the server refuses it before it looks at the name
-	case f.route.RefusePins && ok && leaves(parsed.Text) && !f.backend.Tracker.Pinned():
-		ed.begin(before, f.sessions.scratch)
+	case ed.route.RefusePins && ok && leaves(parsed.Text) && !ed.b.Tracker.Pinned():
+		ed.begin(before)
 		if unnamed {
-			f.names.Queried() // a Parse that fails drops it
+			ed.own.names.Queried() // a Parse that fails drops it
 		}
-		ed.out = f.names.Refuse(ed.out, c, pgerr.StatementPins())
+		ed.out = ed.own.names.Refuse(ed.out, c, pgerr.StatementPins())
 		ed.noted = true
 		ed.drop(wire.HeaderSize + size)
 		return nil
-	case unnamed && f.backend.Tracker.Pinned():
+	case unnamed && ed.b.Tracker.Pinned():
 		return nil
 	case unnamed:
 		text := parsed.Text
 		if !prepared.KeepsUnnamed(size) {
 			text = nil
 		}
-		f.names.ParseUnnamed(c, text)
+		ed.own.names.ParseUnnamed(c, text)
 		ed.noted = true
 		return nil
 	case ed.unsure(before):
 		return ed.uncertain()
 	}
-	ed.begin(before, f.sessions.scratch)
-	ed.out = f.names.Parse(ed.out, c, parsed, c.Reading.Values+f.own.searchPath(f.deps.Names, f.params), f.sessions.statementLimit())
+	ed.begin(before)
+	ed.out = ed.own.names.Parse(ed.out, c, parsed, c.Reading.Values+ed.own.searchPath(ed.deps.Names), ed.sessions.statementLimit())
 	ed.noted = true
 	ed.drop(wire.HeaderSize + size)
 	return nil
 }
 
 func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
-	f := ed.f
 	portal, length := bytes.IndexByte(body, 0), -1
 	if portal >= 0 {
 		length = bytes.IndexByte(body[portal+1:], 0)
@@ -201,8 +192,8 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	case length == 0:
 		e := ed.useUnnamed(before)
 		if e == nil && !ed.wait && !ed.noted {
-			plain := f.backend.Statements.Reading.Change == 0 || state.Plain(f.names.Known(nil)) // read only where it matters
-			ed.executes(f.names.UnnamedRuns(), plain, body, size, before)
+			plain := ed.b.Statements.Reading.Change == 0 || state.Plain(ed.own.names.Known(nil)) // read only where it matters
+			ed.executes(ed.own.names.UnnamedRuns(), plain, body, size, before)
 		}
 		return e
 	case ed.unsure(before):
@@ -210,15 +201,15 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	}
 	name := body[portal+1 : portal+1+length]
 	if ed.fromSQL(name) {
-		runs(f, &hidden)
+		ed.runs(&hidden)
 		return nil
 	}
-	ed.begin(before, f.sessions.scratch)
+	ed.begin(before)
 	server, ready := ed.need(name, len(body) == size, wire.HeaderSize+size)
 	if !ready {
 		return nil
 	}
-	if !ed.noted && !ed.executes(f.names.Runs, f.names.Plain, body, size, before) {
+	if !ed.noted && !ed.executes(ed.own.names.Runs, ed.own.names.Plain, body, size, before) {
 		return nil
 	}
 	ed.out = append(ed.out, wire.MsgBind)
@@ -230,7 +221,6 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 
 // executes notes what the statement of a Bind may do to the session. It reports false if the Bind must wait.
 func (ed *edit) executes(r *state.Report, plain bool, body []byte, size int, before []byte) bool {
-	f := ed.f
 	parameter := func(n int) []byte { return wire.BindParameter(body, n) }
 	switch {
 	case r == nil:
@@ -238,39 +228,37 @@ func (ed *edit) executes(r *state.Report, plain bool, body []byte, size int, bef
 		ed.wait = true
 	case len(r.Parameters) > 0:
 		r = r.Bound(parameter)
-	case r.Drops != "" && !ed.unsure(before) && f.names.Has([]byte(r.Drops)):
-		ed.begin(before, f.sessions.scratch)
-		ed.out = f.names.Deallocating(ed.out, &f.backend.Statements, r.Drops)
+	case r.Drops != "" && !ed.unsure(before) && ed.own.names.Has([]byte(r.Drops)):
+		ed.begin(before)
+		ed.out = ed.own.names.Deallocating(ed.out, &ed.b.Statements, r.Drops)
 	}
 	if ed.wait {
 		return false
 	}
 	if !plain {
-		f.backend.Statements.MayUndo()
+		ed.b.Statements.MayUndo()
 	}
 	if r.May(state.Clears) {
-		f.names.MayClearLater()
+		ed.own.names.MayClearLater()
 	}
 	if r != nil && r.SetsReading(parameter) {
-		f.backend.Statements.Reinterprets()
+		ed.b.Statements.Reinterprets()
 	}
-	runs(f, r)
+	ed.runs(r)
 	return true
 }
 
 // fromSQL reports whether a name may be one that the client has made by SQL's PREPARE: the server knows it as it is.
 func (ed *edit) fromSQL(name []byte) bool {
-	f := ed.f
-	return (f.own.Pins&state.Statements != 0 || f.own.changes.May(state.Leaves)) && !f.names.Has(name) && !bytes.HasPrefix(name, []byte(prepared.Prefix))
+	return (ed.own.Pins&state.Statements != 0 || ed.own.changes.May(state.Leaves)) && !ed.own.names.Has(name) && !bytes.HasPrefix(name, []byte(prepared.Prefix))
 }
 
 func (ed *edit) describe(name, before []byte) *pgerr.Error {
-	f := ed.f
 	switch {
 	case len(name) == 0:
 		e := ed.useUnnamed(before)
-		if e == nil && !ed.wait && !ed.noted && !f.backend.Tracker.Pinned() {
-			ed.noted = f.names.DescribeUnnamed(&f.backend.Statements)
+		if e == nil && !ed.wait && !ed.noted && !ed.b.Tracker.Pinned() {
+			ed.noted = ed.own.names.DescribeUnnamed(&ed.b.Statements)
 		}
 		return e
 	case ed.unsure(before):
@@ -278,7 +266,7 @@ func (ed *edit) describe(name, before []byte) *pgerr.Error {
 	case ed.fromSQL(name):
 		return nil
 	}
-	ed.begin(before, f.sessions.scratch)
+	ed.begin(before)
 	whole := wire.HeaderSize + 1 + len(name) + 1
 	server, ready := ed.need(name, true, whole)
 	if !ready {
@@ -292,23 +280,22 @@ func (ed *edit) describe(name, before []byte) *pgerr.Error {
 }
 
 func (ed *edit) close(name, before []byte) *pgerr.Error {
-	f := ed.f
-	c := &f.backend.Statements
+	c := &ed.b.Statements
 	switch {
-	case len(name) == 0 && f.backend.Tracker.Pinned():
+	case len(name) == 0 && ed.b.Tracker.Pinned():
 		return nil
 	case len(name) == 0:
-		f.names.CloseUnnamed(c)
+		ed.own.names.CloseUnnamed(c)
 		ed.noted = true
 		return nil
 	case ed.unsure(before):
 		return ed.uncertain()
 	case ed.fromSQL(name):
-		runs(f, &state.Report{Does: state.Frees})
+		ed.runs(&state.Report{Does: state.Frees})
 		return nil
 	}
-	ed.begin(before, f.sessions.scratch)
-	ed.out = f.names.Close(ed.out, c, name)
+	ed.begin(before)
+	ed.out = ed.own.names.Close(ed.out, c, name)
 	ed.noted = true
 	ed.drop(wire.HeaderSize + 1 + len(name) + 1)
 	return nil
@@ -317,8 +304,7 @@ func (ed *edit) close(name, before []byte) *pgerr.Error {
 // deallocate looks at a Query, which drivers send to drop a statement that they have parsed: the server knows it under another name.
 // In a failed block the server refuses it whatever the name.
 func (ed *edit) deallocate(sql, before []byte) {
-	f := ed.f
-	t := &f.backend.Tracker
+	t := &ed.b.Tracker
 	if len(sql) > maxLookedAt || t.Skipping() || t.CopyingIn() || t.Pinned() {
 		return
 	}
@@ -327,10 +313,10 @@ func (ed *edit) deallocate(sql, before []byte) {
 		return
 	}
 	if t.Open(wire.MsgQuery) {
-		f.stalled, ed.wait = true, true
-	} else if f.names.Has([]byte(name)) && t.Status() != wire.TxFailed {
-		ed.begin(before, f.sessions.scratch)
-		ed.out = f.names.Deallocate(ed.out, &f.backend.Statements, []byte(name))
+		ed.stalled, ed.wait = true, true
+	} else if ed.own.names.Has([]byte(name)) && t.Status() != wire.TxFailed {
+		ed.begin(before)
+		ed.out = ed.own.names.Deallocate(ed.out, &ed.b.Statements, []byte(name))
 		t.Sent(wire.MsgSync)
 		ed.noted = true
 		ed.drop(wire.HeaderSize + len(sql))
@@ -340,29 +326,27 @@ func (ed *edit) deallocate(sql, before []byte) {
 // need puts in front of a message about a named statement what the server lacks. ready is false if it must wait, and if the client has no statement of that name: then the server will say so, or, where statements are not
 // kept, the message is replaced, too, if it is whole.
 func (ed *edit) need(name []byte, complete bool, whole int) (server string, ready bool) {
-	f := ed.f
-	c, limit := &f.backend.Statements, f.sessions.statementLimit()
-	if limit == 0 && complete && !f.names.Has(name) {
-		f.stats.UnownedStatements++
-		ed.out = f.names.Refuse(ed.out, c, pgerr.StatementNotKept(string(name)))
+	c, limit := &ed.b.Statements, ed.sessions.statementLimit()
+	if limit == 0 && complete && !ed.own.names.Has(name) {
+		ed.stats.UnownedStatements++
+		ed.out = ed.own.names.Refuse(ed.out, c, pgerr.StatementNotKept(string(name)))
 		ed.noted = true
 		ed.drop(whole)
 		return "", false
 	}
 	var v prepared.Verdict
-	ed.out, server, v = f.names.Need(ed.out, c, name, limit)
+	ed.out, server, v = ed.own.names.Need(ed.out, c, name, limit)
 	ed.follow(v)
 	return server, v == prepared.Ready || v == prepared.Changed
 }
 
 // follow does what a verdict says about the next message.
 func (ed *edit) follow(v prepared.Verdict) {
-	f := ed.f
 	switch v {
 	case prepared.Unowned:
-		f.stats.UnownedStatements++
+		ed.stats.UnownedStatements++
 	case prepared.Wait:
-		f.stalled, ed.wait = true, true
+		ed.stalled, ed.wait = true, true
 	case prepared.Changed:
 		ed.noted = true
 	}
@@ -370,34 +354,32 @@ func (ed *edit) follow(v prepared.Verdict) {
 
 // useUnnamed is for a Bind or Describe of the unnamed statement.
 func (ed *edit) useUnnamed(before []byte) *pgerr.Error {
-	f := ed.f
-	c := &f.backend.Statements
+	c := &ed.b.Statements
 	switch {
-	case f.backend.Tracker.Pinned():
-		if !f.names.MayHoldUnnamed() {
+	case ed.b.Tracker.Pinned():
+		if !ed.own.names.MayHoldUnnamed() {
 			return pgerr.StatementsUncertain()
 		}
 		return nil
-	case f.names.UnnamedUnsure(c):
-		f.stalled, ed.wait = true, true
+	case ed.own.names.UnnamedUnsure(c):
+		ed.stalled, ed.wait = true, true
 		return nil
-	case f.names.UnnamedHere():
+	case ed.own.names.UnnamedHere():
 		return nil
 	}
-	ed.begin(before, f.sessions.scratch)
+	ed.begin(before)
 	var v prepared.Verdict
-	ed.out, v = f.names.NeedUnnamed(ed.out, c)
+	ed.out, v = ed.own.names.NeedUnnamed(ed.out, c)
 	ed.follow(v)
 	return nil
 }
 
 // unsure reports whether a message with a name cannot be sent now: it waits for answers, or (uncertain) there is no telling.
 func (ed *edit) unsure(before []byte) bool {
-	f := ed.f
-	if f.backend.Tracker.Pinned() {
+	if ed.b.Tracker.Pinned() {
 		return true
 	}
-	if f.names.Unsure(&f.backend.Statements) {
+	if ed.own.names.Unsure(&ed.b.Statements) {
 		ed.stall(before)
 	}
 	return ed.wait
@@ -405,16 +387,14 @@ func (ed *edit) unsure(before []byte) bool {
 
 // stall has the next message wait for answers to what was sent, which the server keeps until a Sync or a Flush.
 func (ed *edit) stall(before []byte) {
-	f := ed.f
-	if f.stalled, ed.wait = true, true; f.backend.Tracker.NeedsSync() {
-		ed.begin(before, f.sessions.scratch)
+	if ed.stalled, ed.wait = true, true; ed.b.Tracker.NeedsSync() {
+		ed.begin(before)
 		ed.out = prepared.AppendFlush(ed.out)
 	}
 }
 
 func (ed *edit) uncertain() *pgerr.Error {
-	f := ed.f
-	if f.backend.Tracker.Pinned() {
+	if ed.b.Tracker.Pinned() {
 		return pgerr.StatementsUncertain()
 	}
 	return nil
@@ -423,31 +403,37 @@ func (ed *edit) uncertain() *pgerr.Error {
 // maxLookedAt is how long a Query may be that drops one statement.
 const maxLookedAt = 512
 
-// noteQuery notes a Query, which is not skipped, with the report on its text.
-func noteQuery(f *Frontend, r *state.Report) {
-	f.backend.Statements.MayUndo()
-	runs(f, r)
+// runs notes what a statement that is sent may do to the session.
+func (ed *edit) runs(r *state.Report) {
+	if r != nil {
+		ed.own.runs(ed.client, ed.b, r)
+	}
+}
+
+// query notes a Query, which is not skipped, with the report on its text.
+func (ed *edit) query(r *state.Report) {
+	ed.b.Statements.MayUndo()
+	ed.runs(r)
 	if r.May(state.Clears) {
-		if f.names == nil { // its first Parse may follow at once
-			f.names = prepared.NewNames(&f.sessions.statements)
-		}
-		f.names.MayClear()
+		ed.own.statements(ed.place).MayClear() // its first Parse may follow at once
 	}
-	if f.names != nil {
-		f.names.Queried()
+	if ed.own.names != nil {
+		ed.own.names.Queried()
 	}
 }
 
-// clearUp reports whether it is known now what the names mean that a client's next message waits for. It goes on as well
-// when nothing can be known, or when the server reads copy data.
-func clearUp(b *backend.Backend, n *prepared.Names) bool {
-	return n == nil || b.Tracker.Pinned() || b.Tracker.CopyingIn() || !b.Statements.Asked() && !n.Unsure(&b.Statements) && !n.UnnamedUnsure(&b.Statements)
-}
-
-// condition is that of a backend whose transaction is over, and which its client does not keep.
-func condition(b *backend.Backend) pool.Condition {
-	if b.Listens {
-		return pool.Dirty
+// refusePin has a Query fail that leaves something, where that is refused: a message that fails and a Sync take its place. It reports false
+// if the Query may go on.
+func (ed *edit) refusePin(p, before []byte) bool {
+	size := messageSize(p)
+	t := &ed.b.Tracker
+	if size < 0 || len(p) < wire.HeaderSize+size || t.Skipping() || t.CopyingIn() || t.Pinned() || !leaves(messageBody(p, size)) {
+		return false
 	}
-	return pool.Clean
+	ed.own.statements(ed.place)
+	ed.begin(before)
+	ed.out = wire.AppendSync(ed.own.names.Refuse(ed.out, &ed.b.Statements, pgerr.StatementPins()))
+	ed.noted = t.Sent(wire.MsgSync)
+	ed.drop(wire.HeaderSize + size)
+	return true
 }

@@ -3,8 +3,7 @@ package frontend
 import (
 	"time"
 
-	"fencepost/actors/backend"
-	"fencepost/actors/lane"
+	"fencepost/actors/frontend/phase"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -34,7 +33,8 @@ func (s *Sessions) watchLimits() {
 	now := s.place.now()
 	for f := s.first; f != nil; {
 		next := f.next
-		limit(f, now)
+		f.limit(now)
+		f.endTurn()
 		f = next
 	}
 	s.Loop.SetTimer(&s.limits, limitsPeriod)
@@ -42,8 +42,8 @@ func (s *Sessions) watchLimits() {
 
 // limit ends what takes too long. Sessions that hold a server connection between transactions are not idle in the sense of
 // client_idle_timeout, as with PgBouncer.
-func limit(f *Frontend, now moment) {
-	if f.phase == attaching && exceeds(now.Sub(f.connected), f.route.Query) && f.deps.Settings.Load().LikePgBouncer {
+func (f *Frontend) limit(now moment) {
+	if f.phase == phase.Attaching && exceeds(now.Sub(f.connected), f.route.Query) && f.deps.Settings.Load().LikePgBouncer {
 		f.fail(pgerr.QueryTimeout())
 		return
 	}
@@ -56,41 +56,38 @@ func limit(f *Frontend, now moment) {
 	l := &f.route.TimeLimits
 	took := now.Sub(f.requested)
 	switch f.phase {
-	case idle:
+	case phase.Idle:
 		if f.requested == 0 {
 			f.requested = now // it has just logged in
 		} else if exceeds(took, l.Idle) {
 			f.fail(pgerr.ClientIdleTimeout())
 		}
-	case doomed:
+	case phase.Doomed:
 		if exceeds(took, l.IdleTransaction) {
 			f.fail(pgerr.IdleTransactionTimeout())
 		} else if exceeds(now.Sub(f.txBegan), l.Transaction) {
 			f.fail(pgerr.TransactionTimeLimit())
 		}
-	case waiting:
+	case phase.Waiting:
 		switch {
 		case exceeds(took, l.Query):
-			f.takeBack()
-			f.refuse(waitedInVain(f))
+			f.takeBack(waitedInVain(f.route))
 		case exceeds(took, l.Notify) && !f.timedOut:
 			f.timedOut = true
 			f.conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
 		}
-	case replaying:
-		if exceeds(took, l.Query) && f.failover.pending() {
+	case phase.Active, phase.Asking:
+		if exceeds(took, l.Query) && f.asked.on(replaying) && f.failover.pending() {
 			f.refuse(pgerr.QueryTimeout())
 		} else {
-			limitHolder(f, now, l)
+			f.limitHolder(now, l)
 		}
-	case active, applyingParams, inspecting, moving:
-		limitHolder(f, now, l)
 	}
 }
 
 // waitedInVain is the error for query_timeout in the queue. Where only an operator can give the shard a primary, the hint says how.
-func waitedInVain(f *Frontend) *pgerr.Error {
-	if v := f.route.Spec.Shard.View(); v.Elected == "" && v.Hint != "" {
+func waitedInVain(r *Route) *pgerr.Error {
+	if v := r.Spec.Shard.View(); v.Elected == "" && v.Hint != "" {
 		return pgerr.QueryTimeout().WithHint("Nothing was sent, so it is safe to retry. " + v.Hint)
 	}
 	return pgerr.QueryTimeout()
@@ -100,8 +97,8 @@ func exceeds(took, limit time.Duration) bool { return limit > 0 && took > limit 
 
 // limitHolder is limit for a session that has a backend. A statement that takes too long is cancelled: then the server says what became
 // of it, and the session goes on.
-func limitHolder(f *Frontend, now moment, l *TimeLimits) {
-	t, running := &f.backend.Tracker, f.phase == active
+func (f *Frontend) limitHolder(now moment, l *TimeLimits) {
+	t, running := &f.backend.Tracker, f.phase == phase.Active
 	if running && t.Idle() {
 		return
 	}
@@ -109,59 +106,20 @@ func limitHolder(f *Frontend, now moment, l *TimeLimits) {
 	took := now.Sub(f.requested)
 	switch {
 	case running && exceeds(now.Sub(f.txBegan), l.Transaction):
-		overtime(f, pgerr.TransactionTimeLimit())
+		f.kill(pgerr.TransactionTimeLimit())
 	case between && exceeds(took, l.IdleTransaction):
-		overtime(f, pgerr.IdleTransactionTimeout())
+		f.kill(pgerr.IdleTransactionTimeout())
 	case between || !exceeds(took, l.Query):
 	case running && t.NeedsSync() && !f.backend.Flushed && !f.terminated && f.scanner.AtBoundary():
 		f.backend.Flushed = true // perhaps nothing runs, and the server keeps its answers back
 		f.backend.Write(flush)
 	case f.deps.Settings.Load().LikePgBouncer:
-		overtime(f, pgerr.QueryNotCanceled().WithHint("The request took longer than query_timeout and is being cancelled."))
+		f.kill(pgerr.QueryNotCanceled().WithHint("The request took longer than query_timeout and is being cancelled."))
 	case took > l.Query+cancelEffect:
-		overtime(f, pgerr.QueryNotCanceled())
+		f.kill(pgerr.QueryNotCanceled())
 	case running && !f.timedOut && !f.backend.Interrupting:
 		f.timedOut = true
-		f.deps.Log.Info().Uint64("client", f.id).Str("user", f.user).Str("database", f.database).Dur("query_timeout", l.Query).Msg("statement cancelled: it took longer than query_timeout")
-		interrupt(f)
+		f.about(f.deps.Log.Info()).Dur("query_timeout", l.Query).Msg("statement cancelled: it took longer than query_timeout")
+		f.interrupt()
 	}
-}
-
-// interrupt cancels what runs, for query_timeout. The client's further requests wait until the cancel has arrived: it could hit their commit.
-func interrupt(f *Frontend) {
-	b := f.backend
-	b.Interrupting = true
-	holds := func() bool { return f.backend == b && f.phase != ended }
-	f.cancelBackend(&backend.Cancel{
-		MayCommit: mayHaveCommitted(f, f.phase),
-		Spared: func() {
-			if holds() {
-				overtime(f, pgerr.CommitWaits())
-			}
-		},
-		Done: func() {
-			switch {
-			case holds() && b.Spoiled(): // it may arrive at any time
-				overtime(f, pgerr.QueryNotCanceled())
-			case holds():
-				b.Interrupting = false
-				fallthrough
-			case f.phase == idle:
-				f.conn.Resume()
-			}
-		},
-	})
-}
-
-// overtime ends a session whose backend is to be had again soon, whatever runs there.
-func overtime(f *Frontend, e *pgerr.Error) {
-	f.checkin.Cancel = true
-	f.fail(e)
-}
-
-// takeBack ends the wait for a backend. A grant that crosses it is given back.
-func (f *Frontend) takeBack() {
-	f.root.Send(f.lane, &lane.Abandon{Checkout: f.checkout})
-	f.checkout = nil
-	f.req++
 }

@@ -1,11 +1,12 @@
 package frontend
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
-	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -29,9 +30,6 @@ type grantedWishes struct {
 	home     state.Settings // what RESET leads back to, if that is not what the pool's servers have
 	reported [][2]string    // ParameterStatus that the client is to be told in place of the pool's
 }
-
-// maxWished bounds the answers that a loop remembers. A startup packet has at most 10,000 bytes.
-const maxWished = 512
 
 const applicationName = "application_name"
 
@@ -66,24 +64,14 @@ func plainName(s string) bool {
 	return len(s) <= wire.MaxName
 }
 
-// attached goes on with a client whose pool is known.
-func (st *startup) attached(f *Frontend, m *lane.Attached) {
-	if f.phase != attaching || m.Req != f.req {
-		return
+// granted returns the answer to the client's wishes, nil if they need none. Unless that is known, st.sql asks for it.
+func (st *startup) granted() (g *grantedWishes, known bool) {
+	if !st.needsServer(st.deps.Names) {
+		return nil, true
 	}
-	f.lane, f.stats = m.Lane, m.Stats
-	st.pool = m.Startup
-	f.params = m.Startup.Params
-	if st.needsServer(f.deps.Names) {
-		st.sql = wishQuery(st.wishes)
-		if g := f.sessions.wishes[st.wished(f)]; g != nil {
-			f.completeLogin(g)
-			return
-		}
-		f.checkOut(f.attachBy())
-		return
-	}
-	f.completeLogin(nil)
+	st.sql = wishQuery(st.wishes)
+	g = st.sessions.wishes[wished{st.route.Pool, st.pool.Params, st.sql}]
+	return g, g != nil
 }
 
 // needsServer reports whether something is wished for that the pool's servers do not have anyway.
@@ -96,8 +84,6 @@ func (st *startup) needsServer(names backend.Names) bool {
 	return false
 }
 
-func (st *startup) wished(f *Frontend) wished { return wished{f.route.Pool, st.pool.Params, st.sql} }
-
 // wishQuery sets what is wished for, and returns a column for each.
 func wishQuery(wishes []wire.Param) string {
 	var b strings.Builder
@@ -108,51 +94,13 @@ func wishQuery(wishes []wire.Param) string {
 	return b.String()
 }
 
-// ask has a backend, which was given what the pool's clients have without wishes, and sets them there, unless the answer has become known.
-func (st *startup) ask(f *Frontend) {
-	if g := f.sessions.wishes[st.wished(f)]; g != nil {
-		f.giveBack(pool.Clean)
-		f.completeLogin(g)
-		return
-	}
-	f.phase, st.asked = applyingParams, true
-	f.backend.Tracker.Sent(wire.MsgQuery)
-	f.backend.Write(wire.AppendQuery(nil, st.sql))
-}
-
-// answered ends the login, or the session if the server has refused something.
-func (st *startup) answered(f *Frontend, answers []byte) {
-	if e := firstError(answers); e != nil {
-		f.giveBack(pool.Clean) // nothing has changed there
-		f.fail(e)
-		return
-	}
-	g := st.read(f.backend, f.deps.Names, answers)
-	if g == nil {
-		f.fail(pgerr.Internal(errFailed))
-		return
-	}
-	f.backend.Settings = g.settings
-	if f.sessions.wishes == nil || len(f.sessions.wishes) >= maxWished {
-		f.sessions.wishes = map[wished]*grantedWishes{}
-	}
-	f.sessions.wishes[st.wished(f)] = g
-	f.giveBack(pool.Clean)
-	f.completeLogin(g)
-}
-
-func (st *startup) read(b *backend.Backend, names backend.Names, answers []byte) *grantedWishes {
-	g := &grantedWishes{params: b.Params}
+// learn reads a server's answers, and remembers them; nil if they make no sense.
+func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
+	g, names := &grantedWishes{params: b.Params}, st.deps.Names
 	without, values := st.pool.Params.Values(), b.Params.Values()
 	var settings, home []state.Setting
 	rows := 0
-	var sc wire.Scanner
-	for len(answers) > 0 {
-		m, n, err := sc.Next(answers)
-		if err != nil {
-			return nil
-		}
-		answers = answers[n:]
+	for m := range wire.Messages(answers) {
 		switch m.Type {
 		case wire.MsgParameterStatus:
 			if name, value, ok := wire.ParameterStatus(m.Body); ok {
@@ -181,5 +129,47 @@ func (st *startup) read(b *backend.Backend, names backend.Names, answers []byte)
 		return nil
 	}
 	g.settings, g.home = state.MakeSettings(settings), state.MakeSettings(home)
+	return remember(&st.sessions.wishes, wished{st.route.Pool, st.pool.Params, st.sql}, g)
+}
+
+// greeted is all that a greeting depends on.
+type greeted struct {
+	pool        *lane.StartupParams
+	wishes      *grantedWishes // nil: none
+	application string
+}
+
+// greeting is how a session begins, and the messages that say so; immutable.
+type greeting struct {
+	grantedWishes
+	messages []byte
+}
+
+func (st *startup) greeting(g *grantedWishes) *greeting {
+	key := greeted{st.pool, g, st.application}
+	if hello := st.greetings[key]; hello != nil {
+		return hello
+	}
+	return remember(&st.greetings, key, key.greet(st.deps.Names))
+}
+
+func (k greeted) greet(names backend.Names) *greeting {
+	g := &greeting{grantedWishes: *cmp.Or(k.wishes, &grantedWishes{params: k.pool.Params})}
+	if i := names.Index(applicationName); k.application != "" && g.params.Values()[i] != k.application {
+		g.params = g.params.With(i, k.application)
+		g.home = state.MakeSettings(append(g.home.List(), state.Setting{Name: applicationName, Value: k.application}))
+	}
+	values := g.params.Values()
+	out := wire.AppendAuthenticationOk(nil)
+	for _, p := range k.pool.Parameters {
+		value := p[1]
+		if i := names.Index(p[0]); i >= 0 && values[i] != backend.Unknown {
+			value = values[i]
+		} else if i := slices.IndexFunc(g.reported, func(r [2]string) bool { return r[0] == p[0] }); i >= 0 {
+			value = g.reported[i][1]
+		}
+		out = wire.AppendParameterStatus(out, p[0], value)
+	}
+	g.messages = out
 	return g
 }

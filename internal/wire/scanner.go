@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 
 	"fencepost/internal/pgerr"
 )
@@ -141,3 +142,22 @@ var clientLimits = [256]int32{
 // ClientMessageLimit is the longest body (Fragment.Len) that PostgreSQL accepts from a client in a message of type typ;
 // 0 if clients do not send that type, which is a protocol violation.
 func ClientMessageLimit(typ byte) int { return int(clientLimits[typ]) }
+
+// Message is a whole message in somebody's buffer.
+type Message struct {
+	Type        byte
+	Body, Whole []byte
+}
+
+// Messages yields the whole messages that p begins with.
+func Messages(p []byte) iter.Seq[Message] {
+	return func(yield func(Message) bool) {
+		for rest := p; len(rest) >= HeaderSize; {
+			n := 1 + int(binary.BigEndian.Uint32(rest[1:]))
+			if n < HeaderSize || n > len(rest) || !yield(Message{rest[0], rest[HeaderSize:n], rest[:n]}) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}

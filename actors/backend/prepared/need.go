@@ -37,8 +37,11 @@ func (n *Names) present(c *Cache) *holding {
 // Later it takes any, so that those which a pool does not need fall idle.
 const preferringHoldings = 128
 
-// Released notes that the client holds its server connection no more, whose number that was.
+// Released notes that the client holds its server connection no more, whose number that was. n may be nil.
 func (n *Names) Released(backend uint64) {
+	if n == nil {
+		return
+	}
 	if n.holding != nil {
 		n.holding.ended, n.holding = n.store.Clock.Add(1), nil
 		n.preferring = preferringHoldings

@@ -17,8 +17,12 @@ type unnamed struct {
 	does         *state.Report
 }
 
-// Granted notes that another server connection is held: its unnamed statement is another client's.
-func (n *Names) Granted() { n.here, n.checking = false, false }
+// Granted notes that another server connection is held: its unnamed statement is another client's. n may be nil.
+func (n *Names) Granted() {
+	if n != nil {
+		n.here, n.checking = false, false
+	}
+}
 
 // Queried notes a Query, which drops the unnamed statement.
 func (n *Names) Queried() {

@@ -1,0 +1,246 @@
+package frontend
+
+import (
+	"encoding/binary"
+	"time"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/backend/prepared"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
+)
+
+// own is what PostgreSQL keeps for a session. In transaction and statement mode that belongs
+// to the client: while statements are sent, runs notes those that may leave something; when the transaction is over, the
+// server is asked what they have left (uncertain). Settings are given to the client's next backend (carry); for other
+// things the client keeps the backend that has them.
+type own struct {
+	params   backend.Params  // what the client was told of the parameters that servers report
+	Settings state.Settings  // the others
+	names    *prepared.Names // its prepared statements: from the first message about one on
+	changes  *state.Changes  // what was sent since the server was asked, nil while it was harmless
+	question *state.Question
+	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; way is what leads back there.
+	home state.Settings
+	way  *way
+
+	Pins state.Pins // apart from Settings, with the other small fields
+	// sequences: the client calls currval or lastval. Its transactions begin without a number, which would be another client's.
+	sequences bool
+	session   bool // session mode: the client keeps its backend whatever it does
+	failed    bool // the question was not answered: it is asked again after the next transaction
+}
+
+func (o *own) kept() state.Kept { return state.Kept{Settings: o.Settings, Pins: o.Pins} }
+
+// stays reports whether the client keeps its backend between transactions.
+func (o *own) stays() bool { return o.session || o.Pins != 0 }
+
+// runs notes what a statement that is sent may do to the session.
+func (o *own) runs(c *client, b *backend.Backend, r *state.Report) {
+	c.stats.Examined++
+	if r.Does&(state.Reinterprets|state.Resets|state.ResetsAll) != 0 {
+		b.Statements.Reinterprets()
+	}
+	if r.Does&state.Hidden != 0 {
+		b.Statements.Hides()
+	}
+	if r.Does&^state.Reinterprets == 0 { // SET LOCAL, ALTER
+		return
+	}
+	o.sequences = o.sequences || r.Does&state.Sequences != 0
+	if o.changes == nil {
+		o.changes = new(state.Changes)
+	}
+	o.changes.Add(r, c.deps.Names.Reported(b.Params))
+}
+
+// hidden is the report on what runs without a text to read.
+var hidden = state.Report{Does: state.Hidden | state.Keeps}
+
+// whatRuns reads a Query, as far as it is there, or a FunctionCall.
+func whatRuns(m *wire.Fragment) *state.Report {
+	switch {
+	case m.Type == wire.MsgFunctionCall && len(m.Body) >= 4 && largeObjects[binary.BigEndian.Uint32(m.Body)]:
+		return nil
+	case m.Type == wire.MsgFunctionCall, !m.Last:
+		return state.Unread()
+	}
+	return state.Read(m.Body)
+}
+
+// largeObjects are the functions that drivers call by FunctionCall: lo_open, lo_close, loread and so on.
+var largeObjects = map[uint32]bool{715: true, 764: true, 767: true, 952: true, 953: true, 954: true, 955: true, 956: true, 957: true,
+	958: true, 964: true, 1004: true, 3170: true, 3171: true, 3172: true}
+
+// uncertain reports whether a backend must be asked o.question about what its transaction has left in the session.
+func (o *own) uncertain(b *backend.Backend, names backend.Names) bool {
+	if b.Reports != b.Explained {
+		o.explain(b)
+	}
+	if o.changes == nil || o.failed {
+		return false
+	}
+	q := o.changes.Question(o.kept(), b.Undone)
+	o.question = &q
+	if q.SQL == "" {
+		o.learn(b, names, &state.Answer{})
+		return false
+	}
+	return true
+}
+
+// explain accounts for parameters that the server has reported with other values than the transaction began with.
+func (o *own) explain(b *backend.Backend) {
+	was := b.Explained
+	was.ReadOnly, b.Explained = b.Reports.ReadOnly, b.Reports
+	switch {
+	case was.User != b.Reports.User:
+		o.Pins |= state.Fixed
+	case o.changes != nil:
+	case was == b.Reports: // as a rule the server is being demoted, and a question under way would cost the client its session
+		b.Unlisted = true
+	default:
+		o.changes = new(state.Changes)
+		o.changes.Add(&hidden, nil)
+	}
+}
+
+// inspected reads the answers to the question.
+func (o *own) inspected(b *backend.Backend, names backend.Names, answers []byte) {
+	if o.failed = firstError(answers) != nil; o.failed { // by a time limit of the client's own, for example
+		o.Pins |= state.Unknown
+		return
+	}
+	var a state.Answer
+	for m := range wire.Messages(answers) {
+		if m.Type != wire.MsgDataRow {
+			continue
+		}
+		if row, ok := wire.Columns(m.Body, 3); ok {
+			a.Row(row[0], row[1], row[2])
+		}
+	}
+	o.learn(b, names, &a)
+}
+
+// answered notes what a chunk of the server's answers says about the session.
+func (o *own) answered(b *backend.Backend, seen backend.Seen) {
+	if seen.Cleared && o.names != nil {
+		o.names.Cleared()
+	}
+	if o.changes != nil {
+		o.changes.Answered(seen.Set, b.Tracker.AtRest())
+	}
+	if seen.Params {
+		o.params, b.Journal.Changed = b.Params, true
+	}
+}
+
+// holdsBack reports whether a message that has stalled still waits for answers. It goes on as well when nothing can be known, or when the
+// server reads copy data.
+func (o *own) holdsBack(b *backend.Backend) bool {
+	if w := o.way; w != nil && (w.asks || w.waits && owes(b)) {
+		return true
+	}
+	n, c := o.names, &b.Statements
+	return n != nil && !b.Tracker.Pinned() && !b.Tracker.CopyingIn() && (c.Asked() || n.Unsure(c) || n.UnnamedUnsure(c))
+}
+
+// statements are the client's prepared statements.
+func (o *own) statements(p *place) *prepared.Names {
+	if o.names == nil {
+		o.names = prepared.NewNames(&p.sessions.statements)
+	}
+	return o.names
+}
+
+func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
+	reported := names.Reported(b.Params)
+	kept := o.changes.After(o.kept(), *o.question, a, reported)
+	// PostgreSQL notices only the first temporary object of a connection, which may have been another client's.
+	temporary := kept.Pins&state.Temporary != 0 && (o.Pins&state.Temporary == 0 || o.changes.May(state.Leaves))
+	o.Settings, o.Pins = kept.Settings, kept.Pins
+	b.Unlisted = b.Unlisted || o.changes.May(state.Hidden)
+	if temporary || a.Lacks(b.Statements.Len()) {
+		b.Statements.Distrust()
+	}
+	b.Statements.TemporarySchema = b.Statements.TemporarySchema || a.TemporarySchema
+	b.Statements.Committed(!b.Undone)
+	o.changes, o.question = nil, nil
+	b.Settings, b.Undone = o.Settings, false
+	o.Settings = o.Settings.Beside(o.home, reported) // a function may have reset them
+}
+
+// leaves reports whether a text shows that it leaves something that keeps the client on its backend.
+func leaves(sql []byte) bool {
+	r := state.Read(sql)
+	return r != nil && r.Does&(state.Leaves|state.Sticks) != 0
+}
+
+// pinLog says in the log that clients keep backends, once a minute.
+type pinLog struct {
+	last  time.Time
+	count int // since
+}
+
+func (l *pinLog) report(c *client, pins state.Pins) {
+	l.count++
+	if now := c.loop.Now(); l.last.IsZero() || now.Sub(l.last) >= time.Minute {
+		c.about(c.deps.Log.Info()).Str("reason", pins.String()).
+			Int("clients", l.count).Msg("clients keep their server connections between transactions")
+		l.last, l.count = now, 0
+	}
+}
+
+// searchPath is what the names in a statement's text are looked up by, as far as it is known.
+func (o *own) searchPath(names backend.Names) string {
+	path, ok := o.Settings.Value("search_path")
+	if !ok {
+		path = names.Value(o.params, "search_path")
+	}
+	role, _ := o.Settings.Value("role") // "$user"
+	return path + "\x00" + role
+}
+
+// leave returns the condition of a backend whose client leaves: it is brought to rest, and reset if the client has more there than its
+// Settings say. In session mode it always is.
+func (o *own) leave(b *backend.Backend, mode Mode) pool.Condition {
+	switch {
+	case o.Pins&state.Fixed != 0 || o.changes.May(state.Sticks):
+		return pool.Broken
+	case !o.session && (o.changes != nil || o.Pins != 0), mode != Session && b.Reports != b.Explained:
+		b.Soiled = true
+		if o.Pins&state.Statements != 0 || o.changes.May(state.Hidden|state.Leaves) {
+			b.Statements.MayHaveSQLNames()
+		}
+	case !o.session && !b.Statements.SQLNames() && !b.Listens && b.Tracker.Idle() && b.AtBoundary() && b.Queued() == 0:
+		return pool.Clean
+	}
+	return pool.Dirty
+}
+
+// clientStatements implements replay.Statements.
+type clientStatements struct {
+	*client
+	own *own
+}
+
+func (s clientStatements) Text(name []byte) []byte {
+	if s.own.names == nil {
+		return nil
+	}
+	return s.own.names.Known(name)
+}
+
+func (s clientStatements) Define(name, text []byte) *pgerr.Error {
+	return s.own.statements(s.place).Define(name, text, s.own.searchPath(s.deps.Names))
+}
+
+func (s clientStatements) Forget(name []byte) {
+	if s.own.names != nil {
+		s.own.names.Forget(name)
+	}
+}

@@ -1,0 +1,109 @@
+// Package phase says where a client's session can stand, where it can go from there, and when the client is read. It is pure.
+//
+//	Login --> Attaching --> Idle --> Waiting --> Active --> Idle
+//	                                  ^  |  \     ^  |
+//	                       (replay)   |  |   v    |  v
+//	                                  |  |    Asking
+//	                                  |  v
+//	                      Doomed <--> Skipping --> Idle
+//
+// next has every transition with its cause. Each phase can end.
+package phase
+
+// Phase is where a session stands.
+type Phase uint8
+
+// The phases. A session holds a server connection in Asking and Active, and in no other.
+const (
+	Login     Phase = iota // the client proves who it is
+	Attaching              // its pool says what the servers report
+	Idle                   // between transactions
+	Waiting                // a checkout is in the lane's queue
+	Asking                 // the server answers a request of our own, which the client does not see
+	Active                 // bytes go straight between the two sockets
+	Skipping               // a request was refused; what follows is dropped up to its end
+	Doomed                 // its transaction was lost with its server connection
+	Ended
+)
+
+var names = [...]string{"login", "attaching", "idle", "waiting", "asking", "active", "skipping", "doomed", "ended"}
+
+func (p Phase) String() string { return names[p] }
+
+// State is the word of SHOW CLIENTS for p.
+func (p Phase) State() string {
+	return [...]string{"login", "login", "idle", "waiting", "active", "active", "idle", "idle", "ended"}[p]
+}
+
+var next = [Ended][Ended]bool{
+	Login: {
+		Attaching: true, // it has proved who it is
+	},
+	Attaching: {
+		Idle:    true, // it is greeted
+		Waiting: true, // a server must judge the settings of its startup packet
+	},
+	Idle: {
+		Waiting: true, // it sends a request
+	},
+	Waiting: {
+		Active:   true, // granted
+		Asking:   true, // granted, and the connection is prepared first
+		Idle:     true, // granted, and another login has had the same settings judged meanwhile
+		Skipping: true, // refused or cancelled
+		Doomed:   true, // refused, for a block that was to be repeated
+	},
+	Asking: {
+		Asking:   true, // one request leads to another
+		Active:   true, // answered
+		Idle:     true, // it is greeted, or the connection is lost when the client has nothing at stake
+		Waiting:  true, // the connection is lost before anything of the client's was sent
+		Skipping: true, // cancelled, or a replay is given up
+		Doomed:   true, // the repetition of a block is given up
+	},
+	Active: {
+		Idle:     true, // the transaction is over, or the connection lost between two
+		Asking:   true, // the server is at rest, and there is something to find out
+		Waiting:  true, // the connection is lost, and the request is replayed
+		Skipping: true, // … the request fails
+		Doomed:   true, // … the block fails
+	},
+	Skipping: {
+		Idle:   true, // the refused request is over
+		Doomed: true, // … inside a lost block
+	},
+	Doomed: {
+		Idle:     true, // the client rolls back
+		Skipping: true, // it sends anything else
+		Waiting:  true, // the block is repeated
+	},
+}
+
+// Leads reports whether a session may go from p to another phase.
+func (p Phase) Leads(to Phase) bool { return p != Ended && (to == Ended || next[p][to]) }
+
+// Holds are reasons not to read a client.
+type Holds uint8
+
+// The reasons.
+const (
+	Stepping  Holds = 1 << iota // a goroutine works on its login
+	Suspended                   // by SUSPEND
+	Unread                      // it has not taken what it was sent
+	Blocked                     // its next message cannot go to the server yet
+	Gone                        // it has said Terminate
+)
+
+// heeded are the reasons that count in the phases in which a client is read at all. What Fencepost answers by itself must not pile up for
+// a client that never reads; what a server answers does not, because that server is not read, and so the two directions stay apart.
+var heeded = [...]Holds{
+	Login:    Stepping | Gone,
+	Idle:     Suspended | Unread | Gone,
+	Active:   Suspended | Blocked | Gone,
+	Skipping: Gone,
+	Doomed:   Unread | Gone,
+	Ended:    0,
+}
+
+// Reads reports whether a client is read in phase p.
+func (p Phase) Reads(h Holds) bool { return heeded[p] != 0 && heeded[p]&h == 0 }
