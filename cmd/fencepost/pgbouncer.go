@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+
+	"fencepost/internal/config"
 )
 
 // pgbouncerCommand has PgBouncer's command line, so that a unit file or a script that starts PgBouncer starts Fencepost.
@@ -92,7 +94,7 @@ func background(args []string, why string) error {
 	defer r.Close()
 	c := exec.Command(self, args...)
 	c.Args[0] = "fencepost" // args has the command
-	c.Env = append(os.Environ(), why+"=1")
+	c.Env = append(config.Environ(), why+"=1")
 	c.Stderr, c.ExtraFiles, c.SysProcAttr = os.Stderr, []*os.File{w}, &syscall.SysProcAttr{Setsid: true}
 	err = c.Start()
 	w.Close()

@@ -19,9 +19,6 @@ import (
 	"fencepost/internal/config"
 )
 
-// environment is as it was before main cleared it: a client of the console honours PGPASSWORD and the like.
-var environment = os.Environ()
-
 const consoleHelp = `
 
 It finds the process by its settings file. It logs in on the Unix socket if you
@@ -83,11 +80,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 	c.Flags().StringVarP(&dsn, "dsn", "d", "", "connection string or URL of a member, instead of -c")
 	c.MarkFlagsMutuallyExclusive("config", "dsn")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		for _, kv := range environment {
-			if name, value, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "PG") {
-				_ = os.Setenv(name, value) // it was there before
-			}
-		}
+		config.RestoreLibpqVariables() // a client of the console honours PGPASSWORD and the like
 		ways := []string{dsn}
 		if dsn == "" {
 			cfg, err := options{path: path}.load()

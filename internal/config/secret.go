@@ -167,7 +167,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-func (o osSecrets) env(name string) (string, bool) { return os.LookupEnv(name) }
+func (o osSecrets) env(name string) (string, bool) { return lookupEnv(name) }
 
 // resolveSecrets is resolveSecret of one secret or of two: the new one and the old one.
 func resolveSecrets(raw any, from secretSource) (s Secret, rule string) {
