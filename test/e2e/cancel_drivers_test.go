@@ -33,7 +33,7 @@ var cancellers = []canceller{{"psql", cancelPsql}, {"pgx", cancelPgx}, {"psycopg
 // and towards the server.
 func TestDriversCancel(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"14", "15", "16", "17", "18"} {
+	for _, version := range []string{"13", "14", "15", "16", "17", "18"} {
 		t.Run("TCP, PostgreSQL "+version, func(t *testing.T) {
 			t.Parallel()
 			n, db := newDatabase(t, version)
@@ -81,7 +81,7 @@ func libpqEnv(t *testing.T, protocol string) []string {
 	}
 	env := []string{"PGMAXPROTOCOLVERSION=" + protocol}
 	pgcluster.Need(t, "18")
-	bin, err := pgcluster.Install(t.Context(), "18") // the first libpq that speaks 3.2
+	bin, err := pgcluster.Find("18") // the first libpq that speaks 3.2
 	must(t, err)
 	if lib := filepath.Join(filepath.Dir(bin), "lib"); exists(filepath.Join(lib, "libpq.so.5")) {
 		env = append(env, "LD_LIBRARY_PATH="+lib)

@@ -111,11 +111,11 @@ func New(tb TB, opts Options) *Cluster {
 }
 
 // Start starts a cluster and returns when the primary takes writes and every standby streams and has replayed what was
-// written so far. What it began is undone when it fails or ctx ends. The first start of a version also fetches its
-// programs (see Install) and runs initdb. Where FENCEPOST_PG is set it is the version of every cluster.
+// written so far. What it began is undone when it fails or ctx ends. The first start of a version also runs
+// initdb. Where FENCEPOST_PG is set it is the version of every cluster.
 func Start(ctx context.Context, opts Options) (_ *Cluster, err error) {
 	defer try.Catch(&err)
-	binDir := try.Get(Install(ctx, cmp.Or(os.Getenv("FENCEPOST_PG"), opts.Version)))
+	binDir := try.Get(Find(cmp.Or(os.Getenv("FENCEPOST_PG"), opts.Version)))
 	as := account{try.Get(program.ServerAccount())}
 	from := try.Get(template(ctx, binDir, as))
 	dir := try.Get(os.MkdirTemp(cmp.Or(opts.Dir, workDir()), "fencepost-pg-"))

@@ -52,9 +52,9 @@ func workDir() string {
 	return os.TempDir()
 }
 
-// once fills dir with fill unless it exists. Test processes run side by side, so a lock file lets one of them do the work
+// Once fills dir with fill unless it exists. Test processes run side by side, so a lock file lets one of them do the work
 // and the rename at the end lets nobody see half of it. It waits for the lock until ctx ends.
-func once(ctx context.Context, dir string, fill func(tmp string) error) (err error) {
+func Once(ctx context.Context, dir string, fill func(tmp string) error) (err error) {
 	defer try.Catch(&err)
 	if _, err := os.Stat(dir); err == nil {
 		return nil
@@ -100,7 +100,7 @@ func template(ctx context.Context, binDir string, as account) (string, error) {
 		return "", err
 	}
 	dir := filepath.Join(cache, "templates", fields[2]+"-small")
-	err = once(ctx, dir, func(tmp string) error {
+	err = Once(ctx, dir, func(tmp string) error {
 		if err := as.own(tmp); err != nil {
 			return err
 		}

@@ -1,18 +1,13 @@
 package pgcluster
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-
-	"fencepost/soak/rig/program"
 )
 
 // DefaultVersion is the major version used when Options.Version is empty: the one Debian 12 packages, which also brings
@@ -22,44 +17,32 @@ const DefaultVersion = "15"
 // Versions returns every major version that Start accepts, oldest first.
 func Versions() []string { return []string{"12", "13", "14", "15", "16", "17", "18"} }
 
-// ErrMissing says that a version is neither installed nor can be.
-var ErrMissing = errors.New("not installed: install it with the system's packages, or micromamba to get it from conda-forge")
+// ErrMissing says that a version is not installed.
+var ErrMissing = errors.New("not installed: install it with the system's packages, or with make postgresql in Fencepost's source tree")
 
 // systemDir has a folder for each version of the operating system's own.
 const systemDir = "/usr/lib/postgresql"
 
-// Install makes sure that the programs of a major version are there and returns the folder that holds initdb, pg_ctl and
-// postgres. A version of the operating system's own (/usr/lib/postgresql/N/bin) wins; any other is installed once from
-// conda-forge into the cache folder, and without micromamba is ErrMissing. It blocks on the download and on other processes
-// that install the same version, until ctx ends.
-func Install(ctx context.Context, version string) (binDir string, err error) {
-	version = cmp.Or(version, standIn(DefaultVersion))
+// Find returns the folder that holds initdb, pg_ctl and postgres of a major version, "" for DefaultVersion. The operating
+// system's own (/usr/lib/postgresql/N/bin) comes before the one in Prefix. Without either the error is ErrMissing.
+func Find(version string) (binDir string, err error) {
+	if version == "" {
+		version = standIn(DefaultVersion)
+	}
 	if bin := filepath.Join(systemDir, version, "bin"); hasServer(bin) {
 		return bin, nil
 	}
 	if !slices.Contains(Versions(), version) {
 		return "", fmt.Errorf("postgresql %s: not one of the versions known here (%s)", version, strings.Join(Versions(), ", "))
 	}
-	if !Available(version) {
-		return "", fmt.Errorf("postgresql %s: %w", version, ErrMissing)
+	if dir, err := Prefix(version); err == nil && hasServer(filepath.Join(dir, "bin")) {
+		return filepath.Join(dir, "bin"), nil
 	}
-	dir, err := condaDir(version)
-	if err != nil {
-		return "", err
-	}
-	err = once(ctx, dir, func(tmp string) error {
-		// micromamba wants to make the folder itself. The programs have the path of their time zones in them, and
-		// old builds do not bring these along.
-		return errors.Join(os.Remove(tmp), program.Run(exec.CommandContext(ctx, "micromamba", "create", "--quiet", "--yes", "--prefix", tmp,
-			"--relocate-prefix", dir, "--override-channels", "--channel", "conda-forge", "postgresql="+version, "tzdata")))
-	})
-	if err != nil {
-		return "", fmt.Errorf("postgresql %s: %w", version, err)
-	}
-	return filepath.Join(dir, "bin"), nil
+	return "", fmt.Errorf("postgresql %s: %w", version, ErrMissing)
 }
 
-func condaDir(version string) (string, error) {
+// Prefix is the folder in which a version is looked for that the operating system lacks. It need not exist.
+func Prefix(version string) (string, error) {
 	cache, err := cacheDir()
 	return filepath.Join(cache, "conda-forge", version), err
 }
@@ -69,12 +52,9 @@ func hasServer(binDir string) bool {
 	return err == nil
 }
 
-// Available reports whether a version is installed or there is a micromamba to install it.
+// Available reports whether a version is installed.
 func Available(version string) bool {
-	if dir, err := condaDir(version); hasServer(filepath.Join(systemDir, version, "bin")) || err == nil && hasServer(filepath.Join(dir, "bin")) {
-		return true
-	}
-	_, err := exec.LookPath("micromamba")
+	_, err := Find(version)
 	return err == nil
 }
 
@@ -83,8 +63,13 @@ func standIn(version string) string {
 	if version == "" || Available(version) {
 		return version
 	}
-	for _, other := range slices.Backward(Versions()) {
-		if Available(other) {
+	// A system may have only a version that is newer than any known here.
+	own, _ := filepath.Glob(filepath.Join(systemDir, "[1-9][0-9]"))
+	for i, dir := range own {
+		own[i] = filepath.Base(dir)
+	}
+	for _, other := range slices.Backward(append(own, Versions()...)) {
+		if other >= Versions()[0] && Available(other) {
 			return other
 		}
 	}

@@ -3,27 +3,20 @@ package pgcluster
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-
-	"fencepost/soak/rig/try"
 )
 
-// bare leaves a test the system's versions, an empty cache and an empty folder as its PATH. It returns a version that
-// the system lacks.
-func bare(t *testing.T) (lacking, path string) {
+// bare leaves a test the system's versions and an empty cache. It returns a version that the system lacks.
+func bare(t *testing.T) (lacking string) {
 	t.Helper()
-	path = t.TempDir()
 	t.Setenv("FENCEPOST_PG_CACHE", t.TempDir())
-	t.Setenv("PATH", path)
 	i := slices.IndexFunc(Versions(), func(v string) bool { return !Available(v) })
 	if i < 0 {
 		t.Skip("the system has every version")
 	}
-	return Versions()[i], path
+	return Versions()[i]
 }
 
 type namedTest struct {
@@ -34,9 +27,9 @@ type namedTest struct {
 func (n *namedTest) Name() string                     { return n.name }
 func (n *namedTest) Skipf(format string, args ...any) { n.skipped = fmt.Sprintf(format, args...) }
 
-func TestWithoutMicromamba(t *testing.T) {
-	lacking, _ := bare(t)
-	if _, err := Install(t.Context(), lacking); !errors.Is(err, ErrMissing) {
+func TestMissingVersion(t *testing.T) {
+	lacking := bare(t)
+	if _, err := Find(lacking); !errors.Is(err, ErrMissing) {
 		t.Errorf("error = %v", err)
 	}
 	general := &namedTest{TB: t, name: "TestCopy/2" + lacking + "0_rows"}
@@ -49,18 +42,8 @@ func TestWithoutMicromamba(t *testing.T) {
 	}
 }
 
-func TestFailedInstallationLeavesNothing(t *testing.T) {
-	lacking, path := bare(t)
-	try.Must(t, os.WriteFile(filepath.Join(path, "micromamba"), []byte("#!/bin/sh\necho no such package\nexit 1\n"), 0o755))
-	for range 2 {
-		if _, err := Install(t.Context(), lacking); err == nil || !strings.Contains(err.Error(), "no such package") {
-			t.Errorf("error = %v", err)
-		}
-	}
-}
-
-func TestInstallUnknownVersion(t *testing.T) {
-	if _, err := Install(t.Context(), "9"); err == nil || !strings.Contains(err.Error(), "12, 13, 14, 15, 16, 17, 18") {
+func TestUnknownVersion(t *testing.T) {
+	if _, err := Find("9"); err == nil || !strings.Contains(err.Error(), "12, 13, 14, 15, 16, 17, 18") {
 		t.Errorf("error = %v", err)
 	}
 }
