@@ -69,7 +69,7 @@ func mayImport(pkg, to string) bool {
 	case room(pkg) == "test":
 		return true
 	case room(pkg) == "soak":
-		return room(to) == "soak" || pkg == "soak/demo"
+		return room(to) == "soak"
 	case room(to) == "soak":
 		return pkg == "cmd/fencepost"
 	}

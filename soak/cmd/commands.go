@@ -13,10 +13,12 @@ import (
 
 func root() *cobra.Command {
 	c := &cobra.Command{
-		Use:          "soak",
-		Short:        "Soak runs of Fencepost on this machine",
+		Use:          "cmd",
+		Short:        "Soak runs of Fencepost on this machine, with servers and faults of their own",
+		Annotations:  map[string]string{cobra.CommandDisplayNameAnnotation: "go run ./soak/cmd"},
 		SilenceUsage: true,
 	}
+	c.CompletionOptions.DisableDefaultCmd = true // no shell has a command of this name
 	c.AddCommand(loadCommand(), cancelCommand(), matrixCommand(), fleetCommand())
 	// One dash is enough for the flags, as in the other programs of the Go world.
 	args := os.Args[1:]

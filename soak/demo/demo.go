@@ -15,12 +15,16 @@ import (
 	"fencepost/soak/rig/pgcluster"
 )
 
+// Start starts a Fencepost from a settings file, with its log as JSON lines, and returns when it serves. stop blocks until
+// it has ended.
+type Start func(settings string, log io.Writer) (stop func() error, err error)
+
 // Options of a demo.
 type Options struct {
 	Out       io.Writer
 	Port      int             // of the first member, and the next ones of the others; free ones are taken for those in use
 	Clients   int             // sample clients, spread over the members; a quarter of them, at least one, reads from standbys
-	Version   string          // of Fencepost
+	Start     Start           // required
 	PgBouncer string          // the program to compare with; "": none
 	For       time.Duration   // 0: until ctx ends
 	Failover  time.Duration   // when the primary is killed; 0: only when asked

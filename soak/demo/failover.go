@@ -83,8 +83,8 @@ func (s *stage) settle() error {
 	return checkSum(s.port(0))
 }
 
-// detection is how long the demo takes to notice that the primary is dead, where a cluster manager has its time limits.
-const detection = time.Second
+// Detection is how long the demo takes to notice that the primary is dead, where a cluster manager has its time limits.
+const Detection = time.Second
 
 // failover kills the primary and promotes a standby, as a cluster manager would. Fencepost is told nothing. In the end the
 // killed server is a standby of the new primary.
@@ -94,9 +94,9 @@ func (s *stage) failover(ctx context.Context) (err error) {
 	old := c.Primary()
 	s.tally.forget()
 	began := time.Now()
-	s.say("\n*** %s  kill -9 %s, the primary. In %s a standby will be promoted. Fencepost gets no notice of either.", began.Format("15:04:05.000"), old.Addr(), detection)
+	s.say("\n*** %s  kill -9 %s, the primary. In %s a standby will be promoted. Fencepost gets no notice of either.", began.Format("15:04:05.000"), old.Addr(), Detection)
 	try.To(old.Kill())
-	try.To(poll.For(ctx, detection))
+	try.To(poll.For(ctx, Detection))
 	next := try.Get(mostWAL(ctx, c.Standbys()))
 	try.To(next.Promote(ctx))
 	took := time.Since(began)

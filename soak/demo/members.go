@@ -8,13 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
-	"fencepost/actors/admin"
-	"fencepost/internal/config"
 	"fencepost/soak/rig/try"
-	"fencepost/supervisor"
 )
 
 // member is one Fencepost of the fleet.
@@ -50,16 +46,12 @@ func (s *stage) begin(dir string) (end func() error, err error) {
 	for i := range s.members {
 		path := filepath.Join(dir, fmt.Sprintf("m%d.toml", i+1))
 		try.To(os.WriteFile(path, s.settings(i), 0o600))
-		cfg := try.Get(config.Load(path))
 		log := logFile{try.Get(os.Create(filepath.Join(dir, fmt.Sprintf("m%d.log", i+1))))}
-		f, err := supervisor.Start(cfg, s.options.Version, zerolog.New(log).With().Timestamp().Logger())
+		stop, err := s.options.Start(path, log)
 		if err != nil {
 			return end, errors.Join(err, log.Close())
 		}
-		ends = append(ends, func() error {
-			f.Shutdown(admin.WaitForServers)
-			return errors.Join(f.Wait(), log.Close())
-		})
+		ends = append(ends, func() error { return errors.Join(stop(), log.Close()) })
 	}
 	return end, nil
 }

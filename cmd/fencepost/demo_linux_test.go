@@ -1,4 +1,4 @@
-package demo
+package main
 
 import (
 	"context"
@@ -10,17 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/demo"
 	"fencepost/soak/rig/try"
 )
 
 // The demo kills its primary and promotes a standby, the clients go on at the new one and what they noticed is said, a
 // second failover can be asked for, and nothing is left behind.
 func TestDemo(t *testing.T) {
-	before := folders(t)
+	before := demoFolders(t)
 	ctx, end := context.WithTimeout(t.Context(), time.Minute)
 	defer end()
 	again := make(chan struct{}, 1)
-	out := &output{}
+	out := &demoOutput{}
 	watched := make(chan struct{})
 	go func() { // ends with ctx
 		defer close(watched)
@@ -40,7 +41,7 @@ func TestDemo(t *testing.T) {
 			<-tick.C
 		}
 	}()
-	err := Run(ctx, Options{Out: out, Port: 6432, Clients: 8, Version: "test", Failover: time.Second, Again: again})
+	err := demo.Run(ctx, demo.Options{Out: out, Port: 6432, Clients: 8, Start: startMember, Failover: time.Second, Again: again})
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -57,39 +58,39 @@ func TestDemo(t *testing.T) {
 	}
 	for _, n := range noticed {
 		for k, pause := range n[1:] {
-			if d, err := time.ParseDuration(pause); err != nil || d <= 0 || kind(k) == writer && d < detection || d > 30*time.Second {
-				t.Errorf("%s paused for %s", kind(k), pause)
+			if d, err := time.ParseDuration(pause); err != nil || d <= 0 || k == 0 && d < demo.Detection || d > 30*time.Second {
+				t.Errorf("%s paused for %s", []string{"writers", "readers"}[k], pause)
 			}
 		}
 	}
 	if wide := regexp.MustCompile(`[^/\n]{81}`).FindString(out.String()); wide != "" { // a path may be longer
 		t.Errorf("a line is wider than the terminal: %s", wide)
 	}
-	if after := folders(t); after != before {
+	if after := demoFolders(t); after != before {
 		t.Errorf("folders before: %s, after: %s", before, after)
 	}
 }
 
-// folders are those that a demo makes, for itself.
-func folders(t *testing.T) string {
+// demoFolders are those that a demo makes, for itself.
+func demoFolders(t *testing.T) string {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join(os.TempDir(), "fencepost-demo-*"))
 	try.Must(t, err)
 	return strings.Join(list, " ")
 }
 
-type output struct {
+type demoOutput struct {
 	mu sync.Mutex // guards b
 	b  strings.Builder
 }
 
-func (o *output) Write(p []byte) (int, error) {
+func (o *demoOutput) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.b.Write(p)
 }
 
-func (o *output) String() string {
+func (o *demoOutput) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.b.String()
