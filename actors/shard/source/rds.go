@@ -130,7 +130,7 @@ func (r *rds) call(ctx context.Context, w *web, into *rdsDocument, action string
 	form.Set("Version", "2014-10-31")
 	body := []byte(form.Encode())
 	_, host, _ := strings.Cut(w.base, "://")
-	w.header = r.keys.sign(time.Now(), r.Options.Get("region"), host, body)
+	w.header = r.keys.sign(time.Now(), r.Options.Get("region"), "rds", host, body)
 	var text []byte
 	_, err := w.call(ctx, http.MethodPost, "/", body, &text)
 	if refused, ok := errors.AsType[*refusal](err); ok {
@@ -180,7 +180,7 @@ func (r *rds) fetchKeys() (keys awsKeys, err error) {
 }
 
 // sign makes the headers of a POST to "/" by Amazon's Signature Version 4.
-func (k awsKeys) sign(now time.Time, region, host string, body []byte) http.Header {
+func (k awsKeys) sign(now time.Time, region, service, host string, body []byte) http.Header {
 	const form = "application/x-www-form-urlencoded"
 	stamp := now.UTC().Format("20060102T150405Z")
 	h := http.Header{"Content-Type": {form}, "X-Amz-Date": {stamp}}
@@ -190,7 +190,7 @@ func (k awsKeys) sign(now time.Time, region, host string, body []byte) http.Head
 		names, lines = names+";x-amz-security-token", lines+"x-amz-security-token:"+k.SessionToken+"\n"
 	}
 	request := sha256.Sum256(fmt.Appendf(nil, "POST\n/\n\n%s\n%s\n%x", lines, names, sha256.Sum256(body)))
-	scope := stamp[:8] + "/" + region + "/rds/aws4_request"
+	scope := stamp[:8] + "/" + region + "/" + service + "/aws4_request"
 	key := []byte("AWS4" + k.SecretAccessKey)
 	for _, part := range append(strings.Split(scope, "/"), fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", stamp, scope, request)) {
 		mac := hmac.New(sha256.New, key)

@@ -81,7 +81,7 @@ func TestOtherDocuments(t *testing.T) {
 	}
 }
 
-// The documents are written after Amazon's API reference. botocore made the signature.
+// The documents are written after Amazon's API reference. botocore made the signature with a session token.
 func TestRDS(t *testing.T) {
 	t.Parallel()
 	r := &rds{}
@@ -94,7 +94,7 @@ func TestRDS(t *testing.T) {
 		expect(t, step, step[2], said(r.answer(&d, false), err))
 	}
 	expect(t, "signature", "Signature=a0479ad8dd76d5407158b7e50d7c79d55b10d862c292a93672c876e3c812d90a",
-		awsKeys{AccessKeyID: "id", SecretAccessKey: "key", SessionToken: "token"}.sign(time.Unix(0, 0), "eu-west-1", "rds.eu-west-1.amazonaws.com", []byte("Action=DescribeDBClusters")))
+		awsKeys{AccessKeyID: "id", SecretAccessKey: "key", SessionToken: "token"}.sign(time.Unix(0, 0), "eu-west-1", "rds", "rds.eu-west-1.amazonaws.com", []byte("Action=DescribeDBClusters")))
 }
 
 func TestPanel(t *testing.T) {
