@@ -17,7 +17,7 @@ TESTFLAGS ?= -count=1 -timeout 12m -vet=off
 QUICKLY := '-gcflags=fencepost/test/e2e=-l -dwarf=false'
 
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
-LONG := /test/(e2e|hasim)$$|/soak/(demo|load|fleet|matrix|cancelrace)|/cluster$$
+LONG := /test/(e2e|hasim)$$|/cmd/fencepost$$|/soak/(load|fleet|matrix|cancelrace)|/cluster$$
 
 # For make bench: the loads beside pgbench over TCP.
 PARTS ?= $(if $(QUICK),,unix,trickle,copy-in,copy-out,bursts,skew)
@@ -61,10 +61,18 @@ test: test-tools ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIO
 	@all=$$($(GO) list ./...); $(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
 	@$(GO) run ./test/kit/pgversions
 
-.PHONY: test-tools
-test-tools:
-	@scripts/install.sh ca-certificates postgresql psycopg
+.PHONY: postgresql
+postgresql: ## PostgreSQL 12 to 18 for the tests: the system's, and the others from conda-forge if there is micromamba
+	@scripts/install.sh ca-certificates postgresql
 	$(GO) run ./test/kit/pgversions $(if $(ALL_VERSIONS),-all)
+
+# The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
+NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
+servers = @scripts/install.sh ca-certificates postgresql $(if $(strip $(1) $(NAMED)),&& $(GO) run ./test/kit/pgversions $(1) $(NAMED))
+
+.PHONY: test-tools
+test-tools: postgresql
+	@scripts/install.sh psycopg openssl
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
 .PHONY: test-drivers
@@ -72,9 +80,24 @@ test-drivers: test-tools ## every driver, JDBC and node-postgres too, against ev
 	@scripts/install.sh node
 	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./test/e2e
 
+# One at a time: they judge by a clock, or lose a race against a test beside them.
+QUIET := LookupsSurviveFailovers RefusalsAreTheSame CancelFreesACommit EverythingRotates
+
+.PHONY: test-quiet
+test-quiet: test-tools build ## the tests that need a machine that does nothing else (FENCEPOST_E2E_FOR=10m: secrets rotate that long)
+	@for name in $(QUIET); do \
+		FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost FENCEPOST_E2E_FULL=1 FENCEPOST_E2E_FOR=$${FENCEPOST_E2E_FOR:-30s} \
+			$(GO) test -count=1 -timeout 2h -v $(QUICKLY) -run "^Test$$name\$$" ./test/e2e; \
+	done
+
+.PHONY: test-full
+test-full: test-tools ## the random and repeated tests at length, and failovers on more versions; about half an hour
+	@scripts/install.sh node
+	FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO) test -count=1 -timeout 1h -p 1 -skip '^Test($(subst $() ,|,$(QUIET)))$$' ./...
+
 .PHONY: test-asyncpg
 test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=version, RUN=its tests); about five minutes
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers)
 	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost scripts/test-asyncpg.sh -pg '$(PG)' -only '$(RUN)'
 
 .PHONY: test-pam
@@ -124,12 +147,23 @@ race: test-tools ## all tests under the race detector (cgo, so gcc)
 	@scripts/install.sh gcc
 	CGO_ENABLED=1 $(GO) test -race -timeout 20m -p 1 ./...
 
+.PHONY: race-actors
+race-actors: ## the actors, the event loops and the supervisor under the race detector
+	$(call servers)
+	@scripts/install.sh gcc
+	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 2 ./actors/... ./internal/eventloop/... ./supervisor/...
+
+.PHONY: vet-tagged
+vet-tagged: ## compile and vet the files that need a build tag
+	@scripts/install.sh gcc pam
+	@scripts/vet-tagged.sh
+
 .PHONY: lint
 lint: ## golangci-lint, with gofmt and vet, on what is new since bf8ab11, tests too (built from its module on first use: minutes)
 	$(GO) run $(LINT) run ./...
 
 .PHONY: check
-check: arch lint race ## arch, lint, race
+check: arch vet-tagged lint race ## arch, vet-tagged, lint, race
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (10s)
@@ -143,7 +177,7 @@ fuzz: ## every fuzz target for FUZZTIME (10s)
 
 .PHONY: bench
 bench: ## pgbench through Fencepost and PgBouncer in one run (QUICK=1: under five minutes; PGBOUNCER=path; PEERS; PARTS)
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers,18)
 	$(GO) run ./soak/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
 .PHONY: demo
@@ -156,13 +190,13 @@ demo: ## a primary, two standbys, three members, a live load, and a failover aft
 
 .PHONY: soak
 soak: ## failovers of three kinds with Fencepost and with a control that has to fail: under five minutes
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers)
 	$(GO) run ./soak/cmd matrix -short -fresh -out out/matrix-short -events switchover,crash,demote-in-place \
 		-per-event 1 -arms fencepost,control -clients 20 $(SOAKFLAGS)
 
 .PHONY: soak-long
 soak-long: ## failovers of every kind with five arms, about an hour; goes on where it was interrupted
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers)
 	$(GO) run ./soak/cmd matrix $(SOAKFLAGS)
 
 .PHONY: soak-minute
@@ -175,13 +209,13 @@ soak-load: test-tools ## twenty minutes of the same
 
 .PHONY: soak-cancel
 soak-cancel: ## 45 minutes of cancels at random moments, and the control that has to be caught
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers,18)
 	$(GO) run ./soak/cmd cancel $(SOAKFLAGS)
 	$(GO) run ./soak/cmd cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
 
 .PHONY: soak-fleet
 soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, a partition, switchovers, restarts; about 20 minutes
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers)
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the network is one of ports'
 	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
@@ -195,7 +229,7 @@ sim-rules: ## the simulation with each rule switched off in turn: within how man
 
 .PHONY: twins
 twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version); a failure prints its seed
-	@scripts/install.sh ca-certificates postgresql
+	$(call servers)
 	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)'
 
 .PHONY: clean

@@ -26,11 +26,10 @@ const mavenCopy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
 // TestMoreDriversCancel is TestDriversCancel for JDBC and node-postgres.
 func TestMoreDriversCancel(t *testing.T) {
 	if !full {
-		t.Log("only in a full run: make test-drivers")
-		return
+		t.Skip("needs Java, Maven and Node: make test-drivers")
 	}
 	t.Parallel()
-	for _, version := range []string{"14", "15", "16", "17", "18"} {
+	for _, version := range []string{"13", "14", "15", "16", "17", "18"} {
 		t.Run("TCP, PostgreSQL "+version, func(t *testing.T) {
 			t.Parallel()
 			n, db := newDatabase(t, version)

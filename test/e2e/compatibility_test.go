@@ -14,9 +14,9 @@ import (
 	"fencepost/internal/config"
 )
 
-// verdicts are the rows of docs/compatibility.md that say more than "same". A key that Fencepost lacks gets its note from package config.
+// verdicts are the rows of docs/compatibility.md that say more than "same" or "accepted". A key that Fencepost lacks gets its note from package config.
 var verdicts = map[string]string{
-	"cancel_wait_timeout": "better | also ends a cancel that the server leaves unanswered; shown as `cancel_ack_timeout`", "verbose": "same | one level, shown as `log_level`",
+	"cancel_wait_timeout": "better | also ends a cancel that the server leaves unanswered; shown as `cancel_ack_timeout`", "verbose": "differs | one level, shown as `log_level`",
 	"pkt_buf": "needless", "sbuf_loopcnt": "needless", "job_name": "needless", "suspend_timeout": "needless", "dns_nxdomain_ttl": "needless",
 	"query_timeout":             "better | the statement is cancelled, and its connection used again",
 	"server_login_retry":        "better | the upper bound of a wait that starts at 100 ms",
@@ -64,7 +64,7 @@ func TestCompatibilityPage(t *testing.T) {
 	}
 	settings := map[string]string{}
 	for _, r := range c.ExecParams(t.Context(), "SHOW CONFIG", nil, nil, nil, nil).Read().Rows {
-		settings[string(r[0])] = map[string]string{"yes": "same | ", "no": "same | a change needs a restart"}[string(r[3])]
+		settings[string(r[0])] = map[string]string{"yes": taken("keys", string(r[0])) + " | ", "no": taken("keys", string(r[0])) + " | a change needs a restart"}[string(r[3])]
 	}
 	help, tables := run("pgbouncer", "--help")+run("serve", "--help"), map[string]string{}
 	for line := range strings.Lines(string(theirs)) {
@@ -79,7 +79,7 @@ func TestCompatibilityPage(t *testing.T) {
 				t.Error(line, ours, err)
 			}
 			columns := regexp.MustCompile(`:\d+`).ReplaceAllString(strings.Join(names, ", "), "")
-			tables["views"] += fmt.Sprintf("| `SHOW %s` | %s (%s) |\n", kind, cmp.Or(verdicts["SHOW "+kind], "same |"), columns)
+			tables["views"] += fmt.Sprintf("| `SHOW %s` | %s (%s) |\n", kind, cmp.Or(verdicts["SHOW "+kind], "same columns |"), columns)
 			continue
 		}
 		if kind == "databases" || kind == "users" {
@@ -88,7 +88,7 @@ func TestCompatibilityPage(t *testing.T) {
 		}
 		for _, name := range names {
 			name, _, _ = strings.Cut(name, "=")
-			verdict := cmp.Or(verdicts[name], "same | ")
+			verdict := cmp.Or(verdicts[name], taken(kind, name)+" | ")
 			switch kind {
 			case "keys":
 				if verdict = cmp.Or(verdicts[name], settings[name], "not"); !strings.Contains(verdict, "|") {

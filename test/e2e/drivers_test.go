@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/pgcluster"
 	process "fencepost/soak/rig/program"
 )
 
@@ -30,7 +31,7 @@ var drivers = []driver{{"psql", runPsql}, {"pgbench", runPgbench}, {"pgx", runPg
 // what needs no session.
 func TestDrivers(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"12", "14", "15", "16", "17", "18"} {
+	for _, version := range pgcluster.Versions() {
 		whole := version == "14" || version == "18" || full
 		for _, d := range drivers {
 			t.Run(d.name+" on PostgreSQL "+version, func(t *testing.T) {

@@ -25,8 +25,7 @@ var morePython = sync.OnceValues(func() (string, error) {
 // FENCEPOST_PSQL names a psql to try beside the system's.
 func TestDriversLogIn(t *testing.T) {
 	if !full {
-		t.Log("only in a full run: make test-drivers")
-		return
+		t.Skip("needs Java, Maven and Node: make test-drivers")
 	}
 	t.Parallel()
 	jar, err := jdbc()

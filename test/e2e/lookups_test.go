@@ -69,8 +69,7 @@ func TestLookupsTellNothing(t *testing.T) {
 // the query's five seconds, so this is for a full run.
 func TestLookupsSurviveFailovers(t *testing.T) {
 	if !full {
-		t.Log("only in a full run")
-		return
+		t.Skip("needs a machine that does nothing else: make test-quiet")
 	}
 	t.Parallel()
 	g := newGroup(t, front{standbys: 1, lines: []string{`auth_type = "password"`, `auth_user = "` + anyUser + `"`,

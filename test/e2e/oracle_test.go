@@ -108,15 +108,22 @@ func TestRefusalsAreTheSame(t *testing.T) {
 				}
 			}
 			median := func(what string) time.Duration { slices.Sort(took[what]); return took[what][len(took[what])/2] }
-			base := median("wrong password")
 			for what := range tries {
 				check(t, what, said[what], nil, said["wrong password"])
-				m := median(what)
-				t.Logf("%s: %s", what, m)
-				if full && (m > base*5/4 || m < base*3/4) {
-					t.Errorf("%s takes %s, a wrong password %s", what, m, base)
-				}
 			}
+			t.Run("time", func(t *testing.T) {
+				if !full {
+					t.Skip("needs a machine that does nothing else: make test-quiet")
+				}
+				base := median("wrong password")
+				for what := range tries {
+					m := median(what)
+					t.Logf("%s: %s", what, m)
+					if m > base*5/4 || m < base*3/4 {
+						t.Errorf("%s takes %s, a wrong password %s", what, m, base)
+					}
+				}
+			})
 		})
 	}
 }

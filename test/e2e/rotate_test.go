@@ -34,8 +34,7 @@ func lasting(t testing.TB) time.Duration {
 // server connections: no login fails.
 func TestEverythingRotates(t *testing.T) {
 	if os.Getenv("FENCEPOST_E2E_FOR") == "" {
-		t.Log("only for a time of one's choice: FENCEPOST_E2E_FOR=10m")
-		return
+		t.Skip("runs for as long as FENCEPOST_E2E_FOR says: make test-quiet")
 	}
 	t.Parallel()
 	authorities := []*testcert.Authority{testcert.New(t), testcert.New(t)}

@@ -111,7 +111,7 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 // The cancel for one client that has left frees a lock, for which another that has left is waiting. That one is cancelled before it commits, or not at all.
 func TestCancelFreesACommit(t *testing.T) {
 	if !full {
-		t.Skip("beside the other tests a server process can be without a core for longer than the pause between two cancels; FENCEPOST_E2E_FULL=1 runs it")
+		t.Skip("beside the other tests a server process can be without a core for longer than the pause between two cancels: make test-quiet")
 	}
 	l := newCutOffLab(t)
 	for round := range 8 {

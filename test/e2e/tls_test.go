@@ -66,7 +66,7 @@ func TestClientsSpeakTLS(t *testing.T) {
 	got, err := greet(l.pooler.addr, append(askTLS, startupPacket(version30, "user", anyUser, "database", "transaction")...))
 	check(t, "plain text behind SSLRequest", got, err, "E[08P01] EOF")
 
-	renegotiates(t, l.pooler.addr)
+	t.Run("renegotiation", func(t *testing.T) { renegotiates(t, l.pooler.addr) })
 
 	l.pooler.rewrite(t, func(s string) string {
 		return replaceLine(s, "client_tls_sslmode", "client_tls_sslmode = \"verify-ca\"\nclient_tls_ca_file = \""+a.CA+"\"")
@@ -97,8 +97,7 @@ func TestClientsSpeakTLS(t *testing.T) {
 func renegotiates(t *testing.T, addr string) {
 	t.Helper()
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Log("renegotiation is not tested: there is no openssl")
-		return
+		t.Skip("there is no openssl")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -202,8 +202,7 @@ func (s *scene) slow() {
 // The same without synchronous replication, and on the oldest and the newest version.
 func TestMoreWorlds(t *testing.T) {
 	if !full {
-		t.Log("FENCEPOST_WORLD_FULL=1 plays the events in other worlds")
-		return
+		t.Skip("takes two minutes: make test-full")
 	}
 	for name, c := range map[string]Config{
 		"asynchronous": {Standbys: 2}, "12": {Version: "12", Standbys: 2, Synchronous: true}, "14": {Version: "14", Standbys: 1},
