@@ -201,7 +201,7 @@ func checkSQLSTATEs(s source) (problems []string) {
 	return problems
 }
 
-// checkMessageTypes: where messages of the protocol are handled, bytes have names (wire/messages.go). A letter or digit is
+// checkMessageTypes: where messages of the protocol are handled, bytes have names (internal/wire/messages.go). A letter or digit is
 // left as such where it is text, which is compared by order.
 func checkMessageTypes(s source) (problems []string) {
 	if s.isTest() || !regexp.MustCompile(`^(actors/(frontend|backend|lane|monitor)|supervisor|test/kit/fakepg)(/|$)`).MatchString(s.dir()) {
