@@ -27,6 +27,7 @@ nav:
       - TLS: tls.md
       - Drivers: drivers.md
       - Containers and Kubernetes: containers.md
+      - Soak your fleet: soak-your-fleet.md
       - Monitoring: monitoring.md
       - Logs: logs.md
       - Sizing: sizing.md

@@ -35,7 +35,7 @@ ordinary driver, as if it were the server.
 	}
 	c.AddCommand(serveCommand(), checkCommand(), exampleCommand(), importCommand(), pgbouncerCommand(), switchoverCommand(), verifierCommand(), versionCommand())
 	c.AddCommand(extraCommands()...)
-	c.AddCommand(topCommand(), explainCommand())
+	c.AddCommand(topCommand(), explainCommand(), soakCommand())
 	c.AddCommand(initCommand(), healthcheckCommand(), reloadCommand())
 	c.AddCommand(taggedCommands...)
 	c.SetVersionTemplate("Fencepost {{.Version}}\n")

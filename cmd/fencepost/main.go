@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +21,9 @@ func main() {
 		os.Args = slices.Insert(os.Args, 1, "pgbouncer")
 	}
 	if err := root().ExecuteContext(context.Background()); err != nil {
+		if e, ok := errors.AsType[exitError](err); ok {
+			os.Exit(e.status)
+		}
 		os.Exit(1)
 	}
 }

@@ -30,41 +30,50 @@ func (o Outcome) String() string { return [...]string{"absent", "unknown", "pres
 // Key names a transaction. Place is the database it was written in.
 type Key struct{ Place, Client, N int }
 
-// Rows is how much of a transaction was found: so many parts, which all said there are Of.
+// Rows is how much of a transaction was found: so many rows, which stand for Of different parts.
 type Rows struct{ Count, Of int }
 
-// Book holds the transactions of one run. It is safe for concurrent use.
+// Fault is what is wrong with a transaction. The zero value is nothing.
+type Fault string
+
+// The faults.
+const (
+	Lost     Fault = "an acknowledged commit is lost"
+	Revived  Fault = "a transaction that was not committed is there"
+	Doubled  Fault = "a transaction is there more than once"
+	Torn     Fault = "a transaction is there in part"
+	Stranger Fault = "rows of a transaction that nobody made"
+)
+
+// Book holds the transactions of one run, in four bytes each. It is safe for concurrent use.
 type Book struct {
-	mu      sync.Mutex // guards entries and next
-	entries map[Key]entry
-	next    map[int]int // by client
+	mu      sync.Mutex      // guards entries
+	entries map[int][]entry // by client; transaction n is at n-1
 }
 
 type entry struct {
 	parts   uint16
+	place   uint8
 	outcome Outcome
 }
 
 // NewBook returns an empty book.
-func NewBook() *Book { return &Book{entries: map[Key]entry{}, next: map[int]int{}} }
+func NewBook() *Book { return &Book{entries: map[int][]entry{}} }
 
-// Begin enters a transaction of so many parts. As long as nothing else is said it is Absent.
+// Begin enters a transaction of so many parts, in one of 256 places. A client's transactions are numbered from 1. As long as nothing
+// else is said it is Absent.
 func (b *Book) Begin(place, client, parts int) Key {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.next[client]++
-	k := Key{place, client, b.next[client]}
-	b.entries[k] = entry{parts: uint16(parts)}
-	return k
+	b.entries[client] = append(b.entries[client], entry{parts: uint16(parts), place: uint8(place)})
+	return Key{place, client, len(b.entries[client])}
 }
 
 // Set says what is known of a transaction now. It must be Unknown before anything is sent that may commit it.
 func (b *Book) Set(k Key, o Outcome) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	e := b.entries[k]
-	e.outcome = o
-	b.entries[k] = e
+	b.entries[k.Client][k.N-1].outcome = o
 }
 
 // Count returns how many transactions have each outcome.
@@ -72,10 +81,27 @@ func (b *Book) Count() (absent, unknown, present int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var n [Present + 1]int
-	for _, e := range b.entries {
-		n[e.outcome]++
+	for _, entries := range b.entries {
+		for _, e := range entries {
+			n[e.outcome]++
+		}
 	}
 	return n[Absent], n[Unknown], n[Present]
+}
+
+// Judge says what is wrong with what was found of one transaction, for a ledger that is read piece by piece.
+func (b *Book) Judge(k Key, r Rows) Fault {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.entry(k).check(r)
+}
+
+// entry has no parts for a transaction that nobody made.
+func (b *Book) entry(k Key) entry {
+	if entries := b.entries[k.Client]; k.N >= 1 && k.N <= len(entries) && int(entries[k.N-1].place) == k.Place {
+		return entries[k.N-1]
+	}
+	return entry{}
 }
 
 // Compare says what is wrong with what was found, in order, and how many of the unknown ones turned out to be there.
@@ -83,15 +109,17 @@ func (b *Book) Compare(found map[Key]Rows) (problems []string, committed int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var wrong []Key
-	for k, e := range b.entries {
-		if e.check(found[k]) != "" {
-			wrong = append(wrong, k)
-		} else if e.outcome == Unknown && found[k].Count > 0 {
-			committed++
+	for client, entries := range b.entries {
+		for i, e := range entries {
+			if k := (Key{int(e.place), client, i + 1}); e.check(found[k]) != "" {
+				wrong = append(wrong, k)
+			} else if e.outcome == Unknown && found[k].Count > 0 {
+				committed++
+			}
 		}
 	}
 	for k := range found {
-		if _, known := b.entries[k]; !known {
+		if b.entry(k).parts == 0 {
 			wrong = append(wrong, k)
 		}
 	}
@@ -99,27 +127,27 @@ func (b *Book) Compare(found map[Key]Rows) (problems []string, committed int) {
 		return slices.Compare([]int{x.Place, x.Client, x.N}, []int{y.Place, y.Client, y.N})
 	})
 	for _, k := range wrong {
-		e, known := b.entries[k]
-		what := e.check(found[k])
-		if !known {
-			what = "rows of a transaction that nobody made"
-		}
+		e := b.entry(k)
 		problems = append(problems, fmt.Sprintf("database %d client %d transaction %d: %s (expected %s of %d parts, found %d)",
-			k.Place, k.Client, k.N, what, e.outcome, e.parts, found[k].Count))
+			k.Place, k.Client, k.N, e.check(found[k]), e.outcome, e.parts, found[k].Count))
 	}
 	return problems, committed
 }
 
-// check says what is wrong with what was found of a transaction, "" if nothing is.
-func (e entry) check(r Rows) string {
+// check says what is wrong with what was found of a transaction.
+func (e entry) check(r Rows) Fault {
 	whole := r.Count == int(e.parts) && r.Of == int(e.parts)
 	switch {
 	case r.Count == 0 && e.outcome == Present:
-		return "an acknowledged commit is lost"
+		return Lost
 	case r.Count == 0 || whole && e.outcome != Absent:
 		return ""
+	case e.parts == 0:
+		return Stranger
 	case whole:
-		return "a transaction that was not committed is there"
+		return Revived
+	case r.Count > r.Of:
+		return Doubled
 	}
-	return "a transaction is there in part"
+	return Torn
 }

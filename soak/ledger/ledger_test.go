@@ -23,7 +23,7 @@ func TestCompare(t *testing.T) {
 		{Unknown, none, ""},
 		{Unknown, half, "in part"},
 		{Present, Rows{2, 3}, "in part"},
-		{Present, Rows{3, 2}, "in part"},
+		{Present, Rows{3, 2}, "more than once"},
 	} {
 		b := NewBook()
 		k := b.Begin(1, 7, 2)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/soak/matrix/verdict"
+	"fencepost/soak/raw"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
@@ -67,10 +68,10 @@ func (w *worker) attempt(kind verdict.Kind) bool {
 	}
 	a.Acked, a.SyncCancelled = err == nil, w.warned
 	if err != nil {
-		a.Code, a.Message = describe(err)
+		a.Code, a.Message = raw.Describe(err)
 		a.Dropped = w.conn.IsClosed()
 		if w.hard.Err() != nil {
-			a.Cut, a.Code = true, codeCut
+			a.Cut, a.Code = true, raw.CodeCut
 		}
 	}
 	w.c.note(a)

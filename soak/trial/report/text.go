@@ -1,0 +1,171 @@
+package report
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"fencepost/soak/rig/figures"
+)
+
+// table is a part of the report, for the text and for the page.
+type table struct {
+	Title string
+	Head  []string
+	Rows  [][]string
+}
+
+func (t *table) add(cells ...any) {
+	row := make([]string, len(cells))
+	for i, c := range cells {
+		row[i] = fmt.Sprint(c)
+	}
+	t.Rows = append(t.Rows, row)
+}
+
+// Length is a time for people.
+func Length(d time.Duration) string {
+	if d < time.Second {
+		return fmt.Sprintf("%.0f ms", figures.Milliseconds(d))
+	}
+	return fmt.Sprintf("%.2f s", d.Seconds())
+}
+
+// clock is the time of day, by which the servers' logs are searched.
+func (r *Report) clock(at time.Duration) string { return r.Began.Add(at).Format("15:04:05.000") }
+
+func (r *Report) summary() string {
+	return fmt.Sprintf("%d clients for %s from %s, at %s. Writes: %d acknowledged, %d refused or rolled back, %d of unknown outcome.", r.Clients,
+		r.Length.Round(time.Second), r.Began.Format("2006-01-02 15:04:05 MST"), strings.Join(r.Members, ", "), r.Writes.Acknowledged, r.Writes.Refused, r.Writes.Unknown)
+}
+
+func (r *Report) tables() []table {
+	pauses := table{Title: "Pauses", Head: []string{"at", "length", "member", "server", "errors"}}
+	for _, p := range r.Pauses {
+		length, server := Length(p.Length), cmp.Or(p.From, p.To, "-")
+		if !p.Ended {
+			length += ", to the end"
+		} else if p.To != "" && p.To != server {
+			server += " → " + p.To
+		}
+		pauses.add(r.clock(p.At), length, cmp.Or(p.Member, "all"), server, cmp.Or(figures.Ranking(p.Errors, "%s ×%d"), "none"))
+	}
+	errors := table{Title: "Errors", Head: []string{"code", "count", "the first one"}}
+	for _, e := range r.Errors {
+		errors.add(e.Code, e.Count, e.First)
+	}
+	doubts := table{Title: "Unknown outcomes", Head: []string{"at", "member", "client", "write", "code", "what became of it"}}
+	outcomes := map[string]int{}
+	for _, d := range r.Doubts {
+		write := "-"
+		if outcomes[d.Outcome]++; d.Write > 0 {
+			write = fmt.Sprint(d.Write)
+		}
+		doubts.add(r.clock(d.At), d.Member, d.Client, write, d.Code, d.Outcome)
+	}
+	if len(outcomes) > 0 {
+		doubts.Title += " (" + figures.Ranking(outcomes, "%s ×%d") + ")"
+	}
+	latencies := table{Title: "Latencies in ms", Head: []string{"of", "count", "p50", "p95", "p99", "max"}}
+	for _, l := range r.Latencies {
+		ms := func(v float64) string { return fmt.Sprintf("%.2f", v) }
+		latencies.add(l.Kind, l.Count, ms(l.P50), ms(l.P95), ms(l.P99), ms(l.Max))
+	}
+	return []table{pauses, errors, doubts, latencies}
+}
+
+func (r *Report) verdicts() table {
+	t := table{Title: "Promises", Head: []string{"verdict", "promise", "checks"}}
+	for _, p := range r.Promises {
+		t.add(map[Verdict]string{Held: "held", Broken: "BROKEN", Unknown: "not checked"}[p.Verdict], p.Text, p.Checks)
+	}
+	return t
+}
+
+// breaches has a table for each broken promise.
+func (r *Report) breaches() (tables []table) {
+	for _, p := range r.Promises {
+		t := table{Title: "Against \"" + p.Text + "\"", Head: []string{"at", "member", "client", "what"}}
+		for _, f := range r.Findings.List {
+			if f.Promise == p.Promise {
+				t.add(r.clock(f.At), f.Member, f.Client, f.Text)
+			}
+		}
+		if p.Broken > 0 {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+// lastLines say the verdict.
+func (r *Report) lastLines() (lines []string) {
+	switch r.Verdict {
+	case Held:
+		return []string{"The promises held."}
+	case Unknown:
+		return []string{"NO VERDICT: " + r.Why + "."}
+	}
+	for _, p := range r.Promises {
+		if p.Broken > 0 {
+			lines = append(lines, fmt.Sprintf("BROKEN: the promise that %s (×%d).", p.Text, p.Broken))
+		}
+	}
+	return lines
+}
+
+// cut keeps the first rows, and says how many more there are.
+func (t table) cut(rows int) table {
+	if more := len(t.Rows) - rows; more > 0 {
+		t.Rows = append(t.Rows[:rows:rows], []string{fmt.Sprintf("… %d more in the JSON", more)})
+	}
+	return t
+}
+
+// Text is the report for a terminal. Its last lines are the verdict.
+func (r *Report) Text() string {
+	var b strings.Builder
+	write := func(tables ...table) {
+		for _, t := range tables {
+			if len(t.Rows) == 0 {
+				fmt.Fprintf(&b, "\n%s: none\n", t.Title)
+				continue
+			}
+			fmt.Fprintf(&b, "\n%s\n", t.Title)
+			w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+			for _, row := range append([][]string{t.Head}, t.cut(100).Rows...) {
+				fmt.Fprintln(w, "  "+strings.Join(row, "\t"))
+			}
+			_ = w.Flush() // into memory
+		}
+	}
+	fmt.Fprintf(&b, "\n%s\n", r.summary())
+	write(r.tables()...)
+	write(r.verdicts())
+	for _, note := range r.Notes {
+		fmt.Fprintf(&b, "\nNote: %s\n", note)
+	}
+	if r.LeftBehind != "" {
+		fmt.Fprintf(&b, "\nWarning: %s\n", r.LeftBehind)
+	}
+	write(r.breaches()...)
+	fmt.Fprintf(&b, "\n%s\n", strings.Join(r.lastLines(), "\n"))
+	return b.String()
+}
+
+// JSON is the whole report, for programs. A list without entries is empty, and never null.
+func (r *Report) JSON() ([]byte, error) {
+	c := *r
+	c.Pauses, c.Errors, c.Doubts, c.Notes = listed(c.Pauses), listed(c.Errors), listed(c.Doubts), listed(c.Notes)
+	c.ReadFrom, c.Findings.List = listed(c.ReadFrom), listed(c.Findings.List)
+	if c.Findings.Counts == nil {
+		c.Findings.Counts = map[Promise]int{}
+	}
+	b, err := json.MarshalIndent(&c, "", "  ")
+	return append(b, '\n'), err
+}
+
+func listed[T any](list []T) []T { return append([]T{}, list...) }
