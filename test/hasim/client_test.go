@@ -28,7 +28,9 @@ type client struct {
 	f      *pgproto3.Frontend
 	seq    int
 
-	inBlock bool
+	inBlock  bool
+	reported bool // the BEGIN of its block came with a changed setting
+	ear      *ear // of its session; nil: it does not listen
 
 	mu     sync.Mutex // guards what follows
 	p      *process   // that it is connected to, or was last
@@ -65,7 +67,7 @@ func (w *world) someProcess(r *rand.Rand) *process {
 
 func (w *world) newClient(id int) *client {
 	c := &client{w: w, id: id, name: fmt.Sprintf("client %d", id), r: rand.New(rand.NewPCG(w.seed, 1000+uint64(id))), told: map[string]outcome{}}
-	if id > 0 && !w.plan.crowded && c.r.IntN(3) == 0 {
+	if id > 0 && id < w.plan.clients && !w.plan.crowded && c.r.IntN(3) == 0 {
 		c.target = pick(c.r, "standby", "prefer-standby", "any")
 	}
 	return c
@@ -109,6 +111,10 @@ func (c *client) login() bool {
 		nc.Close()
 	}
 	c.mu.Unlock()
+	if c.id >= c.w.plan.clients {
+		c.ear = newEar()
+	}
+	c.inBlock = false
 	c.in = &fakepg.Incoming{From: nc}
 	c.f = pgproto3.NewFrontend(c.in, nc)
 	a := c.read()
@@ -188,6 +194,9 @@ func (c *client) ask(messages ...pgproto3.FrontendMessage) answers {
 	c.locked(func() { c.asked = time.Now() })
 	a := c.read()
 	c.locked(func() { c.asked = time.Time{} })
+	if !c.inBlock {
+		c.reported = a.reported
+	}
 	want := wire.TxIdle
 	if q, ok := messages[0].(*pgproto3.Query); ok && (q.String == "BEGIN" && a.err == nil || c.inBlock && q.String != "COMMIT" && q.String != "ROLLBACK") {
 		if want = wire.TxOpen; a.err != nil {
@@ -214,6 +223,8 @@ func (c *client) read() (a answers) {
 		switch m := m.(type) {
 		case *pgproto3.DataRow:
 			a.rows = append(a.rows, string(m.Values[0]))
+		case *pgproto3.NotificationResponse:
+			c.hear(m, c.inBlock && !slices.Contains(a.complete, "COMMIT") && !slices.Contains(a.complete, "ROLLBACK"))
 		case *pgproto3.ParameterStatus:
 			a.reported = true
 		case *pgproto3.CommandComplete:
@@ -243,6 +254,8 @@ func (c *client) locked(f func()) {
 func (c *client) act() {
 	defer c.locked(func() { c.doing = "" })
 	switch began := time.Now(); {
+	case c.ear != nil:
+		c.listen()
 	case c.target != "" && c.r.IntN(2) == 0:
 		c.readOne(began)
 	case c.r.IntN(40) == 0, c.w.isSevered() && c.r.IntN(4) == 0:
@@ -328,13 +341,12 @@ func (c *client) transaction(began time.Time) {
 		c.failed(began, a)
 		return
 	}
-	text, reported := c.text(), a.reported
+	text := c.text()
 	if c.r.IntN(2) == 0 {
 		c.think(200 * time.Millisecond)
 	}
 	if a = c.ask(&pgproto3.Query{String: insert(text)}); a.err != nil || a.over {
-		// A BEGIN that reported a changed setting is answered differently when it is repeated on another connection.
-		if differs := reported && !a.over && a.err.Code == "40001"; !differs {
+		if !c.differs(a) {
 			c.failed(began, a)
 		}
 		c.believe(text, never)
@@ -356,6 +368,11 @@ func (c *client) transaction(began time.Time) {
 		return
 	}
 	c.believe(text, c.failed(began, a))
+}
+
+// differs reports whether a block has failed because it was answered differently when it was repeated, and may have been.
+func (c *client) differs(a answers) bool {
+	return !a.over && a.err.Code == "40001" && c.at().exempt(repeatsBlocks, incident{reported: c.reported})
 }
 
 // pinned writes under an advisory lock. A session that goes on still has the lock, and had none before.
@@ -459,7 +476,7 @@ func (p *plan) explains(code string) bool {
 		return p.limits.Transaction > 0
 	case "57P05":
 		return p.limits.Idle > 0
-	case "40001": // but see transaction
+	case "40001": // but see differs
 		return false
 	}
 	return slices.Contains(certain, code) || code == "08007" || code == "58000" || code == "53200"

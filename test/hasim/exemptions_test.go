@@ -21,6 +21,8 @@ const (
 	goesOnServing                           // … and writes for it are not refused
 	sparesWork                              // … and what runs on it is not cut
 	letsCommitsWait                         // a commit that waits for a standby is not cancelled for a client that has left
+	agrees                                  // members that hear each other have one primary
+	repeatsBlocks                           // a block that is repeated on the same data goes on
 
 	looks  = seesPromotions | asksAfterStandstill
 	grants = keepsItsPrimary | goesOnServing
@@ -36,6 +38,7 @@ type incident struct {
 	since       time.Time // what happened before this is no reason
 	target      string    // of the client
 	standby     bool      // the server was one when it answered last
+	reported    bool      // a changed setting came with the answer to BEGIN
 	ownAnswered bool      // a host has named the shard's own cluster
 }
 
@@ -62,11 +65,11 @@ var exemptions = []struct {
 		return senseless || !i.on.link.clean() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},
 	{looks | trusts, "Only a new connection reveals a move, so prefer the servers' own addresses.", incident.readdressed},
-	{looks | trusts, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {
+	{looks | trusts | agrees, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {
 		return i.plan.named() && i.moved.After(i.since.Add(-10*time.Second))
 	}},
-	{looks | trusts, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
-		return i.complete.IsZero() || i.complete.After(i.since) || !i.plan.lists(i.on)
+	{looks | trusts | agrees, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
+		return i.complete.IsZero() || i.complete.After(i.since) || i.on != nil && !i.plan.lists(i.on)
 	}},
 	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
 		q := i.peer
@@ -109,6 +112,7 @@ var exemptions = []struct {
 	{letsCommitsWait, "A write that reaches its commit after that question can still be hit by the cancel.", func(i incident) bool {
 		return !i.on.reached(i.since) // only a slow way lets the question overtake it: nothing else takes time here
 	}},
+	{repeatsBlocks, "A repeated transaction fails with 40001 if one of its answers had reported a changed setting.", func(i incident) bool { return i.reported }},
 	{trusts | seesPromotions | letsCommitsWait, "After an internal error Fencepost ends the sessions concerned, and asks the hosts anew.", func(i incident) bool {
 		return later(i.panicked, i.restarted).After(i.since)
 	}},

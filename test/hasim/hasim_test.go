@@ -160,16 +160,17 @@ func (r *result) report(t *testing.T) {
 
 // setup names a history.
 type setup struct {
-	seed    uint64
-	loops   int    // of each process; 0: as the seed has it
-	only    string // the one scenario; "": any
-	plain   bool   // without what drawStakes and the scenarios of stakes add
-	without *rule  // that is switched off; nil: none
+	seed      uint64
+	loops     int    // of each process; 0: as the seed has it
+	only      string // the one scenario; "": any
+	plain     bool   // without what drawStakes and the scenarios of stakes add
+	listeners bool   // clients listen
+	without   *rule  // that is switched off; nil: none
 }
 
 // flagged is the history of a seed as the command line has it.
 func flagged(seed uint64) setup {
-	return setup{seed: seed, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag}
+	return setup{seed: seed, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, listeners: *listenersFlag}
 }
 
 // flags are those that play the history again.
@@ -183,6 +184,9 @@ func (s setup) flags() string {
 	}
 	if s.plain {
 		flags += " -plain"
+	}
+	if s.listeners {
+		flags += " -listeners"
 	}
 	return flags
 }
@@ -277,6 +281,7 @@ type counts struct {
 	moves      int // of connections between loops
 	refused    int // checkouts
 	restarts   int // of the shard's actor
+	heard      int // notifications
 }
 
 func (c *counts) add(d counts) {
@@ -289,4 +294,5 @@ func (c *counts) add(d counts) {
 	c.moves += d.moves
 	c.refused += d.refused
 	c.restarts += d.restarts
+	c.heard += d.heard
 }

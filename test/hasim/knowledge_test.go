@@ -85,18 +85,6 @@ func (s *server) truthAt(at time.Time) (then truth) {
 	return then
 }
 
-// finds reports whether its list of hosts is whole, and names have led there for long enough.
-func (w *process) finds() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.found()
-}
-
-// found is finds with world.mu held.
-func (w *process) found() bool {
-	return !w.complete.IsZero() && !(w.plan.named() && time.Since(w.moved) < 10*time.Second)
-}
-
 // longest is the longest evidence_ttl there is.
 const longest = 3 * time.Second
 

@@ -21,7 +21,11 @@ const recovery = 30 * time.Second
 // play lets the history happen.
 func (w *world) play() {
 	var clients sync.WaitGroup
-	for id := range w.plan.clients {
+	all := w.plan.clients
+	if w.listeners {
+		all += listeners
+	}
+	for id := range all {
 		c := w.newClient(id)
 		w.clients = append(w.clients, c)
 		clients.Go(c.run)

@@ -19,6 +19,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
+	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/monitor"
@@ -265,6 +266,10 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 		w.lanes = append(w.lanes, spawn(fmt.Sprintf("lanes-%d", i), lane.LanesProps(&lane.Lanes{Deps: w.laneDeps, Loop: l}).Configure(actor.WithReceiverMiddleware(w.drops))))
 	}
 	w.deps.Lanes = w.lanes
+	if w.listeners {
+		w.deps.ChannelMark = fmt.Sprint("mark", w.birth)
+		w.deps.Channels = spawn("channels", channels.Props(&channels.Channels{Lanes: w.lanes[0], Loop: loops[0], Mark: w.deps.ChannelMark, Log: log}))
+	}
 	if w.plan.members > 1 {
 		w.fleet = spawn("fleet", actor.PropsFromProducer(func() actor.Actor { return newGossip(w) }, on(control)...))
 		w.admin = spawn("admin", actor.PropsFromProducer(func() actor.Actor { return admin.NewConsole(desk{p: w}, log, new(sync.Map)) }, on(control)...))
@@ -358,6 +363,9 @@ func (w *process) stop() {
 		w.stopActor(p)
 	}
 	w.stopActor(w.deps.Cancel)
+	if w.listeners {
+		w.stopActor(w.deps.Channels)
+	}
 	w.step(func() { // the lanes are being told of losses when they end
 		for _, s := range w.servers {
 			s.link.breakThose(func(c *serverEnd) bool { return c.from == w })

@@ -137,7 +137,8 @@ func (w *world) agree() {
 		for _, q := range w.members[:p.place] {
 			a, b := p.shard.View(), q.shard.View()
 			if p.stands(now) || q.stands(now) || !p.hears(q) || now.Sub(p.together(q)) < 2*time.Second || a.Elected == "" || b.Elected == "" ||
-				w.at(a.Elected) == w.at(b.Elected) || !w.writable(a.Elected) || !w.writable(b.Elected) || !p.finds() || !q.finds() {
+				w.at(a.Elected) == w.at(b.Elected) || !w.writable(a.Elected) || !w.writable(b.Elected) ||
+				p.exempt(agrees, incident{since: now}) || q.exempt(agrees, incident{since: now}) {
 				continue
 			}
 			if x, y := p.oracle.lastAnswer(a.Elected), q.oracle.lastAnswer(b.Elected); !x.Started.IsZero() && x.Started.Equal(y.Started) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/frontend"
 	"fencepost/internal/eventloop"
 )
 
@@ -63,6 +64,8 @@ type world struct {
 	copied   map[string]bool         // what a synchronous standby has
 	left     map[string]*process     // texts whose clients have vanished, and from where
 	wrote    map[string][]written    // who has committed what
+	notified []notification
+	heard    int // of those, by clients
 	boots    int64
 	dials    int
 	events   int
@@ -129,6 +132,9 @@ func newWorld(s setup) *world {
 	if !s.plain {
 		w.plan.drawStakes(w.stakes)
 	}
+	if s.listeners {
+		w.plan.mode = frontend.Transaction
+	}
 	w.hireManager()
 	if s.without != nil && s.without.plan != nil {
 		s.without.plan(&w.plan)
@@ -189,6 +195,7 @@ func (w *world) stop() (all counts) {
 		})
 	}
 	ends.Wait()
+	all.heard = w.heard
 	for _, p := range append(w.members, w.killed...) {
 		all.add(p.oracle.counts)
 	}
@@ -263,6 +270,9 @@ func (w *world) committed(s *server, pid uint32, texts []string) {
 		w.wrote[text] = append(w.wrote[text], written{s, s.id.Timeline, sent})
 	}
 	w.waiting[session{s, pid}] = texts
+	if w.listeners {
+		w.notify(s)
+	}
 	s.id.LSN += 0x100
 	s.pg.SetIdentity(s.id)
 	w.trace("server "+s.addr, "commits %v on timeline %d", texts, s.id.Timeline)

@@ -42,13 +42,15 @@ type conn struct {
 	cancel  bool
 	killed  bool
 	crashed bool
+
+	notified []pgproto3.NotificationResponse // and not sent yet; guarded by mu
 }
 
 func newConn(s *Server, pid uint32, nc net.Conn, r *rand.Rand, f Faults) *conn {
 	c := &conn{server: s, pid: pid, secret: secretOf(pid), nc: nc, rand: r, faults: f, resting: time.Now(),
 		in: make(chan pgproto3.FrontendMessage), quit: make(chan struct{}), signals: make(chan struct{}, 1)}
 	c.engine = NewEngine(c.send)
-	c.engine.Flush, c.engine.Sleep = c.flush, c.sleep
+	c.engine.Flush, c.engine.Sleep, c.engine.session = c.flush, c.sleep, c
 	c.engine.Identity = func() (Identity, uint32) { return s.Identity(), pid }
 	if s.Committed != nil {
 		c.engine.Committed = func(texts []string) { s.Committed(pid, texts) }
@@ -209,6 +211,10 @@ func (c *conn) work() {
 		if _, killed := c.flags(); killed {
 			c.end("killed", true)
 			return
+		}
+		if len(c.engine.channels) > 0 && c.engine.deliver() {
+			c.flush()
+			continue
 		}
 		select {
 		case m, ok := <-c.in:

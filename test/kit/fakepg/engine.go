@@ -35,6 +35,10 @@ type Engine struct {
 	trees    bool     // the transaction shows the tree of each Parse
 	inserted []string // in the transaction
 
+	session  *conn           // nil: it is no Server's
+	channels map[string]bool // that it listens to; replaced under session.mu, never changed
+	pending  []statement     // about channels, in the transaction
+
 	params   map[string]string // present values
 	defaults map[string]string
 	saved    map[string]string // as they were when the transaction began; nil outside of one
@@ -194,6 +198,7 @@ func (e *Engine) ready() {
 	if e.ended {
 		return
 	}
+	e.deliver()
 	for _, name := range reportOrder {
 		if e.params[name] != e.reported[name] {
 			e.reported[name] = e.params[name]
@@ -235,7 +240,7 @@ func (e *Engine) abort() {
 
 func (e *Engine) over() {
 	e.tx, e.doomed, e.saved, e.inserted = none, false, nil, nil
-	e.trees = false
+	e.trees, e.pending = false, nil
 	clear(e.portals)
 }
 
@@ -255,6 +260,7 @@ func (e *Engine) finish(committed bool) *Error {
 	if e.Replicate != nil && len(e.inserted) > 0 {
 		e.Replicate()
 	}
+	e.commitChannels()
 	e.over()
 	return nil
 }

@@ -199,6 +199,8 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 	case stage:
 		e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(e.Stage(uint32(s.n)))}})
 		tag = "SELECT 1"
+	case listen, unlisten, notify, listened:
+		return e.channel(s)
 	case raise:
 		return fail("P0001", "%s", s.text)
 	case notice:
@@ -312,6 +314,7 @@ func (e *Engine) control(s *statement, p *portal) *Error {
 		e.params, e.locked = maps.Clone(e.defaults), false
 		e.save()
 		e.forget()
+		e.pending = append(e.pending, statement{kind: unlisten})
 		return e.complete("DISCARD ALL")
 	case reset:
 		e.params, e.locked = maps.Clone(e.defaults), false

@@ -37,6 +37,10 @@ const (
 	guard                  // replay.Guard; with a text, replay.ShowTrees
 	lookUp                 // a replay's question to the catalogue, which has one function
 	stage                  // the question whether the commit of process n waits for a standby
+	listen                 // LISTEN "name"
+	unlisten               // UNLISTEN "name", UNLISTEN *
+	notify                 // NOTIFY "name", 'text'
+	listened               // SELECT pg_catalog.pg_listening_channels()
 	defer1                 // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
 )
 
@@ -52,7 +56,7 @@ type statement struct {
 // returnsRows reports whether the statement has a row description.
 func (s *statement) returnsRows() bool {
 	return s.kind == selectRows || s.kind == sleep || s.kind == show || s.kind == configure || s.kind == identity ||
-		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == stage
+		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == stage || s.kind == listened
 }
 
 // ends reports whether the statement is allowed in a failed transaction.
@@ -79,6 +83,11 @@ var patterns = []struct {
 	{discard, regexp.MustCompile(`^DISCARD ALL$`)},
 	{insert, regexp.MustCompile(`^INSERT INTO w VALUES \('(?P<text>[^']*)'\)$`)},
 	{call, regexp.MustCompile(`^SELECT write\('(?P<text>[^']*)'\)$`)},
+	{set, regexp.MustCompile(`^SET (?P<name>synchronous_commit) = (?P<text>off)$`)},
+	{listen, regexp.MustCompile(`^LISTEN "(?P<name>[^"]+)"$`)},
+	{unlisten, regexp.MustCompile(`^UNLISTEN (?:\*|"(?P<name>[^"]+)")$`)},
+	{notify, regexp.MustCompile(`^NOTIFY "(?P<name>[^"]+)", '(?P<text>[^']*)'$`)},
+	{listened, regexp.MustCompile(`^SELECT pg_catalog.pg_listening_channels\(\)$`)},
 	{defer1, regexp.MustCompile(`^INSERT INTO d VALUES \(1\)$`)},
 }
 
