@@ -100,9 +100,11 @@ func TestSessionsOnAPromotedStandby(t *testing.T) {
 	g.elects(g.node, "healthy")
 	stays, stray := g.on(first, g.session(), "prefer-standby", ""), g.on(rehearsal, g.session(), "any", "")
 	reads := g.on(first, g.session(), "standby", "BEGIN")
+	astray := g.on(rehearsal, g.session(), "standby", "BEGIN")
 
 	promoted(t, rehearsal)
 	g.told("a session on a promoted server that is not elected", stray, "", "57P01")
+	g.told("a write behind a transaction of target standby there", astray, "COMMIT; INSERT INTO written VALUES ('astray', 1)", "57P01")
 
 	g.promote(first)
 	g.elects(first, "healthy")
