@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"fencepost/internal/seldom"
 )
 
 // journal logs what goes wrong, each problem at once and then at most once a minute with its count, and remembers it for
@@ -23,8 +25,7 @@ type journal struct {
 
 type problem struct {
 	ProblemRow
-	logged   time.Time
-	unlogged uint64
+	line seldom.Line
 }
 
 // ProblemRow is one problem of the fleet: what it is, where it came from last, how often and when.
@@ -39,7 +40,6 @@ type ProblemRow struct {
 const (
 	maxProblems = 128
 	maxDetail   = 300
-	logEvery    = time.Minute
 )
 
 func newJournal(log zerolog.Logger) *journal {
@@ -60,16 +60,15 @@ func (j *journal) note(level zerolog.Level, what, detail string) {
 	}
 	p.Count++
 	p.Last, p.Detail = now, detail
-	if !p.logged.IsZero() && now.Sub(p.logged) < logEvery {
-		p.unlogged++
+	count, due := p.line.Due(now)
+	if !due {
 		return
 	}
 	e := j.log.WithLevel(level).Str("problem", what).Str("detail", detail)
-	if p.unlogged > 0 {
-		e = e.Uint64("not_logged", p.unlogged)
+	if count > 1 {
+		e = e.Int("not_logged", count-1)
 	}
 	e.Msg("fleet: problem")
-	p.logged, p.unlogged = now, 0
 }
 
 // makeRoom drops the problem that was last seen longest ago.

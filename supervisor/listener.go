@@ -12,6 +12,7 @@ import (
 
 	"fencepost/actors/frontend"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 )
 
@@ -25,7 +26,7 @@ type listener struct {
 	unix       []eventloop.Acceptor
 	next       int
 	seed       maphash.Seed
-	lastFail   time.Time
+	acceptLine seldom.Line
 	greeting   map[*greeter]struct{}
 	cancelling int            // of them: cancel requests being dealt with
 	silent     frontend.Lobby // of them: the others
@@ -96,8 +97,7 @@ func (l *listener) accept(ln net.Listener, backlog int, list *[]eventloop.Accept
 }
 
 func (l *listener) acceptFailed(err error) {
-	if now := l.loop.Now(); now.Sub(l.lastFail) >= time.Minute {
-		l.lastFail = now
+	if _, due := l.acceptLine.Due(l.loop.Now()); due {
 		l.s.log.Error().Err(err).Msg("cannot accept: raise the limit of open files or lower max_client_conn")
 	}
 }

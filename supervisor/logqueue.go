@@ -48,7 +48,7 @@ const (
 // NewLogQueue starts the goroutine, which Close ends.
 func NewLogQueue(out io.Writer) *LogQueue { return newLogQueue(out, logGather) }
 
-// NewPromptLogQueue is NewLogQueue for PgBouncer's scripts, which read the log right behind an event: Write waits for its line, within
+// NewPromptLogQueue is NewLogQueue for log_wait, and so for PgBouncer's scripts, which read the log right behind an event: Write waits for its line, within
 // logWait and logWaitShare. Decision 0020.
 func NewPromptLogQueue(out io.Writer) *LogQueue { return newLogQueue(out, 0) }
 

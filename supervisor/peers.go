@@ -5,11 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
 	"fencepost/internal/config"
+	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -29,7 +28,7 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 		return
 	}
 	s.cancels.Add(1)
-	stored, _ := s.toPeers.LoadOrStore(peer, &toPeer{drops: zerolog.BurstSampler{Burst: 1, Period: time.Minute}})
+	stored, _ := s.toPeers.LoadOrStore(peer, &toPeer{})
 	to, share := stored.(*toPeer), max(minPeerShare, maxCancelling/len(cfg.Peers))
 	started := to.start(share, func() { done(); s.cancels.Add(-1) }, func() {
 		name, _, _ := net.SplitHostPort(p.Addr)
@@ -39,7 +38,10 @@ func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) 
 			s.log.Warn().Err(err).Int("peer_id", p.ID).Str("addr", p.Addr).Msg("cancel request could not be passed on")
 		}
 	})
-	if !started && to.drops.Sample(zerolog.WarnLevel) {
+	if started {
+		return
+	}
+	if _, due := to.drops.Due(time.Now()); due {
 		s.log.Warn().Int("peer_id", p.ID).Str("addr", p.Addr).Int("limit", share).Msg("cancel requests are dropped: too many wait for this peer")
 	}
 }
@@ -50,7 +52,7 @@ const minPeerShare = 16
 // toPeer counts the cancel requests for one peer.
 type toPeer struct {
 	passing
-	drops zerolog.BurstSampler
+	drops seldom.Shared
 }
 
 // passing bounds the cancel requests on their way to other processes. They need no valid key, and the listener's budget does not

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/eventloop"
+	"fencepost/internal/seldom"
 	"fencepost/internal/standstill"
 )
 
@@ -14,8 +15,6 @@ const (
 	slowStart = 5 * time.Second
 	// loopLimit is how long an event loop may go without a sign of life before a line in the log says so.
 	loopLimit = 2 * time.Second
-	// standstillPause is the time between two lines about standstills.
-	standstillPause = time.Minute
 )
 
 // warnOfSlowStart logs a line unless the timer it returns is stopped in time.
@@ -25,16 +24,13 @@ func (s *Fencepost) warnOfSlowStart() *time.Timer {
 
 // watching is what the watch over the process does: log lines about standstills and about event loops.
 func (s *Fencepost) watching() standstill.Options {
-	var said time.Time
-	more := 0 // since then
+	var line seldom.Line
 	stuck := make([]bool, len(s.group.Loops()))
 	return standstill.Options{
 		Noticed: func(g standstill.Gap) {
-			if more++; time.Since(said) < standstillPause {
-				return
+			if count, due := line.Due(time.Now()); due {
+				s.log.Warn().Dur("length", g.Length).Dur("machine_asleep", g.Asleep).Int("since_last_line", count).Msg("the process stood still")
 			}
-			s.log.Warn().Dur("length", g.Length).Dur("machine_asleep", g.Asleep).Int("since_last_line", more).Msg("the process stood still")
-			said, more = time.Now(), 0
 		},
 		Beat: func(now time.Time) {
 			for i, l := range s.group.Loops() {

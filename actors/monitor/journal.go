@@ -6,10 +6,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/role"
+	"fencepost/internal/seldom"
 )
 
 const (
-	// quietFor is how long what repeats stays out of the log.
+	// quietFor is the window of maxLines.
 	quietFor = time.Minute
 	// maxLines bounds the transitions logged in quietFor, for a server that comes and goes.
 	maxLines = 20
@@ -26,24 +27,8 @@ type journal struct {
 	verdict  role.Verdict
 	timeline uint32
 	system   uint64
-	failing  repeated
-	late     repeated
-}
-
-// repeated counts what is logged at most once a minute.
-type repeated struct {
-	logged time.Time
-	count  int
-}
-
-// due counts one more, and returns the count if it is time to log it.
-func (r *repeated) due(now time.Time) (count int, due bool) {
-	r.count++
-	if !r.logged.IsZero() && now.Sub(r.logged) < quietFor {
-		return 0, false
-	}
-	count, r.count, r.logged = r.count, 0, now
-	return count, true
+	failing  seldom.Line
+	late     seldom.Line
 }
 
 // note logs a message to the shard.
@@ -66,7 +51,7 @@ func (j *journal) note(now time.Time, e effect) {
 	case *Failed:
 		j.failure(now, e.Kind, e.Code, e.Err)
 	case *Late:
-		if n, due := j.late.due(now); due {
+		if n, due := j.late.Due(now); due {
 			j.log.Warn().Int("count", n).Time("asked", e.Asked).Msg("probe is late")
 		}
 	}
@@ -78,7 +63,7 @@ func (j *journal) state(now time.Time, s *State) {
 	switch s.Kind {
 	case Connecting: // Lost was logged
 	case Up:
-		j.failing = repeated{}
+		j.failing = seldom.Line{}
 		if ev := j.transition(now, j.log.Info()); ev != nil {
 			ev.Msg("monitor is up")
 		}
@@ -88,7 +73,7 @@ func (j *journal) state(now time.Time, s *State) {
 			}
 		}
 	default:
-		j.failing = repeated{logged: now}
+		j.failing = seldom.LoggedAt(now)
 		if ev := j.transition(now, j.log.Warn()); ev != nil {
 			ev.Stringer("kind", s.Kind).Str("code", s.Code).Err(s.Err).Msg("monitor cannot see its host")
 		}
@@ -100,7 +85,7 @@ func (j *journal) failure(now time.Time, k Kind, code string, err error) {
 	if k != j.kind {
 		return
 	}
-	if n, due := j.failing.due(now); due {
+	if n, due := j.failing.Due(now); due {
 		j.log.Warn().Int("count", n).Stringer("kind", k).Str("code", code).Err(err).Msg("monitor still cannot see its host")
 	}
 }

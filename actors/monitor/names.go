@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/role"
+	"fencepost/internal/seldom"
 )
 
 // Resolver finds the addresses of a name. net.Resolver is one. It returns when ctx ends.
@@ -114,7 +115,7 @@ type name struct {
 	since   time.Time // when the last look began
 	again   bool
 	timer   *time.Timer
-	failed  repeated
+	failed  seldom.Line
 }
 
 // Receive implements actor.Actor.
@@ -251,13 +252,13 @@ func (a *names) log(told any, n *name) {
 	case *Resolved:
 		a.cfg.Log.Info().Str("name", t.Name).Any("hosts", t.Hosts).Msg("name resolved")
 	case *Unresolved:
-		n.failed = repeated{logged: time.Now()}
+		n.failed = seldom.LoggedAt(time.Now())
 		a.cfg.Log.Warn().Str("name", t.Name).Bool("slow", t.Slow).Err(t.Err).Msg("name not resolved")
 	}
 }
 
 func (a *names) repeat(n *name, err error) {
-	if count, due := n.failed.due(time.Now()); due {
+	if count, due := n.failed.Due(time.Now()); due {
 		a.cfg.Log.Warn().Str("name", n.text).Int("count", count).Err(err).Msg("name still not resolved")
 	}
 }

@@ -67,7 +67,7 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 	case election.Stale:
 		a.log.Debug().Stringer("effect", e).Msg("shard: dropped")
 	case election.Bug:
-		a.bugs.bug(now, a.log, e.What)
+		logBug(&a.bugs, now, a.log, e.What)
 	}
 }
 
@@ -102,7 +102,7 @@ func (a *decider) assess(now time.Time, e health.Event) {
 			}
 			a.logTransition(now, level, "state", e.Host, e.Reason)
 		case health.Bug:
-			a.bugs.bug(now, a.log, e.What)
+			logBug(&a.bugs, now, a.log, e.What)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"fencepost/actors/shard/story"
 	"fencepost/internal/role"
+	"fencepost/internal/seldom"
 )
 
 // keptTransitions is how many are kept for the console.
@@ -45,25 +46,9 @@ func (a *decider) logTransition(now time.Time, level zerolog.Level, kind string,
 		Str("reason", t.Reason).Msg("shard: " + kind)
 }
 
-// repeated counts what is logged at most once a minute.
-type repeated struct {
-	logged time.Time
-	count  int
-}
-
-// due counts one more, and returns the count if it is time to log it.
-func (r *repeated) due(now time.Time) (count int, due bool) {
-	r.count++
-	if !r.logged.IsZero() && now.Sub(r.logged) < time.Minute {
-		return 0, false
-	}
-	count, r.count, r.logged = r.count, 0, now
-	return count, true
-}
-
-// bug logs an event that no machine expects, at most once a minute.
-func (r *repeated) bug(now time.Time, log zerolog.Logger, what string) {
-	if count, due := r.due(now); due {
+// logBug logs an event that no machine expects, at most once a minute.
+func logBug(r *seldom.Line, now time.Time, log zerolog.Logger, what string) {
+	if count, due := r.Due(now); due {
 		log.Error().Str("what", what).Int("count", count).Msg("shard: unexpected event; assumed unsafe")
 	}
 }

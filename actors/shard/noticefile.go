@@ -17,6 +17,7 @@ import (
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
 	"fencepost/internal/role"
+	"fencepost/internal/seldom"
 )
 
 // noticeSuffix makes the name of the notice's file from that of the state file, whose older readers refuse keys that they do not know.
@@ -105,7 +106,7 @@ type noticeKeeper struct {
 	taken    bool            // that write has begun: a newer notice needs another
 	running  bool
 	retry    time.Time // zero unless the last write has failed
-	failures repeated
+	failures seldom.Line
 }
 
 // keep has a notice written unless it is, and returns that write. The goroutine ends when nothing is left to write.
@@ -140,7 +141,7 @@ func (k *noticeKeeper) run(log zerolog.Logger) {
 			continue
 		}
 		k.retry = time.Now().Add(retryWrite)
-		if count, due := k.failures.due(time.Now()); due {
+		if count, due := k.failures.Due(time.Now()); due {
 			log.Error().Str("file", path).Err(keeping.Err).Int("count", count).Msg("shard: the notice cannot be kept: a restart would forget it")
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
+	"fencepost/internal/seldom"
 )
 
 // state is what is known of a shard beyond the life of the process.
@@ -181,7 +182,7 @@ type stateKeeper struct {
 	state    state  // in the file
 	busy     bool
 	retry    time.Time
-	failures repeated
+	failures seldom.Line
 }
 
 // retryWrite is how long after a failed write the next one comes.
@@ -207,11 +208,11 @@ func (k *stateKeeper) read(log zerolog.Logger, m stateRead) {
 func (k *stateKeeper) written(now time.Time, log zerolog.Logger, m stateWritten) {
 	k.busy = false
 	if m.err == nil {
-		k.path, k.state, k.retry, k.failures = m.path, *m.state, time.Time{}, repeated{}
+		k.path, k.state, k.retry, k.failures = m.path, *m.state, time.Time{}, seldom.Line{}
 		return
 	}
 	k.retry = now.Add(retryWrite)
-	if count, due := k.failures.due(now); due {
+	if count, due := k.failures.Due(now); due {
 		log.Error().Str("state_file", m.path).Err(m.err).Int("count", count).Msg("shard: the state file cannot be written")
 	}
 }

@@ -160,7 +160,7 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 func newLogger(f *config.Fencepost, out *logFile, o options) (zerolog.Logger, func()) {
 	sink := newSink(f, out, o)
 	newQueue := supervisor.NewLogQueue
-	if f.LogFormat == config.LogPgBouncer {
+	if f.LogWait {
 		newQueue = supervisor.NewPromptLogQueue
 	}
 	queue := newQueue(sink)

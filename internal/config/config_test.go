@@ -106,7 +106,7 @@ func TestEverySetting(t *testing.T) {
 		"auth_user": `"au"`, "auth_query": `"q $1"`, "auth_dbname": `"app"`, "scram_iterations": "99",
 		"admin_users": `["ops"]`, "stats_users": `["ops"]`, "admin_http": `""`, "stats_period": `"8s"`, "sigterm": `"wait_for_clients"`,
 		"admin_http_password": `"hp"`, "admin_http_cert": "true", "metrics_max_pools": "61", "trace_endpoint": `"http://t"`, "trace_wait": `"62s"`,
-		"drain_grace": `"16s"`, "drain_timeout": `"9s"`, "log_level": `"debug"`, "log_format": `"console"`, "log_connections": "false", "log_disconnections": "false",
+		"drain_grace": `"16s"`, "drain_timeout": `"9s"`, "log_level": `"debug"`, "log_format": `"console"`, "log_wait": "true", "log_connections": "false", "log_disconnections": "false",
 		"log_pooler_errors": "false", "tcp_keepalive": "false", "tcp_keepidle": `"10s"`, "tcp_keepintvl": `"11s"`, "tcp_keepcnt": "12",
 		"tcp_user_timeout": `"13ms"`, "client_tls_sslmode": `"verify-ca"`, "client_tls_key_file": strconv.Quote(pair.Key),
 		"client_tls_cert_file": strconv.Quote(pair.Cert), "client_tls_ca_file": strconv.Quote(ca.CA), "client_tls_more_certs": fmt.Sprintf("[%q]", another.Cert),
@@ -139,7 +139,7 @@ func TestEverySetting(t *testing.T) {
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
 		13 * time.Millisecond, "verify-ca", pair.Key, pair.Cert, []string{another.Cert}, ca.CA, crl, "tlsv1.3", "ECDHE-RSA-AES128-GCM-SHA256", "X25519",
 		"verify-ca", ca.CA, crl, pair.Key, pair.Cert, BindingDisable, "tlsv1.2", "secure",
-		41, 42, 43, 44, 45, 46, 47, "c", 48, true, true, 49, true, true, true, true, "hi", true, true, "i", "local3", "g", true, 50,
+		41, 42, 43, 44, 45, 46, 47, "c", 48, true, true, 49, true, true, true, true, "hi", true, true, true, "i", "local3", "g", true, 50,
 	}
 	if !reflect.DeepEqual(c.Fencepost, wantFencepost) {
 		t.Errorf("got  %+v\nwant %+v", c.Fencepost, wantFencepost)

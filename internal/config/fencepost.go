@@ -289,6 +289,9 @@ type Fencepost struct {
 	DisablePQExec bool `key:"disable_pqexec" default:"false" reload:"yes"`
 	// Notice that each client gets at the end of its login. "" is none.
 	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes"`
+	// Let an event loop wait until its line is in the log, 50 ms at most and for 1 % of the time, so that a script finds the line when its
+	// client has the error. A pgbouncer.ini sets it.
+	LogWait bool `key:"log_wait" default:"false" reload:"restart"`
 	// Log the averages of SHOW TOTALS every stats_period.
 	LogStats bool `key:"log_stats" default:"false" reload:"yes"`
 	// Send the log to the local syslog as well.

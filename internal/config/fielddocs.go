@@ -85,6 +85,7 @@ var fieldDocs = map[string]string{
 	"fencepost.log_level":                     "Least level that is logged: debug, info, warn or error. debug follows each session, with three lines for a transaction.",
 	"fencepost.log_pooler_errors":             "Log the errors Fencepost itself sends to clients.",
 	"fencepost.log_stats":                     "Log the averages of SHOW TOTALS every stats_period.",
+	"fencepost.log_wait":                      "Let an event loop wait until its line is in the log, 50 ms at most and for 1 % of the time, so that a script finds the line when its client has the error. A pgbouncer.ini sets it.",
 	"fencepost.logfile":                       "File to append the log to; it is opened anew on SIGHUP. \"\" is standard error.",
 	"fencepost.login_notify_message":          "Notice that each client gets at the end of its login. \"\" is none.",
 	"fencepost.max_client_conn":               "Most clients connected at the same time; more are refused. Each takes a file descriptor, as does each server connection: where the limit of open files (ulimit -n) is too low for both, the log says so at the start and how many clients are served.",

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"fencepost/internal/seldom"
 )
 
 const (
@@ -38,6 +40,7 @@ type Tracer struct {
 	sent, dropped atomic.Uint64
 	stop, stopped chan struct{}
 	abort         context.CancelFunc
+	failureLine   seldom.Line // of the goroutine that sends
 }
 
 // Start returns a Tracer that runs until Stop; nil without an endpoint.
@@ -46,7 +49,6 @@ func Start(c Config) *Tracer {
 		return nil
 	}
 	ctx, abort := context.WithCancel(context.Background())
-	c.Log = c.Log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})
 	t := &Tracer{config: c, queue: make(chan *Span, queued), stop: make(chan struct{}), stopped: make(chan struct{}), abort: abort}
 	go t.run(ctx)
 	return t
@@ -114,7 +116,9 @@ func (t *Tracer) run(ctx context.Context) {
 		}
 		if err := t.post(ctx, spans); err != nil {
 			dropped := t.dropped.Add(uint64(len(spans)))
-			t.config.Log.Warn().Err(err).Uint64("dropped_spans", dropped).Msg("trace_endpoint does not take spans")
+			if _, due := t.failureLine.Due(time.Now()); due {
+				t.config.Log.Warn().Err(err).Uint64("dropped_spans", dropped).Msg("trace_endpoint does not take spans")
+			}
 		} else {
 			t.sent.Add(uint64(len(spans)))
 		}

@@ -16,6 +16,7 @@ import (
 	"fencepost/actors/shard/election"
 	notices "fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/seldom"
 )
 
 // webhook serves POST /sources/{shard}: a notice from a script (docs/managers.md).
@@ -23,9 +24,10 @@ type webhook struct {
 	ops admin.Operations
 	log zerolog.Logger
 	// Wrong secrets have a quota of their own, so that a stranger cannot shut the manager out.
-	wrong, logged quota
-	right         sync.Map // *quota by shard
-	unfollowed    quota    // of the log
+	wrong quota
+	right sync.Map // *quota by shard
+
+	wrongLine, unfollowedLine seldom.Shared
 }
 
 const (
@@ -90,7 +92,7 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, text string) {
 	name := r.PathValue("shard")
 	if !h.authorized(r, name) {
-		if h.logged.allow(1, time.Minute) {
+		if _, due := h.wrongLine.Due(time.Now()); due {
 			h.log.Warn().Str("from", r.RemoteAddr).Msg("webhook: wrong secret")
 		}
 		if !h.wrong.allow(wrongPerSecond, time.Second) {
@@ -132,7 +134,7 @@ func (h *webhook) spread(ctx context.Context, name string, notice election.Notic
 	for _, o := range h.ops.Others(ctx, name, shard.Keep(election.Kept{Notice: notice})) {
 		if o.Refusal != "" {
 			status, text = http.StatusAccepted, text+"; "+o.String()+" on the same port does not follow it: "+o.Refusal
-			if h.unfollowed.allow(1, time.Minute) {
+			if _, due := h.unfollowedLine.Due(time.Now()); due {
 				h.log.Warn().Str("shard", name).Int("pid", o.PID).Str("reason", o.Refusal).Msg("webhook: another process on this port does not follow the notice")
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/auth"
+	"fencepost/internal/seldom"
 )
 
 const (
@@ -136,8 +137,8 @@ type printer struct {
 	renewal  *time.Timer
 	failures int
 	err      error
-	retry    time.Time // no run before it, after a failure
-	told     time.Time // when a failure was logged last
+	retry    time.Time   // no run before it, after a failure
+	told     seldom.Line // of failures
 	closed   bool
 }
 
@@ -207,8 +208,7 @@ func (p *printer) failed(err error) {
 	pause := min(shortest<<min(p.failures, 10), longest)
 	p.failures++
 	p.err, p.retry = err, time.Now().Add(pause)
-	if time.Since(p.told) > time.Minute {
-		p.told = time.Now()
+	if _, due := p.told.Due(time.Now()); due {
 		p.log.Warn().Err(err).Int("failures", p.failures).Bool("still_valid", p.last.valid()).Msg("password_command failed")
 	}
 	p.renewAfter(pause)

@@ -90,7 +90,7 @@ func (im *importer) note(e entry, what string) {
 var defaults = []struct{ key, value string }{
 	{"listen_addr", `""`}, {"listen_backlog", "128"}, {"pool_mode", `"session"`}, {"max_client_conn", "100"},
 	{"ignore_startup_parameters", "[]"}, {"auth_type", `"md5"`}, {"sigterm", `"wait_for_clients"`}, {"admin_http", `""`}, {"query_wait_notify", `"5s"`},
-	{"like_pgbouncer", "true"}, {"trust_listed_only", "true"}, {"log_format", `"pgbouncer"`}, {"log_stats", "true"}, {"syslog_ident", `"pgbouncer"`},
+	{"like_pgbouncer", "true"}, {"trust_listed_only", "true"}, {"log_format", `"pgbouncer"`}, {"log_wait", "true"}, {"log_stats", "true"}, {"syslog_ident", `"pgbouncer"`},
 	{"server_check_query", `"<empty>"`}, {"tcp_defer_accept", "true"}, {"cancel_ack_timeout", `"10s"`},
 }
 
