@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 )
 
 // maxStatements bounds the statements of one query: the answer of each is held in memory until all are done.
@@ -32,73 +33,50 @@ type statement struct {
 // databases rarely need quotes.
 func parse(query string) ([]statement, *pgerr.Error) {
 	var all []statement
-	l := lexer{rest: query}
-	for {
-		s := statement{}
-		start := l.at
-		for {
-			t, ok := l.next()
-			if !ok {
-				return nil, pgerr.ConsoleSyntax(strings.TrimSpace(query))
+	var tokens []token
+	l := sqltext.Lex([]byte(query))
+	for start, at := 0, 0; ; {
+		at = len(query) - len(strings.TrimLeft(query[at:], " \t\n\r\f\v"))
+		if word := leadingWord(query[at:]); word != "" {
+			tokens, at = append(tokens, token{'w', word}), at+len(word)
+			continue
+		}
+		l.Seek(at)
+		t := l.Any()
+		switch at = t.End; {
+		case l.Broken:
+			return nil, pgerr.ConsoleSyntax(strings.TrimSpace(query))
+		case t.Class == sqltext.Comment:
+		case t.Class == sqltext.String:
+			tokens = append(tokens, token{'s', string(l.AppendValue(nil, t))})
+		case t.Class == sqltext.Quoted:
+			tokens = append(tokens, token{'i', string(l.AppendValue(nil, t))})
+		case !t.Ends():
+			for i := t.Start; i < t.End; i++ {
+				tokens = append(tokens, token{query[i], query[i : i+1]})
 			}
-			if t.kind == 0 || t.kind == ';' {
-				end := l.at
-				if t.kind == ';' {
-					end--
-				}
-				s.text = strings.TrimSpace(query[start:end])
-				if len(s.tokens) > 0 {
-					all = append(all, s)
-				}
-				if len(all) > maxStatements {
-					return nil, pgerr.ConsoleError("too many statements in one query")
-				}
-				if t.kind == 0 {
-					return all, nil
-				}
-				break
+		default:
+			if tokens != nil {
+				all = append(all, statement{strings.TrimSpace(query[start:t.Start]), tokens})
 			}
-			s.tokens = append(s.tokens, t)
+			if len(all) > maxStatements {
+				return nil, pgerr.ConsoleError("too many statements in one query")
+			}
+			if t.Class == sqltext.End {
+				return all, nil
+			}
+			start, tokens = at, nil
 		}
 	}
 }
 
-// lexer takes tokens from the front of rest; at is how far it has come.
-type lexer struct {
-	rest string
-	at   int
-}
-
-func (l *lexer) skip(n int) string {
-	s := l.rest[:n]
-	l.rest, l.at = l.rest[n:], l.at+n
-	return s
-}
-
-// next takes a token; kind 0 is the end. It reports false for a quote or comment without an end.
-func (l *lexer) next() (token, bool) {
-	if !l.space() {
-		return token{}, false
+// leadingWord is the word of the console that s begins with, if any.
+func leadingWord(s string) string {
+	n := 0
+	for n < len(s) && wordByte(s[n]) && !strings.HasPrefix(s[n:], "--") {
+		n++
 	}
-	if l.rest == "" {
-		return token{}, true
-	}
-	switch c := l.rest[0]; {
-	case c == '\'':
-		text, ok := l.quoted('\'')
-		return token{'s', text}, ok
-	case c == '"':
-		text, ok := l.quoted('"')
-		return token{'i', text}, ok
-	case wordByte(c):
-		n := 1
-		for n < len(l.rest) && wordByte(l.rest[n]) && !strings.HasPrefix(l.rest[n:], "--") {
-			n++
-		}
-		return token{'w', l.skip(n)}, true
-	default:
-		return token{c, l.skip(1)}, true
-	}
+	return s[:n]
 }
 
 func wordByte(c byte) bool {
@@ -107,65 +85,4 @@ func wordByte(c byte) bool {
 		return true
 	}
 	return c == '_' || c == '.' || c == '-' || c == '$'
-}
-
-// space leaves white space and comments out.
-func (l *lexer) space() bool {
-	for {
-		l.skip(len(l.rest) - len(strings.TrimLeft(l.rest, " \t\n\r\f\v")))
-		switch {
-		case strings.HasPrefix(l.rest, "--"):
-			if n := strings.IndexByte(l.rest, '\n'); n >= 0 {
-				l.skip(n)
-			} else {
-				l.skip(len(l.rest))
-			}
-		case strings.HasPrefix(l.rest, "/*"):
-			if !l.comment() {
-				return false
-			}
-		default:
-			return true
-		}
-	}
-}
-
-// comment leaves a comment out; comments nest as in PostgreSQL.
-func (l *lexer) comment() bool {
-	depth := 0
-	for l.rest != "" {
-		switch {
-		case strings.HasPrefix(l.rest, "/*"):
-			depth++
-			l.skip(2)
-		case strings.HasPrefix(l.rest, "*/"):
-			depth--
-			l.skip(2)
-			if depth == 0 {
-				return true
-			}
-		default:
-			l.skip(1)
-		}
-	}
-	return false
-}
-
-// quoted takes what stands between quotes; a doubled quote is one inside.
-func (l *lexer) quoted(q byte) (string, bool) {
-	l.skip(1)
-	var b strings.Builder
-	for {
-		n := strings.IndexByte(l.rest, q)
-		if n < 0 {
-			return "", false
-		}
-		b.WriteString(l.skip(n))
-		l.skip(1)
-		if l.rest == "" || l.rest[0] != q {
-			return b.String(), true
-		}
-		b.WriteByte(q)
-		l.skip(1)
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 )
 
@@ -61,7 +62,7 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[str
 	sql.WriteString("SELECT n, pg_catalog.current_setting(n, true) FROM (SELECT name FROM pg_catalog.pg_settings WHERE source = 'session'" +
 		" AND name NOT IN ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')" +
 		" UNION SELECT 'role' WHERE current_user <> session_user")
-	if r := state.Read(append([]byte(q.SQL), 0)); r != nil {
+	if r := sqltext.Read([]byte(q.SQL), nil).Session; r != nil {
 		for _, name := range r.Names {
 			if strings.Contains(name, ".") { // pg_settings hides an application's own
 				sql.WriteString(" UNION SELECT ")

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"unique"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 )
 
@@ -186,12 +187,12 @@ type reading struct {
 	values   string
 }
 
-// Reading joins the values that b has of the settings in state.Interpreting.
+// Reading joins the values that b has of the settings in sqltext.Interpreting.
 func (n Names) Reading(b *Backend) string {
 	if b.reading.params != b.Params || b.reading.settings != b.Settings {
 		var all strings.Builder
 		values := b.Params.Values()
-		for _, name := range state.Interpreting {
+		for _, name := range sqltext.Interpreting {
 			value, ok := b.Settings.Value(name)
 			if i := n.Index(name); !ok && i >= 0 && values[i] != Unknown {
 				value = values[i]

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -59,7 +60,7 @@ func (ed *edit) homeward(p, before []byte) (turned []byte) {
 		}
 		return nil
 	}
-	if size < 0 || size > state.MaxRead {
+	if size < 0 || size > sqltext.MaxRead {
 		return nil
 	}
 	if ed.wait = len(body) < size; ed.wait {
@@ -85,15 +86,15 @@ func (ed *edit) homeward(p, before []byte) (turned []byte) {
 }
 
 func (ed *edit) homewardQuery(sql, before []byte) []byte {
-	back := state.Home(sql, ed.own.home, true)
+	back := state.Home(sql, ed.facts, ed.own.home, true)
 	if w := ed.own.way; w != nil {
 		delete(w.statements, "")
-		if name := state.Deallocates(sql); name != "" {
+		if name := ed.facts.Deallocates(); name != "" {
 			ed.restate(name, nil, before)
 		}
 	}
 	if back.Text == nil && back.Behind == nil {
-		ed.own.way.respellBefore(ed, sql)
+		ed.own.way.respellBefore(ed)
 		return nil
 	}
 	if ed.untilAnswered(before) {
@@ -116,11 +117,11 @@ func (ed *edit) homewardParse(body, before []byte) []byte {
 	if !ok {
 		return nil
 	}
-	back := state.Home(parsed.Text, o.home, false)
+	back := state.Home(parsed.Text, ed.facts, o.home, false)
 	var runs *state.Return
 	if back.Text != nil || back.Behind != nil {
 		runs = &state.Return{Behind: back.Behind, Misspells: back.Misspells}
-	} else if len(parsed.Name) == 0 && o.way.respellBefore(ed, parsed.Text) {
+	} else if len(parsed.Name) == 0 && o.way.respellBefore(ed) {
 		return nil
 	}
 	if ed.restate(string(parsed.Name), runs, before); ed.wait || back.Text == nil {
@@ -250,8 +251,8 @@ func (w *way) pass(p []byte) []byte {
 }
 
 // respellBefore has a block's first statement that takes a snapshot anyway wait for the request that respells. It reports whether it waits.
-func (w *way) respellBefore(ed *edit, sql []byte) bool {
-	if t := &ed.b.Tracker; w != nil && w.misspeltInBlock && t.AtRest() && t.Status() == wire.TxOpen && state.Plain(sql) {
+func (w *way) respellBefore(ed *edit) bool {
+	if t := &ed.b.Tracker; w != nil && w.misspeltInBlock && t.AtRest() && t.Status() == wire.TxOpen && ed.facts.Is(sqltext.Plain) {
 		w.asks, ed.stalled, ed.wait = true, true, true
 	}
 	return ed.wait
@@ -274,7 +275,7 @@ func (o *own) respell(c *client, b *backend.Backend) string {
 	idle := b.Tracker.Status() == wire.TxIdle
 	sql, names := state.Respell(o.home, !idle)
 	if o.way.misspeltInBlock = false; idle && c.mode != Session {
-		o.runs(c, b, &state.Report{Does: state.Sets, Names: names})
+		o.runs(c, b, &sqltext.Report{Does: sqltext.Sets, Names: names})
 	}
 	return sql
 }

@@ -9,7 +9,7 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/channels"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -99,27 +99,26 @@ func (l *listening) sendReady() {
 }
 
 // sent looks for UNLISTEN in a message about to be forwarded: the server does not say what it was about.
-func (l *listening) sent(m *wire.Fragment, names *prepared.Names, b *backend.Backend) {
+func (l *listening) sent(m *wire.Fragment, facts sqltext.Facts, names *prepared.Names, b *backend.Backend) {
 	if l != nil {
-		l.noteUnlisten(m, names, b)
+		l.noteUnlisten(m, facts, names, b)
 	}
 }
 
-func (l *listening) noteUnlisten(m *wire.Fragment, names *prepared.Names, b *backend.Backend) {
+func (l *listening) noteUnlisten(m *wire.Fragment, facts sqltext.Facts, names *prepared.Names, b *backend.Backend) {
 	if len(l.channels) == 0 || !m.Last || names == nil && m.Type == wire.MsgBind || b.Tracker.Skipping() {
 		return
 	}
-	sql := m.Body
 	switch m.Type {
 	case wire.MsgQuery:
 	case wire.MsgBind:
 		_, rest, _ := bytes.Cut(m.Body, []byte{0})
 		name, _, _ := bytes.Cut(rest, []byte{0})
-		sql = names.Text(name)
+		facts = names.Facts(name)
 	default:
 		return
 	}
-	if r := state.Read(sql); r != nil {
+	if r := facts.Session; r != nil {
 		for _, c := range r.Channels {
 			if c.Unlisten {
 				l.said = append(l.said, c.Name)

@@ -8,72 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/fakepg"
 )
-
-func TestEffectOfStatements(t *testing.T) {
-	for sql, want := range map[string]string{
-		"":                               "",
-		"  ;; ":                          "",
-		"SELECT 1":                       "stays",
-		"select ';'":                     "stays commits",
-		"SELECT 'x'":                     "stays",
-		"SELECT 'x';  \n\t":              "stays",
-		"INSERT INTO t VALUES ($1)":      "stays",
-		"(SELECT 1)":                     "stays",
-		"COMMIT":                         "commits",
-		"commit;":                        "commits",
-		" \r\n\f\v\tCoMmIt WORK":         "commits",
-		"COMMIT/**/":                     "commits",
-		"COMMIT--":                       "commits",
-		"COMMIT\x00SELECT 1":             "commits",
-		"SELECT 1\x00;COMMIT":            "stays",
-		"END":                            "commits",
-		"end transaction":                "commits",
-		"endless":                        "stays",
-		"COMMITTED":                      "stays",
-		"commité":                        "stays",
-		"_commit":                        "stays",
-		"PREPARE TRANSACTION 'x'":        "commits",
-		"ROLLBACK":                       "ends",
-		"Abort":                          "ends",
-		"ROLLBACK AND CHAIN":             "ends",
-		"ROLLBACK TO s":                  "stays",
-		"rollback\nto savepoint s":       "stays",
-		"ROLLBACK WORK TO s":             "ends",
-		"ROLLBACK; SELECT 1":             "ends stays",
-		"SELECT 1; COMMIT":               "stays commits",
-		"SELECT 1;;COMMIT; ":             "stays commits",
-		"SELECT 'x'; SELECT 1":           "commits",
-		"SELECT \"a;b\"; SELECT 1":       "commits",
-		"SELECT $$;COMMIT;$$":            "commits",
-		"SELECT 1 -- x; y":               "commits",
-		"SELECT 1 /* ; */ ":              "commits",
-		"-- x\nCOMMIT":                   "commits",
-		"/* x */ COMMIT":                 "commits",
-		"/* x */ SELECT 1":               "commits",
-		"'x'":                            "commits",
-		"1":                              "stays",
-		"SAVEPOINT s; RELEASE s; BEGIN ": "stays stays stays",
-		"COPY t FROM STDIN":              "stays",
-		"CALL p()":                       "stays",
-	} {
-		var got []string
-		for text := []byte(sql); ; {
-			var e effect
-			if e, text = nextEffect(text); e != nothing {
-				got = append(got, [...]string{stays: "stays", ends: "ends", commits: "commits"}[e])
-			}
-			if len(text) == 0 {
-				break
-			}
-		}
-		if s := strings.Join(got, " "); s != want && !(want == "stays commits" && s == "commits") {
-			t.Errorf("%q: %s, want %s", sql, s, want)
-		}
-	}
-}
 
 func feed(u unanswered, all ...pgproto3.FrontendMessage) unanswered {
 	var sc wire.Scanner
@@ -82,7 +20,7 @@ func feed(u unanswered, all ...pgproto3.FrontendMessage) unanswered {
 		if err != nil {
 			panic(err)
 		}
-		u = u.with(&f)
+		u = u.with(&f, textFacts(encode(m)).Block)
 	}
 	return u
 }
@@ -143,13 +81,13 @@ func TestUnansweredInABlock(t *testing.T) {
 		b := encode(m)
 		var sc wire.Scanner
 		f, _, _ := sc.Next(b[:len(b)-1])
-		if unanswered(0).with(&f)&mayCommit == 0 {
+		if unanswered(0).with(&f, sqltext.Stays)&mayCommit == 0 {
 			t.Errorf("the beginning of a %T is taken for something", m)
 		}
 	}
 	data := encode(&pgproto3.CopyData{Data: []byte("x")})
 	var sc wire.Scanner
-	if f, _, _ := sc.Next(data[:6]); unanswered(0).with(&f) != 0 {
+	if f, _, _ := sc.Next(data[:6]); unanswered(0).with(&f, sqltext.Stays) != 0 {
 		t.Error("the beginning of CopyData may commit")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -39,18 +40,18 @@ func (o *own) kept() state.Kept { return state.Kept{Settings: o.Settings, Pins: 
 func (o *own) stays() bool { return o.session || o.Pins != 0 }
 
 // runs notes what a statement that is sent may do to the session.
-func (o *own) runs(c *client, b *backend.Backend, r *state.Report) {
+func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report) {
 	c.stats.Examined++
-	if r.Does&(state.Reinterprets|state.Resets|state.ResetsAll) != 0 {
+	if r.Does&(sqltext.Reinterprets|sqltext.Resets|sqltext.ResetsAll) != 0 {
 		b.Statements.Reinterprets()
 	}
-	if r.Does&state.Hidden != 0 {
+	if r.Does&sqltext.Hidden != 0 {
 		b.Statements.Hides()
 	}
-	if r.Does&^state.Reinterprets == 0 { // SET LOCAL, ALTER
+	if r.Does&^sqltext.Reinterprets == 0 { // SET LOCAL, ALTER
 		return
 	}
-	o.sequences = o.sequences || r.Does&state.Sequences != 0
+	o.sequences = o.sequences || r.Does&sqltext.Sequences != 0
 	if o.changes == nil {
 		o.changes = new(state.Changes)
 	}
@@ -58,17 +59,14 @@ func (o *own) runs(c *client, b *backend.Backend, r *state.Report) {
 }
 
 // hidden is the report on what runs without a text to read.
-var hidden = state.Report{Does: state.Hidden | state.Keeps}
+var hidden = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 
-// whatRuns reads a Query, as far as it is there, or a FunctionCall.
-func whatRuns(m *wire.Fragment) *state.Report {
-	switch {
-	case m.Type == wire.MsgFunctionCall && len(m.Body) >= 4 && largeObjects[binary.BigEndian.Uint32(m.Body)]:
+// called is the report on a FunctionCall.
+func called(m *wire.Fragment) *sqltext.Report {
+	if len(m.Body) >= 4 && largeObjects[binary.BigEndian.Uint32(m.Body)] {
 		return nil
-	case m.Type == wire.MsgFunctionCall, !m.Last:
-		return state.Unread()
 	}
-	return state.Read(m.Body)
+	return sqltext.Unread().Session
 }
 
 // largeObjects are the functions that drivers call by FunctionCall: lo_open, lo_close, loread and so on.
@@ -161,9 +159,9 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	reported := names.Reported(b.Params)
 	kept := o.changes.After(o.kept(), *o.question, a, reported)
 	// PostgreSQL notices only the first temporary object of a connection, which may have been another client's.
-	temporary := kept.Pins&state.Temporary != 0 && (o.Pins&state.Temporary == 0 || o.changes.May(state.Leaves))
+	temporary := kept.Pins&state.Temporary != 0 && (o.Pins&state.Temporary == 0 || o.changes.May(sqltext.Leaves))
 	o.Settings, o.Pins = kept.Settings, kept.Pins
-	b.Unlisted = b.Unlisted || o.changes.May(state.Hidden)
+	b.Unlisted = b.Unlisted || o.changes.May(sqltext.Hidden)
 	if temporary || a.Lacks(b.Statements.Len()) {
 		b.Statements.Distrust()
 	}
@@ -174,11 +172,8 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	o.Settings = o.Settings.Beside(o.home, reported) // a function may have reset them
 }
 
-// leaves reports whether a text shows that it leaves something that keeps the client on its backend.
-func leaves(sql []byte) bool {
-	r := state.Read(sql)
-	return r != nil && r.Does&(state.Leaves|state.Sticks) != 0
-}
+// pinning is what a text shows that keeps the client on its backend.
+const pinning = sqltext.Leaves | sqltext.Sticks
 
 // pinLog says in the log that clients keep backends, once a minute.
 type pinLog struct {
@@ -209,11 +204,11 @@ func (o *own) searchPath(names backend.Names) string {
 // Settings say. In session mode it always is.
 func (o *own) leave(b *backend.Backend, mode Mode) pool.Condition {
 	switch {
-	case o.Pins&state.Fixed != 0 || o.changes.May(state.Sticks):
+	case o.Pins&state.Fixed != 0 || o.changes.May(sqltext.Sticks):
 		return pool.Broken
 	case !o.session && (o.changes != nil || o.Pins != 0), mode != Session && b.Reports != b.Explained:
 		b.Soiled = true
-		if o.Pins&state.Statements != 0 || o.changes.May(state.Hidden|state.Leaves) {
+		if o.Pins&state.Statements != 0 || o.changes.May(sqltext.Hidden|sqltext.Leaves) {
 			b.Statements.MayHaveSQLNames()
 		}
 	case !o.session && !b.Statements.SQLNames() && !b.Listens && b.Tracker.Idle() && b.AtBoundary() && b.Queued() == 0:

@@ -2,11 +2,11 @@ package frontend
 
 import (
 	"fencepost/actors/backend/prepared"
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
-// plain is the short way of relay for the two usual requests to a server at rest: a harmless Query, and a SELECT as the unnamed
+// plain is the short way of relay for the two usual requests to a server at rest: a harmless Query, and plain DML as the unnamed
 // statement. It notes the messages at the front of p that no rule would change, and returns the others
 // (docs/decisions/0029-cost-of-a-client.md).
 func (ed *edit) plain(p []byte) (rest []byte) {
@@ -14,26 +14,34 @@ func (ed *edit) plain(p []byte) (rest []byte) {
 	if !t.AtRest() || ed.own.way != nil || ed.route.MaxPacket > 0 {
 		return p
 	}
-	switch typ, body, rest := wholeMessage(p); {
-	case typ == wire.MsgQuery && !ed.route.NoSimple && state.Harmless(body):
+	typ, body, rest := wholeMessage(p)
+	if typ != wire.MsgQuery && typ != wire.MsgParse {
+		return p
+	}
+	ed.facts = textFacts(p)
+	switch {
+	case ed.facts.Is(sqltext.SetsTarget | sqltext.Restores):
+	case typ == wire.MsgQuery && !ed.route.NoSimple && ed.facts.Session == nil:
 		if ed.own.names != nil {
 			ed.own.names.Queried()
 		}
+		ed.b.Statements.MayUndo()
 		t.Sent(typ)
 		return rest
-	case typ == wire.MsgParse && ed.mode != Session && ed.own.names != nil && !ed.route.RefusePins:
-		if parsed, ok := prepared.ReadParse(body); ok && len(parsed.Name) == 0 && state.OneSelect(parsed.Text) {
-			ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text)
+	case typ == wire.MsgParse && ed.mode != Session && ed.own.names != nil && !ed.route.RefusePins && ed.facts.Is(sqltext.Plain):
+		if parsed, ok := prepared.ReadParse(body); ok && len(parsed.Name) == 0 {
+			ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text, ed.facts)
 			ed.stats.Parses++
 			return ed.plainRun(rest)
 		}
 	}
+	ed.read = true
 	return p
 }
 
 // plainRun notes what follows the Parse of the unnamed statement, up to the Sync.
 func (ed *edit) plainRun(p []byte) []byte {
-	for ed.own.names.UnnamedRuns() == nil {
+	for ed.facts.Session == nil {
 		typ, body, rest := wholeMessage(p)
 		switch {
 		case typ == wire.MsgBind && len(body) > 1 && body[0] == 0 && body[1] == 0:

@@ -1,11 +1,11 @@
 package frontend
 
 import (
-	"bytes"
 	"fmt"
 
 	"fencepost/actors/frontend/phase"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -40,9 +40,9 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 		}
 		n, err := f.scanner.Scan(rest, &m)
 		if err == nil && m.First {
-			f.listening.sent(&m, f.own.names, b)
+			f.listening.sent(&m, ed.facts, f.own.names, b)
 			if err = ed.sent(&m); inBlock {
-				f.unanswered = f.unanswered.with(&m)
+				f.unanswered = f.unanswered.with(&m, ed.facts.Block)
 			}
 		}
 		// Terminate is the client's goodbye to us, not to the server.
@@ -78,8 +78,11 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 // ends the session.
 func (ed *edit) look(p, before []byte) (turned []byte, e *pgerr.Error) {
 	hasText := p[0] == wire.MsgQuery || p[0] == wire.MsgParse
-	if hasText || ed.route.MaxPacket > 0 {
-		if e := ed.route.forbids(p); e != nil {
+	if hasText && !ed.read {
+		ed.facts = textFacts(p)
+	}
+	if ed.read = false; hasText || ed.route.MaxPacket > 0 {
+		if e := ed.route.forbids(p, ed.facts); e != nil {
 			return nil, e
 		}
 	}
@@ -101,11 +104,11 @@ func (ed *edit) sent(m *wire.Fragment) error {
 	switch ed.noted = false; m.Type {
 	case wire.MsgQuery:
 		if ed.mode != Session && !noted && !ed.b.Tracker.Skipping() {
-			ed.query(whatRuns(m))
+			ed.query(ed.facts.Session)
 		}
 	case wire.MsgFunctionCall:
 		if ed.mode != Session {
-			ed.runs(whatRuns(m))
+			ed.runs(called(m))
 		}
 	case wire.MsgTerminate:
 		return nil
@@ -124,23 +127,15 @@ func (ed *edit) sent(m *wire.Fragment) error {
 }
 
 // forbids returns the error for the message that p begins with, if no server may get it.
-func (r *Route) forbids(p []byte) *pgerr.Error {
-	if len(p) < wire.HeaderSize {
-		return nil // relay keeps it back
-	}
-	text := p[wire.HeaderSize:]
+func (r *Route) forbids(p []byte, facts sqltext.Facts) *pgerr.Error {
 	switch {
+	case len(p) < wire.HeaderSize: // relay keeps it back
 	case r.MaxPacket > 0 && wire.HeaderSize+messageSize(p) > r.MaxPacket:
 		return pgerr.PacketTooLarge()
-	case p[0] == wire.MsgParse:
-		text = text[bytes.IndexByte(text, 0)+1:]
-	case p[0] != wire.MsgQuery:
-		return nil
-	case r.NoSimple:
+	case p[0] == wire.MsgQuery && r.NoSimple:
 		return pgerr.SimpleQueryDisabled()
-	}
-	if setsTarget(text) {
-		return pgerr.FeatureNotSupported("the target of a session cannot be changed").WithHint("Connect with options='-c " + targetOption + "=standby'.")
+	case (p[0] == wire.MsgQuery || p[0] == wire.MsgParse) && facts.Is(sqltext.SetsTarget):
+		return pgerr.FeatureNotSupported("the target of a session cannot be changed").WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby'.")
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -114,7 +115,7 @@ func (st *startup) readParameters(s *wire.Startup) *pgerr.Error {
 		return pgerr.As(err)
 	}
 	for _, p := range options {
-		if ignored["options"] && !st.deps.Names.Tracks(p.Name) && !strings.EqualFold(p.Name, targetOption) && !strings.EqualFold(p.Name, roleOption) {
+		if ignored["options"] && !st.deps.Names.Tracks(p.Name) && !strings.EqualFold(p.Name, sqltext.TargetOption) && !strings.EqualFold(p.Name, sqltext.RoleOption) {
 			continue
 		}
 		if e := st.take(p); e != nil {

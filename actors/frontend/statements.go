@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -33,6 +34,9 @@ type edit struct {
 	noted   bool // statement has told the tracker of the message that comes next
 	wait    bool // the message that comes next must not be sent yet
 	stalled bool // … and not before the server has answered
+
+	facts sqltext.Facts // of the last Query or Parse that was looked at
+	read  bool          // they are those of the message that comes next
 }
 
 // begin prepares for appending to out what goes between before and the next message.
@@ -78,7 +82,7 @@ func incomplete(p []byte) (bool, *pgerr.Error) {
 	case size < 0 || size > wire.ClientMessageLimit(p[0]) || len(body) == size:
 		return false, nil // complete, or for the scanner and sent to refuse
 	case p[0] == wire.MsgQuery:
-		return size <= state.MaxRead, nil
+		return size <= sqltext.MaxRead, nil
 	case len(body) == 0:
 		return true, nil
 	case p[0] == wire.MsgParse && body[0] == 0 && !prepared.KeepsUnnamed(size):
@@ -152,7 +156,7 @@ func (ed *edit) parse(body []byte, size int, before []byte) *pgerr.Error {
 	switch {
 	case len(body) == size && !ok:
 		return nil // the server refuses it before it looks at the name
-	case ed.route.RefusePins && ok && leaves(parsed.Text) && !ed.b.Tracker.Pinned():
+	case ed.route.RefusePins && ok && ed.facts.May(pinning) && !ed.b.Tracker.Pinned():
 		ed.begin(before)
 		if unnamed {
 			ed.own.names.Queried() // a Parse that fails drops it
@@ -168,7 +172,7 @@ func (ed *edit) parse(body []byte, size int, before []byte) *pgerr.Error {
 		if !prepared.KeepsUnnamed(size) {
 			text = nil
 		}
-		ed.own.names.ParseUnnamed(c, text)
+		ed.own.names.ParseUnnamed(c, text, ed.facts)
 		ed.noted = true
 		return nil
 	case ed.unsure(before):
@@ -192,8 +196,7 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	case length == 0:
 		e := ed.useUnnamed(before)
 		if e == nil && !ed.wait && !ed.noted {
-			plain := ed.b.Statements.Reading.Change == 0 || state.Plain(ed.own.names.Known(nil)) // read only where it matters
-			ed.executes(ed.own.names.UnnamedRuns(), plain, body, size, before)
+			ed.executes(ed.own.names.Facts(nil), body, size, before)
 		}
 		return e
 	case ed.unsure(before):
@@ -209,7 +212,7 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	if !ready {
 		return nil
 	}
-	if !ed.noted && !ed.executes(ed.own.names.Runs, ed.own.names.Plain, body, size, before) {
+	if !ed.noted && !ed.executes(ed.own.names.Runs, body, size, before) {
 		return nil
 	}
 	ed.out = append(ed.out, wire.MsgBind)
@@ -220,11 +223,12 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 }
 
 // executes notes what the statement of a Bind may do to the session. It reports false if the Bind must wait.
-func (ed *edit) executes(r *state.Report, plain bool, body []byte, size int, before []byte) bool {
+func (ed *edit) executes(facts sqltext.Facts, body []byte, size int, before []byte) bool {
+	r := facts.Session
 	parameter := func(n int) []byte { return wire.BindParameter(body, n) }
 	switch {
 	case r == nil:
-	case len(r.Parameters)+len(r.Locals) > 0 && len(body) < min(size, state.MaxRead):
+	case len(r.Parameters)+len(r.Locals) > 0 && len(body) < min(size, sqltext.MaxRead):
 		ed.wait = true
 	case len(r.Parameters) > 0:
 		r = r.Bound(parameter)
@@ -235,10 +239,10 @@ func (ed *edit) executes(r *state.Report, plain bool, body []byte, size int, bef
 	if ed.wait {
 		return false
 	}
-	if !plain {
+	if !facts.Is(sqltext.Plain) {
 		ed.b.Statements.MayUndo()
 	}
-	if r.May(state.Clears) {
+	if r.May(sqltext.Clears) {
 		ed.own.names.MayClearLater()
 	}
 	if r != nil && r.SetsReading(parameter) {
@@ -250,7 +254,7 @@ func (ed *edit) executes(r *state.Report, plain bool, body []byte, size int, bef
 
 // fromSQL reports whether a name may be one that the client has made by SQL's PREPARE: the server knows it as it is.
 func (ed *edit) fromSQL(name []byte) bool {
-	return (ed.own.Pins&state.Statements != 0 || ed.own.changes.May(state.Leaves)) && !ed.own.names.Has(name) && !bytes.HasPrefix(name, []byte(prepared.Prefix))
+	return (ed.own.Pins&state.Statements != 0 || ed.own.changes.May(sqltext.Leaves)) && !ed.own.names.Has(name) && !bytes.HasPrefix(name, []byte(prepared.Prefix))
 }
 
 func (ed *edit) describe(name, before []byte) *pgerr.Error {
@@ -291,7 +295,7 @@ func (ed *edit) close(name, before []byte) *pgerr.Error {
 	case ed.unsure(before):
 		return ed.uncertain()
 	case ed.fromSQL(name):
-		ed.runs(&state.Report{Does: state.Frees})
+		ed.runs(&sqltext.Report{Does: sqltext.Frees})
 		return nil
 	}
 	ed.begin(before)
@@ -305,10 +309,10 @@ func (ed *edit) close(name, before []byte) *pgerr.Error {
 // In a failed block the server refuses it whatever the name.
 func (ed *edit) deallocate(sql, before []byte) {
 	t := &ed.b.Tracker
-	if len(sql) > maxLookedAt || t.Skipping() || t.CopyingIn() || t.Pinned() {
+	if t.Skipping() || t.CopyingIn() || t.Pinned() {
 		return
 	}
-	name := state.Deallocates(sql)
+	name := ed.facts.Deallocates()
 	if name == "" || ed.unsure(before) {
 		return
 	}
@@ -400,21 +404,18 @@ func (ed *edit) uncertain() *pgerr.Error {
 	return nil
 }
 
-// maxLookedAt is how long a Query may be that drops one statement.
-const maxLookedAt = 512
-
 // runs notes what a statement that is sent may do to the session.
-func (ed *edit) runs(r *state.Report) {
+func (ed *edit) runs(r *sqltext.Report) {
 	if r != nil {
 		ed.own.runs(ed.client, ed.b, r)
 	}
 }
 
 // query notes a Query, which is not skipped, with the report on its text.
-func (ed *edit) query(r *state.Report) {
+func (ed *edit) query(r *sqltext.Report) {
 	ed.b.Statements.MayUndo()
 	ed.runs(r)
-	if r.May(state.Clears) {
+	if r.May(sqltext.Clears) {
 		ed.own.statements(ed.place).MayClear() // its first Parse may follow at once
 	}
 	if ed.own.names != nil {
@@ -427,7 +428,7 @@ func (ed *edit) query(r *state.Report) {
 func (ed *edit) refusePin(p, before []byte) bool {
 	size := messageSize(p)
 	t := &ed.b.Tracker
-	if size < 0 || len(p) < wire.HeaderSize+size || t.Skipping() || t.CopyingIn() || t.Pinned() || !leaves(messageBody(p, size)) {
+	if size < 0 || len(p) < wire.HeaderSize+size || t.Skipping() || t.CopyingIn() || t.Pinned() || !ed.facts.May(pinning) {
 		return false
 	}
 	ed.own.statements(ed.place)

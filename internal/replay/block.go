@@ -3,10 +3,9 @@ package replay
 import (
 	"bytes"
 	"encoding/binary"
-	"slices"
 
 	"fencepost/internal/pgerr"
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -46,7 +45,7 @@ func (b *Block) Status() byte {
 // Answer takes the message that p begins with, whose header is complete. It returns the answer and the message's length, or an
 // error for the request, or nothing if more bytes must come.
 func (b *Block) Answer(p []byte, s Statements) (out []byte, n int, e *pgerr.Error) {
-	if size := binary.BigEndian.Uint32(p[1:]); size < 4 || size > state.MaxRead {
+	if size := binary.BigEndian.Uint32(p[1:]); size < 4 || size > sqltext.MaxRead {
 		return nil, 0, b.refusal()
 	}
 	typ, body, n := message(p)
@@ -108,7 +107,7 @@ func empty(typ byte) []byte { return []byte{typ, 0, 0, 0, 4} }
 
 // ends is Commit or Rollback for a text that has nothing else, and Opaque for all others.
 func ends(text []byte) Kind {
-	if k := together(statements(text)); k == Commit || k == Rollback {
+	if k := kinds[facts(text).Kind]; k == Commit || k == Rollback {
 		return k
 	}
 	return Opaque
@@ -124,12 +123,10 @@ func (b *Block) end(k Kind) ([]byte, *pgerr.Error) {
 // refuse ends the session at a text that would leave the block and go on (AND CHAIN, "ROLLBACK; BEGIN"): its client might
 // otherwise be refused for ever.
 func (b *Block) refuse(text []byte) *pgerr.Error {
-	heads, _ := state.Heads(text)
-	switch {
-	case len(heads) == 0:
-	case slices.Contains([]Kind{Commit, Rollback, Opaque}, statement(heads[0])):
+	switch f := facts(text); {
+	case f.Is(sqltext.EndsFirst):
 		return b.Lost.Fatal()
-	case heads[0][0] == "rollback": // to a savepoint, which is lost as well
+	case f.Is(sqltext.Rewinds): // the savepoint is lost as well
 		b.told = false
 	}
 	return b.refusal()

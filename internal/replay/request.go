@@ -4,9 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
-	"strings"
 
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -102,14 +101,14 @@ func runs(p []byte) bool {
 // first reads up to the first Query or Sync. A Bind counts as running its statement: it evaluates parameters and constants.
 func first(p []byte, texts Texts) (r Request) {
 	parsed, portal := map[string][]byte{}, []byte(nil)
-	var kinds []Kind
+	kind := sqltext.Empty
 	for at := 0; at < len(p) && r.Len == 0; {
 		typ, body, n := message(p[at:])
 		name, rest := cut(body)
 		switch at += n; {
 		case typ == wire.MsgQuery && at == n:
 			r.Text = slices.Concat(name, []byte{0, 0, 0})
-			r.Len, kinds = at, statements(r.Text)
+			r.Len, kind = at, facts(r.Text).Kind
 		case typ == wire.MsgSync:
 			r.Len = at
 		case typ == wire.MsgParse:
@@ -120,7 +119,7 @@ func first(p []byte, texts Texts) (r Request) {
 			if !own {
 				text, r.names = texts(statement), r.names || len(statement) == 0
 			}
-			portal, r.Text, kinds = name, bytes.Clone(text), append(kinds, statements(text)...)
+			portal, r.Text, kind = name, bytes.Clone(text), kind.Then(facts(text).Kind)
 		case typ == wire.MsgExecute && portal != nil && bytes.Equal(name, portal):
 			portal = nil
 		case typ == wire.MsgClose:
@@ -129,74 +128,22 @@ func first(p []byte, texts Texts) (r Request) {
 			return Request{}
 		}
 	}
-	if r.Kind = together(kinds); r.Kind == Commit && portal != nil {
+	if r.Kind = kinds[kind]; r.Kind == Commit && portal != nil {
 		r.Kind = Opaque
 	}
 	return r
 }
 
-func together(kinds []Kind) Kind {
-	only := func(of []Kind, allowed ...Kind) bool {
-		return !slices.ContainsFunc(of, func(k Kind) bool { return !slices.Contains(allowed, k) })
-	}
-	switch {
-	case len(kinds) == 1:
-		return kinds[0]
-	case only(kinds, Show):
-		return Show
-	case only(kinds, Show, Set):
-		return Set
-	case only(kinds, Show, Set, Begin):
-		return Begin
-	case only(kinds, Show, Set, Select, Write):
-		return Write
-	case kinds[0] == Begin && only(kinds[1:], Show, Set, Select, Write):
-		return Opens
-	}
-	return Opaque
-}
+// kinds are those of requests by those of their texts.
+var kinds = [...]Kind{sqltext.Opaque: Opaque, sqltext.Empty: Show, sqltext.Show: Show, sqltext.Set: Set, sqltext.Begin: Begin, sqltext.Select: Select,
+	sqltext.Write: Write, sqltext.Opens: Opens, sqltext.Commit: Commit, sqltext.Rollback: Rollback}
 
-func statements(text []byte) (kinds []Kind) {
-	heads, sure := state.Heads(text)
-	if !sure || len(text) == 0 {
-		return []Kind{Opaque}
+// facts are those of a text as Texts has it.
+func facts(text []byte) sqltext.Facts {
+	if len(text) == 0 {
+		return sqltext.Unread()
 	}
-	for _, head := range heads {
-		kinds = append(kinds, statement(head))
-	}
-	return kinds
-}
-
-func statement(head []string) Kind {
-	rest := head[1:]
-	switch head[0] {
-	case "select", "values", "table", "with", "(":
-		return Select
-	case "show":
-		return Show
-	case "set", "reset", "discard":
-		return Set
-	case "begin", "start":
-		return Begin
-	case "prepare":
-		if len(rest) > 0 && rest[0] == "transaction" {
-			return Opaque
-		}
-	case "commit", "end", "rollback", "abort":
-		if len(rest) > 0 && (rest[0] == "work" || rest[0] == "transaction") {
-			rest = rest[1:]
-		}
-		switch {
-		case len(rest) > 0 && rest[0] == "to": // a savepoint
-			return Write
-		case len(rest) > 0 && strings.Join(rest, " ") != "and no chain":
-			return Opaque
-		case head[0] == "commit" || head[0] == "end":
-			return Commit
-		}
-		return Rollback
-	}
-	return Write
+	return sqltext.Read(text, nil)
 }
 
 // History is the answered part of a lost block that has only read.
@@ -246,7 +193,6 @@ func readCommitted(request, text []byte) bool {
 			binds++
 		}
 	}
-	heads, _ := state.Heads(text)
-	return binds <= 1 && len(heads) == 1 &&
-		!slices.ContainsFunc(heads[0], func(w string) bool { return w == "repeatable" || w == "serializable" || w == "…" })
+	f := facts(text)
+	return binds <= 1 && f.Kind == sqltext.Begin && f.Statements == 1 && !f.Is(sqltext.Snapshot)
 }

@@ -40,8 +40,9 @@ type Lexer struct {
 	// Broken: the text has ended inside of a string, a quoted name or a comment. It is Unsure as well.
 	Broken bool
 
-	text []byte
-	at   int
+	text        []byte
+	at          int
+	lookedAhead int // by SetConfig
 }
 
 // Lex begins with a text, which a zero byte ends if it has one. The text must not change while the Lexer is in use.

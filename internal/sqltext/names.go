@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/bits"
+	"slices"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -21,6 +22,15 @@ func (l *Lexer) Is(t Token, words ...string) bool {
 		}
 	}
 	return false
+}
+
+// Spells reports whether t, with or without quotes, is one of some names.
+func (l *Lexer) Spells(t Token, names ...string) bool {
+	if t.Class != Quoted {
+		return l.Is(t, names...)
+	}
+	var b NameBuffer
+	return slices.Contains(names, string(l.Name(&b, t)))
 }
 
 // is compares a word with a name in lower case.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"fencepost/internal/sqltext"
 )
 
 // Kept is what a client has that PostgreSQL keeps for a session. Settings go from one server connection to the next. As long as
@@ -44,51 +46,41 @@ func (p Pins) String() string {
 // Changes gathers what a client's statements may have done to its session, until the transaction is over and the server can be
 // asked (Question).
 type Changes struct {
-	does      Does
+	does      sqltext.Does
 	names     []string // of settings that may have another value now
 	functions []string // called, whose sources may have others
 }
 
-// A client stays on its server connection when it exceeds one of these.
-const (
-	maxNamed   = 256      // names in one transaction
-	maxCarried = 64 << 10 // bytes of all its settings
-)
+// maxCarried is the size in bytes of all settings of a client beyond which it stays on its server connection.
+const maxCarried = 64 << 10
 
 // Add notes a text that is sent. tracked settings need no question: the server reports them.
-func (c *Changes) Add(r *Report, tracked func(name string) bool) {
+func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 	for _, name := range r.Names {
 		if !tracked(name) {
-			c.names = note(c.names, name)
+			c.names = sqltext.Note(c.names, name)
 		}
 	}
 	for _, name := range r.Functions {
-		c.functions = note(c.functions, name)
+		c.functions = sqltext.Note(c.functions, name)
 	}
 	c.does |= r.Does
-	if len(c.names) >= maxNamed || len(r.Names) >= maxNamed {
-		c.does |= Sticks
+	if len(c.names) >= sqltext.MaxNamed || len(r.Names) >= sqltext.MaxNamed {
+		c.does |= sqltext.Sticks
 	}
 }
 
 // May reports whether a statement was sent that may do any of d. c may be nil.
-func (c *Changes) May(d Does) bool { return c != nil && c.does&d != 0 }
+func (c *Changes) May(d sqltext.Does) bool { return c != nil && c.does&d != 0 }
 
 // Answered notes answers of the server. set: one was the tag of a SET, whose name is unknown if its text was too long. all: no more are owed.
 func (c *Changes) Answered(set, all bool) {
-	if set && c.May(TooLong) {
-		c.does |= Sticks
+	if set && c.May(sqltext.TooLong) {
+		c.does |= sqltext.Sticks
 	}
 	if all {
-		c.does &^= TooLong
+		c.does &^= sqltext.TooLong
 	}
-}
-
-func note(names []string, name string) []string {
-	if len(names) >= maxNamed || slices.Contains(names, name) {
-		return names
-	}
-	return append(names, name)
 }
 
 // Question is what the server is asked about a session when a transaction is over, on the connection where the changes were made.
@@ -104,8 +96,8 @@ type Question struct {
 func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 	had := kept.Settings != Settings{}
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
-	q.settings = c.May(Hidden) || c.May(Resets|ResetsAll) && (had || len(c.names) > 0) || undone && slices.ContainsFunc(c.names, declared)
-	q.things = c.does&(Keeps|Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(Frees|Resets|ResetsAll) != 0
+	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || undone && slices.ContainsFunc(c.names, declared)
+	q.things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	var b strings.Builder
 	part := func(sql string) {
 		if b.Len() > 0 {
@@ -181,7 +173,7 @@ const thingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.
 	` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
 	` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` +
 	` UNION ALL SELECT 'n', pg_catalog.count(*)::pg_catalog.text, NULL FROM pg_catalog.pg_prepared_statements AS s` +
-	` WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + SharedPrefix + `')`
+	` WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `')`
 
 // declared reports whether pg_settings is sure to have a setting, if it exists.
 func declared(name string) bool { return !strings.Contains(name, ".") }
@@ -262,7 +254,7 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 	if size > maxCarried {
 		list = nil
 	}
-	if c.May(Sticks) || size > maxCarried {
+	if c.May(sqltext.Sticks) || size > maxCarried {
 		pins |= Fixed
 	}
 	return Kept{MakeSettings(list), pins | a.pins}

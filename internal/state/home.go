@@ -1,8 +1,9 @@
 package state
 
 import (
-	"bytes"
 	"slices"
+
+	"fencepost/internal/sqltext"
 )
 
 // A client whose startup packet has settings finds these again after RESET, DISCARD ALL and SET … TO DEFAULT, which lead a shared server connection
@@ -30,30 +31,27 @@ type leading struct {
 }
 
 // Home is the Return of a text whose client began with home. simple: it is that of a Query. A zero byte ends the text.
-func Home(sql []byte, home Settings, simple bool) (back Return) {
-	if n := bytes.IndexByte(sql, 0); n >= 0 {
-		sql = sql[:n]
-	}
-	if len(sql) > MaxRead || stays(sql) {
+func Home(sql []byte, facts sqltext.Facts, home Settings, simple bool) (back Return) {
+	if !facts.Is(sqltext.Restores) {
 		return back
 	}
-	r := reader{lexer: lexer{sql: sql}}
+	lexer := sqltext.Lex(sql)
 	var all []leading
-	for l, more := r.leads(home); more; l, more = r.leads(home) {
-		if l.tagged || l.ofTheClient != nil {
+	for head := lexer.Next(); head.Class != sqltext.End; head = lexer.Next() {
+		if l := leads(&lexer, head, home); l.tagged || l.ofTheClient != nil {
 			all = append(all, l)
 			back.Misspells = back.Misspells || slices.ContainsFunc(l.ofTheClient, misspelt)
 		}
 	}
 	switch {
-	case r.unsure || !slices.ContainsFunc(all, func(l leading) bool { return l.ofTheClient != nil }):
+	case lexer.Unsure || !slices.ContainsFunc(all, func(l leading) bool { return l.ofTheClient != nil }):
 		return Return{}
-	case r.Statements == 1 && all[0].discards: // it commits by itself, and no later error may undo our part
+	case facts.Statements == 1 && all[0].discards: // it commits by itself, and no later error may undo our part
 		back.Behind = slices.Concat([]string{"BEGIN"}, all[0].sets(), []string{"COMMIT"})
-	case r.Statements == 1 && all[0].resets && !simple:
+	case facts.Statements == 1 && all[0].resets && !simple:
 		back.Behind = all[0].sets()
-	case r.Statements == 1 || simple:
-		back.Text, back.Added = inPlace(sql, all)
+	case facts.Statements == 1 || simple:
+		back.Text, back.Added = inPlace(lexer.Text(), all)
 	}
 	return back
 }
@@ -74,79 +72,31 @@ func (l leading) sets() (sql []string) {
 	return sql
 }
 
-// stays is a quick look: one statement of a usual kind.
-func stays(sql []byte) bool {
-	if selects(sql) {
-		return single(sql)
-	}
-	l := lexer{sql: sql}
-	l.skip()
-	sql = sql[l.at:]
-	switch first := sql[:wordLen(sql)]; {
-	case is(first, "select"), is(first, "insert"), is(first, "update"), is(first, "delete"), is(first, "begin"), is(first, "commit"), is(first, "with"),
-		is(first, "rollback"):
-		return single(sql)
-	}
-	return false
-}
-
-// leads reads a statement. more is false at the end of the text.
-func (r *reader) leads(home Settings) (l leading, more bool) {
-	t := r.next()
-	if t.kind == end {
-		return l, false
-	}
-	if t.kind == sign && t.sign == ';' {
-		return l, true
-	}
-	r.Statements++
-	l.start, l.resets, l.tagged = t.start, r.is(t, "reset"), r.is(t, "reset")
-	name := ""
-	switch {
-	case r.is(t, "reset"):
-		if t = r.next(); r.is(t, "all") {
-			t = r.next()
-			for _, x := range home.List() {
-				if x.Name != role { // RESET ALL leaves it
-					l.ofTheClient = append(l.ofTheClient, x)
-				}
-			}
-		} else if r.is(t, "session") { // AUTHORIZATION, which resets the role
-			name = role
-		} else if !r.is(t, "transaction") && (t.kind == word || t.kind == quoted) {
-			name, t = r.settingName(t)
+// leads reads the statement that begins with t.
+func leads(lexer *sqltext.Lexer, t sqltext.Token, home Settings) leading {
+	l := leading{start: t.Start}
+	if lexer.Is(t, "discard") && lexer.Is(lexer.Peek(), "all") {
+		l.ofTheClient, l.discards = home.List(), true
+	} else if lexer.Is(t, "set", "reset") {
+		a := lexer.Assignment(t, nil)
+		name := string(a.Name)
+		l.local, l.tagged, l.resets = a.Local, name != "constraints", lexer.Is(t, "reset")
+		if a.Back && name == "session_authorization" { // which resets the role
+			name, l.resets = role, true
 		}
-	case r.is(t, "discard"):
-		if t = r.next(); r.is(t, "all") {
-			l.ofTheClient, l.discards, t = home.List(), true, r.next()
-		}
-	case r.is(t, "set"):
-		if t = r.next(); r.is(t, "local", "session") {
-			l.local = r.is(t, "local")
-			t = r.next()
-		}
-		if l.tagged = !r.is(t, "constraints"); r.is(t, "session") {
-			t = r.next()
-		}
-		if r.is(t, "authorization") {
-			if t = r.next(); r.is(t, "default") {
-				name, l.resets = role, true
-			}
-		} else if !r.is(t, "characteristics", "transaction", "constraints") && (t.kind == word || t.kind == quoted) {
-			set, value := r.settingName(t)
-			if t = value; r.is(t, "default") || set == "timezone" && r.is(t, "local") {
-				name, t = set, r.next()
-			}
+		if value, ok := home.Value(name); ok && a.Back {
+			l.ofTheClient = []Setting{{name, value}}
+		} else if l.resets && name == "all" {
+			l.ofTheClient = slices.DeleteFunc(home.List(), func(x Setting) bool { return x.Name == role }) // RESET ALL leaves it
 		}
 	}
-	if value, ok := home.Value(name); ok {
-		l.ofTheClient = []Setting{{name, value}}
+	for !t.Ends() {
+		t = lexer.Next()
 	}
-	for t.kind != end && (t.kind != sign || t.sign != ';') {
-		t = r.next()
+	if l.end = t.Start; len(l.ofTheClient) == 0 {
+		l.ofTheClient = nil
 	}
-	l.end = t.start
-	return l, true
+	return l
 }
 
 // inPlace puts a SET in place of each SET … TO DEFAULT, and behind each RESET, whose command tag the client expects. DISCARD ALL, which the

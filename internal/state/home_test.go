@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"fencepost/internal/sqltext"
 )
 
 // What leads settings back leads to those that the client began with, by SET statements in its place or behind it. The others are sent as they are.
@@ -26,7 +28,7 @@ func TestHome(t *testing.T) {
 		{"DISCARD ALL", fmt.Sprint("[]", []string{"BEGIN", x, path, zone, role, "COMMIT"}), fmt.Sprint("[]", []string{"BEGIN", x, path, zone, role, "COMMIT"})},
 	} {
 		for simple, want := range map[bool]string{true: c.query, false: c.parse} {
-			back := Home([]byte(c.sql+"\x00\x00"), home, simple)
+			back := Home([]byte(c.sql+"\x00\x00"), sqltext.Read([]byte(c.sql), nil), home, simple)
 			if got := fmt.Sprintf("%s%v%v", back.Text, back.Added, back.Behind); got != cmp.Or(want, "[][]") || back.Misspells {
 				t.Errorf("%s, simple %t: %+v\ngot  %s\nwant %s", c.sql, simple, back, got, want)
 			}

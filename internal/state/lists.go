@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"strings"
+
+	"fencepost/internal/sqltext"
 )
 
 // quotedLists are the settings of which SET takes each item as a value of its own and quotes it (GUC_LIST_QUOTE), and whether an item
@@ -19,14 +21,14 @@ func items(x Setting) (list []string) {
 	for rest, more := x.Value, true; more; {
 		var item string
 		if rest = strings.TrimLeft(rest, spaces); strings.HasPrefix(rest, `"`) {
-			l := lexer{sql: []byte(rest), at: 1}
-			l.until('"')
-			item = strings.ReplaceAll(strings.TrimSuffix(rest[1:l.at], `"`), `""`, `"`)
-			_, rest, more = strings.Cut(rest[l.at:], ",")
+			l := sqltext.Lex([]byte(rest))
+			t := l.Next()
+			item = string(l.AppendValue(nil, t))
+			_, rest, more = strings.Cut(rest[t.End:], ",")
 		} else {
 			item, rest, more = strings.Cut(rest, ",")
 			if item = strings.TrimRight(item, spaces); folds {
-				item = string(lower([]byte(item)))
+				item = string(sqltext.Lower([]byte(item)))
 			}
 		}
 		list = append(list, item)

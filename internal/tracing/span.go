@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"time"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -34,7 +35,11 @@ func Parent(request []byte) Context {
 			break
 		}
 		if kind == wire.MsgQuery || kind == wire.MsgParse {
-			if c, ok := commented(request[wire.HeaderSize:end]); ok {
+			sql := request[wire.HeaderSize:end]
+			if kind == wire.MsgParse {
+				_, sql, _ = bytes.Cut(sql, []byte{0})
+			}
+			if c, ok := commented(sql); ok {
 				return c
 			}
 		}
@@ -44,8 +49,20 @@ func Parent(request []byte) Context {
 }
 
 func commented(sql []byte) (c Context, ok bool) {
-	before, v, _ := bytes.Cut(sql, []byte("traceparent='00-"))
-	if len(v) < 53 || v[32] != '-' || v[49] != '-' || v[52] != '\'' || bytes.LastIndex(before, []byte("/*")) <= bytes.LastIndex(before, []byte("*/")) {
+	key := []byte("traceparent='00-")
+	if !bytes.Contains(sql, key) {
+		return c, false
+	}
+	var v []byte
+	for l := sqltext.Lex(sql); !ok; {
+		switch t := l.Any(); t.Class {
+		case sqltext.End:
+			return c, false
+		case sqltext.Comment:
+			_, v, ok = bytes.Cut(l.Bytes(t), key)
+		}
+	}
+	if len(v) < 53 || v[32] != '-' || v[49] != '-' || v[52] != '\'' {
 		return c, false
 	}
 	raw, err := hex.DecodeString(string(v[:32]) + string(v[33:49]) + string(v[50:52]))

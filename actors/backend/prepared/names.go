@@ -7,7 +7,7 @@ import (
 
 	"fencepost/actors/backend/session"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -41,9 +41,8 @@ type Names struct {
 	carried  shape  // of the unnamed statement on the server connection, while checking
 	checking bool   // a message waits to have it compared with what the client was told
 
-	// Runs is what the statement that Need has found last may do to the session, and Plain whether it is state.Plain.
-	Runs  *state.Report
-	Plain bool
+	// Runs are the facts of the statement that Need has found last.
+	Runs sqltext.Facts
 
 	clearing, clearingPortal bool // a Query, or a Bind, was sent that may drop all statements
 	gone                     bool // the client is gone: nothing is undone any more
@@ -157,7 +156,7 @@ func (n *Names) Need(out []byte, c *Cache, name []byte, limit int) (_ []byte, se
 	if v != Ready {
 		return out, nothing, v
 	}
-	n.Runs, n.Plain = o.st.does, o.st.plain
+	n.Runs = o.st.facts
 	return out, e.name, v
 }
 
@@ -176,6 +175,17 @@ func (n *Names) Text(name []byte) []byte {
 		return []byte(o.st.text)
 	}
 	return nil
+}
+
+// Facts are those of a statement of the client's, as they were read at its Parse.
+func (n *Names) Facts(name []byte) sqltext.Facts {
+	if len(name) == 0 {
+		return n.facts
+	}
+	if o := n.byName[string(significant(name))]; o != nil {
+		return o.st.facts
+	}
+	return sqltext.Unread()
 }
 
 // Close appends what a client's Close of a statement becomes: other clients may have the same, so the server's stays.

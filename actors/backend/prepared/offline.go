@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 )
 
 // Known is Text for a statement that the client has now; empty for any other.
@@ -19,7 +20,7 @@ func (n *Names) Define(name, text []byte, env string) *pgerr.Error {
 	switch {
 	case len(name) == 0:
 		n.Queried()
-		n.unnamed = unnamed{text: bytes.Clone(text), exists: true, kept: true}
+		n.unnamed = unnamed{text: bytes.Clone(text), exists: true, kept: true, facts: sqltext.Read(text, nil)}
 		return nil
 	case n.Has(name):
 		return pgerr.DuplicateStatement(string(name))

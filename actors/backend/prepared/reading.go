@@ -1,9 +1,11 @@
 package prepared
 
+import "fencepost/internal/sqltext"
+
 // Reading stands for the state of a session in which a server reads a text. A statement serves only under the Reading of its Parse: the
 // server analyses it anew when it sees fit, so one that was merely used in another state may have taken its meaning from there.
 type Reading struct {
-	// Values are those of the settings in state.Interpreting.
+	// Values are those of the settings in sqltext.Interpreting.
 	Values string
 	// Change is 0 unless the holder has made a state that Values do not show, by settings or by definitions that it has not committed.
 	// Then it is another number after everything that may have changed that state, or undone it.
@@ -16,7 +18,7 @@ type Reading struct {
 // temporary table that a function has made.
 func (c *Cache) readingOf(st *Statement) Reading {
 	r := c.Reading
-	if !st.sensitive && !c.TemporarySchema {
+	if st.facts.Is(sqltext.Steady) && !c.TemporarySchema {
 		r.Call = 0
 	}
 	return r

@@ -6,6 +6,7 @@ import (
 	"unique"
 
 	"fencepost/actors/backend/session"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -32,7 +33,7 @@ const (
 // fits reports whether the client of o may use e, as far as shapes tell.
 func (o *owned) fits(e *entry) bool {
 	s, on := o.shape, e.shape
-	return s == on || s.state == known && on.state == known && s.types == on.types && (s.columns == on.columns || o.st.borrows)
+	return s == on || s.state == known && on.state == known && s.types == on.types && (s.columns == on.columns || o.st.facts.Is(sqltext.Borrows))
 }
 
 // FNV-1a.

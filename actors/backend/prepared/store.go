@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
 // Prefix begins the names of statements on servers.
-const Prefix = state.SharedPrefix
+const Prefix = sqltext.SharedPrefix
 
 // nothing is a name that no server has a statement of: a Close of it succeeds and a Bind of it fails.
 const nothing = Prefix + "0"
@@ -48,9 +48,7 @@ type Statement struct {
 	key    string
 	refs   int
 	owners int // of refs: names of clients. It counts against the Budget while there are any
-	does   *state.Report
-
-	plain, sensitive, borrows bool // state.Plain and so on
+	facts  sqltext.Facts
 }
 
 // size is what the statement counts for in bounds on bytes.
@@ -85,8 +83,7 @@ func (s *Store) intern(env string, text []byte) *Statement {
 		return st
 	}
 	key := string(s.key)
-	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, does: state.Read(text)}
-	st.plain, st.sensitive, st.borrows = state.Plain(text), state.Sensitive(text), state.Borrows(text)
+	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, facts: sqltext.ReadPrepared(text, nil)}
 	s.add(st)
 	if cap(s.key) > 64<<10 {
 		s.key = nil

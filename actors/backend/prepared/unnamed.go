@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"fencepost/actors/backend/session"
-	"fencepost/internal/state"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -14,7 +14,7 @@ type unnamed struct {
 	exists, kept bool
 	described    bool // to the client: text has the resolved parameter types, and columns is the hash of the columns
 	columns      uint64
-	does         *state.Report
+	facts        sqltext.Facts
 }
 
 // Granted notes that another server connection is held: its unnamed statement is another client's. n may be nil.
@@ -57,12 +57,9 @@ func (n *Names) charge() {
 func KeepsUnnamed(body int) bool { return body <= MaxClientBytes }
 
 // ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
-func (n *Names) ParseUnnamed(c *Cache, text []byte) {
+func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
 	prior := n.prior()
-	n.does = state.Unread()
-	if text != nil {
-		n.does = state.Read(text)
-	}
+	n.facts = facts
 	if len(text) > maxShortText && !n.store.Budget.Spares(len(text)-n.charged) {
 		text = nil
 	}
@@ -113,9 +110,6 @@ func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
 	}
 }
 
-// UnnamedRuns is what the unnamed statement may do to the session.
-func (n *Names) UnnamedRuns() *state.Report { return n.does }
-
 // UnnamedHere reports whether the server connection has the client's unnamed statement.
 func (n *Names) UnnamedHere() bool { return n.here && !n.checking }
 
@@ -157,7 +151,7 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 	c.sent(session.InjectedParse, op{names: n, unnamed: true, carried: true})
 	out = appendParse(out, "", n.text)
 	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
-	if n.checking = n.described && (n.columns != noColumns || !state.Plain(n.text)) && !state.Borrows(n.text); !n.checking {
+	if n.checking = n.described && (n.columns != noColumns || !n.facts.Is(sqltext.Plain)) && !n.facts.Is(sqltext.Borrows); !n.checking {
 		return out, Ready
 	}
 	n.carried = shape{}

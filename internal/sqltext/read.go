@@ -1,0 +1,335 @@
+package sqltext
+
+import "strings"
+
+// Read returns the facts of a text, which a zero byte ends if it has one. names may be nil. It allocates only for a Report.
+func Read(text []byte, names Mentions) Facts {
+	l := Lex(text)
+	f, ok := quick(l)
+	if ok && names == nil {
+		return f
+	}
+	r := reader{Lexer: l, names: names}
+	switch {
+	case len(l.text) > MaxRead:
+		if r.Unsure = true; !ok {
+			f = glance(l)
+		}
+	case ok:
+		for r.next().Class != End {
+		}
+	default:
+		f = r.read()
+	}
+	if r.Unsure && names != nil {
+		names.Mention(Mention{Anything: true})
+	}
+	return f
+}
+
+// ReadPrepared is Read for a statement that is kept, for which it pays to find out whether it is Steady.
+func ReadPrepared(text []byte, names Mentions) Facts {
+	f := Read(text, names)
+	if steady(Lex(text)) {
+		f.Traits |= Steady
+	}
+	return f
+}
+
+// ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget. Its cost is bounded.
+func ReadBeginning(text []byte) Facts {
+	f := Unread()
+	f.Traits |= glance(Lex(text[:min(len(text), 4<<10)])).Traits & SetsTarget
+	return f
+}
+
+// reader reads one text.
+type reader struct {
+	Lexer
+	Report
+	traits Traits
+
+	names   Mentions
+	pending Mention // waits for the token behind it
+	waits   bool
+	dotted  bool // the last token was a dot
+}
+
+// next is Next for what is read once, and may be an object's name.
+func (r *reader) next() Token {
+	t := r.Next()
+	if r.names == nil {
+		return t
+	}
+	if r.waits {
+		r.pending.Called = t.Sign == '('
+		r.names.Mention(r.pending)
+	}
+	if r.waits = t.IsName() || t.Class == Operator; r.waits {
+		h, isASCII := r.Hash(t)
+		r.pending = Mention{Hash: h, Operator: t.Class == Operator, Qualified: r.dotted, NonASCII: !isASCII}
+	}
+	r.dotted = t.Sign == '.'
+	return t
+}
+
+func (r *reader) read() Facts {
+	f := Facts{Kind: Empty, Block: Nothing}
+	for head := r.next(); head.Class != End; head = r.next() {
+		if head.Sign == ';' {
+			continue
+		}
+		one := classify(r.Lexer, head)
+		if f.Statements > 0 {
+			one.Traits &^= EndsFirst | Rewinds
+		}
+		f.Kind, f.Block, f.Traits = f.Kind.Then(one.Kind), f.Block.Then(one.Block), f.Traits|one.Traits
+		f.Statements++
+		r.statement(head)
+	}
+	if f.Traits |= r.traits; f.Statements > 1 {
+		f.Traits &^= Plain | Borrows
+	}
+	if r.Unsure {
+		f = doubted(f, r.text)
+		r.Does |= anything
+	}
+	if r.Unsure || f.Statements > 1 {
+		r.Drops = ""
+	}
+	if r.Does&(Hidden|Keeps) != 0 && mayNameSequences(r.text) {
+		r.Does |= Sequences
+	}
+	if r.Does != 0 || r.Locals != nil {
+		f.Session = new(r.Report)
+	}
+	return f
+}
+
+// mayNameSequences looks for currval and lastval in strings as well.
+func mayNameSequences(text []byte) bool { return contains(text, "rrva") || contains(text, "stva") }
+
+// glance reads no more than the beginning of a text.
+func glance(l Lexer) Facts {
+	r := reader{Lexer: l}
+	head := r.Next()
+	f := classify(r.Lexer, head)
+	if r.Is(head, "set") {
+		r.set(head)
+	}
+	f.Session, f.Traits = unread, f.Traits|r.traits
+	return doubted(f, l.text)
+}
+
+// doubted is what remains of the facts of a text that was not read for certain. No encoding has a semicolon as part of a character, so
+// without one the first word still says what the statement is.
+func doubted(f Facts, text []byte) Facts {
+	if !single(text) || f.Block != Stays || f.Kind == Begin {
+		f.Kind, f.Block, f.Traits = Opaque, MayCommit, f.Traits&^(Plain|Borrows)
+	}
+	if !f.Is(Plain) || f.Kind == Select && contains(text, "into") {
+		f.Traits |= Defines
+	}
+	return f
+}
+
+// classify returns what the first words of a statement say. l is behind head.
+func classify(l Lexer, head Token) Facts {
+	f := Facts{Kind: Write, Block: Stays, Statements: 1}
+	var b NameBuffer
+	if head.Sign == '(' {
+		f.Kind = Select
+		return f
+	} else if head.Class != Word {
+		return Facts{Statements: 1}
+	}
+	switch string(l.Name(&b, head)) {
+	case "select", "values", "table", "with":
+		f.Kind, f.Traits = Select, Plain
+	case "insert", "update", "delete", "merge":
+		f.Traits = Plain
+	case "show":
+		f.Kind = Show
+	case "set", "reset", "discard":
+		f.Kind = Set
+	case "fetch", "execute":
+		f.Traits = Borrows
+	case "create", "alter", "drop", "grant", "revoke", "import", "reassign", "do":
+		f.Traits = Defines
+	case "begin", "start":
+		f.Kind = Begin
+		for t := l.Next(); !t.Ends(); t = l.Next() {
+			if l.Is(t, "repeatable", "serializable") {
+				f.Traits = Snapshot
+			}
+		}
+	case "prepare":
+		if l.Is(l.Next(), "transaction") {
+			f.Kind, f.Block, f.Traits = Opaque, MayCommit, EndsFirst
+		}
+	case "commit", "end":
+		f.Kind, f.Block, f.Traits = l.ending(Commit), MayCommit, EndsFirst
+	case "rollback", "abort":
+		if f.Kind, f.Traits = l.ending(Rollback), Rewinds; f.Kind != Write {
+			f.Block, f.Traits = RollsBack, EndsFirst
+		}
+	}
+	return f
+}
+
+// ending reads what follows COMMIT or ROLLBACK. It returns alone if that ends the block and does nothing else.
+func (l *Lexer) ending(alone Kind) Kind {
+	t := l.Next()
+	if l.Is(t, "work", "transaction") {
+		t = l.Next()
+	}
+	switch {
+	case l.Is(t, "to"): // a savepoint
+		return Write
+	case t.Ends(), l.Is(t, "and") && l.Is(l.Next(), "no") && l.Is(l.Next(), "chain") && l.Next().Ends():
+		return alone
+	}
+	return Opaque
+}
+
+// lookedInto begin statements that do nothing to a session themselves; what they call is looked at.
+var lookedInto = keywords(`select insert update delete merge with values table begin start commit end rollback abort savepoint
+	release show fetch move notify lock truncate vacuum analyze analyse checkpoint reindex cluster comment grant revoke refresh explain
+	copy import security reassign alter`)
+
+// statement reads what one may do to its session, with its semicolon.
+func (r *reader) statement(head Token) {
+	if r.Is(head, "create", "alter", "drop", "grant", "revoke", "import", "reassign", "discard", "do") {
+		r.Does |= Reinterprets // a name in a later text may stand for something else
+		r.surroundings(head)
+	}
+	switch {
+	case head.Sign == '(', r.among(head, lookedInto):
+		r.calls(head, head)
+		return
+	case r.Is(head, "set", "reset"):
+		r.set(head)
+	case r.Is(head, "discard"):
+		if r.Does |= Frees; r.Is(r.Peek(), "all") {
+			r.Does |= ResetsAll | Clears
+			r.traits |= Restores
+		}
+	case r.Is(head, "listen", "unlisten"):
+		r.listen(head)
+		return
+	case r.Is(head, "create"):
+		if r.Does |= Keeps; temporary(r.Lexer) {
+			r.Does |= Leaves
+		}
+	case r.Is(head, "drop", "close"):
+		r.Does |= Frees
+	case r.Is(head, "deallocate"):
+		r.deallocate()
+	case r.Is(head, "prepare") && !r.Is(r.Peek(), "transaction"):
+		r.Does |= Keeps | Leaves
+		for !r.next().Ends() { // a name may have types behind it
+		}
+		return
+	case r.Is(head, "declare", "prepare"): // WITH HOLD is looked for below
+	case r.Is(head, "load"):
+		r.Does |= Sticks
+	case r.Is(head, "do"):
+		r.Does |= Hidden | Keeps
+		for t := r.next(); !t.Ends(); t = r.next() {
+			r.code(r.AppendValue(nil, t), true)
+		}
+		return
+	default: // CALL, EXECUTE, and what is not known
+		r.Does |= Hidden | Keeps
+	}
+	r.calls(head, Token{})
+}
+
+// surroundings looks ahead for the database or role that a statement is about.
+func (r *reader) surroundings(head Token) {
+	l := r.Lexer
+	what, name := l.Next(), l.Next()
+	switch {
+	case l.Is(head, "alter", "drop") && l.Is(what, "role", "user", "group"):
+		r.traits |= ChangesLogins
+	case !l.Is(what, "database"):
+	case l.Is(head, "create"):
+		r.Database, r.traits = "template1", r.traits|Vacates
+		for t := l.Next(); !t.Ends(); t = l.Next() {
+			if !l.Spells(t, "template") {
+				continue
+			}
+			if t = l.Next(); t.Sign == '=' {
+				t = l.Next()
+			}
+			if t.Class == String {
+				r.Database = string(l.AppendValue(nil, t))
+			} else if t.IsName() && !l.Is(t, "default") {
+				r.Database = l.Identifier(t)
+			}
+			break
+		}
+	case l.Is(head, "alter", "drop"):
+		next := l.Next()
+		if l.Is(name, "if") && l.Is(next, "exists") {
+			name = l.Next()
+		}
+		r.Database, r.traits = l.Identifier(name), r.traits|ChangesLogins
+		if l.Is(head, "drop") || l.Is(next, "rename", "tablespace") || l.Is(next, "set", "with") && l.Is(l.Next(), "tablespace") {
+			r.traits |= Vacates
+		}
+	}
+}
+
+// SharedPrefix begins the names under which servers know the prepared statements that clients share.
+const SharedPrefix = "fencepost_"
+
+// deallocate looks ahead for what follows DEALLOCATE.
+func (r *reader) deallocate() {
+	l := r.Lexer
+	name := l.Next()
+	if l.Is(name, "prepare") && l.Peek().IsName() {
+		name = l.Next()
+	}
+	if r.Does |= Frees; l.Is(name, "all") {
+		r.Does |= Clears
+	} else if name.IsName() && l.Next().Ends() {
+		if r.Drops = l.Identifier(name); strings.HasPrefix(r.Drops, SharedPrefix) {
+			r.Does |= Keeps // the question counts the shared statements
+		}
+	}
+}
+
+// temporary looks at what follows CREATE for a temporary object that outlives its transaction.
+func temporary(l Lexer) bool {
+	t := l.Next()
+	if l.Is(t, "local", "global") {
+		t = l.Next()
+	}
+	if !l.Is(t, "temp", "temporary") {
+		return false
+	}
+	for last := t; !t.Ends(); last, t = t, l.Next() {
+		if l.Is(t, "drop") && l.Is(last, "commit") {
+			return false
+		}
+	}
+	return true
+}
+
+// listen reads the channel of a LISTEN or UNLISTEN.
+func (r *reader) listen(head Token) {
+	c := Channel{Unlisten: r.Is(head, "unlisten"), Start: head.Start}
+	t := r.Next()
+	if t.IsName() {
+		c.Name = r.Identifier(t)
+	} else if !c.Unlisten || t.Sign != '*' {
+		r.Unsure = true
+	}
+	for !r.Next().Ends() {
+		r.Unsure = true // no server takes it
+	}
+	c.End = r.at
+	r.Does |= Listens
+	r.Channels = append(r.Channels, c)
+}

@@ -1,0 +1,95 @@
+package sqltext
+
+import (
+	"bytes"
+	"slices"
+)
+
+// Does says what a text may do to the session it runs in.
+type Does uint16
+
+// What it may do.
+const (
+	Sets         Does = 1 << iota // gives settings another value: Report.Names
+	Resets                        // leads some settings back to the values of the login
+	ResetsAll                     // leads all back
+	Keeps                         // leaves something in the server that cannot go elsewhere
+	Frees                         // removes such things
+	Listens                       // LISTEN, UNLISTEN: Report.Channels
+	Hidden                        // runs what cannot be seen here
+	Sticks                        // does what cannot be asked for, nor undone but by closing the connection
+	Sequences                     // asks for the last value that this session had of a sequence
+	Leaves                        // plainly Keeps something beyond its transaction, if it succeeds
+	Reinterprets                  // changes how the server reads later texts, by settings or definitions, perhaps only until the transaction ends
+	TooLong                       // was not read
+	Clears                        // drops all prepared statements
+)
+
+// Report is what a text may do to its session. It is not changed any more.
+type Report struct {
+	Does       Does
+	Names      []string  // of settings, in lower case
+	Functions  []string  // called and not built in, without their schemas
+	Parameters []int     // $n whose values are names of settings
+	Locals     []int     // the same for settings that last as long as the transaction
+	Drops      string    // the name in a text that is one DEALLOCATE
+	Channels   []Channel // of LISTEN and UNLISTEN, in order
+	Database   string    // that is dropped, altered or copied
+}
+
+// May reports whether the text may do any of d. r may be nil.
+func (r *Report) May(d Does) bool { return r != nil && r.Does&d != 0 }
+
+// Channel is a LISTEN or UNLISTEN in the text from Start to End, which is behind its semicolon if it has one. An UNLISTEN
+// with an empty Name is UNLISTEN *.
+type Channel struct {
+	Name       string
+	Unlisten   bool
+	Start, End int
+}
+
+// MaxRead is how long a text may be that is read. To ask the server costs less than to read more.
+const MaxRead = 256 << 10
+
+// anything is what a text may do that cannot be read for certain.
+const anything = Hidden | Keeps | Reinterprets | Clears
+
+var unread = &Report{Does: anything | TooLong}
+
+// Unread are the facts of what is too long, or not there as a whole.
+func Unread() Facts { return Facts{Session: unread, Traits: Defines} }
+
+// MaxNamed bounds each list of a Report but Channels. A full one may lack some.
+const MaxNamed = 256
+
+// Note adds a name to such a list.
+func Note(names []string, name string) []string {
+	if len(names) >= MaxNamed || slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
+}
+
+// Bound is the report on one execution of a text with Parameters. value returns that of $n, nil if it is not known.
+func (r *Report) Bound(value func(n int) []byte) *Report {
+	bound := reader{Report: *r}
+	bound.Names, bound.Parameters = slices.Clone(r.Names), nil
+	for _, n := range r.Parameters {
+		if name := value(n); name == nil || len(name) > 4*MaxName || bytes.IndexByte(name, 0) >= 0 {
+			bound.Does |= Sticks
+		} else {
+			bound.changes(Lower(bytes.Clone(name)), false)
+		}
+	}
+	return &bound.Report
+}
+
+// SetsReading reports whether one of the Locals is among the Interpreting in one execution. value is as for Bound.
+func (r *Report) SetsReading(value func(n int) []byte) bool {
+	for _, n := range r.Locals {
+		if name := value(n); name == nil || interprets(name) {
+			return true
+		}
+	}
+	return false
+}
