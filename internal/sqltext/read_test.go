@@ -110,7 +110,7 @@ func BenchmarkRead(b *testing.B) {
 		}
 		run("facts", func() { Read(text, nil) })
 		run("names", func() { Read(text, names) })
-		run("shape", func() { Shape(text) })
+		run("shape", func() { hashes(text) })
 	}
 }
 
