@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -22,6 +23,7 @@ const (
 	queued, queuedForClients = 1024, 200
 
 	postLimit, stopLimit = 5 * time.Second, time.Second
+	maxAnswer            = 1 << 20 // bytes
 )
 
 // Config is what a Tracer is made of.
@@ -114,38 +116,57 @@ func (t *Tracer) run(ctx context.Context) {
 		if len(spans) == 0 {
 			continue
 		}
-		if err := t.post(ctx, spans); err != nil {
-			dropped := t.dropped.Add(uint64(len(spans)))
+		taken, err := t.post(ctx, spans)
+		t.sent.Add(uint64(taken))
+		if dropped := t.dropped.Add(uint64(len(spans) - taken)); err != nil {
 			if _, due := t.failureLine.Due(time.Now()); due {
 				t.config.Log.Warn().Err(err).Uint64("dropped_spans", dropped).Msg("trace_endpoint does not take spans")
 			}
-		} else {
-			t.sent.Add(uint64(len(spans)))
 		}
 	}
 }
 
-func (t *Tracer) post(ctx context.Context, spans []object) error {
+// post returns how many spans the endpoint took, and why not all.
+func (t *Tracer) post(ctx context.Context, spans []object) (taken int, _ error) {
 	body, err := json.Marshal(object{"resourceSpans": []object{{"resource": object{"attributes": t.config.Resource.otlp()},
 		"scopeSpans": []object{{"scope": object{"name": "fencepost"}, "spans": spans}}}}})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, t.config.Endpoint, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	request.Header.Set("Content-Type", "application/json")
 	client := http.Client{Transport: t.config.Transport, Timeout: postLimit,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // a login page's 200 is no success
 	answer, err := client.Do(request)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer answer.Body.Close()
-	_, _ = io.CopyN(io.Discard, answer.Body, 4096) // keeps the connection usable
-	if answer.StatusCode/100 != 2 {
-		return errors.New(answer.Status)
+	text, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
+	switch {
+	case answer.StatusCode/100 != 2:
+		return 0, errors.New(answer.Status)
+	case err != nil:
+		return 0, err
 	}
-	return nil
+	return accepted(text, len(spans))
+}
+
+// accepted reads OTLP's partial success: a status of 200 that rejects some spans.
+func accepted(answer []byte, spans int) (int, error) {
+	var report struct {
+		PartialSuccess struct {
+			RejectedSpans json.Number // a string by the protocol, a number from some collectors
+			ErrorMessage  string
+		}
+	}
+	_ = json.Unmarshal(answer, &report) // any other body adds nothing to the status
+	rejected, _ := report.PartialSuccess.RejectedSpans.Int64()
+	if rejected <= 0 {
+		return spans, nil
+	}
+	return spans - int(min(rejected, int64(spans))), fmt.Errorf("it rejected %d of %d: %.200q", rejected, spans, report.PartialSuccess.ErrorMessage)
 }

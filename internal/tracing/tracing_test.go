@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -60,6 +61,34 @@ func TestFlood(t *testing.T) {
 			tracer.Stop()
 			if sent, dropped := tracer.Counts(); sent != want || sent+dropped != 2001 || time.Since(began) > stopLimit {
 				t.Errorf("%d: %d sent, %d dropped after %v", e, sent, dropped, time.Since(began))
+			}
+		})
+	}
+}
+
+// reply answers 200 with itself.
+type reply string
+
+func (r reply) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(string(r)))}, nil
+}
+
+func TestPartialSuccess(t *testing.T) {
+	t.Parallel()
+	for body, want := range map[reply]uint64{
+		`{"partialSuccess":{"rejectedSpans":"2","errorMessage":"too old"}}`: 3, `{"partialSuccess":{"rejectedSpans":1}}`: 4,
+		`{"partialSuccess":{"rejectedSpans":"99"}}`: 0, `{"partialSuccess":{"rejectedSpans":"-1"}}`: 5,
+		`{"partialSuccess":{"errorMessage":"a warning"}}`: 5, `{}`: 5, `OK`: 5,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			tracer := Start(Config{Endpoint: "http://collector", Log: zerolog.New(&log), Transport: body})
+			for range 5 {
+				tracer.Send(Span{})
+			}
+			tracer.Stop()
+			if sent, dropped := tracer.Counts(); sent != want || sent+dropped != 5 || strings.Contains(log.String(), "it rejected") != (want < 5) {
+				t.Errorf("%s: %d sent, %d dropped; %s", body, sent, dropped, &log)
 			}
 		})
 	}
