@@ -2,11 +2,14 @@ package supervisor
 
 import (
 	"context"
+	"net"
+	"slices"
 	"sync"
 
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/lane"
+	"fencepost/actors/shard"
 	"fencepost/internal/auth"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/config"
@@ -20,6 +23,9 @@ type keyring struct {
 	pools map[lane.PoolKey]*auth.Credentials
 	// known are the sources of the present settings that somebody has asked for, before those of the settings before.
 	known, before map[login]auth.Source
+	// The present shards, for whose hosts passwords are renewed.
+	sections map[string]*config.Shard
+	shards   map[string]*shard.Shard
 }
 
 // login is who logs in to the servers of a shard with which password.
@@ -38,6 +44,22 @@ func (r *keyring) turn() {
 		}
 	}
 	r.known, r.before = map[login]auth.Source{}, r.known
+}
+
+// follow takes in the shards of new settings.
+func (r *keyring) follow(sections map[string]*config.Shard, shards map[string]*shard.Shard) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sections, r.shards = sections, shards
+}
+
+// serves reports whether a shard exists and has a server, by its settings or by what it has found. The zero server is any.
+func (r *keyring) serves(name string, to auth.Server) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	sh := r.shards[name]
+	return sh != nil && (to == auth.Server{} || sh.Has(to) ||
+		slices.ContainsFunc(r.sections[name].Hosts, func(h config.Host) bool { return h.Addr == net.JoinHostPort(to.Host, to.Port) }))
 }
 
 // close ends the renewals of passwords.
@@ -75,6 +97,9 @@ func (r *keyring) source(shard, user string, password config.Secret) auth.Source
 	if s == nil {
 		if s = r.before[who]; s == nil {
 			s = sourceOf(user, password, r.log)
+			if t, ok := s.(*tokens.Source); ok {
+				t.Wanted = func(to auth.Server) bool { return r.serves(shard, to) }
+			}
 		}
 		if r.known == nil {
 			r.known = map[login]auth.Source{}

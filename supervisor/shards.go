@@ -29,6 +29,7 @@ func (s *Fencepost) handles(cfg *config.Config) map[string]*shard.Shard {
 			now[name] = shard.NewStatic(name, staticHost(c))
 		}
 	}
+	s.keys.follow(cfg.Shards, now)
 	return now
 }
 

@@ -37,12 +37,13 @@ func run(args []string) (*printed, error) {
 }
 
 // Output runs the program of a setting, within a limit of time, and returns the first 64 KiB that it prints. Errors do not hold them.
-func Output(setting string, args []string) (string, error) {
+// env are further variables, as NAME=value.
+func Output(setting string, args []string, env ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	out, complaints := &head{}, &head{}
-	cmd.Stdout, cmd.Stderr = out, complaints
+	cmd.Stdout, cmd.Stderr, cmd.Env = out, complaints, append(cmd.Environ(), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second

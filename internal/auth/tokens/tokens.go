@@ -2,7 +2,7 @@
 //
 // The program runs once for all logins, again before what it printed expires, and again when a server refuses that. While it fails the
 // last password is used as long as it is valid; without one logins fail with what the program said. The pauses between failures grow from
-// a second to a minute.
+// a second to a minute. It stops running for a host that its shard has lost.
 package tokens
 
 import (
@@ -31,6 +31,9 @@ const (
 
 // Source is the auth.Source of one user and one program. It is safe for any goroutine.
 type Source struct {
+	// Wanted, if set before the first login, says whether a password is worth renewing. The server is zero for one that serves all hosts.
+	Wanted func(auth.Server) bool
+
 	user string
 	args []string
 	log  zerolog.Logger
@@ -70,18 +73,33 @@ func (s *Source) printer(to auth.Server) *printer {
 	for i := range args {
 		args[i] = fill.Replace(args[i])
 	}
-	key, host := strings.Join(args, "\x00"), ""
-	if strings.Contains(strings.Join(s.args, ""), "{host}") {
-		host = to.Host
+	key := strings.Join(args, "\x00")
+	if !strings.Contains(strings.Join(s.args, ""), "{host}") {
+		to = auth.Server{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.printers[key]
 	if p == nil {
-		p = &printer{user: s.user, host: host, args: args, log: s.log, closed: s.closed}
+		p = &printer{user: s.user, host: to.Host, args: args, log: s.log, closed: s.closed}
+		p.dropped = func() bool { return s.drop(key, to) }
 		s.printers[key] = p
 	}
 	return p
+}
+
+// drop forgets a command that is not wanted, and reports whether it did. A later login begins anew.
+func (s *Source) drop(key string, to auth.Server) bool {
+	if s.Wanted == nil || s.Wanted(to) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.printers[key]; p != nil {
+		p.close()
+		delete(s.printers, key)
+	}
+	return true
 }
 
 // Close ends the renewals. Logins that are under way, and later ones, still get a password.
@@ -130,6 +148,7 @@ type printer struct {
 	user, host string
 	args       []string
 	log        zerolog.Logger
+	dropped    func() bool // asked before each renewal, without mu
 
 	mu       sync.Mutex // guards what follows
 	last     *printed
@@ -223,6 +242,9 @@ func (p *printer) renewAfter(d time.Duration) {
 		p.renewal.Stop()
 	}
 	p.renewal = time.AfterFunc(d, func() {
+		if p.dropped() {
+			return
+		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.running == nil && !p.closed {

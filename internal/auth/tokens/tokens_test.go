@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,6 +166,29 @@ func TestPasswordOfAHost(t *testing.T) {
 	}
 	if n := len(v.Status()); n != 2 {
 		t.Errorf("%d commands", n)
+	}
+}
+
+// The command of a host that has gone runs no more, whether it succeeds or fails. That of a host without logins goes on.
+func TestHostGoes(t *testing.T) {
+	for _, says := range []string{"first\n10m", "!no such instance"} {
+		synctest.Test(t, func(t *testing.T) {
+			v := open(t, "{host}")
+			var gone atomic.Bool
+			v.Wanted = func(to auth.Server) bool { return to == auth.Server{Host: "db", Port: "5432"} && !gone.Load() }
+			v.says(says)
+			v.login("")
+			time.Sleep(9 * time.Minute)
+			synctest.Wait()
+			before := v.runs()
+			gone.Store(true)
+			time.Sleep(time.Hour)
+			if before < 2 || v.runs() != before || len(v.Status()) != 0 {
+				t.Errorf("%d runs before the host went, %d in the end; %+v", before, v.runs(), v.Status())
+			}
+			v.says("back")
+			want(t, "a host that returns", v.login(""), "back")
+		})
 	}
 }
 
