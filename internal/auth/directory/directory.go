@@ -2,6 +2,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -74,17 +75,37 @@ func name(o *hba.LDAP, user string) string {
 
 // connect tries the servers one after the other.
 func connect(ctx context.Context, o *hba.LDAP) (c *ldap.Conn, err error) {
-	for _, host := range o.Servers {
-		if c, err = open(ctx, o, host); err == nil {
+	all, err := servers(ctx, o, net.DefaultResolver)
+	for _, server := range all {
+		if c, err = open(ctx, o, server); err == nil {
 			return c, nil
 		}
 	}
 	return nil, fmt.Errorf("connect to the LDAP server: %w", err)
 }
 
+// resolver looks up SRV records.
+type resolver interface {
+	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
+}
+
+// servers are those of the options, or else the SRV records of the base's domain. It fails if there are none.
+func servers(ctx context.Context, o *hba.LDAP, dns resolver) (all []*net.SRV, err error) {
+	for _, host := range o.Servers {
+		all = append(all, &net.SRV{Target: host, Port: uint16(o.Port)})
+	}
+	if len(all) == 0 {
+		_, all, err = dns.LookupSRV(ctx, "ldap", "tcp", o.Domain()+".")
+	}
+	if len(all) == 0 {
+		return nil, cmp.Or(err, errors.New("DNS lists none: set ldapserver"))
+	}
+	return all, nil
+}
+
 // open connects to one server. The socket closes when ctx ends: the library's own time limit does not cover a TLS handshake.
-func open(ctx context.Context, o *hba.LDAP, host string) (*ldap.Conn, error) {
-	secure, err := security(host)
+func open(ctx context.Context, o *hba.LDAP, server *net.SRV) (*ldap.Conn, error) {
+	secure, err := security(server.Target)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +117,7 @@ func open(ctx context.Context, o *hba.LDAP, host string) (*ldap.Conn, error) {
 	if o.Secure {
 		dialer = &tls.Dialer{Config: secure}
 	}
-	socket, err := dialer.DialContext(soon, "tcp", net.JoinHostPort(host, strconv.Itoa(o.Port)))
+	socket, err := dialer.DialContext(soon, "tcp", net.JoinHostPort(server.Target, strconv.Itoa(int(server.Port))))
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +159,8 @@ var scopes = map[string]int{"base": ldap.ScopeBaseObject, "one": ldap.ScopeSingl
 // find looks for the user's entry.
 func find(c *ldap.Conn, o *hba.LDAP, user string) (dn string, err error) {
 	if o.BindDN != "" {
-		if err := c.Bind(o.BindDN, o.BindPassword); err != nil {
+		// Without ldapbindpasswd the directory decides whether it searches for a bare name, as with PostgreSQL.
+		if _, err := c.SimpleBind(&ldap.SimpleBindRequest{Username: o.BindDN, Password: o.BindPassword, AllowEmptyPassword: true}); err != nil {
 			return "", fmt.Errorf("bind as ldapbinddn %q: %w", o.BindDN, err)
 		}
 	}

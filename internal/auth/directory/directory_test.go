@@ -2,9 +2,12 @@ package directory
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"testing"
+
+	"github.com/go-ldap/ldap/v3"
 
 	"fencepost/internal/auth/hba"
 	"fencepost/soak/rig/try"
@@ -31,5 +34,41 @@ func TestSilenceAfterStartTLS(t *testing.T) {
 	}()
 	if _, err := connect(ctx, &hba.LDAP{Servers: []string{"127.0.0.1"}, Port: ln.Addr().(*net.TCPAddr).Port, StartTLS: true}); err == nil {
 		t.Error("connected")
+	}
+}
+
+// zone has SRV records by name.
+type zone map[string][]*net.SRV
+
+func (z zone) LookupSRV(_ context.Context, service, proto, name string) (string, []*net.SRV, error) {
+	return "", z["_"+service+"._"+proto+"."+name], nil
+}
+
+func TestServersFromDNS(t *testing.T) {
+	t.Parallel()
+	dns := zone{"_ldap._tcp.example.org.": {{Target: "a.", Port: 3268}}}
+	if all, err := servers(t.Context(), &hba.LDAP{BaseDN: "dc=x,ou=people, DC=example, dc=org", Port: 389}, dns); err != nil || *all[0] != (net.SRV{Target: "a.", Port: 3268}) {
+		t.Error(all, err)
+	}
+	if all, err := servers(t.Context(), &hba.LDAP{BaseDN: "dc=other"}, dns); err == nil {
+		t.Error(all)
+	}
+}
+
+// ldapbinddn without a password reaches the directory, whose refusal is the error.
+func TestBindWithoutPassword(t *testing.T) {
+	t.Parallel()
+	ours, theirs := net.Pipe()
+	go func() {
+		defer theirs.Close()
+		_, _ = theirs.Read(make([]byte, 100))
+		_, _ = theirs.Write([]byte("\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x35\x04\x00\x04\x00"))
+		_, _ = io.Copy(io.Discard, theirs)
+	}()
+	c := ldap.NewConn(ours, false)
+	c.Start()
+	defer c.Close()
+	if _, err := find(c, &hba.LDAP{BindDN: "cn=reader"}, "u"); !ldap.IsErrorWithCode(errors.Unwrap(err), ldap.LDAPResultUnwillingToPerform) {
+		t.Error(err)
 	}
 }

@@ -146,7 +146,10 @@ func TestMistakes(t *testing.T) {
 
 func TestDirectoryOptions(t *testing.T) {
 	for options, want := range map[string]LDAP{
-		`ldapserver="a b" ldapprefix="cn=" ldapsuffix=", dc=x" ldaptls=1`: {Servers: []string{"a", "b"}, Port: 389, StartTLS: true, Prefix: "cn=", Suffix: ", dc=x", Filter: "(uid=$username)", Scope: "sub"},
+		`ldapserver="a b" ldapprefix="cn=" ldapsuffix=", dc=x" ldaptls=1`: {Servers: []string{"a", "b"}, Port: 389, StartTLS: true, Prefix: "cn=", Suffix: ", dc=x", Filter: "(uid=$username)", Scope: "sub", affixed: true},
+		`ldapserver=[::1] ldapprefix=""`:                                  {Servers: []string{"::1"}, Port: 389, Filter: "(uid=$username)", Scope: "sub", affixed: true},
+		`ldapsearchfilter=(a=$username) ldapbasedn=dc=x ldapurl=ldap://a`: {Servers: []string{"a"}, Port: 389, BaseDN: "dc=x", Filter: "(a=$username)", Scope: "base"},
+		`"ldapurl=ldap:///dc=x?cn,mail?SUBTREE??x-a=1"`:                   {Port: 389, BaseDN: "dc=x", Filter: "(cn=$username)", Scope: "sub", attribute: "cn"},
 		`ldapserver=a ldapbasedn="dc=x, dc=y" ldapsearchattribute=cn`:     {Servers: []string{"a"}, Port: 389, BaseDN: "dc=x, dc=y", Filter: "(cn=$username)", Scope: "sub", attribute: "cn"},
 		`"ldapurl=ldaps://a/dc=x,dc=y??sub?(%26(a=b)(uid=$username))"`:    {Servers: []string{"a"}, Port: 636, Secure: true, BaseDN: "dc=x,dc=y", Filter: "(&(a=b)(uid=$username))", Scope: "sub"},
 		`ldapurl=ldap://a:1/dc=x?cn`:                                      {Servers: []string{"a"}, Port: 1, BaseDN: "dc=x", Filter: "(cn=$username)", Scope: "base", attribute: "cn"},

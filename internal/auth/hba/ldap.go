@@ -10,7 +10,7 @@ import (
 
 // LDAP is what the options of the method ldap say: where the directory is, and how a user is found in it.
 type LDAP struct {
-	Servers []string // tried in this order
+	Servers []string // tried in this order; none: those that DNS lists for Domain
 	Port    int
 	Secure  bool // TLS from the first byte (ldaps)
 	// StartTLS asks for TLS on a plain connection.
@@ -23,13 +23,17 @@ type LDAP struct {
 	Scope                                string // base, one or sub
 
 	attribute string
+	affixed   bool // ldapprefix or ldapsuffix is set, perhaps to nothing
 }
 
 // ldapOption takes one option of a rule.
 func (p *ruleParser) ldapOption(l *LDAP, key, value string) bool {
 	switch key {
 	case "ldapserver":
-		l.Servers = strings.Fields(value)
+		l.Servers = nil
+		for server := range strings.FieldsSeq(value) {
+			l.Servers = append(l.Servers, strings.Trim(server, "[]"))
+		}
 	case "ldapport":
 		port, err := strconv.ParseUint(value, 10, 16)
 		if err != nil || port == 0 {
@@ -47,9 +51,9 @@ func (p *ruleParser) ldapOption(l *LDAP, key, value string) bool {
 		}
 		l.StartTLS = value == "1"
 	case "ldapprefix":
-		l.Prefix = value
+		l.Prefix, l.affixed = value, true
 	case "ldapsuffix":
-		l.Suffix = value
+		l.Suffix, l.affixed = value, true
 	case "ldapbasedn":
 		l.BaseDN = value
 	case "ldapbinddn":
@@ -68,32 +72,52 @@ func (p *ruleParser) ldapOption(l *LDAP, key, value string) bool {
 	return true
 }
 
-// ldapURL reads ldap://host:port/base?attribute?scope?filter.
+// ldapURL reads ldap://host:port/base?attributes?scope?filter?extensions. As in PostgreSQL, a part that is absent leaves an earlier option alone.
 func (p *ruleParser) ldapURL(l *LDAP, value string) {
 	u, err := url.Parse(value)
-	if err != nil || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Host == "" {
+	if err != nil || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Opaque != "" {
 		p.problem(p.at, "ldapurl must be as ldap://host/basedn?attribute?scope?filter, not %q", value)
 		return
 	}
-	l.Secure, l.Servers, l.BaseDN = u.Scheme == "ldaps", []string{u.Hostname()}, strings.TrimPrefix(u.Path, "/")
+	l.Secure, l.BaseDN = u.Scheme == "ldaps", cmp.Or(strings.TrimPrefix(u.Path, "/"), l.BaseDN)
+	if u.Hostname() != "" {
+		l.Servers = []string{u.Hostname()}
+	}
 	if u.Port() != "" {
 		l.Port, _ = strconv.Atoi(u.Port()) // digits, says url.Parse
 	}
-	parts := append(strings.SplitN(u.RawQuery, "?", 3), "", "", "")
-	for i, to := range []*string{&l.attribute, &l.Scope, &l.Filter} {
-		if *to, err = url.PathUnescape(parts[i]); err != nil {
+	parts := append(strings.Split(u.RawQuery, "?"), "", "")[:3]
+	for i := range parts {
+		if parts[i], err = url.PathUnescape(parts[i]); err != nil {
 			p.problem(p.at, "ldapurl has a %% that stands for nothing: %q", value)
 		}
 	}
-	l.Scope = cmp.Or(l.Scope, "base") // as everywhere in such URLs
+	first, _, _ := strings.Cut(parts[0], ",")
+	scope := cmp.Or(strings.ToLower(parts[1]), "base") // as everywhere in such URLs
+	l.attribute, l.Filter = cmp.Or(first, l.attribute), cmp.Or(parts[2], l.Filter)
+	l.Scope = cmp.Or(map[string]string{"onelevel": "one", "subtree": "sub"}[scope], scope)
+}
+
+// Domain is the DNS name that the dc parts at the end of BaseDN spell; "" if there are none.
+func (l *LDAP) Domain() string {
+	var labels []string
+	for part := range strings.SplitSeq(l.BaseDN, ",") {
+		if key, value, _ := strings.Cut(part, "="); strings.EqualFold(strings.TrimSpace(key), "dc") {
+			labels = append(labels, strings.TrimSpace(value))
+		} else {
+			labels = nil
+		}
+	}
+	return strings.Join(labels, ".")
 }
 
 // ldapRule checks the options together, as PostgreSQL does, and fills in the defaults.
 func (p *ruleParser) ldapRule(l *LDAP) {
-	simple, search := l.Prefix != "" || l.Suffix != "", l.BaseDN != "" || l.BindDN != "" || l.BindPassword != "" || l.attribute != "" || l.Filter != ""
+	search := l.BaseDN != "" || l.BindDN != "" || l.BindPassword != "" || l.attribute != "" || l.Filter != ""
+	simple := l.Prefix+l.Suffix != "" || l.affixed && !search
 	switch {
-	case len(l.Servers) == 0:
-		p.problem(p.at, "ldap needs ldapserver or ldapurl")
+	case len(l.Servers) == 0 && l.Domain() == "":
+		p.problem(p.at, "ldap needs ldapserver or ldapurl, or an ldapbasedn that ends in dc parts, for DNS to list the servers")
 	case simple && search:
 		p.problem(p.at, "ldapprefix and ldapsuffix cannot be used together with a search (ldapbasedn, ldapbinddn, ldapbindpasswd, ldapsearchattribute, ldapsearchfilter, ldapurl)")
 	case !simple && l.BaseDN == "":
