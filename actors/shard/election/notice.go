@@ -34,6 +34,7 @@ func (s Server) Is(h role.Host, name string) bool {
 type Notice struct {
 	Stance     Stance
 	Leader     Server    // with Names and Leaving
+	Next       Server    // with Leaving: the successor, if writes must wait beyond its promotion
 	Why        string    // with Abstains
 	Generation uint64    // orders the notices of one source
 	SystemID   uint64    // 0: the manager does not say
@@ -46,6 +47,9 @@ func (n Notice) String() string {
 	case Names:
 		return "names " + n.Leader.Name + " as the primary"
 	case Leaving:
+		if n.Next.Name != "" {
+			return "announces a switchover from " + n.Leader.Name + " to " + n.Next.Name
+		}
 		return "announces a switchover from " + n.Leader.Name
 	case Vacant:
 		return "says that there is no primary"
@@ -54,7 +58,7 @@ func (n Notice) String() string {
 }
 
 func (n Notice) same(o Notice) bool {
-	return n.Stance == o.Stance && n.Leader.Name == o.Leader.Name && n.Why == o.Why
+	return n.Stance == o.Stance && n.Leader.Name == o.Leader.Name && n.Next.Name == o.Next.Name && n.Why == o.Why
 }
 
 // SourceSpec describes a source to the election.
@@ -65,6 +69,8 @@ type SourceSpec struct {
 	Lock bool
 	// Pushes: notices arrive unasked, so a copy may come at any time. A generation then has one content, and never falls.
 	Pushes bool
+	// Trails: the manager names a primary some time after its promotion, so a notice may be outdated when it is first heard.
+	Trails bool
 }
 
 // report is the last notice of one source.
@@ -77,6 +83,7 @@ type report struct {
 	floor   uint32    // the highest floor that the notice is known to be as new as
 	sitting role.Host // the same for servers without timelines: the primary at that time
 	started time.Time // of the server that a switchover leaves
+	undated bool      // from a source that trails: nothing shows yet that the notice is of the present
 	vacated bool      // the notice ended a vacancy
 	ignored string    // why the election does not follow it; "": it does
 	logged  string    // ignored, as emitted last
@@ -90,7 +97,9 @@ func (r *report) live(now time.Time, ttl time.Duration) bool {
 	return !r.heard.IsZero() && now.Before(r.heard.Add(ttl))
 }
 
-func (r *report) names(h *host) bool { return h != nil && r.Leader.Is(h.Host, h.Name) }
+func (r *report) names(h *host) bool {
+	return h != nil && (r.Leader.Is(h.Host, h.Name) || r.Next.Is(h.Host, h.Name))
+}
 
 func (r *report) says() string { return fmt.Sprintf("source %s %s", r.Name, r.Notice) }
 
@@ -133,6 +142,7 @@ func (r *report) replace(m *Machine, ttl time.Duration, n Notice) (changed bool)
 		sequel := live && r.Leader.Name != "" && (n.Stance == Vacant || n.Leader.Name == r.Leader.Name)
 		if r.Pushes || !sequel {
 			r.floor, r.sitting = m.bar(), m.last
+			r.undated = r.Trails && (!live || r.Stance == Abstains && r.undated)
 		}
 		r.vacated, r.started = live && r.Stance == Vacant, time.Time{}
 		r.changes++
@@ -150,7 +160,7 @@ func (r *report) weigh(m *Machine) string {
 		r.floor = m.bar()
 	}
 	if h := r.holder(m); h != nil {
-		r.floor, r.sitting, r.vacated = m.bar(), h.Host, false
+		r.floor, r.sitting, r.vacated, r.undated = m.bar(), h.Host, false, false
 		return ""
 	}
 	if why := r.againstLeader(m); why != "" {
@@ -160,7 +170,11 @@ func (r *report) weigh(m *Machine) string {
 		return fmt.Sprintf("a server was promoted to timeline %d since", m.bar())
 	}
 	for _, h := range m.hosts {
-		if h.rec.Evidence().NoTimelines && r.sitting != "" && h.Host != r.sitting && unfit(m, h) == "" && !r.names(h) {
+		switch {
+		case r.names(h) || unfit(m, h) != "":
+		case r.undated:
+			return fmt.Sprintf("%s is writable, and the source may not have caught up with that", h.Host)
+		case h.rec.Evidence().NoTimelines && r.sitting != "" && h.Host != r.sitting:
 			return fmt.Sprintf("%s has become writable since", h.Host)
 		}
 	}

@@ -217,10 +217,13 @@ func (s *Sources) blocks(m *Machine) bool {
 	return slices.ContainsFunc(m.hosts, func(h *host) bool { return !r.names(h) && unfit(m, h) == "" })
 }
 
-// leaves reports whether the elected server is about to be switched away from. One that was restarted since has it behind it.
+// leaves reports whether a switchover holds the elected server's writes. An old primary that was restarted since has it behind it.
 func (s *Sources) leaves(m *Machine) bool {
 	r := s.ruling
-	return r != nil && r.Stance == Leaving && r.names(m.elected) && (r.started.IsZero() || r.started.Equal(m.elected.rec.Evidence().Started))
+	if r == nil || r.Stance != Leaving || !r.names(m.elected) {
+		return false
+	}
+	return r.Next.Is(m.elected.Host, m.elected.Name) || r.started.IsZero() || r.started.Equal(m.elected.rec.Evidence().Started)
 }
 
 // objection is what the sources have against a host; "" for nothing.
@@ -246,6 +249,9 @@ func (s *Sources) Deposes() bool { return s.deposed }
 func (s *Sources) Successor() Server {
 	if s.ruling == nil {
 		return Server{}
+	}
+	if s.ruling.Next.Name != "" {
+		return s.ruling.Next
 	}
 	return s.ruling.Leader
 }

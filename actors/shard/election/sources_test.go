@@ -8,10 +8,10 @@ import (
 	"fencepost/test/kit/script"
 )
 
-// sourceEvent reads the lines about sources; nil for any other. A source is called MANAGER[+VARIANT]; +lock reads the lock, webhook pushes.
+// sourceEvent reads the lines about sources; nil for any other. A source is called MANAGER[+VARIANT]; +lock reads the lock, +trails trails, webhook pushes.
 //
 //	sources NAME... [ttl=30s] [hint]
-//	told NAME names HOST | leaving HOST | vacant | abstains   [generation=N] [id=N] [timeline=N] [asked=AGO]
+//	told NAME names HOST | leaving HOST [NEXT] | vacant | abstains   [generation=N] [id=N] [timeline=N] [asked=AGO]
 //	silent NAME
 func (s *scene) sourceEvent(w *script.Words) Event {
 	switch w.Verb {
@@ -22,7 +22,7 @@ func (s *scene) sourceEvent(w *script.Words) Event {
 		s.consult.Config = SourceConfig{TTL: w.Duration("ttl", 30*time.Second), Hint: w.Has("hint")}
 		for _, name := range w.All() {
 			manager, variant, _ := strings.Cut(name, "+")
-			s.consult.Config.List = append(s.consult.Config.List, SourceSpec{name, manager, variant == "lock", name == "webhook"})
+			s.consult.Config.List = append(s.consult.Config.List, SourceSpec{name, manager, variant == "lock", name == "webhook", variant == "trails"})
 		}
 		return s.consult
 	case "silent":
@@ -32,7 +32,7 @@ func (s *scene) sourceEvent(w *script.Words) Event {
 			Timeline: script.Number(w, "timeline", uint32(0)), Asked: s.Now.Add(-w.Duration("asked", 0)), Why: "paused"}
 		name := w.Next()
 		n.Stance = map[string]Stance{"names": Names, "leaving": Leaving, "vacant": Vacant}[w.Next()]
-		n.Leader.Name = w.Next()
+		n.Leader.Name, n.Next.Name = w.Next(), w.Next()
 		return Told{name, n}
 	}
 	return nil
