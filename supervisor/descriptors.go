@@ -34,6 +34,9 @@ func filesOf(cfg *config.Config) *descriptors {
 		d.own += 2 * hostsOf(sh)
 		for _, s := range sh.Sources {
 			d.own += 2 + len(s.Endpoints)
+			if s.OnKubernetes() { // two watches beside the lists
+				d.own += 2
+			}
 		}
 	}
 	for _, db := range cfg.Databases {

@@ -186,7 +186,7 @@ var fieldDocs = map[string]string{
 	"shards.server_tls_sslmode":               "server_tls_sslmode for this shard's hosts. A single host takes this key and the next four beside its addr.",
 	"shards.source_policy":                    "What a notice of a source does: obey (it takes writes from a host at once; the next one must still prove itself) or hint (it causes doubt and probes only).",
 	"shards.source_ttl":                       "How long the last notice of a silent source stands, and how long notices may keep writes from a writable server.",
-	"shards.sources":                          "Cluster managers that announce a change of the primary: Patroni, Stolon, pg_auto_failover, repmgr, RDS or a webhook. Each is a URL, or { url = \"…\", secret = \"file:…\" }; docs/managers.md has the forms.",
+	"shards.sources":                          "Cluster managers that announce a change of the primary: Patroni, CloudNativePG, Stolon, pg_auto_failover, repmgr, RDS or a webhook. Each is a URL, or { url = \"…\", secret = \"file:…\" }; docs/managers.md has the forms.",
 	"shards.standby_balance":                  "How reads are spread over the standbys: least_waiting (where fewest clients wait), round_robin or random.",
 	"shards.state_file":                       "File that keeps the cluster's identity and its highest timeline over a restart, so that a server left behind by an earlier failover gets no writes from the start. Relative to the settings file's directory; each shard has its own. \"\" is none.",
 	"shards.system_identifier":                "Identifier of the cluster (system_identifier of pg_control_system()); a host of another one is never used. Digits, in quotes or without. Absent: learnt from the hosts.",

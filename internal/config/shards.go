@@ -65,8 +65,8 @@ type Shard struct {
 	// Server logins that each pool may have under way at a time, per host and event loop.
 	ConnectConcurrency int `key:"connect_concurrency" default:"8" min:"1" max:"10000" unit:"logins" reload:"yes"`
 
-	// Cluster managers that announce a change of the primary: Patroni, Stolon, pg_auto_failover, repmgr, RDS or a webhook. Each is
-	// a URL, or { url = "…", secret = "file:…" }; docs/managers.md has the forms.
+	// Cluster managers that announce a change of the primary: Patroni, CloudNativePG, Stolon, pg_auto_failover, repmgr, RDS or a
+	// webhook. Each is a URL, or { url = "…", secret = "file:…" }; docs/managers.md has the forms.
 	Sources []Source `group:"Cluster managers" key:"sources" example:"patroni+etcd3://10.0.0.1:2379/service/main" reload:"yes"`
 	// What a notice of a source does: obey (it takes writes from a host at once; the next one must still prove itself) or hint
 	// (it causes doubt and probes only).

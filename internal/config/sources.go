@@ -29,10 +29,12 @@ const (
 	PgAutoFailover = "pgautofailover"
 	Repmgr         = "repmgr"
 	RDS            = "rds"
+	CloudNativePG  = "cloudnativepg"
 	Webhook        = "webhook"
 
-	Etcd   = "etcd3"
-	Consul = "consul"
+	Etcd       = "etcd3"
+	Consul     = "consul"
+	Kubernetes = "kubernetes"
 )
 
 // Source is a cluster manager that tells a shard of its primary (docs/managers.md).
@@ -45,12 +47,14 @@ type Source struct {
 	HTTPS     bool
 	User      string
 	Endpoints []string // "host:port"
+	Namespace string   // of Kubernetes; "": that of the service account or the kubeconfig
 	Path      string   // without slashes at its ends; for RDS the identifier
 	Options   url.Values
 	Interval  time.Duration // between two questions; 0: the adapter's default
 
 	Secret                    Secret // a password, Consul's token, or the webhook's
 	CAFile, CertFile, KeyFile string
+	Kubeconfig                string
 	Command                   Command // prints credentials for RDS
 }
 
@@ -63,38 +67,45 @@ type sourceForm struct {
 }
 
 const (
-	tlsKeys    = "secret ca_file cert_file key_file"
-	sqlOptions = "interval sslmode sslrootcert sslcert sslkey"
+	tlsKeys     = "secret ca_file cert_file key_file"
+	sqlOptions  = "interval sslmode sslrootcert sslcert sslkey"
+	kubeOptions = "interval context"
 	// leastWebhookSecret makes guessing hopeless at any rate of requests.
 	leastWebhookSecret = 16
 )
 
 var sourceForms = map[string]sourceForm{
-	"patroni":        {"8008", "", "interval no_reads", tlsKeys},
-	"patroni+etcd3":  {"2379", "scope", "no_reads", tlsKeys},
-	"patroni+consul": {"8500", "scope", "no_reads", tlsKeys},
-	"stolon+etcd3":   {"2379", "cluster", "", tlsKeys},
-	"stolon+consul":  {"8500", "cluster", "", tlsKeys},
-	"pgautofailover": {"5432", "", sqlOptions + " formation group", "secret"},
-	"repmgr":         {"5432", "", sqlOptions, "secret"},
-	"rds":            {"", "cluster or instance", "interval region endpoint", "ca_file credentials_command"},
-	"webhook":        {"", "", "", "secret"},
+	"patroni":            {"8008", "", "interval no_reads", tlsKeys},
+	"patroni+etcd3":      {"2379", "scope", "no_reads", tlsKeys},
+	"patroni+consul":     {"8500", "scope", "no_reads", tlsKeys},
+	"patroni+kubernetes": {"", "scope", kubeOptions + " no_reads scope_label labels use_endpoints", "kubeconfig"},
+	"cloudnativepg":      {"", "cluster", kubeOptions, "kubeconfig"},
+	"stolon+etcd3":       {"2379", "cluster", "", tlsKeys},
+	"stolon+consul":      {"8500", "cluster", "", tlsKeys},
+	"pgautofailover":     {"5432", "", sqlOptions + " formation group", "secret"},
+	"repmgr":             {"5432", "", sqlOptions, "secret"},
+	"rds":                {"", "cluster or instance", "interval region endpoint", "ca_file credentials_command"},
+	"webhook":            {"", "", "", "secret"},
 }
 
 var sourceURL = regexp.MustCompile(`^([a-z]+)(?:\+(etcd3|consul|kubernetes))?(?:\+(https?))?(?::(?://(?:([^/?]*)@)?([^/?]*))?([\w./-]*)(?:\?([^@\s]*))?)?$`)
 
 // ParseSource reads a source's URL. rule says what is wrong with it, without quoting it: it may hold a password by mistake.
 func ParseSource(text string) (s Source, rule string) {
-	const forms = "must be URLs of patroni+http(s), patroni+etcd3, patroni+consul, stolon+etcd3, stolon+consul, pgautofailover, repmgr or rds, or webhook (docs/managers.md)"
+	const forms = "must be URLs of patroni+http(s), patroni+etcd3, patroni+consul, patroni+kubernetes, cloudnativepg, stolon+etcd3, stolon+consul, " +
+		"pgautofailover, repmgr or rds, or webhook (docs/managers.md)"
 	m := sourceURL.FindStringSubmatch(text)
 	if m == nil {
 		return s, forms
 	}
 	s = Source{URL: text, Manager: m[1], Store: m[2], HTTPS: m[3] == "https", User: m[4], Path: strings.Trim(m[6], "/")}
 	form, known := s.form()
+	if known && s.OnKubernetes() {
+		if s.Namespace, m[5] = m[5], ""; s.User != "" || !kubernetesNames.MatchString(s.Namespace+"/"+s.Path) {
+			return s, fmt.Sprintf(`must name the namespace and the %s, as in "%s://databases/orders", or leave the namespace out: "%[2]s:///orders"`, form.path, s.scheme())
+		}
+	}
 	switch {
-	case s.Store == "kubernetes":
-		return s, "must not name Kubernetes, whose API is not supported: use patroni+http:// with the pods or their service"
 	case !known, (form.port == "") != (m[5] == ""), m[3] != "" && form.keys != tlsKeys, s.Manager == Webhook && text != Webhook:
 		return s, forms
 	case strings.Contains(s.User, ":"):
@@ -119,8 +130,16 @@ func ParseSource(text string) (s Source, rule string) {
 	return s, rule
 }
 
+// kubernetesNames is a namespace, which may be empty, a slash and an object's name.
+var kubernetesNames = regexp.MustCompile(`^(?:[a-z0-9][a-z0-9-]{0,62})?/[a-z0-9][a-z0-9.-]{0,252}$`)
+
+// OnKubernetes reports whether the source is read from Kubernetes' API.
+func (s *Source) OnKubernetes() bool { return s.Store == Kubernetes || s.Manager == CloudNativePG }
+
+func (s *Source) scheme() string { return strings.TrimSuffix(s.Manager+"+"+s.Store, "+") }
+
 func (s *Source) form() (sourceForm, bool) {
-	form, known := sourceForms[strings.TrimSuffix(s.Manager+"+"+s.Store, "+")]
+	form, known := sourceForms[s.scheme()]
 	return form, known
 }
 
@@ -134,6 +153,9 @@ func (s *Source) parseOptions(query string, known []string) (rule string) {
 		if s.Interval, err = time.ParseDuration(s.Options.Get("interval")); err != nil || s.Interval < 10*time.Millisecond {
 			return "must have an interval of 10ms or more"
 		}
+	}
+	if !slices.Contains([]string{"", "true", "false"}, s.Options.Get("use_endpoints")) {
+		return "must have true or false as use_endpoints"
 	}
 	if s.Manager == RDS && !shardName.MatchString(s.Options.Get("region")) {
 		return `must name the region, as in "rds:orders?region=eu-west-1"`
@@ -214,7 +236,7 @@ func (r sourceReader) sourceKey(s *Source, key string, raw any) (rule string) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(r.path), path)
 	}
-	*map[string]*string{"ca_file": &s.CAFile, "cert_file": &s.CertFile, "key_file": &s.KeyFile}[key] = path
+	*map[string]*string{"ca_file": &s.CAFile, "cert_file": &s.CertFile, "key_file": &s.KeyFile, "kubeconfig": &s.Kubeconfig}[key] = path
 	return ""
 }
 

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ type rds struct {
 	keys    awsKeys
 	keysErr error
 	renew   time.Time // when the keys are fetched again
+	single  bool      // the identifier is that of an instance
 	settled string    // the writer when no failover was under way last
 }
 
@@ -60,6 +62,12 @@ type awsError string
 
 func (e awsError) Error() string { return "RDS answered " + string(e) }
 
+// Is implements errors.Is. Besides the codes of the quota, those of an API that is overloaded call for fewer requests.
+func (e awsError) Is(target error) bool {
+	return errors.Is(target, errThrottled) && (strings.Contains(string(e), "Throttl") ||
+		slices.Contains([]awsError{"RequestLimitExceeded", "TooManyRequestsException", "ServiceUnavailable", "status 429", "status 503"}, e))
+}
+
 func (r *rds) watch(ctx context.Context, _ int, report Report) error {
 	w, err := newWeb(r.Source, "")
 	if err != nil {
@@ -68,11 +76,11 @@ func (r *rds) watch(ctx context.Context, _ int, report Report) error {
 	defer w.close()
 	w.base = strings.TrimSuffix(cmp.Or(r.Options.Get("endpoint"), "https://rds."+r.Options.Get("region")+".amazonaws.com"), "/")
 	w.limit, w.transport.Proxy = 5*time.Second, http.ProxyFromEnvironment
-	for single := false; err == nil; err = cmp.Or(err, pause(ctx, cmp.Or(r.Interval, rdsEvery))) { // also after an error: the API has a quota
+	for ; err == nil; err = cmp.Or(err, pause(ctx, cmp.Or(r.Interval, rdsEvery))) { // also after an error: the API has a quota
 		var d rdsDocument
 		asked := time.Now()
-		if single, err = r.describe(ctx, w, single, &d); err == nil {
-			a := r.answer(&d, single)
+		if err = r.describe(ctx, w, &d); err == nil {
+			a := r.answer(&d, r.single)
 			a.Asked = asked
 			_, err = report(a)
 		}
@@ -81,17 +89,19 @@ func (r *rds) watch(ctx context.Context, _ int, report Report) error {
 }
 
 // describe asks for a cluster, or for an instance if the identifier is known or turns out to be none of a cluster.
-func (r *rds) describe(ctx context.Context, w *web, single bool, d *rdsDocument) (bool, error) {
-	if !single {
+func (r *rds) describe(ctx context.Context, w *web, d *rdsDocument) error {
+	if !r.single {
 		err := r.call(ctx, w, d, "DescribeDBClusters", url.Values{"DBClusterIdentifier": {r.Path}})
 		if err == nil {
-			return false, r.call(ctx, w, d, "DescribeDBInstances", url.Values{"Filters.Filter.1.Name": {"db-cluster-id"}, "Filters.Filter.1.Values.Value.1": {r.Path}})
+			return r.call(ctx, w, d, "DescribeDBInstances", url.Values{"Filters.Filter.1.Name": {"db-cluster-id"}, "Filters.Filter.1.Values.Value.1": {r.Path}})
 		}
 		if !errors.Is(err, awsError("DBClusterNotFoundFault")) {
-			return false, err
+			return err
 		}
 	}
-	return true, r.call(ctx, w, d, "DescribeDBInstances", url.Values{"DBInstanceIdentifier": {r.Path}})
+	err := r.call(ctx, w, d, "DescribeDBInstances", url.Values{"DBInstanceIdentifier": {r.Path}})
+	r.single = !errors.Is(err, awsError("DBInstanceNotFound")) // a cluster of that name may come
+	return err
 }
 
 func (r *rds) answer(d *rdsDocument, single bool) (a Answer) {

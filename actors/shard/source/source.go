@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"regexp"
@@ -52,6 +53,10 @@ func NewWatcher(c config.Source, hint bool) Watcher {
 		return repmgr{c}.watch
 	case c.Manager == config.RDS:
 		return (&rds{Source: c}).watch
+	case c.Manager == config.CloudNativePG:
+		return (&cloudNativePG{Source: c}).watch
+	case c.Store == config.Kubernetes:
+		return (&patroniOnKubernetes{Source: c}).watch
 	case c.Store != "":
 		return patroni{c}.watchStore
 	}
@@ -81,7 +86,9 @@ func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
 
 // Spec describes a source to the election.
 func Spec(c config.Source) election.SourceSpec {
-	return election.SourceSpec{Name: c.URL, Manager: c.Manager, Lock: c.Manager == config.Patroni && c.Store != "", Pushes: c.Manager == config.Webhook}
+	return election.SourceSpec{Name: c.URL, Manager: c.Manager, Pushes: c.Manager == config.Webhook,
+		Lock:   c.Manager == config.Patroni && c.Store != "" || c.Manager == config.CloudNativePG,
+		Trails: c.Manager == config.RDS || c.Manager == config.Repmgr}
 }
 
 // Config is what a source's actor is made of.
@@ -136,6 +143,7 @@ func (s *source) start(ctx actor.Context) {
 const (
 	firstPause   = 50 * time.Millisecond
 	longestPause = time.Second
+	longestQuota = 20 * time.Second       // the pause of a manager that keeps throttling
 	answerLimit  = 2 * time.Second        // for one question to a manager
 	heartbeat    = 500 * time.Millisecond // between two reads of a manager that also pushes
 	leastGap     = 10 * time.Millisecond  // … however much it pushes
@@ -150,9 +158,13 @@ type worker struct {
 }
 
 func (w *worker) run(ctx context.Context) {
+	quota := longestPause
 	for attempt, wait := 0, firstPause; ; attempt, wait = attempt+1, min(2*wait, longestPause) {
 		began := time.Now()
-		err := w.cfg.Watcher(ctx, attempt, func(a Answer) (Receipt, error) { return w.report(ctx, a) })
+		err := w.cfg.Watcher(ctx, attempt, func(a Answer) (Receipt, error) {
+			quota = longestPause
+			return w.report(ctx, a)
+		})
 		if ctx.Err() != nil {
 			return
 		}
@@ -160,11 +172,17 @@ func (w *worker) run(ctx context.Context) {
 		if time.Since(began) > longestPause {
 			wait = firstPause
 		}
+		if errors.Is(err, errThrottled) { // by chance, so that the members of a fleet do not return together
+			wait, quota = quota/2+rand.N(quota/2), min(2*quota, longestQuota)
+		}
 		if pause(ctx, wait) != nil {
 			return
 		}
 	}
 }
+
+// errThrottled is what a manager's refusal is if it asks for fewer requests.
+var errThrottled = errors.New("throttled")
 
 func (w *worker) report(ctx context.Context, a Answer) (Receipt, error) {
 	if err := errors.Join(w.book.locate(ctx, &a), ctx.Err()); err != nil {
@@ -239,6 +257,9 @@ func (b *book) locate(ctx context.Context, a *Answer) error {
 			return fmt.Errorf("the primary's address %q is not host:port", printable(a.Leader.Name))
 		}
 		servers = append(servers, &a.Leader)
+	}
+	if dialable(a.Next.Name) {
+		servers = append(servers, &a.Next)
 	}
 	members := make([]Member, 0, len(a.Members))
 	for _, m := range a.Members {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -46,11 +47,17 @@ func TestPatroniKeys(t *testing.T) {
 		`failover={"leader":"a"}`:       "switchover from a",
 		`failover={"member":"b"}`:       "switchover from a",
 
-		`leader=b failover={"leader":"a","member":"b"}`:                        "names b",
-		`config={"standby_cluster":{"host":"x"}}`:                              "standby cluster",
-		`failover={"leader":"a","scheduled_at":"1970-01-01T01:00:00.5+01:00"}`: "switchover from a",
-		`failover={"leader":"a","scheduled_at":"1970-01-01T01:00:00Z"}`:        "names a",
-		`failover={"leader":"a","scheduled_at":"1969-12-31T23:00:00Z"}`:        "names a",
+		`leader= config={"failsafe_mode":true}`:                                                               "no opinion: nobody holds the lock",
+		`leader= config={"failsafe_mode":"on"} failover={"member":"b"}`:                                       "no opinion",
+		`leader= config={"failsafe_mode":true} failover={"leader":"c"}`:                                       "no opinion",
+		`leader= config={"failsafe_mode":true} failover={"leader":"a"}`:                                       "no primary",
+		`leader= config={"failsafe_mode":true} failover={"leader":"a","scheduled_at":"1971-01-01T00:00:00Z"}`: "no opinion",
+		`leader=b config={"failsafe_mode":true}`:                                                              "names b",
+		`leader=b failover={"leader":"a","member":"b"}`:                                                       "names b",
+		`config={"standby_cluster":{"host":"x"}}`:                                                             "standby cluster",
+		`failover={"leader":"a","scheduled_at":"1970-01-01T01:00:00.5+01:00"}`:                                "switchover from a",
+		`failover={"leader":"a","scheduled_at":"1970-01-01T01:00:00Z"}`:                                       "names a",
+		`failover={"leader":"a","scheduled_at":"1969-12-31T23:00:00Z"}`:                                       "names a",
 	} {
 		s := snapshot{keys: map[string][]byte{}, clock: time.Unix(0, 0)}
 		for pair := range strings.FieldsSeq(`initialize=7 leader=a members/a={"conn_url":"postgres://a:1/x"} members/b={"conn_url":"postgres://b","tags":{"noloadbalance":true}} ` + changed) {
@@ -64,15 +71,20 @@ func TestPatroniKeys(t *testing.T) {
 func TestOtherDocuments(t *testing.T) {
 	t.Parallel()
 	const data = `{"formatVersion":1,"cluster":{"status":{"phase":"normal"}},"dbs":{"x":{"status":{"listenAddress":"a","port":"1"}}},"proxy":{"spec":{`
-	for text, want := range map[string]string{data + `"masterDbUid":"x"}}}`: "names a:1", data + `}}}`: "no primary", data: "no cluster data", `{"formatVersion":2,"proxy":{}}`: "no cluster data"} {
+	for text, want := range map[string]string{data + `"masterDbUid":"x"}}}`: "names a:1", data + `}}}`: "no primary",
+		data + `"masterDbUid":"y"}}}`: "no primary", data: "no cluster data", `{"formatVersion":2,"proxy":{}}`: "no cluster data"} {
 		expect(t, text, want, said(stolonAnswer(snapshot{keys: map[string][]byte{"": []byte(text)}})))
 	}
 	for goals, want := range map[[3]string]string{{"primary", "1", "secondary"}: "names a", {"draining", "1", "prepare_promotion"}: "switchover from a",
-		{"draining", "0", "report_lsn"}: "no primary", {"demote_timeout", "0", "stop_replication"}: "names b", {"new state", "1", "secondary"}: "no opinion"} {
+		{"draining", "0", "report_lsn"}: "no primary", {"demote_timeout", "0", "stop_replication"}: "names b", {"new state", "1", "secondary"}: "no opinion",
+		{"draining", "-1", "report_lsn"}: "switchover from a", {"dropped", "1", "report_lsn"}: "no primary"} {
 		expect(t, goals, want, autoFailoverAnswer([][]string{{"a", "1", goals[0], goals[1], "7", "1"}, {"b", "1", goals[2], "1", "7", "1"}}))
 	}
 	for active, want := range map[string]string{"f": "names a:1 as the primary; timeline 0 [{{a:1 []} } {{b:5432 []} inactive}]", "t": "2 active primaries"} {
 		expect(t, active, want, said(repmgrAnswer([][]string{{"host = 'a' password='x host=c' port=1", "primary", "t", "7", "1"}, {"postgres://u:p@b/x", "primary", active, "7", "1"}}), nil))
+	}
+	for text, want := range map[string]string{`host=a password=x\ host=b`: "a:5432", "postgresql:///repmgr?host=a&port=1": "a:1", "postgres://a:1/x?port=2": "a:2"} {
+		expect(t, text, want, conninfoAddr(text))
 	}
 	for body, want := range map[string]string{`{"generation":1}`: "must be one object", `{"primary":"","generation":1}}`: "must be one object", `{"primary":""}`: "above 0",
 		`{"primary":"/tmp:1","generation":1}`: "not host:port", `{"primary":"","generation":1,"switchover":true}`: "not host:port", `{"leader":""}`: "unknown field"} {
@@ -161,4 +173,92 @@ func TestBadAnswers(t *testing.T) {
 		expect(t, "a flood is paced", "enough 100ms GET /v1/kv/x?recurse&consistent&wait=500ms&index=9", err, time.Since(began), last)
 		time.Sleep(time.Second) // the connections end
 	})
+}
+
+func TestFailsafeByREST(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][3]string{
+		{`{"failsafe_mode":true}`, ``, "no opinion: nobody holds the lock"}, {`{"ttl":30}`, ``, "no primary"},
+		{``, `,"failsafe_mode_is_active":true`, "no opinion"}, {``, ``, "no primary"},
+	} {
+		pages := map[string]string{"/cluster": `{"members":[{"name":"b","role":"replica","host":"127.0.0.1"}]}`, "/history": "[]", "/config": c[0],
+			"/patroni": `{"database_system_identifier":"7"` + c[1] + `}`}
+		member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if pages[r.URL.Path] == "" {
+				w.WriteHeader(http.StatusForbidden)
+			}
+			fmt.Fprint(w, pages[r.URL.Path])
+		}))
+		expect(t, c, c[2], said(Ask(t.Context(), parsed(t, "patroni+"+member.URL))))
+		member.Close()
+	}
+}
+
+func parsed(t *testing.T, url string) config.Source {
+	t.Helper()
+	c, rule := config.ParseSource(url)
+	if rule != "" {
+		t.Fatal(url, rule)
+	}
+	return c
+}
+
+func TestConsulAnswers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for head, want := range map[string]string{"404 Not Found": "no key begins with x/", "200 OK\r\nX-Consul-Results-Filtered-By-ACLs: true": "allowed to read all keys"} {
+			store := consul{scripted(func(string) string { return answered(head+"\r\nX-Consul-Index: 9", "[]") })}
+			expect(t, head, want, store.follow(t.Context(), "x/", func(snapshot) error { return errors.New("believed") }))
+		}
+		var revisions []uint64
+		var last string
+		indexes := []string{"9", "4", "0", "12"}
+		store := consul{scripted(func(request string) string {
+			last = request
+			return answered("200 OK\r\nX-Consul-Index: "+indexes[len(revisions)], "[]")
+		})}
+		err := store.follow(t.Context(), "x/", func(s snapshot) error {
+			revisions = append(revisions, s.revision)
+			return map[int]error{len(indexes): io.EOF}[len(revisions)]
+		})
+		expect(t, "an index that falls", "EOF [9 9 9 12] GET /v1/kv/x/?recurse&consistent&wait=500ms&index=1 ", err, revisions, last)
+		time.Sleep(time.Second) // the connections end
+	})
+}
+
+// A manager that throttles is asked less and less often. One that only fails is asked every second.
+func TestThrottling(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		answer      string
+		least, most int // requests in ten minutes
+	}{
+		{answered("400 Bad Request", "<ErrorResponse><Error><Code>Throttling</Code></Error></ErrorResponse>"), 30, 66},
+		{answered("429 Too Many Requests", ""), 30, 66},
+		{answered("403 Forbidden", "<ErrorResponse><Error><Code>AccessDenied</Code></Error></ErrorResponse>"), 600, 610},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			requests, api := 0, scripted(func(string) string { return c.answer })
+			r := &rds{keys: awsKeys{Expiration: time.Now().Add(time.Hour)}, renew: time.Now().Add(time.Hour)}
+			w := worker{send: func(any) {}, cfg: Config{Watcher: func(ctx context.Context, _ int, _ Report) error {
+				requests++
+				return r.describe(ctx, api, new(rdsDocument))
+			}}}
+			if w.run(ctx); requests < c.least || requests > c.most {
+				t.Errorf("%q: %d requests", c.answer, requests)
+			}
+			time.Sleep(time.Second) // the connections end
+		})
+	}
+}
+
+func TestSpec(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{"rds:a?region=r": "lock false trails true", "repmgr://a": "lock false trails true", "patroni+http://a": "lock false trails false",
+		"patroni+kubernetes:///a": "lock true trails false", "cloudnativepg:///a": "lock true trails false"} {
+		spec := Spec(parsed(t, url))
+		expect(t, url, want, "lock", spec.Lock, "trails", spec.Trails)
+	}
 }

@@ -128,7 +128,7 @@ func autoFailoverAnswer(rows [][]string) (a Answer) {
 	var primary, leaving election.Server
 	deposed := false
 	for _, row := range rows {
-		m, goal, healthy := member(net.JoinHostPort(row[0], row[1]), ""), row[2], row[3] == "1"
+		m, goal, healthy := member(net.JoinHostPort(row[0], row[1]), ""), row[2], row[3] != "0" // -1: not checked
 		switch goal {
 		case "single", "primary", "wait_primary", "join_primary", "apply_settings", "stop_replication":
 			primary = m.Server
@@ -136,7 +136,7 @@ func autoFailoverAnswer(rows [][]string) (a Answer) {
 			if deposed = true; healthy {
 				leaving = m.Server
 			}
-		case "demote_timeout", "demoted", "prepare_promotion":
+		case "demote_timeout", "demoted", "report_lsn", "fast_forward", "prepare_promotion":
 			deposed = true
 		case "maintenance", "wait_maintenance", "dropped":
 			m.NoReads = goal
@@ -210,12 +210,13 @@ func repmgrAnswer(rows [][]string) (a Answer) {
 	return a
 }
 
-var conninfoPair = regexp.MustCompile(`(\w+)\s*=\s*('(?:[^'\\]|\\.)*'|\S*)`)
+var conninfoPair = regexp.MustCompile(`(\w+)\s*=\s*('(?:[^'\\]|\\.)*'|(?:[^\s\\]|\\.)*)`)
 
 // conninfoAddr takes host and port from a connection string. pgconn's parser would also open the files that the string names.
 func conninfoAddr(text string) string {
 	if u, err := url.Parse(text); err == nil && slices.Contains([]string{"postgres", "postgresql"}, u.Scheme) {
-		return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "5432"))
+		q := u.Query() // libpq lets these replace the parts before them
+		return net.JoinHostPort(cmp.Or(q.Get("host"), u.Hostname(), q.Get("hostaddr")), cmp.Or(q.Get("port"), u.Port(), "5432"))
 	}
 	pairs := map[string]string{}
 	for _, m := range conninfoPair.FindAllStringSubmatch(text, -1) {

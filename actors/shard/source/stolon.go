@@ -110,12 +110,13 @@ func stolonAnswer(s snapshot) (a Answer, err error) {
 	for _, uid := range slices.Sorted(maps.Keys(data.DBs)) {
 		a.Members = append(a.Members, member(addr(uid), ""))
 	}
-	switch uid := data.Proxy.Spec.MasterDBUID; {
+	uid := data.Proxy.Spec.MasterDBUID
+	switch _, listed := data.DBs[uid]; {
 	case data.Cluster.Spec.Role == "standby":
 		a.Why = "it is a standby cluster"
 	case data.Cluster.Status.Phase != "normal":
 		a.Why, a.Members = "it is initializing", nil
-	case uid == "":
+	case !listed: // as for Stolon's own proxy
 		a.Stance = election.Vacant
 	default:
 		a.Stance, a.Leader.Name = election.Names, addr(uid)

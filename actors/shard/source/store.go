@@ -22,6 +22,7 @@ type snapshot struct {
 	revision uint64
 	asked    time.Time
 	clock    time.Time // the store's
+	released bool      // the lock was given up and has not expired; only Kubernetes shows the difference
 }
 
 // store is one endpoint of etcd or Consul.
@@ -145,20 +146,27 @@ func (e etcd) remove(ctx context.Context, key string) error {
 type consul struct{ *web }
 
 func (c consul) follow(ctx context.Context, prefix string, each func(snapshot) error) error {
-	for index := uint64(0); ; {
+	for index, revision := uint64(0), uint64(0); ; {
 		var pairs []struct {
 			Key   string
 			Value []byte
 		}
 		s := snapshot{keys: map[string][]byte{}, asked: time.Now()}
 		header, err := c.call(ctx, http.MethodGet, fmt.Sprintf("/v1/kv/%s?recurse&consistent&wait=%v&index=%d", prefix, heartbeat, index), nil, &pairs)
-		if err != nil {
+		switch {
+		case refusedWith(err, http.StatusNotFound):
+			return fmt.Errorf("%s: no key begins with %s, or the token may not read it", c.base, prefix)
+		case err != nil:
 			return err
+		case header.Get("X-Consul-Results-Filtered-By-ACLs") == "true": // a hidden lock would look like a free one
+			return fmt.Errorf("%s: the token must be allowed to read all keys that begin with %s", c.base, prefix)
 		}
 		if index, err = strconv.ParseUint(header.Get("X-Consul-Index"), 10, 63); err != nil {
 			return fmt.Errorf("%s: X-Consul-Index: %w", c.base, err)
 		}
-		s.revision, s.clock = index, clockOf(header)
+		// The index of a prefix falls when Consul forgets a deleted key, although the read is the newer one. At 0 a query would not block.
+		index, revision = max(index, 1), max(index, revision)
+		s.revision, s.clock = revision, clockOf(header)
 		for _, p := range pairs {
 			s.keys[strings.TrimPrefix(p.Key, prefix)] = p.Value
 		}
@@ -171,7 +179,7 @@ func (c consul) follow(ctx context.Context, prefix string, each func(snapshot) e
 func (c consul) put(ctx context.Context, key string, value []byte, ttl time.Duration, lease *string) error {
 	if *lease != "" {
 		_, err := c.call(ctx, http.MethodPut, "/v1/session/renew/"+*lease, nil, nil)
-		if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusNotFound {
+		if refusedWith(err, http.StatusNotFound) {
 			*lease = ""
 		} else if err != nil {
 			return err

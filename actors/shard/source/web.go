@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -22,6 +23,7 @@ type web struct {
 	base      string
 	header    http.Header
 	limit     time.Duration
+	bearer    func() (string, error) // gives the token for each request; nil: there is none
 }
 
 const maxDocument = 4 << 20
@@ -45,12 +47,15 @@ func newWeb(c config.Source, endpoint string) (*web, error) {
 		}
 		secure.Certificates = []tls.Certificate{pair}
 	}
-	w := &web{base: "http://" + endpoint, header: http.Header{}, limit: answerLimit, transport: &http.Transport{TLSClientConfig: secure,
-		DialContext: (&net.Dialer{Timeout: answerLimit}).DialContext, TLSHandshakeTimeout: answerLimit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
 	if c.HTTPS {
-		w.base = "https://" + endpoint
+		return webAt("https://"+endpoint, secure, answerLimit), nil
 	}
-	return w, nil
+	return webAt("http://"+endpoint, secure, answerLimit), nil
+}
+
+func webAt(base string, secure *tls.Config, limit time.Duration) *web {
+	return &web{base: base, header: http.Header{}, limit: limit, transport: &http.Transport{TLSClientConfig: secure,
+		DialContext: (&net.Dialer{Timeout: limit}).DialContext, TLSHandshakeTimeout: limit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
 }
 
 func (w *web) close() { w.transport.CloseIdleConnections() }
@@ -63,6 +68,17 @@ type refusal struct {
 
 func (r *refusal) Error() string {
 	return fmt.Sprintf("status %d: %s", r.status, printable(string(bytes.TrimSpace(r.body))))
+}
+
+// Is implements errors.Is.
+func (r *refusal) Is(target error) bool {
+	return errors.Is(target, errThrottled) && r.status == http.StatusTooManyRequests
+}
+
+// refusedWith reports whether err is an answer with that status.
+func refusedWith(err error, status int) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && r.status == status
 }
 
 // open sends a request. body is nil, bytes, or a value for JSON. The caller closes the response.
@@ -78,6 +94,13 @@ func (w *web) open(ctx context.Context, method, path string, body any) (_ *http.
 		return nil, err
 	}
 	request.Header = w.header.Clone()
+	if w.bearer != nil {
+		token, err := w.bearer()
+		if err != nil {
+			return nil, err
+		}
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
 	response, err := w.transport.RoundTrip(request)
 	if err != nil || response.StatusCode == http.StatusOK {
 		return response, err

@@ -1,0 +1,215 @@
+package source
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"fencepost/internal/config"
+)
+
+// serviceAccount is where the kubelet mounts a pod's credentials.
+const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount"
+
+// access says where an API server is and who we are to it, in the terms of a kubeconfig.
+type access struct {
+	cluster   kubeCluster
+	user      kubeUser
+	namespace string
+}
+
+type kubeCluster struct {
+	Server     string
+	CA         string `yaml:"certificate-authority"`
+	CAData     string `yaml:"certificate-authority-data"`
+	ServerName string `yaml:"tls-server-name"`
+	Insecure   bool   `yaml:"insecure-skip-tls-verify"`
+	Proxy      string `yaml:"proxy-url"`
+}
+
+type kubeUser struct {
+	Token     string
+	TokenFile string `yaml:"tokenFile"`
+	Cert      string `yaml:"client-certificate"`
+	CertData  string `yaml:"client-certificate-data"`
+	Key       string `yaml:"client-key"`
+	KeyData   string `yaml:"client-key-data"`
+	Exec      *kubeExec
+	Rest      map[string]any `yaml:",inline"`
+}
+
+// kubeEntry is an element of one of a kubeconfig's three lists.
+type kubeEntry struct {
+	Name    string
+	Cluster kubeCluster
+	User    kubeUser
+	Context struct{ Cluster, User, Namespace string }
+}
+
+type kubeconfig struct {
+	Current                   string `yaml:"current-context"`
+	Clusters, Users, Contexts []kubeEntry
+}
+
+// findAccess takes the first of: the source's kubeconfig, KUBECONFIG, the service account in the folder account, ~/.kube/config.
+func findAccess(c config.Source, env func(string) string, account string) (access, error) {
+	context := c.Options.Get("context")
+	switch {
+	case c.Kubeconfig != "":
+		return readKubeconfigs([]string{c.Kubeconfig}, context)
+	case env("KUBECONFIG") != "":
+		return readKubeconfigs(filepath.SplitList(env("KUBECONFIG")), context)
+	case env("KUBERNETES_SERVICE_HOST") != "" && context == "":
+		namespace, err := os.ReadFile(account + "/namespace")
+		if err != nil {
+			return access{}, fmt.Errorf("the pod has no token of a service account (automountServiceAccountToken): %w", err)
+		}
+		server := "https://" + net.JoinHostPort(env("KUBERNETES_SERVICE_HOST"), cmp.Or(env("KUBERNETES_SERVICE_PORT"), "443"))
+		return access{kubeCluster{Server: server, CA: account + "/ca.crt"}, kubeUser{TokenFile: account + "/token"}, strings.TrimSpace(string(namespace))}, nil
+	}
+	return readKubeconfigs([]string{env("HOME") + "/.kube/config"}, context)
+}
+
+// readKubeconfigs merges as kubectl does: missing files are skipped, and the first to set a name or the current context counts.
+func readKubeconfigs(files []string, context string) (a access, err error) {
+	var all kubeconfig
+	found := false
+	for _, file := range files {
+		one, err := readKubeconfig(file)
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return a, err
+		}
+		found, context = true, cmp.Or(context, one.Current)
+		all.Clusters, all.Users, all.Contexts = append(all.Clusters, one.Clusters...), append(all.Users, one.Users...), append(all.Contexts, one.Contexts...)
+	}
+	if !found {
+		return a, fmt.Errorf("there is no %s: run in a pod, or give the source a kubeconfig", strings.Join(files, " or "))
+	}
+	named := func(what string, list []kubeEntry, name string) (e kubeEntry) {
+		if i := slices.IndexFunc(list, func(e kubeEntry) bool { return e.Name == name }); i >= 0 {
+			return list[i]
+		}
+		err = cmp.Or(err, fmt.Errorf("the kubeconfig has no %s %q", what, name))
+		return e
+	}
+	chosen := named("context", all.Contexts, context).Context
+	a.cluster, a.namespace = named("cluster", all.Clusters, chosen.Cluster).Cluster, cmp.Or(chosen.Namespace, "default")
+	if chosen.User != "" {
+		a.user = named("user", all.Users, chosen.User).User
+	}
+	for _, key := range []string{"auth-provider", "username", "as"} {
+		if value := a.user.Rest[key]; value != nil && value != "" {
+			return a, fmt.Errorf("the kubeconfig's user has %s, which is not supported: use a token, a certificate or exec", key)
+		}
+	}
+	return a, err
+}
+
+func readKubeconfig(file string) (k kubeconfig, err error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return k, err
+	}
+	if yaml.Unmarshal(text, &k) != nil { // its error may quote a token
+		return k, fmt.Errorf("%s is not a kubeconfig: kubectl config view says why", file)
+	}
+	beside := func(paths ...*string) {
+		for _, path := range paths {
+			if *path != "" && !filepath.IsAbs(*path) {
+				*path = filepath.Dir(file) + "/" + *path
+			}
+		}
+	}
+	for i := range k.Clusters {
+		beside(&k.Clusters[i].Cluster.CA)
+	}
+	for i := range k.Users {
+		u := &k.Users[i].User
+		if beside(&u.TokenFile, &u.Cert, &u.Key); u.Exec != nil && strings.Contains(u.Exec.Command, "/") {
+			beside(&u.Exec.Command)
+		}
+	}
+	return k, nil
+}
+
+// open makes the client. printed keeps the token of the user's program from one client to the next.
+func (a access) open(printed *printedToken) (*web, error) {
+	if u, err := url.Parse(a.cluster.Server); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.User != nil {
+		return nil, errors.New("the kubeconfig's server must be a URL such as https://host:6443")
+	}
+	secure, err := a.security()
+	if err != nil {
+		return nil, err
+	}
+	w := webAt(strings.TrimSuffix(a.cluster.Server, "/"), secure, kubeLimit)
+	w.transport.MaxIdleConnsPerHost = 4
+	if a.cluster.Proxy != "" {
+		proxy, err := url.Parse(a.cluster.Proxy)
+		if err != nil {
+			return nil, errors.New("the kubeconfig's proxy-url is not a URL")
+		}
+		w.transport.Proxy = http.ProxyURL(proxy)
+	}
+	switch u := a.user; {
+	case strings.HasPrefix(w.base, "http:"): // as kubectl: no secret without TLS
+	case u.TokenFile != "":
+		w.bearer = func() (string, error) { // the kubelet replaces the file
+			token, err := os.ReadFile(u.TokenFile)
+			return strings.TrimSpace(string(token)), err
+		}
+	case u.Token != "":
+		w.bearer = func() (string, error) { return u.Token, nil }
+	case u.Exec != nil:
+		w.bearer = func() (string, error) { return printed.get(u.Exec) }
+	}
+	return w, nil
+}
+
+func (a access) security() (_ *tls.Config, err error) {
+	read := func(what, data, file string) (pem []byte) {
+		var failed error
+		if data != "" {
+			pem, failed = base64.StdEncoding.DecodeString(data)
+		} else if file != "" {
+			pem, failed = os.ReadFile(file)
+		}
+		if failed != nil {
+			err = fmt.Errorf("%s for Kubernetes: %w", what, failed)
+		}
+		return pem
+	}
+	ca := read("certificate-authority", a.cluster.CAData, a.cluster.CA)
+	cert, key := read("client-certificate", a.user.CertData, a.user.Cert), read("client-key", a.user.KeyData, a.user.Key)
+	if err != nil {
+		return nil, err
+	}
+	secure := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: a.cluster.ServerName, InsecureSkipVerify: a.cluster.Insecure}
+	if ca != nil {
+		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(ca) {
+			return nil, errors.New("certificate-authority for Kubernetes holds no certificate")
+		}
+	}
+	if cert != nil {
+		pair, err := tls.X509KeyPair(cert, key)
+		if err != nil {
+			return nil, fmt.Errorf("client-certificate for Kubernetes: %w", err)
+		}
+		secure.Certificates = []tls.Certificate{pair}
+	}
+	return secure, nil
+}

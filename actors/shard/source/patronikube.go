@@ -1,0 +1,133 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"fencepost/internal/config"
+)
+
+// patroniOnKubernetes reads the annotations in which Patroni keeps there what are keys in etcd.
+type patroniOnKubernetes struct {
+	config.Source
+	printed printedToken
+}
+
+func (p *patroniOnKubernetes) watch(ctx context.Context, _ int, report Report) error {
+	return withKube(p.Source, &p.printed, func(k kube) error {
+		labels := strings.TrimSuffix(cmp.Or(p.Options.Get("scope_label"), "cluster-name")+"="+p.Path+","+p.Options.Get("labels"), ",")
+		store, err := p.findStore(ctx, k, labels)
+		if err != nil {
+			return err
+		}
+		// The lock is timed anew in each attempt: while we could not read it, its holder may not have been able to renew it.
+		lock := patroniLock{object: p.Path + "-leader"}
+		if store.resource == "endpoints" {
+			lock.object = p.Path
+		}
+		return k.follow(ctx, store, podsWith(labels), func(state, pods *listing) (time.Time, error) {
+			a, err := p.answer(k, &lock, state, pods)
+			if err == nil {
+				_, err = report(a)
+			}
+			return p.next(lock.expires, state), err
+		})
+	})
+}
+
+// findStore finds out whether Patroni uses ConfigMaps or Endpoints. It does not choose between two: the abandoned one has an expired lock.
+func (p *patroniOnKubernetes) findStore(ctx context.Context, k kube, labels string) (found selection, err error) {
+	resources := map[string][]string{"": {"configmaps", "endpoints"}, "false": {"configmaps"}, "true": {"endpoints"}}[p.Options.Get("use_endpoints")]
+	var forbidden error
+	for _, resource := range resources {
+		s := selection{group: "/api/v1", resource: resource, labels: labels}
+		switch l, err := k.list(ctx, s); {
+		case refusedWith(err, http.StatusForbidden):
+			forbidden = cmp.Or(forbidden, err)
+		case err != nil:
+			return s, err
+		case annotations(l.find(p.Path + "-config"))["initialize"] == "":
+		case found.resource != "":
+			return s, errors.New("both ConfigMaps and Endpoints hold this Patroni cluster: add use_endpoints=true or false to the URL")
+		default:
+			found = s
+		}
+	}
+	if found.resource == "" {
+		return found, cmp.Or(forbidden, fmt.Errorf("namespace %s has no initialized %s-config with the labels %s among its %s: check the scope and scope_label",
+			k.namespace, p.Path, labels, strings.Join(resources, " or ")))
+	}
+	return found, nil
+}
+
+// next is when the answer changes by time alone: the lock expires, or a scheduled switchover begins to hold writes.
+func (p *patroniOnKubernetes) next(expires time.Time, state *listing) time.Time {
+	at, _ := time.Parse(time.RFC3339, annotations(state.find(p.Path + "-failover"))["scheduled_at"])
+	if wait := at.Add(-holdBefore).Sub(state.clock); wait >= 0 && wait < time.Until(expires) {
+		return time.Now().Add(wait)
+	}
+	return expires
+}
+
+func annotations(o *kubeObject) map[string]string {
+	if o == nil {
+		return nil
+	}
+	return o.Metadata.Annotations
+}
+
+func (p *patroniOnKubernetes) answer(k kube, lock *patroniLock, state, pods *listing) (Answer, error) {
+	s := snapshot{keys: map[string][]byte{}, revision: state.revision(), asked: state.asked, clock: state.clock}
+	for _, key := range []string{"initialize", "config", "history"} {
+		s.keys[key] = []byte(annotations(state.find(p.Path + "-config"))[key])
+	}
+	s.keys["failover"], _ = json.Marshal(annotations(state.find(p.Path + "-failover"))) // of strings: it cannot fail
+	record := annotations(state.find(lock.object))
+	if s.released = record["renewTime"] != "" && record["leader"] == ""; lock.held(record, state.asked) {
+		s.keys["leader"] = []byte(record["leader"])
+	}
+	for _, pod := range pods.Items {
+		if status := pod.Metadata.Annotations["status"]; status != "" { // operators give the labels to other pods too
+			s.keys["members/"+pod.Metadata.Name] = []byte(status)
+		}
+	}
+	a, err := patroni{p.Source}.fromKeys(s)
+	if k.abroad {
+		a.Leader.Name = inNamespace(a.Leader.Name, pods, k.namespace)
+		for i := range a.Members {
+			a.Members[i].Name = inNamespace(a.Members[i].Name, pods, k.namespace)
+		}
+	}
+	return a, err
+}
+
+// inNamespace completes POD.SERVICE:PORT, as Crunchy's operator names servers, which resolves in the pod's namespace only.
+func inNamespace(addr string, pods *listing, namespace string) string {
+	if pod, rest, _ := strings.Cut(addr, "."); pods.find(pod) != nil && !strings.Contains(rest, ".") {
+		return strings.Replace(addr, ":", "."+namespace+".svc:", 1)
+	}
+	return addr
+}
+
+// patroniLock times the lock as Patroni's members do: it is free when its record has stayed the same for its ttl, by the observer's clock.
+type patroniLock struct {
+	object  string
+	record  [5]string
+	expires time.Time
+}
+
+// held takes the annotations of a list that was asked for at a time.
+func (l *patroniLock) held(a map[string]string, asked time.Time) bool {
+	if record := [5]string{a["leader"], a["acquireTime"], a["renewTime"], a["ttl"], a["transitions"]}; record != l.record {
+		ttl, _ := strconv.ParseUint(a["ttl"], 10, 31)
+		l.record, l.expires = record, time.Now().Add(time.Duration(cmp.Or(ttl, 30))*time.Second)
+	}
+	return asked.Before(l.expires)
+}

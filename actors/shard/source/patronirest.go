@@ -1,0 +1,170 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"fencepost/actors/shard/election"
+	"fencepost/internal/config"
+)
+
+const (
+	restEvery     = 150 * time.Millisecond
+	identifyEvery = 2 * time.Second
+)
+
+func (p patroni) watchREST(ctx context.Context, _ int, report Report) error {
+	return pollAll(ctx, p.Endpoints, cmp.Or(p.Interval, restEvery), p.askREST, report)
+}
+
+// askREST takes the timeline of /history as the generation: the REST API shows no revision.
+func (p patroni) askREST(ctx context.Context, endpoint string, each func(Answer) error) error {
+	w, err := newWeb(p.Source, endpoint)
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	var checked election.Notice
+	for {
+		asked := time.Now()
+		state, clock, err := readCluster(ctx, w)
+		if err != nil {
+			return err
+		}
+		if state.leader == "" {
+			if state.failsafe, err = readFailsafe(ctx, w); err != nil {
+				return err
+			}
+		}
+		a := p.answer(state, clock)
+		a.Generation, a.SystemID, a.Asked = checked.Generation, checked.SystemID, asked
+		if !alike(a.Notice, checked) || asked.Sub(checked.Asked) > identifyEvery { // news may come from another node behind the address
+			var past history
+			if a.SystemID, err = p.identify(ctx, w); err == nil {
+				_, err = w.call(ctx, http.MethodGet, "/history", nil, &past)
+			}
+			if err != nil {
+				return err
+			}
+			a.Generation = uint64(past.timeline())
+			checked = a.Notice
+		}
+		if err := each(a); err != nil {
+			return err
+		}
+	}
+}
+
+// identify reads a member's cluster from /patroni. Its role there is useless: a deposed leader still calls itself primary.
+func (p patroni) identify(ctx context.Context, w *web) (uint64, error) {
+	var node struct {
+		ID      uint64 `json:"database_system_identifier,string"`
+		Patroni struct{ Scope string }
+	}
+	switch _, err := w.call(ctx, http.MethodGet, "/patroni", nil, &node); {
+	case err != nil:
+		return 0, err
+	case p.Path != "" && node.Patroni.Scope != p.Path:
+		return 0, fmt.Errorf("%s belongs to the scope %q", w.base, node.Patroni.Scope)
+	case node.ID == 0:
+		return 0, fmt.Errorf("%s has no system identifier", w.base)
+	}
+	return node.ID, nil
+}
+
+// readFailsafe asks for failsafe_mode, which /cluster does not show. Where a proxy hides /config, the member says whether it is in effect.
+func readFailsafe(ctx context.Context, w *web) (bool, error) {
+	var node struct {
+		Mode   any  `json:"failsafe_mode"`
+		Active bool `json:"failsafe_mode_is_active"`
+	}
+	_, err := w.call(ctx, http.MethodGet, "/config", nil, &node)
+	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		_, err = w.call(ctx, http.MethodGet, "/patroni", nil, &node)
+	}
+	return truthy(node.Mode) || node.Active, err
+}
+
+func readCluster(ctx context.Context, w *web) (_ *patroniState, clock time.Time, err error) {
+	var c struct {
+		Members   []patroniMember
+		Pause     bool
+		Scheduled struct {
+			At       time.Time
+			From, To string
+		} `json:"scheduled_switchover"`
+	}
+	header, err := w.call(ctx, http.MethodGet, "/cluster", nil, &c)
+	if err != nil {
+		return nil, clock, err
+	}
+	if len(c.Members) == 0 {
+		return nil, clock, fmt.Errorf("%s lists no members", w.base)
+	}
+	s := &patroniState{members: c.Members, paused: c.Pause, from: c.Scheduled.From, to: c.Scheduled.To, at: c.Scheduled.At}
+	for _, m := range c.Members {
+		switch {
+		case m.Name == "", m.Role == "", m.Role == "leader" && s.leader != "":
+			return nil, clock, fmt.Errorf("%s lists members that make no sense", w.base)
+		case m.Role == "leader":
+			s.leader = m.Name
+		case m.Role == "standby_leader":
+			s.standby = true
+		}
+	}
+	return s, clockOf(header), nil
+}
+
+// PlanSwitchover checks that a Patroni's REST API manages the cluster with this identifier, and has the candidate ("": any member).
+// The result asks for the switchover, once, and blocks until Patroni answers or its context ends.
+func PlanSwitchover(ctx context.Context, c config.Source, systemID uint64, candidate string) (ask func(context.Context) error, err error) {
+	for _, endpoint := range c.Endpoints {
+		var failed error
+		if ask, failed = (patroni{c}).plan(ctx, endpoint, systemID, candidate); failed == nil {
+			return ask, nil
+		}
+		err = errors.Join(err, failed)
+	}
+	return nil, err
+}
+
+func (p patroni) plan(ctx context.Context, endpoint string, systemID uint64, candidate string) (func(context.Context) error, error) {
+	w, err := newWeb(p.Source, endpoint)
+	if err != nil {
+		return nil, err
+	}
+	defer w.close()
+	id, err := p.identify(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	state, _, err := readCluster(ctx, w)
+	switch {
+	case err != nil:
+		return nil, err
+	case id != systemID:
+		return nil, fmt.Errorf("%s manages another cluster, with system identifier %d", w.base, id)
+	case state.leader == "":
+		return nil, fmt.Errorf("%s has no leader", w.base)
+	case candidate != "" && !slices.ContainsFunc(state.members, func(m patroniMember) bool { return m.Name == candidate && m.Name != state.leader }):
+		return nil, fmt.Errorf("%s has no standby %q", w.base, candidate)
+	}
+	order := object{"leader": state.leader}
+	if candidate != "" {
+		order["candidate"] = candidate
+	}
+	if w.limit = time.Hour; p.User != "" {
+		w.header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(p.User+":"+p.Secret.Reveal())))
+	}
+	return func(ctx context.Context) error {
+		defer w.close()
+		_, err := w.call(ctx, http.MethodPost, "/switchover", order, nil)
+		return err
+	}, nil
+}
