@@ -138,6 +138,12 @@ test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and
 	@scripts/install.sh postgresql managers
 	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|Gossip)' ./test/managers
 
+.PHONY: test-kubernetes
+test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API server, with real Patroni (as root; RUN=a part); about 6 minutes
+	@scripts/install.sh postgresql managers
+	PATH=$$(scripts/tools.sh helm kube-apiserver); FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost \
+		$(GO) test -count=1 -timeout 30m -v -tags managers -run 'TestKubernetes/$(RUN)' ./test/managers
+
 .PHONY: arch
 arch: ## the rules a machine can check: imports, purity, package docs, SQLSTATEs
 	$(GO) test -count=1 .

@@ -14,7 +14,11 @@ helm lint --strict --quiet $chart
 [ -z "${UPDATE:-}" ] || render >$manifests
 render | diff $manifests -
 render --set tlsSecret=tls,ipv6=true,persistence.enabled=false >$lab/other.yaml
-kubernetes-validate --strict $manifests $lab/other.yaml
+for kind in cloudnativepg zalando crunchy patroni; do
+	render --set source.kind=$kind,source.cluster=orders,source.namespace=db,podLabels.a=b,serviceAccount.annotations.a=b \
+		--set 'mounts.orders-ca={ca.crt},env[0].name=A,env[0].value=b' >$lab/with-$kind.yaml
+done
+kubernetes-validate --strict $manifests $lab/other.yaml $lab/with-*.yaml
 docker-compose -f packaging/compose/compose.yaml config -q
 
 servers

@@ -20,9 +20,10 @@ for tool; do
 	cyclonedx-gomod) from_go github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.9.0 ;;
 	mkdocs) from_pypi mkdocs==1.6.1 mkdocs-material==9.8.3 ;;
 	kubernetes-validate) from_pypi kubernetes-validate==1.37.0 ;;
-	helm | docker-compose)
+	helm | docker-compose | kube-apiserver)
 		command -v micromamba >/dev/null || { echo "install $tool, or micromamba to get it from conda-forge"; exit 1; }
-		micromamba create -q -y -p "$cache/$tool" -c conda-forge "${tool/helm/kubernetes-helm}"
+		package=${tool/helm/kubernetes-helm}
+		micromamba create -q -y -p "$cache/$tool" -c conda-forge "${package/kube-apiserver/kubernetes-server}"
 		mkdir -p "$cache/bin" && ln -sf "$cache/$tool/bin/$tool" "$cache/bin/"
 		;;
 	esac

@@ -10,6 +10,14 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: "fencepost"}
 ---
+# Source: fencepost/templates/account.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: "fencepost"
+  labels: {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: "fencepost"}
+  annotations: {}
+---
 # Source: fencepost/templates/settings.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -86,12 +94,13 @@ spec:
     matchLabels: {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: "fencepost"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: "fencepost"}
+      labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
         checksum/settings: ce9e1afa729a1abd621c716760c2dd66d8ac4ef84b4806280b90fbf633c83a0e
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 80
+      serviceAccountName: "fencepost"
       automountServiceAccountToken: false
       enableServiceLinks: false
       imagePullSecrets: []
@@ -111,6 +120,7 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: FLEET_BIND, value: "$(POD_IP):7946"}
+            - {name: HOME, value: /tmp} # the clouds' commands that print tokens keep files there
           ports:
             - {name: postgres, containerPort: 6432}
             - {name: http, containerPort: 6433}
@@ -124,9 +134,11 @@ spec:
             - {name: settings, mountPath: /etc/fencepost}
             - {name: secrets, mountPath: /secrets}
             - {name: state, mountPath: /var/lib/fencepost}
+            - {name: tmp, mountPath: /tmp}
       volumes:
         - {name: settings, configMap: {name: "fencepost"}}
         - {name: secrets, secret: {secretName: "fencepost"}}
+        - {name: tmp, emptyDir: {}}
   volumeClaimTemplates:
     - metadata: {name: state}
       spec:

@@ -31,7 +31,7 @@ func TestLiars(t *testing.T) {
 			r.hosts = []string{c.Nodes[0].Addr(), c.Nodes[1].Addr()}
 			r.whole()
 			manager := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
-				pages := map[string]string{"/cluster": standby, "/history": "[[1]]"}
+				pages := map[string]string{"/cluster": standby, "/history": "[[1]]", "/config": "{}"}
 				id := "SELECT system_identifier FROM pg_control_system()"
 				switch since := time.Since(from); {
 				case since < 0, lie == "flapping" && since/time.Second%2 == 1:

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,7 +33,7 @@ func (r *rig) launch(n *node) {
 	n.agent = r.start(n.name, "%s %s.yml", cmp.Or(os.Getenv("PATRONI"), "patroni"), n.name)
 }
 
-func (r *rig) patroni(store string, addrs ...string) (nodes []*node, rest string) {
+func (r *rig) patroni(scope, store string, addrs ...string) (nodes []*node, rest string) {
 	for i := range 3 {
 		n, server := &node{name: fmt.Sprint("n", i), data: fmt.Sprint(r.dir, "/n", i), api: free()}, free()
 		var outer []string
@@ -41,7 +42,7 @@ func (r *rig) patroni(store string, addrs ...string) (nodes []*node, rest string
 			r.Cleanup(way.Close)
 			n.relays, outer = append(n.relays, way), append(outer, way.Addr())
 		}
-		r.write(n.name+".yml", `{scope: main, name: %s, restapi: {listen: "%s", connect_address: "%s"}, %s, tags: {noloadbalance: %t},
+		r.write(n.name+".yml", `{scope: `+scope+`, name: %s, restapi: {listen: "%s", connect_address: "%s"}, %s, tags: {noloadbalance: %t},
   bootstrap: {dcs: {ttl: 20, loop_wait: 1, retry_timeout: 9, maximum_lag_on_failover: 1000000000, postgresql: {use_pg_rewind: true}}, initdb: [no-sync]},
   postgresql: {listen: "%s", connect_address: "%s", data_dir: %s, pgpass: %[8]s.pass, basebackup: [no-sync, {checkpoint: fast}], parameters: {fsync: "off", unix_socket_directories: %s},
     pg_hba: [local all all trust, host all all all trust, host replication all all trust], authentication: {superuser: {username: postgres}, replication: {username: copy, password: secret}}}}`,
@@ -50,7 +51,7 @@ func (r *rig) patroni(store string, addrs ...string) (nodes []*node, rest string
 		nodes, r.hosts, rest = append(nodes, n), append(r.hosts, outer[0]), rest+","+outer[1]
 	}
 	r.whole()
-	return nodes, "patroni+http://" + rest[1:] + "/main"
+	return nodes, "patroni+http://" + rest[1:] + "/" + scope
 }
 
 // deletions watches the leader key, and returns its first deletion after a time.
@@ -64,13 +65,18 @@ func (r *rig) deletions(etcd string) func(time.Time) time.Time {
 			}
 		}
 	}()
+	return r.firstAfter(times)
+}
+
+// firstAfter looks through the times at which the lock has left its holder.
+func (r *rig) firstAfter(times chan time.Time) func(time.Time) time.Time {
 	return func(after time.Time) time.Time {
 		for len(times) > 0 {
 			if at := <-times; at.After(after) {
 				return at
 			}
 		}
-		r.Fatal("the leader key was not deleted")
+		r.Fatal("the lock has not left its holder")
 		return after
 	}
 }
@@ -79,7 +85,7 @@ func (r *rig) deletions(etcd string) func(time.Time) time.Time {
 func TestPatroniEtcd(t *testing.T) {
 	r := newRig(t)
 	stores, etcds := r.etcd(3)
-	nodes, rest := r.patroni(`etcd3: {hosts: "%s", use_proxies: true}`, stores...)
+	nodes, rest := r.patroni("main", `etcd3: {hosts: "%s", use_proxies: true}`, stores...)
 	r.arm("etcd", url("patroni+etcd3://%s/main", strings.Join(stores, ",")))
 	byREST := r.arm("rest", url("%s", rest))
 	r.arm("none")
@@ -98,6 +104,7 @@ func TestPatroniEtcd(t *testing.T) {
 	}
 	both := func(s syscall.Signal) func() { return func() { p.agent.Signal(s); signal(p.data, s) } }
 	relaunch := func() { r.launch(p) }
+	failsafe := func(on bool) { call("PATCH", "http://"+p.api+"/config", fmt.Sprintf(`{"failsafe_mode": %t}`, on)) }
 	for _, e := range []event{
 		{name: "switchover", clean: "etcd", do: func() { switchover("") }},
 		{name: "scheduled", clean: "etcd rest", do: func() { switchover(`, "scheduled_at": "` + time.Now().Add(5*time.Second).Format(time.RFC3339) + `"`) }},
@@ -119,6 +126,17 @@ func TestPatroniEtcd(t *testing.T) {
 				}
 			}
 			cut(ways...)
+		}},
+		{name: "failsafe", stays: true, clean: "etcd rest", heal: func() { failsafe(false) }, do: func() {
+			failsafe(true)
+			r.until("all members known to all", func() bool {
+				return !slices.ContainsFunc(nodes, func(n *node) bool {
+					return strings.Count(call("GET", "http://"+n.api+"/failsafe", ""), "http") != len(nodes)
+				})
+			})
+			began := time.Now()
+			cut(p.relays[2:]...) // the primary alone loses the store
+			noticed(began)       // and its lock
 		}},
 		{name: "kill etcd's leader", stays: true, clean: "etcd rest", do: func() {
 			for i, addr := range stores {
@@ -142,7 +160,7 @@ func TestPatroniEtcd(t *testing.T) {
 func TestPatroniConsul(t *testing.T) {
 	r := newRig(t)
 	store := r.consul()
-	nodes, _ := r.patroni(`consul: {host: "%s"}`, store)
+	nodes, _ := r.patroni("main", `consul: {host: "%s"}`, store)
 	r.arm("consul", url("patroni+consul://%s/main", store))
 	r.arm("none")
 	p := nodes[r.whole()]

@@ -40,7 +40,8 @@ type rig struct {
 	dir, program string
 	as           *syscall.Credential
 	hosts        []string
-	more         string // settings of the next arm
+	more         string                        // settings of the next arm
+	within       func(argv ...string) []string // how it is run; nil: as it is
 	arms         []*arm
 }
 
@@ -195,7 +196,7 @@ func (r *rig) arm(name string, sources ...product.Section) *arm {
 		"shards":    {"main": shard}, "databases": {"postgres": product.Section{"shard": "main"}},
 		"users": {"postgres": product.Section{"password": "secret"}, "admin": product.Section{"password": "secret"}}}
 	must(settings.Add(r.more))
-	a := &arm{errors: map[string]int{}, Fencepost: get(product.Start(r.Context(), product.Config{Name: name, Program: r.program, Dir: get(program.Folder(r.dir, name, nil)), Settings: settings}))}
+	a := &arm{errors: map[string]int{}, Fencepost: get(product.Start(r.Context(), product.Config{Name: name, Program: r.program, Dir: get(program.Folder(r.dir, name, nil)), Settings: settings, Run: r.within}))}
 	var load sync.WaitGroup
 	for range clients {
 		load.Go(func() { a.client(r.Context()) })

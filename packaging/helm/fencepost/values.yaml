@@ -11,6 +11,24 @@ tlsSecret: ""
 # The primary and its standbys: one name for each server, or a headless Service that lists them all.
 hosts: [postgres-0.postgres, postgres-1.postgres, postgres-2.postgres]
 
+# An operator that lists the servers and announces failovers. With a kind, hosts is not used.
+source:
+  kind: "" # cloudnativepg, zalando, crunchy or patroni
+  cluster: "" # the name of the Cluster, postgresql or PostgresCluster; for patroni the scope
+  namespace: "" # the release's own if empty
+  options: {} # of the source's URL, such as {use_endpoints: true, scope_label: cluster-name}
+  rbac: true # a Role in that namespace, to list and watch the operator's objects
+
+serviceAccount:
+  create: true
+  name: "" # the release's name if empty
+  annotations: {} # a cloud's identity for IAM tokens, such as eks.amazonaws.com/role-arn
+podLabels: {} # such as azure.workload.identity/use: "true"
+env: [] # further variables, as in a container
+
+# Keys of other Secrets, by the Secret's name: {orders-ca: [ca.crt]} is the file /mounted/orders-ca/ca.crt.
+mounts: {}
+
 # TOML: further keys of [fencepost], [shards.main] and [fleet], then whole sections.
 fencepost: |
   admin_users = ["ops"]

@@ -2,6 +2,38 @@
 {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: {{ .Release.Name | quote }}}
 {{- end }}
 
+{{- define "fencepost.account" -}}
+{{ .Values.serviceAccount.name | default (ternary .Release.Name "default" .Values.serviceAccount.create) | quote }}
+{{- end }}
+
+{{/* The source's URL, and the rules of its Role, as JSON. */}}
+{{- define "fencepost.source" -}}
+{{- $source := .Values.source }}
+{{- $name := required "source.cluster must name the cluster" $source.cluster }}
+{{- $options := deepCopy $source.options }}
+{{- $scheme := "patroni+kubernetes" }}
+{{- if eq $source.kind "cloudnativepg" }}
+  {{- $scheme = "cloudnativepg" }}
+{{- else if eq $source.kind "crunchy" }}
+  {{- $name = printf "%s-ha" $name }}
+  {{- $options = merge $options (dict "use_endpoints" "true" "scope_label" "postgres-operator.crunchydata.com/patroni") }}
+{{- else if not (has $source.kind (list "zalando" "patroni")) }}
+  {{- fail "source.kind must be cloudnativepg, zalando, crunchy or patroni" }}
+{{- end }}
+{{- $query := list }}
+{{- range $key, $value := $options }}
+  {{- $query = append $query (printf "%s=%s" $key ($value | toString | urlquery | replace "%2F" "/")) }}
+{{- end }}
+{{- $verbs := list "list" "watch" }}
+{{- $stores := get (dict "true" (list "endpoints") "false" (list "configmaps")) (get $options "use_endpoints" | toString) | default (list "configmaps" "endpoints") }}
+{{- $store := dict "apiGroups" (list "") "resources" $stores "verbs" $verbs }}
+{{- if eq $source.kind "cloudnativepg" }}
+  {{- $store = dict "apiGroups" (list "postgresql.cnpg.io") "resources" (list "clusters") "resourceNames" (list $name) "verbs" $verbs }}
+{{- end }}
+{{- $url := printf "%s://%s/%s?%s" $scheme ($source.namespace | default .Release.Namespace) $name (join "&" $query) | trimSuffix "?" }}
+{{- toJson (dict "url" $url "rules" (list (dict "apiGroups" (list "") "resources" (list "pods") "verbs" $verbs) $store)) }}
+{{- end }}
+
 {{- define "fencepost.settings" -}}
 [fencepost]
 listen_addr = "*"
@@ -25,7 +57,11 @@ secret_key = "file:/secrets/fleet-key"
 fleet_size = {{ max 1 .Values.replicas }}
 {{ .Values.fleet }}
 [shards.main]
+{{- if .Values.source.kind }}
+sources = [{{ (include "fencepost.source" . | fromJson).url | quote }}]
+{{- else }}
 hosts = {{ toJson .Values.hosts }}
+{{- end }}
 state_file = "/var/lib/fencepost/main.state"
 {{ .Values.shard }}
 {{ .Values.sections }}

@@ -12,13 +12,14 @@ spec:
     matchLabels: {{ include "fencepost.labels" . }}
   template:
     metadata:
-      labels: {{ include "fencepost.labels" . }}
+      labels: {{ merge (include "fencepost.labels" . | fromYaml) .Values.podLabels | toJson }}
       annotations:
         checksum/settings: {{ include "fencepost.settings" . | sha256sum }}
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: {{ add .Values.drain.graceSeconds .Values.drain.timeoutSeconds 10 }}
-      automountServiceAccountToken: false
+      serviceAccountName: {{ include "fencepost.account" . }}
+      automountServiceAccountToken: {{ not (empty .Values.source.kind) }}
       enableServiceLinks: false
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -37,6 +38,10 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: FLEET_BIND, value: "{{ ternary "[$(POD_IP)]" "$(POD_IP)" .Values.ipv6 }}:7946"}
+            - {name: HOME, value: /tmp} # the clouds' commands that print tokens keep files there
+            {{- range .Values.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: postgres, containerPort: 6432}
             - {name: http, containerPort: 6433}
@@ -50,12 +55,26 @@ spec:
             - {name: settings, mountPath: /etc/fencepost}
             - {name: secrets, mountPath: /secrets}
             - {name: state, mountPath: /var/lib/fencepost}
+            - {name: tmp, mountPath: /tmp}
+            {{- range $i, $secret := keys .Values.mounts | sortAlpha }}
+            - {name: mounted-{{ $i }}, mountPath: "/mounted/{{ $secret }}"}
+            {{- end }}
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /tls}
             {{- end }}
       volumes:
         - {name: settings, configMap: {name: {{ .Release.Name | quote }}}}
         - {name: secrets, secret: {secretName: {{ .Values.secret | quote }}}}
+        - {name: tmp, emptyDir: {}}
+        {{- range $i, $secret := keys .Values.mounts | sortAlpha }}
+        - name: mounted-{{ $i }}
+          secret:
+            secretName: {{ $secret | quote }}
+            items:
+              {{- range get $.Values.mounts $secret }}
+              - {key: {{ quote . }}, path: {{ quote . }}}
+              {{- end }}
+        {{- end }}
         {{- if .Values.tlsSecret }}
         - {name: tls, secret: {secretName: {{ .Values.tlsSecret | quote }}}}
         {{- end }}
