@@ -63,6 +63,7 @@ func TestDefaults(t *testing.T) {
 		FailoverEnabled: true, FailoverMaxReconnect: 10 * time.Second, FailoverMaxRequest: 16384,
 		QueryWaitTimeout: 120 * time.Second, ServerConnectTimeout: 15 * time.Second, ServerLoginRetry: 15 * time.Second,
 		ServerIdleTimeout: 600 * time.Second, ServerLifetime: 3600 * time.Second, ServerResetQuery: "DISCARD ALL", MaxPreparedStatements: 200, MaxPreparedBytes: 256 << 20,
+		SessionIsolation: IsolateAuto, CatalogInterval: 10 * time.Second,
 		ClientLoginTimeout: 60 * time.Second, CancelOnDisconnect: true, CancelAckTimeout: 5 * time.Second,
 		IgnoreStartupParameters: []string{}, TrackExtraParameters: []string{"IntervalStyle"},
 		AuthType: AuthSCRAM, AuthQuery: f.AuthQuery, SCRAMIterations: 4096, AdminUsers: []string{}, StatsUsers: []string{}, AdminHTTP: "127.0.0.1:6433", StatsPeriod: time.Minute, MetricsMaxPools: 200, TraceWait: 100 * time.Millisecond,
@@ -101,7 +102,7 @@ func TestEverySetting(t *testing.T) {
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
 		"failover_max_request": "42", "failover_replay_functions": `["a.b"]`,
 		"query_wait_timeout": `"1s"`, "query_timeout": `"21s"`, "query_wait_notify": `"25s"`, "idle_transaction_timeout": `"22s"`, "transaction_timeout": `"23s"`, "client_idle_timeout": `"24s"`, "server_connect_timeout": `"2s"`, "server_login_retry": `"3s"`, "server_idle_timeout": `"4s"`,
-		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
+		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "session_isolation": `"always"`, "catalog_interval": `"18s"`, "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
 		"ignore_startup_parameters": `["options"]`, "track_extra_parameters": `["search_path"]`, "auth_type": `"md5"`, "auth_file": `"/u"`, "auth_hba_file": `"/h"`, "auth_ident_file": `"/i"`, "auth_ldap_options": `"x"`,
 		"auth_user": `"au"`, "auth_query": `"q $1"`, "auth_dbname": `"app"`, "scram_iterations": "99",
 		"admin_users": `["ops"]`, "stats_users": `["ops"]`, "admin_http": `""`, "stats_period": `"8s"`, "sigterm": `"wait_for_clients"`,
@@ -121,7 +122,7 @@ func TestEverySetting(t *testing.T) {
 		"unix_socket_group": `"g"`, "tcp_defer_accept": "true", "tcp_socket_buffer": "50",
 	}
 	database := map[string]string{
-		"shard": `"main"`, "hosts": `["h"]`, "dbname": `"d"`, "user": `"u"`, "password": `"p"`, "auth_user": `"a"`, "auth_query": `"$1"`, "auth_dbname": `"h"`, "target": `"standby"`, "fence": `"off"`, "pin": `"refuse"`, "pool_mode": `"statement"`, "pool_size": "4",
+		"shard": `"main"`, "hosts": `["h"]`, "dbname": `"d"`, "user": `"u"`, "password": `"p"`, "auth_user": `"a"`, "auth_query": `"$1"`, "auth_dbname": `"h"`, "target": `"standby"`, "fence": `"off"`, "pin": `"refuse"`, "session_isolation": `"auto"`, "pool_mode": `"statement"`, "pool_size": "4",
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
 		"min_pool_size": "1", "max_db_connections": "0", "max_db_client_connections": "33", "query_wait_timeout": `"0s"`, "server_lifetime": `"14s"`,
 		"reserve_pool_size": "51", "load_balance_hosts": `"disable"`, "connect_query": `"q"`, "client_encoding": `"e"`, "datestyle": `"d"`, "timezone": `"z"`, "application_name": `"n"`,
@@ -134,7 +135,7 @@ func TestEverySetting(t *testing.T) {
 	wantFencepost := Fencepost{
 		"::1, 10.0.0.1", 5433, 7, "@x", 0o700, true, "/p", "nobody", 3, 2, LoopPortable, PoolSession, 9, 2, 8, 6, 31, 32, true,
 		false, 41 * time.Second, 42, []string{"a.b"}, true, true,
-		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
+		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, IsolateAlways, 18 * time.Second, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
 		[]string{"options"}, []string{"search_path"}, AuthMD5, "/u", "/h", "/i", "x", "au", "q $1", "app", 99, []string{"ops"}, []string{"ops"}, "", 8 * time.Second, NewSecret("hp"), true, 61, "http://t", 62 * time.Second,
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
 		13 * time.Millisecond, "verify-ca", pair.Key, pair.Cert, []string{another.Cert}, ca.CA, crl, "tlsv1.3", "ECDHE-RSA-AES128-GCM-SHA256", "X25519",
@@ -144,7 +145,7 @@ func TestEverySetting(t *testing.T) {
 	if !reflect.DeepEqual(c.Fencepost, wantFencepost) {
 		t.Errorf("got  %+v\nwant %+v", c.Fencepost, wantFencepost)
 	}
-	wantDatabase := Database{"app", "main", nil, "d", "u", NewSecret("p"), "a", "$1", "h", TargetStandby, FenceOff, PoolStatement, PinRefuse, Some(4), Some(1), Some(0), Some(33),
+	wantDatabase := Database{"app", "main", nil, "d", "u", NewSecret("p"), "a", "$1", "h", TargetStandby, FenceOff, PoolStatement, PinRefuse, IsolateAuto, Some(4), Some(1), Some(0), Some(33),
 		Some(time.Duration(0)), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(14 * time.Second), Some(51), HostsSticky, "q", "e", "d", "z", "n"}
 	if !reflect.DeepEqual(*c.Databases["app"], wantDatabase) {
 		t.Errorf("got  %+v\nwant %+v", *c.Databases["app"], wantDatabase)

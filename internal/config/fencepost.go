@@ -93,6 +93,13 @@ type Fencepost struct {
 	MaxPreparedStatements int `key:"max_prepared_statements" default:"200" min:"0" max:"100000" unit:"statements" reload:"yes"`
 	// Memory for the prepared statements of all clients together: names, and each text once. A Parse beyond it gets 54000. 0 is no limit.
 	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
+	// How state that triggers, functions and other code in the database leave in a session is kept from the next client, in transaction and
+	// statement mode. auto: the database's catalog says which statements can leave any, and only those pay for a question and a reset.
+	// always: every transaction does.
+	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes"`
+	// How long DDL that has not passed this process may stay unnoticed. It is stretched where looks at a database's catalog would take
+	// more than 1 % of a server's core; SHOW CATALOG has the value in force.
+	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes"`
 	// Longest time for a client to log in. "0s" is no limit.
 	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes"`
 	// Longest time from a client's request to its answer, the wait for a server connection included. Then what runs is cancelled, and

@@ -165,6 +165,17 @@ const (
 	PinRefuse Pin = "refuse"
 )
 
+// SessionIsolation says when a session is asked what the database's own code has left in it, and is reset.
+type SessionIsolation string
+
+// The answers.
+const (
+	IsolateAuto   SessionIsolation = "auto"   // where the catalog says that it can have left something
+	IsolateAlways SessionIsolation = "always" // after every transaction
+)
+
+func (SessionIsolation) words() []string { return []string{"auto", "always"} }
+
 // choice is a type whose values are a closed set of words.
 type choice interface{ words() []string }
 

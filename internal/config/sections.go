@@ -44,6 +44,8 @@ type Database struct {
 	// connection: a temporary table, a session's advisory lock, a cursor WITH HOLD, SQL's PREPARE. allow: it keeps its server
 	// connection until that is gone. refuse: the statement fails (0A000), or, where its text does not show it, the session ends behind it. Absent: allow.
 	Pin Pin `key:"pin" example:"refuse" reload:"yes"`
+	// session_isolation for this database.
+	SessionIsolation SessionIsolation `key:"session_isolation" example:"always" reload:"yes"`
 	// default_pool_size for this database.
 	PoolSize Optional[int] `key:"pool_size" example:"50" min:"1" max:"100000" unit:"connections" reload:"yes"`
 	// min_pool_size for this database.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/wire"
 )
 
@@ -196,6 +197,11 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 			e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("p"), []byte("1"), nil}})
 			tag = "SELECT 1"
 		}
+	case look: // of a database with nothing in it
+		for _, row := range catalog.Empty() {
+			e.Send(&pgproto3.DataRow{Values: row})
+		}
+		tag = "SELECT 1"
 	case stage:
 		e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(e.Stage(uint32(s.n)))}})
 		tag = "SELECT 1"

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
 	"fencepost/internal/state"
@@ -36,6 +37,7 @@ const (
 	call                   // SELECT write('text'): inserts like the one above
 	guard                  // replay.Guard; with a text, replay.ShowTrees
 	lookUp                 // a replay's question to the catalogue, which has one function
+	look                   // a query of a catalog.Look
 	stage                  // the question whether the commit of process n waits for a standby
 	listen                 // LISTEN "name"
 	unlisten               // UNLISTEN "name", UNLISTEN *
@@ -100,6 +102,9 @@ var comment = regexp.MustCompile(`/\*.*?\*/`)
 func parse(sql string) (all []statement, ok bool) {
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
 		return []statement{{kind: identity, n: 1}}, true
+	}
+	if catalog.IsLook(sql) {
+		return []statement{{kind: look}}, true
 	}
 	if sql == replay.Guard || sql == replay.ShowTrees {
 		return []statement{{kind: guard, text: sql[len(replay.Guard):]}}, true

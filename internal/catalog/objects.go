@@ -1,0 +1,206 @@
+package catalog
+
+import (
+	"slices"
+	"strings"
+)
+
+// row takes one of the contents. queries.go has their columns.
+func (b *builder) row(r row) {
+	switch kind := r.letter(0); kind {
+	case rowSchema, rowLanguage, rowExtension:
+		b.texts[[2]uint32{uint32(kind), r.oid(1)}] = r.text(2)
+	case rowMember:
+		b.members[r.oid(1)] = b.text(rowExtension, r.oid(2))
+	case rowBuiltin:
+		name, symbol := r.text(2), r.text(3)
+		b.builtins[r.oid(1)], b.symbols[symbol] = name, name
+		if does := builtin(name) &^ depends; does != 0 {
+			b.c.builtins[r.oid(1)] = does
+		}
+	case rowSetting:
+		b.c.settable[strings.ToLower(r.text(1))] = r.is(2)
+	case rowFunction:
+		b.function(r)
+	case rowRelation:
+		b.relation(r)
+	case rowType:
+		b.typ(r)
+	case rowColumn:
+		b.column(r)
+	case rowOperator:
+		o := object{anOperator, r.oid(1)}
+		b.named = append(b.named, namedObject{object: o, name: r.text(2)})
+		n := b.of(o, read)
+		b.calls(n, "operator "+r.text(2), r.oids(3)...)
+		b.uses(n, anOperator, read, r.oids(4)...) // the planner may take the commutator or negator
+	case rowAggregate:
+		n := b.of(object{aFunction, r.oid(1)}, call)
+		b.calls(n, "", r.oids(2)...)
+		b.uses(n, aType, read, r.oids(3)...)
+	case rowRange:
+		n := b.of(object{aType, r.oid(1)}, read)
+		b.calls(n, "type "+b.types[r.oid(1)], r.oids(2)...)
+		b.uses(n, aType, read, r.oid(3))
+		if multirange := r.oid(4); multirange != 0 {
+			b.runs(b.of(object{aType, multirange}, read), n)
+		}
+	case rowAnywhere:
+		b.calls(b.anywhere, r.text(1), r.oids(2)...)
+		b.uses(b.anywhere, anOperator, read, r.oid(3))
+	case rowEvent:
+		from := b.atLogin
+		if !r.is(3) {
+			from = b.byName(eventName, define)
+		}
+		b.calls(from, "event trigger "+r.text(1), r.oid(2))
+	case rowChild:
+		b.child(r.oid(1), r.oid(2))
+	case rowForeignKey:
+		b.foreignKey(r)
+	case rowForeign:
+		b.calls(b.table(r.oid(1), read), "foreign table "+b.relations[r.oid(1)].name, r.oids(2)...)
+	case rowCached:
+		b.c.cached = true
+	case rowCode:
+		b.code(r)
+	}
+}
+
+func (b *builder) text(kind byte, oid uint32) string { return b.texts[[2]uint32{uint32(kind), oid}] }
+
+func (b *builder) table(oid uint32, as role) int32 { return b.of(object{aRelation, oid}, as) }
+
+// uses notes that a node uses those of some objects that are not built in.
+func (b *builder) uses(from int32, class class, as role, oids ...uint32) {
+	for _, oid := range oids {
+		if oid >= firstUserOID {
+			b.runs(from, b.of(object{class, oid}, as))
+		}
+	}
+}
+
+// calls notes that a node runs functions, by way of something that has a name unless the node is a function itself.
+func (b *builder) calls(from int32, name string, oids ...uint32) {
+	c := &code{}
+	for _, oid := range oids {
+		if oid >= firstUserOID || b.builtins[oid] != "" {
+			c.refs = append(c.refs, ref{object: object{aFunction, oid}, as: call.set()})
+		}
+	}
+	if c.refs == nil {
+		return
+	}
+	if name != "" || b.nodes[from].piece == nil {
+		through := b.add(&piece{name: name})
+		b.runs(from, through)
+		from = through
+	}
+	b.links = append(b.links, link{node: from, code: c})
+}
+
+// dependentTypes have operators, or conversions to and from text, that depend on settings: money, date, timestamp, timestamptz, interval, timetz.
+var dependentTypes = []uint32{790, 1082, 1114, 1184, 1186, 1266}
+
+func (b *builder) function(r row) {
+	const catalogSchema = 11
+	oid, name := r.oid(1), r.text(2)
+	f := &function{schema: b.text(rowSchema, r.oid(3)), language: b.text(rowLanguage, r.oid(4)), extension: b.members[oid], immutable: r.is(5),
+		symbol: r.text(8), size: r.text(9)}
+	b.functions[oid] = f
+	o := object{aFunction, oid}
+	b.named = append(b.named, namedObject{o, name, true, r.is(6)})
+	n := b.of(o, call)
+	known := slices.Contains(stateless, f.extension)
+	b.nodes[n].piece = &piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !known, extension: f.extension}
+	b.uses(n, aType, read, r.oids(7)...)
+	b.uses(n, aFunction, call, r.oid(10))
+	switch f.language {
+	case "c":
+		b.links = append(b.links, link{node: n, code: compiled(f)})
+	case "internal":
+		c := &code{}
+		b.builtin(c, b.symbols[f.symbol], ref{})
+		b.links = append(b.links, link{node: n, code: c})
+	default:
+		if f.extension == "" {
+			b.nodes[n].Does |= Replaceable
+		}
+		if slices.ContainsFunc(r.oids(7), func(t uint32) bool { return slices.Contains(dependentTypes, t) }) {
+			b.nodes[n].Does |= depends
+		}
+	}
+	// SQL's grammar calls functions of pg_catalog without their names: AT TIME ZONE, TRIM, OVERLAPS.
+	if w := words.get(nameOf(name)); r.oid(3) == catalogSchema && w != nil && w.callable && f.extension == "" {
+		b.calls(b.anywhere, "an overload in pg_catalog", oid)
+	}
+}
+
+func (b *builder) relation(r row) {
+	oid, name := r.oid(1), r.text(2)
+	b.relations[oid] = relation{b.text(rowSchema, r.oid(3)) + "." + name, r.letter(4), r.is(5)}
+	b.named = append(b.named, namedObject{object: object{aRelation, oid}, name: name})
+	if oid < firstUserOID { // pg_settings
+		n := b.table(oid, update)
+		b.nodes[n].Does |= SetsAny | SetsLocal
+	}
+}
+
+func (b *builder) typ(r row) {
+	o, name, table := object{aType, r.oid(1)}, r.text(2), r.oid(4)
+	b.types[o.oid] = b.text(rowSchema, r.oid(3)) + "." + name
+	b.named = append(b.named, namedObject{object: o, name: name, callable: table == 0})
+	n := b.of(o, read)
+	if table != 0 {
+		b.runs(n, b.table(table, columnTypes))
+	}
+	b.uses(n, aType, read, r.oids(5)...)
+	b.uses(b.of(o, defaults), aType, defaults, r.oids(5)...)
+	b.calls(n, "type "+b.types[o.oid], slices.DeleteFunc(r.oids(6), func(f uint32) bool { return f < firstUserOID })...)
+}
+
+func (b *builder) column(r row) {
+	table := r.oid(1)
+	if _, found := b.relations[table]; !found {
+		return
+	}
+	b.uses(b.table(table, columnTypes), aType, read, r.oid(3))
+	b.uses(b.table(table, defaults), aType, defaults, r.oid(3))
+	if r.letter(4) != 0 {
+		n := b.table(table, defaults)
+		b.nodes[n].Does |= Draws
+	}
+	b.generated[[2]uint32{table, r.oid(2)}] = r.letter(5)
+}
+
+func (b *builder) child(child, parent uint32) {
+	if _, found := b.relations[parent]; !found { // an index
+		return
+	}
+	for _, as := range []role{read, insert, update, remove, truncate, maintain} {
+		b.runs(b.table(parent, as), b.table(child, as))
+	}
+	if b.relations[parent].kind == 'p' {
+		b.runs(b.table(child, bounds), b.table(parent, bounds))
+		// A row may move to another partition, whose defaults do not run.
+		b.runs(b.table(parent, update), b.table(child, remove))
+		b.runs(b.table(parent, update), b.table(child, arrive))
+		b.runs(b.table(parent, arrive), b.table(child, arrive))
+	}
+}
+
+func (b *builder) foreignKey(r row) {
+	table, referenced := r.oid(1), r.oid(2)
+	b.runs(b.table(referenced, truncate), b.table(table, truncate))
+	for i, as := range []role{update, remove} {
+		switch action := r.letter(3 + i); action {
+		case 'c':
+			b.runs(b.table(referenced, as), b.table(table, as))
+		case 'd':
+			b.runs(b.table(referenced, as), b.table(table, defaults))
+			fallthrough
+		case 'n':
+			b.runs(b.table(referenced, as), b.table(table, update))
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package catalog
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/soak/rig/pgcluster"
+)
+
+var versions = flag.String("versions", "12,15,18", "of PostgreSQL")
+
+// server is a connection to a database of a test's own.
+type server struct {
+	*testing.T
+	conn *pgconn.PgConn
+	node *pgcluster.Node
+	name string
+	sent []int // the sizes of the answers to the last look
+}
+
+func newDatabase(t *testing.T, node *pgcluster.Node, name string) *server {
+	t.Helper()
+	if err := node.Exec(t.Context(), node.CreateDatabase(name)); err != nil {
+		t.Fatal(err)
+	}
+	return connect(t, node, name)
+}
+
+func connect(t *testing.T, node *pgcluster.Node, database string) *server {
+	t.Helper()
+	conn, err := node.Connect(t.Context(), database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { pgcluster.HangUp(conn) })
+	return &server{T: t, conn: conn.PgConn(), node: node, name: database}
+}
+
+func (s *server) exec(sql ...string) (last string) {
+	s.Helper()
+	for _, text := range sql {
+		results, err := s.conn.Exec(s.Context(), text).ReadAll()
+		if err != nil {
+			s.Fatalf("%.300s: %v", text, err)
+		}
+		if n := len(results); n > 0 && len(results[n-1].Rows) > 0 {
+			last = string(results[n-1].Rows[0][0])
+		}
+	}
+	return last
+}
+
+// ask returns the messages that answer a query, which must leave the session as it was.
+func (s *server) ask(sql string) (answers []byte) {
+	s.Helper()
+	s.conn.Frontend().Send(&pgproto3.Query{String: sql})
+	if err := s.conn.Frontend().Flush(); err != nil {
+		s.Fatal(err)
+	}
+	for {
+		m, err := s.conn.ReceiveMessage(s.Context())
+		if err != nil {
+			s.Fatal(err)
+		}
+		if answers, err = m.Encode(answers); err != nil {
+			s.Fatal(err)
+		}
+		switch m := m.(type) {
+		case *pgproto3.ParameterStatus, *pgproto3.NoticeResponse:
+			s.Errorf("a look has caused %+v", m)
+		case *pgproto3.ReadyForQuery:
+			if m.TxStatus != 'I' {
+				s.Errorf("a look has left the status %c", m.TxStatus)
+			}
+			return answers
+		}
+	}
+}
+
+func (s *server) try(last *Catalog) (_ *Look, err error) {
+	s.Helper()
+	s.sent = nil
+	l, sql := Begin(last)
+	for sql != "" && err == nil {
+		answers := s.ask(sql)
+		s.sent = append(s.sent, len(answers))
+		sql, err = l.Answered(answers)
+	}
+	return l, err
+}
+
+func (s *server) look(last *Catalog) *Catalog {
+	s.Helper()
+	l, err := s.try(last)
+	if err != nil {
+		s.Fatal(err)
+	}
+	return l.Build()
+}
+
+func (r Reach) String() string {
+	return strings.TrimSpace(r.Does.String() + " " + strings.Join(r.Settings, " "))
+}
+
+// slowly is Reach without the quick look.
+func (c *Catalog) slowly(sql string) Reach { return c.Reach([]byte(";" + sql + ";;")) }
+
+func TestOnPostgreSQL(t *testing.T) {
+	t.Parallel()
+	for version := range strings.SplitSeq(*versions, ",") {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			cluster := pgcluster.New(t, pgcluster.Options{Version: version})
+			node := cluster.Primary()
+			t.Run("builtins", func(t *testing.T) { checkBuiltins(t, node) })
+			t.Run("reach", func(t *testing.T) { checkScript(newDatabase(t, node, "reach"), "testdata/reach.sql") })
+		})
+	}
+}
+
+// checkScript runs a file of cases, which empty lines divide. A line "text --> effects settings" is a text and its Reach, "-- from N" a
+// version of PostgreSQL; the others are run. Each case has a look, which builds on the one before.
+func checkScript(s *server, file string) {
+	script, err := os.ReadFile(file)
+	if err != nil {
+		s.Fatal(err)
+	}
+	version := s.exec("SELECT current_setting('server_version_num')::int / 10000")
+	var c *Catalog
+	for section := range strings.SplitSeq(string(script), "\n\n") {
+		if _, from, found := strings.Cut(section, "-- from "); found && version < from[:2] {
+			continue
+		}
+		setup, checks := "DROP SCHEMA public CASCADE; CREATE SCHEMA public;\n", []string{}
+		for line := range strings.Lines(section) {
+			if strings.Contains(line, " -->") {
+				checks = append(checks, line)
+			} else {
+				setup += line
+			}
+		}
+		s.exec(setup)
+		c = s.look(c)
+		for _, line := range checks {
+			text, want, _ := strings.Cut(line, " -->")
+			text, want = strings.TrimSpace(text), strings.TrimSpace(want)
+			got := c.Reach([]byte(text)).String()
+			if text == "SUSPECTS" {
+				got = fmt.Sprint(c.Suspects())
+			} else if slow := c.slowly(text).String(); slow != got {
+				s.Errorf("%s\n quickly %s\n  slowly %s", text, got, slow)
+			}
+			if got != want {
+				s.Errorf("%s\n     got %s\n    want %s", text, got, want)
+			}
+		}
+	}
+}
