@@ -313,9 +313,9 @@ func Terminate(b *Backend) {
 	}
 }
 
-// Outdated implements eventloop.Doubter: a possible write waits until the primary is known again.
+// Outdated implements eventloop.Doubter: after a standstill what a holder sends waits. A fence does not: it may end the wait.
 func (b *Backend) Outdated() bool {
-	return b.Writes && b.target.StoodStill != nil && b.target.StoodStill()
+	return b.phase != fencing && b.target.StoodStill != nil && b.target.StoodStill(b.Writes)
 }
 
 // Proceed sends what was held back: the server is still the primary. It asks again, because the caller's view may predate the standstill.

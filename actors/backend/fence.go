@@ -41,7 +41,7 @@ func (b *Backend) startFence(m *Fence) {
 	if m.Check {
 		sql = m.Query
 	}
-	b.Writes = false // of the last lease: a standstill must not hold back the question that may end it
+	b.Writes = false // of the last lease
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 

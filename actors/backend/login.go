@@ -40,8 +40,8 @@ type Target struct {
 	Lost  func(at time.Time) bool
 	Doubt func(at time.Time) bool
 	// StoodStill, if not nil, reports whether this process did not run for so long that another server may be the primary by now:
-	// what a holder who may write sends waits then until Proceed. Called on the loop before each Write.
-	StoodStill func() bool
+	// what a holder sends waits then until Proceed. writes is Backend.Writes. Called on the loop before each Write.
+	StoodStill func(writes bool) bool
 	// Synchronous, if not nil, reports whether the primary had a synchronous standby when it was probed last. It does not block.
 	Synchronous func() bool
 	// Tune sets socket options on a TCP socket, before it connects and again behind that; may be nil.

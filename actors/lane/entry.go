@@ -129,7 +129,7 @@ func (e *entry) target() backend.Target {
 		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect}
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
-		target.StoodStill = func() bool { return e.shard.Current().StoodStill }
+		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
 		target.Synchronous = e.shard.Synchronous.Load
 	}
 	return target

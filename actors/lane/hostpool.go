@@ -194,7 +194,7 @@ func (hp *hostPool) cut() {
 	})
 }
 
-// proceed lets those go on who may write still, and were held back after a standstill.
+// proceed lets those go on who were held back after a standstill, and need not be any more.
 func (hp *hostPool) proceed() {
 	hp.entries(func(e *entry) {
 		if !e.closeStranded() && e.lease.kind != superseded {

@@ -76,3 +76,24 @@ func TestHeldWriteOfAClientThatLeft(t *testing.T) {
 		})
 	}
 }
+
+// A standby may have been promoted and deposed during a standstill. Its readers wait for the hosts' answers, and not for a primary.
+func TestReadWaitsUntilTheHostsWereAsked(t *testing.T) {
+	inRoles(t, 1, func(r *roles) {
+		_, b := r.holding(Standby)
+		r.publish(func(v *shard.View) { v.Elected, v.StoodStill, v.Asking = "", true, true })
+		r.on(0, func() {
+			b.Tracker.Sent(wire.MsgQuery)
+			if b.Write(wire.AppendQuery(nil, "SELECT 1")) {
+				t.Error("the request has left while the hosts are asked")
+			}
+		})
+		r.publish(func(v *shard.View) { v.Asking = false })
+		r.settle()
+		r.on(0, func() {
+			if n := b.Queued(); n > 0 {
+				t.Errorf("%d bytes are still held", n)
+			}
+		})
+	})
+}

@@ -140,7 +140,7 @@ func (l *Lane) sync(anew bool) {
 	old := l.view
 	l.view = v // also if lanes do the same under it: proofs are weighed against the published one (grant.Doubt)
 	if !anew && v.ActsLike(old) {
-		if !v.StoodStill { // a standstill may have come and gone between the two views
+		if !v.Asking { // a standstill may have come and gone between the two views
 			l.all((*hostPool).proceed)
 		}
 		return
@@ -155,7 +155,7 @@ func (l *Lane) sync(anew bool) {
 	for _, e := range placement.Move(&oldPlace, &l.place, l.spec.Session, l.snapshot()) {
 		l.move(e)
 	}
-	if !v.StoodStill {
+	if !v.Asking {
 		l.all((*hostPool).proceed)
 	}
 	l.hostPool(v.WarmHost())

@@ -18,6 +18,9 @@ type View struct {
 	// StoodStill: this process did not run for a while, and it is not known yet who has been the primary since. Who holds a connection
 	// for writing waits with what it sends.
 	StoodStill bool
+	// Asking: StoodStill, and not all hosts have had their time to answer. Who holds a standby waits, too: it may have been promoted and
+	// deposed meanwhile.
+	Asking bool
 	// Floor is the timeline below which nobody may write; 0: none was seen.
 	Floor uint32
 	// SystemID of the cluster; 0: not known.
@@ -77,10 +80,13 @@ const (
 	Random
 )
 
+// Holds reports whether what the holder of a connection sends has to wait. writes: the connection is to a host that is elected, or was.
+func (v *View) Holds(writes bool) bool { return v.Asking || writes && v.StoodStill }
+
 // ActsLike reports whether lanes do the same under both views.
 func (v *View) ActsLike(w *View) bool {
-	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Floor == w.Floor && v.SystemID == w.SystemID &&
-		v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
+	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Asking == w.Asking &&
+		v.Floor == w.Floor && v.SystemID == w.SystemID && v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
 		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&
 		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked && slices.Equal(v.Rivals, w.Rivals)

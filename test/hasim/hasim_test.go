@@ -83,6 +83,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 5004334},                       // an immediate shutdown put 57P01 right behind the 08007 of a lost COMMIT
 		{seed: 5006788},                       // after FORGET a host was elected whose answers had been a stranger's until then
 		{seed: 5007769},                       // a primary refused connects for a moment, and its other address was elected
+		{seed: 6010498},                       // a standby was promoted and deposed during a standstill, and its reader wrote there
 	} {
 		r := play(t, past, false)
 		r.report(t)
