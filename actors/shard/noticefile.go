@@ -20,7 +20,7 @@ import (
 	"fencepost/internal/seldom"
 )
 
-// noticeSuffix makes the name of the notice's file from that of the state file, whose older readers refuse keys that they do not know.
+// noticeSuffix makes the name of the notice's file from that of the state file, whose readers in the first release refuse keys that they do not know.
 const noticeSuffix = ".notice"
 
 // KeptNotice is a notice of the webhook as it is written to its file and passed between processes, as JSON. It is immutable. The

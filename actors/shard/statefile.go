@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"time"
 
@@ -30,6 +31,7 @@ type state struct {
 	ordered time.Time  // when the last FORGET was given; zero: none was
 	claims  []evidence.FloorClaim
 	members []netip.AddrPort // of the fleet, at last
+	skipped []string         // the hosts of the claims that a file had and that made no sense
 }
 
 // seenEvery is how far a state file may be behind with when the floor was last seen: a FORGET that is given voids what was seen before
@@ -76,7 +78,8 @@ const (
 	maxMembers = 64
 )
 
-// readState reads a state file of a shard. One that is not there is an empty one.
+// readState reads a state file of a shard. One that is not there is an empty one. Keys and claims that this version does not understand
+// are skipped: they are a later one's, and a rollback must not cost the floor.
 func readState(path, shard string) (s state, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -92,13 +95,14 @@ func readState(path, shard string) (s state, err error) {
 	}
 	var r *stateRecord
 	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
 	if err := d.Decode(&r); err != nil {
 		return s, fmt.Errorf("%s: %w", path, err)
 	}
 	switch {
 	case r == nil, d.More():
 		return s, fmt.Errorf("%s: not one JSON object", path)
+	case reflect.ValueOf(*r).IsZero():
+		return s, fmt.Errorf("%s: nothing in it is a shard's state", path)
 	case r.Timeline != 0 && r.SystemID == 0:
 		return s, fmt.Errorf("%s: a timeline without a system identifier", path)
 	}
@@ -110,7 +114,8 @@ func readState(path, shard string) (s state, err error) {
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,
 			role.Floor{SystemID: c.SystemID, Generation: c.Generation, Timeline: c.Timeline}, past(now, c.Seen))
 		if err != nil || !ok {
-			return state{}, fmt.Errorf("%s: the claim about %q makes no sense", path, c.Host)
+			s.skipped = append(s.skipped, string(c.Host))
+			continue
 		}
 		s.claims = append(s.claims, evidence.FloorClaim{Record: record, Member: c.Member, Kept: true})
 	}
@@ -199,6 +204,9 @@ func (k *stateKeeper) read(log zerolog.Logger, m stateRead) {
 		return
 	}
 	k.path, k.state = m.path, m.state
+	if len(m.state.skipped) > 0 {
+		log.Error().Str("state_file", m.path).Strs("hosts", m.state.skipped).Msg("shard: claims in the state file make no sense and are skipped")
+	}
 	if m.state.floor != (role.Floor{}) {
 		log.Info().Str("state_file", m.path).Stringer("floor", m.state.floor).Int("claims", len(m.state.claims)).Msg("shard: state file read")
 	}

@@ -1,0 +1,59 @@
+package shard
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"fencepost/internal/role"
+	"fencepost/soak/rig/try"
+)
+
+// Files as the programs have written them: format 1 before the first release, format 2 in it.
+const (
+	stateFormat1 = `{"system_identifier":"7588122031470263345","generation":2,"timeline":3}` + "\n"
+	stateFormat2 = `{"system_identifier":"7588122031470263345","generation":2,"timeline":3,"host":"10.0.0.2:5432","seen":"2020-01-02T03:04:05.678Z",` +
+		`"forgotten":"2020-01-01T00:00:00Z","claims":[{"host":"10.0.0.3:5432","system_identifier":"7588122031470263345","generation":2,"timeline":4,` +
+		`"seen":"2020-01-02T03:04:06Z","member":"m2","observer":"0123456789abcdef0123456789abcdef","seq":17}],"members":["10.0.1.2:7946"]}` + "\n"
+)
+
+func opened(t *testing.T, text string) state {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "state")
+	try.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	s, err := readState(path, "main")
+	if want := (role.Floor{SystemID: 7588122031470263345, Generation: 2, Timeline: 3}); err != nil || s.floor != want {
+		t.Fatalf("floor %v, %v of %s", s.floor, err, text)
+	}
+	return s
+}
+
+func TestStateFilesOfOtherVersions(t *testing.T) {
+	opened(t, stateFormat1)
+	later := strings.ReplaceAll(stateFormat2, `"generation"`, `"later":{"timeline":[9]},"generation"`)
+	oddClaim := strings.Replace(stateFormat2, `"claims":[`, `"claims":[{"host":"a later kind"},`, 1)
+	for _, text := range []string{stateFormat2, later, oddClaim} {
+		if s := opened(t, text); s.host != "10.0.0.2:5432" || s.seen.IsZero() || s.ordered.IsZero() || len(s.members) != 1 || len(s.claims) != 1 || s.claims[0].Record.Floor.Timeline != 4 {
+			t.Errorf("%+v of %s", s, text)
+		}
+	}
+}
+
+// The first release ignores a file with a key that it does not know, so a rollback to it keeps the floor only while no key is added.
+func TestStateFileOpensInTheRelease(t *testing.T) {
+	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
+	try.Must(t, writeState(path, &s))
+	text, err := os.ReadFile(path)
+	try.Must(t, err)
+	for _, record := range []reflect.Type{reflect.TypeFor[stateRecord](), reflect.TypeFor[claimRecord]()} {
+		for _, f := range reflect.VisibleFields(record) {
+			key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			if key = `"` + key + `":`; !strings.Contains(stateFormat2, key) || !bytes.Contains(text, []byte(key)) {
+				t.Errorf("%s is not a key of both the release and %s", key, text)
+			}
+		}
+	}
+}
