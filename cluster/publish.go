@@ -251,7 +251,7 @@ func (f *fleet) ownRecord(now time.Time, r evidence.Record) {
 	if !known && r.Seq <= f.store.seq && (r.Kind == evidence.Observed || r.Kind == evidence.Noticed || r.Floor.Generation < generation) {
 		return // what this process said itself, before FORGET or so long ago that it has dropped it
 	}
-	if r.Seq < own.Seq || known && r.Seq == own.Seq && r.Observation == own.Observation && r.Seat == own.Seat && r.Floor == own.Floor {
+	if r.Seq < own.Seq || known && r.CopyOf(own) {
 		return
 	}
 	f.journal.note(zerolog.ErrorLevel, "another process sent evidence in this member's name", r.String())

@@ -67,6 +67,7 @@ func (s *Fencepost) tellLoad(fleet *actor.PID) {
 func (s *Fencepost) Fleet() *actor.PID { return s.tree.fleet }
 
 // common are the settings that members of a fleet should have alike, by key.
+// Members compare a digest, so a further key may enter only where it is not at its default: an older member would report a difference.
 func common(cfg *config.Config) map[string]string {
 	all := map[string]string{}
 	for name, sh := range cfg.Shards {

@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -141,6 +142,13 @@ func encodeBody(b []byte, r Record) []byte {
 	b = binary.BigEndian.AppendUint64(b, o.LagBytes)
 	b = appendStart(b, o.Started)
 	return binary.BigEndian.AppendUint64(b, r.Seat)
+}
+
+// CopyOf reports whether r is the value own as another member passes it on. A member of an older version drops the fields that it
+// does not know, so those behind a body's least length may be zero.
+func (r Record) CopyOf(own Record) bool {
+	got, want, least := encodeBody(nil, r), encodeBody(nil, own), bodyLength(own.Kind)
+	return r.Key == own.Key && bytes.HasPrefix(want, got[:max(least, len(bytes.TrimRight(got, "\x00")))])
 }
 
 // Decode reads a message and calls take for each record that makes sense. skipped is how many did not, a message cut off

@@ -99,3 +99,20 @@ func FuzzDecode(f *testing.F) {
 		table.Expire(epoch.Add(time.Hour))
 	})
 }
+
+// A member of an older version passes a record on without the fields behind its least length. That is no forgery, and any other change is.
+func TestCopyOf(t *testing.T) {
+	now := time.Now()
+	seen, _ := NewObserved(ShardOf("main"), Boot{1}, 5, role.Observation{Host: "10.0.0.1:5432", Verdict: role.Writable, SystemID: 7, Timeline: 2, Asked: now}, 0x0900)
+	claim, _ := NewClaimed(ShardOf("main"), Boot{1}, 6, "10.0.0.1:5432", role.Floor{SystemID: 7, Timeline: 2}, now)
+	claim.Started = time.UnixMicro(77)
+	for _, own := range []Record{seen, claim} {
+		older, err := decodeBody(own.Kind, encodeBody(nil, own)[:bodyLength(own.Kind)], now, 0)
+		later, other := older, older
+		later.Seq++
+		other.Seat, other.Started = 3, time.UnixMicro(78)
+		if err != nil || !own.CopyOf(own) || !older.CopyOf(own) || own.CopyOf(older) || later.CopyOf(own) || other.CopyOf(own) {
+			t.Errorf("%s: %v", own, err)
+		}
+	}
+}
