@@ -139,11 +139,19 @@ func (c *Config) ServerLogin(db *Database, clientUser string) (user string, pass
 
 // MonitorLogin returns who logs in to the hosts of a shard, and to which database, to ask what they are: monitor_user
 // with its password, or with its plaintext password in [users]; without monitor_user the first, by name, of the databases
-// on the shard with a user and a plaintext password, else of [users], but for those that admin_users or stats_users name: they are
-// the console's, and hardly the server's. With auth_type trust, any or cert and no password to be found it
-// is the same without one, and likewise for a monitor_user that has none: that works if the servers ask for none. It
-// reports false if there is nobody, which a loaded Config with roles in the shard excludes.
+// on the shard with a user and a plaintext password, else of [users]. With auth_type trust, any or cert and no password to be found it
+// is the same without one, and likewise for a monitor_user that has none: that works if the servers ask for none. Those that admin_users or
+// stats_users name come last: they are the console's, and hardly the server's. It reports false if there is nobody, which a loaded Config
+// with roles in the shard excludes.
 func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbname string, ok bool) {
+	if user, password, dbname, ok = c.monitorLogin(shard, false); ok {
+		return user, password, dbname, true
+	}
+	return c.monitorLogin(shard, true)
+}
+
+// monitorLogin looks among the console's users of [users], or among the others.
+func (c *Config) monitorLogin(shard *Shard, ofConsole bool) (user string, password Secret, dbname string, ok bool) {
 	dbname = shard.MonitorDBName
 	if shard.MonitorUser != "" {
 		password = shard.MonitorPassword
@@ -164,7 +172,7 @@ func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbnam
 		first = cmp.Or(first, db.User)
 	}
 	for _, name := range sortedKeys(c.Users) {
-		if slices.Contains(c.Fencepost.AdminUsers, name) || slices.Contains(c.Fencepost.StatsUsers, name) {
+		if ofConsole != (slices.Contains(c.Fencepost.AdminUsers, name) || slices.Contains(c.Fencepost.StatsUsers, name)) {
 			continue
 		}
 		if u := c.Users[name]; u.forServers().Plaintext() {

@@ -67,24 +67,23 @@ func (r *reader) validateMonitors(c *Config) {
 	if !r.sound("users") || !r.sound("databases") || !r.sound("fencepost", "auth_type") {
 		return
 	}
-	const login = "for the monitors to log in with, as no user has a plaintext password but those of the console (admin_users, stats_users)"
+	const login = "for the monitors to log in with, as no user has a plaintext password"
 	for _, name := range sortedKeys(c.Shards) {
 		s := c.Shards[name]
-		if _, _, _, ok := c.MonitorLogin(s); ok || !s.HasRoles() || !r.sound("shards", name, "hosts") ||
+		if _, _, _, ok := c.monitorLogin(s, false); ok || !s.HasRoles() || !r.sound("shards", name, "hosts") ||
 			!r.sound("shards", name, "monitor_user") {
 			continue
 		}
-		if r.has("shards", name) {
-			r.problem("must be set, with monitor_password, "+login+
-				`; or list one host alone, with the role "any"`, nil, "shards", name, "monitor_user")
-			continue
+		at, rule := []string{"shards", name, "monitor_user"}, "be set, with monitor_password, "
+		if !r.has("shards", name) { // the shard has no section, it is made of hosts
+			databases := sortedKeys(c.Databases)
+			first := databases[slices.IndexFunc(databases, func(db string) bool { return c.Databases[db].Shard == name })]
+			at, rule = []string{"databases", first, "hosts"}, "be the hosts of a [shards.NAME] section with monitor_user and monitor_password, "
 		}
-		for _, db := range sortedKeys(c.Databases) { // the shard has no section, it is made of hosts
-			if c.Databases[db].Shard == name {
-				r.problem("must be the hosts of a [shards.NAME] section with monitor_user and monitor_password, "+login+
-					`; or list one host alone, with the role "any"`, nil, "databases", db, "hosts")
-				break
-			}
+		if user, _, _, ok := c.MonitorLogin(s); ok {
+			r.warn(fmt.Sprintf("should %sfor the monitors: they log in to the servers as %q, a user of the console (admin_users, stats_users)", rule, user), nil, at...)
+		} else {
+			r.problem("must "+rule+login+`; or list one host alone, with the role "any"`, nil, at...)
 		}
 	}
 }

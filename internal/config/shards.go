@@ -23,7 +23,8 @@ type Shard struct {
 	Hosts []Host `group:"Hosts and monitors" key:"hosts" example:"127.0.0.1:5432" reload:"yes"`
 	// User the monitors log in as, to ask each host what it is; it needs no privilege, and must not have a
 	// default_transaction_read_only of its own. Absent: the first, by name, of the shard's databases that has a user
-	// with a plaintext password, else of [users]; with auth_type trust and no such password, the same without one.
+	// with a plaintext password, else of [users]; with auth_type trust and no such password, the same without one. Users of
+	// the console come last, with a warning.
 	MonitorUser string `key:"monitor_user" example:"fencepost" reload:"yes"`
 	// Password for monitor_user. Absent: that user's plaintext password in [users].
 	MonitorPassword Secret `key:"monitor_password" example:"file:/etc/fencepost/monitor" reload:"yes"`

@@ -201,7 +201,7 @@ func TestMonitorLogin(t *testing.T) {
 
 // TestNoMonitorLogin: a shard whose hosts nobody could ask is refused, one whose host is not asked is not.
 func TestNoMonitorLogin(t *testing.T) {
-	const why = `, for the monitors to log in with, as no user has a plaintext password but those of the console (admin_users, stats_users)` +
+	const why = `, for the monitors to log in with, as no user has a plaintext password` +
 		`; or list one host alone, with the role "any"`
 	const section = `shards.main.monitor_user: must be set, with monitor_password` + why
 	const inline = `databases.app.hosts: must be the hosts of a [shards.NAME] section with monitor_user and monitor_password` + why
@@ -214,7 +214,13 @@ func TestNoMonitorLogin(t *testing.T) {
 		"f.toml:3: shards.main.evidence_ttl = \"1s\": must be at least twice role_check_interval (1s): otherwise the shard would be in doubt between any two answers")
 	const console = "[fencepost]\nadmin_users = [\"a\"]\nstats_users = [\"b\"]\n"
 	admins := "[users.a]\npassword = \"x\"\n[users.b]\npassword = \"x\"\n"
-	check(t, console+shards+databases+admins, "f.toml:4: "+section)
+	for _, text := range []string{console + shards + databases, console + "[databases.app]\nhosts = [\"h\"]\n"} {
+		c := load(t, text+admins)
+		user, password, _, _ := c.MonitorLogin(c.Shards[c.Databases["app"].Shard])
+		if w := c.Warnings(); user != "a" || password.Reveal() != "x" || len(w) != 1 || !strings.Contains(w[0].Rule, `as "a", a user of the console`) {
+			t.Errorf("with nobody but the console's users, %q logs in: %v", user, w)
+		}
+	}
 	withAdmins := load(t, console+shards+databases+admins+users)
 	if user, _, _, _ := withAdmins.MonitorLogin(withAdmins.Shards["main"]); user != "app" {
 		t.Errorf("%q logs in, a user of the console", user)
