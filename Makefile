@@ -36,12 +36,24 @@ help: ## this list
 
 .PHONY: build
 build: ## bin/fencepost
-	$(GO) build -o bin/ ./cmd/...
+	$(GO) build -ldflags "$$(scripts/commit.sh)" -o bin/ ./cmd/...
+
+PREFIX ?= /usr/local
+
+.PHONY: install
+install: ## a static program, man pages, completions and guides below PREFIX (/usr/local; DESTDIR goes before it)
+	@scripts/stage.sh
+	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-s -w $$(scripts/commit.sh)" -o out/stage/fencepost ./cmd/fencepost
+	@scripts/place.sh install "$(DESTDIR)$(PREFIX)"
+
+.PHONY: uninstall
+uninstall: ## what make install has put below PREFIX
+	@scripts/place.sh uninstall "$(DESTDIR)$(PREFIX)"
 
 .PHONY: build-pam
 build-pam: ## bin/fencepost with PAM (cgo: needs gcc and libpam's headers)
 	@scripts/install.sh gcc pam
-	CGO_ENABLED=1 $(GO) build -tags pam -o bin/ ./cmd/...
+	CGO_ENABLED=1 $(GO) build -tags pam -ldflags "$$(scripts/commit.sh)" -o bin/ ./cmd/...
 
 # Systems and processors besides Linux on amd64 that the program is built for.
 ELSEWHERE := linux/arm64 darwin/amd64 darwin/arm64 freebsd/amd64 freebsd/arm64
@@ -108,6 +120,10 @@ test-pam: build-pam ## logins by PAM, with the system's library
 .PHONY: release
 release: ## out/release: packages, archives, chart, SBOMs, checksums (VERSION=1.2.3, ARCHES="amd64 arm64")
 	@scripts/release.sh
+
+.PHONY: test-install
+test-install: ## make install and uninstall, from a clone of the last commit
+	@scripts/test-install.sh
 
 .PHONY: test-package
 test-package: ## install, upgrade under load and purge the .deb in a bare Debian 12 with systemd (as root)

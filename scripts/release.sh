@@ -9,28 +9,17 @@ umask 022
 export VERSION MAINTAINER SOURCE_DATE_EPOCH ARCH CGO_ENABLED=0
 to=out/release stage=out/stage
 archive() { tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 -czf "$@"; }
-rm -rf $to $stage out/{image,chart}
-mkdir -p $to $stage/{man,completions} out/image/writable/{tmp,var/lib/fencepost}
+rm -rf $to out/{image,chart}
+mkdir -p $to out/image/writable/{tmp,var/lib/fencepost}
 
-echo "== man pages, completions, licenses"
-go build -trimpath -tags manpages -ldflags '-s -w' -o $stage/fencepost ./cmd/fencepost
-$stage/fencepost manpages $stage/man
-gzip -9n $stage/man/*
-for shell in bash fish zsh; do $stage/fencepost completion $shell >$stage/completions/$shell; done
-cp docs/fencepost.toml packaging/linux/fencepost.service $stage
-{
-	echo "fencepost ."
-	echo "Go $(go env GOROOT)"
-	GOOS=linux go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/fencepost | sort -u
-} | while read -r module dir; do
-	printf '\n==== %s\n\n' "$module"
-	find "$dir/" -maxdepth 1 -type f \( -iname 'licen[sc]e*' -o -iname 'copying*' -o -iname 'notice*' \) -print0 | sort -z | xargs -0r cat
-done | tee out/image/LICENSES >$stage/LICENSES
+echo "== man pages, completions, guides, licenses"
+scripts/stage.sh
+cp -R $stage/{LICENSES,docs} out/image
 
 for ARCH in $ARCHES; do
 	echo "== linux/$ARCH"
 	name=$to/fencepost-$VERSION-linux-$ARCH
-	GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o $stage/fencepost ./cmd/fencepost
+	GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags "-s -w -X main.version=$VERSION $(scripts/commit.sh)" -o $stage/fencepost ./cmd/fencepost
 	install -D $stage/fencepost "out/image/$ARCH/fencepost"
 	archive "$name.tar.gz" -C out --transform "s/^stage/fencepost-$VERSION/" stage
 	cyclonedx-gomod bin -json -std -noserial -version "v$VERSION" -output "$name.cdx.json" $stage/fencepost

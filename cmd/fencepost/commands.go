@@ -29,7 +29,10 @@ ordinary driver, as if it were the server.
 
   fencepost init                    write a first settings file
   fencepost check fencepost.toml    look for mistakes in it
-  fencepost serve fencepost.toml    run`,
+  fencepost serve fencepost.toml    run
+
+Messages cite guides as docs/NAME.md. They are in share/doc/fencepost beside the
+program's bin: /usr/share/doc/fencepost/docs for the packages.`,
 		Version:      version,
 		SilenceUsage: true,
 	}

@@ -12,7 +12,7 @@ import (
 	"fencepost/internal/config"
 )
 
-// version is set at build time (-ldflags -X main.version=…).
+// version is set at build time (-ldflags -X main.version=…); version.go adds the commit.
 var version = "0.1.0-dev"
 
 func main() {

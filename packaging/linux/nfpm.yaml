@@ -22,6 +22,8 @@ contents:
   - {src: packaging/monitoring/*, dst: /usr/share/fencepost/}
   - {dst: /usr/share/doc/fencepost, type: dir}
   - {src: docs/fencepost.toml, dst: /usr/share/doc/fencepost/fencepost.toml}
+  - {src: out/stage/docs, dst: /usr/share/doc/fencepost/docs, type: tree}
+  - {src: out/stage/CHANGELOG.md, dst: /usr/share/doc/fencepost/CHANGELOG.md}
   - {src: out/stage/LICENSES, dst: /usr/share/doc/fencepost/copyright}
 scripts:
   postinstall: packaging/linux/postinstall
