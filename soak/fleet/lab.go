@@ -36,6 +36,7 @@ import (
 // Config says what to start.
 type Config struct {
 	Program  string       // Fencepost
+	Programs []string     // of the first members, in its place
 	Members  int          // 0: three
 	Standbys int          // 0: one
 	Alone    bool         // the control: members do not know of each other, there is no [fleet]
@@ -145,6 +146,9 @@ func (l *Lab) lay() (err error) {
 		name := memberName(i)
 		c := product.Config{Name: name, Program: l.config.Program, Dir: filepath.Join(l.dir, name),
 			Run: func(argv ...string) []string { return l.Net.Command(name, argv...) }}
+		if i < len(l.config.Programs) {
+			c.Program = l.config.Programs[i]
+		}
 		c.Started = func(p *program.Process) {
 			l.Net.Runs(name, p.PID())
 			go func() { // ends with the process
