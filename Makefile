@@ -19,8 +19,8 @@ QUICKLY := '-gcflags=fencepost/test/e2e=-l -dwarf=false'
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
 LONG := /test/(e2e|hasim)$$|/cmd/fencepost$$|/soak/(load|fleet|matrix|cancelrace)|/cluster$$
 
-# For make bench: the loads beside pgbench over TCP.
-PARTS ?= $(if $(QUICK),,unix,trickle,copy-in,copy-out,bursts,skew)
+# For make bench: the loads beside pgbench's select-only transactions over TCP.
+PARTS ?= $(if $(QUICK),,all)
 
 # For make sim and make twins: how many histories or scripts, and the seed of the first.
 HISTORIES ?= 10000
@@ -198,7 +198,7 @@ fuzz: ## every fuzz target for FUZZTIME (10s)
 	done
 
 .PHONY: bench
-bench: ## pgbench through Fencepost and PgBouncer in one run (QUICK=1: under five minutes; PGBOUNCER=path; PEERS; PARTS)
+bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: under five minutes; ONLY=loads; PGBOUNCER=path; PEERS)
 	$(call servers,18)
 	$(GO) run ./soak/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 

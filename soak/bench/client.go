@@ -15,7 +15,9 @@ type client struct{ conn *pgconn.PgConn }
 const answerLimit = 60 * time.Second
 
 // dial connects to a server or pooler and logs in, with the sslmode in the environment.
-func dial(ctx context.Context, addr string) (*client, error) {
+func dial(ctx context.Context, addr string) (*client, error) { return dialTo(ctx, addr, database) }
+
+func dialTo(ctx context.Context, addr, database string) (*client, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
 	conn, err := pgconn.Connect(ctx, fmt.Sprintf("postgres://%s:%s@%s/%s", role, password, addr, database))

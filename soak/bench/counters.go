@@ -27,6 +27,8 @@ var counterCells = []cell{{Mode: "simple", Clients: 16}, {Mode: "simple", Client
 type countResult struct {
 	cell
 	Arm         string             `json:"arm"`
+	Relayed     bool               `json:"behind_the_relay,omitempty"` // then it has round trips in place of system calls
+	RoundTrips  float64            `json:"round_trips_per_request"`
 	Syscalls    float64            `json:"syscalls_per_tx"`
 	ByName      map[string]float64 `json:"syscalls_by_name,omitempty"`
 	Allocations float64            `json:"allocations_per_tx"` // Fencepost's heap objects, net of what Background names
@@ -36,10 +38,10 @@ type countResult struct {
 
 // count runs a load of its own, since counting costs the pooler time, and looks at the middle of it: all clients are
 // logged in, and none has left.
-func (l *lab) count(ctx context.Context, p *pooler, c cell, window time.Duration) (r countResult, err error) {
+func (l *lab) count(ctx context.Context, p *pooler, planned countResult, window time.Duration) (r countResult, err error) {
 	defer try.Catch(&err)
 	const settle = time.Second
-	r = countResult{cell: c, Arm: p.arm, Syscalls: -1, Allocations: -1}
+	r = planned
 	var perFetch float64
 	if p.fencepost != nil {
 		perFetch, r.Background = p.idleMallocs(ctx)
@@ -49,7 +51,7 @@ func (l *lab) count(ctx context.Context, p *pooler, c cell, window time.Duration
 	var res loadResult
 	var pgbench errgroup.Group
 	pgbench.Go(func() (err error) { // ends at the latest with ctx
-		res, err = l.runPgbench(ctx, load{cell: c, addr: p.addr, seconds: int((window + 2*settle).Seconds()), threads: l.opts.threads, sampling: 1})
+		res, err = l.runPgbench(ctx, load{cell: r.cell, addr: p.addr, database: p.database, seconds: int((window + 2*settle).Seconds()), threads: l.opts.threads, sampling: 1})
 		return err
 	})
 	try.To(poll.For(ctx, settle))
@@ -57,10 +59,13 @@ func (l *lab) count(ctx context.Context, p *pooler, c cell, window time.Duration
 	before := try.Get(p.mallocs(ctx))
 	tr := tracer{}
 	defer tr.close()
-	traceErr := tr.start(p.proc.PID())
-	from := time.Now()
+	var traceErr error
+	if !r.Relayed { // the relay changes how much a pooler finds to do at each wake-up
+		traceErr = tr.start(p.proc.PID())
+	}
+	from, trips := time.Now(), p.trips.count()
 	try.To(poll.For(ctx, window))
-	to, calls := time.Now(), tr.read()
+	to, calls, trips := time.Now(), tr.read(), p.trips.count()-trips
 	mallocs := try.Get(p.mallocs(ctx)) - before
 
 	try.To(pgbench.Wait())
@@ -68,9 +73,12 @@ func (l *lab) count(ctx context.Context, p *pooler, c cell, window time.Duration
 	if tx == 0 || res.first.After(from) || res.last.Before(to) {
 		return r, errors.New("the load did not run all through the time of counting")
 	}
-	if traceErr != nil {
+	switch {
+	case r.Relayed:
+		r.RoundTrips = float64(trips) / tx / float64(max(1, r.part().requests))
+	case traceErr != nil:
 		r.Why = traceErr.Error()
-	} else {
+	default:
 		r.Syscalls, r.ByName = calls[""]/tx, map[string]float64{}
 		for name, n := range calls {
 			if name != "" && n/tx >= 0.05 {

@@ -108,11 +108,11 @@ type memoryResult struct {
 func (l *lab) measureMemory(ctx context.Context, arm string, n int) (res memoryResult, err error) {
 	defer try.Catch(&err)
 	res = memoryResult{Arm: arm, Clients: n}
-	p := try.Get(l.start(ctx, arm))
+	p := try.Get(l.start(ctx, arm, world{}, nil))
 	defer p.stop()
 	try.To(fillPool(ctx, p.addr, l.opts.pool))
 	// The profile that liveHeap asks for makes more of the program resident, so the first figure comes from a twin.
-	twin := try.Get(l.start(ctx, arm))
+	twin := try.Get(l.start(ctx, arm, world{}, nil))
 	defer twin.stop()
 	try.To(fillPool(ctx, twin.addr, l.opts.pool))
 	live := try.Get(twin.liveHeap(ctx))

@@ -43,7 +43,7 @@ const leakSettle = 15 * time.Second
 func (l *lab) checkLeak(ctx context.Context, arm string, n int) (res leakResult, err error) {
 	defer try.Catch(&err)
 	res = leakResult{Arm: arm, Connections: n}
-	p := try.Get(l.start(ctx, arm))
+	p := try.Get(l.start(ctx, arm, world{}, nil))
 	defer p.stop()
 	try.To(fillPool(ctx, p.addr, l.opts.pool))
 	try.To(poll.For(ctx, time.Second))

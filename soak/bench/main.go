@@ -30,7 +30,7 @@ func main() {
 	exit(bench(ctx, opts))
 }
 
-// exit ends the program: 0 without an error, 2 for a wrong command line or (-strict) a missed figure, else 1.
+// exit ends the program: 0 without an error, 2 for a wrong command line or a missed aim, else 1.
 func exit(err error) {
 	switch {
 	case err == nil:

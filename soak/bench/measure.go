@@ -18,7 +18,8 @@ type sample struct {
 	TPS          float64 `json:"tps"`
 	P50          float64 `json:"p50_ms"`
 	P99          float64 `json:"p99_ms"`
-	CPU          float64 `json:"cpu_us_per_tx"` // of the pooler; 0 for direct
+	CPU          float64 `json:"cpu_us_per_tx"`        // of the pooler; 0 for direct
+	ServerCPU    float64 `json:"server_cpu_us_per_tx"` // 0 for direct, whose server processes start and end with the load
 	User         float64 `json:"user_us_per_tx"`
 	System       float64 `json:"system_us_per_tx"`
 	Switches     float64 `json:"context_switches_per_tx"`
@@ -33,8 +34,12 @@ type sample struct {
 // measure runs one load against p.
 func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	s := sample{cell: c, Arm: p.arm}
-	ld := load{cell: c, addr: p.addr, dir: p.dir, seconds: l.opts.seconds, threads: l.opts.threads, sampling: l.opts.sampling}
-	machine := readMachineTime()
+	ld := load{cell: c, addr: p.addr, dir: p.dir, database: p.database, seconds: l.opts.seconds, threads: l.opts.threads, sampling: l.opts.sampling}
+	servers := l.cluster
+	if p.world.shards > 0 {
+		servers = l.watched
+	}
+	machine, serverBefore := readMachineTime(), serverTime(servers)
 	var before, after usage
 	var line *cpuLine
 	var err error
@@ -65,6 +70,7 @@ func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	// for every transaction tells theirs.
 	tx := float64(res.transactions)
 	s.CPU = microseconds(line.between(res.first, res.last)) / tx
+	s.ServerCPU = microseconds(serverTime(servers)-serverBefore) / tx
 	if s.CPU <= 0 {
 		return s, fmt.Errorf("%s used no CPU time while %d transactions ran", p.arm, res.transactions)
 	}

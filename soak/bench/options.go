@@ -4,12 +4,15 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
 )
 
 // errUsage: the flag package has already said what is wrong with the command line.
@@ -24,7 +27,8 @@ type options struct {
 	clients  []int
 	churn    int // clients that reconnect for each transaction; 0 leaves the cell out
 	parts    []string
-	threads  int // of pgbench
+	version  string // of PostgreSQL
+	threads  int    // of pgbench
 	pool     int
 	scale    int
 	sampling float64 // share of the transactions whose latency pgbench logs
@@ -35,6 +39,8 @@ type options struct {
 	hostRole  string            // role of the PostgreSQL host in Fencepost's settings
 	auth      string            // auth_type of PgBouncer and Fencepost
 	peers     map[string]string // further arms: the program of each
+	set       []string          // lines of [fencepost] for the arm fencepost-set
+	chosen    bool              // -arms named them: each takes part in every load that it can
 	fifo      bool
 	tls       bool // clients speak TLS with the poolers
 
@@ -49,19 +55,23 @@ type options struct {
 }
 
 const (
-	armPgBouncer   = "pgbouncer"
-	armPgBouncerAA = "pgbouncer-aa"
-	armFencepost   = "fencepost"
-	armFencepostAA = "fencepost-aa"
-	armLoops2      = "fencepost-loops2"
-	armLoops4      = "fencepost-loops4"
-	armAuto        = "fencepost-auto"   // the host has the role auto: monitor, proofs
-	armAlways      = "fencepost-always" // … and every checkout is fenced
-	armOther       = "other"
-	armDirect      = "direct"
+	armPgBouncer     = "pgbouncer"
+	armPgBouncerAA   = "pgbouncer-aa"
+	armFencepost     = "fencepost"
+	armFencepostAA   = "fencepost-aa"
+	armLoops2        = "fencepost-loops2"
+	armLoops4        = "fencepost-loops4"
+	armAuto          = "fencepost-auto"   // the host has the role auto: monitor, proofs
+	armAlways        = "fencepost-always" // … and every checkout is fenced
+	armPgBouncerCore = "pgbouncer-core"   // with a core of its own
+	armCore          = "fencepost-core"
+	armSet           = "fencepost-set" // with the settings of -set
+	armOther         = "other"
+	armDirect        = "direct"
 )
 
-var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways, armOther, armDirect}
+var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways,
+	armPgBouncerCore, armCore, armSet, armOther, armDirect}
 
 func parseOptions(args []string, getenv func(string) string) (options, error) {
 	var o options
@@ -86,7 +96,18 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 	modes := fs.String("modes", modesOf, "pgbench query modes: simple, extended, prepared")
 	clients := fs.String("clients", clientsOf, "client counts")
 	fs.IntVar(&o.churn, "churn", 8, "clients that reconnect for every transaction; 0: no such cell")
-	more := fs.String("parts", getenv("PARTS"), "further loads: unix, trickle, copy-in, copy-out, bursts, skew (environment PARTS)")
+	var names []string
+	for _, p := range parts {
+		names = append(names, p.name)
+	}
+	loads := strings.Join(append(names, slices.Sorted(maps.Keys(groups))...), ", ")
+	more := fs.String("parts", getenv("PARTS"), "further loads and groups of them: "+loads+" (environment PARTS)")
+	only := fs.String("only", getenv("ONLY"), "these loads of -parts and nothing else: no -modes, -churn, -idle, -leak (environment ONLY)")
+	fs.StringVar(&o.version, "pg", pgcluster.StandIn("18"), "major version of PostgreSQL")
+	fs.Func("set", "a line of [fencepost] for the further arm fencepost-set, as in 'event_loops = 2'; may be repeated", func(line string) error {
+		o.set = append(o.set, line)
+		return product.Settings{}.Add("[fencepost]\n" + line)
+	})
 	peers := fs.String("peers", getenv("PEERS"), "other poolers, as in \"name=path name=path\"; see docs/benchmarks.md (environment PEERS)")
 	fs.StringVar(&o.auth, "auth", "trust", "how clients log in: trust, md5, scram-sha-256")
 	fs.IntVar(&o.threads, "threads", 1, "threads of pgbench")
@@ -103,22 +124,31 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 	fs.IntVar(&o.idle, "idle", 10000, "idle clients of the memory measurement; 0: none")
 	fs.IntVar(&o.leak, "leak", 10000, "connections of the leak check; 0: none")
 	fs.IntVar(&o.counters, "counters", pick(4, 2), "seconds of each run that counts syscalls and allocations; 0: none")
-	fs.DurationVar(&o.budget, "budget", time.Duration(pick(90, 5))*time.Minute, "this long after its preparations the run stops and reports what it has")
+	fs.DurationVar(&o.budget, "budget", time.Duration(pick(180, 5))*time.Minute, "this long after its preparations the run stops and reports what it has")
 	fs.StringVar(&o.out, "out", "out", "folder for bench.json and bench.md")
 	fs.StringVar(&o.pgbench, "pgbench", "", "pgbench binary (default the machine's)")
-	fs.BoolVar(&o.strict, "strict", false, "exit with 2 when a figure is missed")
+	fs.BoolVar(&o.strict, "strict", true, "exit with 2 when an aim is missed")
 	if err := fs.Parse(args); err != nil {
 		return options{}, errUsage
 	}
-	o.modes, o.arms, o.parts, o.peers = list(*modes), list(*arms), list(*more), map[string]string{}
-	if len(o.arms) == 0 {
+	o.modes, o.arms, o.parts, o.peers = list(*modes), list(*arms), expand(list(*more)), map[string]string{}
+	if *only != "" {
+		o.parts, o.modes, o.churn, o.idle, o.leak, armsOf = expand(list(*only)), nil, 0, 0, 0, armsOf[:3:3]
+	}
+	if o.chosen = len(o.arms) > 0; !o.chosen {
 		o.arms = armsOf
+		if slices.ContainsFunc(o.parts, func(name string) bool { return partNamed(name).core }) {
+			o.arms = append(o.arms, armPgBouncerCore, armCore)
+		}
 		if o.other != "" {
 			o.arms = append(o.arms, armOther)
 		}
 		if slices.Contains(o.parts, "bursts") || slices.Contains(o.parts, "skew") {
 			o.arms = append(o.arms, armLoops2, armLoops4)
 		}
+	}
+	if o.set != nil && !slices.Contains(o.arms, armSet) {
+		o.arms = append(o.arms, armSet)
 	}
 	for peer := range strings.FieldsSeq(*peers) {
 		name, path, _ := strings.Cut(peer, "=")
@@ -150,7 +180,7 @@ func (o options) validate() error {
 		bad.Unless(slices.Contains([]string{"simple", "extended", "prepared"}, m), "-modes: %q is not a query mode of pgbench", m)
 	}
 	for _, p := range o.parts {
-		bad.Unless(parts[p].Part != "", "-parts: there is no part %q", p)
+		bad.Unless(partNamed(p).name != "", "there is no load %q; -h lists them", p)
 	}
 	bad.Unless(slices.Contains([]string{"trust", "md5", "scram-sha-256"}, o.auth), "-auth: %q is not trust, md5 or scram-sha-256", o.auth)
 	for i, a := range o.arms {
@@ -161,17 +191,5 @@ func (o options) validate() error {
 	bad.Unless(!o.tls || !slices.Contains(o.arms, armDirect), "-arms: the arm direct speaks no TLS")
 	return bad.Err()
 }
-
-// directClients is the largest client count at which the arm direct is measured: hundreds of server processes take
-// PostgreSQL longer to start than the measurement lasts, and tell nothing about a pooler.
-const directClients = 100
-
-// measures reports whether an arm takes part in a cell.
-func measures(arm string, c cell) bool {
-	return arm != armDirect || c.Clients <= directClients && c.Part != "unix"
-}
-
-// maxClients is the largest number of clients any cell of the run uses.
-func (o options) maxClients() int { return max(slices.Max(append(o.clients, 0)), o.churn) }
 
 func list(s string) []string { return strings.Fields(strings.ReplaceAll(s, ",", " ")) }

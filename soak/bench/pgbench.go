@@ -23,6 +23,7 @@ import (
 type load struct {
 	cell
 	addr, dir string
+	database  string
 	seconds   int
 	threads   int
 	sampling  float64
@@ -39,7 +40,7 @@ type loadResult struct {
 	spread       float64
 }
 
-// runPgbench runs select-only transactions until the time is over. It fails when pgbench reports any error.
+// runPgbench runs the cell's transactions until the time is over. It fails when pgbench reports any error.
 func (l *lab) runPgbench(ctx context.Context, ld load) (res loadResult, err error) {
 	defer try.Catch(&err)
 	dir := try.Get(os.MkdirTemp(l.dir, "load-"))
@@ -48,11 +49,19 @@ func (l *lab) runPgbench(ctx context.Context, ld load) (res loadResult, err erro
 	if ld.Part == "unix" {
 		host = ld.dir
 	}
-	args := []string{"-h", host, "-p", port, "-U", role, "--no-vacuum", "--select-only",
+	args := []string{"-h", host, "-p", port, "-U", role, "--no-vacuum",
 		"--protocol=" + ld.Mode, "--client=" + strconv.Itoa(ld.Clients), "--jobs=" + strconv.Itoa(min(ld.threads, ld.Clients)),
 		"--time=" + strconv.Itoa(ld.seconds), "--log", "--log-prefix=" + filepath.Join(dir, "tx")}
-	if ld.Part == "trickle" {
-		args = append(args, "--rate=40")
+	part := ld.part()
+	if args = append(args, part.args...); part.script != "" {
+		script := filepath.Join(dir, "script.sql")
+		try.To(os.WriteFile(script, []byte(part.script), 0o644))
+		args = append(args, "--file="+script, "--scale="+strconv.Itoa(l.opts.scale), "--define=fresh=1")
+	} else if part.args == nil {
+		args = append(args, "--select-only")
+	}
+	if part.rate > 0 {
+		args = append(args, "--rate="+strconv.Itoa(part.rate))
 	} else if ld.sampling < 1 {
 		args = append(args, fmt.Sprintf("--sampling-rate=%g", ld.sampling))
 	}
@@ -61,7 +70,7 @@ func (l *lab) runPgbench(ctx context.Context, ld load) (res loadResult, err erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(ld.seconds)*time.Second+answerLimit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, l.opts.pgbench, append(args, database)...)
+	cmd := exec.CommandContext(ctx, l.opts.pgbench, append(args, ld.database)...)
 	cmd.Env = l.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	var stdout, stderr bytes.Buffer

@@ -35,9 +35,86 @@ func (o options) cells() []cell {
 		out = append(out, cell{Mode: "simple", Clients: o.churn, Churn: true})
 	}
 	for _, name := range o.parts {
-		out = append(out, parts[name])
+		if c := partNamed(name).cell; !slices.Contains(out, c) {
+			out = append(out, c)
+		}
 	}
 	return out
+}
+
+// worlds are those of the cells, each once.
+func (o options) worlds() (all []world) {
+	for _, c := range o.cells() {
+		if w := c.part().world; !slices.Contains(all, w) {
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+// directClients is the largest client count at which the arm direct is measured: hundreds of server processes take
+// PostgreSQL longer to start than the measurement lasts, and tell nothing about a pooler.
+const directClients = 100
+
+// measures reports whether an arm takes part in a cell.
+func (o options) measures(arm string, c cell) bool {
+	p := c.part()
+	switch {
+	case !slices.Contains(o.arms, arm):
+		return false
+	case p.shards > 0: // only Fencepost watches servers
+		return arm == armFencepost || arm == armFencepostAA || arm == armSet || arm == armOther
+	case arm == armDirect:
+		return c.Clients <= directClients && c.Part != "unix" && p.auth == ""
+	case o.peers[arm] != "":
+		return p.pools == 0 && c.Part != "unix"
+	case hasCore(arm):
+		return o.chosen || p.core
+	case arm == armLoops2, arm == armLoops4:
+		return o.chosen || c.Part == "" || slices.Contains(list(groups["transport"]), c.Part)
+	}
+	return true
+}
+
+// serves reports whether an arm takes part in any cell of a world.
+func (o options) serves(arm string, w world) bool {
+	return slices.ContainsFunc(o.cells(), func(c cell) bool { return c.part().world == w && o.measures(arm, c) })
+}
+
+// isProgram reports whether an arm is the first of its program, of which memory and counts are taken.
+func (o options) isProgram(arm string) bool {
+	return arm == armPgBouncer || arm == armFencepost || arm == armOther || arm == armSet || o.peers[arm] != ""
+}
+
+// counts are the counts of the run, with nothing counted yet: system calls under counterCells, and round trips under the
+// first of these and each named load that pgbench keeps busy.
+func (o options) counts() (all []countResult) {
+	add := func(c cell, relayed bool) {
+		for _, arm := range o.arms {
+			if o.counters > 0 && o.rounds > 0 && o.isProgram(arm) && o.measures(arm, c) {
+				all = append(all, countResult{cell: c, Arm: arm, Relayed: relayed, Syscalls: -1, Allocations: -1, RoundTrips: -1})
+			}
+		}
+	}
+	for _, c := range counterCells {
+		if slices.Contains(o.cells(), c) || c.Mode == "prepared" && len(o.modes) > 0 && slices.Contains(o.clients, c.Clients) {
+			add(c, false)
+		}
+	}
+	for _, c := range o.cells() {
+		if c == counterCells[0] || c.Part != "" && c.Mode != "" && c.Clients > 1 && !c.Churn && c.part().rate == 0 {
+			add(c, true)
+		}
+	}
+	return all
+}
+
+// maxClients is the largest number of clients that any cell of the run uses.
+func (o options) maxClients() (n int) {
+	for _, c := range o.cells() {
+		n = max(n, c.Clients)
+	}
+	return n
 }
 
 // order is the sequence in which the arms of one cell run in one round. The start is rotated from round to round
@@ -62,7 +139,7 @@ func (o options) measurements() int {
 	var n int
 	for _, c := range o.cells() {
 		for _, arm := range o.arms {
-			if measures(arm, c) {
+			if o.measures(arm, c) {
 				n += o.rounds
 			}
 		}
@@ -87,9 +164,7 @@ func (o options) estimate() time.Duration {
 		if arm != armPgBouncer {
 			d += time.Duration(o.leak) * perConn
 		}
-		if o.counters > 0 && o.rounds > 0 {
-			d += time.Duration(len(counterCells)*(o.counters+3)) * time.Second
-		}
 	}
+	d += time.Duration(len(o.counts())*(o.counters+3)) * time.Second
 	return d.Round(time.Second)
 }

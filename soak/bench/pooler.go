@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,6 +29,10 @@ const (
 // pooler is a running arm. For the arm direct it is PostgreSQL, of which no process is measured.
 type pooler struct {
 	arm       string
+	world     world
+	database  string             // the name that clients ask for
+	server    string             // where it connects to
+	trips     *tripCounter       // nil unless that is a counter
 	addr      string             // host:port for clients
 	dir       string             // of its Unix socket
 	proc      *program.Process   // nil for direct
@@ -45,22 +51,28 @@ type lab struct {
 	dir       string // working folder, removed at the end; everybody may read it
 	account   *syscall.Credential
 	cluster   *pgcluster.Cluster
-	pair      testcert.Pair // of the poolers; empty without -tls
-	server    string        // PostgreSQL's host:port
-	pgbouncer []string      // its command line
-	fencepost string        // binary of this tree
+	pair      testcert.Pair      // of the poolers; empty without -tls
+	watched   *pgcluster.Cluster // see startWatched
+	cores     cores
+	pgbouncer []string // its command line
+	fencepost string   // binary of this tree
 	env       []string
 }
 
-// start starts an arm, a fresh process each time, and returns once it answers a query.
-func (l *lab) start(ctx context.Context, arm string) (_ *pooler, err error) {
+// start starts an arm, a fresh process each time, and returns once it answers a query. Unless trips is nil it reaches the server through that.
+func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter) (_ *pooler, err error) {
 	defer try.Catch(&err)
+	server := l.cluster.Primary().Addr()
 	if arm == armDirect {
-		return &pooler{arm: arm, addr: l.server}, nil
+		return &pooler{arm: arm, world: w, database: w.database(), addr: server}, nil
 	}
-	p := &pooler{arm: arm, dir: try.Get(program.Folder(l.dir, arm, l.account))}
+	if trips != nil {
+		server = trips.Addr().String()
+	}
+	w.auth = cmp.Or(w.auth, l.opts.auth)
+	p := &pooler{arm: arm, world: w, database: database, server: server, trips: trips, dir: try.Get(program.Folder(l.dir, arm, l.account))}
 	switch {
-	case arm == armPgBouncer, arm == armPgBouncerAA:
+	case isPgBouncer(arm):
 		try.To(l.startPgBouncer(p, p.dir))
 	case arm == armOther:
 		try.To(l.startFencepost(ctx, p, p.dir, l.opts.other, variants[armFencepost]))
@@ -87,8 +99,17 @@ func (l *lab) startPgBouncer(p *pooler, dir string) (err error) {
 	if p.addr, _, err = pgcluster.FreeAddr(); err != nil {
 		return err
 	}
-	p.proc, err = pgbouncer.Start(pgbouncer.Config{Name: p.arm, Argv: append(slices.Clone(l.pgbouncer), "-q"), Dir: dir, Addr: p.addr, Server: l.server,
-		Database: fmt.Sprintf("%s dbname=%s user=%s", database, database, role), User: role, Password: password, Env: l.env, As: l.account, More: fmt.Sprintf(`admin_users = %s
+	more := l.pgbouncerTLS()
+	if p.world.searchPath {
+		more += "track_extra_parameters = IntervalStyle, search_path\n"
+	}
+	more += "[databases]\n"
+	for i := range p.world.pools {
+		more += fmt.Sprintf("%s = host=127.0.0.1 port=%d dbname=%s user=%s\n", poolName(i), netip.MustParseAddrPort(p.server).Port(), database, role)
+	}
+	argv := l.cores.command(p.arm, append(slices.Clone(l.pgbouncer), "-q")...)
+	p.proc, err = pgbouncer.Start(pgbouncer.Config{Name: p.arm, Argv: argv, Dir: dir, Addr: p.addr, Server: p.server,
+		Database: fmt.Sprintf("%s dbname=%s user=%s", database, p.world.database(), role), User: role, Password: password, Env: l.env, As: l.account, More: fmt.Sprintf(`admin_users = %s
 pool_mode = transaction
 max_prepared_statements = 200
 default_pool_size = %d
@@ -96,7 +117,7 @@ max_client_conn = %d
 logfile = %s
 unix_socket_dir = %s
 auth_type = %s
-%s`, role, l.opts.pool, l.maxClientConn(), filepath.Join(dir, "clients.log"), dir, l.opts.auth, l.pgbouncerTLS())})
+%s`, role, l.opts.pool, l.maxClientConn(), filepath.Join(dir, "clients.log"), dir, p.world.auth, more)})
 	return err
 }
 
@@ -110,7 +131,8 @@ func (l *lab) startPeer(p *pooler) (err error) {
 	if err != nil {
 		return err
 	}
-	env := append(slices.Clone(l.env), fmt.Sprint("PORT=", port), fmt.Sprint("SERVER_PORT=", l.cluster.Primary().Port),
+	env := append(slices.Clone(l.env), fmt.Sprint("PORT=", port), fmt.Sprint("SERVER_PORT=", netip.MustParseAddrPort(p.server).Port()),
+		"SERVER_DATABASE="+p.world.database(), "AUTH_TYPE="+p.world.auth,
 		fmt.Sprint("POOL_SIZE=", l.opts.pool), fmt.Sprint("MAX_CLIENTS=", l.maxClientConn()))
 	p.proc, err = program.Start(program.Command{Name: p.arm, Argv: []string{path}, Env: env, Dir: p.dir, Log: filepath.Join(p.dir, "log"), As: l.account})
 	return err
@@ -124,29 +146,48 @@ type variant struct {
 }
 
 var variants = map[string]variant{
-	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4},
+	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4}, armCore: {loops: 1}, armSet: {loops: 1},
 	armAuto: {loops: 1, role: "auto"}, armAlways: {loops: 1, role: "auto", fence: "always"},
+}
+
+func isPgBouncer(arm string) bool {
+	return arm == armPgBouncer || arm == armPgBouncerAA || arm == armPgBouncerCore
 }
 
 func ofThisTree(arm string) bool { return variants[arm].loops > 0 }
 
 // startFencepost runs a binary with the metrics, the console and the logs on that a user would have on.
 func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string, v variant) (err error) {
-	served := product.Section{"shard": "main", "dbname": database, "user": role}
+	served := product.Section{"shard": "main", "dbname": p.world.database(), "user": role}
 	if v.fence != "" {
 		served["fence"] = v.fence
 	}
-	own := product.Section{"auth_type": l.opts.auth, "unix_socket_dir": dir, "admin_users": []string{role}, "pool_mode": "transaction", "default_pool_size": l.opts.pool,
+	own := product.Section{"auth_type": p.world.auth, "unix_socket_dir": dir, "admin_users": []string{role}, "pool_mode": "transaction", "default_pool_size": l.opts.pool,
 		"max_client_conn": l.maxClientConn(), "event_loops": v.loops}
 	if l.opts.tls {
 		own["client_tls_sslmode"], own["client_tls_cert_file"], own["client_tls_key_file"] = "require", l.pair.Cert, l.pair.Key
 	}
-	p.fencepost, err = product.Start(ctx, product.Config{Name: p.arm, Program: binary, Dir: dir, Env: l.env, Settings: product.Settings{
+	settings := product.Settings{
 		"fencepost": own,
-		"shards":    {"main": product.Section{"hosts": []product.Section{{"addr": l.server, "role": cmp.Or(v.role, l.opts.hostRole)}}}},
+		"shards":    {"main": product.Section{"hosts": []product.Section{{"addr": p.server, "role": cmp.Or(v.role, l.opts.hostRole)}}}},
 		"users":     {role: product.Section{"password": password}},
 		"databases": {database: served},
-	}})
+	}
+	for i := range p.world.pools {
+		settings["databases"][poolName(i)] = served
+	}
+	for i := range p.world.shards {
+		name, n := fmt.Sprint("idle", i), l.watched.Nodes
+		settings["shards"][name] = product.Section{"hosts": []string{n[0].Addr(), n[1].Addr(), n[2].Addr()}, "monitor_user": role}
+		settings["databases"][name] = product.Section{"shard": name, "dbname": "postgres"}
+	}
+	if p.arm == armSet {
+		if err := settings.Add("[fencepost]\n" + strings.Join(l.opts.set, "\n")); err != nil {
+			return err
+		}
+	}
+	p.fencepost, err = product.Start(ctx, product.Config{Name: p.arm, Program: binary, Dir: dir, Env: l.env, Settings: settings,
+		Run: func(argv ...string) []string { return l.cores.command(p.arm, argv...) }})
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"time"
 
 	"fencepost/soak/rig/figures"
@@ -74,60 +73,12 @@ func cpuModel() string {
 
 // summarize derives the rows and verdicts from what was measured.
 func (r *report) summarize() {
-	cells := r.opts.cells()
 	if len(r.Samples) > 0 {
-		r.Rows = summarizeRows(r.Samples, cells, r.opts.arms)
-		r.Pairs = pairs(r.Samples, cells, r.opts.arms)
+		r.Rows = summarizeRows(r.Samples, r.opts)
+		r.Pairs = pairs(r.Samples, r.opts)
 		r.Resolution = resolution(r.Pairs)
 	}
-	for _, row := range r.Rows {
-		r.Verdicts = append(r.Verdicts, row.Verdicts...)
-	}
-	for _, c := range r.Counts {
-		if judged(c.Arm) {
-			r.Verdicts = append(r.Verdicts, judge(c.Arm, c.cell.String(), "allocations per transaction", single(c.Allocations), allocationBound, allocationBound))
-		}
-	}
-	bound := memoryBound
-	if r.opts.tls {
-		bound = memoryBoundTLS
-	}
-	for _, m := range r.Memory {
-		if judged(m.Arm) {
-			value := single(m.PerClient / kb)
-			if m.Error != "" {
-				value = interval{}
-			}
-			r.Verdicts = append(r.Verdicts, judge(m.Arm, fmt.Sprintf("%d idle", m.Clients), "KiB per idle client", value, bound/kb, bound/kb))
-		}
-	}
-	for _, l := range r.Leaks {
-		r.Verdicts = append(r.Verdicts, l.verdict())
-	}
-}
-
-// single is a figure that was taken once; a negative one was not taken.
-func single(v float64) interval {
-	if v < 0 {
-		return interval{}
-	}
-	return interval{Median: v, Low: v, High: v, N: 1}
-}
-
-func (l leakResult) verdict() verdict {
-	var left int
-	for _, d := range [][2]int{{l.Before.Descriptors, l.After.Descriptors}, {l.Before.Goroutines, l.After.Goroutines}, {l.Before.Actors, l.After.Actors}} {
-		left += max(0, d[1]-d[0])
-	}
-	value := single(float64(left))
-	if l.Error != "" || l.Before.Goroutines < 0 || l.Before.Actors < 0 {
-		value = interval{} // not counted, or the process does not tell
-	}
-	return judge(l.Arm, fmt.Sprintf("%d connections", l.Connections), "descriptors, goroutines and actors left", value, 0, 0)
-}
-
-func (r *report) missed() bool {
-	return slices.ContainsFunc(r.Verdicts, func(v verdict) bool { return v.Outcome == missed })
+	r.Verdicts = r.judge(aims)
 }
 
 // write prints the table and leaves it and the JSON in the output folder.

@@ -18,13 +18,21 @@ func (r *report) markdown() string {
 	r.pairTable(&b)
 	r.countTable(&b)
 	r.memoryTable(&b)
-	if len(r.Verdicts) > 0 {
-		b.WriteString("\n## Against the aims\n\n")
-		for _, v := range r.Verdicts {
-			fmt.Fprintf(&b, "- %s\n", v)
-		}
-	}
+	r.verdictTable(&b)
 	return b.String()
+}
+
+func (r *report) verdictTable(b *strings.Builder) {
+	if len(r.Verdicts) == 0 {
+		return
+	}
+	b.WriteString("\n## Against the aims\n\n| load | figure | value | aim | noise | |\n|---|---|---|---|---|---|\n")
+	outcomes := map[string]float64{}
+	for _, v := range r.Verdicts {
+		fmt.Fprintf(b, "| %s | %s | %s | at %s %.3g | %.2f | %s |\n", v.Cell, v.figure(), v.Value.full(2), map[bool]string{false: "most", true: "least"}[v.Least], v.Aim, v.Noise, v.Outcome)
+		outcomes[string(v.Outcome)]++
+	}
+	fmt.Fprintf(b, "\n%s\n", figures.Ranking(outcomes, "%.0[2]f %[1]s"))
 }
 
 func (r *report) heading(b *strings.Builder) {
@@ -34,7 +42,7 @@ func (r *report) heading(b *strings.Builder) {
 	for _, k := range slices.Sorted(maps.Keys(r.Versions)) {
 		fmt.Fprintf(b, "- %s: %s\n", k, r.Versions[k])
 	}
-	fmt.Fprintf(b, "- %d rounds of %d s, pool of %d, pgbench -S scale %d with %d thread(s)%s%s\n", r.opts.rounds, r.opts.seconds,
+	fmt.Fprintf(b, "- %d rounds of %d s, pool of %d, pgbench at scale %d with %d thread(s)%s%s\n", r.opts.rounds, r.opts.seconds,
 		r.opts.pool, r.opts.scale, r.opts.threads, map[bool]string{true: ", poolers under SCHED_FIFO"}[r.opts.fifo],
 		map[bool]string{true: ", clients with TLS 1.3, AES-128-GCM, an ECDSA P-256 certificate"}[r.opts.tls])
 	if n := r.opts.measurements(); len(r.Samples) < n {
@@ -56,20 +64,17 @@ func (r *report) mainTable(b *strings.Builder) {
 		how = "95 % bootstrap interval"
 	}
 	fmt.Fprintf(b, "\nMedians over the rounds, in parentheses: %s. Ratios are to PgBouncer in the same round. "+
-		"CPU time is the pooler process's; of a -C row it is for a connection and its one transaction.\n\n", how)
-	b.WriteString("| load | arm | tps | p50 ms | p99 ms | CPU us/tx | user us | csw/tx | CPU ratio | tps ratio | p99 ratio | CPU, tps, p99 |\n" +
-		"|---|---|---|---|---|---|---|---|---|---|---|---|\n")
+		"CPU time is for a transaction: with -C its connection too, without clients for a second.\n\n", how)
+	b.WriteString("| load | arm | tps | p50 ms | p99 ms | CPU us | user us | csw | server's CPU us | % of a core, server's | CPU ratio | server's | tps ratio | p50 ratio | p99 ratio | |\n" +
+		strings.Repeat("|---", 16) + "|\n")
 	for _, row := range r.Rows {
-		var outcomes []string
-		for _, v := range row.Verdicts {
-			outcomes = append(outcomes, string(v.Outcome))
-		}
+		note := ""
 		if row.Failed > 0 {
-			outcomes = append(outcomes, fmt.Sprintf("%d of %d failed: %s", row.Failed, row.Failed+row.TPS.N, oneLine(row.LastFail)))
+			note = fmt.Sprintf("%d of %d failed: %s", row.Failed, row.Failed+row.TPS.N, oneLine(row.LastFail))
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", row.cell, row.Arm,
-			row.TPS.plain(0), row.P50.plain(2), row.P99.plain(2), row.CPU.full(1), row.User.plain(1), row.Switches.plain(2),
-			row.CPURatio.full(2), row.TPSRatio.full(2), row.P99Ratio.full(2), strings.Join(outcomes, ", "))
+		fmt.Fprintf(b, "| %s |\n", strings.Join([]string{row.cell.String(), row.Arm, row.TPS.plain(0), row.P50.plain(2), row.P99.plain(2), row.CPU.full(1),
+			row.User.plain(1), row.Switches.plain(2), row.ServerCPU.plain(1), row.Core.plain(1) + " " + row.ServerCore.plain(1),
+			row.CPURatio.full(2), row.ServerRatio.plain(2), row.TPSRatio.full(2), row.P50Ratio.plain(2), row.P99Ratio.full(2), note}, " | "))
 	}
 }
 
@@ -81,9 +86,9 @@ func (r *report) pairTable(b *strings.Builder) {
 	if r.Resolution > 0 {
 		fmt.Fprintf(b, "The same program twice differs by up to %.0f %% of its CPU time in this run (medians); less than that says nothing.\n\n", r.Resolution*100)
 	}
-	b.WriteString("| load | arm | over | CPU ratio | tps ratio | p99 ratio |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| load | arm | over | CPU ratio | server's | tps ratio | p99 ratio |\n|---|---|---|---|---|---|---|\n")
 	for _, p := range r.Pairs {
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", p.cell, p.Arm, p.Base, p.CPURatio.full(2), p.TPSRatio.full(2), p.P99Ratio.full(2))
+		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s |\n", p.cell, p.Arm, p.Base, p.CPURatio.full(2), p.ServerRatio.full(2), p.TPSRatio.full(2), p.P99Ratio.full(2))
 	}
 }
 
@@ -91,9 +96,9 @@ func (r *report) countTable(b *strings.Builder) {
 	if len(r.Counts) == 0 {
 		return
 	}
-	b.WriteString("\n## Per transaction in steady state\n\n| load | arm | syscalls | which | allocations | |\n|---|---|---|---|---|---|\n")
+	b.WriteString("\n## Per transaction in steady state\n\n| load | arm | syscalls | which | allocations | round trips per request | |\n|---|---|---|---|---|---|---|\n")
 	for _, c := range r.Counts {
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", c.cell, c.Arm, count(c.Syscalls, 1), figures.Ranking(c.ByName, "%.1[2]f %[1]s"), count(c.Allocations, 3), oneLine(c.Why))
+		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s |\n", c.cell, c.Arm, count(c.Syscalls, 1), figures.Ranking(c.ByName, "%.1[2]f %[1]s"), count(c.Allocations, 3), count(c.RoundTrips, 3), oneLine(c.Why))
 	}
 }
 

@@ -26,6 +26,8 @@ func cpuTime(pid int) (time.Duration, error) {
 	return time.Duration(ts.Nano()), nil
 }
 
+const tick = 10 * time.Millisecond // USER_HZ is 100 on every architecture Go runs on
+
 // usage is a process's account at one moment.
 type usage struct {
 	user, system time.Duration // in ticks of 10 ms, ended threads included: good for the share, not for the sum
@@ -37,7 +39,6 @@ func readUsage(pid int) (u usage, err error) {
 	u = usage{switches: map[int]int64{}}
 	p := try.Get(procfs.NewProc(pid))
 	stat := try.Get(p.Stat())
-	const tick = 10 * time.Millisecond // USER_HZ is 100 on every architecture Go runs on
 	u.user, u.system = time.Duration(stat.UTime)*tick, time.Duration(stat.STime)*tick
 	all, err := procfs.AllThreads(pid)
 	for _, t := range all {

@@ -1,22 +1,34 @@
 package main
 
 import (
+	"errors"
 	"math"
+	"regexp"
+	"strings"
 	"testing"
+
+	"fencepost/soak/rig/try"
 )
 
-func TestJudge(t *testing.T) {
+func TestOutcome(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
+		of    figure
 		value interval
+		noise float64
 		want  outcome
 	}{
-		{"at the aim", interval{Median: 1.0, Low: 0.8, High: 1.3, N: 5}, met},
-		{"above the aim, some of it below the limit", interval{Median: 1.3, Low: 1.1, High: 1.5, N: 5}, between},
-		{"all of it above the limit", interval{Median: 1.3, Low: 1.11, High: 1.5, N: 5}, missed},
-		{"no value", interval{}, absent},
+		{"at the aim", cpu, interval{1.0, 0.8, 1.3, 5}, 0, met},
+		{"above the aim, some of it below", cpu, interval{1.3, 0.99, 1.5, 5}, 0.1, between},
+		{"all of it above, by less than the noise", cpu, interval{1.09, 1.01, 1.2, 5}, 0.1, between},
+		{"all of it above, by more than the noise", cpu, interval{1.11, 1.01, 1.2, 5}, 0.1, missed},
+		{"more is better", throughput, interval{1.3, 1.2, 1.5, 5}, 0.1, met},
+		{"too little, some of it enough", throughput, interval{0.7, 0.6, 1.01, 5}, 0.1, between},
+		{"too little", throughput, interval{0.8, 0.7, 0.99, 5}, 0.1, missed},
+		{"two rounds", cpu, interval{9, 9, 9, 2}, 0, few},
+		{"no value", cpu, interval{}, 0, absent},
 	} {
-		if got := judge("a", "c", "f", tt.value, 1.0, 1.1).Outcome; got != tt.want {
+		if got := (aim{figure: tt.of, bound: 1}).outcome(reading{value: tt.value, noise: tt.noise, rounds: true}); got != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
 		}
 	}
@@ -58,42 +70,67 @@ func TestFailedMeasurementsLeaveTheirRoundOut(t *testing.T) {
 	}
 }
 
-func TestBoundsOfEachCell(t *testing.T) {
+// made is a report of three rounds in which every figure of every arm is 100, but for what change does.
+func made(t *testing.T, loads string, change func(*sample)) *report {
+	t.Helper()
+	o, err := parseOptions([]string{"-only", loads, "-rounds", "3", "-arms", "pgbouncer,fencepost,fencepost-aa"}, env())
+	try.Must(t, err)
+	r := &report{opts: o}
+	for round := range o.rounds {
+		for _, c := range o.cells() {
+			for _, arm := range o.arms {
+				s := sample{cell: c, Arm: arm, Round: round, CPU: 100, ServerCPU: 100, TPS: 100, P99: 100}
+				if arm != armPgBouncer {
+					change(&s)
+				}
+				r.Samples = append(r.Samples, s)
+			}
+		}
+	}
+	r.summarize()
+	return r
+}
+
+func TestWhatFailsARun(t *testing.T) {
 	for _, tt := range []struct {
-		c                cell
-		cpu, tps, p99    float64 // Fencepost's, PgBouncer's being 100 each
-		wantCPU, wantTPS outcome
-		wantP99          outcome
+		loads  string
+		change func(*sample)
+		want   string // in the error; "": none
 	}{
-		{cell{"simple", 16, false, ""}, 100, 100, 100, met, met, met},
-		{cell{"simple", 16, false, ""}, 105, 95, 109, between, met, met},
-		{cell{"simple", 16, false, ""}, 111, 85, 120, missed, missed, missed},
-		{cell{"extended", 64, false, ""}, 89, 130, 90, met, met, met},
-		{cell{"extended", 500, false, ""}, 101, 100, 100, missed, met, met},
-		{cell{"simple", 8, true, ""}, 130, 100, 100, between, met, met},
-		{cell{"simple", 8, true, ""}, 145, 100, 100, missed, met, met},
+		{"select-16", func(*sample) {}, ""},
+		{"select-16", func(s *sample) { s.CPU = 105 }, "simple c=16, CPU over pgbouncer: missed"},
+		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 105, armFencepostAA: 113}[s.Arm] }, ""},
+		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 125, armFencepostAA: 133}[s.Arm] }, "CPU over pgbouncer: missed"},
+		{"select-64", func(*sample) {}, "simple c=64, CPU over pgbouncer: missed"},
+		{"select-1,trickle", func(s *sample) { s.CPU = 900 }, ""},
+		{"select-1", func(s *sample) { s.TPS = 90 }, "tps over pgbouncer: missed"},
+		{"unix", func(s *sample) { s.P99 = 111 }, "p99 over pgbouncer: missed"},
+		{"function,rpc", func(s *sample) { s.TPS = 85 }, ""},
+		{"extension", func(s *sample) { s.TPS = 85 }, "extension, tps over pgbouncer: missed"},
+		{"trigger", func(s *sample) { s.ServerCPU = map[string]float64{"trigger": 490, "beside-trigger": 100}[s.Part] }, ""},
+		{"trigger", func(s *sample) { s.ServerCPU = map[string]float64{"trigger": 510, "beside-trigger": 100}[s.Part] }, "point SELECTs over pgbouncer: missed"},
+		{"trigger", func(s *sample) { s.ServerCPU = 110 }, "beside-trigger, server's CPU over pgbouncer: missed"},
+		{"extension", func(s *sample) { s.Error = "refused" }, "extension, tps over pgbouncer: not measured"},
+		{"orm", func(s *sample) { s.Error = "refused" }, "orm, fencepost: refused"},
 	} {
-		hundred, ours := [3]float64{100, 100, 100}, [3]float64{tt.cpu, tt.tps, tt.p99}
-		r := summarizeRow(rounds(tt.c, [][3]float64{hundred, hundred, hundred}, [][3]float64{ours, ours, ours}), tt.c, armFencepost)
-		var got []outcome
-		for _, v := range r.Verdicts {
-			got = append(got, v.Outcome)
-		}
-		if len(got) != 3 || got[0] != tt.wantCPU || got[1] != tt.wantTPS || got[2] != tt.wantP99 {
-			t.Errorf("%s with %v: CPU, tps, p99 %v, want %s %s %s", tt.c, ours, got, tt.wantCPU, tt.wantTPS, tt.wantP99)
+		err := made(t, tt.loads, tt.change).failure()
+		if (err == nil) != (tt.want == "") || err != nil && !(errors.Is(err, errMissed) && strings.Contains(err.Error(), tt.want)) {
+			t.Errorf("%s: %v, want %q", tt.loads, err, tt.want)
 		}
 	}
-	two := summarizeRow(rounds(cell{"simple", 16, false, ""}, [][3]float64{{1, 1, 1}, {1, 1, 1}}, [][3]float64{{9, 9, 9}, {9, 9, 9}}),
-		cell{"simple", 16, false, ""}, armFencepost)
-	for _, v := range two.Verdicts {
-		if v.Outcome != few {
-			t.Errorf("after two rounds: %s", v)
+}
+
+// A pattern with a slip in it would judge nothing, and pass.
+func TestEveryAimMeetsALoad(t *testing.T) {
+	for _, a := range aims {
+		o, err := parseOptions([]string{"-parts", "all", "-fencepost", "old"}, env())
+		try.Must(t, err)
+		r := &report{opts: o, Counts: o.counts(), Memory: []memoryResult{{Arm: armFencepost}}, Leaks: []leakResult{{Arm: armFencepost}}}
+		for _, a.loads = range regexp.MustCompile(`(?:\([^)]*\)|[^|])+`).FindAllString(a.loads, -1) {
+			if r.opts.tls = strings.Contains(a.loads, "TLS"); len(r.judge([]aim{a})) == 0 {
+				t.Errorf("%s of %s is never judged", a.figure.name, a.loads)
+			}
 		}
-	}
-	one := cell{Mode: "simple", Clients: 1}
-	r := summarizeRow(rounds(one, [][3]float64{{1, 1, 1}}, [][3]float64{{9, 1, 1}}), one, armFencepost)
-	if len(r.Verdicts) != 2 {
-		t.Errorf("one client has no aim of CPU time: %v", r.Verdicts)
 	}
 }
 
@@ -122,8 +159,9 @@ func TestLeakVerdict(t *testing.T) {
 		{name: "one less of one does not pay for one more of another", b: before, a: held{31, 11, 20}, want: missed},
 		{name: "the process does not tell its actors", b: held{30, 12, -1}, a: held{30, 12, -1}, want: absent},
 	} {
-		if got := (leakResult{Before: tt.b, After: tt.a}).verdict().Outcome; got != tt.want {
-			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
+		r := report{Leaks: []leakResult{{Arm: armFencepost, Before: tt.b, After: tt.a}}}
+		if got := r.judge(aims); len(got) != 1 || got[0].Outcome != tt.want {
+			t.Errorf("%s: %v, want %s", tt.name, got, tt.want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ const systemDir = "/usr/lib/postgresql"
 // system's own (/usr/lib/postgresql/N/bin) comes before the one in Prefix. Without either the error is ErrMissing.
 func Find(version string) (binDir string, err error) {
 	if version == "" {
-		version = standIn(DefaultVersion)
+		version = StandIn(DefaultVersion)
 	}
 	if bin := filepath.Join(systemDir, version, "bin"); hasServer(bin) {
 		return bin, nil
@@ -58,8 +58,8 @@ func Available(version string) bool {
 	return err == nil
 }
 
-// standIn is a version if it is available or none is, else the newest that is.
-func standIn(version string) string {
+// StandIn is a version if it is available or none is, else the newest that is.
+func StandIn(version string) string {
 	if version == "" || Available(version) {
 		return version
 	}
@@ -88,7 +88,7 @@ func Need(tb TB, version string) {
 // name is about that version and is skipped; any other runs on the newest that is.
 func ForTest(tb TB, version string) string {
 	tb.Helper()
-	other := standIn(version)
+	other := StandIn(version)
 	if other != version && regexp.MustCompile(`(^|\D)`+version+`(\D|$)`).MatchString(tb.Name()) {
 		Need(tb, version)
 	}

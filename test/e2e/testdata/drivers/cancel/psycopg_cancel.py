@@ -31,6 +31,9 @@ def once_started(act):
     return t
 
 
+# A shell starts its background jobs with SIGINT ignored, and Python would keep that.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
 for name, act in [
     ("cancel", conn.cancel),
     ("cancel_safe", cancel_safe),

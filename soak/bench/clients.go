@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -10,17 +11,9 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-)
 
-// parts are the loads beside pgbench over TCP, each a cell of its own.
-var parts = map[string]cell{
-	"unix":     {Mode: "simple", Clients: 1, Part: "unix"},
-	"trickle":  {Mode: "simple", Clients: 1, Part: "trickle"},
-	"copy-in":  {Clients: 1, Part: "copy-in"},
-	"copy-out": {Clients: 1, Part: "copy-out"},
-	"bursts":   {Clients: 96, Part: "bursts"},
-	"skew":     {Clients: 56, Part: "skew"},
-}
+	"fencepost/soak/rig/poll"
+)
 
 var busyInSkew = [4]int{14, 3, 6, 1}
 
@@ -50,14 +43,21 @@ func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) 
 		return l.runPgbench(ctx, ld)
 	}
 	length := time.Duration(ld.seconds) * time.Second
+	if ld.Clients == 0 {
+		return rest(ctx, length)
+	}
 	ctx, cancel := context.WithTimeout(ctx, length+answerLimit)
 	defer cancel()
 	clients := make([]*client, ld.Clients)
+	pools := ld.part().pools
 	for i := range clients {
-		if clients[i], err = dial(ctx, ld.addr); err != nil {
+		if clients[i], err = dialTo(ctx, ld.addr, map[bool]string{false: database, true: poolName(i)}[pools > 0]); err != nil {
 			return res, err
 		}
 		defer clients[i].close()
+	}
+	if pools > 0 {
+		return inTurn(clients, length)
 	}
 	if ld.Part == "copy-in" {
 		err = clients[0].query("CREATE TABLE IF NOT EXISTS sink (line text)")
@@ -92,6 +92,40 @@ func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) 
 	if counts := slices.Collect(maps.Values(served)); len(counts) > 0 {
 		res.spread = slices.Max(counts) / slices.Min(counts)
 	}
+	slices.Sort(res.latencies)
+	return res, err
+}
+
+// rest is no load. Each of its seconds counts as a transaction.
+func rest(ctx context.Context, length time.Duration) (res loadResult, err error) {
+	res = loadResult{first: time.Now(), transactions: int64(length.Seconds()), tps: 1}
+	err = poll.For(ctx, length)
+	res.last = res.first.Add(length)
+	return res, err
+}
+
+func account(i int) string {
+	return fmt.Sprint("SELECT abalance FROM pgbench_accounts WHERE aid = ", i+1)
+}
+
+// inTurn has the clients run point SELECTs, 16 of them at a time.
+func inTurn(clients []*client, length time.Duration) (res loadResult, err error) {
+	var took [16][]time.Duration
+	res.first = time.Now()
+	err = concurrently(len(took), func(worker int) error {
+		for time.Since(res.first) < length {
+			for i := worker; i < len(clients); i += len(took) {
+				began := time.Now()
+				if err := clients[i].query(account(i)); err != nil {
+					return err
+				}
+				took[worker] = append(took[worker], time.Since(began))
+			}
+		}
+		return nil
+	})
+	res.last, res.latencies = time.Now(), slices.Concat(took[:]...)
+	res.transactions, res.tps = int64(len(res.latencies)), float64(len(res.latencies))/res.last.Sub(res.first).Seconds()
 	slices.Sort(res.latencies)
 	return res, err
 }

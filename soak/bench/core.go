@@ -1,0 +1,47 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// cores are the CPUs of the run: all, and all but the one that the arms with a core of their own get.
+type cores struct {
+	all, others unix.CPUSet
+	own         int
+}
+
+func readCores() (c cores, err error) {
+	if err := unix.SchedGetaffinity(0, &c.all); err != nil {
+		return c, fmt.Errorf("the CPUs of this process: %w", err)
+	}
+	for c.others = c.all; !c.all.IsSet(c.own); {
+		c.own++
+	}
+	c.others.Clear(c.own)
+	return c, nil
+}
+
+// command is how an arm's program is run. The program is on its core from the start, so that it sizes itself for one.
+func (c cores) command(arm string, argv ...string) []string {
+	if !hasCore(arm) {
+		return argv
+	}
+	return append([]string{"taskset", "--cpu-list", strconv.Itoa(c.own)}, argv...)
+}
+
+func hasCore(arm string) bool { return arm == armCore || arm == armPgBouncerCore }
+
+// keepTo puts this process, and so pgbench, and the server's processes on these CPUs.
+func (l *lab) keepTo(cpus *unix.CPUSet) error {
+	for _, id := range append(threads(os.Getpid()), l.cluster.Primary().Processes()...) {
+		if err := unix.SchedSetaffinity(id, cpus); err != nil && !errors.Is(err, unix.ESRCH) {
+			return fmt.Errorf("choose the CPUs of process %d: %w", id, err)
+		}
+	}
+	return nil
+}
