@@ -66,17 +66,32 @@ build-elsewhere: ## that the program builds for Linux on arm64, macOS and FreeBS
 	done
 
 # The compiler and the simulations spend a third of their time collecting garbage at GOGC=100. Fencepost as a process keeps its own value.
+# A fifth of the compiler's time goes into debugging information that no test reads. Other modules keep their flags, and so their place in the cache.
 .PHONY: test
 test: export GOGC ?= 400
-test: test-tools ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none of them may be missing)
-	$(GO) vet ./...
-	@all=$$($(GO) list ./...); $(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
-	@$(GO) run ./test/kit/pgversions
+test: ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none of them may be missing)
+	@scripts/install.sh ca-certificates
+	@export GOFLAGS="$$($(GO) env GOFLAGS) -gcflags=fencepost/...=-dwarf=false"; \
+		$(MAKE) --no-print-directory -j2 test-tools test-program; \
+		all=$$($(GO) list ./...); FENCEPOST_E2E_PROGRAM=$${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost} \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
+	@out/test/pgversions
 
-.PHONY: postgresql
-postgresql: ## PostgreSQL 12 to 18 for the tests: the system's, and the others from conda-forge if there is micromamba
+# Beside the installations, which mostly wait. It follows pgversions, since two compilers would both build what the two share.
+.PHONY: test-program
+test-program: pgversions
+	$(GO) vet ./...
+	$(GO) build -ldflags=-w -o out/test/ ./cmd/fencepost
+
+.PHONY: postgresql postgresql-system pgversions
+postgresql: postgresql-system pgversions ## PostgreSQL 12 to 18 for the tests: the system's, and the others from conda-forge if there is micromamba
+	out/test/pgversions $(if $(ALL_VERSIONS),-all)
+
+postgresql-system:
 	@scripts/install.sh ca-certificates postgresql
-	$(GO) run ./test/kit/pgversions $(if $(ALL_VERSIONS),-all)
+
+pgversions:
+	$(GO) build -o out/test/ ./test/kit/pgversions
 
 # The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
 NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
@@ -103,7 +118,7 @@ test-quiet: test-tools build ## the tests that need a machine that does nothing 
 	done
 
 .PHONY: test-full
-test-full: test-tools ## the random and repeated tests at length, and failovers on more versions; about half an hour
+test-full: test-tools ## the random and repeated tests at length, and failovers on more versions
 	@scripts/install.sh node
 	FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO) test -count=1 -timeout 1h -p 1 -skip '^Test($(subst $() ,|,$(QUIET)))$$' ./...
 

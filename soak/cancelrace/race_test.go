@@ -20,6 +20,7 @@ import (
 func short(t *testing.T) Options {
 	o := DefaultOptions()
 	o.PostgreSQL = pgcluster.ForTest(t, o.PostgreSQL)
+	o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
 	o.Out, o.OutDir = &bytes.Buffer{}, ""
 	o.Pools, o.Delays, o.Late = []int{1}, []time.Duration{0}, false
 	o.PerCell, o.Total, o.CellLimit, o.Progress = 100, 0, 2*time.Minute, time.Second
@@ -63,7 +64,7 @@ func TestNoCancelHitsAnotherOnTwoLoops(t *testing.T) {
 func TestTheControlIsCaught(t *testing.T) {
 	t.Parallel()
 	o := short(t)
-	o.Control = true
+	o.Control, o.Binary = true, ""
 	r, err := Run(t.Context(), o)
 	try.Must(t, err)
 	if p := r.Problems(); len(p) > 0 || r.Foreign == 0 {

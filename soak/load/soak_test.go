@@ -31,6 +31,9 @@ func TestLoad(t *testing.T) {
 	o := DefaultOptions()
 	o.Duration, o.Restart, o.Sabotage, o.Seed = 20*time.Second, 8*time.Second, 300*time.Millisecond, uint64(time.Now().UnixNano())
 	o.Clients, o.Race, o.OutDir, o.Out = 40, raceDetector, t.TempDir(), testWriter{t}
+	if !o.Race {
+		o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
+	}
 	for ; ; o.Duration *= 2 { // a busy machine needs longer for the same work; a violation fails any run
 		rep, err := Run(t.Context(), o)
 		try.Must(t, err)
@@ -52,6 +55,7 @@ func TestInterrupted(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()
 	o.Duration, o.Restart, o.Clients, o.OutDir, o.Out = time.Hour, 0, 5, "", testWriter{t}
+	o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	o.Progress, o.Out = time.Second, watchFor{testWriter{t}, "activities/s", cancel}

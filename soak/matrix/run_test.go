@@ -20,6 +20,7 @@ func TestRun(t *testing.T) {
 	o := DefaultOptions()
 	o.Events, o.Arms, o.PerEvent, o.Short = []string{world.KindSwitchover}, []string{arm.Fencepost, arm.Direct}, 1, true
 	o.Clients, o.Before, o.OutDir, o.Out = 6, 500*time.Millisecond, t.TempDir(), &out
+	o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
 	r, err := Run(ctx, o)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())

@@ -54,8 +54,7 @@ func runTests(m *testing.M) int {
 		os.Setenv("PATH", filepath.Dir(found[len(found)-1])+":"+os.Getenv("PATH"))
 	}
 	// Most tests wait for a server or a clock most of the time.
-	flag.Parse()
-	if err := flag.Set("test.parallel", strconv.Itoa(5*runtime.GOMAXPROCS(0))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(5*runtime.GOMAXPROCS(0))); err != nil { // the command line comes behind it
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
