@@ -23,3 +23,16 @@ func TestCurrentBesideAStalePublisher(t *testing.T) {
 		}
 	}
 }
+
+// The silence of an actor that has stopped holds back writes, and no reads: nobody would end their wait.
+func TestReadsOutliveTheActor(t *testing.T) {
+	s := NewShard("main")
+	s.beats(time.Now().Add(-time.Minute), 3*time.Second)
+	if !s.Current().Holds(false) {
+		t.Error("reads go on after a standstill")
+	}
+	s.stop()
+	if v := s.Current(); v.Holds(false) || !v.Holds(true) {
+		t.Errorf("reads wait: %t, writes wait: %t", v.Holds(false), v.Holds(true))
+	}
+}
