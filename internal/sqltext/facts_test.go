@@ -19,7 +19,8 @@ func TestEffectOnABlock(t *testing.T) {
 			"ROLLBACK; SELECT 1", "SELECT 1; COMMIT", "SELECT 1;;COMMIT; ", "-- x\nCOMMIT", "-- x\rCOMMIT", "/* x */ COMMIT", "'x'", "1", "ROLLBACK /*",
 			// A server finds the COMMIT in some encoding, version or state of standard_conforming_strings.
 			`SELECT '\''; COMMIT; --'`, "SELECT E'\x95\\'; COMMIT; --'", "SELECT E'\x81_''; COMMIT; --'", "SELECT 1 AS \x83|$$; COMMIT; --$$",
-			"SELECT E'a'\n'\\''; COMMIT; --'", "SELECT 1_0$$; COMMIT; --$$", "SELECT 1;" + strings.Repeat(" ", MaxRead) + "COMMIT"},
+			"SELECT E'a'\n'\\''; COMMIT; --'", "SELECT 1_0$$; COMMIT; --$$", "SELECT a\x81\xb0$$ ' $$; COMMIT; --'",
+			"SELECT 1;" + strings.Repeat(" ", MaxRead) + "COMMIT"},
 	} {
 		for _, sql := range texts {
 			if got := Read([]byte(sql), nil).Block; got != want {

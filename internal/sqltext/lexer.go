@@ -128,8 +128,8 @@ func (l *Lexer) Any() Token {
 	c := l.text[start]
 	switch {
 	case traits[c]&letter != 0:
-		l.at = over(l.text, start+1, inWord)
-		if next := l.byteAt(l.at); next == '\'' || next == '&' || traits[next]&trailing != 0 {
+		l.at = over(l.text, start+1, letter|digit)
+		if next := l.byteAt(l.at); next == '\'' || next == '&' || traits[next]&(trailing|dollar) != 0 {
 			return Token{l.prefixed(start), 0, start, l.at}
 		}
 		return Token{Word, 0, start, l.at}
@@ -178,9 +178,13 @@ func (l *Lexer) other(start int, c byte) Class {
 	return Mark
 }
 
-// prefixed goes on behind a word that may be the prefix of a string or a name.
+// prefixed goes on behind the letters and digits of a word, which may be the prefix of a string or a name.
 func (l *Lexer) prefixed(start int) Class {
-	prefix, next, behind := l.text[start]|0x20, l.text[l.at], l.byteAt(l.at+1)
+	if l.text[l.at] == '$' {
+		l.at = over(l.text, l.at, inWord)
+		l.Unsure = l.Unsure || !ascii(l.text[start:l.at]) // 81 B0 of SHIFT_JIS_2004 becomes ~, behind which a dollar quote can begin
+	}
+	prefix, next, behind := l.text[start]|0x20, l.byteAt(l.at), l.byteAt(l.at+1)
 	switch {
 	case l.text[l.at-1] >= 0x80:
 		l.Unsure = l.Unsure || traits[next]&trailing != 0 // the word may go on

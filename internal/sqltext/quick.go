@@ -15,13 +15,12 @@ func quick(l Lexer) (f Facts, ok bool) {
 		head := l.Next()
 		f = classify(l, head)
 		switch {
+		case f.Kind == Begin, f.Kind == Commit, f.Kind == Rollback:
+			end := over(l.text, l.at, letter|white)
+			return f, (end == len(l.text) || l.text[end] == ';') && single(l.text[end:])
+		case !f.Is(Plain):
 		case l.Is(head, "insert", "update"):
 			ok = l.table(head)
-		case l.Is(head, "begin", "commit", "end", "rollback"):
-			for head.Class == Word || head.Sign == ',' {
-				head = l.Next()
-			}
-			return f, head.Ends() && l.Next().Class == End && !l.Unsure
 		default:
 			ok = l.Is(head, "select", "delete")
 		}

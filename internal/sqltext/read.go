@@ -1,7 +1,5 @@
 package sqltext
 
-import "strings"
-
 // Read returns the facts of a text, which a zero byte ends if it has one. names may be nil. It allocates only for a Report.
 func Read(text []byte, names Mentions) Facts {
 	l := Lex(text)
@@ -85,7 +83,7 @@ func (r *reader) read() Facts {
 		}
 		f.Kind, f.Block, f.Traits = f.Kind.Then(one.Kind), f.Block.Then(one.Block), f.Traits|one.Traits
 		f.Statements++
-		r.statement(head)
+		r.statement(head, one.Is(Defines))
 	}
 	if f.Traits |= r.traits; f.Statements > 1 {
 		f.Traits &^= Plain | Borrows
@@ -190,146 +188,4 @@ func (l *Lexer) ending(alone Kind) Kind {
 		return alone
 	}
 	return Opaque
-}
-
-// lookedInto begin statements that do nothing to a session themselves; what they call is looked at.
-var lookedInto = keywords(`select insert update delete merge with values table begin start commit end rollback abort savepoint
-	release show fetch move notify lock truncate vacuum analyze analyse checkpoint reindex cluster comment grant revoke refresh explain
-	copy import security reassign alter`)
-
-// statement reads what one may do to its session, with its semicolon.
-func (r *reader) statement(head Token) {
-	if r.Is(head, "create", "alter", "drop", "grant", "revoke", "import", "reassign", "discard", "do") {
-		r.Does |= Reinterprets // a name in a later text may stand for something else
-		r.surroundings(head)
-	}
-	switch {
-	case head.Sign == '(', r.among(head, lookedInto):
-		r.calls(head, head)
-		return
-	case r.Is(head, "set", "reset"):
-		r.set(head)
-	case r.Is(head, "discard"):
-		if r.Does |= Frees; r.Is(r.Peek(), "all") {
-			r.Does |= ResetsAll | Clears
-			r.traits |= Restores
-		}
-	case r.Is(head, "listen", "unlisten"):
-		r.listen(head)
-		return
-	case r.Is(head, "create"):
-		if r.Does |= Keeps; temporary(r.Lexer) {
-			r.Does |= Leaves
-		}
-	case r.Is(head, "drop", "close"):
-		r.Does |= Frees
-	case r.Is(head, "deallocate"):
-		r.deallocate()
-	case r.Is(head, "prepare") && !r.Is(r.Peek(), "transaction"):
-		r.Does |= Keeps | Leaves
-		for !r.next().Ends() { // a name may have types behind it
-		}
-		return
-	case r.Is(head, "declare", "prepare"): // WITH HOLD is looked for below
-	case r.Is(head, "load"):
-		r.Does |= Sticks
-	case r.Is(head, "do"):
-		r.Does |= Hidden | Keeps
-		for t := r.next(); !t.Ends(); t = r.next() {
-			r.code(r.AppendValue(nil, t), true)
-		}
-		return
-	default: // CALL, EXECUTE, and what is not known
-		r.Does |= Hidden | Keeps
-	}
-	r.calls(head, Token{})
-}
-
-// surroundings looks ahead for the database or role that a statement is about.
-func (r *reader) surroundings(head Token) {
-	l := r.Lexer
-	what, name := l.Next(), l.Next()
-	switch {
-	case l.Is(head, "alter", "drop") && l.Is(what, "role", "user", "group"):
-		r.traits |= ChangesLogins
-	case !l.Is(what, "database"):
-	case l.Is(head, "create"):
-		r.Database, r.traits = "template1", r.traits|Vacates
-		for t := l.Next(); !t.Ends(); t = l.Next() {
-			if !l.Spells(t, "template") {
-				continue
-			}
-			if t = l.Next(); t.Sign == '=' {
-				t = l.Next()
-			}
-			if t.Class == String {
-				r.Database = string(l.AppendValue(nil, t))
-			} else if t.IsName() && !l.Is(t, "default") {
-				r.Database = l.Identifier(t)
-			}
-			break
-		}
-	case l.Is(head, "alter", "drop"):
-		next := l.Next()
-		if l.Is(name, "if") && l.Is(next, "exists") {
-			name = l.Next()
-		}
-		r.Database, r.traits = l.Identifier(name), r.traits|ChangesLogins
-		if l.Is(head, "drop") || l.Is(next, "rename", "tablespace") || l.Is(next, "set", "with") && l.Is(l.Next(), "tablespace") {
-			r.traits |= Vacates
-		}
-	}
-}
-
-// SharedPrefix begins the names under which servers know the prepared statements that clients share.
-const SharedPrefix = "fencepost_"
-
-// deallocate looks ahead for what follows DEALLOCATE.
-func (r *reader) deallocate() {
-	l := r.Lexer
-	name := l.Next()
-	if l.Is(name, "prepare") && l.Peek().IsName() {
-		name = l.Next()
-	}
-	if r.Does |= Frees; l.Is(name, "all") {
-		r.Does |= Clears
-	} else if name.IsName() && l.Next().Ends() {
-		if r.Drops = l.Identifier(name); strings.HasPrefix(r.Drops, SharedPrefix) {
-			r.Does |= Keeps // the question counts the shared statements
-		}
-	}
-}
-
-// temporary looks at what follows CREATE for a temporary object that outlives its transaction.
-func temporary(l Lexer) bool {
-	t := l.Next()
-	if l.Is(t, "local", "global") {
-		t = l.Next()
-	}
-	if !l.Is(t, "temp", "temporary") {
-		return false
-	}
-	for last := t; !t.Ends(); last, t = t, l.Next() {
-		if l.Is(t, "drop") && l.Is(last, "commit") {
-			return false
-		}
-	}
-	return true
-}
-
-// listen reads the channel of a LISTEN or UNLISTEN.
-func (r *reader) listen(head Token) {
-	c := Channel{Unlisten: r.Is(head, "unlisten"), Start: head.Start}
-	t := r.Next()
-	if t.IsName() {
-		c.Name = r.Identifier(t)
-	} else if !c.Unlisten || t.Sign != '*' {
-		r.Unsure = true
-	}
-	for !r.Next().Ends() {
-		r.Unsure = true // no server takes it
-	}
-	c.End = r.at
-	r.Does |= Listens
-	r.Channels = append(r.Channels, c)
 }

@@ -148,6 +148,7 @@ var iniKeys = []struct {
 	}},
 	{"levels of the log", "log_connections=0\nlog_disconnections=0\nlog_pooler_errors=0", func(t *testing.T, b *bouncer) {
 		b.client().says(t, "E[0A000] EOF", query("SET fencepost.target = standby"))
+		b.client().says(t, "E[0A000] EOF", query("/* x */ SELECT 1; SET fencepost.target = standby"))
 		b.order("RELOAD")
 		b.logs("settings reloaded")
 		for _, text := range []string{"login attempt", "closing because", "pooler error", "DEBUG"} {
