@@ -26,6 +26,7 @@ nav:
       - Logins: logins.md
       - TLS: tls.md
       - Drivers: drivers.md
+      - State that the database leaves: session-state.md
       - Containers and Kubernetes: containers.md
       - Soak your fleet: soak-your-fleet.md
       - Monitoring: monitoring.md

@@ -24,8 +24,11 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/internal/auth/tokens"
+	"fencepost/internal/catalog"
+	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/wire"
 	"fencepost/test/kit/actortest"
 )
 
@@ -70,6 +73,7 @@ pool_size = 3
 
 // process is a fake of the whole process: Operations, and on each loop an actor for its lanes and one for its sessions.
 type process struct {
+	watches  []*watch.Watch // a registry holds them weakly
 	channels *actor.PID
 	t        *testing.T
 	system   *actor.ActorSystem
@@ -148,6 +152,23 @@ func (p *process) Logins() Logins {
 		{User: "app", Program: "token", Host: "db2", Failures: 3, Err: errors.New("exit status 1: no such host")}}}
 }
 func (p *process) StatementBytes() int64 { return 4096 }
+
+// Catalogs has one database that is known, and one whose look has failed.
+func (p *process) Catalogs() *watch.Registry {
+	r := watch.NewRegistry(10*time.Second, zerolog.Nop())
+	p.watches = []*watch.Watch{r.Watch("main", "app"), r.Watch("main", "locked").Standby(), r.Watch("main", "locked")}
+	var answers []byte
+	for _, row := range []string{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|enter|2200|14|f|f", "X|f|16384|7|16384|||SET app.tenant = 1", "Z|1500"} {
+		answers = wire.AppendDataRow(answers, strings.Split(row, "|"))
+	}
+	look, _ := catalog.Begin(nil)
+	_, err := look.Answered(answers)
+	ticket, _ := p.watches[0].Take(time.Now())
+	p.watches[0].Done(ticket, look.Build(), look.Cost(), err)
+	ticket, _ = p.watches[1].Take(time.Now())
+	p.watches[1].Done(ticket, nil, 0, errors.New("permission denied for table pg_proc"))
+	return r
+}
 
 func (p *process) Standstills() (uint64, time.Duration) {
 	return 3, 7500 * time.Millisecond

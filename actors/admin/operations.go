@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/frontend"
 	"fencepost/actors/shard"
 	"fencepost/internal/auth/tokens"
+	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/tlsconf"
@@ -47,6 +48,8 @@ type Operations interface {
 	Standstills() (n uint64, length time.Duration)
 	// StatementBytes is the memory that the prepared statements of all clients take.
 	StatementBytes() int64
+	// Catalogs are what is known of the code in the databases.
+	Catalogs() *watch.Registry
 	// Logins is what there is to say of passwords and certificates; a copy.
 	Logins() Logins
 	// Failovers is what became of clients that lost their server connections; a copy.

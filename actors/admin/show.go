@@ -11,6 +11,7 @@ import (
 // shows are the results of SHOW by name, in lower case.
 var shows = map[string]func(x *execution) (*table, error){
 	"active_sockets": showSockets,
+	"catalog":        always(showCatalog),
 	"channels":       showChannels,
 	"clients":        showClients,
 	"config":         always(showConfig),
@@ -92,7 +93,7 @@ const help = `
 	SHOW PEERS|PEER_POOLS
 	SHOW LISTS|STATE|LOOPS
 	SHOW SOCKETS|ACTIVE_SOCKETS|MEM
-	SHOW CHANNELS
+	SHOW CHANNELS|CATALOG
 	SHOW TOKENS
 	SHOW SHARDS|REPLICATION|ELECTIONS|FAILOVERS|EXPLANATIONS|SOURCES
 	SHOW FLEET|EVIDENCE

@@ -22,6 +22,7 @@ type builder struct {
 	functions  map[uint32]*function
 	relations  map[uint32]relation
 	types      map[uint32]string
+	operators  map[uint32]uint32  // their functions
 	generated  map[[2]uint32]byte // by relation and column
 	named      []namedObject
 	links      []link
@@ -34,8 +35,11 @@ type builder struct {
 type function struct {
 	schema, language, extension, symbol string
 	size                                string // of its source
-	immutable                           bool
+	immutable, volatile                 bool
 }
+
+// known reports whether f belongs to an extension whose sources were read. f may be nil.
+func (f *function) known() bool { return f != nil && slices.Contains(stateless, f.extension) }
 
 type relation struct {
 	name      string
@@ -54,7 +58,7 @@ type namedObject struct {
 type link struct {
 	node int32
 	*code
-	trusted bool // part of an extension whose calls are known to be harmless
+	of *function // whose body it is
 }
 
 type codeKey struct {
@@ -68,7 +72,7 @@ func build(l *Look) *Catalog {
 	b := &builder{graph: graph{nodes: make([]node, 1), objects: map[object]int32{}}, c: c, last: cmp.Or(l.last, &Catalog{}),
 		texts: map[[2]uint32]string{}, members: map[uint32]string{}, builtins: map[uint32]string{}, symbols: map[string]string{},
 		functions: map[uint32]*function{}, relations: map[uint32]relation{}, types: map[uint32]string{}, generated: map[[2]uint32]byte{},
-		versions: map[string]bool{}}
+		operators: map[uint32]uint32{}, versions: map[string]bool{}}
 	b.anywhere, b.atLogin = b.add(nil), b.add(nil)
 	var r row
 	for typ, body, rest := message(l.answers); typ != 0; typ, body, rest = message(rest) {
@@ -105,6 +109,9 @@ func (b *builder) nameAll() {
 		case o.class == aFunction:
 			b.name(o.name, call, first)
 			b.runs(b.byName(anyName, call), first)
+			if b.functions[o.oid].known() {
+				b.runs(b.byName(nameOf(o.name)^amongKnown, call), first)
+			}
 			if o.unary {
 				b.name(o.name, attribute, first)
 			}
@@ -129,6 +136,12 @@ func (b *builder) nameAll() {
 // linkObjects gives a node what its code does, and the objects that it uses.
 func (b *builder) linkObjects(l link) {
 	direct := code{does: l.does, why: slices.Clone(l.why), settings: slices.Clone(l.settings)}
+	if l.converts && (l.of == nil || l.of.extension == "") {
+		direct.does |= depends
+	}
+	if l.of.known() {
+		direct.does &^= depends | Opaque
+	}
 	for _, f := range l.refs {
 		switch {
 		case f.class == aFunction && f.oid < firstUserOID:
@@ -142,7 +155,10 @@ func (b *builder) linkObjects(l link) {
 			}
 		}
 	}
-	reach := Reach{Settings: l.guesses}
+	var reach Reach
+	if direct.does&Opaque != 0 {
+		reach.Settings = l.guesses
+	}
 	for _, name := range direct.settings {
 		setting := b.c.setting(name)
 		reach.Add(setting)
@@ -169,8 +185,16 @@ func (b *builder) builtin(to *code, name string, f ref) {
 	}
 }
 
+// amongKnown changes a name into one that stands for the functions of known extensions alone. These call nothing else, and have so many
+// names in common with others that one suspect would make all of them pay.
+const amongKnown sqltext.Hash = 0x5bd1e9955bd1e995
+
 func (b *builder) linkNames(l link) {
+	known := l.of.known()
 	for _, u := range l.uses {
+		if known {
+			u.name ^= amongKnown
+		}
 		if n := b.names.get(u.name); n != nil {
 			for as := range u.as.each {
 				if n.at[as] != 0 {
@@ -180,7 +204,7 @@ func (b *builder) linkNames(l link) {
 		}
 	}
 	for _, name := range l.calls {
-		if n := b.names.get(sqltext.HashOf(name)); (n == nil || !n.callable) && !l.trusted {
+		if n := b.names.get(sqltext.HashOf(name)); (n == nil || !n.callable) && !known {
 			caller := &b.nodes[l.node]
 			if caller.own&Opaque == 0 {
 				caller.why = append(caller.why, "calls "+strings.Trim(name, "\x00")+", which is not known")

@@ -49,16 +49,19 @@ const grammar = `all analyse analyze and any array as asymmetric assert between 
 	partition passing path perform placing position precision query range real references reindex repeatable return returning reverse rollup row
 	rows second select set sets similar smallint some stdin stdout substring symmetric table then time timestamp to trailing treat trim union
 	unique update using vacuum value values varchar variadic varying when where while with within xmlattributes xmlconcat xmlelement xmlexists
-	xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable zone cluster`
+	xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable zone cluster force_quote force_null force_not_null verbose`
 
 // keywords are those for which the reader has a case.
 const keywords = `abort alter analyse analyze as begin case close cluster comment copy create cursor deallocate declare default delete discard distinct
 	do drop else end execute explain from grant hold import insert into join listen load loop merge only operator perform prepare reassign
-	refresh reindex reset revoke security select set show table then truncate unlisten update vacuum values set_config nextval setval ` + slotMakers
+	refresh reindex reset revoke security select set show table temp temporary then truncate unlisten update vacuum values set_config nextval setval ` + slotMakers
 
-// dependent are words without parentheses whose value, or conversion to and from text, depends on the session.
+// dependent are words without parentheses whose value depends on the session.
 const dependent = `current_user session_user user current_role system_user current_schema current_catalog current_date current_time
-	current_timestamp localtime localtimestamp timestamptz timetz timestamp date interval money regclass regtype regproc regconfig`
+	current_timestamp localtime localtimestamp`
+
+// converted are types whose conversion to and from text depends on it.
+const converted = `timestamptz timetz timestamp date interval money regclass regtype regproc regconfig`
 
 var words = func() (all table[word]) {
 	each := func(names string, f func(w *word, name string)) {
@@ -71,6 +74,7 @@ var words = func() (all table[word]) {
 	each(others, func(w *word, _ string) { w.callable, w.does = true, depends })
 	each(keywords, func(w *word, name string) { w.text = name })
 	each(dependent, func(w *word, _ string) { w.text = "current_user" })
+	each(converted, func(w *word, _ string) { w.text = "timestamptz" })
 	for _, s := range stateful {
 		each(s.names, func(w *word, _ string) { w.callable, w.does = true, s.does|depends })
 	}

@@ -16,7 +16,7 @@ func (b *builder) code(r row) {
 	switch kind {
 	case codeSource, codeAtomic, codeArguments:
 		if f := b.functions[owner]; f != nil {
-			b.links = append(b.links, link{b.of(object{aFunction, owner}, call), c, slices.Contains(stateless, f.extension)})
+			b.links = append(b.links, link{b.of(object{aFunction, owner}, call), c, f})
 		}
 		return
 	case codeDefault:

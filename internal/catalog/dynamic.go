@@ -247,9 +247,15 @@ func (r *reader) loosely() {
 			r.does(w.does, string(bytes.ToLower(text[start:at])))
 		case w.does&(Sticks|ReadsSequences) != 0:
 			r.does(w.does, "")
+		case w.text == "temp" || w.text == "temporary":
+			r.does(Keeps, "a temporary object")
+		case w.text == "set_config" && !r.own && r.ahead > 16*len(text):
+			r.changes("", false)
 		case w.text == "set_config" && !r.own:
-			r.looseSetConfig(text[start:min(len(text), start+maxLooseCall)])
-		case w.text == "create" || w.text == "alter":
+			call := text[start:min(len(text), start+maxLooseCall)]
+			r.ahead += len(call)
+			r.looseSetConfig(call)
+		case (w.text == "create" || w.text == "alter") && (!r.own || bytes.HasSuffix(bytes.TrimSpace(text[:start]), []byte(";"))):
 			r.use(name{hash: eventName}, define.set())
 			if r.code == nil {
 				r.Does |= Defines

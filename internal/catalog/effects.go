@@ -32,10 +32,12 @@ const (
 	ReadsSequences
 	// Folds: an IMMUTABLE function depends on the session, so that a plan may hold one client's value.
 	Folds
-	// Defines: DDL that may change the catalog.
+	// Defines: the client's text has DDL that may change the catalog.
 	Defines
 	// Opaque: code runs that cannot be read.
 	Opaque
+	// MayDefine: a function has such DDL, which it may run at every call or once a month.
+	MayDefine
 
 	// depends: the result may differ between sessions. It becomes Folds in an IMMUTABLE function, and never leaves the package.
 	depends
@@ -45,13 +47,13 @@ const (
 	// shown are left to package state where they stand in the client's own text.
 	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens
 	// costly make a database pay.
-	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | Defines | Opaque
+	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque
 	// unknown is what anything may do while there is no catalog.
 	unknown = Opaque | Replaceable | Folds | Draws
 )
 
 var effectNames = [...]string{"replaceable", "sets", "sets_local", "sets_any", "sets_computed", "keeps", "unlistens", "sticks", "draws",
-	"reads_sequences", "folds", "defines", "opaque"}
+	"reads_sequences", "folds", "defines", "opaque", "may_define"}
 
 // String has the names of the console, with commas between them.
 func (e Effects) String() string {
@@ -88,6 +90,8 @@ func (r *Reach) Add(other Reach) (grown bool) {
 	case within(other.Settings, r.Settings):
 	case within(r.Settings, other.Settings):
 		r.Settings, grown = other.Settings, true
+	case len(r.Settings) == MaxSettings:
+		r.Does |= SetsComputed
 	default:
 		all := slices.Concat(r.Settings, other.Settings)
 		slices.Sort(all)

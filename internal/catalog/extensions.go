@@ -33,7 +33,7 @@ var keepers = strings.Fields(`hypopg pg_background pg_variables pldbgapi plprofi
 
 // compiled is what a function in C does.
 func compiled(f *function) *code {
-	known := slices.Contains(stateless, f.extension)
+	known := f.known()
 	if c, found := exceptions[f.symbol]; found && (known || f.extension == "") {
 		return &c
 	}

@@ -32,7 +32,11 @@ func (b *builder) row(r row) {
 		o := object{anOperator, r.oid(1)}
 		b.named = append(b.named, namedObject{object: o, name: r.text(2)})
 		n := b.of(o, read)
-		b.calls(n, "operator "+r.text(2), r.oids(3)...)
+		if f := b.functions[r.oid(3)]; f == nil || f.language != "c" || f.volatile { // else one || of an extension's would make all pay
+			b.calls(n, "operator "+r.text(2), r.oid(3))
+		}
+		b.calls(n, "operator "+r.text(2), b.scripted(r.oids(5))...)
+		b.operators[o.oid] = r.oid(3)
 		b.uses(n, anOperator, read, r.oids(4)...) // the planner may take the commutator or negator
 	case rowAggregate:
 		n := b.of(object{aFunction, r.oid(1)}, call)
@@ -40,14 +44,13 @@ func (b *builder) row(r row) {
 		b.uses(n, aType, read, r.oids(3)...)
 	case rowRange:
 		n := b.of(object{aType, r.oid(1)}, read)
-		b.calls(n, "type "+b.types[r.oid(1)], r.oids(2)...)
+		b.calls(n, "type "+b.types[r.oid(1)], b.scripted(r.oids(2))...)
 		b.uses(n, aType, read, r.oid(3))
 		if multirange := r.oid(4); multirange != 0 {
 			b.runs(b.of(object{aType, multirange}, read), n)
 		}
 	case rowAnywhere:
-		b.calls(b.anywhere, r.text(1), r.oids(2)...)
-		b.uses(b.anywhere, anOperator, read, r.oid(3))
+		b.calls(b.anywhere, r.text(1), b.scripted([]uint32{r.oid(2), b.operators[r.oid(3)]})...)
 	case rowEvent:
 		from := b.atLogin
 		if !r.is(3) {
@@ -99,22 +102,26 @@ func (b *builder) calls(from int32, name string, oids ...uint32) {
 	b.links = append(b.links, link{node: from, code: c})
 }
 
+// scripted are those of some functions that are neither in C nor known. Extensions declare the machinery of their types and indexes without care for
+// its volatility; to take that for Opaque would make every statement of the database pay.
+func (b *builder) scripted(oids []uint32) []uint32 {
+	return slices.DeleteFunc(oids, func(oid uint32) bool { f := b.functions[oid]; return f != nil && f.language == "c" || f.known() })
+}
+
 // dependentTypes have operators, or conversions to and from text, that depend on settings: money, date, timestamp, timestamptz, interval, timetz.
 var dependentTypes = []uint32{790, 1082, 1114, 1184, 1186, 1266}
 
 func (b *builder) function(r row) {
 	const catalogSchema = 11
 	oid, name := r.oid(1), r.text(2)
-	f := &function{schema: b.text(rowSchema, r.oid(3)), language: b.text(rowLanguage, r.oid(4)), extension: b.members[oid], immutable: r.is(5),
+	f := &function{schema: b.text(rowSchema, r.oid(3)), language: b.text(rowLanguage, r.oid(4)), extension: b.members[oid], immutable: r.letter(5) == 'i', volatile: r.letter(5) == 'v',
 		symbol: r.text(8), size: r.text(9)}
 	b.functions[oid] = f
 	o := object{aFunction, oid}
 	b.named = append(b.named, namedObject{o, name, true, r.is(6)})
 	n := b.of(o, call)
-	known := slices.Contains(stateless, f.extension)
-	b.nodes[n].piece = &piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !known, extension: f.extension}
+	b.nodes[n].piece = &piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !f.known(), extension: f.extension}
 	b.uses(n, aType, read, r.oids(7)...)
-	b.uses(n, aFunction, call, r.oid(10))
 	switch f.language {
 	case "c":
 		b.links = append(b.links, link{node: n, code: compiled(f)})
@@ -123,9 +130,10 @@ func (b *builder) function(r row) {
 		b.builtin(c, b.symbols[f.symbol], ref{})
 		b.links = append(b.links, link{node: n, code: c})
 	default:
-		if f.extension == "" {
-			b.nodes[n].Does |= Replaceable
+		if f.extension != "" {
+			break
 		}
+		b.nodes[n].Does |= Replaceable
 		if slices.ContainsFunc(r.oids(7), func(t uint32) bool { return slices.Contains(dependentTypes, t) }) {
 			b.nodes[n].Does |= depends
 		}
@@ -156,7 +164,6 @@ func (b *builder) typ(r row) {
 	}
 	b.uses(n, aType, read, r.oids(5)...)
 	b.uses(b.of(o, defaults), aType, defaults, r.oids(5)...)
-	b.calls(n, "type "+b.types[o.oid], slices.DeleteFunc(r.oids(6), func(f uint32) bool { return f < firstUserOID })...)
 }
 
 func (b *builder) column(r row) {

@@ -116,10 +116,15 @@ func TestOnPostgreSQL(t *testing.T) {
 	for version := range strings.SplitSeq(*versions, ",") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			cluster := pgcluster.New(t, pgcluster.Options{Version: version})
+			cluster := pgcluster.New(t, pgcluster.Options{Version: version, Standbys: 1})
 			node := cluster.Primary()
 			t.Run("builtins", func(t *testing.T) { checkBuiltins(t, node) })
 			t.Run("reach", func(t *testing.T) { checkScript(newDatabase(t, node, "reach"), "testdata/reach.sql") })
+			t.Run("standby", func(t *testing.T) { checkStandby(t, cluster) })
+			for name, check := range map[string]func(*server){"fingerprint": checkFingerprint, "borrowed": checkBorrowed, "bodies": checkBodies,
+				"oids": checkOIDs, "contrib": checkContrib} {
+				t.Run(name, func(t *testing.T) { check(newDatabase(t, node, name)) })
+			}
 		})
 	}
 }

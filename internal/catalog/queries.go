@@ -133,16 +133,15 @@ func contents(versions string) string {
 		`SELECT 'M', objid, refobjid FROM ` + members,
 		`SELECT 'B', oid, proname, CASE prolang WHEN 12 THEN prosrc END FROM pg_proc WHERE oid < 16384 AND provolatile <> 'i'`,
 		`SELECT 'G', ` + raw(`name`) + `, context = 'user' FROM pg_settings WHERE context = 'user' OR strpos(name, '.') > 0`,
-		`SELECT 'P', oid, ` + raw(`proname`) + `, pronamespace, prolang, provolatile = 'i' AND prokind = 'f', pronargs > 0 AND pronargs - pronargdefaults <= 1,` +
+		`SELECT 'P', oid, ` + raw(`proname`) + `, pronamespace, prolang, CASE prokind WHEN 'a' THEN 'v' ELSE provolatile END, pronargs > 0 AND pronargs - pronargdefaults <= 1,` +
 			` concat_ws(' ', proargtypes, prorettype, array_to_string(proallargtypes, ' ')),` +
-			` CASE WHEN prolang IN (12, 13) THEN ` + raw(`prosrc`) + ` END, pg_column_size(prosrc), prosupport::oid FROM ` + functions,
+			` CASE WHEN prolang IN (12, 13) THEN ` + raw(`prosrc`) + ` END, pg_column_size(prosrc) FROM ` + functions,
 		`SELECT 'R', oid, ` + raw(`relname`) + `, relnamespace, relkind, relrowsecurity FROM ` + relations,
 		`SELECT 'R', oid, relname, relnamespace, relkind, false FROM pg_class WHERE relname = 'pg_settings' AND relnamespace = 11`,
-		`SELECT 'T', oid, ` + raw(`typname`) + `, typnamespace, typrelid, concat(typbasetype, ' ', typelem), concat_ws(' ', typinput::oid, typoutput::oid,` +
-			` typreceive::oid, typsend::oid, typmodin::oid, typmodout::oid) FROM ` + types,
+		`SELECT 'T', oid, ` + raw(`typname`) + `, typnamespace, typrelid, concat(typbasetype, ' ', typelem) FROM ` + types,
 		`SELECT 'A', attrelid, attnum, atttypid, attidentity, attgenerated FROM pg_attribute WHERE attrelid >= 16384 AND attnum > 0` +
 			` AND (atttypid >= 16384 OR attidentity <> '' OR attgenerated <> '')`,
-		`SELECT 'O', oid, oprname, concat_ws(' ', oprcode::oid, oprrest::oid, oprjoin::oid), concat(oprcom, ' ', oprnegate) FROM ` + operators,
+		`SELECT 'O', oid, oprname, oprcode::oid, concat(oprcom, ' ', oprnegate), concat(oprrest::oid, ' ', oprjoin::oid) FROM ` + operators,
 		`SELECT 'U', aggfnoid::oid, concat_ws(' ', aggtransfn::oid, aggfinalfn::oid, aggcombinefn::oid, aggserialfn::oid, aggdeserialfn::oid, aggmtransfn::oid,` +
 			` aggminvtransfn::oid, aggmfinalfn::oid), concat(aggtranstype, ' ', aggmtranstype) FROM pg_aggregate WHERE aggfnoid::oid >= 16384`,
 		`SELECT 'W', rngtypid, concat(rngcanonical::oid, ' ', rngsubdiff::oid), rngsubtype, to_jsonb(r) ->> 'rngmultitypid' FROM pg_range AS r WHERE rngtypid >= 16384`,

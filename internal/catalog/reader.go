@@ -12,6 +12,7 @@ import (
 type code struct {
 	version  string
 	does     Effects
+	converts bool // it has a type or function that may depend on settings; an extension is believed if it says that it does not
 	why      []string
 	settings []string // that it sets for the session
 	guesses  []string // what may be names of settings
@@ -27,6 +28,9 @@ type use struct {
 
 func (c *code) note(does Effects, why string) {
 	const most = 4
+	if does&Defines != 0 {
+		does = does&^Defines | MayDefine
+	}
 	if does&costly != 0 && len(c.why) < most && !slices.Contains(c.why, why) {
 		c.why = append(c.why, why)
 	}
@@ -70,10 +74,11 @@ type statement struct {
 	depth    int  // of parentheses
 	cases    int  // CASE expressions that are open outside of them
 	selects  uint64
-	froms    uint64 // by depth: a SELECT has passed, and its FROM
-	compares int    // where the FROM of the last IS DISTINCT FROM is
-	expected roles  // of the next name
-	target   name   // the last that was expected
+	froms    uint64  // by depth: a SELECT has passed, and its FROM
+	compares int     // where the FROM of the last IS DISTINCT FROM is
+	expected roles   // of the next name
+	targets  [4]name // the first names that were expected
+	writes   int     // how many there were
 }
 
 type kind uint8
@@ -165,7 +170,7 @@ func (r *reader) name(t, next sqltext.Token) {
 		return
 	}
 	if expected != 0 && next.Sign != '.' {
-		r.target, r.expected = n, 0
+		r.targets[min(r.writes, len(r.targets)-1)], r.writes, r.expected = n, r.writes+1, 0
 		r.use(n, expected)
 		if n.hash == anyName || next.Sign == '(' && r.l.Is(r.lead, "into", "copy") {
 			return
@@ -308,6 +313,16 @@ func (r *reader) use(n name, as roles) {
 			}
 			r.Add(found)
 		}
+	}
+}
+
+// again notes the statement's targets in another role. Which of them is meant takes a parser to tell.
+func (r *reader) again(as role) {
+	if r.writes > len(r.targets) {
+		r.use(name{hash: anyName}, as.set())
+	}
+	for _, n := range r.targets[:min(r.writes, len(r.targets))] {
+		r.use(n, as.set())
 	}
 }
 

@@ -69,8 +69,12 @@ func isASCII(s string) bool {
 // builtin notes a call of a built-in function that is not immutable.
 func (r *reader) builtin(w *word, t, open sqltext.Token) {
 	switch {
+	case w.does == depends && r.code == nil:
 	case w.does == depends:
-		r.does(depends, "")
+		if name := r.l.Identifier(t); strings.HasPrefix(name, "current_") || strings.HasPrefix(name, "has_") || strings.HasPrefix(name, "pg_") {
+			r.code.does |= depends
+		}
+		r.code.converts = true
 	case w.text == "set_config":
 		r.does(depends, "")
 		if !r.own {
@@ -181,7 +185,7 @@ func settingLike(name []byte) bool {
 
 // introduces reports whether a setting's name may follow.
 func introduces(before []byte) bool {
-	if n := len(before); n > 0 && strings.IndexByte(`'"${,`, before[n-1]) >= 0 {
+	if n := len(before); n > 0 && strings.IndexByte(`'"${`, before[n-1]) >= 0 {
 		return true
 	}
 	before = bytes.TrimRight(before, " \t\r\n")

@@ -108,7 +108,13 @@ func (r *reader) create(t sqltext.Token) {
 	case l.Is(t, "extension"):
 		r.does(Opaque, "an extension's script")
 	case temporary && l.Is(t, "function", "procedure"): // no look will see it: its maker answers for it from now on
-		for t = l.Next(); !t.Ends(); t = l.Next() {
+		parts, _ := r.split(first.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
+		if parts == nil {
+			r.does(Sticks, "a text that takes too long to read")
+			return
+		}
+		l = r.within(parts[0])
+		for t = l.Next(); t.Class != sqltext.End; t = l.Next() {
 			if t.Class == sqltext.String {
 				r.inner(l.AppendValue(nil, t), true, false)
 			}
@@ -138,17 +144,17 @@ func (r *reader) keyword(text string, t, next sqltext.Token) {
 		}
 	case "update":
 		if r.l.Is(r.last, "do") {
-			r.use(r.target, update.set())
-		} else if !r.l.Is(r.last, "for", "key", "on") && (!r.l.Is(r.last, "then") || !r.l.Is(next, "set") || r.target.hash == 0) {
+			r.again(update)
+		} else if next.IsName() && !r.l.Is(next, "from", "into") {
 			r.expected = update.set()
 		}
 	case "default":
-		r.use(r.target, defaults.set())
+		r.again(defaults)
 	case "select", "perform", "values":
 		r.selects |= r.level()
 	case "from":
 		if r.kind == copying && r.depth == 0 {
-			r.use(r.target, insert.set())
+			r.again(insert)
 		}
 		if !r.l.Is(r.last, "distinct") {
 			r.froms |= r.selects & r.level()
@@ -159,6 +165,10 @@ func (r *reader) keyword(text string, t, next sqltext.Token) {
 		r.operand = r.operand || next.Sign == '(' || r.l.Is(next, "on")
 	case "table", "current_user":
 		r.does(depends, "")
+	case "timestamptz":
+		if r.code != nil {
+			r.code.converts = true
+		}
 	case "hold":
 		if r.l.Is(r.last, "with") {
 			r.does(Keeps, "a cursor WITH HOLD")

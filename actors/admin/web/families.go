@@ -24,6 +24,7 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		f = append(f, loopFamilies(ops.Loops())...)
 		f = append(f, loginFamilies(ops.Logins())...)
 		f = append(f, failoverFamilies(ops.Failovers())...)
+		f = append(f, catalogFamilies(ops.Catalogs())...)
 		sent, dropped := tracer.Counts()
 		f = append(f, metrics.Family{Name: "trace_spans_total", Type: metrics.Counter, Labels: []string{"outcome"},
 			Samples: append(single(float64(sent), "sent"), single(float64(dropped), "dropped")...), Help: "Spans that trace_endpoint took (sent), and the others (dropped)."})

@@ -73,6 +73,8 @@ CREATE FUNCTION alias(text, text, bool) RETURNS text LANGUAGE internal AS 'set_c
 CREATE FUNCTION "Odd name"() RETURNS text LANGUAGE sql AS 'SELECT sets(1)';
 CREATE FUNCTION "größe"() RETURNS text LANGUAGE sql AS 'SELECT maybe(true)';
 CREATE PROCEDURE p() LANGUAGE plpgsql AS $$BEGIN DROP TABLE IF EXISTS x; CREATE TEMP TABLE x (a int); END$$;
+CREATE FUNCTION migrates() RETURNS void LANGUAGE sql AS 'CREATE TABLE IF NOT EXISTS y ()';
+SELECT migrates() --> replaceable,keeps,may_define
 SELECT harmless() --> replaceable
 SELECT harmless FROM t -->
 SELECT sets(1) --> replaceable,sets app.tenant
@@ -127,6 +129,9 @@ SELECT * FROM t, v, top, whole, m FOR UPDATE OF t -->
 INSERT INTO t VALUES (1) --> replaceable,sets m.chk m.def m.ins
 INSERT INTO t AS x VALUES (1) ON CONFLICT (a) DO UPDATE SET a = 1 --> replaceable,sets m.chk m.def m.ins m.upd
 UPDATE ONLY public.t SET a = 1 --> replaceable,sets m.chk m.upd
+UPDATE t SET c = (SELECT 1 FROM top FOR UPDATE OF top), b = DEFAULT --> replaceable,sets m.chk m.def m.upd
+INSERT INTO t (update, a) SELECT update x, 1 FROM top ON CONFLICT (a) DO UPDATE SET a = 1 --> replaceable,sets m.chk m.def m.ins m.upd
+DO $$BEGIN OPEN c FOR UPDATE t SET a = 1 RETURNING a; END$$ --> replaceable,sets m.chk m.upd
 UPDATE t SET b = DEFAULT --> replaceable,sets m.chk m.def m.upd
 DELETE FROM ONLY (t) --> replaceable,sets m.del
 EXPLAIN (ANALYZE) DELETE FROM v --> replaceable,sets m.del

@@ -15,6 +15,8 @@ const (
 	intervalShare, intervalWindow = 100, 25 * time.Second
 	ddlShare, ddlWindow           = 10, 50 * time.Second
 
+	suspicionWindow = 10 * time.Second
+
 	patience   = time.Second      // of those who wait for a look
 	lease      = 30 * time.Second // after which a look counts as abandoned
 	minBackoff = 100 * time.Millisecond
@@ -28,27 +30,28 @@ type Watch struct {
 	standby  *Watch
 	view     atomic.Pointer[view]
 
-	mu       sync.Mutex // guards what follows; nothing blocks while it is held
-	last     *catalog.Catalog
-	outdated bool   // DDL has passed since last's look began
-	ddls     uint64 // calls of Outdate
-	tickets  uint64
-	running  Ticket    // the zero value: none
-	began    time.Time // last's look
-	retry    time.Time // no look before, after a failure
-	backoff  time.Duration
-	cost     time.Duration // of the last look
-	paced    time.Duration // of the last at the interval
+	mu        sync.Mutex // guards what follows; nothing blocks while it is held
+	last      *catalog.Catalog
+	outdated  bool   // DDL has passed since last's look began
+	suspected bool   // by Suspect
+	ddls      uint64 // calls of Outdate
+	tickets   uint64
+	running   Ticket    // the zero value: none
+	began     time.Time // last's look
+	retry     time.Time // no look before, after a failure
+	backoff   time.Duration
+	cost      time.Duration // of the last look
+	paced     time.Duration // of the last at the interval
 	// The times at which the shares will have paid for the looks so far.
-	intervalPaid, ddlPaid time.Time
-	looks                 uint64
-	err                   error
+	intervalPaid, ddlPaid, suspicionPaid time.Time
+	looks                                uint64
+	err                                  error
 }
 
 // view is what is read without the mutex.
 type view struct {
-	last                *catalog.Catalog
-	until, due, awaited time.Time
+	last                              *catalog.Catalog
+	until, due, awaited, unsuspecting time.Time
 }
 
 // Ticket is the right to make one look.
@@ -93,16 +96,27 @@ func (w *Watch) Due(now time.Time) bool { return w != nil && !now.Before(w.view.
 func (w *Watch) Awaited(now time.Time) bool { return now.Before(w.load().awaited) }
 
 // Outdate says that DDL has passed, when its transaction is over. It holds for the standbys, too.
-func (w *Watch) Outdate() {
+func (w *Watch) Outdate() { w.outdate(false) }
+
+func (w *Watch) outdate(suspected bool) {
 	if w == nil {
 		return
 	}
-	w.standby.Outdate()
+	w.standby.outdate(suspected)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ddls++
-	w.outdated = true
+	w.outdated, w.suspected = true, w.suspected || suspected
 	w.publish()
+}
+
+// Suspect says that a function has run which has DDL in it. That counts as Outdate while the looks that it has caused in vain have taken no
+// more than a hundredth of the server's time; else the interval must do. A trigger that makes a partition once a month is suspect at every row.
+func (w *Watch) Suspect(now time.Time) {
+	if w == nil || now.Before(w.view.Load().unsuspecting) {
+		return
+	}
+	w.outdate(true)
 }
 
 // Take begins a look if one is due. Done must follow; without it the next is due after half a minute.
@@ -137,6 +151,10 @@ func (w *Watch) Done(t Ticket, c *catalog.Catalog, cost time.Duration, err error
 	} else {
 		w.last, w.began, w.outdated, w.backoff, w.cost = c, t.began, t.ddls != w.ddls, 0, cost
 		w.looks++
+		if w.suspected && c == before {
+			w.suspicionPaid = later(w.suspicionPaid, t.began.Add(-suspicionWindow)).Add(intervalShare * cost)
+		}
+		w.suspected = w.suspected && w.outdated
 		w.charge(t, cost)
 	}
 	w.publish()
@@ -167,7 +185,7 @@ func (w *Watch) interval() time.Duration {
 }
 
 func (w *Watch) publish() {
-	v := &view{last: w.last, due: w.ddlPaid}
+	v := &view{last: w.last, due: w.ddlPaid, unsuspecting: w.suspicionPaid}
 	if w.last != nil && !w.outdated {
 		v.until, v.due = w.began.Add(w.interval()), w.began.Add(w.interval()/2)
 	}

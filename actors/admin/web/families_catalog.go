@@ -1,0 +1,24 @@
+package web
+
+import (
+	"time"
+
+	"fencepost/internal/catalog/watch"
+	"fencepost/internal/metrics"
+)
+
+// catalogFamilies have no label for the database, of which there may be thousands: SHOW CATALOG has those.
+func catalogFamilies(r *watch.Registry) []metrics.Family {
+	looks := metrics.Family{Name: "catalog_looks_total", Type: metrics.Counter, Labels: []string{"outcome"},
+		Help: "Looks at the catalogs of databases: unchanged, changed, or failed, which includes those that ended with their connection."}
+	looks.Samples = append(append(single(float64(r.Unchanged.Load()), "unchanged"), single(float64(r.Changed.Load()), "changed")...),
+		single(float64(r.Failed.Load()), "failed")...)
+	suspects := 0
+	for _, s := range r.Statuses(time.Now()) {
+		if !s.Standby {
+			suspects += len(watch.Names(s.Catalog))
+		}
+	}
+	return []metrics.Family{looks, {Name: "catalog_costly_functions", Type: metrics.Gauge, Samples: single(float64(suspects)),
+		Help: "Functions, defaults, views and the like in all databases that can touch a session, without those of extensions. SHOW CATALOG names them."}}
+}

@@ -1,0 +1,142 @@
+package catalog
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/rig/pgcluster"
+)
+
+var (
+	outside = flag.String("server", "", "URL of an empty database, as superuser, on a server with PostGIS, pgvector, PL/Python or orafce")
+	howMany = flag.Int("functions", 0, "measure looks with so many")
+)
+
+// install creates those of some extensions that the server has.
+func (s *server) install(names []string) (installed []string) {
+	for _, name := range names {
+		if s.exec("SELECT count(*) FROM pg_available_extensions WHERE name = '"+name+"'") == "1" {
+			s.exec(`CREATE EXTENSION IF NOT EXISTS "` + name + `" CASCADE`)
+			installed = append(installed, name)
+		}
+	}
+	return installed
+}
+
+func (s *server) reaches(c *Catalog, cases ...string) {
+	s.Helper()
+	for _, line := range cases {
+		text, want, _ := strings.Cut(line, " -->")
+		if got := c.Reach([]byte(text)).String(); got != strings.TrimSpace(want) {
+			s.Errorf("%s\n     got %s\n    want%s", text, got, want)
+		}
+	}
+}
+
+func checkContrib(s *server) {
+	wanted := strings.Fields("autoinc btree_gist citext dblink earthdistance hstore intarray ltree moddatetime pg_trgm pgcrypto postgres_fdw tablefunc unaccent uuid-ossp")
+	if installed := s.install(wanted); len(installed) < len(wanted)-2 {
+		s.Skipf("of contrib the server has only %v", installed)
+	}
+	s.exec(`CREATE TABLE t (id int, at timestamp, name citext, place earth); CREATE SEQUENCE s; CREATE INDEX ON t USING gin (name gin_trgm_ops);
+		CREATE TRIGGER a BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION autoinc(id, s); CREATE TRIGGER m BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION moddatetime(at);
+		CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw; CREATE FOREIGN TABLE far (a int) SERVER far`)
+	c := s.look(nil)
+	s.reaches(c, "SELECT unaccent('a'), 'a=>1'::hstore -> 'a', 'a' % 'b', replace(name, 'a', 'b'), earth_distance(place, ll_to_earth(1, 2)) FROM t, far -->",
+		"UPDATE t SET name = 'a' -->", "INSERT INTO t DEFAULT VALUES --> draws", "SELECT set_limit(0.1) --> sets pg_trgm.similarity_threshold",
+		"SELECT dblink_connect('a', '') --> sticks", "SELECT dblink_connect_u('') --> sticks", "SELECT dblink_exec('', '') -->",
+		"SELECT * FROM crosstab('') AS c(a int) --> draws,opaque")
+	for _, f := range c.Suspects() {
+		if !slices.Contains([]string{"dblink", "pg_trgm", "tablefunc"}, f.Extension) {
+			s.Errorf("suspect: %v", f)
+		}
+	}
+	if c.used&read.set() != 0 || c.always.Does != 0 {
+		s.Error("contrib has taken the quick look away")
+	}
+}
+
+// TestOtherExtensions needs a server of its own: docs/testing.md.
+func TestOtherExtensions(t *testing.T) {
+	if *outside == "" {
+		t.Skip("needs -server")
+	}
+	conn, err := pgconn.Connect(t.Context(), *outside)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	s := &server{T: t, conn: conn}
+	installed := s.install(append(slices.Clone(stateless), "orafce"))
+	c := s.look(nil)
+	for _, f := range c.Suspects() {
+		t.Log(f)
+	}
+	s.reaches(c, "SELECT 1 + 1 - 1 = 1, 'a' || 'b', replace(a, b, c) -->")
+	for name, cases := range map[string][]string{
+		"uuid-ossp": {"SELECT uuid_generate_v4() -->"},
+		"vector":    {"SELECT '[1]'::vector(1) <-> '[2]', avg(v), l2_distance(v, v) FROM t -->"},
+		"postgis": {"SELECT ST_AsGeoJSON(ST_Transform(ST_Buffer(g::geometry(Point, 4326), 1), 3857)), ST_Union(g), ST_Area(g), ST_Intersection(g, g)," +
+			" ST_AsMVT(t), ST_Length(g), ST_SetSRID(ST_MakePoint(1, 2), 4326) FROM t WHERE ST_DWithin(g, g, 1) AND ST_Intersects(g, g) AND g && g -->"},
+		"orafce": {"SELECT dbms_output.put_line('a') --> sticks,draws,opaque"},
+	} {
+		if slices.Contains(installed, name) {
+			t.Log("checks", name)
+			s.reaches(c, cases...)
+		}
+	}
+	if slices.Contains(installed, "plpython3u") {
+		t.Log("checks plpython3u")
+		s.exec(`DROP FUNCTION IF EXISTS remembers, forgets, sets;
+			CREATE FUNCTION remembers() RETURNS int LANGUAGE plpython3u AS 'GD["x"] = 1'; CREATE FUNCTION forgets() RETURNS int LANGUAGE plpython3u AS 'return 1';
+			CREATE FUNCTION sets() RETURNS int LANGUAGE plpython3u AS $$plpy.execute("SELECT set_config('app.x', '1', false)")$$`)
+		s.reaches(s.look(c), "SELECT remembers() --> replaceable,sticks,draws,opaque", "SELECT forgets() --> replaceable,draws,opaque",
+			"SELECT sets() --> replaceable,sets,draws,opaque app.x")
+	}
+}
+
+// TestCostOfLooks prints the figures of docs/benchmarks.md.
+func TestCostOfLooks(t *testing.T) {
+	if *howMany == 0 {
+		t.Skip("needs -functions")
+	}
+	for version := range strings.SplitSeq(*versions, ",") {
+		s := newDatabase(t, pgcluster.New(t, pgcluster.Options{Version: version}).Primary(), "large")
+		for from := 0; from < *howMany; from += 500 {
+			s.exec(fmt.Sprintf(`DO $$BEGIN FOR i IN %d .. %d LOOP
+				IF i %% 10 = 0 THEN EXECUTE format('CREATE TABLE t%%s (id serial PRIMARY KEY, a int CHECK (a > 0))', i); END IF;
+				EXECUTE format('CREATE FUNCTION f%%s() RETURNS trigger LANGUAGE plpgsql AS %%L', i,
+					'BEGIN ' || repeat(format('UPDATE t%%s SET a = a + 1 WHERE id = new.id; PERFORM f%%s(), now();', i / 10 * 10, i / 2), 15) || CASE i WHEN 1 THEN 'SET a.b = 1;' ELSE '' END || ' END');
+				IF i %% 10 = 0 THEN EXECUTE format('CREATE TRIGGER t AFTER INSERT ON t%%s EXECUTE FUNCTION f%%1$s()', i); END IF;
+				COMMIT; END LOOP; END$$`, from, min(from+500, *howMany)-1))
+		}
+		s.exec("VACUUM ANALYZE")
+		var c *Catalog
+		measure := func(what string, times int, before string) {
+			var server, build []time.Duration
+			for range times {
+				s.exec(before)
+				l, err := s.try(c)
+				if err != nil {
+					t.Fatal(err)
+				}
+				began := time.Now()
+				c = l.Build()
+				server, build = append(server, l.Cost()), append(build, time.Since(began))
+			}
+			slices.Sort(server)
+			slices.Sort(build)
+			t.Logf("PostgreSQL %s, %s: server %s, Build %s, bytes %v", version, what, server[times/2], build[times/2], s.sent)
+		}
+		measure("first", 1, "")
+		measure("unchanged", 21, "")
+		measure("one function replaced", 5, "CREATE OR REPLACE FUNCTION g() RETURNS int LANGUAGE sql AS 'SELECT 1'")
+		s.reaches(c, "INSERT INTO t10 VALUES (1) --> replaceable,sets,draws a.b", "SELECT * FROM t10 -->")
+	}
+}

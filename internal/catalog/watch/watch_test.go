@@ -1,0 +1,200 @@
+package watch
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/internal/catalog"
+	"fencepost/internal/wire"
+)
+
+var start = time.Unix(1_700_000_000, 0)
+
+func at(seconds float64) time.Time { return start.Add(time.Duration(seconds * float64(time.Second))) }
+
+// with is a catalog of one function.
+func with(t *testing.T, body string) *catalog.Catalog {
+	t.Helper()
+	var answers []byte
+	for _, row := range []string{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|f|2200|14", "X|f|16384|7|16384|||" + body, "Z|0"} {
+		answers = wire.AppendDataRow(answers, strings.Split(row, "|"))
+	}
+	look, _ := catalog.Begin(nil)
+	if _, err := look.Answered(answers); err != nil {
+		t.Fatal(err)
+	}
+	return look.Build()
+}
+
+func newWatch() *Watch { return NewRegistry(10*time.Second, zerolog.Nop()).Watch("main", "app") }
+
+func take(t *testing.T, w *Watch, seconds float64) Ticket {
+	t.Helper()
+	ticket, ok := w.Take(at(seconds))
+	if !ok {
+		t.Fatalf("no look is due at %v s", seconds)
+	}
+	return ticket
+}
+
+func is(t *testing.T, w *Watch, seconds float64, want string) {
+	t.Helper()
+	var got []string
+	for i, so := range []bool{w.Known(at(seconds)) != nil, w.Due(at(seconds)), w.Awaited(at(seconds))} {
+		if so {
+			got = append(got, []string{"known", "due", "awaited"}[i])
+		}
+	}
+	if strings.Join(got, " ") != want {
+		t.Errorf("at %v s: %q, want %q", seconds, got, want)
+	}
+}
+
+func TestLookHoldsForTheInterval(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	is(t, w, 0, "due")
+	ticket := take(t, w, 0)
+	is(t, w, 0.9, "awaited")
+	is(t, w, 1, "")
+	w.Done(ticket, c, time.Millisecond, nil)
+	is(t, w, 4.9, "known")
+	is(t, w, 5, "known due")
+	is(t, w, 10, "due")
+	is(t, w.Standby(), 1, "due")
+	w.registry.SetInterval(2 * time.Second)
+	is(t, w, 2, "due")
+	is(t, nil, 0, "")
+}
+
+func TestDDLDuringALookOutdatesIt(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	w.Standby().Done(take(t, w.Standby(), 0), c, 0, nil)
+	ticket := take(t, w, 0)
+	w.Outdate()
+	is(t, w, 0.1, "")
+	is(t, w.Standby(), 0.1, "due")
+	w.Done(ticket, c, 0, nil)
+	is(t, w, 0.1, "due")
+	if w.Last() != c {
+		t.Error("the next look cannot build on this one")
+	}
+	w.Done(take(t, w, 0.1), c, 0, nil)
+	is(t, w, 0.2, "known")
+}
+
+func TestFailedAndAbandonedLooks(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	w.Done(take(t, w, 0), nil, 0, errors.New("gone"))
+	is(t, w, 0.09, "")
+	w.Done(take(t, w, 0.1), nil, 0, errors.New("gone"))
+	is(t, w, 0.29, "")
+	lost := take(t, w, 0.31)
+	is(t, w, 30, "")
+	second := take(t, w, 31)
+	w.Done(lost, c, 0, nil)
+	is(t, w, 31, "")
+	w.Done(second, c, 0, nil)
+	w.Done(take(t, w, 36), nil, 0, errors.New("gone"))
+	is(t, w, 40, "known due")
+}
+
+// spend makes every look that is due for an hour, and returns the server's share and how long the catalog was not known.
+func spend(w *Watch, c *catalog.Catalog, cost time.Duration, ddl bool) (share float64, unknown time.Duration) {
+	const step = 100 * time.Millisecond
+	var spent time.Duration
+	for now := start; now.Before(at(3600)); now = now.Add(step) {
+		if ddl {
+			w.Outdate()
+		}
+		if ticket, ok := w.Take(now); ok {
+			w.Done(ticket, c, cost, nil)
+			spent += cost
+		}
+		if w.Known(now) == nil {
+			unknown += step
+		}
+	}
+	return spent.Seconds() / 3600, unknown
+}
+
+func TestPace(t *testing.T) {
+	c := with(t, "")
+	for _, test := range []struct {
+		cost, interval time.Duration
+	}{{10 * time.Millisecond, 10 * time.Second}, {200 * time.Millisecond, 40 * time.Second}} {
+		w := newWatch()
+		share, unknown := spend(w, c, test.cost, false)
+		if got := w.registry.Statuses(start)[0].Interval; share > 0.0103 || unknown > 0 || got != test.interval {
+			t.Errorf("looks of %s: %.4f of a core, not known for %s, interval %s", test.cost, share, unknown, got)
+		}
+	}
+	if share, _ := spend(newWatch(), c, 50*time.Millisecond, true); share < 0.09 || share > 0.103 {
+		t.Errorf("after DDL: %.4f of a core", share)
+	}
+	w := newWatch()
+	for range 100 { // a migration
+		w.Outdate()
+		w.Done(take(t, w, 0), c, 40*time.Millisecond, nil)
+	}
+	w.Done(take(t, w, 5), c, 20*time.Second, nil) // a server that stood still
+	is(t, w, 10, "known due")
+}
+
+func TestSuspicionInVainIsPaced(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	w.Done(take(t, w, 0), c, 0, nil)
+	w.Suspect(at(1))
+	is(t, w, 1, "due")
+	const cost = 5 * time.Millisecond
+	var spent time.Duration
+	for now := at(1); now.Before(at(600)); now = now.Add(10 * time.Millisecond) {
+		w.Suspect(now)
+		if ticket, ok := w.Take(now); ok {
+			w.Done(ticket, c, cost, nil)
+			spent += cost
+		}
+		if w.Known(now) == nil {
+			t.Fatalf("not known after %s", now.Sub(start))
+		}
+	}
+	if share := spent.Seconds() / 600; share < 0.009 || share > 0.0103 {
+		t.Errorf("%.4f of a core", share)
+	}
+}
+
+func TestLog(t *testing.T) {
+	var log bytes.Buffer
+	w := NewRegistry(time.Second, zerolog.New(&log)).Watch("main", "app")
+	for i, body := range []string{"SELECT 1", "LISTEN x", "LISTEN y"} {
+		w.Done(take(t, w, float64(i)), with(t, body), 0, nil)
+	}
+	w.Done(take(t, w, 10), nil, 0, errors.New("the client has left"))
+	w.Done(take(t, w, 20), nil, 0, catalog.ErrLook)
+	w.Done(take(t, w, 30), nil, 0, catalog.ErrLook)
+	want := `{"level":"info","shard":"main","database":"app","count":1,"functions":["public.f"],"message":"functions touch the session"}
+{"level":"warn","error":"look at the catalog","shard":"main","database":"app","count":1,"message":"catalog cannot be read"}
+`
+	if log.String() != want {
+		t.Errorf("got\n%swant\n%s", &log, want)
+	}
+}
+
+func TestRegistryForgetsWhatNobodyHas(t *testing.T) {
+	r := NewRegistry(time.Second, zerolog.Nop())
+	kept := r.Watch("main", "app")
+	for i := range 5000 {
+		if r.Watch("main", fmt.Sprint(i)); i%500 == 0 {
+			runtime.GC()
+		}
+	}
+	if len(r.watches) > 2500 || r.Watch("main", "app") != kept {
+		t.Errorf("%d watches, and the one in use is %p, was %p", len(r.watches), r.Watch("main", "app"), kept)
+	}
+}
