@@ -36,7 +36,7 @@ func TestMetricsPage(t *testing.T) {
 		kind := map[metrics.Type]string{metrics.Counter: "counter", metrics.Gauge: "gauge", metrics.Distribution: "histogram"}[f.Type]
 		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", metrics.Prefix+f.Name, kind, strings.Join(f.Labels, ", "), f.Help))
 		stem := metrics.Prefix + strings.TrimSuffix(f.Name, "_total")
-		if stems[stem] {
+		if stems[stem] && !slices.Contains(metrics.NotInOpenMetrics, stem) {
 			t.Errorf("OpenMetrics would have two families %s", stem)
 		}
 		stems[stem] = true
@@ -58,7 +58,7 @@ func TestMetricsPage(t *testing.T) {
 	}
 	registry, scrape := metrics.NewRegistry(), httptest.NewRecorder()
 	registry.MustRegister(collector)
-	metrics.Handler(registry).ServeHTTP(scrape, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	metrics.Handler(registry, nil).ServeHTTP(scrape, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	for _, name := range regexp.MustCompile(`fencepost_\w+`).FindAllString(scrape.Body.String()+read("../packaging/monitoring/alerts.yml")+read("../packaging/monitoring/dashboard.json"), -1) {
 		if !strings.Contains(page, "`"+strings.TrimSuffix(name, "_bucket")+"`") {
 			t.Errorf("%s is not on the page", name)

@@ -12,8 +12,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/frontend"
+	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/seldom"
 	"fencepost/internal/wire"
 )
 
@@ -46,6 +48,8 @@ type Console struct {
 	stats     history
 	suspended bool     // by SUSPEND
 	own       counters // the console's own row of SHOW STATS
+
+	crowdLines map[lane.PoolKey]seldom.Line
 }
 
 // pause is one PAUSE, from the command to its RESUME. order is that of the PAUSE FLEET that began it, "" for none.
@@ -69,6 +73,8 @@ func (c *Console) Receive(ctx actor.Context) {
 		c.mu.Lock()
 		c.own[loginCount]++
 		c.mu.Unlock()
+	case *frontend.Crowded:
+		c.crowded(m)
 	case *frontend.Interrupt:
 		c.interrupt(m.From)
 	case tick:
@@ -264,6 +270,14 @@ func asError(err error) *pgerr.Error {
 // limited is the context for what loops have to answer.
 func (x *execution) limited() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(x.ctx, answerLimit)
+}
+
+// limitedFor is limited with time for the members of a fleet, if they are asked.
+func (x *execution) limitedFor(s Scope) (context.Context, context.CancelFunc) {
+	if s.Fleet {
+		return context.WithTimeout(x.ctx, memberLimit)
+	}
+	return x.limited()
 }
 
 // done ends a statement.

@@ -13,8 +13,11 @@ func TestConsolePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := []string{"show help", "set"}
+	names := []string{"show help", "set", "reset queries"}
 	for name := range shows {
+		names = append(names, "show "+name)
+	}
+	for name := range scopedShows {
 		names = append(names, "show "+name)
 	}
 	for name, c := range commands {

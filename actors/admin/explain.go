@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,6 +23,7 @@ type queue struct {
 	oldest  time.Duration
 	paused  bool
 	failing bool
+	crowds  []*Crowd // only after blame
 }
 
 // queues are those of all shards by name; nil if a loop did not answer.
@@ -33,10 +35,32 @@ func queues(rows []lane.Row, err error) map[string]queue {
 	for i := range rows {
 		if r := &rows[i]; r.Spec != nil && r.Spec.Shard != nil {
 			q := all[r.Spec.Shard.Name]
-			all[r.Spec.Shard.Name] = queue{q.waiting + r.Waiting, max(q.oldest, r.OldestWait), q.paused || r.Paused, q.failing || r.Failing}
+			all[r.Spec.Shard.Name] = queue{q.waiting + r.Waiting, max(q.oldest, r.OldestWait), q.paused || r.Paused, q.failing || r.Failing, nil}
 		}
 	}
 	return all
+}
+
+// maxCrowds is how many full pools of a shard are explained.
+const maxCrowds = 5
+
+// blame adds to the queues why their pools are full, and returns all such pools.
+func blame(ctx context.Context, ops Operations, queued map[string]queue, all []*PoolRow) []*Crowd {
+	if queued == nil {
+		return nil
+	}
+	found := crowds(ctx, ops, all)
+	for _, c := range found {
+		spec := all[slices.IndexFunc(all, func(p *PoolRow) bool { return p.Key == c.Pool })].Spec
+		if spec == nil || spec.Shard == nil {
+			continue
+		}
+		if q := queued[spec.Shard.Name]; len(q.crowds) < maxCrowds {
+			q.crowds = append(q.crowds, c)
+			queued[spec.Shard.Name] = q
+		}
+	}
+	return found
 }
 
 // showExplanations is SHOW EXPLANATIONS, which PgBouncer has not: each shard in sentences.
@@ -44,7 +68,9 @@ func showExplanations(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
 	question := AskShards(x.ops, x.ops.Shards()...)
-	queued := queues(BriefLanes(ctx, x.ops))
+	rows, err := BriefLanes(ctx, x.ops)
+	queued := queues(rows, err)
+	blame(ctx, x.ops, queued, Pools(rows))
 	t := &table{columns: "sss", names: []string{"shard", "topic", "text"}}
 	for _, d := range question.Answers(ctx) {
 		for _, topic := range explain(d, x.ops.Config(), queued, time.Now()) {
@@ -101,6 +127,9 @@ func explain(d Described, cfg *config.Config, queued map[string]queue, now time.
 		e.say("Writes are refused at once (failover_policy).")
 	default:
 		e.say("The queues are empty.")
+	}
+	for _, c := range queued[d.Name].crowds {
+		e.say("%s", c.Cause())
 	}
 	e.advise(queued[d.Name])
 	if all := e.Stories.Stories(); len(all) > 0 && !all[len(all)-1].Elected.IsZero() {
@@ -219,8 +248,15 @@ func (e *explanation) advise(q queue) {
 		e.say("A database of this shard is paused: RESUME lets its clients go on.")
 	case serves && q.failing:
 		e.say("A pool gets no server connection: the log and its clients' errors say why.")
+	case q.crowds != nil:
+		for i, c := range q.crowds {
+			if !slices.ContainsFunc(q.crowds[:i], func(o *Crowd) bool { return o.cause == c.cause }) {
+				e.say("%s", c.Advice())
+			}
+		}
+		e.say("SHOW HOLDERS, and the tab Holders of fencepost top, name each holder and its statement.")
 	case serves && q.oldest > time.Second:
-		e.say("Look for a full pool and long transactions in fencepost top.")
+		e.say("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
 	case e.topics[len(e.topics)-1].Sentences == nil:
 		e.say("Nothing.")
 	}

@@ -28,6 +28,7 @@ import (
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/queries"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/actortest"
 )
@@ -237,6 +238,9 @@ type fakeSessions struct {
 	rows []frontend.ClientRow
 	mute bool
 	kill []uint64
+
+	holders []frontend.HolderRow
+	queries []queries.Row
 }
 
 func (s *fakeSessions) Receive(ctx actor.Context) {
@@ -248,6 +252,13 @@ func (s *fakeSessions) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *frontend.DescribeClients:
 		m.Reply <- slices.Clone(s.rows)
+	case *frontend.DescribeHolders:
+		m.Reply <- slices.Clone(s.holders)
+	case *frontend.DescribeQueries:
+		m.Reply <- slices.Clone(s.queries)
+	case *frontend.ResetQueries:
+		s.queries = nil
+		m.Reply <- struct{}{}
 	case *frontend.Suspend:
 		m.Reply <- len(s.rows)
 	case *frontend.Kill:

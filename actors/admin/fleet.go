@@ -150,8 +150,7 @@ var errSilentFleet = pgerr.ConsoleError("no answer in time from the fleet's acto
 // everywhere has every member do something, or this process where there is no fleet. Without an error each has answered
 // or is said not to have.
 func (c *Console) everywhere(ctx context.Context, limit time.Duration, verb string, args ...string) ([]cluster.Answer, error) {
-	fleet := c.ops.Fleet()
-	if fleet == nil {
+	if c.ops.Fleet() == nil {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		rows, err := c.perform(ctx, "", verb, args)
@@ -161,8 +160,13 @@ func (c *Console) everywhere(ctx context.Context, limit time.Duration, verb stri
 		}
 		return []cluster.Answer{a}, nil
 	}
+	return operate(ctx, c.ops, limit, verb, args...)
+}
+
+// operate is everywhere for a process that has a fleet.
+func operate(ctx context.Context, ops Operations, limit time.Duration, verb string, args ...string) ([]cluster.Answer, error) {
 	reply := make(chan cluster.OperationResult, 1)
-	c.ops.System().Root.Send(fleet, &cluster.Operate{Verb: verb, Args: args, Timeout: limit, Reply: reply})
+	ops.System().Root.Send(ops.Fleet(), &cluster.Operate{Verb: verb, Args: args, Timeout: limit, Reply: reply})
 	ctx, cancel := context.WithTimeoutCause(ctx, limit+returnLimit, errSilentFleet)
 	defer cancel()
 	result, ok := Await(ctx, reply)

@@ -67,7 +67,7 @@ func (f *fakeFleet) Receive(ctx actor.Context) {
 }
 
 func (f *fakeFleet) operate(ctx actor.Context, m *cluster.Operate) {
-	if m.Verb == undoVerb {
+	if m.Verb == undoVerb || len(m.Args) == 0 {
 		f.got = append(f.got, m.Verb)
 	} else {
 		f.got = append(f.got, m.Verb+" "+m.Args[0])

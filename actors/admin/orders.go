@@ -68,6 +68,12 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 		return nil, c.undo(ctx, args[0])
 	case verb == holdVerb && len(args) == 4:
 		return c.pauseWrites(ctx, args)
+	case verb == holdersVerb:
+		return packedHolders(ctx, c.ops)
+	case verb == queriesVerb && len(args) == 1:
+		return packedQueries(ctx, c.ops, args[0] == yesNo(true))
+	case verb == resetVerb:
+		return nil, resetShapes(ctx, c.ops)
 	case verb == releaseVerb && len(args) == 2:
 		c.release(args[0], args[1])
 		return nil, nil

@@ -46,6 +46,9 @@ var shows = map[string]func(x *execution) (*table, error){
 	"version":        always(showVersion),
 }
 
+// scopedShows are those that take a Scope.
+var scopedShows = map[string]func(*execution, Scope) (*table, error){"holders": showHolders, "queries": showQueries}
+
 // always adapts a SHOW that cannot fail.
 func always(build func(*execution) *table) func(*execution) (*table, error) {
 	return func(x *execution) (*table, error) { return build(x), nil }
@@ -62,17 +65,23 @@ func show(x *execution, s statement) error {
 		return nil
 	}
 	args := s.args()
-	if len(args) != 1 || args[0].kind != 'w' {
+	if len(args) == 0 || args[0].kind != 'w' {
 		return pgerr.ConsoleSyntax(s.text)
 	}
 	name := strings.ToLower(args[0].text)
-	if name == "help" {
+	if name == "help" && len(args) == 1 {
 		x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: "Console usage", Detail: help})
 		return x.done("SHOW")
 	}
 	build, ok := shows[name]
-	switch {
-	case !ok:
+	switch scoped := scopedShows[name]; {
+	case scoped != nil:
+		sc, err := scope(s, name == "queries")
+		if err != nil {
+			return err
+		}
+		build = func(x *execution) (*table, error) { return scoped(x, sc) }
+	case !ok || len(args) > 1:
 		return pgerr.ConsoleSyntax(s.text)
 	case build == nil:
 		return pgerr.FeatureNotSupported("SHOW " + strings.ToUpper(name) + " is not available")
@@ -93,12 +102,15 @@ const help = `
 	SHOW PEERS|PEER_POOLS
 	SHOW LISTS|STATE|LOOPS
 	SHOW SOCKETS|ACTIVE_SOCKETS|MEM
+	SHOW HOLDERS [FLEET]
+	SHOW QUERIES [BY APPLICATION] [FLEET]
 	SHOW CHANNELS|CATALOG
 	SHOW TOKENS
 	SHOW SHARDS|REPLICATION|ELECTIONS|FAILOVERS|EXPLANATIONS|SOURCES
 	SHOW FLEET|EVIDENCE
 	SHOW DNS_HOSTS|DNS_ZONES
 	SHOW STATS|STATS_TOTALS|STATS_AVERAGES|TOTALS|LATENCY
+	RESET QUERIES [FLEET]
 	RELOAD [FLEET]
 	PAUSE [<db>] [FLEET [WITHOUT <member>, ...]]
 	RESUME [<db>] [FLEET]

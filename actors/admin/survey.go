@@ -16,6 +16,7 @@ type Row map[string]string
 type Survey struct {
 	Pools    []*PoolRow
 	PoolsErr error // not nil: the pools of some loops are missing
+	Crowds []*Crowd
 	Fleet    []Row // SHOW FLEET
 	FleetErr error
 	Shards   []SurveyedShard
@@ -44,6 +45,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	rows, err := BriefLanes(ctx, ops)
 	queued := queues(rows, err)
 	s.Pools, s.PoolsErr = Pools(rows), err
+	s.Crowds = blame(ctx, ops, queued, s.Pools)
 	for _, d := range question.Answers(ctx) {
 		q := queued[d.Name]
 		s.Shards = append(s.Shards, SurveyedShard{d, shardsTable(queued, d).byName()[0], replicationTable(d).byName(),

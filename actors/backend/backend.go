@@ -28,6 +28,7 @@ import (
 	"fencepost/actors/backend/session"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/queries"
 	"fencepost/internal/replay"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -102,6 +103,10 @@ type Backend struct {
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
 	Interrupting bool
 	Flushed      bool // the holder has sent a Flush of its own for the oldest unanswered request
+
+	// Usage is the holder's too, for the console. Its Application is that of UsageParams.
+	Usage queries.Lease
+	UsageParams Params
 
 	// For the life of the actor: set by New and at actor.Started.
 	deps   *Deps

@@ -128,10 +128,12 @@ func (n Names) Value(p Params, name string) string {
 	if i < 0 || !p.Known() {
 		return ""
 	}
-	if v := p.Values()[i]; v != Unknown {
-		return v
+	rest := p.h.Value() // without Values, which allocates
+	for range i {
+		_, rest, _ = strings.Cut(rest, "\x00")
 	}
-	return ""
+	v, _, _ := strings.Cut(rest, "\x00")
+	return v[1:] // "?" has nothing behind its mark
 }
 
 // SetStatements is the SQL that changes the values in have to those in want, "" if there is nothing to change. Where

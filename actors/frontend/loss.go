@@ -85,6 +85,7 @@ func (f *Frontend) waitAgain() {
 	}
 	b := f.backend
 	f.backend = nil
+	f.sessions.usage.end(&f.client, b)
 	b.Release()
 	f.enter(phase.Waiting)
 	f.root.Send(f.lane, &lane.Spoiled{Backend: b, Checkout: f.checkout})

@@ -5,9 +5,11 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/lane"
 	"fencepost/internal/auth"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/queries"
 	"fencepost/internal/wire"
 )
 
@@ -141,4 +143,33 @@ const (
 	Query    Step = iota // columns and rows
 	Describe             // columns alone; nothing changes
 	Execute              // rows alone
+)
+
+// Messages about who holds the pools. Each Reply has room for the answer.
+type (
+	// DescribeHolders asks the sessions of a loop for a row per client that holds a server connection.
+	DescribeHolders struct{ Reply chan<- []HolderRow }
+	// DescribeQueries asks them for the loop's counts by shape, with the time of what is not over yet.
+	DescribeQueries struct {
+		ByApplication bool
+		Reply         chan<- []queries.Row
+	}
+	// ResetQueries has them forget these counts.
+	ResetQueries struct{ Reply chan<- struct{} }
+	// Crowded tells the admin actor of pools whose clients have waited for LongWait, or in vain; repeated while they do. Nothing answers it.
+	Crowded struct {
+		Longest map[lane.PoolKey]time.Duration
+	}
+
+	// countHolders goes from the sessions of one loop to those of all, which answer with holdersCounted.
+	countHolders struct {
+		round uint64
+		from  *actor.PID
+	}
+	holdersCounted struct {
+		round   uint64
+		counted census
+	}
+	// explained returns a refusal to its frontend.
+	explained struct{ lane.Refused }
 )

@@ -2,12 +2,12 @@ package frontend
 
 import (
 	"encoding/binary"
-	"time"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/seldom"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -176,17 +176,11 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 const pinning = sqltext.Leaves | sqltext.Sticks
 
 // pinLog says in the log that clients keep backends, once a minute.
-type pinLog struct {
-	last  time.Time
-	count int // since
-}
+type pinLog struct{ line seldom.Line }
 
 func (l *pinLog) report(c *client, pins state.Pins) {
-	l.count++
-	if now := c.loop.Now(); l.last.IsZero() || now.Sub(l.last) >= time.Minute {
-		c.about(c.deps.Log.Info()).Str("reason", pins.String()).
-			Int("clients", l.count).Msg("clients keep their server connections between transactions")
-		l.last, l.count = now, 0
+	if count, due := l.line.Due(c.loop.Now()); due {
+		c.about(c.deps.Log.Info()).Str("reason", pins.String()).Int("clients", count).Msg("clients keep their server connections between transactions")
 	}
 }
 

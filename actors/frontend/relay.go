@@ -16,6 +16,7 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 	inBlock := b.Tracker.Status() != wire.TxIdle
 	if b.Tracker.AtRest() && f.scanner.AtBoundary() {
 		b.Journal.Begin(&f.route.Failover, inBlock, f.own.changes != nil)
+		f.sessions.usage.request(&f.client, &f.own, b)
 	}
 	if !b.Tracker.Running() && f.failover == nil { // a replay has the time of its first attempt
 		f.requested, b.Flushed = f.now(), false
@@ -27,6 +28,9 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 	if rest = p; !inBlock {
 		if f.unanswered = mayCommit; f.scanner.AtBoundary() && f.listening == nil {
 			rest = ed.plain(p)
+if f.phase == phase.Active {
+sentWhole(&b.Usage, p[:len(p)-len(rest)], f.now(), statementsOf(&f.client, &f.own))
+}
 		}
 	}
 	var m wire.Fragment
@@ -50,7 +54,9 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 			f.scanner.Reset()
 			break
 		}
-		rest = rest[n:]
+		if rest = rest[n:]; f.phase == phase.Active { // else it repeats what the client has the answers to
+f.sessions.usage.sent(&f.client, &f.own, b, &m)
+}
 	}
 	p = p[:len(p)-len(rest)]
 	b.Journal.Sent(p)

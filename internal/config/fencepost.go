@@ -171,6 +171,8 @@ type Fencepost struct {
 	AdminHTTPCert bool `key:"admin_http_cert" default:"false" reload:"yes"`
 	// Most pools with metrics and charts of their own; /metrics sums up the others. 0 is no limit.
 	MetricsMaxPools int `key:"metrics_max_pools" default:"200" min:"0" max:"1000000" unit:"pools" reload:"yes"`
+	// Count statements by shape, for SHOW QUERIES, the status page and the metrics. SHOW HOLDERS works without it.
+	TrackQueries bool `key:"track_queries" default:"true" reload:"yes"`
 	// URL that takes traces by OTLP over HTTP, such as "http://localhost:4318/v1/traces". "" is no tracing.
 	TraceEndpoint string `key:"trace_endpoint" default:"" reload:"restart"`
 	// A request that waits this long for a server connection gets a span.

@@ -147,6 +147,7 @@ var fieldDocs = map[string]string{
 	"fencepost.trace_endpoint":                "URL that takes traces by OTLP over HTTP, such as \"http://localhost:4318/v1/traces\". \"\" is no tracing.",
 	"fencepost.trace_wait":                    "A request that waits this long for a server connection gets a span.",
 	"fencepost.track_extra_parameters":        "Parameters whose changes clients are told (ParameterStatus) besides client_encoding, DateStyle, TimeZone, standard_conforming_strings and application_name, as far as the server reports them.",
+	"fencepost.track_queries":                 "Count statements by shape, for SHOW QUERIES, the status page and the metrics. SHOW HOLDERS works without it.",
 	"fencepost.transaction_timeout":           "Longest time of a transaction. Then the client's session ends. \"0s\" is no limit.",
 	"fencepost.trust_listed_only":             "The method trust admits only users that the settings or auth_query know. A pgbouncer.ini sets it.",
 	"fencepost.unix_socket_dir":               "Directory of the Unix socket .s.PGSQL.<listen_port>. \"\" is none; a name that starts with @ is in Linux's abstract namespace.",

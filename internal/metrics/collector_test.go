@@ -264,7 +264,7 @@ func TestHandler(t *testing.T) {
 		r := NewRegistry()
 		r.MustRegister(NewCollector(fixed(f), 0, nil))
 		answer := httptest.NewRecorder()
-		Handler(r).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
+		Handler(r, nil).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
 		if answer.Code != 200 || !strings.Contains(answer.Body.String(), "fencepost_wait_seconds_count") {
 			t.Errorf("%s: %d\n%.300s", name, answer.Code, answer.Body)
 		}
@@ -272,7 +272,7 @@ func TestHandler(t *testing.T) {
 	nothing := prometheus.NewRegistry()
 	nothing.MustRegister(invalid{})
 	answer := httptest.NewRecorder()
-	Handler(nothing).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
+	Handler(nothing, nil).ServeHTTP(answer, httptest.NewRequest("GET", "/metrics", nil))
 	if answer.Code != 500 {
 		t.Errorf("nothing gathered: %d", answer.Code)
 	}

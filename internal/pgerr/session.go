@@ -8,10 +8,28 @@ import (
 
 // QueryWaitTimeout is for a client that waited query_wait_timeout for a server connection while the pool was busy.
 func QueryWaitTimeout(waited time.Duration) *Error {
-	return &Error{bounced: true, Severity: SeverityError, Code: TooManyConnections, Message: "query_wait_timeout",
+	return &Error{bounced: true, full: true, Severity: SeverityError, Code: TooManyConnections, Message: "query_wait_timeout",
 		Detail: fmt.Sprintf("No server connection became free within %s.", waited.Round(time.Millisecond)),
 		Hint: "Nothing was sent, so it is safe to retry. Shorten transactions, or raise default_pool_size or " +
 			"query_wait_timeout; SHOW POOLS shows the queues."}
+}
+
+// PoolFull reports whether e is a QueryWaitTimeout.
+func (e *Error) PoolFull() bool { return e.full }
+
+// WithHolders is a QueryWaitTimeout with the counts of the pool's holders by state; a client learns no more of other clients. Two of the
+// states are news to who comes from PgBouncer, and are explained.
+func (e *Error) WithHolders(counts string, pinned, withoutSync bool) *Error {
+	c := *e
+	c.Detail += " The pool's connections are in use: " + counts + "."
+	if pinned {
+		c.Detail += " A pinned client keeps its connection between transactions, for state in its session such as a temporary table or an advisory lock."
+	}
+	if withoutSync {
+		c.Detail += " A client without sync keeps its connection because it has prepared or run a statement and has sent no Sync since."
+	}
+	c.Hint += " SHOW HOLDERS names the clients."
+	return &c
 }
 
 // Queued tells a client that waits for a server connection that it does. PgBouncer's text.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Topic is a part of an explanation.
@@ -52,4 +53,14 @@ func Wrap(text string, width int) []string {
 		}
 	}
 	return lines
+}
+
+// Printable keeps what clients and servers say from controlling a terminal: all that is no character becomes a space.
+func Printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, s)
 }

@@ -24,6 +24,7 @@ var poolColumns = []poolColumn{
 	{name: "paused", typ: metrics.Gauge, help: "Whether the pool is paused.", value: func(p *admin.PoolRow) float64 { return truth(p.Paused) }},
 	{name: "failing", typ: metrics.Gauge, help: "Whether no server connection is open and the last attempt failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
 	{name: "cancels_in_flight", typ: metrics.Gauge, help: "Cancel requests on their way to a server.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
+	{name: "cancels", typ: metrics.Gauge, help: "The same as cancels_in_flight. Not in OpenMetrics, where the counter cancels_total has this name.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
 	{name: "size", typ: metrics.Gauge, help: "Server connections the pool may open.", value: func(p *admin.PoolRow) float64 {
 		if p.Spec == nil {
 			return 0
@@ -39,7 +40,7 @@ var poolColumns = []poolColumn{
 	{name: "transaction_time_seconds_total", typ: metrics.Counter, help: "Time in transactions.", value: func(p *admin.PoolRow) float64 { return p.Stats.TransactionTime.Seconds() }},
 	{name: "query_time_seconds_total", typ: metrics.Counter, help: "Time in queries.", value: func(p *admin.PoolRow) float64 { return p.Stats.QueryTime.Seconds() }},
 	{name: "wait_time_seconds_total", typ: metrics.Counter, help: "Time clients waited for a server connection.", value: func(p *admin.PoolRow) float64 { return p.Stats.WaitTime.Seconds() }},
-	{name: "client_logins_total", typ: metrics.Counter, help: "admin.Logins of clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Logins) }},
+	{name: "client_logins_total", typ: metrics.Counter, help: "Logins of clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Logins) }},
 	{name: "parses_total", typ: metrics.Counter, help: "Parse messages.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Parses) }},
 	{name: "binds_total", typ: metrics.Counter, help: "Bind messages.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Binds) }},
 	{name: "unowned_statements_total", typ: metrics.Counter, help: "Messages about prepared statements that their client did not have (SQLSTATE 26000).", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.UnownedStatements) }},

@@ -13,13 +13,14 @@ import (
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/shard/story"
+	"fencepost/internal/queries"
 )
 
 const (
 	frameEvery  = 2 * time.Second
 	maxWatchers = 64
 	// Rows of the first page, and of /pools.
-	livePools, liveStories, listedPools = 25, 20, 2000
+	livePools, liveStories, liveCrowds, listedPools = 25, 20, 3, 2000
 
 	contentPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'"
 )
@@ -28,8 +29,13 @@ const (
 type frames struct {
 	watchers atomic.Int32
 	mu       sync.Mutex // guards what follows; held while any page is gathered, so that the loops get one question at a time
-	at       time.Time
-	event    []byte
+
+	bare, withTexts frame
+}
+
+type frame struct {
+	at    time.Time
+	event []byte
 }
 
 func (s *Server) routePages(mux *http.ServeMux) {
@@ -38,23 +44,26 @@ func (s *Server) routePages(mux *http.ServeMux) {
 			s.index(w, r)
 			return
 		}
-		s.render(w, "status", recent(s.gather(r, livePools)))
+		s.render(w, "status", s.gatherFirst(r))
 	})
 	mux.HandleFunc("GET /pools", func(w http.ResponseWriter, r *http.Request) { s.render(w, "pools", s.gather(r, listedPools)) })
+	mux.Handle("GET /holders", s.usagePage("holders", "Holders", listedHolders, s.listHolders))
+	mux.Handle("GET /queries", s.usagePage("queries", "Queries", 2*queries.MaxShapes, s.listQueries))
 	mux.HandleFunc("GET /failovers/{id}", s.failover)
 	mux.HandleFunc("GET /events", s.events)
 	mux.Handle("GET /assets/{file}", http.StripPrefix("/assets", http.FileServerFS(page.Assets)))
 }
 
-func recent(st *page.Status) *page.Status {
-	st.Stories = st.Stories[:min(len(st.Stories), liveStories)]
-	return st
+func (s *Server) gatherFirst(r *http.Request) *page.Status {
+	s.frames.mu.Lock()
+	defer s.frames.mu.Unlock()
+	return s.first(r.Context(), s.showsTexts(r))
 }
 
 func (s *Server) gather(r *http.Request, mostPools int) *page.Status {
 	s.frames.mu.Lock()
 	defer s.frames.mu.Unlock()
-	return s.status(r.Context(), mostPools)
+	return s.status(r.Context(), mostPools, false)
 }
 
 func (s *Server) render(w http.ResponseWriter, name string, st *page.Status) {
@@ -96,7 +105,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	control := http.NewResponseController(w)
 	for s.access(r) == http.StatusOK {
-		event, next, err := s.frame()
+		event, next, err := s.frame(s.showsTexts(r))
 		if err != nil {
 			return // the page itself shows the error
 		}
@@ -113,12 +122,15 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 }
 
 // frame returns the present update, and when the next one is due.
-func (s *Server) frame() (event []byte, next time.Time, err error) {
-	f := &s.frames
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (s *Server) frame(texts bool) (event []byte, next time.Time, err error) {
+	s.frames.mu.Lock()
+	defer s.frames.mu.Unlock()
+	f := &s.frames.bare
+	if texts {
+		f = &s.frames.withTexts
+	}
 	if time.Since(f.at) >= frameEvery {
-		body, err := page.Render("live", recent(s.status(context.Background(), livePools)))
+		body, err := page.Render("live", s.first(context.Background(), texts))
 		if err != nil {
 			return nil, time.Time{}, err
 		}

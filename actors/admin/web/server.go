@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	stdlog "log"
 	"net"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/prose"
 	"fencepost/internal/metrics"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
@@ -33,6 +35,7 @@ type Server struct {
 	Tracer *tracing.Tracer // for its metrics; may be nil
 
 	charts   charts
+	loopback bool // the address is one
 	frames   frames
 	spared   sync.Map // connections that Stop closes at once
 	stopping atomic.Bool
@@ -170,6 +173,8 @@ func (l httpLog) Write(p []byte) (int, error) {
 const indexText = `Fencepost %s
 
 /          in a browser, the status page
+/holders   in a browser, who holds the server connections
+/queries   in a browser, the statements by shape
 /metrics   for Prometheus
 /healthz   200 while every event loop runs
 /readyz    200 while clients are taken, and not about to be refused
@@ -197,25 +202,28 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(&shards, "  %s: %s, primary %s\n", d.Name, d.Row.State, d.Row.View.Elected)
 		}
 		if d.Row != nil && admin.Hint(d.Row) != "" {
-			fmt.Fprintf(&shards, "    %s\n", admin.Hint(d.Row))
+			fmt.Fprintf(&shards, "    %s\n", prose.Printable(admin.Hint(d.Row)))
 		}
 	}
 	plain(w, http.StatusOK, fmt.Sprintf(indexText, s.ops.Version(), shards.String()))
 }
 
-// Handler serves everything; profiles only if profiles is set.
-func (s *Server) Handler(profiles bool) http.Handler {
+// Handler serves everything; loopback says that it does so on a loopback address alone. It is called once.
+func (s *Server) Handler(loopback bool) http.Handler {
+	s.loopback = loopback
 	mux := http.NewServeMux()
 	registry := metrics.NewRegistry()
 	registry.MustRegister(metrics.NewCollector(Source(s.ops, s.Tracer), 0, func(err error) {
 		s.log.Warn().Err(err).Msg("metrics are not complete")
 	}))
-	mux.Handle("GET /metrics", metrics.Handler(registry))
+	mux.Handle("GET /metrics", metrics.Handler(registry, func(r *http.Request, family string) bool {
+		return family == metrics.Prefix+shapeTexts && !s.showsTexts(r)
+	}))
 	mux.Handle("POST /sources/{shard}", &webhook{ops: s.ops, log: s.log})
 	mux.HandleFunc("GET /healthz", s.healthz)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	s.routePages(mux)
-	if profiles {
+	if loopback {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
@@ -225,10 +233,15 @@ func (s *Server) Handler(profiles bool) http.Handler {
 	return s.guard(mux)
 }
 
+// plain answers with a text, which may end up in a terminal.
 func plain(w http.ResponseWriter, status int, body string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write([]byte(body))
+	lines := strings.Split(body, "\n")
+	for i := range lines {
+		lines[i] = prose.Printable(lines[i])
+	}
+	_, _ = io.WriteString(w, strings.Join(lines, "\n"))
 }
 
 // heartbeatLimit is how long a loop may go without a sign of life.

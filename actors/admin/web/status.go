@@ -17,10 +17,10 @@ import (
 
 // status gathers what a page shows, with at most so many pools. Shards, hosts and members are the console's own rows. An actor
 // that is silent for indexLimit costs its part, and the page says so.
-func (s *Server) status(ctx context.Context, mostPools int) *page.Status {
+func (s *Server) status(ctx context.Context, mostPools int, texts bool) *page.Status {
 	ctx, cancel := context.WithTimeout(ctx, indexLimit)
 	defer cancel()
-	st := &page.Status{Name: s.Name, Version: s.ops.Version(), Root: "./", At: time.Now()}
+	st := s.blank(texts)
 	survey := admin.TakeSurvey(ctx, s.ops, st.At)
 	if err := survey.PoolsErr; err != nil {
 		st.Problems = append(st.Problems, "The pools are incomplete: "+err.Error())
@@ -35,6 +35,9 @@ func (s *Server) status(ctx context.Context, mostPools int) *page.Status {
 	if s.ops.Draining() {
 		st.Problems = append(st.Problems, "This process is draining")
 	}
+	for _, c := range survey.Crowds[:min(len(survey.Crowds), liveCrowds)] {
+st.Crowds = append(st.Crowds, c.Cause()+" "+c.Advice())
+}
 	s.listPools(st, survey.Pools, mostPools)
 	for _, d := range survey.Shards {
 		tone, text := verdict(d.Row)
@@ -59,6 +62,22 @@ func (s *Server) status(ctx context.Context, mostPools int) *page.Status {
 	default:
 		st.Tone, st.Headline = story.Writes, "All shards are healthy"
 	}
+	return st
+}
+
+// blank is a page with nothing gathered yet.
+func (s *Server) blank(texts bool) *page.Status {
+	return &page.Status{Name: s.Name, Version: s.ops.Version(), Root: "./", At: time.Now(), Texts: texts, InFleet: s.ops.Fleet() != nil}
+}
+
+// first gathers the first page.
+func (s *Server) first(ctx context.Context, texts bool) *page.Status {
+	st := s.status(ctx, livePools, texts)
+	st.Stories = st.Stories[:min(len(st.Stories), liveStories)]
+	ctx, cancel := context.WithTimeout(ctx, indexLimit)
+	defer cancel()
+	s.listHolders(ctx, st, liveHolders)
+	s.listQueries(ctx, st, liveQueries)
 	return st
 }
 

@@ -188,6 +188,17 @@ func (n *Names) Facts(name []byte) sqltext.Facts {
 	return sqltext.Unread()
 }
 
+// AppendText appends what Known returns, without an allocation of its own.
+func (n *Names) AppendText(dst, name []byte) []byte {
+	if len(name) == 0 {
+		return append(dst, n.Known(nil)...)
+	}
+	if o := n.byName[string(significant(name))]; o != nil {
+		return append(dst, o.st.text...)
+	}
+	return dst
+}
+
 // Close appends what a client's Close of a statement becomes: other clients may have the same, so the server's stays.
 func (n *Names) Close(out []byte, c *Cache, name []byte) []byte {
 	return n.close(out, c, name, session.ClientClose)

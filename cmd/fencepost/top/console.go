@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
@@ -25,8 +24,9 @@ type row map[string]string
 
 // Console is a session with a console, for one goroutine at a time.
 type Console struct {
-	config *pgconn.Config
-	conn   *pgconn.PgConn
+	config  *pgconn.Config
+	conn    *pgconn.PgConn
+	notices []string // of the last request
 }
 
 // Connect logs in to the console of the process that config names, which it then owns.
@@ -36,6 +36,7 @@ func Connect(ctx context.Context, config *pgconn.Config) (*Console, error) {
 		return &pgconn.CancelRequestContextWatcherHandler{Conn: c, DeadlineDelay: 2 * time.Second}
 	}
 	c := &Console{config: config}
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { c.notices = append(c.notices, n.Message) }
 	_, err := c.show(ctx, "SHOW VERSION")
 	return c, err
 }
@@ -61,6 +62,7 @@ func (c *Console) show(ctx context.Context, sql string) ([][]row, error) {
 func (c *Console) run(ctx context.Context, sql string) ([][]row, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandLimit)
 	defer cancel()
+	c.notices = nil
 	results, err := c.conn.Exec(ctx, sql).ReadAll()
 	if err != nil {
 		return nil, err
@@ -82,7 +84,7 @@ func (c *Console) run(ctx context.Context, sql string) ([][]row, error) {
 func (c *Console) Explain(ctx context.Context, w io.Writer, shard string) error {
 	tables, err := c.show(ctx, "SHOW EXPLANATIONS")
 	if err != nil {
-		return err
+		return errors.New(prose.Printable(err.Error()))
 	}
 	var names []string
 	lines := explanation(slices.DeleteFunc(tables[0], func(r row) bool {
@@ -90,7 +92,7 @@ func (c *Console) Explain(ctx context.Context, w io.Writer, shard string) error 
 		return shard != "" && r["shard"] != shard
 	}), 80)
 	if lines == nil {
-		return errors.New("there is no such shard; this process has: " + printable(strings.Join(slices.Compact(names), ", ")))
+		return errors.New("there is no such shard; this process has: " + prose.Printable(strings.Join(slices.Compact(names), ", ")))
 	}
 	_, err = fmt.Fprintln(w, strings.Join(lines[1:], "\n"))
 	return err
@@ -100,25 +102,15 @@ func explanation(rows []row, width int) (lines []string) {
 	var last row
 	for _, r := range rows {
 		if r["shard"] != last["shard"] {
-			lines, last = append(lines, "", "Shard "+printable(r["shard"])), nil
+			lines, last = append(lines, "", "Shard "+prose.Printable(r["shard"])), nil
 		}
 		if r["topic"] != last["topic"] {
-			lines = append(lines, "", printable(r["topic"]))
+			lines = append(lines, "", prose.Printable(r["topic"]))
 		}
-		for _, l := range prose.Wrap(printable(r["text"]), width-2) {
+		for _, l := range prose.Wrap(prose.Printable(r["text"]), width-2) {
 			lines = append(lines, "  "+l)
 		}
 		last = r
 	}
 	return lines
-}
-
-// printable keeps the names that clients choose from controlling the terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, s)
 }

@@ -23,7 +23,8 @@ var (
 
 const (
 	keys      = "s sort  r reverse  / filter  space freeze  p pause/resume  k kill  q quit"
-	maxColumn = 28
+	usageHelp = "f fleet  a by application  s sort  / filter  space freeze  k kill  q quit"
+	maxColumn = 29
 )
 
 // lines is the whole screen.
@@ -32,6 +33,9 @@ func (m *model) lines(height int) []line {
 	if !m.at.IsZero() {
 		title += fmt.Sprintf("  %s  %d of %d rows", m.at.Format(time.TimeOnly), len(m.visible), len(m.rows))
 	}
+	if m.fleet && tabs[m.tab].keys == 0 {
+		title += "  WHOLE FLEET"
+	}
 	if m.frozen {
 		title += "  FROZEN"
 	}
@@ -39,10 +43,10 @@ func (m *model) lines(height int) []line {
 		if i == m.tab {
 			names += fmt.Sprintf("[%d %s] ", i+1, t.name)
 		} else {
-			names += fmt.Sprintf(" %d %s  ", i+1, t.name)
+			names += fmt.Sprintf("%d %s ", i+1, t.name)
 		}
 	}
-	all := []line{{title, strong}, m.summary(), {names, plain}, {}}
+	all := []line{{title, strong}, m.summary(), {names, plain}, {m.remarks, plain.Foreground(color.Olive)}}
 	return append(append(all, m.table(max(height-len(all)-2, 1))...), m.footer())
 }
 
@@ -73,13 +77,15 @@ func (m *model) footer() line {
 		return line{m.message, strong}
 	case m.filter != "":
 		return line{"Filter: " + m.filter + " (Esc clears it)", plain}
+	case tabs[m.tab].keys == 0:
+		return line{usageHelp, plain}
 	}
 	return line{keys, plain}
 }
 
 // table is the heading and room lines, scrolled so that the cursor is among them.
 func (m *model) table(room int) []line {
-	cursor, columns := m.cursor(), tabs[m.tab].columns
+	cursor, columns := m.cursor(), m.columns()
 	m.top = min(max(m.top, cursor-room+1), cursor)
 	heading := row{}
 	for _, c := range columns {
@@ -102,7 +108,8 @@ func (m *model) table(room int) []line {
 		}
 	}
 	for i, r := range rows {
-		if number(r["cl_waiting"]) > 0 || r["paused"] == "1" || r["state"] == "waiting" || r["state"] == "dead" || r["role"] == "writable" {
+		if number(r["cl_waiting"]) > 0 || r["paused"] == "1" || r["state"] == "waiting" || r["state"] == "dead" || r["role"] == "writable" ||
+			r["held_ms"] != "" && r["state"] != "active" {
 			lines[i].style = plain.Foreground(color.Olive)
 		}
 		lines[i].style = lines[i].style.Bold(i == 0).Reverse(i == cursor-m.top+1)

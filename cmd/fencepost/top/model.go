@@ -25,18 +25,45 @@ type model struct {
 	typing, frozen bool
 	quit           bool
 
+	fleet, byApplication bool   // of Holders and Queries
+	remarks              string // the console's notices on rows
+
 	question, asked string // asked is the command behind the question
 	confirmed       string // a command that is to be sent
 	message, lost   string
 }
 
-func (m *model) query() string { return "SHOW SHARDS; SHOW " + tabs[m.tab].show }
+func (m *model) query() string {
+	t := &tabs[m.tab]
+	sql := "SHOW SHARDS; SHOW " + t.show
+	if m.byApplication && t.name == "Queries" {
+		sql += " BY APPLICATION"
+	}
+	if m.fleet && t.keys == 0 {
+		sql += " FLEET"
+	}
+	return sql
+}
+
+// columns are those of the tab, with what the keys f and a add in front of the statement.
+func (m *model) columns() []string {
+	switch t := &tabs[m.tab]; {
+	case m.fleet && t.name == "Holders":
+		return slices.Insert(slices.Clone(t.columns), len(t.columns)-1, "member")
+	case m.byApplication && t.name == "Queries":
+		return slices.Insert(slices.Clone(t.columns), len(t.columns)-1, "application_name")
+	default:
+		return t.columns
+	}
+}
 
 // answered takes the answer to query.
 func (m *model) answered(now time.Time, tables [][]row) {
 	rows := tables[1]
 	if withFractions(rows); m.tab == 0 {
 		rows = joinPools(rows, tables[2], tables[3], m.rows, now.Sub(m.at).Seconds())
+	} else if tabs[m.tab].name == "Queries" {
+		shorten(rows)
 	}
 	m.at, m.shards, m.rows, m.lost = now, tables[0], rows, ""
 	m.arrange()
@@ -48,7 +75,7 @@ func (m *model) failed(err error) {
 }
 
 func (m *model) arrange() {
-	columns, filter := tabs[m.tab].columns, strings.ToLower(m.filter)
+	columns, filter := m.columns(), strings.ToLower(m.filter)
 	m.visible = slices.DeleteFunc(slices.Clone(m.rows), func(r row) bool {
 		return !slices.ContainsFunc(columns, func(c string) bool { return strings.Contains(strings.ToLower(r[c]), filter) })
 	})
@@ -95,15 +122,23 @@ func (m *model) press(key string) {
 }
 
 func (m *model) command(key string) {
-	n := len(tabs[m.tab].columns)
+	n := len(m.columns())
 	open := func(i int) {
-		*m = model{address: m.address, shards: m.shards, at: m.at, confirmed: m.confirmed, tab: i, reverse: tabs[i].name == "Elections"}
+		*m = model{address: m.address, shards: m.shards, at: m.at, confirmed: m.confirmed, tab: i, reverse: tabs[i].name == "Elections" || tabs[i].keys == 0,
+			fleet: m.fleet, byApplication: m.byApplication}
 	}
 	switch key {
 	case "q":
 		m.quit = true
-	case "1", "2", "3", "4", "5", "6":
+	case "1", "2", "3", "4", "5", "6", "7", "8":
 		open(int(key[0] - '1'))
+	case "f", "a":
+		if t := &tabs[m.tab]; t.keys != 0 || key == "a" && t.name != "Queries" {
+			m.message = "f works in Holders and Queries, a in Queries."
+			return
+		}
+		m.fleet, m.byApplication = m.fleet != (key == "f"), m.byApplication != (key == "a")
+		open(m.tab)
 	case "Tab":
 		open((m.tab + 1) % len(tabs))
 	case "Left":
@@ -135,6 +170,10 @@ func (m *model) ask(what string) {
 	switch {
 	case what == "k Clients":
 		m.asked, m.question = "KILL_CLIENT "+r["id"], fmt.Sprintf("End client %s (%s from %s)?", r["id"], r["user"], r["addr"])
+	case what == "k Holders" && (m.fleet || r["client_id"] == ""):
+		m.message = "k ends only clients of this member: it needs a row with a client, and not the fleet's view."
+	case what == "k Holders":
+		m.asked, m.question = "KILL_CLIENT "+r["client_id"], fmt.Sprintf("End client %s (%s from %s)?", r["client_id"], r["user"], r["addr"])
 	case what == "k Pools":
 		m.asked, m.question = "KILL "+database, "End ALL clients of database "+database+" and pause it?"
 	case what == "p Pools" && r["paused"] == "1":
@@ -142,6 +181,6 @@ func (m *model) ask(what string) {
 	case what == "p Pools":
 		m.asked, m.question = "PAUSE "+database, "Pause database "+database+" for all its users?"
 	default:
-		m.message = "k works in Pools and Clients, p in Pools."
+		m.message = "k works in Pools, Clients and Holders, p in Pools."
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/gdamore/tcell/v3"
+
+	"fencepost/actors/admin/prose"
 )
 
 // Top takes over the terminal until the user quits or ctx ends, and asks the console every so often.
@@ -78,6 +80,7 @@ func (c *Console) begin(ctx context.Context, m *model, answers chan<- func() (ag
 				m.failed(err)
 			} else if m.address = c.conn.Conn().RemoteAddr().String(); query == m.query() && !m.frozen {
 				m.answered(time.Now(), tables)
+				m.remarks = strings.Join(c.notices, "; ")
 			}
 			return false
 		}
@@ -94,7 +97,7 @@ func keyName(k *tcell.EventKey) string {
 func draw(screen tcell.Screen, m *model) {
 	width, height := screen.Size()
 	for y, l := range m.lines(height) {
-		screen.PutStrStyled(0, y, printable(l.text)+strings.Repeat(" ", width), l.style)
+		screen.PutStrStyled(0, y, prose.Printable(l.text)+strings.Repeat(" ", width), l.style)
 	}
 	screen.Show()
 }

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// tab is one table. The columns are the console's, the important ones first; the first keys of them name a row.
+// tab is one table. The columns are the console's, the important ones first; the first keys of them name a row. Those
+// without keys can show the whole fleet, and are named by usageKeys.
 type tab struct {
 	name, show string
 	keys       int
@@ -22,10 +23,18 @@ var tabs = []tab{
 	{"Shards", "REPLICATION", 2, strings.Fields("shard address role strength timeline lag_ms evidence_age_ms monitor note")},
 	{"Fleet", "FLEET", 2, strings.Fields("member address state clients servers last_heard_ms version draining problems")},
 	{"Elections", "ELECTIONS", 5, strings.Fields("at shard kind host reason")},
+	{"Holders", "HOLDERS", 0, strings.Fields("held_ms state database application_name server_pid query")},
+	{"Queries", "QUERIES", 0, strings.Fields("share calls errors wait_ms server_ms idle_ms database query")},
 }
 
+var usageKeys = strings.Fields("host server_pid database user application_name query_id")
+
 func (t *tab) key(r row) (key string) {
-	for _, c := range t.columns[:t.keys] {
+	names := t.columns[:t.keys]
+	if t.keys == 0 {
+		names = usageKeys
+	}
+	for _, c := range names {
 		key += r[c] + "\x00"
 	}
 	return key
@@ -43,6 +52,16 @@ func withFractions(rows []row) {
 			if r[c] != "" {
 				r[c] = fmt.Sprintf("%.3f", number(r[c])+number(r[c+"_us"])/1e6)
 			}
+		}
+	}
+}
+
+// shorten makes room for the text of a row of SHOW QUERIES.
+func shorten(rows []row) {
+	for _, r := range rows {
+		r["share"], r["idle_ms"] = r["share_percent"], r["idle_in_transaction_ms"]
+		for _, c := range []string{"wait_ms", "server_ms", "idle_ms"} {
+			r[c], _, _ = strings.Cut(r[c], ".")
 		}
 	}
 }

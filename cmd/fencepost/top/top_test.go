@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/prose"
 	"fencepost/test/kit/script"
 )
 
@@ -38,7 +39,7 @@ func TestScripts(t *testing.T) {
 				}
 			}
 			for _, l := range m.lines(8)[4:] {
-				if text := strings.TrimRight(printable(l.text), " "); text != "" && text != keys {
+				if text := strings.TrimRight(prose.Printable(l.text), " "); text != "" && text != keys && text != usageHelp {
 					out += map[bool]string{true: ">", false: "|"}[l.style.HasReverse()] + text + "\n"
 				}
 			}

@@ -4,6 +4,7 @@ package page
 import (
 	"bytes"
 	"embed"
+	"fmt"
 	"html/template"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/shard/story"
+	"fencepost/internal/queries"
 )
 
 // Assets are the files that a page loads.
@@ -19,13 +21,13 @@ import (
 //go:embed style.css live.js icon.svg
 var Assets embed.FS
 
-//go:embed page.html
-var source string
+//go:embed page.html usage.html
+var sources embed.FS
 
 // templates are parsed when the first page is asked for.
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
-		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause}).Parse(source))
+		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": admin.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
 })
 
 // Status is everything that a page shows.
@@ -41,7 +43,14 @@ type Status struct {
 	Fleet         []admin.Row   // SHOW FLEET
 	Charts        []Chart
 	Pools         []Pool
-	AllPools      int // Pools may have fewer
+	AllPools      int      // Pools may have fewer
+	Crowds        []string // why pools are full
+
+	Texts, InFleet, Tracks bool        // statements may be shown; there is a fleet; track_queries
+	Scope                  admin.Scope // of what follows
+	Holders                []admin.Holder
+	Queries                []queries.Row
+	AllHolders, AllQueries int // these may have fewer
 }
 
 // Shard is a shard's row of SHOW SHARDS, its rows of SHOW REPLICATION, and its explanation.
@@ -62,7 +71,7 @@ type Pool struct {
 	Charts                              []template.HTML
 }
 
-// Render draws a page ("status", "pools", or "failover" for the first of Stories), or "live", the part of "status" that changes.
+// Render draws a page ("status", "pools", "holders", "queries", or "failover" for the first of Stories), or "live", the part of "status" that changes.
 func Render(name string, s *Status) ([]byte, error) {
 	var b bytes.Buffer
 	err := templates().ExecuteTemplate(&b, name, s)
@@ -73,3 +82,5 @@ func Render(name string, s *Status) ([]byte, error) {
 func escape(text string) string {
 	return template.HTMLEscapeString(strings.Map(func(r rune) rune { return max(r, ' ') }, text))
 }
+
+func percent(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) }

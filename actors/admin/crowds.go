@@ -1,0 +1,224 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/frontend"
+	"fencepost/actors/lane"
+	"fencepost/internal/seldom"
+)
+
+// This file says why the clients of a pool wait, in the same words for the log, SHOW EXPLANATIONS and the status page.
+
+// cause is why a pool is full: its name for the log, what that says of the holders, and what helps.
+type cause struct{ name, holders, advice string }
+
+var (
+	tooSmall = &cause{"pool too small", "", "Raise pool_size if the server has capacity to spare; SHOW QUERIES says which statements take the pool's time."}
+	slow     = &cause{"slow query", "slow queries", "Look at their plans, and for locks that they wait for; query_timeout limits them."}
+	lengthy  = &cause{"long transaction", "long transactions", "Have the application commit sooner; transaction_timeout limits them."}
+	idling   = &cause{"idle in transaction", "clients that are idle in transaction", "Have the application commit before it does other work; idle_transaction_timeout ends such clients."}
+	unsynced = &cause{"idle without sync", "idle clients that have sent no Sync after a statement, as asyncpg does after prepare()",
+		"Have them run what they prepare at once; idle_transaction_timeout ends such clients."}
+	pinning = &cause{"pinned", "pinned clients, which keep them between transactions",
+		"Have them drop what the column pinned of SHOW HOLDERS names, or give them a pool of their own."}
+	sessions  = &cause{"session mode", "clients in session mode, which keep them until they disconnect", "Raise pool_size, or use transaction mode."}
+	unread    = &cause{"sending to client", "clients that do not read their results fast enough (sending to client)", "Check these clients and their network; query_timeout limits them."}
+	unsent    = &cause{"receiving from client", "clients that are slow to send a message or the data of a COPY (receiving from client)", "Check these clients and their network."}
+	streams   = &cause{"replication", "replication clients", "Give them a database entry of their own."}
+	abandoned = &cause{"cleaning", "what clients have left running (cleaning)", "Look for these statements in pg_stat_activity, and see cancel_on_disconnect."}
+
+	causeOfState = map[frontend.HolderState]*cause{frontend.IdleInTransaction: idling, frontend.IdleInAborted: idling, frontend.IdleWithoutSync: unsynced,
+		frontend.Pinned: pinning, frontend.IdleInSession: sessions, frontend.Sending: unread, frontend.Receiving: unsent, frontend.Replicating: streams, Cleaning: abandoned}
+)
+
+// causeOf says why one holder has had its connection for long.
+func causeOf(h *Holder) *cause {
+	lasts := h.InState >= h.Held/2
+	switch c := causeOfState[h.State]; {
+	case c != nil && (lasts || c != idling):
+		return c
+	case lasts:
+		return slow
+	case h.Session:
+		return sessions
+	case h.Pins != "":
+		return pinning
+	}
+	return lengthy
+}
+
+// Crowd is a pool whose clients have waited for long, while others held its connections.
+type Crowd struct {
+	Pool     lane.PoolKey
+	holders  []Holder // the oldest first
+	cause    *cause
+	culprits []Holder // those of them that the cause is about
+}
+
+// crowd finds the cause of a wait; nil if nobody holds anything. A holder counts if it has had its connection for a good part of that
+// wait. Where most have not, connections change hands, and there are too few of them.
+func crowd(key lane.PoolKey, waited time.Duration, all []Holder) *Crowd {
+	c := &Crowd{Pool: key, holders: ofPool(all, key), cause: tooSmall}
+	if len(c.holders) == 0 {
+		return nil
+	}
+	byCause, long := map[*cause][]Holder{}, 0
+	for i := range c.holders {
+		if h := &c.holders[i]; h.Held >= min(waited, 2*frontend.LongWait)/2 {
+			why := causeOf(h)
+			byCause[why] = append(byCause[why], *h)
+			if long++; len(byCause[why]) > len(c.culprits) {
+				c.cause, c.culprits = why, byCause[why]
+			}
+		}
+	}
+	if 2*long < len(c.holders) {
+		c.cause, c.culprits = tooSmall, nil
+	}
+	return c
+}
+
+// crowds are the pools among all whose clients have waited for long now. The holders are asked for only if there are any.
+func crowds(ctx context.Context, ops Operations, all []*PoolRow) (found []*Crowd) {
+	waits := map[lane.PoolKey]time.Duration{}
+	for _, p := range all {
+		if p.Oldest >= frontend.LongWait {
+			waits[p.Key] = p.Oldest
+		}
+	}
+	return explainWaits(ctx, ops, all, waits)
+}
+
+// explainWaits leaves out the pools that make their clients wait whoever holds them.
+func explainWaits(ctx context.Context, ops Operations, all []*PoolRow, waits map[lane.PoolKey]time.Duration) (found []*Crowd) {
+	all = slices.DeleteFunc(slices.Clone(all), func(p *PoolRow) bool { return waits[p.Key] == 0 || p.Paused || p.Failing || withoutHost(p) })
+	if len(all) == 0 {
+		return nil
+	}
+	held, err := holders(ctx, ops)
+	if err != nil {
+		return nil // a part of the holders would mislead
+	}
+	for _, p := range all {
+		if c := crowd(p.Key, waits[p.Key], held); c != nil {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// withoutHost reports whether a pool's shard has no primary, and the pool is not simply full of readers.
+func withoutHost(p *PoolRow) bool {
+	return p.Spec != nil && p.Spec.Shard != nil && p.Spec.Shard.View().Elected == "" && p.size() < p.Spec.Size
+}
+
+// Cause says who holds the pool. It has no text of a statement.
+func (c *Crowd) Cause() string {
+	pool := fmt.Sprintf("The pool of database %s and user %s", c.Pool.Database, c.Pool.ServerUser)
+	if c.cause == tooSmall {
+		return fmt.Sprintf("%s is too small for its load: %s in use, and they change hands quickly.", pool, prose.Count(len(c.holders), "server connection"))
+	}
+	oldest := &c.culprits[0]
+	text := fmt.Sprintf("%s is full: %d of %s in use are held by %s; the oldest for %s", pool, len(c.culprits),
+		prose.Count(len(c.holders), "server connection"), c.cause.holders, prose.Duration(oldest.Held))
+	if oldest.Application != "" {
+		text += fmt.Sprintf(", by the application %q", oldest.Application)
+	}
+	return text + "."
+}
+
+// Advice says what helps.
+func (c *Crowd) Advice() string { return c.cause.advice }
+
+// biggest names the groups of like holders that have had the most of the pool.
+func (c *Crowd) biggest() string {
+	type likeness struct {
+		state                    frontend.HolderState
+		application, pins, query string
+	}
+	type group struct {
+		oldest *Holder
+		n      int
+		held   time.Duration
+	}
+	groups := map[likeness]*group{}
+	for i := range c.holders {
+		h := &c.holders[i]
+		key := likeness{h.State, h.Application, h.Pins, h.Query}
+		if groups[key] == nil {
+			groups[key] = &group{oldest: h}
+		}
+		groups[key].n++
+		groups[key].held += h.Held
+	}
+	var texts []string
+	for _, g := range slices.SortedFunc(maps.Values(groups), func(a, b *group) int { return cmp.Compare(b.held, a.held) })[:min(len(groups), 3)] {
+		h := g.oldest
+		text := fmt.Sprintf("%d %s for up to %s", g.n, h.State, prose.Duration(h.Held))
+		if h.Pins != "" {
+			text += " with " + h.Pins
+		}
+		if text += fmt.Sprintf(" (application %s", cmp.Or(h.Application, "unnamed")); h.State != Cleaning {
+			addr, _ := address(h.Remote, 0)
+			text += ", from " + addr
+		}
+		texts = append(texts, prose.Printable(strings.TrimSuffix(fmt.Sprintf("%s, server pid %d): %.200s", text, h.ServerPID, h.Query), ": ")))
+	}
+	return strings.Join(texts, " | ")
+}
+
+const (
+	// lookAgain is when a pool is looked at again whose holders were not the reason for its wait.
+	lookAgain = 5 * time.Second
+	// maxCrowded bounds the pools of which it is remembered when they were logged: clients can make up their names.
+	maxCrowded = 1024
+)
+
+// crowded has the pools logged that are due.
+func (c *Console) crowded(m *frontend.Crowded) {
+	now, due := time.Now(), map[lane.PoolKey]time.Duration{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, waited := range m.Longest {
+		if c.crowdLines == nil || len(c.crowdLines) >= maxCrowded {
+			c.crowdLines = map[lane.PoolKey]seldom.Line{}
+		}
+		line := c.crowdLines[key]
+		if _, ok := line.Due(now); ok {
+			due[key] = waited
+		}
+		c.crowdLines[key] = line
+	}
+	if len(due) > 0 {
+		go c.logCrowds(c.ctx, due)
+	}
+}
+
+// logCrowds runs on a goroutine of the actor's that ends within answerLimit.
+func (c *Console) logCrowds(ctx context.Context, waits map[lane.PoolKey]time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	defer cancel()
+	rows, _ := BriefLanes(ctx, c.ops) // a silent loop fails the question for the holders too
+	for _, crowd := range explainWaits(ctx, c.ops, Pools(rows), waits) {
+		states := frontend.States{}
+		for i := range crowd.holders {
+			states[crowd.holders[i].State]++
+		}
+		c.log.Warn().Str("database", crowd.Pool.Database).Str("user", crowd.Pool.ServerUser).Dur("longest_wait", waits[crowd.Pool].Round(time.Millisecond)).
+			Str("cause", crowd.cause.name).Stringer("states", states).Str("holders", crowd.biggest()).Str("hint", crowd.Advice()).Msg("clients wait for a full pool")
+		delete(waits, crowd.Pool)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key := range waits {
+		c.crowdLines[key] = seldom.LoggedAt(time.Now().Add(lookAgain - seldom.Pause))
+	}
+}

@@ -1,0 +1,119 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"fencepost/internal/pgerr"
+)
+
+// scope reads [BY APPLICATION] [FLEET], in any order.
+func scope(s statement, mayGroup bool) (sc Scope, err error) {
+	for args := s.args()[1:]; len(args) > 0; args = args[1:] {
+		switch {
+		case args[0].is("fleet") && !sc.Fleet:
+			sc.Fleet = true
+		case mayGroup && !sc.ByApplication && len(args) > 1 && args[0].is("by") && (args[1].is("application") || args[1].is("application_name")):
+			sc.ByApplication, args = true, args[1:]
+		default:
+			return sc, pgerr.ConsoleSyntax(s.text)
+		}
+	}
+	return sc, nil
+}
+
+// millis writes a duration for a numeric column.
+func millis(d time.Duration) string { return fmt.Sprintf("%.3f", float64(d)/float64(time.Millisecond)) }
+
+// valid is a name that a client has chosen, for a console that speaks UTF-8.
+func valid(name string) string { return strings.ToValidUTF8(name, "\uFFFD") }
+
+// showHolders is SHOW HOLDERS, which PgBouncer has not: the server connections in use.
+func showHolders(x *execution, sc Scope) (*table, error) {
+	ctx, cancel := x.limitedFor(sc)
+	defer cancel()
+	all, gaps, err := Holders(ctx, x.ops, sc)
+	t := &table{columns: "ssssissqqqqssqs", names: []string{"database", "user", "application_name", "addr", "port", "state", "since", "held_ms", "xact_ms",
+		"state_ms", "server_pid", "host", "pinned", "client_id", "query"}}
+	if sc.Fleet {
+		t.columns, t.names = t.columns+"s", append(t.names, "member")
+	}
+	now, listenPort := time.Now(), x.ops.Config().Fencepost.ListenPort
+	for i := range all {
+		h := &all[i]
+		var addr, port, transaction any = null{}, null{}, null{}
+		if h.State != Cleaning {
+			addr, port = address(h.Remote, listenPort)
+		}
+		if h.InTransaction > 0 {
+			transaction = h.InTransaction.Milliseconds()
+		}
+		row := []any{valid(h.Pool.Database), valid(h.User), valid(h.Application), addr, port, string(h.State), timestamp(now.Add(-h.Held)), h.Held.Milliseconds(),
+			transaction, h.InState.Milliseconds(), uint64(h.ServerPID), h.Host, orNull(h.Pins), orNone(h.Client), orNull(h.Query), orNull(h.Member)}
+		t.row(row[:len(t.names)]...)
+	}
+	x.notices(gaps)
+	return t, err
+}
+
+// showQueries is SHOW QUERIES, which PgBouncer has not: the statements by shape.
+func showQueries(x *execution, sc Scope) (*table, error) {
+	ctx, cancel := x.limitedFor(sc)
+	defer cancel()
+	all, gaps, err := Queries(ctx, x.ops, sc)
+	t := &table{columns: "sssqqNNNNss", names: []string{"database", "user", "application_name", "calls", "errors", "wait_ms", "server_ms",
+		"idle_in_transaction_ms", "share_percent", "query_id", "query"}}
+	if !sc.ByApplication {
+		t.columns, t.names = t.columns[1:], append(t.names[:2], t.names[3:]...)
+	}
+	for i := range all {
+		r := &all[i]
+		row := []any{valid(r.Database), valid(r.User)}
+		if sc.ByApplication {
+			row = append(row, valid(r.Application))
+		}
+		t.row(append(row, r.Calls, r.Errors, millis(r.Waited), millis(r.Server), millis(r.Idle), fmt.Sprintf("%.1f", 100*r.Share), QueryID(r.ID), r.Query)...)
+	}
+	if !x.ops.Config().Fencepost.TrackQueries {
+		gaps = append(gaps, "track_queries is off: this process counts no statements")
+	}
+	x.notices(gaps)
+	return t, err
+}
+
+// QueryID writes the id of a shape as the console and the metrics have it.
+func QueryID(id uint64) string { return fmt.Sprintf("%016x", id) }
+
+func (x *execution) notices(texts []string) {
+	for _, text := range texts {
+		x.notice(text)
+	}
+}
+
+// reset is RESET QUERIES [FLEET]. Any other RESET is a driver's, and the console has no session state.
+func reset(x *execution, s statement) error {
+	if len(s.args()) == 0 || !s.args()[0].is("queries") {
+		return x.done("RESET")
+	}
+	sc, err := scope(s, false)
+	switch {
+	case err != nil:
+		return err
+	case !x.cmd.Admin:
+		return pgerr.ConsoleDenied()
+	}
+	x.c.log.Info().Str("user", x.cmd.User).Str("command", s.text).Msg("console command")
+	ctx, cancel := x.limitedFor(sc)
+	defer cancel()
+	var gaps []string
+	if sc.Fleet && x.ops.Fleet() != nil {
+		gaps, err = fromMembers(ctx, x.ops, func(string, struct{}) {}, resetVerb)
+	} else {
+		err = resetShapes(ctx, x.ops)
+	}
+	if x.notices(gaps); err != nil {
+		return err
+	}
+	return x.done("RESET")
+}

@@ -1,0 +1,103 @@
+package frontend
+
+import (
+	"net/netip"
+	"time"
+
+	"fencepost/actors/frontend/phase"
+	"fencepost/actors/lane"
+	"fencepost/internal/wire"
+)
+
+// HolderState says what a client does with the server connection that it holds.
+type HolderState string
+
+// The states.
+const (
+	Active            HolderState = "active"
+	IdleInTransaction HolderState = "idle in transaction"
+	IdleInAborted     HolderState = "idle in transaction (aborted)"
+	IdleWithoutSync   HolderState = "idle without sync" // it has its answers, in a batch that it has not ended
+	Pinned            HolderState = "pinned"
+	IdleInSession     HolderState = "idle in session"
+	Sending           HolderState = "sending to client"     // which does not read as fast
+	Receiving         HolderState = "receiving from client" // the rest of a message, or the data of a COPY
+	Replicating       HolderState = "replication"
+)
+
+// HolderRow describes a client that holds a server connection; a copy.
+type HolderRow struct {
+	Pool        lane.PoolKey // the shared one
+	Client      uint64
+	User        string
+	Application string
+	Remote      netip.AddrPort // not valid for unix sockets
+	State       HolderState
+	Pins        string // as ClientRow.Pinned
+	Session     bool   // it holds the connection until it ends
+
+	Held, InState time.Duration
+	InTransaction time.Duration // 0 outside of one
+
+	Host      string
+	ServerPID uint32
+	Query     string // a shape: of what runs, or ran last
+}
+
+// holderState is that of a session with a backend.
+func (*Sessions) holderState(f *Frontend) HolderState {
+	switch t := &f.backend.Tracker; {
+	case f.route.Pool.Replication != nil:
+		return Replicating
+	case f.conn.Queued() > 0:
+		return Sending
+	case f.phase != phase.Active, f.backend.Queued() > 0:
+		return Active
+	case t.CopyingIn(), t.Answered() && (!f.scanner.AtBoundary() || len(f.conn.Stashed()) > 0):
+		return Receiving
+	case t.Pinned(): // nobody knows what the server owes
+		return Pinned
+	case !t.Answered():
+		return Active
+	case t.Status() == wire.TxOpen:
+		return IdleInTransaction
+	case t.Status() == wire.TxFailed:
+		return IdleInAborted
+	case t.NeedsSync():
+		return IdleWithoutSync
+	case f.own.session:
+		return IdleInSession
+	}
+	return Pinned
+}
+
+func (s *Sessions) holders() (rows []HolderRow) {
+	now := s.place.now()
+	for f := s.first; f != nil; f = f.next {
+		b := f.backend
+		if b == nil {
+			continue
+		}
+		r := HolderRow{Pool: f.route.Pool.Shared(), Client: f.id, User: f.user, Application: s.Deps.Names.Value(f.own.params, applicationName),
+			Remote: f.conn.RemoteAddr(), State: s.holderState(f), Pins: f.own.Pins.String(), Session: f.own.session,
+			Held: now.Sub(moment(b.Usage.Began)), Host: b.Host(), Query: b.Usage.Query()}
+		if r.InState = min(now.Sub(f.requested), r.Held); !b.Tracker.Idle() {
+			r.InTransaction = min(now.Sub(f.txBegan), r.Held)
+		}
+		if l := b.Login(); l != nil {
+			r.ServerPID = l.PID
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+// settleUsage books the time of the leases that are not over.
+func (s *Sessions) settleUsage() {
+	now := time.Duration(s.place.now())
+	for f := s.first; f != nil; f = f.next {
+		if f.backend != nil {
+			f.backend.Usage.Settle(now)
+		}
+	}
+}

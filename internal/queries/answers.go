@@ -1,0 +1,164 @@
+package queries
+
+import (
+	"encoding/binary"
+	"time"
+
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// answers is where a Lease stands in the server's bytes. It reads the headers alone, and in a loop of its own: a wire.Scanner would cost
+// each row of a result three times as much.
+type answers struct {
+	skip   int // bytes of a body that are still to come
+	header [wire.HeaderSize]byte
+	have   int // of header
+}
+
+// booking is a step that was answered.
+type booking struct {
+	shape *shape
+	Counts
+}
+
+// Server is where a server stands after an answer.
+type Server struct {
+	AtRest bool // it owes nothing, and waits for no Sync
+	Idle   bool // at rest, and in no transaction
+}
+
+// Answered takes the server's bytes for the messages that Sent was given.
+func (l *Lease) Answered(p []byte, now time.Duration, server Server) {
+	if l.table == nil {
+		if server.Idle {
+			l.dropText()
+		}
+		return
+	}
+	t, from := l.table, l.head
+	t.answered = t.answered[:0]
+	if typ := l.scan(p); l.head != from {
+		l.share(t.answered, now, typ == wire.MsgReadyForQuery)
+	}
+	if clear(t.answered); cap(t.answered) > 1024 {
+		t.answered = nil
+	}
+	if l.idles = !server.Idle; server.AtRest {
+		l.rest()
+	}
+}
+
+// scan returns the type of the last message that begins in p.
+func (l *Lease) scan(p []byte) (typ byte) {
+	at := l.skip
+	for at < len(p) {
+		var header []byte
+		if l.have == 0 && len(p)-at >= wire.HeaderSize {
+			header, at = p[at:at+wire.HeaderSize], at+wire.HeaderSize
+		} else {
+			n := copy(l.header[l.have:], p[at:])
+			if at, l.have = at+n, l.have+n; l.have < wire.HeaderSize {
+				break
+			}
+			header, l.have = l.header[:], 0
+		}
+		body := at
+		at += max(int(binary.BigEndian.Uint32(header[1:]))-4, 0)
+		if typ = header[0]; typ != wire.MsgDataRow && l.head < len(l.open) {
+			l.answer(typ, p[body:min(at, len(p))])
+		}
+	}
+	l.skip = at - len(p)
+	return typ
+}
+
+// answer strikes out what a message answers; something is open. body is as much of it as has come.
+func (l *Lease) answer(typ byte, body []byte) {
+	switch first := l.open[l.head]; typ {
+	case wire.MsgParseComplete:
+		if first.kind != parse {
+			return
+		}
+		if l.head++; l.head == len(l.open) || l.open[l.head].shape != first.shape {
+			l.note(first.shape, Counts{})
+		}
+	case wire.MsgCommandComplete, wire.MsgEmptyQueryResponse, wire.MsgPortalSuspended, wire.MsgFunctionCallResponse:
+		switch first.kind {
+		case execute, part:
+			l.head++
+			l.note(first.shape, Counts{Calls: 1})
+		case fetch:
+			l.head++
+			l.note(first.shape, Counts{})
+		case parse, queryEnd, batchEnd:
+		}
+	case wire.MsgErrorResponse:
+		fields, _ := wire.ErrorFields(body)
+		l.failed(first, string(fields.Code) == pgerr.SyntaxError)
+	case wire.MsgReadyForQuery:
+		for l.head++; l.head < len(l.open) && l.open[l.head-1].kind < queryEnd; {
+			l.head++
+		}
+	}
+}
+
+// failed strikes out what the server skips after an error: the rest of a Query, or all up to the next Sync.
+func (l *Lease) failed(first step, syntax bool) {
+	if first.kind >= queryEnd { // at the commit
+		if l.last != nil {
+			l.book(l.last, Counts{Errors: 1})
+		}
+		return
+	}
+	if syntax {
+		first.shape = l.table.disown(first.shape)
+	}
+	l.note(first.shape, Counts{Errors: 1})
+	end := batchEnd
+	if first.kind == part {
+		end = queryEnd
+	}
+	for l.head < len(l.open) && l.open[l.head].kind != end {
+		if syntax && first.kind == part {
+			l.table.disown(l.open[l.head].shape) // a Query is parsed whole
+		}
+		l.head++
+	}
+	l.deaf = l.deaf || l.head == len(l.open)
+}
+
+func (l *Lease) note(s *shape, c Counts) {
+	if s != nil {
+		l.table.answered = append(l.table.answered, booking{s, c})
+		l.last = s
+	}
+}
+
+// share books statements whose answers came together. Nobody outside of the server knows which of them took the time, so they get equal
+// parts of it, and those that only frame the others none. ended: the server was done with a request.
+func (l *Lease) share(all []booking, now time.Duration, ended bool) {
+	weighty := 0
+	for i := range all {
+		if !all[i].shape.framing {
+			weighty++
+		}
+	}
+	took := now - l.mark
+	switch {
+	case weighty == 0 && !ended && l.running() != nil: // the time is that of the statement which has begun to answer
+	case weighty == 0 && len(all) > 0:
+		all[len(all)-1].Server, l.mark = took, now
+	case weighty == 0 && l.last != nil:
+		l.book(l.last, Counts{Server: took})
+		fallthrough
+	default:
+		l.mark = now
+	}
+	for i := range all {
+		if !all[i].shape.framing {
+			all[i].Server = took / time.Duration(weighty)
+		}
+		l.book(all[i].shape, all[i].Counts)
+	}
+}

@@ -1,0 +1,199 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
+)
+
+// statusPage is the first page as a browser gets it.
+func (p *pooler) statusPage(t testing.TB) string {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+p.HTTP+"/", nil)
+	must(t, err)
+	r.Header.Set("Accept", "text/html")
+	answer, err := http.DefaultClient.Do(r)
+	must(t, err)
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	must(t, err)
+	return string(body)
+}
+
+// names waits until the log, the console's explanation and the page name the cause of a full pool, and returns the log's line.
+func (l *lab) names(cause, sentence string) string {
+	l.t.Helper()
+	var lines []product.Line
+	await(l.t, "a line in the log", func() bool { lines = l.pooler.Lines(time.Time{}, "clients wait for a full pool"); return lines != nil })
+	line := fmt.Sprint(lines)
+	if len(lines) != 1 || !strings.Contains(line, `"cause":"`+cause+`"`) {
+		l.t.Errorf("the log does not say %q once: %s", cause, line)
+	}
+	await(l.t, "SHOW EXPLANATIONS says "+sentence, func() bool { return strings.Contains(fmt.Sprint(l.rows("SHOW EXPLANATIONS")), sentence) })
+	await(l.t, "the page says "+sentence, func() bool { return strings.Contains(l.pooler.statusPage(l.t), sentence) })
+	return line
+}
+
+// Two clients take a pool of two, on two event loops. Console, page, log and the error of a third say how, and show no constant.
+func TestIncidents(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		state, cause, sentence, shape, detail string
+		send                                  []pgproto3.FrontendMessage
+		setting                               string
+	}{
+		{"idle in transaction", "idle in transaction", "idle in transaction;", "select ? as held", "", script(query("BEGIN"), query("SELECT 'secret' AS held")), ""},
+		{"idle in transaction (aborted)", "idle in transaction", "idle in transaction;", "select ?::int", "", script(query("BEGIN"), query("SELECT 'secret'::int")), "track_queries = false"},
+		{"active", "slow query", "slow queries", "select pg_sleep(?), ?", "", script(query("SELECT pg_sleep(600), 'secret'")), ""},
+		{"sending to client", "sending to client", "do not read their results", "select repeat(?, ?), generate_series(?, ?)", "", script(query("SELECT repeat('secret', 10000), generate_series(1, 100000)")), ""},
+		{"pinned", "pinned", "pinned clients", "create temp table t(a text default ?)", "A pinned client keeps", script(query("CREATE TEMP TABLE t (a text DEFAULT 'secret')")), ""},
+		{"idle without sync", "idle without sync", "sent no Sync", "select ? as prepared", "has sent no Sync", script(parse("s", "SELECT 'secret' AS prepared"), describeStatement("s"), flush), ""},
+	} {
+		t.Run(c.state, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, "18", "default_pool_size = 2", "event_loops = 2", `query_wait_timeout = "2s"`, c.setting)
+			for range 2 {
+				holder := l.patientLogin()
+				must(t, holder.send(query("SET application_name = 'culprit'")))
+				_, err := holder.answers(1)
+				must(t, err)
+				must(t, holder.send(c.send...))
+			}
+			await(t, "two holders are "+c.state, func() bool {
+				rows := l.rows("SHOW HOLDERS")
+				return len(rows) == 2 && !slices.ContainsFunc(rows, func(r product.Row) bool { return r["state"] != c.state || r["query"] != c.shape })
+			})
+			for _, r := range l.rows("SHOW HOLDERS") {
+				same(t, "the holder", r["database"]+" "+r["application_name"]+" "+r["addr"], "transaction culprit 127.0.0.1")
+				same(t, "its server process", l.backends("pid = "+r["server_pid"]), 1)
+			}
+			waiter := l.patientLogin()
+			must(t, waiter.send(slices.Repeat(script(query("SELECT 1 AS victim")), 30)...))
+			m, err := waiter.next()
+			must(t, err)
+			if detail := field(m.body, wire.FieldDetail); !strings.Contains(detail, "in use: 2 "+c.state+".") || !strings.Contains(detail, c.detail) ||
+				strings.Contains(string(m.body), "culprit") || strings.Contains(string(m.body), c.shape) {
+				t.Errorf("the error: %q", m.body)
+			}
+			line, page, shapes := l.names(c.cause, c.sentence), l.pooler.statusPage(t), l.rows("SHOW QUERIES")
+			if !strings.Contains(line, "culprit") || !strings.Contains(line, c.shape) || !strings.Contains(page, c.shape) {
+				t.Errorf("the log or the page lacks the holder: %s", line)
+			}
+			if strings.Contains(fmt.Sprint(line, page, shapes), "secret") {
+				t.Error("a constant is shown")
+			}
+			if c.setting != "" {
+				same(t, "shapes without track_queries", len(shapes), 0)
+				return
+			}
+			if c.state != "pinned" { // its time between transactions is no statement's
+				same(t, "the heaviest shape", shapes[0]["query"], c.shape)
+			}
+			i := slices.IndexFunc(shapes, func(r product.Row) bool { return r["query"] == "select ? as victim" })
+			if i < 0 || shapes[i]["calls"] != "0" || shapes[i]["errors"] == "0" || len(shapes[i]["wait_ms"]) < len("2000.000") {
+				t.Errorf("the refused statement: %v", shapes)
+			}
+		})
+	}
+}
+
+// Many clients with short statements: nobody is to blame but the size.
+func TestIncidentOfASmallPool(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "18", "default_pool_size = 2")
+	var enough atomic.Bool
+	done := make(chan error)
+	go func() {
+		done <- together(60, func(int) error {
+			return l.transaction().with(func(c *raw) (err error) {
+				for err == nil && !enough.Load() {
+					_, err = c.query("SELECT pg_sleep(0.07)")
+				}
+				return err
+			})
+		})
+	}()
+	defer func() { enough.Store(true); should(t, <-done) }()
+	l.names("pool too small", "is too small for its load")
+}
+
+// Each way to send a statement, in both pool modes, gives the calls that the server counts.
+func TestCallsAreThoseOfTheServer(t *testing.T) {
+	t.Parallel()
+	ctx, options := t.Context(), serverOptions("18")
+	options.Conf["shared_preload_libraries"] = "pg_stat_statements"
+	options.Version = pgcluster.ForTest(t, options.Version)
+	cluster, err := pgcluster.Start(ctx, options)
+	must(t, err)
+	t.Cleanup(func() { should(t, cluster.Stop()) })
+	n := cluster.Primary()
+	l := &lab{t: t, node: n, db: "postgres", pooler: startPooler(t, settings{host: n.Addr(), dbname: "postgres", lines: []string{"default_pool_size = 3", "event_loops = 2"}})}
+	l.sql("CREATE EXTENSION pg_stat_statements", "CREATE TABLE t (a int)", "GRANT ALL ON t TO PUBLIC")
+	modes := []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeCacheStatement, pgx.QueryExecModeDescribeExec, pgx.QueryExecModeExec}
+	l.each(2*len(modes), func(i int) error {
+		at := []place{l.transaction(), l.session()}[i%2]
+		config, err := pgx.ParseConfig(fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable&application_name=app%d", anyUser, at.addr, at.database, i%2))
+		if err != nil {
+			return err
+		}
+		config.DefaultQueryExecMode = modes[i/2]
+		conn, err := pgx.ConnectConfig(ctx, config)
+		if err != nil {
+			return err
+		}
+		defer conn.Close(ctx)
+		for k := range 10 {
+			var batch pgx.Batch
+			batch.Queue("INSERT INTO t AS m_insert VALUES ($1::int)", k)
+			batch.Queue("SELECT a AS m_rows FROM t, generate_series(1, 50)")
+			batch.Queue("SELECT 1 / $1::int AS m_fails", k%3) // and takes the next one with it
+			batch.Queue("SELECT 1 AS m_behind")
+			if err := conn.SendBatch(ctx, &batch).Close(); (err != nil) != (k%3 == 0) {
+				return fmt.Errorf("batch %d: %w", k, err)
+			}
+			for _, sql := range []string{fmt.Sprintf("select /* %d */ a AS m_list from t where a in (0%s)", k, strings.Repeat(", 1", k*k*100)),
+				"BEGIN; UPDATE t AS m_update SET a = 0 WHERE false; SELECT 'a;b' AS m_parts; COMMIT"} {
+				if _, err := conn.Exec(ctx, sql); err != nil {
+					return err
+				}
+			}
+			if _, err := conn.PgConn().CopyFrom(ctx, strings.NewReader("1\n"), "COPY t FROM STDIN"); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	mustLogin(t, l.transaction()).says(t, "1 2 D[1] s D[2] s C[SELECT 0] Z[I]",
+		script(parse("", "SELECT generate_series(1, 2) AS m_portal"), bind("p", ""), execute("p", 1), execute("p", 1), execute("p", 1), sync_)...)
+	for _, show := range []string{"SHOW QUERIES", "SHOW QUERIES BY APPLICATION"} {
+		ours, theirs := map[string]int{}, map[string]int{}
+		for _, mark := range []string{"m_insert", "m_rows", "m_fails", "m_behind", "m_list", "m_update", "m_parts", "m_portal", "copy t"} {
+			theirs[mark] = atoi(t, l.value("SELECT sum(calls)::text FROM pg_stat_statements WHERE query ILIKE '%"+mark+"%' AND query !~ 'pg_stat_statements'"))
+			for _, r := range l.rows(show) {
+				if strings.Contains(r["query"], mark) {
+					ours[mark] += atoi(t, r["calls"])
+				}
+			}
+		}
+		if !maps.Equal(ours, theirs) || ours["m_fails"] != 48 {
+			t.Errorf("%s: %v, the server: %v", show, ours, theirs)
+		}
+	}
+	lists := slices.DeleteFunc(l.rows("SHOW QUERIES"), func(r product.Row) bool { return !strings.Contains(r["query"], "m_list") })
+	same(t, "shapes of the lists, one for each pool", len(lists), 2)
+	l.command("RESET QUERIES")
+	same(t, "shapes after the reset", len(l.rows("SHOW QUERIES")), 0)
+}
