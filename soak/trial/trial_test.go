@@ -196,6 +196,13 @@ func TestOneServer(t *testing.T) {
 			}
 			s.end(0, nil, "The promises held.")
 		},
+		"ends by itself": func(s *soak) {
+			rep, err := Run(s.Context(), s.Context(), Options{URLs: []string{s.url(node.Addr())}, For: time.Second, Clients: 1, Timeout: time.Minute, Settle: time.Minute, Say: io.Discard})
+			if err != nil || rep.ExitCode() != 0 {
+				s.Errorf("%v %+v", err, rep)
+			}
+			s.clean()
+		},
 		"lost and doubled": func(s *soak) {
 			s.run(time.Minute, s.url(node.Addr()))
 			s.await("SELECT count(*) = 2 FROM " + s.table + " WHERE n = 1 AND client < 3")
