@@ -55,6 +55,8 @@ type Seen struct {
 	Undone   bool // a ROLLBACK, also one to a savepoint
 	Set      bool // a SET or LOAD
 	Doubted  bool // a success was left out, and all behind it is: see Cancel.MayCommit
+	Skipped  bool // the Prelude has failed, and the server skips the request
+	Defined  bool // the tag of a CREATE, ALTER or DO
 	Channels ChannelsSeen
 	// Described: the server has answered all that we asked about statements.
 	Described bool
@@ -81,23 +83,27 @@ type Backend struct {
 
 	// Kept by the backend from the server's messages, for the life of the connection.
 	Tracker session.Tracker // the answers that the server owes the present holder
-	Params  Params          // tracked values as the server reported them last
+	Told                    // as the server reported them last
 	Initial Params          // Params at login
-	Reports Reports         // the last reported values of parameters outside of Params
 
 	// Session state that outlasts a holding, in transaction and statement mode. Holders set it. A cleaning resets Listens
-	// and Soiled; one that resets the session also clears Settings and Unlisted.
-	Statements prepared.Cache // prepared on the server under names of ours
-	Settings   state.Settings // given to the server connection beside Params
-	Explained  Reports        // the Reports that Settings account for
-	Unlisted   bool           // there may be settings beyond Params and Settings: the next holder resets them all, which leads to Initial
-	Listens    bool           // the server may listen to channels that are not the next holder's; the holder gets notifications apart
-	Soiled     bool           // the last holder has left more than Settings say; set before Release
+	// and Soiled; one that resets the session also clears Settings and the Leftovers.
+	Statements    prepared.Cache // prepared on the server under names of ours
+	Settings      state.Settings // given to the server connection beside Params
+	Explained     Params         // the Reports that Settings account for
+	Client        uint64         // the last holder
+	Left, Foreign Leftovers      // by that client, and by those before it
+	Listens       bool           // the server may listen to channels that are not the next holder's; the holder gets notifications apart
+	Soiled        bool           // the last holder has left more than Settings say; set before Release
 
 	// The present holding. The holder sets these, and the backend Undone. Release resets Pins, Serve the others.
 	Undone  bool           // a statement has failed or was rolled back since the holder came or reset this
 	Pins    state.Pins     // why the holder keeps the backend between transactions
 	Journal replay.Journal // the holder's present request
+	Hold    Hold
+	Alone   bool // it ends with its first request
+	Defined bool // its transaction may have changed the catalog
+	Unsent  int  // bytes of the request behind the Prelude
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
@@ -118,6 +124,7 @@ type Backend struct {
 	mb     *eventloop.Mailbox
 	self   *actor.PID
 	timer  eventloop.Timer // of clean
+	alarm  eventloop.Timer // of Wake
 
 	// The login: dial sets stopDial and dialledAt, the rest is there once it has succeeded.
 	stopDial  context.CancelFunc
@@ -138,8 +145,9 @@ type Backend struct {
 	scanner  wire.Scanner
 	carry    []byte // body of a message to be seen whole that came in pieces
 	carried  bool
-	lastCode string  // see LastCode
-	farewell bool    // see Farewell
+	lastCode string // see LastCode
+	farewell bool   // see Farewell
+	prelude  preceding
 	reading  reading // see Names.Reading
 
 	// What it is: by the login and each fence. proof is nil again as soon as the server says something that speaks against it.
@@ -164,6 +172,7 @@ type Backend struct {
 func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target, epoch uint64) *Backend {
 	b := &Backend{ID: id, leases: deps.Leases(), Owner: owner, deps: deps, loop: loop, mb: mb, lane: lane, target: target, epoch: epoch}
 	b.timer.Fire = func() { b.system.Root.Send(b.self, cleanTimeout{}) }
+	b.alarm.Fire = func() { ring(b) }
 	return b
 }
 
@@ -253,11 +262,12 @@ func (b *Backend) adopt(l *Login) error {
 	l.TLS = c.TLS().String()
 	b.setProof(l.Proof)
 	values := UnknownValues(len(b.deps.Names))
+	b.Reports = NoReports
 	for name, v := range l.Params {
 		if i := b.deps.Names.Index(name); i >= 0 {
 			values[i] = v
 		} else {
-			b.Reports.note([]byte(name), []byte(v))
+			b.Reports = b.Reports.Reported(b.deps.Names, name, v)
 		}
 	}
 	b.Params = MakeParams(values)
@@ -275,6 +285,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Tracker.Reset()
 	b.Journal.Reset()
 	b.holding++
+	b.Hold, b.Alone, b.Defined, b.Unsent = Hold{}, false, false, 0
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")
@@ -283,7 +294,8 @@ func (b *Backend) Serve(h Holder) {
 
 // Release ends the holding: the holder hands the backend back to the lane (Checkin) in the same turn.
 func (b *Backend) Release() {
-	b.holder, b.Pins = nil, 0
+	b.holder, b.Pins, b.prelude.unsent, b.prelude.muted = nil, 0, false, false
+	b.loop.StopTimer(&b.alarm)
 	if b.phase == held {
 		b.phase = left
 		if b.Tracker.Idle() && b.scanner.AtBoundary() && b.lastCode == "" {
@@ -306,6 +318,9 @@ func (b *Backend) rest() {
 func (b *Backend) Write(p []byte) bool {
 	if b.Outdated() {
 		b.conn.Hold(true)
+	}
+	if b.prelude.unsent {
+		p = b.prelude.inFront(p)
 	}
 	return b.conn.Write(p)
 }
@@ -382,6 +397,7 @@ func (b *Backend) shut() {
 		b.stopDial()
 	}
 	b.loop.StopTimer(&b.timer)
+	b.loop.StopTimer(&b.alarm)
 	outdate(b)
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {

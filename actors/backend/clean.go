@@ -175,9 +175,7 @@ func (b *Backend) cleanNext() {
 		b.clean.then = ""
 	default:
 		b.loop.StopTimer(&b.timer)
-		if reset := strings.ToUpper(b.clean.reset); strings.Contains(reset, "RESET ALL") || strings.Contains(reset, "DISCARD ALL") {
-			b.Settings, b.Unlisted = state.Settings{}, false
-		}
+		resetBy(b, b.clean.reset)
 		b.clean, b.Soiled, b.Listens = cleanup{}, false, false
 		b.rest()
 		b.idleSince = b.loop.Now()

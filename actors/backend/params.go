@@ -6,6 +6,7 @@ import (
 
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // Names are the parameters that are carried from client to backend: those a server reports by ParameterStatus and a
@@ -136,50 +137,92 @@ func (n Names) Value(p Params, name string) string {
 	return v[1:] // "?" has nothing behind its mark
 }
 
-// SetStatements is the SQL that changes the values in have to those in want, "" if there is nothing to change. Where
-// have is unknown the server does not report the parameter, and it is left alone.
-func (n Names) SetStatements(have, want Params) string {
+// Reset is p behind a RESET ALL, on a connection that began with initial. What was set has a value that is not known: the server's own may
+// have changed meanwhile.
+func (p Params) Reset(initial Params) Params {
+	v := p.Values()
+	for i, x := range initial.Values() {
+		if v[i] != x {
+			v[i] = anyValue
+		}
+	}
+	return MakeParams(v)
+}
+
+// anyValue differs from all that a server reports.
+const anyValue = "\x01"
+
+// SetStatements change the values in have to those in want. Where have is unknown the server does not report the parameter, and it is left alone.
+func (n Names) SetStatements(have, want Params) (sql []string) {
 	if have == want {
-		return ""
+		return nil
 	}
 	h, w := have.Values(), want.Values()
-	var b strings.Builder
 	for i, name := range n {
 		if w[i] == Unknown || h[i] == Unknown || h[i] == w[i] {
 			continue
 		}
-		if b.Len() > 0 {
-			b.WriteByte(';')
-		}
+		var b strings.Builder
 		if strings.EqualFold(name, "search_path") { // SET takes a quoted list for one name
 			b.WriteString("SELECT pg_catalog.set_config('search_path',")
 			state.Quote(&b, w[i])
 			b.WriteString(",false)")
-			continue
+		} else {
+			b.WriteString("SET " + name + "=")
+			state.Quote(&b, w[i])
 		}
-		b.WriteString("SET ")
-		b.WriteString(name)
-		b.WriteByte('=')
-		state.Quote(&b, w[i])
+		sql = append(sql, b.String())
 	}
-	return b.String()
+	return sql
 }
 
-// Reports are the parameters that newer servers report and a client may set, where they are not among the Names. They show what a
-// trigger or a view has done behind a harmless text.
-type Reports struct{ SearchPath, ReadOnly, Iterations, User string }
+// Told are the values of the parameters that servers report and a session can change.
+type Told struct {
+	Params  Params // those among the Names
+	Reports Params // the others. They show what a trigger or a view has done behind a harmless text
+}
 
-func (r *Reports) note(name, value []byte) {
-	switch string(name) {
-	case "search_path":
-		r.SearchPath = string(value)
-	case "default_transaction_read_only":
-		r.ReadOnly = string(value)
-	case "scram_iterations":
-		r.Iterations = string(value)
-	case "session_authorization":
-		r.User = string(value)
+// reportNames are the names of Reports, as servers spell them.
+var reportNames = Names{SessionUser: "session_authorization", ReadOnly: "default_transaction_read_only", "is_superuser", "search_path", "IntervalStyle", "scram_iterations"}
+
+// Places in Reports.
+const (
+	SessionUser = iota
+	ReadOnly
+)
+
+// NoReports are those of a server that has reported nothing.
+var NoReports = MakeParams(UnknownValues(len(reportNames)))
+
+// Reported is the Reports p with one more report.
+func (p Params) Reported(tracked Names, name, value string) Params {
+	if i := reportNames.Index(name); i >= 0 && !tracked.Tracks(name) {
+		return p.With(i, value)
 	}
+	return p
+}
+
+// As is p with the value that other has in one place.
+func (p Params) As(other Params, i int) Params {
+	if p == other || !p.Known() {
+		return other
+	}
+	return p.With(i, other.Values()[i])
+}
+
+// Tell is a ParameterStatus for each value that is not what the client was told.
+func (n Names) Tell(was, is Told) (out []byte) {
+	tell := func(names Names, was, is Params) {
+		told, now := was.Values(), is.Values()
+		for i, name := range names {
+			if now[i] != told[i] && now[i] != Unknown {
+				out = wire.AppendParameterStatus(out, name, now[i])
+			}
+		}
+	}
+	tell(n, was.Params, is.Params)
+	tell(reportNames, was.Reports, is.Reports)
+	return out
 }
 
 // reading remembers the last result of Names.Reading, which each Bind of a named statement needs.
@@ -191,18 +234,22 @@ type reading struct {
 
 // Reading joins the values that b has of the settings in sqltext.Interpreting.
 func (n Names) Reading(b *Backend) string {
-	if b.reading.params != b.Params || b.reading.settings != b.Settings {
+	params, settings := b.Params, b.Settings
+	if b.Preceded() > 0 {
+		params, settings = b.prelude.told.Params, b.prelude.settings
+	}
+	if b.reading.params != params || b.reading.settings != settings {
 		var all strings.Builder
-		values := b.Params.Values()
+		values := params.Values()
 		for _, name := range sqltext.Interpreting {
-			value, ok := b.Settings.Value(name)
+			value, ok := settings.Value(name)
 			if i := n.Index(name); !ok && i >= 0 && values[i] != Unknown {
 				value = values[i]
 			}
 			all.WriteString(value)
 			all.WriteByte(0)
 		}
-		b.reading = reading{b.Params, b.Settings, all.String()}
+		b.reading = reading{params, settings, all.String()}
 	}
 	return b.reading.values
 }

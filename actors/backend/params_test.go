@@ -2,6 +2,7 @@ package backend
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -19,13 +20,13 @@ func TestParamsKeepValuesApart(t *testing.T) {
 		t.Error("equal values are not the same Params")
 	}
 	want := a.Overlay([]string{Unknown, "German", ""})
-	if got := names.SetStatements(a, want); got != "SET DateStyle='German';SET application_name=''" {
+	if got := strings.Join(names.SetStatements(a, want), ";"); got != "SET DateStyle='German';SET application_name=''" {
 		t.Errorf("got %s", got)
 	}
-	if got := names.SetStatements(a.With(1, Unknown), want); got != "SET application_name=''" {
+	if got := strings.Join(names.SetStatements(a.With(1, Unknown), want), ";"); got != "SET application_name=''" {
 		t.Errorf("a parameter the server does not report was set: %s", got)
 	}
-	if got := names.SetStatements(a, a.With(2, `o'b\r`)); got != `SET application_name= E'o''b\\r'` {
+	if got := strings.Join(names.SetStatements(a, a.With(2, `o'b\r`)), ";"); got != `SET application_name= E'o''b\\r'` {
 		t.Errorf("quoting: %s", got)
 	}
 }

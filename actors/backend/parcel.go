@@ -61,6 +61,7 @@ func (p *Parcel) Open(h Home) (err error) {
 	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
 	b.target.Synchronous = h.Target.Synchronous
 	b.timer.Fire = func() { b.system.Root.Send(b.self, cleanTimeout{}) }
+	b.alarm.Fire = func() { ring(b) }
 	b.idleSince = time.Time{} // no loop has watched the socket, so Usable peeks
 	b.conn, err = h.Loop.Adopt(p.socket, b, h.Mailbox)
 	return err

@@ -56,7 +56,10 @@ func (b *Backend) edit(p []byte, seen *Seen) (out []byte, n int, err error) {
 	if len(p) < n {
 		return nil, 0, nil
 	}
-	seen.Boundary = true
+	if seen.Boundary = true; b.Preceding() {
+		out, err = preluded(b, p[:n], seen)
+		return out, n, err
+	}
 	if p[0] == wire.MsgNotificationResponse {
 		seen.Channels = Notified
 		return p[:n], n, nil
@@ -88,16 +91,16 @@ func (b *Backend) edit(p []byte, seen *Seen) (out []byte, n int, err error) {
 	return out, n, nil
 }
 
-// telling looks at the beginning of a command tag: does it concern statements, channels, or what was done before?
+// telling looks at the beginning of a command tag: does it concern statements, channels, the catalog, or what was done before?
 func telling(f *wire.Fragment) bool {
 	if !f.First || !f.Last {
 		return true
 	}
 	if len(f.Body) < 4 {
-		return false
+		return string(f.Body) == "DO\x00"
 	}
 	switch string(f.Body[:4]) {
-	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD":
+	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE":
 		return true
 	}
 	return false

@@ -37,7 +37,8 @@ func deliver(b *Backend, p []byte) {
 		out, seen := p, Seen{}
 		var n int
 		var err error
-		if (b.Tracker.Marked() > 0 || b.Listens || p[0] == wire.MsgErrorResponse) && b.scanner.AtBoundary() && apart(b, p) {
+		preceded := b.Preceding()
+		if preceded || (b.Tracker.Marked() > 0 || b.Listens || p[0] == wire.MsgErrorResponse) && b.scanner.AtBoundary() && apart(b, p) {
 			out, n, err = b.edit(p, &seen)
 		} else if n, err = b.scan(p, &seen); err == nil {
 			out = p[:n]
@@ -56,10 +57,13 @@ func deliver(b *Backend, p []byte) {
 		}
 		switch b.phase {
 		case held:
-			if b.screen != nil {
+			if b.prelude.muted && len(out) > 0 {
+				out = unreported(b, out, &seen)
+			}
+			if b.screen != nil && !seen.Skipped {
 				out = screened(b, out, &seen)
 				b.holder.ServerData(out, seen)
-			} else if len(out) > 0 || seen.Described {
+			} else if len(out) > 0 || seen.Described || seen.Skipped || preceded && !b.Preceding() && n == len(p) {
 				b.holder.ServerData(out, seen)
 			}
 		case cleaning:
@@ -106,7 +110,7 @@ scan:
 			if err := b.whole(&f, seen); err != nil {
 				return n, err
 			}
-			if f.Type == wire.MsgReadyForQuery && f.Last && b.phase != idle && b.Tracker.Idle() {
+			if f.Type == wire.MsgReadyForQuery && f.Last && b.phase != idle && (b.Tracker.Idle() || b.prelude.muted) {
 				seen.Boundary = true
 				return n, nil
 			}
@@ -215,6 +219,7 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		b.Undone = b.Undone || string(tag) == "ROLLBACK"
 		seen.Cleared = b.Statements.Completed(tag) || seen.Cleared
 		seen.Set = seen.Set || string(tag) == "SET" || string(tag) == "LOAD"
+		seen.Defined = seen.Defined || bytes.HasPrefix(tag, []byte("CREATE")) || bytes.HasPrefix(tag, []byte("ALTER")) || string(tag) == "DO"
 		seen.noteChannels(tag)
 	case wire.MsgDataRow:
 		b.fenceRow(body)
@@ -240,7 +245,7 @@ func (b *Backend) parameterStatus(body []byte, seen *Seen) {
 			b.Params, seen.Params = p, true
 		}
 	} else {
-		b.Reports.note(name, value)
+		b.Reports = b.Reports.Reported(b.deps.Names, string(name), string(value))
 	}
 }
 

@@ -16,6 +16,8 @@ type question struct {
 	limit    int // for the answers; behind it they are tooLong
 	// then gets the answers when the server is at rest again. It is nil from then on.
 	then func(f *Frontend, answers []byte)
+	// dropped, if any, is called in its place if the session goes another way.
+	dropped func()
 
 	answers   []byte
 	repeats   int
@@ -29,6 +31,7 @@ const (
 	before    errand = iota + 1 // nothing of its request is sent: it can be taken back, or wait for another connection
 	behind                      // it has its answer, and what its session is like is not known
 	handover                    // it has its answer, and its channels are on their way
+	aside                       // it has its answer, and nothing at stake
 	replaying                   // its failover knows
 )
 
@@ -50,7 +53,7 @@ func (q *question) on(e errand) bool { return q != nil && q.errand == e }
 
 // ask sends a question to a server at rest.
 func (f *Frontend) ask(q *question) {
-	q.cancelled = f.asked != nil && f.asked.cancelled
+	q.cancelled, f.asked = f.asked != nil && f.asked.cancelled, nil
 	f.enter(phase.Asking)
 	f.asked, q.answers = q, nil
 	for m := range wire.Messages(q.messages) {
@@ -78,10 +81,10 @@ func (f *Frontend) heard(p []byte) {
 	if len(q.answers) > q.limit {
 		q.answers = tooLong
 	}
-	if q.errand == behind || q.errand == handover {
+	if q.errand != before && q.errand != replaying {
 		if out := unasked(q.answers); len(out) > 0 {
 			f.conn.Write(out)
-			f.own.params = b.Params
+			f.own.Told = b.Told
 		}
 		// A cancel has hit it that came too late for the client's statement.
 		if e := firstError(q.answers); e != nil && e.Code == pgerr.QueryCanceled && b.Tracker.Status() == wire.TxIdle && q.repeats < maxRepeats {

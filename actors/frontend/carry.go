@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"slices"
 	"strings"
 
 	"fencepost/actors/backend"
@@ -10,81 +11,119 @@ import (
 	"fencepost/internal/wire"
 )
 
-// carry gives the backend the client's settings where they differ, before anything of the client's is sent. It reports false if there is
-// nothing to change.
-func (f *Frontend) carry() bool {
+// change is what makes a server connection a client's.
+type change struct {
+	have, initial, want backend.Params
+	from, to            state.Settings
+	removes             backend.Leftovers
+}
+
+// statements carry it out, behind the reset that Unlisted asks for.
+func (c change) statements(names backend.Names) (sql []string) {
+	if c.removes&backend.Unlisted != 0 {
+		c.have, c.from = c.have.Reset(c.initial), none
+	}
+	sql = names.SetStatements(c.have, c.want)
+	if set := state.Change(c.from, c.to); set != "" {
+		sql = append(sql, set)
+	}
+	if c.removes&backend.Numbers != 0 {
+		sql = append(sql, state.DiscardNumbers)
+	}
+	if c.removes&backend.Plans != 0 {
+		sql = append(sql, "DISCARD PLANS")
+	}
+	return sql
+}
+
+// prelude is nil if there is nothing to do.
+func (p *place) prelude(c change) *backend.Prelude {
+	if known, ok := p.preludes[c]; ok {
+		return known
+	}
+	sql := c.statements(p.deps.Names)
+	if c.removes&backend.Unlisted != 0 {
+		sql = slices.Concat(strings.Split(state.ResetSettings, ";"), sql)
+	}
+	var made *backend.Prelude
+	if len(sql) > 0 {
+		made = backend.NewPrelude(sql, c.to, c.removes)
+	}
+	return remember(&p.preludes, c, made)
+}
+
+// carry gives the backend the client's settings where they differ, removes what others have left, and goes on. That travels in front of
+// the client's request, or where that cannot be undone, takes a round trip of its own.
+func (f *Frontend) carry() {
 	b, o := f.backend, &f.own
-	if o.params == b.Params && o.Settings == b.Settings && !o.sequences && !b.Unlisted {
-		return false
+	c := change{b.Params, b.Initial, o.Params, b.Settings, o.Settings, b.Foreign}
+	if c.removes&backend.Numbers != 0 && !o.discards(&f.client, b, f.conn.Stashed()) {
+		c.removes &^= backend.Numbers
 	}
-	var out []byte
-	params, settings := b.Params, b.Settings
-	if b.Unlisted {
-		params, settings, out = b.Initial, none, wire.AppendQuery(nil, state.ResetSettings)
+	var p *backend.Prelude
+	if c.have != c.want || c.from != c.to || c.removes != 0 {
+		p = f.prelude(c)
 	}
-	sql := f.deps.Names.SetStatements(params, o.params)
-	if change := state.Change(settings, o.Settings); change != "" {
-		sql = strings.TrimPrefix(sql+";"+change, ";")
-	}
-	if o.sequences {
-		sql = strings.TrimPrefix(sql+";DISCARD SEQUENCES", ";")
-	}
-	if sql != "" {
-		out = wire.AppendQuery(out, sql)
-	}
-	if out == nil {
-		return false
+	if p == nil {
+		f.activate()
+		return
 	}
 	f.stats.Carried++
+	o.preferring = preferringHoldings
+	if request := firstRequest(f.conn.Stashed()); len(request) > 0 && len(request) <= backend.MaxPreceded &&
+		!o.careful && o.way == nil && f.mode != Session && f.startup == nil && f.failover == nil {
+		b.Precede(p, request, o.Told)
+		f.activate()
+		return
+	}
+	var out []byte
+	if c.removes&backend.Unlisted != 0 { // by itself, so that it lasts if the rest fails
+		out = wire.AppendQuery(out, state.ResetSettings)
+	}
+	if sql := c.statements(f.deps.Names); len(sql) > 0 {
+		out = wire.AppendQuery(out, strings.Join(sql, ";"))
+	}
 	f.txBegan = f.now()
-	f.ask(&question{errand: before, messages: out, limit: maxAnswers, then: (*Frontend).carried})
-	return true
+	f.ask(&question{errand: before, messages: out, limit: maxAnswers, then: func(f *Frontend, answers []byte) { f.carried(c, firstError(answers)) }})
 }
 
 // carried goes on with the client's message. If a value was refused that is not sent: PostgreSQL, too, ends a session whose
 // startup parameters it cannot take.
-func (f *Frontend) carried(answers []byte) {
+func (f *Frontend) carried(c change, e *pgerr.Error) {
 	b, o := f.backend, &f.own
 	// An error is this client's only if the connection had no settings of another: those may be a time limit that hit our request,
 	// or values that the role cannot take back one by one.
-	switch e := firstError(answers); {
+	switch reset := c.removes&backend.Unlisted != 0; {
 	case e == nil:
-	case b.Settings != none && !b.Unlisted:
-		b.Unlisted = true
+		if b.Settings, b.Foreign = c.to, b.Foreign&^c.removes; reset && o.Params != b.Params { // the server's own values have changed
+			f.carry()
+			return
+		}
+		if told := f.deps.Names.Tell(backend.Told{Params: o.Params, Reports: b.Reports}, b.Told); len(told) > 0 && f.startup == nil {
+			f.conn.Write(told) // as the server spells them
+		}
+		o.Params = b.Params
+		f.activate()
+	case c.from != none && !reset:
+		b.Foreign |= backend.Unlisted
 		f.carry()
-		return
-	case b.Settings != none && e.Code == pgerr.QueryCanceled:
+	case (c.from != none || reset) && e.Code == pgerr.QueryCanceled:
 		f.waitAgain()
-		return
 	default:
 		f.fail(e)
-		return
 	}
-	reset := b.Unlisted
-	b.Settings, b.Unlisted = o.Settings, false
-	if reset && o.params != b.Params && f.carry() { // the server's own values have changed since the login
-		return
-	}
-	if changed := canonical(f.deps.Names, o.params, b.Params); len(changed) > 0 && f.startup == nil {
-		f.conn.Write(changed)
-	}
-	o.params = b.Params
-	if f.asked.cancelled {
-		f.stats.QueueCancels++
-		f.giveBack(pool.Clean)
-		f.refuse(pgerr.Canceled())
-		return
-	}
-	f.activate()
 }
 
-// canonical tells the client the values as the server spells them, where it was told something else.
-func canonical(names backend.Names, was, is backend.Params) (out []byte) {
-	told, now := was.Values(), is.Values()
-	for i, name := range names {
-		if now[i] != told[i] && now[i] != backend.Unknown {
-			out = wire.AppendParameterStatus(out, name, now[i])
-		}
+// skipped goes on with a client whose request the server has skipped, because the prelude failed. The careful way finds out whose fault that is.
+func (f *Frontend) skipped() {
+	b := f.backend
+	cancelled := b.Journal.Cancelled
+	f.conn.Stash(f.conn.Stashed()[b.Unsent:])
+	f.rewind(b.Skipped())
+	f.giveBack(pool.Dirty)
+	if f.own.way, f.own.careful, f.terminated = nil, true, false; cancelled {
+		f.refuse(pgerr.Canceled())
+	} else {
+		f.checkOut(f.checkout.Deadline)
 	}
-	return out
 }

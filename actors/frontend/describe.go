@@ -23,13 +23,13 @@ func (f *Frontend) row() ClientRow {
 		if l := b.Login(); l != nil {
 			r.BackendPID = l.PID
 		}
-		if f.own.stays() && b.Tracker.Idle() {
+		if (f.own.stays() || b.Hold.Wanted) && b.Tracker.Idle() {
 			r.State = "idle"
 		}
 	}
 	r.Pinned = f.own.Pins.String()
-	if f.own.params.Known() {
-		r.ApplicationName = f.deps.Names.Value(f.own.params, "application_name")
+	if f.own.Params.Known() {
+		r.ApplicationName = f.deps.Names.Value(f.own.Params, "application_name")
 	}
 	if f.route != nil {
 		r.ServerUser = f.route.Pool.ServerUser

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
@@ -203,11 +202,11 @@ func (r *failover) pass(p []byte) (out []byte) {
 }
 
 // lostAgain deals with the loss of the replacement, which has answered something of our request or not.
-func (r *failover) lostAgain(b *backend.Backend, answered bool, co *lane.Checkout) move {
+func (r *failover) lostAgain(b *backend.Backend, answered bool, deadline time.Time) move {
 	// The proof waits for the read's locks, so whoever ends it means the read. A connection that was dead before has answered nothing.
 	terminated := b.LastCode() == pgerr.AdminShutdown && r.step == proving && answered
 	switch {
-	case (r.step == proving || r.step == guarding) && !terminated && r.loop.Now().Before(co.Deadline):
+	case (r.step == proving || r.step == guarding) && !terminated && r.loop.Now().Before(deadline):
 		r.step = queued
 		return move{do: tryAnother}
 	case r.step == closing:

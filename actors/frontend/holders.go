@@ -20,6 +20,7 @@ const (
 	IdleWithoutSync   HolderState = "idle without sync" // it has its answers, in a batch that it has not ended
 	Pinned            HolderState = "pinned"
 	IdleInSession     HolderState = "idle in session"
+	IdleAfterDraw     HolderState = "idle after nextval"    // for lastval_wait
 	Sending           HolderState = "sending to client"     // which does not read as fast
 	Receiving         HolderState = "receiving from client" // the rest of a message, or the data of a COPY
 	Replicating       HolderState = "replication"
@@ -65,6 +66,8 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 		return IdleInAborted
 	case t.NeedsSync():
 		return IdleWithoutSync
+	case f.backend.Hold.Wanted:
+		return IdleAfterDraw
 	case f.own.session:
 		return IdleInSession
 	}
@@ -78,7 +81,7 @@ func (s *Sessions) holders() (rows []HolderRow) {
 		if b == nil {
 			continue
 		}
-		r := HolderRow{Pool: f.route.Pool.Shared(), Client: f.id, User: f.user, Application: s.Deps.Names.Value(f.own.params, applicationName),
+		r := HolderRow{Pool: f.route.Pool.Shared(), Client: f.id, User: f.user, Application: s.Deps.Names.Value(f.own.Params, applicationName),
 			Remote: f.conn.RemoteAddr(), State: s.holderState(f), Pins: f.own.Pins.String(), Session: f.own.session,
 			Held: now.Sub(moment(b.Usage.Began)), Host: b.Host(), Query: b.Usage.Query()}
 		if r.InState = min(now.Sub(f.requested), r.Held); !b.Tracker.Idle() {

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
+	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -274,8 +275,8 @@ func (o *own) misspelt(b *backend.Backend) bool {
 func (o *own) respell(c *client, b *backend.Backend) string {
 	idle := b.Tracker.Status() == wire.TxIdle
 	sql, names := state.Respell(o.home, !idle)
-	if o.way.misspeltInBlock = false; idle && c.mode != Session {
-		o.runs(c, b, &sqltext.Report{Does: sqltext.Sets, Names: names})
+	if o.way.misspeltInBlock, o.way.asks = false, false; idle && c.mode != Session {
+		o.runs(c, b, &sqltext.Report{Does: sqltext.Sets, Names: names}, catalog.Reach{})
 	}
 	return sql
 }

@@ -53,6 +53,9 @@ func (f *Frontend) cut(why string) {
 	switch b := f.backend; {
 	case f.asked.on(before):
 		f.waitAgain()
+	case f.asked.on(aside):
+		f.giveBack(pool.Broken)
+		f.rest()
 	case f.asked.on(handover):
 		f.giveBack(pool.Broken)
 		f.fail(pgerr.NotificationsMissed(errors.New(why)))
@@ -68,7 +71,7 @@ func (f *Frontend) cut(why string) {
 		f.close(nil, "server ended the connection: "+b.LastCode(), false)
 	case f.failover != nil && !f.failover.in(resent):
 		b.Statements.Drop()
-		f.replay(f.failover.lostAgain(b, f.asked != nil && len(f.asked.answers) > 0, f.checkout))
+		f.replay(f.failover.lostAgain(b, f.asked != nil && len(f.asked.answers) > 0, f.checkout.Deadline))
 	default:
 		b.Statements.Drop() // the client's names are as before its unanswered messages
 		f.lose(why)
@@ -88,7 +91,7 @@ func (f *Frontend) waitAgain() {
 	f.sessions.usage.end(&f.client, b)
 	b.Release()
 	f.enter(phase.Waiting)
-	f.root.Send(f.lane, &lane.Spoiled{Backend: b, Checkout: f.checkout})
+	f.root.Send(f.lane, &lane.Spoiled{Backend: b, Checkout: &f.checkout.Checkout})
 }
 
 // lose carries out what package replay decides for a client at work.

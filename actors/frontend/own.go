@@ -3,9 +3,12 @@ package frontend
 import (
 	"encoding/binary"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/seldom"
 	"fencepost/internal/sqltext"
@@ -18,20 +21,24 @@ import (
 // server is asked what they have left (uncertain). Settings are given to the client's next backend (carry); for other
 // things the client keeps the backend that has them.
 type own struct {
-	params   backend.Params  // what the client was told of the parameters that servers report
-	Settings state.Settings  // the others
-	names    *prepared.Names // its prepared statements: from the first message about one on
-	changes  *state.Changes  // what was sent since the server was asked, nil while it was harmless
-	question *state.Question
+	backend.Told                 // of the parameters that servers report
+	Settings     state.Settings  // the others
+	names        *prepared.Names // its prepared statements: from the first message about one on
+	changes      *state.Changes  // what was sent since the server was asked, nil while it was harmless
+	question     *state.Question
 	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; way is what leads back there.
 	home state.Settings
 	way  *way
 
-	Pins state.Pins // apart from Settings, with the other small fields
-	// sequences: the client calls currval or lastval. Its transactions begin without a number, which would be another client's.
-	sequences bool
-	session   bool // session mode: the client keeps its backend whatever it does
-	failed    bool // the question was not answered: it is asked again after the next transaction
+	last uint64 // the backend that it had last
+	drew uint32 // through what it drew a number last (sequences.go)
+
+	Pins state.Pins
+	// preferring is for how many more leases it wants that backend, which has what another would have to be given.
+	preferring uint8
+	careful    bool // a prelude has failed for its present request
+	session    bool // session mode: the client keeps its backend whatever it does
+	failed     bool // the question was not answered: it is asked again after the next transaction
 }
 
 func (o *own) kept() state.Kept { return state.Kept{Settings: o.Settings, Pins: o.Pins} }
@@ -39,34 +46,96 @@ func (o *own) kept() state.Kept { return state.Kept{Settings: o.Settings, Pins: 
 // stays reports whether the client keeps its backend between transactions.
 func (o *own) stays() bool { return o.session || o.Pins != 0 }
 
-// runs notes what a statement that is sent may do to the session.
-func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report) {
-	c.stats.Examined++
-	if r.Does&(sqltext.Reinterprets|sqltext.Resets|sqltext.ResetsAll) != 0 {
-		b.Statements.Reinterprets()
+// preferringHoldings bounds that wish, so that connections which a pool does not need fall idle.
+const preferringHoldings = 128
+
+// preferred is the backend that the client should get if that is idle; 0: any.
+func (o *own) preferred() uint64 {
+	if o.preferring == 0 {
+		return o.names.Preferred()
 	}
-	if r.Does&sqltext.Hidden != 0 {
-		b.Statements.Hides()
-	}
-	if r.Does&^sqltext.Reinterprets == 0 { // SET LOCAL, ALTER
+	o.preferring--
+	return o.last
+}
+
+// arrive notes that the client has a backend. What was left there is its own only if neither has had another since.
+func (o *own) arrive(c *client, b *backend.Backend) {
+	if b.Client == c.id && o.last == b.ID {
 		return
 	}
-	o.sequences = o.sequences || r.Does&sqltext.Sequences != 0
+	b.Client, o.last, b.Foreign, b.Left = c.id, b.ID, b.Foreign|b.Left, 0
+	if w := c.route.Catalog; w != nil && c.mode != Session && w.NumbersAsked.Load() { // also those of tables that the catalog lacks
+		b.Foreign |= backend.Numbers
+	}
+}
+
+// begin notes that the client's first request is about to be sent.
+func (o *own) begin(b *backend.Backend) {
+	if o.careful = false; b.Preceded() == 0 {
+		o.Reports = b.Reports
+	}
+	b.Explained = o.Reports.As(b.Reports, backend.SessionUser)
+}
+
+// depart notes the end of the lease.
+func (o *own) depart(c *client, b *backend.Backend) {
+	if b.Tracker.Idle() && b.Preceded() == 0 && o.Params == b.Params {
+		o.Reports = b.Reports
+	}
+	if b.Defined { // it may have committed
+		c.route.Catalog.Outdate()
+	}
+}
+
+// runs notes what a statement that is sent may do to the session: by its text, where r may be nil, and by the code that it reaches.
+func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catalog.Reach) {
+	all := sqltext.Report{Does: doings(reach.Does)}
+	if r != nil {
+		all.Does, all.Names = all.Does|r.Does&^sqltext.Calls, r.Names
+		if reach.Does&catalog.Opaque != 0 {
+			all.Functions = r.Functions
+		}
+	}
+	if o.Pins&state.Temporary != 0 && all.Does&(sqltext.Frees|sqltext.ResetsAll) != 0 { // the catalog knows nothing of their code
+		all.Does |= sqltext.Hidden
+	}
+	if all.Does&(sqltext.Reinterprets|sqltext.Resets|sqltext.ResetsAll) != 0 {
+		b.Statements.Reinterprets()
+	}
+	if all.Does&sqltext.Hidden != 0 || reach.Does&(catalog.Sets|catalog.SetsLocal|catalog.Keeps) != 0 {
+		b.Statements.Hides()
+	}
+	if all.Does&(sqltext.Hidden|sqltext.Keeps) != 0 || reach.Does&catalog.Replaceable != 0 {
+		b.Left |= backend.Unlisted | backend.Numbers
+	}
+	if reach.Does&catalog.Draws != 0 {
+		b.Left |= backend.Numbers
+	}
+	if reach.Does&catalog.Folds != 0 {
+		b.Left |= backend.Plans
+	}
+	b.Defined = b.Defined || reach.Does&catalog.Defines != 0
+	if all.Does&^(sqltext.Reinterprets|sqltext.Sequences) == 0 { // SET LOCAL, ALTER
+		return
+	}
+	c.stats.Examined++
 	if o.changes == nil {
 		o.changes = new(state.Changes)
 	}
-	o.changes.Add(r, c.deps.Names.Reported(b.Params))
+	tracked := c.deps.Names.Reported(b.Params)
+	o.changes.Add(&all, tracked)
+	o.changes.Suspect(reach.Settings, tracked)
 }
 
 // hidden is the report on what runs without a text to read.
 var hidden = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 
-// called is the report on a FunctionCall.
-func called(m *wire.Fragment) *sqltext.Report {
-	if len(m.Body) >= 4 && largeObjects[binary.BigEndian.Uint32(m.Body)] {
-		return nil
+// called are the facts of a FunctionCall.
+func called(body []byte) sqltext.Facts {
+	if len(body) >= 4 && largeObjects[binary.BigEndian.Uint32(body)] {
+		return sqltext.Facts{}
 	}
-	return sqltext.Unread().Session
+	return sqltext.Facts{Session: sqltext.Unread().Session}
 }
 
 // largeObjects are the functions that drivers call by FunctionCall: lo_open, lo_close, loread and so on.
@@ -83,24 +152,40 @@ func (o *own) uncertain(b *backend.Backend, names backend.Names) bool {
 	}
 	q := o.changes.Question(o.kept(), b.Undone)
 	o.question = &q
-	if q.SQL == "" {
+	if q.SQL == "" && !q.Things {
 		o.learn(b, names, &state.Answer{})
 		return false
 	}
 	return true
 }
 
+// questionFor returns the messages of the question. Its costly part is prepared once for each connection.
+func (o *own) questionFor(b *backend.Backend) (out []byte) {
+	q := o.question
+	if !q.Things {
+		return wire.AppendQuery(nil, q.SQL)
+	}
+	if q.SQL != "" {
+		out = appendMessages(out, &pgproto3.Parse{Query: q.SQL}, &pgproto3.Bind{}, &pgproto3.Execute{})
+	}
+	const name = "fencepost question"
+	if !b.Statements.HasQuestion {
+		out = appendMessages(out, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}, &pgproto3.Parse{Name: name, Query: state.ThingsQuery})
+	}
+	return appendMessages(out, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{}, &pgproto3.Sync{})
+}
+
 // explain accounts for parameters that the server has reported with other values than the transaction began with.
 func (o *own) explain(b *backend.Backend) {
 	was := b.Explained
-	was.ReadOnly, b.Explained = b.Reports.ReadOnly, b.Reports
-	switch {
-	case was.User != b.Reports.User:
+	switch b.Explained = b.Reports; {
+	case was.As(b.Reports, backend.SessionUser) != was:
 		o.Pins |= state.Fixed
 	case o.changes != nil:
-	case was == b.Reports: // as a rule the server is being demoted, and a question under way would cost the client its session
-		b.Unlisted = true
+	case was.As(b.Reports, backend.ReadOnly) == b.Reports: // as a rule the server is being demoted, and a question would cost the client its session
+		b.Foreign |= backend.Unlisted
 	default:
+		b.Left |= backend.Unlisted
 		o.changes = new(state.Changes)
 		o.changes.Add(&hidden, nil)
 	}
@@ -108,10 +193,15 @@ func (o *own) explain(b *backend.Backend) {
 
 // inspected reads the answers to the question.
 func (o *own) inspected(b *backend.Backend, names backend.Names, answers []byte) {
-	if o.failed = firstError(answers) != nil; o.failed { // by a time limit of the client's own, for example
-		o.Pins |= state.Unknown
+	if e, c := firstError(answers), &b.Statements; e != nil {
+		// A function has dropped it, and it is asked again at once; or a time limit of the client's own has hit it, for example.
+		if o.failed = !c.HasQuestion || e.Code != pgerr.InvalidStatementName; o.failed {
+			o.Pins |= state.Unknown
+		}
+		c.HasQuestion = false
 		return
 	}
+	b.Statements.HasQuestion = b.Statements.HasQuestion || o.question.Things
 	var a state.Answer
 	for m := range wire.Messages(answers) {
 		if m.Type != wire.MsgDataRow {
@@ -133,7 +223,7 @@ func (o *own) answered(b *backend.Backend, seen backend.Seen) {
 		o.changes.Answered(seen.Set, b.Tracker.AtRest())
 	}
 	if seen.Params {
-		o.params, b.Journal.Changed = b.Params, true
+		o.Params, b.Journal.Changed = b.Params, true
 	}
 }
 
@@ -161,7 +251,6 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	// PostgreSQL notices only the first temporary object of a connection, which may have been another client's.
 	temporary := kept.Pins&state.Temporary != 0 && (o.Pins&state.Temporary == 0 || o.changes.May(sqltext.Leaves))
 	o.Settings, o.Pins = kept.Settings, kept.Pins
-	b.Unlisted = b.Unlisted || o.changes.May(sqltext.Hidden)
 	if temporary || a.Lacks(b.Statements.Len()) {
 		b.Statements.Distrust()
 	}
@@ -188,7 +277,7 @@ func (l *pinLog) report(c *client, pins state.Pins) {
 func (o *own) searchPath(names backend.Names) string {
 	path, ok := o.Settings.Value("search_path")
 	if !ok {
-		path = names.Value(o.params, "search_path")
+		path = names.Value(o.Params, "search_path")
 	}
 	role, _ := o.Settings.Value("role") // "$user"
 	return path + "\x00" + role
@@ -202,7 +291,7 @@ func (o *own) leave(b *backend.Backend, mode Mode) pool.Condition {
 		return pool.Broken
 	case !o.session && (o.changes != nil || o.Pins != 0), mode != Session && b.Reports != b.Explained:
 		b.Soiled = true
-		if o.Pins&state.Statements != 0 || o.changes.May(sqltext.Hidden|sqltext.Leaves) {
+		if o.Pins&state.Statements != 0 || o.changes.May(sqltext.Hidden|sqltext.Keeps) {
 			b.Statements.MayHaveSQLNames()
 		}
 	case !o.session && !b.Statements.SQLNames() && !b.Listens && b.Tracker.Idle() && b.AtBoundary() && b.Queued() == 0:

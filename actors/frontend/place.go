@@ -5,7 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/lane"
+	"fencepost/actors/backend"
 	"fencepost/internal/eventloop"
 )
 
@@ -16,10 +16,12 @@ type place struct {
 	sessions *Sessions
 	root     *actor.RootContext
 
-	origin    time.Time        // of moments
-	checkouts []*lane.Checkout // spare ones
+	origin    time.Time // of moments
+	checkouts []*ticket // spare ones
 	whos      map[who]*who
 	greetings map[greeted]*greeting
+	preludes  map[change]*backend.Prelude
+	wasted    map[drawing]time.Duration // see maxWaste
 }
 
 // Bounds on what a place keeps. Clients can make up names, so a full map begins anew.
@@ -29,7 +31,7 @@ const (
 )
 
 func remember[K comparable, V any](m *map[K]V, k K, v V) V {
-	if *m == nil || len(*m) >= maxRemembered {
+	if _, known := (*m)[k]; *m == nil || !known && len(*m) >= maxRemembered {
 		*m = map[K]V{}
 	}
 	(*m)[k] = v
@@ -63,10 +65,10 @@ func (p *place) timeOf(m moment) time.Time {
 	return p.origin.Add(time.Duration(m))
 }
 
-func (p *place) newCheckout() *lane.Checkout {
+func (p *place) newCheckout() *ticket {
 	n := len(p.checkouts)
 	if n == 0 {
-		return new(lane.Checkout)
+		return new(ticket)
 	}
 	co := p.checkouts[n-1]
 	p.checkouts = p.checkouts[:n-1]
@@ -74,7 +76,7 @@ func (p *place) newCheckout() *lane.Checkout {
 }
 
 // spareCheckout takes the checkout, if any, of a session whose lease is over: the lane has answered it and keeps no pointer.
-func (p *place) spareCheckout(co *lane.Checkout) {
+func (p *place) spareCheckout(co *ticket) {
 	if co != nil && len(p.checkouts) < maxSpareCheckouts {
 		p.checkouts = append(p.checkouts, co)
 	}

@@ -18,20 +18,24 @@ func (ed *edit) plain(p []byte) (rest []byte) {
 	if typ != wire.MsgQuery && typ != wire.MsgParse {
 		return p
 	}
-	ed.facts = textFacts(p)
+	if !ed.read {
+		ed.facts = textFacts(p)
+	}
 	switch {
-	case ed.facts.Is(sqltext.SetsTarget | sqltext.Restores):
-	case typ == wire.MsgQuery && !ed.route.NoSimple && ed.facts.Session == nil:
+	case ed.facts.Is(sqltext.SetsTarget | sqltext.Restores), ed.facts.Session != nil:
+	case typ == wire.MsgQuery && !ed.route.NoSimple && ed.harmless(body):
 		if ed.own.names != nil {
 			ed.own.names.Queried()
 		}
 		ed.b.Statements.MayUndo()
 		t.Sent(typ)
+		ed.read = false
 		return rest
 	case typ == wire.MsgParse && ed.mode != Session && ed.own.names != nil && !ed.route.RefusePins && ed.facts.Is(sqltext.Plain):
-		if parsed, ok := prepared.ReadParse(body); ok && len(parsed.Name) == 0 {
+		if parsed, ok := prepared.ReadParse(body); ok && len(parsed.Name) == 0 && ed.harmless(parsed.Text) {
 			ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text, ed.facts)
 			ed.stats.Parses++
+			ed.read = false
 			return ed.plainRun(rest)
 		}
 	}
@@ -39,9 +43,18 @@ func (ed *edit) plain(p []byte) (rest []byte) {
 	return p
 }
 
+// harmless reports whether the text of a Query or Parse reaches no code, and no sequence.
+func (ed *edit) harmless(text []byte) bool {
+	if ed.mode == Session {
+		return true
+	}
+	k := ed.knowledge(ed.b)
+	return k.trusted && prepared.Reach(k.Catalog, text).Does == 0
+}
+
 // plainRun notes what follows the Parse of the unnamed statement, up to the Sync.
 func (ed *edit) plainRun(p []byte) []byte {
-	for ed.facts.Session == nil {
+	for {
 		typ, body, rest := wholeMessage(p)
 		switch {
 		case typ == wire.MsgBind && len(body) > 1 && body[0] == 0 && body[1] == 0:
@@ -52,10 +65,9 @@ func (ed *edit) plainRun(p []byte) []byte {
 		}
 		ed.b.Tracker.Sent(typ)
 		if p = rest; typ == wire.MsgSync {
-			break
+			return p
 		}
 	}
-	return p
 }
 
 // maxPlain is below PostgreSQL's limit for every type of message.

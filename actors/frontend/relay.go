@@ -25,12 +25,15 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 		}
 	}
 	ed := edit{client: &f.client, own: &f.own, b: b}
+	if co := f.checkout; co != nil && co.read {
+		ed.facts, ed.read, co.read = co.facts, true, false
+	}
 	if rest = p; !inBlock {
 		if f.unanswered = mayCommit; f.scanner.AtBoundary() && f.listening == nil {
 			rest = ed.plain(p)
-if f.phase == phase.Active {
-sentWhole(&b.Usage, p[:len(p)-len(rest)], f.now(), statementsOf(&f.client, &f.own))
-}
+			if f.phase == phase.Active {
+				sentWhole(&b.Usage, p[:len(p)-len(rest)], f.now(), statementsOf(&f.client, &f.own))
+			}
 		}
 	}
 	var m wire.Fragment
@@ -55,8 +58,8 @@ sentWhole(&b.Usage, p[:len(p)-len(rest)], f.now(), statementsOf(&f.client, &f.ow
 			break
 		}
 		if rest = rest[n:]; f.phase == phase.Active { // else it repeats what the client has the answers to
-f.sessions.usage.sent(&f.client, &f.own, b, &m)
-}
+			f.sessions.usage.sent(&f.client, &f.own, b, &m)
+		}
 	}
 	p = p[:len(p)-len(rest)]
 	b.Journal.Sent(p)
@@ -110,11 +113,15 @@ func (ed *edit) sent(m *wire.Fragment) error {
 	switch ed.noted = false; m.Type {
 	case wire.MsgQuery:
 		if ed.mode != Session && !noted && !ed.b.Tracker.Skipping() {
-			ed.query(ed.facts.Session)
+			ed.query()
 		}
 	case wire.MsgFunctionCall:
 		if ed.mode != Session {
-			ed.runs(called(m))
+			k := ed.knowledge(ed.b)
+			if ed.reach = k.widen(calledReach(k, m.Body), sqltext.Facts{}); ed.readsForeign() {
+				return pgerr.NumbersNotKept()
+			}
+			ed.runs(called(m.Body))
 		}
 	case wire.MsgTerminate:
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -36,6 +37,7 @@ type edit struct {
 	stalled bool // … and not before the server has answered
 
 	facts sqltext.Facts // of the last Query or Parse that was looked at
+	reach catalog.Reach // of the statement that is run next
 	read  bool          // they are those of the message that comes next
 }
 
@@ -110,9 +112,21 @@ func (ed *edit) statement(p, before []byte) *pgerr.Error {
 	if p[0] == wire.MsgQuery {
 		more, e := incomplete(p)
 		ed.wait = more
+		if more || e != nil {
+			return e
+		}
+		k := ed.knowledge(ed.b)
+		if text, whole := textOf(p); whole && len(text) <= sqltext.MaxRead {
+			ed.reach = k.widen(k.Reach(text), ed.facts)
+		} else {
+			ed.reach = k.unread()
+		}
 		switch {
-		case more || e != nil:
-		case ed.route.RefusePins && ed.refusePin(p, before):
+		case ed.route.RefusePins && ed.facts.May(pinning) && ed.refuseQuery(pgerr.StatementPins(), p, before):
+		case ed.readsForeign():
+			if e := pgerr.NumbersNotKept(); !ed.refuseQuery(e, p, before) && !ed.b.Tracker.Skipping() {
+				return e
+			}
 		case ed.own.names != nil && ed.own.names.Len() > 0:
 			ed.deallocate(messageBody(p, messageSize(p)), before)
 		}
@@ -157,13 +171,10 @@ func (ed *edit) parse(body []byte, size int, before []byte) *pgerr.Error {
 	case len(body) == size && !ok:
 		return nil // the server refuses it before it looks at the name
 	case ed.route.RefusePins && ok && ed.facts.May(pinning) && !ed.b.Tracker.Pinned():
-		ed.begin(before)
 		if unnamed {
 			ed.own.names.Queried() // a Parse that fails drops it
 		}
-		ed.out = ed.own.names.Refuse(ed.out, c, pgerr.StatementPins())
-		ed.noted = true
-		ed.drop(wire.HeaderSize + size)
+		ed.refuse(pgerr.StatementPins(), size, before)
 		return nil
 	case unnamed && ed.b.Tracker.Pinned():
 		return nil
@@ -190,9 +201,20 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	if portal >= 0 {
 		length = bytes.IndexByte(body[portal+1:], 0)
 	}
-	switch {
-	case length < 0:
+	if length < 0 {
 		return nil // malformed
+	}
+	name, k := body[portal+1:portal+1+length], ed.knowledge(ed.b)
+	reach, read := ed.own.names.Reach(k.Catalog, name)
+	if ed.reach = k.widen(reach, ed.own.names.Facts(name)); !read {
+		ed.reach = k.unread()
+	}
+	switch {
+	case ed.readsForeign() && (len(body) < size || ed.b.Tracker.Pinned()):
+		return pgerr.NumbersNotKept()
+	case ed.readsForeign():
+		ed.refuse(pgerr.NumbersNotKept(), size, before)
+		return nil
 	case length == 0:
 		e := ed.useUnnamed(before)
 		if e == nil && !ed.wait && !ed.noted {
@@ -202,9 +224,8 @@ func (ed *edit) bind(body []byte, size int, before []byte) *pgerr.Error {
 	case ed.unsure(before):
 		return ed.uncertain()
 	}
-	name := body[portal+1 : portal+1+length]
 	if ed.fromSQL(name) {
-		ed.runs(&hidden)
+		ed.runs(sqltext.Facts{Session: &hidden})
 		return nil
 	}
 	ed.begin(before)
@@ -248,7 +269,8 @@ func (ed *edit) executes(facts sqltext.Facts, body []byte, size int, before []by
 	if r != nil && r.SetsReading(parameter) {
 		ed.b.Statements.Reinterprets()
 	}
-	ed.runs(r)
+	facts.Session = r
+	ed.runs(facts)
 	return true
 }
 
@@ -295,7 +317,7 @@ func (ed *edit) close(name, before []byte) *pgerr.Error {
 	case ed.unsure(before):
 		return ed.uncertain()
 	case ed.fromSQL(name):
-		ed.runs(&sqltext.Report{Does: sqltext.Frees})
+		ed.own.runs(ed.client, ed.b, &sqltext.Report{Does: sqltext.Frees}, catalog.Reach{})
 		return nil
 	}
 	ed.begin(before)
@@ -404,18 +426,36 @@ func (ed *edit) uncertain() *pgerr.Error {
 	return nil
 }
 
-// runs notes what a statement that is sent may do to the session.
-func (ed *edit) runs(r *sqltext.Report) {
-	if r != nil {
-		ed.own.runs(ed.client, ed.b, r)
+// runs notes what a statement that is sent may do to the session, by its facts and ed.reach.
+func (ed *edit) runs(facts sqltext.Facts) {
+	if facts.Session != nil || ed.reach.Does != 0 {
+		ed.own.runs(ed.client, ed.b, facts.Session, ed.reach)
+		ed.own.numbers(ed.client, ed.b, facts, ed.reach)
 	}
 }
 
-// query notes a Query, which is not skipped, with the report on its text.
-func (ed *edit) query(r *sqltext.Report) {
+// readsForeign reports whether the next statement may read a number that another client has drawn. The next lease will have none.
+func (ed *edit) readsForeign() bool {
+	if ed.reach.Does&catalog.ReadsSequences == 0 || ed.b.Foreign&^ed.b.Removing()&backend.Numbers == 0 {
+		return false
+	}
+	ed.own.numbers(ed.client, ed.b, sqltext.Facts{}, catalog.Reach{Does: catalog.ReadsSequences})
+	return true
+}
+
+// refuse has the next message, of this size, fail with e.
+func (ed *edit) refuse(e *pgerr.Error, size int, before []byte) {
+	ed.begin(before)
+	ed.out = ed.own.statements(ed.place).Refuse(ed.out, &ed.b.Statements, e)
+	ed.noted = true
+	ed.drop(wire.HeaderSize + size)
+}
+
+// query notes a Query, which is not skipped.
+func (ed *edit) query() {
 	ed.b.Statements.MayUndo()
-	ed.runs(r)
-	if r.May(sqltext.Clears) {
+	ed.runs(ed.facts)
+	if ed.facts.May(sqltext.Clears) {
 		ed.own.statements(ed.place).MayClear() // its first Parse may follow at once
 	}
 	if ed.own.names != nil {
@@ -423,18 +463,14 @@ func (ed *edit) query(r *sqltext.Report) {
 	}
 }
 
-// refusePin has a Query fail that leaves something, where that is refused: a message that fails and a Sync take its place. It reports false
-// if the Query may go on.
-func (ed *edit) refusePin(p, before []byte) bool {
-	size := messageSize(p)
-	t := &ed.b.Tracker
-	if size < 0 || len(p) < wire.HeaderSize+size || t.Skipping() || t.CopyingIn() || t.Pinned() || !ed.facts.May(pinning) {
+// refuseQuery is refuse for a Query: a message that fails and a Sync take its place. It reports false if that cannot be.
+func (ed *edit) refuseQuery(e *pgerr.Error, p, before []byte) bool {
+	size, t := messageSize(p), &ed.b.Tracker
+	if size < 0 || len(p) < wire.HeaderSize+size || t.Skipping() || t.CopyingIn() || t.Pinned() {
 		return false
 	}
-	ed.own.statements(ed.place)
-	ed.begin(before)
-	ed.out = wire.AppendSync(ed.own.names.Refuse(ed.out, &ed.b.Statements, pgerr.StatementPins()))
-	ed.noted = t.Sent(wire.MsgSync)
-	ed.drop(wire.HeaderSize + size)
+	ed.refuse(e, size, before)
+	ed.out = wire.AppendSync(ed.out)
+	t.Sent(wire.MsgSync)
 	return true
 }

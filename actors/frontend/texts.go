@@ -2,7 +2,10 @@ package frontend
 
 import (
 	"bytes"
+	"encoding/binary"
 
+	"fencepost/actors/backend/prepared"
+	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -30,15 +33,69 @@ func textFacts(p []byte) sqltext.Facts {
 	return sqltext.Read(text, nil)
 }
 
-// asksSequences reports whether messages call currval or lastval, as far as their texts show it.
-func asksSequences(p []byte) bool {
-	for p = p[:min(len(p), sqltext.MaxRead)]; len(p) >= wire.HeaderSize; p = p[wire.HeaderSize+len(messageBody(p, messageSize(p))):] {
-		if p[0] != wire.MsgQuery && p[0] != wire.MsgParse {
-			continue
-		}
-		if text, _ := textOf(p); sqltext.Read(text, nil).May(sqltext.Sequences) {
-			return true
+// firstRequest is p up to its first message that makes a server answer; nil if that is not there.
+func firstRequest(p []byte) []byte {
+	n := 0
+	for m := range wire.Messages(p) {
+		switch n += len(m.Whole); {
+		case m.Type == wire.MsgQuery, m.Type == wire.MsgSync, m.Type == wire.MsgFlush, m.Type == wire.MsgFunctionCall:
+			return p[:n]
+		case m.Type != wire.MsgExecute && !aboutStatements(m.Type):
+			return nil
 		}
 	}
-	return false
+	return nil
+}
+
+// outlook is what a request will run, as far as it is there.
+type outlook struct {
+	catalog.Reach
+	size       int  // 0: it is not all there, or does not end its transaction
+	statements int  // but for DEALLOCATE
+	plain      bool // each is sqltext.Plain
+}
+
+// preview looks at the request that p begins with, before anything of it is sent.
+func (o *own) preview(k knowledge, p []byte) outlook {
+	next, n := outlook{plain: true}, 0
+	run := func(facts sqltext.Facts, r catalog.Reach) {
+		if facts.Deallocates() == "" {
+			next.statements++
+		}
+		next.plain = next.plain && facts.Is(sqltext.Plain)
+		next.Add(r)
+	}
+	var parsed prepared.Parsed
+	for m := range wire.Messages(p) {
+		switch n += len(m.Whole); m.Type {
+		case wire.MsgParse:
+			parsed, _ = prepared.ReadParse(m.Body)
+		case wire.MsgBind:
+			_, rest := firstName(m.Body)
+			if name, _ := firstName(rest); parsed.Text != nil && bytes.Equal(name, parsed.Name) {
+				run(sqltext.Read(parsed.Text, nil), prepared.Reach(k.Catalog, parsed.Text))
+			} else if o.names != nil {
+				r, _ := o.names.Reach(k.Catalog, name)
+				run(o.names.Facts(name), r)
+			}
+		case wire.MsgFunctionCall:
+			run(sqltext.Unread(), calledReach(k, m.Body))
+			return next
+		case wire.MsgQuery:
+			run(sqltext.Read(m.Body, nil), k.Reach(m.Body))
+			fallthrough
+		case wire.MsgSync:
+			next.size = n
+			return next
+		}
+	}
+	return next
+}
+
+// calledReach is that of the body of a FunctionCall.
+func calledReach(k knowledge, body []byte) catalog.Reach {
+	if len(body) < 4 {
+		return k.unread()
+	}
+	return k.Function(binary.BigEndian.Uint32(body))
 }

@@ -28,8 +28,8 @@ func (*usage) begin(c *client, b *backend.Backend, asked moment) {
 // request precedes the messages to a server at rest.
 func (u *usage) request(c *client, o *own, b *backend.Backend) {
 	b.Usage.Request(u.counts(c), time.Duration(c.now()))
-	if b.UsageParams != o.params {
-		b.UsageParams, b.Usage.Application = o.params, c.deps.Names.Value(o.params, applicationName)
+	if b.UsageParams != o.Params {
+		b.UsageParams, b.Usage.Application = o.Params, c.deps.Names.Value(o.Params, applicationName)
 	}
 }
 
@@ -77,7 +77,7 @@ func (u *usage) refused(c *client, o *own, asked moment) {
 	l, now := &u.refusal, c.now()
 	l.Begin(poolOf(c), time.Duration(now), now.Sub(asked))
 	l.Request(u.counts(c), time.Duration(now))
-	l.Application = c.deps.Names.Value(o.params, applicationName)
+	l.Application = c.deps.Names.Value(o.Params, applicationName)
 	sentWhole(l, c.conn.Stashed(), now, statementsOf(c, o))
 	l.End(time.Duration(now))
 }

@@ -142,6 +142,7 @@ type greeted struct {
 // greeting is how a session begins, and the messages that say so; immutable.
 type greeting struct {
 	grantedWishes
+	reports  backend.Params
 	messages []byte
 }
 
@@ -161,6 +162,7 @@ func (k greeted) greet(names backend.Names) *greeting {
 	}
 	values := g.params.Values()
 	out := wire.AppendAuthenticationOk(nil)
+	g.reports = backend.NoReports
 	for _, p := range k.pool.Parameters {
 		value := p[1]
 		if i := names.Index(p[0]); i >= 0 && values[i] != backend.Unknown {
@@ -168,7 +170,7 @@ func (k greeted) greet(names backend.Names) *greeting {
 		} else if i := slices.IndexFunc(g.reported, func(r [2]string) bool { return r[0] == p[0] }); i >= 0 {
 			value = g.reported[i][1]
 		}
-		out = wire.AppendParameterStatus(out, p[0], value)
+		out, g.reports = wire.AppendParameterStatus(out, p[0], value), g.reports.Reported(names, p[0], value)
 	}
 	g.messages = out
 	return g

@@ -100,6 +100,9 @@ type Fencepost struct {
 	// How long DDL that has not passed this process may stay unnoticed. It is stretched where looks at a database's catalog would take
 	// more than 1 % of a server's core; SHOW CATALOG has the value in force.
 	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes"`
+	// How long a client in transaction or statement mode keeps its server connection after it has drawn from a sequence, in case its next
+	// statement calls lastval or currval. That stops for tables where nobody does. "0s": never.
+	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
 	// Longest time for a client to log in. "0s" is no limit.
 	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes"`
 	// Longest time from a client's request to its answer, the wait for a server connection included. Then what runs is cancelled, and

@@ -77,6 +77,7 @@ var fieldDocs = map[string]string{
 	"fencepost.failover_replay_transactions":  "Repeat a READ COMMITTED transaction of proved reads on another server connection. It goes on if all results are the same, and fails with 40001 otherwise. Fencepost then computes a hash of every answer.",
 	"fencepost.idle_transaction_timeout":      "Longest time a client may send nothing inside a transaction. Then its session ends and the transaction is rolled back. \"0s\" is no limit.",
 	"fencepost.ignore_startup_parameters":     "Startup parameters of clients to drop. All others go along from one server connection to the next, or are refused with the server's error. \"options\" drops what is inside of options, but for parameters that are tracked.",
+	"fencepost.lastval_wait":                  "How long a client in transaction or statement mode keeps its server connection after it has drawn from a sequence, in case its next statement calls lastval or currval. That stops for tables where nobody does. \"0s\": never.",
 	"fencepost.like_pgbouncer":                "Give clients and scripts PgBouncer's answers where Fencepost has its own: see docs/compatibility.md. A pgbouncer.ini sets it.",
 	"fencepost.listen_addr":                   "Addresses to accept TCP connections on, separated by commas. \"*\" is every address, \"\" none (the Unix socket only).",
 	"fencepost.listen_backlog":                "Connections the kernel keeps for a listener until they are accepted; the kernel caps it at net.core.somaxconn.",

@@ -111,6 +111,13 @@ func StatementPins() *Error {
 		Hint:    "Use what ends with the transaction (ON COMMIT DROP, pg_advisory_xact_lock), or pool_mode = \"session\" or pin = \"allow\" for this database."}
 }
 
+// NumbersNotKept is for a statement that calls currval or lastval on a server connection that has another client's numbers. It is not carried out.
+func NumbersNotKept() *Error {
+	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
+		Message: "currval and lastval are not defined on this shared server connection",
+		Hint:    "Retry the transaction: from now on they are kept for the clients of this database."}
+}
+
 // Shutdown ends a session because the pooler stops.
 func Shutdown() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "server shutting down", Hint: "Reconnect."}

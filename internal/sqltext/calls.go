@@ -116,7 +116,7 @@ func (r *reader) call(schema, name Token) {
 			return
 		}
 	}
-	r.Does |= Hidden | Keeps
+	r.Does |= Calls
 	r.Functions = Note(r.Functions, r.Identifier(name))
 }
 

@@ -13,7 +13,8 @@
 //	CREATE, SELECT INTO, PREPARE, DECLARE … WITH HOLD,
 //	advisory locks of a session                         Keeps
 //	LISTEN, UNLISTEN                                    Listens, with the channels
-//	DO, CALL, EXECUTE, functions that are not built in  Hidden, with their names
+//	CALL, functions that are not built in               Calls, with their names
+//	DO, EXECUTE                                         Hidden
 //	LOAD, setseed, SET SESSION AUTHORIZATION …          Sticks: no question shows it
 //	what is too long, or cannot be read for certain     Hidden
 package sqltext

@@ -95,7 +95,7 @@ func (r *reader) read() Facts {
 	if r.Unsure || f.Statements > 1 {
 		r.Drops = ""
 	}
-	if r.Does&(Hidden|Keeps) != 0 && mayNameSequences(r.text) {
+	if r.Does&(Hidden|Keeps|Calls) != 0 && mayNameSequences(r.text) {
 		r.Does |= Sequences
 	}
 	if r.Does != 0 || r.Locals != nil {

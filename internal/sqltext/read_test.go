@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-var doesNames = []string{"sets", "resets", "resets-all", "keeps", "frees", "listens", "hidden", "sticks", "sequences", "leaves", "reinterprets", "too-long", "clears"}
+var doesNames = []string{"sets", "resets", "resets-all", "keeps", "frees", "listens", "hidden", "sticks", "sequences", "leaves", "reinterprets", "too-long", "clears", "calls"}
 
 func (d Does) String() string {
 	var on []string

@@ -23,6 +23,7 @@ const (
 	Reinterprets                  // changes how the server reads later texts, by settings or definitions, perhaps only until the transaction ends
 	TooLong                       // was not read
 	Clears                        // drops all prepared statements
+	Calls                         // Report.Functions, or a procedure: the catalog says what they do
 )
 
 // Report is what a text may do to its session. It is not changed any more.

@@ -49,7 +49,9 @@ func (r *reader) statement(head Token, defines bool) {
 			r.code(r.AppendValue(nil, t), true)
 		}
 		return
-	default: // CALL, EXECUTE, and what is not known
+	case r.Is(head, "call"):
+		r.Does |= Calls
+	default: // EXECUTE, and what is not known
 		r.Does |= Hidden | Keeps
 	}
 	r.calls(head, Token{})

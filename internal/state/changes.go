@@ -48,6 +48,7 @@ func (p Pins) String() string {
 type Changes struct {
 	does      sqltext.Does
 	names     []string // of settings that may have another value now
+	suspects  []string // of settings that code may have set
 	functions []string // called, whose sources may have others
 }
 
@@ -70,6 +71,18 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 	}
 }
 
+// Suspect notes settings that code may have set behind a text.
+func (c *Changes) Suspect(names []string, tracked func(name string) bool) {
+	for _, name := range names {
+		if !tracked(name) && !slices.Contains(c.suspects, name) {
+			c.suspects = append(c.suspects, name)
+		}
+	}
+	if len(c.suspects) > 4*sqltext.MaxNamed {
+		c.suspects, c.does = nil, c.does|sqltext.Sticks
+	}
+}
+
 // May reports whether a statement was sent that may do any of d. c may be nil.
 func (c *Changes) May(d sqltext.Does) bool { return c != nil && c.does&d != 0 }
 
@@ -86,9 +99,9 @@ func (c *Changes) Answered(set, all bool) {
 // Question is what the server is asked about a session when a transaction is over, on the connection where the changes were made.
 // The zero value asks nothing.
 type Question struct {
-	SQL      string // for a simple query that returns rows of three columns: Answer.Row
+	SQL      string // returns rows of three columns: Answer.Row
+	Things   bool   // ThingsQuery is asked as well
 	settings bool   // all settings are asked for
-	things   bool   // what pins is asked for
 }
 
 // Question finds out what has become of the session of a client that had kept. undone: something has failed or was rolled back
@@ -97,7 +110,7 @@ func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 	had := kept.Settings != Settings{}
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
 	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || undone && slices.ContainsFunc(c.names, declared)
-	q.things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
+	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	var b strings.Builder
 	part := func(sql string) {
 		if b.Len() > 0 {
@@ -105,10 +118,10 @@ func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 		}
 		b.WriteString(sql)
 	}
-	names := c.names
+	names := slices.Concat(c.names, c.suspects)
 	if q.settings {
-		part("SELECT 's', s.name::pg_catalog.text, " + hexOf + "s.setting" + hexEnd + " FROM pg_catalog.pg_settings AS s WHERE s.source OPERATOR(pg_catalog.=) 'session'")
-		names = append(customNames(kept.Settings, c.names), role)
+		part(settingsQuery)
+		names = append(customNames(kept.Settings, names), role)
 	}
 	for _, name := range names {
 		part("SELECT 's',")
@@ -127,16 +140,13 @@ func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 		}
 		b.WriteString(sourcesBehind)
 	}
-	if q.things {
-		part(thingsQuery)
-	}
 	q.SQL = b.String()
 	return q
 }
 
 // IsQuestion reports whether sql is that of a Question.
 func IsQuestion(sql string) bool {
-	return strings.HasPrefix(sql, "SELECT 's',") || strings.HasPrefix(sql, "SELECT 'p',")
+	return strings.HasPrefix(sql, "SELECT 's',") || strings.HasPrefix(sql, "SELECT 'p',") || strings.HasPrefix(sql, settingsQuery)
 }
 
 // hexOf and hexEnd stand around a value, which then comes in the server's encoding whatever the client's is.
@@ -144,6 +154,14 @@ const (
 	hexOf  = "pg_catalog.encode(pg_catalog.convert_to("
 	hexEnd = ",pg_catalog.getdatabaseencoding()),'hex')"
 )
+
+// settingsQuery has a row for each setting of the session: 's' if the login may set it, else 'v' if it differs from the login's value. 'd' is
+// a setting with a dot that is not the session's.
+const settingsQuery = `SELECT CASE WHEN s.source OPERATOR(pg_catalog.<>) 'session' THEN 'd'` +
+	` WHEN s.context OPERATOR(pg_catalog.=) 'user' THEN 's' WHEN s.setting OPERATOR(pg_catalog.=) s.reset_val THEN 'd'` +
+	` WHEN (SELECT r.rolsuper FROM pg_catalog.pg_roles AS r WHERE r.rolname OPERATOR(pg_catalog.=) SESSION_USER) THEN 's' ELSE 'v' END,` +
+	` s.name::pg_catalog.text, ` + hexOf + `s.setting` + hexEnd + ` FROM pg_catalog.pg_settings AS s` +
+	` WHERE s.source OPERATOR(pg_catalog.=) 'session' OR pg_catalog.strpos(s.name, '.') OPERATOR(pg_catalog.>) 0`
 
 // sourcesBefore and sourcesBehind stand around names of functions. The query reads their sources, and those of the functions that they
 // call, for undeclared settings, which pg_settings lacks: each name with a dot is tried. A set_config for the session with a computed
@@ -162,9 +180,9 @@ const (
 		` FROM pg_catalog.pg_proc AS p WHERE p.pronamespace OPERATOR(pg_catalog.<>) 11 AND p.proname OPERATOR(pg_catalog.=) ANY (`
 )
 
-// thingsQuery has a row for each kind of thing that pins: the number of its bit. One more row counts the shared statements,
+// ThingsQuery has a row for each kind of thing that pins: the number of its bit. One more row counts the shared statements,
 // and one is there if the connection has a schema for temporary objects.
-const thingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_depend AS d` +
+const ThingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_depend AS d` +
 	` WHERE d.refclassid OPERATOR(pg_catalog.=) 2615 AND d.refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema())` +
 	` UNION ALL SELECT 'p', '1', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_locks AS l` +
 	` WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory' AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid())` +
@@ -195,10 +213,11 @@ func customNames(kept Settings, changed []string) (names []string) {
 
 // Answer is what the server said to a Question, row by row.
 type Answer struct {
-	settings []Setting
-	pins     Pins
-	shared   int
-	counted  bool
+	settings          []Setting
+	privileged, unset []string // names
+	pins              Pins
+	shared            int
+	counted           bool
 	// TemporarySchema: the connection has had temporary objects.
 	TemporarySchema bool
 }
@@ -214,6 +233,8 @@ func (a *Answer) Row(kind, name, value []byte) {
 		a.pins |= 1 << (name[0] - '0')
 	case string(kind) == "t":
 		a.TemporarySchema = true
+	case string(kind) == "d":
+		a.unset = append(a.unset, setting)
 	case string(kind) == "n":
 		a.shared, _ = strconv.Atoi(setting) // 0 is the safe side
 		a.counted = true
@@ -225,6 +246,9 @@ func (a *Answer) Row(kind, name, value []byte) {
 		if err != nil {
 			a.pins |= Fixed
 		}
+		if string(kind) == "v" {
+			a.privileged = append(a.privileged, setting)
+		}
 		a.settings = append(a.settings, Setting{setting, string(plain)})
 	}
 }
@@ -233,19 +257,24 @@ func (a *Answer) Row(kind, name, value []byte) {
 func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name string) bool) Kept {
 	var list []Setting
 	if !q.settings {
-		list = slices.DeleteFunc(kept.Settings.List(), func(x Setting) bool { return slices.Contains(c.names, x.Name) })
+		list = slices.DeleteFunc(kept.Settings.List(), func(x Setting) bool { return slices.Contains(c.names, x.Name) || slices.Contains(c.suspects, x.Name) })
 	}
 	// No role is the usual state of a login. It goes along only where the client has asked for it.
 	was, _ := kept.Settings.Value(role)
-	roleless := was == "none" || slices.Contains(c.names, role)
+	roleless := was == "none" || slices.Contains(c.names, role) || slices.Contains(c.suspects, role)
+	pins := kept.Pins & Fixed
+	if !q.Things {
+		pins = kept.Pins &^ Unknown
+	}
 	for _, x := range a.settings {
-		if !tracked(x.Name) && (x != Setting{role, "none"} || roleless) {
+		_, had := kept.Settings.Value(x.Name)
+		switch {
+		case tracked(x.Name), x == Setting{role, "none"} && !roleless, slices.Contains(a.unset, x.Name):
+		case slices.Contains(a.privileged, x.Name) && !had && !slices.Contains(c.names, x.Name): // by a function with its owner's rights
+			pins |= Fixed
+		default:
 			list = append(list, x)
 		}
-	}
-	pins := kept.Pins & Fixed
-	if !q.things {
-		pins = kept.Pins &^ Unknown
 	}
 	size := 0
 	for _, x := range list {
@@ -263,7 +292,10 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 // ResetSettings is the SQL that removes all settings of a session, those with unknown names included.
 const ResetSettings = "RESET ROLE;RESET ALL"
 
+// DiscardNumbers is the SQL that makes a session forget what currval and lastval return.
+const DiscardNumbers = "DISCARD SEQUENCES"
+
 // Reset is the SQL that removes all that any client may have left on a server connection, but for SQL's prepared statements and
 // what Sticks. Unlike DISCARD ALL it leaves the statements that clients share.
 const Reset = "CLOSE ALL;SET SESSION AUTHORIZATION DEFAULT;RESET ROLE;RESET ALL;UNLISTEN *;SELECT pg_catalog.pg_advisory_unlock_all();" +
-	"DISCARD TEMP;DISCARD SEQUENCES"
+	"DISCARD TEMP;" + DiscardNumbers

@@ -27,6 +27,7 @@ import (
 	"fencepost/actors/shard/source"
 	"fencepost/actors/strategy"
 	"fencepost/internal/auth"
+	"fencepost/internal/catalog/watch"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -189,6 +190,7 @@ var builtIn = actortest.Names(actortest.NewSystem())
 
 // start spawns the tree.
 func (w *process) start() {
+	catalogs := watch.NewRegistry(10*time.Second, zerolog.Nop())
 	log := zerolog.New(simLog{w}).Level(zerolog.InfoLevel)
 	seed := w.rand.Uint64()
 	var err error
@@ -214,7 +216,7 @@ func (w *process) start() {
 	w.settings.Store(&frontend.Settings{
 		MaxClients: 1000, Access: auth.NewAccess(auth.Trust, nil, nil, nil),
 		Route: func(database, user string) (*frontend.Route, *pgerr.Error) {
-			return &frontend.Route{Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}, nil
+			return &frontend.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}, nil
 		},
 		PeerID: 1, TimeLimits: w.plan.limits != frontend.TimeLimits{},
 	})

@@ -54,3 +54,10 @@ func (c *Cache) Completed(tag []byte) (cleared bool) {
 	}
 	return false
 }
+
+// Skipped notes that a message in front of all that is open has failed.
+func (c *Cache) Skipped() {
+	before := c.Tracker.Marked()
+	c.Tracker.Skip()
+	c.failed(before-c.Tracker.Marked(), false)
+}

@@ -20,6 +20,8 @@ type Cache struct {
 	Reading Reading
 	// TemporarySchema: the connection has had temporary objects, so that the server will not notice the next one. Holders set it.
 	TemporarySchema bool
+	// HasQuestion: the question about a session is prepared there. Holders set it.
+	HasQuestion bool
 
 	store *Store
 	id    uint64 // of the connection, from the Clock
@@ -187,7 +189,7 @@ func (c *Cache) Refusal(code string) *pgerr.Error {
 
 // clear notes that all statements of the server are gone: DEALLOCATE ALL, DISCARD ALL. None was sent behind that (Names.Unsure).
 func (c *Cache) clear() {
-	c.sqlNames = false
+	c.sqlNames, c.HasQuestion = false, false
 	for c.oldest != nil {
 		c.remove(c.oldest, c.store)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -44,11 +45,13 @@ const (
 
 // Statement is a text with its parameter types, shared by all clients and server connections of an event loop that have it.
 type Statement struct {
-	text   string // what follows the name in a Parse: SQL, a zero byte, the parameter types that the client declared
-	key    string
-	refs   int
-	owners int // of refs: names of clients. It counts against the Budget while there are any
-	facts  sqltext.Facts
+	text    string // what follows the name in a Parse: SQL, a zero byte, the parameter types that the client declared
+	key     string
+	refs    int
+	owners  int // of refs: names of clients. It counts against the Budget while there are any
+	facts   sqltext.Facts
+	reach   catalog.Reach
+	reachBy *catalog.Catalog // nil: it is not kept
 }
 
 // size is what the statement counts for in bounds on bytes.

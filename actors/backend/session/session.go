@@ -232,6 +232,11 @@ func (t *Tracker) failed() {
 	default:
 		return
 	}
+	t.Skip()
+}
+
+// Skip strikes out all up to the next Sync: a message in front of it has failed.
+func (t *Tracker) Skip() {
 	for t.open.n > 0 {
 		if t.open.first() == wire.MsgSync {
 			return

@@ -64,7 +64,7 @@ var next = [Ended][Ended]bool{
 	Active: {
 		Idle:     true, // the transaction is over, or the connection lost between two
 		Asking:   true, // the server is at rest, and there is something to find out
-		Waiting:  true, // the connection is lost, and the request is replayed
+		Waiting:  true, // the connection is lost, and the request is replayed; or the server has skipped it
 		Skipping: true, // … the request fails
 		Doomed:   true, // … the block fails
 	},

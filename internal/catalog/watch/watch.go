@@ -25,6 +25,9 @@ const (
 
 // Watch belongs to one database on the primary of a shard, or on its standbys. A nil *Watch never knows anything, and has no look due.
 type Watch struct {
+	// NumbersAsked: a client has run something that calls currval or lastval.
+	NumbersAsked atomic.Bool
+
 	key      Key
 	registry *Registry
 	standby  *Watch

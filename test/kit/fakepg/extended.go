@@ -322,6 +322,11 @@ func (e *Engine) control(s *statement, p *portal) *Error {
 		e.forget()
 		e.pending = append(e.pending, statement{kind: unlisten})
 		return e.complete("DISCARD ALL")
+	case nothing:
+		return e.complete(s.text)
+	case resetAll:
+		e.params = maps.Clone(e.defaults)
+		return e.complete("RESET")
 	case reset:
 		e.params, e.locked = maps.Clone(e.defaults), false
 		e.save()

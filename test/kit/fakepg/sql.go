@@ -29,6 +29,8 @@ const (
 	show                   // SHOW name
 	discard                // DISCARD ALL
 	reset                  // state.Reset
+	nothing                // of what Fencepost sends to reset a session, the parts that have nothing to do here
+	resetAll               // RESET ALL
 	lock                   // SELECT pg_try_advisory_lock(1)
 	unlock                 // SELECT pg_advisory_unlock(1)
 	question               // a state.Question
@@ -82,6 +84,8 @@ var patterns = []struct {
 	{show, regexp.MustCompile(`^SHOW (?P<name>[A-Za-z_.]+)$`)},
 	{lock, regexp.MustCompile(`^SELECT pg_try_advisory_lock\(1\)$`)},
 	{unlock, regexp.MustCompile(`^SELECT pg_advisory_unlock\(1\)$`)},
+	{nothing, regexp.MustCompile(`^(?P<text>RESET|DISCARD SEQUENCES|DISCARD PLANS)(?: ROLE)?$`)},
+	{resetAll, regexp.MustCompile(`^RESET ALL$`)},
 	{discard, regexp.MustCompile(`^DISCARD ALL$`)},
 	{insert, regexp.MustCompile(`^INSERT INTO w VALUES \('(?P<text>[^']*)'\)$`)},
 	{call, regexp.MustCompile(`^SELECT write\('(?P<text>[^']*)'\)$`)},
@@ -117,7 +121,7 @@ func parse(sql string) (all []statement, ok bool) {
 		n, err := strconv.Atoi(pid)
 		return []statement{{kind: stage, n: n}}, err == nil
 	}
-	if sql == state.Reset || sql == state.ResetSettings {
+	if sql == state.Reset {
 		return []statement{{kind: reset, n: 1}}, true
 	}
 	for _, text := range split(comment.ReplaceAllString(sql, "")) {

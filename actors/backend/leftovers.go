@@ -1,0 +1,57 @@
+package backend
+
+import (
+	"strings"
+	"time"
+
+	"fencepost/internal/state"
+)
+
+// Leftovers are what a client may leave on a server connection that no question shows and that does not keep it there. They are removed
+// when another client comes.
+type Leftovers uint8
+
+// The leftovers.
+const (
+	Unlisted Leftovers = 1 << iota // settings beyond Params and Settings
+	Numbers                        // what currval and lastval return
+	Plans                          // into which a value of the client's is folded
+)
+
+// Hold is a holder's wish to keep the connection for a moment between transactions, because it has drawn a number there that it may ask for.
+type Hold struct {
+	Wanted bool
+	Since  time.Time // zero until its transaction is over
+}
+
+// resetBy notes what a reset query has removed for certain.
+func resetBy(b *Backend, sql string) {
+	sql = strings.ToUpper(sql)
+	var removed Leftovers
+	if strings.Contains(sql, "RESET ALL") {
+		removed |= Unlisted
+	}
+	if strings.Contains(sql, "DISCARD SEQUENCES") {
+		removed |= Numbers
+	}
+	if strings.Contains(sql, "DISCARD ALL") {
+		removed = Unlisted | Numbers | Plans
+	}
+	if b.Left, b.Foreign = b.Left&^removed, b.Foreign&^removed; removed&Unlisted != 0 {
+		b.Settings = state.Settings{}
+	}
+}
+
+// Sleeper is a Holder that calls Wake.
+type Sleeper interface{ Woken() }
+
+// Wake has the holder Woken after d, unless the holding ends first. It replaces an earlier wish.
+func (b *Backend) Wake(d time.Duration) { b.loop.SetTimer(&b.alarm, d) }
+
+func ring(b *Backend) {
+	b.mb.Run(func() {
+		if s, ok := b.holder.(Sleeper); ok {
+			s.Woken()
+		}
+	})
+}
