@@ -1,21 +1,27 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/shard"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/tlsconf"
 	"fencepost/supervisor/authquery"
@@ -28,7 +34,11 @@ const checkupLimit = 5 * time.Second
 type visit struct {
 	what, host string
 	target     backend.Target
-	query      string // auth_query, to be run; "": none
+	query      string        // auth_query, to be run; "": none
+	monitors   *config.Shard // whose monitor's login this is; nil: another one
+	otherwise  []string      // databases to try if the target's is refused
+	unchecked  bool          // the host has the role any, and need not say what it is
+	identity   role.Identity
 	said       string
 	err        error
 }
@@ -36,7 +46,7 @@ type visit struct {
 // Checkup logs in to every host of the settings as the monitors do, asks what it is, and tries the users that databases log in with. It writes
 // a line for each, and returns an error if any failed. Nothing is changed anywhere.
 func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) error {
-	cfg, silent := askSources(ctx, cfg, out)
+	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
 	var all sync.WaitGroup
 	for _, v := range visits {
@@ -47,14 +57,20 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) error {
 	for _, v := range visits {
 		if v.err != nil {
 			failed++
-			v.said = "FAILED: " + strings.ReplaceAll(v.err.Error(), "\n", " ")
+			v.said = "FAILED: " + v.err.Error()
 		}
-		fmt.Fprintf(out, "%s, %s as %q: %s\n", v.what, v.host, v.target.User, v.said)
+		say(out, "%s, %s as %q: %s", v.what, v.host, v.target.User, v.said)
+	}
+	for _, name := range slices.Sorted(maps.Keys(cfg.Shards)) {
+		if why := unserved(cfg, cfg.Shards[name], visits); why != "" {
+			say(out, "shard %s: FAILED: %s", name, why)
+			unfit = fmt.Errorf("shard %s would get no primary", name)
+		}
 	}
 	if failed > 0 {
 		return fmt.Errorf("%d of %d logins failed", failed, len(visits))
 	}
-	return silent
+	return unfit
 }
 
 // askSources writes a line for each source. In the settings that it returns, a shard without hosts has the members as its hosts.
@@ -73,7 +89,7 @@ func askSources(ctx context.Context, cfg *config.Config, out io.Writer) (_ *conf
 			if err != nil {
 				said, silent = "FAILED: "+err.Error(), errors.New("a source gave no usable answer")
 			}
-			fmt.Fprintf(out, "shard %s, source %s: %s\n", name, c.URL, said)
+			say(out, "shard %s, source %s: %s", name, c.URL, said)
 			if len(s.Hosts) == 0 {
 				for _, m := range answer.Members {
 					s.Hosts = append(s.Hosts, config.Host{Addr: m.Name})
@@ -90,7 +106,7 @@ func visitsOf(cfg *config.Config) (all []*visit) {
 		wrong := applyShardTLS(secured, cfg, on)
 		for _, h := range on.Hosts {
 			name, _ := h.HostPort()
-			all = append(all, &visit{what: what, query: query, host: h.Addr, err: wrong, target: backend.Target{Host: h.Addr, Database: database, User: user,
+			all = append(all, &visit{what: what, query: query, host: h.Addr, err: wrong, unchecked: h.Role == config.RoleAny, target: backend.Target{Host: h.Addr, Database: database, User: user,
 				Source: sourceOf(user, password, zerolog.Nop()), Timeout: min(checkupLimit, cfg.Fencepost.ServerConnectTimeout), Identify: true, Tune: tune(&cfg.Fencepost),
 				TLS: secured, Name: name}})
 		}
@@ -99,6 +115,9 @@ func visitsOf(cfg *config.Config) (all []*visit) {
 		s := cfg.Shards[name]
 		if user, password, dbname, ok := cfg.MonitorLogin(s); ok {
 			add("shard "+name, "", dbname, user, password, s)
+			for _, v := range all[len(all)-len(s.Hosts):] {
+				v.monitors, v.otherwise = s, cfg.MonitorDatabases(s, shard.MaxOtherwise)
+			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(cfg.Databases)) {
@@ -119,7 +138,7 @@ func (v *visit) knock(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, v.target.Timeout)
 	defer cancel()
-	login, err := backend.ServerDialer{}.Dial(ctx, v.target)
+	login, err := v.logIn(ctx)
 	if err != nil {
 		if v.err = err; errors.Is(err, context.DeadlineExceeded) {
 			v.err = fmt.Errorf("no answer within %s", v.target.Timeout)
@@ -130,7 +149,73 @@ func (v *visit) knock(ctx context.Context) {
 	if v.query != "" {
 		v.err = authquery.Try(ctx, v.target, login, v.query)
 	}
-	v.said = describe(&login.Proof.Identity)
+	if login.Proof == nil {
+		v.said = "logged in; it does not say what it is"
+		return
+	}
+	v.identity = login.Proof.Identity
+	v.said = describe(&v.identity)
+}
+
+// logIn falls back as the running process does: to other databases, and for the role any to a login without a question.
+func (v *visit) logIn(ctx context.Context) (_ *backend.Login, first error) {
+	t := v.target
+	for _, t.Database = range append([]string{t.Database}, v.otherwise...) {
+		login, err := backend.ServerDialer{}.Dial(ctx, t)
+		var unanswered *backend.IdentityError
+		var said *pgconn.PgError
+		switch refused := errors.As(err, &said); {
+		case err == nil:
+			return login, nil
+		case errors.As(err, &unanswered) && v.unchecked:
+			t.Identify = false
+			return backend.ServerDialer{}.Dial(ctx, t)
+		case unanswered != nil && refused && pgerr.Unsupported(said.Code):
+			return nil, fmt.Errorf("%w. %s", err, shard.NoRoleAdvice)
+		case !refused, said.Code == pgerr.InvalidPassword:
+			return nil, cmp.Or(first, err)
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+// unserved says why the answers of a shard's hosts leave its clients without a primary for good; "" if they do not.
+func unserved(cfg *config.Config, s *config.Shard, visits []*visit) string {
+	standbys := 0
+	for _, v := range visits {
+		switch id := v.identity; {
+		case v.monitors != s || v.unchecked || v.err != nil:
+		case id.InRecovery:
+			standbys++
+		case id.SystemID == 0 && !id.NoTimelines:
+			return v.host + ": " + shard.NoControlAdvice
+		case s.SystemIdentifier != 0 && id.SystemID != s.SystemIdentifier:
+			return fmt.Sprintf("%s has system identifier %d, and system_identifier is %d", v.host, id.SystemID, s.SystemIdentifier)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(cfg.Databases)) {
+		if db := cfg.Databases[name]; db.Shard == s.Name && db.Target == config.TargetReadWrite && standbys > 0 && standbys == len(s.Hosts) {
+			return fmt.Sprintf("database %s wants a server that takes writes, and there is only a standby. %s", name, shard.StandbyAdvice)
+		}
+	}
+	return ""
+}
+
+// say writes one line. What a server has sent stays text: it neither steers the terminal nor begins a line of its own.
+func say(out io.Writer, format string, a ...any) {
+	var line strings.Builder
+	for _, r := range fmt.Sprintf(format, a...) {
+		switch {
+		case unicode.IsSpace(r):
+			line.WriteByte(' ')
+		case unicode.IsPrint(r):
+			line.WriteRune(r)
+		default:
+			line.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	fmt.Fprintln(out, line.String())
 }
 
 // describe is what a server is, in words.

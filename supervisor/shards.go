@@ -48,7 +48,8 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 		e.TwoWriters = election.Refuse
 	}
 	h.UnhealthyAfter, h.DisconnectRatio, h.MinTime = c.UnhealthyAfter, c.FailoverDisconnectRatio, c.FailoverMinTime
-	st := shard.Settings{User: user, Source: s.keys.source(c.Name, user, password), Database: dbname, Interval: c.RoleCheckInterval, Election: e, Health: h,
+	st := shard.Settings{User: user, Source: s.keys.source(c.Name, user, password), Database: dbname, Otherwise: cfg.MonitorDatabases(c, shard.MaxOtherwise),
+		Interval: c.RoleCheckInterval, Election: e, Health: h,
 		Refuse: c.FailoverPolicy == config.FailoverRefuse, Warm: c.FailoverWarm, Balance: balances[c.StandbyBalance],
 		MaxLagTime: c.MaxLagTime, MaxLagBytes: uint64(c.MaxLagBytes), StateFile: c.StateFile, TLS: s.serverTLS.of(c.Name),
 		Sources: c.Sources, SourceTTL: c.SourceTTL, SourceHint: c.SourcePolicy == config.SourceHint}

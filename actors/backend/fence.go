@@ -18,6 +18,7 @@ type fence struct {
 	asked time.Time
 	rows  int
 	check bool   // see Fence
+	brief bool   // role.BriefQuery was sent
 	proof *Proof // of the first row
 	err   error  // the first thing that went wrong
 }
@@ -34,12 +35,14 @@ func (b *Backend) startFence(m *Fence) {
 		return
 	}
 	b.phase = fencing
-	b.fence = &fence{id: m.ID, check: m.Check, asked: b.loop.Now()}
+	b.fence = &fence{id: m.ID, check: m.Check, brief: m.Brief && b.proof != nil, asked: b.loop.Now()}
 	b.Tracker.Reset()
 	b.Tracker.Sent(wire.MsgQuery)
 	sql := cmp.Or(b.login.Query, role.IdentityQuery)
 	if m.Check {
 		sql = m.Query
+	} else if b.fence.brief {
+		sql = role.BriefQuery
 	}
 	b.Writes = false // of the last lease
 	b.conn.Write(wire.AppendQuery(nil, sql))
@@ -70,6 +73,12 @@ func (b *Backend) fenceRow(body []byte) {
 		f.fail(err)
 		return
 	}
+	if f.brief {
+		if b.proof != nil && b.proof.Unchanged(row.Values) {
+			f.proof = b.proof
+		}
+		return
+	}
 	id, err := role.ParseIdentity(row.Values)
 	if err != nil {
 		f.fail(err)
@@ -92,10 +101,14 @@ func (b *Backend) fenceDone() {
 		f.fail(errNotOneRow)
 	}
 	b.fence, b.phase, b.idleSince = nil, idle, b.loop.Now()
+	if f.brief && f.err == nil && (f.proof == nil || b.proof == nil) {
+		b.startFence(&Fence{ID: f.id}) // something has changed: the whole query says what
+		return
+	}
 	answered := time.Now()
 	if f.err != nil {
 		b.proof = nil
-	} else if !f.check {
+	} else if !f.check && !f.brief {
 		f.proof.Answered = answered
 		b.setProof(f.proof)
 	}

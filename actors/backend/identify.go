@@ -3,12 +3,10 @@ package backend
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
 
@@ -18,23 +16,22 @@ import (
 func identify(ctx context.Context, c *pgconn.PgConn) (*Proof, string, error) {
 	query, asked := role.IdentityQuery, time.Now()
 	results, err := c.Exec(ctx, role.AuroraCheck+";"+query).ReadAll()
-	var said *pgconn.PgError
-	switch {
-	case len(results) > 0 && isTrue(results[0]):
-		query = role.AuroraQuery
-	case errors.As(err, &said) && said.Code == pgerr.InsufficientPrivilege:
-		query = role.IdentityQueryNoControl
-	}
-	if query != role.IdentityQuery {
-		asked = time.Now()
+	ask := func(other string) {
+		query, asked = other, time.Now()
 		results, err = c.Exec(ctx, query).ReadAll()
+	}
+	if len(results) > 0 && isTrue(results[0]) {
+		ask(role.AuroraQuery)
+	}
+	if said := new(pgconn.PgError); errors.As(err, &said) && role.Fallback(query, said.Code) != "" {
+		ask(role.Fallback(query, said.Code))
 	}
 	answered := time.Now()
 	if err != nil {
-		return nil, "", fmt.Errorf("identity: %w", err)
+		return nil, "", &IdentityError{err}
 	}
 	if len(results) == 0 || len(results[len(results)-1].Rows) != 1 {
-		return nil, "", fmt.Errorf("identity: %w", errNotOneRow)
+		return nil, "", &IdentityError{errNotOneRow}
 	}
 	id, err := role.ParseIdentity(results[len(results)-1].Rows[0])
 	if err != nil {
@@ -42,6 +39,12 @@ func identify(ctx context.Context, c *pgconn.PgConn) (*Proof, string, error) {
 	}
 	return &Proof{Identity: id, Asked: asked, Answered: answered}, query, nil
 }
+
+// IdentityError says that the login succeeded, and the identity query behind it failed.
+type IdentityError struct{ Err error }
+
+func (e *IdentityError) Error() string { return "identity: " + e.Err.Error() }
+func (e *IdentityError) Unwrap() error { return e.Err }
 
 var errNotOneRow = errors.New("the answer is not one row")
 

@@ -202,7 +202,7 @@ func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*
 	cfg.RuntimeParams = map[string]string{}
 	maps.Copy(cfg.RuntimeParams, t.Params)
 	cfg.Fallbacks, cfg.TLSConfig = nil, nil
-	cfg.MaxProtocolVersion = "3.2" // long cancel keys where the server has them; older ones negotiate 3.0
+	cfg.MaxProtocolVersion = "3.0" // as libpq: proxies refuse a later version instead of negotiating
 	cfg.ConnectTimeout = t.Timeout
 	cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		return pgproto3.NewFrontend(credentials.Login(r, t.TLS.Answers(w)), w)

@@ -36,6 +36,8 @@ type (
 	// (role.IdentityQuery). Answered once by Fenced with the same ID, unless the connection is lost before (Lost).
 	Fence struct {
 		ID uint64
+		// Brief: role.BriefQuery is asked first. If its answer agrees with the proof, that stays as it is, with its times.
+		Brief bool
 		// Check: the server gets Query instead (server_check_query). Its rows are dropped, and the proof stays.
 		Check bool
 		Query string

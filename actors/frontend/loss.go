@@ -39,6 +39,8 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 	case f.backend == nil || f.backend != m.Backend: // it was given back before it was told
 	case m.Obsolete:
 		f.drain(pgerr.DatabaseChanged(), false)
+	case m.Closing:
+		f.drain(pgerr.ServerClosing(m.Why), false)
 	case m.Promoted:
 		f.drain(pgerr.StandbyPromoted(m.Why), false)
 	case m.AtBoundary:

@@ -20,11 +20,12 @@ type fence struct {
 	deadline time.Time      // of the checkout it was begun for, or grant.Limit after began
 	co       *Checkout      // nil: it waits elsewhere, or has left
 	check    *backend.Fence // server_check_query takes the place of the question; nil: it does not
+	brief    bool           // see grant.Brief
 }
 
 // grantView is what the rule for write grants needs of a view.
 func grantView(v *shard.View) grant.View {
-	return grant.View{Static: v.Static, Floor: v.Floor, SystemID: v.SystemID, NoTimelines: v.NoTimelines}
+	return grant.View{Static: v.Static, Floor: v.Floor, SystemID: v.SystemID, NoTimelines: v.NoTimelines, ReadOnly: v.ServesReadOnly}
 }
 
 // weigh says what a backend is worth for a write now.
@@ -43,9 +44,9 @@ func (e *entry) weigh(a grant.Answer) (grant.Worth, grant.Reason) {
 }
 
 // ask fences a backend for the checkout that is to get it.
-func (e *entry) ask(co *Checkout, check *backend.Fence) {
+func (e *entry) ask(co *Checkout, check *backend.Fence, brief bool) {
 	now := e.hp.lane.loop.Now()
-	f := &fence{began: now, deadline: co.Deadline, co: co, check: check}
+	f := &fence{began: now, deadline: co.Deadline, co: co, check: check, brief: brief}
 	if co.Deadline.IsZero() {
 		f.deadline = now.Add(grant.Limit)
 	}
@@ -58,7 +59,7 @@ func (e *entry) sendFence(f *fence) {
 	f.id, f.epoch = l.fenceID, l.view.Epoch
 	e.fence = f
 	l.fencing++
-	m := &backend.Fence{}
+	m := &backend.Fence{Brief: f.brief}
 	if f.check != nil {
 		*m = *f.check
 	}
@@ -118,6 +119,7 @@ func (l *Lane) fenced(m *backend.Fenced) {
 		e.closeUnfit(f.co, "its fence said no")
 		l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID).Str("host", e.hp.host).Stringer("reason", why).Msg("fence said no")
 	case grant.AskAgain: // not counted: the checkout has had no answer yet
+		f.brief = false
 		e.sendFence(f)
 	case grant.Lease:
 		l.stats.Fences[FenceOK]++

@@ -237,7 +237,7 @@ func (hp *hostPool) allFencing() bool {
 func (l *Lane) dropHostPools() {
 	keep := l.hostPools[:0]
 	for _, hp := range l.hostPools {
-		if hp == l.write || hp.warm > 0 || hp.machine.Size() > 0 || hp.machine.Waiting() > 0 || slices.Contains(l.view.Standbys, hp.host) {
+		if hp == l.write || hp.host == l.view.Reader || hp.warm > 0 || hp.machine.Size() > 0 || hp.machine.Waiting() > 0 || slices.Contains(l.view.Standbys, hp.host) {
 			keep = append(keep, hp)
 		} else {
 			hp.drop()

@@ -63,6 +63,8 @@ func (l *Lane) aim(t Target) *hostPool {
 	switch {
 	case p.Unplaced:
 		return l.unplaced
+	case p.Reader:
+		return l.hostPool(l.place.Reader)
 	case p.Standbys == 0:
 		return l.write
 	}
@@ -130,7 +132,7 @@ func (l *Lane) abandon(co *Checkout) {
 // placeView is what the placing needs of a view.
 func placeView(v *shard.View) placement.View {
 	return placement.View{Elected: v.Elected, Standbys: v.Standbys, Promoted: v.Promoted, Silent: v.Silent, Draining: v.Draining, Late: v.Late, Failover: v.State == health.Failover,
-		Outranked: v.Outranked, Rivals: v.Rivals, ReadOnly: v.ReadOnly, Refuse: v.Refuse, Grants: grantView(v)}
+		Outranked: v.Outranked, Rivals: v.Rivals, ReadOnly: v.ReadOnly, Refuse: v.Refuse, Reader: v.Reader, Closing: v.Closing, Grants: grantView(v)}
 }
 
 // sync acts on the shard's present view. Everything the lane does begins with it, so that nothing is granted or opened
@@ -159,6 +161,7 @@ func (l *Lane) sync(anew bool) {
 		l.all((*hostPool).proceed)
 	}
 	l.hostPool(v.WarmHost())
+	l.logins.outdate(old)
 	l.logins.aim()
 	l.probeCandidates()
 	if l.place.Refuses(ReadWrite) {
@@ -176,7 +179,7 @@ func (l *Lane) snapshot() (pools []*placement.Pool) {
 		}
 		hp.entries(func(e *entry) {
 			c := placement.Connection{Owner: e, Known: e.known(), Writes: e.writing(), Reads: e.held() && !e.writing(), Standby: e.held() && e.lease.standby,
-				Kept: e.b.Pins != 0}
+				Kept: e.b.Pins != 0, Listens: l.key.Listens}
 			if e.fence != nil && e.fence.co != nil {
 				co := e.fence.co
 				c.FencedFor = &placement.Waiter{Owner: co, Target: co.Target, Turn: co.Turn}
@@ -209,6 +212,8 @@ func (l *Lane) move(e placement.Effect) {
 		l.root.Send(x.lease.to, &Superseded{Backend: x.b, Why: l.view.Why, AtBoundary: true})
 	case placement.EndReads:
 		e.Connection.Owner.(*entry).endReads()
+	case placement.LetGo:
+		e.Connection.Owner.(*entry).letGo()
 	case placement.Cut:
 		hp.cut()
 	case placement.Supersede:
@@ -307,6 +312,8 @@ func (e *entry) kept() {
 	l, host := e.hp.lane, e.hp.host
 	switch {
 	case l.view.Static:
+	case e.held() && e.slot.Retiring() && slices.Contains(l.place.Closing, host):
+		e.letGo()
 	case e.writing() && l.place.ReadOnly == host:
 		l.root.Send(e.lease.to, &Superseded{Backend: e.b, Why: l.view.Why, AtBoundary: true})
 	case e.held() && e.lease.standby && slices.Contains(l.place.Promoted, host):

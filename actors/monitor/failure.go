@@ -28,6 +28,12 @@ var errSilent = errors.New("no answer in time")
 // errOutrun is why a monitor gives up its connection although nothing is wrong with it.
 var errOutrun = errors.New("closed to check which server the address leads to")
 
+// errShutdown and errAdmitted are other reasons for that.
+var (
+	errShutdown = errors.New("closed because the server takes no new connections: it may be waiting to shut down")
+	errAdmitted = errors.New("closed because the monitor's own login works again")
+)
+
 // errSense is wrapped by what says that an answer was understood and made no sense.
 var errSense = errors.New("unexpected answer")
 

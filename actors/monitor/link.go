@@ -33,33 +33,13 @@ type link struct {
 	fe      *pgproto3.Frontend
 	pid     uint32
 	secret  []byte
-	prober  prober
-	better  prober    // the prober that was refused for lack of privilege; nil: none
+	query   string    // the identity query for this server
+	better  string    // the one that it has refused; "": none
 	refused time.Time // when it was
 	warned  string    // SQLSTATE of the last warning that announces an end
 	limit   time.Duration
 	release func() bool // stops the watch over the owner's life
 }
-
-// prober knows how to ask one flavour of server.
-type prober interface {
-	query() string
-	// denied is the prober to fall back to when the server refused the query for lack of privilege; nil: none.
-	denied() prober
-}
-
-type (
-	postgres  struct{} // PostgreSQL
-	noControl struct{} // PostgreSQL without the right to call pg_control_system()
-	aurora    struct{} // Amazon Aurora
-)
-
-func (postgres) query() string   { return role.IdentityQuery }
-func (postgres) denied() prober  { return noControl{} }
-func (noControl) query() string  { return role.IdentityQueryNoControl }
-func (noControl) denied() prober { return nil }
-func (aurora) query() string     { return role.AuroraQuery }
-func (aurora) denied() prober    { return nil }
 
 // connect dials and logs in. It blocks until that is done or has failed, at the latest for limit; the end of life
 // ends it, and later closes the link.
@@ -150,7 +130,7 @@ func pgconnConfig(cfg *Config, credentials *auth.Credentials) (*pgconn.Config, e
 	pc.Host, pc.Port, pc.User, pc.Database, pc.Password = host, uint16(port), cfg.User, cfg.Database, ""
 	pc.RuntimeParams = map[string]string{"application_name": "fencepost monitor"}
 	pc.Fallbacks, pc.TLSConfig, pc.ValidateConnect = nil, nil, nil
-	pc.MaxProtocolVersion = "3.2" // long cancel keys where the server has them; older ones negotiate 3.0
+	pc.MaxProtocolVersion = "3.0" // as libpq: proxies refuse a later version instead of negotiating
 	pc.MaxProtocolMessageBodyLen = maxMessage
 	pc.ConnectTimeout = 0 // the context bounds it
 	pc.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {

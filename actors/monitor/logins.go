@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
 )
 
 // Login is who logs in to which database, and with what.
@@ -68,39 +72,78 @@ func (f *failure) concernsLogin() bool {
 	return f.kind == Rejected || errors.As(f.err, &none)
 }
 
-// borrow connects with a pool's login after the monitor's own has failed, within limit for all attempts. It returns the link and what
-// is to be said of it, or nil and own.
-func (w *worker) borrow(own *failure, limit time.Duration) (*link, *failure) {
+// concernsDatabase reports whether the same user may fare better in another database. Proxies have codes of their own for one that
+// they do not know.
+func (f *failure) concernsDatabase() bool {
+	var said *pgconn.PgError
+	return f.kind == Rejected && errors.As(f.err, &said) && f.code != pgerr.InvalidPassword && !pgerr.OutOfResources(f.code)
+}
+
+// asItself tries the monitor's own login in one database after the other, within limit for all. It returns the one that let it in, or
+// the first failure.
+func asItself(cfg Config, limit time.Duration, try func(Config, time.Duration) *failure) (database string, first *failure) {
+	end := time.Now().Add(limit)
+	for _, cfg.Database = range append([]string{cfg.Database}, cfg.Otherwise...) {
+		f := try(cfg, time.Until(end))
+		if f == nil {
+			return cfg.Database, nil
+		}
+		if first = cmp.Or(first, f); !f.concernsDatabase() {
+			break
+		}
+	}
+	return "", first
+}
+
+// logIn connects with the monitor's own login. The database that worked last comes first: servers log each refusal.
+func (w *worker) logIn(limit time.Duration) *failure {
+	cfg := *w.cfg
+	if i := slices.Index(cfg.Otherwise, w.database); i >= 0 {
+		cfg.Otherwise = slices.Clone(cfg.Otherwise)
+		cfg.Database, cfg.Otherwise[i] = w.database, cfg.Database
+	}
+	database, f := asItself(cfg, limit, w.open)
+	w.database = cmp.Or(database, w.database)
+	return f
+}
+
+// borrow connects with a pool's login after the monitor's own has failed, within limit for all attempts. It returns what is to be said
+// of the link, or own if there is none.
+func (w *worker) borrow(own *failure, limit time.Duration) *failure {
 	end := time.Now().Add(limit)
 	for _, o := range w.cfg.Borrow.instead(w.cfg) {
 		cfg := *w.cfg
 		cfg.User, cfg.Database, cfg.Source = o.User, o.Database, o.Source
-		l, f := connect(w.life, &cfg, time.Until(end))
+		f := w.open(cfg, time.Until(end))
 		if f == nil {
-			ctx, stop := context.WithCancel(w.life)
-			w.endTrials = stop
-			go w.tryOwn(ctx, limit)
-			return l, &failure{kind: own.kind, code: own.code, err: fmt.Errorf("%w; it asks as %q in database %q instead", own.err, o.User, o.Database)}
+			go w.tryOwn(w.beside, limit)
+			return &failure{kind: own.kind, code: own.code, err: fmt.Errorf("%w; it asks as %q in database %q instead", own.err, o.User, o.Database)}
 		}
 		if !f.concernsLogin() {
 			break
 		}
 	}
-	return nil, own
+	return own
 }
 
 // tryOwn reports when the monitor's own login works again. It runs beside the probes, which must not wait for a login, and ends with
 // ctx at the latest.
 func (w *worker) tryOwn(ctx context.Context, limit time.Duration) {
+	try := func(cfg Config, limit time.Duration) *failure {
+		l, f := connect(ctx, &cfg, limit)
+		if f == nil {
+			l.close()
+		}
+		return f
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(ownAgain):
 		}
-		if l, f := connect(ctx, w.cfg, limit); f == nil {
-			l.close()
-			w.report(admitted{w})
+		if _, f := asItself(*w.cfg, limit, try); f == nil {
+			w.report(letGo{w, errAdmitted})
 			return
 		}
 	}

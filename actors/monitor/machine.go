@@ -132,11 +132,11 @@ func (m *machine) setMode(now time.Time, mode Mode) []effect {
 }
 
 // reconnect gives up a connection that was dialled before a time, and makes another one at once.
-func (m *machine) reconnect(now, before time.Time) []effect {
+func (m *machine) reconnect(now, before time.Time, why error) []effect {
 	if m.phase != idle && m.phase != asking || !m.dialedAt.Before(before) {
 		return nil
 	}
-	effects := []effect{hangUp{}, &Lost{Host: m.host, Kind: Local, Expected: true, At: now, Err: errOutrun}}
+	effects := []effect{hangUp{}, &Lost{Host: m.host, Kind: Local, Expected: true, At: now, Err: why}}
 	return append(m.enter(effects, Connecting, nil), m.dial(now)...)
 }
 

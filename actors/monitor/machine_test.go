@@ -32,7 +32,7 @@ func TestScripts(t *testing.T) {
 			case "probe-now":
 				effects = m.probeNow(now)
 			case "reconnect":
-				effects = m.reconnect(now, before)
+				effects = m.reconnect(now, before, errOutrun)
 			case "mode":
 				effects = m.setMode(now, Mode{Interval: interval, Backoff: backoff})
 			case "connected":
@@ -203,7 +203,7 @@ func history(r *rand.Rand) string {
 		case k == 1:
 			effects = m.setMode(now, Mode{Interval: time.Duration(r.IntN(1000)) * time.Millisecond, Backoff: time.Duration(r.IntN(500)) * time.Millisecond})
 		case k == 2:
-			effects = m.reconnect(now, now.Add(-time.Duration(r.IntN(2000))*time.Millisecond))
+			effects = m.reconnect(now, now.Add(-time.Duration(r.IntN(2000))*time.Millisecond), errOutrun)
 		case was == dialing && k < 6:
 			w.job = false
 			if effects = m.connected(now); r.IntN(2) == 0 {

@@ -117,8 +117,11 @@ type (
 		failed   *failure
 		borrowed *failure // what became of the monitor's own login, if a pool's got in
 	}
-	// admitted: the monitor's own login works again.
-	admitted struct{ by *worker }
+	// letGo: the connection works, and is to be given up for a new one.
+	letGo struct {
+		by  *worker
+		why error
+	}
 	// probed: the answer to a probe; with senseless the connection goes on too.
 	probed struct {
 		by        *worker
@@ -147,13 +150,13 @@ type (
 )
 
 // IgnoreDeadLetterLogging: what arrives while the actor ends is not wanted any more.
-func (tick) IgnoreDeadLetterLogging()     {}
-func (dialed) IgnoreDeadLetterLogging()   {}
-func (admitted) IgnoreDeadLetterLogging() {}
-func (probed) IgnoreDeadLetterLogging()   {}
-func (dropped) IgnoreDeadLetterLogging()  {}
-func (lookDue) IgnoreDeadLetterLogging()  {}
-func (looked) IgnoreDeadLetterLogging()   {}
+func (tick) IgnoreDeadLetterLogging()    {}
+func (dialed) IgnoreDeadLetterLogging()  {}
+func (letGo) IgnoreDeadLetterLogging()   {}
+func (probed) IgnoreDeadLetterLogging()  {}
+func (dropped) IgnoreDeadLetterLogging() {}
+func (lookDue) IgnoreDeadLetterLogging() {}
+func (looked) IgnoreDeadLetterLogging()  {}
 
 // Kind is how a host is reached or not.
 type Kind uint8

@@ -26,6 +26,8 @@ type Config struct {
 	Name  string
 
 	User, Database string
+	// Otherwise are the databases that User tries, in order, at a host that refuses Database.
+	Otherwise []string
 	// Source is asked at every connect. nil: there is no password.
 	Source auth.Source
 	// Borrow has the logins for a host that refuses this one; nil: none.
@@ -99,7 +101,7 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.cfg.Mode = *msg
 		m.execute(ctx, now, m.machine.setMode(now, *msg))
 	case *Reconnect:
-		m.execute(ctx, now, m.machine.reconnect(now, msg.Before))
+		m.execute(ctx, now, m.machine.reconnect(now, msg.Before, errOutrun))
 	case *Close:
 		ctx.Stop(ctx.Self())
 	case tick:
@@ -111,9 +113,9 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.dialed(ctx, now, msg)
 	case probed:
 		m.probed(ctx, now, msg)
-	case admitted:
+	case letGo:
 		if msg.by == m.worker {
-			m.execute(ctx, now, m.machine.reconnect(now, now))
+			m.execute(ctx, now, m.machine.reconnect(now, now, msg.why))
 		}
 	case dropped:
 		if msg.by == m.worker {

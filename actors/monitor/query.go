@@ -20,7 +20,7 @@ const askAgain = 5 * time.Second
 // maxMessages bounds how many messages a server may send in answer to one query.
 const maxMessages = 100
 
-// choose finds out which prober the server needs.
+// choose finds out which query the server needs.
 func (l *link) choose() *failure {
 	row, sqlError, f := l.exec(role.AuroraCheck)
 	switch {
@@ -29,9 +29,9 @@ func (l *link) choose() *failure {
 	case sqlError != nil:
 		return &failure{kind: Senseless, code: sqlError.Code, err: sqlError}
 	case len(row) == 1 && string(row[0]) == "t":
-		l.prober = aurora{}
+		l.query = role.AuroraQuery
 	default:
-		l.prober = postgres{}
+		l.query = role.IdentityQuery
 	}
 	return nil
 }
@@ -39,14 +39,13 @@ func (l *link) choose() *failure {
 // ask sends the probe and waits for its answer, at the latest for the limit. With a nil lost the link goes on; then
 // either the identity or senseless is the answer.
 func (l *link) ask() (id role.Identity, senseless, lost *failure) {
-	if l.better != nil && time.Since(l.refused) >= askAgain {
-		l.prober, l.better = l.better, nil
+	if l.better != "" && time.Since(l.refused) >= askAgain {
+		l.query, l.better = l.better, ""
 	}
-	row, sqlError, f := l.exec(l.prober.query())
-	if f == nil && sqlError != nil && sqlError.Code == pgerr.InsufficientPrivilege && l.prober.denied() != nil {
-		l.better, l.refused = l.prober, time.Now()
-		l.prober = l.prober.denied()
-		row, sqlError, f = l.exec(l.prober.query())
+	row, sqlError, f := l.exec(l.query)
+	if f == nil && sqlError != nil && role.Fallback(l.query, sqlError.Code) != "" {
+		l.query, l.better, l.refused = role.Fallback(l.query, sqlError.Code), l.query, time.Now()
+		row, sqlError, f = l.exec(l.query)
 	}
 	switch {
 	case f != nil:

@@ -21,7 +21,9 @@ type worker struct {
 	link   *link
 
 	rejected  bool               // the last login was
-	endTrials context.CancelFunc // ends tryOwn; nil: the link's login is not borrowed
+	database  string             // in which the monitor's own login succeeded last
+	beside    context.Context    // of the goroutines that run beside the link: knock and tryOwn
+	endBeside context.CancelFunc // nil: there is no link
 }
 
 // job is an order to the worker.
@@ -72,10 +74,10 @@ func (w *worker) do(j job) (r any) {
 		if w.rejected { // logins take the place of probes, and get the time of an unanswered one and of its reconnect
 			limit = min(limit, w.cfg.Unanswered+w.cfg.Late)
 		}
-		l, f := connect(w.life, w.cfg, limit)
-		w.link, w.rejected = l, f != nil && f.kind == Rejected
+		f := w.logIn(limit)
+		w.rejected = f != nil && f.kind == Rejected
 		if f != nil && f.concernsLogin() {
-			if w.link, f = w.borrow(f, limit); w.link != nil {
+			if f = w.borrow(f, limit); w.link != nil {
 				return dialed{by: w, borrowed: f}
 			}
 		}
@@ -91,6 +93,15 @@ func (w *worker) do(j job) (r any) {
 	return probed{w, id, senseless}
 }
 
+// open makes the worker's link.
+func (w *worker) open(cfg Config, limit time.Duration) (f *failure) {
+	if w.link, f = connect(w.life, &cfg, limit); f == nil {
+		w.beside, w.endBeside = context.WithCancel(w.life)
+		go w.knock(w.beside, cfg)
+	}
+	return f
+}
+
 // discard closes a connection that was lost. A query that was not answered may still hang in the server: it is cancelled
 // beside whatever comes next, on a goroutine that ends with cancelLimit or life.
 func (w *worker) discard(cause *failure) {
@@ -101,9 +112,9 @@ func (w *worker) discard(cause *failure) {
 }
 
 func (w *worker) close() {
-	if w.endTrials != nil {
-		w.endTrials()
-		w.endTrials = nil
+	if w.endBeside != nil {
+		w.endBeside()
+		w.endBeside = nil
 	}
 	if w.link != nil {
 		w.link.close()

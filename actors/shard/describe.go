@@ -19,6 +19,7 @@ type Settings struct {
 	Hosts []HostSetting
 	// Monitor login.
 	User, Database string
+	Otherwise      []string    // databases for a host that refuses Database; MaxOtherwise at most
 	Source         auth.Source // another one: the monitors log in anew
 	// Interval is role_check_interval.
 	Interval time.Duration
@@ -40,6 +41,9 @@ type Settings struct {
 	SourceTTL  time.Duration
 	SourceHint bool // source_policy = hint
 }
+
+// MaxOtherwise bounds the logins that a server sees when it refuses the monitor everywhere.
+const MaxOtherwise = 3
 
 // HostSetting is a host as configured.
 type HostSetting struct {

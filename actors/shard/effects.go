@@ -156,6 +156,7 @@ func (a *decider) ticked(now time.Time) {
 		a.watchNames()
 	}
 	a.reconcileMonitors(now)
+	a.namesakes.compare(a, now)
 	a.sources.reconcile()
 	a.stale = true // bans end, and answers age
 }
@@ -201,6 +202,7 @@ func (a *decider) arm(now time.Time) {
 func (a *decider) end() {
 	a.ended = true
 	a.alarm.stop()
+	a.namesakes.stop()
 	if a.ctx != nil && a.election != nil {
 		a.cfg.Shard.Doubted(true, time.Now())
 	}

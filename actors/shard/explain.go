@@ -16,12 +16,13 @@ type explainer struct {
 	shard    string
 	election *election.Machine
 	health   *health.Machine
+	monitors *monitors
 	conflict bool // several servers are writable on one timeline
 	fixedID  bool // system_identifier is in the settings
 }
 
 func (a *decider) explainer() explainer {
-	return explainer{a.cfg.Shard.Name, a.election, a.health, a.conflict, a.mem.settings.Election.SystemID != 0}
+	return explainer{a.cfg.Shard.Name, a.election, a.health, &a.monitors, a.conflict, a.mem.settings.Election.SystemID != 0}
 }
 
 // needed reports whether the view says what each host last said.
@@ -65,9 +66,24 @@ func (e explainer) hint(rows []election.HostRow) string {
 		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps by hand while a cluster manager " +
 			"was paused?), or it belongs to a different cluster. " +
 			"If it is the right server, run FORGET " + e.shard + " on the admin console."
+	case servesReadOnly(rows):
+		return "The shard's only server is read-only by its own settings, and is served as it is. Providers do that when the disk is nearly full."
+	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Only && r.Last.Verdict == role.InRecovery }):
+		return "The shard's only server is a standby. " + StandbyAdvice
+	case e.monitors.unsupported() != "":
+		return fmt.Sprintf("%s cannot answer the monitor's query. %s", e.monitors.unsupported(), NoRoleAdvice)
+	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.Lacks() != "" }):
+		return NoControlAdvice
 	}
 	return ""
 }
+
+// What to set for servers that are never elected, in hints and for check --connect.
+const (
+	StandbyAdvice   = `To read from it, give the host role = "replica" or the database target = "any". To write, add its primary to hosts.`
+	NoRoleAdvice    = `For a server without PostgreSQL's WAL functions, give the host role = "any": it is then served without a check.`
+	NoControlAdvice = `The server does not tell its system identifier: GRANT EXECUTE ON FUNCTION pg_control_system() TO the monitor's user, or give the host role = "any".`
+)
 
 // missing reports whether the floor is that of a host which only other members list, and no listed host was writable on it.
 func missing(v election.View, rows []election.HostRow) bool {

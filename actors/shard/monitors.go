@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/tlsconf"
 )
@@ -36,6 +37,8 @@ type watched struct {
 // monitorLogin is what a monitor cannot be told while it runs.
 type monitorLogin struct {
 	user, database string
+	serverName     string // "" without TLS
+	otherwise      [MaxOtherwise]string
 	source         auth.Source // the same as long as the password is
 	tls            *tlsconf.Keeper
 	stamp          uint64        // what tls held when the settings were applied
@@ -49,6 +52,7 @@ const leastUnanswered = 2 * time.Second
 // or the connection shows the next one.
 func (s *Settings) login() monitorLogin {
 	l := monitorLogin{user: s.User, database: s.Database, source: s.Source, tls: s.TLS, stamp: s.TLS.Stamp()}
+	copy(l.otherwise[:], s.Otherwise)
 	if after := s.Election.UnhealthyAfter; after > 0 && after < monitor.DefaultUnanswered {
 		l.unanswered = max(after, leastUnanswered)
 	}
@@ -121,12 +125,17 @@ func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, limited bool) {
 	}
 }
 
+// config is how a host is asked.
+func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Config {
+	return monitor.Config{
+		Host: h.Host, User: login.user, Database: login.database, Dial: m.cfg.Dial, Mode: m.mode, Log: m.log, Unanswered: login.unanswered, TLS: login.tls.For(hostOf(h.Name), string(h.Host)), ServerName: hostOf(h.Name),
+		Source: login.source, Borrow: &m.cfg.Shard.logins, Otherwise: slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
+	}
+}
+
 // start spawns a host's monitor.
 func (m *monitors) start(ctx actor.Context, h election.HostConfig, login monitorLogin) *actor.PID {
-	c := monitor.Config{
-		Host: h.Host, User: login.user, Database: login.database, Dial: m.cfg.Dial, Mode: m.mode, Log: m.log, Unanswered: login.unanswered, TLS: login.tls.For(hostOf(h.Name), string(h.Host)), ServerName: hostOf(h.Name),
-		Source: login.source, Borrow: &m.cfg.Shard.logins,
-	}
+	c := m.config(h, login)
 	if named(HostSetting{Addr: h.Name, Role: h.Role}) {
 		c.Names, c.Name = m.names, h.Name
 	}
@@ -157,6 +166,26 @@ func (m *monitors) candidates(list hostList, elected role.Host) (hosts []string)
 	return hosts
 }
 
+// closing are the hosts that answer their monitors' logins with 57P03.
+func (m *monitors) closing() (hosts []string) {
+	for _, c := range m.order {
+		if m.hosts[c.Host].kind == monitor.Starting {
+			hosts = append(hosts, string(c.Host))
+		}
+	}
+	return hosts
+}
+
+// unsupported is a host that lacks or forbids something that the identity query calls; "" for none.
+func (m *monitors) unsupported() role.Host {
+	for _, c := range m.order {
+		if w := m.hosts[c.Host]; w.kind == monitor.Senseless && pgerr.Unsupported(w.code) {
+			return c.Host
+		}
+	}
+	return ""
+}
+
 // reconcileMonitors sees that each listed or draining host has a monitor with the right login, and no other host has one.
 func (a *decider) reconcileMonitors(now time.Time) {
 	a.draining = a.mem.standbys.draining(a.list, a.conns)
@@ -172,14 +201,17 @@ func (a *decider) reconcileMonitors(now time.Time) {
 	}
 	a.monitors.order = list
 	login := a.mem.settings.login()
-	for _, c := range list {
+	for _, c := range list.first() {
+		if a.mem.settings.namesMatter() {
+			login.serverName = c.Name
+		}
 		w := hosts[c.Host]
 		if w == nil {
 			w = &watched{standby: a.mem.standbys.find(c.Host) != nil}
 			hosts[c.Host] = w
 		}
 		// A draining host keeps its login: a new one may be meant for other servers.
-		if standIn(c) || w.pid != nil && (w.login == login || !a.list.has(c.Host)) {
+		if standIn(c) && !a.mem.addresses.apart[c.Name] || w.pid != nil && (w.login == login || !a.list.has(c.Host)) {
 			continue
 		}
 		a.stopMonitor(now, c.Host, w)

@@ -91,10 +91,13 @@ type addresses struct {
 	resolved map[string][]role.Host
 	gone     map[role.Host]string // the elected host's address that its name, the value, does not have any more
 	errs     map[string]error     // of the names that do not resolve
+
+	apart     map[string]bool     // names that are dialled as such (namesakes.go)
+	instances map[string][]string // of each cluster endpoint (instances.go)
 }
 
 func newAddresses() addresses {
-	return addresses{map[string][]role.Host{}, map[role.Host]string{}, map[string]error{}}
+	return addresses{map[string][]role.Host{}, map[role.Host]string{}, map[string]error{}, map[string]bool{}, map[string][]string{}}
 }
 
 // hosts are the hosts of the settings. A name stands for itself as long as it has no address. The elected host's address
@@ -108,6 +111,10 @@ func (n *addresses) hosts(settings []HostSetting) hostList {
 		if !named(s) {
 			h, _ := address(s.Addr)
 			add(h)
+			continue
+		}
+		if n.apart[s.Addr] {
+			add(role.Host(s.Addr))
 			continue
 		}
 		addrs := n.resolved[s.Addr]
@@ -133,23 +140,24 @@ func (n *addresses) names(settings []HostSetting) (names []string) {
 			names = append(names, s.Addr)
 		}
 	}
-	for name := range n.resolved {
-		if !slices.Contains(names, name) {
-			delete(n.resolved, name)
-		}
-	}
+	keepOnly(n.resolved, names)
 	for h, name := range n.gone {
 		if !slices.Contains(names, name) {
 			delete(n.gone, h)
 		}
 	}
-	for name := range n.errs {
-		if !slices.Contains(names, name) {
-			delete(n.errs, name)
-		}
-	}
+	keepOnly(n.errs, names)
+	keepOnly(n.apart, names)
+	keepOnly(n.instances, names)
 	return names
 }
+
+func keepOnly[V any](known map[string]V, names []string) {
+	maps.DeleteFunc(known, func(name string, _ V) bool { return !slices.Contains(names, name) })
+}
+
+// hosts are those of the settings, and those that were found through them.
+func (m *memory) hosts() []HostSetting { return m.addresses.withInstances(&m.settings) }
 
 // resolve records the addresses of a name, and returns what the election has to know of them.
 func (n *addresses) resolve(settings []HostSetting, m *monitor.Resolved, elected role.Host) (events []election.Event) {
@@ -182,7 +190,7 @@ func (n *addresses) dropGone(elected role.Host) bool {
 
 // watchNames sends the names of the settings to the actor that follows them.
 func (a *decider) watchNames() {
-	names := a.mem.addresses.names(a.mem.settings.Hosts)
+	names := a.mem.addresses.names(a.mem.hosts())
 	w := &a.monitors
 	if w.names == nil && len(names) > 0 {
 		w.names = a.ctx.SpawnPrefix(monitor.NamesProps(monitor.NamesConfig{Resolver: a.cfg.Resolver, Log: a.log}), "names-")
@@ -194,7 +202,7 @@ func (a *decider) watchNames() {
 
 // resolved: a name has addresses, or others than before.
 func (a *decider) resolved(now time.Time, m *monitor.Resolved) {
-	settings := a.mem.settings.Hosts
+	settings := a.mem.hosts()
 	if !slices.ContainsFunc(settings, func(s HostSetting) bool { return s.Addr == m.Name && named(s) }) {
 		return
 	}
@@ -202,6 +210,7 @@ func (a *decider) resolved(now time.Time, m *monitor.Resolved) {
 		a.elect(now, now, e)
 	}
 	a.replaceHosts(now, m.Name+" has other addresses")
+	a.namesakes.compare(a, now)
 	a.stale = true
 }
 
@@ -220,7 +229,7 @@ func (a *decider) unresolved(now time.Time, m *monitor.Unresolved) {
 
 // replaceHosts gives the election the list of hosts, if it is another one, and each host its monitor.
 func (a *decider) replaceHosts(now time.Time, why string) {
-	list := a.mem.addresses.hosts(a.mem.settings.Hosts)
+	list := a.mem.addresses.hosts(a.mem.hosts())
 	if slices.Equal(list, a.list) {
 		return
 	}

@@ -27,8 +27,10 @@ type View struct {
 	SystemID uint64
 	// NoTimelines: the elected host has none (Aurora); every write checkout needs a fence.
 	NoTimelines bool
-	State       health.State
-	StateWhy    string // what led to State
+	// ServesReadOnly: the elected host is the shard's only server, and read-only by its own settings.
+	ServesReadOnly bool
+	State          health.State
+	StateWhy       string // what led to State
 	// Since is when Elected became what it is, Why what led to it.
 	Since time.Time
 	Why   string
@@ -38,6 +40,10 @@ type View struct {
 	Standbys []string
 	// Late: none of Standbys answers its monitor in time, and the primary does: reads that may go to the primary do.
 	Late bool
+	// Reader is a primary that is read-only by its own settings, while nobody is elected: it serves what need not go to a standby. "" for none.
+	Reader string
+	// Closing are the hosts that answer new connections with 57P03. A smart shutdown waits for the others: they end as they come to rest.
+	Closing []string
 	// Promoted are the hosts that are out of recovery, elected or not: sessions that want a standby end there.
 	Promoted []string
 	// Draining are standbys that have left the list and still have connections. Lanes close these as they come to rest.
@@ -89,6 +95,7 @@ func (v *View) ActsLike(w *View) bool {
 		v.Floor == w.Floor && v.SystemID == w.SystemID && v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
 		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&
+		v.ServesReadOnly == w.ServesReadOnly && v.Reader == w.Reader && slices.Equal(v.Closing, w.Closing) &&
 		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked && slices.Equal(v.Rivals, w.Rivals)
 }
 

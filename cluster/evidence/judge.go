@@ -151,7 +151,8 @@ func (j *Judge) peerObserved(e PeerObserved) {
 	}
 	switch foreign := j.foreign(o.SystemID); {
 	case r.Host == j.elected:
-		if why := j.against(o, foreign); why != "" && r.At.After(h.last.Asked) {
+		served := o.Verdict == role.ReadOnly && h.last.Verdict == role.ReadOnly // as the shard's only server
+		if why := j.against(o, foreign); why != "" && !served && r.At.After(h.last.Asked) {
 			j.doubt(h, fmt.Sprintf("member %s saw that it %s", e.Member, why))
 		}
 	case foreign:

@@ -210,3 +210,22 @@ func (f *Fencepost) UnixSocket() string {
 	}
 	return f.UnixSocketDir + "/.s.PGSQL." + strconv.Itoa(f.ListenPort)
 }
+
+// MonitorDatabases are where the monitor logs in if a server refuses it the database postgres, as some providers do: the first few
+// that the shard's databases name, those with the monitor's user first. There are none if monitor_dbname names another one.
+func (c *Config) MonitorDatabases(shard *Shard, most int) (names []string) {
+	if shard.MonitorDBName != "postgres" {
+		return nil
+	}
+	user, _, _, _ := c.MonitorLogin(shard)
+	for _, own := range []bool{true, false} {
+		for _, name := range sortedKeys(c.Databases) {
+			db := c.Databases[name]
+			usable := db.Shard == shard.Name && !slices.Contains([]string{"", "*", shard.MonitorDBName}, db.DBName)
+			if usable && (db.User == user) == own && len(names) < most && !slices.Contains(names, db.DBName) {
+				names = append(names, db.DBName)
+			}
+		}
+	}
+	return names
+}

@@ -28,7 +28,7 @@ type Shard struct {
 	MonitorUser string `key:"monitor_user" example:"fencepost" reload:"yes"`
 	// Password for monitor_user. Absent: that user's plaintext password in [users].
 	MonitorPassword Secret `key:"monitor_password" example:"file:/etc/fencepost/monitor" reload:"yes"`
-	// Database monitor_user logs in to.
+	// Database monitor_user logs in to. Where a server refuses it "postgres", it takes one of the shard's databases.
 	MonitorDBName string `key:"monitor_dbname" default:"postgres" reload:"yes"`
 	// Interval at which each host is asked; more often while something is in doubt.
 	RoleCheckInterval time.Duration `key:"role_check_interval" default:"1s" min:"10ms" max:"1h" reload:"yes"`

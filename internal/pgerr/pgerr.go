@@ -160,6 +160,12 @@ func LoginDenied(code string) bool {
 // OutOfResources reports whether a server's error says that it has reached a limit (class 53), which may pass.
 func OutOfResources(code string) bool { return ValidCode(code) && code[:2] == "53" }
 
+// Unsupported reports whether a server's error says that it lacks or forbids something that a query names (classes 0A and 42, or 55000
+// for a function that its settings rule out).
+func Unsupported(code string) bool {
+	return ValidCode(code) && (code[:2] == "0A" || code[:2] == "42") || code == ObjectNotInPrerequisite
+}
+
 // ValidCode reports whether code has the form of a SQLSTATE: five digits or upper case letters.
 func ValidCode(code string) bool {
 	if len(code) != 5 {

@@ -74,6 +74,7 @@ func table() []row {
 		{"LostWithoutEffect", LostWithoutEffect("why"), e, "08006", "the server connection was lost", false},
 		{"ReplayDiffers", ReplayDiffers("why"), e, "40001", "could not move the transaction to another server connection: its results have changed", false},
 		{"TransactionAborted", TransactionAborted(), e, "25P02", "current transaction is aborted, commands ignored until end of transaction block", false},
+		{"ServerClosing", ServerClosing("b"), f, "57P01", "terminating connection: its server is shutting down", false},
 		{"StandbyPromoted", StandbyPromoted("b is out of recovery"), f, "57P01", "terminating connection: its server is no longer a standby", false},
 		{"StandbySilent", StandbySilent(errors.New("b has answered nobody")), f, "08006", "terminating connection: its standby does not answer", false},
 		{"LostUnanswered", LostUnanswered("why"), e, "08007", "the server connection was lost before the answer", false},

@@ -62,6 +62,13 @@ func StandbyPromoted(why string) *Error {
 		Hint: "Reconnect. No transaction was open; settings and other session state on that server are lost."}
 }
 
+// ServerClosing ends a session between transactions whose server, host, takes no new connections.
+func ServerClosing(host string) *Error {
+	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "terminating connection: its server is shutting down",
+		Detail: host + " takes no new connections, and waits for the open ones to end.",
+		Hint:   "Reconnect. No transaction was open; settings and other session state on that server are lost."}
+}
+
 // StandbySilent ends a session whose standby has said nothing for long, on any connection. why names it.
 func StandbySilent(why error) *Error {
 	return &Error{Severity: SeverityFatal, Code: ConnectionFailure, Message: "terminating connection: its standby does not answer", Detail: why.Error(),

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"fencepost/internal/pgerr"
 )
 
 // The identity queries ask a server who it is and what it can do. Each is one statement for the simple query protocol,
@@ -24,26 +26,11 @@ import (
 // promotion it shows the old timeline until the first checkpoint has ended.
 const (
 	// IdentityQuery is for PostgreSQL 12 and newer.
-	IdentityQuery = identityHead + `(SELECT c.system_identifier FROM pg_catalog.pg_control_system() AS c)` + identityWAL + `, ` + controlTimeline + `)` + identityTail
+	IdentityQuery = identityHead + systemIDColumn + identityWAL + `, ` + controlTimeline + `)` + identityTail
 
 	// IdentityQueryNoControl is for a server where EXECUTE on pg_control_system() was revoked from PUBLIC (IdentityQuery
 	// fails there with 42501): the system identifier stays unknown.
 	IdentityQueryNoControl = identityHead + `NULL` + identityWAL + `)` + identityTail
-
-	// AuroraQuery is for Amazon Aurora, which has no WAL of its own to ask about: no identifier, no timeline, no
-	// comparable LSN. The writer is the server that says so of itself in aurora_replica_status() and is not in recovery.
-	// The row for the reader asked gives the lag.
-	AuroraQuery = `WITH self AS MATERIALIZED (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery,` +
-		` pg_catalog.aurora_db_instance_identifier() AS id),` +
-		` status AS MATERIALIZED (SELECT server_id, session_id, replica_lag_in_msec FROM pg_catalog.aurora_replica_status())` +
-		` SELECT 'aurora', self.in_recovery OR NOT EXISTS (SELECT FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.=) 'MASTER_SESSION_ID'),` +
-		readOnlyColumns +
-		` NULL, NULL, NULL, NULL,` +
-		` (SELECT (pg_catalog.max(replica_lag_in_msec) OPERATOR(pg_catalog.*) 1000)::bigint FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.<>) 'MASTER_SESSION_ID'),` +
-		` NULL, pg_catalog.pg_backend_pid(),` + startColumn + `, NULL, NULL, NULL FROM self`
-
-	// AuroraCheck tells Aurora from PostgreSQL: one row with one boolean. It fails on neither.
-	AuroraCheck = `SELECT pg_catalog.to_regprocedure('pg_catalog.aurora_replica_status()') IS NOT NULL`
 )
 
 const (
@@ -52,6 +39,8 @@ const (
 	readOnlyColumns = ` pg_catalog.current_setting('default_transaction_read_only'),` +
 		` CASE WHEN pg_catalog.current_setting('default_transaction_read_only') OPERATOR(pg_catalog.=) 'on'` +
 		` THEN (SELECT s.source FROM pg_catalog.pg_settings AS s WHERE s.name OPERATOR(pg_catalog.=) 'default_transaction_read_only') END,`
+
+	systemIDColumn = `(SELECT c.system_identifier FROM pg_catalog.pg_control_system() AS c)`
 
 	startColumn = ` (extract(epoch FROM pg_catalog.pg_postmaster_start_time()) OPERATOR(pg_catalog.*) 1000000)::bigint`
 
@@ -84,6 +73,18 @@ const (
 		` pg_catalog.pg_last_wal_replay_lsn() AS replayed) AS wal`
 )
 
+// Fallback is the query to ask a server that refused one with a SQLSTATE; "" for none. It does without pg_control_system(), which
+// may have been revoked, and which Aurora's manual does not promise.
+func Fallback(query, code string) string {
+	switch {
+	case query == IdentityQuery && code == pgerr.InsufficientPrivilege:
+		return IdentityQueryNoControl
+	case query == AuroraQuery && pgerr.Unsupported(code):
+		return AuroraQueryNoControl
+	}
+	return ""
+}
+
 // columns of the identity queries.
 const (
 	colKind = iota
@@ -102,6 +103,8 @@ const (
 	colEnded
 	colSynchronous
 	columns
+
+	colInstance, colInstances = colWALFile, colReceivedTimeline // on Aurora
 )
 
 // Identity is what a server said of itself in answer to an identity query.
@@ -127,8 +130,9 @@ type Identity struct {
 	// replayed and a receiver runs. By the two servers' clocks; below zero is taken for zero.
 	Lag      time.Duration
 	LagKnown bool
-	// NoTimelines: Aurora. SystemID, Timeline and LSN are 0.
+	// NoTimelines: Aurora. Timeline and LSN are 0.
 	NoTimelines bool
+	Roster      Roster
 	BackendPID  uint32 // of the session that was asked
 	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server.
 	Started time.Time
@@ -176,7 +180,10 @@ func ParseIdentity(row [][]byte) (Identity, error) {
 		id.ReadOnlySource = p.text(colReadOnlySource, true)
 		id.ReadOnly = id.ReadOnlySource == "configuration file" || id.ReadOnlySource == "command line"
 	}
-	if !id.NoTimelines {
+	id.SystemID = p.systemID()
+	if id.NoTimelines {
+		id.Roster = Roster{p.text(colInstance, false), p.text(colInstances, false)}
+	} else {
 		p.wal(&id)
 	}
 	if p.text(colLag, false) != "" {
@@ -191,7 +198,6 @@ func ParseIdentity(row [][]byte) (Identity, error) {
 
 // wal reads what is about the write-ahead log.
 func (p *identityParser) wal(id *Identity) {
-	id.SystemID = p.systemID()
 	id.LSN = p.lsn(colLSN, !id.InRecovery)
 	id.Replayed = p.lsn(colReplayed, false)
 	if id.InRecovery {

@@ -70,18 +70,28 @@ func (r *Record) Observe(now time.Time, ttl time.Duration, o Observation) {
 	}
 	switch o.Verdict {
 	case Writable:
-		if o.Source != Probe && o.Source != Fence || !o.Asked.After(r.positive.Asked) {
-			return
-		}
-		if !r.demotion.stands(r.positive.Asked) || !expired(now, ttl, o.Asked) {
-			r.positive = o
-		}
+		r.prove(now, ttl, o)
 	case ReadOnly:
 		r.Demote(known, CauseReadOnly, "it is read-only by its own settings")
 	case InRecovery:
 		r.Demote(known, CauseInRecovery, "it is in recovery")
 	default:
 		r.Fail(known, "its answer made no sense")
+	}
+}
+
+// Tolerate takes in the answer of a read-only host as if it were writable.
+func (r *Record) Tolerate(now time.Time, ttl time.Duration, o Observation) {
+	r.answer(now, o)
+	r.prove(now, ttl, o)
+}
+
+func (r *Record) prove(now time.Time, ttl time.Duration, o Observation) {
+	if o.Source != Probe && o.Source != Fence || !o.Asked.After(r.positive.Asked) {
+		return
+	}
+	if !r.demotion.stands(r.positive.Asked) || !expired(now, ttl, o.Asked) {
+		r.positive = o
 	}
 }
 

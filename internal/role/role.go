@@ -78,6 +78,7 @@ type Observation struct {
 	Writing
 	// NoTimelines: the server has no WAL functions (Aurora), so neither timeline nor floor mean anything.
 	NoTimelines bool
+	Roster      Roster
 	// Started is when the server was started, by its own clock; equal for two addresses of one server. Zero: not known.
 	Started time.Time
 
@@ -137,7 +138,7 @@ func (o Observation) String() string {
 func (id Identity) Observation(h Host, source Source, asked, answered time.Time) Observation {
 	o := Observation{
 		Host: h, Verdict: Writable, SystemID: id.SystemID, Timeline: id.Timeline, LSN: id.LSN, Lag: id.Lag, LagKnown: id.LagKnown,
-		NoTimelines: id.NoTimelines, Started: id.Started, Source: source, Asked: asked, Answered: answered, Writing: id.Writing,
+		NoTimelines: id.NoTimelines, Roster: id.Roster, Started: id.Started, Source: source, Asked: asked, Answered: answered, Writing: id.Writing,
 	}
 	switch {
 	case id.InRecovery:

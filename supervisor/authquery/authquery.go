@@ -40,9 +40,10 @@ type Asker struct {
 	query  string
 	turns  chan struct{}
 
-	mu     sync.Mutex // guards idle and closed
+	mu     sync.Mutex // guards what follows
 	idle   []*link
 	closed bool
+	tidies bool // a timer will call tidy
 }
 
 // place is where the query runs.
@@ -112,8 +113,8 @@ func (a *Asker) hosts() (all []string) {
 	if v.Elected != "" {
 		all = append(all, v.Elected)
 	}
-	for _, h := range slices.Concat(v.Standbys, v.Candidates) {
-		if !slices.Contains(all, h) {
+	for _, h := range slices.Concat(v.Standbys, []string{v.Reader}, v.Candidates) {
+		if h != "" && !slices.Contains(all, h) {
 			all = append(all, h)
 		}
 	}
@@ -199,15 +200,28 @@ func (a *Asker) put(l *link) {
 	if !a.closed {
 		a.idle = append(a.idle, l)
 		l = nil
-		time.AfterFunc(unused, a.tidy)
+		a.tidyLater()
 	}
 	a.mu.Unlock()
 	l.close()
 }
 
-// tidy closes what was idle for too long.
+// tidyLater keeps a timer running while there are idle connections. With mu held.
+func (a *Asker) tidyLater() {
+	if !a.tidies && len(a.idle) > 0 {
+		a.tidies = true
+		time.AfterFunc(time.Second, a.tidy)
+	}
+}
+
+// tidy closes what was idle for too long, or keeps its server from shutting down.
 func (a *Asker) tidy() {
-	a.end(func(l *link) bool { return time.Since(l.last) >= unused })
+	closing := a.shard.View().Closing
+	a.end(func(l *link) bool { return time.Since(l.last) >= unused || slices.Contains(closing, l.host) })
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.tidies = false
+	a.tidyLater()
 }
 
 // Close ends the idle connections at once, and the others when they are given back.

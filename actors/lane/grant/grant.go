@@ -24,6 +24,7 @@ type View struct {
 	Floor       uint32 // the timeline below which no server gets a write; 0: none is known
 	SystemID    uint64 // of the cluster; 0: not known
 	NoTimelines bool   // the elected host has none
+	ReadOnly    bool   // the elected host is served although it is read-only by its own settings
 }
 
 // Mode is when a write checkout is fenced (the setting fence).
@@ -131,9 +132,9 @@ func Weigh(v View, m Mode, d Doubt, c Connection) (Worth, Reason) {
 		return Grant, NotFenced
 	case p == nil:
 		return Ask, NoProof
-	case (p.InRecovery || p.ReadOnly) && c.Answer != Earlier:
+	case v.refuses(p) && c.Answer != Earlier:
 		return Nothing, SaidNo
-	case p.InRecovery || p.ReadOnly: // it may have been promoted, or made writable, since
+	case v.refuses(p): // it may have been promoted, or made writable, since
 		return Ask, OnceSaidNo
 	case d.Raised && !p.Asked.After(d.Since):
 		return Ask, InDoubt
@@ -149,6 +150,15 @@ func Weigh(v View, m Mode, d Doubt, c Connection) (Worth, Reason) {
 		return Ask, Pooled
 	}
 	return Grant, Proven
+}
+
+// refuses reports whether what a server said of itself keeps writes from it.
+func (v View) refuses(p *role.Proof) bool { return p.InRecovery || p.ReadOnly && !v.ReadOnly }
+
+// Brief reports whether a fence that Weigh asked for need only show that the proof is unchanged: nothing speaks against that, and
+// the identity query of a server without timelines is costly.
+func Brief(v View, why Reason) bool {
+	return v.NoTimelines && (why == AlwaysFenced || why == WithoutTimeline)
 }
 
 // Outdates reports whether what a server said of itself rules out that this connection takes writes under the view, now and

@@ -35,6 +35,7 @@ type Connection struct {
 	Writes, Reads bool
 	Standby       bool // its holder wants nothing but a standby, and was not told that it has one no longer
 	Kept          bool // its holder keeps it between transactions, whatever the pool mode is
+	Listens       bool // its holder listens for the clients of the pool
 }
 
 // Kind is what an Effect asks for.
@@ -47,6 +48,7 @@ const (
 	Cut                         // the connections of Pool are closed, leased ones too
 	EndSessions                 // the holder of Connection ends its session with the transaction
 	EndReads                    // likewise: its server is a standby no longer
+	LetGo                       // likewise: its server shuts down
 	Supersede                   // the holder of Connection is told that its server is not the primary any more
 	Replace                     // every connection of Pool is closed as it comes to rest, idle ones now
 	Retire                      // Connection is
@@ -55,7 +57,7 @@ const (
 	Requeue                     // Waiter waits where Place says, at its turn
 )
 
-var kindNames = [...]string{"", "withdraw", "unfence", "cut", "end-sessions", "end-reads", "supersede", "replace", "retire", "demote", "promote", "requeue"}
+var kindNames = [...]string{"", "withdraw", "unfence", "cut", "end-sessions", "end-reads", "let-go", "supersede", "replace", "retire", "demote", "promote", "requeue"}
 
 func (k Kind) String() string { return kindNames[k] }
 
@@ -80,6 +82,7 @@ func Move(old, now *View, sessions bool, pools []*Pool) []Effect {
 	if !now.Grants.Static { // else there are no roles any more
 		for _, p := range pools {
 			m.reads(p, sessions)
+			m.letGo(p, sessions)
 			m.supersede(p, sessions)
 		}
 	}
@@ -139,6 +142,20 @@ func (m *move) reads(p *Pool, sessions bool) {
 		if c := &p.Connections[i]; c.Standby && (sessions || c.Kept) {
 			m.effects = append(m.effects, Effect{Kind: EndReads, Pool: p, Connection: c})
 		}
+	}
+}
+
+// letGo leaves a server that takes no new connections. A smart shutdown waits for every session; transactions may finish.
+func (m *move) letGo(p *Pool, sessions bool) {
+	if !slices.Contains(m.now.Closing, p.Host) || slices.Contains(m.old.Closing, p.Host) {
+		return
+	}
+	for i := range p.Connections {
+		c := &p.Connections[i]
+		if (c.Writes || c.Reads) && (sessions || c.Kept || c.Listens) {
+			m.effects = append(m.effects, Effect{Kind: LetGo, Pool: p, Connection: c})
+		}
+		m.effects = append(m.effects, Effect{Kind: Retire, Pool: p, Connection: c})
 	}
 }
 

@@ -38,6 +38,8 @@ type View struct {
 	Draining         []string // standbys that have left the list of hosts
 	// Late: no host of Standbys answers its monitor in time, while the elected one does: it serves what need not go to a standby.
 	Late      bool
+	Reader    string   // no host is elected, and this read-only primary serves what need not go to a standby
+	Closing   []string // hosts that may be waiting for their connections to end
 	Outranked bool     // no host is elected, and the one elected last has been replaced or deposed
 	Rivals    []string // no host is elected, and these take writes and are not the primary
 	ReadOnly  string   // the host that was elected until it became read-only by its own settings, "" for none
@@ -50,6 +52,7 @@ type Place struct {
 	Unplaced bool // for a host to be known
 	Standbys int  // at one of as many of View.Standbys, the first ones …
 	Primary  bool // … or at the elected host
+	Reader   bool // at View.Reader
 }
 
 // Place is where a checkout with a target may wait under the view. Reads are spread over the standbys; with target any the
@@ -57,6 +60,8 @@ type Place struct {
 func (v *View) Place(t Target) Place {
 	standbys := len(v.Standbys)
 	switch {
+	case v.fallsBack(t):
+		return Place{Reader: true}
 	case t == ReadWrite, v.Grants.Static, standbys == 0 && t != Standby:
 		return Place{Unplaced: v.Elected == "", Primary: v.Elected != ""}
 	case standbys == 0:
@@ -67,6 +72,11 @@ func (v *View) Place(t Target) Place {
 	return Place{Standbys: standbys, Primary: t == Any && v.Elected != ""}
 }
 
+// fallsBack reports whether a read-only primary is all there is for a target.
+func (v *View) fallsBack(t Target) bool {
+	return v.Reader != "" && len(v.Standbys) == 0 && (t == PreferStandby || t == Any)
+}
+
 // avoids reports whether the standbys are left alone although there are some.
 func (v *View) avoids(t Target) bool { return v.Late && t != Standby && v.Elected != "" }
 
@@ -75,6 +85,8 @@ func (v *View) Serves(host string, t Target) bool {
 	switch {
 	case v.Grants.Static || t == ReadWrite:
 		return host == v.Elected
+	case v.fallsBack(t):
+		return host == v.Reader
 	case host == "":
 		return len(v.Standbys) == 0 && (t == Standby || v.Elected == "")
 	case host == v.Elected:

@@ -15,8 +15,8 @@ func (m *Machine) objection(h *host) string {
 	return m.sources.objection(h)
 }
 
-// unfit is the objection that the servers themselves give. A server without timelines has no identifier either: it is the primary of a
-// shard in which no host has one.
+// unfit is the objection that the servers themselves give. A server without timelines may have no identifier either: it is the primary
+// of a shard in which no host has one.
 func unfit(m *Machine, h *host) string {
 	o := h.rec.Evidence()
 	switch s := h.rec.Strength(m.now, m.cfg.TTL); {
@@ -30,8 +30,10 @@ func unfit(m *Machine, h *host) string {
 		return fmt.Sprintf("its system identifier is %d, not %d", o.SystemID, m.floor.SystemID)
 	case o.Timeline < m.bar():
 		return fmt.Sprintf("its timeline %d is below the shard's floor, %d", o.Timeline, m.bar())
+	case o.Verdict == role.ReadOnly && !m.hosts.only(h):
+		return "it is read-only by its own settings, and not the shard's only server"
 	}
-	return ""
+	return succeeded(m, h)
 }
 
 // decide elects. That the highest timeline wins is the floor's doing: it rises to every timeline seen, so that all hosts
@@ -94,6 +96,9 @@ func (m *Machine) unseat(why string) {
 func (m *Machine) seat(h *host) {
 	o := h.rec.Evidence()
 	why := fmt.Sprintf("%s is writable", h.Host)
+	if o.Verdict == role.ReadOnly {
+		why = fmt.Sprintf("%s, the shard's only server, has been read-only for %v", h.Host, m.cfg.UnhealthyAfter)
+	}
 	if !o.NoTimelines {
 		why += fmt.Sprintf(" on timeline %d", o.Timeline)
 	}

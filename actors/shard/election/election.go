@@ -4,6 +4,7 @@
 //	(start, FORGET, a new host) --> waiting --all answered or failed, or first_wait has passed--> nobody
 //	nobody  --one server proven, or electable, to which there is no objection--> elected
 //	elected --objection: demoted, below the floor, another cluster, its role, no longer a host, FORGET, a source (see Sources)--> nobody
+//	elected --objection where timelines cannot decide: its name has moved, another was promoted (succession.go)--> nobody, or that one
 //	elected --two servers proven on one timeline, on_two_writers = refuse--> nobody
 //	elected --another member of the fleet has had another server on its timeline for longer--> nobody, or that one
 //	elected --doubted, its address gone or silent for unhealthy_after, and one other server proven--> elected (that one)
@@ -19,6 +20,8 @@
 //
 // Connections to one address may end at different servers. The newest one is believed: an answer on an older one that shows
 // another server, in another role, is no evidence.
+//
+// A shard's only server counts as writable once it has been read-only for unhealthy_after (lone.go).
 //
 // The identifier is what all hosts that answer agree on. While they disagree nobody is elected.
 //
@@ -111,6 +114,7 @@ type Machine struct {
 	conflict   Conflict
 	seats      seats
 	route      route
+	lineage    lineage
 	sources    *Sources
 
 	// Of the step being made.
@@ -204,9 +208,9 @@ func (m *Machine) apply(ev Event) {
 	case Hint:
 		m.on(e.Host, "hint", func(h *host) { h.rec.Doubt(m.at(e.At), e.Why) })
 	case AddressGone:
-		m.on(e.Host, "address", func(h *host) { h.gone = true })
+		m.on(e.Host, "address", func(h *host) { h.gone, h.left = true, departure{h.Name, m.now} })
 	case AddressBack:
-		m.on(e.Host, "address", func(h *host) { h.gone = false })
+		m.on(e.Host, "address", func(h *host) { h.gone, h.left = false, departure{} })
 	case Hosts:
 		m.replace(e.List)
 	case Forget:

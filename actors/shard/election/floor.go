@@ -95,5 +95,9 @@ func (m *Machine) takeOver(generation uint64) {
 // restart drops what is known, for a new generation or another cluster.
 func (m *Machine) restart(floor role.Floor, why string) {
 	m.floor, m.seen, m.claim = floor, time.Time{}, FloorClaim{}
+	m.lineage = lineage{}
+	for _, h := range m.hosts {
+		h.overtaking = overtaking{}
+	}
 	m.askAnew(why)
 }

@@ -3,6 +3,7 @@ package election
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"fencepost/internal/role"
 )
@@ -45,7 +46,18 @@ type host struct {
 	named    role.Observation   // its last answer with an identifier, see name; Asked zero: none
 	foreign  bool               // its last answer was another cluster's
 	outs     []role.Observation // the last ones that showed a promotion to the highest timeline, of each cluster
-	flows    flows
+	past
+}
+
+// past is what a host's record does not keep, and a standstill does not make void.
+type past struct {
+	flows      flows
+	names      []string // all that the list has for it
+	left       departure
+	readOnly   time.Time // since when it has been so by its own settings; zero: it is not
+	standby    bool      // it has no timelines, and was in recovery when it last was not read-only …
+	promoted   bool      // … or has been writable since
+	overtaking overtaking
 }
 
 // out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked
@@ -111,8 +123,12 @@ func find(hosts []*host, name role.Host) *host {
 // under two names, is one host: a replica if it is one under either.
 func (m *Machine) replace(list []HostConfig) {
 	var hosts, added []*host
+	if m.elected != nil {
+		defer m.elected.rename(m.now, m.elected.names)
+	}
 	for _, c := range list {
 		if twin := find(hosts, c.Host); twin != nil {
+			twin.names = append(twin.names, c.Name)
 			if c.Role == Replica {
 				twin.Role = Replica
 			}
@@ -123,10 +139,15 @@ func (m *Machine) replace(list []HostConfig) {
 			h = &host{}
 			added = append(added, h)
 		}
-		h.HostConfig = c
+		h.HostConfig, h.names = c, []string{c.Name}
 		hosts = append(hosts, h)
 	}
 	m.hosts = hosts
+	for _, h := range hosts {
+		if !h.gone && h.called(h.left.name) {
+			h.left = departure{}
+		}
+	}
 	for _, h := range added {
 		if h.Role != Any {
 			m.wait(h)

@@ -49,6 +49,11 @@ func (m *Machine) observed(o role.Observation) {
 		if o.SystemID != 0 {
 			h.foreign = false
 		}
+		notePromotion(m, h, o)
+		if h.noteReadOnly(o); o.Verdict == role.ReadOnly && tolerated(m, h) {
+			h.rec.Tolerate(m.now, m.cfg.TTL, o)
+			return
+		}
 		h.rec.Observe(m.now, m.cfg.TTL, o)
 	})
 }
@@ -101,7 +106,7 @@ func (m *Machine) askAnew(why string) {
 	m.elect(nil, why)
 	for _, h := range m.hosts {
 		heard := h.rec.Heard()
-		*h = host{HostConfig: h.HostConfig, gone: h.gone, flows: h.flows} // whatever is forgotten, connections are as old as they are
+		*h = host{HostConfig: h.HostConfig, gone: h.gone, past: h.past}
 		h.rec.Hear(heard)
 		if h.Role != Any {
 			m.wait(h)
@@ -149,6 +154,8 @@ func (m *Machine) Next() time.Time {
 	}
 	for _, h := range m.hosts {
 		add(h.rec.Expires(m.now, m.cfg.TTL))
+		add(h.overtaking.due)
+		add(h.left.at.Add(leftFor))
 		if h == m.elected || len(m.conflict.Hosts) > 0 {
 			add(h.rec.Heard().Add(m.cfg.UnhealthyAfter))
 		}

@@ -27,6 +27,9 @@ type HostRow struct {
 	AddressGone    bool
 	Outranked      bool // it is not elected, and the fleet has another server as the primary of its timeline
 	Pending        bool // it has neither answered nor failed yet
+	Only           bool // the shard has no other server
+	// Tolerated: it counts as writable although it is read-only by its own settings. Reader: it does not, and nothing else speaks against it.
+	Tolerated, Reader bool
 }
 
 // Hosts are all hosts in the order of the list.
@@ -39,6 +42,7 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 			Last: last, Evidence: h.rec.Evidence(), Why: h.rec.Why(now, m.cfg.TTL),
 			Objection: m.objection(h), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
 			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
+			Only: m.hosts.only(h), Tolerated: tolerated(m, h), Reader: reader(m, h),
 		}
 		if !last.Asked.IsZero() {
 			row.Age = now.Sub(last.Asked)
@@ -102,7 +106,7 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 func (m *Machine) Disagreement() string { return m.dissent }
 
 // BehindFloor reports whether nobody is elected although a host says that it is writable, because its timeline is below
-// the floor or it belongs to another cluster: what FORGET is for. What a host said before it failed does not count.
+// the floor, it was overtaken, or it belongs to another cluster: what FORGET is for. What a host said before it failed does not count.
 func (m *Machine) BehindFloor() bool {
 	if m.elected != nil {
 		return false
@@ -110,6 +114,6 @@ func (m *Machine) BehindFloor() bool {
 	return slices.ContainsFunc(m.hosts, func(h *host) bool {
 		last := h.rec.Last()
 		return m.hosts.electable(h) && last.Verdict == role.Writable && h.rec.Failure().At.Before(last.Asked) &&
-			(h.foreign || last.Timeline < m.bar())
+			(h.foreign || last.Timeline < m.bar() || h.overtaken(m.now) || m.lineage.cloned(h))
 	})
 }

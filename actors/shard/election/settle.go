@@ -41,7 +41,7 @@ func (m *Machine) publish() {
 	v.Floor.Timeline, v.Own, v.Claim, v.Seen, v.Seat = m.bar(), m.floor.Timeline, m.claim, m.seen, m.seats.own
 	if m.elected != nil {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
-		m.last, m.route = m.elected.Host, route{last: v.Evidence}
+		m.last, m.route, m.lineage = m.elected.Host, route{last: v.Evidence}, m.elected.lineage()
 	}
 	if v.Elected == m.view.Elected && v.Floor == m.view.Floor && m.view.Epoch > 0 {
 		m.view.Own, m.view.Claim, m.view.Seen, m.view.Seat = v.Own, v.Claim, v.Seen, v.Seat
