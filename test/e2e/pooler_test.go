@@ -31,6 +31,7 @@ type settings struct {
 	sections string
 	files    int // limit of open files; 0 for ours
 	env      []string
+	zone     *zone // the names that it can resolve; nil: the machine's
 }
 
 func (s settings) data(t testing.TB) product.Settings {
@@ -67,6 +68,9 @@ func startPooler(t testing.TB, s settings) *pooler {
 		c.Run = func(argv ...string) []string {
 			return append([]string{"prlimit", fmt.Sprintf("--nofile=%d", s.files)}, argv...)
 		}
+	}
+	if s.zone != nil {
+		c.Run = s.zone.run
 	}
 	if s.env != nil {
 		c.Env = append(processes.Environ("PG"), s.env...)

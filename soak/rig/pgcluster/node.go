@@ -24,6 +24,7 @@ type Mode syscall.Signal
 
 // The modes.
 const (
+	Smart     = Mode(syscall.SIGTERM) // takes no new sessions, and waits for the open ones
 	Fast      = Mode(syscall.SIGINT)  // ends the clients' sessions, writes a checkpoint
 	Immediate = Mode(syscall.SIGQUIT) // as after a crash, but every process goes in order
 )
