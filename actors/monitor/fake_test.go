@@ -69,7 +69,7 @@ func (h *fakeHost) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 func (h *fakeHost) config() Config {
-	return Config{Host: "192.0.2.1:5432", User: watcher, Database: "postgres", Dial: h.dial, Log: zerolog.Nop()}
+	return Config{Host: "192.0.2.1:5432", User: watcher, Database: "postgres", Dial: h.dial, Knock: 24 * time.Hour, Log: zerolog.Nop()}
 }
 
 func (h *fakeHost) times() []time.Duration {

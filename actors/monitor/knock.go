@@ -7,9 +7,6 @@ import (
 	"fencepost/internal/auth"
 )
 
-// knockEvery is how often a connected monitor looks whether its server still takes connections.
-const knockEvery = 5 * time.Second
-
 // knock reports when the server answers a new connection with 57P03. A smart shutdown tells open sessions nothing, and waits for them,
 // the monitor's too. Like pg_isready it gives no password: the refusal comes before the question for one. It ends with ctx at the latest.
 func (w *worker) knock(ctx context.Context, cfg Config) {
@@ -18,9 +15,9 @@ func (w *worker) knock(ctx context.Context, cfg Config) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(knockEvery):
+		case <-time.After(cfg.Knock):
 		}
-		switch l, f := connect(ctx, &cfg, knockEvery); {
+		switch l, f := connect(ctx, &cfg, cfg.Connect); {
 		case f == nil:
 			l.close()
 		case f.kind == Starting:

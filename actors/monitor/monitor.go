@@ -45,6 +45,7 @@ type Config struct {
 	Unanswered time.Duration // a probe before the connection is given up: 10 s
 	Connect    time.Duration // until connected: 3 s
 	Login      time.Duration // until logged in, the time to connect included: 10 s; after a rejection at most Unanswered + Late
+	Knock      time.Duration // between looks whether the server still takes connections: 5 s
 
 	Log zerolog.Logger
 }
@@ -61,7 +62,7 @@ func (c Config) withDefaults() *Config {
 	}
 	for d, def := range map[*time.Duration]time.Duration{
 		&c.Late: time.Second, &c.Unanswered: DefaultUnanswered, &c.Connect: 3 * time.Second, &c.Login: 10 * time.Second,
-		&c.Mode.Interval: time.Second, &c.Mode.Backoff: LongBackoff,
+		&c.Knock: 5 * time.Second, &c.Mode.Interval: time.Second, &c.Mode.Backoff: LongBackoff,
 	} {
 		if *d == 0 {
 			*d = def

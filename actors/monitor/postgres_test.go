@@ -130,12 +130,12 @@ func TestAuroraQueries(t *testing.T) {
 		say("a")
 		s := watch(t, config(c.Primary()))
 		o := find[*Observed](t, s, "observation", nil)
-		if o.Verdict != role.InRecovery || !o.NoTimelines || o.SystemID != 0 || o.Timeline != 0 || !o.LagKnown || o.Lag != 12500*time.Microsecond {
+		if o.Verdict != role.InRecovery || !o.NoTimelines || o.SystemID == 0 || o.Timeline != 0 || !o.LagKnown || o.Lag != 12500*time.Microsecond {
 			t.Errorf("%s, reader: %+v", version, o)
 		}
 		say("b")
 		o = find(t, s, "observation as writer", verdict(role.Writable))
-		if !o.NoTimelines || o.SystemID != 0 || o.Timeline != 0 || o.Started.IsZero() {
+		if !o.NoTimelines || o.SystemID == 0 || o.Roster != (role.Roster{Self: "b", All: "a b"}) || o.Timeline != 0 || o.Started.IsZero() {
 			t.Errorf("%s, writer: %+v", version, o)
 		}
 		must(t, c.Primary().Exec(ctx, "ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()"))

@@ -60,6 +60,8 @@ func (e explainer) hint(rows []election.HostRow) string {
 	case behind && v.Floor.Timeline > v.Own:
 		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's way to %s. "+
 			"If that server is gone for good or was withdrawn, run FORGET %s on the admin console.", v.Claim.Host, e.shard)
+	case behind && slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.NoTimelines && !r.Foreign && r.Objection != "" }):
+		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console."
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
 	case behind:

@@ -105,7 +105,7 @@ func TestAuroraInstancesAreFound(t *testing.T) {
 	for i, n := range g.nodes {
 		z.lead(instance(i), n)
 	}
-	g.settings.zone, g.settings.shard = z, fmt.Sprintf("hosts = [%q]\nstandby_balance = \"round-robin\"", z.addr(endpoint))
+	g.settings.zone, g.settings.shard = z, fmt.Sprintf("hosts = [%q]\nstandby_balance = \"round_robin\"", z.addr(endpoint))
 	g.pooler = startPooler(t, g.settings)
 	g.writes(g.node)
 	ports := map[string]bool{}

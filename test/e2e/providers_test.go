@@ -65,7 +65,7 @@ func TestOnlyServerIsReadOnly(t *testing.T) {
 func TestReadOnlyPrimaryServesReads(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t, front{lines: shortWait})
-	g.settings.shard = fmt.Sprintf("hosts = [%q, %q]\nunhealthy_after = \"1s\"", g.node.Addr(), freeAddr(t))
+	g.settings.shard = fmt.Sprintf("hosts = [%q, %q]\nunhealthy_after = \"2s\"", g.node.Addr(), freeAddr(t))
 	g.pooler = startPooler(t, g.settings)
 	g.writes(g.node)
 	must(t, g.node.Configure(map[string]string{"default_transaction_read_only": "on"}))

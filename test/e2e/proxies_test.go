@@ -39,7 +39,7 @@ func TestBehindOldProxies(t *testing.T) {
 				c := mustLogin(t, g.transaction())
 				must(t, c.send(query("INSERT INTO written SELECT 'slow', 1 FROM pg_sleep(60)")))
 				g.eventually(1, "state = 'active' AND query LIKE '%pg_sleep(60)%'")
-				must(t, cancel(g.pooler.addr, c.pid, c.secret))
+				must(t, c.cancel(g.pooler.addr))
 				g.eventually(0, "state = 'active' AND query LIKE '%pg_sleep(60)%'")
 				if lines := g.pooler.Lines(time.Time{}, "demoted"); len(lines) > 0 {
 					t.Errorf("role %s: %v", role, lines)

@@ -12,7 +12,7 @@ import (
 // scene weighs connections by text. Times are milliseconds of one clock. What is set stays until it is set again.
 //
 //	run                                one line each:
-//	  view [floor=N] [system=N] [no-timelines] [static]
+//	  view [floor=N] [system=N] [no-timelines] [static] [read-only]
 //	  mode auto|always|off
 //	  doubt none | doubt since=N       doubt rose at N
 //	  republished yes|no               the shard has another view by now
@@ -40,7 +40,8 @@ func TestScripts(t *testing.T) {
 func (s *scene) line(w *script.Words) []string {
 	switch w.Verb {
 	case "view":
-		s.view = View{Static: w.Has("static"), Floor: script.Number(w, "floor", uint32(0)), SystemID: script.Number(w, "system", uint64(0)), NoTimelines: w.Has("no-timelines")}
+		s.view = View{Static: w.Has("static"), Floor: script.Number(w, "floor", uint32(0)), SystemID: script.Number(w, "system", uint64(0)), NoTimelines: w.Has("no-timelines"),
+			ReadOnly: w.Has("read-only")}
 	case "mode":
 		s.mode = map[string]Mode{"auto": Auto, "always": Always, "off": Off}[w.Next()]
 	case "doubt":

@@ -40,7 +40,7 @@ func TestScripts(t *testing.T) {
 
 func view(w *script.Words) View {
 	v := View{Elected: w.Text("elected", ""), Standbys: w.List("standbys"), Promoted: w.List("promoted"), Silent: w.List("silent"), Draining: w.List("draining"), Late: w.Has("late"),
-		ReadOnly: w.Text("read-only", ""), Failover: w.Has("failover"), Outranked: w.Has("outranked"), Refuse: w.Has("refuse")}
+		Reader: w.Text("reader", ""), Closing: w.List("closing"), ReadOnly: w.Text("read-only", ""), Failover: w.Has("failover"), Outranked: w.Has("outranked"), Refuse: w.Has("refuse")}
 	v.Grants.Static, v.Grants.Floor, v.Grants.SystemID = w.Has("static"), script.Number(w, "floor", uint32(0)), script.Number(w, "system", uint64(0))
 	return v
 }
@@ -54,6 +54,9 @@ func places(v View) string {
 			hosts = append(hosts, "unplaced")
 		}
 		hosts = append(hosts, v.Standbys[:p.Standbys]...)
+		if p.Reader {
+			hosts = append(hosts, v.Reader)
+		}
 		if p.Primary {
 			hosts = append(hosts, v.Elected)
 		}

@@ -45,6 +45,8 @@ type facts struct {
 	gone     bool
 	answered bool
 	dialled  []role.Observation // on connections of which that is known
+	last     role.Observation
+	pastFacts
 }
 
 func newOracle(now time.Time, cfg Config, list []HostConfig) *oracle {
@@ -60,7 +62,10 @@ func (o *oracle) restart(now time.Time, v View) {
 	o.hosts(list)
 	if f := o.facts[v.Elected]; f != nil && v.Evidence.Host == v.Elected {
 		f.positive = append(f.positive, v.Evidence)
-		f.foreign = append(f.foreign, v.Evidence)
+		f.foreign, f.last = append(f.foreign, v.Evidence), v.Evidence
+		if v.Evidence.Verdict == role.ReadOnly {
+			f.negative = append(f.negative, now)
+		}
 		f.doubted = append(f.doubted, now)
 		f.heard = now
 	}
@@ -95,7 +100,7 @@ func (o *oracle) wait(c HostConfig) {
 func (o *oracle) forget() {
 	o.forgotten, o.forgot, o.waitUntil = o.now, true, o.now
 	for _, c := range o.list {
-		o.facts[c.Host] = &facts{gone: o.facts[c.Host].gone, heard: o.facts[c.Host].heard, dialled: o.facts[c.Host].dialled}
+		o.facts[c.Host] = &facts{gone: o.facts[c.Host].gone, heard: o.facts[c.Host].heard, dialled: o.facts[c.Host].dialled, pastFacts: o.facts[c.Host].pastFacts}
 		o.wait(c)
 	}
 }
@@ -171,7 +176,7 @@ func (o *oracle) took(now time.Time, ev Event) {
 	case Hint:
 		f(e.Host).doubted = append(f(e.Host).doubted, o.at(e.At))
 	case AddressGone:
-		f(e.Host).gone = true
+		f(e.Host).gone, f(e.Host).left = true, o.now
 	case AddressBack:
 		f(e.Host).gone = false
 	case Hosts:
@@ -237,11 +242,11 @@ func (o *oracle) observed(f *facts, ob role.Observation) {
 			f.out = append(f.out, ob)
 		}
 	}
-	switch {
+	switch tolerated := o.recall(f, ob); {
 	case ob.Verdict == role.Unknown, ob.Lacks() != "":
 		f.fail(known)
 		return
-	case ob.Verdict == role.InRecovery, ob.Verdict == role.ReadOnly:
+	case ob.Verdict == role.InRecovery, ob.Verdict == role.ReadOnly && !tolerated:
 		f.negative = append(f.negative, known)
 	case ob.Source == role.Probe || ob.Source == role.Fence:
 		if o.expired(ob.Asked) && f.demoted(f.newest(), o.view.Floor.SystemID) {
@@ -341,9 +346,11 @@ func (o *oracle) electable(h role.Host) bool {
 func (o *oracle) holds(m *Machine) error {
 	v := m.View()
 	defer func() { o.view, o.fresh, o.restarted, o.own = v, false, false, v.Seat }()
-	if v.Elected != "" {
-		o.served = v.Evidence
-	}
+	defer func() {
+		if v.Elected != "" {
+			o.served = v.Evidence
+		}
+	}()
 	if !o.fresh {
 		if err := o.moved(v); err != nil {
 			return err
@@ -457,6 +464,8 @@ func (o *oracle) elected(v View, m *Machine) error {
 		return fmt.Errorf("%s is elected and demoted", v.Elected)
 	case p.Timeline < v.Floor.Timeline:
 		return fmt.Errorf("%s is elected below the floor", v.Elected)
+	case p.Verdict == role.ReadOnly && !o.alone(v.Elected):
+		return fmt.Errorf("%s is elected, read-only and not alone", v.Elected)
 	case v.Floor.SystemID == 0 && !p.NoTimelines:
 		return fmt.Errorf("%s is elected in an unknown cluster", v.Elected)
 	case anew && o.barred(v.Elected, p):
@@ -499,7 +508,7 @@ func (o *oracle) unseated(v View) error {
 	p := f.latest(v.Floor.SystemID)
 	switch silent := f.gone || !o.now.Before(f.heard.Add(o.cfg.UnhealthyAfter)); {
 	case p.Asked.IsZero(), f.demoted(p.Asked, v.Floor.SystemID), p.Timeline < v.Floor.Timeline:
-	case p.NoTimelines && v.Floor != o.view.Floor:
+	case p.NoTimelines && v.Floor != o.view.Floor, o.mayBeOver(was, p):
 	case silent && v.Elected != "" && (o.expired(p.Asked) || since(f.doubted, p.Asked) || since(f.late, p.Asked)):
 	case o.barred(was, p) && (o.seat.Tag < o.own || o.seat.Tag == o.own && o.seat.Host < was):
 	case o.cfg.TwoWriters == Refuse && v.Elected == "" && len(o.writers(v, 0)) > 1:
@@ -537,7 +546,7 @@ func (o *oracle) missed(v View) error {
 		return nil
 	}
 	f := o.facts[w[0]]
-	if o.barred(w[0], f.latest(v.Floor.SystemID)) {
+	if p := f.latest(v.Floor.SystemID); o.barred(w[0], p) || o.mayBeOver(w[0], p) {
 		return nil
 	}
 	if p := f.latest(v.Floor.SystemID); !o.expired(p.Asked) && !since(f.doubted, p.Asked) && !since(f.late, p.Asked) {

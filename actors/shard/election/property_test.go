@@ -12,7 +12,7 @@ import (
 	"fencepost/internal/role"
 )
 
-const histories = 2000
+const histories = 2400
 
 // server is what a host really is.
 type server struct {

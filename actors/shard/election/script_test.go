@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,10 +14,10 @@ import (
 // scene is one machine, driven by text. 10 ms pass before every event. Observations were asked for 5 ms before they come
 // unless they say otherwise, and are of system 7.
 //
-//	new hosts=(a,b,c:replica,d:any) ttl=3s unhealthy=10s first-wait=1s two-writers=refuse id=7 floor=7/0/2
+//	new hosts=(a,b@name,c:replica,d:any) ttl=3s unhealthy=10s first-wait=1s two-writers=refuse id=7 floor=7/0/2
 //	run                          one event a line, answered by the effects it had, one a line:
 //	  +100ms                     time passes (no event)
-//	  HOST writable TIMELINE | readonly TIMELINE | standby | senseless | aurora   [id=7] [asked=50ms ago] [on=N] [fence|login|gossip] [started=N]
+//	  HOST writable TIMELINE | readonly TIMELINE | standby | senseless | aurora | reader   [lists=a,b] [id=7] [asked=50ms ago] [on=N] [fence|login|gossip] [started=N]
 //	  late HOST   lost HOST   closed HOST   refused HOST [after-loss] [CODE]   failed HOST   heard HOST   hint HOST
 //	  gone HOST   back HOST   hosts HOST[:ROLE]...   forget [GENERATION [ordered=AGO]]   takeover GENERATION   stood still D   kept AGO   seat [HOST TIMELINE TAG [started=N]]   claim HOST TIMELINE [system=N] [generation=N]   configure key=value...   tick
 //	  restart [answers-kept]     the machine is made anew from its last view, and what the hosts said of their cluster
@@ -72,7 +73,8 @@ func hostList(words []string) (list []HostConfig) {
 	roles := map[string]Role{"": Auto, "auto": Auto, "primary": Primary, "replica": Replica, "any": Any}
 	for _, w := range words {
 		name, r, _ := strings.Cut(w, ":")
-		list = append(list, HostConfig{Host: role.Host(name), Role: roles[r], Name: name + ".example"})
+		host, called, _ := strings.Cut(name, "@")
+		list = append(list, HostConfig{Host: role.Host(host), Role: roles[r], Name: cmp.Or(called, host) + ".example"})
 	}
 	return list
 }
@@ -180,14 +182,17 @@ func (s *scene) event(w *script.Words) Event {
 
 func (s *scene) observation(w *script.Words, h role.Host, verdict string, started time.Time) Event {
 	o := role.Observation{Host: h, SystemID: 7, Asked: s.Now.Add(-w.Duration("asked", 5*time.Millisecond)), Answered: s.Now, Started: started}
-	verdicts := map[string]role.Verdict{"writable": role.Writable, "readonly": role.ReadOnly, "standby": role.InRecovery, "senseless": role.Unknown, "aurora": role.Writable}
+	verdicts := map[string]role.Verdict{"writable": role.Writable, "readonly": role.ReadOnly, "standby": role.InRecovery, "senseless": role.Unknown, "aurora": role.Writable, "reader": role.InRecovery}
 	var ok bool
 	if o.Verdict, ok = verdicts[verdict]; !ok {
 		w.T.Fatalf("unknown event %q", w.Verb)
 	}
 	switch {
-	case verdict == "aurora":
+	case verdict == "aurora", verdict == "reader":
 		o.NoTimelines, o.SystemID = true, 0
+		if all := w.List("lists"); len(all) > 0 {
+			o.Roster = role.Roster{Self: string(h), All: strings.Join(all, " ")}
+		}
 	case w.Has("fence"):
 		o.Source = role.Fence
 	case w.Has("login"):

@@ -47,11 +47,17 @@ func Find(ctx context.Context, dir string, p Program) (argv []string, source str
 			return []string{path}, "installed", nil
 		}
 	}
-	argv, suite, err := p.get(ctx, dir)
+	argv, suite, err := p.get(ctx, dir, p.Name, suites...)
 	if err != nil {
 		return nil, "", fmt.Errorf("get Debian's newest %s: %w", p.Name, err)
 	}
 	return argv, "Debian " + suite, nil
+}
+
+// From returns the command line of a program of one suite, whatever its version: a copy in dir, fetched as Find does.
+func From(ctx context.Context, dir string, p Program, suite string) ([]string, error) {
+	argv, _, err := p.get(ctx, dir, p.Name+"-"+suite, suite)
+	return argv, err
 }
 
 var versionNumber = regexp.MustCompile(`(\d+)\.(\d+)`)
@@ -67,12 +73,12 @@ func (p Program) recent(says string) bool {
 	return slices.Compare([]int{major, minor}, p.Oldest[:]) >= 0
 }
 
-func (p Program) get(ctx context.Context, dir string) (argv []string, suite string, err error) {
+func (p Program) get(ctx context.Context, dir, cached string, suites ...string) (argv []string, suite string, err error) {
 	defer try.Catch(&err)
 	cache := try.Get(os.UserCacheDir())
-	cache = filepath.Join(cache, "fencepost-bench", p.Name)
+	cache = filepath.Join(cache, "fencepost-bench", cached)
 	if p.runs(cache) != nil {
-		try.To(p.fetch(ctx, cache))
+		try.To(p.fetch(ctx, cache, suites))
 	}
 	// The server account cannot read the home folder of root, hence the copy.
 	to := filepath.Join(dir, p.Name+"-debian")
@@ -84,7 +90,7 @@ func (p Program) get(ctx context.Context, dir string) (argv []string, suite stri
 //go:embed fetch.sh
 var script string
 
-func (p Program) fetch(ctx context.Context, to string) error {
+func (p Program) fetch(ctx context.Context, to string, suites []string) error {
 	var errs []error
 	for _, suite := range suites {
 		out, err := exec.CommandContext(ctx, "bash", "-c", script, "fetch", p.Name, p.Path, p.Version, suite, to).CombinedOutput()

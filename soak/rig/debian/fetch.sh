@@ -35,6 +35,7 @@ packages=$(apt-get install --simulate "$name" | awk -v name="$name" '$1 == "Inst
 (cd debs && apt-get download $packages)
 for deb in debs/*.deb; do dpkg-deb --extract "$deb" root; done
 
+[ ! -d root/lib ] || [ -L root/lib ] || cp -a root/lib root/usr/ # before Debian 13 some libraries are outside of /usr
 loader=$(echo "$work"/root/usr/lib/*/ld-linux*.so.*)
 cp "$loader" flat/ld.so
 cp "root/$path" "flat/$name"

@@ -1,0 +1,73 @@
+package election
+
+import (
+	"slices"
+	"time"
+
+	"fencepost/internal/role"
+)
+
+// What the oracle knows of the rules in succession.go and lone.go.
+
+// pastFacts outlast a standstill.
+type pastFacts struct {
+	readOnly time.Time // the first of the answers that said so
+	standby  bool      // by its last answer without timelines that was not read-only
+	passed   []passing
+	left     time.Time
+}
+
+// passing is another host's promotion, and the server that it may have overtaken.
+type passing struct{ at, started time.Time }
+
+// recall notes an answer that is believed, and reports whether a read-only one counts as writable.
+func (o *oracle) recall(f *facts, ob role.Observation) (tolerated bool) {
+	if id := o.view.Floor.SystemID; id != 0 && ob.SystemID != 0 && ob.SystemID != id {
+		if r, _ := o.role(ob.Host); r != Any {
+			if !ob.Asked.Before(f.last.Asked) {
+				f.last = ob
+			}
+			return false
+		}
+	}
+	latest := !ob.Asked.Before(f.last.Asked)
+	if ob.NoTimelines && latest && ob.Verdict == role.Writable && f.standby {
+		for _, other := range o.facts {
+			if p := other.latest(ob.SystemID); other != f && p.NoTimelines {
+				other.passed, other.late = append(other.passed, passing{o.now, p.Started}), append(other.late, o.now)
+			}
+		}
+	}
+	if ob.NoTimelines && latest && (ob.Verdict == role.InRecovery || ob.Verdict == role.Writable) {
+		f.standby = ob.Verdict == role.InRecovery
+	}
+	switch {
+	case ob.Verdict == role.ReadOnly && f.readOnly.IsZero():
+		f.readOnly = ob.Asked
+	case ob.Verdict == role.InRecovery, ob.Verdict == role.Writable && ob.Source == role.Probe && ob.Asked.After(f.readOnly):
+		f.readOnly = time.Time{}
+	}
+	tolerated = ob.Verdict == role.ReadOnly && o.now.Sub(f.readOnly) >= o.cfg.UnhealthyAfter && o.alone(ob.Host)
+	if latest {
+		f.last = ob
+	}
+	return tolerated
+}
+
+// alone: every other host has shown the same server, or is a silent address of the same name.
+func (o *oracle) alone(h role.Host) bool {
+	i := slices.IndexFunc(o.list, func(c HostConfig) bool { return c.Host == h })
+	return i >= 0 && !slices.ContainsFunc(o.list, func(c HostConfig) bool {
+		last := o.facts[c.Host].last
+		return c.Host != h && !last.SameServer(o.facts[h].last) && (!last.Asked.IsZero() || c.Name == "" || c.Name != o.list[i].Name)
+	})
+}
+
+// mayBeOver reports whether something beside timelines may rule a writer out, whose evidence is p.
+func (o *oracle) mayBeOver(h role.Host, p role.Observation) bool {
+	f := o.facts[h]
+	return p.Verdict == role.ReadOnly && !o.alone(h) ||
+		f.gone && o.now.Sub(f.left) >= leftFor && len(o.facts) > 1 ||
+		p.Roster.Self != "" && o.served.Roster.Self != "" && !o.served.Roster.Lists(p.Roster.Self) ||
+		slices.ContainsFunc(f.passed, func(x passing) bool { return x.started.Equal(p.Started) })
+}
