@@ -164,6 +164,11 @@ test-monitoring: ## the status page in Chromium, its cost, and the alerts in Pro
 	npm install --prefix out/browser --ignore-scripts --no-audit --no-fund playwright-core@1.66.1 axe-core@4.14.1
 	NODE_PATH=$(CURDIR)/out/browser/node_modules $(GO) test -count=1 -timeout 2h -v -tags monitoring -run '^TestMonitoring' ./test/e2e
 
+.PHONY: test-proxies
+test-proxies: build ## behind PgBouncer 1.18 and pgpool-II 4.3, which are fetched from Debian 12
+	@scripts/install.sh postgresql
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -v -tags proxies -run BehindOldProxies ./test/e2e
+
 .PHONY: test-managers
 test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and repmgr (RUN=tests; docs/managers.md); about 15 minutes
 	@scripts/install.sh postgresql managers

@@ -208,9 +208,9 @@ func (m *Machine) apply(ev Event) {
 	case Hint:
 		m.on(e.Host, "hint", func(h *host) { h.rec.Doubt(m.at(e.At), e.Why) })
 	case AddressGone:
-		m.on(e.Host, "address", func(h *host) { h.gone, h.left = true, departure{h.Name, m.now} })
+		m.on(e.Host, "address", func(h *host) { h.gone = true; h.leave(m.now, h.Name) })
 	case AddressBack:
-		m.on(e.Host, "address", func(h *host) { h.gone, h.left = false, departure{} })
+		m.on(e.Host, "address", func(h *host) { h.gone = false; h.rejoin() })
 	case Hosts:
 		m.replace(e.List)
 	case Forget:

@@ -53,7 +53,7 @@ type host struct {
 type past struct {
 	flows      flows
 	names      []string // all that the list has for it
-	left       departure
+	left       []departure
 	readOnly   time.Time // since when it has been so by its own settings; zero: it is not
 	standby    bool      // it has no timelines, and was in recovery when it last was not read-only …
 	promoted   bool      // … or has been writable since
@@ -144,9 +144,7 @@ func (m *Machine) replace(list []HostConfig) {
 	}
 	m.hosts = hosts
 	for _, h := range hosts {
-		if !h.gone && h.called(h.left.name) {
-			h.left = departure{}
-		}
+		h.rejoin()
 	}
 	for _, h := range added {
 		if h.Role != Any {

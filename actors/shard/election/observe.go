@@ -49,6 +49,9 @@ func (m *Machine) observed(o role.Observation) {
 		if o.SystemID != 0 {
 			h.foreign = false
 		}
+		if o.Verdict == role.InRecovery {
+			h.left = nil // of its time as the primary
+		}
 		notePromotion(m, h, o)
 		if h.noteReadOnly(o); o.Verdict == role.ReadOnly && tolerated(m, h) {
 			h.rec.Tolerate(m.now, m.cfg.TTL, o)
@@ -155,7 +158,9 @@ func (m *Machine) Next() time.Time {
 	for _, h := range m.hosts {
 		add(h.rec.Expires(m.now, m.cfg.TTL))
 		add(h.overtaking.due)
-		add(h.left.at.Add(leftFor))
+		for _, d := range h.left {
+			add(d.at.Add(leftFor))
+		}
 		if h == m.elected || len(m.conflict.Hosts) > 0 {
 			add(h.rec.Heard().Add(m.cfg.UnhealthyAfter))
 		}

@@ -19,7 +19,7 @@ const (
 	answerWithin = 200 * time.Millisecond
 )
 
-// departure is a name that does not lead to a host any more; zero: none.
+// departure is a name that does not lead to a host any more.
 type departure struct {
 	name string
 	at   time.Time
@@ -34,9 +34,12 @@ type overtaking struct {
 
 // succeeded says why a host has had its time as the primary, or never had one; "" if nothing does.
 func succeeded(m *Machine, h *host) string {
-	switch heir := m.hosts.heir(m.now, m.cfg.TTL, h); {
-	case heir != nil:
-		return fmt.Sprintf("its address has left the name %s, which leads to another writable server, %s", h.left.name, heir.Host)
+	for _, left := range h.left {
+		if heir := m.hosts.heir(m.now, m.cfg.TTL, h, left); heir != nil {
+			return fmt.Sprintf("its address has left the name %s, which leads to another writable server, %s", left.name, heir.Host)
+		}
+	}
+	switch {
 	case h.overtaken(m.now):
 		return fmt.Sprintf("%s was promoted after it", h.overtaking.by)
 	case m.lineage.cloned(h):
@@ -47,15 +50,15 @@ func succeeded(m *Machine, h *host) string {
 
 // heir is the writable server to which a name has moved from the host, unless timelines decide between the two; nil for none. That of
 // another cluster is never elected, but it does not leave the writes where nobody expects them any more.
-func (l hosts) heir(now time.Time, ttl time.Duration, h *host) *host {
-	if h.left.name == "" || now.Before(h.left.at.Add(leftFor)) {
+func (l hosts) heir(now time.Time, ttl time.Duration, h *host, left departure) *host {
+	if now.Before(left.at.Add(leftFor)) {
 		return nil
 	}
 	was := h.rec.Evidence()
 	for _, other := range l {
 		o := other.rec.Last()
 		writes := o.Verdict == role.Writable && o.Lacks() == "" && o.Asked.After(other.rec.Failure().At) && now.Before(o.Asked.Add(ttl))
-		if other != h && other.votes() && other.called(h.left.name) && writes && !o.SameServer(was) && (other.foreign || o.Timeline == was.Timeline) {
+		if other != h && other.votes() && other.called(left.name) && writes && !o.SameServer(was) && (other.foreign || o.Timeline == was.Timeline) {
 			return other
 		}
 	}
@@ -68,9 +71,20 @@ func (h *host) called(name string) bool { return slices.Contains(h.names, name) 
 func (h *host) rename(now time.Time, before []string) {
 	for _, name := range before {
 		if !h.called(name) {
-			h.left = departure{name, now}
+			h.leave(now, name)
 		}
 	}
+}
+
+func (h *host) leave(now time.Time, name string) {
+	if name != "" && !slices.ContainsFunc(h.left, func(d departure) bool { return d.name == name }) {
+		h.left = append(h.left, departure{name, now})
+	}
+}
+
+// rejoin takes back the departures from names that lead to the host again. One that is gone is listed under its last name all the same.
+func (h *host) rejoin() {
+	h.left = slices.DeleteFunc(h.left, func(d departure) bool { return !h.gone && h.called(d.name) })
 }
 
 // notePromotion follows the role of a server without timelines. Its promotion overtakes the other writers: at once those that it lists
@@ -124,9 +138,9 @@ type lineage struct {
 }
 
 func (h *host) lineage() lineage {
-	l := lineage{h.rec.Evidence().Roster, h.Host, h.names}
-	if h.left.name != "" {
-		l.names = append(slices.Clip(h.names), h.left.name)
+	l := lineage{h.rec.Evidence().Roster, h.Host, slices.Clip(h.names)}
+	for _, d := range h.left {
+		l.names = append(l.names, d.name)
 	}
 	return l
 }
