@@ -21,6 +21,7 @@ const (
 	goesOnServing                           // … and writes for it are not refused
 	sparesWork                              // … and what runs on it is not cut
 	letsCommitsWait                         // a commit that waits for a standby is not cancelled for a client that has left
+	refusesReadOnly                         // a server that is read-only by its own settings gets no writes
 	agrees                                  // members that hear each other have one primary
 	repeatsBlocks                           // a block that is repeated on the same data goes on
 
@@ -77,6 +78,12 @@ var exemptions = []struct {
 	}},
 	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
 		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
+	}},
+	{refusesReadOnly, "A shard's only server that stays read-only for `unhealthy_after` is [served as it is]", func(i incident) bool {
+		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name
+		return shortened && slices.ContainsFunc(i.on.truth, func(t truth) bool {
+			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
+		})
 	}},
 	{knowsItsCluster, "So a stranger that alone answers at the first start gets the writes and keeps them", func(i incident) bool { return !i.ownAnswered }},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {

@@ -295,6 +295,12 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 		bad("without a proof")
 		return
 	}
+	o.w.mu.Lock()
+	s := o.w.logins[b.Login()]
+	o.w.mu.Unlock()
+	if v.ServesReadOnly && !p.InRecovery && p.Timeline >= v.Floor && s != nil && o.w.exempt(refusesReadOnly, incident{on: s}) {
+		return
+	}
 	if p.InRecovery || p.ReadOnly {
 		bad("it said that it cannot write")
 		return
@@ -308,9 +314,6 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if o.w.plan.fence == lane.FenceAlways && p.Asked.Before(a.enqueued) {
 		bad("fence = always, its proof is older than the checkout")
 	}
-	o.w.mu.Lock()
-	s := o.w.logins[b.Login()]
-	o.w.mu.Unlock()
 	if s == nil || !s.could(p.Asked, p.Answered, p.Started.UnixMicro(), p.Timeline) {
 		bad("%v could not write between %v and %v", s, p.Asked.Sub(epoch), p.Answered.Sub(epoch))
 	}
