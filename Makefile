@@ -172,7 +172,7 @@ test-proxies: build ## behind PgBouncer 1.18 and pgpool-II 4.3, which are fetche
 .PHONY: test-managers
 test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and repmgr (RUN=tests; docs/managers.md); about 15 minutes
 	@scripts/install.sh postgresql managers
-	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|Gossip)' ./test/managers
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|StaleRDS|Gossip)' ./test/managers
 
 .PHONY: test-kubernetes
 test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API server, with real Patroni (as root; RUN=a part); about 6 minutes

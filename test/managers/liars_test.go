@@ -104,3 +104,27 @@ func TestGossip(t *testing.T) {
 	r.arms = r.arms[1:]
 	r.serves("")
 }
+
+// A scripted RDS API still names the former writer, a standby by now, when Fencepost starts. Writes must not wait for source_ttl.
+func TestStaleRDS(t *testing.T) {
+	r, c := newRig(t), pgcluster.New(t, pgcluster.Options{Standbys: 1})
+	r.hosts = []string{c.Nodes[0].Addr(), c.Nodes[1].Addr()}
+	r.whole()
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		if request.FormValue("Action") == "DescribeDBClusters" {
+			fmt.Fprint(w, `<R><DescribeDBClustersResult><DBClusters><DBCluster><Status>available</Status><DBClusterMembers><DBClusterMember><DBInstanceIdentifier>n1</DBInstanceIdentifier>
+<IsClusterWriter>true</IsClusterWriter></DBClusterMember></DBClusterMembers></DBCluster></DBClusters></DescribeDBClustersResult></R>`)
+			return
+		}
+		fmt.Fprint(w, "<R><DescribeDBInstancesResult><DBInstances>")
+		for i, n := range c.Nodes {
+			fmt.Fprintf(w, "<DBInstance><DBInstanceIdentifier>n%d</DBInstanceIdentifier><Endpoint><Address>%s</Address><Port>%d</Port></Endpoint></DBInstance>", i, n.Host, n.Port)
+		}
+		fmt.Fprint(w, "</DBInstances></DescribeDBInstancesResult></R>")
+	}))
+	t.Cleanup(api.Close)
+	r.more = "[shards.main]\nsource_ttl = '1h'"
+	a := r.arm("source", product.Section{"url": "rds:orders?region=r&endpoint=" + api.URL, "credentials_command": []string{"echo", `{"AccessKeyId": "a", "SecretAccessKey": "b"}`}})
+	r.names(a, r.hosts[1])
+	r.serves("")
+}
