@@ -14,9 +14,14 @@ helm lint --strict --quiet $chart
 [ -z "${UPDATE:-}" ] || render >$manifests
 render | diff $manifests -
 render --set tlsSecret=tls,ipv6=true,persistence.enabled=false >$lab/other.yaml
-for kind in cloudnativepg zalando crunchy patroni; do
-	render --set source.kind=$kind,source.cluster=orders,source.namespace=db,podLabels.a=b,serviceAccount.annotations.a=b \
-		--set 'mounts.orders-ca={ca.crt},env[0].name=A,env[0].value=b' >$lab/with-$kind.yaml
+render --set 'source.kind=patroni,source.cluster=a,source.namespace=db,podLabels.a=b,env[0].name=A,env[0].value=b' >$lab/with-patroni.yaml
+awk -v to=$lab/values- '/^```/ { on = $0 == "```yaml"; n += on; next } on { print >(to n) }' docs/containers.md
+openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out $lab/any.crt 2>/dev/null
+for values in $lab/values-*; do # a certificate stands in for each mounted file
+	render -f $values >$lab/with-${values##*/}.yaml
+	render -f $values -s templates/settings.yaml | sed -En 's#"(file:)?/mounted/[^"]*"#"\1'$lab'/any.crt"#; s#file:/secrets/fleet-key#env:FLEET_KEY#
+		s#file:/secrets/[^"]*#env:APP_PASSWORD#; s#/var/lib/fencepost#'$lab'#; s#\["aws"#["echo"#; s/^    //p' >$lab/example.toml
+	POD_NAME=fencepost-0 FLEET_BIND=127.0.0.1:7946 bin/fencepost check -c $lab/example.toml
 done
 kubernetes-validate --strict $manifests $lab/other.yaml $lab/with-*.yaml
 docker-compose -f packaging/compose/compose.yaml config -q
