@@ -175,7 +175,7 @@ test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and
 	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|StaleRDS|Gossip)' ./test/managers
 
 .PHONY: test-kubernetes
-test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API server, with real Patroni (as root; RUN=a part); about 6 minutes
+test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API server, with real Patroni (as root; RUN=a part); under 10 minutes
 	@scripts/install.sh postgresql managers
 	PATH=$$(scripts/tools.sh helm kube-apiserver); FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost \
 		$(GO) test -count=1 -timeout 30m -v -tags managers -run 'TestKubernetes/$(RUN)' ./test/managers

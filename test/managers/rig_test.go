@@ -123,7 +123,7 @@ func (r *rig) run(format string, args ...any) {
 
 func (r *rig) until(what string, so func() bool) {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(r.Context(), 4*time.Minute) // a rewind on a busy machine takes two
 	defer cancel()
 	if poll.Until(ctx, 200*time.Millisecond, func() (bool, error) { return so(), nil }) != nil {
 		r.Fatal("waited in vain:", what)
