@@ -96,6 +96,12 @@ func TestWhatIsBooked(t *testing.T) {
 			k.send(0, "QBEGIN; SELECT a;; SELECT b; COMMIT|")
 			k.answer(10, "C", "T", "Dx", "C", "T", "C", "C", "ZI")
 		}, []string{"begin: 1 0 0 0 0", "commit: 1 0 0 0 0", "select a: 1 0 7 5 0", "select b: 1 0 0 5 0"}, false},
+		"texts that come again": {func(k *talk) {
+			for i := range 3 {
+				k.send(0, fmt.Sprintf("QSELECT t%d, %d|", i/2, i), "QSELECT a; SELECT b|", fmt.Sprintf(`QSELECT "n %d"|`, i/2))
+				k.answer(0, "C", "ZI", "C", "C", "ZI", "C", "ZI")
+			}
+		}, []string{`select "n 0": 2 0 0 0 0`, `select "n 1": 1 0 0 0 0`, "select a: 3 0 0 0 0", "select b: 3 0 0 0 0", "select t0, ?: 2 0 7 0 0", "select t1, ?: 1 0 0 0 0"}, true},
 		"an error skips the rest": {func(k *talk) {
 			k.send(0, "P|SELECT 1/0|", "B||", "E|", "QSELECT skipped|", "S", "QSELECT a; SELECT skipped|", "QSELECT b|")
 			k.answer(0, "1", "2", "E", "ZI", "E", "ZI", "C", "ZI")

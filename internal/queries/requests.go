@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"time"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -28,6 +29,7 @@ type requests struct {
 
 const (
 	keptText = 2 * MaxText
+	maxGist  = 8 << 10
 	maxNames = 4096 // statements, and portals
 	maxHead  = 1024 // of a Bind, Execute or Close: room for its names
 )
@@ -141,14 +143,28 @@ func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statemen
 	}
 }
 
+// query takes the statements of a Query. One that stands alone is remembered, for the next with other numbers.
 func (l *Lease) query(text []byte) {
-	r := read(text)
-	for {
-		s := l.table.find(l.pool, l.poolKey, &r)
-		if s == nil {
-			break
+	t, slot := l.table, &recalled{}
+	if len(text) <= maxGist {
+		t.text = sqltext.AppendGist(t.text[:0], text)
+		slot = t.recall(l.poolKey, t.text)
+		clear(t.text)
+	}
+	if slot.shape != nil {
+		l.push(step{slot.shape, part})
+	} else {
+		r := read(text)
+		for n := 0; ; n++ {
+			s := t.find(l.pool, l.poolKey, &r)
+			if s == nil {
+				break
+			}
+			if l.push(step{s, part}); n > 0 {
+				s = nil
+			}
+			slot.shape = s
 		}
-		l.push(step{s, part})
 	}
 	l.push(step{kind: queryEnd})
 }

@@ -75,13 +75,26 @@ type Table struct {
 
 	byKey          map[uint64]*shape
 	shapes, others []*shape
-	// recent spares the texts of prepared statements a second reading. It has their hashes, not the texts.
-	recent [1024]struct {
-		text  uint64
-		shape *shape
-	}
+	// recent spares texts a second reading. It has their hashes, not the texts.
+	recent   [1024]recalled
 	answered []booking // memory for Lease.Answered
 	text     []byte    // and for the text of a statement
+}
+
+// recalled is the shape of the text with a hash.
+type recalled struct {
+	text  uint64
+	shape *shape
+}
+
+// recall returns the place of a text among the recent ones, which has no shape unless it is that text's.
+func (t *Table) recall(poolKey uint64, text []byte) *recalled {
+	h := maphash.Bytes(t.Seed, text) ^ poolKey
+	slot := &t.recent[h%uint64(len(t.recent))]
+	if slot.text != h || slot.shape != nil && !slot.shape.listed {
+		*slot = recalled{text: h}
+	}
+	return slot
 }
 
 func (t *Table) keyOf(p Pool) uint64 { return maphash.Comparable(t.Seed, p) }
@@ -121,11 +134,10 @@ var framingVerbs = []string{"begin", "start", "commit", "end", "rollback", "save
 
 // findAgain is find for a text that is likely to have come before, byte for byte.
 func (t *Table) findAgain(p Pool, poolKey uint64, text []byte) *shape {
-	h := maphash.Bytes(t.Seed, text) ^ poolKey
-	slot := &t.recent[h%uint64(len(t.recent))]
-	if slot.text != h || slot.shape == nil || !slot.shape.listed {
+	slot := t.recall(poolKey, text)
+	if slot.shape == nil {
 		r := read(text)
-		slot.text, slot.shape = h, t.find(p, poolKey, &r)
+		slot.shape = t.find(p, poolKey, &r)
 	}
 	return slot.shape
 }
