@@ -10,6 +10,8 @@ var accepted = []struct{ listed, how string }{
 	{"may read as `''` instead of NULL", "scripts read such a setting by tenant"},
 	{"reads as `a, b`", "startups spell their lists so"},
 	{"Inside of a function `RESET`", "no script does it"},
+	{"Later they fail with 55000", "scripts read a number in the statement that draws it, or one that nobody has drawn"},
+	{"for one `catalog_interval`", "DDL of code that touches the session passes Fencepost"},
 	{"The process number", "BackendKeyData is not compared, and no script asks for pg_backend_pid()"},
 	{"`pg_prepared_statements`", "no script reads it"},
 	{"closes its socket without Terminate", "only Terminate follows a client's last messages"},

@@ -3,6 +3,7 @@
 //
 //	script.go    what a script is, and how it is printed
 //	subjects.go  what scripts are about: objects, statements on them, and DDL that changes what these mean
+//	code.go      subjects with triggers, policies, defaults, sequences and functions that touch the session
 //	generate.go  a seed's script
 //	rig.go       the server, Fencepost, and the two databases (database.go), which serve many scripts
 //	client.go    a client on the wire; ledger.go: what it has prepared, and what may have changed since
@@ -15,5 +16,5 @@
 // change may also behave as if it had prepared after it. No answer is ignored for that. The direct run is repeated, with
 // the statement of one Bind prepared at a later moment, until a run gives every answer and every row of the record.
 //
-// To try more of PostgreSQL (triggers, policies, sequences, functions), add a subject.
+// To try more of PostgreSQL, add a subject.
 package twins

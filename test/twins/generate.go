@@ -16,6 +16,7 @@ func Generate(seed uint64) Script {
 	chosen := []*subject{pick(g, subjects), pick(g, subjects)}
 	for _, s := range slices.Compact(chosen[:pick(g, []int{1, 1, 1, 2})]) {
 		g.script.Setup = append(g.script.Setup, s.setup...)
+		g.script.Code = g.script.Code || s.code
 		g.changes = append(g.changes, s.changes...)
 		g.settings = append(g.settings, s.settings...)
 		favourite := pick(g, s.statements)
@@ -356,9 +357,11 @@ func (g *generator) migrate(c *guess) {
 	case 0:
 		texts = []string{"DO $do$BEGIN EXECUTE $x$" + strings.Join(texts, "$x$; EXECUTE $x$") + "$x$; END$do$"}
 	case 1:
-		texts = []string{"SELECT public.migrate($x$" + strings.Join(texts, "$x$), public.migrate($x$") + "$x$)"}
+		if !g.script.Code {
+			texts = []string{"SELECT public.migrate($x$" + strings.Join(texts, "$x$), public.migrate($x$") + "$x$)"}
+		}
 	}
-	if !c.inBlock && g.oneIn(2) {
+	if !c.inBlock && g.oneIn(2) && !g.script.Code {
 		g.script.Steps = append(g.script.Steps, Step{Client: outside, Messages: []Message{{Kind: query, SQL: strings.Join(texts, "; "), Effect: alters}}})
 	} else {
 		c.altered = c.inBlock

@@ -11,6 +11,7 @@ import (
 type Script struct {
 	Pool   int      // server connections, 1 to maxPool
 	Fresh  bool     // each direct client logs in and leaves; otherwise it takes a connection behind DISCARD ALL, which is cheaper
+	Code   bool     // its objects touch the session: Fencepost hears of all DDL
 	Setup  []string // makes the objects, in the empty schemas own and common
 	Logins []int    // of each client, an index of startups
 	Steps  []Step

@@ -4,6 +4,7 @@ package twins
 // or two, so that its clients meet on the same texts. Objects live in the schemas own and common, under names that no other
 // subject has. Any text may fail: its error is an answer like others.
 type subject struct {
+	code       bool // see code.go
 	setup      []string
 	statements []statement
 	changes    [][]string // each is the statements of one migration
@@ -79,7 +80,8 @@ var (
 )
 
 // subjects has those twice whose faults store wrong data without an error.
-var subjects = []*subject{&columnTypes, &columnTypes, &shadowing, &shadowing, &defaults, &domains, &overloads, &tenants, &views, &literals}
+var subjects = []*subject{&columnTypes, &columnTypes, &shadowing, &shadowing, &defaults, &domains, &overloads, &tenants, &views, &literals,
+	&triggers, &triggers, &policies, &sequences}
 
 var columnTypes = subject{
 	setup: []string{`CREATE TABLE common.t (id int, price real)`},

@@ -32,6 +32,10 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	defer try.Catch(&err)
 	try.To(r.level(ctx, s.Pool))
 	try.To(r.through.renew(s.Setup))
+	if s.Code {
+		try.To(r.crowd(s.Pool, 1, "ALTER SCHEMA own OWNER TO "+user)) // it changes nothing
+		try.To(r.settle(ctx, s.Pool, 0, 0))
+	}
 	run := &recorder{Rig: r, record: record{Script: s, settings: map[place][]string{}}, clients: map[int]*client{}, left: map[int]bool{}}
 	run.Steps = nil
 	for _, step := range s.Steps {
