@@ -128,7 +128,8 @@ func Weigh(v View, m Mode, d Doubt, c Connection) (Worth, Reason) {
 	}
 	p := c.Proof
 	switch {
-	case m == Off && (p == nil || p.Timeline == 0 || p.Timeline >= v.Floor):
+	// A connection that knows its server as a standby has no timeline for the floor to decide by.
+	case m == Off && (c.Known == nil || !c.Known.InRecovery) && (p == nil || p.Timeline == 0 || p.Timeline >= v.Floor):
 		return Grant, NotFenced
 	case p == nil:
 		return Ask, NoProof
