@@ -97,13 +97,14 @@ type Backend struct {
 	Soiled        bool           // the last holder has left more than Settings say; set before Release
 
 	// The present holding. The holder sets these, and the backend Undone. Release resets Pins, Serve the others.
-	Undone  bool           // a statement has failed or was rolled back since the holder came or reset this
-	Pins    state.Pins     // why the holder keeps the backend between transactions
-	Journal replay.Journal // the holder's present request
-	Hold    Hold
-	Alone   bool // it ends with its first request
-	Defined bool // its transaction may have changed the catalog
-	Unsent  int  // bytes of the request behind the Prelude
+	Undone    bool           // a statement has failed or was rolled back since the holder came or reset this
+	Pins      state.Pins     // why the holder keeps the backend between transactions
+	Journal   replay.Journal // the holder's present request
+	Hold      Hold
+	Alone     bool // it ends with its first request
+	Defined   bool // its transaction may have changed the catalog
+	MayDefine bool // … by a function, which seldom does
+	Unsent    int  // bytes of the request behind the Prelude
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
@@ -111,7 +112,7 @@ type Backend struct {
 	Flushed      bool // the holder has sent a Flush of its own for the oldest unanswered request
 
 	// Usage is the holder's too, for the console. Its Application is that of UsageParams.
-	Usage queries.Lease
+	Usage       queries.Lease
 	UsageParams Params
 
 	// For the life of the actor: set by New and at actor.Started.
@@ -285,7 +286,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Tracker.Reset()
 	b.Journal.Reset()
 	b.holding++
-	b.Hold, b.Alone, b.Defined, b.Unsent = Hold{}, false, false, 0
+	b.Hold, b.Alone, b.Defined, b.MayDefine, b.Unsent = Hold{}, false, false, false, 0
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")

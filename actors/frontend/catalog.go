@@ -99,6 +99,21 @@ func (f *Frontend) Woken() {
 	f.endTurn()
 }
 
+// defined tells the watch of a transaction that is over and may have changed the catalog.
+func (c *client) defined(b *backend.Backend) {
+	switch {
+	case b.Defined:
+		c.route.Catalog.Outdate()
+	case b.MayDefine:
+		c.route.Catalog.Suspect(c.loop.Now())
+	default:
+		return
+	}
+	if b.Tracker.Idle() { // else it may be a later one of the pipeline
+		b.Defined, b.MayDefine = false, false
+	}
+}
+
 // knowledge is the catalog by which a client's statements are judged.
 type knowledge struct {
 	*catalog.Catalog

@@ -82,9 +82,7 @@ func (o *own) depart(c *client, b *backend.Backend) {
 	if b.Tracker.Idle() && b.Preceded() == 0 && o.Params == b.Params {
 		o.Reports = b.Reports
 	}
-	if b.Defined { // it may have committed
-		c.route.Catalog.Outdate()
-	}
+	c.defined(b) // it may have committed
 }
 
 // runs notes what a statement that is sent may do to the session: by its text, where r may be nil, and by the code that it reaches.
@@ -114,7 +112,7 @@ func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catal
 	if reach.Does&catalog.Folds != 0 {
 		b.Left |= backend.Plans
 	}
-	b.Defined = b.Defined || reach.Does&catalog.Defines != 0
+	b.Defined, b.MayDefine = b.Defined || reach.Does&catalog.Defines != 0, b.MayDefine || reach.Does&catalog.MayDefine != 0
 	if all.Does&^(sqltext.Reinterprets|sqltext.Sequences) == 0 { // SET LOCAL, ALTER
 		return
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// Looks at the interval may take a hundredth of the server's time, those after DDL a tenth. What was not used within a window is lost.
+	// Looks at the interval may take a hundredth of the server's time, those after DDL half. What was not used within a window is lost.
 	intervalShare, intervalWindow = 100, 25 * time.Second
-	ddlShare, ddlWindow           = 10, 50 * time.Second
+	ddlShare, ddlWindow           = 2, time.Minute
 
 	suspicionWindow = 10 * time.Second
 

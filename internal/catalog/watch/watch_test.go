@@ -135,7 +135,7 @@ func TestPace(t *testing.T) {
 			t.Errorf("looks of %s: %.4f of a core, not known for %s, interval %s", test.cost, share, unknown, got)
 		}
 	}
-	if share, _ := spend(newWatch(), c, 50*time.Millisecond, true); share < 0.09 || share > 0.103 {
+	if share, _ := spend(newWatch(), c, 200*time.Millisecond, true); share < 0.49 || share > 0.52 {
 		t.Errorf("after DDL: %.4f of a core", share)
 	}
 	w := newWatch()
