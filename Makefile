@@ -169,6 +169,11 @@ test-proxies: build ## behind PgBouncer 1.18 and pgpool-II 4.3, which are fetche
 	@scripts/install.sh postgresql
 	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -v -tags proxies -run BehindOldProxies ./test/e2e
 
+.PHONY: test-haproxy
+test-haproxy: build ## three members behind Debian 12's HAProxy, with the settings of docs/fleet.md; under a minute
+	@scripts/install.sh postgresql
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -v -tags proxies -run BehindHAProxy ./test/e2e
+
 .PHONY: test-managers
 test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and repmgr (RUN=tests; docs/managers.md); about 15 minutes
 	@scripts/install.sh postgresql managers

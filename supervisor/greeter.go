@@ -21,6 +21,7 @@ type greeter struct {
 	turnOut   func() // close
 	since     time.Time
 	limit     time.Duration
+	header    proxyHeader
 	askedTLS  bool
 	askedGSS  bool
 	cancelled bool // a CancelRequest is being dealt with
@@ -68,14 +69,18 @@ func (l *listener) greet(s eventloop.Socket) {
 		return
 	}
 	l.greeting[g] = struct{}{}
-	l.silent.Enter(&g.guest, c.RemoteAddr().Addr(), maxSilent+l.s.config.Load().Fencepost.MaxClientConn, g.turnOut)
-	if g.limit > 0 {
-		l.loop.SetTimer(&g.timer, g.limit)
+	if l.s.config.Load().SendsProxyHeader(c.RemoteAddr().Addr()) {
+		g.header = headerAwaited
 	}
+	g.wait()
 }
 
 // late ends a client that has not said in time what it wants.
 func (g *greeter) late() {
+	if g.header == headerAwaited {
+		g.refuse(g.headerRefused(faultInvalid, pgerr.ProxyHeaderInvalid("it was not complete in time")))
+		return
+	}
 	if g.shaking {
 		g.l.s.clientTLS.Done(tlsconf.Timeout)
 	} else if !g.cancelled && g.l.s.config.Load().Fencepost.LikePgBouncer {
@@ -104,6 +109,11 @@ func (g *greeter) OnData(c eventloop.Conn, b []byte) {
 	if g.cancelled {
 		return
 	}
+	if g.header == headerAwaited {
+		if b = g.readHeader(b); len(b) == 0 {
+			return
+		}
+	}
 	if wire.Terminates(b) {
 		g.close()
 		return
@@ -117,7 +127,7 @@ func (g *greeter) OnData(c eventloop.Conn, b []byte) {
 			g.close()
 			return
 		}
-		g.refuse(pgerr.As(err))
+		g.refuse(g.notStartup(b, err))
 		return
 	}
 	if n == 0 {
@@ -173,7 +183,9 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 			err = errNoALPN
 		}
 		if err != nil {
-			g.l.handshakeFailed(g.conn.RemoteAddr(), err)
+			if g.header != headerNoClient { // a health check hangs up when it has seen enough
+				g.l.handshakeFailed(g.conn.RemoteAddr(), err)
+			}
 			g.close()
 			return
 		}
@@ -184,6 +196,11 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 
 // cancel passes the request on and keeps the connection until it has been dealt with: clients wait for its close.
 func (g *greeter) cancel(key wire.CancelKey) {
+	if g.header == headerMissing && g.l.s.config.Load().Fencepost.PeerID == 0 { // peers forward cancels without a header
+		g.headerRefused(faultMissing, pgerr.ProxyHeaderMissing()) //nolint:errcheck // a canceller reads no answer
+		g.close()
+		return
+	}
 	if g.l.cancelling >= maxCancelling {
 		g.close()
 		return
@@ -197,6 +214,10 @@ func (g *greeter) cancel(key wire.CancelKey) {
 }
 
 func (g *greeter) admit(s wire.Startup, rest []byte) {
+	if g.header == headerMissing {
+		g.refuse(g.headerRefused(faultMissing, pgerr.ProxyHeaderMissing()))
+		return
+	}
 	if e := g.unsafe(s.User); e != nil {
 		g.refuse(e)
 		return

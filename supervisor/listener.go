@@ -29,11 +29,13 @@ type listener struct {
 	acceptLine seldom.Line
 	greeting   map[*greeter]struct{}
 	cancelling int            // of them: cancel requests being dealt with
+	unnamed    frontend.Lobby // of them: those whose PROXY header is awaited
 	silent     frontend.Lobby // of them: the others
 	unused     *greeter       // for the next connection; nil: none
 
 	lastShake    time.Time // when a failed TLS handshake was logged
 	shakesFailed int       // since then
+	headerLines  [headerFaults]seldom.Line
 }
 
 func newListener(s *Fencepost, loop eventloop.Loop, listening chan error) *listener {

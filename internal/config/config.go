@@ -14,6 +14,7 @@ package config
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -48,10 +49,11 @@ type Config struct {
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 
-	warnings []Problem
-	origin   origin
-	source   Secret            // the file's text: it may hold secrets
-	files    map[string]string // read besides, with their stamps
+	balancers []netip.Prefix // proxy_protocol_networks
+	warnings  []Problem
+	origin    origin
+	source    Secret            // the file's text: it may hold secrets
+	files     map[string]string // read besides, with their stamps
 }
 
 // Load reads and validates the file at path and resolves its secrets. The error is a *Problems that lists everything

@@ -58,7 +58,7 @@ func TestDefaults(t *testing.T) {
 	f := Default()
 	f.EventLoop = LoopEpoll
 	want := Fencepost{
-		ListenAddr: "127.0.0.1", ListenPort: 6432, ListenBacklog: 4096, UnixSocketDir: "/tmp", UnixSocketMode: 0o777,
+		ListenAddr: "127.0.0.1", ListenPort: 6432, ListenBacklog: 4096, ProxyProtocolNetworks: []string{}, UnixSocketDir: "/tmp", UnixSocketMode: 0o777,
 		EventLoops: 1, EventLoop: LoopEpoll, PoolMode: PoolTransaction, DefaultPoolSize: 20, MaxClientConn: 1000,
 		FailoverEnabled: true, FailoverMaxReconnect: 10 * time.Second, FailoverMaxRequest: 16384,
 		QueryWaitTimeout: 120 * time.Second, ServerConnectTimeout: 15 * time.Second, ServerLoginRetry: 15 * time.Second,
@@ -96,7 +96,7 @@ func TestEverySetting(t *testing.T) {
 	pair, another := ca.Issue("proxy", nil), ca.Issue("another", nil)
 	crl := ca.Revoke(time.Now().AddDate(1, 0, 0))
 	fencepost := map[string]string{
-		"listen_addr": `"::1, 10.0.0.1"`, "listen_port": "5433", "listen_backlog": "7", "unix_socket_dir": `"@x"`, "unix_socket_mode": `"0700"`,
+		"listen_addr": `"::1, 10.0.0.1"`, "listen_port": "5433", "listen_backlog": "7", "proxy_protocol_networks": `["::1"]`, "unix_socket_dir": `"@x"`, "unix_socket_mode": `"0700"`,
 		"so_reuseport": "true", "pidfile": `"/p"`, "user": `"nobody"`, "logfile": `"/l"`, "peer_id": "3", "event_loops": "2", "event_loop": `"portable"`, "pool_mode": `"session"`,
 		"default_pool_size": "9", "min_pool_size": "2", "max_client_conn": "8", "max_db_connections": "6", "max_db_client_connections": "31", "max_user_client_connections": "32", "server_round_robin": "true",
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
@@ -133,7 +133,7 @@ func TestEverySetting(t *testing.T) {
 	c := load(t, "[fencepost]\n"+text(fencepostSettings, fencepost)+shards+
 		"[databases.app]\n"+text(other, database)+"[databases.h]\nhosts = ["+`"h"`+"]\n[users.app]\n"+text(userSettings, user))
 	wantFencepost := Fencepost{
-		"::1, 10.0.0.1", 5433, 7, "@x", 0o700, true, "/p", "nobody", 3, 2, LoopPortable, PoolSession, 9, 2, 8, 6, 31, 32, true,
+		"::1, 10.0.0.1", 5433, 7, []string{"::1"}, "@x", 0o700, true, "/p", "nobody", 3, 2, LoopPortable, PoolSession, 9, 2, 8, 6, 31, 32, true,
 		false, 41 * time.Second, 42, []string{"a.b"}, true, true,
 		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, IsolateAlways, 18 * time.Second, 19 * time.Millisecond, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
 		[]string{"options"}, []string{"search_path"}, AuthMD5, "/u", "/h", "/i", "x", "au", "q $1", "app", 99, []string{"ops"}, []string{"ops"}, "", 8 * time.Second, NewSecret("hp"), true, 61, false, "http://t", 62 * time.Second,

@@ -106,6 +106,7 @@ var fieldDocs = map[string]string{
 	"fencepost.pidfile":                       "File to write the process id to. \"\" is none.",
 	"fencepost.pool_idle_timeout":             "autodb_idle_timeout for every pool without a min_pool_size. \"0s\" is never.",
 	"fencepost.pool_mode":                     "When a server connection goes back to its pool: session (when the client leaves), transaction (at the end of each transaction) or statement (after each statement; transaction blocks are refused).",
+	"fencepost.proxy_protocol_networks":       "Addresses or networks of load balancers, such as \"10.0.1.0/28\". Their connections must begin with a PROXY header, version 1 or 2, whose address is then the client's. Whoever connects from there can claim any address. A header from elsewhere is refused.",
 	"fencepost.query_timeout":                 "Longest time from a client's request to its answer, the wait for a server connection included. Then what runs is cancelled, and the client gets the server's error (57014); a server that does not take the cancel for 5 seconds costs the client its session, and so does a request that may have committed (08007). This and the following three are kept to within a quarter of a second. \"0s\" is no limit.",
 	"fencepost.query_wait_notify":             "Tell a client that has waited this long for a server connection, by a notice. \"0s\" is never.",
 	"fencepost.query_wait_timeout":            "Longest wait of a client for a server connection; then its query is refused. \"0s\" is no limit.",

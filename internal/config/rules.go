@@ -12,6 +12,7 @@ var ConsoleDatabases = []string{"fencepost", "pgbouncer"}
 // validate checks what takes more than one value. It leaves out what depends on a value that is wrong by itself.
 func (r *reader) validate(c *Config) {
 	r.validateProcess(&c.Fencepost)
+	c.balancers = readBalancers(r, c.Fencepost.ProxyProtocolNetworks)
 	r.validateTLS(c)
 	for _, name := range sortedKeys(c.Shards) {
 		r.validateShard(c, c.Shards[name])

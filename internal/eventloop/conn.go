@@ -110,13 +110,10 @@ func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error) {
 	c := &conn{
 		loop: l, h: h, mb: mb, stream: k.stream, fd: k.fd, gen: l.gen, pos: int32(len(l.conns)), tls: k.tls,
 	}
-	switch a := k.remote; {
-	case k.unix:
+	if k.unix {
 		c.state |= local
-	case a.Addr().Is4() && a.Port() != 0:
-		c.ip, c.port = a.Addr().As4(), a.Port()
-	case a.IsValid():
-		c.more().remote = a
+	} else if k.remote.IsValid() {
+		SetRemoteAddr(c, k.remote)
 	}
 	if err := l.poll.add(c); err != nil {
 		k.Close()

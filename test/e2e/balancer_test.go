@@ -1,0 +1,259 @@
+package e2e
+
+import (
+	"bufio"
+	"crypto/tls"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/internal/wire"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/testcert"
+)
+
+// The balancer of these tests connects from an address of its own, so that the console is reached directly.
+const (
+	balancerAddr   = "127.0.0.2"
+	balancerListed = `proxy_protocol_networks = ["` + balancerAddr + `/32"]`
+	headerStart    = "\r\n\r\n\x00\r\nQUIT\n"
+	headerLocal    = headerStart + "\x20\x00\x00\x00"
+	refusedHeader  = "PROXY protocol: connection refused"
+)
+
+func dialerFrom(addr string) *net.Dialer {
+	return &net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(addr)}}
+}
+
+// connectWith connects and sends bytes in one piece.
+func connectWith(t *testing.T, d *net.Dialer, network, to, first string) *raw {
+	t.Helper()
+	nc, err := d.Dial(network, to)
+	must(t, err)
+	t.Cleanup(func() { nc.Close() })
+	c := &raw{nc: nc, r: bufio.NewReader(nc), params: map[string]string{}}
+	must(t, c.write([]byte(first)))
+	return c
+}
+
+func balanced(t *testing.T, p *pooler, first string) *raw {
+	t.Helper()
+	return connectWith(t, dialerFrom(balancerAddr), "tcp", p.addr, first)
+}
+
+// headerOf is a header of version 2 with a TLV.
+func headerOf(client string) string {
+	a := netip.MustParseAddrPort(client)
+	block := binary.BigEndian.AppendUint16(slices.Concat(a.Addr().AsSlice(), a.Addr().AsSlice()), a.Port())
+	block = append(block, "\x19\x20\x02\x00\x02db"...)
+	family := map[bool]string{true: "\x11", false: "\x21"}[a.Addr().Is4()]
+	return headerStart + "\x21" + family + string(binary.BigEndian.AppendUint16(nil, uint16(len(block)))) + string(block)
+}
+
+func loginPacket() string {
+	return string(startupPacket(version30, "user", anyUser, "database", "transaction"))
+}
+
+const loggedIn = "R[0] Z[I]"
+
+func (c *raw) hears(t *testing.T, what, want string) {
+	t.Helper()
+	got, err := c.answers(1)
+	check(t, what, got, err, want)
+}
+
+// isRefused checks that the connection ends with an error that has a text.
+func (c *raw) isRefused(t *testing.T, text string) {
+	t.Helper()
+	m, err := c.next()
+	must(t, err, text)
+	if got := field(m.body, wire.FieldMessage); m.typ != wire.MsgErrorResponse || !strings.Contains(got, text) {
+		t.Fatalf("%c %q, want an error with %q", m.typ, got, text)
+	}
+	c.hears(t, text, "EOF")
+}
+
+// answersTLS checks the byte that answers a request for TLS.
+func (c *raw) answersTLS(t *testing.T, want byte) {
+	t.Helper()
+	must(t, c.nc.SetReadDeadline(time.Now().Add(patience)))
+	got, err := c.r.ReadByte()
+	must(t, err)
+	same(t, "the answer to SSLRequest", got, want)
+}
+
+// byAddress turns the rules on: 192.0.2.0/24 and 2001:db8::/32 may log in, and the console's user.
+func byAddress(l *lab) {
+	l.write("hba", "host all ops 127.0.0.1/32 trust\nlocal all all trust\nhost all all 192.0.2.0/24 trust\nhost all all 2001:db8::/32 trust\n")
+	l.pooler.rewrite(l.t, func(s string) string {
+		return strings.Replace(s, `auth_type = "trust"`, "auth_type = \"hba\"\nauth_hba_file = \"hba\"", 1)
+	})
+	l.reload()
+}
+
+// prefixed sends a header in one piece with the first bytes that are written.
+type prefixed struct {
+	net.Conn
+	header string
+}
+
+func (p *prefixed) Write(b []byte) (int, error) {
+	_, err := p.Conn.Write(append([]byte(p.header), b...))
+	p.header = ""
+	return len(b), err
+}
+
+// The address of a header is the client's for the rules, the server, the console and the log, however the header is cut.
+func TestProxyHeaderNamesTheClient(t *testing.T) {
+	t.Parallel()
+	ca := testcert.New(t)
+	l := newLab(t, "15", tlsLines("allow", ca.Issue("fencepost", nil), balancerListed, "application_name_add_host = true", "log_connections = true", "event_loops = 2")...)
+	byAddress(l)
+	known := func(c *raw, client string) {
+		t.Helper()
+		c.hears(t, client, loggedIn)
+		c.asks(t, "SHOW application_name", "app - "+client)
+		if rows := l.rows("SHOW CLIENTS"); !slices.ContainsFunc(rows, func(r product.Row) bool { return net.JoinHostPort(r["addr"], r["port"]) == client }) {
+			t.Errorf("SHOW CLIENTS lacks %s: %v", client, rows)
+		}
+		await(t, "the log has "+client, func() bool { return len(l.pooler.Lines(time.Time{}, "client logged in", `"`+client+`"`)) > 0 })
+	}
+	for header, client := range map[string]string{
+		"PROXY TCP4 192.0.2.1 10.0.0.9 1 6432\r\n": "192.0.2.1:1", "PROXY TCP6 2001:db8::2 ::1 2 6432\r\n": "[2001:db8::2]:2",
+		headerOf("192.0.2.3:3"): "192.0.2.3:3", headerOf("[2001:db8::4]:4"): "[2001:db8::4]:4", headerOf("[::ffff:192.0.2.5]:5"): "192.0.2.5:5",
+	} {
+		c := balanced(t, l.pooler, header+loginPacket())
+		known(c, client)
+		c.nc.Close()
+		c = balanced(t, l.pooler, "")
+		for part := range slices.Chunk([]byte(header+loginPacket()), 9) {
+			must(t, c.write(part))
+			<-time.After(2 * time.Millisecond) // so that the parts are read one by one
+		}
+		known(c, client)
+	}
+	secure := &tls.Config{RootCAs: ca.Pool, ServerName: "fencepost", NextProtos: []string{"postgresql"}}
+	asked, direct := balanced(t, l.pooler, headerOf("192.0.2.6:6")+string(askTLS)), balanced(t, l.pooler, "")
+	direct.nc = &prefixed{direct.nc, headerOf("192.0.2.7:7")}
+	inTLS := func(c *raw) *raw {
+		c.nc = tls.Client(c.nc, secure)
+		c.r.Reset(c.nc)
+		must(t, c.write([]byte(loginPacket())))
+		return c
+	}
+	known(inTLS(direct), "192.0.2.7:7")
+	asked.answersTLS(t, 'S')
+	known(inTLS(asked), "192.0.2.6:6")
+
+	balanced(t, l.pooler, headerOf("198.51.100.1:1")+loginPacket()).isRefused(t, `no rule for host "198.51.100.1"`)
+	unix := headerStart + "\x21\x31\x00\xd8" + strings.Repeat("\x00", 216)
+	for _, header := range []string{headerLocal, "PROXY UNKNOWN\r\n", unix} {
+		balanced(t, l.pooler, header+loginPacket()).isRefused(t, `no rule for host "`+balancerAddr+`"`)
+	}
+}
+
+// Health checks leave no trace. Each fault ends its own connection, and has one line in the log. A reload changes who must send a header.
+func TestProxyHeaderIsRefused(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp(workDir, "s")
+	must(t, err)
+	lines := tlsLines("allow", testcert.New(t).Issue("fencepost", nil), balancerListed, fmt.Sprintf("unix_socket_dir = %q", dir), `client_login_timeout = "0s"`)
+	l := newLab(t, "15", lines[:len(lines)-1]...) // with log_pooler_errors
+	p, header := l.pooler, headerOf("192.0.2.1:1")
+	session, patient := balanced(t, p, header+loginPacket()), balanced(t, p, header)
+	session.hears(t, "login", loggedIn)
+	for _, first := range []string{"", headerLocal, "PROXY UNKNOWN\r\n", header, headerLocal + string(askTLS)} {
+		c := balanced(t, p, first)
+		if strings.HasSuffix(first, string(askTLS)) {
+			c.answersTLS(t, 'S')
+		}
+		must(t, c.nc.(*net.TCPConn).CloseWrite())
+		c.hears(t, "a health check", "EOF")
+	}
+
+	balanced(t, p, "PROXY TCP4 192.0.2.1\r\n"+loginPacket()).isRefused(t, "two addresses and two ports")
+	slow, silent := balanced(t, p, header[:20]), balanced(t, p, "")
+	balanced(t, p, "PROXY "+strings.Repeat("x", 200)).isRefused(t, "longer than 107 bytes")
+	balanced(t, p, headerStart+"\x21\x11\xff\xff").isRefused(t, "more than 4096 bytes")
+	balanced(t, p, loginPacket()).isRefused(t, "must begin with a PROXY header")
+	balanced(t, p, "GET / HTTP/1.0\r\n\r\n").isRefused(t, "must begin with a PROXY header")
+	balanced(t, p, header+header+loginPacket()).isRefused(t, "not accepted here")
+	socket := fmt.Sprintf("%s/.s.PGSQL.%d", dir, l.transaction().port())
+	for network, to := range map[string]string{"tcp": p.addr, "unix": socket} {
+		connectWith(t, new(net.Dialer), network, to, header+loginPacket()).isRefused(t, "not accepted here")
+		connectWith(t, new(net.Dialer), network, to, "PROXY UNKNOWN\r\n"+loginPacket()).isRefused(t, "not accepted here")
+		connectWith(t, new(net.Dialer), network, to, loginPacket()).hears(t, network, loggedIn)
+	}
+	slow.isRefused(t, "not complete in time")
+	silent.isRefused(t, "not complete in time")
+	must(t, patient.write([]byte(loginPacket())))
+	patient.hears(t, "the header's time limit ends with the header", loggedIn)
+	await(t, "the log", func() bool { return len(p.Lines(time.Time{}, refusedHeader, "not accepted here")) > 0 })
+	same(t, "the first line is of the first fault", len(p.Lines(time.Time{}, refusedHeader, "two addresses", `"count":1`)), 1)
+	same(t, "lines", len(p.Lines(time.Time{}, refusedHeader)), 3)
+	same(t, "lines about TLS", len(p.Lines(time.Time{}, "TLS handshake")), 0)
+
+	p.rewrite(t, func(s string) string { return strings.Replace(s, balancerAddr+"/32", "127.0.0.3", 1) })
+	l.reload()
+	balanced(t, p, header+loginPacket()).isRefused(t, "not accepted here")
+	balanced(t, p, loginPacket()).hears(t, "not listed any more", loggedIn)
+	connectWith(t, dialerFrom("127.0.0.3"), "tcp", p.addr, header+loginPacket()).hears(t, "listed", loggedIn)
+	session.asks(t, "SELECT 1", "1")
+}
+
+// A cancel follows its header. A peer has none to send, although its address is among the balancers'.
+func TestProxyHeaderAndCancels(t *testing.T) {
+	t.Parallel()
+	n, db := newDatabase(t, "15")
+	start := func(sections string, lines ...string) *pooler {
+		lines = tlsLines("allow", testcert.New(t).Issue("fencepost", nil), append(lines, `proxy_protocol_networks = ["127.0.0.0/8"]`)...)
+		return startPooler(t, settings{host: n.Addr(), dbname: db, lines: lines, sections: sections})
+	}
+	owner, alone := start("", "peer_id = 1"), start("")
+	other := start(fmt.Sprintf("[peers.1]\naddr = %q", owner.addr), "peer_id = 2")
+	l, header := &lab{t: t, node: n, db: db}, headerOf("192.0.2.1:1")
+	for _, way := range []struct{ of, by *pooler }{{alone, alone}, {owner, other}} {
+		c := balanced(t, way.of, header+loginPacket())
+		c.hears(t, "login", loggedIn)
+		must(t, c.send(query("DO 'BEGIN PERFORM pg_sleep(60); END'")))
+		l.eventually(1, "wait_event = 'PgSleep'")
+		request := string(wire.AppendCancelRequest(nil, wire.CancelKey{PID: c.pid, Secret: c.secret}))
+		if way.of == alone {
+			balanced(t, alone, request).hears(t, "without header and peer_id", "EOF")
+			same(t, "statements that still run", l.backends("wait_event = 'PgSleep'"), 1)
+		}
+		balanced(t, way.by, header+request).hears(t, "the canceller", "EOF")
+		c.hears(t, "the client", "E[57014] Z[I]")
+	}
+	balanced(t, owner, loginPacket()).isRefused(t, "must begin with a PROXY header")
+}
+
+// When too many connections are silent, the busiest clients lose theirs: not the balancer, whose address they all share before their headers.
+func TestProxyHeaderAndFloods(t *testing.T) {
+	t.Parallel()
+	p := newLab(t, "15", balancerListed, "max_client_conn = 5").pooler
+	oldest := balanced(t, p, headerOf("192.0.2.1:1"))
+	var flood, burst []*raw
+	for i := range 1100 {
+		flood = append(flood, balanced(t, p, headerOf(fmt.Sprintf("198.51.100.%d:1", i%50))))
+	}
+	flood[0].hears(t, "the flood's first", "EOF")
+	for range 60 {
+		burst = append(burst, balanced(t, p, ""))
+	}
+	balanced(t, p, headerLocal+string(askTLS)).answersTLS(t, 'N') // all before it have been accepted
+	for i, c := range burst {
+		must(t, c.write([]byte(headerOf(fmt.Sprintf("203.0.113.%d:1", i))+string(askTLS))))
+	}
+	for _, c := range burst {
+		c.answersTLS(t, 'N')
+	}
+	must(t, oldest.write([]byte(loginPacket())))
+	oldest.hears(t, "the oldest of all", loggedIn)
+}
