@@ -17,6 +17,8 @@ import (
 const (
 	restEvery     = 150 * time.Millisecond
 	identifyEvery = 2 * time.Second
+	// failsafe_mode is read ahead, so that the news of a vacancy waits for no further request. A lock takes longer than this to expire.
+	failsafeEvery = 5 * time.Second
 )
 
 func (p patroni) watchREST(ctx context.Context, _ int, report Report) error {
@@ -31,17 +33,19 @@ func (p patroni) askREST(ctx context.Context, endpoint string, each func(Answer)
 	}
 	defer w.close()
 	var checked election.Notice
-	for {
+	for failsafe, read := false, (time.Time{}); ; {
+		if time.Since(read) > failsafeEvery {
+			if failsafe, err = readFailsafe(ctx, w); err != nil {
+				return err
+			}
+			read = time.Now()
+		}
 		asked := time.Now()
 		state, clock, err := readCluster(ctx, w)
 		if err != nil {
 			return err
 		}
-		if state.leader == "" {
-			if state.failsafe, err = readFailsafe(ctx, w); err != nil {
-				return err
-			}
-		}
+		state.failsafe = failsafe
 		a := p.answer(state, clock)
 		a.Generation, a.SystemID, a.Asked = checked.Generation, checked.SystemID, asked
 		if !alike(a.Notice, checked) || asked.Sub(checked.Asked) > identifyEvery { // news may come from another node behind the address
