@@ -69,6 +69,7 @@ func (st *startup) granted() (g *grantedWishes, known bool) {
 	if !st.needsServer(st.deps.Names) {
 		return nil, true
 	}
+	cleanNames(st.wishes, st.pool.Parameters)
 	st.sql = wishQuery(st.wishes)
 	g = st.sessions.wishes[wished{st.route.Pool, st.pool.Params, st.sql}]
 	return g, g != nil

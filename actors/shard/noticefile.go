@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
+	"fencepost/internal/textfile"
 )
 
 // noticeSuffix makes the name of the notice's file from that of the state file, whose readers in the first release refuse keys that they do not know.
@@ -66,8 +68,15 @@ func readNotice(path string) (*KeptNotice, error) {
 		return nil, err
 	}
 	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxState))
+	if err != nil {
+		return nil, err
+	}
 	var n KeptNotice
-	if err := json.NewDecoder(io.LimitReader(f, maxState)).Decode(&n); err != nil {
+	if text, err = textfile.Decode(text); err == nil {
+		err = json.NewDecoder(bytes.NewReader(text)).Decode(&n)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if n.Generation == 0 || n.Posted.IsZero() { // an empty object must not pass for "there is no primary"

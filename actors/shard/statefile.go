@@ -21,6 +21,7 @@ import (
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
+	"fencepost/internal/textfile"
 )
 
 // state is what is known of a shard beyond the life of the process.
@@ -92,6 +93,9 @@ func readState(path, shard string) (s state, err error) {
 	text, err := io.ReadAll(io.LimitReader(f, maxState))
 	if err != nil {
 		return s, err
+	}
+	if text, err = textfile.Decode(text); err != nil {
+		return s, fmt.Errorf("%s: %w", path, err)
 	}
 	var r *stateRecord
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/config/pgbouncer"
+	"fencepost/internal/textfile"
 	"fencepost/supervisor"
 )
 
@@ -107,9 +109,17 @@ func checkCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "%s: no problems; %s, %s, %s\n", path, counted(len(cfg.Shards), "shard"), counted(len(cfg.Databases), "database"), counted(len(cfg.Users), "user"))
+			mistakes := cfg.Mistakes()
+			if mistakes == nil {
+				fmt.Fprintf(c.OutOrStdout(), "%s: no problems; %s, %s, %s\n", path, counted(len(cfg.Shards), "shard"), counted(len(cfg.Databases), "database"), counted(len(cfg.Users), "user"))
+			}
 			for _, w := range cfg.Warnings() {
-				fmt.Fprintf(c.OutOrStdout(), "%s: warning: %s\n", w.Place(path), w)
+				if !w.Mistake {
+					fmt.Fprintf(c.OutOrStdout(), "%s: warning: %s\n", w.Place(path), w)
+				}
+			}
+			if mistakes != nil {
+				return mistakes
 			}
 			if connect {
 				return supervisor.Checkup(c.Context(), cfg, c.OutOrStdout())
@@ -167,11 +177,18 @@ password before, it has the same salt, and both can be valid while the password 
 being changed.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			password, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
+			line, err := bufio.NewReader(c.InOrStdin()).ReadBytes('\n')
 			if err != nil && !errors.Is(err, io.EOF) {
 				return err
 			}
-			if password = strings.TrimRight(password, "\r\n"); password == "" {
+			if bytes.IndexByte(line, 0) >= 0 { // no byte ends a line there
+				return errors.New("standard input has zero bytes, as UTF-16 has: give the password in UTF-8")
+			}
+			if line, err = textfile.UTF8(line); err != nil {
+				return err
+			}
+			password := strings.TrimRight(string(line), "\r\n")
+			if password == "" {
 				return errors.New("there is no password on standard input")
 			}
 			made, err := auth.NewVerifier(password, strings.Join(args, ""))

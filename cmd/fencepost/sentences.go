@@ -17,7 +17,8 @@ var sentences = map[string][]string{
 	"process up": {
 		"Fencepost $version serves $listeners with $file, as member $member of fleet $fleet ($fleet_size members)",
 		"Fencepost $version serves $listeners with $file"},
-	"settings: warning": {"$at: $setting: $rule"},
+	"settings: warning": {"$at: $setting: $rule", "$at: $rule"},
+	"settings: mistake": {"$at: $setting: $rule"},
 
 	"shard: view": {
 		"primary of $shard is now $elected (timeline $timeline), after $without_primary_seconds s without one",

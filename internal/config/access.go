@@ -15,12 +15,13 @@ import (
 
 	"fencepost/internal/auth/hba"
 	"fencepost/internal/auth/pam"
+	"fencepost/internal/textfile"
 )
 
 // Again reads anew what the settings refer to (secrets in files, auth_file, rules and maps); the settings themselves stay as they
 // were loaded, whatever their file says by now.
 func (c *Config) Again() (*Config, error) {
-	return c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)})
+	return c.keepUsers(c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
 }
 
 // Changed names the files besides the settings file that are not any more as they were read, with their present state; "" for none. It
@@ -66,14 +67,26 @@ func (n noted) list(path string) ([]string, error) {
 }
 
 // hbaFiles are the files of rules as package hba reads them.
-type hbaFiles struct{ from secretSource }
+type hbaFiles struct {
+	r   *reader
+	key string
+}
 
 func (f hbaFiles) Read(path string) ([]byte, error) {
-	text, err := f.from.text(path)
+	text, err := f.r.lines(path, f.key)
 	return []byte(text), err
 }
 
-func (f hbaFiles) List(dir string) ([]string, error) { return f.from.list(dir) }
+func (f hbaFiles) List(dir string) ([]string, error) { return f.r.secrets.list(dir) }
+
+// lines reads a file of users or rules that a key of [fencepost] leads to.
+func (r *reader) lines(path, key string) (string, error) {
+	text, err := r.secrets.text(path)
+	if n := textfile.StrayCR([]byte(text)); n > 0 {
+		r.warn(fmt.Sprintf("%s:%d: %s", path, n, textfile.StrayRule), nil, "fencepost", key)
+	}
+	return text, err
+}
 
 // readAccess reads the files that say who may log in, and how.
 func (r *reader) readAccess(c *Config) {
@@ -99,11 +112,14 @@ func (r *reader) readAccess(c *Config) {
 	}
 	var problems []error
 	if f.AuthIdentFile != "" {
-		c.Maps, problems = hba.ParseMaps(f.AuthIdentFile, hbaFiles{r.secrets})
+		c.Maps, problems = hba.ParseMaps(f.AuthIdentFile, hbaFiles{r, "auth_ident_file"})
 		r.accessProblems("auth_ident_file", problems)
 	}
-	c.Rules, problems = hba.Parse(f.AuthHBAFile, hbaFiles{r.secrets}, ownNetworks())
+	c.Rules, problems = hba.Parse(f.AuthHBAFile, hbaFiles{r, "auth_hba_file"}, ownNetworks())
 	for _, rule := range c.Rules.All() {
+		if rule.Instead != "" {
+			r.warn(rule.At+": "+rule.Instead+"; the logins that this line matches are refused", nil, "fencepost", "auth_hba_file")
+		}
 		if rule.Method == hba.PAM && !pam.Built {
 			problems = append(problems, fmt.Errorf("%s: the method pam cannot be used: %w", rule.At, pam.ErrNotBuilt))
 		}
@@ -156,102 +172,6 @@ func ownNetworks() (all []netip.Prefix) {
 	return all
 }
 
-// readUserlist adds the users of auth_file. What a section [users.NAME] says of one comes first.
-func (r *reader) readUserlist(c *Config) {
-	path := c.Fencepost.AuthFile
-	text, err := r.secrets.text(path)
-	if err != nil {
-		rule := "cannot be read: " + reason(err)
-		if errors.Is(err, fs.ErrNotExist) {
-			rule = "there is no such file"
-		}
-		r.problem(rule, path, "fencepost", "auth_file")
-		return
-	}
-	n := 0
-	for line := range strings.Lines(text) {
-		n++
-		name, written, rule := userlistLine(strings.TrimRight(line, "\r\n"))
-		if name == "" && rule == "" {
-			continue
-		}
-		if rule == "" {
-			rule = nameRule(name)
-		}
-		var secret Secret
-		if rule == "" {
-			secret, rule = listedSecret(written)
-		}
-		if rule != "" {
-			r.problem(fmt.Sprintf("%s:%d: %s", path, n, rule), nil, "fencepost", "auth_file")
-			continue
-		}
-		u := c.Users[name]
-		if u == nil {
-			u = &User{Name: name}
-			c.Users[name] = u
-		}
-		if !r.has("users", name, "password") {
-			u.Password, u.listed = secret, true // the last line counts, as in PgBouncer
-		}
-	}
-}
-
-// userlistLine reads a line "name" "secret" of a userlist.txt, or "name" "secret" "old secret", of which PgBouncer ignores the third word; so
-// is what is behind it. The name is "" where there is nothing. rule says what is wrong, without the secrets.
-func userlistLine(line string) (name string, secrets [2]string, rule string) {
-	line = strings.TrimLeft(line, " \t")
-	if line == "" || line[0] == ';' || line[0] == '#' {
-		return "", secrets, ""
-	}
-	name, line, ok := quotedWord(line)
-	if !ok {
-		return "", secrets, `a line must begin with a name in double quotes`
-	}
-	if secrets[0], line, ok = quotedWord(strings.TrimLeft(line, " \t")); !ok {
-		return "", secrets, "the name must be followed by a secret in double quotes"
-	}
-	if name == "" {
-		return "", secrets, "the name is empty"
-	}
-	secrets[1], _, _ = quotedWord(strings.TrimLeft(line, " \t"))
-	return name, secrets, ""
-}
-
-// listedSecret is what a line of a userlist.txt has of its user.
-func listedSecret(written [2]string) (s Secret, rule string) {
-	for _, text := range written {
-		if text != "" && rule == "" {
-			rule = secretRule(text)
-		}
-	}
-	s = NewSecret(written[0])
-	if rule != "" || written[0] == "" || written[1] == "" {
-		return s, rule
-	}
-	return s.changing(NewSecret(written[1]))
-}
-
-// quotedWord reads "…", in which "" stands for one quote.
-func quotedWord(s string) (word, rest string, ok bool) {
-	if !strings.HasPrefix(s, `"`) {
-		return "", s, false
-	}
-	var b strings.Builder
-	for s = s[1:]; ; {
-		part, after, closed := strings.Cut(s, `"`)
-		b.WriteString(part)
-		if !closed {
-			return "", "", false
-		}
-		if s = after; !strings.HasPrefix(s, `"`) {
-			return b.String(), s, true
-		}
-		b.WriteByte('"')
-		s = s[1:]
-	}
-}
-
 // Lookup is how users are looked up on a server who are not in the settings.
 type Lookup struct {
 	User     string // who asks (auth_user)
@@ -300,7 +220,7 @@ func (r *reader) validateLookups(c *Config) {
 		at := func(key string) []string { return append(slices.Clone(path), key) }
 		if dbname != "" {
 			if _, ok := c.Database(dbname); !ok {
-				r.strict("must be the name of a [databases.NAME] section"+didYouMean(dbname, sortedKeys(c.Databases)), dbname, at("auth_dbname")...)
+				r.strict("must be the name of a [databases.NAME] section"+DidYouMean(dbname, sortedKeys(c.Databases)), dbname, at("auth_dbname")...)
 			}
 		}
 		if query != "" && !strings.Contains(query, "$1") {

@@ -20,6 +20,7 @@ import (
 	"slices"
 
 	"fencepost/internal/auth/hba"
+	"fencepost/internal/textfile"
 )
 
 // Config is one settings file, complete and valid. It is immutable once loaded and may be shared by any goroutine.
@@ -54,6 +55,7 @@ type Config struct {
 	origin    origin
 	source    Secret            // the file's text: it may hold secrets
 	files     map[string]string // read besides, with their stamps
+	awaited   bool              // auth_file is not there yet
 }
 
 // Load reads and validates the file at path and resolves its secrets. The error is a *Problems that lists everything
@@ -69,6 +71,10 @@ func Load(path string) (*Config, error) {
 // Parse is Load for contents already in memory. path is used in messages, and its directory is where relative paths of
 // secrets ("file:…") begin.
 func Parse(path string, data []byte) (*Config, error) {
+	data, err := textfile.Decode(data)
+	if err != nil {
+		return nil, &Problems{Path: path, List: []Problem{{Rule: err.Error()}}}
+	}
 	return parse(path, data, osSecrets{dir: filepath.Dir(path)})
 }
 
@@ -100,9 +106,9 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 // Reload reads the file again, in the form in which it was.
 func (c *Config) Reload() (*Config, error) {
 	if c.origin.made != nil {
-		return c.origin.made.Load(c.Path)
+		return c.keepUsers(c.origin.made.Load(c.Path))
 	}
-	return Load(c.Path)
+	return c.keepUsers(Load(c.Path))
 }
 
 // Translation is a settings file in this package's form that was made of one in another.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -10,7 +11,7 @@ import (
 func (r *reader) hosts(raw any, at []string) []Host {
 	elements, ok := elementsOf(raw)
 	if !ok {
-		r.problem(`must be a list, such as ["127.0.0.1:5432"]`, nil, at...)
+		r.problem(cmp.Or(urlRule(raw), `must be a list, such as ["127.0.0.1:5432"]`), nil, at...)
 		return nil
 	}
 	var hosts []Host
@@ -70,7 +71,7 @@ func parseHost(raw any) (Host, string) {
 	case string:
 		addr, ok := parseAddr(written)
 		if !ok {
-			return Host{}, `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; without a port 5432`
+			return Host{}, cmp.Or(urlRule(raw), `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; without a port 5432`)
 		}
 		return Host{Addr: addr, Role: RoleAuto}, ""
 	case map[string]any:

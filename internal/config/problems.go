@@ -24,6 +24,9 @@ type Problem struct {
 	Line int
 	// At is where it stands, file:line, if the settings were made of another file (Translation).
 	At string
+	// Mistake marks a warning of what PgBouncer would refuse the file for, such as a misspelt key. Fencepost starts and logs an error;
+	// check fails.
+	Mistake bool
 
 	path []string
 }
@@ -133,6 +136,11 @@ func (*nowhere) UnmarshalTOML(any) error { return errNowhere }
 // secretWords mark lines whose text must not get into a message.
 var secretWords = []string{"pass", "pwd", "secret", "scram", "md5"}
 
+func looksSecret(text string) bool {
+	text = strings.ToLower(text)
+	return slices.ContainsFunc(secretWords, func(word string) bool { return strings.Contains(text, word) })
+}
+
 // syntaxProblem turns the library's error for something that is not TOML into a Problem. Its message may quote what
 // stands in the file, so it is left out when the key before it or a line around it looks as if it held a secret.
 func syntaxProblem(data []byte, err error) Problem {
@@ -148,14 +156,16 @@ func syntaxProblem(data []byte, err error) Problem {
 			return Problem{Rule: "duplicate section " + header + ": move these keys to the first one", Line: line}
 		}
 	}
+	if line > 0 && line <= len(lines) {
+		if rule := bareRule(lines[line-1]); rule != "" {
+			return Problem{Rule: rule, Line: line}
+		}
+	}
 	for i := max(line-3, 0); i < min(line+1, len(lines)); i++ {
 		text += lines[i]
 	}
-	text = strings.ToLower(text)
-	for _, word := range secretWords {
-		if strings.Contains(text, word) {
-			return Problem{Rule: "not valid TOML (details are left out, they might show a secret)", Line: line}
-		}
+	if looksSecret(text) {
+		return Problem{Rule: "not valid TOML (details are left out, they might show a secret)", Line: line}
 	}
 	printable := strings.Map(func(r rune) rune { // a message may hold bytes of the file, line ends too
 		if unicode.IsPrint(r) {

@@ -46,7 +46,7 @@ func TestValues(t *testing.T) {
 	const http = "must be \"host:port\", \":port\" for all addresses or \"\" for none"
 	const list = "must be a list of strings, such as [\"a\", \"b\"]"
 	const mode = "must be a string of octal digits from \"0000\" to \"0777\""
-	const number = "must be a string with a unit, such as \"5s\": a number does not say whether it means seconds"
+	const number = "must be a string with a unit, such as \"120s\": a number does not say whether it means seconds"
 	const duration = "must be a duration such as \"500ms\", \"5s\", \"10m\" or \"1h30m\""
 	for _, test := range []struct{ line, want string }{
 		{`listen_port = 0`, "= 0: must be a whole number from 1 to 65535"},
@@ -60,8 +60,8 @@ func TestValues(t *testing.T) {
 		{`event_loops = "many"`, `= "many": must be a number without quotes, from 1 to 256, or "auto"`},
 		{`event_loops = 0`, "= 0: must be a whole number from 1 to 256"},
 		{`query_wait_timeout = 120`, "= 120: " + number},
-		{`query_wait_timeout = 1.5`, "= 1.5: must be a string with a unit, such as \"5s\""},
-		{`query_wait_timeout = "120"`, "= \"120\": " + duration},
+		{`query_wait_timeout = 1.5`, "= 1.5: " + strings.Replace(number, "120", "1.5", 1)},
+		{`query_wait_timeout = "120"`, "= \"120\": " + number},
 		{`query_wait_timeout = "2 m"`, "= \"2 m\": " + duration},
 		{`query_wait_timeout = ""`, "= \"\": " + duration},
 		{`query_wait_timeout = "1d"`, "= \"1d\": " + duration},
@@ -72,8 +72,8 @@ func TestValues(t *testing.T) {
 		{`tcp_keepidle = "1500ms"`, "= \"1500ms\": must be whole seconds"},
 		{`tcp_keepintvl = "10h"`, "= \"10h\": must be a duration from 0s to 9h"},
 		{`tcp_user_timeout = "1us"`, "= \"1us\": must be whole milliseconds"},
-		{`server_round_robin = 1`, "= 1: must be true or false"},
-		{`log_connections = "yes"`, "= \"yes\": must be true or false"},
+		{`server_round_robin = 1`, "= 1: must be true or false: write true, without quotes"},
+		{`log_connections = "yes"`, "= \"yes\": must be true or false: write true, without quotes"},
 		{`pool_mode = "Session"`, "= \"Session\": must be one of \"session\", \"transaction\", \"statement\""},
 		{`pool_mode = ""`, "= \"\": must be one of \"session\", \"transaction\", \"statement\""},
 		{`pool_mode = 1`, "= 1: must be one of \"session\", \"transaction\", \"statement\""},
@@ -161,7 +161,7 @@ func TestSections(t *testing.T) {
 		"hosts as string": {"[shards.main]\nhosts = \"a\"\n" + databases + users, []string{`f.toml:2: shards.main.hosts: must be a list, such as ["127.0.0.1:5432"]`}},
 		"two bad hosts": {"[shards.main]\nhosts = [\"a b\", \"c d\"]\n" + databases + users, []string{
 			`f.toml:2: shards.main.hosts: ` + address}},
-		"url as host":       {"[shards.main]\nhosts = [\"postgres://u:p@h/d\"]\n" + databases + users, []string{`f.toml:2: shards.main.hosts: ` + address}},
+		"url as host":       {"[shards.main]\nhosts = [\"postgres://u:p@h/d\"]\n" + databases + users, []string{`f.toml:2: shards.main.hosts: must be addresses, not URLs: write hosts = ["h:5432"]; user, password and dbname are keys of [databases.NAME]`}},
 		"host port":         {"[shards.main]\nhosts = [\"h:70000\"]\n" + databases + users, []string{`f.toml:2: shards.main.hosts: ` + address}},
 		"host without port": {"[shards.main]\nhosts = [\"h:\"]\n" + databases + users, []string{`f.toml:2: shards.main.hosts: ` + address}},
 		"number as host": {"[shards.main]\nhosts = [5432]\n" + databases + users, []string{
@@ -197,7 +197,7 @@ func TestSections(t *testing.T) {
 			`f.toml:5: databases.app.dbname = "": must be a name of 1 to 63 bytes without control characters`,
 			`f.toml:6: databases.app.user = "` + strings.Repeat("u", 64) + `": must be a name of 1 to 63 bytes without control characters; PostgreSQL keeps no more of it`,
 			`f.toml:7: databases.app.pool_size = 0: must be a whole number from 1 to 100000`,
-			`f.toml:8: databases.app.server_lifetime = 60: must be a string with a unit, such as "5s": a number does not say whether it means seconds`}},
+			`f.toml:8: databases.app.server_lifetime = 60: must be a string with a unit, such as "60s": a number does not say whether it means seconds`}},
 		"database min above size": {shards + databases + "min_pool_size = 21\n" + users, []string{
 			`f.toml:3: databases.app: must not have a min_pool_size (21) above its pool_size (20), of which one may come from [fencepost]`}},
 		"database password alone": {shards + databases + "password = \"p\"\n" + users, []string{

@@ -86,7 +86,8 @@ func (r *reader) validateDatabase(c *Config, db *Database) {
 	}
 	if db.Password.IsSet() && r.sound(at("password")...) {
 		if !db.Password.logsIn() {
-			r.problem("must be the password itself: a verifier is not enough to log in to a server", nil, at("password")...)
+			r.tolerate("must be the password itself: a verifier is not enough to log in to a server", "it is left out", nil, at("password")...)
+			db.Password = Secret{}
 		}
 		if !r.has(at("user")...) {
 			r.problem("must come with user: it is the password of that user on the server", nil, at("password")...)
@@ -118,7 +119,7 @@ func (r *reader) validatePlace(c *Config, db *Database, at func(string) []string
 		r.problem(`must be set: the name of a [shards.NAME] section; or use hosts instead`, nil, at("shard")...)
 	case r.sound(at("shard")...) && !r.has("shards", db.Shard):
 		written := sortedKeys(writtenShards(c))
-		r.problem("must be the name of a [shards.NAME] section"+didYouMean(db.Shard, written), db.Shard, at("shard")...)
+		r.problem("must be the name of a [shards.NAME] section"+DidYouMean(db.Shard, written), db.Shard, at("shard")...)
 	}
 }
 
@@ -138,7 +139,7 @@ func (r *reader) validateUsers(c *Config) {
 	case auth == AuthAny:
 		for _, name := range sortedKeys(c.Databases) {
 			if c.Databases[name].User == "" {
-				r.problem(`must be set: with auth_type "any" the client's name says nothing`, nil, "databases", name, "user")
+				r.tolerate(`must be set: with auth_type "any" the client's name says nothing`, "logins to this database are refused", nil, "databases", name, "user")
 			}
 		}
 	case len(c.Users) == 0 && !c.looksUp():

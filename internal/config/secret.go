@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"unique"
+
+	"fencepost/internal/textfile"
 )
 
 // Secret is a password or a verifier. It is written in the settings as it is, as "file:PATH" (the file's contents
@@ -124,8 +126,13 @@ const maxSecretFile = 64 << 10
 // maxListFile bounds the files of users and rules.
 const maxListFile = 64 << 20
 
-func (o osSecrets) file(path string) (string, error) { return o.read(path, maxSecretFile, "64 KiB") }
-func (o osSecrets) text(path string) (string, error) { return o.read(path, maxListFile, "64 MiB") }
+func (o osSecrets) file(path string) (string, error) {
+	return o.read(path, maxSecretFile, "64 KiB", textfile.UTF8) // it has no lines: a CR in it is part of the secret
+}
+
+func (o osSecrets) text(path string) (string, error) {
+	return o.read(path, maxListFile, "64 MiB", textfile.Decode)
+}
 
 func (o osSecrets) list(path string) (names []string, err error) {
 	entries, err := os.ReadDir(o.path(path))
@@ -142,7 +149,7 @@ func (o osSecrets) path(path string) string {
 	return filepath.Join(o.dir, path)
 }
 
-func (o osSecrets) read(path string, most int64, named string) (string, error) {
+func (o osSecrets) read(path string, most int64, named string, decode func([]byte) ([]byte, error)) (string, error) {
 	f, err := os.Open(o.path(path))
 	if err != nil {
 		return "", err
@@ -155,7 +162,8 @@ func (o osSecrets) read(path string, most int64, named string) (string, error) {
 	if int64(len(b)) > most {
 		return "", errors.New("file is larger than " + named)
 	}
-	return string(b), nil
+	b, err = decode(b)
+	return string(b), err
 }
 
 // reason is an error without the path, which stands in the message already.

@@ -13,6 +13,7 @@ var pgbouncerOnly = map[string]map[string]string{
 		"verbose":               "use log_level",
 		"conffile":              "use the command line to name the file",
 		"job_name":              "use none: it names a service of Windows",
+		"service_name":          "use none: it names a service of Windows",
 		"pkt_buf":               "use none: the connections of an event loop share one buffer",
 		"sbuf_loopcnt":          "use none: an event loop bounds each connection's turn by itself",
 		"suspend_timeout":       "use none: SUSPEND returns at once and drops no client",
@@ -35,6 +36,9 @@ const noTLS13Ciphers = "use none: Go's TLS chooses among the ciphers of TLS 1.3 
 // InsteadOf says what takes the place of a key of [pgbouncer] that Fencepost lacks; "" for any other key.
 func InsteadOf(key string) string { return pgbouncerOnly["fencepost"][key] }
 
+// PgBouncerOnly returns the keys that InsteadOf knows, sorted.
+func PgBouncerOnly() []string { return sortedKeys(pgbouncerOnly["fencepost"]) }
+
 // unknownSetting is the rule for a key that the section does not have.
 func unknownSetting(section, key string, known []setting) string {
 	if hint, ok := pgbouncerOnly[section][key]; ok {
@@ -50,32 +54,33 @@ func unknownSetting(section, key string, known []setting) string {
 	if section != "shards" && slices.ContainsFunc(shardSettings, func(s setting) bool { return s.key == key && key != "hosts" }) {
 		return "unknown key here, it belongs to [shards.NAME]"
 	}
-	return "unknown key" + didYouMean(key, names)
+	return "unknown key" + DidYouMean(key, names)
 }
 
-// didYouMean suggests the word that name was most likely meant to be, if there is one.
-func didYouMean(name string, known []string) string {
+// DidYouMean suggests the word that name was most likely meant to be, as the end of a sentence; "" if there is none.
+func DidYouMean(name string, known []string) string {
 	if near, ok := nearest(name, known); ok {
 		return ", did you mean " + near + "?"
 	}
 	return ""
 }
 
-// nearest finds the word in known that name was most likely meant to be: one holds the other, or few letters differ.
+// nearest finds the word in known that name was most likely meant to be: a slip of a letter or two, else one holds the
+// other, else few letters differ.
 func nearest(name string, known []string) (string, bool) {
 	if len(name) > 2*maxName {
 		return "", false // also bounds the work
 	}
 	name = strings.ToLower(name)
-	for _, word := range known {
-		if len(name) > 3 && strings.Contains(word, name) || len(word) > 3 && strings.Contains(name, word) {
-			return word, true
-		}
-	}
 	best, least := "", len(name)/3+2
 	for _, word := range known {
 		if d := distance(name, word); d < least {
 			best, least = word, d
+		}
+	}
+	for _, word := range known {
+		if (best == "" || least > 2) && (len(name) > 3 && strings.Contains(word, name) || len(word) > 3 && strings.Contains(name, word)) {
+			return word, true
 		}
 	}
 	return best, best != ""

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"reflect"
@@ -19,7 +20,7 @@ func setValue(field reflect.Value, s setting, raw any) (rule string) {
 	case *bool:
 		v, ok := raw.(bool)
 		if !ok {
-			return "must be true or false"
+			return boolRule(raw)
 		}
 		*p = v
 	case *int:
@@ -137,16 +138,13 @@ func setIdentifier(p *uint64, raw any) string {
 }
 
 func setDuration(p *time.Duration, s setting, raw any) string {
-	if _, number := raw.(int64); number {
-		return `must be a string with a unit, such as "5s": a number does not say whether it means seconds`
-	}
 	text, ok := raw.(string)
 	if !ok {
-		return `must be a string with a unit, such as "5s"`
+		return cmp.Or(unitRule(s.key, raw), `must be a string with a unit, such as "5s"`)
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return `must be a duration such as "500ms", "5s", "10m" or "1h30m"`
+		return cmp.Or(unitRule(s.key, raw), `must be a duration such as "500ms", "5s", "10m" or "1h30m"`)
 	}
 	if d < tagDuration(s.min) || d > tagDuration(s.max) {
 		return fmt.Sprintf("must be a duration from %s to %s", s.min, s.max)

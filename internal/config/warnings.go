@@ -9,6 +9,15 @@ import (
 // a start and a reload.
 func (c *Config) Warnings() []Problem { return slices.Clone(c.warnings) }
 
+// Mistakes returns the warnings that are mistakes as a *Problems; nil if there are none.
+func (c *Config) Mistakes() error {
+	list := slices.DeleteFunc(c.Warnings(), func(p Problem) bool { return !p.Mistake })
+	if len(list) == 0 {
+		return nil
+	}
+	return &Problems{Path: c.Path, List: list}
+}
+
 // warnOfFleet says that a member with nobody to join by does not know that there are others.
 func (r *reader) warnOfFleet(c *Config) {
 	if f := c.Fleet; f != nil && len(f.Join) == 0 && f.Size <= 1 && !c.anyStateFile() {

@@ -98,6 +98,13 @@ func NoSuchDatabase(name string) *Error {
 		Hint: "Add it to [databases], or a \"*\" entry for any name."}
 }
 
+// NoDatabaseUser is for a client of a database without a user of its own while auth_type is any.
+func NoDatabaseUser(name string) *Error {
+	return &Error{bounced: true, theirs: "bouncer config error", Severity: SeverityFatal, Code: InvalidAuthorization,
+		Message: fmt.Sprintf("database %q has no user to log in to the server with", name),
+		Detail:  "With auth_type any the client's name says nothing.", Hint: "Set user for the database."}
+}
+
 // DatabaseDisabled is for a new client of a database that DISABLE closed. PgBouncer's text.
 func DatabaseDisabled(name string) *Error {
 	return &Error{bounced: true, Severity: SeverityFatal, Code: CannotConnectNow, Message: fmt.Sprintf("database %q is disabled", name),

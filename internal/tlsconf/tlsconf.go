@@ -10,10 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"fencepost/internal/textfile"
 )
 
 // Mode is an sslmode, in libpq's words.
@@ -92,7 +93,7 @@ func (s Settings) Read() (f Files, err error) {
 // readPEM reads a file and refuses one that is empty or ends inside of a block, as a file does while it is written. The standard library
 // skips such a block: a chain would lose a link and a bundle an authority, and an empty list would revoke nothing.
 func readPEM(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", cause(err))
 	}

@@ -20,6 +20,7 @@ var startupPackets = [][]string{
 	{"IntervalStyle", "ISO_8601", "standard_conforming_strings", "off", "DateStyle", "DMY", "app.a_b", "it's"},
 	{"role", "pg_monitor", "lock_timeout", "1min", "application_name", "näme"},
 	{"client_encoding", "latin1", "bytea_output", "escape"},
+	{"application_name", "caf\xe9"}, {"options", "-c application_name=\xff\x01"}, // not UTF-8
 	// Refused by the server.
 	{"no_such_setting", "1"}, {"options", "-c no_such_setting=1"}, {"work_mem", "much"}, {"statement_timeout", "-5"}, {"max_connections", "5"},
 	{"log_statement", "all"}, {"TimeZone", "Nowhere/Land"}, {"role", "nobody_at_all"}, {"fsync", "off"}, {"server_version", "9"},

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"fencepost/internal/config"
+	"fencepost/internal/textfile"
 )
 
 // serviceAccount is where the kubelet mounts a pod's credentials.
@@ -72,7 +73,7 @@ func findAccess(c config.Source, env func(string) string, account string) (acces
 	case env("KUBECONFIG") != "":
 		return readKubeconfigs(filepath.SplitList(env("KUBECONFIG")), context)
 	case env("KUBERNETES_SERVICE_HOST") != "" && context == "":
-		namespace, err := os.ReadFile(account + "/namespace")
+		namespace, err := textfile.Read(account + "/namespace")
 		if err != nil {
 			return access{}, fmt.Errorf("the pod has no token of a service account (automountServiceAccountToken): %w", err)
 		}
@@ -121,7 +122,7 @@ func readKubeconfigs(files []string, context string) (a access, err error) {
 }
 
 func readKubeconfig(file string) (k kubeconfig, err error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return k, err
 	}
@@ -169,7 +170,7 @@ func (a access) open(printed *printedToken) (*web, error) {
 	case strings.HasPrefix(w.base, "http:"): // as kubectl: no secret without TLS
 	case u.TokenFile != "":
 		w.bearer = func() (string, error) { // the kubelet replaces the file
-			token, err := os.ReadFile(u.TokenFile)
+			token, err := textfile.Read(u.TokenFile)
 			return strings.TrimSpace(string(token)), err
 		}
 	case u.Token != "":
@@ -184,9 +185,11 @@ func (a access) security() (_ *tls.Config, err error) {
 	read := func(what, data, file string) (pem []byte) {
 		var failed error
 		if data != "" {
-			pem, failed = base64.StdEncoding.DecodeString(data)
+			if pem, failed = base64.StdEncoding.DecodeString(data); failed == nil {
+				pem, failed = textfile.Decode(pem) // kubectl embeds a file as it is
+			}
 		} else if file != "" {
-			pem, failed = os.ReadFile(file)
+			pem, failed = textfile.Read(file)
 		}
 		if failed != nil {
 			err = fmt.Errorf("%s for Kubernetes: %w", what, failed)

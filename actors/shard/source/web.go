@@ -11,10 +11,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"time"
 
 	"fencepost/internal/config"
+	"fencepost/internal/textfile"
 )
 
 // web is the HTTP client of one endpoint. It follows no redirect, which would carry the secret elsewhere.
@@ -32,7 +32,7 @@ const maxDocument = 4 << 20
 func newWeb(c config.Source, endpoint string) (*web, error) {
 	secure := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
-		pem, err := os.ReadFile(c.CAFile)
+		pem, err := textfile.Read(c.CAFile)
 		if err != nil {
 			return nil, err
 		}
@@ -41,7 +41,15 @@ func newWeb(c config.Source, endpoint string) (*web, error) {
 		}
 	}
 	if c.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+		cert, err := textfile.Read(c.CertFile)
+		if err != nil {
+			return nil, err
+		}
+		key, err := textfile.Read(c.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		pair, err := tls.X509KeyPair(cert, key)
 		if err != nil {
 			return nil, err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"fencepost/internal/auth/hba"
+	"fencepost/internal/textfile"
 )
 
 const (
@@ -141,7 +142,7 @@ func security(host string) (*tls.Config, error) {
 	if path == "" {
 		return c, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("LDAPTLS_CACERT: %w", err)
 	}

@@ -2,7 +2,7 @@
 // where, maps (pg_ident.conf) which names of certificates or of the operating system are which users.
 //
 // Whatever makes no sense before a pooler is refused with the line that has it, and never skipped: a rule that was left out
-// would let in whom the next one lets in.
+// would let in whom the next one lets in. For the same reason a line with a method that only a server has rejects its clients.
 package hba
 
 import (
@@ -46,6 +46,8 @@ type Rules struct{ list []Rule }
 type Rule struct {
 	At     string // "path:line"
 	Method Method
+	// Instead says why the line's own method cannot be offered, so that Method is Reject; "": Method is the line's.
+	Instead string
 	// Map names the map of user names, for peer and cert; "": the names are equal.
 	Map string
 	// ClientCert is verify-ca or verify-full where the client must show a certificate besides; "": it need not.

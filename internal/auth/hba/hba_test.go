@@ -102,7 +102,6 @@ func TestMistakes(t *testing.T) {
 		"local all all md5 pamservice=x":        "no option",
 		"local all all ldap ldaptls=true":       "0 or 1",
 		strings.Repeat("include hba\n", 20):     "include each other",
-		"local all all gss":                     "no GSSAPI",
 		"local all all ldap ldapprefix=cn=":     "ldapserver or ldapurl",
 		"local all all ldap ldapserver=a":       "needs ldapbasedn",
 		"local all all ldap ldapserver=a ldapprefix=x ldapbasedn=y":                             "cannot be used together",
@@ -115,8 +114,6 @@ func TestMistakes(t *testing.T) {
 		"local all all ldap map=x ldapurl=ldaps://x/y":                                          "map goes with",
 		"local all all md5 ldapserver=a":                                                        "no option",
 		"local all all cert":                                                                    "hostssl connections alone",
-		"host all all all peer":                                                                 "local connections alone",
-		"host all all all ident":                                                                "local connections alone",
 		"local samerole all trust":                                                              "known to the server alone",
 		"local all +staff trust":                                                                "known to the server alone",
 		"local /( all trust":                                                                    "regular expression",
@@ -141,6 +138,16 @@ func TestMistakes(t *testing.T) {
 	}
 	if _, problems := Parse("h", disk{"h": "x\n\nlocal all all trust\nlocal\n"}, nil); fmt.Sprint(problems) != `[h:1: the type must be one of local, host, hostssl, hostnossl, hostgssenc, hostnogssenc, not "x" h:4: the line ends before its databases]` {
 		t.Errorf("%v", problems)
+	}
+}
+
+// A method that cannot be offered rejects the clients of its line: none of them goes on to the next.
+func TestMethodsOfServers(t *testing.T) {
+	for method, want := range map[string]string{"gss include_realm=0": "no GSSAPI", "peer": "local connections alone", "ident map=m": "local connections alone"} {
+		rules, problems := Parse("h", disk{"h": "host all all all " + method + "\nhost all all all trust"}, nil)
+		if r := rules.Find(Client{Addr: netip.IPv6Loopback()}); problems != nil || r.Method != Reject || !strings.Contains(r.Instead, want) {
+			t.Errorf("%s: %v, %v", method, r, problems)
+		}
 	}
 }
 

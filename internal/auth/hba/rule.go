@@ -78,6 +78,9 @@ func (p *ruleParser) rule() (r Rule, ok bool) {
 	if !ok || !p.method(&r, method.text) {
 		return r, false
 	}
+	if r.Instead != "" { // its options are those of the other method
+		r.Method, p.fields = Reject, nil
+	}
 	for _, field := range p.fields {
 		for _, t := range field {
 			p.option(&r, t.text)
@@ -151,8 +154,8 @@ func maskLength(mask string, of netip.Addr) (bits int, ok bool) {
 func (p *ruleParser) method(r *Rule, method string) bool {
 	r.Method = Method(method)
 	if why, there := elsewhere[method]; there {
-		p.problem(p.at, "the method %s cannot be used: %s", method, why)
-		return false
+		r.Instead = "the method " + method + " cannot be used: " + why
+		return true
 	}
 	switch r.Method {
 	case Trust, Reject, Password, MD5, SCRAM:
@@ -165,8 +168,7 @@ func (p *ruleParser) method(r *Rule, method string) bool {
 		return true
 	case "ident", Peer:
 		if r.kind != "local" {
-			p.problem(p.at, "the method %s can be used for local connections alone", method)
-			return false
+			r.Instead = "the method " + method + " can be used for local connections alone"
 		}
 		r.Method = Peer
 		return true

@@ -4,13 +4,13 @@ package pgbouncer
 import (
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 
 	"fencepost/internal/config"
+	"fencepost/internal/textfile"
 )
 
 // Load reads a pgbouncer.ini as settings. What Fencepost does not have is a warning; problems are named by the ini's own lines.
@@ -30,13 +30,13 @@ func Import(path string) (*config.Translation, error) { return translate(path, t
 
 // translate is Import. A start takes a [pgbouncer] without keys. A reload refuses one that has lost them all: an editor may be writing it.
 func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
-	entries, err := readINI(path)
+	entries, strays, err := readINI(path)
 	if err != nil {
 		return nil, err
 	}
 	empty := !slices.ContainsFunc(entries, func(e entry) bool { return e.section == "pgbouncer" })
 	if empty {
-		if text, err := os.ReadFile(path); err != nil || !mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
+		if text, err := textfile.Read(path); err != nil || !mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
 			return nil, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path)
 		}
 	}
@@ -50,6 +50,9 @@ func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
 			im.peerID = e.value
 		}
 	}
+	for _, at := range strays {
+		im.note(entry{at: at}, textfile.StrayRule)
+	}
 	im.line("# Made of %s. Look for mistakes with: fencepost check -c FILE", path)
 	for _, write := range []func([]entry) error{im.process, im.databases, im.users, im.peers} {
 		im.at = im.file
@@ -57,11 +60,7 @@ func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
 			return nil, err
 		}
 	}
-	for _, e := range entries {
-		if !slices.Contains([]string{"pgbouncer", "databases", "users", "peers"}, e.section) {
-			im.note(e, "there is no section ["+e.section+"]")
-		}
-	}
+	im.outside(entries)
 	im.made.Text = im.out.String()
 	return &im.made, nil
 }
@@ -105,6 +104,9 @@ func (im *importer) process(entries []entry) error {
 			continue
 		}
 		im.at = e.at
+		if im.unknown(e) {
+			continue
+		}
 		if e.key == "verbose" {
 			if e.value != "0" {
 				im.line(`log_level = "debug"`)
@@ -145,8 +147,14 @@ func (im *importer) databases(entries []entry) error {
 		var rest []entry
 		for _, p := range all {
 			switch {
+			case im.unknown(p):
+			case p.key == "host" && strings.Trim(p.value, ", \t") == "":
+				im.note(p, "is empty: the server is the one at the Unix socket in "+im.socketDir)
 			case p.value == "": // as if it were not there
 			case p.key == "host":
+				if err := urlError(p.at, p.value); err != nil {
+					return err
+				}
 				host = p.value
 			case p.key == "port":
 				port = p.value
@@ -160,7 +168,7 @@ func (im *importer) databases(entries []entry) error {
 				rest = append(rest, respelled(p))
 			}
 		}
-		im.hosts(strings.Split(host, ","), strings.Split(port, ","))
+		im.hosts(e, strings.Split(host, ","), strings.Split(port, ","))
 		for _, p := range rest {
 			im.setting(p, reflect.TypeFor[config.Database]())
 		}
@@ -168,10 +176,14 @@ func (im *importer) databases(entries []entry) error {
 	return nil
 }
 
-func (im *importer) hosts(hosts, ports []string) {
+func (im *importer) hosts(e entry, hosts, ports []string) {
 	var addrs []string
 	for i, h := range hosts {
-		if h = strings.TrimSpace(h); strings.Contains(h, ":") {
+		if h = strings.TrimSpace(h); h == "" {
+			im.note(e, "has an empty name in its list of hosts, which is left out")
+			continue
+		}
+		if strings.Contains(h, ":") {
 			h = "[" + h + "]"
 		}
 		if addr := quote(h + ":" + strings.TrimSpace(ports[min(i, len(ports)-1)])); !slices.Contains(addrs, addr) {
@@ -198,7 +210,7 @@ func (im *importer) users(entries []entry) error {
 		}
 		im.line("\n[users.%s]", quote(e.key))
 		for _, p := range all {
-			if !inherits(p) {
+			if !im.unknown(p) && !inherits(p) {
 				im.setting(respelled(p), reflect.TypeFor[config.User]())
 			}
 		}
@@ -223,8 +235,10 @@ func (im *importer) peers(entries []entry) error {
 				host = p.value
 			case "port":
 				port = p.value
-			default:
+			case "pool_size":
 				im.note(p, "has no effect: each cancel for a peer has a connection of its own")
+			default:
+				im.unknown(p)
 			}
 		}
 		im.line("\n[peers.%s]\naddr = %s", quote(e.key), quote(net.JoinHostPort(host, port)))

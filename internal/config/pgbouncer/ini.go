@@ -3,10 +3,12 @@ package pgbouncer
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+
+	"fencepost/internal/textfile"
 )
 
 // entry is one setting of a file.
@@ -20,11 +22,12 @@ type entry struct {
 const maxIncludes = 10
 
 // readINI returns the settings of a file and of those it includes (%include, relative to the working directory, as
-// PgBouncer has it), in order; of a key that is there twice the last. The error names file and line.
-func readINI(path string) ([]entry, error) {
+// PgBouncer has it), in order; of a key that is there twice the last. strays are the places of textfile.StrayCR. The error names
+// file and line.
+func readINI(path string) (entries []entry, strays []string, err error) {
 	var r iniReader
 	if err := r.file(path, 0); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	last := map[[2]string]int{}
 	for i, e := range r.entries {
@@ -36,24 +39,27 @@ func readINI(path string) ([]entry, error) {
 			kept = append(kept, e)
 		}
 	}
-	return kept, nil
+	return kept, r.strays, nil
 }
 
 type iniReader struct {
 	section string
 	entries []entry
+	strays  []string
 }
 
 func (r *iniReader) file(path string, depth int) error {
 	if depth > maxIncludes {
 		return fmt.Errorf("%s: files include each other more than %d deep", path, maxIncludes)
 	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return err
 	}
-	text := strings.TrimPrefix(string(data), "\ufeff")
-	for i, line := range strings.Split(text, "\n") {
+	if n := textfile.StrayCR(data); n > 0 {
+		r.strays = append(r.strays, fmt.Sprintf("%s:%d", filepath.Base(path), n))
+	}
+	for i, line := range strings.Split(string(data), "\n") {
 		at := fmt.Sprintf("%s:%d", filepath.Base(path), i+1)
 		line = strings.TrimSpace(line)
 		switch {
@@ -67,6 +73,9 @@ func (r *iniReader) file(path string, depth int) error {
 		case line[0] == '[' && strings.HasSuffix(line, "]"):
 			r.section = line[1 : len(line)-1]
 			continue
+		case commentedSection.MatchString(line):
+			r.section, _, _ = strings.Cut(line[1:], "]")
+			continue
 		}
 		key, rest, err := cutKey(line)
 		if err != nil {
@@ -76,6 +85,8 @@ func (r *iniReader) file(path string, depth int) error {
 	}
 	return nil
 }
+
+var commentedSection = regexp.MustCompile(`^\[\w+\]\s*[;#]`)
 
 var errNoSetting = errors.New("is neither a section, nor a comment, nor a setting (key = value)")
 
@@ -113,16 +124,28 @@ func unquote(s string, quote byte) (text, rest string, ok bool) {
 	return "", "", false
 }
 
+// nextPair is what follows an empty host=, as a template leaves it. PgBouncer takes the next pair for the host's name, and starts. Other
+// values may look like a pair, a password for one.
+var nextPair = regexp.MustCompile(`^[ \t]+\w+[ \t]*=`)
+
 // pairs splits a connection string, key=value with values in single quotes where they need them.
 func pairs(e entry) (all []entry, err error) {
+	if first, _, _ := strings.Cut(e.value, "="); strings.Contains(first, "://") {
+		if err := urlError(e.at, e.value); err != nil {
+			return nil, err
+		}
+	}
 	for s := strings.TrimSpace(e.value); s != ""; s = strings.TrimSpace(s) {
 		key, rest, ok := strings.Cut(s, "=")
 		if key = strings.TrimSpace(key); !ok || key == "" || strings.ContainsAny(key, " \t'") {
 			return nil, fmt.Errorf("%s: %s is no list of key=value", e.at, e.key) // the text may hold a password
 		}
+		empty := key == "host" && nextPair.MatchString(rest)
 		rest = strings.TrimLeft(rest, " \t")
 		var value string
-		if strings.HasPrefix(rest, "'") {
+		if empty {
+			s = rest
+		} else if strings.HasPrefix(rest, "'") {
 			if value, s, ok = unquote(rest, '\''); !ok {
 				return nil, fmt.Errorf("%s: the value of %s has no closing quote", e.at, key)
 			}

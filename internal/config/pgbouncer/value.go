@@ -15,12 +15,12 @@ import (
 	"fencepost/internal/config"
 )
 
-// setting writes one key of the section that has these fields, as a comment if there is no such key.
+// setting writes one key of the section that has these fields, as a comment if only PgBouncer has it.
 func (im *importer) setting(e entry, section reflect.Type) {
 	i := slices.IndexFunc(reflect.VisibleFields(section), func(f reflect.StructField) bool { return f.Tag.Get("key") == e.key })
 	if i < 0 {
 		im.line("# without effect: %s", quote(e.key))
-		im.note(e, "has no effect; "+cmp.Or(config.InsteadOf(e.key), "the key is unknown"))
+		im.note(e, "has no effect; "+config.InsteadOf(e.key))
 		return
 	}
 	value, ok := write(e, reflect.New(section.Field(i).Type).Interface())

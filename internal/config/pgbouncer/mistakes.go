@@ -1,0 +1,79 @@
+package pgbouncer
+
+import (
+	"fmt"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+
+	"fencepost/internal/config"
+)
+
+var sections = []string{"pgbouncer", "databases", "users", "peers"}
+
+// keys are those that PgBouncer or Fencepost knows, by section.
+var keys = map[string][]string{
+	"pgbouncer": keysOf[config.Fencepost](config.PgBouncerOnly()...),
+	"databases": keysOf[config.Database]("host", "port", "reserve_pool"),
+	"users":     keysOf[config.User]("reserve_pool"),
+	"peers":     {"host", "port", "pool_size"},
+}
+
+func keysOf[Section any](more ...string) (all []string) {
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[Section]()) {
+		if key := f.Tag.Get("key"); key != "" {
+			all = append(all, key)
+		}
+	}
+	return append(all, more...)
+}
+
+// mistake notes what PgBouncer would refuse the file for.
+func (im *importer) mistake(e entry, what string) {
+	im.made.Notes = append(im.made.Notes, config.Problem{At: e.at, Key: e.key, Rule: what, Mistake: true})
+}
+
+// unknown notes a key that neither program knows, and reports whether e has one.
+func (im *importer) unknown(e entry) bool {
+	if slices.Contains(keys[e.section], e.key) {
+		return false
+	}
+	others := slices.DeleteFunc(slices.Clone(keys[e.section]), func(key string) bool { return key == "hosts" }) // it is made of host and port
+	hint := config.DidYouMean(e.key, others)
+	if e.section != "pgbouncer" && slices.Contains(keys["pgbouncer"], e.key) {
+		hint = " here, it belongs to [pgbouncer]"
+	}
+	im.line("# without effect: %s", quote(e.key))
+	im.mistake(e, "has no effect; the key is unknown"+hint)
+	return true
+}
+
+// outside notes the entries that stand in none of the sections.
+func (im *importer) outside(entries []entry) {
+	for _, e := range entries {
+		if e.section == "" {
+			im.mistake(e, "has no effect; it stands before the first section")
+		} else if !slices.Contains(sections, e.section) {
+			im.mistake(e, "there is no section ["+e.section+"]"+config.DidYouMean(e.section, sections))
+		}
+	}
+}
+
+// urlError is for a URL in the place of a connection string or of its host; nil for anything else.
+func urlError(at, written string) error {
+	addrs, isURL := config.URLHosts(written)
+	if !isURL {
+		return nil
+	}
+	var hosts, ports []string
+	for _, addr := range addrs {
+		host, port, _ := net.SplitHostPort(addr) // they are made so
+		hosts, ports = append(hosts, host), append(ports, port)
+	}
+	if len(slices.Compact(slices.Clone(ports))) == 1 {
+		ports = ports[:1]
+	}
+	return fmt.Errorf("%s: a URL cannot stand here: write host=%s port=%s, and the rest as dbname=, user= and password=",
+		at, strings.Join(hosts, ","), strings.Join(ports, ","))
+}

@@ -1,0 +1,160 @@
+// Package textfile reads files as people's editors and shells save them: with a byte order mark, in UTF-16, with any line ends.
+// Every file that Fencepost is given passes through here (decision 0057).
+package textfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"os"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+const mark = "\ufeff"
+
+var (
+	errUTF16 = errors.New("the file is in UTF-16, and cut off or damaged: save it as UTF-8")
+	errUTF32 = errors.New("the file is in UTF-32: save it as UTF-8")
+)
+
+// Read is os.ReadFile and Decode. Errors are *fs.PathError.
+func Read(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if data, err = Decode(data); err != nil {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: err}
+	}
+	return data, nil
+}
+
+// Decode returns the contents of a file as UTF8 does, in lines that end with LF or CRLF and begin without a byte order mark: files that
+// were put together with cat have several.
+//
+// In a file that has LFs a lone CR may be no line end. It stays where that makes a difference to parsers that split at LF alone, as
+// PostgreSQL's and PgBouncer's do: between quotes, and, if most lines end with LF, in a comment. StrayCR finds it.
+func Decode(data []byte) ([]byte, error) {
+	data, err := UTF8(data)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.IndexByte(data, '\r') >= 0 {
+		data = endLines(data)
+	}
+	return bytes.ReplaceAll(data, []byte("\n"+mark), []byte("\n")), nil
+}
+
+// UTF8 returns the contents of a file without its byte order mark, and converts UTF-16. It changes nothing else, also no byte that is
+// not UTF-8, so it suits a file that is one secret. It fails for UTF-32 and for broken UTF-16.
+func UTF8(data []byte) ([]byte, error) {
+	if bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")) {
+		return nil, errUTF32
+	}
+	if order := utf16Order(data); order != nil {
+		var err error
+		if data, err = fromUTF16(data, order); err != nil {
+			return nil, err
+		}
+	}
+	for bytes.HasPrefix(data, []byte(mark)) {
+		data = data[len(mark):]
+	}
+	return data, nil
+}
+
+// StrayRule is the warning for the line that StrayCR finds.
+const StrayRule = "a CR in a comment or between quotes does not end the line, since other lines end with LF: save the file with one kind of line ends"
+
+// StrayCR returns the number, from 1, of the first line of a decoded text that has a CR before its end; 0 if none has.
+func StrayCR(text []byte) int {
+	n := 0
+	for line := range bytes.Lines(text) {
+		if n++; bytes.IndexByte(bytes.TrimRight(line, "\r\n"), '\r') >= 0 {
+			return n
+		}
+	}
+	return 0
+}
+
+// utf16Order is nil for what is not UTF-16. Without a mark it goes by the zero bytes of ASCII characters, which no other text has.
+func utf16Order(data []byte) binary.ByteOrder {
+	switch {
+	case bytes.HasPrefix(data, []byte("\xff\xfe")):
+		return binary.LittleEndian
+	case bytes.HasPrefix(data, []byte("\xfe\xff")):
+		return binary.BigEndian
+	case len(data)%2 != 0 || bytes.IndexByte(data, 0) < 0:
+		return nil
+	}
+	little, big := 0, 0
+	for i := 0; i < len(data); i += 2 {
+		if data[i] != 0 && data[i+1] == 0 {
+			little++
+		} else if data[i] == 0 && data[i+1] != 0 {
+			big++
+		}
+	}
+	switch {
+	case max(little, big) <= len(data)/4: // half of the characters
+		return nil
+	case little > big:
+		return binary.LittleEndian
+	}
+	return binary.BigEndian
+}
+
+func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, error) {
+	if len(data)%2 != 0 {
+		return nil, errUTF16
+	}
+	text := make([]byte, 0, len(data)/2)
+	for ; len(data) > 0; data = data[2:] {
+		r := rune(order.Uint16(data))
+		if utf16.IsSurrogate(r) {
+			if data = data[2:]; len(data) == 0 {
+				return nil, errUTF16
+			}
+			if r = utf16.DecodeRune(r, rune(order.Uint16(data))); r == utf8.RuneError {
+				return nil, errUTF16
+			}
+		}
+		text = utf8.AppendRune(text, r)
+	}
+	return text, nil
+}
+
+// endLines makes an LF of each lone CR that ends a line.
+func endLines(data []byte) []byte {
+	feeds := bytes.Count(data, []byte("\n"))
+	mostlyLF := feeds > bytes.Count(data, []byte("\r"))-bytes.Count(data, []byte("\r\n"))
+	text := bytes.Clone(data)
+	var quote byte // that is open
+	comment, blank, atEnd := false, true, 0
+	for i, c := range data {
+		if c == '\r' && i >= atEnd { // once for a run of them
+			atEnd = len(data) - len(bytes.TrimLeft(data[i:], "\r"))
+		}
+		if c == '\r' && (atEnd == len(data) || data[atEnd] != '\n') && (quote == 0 || feeds == 0) && (!comment || !mostlyLF) {
+			c, text[i] = '\n', '\n'
+		}
+		switch {
+		case c == '\n':
+			quote, comment, blank = 0, false, true
+			continue
+		case comment:
+		case quote != 0:
+			if c == quote {
+				quote = 0
+			}
+		case c == '"' || c == '\'':
+			quote = c
+		case c == '#' || c == ';' && blank:
+			comment = true
+		}
+		blank = blank && (c == ' ' || c == '\t')
+	}
+	return text
+}
