@@ -66,27 +66,22 @@ func (n noted) list(path string) ([]string, error) {
 	return n.secretSource.list(path)
 }
 
-// hbaFiles are the files of rules as package hba reads them.
-type hbaFiles struct {
+// accessFiles are the files of users or rules that a key of [fencepost] leads to, as package hba reads them.
+type accessFiles struct {
 	r   *reader
 	key string
 }
 
-func (f hbaFiles) Read(path string) ([]byte, error) {
-	text, err := f.r.lines(path, f.key)
-	return []byte(text), err
-}
-
-func (f hbaFiles) List(dir string) ([]string, error) { return f.r.secrets.list(dir) }
-
-// lines reads a file of users or rules that a key of [fencepost] leads to.
-func (r *reader) lines(path, key string) (string, error) {
-	text, err := r.secrets.text(path)
-	if n := textfile.StrayCR([]byte(text)); n > 0 {
-		r.warn(fmt.Sprintf("%s:%d: %s", path, n, textfile.StrayRule), nil, "fencepost", key)
+func (f accessFiles) Read(path string) ([]byte, error) {
+	text, err := f.r.secrets.text(path)
+	data := []byte(text)
+	if n := textfile.StrayCR(data); n > 0 {
+		f.r.warn(fmt.Sprintf("%s:%d: %s", path, n, textfile.StrayRule), nil, "fencepost", f.key)
 	}
-	return text, err
+	return data, err
 }
+
+func (f accessFiles) List(dir string) ([]string, error) { return f.r.secrets.list(dir) }
 
 // readAccess reads the files that say who may log in, and how.
 func (r *reader) readAccess(c *Config) {
@@ -112,10 +107,10 @@ func (r *reader) readAccess(c *Config) {
 	}
 	var problems []error
 	if f.AuthIdentFile != "" {
-		c.Maps, problems = hba.ParseMaps(f.AuthIdentFile, hbaFiles{r, "auth_ident_file"})
+		c.Maps, problems = hba.ParseMaps(f.AuthIdentFile, accessFiles{r, "auth_ident_file"})
 		r.accessProblems("auth_ident_file", problems)
 	}
-	c.Rules, problems = hba.Parse(f.AuthHBAFile, hbaFiles{r, "auth_hba_file"}, ownNetworks())
+	c.Rules, problems = hba.Parse(f.AuthHBAFile, accessFiles{r, "auth_hba_file"}, ownNetworks())
 	for _, rule := range c.Rules.All() {
 		if rule.Instead != "" {
 			r.warn(rule.At+": "+rule.Instead+"; the logins that this line matches are refused", nil, "fencepost", "auth_hba_file")

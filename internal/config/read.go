@@ -31,24 +31,15 @@ func (r *reader) warn(rule string, value any, path ...string) {
 }
 
 // strict is problem for a rule that PgBouncer lacks: with like_pgbouncer it is a warning, so that a file that runs there runs here.
-func (r *reader) strict(rule string, value any, path ...string) {
-	if r.likePgBouncer() {
-		r.warn(rule, value, path...)
+func (r *reader) strict(rule string, value any, path ...string) { r.tolerate(rule, "", value, path...) }
+
+// tolerate is strict with a warning that goes on to say what follows from the broken rule.
+func (r *reader) tolerate(rule, follows string, value any, path ...string) {
+	if r.valueAt([]string{"fencepost", "like_pgbouncer"}) == true {
+		r.warn(strings.TrimSuffix(rule+"; "+follows, "; "), value, path...)
 	} else {
 		r.problem(rule, value, path...)
 	}
-}
-
-// tolerate is strict with a warning that says what follows from the broken rule.
-func (r *reader) tolerate(rule, follows string, value any, path ...string) {
-	if r.likePgBouncer() {
-		rule += "; " + follows
-	}
-	r.strict(rule, value, path...)
-}
-
-func (r *reader) likePgBouncer() bool {
-	return r.valueAt([]string{"fencepost", "like_pgbouncer"}) == true
 }
 
 func newProblem(rule string, value any, path []string) Problem {

@@ -20,7 +20,7 @@ func (c *Config) keepUsers(next *Config, err error) (*Config, error) {
 // readUserlist adds the users of auth_file. What a section [users.NAME] says of one comes first.
 func (r *reader) readUserlist(c *Config) {
 	path := c.Fencepost.AuthFile
-	text, err := r.lines(path, "auth_file")
+	text, err := accessFiles{r, "auth_file"}.Read(path)
 	if c.awaited = errors.Is(err, fs.ErrNotExist); c.awaited {
 		r.tolerate(noSuchFile, "its users can log in when it is there", path, "fencepost", "auth_file")
 		return
@@ -30,7 +30,7 @@ func (r *reader) readUserlist(c *Config) {
 		return
 	}
 	n := 0
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(string(text)) {
 		n++
 		name, written, rule := userlistLine(strings.TrimRight(line, "\r\n"))
 		if name == "" && rule == "" {
