@@ -258,6 +258,9 @@ func (b *builder) finish() {
 		}
 	}
 	c.always, c.login = c.reaches[place(b.anywhere)], reach(b.atLogin)
+	if c.always.Does&Draws != 0 {
+		c.always.Sequence = 1
+	}
 	c.suspects, c.count = b.suspects(), len(b.functions)
 	if b.incomplete {
 		c.fingerprint = "" // the next look fetches everything

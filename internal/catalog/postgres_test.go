@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -130,7 +132,7 @@ func TestOnPostgreSQL(t *testing.T) {
 }
 
 // checkScript runs a file of cases, which empty lines divide. A line "text --> effects settings" is a text and its Reach, "-- from N" a
-// version of PostgreSQL; the others are run. Each case has a look, which builds on the one before.
+// version of PostgreSQL; the others are run. The texts are run as well. Each case has a look, which builds on the one before.
 func checkScript(s *server, file string) {
 	script, err := os.ReadFile(file)
 	if err != nil {
@@ -138,6 +140,7 @@ func checkScript(s *server, file string) {
 	}
 	version := s.exec("SELECT current_setting('server_version_num')::int / 10000")
 	var c *Catalog
+	left := 0
 	for section := range strings.SplitSeq(string(script), "\n\n") {
 		if _, from, found := strings.Cut(section, "-- from "); found && version < from[:2] {
 			continue
@@ -164,6 +167,41 @@ func checkScript(s *server, file string) {
 			if got != want {
 				s.Errorf("%s\n     got %s\n    want %s", text, got, want)
 			}
+			if !notRun.MatchString(text) {
+				left += s.holds(c.Reach([]byte(text)), text, dotted.FindAllString(strings.ToLower(section), -1))
+			}
 		}
 	}
+	if left < 30 {
+		s.Errorf("only %d texts have left something in their session", left)
+	}
+}
+
+var (
+	// notRun would change the catalog, wait for data, or leave what their own text shows.
+	notRun = regexp.MustCompile(`^(SET|BEGIN|CREATE|ALTER|DROP|GRANT|SUSPECTS)|STDIN|STDOUT|1 INTO|_slot`)
+	dotted = regexp.MustCompile(`\b(app|m|a|b|c)\.\w+`)
+)
+
+// holds runs a text, and checks that its Reach covers what it has left in the session. It returns 1 if there was anything.
+func (s *server) holds(r Reach, text string, names []string) int {
+	s.Helper()
+	s.exec("DISCARD ALL", "SET max_stack_depth = '100kB'; SET statement_timeout = '20s'")
+	_, _ = s.conn.Exec(s.Context(), text).ReadAll() // one that fails may leave something, too
+	left := strings.Fields(s.exec(`SELECT concat_ws(' ',
+		(SELECT string_agg(name, ' ') FROM pg_settings WHERE source = 'session' AND name !~ '^(max_stack_depth|statement_timeout|transaction_.*)$'),
+		(SELECT string_agg(n, ' ') FROM unnest('{` + strings.Join(names, ",") + `}'::text[]) AS n WHERE current_setting(n, true) <> ''),
+		(SELECT 'keeps' WHERE EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid())
+			OR EXISTS (SELECT FROM pg_listening_channels()) OR EXISTS (SELECT FROM pg_class WHERE relnamespace = pg_my_temp_schema())))`))
+	if _, err := s.conn.Exec(s.Context(), "SELECT lastval()").ReadAll(); err == nil {
+		left = append(left, "draws")
+	}
+	for _, what := range left {
+		anySetting := r.Does&SetsComputed != 0 || r.Does&SetsAny != 0 && !strings.Contains(what, ".")
+		if !strings.Contains(r.Does.String(), what) && !slices.Contains(r.Settings, what) && (!anySetting || what == "keeps" || what == "draws") {
+			s.Errorf("%s has left %s, and reaches %v", text, what, r)
+		}
+	}
+	s.exec("DISCARD ALL")
+	return min(len(left), 1)
 }

@@ -61,7 +61,7 @@ CREATE FUNCTION computed(n text) RETURNS text LANGUAGE sql AS $$SELECT set_confi
 CREATE FUNCTION computed_local(n text) RETURNS text LANGUAGE sql AS $$SELECT set_config(n, '1', true)$$;
 CREATE FUNCTION zone() RETURNS void LANGUAGE sql AS $$SET LOCAL TIME ZONE 'UTC'$$;
 CREATE FUNCTION privileged() RETURNS void LANGUAGE sql AS $$SET session_replication_role = replica$$;
-CREATE FUNCTION everything() RETURNS void LANGUAGE plpgsql AS $$BEGIN <<l>> LOOP RESET ALL; END LOOP; END$$;
+CREATE FUNCTION everything() RETURNS void LANGUAGE plpgsql AS $$BEGIN <<l>> LOOP RESET ALL; EXIT; END LOOP; END$$;
 CREATE FUNCTION by_view() RETURNS void LANGUAGE sql AS $$UPDATE pg_settings SET setting = '1' WHERE name = 'work_mem'$$;
 CREATE FUNCTION branch() RETURNS void LANGUAGE plpgsql AS $$BEGIN CASE WHEN (CASE WHEN true THEN true END) THEN SET a.a = 1; ELSE SET b.b = 1; END CASE;
   EXCEPTION WHEN others THEN SET SESSION "C".c TO DEFAULT; END$$;
@@ -150,6 +150,7 @@ INSERT INTO local DEFAULT VALUES --> reads_sequences
 REFRESH MATERIALIZED VIEW CONCURRENTLY m --> keeps
 ALTER TABLE t VALIDATE CONSTRAINT x --> sets,defines m.chk m.def
 SELECT dynamic('t') --> replaceable,sets m.del
+DO $$BEGIN EXECUTE format('DELETE FROM %I', 't'); END$$ --> replaceable,sets m.del
 SELECT glued('t') --> replaceable
 SELECT tenant('t') --> replaceable,sets app.t
 SELECT unbounded('set_config(''app.u'', ''1'', false)') --> replaceable,draws,opaque app.u
