@@ -20,6 +20,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -101,10 +102,12 @@ type Backend struct {
 	Pins      state.Pins     // why the holder keeps the backend between transactions
 	Journal   replay.Journal // the holder's present request
 	Hold      Hold
-	Alone     bool // it ends with its first request
-	Defined   bool // its transaction may have changed the catalog
-	MayDefine bool // … by a function, which seldom does
-	Unsent    int  // bytes of the request behind the Prelude
+	Alone     bool          // it ends with its first request
+	Defined   bool          // its transaction may have changed the catalog
+	MayDefine bool          // … by a function, which seldom does
+	Judged    uint64        // the catalog's Outdatings that its statements have taken into account
+	defining  *atomic.Int32 // where it is counted
+	Unsent    int           // bytes of the request behind the Prelude
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
@@ -297,6 +300,7 @@ func (b *Backend) Serve(h Holder) {
 func (b *Backend) Release() {
 	b.holder, b.Pins, b.prelude.unsent, b.prelude.muted = nil, 0, false, false
 	b.loop.StopTimer(&b.alarm)
+	CountIn(b, nil)
 	if b.phase == held {
 		b.phase = left
 		if b.Tracker.Idle() && b.scanner.AtBoundary() && b.lastCode == "" {

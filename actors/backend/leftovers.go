@@ -2,6 +2,7 @@ package backend
 
 import (
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"fencepost/internal/state"
@@ -39,6 +40,19 @@ func resetBy(b *Backend, sql string) {
 	}
 	if b.Left, b.Foreign = b.Left&^removed, b.Foreign&^removed; removed&Unlisted != 0 {
 		b.Settings = state.Settings{}
+	}
+}
+
+// CountIn has the holding counted once among those that run DDL, until Release or a call with nil.
+func CountIn(b *Backend, defining *atomic.Int32) {
+	if b.defining == defining {
+		return
+	}
+	if b.defining != nil {
+		b.defining.Add(-1)
+	}
+	if b.defining = defining; defining != nil {
+		defining.Add(1)
 	}
 }
 

@@ -22,7 +22,8 @@ type Prelude struct {
 // NewPrelude makes one of statements that lead to settings and remove leftovers.
 func NewPrelude(statements []string, settings state.Settings, removes Leftovers) *Prelude {
 	p := &Prelude{statements: len(statements) + 2, settings: settings, removes: removes}
-	for _, sql := range slices.Concat([]string{"BEGIN"}, statements, []string{"COMMIT"}) {
+	// The last client's defaults still hold, and under SERIALIZABLE, READ ONLY, DEFERRABLE a SELECT waits for other transactions.
+	for _, sql := range slices.Concat([]string{"BEGIN ISOLATION LEVEL READ COMMITTED"}, statements, []string{"COMMIT"}) {
 		p.messages = slices.Concat(p.messages, encode(&pgproto3.Parse{Query: sql}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
 	}
 	return p

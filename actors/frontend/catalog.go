@@ -99,19 +99,45 @@ func (f *Frontend) Woken() {
 	f.endTurn()
 }
 
+// defines notes what a statement may do to the catalog.
+func (c *client) defines(b *backend.Backend, does catalog.Effects) {
+	b.Defined, b.MayDefine = b.Defined || does&catalog.Defines != 0, b.MayDefine || does&catalog.MayDefine != 0
+	if w := c.route.Catalog; w != nil && (b.Defined || b.MayDefine) {
+		backend.CountIn(b, &w.Defining)
+	}
+}
+
 // defined tells the watch of a transaction that is over and may have changed the catalog.
 func (c *client) defined(b *backend.Backend) {
 	switch {
 	case b.Defined:
 		c.route.Catalog.Outdate()
-	case b.MayDefine:
-		c.route.Catalog.Suspect(c.loop.Now())
-	default:
+		b.Judged++
+	case !b.MayDefine:
 		return
+	case c.route.Catalog.Suspect(c.loop.Now()):
+		b.Judged++
 	}
 	if b.Tracker.Idle() { // else it may be a later one of the pipeline
 		b.Defined, b.MayDefine = false, false
+		backend.CountIn(b, nil)
 	}
+}
+
+// overtaken reports, once, whether another client's DDL has passed since the statements on b were judged: one that has waited for a
+// migration's lock fires the trigger that this has made. Its answer may even come before the migration's. A question for all that end
+// beside DDL would last as long as an index is built, so those get the cheap reset only.
+func (c *client) overtaken(b *backend.Backend) bool {
+	w := c.route.Catalog
+	if w == nil {
+		return false
+	}
+	if w.Defining.Load() > 0 {
+		b.Left |= backend.Unlisted
+	}
+	judged := b.Judged
+	b.Judged = w.Outdatings()
+	return b.Judged != judged
 }
 
 // knowledge is the catalog by which a client's statements are judged.
@@ -135,9 +161,14 @@ func (k knowledge) widen(r catalog.Reach, facts sqltext.Facts) catalog.Reach {
 		return catalog.Reach{}
 	}
 	if !k.trusted {
-		r.Add(catalog.Reach{Does: catalog.Opaque | catalog.Folds | catalog.Draws, Settings: k.All().Settings})
+		r.Add(k.unknown())
 	}
 	return r
+}
+
+// unknown is the reach of code that the catalog may lack.
+func (k knowledge) unknown() catalog.Reach {
+	return catalog.Reach{Does: catalog.Opaque | catalog.Folds | catalog.Draws, Settings: k.All().Settings}
 }
 
 // unread is the reach of a text that is too long to be read.

@@ -70,7 +70,8 @@ func (o *own) arrive(c *client, b *backend.Backend) {
 }
 
 // begin notes that the client's first request is about to be sent.
-func (o *own) begin(b *backend.Backend) {
+func (o *own) begin(c *client, b *backend.Backend) {
+	b.Judged = c.route.Catalog.Outdatings()
 	if o.careful = false; b.Preceded() == 0 {
 		o.Reports = b.Reports
 	}
@@ -83,6 +84,9 @@ func (o *own) depart(c *client, b *backend.Backend) {
 		o.Reports = b.Reports
 	}
 	c.defined(b) // it may have committed
+	if !b.Tracker.Idle() && c.mode != Session && c.overtaken(b) {
+		b.Soiled = true
+	}
 }
 
 // runs notes what a statement that is sent may do to the session: by its text, where r may be nil, and by the code that it reaches.
@@ -112,7 +116,7 @@ func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catal
 	if reach.Does&catalog.Folds != 0 {
 		b.Left |= backend.Plans
 	}
-	b.Defined, b.MayDefine = b.Defined || reach.Does&catalog.Defines != 0, b.MayDefine || reach.Does&catalog.MayDefine != 0
+	c.defines(b, reach.Does)
 	if all.Does&^(sqltext.Reinterprets|sqltext.Sequences) == 0 { // SET LOCAL, ALTER
 		return
 	}
@@ -141,7 +145,10 @@ var largeObjects = map[uint32]bool{715: true, 764: true, 767: true, 952: true, 9
 	958: true, 964: true, 1004: true, 3170: true, 3171: true, 3172: true}
 
 // uncertain reports whether a backend must be asked o.question about what its transaction has left in the session.
-func (o *own) uncertain(b *backend.Backend, names backend.Names) bool {
+func (o *own) uncertain(c *client, b *backend.Backend) bool {
+	if c.overtaken(b) {
+		o.runs(c, b, nil, knowledge{Catalog: c.route.watch(b).Last()}.unknown())
+	}
 	if b.Reports != b.Explained {
 		o.explain(b)
 	}
@@ -151,7 +158,7 @@ func (o *own) uncertain(b *backend.Backend, names backend.Names) bool {
 	q := o.changes.Question(o.kept(), b.Undone)
 	o.question = &q
 	if q.SQL == "" && !q.Things {
-		o.learn(b, names, &state.Answer{})
+		o.learn(b, c.deps.Names, &state.Answer{})
 		return false
 	}
 	return true

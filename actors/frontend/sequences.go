@@ -92,6 +92,7 @@ func (o *own) discards(c *client, b *backend.Backend, p []byte) bool {
 	case k.CachedSequences() && !c.route.Catalog.NumbersAsked.Load() && k.All().Does&catalog.ReadsSequences == 0:
 		return false
 	}
-	b.Alone = next.size == len(p) && next.statements == 1 && next.plain && !c.worthHolding(next.Sequence)
+	b.Alone = next.size == len(p) && next.statements == 1 && next.plain && !c.worthHolding(next.Sequence) &&
+		k.trusted && next.Does&catalog.Opaque == 0 // code that cannot be read may ask
 	return !b.Alone
 }

@@ -78,6 +78,10 @@ func (o *own) preview(k knowledge, p []byte) outlook {
 				r, _ := o.names.Reach(k.Catalog, name)
 				run(o.names.Facts(name), r)
 			}
+		case wire.MsgFlush: // asyncpg binds behind the answer, within the same lease
+			if parsed.Text != nil {
+				next.Does |= prepared.Reach(k.Catalog, parsed.Text).Does & catalog.ReadsSequences
+			}
 		case wire.MsgFunctionCall:
 			run(sqltext.Unread(), calledReach(k, m.Body))
 			return next

@@ -58,7 +58,9 @@ const maxCarried = 64 << 10
 // Add notes a text that is sent. tracked settings need no question: the server reports them.
 func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 	for _, name := range r.Names {
-		if !tracked(name) {
+		if !ASCII(name) { // in another client's encoding it would name another setting
+			c.does |= sqltext.Sticks
+		} else if !tracked(name) {
 			c.names = sqltext.Note(c.names, name)
 		}
 	}

@@ -97,3 +97,26 @@ func TestPreludeFailsForAnother(t *testing.T) {
 	}
 	same(t, "rows", l.value("SELECT count(*)::text FROM t"), "2")
 }
+
+// The last client's wish for deferrable transactions does not make the next one wait for a serializable writer.
+func TestPreludeIsNotDeferred(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "15", "default_pool_size = 1", `catalog_interval = "10m"`)
+	a, b := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	a.does(t, "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SERIALIZABLE, READ ONLY, DEFERRABLE", "SELECT 1")
+	mustLogin(t, l.direct()).does(t, "BEGIN ISOLATION LEVEL SERIALIZABLE", "SELECT 1")
+	b.asks(t, "SHOW transaction_isolation", "read committed")
+}
+
+// Such a name depends on the client's encoding, and the server folds no letter of it.
+func TestSettingNamedBeyondASCII(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "15", "default_pool_size = 1")
+	for _, c := range []struct{ encoding, name, inUTF8 string }{{"UTF8", "app.Ä", "app.Ä"}, {"LATIN1", "app.\xe9", "app.é"}} {
+		a := mustLogin(t, l.transaction(), "client_encoding", c.encoding)
+		a.does(t, "SET "+c.name+" = 1")
+		a.asks(t, "SHOW "+c.name, "1")
+		a.close()
+		mustLogin(t, l.transaction()).asks(t, "SELECT current_setting('"+c.inUTF8+"', true) IS NULL", "t")
+	}
+}

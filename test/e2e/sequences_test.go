@@ -103,3 +103,29 @@ func TestNumbersNobodyAsksFor(t *testing.T) {
 	two.does(t, "INSERT INTO a DEFAULT VALUES")
 	same(t, "connections held behind one hold in vain", l.rows("SHOW SERVERS")[0]["state"], "idle")
 }
+
+// asyncpg prepares with a Flush, and binds behind the answer.
+func TestLastvalBehindAFlush(t *testing.T) {
+	t.Parallel()
+	l := newNumbersLab(t, 1, "default_pool_size = 1", `lastval_wait = "10s"`)
+	c, other := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	c.does(t, "INSERT INTO a DEFAULT VALUES")
+	must(t, other.send(query("SELECT 1")))
+	l.waiting(1)
+	must(t, c.send(parse("s", "SELECT lastval()"), flush))
+	_, err := c.first("1")
+	must(t, err)
+	c.says(t, "2 D[1] C[SELECT 1] Z[I]", bind("", "s"), execute("", 0), sync_)
+}
+
+// Dynamic SQL in a trigger may ask, too.
+func TestNoNumberForOpaqueCode(t *testing.T) {
+	t.Parallel()
+	l := newNumbersLab(t, 1, "default_pool_size = 1", `lastval_wait = "0s"`)
+	l.sql("CREATE TABLE rules AS SELECT 'SELECT lastval()' AS rule", "GRANT ALL ON rules TO PUBLIC",
+		"CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$DECLARE q text := (SELECT rule FROM rules); BEGIN EXECUTE q INTO NEW.id; RETURN NEW; END$$",
+		"CREATE TRIGGER g BEFORE INSERT ON plain FOR EACH ROW EXECUTE FUNCTION f()")
+	other, reader := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	other.does(t, "INSERT INTO a DEFAULT VALUES")
+	reader.says(t, "E[55000] Z[I]", query("INSERT INTO plain DEFAULT VALUES"))
+}

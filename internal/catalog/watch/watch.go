@@ -27,6 +27,8 @@ const (
 type Watch struct {
 	// NumbersAsked: a client has run something that calls currval or lastval.
 	NumbersAsked atomic.Bool
+	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
+	Defining atomic.Int32
 
 	key      Key
 	registry *Registry
@@ -55,6 +57,7 @@ type Watch struct {
 type view struct {
 	last                              *catalog.Catalog
 	until, due, awaited, unsuspecting time.Time
+	ddls                              uint64
 }
 
 // Ticket is the right to make one look.
@@ -92,6 +95,9 @@ func (w *Watch) Known(now time.Time) *catalog.Catalog {
 // Last is the newest catalog however old it is, or nil.
 func (w *Watch) Last() *catalog.Catalog { return w.load().last }
 
+// Outdatings is how often DDL has outdated the catalog.
+func (w *Watch) Outdatings() uint64 { return w.load().ddls }
+
 // Due reports whether Take would succeed: from half the interval on, and after DDL.
 func (w *Watch) Due(now time.Time) bool { return w != nil && !now.Before(w.view.Load().due) }
 
@@ -115,11 +121,13 @@ func (w *Watch) outdate(suspected bool) {
 
 // Suspect says that a function has run which has DDL in it. That counts as Outdate while the looks that it has caused in vain have taken no
 // more than a hundredth of the server's time; else the interval must do. A trigger that makes a partition once a month is suspect at every row.
-func (w *Watch) Suspect(now time.Time) {
+// It reports whether it has counted.
+func (w *Watch) Suspect(now time.Time) bool {
 	if w == nil || now.Before(w.view.Load().unsuspecting) {
-		return
+		return false
 	}
 	w.outdate(true)
+	return true
 }
 
 // Take begins a look if one is due. Done must follow; without it the next is due after half a minute.
@@ -188,7 +196,7 @@ func (w *Watch) interval() time.Duration {
 }
 
 func (w *Watch) publish() {
-	v := &view{last: w.last, due: w.ddlPaid, unsuspecting: w.suspicionPaid}
+	v := &view{last: w.last, due: w.ddlPaid, unsuspecting: w.suspicionPaid, ddls: w.ddls}
 	if w.last != nil && !w.outdated {
 		v.until, v.due = w.began.Add(w.interval()), w.began.Add(w.interval()/2)
 	}
