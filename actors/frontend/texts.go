@@ -47,6 +47,16 @@ func firstRequest(p []byte) []byte {
 	return nil
 }
 
+// unfinished reports whether p is the beginning of a short request, whose client expects no answer yet.
+func unfinished(p []byte) bool {
+	for m := range wire.Messages(p) {
+		if m.Type != wire.MsgExecute && !aboutStatements(m.Type) {
+			return false
+		}
+	}
+	return len(p) < maxPlain
+}
+
 // outlook is what a request will run, as far as it is there.
 type outlook struct {
 	catalog.Reach

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -114,7 +115,7 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 			}
 			rows++
 			for i, w := range st.wishes {
-				s := state.Setting{Name: strings.ToLower(w.Name), Value: string(row[i])}
+				s := state.Setting{Name: string(sqltext.Lower([]byte(w.Name))), Value: string(row[i])}
 				if !state.ASCII(w.Value) {
 					s.Value = w.Value // the row is in the client's encoding, a startup packet in the server's
 				}

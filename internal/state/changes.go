@@ -229,7 +229,7 @@ func (a *Answer) Lacks(n int) bool { return a.counted && a.shared < n }
 
 // Row takes one row of three columns; a value that is NULL is nil.
 func (a *Answer) Row(kind, name, value []byte) {
-	setting := strings.ToLower(string(name))
+	setting := string(sqltext.Lower(slices.Clone(name)))
 	switch {
 	case len(kind) == 1 && kind[0] == 'p' && len(name) == 1:
 		a.pins |= 1 << (name[0] - '0')

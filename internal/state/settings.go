@@ -91,7 +91,7 @@ func Change(have, want Settings) string {
 	reset := func(name string) {
 		begin(&b)
 		b.WriteString("pg_catalog.set_config(")
-		Quote(&b, name)
+		quoteBytes(&b, name)
 		b.WriteString(",NULL,false)")
 	}
 	if _, ok := have.Value(role); ok {
@@ -126,7 +126,7 @@ func begin(b *strings.Builder) {
 // SetConfig writes the call that sets one setting, until the transaction ends if local.
 func SetConfig(b *strings.Builder, name, value string, local bool) {
 	b.WriteString("pg_catalog.set_config(")
-	Quote(b, name)
+	quoteBytes(b, name)
 	b.WriteByte(',')
 	quoteBytes(b, value)
 	if local {
@@ -141,7 +141,7 @@ const role = "role"
 // ASCII reports whether s means the same in every encoding.
 func ASCII(s string) bool { return !strings.ContainsFunc(s, func(c rune) bool { return c >= 0x80 }) }
 
-// quoteBytes is Quote for a value in the server's encoding: the connection's client_encoding may be any.
+// quoteBytes is Quote for a text in the server's encoding: the connection's client_encoding may be any.
 func quoteBytes(b *strings.Builder, s string) {
 	if ASCII(s) {
 		Quote(b, s)

@@ -119,4 +119,7 @@ func TestSettingNamedBeyondASCII(t *testing.T) {
 		a.close()
 		mustLogin(t, l.transaction()).asks(t, "SELECT current_setting('"+c.inUTF8+"', true) IS NULL", "t")
 	}
+	a, b := mustLogin(t, l.transaction(), "options", "-c app.Ü=1"), mustLogin(t, l.transaction(), "client_encoding", "LATIN1")
+	b.asks(t, "SHOW app.\xdc", "")
+	a.asks(t, "SHOW app.Ü", "1")
 }

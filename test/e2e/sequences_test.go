@@ -118,6 +118,19 @@ func TestLastvalBehindAFlush(t *testing.T) {
 	c.says(t, "2 D[1] C[SELECT 1] Z[I]", bind("", "s"), execute("", 0), sync_)
 }
 
+// A request that comes in pieces is judged when it is whole.
+func TestLastvalInPieces(t *testing.T) {
+	t.Parallel()
+	l := newNumbersLab(t, 1, "default_pool_size = 1", `lastval_wait = "10s"`)
+	c, other := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	c.does(t, "INSERT INTO a DEFAULT VALUES")
+	must(t, other.send(query("SELECT 1")))
+	l.waiting(1)
+	must(t, c.send(parse("", "SELECT lastval()")))
+	l.waiting(1) // a round trip, so that the Parse arrives by itself
+	c.says(t, "1 2 D[1] C[SELECT 1] Z[I]", bind("", ""), execute("", 0), sync_)
+}
+
 // Dynamic SQL in a trigger may ask, too.
 func TestNoNumberForOpaqueCode(t *testing.T) {
 	t.Parallel()
