@@ -103,8 +103,8 @@ test-tools: postgresql
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
 .PHONY: test-drivers
-test-drivers: test-tools ## every driver, JDBC and node-postgres too, against every version (needs Java, Maven, Node)
-	@scripts/install.sh node
+test-drivers: test-tools ## every driver, JDBC, node-postgres, PDO and Django too, against every version (needs Java, Maven, Node)
+	@scripts/install.sh node php django
 	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./test/e2e
 
 # One at a time: they judge by a clock, or lose a race against a test beside them.

@@ -20,7 +20,7 @@ var pure = []string{
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
-	{"internal/seldom", "internal/textfile", "internal/pgerr"},
+	{"internal/seldom", "internal/textfile", "internal/pgerr", "internal/charset"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
 	{"internal/sqltext"},
 	{"internal/queries", "internal/state", "internal/tlsconf"},

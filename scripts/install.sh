@@ -15,6 +15,8 @@ have_node() { command -v npm >/dev/null; }
 have_managers() { command -v patroni >/dev/null && command -v etcd >/dev/null && [ -x /usr/lib/postgresql/15/bin/repmgr ] && [ -e /usr/lib/postgresql/15/lib/pgautofailover.so ]; }
 have_git() { command -v git >/dev/null; }
 have_psycopg() { /usr/bin/python3 -c 'import psycopg' 2>/dev/null; }
+have_django() { /usr/bin/python3 -c 'import django, psycopg2' 2>/dev/null; }
+have_php() { php -r 'exit((int) !extension_loaded("pdo_pgsql"));' 2>/dev/null; }
 have_curl() { command -v curl >/dev/null; }
 have_openssl() { command -v openssl >/dev/null; }
 have_procps() { command -v pgrep >/dev/null; }
@@ -35,6 +37,8 @@ packages_of() {
 	pam) echo libpam0g-dev ;;
 	pam-wrapper) echo libpam-wrapper ;;
 	psycopg) echo python3 python3-psycopg ;;
+	django) echo python3-django python3-psycopg2 ;;
+	php) echo php-cli php-pgsql ;;
 	*) echo "$1" ;;
 	esac
 }

@@ -25,6 +25,9 @@ import (
 type Console struct {
 	// Sampled gets each sample too, on any goroutine; it may be nil, and is set before the actor starts.
 	Sampled func(at time.Time, all []*PoolRow)
+	// Renewed gets the arguments of a RenewVerb, and Killed the database of a KILL, "" for all. They are like Sampled, and may block.
+	Renewed func(args []string)
+	Killed  func(database string)
 
 	ops      Operations
 	log      zerolog.Logger

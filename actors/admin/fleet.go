@@ -20,6 +20,9 @@ const (
 	releaseVerb   = "RELEASE" // shard, order: let them go on
 )
 
+// RenewVerb asks members to close the connections that a client's statement concerns. One that does not know it refuses.
+const RenewVerb = "RENEW"
+
 // How long members have to answer: longer than a member waits for its own loops and shards.
 const (
 	memberLimit = answerLimit + 2*time.Second

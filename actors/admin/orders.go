@@ -64,6 +64,9 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 	switch {
 	case verb == statementVerb && len(args) == 2:
 		return nil, c.statement(ctx, from, args[0], args[1])
+	case verb == RenewVerb && c.Renewed != nil:
+		c.Renewed(args)
+		return nil, nil
 	case verb == undoVerb && len(args) == 1:
 		return nil, c.undo(ctx, args[0])
 	case verb == holdVerb && len(args) == 4:

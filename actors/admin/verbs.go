@@ -335,5 +335,8 @@ func killAll(x *execution, s statement) error {
 	if err := x.until(lane.Pause, db, func() error { return nil }); err != nil {
 		return err
 	}
+	if x.c.Killed != nil {
+		x.c.Killed(db)
+	}
 	return x.done("KILL")
 }

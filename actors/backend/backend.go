@@ -31,6 +31,7 @@ import (
 	"fencepost/internal/pgerr"
 	"fencepost/internal/queries"
 	"fencepost/internal/replay"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -58,6 +59,7 @@ type Seen struct {
 	Doubted  bool // a success was left out, and all behind it is: see Cancel.MayCommit
 	Skipped  bool // the Prelude has failed, and the server skips the request
 	Defined  bool // the tag of a CREATE, ALTER or DO
+	Logins   bool // the tag of a statement that may be sqltext.ChangesLogins
 	Channels ChannelsSeen
 	// Described: the server has answered all that we asked about statements.
 	Described bool
@@ -85,7 +87,11 @@ type Backend struct {
 	// Kept by the backend from the server's messages, for the life of the connection.
 	Tracker session.Tracker // the answers that the server owes the present holder
 	Told                    // as the server reported them last
-	Initial Params          // Params at login
+	Initial Params          // Params behind a reset
+	Began   Beginning
+	// Verified is when it was last seen that a login would still begin so. compared are the catalog's LoginSettings that agree.
+	Verified time.Time
+	compared *string
 
 	// Session state that outlasts a holding, in transaction and statement mode. Holders set it. A cleaning resets Listens
 	// and Soiled; one that resets the session also clears Settings and the Leftovers.
@@ -108,6 +114,10 @@ type Backend struct {
 	Judged    uint64        // the catalog's Outdatings that its statements have taken into account
 	defining  *atomic.Int32 // where it is counted
 	Unsent    int           // bytes of the request behind the Prelude
+	// Subjects are those of the statements that were sent. Altered: one of them was carried out, and its transaction is not over.
+	Subjects  []sqltext.Subject
+	Altered   bool
+	Unlistens bool // a statement may have left channels in a way that only the server can tell
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
@@ -275,7 +285,7 @@ func (b *Backend) adopt(l *Login) error {
 		}
 	}
 	b.Params = MakeParams(values)
-	b.Initial = b.Params
+	begin(b)
 	b.Tracker.Reset()
 	b.Statements.Tracker = &b.Tracker
 	return nil
@@ -290,6 +300,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Journal.Reset()
 	b.holding++
 	b.Hold, b.Alone, b.Defined, b.MayDefine, b.Unsent = Hold{}, false, false, false, 0
+	b.Subjects, b.Altered, b.Unlistens = nil, false, false
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")

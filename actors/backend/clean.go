@@ -75,6 +75,8 @@ func (b *Backend) startCleaning(m *Clean) {
 	b.cleanNext()
 }
 
+const unlisten = "UNLISTEN *"
+
 // leftovers is the SQL that removes what the last holder has left in transaction or statement mode.
 func leftovers(b *Backend) string {
 	var reset []string
@@ -85,7 +87,7 @@ func leftovers(b *Backend) string {
 		reset = append(reset, "DEALLOCATE ALL") // only a client's EXECUTE knows these names, and the next client's must not
 	}
 	if b.Listens {
-		reset = append(reset, "UNLISTEN *")
+		reset = append(reset, unlisten)
 	}
 	return strings.Join(reset, ";")
 }
@@ -167,6 +169,9 @@ func (b *Backend) cleanNext() {
 		b.request("ROLLBACK")
 	case b.Tracker.Status() != wire.TxIdle:
 		b.end(true, errors.New("the transaction could not be ended"))
+	case b.clean.reset != "" && b.clean.reset != unlisten && b.login.Triggered.Fragile:
+		b.mayTerminate = true
+		b.end(true, errors.New("a reset would remove what login triggers have left"))
 	case b.clean.reset != "" && b.clean.step != resetting:
 		b.clean.step = resetting
 		b.request(b.clean.reset)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -47,6 +48,15 @@ func (q *ConnectQuery) dial(t Target, login func(Target) (*Login, error)) (*Logi
 		q.settings.Store(nil) // they may be the cause
 	}
 	return l, err
+}
+
+// names reports whether the text of the query sets a setting. q may be nil.
+func (q *ConnectQuery) names(setting string) bool {
+	if q == nil {
+		return false
+	}
+	r := sqltext.Read([]byte(q.SQL), nil).Session
+	return r != nil && slices.Contains(r.Names, setting)
 }
 
 // run runs the query and returns the settings that it left.

@@ -40,6 +40,8 @@ func resetBy(b *Backend, sql string) {
 	}
 	if b.Left, b.Foreign = b.Left&^removed, b.Foreign&^removed; removed&Unlisted != 0 {
 		b.Settings = state.Settings{}
+	} else if sql != "" && sql != unlisten && b.Began.Settings != (state.Settings{}) { // it may have removed some
+		b.Foreign |= Unlisted
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/auth"
+	"fencepost/internal/catalog"
+	"fencepost/internal/catalog/watch"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -56,6 +58,8 @@ type Target struct {
 	// Params go into the startup packet. Connect, if not nil, runs behind the login.
 	Params  map[string]string
 	Connect *ConnectQuery
+	// Catalog, if not nil, is that of the database: the login finds out its Origin and what is Triggered.
+	Catalog *watch.Watch
 }
 
 // Login is a server connection that is logged in and at rest. The receiver owns Conn.
@@ -71,8 +75,10 @@ type Login struct {
 	// Host and Name are the choice of Target.Hosts.
 	Host, Name string
 	// Warning is a failure that did not stop the login: of another host, or of connect_query.
-	Warning error
-	left    map[string]string // the settings that connect_query left
+	Warning   error
+	Origin    catalog.Login
+	Triggered Triggered
+	left      map[string]string // the settings that connect_query left
 }
 
 // discard closes the connection of a login that no backend has adopted; l may be nil.
@@ -147,12 +153,19 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 	if err != nil {
 		return nil, err
 	}
+	origin, triggered, err := inspectLogin(ctx, c, t)
+	if err != nil {
+		c.Close(ctx)
+		return nil, err
+	}
 	var left map[string]string
 	var warning error
 	if t.Connect != nil {
 		if left, warning = t.Connect.run(ctx, c, t.Params); warning != nil && c.IsClosed() {
 			return nil, warning
 		}
+		// In a startup packet they would be there before the triggers run.
+		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: triggered.Settings}.Sets(name) })
 	}
 	var proof *Proof
 	var query string
@@ -180,7 +193,8 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 		h.Conn.Close()
 		return nil, err
 	}
-	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left}, nil
+	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
+		Origin: origin, Triggered: triggered}, nil
 }
 
 // pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may

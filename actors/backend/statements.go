@@ -102,6 +102,17 @@ func telling(f *wire.Fragment) bool {
 	switch string(f.Body[:4]) {
 	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE":
 		return true
+	case "DROP":
+		return changesLogins(f.Body[:len(f.Body)-1])
+	}
+	return false
+}
+
+// changesLogins reports whether a command tag is that of a statement after which logins may fare differently.
+func changesLogins(tag []byte) bool {
+	switch string(tag) {
+	case "CREATE DATABASE", "ALTER DATABASE", "DROP DATABASE", "ALTER ROLE", "DROP ROLE":
+		return true
 	}
 	return false
 }

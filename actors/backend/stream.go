@@ -220,6 +220,7 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		seen.Cleared = b.Statements.Completed(tag) || seen.Cleared
 		seen.Set = seen.Set || string(tag) == "SET" || string(tag) == "LOAD"
 		seen.Defined = seen.Defined || bytes.HasPrefix(tag, []byte("CREATE")) || bytes.HasPrefix(tag, []byte("ALTER")) || string(tag) == "DO"
+		seen.Logins = seen.Logins || changesLogins(tag)
 		seen.noteChannels(tag)
 	case wire.MsgDataRow:
 		b.fenceRow(body)

@@ -61,9 +61,18 @@ func (c *Channels) granted(m *lane.Granted) {
 	default:
 		l.backend = m.Backend
 		l.backend.Serve(l)
-		l.ask(alive, "SET application_name = 'fencepost channels'; SET synchronous_commit = off; LISTEN "+Quote(c.Mark))
+		l.ask(alive, settingsOf(m.Backend)+"LISTEN "+Quote(c.Mark))
 		l.step(registry.Connected{})
 	}
+}
+
+// settingsOf are those of a connection that listens. With SQL_ASCII the server converts nothing: its clients' encodings differ.
+func settingsOf(b *backend.Backend) string {
+	sql := "SET application_name = 'fencepost channels'; SET synchronous_commit = off; SET client_encoding = 'SQL_ASCII'; "
+	if backend.MajorVersion(b.Login().Params["server_version"]) >= 14 {
+		sql += "SET idle_session_timeout = '0'; "
+	}
+	return sql
 }
 
 // ask sends SQL to the server.

@@ -19,7 +19,7 @@ type (
 		From     *actor.PID
 		Pool     lane.PoolKey // the client's
 		Spec     *lane.PoolSpec
-		Channels []string // as the server spells them
+		Channels []string // as the server spells them, in its encoding
 	}
 	// Unlisten takes channels back, all of them if All. Nothing answers it: notifications that cross it are the frontend's to
 	// drop.
@@ -50,7 +50,7 @@ type (
 // Notification is one of them. Many clients share it: nothing of it may be changed.
 type Notification struct {
 	Channel string
-	Message []byte // the whole NotificationResponse
+	Message []byte // the whole NotificationResponse, in the server's encoding
 }
 
 // Describe asks for a row per pool whose clients listen. Reply has room for the answer.

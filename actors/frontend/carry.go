@@ -16,6 +16,7 @@ type change struct {
 	have, initial, want backend.Params
 	from, to            state.Settings
 	removes             backend.Leftovers
+	listens             string // statements, with zero bytes between them: see listening.lend
 }
 
 // statements carry it out, behind the reset that Unlisted asks for.
@@ -45,6 +46,9 @@ func (p *place) prelude(c change) *backend.Prelude {
 	if c.removes&backend.Unlisted != 0 {
 		sql = slices.Concat(strings.Split(state.ResetSettings, ";"), sql)
 	}
+	if c.listens != "" {
+		sql = append(sql, strings.Split(c.listens, "\x00")...)
+	}
 	var made *backend.Prelude
 	if len(sql) > 0 {
 		made = backend.NewPrelude(sql, c.to, c.removes)
@@ -56,12 +60,15 @@ func (p *place) prelude(c change) *backend.Prelude {
 // the client's request, or where that cannot be undone, takes a round trip of its own.
 func (f *Frontend) carry() {
 	b, o := f.backend, &f.own
-	c := change{b.Params, b.Initial, o.Params, b.Settings, o.Settings, b.Foreign}
+	if f.startup == nil {
+		o.meet(&f.client, b)
+	}
+	c := change{b.Params, b.Initial, o.Params, b.Settings, o.Settings, b.Foreign, f.listening.lend(o, b)}
 	if c.removes&backend.Numbers != 0 && !o.discards(&f.client, b, f.conn.Stashed()) {
 		c.removes &^= backend.Numbers
 	}
 	var p *backend.Prelude
-	if c.have != c.want || c.from != c.to || c.removes != 0 {
+	if c.have != c.want || c.from != c.to || c.removes != 0 || c.listens != "" {
 		p = f.prelude(c)
 	}
 	if p == nil {
@@ -82,6 +89,9 @@ func (f *Frontend) carry() {
 	}
 	if sql := c.statements(f.deps.Names); len(sql) > 0 {
 		out = wire.AppendQuery(out, strings.Join(sql, ";"))
+	}
+	if c.listens != "" { // by itself, so that it is read in the client's encoding
+		out = wire.AppendQuery(out, strings.ReplaceAll(c.listens, "\x00", ";"))
 	}
 	f.txBegan = f.now()
 	f.ask(&question{errand: before, messages: out, limit: maxAnswers, then: func(f *Frontend, answers []byte) { f.carried(c, firstError(answers)) }})
@@ -104,7 +114,9 @@ func (f *Frontend) carried(c change, e *pgerr.Error) {
 		}
 		o.Params = b.Params
 		f.activate()
-	case c.from != none && !reset:
+	case b.Login().Triggered.Fragile && c.from != b.Began.Settings:
+		f.waitAgain()
+	case c.from != none && !reset && !b.Login().Triggered.Fragile:
 		b.Foreign |= backend.Unlisted
 		f.carry()
 	case (c.from != none || reset) && e.Code == pgerr.QueryCanceled:

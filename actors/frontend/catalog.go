@@ -82,11 +82,24 @@ func (f *Frontend) look(e errand, then func(*Frontend)) bool {
 // await goes on with a request when the look that is under way has ended, or takes too long.
 func (f *Frontend) await() {
 	if w, now := f.route.watch(f.backend), f.loop.Now(); w.Known(now) != nil || !w.Awaited(now) {
-		f.carry()
+		if f.phase == phase.Asking && backend.Outmoded(f.backend, w) {
+			f.waitAgain()
+		} else {
+			f.carry()
+		}
 		return
 	}
 	f.ask(&question{errand: before})
 	f.backend.Wake(awaitStep)
+}
+
+// reverified goes on with a request, on this connection if logins still begin as it did.
+func (f *Frontend) reverified(answers []byte) {
+	if f.verified(f.backend, answers) {
+		f.carry()
+	} else {
+		f.waitAgain()
+	}
 }
 
 // Woken implements backend.Sleeper.

@@ -20,7 +20,11 @@ import (
 // A client without channels has a nil one.
 type listening struct {
 	*client
-	channels map[string]bool // its channels; false: they are being handed over
+	channels map[string]bool // its channels, in the server's encoding; false: they are being handed over
+	lent     bool            // its server connection listens to them all
+
+	params                         backend.Params // that the encodings are of
+	serverEncoding, clientEncoding string
 
 	changed  bool // by a LISTEN, perhaps, since the server was last asked
 	withheld bool // the client lacks the ReadyForQuery of its transaction: from withholdReady to sendReady
@@ -39,13 +43,14 @@ type listening struct {
 	// Notifications that wait for the end of a transaction, or for a client that does not read.
 	queue [][]byte
 	size  int
-	full  bool // there were too many, and the session is to end
+	full  bool // there were too many, or one cannot be converted, and the session is to end
 }
 
 // listens notes that the client's server connection may listen to channels.
 func (l *listening) listens(c *client, b *backend.Backend) *listening {
 	if l == nil {
-		l = &listening{client: c, channels: map[string]bool{}}
+		l = &listening{client: c, channels: map[string]bool{}, lent: true}
+		l.noteEncodings(b)
 	}
 	l.changed, b.Listens = true, true
 	return l
@@ -68,7 +73,12 @@ func (l *listening) answered(c *client, b *backend.Backend, seen backend.Seen) *
 	case backend.Discarded:
 		l.leaving = []string{""}
 	}
+	if seen.Ready > 0 {
+		l.noteEncodings(b)
+		l.changed = l.changed || l.lent && b.Unlistens
+	}
 	if seen.Ready > 0 && b.Tracker.AtRest() {
+		b.Unlistens = false
 		if l.carried == len(l.said) { // else some were not carried out, and nobody knows which
 			l.leaving = append(l.leaving, l.said...)
 		}
@@ -121,7 +131,11 @@ func (l *listening) noteUnlisten(m *wire.Fragment, facts sqltext.Facts, names *p
 	if r := facts.Session; r != nil {
 		for _, c := range r.Channels {
 			if c.Unlisten {
-				l.said = append(l.said, c.Name)
+				name, err := l.channel(c.Name)
+				if err != nil {
+					name = c.Name // the server refuses it
+				}
+				l.said = append(l.said, name)
 			}
 		}
 	}
@@ -148,9 +162,9 @@ func (l *listening) question() string {
 }
 
 // handOver asks Channels to listen to what is new in the answers.
-func (l *listening) handOver(answers []byte) error {
+func (l *listening) handOver(answers []byte) *pgerr.Error {
 	if e := firstError(answers); e != nil {
-		return e
+		return pgerr.NotificationsMissed(e)
 	}
 	now := map[string]bool{}
 	for m := range wire.Messages(answers) {
@@ -159,11 +173,18 @@ func (l *listening) handOver(answers []byte) error {
 		}
 		row, ok := wire.Columns(m.Body, 1)
 		if !ok {
-			return errors.New("the server does not say what it listens to")
+			return pgerr.NotificationsMissed(errors.New("the server does not say what it listens to"))
 		}
-		now[string(row[0])] = true
+		name, err := l.channel(string(row[0]))
+		if err != nil {
+			return pgerr.NotificationUntranslatable(err)
+		}
+		now[name] = true
 	}
 	delete(now, l.deps.ChannelMark)
+	if l.lent {
+		l.leaving = []string{""}
+	}
 	l.leave(now)
 	m := &channels.Listen{ID: l.deps.NextID(), From: l.self, Pool: l.route.Pool, Spec: l.route.Spec}
 	for name := range now {
@@ -237,11 +258,14 @@ func (l *listening) heard(m any) *pgerr.Error {
 // notifiedHere takes a notification that has come on the client's server connection.
 func (l *listening) notifiedHere(m []byte) {
 	channel, payload, _ := wire.Notification(m[wire.HeaderSize:])
+	if l == nil {
+		return
+	}
+	name, _ := l.channel(string(channel)) // else it is none of its channels yet
 	switch {
-	case l == nil:
-	case string(channel) == l.deps.ChannelMark:
+	case name == l.deps.ChannelMark:
 		l.marked = l.marked || l.id != 0 && string(payload) == strconv.FormatUint(l.id, 10)
-	case !l.marked && !l.channels[string(channel)]: // else it comes from Channels as well
+	case !l.marked && !l.channels[name]: // else it comes from Channels as well
 		l.conn.Write(m)
 	}
 }
@@ -268,23 +292,26 @@ func (l *listening) overflows() bool {
 	return true
 }
 
-// deliver sends a client that is between transactions what waits, as fast as it reads.
-func (l *listening) deliver() {
+// deliver sends a client that is between transactions what waits, as fast as it reads. An error ends the session.
+func (l *listening) deliver() (e *pgerr.Error) {
 	for len(l.queue) > 0 && l.conn.Queued() == 0 {
 		var out []byte
 		n := 0
-		for n < len(l.queue) && len(out) < 64<<10 {
-			out = append(out, l.queue[n]...)
+		for n < len(l.queue) && len(out) < 64<<10 && e == nil {
+			out, e = l.appendTranslated(out, l.queue[n])
+			l.size -= len(l.queue[n])
 			n++
 		}
 		clear(l.queue[:n])
 		l.queue = l.queue[n:]
-		l.size -= len(out)
-		l.conn.Write(out)
+		if l.conn.Write(out); e != nil {
+			l.queue, l.size, l.full = nil, 0, true
+		}
 	}
 	if len(l.queue) == 0 {
 		l.queue = nil
 	}
+	return e
 }
 
 // close ends what the client has of channels.

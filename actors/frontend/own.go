@@ -27,8 +27,9 @@ type own struct {
 	changes      *state.Changes  // what was sent since the server was asked, nil while it was harmless
 	question     *state.Question
 	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; way is what leads back there.
-	home state.Settings
-	way  *way
+	home  state.Settings
+	way   *way
+	hello *greeting // until its first request has a backend
 
 	last uint64 // the backend that it had last
 	drew uint32 // through what it drew a number last (sequences.go)
@@ -110,6 +111,10 @@ func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catal
 	if all.Does&(sqltext.Hidden|sqltext.Keeps) != 0 || reach.Does&catalog.Replaceable != 0 {
 		b.Left |= backend.Unlisted | backend.Numbers
 	}
+	if all.Does&(sqltext.Resets|sqltext.ResetsAll) != 0 && b.Login().Triggered.Fragile {
+		b.Left |= backend.Unlisted
+	}
+	b.Unlistens = b.Unlistens || unlistens(r, reach)
 	if reach.Does&catalog.Draws != 0 {
 		b.Left |= backend.Numbers
 	}

@@ -100,6 +100,9 @@ func (ed *edit) look(p, before []byte) (turned []byte, e *pgerr.Error) {
 			return turned, nil
 		}
 	}
+	if ed.mode == Session && hasText {
+		ed.announce(ed.b, ed.facts)
+	}
 	if ed.mode != Session && lookedAt(p[0]) {
 		return nil, ed.statement(p, before)
 	}

@@ -429,6 +429,7 @@ func (ed *edit) uncertain() *pgerr.Error {
 // runs notes what a statement that is sent may do to the session, by its facts and ed.reach.
 func (ed *edit) runs(facts sqltext.Facts) {
 	if facts.Session != nil || ed.reach.Does != 0 {
+		ed.announce(ed.b, facts)
 		ed.own.runs(ed.client, ed.b, facts.Session, ed.reach)
 		ed.own.numbers(ed.client, ed.b, facts, ed.reach)
 	}

@@ -63,6 +63,8 @@ type outlook struct {
 	size       int  // 0: it is not all there, or does not end its transaction
 	statements int  // but for DEALLOCATE
 	plain      bool // each is sqltext.Plain
+	lingers    bool // the lease may go on behind it
+	unlistens  bool
 }
 
 // preview looks at the request that p begins with, before anything of it is sent.
@@ -73,6 +75,9 @@ func (o *own) preview(k knowledge, p []byte) outlook {
 			next.statements++
 		}
 		next.plain = next.plain && facts.Is(sqltext.Plain)
+		next.lingers = next.lingers || facts.Kind == sqltext.Begin || facts.Kind == sqltext.Opens || facts.Kind == sqltext.Opaque ||
+			facts.May(sqltext.Keeps|sqltext.Sticks) || r.Does&(catalog.Keeps|catalog.Sticks) != 0
+		next.unlistens = next.unlistens || unlistens(facts.Session, r)
 		next.Add(r)
 	}
 	var parsed prepared.Parsed

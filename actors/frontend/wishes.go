@@ -20,7 +20,7 @@ import (
 // wished names what clients of a pool wish for.
 type wished struct {
 	pool lane.PoolKey
-	over backend.Params // what the pool's servers have without
+	over backend.Beginning // what the pool's servers have without
 	sql  string
 }
 
@@ -72,7 +72,7 @@ func (st *startup) granted() (g *grantedWishes, known bool) {
 	}
 	cleanNames(st.wishes, st.pool.Parameters)
 	st.sql = wishQuery(st.wishes)
-	g = st.sessions.wishes[wished{st.route.Pool, st.pool.Params, st.sql}]
+	g = st.sessions.wishes[wished{st.route.Pool, st.pool.Began, st.sql}]
 	return g, g != nil
 }
 
@@ -131,7 +131,7 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 		return nil
 	}
 	g.settings, g.home = state.MakeSettings(settings), state.MakeSettings(home)
-	return remember(&st.sessions.wishes, wished{st.route.Pool, st.pool.Params, st.sql}, g)
+	return remember(&st.sessions.wishes, wished{st.route.Pool, st.pool.Began, st.sql}, g)
 }
 
 // greeted is all that a greeting depends on.
@@ -139,17 +139,26 @@ type greeted struct {
 	pool        *lane.StartupParams
 	wishes      *grantedWishes // nil: none
 	application string
+	tracked     uint64 // the Names that the startup packet has, by bit
 }
 
 // greeting is how a session begins, and the messages that say so; immutable.
 type greeting struct {
 	grantedWishes
-	reports  backend.Params
-	messages []byte
+	pool      *lane.StartupParams
+	tracked   uint64
+	wishedFor state.Settings // settings, without those of login triggers
+	reports   backend.Params
+	messages  []byte
 }
 
 func (st *startup) greeting(g *grantedWishes) *greeting {
-	key := greeted{st.pool, g, st.application}
+	key := greeted{pool: st.pool, wishes: g, application: st.application}
+	for _, w := range st.wishes {
+		if i := st.deps.Names.Index(w.Name); i >= 0 {
+			key.tracked |= 1 << i
+		}
+	}
 	if hello := st.greetings[key]; hello != nil {
 		return hello
 	}
@@ -157,10 +166,19 @@ func (st *startup) greeting(g *grantedWishes) *greeting {
 }
 
 func (k greeted) greet(names backend.Names) *greeting {
-	g := &greeting{grantedWishes: *cmp.Or(k.wishes, &grantedWishes{params: k.pool.Params})}
+	g := &greeting{grantedWishes: *cmp.Or(k.wishes, &grantedWishes{params: k.pool.Params}), pool: k.pool, tracked: k.tracked}
+	if k.application != "" {
+		g.tracked |= 1 << names.Index(applicationName)
+	}
 	if i := names.Index(applicationName); k.application != "" && g.params.Values()[i] != k.application {
 		g.params = g.params.With(i, k.application)
 		g.home = state.MakeSettings(append(g.home.List(), state.Setting{Name: applicationName, Value: k.application}))
+	}
+	g.wishedFor, g.settings = g.settings, over(k.pool.Began, g.settings)
+	for i, name := range names {
+		if k.pool.Began.Sets(name) {
+			g.params = g.params.With(i, k.pool.Params.Values()[i])
+		}
 	}
 	values := g.params.Values()
 	out := wire.AppendAuthenticationOk(nil)
@@ -169,7 +187,7 @@ func (k greeted) greet(names backend.Names) *greeting {
 		value := p[1]
 		if i := names.Index(p[0]); i >= 0 && values[i] != backend.Unknown {
 			value = values[i]
-		} else if i := slices.IndexFunc(g.reported, func(r [2]string) bool { return r[0] == p[0] }); i >= 0 {
+		} else if i := slices.IndexFunc(g.reported, func(r [2]string) bool { return r[0] == p[0] }); i >= 0 && !k.pool.Began.Sets(p[0]) {
 			value = g.reported[i][1]
 		}
 		out, g.reports = wire.AppendParameterStatus(out, p[0], value), g.reports.Reported(names, p[0], value)

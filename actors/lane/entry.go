@@ -126,7 +126,7 @@ func (l *Lane) entryOf(b *backend.Backend) *entry {
 func (e *entry) target() backend.Target {
 	hp, l := e.hp, e.hp.lane
 	target := backend.Target{Host: hp.host, Database: l.spec.DBName, User: l.key.ServerUser, Source: l.spec.Source, Timeout: l.spec.Dial, Tune: l.spec.Tune,
-		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect}
+		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog}
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
@@ -189,10 +189,14 @@ func (e *entry) opened() {
 	}
 	switch w := makeStartupParams(e.b); {
 	case e.shard != l.spec.Shard: // what that server reports is of no use any more
+	case e.slot.Retiring() && l.params.doubted.Load(): // it may have begun before the change
 	case hp == l.write:
 		l.params.primary.Store(w)
 	default:
 		l.params.standby.Store(w)
+	}
+	if !e.slot.Retiring() {
+		l.params.doubted.Store(false)
 	}
 	l.logins.answerAll()
 	if hp.step(pool.Opened{Slot: e.slot}); hp.asked {
@@ -283,6 +287,10 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 	}
 	hp.step(pool.DialFailed{Slot: e.slot, Answer: hp.answer(m)})
 	if hp.machine.Refuses(l.loop.Now()) {
+		if hp.missing() || l.params.doubted.Load() {
+			l.params.forget()
+		}
+		l.logins.answerAll()
 		l.logins.refuse(func(a *login) bool { return a.at == hp }, m.Err)
 	}
 	e.stopActor()

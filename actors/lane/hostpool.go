@@ -55,7 +55,7 @@ func (l *Lane) limits(host string) pool.Config {
 	switch {
 	case host == "":
 		c.NoHost, c.MinSize = true, 0
-	case host != l.view.Elected:
+	case host != l.view.Elected, !l.vacated.IsZero():
 		c.MinSize = 0
 	}
 	return c
@@ -211,7 +211,7 @@ func (hp *hostPool) setWarm() {
 	if l.logins.waitAt(hp) {
 		n = 1 + hp.opened()
 	}
-	if hp.host != "" && hp.host == v.WarmHost() || l.spares.at(hp) {
+	if (hp.host != "" && hp.host == v.WarmHost() || l.spares.at(hp)) && l.vacated.IsZero() {
 		n = max(n, v.Warm)
 	}
 	if hp == l.write && l.place.Refuses(ReadWrite) || slices.Contains(v.Candidates, hp.host) && l.primaryWanted() {

@@ -29,6 +29,9 @@ func (l *Lane) control(v Verb) {
 		l.draining, ev = true, pool.Drain{}
 	case Kill:
 		l.all(func(hp *hostPool) {
+			if l.key.Listens { // it is not paused
+				hp.step(pool.Reconnect{})
+			}
 			hp.entries(func(e *entry) {
 				if e.State() == pool.Cleaning {
 					l.root.Send(e.pid, backend.Hurry{})

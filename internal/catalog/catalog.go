@@ -60,7 +60,7 @@ type entry struct {
 
 // Catalog is what one look has found in a database. It is immutable. A nil *Catalog is a database of which nothing is known.
 type Catalog struct {
-	// LoginSettings changes with ALTER DATABASE … SET and ALTER ROLE … SET, as far as they concern this database.
+	// LoginSettings changes with ALTER DATABASE … SET and ALTER ROLE … SET, as far as they concern this database, and with its login triggers.
 	LoginSettings string
 
 	fingerprint string

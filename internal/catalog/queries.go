@@ -101,9 +101,7 @@ var fingerprint = func() string {
 	sum(`hashoidextended(objid, refobjid::int8)`, members)
 	sum(`hashoidextended(objid, refobjid::int8)`, `pg_depend WHERE refclassid = 1247 AND refobjid >= 16384 AND classid = 1259 AND objid`+lastingRelation)
 	sum(`seqrelid::int8`, cached)
-	return withTemporary + `SELECT 'F', concat_ws(' ', ` + strings.Join(sums, ", ") + `),` +
-		` (SELECT coalesce(sum(hashtextextended(concat(setdatabase, setconfig), setrole::int8)), 0) FROM pg_db_role_setting` +
-		` WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database())));`
+	return withTemporary + `SELECT 'F', concat_ws(' ', ` + strings.Join(sums, ", ") + `), ` + loginSettings + `;`
 }()
 
 // raw is a text as the server keeps it, in ASCII whatever the encodings are.

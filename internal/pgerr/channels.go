@@ -16,3 +16,9 @@ func NotificationsUnread(limit int) *Error {
 		Detail: fmt.Sprintf("More than %d bytes were sent to its channels while it did not read, or was in a transaction.", limit),
 		Hint:   "Read notifications as they come, and keep transactions of sessions that LISTEN short."}
 }
+
+// NotificationUntranslatable ends a session whose notification or channel cannot be had in another encoding, as PostgreSQL does.
+func NotificationUntranslatable(why error) *Error {
+	return &Error{Severity: SeverityFatal, Code: UntranslatableCharacter, Message: "terminating connection: a notification or its channel cannot be converted",
+		Detail: "The cause: " + why.Error() + ".", Hint: "Let sessions that LISTEN have the database's encoding as client_encoding."}
+}

@@ -9,6 +9,7 @@ const (
 	ProtocolViolated           = "08P01"
 	FeatureUnsupported         = "0A000"
 	InvalidParameterValue      = "22023"
+	UntranslatableCharacter    = "22P05"
 	ReadOnlyTransaction        = "25006"
 	InvalidStatementName       = "26000" // invalid_sql_statement_name
 	InFailedTransaction        = "25P02"

@@ -56,7 +56,7 @@ type Error struct {
 
 	// cause is for logs and errors.Is; it is never sent.
 	cause error
-	full bool // see PoolFull
+	full  bool // see PoolFull
 	// bounced: PgBouncer has this error, with the text theirs if that is set. See LikePgBouncer.
 	bounced bool
 	theirs  string

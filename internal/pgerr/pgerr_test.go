@@ -94,6 +94,8 @@ func table() []row {
 		{"ResultTypeChanged", ResultTypeChanged(), e, "0A000", "cached plan must not change result type", true},
 		{"NotificationsMissed", NotificationsMissed(errors.New("x")), f, "57P01", "terminating connection: notifications may have been missed", false},
 		{"NotificationsUnread", NotificationsUnread(10), f, "54000", "terminating connection: too many notifications wait for the client", false},
+		{"NotificationUntranslatable", NotificationUntranslatable(errors.New("x")), f, "22P05", "terminating connection: a notification or its channel cannot be converted", false},
+		{"NumbersNotKept", NumbersNotKept(), e, "55000", "currval and lastval are not defined on this shared server connection", false},
 		{"StatementsUncertain", StatementsUncertain(), f, "0A000", "named statements cannot be used after a COPY that was interrupted by other messages", false},
 		{"Shutdown", Shutdown(), f, "57P01", "server shutting down", false},
 		{"ShutdownLogin", ShutdownLogin(), f, "57P01", "pooler is shutting down", false},

@@ -104,7 +104,7 @@ const (
 	SetsTarget
 	// Defines: it may change the catalog by itself. What functions do does not count.
 	Defines
-	// Vacates: it fails while Report.Database has other sessions. DROP DATABASE, CREATE DATABASE, and ALTER DATABASE with RENAME or SET TABLESPACE.
+	// Vacates: it fails while one of Report.Subjects has other sessions. DROP DATABASE, CREATE DATABASE, and ALTER DATABASE with RENAME or SET TABLESPACE.
 	Vacates
 	// ChangesLogins: ALTER or DROP of a role or a database, after which a login may fail or get other settings.
 	ChangesLogins

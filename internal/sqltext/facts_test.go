@@ -76,8 +76,21 @@ func TestDatabasesToVacate(t *testing.T) {
 		"CREATE DATABASE a WITH OWNER o TEMPLATE = 'B'": "B", `CREATE DATABASE a TEMPLATE "b"`: "b", "ALTER DATABASE a RENAME TO b": "a", "ALTER DATABASE a SET TABLESPACE s": "a",
 		"ALTER DATABASE a SET work_mem = 1": "", "DROP TABLE database": "",
 	} {
-		if f := Read([]byte(sql), nil); f.Is(Vacates) != (want != "") || want != "" && f.Session.Database != want {
+		if f := Read([]byte(sql), nil); f.Is(Vacates) != (want != "") || want != "" && f.Session.Subjects[0] != (Subject{Database: want, Vacates: true}) {
 			t.Errorf("%s: %+v, want %q", sql, f.Session, want)
+		}
+	}
+}
+
+func TestSubjectsOfChanges(t *testing.T) {
+	for sql, want := range map[string][]Subject{
+		"ALTER ROLE R IN DATABASE d SET a = 1": {{Role: "r"}}, "ALTER USER current_user RESET ALL": {{}}, `DROP ROLE IF EXISTS a, "B"`: {{Role: "a"}, {Role: "B"}},
+		"ALTER ROLE r PASSWORD 'set'": nil, "CREATE ROLE r LOGIN": nil, "ALTER ROLE r WITH NOLOGIN": {{Role: "r"}},
+		"CREATE DATABASE a": {{Database: "template1", Vacates: true}, {Database: "a"}},
+		"ALTER DATABASE a RENAME TO b; ALTER DATABASE c SET x = 1": {{Database: "a", Vacates: true}, {Database: "a"}, {Database: "b"}, {Database: "c"}},
+	} {
+		if got := Read([]byte(sql), nil).Session.Subjects; !slices.Equal(got, want) {
+			t.Errorf("%s: %+v, want %+v", sql, got, want)
 		}
 	}
 }

@@ -35,7 +35,7 @@ type Report struct {
 	Locals     []int     // the same for settings that last as long as the transaction
 	Drops      string    // the name in a text that is one DEALLOCATE
 	Channels   []Channel // of LISTEN and UNLISTEN, in order
-	Database   string    // that is dropped, altered or copied
+	Subjects   []Subject // of the statements that are Vacates or ChangesLogins
 }
 
 // May reports whether the text may do any of d. r may be nil.

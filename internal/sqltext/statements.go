@@ -57,42 +57,6 @@ func (r *reader) statement(head Token, defines bool) {
 	r.calls(head, Token{})
 }
 
-// surroundings looks ahead for the database or role that a statement is about.
-func (r *reader) surroundings(head Token) {
-	l := r.Lexer
-	what, name := l.Next(), l.Next()
-	switch {
-	case l.Is(head, "alter", "drop") && l.Is(what, "role", "user", "group"):
-		r.traits |= ChangesLogins
-	case !l.Is(what, "database"):
-	case l.Is(head, "create"):
-		r.Database, r.traits = "template1", r.traits|Vacates
-		for t := l.Next(); !t.Ends(); t = l.Next() {
-			if !l.Spells(t, "template") {
-				continue
-			}
-			if t = l.Next(); t.Sign == '=' {
-				t = l.Next()
-			}
-			if t.Class == String {
-				r.Database = string(l.AppendValue(nil, t))
-			} else if t.IsName() && !l.Is(t, "default") {
-				r.Database = l.Identifier(t)
-			}
-			break
-		}
-	case l.Is(head, "alter", "drop"):
-		next := l.Next()
-		if l.Is(name, "if") && l.Is(next, "exists") {
-			name = l.Next()
-		}
-		r.Database, r.traits = l.Identifier(name), r.traits|ChangesLogins
-		if l.Is(head, "drop") || l.Is(next, "rename", "tablespace") || l.Is(next, "set", "with") && l.Is(l.Next(), "tablespace") {
-			r.traits |= Vacates
-		}
-	}
-}
-
 // SharedPrefix begins the names under which servers know the prepared statements that clients share.
 const SharedPrefix = "fencepost_"
 

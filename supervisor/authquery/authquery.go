@@ -40,10 +40,11 @@ type Asker struct {
 	query  string
 	turns  chan struct{}
 
-	mu     sync.Mutex // guards what follows
-	idle   []*link
-	closed bool
-	tidies bool // a timer will call tidy
+	mu      sync.Mutex // guards what follows
+	idle    []*link
+	closed  bool
+	tidies  bool      // a timer will call tidy
+	vacated time.Time // by Vacate, last
 }
 
 // place is where the query runs.
@@ -52,8 +53,9 @@ type place struct{ host, database string }
 // link is a connection to a place. It belongs to the Asker's idle ones or to one Ask.
 type link struct {
 	place
-	conn *pgconn.PgConn
-	last time.Time
+	conn   *pgconn.PgConn
+	last   time.Time
+	opened time.Time // when the login began
 }
 
 // New makes an Asker. target is the login, without a database and a host: that is the shard's primary, or a standby while there is none.
@@ -193,11 +195,11 @@ func (a *Asker) popIdle(at place) *link {
 	return nil
 }
 
-// put gives a connection back, or closes it after Close.
+// put gives a connection back, or closes it after Close and Vacate.
 func (a *Asker) put(l *link) {
 	l.last = time.Now()
 	a.mu.Lock()
-	if !a.closed {
+	if !a.closed && !l.opened.Before(a.vacated) {
 		a.idle = append(a.idle, l)
 		l = nil
 		a.tidyLater()
@@ -232,6 +234,14 @@ func (a *Asker) Close() {
 	a.end(func(*link) bool { return true })
 }
 
+// Vacate ends the idle connections to some databases at once, and all others when they are given back next.
+func (a *Asker) Vacate(which func(database string) bool) {
+	a.mu.Lock()
+	a.vacated = time.Now()
+	a.mu.Unlock()
+	a.end(func(l *link) bool { return which(l.database) })
+}
+
 func (a *Asker) end(which func(*link) bool) {
 	var over []*link
 	a.mu.Lock()
@@ -262,9 +272,14 @@ func (a *Asker) open(ctx context.Context, at place) (*link, error) {
 	t.Host, t.Database, t.Name, t.Timeout = at.host, at.database, a.shard.NameOf(at.host), min(t.Timeout, patience)
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
+	began := time.Now()
 	login, err := a.dialer.Dial(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	return newLink(t, login)
+	l, err := newLink(t, login)
+	if err == nil {
+		l.opened = began
+	}
+	return l, err
 }

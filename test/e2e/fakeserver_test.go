@@ -5,11 +5,15 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/catalog"
 	"fencepost/internal/wire"
 	"fencepost/soak/rig/try"
 )
@@ -128,12 +132,29 @@ func (c *fakeConn) serve(answer func(typ byte, body []byte) error) (err error) {
 		case wire.MsgTerminate:
 			return errLeave
 		default:
-			err = answer(head[0], body)
+			if p := aboutCatalog(string(body)); p != nil {
+				err = c.put(p)
+			} else {
+				err = answer(head[0], body)
+			}
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// aboutCatalog is what an empty database answers to Fencepost's own queries; nil for any other.
+func aboutCatalog(sql string) (p []byte) {
+	switch {
+	case catalog.IsLook(sql):
+		for _, row := range catalog.Empty() {
+			p = try.Get((&pgproto3.DataRow{Values: row}).Encode(p))
+		}
+	case sql != catalog.LoginQuery+"\x00":
+		return nil
+	}
+	return slices.Concat(p, complete, ready)
 }
 
 // always answers every query with p, behind a whole login.

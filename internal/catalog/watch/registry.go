@@ -73,6 +73,15 @@ func (r *Registry) Watch(shard, database string) *Watch {
 	return w
 }
 
+// Outdate outdates the watches of some databases, on all shards.
+func (r *Registry) Outdate(which func(database string) bool) {
+	for _, w := range r.all() {
+		if !w.key.Standby && which(w.key.Database) {
+			w.Outdate()
+		}
+	}
+}
+
 func (r *Registry) all() (all []*Watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

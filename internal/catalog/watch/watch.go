@@ -29,6 +29,8 @@ type Watch struct {
 	NumbersAsked atomic.Bool
 	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
 	Defining atomic.Int32
+	// OfLogins is the last catalog that a new server connection has built, to read its login triggers.
+	OfLogins atomic.Pointer[catalog.Catalog]
 
 	key      Key
 	registry *Registry
@@ -55,9 +57,9 @@ type Watch struct {
 
 // view is what is read without the mutex.
 type view struct {
-	last                              *catalog.Catalog
-	until, due, awaited, unsuspecting time.Time
-	ddls                              uint64
+	last                                     *catalog.Catalog
+	began, until, due, awaited, unsuspecting time.Time
+	ddls                                     uint64
 }
 
 // Ticket is the right to make one look.
@@ -97,6 +99,17 @@ func (w *Watch) Last() *catalog.Catalog { return w.load().last }
 
 // Outdatings is how often DDL has outdated the catalog.
 func (w *Watch) Outdatings() uint64 { return w.load().ddls }
+
+// Since is Last, if its look began no earlier than t.
+func (w *Watch) Since(t time.Time) *catalog.Catalog {
+	if v := w.load(); !v.began.Before(t) {
+		return v.last
+	}
+	return nil
+}
+
+// Interval is catalog_interval. w must not be nil.
+func (w *Watch) Interval() time.Duration { return time.Duration(w.registry.interval.Load()) }
 
 // Due reports whether Take would succeed: from half the interval on, and after DDL.
 func (w *Watch) Due(now time.Time) bool { return w != nil && !now.Before(w.view.Load().due) }
@@ -196,7 +209,7 @@ func (w *Watch) interval() time.Duration {
 }
 
 func (w *Watch) publish() {
-	v := &view{last: w.last, due: w.ddlPaid, unsuspecting: w.suspicionPaid, ddls: w.ddls}
+	v := &view{last: w.last, began: w.began, due: w.ddlPaid, unsuspecting: w.suspicionPaid, ddls: w.ddls}
 	if w.last != nil && !w.outdated {
 		v.until, v.due = w.began.Add(w.interval()), w.began.Add(w.interval()/2)
 	}

@@ -107,6 +107,9 @@ func parse(sql string) (all []statement, ok bool) {
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
 		return []statement{{kind: identity, n: 1}}, true
 	}
+	if sql == catalog.LoginQuery {
+		return []statement{{kind: selectRows}}, true
+	}
 	if catalog.IsLook(sql) {
 		return []statement{{kind: look}}, true
 	}

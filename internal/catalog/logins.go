@@ -1,0 +1,49 @@
+package catalog
+
+import "strings"
+
+// loginSettings has a word for each thing that decides what a login finds: the OID of the role that it concerns, or 0, a colon and a hash.
+const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
+	`SELECT setrole, hashtextextended(concat(setdatabase, setconfig), 0) FROM pg_db_role_setting` +
+	` WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))` +
+	` UNION ALL SELECT 0::oid, hashoidextended(oid, (SELECT xmin::text::int8 FROM pg_proc WHERE oid = evtfoid)) FROM ` + loginTriggers + `) AS s(who, hash))`
+
+const loginTriggers = events + ` AND evtevent = 'login'`
+
+// LoginQuery returns one row, for ReadLogin. It is one transaction, and needs no privilege.
+const LoginQuery = `SET LOCAL search_path = pg_catalog, pg_temp /* fencepost: login */;` +
+	`SELECT ` + loginSettings + `, to_regrole(quote_ident(session_user))::oid, EXISTS (SELECT FROM ` + loginTriggers + `)`
+
+// Login is what decides the beginning of one role's sessions in one database. The zero value is not known.
+type Login struct {
+	role, settings string
+	// Triggers: the database has login triggers.
+	Triggers bool
+}
+
+// ReadLogin reads the row of LoginQuery.
+func ReadLogin(row [][]byte) Login {
+	if len(row) != 3 {
+		return Login{}
+	}
+	role := string(row[1])
+	return Login{role, concerning(role, string(row[0])), string(row[2]) == "t"}
+}
+
+// Known reports whether a server has said it.
+func (l Login) Known() bool { return l.role != "" }
+
+// Differs reports whether the role begins in another way under these Catalog.LoginSettings.
+func (l Login) Differs(settings string) bool {
+	return l.Known() && concerning(l.role, settings) != l.settings
+}
+
+func concerning(role, settings string) string {
+	var own strings.Builder
+	for word := range strings.FieldsSeq(settings) {
+		if who, _, _ := strings.Cut(word, ":"); who == role || who == "0" {
+			own.WriteString(word + " ")
+		}
+	}
+	return own.String()
+}

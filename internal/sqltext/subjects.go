@@ -1,0 +1,100 @@
+package sqltext
+
+import "strings"
+
+// Subject is a database or a role whose connections a statement concerns. Without either it is all of them.
+type Subject struct {
+	Database, Role string
+	// Vacates: the statement fails while the database has other sessions. Otherwise logins fare differently once it has committed.
+	Vacates bool
+}
+
+// Concerns reports whether a connection to that database, as that user, may be meant.
+func (s Subject) Concerns(database, user string) bool {
+	return mayName(s.Database, database) && mayName(s.Role, user)
+}
+
+// mayName takes all names beyond ASCII for one, because the text is in its client's encoding.
+func mayName(written, name string) bool {
+	foreign := func(s string) bool { return strings.ContainsFunc(s, func(c rune) bool { return c >= 0x80 }) }
+	return written == "" || written == name || foreign(written) && foreign(name)
+}
+
+func (r *reader) concerns(s Subject, trait Traits) {
+	if r.traits |= trait; len(r.Subjects) < MaxNamed {
+		r.Subjects = append(r.Subjects, s)
+	}
+}
+
+// surroundings looks ahead for the databases or roles that a statement is about.
+func (r *reader) surroundings(head Token) {
+	l := r.Lexer
+	what, name := l.Next(), l.Next()
+	ofRole := l.Is(what, "role", "user", "group")
+	if !ofRole && !l.Is(what, "database") {
+		return
+	}
+	if l.Is(name, "if") && l.Is(l.Peek(), "exists") {
+		l.Next()
+		name = l.Next()
+	}
+	switch {
+	case !name.IsName():
+	case ofRole:
+		r.ofRole(l, head, name)
+	case l.Is(head, "create"):
+		r.concerns(Subject{Database: template(l), Vacates: true}, Vacates)
+		r.concerns(Subject{Database: l.Identifier(name)}, 0) // logins to it may have been refused a moment ago
+	case l.Is(head, "alter", "drop"):
+		next, then := l.Next(), l.Next()
+		if l.Is(head, "drop") || l.Is(next, "rename", "tablespace") || l.Is(next, "set", "with") && l.Is(then, "tablespace") {
+			r.concerns(Subject{Database: l.Identifier(name), Vacates: true}, Vacates)
+		}
+		r.concerns(Subject{Database: l.Identifier(name)}, ChangesLogins)
+		if to := l.Next(); l.Is(next, "rename") && to.IsName() {
+			r.concerns(Subject{Database: l.Identifier(to)}, ChangesLogins)
+		}
+	}
+}
+
+// ofRole reads what follows the name of a role. A new password is no reason to give up connections that work.
+func (r *reader) ofRole(l Lexer, head, name Token) {
+	changed := func(t Token) {
+		if l.Is(t, "all", "current_user", "current_role", "session_user") {
+			r.concerns(Subject{}, ChangesLogins)
+		} else {
+			r.concerns(Subject{Role: l.Identifier(t)}, ChangesLogins)
+		}
+	}
+	if l.Is(head, "drop") {
+		changed(name)
+	}
+	for last, t := name, l.Next(); !t.Ends(); last, t = t, l.Next() {
+		switch {
+		case l.Is(head, "drop") && last.Sign == ',' && t.IsName():
+			changed(t)
+		case l.Is(head, "alter") && l.Is(t, "set", "reset", "rename", "login", "nologin"):
+			changed(name)
+			return
+		}
+	}
+}
+
+// template is the database that a CREATE DATABASE copies. l is behind the name of the new one.
+func template(l Lexer) string {
+	for t := l.Next(); !t.Ends(); t = l.Next() {
+		if !l.Spells(t, "template") {
+			continue
+		}
+		if t = l.Next(); t.Sign == '=' {
+			t = l.Next()
+		}
+		if t.Class == String {
+			return string(l.AppendValue(nil, t))
+		} else if t.IsName() && !l.Is(t, "default") {
+			return l.Identifier(t)
+		}
+		break
+	}
+	return "template1"
+}
