@@ -14,6 +14,7 @@ var pgbouncerOnly = map[string]map[string]string{
 		"conffile":              "use the command line to name the file",
 		"job_name":              "use none: it names a service of Windows",
 		"service_name":          "use none: it names a service of Windows",
+		"stats_users_prefix":    "use stats_users: only Zalando's build of PgBouncer takes a prefix",
 		"pkt_buf":               "use none: the connections of an event loop share one buffer",
 		"sbuf_loopcnt":          "use none: an event loop bounds each connection's turn by itself",
 		"suspend_timeout":       "use none: SUSPEND returns at once and drops no client",

@@ -16,12 +16,13 @@ func TestMistakesInINI(t *testing.T) {
 		t.Errorf("check: %v\n%s", err, out)
 	}
 	b.start(nil)
-	b.logs(`\] ERROR .*` + hint)
+	b.logs(`\] ERROR settings: mistake at=pgbouncer.ini:\d+ .*did you mean client_tls_sslmode`)
 	b.file("stderr", "") // the error is expected
 	b.client("user", "anybody").close()
 	c := mustDial(t, b.place.addr)
 	defer c.close()
-	if got, err := c.startup(version30, "user", anyUser, "database", "other"); err != nil || !strings.Contains(got, "bouncer config error") {
+	if got, err := c.startup(version30, "user", anyUser, "database", "other"); err != nil || !strings.HasPrefix(got, "E[08P01]") {
 		t.Errorf("a database without a user: %s, %v", got, err)
 	}
+	b.logs("closing because: bouncer config error")
 }
