@@ -19,7 +19,7 @@ var commands = map[string]command{
 	"show":        {run: show},
 	"select":      {run: selectAlias},
 	"set":         {run: set},
-	"reset": {run: reset},
+	"reset":       {run: reset},
 	"reload":      {admin: true, fleet: true, run: reload},
 	"pause":       {admin: true, fleet: true, run: pauseCommand},
 	"resume":      {admin: true, fleet: true, run: resume},

@@ -16,7 +16,7 @@ type Row map[string]string
 type Survey struct {
 	Pools    []*PoolRow
 	PoolsErr error // not nil: the pools of some loops are missing
-	Crowds []*Crowd
+	Crowds   []*Crowd
 	Fleet    []Row // SHOW FLEET
 	FleetErr error
 	Shards   []SurveyedShard

@@ -19,9 +19,8 @@ type question struct {
 	// dropped, if any, is called in its place if the session goes another way.
 	dropped func()
 
-	answers   []byte
-	repeats   int
-	cancelled bool // the client's request, which waits behind this one
+	answers []byte
+	repeats int
 }
 
 // errand says what the client has at stake meanwhile, and so what a cancel or the loss of the connection means.
@@ -53,7 +52,7 @@ func (q *question) on(e errand) bool { return q != nil && q.errand == e }
 
 // ask sends a question to a server at rest.
 func (f *Frontend) ask(q *question) {
-	q.cancelled, f.asked = f.asked != nil && f.asked.cancelled, nil
+	f.asked = nil // it is answered or repeated, not dropped
 	f.enter(phase.Asking)
 	f.asked, q.answers = q, nil
 	for m := range wire.Messages(q.messages) {

@@ -4,6 +4,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 )
 
@@ -17,8 +18,11 @@ func (f *Frontend) cancelQuery(m *CancelQuery) {
 		f.traceWait(f.requested, nil, pgerr.Canceled())
 		f.stats.QueueCancels++
 		f.takeBack(pgerr.Canceled())
-	case f.asked.on(before): // its request is taken back as soon as the backend has answered us
-		f.asked.cancelled = true
+	case f.asked.on(before): // the cleaning waits for our answers
+		f.stats.QueueCancels++
+		f.backend.Soiled = true
+		f.giveBack(pool.Dirty)
+		f.refuse(pgerr.Canceled())
 	case f.failover.pending():
 		f.refuse(pgerr.Canceled())
 	case f.stats != nil && !f.asked.on(replaying):

@@ -82,12 +82,6 @@ func (f *Frontend) cut(why string) {
 
 // waitAgain goes back to waiting, at the turn that the checkout had: of the client's nothing was sent.
 func (f *Frontend) waitAgain() {
-	if f.asked != nil && f.asked.cancelled {
-		f.stats.QueueCancels++
-		f.giveBack(pool.Broken)
-		f.refuse(pgerr.Canceled())
-		return
-	}
 	b := f.backend
 	f.backend = nil
 	f.sessions.usage.end(&f.client, b)

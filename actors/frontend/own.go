@@ -105,7 +105,7 @@ func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catal
 	if all.Does&(sqltext.Reinterprets|sqltext.Resets|sqltext.ResetsAll) != 0 {
 		b.Statements.Reinterprets()
 	}
-	if all.Does&sqltext.Hidden != 0 || reach.Does&(catalog.Sets|catalog.SetsLocal|catalog.Keeps) != 0 {
+	if all.Does&sqltext.Hidden != 0 || reach.Does&(catalog.Sets|catalog.SetsLocal|catalog.Keeps|catalog.Defines|catalog.MayDefine) != 0 {
 		b.Statements.Hides()
 	}
 	if all.Does&(sqltext.Hidden|sqltext.Keeps) != 0 || reach.Does&catalog.Replaceable != 0 {
@@ -178,7 +178,7 @@ func (o *own) questionFor(b *backend.Backend) (out []byte) {
 	if q.SQL != "" {
 		out = appendMessages(out, &pgproto3.Parse{Query: q.SQL}, &pgproto3.Bind{}, &pgproto3.Execute{})
 	}
-	const name = "fencepost question"
+	const name = state.ThingsName
 	if !b.Statements.HasQuestion {
 		out = appendMessages(out, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}, &pgproto3.Parse{Name: name, Query: state.ThingsQuery})
 	}

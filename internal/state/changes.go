@@ -193,7 +193,10 @@ const ThingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.
 	` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
 	` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` +
 	` UNION ALL SELECT 'n', pg_catalog.count(*)::pg_catalog.text, NULL FROM pg_catalog.pg_prepared_statements AS s` +
-	` WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `')`
+	` WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `') AND s.name OPERATOR(pg_catalog.<>) '` + ThingsName + `'`
+
+// ThingsName is the name under which ThingsQuery is prepared.
+const ThingsName = sqltext.SharedPrefix + "the_question"
 
 // declared reports whether pg_settings is sure to have a setting, if it exists.
 func declared(name string) bool { return !strings.Contains(name, ".") }

@@ -7,11 +7,11 @@ import (
 )
 
 // Keys are ours: four bytes of secret on protocol 3.0, 32 on 3.2, the member's number in the process id, never twice.
-// Towards the server it is the server's: long since PostgreSQL 18.
+// Towards the server it is the server's, which is asked for protocol 3.0.
 func TestCancelKeys(t *testing.T) {
 	t.Parallel()
 	const head = 12 // of a CancelRequest, before the secret
-	for version, long := range map[string]int64{"14": head + 4, "17": head + 4, "18": head + 32} {
+	for version, long := range map[string]int64{"14": head + 4, "17": head + 4, "18": head + 4} {
 		t.Run("PostgreSQL "+version, func(t *testing.T) {
 			t.Parallel()
 			w := newWired(t, version, "peer_id = 300")
@@ -78,11 +78,13 @@ func TestWrongCancelKeys(t *testing.T) {
 // Field case 2.07: a server that gives no key can be used, and a cancel for it goes nowhere.
 func TestServerWithoutKey(t *testing.T) {
 	t.Parallel()
+	runs := make(chan struct{}, 2)
 	f := startFake(t, func(c *fakeConn) error {
 		if err := c.put(append(append([]byte(nil), authOK...), ready...)); err != nil {
 			return err
 		}
 		return c.serve(func(byte, []byte) error {
+			runs <- struct{}{}
 			<-time.After(500 * time.Millisecond)
 			return c.put(append(append([]byte(nil), complete...), ready...))
 		})
@@ -94,7 +96,8 @@ func TestServerWithoutKey(t *testing.T) {
 			t.Errorf("the client's secret has %d bytes", n)
 		}
 		must(t, c.send(query("SELECT 1")))
-		await(t, "the query runs", func() bool { return w.active() == 1 })
+		await(t, "the query runs", func() bool { return len(runs) > 0 })
+		<-runs
 		must(t, c.cancel(w.pooler.addr))
 		should(t, c.expect("C[SELECT 1] Z[I]"))
 		c.close()

@@ -13,6 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/catalog"
+
 	"fencepost/internal/catalog"
 	"fencepost/internal/wire"
 	"fencepost/soak/rig/try"
@@ -117,7 +121,7 @@ func (c *fakeConn) welcome() error {
 	return c.put(append(p, ready...))
 }
 
-// serve answers until the connection ends: Sync with ReadyForQuery, and whatever is asked with answer.
+// serve answers until the connection ends: Sync with ReadyForQuery, a look with an empty catalog, and whatever is asked with answer.
 func (c *fakeConn) serve(answer func(typ byte, body []byte) error) (err error) {
 	defer try.Catch(&err)
 	for {
@@ -126,10 +130,15 @@ func (c *fakeConn) serve(answer func(typ byte, body []byte) error) (err error) {
 		body := make([]byte, binary.BigEndian.Uint32(head[1:])-4)
 		try.Get(io.ReadFull(c, body))
 		var err error
-		switch head[0] {
-		case wire.MsgSync:
+		switch typ := head[0]; {
+		case typ == wire.MsgSync:
 			err = c.put(ready)
-		case wire.MsgTerminate:
+		case typ == wire.MsgQuery && catalog.IsLook(string(body)):
+			for _, row := range catalog.Empty() {
+				try.To(c.put(try.Get((&pgproto3.DataRow{Values: row}).Encode(nil))))
+			}
+			err = c.put(slices.Concat(complete, ready))
+		case typ == wire.MsgTerminate:
 			return errLeave
 		default:
 			if p := aboutCatalog(string(body)); p != nil {

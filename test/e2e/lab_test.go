@@ -125,6 +125,9 @@ func (l *lab) admin() *pgx.Conn {
 	return conn
 }
 
+// lookMark is in the queries by which Fencepost looks at a catalog. Tests that wait for a statement mean a client's.
+const lookMark = "/* fencepost: catalog */"
+
 // backends is how many server processes in the test's database meet a condition on pg_stat_activity.
 func (l *lab) backends(where string) int {
 	l.t.Helper()
@@ -134,7 +137,7 @@ func (l *lab) backends(where string) int {
 func (l *lab) countBackends(ask func(context.Context, string, ...any) error, where string) (n int) {
 	l.t.Helper()
 	err := ask(l.t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE datname = '"+l.db+
-		"' AND backend_type = 'client backend' AND ("+where+")", &n)
+		"' AND backend_type = 'client backend' AND NOT (state = 'active' AND strpos(query, '"+lookMark+"') > 0) AND ("+where+")", &n)
 	must(l.t, err)
 	return n
 }

@@ -65,7 +65,7 @@ func neighbourCases() map[string][]any {
 		"RESET ALL that is only bound":      carried(askTenant, "SET app.tenant = a", script(parse("", "RESET ALL"), bind("", ""))),
 		"SET that is refused":               carried("SHOW log_statement", "SET log_statement = 'all'", "SET shared_buffers = 1"),
 		"SET in a failed block":             carried(askTenant, "BEGIN", "SELECT 1/0", "SET app.tenant = a", "COMMIT"),
-		"setting of a superuser's function": {"SELECT privileged()", otherClient, "SHOW log_temp_files"},
+		"setting of a superuser's function": {"SELECT privileged()", "SHOW log_temp_files", clientGoes, "SHOW log_temp_files"},
 		"18: view that sets a reported one": carried("SHOW search_path", "TABLE setting"),
 		"unterminated quote":                carried(askTenant, "SET app.tenant = 'a", "SELECT $x$", `SET "app.tenant = a`),
 		"invalid encoding":                  carried(askTenant, "SET app.tenant = '\xff'", parse("s", "SELECT '\xff'")),
@@ -153,7 +153,7 @@ func TestSharedStatements(t *testing.T) {
 	l := newLab(t, "", "default_pool_size = 1")
 	a, b := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
 	a.says(t, "C[CREATE TABLE] Z[I] 1 Z[I]", query("CREATE TABLE t (a int)"), parse("s", "TABLE t"), sync_)
-	name, err := b.query("SELECT name FROM pg_prepared_statements")
+	name, err := b.query("SELECT name FROM pg_prepared_statements WHERE statement = 'TABLE t'")
 	must(t, err)
 	b.says(t, "E[26000] Z[I]", bind("", name), sync_)
 	a.says(t, "2 Z[I]", bind("", "s"), sync_)

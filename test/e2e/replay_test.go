@@ -35,7 +35,7 @@ func (s *snare) set(words ...string) (left []string) {
 func (s *snare) catches(p []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	caught := len(s.words) > 0 && bytes.Contains(append([]byte("^"), p...), []byte(s.words[0]))
+	caught := len(s.words) > 0 && !bytes.Contains(p, []byte(lookMark)) && bytes.Contains(append([]byte("^"), p...), []byte(s.words[0]))
 	if caught {
 		s.words = s.words[1:]
 	}
@@ -260,7 +260,7 @@ func TestReplayConversations(t *testing.T) {
 				says("DO 'BEGIN NOTIFY a; COMMIT; PERFORM pg_sleep(0.1); END'", unknown+" A[a|]")}},
 			{"a listed function writes", "transaction", "trusted", "write", conversation{says("SELECT trusted(true)", "T "+unknown)}},
 			{"a write", "transaction", "DELETE", "write", conversation{{script(parse("s", "DELETE FROM w"), use("s")), unknown}, prepare}},
-			{"COMMIT", "transaction", "COMMIT", "write", conversation{begin, says("COMMIT", unknown)}},
+			{"COMMIT", "transaction", "\x0bCOMMIT", "write", conversation{begin, says("COMMIT", unknown)}},
 			{"ROLLBACK", "transaction", "ROLLBACK", "in_transaction", conversation{begin, rollback}},
 			{"a block", "transaction", "here", "in_transaction", conversation{prepare, begin, {use("s", "here"), lost}, says("INSERT INTO w VALUES (1)", "E[25P02] Z[E]"),
 				says("ROLLBACK TO a", lost), {script(closeStatement("s"), sync_), "3 Z[E]"}, says("COMMIT", "C[ROLLBACK] Z[I]"), prepare}},

@@ -38,9 +38,9 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		f = append(f, shardFamilies(shards.Answers(ctx))...)
 		f = append(f, channelFamilies(bound.listeners(listening.Rows(ctx)))...)
 		shapes, _, err := admin.Queries(ctx, ops, admin.Scope{})
-if err != nil {
-shapes = nil // sums without a loop would look like a restart
-}
+		if err != nil {
+			shapes = nil // sums without a loop would look like a restart
+		}
 		f = append(f, shapeFamilies(shapes)...)
 		return append(f, fleetFamilies(ctx, fleet)...)
 	}

@@ -36,8 +36,8 @@ func (s *Server) status(ctx context.Context, mostPools int, texts bool) *page.St
 		st.Problems = append(st.Problems, "This process is draining")
 	}
 	for _, c := range survey.Crowds[:min(len(survey.Crowds), liveCrowds)] {
-st.Crowds = append(st.Crowds, c.Cause()+" "+c.Advice())
-}
+		st.Crowds = append(st.Crowds, c.Cause()+" "+c.Advice())
+	}
 	s.listPools(st, survey.Pools, mostPools)
 	for _, d := range survey.Shards {
 		tone, text := verdict(d.Row)
