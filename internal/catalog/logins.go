@@ -11,7 +11,7 @@ const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' O
 const loginTriggers = events + ` AND evtevent = 'login'`
 
 // LoginQuery returns one row, for ReadLogin. It is one transaction, and needs no privilege.
-const LoginQuery = `SET LOCAL search_path = pg_catalog, pg_temp /* fencepost: login */;` +
+const LoginQuery = `SET LOCAL statement_timeout = 0 /* fencepost: login */;SET LOCAL search_path = pg_catalog, pg_temp;` +
 	`SELECT ` + loginSettings + `, to_regrole(quote_ident(session_user))::oid, EXISTS (SELECT FROM ` + loginTriggers + `)`
 
 // Login is what decides the beginning of one role's sessions in one database. The zero value is not known.
