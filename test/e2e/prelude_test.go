@@ -10,7 +10,6 @@ import (
 	"fencepost/soak/rig/pgcluster"
 )
 
-
 // does runs statements that must succeed.
 func (c *raw) does(t testing.TB, sql ...string) {
 	t.Helper()
@@ -35,7 +34,10 @@ func TestPrelude(t *testing.T) {
 			a.does(t, "SET work_mem = '5MB'", "SET IntervalStyle = iso_8601", "SET TimeZone = 'Asia/Tokyo'")
 			a.settings()
 			b.settings()
-			turn := func() { t.Helper(); b.asks(t, "SELECT current_setting('work_mem') || current_setting('application_name')", "4MBb") }
+			turn := func() {
+				t.Helper()
+				b.asks(t, "SELECT current_setting('work_mem') || current_setting('application_name')", "4MBb")
+			}
 
 			turn()
 			a.says(t, "E[22012] Z[I]", query("SELECT 1/0"))

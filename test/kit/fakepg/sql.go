@@ -74,7 +74,7 @@ var patterns = []struct {
 	{sleep, regexp.MustCompile(`^SELECT pg_sleep\((?P<wait>[0-9.]+)\), '(?P<text>[^']*)'$`)},
 	{raise, regexp.MustCompile(`^DO \$\$BEGIN RAISE EXCEPTION '(?P<text>[^']*)'; END\$\$$`)},
 	{notice, regexp.MustCompile(`^DO \$\$BEGIN RAISE NOTICE '(?P<text>[^']*)'; END\$\$$`)},
-	{begin, regexp.MustCompile(`^BEGIN$`)},
+	{begin, regexp.MustCompile(`^BEGIN(?: ISOLATION LEVEL READ COMMITTED)?$`)},
 	{commit, regexp.MustCompile(`^COMMIT$`)},
 	{rollback, regexp.MustCompile(`^ROLLBACK$`)},
 	{copyIn, regexp.MustCompile(`^COPY t FROM STDIN$`)},
