@@ -144,7 +144,7 @@ func (m *monitor) started(ctx actor.Context, now time.Time) {
 
 func (m *monitor) startWorker(ctx actor.Context) {
 	root, self := ctx.ActorSystem().Root, ctx.Self()
-	m.worker = startWorker(m.cfg, func(r any) { root.Send(self, r) })
+	m.worker = startWorker(new(*m.cfg), func(r any) { root.Send(self, r) }) // a copy: Mode changes
 }
 
 func (m *monitor) dialed(ctx actor.Context, now time.Time, msg dialed) {

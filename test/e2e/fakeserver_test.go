@@ -13,10 +13,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
-	"fencepost/internal/catalog"
-
 	"fencepost/internal/catalog"
 	"fencepost/internal/wire"
 	"fencepost/soak/rig/try"
@@ -133,11 +129,6 @@ func (c *fakeConn) serve(answer func(typ byte, body []byte) error) (err error) {
 		switch typ := head[0]; {
 		case typ == wire.MsgSync:
 			err = c.put(ready)
-		case typ == wire.MsgQuery && catalog.IsLook(string(body)):
-			for _, row := range catalog.Empty() {
-				try.To(c.put(try.Get((&pgproto3.DataRow{Values: row}).Encode(nil))))
-			}
-			err = c.put(slices.Concat(complete, ready))
 		case typ == wire.MsgTerminate:
 			return errLeave
 		default:
