@@ -135,9 +135,13 @@ func trials(rec *record, readings map[place]reading, d *Difference, doubts []dou
 					moments = doubt.moments[:1]
 				}
 				for _, moment := range moments {
-					for _, anew := range []bool{false, true} {
+					ways := []reading{{step: moment}, {step: moment, anew: true}}
+					if moment == now && rec.Steps[doubt.step].Messages[doubt.message].Portal != "" {
+						ways = append(ways, reading{step: now, leavesPortal: true})
+					}
+					for _, way := range ways {
 						trial := maps.Clone(readings)
-						trial[doubt.place] = reading{moment, anew}
+						trial[doubt.place] = way
 						all = append(all, trial)
 					}
 				}

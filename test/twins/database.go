@@ -27,6 +27,9 @@ var furniture = []string{
 		END LOOP;
 	END$$`,
 	`CREATE FUNCTION public.migrate(sql text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE sql; END$$`,
+	// It fails while a Bind is planned.
+	`CREATE FUNCTION public.refuse() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
+	BEGIN RAISE feature_not_supported USING MESSAGE = 'cached plan must not change result type'; END$$`,
 	`CREATE FUNCTION public.name_of(o oid) RETURNS text LANGUAGE plpgsql SET search_path = pg_catalog AS $$
 	BEGIN
 		RETURN coalesce((SELECT oid::regtype::text FROM pg_type WHERE oid = o), (SELECT oid::regclass::text FROM pg_class WHERE oid = o));

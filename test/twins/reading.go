@@ -18,6 +18,8 @@ type reading struct {
 	// As by a new Parse. Otherwise as PostgreSQL analyses a statement again: with the parameter types of the first Parse, under
 	// the settings that the session has at the message, and other columns are an error.
 	anew bool
+	// A Bind that PostgreSQL refuses for its columns leaves an empty portal in the failed block. Fencepost's refusal leaves none.
+	leavesPortal bool
 }
 
 const now = -1
@@ -152,7 +154,10 @@ func (r *replay) read(at place, c *client) (_ answer, err error) {
 			r.settings[at] = try.Get(settingsOf(c))
 		}
 		parsed, refused, err := r.prepareLater(at, c)
-		if try.To(err); refused {
+		if try.To(err); refused && r.readings[at].leavesPortal {
+			parsed = try.Get(c.exchange(Message{Kind: closeStatement, Name: "aside"}, Message{Kind: parse, Name: "aside", SQL: "SELECT public.refuse()"},
+				Message{Kind: bind, Name: "aside", Portal: m.Portal}))[2]
+		} else if refused {
 			parsed = try.Get(aside(c, `DO $$BEGIN RAISE feature_not_supported USING MESSAGE = 'cached plan must not change result type'; END$$`))
 		}
 		if !parsed.ok {
