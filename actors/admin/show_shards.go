@@ -26,6 +26,7 @@ const (
 	RoleUnknown  = "unknown"   // has not answered, or something failed since it did
 )
 
+// HostRole is the word of the console and the status page for what a host is.
 func HostRole(h *shard.HostRow) string {
 	switch {
 	case h.Elected:

@@ -25,7 +25,6 @@ type own struct {
 	Settings     state.Settings  // the others
 	names        *prepared.Names // its prepared statements: from the first message about one on
 	changes      *state.Changes  // what was sent since the server was asked, nil while it was harmless
-	question     *state.Question
 	// home are the settings of the client's startup packet that its pool's servers do not have by themselves; way is what leads back there.
 	home  state.Settings
 	way   *way
@@ -108,8 +107,11 @@ func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catal
 	if all.Does&sqltext.Hidden != 0 || reach.Does&(catalog.Sets|catalog.SetsLocal|catalog.Keeps|catalog.Defines|catalog.MayDefine) != 0 {
 		b.Statements.Hides()
 	}
-	if all.Does&(sqltext.Hidden|sqltext.Keeps) != 0 || reach.Does&catalog.Replaceable != 0 {
+	if all.Does&(sqltext.Hidden|sqltext.Keeps) != 0 {
 		b.Left |= backend.Unlisted | backend.Numbers
+	}
+	if reach.Does&catalog.Replaceable != 0 {
+		b.Left |= backend.Unlisted
 	}
 	if all.Does&(sqltext.Resets|sqltext.ResetsAll) != 0 && b.Login().Triggered.Fragile {
 		b.Left |= backend.Unlisted
@@ -149,7 +151,7 @@ func called(body []byte) sqltext.Facts {
 var largeObjects = map[uint32]bool{715: true, 764: true, 767: true, 952: true, 953: true, 954: true, 955: true, 956: true, 957: true,
 	958: true, 964: true, 1004: true, 3170: true, 3171: true, 3172: true}
 
-// uncertain reports whether a backend must be asked o.question about what its transaction has left in the session.
+// uncertain reports whether a backend must be asked about what its transaction has left in the session.
 func (o *own) uncertain(c *client, b *backend.Backend) bool {
 	if c.overtaken(b) {
 		o.runs(c, b, nil, knowledge{Catalog: c.route.watch(b).Last()}.unknown())
@@ -161,7 +163,6 @@ func (o *own) uncertain(c *client, b *backend.Backend) bool {
 		return false
 	}
 	q := o.changes.Question(o.kept(), b.Undone)
-	o.question = &q
 	if q.SQL == "" && !q.Things {
 		o.learn(b, c.deps.Names, &state.Answer{})
 		return false
@@ -171,7 +172,7 @@ func (o *own) uncertain(c *client, b *backend.Backend) bool {
 
 // questionFor returns the messages of the question. Its costly part is prepared once for each connection.
 func (o *own) questionFor(b *backend.Backend) (out []byte) {
-	q := o.question
+	q := o.changes.Asked
 	if !q.Things {
 		return wire.AppendQuery(nil, q.SQL)
 	}
@@ -211,7 +212,7 @@ func (o *own) inspected(b *backend.Backend, names backend.Names, answers []byte)
 		c.HasQuestion = false
 		return
 	}
-	b.Statements.HasQuestion = b.Statements.HasQuestion || o.question.Things
+	b.Statements.HasQuestion = b.Statements.HasQuestion || o.changes.Asked.Things
 	var a state.Answer
 	for m := range wire.Messages(answers) {
 		if m.Type != wire.MsgDataRow {
@@ -257,7 +258,7 @@ func (o *own) statements(p *place) *prepared.Names {
 
 func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	reported := names.Reported(b.Params)
-	kept := o.changes.After(o.kept(), *o.question, a, reported)
+	kept := o.changes.After(o.kept(), o.changes.Asked, a, reported)
 	// PostgreSQL notices only the first temporary object of a connection, which may have been another client's.
 	temporary := kept.Pins&state.Temporary != 0 && (o.Pins&state.Temporary == 0 || o.changes.May(sqltext.Leaves))
 	o.Settings, o.Pins = kept.Settings, kept.Pins
@@ -266,7 +267,7 @@ func (o *own) learn(b *backend.Backend, names backend.Names, a *state.Answer) {
 	}
 	b.Statements.TemporarySchema = b.Statements.TemporarySchema || a.TemporarySchema
 	b.Statements.Committed(!b.Undone)
-	o.changes, o.question = nil, nil
+	o.changes = nil
 	b.Settings, b.Undone = o.Settings, false
 	o.Settings = o.Settings.Beside(o.home, reported) // a function may have reset them
 }

@@ -40,7 +40,7 @@ func Handler(g prometheus.Gatherer, withheld func(r *http.Request, family string
 			http.Error(w, "Too many scrapes at a time: try again later.", http.StatusServiceUnavailable)
 			return
 		}
-		open := expfmt.NegotiateIncludingOpenMetrics(r.Header).FormatType() == expfmt.TypeOpenMetrics
+		open := expfmt.NegotiateAccept(r.Header, expfmt.DefaultOpenMetricsAcceptedFormats()...).FormatType() == expfmt.TypeOpenMetrics
 		allowed := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			all, err := g.Gather()
 			return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool {

@@ -78,7 +78,7 @@ func (l *Lease) keep(m *wire.Fragment, known Statements) {
 	if !m.First {
 		return
 	}
-	name, text := cut(m.Body)
+	_, text := cut(m.Body)
 	switch m.Type {
 	case wire.MsgQuery:
 		text = m.Body
@@ -87,7 +87,7 @@ func (l *Lease) keep(m *wire.Fragment, known Statements) {
 		l.dropText()
 		l.text = append(l.text, text[:min(len(text), keptText)]...)
 	case wire.MsgBind:
-		if name, _ = cut(text); len(name) > 0 || len(l.text) == 0 {
+		if name, _ := cut(text); len(name) > 0 || len(l.text) == 0 {
 			if l.dropText(); known != nil {
 				l.text = known.AppendText(l.text, name)
 			}

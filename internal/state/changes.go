@@ -46,6 +46,8 @@ func (p Pins) String() string {
 // Changes gathers what a client's statements may have done to its session, until the transaction is over and the server can be
 // asked (Question).
 type Changes struct {
+	Asked Question // last
+
 	does      sqltext.Does
 	names     []string // of settings that may have another value now
 	suspects  []string // of settings that code may have set
@@ -143,6 +145,7 @@ func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 		b.WriteString(sourcesBehind)
 	}
 	q.SQL = b.String()
+	c.Asked = q
 	return q
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -68,7 +69,7 @@ func next(r io.Reader, typed int) []byte {
 	if _, err := io.ReadFull(r, body); err != nil {
 		return nil
 	}
-	return append(head, body...)
+	return slices.Concat(head, body)
 }
 
 func errorMessage(severity, code, file string) []byte {

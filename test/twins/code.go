@@ -14,8 +14,8 @@ var (
 	session     = shows(`SELECT current_user, current_setting('work_mem'), current_setting('TimeZone'), current_setting('search_path'), ` + tenant)
 )
 
-func triggerFunction(name, body string) string {
-	return `CREATE OR REPLACE FUNCTION common.` + name + `() RETURNS trigger LANGUAGE plpgsql AS $f$BEGIN ` + body +
+func triggerFunction(body string) string {
+	return `CREATE OR REPLACE FUNCTION common.note() RETURNS trigger LANGUAGE plpgsql AS $f$BEGIN ` + body +
 		`; IF NEW.who = 'fail' THEN RAISE 'refused'; END IF; RETURN NEW; END$f$`
 }
 
@@ -23,7 +23,7 @@ var triggers = subject{
 	code: true,
 	setup: []string{
 		`CREATE TABLE common.g (id int, who text)`, `CREATE TABLE common.quiet (id int, who text)`,
-		triggerFunction("note", `PERFORM set_config('app.tenant', NEW.who, false)`),
+		triggerFunction(`PERFORM set_config('app.tenant', NEW.who, false)`),
 		`CREATE TRIGGER note BEFORE INSERT ON common.g FOR EACH ROW EXECUTE FUNCTION common.note()`,
 	},
 	statements: []statement{
@@ -33,9 +33,9 @@ var triggers = subject{
 		session,
 	},
 	changes: [][]string{
-		{triggerFunction("note", `SET work_mem = '3MB'; SET TimeZone = 'Asia/Dubai'`)},
-		{triggerFunction("note", `SET ROLE own`)},
-		{triggerFunction("note", `SET LOCAL app.tenant = 'local'`)},
+		{triggerFunction(`SET work_mem = '3MB'; SET TimeZone = 'Asia/Dubai'`)},
+		{triggerFunction(`SET ROLE own`)},
+		{triggerFunction(`SET LOCAL app.tenant = 'local'`)},
 		{`CREATE TRIGGER note AFTER INSERT ON common.quiet FOR EACH ROW EXECUTE FUNCTION common.note()`},
 		{`CREATE CONSTRAINT TRIGGER late AFTER UPDATE ON common.g INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION common.note()`},
 		{`DROP TRIGGER note ON common.g`},
