@@ -138,7 +138,7 @@ func (w *world) whole() *server {
 func (w *world) choose() *server {
 	var out []*server
 	for _, s := range w.servers {
-		if s.outOfRecovery() && s != w.lost {
+		if s.outOfRecovery() && s != w.lost && (w.lost == nil || s.timeline() > w.lost.timeline()) { // the lost one lives on, and would outrank it
 			out = append(out, s)
 		}
 	}
