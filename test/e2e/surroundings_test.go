@@ -68,20 +68,39 @@ func TestIdleConnectionsMakeWay(t *testing.T) {
 	}
 }
 
+// The connection that listens for all cannot log in while DROP DATABASE waits, so the channel of this client never arrives there.
+func TestListenerThatHasLeftMakesWay(t *testing.T) {
+	t.Parallel()
+	l := newOpenLab(t, "15", "transaction")
+	boss, copied := superuserAt(t, l.pooler.addr, "postgres"), l.db+"_copy"
+	must(t, l.node.Exec(t.Context(), l.node.CreateDatabase(copied)))
+	c := mustLogin(t, l.mode(copied))
+	c.does(t, "BEGIN", "LISTEN a")
+	must(t, boss.send(query("DROP DATABASE "+copied)))
+	await(t, "DROP DATABASE has its lock", func() bool {
+		return l.value("SELECT count(*)::text FROM pg_locks JOIN pg_database d ON objid = d.oid WHERE mode = 'AccessExclusiveLock' AND datname = '"+copied+"'") == "1"
+	})
+	c.does(t, "COMMIT")
+	c.close()
+	boss.hears(t, "DROP DATABASE", "C[DROP DATABASE] Z[I]")
+}
+
 // KILL and a statement close the connections of auth_query and of what has listened.
 func TestConnectionsBesideThePoolMakeWay(t *testing.T) {
 	t.Parallel()
 	n, db := newDatabase(t, "15")
 	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, lines: []string{`auth_type = "md5"`, `auth_user = "postgres"`},
 		sections: "[databases.postgres]\nshard = \"main\"\n[users.postgres]\npassword = \"any\""})}
-	run := func(database, user, sql string) {
+	run := func(database, user string, statements ...string) {
 		conn, err := connect(t.Context(), l.mode(database), user, "any")
 		must(t, err)
 		defer conn.Close(t.Context())
-		must(t, conn.Exec(t.Context(), sql).Close(), sql)
+		for _, sql := range statements {
+			must(t, conn.Exec(t.Context(), sql).Close(), sql)
+		}
 	}
 	leaveIdle := func() {
-		run("transaction", anyUser, "LISTEN a")
+		run("transaction", anyUser, "LISTEN a", "SELECT 1") // the second waits until the channel is handed over
 		challenge(t, l.transaction(), "unknown")
 		l.eventually(2, "usename = 'postgres' OR application_name = 'fencepost channels' AND query = 'UNLISTEN *'")
 	}
