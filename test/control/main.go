@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/backend"
 	"fencepost/internal/config"
 	"fencepost/soak/rig/try"
 	"fencepost/supervisor"
@@ -35,7 +37,7 @@ func run() (err error) {
 	case "leases":
 		parts.Leases = newNoLeases
 	case "election":
-		parts.Shard = newLooks
+		parts.Shard, parts.Dialer = newLooks, trusting{}
 	default:
 		return fmt.Errorf("-without %s: only leases and election can be left out", *without)
 	}
@@ -47,4 +49,15 @@ func run() (err error) {
 		f.Shutdown(admin.Immediate)
 	}()
 	return f.Wait()
+}
+
+// trusting forgets what a server says of itself at the login, by which even fence = "off" would keep writes from a standby.
+type trusting struct{ backend.ServerDialer }
+
+func (d trusting) Dial(ctx context.Context, t backend.Target) (*backend.Login, error) {
+	l, err := d.ServerDialer.Dial(ctx, t)
+	if err == nil {
+		l.Proof = nil
+	}
+	return l, err
 }
