@@ -13,8 +13,6 @@ var reasons = []struct{ mode, tests, words, why string }{
 		"compares the driver's process number, which is Fencepost's, with that in a notification"},
 	{"", `test_pool_min_size_restored_after_idle_connection_loss$`, "terminated.wait()",
 		"gives the driver's process number to pg_terminate_backend"},
-	{"", `test_type_cache_invalidation_in_pool$`, "ObjectInUseError",
-		"drops a database to which the pool still has an idle connection"},
 	{"", `test_execute_script_interrupted_by_server$`, "lost before the answer",
 		"expects the server's 57P01 for a terminated statement; Fencepost says 08007, since it may have been committed"},
 	{"", `^test_pool\.`, "unexpected connection_lost() call",
