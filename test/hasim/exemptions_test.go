@@ -63,7 +63,7 @@ var exemptions = []struct {
 		id := then.id
 		senseless := time.Since(i.thawed) >= i.plan.base.Election.FirstWait && (id.Trouble != nil || id.Garbage != "")
 		i.since = i.thawed
-		return senseless || !i.on.reached(time.Now().Add(-bound)) || !i.on.truthAt(i.thawed).up || i.refused()
+		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},
 	{looks | trusts, "Only a new connection reveals a move, so prefer the servers' own addresses.", incident.readdressed},
 	{looks | trusts | agrees, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {

@@ -31,6 +31,7 @@ type link struct {
 	pending []*serverEnd      // have ended without the peer being able to see it
 	open    map[*serverEnd]bool
 	touched time.Time // when it was changed last
+	stalled time.Time // when it was changed last while it stalled
 	refuses time.Time // until then connects are refused; connections stay
 	losses  time.Time // when the server or the network ended a client's connection last
 }
@@ -42,6 +43,9 @@ func newLink() *link {
 // set changes the link. What has ended unseen is seen as soon as it can be.
 func (l *link) set(f func(*link)) {
 	l.mu.Lock()
+	if l.stalls() {
+		l.stalled = time.Now()
+	}
 	f(l)
 	l.touched = time.Now()
 	close(l.changed)
@@ -65,7 +69,19 @@ func (l *link) set(f func(*link)) {
 func (l *link) clean() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.frozen && !l.dead && !l.in && !l.out && l.slowIn+l.slowOut == 0 && len(l.cut) == 0
+	return !l.stalls() && len(l.cut) == 0
+}
+
+// stalls reports whether the server is out of everybody's reach, or slow. The caller holds mu.
+func (l *link) stalls() bool {
+	return l.frozen || l.dead || l.in || l.out || l.slowIn+l.slowOut != 0
+}
+
+// justBack reports whether a stall has ended too lately to have been noticed. A process's own standstill is none.
+func (l *link) justBack() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.stalled) < bound
 }
 
 // busy reports whether the server has yet to see the end of a connection, and what was sent before it.

@@ -81,7 +81,7 @@ var rules = []rule{
 		return m
 	}},
 	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
-	{name: noExpiry, only: "frozen process", seed: 10, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
+	{name: noExpiry, only: "frozen process", seed: 65, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
 }
 
 // observing changes what the shard's actor is told of hosts.
