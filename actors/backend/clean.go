@@ -29,6 +29,14 @@ type cleanup struct {
 	rows     time.Time     // when the present answer's first rows came
 }
 
+// due is the deadline of the cancels, which begin now unless they have begun.
+func (c *cleanup) due(now time.Time) time.Time {
+	if c.deadline.IsZero() {
+		c.deadline, c.wait = now.Add(c.limit), firstCancelRetry
+	}
+	return c.deadline
+}
+
 // firstCancelRetry is how soon a statement that did not end is cancelled again; the wait doubles. The first cancel may come
 // too early: a server that has not begun with the statement ignores it.
 const firstCancelRetry = 100 * time.Millisecond
@@ -196,9 +204,7 @@ func (b *Backend) request(sql string) {
 
 // cancelLeftover cancels the running statement, which spares the server abandoned work, and looks again later.
 func (b *Backend) cancelLeftover() {
-	if b.clean.deadline.IsZero() {
-		b.clean.deadline = b.loop.Now().Add(b.clean.limit)
-	}
+	b.clean.due(b.loop.Now())
 	b.loop.SetTimer(&b.timer, b.clean.wait)
 	b.clean.wait *= 2
 	b.startCancel(nil, nil)
@@ -245,6 +251,9 @@ func askLeftover(b *Backend, after time.Duration) {
 func leftoverAsked(b *Backend, waits, over bool, err error) {
 	switch c := &b.clean; {
 	case b.phase != cleaning || c.step != draining || !c.cancels: // perhaps a later cleaning
+	case over && b.Tracker.Outstanding() > 0 && b.loop.Now().After(c.due(b.loop.Now())):
+		// A pipeline whose statements end sooner than a question is never cancelled. The server's next answer meets a closed socket.
+		b.endUnclean(errNotAtRest)
 	case over:
 		if !b.timer.Armed() {
 			b.loop.SetTimer(&b.timer, firstCancelRetry)
@@ -255,9 +264,6 @@ func leftoverAsked(b *Backend, waits, over bool, err error) {
 		c.deadline, c.wait = time.Time{}, min(2*c.wait, maxCommitWait)
 		b.loop.SetTimer(&b.timer, c.wait)
 	default:
-		if c.deadline.IsZero() {
-			c.wait = firstCancelRetry
-		}
 		cancelAgain(b)
 	}
 }

@@ -1,6 +1,8 @@
 package backend_test
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -150,6 +152,34 @@ func TestCleanCancelsAtOnce(t *testing.T) {
 		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
 		hear[*backend.Cleaned](r)
 		if took := time.Since(began); took > time.Second {
+			t.Errorf("it took %v", took)
+		}
+	})
+}
+
+// slowQuestion takes longer than any statement of a test.
+type slowQuestion struct{}
+
+func (slowQuestion) Stage(ctx context.Context, _ backend.Target, _ uint32) (backend.Stage, error) {
+	<-ctx.Done()
+	return backend.Runs, ctx.Err()
+}
+
+func (slowQuestion) Cancelling(string) func() { return func() {} }
+
+// No answer to the question whether a statement commits is ever about the one that runs: the pipeline has a limit all the same.
+func TestCleanGivesUpOnAPipeline(t *testing.T) {
+	bubble(t, func(r *rig) {
+		r.deps.CancelVanished, r.deps.Commits = func() bool { return true }, slowQuestion{}
+		r.open()
+		h := r.hold()
+		h.send(slices.Repeat(messages{query("SELECT pg_sleep(1), 'x'")}, 20)...)
+		r.on(func() { r.b.MayCommit = true })
+		h.release()
+		began := time.Now()
+		r.system.Root.Send(r.pid, &backend.Clean{Limit: 2 * time.Second})
+		hear[*backend.Lost](r)
+		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("it took %v", took)
 		}
 	})
