@@ -201,9 +201,10 @@ func (m *move) replaces(p *Pool) bool {
 }
 
 // leaves reports whether a connection to the last primary is below the floor although its server has not said so: it was not asked since it was
-// promoted (fence = off). Its address may be another server's when it is elected again.
+// promoted (fence = off, or a target that needs no fence). Its address may be another server's when it is elected again, or already.
 func (m *move) leaves(p *Pool, c *Connection) bool {
-	return p.Writers && m.now.Elected == "" && m.now.Grants.Floor > m.old.Grants.Floor && (c.Known == nil || c.Known.InRecovery)
+	overtaken := m.now.Grants.Floor > m.old.Grants.Floor && (m.now.Elected == "" || m.old.Elected == p.Host)
+	return p.Writers && overtaken && (c.Known == nil || c.Known.InRecovery)
 }
 
 // endSessions ends the sessions on a host that is read-only now with their transactions; where leases last a transaction they end
