@@ -39,7 +39,9 @@ func (o *oracle) recall(f *facts, ob role.Observation) (tolerated bool) {
 		}
 	}
 	if ob.NoTimelines && latest && (ob.Verdict == role.InRecovery || ob.Verdict == role.Writable) {
-		f.standby = ob.Verdict == role.InRecovery
+		if f.standby = ob.Verdict == role.InRecovery; f.standby {
+			f.passed = nil
+		}
 	}
 	switch {
 	case ob.Verdict == role.ReadOnly && f.readOnly.IsZero():
@@ -65,9 +67,18 @@ func (o *oracle) alone(h role.Host) bool {
 
 // mayBeOver reports whether something beside timelines may rule a writer out, whose evidence is p.
 func (o *oracle) mayBeOver(h role.Host, p role.Observation) bool {
-	f := o.facts[h]
+	f, last := o.facts[h], o.served.Roster
+	clone := p.Roster.Self != "" && last.Self != "" && !last.Lists(p.Roster.Self) && !p.Roster.Lists(last.Self) && h != o.served.Host
 	return p.Verdict == role.ReadOnly && !o.alone(h) ||
-		f.gone && o.now.Sub(f.left) >= leftFor && len(o.facts) > 1 ||
-		p.Roster.Self != "" && o.served.Roster.Self != "" && !o.served.Roster.Lists(p.Roster.Self) ||
+		f.gone && o.now.Sub(f.left) >= leftFor && o.inherited(h, p) || clone ||
 		slices.ContainsFunc(f.passed, func(x passing) bool { return x.started.Equal(p.Started) })
+}
+
+// inherited: another server has just answered that it is writable, and no timeline decides between the two.
+func (o *oracle) inherited(h role.Host, p role.Observation) bool {
+	return slices.ContainsFunc(o.list, func(c HostConfig) bool {
+		last := o.facts[c.Host].last
+		return c.Host != h && last.Verdict == role.Writable && !o.expired(last.Asked) && !last.SameServer(p) &&
+			(last.SystemID != p.SystemID || last.Timeline == p.Timeline)
+	})
 }
