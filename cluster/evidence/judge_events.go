@@ -104,6 +104,9 @@ type (
 		Started  time.Time // of the server; zero: not known
 		At       time.Time // when the member saw the host last
 		Member   string
+		// Cluster is not 0 if the host belongs to that other cluster, as more of this member's servers do than to the shard's. Then the
+		// member is to have no primary, whatever the timelines and tags are.
+		Cluster uint64
 	}
 	// TakeOver brings the shard to a later generation. Identifier and floor stay.
 	TakeOver struct{ Generation uint64 }
@@ -133,6 +136,9 @@ func (e Probe) String() string { return fmt.Sprintf("probe %s: %s", e.Host, e.Wh
 func (e Seat) String() string {
 	if e.Host == "" {
 		return "seat nobody"
+	}
+	if e.Cluster != 0 {
+		return fmt.Sprintf("seat %s of cluster %d: member %s", e.Host, e.Cluster, e.Member)
 	}
 	return fmt.Sprintf("seat %s on timeline %d since %d: member %s", e.Host, e.Timeline, e.Tag, e.Member)
 }

@@ -56,16 +56,16 @@ func (j *Judge) settleSeat() {
 		if j.silence > 0 && j.now.Sub(s.at) >= j.silence {
 			continue // the election would ignore it, and never hear of the next one
 		}
-		if j.outdated(s) || s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
+		if j.outdated(s) || j.outvotes(s) == 0 && (s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline) {
 			continue
 		}
-		if first == nil || cmp.Or(cmp.Compare(s.tag, first.tag), s.addr.Compare(first.addr), first.at.Compare(s.at)) < 0 {
+		if first == nil || cmp.Or(cmp.Compare(j.outvotes(first), j.outvotes(s)), cmp.Compare(s.tag, first.tag), s.addr.Compare(first.addr), first.at.Compare(s.at)) < 0 {
 			first = s
 		}
 	}
 	next := Seat{}
 	if first != nil {
-		next = Seat{j.name(first.addr), first.seen.Timeline, first.tag, first.seen.Started, first.at, first.member}
+		next = Seat{j.name(first.addr), first.seen.Timeline, first.tag, first.seen.Started, first.at, first.member, j.outvotes(first)}
 	}
 	if next != j.seat {
 		j.seat = next
@@ -81,4 +81,24 @@ func (j *Judge) outdated(s *seat) bool {
 	}
 	o := h.last
 	return o.Asked.After(s.at) && (o.Verdict == role.InRecovery || o.SystemID != 0 && o.SystemID != s.seen.SystemID || o.Timeline != 0 && o.Timeline < s.seen.Timeline)
+}
+
+// outvotes returns the cluster of a seat if that is not the shard's, and more servers have shown it to this member; else 0. A member
+// that met only a stranger at its first start has taken it for its cluster. Another member's word alone stops nobody, since that one may
+// be the member that is wrong.
+func (j *Judge) outvotes(s *seat) uint64 {
+	if id := s.seen.SystemID; j.foreign(id) && j.servers(id) > j.servers(j.floor.SystemID) {
+		return id
+	}
+	return 0
+}
+
+// servers counts those whose last answer named a cluster. Two addresses of one server are one.
+func (j *Judge) servers(id uint64) (n int) {
+	for i, h := range j.hosts {
+		if h.last.SystemID == id && !slices.ContainsFunc(j.hosts[:i], func(other *host) bool { return other.last.SameServer(h.last) }) {
+			n++
+		}
+	}
+	return n
 }

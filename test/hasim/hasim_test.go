@@ -84,6 +84,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 5006788},                       // after FORGET a host was elected whose answers had been a stranger's until then
 		{seed: 5007769},                       // a primary refused connects for a moment, and its other address was elected
 		{seed: 6010498},                       // a standby was promoted and deposed during a standstill, and its reader wrote there
+		{seed: 13001866},                      // a member met only a stranger at its first start, and served it beside a member that had the right cluster
 	} {
 		r := play(t, past, false)
 		r.report(t)

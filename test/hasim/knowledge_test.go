@@ -125,7 +125,7 @@ func (w *process) acknowledged(text, target string) {
 	outranked := v.Elected == "" && now.Sub(v.Since) > w.grace() && !w.stands(now)
 	w.mu.Lock()
 	for _, c := range w.wrote[text] {
-		if outranked && strings.Contains(v.Why, "before "+c.on.addr+" was elected here") && w.routes[c.on.addr] == c.on {
+		if outranked && strings.Contains(v.Why, "what "+c.on.addr+" has acknowledged since") && w.routes[c.on.addr] == c.on {
 			problem = text + " was acknowledged although " + v.Why
 		}
 		if by := w.overslept(c); by != "" {

@@ -45,8 +45,8 @@ func (m *Machine) decide() {
 		}
 	}
 	if m.elected != nil && m.seats.outrank(m.now, m.cfg.SeatTTL(), m.elected) {
-		why := fmt.Sprintf("%s, before %s was elected here; what %s has acknowledged since %s is not on %s", m.seats.why(), m.elected.Host,
-			m.elected.Host, m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
+		why := fmt.Sprintf("%s; what %s has acknowledged since %s is not on %s", m.seats.why(), m.elected.Host,
+			m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
 	}

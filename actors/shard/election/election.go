@@ -7,6 +7,7 @@
 //	elected --objection where timelines cannot decide: its name has moved, another was promoted (succession.go)--> nobody, or that one
 //	elected --two servers proven on one timeline, on_two_writers = refuse--> nobody
 //	elected --another member of the fleet has had another server on its timeline for longer--> nobody, or that one
+//	elected --another member serves another cluster, to which more of the hosts belong--> nobody
 //	elected --doubted, its address gone or silent for unhealthy_after, and one other server proven--> elected (that one)
 //	elected: proven --evidence expires, late, lost, failed, hint--> in doubt --proof asked for after that--> proven
 //

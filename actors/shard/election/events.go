@@ -90,6 +90,7 @@ type (
 		Started  time.Time
 		At       time.Time
 		Member   string
+		Cluster  uint64
 	}
 	// Configure replaces the settings.
 	Configure struct{ Config Config }

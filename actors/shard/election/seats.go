@@ -26,16 +26,17 @@ func (s *seats) rules(now time.Time, ttl time.Duration) bool {
 	return s.fleet.Host != "" && now.Before(s.fleet.At.Add(ttl))
 }
 
-// bars reports whether the others have another server as the primary on the timeline of a host.
+// bars reports whether the others have another server as the primary on the timeline of a host, or one of another cluster.
 func (s *seats) bars(now time.Time, ttl time.Duration, h *host) bool {
 	o, f := h.rec.Evidence(), s.fleet
-	return s.rules(now, ttl) && f.Host != h.Host && f.Timeline == o.Timeline && (f.Started.IsZero() || !f.Started.Equal(o.Started))
+	rival := f.Host != h.Host && f.Timeline == o.Timeline && (f.Started.IsZero() || !f.Started.Equal(o.Started))
+	return s.rules(now, ttl) && (rival || f.Cluster != 0)
 }
 
 // outrank reports whether they have had it since before the elected host was elected here. The number is compared, and for what has the
 // same number the name: every member comes to the same end.
 func (s *seats) outrank(now time.Time, ttl time.Duration, elected *host) bool {
-	return s.bars(now, ttl, elected) && (s.fleet.Tag < s.own || s.fleet.Tag == s.own && s.fleet.Host < elected.Host)
+	return s.bars(now, ttl, elected) && (s.fleet.Cluster != 0 || s.fleet.Tag < s.own || s.fleet.Tag == s.own && s.fleet.Host < elected.Host)
 }
 
 // take has this member sit on a host, or on none: where others did before, since they did.
@@ -60,6 +61,9 @@ func (s *seats) learn(f Seat, elected *host) {
 
 // why says on whom others sit.
 func (s *seats) why() string {
+	if f := s.fleet; f.Cluster != 0 {
+		return fmt.Sprintf("member %s has %s as the primary, of cluster %d, to which more hosts belong than to this member's", f.Member, f.Host, f.Cluster)
+	}
 	return fmt.Sprintf("member %s has had %s as the primary of timeline %d since %s", s.fleet.Member, s.fleet.Host, s.fleet.Timeline,
 		time.UnixMicro(int64(s.fleet.Tag)).UTC().Format("15:04:05.000 UTC"))
 }
