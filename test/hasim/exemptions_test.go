@@ -16,6 +16,7 @@ const (
 	asksAfterStandstill                     // … before it passes on a write, if it stood still
 	heedsItsFleet                           // what one member knows, all act on
 	leavesTheDeposed                        // nobody goes on waiting for a server that was overtaken
+	refusesRivals                           // … and no write is acknowledged there
 	knowsItsCluster                         // a stranger gets no writes
 	keepsItsPrimary                         // a healthy primary stays elected
 	goesOnServing                           // … and writes for it are not refused
@@ -78,6 +79,9 @@ var exemptions = []struct {
 	}},
 	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
 		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
+	}},
+	{refusesRivals, "A standby that is promoted out of Fencepost's reach is still a standby to it", func(i incident) bool {
+		return i.standby && i.target != "" && !i.on.reached(i.since)
 	}},
 	{refusesReadOnly, "A shard's only server that stays read-only for `unhealthy_after` is [served as it is]", func(i incident) bool {
 		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"strings"
 	"time"
+
+	"fencepost/internal/role"
 )
 
 // What the members of a fleet know together, and what a write that was acknowledged has to do with it.
@@ -124,7 +126,11 @@ func (w *process) acknowledged(text, target string) {
 	v := w.shard.View()
 	outranked := v.Elected == "" && now.Sub(v.Since) > w.grace() && !w.stands(now)
 	w.mu.Lock()
-	for _, c := range w.wrote[text] {
+	wrote := w.wrote[text]
+	w.mu.Unlock()
+	for _, c := range wrote {
+		standby := w.oracle.lastAnswer(c.on.addr).Verdict == role.InRecovery
+		w.mu.Lock()
 		if outranked && strings.Contains(v.Why, "what "+c.on.addr+" has acknowledged since") && w.routes[c.on.addr] == c.on {
 			problem = text + " was acknowledged although " + v.Why
 		}
@@ -134,11 +140,11 @@ func (w *process) acknowledged(text, target string) {
 		if c.on == w.promised.on && c.timeline == w.promised.timeline && now.Before(w.paused) {
 			problem = fmt.Sprintf("%s was acknowledged by %s while writes are paused at every member", text, c)
 		}
-		if why := w.deposed(c, w.grace()); why != "" {
+		if why := w.deposed(c, w.grace()); why != "" && !w.excused(refusesRivals, incident{on: c.on, target: target, standby: standby, since: now.Add(-bound)}) {
 			problem = fmt.Sprintf("%s was acknowledged by %s, and %s", text, c, why)
 		}
+		w.mu.Unlock()
 	}
-	w.mu.Unlock()
 	if problem != "" {
 		w.problem("target %q: %s", target, problem)
 	}
