@@ -264,7 +264,7 @@ func (c *client) act() {
 		c.pinned(began)
 	case c.r.IntN(3) == 0:
 		c.transaction(began)
-	case c.seq%5 == 4:
+	case c.seq%5 == 4, c.w.fresh && c.r.IntN(2) == 0:
 		c.readOne(began)
 	default:
 		c.autocommit(began)
@@ -308,6 +308,8 @@ func (c *client) readOne(began time.Time) {
 	}
 	if c.target != "" {
 		c.worked(began)
+	} else if c.w.fresh {
+		c.saw(text, began)
 	}
 }
 
@@ -427,6 +429,7 @@ func (c *client) worked(began time.Time) {
 
 func (c *client) believe(text string, o outcome) {
 	if o == done {
+		c.w.told(text)
 		c.at().acknowledged(text, c.target)
 		c.at().serve(c, text)
 	}

@@ -22,6 +22,7 @@ var (
 	onlyFlag      = flag.String("only", "", "the one scenario to play")
 	loopsFlag     = flag.Int("loops", 0, "event loops of each process; 0: as the seed has it")
 	plainFlag     = flag.Bool("plain", false, "as in TestPastHistories: no time limits, synchronous standbys, or scenarios of stakes")
+	readsFlag     = flag.String("reads", "", "fresh or primary; by default fresh with odd seeds")
 	progressFlag  = flag.Bool("progress", false, "show how far it is")
 )
 
@@ -167,17 +168,22 @@ type setup struct {
 	only      string // the one scenario; "": any
 	plain     bool   // without what drawStakes and the scenarios of stakes add
 	listeners bool   // clients listen
+	fresh     bool   // reads = "fresh", and standbys have replay positions
 	without   *rule  // that is switched off; nil: none
 }
 
 // flagged is the history of a seed as the command line has it.
 func flagged(seed uint64) setup {
-	return setup{seed: seed, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, listeners: *listenersFlag}
+	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
+	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, listeners: *listenersFlag}
 }
 
 // flags are those that play the history again.
 func (s setup) flags() string {
 	flags := fmt.Sprintf("-seed %d", s.seed)
+	if s.fresh != (s.seed%2 == 1) {
+		flags += map[bool]string{true: " -reads fresh", false: " -reads primary"}[s.fresh]
+	}
 	if s.loops > 0 {
 		flags += fmt.Sprintf(" -loops %d", s.loops)
 	}
@@ -284,6 +290,8 @@ type counts struct {
 	refused    int // checkouts
 	restarts   int // of the shard's actor
 	heard      int // notifications
+
+	standbyReads int // of clients with the target read-write
 }
 
 func (c *counts) add(d counts) {
@@ -297,4 +305,5 @@ func (c *counts) add(d counts) {
 	c.refused += d.refused
 	c.restarts += d.restarts
 	c.heard += d.heard
+	c.standbyReads += d.standbyReads
 }

@@ -86,6 +86,9 @@ func (w *world) inspect(stop chan struct{}) {
 					c.waits()
 				}
 				w.agree()
+				if w.fresh {
+					w.churn()
+				}
 				w.manager.speak()
 			})
 		}

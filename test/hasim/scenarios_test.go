@@ -130,10 +130,21 @@ func (w *world) failover(after time.Duration, readOnly bool) {
 func (w *world) follow(p *server) {
 	for _, s := range w.servers {
 		w.in(w.upTo(time.Second), func() {
-			if l, id := s.state(); l == alive && id.InRecovery && p.outOfRecovery() && id.Timeline < p.timeline() {
-				s.change(func() { s.id.Timeline = p.id.Timeline })
+			switch l, id := s.state(); {
+			case l != alive || !id.InRecovery || !p.outOfRecovery() || id.Timeline >= p.timeline():
+			case s.forks(p):
+				w.in(w.upTo(3*time.Second), func() { s.rebuild(p) })
+			default:
+				s.change(func() { s.id.Timeline, s.wal.reign = p.id.Timeline, p.wal.reign })
 			}
 		})
+	}
+}
+
+// rebuild makes a standby one of a primary that it cannot follow.
+func (s *server) rebuild(p *server) {
+	if l, id := s.state(); l == alive && id.InRecovery && p.outOfRecovery() {
+		s.start(s.w.upTo(500*time.Millisecond), true, p.timeline())
 	}
 }
 

@@ -26,6 +26,7 @@ type server struct {
 	// Guarded by world.mu.
 	id       fakepg.Identity
 	life     life
+	wal      wal
 	truth    []truth // oldest first
 	promoted time.Time
 	// Until when …
@@ -63,6 +64,9 @@ func (w *world) newServer(n int, cluster uint64) *server {
 			s.pg.Drop(pid)
 		}
 	}
+	if w.fresh {
+		s.pg.Read = s.answered
+	}
 	if w.plan.synchronous {
 		s.pg.Standby = replication{s}
 	}
@@ -80,6 +84,9 @@ func (w *world) boot() int64 {
 
 // note makes what is true of s now part of its history. With world.mu held.
 func (s *server) note() {
+	if s.w.fresh {
+		s.track()
+	}
 	s.truth = append(s.truth, truth{time.Now(), s.id.Started, s.life == alive, s.id})
 	s.pg.SetIdentity(s.id)
 }

@@ -23,6 +23,7 @@ type world struct {
 	setup
 	stakes *rand.Rand // of what a plain history is without
 	rand   *rand.Rand // of the scenarios
+	chance *rand.Rand // of the WAL; guarded by mu
 	plan   plan
 	quiet  bool // no trace
 
@@ -69,6 +70,13 @@ type world struct {
 	boots    int64
 	dials    int
 	events   int
+
+	// With fresh reads; guarded by mu.
+	origin       *record
+	reigns       []*reign
+	records      map[string]*record  // by a client's text
+	snapshots    map[string]snapshot // likewise
+	standbyReads int
 
 	tmu      sync.Mutex // guards what follows
 	problems []string
@@ -132,7 +140,11 @@ func newWorld(s setup) *world {
 	if !s.plain {
 		w.plan.drawStakes(w.stakes)
 	}
-	if s.listeners {
+	if s.fresh {
+		w.chance, w.origin = rand.New(rand.NewPCG(s.seed, 15)), &record{lsn: 0x1000080}
+		w.records, w.snapshots = map[string]*record{}, map[string]snapshot{}
+	}
+	if s.listeners || s.fresh {
 		w.plan.mode = frontend.Transaction
 	}
 	w.hireManager()
@@ -195,7 +207,7 @@ func (w *world) stop() (all counts) {
 		})
 	}
 	ends.Wait()
-	all.heard = w.heard
+	all.heard, all.standbyReads = w.heard, w.standbyReads
 	for _, p := range append(w.members, w.killed...) {
 		all.add(p.oracle.counts)
 	}
@@ -263,6 +275,9 @@ type session struct {
 
 // committed notes a transaction's texts.
 func (w *world) committed(s *server, pid uint32, texts []string) {
+	if w.fresh {
+		defer s.ship()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sent := time.Unix(0, w.ends[session{s, pid}].sent.Load())
@@ -273,7 +288,10 @@ func (w *world) committed(s *server, pid uint32, texts []string) {
 	if w.listeners {
 		w.notify(s)
 	}
-	s.id.LSN += 0x100
+	s.id.LSN += recordSize
+	if w.fresh && s.writes() {
+		w.records[texts[0]] = s.log(texts[0])
+	}
 	s.pg.SetIdentity(s.id)
 	w.trace("server "+s.addr, "commits %v on timeline %d", texts, s.id.Timeline)
 }

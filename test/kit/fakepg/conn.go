@@ -52,6 +52,7 @@ func newConn(s *Server, pid uint32, nc net.Conn, r *rand.Rand, f Faults) *conn {
 	c.engine = NewEngine(c.send)
 	c.engine.Flush, c.engine.Sleep, c.engine.session = c.flush, c.sleep, c
 	c.engine.Identity = func() (Identity, uint32) { return s.Identity(), pid }
+	c.engine.Read = s.Read
 	if s.Committed != nil {
 		c.engine.Committed = func(texts []string) { s.Committed(pid, texts) }
 	}

@@ -22,6 +22,8 @@ type Engine struct {
 	Identity func() (Identity, uint32)
 	// Committed, if not nil, takes the texts that a transaction has inserted, when it is committed.
 	Committed func(texts []string)
+	// Read, if not nil, takes the text of a SELECT 'text'.
+	Read func(text string)
 	// Replicate, if not nil, follows Committed, and returns when the client may be told.
 	Replicate func()
 	// Stage says how far the commit of another session is, in the words of backend.Stage.

@@ -169,6 +169,9 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 	}
 	switch s.kind {
 	case selectRows:
+		if e.Read != nil {
+			e.Read(s.text)
+		}
 		return e.selectRows(s, limit, p)
 	case sleep:
 		if e.Sleep != nil {

@@ -56,6 +56,8 @@ type Server struct {
 	// Committed, if not nil, is told what a transaction has inserted (INSERT INTO w) when it is committed, before the client
 	// is; on the goroutine of its connection. Set before the first Login.
 	Committed func(pid uint32, texts []string)
+	// Read, if not nil, is told the text of each SELECT 'text' when it runs, on the goroutine of its connection. Set before the first Login.
+	Read func(text string)
 	// Standby, if not nil, makes replication synchronous. Set before the first Login.
 	Standby Standby
 

@@ -1,0 +1,158 @@
+package hasim
+
+import (
+	"slices"
+	"time"
+)
+
+// The servers' WAL in histories with fresh reads. A position alone says little: after a promotion two histories have the same ones.
+// Everything here is guarded by world.mu.
+
+// record is a commit or a promotion, and with those before it a server's history.
+type record struct {
+	prev     *record
+	lsn      uint64
+	timeline uint32
+	text     string
+	acked    time.Time // when somebody was told of it; zero: nobody was
+}
+
+const recordSize = 0x100
+
+// has reports whether a record is part of the history that ends with r.
+func (r *record) has(other *record) bool {
+	for r != nil && r.lsn > other.lsn {
+		r = r.prev
+	}
+	return r == other
+}
+
+// reign is a server's time out of recovery.
+type reign struct {
+	of       *server
+	timeline uint32
+	head     *record
+	ended    time.Time // zero: it lasts
+}
+
+// wal is a server's place in the histories.
+type wal struct {
+	head    *record // written last, or replayed last
+	reign   *reign  // its own, or the one that it follows; nil: none yet
+	started int64
+	delay   time.Duration // of its replay
+}
+
+// writes reports whether the server's reign is its own, and lasts.
+func (s *server) writes() bool {
+	r := s.wal.reign
+	return r != nil && r.of == s && r.ended.IsZero()
+}
+
+// track keeps the WAL in step with a change of what the server is.
+func (s *server) track() {
+	w, l := s.w, &s.wal
+	if l.head == nil {
+		l.head = w.origin
+		if s.id.SystemID != ourCluster {
+			l.head = &record{lsn: w.origin.lsn << 1}
+		}
+	}
+	restarted := l.started != s.id.Started
+	switch l.started = s.id.Started; {
+	case !s.id.InRecovery && (!s.writes() || l.reign.timeline != s.id.Timeline):
+		l.reign = &reign{of: s, timeline: s.id.Timeline}
+		w.reigns = append(w.reigns, l.reign)
+		s.log("a promotion")
+	case s.id.InRecovery && restarted:
+		if s.writes() {
+			l.reign.ended = time.Now()
+		}
+		s.rewind()
+	}
+	s.id.LSN = l.head.lsn
+}
+
+// rewind makes a server a standby on its timeline, as after pg_rewind or a base backup. Even an ordinary restart begins its replay at
+// a checkpoint, and lets clients in before it is where it was.
+func (s *server) rewind() {
+	l := &s.wal
+	if p := s.w.reigning(s.id.Timeline); p != nil && s.id.SystemID == ourCluster {
+		l.reign = p
+	}
+	for l.reign != nil && !l.reign.head.has(l.head) {
+		l.head = l.head.prev
+	}
+	for back := s.w.chance.IntN(30); back > 0 && l.head.prev != nil; back-- {
+		l.head = l.head.prev
+	}
+}
+
+// reigning is the reign on a timeline that a new standby is given: one that lasts before one that is over, the latest first.
+func (w *world) reigning(timeline uint32) (found *reign) {
+	for _, r := range w.reigns {
+		if r.timeline == timeline && r.of != w.foreign && (found == nil || r.ended.IsZero() && r.of.life == alive || !found.ended.IsZero() || found.of.life != alive) {
+			found = r
+		}
+	}
+	return found
+}
+
+// log writes a record.
+func (s *server) log(text string) *record {
+	l := &s.wal
+	l.head = &record{prev: l.head, lsn: l.head.lsn + recordSize, timeline: s.id.Timeline, text: text}
+	l.reign.head, s.id.LSN = l.head, l.head.lsn
+	return l.head
+}
+
+// forks reports whether a standby has replayed what a primary lacks. PostgreSQL does not follow then. Without world.mu held.
+func (s *server) forks(p *server) bool {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	return s.w.fresh && !p.wal.head.has(s.wal.head)
+}
+
+// ship sends the standbys of a server what it has written so far. Without world.mu held.
+func (s *server) ship() {
+	w := s.w
+	for _, to := range w.servers {
+		w.mu.Lock()
+		from, head, delay := s.wal.reign, s.wal.head, to.wal.delay
+		if to.id.InRecovery && to.wal.reign == nil && to.id.Timeline == from.timeline && s != w.foreign {
+			to.wal.reign = from
+		}
+		follows := to.id.InRecovery && to.wal.reign == from
+		w.mu.Unlock()
+		if follows {
+			w.in(delay, func() { to.replay(from, head) })
+		}
+	}
+}
+
+// replay brings a standby to a record. Without world.mu held.
+func (s *server) replay(from *reign, head *record) {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	if s.life == alive && s.id.InRecovery && s.wal.reign == from && !time.Now().Before(s.w.severed) && head.has(s.wal.head) {
+		s.wal.head, s.id.LSN = head, head.lsn
+		s.pg.SetIdentity(s.id)
+	}
+}
+
+// churn changes how far standbys are behind, and has somebody write past Fencepost. A step.
+func (w *world) churn() {
+	w.mu.Lock()
+	if s := pick(w.chance, w.servers...); w.chance.IntN(8) == 0 {
+		s.wal.delay = pick(w.chance, 0, 0, time.Millisecond, 5*time.Millisecond, 15*time.Millisecond, 50*time.Millisecond, 500*time.Millisecond, 3*time.Second)
+	}
+	primaries := slices.DeleteFunc(slices.Clone(w.servers), func(s *server) bool { return s.life != alive || !s.writes() || w.chance.IntN(3) > 0 })
+	for _, s := range primaries {
+		s.log("a write past Fencepost").acked = time.Now()
+		s.pg.SetIdentity(s.id)
+	}
+	w.mu.Unlock()
+	for _, s := range primaries {
+		s.ship()
+	}
+}
