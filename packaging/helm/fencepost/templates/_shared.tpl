@@ -1,16 +1,17 @@
+{{/* helm upgrade --reuse-values brings no defaults for keys that an earlier chart lacked: they may be missing. */}}
 {{- define "fencepost.labels" -}}
 {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: {{ .Release.Name | quote }}}
 {{- end }}
 
 {{- define "fencepost.account" -}}
-{{ .Values.serviceAccount.name | default (ternary .Release.Name "default" .Values.serviceAccount.create) | quote }}
+{{ (.Values.serviceAccount).name | default (ternary .Release.Name "default" (not (empty (.Values.serviceAccount).create))) | quote }}
 {{- end }}
 
 {{/* The source's URL, and the rules of its Role, as JSON. */}}
 {{- define "fencepost.source" -}}
 {{- $source := .Values.source }}
 {{- $name := required "source.cluster must name the cluster" $source.cluster }}
-{{- $options := deepCopy $source.options }}
+{{- $options := deepCopy ($source.options | default dict) }}
 {{- $scheme := "patroni+kubernetes" }}
 {{- if eq $source.kind "cloudnativepg" }}
   {{- $scheme = "cloudnativepg" }}
@@ -57,7 +58,7 @@ secret_key = "file:/secrets/fleet-key"
 fleet_size = {{ max 1 .Values.replicas }}
 {{ .Values.fleet }}
 [shards.main]
-{{- if .Values.source.kind }}
+{{- if (.Values.source).kind }}
 sources = [{{ (include "fencepost.source" . | fromJson).url | quote }}]
 {{- else }}
 hosts = {{ toJson .Values.hosts }}

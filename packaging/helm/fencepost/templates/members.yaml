@@ -12,14 +12,14 @@ spec:
     matchLabels: {{ include "fencepost.labels" . }}
   template:
     metadata:
-      labels: {{ merge (include "fencepost.labels" . | fromYaml) .Values.podLabels | toJson }}
+      labels: {{ merge (include "fencepost.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       annotations:
         checksum/settings: {{ include "fencepost.settings" . | sha256sum }}
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: {{ add .Values.drain.graceSeconds .Values.drain.timeoutSeconds 10 }}
       serviceAccountName: {{ include "fencepost.account" . }}
-      automountServiceAccountToken: {{ not (empty .Values.source.kind) }}
+      automountServiceAccountToken: {{ not (empty (.Values.source).kind) }}
       enableServiceLinks: false
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -56,7 +56,7 @@ spec:
             - {name: secrets, mountPath: /secrets}
             - {name: state, mountPath: /var/lib/fencepost}
             - {name: tmp, mountPath: /tmp}
-            {{- range $i, $secret := keys .Values.mounts | sortAlpha }}
+            {{- range $i, $secret := keys (.Values.mounts | default dict) | sortAlpha }}
             - {name: mounted-{{ $i }}, mountPath: "/mounted/{{ $secret }}"}
             {{- end }}
             {{- if .Values.tlsSecret }}
@@ -66,7 +66,7 @@ spec:
         - {name: settings, configMap: {name: {{ .Release.Name | quote }}}}
         - {name: secrets, secret: {secretName: {{ .Values.secret | quote }}}}
         - {name: tmp, emptyDir: {}}
-        {{- range $i, $secret := keys .Values.mounts | sortAlpha }}
+        {{- range $i, $secret := keys (.Values.mounts | default dict) | sortAlpha }}
         - name: mounted-{{ $i }}
           secret:
             secretName: {{ $secret | quote }}
