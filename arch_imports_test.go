@@ -25,7 +25,7 @@ var order = [][]string{
 	{"internal/sqltext"},
 	{"internal/queries", "internal/state", "internal/tlsconf"},
 	{"internal/replay", "internal/catalog", "internal/config", "internal/metrics", "internal/tracing"},
-	{"internal/eventloop", "internal/catalog/watch", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},
+	{"internal/reads", "internal/eventloop", "internal/catalog/watch", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},
 	{"internal/auth"},
 	{"internal/auth/tokens"},
 

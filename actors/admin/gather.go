@@ -195,6 +195,7 @@ func beingCanceled(b *lane.BackendRow) bool { return b.Cancelling && b.State != 
 
 // AddStats adds what one lane has counted.
 func AddStats(to *lane.Stats, s *lane.Stats) {
+	to.Reads.Add(&s.Reads)
 	for _, c := range [...]struct {
 		to *uint64
 		n  uint64

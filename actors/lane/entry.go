@@ -83,7 +83,7 @@ type lease struct {
 type leaseKind uint8
 
 const (
-	reads      leaseKind = iota // its host has not been elected during the lease
+	reading    leaseKind = iota // its host has not been elected during the lease
 	writes                      // its host is elected, or was
 	superseded                  // the holder was told to end it at once
 )

@@ -63,7 +63,7 @@ func TestDefaults(t *testing.T) {
 		FailoverEnabled: true, FailoverMaxReconnect: 10 * time.Second, FailoverMaxRequest: 16384,
 		QueryWaitTimeout: 120 * time.Second, ServerConnectTimeout: 15 * time.Second, ServerLoginRetry: 15 * time.Second,
 		ServerIdleTimeout: 600 * time.Second, ServerLifetime: 3600 * time.Second, ServerResetQuery: "DISCARD ALL", MaxPreparedStatements: 200, MaxPreparedBytes: 256 << 20,
-		SessionIsolation: IsolateAuto, CatalogInterval: 10 * time.Second, LastvalWait: 200 * time.Millisecond,
+		SessionIsolation: IsolateAuto, CatalogInterval: 10 * time.Second, LastvalWait: 200 * time.Millisecond, Reads: ReadsPrimary, ReadsWait: 20 * time.Millisecond,
 		ClientLoginTimeout: 60 * time.Second, CancelOnDisconnect: true, CancelAckTimeout: 5 * time.Second,
 		IgnoreStartupParameters: []string{}, TrackExtraParameters: []string{"IntervalStyle"},
 		AuthType: AuthSCRAM, AuthQuery: f.AuthQuery, SCRAMIterations: 4096, AdminUsers: []string{}, StatsUsers: []string{}, AdminHTTP: "127.0.0.1:6433", StatsPeriod: time.Minute, MetricsMaxPools: 200, TrackQueries: true, TraceWait: 100 * time.Millisecond,
@@ -102,7 +102,7 @@ func TestEverySetting(t *testing.T) {
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
 		"failover_max_request": "42", "failover_replay_functions": `["a.b"]`,
 		"query_wait_timeout": `"1s"`, "query_timeout": `"21s"`, "query_wait_notify": `"25s"`, "idle_transaction_timeout": `"22s"`, "transaction_timeout": `"23s"`, "client_idle_timeout": `"24s"`, "server_connect_timeout": `"2s"`, "server_login_retry": `"3s"`, "server_idle_timeout": `"4s"`,
-		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "session_isolation": `"always"`, "catalog_interval": `"18s"`, "lastval_wait": `"19ms"`, "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
+		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "session_isolation": `"always"`, "catalog_interval": `"18s"`, "lastval_wait": `"19ms"`, "reads": `"fresh"`, "reads_wait": `"61ms"`, "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
 		"ignore_startup_parameters": `["options"]`, "track_extra_parameters": `["search_path"]`, "auth_type": `"md5"`, "auth_file": `"/u"`, "auth_hba_file": `"/h"`, "auth_ident_file": `"/i"`, "auth_ldap_options": `"x"`,
 		"auth_user": `"au"`, "auth_query": `"q $1"`, "auth_dbname": `"app"`, "scram_iterations": "99",
 		"admin_users": `["ops"]`, "stats_users": `["ops"]`, "admin_http": `""`, "stats_period": `"8s"`, "sigterm": `"wait_for_clients"`,
@@ -122,13 +122,13 @@ func TestEverySetting(t *testing.T) {
 		"unix_socket_group": `"g"`, "tcp_defer_accept": "true", "tcp_socket_buffer": "50",
 	}
 	database := map[string]string{
-		"shard": `"main"`, "hosts": `["h"]`, "dbname": `"d"`, "user": `"u"`, "password": `"p"`, "auth_user": `"a"`, "auth_query": `"$1"`, "auth_dbname": `"h"`, "target": `"standby"`, "fence": `"off"`, "pin": `"refuse"`, "session_isolation": `"auto"`, "pool_mode": `"statement"`, "pool_size": "4",
+		"shard": `"main"`, "hosts": `["h"]`, "dbname": `"d"`, "user": `"u"`, "password": `"p"`, "auth_user": `"a"`, "auth_query": `"$1"`, "auth_dbname": `"h"`, "target": `"standby"`, "fence": `"off"`, "pin": `"refuse"`, "session_isolation": `"auto"`, "reads": `"lagging"`, "reads_wait": `"62ms"`, "pool_mode": `"statement"`, "pool_size": "4",
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
 		"min_pool_size": "1", "max_db_connections": "0", "max_db_client_connections": "33", "query_wait_timeout": `"0s"`, "server_lifetime": `"14s"`,
 		"reserve_pool_size": "51", "load_balance_hosts": `"disable"`, "connect_query": `"q"`, "client_encoding": `"e"`, "datestyle": `"d"`, "timezone": `"z"`, "application_name": `"n"`,
 	}
 	user := map[string]string{"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
-		"password": `"p"`, "password_command": `["t", "x", "x"]`, "pool_mode": `"session"`, "pool_size": "3", "max_user_client_connections": "34", "query_wait_timeout": `"15s"`, "query_timeout": `"31s"`, "idle_transaction_timeout": `"32s"`, "transaction_timeout": `"33s"`, "client_idle_timeout": `"34s"`, "reserve_pool_size": "52", "max_user_connections": "53"}
+		"password": `"p"`, "password_command": `["t", "x", "x"]`, "reads": `"primary"`, "reads_wait": `"63ms"`, "pool_mode": `"session"`, "pool_size": "3", "max_user_client_connections": "34", "query_wait_timeout": `"15s"`, "query_timeout": `"31s"`, "idle_transaction_timeout": `"32s"`, "transaction_timeout": `"33s"`, "client_idle_timeout": `"34s"`, "reserve_pool_size": "52", "max_user_connections": "53"}
 	other := slices.DeleteFunc(slices.Clone(databaseSettings), func(s setting) bool { return s.key == "hosts" })
 	c := load(t, "[fencepost]\n"+text(fencepostSettings, fencepost)+shards+
 		"[databases.app]\n"+text(other, database)+"[databases.h]\nhosts = ["+`"h"`+"]\n[users.app]\n"+text(userSettings, user))

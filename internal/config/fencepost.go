@@ -106,6 +106,12 @@ type Fencepost struct {
 	// How long a client in transaction or statement mode keeps its server connection after it has drawn from a sequence, in case its next
 	// statement calls lastval or currval. That stops for tables where nobody does. "0s": never.
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
+	// Where the reads of clients with the target read-write run, in transaction and statement mode. primary: there, like everything else. fresh: on a
+	// standby that has every commit which was acknowledged before the read arrived. lagging: on any standby within max_lag_time and
+	// max_lag_bytes, which may lack commits. A client chooses for itself by the startup option -c fencepost.reads=….
+	Reads Reads `key:"reads" default:"primary" reload:"yes"`
+	// How long a fresh read waits for a standby to catch up. Then the primary serves it.
+	ReadsWait time.Duration `key:"reads_wait" default:"20ms" min:"1ms" max:"1m" reload:"yes"`
 	// Longest time for a client to log in. "0s" is no limit.
 	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes"`
 	// Longest time from a client's request to its answer, the wait for a server connection included. Then what runs is cancelled, and

@@ -46,6 +46,10 @@ type Database struct {
 	Pin Pin `key:"pin" example:"refuse" reload:"yes"`
 	// session_isolation for this database.
 	SessionIsolation SessionIsolation `key:"session_isolation" example:"always" reload:"yes"`
+	// reads for this database.
+	Reads Reads `key:"reads" example:"fresh" reload:"yes"`
+	// reads_wait for this database.
+	ReadsWait Optional[time.Duration] `key:"reads_wait" example:"50ms" min:"1ms" max:"1m" reload:"yes"`
 	// default_pool_size for this database.
 	PoolSize Optional[int] `key:"pool_size" example:"50" min:"1" max:"100000" unit:"connections" reload:"yes"`
 	// min_pool_size for this database.
@@ -97,6 +101,10 @@ type User struct {
 	PasswordCommand Command `key:"password_command" example:"/usr/local/bin/token,{host}" reload:"yes"`
 	// pool_mode for this user.
 	PoolMode PoolMode `key:"pool_mode" example:"session" reload:"yes"`
+	// reads for this user.
+	Reads Reads `key:"reads" example:"lagging" reload:"yes"`
+	// reads_wait for this user.
+	ReadsWait Optional[time.Duration] `key:"reads_wait" example:"500ms" min:"1ms" max:"1m" reload:"yes"`
 	// default_pool_size for the pools of this user.
 	PoolSize Optional[int] `key:"pool_size" example:"5" min:"1" max:"100000" unit:"connections" reload:"yes"`
 	// max_user_client_connections for this user. 0 is no limit.
