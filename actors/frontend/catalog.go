@@ -61,7 +61,7 @@ func (f *Frontend) look(e errand, then func(*Frontend)) bool {
 	if !due {
 		return false
 	}
-	look, sql := catalog.Begin(w.Last())
+	look, sql := w.Begin()
 	l := looking{look, w, ticket}
 	var step func(f *Frontend, answers []byte)
 	ask := func(sql string) {

@@ -75,10 +75,16 @@ func build(l *Look) *Catalog {
 		operators: map[uint32]uint32{}, versions: map[string]bool{}}
 	b.anywhere, b.atLogin = b.add(nil), b.add(nil)
 	var r row
+	var reads *choiceBuilder
+	if l.forReads {
+		reads = newChoiceBuilder(b)
+	}
 	for typ, body, rest := message(l.answers); typ != 0; typ, body, rest = message(rest) {
 		if typ == wire.MsgDataRow {
 			r = columns(r[:0], body)
-			b.row(r)
+			if b.row(r); reads != nil {
+				reads.row(r)
+			}
 		}
 	}
 	for _, l := range b.links {
@@ -89,6 +95,9 @@ func build(l *Look) *Catalog {
 		b.linkNames(l)
 	}
 	b.close()
+	if reads != nil {
+		c.choice = reads.finish()
+	}
 	b.finish()
 	return c
 }

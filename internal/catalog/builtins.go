@@ -18,6 +18,9 @@ type word struct {
 	text     string  // if the reader has a case for it
 	callable bool    // a parenthesis may follow
 	does     Effects // if one does
+	stays    Reason  // why a call keeps a read on the primary
+	grammar  bool    // no function has the name
+	part     part    // in a read
 }
 
 // stateful are the built-in functions that touch the session, with the most that they do.
@@ -78,6 +81,7 @@ var words = func() (all table[word]) {
 	for _, s := range stateful {
 		each(s.names, func(w *word, _ string) { w.callable, w.does = true, s.does|depends })
 	}
+	classify(&all, immutable, others)
 	return all
 }()
 

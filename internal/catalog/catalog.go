@@ -80,6 +80,7 @@ type Catalog struct {
 	cached    bool
 	suspects  []Suspect
 	count     int
+	choice    *choice // nil unless the look was for reads
 }
 
 // Reach says what a client's text can do through code that it does not show: what runs behind the names in it, and the bodies of DO.

@@ -8,6 +8,13 @@
 //	build.go …             joins these to a graph, whose nodes are an object or a name in one role, and closes it
 //	builtins.go            what is known of PostgreSQL's own functions; extensions.go of those in C and other languages
 //
+// A look for reads also finds which texts a standby answers as the primary would, and a Chooser tells for each.
+//
+//	choice.go              the verdict, its reasons, and what is remembered of it
+//	choicetext.go          finds the relations, calls, types and operators in a text; choicetree.go in what the server keeps parsed
+//	choicebuild.go         gives each name the reason of all that is behind it
+//	choicewords.go         PostgreSQL's own functions, by what a standby makes of them
+//
 // Names count whatever their schema and arguments, and all names beyond ASCII count as one, since neither search_path nor
 // client_encoding is known here. So Reach errs towards too much. docs/session-state.md says what it can miss.
 package catalog

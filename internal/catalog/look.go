@@ -15,6 +15,7 @@ import (
 // it was. It is for one goroutine at a time.
 type Look struct {
 	last               *Catalog
+	forReads           bool
 	detailed           bool   // the query under way is for the contents
 	answers            []byte // to that
 	fingerprint, login string
@@ -25,21 +26,40 @@ type Look struct {
 var ErrLook = errors.New("look at the catalog")
 
 // Begin returns a look and its first query. last is what the look before it has built; nil if there was none.
-func Begin(last *Catalog) (l *Look, sql string) {
-	l = &Look{last: last}
-	if last == nil {
+// It is for reads if that one was.
+func Begin(last *Catalog) (l *Look, sql string) { return begin(last, last.forReads()) }
+
+// BeginForReads is Begin for a look that also finds what a Chooser needs.
+func BeginForReads(last *Catalog) (l *Look, sql string) {
+	if !last.forReads() {
+		last = nil // its code has not been read for that
+	}
+	return begin(last, true)
+}
+
+func (c *Catalog) forReads() bool { return c != nil && c.choice != nil }
+
+func begin(last *Catalog, forReads bool) (l *Look, sql string) {
+	l = &Look{last: last, forReads: forReads}
+	switch {
+	case last == nil:
 		return l, l.details()
+	case forReads:
+		return l, readsFingerprintQuery
 	}
 	return l, fingerprintQuery
 }
 
-var fingerprintQuery = prologue + fingerprint + epilogue
+var fingerprintQuery, readsFingerprintQuery = prologue + fingerprint + epilogue, prologue + readsFingerprint + epilogue
 
 func (l *Look) details() string {
 	l.detailed = true
 	versions := ""
 	if l.last != nil {
 		versions = l.last.versions
+	}
+	if l.forReads {
+		return prologue + readsFingerprint + readsContents + contents(versions) + epilogue
 	}
 	return prologue + fingerprint + contents(versions) + epilogue
 }

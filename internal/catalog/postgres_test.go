@@ -24,6 +24,8 @@ type server struct {
 	node *pgcluster.Node
 	name string
 	sent []int // the sizes of the answers to the last look
+
+	forReads bool
 }
 
 func newDatabase(t *testing.T, node *pgcluster.Node, name string) *server {
@@ -89,6 +91,9 @@ func (s *server) try(last *Catalog) (_ *Look, err error) {
 	s.Helper()
 	s.sent = nil
 	l, sql := Begin(last)
+	if s.forReads {
+		l, sql = BeginForReads(last)
+	}
 	for sql != "" && err == nil {
 		answers := s.ask(sql)
 		s.sent = append(s.sent, len(answers))
@@ -123,6 +128,8 @@ func TestOnPostgreSQL(t *testing.T) {
 			t.Run("builtins", func(t *testing.T) { checkBuiltins(t, node) })
 			t.Run("reach", func(t *testing.T) { checkScript(newDatabase(t, node, "reach"), "testdata/reach.sql") })
 			t.Run("standby", func(t *testing.T) { checkStandby(t, cluster) })
+			t.Run("choice", func(t *testing.T) { checkChoice(t, cluster) })
+			t.Run("classes", func(t *testing.T) { checkClasses(newDatabase(t, node, "classes")) })
 			for name, check := range map[string]func(*server){"fingerprint": checkFingerprint, "borrowed": checkBorrowed, "bodies": checkBodies,
 				"oids": checkOIDs, "contrib": checkContrib} {
 				t.Run(name, func(t *testing.T) { check(newDatabase(t, node, name)) })

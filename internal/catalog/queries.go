@@ -41,6 +41,12 @@ const (
 	rowForeign     = 'D'
 	rowCached      = 'S'
 	rowCode        = 'X'
+	// Only in a look for reads:
+	rowUnlogged  = 'u'
+	rowSystem    = 's'
+	rowSign      = 'o'
+	rowImmutable = 'b'
+	rowMachinery = 'm'
 )
 
 // The kinds of code, in the second column of a rowCode.
@@ -81,13 +87,16 @@ const (
 	children    = `pg_inherits WHERE inhrelid` + lastingRelation
 	members     = `pg_depend WHERE refclassid = 3079 AND classid = 1255 AND deptype = 'e'`
 	cached      = `pg_sequence WHERE seqcache > 1 AND seqrelid` + lastingRelation
+	unlogged    = `pg_class WHERE oid >= 16384 AND relpersistence = 'u' AND relkind NOT IN ('i', 'I', 't')`
 	events      = `pg_event_trigger WHERE evtenabled <> 'D'`
 )
 
 // fingerprint changes with all that contents returns. A row's xmin stands for its contents: VACUUM leaves it. That of pg_class changes
 // with every TRUNCATE, so its columns count instead. pg_attribute is too large: pg_depend has the columns of users' types, and an
 // identity column comes with a sequence.
-var fingerprint = func() string {
+var fingerprint, readsFingerprint = fingerprintWith(false), fingerprintWith(true)
+
+func fingerprintWith(forReads bool) string {
 	sums := []string{`current_setting('server_version_num')`}
 	sum := func(of, from string) { sums = append(sums, `(SELECT coalesce(sum(`+of+`), 0) FROM `+from+`)`) }
 	for _, from := range []string{schemas, types, operators, constraints, columnCodes, policies, rules, triggers, statistics, events,
@@ -95,14 +104,27 @@ var fingerprint = func() string {
 		sum(`hashoidextended(oid, xmin::text::int8)`, from)
 	}
 	sum(`hashoidextended(oid, xmin::text::int8 + 4294967296 * pg_column_size(prosrc))`, functions)
-	sum(`hashnameextended(relname, 2 * oid::int8 + relrowsecurity::int)`, relations)
+	if forReads {
+		sum(`hashnameextended(relname, 4 * oid::int8 + 2 * (relpersistence = 'u')::int + relrowsecurity::int)`, relations)
+	} else {
+		sum(`hashnameextended(relname, 2 * oid::int8 + relrowsecurity::int)`, relations)
+	}
 	sum(`hashoidextended(indexrelid, 0)`, indexes)
 	sum(`hashoidextended(inhrelid, inhparent::int8)`, children)
 	sum(`hashoidextended(objid, refobjid::int8)`, members)
 	sum(`hashoidextended(objid, refobjid::int8)`, `pg_depend WHERE refclassid = 1247 AND refobjid >= 16384 AND classid = 1259 AND objid`+lastingRelation)
 	sum(`seqrelid::int8`, cached)
 	return withTemporary + `SELECT 'F', concat_ws(' ', ` + strings.Join(sums, ", ") + `), ` + loginSettings + `;`
-}()
+}
+
+// readsContents is what a look for reads asks beside the contents.
+const readsContents = `SELECT 'u', oid FROM ` + unlogged + `;` +
+	`SELECT 's', relname FROM pg_class WHERE oid < 16384 AND relnamespace = 11 AND relkind IN ('r', 'v');` +
+	`SELECT DISTINCT 'o', oprname FROM pg_operator WHERE oid < 16384;` +
+	`SELECT 'b', oid, proname, CASE prolang WHEN 12 THEN prosrc END FROM pg_proc WHERE oid < 16384 AND provolatile = 'i' AND proname ~ '^pg_|_version$';` +
+	`SELECT 'm', castsource, casttarget, castfunc, 0::oid FROM pg_cast WHERE oid >= 16384` +
+	` UNION SELECT 'm', amproclefttype, amprocrighttype, amproc::oid, 0 FROM pg_amproc WHERE oid >= 16384` +
+	` UNION SELECT 'm', amoplefttype, amoprighttype, 0, amopopr FROM pg_amop WHERE oid >= 16384;`
 
 // raw is a text as the server keeps it, in ASCII whatever the encodings are.
 func raw(text string) string { return `encode(convert_to(` + text + `, 'SQL_ASCII'), 'escape')` }

@@ -39,11 +39,23 @@ type Lexer struct {
 	Unsure bool
 	// Broken: the text has ended inside of a string, a quoted name or a comment. It is Unsure as well.
 	Broken bool
+	// Conforming is what the caller takes standard_conforming_strings for. Where it has not decided, a text that depends on it is Unsure.
+	Conforming Conforming
 
 	text        []byte
 	at          int
 	lookedAhead int // by SetConfig
 }
+
+// Conforming is a value of standard_conforming_strings.
+type Conforming uint8
+
+// The values.
+const (
+	Undecided Conforming = iota
+	Conforms
+	Escapes // a backslash escapes in any string
+)
 
 // Lex begins with a text, which a zero byte ends if it has one. The text must not change while the Lexer is in use.
 func Lex(text []byte) Lexer {
@@ -152,7 +164,7 @@ func (l *Lexer) other(start int, c byte) Class {
 		l.name()
 		return Quoted
 	case c == '\'':
-		l.string(false)
+		l.string(l.Conforming == Escapes)
 		return String
 	case traits[c]&digit != 0, c == '.' && traits[next]&digit != 0:
 		l.number(start)
@@ -191,7 +203,7 @@ func (l *Lexer) prefixed(start int) Class {
 	case l.at-start > 1:
 	case next == '\'' && (prefix == 'e' || prefix == 'b' || prefix == 'x' || prefix == 'n'):
 		l.at++
-		l.string(prefix == 'e')
+		l.string(prefix == 'e' || prefix == 'n' && l.Conforming == Escapes)
 		return String
 	case prefix == 'u' && next == '&' && behind == '\'':
 		l.at += 2
@@ -285,7 +297,7 @@ func (l *Lexer) string(escapes bool) {
 			before--
 		}
 		n := l.at - 2 - before
-		if n > 0 && l.text[before] >= 0x80 || n%2 == 1 && !escapes || l.text[before] == '_' && l.byteAt(before-1) == 0x81 {
+		if n > 0 && l.text[before] >= 0x80 || n%2 == 1 && !escapes && l.Conforming == Undecided || l.text[before] == '_' && l.byteAt(before-1) == 0x81 {
 			l.Unsure = true
 		}
 		switch {

@@ -36,6 +36,7 @@ type Watch struct {
 	registry *Registry
 	standby  *Watch
 	view     atomic.Pointer[view]
+	forReads atomic.Bool
 
 	mu        sync.Mutex // guards what follows; nothing blocks while it is held
 	last      *catalog.Catalog
@@ -92,6 +93,22 @@ func (w *Watch) Known(now time.Time) *catalog.Catalog {
 		return v.last
 	}
 	return nil
+}
+
+// ForReads is Known, for a catalog.Chooser. From its first call on, which makes a look due, the looks are for reads.
+func (w *Watch) ForReads(now time.Time) *catalog.Catalog {
+	if w != nil && !w.forReads.Load() && !w.forReads.Swap(true) {
+		w.Outdate()
+	}
+	return w.Known(now)
+}
+
+// Begin returns the look that follows Take, and its first query.
+func (w *Watch) Begin() (*catalog.Look, string) {
+	if w.forReads.Load() {
+		return catalog.BeginForReads(w.Last())
+	}
+	return catalog.Begin(w.Last())
 }
 
 // Last is the newest catalog however old it is, or nil.
