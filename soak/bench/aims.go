@@ -11,23 +11,54 @@ type aim struct {
 
 const (
 	selects = `\w+ c=\d+`
+	reads   = `reads-\w+`
 	logins  = `simple -C c=\d+`
 	// What little is more are requests in the background, and transactions that lie across the edges of the count.
 	oneTrip = 1.02
+	// Less is the process's housekeeping.
+	noAllocation = 0.05
+	// peerDoorman is the name by which PEERS brings in the fastest pooler for unnamed statements.
+	peerDoorman = "pg_doorman"
 )
 
 // aims is the one table of what fails a run. docs/benchmarks.md has it in words.
 var aims = []aim{
 	// One client has no aim of CPU time: that figure says more about the machine's wake-ups than about the pooler.
-	{loads: `\w+ c=16`, figure: cpu, bound: 1.0, over: armPgBouncer},
+	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncer},
 	{loads: `\w+ c=(64|500)`, figure: cpu, bound: 0.9, over: armPgBouncer},
-	{loads: logins + "|scram-login", figure: cpu, bound: 1.0, over: armPgBouncer},
+	{loads: logins + "|scram-login|orm|pipeline|pools", figure: cpu, bound: 1.0, over: armPgBouncer},
 	{loads: selects + "|" + logins + "|unix|copy-in|copy-out|bursts|skew", figure: throughput, bound: 1 / 1.1, over: armPgBouncer},
 	{loads: selects + "|" + logins + "|unix|copy-in|copy-out|bursts|skew", figure: p99, bound: 1.1, over: armPgBouncer},
-	{loads: selects, figure: allocations, bound: 0.05}, // less is the process's housekeeping
+	{loads: selects + "|block|unnamed|" + reads, figure: allocations, bound: noAllocation},
 	{loads: `\d+ idle`, figure: idleClient, bound: 1.25},
 	{loads: `\d+ idle with TLS`, figure: idleClient, bound: 8},
 	{loads: `\d+ connections`, figure: leftBehind, bound: 0},
+
+	// Ahead on the loads that applications make. A bare relay on epoll has 0.89, so the first two are for io_uring.
+	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 0.85, over: armPgBouncer, arm: armUring},
+	{loads: `\w+ c=64`, figure: cpu, bound: 0.7, over: armPgBouncer, arm: armUring},
+	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncerCore, arm: armCore},
+	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncerCore, arm: armUringCore},
+	{loads: `\w+ c=1`, figure: p50, bound: 1.05, over: armPgBouncer},
+	{loads: "application-names|search-paths", figure: cpu, bound: 0.75, over: armPgBouncer},
+	{loads: "application-names|search-paths", figure: throughput, bound: 1.3, over: armPgBouncer},
+	{loads: "trickle", figure: cpu, bound: 1.5, over: armPgBouncer},
+	{loads: "rate-400", figure: cpu, bound: 1.15, over: armPgBouncer},
+	{loads: "idle-shards", figure: core, bound: 5},
+	{loads: "idle-shards", figure: serverCore, bound: 10},
+	{loads: "unnamed", figure: throughput, bound: 1.0, over: peerDoorman, arm: armUnnamed},
+	{loads: "unnamed", figure: throughput, bound: 1.4, over: armPgBouncer, arm: armUnnamed}, // the least that pg_doorman has reached
+	{loads: "block", figure: throughput, bound: 1.0, over: armFencepost, arm: armDefer},
+	{loads: "block", figure: roundTrips, bound: oneTrip * 2 / 3, arm: armDefer},
+	{loads: selects + "|block|unnamed", figure: allocations, bound: noAllocation, arm: armUring},
+	{loads: "unnamed", figure: allocations, bound: noAllocation, arm: armUnnamed},
+	{loads: "block", figure: allocations, bound: noAllocation, arm: armDefer},
+	{loads: `\d+ idle`, figure: idleClient, bound: 1.25, arm: armUring},
+
+	// Fresh reads. Without their share the cost would be met by reading on the primary.
+	{loads: reads, figure: cpu, bound: 1.3, over: armFencepost, arm: armFresh},
+	{loads: reads, figure: onStandbys, bound: 95, arm: armFresh},
+	{loads: reads, figure: allocations, bound: noAllocation, arm: armFresh},
 
 	// Keeping a session's state with its client is cheap.
 	{loads: selects + "|function|extension|rpc|application-names|search-paths|beside-trigger", figure: roundTrips, bound: oneTrip},
@@ -37,6 +68,6 @@ var aims = []aim{
 	{loads: "beside-trigger", figure: serverCPU, bound: 1.0, over: armPgBouncer},
 
 	// A change costs a database without functions nothing.
-	{loads: selects, figure: cpu, bound: 1.0, over: armOther},
-	{loads: selects, figure: serverCPU, bound: 1.0, over: armOther},
+	{loads: selects + "|" + reads, figure: cpu, bound: 1.0, over: armOther},
+	{loads: selects + "|" + reads, figure: serverCPU, bound: 1.0, over: armOther},
 }

@@ -34,7 +34,9 @@ func (c cores) command(arm string, argv ...string) []string {
 	return append([]string{"taskset", "--cpu-list", strconv.Itoa(c.own)}, argv...)
 }
 
-func hasCore(arm string) bool { return arm == armCore || arm == armPgBouncerCore }
+func hasCore(arm string) bool {
+	return arm == armCore || arm == armUringCore || arm == armPgBouncerCore
+}
 
 // keepTo puts this process, and so pgbench, and the server's processes on these CPUs.
 func (l *lab) keepTo(cpus *unix.CPUSet) error {

@@ -23,6 +23,9 @@ import (
 // counterCells are the loads under which syscalls and allocations are counted.
 var counterCells = []cell{{Mode: "simple", Clients: 16}, {Mode: "simple", Clients: 64}, {Mode: "extended", Clients: 64}, {Mode: "prepared", Clients: 64}}
 
+// allocationFree are the named loads under which they are counted too.
+const allocationFree = "block unnamed"
+
 // countResult is what one transaction costs in steady state. Fields are -1 where they could not be counted.
 type countResult struct {
 	cell

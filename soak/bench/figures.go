@@ -26,6 +26,10 @@ var (
 	cpu           = figure{name: "CPU", read: sampled(cpuOf)}
 	serverCPU     = figure{name: "server's CPU", read: sampled(serverOf)}
 	throughput    = figure{name: "tps", more: true, read: sampled(tpsOf)}
+	p50           = figure{name: "p50", read: sampled(p50Of)}
+	core          = figure{name: "% of a core", read: sampled(coreOf)}
+	serverCore    = figure{name: "% of a core on the servers", read: sampled(serverCoreOf)}
+	onStandbys    = figure{name: "% of the reads on standbys", more: true, read: sampled(func(s sample) float64 { return s.OnStandbys })}
 	p99           = figure{name: "p99", read: sampled(p99Of)}
 	moreServerCPU = figure{name: "more server CPU, in point SELECTs", read: inPointSelects}
 	roundTrips    = figure{name: "round trips per request", read: counted(true, func(c countResult) float64 { return c.RoundTrips })}

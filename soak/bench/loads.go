@@ -25,8 +25,11 @@ type world struct {
 	auth       string // "": as the options say
 	pools      int    // further databases of the poolers, all on the same one of the server
 	shards     int    // further shards, of three servers each
+	standby    bool   // the server has a standby, and both are watched
 	searchPath bool   // PgBouncer is told to track it
 }
+
+func (w world) watched() bool { return w.standby || w.shards > 0 }
 
 // groups are names for several loads.
 var groups = map[string]string{
@@ -34,7 +37,8 @@ var groups = map[string]string{
 	"sessions":  "function extension rpc application-names search-paths trigger beside-trigger",
 	"applications": "select-16 read-write block select-64 select-1 application-names search-paths orm pipeline trickle rate-400 " +
 		"pools scram-login idle-shards unnamed named",
-	"all": "transport sessions applications",
+	"reads": "reads-16 reads-64 reads-mixed",
+	"all":   "transport sessions applications reads",
 }
 
 var parts = []part{
@@ -58,6 +62,11 @@ var parts = []part{
 	named("pools", "", 1000, part{world: world{pools: 1000}}),
 	{name: "scram-login", cell: cell{Mode: "simple", Clients: 8, Churn: true, Part: "scram-login"}, world: world{auth: "scram-sha-256"}},
 	named("idle-shards", "", 0, part{world: world{shards: 50}}),
+
+	named("reads-16", "simple", 16, part{world: world{standby: true}}),
+	named("reads-64", "simple", 64, part{world: world{standby: true}}),
+	named("reads-mixed", "prepared", 64, part{world: world{standby: true}, script: anyAccount + "\\if random(1, 10) = 1\n" +
+		"UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid = :aid;\n\\else\n" + pointSelect + "\\endif\n"}),
 
 	named("application-names", "simple", 16, part{script: first("SET application_name = 'client :client_id';")}),
 	// PgBouncer follows search_path only where the server reports it.

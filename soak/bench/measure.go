@@ -28,6 +28,7 @@ type sample struct {
 	Steal        float64 `json:"machine_steal"`              // share that the hypervisor gave to others
 	Servers      int     `json:"server_processes,omitempty"` // in bursts and skew
 	Spread       float64 `json:"most_to_least_served,omitempty"`
+	OnStandbys   float64 `json:"percent_of_reads_on_standbys,omitempty"`
 	Error        string  `json:"error,omitempty"` // then the figures are void
 }
 
@@ -36,13 +37,16 @@ func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	s := sample{cell: c, Arm: p.arm}
 	ld := load{cell: c, addr: p.addr, dir: p.dir, database: p.database, seconds: l.opts.seconds, threads: l.opts.threads, sampling: l.opts.sampling}
 	servers := l.cluster
-	if p.world.shards > 0 {
+	if p.world.watched() {
 		servers = l.watched
+	}
+	readsBefore, err := p.countReads(ctx)
+	if err != nil {
+		return s, err
 	}
 	machine, serverBefore := readMachineTime(), serverTime(servers)
 	var before, after usage
 	var line *cpuLine
-	var err error
 	if p.proc != nil {
 		if before, err = readUsage(p.proc.PID()); err != nil {
 			return s, p.proc.Failed(err)
@@ -59,6 +63,11 @@ func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	if loadErr != nil {
 		return s, loadErr
 	}
+	reads, err := p.countReads(ctx)
+	if err != nil {
+		return s, err
+	}
+	s.OnStandbys = 100 * (reads.onStandbys - readsBefore.onStandbys) / max(1, reads.all-readsBefore.all)
 	s.Busy, s.Steal = machine.sharesSince()
 	s.Transactions, s.TPS, s.Servers, s.Spread = res.transactions, res.tps, res.servers, res.spread
 	s.P50 = figures.Milliseconds(quantile(res.latencies, 0.5))
@@ -82,6 +91,19 @@ func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	switches, ended := after.switchesSince(before)
 	s.Switches, s.EndedThreads = float64(switches)/tx, ended
 	return s, nil
+}
+
+// readCount is what Fencepost says of the reads so far.
+type readCount struct{ all, onStandbys float64 }
+
+// countReads is zero for an arm that has no reads on standbys.
+func (p *pooler) countReads(ctx context.Context) (readCount, error) {
+	if p.arm != armFresh {
+		return readCount{}, nil
+	}
+	m, err := p.fencepost.Metrics(ctx)
+	standbys := m.Sum("fencepost_reads_on_standby_total")
+	return readCount{standbys + m.Sum("fencepost_reads_on_primary_total"), standbys}, err
 }
 
 func microseconds(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }

@@ -66,12 +66,17 @@ const (
 	armPgBouncerCore = "pgbouncer-core"   // with a core of its own
 	armCore          = "fencepost-core"
 	armSet           = "fencepost-set" // with the settings of -set
+	armUring         = "fencepost-uring"
+	armUringCore     = "fencepost-uring-core"
+	armUnnamed       = "fencepost-unnamed" // with prepare_unnamed
+	armDefer         = "fencepost-defer"   // with defer_begin
+	armFresh         = "fencepost-fresh"
 	armOther         = "other"
 	armDirect        = "direct"
 )
 
 var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways,
-	armPgBouncerCore, armCore, armSet, armOther, armDirect}
+	armPgBouncerCore, armCore, armSet, armUring, armUringCore, armUnnamed, armDefer, armFresh, armOther, armDirect}
 
 func parseOptions(args []string, getenv func(string) string) (options, error) {
 	var o options
@@ -115,7 +120,7 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 	fs.IntVar(&o.scale, "scale", 10, "scale factor of the pgbench tables")
 	fs.Float64Var(&o.sampling, "sampling", 0.2, "share of the transactions whose latency is logged (0 < share <= 1)")
 	arms := fs.String("arms", "", "arms, comma-separated, of "+strings.Join(knownArms, ", ")+
-		" (default "+strings.Join(armsOf, ",")+", and other where FENCEPOST is set)")
+		" (default "+strings.Join(armsOf, ",")+", those that the further loads are for, and other where FENCEPOST is set)")
 	fs.StringVar(&o.pgbouncer, "pgbouncer", getenv("PGBOUNCER"), "PgBouncer binary (environment PGBOUNCER)")
 	fs.StringVar(&o.other, "fencepost", getenv("FENCEPOST"), "a second Fencepost binary for the arm other, as in before and after (environment FENCEPOST)")
 	fs.StringVar(&o.hostRole, "role", "any", "role of the PostgreSQL host in Fencepost's settings")
@@ -139,6 +144,11 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 		o.arms = armsOf
 		if slices.ContainsFunc(o.parts, func(name string) bool { return partNamed(name).core }) {
 			o.arms = append(o.arms, armPgBouncerCore, armCore)
+		}
+		for _, arm := range knownArms {
+			if slices.ContainsFunc(o.parts, variants[arm].isFor) {
+				o.arms = append(o.arms, arm)
+			}
 		}
 		if o.other != "" {
 			o.arms = append(o.arms, armOther)

@@ -62,7 +62,9 @@ func (o options) measures(arm string, c cell) bool {
 	switch {
 	case !slices.Contains(o.arms, arm):
 		return false
-	case p.shards > 0: // only Fencepost watches servers
+	case variants[arm].loads != "":
+		return variants[arm].isFor(p.name) || o.chosen && !p.watched()
+	case p.watched(): // only Fencepost watches servers
 		return arm == armFencepost || arm == armFencepostAA || arm == armSet || arm == armOther
 	case arm == armDirect:
 		return c.Clients <= directClients && c.Part != "unix" && p.auth == ""
@@ -86,12 +88,14 @@ func (o options) isProgram(arm string) bool {
 	return arm == armPgBouncer || arm == armFencepost || arm == armOther || arm == armSet || o.peers[arm] != ""
 }
 
-// counts are the counts of the run, with nothing counted yet: system calls under counterCells, and round trips under the
-// first of these and each named load that pgbench keeps busy.
+// counts are the counts of the run, with nothing counted yet: system calls and allocations under counterCells, allocationFree
+// and the loads with a standby; round trips under the first of counterCells and each named load that pgbench keeps busy on one server.
 func (o options) counts() (all []countResult) {
 	add := func(c cell, relayed bool) {
 		for _, arm := range o.arms {
-			if o.counters > 0 && o.rounds > 0 && o.isProgram(arm) && o.measures(arm, c) {
+			// Of the arms with one more setting only defer_begin changes the round trips.
+			counted := o.isProgram(arm) || arm == armDefer || !relayed && variants[arm].loads != "" && !hasCore(arm)
+			if o.counters > 0 && o.rounds > 0 && counted && o.measures(arm, c) {
 				all = append(all, countResult{cell: c, Arm: arm, Relayed: relayed, Syscalls: -1, Allocations: -1, RoundTrips: -1})
 			}
 		}
@@ -102,7 +106,11 @@ func (o options) counts() (all []countResult) {
 		}
 	}
 	for _, c := range o.cells() {
-		if c == counterCells[0] || c.Part != "" && c.Mode != "" && c.Clients > 1 && !c.Churn && c.part().rate == 0 {
+		p := c.part()
+		if p.standby || slices.Contains(list(allocationFree), c.Part) {
+			add(c, false)
+		}
+		if c == counterCells[0] || c.Part != "" && c.Mode != "" && c.Clients > 1 && !c.Churn && p.rate == 0 && !p.standby {
 			add(c, true)
 		}
 	}

@@ -77,3 +77,20 @@ func TestOptions(t *testing.T) {
 		}
 	}
 }
+
+// An arm with one more setting comes with the loads that it is for, and costs the others no time.
+func TestArmsComeWithTheirLoads(t *testing.T) {
+	o, err := parseOptions([]string{"-only", "block,unnamed,reads-64,unix"}, env())
+	try.Must(t, err)
+	for load, want := range map[string]string{
+		"block":    "pgbouncer fencepost fencepost-aa pgbouncer-core fencepost-core fencepost-uring fencepost-uring-core fencepost-defer",
+		"unnamed":  "pgbouncer fencepost fencepost-aa fencepost-uring fencepost-unnamed",
+		"reads-64": "fencepost fencepost-aa fencepost-fresh",
+		"unix":     "pgbouncer fencepost fencepost-aa",
+	} {
+		arms := slices.DeleteFunc(slices.Clone(o.arms), func(arm string) bool { return !o.measures(arm, partNamed(load).cell) })
+		if got := strings.Join(arms, " "); got != want {
+			t.Errorf("%s: %s, want %s", load, got, want)
+		}
+	}
+}

@@ -82,6 +82,9 @@ func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter
 		try.To(l.startPeer(p))
 	}
 	err = p.proc.Await(ctx, 15*time.Second, func(ctx context.Context) error { return visit(ctx, p.addr, "SELECT 1", (*client).close) })
+	if err == nil && variants[arm].line == uring && !hasRing(p.proc.PID()) {
+		err = fmt.Errorf("%s runs on epoll, since this system forbids io_uring: name the other arms with -arms", arm)
+	}
 	if err == nil && l.opts.fifo {
 		err = realtime(p.proc.PID())
 	}
@@ -90,6 +93,13 @@ func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter
 		return nil, err
 	}
 	return p, nil
+}
+
+// hasRing reports whether a process has an io_uring open.
+func hasRing(pid int) bool {
+	p, _ := proc.Proc(pid)
+	files, _ := p.FileDescriptorTargets() // a process that has ended has none
+	return slices.Contains(files, "anon_inode:[io_uring]")
 }
 
 // maxClientConn leaves room for every measurement and for the harness's own connections.
@@ -143,11 +153,22 @@ type variant struct {
 	loops int
 	role  string // of the host, "": as the options say
 	fence string // of the database, "": the default
+	line  string // of [fencepost]
+	loads string // that it is for: they bring it into a run, and it takes part in no others unless -arms names it; "": any
 }
+
+func (v variant) isFor(load string) bool { return slices.Contains(expand(list(v.loads)), load) }
+
+const uring = `event_loop = "io_uring"`
 
 var variants = map[string]variant{
 	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4}, armCore: {loops: 1}, armSet: {loops: 1},
 	armAuto: {loops: 1, role: "auto"}, armAlways: {loops: 1, role: "auto", fence: "always"},
+	armUring:     {loops: 1, line: uring, loads: "applications"},
+	armUringCore: {loops: 1, line: uring, loads: "select-16 select-64 block read-write"},
+	armUnnamed:   {loops: 1, line: "prepare_unnamed = true", loads: "unnamed orm pipeline"},
+	armDefer:     {loops: 1, line: "defer_begin = true", loads: "block read-write"},
+	armFresh:     {loops: 1, line: `reads = "fresh"`, loads: "reads"},
 }
 
 func isPgBouncer(arm string) bool {
@@ -181,10 +202,14 @@ func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string,
 		settings["shards"][name] = product.Section{"hosts": []string{n[0].Addr(), n[1].Addr(), n[2].Addr()}, "monitor_user": role}
 		settings["databases"][name] = product.Section{"shard": name, "dbname": "postgres"}
 	}
+	if p.world.standby {
+		settings["shards"]["main"] = product.Section{"hosts": []string{l.watched.Nodes[0].Addr(), l.watched.Nodes[1].Addr()}, "monitor_user": role}
+	}
 	if p.arm == armSet {
-		if err := settings.Add("[fencepost]\n" + strings.Join(l.opts.set, "\n")); err != nil {
-			return err
-		}
+		v.line = strings.Join(l.opts.set, "\n")
+	}
+	if err := settings.Add("[fencepost]\n" + v.line); err != nil {
+		return err
 	}
 	p.fencepost, err = product.Start(ctx, product.Config{Name: p.arm, Program: binary, Dir: dir, Env: l.env, Settings: settings,
 		Run: func(argv ...string) []string { return l.cores.command(p.arm, argv...) }})

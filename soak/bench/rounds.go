@@ -11,7 +11,7 @@ import (
 // runWorld starts the arms for a world, counts, does its rounds, and stops them.
 func (l *lab) runWorld(ctx context.Context, rep *report, w world) (err error) {
 	defer try.Catch(&err)
-	if w.shards > 0 {
+	if w.watched() {
 		try.To(l.startWatched(ctx, w))
 		defer l.watched.Stop() //nolint:errcheck // how they end is not measured
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
@@ -88,10 +89,13 @@ func (l *lab) prepare(ctx context.Context, rep *report) (err error) {
 
 func (l *lab) uses(arm string) bool { return slices.Contains(l.opts.arms, arm) }
 
-// close stops the server and removes the working folder; it may be called again.
+// close stops the servers and removes the working folder; it may be called again.
 func (l *lab) close() {
-	if l.cluster != nil {
-		if err := l.cluster.Stop(); err != nil {
+	for _, c := range []*pgcluster.Cluster{l.cluster, l.watched} {
+		if c == nil {
+			continue
+		}
+		if err := c.Stop(); err != nil {
 			progress("stop PostgreSQL: %v", err)
 		}
 	}
@@ -131,7 +135,7 @@ func (l *lab) runAll(ctx context.Context, rep *report) (err error) {
 func (l *lab) runMemory(ctx context.Context, rep *report) (err error) {
 	defer try.Catch(&err)
 	for _, arm := range l.opts.arms {
-		if l.opts.idle == 0 || !l.opts.isProgram(arm) && arm != armFencepostAA {
+		if l.opts.idle == 0 || !l.opts.isProgram(arm) && arm != armFencepostAA && arm != armUring {
 			continue
 		}
 		progress("%d idle clients on %s", l.opts.idle, arm)

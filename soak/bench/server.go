@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/prometheus/procfs"
-
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/program"
@@ -21,7 +19,11 @@ func (l *lab) startServer(ctx context.Context, rep *report) (err error) {
 	progress("starting PostgreSQL and filling pgbench's tables (scale %d)", l.opts.scale)
 	connections := directClients + (len(l.opts.arms)+1)*l.opts.pool + 50
 	for _, w := range l.opts.worlds() {
-		connections += len(l.opts.arms) * w.pools
+		for _, arm := range l.opts.arms {
+			if l.opts.serves(arm, w) {
+				connections += w.pools
+			}
+		}
 	}
 	l.cluster = try.Get(pgcluster.Start(ctx, pgcluster.Options{
 		Version:   l.opts.version,
@@ -46,10 +48,7 @@ func (l *lab) startServer(ctx context.Context, rep *report) (err error) {
 			return fmt.Errorf("the load %s needs PostgreSQL %d, and this is %s: make postgresql installs it", c, oldest, version)
 		}
 	}
-	cmd := exec.CommandContext(ctx, l.opts.pgbench, "-h", primary.Host, "-p", strconv.Itoa(primary.Port), "-U", role, "--initialize", "--quiet",
-		"--scale="+strconv.Itoa(l.opts.scale), database)
-	cmd.Env = cleanEnv()
-	try.To(program.Run(cmd))
+	try.To(l.fillTables(ctx, primary))
 	for _, w := range l.opts.worlds() {
 		if w.schema != "" {
 			try.To(primary.Exec(ctx, "CREATE DATABASE "+w.database()+" TEMPLATE "+database))
@@ -59,8 +58,27 @@ func (l *lab) startServer(ctx context.Context, rep *report) (err error) {
 	return primary.Exec(ctx, "CHECKPOINT")
 }
 
-// startWatched starts the three servers that all further shards of a world have as their hosts.
+func (l *lab) fillTables(ctx context.Context, primary *pgcluster.Node) error {
+	cmd := exec.CommandContext(ctx, l.opts.pgbench, "-h", primary.Host, "-p", strconv.Itoa(primary.Port), "-U", role, "--initialize", "--quiet",
+		"--scale="+strconv.Itoa(l.opts.scale), database)
+	cmd.Env = cleanEnv()
+	return program.Run(cmd)
+}
+
+// startReplicated starts a primary with pgbench's tables and one standby: then the same number of server processes reads in each arm.
+func (l *lab) startReplicated(ctx context.Context) (err error) {
+	defer try.Catch(&err)
+	l.watched = try.Get(pgcluster.Start(ctx, pgcluster.Options{Version: l.opts.version, Standbys: 1, Databases: []string{database}, Conf: map[string]string{
+		"max_connections": strconv.Itoa((len(l.opts.arms)+1)*l.opts.pool + 50), "shared_buffers": "256MB", "autovacuum": "off", "checkpoint_timeout": "1h"}}))
+	try.To(l.fillTables(ctx, l.watched.Primary()))
+	return l.watched.CatchUp(ctx)
+}
+
+// startWatched starts the servers that monitors watch in a world: those of its one shard, or the three that all further shards have as their hosts.
 func (l *lab) startWatched(ctx context.Context, w world) (err error) {
+	if w.standby {
+		return l.startReplicated(ctx)
+	}
 	l.watched, err = pgcluster.Start(ctx, pgcluster.Options{Version: l.opts.version, Standbys: 2, Conf: map[string]string{
 		"max_connections": strconv.Itoa(4*w.shards + 20), "autovacuum": "off"}})
 	return err
@@ -83,14 +101,7 @@ func (l *lab) awaitMonitors(ctx context.Context, w world) error {
 // serverTime is the CPU time that the servers' processes have used, the ended ones too.
 func serverTime(c *pgcluster.Cluster) (sum time.Duration) {
 	for _, n := range c.Nodes {
-		for _, pid := range n.Processes() {
-			used, _ := cpuTime(pid) // one that has ended counts below
-			sum += used
-		}
-		if p, err := procfs.NewProc(n.PID()); err == nil {
-			stat, _ := p.Stat() // without a server the load fails
-			sum += time.Duration(stat.CUTime+stat.CSTime) * tick
-		}
+		sum += n.CPUTime()
 	}
 	return sum
 }

@@ -10,23 +10,10 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
-
-// cpuTime is the CPU time all threads of a process have used, in nanoseconds. It is the process's CPU clock: the
-// sum of what the threads' schedstat files show (the same counter in the kernel), plus that of the threads that
-// have ended, which no file keeps.
-func cpuTime(pid int) (time.Duration, error) {
-	const cpuclockSched = 2 // linux/posix-timers.h: (~pid << 3) | CPUCLOCK_SCHED is the clock of a process
-	var ts unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|cpuclockSched), &ts); err != nil {
-		return 0, fmt.Errorf("CPU clock of process %d: %w", pid, err)
-	}
-	return time.Duration(ts.Nano()), nil
-}
-
-const tick = 10 * time.Millisecond // USER_HZ is 100 on every architecture Go runs on
 
 // usage is a process's account at one moment.
 type usage struct {
@@ -39,7 +26,7 @@ func readUsage(pid int) (u usage, err error) {
 	u = usage{switches: map[int]int64{}}
 	p := try.Get(procfs.NewProc(pid))
 	stat := try.Get(p.Stat())
-	u.user, u.system = time.Duration(stat.UTime)*tick, time.Duration(stat.STime)*tick
+	u.user, u.system = time.Duration(stat.UTime)*pgcluster.Tick, time.Duration(stat.STime)*pgcluster.Tick
 	all, err := procfs.AllThreads(pid)
 	for _, t := range all {
 		if s, err := t.NewStatus(); err == nil { // else it has ended
@@ -89,7 +76,7 @@ func followCPU(pid int) *cpuLine {
 }
 
 func (l *cpuLine) sample() {
-	if used, err := cpuTime(l.pid); err == nil {
+	if used, err := pgcluster.CPUTime(l.pid); err == nil {
 		l.at, l.used = append(l.at, time.Now()), append(l.used, used)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
@@ -18,7 +19,7 @@ import (
 // The process's CPU clock is what the threads' schedstat files add up to, and it keeps the time of threads that ended.
 func TestCPUTimeIncludesEndedThreads(t *testing.T) {
 	pid := os.Getpid()
-	before, err := cpuTime(pid)
+	before, err := pgcluster.CPUTime(pid)
 	try.Must(t, err)
 	const work = 60 * time.Millisecond
 	ended := make(chan int)
@@ -37,7 +38,7 @@ func TestCPUTimeIncludesEndedThreads(t *testing.T) {
 	for slices.Contains(threads(pid), tid) {
 		runtime.Gosched()
 	}
-	after, err := cpuTime(pid)
+	after, err := pgcluster.CPUTime(pid)
 	try.Must(t, err)
 	if used := after - before; used < want {
 		t.Errorf("the clock advanced by %s, the work alone took %s", used, want)
@@ -46,7 +47,7 @@ func TestCPUTimeIncludesEndedThreads(t *testing.T) {
 	for _, tid := range threads(pid) {
 		sum += schedstat(t, tid)
 	}
-	if total, err := cpuTime(pid); err != nil || total < sum {
+	if total, err := pgcluster.CPUTime(pid); err != nil || total < sum {
 		t.Errorf("the clock says %s (%v), the living threads' schedstat %s", total, err, sum)
 	}
 }

@@ -79,7 +79,7 @@ func made(t *testing.T, loads string, change func(*sample)) *report {
 	for round := range o.rounds {
 		for _, c := range o.cells() {
 			for _, arm := range o.arms {
-				s := sample{cell: c, Arm: arm, Round: round, CPU: 100, ServerCPU: 100, TPS: 100, P99: 100}
+				s := sample{cell: c, Arm: arm, Round: round, CPU: 100, ServerCPU: 100, TPS: 100, P50: 100, P99: 100}
 				if arm != armPgBouncer {
 					change(&s)
 				}
@@ -102,7 +102,11 @@ func TestWhatFailsARun(t *testing.T) {
 		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 105, armFencepostAA: 113}[s.Arm] }, ""},
 		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 125, armFencepostAA: 133}[s.Arm] }, "CPU over pgbouncer: missed"},
 		{"select-64", func(*sample) {}, "simple c=64, CPU over pgbouncer: missed"},
-		{"select-1,trickle", func(s *sample) { s.CPU = 900 }, ""},
+		{"select-1", func(s *sample) { s.CPU = 900 }, ""},
+		{"select-1", func(s *sample) { s.P50 = 106 }, "p50 over pgbouncer: missed"},
+		{"trickle", func(s *sample) { s.CPU = 150 }, ""},
+		{"trickle", func(s *sample) { s.CPU = 151 }, "trickle, CPU over pgbouncer: missed"},
+		{"idle-shards", func(s *sample) { s.TPS, s.CPU, s.ServerCPU = 1, 40e3, 110e3 }, "% of a core on the servers: missed"},
 		{"select-1", func(s *sample) { s.TPS = 90 }, "tps over pgbouncer: missed"},
 		{"unix", func(s *sample) { s.P99 = 111 }, "p99 over pgbouncer: missed"},
 		{"function,rpc", func(s *sample) { s.TPS = 85 }, ""},
@@ -123,9 +127,9 @@ func TestWhatFailsARun(t *testing.T) {
 // A pattern with a slip in it would judge nothing, and pass.
 func TestEveryAimMeetsALoad(t *testing.T) {
 	for _, a := range aims {
-		o, err := parseOptions([]string{"-parts", "all", "-fencepost", "old"}, env())
+		o, err := parseOptions([]string{"-parts", "all", "-fencepost", "old", "-peers", peerDoorman + "=script"}, env())
 		try.Must(t, err)
-		r := &report{opts: o, Counts: o.counts(), Memory: []memoryResult{{Arm: armFencepost}}, Leaks: []leakResult{{Arm: armFencepost}}}
+		r := &report{opts: o, Counts: o.counts(), Memory: []memoryResult{{Arm: armFencepost}, {Arm: armUring}}, Leaks: []leakResult{{Arm: armFencepost}}}
 		for _, a.loads = range regexp.MustCompile(`(?:\([^)]*\)|[^|])+`).FindAllString(a.loads, -1) {
 			if r.opts.tls = strings.Contains(a.loads, "TLS"); len(r.judge([]aim{a})) == 0 {
 				t.Errorf("%s of %s is never judged", a.figure.name, a.loads)
