@@ -46,9 +46,10 @@ which is read back and removed at the end. The user needs CREATE on the database
       postgres://app@10.0.0.1:6432/app postgres://app@10.0.0.2:6432/app
 
 It checks that acknowledged writes are there exactly once and refused ones absent,
-that no write met a standby, and that no answer, setting or cancel is another
-client's. A URL may as well name PgBouncer or a server; PGPASSWORD and ~/.pgpass
-apply. Ctrl-C ends the load early. A second one gives the verdict up.
+that no write met a standby, that reads see what was acknowledged before them, and
+that no answer, setting or cancel is another client's. A URL may as well name
+PgBouncer or a server; PGPASSWORD and ~/.pgpass apply. Ctrl-C ends the load early.
+A second one gives the verdict up.
 
 Exit status: 0, the promises held; 1, one was broken; 2, it could not run, or could
 not read the ledger back.`,

@@ -25,12 +25,13 @@ type act struct {
 // acts is the load. The first one is what a client begins with, and tries after a failure.
 //
 // A further check is a row here and a promise in package report: the act counts itself by journal.checked, and tells what it finds
-// by client.broke. One about what reads see has the acknowledged writes in run.book, and the other members in run.members.
+// by client.broke.
 var acts = []act{
 	{35, report.Write, (*client).writeAtOnce},
 	{20, report.Write, (*client).writeInBlock},
 	{4, report.Other, (*client).rollBack},
-	{20, report.Read, (*client).readTag},
+	{15, report.Read, (*client).readNewest},
+	{5, report.Read, (*client).readTag},
 	{10, report.Read, (*client).readSettings},
 	{4, report.Other, (*client).changeSettings},
 	{5, report.Other, (*client).linger},
@@ -97,6 +98,9 @@ func (c *client) ended(k ledger.Key, err error) error {
 	}
 	c.r.book.Set(k, outcome)
 	c.writes[k.N-1] = write{c.r.journal.now(), unique.Make(by)}
+	if err == nil {
+		c.r.fresh.acknowledged(k)
+	}
 	return err
 }
 

@@ -103,6 +103,7 @@ func (r *run) read(hurry context.Context, rep *report.Report) {
 		rep.Unread = fmt.Sprintf("the ledger could not be read within %s (--settle): %s", r.Settle, oneLine(why))
 	}
 	enter(rep, readings)
+	r.judgeReads(rep, readings)
 }
 
 // reading is the comparison of the book with one primary's ledger.
@@ -114,6 +115,7 @@ type reading struct {
 	gone      bool // the server has no ledger
 	findings  report.Findings
 	committed map[ledger.Key]bool // of the writes with an unknown outcome
+	present   map[ledger.Key]bool // of the writes that a read has missed
 }
 
 var errRunning = errors.New("writes are still running on the server; a commit may be waiting for a synchronous standby")
@@ -126,7 +128,7 @@ func (g *reading) take(hurry, patience context.Context) error {
 	if err != nil && !running {
 		return err
 	}
-	g.committed = map[ledger.Key]bool{}
+	g.committed, g.present = map[ledger.Key]bool{}, map[ledger.Key]bool{}
 	for _, c := range g.r.clients {
 		if err := g.client(hurry, c); err != nil {
 			return err
@@ -183,6 +185,9 @@ func (g *reading) client(ctx context.Context, c *client) error {
 			k := ledger.Key{Client: c.n, N: n}
 			if doubted[n] && found[n].Count > 0 {
 				g.committed[k] = true
+			}
+			if g.r.fresh.missed[k] != nil && found[n].Count > 0 {
+				g.present[k] = true
 			}
 			if fault := g.r.book.Judge(k, found[n]); fault == "" {
 				continue

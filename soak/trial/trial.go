@@ -5,6 +5,7 @@
 //	client.go     a client's life; acts.go: what it does; outcome.go: what an error says of a write
 //	journal.go    what the clients saw; pauses.go: when they were not served
 //	reading.go    reads the ledger back, from every primary that a member leads to
+//	fresh.go      reads that must see the last write, and the verdict on those that did not
 //	schema.go     all that touches the schema
 //
 // A verdict rests on what was seen. Where the ledger cannot be read to its end there is none, unless a promise is broken already.
@@ -65,6 +66,7 @@ type run struct {
 	clients []*client
 	book    *ledger.Book
 	journal *journal
+	fresh   freshness
 }
 
 // Run soaks the members. The end of load ends the clients early; the ledger is still read. The end of hurry, which must imply that of
@@ -78,7 +80,7 @@ func Run(load, hurry context.Context, o Options) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &run{Options: o, id: strings.ToLower(rand.Text()[:12]), members: members, book: ledger.NewBook()}
+	r := &run{Options: o, id: strings.ToLower(rand.Text()[:12]), members: members, book: ledger.NewBook(), fresh: freshness{missed: map[ledger.Key]*miss{}}}
 	r.schema = schema{name: "fencepost_soak_" + r.id}
 	if err := r.prepare(load); err != nil {
 		if load.Err() != nil {

@@ -148,6 +148,12 @@ func TestWrongPoolers(t *testing.T) {
 		}
 		return msg
 	}
+	behind := func(_ *passage, msg []byte) []byte {
+		if msg[0] == 'D' && bytes.Contains(msg, []byte("fencepost_soak")) && bytes.HasSuffix(msg, []byte("\x01t")) {
+			msg[len(msg)-1] = 'f'
+		}
+		return msg
+	}
 	for name, c := range map[string]struct {
 		down   func(*passage, []byte) []byte
 		broken []report.Promise
@@ -160,6 +166,7 @@ func TestWrongPoolers(t *testing.T) {
 		"08007":                       {afterCommit("ERROR", "08007", ""), nil, "08007  committed"},
 		"another's answer":            {otherClient(1), only(report.Answers), " c9."},
 		"another's setting":           {otherClient(2), only(report.Settings), "the session has set"},
+		"a stale read":                {behind, only(report.Fresh), "missed write"},
 		"another's cancel":            {cancelled, only(report.Cancels), "had sent no cancel"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -272,6 +279,8 @@ func TestStandby(t *testing.T) {
 	old, standby := c.Nodes[0], c.Nodes[1]
 	s := lay(t, old)
 	try.Must(t, c.CatchUp(t.Context()))
+	// A client may read on the standby before it writes there: that read is not the fault looked for.
+	try.Must(t, old.Configure(map[string]string{"synchronous_standby_names": "*", "synchronous_commit": "remote_apply"}))
 	s.start(time.Minute, s.url(standby.Addr()))
 	if _, err := s.result(); err == nil || !strings.Contains(err.Error(), "leads to a standby") {
 		t.Error(err)

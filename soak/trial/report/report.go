@@ -20,6 +20,7 @@ const (
 	Once     Promise = "acknowledged_once"
 	Absent   Promise = "refused_absent"
 	Primary  Promise = "no_standby"
+	Fresh    Promise = "fresh_reads"
 	Answers  Promise = "own_answers"
 	Settings Promise = "own_settings"
 	Cancels  Promise = "own_cancels"
@@ -33,6 +34,7 @@ var promises = []Result{
 	{Promise: Answers, Text: "no answer is another client's"},
 	{Promise: Settings, Text: "no setting is another client's"},
 	{Promise: Cancels, Text: "no cancel is another client's"},
+	{Promise: Fresh, Text: "reads see what was acknowledged before them"},
 }
 
 // Verdict is the judgement of a promise or of the whole soak.
