@@ -266,6 +266,11 @@ soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, 
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the network is one of ports'
 	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
+.PHONY: soak-fresh
+soak-fresh: ## a million reads on standbys that lag and fail over, with a control; then what standbys save: about seven minutes
+	$(call servers)
+	$(GO) run ./soak/cmd fresh $(SOAKFLAGS)
+
 .PHONY: sim
 sim: ## 10000 simulated histories of a cluster (HISTORIES=n, FIRST=seed, LOOPS=n); a failure prints its seed
 	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestHistories -histories $(HISTORIES) -first $(FIRST) $(if $(LOOPS),-loops $(LOOPS)) -progress
