@@ -39,6 +39,7 @@ type visit struct {
 	otherwise  []string      // databases to try if the target's is refused
 	unchecked  bool          // the host has the role any, and need not say what it is
 	identity   role.Identity
+	blind      bool // a standby does not show the monitor which timeline it receives
 	said       string
 	err        error
 }
@@ -65,6 +66,8 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) error {
 		if why := unserved(cfg, cfg.Shards[name], visits); why != "" {
 			say(out, "shard %s: FAILED: %s", name, why)
 			unfit = fmt.Errorf("shard %s would get no primary", name)
+		} else if note := aboutFresh(cfg, cfg.Shards[name], visits); note != "" {
+			say(out, "shard %s: note: %s", name, note)
 		}
 	}
 	if failed > 0 {
@@ -155,6 +158,7 @@ func (v *visit) knock(ctx context.Context) {
 	}
 	v.identity = login.Proof.Identity
 	v.said = describe(&v.identity)
+	v.blind = v.monitors != nil && v.identity.InRecovery && authquery.Denies(ctx, v.target, login, seesTimelines)
 }
 
 // logIn falls back as the running process does: to other databases, and for the role any to a login without a question.

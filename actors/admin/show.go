@@ -31,6 +31,7 @@ var shows = map[string]func(x *execution) (*table, error){
 	"peer_pools":     empty("iiiii", "peer_id", "cl_active_cancel_req", "cl_waiting_cancel_req", "sv_active_cancel", "sv_login"),
 	"peers":          always(showPeers),
 	"pools":          showPools,
+	"reads":          showReads,
 	"replication":    always(showReplication),
 	"servers":        showServers,
 	"shards":         always(showShards),
@@ -104,7 +105,7 @@ const help = `
 	SHOW SOCKETS|ACTIVE_SOCKETS|MEM
 	SHOW HOLDERS [FLEET]
 	SHOW QUERIES [BY APPLICATION] [FLEET]
-	SHOW CHANNELS|CATALOG
+	SHOW CHANNELS|CATALOG|READS
 	SHOW TOKENS
 	SHOW SHARDS|REPLICATION|ELECTIONS|FAILOVERS|EXPLANATIONS|SOURCES
 	SHOW FLEET|EVIDENCE

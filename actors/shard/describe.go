@@ -71,7 +71,8 @@ type Row struct {
 	// Transitions are the last ones, oldest first, at most 100.
 	Transitions []Transition
 	Counts      Counts
-	Stories     *story.Book // the shard's own, not a copy; nil for a static shard
+	Questions   struct{ Primary, Standbys uint64 } // see Shard
+	Stories     *story.Book                        // the shard's own, not a copy; nil for a static shard
 }
 
 // HostRow describes a host of a shard.

@@ -52,6 +52,7 @@ func (a *decider) describe(now time.Time) Row {
 		Connections: open, Transitions: slices.Clone(a.mem.history.transitions), Counts: a.mem.history.counts, Stories: &a.cfg.Shard.Stories,
 		Sources: a.mem.notices.rules.Rows(now),
 	}
+	row.Questions.Primary, row.Questions.Standbys = a.cfg.Shard.Questions.Primary.Load(), a.cfg.Shard.Questions.Standbys.Load()
 	if doubted {
 		row.Doubt, row.DoubtSince = doubt, a.doubtSince
 	}

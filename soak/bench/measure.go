@@ -102,8 +102,8 @@ func (p *pooler) countReads(ctx context.Context) (readCount, error) {
 		return readCount{}, nil
 	}
 	m, err := p.fencepost.Metrics(ctx)
-	standbys := m.Sum("fencepost_reads_on_standby_total")
-	return readCount{standbys + m.Sum("fencepost_reads_on_primary_total"), standbys}, err
+	standbys := m.Sum("fencepost_pool_standby_reads_total")
+	return readCount{standbys + m.Sum("fencepost_pool_primary_reads_total"), standbys}, err
 }
 
 func microseconds(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }

@@ -23,7 +23,7 @@ type Start func(settings string, log io.Writer) (stop func() error, err error)
 type Options struct {
 	Out       io.Writer
 	Port      int             // of the first member, and the next ones of the others; free ones are taken for those in use
-	Clients   int             // sample clients, spread over the members; a quarter of them, at least one, reads from standbys
+	Clients   int             // sample clients, spread over the members; a quarter of them, at least one, only reads
 	Start     Start           // required
 	PgBouncer string          // the program to compare with; "": none
 	For       time.Duration   // 0: until ctx ends
@@ -128,13 +128,13 @@ func wrap(text string) (out string) {
 func (s *stage) banner(dir string) {
 	m := s.members
 	s.say(`
-The members listen on 127.0.0.1, ports %[1]d, %[8]d and %[9]d. %[2]d clients write and %[3]d read from standbys. `+
+The members listen on 127.0.0.1, ports %[1]d, %[8]d and %[9]d. %[2]d clients write and %[3]d read. With reads = "fresh", standbys answer them and miss no commit. `+
 		`A member opens at most %[4]d connections to each server. Open http://%[6]s/ in a browser, or try in another terminal:
 
   export PGHOST=127.0.0.1 PGPORT=%[1]d PGUSER=app PGPASSWORD=%[5]s
-  psql app                                         # on the primary
+  psql app                                         # as the clients do
   psql app_read -c 'SELECT pg_is_in_recovery()'    # on a standby
-  psql fencepost -c 'SHOW FLEET' -c 'SHOW HELP'    # the console
+  psql fencepost -c 'SHOW FLEET' -c 'SHOW READS'   # the console; see SHOW HELP
   pgbench -i app && pgbench -c 50 -T 10 app
   curl -s http://%[6]s/metrics | grep fencepost_shard
 
@@ -147,6 +147,6 @@ The members' logs: %[7]s`, m[0].port, s.options.writers(), s.options.readers(), 
 		s.say("Press Enter to start a failover at any time, as often as you like.")
 	}
 	s.say("Ctrl-C ends the demo and removes everything it made.\n")
-	s.say("Each line is one second: the transactions that succeeded, the ports of the servers that ran them, and the time within which 99 %% ended (p99). " +
+	s.say("Each line is one second: the transactions that succeeded, the port of the server that took the writes, the share of the reads on standbys, and the time within which 99 %% ended (p99). " +
 		"A client rests 50 ms between transactions, so these figures are no benchmark.\n")
 }

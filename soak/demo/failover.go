@@ -36,6 +36,8 @@ func (s *stage) play(ctx context.Context) error {
 		over = make(chan error, 1)
 		go func() { over <- s.failover(ctx) }() // ends with the failover or ctx
 	}
+	share := s.newShare()
+	defer share.close()
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
 	for {
@@ -56,7 +58,7 @@ func (s *stage) play(ctx context.Context) error {
 			clients.Wait()
 			return s.settle()
 		case <-second.C:
-			s.say("%s", s.tally.line())
+			s.say("%s", s.tally.line(share.since(ctx)))
 		case <-due:
 			due = nil
 			begin()
@@ -117,7 +119,7 @@ func (s *stage) failover(ctx context.Context) (err error) {
 
 %s
 
-    A pause is the time between two successes of one client. A write that was under way at the kill fails; later ones wait in Fencepost. %s
+    A pause is the time between two successes of one client. A write that was under way at the kill fails; later ones wait in Fencepost, and so do fresh reads. %s
 
     Now try: psql fencepost -c 'SHOW SHARDS' -c 'SHOW ELECTIONS'
 `, next.Addr(), took.Round(time.Millisecond), s.tally.report(shown), note)

@@ -18,13 +18,13 @@ func (o *Options) readers() int { return max(1, o.Clients/4) }
 func (o *Options) writers() int { return max(1, o.Clients-o.readers()) }
 
 // session connects to a member or to PgBouncer, which before 1.21 has no named statements in transaction mode.
-func session(port int, more string) *pgcluster.Session {
-	return &pgcluster.Session{URL: fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s dbname=app sslmode=disable default_query_exec_mode=exec %s",
-		port, user, password, more)}
+func session(port int) *pgcluster.Session {
+	return &pgcluster.Session{URL: fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s dbname=app sslmode=disable default_query_exec_mode=exec",
+		port, user, password)}
 }
 
 func setUp(ctx context.Context, port int) error {
-	c, err := session(port, "").Conn(ctx)
+	c, err := session(port).Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("connect through Fencepost: %w", err)
 	}
@@ -36,15 +36,15 @@ func setUp(ctx context.Context, port int) error {
 
 // client works, again and again with a pause, and reconnects when its connection is gone.
 func (s *stage) client(ctx context.Context, k kind, i int) {
-	options, work := "", s.transfer
+	work := s.transfer
 	if k == reader {
-		options, work = "options='-c fencepost.target=standby'", s.look
+		work = s.look
 	}
 	entry := s.port(i)
 	if k == bounced {
 		entry = s.bouncer.port
 	}
-	own := session(entry, options)
+	own := session(entry)
 	defer own.Close()
 	name := fmt.Sprint(k, i)
 	for n := i; ctx.Err() == nil; n++ {
@@ -97,11 +97,10 @@ func (s *stage) transfer(ctx context.Context, c *pgx.Conn, n int) (port int, err
 	return port, err
 }
 
-// look reads an account.
+// look reads an account, on whichever server.
 func (s *stage) look(ctx context.Context, c *pgx.Conn, n int) (port int, err error) {
 	var balance int64
-	err = c.QueryRow(ctx, "SELECT inet_server_port(), balance FROM accounts WHERE id = $1", 1+n%100).Scan(&port, &balance)
-	return port, err
+	return 0, c.QueryRow(ctx, "SELECT balance FROM accounts WHERE id = $1", 1+n%100).Scan(&balance)
 }
 
 // checkSum fails if a transfer was done by half.
@@ -109,7 +108,7 @@ func checkSum(port int) (err error) {
 	defer try.Catch(&err)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	c := try.Get(session(port, "").Conn(ctx))
+	c := try.Get(session(port).Conn(ctx))
 	defer c.Close(ctx)
 	var sum int
 	try.To(c.QueryRow(ctx, "SELECT sum(balance) FROM accounts").Scan(&sum))

@@ -103,6 +103,7 @@ monitor_password = %q
 
 [databases.app]
 shard = "main"
+reads = "fresh"
 
 [databases.app_read]
 shard = "main"

@@ -83,8 +83,8 @@ func (t *tally) failed(k kind, text string) {
 	t.event[k].errors[text]++
 }
 
-// line is the last second in a line.
-func (t *tally) line() string {
+// line is the last second in a line, with the percentage of its reads on standbys.
+func (t *tally) line(share string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var parts, errors []string
@@ -92,7 +92,11 @@ func (t *tally) line() string {
 	for k := range bounced {
 		s := &t.second[k]
 		p99 := figures.Quantile(s.took, 0.99)
-		parts = append(parts, fmt.Sprintf("%3d %s on %s, p99 %3d ms", len(s.took), k, s.where(), p99.Milliseconds()))
+		where := " on " + s.where()
+		if k == reader {
+			where = fmt.Sprintf(", %3s%% standby", share)
+		}
+		parts = append(parts, fmt.Sprintf("%3d %s%s, p99 %3d ms", len(s.took), k, where, p99.Milliseconds()))
 		if len(s.errors) > 0 {
 			errors = append(errors, s.failures(k))
 		}

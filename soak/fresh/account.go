@@ -32,8 +32,8 @@ type account struct {
 // accountSQL starts the count anew behind its reading. The few statements that end between the two are missed.
 const accountSQL = `SELECT *, pg_stat_statements_reset() IS NULL FROM (SELECT pg_is_in_recovery(),
 	coalesce(sum(calls) FILTER (WHERE query LIKE '%FROM counters%'), 0)::bigint,
-	coalesce(sum(calls) FILTER (WHERE query NOT LIKE '%counters%' AND userid <> '` + pgcluster.Superuser + `'::regrole), 0)::bigint
-	FROM pg_stat_statements) counted`
+	coalesce(sum(calls) FILTER (WHERE query NOT LIKE '%counters%'), 0)::bigint
+	FROM pg_stat_statements WHERE userid <> current_user::text::regrole) counted`
 
 // collect adds what the servers have run since the last time. It is due before a server stops or changes its role.
 func (a *account) collect(ctx context.Context) error {

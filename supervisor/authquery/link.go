@@ -24,6 +24,17 @@ func Try(ctx context.Context, t backend.Target, login *backend.Login, query stri
 	return err
 }
 
+// Denies runs a query for one boolean on a connection that it then closes, and reports whether the server said false: for check --connect.
+func Denies(ctx context.Context, t backend.Target, login *backend.Login, query string) bool {
+	l, err := newLink(t, login)
+	if err != nil {
+		return false
+	}
+	defer l.close()
+	r := l.conn.ExecParams(ctx, query, nil, nil, nil, nil).Read()
+	return len(r.Rows) == 1 && len(r.Rows[0]) == 1 && string(r.Rows[0][0]) == "f"
+}
+
 // newLink takes over the connection of a login.
 func newLink(t backend.Target, login *backend.Login) (*link, error) {
 	cfg, err := pgconn.ParseConfig("host=localhost port=5432 user=x dbname=x password=x sslmode=disable") // nothing of the environment

@@ -32,10 +32,13 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		rows, err := admin.BriefLanes(ctx, ops)
 		f = append(f, metrics.Family{Name: "loops_answered", Type: metrics.Gauge, Samples: single(truth(err == nil)),
 			Help: "1 if every event loop answered this scrape in time; 0 if pools are missing from it."})
-		f = append(f, poolFamilies(bound.fold(admin.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil))...)
+		pools := bound.fold(admin.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil)
+		f = append(f, poolFamilies(pools)...)
 		f = append(f, metrics.Family{Name: "pools_summed", Type: metrics.Gauge, Samples: single(float64(len(bound.summed))),
 			Help: "Pools beyond metrics_max_pools; the database (other) has their sum."})
-		f = append(f, shardFamilies(shards.Answers(ctx))...)
+		described := shards.Answers(ctx)
+		f = append(f, shardFamilies(described)...)
+		f = append(f, readFamilies(pools, described)...)
 		f = append(f, channelFamilies(bound.listeners(listening.Rows(ctx)))...)
 		shapes, _, err := admin.Queries(ctx, ops, admin.Scope{})
 		if err != nil {

@@ -38,6 +38,7 @@ func (s *Server) status(ctx context.Context, mostPools int, texts bool) *page.St
 	for _, c := range survey.Crowds[:min(len(survey.Crowds), liveCrowds)] {
 		st.Crowds = append(st.Crowds, c.Cause()+" "+c.Advice())
 	}
+	listReads(st, survey.Pools)
 	s.listPools(st, survey.Pools, mostPools)
 	for _, d := range survey.Shards {
 		tone, text := verdict(d.Row)
@@ -103,6 +104,16 @@ func verdict(r *shard.Row) (story.Tone, string) {
 		return story.Doubted, "serves, but a host does not answer"
 	}
 	return story.Writes, ""
+}
+
+// listReads lists the pools that have reads for standbys by name, or those with the most if there are too many.
+func listReads(st *page.Status, all []*admin.PoolRow) {
+	pools := slices.DeleteFunc(slices.Clone(all), func(p *admin.PoolRow) bool { return p.Reads() == 0 })
+	if st.AllReads = len(pools); len(pools) > livePools {
+		slices.SortStableFunc(pools, func(a, b *admin.PoolRow) int { return cmp.Compare(b.Reads(), a.Reads()) })
+		pools = pools[:livePools]
+	}
+	st.Reads = admin.ReadsOf(pools)
 }
 
 // listPools lists pools by name, or the busiest ones if there are too many.

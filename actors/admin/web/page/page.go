@@ -21,7 +21,7 @@ import (
 //go:embed style.css live.js icon.svg
 var Assets embed.FS
 
-//go:embed page.html usage.html
+//go:embed page.html usage.html reads.html
 var sources embed.FS
 
 // templates are parsed when the first page is asked for.
@@ -43,8 +43,10 @@ type Status struct {
 	Fleet         []admin.Row   // SHOW FLEET
 	Charts        []Chart
 	Pools         []Pool
-	AllPools      int      // Pools may have fewer
-	Crowds        []string // why pools are full
+	AllPools      int         // Pools may have fewer
+	Reads         []admin.Row // SHOW READS
+	AllReads      int         // Reads may have fewer
+	Crowds        []string    // why pools are full
 
 	Texts, InFleet, Tracks bool        // statements may be shown; there is a fleet; track_queries
 	Scope                  admin.Scope // of what follows
