@@ -27,6 +27,11 @@ HISTORIES ?= 10000
 SCRIPTS ?= 10000
 FIRST ?= 0
 
+# EVENT_LOOP=io_uring: every Fencepost that a test, the twins or a soak starts runs on it, and one that falls back to epoll is a failure.
+ifdef EVENT_LOOP
+export FENCEPOST_E2E_LOOP := $(EVENT_LOOP)
+endif
+
 .PHONY: help
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

@@ -17,3 +17,11 @@ func warnOf(log zerolog.Logger, cfg *config.Config, files *descriptors) {
 	}
 	files.warn(log)
 }
+
+// warnOfFallback says why the event loops do without io_uring, if there is a reason.
+func warnOfFallback(log zerolog.Logger, why error) {
+	if why != nil {
+		log.Warn().Err(why).Str("hint", `It needs Linux 5.18, kernel.io_uring_disabled = 0, and a seccomp profile that allows io_uring_setup and io_uring_enter. Or set event_loop = "epoll".`).
+			Msg("io_uring is not available: the event loops use epoll")
+	}
+}

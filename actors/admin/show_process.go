@@ -54,13 +54,13 @@ func showState(x *execution) *table {
 // showLoops is SHOW LOOPS, which PgBouncer has not: what each event loop has counted since start. heartbeat_age_us is
 // how long ago it was last seen alive.
 func showLoops(x *execution) *table {
-	t := &table{columns: "iqqqqqqqqqqqqqqqq", names: []string{"loop", "heartbeat_age_us", "connections", "timers", "queued_bytes",
+	t := &table{columns: "iqqqqqqqqqqqqqqqqsq", names: []string{"loop", "heartbeat_age_us", "connections", "timers", "queued_bytes",
 		"turns", "waits", "wakeups", "posted", "reads", "writes", "short_writes", "bytes_read", "bytes_written", "panics",
-		"stale_events", "accept_failures"}}
+		"stale_events", "accept_failures", "kind", "bundles"}}
 	for _, l := range x.ops.Loops() {
 		s := l.Stats()
 		t.row(l.Index(), max(time.Since(s.Heartbeat), 0).Microseconds(), s.Conns, s.Timers, s.QueuedBytes, s.Turns, s.Waits, s.Wakeups,
-			s.Posted, s.Reads, s.Writes, s.ShortWrites, s.BytesRead, s.BytesWritten, s.Panics, s.StaleEvents, s.AcceptFailures)
+			s.Posted, s.Reads, s.Writes, s.ShortWrites, s.BytesRead, s.BytesWritten, s.Panics, s.StaleEvents, s.AcceptFailures, string(s.Kind), s.Bundles)
 	}
 	return t
 }

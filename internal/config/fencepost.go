@@ -34,8 +34,9 @@ type Fencepost struct {
 	// Event loops, one thread each. "auto" is one for each core that the process may use, at most 8. The loops share each
 	// pool's connections. Raise it when the process keeps one core busy.
 	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart"`
-	// Implementation of the event loops: epoll (Linux only) or portable (goroutines; slower, runs anywhere). Where
-	// there is no epoll the default is portable.
+	// Implementation of the event loops: epoll (Linux only); io_uring (epoll with fewer system calls under load; where
+	// the kernel or a seccomp profile forbids it, Fencepost warns and uses epoll); or portable (goroutines; slower, runs
+	// anywhere). Where there is no epoll the default is portable.
 	EventLoop EventLoopKind `key:"event_loop" default:"epoll" reload:"restart"`
 
 	// When a server connection goes back to its pool: session (when the client leaves), transaction (at the end of each

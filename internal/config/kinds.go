@@ -40,6 +40,7 @@ type EventLoopKind string
 // The event loops.
 const (
 	LoopEpoll    EventLoopKind = "epoll"
+	LoopIOUring  EventLoopKind = "io_uring"
 	LoopPortable EventLoopKind = "portable"
 )
 
@@ -187,7 +188,7 @@ func (SSLMode) words() []string {
 	return []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
 }
 func (ChannelBinding) words() []string { return []string{"prefer", "disable", "require"} }
-func (EventLoopKind) words() []string  { return []string{"epoll", "portable"} }
+func (EventLoopKind) words() []string  { return []string{"epoll", "io_uring", "portable"} }
 func (SigtermAction) words() []string  { return []string{"drain", "wait_for_clients"} }
 func (LogLevel) words() []string       { return []string{"debug", "info", "warn", "error"} }
 func (LogFormat) words() []string      { return []string{"auto", "json", "console", "pgbouncer"} }

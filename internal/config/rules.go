@@ -38,7 +38,7 @@ func (r *reader) validateProcess(f *Fencepost) {
 	if f.ListenAddr == "" && f.UnixSocketDir == "" {
 		r.problem("must not be empty together with unix_socket_dir: clients could not connect", "", "fencepost", "listen_addr")
 	}
-	if f.EventLoop == LoopEpoll && !hasEpoll {
+	if f.EventLoop != LoopPortable && !hasEpoll {
 		r.problem(`must be "portable": this system has no epoll`, string(f.EventLoop), "fencepost", "event_loop")
 	}
 	if f.MinPoolSize > f.DefaultPoolSize && r.sound("fencepost", "default_pool_size") && r.sound("fencepost", "min_pool_size") {

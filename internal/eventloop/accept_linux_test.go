@@ -141,7 +141,12 @@ func TestAcceptWithoutDescriptors(t *testing.T) {
 		starve(t, Kind(kind))
 		return
 	}
+	t.Parallel()
 	kinds(t, func(t *testing.T, kind Kind) {
+		if kind == IOUring {
+			newGroup(t, Options{Kind: kind}).Stop() // skips here, where it shows
+		}
+		t.Parallel()
 		cmd := exec.Command(os.Args[0], "-test.run=^TestAcceptWithoutDescriptors$", "-test.timeout=60s")
 		cmd.Env = append(os.Environ(), starveEnv+"="+string(kind))
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {

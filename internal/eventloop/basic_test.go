@@ -1,8 +1,10 @@
 package eventloop
 
 import (
+	"errors"
 	"io"
 	"net"
+	"os"
 	"runtime"
 	"testing"
 	"time"
@@ -10,12 +12,15 @@ import (
 
 // kinds runs a test with each implementation that exists here.
 func kinds(t *testing.T, f func(t *testing.T, kind Kind)) {
-	all := []Kind{Portable}
+	t.Run(string(Portable), func(t *testing.T) { f(t, Portable) })
+	onDescriptors(t, f)
+}
+
+// onDescriptors runs a test with each implementation that reads and writes descriptors itself.
+func onDescriptors(t *testing.T, f func(t *testing.T, kind Kind)) {
 	if defaultKind == Epoll {
-		all = append(all, Epoll)
-	}
-	for _, k := range all {
-		t.Run(string(k), func(t *testing.T) { f(t, k) })
+		t.Run(string(Epoll), func(t *testing.T) { f(t, Epoll) })
+		t.Run(string(IOUring), func(t *testing.T) { f(t, IOUring) })
 	}
 }
 
@@ -30,7 +35,20 @@ func newGroup(t testing.TB, opt Options) *Group {
 		g.Stop()
 		runtime.GOMAXPROCS(processors)
 	})
+	if err := g.Fallback(); err != nil {
+		skipIfForbidden(t, err)
+	}
 	return g
+}
+
+// skipIfForbidden ends a test that got no ring. One that the kernel grants has to work.
+func skipIfForbidden(t testing.TB, err error) {
+	t.Helper()
+	var refused *os.SyscallError
+	if errors.As(err, &refused) {
+		t.Skipf("no io_uring here: %v", err)
+	}
+	t.Fatal(err)
 }
 
 // on runs f on the loop and waits for it.

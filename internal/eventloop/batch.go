@@ -19,6 +19,8 @@ type batch struct {
 	at     int
 	in     []byte
 
+	bundler *bundler // nil: each read and write is a system call
+
 	defers bool
 	writes []deferredWrite // writes[sent:] are still to be sent; none is of a closed connection
 	sent   int
@@ -76,13 +78,17 @@ func (b *batch) gather(p poller) bool {
 	if b.defers = len(b.events) > 1 && b.events[0].c.stream == nil; !b.defers {
 		return len(b.events) > 0
 	}
+	if b.bundler != nil {
+		b.bundler.readAhead(b.events)
+		return true
+	}
 	if b.in == nil {
 		b.in = make([]byte, batchInput+bufferSize)
 	}
 	for i, used := 0, 0; i < len(b.events) && used <= batchInput; i++ {
 		e := &b.events[i]
 		c := e.c
-		if e.ev&^evWritable != evReadable || c.has(closed|paused|passed|flushing|hungUp|ended) || c.unread() != nil {
+		if !e.wantsRead() {
 			continue
 		}
 		c.loop.count.Reads++
@@ -92,6 +98,11 @@ func (b *batch) gather(p poller) bool {
 		used += n
 	}
 	return true
+}
+
+// wantsRead reports whether the event is a plain one that will be answered by a read.
+func (e *readiness) wantsRead() bool {
+	return e.ev&^evWritable == evReadable && !e.c.has(closed|paused|passed|flushing|hungUp|ended) && e.c.unread() == nil
 }
 
 // ahead finds bytes that were read ahead for c in this batch; nil if there are none.
@@ -146,6 +157,9 @@ func (b *batch) flush() {
 		w := b.writes[b.sent]
 		b.sent++
 		c, p := w.c, b.out[w.from:w.to]
+		if b.bundler != nil {
+			b.bundler.makeRoom(c)
+		}
 		if w.doubter != nil && w.doubter.Outdated() { // the process may have stood still since the handler wrote
 			c.state |= held
 		}
@@ -154,8 +168,15 @@ func (b *batch) flush() {
 			continue
 		}
 		c.loop.count.Writes++
+		if b.bundler != nil {
+			b.bundler.add(w, p)
+			continue
+		}
 		n, err := fdSend(c.fd, p) // not through rawSend: each return behind a system call is mispredicted
 		c.wrote(p, n, err)
+	}
+	if b.bundler != nil {
+		b.bundler.send()
 	}
 	clear(b.writes)
 	b.writes, b.sent, b.out = b.writes[:0], 0, b.out[:0]

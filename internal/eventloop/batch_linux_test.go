@@ -130,7 +130,7 @@ func TestBatch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			rigs(t, Options{Loops: 2, Panicked: func(any, []byte) {}}, func(_ *testing.T, r *rig) {
-				if r.kind == Epoll {
+				if r.kind != Portable {
 					p := &pairInBatch{rig: r, got: newCollector(len("earlylate"))}
 					p.c, p.far = r.connect(doubter{p.got, &p.outdated}, nil)
 					test(p)

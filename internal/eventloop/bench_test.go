@@ -3,7 +3,6 @@ package eventloop
 import (
 	"fmt"
 	"net"
-	"runtime"
 	"testing"
 	"unsafe"
 
@@ -225,62 +224,5 @@ func TestSizes(t *testing.T) {
 	}
 	if n := unsafe.Sizeof(Timer{}); n > 32 {
 		t.Errorf("a timer takes %d bytes", n)
-	}
-}
-
-// Reading, holding, writing and messages to an actor allocate nothing once everything has its size.
-func TestNoAllocationOnTheHotPath(t *testing.T) {
-	if defaultKind != Epoll {
-		return // a portable loop's streams are outside of this promise
-	}
-	g := newGroup(t, Options{})
-	l := g.Loop(0)
-	near, far := tcpPair(t)
-	s, err := g.Socket(near)
-	if err != nil {
-		t.Fatal(err)
-	}
-	box := l.NewMailbox()
-	n := 0
-	box.RegisterHandlers(counter{&n}, l)
-	msg := any(&ball{})
-	wake := make(chan struct{}, 1)
-	var timer Timer
-	timer.Fire = func() { wake <- struct{}{} }
-	h := &hooks{data: func(c Conn, b []byte) {
-		if len(b) < 200 {
-			c.Stash(b)
-			box.PostUserMessage(msg)
-			return
-		}
-		c.Write(b)
-		l.SetTimer(&timer, 0)
-	}}
-	on(l, func() { _, err = l.Adopt(s, h, nil) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	half, whole := pattern(100), make([]byte, 200)
-	round := func() {
-		for range 2 {
-			far.Write(half)
-			runtime.Gosched()
-		}
-		<-wake
-		far.Read(whole)
-	}
-	// Not testing.AllocsPerRun: it sets GOMAXPROCS to 1, and the loop would keep the only processor while it waits.
-	allocations := func(rounds int) uint64 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		for range rounds {
-			round()
-		}
-		runtime.ReadMemStats(&after)
-		return after.Mallocs - before.Mallocs
-	}
-	allocations(100)
-	if a := allocations(500); a > 50 {
-		t.Fatalf("%d allocations in 500 rounds", a)
 	}
 }

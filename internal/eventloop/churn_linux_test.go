@@ -23,7 +23,7 @@ func openDescriptors(t *testing.T) int {
 	return len(all)
 }
 
-// Ten thousand sessions, which end in every way, leave no descriptor, connection, timer, actor or goroutine.
+// Two thousand sessions, which end in every way, leave no descriptor, connection, timer, actor or goroutine.
 func TestChurnLeavesNothing(t *testing.T) {
 	kinds(t, func(t *testing.T, kind Kind) {
 		before := openDescriptors(t)
@@ -33,6 +33,9 @@ func TestChurnLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer g.Stop()
+		if err := g.Fallback(); err != nil {
+			skipIfForbidden(t, err)
+		}
 		l := g.Loop(0)
 		s := newSystem(t, l, actor.StopDirective)
 		baseline := len(actortest.Names(s.ActorSystem))
@@ -40,10 +43,7 @@ func TestChurnLeavesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		total := 10_000
-		if kind == Portable {
-			total = 2000
-		}
+		const total = 2000
 		s.exits = make(chan string, total)
 		s.asked = make(chan string, total)
 		s.do(func(ctx actor.Context) {

@@ -148,7 +148,7 @@ func (l *loop) read(c *conn, left *int) bool {
 	var err error
 	var short bool // nothing more is in the socket
 	b := l.buf
-	if e := l.batch.ahead(c); e != nil && c.tls == nil {
+	if e := l.batch.ahead(c); e != nil && c.tls == nil && (e.empty || len(e.ahead) == len(l.buf)) { // else rawRecv fills the buffer up
 		b, n, short, e.ahead = e.ahead, len(e.ahead), e.empty, nil
 	} else if c.tls == nil {
 		n, err = c.rawRecv(l.buf)

@@ -10,10 +10,11 @@ import (
 
 // Pitfall 6: an event for a connection that was closed earlier in the same batch must not reach the connection that got
 // its descriptor's number.
-func TestStaleEvents(t *testing.T) {
-	g := newGroup(t, Options{Kind: Epoll})
-	l := g.Loop(0).(*loop)
-	r := &rig{Group: g, t: t, l: l, kind: Epoll, pair: func(t testing.TB) (net.Conn, net.Conn) { a, b := tcpPair(t); return a, b }}
+func TestStaleEvents(t *testing.T) { onDescriptors(t, staleEvents) }
+
+func staleEvents(t *testing.T, kind Kind) {
+	r := newRig(t, Options{Kind: kind}, tcpConns)
+	g, l := r.Group, r.loops[0]
 	const n = 40
 	var conns [n]*conn
 	var far [n]net.Conn
@@ -90,14 +91,15 @@ func TestStaleEvents(t *testing.T) {
 }
 
 // Pitfall 7: a socket that is never empty gives way to the others after its share of the turn.
-func TestTurnIsBounded(t *testing.T) {
+func TestTurnIsBounded(t *testing.T) { onDescriptors(t, turnIsBounded) }
+
+func turnIsBounded(t *testing.T, kind Kind) {
 	for name, pair := range map[string]func(t testing.TB) (net.Conn, net.Conn){
-		"tcp":  func(t testing.TB) (net.Conn, net.Conn) { a, b := tcpPair(t); return a, b },
+		"tcp":  tcpConns,
 		"unix": unixPair,
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newGroup(t, Options{Kind: Epoll})
-			r := &rig{Group: g, t: t, l: g.Loop(0), kind: Epoll, pair: pair}
+			r := newRig(t, Options{Kind: kind}, pair)
 			const inFlight, rounds = bufferSize + bufferSize/2, 100
 			var farBig net.Conn
 			total, whole, atSmall := 0, 0, -1
@@ -116,6 +118,7 @@ func TestTurnIsBounded(t *testing.T) {
 			r.on(func() { big.Pause(); small.Pause() })
 			r.write(farBig, pattern(inFlight))
 			r.write(farSmall, []byte("x"))
+			r.awaitOn(func() bool { return big.has(readable) && small.has(readable) })
 			r.on(func() { big.Resume(); small.Resume() })
 			get(t, done)
 			r.on(func() {

@@ -14,6 +14,12 @@ const defaultKind = Portable
 
 var errNoEpoll = errors.New("eventloop: epoll loops exist on Linux only")
 
+type ring struct{}
+
+func newRing() (*ring, error) { return nil, errNoEpoll }
+func (*ring) run([]transfer)      {}
+func (*ring) close()          {}
+
 func newEpoll(*loop) (poller, error)          { return nil, errNoEpoll }
 func fdSocket(nc net.Conn) (*socket, error)   { nc.Close(); return nil, errNoEpoll }
 func fdRecv(int32, []byte) (int, error)       { return 0, errNoEpoll }

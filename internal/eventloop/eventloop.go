@@ -12,7 +12,7 @@
 // drained, then the next event. Bytes a handler keeps with Conn.Stash stay in the loop's shared read buffer until the
 // run queue has been drained, so that a checkout answered within the turn forwards them without a copy; whatever is
 // still stashed then is copied once. When several sockets are ready together, an Epoll loop reads them all first and sends short
-// writes last (batch.go).
+// writes last (batch.go). An IOUring loop is an Epoll loop that needs one system call for each of these two passes (bundle.go).
 package eventloop
 
 import (
@@ -181,6 +181,7 @@ type Kind string
 // The implementations.
 const (
 	Epoll    Kind = "epoll"    // Linux only
+	IOUring  Kind = "io_uring" // Epoll with the reads and writes of a batch in one system call each; see Group.Fallback
 	Portable Kind = "portable" // goroutines; slower, runs anywhere and inside a synctest bubble
 )
 
@@ -204,8 +205,10 @@ type Options struct {
 
 // Stats are a loop's counters since start, except where noted.
 type Stats struct {
+	Kind                    Kind   // the one in use
 	Turns, Waits, Wakeups   uint64 // events handled, waits in the kernel, cross-thread wake-ups received
-	Reads, Writes           uint64 // socket system calls
+	Reads, Writes           uint64 // on sockets
+	Bundles                 uint64 // system calls that made several of them
 	ShortWrites             uint64 // writes that had to be queued
 	BytesRead, BytesWritten uint64
 	Conns                   int64 // open now

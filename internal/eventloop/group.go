@@ -15,6 +15,8 @@ type Group struct {
 	sim   *simulation
 	once  sync.Once
 
+	fallback error
+
 	running sync.WaitGroup // goroutines of streams, acceptors and handshakes
 	shakers chan struct{}  // one for each handshake that computes
 
@@ -24,7 +26,7 @@ type Group struct {
 	streams map[*stream]int // how many of its goroutines run
 }
 
-// epollLoops counts the Epoll loops of all groups: the demo runs several members in one process.
+// epollLoops counts the Epoll and IOUring loops of all groups: the demo runs several members in one process.
 var epollLoops struct {
 	sync.Mutex
 	n int
@@ -40,7 +42,7 @@ func reserveProcessors(n int) int {
 	return epollLoops.n
 }
 
-// NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll loops, if it is lower:
+// NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll and IOUring loops, if it is lower:
 // a busy loop keeps its processor while it waits, and everything else needs one too.
 func NewGroup(opt Options) (*Group, error) {
 	if opt.Kind == "" {
@@ -51,7 +53,7 @@ func NewGroup(opt Options) (*Group, error) {
 	}
 	opt.Loops = max(opt.Loops, 1)
 	switch {
-	case opt.Kind != Epoll && opt.Kind != Portable:
+	case opt.Kind != Epoll && opt.Kind != IOUring && opt.Kind != Portable:
 		return nil, fmt.Errorf("eventloop: no loops of kind %q", opt.Kind)
 	case opt.Seed != nil && opt.Kind != Portable:
 		return nil, errors.New("eventloop: only portable loops can be seeded")
@@ -73,8 +75,13 @@ func NewGroup(opt Options) (*Group, error) {
 		}
 		g.loops = append(g.loops, l)
 	}
+	if opt.Kind == IOUring {
+		if g.fallback = bundleAll(g.loops); g.fallback != nil {
+			g.opt.Kind = Epoll
+		}
+	}
 	loops := opt.Loops
-	if opt.Kind == Epoll {
+	if opt.Kind != Portable {
 		loops = reserveProcessors(opt.Loops)
 	}
 	g.shakers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-loops)) // each loop keeps a processor
@@ -89,6 +96,9 @@ func NewGroup(opt Options) (*Group, error) {
 	return g, nil
 }
 
+// Fallback is why the loops are Epoll loops although IOUring was asked for; nil if they are what was asked for.
+func (g *Group) Fallback() error { return g.fallback }
+
 // Loops are all loops, in the order of their index.
 func (g *Group) Loops() []Loop {
 	all := make([]Loop, len(g.loops))
@@ -101,7 +111,7 @@ func (g *Group) Loops() []Loop {
 // Loop is the loop with index i.
 func (g *Group) Loop(i int) Loop { return g.loops[i] }
 
-// Socket takes a connection over, so that a loop of the group can adopt it (any goroutine). For Epoll loops its
+// Socket takes a connection over, so that a loop of the group can adopt it (any goroutine). For Epoll and IOUring loops its
 // descriptor is taken out of Go's netpoller, which needs a *net.TCPConn or *net.UnixConn; Portable loops take any
 // net.Conn. Both take a *tls.Conn over a Carrier, after its handshake. nc must not be used any more, also when an error is returned: it is closed then.
 func (g *Group) Socket(nc net.Conn) (Socket, error) {
@@ -131,7 +141,7 @@ func (g *Group) Stop() {
 		for _, l := range g.loops {
 			l.stop()
 		}
-		if g.opt.Kind == Epoll {
+		if g.opt.Kind != Portable {
 			reserveProcessors(-len(g.loops))
 		}
 	})

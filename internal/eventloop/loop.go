@@ -225,6 +225,7 @@ func (l *loop) Stats() Stats {
 	l.statsMu.Lock()
 	s := l.published
 	l.statsMu.Unlock()
+	s.Kind = l.opt.Kind
 	s.Posted = l.posted.Load()
 	s.Heartbeat = l.heartbeat()
 	return s

@@ -22,7 +22,6 @@ type rig struct {
 
 // rigs runs a test with every implementation over every sort of connection it takes.
 func rigs(t *testing.T, opt Options, f func(t *testing.T, r *rig)) {
-	tcp := func(t testing.TB) (net.Conn, net.Conn) { a, b := tcpPair(t); return a, b }
 	mem := func(t testing.TB) (net.Conn, net.Conn) {
 		a, b := memconn.Pipe(16 << 10)
 		t.Cleanup(func() { a.Close(); b.Close() })
@@ -33,20 +32,28 @@ func rigs(t *testing.T, opt Options, f func(t *testing.T, r *rig)) {
 		name string
 		pair func(t testing.TB) (a, b net.Conn)
 	}
-	variants := []variant{{Portable, "tcp", tcp}, {Portable, "memory", mem}}
+	variants := []variant{{Portable, "tcp", tcpConns}, {Portable, "memory", mem}}
 	if defaultKind == Epoll {
-		variants = append(variants, variant{Epoll, "tcp", tcp}, variant{Epoll, "unix", unixPair}, variant{Epoll, "tls", tlsOver(tcp)})
+		for _, k := range []Kind{Epoll, IOUring} {
+			variants = append(variants, variant{k, "tcp", tcpConns}, variant{k, "unix", unixPair}, variant{k, "tls", tlsOver(tcpConns)})
+		}
 	}
 	variants = append(variants, variant{Portable, "tls", tlsOver(mem)})
 	for _, v := range variants {
 		t.Run(string(v.kind)+"/"+v.name, func(t *testing.T) {
 			opt := opt
 			opt.Kind = v.kind
-			g := newGroup(t, opt)
-			f(t, &rig{Group: g, t: t, l: g.Loop(0), kind: v.kind, pair: v.pair})
+			f(t, newRig(t, opt, v.pair))
 		})
 	}
 }
+
+func newRig(t *testing.T, opt Options, pair func(t testing.TB) (a, b net.Conn)) *rig {
+	g := newGroup(t, opt)
+	return &rig{Group: g, t: t, l: g.Loop(0), kind: opt.Kind, pair: pair}
+}
+
+func tcpConns(t testing.TB) (a, b net.Conn) { return tcpPair(t) }
 
 func unixPair(t testing.TB) (a, b net.Conn) {
 	t.Helper()
@@ -73,7 +80,12 @@ func (r *rig) connect(h Handler, mb *Mailbox) (*conn, net.Conn) {
 func (r *rig) connectOn(l Loop, h Handler, mb *Mailbox) (*conn, net.Conn) {
 	r.t.Helper()
 	near, far := r.pair(r.t)
-	s, err := r.Socket(near)
+	return r.adopt(l, near, h, mb), far
+}
+
+func (r *rig) adopt(l Loop, nc net.Conn, h Handler, mb *Mailbox) *conn {
+	r.t.Helper()
+	s, err := r.Socket(nc)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -82,7 +94,7 @@ func (r *rig) connectOn(l Loop, h Handler, mb *Mailbox) (*conn, net.Conn) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return c.(*conn), far
+	return c.(*conn)
 }
 
 func (r *rig) on(f func()) { on(r.l, f) }

@@ -155,6 +155,7 @@ func (l *loop) finish() (done bool) {
 	}
 	l.publish()
 	l.poll.close()
+	l.batch.unbundle()
 	return true
 }
 

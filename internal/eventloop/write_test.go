@@ -210,7 +210,7 @@ func TestWriteErrorReportedLater(t *testing.T) {
 			}
 		})
 		err := get(t, ended)
-		if r.kind == Epoll && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
+		if r.kind != Portable && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
 			t.Fatalf("closed with %v", err)
 		}
 		if err == nil {
@@ -293,7 +293,7 @@ func TestCloseFlushedWithUnreadInput(t *testing.T) {
 		})
 		r.read(far, 3)
 		// A stream's reader may not have come to the input yet, and then there is a reset after all.
-		if n, err := far.Read(make([]byte, 1)); n != 0 || err == nil || r.kind == Epoll && err != io.EOF {
+		if n, err := far.Read(make([]byte, 1)); n != 0 || err == nil || r.kind != Portable && err != io.EOF {
 			t.Fatalf("read %d, %v after the end", n, err)
 		}
 	})

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -82,10 +83,11 @@ func TestNothingLeaks(t *testing.T) {
 	if full {
 		clients = 10000
 	}
+	kind := cmp.Or(os.Getenv(product.LoopVariable), "epoll")
 	for _, loops := range []struct {
 		kind  string
 		loops int
-	}{{"epoll", 1}, {"epoll", 2}, {"portable", 2}} {
+	}{{kind, 1}, {kind, 2}, {"portable", 2}} {
 		t.Run(fmt.Sprintf("%s, %d loops", loops.kind, loops.loops), func(t *testing.T) {
 			n, db := newDatabase(t, "18")
 			ignore := goleak.IgnoreCurrent()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"fencepost/soak/fleet"
+	"fencepost/soak/rig/product"
 	process "fencepost/soak/rig/program"
 )
 
@@ -44,7 +45,8 @@ func TestReleasedMemberInTheFleet(t *testing.T) {
 	must(t, err)
 	links := []string{t.TempDir() + "/fencepost", t.TempDir() + "/fencepost"}
 	must(t, errors.Join(os.Symlink(today, links[0]), os.Symlink(old, links[1])))
-	l := startFleet(t, fleet.Config{Programs: links, State: true})
+	l := startFleet(t, fleet.Config{Programs: links, State: true,
+		Change: func(_ int, s product.Settings) { s["fencepost"]["event_loop"] = "epoll" }}) // the release has no io_uring
 	calm := func() {
 		t.Helper()
 		for _, m := range l.Members {

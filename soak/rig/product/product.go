@@ -36,6 +36,8 @@ type Config struct {
 	Dir      string   // an existing folder for the settings file and the log
 	Env      []string // nil: ours, without libpq's variables and GOGC
 
+	MayFallBack bool // else a start fails if event_loop is "io_uring" and the process uses epoll
+
 	Run     func(argv ...string) []string // how it is run; nil: as it is
 	Started func(*program.Process)        // told of each run at its very beginning; nil: nobody is
 	Line    func(string)                  // takes each line of the log, which then is in no file; nil: none
@@ -108,6 +110,9 @@ func (f *Fencepost) Start(ctx context.Context) error {
 		f.config.Started(p)
 	}
 	if err := p.Listening(ctx, startLimit, f.Addr); err != nil {
+		return errors.Join(err, p.Kill())
+	}
+	if err := f.awaitRing(ctx, p); err != nil {
 		return errors.Join(err, p.Kill())
 	}
 	return nil

@@ -54,12 +54,12 @@ func merge(into, more Section) {
 	}
 }
 
-// Text is the file.
+// Text is the file. LoopVariable supplies its event_loop, if it has none.
 func (s Settings) Text() string {
 	var b bytes.Buffer
 	e := toml.NewEncoder(&b)
 	e.Indent = ""
-	if err := e.Encode(map[string]Section(s)); err != nil {
+	if err := e.Encode(map[string]Section(s.withLoop())); err != nil {
 		panic(fmt.Sprintf("settings: %v", err)) // a value of a kind that no setting has
 	}
 	return b.String()

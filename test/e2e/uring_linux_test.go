@@ -1,0 +1,127 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/try"
+)
+
+const onRing = `event_loop = "io_uring"`
+
+// forbidFlag, a system call's number, an errno and a command line make this program run that command under a seccomp filter.
+const forbidFlag = "-forbid-system-call"
+
+func init() {
+	if len(os.Args) < 5 || os.Args[1] != forbidFlag {
+		return
+	}
+	call, errno := try.Get(strconv.Atoi(os.Args[2])), try.Get(strconv.Atoi(os.Args[3]))
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(call), Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(errno)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	runtime.LockOSThread() // the filter is this thread's, and exec keeps it
+	try.To(unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if _, _, e := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&prog))); e != 0 {
+		panic(e)
+	}
+	try.To(unix.Exec(os.Args[4], os.Args[4:], os.Environ()))
+}
+
+func needsRing(t *testing.T) {
+	t.Helper()
+	params := [30]uint32{2: 1 << 7} // with IORING_SETUP_SUBMIT_ALL, of Linux 5.18
+	fd, _, e := unix.Syscall(unix.SYS_IO_URING_SETUP, 1, uintptr(unsafe.Pointer(&params)), 0)
+	if e != 0 {
+		t.Skipf("no io_uring here: %v", e)
+	}
+	unix.Close(int(fd))
+}
+
+// Clients that ask at once get their own answers, short and long, through bundles.
+func TestIOUring(t *testing.T) {
+	t.Parallel()
+	needsRing(t)
+	l := newLab(t, "18", onRing, "default_pool_size = 4")
+	await(t, "a hundred bundles", func() bool {
+		l.clients(l.transaction(), 12, func(i int, c *raw) error {
+			for round := range 30 {
+				text := fmt.Sprint(i, "-", round, strings.Repeat("x", []int{0, 0, 0, 3000, 0, 20_000, 0, 100_000}[(i+round)%8]))
+				if err := echoes(c, text); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		loop := l.rows("SHOW LOOPS")[0]
+		same(t, "kind", loop["kind"], "io_uring")
+		return t.Failed() || try.Get(strconv.Atoi(loop["bundles"])) >= 100
+	})
+	l.atRest()
+}
+
+// Under a filter like those of Docker (EPERM) and Podman (ENOSYS), or one that grants a ring and forbids its use, Fencepost says once why it
+// uses epoll, and serves. A run that was meant for io_uring does not pass.
+func TestIOUringIsForbidden(t *testing.T) {
+	t.Parallel()
+	n, db := newDatabase(t, "18")
+	for _, c := range []struct {
+		call  int
+		errno unix.Errno
+		why   string
+	}{
+		{unix.SYS_IO_URING_SETUP, unix.EPERM, "io_uring_setup: operation not permitted"},
+		{unix.SYS_IO_URING_SETUP, unix.ENOSYS, "io_uring_setup: function not implemented"},
+		{unix.SYS_IO_URING_ENTER, unix.EPERM, "io_uring_enter: operation not permitted"},
+	} {
+		t.Run(c.why, func(t *testing.T) {
+			if c.call == unix.SYS_IO_URING_ENTER {
+				needsRing(t)
+			}
+			config := product.Config{Program: try.Get(program()), Dir: t.TempDir(),
+				Settings: settings{host: n.Addr(), dbname: db, lines: []string{onRing, "event_loops = 2"}}.data(t),
+				Run: func(argv ...string) []string {
+					return append([]string{try.Get(os.Executable()), forbidFlag, fmt.Sprint(c.call), fmt.Sprint(int(c.errno))}, argv...)
+				}}
+			if f, err := product.Start(t.Context(), config); !errors.Is(err, product.ErrNoRing) {
+				t.Fatalf("a start that needs io_uring: %v", errors.Join(err, f.Kill()))
+			}
+			config.Dir, config.MayFallBack = t.TempDir(), true
+			f, err := product.Start(t.Context(), config)
+			must(t, err)
+			l := &lab{t: t, node: n, db: db, pooler: &pooler{f, f.Addr}}
+			defer l.pooler.end(t)
+			l.clients(l.transaction(), 4, func(i int, c *raw) error { return echoes(c, fmt.Sprint(i)) })
+			l.command("RELOAD")
+			for _, loop := range l.rows("SHOW LOOPS") {
+				same(t, "kind and bundles", loop["kind"]+" "+loop["bundles"], "epoll 0")
+			}
+			should(t, f.Stop())
+			if said := f.Lines(time.Time{}, "io_uring is not available"); len(said) != 1 || !strings.Contains(said[0].Text, c.why) || !strings.Contains(said[0].Text, `"warn"`) {
+				t.Errorf("the log says %v", said)
+			}
+		})
+	}
+}
+
+func echoes(c *raw, text string) error {
+	got, err := c.query("SELECT '" + text + "'")
+	if err == nil && got != text {
+		err = fmt.Errorf("asked for %.20s (%d bytes), got %.20s (%d bytes)", text, len(text), got, len(got))
+	}
+	return err
+}
