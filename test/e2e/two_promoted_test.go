@@ -108,7 +108,7 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			said := false
 			for i, m := range l.Members {
 				for _, line := range m.Lines(healed, "outranked") {
-					said = said || strings.Contains(line.Text, "before") && strings.Contains(line.Text, "is not on")
+					said = said || strings.Contains(line.Text, "has acknowledged since") && strings.Contains(line.Text, "is not on")
 					t.Log(line.Text)
 				}
 				if !cut && !strings.Contains(rows[i], "Stop or demote all but one") {
