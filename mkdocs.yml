@@ -28,6 +28,7 @@ nav:
       - TLS: tls.md
       - Drivers: drivers.md
       - State that the database leaves: session-state.md
+      - Saving parses and round trips: fewer-trips.md
       - Containers and Kubernetes: containers.md
       - Soak your fleet: soak-your-fleet.md
       - Monitoring: monitoring.md

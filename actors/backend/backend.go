@@ -108,9 +108,11 @@ type Backend struct {
 	Pins      state.Pins     // why the holder keeps the backend between transactions
 	Journal   replay.Journal // the holder's present request
 	Hold      Hold
-	Alone     bool          // it ends with its first request
-	Defined   bool          // its transaction may have changed the catalog
-	MayDefine bool          // … by a function, which seldom does
+	Alone     bool // it ends with its first request
+	Defined   bool // its transaction may have changed the catalog
+	MayDefine bool // … by a function, which seldom does
+	Dropped   bool // its transaction has a DROP, GRANT or REVOKE; set by the backend
+	Reuse     Reuse
 	Judged    uint64        // the catalog's Outdatings that its statements have taken into account
 	defining  *atomic.Int32 // where it is counted
 	Unsent    int           // bytes of the request behind the Prelude
@@ -300,7 +302,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Journal.Reset()
 	b.holding++
 	b.Hold, b.Alone, b.Defined, b.MayDefine, b.Unsent = Hold{}, false, false, false, 0
-	b.Subjects, b.Altered, b.Unlistens = nil, false, false
+	b.Subjects, b.Altered, b.Unlistens, b.Dropped, b.Reuse = nil, false, false, false, Reuse{}
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")

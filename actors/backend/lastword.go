@@ -48,7 +48,7 @@ func findLastWord(sc wire.Scanner, p []byte) (w lastWord) {
 
 // withhold delivers a chunk without its last word, and without the beginning of an answer that the client has nothing of.
 func withhold(b *Backend, p []byte, w lastWord) {
-	if w.behind || b.Journal.Forwarded {
+	if b.prelude.overrun = b.prelude.overrun || w.at > 0; w.behind || b.Journal.Forwarded {
 		deliver(b, p[:w.at])
 		p = p[w.at:]
 	}

@@ -52,6 +52,9 @@ func (n Names) IndexBytes(name []byte) int {
 // then it is never carried.
 type Params struct{ h unique.Handle[string] }
 
+// Key is the same for equal Params.
+func (p Params) Key() unique.Handle[string] { return p.h }
+
 // Unknown is the value of a parameter the server does not report, or a client does not ask for. No server and no client can
 // send it.
 const Unknown = "\x00"

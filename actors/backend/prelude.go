@@ -34,9 +34,11 @@ const MaxPreceded = 32 << 10
 
 // preceding is a Prelude on its way.
 type preceding struct {
-	*Prelude
+	Prelude
+	begin   Begin // behind it
+	overrun bool  // answers came with the server's last word
 	unsent  bool
-	owed    int    // command tags
+	owed    int    // command tags, and the answer to a Close
 	request []byte // the client's own words, in case the server skips them
 	out     []byte
 
@@ -51,7 +53,7 @@ type preceding struct {
 // Precede has p sent in front of the next Write, which must be all or the beginning of request. The server is at rest. Nothing more may
 // be written while it is Preceding.
 func (b *Backend) Precede(p *Prelude, request []byte, told Told) {
-	b.prelude = preceding{Prelude: p, unsent: true, request: append(b.prelude.request[:0], request...), out: b.prelude.out, told: told}
+	b.prelude = preceding{Prelude: *p, unsent: true, request: append(b.prelude.request[:0], request...), out: b.prelude.out, told: told}
 }
 
 // Preceded is the length of the request that was given to Precede, until the server has answered it; else 0.
@@ -78,8 +80,8 @@ func (b *Backend) Skipped() []byte { return b.prelude.request }
 
 // inFront returns what is written for p.
 func (s *preceding) inFront(p []byte) []byte {
-	s.unsent, s.owed, s.muted = false, s.statements, true
-	s.out = append(append(s.out[:0], s.messages...), p...)
+	s.unsent, s.owed, s.muted = false, s.statements+begins[s.begin].owed, true
+	s.out = append(append(append(s.out[:0], s.messages...), begins[s.begin].messages...), p...)
 	return s.out
 }
 
@@ -92,7 +94,7 @@ func preluded(b *Backend, m []byte, seen *Seen) (out []byte, err error) {
 		return nil, b.notice(body)
 	case wire.MsgParameterStatus:
 		b.parameterStatus(body, new(Seen))
-	case wire.MsgCommandComplete:
+	case wire.MsgCommandComplete, wire.MsgCloseComplete:
 		if s.owed--; s.owed == 0 {
 			b.Settings, b.Foreign = s.settings, b.Foreign&^s.removes
 		}

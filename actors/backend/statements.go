@@ -3,10 +3,17 @@ package backend
 import (
 	"encoding/binary"
 
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/backend/session"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
+
+// Reuse is what has become of the Parse in a holder's request, until the server's first answers have shown whether that will do.
+type Reuse struct {
+	How  prepared.Reuse
+	Held []byte // answers that do not show it yet
+}
 
 // maxEdited bounds an answer that is swallowed: the longest is the description of a statement with as many parameters, or columns, as
 // PostgreSQL allows.
@@ -100,10 +107,8 @@ func telling(f *wire.Fragment) bool {
 		return string(f.Body) == "DO\x00"
 	}
 	switch string(f.Body[:4]) {
-	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE":
+	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE", "DROP", "GRAN", "REVO":
 		return true
-	case "DROP":
-		return changesLogins(f.Body[:len(f.Body)-1])
 	}
 	return false
 }

@@ -220,6 +220,7 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		seen.Cleared = b.Statements.Completed(tag) || seen.Cleared
 		seen.Set = seen.Set || string(tag) == "SET" || string(tag) == "LOAD"
 		seen.Defined = seen.Defined || bytes.HasPrefix(tag, []byte("CREATE")) || bytes.HasPrefix(tag, []byte("ALTER")) || string(tag) == "DO"
+		b.Dropped = b.Dropped || bytes.HasPrefix(tag, []byte("DROP")) || bytes.HasPrefix(tag, []byte("GRANT")) || bytes.HasPrefix(tag, []byte("REVOKE"))
 		seen.Logins = seen.Logins || changesLogins(tag)
 		seen.noteChannels(tag)
 	case wire.MsgDataRow:

@@ -64,7 +64,7 @@ func (f *Frontend) carry() {
 		o.meet(&f.client, b)
 	}
 	c := change{b.Params, b.Initial, o.Params, b.Settings, o.Settings, b.Foreign, f.listening.lend(o, b)}
-	if c.removes&backend.Numbers != 0 && !o.discards(&f.client, b, f.conn.Stashed()) {
+	if c.removes&backend.Numbers != 0 && !o.discards(&f.client, b, f.conn.Stashed(), f.begun != backend.NoBegin) {
 		c.removes &^= backend.Numbers
 	}
 	var p *backend.Prelude
@@ -77,8 +77,7 @@ func (f *Frontend) carry() {
 	}
 	f.stats.Carried++
 	o.preferring = preferringHoldings
-	if request := firstRequest(f.conn.Stashed()); len(request) > 0 && len(request) <= backend.MaxPreceded &&
-		!o.careful && o.way == nil && f.mode != Session && f.startup == nil && f.failover == nil {
+	if request := o.precedable(f.conn.Stashed()); request != nil && f.mode != Session && f.startup == nil && f.failover == nil {
 		b.Precede(p, request, o.Told)
 		f.activate()
 		return
@@ -93,8 +92,18 @@ func (f *Frontend) carry() {
 	if c.listens != "" { // by itself, so that it is read in the client's encoding
 		out = wire.AppendQuery(out, strings.ReplaceAll(c.listens, "\x00", ";"))
 	}
-	f.txBegan = f.now()
+	if f.begun == backend.NoBegin {
+		f.txBegan = f.now()
+	}
 	f.ask(&question{errand: before, messages: out, limit: maxAnswers, then: func(f *Frontend, answers []byte) { f.carried(c, firstError(answers)) }})
+}
+
+// precedable is the request that p begins with, if something of ours can travel in front of it; else nil.
+func (o *own) precedable(p []byte) []byte {
+	if request := firstRequest(p); len(request) <= backend.MaxPreceded && !o.careful && o.way == nil {
+		return request
+	}
+	return nil
 }
 
 // carried goes on with the client's message. If a value was refused that is not sent: PostgreSQL, too, ends a session whose
@@ -127,12 +136,13 @@ func (f *Frontend) carried(c change, e *pgerr.Error) {
 }
 
 // skipped goes on with a client whose request the server has skipped, because the prelude failed. The careful way finds out whose fault that is.
-func (f *Frontend) skipped() {
+func (f *Frontend) skipped(c pool.Condition) {
 	b := f.backend
 	cancelled := b.Journal.Cancelled
 	f.conn.Stash(f.conn.Stashed()[b.Unsent:])
 	f.rewind(b.Skipped())
-	f.giveBack(pool.Dirty)
+	f.begun = backend.Preceded(b)
+	f.giveBack(c)
 	if f.own.way, f.own.careful, f.terminated = nil, true, false; cancelled {
 		f.refuse(pgerr.Canceled())
 	} else {

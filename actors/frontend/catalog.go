@@ -122,6 +122,10 @@ func (c *client) defines(b *backend.Backend, does catalog.Effects) {
 
 // defined tells the watch of a transaction that is over and may have changed the catalog.
 func (c *client) defined(b *backend.Backend) {
+	if w := c.route.Catalog; b.Dropped && w != nil {
+		w.Dropped.Add(1)
+		b.Dropped = !b.Tracker.Idle()
+	}
 	switch {
 	case b.Defined:
 		c.route.Catalog.Outdate()

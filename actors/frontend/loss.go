@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
@@ -71,6 +72,9 @@ func (f *Frontend) cut(why string) {
 	case f.phase == phase.Active && b.Farewell(): // the client has a FATAL error about its own session
 		f.giveBack(pool.Broken)
 		f.close(nil, "server ended the connection: "+b.LastCode(), false)
+	case backend.Unbegun(b) && b.LastCode() != "":
+		b.Statements.Drop()
+		f.skipped(pool.Broken)
 	case f.failover != nil && !f.failover.in(resent):
 		b.Statements.Drop()
 		f.replay(f.failover.lostAgain(b, f.asked != nil && len(f.asked.answers) > 0, f.checkout.Deadline))
@@ -119,7 +123,9 @@ func (f *Frontend) lose(why string) {
 		f.refuse(r.failed(d.Reason, ""))
 	case replay.FailBlock:
 		r.block.Failed = loss.Status == wire.TxFailed
-		if loss.Status == wire.TxOpen && f.route.Failover.Transactions {
+		if backend.Unbegun(b) { // sent by itself, the BEGIN might have met the loss, and been sent again
+			r.history = b.Journal.Beginning(request)
+		} else if loss.Status == wire.TxOpen && f.route.Failover.Transactions {
 			r.history = b.Journal.History(request, clientStatements{&f.client, &f.own}.Text)
 		}
 		f.giveBack(pool.Broken)

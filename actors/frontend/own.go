@@ -286,12 +286,17 @@ func (l *pinLog) report(c *client, pins state.Pins) {
 
 // searchPath is what the names in a statement's text are looked up by, as far as it is known.
 func (o *own) searchPath(names backend.Names) string {
+	path, role := o.pathAndRole(names)
+	return path + "\x00" + role
+}
+
+func (o *own) pathAndRole(names backend.Names) (path, role string) {
 	path, ok := o.Settings.Value("search_path")
 	if !ok {
 		path = names.Value(o.Params, "search_path")
 	}
-	role, _ := o.Settings.Value("role") // "$user"
-	return path + "\x00" + role
+	role, _ = o.Settings.Value("role") // "$user"
+	return path, role
 }
 
 // leave returns the condition of a backend whose client leaves: it is brought to rest, and reset if the client has more there than its

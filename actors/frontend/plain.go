@@ -33,7 +33,9 @@ func (ed *edit) plain(p []byte) (rest []byte) {
 		return rest
 	case typ == wire.MsgParse && ed.mode != Session && ed.own.names != nil && !ed.route.RefusePins && ed.facts.Is(sqltext.Plain):
 		if parsed, ok := prepared.ReadParse(body); ok && len(parsed.Name) == 0 && ed.harmless(parsed.Text) {
-			ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text, ed.facts)
+			if !ed.route.PrepareUnnamed || !ed.reuse(p, parsed.Text, rest) {
+				ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text, ed.facts)
+			}
 			ed.stats.Parses++
 			ed.read = false
 			return ed.plainRun(rest)
@@ -73,10 +75,14 @@ func (ed *edit) plainRun(p []byte) []byte {
 // maxPlain is below PostgreSQL's limit for every type of message.
 const maxPlain = 8 << 10
 
+// maxPlainText is the same for those that have a text or parameters.
+const maxPlainText = 64 << 10
+
 // wholeMessage splits off the first message; typ is 0 if that is incomplete or long.
 func wholeMessage(p []byte) (typ byte, body, rest []byte) {
 	if len(p) >= wire.HeaderSize {
-		if size := messageSize(p); uint(size) <= uint(min(len(p)-wire.HeaderSize, maxPlain)) {
+		if size := messageSize(p); uint(size) <= uint(len(p)-wire.HeaderSize) &&
+			(size <= maxPlain || size <= maxPlainText && (p[0] == wire.MsgQuery || p[0] == wire.MsgParse || p[0] == wire.MsgBind)) {
 			return p[0], p[wire.HeaderSize:][:size], p[wire.HeaderSize+size:]
 		}
 	}

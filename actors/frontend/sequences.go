@@ -83,7 +83,7 @@ func (o *own) outlives(c *client, b *backend.Backend, p []byte) bool {
 
 // discards reports whether the numbers of others are discarded in front of the request that p begins with. That is not needed for one plain
 // statement, behind which the lease ends. It also wastes the cache of a sequence that has one, so there it waits until a client has asked.
-func (o *own) discards(c *client, b *backend.Backend, p []byte) bool {
+func (o *own) discards(c *client, b *backend.Backend, p []byte, inBlock bool) bool {
 	k := c.knowledge(b)
 	next := o.preview(k, p)
 	switch {
@@ -92,7 +92,7 @@ func (o *own) discards(c *client, b *backend.Backend, p []byte) bool {
 	case k.CachedSequences() && !c.route.Catalog.NumbersAsked.Load() && k.All().Does&catalog.ReadsSequences == 0:
 		return false
 	}
-	b.Alone = next.size == len(p) && next.statements == 1 && next.plain && !c.worthHolding(next.Sequence) &&
+	b.Alone = !inBlock && next.size == len(p) && next.statements == 1 && next.plain && !c.worthHolding(next.Sequence) &&
 		k.trusted && next.Does&catalog.Opaque == 0 // code that cannot be read may ask
 	return !b.Alone
 }

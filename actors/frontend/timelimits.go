@@ -3,6 +3,7 @@ package frontend
 import (
 	"time"
 
+	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -55,18 +56,18 @@ func (f *Frontend) limit(now moment) {
 	}
 	l := &f.route.TimeLimits
 	took := now.Sub(f.requested)
+	if f.phase == phase.Doomed || f.phase == phase.Idle && f.begun != backend.NoBegin {
+		if e := l.limitBlock(now.Sub(f.txBegan), took); e != nil {
+			f.fail(e)
+		}
+		return
+	}
 	switch f.phase {
 	case phase.Idle:
 		if f.requested == 0 {
 			f.requested = now // it has just logged in
 		} else if exceeds(took, l.Idle) {
 			f.fail(pgerr.ClientIdleTimeout())
-		}
-	case phase.Doomed:
-		if exceeds(took, l.IdleTransaction) {
-			f.fail(pgerr.IdleTransactionTimeout())
-		} else if exceeds(now.Sub(f.txBegan), l.Transaction) {
-			f.fail(pgerr.TransactionTimeLimit())
 		}
 	case phase.Waiting:
 		switch {
@@ -83,6 +84,17 @@ func (f *Frontend) limit(now moment) {
 			f.limitHolder(now, l)
 		}
 	}
+}
+
+// limitBlock returns the error for a client that has been inside a block without a server, or idle there, for too long.
+func (l *TimeLimits) limitBlock(inBlock, idle time.Duration) *pgerr.Error {
+	switch {
+	case exceeds(idle, l.IdleTransaction):
+		return pgerr.IdleTransactionTimeout()
+	case exceeds(inBlock, l.Transaction):
+		return pgerr.TransactionTimeLimit()
+	}
+	return nil
 }
 
 // waitedInVain is the error for query_timeout in the queue. Where only an operator can give the shard a primary, the hint says how.

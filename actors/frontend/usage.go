@@ -12,7 +12,7 @@ import (
 // of a lease is the backend's, so a client pays nothing for it. It must be shown the answers to exactly those messages that it was shown.
 type usage struct {
 	table   queries.Table
-	refusal queries.Lease // memory for refused
+	refusal queries.Lease // memory for unserved
 }
 
 func poolOf(c *client) queries.Pool {
@@ -74,10 +74,15 @@ func (*usage) end(c *client, b *backend.Backend) { b.Usage.End(time.Duration(c.n
 
 // refused counts the request in the client's stash, which has waited in vain since a moment.
 func (u *usage) refused(c *client, o *own, asked moment) {
+	u.unserved(c, o, asked, c.conn.Stashed()).End(time.Duration(c.now()))
+}
+
+// unserved begins the lease of a request that no server gets.
+func (u *usage) unserved(c *client, o *own, asked moment, request []byte) *queries.Lease {
 	l, now := &u.refusal, c.now()
 	l.Begin(poolOf(c), time.Duration(now), now.Sub(asked))
 	l.Request(u.counts(c), time.Duration(now))
 	l.Application = c.deps.Names.Value(o.Params, applicationName)
-	sentWhole(l, c.conn.Stashed(), now, statementsOf(c, o))
-	l.End(time.Duration(now))
+	sentWhole(l, request, now, statementsOf(c, o))
+	return l
 }

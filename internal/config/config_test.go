@@ -102,7 +102,7 @@ func TestEverySetting(t *testing.T) {
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
 		"failover_max_request": "42", "failover_replay_functions": `["a.b"]`,
 		"query_wait_timeout": `"1s"`, "query_timeout": `"21s"`, "query_wait_notify": `"25s"`, "idle_transaction_timeout": `"22s"`, "transaction_timeout": `"23s"`, "client_idle_timeout": `"24s"`, "server_connect_timeout": `"2s"`, "server_login_retry": `"3s"`, "server_idle_timeout": `"4s"`,
-		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "session_isolation": `"always"`, "catalog_interval": `"18s"`, "lastval_wait": `"19ms"`, "reads": `"fresh"`, "reads_wait": `"61ms"`, "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
+		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "prepare_unnamed": "true", "defer_begin": "true", "session_isolation": `"always"`, "catalog_interval": `"18s"`, "lastval_wait": `"19ms"`, "reads": `"fresh"`, "reads_wait": `"61ms"`, "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
 		"ignore_startup_parameters": `["options"]`, "track_extra_parameters": `["search_path"]`, "auth_type": `"md5"`, "auth_file": `"/u"`, "auth_hba_file": `"/h"`, "auth_ident_file": `"/i"`, "auth_ldap_options": `"x"`,
 		"auth_user": `"au"`, "auth_query": `"q $1"`, "auth_dbname": `"app"`, "scram_iterations": "99",
 		"admin_users": `["ops"]`, "stats_users": `["ops"]`, "admin_http": `""`, "stats_period": `"8s"`, "sigterm": `"wait_for_clients"`,
@@ -135,7 +135,7 @@ func TestEverySetting(t *testing.T) {
 	wantFencepost := Fencepost{
 		"::1, 10.0.0.1", 5433, 7, []string{"::1"}, "@x", 0o700, true, "/p", "nobody", 3, 2, LoopPortable, PoolSession, 9, 2, 8, 6, 31, 32, true,
 		false, 41 * time.Second, 42, []string{"a.b"}, true, true,
-		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, IsolateAlways, 18 * time.Second, 19 * time.Millisecond, ReadsFresh, 61 * time.Millisecond, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
+		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, true, true, IsolateAlways, 18 * time.Second, 19 * time.Millisecond, ReadsFresh, 61 * time.Millisecond, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
 		[]string{"options"}, []string{"search_path"}, AuthMD5, "/u", "/h", "/i", "x", "au", "q $1", "app", 99, []string{"ops"}, []string{"ops"}, "", 8 * time.Second, NewSecret("hp"), true, 61, false, "http://t", 62 * time.Second,
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
 		13 * time.Millisecond, "verify-ca", pair.Key, pair.Cert, []string{another.Cert}, ca.CA, crl, "tlsv1.3", "ECDHE-RSA-AES128-GCM-SHA256", "X25519",

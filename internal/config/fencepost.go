@@ -97,6 +97,12 @@ type Fencepost struct {
 	MaxPreparedStatements int `key:"max_prepared_statements" default:"200" min:"0" max:"100000" unit:"statements" reload:"yes"`
 	// Memory for the prepared statements of all clients together: names, and each text once. A Parse beyond it gets 54000. 0 is no limit.
 	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
+	// Run a SELECT that comes again and again as the unnamed statement, outside a block, as a prepared statement that clients share. It is
+	// parsed anew every second and after DDL. The server saves parsing and planning, and may choose a generic plan.
+	PrepareUnnamed bool `key:"prepare_unnamed" default:"false" reload:"yes"`
+	// In transaction mode, answer a BEGIN without modes at once and send it with the block's first statement. That saves a round trip, and
+	// holds the server connection for less time. now() is the time of that statement.
+	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes"`
 	// How state that triggers, functions and other code in the database leave in a session is kept from the next client, in transaction and
 	// statement mode. auto: the database's catalog says which statements can leave any, and only those pay for a question and a reset.
 	// always: every transaction does.

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"hash"
 	"time"
+
+	"fencepost/internal/wire"
 )
 
 // Policy is the failover_* settings of one client.
@@ -60,6 +62,20 @@ func (j *Journal) Begin(p *Policy, inBlock, changed bool) {
 	}
 	j.from = len(j.sent)
 }
+
+// Begun starts a block whose BEGIN was answered without a server.
+func (j *Journal) Begun(p *Policy) {
+	j.Begin(p, false, false)
+	if j.history {
+		j.Sent(beginRequest)
+		j.Answered(beginAnswer)
+	}
+}
+
+var (
+	beginRequest = wire.AppendQuery(nil, "BEGIN")
+	beginAnswer  = wire.AppendReadyForQuery(wire.AppendCommandComplete(nil, "BEGIN"), wire.TxOpen)
+)
 
 // Sent adds bytes of the client. At the limit the history goes first, then the request.
 func (j *Journal) Sent(p []byte) {

@@ -185,6 +185,20 @@ func (j *Journal) History(present Request, texts Texts) *History {
 	return h
 }
 
+// Beginning is History for the first request behind Begun, whatever the Policy says of transactions: the client has seen nothing of the block.
+func (j *Journal) Beginning(present Request) *History {
+	h := &History{Requests: [][]byte{beginRequest}, Digest: j.Digest()}
+	switch {
+	case j.Cancelled:
+		return nil
+	case present.Kind == Select:
+		h.Reads = [][]byte{present.Text}
+	case present.Kind != Prepare && present.Kind != Show && present.Kind != Set:
+		return nil
+	}
+	return h
+}
+
 // readCommitted reports whether a request is one BEGIN, with this text, that asks for no snapshot of the whole block.
 func readCommitted(request, text []byte) bool {
 	binds := 0

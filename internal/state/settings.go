@@ -15,6 +15,9 @@ type Setting struct{ Name, Value string }
 // one and the same, so that "do they differ?" is one comparison. The zero value is none.
 type Settings struct{ h unique.Handle[string] }
 
+// Key is the same for equal Settings.
+func (s Settings) Key() unique.Handle[string] { return s.h }
+
 // MakeSettings interns a list. Of several values for a name the last counts. Neither names nor values have zero bytes.
 func MakeSettings(list []Setting) Settings {
 	sorted := slices.Clone(list)

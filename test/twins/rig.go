@@ -23,6 +23,7 @@ type Rig struct {
 	// Patience is how long an answer may take before it counts as missing.
 	Patience time.Duration
 
+	switches        []string
 	cluster         *pgcluster.Cluster
 	fencepost       *product.Fencepost
 	console         *product.Console
@@ -31,9 +32,9 @@ type Rig struct {
 	spoiled         bool                   // a run was broken off, so Fencepost may still have some of it
 }
 
-// Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir.
-func Start(ctx context.Context, version, path, dir string) (*Rig, error) {
-	r := &Rig{Patience: 20 * time.Second}
+// Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir. switches are settings to turn on.
+func Start(ctx context.Context, version, path, dir string, switches ...string) (*Rig, error) {
+	r := &Rig{Patience: 20 * time.Second, switches: switches}
 	if err := r.start(ctx, version, path, dir); err != nil {
 		return nil, errors.Join(err, r.Stop())
 	}
@@ -56,6 +57,9 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 		"shards":    {"main": product.Section{"hosts": product.AnyRole(fmt.Sprint(r.cluster.Primary().SocketDir, ":", r.cluster.Primary().Port))}},
 		"databases": {},
 		"users":     {user: product.Section{"password": "any"}, "ops": product.Section{"password": "any"}},
+	}
+	for _, name := range r.switches {
+		settings["fencepost"][name] = true
 	}
 	for size := 1; size <= maxPool; size++ {
 		settings["databases"][poolName(size)] = product.Section{"shard": "main", "dbname": r.through.name, "pool_size": size}

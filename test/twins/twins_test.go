@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ var (
 	scripts  = flag.Int("scripts", 0, "how many scripts to run, with progress; 0: the quick run")
 	first    = flag.Uint64("first", 0, "the seed of the first of them")
 	version  = flag.String("pg", "", "their major version of PostgreSQL")
+	switches = flag.String("on", "", "settings to turn on, with spaces between them: defer_begin, prepare_unnamed")
 	failures = flag.Int("failures", 1, "after how many scripts with a difference a run ends")
 	shrink   = flag.Duration("shrink", time.Minute, "how long to shorten each of these")
 	patience = flag.Duration("patience", 20*time.Second, "how long an answer may take")
@@ -45,7 +47,7 @@ func start(t *testing.T, version string) *Rig {
 	t.Helper()
 	path, err := build()
 	try.Must(t, err)
-	r, err := Start(t.Context(), version, path, t.TempDir())
+	r, err := Start(t.Context(), version, path, t.TempDir(), strings.Fields(*switches)...)
 	try.Must(t, err)
 	r.Patience = *patience
 	t.Cleanup(func() { try.Must(t, r.Stop()) })

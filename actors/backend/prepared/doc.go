@@ -2,7 +2,7 @@
 // client has (Names), which statements a server connection has (Cache), and the texts both refer to (Store). It is pure.
 //
 // What a text means is settled when a server parses it, and anybody may change the database at any time. So a client's Parse
-// always goes to a server, and its Bind only to a statement that (Cache.serves)
+// goes to a server (but see reuse.go), and its Bind only to a statement that (Cache.serves)
 //
 //   - was parsed no earlier than the client's own Parse,
 //   - has the parameter types that this Parse resolved, and the same columns,

@@ -1,5 +1,7 @@
 package prepared
 
+import "time"
+
 // entry is one Parse that a server connection has. A text has several, its siblings, where clients resolved it to different shapes.
 type entry struct {
 	name    string
@@ -9,6 +11,10 @@ type entry struct {
 	serial  uint64 // the Clock at its Parse
 	since   uint64 // the Clock before the holding of its Parse began
 	held    uint32 // the holding that used it last
+
+	// Of one that stands for unnamed statements: the Occasion of its Parse.
+	parsed time.Time
+	ddls   uint64
 
 	present    bool // among the entries
 	distrusted bool // it serves nobody any more

@@ -1,11 +1,6 @@
 package prepared
 
-import (
-	"bytes"
-
-	"fencepost/internal/pgerr"
-	"fencepost/internal/sqltext"
-)
+import "fencepost/internal/pgerr"
 
 // Known is Text for a statement that the client has now; empty for any other.
 func (n *Names) Known(name []byte) []byte {
@@ -19,8 +14,7 @@ func (n *Names) Known(name []byte) []byte {
 func (n *Names) Define(name, text []byte, env string) *pgerr.Error {
 	switch {
 	case len(name) == 0:
-		n.Queried()
-		n.unnamed = unnamed{text: bytes.Clone(text), exists: true, kept: true, facts: sqltext.Read(text, nil)}
+		n.DefineUnnamed(text)
 		return nil
 	case n.Has(name):
 		return pgerr.DuplicateStatement(string(name))

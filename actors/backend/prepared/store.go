@@ -3,6 +3,7 @@ package prepared
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/maphash"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
@@ -68,13 +69,15 @@ func (s *Statement) cost(name int) int {
 // significant is the part of a statement's name that PostgreSQL compares.
 func significant(name []byte) []byte { return name[:min(len(name), wire.MaxName)] }
 
-// Store holds the statements of an event loop. Budget and Clock must be set before the first use.
+// Store holds the statements of an event loop. Budget, Clock and Seed must be set before the first use.
 type Store struct {
 	Budget Budget
 	Clock  Clock
+	Seed   maphash.Seed
 
 	byKey map[string]*Statement
 	key   []byte
+	seen  *[sightings]sighting // from the first ReuseUnnamed on
 }
 
 // intern finds or makes the statement of a text and holds it once more. env is what its analysis depends on beside the

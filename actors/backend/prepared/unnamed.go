@@ -58,14 +58,28 @@ func KeepsUnnamed(body int) bool { return body <= MaxClientBytes }
 
 // ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
 func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
-	prior := n.prior()
+	n.sentUnnamed(c, session.ClientParse, op{prior: n.replace(text, facts, true)})
+}
+
+// replace gives the client another unnamed statement. here: the server connection gets it, too.
+func (n *Names) replace(text []byte, facts sqltext.Facts, here bool) (prior unnamed) {
+	prior = n.prior()
 	n.facts = facts
 	if len(text) > maxShortText && !n.store.Budget.Spares(len(text)-n.charged) {
 		text = nil
 	}
 	n.text = append(n.text[:0], text...)
-	n.exists, n.kept, n.here, n.described, n.checking = true, text != nil, true, false, false
-	n.sentUnnamed(c, session.ClientParse, op{prior: prior})
+	n.exists, n.kept, n.here, n.described, n.checking = true, text != nil, here, false, false
+	return prior
+}
+
+// DefineUnnamed is ParseUnnamed without a server. No op may be open.
+func (n *Names) DefineUnnamed(text []byte) { n.define(text, sqltext.Read(text, nil)) }
+
+func (n *Names) define(text []byte, facts sqltext.Facts) {
+	n.replace(text, facts, false)
+	n.change++
+	n.charge()
 }
 
 // prior is the unnamed statement, to go back to. Its memory is the op's until that is answered.
@@ -79,13 +93,16 @@ func (n *Names) prior() unnamed {
 	return p
 }
 
-func (n *Names) sentUnnamed(c *Cache, mark byte, o op) {
+func (n *Names) sentUnnamed(c *Cache, mark byte, o op) { c.sent(mark, n.aboutUnnamed(c, o)) }
+
+// aboutUnnamed makes o, which is sent next, the change of the unnamed statement.
+func (n *Names) aboutUnnamed(c *Cache, o op) op {
 	n.pending++
 	n.change++
 	n.batch = c.Tracker.Batch()
 	o.names, o.unnamed, o.change = n, true, n.change
-	c.sent(mark, o)
 	n.charge()
+	return o
 }
 
 // unnamedUndone notes that an op about the unnamed statement has not happened: the previous statement is back, if

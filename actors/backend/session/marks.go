@@ -53,6 +53,9 @@ func (t *Tracker) strikeMarked(head, one, other byte) bool {
 	return true
 }
 
+// Opened notes a BEGIN of which the tracker hears nothing else: what is sent next is skipped, or runs inside its block.
+func (t *Tracker) Opened() { t.status = wire.TxOpen }
+
 // Open reports whether a message of type typ, without a mark, is unanswered.
 func (t *Tracker) Open(typ byte) bool {
 	for i := range t.open.n {

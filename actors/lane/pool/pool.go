@@ -12,7 +12,8 @@
 //
 // Invariants, checked by Check: a backend has one holder; idle + leased + cleaning + dialling + closing are all the slots
 // there are and never more than the permits held; the queue is empty while a backend is idle and the pool is not paused; each
-// Waiter gets exactly one Grant or Refuse unless it was abandoned; waiters are served in the order they came.
+// Waiter gets exactly one Grant or Refuse unless it was abandoned; waiters are served in the order they came, but that up to
+// MaxOvertaken later ones may go first, whose Settings the backend has.
 package pool
 
 import "time"
@@ -28,9 +29,12 @@ type Waiter struct {
 	Turn uint64
 	// Prefers is the ID of the backend that it gets if that is idle; 0: none.
 	Prefers uint64
+	// Settings are those that it will give its backend.
+	Settings Settings
 
 	prev, next *Waiter
 	queued     bool
+	overtaken  uint8 // since its Checkout
 }
 
 // Queued reports whether the waiter is in a queue.
@@ -63,6 +67,7 @@ type Slot struct {
 	retire    Why       // to be closed instead of becoming idle again; 0: not
 	lifeShare int64     // -100..100: where in the jitter of lifetime and idle timeout this backend stands
 	index     int       // in Machine.slots
+	settings  Settings  // of its last waiter
 }
 
 // State of the backend.

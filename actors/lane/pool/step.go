@@ -97,6 +97,7 @@ func (m *Machine) checkout(now time.Time, w *Waiter) {
 		m.bug()
 		return
 	}
+	w.overtaken = 0
 	m.waiters.push(w)
 	m.serve(now)
 }
@@ -132,6 +133,7 @@ func (m *Machine) popIdle(preferred uint64) *Slot {
 }
 
 func (m *Machine) grant(now time.Time, s *Slot, w *Waiter) {
+	s.settings = w.Settings
 	m.enter(s, Leased, now)
 	m.emit(Effect{Kind: Grant, Slot: s, Waiter: w})
 }
@@ -203,7 +205,7 @@ func (m *Machine) rest(now time.Time, s *Slot) {
 		m.close(now, s, WhyLifetime)
 		m.dial(now)
 	case m.waiters.n > 0 && len(m.idle) == 0:
-		m.grant(now, s, m.waiters.pop())
+		m.grant(now, s, nextFor(m, s))
 	default:
 		m.enter(s, Idle, now)
 		m.idle = append(m.idle, s)

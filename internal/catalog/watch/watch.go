@@ -29,6 +29,8 @@ type Watch struct {
 	NumbersAsked atomic.Bool
 	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
 	Defining atomic.Int32
+	// Dropped counts the transactions with a DROP, GRANT or REVOKE, which need not outdate the catalog.
+	Dropped atomic.Uint64
 	// OfLogins is the last catalog that a new server connection has built, to read its login triggers.
 	OfLogins atomic.Pointer[catalog.Catalog]
 

@@ -1,0 +1,112 @@
+package prepared
+
+import (
+	"hash/maphash"
+	"time"
+
+	"fencepost/internal/sqltext"
+)
+
+// With prepare_unnamed a client's unnamed statement runs under a name of ours, and a recent Parse of its text stands for the client's own.
+// Such statements have keys of their own, and never serve a client's named one (docs/decisions/0067-unnamed-statements-are-reused.md).
+
+// MaxAge is how long a Parse stands for later ones.
+const MaxAge = time.Second
+
+// Occasion is when and where a client parses.
+type Occasion struct {
+	Now  time.Time
+	DDLs uint64 // another number after each DDL
+	// Settings are those beside Reading.Values that have a say in the Parse.
+	Settings [3]string
+	Limit    int // of statements on the server connection
+}
+
+// Reuse says what becomes of a client's Parse.
+type Reuse uint8
+
+// The outcomes.
+const (
+	AsItIs  Reuse = iota // nothing was done
+	Parsing              // it is sent under a name
+	Reused               // it is left out
+)
+
+// sighting is when the text with a hash came last.
+type sighting struct {
+	hash  uint64
+	at    time.Time
+	unfit bool
+}
+
+const sightings = 2048
+
+// again notes a key that no server connection has, and reports whether its text is worth a name: one that never repeats would only
+// displace others.
+func (s *Store) again(key, text []byte, now time.Time) bool {
+	if s.seen == nil {
+		s.seen = new([sightings]sighting)
+	}
+	h := maphash.Bytes(s.Seed, key)
+	slot := &s.seen[h%sightings]
+	if slot.hash != h {
+		*slot = sighting{hash: h, at: now}
+		return false
+	}
+	soon := now.Sub(slot.at) < MaxAge
+	slot.at, slot.unfit = now, slot.unfit || soon && !sqltext.Reusable(text)
+	return soon && !slot.unfit
+}
+
+// hasRoom reports whether one more statement displaces none that is in use. More texts than a connection keeps would else take turns,
+// and cost the named statements a round trip each time.
+func hasRoom(c *Cache, size, limit int) bool {
+	const idleHoldings = 4 // for each statement that is kept
+	return c.count < limit && c.bytes+size <= MaxCacheBytes || c.oldest != nil && int(c.held-c.oldest.held) > idleHoldings*limit
+}
+
+// nameless is the owner of such statements, and has nothing resolved.
+var nameless = owned{shape: &shape{state: lost}}
+
+// ReuseUnnamed is ParseUnnamed for a harmless SELECT to a server at rest, outside a block. Unless the Parse is to go AsItIs, it has
+// appended what takes its place, and the Bind that must follow gets name.
+func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Facts, at *Occasion) (_ []byte, name string, _ Reuse) {
+	if c.Reading.Change != 0 || c.Reading.Call != 0 || at.Limit == 0 {
+		return out, "", AsItIs
+	}
+	s := n.store
+	s.key = append(append(s.key[:0], 1), c.Reading.Values...)
+	for _, value := range at.Settings {
+		s.key = append(append(s.key, value...), 0)
+	}
+	s.key = append(s.key, text...)
+	st := s.byKey[string(s.key)]
+	e := c.first[st]
+	if e != nil && !e.distrusted && e.ddls == at.DDLs && at.Now.Sub(e.parsed) < MaxAge {
+		n.define(text, facts)
+		c.use(e, &nameless)
+		return out, e.name, Reused
+	}
+	if e == nil && !hasRoom(c, len(text), at.Limit) || st == nil && !s.again(s.key, text, at.Now) {
+		return out, "", AsItIs
+	}
+	if st == nil {
+		key := string(s.key)
+		st = &Statement{key: key, text: key[len(key)-len(text):], facts: facts}
+		s.add(st)
+	}
+	st.refs++
+	defer s.release(st)
+	prior := n.replace(text, facts, false)
+	out, e = c.parse(out, &owned{st: st, shape: nameless.shape}, e, at.Limit, n.aboutUnnamed(c, op{prior: prior}))
+	e.parsed, e.ddls, c.missed = at.Now, at.DDLs, e
+	c.use(e, &nameless)
+	return out, e.name, Parsing
+}
+
+// Unreliable has the statement that was used last on c parsed anew before its next use.
+func Unreliable(c *Cache) {
+	if c.newest != nil {
+		c.newest.distrusted = true
+	}
+}
