@@ -86,10 +86,11 @@ func (f *fleet) publish(now time.Time, msg *Publish) {
 		f.counts.untold++
 		return
 	}
+	r.Idle = msg.Idle
 	var last evidence.Record
 	var known bool
 	f.store.locked(func(t *evidence.Table) { last, known = t.Get(r.Key) })
-	changed := !known || !same(last.Observation, r.Observation) || last.Seat != r.Seat
+	changed := !known || !same(last.Observation, r.Observation) || last.Seat != r.Seat || last.Idle != r.Idle
 	every := f.refresh()
 	if r.Seat != 0 {
 		every = min(every, seatEvery)

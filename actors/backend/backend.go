@@ -141,6 +141,7 @@ type Backend struct {
 	self   *actor.PID
 	timer  eventloop.Timer // of clean
 	alarm  eventloop.Timer // of Wake
+	inUse  eventloop.Timer // armed while Target.Use counts the connection
 
 	// The login: dial sets stopDial and dialledAt, the rest is there once it has succeeded.
 	stopDial  context.CancelFunc
@@ -189,6 +190,7 @@ func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane
 	b := &Backend{ID: id, leases: deps.Leases(), Owner: owner, deps: deps, loop: loop, mb: mb, lane: lane, target: target, epoch: epoch}
 	b.timer.Fire = func() { b.system.Root.Send(b.self, cleanTimeout{}) }
 	b.alarm.Fire = func() { ring(b) }
+	b.inUse.Fire = func() { useOver(b) }
 	return b
 }
 
@@ -334,6 +336,7 @@ func (b *Backend) rest() {
 
 // Write sends p to the server. It reports false when bytes stay queued: pause the client until ServerDrained.
 func (b *Backend) Write(p []byte) bool {
+	use(b)
 	if b.Outdated() {
 		b.conn.Hold(true)
 	}
@@ -351,7 +354,7 @@ func Terminate(b *Backend) {
 	}
 }
 
-// Outdated implements eventloop.Doubter: after a standstill what a holder sends waits. A fence does not: it may end the wait.
+// Outdated implements eventloop.Doubter: after a standstill or a rest of the shard what a holder sends waits. A fence does not: it may end the wait.
 func (b *Backend) Outdated() bool {
 	return b.phase != fencing && b.target.StoodStill != nil && b.target.StoodStill(b.Writes)
 }
@@ -416,6 +419,7 @@ func (b *Backend) shut() {
 	}
 	b.loop.StopTimer(&b.timer)
 	b.loop.StopTimer(&b.alarm)
+	unuse(b)
 	outdate(b)
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {

@@ -44,6 +44,8 @@ type Target struct {
 	// StoodStill, if not nil, reports whether this process did not run for so long that another server may be the primary by now:
 	// what a holder sends waits then until Proceed. writes is Backend.Writes. Called on the loop before each Write.
 	StoodStill func(writes bool) bool
+	// Use, if not nil, is told when the connection begins to carry requests, before StoodStill is asked, and when it has none any more.
+	Use func(on bool)
 	// Synchronous, if not nil, reports whether the primary had a synchronous standby when it was probed last. It does not block.
 	Synchronous func() bool
 	// Tune sets socket options on a TCP socket, before it connects and again behind that; may be nil.

@@ -130,7 +130,7 @@ func (e *entry) target() backend.Target {
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
-		target.Synchronous = e.shard.Synchronous.Load
+		target.Synchronous, target.Use = e.shard.Synchronous.Load, e.use
 	}
 	return target
 }

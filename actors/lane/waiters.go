@@ -18,6 +18,8 @@ type waiters struct {
 	asked []*Checkout
 	turn  uint64 // of the last checkout
 	next  int    // round robin over standbys
+
+	parked []*Checkout // wait for the shard to wake, in no queue yet
 }
 
 // record has a checkout in the list of those that get an answer if the lane ends. Queues and fences do not do for that: on its
@@ -41,6 +43,9 @@ func (w *waiters) answered(co *Checkout) {
 
 // checkout places a new checkout.
 func (l *Lane) checkout(co *Checkout) {
+	if park(l, co) {
+		return
+	}
 	co.Owner = co
 	l.waiters.turn++
 	co.Turn = l.waiters.turn
@@ -120,6 +125,7 @@ func (l *Lane) requeue(co *Checkout) {
 // abandon forgets a checkout. Without an answer: its frontend does not wait for one.
 func (l *Lane) abandon(co *Checkout) {
 	l.waiters.answered(co)
+	l.waiters.leaveParked(co)
 	if co.Queued() {
 		co.at.step(pool.Abandon{Waiter: &co.Waiter})
 		return
@@ -167,6 +173,7 @@ func (l *Lane) sync(anew bool) {
 	if l.place.Refuses(ReadWrite) {
 		l.refuseWrites()
 	}
+	unpark(l)
 }
 
 // snapshot is what the lane holds, for a move.

@@ -45,6 +45,10 @@ type fakeConn struct {
 	*memconn.Conn
 	be   *pgproto3.Backend
 	host *fakeHost
+
+	parsed string // the prepared statement
+	parses int
+	bound  bool // the last query was that statement
 }
 
 func newFake(script ...handler) *fakeHost { return &fakeHost{start: time.Now(), script: script} }
@@ -63,7 +67,7 @@ func (h *fakeHost) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	client, server := memconn.Pipe(1 << 16)
 	h.served.Go(func() {
 		defer server.Close()
-		do.serve(&fakeConn{server, pgproto3.NewBackend(server, server), h})
+		do.serve(&fakeConn{Conn: server, be: pgproto3.NewBackend(server, server), host: h})
 	})
 	return client, nil
 }
@@ -121,8 +125,16 @@ func (c *fakeConn) query() string {
 		if err != nil {
 			return ""
 		}
-		if q, ok := m.(*pgproto3.Query); ok {
-			return q.String
+		switch m := m.(type) {
+		case *pgproto3.Query:
+			c.bound = false
+			return m.String
+		case *pgproto3.Parse:
+			c.parsed = m.Query
+			c.parses++
+		case *pgproto3.Sync:
+			c.bound = true
+			return c.parsed
 		}
 	}
 }

@@ -36,6 +36,9 @@ type link struct {
 	query   string    // the identity query for this server
 	better  string    // the one that it has refused; "": none
 	refused time.Time // when it was
+	parsed  string    // the query that the server holds as a statement; "": none
+	proved  string    // the query that was answered last, if it may be prepared
+	plain   bool      // statements do not last on this connection
 	warned  string    // SQLSTATE of the last warning that announces an end
 	limit   time.Duration
 	release func() bool // stops the watch over the owner's life

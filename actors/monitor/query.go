@@ -42,7 +42,7 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 	if l.better != "" && time.Since(l.refused) >= askAgain {
 		l.query, l.better = l.better, ""
 	}
-	row, sqlError, f := l.exec(l.query)
+	row, sqlError, f := l.probe()
 	if f == nil && sqlError != nil && role.Fallback(l.query, sqlError.Code) != "" {
 		l.query, l.better, l.refused = role.Fallback(l.query, sqlError.Code), l.query, time.Now()
 		row, sqlError, f = l.exec(l.query)
@@ -57,16 +57,52 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 	if err != nil {
 		return id, &failure{kind: Senseless, err: err}, nil
 	}
+	if id.BackendPID == l.pid && !l.plain { // else another pooler is in between, whose server connections are not ours to leave anything on
+		l.proved = l.query
+	}
 	return id, nil, nil
+}
+
+// statement is the name of the prepared probe.
+const statement = "fencepost_probe"
+
+// probe runs the link's query, as a prepared statement once it has been answered: parsing and planning are most of what it costs the
+// server. Only the simple query's error counts, so that a statement that was lost on the way never speaks against a host.
+func (l *link) probe() (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
+	prepared := l.proved == l.query
+	l.proved = ""
+	if !prepared {
+		return l.exec(l.query)
+	}
+	if l.parsed != l.query {
+		l.fe.SendClose(&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: statement})
+		l.fe.SendParse(&pgproto3.Parse{Name: statement, Query: l.query})
+		l.parsed = l.query
+	}
+	l.fe.SendBind(&pgproto3.Bind{PreparedStatement: statement})
+	l.fe.SendExecute(&pgproto3.Execute{})
+	l.fe.SendSync(&pgproto3.Sync{})
+	if row, sqlError, lost = l.answer(); sqlError == nil {
+		return row, nil, lost
+	}
+	l.parsed = ""
+	row, sqlError, lost = l.exec(l.query)
+	l.plain = sqlError == nil
+	return row, sqlError, lost
 }
 
 // exec runs one query that gives one row, and copies the row.
 func (l *link) exec(query string) (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
+	l.fe.SendQuery(&pgproto3.Query{String: query})
+	return l.answer()
+}
+
+// answer sends what is buffered, and reads up to the next ReadyForQuery.
+func (l *link) answer() (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
 	if err := l.conn.SetDeadline(time.Now().Add(l.limit)); err != nil {
 		return nil, nil, loss(err, l.warned)
 	}
 	defer l.conn.SetDeadline(time.Time{}) //nolint:errcheck // it fails on a closed connection, which the next read finds
-	l.fe.SendQuery(&pgproto3.Query{String: query})
 	if err := l.fe.Flush(); err != nil {
 		return nil, nil, l.drain(err)
 	}
@@ -91,7 +127,8 @@ func (l *link) exec(query string) (row [][]byte, sqlError *pgconn.PgError, lost 
 				return nil, nil, loss(fmt.Errorf("transaction status %q: %w", msg.TxStatus, errSense), "")
 			}
 			return row, sqlError, nil
-		case *pgproto3.RowDescription, *pgproto3.CommandComplete, *pgproto3.EmptyQueryResponse:
+		case *pgproto3.RowDescription, *pgproto3.CommandComplete, *pgproto3.EmptyQueryResponse,
+			*pgproto3.CloseComplete, *pgproto3.ParseComplete, *pgproto3.BindComplete:
 		default:
 			if f := l.unasked(msg); f != nil {
 				return nil, nil, f

@@ -116,6 +116,7 @@ func (a *decider) finish(now time.Time) {
 		a.replaceHosts(now, "an address is gone from its name")
 	}
 	a.endPause(now, a.mem.pause.over(now, a.election.View()))
+	a.rest.look(now, a.cfg.Shard, &a.monitors)
 	a.feedJudge(now)
 	a.sources.finish(now)
 	a.feedProof(now)
@@ -180,6 +181,7 @@ func (a *decider) arm(now time.Time) {
 	}
 	sooner(a.election.Next())
 	sooner(a.health.Next())
+	sooner(a.rest.next())
 	if a.mem.pause.active() {
 		sooner(a.mem.pause.until)
 	}

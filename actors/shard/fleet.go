@@ -35,6 +35,7 @@ type published struct {
 	verdict  role.Verdict
 	timeline uint32
 	seat     uint64
+	idle     bool
 	at       time.Time
 }
 
@@ -91,7 +92,7 @@ func (a *decider) feedJudge(now time.Time) {
 	}
 	v := a.election.View()
 	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL()})
-	for _, h := range a.mem.peers.untold(a.list, v) {
+	for _, h := range a.mem.peers.untold(a.list, v, a.rest.idle) {
 		if o := a.election.Last(h); !o.Asked.IsZero() {
 			a.publishObserved(now, o)
 		}
@@ -142,11 +143,11 @@ func (a *decider) publishObserved(now time.Time, o role.Observation) {
 	}
 	last := a.mem.peers.published[o.Host]
 	seat := seatOf(a.election.View(), o.Host)
-	if last.verdict == o.Verdict && last.timeline == o.Timeline && last.seat == seat && now.Sub(last.at) < publishEvery {
+	if last.verdict == o.Verdict && last.timeline == o.Timeline && last.seat == seat && last.idle == a.rest.idle && now.Sub(last.at) < publishEvery {
 		return
 	}
-	a.mem.peers.published[o.Host] = published{o.Verdict, o.Timeline, seat, now}
-	a.ctx.Send(a.cfg.Fleet, &cluster.Publish{Shard: a.cfg.Shard.Name, Observation: o, Seat: seat})
+	a.mem.peers.published[o.Host] = published{o.Verdict, o.Timeline, seat, a.rest.idle, now}
+	a.ctx.Send(a.cfg.Fleet, &cluster.Publish{Shard: a.cfg.Shard.Name, Observation: o, Seat: seat, Idle: a.rest.idle})
 }
 
 // seatOf is the host's seat in a view; 0 if it is not the primary.
@@ -157,10 +158,10 @@ func seatOf(v election.View, h role.Host) uint64 {
 	return 0
 }
 
-// untold are the hosts of which the others were told another seat than they have now.
-func (p *peers) untold(list hostList, v election.View) (hosts []role.Host) {
+// untold are the hosts of which the others were told another seat than they have now, or another need of their monitors.
+func (p *peers) untold(list hostList, v election.View, idle bool) (hosts []role.Host) {
 	for _, h := range list {
-		if p.published[h.Host].seat != seatOf(v, h.Host) {
+		if told := p.published[h.Host]; told.seat != seatOf(v, h.Host) || told.idle != idle {
 			hosts = append(hosts, h.Host)
 		}
 	}

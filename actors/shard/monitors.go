@@ -32,6 +32,9 @@ type watched struct {
 	ban     ban
 	// detached: by that answer it has no receiver, and nothing to replay.
 	detached bool
+	asked    time.Time     // that answer …
+	took     time.Duration // … which came so much later
+	rests    bool          // it is asked seldom, or has not answered since it was: see rest
 }
 
 // monitorLogin is what a monitor cannot be told while it runs.
@@ -106,16 +109,12 @@ func (m *monitors) probeAfterLoss(ctx actor.Context, h, elected role.Host) {
 
 // setMode tells the monitors how often to probe, if that is new. Standbys are asked more often than the primary: that one was
 // promoted while the old primary lives is seen nowhere else, and each write that the old one takes meanwhile is lost.
-// So is the primary where its position is needed: for a limit of lag (limited), and while a standby receives nothing.
-func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, limited bool) {
+// So is the primary if it is measured. quiet: the standbys that rest are not.
+func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, measured, quiet bool) {
 	m.mode = mode
-	measured := slices.ContainsFunc(m.order, func(h election.HostConfig) bool {
-		w := m.hosts[h.Host]
-		return w.standby && (limited || w.detached)
-	})
 	for _, h := range m.order {
 		w, own := m.hosts[h.Host], mode
-		if w.standby || measured {
+		if w.standby && !(w.rests && quiet) || measured {
 			own.Interval = min(own.Interval, monitor.StandbyInterval)
 		}
 		if w.pid != nil && own != w.mode {
@@ -123,6 +122,14 @@ func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, limited bool) {
 			ctx.Send(w.pid, &own)
 		}
 	}
+}
+
+// measured reports whether the primary's position is needed: for a limit of lag (limited), and while a standby receives nothing.
+func (m *monitors) measured(limited bool) bool {
+	return slices.ContainsFunc(m.order, func(h election.HostConfig) bool {
+		w := m.hosts[h.Host]
+		return w.standby && (limited || w.detached)
+	})
 }
 
 // config is how a host is asked.
@@ -208,6 +215,7 @@ func (a *decider) reconcileMonitors(now time.Time) {
 		w := hosts[c.Host]
 		if w == nil {
 			w = &watched{standby: a.mem.standbys.find(c.Host) != nil}
+			w.rests = w.standby && a.cfg.Shard.View().Resting // by the actor before a restart
 			hosts[c.Host] = w
 		}
 		// A draining host keeps its login: a new one may be meant for other servers.
@@ -255,7 +263,10 @@ func (a *decider) setPace(now time.Time) {
 	_, doubted := a.election.InDoubt()
 	urgent := doubted || a.election.View().Elected == "" || a.health.State() != health.Healthy
 	s := &a.mem.settings
-	a.monitors.setMode(a.ctx, a.pacer.mode(now, s.Interval, urgent), s.MaxLagTime > 0 || s.MaxLagBytes > 0)
+	mode, measured := a.pacer.mode(now, s.Interval, urgent), a.monitors.measured(s.MaxLagTime > 0 || s.MaxLagBytes > 0)
+	a.rest.step(a.ctx, now, !urgent && !measured && mode.Interval > monitor.StandbyInterval, &a.monitors, a.list)
+	a.stale = a.stale || a.rest.closed != a.cfg.Shard.View().Resting
+	a.monitors.setMode(a.ctx, mode, measured, a.rest.quiet)
 }
 
 // pacer decides how often monitors probe.

@@ -21,6 +21,8 @@ type View struct {
 	// Asking: StoodStill, and not all hosts have had their time to answer. Who holds a standby waits, too: it may have been promoted and
 	// deposed meanwhile.
 	Asking bool
+	// Resting: the standbys are asked seldom, because nobody has used the shard. Nothing is sent to a server until they have been asked again: see Wake.
+	Resting bool
 	// Floor is the timeline below which nobody may write; 0: none was seen.
 	Floor uint32
 	// SystemID of the cluster; 0: not known.
@@ -87,11 +89,11 @@ const (
 )
 
 // Holds reports whether what the holder of a connection sends has to wait. writes: the connection is to a host that is elected, or was.
-func (v *View) Holds(writes bool) bool { return v.Asking || writes && v.StoodStill }
+func (v *View) Holds(writes bool) bool { return v.Asking || v.Resting || writes && v.StoodStill }
 
 // ActsLike reports whether lanes do the same under both views.
 func (v *View) ActsLike(w *View) bool {
-	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Asking == w.Asking &&
+	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Asking == w.Asking && v.Resting == w.Resting &&
 		v.Floor == w.Floor && v.SystemID == w.SystemID && v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
 		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&

@@ -23,6 +23,7 @@ const (
 	keyLength    = shardLength + 16 + 2 + 16
 	seenLength   = keyLength + 8 + 1 + 1 + 1 + 8 + 4 + 8 + 4 + 8 + 8
 	seatLength   = 8 // behind an Observed, from members that know of seats
+	idleLength   = 1 // behind that, from members whose shards rest
 	claimLength  = keyLength + 8 + 8 + 8 + 4
 	startLength  = 8 // behind a Claimed, from members that tell the server's start
 	noticeLength = keyLength + 8 + 8 + 1
@@ -30,7 +31,7 @@ const (
 	orderLength  = forgetLength + 16
 
 	// MaxRecordLength is the length of the longest encoded record, age and header included.
-	MaxRecordLength = 2 + ageLength + seenLength + seatLength
+	MaxRecordLength = 2 + ageLength + seenLength + seatLength + idleLength
 )
 
 // Limits of what is believed. Nothing honest comes near them.
@@ -63,7 +64,7 @@ func Length(k Kind) int {
 	n := 2 + ageLength + bodyLength(k)
 	switch k {
 	case Observed:
-		n += seatLength
+		n += seatLength + idleLength
 	case Claimed:
 		n += startLength
 	}
@@ -141,7 +142,11 @@ func encodeBody(b []byte, r Record) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(min(max(o.Lag.Milliseconds(), 0), math.MaxUint32)))
 	b = binary.BigEndian.AppendUint64(b, o.LagBytes)
 	b = appendStart(b, o.Started)
-	return binary.BigEndian.AppendUint64(b, r.Seat)
+	b = binary.BigEndian.AppendUint64(b, r.Seat)
+	if r.Idle {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 // CopyOf reports whether r is the value own as another member passes it on. A member of an older version drops the fields that it
@@ -238,6 +243,7 @@ func decodeBody(kind Kind, b []byte, now time.Time, age uint32) (Record, error) 
 	r.Observation = o
 	if len(in.b) >= seatLength {
 		r.Seat = in.u64()
+		r.Idle = len(in.b) >= idleLength && in.u8() == 1
 	}
 	if flags&^knownFlags != 0 {
 		return r, errors.New("flags that are not known")

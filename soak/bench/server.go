@@ -84,7 +84,7 @@ func (l *lab) startWatched(ctx context.Context, w world) (err error) {
 	return err
 }
 
-// awaitMonitors returns when each watched server has a connection from every shard, and the elections are over.
+// awaitMonitors returns when each watched server has a connection from every shard, the elections are over, and the shards have had the time to find that nobody uses them.
 func (l *lab) awaitMonitors(ctx context.Context, w world) error {
 	for _, n := range l.watched.Nodes {
 		err := poll.Within(ctx, answerLimit, 100*time.Millisecond, func() (all bool, err error) {
@@ -95,7 +95,7 @@ func (l *lab) awaitMonitors(ctx context.Context, w world) error {
 			return fmt.Errorf("wait for the monitors of %s: %w", n.Addr(), err)
 		}
 	}
-	return poll.For(ctx, time.Second)
+	return poll.For(ctx, 4*time.Second)
 }
 
 // serverTime is the CPU time that the servers' processes have used, the ended ones too.

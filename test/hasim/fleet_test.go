@@ -82,6 +82,7 @@ func (g *gossip) Receive(ctx actor.Context) {
 		}
 	case *cluster.Publish:
 		if r, ok := evidence.NewObserved(g.shard, g.boot, g.seq+1, m.Observation, m.Seat); ok {
+			r.Idle = m.Idle
 			g.seq++
 			g.spread(now, r)
 		}
