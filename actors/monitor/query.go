@@ -67,7 +67,7 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 const statement = "fencepost_probe"
 
 // probe runs the link's query, as a prepared statement once it has been answered: parsing and planning are most of what it costs the
-// server. Only the simple query's error counts, so that a statement that was lost on the way never speaks against a host.
+// server. After an error it is a simple query for good, and a statement that was lost on the way does not speak against the host.
 func (l *link) probe() (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
 	prepared := l.proved == l.query
 	l.proved = ""
@@ -85,10 +85,10 @@ func (l *link) probe() (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
 	if row, sqlError, lost = l.answer(); sqlError == nil {
 		return row, nil, lost
 	}
-	l.parsed = ""
-	row, sqlError, lost = l.exec(l.query)
-	l.plain = sqlError == nil
-	return row, sqlError, lost
+	if l.plain = true; sqlError.Code == pgerr.InvalidStatementName || sqlError.Code == pgerr.DuplicatePreparedStatement {
+		return l.exec(l.query)
+	}
+	return nil, sqlError, nil
 }
 
 // exec runs one query that gives one row, and copies the row.

@@ -25,6 +25,7 @@ func TestEncodingIsFixedWidthAndExact(t *testing.T) {
 	if r.Observation.Source != role.Fence || r.Seat != 1<<63+9 {
 		t.Errorf("source %s, seat %d", r.Observation.Source, r.Seat)
 	}
+	r.Idle = true
 	b := Append(Header(), epoch.Add(time.Second), r)
 	if len(b) != 1+Length(Observed) || Length(Observed) != MaxRecordLength {
 		t.Errorf("%d bytes", len(b))
@@ -34,13 +35,13 @@ func TestEncodingIsFixedWidthAndExact(t *testing.T) {
 	longer := Append(nil, epoch, r)
 	longer[1] += 2
 	b = append(append(b, longer...), 8, 9)
-	// An earlier version's Observed has no seat.
+	// An earlier version's Observed has no seat, and is never idle.
 	earlier := Append(nil, epoch.Add(time.Second), r)
-	earlier = earlier[:len(earlier)-seatLength]
-	earlier[1] -= seatLength
+	earlier = earlier[:len(earlier)-seatLength-idleLength]
+	earlier[1] -= seatLength + idleLength
 	b = append(b, earlier...)
 	var got []Record
-	if skipped := Decode(b, epoch.Add(time.Second), func(r Record) { got = append(got, r) }); skipped != 1 || len(got) != 3 || got[0] != r || got[2].Seat != 0 || got[2].Observation != r.Observation {
+	if skipped := Decode(b, epoch.Add(time.Second), func(r Record) { got = append(got, r) }); skipped != 1 || len(got) != 3 || got[0] != r || got[2].Seat != 0 || got[2].Idle || got[2].Observation != r.Observation {
 		t.Errorf("%d skipped, %v", skipped, got)
 	}
 }
@@ -105,7 +106,7 @@ func TestCopyOf(t *testing.T) {
 	now := time.Now()
 	seen, _ := NewObserved(ShardOf("main"), Boot{1}, 5, role.Observation{Host: "10.0.0.1:5432", Verdict: role.Writable, SystemID: 7, Timeline: 2, Asked: now}, 0x0900)
 	claim, _ := NewClaimed(ShardOf("main"), Boot{1}, 6, "10.0.0.1:5432", role.Floor{SystemID: 7, Timeline: 2}, now)
-	claim.Started = time.UnixMicro(77)
+	seen.Idle, claim.Started = true, time.UnixMicro(77)
 	for _, own := range []Record{seen, claim} {
 		older, err := decodeBody(own.Kind, encodeBody(nil, own)[:bodyLength(own.Kind)], now, 0)
 		later, other := older, older
