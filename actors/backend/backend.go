@@ -120,6 +120,8 @@ type Backend struct {
 	Subjects  []sqltext.Subject
 	Altered   bool
 	Unlistens bool // a statement may have left channels in a way that only the server can tell
+	// Withheld: the server has had no byte of what is unanswered, which was all held back (see Outdated). The backend sets it.
+	Withheld bool
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
@@ -336,9 +338,9 @@ func (b *Backend) rest() {
 
 // Write sends p to the server. It reports false when bytes stay queued: pause the client until ServerDrained.
 func (b *Backend) Write(p []byte) bool {
-	use(b)
-	if b.Outdated() {
+	if first := use(b); b.Outdated() {
 		b.conn.Hold(true)
+		b.Withheld = b.Withheld || first
 	}
 	if b.prelude.unsent {
 		p = b.prelude.inFront(p)
@@ -362,6 +364,7 @@ func (b *Backend) Outdated() bool {
 // Proceed sends what was held back: the server is still the primary. It asks again, because the caller's view may predate the standstill.
 func (b *Backend) Proceed() {
 	if b.conn != nil && !b.Outdated() {
+		b.Withheld = false
 		b.conn.Hold(false)
 	}
 }

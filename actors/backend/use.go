@@ -6,12 +6,13 @@ import "time"
 const useFor = time.Second
 
 // use keeps the shard from resting, from before a holder's first byte until the server owes nothing: a statement may commit long after
-// it was sent.
-func use(b *Backend) {
-	if !b.inUse.Armed() && b.target.Use != nil && b.phase != gone {
+// it was sent. first: nothing was under way until now.
+func use(b *Backend) (first bool) {
+	if first = !b.inUse.Armed() && b.target.Use != nil && b.phase != gone; first {
 		b.target.Use(true)
 		b.loop.SetTimer(&b.inUse, useFor)
 	}
+	return first
 }
 
 func useOver(b *Backend) {

@@ -98,6 +98,9 @@ func (f *Frontend) waitAgain() {
 func (f *Frontend) lose(why string) {
 	b := f.backend
 	loss, request := f.assess() // before the backend goes back: from then on it is the lane's
+	if loss.Unsent {
+		f.unanswered = 0
+	}
 	d := replay.Decide(loss)
 	r := &failover{client: &f.client, why: why, request: request, outcome: d.Outcome}
 	if f.failover = nil; d.Action != replay.End {
@@ -166,6 +169,7 @@ func (f *Frontend) assess() (replay.Loss, replay.Request) {
 		Stateful:    f.mode == Session || f.own.Pins != 0 || j.Changed || f.own.way.busy(),
 		Ending:      f.ending != nil || f.terminated || f.mode == Statement && request.Kind == replay.Opens,
 		Disabled:    !f.route.Failover.Enabled, Cancelled: j.Cancelled, Again: f.failover != nil,
+		Unsent: b.Withheld && f.failover == nil,
 	}, request
 }
 

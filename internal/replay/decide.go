@@ -17,6 +17,8 @@ type Loss struct {
 	Disabled    bool // failover_enabled is off
 	Cancelled   bool
 	Again       bool // the request was a replay already
+	// Unsent: no byte of the request has left for the server.
+	Unsent bool
 }
 
 // Action is what the frontend does about a loss; see the package's diagram.
@@ -119,10 +121,12 @@ func (l Loss) outcome() Outcome {
 	inBlock := l.Status != wire.TxIdle
 	commits := l.Kind == Opaque && !l.Uncommitted || l.Kind == Commit && l.Status == wire.TxOpen
 	switch {
-	case inBlock && !commits, l.Kind == Opens:
+	case inBlock && (!commits || l.Unsent), l.Kind == Opens:
 		return RolledBack
 	case l.Kind == Idle:
 		return NoWork
+	case l.Unsent:
+		return NoEffect
 	case inBlock, l.Kind == Write, l.Kind == Opaque, l.Kind == Select: // also on a standby: it may be promoted before it runs the request
 		return Unknown
 	}

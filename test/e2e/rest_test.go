@@ -1,9 +1,6 @@
 package e2e
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
 // A standby is promoted while the shard rests, and no timer will have it asked: whatever a client sends first stays away from the old primary.
 func TestFirstWriteAfterARest(t *testing.T) {
@@ -25,7 +22,7 @@ func TestFirstWriteAfterARest(t *testing.T) {
 	_, err := pooled.query("INSERT INTO written VALUES ('probe', 1)")
 	should(t, err)
 	for c, sql := range holders {
-		if got, err := c.first("EZ"); err != nil || !strings.HasSuffix(got, "E[57P01]") {
+		if got, err := c.first("EZ"); err != nil || got != "E[57P01]" && got != "E[08006]" { // known not to be committed
 			t.Errorf("%s: %s, %v", sql, got, err)
 		}
 	}
