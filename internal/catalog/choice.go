@@ -95,7 +95,7 @@ func (c *choice) setting(name []byte) Reason {
 // Chooser says which texts may go to a standby, and remembers it. It serves any number of catalogs, on one goroutine. The zero value is ready.
 type Chooser struct {
 	verdicts *[remembered]verdict
-	gist     []byte
+	outline  []byte
 	refused  map[uint64]struct{} // shapes
 	refusals uint64
 }
@@ -106,12 +106,12 @@ type verdict struct {
 }
 
 const (
-	remembered = 2048    // verdicts, and refusals
-	maxGist    = 4 << 10 // of a longer text the numbers count, too
+	remembered = 2048     // verdicts, and refusals
+	maxOutline = 16 << 10 // of a longer text the constants count, too
 )
 
-// Choose is the verdict on the body of a Query, or on that of a Parse from its SQL on. c is nil if no catalog holds. Texts that differ only in
-// whole numbers are read once, as long as the verdict is remembered; others take one pass and a lookup for each name. Only the first calls allocate.
+// Choose is the verdict on the body of a Query, or on that of a Parse from its SQL on. c is nil if no catalog holds. Texts with one outline are
+// read once, as long as the verdict is remembered; that takes one pass and a lookup for each name. Only the first calls allocate.
 func (ch *Chooser) Choose(c *Catalog, text []byte) Reason {
 	sql, types, _ := bytes.Cut(text, []byte{0})
 	if !c.forReads() {
@@ -140,13 +140,13 @@ func (r Reason) known() Reason {
 
 func (ch *Chooser) verdict(c *choice, sql []byte) Reason {
 	if ch.verdicts == nil {
-		ch.verdicts, ch.gist = new([remembered]verdict), make([]byte, 0, maxGist)
+		ch.verdicts, ch.outline = new([remembered]verdict), make([]byte, 0, maxOutline)
 	}
-	gist := sql
-	if len(sql) <= maxGist {
-		gist = sqltext.AppendGist(ch.gist, sql)
+	outline := sql
+	if len(sql) <= maxOutline {
+		outline = sqltext.AppendOutline(ch.outline, sql)
 	}
-	key := maphash.Bytes(c.seed, gist)
+	key := maphash.Bytes(c.seed, outline)
 	v := &ch.verdicts[key%remembered]
 	if v.key == key && key != 0 {
 		return v.reason

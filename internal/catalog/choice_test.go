@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"os"
@@ -209,8 +210,9 @@ func TestChoiceWithoutCatalog(t *testing.T) {
 
 var ordinaryReads = map[string]string{
 	"pgbench": "SELECT abalance FROM accounts WHERE aid = 4711;",
+	"setting": "SELECT 1 FROM accounts WHERE tenant = current_setting('app.tenant')",
 	"django": `SELECT "accounts"."id", "accounts"."name", "accounts"."email", "accounts"."created_at", "accounts"."updated_at" FROM "accounts" ` +
-		`WHERE ("accounts"."tenant" = current_setting('app.tenant') AND "accounts"."id" = 4711) ORDER BY "accounts"."id" ASC LIMIT 21`,
+		`WHERE ("accounts"."tenant" = 'acme' AND "accounts"."id" = 4711) ORDER BY "accounts"."id" ASC LIMIT 21`,
 }
 
 func accounts(t testing.TB) *Catalog {
@@ -248,16 +250,23 @@ func BenchmarkChoose(b *testing.B) {
 	}
 }
 
-// FuzzChoose holds that no text is taken for a read that package sqltext takes for anything else.
+// FuzzChoose holds that no text is taken for a read that package sqltext takes for anything else, and that a verdict is that of the text's outline.
 func FuzzChoose(f *testing.F) {
 	for _, text := range ordinaryReads {
 		f.Add(text)
 	}
 	f.Add(`WITH a(x) AS (SELECT ')' ESCAPE '\') SELECT (a).x[1].y FROM a JOIN (accounts) ON true; ;`)
+	f.Add(`SELECT current_setting('a.b'), 'c' /* fencepost: primary */, "d 1", 2.5e3, $$'$$, U&'a' UESCAPE '!'`)
 	c := accounts(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		sourceNeeds([]byte(text), true)
 		treeNeeds([]byte(text))
+		sql, _, _ := bytes.Cut([]byte(text), []byte{0})
+		outline := sqltext.AppendOutline(nil, sql)
+		reason, _ := c.choice.judge(sql)
+		if remembered, _ := c.choice.judge(outline); remembered != reason {
+			t.Errorf("%q is %v, and its outline %q %v", text, reason, outline, remembered)
+		}
 		facts := sqltext.Read([]byte(text), nil)
 		if new(Chooser).Choose(c, []byte(text)) == Anywhere && facts.Kind != sqltext.Select && !facts.May(sqltext.Hidden) {
 			t.Errorf("%q is of kind %v", text, facts.Kind)

@@ -351,7 +351,7 @@ func (s *scanner) mention(n name, w *word, next sqltext.Token, selects bool) {
 	if s.lead.Class == sqltext.Cast || next.Class == sqltext.String || s.lead.IsName() && s.mayPrecedeType() {
 		s.perhaps(n, asType)
 	}
-	if s.last.Sign != '.' {
+	if s.last.Sign != '.' || s.lead.Class == sqltext.Cast {
 		return
 	}
 	s.perhaps(n, asRowField)

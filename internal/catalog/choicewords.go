@@ -35,24 +35,24 @@ const alike = `aclexplode age anytextcat textanycat array_to_json array_to_strin
 // unlike are the others, with a * for any beginning or end. The first that fits counts; a function that none fits is Unknown.
 var unlike = []struct {
 	stays Reason
-	names string
+	names []string
 }{
-	{Sequence, `nextval setval currval lastval pg_sequence_last_value pg_get_sequence_data`},
-	{Locks, `pg_advisory_* pg_try_advisory_*`},
-	{Writes, `pg_notify pg_logical_emit_message lo_* loread lowrite brin_desummarize_range brin_summarize_* gin_clean_pending_list`},
-	{Volatile, `random random_normal setseed array_sample array_shuffle bernoulli system gen_random_uuid uuidv4 uuidv7 clock_timestamp timeofday
-		set_config pg_sleep* currtid currtid2 amvalidate`},
+	{Sequence, strings.Fields(`nextval setval currval lastval pg_sequence_last_value pg_get_sequence_data`)},
+	{Locks, strings.Fields(`pg_advisory_* pg_try_advisory_*`)},
+	{Writes, strings.Fields(`pg_notify pg_logical_emit_message lo_* loread lowrite brin_desummarize_range brin_summarize_* gin_clean_pending_list`)},
+	{Volatile, strings.Fields(`random random_normal setseed array_sample array_shuffle bernoulli system gen_random_uuid uuidv4 uuidv7 clock_timestamp timeofday
+		set_config pg_sleep* currtid currtid2 amvalidate`)},
 	// These run a text, or the input of a type that an argument names.
-	{Unknown, `*_to_xml *_to_xmlschema *_to_xml_and_xmlschema ts_stat ts_rewrite pg_input_* *_validator`},
-	{Server, `pg_* _pg_* txid_* mxid_age inet_client_* inet_server_* version *_version system_user current_query current_setting to_reg* *_description
-		oidvectortypes`},
-	{Unknown, `*in *out *send`},
+	{Unknown, strings.Fields(`*_to_xml *_to_xmlschema *_to_xml_and_xmlschema ts_stat ts_rewrite pg_input_* *_validator`)},
+	{Server, strings.Fields(`pg_* _pg_* txid_* mxid_age inet_client_* inet_server_* version *_version system_user current_query current_setting to_reg* *_description
+		oidvectortypes`)},
+	{Unknown, strings.Fields(`*in *out *send`)},
 }
 
 // builtinReason is why a built-in function stays on the primary that is neither alike nor plainly immutable. found: unlike has it.
 func builtinReason(name string) (stays Reason, found bool) {
 	for _, u := range unlike {
-		for pattern := range strings.FieldsSeq(u.names) {
+		for _, pattern := range u.names {
 			if name == pattern || pattern[0] == '*' && strings.HasSuffix(name, pattern[1:]) ||
 				pattern[len(pattern)-1] == '*' && strings.HasPrefix(name, pattern[:len(pattern)-1]) {
 				return u.stays, true

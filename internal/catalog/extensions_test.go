@@ -60,6 +60,28 @@ func checkContrib(s *server) {
 	if c.used&read.set() != 0 || c.always.Does != 0 {
 		s.Error("contrib has taken the quick look away")
 	}
+	s.leavesReadsAlone("SELECT unaccent(name::text), 'a=>1'::hstore -> 'a', replace(name, 'a', 'b'), earth_distance(place, ll_to_earth(1, 2)) FROM t WHERE name % 'a'")
+}
+
+// leavesReadsAlone checks that the installed extensions keep no built-in function or operator from standbys by a namesake, nor some texts.
+func (s *server) leavesReadsAlone(texts ...string) {
+	s.Helper()
+	s.forReads = true
+	c, chooser := s.look(nil), new(Chooser)
+	s.forReads = false
+	for name := range strings.FieldsSeq(builtinNames) {
+		if words.get(nameOf(name)).stays == Anywhere {
+			texts = append(texts, `SELECT "`+name+`"(a)`)
+		}
+	}
+	for name := range strings.FieldsSeq(s.exec("SELECT string_agg(DISTINCT oprname::text, ' ') FROM pg_operator")) {
+		texts = append(texts, "SELECT a "+name+" b")
+	}
+	for _, text := range texts {
+		if got := chooser.Choose(c, []byte(text)); got != Anywhere {
+			s.Errorf("%s: %v", text, got)
+		}
+	}
 }
 
 // TestOtherExtensions needs a server of its own: docs/testing.md.
@@ -90,6 +112,10 @@ func TestOtherExtensions(t *testing.T) {
 			t.Log("checks", name)
 			s.reaches(c, cases...)
 		}
+	}
+	if slices.Contains(installed, "postgis") && slices.Contains(installed, "vector") {
+		s.leavesReadsAlone("SELECT ST_AsGeoJSON(ST_Transform(g::geometry(Point, 4326), 3857)), ST_Distance(g, g), '[1]'::vector(1) <-> '[2]', avg(v)" +
+			" FROM spatial_ref_sys WHERE ST_DWithin(g, g, 1) AND ST_Contains(g, g) AND g && g")
 	}
 	if slices.Contains(installed, "plpython3u") {
 		t.Log("checks plpython3u")

@@ -17,7 +17,7 @@ var errNoEpoll = errors.New("eventloop: epoll loops exist on Linux only")
 type ring struct{}
 
 func newRing() (*ring, error) { return nil, errNoEpoll }
-func (*ring) run([]transfer)      {}
+func (*ring) run([]transfer)  {}
 func (*ring) close()          {}
 
 func newEpoll(*loop) (poller, error)          { return nil, errNoEpoll }
