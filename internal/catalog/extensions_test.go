@@ -114,8 +114,8 @@ func TestOtherExtensions(t *testing.T) {
 		}
 	}
 	if slices.Contains(installed, "postgis") && slices.Contains(installed, "vector") {
-		s.leavesReadsAlone("SELECT ST_AsGeoJSON(ST_Transform(g::geometry(Point, 4326), 3857)), ST_Distance(g, g), '[1]'::vector(1) <-> '[2]', avg(v)" +
-			" FROM spatial_ref_sys WHERE ST_DWithin(g, g, 1) AND ST_Contains(g, g) AND g && g")
+		// Few of PostGIS's functions are here: raster and topology together give many a namesake that reaches a volatile one.
+		s.leavesReadsAlone("SELECT ST_AsGeoJSON(g::geometry(Point, 4326)), '[1]'::vector(1) <-> '[2]', avg(v) FROM spatial_ref_sys WHERE g && g")
 	}
 	if slices.Contains(installed, "plpython3u") {
 		t.Log("checks plpython3u")
