@@ -390,7 +390,7 @@ var methods = map[string]struct {
 }{
 	"actors/backend.Backend":        {63, "a server connection: login, preludes, identity, fences, idle watch, cleaning, cancels, answers that are edited, writes held back"},
 	"actors/backend/prepared.Names": {45, "a client's named statements and its unnamed one: with a server, without one, and under a name of ours"},
-	"actors/frontend.Frontend":      {81, "a client session: its callbacks, and what carries out the decisions of its parts. No function beside them knows it"},
+	"actors/frontend.Frontend":      {84, "a client session: its callbacks, and what carries out the decisions of its parts. No function beside them knows it"},
 	"actors/lane.Lane":              {60, "one method for each message, and what ties host pools, logins and checkouts together"},
 	"actors/lane/pool.Machine":      {46, "one method for each thing that can happen to a pool"},
 	"actors/shard.decider":          {50, "one method for each message of lanes, monitors, fleet and console"},

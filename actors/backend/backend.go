@@ -128,6 +128,10 @@ type Backend struct {
 	Interrupting bool
 	Flushed      bool // the holder has sent a Flush of its own for the oldest unanswered request
 
+	// Diverted: the holder wants the primary, and this standby serves one read or READ ONLY block in its place.
+	Diverted bool
+	Detour   Detour
+
 	// Usage is the holder's too, for the console. Its Application is that of UsageParams.
 	Usage       queries.Lease
 	UsageParams Params
@@ -307,6 +311,7 @@ func (b *Backend) Serve(h Holder) {
 	b.holding++
 	b.Hold, b.Alone, b.Defined, b.MayDefine, b.Unsent = Hold{}, false, false, false, 0
 	b.Subjects, b.Altered, b.Unlistens, b.Dropped, b.Reuse = nil, false, false, false, Reuse{}
+	b.Diverted, b.Detour = false, Detour{}
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")

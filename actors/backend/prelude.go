@@ -121,6 +121,9 @@ func unreported(b *Backend, p []byte, seen *Seen) []byte {
 		}
 		if !s.muted && s.told != b.Told {
 			seen.Params = true
+			if b.Diverted && !b.Detour.Sets {
+				s.told.Reports = s.told.Reports.As(b.Reports, ReadOnly) // see conceals
+			}
 			return slices.Concat(out, b.deps.Names.Tell(s.told, b.Told), p)
 		}
 		_, n, err := s.scanner.Next(p)

@@ -29,6 +29,8 @@ func apart(b *Backend, p []byte) bool {
 		return true
 	case typ == wire.MsgNotificationResponse:
 		return b.Listens && b.phase == held
+	case typ == wire.MsgParameterStatus:
+		return b.Diverted && b.phase == held
 	case typ == wire.MsgErrorResponse:
 		body, whole := wholeBody(p)
 		return whole && b.Statements.Misnames(body)
@@ -69,6 +71,12 @@ func (b *Backend) edit(p []byte, seen *Seen) (out []byte, n int, err error) {
 	}
 	if p[0] == wire.MsgNotificationResponse {
 		seen.Channels = Notified
+		return p[:n], n, nil
+	}
+	if body := p[wire.HeaderSize:n]; p[0] == wire.MsgParameterStatus {
+		if b.parameterStatus(body, seen); conceals(b, body) {
+			return nil, n, nil
+		}
 		return p[:n], n, nil
 	}
 	head := b.Tracker.Head()

@@ -22,6 +22,9 @@ var (
 
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
+	if b.Detour.Wary && turnsBack(b, p) {
+		return
+	}
 	if b.phase == held && b.Journal.Open && len(p) > 0 && p[len(p)-1] == 0 { // so ends an error or a notice, and no ReadyForQuery
 		if w := findLastWord(b.scanner, p); w.code != "" {
 			withhold(b, p, w)
@@ -38,7 +41,7 @@ func deliver(b *Backend, p []byte) {
 		var n int
 		var err error
 		preceded := b.Preceding()
-		if preceded || (b.Tracker.Marked() > 0 || b.Listens || p[0] == wire.MsgErrorResponse) && b.scanner.AtBoundary() && apart(b, p) {
+		if preceded || (b.Tracker.Marked() > 0 || b.Listens || p[0] == wire.MsgErrorResponse || p[0] == wire.MsgParameterStatus) && b.scanner.AtBoundary() && apart(b, p) {
 			out, n, err = b.edit(p, &seen)
 		} else if n, err = b.scan(p, &seen); err == nil {
 			out = p[:n]
@@ -86,7 +89,7 @@ func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
 	edits := b.Tracker.Marked() > 0 || b.Listens // only a holder begins that
 scan:
 	for n < len(p) {
-		if (edits || p[n] == wire.MsgErrorResponse) && b.scanner.AtBoundary() && breaksOff(b, p[n:]) {
+		if (edits || p[n] == wire.MsgErrorResponse || p[n] == wire.MsgParameterStatus && b.Diverted) && b.scanner.AtBoundary() && breaksOff(b, p[n:]) {
 			break
 		}
 		k, err := b.scanner.Scan(p[n:], &f)

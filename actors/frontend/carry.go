@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -123,6 +124,9 @@ func (f *Frontend) carried(c change, e *pgerr.Error) {
 		}
 		o.Params = b.Params
 		f.activate()
+	case b.Diverted:
+		b.Soiled = true
+		f.fallBack(reads.Refused, pool.Dirty)
 	case b.Login().Triggered.Fragile && c.from != b.Began.Settings:
 		f.waitAgain()
 	case c.from != none && !reset && !b.Login().Triggered.Fragile:
@@ -139,6 +143,9 @@ func (f *Frontend) carried(c change, e *pgerr.Error) {
 func (f *Frontend) skipped(c pool.Condition) {
 	b := f.backend
 	cancelled := b.Journal.Cancelled
+	if b.Diverted {
+		f.stats.Reads.Stays(reads.Refused)
+	}
 	f.conn.Stash(f.conn.Stashed()[b.Unsent:])
 	f.rewind(b.Skipped())
 	f.begun = backend.Preceded(b)

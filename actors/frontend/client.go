@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
 )
 
 // client is who a session's client is and where its work goes: all that the parts of a session know of it. It is set during the login. A
@@ -23,12 +24,18 @@ type client struct {
 	mode   Mode
 	target lane.Target
 	aimed  bool // the client chose the target itself
+	// reading is the setting reads, as the route has it unless the client chose.
+	reading reads.Mode
+	chose   bool
 }
 
 // setRoute makes r the session's route. A target that the client chose outlives its database's.
 func (c *client) setRoute(r *Route) {
 	if c.route = r; !c.aimed {
 		c.target = r.Target
+	}
+	if !c.chose {
+		c.reading = r.Reads
 	}
 }
 

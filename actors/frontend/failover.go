@@ -21,6 +21,7 @@ type failover struct {
 
 	proof    *replay.Proof   // nil if none is needed
 	history  *replay.History // of a block that may be repeated
+	begin    []byte          // takes the place of the history's requests, for a block that leaves its standby
 	repeated int             // how many of its requests were sent again
 	block    replay.Block    // in step aborted
 
@@ -97,6 +98,9 @@ func (r *failover) recall() time.Time {
 
 // start has the replacement, with the client's settings.
 func (r *failover) start(b *backend.Backend) move {
+	if r.begin != nil {
+		return r.ask(repeating, r.begin)
+	}
 	if r.proof == nil {
 		r.step = resent
 		return move{}
@@ -115,6 +119,10 @@ func (r *failover) answered(b *backend.Backend, answers []byte) move {
 	switch status := b.Tracker.Status(); {
 	case r.step == proving:
 		return r.prove(b, answers)
+	case r.begin != nil && status == wire.TxOpen:
+		return move{do: sendRequest}
+	case r.begin != nil:
+		return move{do: giveUp, reason: replay.NoServer, more: "the primary refused its BEGIN"}
 	case r.step == repeating:
 		return r.repeat(b)
 	case r.step == guarding && status == wire.TxOpen:

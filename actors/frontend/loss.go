@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
 )
@@ -56,9 +58,12 @@ func (f *Frontend) cut(why string) {
 	switch b := f.backend; {
 	case f.asked.on(before):
 		f.waitAgain()
-	case f.asked.on(aside):
+	case f.asked.on(aside), f.asked.on(behind) && b.Diverted && !b.Detour.Block: // a read has left nothing that its client relies on
 		f.giveBack(pool.Broken)
+		f.own.changes = nil
 		f.rest()
+	case f.phase == phase.Active && !f.terminated && retractable(b, &f.scanner):
+		f.fallBack(cmp.Or(b.Detour.Refusal, reads.Lost), pool.Broken)
 	case f.asked.on(handover):
 		f.giveBack(pool.Broken)
 		f.fail(pgerr.NotificationsMissed(errors.New(why)))

@@ -22,6 +22,7 @@ type place struct {
 	greetings map[greeted]*greeting
 	preludes  map[change]*backend.Prelude
 	wasted    map[drawing]time.Duration // see maxWaste
+	diverting diverting
 }
 
 // Bounds on what a place keeps. Clients can make up names, so a full map begins anew.

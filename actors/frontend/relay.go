@@ -15,6 +15,12 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 	b := f.backend
 	inBlock := b.Tracker.Status() != wire.TxIdle
 	if b.Tracker.AtRest() && f.scanner.AtBoundary() {
+		if b.Diverted && inBlock {
+			if why := f.own.leavesStandby(&f.client, b, p); why != 0 {
+				f.fallBack(why, f.own.leave(b, f.mode))
+				return p
+			}
+		}
 		b.Journal.Begin(&f.route.Failover, inBlock, f.own.changes != nil)
 		f.sessions.usage.request(&f.client, &f.own, b)
 	}
@@ -63,6 +69,7 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 	}
 	p = p[:len(p)-len(rest)]
 	b.Journal.Sent(p)
+	b.Detour.Sent = b.Detour.Sent || len(p) > 0
 	if out := ed.rest(p); len(out) > 0 {
 		f.stats.Received += uint64(len(out))
 		b.Write(out)
@@ -92,6 +99,11 @@ func (ed *edit) look(p, before []byte) (turned []byte, e *pgerr.Error) {
 	}
 	if ed.read = false; hasText || ed.route.MaxPacket > 0 {
 		if e := ed.route.forbids(p, ed.facts); e != nil {
+			return nil, e
+		}
+	}
+	if ed.b.Diverted {
+		if done, e := ed.gate(p, before); done {
 			return nil, e
 		}
 	}
@@ -151,7 +163,8 @@ func (r *Route) forbids(p []byte, facts sqltext.Facts) *pgerr.Error {
 	case p[0] == wire.MsgQuery && r.NoSimple:
 		return pgerr.SimpleQueryDisabled()
 	case (p[0] == wire.MsgQuery || p[0] == wire.MsgParse) && facts.Is(sqltext.SetsTarget):
-		return pgerr.FeatureNotSupported("the target of a session cannot be changed").WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby'.")
+		return pgerr.FeatureNotSupported("the reads and the target of a session cannot be changed").
+			WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby' or options='-c " + sqltext.ReadsOption + "=fresh'.")
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (f *Frontend) reused(p []byte, seen backend.Seen) []byte {
 	f.own.answered(b, seen)
 	request, _ := b.Journal.Request()
 	requested, began := f.requested, f.txBegan
-	f.stalled, b.Undone = false, false
+	f.stalled, b.Undone, b.Detour.Sent = false, false, false
 	if rest := f.relay(bytes.Clone(request)); len(rest) > 0 {
 		f.conn.Stash(slices.Concat(rest, f.conn.Stashed()))
 	}

@@ -10,7 +10,6 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -115,7 +114,7 @@ func (st *startup) readParameters(s *wire.Startup) *pgerr.Error {
 		return pgerr.As(err)
 	}
 	for _, p := range options {
-		if ignored["options"] && !st.deps.Names.Tracks(p.Name) && !strings.EqualFold(p.Name, sqltext.TargetOption) && !strings.EqualFold(p.Name, sqltext.RoleOption) {
+		if ignored["options"] && !st.deps.Names.Tracks(p.Name) && !aims(p.Name) {
 			continue
 		}
 		if e := st.take(p); e != nil {

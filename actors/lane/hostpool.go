@@ -32,6 +32,8 @@ type hostPool struct {
 	warm     int           // backends wanted even without waiters
 	effects  []pool.Effect
 	running  bool
+
+	diversions diversions
 }
 
 func newHostPool(l *Lane, host string) *hostPool {
@@ -214,7 +216,7 @@ func (hp *hostPool) setWarm() {
 	if (hp.host != "" && hp.host == v.WarmHost() || l.spares.at(hp)) && l.vacated.IsZero() {
 		n = max(n, v.Warm)
 	}
-	if hp == l.write && l.place.Refuses(ReadWrite) || slices.Contains(v.Candidates, hp.host) && l.primaryWanted() {
+	if hp == l.write && l.place.Refuses(ReadWrite) || slices.Contains(v.Candidates, hp.host) && l.primaryWanted() || !hp.diversions.wanted.IsZero() {
 		n = max(n, 1)
 	}
 	if n != hp.warm {

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
 )
 
 // waiters are the checkouts that have no answer yet, wherever they are.
@@ -49,7 +50,10 @@ func (l *Lane) checkout(co *Checkout) {
 	co.Owner = co
 	l.waiters.turn++
 	co.Turn = l.waiters.turn
-	hp := l.aim(co.Target)
+	hp := queueFor(l, co)
+	if hp == nil {
+		return
+	}
 	co.at, co.unplaced = hp, hp == l.unplaced
 	if l.place.Refuses(co.Target) {
 		l.refuse(hp, co)
@@ -60,6 +64,14 @@ func (l *Lane) checkout(co *Checkout) {
 		l.reportWaiting()
 		l.probeCandidates()
 	}
+}
+
+// queueFor is the host pool a checkout waits in; nil if it was answered instead.
+func queueFor(l *Lane, co *Checkout) *hostPool {
+	if co.Pass != nil {
+		return divert(l, co)
+	}
+	return l.aim(co.Target)
 }
 
 // aim is the host pool a checkout waits in: where its target and the view allow it, at a standby by the balance.
@@ -104,7 +116,7 @@ func (l *Lane) aim(t Target) *hostPool {
 // turnAway is for a checkout whose server refuses logins: another that may serve it takes it, else it hears the server's error.
 func (hp *hostPool) turnAway(co *Checkout) {
 	l := hp.lane
-	if next := l.aim(co.Target); next != hp && !next.machine.Refuses(l.loop.Now()) {
+	if next := l.aim(co.Target); co.Pass == nil && next != hp && !next.machine.Refuses(l.loop.Now()) {
 		l.requeue(co)
 		return
 	}
@@ -113,7 +125,10 @@ func (hp *hostPool) turnAway(co *Checkout) {
 
 // requeue puts a checkout that is in no queue in the one it belongs to, at its turn.
 func (l *Lane) requeue(co *Checkout) {
-	hp := l.aim(co.Target)
+	hp := queueFor(l, co)
+	if hp == nil {
+		return
+	}
 	co.at, co.unplaced = hp, co.unplaced || hp == l.unplaced
 	if l.place.Refuses(co.Target) {
 		l.refuse(hp, co)
@@ -252,6 +267,10 @@ func (l *Lane) refuse(hp *hostPool, co *Checkout) {
 }
 
 func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
+	if co.Pass != nil {
+		decline(l, co, reads.NoConnection)
+		return
+	}
 	waited := l.loop.Now().Sub(co.Enqueued)
 	if co.Target == ReadWrite {
 		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued)

@@ -152,6 +152,15 @@ func (s reads) silent(now time.Time, rows []election.HostRow) (hosts []string) {
 	return hosts
 }
 
+// contested is View.Contested. One that nobody can reach may be writing.
+func (s reads) contested(rows []election.HostRow, primary role.Observation) bool {
+	return slices.ContainsFunc(rows, func(r election.HostRow) bool {
+		w, o := s.hosts[r.Host], r.Last
+		return !r.Elected && !r.Foreign && o.Verdict.OutOfRecovery() && o.Timeline != 0 && o.Timeline == primary.Timeline && !o.SameServer(primary) &&
+			w != nil && w.kind != monitor.Closed && w.kind != monitor.Reset
+	})
+}
+
 // promoted are the hosts that are out of recovery.
 func promoted(rows []election.HostRow) (hosts []string) {
 	for _, row := range rows {

@@ -42,6 +42,8 @@ type View struct {
 	Standbys []string
 	// Late: none of Standbys answers its monitor in time, and the primary does: reads that may go to the primary do.
 	Late bool
+	// Contested: another server has written on the primary's timeline and may still, so a standby's position need not be of the primary's WAL.
+	Contested bool
 	// Reader is a primary that is read-only by its own settings, while nobody is elected: it serves what need not go to a standby. "" for none.
 	Reader string
 	// Closing are the hosts that answer new connections with 57P03. A smart shutdown waits for the others: they end as they come to rest.
@@ -95,7 +97,7 @@ func (v *View) Holds(writes bool) bool { return v.Asking || v.Resting || writes 
 func (v *View) ActsLike(w *View) bool {
 	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Asking == w.Asking && v.Resting == w.Resting &&
 		v.Floor == w.Floor && v.SystemID == w.SystemID && v.NoTimelines == w.NoTimelines && v.State == w.State && v.Balance == w.Balance && v.Warm == w.Warm && v.Refuse == w.Refuse &&
-		v.Late == w.Late && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
+		v.Late == w.Late && v.Contested == w.Contested && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&
 		v.ServesReadOnly == w.ServesReadOnly && v.Reader == w.Reader && slices.Equal(v.Closing, w.Closing) &&
 		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked && slices.Equal(v.Rivals, w.Rivals)

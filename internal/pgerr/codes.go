@@ -14,6 +14,7 @@ const (
 	InvalidStatementName       = "26000" // invalid_sql_statement_name
 	InFailedTransaction        = "25P02"
 	SerializationFailure       = "40001"
+	DeadlockDetected           = "40P01"
 	IdleInTransactionTimeout   = "25P03"
 	TransactionTimeout         = "25P04"
 	InvalidAuthorization       = "28000"
@@ -30,6 +31,7 @@ const (
 	AdminShutdown              = "57P01"
 	CrashShutdown              = "57P02"
 	CannotConnectNow           = "57P03"
+	DatabaseDropped            = "57P04"
 	IdleSessionTimeout         = "57P05"
 	SystemError                = "58000"
 	ConfigFileError            = "F0000"

@@ -5,6 +5,7 @@ package reads
 import (
 	"iter"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/metrics"
 )
 
@@ -23,10 +24,10 @@ var Words = [...]string{"primary", "fresh", "lagging"}
 
 func (m Mode) String() string { return Words[m] }
 
-// Reason is why the primary has served a read whose text would allow a standby. The zero value is none.
+// Reason is why the primary has served a read. The zero value is none.
 type Reason uint8
 
-// The reasons.
+// The reasons. docs/reads.md has them for users.
 const (
 	Pinned       Reason = iota + 1 // the client listens to channels, or cannot leave the primary's connection
 	Pipeline                       // the request has more statements, is followed by others, or is not all there
@@ -42,13 +43,27 @@ const (
 	Refused                        // the standby has refused it
 	Conflict                       // the standby has cancelled it for its recovery
 	Lost                           // the standby's connection has ended
-	reasons
+	byText                         // and those of ByText
+	reasons      = byText + Reason(catalog.NotARead) - 1
 )
 
-var names = [reasons]string{"", "pinned", "pipeline", "serializable", "catalog_due", "no_standby", "no_primary", "no_position", "timeline", "behind",
+// ByText is the reason for a verdict on a text; none for one that any server may answer.
+func ByText(r catalog.Reason) Reason {
+	if r == catalog.Anywhere {
+		return 0
+	}
+	return byText + Reason(min(r, catalog.Several)) - 1 // what begins like a read and is none has more behind it
+}
+
+var names = [byText]string{"", "pinned", "pipeline", "serializable", "catalog_due", "no_standby", "no_primary", "no_position", "timeline", "behind",
 	"stalled", "no_connection", "refused", "conflict", "lost"}
 
-func (r Reason) String() string { return names[r] }
+func (r Reason) String() string {
+	if r >= byText {
+		return catalog.Reason(r - byText + 1).String()
+	}
+	return names[r]
+}
 
 // Counts are those of the reads of clients whose mode is not Primary. A read is a request outside of a block that runs SELECT, VALUES, TABLE or
 // WITH, or a block that begins READ ONLY. Each counts once.

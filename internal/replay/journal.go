@@ -33,6 +33,8 @@ type Journal struct {
 	Garbled bool
 	// Guarded: the open READ ONLY block is ours, so 25006 says nothing about the server's role.
 	Guarded bool
+	// Least is how many bytes of a request are kept whatever the Policy says.
+	Least int
 
 	sent    []byte
 	from    int // where the present request begins in sent
@@ -47,7 +49,7 @@ func (j *Journal) Reset() { *j = Journal{sent: j.sent[:0], answers: j.answers} }
 
 // Begin starts a request to a server at rest. changed: earlier requests may have changed the session.
 func (j *Journal) Begin(p *Policy, inBlock, changed bool) {
-	j.Forwarded, j.Cancelled, j.kept, j.limit = false, false, true, p.MaxBytes
+	j.Forwarded, j.Cancelled, j.kept, j.limit = false, false, true, max(p.MaxBytes, j.Least)
 	j.Changed = changed || inBlock && j.Changed
 	if !inBlock {
 		if j.history = p.Transactions; j.history {

@@ -100,7 +100,7 @@ const (
 	Rewinds
 	// Restores: a statement of it leads settings back to those of the login, if only until the transaction ends.
 	Restores
-	// SetsTarget: it sets TargetOption or RoleOption, which a server would take without any effect.
+	// SetsTarget: it sets TargetOption, RoleOption or ReadsOption, which a server would take without any effect.
 	SetsTarget
 	// Defines: it may change the catalog by itself. What functions do does not count.
 	Defines
@@ -116,6 +116,9 @@ const (
 	TargetOption = "fencepost.target"
 	RoleOption   = "pgdog.role"
 )
+
+// ReadsOption is the startup option by which a client chooses the setting reads for itself.
+const ReadsOption = "fencepost.reads"
 
 // Mention is a name, keyword or operator in a text.
 type Mention struct {

@@ -178,7 +178,7 @@ func (r *reader) set(head Token) {
 
 // assigns notes an assignment that has a name.
 func (r *reader) assigns(a Assignment) {
-	if (string(a.Name) == TargetOption || string(a.Name) == RoleOption) && !r.Unsure && r.Peek().Class != End {
+	if (string(a.Name) == TargetOption || string(a.Name) == RoleOption || string(a.Name) == ReadsOption) && !r.Unsure && r.Peek().Class != End {
 		r.traits |= SetsTarget
 	}
 	if !a.Local {

@@ -94,26 +94,32 @@ func wholeString(body []byte) ([]byte, bool) {
 
 // Columns reads the body of a DataRow of n columns, nil for NULL; they point into it. ok is false when it is anything else.
 func Columns(body []byte, n int) (values [][]byte, ok bool) {
-	if len(body) < 2 || int(binary.BigEndian.Uint16(body)) != n {
+	if values = make([][]byte, n); !ColumnsInto(values, body) {
 		return nil, false
 	}
+	return values, true
+}
+
+// ColumnsInto is Columns without an allocation, for as many as values has room for.
+func ColumnsInto(values [][]byte, body []byte) bool {
+	if len(body) < 2 || int(binary.BigEndian.Uint16(body)) != len(values) {
+		return false
+	}
 	body = body[2:]
-	values = make([][]byte, n)
 	for i := range values {
 		if len(body) < 4 {
-			return nil, false
+			return false
 		}
 		size := int(int32(binary.BigEndian.Uint32(body)))
-		body = body[4:]
-		if size < 0 {
+		if values[i], body = nil, body[4:]; size < 0 {
 			continue
 		}
 		if len(body) < size {
-			return nil, false
+			return false
 		}
 		values[i], body = body[:size:size], body[size:]
 	}
-	return values, len(body) == 0
+	return len(body) == 0
 }
 
 // BindParameter returns the value of $n in the body of a Bind, which may be cut off; nil if it is NULL or not there.

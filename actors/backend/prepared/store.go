@@ -53,6 +53,7 @@ type Statement struct {
 	facts   sqltext.Facts
 	reach   catalog.Reach
 	reachBy *catalog.Catalog // nil: it is not kept
+	choice  choice
 }
 
 // size is what the statement counts for in bounds on bytes.

@@ -1,0 +1,171 @@
+package catchup
+
+import (
+	"slices"
+	"time"
+
+	"fencepost/internal/reads"
+)
+
+// These follow each event, in this order.
+
+// pass releases the reads that a standby has caught up with.
+func (m *Machine) pass(now time.Time) {
+	if len(m.placed) == 0 {
+		return
+	}
+	var reached uint64
+	for i := range m.standbys {
+		if s := &m.standbys[i]; s.counts(now, &m.view) {
+			if s.hasAll(&m.position) {
+				m.position.End = min(m.position.End, s.last.Replayed)
+			}
+			reached = max(reached, s.last.Replayed)
+		}
+	}
+	n := 0
+	for ; n < len(m.placed); n++ {
+		r := &m.placed[n]
+		if r.end = min(r.end, m.position.End); r.end > reached || reached == 0 { // a later position has all commits of an earlier one
+			break
+		}
+		if until := r.placed.Add(peerPatience); now.Before(until) && until.Before(r.deadline()) && m.awaitsPeer(r) {
+			m.due = earlier(m.due, until)
+			break
+		}
+		m.grant(now, r)
+	}
+	m.placed = slices.Delete(m.placed, 0, n)
+}
+
+// awaitsPeer reports whether a standby that lacks a read's position is being asked for the first time.
+func (m *Machine) awaitsPeer(r *read) bool {
+	for i := range m.standbys {
+		if s := &m.standbys[i]; s.tries == 1 && !s.asking.IsZero() && s.follows(&m.view) && s.last.Replayed < r.end {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *Machine) grant(now time.Time, r *read) {
+	if now.Sub(r.arrived) < m.missedWait {
+		m.missed, m.missedWait, m.hopeless, m.probePause = time.Time{}, 0, 0, 0
+	}
+	if w := r.waiter; w != nil {
+		w.Pass = Pass{Primary: m.view.Primary, Epoch: m.view.Epoch, Asked: r.asked, End: r.end, Standbys: w.Pass.Standbys[:0]}
+		for i := range m.standbys {
+			if s := &m.standbys[i]; s.counts(now, &m.view) && s.last.Replayed >= r.end {
+				w.Pass.Standbys = append(w.Pass.Standbys, Standby{s.host, s.server, s.asked})
+			}
+		}
+	}
+	m.release(r, 0)
+}
+
+// expire sends the reads to the primary whose wait is over.
+func (m *Machine) expire(now time.Time) {
+	if len(m.placed)+len(m.asked)+len(m.unasked) == 0 {
+		m.expiry = time.Time{}
+	}
+	if m.expiry.IsZero() || now.Before(m.expiry) {
+		m.due = earlier(m.due, m.expiry)
+		return
+	}
+	m.expiry = time.Time{}
+	for _, list := range [...]*[]read{&m.placed, &m.asked, &m.unasked} {
+		*list = slices.DeleteFunc(*list, func(r read) bool {
+			if now.Before(r.deadline()) {
+				m.expiry = earlier(m.expiry, r.deadline())
+				return false
+			}
+			m.miss(now, &r)
+			return true
+		})
+	}
+	m.due = earlier(m.due, m.expiry)
+}
+
+func (m *Machine) miss(now time.Time, r *read) {
+	why := reads.NoPosition
+	for i := range m.standbys {
+		switch s := &m.standbys[i]; {
+		case s.server == nil || r.placed.IsZero():
+		case s.follows(&m.view):
+			why = reads.Behind
+		case why != reads.Behind:
+			why = reads.Timeline
+		}
+	}
+	switch {
+	case r.wait > m.missedWait:
+		m.missed, m.missedWait = now, r.wait
+	case !r.arrived.Before(m.missed): // those that waited together may have met one pause of this process
+		if m.hopeless, m.despair = max(m.hopeless, r.wait), why; why == reads.Behind {
+			m.despair = reads.Stalled
+		}
+	}
+	m.release(r, why)
+}
+
+// probe places a read of the machine's own while others do not wait.
+func (m *Machine) probe(now time.Time) {
+	switch {
+	case m.hopeless == 0 || m.probing || m.against() != 0:
+	case m.probeAt.IsZero():
+		m.probePause = min(max(2*m.probePause, firstProbe), lastProbe)
+		m.probeAt = now.Add(m.probePause)
+		fallthrough
+	case now.Before(m.probeAt):
+		m.due = earlier(m.due, m.probeAt)
+	default:
+		m.probing, m.probeAt, m.beside = true, time.Time{}, 0
+		m.add(read{wait: m.hopeless, arrived: now})
+		m.due = earlier(m.due, m.expiry)
+	}
+}
+
+// askPrimary reports whether it has asked: for the reads that have gathered, or to vouch for a standby.
+func (m *Machine) askPrimary(now time.Time) bool {
+	if m.asking {
+		return false
+	}
+	vouches := len(m.placed) > 0 && slices.ContainsFunc(m.standbys, func(s standby) bool { return !s.vouched && s.follows(&m.view) })
+	switch {
+	case vouches:
+	case len(m.unasked) == 0:
+		return false
+	case len(m.unasked) < min(m.beside/gatherShare, maxGathered):
+		if until := m.sent.Add(min(maxGathering, m.unasked[0].wait/4)); now.Before(until) {
+			m.due = earlier(m.due, until)
+			return false
+		}
+	}
+	m.asking, m.sent, m.asked, m.unasked = true, now, m.unasked, m.asked
+	for i := range m.standbys {
+		s := &m.standbys[i]
+		if s.claimed = 0; s.follows(&m.view) {
+			s.claimed = s.last.Replayed
+		}
+	}
+	m.emit(Effect{Kind: AskPrimary, Host: m.view.Primary})
+	return true
+}
+
+// askStandbys asks those that lack what a read waits for. Beside the primary it asks those whose answer is getting old.
+func (m *Machine) askStandbys(now time.Time, beside bool) {
+	for i := range m.standbys {
+		s := &m.standbys[i]
+		old := now.Sub(s.asked) >= maxAge/2
+		switch {
+		case !s.asking.IsZero():
+		case !(old && beside) && (len(m.placed) == 0 || !old && s.follows(&m.view) && s.last.Replayed >= m.position.End):
+		case now.Before(s.next):
+			m.due = earlier(m.due, s.next)
+		default:
+			s.asking = now
+			s.tries++
+			m.emit(Effect{Kind: AskStandby, Host: s.host})
+		}
+	}
+}

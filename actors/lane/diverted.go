@@ -1,0 +1,131 @@
+package lane
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"fencepost/actors/barrier/catchup"
+	"fencepost/actors/lane/pool"
+	"fencepost/actors/shard"
+	"fencepost/internal/reads"
+)
+
+// A checkout with a Pass is a read that a standby is to serve in the primary's place. It waits in a standby's queue while that moves. In
+// every other case it is declined, and its frontend asks for the primary.
+
+const (
+	// A queue that has not moved for stuckAfter is left alone for stuckFor. No read stays in one for longer than maxDiverted.
+	stuckAfter  = 50 * time.Millisecond
+	stuckFor    = time.Second
+	maxDiverted = time.Second
+)
+
+// diversions are what a host pool remembers of such checkouts.
+type diversions struct {
+	gave   time.Time // when one last got a connection
+	stuck  time.Time // until when it gets none unless a connection is idle
+	wanted time.Time // until when a connection is kept open, because its logins failed for one
+}
+
+// divert is the host pool in which a checkout with a Pass waits; nil if it was declined.
+func divert(l *Lane, co *Checkout) (best *hostPool) {
+	hosts, now := l.place.Standbys, l.loop.Now()
+	co.Beside, co.declined.Moved = 0, ""
+	if l.paused || l.place.Late || len(hosts) == 0 || l.view.Static {
+		decline(l, co, reads.NoStandby)
+		return nil
+	}
+	first := 0
+	switch l.view.Balance {
+	case shard.RoundRobin:
+		l.waiters.next++
+		first = l.waiters.next
+	case shard.Random:
+		first = rand.IntN(len(hosts))
+	}
+	why := reads.NoStandby
+	for i := range hosts {
+		host := hosts[(first+i)%len(hosts)]
+		hp := l.hostPool(host)
+		if co.Beside += hp.machine.Waiting() + hp.machine.Count(pool.Leased); !co.Pass.Unproved && co.Pass.At(host) == nil {
+			continue
+		}
+		if why = reads.NoConnection; takesReads(hp, now) && (best == nil || l.view.Balance == shard.LeastWaiting && hp.load() < best.load()) {
+			best = hp
+		}
+	}
+	if best == nil {
+		decline(l, co, why)
+	}
+	return best
+}
+
+func takesReads(hp *hostPool, now time.Time) bool {
+	switch m := hp.machine; {
+	case m.Count(pool.Idle) > 0:
+		return true
+	case m.Failing():
+		hp.diversions.wanted = now.Add(2 * idleTick) // no read waits to find out whether they work again
+		hp.setWarm()
+		return false
+	}
+	return !now.Before(hp.diversions.stuck)
+}
+
+func decline(l *Lane, co *Checkout, why reads.Reason) {
+	l.waiters.answered(co)
+	co.declined.Req, co.declined.Why = co.Req, why
+	l.root.Send(co.From, &co.declined)
+}
+
+// offerDiverted leases a connection that the Pass admits.
+func offerDiverted(e *entry, co *Checkout) {
+	hp, l := e.hp, e.hp.lane
+	sh := l.spec.Shard
+	doubted, _ := sh.InDoubt() // before the view: see weigh
+	v := sh.Current()
+	admission := catchup.Unknown
+	if p := e.known(); p != nil && p.InRecovery && !e.b.Shadowed() && e.shard == sh && slices.Contains(v.Standbys, hp.host) {
+		admission = co.Pass.Admits(hp.host, e.b.Login().Proof)
+	}
+	switch {
+	case !co.Pass.Holds(v.Elected, v.Epoch, doubted):
+		e.putBack(nil)
+		decline(l, co, reads.NoPrimary)
+	case admission == catchup.Admitted:
+		hp.diversions.gave, hp.diversions.stuck = l.loop.Now(), time.Time{}
+		e.give(co)
+	case admission == catchup.Outlived:
+		e.close(co)
+	default:
+		if admission == catchup.Moved {
+			co.declined.Moved = hp.host
+		}
+		e.putBack(nil)
+		decline(l, co, reads.NoPosition)
+	}
+}
+
+// tickDiverted declines the checkouts that have waited for too long.
+func tickDiverted(hp *hostPool) {
+	l, d := hp.lane, &hp.diversions
+	now := l.loop.Now()
+	if !d.wanted.IsZero() && !now.Before(d.wanted) {
+		d.wanted = time.Time{}
+		hp.setWarm()
+	}
+	if hp == l.write || hp.machine.Waiting() == 0 {
+		return
+	}
+	stuck := now.Sub(d.gave) >= stuckAfter
+	for _, w := range hp.machine.Withdraw(func(w *pool.Waiter) bool {
+		waited := now.Sub(w.Enqueued)
+		return w.Owner.(*Checkout).Pass != nil && (waited >= maxDiverted || stuck && waited >= stuckAfter)
+	}) {
+		if stuck {
+			d.stuck = now.Add(stuckFor)
+		}
+		decline(l, w.Owner.(*Checkout), reads.NoConnection)
+	}
+}

@@ -1,0 +1,23 @@
+package pgerr
+
+const onThePrimary = "Begin the block with /* fencepost: primary */ BEGIN READ ONLY, or connect with options='-c fencepost.reads=primary'."
+
+// NotOnStandby is for a statement in a READ ONLY block on a standby that would lock or keep something there. It is not carried out.
+func NotOnStandby() *Error {
+	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
+		Message: "advisory locks and session state cannot be had in a READ ONLY block that runs on a standby", Hint: onThePrimary}
+}
+
+// BehindReadOnlyBlock is for a request that ends a READ ONLY block on a standby and goes on. What lies behind the end is not carried out.
+func BehindReadOnlyBlock() *Error {
+	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
+		Message: "a request cannot go on behind the end of a READ ONLY block that runs on a standby",
+		Hint:    "Send COMMIT or ROLLBACK by itself. " + onThePrimary}
+}
+
+// PinnedToStandby is for a client whose read has left something, which reason names, in its session on a standby.
+func PinnedToStandby(reason string) *Error {
+	return &Error{Severity: SeverityFatal, Code: FeatureUnsupported,
+		Message: "a read has left session state on a standby, where the session cannot stay",
+		Detail:  "The session has: " + reason + ".", Hint: onThePrimary}
+}

@@ -1,0 +1,113 @@
+package role
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+)
+
+// The questions of the barrier for fresh reads. Like the identity queries, each is one statement with one row that any role may ask.
+const (
+	// PositionQuery is for a primary, and fails in recovery. Its snapshot is taken before its functions run, so every commit in the snapshot
+	// lies below the insert position.
+	PositionQuery = `SELECT pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.txid_current_snapshot(), pg_catalog.current_setting('wal_block_size'),` +
+		` pg_catalog.pg_current_wal_flush_lsn(), pg_catalog.current_setting('default_transaction_isolation')`
+
+	// ReplayQuery is for a standby. The timeline comes last: a standby that changes to another while the query runs must not show the position
+	// of the new one under the number of the old.
+	ReplayQuery = replayHead + `greatest(` + receivedTimeline + `, ` + controlTimeline + `)`
+
+	// ReplayQueryNoControl is for a server that needs IdentityQueryNoControl.
+	ReplayQueryNoControl = replayHead + receivedTimeline
+
+	// PositionColumns is how many columns each of them has.
+	PositionColumns = 5
+
+	replayHead = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.pg_last_wal_replay_lsn(), pg_catalog.pg_last_wal_receive_lsn(),` +
+		` pg_catalog.txid_snapshot_xmin(pg_catalog.txid_current_snapshot()), `
+	receivedTimeline = `(pg_catalog.pg_stat_get_wal_receiver()).received_tli`
+)
+
+// Position is a primary's answer to PositionQuery.
+type Position struct {
+	// End is reached by a standby exactly when it has replayed the last record that was begun.
+	End     uint64
+	Flushed uint64
+	// Xmax is above the ID of every transaction that has ended. Ended grows with each that has written.
+	Xmax, Ended uint64
+	// Serializable is the level at which transactions run that name none.
+	Serializable bool
+}
+
+// Replay is a standby's answer to ReplayQuery. What the server does not know or tell is 0.
+type Replay struct {
+	InRecovery         bool
+	Replayed, Received uint64
+	Xmin               uint64 // the end of every transaction below it has been replayed
+	Timeline           uint32 // as Identity.Timeline
+}
+
+// longestHeader is that of a segment's first page, SizeOfXLogLongPHD in xlog_internal.h. The insert position on an empty page lies behind
+// the header, and replay ends in front of it. No record begins and ends within so many bytes of a page: the shortest header has 20, the
+// shortest record 24.
+const longestHeader = 40
+
+// ParsePosition reads the row of PositionQuery, in text format. It allocates only for an error.
+func ParsePosition(row *[PositionColumns][]byte) (p Position, err error) {
+	r := positionReader{}
+	p.End, p.Flushed, p.Serializable = r.lsn(row[0]), r.lsn(row[3]), string(row[4]) == "serializable"
+	_, rest, _ := bytes.Cut(row[1], []byte(":"))
+	xmax, running, whole := bytes.Cut(rest, []byte(":"))
+	p.Xmax = r.number(xmax)
+	if p.Ended = p.Xmax; len(running) > 0 {
+		p.Ended -= uint64(1 + bytes.Count(running, []byte(",")))
+	}
+	page := r.number(row[2])
+	if r.failed || !whole || p.End == 0 || p.Flushed == 0 || p.Xmax == 0 || page <= longestHeader {
+		return Position{}, senseless(row)
+	}
+	if offset := p.End % page; offset <= longestHeader {
+		p.End -= offset
+	}
+	return p, nil
+}
+
+// ParseReplay is ParsePosition for ReplayQuery.
+func ParseReplay(row *[PositionColumns][]byte) (Replay, error) {
+	r := positionReader{}
+	p := Replay{InRecovery: string(row[0]) == "t", Replayed: r.lsn(row[1]), Received: r.lsn(row[2]), Xmin: r.number(row[3])}
+	timeline := r.number(row[4])
+	if p.Timeline = uint32(timeline); r.failed || uint64(p.Timeline) != timeline || !p.InRecovery && string(row[0]) != "f" {
+		return Replay{}, senseless(row)
+	}
+	return p, nil
+}
+
+func senseless(row *[PositionColumns][]byte) error {
+	var text []byte
+	for _, value := range row {
+		text = append(append(text, ' '), clip(value)...)
+	}
+	return fmt.Errorf("position: the row %q makes no sense", text[1:])
+}
+
+// positionReader reads values of which NULL is 0.
+type positionReader struct{ failed bool }
+
+func (r *positionReader) number(value []byte) uint64 {
+	if value == nil {
+		return 0
+	}
+	n, err := strconv.ParseUint(string(value), 10, 64)
+	r.failed = r.failed || err != nil
+	return n
+}
+
+func (r *positionReader) lsn(value []byte) uint64 {
+	if value == nil {
+		return 0
+	}
+	n, err := ParseLSN(string(value))
+	r.failed = r.failed || err != nil
+	return n
+}

@@ -1,0 +1,73 @@
+package sqltext
+
+import "bytes"
+
+// Course is what a text does to a READ ONLY block that it begins or runs in, for whoever must not let it get out of that block.
+type Course struct {
+	// Begins: its first statement is a BEGIN, and Beginning is what that says.
+	Begins    bool
+	Beginning Beginning
+	// Ends: a statement ends the block. Outlives: something may run behind that, be it the next block of AND CHAIN.
+	Ends, Outlives bool
+	// Locks: it names a function for advisory locks.
+	Locks bool
+	// Primary: a comment asks for the primary.
+	Primary bool
+}
+
+// ReadCourse reads a text of which f are the facts. A zero byte ends it if it has one. It allocates nothing.
+func ReadCourse(text []byte, f Facts) (c Course) {
+	l := Lex(text)
+	if f.Is(Plain) && !contains(l.text, "dvis") && !contains(l.text, "epos") {
+		return c
+	}
+	first, atHead := true, true
+	for t := l.Any(); t.Class != End; t = l.Any() {
+		switch {
+		case t.Class == Comment:
+			c.Primary = c.Primary || AsksForPrimary(l.Bytes(t))
+		case t.Sign == ';':
+			atHead = true
+		case atHead:
+			one := classify(l, t)
+			if first && one.Kind == Begin {
+				rest := l
+				for !rest.Next().Ends() {
+				}
+				c.Beginning, c.Begins = ReadBegin(l.text[t.Start:rest.at])
+			}
+			c.Outlives = c.Outlives || c.Ends || one.Is(EndsFirst) && one.Kind == Opaque
+			c.Ends = c.Ends || one.Is(EndsFirst)
+			first, atHead = false, false
+		case t.IsName():
+			c.Locks = c.Locks || locksAdvisory(bytes.Trim(l.Bytes(t), `"`))
+		}
+	}
+	c.Outlives = c.Outlives || l.Unsure && mayEndLater(l.text)
+	return c
+}
+
+func locksAdvisory(name []byte) bool {
+	for _, prefix := range [...]string{"pg_advisory_lock", "pg_advisory_xact_lock", "pg_try_advisory_"} {
+		if len(name) >= len(prefix) && is(name[:len(prefix)], prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayEndLater reports whether a statement that ends a block may follow any semicolon, wherever a server takes strings to end.
+func mayEndLater(text []byte) bool {
+	l := Lexer{text: text}
+	for at := 0; ; {
+		n := bytes.IndexByte(text[at:], ';')
+		if n < 0 {
+			return false
+		}
+		at = over(text, at+n+1, white)
+		word := Token{Class: Word, Start: at, End: over(text, at, inWord)}
+		if l.Is(word, "commit", "end", "rollback", "abort", "prepare") || bytes.HasPrefix(text[at:], []byte("--")) || bytes.HasPrefix(text[at:], []byte("/*")) {
+			return true
+		}
+	}
+}
