@@ -119,11 +119,11 @@ func unreported(b *Backend, p []byte, seen *Seen) []byte {
 		if s.scanner.AtBoundary() {
 			s.hidden, s.muted = p[0] == wire.MsgParameterStatus, p[0] != wire.MsgReadyForQuery
 		}
+		if !s.muted && b.Diverted && !b.Detour.Sets {
+			s.told.Reports = s.told.Reports.As(b.Reports, ReadOnly) // see conceals
+		}
 		if !s.muted && s.told != b.Told {
 			seen.Params = true
-			if b.Diverted && !b.Detour.Sets {
-				s.told.Reports = s.told.Reports.As(b.Reports, ReadOnly) // see conceals
-			}
 			return slices.Concat(out, b.deps.Names.Tell(s.told, b.Told), p)
 		}
 		_, n, err := s.scanner.Next(p)

@@ -25,10 +25,10 @@ func (o *own) leavesStandby(c *client, b *backend.Backend, p []byte) reads.Reaso
 	})
 	open := b.Tracker.Status() == wire.TxOpen
 	switch {
-	case block.why == 0, o.changes != nil, b.Journal.Changed:
+	case block.why == 0, o.changes != nil:
 	case b.Detour.Wary && open:
 		return block.why
-	case block.why == reads.Pipeline && first.Is(sqltext.EndsFirst) && (open || first.Kind == sqltext.Rollback):
+	case block.why == reads.Pipeline && first.Is(sqltext.EndsFirst) && (open || first.Kind == sqltext.Rollback) && !b.Journal.Changed:
 		return block.why
 	}
 	return 0

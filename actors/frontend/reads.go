@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/barrier"
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/frontend/phase"
@@ -121,7 +122,7 @@ func (c *client) verdict(o *own, s statement, primary bool) reads.Reason {
 	if s.text != nil {
 		stays = ch.Choose(known, s.text)
 	} else {
-		stays = o.names.Choose(ch, known, s.name)
+		stays = prepared.Choose(o.names, ch, known, s.name)
 	}
 	if stays == catalog.Anywhere && primary && w.Due(now) {
 		return reads.Looking

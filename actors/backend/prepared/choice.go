@@ -11,7 +11,7 @@ type choice struct {
 }
 
 // Choose is the verdict on a statement of the client's: why it stays on the primary. A named one is judged once for each catalog.
-func (n *Names) Choose(ch *catalog.Chooser, c *catalog.Catalog, name []byte) catalog.Reason {
+func Choose(n *Names, ch *catalog.Chooser, c *catalog.Catalog, name []byte) catalog.Reason {
 	o := n.byName[string(significant(name))]
 	switch {
 	case len(name) == 0 && n.kept:
