@@ -108,6 +108,9 @@ func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsco
 	}
 	l := &link{conn: h.Conn, fe: h.Frontend, pid: h.PID, secret: h.SecretKey, limit: cfg.Unanswered}
 	l.release = context.AfterFunc(life, func() { l.conn.Close() })
+	if cfg.knocking {
+		return l, nil
+	}
 	if f := l.choose(); f != nil {
 		l.close()
 		return nil, f

@@ -121,14 +121,24 @@ func (m *machine) probeNow(now time.Time) []effect {
 }
 
 func (m *machine) setMode(now time.Time, mode Mode) []effect {
-	m.mode = Mode{Interval: max(mode.Interval, time.Millisecond), Backoff: max(mode.Backoff, time.Millisecond)}
+	mode.Interval, mode.Backoff = max(mode.Interval, time.Millisecond), max(mode.Backoff, time.Millisecond)
+	m.mode = mode
 	switch m.phase {
 	case resting:
 		m.dialAt = m.restSince.Add(m.backoff())
 	case idle:
-		m.askAt = m.askedAt.Add(m.mode.Interval)
+		m.askAt = m.due()
 	}
 	return m.tick(now)
+}
+
+// due is when the mode calls for the next probe.
+func (m *machine) due() time.Time {
+	at := m.askedAt.Add(m.mode.Interval)
+	if m.mode.Together {
+		return Gather(at, m.mode.Interval)
+	}
+	return at
 }
 
 // reconnect gives up a connection that was dialled before a time, and makes another one at once.
@@ -186,7 +196,7 @@ func (m *machine) senseless(now time.Time, f *failure) []effect {
 // goOn sets the next probe after one that is over.
 func (m *machine) goOn(now time.Time, effects []effect) []effect {
 	m.phase = idle
-	m.askAt = m.askedAt.Add(m.mode.Interval)
+	m.askAt = m.due()
 	if m.again {
 		m.askAt = earlier(m.askAt, m.askedAt.Add(probeGap))
 	}

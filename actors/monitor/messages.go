@@ -16,6 +16,10 @@ type (
 	Mode struct {
 		Interval time.Duration // from asking to asking; below 1 ms: as 1 ms
 		Backoff  time.Duration // the longest wait between attempts to connect; below 1 ms: as 1 ms
+		// Together: probes are asked a little early, at the moments of Gather.
+		Together bool
+		// Unused: no server connection of a pool is open, so a smart shutdown concerns no client, and is looked for less often.
+		Unused bool
 	}
 	// Reconnect has a monitor whose connection was dialled before Before give it up and connect anew, at once: a newer connection
 	// to the same address leads to another server.
@@ -236,6 +240,16 @@ const (
 	LongBackoff     = 500 * time.Millisecond
 	ShortBackoff    = 100 * time.Millisecond // while a write waits
 )
+
+// Gather moves a time back to a tenth of a second, unless that is much of the interval before it. Waking the process costs more than a probe does, so
+// idle shards share their wake-ups.
+func Gather(t time.Time, interval time.Duration) time.Time {
+	const step = 100 * time.Millisecond
+	if interval < 5*step {
+		return t
+	}
+	return t.Add(-time.Duration(t.UnixNano()) % step)
+}
 
 // Pace is the Mode for a shard's situation. interval is role_check_interval; urgent: the shard is in doubt or not Healthy;
 // writeWaits: a client waits for the primary. urgentFor is how long either has been so.

@@ -48,6 +48,8 @@ type Config struct {
 	Knock      time.Duration // between looks whether the server still takes connections: 5 s
 
 	Log zerolog.Logger
+
+	knocking bool // the connection is to ask nothing
 }
 
 // DefaultUnanswered is the default of Config.Unanswered.
@@ -100,6 +102,7 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.execute(ctx, now, m.machine.probeNow(now))
 	case *Mode:
 		m.cfg.Mode = *msg
+		m.worker.unused.Store(msg.Unused)
 		m.execute(ctx, now, m.machine.setMode(now, *msg))
 	case *Reconnect:
 		m.execute(ctx, now, m.machine.reconnect(now, msg.Before, errOutrun))
@@ -145,6 +148,7 @@ func (m *monitor) started(ctx actor.Context, now time.Time) {
 func (m *monitor) startWorker(ctx actor.Context) {
 	root, self := ctx.ActorSystem().Root, ctx.Self()
 	m.worker = startWorker(new(*m.cfg), func(r any) { root.Send(self, r) }) // a copy: Mode changes
+	m.worker.unused.Store(m.cfg.Mode.Unused)
 }
 
 func (m *monitor) dialed(ctx actor.Context, now time.Time, msg dialed) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 )
 
@@ -19,6 +20,7 @@ type worker struct {
 	jobs   chan job // holds one, so that the actor never waits
 	report func(any)
 	link   *link
+	unused atomic.Bool // Mode.Unused: the actor sets it, knock reads it
 
 	rejected  bool               // the last login was
 	database  string             // in which the monitor's own login succeeded last
@@ -97,7 +99,7 @@ func (w *worker) do(j job) (r any) {
 func (w *worker) open(cfg Config, limit time.Duration) (f *failure) {
 	if w.link, f = connect(w.life, &cfg, limit); f == nil {
 		w.beside, w.endBeside = context.WithCancel(w.life)
-		go w.knock(w.beside, cfg)
+		go w.knock(w.beside, cfg, w.link.pid)
 	}
 	return f
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 )
@@ -173,6 +174,9 @@ func (a *decider) arm(now time.Time) {
 	next := now.Add(tickEvery)
 	if ttl := a.mem.settings.Election.TTL; ttl > 0 {
 		next = now.Add(min(tickEvery, ttl/beatsPerTTL)) // see Shard.Current
+	}
+	if a.rest.quiet {
+		next = monitor.Gather(next, next.Sub(now))
 	}
 	sooner := func(t time.Time) {
 		if !t.IsZero() && t.Before(next) {

@@ -115,7 +115,7 @@ func (m *monitors) setMode(ctx actor.Context, mode monitor.Mode, measured, quiet
 	for _, h := range m.order {
 		w, own := m.hosts[h.Host], mode
 		if w.standby && !(w.rests && quiet) || measured {
-			own.Interval = min(own.Interval, monitor.StandbyInterval)
+			own.Interval, own.Together = min(own.Interval, monitor.StandbyInterval), false
 		}
 		if w.pid != nil && own != w.mode {
 			w.mode = own
@@ -266,6 +266,7 @@ func (a *decider) setPace(now time.Time) {
 	mode, measured := a.pacer.mode(now, s.Interval, urgent), a.monitors.measured(s.MaxLagTime > 0 || s.MaxLagBytes > 0)
 	a.rest.step(a.ctx, now, !urgent && !measured && mode.Interval > monitor.StandbyInterval, &a.monitors, a.list)
 	a.stale = a.stale || a.rest.closed != a.cfg.Shard.View().Resting
+	mode.Together, mode.Unused = a.rest.quiet, a.rest.quiet && len(a.conns) == 0
 	a.monitors.setMode(a.ctx, mode, measured, a.rest.quiet)
 }
 

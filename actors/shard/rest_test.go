@@ -39,6 +39,12 @@ func rested(p *place) {
 func TestShardWakesByFreshAnswers(t *testing.T) {
 	inPlace(t, settings(hostA, hostB, hostC), func(p *place) {
 		rested(p)
+		if m := p.mode(hostA); !m.Together || !m.Unused {
+			t.Errorf("without connections: %+v", m)
+		}
+		if p.send(&shard.Connected{Host: hostA, Backend: 1, At: time.Now()}); p.mode(hostA).Unused {
+			t.Error("a pooled connection would hear of a smart shutdown late")
+		}
 		early := standby(hostC)
 		p.settle()
 		p.views()

@@ -45,3 +45,26 @@ func TestPreparedProbe(t *testing.T) {
 		})
 	}
 }
+
+// The monitor of a resting shard asks no less often than it is told, and knocks seldom.
+func TestRestingPace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		time.Sleep(37 * time.Millisecond)
+		h := newFake(healthy)
+		s := started(t, h, func(c *Config) { c.Knock, c.Mode.Together, c.Mode.Unused = 0, true, true })
+		time.Sleep(time.Minute + time.Millisecond)
+		synctest.Wait()
+		var last time.Time
+		for _, m := range s.drop() {
+			if o, ok := m.(*Observed); ok {
+				if !last.IsZero() && (o.Asked.Sub(last) > time.Second || o.Asked.Nanosecond() != 0) {
+					t.Fatalf("asked at %v, and before at %v", o.Asked, last)
+				}
+				last = o.Asked
+			}
+		}
+		if dials := h.times(); len(dials) != 3 || time.Since(last) > time.Second {
+			t.Errorf("dialled at %v, asked last at %v", dials, last)
+		}
+	})
+}
