@@ -237,14 +237,14 @@ func TestPace(t *testing.T) {
 		waits  bool
 		want   Mode
 	}{
-		{false, 0, false, Mode{time.Second, 500 * time.Millisecond}},
-		{true, 0, false, Mode{50 * time.Millisecond, 500 * time.Millisecond}},
-		{true, 29 * time.Second, false, Mode{50 * time.Millisecond, 500 * time.Millisecond}},
-		{true, 30 * time.Second, false, Mode{500 * time.Millisecond, 500 * time.Millisecond}},
-		{true, time.Hour, true, Mode{50 * time.Millisecond, 100 * time.Millisecond}},
-		{true, 10 * time.Second, true, Mode{50 * time.Millisecond, 100 * time.Millisecond}},
-		{true, 9 * time.Second, true, Mode{20 * time.Millisecond, 100 * time.Millisecond}},
-		{false, 0, true, Mode{20 * time.Millisecond, 100 * time.Millisecond}},
+		{false, 0, false, Mode{Interval: time.Second, Backoff: 500 * time.Millisecond}},
+		{true, 0, false, Mode{Interval: 50 * time.Millisecond, Backoff: 500 * time.Millisecond}},
+		{true, 29 * time.Second, false, Mode{Interval: 50 * time.Millisecond, Backoff: 500 * time.Millisecond}},
+		{true, 30 * time.Second, false, Mode{Interval: 500 * time.Millisecond, Backoff: 500 * time.Millisecond}},
+		{true, time.Hour, true, Mode{Interval: 50 * time.Millisecond, Backoff: 100 * time.Millisecond}},
+		{true, 10 * time.Second, true, Mode{Interval: 50 * time.Millisecond, Backoff: 100 * time.Millisecond}},
+		{true, 9 * time.Second, true, Mode{Interval: 20 * time.Millisecond, Backoff: 100 * time.Millisecond}},
+		{false, 0, true, Mode{Interval: 20 * time.Millisecond, Backoff: 100 * time.Millisecond}},
 	} {
 		if got := Pace(time.Second, tc.urgent, tc.for_, tc.waits); got != tc.want {
 			t.Errorf("%+v: %+v", tc, got)

@@ -343,6 +343,7 @@ func TestShardPrimaryDoesNotAnswer(t *testing.T) {
 func TestShardPace(t *testing.T) {
 	inPlace(t, settings(hostA, hostB), func(p *place) {
 		p.healthy()
+		p.shard.Use()
 		calm := monitor.Mode{Interval: time.Second, Backoff: monitor.LongBackoff}
 		if m := p.mode(hostA); m != calm {
 			t.Errorf("healthy: %+v", m)
