@@ -37,7 +37,7 @@ func (g *group) hints(part string) {
 // A provider makes the only server read-only, because its disk is full. It is served, so that somebody can delete.
 func TestOnlyServerIsReadOnly(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{shard: []string{`unhealthy_after = "2s"`}})
+	g := newGroup(t, front{shard: []string{`unhealthy_after = "2s"`}, lines: []string{"default_pool_size = 1"}}) // full: no server login corrects anything
 	g.writes(g.node)
 	must(t, g.node.Configure(map[string]string{"default_transaction_read_only": "on"}))
 	g.hints("served as it is")
