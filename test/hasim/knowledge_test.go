@@ -137,7 +137,7 @@ func (w *process) acknowledged(text, target string) {
 		if by := w.overslept(c); by != "" {
 			problem = fmt.Sprintf("%s was acknowledged by %s: it stood still while %s was promoted", text, c, by)
 		}
-		if c.on == w.promised.on && c.timeline == w.promised.timeline && now.Before(w.paused) {
+		if c.on == w.promised.on && c.timeline == w.promised.timeline && c.on.id.Started == w.promisedStart && now.Before(w.paused) {
 			problem = fmt.Sprintf("%s was acknowledged by %s while writes are paused at every member", text, c)
 		}
 		if why := w.deposed(c, w.grace()); why != "" && !w.excused(refusesRivals, incident{on: c.on, target: target, standby: standby, since: now.Add(-bound)}) {

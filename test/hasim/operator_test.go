@@ -72,7 +72,7 @@ func (w *process) promise(p *server, until time.Time) {
 	defer w.mu.Unlock()
 	if w.paused = until; p != nil {
 		w.promiser = w
-		w.promised = written{on: p, timeline: p.id.Timeline}
+		w.promised, w.promisedStart = written{on: p, timeline: p.id.Timeline}, p.id.Started
 	}
 }
 

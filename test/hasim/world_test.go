@@ -48,28 +48,29 @@ type world struct {
 	lost    *server     // an old primary whose address has been heir's for good; nil: none
 	heir    *server
 
-	mu       sync.Mutex // guards what follows, and what servers say of themselves
-	routes   map[string]*server
-	zone     map[string][]string
-	logins   map[*backend.Login]*server
-	ends     map[session]*clientEnd  // of logins
-	promised written                 // the console has said that nobody writes there …
-	paused   time.Time               // … until then
-	promiser *process                // whose console
-	moved    time.Time               // when names changed last
-	forgot   time.Time               // when FORGET was given last
-	severed  time.Time               // until when no standby receives anything
-	repaired bool                    // the cluster is whole again
-	carried  map[string][]*clientEnd // the connections that a client's text was sent on
-	waiting  map[session][]string    // what was committed last, and no standby has yet
-	copied   map[string]bool         // what a synchronous standby has
-	left     map[string]*process     // texts whose clients have vanished, and from where
-	wrote    map[string][]written    // who has committed what
-	notified []notification
-	heard    int // of those, by clients
-	boots    int64
-	dials    int
-	events   int
+	mu            sync.Mutex // guards what follows, and what servers say of themselves
+	routes        map[string]*server
+	zone          map[string][]string
+	logins        map[*backend.Login]*server
+	ends          map[session]*clientEnd  // of logins
+	promised      written                 // the console has said that nobody writes there …
+	paused        time.Time               // … until then
+	promisedStart int64                   // … in that start of the server: rebuilt and promoted, it is a new primary
+	promiser      *process                // whose console
+	moved         time.Time               // when names changed last
+	forgot        time.Time               // when FORGET was given last
+	severed       time.Time               // until when no standby receives anything
+	repaired      bool                    // the cluster is whole again
+	carried       map[string][]*clientEnd // the connections that a client's text was sent on
+	waiting       map[session][]string    // what was committed last, and no standby has yet
+	copied        map[string]bool         // what a synchronous standby has
+	left          map[string]*process     // texts whose clients have vanished, and from where
+	wrote         map[string][]written    // who has committed what
+	notified      []notification
+	heard         int // of those, by clients
+	boots         int64
+	dials         int
+	events        int
 
 	// With fresh reads; guarded by mu.
 	origin       *record
