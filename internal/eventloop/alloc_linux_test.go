@@ -36,9 +36,8 @@ func rally(r *rig, rounds int, over chan<- struct{}) (play func()) {
 }
 
 // Reading, holding, writing, timers and messages to an actor allocate nothing once everything has its size, alone and in batches.
-// The count is the process's, in which a new thread shows too: so one series among several has to be free of allocations.
 func TestNoAllocationOnTheHotPath(t *testing.T) {
-	const rounds, series = 500, 20
+	const rounds = 500
 	for _, pairs := range []int{1, 3} {
 		t.Run(fmt.Sprint(pairs), func(t *testing.T) {
 			onDescriptors(t, func(t *testing.T, kind Kind) {
@@ -48,28 +47,33 @@ func TestNoAllocationOnTheHotPath(t *testing.T) {
 				for range pairs {
 					plays = append(plays, rally(r, rounds, over))
 				}
-				all := func() {
+				wantNoAllocations(r, over, func() {
 					for _, play := range plays {
 						play()
 					}
-				}
-				var counts []uint64
-				for range series {
-					// Not testing.AllocsPerRun: it sets GOMAXPROCS to 1, and the loop would keep the only processor while it waits.
-					var before, after runtime.MemStats
-					runtime.ReadMemStats(&before)
-					r.l.Post(all)
-					for range pairs {
-						<-over
-					}
-					runtime.ReadMemStats(&after)
-					if after.Mallocs-before.Mallocs <= uint64(pairs) { // the waits above
-						return
-					}
-					counts = append(counts, after.Mallocs-before.Mallocs)
-				}
-				t.Errorf("allocations in each %d rounds: %v", rounds, counts)
+				})
 			})
 		})
 	}
+}
+
+// wantNoAllocations posts series, which ends when it has filled over. The count is the process's, in which a new thread shows too:
+// so one series among several has to be free of allocations.
+func wantNoAllocations(r *rig, over chan struct{}, series func()) {
+	var counts []uint64
+	for range 20 {
+		// Not testing.AllocsPerRun: it sets GOMAXPROCS to 1, and the loop would keep the only processor while it waits.
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		r.l.Post(series)
+		for range cap(over) {
+			<-over
+		}
+		runtime.ReadMemStats(&after)
+		if after.Mallocs-before.Mallocs <= uint64(cap(over)) { // the waits above
+			return
+		}
+		counts = append(counts, after.Mallocs-before.Mallocs)
+	}
+	r.t.Errorf("allocations in each series: %v", counts)
 }

@@ -38,3 +38,11 @@ func waitBlocked(epfd int, batch []unix.EpollEvent, timeout uintptr) (int, sysca
 	exitsyscall()
 	return int(n), e
 }
+
+// wakeRuntime wakes sysmon, and a thread for Go's network poller and timers if none has them.
+//
+//go:noinline
+func wakeRuntime() {
+	entersyscallblock()
+	exitsyscall()
+}

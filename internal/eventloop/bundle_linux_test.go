@@ -89,7 +89,7 @@ func TestMoreWritesThanTheRingTakes(t *testing.T) {
 	})
 }
 
-// Sockets fill up in the middle of a bundle while further writes to them are deferred, and short ones would still fit.
+// Sockets fill up in the middle of a bundle while further writes to them are deferred.
 func TestBundledWritesKeepTheirOrder(t *testing.T) {
 	bundles(t, unixPair, func(r *rig) {
 		var near [3]*conn
@@ -109,8 +109,8 @@ func TestBundledWritesKeepTheirOrder(t *testing.T) {
 			}
 		})
 		r.on(func() {
-			if r.loops[0].count.ShortWrites < uint64(len(near)) {
-				r.t.Error("the sockets were not full")
+			if n := r.loops[0].count.ShortWrites; n != uint64(len(near)) {
+				r.t.Errorf("%d short writes, want one for each socket and no attempt behind it", n)
 			}
 		})
 		for k := range near {

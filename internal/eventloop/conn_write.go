@@ -13,6 +13,9 @@ func (c *conn) Write(b []byte) bool {
 	if c.has(closed | failed | flushing) {
 		return true
 	}
+	if !c.loop.asked { // stays set while the loop is busy
+		_, c.loop.asked = c.h.(Doubter)
+	}
 	if c.tls != nil {
 		return c.tls.send(b)
 	}

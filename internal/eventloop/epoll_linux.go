@@ -18,7 +18,7 @@ const (
 
 	// rawWait is how long a busy loop waits without telling the Go scheduler. While it does, sysmon has nothing to retake
 	// and no other thread is woken; it is below the 10 ms after which sysmon would send a preemption signal. A
-	// stop-the-world gets through because its signals, one each 100 us, interrupt the wait. A calm loop uses waitBlocked instead.
+	// stop-the-world gets through because its signals, one each 100 us, interrupt the wait. A calm loop parks or uses waitBlocked instead.
 	rawWait = 8 * time.Millisecond
 
 	// yieldEvery is how often a busy loop passes through the Go scheduler. After 10 ms without that, sysmon preempts it, which
@@ -40,6 +40,7 @@ type epoll struct {
 	n, at int // batch[at:n] is still to be worked off
 
 	pace    pace
+	parking *parking      // nil in a group of several loops
 	yielded time.Duration // by the loop's clock
 
 	// wakeMu guards wfd against a wake that comes when the loop has ended and the number may belong to somebody else.
@@ -61,6 +62,9 @@ func newEpoll(l *loop) (*epoll, error) {
 	if err := p.ctl(unix.EPOLL_CTL_ADD, wfd, unix.EPOLLIN, 0); err != nil {
 		p.close()
 		return nil, err
+	}
+	if l.opt.Loops == 1 {
+		p.parking, _ = newParking(p) // it only saves time
 	}
 	return p, nil
 }
@@ -84,8 +88,12 @@ func (p *epoll) wake() {
 
 func (p *epoll) wait(timeout time.Duration) {
 	now := time.Duration(p.l.clock.Load())
-	busy := p.pace.step(now, p.n > 0)
+	parks := p.parking != nil && p.parking.open
+	busy := p.pace.step(now, p.n > 0, parks)
 	p.n, p.at = 0, 0
+	if p.parking != nil && (parks || !busy) && p.parking.wait(now, timeout, busy) {
+		return
+	}
 	if !busy && timeout != 0 {
 		if n, e := waitBlocked(p.fd, p.batch[:], millis(timeout)); e == 0 {
 			p.n = n
@@ -99,9 +107,15 @@ func (p *epoll) wait(timeout time.Duration) {
 	if timeout < 0 || timeout > rawWait {
 		timeout = rawWait
 	}
+	p.waitRaw(timeout)
+}
+
+// waitRaw waits without telling the scheduler, and reports whether there are events.
+func (p *epoll) waitRaw(timeout time.Duration) bool {
 	if n, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.batch[0])), batchSize, millis(timeout), 0, 0); e == 0 {
 		p.n = int(n)
 	}
+	return p.n > 0
 }
 
 // millis rounds up, so that a timer does not make the loop spin through its last millisecond.
@@ -150,6 +164,9 @@ func (p *epoll) special(fd int) {
 		p.l.count.Wakeups++
 		return
 	}
+	if p.parking != nil && fd == p.parking.alarm {
+		return // edge-triggered, so it need not be read
+	}
 	for _, a := range p.l.acceptors {
 		if a := a.(*fdAcceptor); a.fd == fd {
 			a.ready()
@@ -194,6 +211,9 @@ func (p *epoll) forget(c *conn) { p.table[c.fd] = nil }
 func (p *epoll) close() {
 	p.wakeMu.Lock()
 	defer p.wakeMu.Unlock()
+	if p.parking != nil {
+		p.parking.close()
+	}
 	unix.Close(p.wfd)
 	unix.Close(p.fd)
 	p.wfd, p.fd = -1, -1

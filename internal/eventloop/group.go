@@ -6,6 +6,7 @@ import (
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 // Group is the event loops of a process.
@@ -29,7 +30,7 @@ type Group struct {
 // epollLoops counts the Epoll and IOUring loops of all groups: the demo runs several members in one process.
 var epollLoops struct {
 	sync.Mutex
-	n int
+	n atomic.Int32 // may be read without the lock
 }
 
 // reserveProcessors adds n loops, or removes them if n is negative. It sets GOMAXPROCS even where that is high enough: once set, the runtime
@@ -37,9 +38,9 @@ var epollLoops struct {
 func reserveProcessors(n int) int {
 	epollLoops.Lock()
 	defer epollLoops.Unlock()
-	epollLoops.n += n
-	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), epollLoops.n+1))
-	return epollLoops.n
+	n = int(epollLoops.n.Add(int32(n)))
+	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), n+1))
+	return n
 }
 
 // NewGroup starts the loops. It raises GOMAXPROCS to one more than the process has Epoll and IOUring loops, if it is lower:

@@ -91,6 +91,7 @@ type loop struct {
 	queue     []task    // tasks taken from in; queue[at:] are still to run
 	at        int
 	taken     uint64 // posted at the last refill
+	asked     bool   // a server was written to since the last calm wait
 	running   *Mailbox
 	owner     owner
 	active    *conn  // whose event is being worked off
