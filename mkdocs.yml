@@ -28,6 +28,8 @@ nav:
       - TLS: tls.md
       - Drivers: drivers.md
       - State that the database leaves: session-state.md
+      - Reads on standbys: reads.md
+      - Which statements go to a standby: read-statements.md
       - Saving parses and round trips: fewer-trips.md
       - Containers and Kubernetes: containers.md
       - Soak your fleet: soak-your-fleet.md
