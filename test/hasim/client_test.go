@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -198,7 +199,7 @@ func (c *client) ask(messages ...pgproto3.FrontendMessage) answers {
 		c.reported = a.reported
 	}
 	want := wire.TxIdle
-	if q, ok := messages[0].(*pgproto3.Query); ok && (q.String == "BEGIN" && a.err == nil || c.inBlock && q.String != "COMMIT" && q.String != "ROLLBACK") {
+	if q, ok := messages[0].(*pgproto3.Query); ok && (strings.HasPrefix(q.String, "BEGIN") && a.err == nil || c.inBlock && q.String != "COMMIT" && q.String != "ROLLBACK") {
 		if want = wire.TxOpen; a.err != nil {
 			want = wire.TxFailed
 		}
@@ -264,6 +265,8 @@ func (c *client) act() {
 		c.pinned(began)
 	case c.r.IntN(3) == 0:
 		c.transaction(began)
+	case c.w.fresh && c.target == "" && c.r.IntN(5) == 0:
+		c.readInBlock(began)
 	case c.seq%5 == 4, c.w.fresh && c.r.IntN(2) == 0:
 		c.readOne(began)
 	default:

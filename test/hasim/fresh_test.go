@@ -1,12 +1,75 @@
 package hasim
 
 import (
+	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/barrier"
+	"fencepost/actors/barrier/catchup"
+	"fencepost/actors/frontend"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/reads"
 )
 
 // A read sees what was acknowledged before it.
+
+// diverted gives a route fresh reads, in a history that has them.
+func (w *process) diverted(r *frontend.Route) *frontend.Route {
+	if w.fresh {
+		r.Reads = reads.Fresh
+		r.Barrier = &barrier.Spec{Shard: w.shard, Wait: 20 * time.Millisecond, Timeout: w.plan.dial,
+			Logins: []barrier.Login{{User: watcher, Database: "postgres"}, {User: "u", Database: "db", Borrowed: true}}}
+	}
+	return r
+}
+
+// barrier is the product's, or one that lets every read pass.
+func (w *process) barrier(l eventloop.Loop, log zerolog.Logger) *actor.Props {
+	if !w.off(noBarrier) {
+		return barrier.Props(barrier.Config{Loop: l, Group: w.group, Dialer: staggered{dialer{w}}, Log: log})
+	}
+	return actor.PropsFromFunc(func(ctx actor.Context) {
+		if m, ok := ctx.Message().(*barrier.Await); ok {
+			m.Answer(ctx, catchup.Unproved, 0)
+		}
+	}, actor.WithDispatcher(l), actor.WithMailbox(func() actor.Mailbox { return l.NewMailbox() }))
+}
+
+// staggered gives each host an instant of its own: the barrier dials several in one step, and their goroutines would draw their delays in any order.
+type staggered struct{ dialer }
+
+func (d staggered) Dial(ctx context.Context, t backend.Target) (*backend.Login, error) {
+	pass(1031 * time.Duration(netip.MustParseAddrPort(t.Host).Addr().As4()[3]))
+	return d.dialer.Dial(ctx, t)
+}
+
+// readInBlock reads in a block that begins READ ONLY, which is as fresh as its beginning.
+func (c *client) readInBlock(began time.Time) {
+	a := c.ask(&pgproto3.Query{String: "BEGIN READ ONLY"})
+	if a.err != nil || a.over {
+		c.failed(began, a)
+		return
+	}
+	c.think(50 * time.Millisecond)
+	text := c.text()
+	switch a = c.ask(&pgproto3.Query{String: "SELECT '" + text + "'"}); {
+	case a.err == nil && !a.over:
+		c.saw(text, began)
+	case !c.differs(a):
+		c.failed(began, a)
+	}
+	if !a.over && c.ask(&pgproto3.Query{String: "ROLLBACK"}).over {
+		c.leave()
+	}
+}
 
 // snapshot is what a server had when it answered a read.
 type snapshot struct {

@@ -59,7 +59,11 @@ func TestHistories(t *testing.T) {
 			}
 		})
 	}
-	t.Cleanup(func() { t.Logf("%s", all) })
+	t.Cleanup(func() {
+		if t.Logf("%s", all); all.played >= 20 && *readsFlag != "primary" && all.counts.standbyReads == 0 {
+			t.Error("no fresh read ran on a standby, so none could be stale")
+		}
+	})
 }
 
 // Histories that once showed a fault.

@@ -117,6 +117,8 @@ func (o *oracle) sent(to *actor.PID, message any) {
 	case *lane.Refused:
 		o.counts.refused++
 		o.answered(to.Id, m.Req)
+	case *lane.Declined:
+		o.answered(to.Id, m.Req)
 	case *lane.Checkin:
 		delete(o.leases, m.Backend)
 	case *lane.Spoiled:

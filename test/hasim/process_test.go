@@ -216,7 +216,7 @@ func (w *process) start() {
 	w.settings.Store(&frontend.Settings{
 		MaxClients: 1000, Access: auth.NewAccess(auth.Trust, nil, nil, nil),
 		Route: func(database, user string) (*frontend.Route, *pgerr.Error) {
-			return &frontend.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}, nil
+			return w.diverted(&frontend.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}), nil
 		},
 		PeerID: 1, TimeLimits: w.plan.limits != frontend.TimeLimits{},
 	})
@@ -268,6 +268,9 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 		w.lanes = append(w.lanes, spawn(fmt.Sprintf("lanes-%d", i), lane.LanesProps(&lane.Lanes{Deps: w.laneDeps, Loop: l}).Configure(actor.WithReceiverMiddleware(w.drops))))
 	}
 	w.deps.Lanes = w.lanes
+	if w.fresh {
+		w.deps.Barrier = spawn("barrier", w.barrier(loops[0], log))
+	}
 	if w.listeners {
 		w.deps.ChannelMark = fmt.Sprint("mark", w.birth)
 		w.deps.Channels = spawn("channels", channels.Props(&channels.Channels{Lanes: w.lanes[0], Loop: loops[0], Mark: w.deps.ChannelMark, Log: log}))
@@ -365,6 +368,9 @@ func (w *process) stop() {
 		w.stopActor(p)
 	}
 	w.stopActor(w.deps.Cancel)
+	if w.fresh {
+		w.stopActor(w.deps.Barrier)
+	}
 	if w.listeners {
 		w.stopActor(w.deps.Channels)
 	}

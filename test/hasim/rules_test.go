@@ -26,6 +26,7 @@ type rule struct {
 	// The history that misses it: its scenario, its seed, and a part of what the oracle says.
 	only  string
 	seed  uint64
+	fresh bool
 	shows string
 }
 
@@ -33,6 +34,7 @@ const (
 	noExpiry  = "a gap of the process's own clock is a start"
 	noWaiting = "a member waits for its fleet"
 	noRoll    = "who orders a switchover knows whom it does not hear"
+	noBarrier = "a read sees what was acknowledged before it"
 	noMemory  = "an accepted floor outlives who has seen it"
 )
 
@@ -80,6 +82,7 @@ var rules = []rule{
 		}
 		return m
 	}},
+	{name: noBarrier, only: "reset", seed: 1, fresh: true, shows: "a stale read"},
 	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
 	{name: noExpiry, only: "frozen process", seed: 65, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
 }
@@ -120,9 +123,9 @@ func TestRules(t *testing.T) {
 		rule := &rules[i]
 		t.Run(rule.name, func(t *testing.T) {
 			t.Parallel()
-			s, tries := setup{seed: rule.seed, only: rule.only, without: rule}, 1+spare
+			s, tries := setup{seed: rule.seed, only: rule.only, fresh: rule.fresh, without: rule}, 1+spare
 			if *withinFlag > 0 {
-				s, tries = setup{seed: *firstFlag, without: rule}, *withinFlag
+				s, tries = setup{seed: *firstFlag, fresh: rule.fresh, without: rule}, *withinFlag
 			}
 			for n := range tries {
 				problems := play(t, s, false).problems

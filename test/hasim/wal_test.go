@@ -3,6 +3,8 @@ package hasim
 import (
 	"slices"
 	"time"
+
+	"fencepost/test/kit/fakepg"
 )
 
 // The servers' WAL in histories with fresh reads. A position alone says little: after a promotion two histories have the same ones.
@@ -16,8 +18,6 @@ type record struct {
 	text     string
 	acked    time.Time // when somebody was told of it; zero: nobody was
 }
-
-const recordSize = 0x100
 
 // has reports whether a record is part of the history that ends with r.
 func (r *record) has(other *record) bool {
@@ -101,7 +101,7 @@ func (w *world) reigning(timeline uint32) (found *reign) {
 // log writes a record.
 func (s *server) log(text string) *record {
 	l := &s.wal
-	l.head = &record{prev: l.head, lsn: l.head.lsn + recordSize, timeline: s.id.Timeline, text: text}
+	l.head = &record{prev: l.head, lsn: l.head.lsn + fakepg.WALStep, timeline: s.id.Timeline, text: text}
 	l.reign.head, s.id.LSN = l.head, l.head.lsn
 	return l.head
 }

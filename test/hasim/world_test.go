@@ -16,6 +16,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
 	"fencepost/internal/eventloop"
+	"fencepost/test/kit/fakepg"
 )
 
 // world is one history.
@@ -289,7 +290,7 @@ func (w *world) committed(s *server, pid uint32, texts []string) {
 	if w.listeners {
 		w.notify(s)
 	}
-	s.id.LSN += recordSize
+	s.id.LSN += fakepg.WALStep
 	if w.fresh && s.writes() {
 		w.records[texts[0]] = s.log(texts[0])
 	}

@@ -152,6 +152,9 @@ func (e *Engine) describe(s *statement) *pgproto3.RowDescription {
 	if s.kind == sleep {
 		d.Fields = append(d.Fields, column("pg_sleep"))
 	}
+	if s.kind == position || s.kind == replayed {
+		return positionColumns
+	}
 	if s.kind == identity {
 		if id, _ := e.Identity(); id.Garbage == "" {
 			return identityColumns
@@ -227,6 +230,10 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 		}
 	case identity:
 		return e.tellIdentity()
+	case position:
+		return e.tellPosition()
+	case replayed:
+		return e.tellReplay()
 	case insert, call:
 		if err := e.refuses("INSERT"); err != nil {
 			return err
@@ -293,7 +300,7 @@ func (e *Engine) control(s *statement, p *portal) *Error {
 		if e.tx == explicit {
 			e.warn("25001", "there is already a transaction in progress")
 		}
-		e.tx = explicit
+		e.tx, e.readOnly = explicit, e.readOnly || s.text != ""
 		return e.complete("BEGIN")
 	case commit, rollback:
 		if e.tx == implicit {

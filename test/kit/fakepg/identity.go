@@ -40,7 +40,7 @@ func (id Identity) Row(pid uint32) [][]byte {
 	}
 	text := func(s string) []byte { return []byte(s) }
 	row := [][]byte{text("postgres"), text("f"), text("off"), nil, text(strconv.FormatInt(int64(id.SystemID), 10)), nil, nil,
-		fmt.Appendf(nil, "%X/%X", id.LSN>>32, id.LSN&0xFFFFFFFF), text("0"), nil, nil, text("1700000000000000"), nil, nil, text("f")}
+		lsnText(id.LSN), text("0"), nil, nil, text("1700000000000000"), nil, nil, text("f")}
 	if id.InRecovery {
 		row[1], row[9] = text("t"), row[7]
 		if id.Timeline != 0 {

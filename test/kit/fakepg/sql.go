@@ -35,6 +35,8 @@ const (
 	unlock                 // SELECT pg_advisory_unlock(1)
 	question               // a state.Question
 	identity               // role.IdentityQuery
+	position               // role.PositionQuery
+	replayed               // role.ReplayQuery
 	insert                 // INSERT INTO w VALUES ('text')
 	call                   // SELECT write('text'): inserts like the one above
 	guard                  // replay.Guard; with a text, replay.ShowTrees
@@ -60,7 +62,8 @@ type statement struct {
 // returnsRows reports whether the statement has a row description.
 func (s *statement) returnsRows() bool {
 	return s.kind == selectRows || s.kind == sleep || s.kind == show || s.kind == configure || s.kind == identity ||
-		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == stage || s.kind == listened
+		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == stage || s.kind == listened ||
+		s.kind == position || s.kind == replayed
 }
 
 // ends reports whether the statement is allowed in a failed transaction.
@@ -74,7 +77,7 @@ var patterns = []struct {
 	{sleep, regexp.MustCompile(`^SELECT pg_sleep\((?P<wait>[0-9.]+)\), '(?P<text>[^']*)'$`)},
 	{raise, regexp.MustCompile(`^DO \$\$BEGIN RAISE EXCEPTION '(?P<text>[^']*)'; END\$\$$`)},
 	{notice, regexp.MustCompile(`^DO \$\$BEGIN RAISE NOTICE '(?P<text>[^']*)'; END\$\$$`)},
-	{begin, regexp.MustCompile(`^BEGIN(?: ISOLATION LEVEL READ COMMITTED)?$`)},
+	{begin, regexp.MustCompile(`^BEGIN(?: ISOLATION LEVEL READ COMMITTED)?(?P<text> READ ONLY)?$`)},
 	{commit, regexp.MustCompile(`^COMMIT$`)},
 	{rollback, regexp.MustCompile(`^ROLLBACK$`)},
 	{copyIn, regexp.MustCompile(`^COPY t FROM STDIN$`)},
@@ -106,6 +109,12 @@ var comment = regexp.MustCompile(`/\*.*?\*/`)
 func parse(sql string) (all []statement, ok bool) {
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
 		return []statement{{kind: identity, n: 1}}, true
+	}
+	if sql == role.PositionQuery {
+		return []statement{{kind: position}}, true
+	}
+	if sql == role.ReplayQuery {
+		return []statement{{kind: replayed}}, true
 	}
 	if sql == catalog.LoginQuery {
 		return []statement{{kind: selectRows}}, true
