@@ -52,6 +52,9 @@ func TestDemo(t *testing.T) {
 			t.Errorf("it does not say %q:\n%s", want, out)
 		}
 	}
+	if !regexp.MustCompile(`reads, +\d+% standby`).MatchString(out.String()) {
+		t.Errorf("it shows no share of reads on standbys:\n%s", out)
+	}
 	noticed := regexp.MustCompile(`longest pause +(\S+) +(\S+)`).FindAllStringSubmatch(out.String(), -1)
 	if len(noticed) != 2 {
 		t.Fatalf("it says %d times what clients noticed, want 2:\n%s", len(noticed), out)

@@ -37,7 +37,7 @@ or if a figure misses its aim. docs/soak.md says what is counted and how.`,
 	f.StringSliceVar(&o.Scenes, "scenes", o.Scenes, "some of "+strings.Join(fresh.Scenes(), ", "))
 	f.IntVar(&o.Failovers, "failovers", o.Failovers, "failovers in each scene that has them")
 	f.StringVar(&o.Arm, "arm", o.Arm, "the setting reads of the clients that are judged: fresh, or primary to compare")
-	f.BoolVar(&o.Control, "control", o.Control, "run the scenes without a failover with reads = \"lagging\" too")
+	f.BoolVar(&o.Control, "control", o.Control, "run the scenes from healthy to async with reads = \"lagging\" too")
 	f.DurationVar(&o.Measure, "measure", o.Measure, "length of each measurement of the figures; 0: no figures")
 	f.IntVar(&o.Loops, "loops", o.Loops, "event loops of each member")
 	f.StringArrayVar(&o.Set, "set", nil, "a further line of [fencepost], as in 'reads_wait = \"50ms\"'; may be repeated")

@@ -33,7 +33,7 @@ const (
 
 // plan is what the clients of a load do.
 type plan struct {
-	arm     string
+	arm     string // the members' database
 	members []*product.Fencepost
 	direct  bool // some clients write past the members
 	async   bool

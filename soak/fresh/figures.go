@@ -68,27 +68,33 @@ func (l *lab) measureAll(ctx context.Context) (all []Figure, err error) {
 		l.say("%s", f)
 		all = append(all, f)
 	}
+	compare := func(p plan, hinder hindrance) {
+		before := try.Get(l.reasons(ctx))
+		pairs = try.Get(l.compare(ctx, p, hinder))
+		l.say("")
+		try.To(l.sayReasons(ctx, before))
+	}
 	share := func(p pair) float64 { return p.fresh.share() }
 	questions := func(p pair) float64 { return float64(p.fresh.Questions) / p.fresh.reads }
 	p50 := func(p pair) float64 { return p.fresh.p50 / p.primary.p50 }
 
-	pairs = try.Get(l.compare(ctx, plan{sql: readSQL}, delay()))
+	compare(plan{sql: readSQL}, delay())
 	add(Figure{Name: "point reads, at full speed: on standbys, %", Least: 95}, share)
 	add(Figure{Name: "  questions to the primary for a read", Most: 0.25}, questions)
 	add(Figure{Name: "  the primary's CPU over that with primary"}, func(p pair) float64 { return p.fresh.cpu / p.primary.cpu })
 	add(Figure{Name: "  p50 over that with primary"}, p50)
 
 	try.To(l.fillBallast(ctx))
-	pairs = try.Get(l.compare(ctx, plan{sql: heavySQL, every: time.Duration(l.Clients) * time.Second / heavyRate}, delay()))
+	compare(plan{sql: heavySQL, every: time.Duration(l.Clients) * time.Second / heavyRate}, delay())
 	add(Figure{Name: fmt.Sprintf("reads of 1 ms, %d requests a second: on standbys, %%", heavyRate), Least: 95}, share)
 	add(Figure{Name: "  questions to the primary for a read"}, questions)
 	add(Figure{Name: "  the primary's CPU for each read with primary, µs"}, func(p pair) float64 { return p.primary.cpu })
 	add(Figure{Name: "  … falls with fresh by, %", Least: 70}, func(p pair) float64 { return 100 - 100*p.fresh.cpu/p.primary.cpu })
 	add(Figure{Name: "  p50 over that with primary"}, p50)
 
-	pairs = try.Get(l.compare(ctx, plan{sql: readSQL}, pause))
+	compare(plan{sql: readSQL}, pause)
 	add(Figure{Name: "point reads, replay paused: p50 over that with primary", Most: 1.1}, p50)
-	pairs = try.Get(l.compare(ctx, plan{sql: readSQL}, freeze))
+	compare(plan{sql: readSQL}, freeze)
 	add(Figure{Name: "point reads, standbys frozen: p50 over that with primary", Most: 1.1}, p50)
 	return all, nil
 }

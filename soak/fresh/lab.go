@@ -25,6 +25,8 @@ const (
 	user     = "client"
 	watcher  = "watcher"
 	poolSize = 16
+	// patient ends the names of the members' databases that have a long reads_wait.
+	patient = "_patient"
 )
 
 // lab is a primary, two standbys, and a fleet of two in front of them.
@@ -85,6 +87,7 @@ func (l *lab) settings(name string, i int, binds []string) (product.Settings, er
 	}
 	for _, arm := range []string{armFresh, armLagging, armPrimary} {
 		s["databases"][arm] = product.Section{"shard": "main", "dbname": database, "reads": arm}
+		s["databases"][arm+patient] = product.Section{"shard": "main", "dbname": database, "reads": arm, "reads_wait": "2s"}
 	}
 	return s, s.Add("[fencepost]\n" + strings.Join(l.Set, "\n"))
 }
@@ -134,6 +137,36 @@ func leadsToStandby(ctx context.Context, m *product.Fencepost) (standby bool) {
 
 func url(addr, database string) string {
 	return fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable&connect_timeout=10", user, addr, database)
+}
+
+// reasons are why reads have stayed on the primary so far, by the members' word. They explain a low share, and judge nothing.
+func (l *lab) reasons(ctx context.Context) (map[string]float64, error) {
+	all := map[string]float64{}
+	for _, m := range l.members {
+		metrics, err := m.Metrics(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for reason, n := range metrics.By("fencepost_pool_primary_reads_total", "reason") {
+			all[reason] += n
+		}
+	}
+	delete(all, "writes") // the clients' writes begin with WITH, and so count there
+	return all, nil
+}
+
+// sayReasons prints those since before.
+func (l *lab) sayReasons(ctx context.Context, before map[string]float64) error {
+	now, err := l.reasons(ctx)
+	for reason := range now {
+		if now[reason] -= before[reason]; now[reason] <= 0 {
+			delete(now, reason)
+		}
+	}
+	if len(now) > 0 {
+		l.say("    on the primary, say the members: %s", figures.Ranking(now, "%s ×%.0f"))
+	}
+	return err
 }
 
 // survivors are the writes that the primary has.

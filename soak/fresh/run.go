@@ -98,12 +98,21 @@ func Run(ctx context.Context, o Options) (r *Report, err error) {
 
 func (l *lab) say(format string, args ...any) { fmt.Fprintf(l.Out, format+"\n", args...) }
 
-// controlShare is how many times fewer reads the control makes.
-const controlShare = 20
+// How many times fewer reads the control and the patient scenes make.
+const controlShare, patientShare = 20, 30
 
 func (l *lab) playScene(ctx context.Context, s scene, r *Report) (err error) {
 	defer try.Catch(&err)
-	reads, rounds := l.Reads/len(l.Scenes)+1, 1
+	quick := 0
+	for _, other := range scenes {
+		if slices.Contains(l.Scenes, other.name) && !other.patient {
+			quick++
+		}
+	}
+	reads, rounds := l.Reads/max(quick, 1)+1, 1
+	if s.patient && quick > 0 {
+		reads = max(reads/patientShare, 10*l.Clients)
+	}
 	if s.failover != nil {
 		rounds = l.Failovers
 	}
@@ -119,8 +128,10 @@ func (l *lab) playScene(ctx context.Context, s scene, r *Report) (err error) {
 		l.say("%s", row)
 		r.Rows = append(r.Rows, row)
 	}
+	before := try.Get(l.reasons(ctx))
 	play(l.Arm, reads)
-	if l.Control && s.failover == nil {
+	try.To(l.sayReasons(ctx, before))
+	if l.Control && s.failover == nil && !s.patient {
 		play(armLagging, max(reads/controlShare, 20*l.Clients))
 	}
 	return nil
@@ -135,7 +146,11 @@ func (l *lab) playRound(ctx context.Context, s scene, row *Row, async bool, read
 	try.To(l.reset(ctx))
 	undo := try.Get(s.hinder(ctx, l))
 	defer func() { err = errors.Join(err, undo()) }()
-	ld := try.Get(l.startLoad(ctx, plan{arm: row.Arm, members: l.members, direct: true, async: async, blocks: true, sql: readSQL}))
+	arm := row.Arm
+	if s.patient {
+		arm += patient
+	}
+	ld := try.Get(l.startLoad(ctx, plan{arm: arm, members: l.members, direct: true, async: async, blocks: true, sql: readSQL}))
 	defer ld.end()
 	if s.failover != nil {
 		try.To(ld.await(ctx, reads/3))

@@ -22,6 +22,7 @@ type scene struct {
 	hinder   hindrance
 	async    bool // commits do not wait for their WAL to be written
 	lags     bool // standbys are certainly behind: the control must have stale reads
+	patient  bool // reads wait for as long as the standbys take, and so are few
 	serves   bool // a standby keeps up: without reads there the scene has shown nothing
 	failover func(*lab, context.Context, *load) error
 }
@@ -34,6 +35,8 @@ var scenes = []scene{
 	{name: "paused", hinder: pause, lags: true},
 	{name: "stutter", hinder: stutter},
 	{name: "async", hinder: delay(), async: true, lags: true},
+	{name: "wait-delay", hinder: delay("50ms", "50ms"), patient: true, serves: true},
+	{name: "wait-async", hinder: delay(), async: true, patient: true, serves: true},
 	{name: "crash", hinder: delay(), failover: (*lab).crash, serves: true},
 	{name: "switchover", hinder: delay(), failover: (*lab).switchover, serves: true},
 	{name: "beside", hinder: delay(), failover: (*lab).promoteBeside, serves: true},
