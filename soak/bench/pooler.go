@@ -212,7 +212,8 @@ func (l *lab) startFencepost(ctx context.Context, p *pooler, dir, binary string,
 		return err
 	}
 	p.fencepost, err = product.Start(ctx, product.Config{Name: p.arm, Program: binary, Dir: dir, Env: l.env, Settings: settings,
-		Run: func(argv ...string) []string { return l.cores.command(p.arm, argv...) }})
+		Session: p.world.standby, // a process that waits for a processor behind pgbench would miss reads_wait
+		Run:     func(argv ...string) []string { return l.cores.command(p.arm, argv...) }})
 	if err != nil {
 		return err
 	}

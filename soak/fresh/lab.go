@@ -64,7 +64,7 @@ func (l *lab) start(ctx context.Context) (err error) {
 		name := fmt.Sprint("m", i+1)
 		dir := filepath.Join(l.dir, name)
 		try.To(os.Mkdir(dir, 0o700))
-		l.members = append(l.members, try.Get(product.Lay(product.Config{Name: name, Program: binary, Dir: dir, Settings: try.Get(l.settings(name, i, binds))})))
+		l.members = append(l.members, try.Get(product.Lay(product.Config{Name: name, Program: binary, Dir: dir, Session: true, Settings: try.Get(l.settings(name, i, binds))})))
 	}
 	for _, m := range l.members {
 		g.Go(func() error { return m.Start(ctx) })

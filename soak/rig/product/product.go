@@ -37,6 +37,7 @@ type Config struct {
 	Env      []string // nil: ours, without libpq's variables and GOGC
 
 	MayFallBack bool // else a start fails if event_loop is "io_uring" and the process uses epoll
+	Session     bool // see program.Command
 
 	Run     func(argv ...string) []string // how it is run; nil: as it is
 	Started func(*program.Process)        // told of each run at its very beginning; nil: nobody is
@@ -101,7 +102,7 @@ func (f *Fencepost) Start(ctx context.Context) error {
 		return fmt.Errorf("%s is running", f.Name)
 	}
 	argv := f.config.Run(slices.Concat([]string{f.config.Program}, f.config.Args, []string{f.File})...)
-	p, err := program.Start(program.Command{Name: f.Name, Argv: argv, Env: f.config.Env, Log: f.LogFile(), Line: f.config.Line})
+	p, err := program.Start(program.Command{Name: f.Name, Argv: argv, Env: f.config.Env, Log: f.LogFile(), Line: f.config.Line, Session: f.config.Session})
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,9 @@ type Command struct {
 	Line func(string)        // takes each line it prints, instead of Log; nil: the file does
 	As   *syscall.Credential // the account it runs as; nil: ours
 
+	// Session gives it a session of its own, as a service and each process of PostgreSQL have. Where Linux shares the processors out by
+	// session (autogroups), it then does not live on the share of the load that we make.
+	Session  bool
 	Outlives bool // it keeps running when we are killed: the caller has another way to end it
 }
 
@@ -52,7 +55,7 @@ func Start(c Command) (_ *Process, err error) {
 	defer log.Close()
 	p := &Process{name: c.Name, log: c.Log, cmd: exec.Command(c.Argv[0], c.Argv[1:]...), done: make(chan struct{})}
 	p.cmd.Env, p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = c.Env, c.Dir, log, log
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, Credential: c.As}
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !c.Session, Setsid: c.Session, Pdeathsig: syscall.SIGKILL, Credential: c.As}
 	if c.Outlives {
 		p.cmd.SysProcAttr.Pdeathsig = 0
 	}
