@@ -172,6 +172,7 @@ type Backend struct {
 	farewell bool   // see Farewell
 	prelude  preceding
 	reading  reading // see Names.Reading
+	reported reported
 
 	// What it is: by the login and each fence. proof is nil again as soon as the server says something that speaks against it.
 	proof    *Proof

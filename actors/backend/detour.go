@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"fencepost/actors/backend/prepared"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/wire"
@@ -44,6 +45,9 @@ func turnsBack(b *Backend, p []byte) bool {
 			continue
 		}
 		f, _ := wire.ErrorFields(m.Body)
+		if b.Reuse.How == prepared.Reused && bytes.Contains(m.Body, replanned) { // the holder tries again, with a Parse
+			return false
+		}
 		d := &b.Detour
 		if d.Refusal, d.Repeats = refusal(string(f.Code), m.Body); d.Refusal == 0 && string(f.Severity) == pgerr.SeverityFatal {
 			b.lastCode = string(f.Code)

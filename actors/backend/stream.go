@@ -41,7 +41,7 @@ func deliver(b *Backend, p []byte) {
 		var n int
 		var err error
 		preceded := b.Preceding()
-		if preceded || (b.Tracker.Marked() > 0 || b.Listens || p[0] == wire.MsgErrorResponse || p[0] == wire.MsgParameterStatus) && b.scanner.AtBoundary() && apart(b, p) {
+		if preceded || (b.Tracker.Watched() || b.Listens || p[0] == wire.MsgErrorResponse || p[0] == wire.MsgParameterStatus) && b.scanner.AtBoundary() && apart(b, p) {
 			out, n, err = b.edit(p, &seen)
 		} else if n, err = b.scan(p, &seen); err == nil {
 			out = p[:n]
@@ -86,7 +86,7 @@ func deliver(b *Backend, p []byte) {
 // how far it got.
 func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
 	var f wire.Fragment
-	edits := b.Tracker.Marked() > 0 || b.Listens // only a holder begins that
+	edits := b.Tracker.Watched() || b.Listens // only a holder begins that
 scan:
 	for n < len(p) {
 		if (edits || p[n] == wire.MsgErrorResponse || p[n] == wire.MsgParameterStatus && b.Diverted) && b.scanner.AtBoundary() && breaksOff(b, p[n:]) {
@@ -245,13 +245,9 @@ func (b *Backend) parameterStatus(body []byte, seen *Seen) {
 			b.send(&Promoted{Backend: b, At: time.Now()})
 		}
 	}
-	if i := b.deps.Names.IndexBytes(name); i >= 0 {
-		if p := b.Params.With(i, string(value)); p != b.Params {
-			b.Params, seen.Params = p, true
-		}
-	} else {
-		b.Reports = b.Reports.Reported(b.deps.Names, string(name), string(value))
-	}
+	before := b.Params
+	b.Told = b.reported.after(b.deps.Names, b.Told, body)
+	seen.Params = seen.Params || b.Params != before
 }
 
 func (b *Backend) errorResponse(body []byte, seen *Seen) error {

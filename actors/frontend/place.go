@@ -17,6 +17,8 @@ type place struct {
 	root     *actor.RootContext
 
 	origin    time.Time // of moments
+	turn      time.Time
+	moment    moment    // of turn
 	checkouts []*ticket // spare ones
 	whos      map[who]*who
 	greetings map[greeted]*greeting
@@ -56,7 +58,14 @@ type moment time.Duration
 
 func (m moment) Sub(earlier moment) time.Duration { return time.Duration(m - earlier) }
 
-func (p *place) now() moment                 { return p.momentOf(p.loop.Now()) }
+// now is asked for several times in each turn of the loop, whose time stands still meanwhile.
+func (p *place) now() moment {
+	if t := p.loop.Now(); t != p.turn {
+		p.turn, p.moment = t, p.momentOf(t)
+	}
+	return p.moment
+}
+
 func (p *place) momentOf(t time.Time) moment { return moment(t.Sub(p.origin)) }
 
 func (p *place) timeOf(m moment) time.Time {

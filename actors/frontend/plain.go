@@ -1,75 +1,107 @@
 package frontend
 
 import (
+	"time"
+
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
-// plain is the short way of relay for the two usual requests to a server at rest: a harmless Query, and plain DML as the unnamed
+// plain is the short way of relay for the usual messages to a server at rest: harmless Queries, and plain DML, BEGIN and COMMIT as the unnamed
 // statement. It notes the messages at the front of p that no rule would change, and returns the others
-// (docs/decisions/0029-cost-of-a-client.md).
-func (ed *edit) plain(p []byte) (rest []byte) {
-	t := &ed.b.Tracker
-	if !t.AtRest() || ed.own.way != nil || ed.route.MaxPacket > 0 {
+// (docs/decisions/0029-cost-of-a-client.md). u is what may become of the block; counted says whether they count for SHOW QUERIES.
+func (ed *edit) plain(p []byte, u *unanswered, counted bool) (rest []byte) {
+	b, t := ed.b, &ed.b.Tracker
+	if !t.AtRest() || ed.own.way != nil || ed.route.MaxPacket > 0 || b.Detour.Block {
 		return p
 	}
-	typ, body, rest := wholeMessage(p)
-	if typ != wire.MsgQuery && typ != wire.MsgParse {
-		return p
-	}
-	if !ed.read {
-		ed.facts = textFacts(p)
-	}
-	switch {
-	case ed.facts.Is(sqltext.SetsTarget | sqltext.Restores), ed.facts.Session != nil:
-	case typ == wire.MsgQuery && !ed.route.NoSimple && ed.harmless(body):
-		if ed.own.names != nil {
-			ed.own.names.Queried()
-		}
-		ed.b.Statements.MayUndo()
-		t.Sent(typ)
-		ed.read = false
-		return rest
-	case typ == wire.MsgParse && ed.mode != Session && ed.own.names != nil && !ed.route.RefusePins && ed.facts.Is(sqltext.Plain):
-		if parsed, ok := prepared.ReadParse(body); ok && len(parsed.Name) == 0 && ed.harmless(parsed.Text) {
-			if !ed.route.PrepareUnnamed || !ed.reuse(p, parsed.Text, rest) {
-				ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text, ed.facts)
+	now, known := time.Duration(ed.now()), statementsOf(ed.client, ed.own)
+	parsed := false // the unnamed statement, since the last Sync: else it may have been skipped
+	for first := true; len(p) > 0; first, p = false, rest {
+		var typ byte
+		var body []byte
+		switch typ, body, rest = wholeMessage(p); {
+		case typ == wire.MsgQuery:
+			if parsed = false; !ed.plainQuery(p, body) {
+				return p
 			}
-			ed.stats.Parses++
-			ed.read = false
-			return ed.plainRun(rest)
-		}
-	}
-	ed.read = true
-	return p
-}
-
-// harmless reports whether the text of a Query or Parse reaches no code, and no sequence.
-func (ed *edit) harmless(text []byte) bool {
-	if ed.mode == Session {
-		return true
-	}
-	k := ed.knowledge(ed.b)
-	return k.trusted && prepared.Reach(k.Catalog, text).Does == 0
-}
-
-// plainRun notes what follows the Parse of the unnamed statement, up to the Sync.
-func (ed *edit) plainRun(p []byte) []byte {
-	for {
-		typ, body, rest := wholeMessage(p)
-		switch {
+			t.Sent(typ)
+		case typ == wire.MsgParse:
+			if parsed = ed.plainParse(p, body, rest, first); !parsed {
+				return p
+			}
+		case !parsed:
+			return p
 		case typ == wire.MsgBind && len(body) > 1 && body[0] == 0 && body[1] == 0:
-			ed.stats.Binds++
+			if ed.stats.Binds++; !ed.facts.Is(sqltext.Plain) {
+				b.Statements.MayUndo()
+			}
+			t.Sent(typ)
 		case typ == wire.MsgDescribe && len(body) > 0 && body[0] == wire.ObjectPortal, typ == wire.MsgExecute, typ == wire.MsgSync:
+			parsed = typ != wire.MsgSync
+			t.Sent(typ)
 		default:
 			return p
 		}
-		ed.b.Tracker.Sent(typ)
-		if p = rest; typ == wire.MsgSync {
-			return p
+		m := wire.Fragment{Type: typ, First: true, Last: true, Len: len(body), Body: body}
+		if *u&mayCommit == 0 {
+			*u = u.with(&m, ed.facts.Block)
+		}
+		if counted {
+			b.Usage.SentWhole(&m, now, known, ed.hint())
+		}
+		if b.Diverted && (typ == wire.MsgQuery || typ == wire.MsgSync) { // the gate has the next request wait
+			return rest
 		}
 	}
+	return p
+}
+
+// plainText reads the Query or Parse that p begins with, and reports whether it leaves the session alone. If not, look need not read it again.
+func (ed *edit) plainText(p []byte) bool {
+	if !ed.read {
+		ed.said, ed.read = ed.sessions.readings.read(p), true
+	}
+	return ed.facts.Session == nil && !ed.facts.Is(sqltext.SetsTarget|sqltext.Restores)
+}
+
+func (ed *edit) plainQuery(p, body []byte) bool {
+	if !ed.plainText(p) || ed.route.NoSimple || !ed.harmless(body, false) {
+		return false
+	}
+	if ed.own.names != nil {
+		ed.own.names.Queried()
+	}
+	ed.b.Statements.MayUndo()
+	ed.read = false
+	return true
+}
+
+// plainParse is for one in front of rest. first: nothing was noted before it.
+func (ed *edit) plainParse(p, body, rest []byte, first bool) bool {
+	if ed.mode == Session || ed.own.names == nil || len(body) == 0 || body[0] != 0 || !ed.plainText(p) || !ed.facts.Is(sqltext.Plain) && !frames(ed.facts) {
+		return false
+	}
+	parsed, ok := prepared.ReadParse(body)
+	if !ok || !ed.harmless(parsed.Text, parsed.Typed) {
+		return false
+	}
+	if !first || !ed.route.PrepareUnnamed || !ed.reuse(p, parsed.Text, rest) {
+		ed.own.names.ParseUnnamed(&ed.b.Statements, parsed.Text, ed.facts)
+	}
+	ed.stats.Parses++
+	ed.read = false
+	return true
+}
+
+// harmless reports whether the text that was read last reaches no code, and no sequence. typed: it declares the types of parameters.
+func (ed *edit) harmless(text []byte, typed bool) bool {
+	if ed.mode == Session || frames(ed.facts) { // as for widen
+		return true
+	}
+	k := ed.knowledge(ed.b)
+	return k.trusted && ed.said.reach(k.Catalog, text, typed).Does == 0
 }
 
 // maxPlain is below PostgreSQL's limit for every type of message.

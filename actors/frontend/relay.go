@@ -32,15 +32,13 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 	}
 	ed := edit{client: &f.client, own: &f.own, b: b}
 	if co := f.checkout; co != nil && co.read {
-		ed.facts, ed.read, co.read = co.facts, true, false
+		ed.said, ed.read, co.read = co.said, true, false
 	}
 	if rest = p; !inBlock {
-		if f.unanswered = mayCommit; f.scanner.AtBoundary() && f.listening == nil {
-			rest = ed.plain(p)
-			if f.phase == phase.Active {
-				sentWhole(&b.Usage, p[:len(p)-len(rest)], f.now(), statementsOf(&f.client, &f.own))
-			}
-		}
+		f.unanswered = mayCommit
+	}
+	if f.scanner.AtBoundary() && f.listening == nil {
+		rest = ed.plain(p, &f.unanswered, f.phase == phase.Active)
 	}
 	var m wire.Fragment
 	var turned []byte
@@ -95,7 +93,7 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 func (ed *edit) look(p, before []byte) (turned []byte, e *pgerr.Error) {
 	hasText := p[0] == wire.MsgQuery || p[0] == wire.MsgParse
 	if hasText && !ed.read {
-		ed.facts = textFacts(p)
+		ed.said = ed.sessions.readings.read(p)
 	}
 	if ed.read = false; hasText || ed.route.MaxPacket > 0 {
 		if e := ed.route.forbids(p, ed.facts); e != nil {

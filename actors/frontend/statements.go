@@ -36,9 +36,9 @@ type edit struct {
 	wait    bool // the message that comes next must not be sent yet
 	stalled bool // … and not before the server has answered
 
-	facts sqltext.Facts // of the last Query or Parse that was looked at
+	said                // of the last Query or Parse that was looked at
 	reach catalog.Reach // of the statement that is run next
-	read  bool          // they are those of the message that comes next
+	read  bool          // said is of the message that comes next
 }
 
 // begin prepares for appending to out what goes between before and the next message.
@@ -117,7 +117,7 @@ func (ed *edit) statement(p, before []byte) *pgerr.Error {
 		}
 		k := ed.knowledge(ed.b)
 		if text, whole := textOf(p); whole && len(text) <= sqltext.MaxRead {
-			ed.reach = k.widen(k.Reach(text), ed.facts)
+			ed.reach = k.widen(ed.said.reach(k.Catalog, text, false), ed.facts)
 		} else {
 			ed.reach = k.unread()
 		}

@@ -67,7 +67,7 @@ type codeKey struct {
 }
 
 func build(l *Look) *Catalog {
-	c := &Catalog{fingerprint: l.fingerprint, codes: map[codeKey]*code{}, reaches: []Reach{{}}, functions: map[uint32]int32{},
+	c := &Catalog{identity: new(byte), fingerprint: l.fingerprint, codes: map[codeKey]*code{}, reaches: []Reach{{}}, functions: map[uint32]int32{},
 		builtins: map[uint32]Effects{}, types: map[uint32]int32{}, settable: map[string]bool{}}
 	b := &builder{graph: graph{nodes: make([]node, 1), objects: map[object]int32{}}, c: c, last: cmp.Or(l.last, &Catalog{}),
 		texts: map[[2]uint32]string{}, members: map[uint32]string{}, builtins: map[uint32]string{}, symbols: map[string]string{},

@@ -63,6 +63,7 @@ type Catalog struct {
 	// LoginSettings changes with ALTER DATABASE … SET and ALTER ROLE … SET, as far as they concern this database, and with its login triggers.
 	LoginSettings string
 
+	identity    Identity
 	fingerprint string
 	codes       map[codeKey]*code // for the next look
 	versions    string            // the transactions that wrote them, as an array
@@ -81,6 +82,17 @@ type Catalog struct {
 	suspects  []Suspect
 	count     int
 	choice    *choice // nil unless the look was for reads
+}
+
+// Identity tells a Catalog from all others. Who keeps it does not keep the Catalog's memory.
+type Identity *byte
+
+// Identity is nil for a nil Catalog.
+func (c *Catalog) Identity() Identity {
+	if c == nil {
+		return nil
+	}
+	return c.identity
 }
 
 // Reach says what a client's text can do through code that it does not show: what runs behind the names in it, and the bodies of DO.

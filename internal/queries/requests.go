@@ -49,6 +49,36 @@ func (r *requests) dropText() {
 	r.text = r.text[:0]
 }
 
+// Hint remembers the shape of a text for a caller who knows that text when it comes again. The zero value is ready.
+type Hint struct {
+	poolKey uint64
+	shape   *shape
+}
+
+// SentWhole is Sent for a message in one piece. hint is that of its text, if it has one; it may be nil.
+func (l *Lease) SentWhole(m *wire.Fragment, now time.Duration, known Statements, hint *Hint) {
+	switch {
+	case l.table == nil:
+		l.keep(m, known)
+	case m.Type != wire.MsgDescribe:
+		l.message(m.Type, m.Body, now, known, hint)
+	}
+}
+
+// hinted is the shape that a hint has for this lease, if any.
+func (l *Lease) hinted(h *Hint) *shape {
+	if h == nil || h.shape == nil || h.poolKey != l.poolKey || !h.shape.listed {
+		return nil
+	}
+	return h.shape
+}
+
+func (l *Lease) hint(h *Hint, s *shape) {
+	if h != nil {
+		*h = Hint{l.poolKey, s}
+	}
+}
+
 // Sent takes each piece of each message on its way to the server. known is nil if the client's statements end with the lease.
 func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
 	if l.table == nil {
@@ -64,11 +94,11 @@ func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
 		return
 	}
 	if m.First && m.Last {
-		l.message(m.Type, m.Body, now, known)
+		l.message(m.Type, m.Body, now, known, nil)
 		return
 	}
 	if l.text = append(l.text, m.Body[:min(len(m.Body), limit-len(l.text))]...); m.Last {
-		l.message(m.Type, l.text, now, known)
+		l.message(m.Type, l.text, now, known, nil)
 		l.dropText()
 	}
 }
@@ -97,20 +127,23 @@ func (l *Lease) keep(m *wire.Fragment, known Statements) {
 
 // cut takes a string off the front of a message's body.
 func cut(body []byte) (s, rest []byte) {
+	if len(body) > 0 && body[0] == 0 { // most names
+		return body[:0], body[1:]
+	}
 	if n := bytes.IndexByte(body, 0); n >= 0 {
 		return body[:n], body[n+1:]
 	}
 	return body, nil
 }
 
-func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statements) {
+func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statements, hint *Hint) {
 	if l.head == len(l.open) && now != l.mark {
 		l.Settle(now)
 	}
 	t := l.table
 	switch typ {
 	case wire.MsgQuery:
-		l.query(body)
+		l.query(body, hint)
 	case wire.MsgFunctionCall:
 		l.push(step{t.other(l.pool), part})
 		l.push(step{kind: queryEnd})
@@ -119,7 +152,11 @@ func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statemen
 		l.push(step{kind: batchEnd})
 	case wire.MsgParse:
 		name, text := cut(body)
-		s := t.findAgain(l.pool, l.poolKey, text)
+		s := l.hinted(hint)
+		if s == nil {
+			s = t.findAgain(l.pool, l.poolKey, text)
+			l.hint(hint, s)
+		}
 		if len(name) == 0 {
 			l.unnamed = s
 		} else if known == nil {
@@ -144,9 +181,9 @@ func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statemen
 }
 
 // query takes the statements of a Query. One that stands alone is remembered, for the next with other numbers.
-func (l *Lease) query(text []byte) {
-	t, slot := l.table, &recalled{}
-	if len(text) <= maxGist {
+func (l *Lease) query(text []byte, hint *Hint) {
+	t, slot := l.table, &recalled{shape: l.hinted(hint)}
+	if slot.shape == nil && len(text) <= maxGist {
 		t.text = sqltext.AppendGist(t.text[:0], text)
 		slot = t.recall(l.poolKey, t.text)
 		clear(t.text)
@@ -166,6 +203,7 @@ func (l *Lease) query(text []byte) {
 			slot.shape = s
 		}
 	}
+	l.hint(hint, slot.shape)
 	l.push(step{kind: queryEnd})
 }
 

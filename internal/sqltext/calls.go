@@ -117,7 +117,7 @@ func (r *reader) call(schema, name Token) {
 		}
 	}
 	r.Does |= Calls
-	r.Functions = Note(r.Functions, r.Identifier(name))
+	r.noteFunction(name)
 }
 
 // namesQuery looks ahead, from behind a parenthesis, for the rest of WITH's name(columns) AS (query). A function in FROM can be followed

@@ -2,22 +2,76 @@ package sqltext
 
 import "bytes"
 
-// AppendGist appends a text with a 0 for each whole number that stands alone. Texts with one gist have the same shapes, so it is a key under
-// which those can be remembered, at a small part of their cost. It is no shape itself: strings and comments stay.
-func AppendGist(dst, text []byte) []byte {
-	if bytes.IndexByte(text, '"') >= 0 { // the number may be a part of a name
-		return append(dst, text...)
+// turning are the bytes at which AppendGist has something to decide.
+var turning = func() (all [256]bool) {
+	for _, c := range []byte(`0123456789"'$-/`) {
+		all[c] = true
 	}
+	return all
+}()
+
+// AppendGist appends a text with a 0 for each whole number that stands alone, as far as that is certainly outside of quotes. Texts with one gist
+// have the same tokens but for those numbers, so it is a key under which what was read can be remembered, at a small part of the cost. A 1
+// stays: it is the only number whose value is read, as the last argument of set_config.
+func AppendGist(dst, text []byte) []byte {
 	from := 0
-	for at := 1; at < len(text); at++ {
-		if text[at]-'0' > 9 {
-			continue
+scan:
+	for at := 0; ; at++ {
+		for uint(at) < uint(len(text)) && !turning[text[at]] {
+			at++
 		}
-		end := over(text, at, digit)
-		if before := text[at-1]; (before == ' ' || before == '=' || before == '(' || before == ',') && (end == len(text) || traits[text[end]]&inWord == 0) {
-			dst, from = append(append(dst, text[from:at]...), '0'), end
+		if at >= len(text) {
+			break
 		}
-		at = end
+		switch c, rest := text[at], text[at+1:]; {
+		case c == '"', c == '\'':
+			n := bytes.IndexByte(rest, c)
+			if at += n + 1; n < 0 || text[at-1] == '\\' || text[at-1] == '_' && text[at-2] == 0x81 { // see Lexer.string
+				break scan
+			}
+		case traits[c]&digit != 0:
+			end := over(text, at, digit)
+			before, truth := text[max(at-1, 0)], c == '1' && end == at+1
+			if (before == ' ' || before == '=' || before == '(' || before == ',') && !truth && over(text, end, inWord) == end {
+				dst, from = append(append(dst, text[from:at]...), '0'), end
+			}
+			at = end - 1
+		case len(rest) == 0, c == '$' && traits[rest[0]]&digit == 0, c == '-' && rest[0] == '-', c == '/' && rest[0] == '*':
+			break scan
+		}
 	}
 	return append(dst, text[from:]...)
+}
+
+// breaking are the bytes with which a comment may be none.
+var breaking = func() (all [256]bool) {
+	for _, c := range []byte("*\"$\\\n\r") {
+		all[c] = true
+	}
+	return all
+}()
+
+// Uncommented is a text without its zero byte and without the comment at its end, where frameworks put a trace id that makes each text a new one.
+// It does not read the text, yet leaves out nothing else of one that a server takes: nothing in that comment could end a line, a quoted
+// name or another comment that is open in front of it, and an open string would still be open.
+func Uncommented(text []byte) []byte {
+	if n := bytes.IndexByte(text, 0); n >= 0 {
+		text = text[:n]
+	}
+	end := len(text)
+	for end > 0 && (text[end-1] == ';' || traits[text[end-1]]&white != 0) {
+		end--
+	}
+	if end < len("x/**/") || text[end-1] != '/' || text[end-2] != '*' {
+		return text
+	}
+	at := end - 3
+	for at > 1 && !breaking[text[at]] {
+		at--
+	}
+	body := text[at+1 : end-2]
+	if at < 2 || text[at] != '*' || text[at-1] != '/' || text[at-2] == '*' || bytes.Count(body, []byte("'"))%2 != 0 || bytes.Contains(body, []byte("--")) {
+		return text
+	}
+	return text[:at-1]
 }

@@ -1,13 +1,15 @@
 package sqltext
 
 // Read returns the facts of a text, which a zero byte ends if it has one. names may be nil. It allocates only for a Report.
-func Read(text []byte, names Mentions) Facts {
+func Read(text []byte, names Mentions) Facts { return read(text, names, nil) }
+
+func read(text []byte, names Mentions, m *Memory) Facts {
 	l := Lex(text)
 	f, ok := quick(l)
 	if ok && names == nil {
 		return f
 	}
-	r := reader{Lexer: l, names: names}
+	r := reader{Lexer: l, names: names, memory: m}
 	switch {
 	case len(l.text) > MaxRead:
 		if r.Unsure = true; !ok {
@@ -46,6 +48,7 @@ type reader struct {
 	Lexer
 	Report
 	traits Traits
+	memory *Memory // may be nil
 
 	names   Mentions
 	pending Mention // waits for the token behind it
@@ -99,7 +102,7 @@ func (r *reader) read() Facts {
 		r.Does |= Sequences
 	}
 	if r.Does != 0 || r.Locals != nil {
-		f.Session = new(r.Report)
+		f.Session = r.memory.report(&r.Report)
 	}
 	return f
 }

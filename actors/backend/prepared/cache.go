@@ -106,6 +106,7 @@ func (c *Cache) done() {
 	o := c.pop()
 	if o.unnamed {
 		o.names.pending--
+		o.names.store.recycle(&o.prior)
 	}
 	if o.described != nil {
 		c.asked--

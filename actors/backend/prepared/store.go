@@ -78,6 +78,7 @@ type Store struct {
 
 	byKey map[string]*Statement
 	key   []byte
+	spare [][]byte             // memory for the unnamed texts of pipelines
 	seen  *[sightings]sighting // from the first ReuseUnnamed on
 }
 
@@ -113,8 +114,9 @@ func (s *Store) release(st *Statement) {
 
 // Parsed are the parts of a Parse's body.
 type Parsed struct {
-	Name []byte
-	Text []byte // SQL, a zero byte, the parameter types
+	Name  []byte
+	Text  []byte // SQL, a zero byte, the parameter types
+	Typed bool   // there are any
 }
 
 // ReadParse reads the body of a Parse; ok is false if it is malformed.
@@ -129,6 +131,7 @@ func ReadParse(body []byte) (p Parsed, ok bool) {
 		return p, false
 	}
 	types := int(binary.BigEndian.Uint16(p.Text[sql+1:]))
+	p.Typed = types > 0
 	return p, len(p.Text) == sql+3+4*types
 }
 

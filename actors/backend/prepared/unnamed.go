@@ -13,6 +13,7 @@ type unnamed struct {
 	text         []byte
 	exists, kept bool
 	described    bool // to the client: text has the resolved parameter types, and columns is the hash of the columns
+	loose        bool // in an op: nobody else has the memory of text
 	columns      uint64
 	facts        sqltext.Facts
 }
@@ -85,12 +86,29 @@ func (n *Names) define(text []byte, facts sqltext.Facts) {
 // prior is the unnamed statement, to go back to. Its memory is the op's until that is answered.
 func (n *Names) prior() unnamed {
 	p := n.unnamed
-	if n.pending == 0 {
-		n.text, n.before = n.before, n.text
+	if p.loose = n.pending > 0; p.loose {
+		n.text = n.store.spareText()
 	} else {
-		n.text = nil
+		n.text, n.before = n.before, n.text
 	}
 	return p
+}
+
+// maxSpareTexts bounds what a Store keeps of them, each up to maxSpareText.
+const maxSpareTexts = 1024
+
+func (s *Store) spareText() (text []byte) {
+	if n := len(s.spare); n > 0 {
+		text, s.spare[n-1], s.spare = s.spare[n-1], nil, s.spare[:n-1]
+	}
+	return text
+}
+
+// recycle takes the memory of a statement that was replaced for good.
+func (s *Store) recycle(u *unnamed) {
+	if u.loose && cap(u.text) > 0 && cap(u.text) <= maxSpareText && len(s.spare) < maxSpareTexts {
+		s.spare = append(s.spare, u.text[:0])
+	}
 }
 
 func (n *Names) sentUnnamed(c *Cache, mark byte, o op) { c.sent(mark, n.aboutUnnamed(c, o)) }

@@ -26,6 +26,8 @@ func (t *Tracker) SentMarked(mark byte) {
 	t.marked++
 	if edits(mark) {
 		t.edited++
+	} else if mark == ClientDescribe {
+		t.told++
 	}
 }
 
@@ -39,7 +41,10 @@ func (t *Tracker) unmark(m byte) {
 	case InjectedParse, InjectedClose, Refused, InjectedDescribe, Deallocate:
 		t.edited--
 		t.marked--
-	case ClientParse, ClientClose, ClientDescribe:
+	case ClientDescribe:
+		t.told--
+		t.marked--
+	case ClientParse, ClientClose:
 		t.marked--
 	}
 }
@@ -74,6 +79,9 @@ func (t *Tracker) Marked() int { return int(t.marked) }
 
 // Edits reports whether an answer is still to come that the client must not get as it is.
 func (t *Tracker) Edits() bool { return t.edited > 0 && !t.pinned }
+
+// Watched reports whether an answer is still to come that is edited, or whose body must be read.
+func (t *Tracker) Watched() bool { return t.edited+t.told > 0 }
 
 // Head is the oldest open message: its type or mark, 0 if none.
 func (t *Tracker) Head() byte { return t.head() }

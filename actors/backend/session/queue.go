@@ -1,10 +1,11 @@
 package session
 
 // queue is a first-in first-out queue of message types. Up to len(small) of them need no memory besides the tracker's
-// own; a deeper pipeline borrows a slice, given back when the queue runs empty.
+// own; a deeper pipeline gets a slice, which is kept for the next one unless it has grown.
 type queue struct {
 	small  [16]byte
 	big    []byte
+	spare  *[256]byte
 	head   int32
 	n      int32
 	popped uint32
@@ -19,7 +20,10 @@ func (q *queue) push(m byte) {
 			q.n++
 			return
 		}
-		q.big = make([]byte, 0, 256)
+		if q.spare == nil {
+			q.spare = new([256]byte)
+		}
+		q.big = q.spare[:0]
 		for i := int32(0); i < q.n; i++ {
 			q.big = append(q.big, q.small[(q.head+i)&15])
 		}

@@ -31,6 +31,7 @@ type Tracker struct {
 	batch    uint32
 	marked   int32 // messages in open with a mark
 	edited   int32 // those of them whose answer the client does not get as it is
+	told     int32 // and those that are a ClientDescribe
 }
 
 type copyState uint8
@@ -50,7 +51,7 @@ const (
 
 // Reset prepares the tracker for a server connection at rest.
 func (t *Tracker) Reset() {
-	*t = Tracker{status: wire.TxIdle}
+	*t = Tracker{status: wire.TxIdle, open: queue{spare: t.open.spare}}
 }
 
 // Status is the transaction status the server reported last: wire.TxIdle and so on.
