@@ -89,23 +89,26 @@ then answered
 }
 
 // jdbc returns the driver's archive, fetched with Maven when it is not there yet.
-var jdbc = sync.OnceValues(func() (string, error) {
-	dir, err := cached("jdbc-"+jdbcVersion, func(dir string) error {
-		return runIn(dir, "mvn", "-q", "-B", mavenCopy, "-Dartifact=org.postgresql:postgresql:"+jdbcVersion, "-DoutputDirectory="+dir)
+var jdbc = sync.OnceValues(func() (string, error) { return archive("org.postgresql", "postgresql", jdbcVersion, jdbcDigest) })
+
+// archive returns one that is pinned by its SHA-256, fetched with Maven when it is not there yet.
+func archive(group, name, version, digest string) (string, error) {
+	dir, err := cached(name+"-"+version, func(dir string) error {
+		return runIn(dir, "mvn", "-q", "-B", mavenCopy, "-Dartifact="+group+":"+name+":"+version, "-DoutputDirectory="+dir)
 	})
 	if err != nil {
 		return "", err
 	}
-	jar := filepath.Join(dir, "postgresql-"+jdbcVersion+".jar")
+	jar := filepath.Join(dir, name+"-"+version+".jar")
 	b, err := os.ReadFile(jar)
 	if err != nil {
 		return "", err
 	}
-	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != jdbcDigest {
+	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != digest {
 		return "", fmt.Errorf("%s is not the archive that was pinned", jar)
 	}
 	return jar, nil
-})
+}
 
 // nodePostgres returns a folder with the script and what it needs, fetched with npm when it is not there yet. The lock
 // file pins every package by its digest.

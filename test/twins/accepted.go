@@ -12,6 +12,8 @@ var accepted = []struct{ listed, how string }{
 	{"Inside of a function `RESET`", "no script does it"},
 	{"Later they fail with 55000", "scripts read a number in the statement that draws it, or one that nobody has drawn"},
 	{"for one `catalog_interval`", "DDL of code that touches the session passes Fencepost"},
+	{"may miss commits made since it began", "the standby catches up before a client goes on with its block behind the steps of others"},
+	{"cannot read unlogged tables", "scripts with such blocks have no such objects"},
 	{"The process number", "BackendKeyData is not compared, and no script asks for pg_backend_pid()"},
 	{"`pg_prepared_statements`", "no script reads it"},
 	{"closes its socket without Terminate", "only Terminate follows a client's last messages"},

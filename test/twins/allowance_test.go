@@ -53,7 +53,7 @@ func directly(t *testing.T, r *Rig, s Script) *record {
 // A pooler is played by a direct client that prepares a text before, between and behind two changes, and binds one of the
 // three where the script says another. Later ones are allowed, earlier ones never; no answer shows which it was.
 func TestAllowanceIsForLaterStatementsAlone(t *testing.T) {
-	r := start(t, *version)
+	r := start(t, *version, false)
 	for name, c := range map[string]struct {
 		setup   []string
 		insert  statement
@@ -88,7 +88,7 @@ func TestAllowanceIsForLaterStatementsAlone(t *testing.T) {
 
 // The allowance is no licence: behind a change, an answer that no moment gives is a difference.
 func TestMadeUpAnswersDiffer(t *testing.T) {
-	r := start(t, *version)
+	r := start(t, *version, false)
 	s := Script{Pool: 1, Setup: shadowing.setup, Logins: []int{0}, Steps: []Step{
 		prepares("s", shadowing.statements[2]), past(shadowing.changes[0][0]), runs("s", "100001"),
 	}}

@@ -5,6 +5,7 @@
 //	subjects.go  what scripts are about: objects, statements on them, and DDL that changes what these mean
 //	code.go      subjects with triggers, policies, defaults, sequences and functions that touch the session
 //	generate.go  a seed's script
+//	standby.go   scripts and subjects for reads = "fresh"
 //	rig.go       the server, Fencepost, and the two databases (database.go), which serve many scripts
 //	client.go    a client on the wire; ledger.go: what it has prepared, and what may have changed since
 //	through.go   the run through Fencepost, which is recorded

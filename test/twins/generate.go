@@ -9,16 +9,21 @@ import (
 
 // Generate returns the script of a seed.
 func Generate(seed uint64) Script {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), subjects: subjects}
+	return g.generate()
+}
+
+func (g *generator) generate() Script {
 	// A script in which settings change all the time has few statements that two clients share.
 	g.calm = g.oneIn(2)
 	g.script = Script{Pool: pick(g, []int{1, 2, 2, 3, maxPool}), Fresh: g.oneIn(20)}
-	chosen := []*subject{pick(g, subjects), pick(g, subjects)}
+	chosen := []*subject{pick(g, g.subjects), pick(g, g.subjects)}
 	for _, s := range slices.Compact(chosen[:pick(g, []int{1, 1, 1, 2})]) {
 		g.script.Setup = append(g.script.Setup, s.setup...)
 		g.script.Code = g.script.Code || s.code
 		g.changes = append(g.changes, s.changes...)
 		g.settings = append(g.settings, s.settings...)
+		g.reads = append(g.reads, s.statements...)
 		favourite := pick(g, s.statements)
 		g.statements = append(g.statements, favourite, favourite, pick(g, s.statements))
 	}
@@ -27,7 +32,9 @@ func Generate(seed uint64) Script {
 		g.run(g.next())
 	}
 	for n := 16 + g.IntN(20); len(g.script.Steps) < n; {
-		g.move()
+		if g.move(); g.rereads && g.oneIn(4) {
+			g.reread()
+		}
 	}
 	return g.script
 }
@@ -43,6 +50,11 @@ type generator struct {
 	present    []*guess
 	rows       int
 	calm       bool // settings change rarely
+
+	subjects   []*subject
+	beginnings []string    // of blocks, beside the usual ones
+	rereads    bool        // reads follow other steps more often
+	reads      []statement // all of the script's subjects
 }
 
 // guess is a client as the generator thinks of it.
@@ -335,7 +347,7 @@ func (g *generator) block(c *guess) {
 
 func (g *generator) begin(c *guess) {
 	c.inBlock = true
-	texts, effect := []string{pick(g, []string{"BEGIN", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"})}, Effect(0)
+	texts, effect := []string{pick(g, append([]string{"BEGIN", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"}, g.beginnings...))}, Effect(0)
 	if !g.calm && !g.oneIn(3) {
 		texts, effect = append(texts, g.setting(c)), sets
 	}

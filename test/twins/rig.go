@@ -24,17 +24,21 @@ type Rig struct {
 	Patience time.Duration
 
 	switches        []string
+	standby         bool
 	cluster         *pgcluster.Cluster
 	fencepost       *product.Fencepost
 	console         *product.Console
 	through, direct *database
 	crowds          [maxPool + 1][]*client // for each pool as many clients as it has connections
 	spoiled         bool                   // a run was broken off, so Fencepost may still have some of it
+	replayer        *client                // straight to the standby
+	levelled        int                    // blocks that level has begun on the standby
 }
 
-// Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir. switches are settings to turn on.
-func Start(ctx context.Context, version, path, dir string, switches ...string) (*Rig, error) {
-	r := &Rig{Patience: 20 * time.Second, switches: switches}
+// Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir. With a standby
+// that has reads = "fresh". switches are settings to turn on.
+func Start(ctx context.Context, version, path, dir string, standby bool, switches ...string) (*Rig, error) {
+	r := &Rig{Patience: 20 * time.Second, standby: standby, switches: switches}
 	if err := r.start(ctx, version, path, dir); err != nil {
 		return nil, errors.Join(err, r.Stop())
 	}
@@ -43,12 +47,17 @@ func Start(ctx context.Context, version, path, dir string, switches ...string) (
 
 func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) {
 	defer try.Catch(&err)
-	r.cluster = try.Get(pgcluster.Start(ctx, pgcluster.Options{
+	options := pgcluster.Options{
 		Version: version, Databases: []string{"through", "direct"},
 		Roles: []pgcluster.Role{{Name: "own"}, {Name: user, Attributes: "IN ROLE own"}},
 		Conf: map[string]string{"autovacuum": "off", "synchronous_commit": "off", "search_path": defaultPath, "log_min_messages": "fatal",
 			"max_wal_size": "128MB"},
-	}))
+	}
+	if r.standby {
+		// The WAL writer sends asynchronous commits on their way, and reads wait for it.
+		options.Standbys, options.Conf["wal_writer_delay"], options.Conf["hot_standby_feedback"] = 1, "1ms", "on"
+	}
+	r.cluster = try.Get(pgcluster.Start(ctx, options))
 	r.through, r.direct = try.Get(r.furnish(ctx, "through")), try.Get(r.furnish(ctx, "direct"))
 	settings := product.Settings{
 		// In turns, so that a client's next transaction meets another connection; with room for few statements, so that some go.
@@ -60,6 +69,12 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 	}
 	for _, name := range r.switches {
 		settings["fencepost"][name] = true
+	}
+	if r.standby {
+		try.To(r.cluster.CatchUp(ctx))
+		r.replayer = try.Get(login(r.cluster.Standbys()[0].Addr(), r.through.name, nil, time.Minute))
+		try.To(settings.Add(fmt.Sprintf("[fencepost]\nreads = \"fresh\"\nreads_wait = \"1s\"\n[shards.main]\nhosts = [%q, %q]",
+			r.cluster.Primary().Addr(), r.cluster.Standbys()[0].Addr())))
 	}
 	for size := 1; size <= maxPool; size++ {
 		settings["databases"][poolName(size)] = product.Section{"shard": "main", "dbname": r.through.name, "pool_size": size}
@@ -101,7 +116,7 @@ func (r *Rig) restart(ctx context.Context) (err error) {
 			r.crowds[size] = append(r.crowds[size], try.Get(login(r.fencepost.Addr, poolName(size), nil, time.Minute)))
 		}
 	}
-	r.spoiled = false
+	r.spoiled, r.levelled = false, 0
 	return nil
 }
 
@@ -124,6 +139,12 @@ func (r *Rig) level(ctx context.Context, size int) (err error) {
 	}
 	try.To(r.crowd(size, size, "BEGIN; DEALLOCATE ALL"))
 	try.To(r.crowd(size, size, "COMMIT"))
+	if r.standby {
+		r.levelled += size
+		for _, sql := range []string{"BEGIN READ ONLY", "DEALLOCATE ALL", "COMMIT"} {
+			try.To(r.crowd(size, size, sql))
+		}
+	}
 	return r.settle(ctx, size, 0, 0)
 }
 
@@ -178,6 +199,9 @@ func (r *Rig) Stop() (err error) {
 		if d != nil {
 			d.close()
 		}
+	}
+	if r.replayer != nil {
+		r.replayer.conn.Close()
 	}
 	if r.cluster != nil {
 		err = errors.Join(err, r.cluster.Stop())

@@ -32,7 +32,7 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	defer try.Catch(&err)
 	try.To(r.level(ctx, s.Pool))
 	try.To(r.through.renew(s.Setup))
-	if s.Code {
+	if s.Code || r.standby { // a read of a table that the catalog lacks would stay on the primary
 		try.To(r.crowd(s.Pool, 1, "ALTER SCHEMA own OWNER TO "+user)) // it changes nothing
 		try.To(r.settle(ctx, s.Pool, 0, 0))
 	}
@@ -92,6 +92,9 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 	} else if c == nil {
 		c = try.Get(login(r.fencepost.Addr, poolName(r.Pool), startups[r.Logins[step.Client]], r.Patience))
 		r.clients[step.Client] = c
+	}
+	if n := len(r.Steps); r.standby && c.holds() && r.Steps[n-2].Client != step.Client {
+		try.To(r.catchUp(ctx))
 	}
 	c.touched = c.pending
 	try.To(r.send(ctx, c, step))

@@ -1,0 +1,57 @@
+package e2e
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Applications that know nothing of standbys get the same results with fresh reads, and a standby serves them.
+func TestDriverReads(t *testing.T) {
+	if !full {
+		t.Skip("needs Django and Java: make test-drivers")
+	}
+	t.Parallel()
+	t.Run("Django", func(t *testing.T) {
+		t.Parallel()
+		readsOnStandby(t, 20*12, "/usr/bin/python3", "testdata/drivers/reads/django_reads.py")
+	})
+	t.Run("HikariCP", func(t *testing.T) {
+		t.Parallel()
+		driver, err := jdbc()
+		must(t, err)
+		pool, err := archive("com.zaxxer", "HikariCP", "6.3.0", "07c6344059af30a135144209c7c8bd666b8823124422ec859864d209d4ab7ca1")
+		must(t, err)
+		logger, err := archive("org.slf4j", "slf4j-api", "2.0.17", "7b751d952061954d5abfed7181c1f645d336091b679891591d63329c622eb832")
+		must(t, err)
+		readsOnStandby(t, 30*6, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", strings.Join([]string{driver, pool, logger}, ":"),
+			"testdata/drivers/reads/HikariReads.java")
+	})
+}
+
+// shopReads finds the executions of an application's reads in a server's log; not the further fetches from a portal.
+var shopReads = regexp.MustCompile(`(?im)LOG:  (statement|execute \S+): select .* from "?shop_`)
+
+// readsOnStandby runs a program directly and through Fencepost. It has so many reads outside of blocks that write.
+func readsOnStandby(t *testing.T, reads int, command ...string) {
+	g := newGroup(t, front{standbys: 1, lines: []string{`reads = "fresh"`, `reads_wait = "5s"`, `catalog_interval = "10m"`}})
+	g.sql("ALTER DATABASE e2e SET log_statement = 'all'")
+	want, err := g.direct().command(t, nil, command[0], command[1:]...)
+	must(t, err, short(want))
+	got, err := g.transaction().command(t, nil, command[0], command[1:]...)
+	must(t, err, short(got))
+	if got != want || len(want) < 1000 {
+		t.Errorf("of %d bytes:\n%s", len(want), difference(want, got))
+	}
+	served := len(shopReads.FindAllString(g.nodes[1].Log(), -1))
+	rows, err := g.pooler.Console(t.Context(), "SHOW READS")
+	must(t, err)
+	t.Logf("the standby has run %d of %d reads: %v", served, reads, rows)
+	if len(rows) != 1 || served > reads || served < reads/2 || !onlyAtFirst.MatchString(rows[0]["why_primary"]) {
+		t.Error("reads have stayed on the primary")
+	}
+}
+
+// onlyAtFirst are the reasons of the first reads behind DDL, and of those that find no connection to the standby open. How many these are
+// depends on the machine.
+var onlyAtFirst = regexp.MustCompile(`^((no_catalog|catalog_due|no_connection)=\d+(, )?)*$`)

@@ -1,0 +1,123 @@
+package twins
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
+)
+
+// With a standby, Fencepost has reads = "fresh". The direct twin stays on the primary, so a read that a standby answers otherwise, or
+// too early, is a difference like any other.
+
+// GenerateReads returns the script of a seed for a rig with a standby. It may have blocks that begin READ ONLY, or else subjects that a
+// standby cannot serve: inside of such a block they would differ, as docs/reads.md says.
+func GenerateReads(seed uint64) Script {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), subjects: subjects}
+	if g.oneIn(3) {
+		g.subjects = []*subject{&unlogged, &unlogged, &hiding, &hiding, &columnTypes, &shadowing}
+	} else {
+		g.beginnings = []string{"BEGIN READ ONLY", "BEGIN READ ONLY", "START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY",
+			"BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY"}
+	}
+	g.rereads = true
+	return g.generate()
+}
+
+// reread has another client, mostly, read behind a step that may have written.
+func (g *generator) reread() {
+	reads := slices.DeleteFunc(slices.Clone(g.reads), func(s statement) bool { return !strings.HasPrefix(s.sql, "SELECT") })
+	all := g.statements
+	g.statements = append(reads, followers)
+	if c := g.next(); g.oneIn(3) {
+		g.ask(c)
+	} else {
+		g.batch(c, append(g.parse(c, ""), Message{Kind: bind, Values: g.values(c, c.prepared[""])}, Message{Kind: execute})...)
+	}
+	g.statements = all
+}
+
+// followers shows the settings that a standby has to be given.
+var followers = shows(`SELECT current_user, current_setting('search_path'), current_setting('application_name'), '2026-01-02 03:04+00'::timestamptz, ` +
+	`1 / 3::float8, ` + tenant)
+
+// unlogged has DDL that Fencepost may miss, after which the standby is the last judge.
+var unlogged = subject{
+	setup: []string{`CREATE TABLE common.u (id int)`, `CREATE VIEW common.uv AS SELECT id FROM common.u`,
+		`CREATE TABLE common.whole (id int) PARTITION BY RANGE (id)`, `CREATE TABLE common.part PARTITION OF common.whole DEFAULT`},
+	statements: []statement{
+		writes(`INSERT INTO u VALUES ($1)`, id),
+		writes(`INSERT INTO whole VALUES ($1)`, id),
+		writes(`WITH w AS (INSERT INTO u VALUES ($1) RETURNING id) SELECT * FROM w`, id),
+		shows(`SELECT * FROM u ORDER BY id`),
+		shows(`SELECT * FROM uv ORDER BY id`),
+		shows(`SELECT count(*) FROM whole`),
+		shows(`SELECT id FROM u WHERE id / 1000 = $1 ORDER BY id FOR SHARE`, own),
+	},
+	changes: [][]string{
+		{`ALTER TABLE common.u SET UNLOGGED`},
+		{`ALTER TABLE common.u SET LOGGED`},
+		{`ALTER TABLE common.part SET UNLOGGED`},
+		{`CREATE UNLOGGED TABLE own.u (id int)`},
+		{`CREATE OR REPLACE VIEW common.uv AS SELECT id FROM common.u WHERE id < 0 FOR SHARE`},
+	},
+	settings: []setting{path, {"default_transaction_isolation", []string{"serializable"}}},
+}
+
+func stable(body string) string {
+	return `CREATE OR REPLACE FUNCTION common.peek() RETURNS text STABLE LANGUAGE plpgsql AS $f$BEGIN RETURN (` + body + `); END$f$`
+}
+
+// hiding has what a standby would answer otherwise without an error, behind a view, a function and a policy.
+var hiding = subject{
+	code: true,
+	setup: []string{`CREATE TABLE common.h (id int, n serial)`, stable(`SELECT count(*) FROM common.h`),
+		`CREATE VIEW common.hv AS SELECT count(*)::text AS said FROM common.h`, `ALTER TABLE common.h ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`,
+		`CREATE POLICY h ON common.h USING (true)`},
+	statements: []statement{
+		{`INSERT INTO common.h (id) VALUES ($1)`, calls | stores, [][]string{id}},
+		shows(`SELECT id FROM common.h ORDER BY id`),
+		shows(`SELECT * FROM common.hv`),
+		{`SELECT common.peek()`, calls, nil},
+		shows(`SELECT last_value FROM common.h_n_seq`),
+		shows(`SELECT pg_is_in_recovery(), current_setting('transaction_read_only')`),
+	},
+	changes: [][]string{
+		{stable(`SELECT last_value FROM common.h_n_seq`)},
+		{stable(`current_setting('transaction_read_only')`)},
+		{stable(`SELECT max(id) FROM common.h`)},
+		{`CREATE OR REPLACE VIEW common.hv AS SELECT pg_is_in_recovery()::text AS said`},
+		{`CREATE OR REPLACE VIEW common.hv AS SELECT common.peek() AS said`},
+		{`CREATE OR REPLACE VIEW common.hv AS SELECT last_value::text AS said FROM pg_sequences WHERE sequencename = 'h_n_seq'`},
+		{`DROP POLICY h ON common.h`, `CREATE POLICY h ON common.h USING (NOT pg_is_in_recovery())`},
+	},
+}
+
+// catchUp waits until the standby has replayed all commits. A block there is fresh at its beginning only, so a client that goes on with one
+// behind the steps of others would race with their replay.
+func (r *Rig) catchUp(ctx context.Context) (err error) {
+	defer try.Catch(&err)
+	mark := try.Get(r.through.outside.command(`SELECT pg_logical_emit_message(true, 'twins', set_config('synchronous_commit', 'on', true))`))
+	lsn := strings.Trim(strings.TrimPrefix(mark.lines[1], "row "), `"`)
+	return poll.Within(ctx, r.Patience, time.Millisecond, func() (bool, error) {
+		a, err := r.replayer.command("SELECT WHERE pg_last_wal_replay_lsn() >= '" + lsn + "'")
+		return slices.Contains(a.lines, "complete SELECT 1"), err
+	})
+}
+
+// Reads is what the present Fencepost says of the scripts' reads: how many there were, how many of them a standby has served, and why not the others.
+func (r *Rig) Reads(ctx context.Context) (all, onStandby int, why string, err error) {
+	rows, err := r.console.Run(ctx, "SHOW READS")
+	for _, row := range rows {
+		n, _ := strconv.Atoi(row["reads"])
+		served, _ := strconv.Atoi(row["on_standby"])
+		all, onStandby, why = all+n, onStandby+served, fmt.Sprintf("%s\n    %s: %s", why, row["database"], row["why_primary"])
+	}
+	return all - r.levelled, onStandby - r.levelled, why, err
+}
