@@ -5,7 +5,7 @@ import "testing"
 // A deferred block stays on the primary, and a standby's reused statement is healed there.
 func TestReadsWithDeferredBeginAndReuse(t *testing.T) {
 	t.Parallel()
-	g := newReaders(t, front{lines: []string{deferBegin, prepareUnnamed}})
+	g := newReaders(t, front{standbys: 1, lines: []string{deferBegin, prepareUnnamed, "default_pool_size = 1"}})
 	c := g.warm(t, g.transaction())
 	for range 3 {
 		must(t, c.hold(conversation{beginTurn, says(readCounter, "T "+g.row(atPrimary)+" C[SELECT 1] Z[T]"),
