@@ -11,6 +11,7 @@ import (
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
@@ -53,7 +54,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	err = r.passes(ctx)
 	r.report.Table(o.Out, &o)
-	return r.report, err
+	return r.report, errors.Join(err, figures.Save(o.OutDir, headlineFile, []byte(r.report.headline(&o))))
 }
 
 // missing is how many cells are still to be played.

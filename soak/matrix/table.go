@@ -92,6 +92,7 @@ func (r *Report) Table(w io.Writer, o *Options) {
 		r.row(w, "all", s)
 		r.details(w, s)
 	}
+	fmt.Fprintf(w, "\n%s", r.headline(o))
 	r.aim(w, o)
 	fmt.Fprintf(w, "\n%s\n", r.Problems(o).Verdict())
 }

@@ -1,0 +1,53 @@
+package matrix
+
+import (
+	"fmt"
+	"strings"
+
+	"fencepost/soak/matrix/arm"
+	"fencepost/soak/rig/figures"
+)
+
+// headlineFile is where the comparison is kept.
+const headlineFile = "comparison.md"
+
+// compared are the arms that somebody may run, by the names that pages give them.
+var compared = []struct{ arm, title string }{
+	{arm.Fencepost, "Fencepost"}, {arm.Balanced, "HAProxy and PgBouncer"}, {arm.Fixed, "PgBouncer"}, {arm.Direct, "driver alone"},
+}
+
+// headline compares the arms in one table of Markdown, by kind of event and in all; "" if none was played.
+func (r *Report) headline(o *Options) string {
+	var b strings.Builder
+	rows := func(title string, events ...string) {
+		for _, c := range compared {
+			s := r.sum(c.arm, events...)
+			if s.cells == 0 {
+				continue
+			}
+			fmt.Fprintf(&b, "| %s | %s | %d | %d | %d | %d | %d | %d | %.0f | %s | %s |\n", title, c.title, s.cells, s.Writes, s.WrongBinds, s.Lost, s.Doubled,
+				figures.Total(s.Errors), s.NoWriter/float64(s.cells), typicalPause(s), spread(unavailable, 100)(s))
+			title = ""
+		}
+	}
+	for _, e := range o.Events {
+		rows("`"+e+"`", e)
+	}
+	if rows("all", o.Events...); b.Len() == 0 {
+		return ""
+	}
+	return "| event | through | runs | writes | wrong binds | lost | doubled | errors | no primary, ms | pause beyond that: median, ms | longest, ms |\n" +
+		"|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n" + b.String()
+}
+
+// typicalPause is the median over all clients. Those that were never served again count, or an arm would look quick by losing them.
+func typicalPause(s *summary) string {
+	switch served := float64(len(s.Unavailable)); {
+	case s.measured == 0:
+		return "-"
+	case float64(s.Never) >= served:
+		return "never"
+	default:
+		return fmt.Sprintf("%.0f", figures.Quantile(s.Unavailable, (served+float64(s.Never))/2/served))
+	}
+}
