@@ -18,12 +18,14 @@ func (s *Fencepost) refresh() {
 	tried := "" // once: what is wrong is logged, and looked at again when it has changed
 	seen := ""  // at the last look: a file is read when it has stopped changing, since half of a list is a valid list too
 	var crowds crowds
+	gc := collector{percent: calmPercent}
 	for {
 		select {
 		case <-s.stopped:
 			return
 		case <-tick.C:
 		}
+		gc.look(int64(s.ids.Load()) - s.clients.Load())
 		if crowds.passed(2*int64(s.ids.Load()) - s.clients.Load()) {
 			debug.FreeOSMemory()
 		}

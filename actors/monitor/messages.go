@@ -242,7 +242,7 @@ const (
 )
 
 // Gather moves a time back to a tenth of a second, unless that is much of the interval before it. Waking the process costs more than a probe does, so
-// idle shards share their wake-ups.
+// idle shards and pools share their wake-ups.
 func Gather(t time.Time, interval time.Duration) time.Time {
 	const step = 100 * time.Millisecond
 	if interval < 5*step {
