@@ -100,7 +100,8 @@ const (
 	partSetting
 	partAge
 	partXmin
-	partServer // its value is the server's own
+	partHidden // a system column that the WAL does not keep as it is
+	partLogin  // how the server connection has logged in
 )
 
 var partWords = [...]string{partSelect: "select perform", partValues: "values", partTable: "table", partWith: "with", partRecursive: "recursive",
@@ -108,7 +109,7 @@ var partWords = [...]string{partSelect: "select perform", partValues: "values", 
 	partEnd: "where having window order limit offset fetch union intersect except", partNot: "not", partDistinct: "distinct",
 	partOperand: "and or on by when then else case like ilike between using", partInto: "into", partInsert: "insert merge", partUpdate: "update",
 	partSet: "set", partDelete: "delete", partExecute: "execute", partExtract: "extract substring trim overlay", partCast: "cast treat xmlserialize",
-	partSetting: "current_setting", partAge: "age", partXmin: "xmin", partServer: "cmin cmax xmax system_user"}
+	partSetting: "current_setting", partAge: "age", partXmin: "xmin", partHidden: "cmin cmax xmax", partLogin: "system_user"}
 
 // classify adds to the words what a Chooser needs of them.
 func classify(all *table[word], immutable, others string) {

@@ -11,8 +11,9 @@
 // A look for reads also finds which texts a standby answers as the primary would, and a Chooser tells for each.
 //
 //	choice.go              the verdict, its reasons, and what is remembered of it
-//	choicetext.go          finds the relations, calls, types and operators in a text; choicetree.go in what the server keeps parsed
-//	choicebuild.go         gives each name the reason of all that is behind it
+//	choicetext.go          finds the relations, calls, types and operators in a text, and choicenames.go looks them up
+//	choicetree.go          the same for what the server keeps parsed
+//	choicebuild.go         gives each name the reason of all that is behind it; choicerows.go has what is behind each kind of object
 //	choicewords.go         PostgreSQL's own functions, by what a standby makes of them
 //
 // Names count whatever their schema and arguments, and all names beyond ASCII count as one, since neither search_path nor

@@ -68,6 +68,8 @@ SELECT pg_walfile_name('0/1') --> server_state
 SELECT version() --> server_state
 SELECT age(xmin) FROM users --> server_state
 SELECT cmin FROM users --> server_state
+SELECT system_user --> server_state
+SELECT "system_user", u.system_user FROM (SELECT 1 AS "system_user") u --> anywhere
 SELECT current_setting('transaction_read_only') --> server_state
 SELECT current_setting('app.x' || '') --> server_state
 SELECT current_setting('pg_stat_statements.max', true) --> server_state

@@ -198,3 +198,23 @@ func TestRegistryForgetsWhatNobodyHas(t *testing.T) {
 		t.Errorf("%d watches, and the one in use is %p, was %p", len(r.watches), r.Watch("main", "app"), kept)
 	}
 }
+
+func TestLooksAreForReadsOnceAsked(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	_, plain := catalog.Begin(nil)
+	_, forReads := catalog.BeginForReads(nil)
+	if _, sql := w.Begin(); sql != plain || plain == forReads {
+		t.Error("a look is for reads that nobody has asked for")
+	}
+	ticket := take(t, w, 0)
+	w.ForReads(at(0))
+	w.Done(ticket, c, 0, nil) // it began before
+	is(t, w, 1, "due")
+	ticket = take(t, w, 1)
+	if _, sql := w.Begin(); sql != forReads {
+		t.Error("the next look is not a whole one for reads")
+	}
+	if w.Done(ticket, c, 0, nil); w.ForReads(at(2)) != c {
+		t.Error("asking again has outdated the catalog")
+	}
+}

@@ -1,0 +1,173 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"fencepost/internal/sqltext"
+)
+
+// row takes one of the contents. queries.go has their columns.
+func (g *choiceBuilder) row(r row) {
+	switch r.letter(0) {
+	case rowUnlogged:
+		g.unlogged[r.oid(1)] = true
+	case rowSystem:
+		g.note(g.byName(sqltext.HashOf(r.text(1)), asRelation), Server)
+	case rowSign:
+		g.byName(sqltext.HashOf(string(r.at(1))), asOperator)
+	case rowImmutable:
+		g.builtins[r.oid(1)], g.symbols[r.text(3)] = r.text(2), r.text(2)
+	case rowMachinery:
+		g.machinery = append(g.machinery, [4]uint32{r.oid(1), r.oid(2), r.oid(3), r.oid(4)})
+	case rowSchema:
+		g.byName(sqltext.HashOf(r.text(2)), asSchema)
+	case rowFunction:
+		g.function(r)
+	case rowRelation:
+		g.relation(r)
+	case rowType:
+		g.typ(r)
+	case rowColumn: // the checks of a domain run when a value is made to fit a column's type
+		if rowType := g.rowTypes[r.oid(1)]; rowType != 0 {
+			g.uses(g.of(object{aType, rowType}), aType, r.oid(3))
+		}
+	case rowOperator:
+		g.operator(r)
+	case rowAggregate:
+		n := g.of(object{aFunction, r.oid(1)})
+		g.uses(n, aFunction, r.oids(2)...)
+		g.uses(n, aType, r.oids(3)...)
+	case rowRange:
+		n := g.of(object{aType, r.oid(1)})
+		g.uses(n, aFunction, g.b.scripted(r.oids(2))...)
+		if g.uses(n, aType, r.oid(3)); r.oid(4) != 0 {
+			g.edge(g.of(object{aType, r.oid(4)}), n)
+		}
+	case rowChild:
+		if _, found := g.b.relations[r.oid(2)]; found {
+			g.uses(g.of(object{aRelation, r.oid(2)}), aRelation, r.oid(1))
+		}
+	case rowCode:
+		g.code(r)
+	}
+}
+
+// takingRows are the pseudo-types that a row fits: record, any, anyelement, anynonarray, anycompatible, anycompatiblenonarray.
+var takingRows = []uint32{2249, 2276, 2283, 2776, 5077, 5079}
+
+func (g *choiceBuilder) function(r row) {
+	n, f, name, types := g.described(aFunction, r.oid(1)), g.b.functions[r.oid(1)], r.text(2), r.oids(7)
+	g.name(name, n, asFunction)
+	if r.is(6) && len(types) > 0 {
+		if g.name(name, n, asScalarField); types[0] >= firstUserOID || slices.Contains(takingRows, types[0]) {
+			g.name(name, n, asRowField)
+		}
+	}
+	g.uses(n, aType, types...)
+	switch {
+	case f.language == "internal" && f.symbol == "aggregate_dummy": // it has a row of its own
+	case f.volatile:
+		g.note(n, Volatile)
+	case f.language == "internal":
+		g.builtin(n, cmp.Or(g.b.symbols[f.symbol], g.symbols[f.symbol]))
+	case f.language == "c" && (f.immutable || slices.Contains(alikeExtensions, f.extension)), f.language == "sql", f.language == "plpgsql":
+	default:
+		g.note(n, Unknown)
+	}
+	// SQL's grammar calls functions of pg_catalog without their names.
+	if w := words.get(sqltext.HashOf(name)); f.schema == "pg_catalog" && w != nil && w.callable && f.extension == "" {
+		g.edge(anyRead, n)
+	}
+}
+
+func (g *choiceBuilder) relation(r row) {
+	if r.oid(1) < firstUserOID {
+		return
+	}
+	n := g.described(aRelation, r.oid(1))
+	switch g.name(r.text(2), n, asRelation); {
+	case r.letter(4) == 'S':
+		g.note(n, Sequence)
+	case r.letter(4) == 'f', g.unlogged[r.oid(1)]:
+		g.note(n, Unreplicated)
+	}
+}
+
+func (g *choiceBuilder) typ(r row) {
+	n := g.described(aType, r.oid(1))
+	g.c.types[r.oid(1)] = Anywhere
+	g.uses(n, aType, r.oids(5)...)
+	g.name(r.text(2), n, asType)
+	if table := r.oid(4); table != 0 {
+		g.rowTypes[table] = r.oid(1)
+		g.edge(g.of(object{aRelation, table}), n)
+	} else {
+		g.name(r.text(2), n, asFunction, asScalarField)
+	}
+}
+
+func (g *choiceBuilder) operator(r row) {
+	n, name := g.described(anOperator, r.oid(1)), string(r.at(2))
+	g.name(name, n, asOperator)
+	for _, implied := range impliedOperators {
+		if slices.Contains(strings.Fields(implied[1]), name) {
+			g.name(implied[0], n, asOperator)
+		}
+	}
+	g.uses(n, aFunction, r.oid(3))
+	g.uses(n, aFunction, g.b.scripted(slices.DeleteFunc(r.oids(5), func(oid uint32) bool { return oid < firstUserOID }))...)
+	g.uses(n, anOperator, r.oids(4)...)
+}
+
+// code takes a body or an expression, if a read can run it.
+func (g *choiceBuilder) code(r row) {
+	const commandSelect = 1
+	key, owner, f := codeKey{r.letter(1), r.oid(2)}, object{aRelation, r.oid(4)}, g.b.functions[r.oid(4)]
+	table, runs := g.b.relations[owner.oid], false
+	switch key.kind {
+	case codeSource, codeAtomic, codeArguments:
+		owner.class, runs = aFunction, f != nil && !f.volatile && (key.kind != codeSource || f.language == "sql" || f.language == "plpgsql")
+	case codeDomainCheck:
+		owner.class, runs = aType, true
+	case codeDefault:
+		runs = g.b.generated[[2]uint32{owner.oid, r.oid(5)}] == 'v'
+	case codePolicy:
+		runs = r.letter(5) == 'r' || r.letter(5) == '*'
+	case codeRule:
+		runs = r.oid(5) == commandSelect && table.kind != 'm'
+	}
+	if !runs {
+		return
+	}
+	n := g.last[key]
+	switch {
+	case r.at(7) != nil && key.kind == codeSource:
+		n = sourceNeeds(r.raw(7), f.language == "plpgsql").compact()
+	case r.at(7) != nil:
+		n = treeNeeds(r.raw(7)).compact()
+	case n == nil || g.b.c.codes[key] == nil:
+		g.b.incomplete, n = true, &needs{stays: Unknown}
+	}
+	if g.c.needs[key] = n; key.kind != codePolicy || table.protected {
+		g.links = append(g.links, choiceLink{g.of(owner), n})
+	}
+}
+
+func sourceNeeds(body []byte, pl bool) *needs {
+	s := scanner{needs: &needs{}, l: sqltext.Lex(body), pl: pl}
+	if s.run(); s.l.Unsure || s.stays == Unreadable {
+		return &needs{stays: Unknown}
+	}
+	s.needs.stays = s.stays
+	return s.needs
+}
+
+// compact makes n fit for keeping.
+func (n *needs) compact() *needs {
+	slices.SortFunc(n.names, func(a, b need) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.as, b.as)) })
+	slices.SortFunc(n.objects, func(a, b object) int { return cmp.Or(cmp.Compare(a.oid, b.oid), cmp.Compare(a.class, b.class)) })
+	n.names, n.objects = slices.Clone(slices.Compact(n.names)), slices.Clone(slices.Compact(n.objects))
+	return n
+}
