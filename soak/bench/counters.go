@@ -45,10 +45,6 @@ func (l *lab) count(ctx context.Context, p *pooler, planned countResult, window 
 	defer try.Catch(&err)
 	const settle = time.Second
 	r = planned
-	var perFetch float64
-	if p.fencepost != nil {
-		perFetch, r.Background = p.idleMallocs(ctx)
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var res loadResult
@@ -90,21 +86,27 @@ func (l *lab) count(ctx context.Context, p *pooler, planned countResult, window 
 		}
 	}
 	if p.fencepost != nil {
+		// Right behind the load the monitors do not rest yet.
+		var perFetch float64
+		perFetch, r.Background = p.idleMallocs(ctx)
 		r.Allocations = max(0, (mallocs-perFetch-r.Background*to.Sub(from).Seconds())/tx)
 	}
 	return r, nil
 }
 
-// mallocs is how many objects the process has allocated; 0 for another pooler.
+// mallocs is how many objects the process has allocated; 0 for another pooler. The profile has the exact number from before its own
+// work. /metrics reads it at some point in the middle of thousands of its own allocations.
 func (p *pooler) mallocs(ctx context.Context) (float64, error) {
 	if p.fencepost == nil {
 		return 0, nil
 	}
-	m, err := p.fencepost.Metrics(ctx)
-	if err == nil && !m.Has(metricMallocs) {
-		err = fmt.Errorf("/metrics of %s has no %s", p.arm, metricMallocs)
+	text, err := p.fencepost.Get(ctx, "/debug/pprof/allocs?debug=1")
+	if err != nil {
+		return 0, err
 	}
-	return m.Sum(metricMallocs), err
+	_, text, _ = strings.Cut(text, "\n# Mallocs = ")
+	text, _, _ = strings.Cut(text, "\n")
+	return strconv.ParseFloat(text, 64)
 }
 
 // idleMallocs measures, without load, the cost of asking for the number and the process's own rate. It fails by package try.

@@ -13,7 +13,6 @@ import (
 const (
 	metricGoroutines = "go_goroutines"
 	metricActors     = "fencepost_actors"
-	metricMallocs    = "go_memstats_mallocs_total"
 )
 
 // held is what a Fencepost process holds that its clients could leave behind. A count is -1 where the process does

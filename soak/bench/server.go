@@ -69,7 +69,7 @@ func (l *lab) fillTables(ctx context.Context, primary *pgcluster.Node) error {
 func (l *lab) startReplicated(ctx context.Context) (err error) {
 	defer try.Catch(&err)
 	l.watched = try.Get(pgcluster.Start(ctx, pgcluster.Options{Version: l.opts.version, Standbys: 1, Databases: []string{database}, Conf: map[string]string{
-		"max_connections": strconv.Itoa((len(l.opts.arms)+1)*l.opts.pool + 50), "shared_buffers": "256MB", "autovacuum": "off", "checkpoint_timeout": "1h"}}))
+		"max_connections": strconv.Itoa(len(l.opts.arms)*l.opts.pool + 100), "shared_buffers": "256MB", "autovacuum": "off", "checkpoint_timeout": "1h"}}))
 	try.To(l.fillTables(ctx, l.watched.Primary()))
 	return l.watched.CatchUp(ctx)
 }

@@ -58,7 +58,9 @@ func (s *stage) play(ctx context.Context) error {
 			clients.Wait()
 			return s.settle()
 		case <-second.C:
-			s.say("%s", s.tally.line(share.since(ctx)))
+			if line := s.tally.line(share.since(ctx)); ctx.Err() == nil {
+				s.say("%s", line)
+			}
 		case <-due:
 			due = nil
 			begin()

@@ -23,7 +23,7 @@ func (s *stage) newShare() *share {
 	return sh
 }
 
-// since is the percentage of the reads since the last look that ran on standbys; "-" without reads, or if a member does not answer in time.
+// since is the percentage of the reads since the last look that ran on standbys; "?" without reads, or if a member does not answer in time.
 func (sh *share) since(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -31,7 +31,7 @@ func (sh *share) since(ctx context.Context) string {
 	for _, c := range sh.consoles {
 		rows, err := c.Run(ctx, "SHOW READS")
 		if err != nil {
-			return "-"
+			return "?"
 		}
 		for _, r := range rows {
 			reads, _ := strconv.Atoi(r["reads"])
@@ -41,7 +41,7 @@ func (sh *share) since(ctx context.Context) string {
 	}
 	reads, there := all-sh.all, onStandbys-sh.onStandbys
 	if sh.all, sh.onStandbys = all, onStandbys; reads <= 0 {
-		return "-"
+		return "?"
 	}
 	return strconv.Itoa(100 * there / reads)
 }
