@@ -19,8 +19,8 @@ func (r *routes) divert(route *frontend.Route, db *config.Database, user string)
 		return
 	}
 	// The monitor's login comes first: it may see a standby's timeline, and its database is in nobody's way.
-	monitor, password, database, _ := r.cfg.MonitorLogin(section)
-	source := r.s.keys.source(section.Name, monitor, password)
+	own := r.monitorLogin(section)
+	monitor, database, source := own.User, own.Database, own.Source
 	for _, login := range []barrier.Login{
 		{User: monitor, Database: database, Source: source},
 		{User: route.Pool.ServerUser, Database: database, Source: pool.Source},
@@ -31,4 +31,15 @@ func (r *routes) divert(route *frontend.Route, db *config.Database, user string)
 			route.Barrier.Logins = append(route.Barrier.Logins, login)
 		}
 	}
+}
+
+// monitorLogin is found once for each shard: that takes a pass over all databases.
+func (r *routes) monitorLogin(section *config.Shard) barrier.Login {
+	if known, ok := r.monitors.Load(section); ok {
+		return known.(barrier.Login)
+	}
+	user, password, database, _ := r.cfg.MonitorLogin(section)
+	login := barrier.Login{User: user, Database: database, Source: r.s.keys.source(section.Name, user, password)}
+	r.monitors.Store(section, login)
+	return login
 }

@@ -137,8 +137,8 @@ func (f *Frontend) released(req uint64, why reads.Reason) {
 	}
 	co, now := f.checkout, f.loop.Now()
 	if co.Pass == nil {
-		f.stats.Reads.Wait.Observe(now.Sub(co.Enqueued))
-		if why != 0 && why != reads.Behind {
+		waited := now.Sub(co.Enqueued)
+		if f.stats.Reads.Wait.Observe(waited); why != 0 && waited < co.detour.Spec.Wait/2 {
 			remember(&f.diverting.rests, co.detour.Spec, pause{now.Add(restFor), why})
 		}
 	}
