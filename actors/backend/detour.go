@@ -15,7 +15,7 @@ type Detour struct {
 	// Wary: while nothing of the present answer has left, the primary can still take over. A refusal then ends the connection before a byte of
 	// its chunk is noted, so that the holder's accounts are those of a request without an answer.
 	Wary bool
-	// Refusal is why it has ended so. Repeats: the standby would say the same to the same text again.
+	// Refusal is why it has ended so. Repeats: the standby would answer the same text with its last error again.
 	Refusal reads.Reason
 	Repeats bool
 

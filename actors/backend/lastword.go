@@ -20,8 +20,9 @@ type lastWord struct {
 	behind  bool // a ReadyForQuery comes before it
 }
 
-// findLastWord looks ahead in a chunk. A warning counts only if it is the first one and ends the chunk.
-func findLastWord(sc wire.Scanner, p []byte) (w lastWord) {
+// findLastWord looks ahead in a chunk. A warning counts only if it is the first one and ends the chunk. diverted: a conflict with recovery is
+// the server's own affair too, since the client has not asked for a standby.
+func findLastWord(sc wire.Scanner, p []byte, diverted bool) (w lastWord) {
 	warned := false
 	for w.at < len(p) {
 		boundary := sc.AtBoundary()
@@ -34,7 +35,7 @@ func findLastWord(sc wire.Scanner, p []byte) (w lastWord) {
 			f, _ := wire.ErrorFields(m.Body)
 			code, severity := string(f.Code), string(f.Severity)
 			ends := code == pgerr.AdminShutdown || code == pgerr.CrashShutdown
-			w.certain = ends && severity == pgerr.SeverityFatal || severity == "PANIC"
+			w.certain = (ends || diverted && code == pgerr.SerializationFailure) && severity == pgerr.SeverityFatal || severity == "PANIC"
 			if w.certain || ends && severity == "WARNING" && !warned && w.at+n == len(p) {
 				w.code = code
 				return w

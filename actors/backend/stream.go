@@ -26,7 +26,7 @@ func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
 		return
 	}
 	if b.phase == held && b.Journal.Open && len(p) > 0 && p[len(p)-1] == 0 { // so ends an error or a notice, and no ReadyForQuery
-		if w := findLastWord(b.scanner, p); w.code != "" {
+		if w := findLastWord(b.scanner, p, b.Diverted); w.code != "" {
 			withhold(b, p, w)
 			return
 		}
@@ -266,6 +266,9 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	}
 	if e != nil && e.Code == pgerr.ReadOnlyTransaction && !b.Journal.Guarded {
 		b.hint(e.Code)
+	}
+	if e != nil && b.Diverted {
+		_, b.Detour.Repeats = refusal(e.Code, body)
 	}
 	if b.phase == fencing && e != nil {
 		b.fence.fail(e)

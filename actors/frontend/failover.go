@@ -18,6 +18,7 @@ type failover struct {
 	request  replay.Request // the one that was unanswered
 	outcome  replay.Outcome // what the client hears if the replay fails now
 	recorded bool
+	conflict bool // a standby has ended the connection for its recovery
 
 	proof    *replay.Proof   // nil if none is needed
 	history  *replay.History // of a block that may be repeated
@@ -249,6 +250,8 @@ func (r *failover) failed(reason replay.Reason, more string) *pgerr.Error {
 	}
 	e := r.outcome.Tell(why)
 	switch {
+	case r.conflict:
+		e = pgerr.ConflictWithRecovery()
 	case reason == replay.Differs:
 		e = pgerr.ReplayDiffers(why)
 	case reason == replay.Cancelled && r.outcome == replay.NoEffect: // else 57014 would deny a write that may have happened

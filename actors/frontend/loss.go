@@ -107,7 +107,7 @@ func (f *Frontend) lose(why string) {
 		f.unanswered = 0
 	}
 	d := replay.Decide(loss)
-	r := &failover{client: &f.client, why: why, request: request, outcome: d.Outcome}
+	r := &failover{client: &f.client, why: why, request: request, outcome: d.Outcome, conflict: b.Diverted && b.LastCode() == pgerr.SerializationFailure}
 	if f.failover = nil; d.Action != replay.End {
 		sent, _ := b.Journal.Request()
 		f.rewind(sent)

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"slices"
 	"time"
 
 	"fencepost/actors/backend"
@@ -59,15 +60,7 @@ func (c *client) diverts(o *own) bool {
 func (f *Frontend) divert() bool {
 	co := f.checkout
 	s := f.own.survey(f.conn.Stashed(), co, &f.diverting.text)
-	if !s.read || s.block && f.mode == Statement {
-		return false
-	}
-	why := f.judge(&f.own, &s)
-	if why == 0 && f.listening != nil {
-		why = reads.Pinned
-	}
-	if why != 0 {
-		f.stats.Reads.Stays(why)
+	if !f.tries(&f.own, &s, f.listening != nil) {
 		return false
 	}
 	if co.detour == nil {
@@ -82,6 +75,21 @@ func (f *Frontend) divert() bool {
 	d.Req, d.From, d.Spec, d.Beside = f.req, f.self, f.route.Barrier, f.diverting.beside*len(f.deps.Lanes)
 	f.root.Send(f.deps.Barrier, &d.Await)
 	return true
+}
+
+// tries reports whether a request is a read for which a standby is sought. It counts one that stays.
+func (c *client) tries(o *own, s *survey, listens bool) bool {
+	if !s.read || s.block && c.mode == Statement {
+		return false
+	}
+	why := c.judge(o, s)
+	if why == 0 && listens {
+		why = reads.Pinned
+	}
+	if why != 0 {
+		c.stats.Reads.Stays(why)
+	}
+	return why == 0
 }
 
 // judge says why a read stays on the primary, as far as that is known before the barrier; 0 if it need not.
@@ -202,11 +210,9 @@ func (f *Frontend) fallBack(why reads.Reason, c pool.Condition) {
 		sent, _ := b.Journal.Request()
 		cancelled = b.Journal.Cancelled
 		b.Statements.Drop() // the client's names are as before its unanswered messages
+		f.remember(&f.own, b)
 		f.rewind(sent)
 		f.own.way = nil
-	}
-	if d.Repeats && !d.Block {
-		f.remember(&f.own)
 	}
 	f.giveBack(c)
 	if !d.Answered {
@@ -228,17 +234,41 @@ func (f *Frontend) fallBack(why reads.Reason, c pool.Condition) {
 	}
 }
 
+var syncAlone = wire.AppendSync(nil)
+
 var begins = [...][]byte{
 	sqltext.DefaultIsolation: wire.AppendQuery(nil, "BEGIN READ ONLY"),
 	sqltext.ReadCommitted:    wire.AppendQuery(nil, "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY"),
 	sqltext.RepeatableRead:   wire.AppendQuery(nil, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"),
 }
 
-// remember keeps the shape of the read in the stash from standbys.
-func (c *client) remember(o *own) {
-	s := o.survey(c.conn.Stashed(), nil, &c.diverting.text)
+// remember keeps the shape of a read from standbys if b has refused it. The statement of a Bind may not have been sent yet.
+func (c *client) remember(o *own, b *backend.Backend) {
+	if !b.Detour.Repeats || b.Detour.Block {
+		return
+	}
+	sent, _ := b.Journal.Request()
+	s := o.survey(slices.Concat(sent, c.conn.Stashed()), nil, &c.diverting.text)
 	if s.text == nil && s.read {
 		s.text = o.names.Known(s.name)
 	}
 	c.diverting.chooser.Refuse(c.route.Catalog.Last(), s.text)
+}
+
+// onlyPrepared reports whether a client that may divert p has had its server do nothing but prepare since the last Sync, and has all answers. Drivers
+// that describe a statement with a Flush bind it in the same lease. A Sync of ours ends that, so that the read can be routed.
+func (o *own) onlyPrepared(c *client, b *backend.Backend, p []byte, listens bool) bool {
+	t := &b.Tracker
+	sent, kept := b.Journal.Request()
+	if b.Diverted || !t.NeedsSync() || !t.Answered() || t.Skipping() || t.Status() != wire.TxIdle || !kept || !b.AtBoundary() ||
+		o.stays() || o.changes != nil || b.Hold.Wanted {
+		return false
+	}
+	for m := range wire.Messages(sent) {
+		if m.Type != wire.MsgParse && m.Type != wire.MsgDescribe && m.Type != wire.MsgClose && m.Type != wire.MsgFlush {
+			return false
+		}
+	}
+	s := o.survey(p, nil, &c.diverting.text)
+	return c.tries(o, &s, listens)
 }

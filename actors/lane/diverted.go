@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 )
 
@@ -53,6 +54,8 @@ func divert(l *Lane, co *Checkout) (best *hostPool) {
 		}
 		if why = reads.NoConnection; takesReads(hp, now) && (best == nil || l.view.Balance == shard.LeastWaiting && hp.load() < best.load()) {
 			best = hp
+		} else if hp.refusal != nil && hp.refusal.Code == pgerr.FeatureUnsupported { // the role's default fails the questions of a login
+			why = reads.Serializable
 		}
 	}
 	if best == nil {

@@ -87,6 +87,7 @@ func table() []row {
 		{"StatementPins", StatementPins(), e, "0A000", "a statement that needs a server connection of its own is refused for this database", false},
 		{"NotOnStandby", NotOnStandby(), e, "0A000", "advisory locks and session state cannot be had in a READ ONLY block that runs on a standby", false},
 		{"BehindReadOnlyBlock", BehindReadOnlyBlock(), e, "0A000", "a request cannot go on behind the end of a READ ONLY block that runs on a standby", false},
+		{"ConflictWithRecovery", ConflictWithRecovery(), e, "40001", "the read-only transaction was ended by a conflict with recovery on its standby", false},
 		{"PinnedToStandby", PinnedToStandby("advisory lock"), f, "0A000", "a read has left session state on a standby, where the session cannot stay", false},
 		{"PinRefused", PinRefused("listen"), f, "0A000", "session state that needs a server connection of its own is refused for this database", false},
 		{"DuplicateStatement", DuplicateStatement("x"), e, "42P05", `prepared statement "x" already exists`, true},

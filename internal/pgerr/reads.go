@@ -21,3 +21,10 @@ func PinnedToStandby(reason string) *Error {
 		Message: "a read has left session state on a standby, where the session cannot stay",
 		Detail:  "The session has: " + reason + ".", Hint: onThePrimary}
 }
+
+// ConflictWithRecovery is for a read whose standby has ended the connection in order to replay.
+func ConflictWithRecovery() *Error {
+	return &Error{Severity: SeverityError, Code: SerializationFailure,
+		Message: "the read-only transaction was ended by a conflict with recovery on its standby",
+		Hint:    "Retry it. hot_standby_feedback and max_standby_streaming_delay on the standby make that rarer."}
+}

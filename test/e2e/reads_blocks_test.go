@@ -35,6 +35,14 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 	c.says(t, "E[57P01] Z[E]", query(readCounter))
 	c.says(t, "C[ROLLBACK] Z[I]", query("ROLLBACK"))
 
+	g.inBlock(t, c)
+	g.sql("BEGIN; LOCK counter; INSERT INTO written VALUES ('block', 1); COMMIT")
+	await(t, "recovery has ended the block", func() bool {
+		return g.holds(standby, "NOT EXISTS (SELECT FROM pg_stat_activity WHERE state = 'idle in transaction')")
+	})
+	c.says(t, "E[40001] Z[E]", query(readCounter))
+	c.says(t, "C[ROLLBACK] Z[I]", query("ROLLBACK"))
+
 	// A lock that only the server knows of would tie the client to the standby.
 	c.does(t, "CREATE FUNCTION hides() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_lock(1); END'")
 	g.inBlock(t, c)

@@ -1,9 +1,13 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/internal/role"
 	"fencepost/soak/rig/pgcluster"
 )
 
@@ -72,17 +76,43 @@ func TestFreshReadsWithoutAConnection(t *testing.T) {
 	g.sql("ALTER DATABASE e2e SET default_transaction_isolation = serializable")
 	must(t, g.cluster.CatchUp(t.Context()))
 	g.command("RECONNECT")
-	g.stays(t, c, "no_connection")
+	g.stays(t, c, "serializable")
 	c.asks(t, "BEGIN READ ONLY; SHOW transaction_isolation; COMMIT", "serializable")
 	g.sql("ALTER DATABASE e2e RESET ALL")
 	g.diverted(t, c, oneRow, query(readCounter))
 
 	// The primary's default is not the standby's.
 	must(t, g.node.Configure(map[string]string{"default_transaction_isolation": "serializable"}))
+	before := g.stayed("serializable")
 	await(t, "reads stay on the primary", func() bool {
 		_, err := c.query(readCounter)
 		must(t, err)
-		return g.stayed("serializable") > 0
+		return g.stayed("serializable") > before
 	})
 	c.asks(t, "BEGIN READ ONLY; SHOW transaction_isolation; COMMIT", "serializable")
+}
+
+func TestReadsOnAurora(t *testing.T) {
+	t.Parallel()
+	g := newReaders(t, front{standbys: 1}, func(g *group) { g.asAurora("orders") })
+	g.warm(t, g.transaction(), "options", "-c fencepost.reads=lagging")
+	g.stays(t, mustLogin(t, g.transaction()), "no_position")
+}
+
+func TestBarrierAsksEveryVersion(t *testing.T) {
+	t.Parallel()
+	for _, version := range versions(t, "12", "15", "18") {
+		conn, err := pgconn.Connect(t.Context(), server(t, version).URL(anyUser, "", "postgres"))
+		must(t, err)
+		results, err := conn.Exec(t.Context(), role.PositionQuery+";"+role.ReplayQuery+";"+role.ReplayQueryNoControl).ReadAll()
+		must(t, errors.Join(err, conn.Close(t.Context())), version)
+		row := func(i int) *[role.PositionColumns][]byte { return (*[role.PositionColumns][]byte)(results[i].Rows[0]) }
+		_, err = role.ParsePosition(row(0))
+		must(t, err, version)
+		for i, timeline := range []uint32{1, 0} {
+			if r, err := role.ParseReplay(row(1 + i)); err != nil || r.InRecovery || r.Xmin == 0 || r.Timeline != timeline {
+				t.Errorf("PostgreSQL %s: %+v, %v", version, r, err)
+			}
+		}
+	}
 }

@@ -25,13 +25,16 @@ type readers struct {
 }
 
 // newReaders starts one whose fresh reads wait for as long as a test may, unless they are those of the database brief.
-func newReaders(t *testing.T, f front) *readers {
+func newReaders(t *testing.T, f front, prepare ...func(*group)) *readers {
 	t.Helper()
 	f.lines = append(f.lines, `reads = "fresh"`, `reads_wait = "1m"`, `catalog_interval = "1h"`)
 	f.sections += "\n[databases.brief]\nshard = \"main\"\ndbname = \"e2e\"\nreads_wait = \"20ms\"\n"
 	g := &readers{group: startGroup(t, f)}
 	g.sql("CREATE TABLE counter (n int)", "INSERT INTO counter VALUES (0)", "GRANT ALL ON counter TO PUBLIC",
 		"CREATE UNLOGGED TABLE scratch AS SELECT 7 AS n", "GRANT ALL ON scratch TO PUBLIC")
+	for _, p := range prepare {
+		p(g.group)
+	}
 	for _, n := range g.nodes[1:] {
 		must(t, n.Configure(map[string]string{"bytea_output": "escape", "default_transaction_read_only": "on", "max_standby_streaming_delay": "0"}))
 	}
@@ -58,14 +61,17 @@ func (g *readers) row(at string) string { return fmt.Sprintf("D[%s|%d]", at, g.n
 // catalog, and one that finds no connection open soon, goes to the primary.
 func (g *readers) diverted(t testing.TB, c *raw, want string, request ...pgproto3.FrontendMessage) {
 	t.Helper()
-	await(t, "a standby answers "+want, func() bool {
+	err := poll(patience, func() (bool, error) {
 		got, err := c.exchange(strings.Count(want, "Z["), request...)
 		must(t, err)
 		if got != fmt.Sprintf(want, g.row(atPrimary)) && got != fmt.Sprintf(want, g.row(atStandby)) {
 			t.Fatalf("got %s, want %s", got, fmt.Sprintf(want, g.row(atStandby)))
 		}
-		return strings.Contains(got, g.row(atStandby))
+		return strings.Contains(got, g.row(atStandby)), nil
 	})
+	if err != nil {
+		t.Fatalf("no standby answers %s: %v\n%v", want, err, g.rows("SHOW READS"))
+	}
 }
 
 const oneRow = "T %s C[SELECT 1] Z[I]"
@@ -151,6 +157,15 @@ func readsByEveryProtocol(t *testing.T, g *readers, _ *pgcluster.Node) {
 		g.write()
 		g.diverted(t, c, "2 %s C[SELECT 1] Z[I]", script(runNamed("s"), sync_)...)
 		g.diverted(t, c, "3 1 2 %s C[SELECT 1] Z[I]", script(closeStatement("s"), parse("s", readCounter), runNamed("s"), sync_)...)
+
+		// The barrier is for the Bind, however long ago the statement was described.
+		await(t, "a standby answers behind a Flush", func() bool {
+			c.says(t, "1 t T", parse("", readCounter), describeStatement(""), flush)
+			g.write()
+			got, err := c.exchange(1, bind("", ""), execute("", 0), sync_)
+			check(t, "a read behind a Flush", strings.Replace(got, atPrimary, atStandby, 1), err, "2 "+g.row(atStandby)+" C[SELECT 1] Z[I]")
+			return strings.Contains(got, g.row(atStandby))
+		})
 
 		// The standby's plan is of the old function.
 		c.does(t, "CREATE FUNCTION next() RETURNS int STABLE LANGUAGE sql AS 'SELECT n FROM counter'")
@@ -308,7 +323,8 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 	same(t, "conflicts", g.stayed("conflict"), 1)
 
 	// The catalog has not seen the change.
-	g.sql("CREATE TABLE turning AS SELECT 7 AS n", "GRANT ALL ON turning TO PUBLIC")
+	g.sql("CREATE TABLE turning AS SELECT 7 AS n", "GRANT ALL ON turning TO PUBLIC",
+		"CREATE FUNCTION turned() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (TABLE turning); END'")
 	c.does(t, "CREATE TABLE outdating ()")
 	g.diverted(t, c, oneRow, query(readCounter+" WHERE EXISTS (TABLE turning)"))
 	g.sql("ALTER TABLE turning SET UNLOGGED")
@@ -318,6 +334,14 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 	}
 	same(t, "refusals", g.stayed("refused"), refusals+1)
 	same(t, "reads of the refused shape", g.stayed("refused_before"), 2)
+
+	// Behind the first rows it is too late, but only once.
+	g.diverted(t, c, oneRow, query(readCounter))
+	const late = "SELECT CASE WHEN i > 5000 THEN turned() END FROM generate_series(1, 5001) AS i"
+	if _, err := c.query(late); err == nil || !strings.Contains(err.Error(), "0A000") {
+		t.Errorf("a refusal behind 5000 rows: %v", err)
+	}
+	c.does(t, late)
 	g.diverted(t, c, oneRow, query(readCounter))
 }
 
