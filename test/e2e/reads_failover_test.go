@@ -94,7 +94,10 @@ func TestFreshReadsWithoutAConnection(t *testing.T) {
 
 func TestReadsOnAurora(t *testing.T) {
 	t.Parallel()
-	g := newReaders(t, front{standbys: 1}, func(g *group) { g.asAurora("orders") })
+	g := newReaders(t, front{standbys: 1}, func(g *group) {
+		g.asAurora("orders")
+		g.sql("ALTER FUNCTION pg_last_wal_receive_lsn() STABLE") // a volatile one in a built-in's place keeps all reads on the primary
+	})
 	g.warm(t, g.transaction(), "options", "-c fencepost.reads=lagging")
 	g.stays(t, mustLogin(t, g.transaction()), "no_position")
 }
