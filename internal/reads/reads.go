@@ -36,6 +36,7 @@ const (
 	NoStandby                      // none serves reads
 	NoPrimary                      // none is elected, or the one that answered the barrier has been put in doubt
 	NoPosition                     // the servers have no positions that compare (Aurora), or the barrier cannot ask them
+	NoAnswer                       // they have not answered it within reads_wait
 	Timeline                       // no standby shows that it is on the primary's timeline
 	Behind                         // no standby has caught up within reads_wait
 	Stalled                        // the standbys keep failing to, so that the read has not waited
@@ -55,7 +56,7 @@ func ByText(r catalog.Reason) Reason {
 	return byText + Reason(min(r, catalog.Several)) - 1 // what begins like a read and is none has more behind it
 }
 
-var names = [byText]string{"", "pinned", "pipeline", "serializable", "catalog_due", "no_standby", "no_primary", "no_position", "timeline", "behind",
+var names = [byText]string{"", "pinned", "pipeline", "serializable", "catalog_due", "no_standby", "no_primary", "no_position", "no_answer", "timeline", "behind",
 	"stalled", "no_connection", "refused", "conflict", "lost"}
 
 func (r Reason) String() string {

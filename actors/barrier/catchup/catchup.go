@@ -10,11 +10,13 @@ import (
 )
 
 const (
-	// Reads gather for one question until they are a sixth of those at the standbys, which takes about a sixth of the time that each spends
-	// there. They wait for no more than maxGathered, and no longer than maxGathering after the last question.
-	gatherShare  = 6
-	maxGathered  = 8
-	maxGathering = 5 * time.Millisecond
+	// Reads gather for one question where the standbys have many, and so many more will come. For shortGathering after the last question they
+	// wait until they are as many as those; for longGathering until they are a sixth, which takes about a sixth of the time that each spends there.
+	minBeside      = 4
+	maxGathered    = 8
+	shortGathering = time.Millisecond
+	gatherShare    = 6
+	longGathering  = 5 * time.Millisecond
 	// peerPatience is how long a read that one standby could serve waits for the first answer of the others, so that they share the load.
 	peerPatience = time.Millisecond
 	// The pauses between the machine's own reads.

@@ -87,10 +87,14 @@ func (m *Machine) expire(now time.Time) {
 }
 
 func (m *Machine) miss(now time.Time, r *read) {
-	why := reads.NoPosition
+	why := reads.NoAnswer
 	for i := range m.standbys {
 		switch s := &m.standbys[i]; {
-		case s.server == nil || r.placed.IsZero():
+		case r.placed.IsZero():
+		case s.server == nil:
+			if s.asking.IsZero() && why == reads.NoAnswer { // it could not be asked
+				why = reads.NoPosition
+			}
 		case s.follows(&m.view):
 			why = reads.Behind
 		case why != reads.Behind:
@@ -135,8 +139,12 @@ func (m *Machine) askPrimary(now time.Time) bool {
 	case vouches:
 	case len(m.unasked) == 0:
 		return false
-	case len(m.unasked) < min(m.beside/gatherShare, maxGathered):
-		if until := m.sent.Add(min(maxGathering, m.unasked[0].wait/4)); now.Before(until) {
+	case m.beside >= minBeside && len(m.unasked) < min(m.beside, maxGathered):
+		gathering := shortGathering
+		if len(m.unasked) < m.beside/gatherShare {
+			gathering = longGathering
+		}
+		if until := m.sent.Add(min(gathering, m.unasked[0].wait/4)); now.Before(until) {
 			m.due = earlier(m.due, until)
 			return false
 		}
