@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// rally adopts both ends of a connection and returns a function for the loop that plays rounds on it: half a request, which is stashed,
+// rally adopts both ends of a connection and returns a function for the loop that plays 500 rounds on it: half a request, which is stashed,
 // a message, a timer that sends the other half, and the answer. over is told of the last answer.
 //
 // No other goroutine has a part in a round. One that waits on a channel allocates whenever it wakes on another processor, up to 128 times.
-func rally(r *rig, rounds int, over chan<- struct{}) (play func()) {
+func rally(r *rig, over chan<- struct{}) (play func()) {
 	half, left, messages := pattern(100), 0, 0
 	box, msg := r.l.NewMailbox(), any(&ball{})
 	box.RegisterHandlers(counter{&messages}, r.l)
@@ -32,12 +32,11 @@ func rally(r *rig, rounds int, over chan<- struct{}) (play func()) {
 			over <- struct{}{}
 		}
 	}}, nil)
-	return func() { left = rounds; client.Write(half) }
+	return func() { left = 500; client.Write(half) }
 }
 
 // Reading, holding, writing, timers and messages to an actor allocate nothing once everything has its size, alone and in batches.
 func TestNoAllocationOnTheHotPath(t *testing.T) {
-	const rounds = 500
 	for _, pairs := range []int{1, 3} {
 		t.Run(fmt.Sprint(pairs), func(t *testing.T) {
 			onDescriptors(t, func(t *testing.T, kind Kind) {
@@ -45,7 +44,7 @@ func TestNoAllocationOnTheHotPath(t *testing.T) {
 				over := make(chan struct{}, pairs)
 				var plays []func()
 				for range pairs {
-					plays = append(plays, rally(r, rounds, over))
+					plays = append(plays, rally(r, over))
 				}
 				wantNoAllocations(r, over, func() {
 					for _, play := range plays {

@@ -106,7 +106,7 @@ func (u *bundler) send() {
 	for i, w := range u.writes {
 		p := u.calls[i].b
 		n, err := u.calls[i].outcome()
-		if err == errAgain {
+		if u.calls[i].result == notMade {
 			n, err = fdSend(w.c.fd, p)
 		}
 		w.c.wrote(p, n, err)

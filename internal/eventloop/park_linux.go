@@ -69,7 +69,8 @@ func (k *parking) wait(now, timeout time.Duration, busy bool) bool {
 	if waits {
 		asked := k.p.l.asked
 		k.p.l.asked = false
-		if !(asked && k.alone && !long && k.p.waitRaw(answerWait)) && k.park() {
+		answered := asked && k.alone && !long && k.p.waitRaw(answerWait)
+		if !answered && k.park() {
 			k.alone, k.woke, long = true, time.Since(k.p.l.base), false
 		}
 		if k.p.n == 1 && int(k.p.batch[0].Fd) == k.alarm {
@@ -123,5 +124,5 @@ func (k *parking) setAlarm(now, timeout time.Duration) bool {
 
 func (k *parking) close() {
 	k.gate.Close()
-	unix.Close(k.alarm)
+	_ = unix.Close(k.alarm)
 }

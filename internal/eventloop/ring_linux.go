@@ -118,8 +118,7 @@ func (r *ring) prove() error {
 	if err != nil {
 		return os.NewSyscallError("socketpair", err)
 	}
-	defer unix.Close(fds[0])
-	defer unix.Close(fds[1])
+	defer func() { _, _ = unix.Close(fds[0]), unix.Close(fds[1]) }()
 	read := transfer{fd: int32(fds[0]), b: proofBytes[1:]}
 	calls := []transfer{read, {send: true, fd: int32(fds[1]), b: proofBytes[:1]}, read}
 	taken, e := r.submit(calls)
@@ -183,5 +182,5 @@ func (r *ring) close() {
 	for _, b := range r.mapped {
 		_ = unix.Munmap(b)
 	}
-	unix.Close(r.fd)
+	_ = unix.Close(r.fd)
 }
