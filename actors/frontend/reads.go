@@ -159,7 +159,7 @@ func (f *Frontend) released(req uint64, why reads.Reason) {
 	f.root.Send(f.lane, &co.Checkout)
 }
 
-// declined tells the barrier of a standby that it does not know.
+// declined tells the barrier if a standby's address has moved.
 func (c *client) declined(m *lane.Declined) {
 	if m.Moved != "" {
 		c.root.Send(c.deps.Barrier, &barrier.Moved{Shard: c.route.Spec.Shard, Host: m.Moved})
