@@ -172,12 +172,17 @@ func (o *own) uncertain(c *client, b *backend.Backend) bool {
 
 // questionFor returns the messages of the question. Its costly part is prepared once for each connection.
 func (o *own) questionFor(b *backend.Backend) (out []byte) {
-	q := o.changes.Asked
-	if !q.Things {
-		return wire.AppendQuery(nil, q.SQL)
+	q, level := o.changes.Asked, ""
+	if b.Detour.Block { // it may have made SERIALIZABLE the default, at which a standby answers nothing
+		level = "SET transaction_isolation='read committed';"
 	}
-	if q.SQL != "" {
-		out = appendMessages(out, &pgproto3.Parse{Query: q.SQL}, &pgproto3.Bind{}, &pgproto3.Execute{})
+	if !q.Things {
+		return wire.AppendQuery(nil, level+q.SQL)
+	}
+	for _, sql := range [...]string{level, q.SQL} {
+		if sql != "" {
+			out = appendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
+		}
 	}
 	const name = state.ThingsName
 	if !b.Statements.HasQuestion {

@@ -29,6 +29,15 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 	c.says(t, "C[ROLLBACK] Z[T]", query("ROLLBACK TO a"))
 	c.says(t, "1 2 D[1] C[SELECT 1] 1 2 C[COMMIT] 1 E[0A000] Z[I]", script(run("SELECT 1"), run("COMMIT"), run(readCounter), sync_)...)
 
+	// A setting that no standby can run under follows the client all the same.
+	for _, more := range []string{"SELECT 1", "DO 'BEGIN END'"} {
+		g.inBlock(t, c)
+		c.does(t, "SET default_transaction_isolation = serializable", more, "COMMIT")
+		c.asks(t, "SHOW transaction_isolation", "serializable")
+		c.does(t, "RESET default_transaction_isolation")
+		c.asks(t, "SHOW transaction_isolation", "read committed")
+	}
+
 	// A block that is lost in its middle fails as on the primary.
 	g.inBlock(t, c)
 	must(t, standby.Exec(t.Context(), "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE state = 'idle in transaction'"))
