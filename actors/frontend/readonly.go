@@ -54,7 +54,7 @@ func (ed *edit) gate(p, before []byte) (done bool, e *pgerr.Error) {
 		return false, nil
 	case wire.MsgQuery, wire.MsgBind, wire.MsgFunctionCall:
 		if more, e := incomplete(p); len(p) < wire.HeaderSize || p[0] != wire.MsgFunctionCall && (more || e != nil) {
-			return false, nil // it waits
+			return false, nil //nolint:nilerr // it waits, or the relay refuses it
 		}
 	default:
 		return false, nil

@@ -7,11 +7,11 @@ const maxBare = 1024
 
 // Bare returns the kind and the command tag of a text that every server takes as one BEGIN, COMMIT or ROLLBACK, in any of their spellings,
 // without modes or a chain. For any other text the kind is Opaque.
-func Bare(text []byte) (_ Kind, tag string) {
+func Bare(text []byte) (kind Kind, tag string) {
 	if len(text) > maxBare || selects(text) {
 		return Opaque, ""
 	}
-	l, kind := Lex(text), Opaque
+	l := Lex(text)
 	switch head := l.Next(); {
 	case l.Is(head, "begin"):
 		kind, tag = Begin, "BEGIN"

@@ -52,7 +52,7 @@ func (f *Fencepost) awaitRing(ctx context.Context, p *program.Process) error {
 			}
 		}
 		if refused != nil || slices.Contains(files, "anon_inode:[io_uring]") {
-			return nil
+			return nil //nolint:nilerr // the wait is over; refused is returned below
 		}
 		return errors.Join(err, ErrNoRing)
 	})
