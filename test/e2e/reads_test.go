@@ -337,7 +337,7 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 
 	// Behind the first rows it is too late, but only once.
 	g.diverted(t, c, oneRow, query(readCounter))
-	const late = "SELECT CASE WHEN i > 5000 THEN turned() END FROM generate_series(1, 5001) AS i"
+	const late = "SELECT CASE WHEN i > 5000 THEN turned() END, repeat('x', 400) FROM generate_series(1, 5001) AS i"
 	if _, err := c.query(late); err == nil || !strings.Contains(err.Error(), "0A000") {
 		t.Errorf("a refusal behind 5000 rows: %v", err)
 	}

@@ -129,12 +129,15 @@ func (m *Machine) probe(now time.Time) {
 	}
 }
 
-// askPrimary reports whether it has asked: for the reads that have gathered, or to vouch for a standby.
+// askPrimary reports whether it has asked: for the reads that have gathered, to vouch for a standby, or because one that has every transaction
+// has received more than was flushed at the last answer.
 func (m *Machine) askPrimary(now time.Time) bool {
 	if m.asking {
 		return false
 	}
-	vouches := len(m.placed) > 0 && slices.ContainsFunc(m.standbys, func(s standby) bool { return !s.vouched && s.follows(&m.view) })
+	vouches := len(m.placed) > 0 && slices.ContainsFunc(m.standbys, func(s standby) bool {
+		return s.follows(&m.view) && (!s.vouched || s.last.Xmin >= m.position.Xmax && s.last.Received > m.position.Flushed && now.Sub(m.sent) >= settling)
+	})
 	switch {
 	case vouches:
 	case len(m.unasked) == 0:
