@@ -74,7 +74,7 @@ func (ed *edit) gate(p, before []byte) (done bool, e *pgerr.Error) {
 	switch {
 	case c.Outlives || d.Over && !c.Ends:
 		e = pgerr.BehindReadOnlyBlock()
-	case c.Locks || s.facts.May(pinning):
+	case c.Locks || c.Shares || s.facts.May(pinning):
 		e = pgerr.NotOnStandby()
 	default:
 		if c.Ends && p[0] == wire.MsgBind {

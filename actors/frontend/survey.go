@@ -130,6 +130,8 @@ func (l *leaving) add(c sqltext.Course, f sqltext.Facts) {
 		l.why = reads.Pipeline
 	case c.Locks:
 		l.why = reads.ByText(catalog.Locks)
+	case c.Shares:
+		l.why = reads.ByText(catalog.Server)
 	case f.May(pinning):
 		l.why = reads.Pinned
 	case c.Primary:

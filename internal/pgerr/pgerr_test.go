@@ -85,7 +85,7 @@ func table() []row {
 		{"Canceled", Canceled(), e, "57014", "canceling statement due to user request", true},
 		{"StatementMode", StatementMode(), f, "0A000", "transaction blocks not allowed in statement pooling mode", false},
 		{"StatementPins", StatementPins(), e, "0A000", "a statement that needs a server connection of its own is refused for this database", false},
-		{"NotOnStandby", NotOnStandby(), e, "0A000", "advisory locks and session state cannot be had in a READ ONLY block that runs on a standby", false},
+		{"NotOnStandby", NotOnStandby(), e, "0A000", "advisory locks, exported snapshots and session state cannot be had in a READ ONLY block that runs on a standby", false},
 		{"BehindReadOnlyBlock", BehindReadOnlyBlock(), e, "0A000", "a request cannot go on behind the end of a READ ONLY block that runs on a standby", false},
 		{"ConflictWithRecovery", ConflictWithRecovery(), e, "40001", "the read-only transaction was ended by a conflict with recovery on its standby", false},
 		{"PinnedToStandby", PinnedToStandby("advisory lock"), f, "0A000", "a read has left session state on a standby, where the session cannot stay", false},

@@ -5,7 +5,7 @@ const onThePrimary = "Begin the block with /* fencepost: primary */ BEGIN READ O
 // NotOnStandby is for a statement in a READ ONLY block on a standby that would lock or keep something there. It is not carried out.
 func NotOnStandby() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
-		Message: "advisory locks and session state cannot be had in a READ ONLY block that runs on a standby", Hint: onThePrimary}
+		Message: "advisory locks, exported snapshots and session state cannot be had in a READ ONLY block that runs on a standby", Hint: onThePrimary}
 }
 
 // BehindReadOnlyBlock is for a request that ends a READ ONLY block on a standby and goes on. What lies behind the end is not carried out.

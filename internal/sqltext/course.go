@@ -11,6 +11,8 @@ type Course struct {
 	Ends, Outlives bool
 	// Locks: it names a function for advisory locks.
 	Locks bool
+	// Shares: it exports a snapshot or imports one, which works only within one server.
+	Shares bool
 	// Primary: a comment asks for the primary.
 	Primary bool
 }
@@ -18,7 +20,7 @@ type Course struct {
 // ReadCourse reads a text of which f are the facts. A zero byte ends it if it has one. It allocates nothing.
 func ReadCourse(text []byte, f Facts) (c Course) {
 	l := Lex(text)
-	if f.Is(Plain) && !contains(l.text, "dvis") && !contains(l.text, "epos") {
+	if f.Is(Plain) && !contains(l.text, "dvis") && !contains(l.text, "epos") && !contains(l.text, "apsh") {
 		return c
 	}
 	first, atHead := true, true
@@ -36,11 +38,15 @@ func ReadCourse(text []byte, f Facts) (c Course) {
 				}
 				c.Beginning, c.Begins = ReadBegin(l.text[t.Start:rest.at])
 			}
+			if rest := l; l.Is(t, "set") {
+				c.Shares = c.Shares || l.Is(rest.Next(), "transaction") && l.Is(rest.Next(), "snapshot")
+			}
 			c.Outlives = c.Outlives || c.Ends || one.Is(EndsFirst) && one.Kind == Opaque
 			c.Ends = c.Ends || one.Is(EndsFirst)
 			first, atHead = false, false
 		case t.IsName():
 			c.Locks = c.Locks || locksAdvisory(bytes.Trim(l.Bytes(t), `"`))
+			c.Shares = c.Shares || l.Spells(t, "pg_export_snapshot")
 		}
 	}
 	c.Outlives = c.Outlives || l.Unsure && mayEndLater(l.text)

@@ -7,6 +7,9 @@ func TestReadCourse(t *testing.T) {
 	for text, want := range map[string]Course{
 		"SELECT 'commit; x'":                          {},
 		"ROLLBACK TO a; SELECT 1":                     {},
+		"SELECT pg_catalog.pg_export_snapshot()":      {Shares: true},
+		"set transaction snapshot '1'":                {Shares: true},
+		"SELECT snapshot FROM t":                      {},
 		"SELECT 1; BEGIN READ ONLY":                   {},
 		";BEGIN READ ONLY; SELECT 1":                  {Begins: true, Beginning: readOnly},
 		"BEGIN READ ONLY; SELECT 1; END;;":            {Begins: true, Beginning: readOnly, Ends: true},

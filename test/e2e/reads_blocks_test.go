@@ -85,6 +85,15 @@ func blocksThatLeave(t *testing.T, g *readers, standby *pgcluster.Node) {
 		onPrimary("repeatable read")
 	}
 
+	exporter := mustLogin(t, g.transaction())
+	exporter.does(t, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
+	snapshot, err := exporter.query("SELECT pg_export_snapshot()")
+	must(t, err)
+	begin("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
+	c.does(t, "SET TRANSACTION SNAPSHOT '"+snapshot+"'")
+	onPrimary("repeatable read")
+	exporter.does(t, "COMMIT")
+
 	begin("BEGIN READ ONLY")
 	c.says(t, "C[SET] Z[T]", query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"))
 	onPrimary("serializable")
