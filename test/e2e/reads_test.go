@@ -329,16 +329,21 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 	g.diverted(t, c, oneRow, query(readCounter+" WHERE EXISTS (TABLE turning)"))
 	g.sql("ALTER TABLE turning SET UNLOGGED")
 	refusals := g.stayed("refused")
-	for n := range 3 {
-		c.says(t, fmt.Sprintf(oneRow, g.row(atPrimary)), query(fmt.Sprintf("%s WHERE EXISTS (TABLE turning) LIMIT %d", readCounter, n+1)))
+	turning := func(limit int) {
+		c.says(t, fmt.Sprintf(oneRow, g.row(atPrimary)), query(fmt.Sprintf("%s WHERE EXISTS (TABLE turning) LIMIT %d", readCounter, limit)))
 	}
+	await(t, "the standby refuses", func() bool { turning(1); return g.stayed("refused") > refusals }) // a slow one gets no read
+	turning(2)
+	turning(3)
 	same(t, "refusals", g.stayed("refused"), refusals+1)
 	same(t, "reads of the refused shape", g.stayed("refused_before"), 2)
 
 	// Behind the first rows it is too late, but only once.
 	g.diverted(t, c, oneRow, query(readCounter))
 	const late = "SELECT CASE WHEN i > 5000 THEN turned() END, repeat('x', 400) FROM generate_series(1, 5001) AS i"
-	if _, err := c.query(late); err == nil || !strings.Contains(err.Error(), "0A000") {
+	var err error
+	await(t, "the standby refuses behind its rows", func() bool { _, err = c.query(late); return err != nil })
+	if !strings.Contains(err.Error(), "0A000") {
 		t.Errorf("a refusal behind 5000 rows: %v", err)
 	}
 	c.does(t, late)
