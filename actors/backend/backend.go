@@ -61,6 +61,7 @@ type Seen struct {
 	Defined  bool // the tag of a CREATE, ALTER or DO
 	Logins   bool // the tag of a statement that may be sqltext.ChangesLogins
 	Channels ChannelsSeen
+	Ends     EndsSeen
 	// Described: the server has answered all that we asked about statements.
 	Described bool
 }

@@ -26,6 +26,9 @@ type Detour struct {
 	Over     bool // a statement was bound that ends the block
 	Dangling bool // … and is yet to be executed
 	Sets     bool // the client has sent a SET
+	Changes  bool // … or anything that may change a setting for the session
+
+	Params Params // the client's, before its first request
 }
 
 // Awaits reports whether the holder of a diverted backend must send nothing now. It sends one request at a time, and none behind the end of

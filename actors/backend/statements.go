@@ -117,6 +117,8 @@ func telling(f *wire.Fragment) bool {
 	switch string(f.Body[:4]) {
 	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE", "DROP", "GRAN", "REVO":
 		return true
+	case "COMM":
+		return string(f.Body) == "COMMIT PREPARED\x00"
 	}
 	return false
 }

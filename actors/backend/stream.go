@@ -124,7 +124,7 @@ scan:
 			if f.First && !b.received(f.Type) {
 				return n, fmt.Errorf("%w: unexpected %q", errDesync, f.Type)
 			}
-			if f.Type == wire.MsgNoticeResponse || f.Type == wire.MsgCommandComplete && telling(&f) {
+			if f.Type == wire.MsgNoticeResponse || f.Type == wire.MsgCommandComplete && (telling(&f) || behindDDL(b, seen)) {
 				if err := b.whole(&f, seen); err != nil {
 					return n, err
 				}
@@ -226,6 +226,7 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		b.Dropped = b.Dropped || bytes.HasPrefix(tag, []byte("DROP")) || bytes.HasPrefix(tag, []byte("GRANT")) || bytes.HasPrefix(tag, []byte("REVOKE"))
 		seen.Logins = seen.Logins || changesLogins(tag)
 		seen.noteChannels(tag)
+		seen.noteEnd(tag)
 	case wire.MsgDataRow:
 		b.fenceRow(body)
 	}

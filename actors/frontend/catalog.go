@@ -120,6 +120,20 @@ func (c *client) defines(b *backend.Backend, does catalog.Effects) {
 	}
 }
 
+// inTwoPhases follows DDL through PREPARE TRANSACTION. No tag says which transaction a COMMIT PREPARED ends, so from then on each is suspect.
+func (c *client) inTwoPhases(b *backend.Backend, ends backend.EndsSeen) {
+	w := c.route.Catalog
+	if w == nil {
+		return
+	}
+	if ends&backend.Prepared != 0 && (b.Defined || b.MayDefine || b.Dropped) {
+		w.PreparedDDL.Store(true)
+	}
+	if ends&backend.CommittedPrepared != 0 && w.PreparedDDL.Load() {
+		w.Suspect(c.loop.Now())
+	}
+}
+
 // defined tells the watch of a transaction that is over and may have changed the catalog.
 func (c *client) defined(b *backend.Backend) {
 	if w := c.route.Catalog; b.Dropped && w != nil {

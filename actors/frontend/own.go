@@ -71,7 +71,7 @@ func (o *own) arrive(c *client, b *backend.Backend) {
 
 // begin notes that the client's first request is about to be sent.
 func (o *own) begin(c *client, b *backend.Backend) {
-	b.Judged = c.route.Catalog.Outdatings()
+	b.Judged, b.Detour.Params = c.route.Catalog.Outdatings(), o.Params
 	if o.careful = false; b.Preceded() == 0 {
 		o.Reports = b.Reports
 	}
@@ -128,6 +128,7 @@ func (o *own) runs(c *client, b *backend.Backend, r *sqltext.Report, reach catal
 		return
 	}
 	c.stats.Examined++
+	b.Detour.Changes = true
 	if o.changes == nil {
 		o.changes = new(state.Changes)
 	}

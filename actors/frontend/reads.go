@@ -183,6 +183,14 @@ func (o *own) beginDetour(c *client, b *backend.Backend, co *ticket) bool {
 	return true
 }
 
+// endDetour takes back what a standby has reported because it has reloaded its own settings. The client would write with them on the primary.
+func (o *own) endDetour(c *client, b *backend.Backend) {
+	if was := o.Told; !b.Detour.Changes && o.Params != b.Detour.Params {
+		o.Params = b.Detour.Params
+		c.conn.Write(c.deps.Names.Tell(was, o.Told))
+	}
+}
+
 // passes notes that bytes of a standby's answer leave for the client.
 func (c *client) passes(b *backend.Backend) {
 	d := &b.Detour

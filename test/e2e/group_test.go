@@ -46,7 +46,7 @@ func newGroup(t testing.TB, f front) *group {
 func startGroup(t testing.TB, f front) *group {
 	t.Helper()
 	o := serverOptions("15")
-	o.Standbys = f.standbys
+	o.Standbys, o.Conf["max_prepared_transactions"] = f.standbys, "1"
 	o.Databases = []string{"e2e"}
 	c := pgcluster.New(t, o)
 	g := &group{lab: &lab{t: t, node: c.Primary(), db: "e2e"}, cluster: c, nodes: c.Nodes}

@@ -139,6 +139,7 @@ func TestFreshReads(t *testing.T) {
 		{"every protocol", readsByEveryProtocol}, {"what stays", readsThatStay}, {"the session follows", readsWithSettings},
 		{"a standby that is behind", readsBehind}, {"an idle primary", readsOfAnIdlePrimary}, {"pipelines", readsInPipelines},
 		{"blocks", readOnlyBlocks}, {"blocks that leave", blocksThatLeave}, {"a standby that gives up", readsGivenUp}, {"PAUSE", readsInAPause},
+		{"DDL", readsBehindDDL}, {"a standby reloads", readsBesideAReload},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}

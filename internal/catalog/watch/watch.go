@@ -31,6 +31,8 @@ type Watch struct {
 	Defining atomic.Int32
 	// Dropped counts the transactions with a DROP, GRANT or REVOKE, which need not outdate the catalog.
 	Dropped atomic.Uint64
+	// PreparedDDL: a transaction with DDL has ended in PREPARE TRANSACTION.
+	PreparedDDL atomic.Bool
 	// OfLogins is the last catalog that a new server connection has built, to read its login triggers.
 	OfLogins atomic.Pointer[catalog.Catalog]
 

@@ -1,0 +1,48 @@
+package e2e
+
+import (
+	"slices"
+	"testing"
+
+	"fencepost/soak/rig/pgcluster"
+)
+
+// DDL counts from its commit on, however that is made. A standby knows a sequence only in steps of 32.
+func readsBehindDDL(t *testing.T, g *readers, _ *pgcluster.Node) {
+	const harmless, read = "CREATE OR REPLACE VIEW changing AS SELECT 0::bigint AS last_value", "SELECT last_value FROM changing"
+	const ddl = "CREATE OR REPLACE VIEW changing AS SELECT last_value FROM steps"
+	migration, c := mustLogin(t, g.transaction()), mustLogin(t, g.transaction())
+	migration.does(t, "CREATE SEQUENCE steps", "SELECT nextval('steps')")
+	for _, way := range []struct{ name, before, commit string }{
+		{"a chain", ddl, "COMMIT AND CHAIN"},
+		{"the next block in the same text", ddl, "COMMIT; BEGIN"},
+		{"all in one text", "SELECT 1", ddl + "; COMMIT; BEGIN"},
+		{"two phases", ddl + "; PREPARE TRANSACTION 'migration'", "COMMIT PREPARED 'migration'"},
+	} {
+		t.Run(way.name, func(t *testing.T) {
+			migration.does(t, "ROLLBACK", harmless, "BEGIN", way.before)
+			g.diverted(t, c, oneRow, query(readCounter))
+			migration.does(t, way.commit)
+			c.asks(t, read, "1")
+		})
+	}
+	migration.does(t, "ROLLBACK")
+}
+
+// What a standby reloads does not become the setting of a client that has read there.
+func readsBesideAReload(t *testing.T, g *readers, standby *pgcluster.Node) {
+	const zone = "SELECT current_setting('TimeZone')"
+	c := g.warm(t, g.transaction())
+	own, err := c.query(zone)
+	must(t, err)
+	g.inBlock(t, c)
+	must(t, standby.Configure(map[string]string{"timezone": "Pacific/Chatham"}))
+	defer func() { must(t, standby.Configure(map[string]string{"timezone": own})) }()
+	await(t, "the standby's session has the new value", func() bool { v, _ := c.query(zone); return v == "Pacific/Chatham" })
+	c.settings()
+	c.does(t, "COMMIT")
+	c.asks(t, zone+" /* fencepost: primary */", own)
+	if told := c.settings(); !slices.Contains(told, "TimeZone="+own) {
+		t.Errorf("behind its block the client was told %v", told)
+	}
+}
