@@ -58,12 +58,16 @@ func (o *own) preferred() uint64 {
 	return o.last
 }
 
-// arrive notes that the client has a backend. What was left there is its own only if neither has had another since.
-func (o *own) arrive(c *client, b *backend.Backend) {
+// arrive notes that the client has a backend. What was left there is its own only if neither has had another since. A single read on
+// a standby (aside) changes nothing of the session, so it does not part the client from a number that it has drawn.
+func (o *own) arrive(c *client, b *backend.Backend, aside bool) {
 	if b.Client == c.id && o.last == b.ID {
 		return
 	}
-	b.Client, o.last, b.Foreign, b.Left = c.id, b.ID, b.Foreign|b.Left, 0
+	b.Client, b.Foreign, b.Left = c.id, b.Foreign|b.Left, 0
+	if !aside || o.drew == 0 {
+		o.last = b.ID
+	}
 	if w := c.route.Catalog; w != nil && c.mode != Session && w.NumbersAsked.Load() { // also those of tables that the catalog lacks
 		b.Foreign |= backend.Numbers
 	}

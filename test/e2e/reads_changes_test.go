@@ -29,6 +29,14 @@ func readsBehindDDL(t *testing.T, g *readers, _ *pgcluster.Node) {
 	migration.does(t, "ROLLBACK")
 }
 
+// A read on a standby leaves a client the number that it has drawn. The pool has one connection, so that the client gets the same again.
+func readsBehindADraw(t *testing.T, g *readers, _ *pgcluster.Node) {
+	c := mustLogin(t, g.database("narrow"))
+	c.does(t, "CREATE SEQUENCE tickets START 41", "SELECT nextval('tickets')")
+	g.diverted(t, c, oneRow, query(readCounter))
+	c.asks(t, "SELECT lastval()", "41")
+}
+
 // What a standby reloads does not become the setting of a client that has read there.
 func readsBesideAReload(t *testing.T, g *readers, standby *pgcluster.Node) {
 	const zone = "SELECT current_setting('TimeZone')"

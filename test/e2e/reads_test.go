@@ -130,7 +130,7 @@ func (g *readers) database(name string) place { return place{name, g.pooler.addr
 
 func TestFreshReads(t *testing.T) {
 	t.Parallel()
-	g := newReaders(t, front{standbys: 1, lines: []string{"event_loops = 2"}})
+	g := newReaders(t, front{standbys: 1, lines: []string{"event_loops = 2"}, sections: "[databases.narrow]\nshard = \"main\"\ndbname = \"e2e\"\npool_size = 1\n"})
 	standby := g.nodes[1]
 	for _, c := range []struct {
 		name string
@@ -139,7 +139,7 @@ func TestFreshReads(t *testing.T) {
 		{"every protocol", readsByEveryProtocol}, {"what stays", readsThatStay}, {"the session follows", readsWithSettings},
 		{"a standby that is behind", readsBehind}, {"an idle primary", readsOfAnIdlePrimary}, {"pipelines", readsInPipelines},
 		{"blocks", readOnlyBlocks}, {"blocks that leave", blocksThatLeave}, {"a standby that gives up", readsGivenUp}, {"PAUSE", readsInAPause},
-		{"DDL", readsBehindDDL}, {"a standby reloads", readsBesideAReload},
+		{"DDL", readsBehindDDL}, {"lastval", readsBehindADraw}, {"a standby reloads", readsBesideAReload},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}
