@@ -133,6 +133,19 @@ func (n *addresses) hosts(settings []HostSetting) hostList {
 	return list
 }
 
+// keeping is hosts, and behind them the addresses of the old list while a name has had no look yet: it may be their new spelling.
+func (n *addresses) keeping(old hostList, settings []HostSetting) hostList {
+	list := n.hosts(settings)
+	if slices.ContainsFunc(settings, func(s HostSetting) bool { return named(s) && n.resolved[s.Addr] == nil && n.errs[s.Addr] == nil }) {
+		for _, h := range old {
+			if h.Role != election.Any && !standIn(h) && !list.has(h.Host) {
+				list = append(list, h)
+			}
+		}
+	}
+	return list
+}
+
 // names are those of the settings. What is known of others is dropped.
 func (n *addresses) names(settings []HostSetting) (names []string) {
 	for _, s := range settings {
@@ -217,6 +230,7 @@ func (a *decider) resolved(now time.Time, m *monitor.Resolved) {
 // unresolved: a name has no answer. One that had one keeps its addresses.
 func (a *decider) unresolved(now time.Time, m *monitor.Unresolved) {
 	a.mem.addresses.errs[m.Name] = m.Err
+	a.replaceHosts(now, m.Name+" does not resolve")
 	a.stale = true
 	if a.list.has(role.Host(m.Name)) {
 		why := "its name does not resolve"
@@ -229,7 +243,7 @@ func (a *decider) unresolved(now time.Time, m *monitor.Unresolved) {
 
 // replaceHosts gives the election the list of hosts, if it is another one, and each host its monitor.
 func (a *decider) replaceHosts(now time.Time, why string) {
-	list := a.mem.addresses.hosts(a.mem.hosts())
+	list := a.mem.addresses.keeping(a.list, a.mem.hosts())
 	if slices.Equal(list, a.list) {
 		return
 	}
