@@ -32,7 +32,7 @@ scan:
 		case traits[c]&digit != 0:
 			end := over(text, at, digit)
 			before, truth := text[max(at-1, 0)], c == '1' && end == at+1
-			if (before == ' ' || before == '=' || before == '(' || before == ',') && !truth && over(text, end, inWord) == end {
+			if (before == ' ' || before == '=' || before == '(' || before == ',' || before == '-') && !truth && over(text, end, inWord) == end {
 				dst, from = append(append(dst, text[from:at]...), '0'), end
 			}
 			at = end - 1

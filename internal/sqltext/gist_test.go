@@ -10,6 +10,7 @@ func TestGist(t *testing.T) {
 		"SELECT t1.a, 0x1F, $2 FROM t1 WHERE b=12 AND c IN (345,6) LIMIT 78": "SELECT t1.a, 0x1F, $2 FROM t1 WHERE b=0 AND c IN (0,0) LIMIT 0",
 		`SELECT "a 2", 'b 3', 4, 1, 11`:                                      `SELECT "a 2", 'b 3', 0, 1, 0`,
 		`SELECT 2, '\' 3 ', 4`:                                               `SELECT 0, '\' 3 ', 4`,
+		"UPDATE t SET a = a + -42, b = b-7 --8":                              "UPDATE t SET a = a + -0, b = b-0 --8",
 		`SELECT 2, $$' 3$$, ' 4'`:                                            `SELECT 0, $$' 3$$, ' 4'`,
 		`SELECT 2 /* ' */, ' 3'`:                                             `SELECT 0 /* ' */, ' 3'`,
 		"SELECT 2 -- '\n, ' 3'":                                              "SELECT 0 -- '\n, ' 3'",
@@ -23,7 +24,7 @@ func TestGist(t *testing.T) {
 // A text has the shapes of its gist, and if it is Plain its facts.
 func FuzzGist(f *testing.F) {
 	for _, sql := range []string{`SELECT "a 1" = 2`, "SELECT 1.5, 2e3, 4 5'x 6'; SET a = 7", "SELECT $a$ 1$a$, 2$, E'\\ 3', 8..9 -- 1",
-		"SELECT set_config('a.b', 'c', 1::bool), set_config('a. 2', 'c', (2)::bool)", `SELECT "f 2"(3)`} {
+		"SELECT set_config('a.b', 'c', 1::bool), set_config('a. 2', 'c', (2)::bool)", `SELECT "f 2"(3)`, "SELECT 1e-5, -2, a-3, 4.-5, 6e-7.8"} {
 		f.Add([]byte(sql))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
