@@ -44,7 +44,7 @@ func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) 
 	}
 	length := time.Duration(ld.seconds) * time.Second
 	if ld.Clients == 0 {
-		return rest(ctx, length)
+		return rest(ctx, (length + knockPeriod - 1).Truncate(knockPeriod))
 	}
 	ctx, cancel := context.WithTimeout(ctx, length+answerLimit)
 	defer cancel()
@@ -103,6 +103,9 @@ func rest(ctx context.Context, length time.Duration) (res loadResult, err error)
 	res.last = res.first.Add(length)
 	return res, err
 }
+
+// knockPeriod is that of the monitors' knocks. Those of a fresh process come all at once, so a shorter window has none of them or far too many.
+const knockPeriod = 5 * time.Second
 
 func account(i int) string {
 	return fmt.Sprint("SELECT abalance FROM pgbench_accounts WHERE aid = ", i+1)
