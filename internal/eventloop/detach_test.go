@@ -138,6 +138,7 @@ func TestQuiet(t *testing.T) {
 			}
 			t.Error("quiet although " + what)
 		}
+		r.awaitOn(c.Quiet) // TLS reads once after the switch
 		r.on(func() {
 			if !c.Quiet() {
 				t.Error("not quiet while nothing happens")
