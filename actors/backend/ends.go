@@ -3,12 +3,13 @@ package backend
 // EndsSeen are the ends of transactions, by their tags, that make DDL visible without a ReadyForQuery of its client saying so.
 type EndsSeen uint8
 
+// The ends.
 const (
-	// Committed: COMMIT, which the next block may follow at once. It is sure to be noted only behind DDL.
+	// Committed is COMMIT, which the next block may follow at once. It is sure to be noted only behind DDL.
 	Committed EndsSeen = 1 << iota
-	// Prepared: PREPARE TRANSACTION.
+	// Prepared is PREPARE TRANSACTION.
 	Prepared
-	// CommittedPrepared: COMMIT PREPARED, of any session's transaction.
+	// CommittedPrepared is COMMIT PREPARED, of any session's transaction.
 	CommittedPrepared
 )
 
