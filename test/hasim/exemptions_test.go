@@ -41,6 +41,7 @@ type incident struct {
 	target      string    // of the client
 	standby     bool      // the server was one when it answered last
 	reported    bool      // a changed setting came with the answer to BEGIN
+	undecided   bool      // it serves a stranger, and its own hosts do not outnumber that
 	ownAnswered bool      // a host has named the shard's own cluster
 }
 
@@ -90,6 +91,7 @@ var exemptions = []struct {
 		})
 	}},
 	{knowsItsCluster, "So a stranger that alone answers at the first start gets the writes and keeps them", func(i incident) bool { return !i.ownAnswered }},
+	{agrees, "Where as many belong to each, nobody can tell which is the stranger, and both members go on.", func(i incident) bool { return i.undecided }},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
 			i.rivalled(func(t truth, until time.Time) bool { return t.id.Timeline > i.on.id.Timeline && until.After(i.since) })
