@@ -92,6 +92,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 13001866},                      // a member met only a stranger at its first start, and served it beside a member that had the right cluster
 		{seed: 14004563},                      // a read-only primary became writable with its pool full, and no login was answered any more
 		{seed: 14300987, fresh: true},         // a reload from addresses to their name dropped what the hosts had said, and a stranger was elected
+		{seed: 16004837, fresh: true},         // a time limit called a COMMIT rolled back that was only held back, and went out later
 	} {
 		r := play(t, past, false)
 		r.report(t)
