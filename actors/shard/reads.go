@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -150,6 +151,17 @@ func (s reads) silent(now time.Time, rows []election.HostRow) (hosts []string) {
 		}
 	}
 	return hosts
+}
+
+// forked reports whether another server has been out of recovery on the primary's timeline. Its standbys keep its WAL when it is gone, and
+// their positions can equal the primary's.
+func forked(onFloor iter.Seq[role.Observation], primary role.Observation) bool {
+	for o := range onFloor {
+		if o.Verdict.OutOfRecovery() && o.Timeline == primary.Timeline && o.Host != primary.Host && !o.SameServer(primary) {
+			return true
+		}
+	}
+	return false
 }
 
 // contested is View.Contested. One that nobody can reach may be writing.

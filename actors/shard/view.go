@@ -42,7 +42,7 @@ type View struct {
 	Standbys []string
 	// Late: none of Standbys answers its monitor in time, and the primary does: reads that may go to the primary do.
 	Late bool
-	// Contested: another server has written on the primary's timeline and may still, so a standby's position need not be of the primary's WAL.
+	// Contested: another server has written on the primary's timeline, so a standby's position need not be of the primary's WAL.
 	Contested bool
 	// Reader is a primary that is read-only by its own settings, while nobody is elected: it serves what need not go to a standby. "" for none.
 	Reader string

@@ -93,6 +93,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 14004563},                      // a read-only primary became writable with its pool full, and no login was answered any more
 		{seed: 14300987, fresh: true},         // a reload from addresses to their name dropped what the hosts had said, and a stranger was elected
 		{seed: 16004837, fresh: true},         // a time limit called a COMMIT rolled back that was only held back, and went out later
+		{seed: 17006969, fresh: true},         // a standby had the WAL of a withdrawn server with the primary's timeline and position
 	} {
 		r := play(t, past, false)
 		r.report(t)
