@@ -26,6 +26,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/source"
 	"fencepost/actors/strategy"
+	"fencepost/cluster"
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/eventloop"
@@ -155,10 +156,18 @@ func (w *process) kill() {
 	w.group.Loop(0).Post(func() { <-w.buried })
 }
 
+// leastLease is how long the pause of a SWITCHOVER outlasts its member: the lease, less the time since the last heartbeat.
+const leastLease = cluster.PauseLease - 500*time.Millisecond
+
 // freeze has it stand still for a time.
 func (w *process) freeze(d time.Duration) {
 	w.trace("event", "frozen for %v", d)
 	w.frozen.Store(true)
+	w.mu.Lock()
+	if lapse := time.Now().Add(leastLease); w.promiser == w && d > leastLease && lapse.Before(w.paused) { // the members take it for lost
+		w.paused = lapse
+	}
+	w.mu.Unlock()
 	w.blind(w.servers, true)
 	w.group.Loop(0).Post(func() {
 		pass(d)
@@ -424,8 +433,11 @@ func (w *process) counted() {
 			}
 		}
 	})
-	if row.View.Elected != "" && row.Connections != want+1 {
-		w.problem("the shard counts %d connections to %s: there are %d and the monitor's", row.Connections, row.View.Elected, want)
+	if slices.ContainsFunc(row.Hosts, func(h shard.HostRow) bool { return h.Elected && h.Monitor != monitor.Connecting }) {
+		want++ // the monitor's, unless that is just giving up a borrowed login
+	}
+	if row.View.Elected != "" && row.Connections != want {
+		w.problem("the shard counts %d connections to %s: there are %d", row.Connections, row.View.Elected, want)
 	}
 }
 
