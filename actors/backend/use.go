@@ -6,7 +6,7 @@ import "time"
 const useFor = time.Second
 
 // use keeps the shard from resting, from before a holder's first byte until the server owes nothing: a statement may commit long after
-// it was sent. first: nothing was under way until now.
+// it was sent. first: nothing else is under way.
 func use(b *Backend) (first bool) {
 	if first = !b.inUse.Armed() && b.target.Use != nil && b.phase != gone; first {
 		b.target.Use(true)

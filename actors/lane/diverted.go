@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -37,14 +36,7 @@ func divert(l *Lane, co *Checkout) (best *hostPool) {
 		decline(l, co, reads.NoStandby)
 		return nil
 	}
-	first := 0
-	switch l.view.Balance {
-	case shard.RoundRobin:
-		l.waiters.next++
-		first = l.waiters.next
-	case shard.Random:
-		first = rand.IntN(len(hosts))
-	}
+	first := firstTried(l, len(hosts))
 	why := reads.NoStandby
 	for i := range hosts {
 		host := hosts[(first+i)%len(hosts)]

@@ -95,14 +95,7 @@ func (l *Lane) aim(t Target) *hostPool {
 		}
 		return l.write
 	}
-	first := 0
-	switch l.view.Balance {
-	case shard.RoundRobin:
-		l.waiters.next++
-		first = l.waiters.next
-	case shard.Random:
-		first = rand.IntN(n)
-	}
+	first := firstTried(l, n)
 	best, now := host(first), l.loop.Now()
 	for i := 1; i < n; i++ { // one that refuses logins has an empty queue, and would look best
 		hp, refuses := host(first+i), best.machine.Refuses(now)
@@ -345,4 +338,16 @@ func (e *entry) kept() {
 	case e.held() && e.lease.standby && slices.Contains(l.place.Promoted, host):
 		e.endReads()
 	}
+}
+
+// firstTried is where standby_balance begins among n hosts, modulo n.
+func firstTried(l *Lane, n int) int {
+	switch l.view.Balance {
+	case shard.RoundRobin:
+		l.waiters.next++
+		return l.waiters.next
+	case shard.Random:
+		return rand.IntN(n)
+	}
+	return 0
 }
