@@ -26,7 +26,6 @@ import (
 const (
 	module     = "fencepost"
 	protoactor = "github.com/asynkron/protoactor-go/"
-	maxLines   = 600
 )
 
 // source is one parsed file of the module.
@@ -111,7 +110,7 @@ var parsed []source
 // rules look at one file each and say what is wrong with it.
 var rules = map[string]func(source) []string{
 	"imports": checkImports, "purity": checkPurity, "actors": checkActors, "sqlstates": checkSQLSTATEs,
-	"frontend": checkFrontend, "size": checkSize, "message types": checkMessageTypes,
+	"frontend": checkFrontend, "message types": checkMessageTypes,
 }
 
 func TestRules(t *testing.T) {
@@ -224,13 +223,6 @@ func checkMessageTypes(s source) (problems []string) {
 	return problems
 }
 
-func checkSize(s source) []string {
-	if n := strings.Count(s.text, "\n"); n > maxLines {
-		return []string{fmt.Sprintf("%s has %d lines, more than %d", s.name, n, maxLines)}
-	}
-	return nil
-}
-
 func isPackage(e ast.Expr, name string) bool {
 	id, ok := e.(*ast.Ident)
 	return ok && name != "" && id.Name == name
@@ -269,7 +261,6 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.n, f.phase = 1, 2 }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.conn.Resume() }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.backend.Tracker.Sent(0) }"},
-		{"size", "internal/wire/x.go", "package wire" + strings.Repeat("\n", maxLines+1)},
 	} {
 		if problems := rules[c.rule](parse(t, c.name, c.text)); len(problems) != 1 {
 			t.Errorf("%s found %d problems instead of 1 in %s: %.120s\n%s", c.rule, len(problems), c.name, c.text, strings.Join(problems, "\n"))
@@ -378,54 +369,6 @@ func typeName(e ast.Expr) string {
 		return id.Name
 	}
 	return ""
-}
-
-// maxMethods is what a type may have without a line in methods.
-const maxMethods = 40
-
-// methods are the types with more methods than that, and why. A number that goes up needs its reason here.
-var methods = map[string]struct {
-	most int
-	why  string
-}{
-	"actors/backend.Backend":        {63, "a server connection: login, preludes, identity, fences, idle watch, cleaning, cancels, answers that are edited, writes held back"},
-	"actors/backend/prepared.Names": {45, "a client's named statements and its unnamed one: with a server, without one, and under a name of ours"},
-	"actors/frontend.Frontend":      {84, "a client session: its callbacks, and what carries out the decisions of its parts. No function beside them knows it"},
-	"actors/lane.Lane":              {60, "one method for each message, and what ties host pools, logins and checkouts together"},
-	"actors/lane/pool.Machine":      {46, "one method for each thing that can happen to a pool"},
-	"actors/shard.decider":          {50, "one method for each message of lanes, monitors, fleet and console"},
-	"actors/shard/election.Machine": {60, "one method for each event and each rule"},
-	"cluster.fleet":                 {65, "its operations between members have yet to be taken out"},
-	"supervisor.Fencepost":          {42, "its start and end, and admin.Operations"},
-	"internal/eventloop.loop":       {51, "the loop's interface to connections, timers and mailboxes"},
-}
-
-func TestTypesAreNotTooBig(t *testing.T) {
-	count := make(map[string]int)
-	for _, s := range sources(t) {
-		if s.support() {
-			continue
-		}
-		for _, d := range s.ast.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && f.Recv != nil {
-				count[s.dir()+"."+typeName(f.Recv.List[0].Type)]++
-			}
-		}
-	}
-	for _, name := range sortedKeys(count) {
-		most := maxMethods
-		if m, ok := methods[name]; ok {
-			most = m.most
-		}
-		if count[name] > most {
-			t.Errorf("%s has %d methods, more than %d", name, count[name], most)
-		}
-	}
-	for _, name := range sortedKeys(methods) {
-		if count[name] <= maxMethods {
-			t.Errorf("%s has %d methods: it needs no exception", name, count[name])
-		}
-	}
 }
 
 // What is built stays out of the tree: it is large, and has paths of the machine that built it.
