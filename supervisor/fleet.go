@@ -79,6 +79,9 @@ func common(cfg *config.Config) map[string]string {
 			"on_two_writers": sh.OnTwoWriters, "failover_policy": sh.FailoverPolicy} {
 			all["shards."+name+"."+key] = fmt.Sprint(value)
 		}
+		if sh.OnPromotion == config.PromotionHold {
+			all["shards."+name+".on_promotion"] = string(sh.OnPromotion)
+		}
 	}
 	if f := cfg.Fleet; f != nil {
 		all["fleet.fleet_size"], all["fleet.fleet_max_db_connections"], all["fleet.isolated"] = fmt.Sprint(f.Size), fmt.Sprint(f.MaxDBConnections), string(f.Isolated)

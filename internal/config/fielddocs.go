@@ -189,6 +189,7 @@ var fieldDocs = map[string]string{
 	"shards.monitor_dbname":                   "Database monitor_user logs in to. Where a server refuses it \"postgres\", it takes one of the shard's databases.",
 	"shards.monitor_password":                 "Password for monitor_user. Absent: that user's plaintext password in [users].",
 	"shards.monitor_user":                     "User the monitors log in as, to ask each host what it is; it needs no privilege, and must not have a default_transaction_read_only of its own. Absent: the first, by name, of the shard's databases that has a user with a plaintext password, else of [users]; with auth_type trust and no such password, the same without one. Users of the console come last, with a warning.",
+	"shards.on_promotion":                     "What happens when a standby is promoted while the old primary still takes writes. With follow, writes go to the promoted server at once, and are lost if the promotion was a mistake. With hold, writes wait until the old primary stops, a cluster manager names the promoted server, or an operator runs ACCEPT or FORGET. hold is recommended.",
 	"shards.on_two_writers":                   "What happens when two servers can be written to on one timeline: sitting (the one that is the primary stays) or refuse (there is no primary until it is settled).",
 	"shards.role_check_interval":              "Interval at which each host is asked; more often while something is in doubt.",
 	"shards.server_tls_ca_file":               "server_tls_ca_file for this shard's hosts.",

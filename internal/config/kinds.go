@@ -138,6 +138,15 @@ const (
 	TwoWritersRefuse  TwoWriters = "refuse"  // nobody is elected
 )
 
+// Promotion says what happens when a standby is promoted while the old primary still takes writes.
+type Promotion string
+
+// The policies for such a promotion.
+const (
+	PromotionFollow Promotion = "follow" // the promoted server gets the writes at once
+	PromotionHold   Promotion = "hold"   // writes wait until it is clear which server is the right one
+)
+
 // Isolation says what a member of a fleet does that may have been cut off from the others.
 type Isolation string
 
@@ -198,6 +207,7 @@ func (Fence) words() []string          { return []string{"auto", "always", "off"
 func (Pin) words() []string            { return []string{"allow", "refuse"} }
 func (FailoverPolicy) words() []string { return []string{"hold", "refuse"} }
 func (TwoWriters) words() []string     { return []string{"sitting", "refuse"} }
+func (Promotion) words() []string      { return []string{"follow", "hold"} }
 func (Isolation) words() []string      { return []string{"serve", "fence"} }
 func (Balance) words() []string        { return []string{"least_waiting", "round_robin", "random"} }
 

@@ -46,6 +46,10 @@ type Shard struct {
 	// What happens when two servers can be written to on one timeline: sitting (the one that is the primary stays) or
 	// refuse (there is no primary until it is settled).
 	OnTwoWriters TwoWriters `key:"on_two_writers" default:"sitting" reload:"yes"`
+	// What happens when a standby is promoted while the old primary still takes writes. With follow, writes go to the
+	// promoted server at once, and are lost if the promotion was a mistake. With hold, writes wait until the old primary
+	// stops, a cluster manager names the promoted server, or an operator runs ACCEPT or FORGET. hold is recommended.
+	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes"`
 
 	// Silence of the primary after which the shard is unhealthy: connections stay, but each must prove that it can
 	// write; at least twice role_check_interval. A primary silent for this long also yields to another one on its
