@@ -32,6 +32,7 @@ type (
 		Observation role.Observation
 		Seat        uint64 // of the host, if it is the shard's primary here: see evidence.Seat
 		Idle        bool   // see evidence.Record
+		Opinion     role.Opinion
 	}
 	// PublishNotice tells the others what a source of this process has just said of a host. They get it as a PeerObserved.
 	PublishNotice struct {

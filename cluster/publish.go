@@ -87,12 +87,14 @@ func (f *fleet) publish(now time.Time, msg *Publish) {
 		return
 	}
 	r.Idle = msg.Idle
+	r.Opinion = msg.Opinion
 	var last evidence.Record
 	var known bool
 	f.store.locked(func(t *evidence.Table) { last, known = t.Get(r.Key) })
-	changed := !known || !same(last.Observation, r.Observation) || last.Seat != r.Seat || last.Idle != r.Idle
+	sameVerdicts := last.Seat == r.Seat && last.Idle == r.Idle && last.Opinion == r.Opinion
+	changed := !known || !same(last.Observation, r.Observation) || !sameVerdicts
 	every := f.refresh()
-	if r.Seat != 0 {
+	if r.Seat != 0 || r.Opinion.Objection != role.NoObjection {
 		every = min(every, seatEvery)
 	}
 	if !changed && now.Sub(last.At) < every {

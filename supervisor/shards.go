@@ -47,6 +47,9 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 	if c.OnTwoWriters == config.TwoWritersRefuse {
 		e.TwoWriters = election.Refuse
 	}
+	if c.OnPromotion == config.PromotionHold {
+		e.OnPromotion = election.Hold
+	}
 	h.UnhealthyAfter, h.DisconnectRatio, h.MinTime = c.UnhealthyAfter, c.FailoverDisconnectRatio, c.FailoverMinTime
 	st := shard.Settings{User: user, Source: s.keys.source(c.Name, user, password), Database: dbname, Otherwise: cfg.MonitorDatabases(c, shard.MaxOtherwise),
 		Interval: c.RoleCheckInterval, Election: e, Health: h,

@@ -29,6 +29,7 @@ var commands = map[string]command{
 	"shutdown":    {admin: true, run: shutdown},
 	"drain":       {admin: true, run: drain},
 	"forget":      {admin: true, fleet: true, run: forget},
+	"accept":      {admin: true, run: accept},
 	"switchover":  {admin: true, run: switchover},
 
 	"disable": {admin: true, run: disable},

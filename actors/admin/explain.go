@@ -204,6 +204,11 @@ func (e *explanation) change(settings *config.Shard) {
 		e.say("Only other hosts or roles in the settings, and RELOAD.")
 	case e.withheld != "":
 		e.say("Writes resume when that reason ends.")
+	case e.Held.Objection == role.Contested, e.Held.Objection == role.ContestedAndStale:
+		e.say("%s is elected when the old primary stops, turns read-only or is silent for %s (unhealthy_after), when a cluster manager names it, or by ACCEPT.",
+			e.Held.Candidate, prose.Duration(settings.UnhealthyAfter))
+	case e.Held.Candidate != "":
+		e.say("The old primary is elected when it answers again, and so is a standby that is promoted. %s is elected only by ACCEPT.", e.Held.Candidate)
 	case v.Elected == "" && v.Floor == 0:
 		e.say("A host is elected when it answers as the only writable server of the cluster.")
 	case v.Elected == "":
@@ -235,7 +240,8 @@ func (e *explanation) advise(q queue) {
 	case !serves:
 		e.say("If this lasts, check the load of %s and the network to it.", e.View.Elected)
 	}
-	if best := furthestAhead(e.Row); best != "" && !serves && e.withheld == "" && (e.View.Elected == "" || e.State != health.Healthy) {
+	awaitsPromotion := !serves && e.withheld == "" && e.Held.Candidate == ""
+	if best := furthestAhead(e.Row); best != "" && awaitsPromotion && (e.View.Elected == "" || e.State != health.Healthy) {
 		e.say("%s", best)
 	}
 	for i := range e.Hosts {

@@ -71,6 +71,8 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 		return nil, c.undo(ctx, args[0])
 	case verb == holdVerb && len(args) == 4:
 		return c.pauseWrites(ctx, args)
+	case verb == acceptVerb && len(args) == 2:
+		return nil, c.acceptForFleet(ctx, args[0], args[1])
 	case verb == holdersVerb:
 		return packedHolders(ctx, c.ops)
 	case verb == queriesVerb && len(args) == 1:

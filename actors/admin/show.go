@@ -123,6 +123,7 @@ const help = `
 	DISABLE|ENABLE <db>
 	SET <key> = <value>
 	FORGET <shard> [FLEET]
+	ACCEPT <shard> ['<host:port>']
 	SWITCHOVER <shard> [<seconds>] [WITHOUT <member>, ...]
 	DRAIN
 	SHUTDOWN

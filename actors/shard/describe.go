@@ -64,6 +64,8 @@ type Row struct {
 	// Doubt is why every write grant on the elected host needs a fence, "" for no reason.
 	Doubt      string
 	DoubtSince time.Time
+	// Held is the writable server that is kept from the writes while there is no primary; zero for none.
+	Held election.Held
 	// Connections to the elected host that are open.
 	Connections int
 	Hosts       []HostRow
@@ -92,7 +94,7 @@ type HostRow struct {
 type Transition struct {
 	At      time.Time
 	Epoch   uint64
-	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of trail.go
+	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, barred, bar lifted, accept, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of trail.go
 	Host    string
 	Elected string
 	State   health.State

@@ -16,6 +16,7 @@ import (
 func (a *decider) elect(now, at time.Time, e election.Event) {
 	effects := a.election.Step(now, e)
 	a.mem.view, a.mem.named = a.election.View(), a.election.Named(a.mem.named[:0]) // before anything below can fail
+	a.mem.learnt = a.election.Memory()
 	if len(effects) == 0 {
 		return
 	}
@@ -54,6 +55,14 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 	case election.ConflictOver:
 		a.conflict = false
 		a.logTransition(now, zerolog.InfoLevel, "conflict over", "", "each timeline has at most one writable server again")
+	case election.HoldBegan:
+		a.logTransition(now, zerolog.WarnLevel, "hold", e.Held.Candidate, "writes wait: "+e.Held.Why)
+	case election.HoldOver:
+		a.logTransition(now, zerolog.InfoLevel, "hold over", e.Host, "writes no longer wait because of this server")
+	case election.Barred:
+		a.logTransition(now, zerolog.WarnLevel, "barred", e.Host, e.Why)
+	case election.Pardoned:
+		a.logTransition(now, zerolog.InfoLevel, "bar lifted", e.Host, e.Why)
 	case election.Foreign:
 		a.logTransition(now, zerolog.WarnLevel, "foreign", e.Host, foreignText(e))
 	case election.Disagreement:

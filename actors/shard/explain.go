@@ -49,11 +49,20 @@ func (e explainer) explain(now time.Time) role.Facts {
 func (e explainer) hint(rows []election.HostRow) string {
 	foreign := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Foreign && r.Last.Verdict == role.Writable })
 	v := e.election.View()
+	seat, otherCluster := e.election.FleetServesAnotherCluster()
 	switch behind := e.election.BehindFloor(); {
+	case otherCluster:
+		return fmt.Sprintf("Member %s writes to %s, which belongs to another cluster than this member's servers. Give all members the same hosts "+
+			"and system_identifier, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", seat.Member, seat.Host, e.shard)
+	case e.election.Outnumbered():
+		return "Hosts of the shard belong to different clusters. Set system_identifier to that of the right cluster, and RELOAD. " +
+			"Or take the wrong hosts out, RELOAD, and run FORGET " + e.shard + " on the admin console."
 	case e.election.Disagreement() != "":
 		return "Hosts of the shard belong to different clusters. Take the wrong ones out of hosts, or set system_identifier, and RELOAD."
 	case e.conflict:
-		return "Stop or demote all but one of the writable servers."
+		return conflictHint(rows)
+	case e.election.Held().Candidate != "":
+		return e.holdHint(e.election.Held())
 	case missing(v, rows):
 		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
 			"If that server is gone for good, run FORGET %s on the admin console.", v.Floor.Timeline, v.Claim.Host, e.shard)

@@ -34,9 +34,19 @@ type peers struct {
 type published struct {
 	verdict  role.Verdict
 	timeline uint32
-	seat     uint64
-	idle     bool
-	at       time.Time
+	conclusions
+	at time.Time
+}
+
+// conclusions are what the others are told of a host besides its answer. They can change without a new answer.
+type conclusions struct {
+	seat    uint64
+	idle    bool
+	opinion role.Opinion
+}
+
+func (a *decider) conclusionsAbout(h role.Host) conclusions {
+	return conclusions{seatOf(a.election.View(), h), a.rest.idle, a.election.Opinion(h)}
 }
 
 // claimed is the last claim that the others were told about a host.
@@ -91,9 +101,10 @@ func (a *decider) feedJudge(now time.Time) {
 		return
 	}
 	v := a.election.View()
-	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL()})
-	for _, h := range a.mem.peers.untold(a.list, v, a.rest.idle) {
-		if o := a.election.Last(h); !o.Asked.IsZero() {
+	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.Standing()})
+	for _, h := range a.list {
+		untold := a.mem.peers.published[h.Host].conclusions != a.conclusionsAbout(h.Host)
+		if o := a.election.Last(h.Host); untold && !o.Asked.IsZero() {
 			a.publishObserved(now, o)
 		}
 	}
@@ -142,12 +153,24 @@ func (a *decider) publishObserved(now time.Time, o role.Observation) {
 		return
 	}
 	last := a.mem.peers.published[o.Host]
-	seat := seatOf(a.election.View(), o.Host)
-	if last.verdict == o.Verdict && last.timeline == o.Timeline && last.seat == seat && last.idle == a.rest.idle && now.Sub(last.at) < publishEvery {
+	c := a.conclusionsAbout(o.Host)
+	unchanged := last.verdict == o.Verdict && last.timeline == o.Timeline && last.conclusions == c
+	if unchanged && now.Sub(last.at) < publishEvery {
 		return
 	}
-	a.mem.peers.published[o.Host] = published{o.Verdict, o.Timeline, seat, a.rest.idle, now}
-	a.ctx.Send(a.cfg.Fleet, &cluster.Publish{Shard: a.cfg.Shard.Name, Observation: o, Seat: seat, Idle: a.rest.idle})
+	a.mem.peers.published[o.Host] = published{o.Verdict, o.Timeline, c, now}
+	a.ctx.Send(a.cfg.Fleet, &cluster.Publish{Shard: a.cfg.Shard.Name, Observation: o, Seat: c.seat, Idle: c.idle, Opinion: c.opinion})
+}
+
+// vacateRemovedSeat tells the others that the primary is this member's no longer, if the new list lacks it. They would hear nothing
+// more about that host, and keep writes from every other server on its timeline until the seat has expired.
+func (a *decider) vacateRemovedSeat(list hostList) {
+	elected := a.election.View().Elected
+	if a.cfg.Fleet == nil || elected == "" || list.has(elected) {
+		return
+	}
+	opinion := role.Opinion{Standing: a.election.Standing()}
+	a.ctx.Send(a.cfg.Fleet, &cluster.Publish{Shard: a.cfg.Shard.Name, Observation: a.election.Last(elected), Opinion: opinion})
 }
 
 // seatOf is the host's seat in a view; 0 if it is not the primary.
@@ -156,16 +179,6 @@ func seatOf(v election.View, h role.Host) uint64 {
 		return v.Seat
 	}
 	return 0
-}
-
-// untold are the hosts of which the others were told another seat than they have now, or another need of their monitors.
-func (p *peers) untold(list hostList, v election.View, idle bool) (hosts []role.Host) {
-	for _, h := range list {
-		if told := p.published[h.Host]; told.seat != seatOf(v, h.Host) || told.idle != idle {
-			hosts = append(hosts, h.Host)
-		}
-	}
-	return hosts
 }
 
 // judge gives the judge an event, and executes what it makes of it.
@@ -187,6 +200,11 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 		case evidence.Seat:
 			a.mem.peers.seat = election.Seat(e)
 			a.elect(now, now, a.mem.peers.seat)
+		case evidence.Objection:
+			server := election.Copy{Host: e.Host, SystemID: e.SystemID, Timeline: e.Timeline}
+			a.elect(now, now, election.PeerObjects{Copy: server, Objection: e.Objection, Member: e.Member, At: e.At})
+		case evidence.FleetAgrees:
+			a.elect(now, now, election.FleetAgrees{})
 		case evidence.Isolated:
 			level, why := a.mem.peers.isolate(e)
 			a.logTransition(now, level, "isolated", "", why)
@@ -235,4 +253,5 @@ func (a *decider) ready(now time.Time, m *cluster.Ready) {
 		why = "received the fleet's evidence"
 	}
 	a.logTransition(now, zerolog.InfoLevel, "fleet", "", why)
+	a.elect(now, now, election.FleetHeard{})
 }

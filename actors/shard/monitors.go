@@ -35,6 +35,8 @@ type watched struct {
 	asked    time.Time     // that answer …
 	took     time.Duration // … which came so much later
 	rests    bool          // it is asked seldom, or has not answered since it was: see rest
+	// refusedBesideLiving is set when the monitor's reconnect was refused while other connections to the host lived, until it is answered again.
+	refusedBesideLiving bool
 }
 
 // monitorLogin is what a monitor cannot be told while it runs.

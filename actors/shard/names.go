@@ -252,6 +252,7 @@ func (a *decider) replaceHosts(now time.Time, why string) {
 	a.judge(now, list.voters())
 	a.logTransition(now, zerolog.InfoLevel, "hosts", "", fmt.Sprintf("%s: %s", why, list))
 	a.reconcileMonitors(now)
+	a.vacateRemovedSeat(list)
 	a.elect(now, now, election.Hosts{List: list})
 	maps.DeleteFunc(a.mem.peers.published, func(h role.Host, _ published) bool { return !list.has(h) })
 }

@@ -33,6 +33,7 @@ func (w *watched) answered(o role.Observation) {
 		w.ban = ban{}
 	}
 	w.late = false
+	w.refusedBesideLiving = false
 	w.standby = o.Verdict == role.InRecovery
 	w.detached = w.standby && !o.LagKnown
 }

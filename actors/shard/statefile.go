@@ -32,7 +32,8 @@ type state struct {
 	ordered time.Time  // when the last FORGET was given; zero: none was
 	claims  []evidence.FloorClaim
 	members []netip.AddrPort // of the fleet, at last
-	skipped []string         // the hosts of the claims that a file had and that made no sense
+	learnt  election.Memory
+	skipped []string // the hosts of the claims that a file had and that made no sense
 }
 
 // seenEvery is how far a state file may be behind with when the floor was last seen: a FORGET that is given voids what was seen before
@@ -42,6 +43,7 @@ const seenEvery = time.Minute
 // same reports whether a state file with s need not be written anew for t.
 func (s *state) same(t *state) bool {
 	return s.floor == t.floor && s.host == t.host && t.seen.Sub(s.seen) < seenEvery && s.ordered.Equal(t.ordered) && slices.Equal(s.members, t.members) &&
+		s.learnt.Equal(t.learnt) &&
 		slices.EqualFunc(s.claims, t.claims, func(a, b evidence.FloorClaim) bool {
 			return a.Record.Key == b.Record.Key && a.Record.Seq == b.Record.Seq
 		})
@@ -58,6 +60,7 @@ type stateRecord struct {
 	Forgotten  time.Time        `json:"forgotten,omitzero"`
 	Claims     []claimRecord    `json:"claims,omitempty"`
 	Members    []netip.AddrPort `json:"members,omitempty"`
+	memoryRecord
 }
 
 // claimRecord is the claim of another member: who saw which host on what.
@@ -112,7 +115,7 @@ func readState(path, shard string) (s state, err error) {
 	}
 	now := time.Now()
 	s = state{floor: role.Floor{SystemID: r.SystemID, Generation: r.Generation, Timeline: r.Timeline}, host: r.Host,
-		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members}
+		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host)}
 	for _, c := range r.Claims {
 		observer, err := evidence.ParseBoot(c.Observer)
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,
@@ -137,7 +140,7 @@ func past(now, t time.Time) time.Time {
 // writeState replaces a state file: after a crash there is the old one or the new one, whole.
 func writeState(path string, s *state) error {
 	r := stateRecord{SystemID: s.floor.SystemID, Generation: s.floor.Generation, Timeline: s.floor.Timeline, Host: s.host,
-		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members}
+		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, memoryRecord: newMemoryRecord(s.learnt)}
 	for _, c := range s.claims {
 		k := c.Record
 		r.Claims = append(r.Claims, claimRecord{Host: role.Host(k.Host.String()), SystemID: k.Floor.SystemID, Generation: k.Floor.Generation,
@@ -236,7 +239,7 @@ func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *ele
 		return
 	}
 	v := e.View()
-	s := state{floor: v.Floor, seen: v.Seen, ordered: p.ordered, claims: p.adopted(), members: p.members}
+	s := state{floor: v.Floor, seen: v.Seen, ordered: p.ordered, claims: p.adopted(), members: p.members, learnt: e.Memory()}
 	s.floor.Timeline = v.Own // what others claim is among claims
 	if o, ok := election.Latest(e.OnFloor()); ok {
 		s.host = o.Host

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/actors/shard/election"
 	"fencepost/internal/role"
 	"fencepost/soak/rig/try"
 )
@@ -43,17 +44,42 @@ func TestStateFilesOfOtherVersions(t *testing.T) {
 }
 
 // The first release ignores a file with a key that it does not know, so a rollback to it keeps the floor only while no key is added.
+// The keys of memoryRecord are therefore absent while a shard has nothing of that kind to remember.
 func TestStateFileOpensInTheRelease(t *testing.T) {
 	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
 	try.Must(t, writeState(path, &s))
 	text, err := os.ReadFile(path)
 	try.Must(t, err)
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[memoryRecord]()) {
+		if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); bytes.Contains(text, []byte(`"`+key+`"`)) {
+			t.Errorf("the release does not know the key %s: %s", key, text)
+		}
+	}
 	for _, record := range []reflect.Type{reflect.TypeFor[stateRecord](), reflect.TypeFor[claimRecord]()} {
 		for _, f := range reflect.VisibleFields(record) {
+			if f.Anonymous || len(f.Index) > 1 {
+				continue
+			}
 			key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 			if key = `"` + key + `":`; !strings.Contains(stateFormat2, key) || !bytes.Contains(text, []byte(key)) {
 				t.Errorf("%s is not a key of both the release and %s", key, text)
 			}
 		}
+	}
+}
+
+func TestStateFileKeepsWhatTheElectionRemembers(t *testing.T) {
+	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
+	copied := election.Copy{Host: "10.0.0.4:5432", SystemID: s.floor.SystemID, Timeline: 5}
+	s.learnt = election.Memory{
+		Unsettled: election.UnsettledPromotion{Timeline: 3, Served: 2, OldPrimary: "10.0.0.1:5432", Stale: true},
+		Losers:    []election.Loser{{Copy: copied, Withdrawn: true, Why: "it was withdrawn"}},
+		Forgotten: []election.Copy{copied},
+		FloorHost: s.host, Unconfirmed: true, MissedForget: true,
+	}
+	try.Must(t, writeState(path, &s))
+	again, err := readState(path, "main")
+	if err != nil || !again.learnt.Equal(s.learnt) {
+		t.Errorf("read %+v, %v; wrote %+v", again.learnt, err, s.learnt)
 	}
 }

@@ -46,6 +46,7 @@ func (j *Judge) forget(e ForgetOrdered) {
 		j.ordered = e.At
 	}
 	j.claims = slices.DeleteFunc(j.claims, func(c *claim) bool { return !c.Record.At.After(e.At) })
+	j.choices = slices.DeleteFunc(j.choices, func(c *choice) bool { return !c.seatedAt.After(e.At) })
 	j.emit(Forget{e.Generation, e.At})
 }
 

@@ -19,19 +19,20 @@ const (
 	version   = 1
 	ageLength = 4
 
-	shardLength  = 16
-	keyLength    = shardLength + 16 + 2 + 16
-	seenLength   = keyLength + 8 + 1 + 1 + 1 + 8 + 4 + 8 + 4 + 8 + 8
-	seatLength   = 8 // behind an Observed, from members that know of seats
-	idleLength   = 1 // behind that, from members whose shards rest
-	claimLength  = keyLength + 8 + 8 + 8 + 4
-	startLength  = 8 // behind a Claimed, from members that tell the server's start
-	noticeLength = keyLength + 8 + 8 + 1
-	forgetLength = shardLength + 8
-	orderLength  = forgetLength + 16
+	shardLength   = 16
+	keyLength     = shardLength + 16 + 2 + 16
+	seenLength    = keyLength + 8 + 1 + 1 + 1 + 8 + 4 + 8 + 4 + 8 + 8
+	seatLength    = 8 // behind an Observed, from members that know of seats
+	idleLength    = 1 // behind that, from members whose shards rest
+	opinionLength = 2 // after that, from members that hold writes for a contested promotion
+	claimLength   = keyLength + 8 + 8 + 8 + 4
+	startLength   = 8 // behind a Claimed, from members that tell the server's start
+	noticeLength  = keyLength + 8 + 8 + 1
+	forgetLength  = shardLength + 8
+	orderLength   = forgetLength + 16
 
 	// MaxRecordLength is the length of the longest encoded record, age and header included.
-	MaxRecordLength = 2 + ageLength + seenLength + seatLength + idleLength
+	MaxRecordLength = 2 + ageLength + seenLength + seatLength + idleLength + opinionLength
 )
 
 // Limits of what is believed. Nothing honest comes near them.
@@ -64,7 +65,7 @@ func Length(k Kind) int {
 	n := 2 + ageLength + bodyLength(k)
 	switch k {
 	case Observed:
-		n += seatLength + idleLength
+		n += seatLength + idleLength + opinionLength
 	case Claimed:
 		n += startLength
 	}
@@ -143,10 +144,11 @@ func encodeBody(b []byte, r Record) []byte {
 	b = binary.BigEndian.AppendUint64(b, o.LagBytes)
 	b = appendStart(b, o.Started)
 	b = binary.BigEndian.AppendUint64(b, r.Seat)
+	var idle byte
 	if r.Idle {
-		return append(b, 1)
+		idle = 1
 	}
-	return append(b, 0)
+	return append(b, idle, byte(r.Opinion.Objection), byte(r.Opinion.Standing))
 }
 
 // CopyOf reports whether r is the value own as another member passes it on. A member of an older version drops the fields that it
@@ -244,6 +246,9 @@ func decodeBody(kind Kind, b []byte, now time.Time, age uint32) (Record, error) 
 	if len(in.b) >= seatLength {
 		r.Seat = in.u64()
 		r.Idle = len(in.b) >= idleLength && in.u8() == 1
+	}
+	if len(in.b) >= opinionLength {
+		r.Opinion = role.Opinion{Objection: role.Objection(in.u8()), Standing: role.Standing(in.u8())}
 	}
 	if flags&^knownFlags != 0 {
 		return r, errors.New("flags that are not known")

@@ -23,6 +23,10 @@ type Judge struct {
 	seats    []seat
 	silence  time.Duration // of Decided
 	seat     Seat          // the last effect of that type
+	choices  []*choice
+	ownSeat  uint64        // of Decided
+	standing role.Standing // of Decided
+	objected bool          // some member has objected to a host, so that the end of an objection is worth passing on
 	effects  []Effect
 
 	isolation isolation
@@ -50,6 +54,8 @@ func (j *Judge) Step(now time.Time, ev Event) []Effect {
 	case OwnObserved:
 		j.ownObserved(e.Observation)
 	case PeerObserved:
+		j.keepChoice(e)
+		j.passObjection(e)
 		j.peerObserved(e)
 	case FloorClaim:
 		j.keepClaim(e)
@@ -109,6 +115,7 @@ func (j *Judge) decided(e Decided) {
 		j.raised = nil
 	}
 	j.floor, j.silence = e.Floor, e.Silence
+	j.ownSeat, j.standing = e.Seat, e.Standing
 	j.elected, _ = Address(e.Elected)
 }
 
@@ -142,10 +149,13 @@ func (j *Judge) peerObserved(e PeerObserved) {
 	if h != nil && r.Kind == Noticed {
 		j.peerNoticed(e, h)
 	}
-	if h == nil || o.Verdict == role.Unknown || r.Kind != Observed {
+	if o.Verdict == role.Unknown || r.Kind != Observed {
 		return
 	}
-	j.keepSeat(e)
+	j.keepSeat(e) // also of a host that is not listed: this member must not write to another one beside it
+	if h == nil {
+		return
+	}
 	if h.last.Asked.IsZero() && o.Verdict.OutOfRecovery() {
 		j.probe(h, fmt.Sprintf("member %s saw it %s", e.Member, o.Verdict))
 	}
@@ -174,6 +184,19 @@ func (j *Judge) peerObserved(e PeerObserved) {
 	if o.Verdict != role.Writable {
 		h.told = role.Observation{} // if it is writable again, that is news
 	}
+}
+
+// passObjection tells the shard what another member has against a writable server, or that a member has nothing against it any more.
+func (j *Judge) passObjection(e PeerObserved) {
+	r, o := e.Record, e.Record.Observation
+	if r.Kind != Observed || o.Verdict != role.Writable || !r.At.After(j.ordered) {
+		return
+	}
+	if r.Opinion.Objection == role.NoObjection && !j.objected {
+		return
+	}
+	j.objected = true
+	j.emit(Objection{Host: j.name(r.Host), SystemID: o.SystemID, Timeline: o.Timeline, Objection: r.Opinion.Objection, Member: e.Member, At: r.At})
 }
 
 func (j *Judge) foreign(id uint64) bool {

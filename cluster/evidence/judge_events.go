@@ -26,9 +26,11 @@ type (
 	// Decided is the shard's view: the elected host, and the floor with identifier and generation. The floor's timeline may
 	// have come from here.
 	Decided struct {
-		Elected role.Host
-		Floor   role.Floor
-		Silence time.Duration // the election ignores a seat of this age; 0: no limit
+		Elected  role.Host
+		Floor    role.Floor
+		Silence  time.Duration // the election ignores a seat of this age; 0: no limit
+		Seat     uint64        // the tag of the elected host (see Seat); 0: nobody is elected
+		Standing role.Standing // never role.Stopped
 	}
 	// OwnObserved is an observation of the shard's own.
 	OwnObserved struct{ Observation role.Observation }
@@ -104,10 +106,22 @@ type (
 		Started  time.Time // of the server; zero: not known
 		At       time.Time // when the member saw the host last
 		Member   string
-		// Cluster is not 0 if the host belongs to that other cluster, as more of this member's servers do than to the shard's. Then the
-		// member is to have no primary, whatever the timelines and tags are.
+		// Cluster is not 0 if the host belongs to that other cluster, and this member has to give way to it for Reason. The member is then
+		// to have no primary, whatever the timelines and tags are. At is when the other member was last heard.
 		Cluster uint64
+		Reason  string
 	}
+	// Objection is what another member has against a server that it saw writable at a time.
+	Objection struct {
+		Host      role.Host
+		SystemID  uint64
+		Timeline  uint32
+		Objection role.Objection
+		Member    string
+		At        time.Time
+	}
+	// FleetAgrees says that a member which has missed no FORGET serves the shard's cluster, while this one has missed one.
+	FleetAgrees struct{}
 	// TakeOver brings the shard to a later generation. Identifier and floor stay.
 	TakeOver struct{ Generation uint64 }
 	// Forget begins a generation: evidence from before At is void.
@@ -122,13 +136,15 @@ type (
 	}
 )
 
-func (Floor) effect()    {}
-func (Doubt) effect()    {}
-func (Probe) effect()    {}
-func (Seat) effect()     {}
-func (TakeOver) effect() {}
-func (Forget) effect()   {}
-func (Refused) effect()  {}
+func (Floor) effect()       {}
+func (Doubt) effect()       {}
+func (Probe) effect()       {}
+func (Seat) effect()        {}
+func (Objection) effect()   {}
+func (FleetAgrees) effect() {}
+func (TakeOver) effect()    {}
+func (Forget) effect()      {}
+func (Refused) effect()     {}
 
 func (e Floor) String() string { return fmt.Sprintf("floor %s on %s: %s", e.Host, e.Floor, e.Why) }
 func (e Doubt) String() string { return fmt.Sprintf("doubt %s: %s", e.Host, e.Why) }
@@ -138,13 +154,17 @@ func (e Seat) String() string {
 		return "seat nobody"
 	}
 	if e.Cluster != 0 {
-		return fmt.Sprintf("seat %s of cluster %d: member %s", e.Host, e.Cluster, e.Member)
+		return fmt.Sprintf("seat %s of cluster %d: member %s; %s", e.Host, e.Cluster, e.Member, e.Reason)
 	}
 	return fmt.Sprintf("seat %s on timeline %d since %d: member %s", e.Host, e.Timeline, e.Tag, e.Member)
 }
-func (e TakeOver) String() string { return fmt.Sprintf("take over generation %d", e.Generation) }
-func (e Forget) String() string   { return fmt.Sprintf("forget: generation %d", e.Generation) }
-func (e Refused) String() string  { return fmt.Sprintf("refused %s of %s: %s", e.Host, e.Member, e.Why) }
+func (e Objection) String() string {
+	return fmt.Sprintf("objection of member %s to %s: %s", e.Member, e.Host, e.Objection)
+}
+func (e FleetAgrees) String() string { return "fleet agrees" }
+func (e TakeOver) String() string    { return fmt.Sprintf("take over generation %d", e.Generation) }
+func (e Forget) String() string      { return fmt.Sprintf("forget: generation %d", e.Generation) }
+func (e Refused) String() string     { return fmt.Sprintf("refused %s of %s: %s", e.Host, e.Member, e.Why) }
 
 // Bounds of a Judge.
 const (

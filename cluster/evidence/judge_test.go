@@ -41,6 +41,18 @@ func number(t *testing.T, s string) uint64 {
 	return n
 }
 
+var standings = map[string]role.Standing{"unconfirmed": role.Unconfirmed, "missed": role.MissedForget, "stopped": role.Stopped}
+
+// option is the value of the word "key=value", or "".
+func option(words []string, key string) string {
+	for _, word := range words {
+		if value, ok := strings.CutPrefix(word, key+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
 // parse reads an event: "hosts a b [but c]", "decided a|nobody SYSTEM/GENERATION/TIMELINE", "look a VERDICT TIMELINE [id=N] [asked=-1s]",
 // "told M a VERDICT TIMELINE [...] [seat=N]", "claim M a SYSTEM/GENERATION/TIMELINE [AGO]", "kept" like that, "generation N", "order N AGO".
 func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
@@ -78,23 +90,31 @@ func parseEvent(t *testing.T, now time.Time, line string, seq uint64) Event {
 		return Hosts{List: list}
 	case "decided":
 		e := Decided{Floor: floor(f[2])}
-		if len(f) > 3 {
-			e.Silence, _ = time.ParseDuration(strings.TrimPrefix(f[3], "silence="))
-		}
 		if f[1] != "nobody" {
-			e.Elected = hostOf(f[1])
+			e.Elected, e.Seat = hostOf(f[1]), 1
 		}
+		if silence := option(f, "silence"); silence != "" {
+			e.Silence, _ = time.ParseDuration(silence)
+		}
+		if seat := option(f, "seat"); seat != "" {
+			e.Seat = number(t, seat)
+		}
+		e.Standing = standings[option(f, "standing")]
 		return e
 	case "look":
 		return OwnObserved{observation(f[1:])}
 	case "told":
 		seat := uint64(0)
-		if last, ok := strings.CutPrefix(f[len(f)-1], "seat="); ok {
+		if last := option(f, "seat"); last != "" {
 			seat = number(t, last)
 		}
 		r, ok := NewObserved(ShardOf("main"), boot(f[1]), seq, observation(f[2:]), seat)
 		if !ok {
 			t.Fatalf("%s: cannot be told", line)
+		}
+		r.Opinion.Standing = standings[option(f, "standing")]
+		if option(f, "objection") != "" {
+			r.Opinion.Objection = role.Objection(number(t, option(f, "objection")))
 		}
 		return PeerObserved{r, f[1]}
 	case "claim", "kept":

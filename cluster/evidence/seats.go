@@ -47,25 +47,11 @@ func (j *Judge) keepSeat(e PeerObserved) {
 	j.seats = append(j.seats, seat{r.Observer, r.Host, e.Member, r.Seat, o, r.At})
 }
 
-// settleSeat says which seat is the first, if that is new.
+// settleSeat says which seat binds this member, if that is new: one of a cluster to which it gives way, or the first one on its floor.
 func (j *Judge) settleSeat() {
-	j.seats = slices.DeleteFunc(j.seats, func(s seat) bool { return j.now.Sub(s.at) >= seatFor })
-	var first *seat
-	for i := range j.seats {
-		s := &j.seats[i]
-		if j.silence > 0 && j.now.Sub(s.at) >= j.silence {
-			continue // the election would ignore it, and never hear of the next one
-		}
-		if j.outdated(s) || j.outvotes(s) == 0 && (s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline) {
-			continue
-		}
-		if first == nil || cmp.Or(cmp.Compare(j.outvotes(first), j.outvotes(s)), cmp.Compare(s.tag, first.tag), s.addr.Compare(first.addr), first.at.Compare(s.at)) < 0 {
-			first = s
-		}
-	}
-	next := Seat{}
-	if first != nil {
-		next = Seat{j.name(first.addr), first.seen.Timeline, first.tag, first.seen.Started, first.at, first.member, j.outvotes(first)}
+	next := j.settleChoices()
+	if next.Host == "" {
+		next = j.firstSeat()
 	}
 	if next != j.seat {
 		j.seat = next
@@ -73,32 +59,34 @@ func (j *Judge) settleSeat() {
 	}
 }
 
-// outdated reports whether the host is none of the shard's, or has shown since that it is not writable on that timeline.
+// firstSeat is the oldest of the other members' seats on the shard's floor, or the zero Seat.
+func (j *Judge) firstSeat() Seat {
+	j.seats = slices.DeleteFunc(j.seats, func(s seat) bool { return j.now.Sub(s.at) >= seatFor })
+	var first *seat
+	for i := range j.seats {
+		s := &j.seats[i]
+		if j.expired(s.at) {
+			continue // the election would ignore it, and never hear of the next one
+		}
+		if j.outdated(s) || s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
+			continue
+		}
+		if first == nil || cmp.Or(cmp.Compare(s.tag, first.tag), s.addr.Compare(first.addr), first.at.Compare(s.at)) < 0 {
+			first = s
+		}
+	}
+	if first == nil {
+		return Seat{}
+	}
+	return Seat{Host: j.name(first.addr), Timeline: first.seen.Timeline, Tag: first.tag, Started: first.seen.Started, At: first.at, Member: first.member}
+}
+
+// outdated reports whether the host has shown since that it is not writable on that timeline.
 func (j *Judge) outdated(s *seat) bool {
 	h := j.find(s.addr)
 	if h == nil {
-		return true
+		return false
 	}
 	o := h.last
 	return o.Asked.After(s.at) && (o.Verdict == role.InRecovery || o.SystemID != 0 && o.SystemID != s.seen.SystemID || o.Timeline != 0 && o.Timeline < s.seen.Timeline)
-}
-
-// outvotes returns the cluster of a seat if that is not the shard's, and more servers have shown it to this member; else 0. A member
-// that met only a stranger at its first start has taken it for its cluster. Another member's word alone stops nobody, since that one may
-// be the member that is wrong.
-func (j *Judge) outvotes(s *seat) uint64 {
-	if id := s.seen.SystemID; j.foreign(id) && j.servers(id) > j.servers(j.floor.SystemID) {
-		return id
-	}
-	return 0
-}
-
-// servers counts those whose last answer named a cluster. Two addresses of one server are one.
-func (j *Judge) servers(id uint64) (n int) {
-	for i, h := range j.hosts {
-		if h.last.SystemID == id && !slices.ContainsFunc(j.hosts[:i], func(other *host) bool { return other.last.SameServer(h.last) }) {
-			n++
-		}
-	}
-	return n
 }

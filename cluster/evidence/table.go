@@ -101,7 +101,7 @@ func (t *Table) Merge(now time.Time, r Record) Outcome {
 	case held == nil:
 	case later(r, *held) <= 0:
 		return Known
-	case r.Seq == held.Seq && r.Floor == held.Floor && r.Observation == held.Observation && r.Seat == held.Seat && r.Idle == held.Idle && r.Notice == held.Notice:
+	case r.Seq == held.Seq && r.Floor == held.Floor && r.Observation == held.Observation && r.Seat == held.Seat && r.Idle == held.Idle && r.Opinion == held.Opinion && r.Notice == held.Notice:
 		held.At = r.At // the same value, from a member that knew it sooner
 		return Known
 	}

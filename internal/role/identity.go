@@ -56,9 +56,11 @@ const (
 	controlTimeline = `greatest((pg_catalog.pg_control_checkpoint()).timeline_id, (pg_catalog.pg_control_recovery()).min_recovery_end_timeline)`
 
 	// What standbys and a successor are measured against. Of the transactions below a snapshot's xmax all have ended but those that it lists.
+	// In recovery that column counts the server's WAL senders instead, which needs no privilege.
 	primaryColumns = `, CASE WHEN NOT self.in_recovery THEN pg_catalog.pg_current_wal_flush_lsn() END,` +
 		` CASE WHEN NOT self.in_recovery THEN pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())` +
-		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot())) END,` +
+		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot()))` +
+		` ELSE (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders() HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0) END,` +
 		` pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''` +
 		` AND pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')`
 
@@ -105,6 +107,7 @@ const (
 	columns
 
 	colInstance, colInstances = colWALFile, colReceivedTimeline // on Aurora
+	colSenders                = colEnded                        // in recovery
 )
 
 // Identity is what a server said of itself in answer to an identity query.
@@ -126,6 +129,8 @@ type Identity struct {
 	// ended; 0: there was none since it started, or not known.
 	Replayed uint64
 	Writing
+	// Senders is how many standbys and backup tools replicate from a server in recovery. It is 0 out of recovery.
+	Senders int
 	// Lag is how old what was replayed last is, while there is something to replay; 0 when all that was received is
 	// replayed and a receiver runs. By the two servers' clocks; below zero is taken for zero.
 	Lag      time.Duration
@@ -202,6 +207,7 @@ func (p *identityParser) wal(id *Identity) {
 	id.Replayed = p.lsn(colReplayed, false)
 	if id.InRecovery {
 		id.Timeline = uint32(p.number(colReceivedTimeline, 10, 32, false))
+		id.Senders = int(p.number(colSenders, 10, 31, false))
 		return
 	}
 	id.Writing = Writing{p.lsn(colFlushed, false), p.number(colEnded, 10, 64, false), p.word(colSynchronous, "f", "t")}

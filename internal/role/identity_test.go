@@ -33,6 +33,7 @@ func TestParseIdentity(t *testing.T) {
 				Writing: Writing{Flushed: 0x16_0000_3000, Ended: 731, Synchronous: true}}},
 		"standby": {"postgres|t|off|-|77|-|3|0/200|1500000|0/100|7|1796011435617858|-|-|f", Identity{InRecovery: true, SystemID: 77, Timeline: 3,
 			LSN: 0x200, Replayed: 0x100, Lag: 1500 * time.Millisecond, LagKnown: true, BackendPID: 7, Started: begun}},
+		"standby with a cascade":              {"postgres|t|off|-|-|-|-|-|-|-|7|1796011435617858|-|2|f", Identity{InRecovery: true, Senders: 2, BackendPID: 7, Started: begun}},
 		"standby that nobody may ask more of": {"postgres|t|off|-|-|-|-|-|-|-|7|1796011435617858|-|-|f", Identity{InRecovery: true, BackendPID: 7, Started: begun}},
 		"clocks apart": {"postgres|t|off|-|-|-|-|0/2|-250000|0/1|7|1796011435617858|-|-|f",
 			Identity{InRecovery: true, LSN: 2, Replayed: 1, LagKnown: true, BackendPID: 7, Started: begun}},

@@ -73,6 +73,8 @@ type Observation struct {
 	Lag      time.Duration
 	LagKnown bool
 	LagBytes uint64 // received and not yet replayed
+	// Senders is Identity.Senders. Members of a fleet do not tell it to each other.
+	Senders int
 	// Recovered is Identity.Replayed of a server out of recovery. Members of a fleet tell each other neither this nor Writing.
 	Recovered uint64
 	Writing
@@ -139,6 +141,7 @@ func (id Identity) Observation(h Host, source Source, asked, answered time.Time)
 	o := Observation{
 		Host: h, Verdict: Writable, SystemID: id.SystemID, Timeline: id.Timeline, LSN: id.LSN, Lag: id.Lag, LagKnown: id.LagKnown,
 		NoTimelines: id.NoTimelines, Roster: id.Roster, Started: id.Started, Source: source, Asked: asked, Answered: answered, Writing: id.Writing,
+		Senders: id.Senders,
 	}
 	switch {
 	case id.InRecovery:

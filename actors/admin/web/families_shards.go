@@ -57,6 +57,7 @@ func shardFamilies(all []admin.Described) []metrics.Family {
 		families = append(families, f)
 	}
 	families = append(families, stateFamilies(rows)...)
+	families = append(families, heldFamily(rows))
 	families = append(families, sourceFamilies(rows)...)
 	return append(families, hostFamilies(rows)...)
 }
@@ -74,6 +75,19 @@ func stateFamilies(rows []*shard.Row) []metrics.Family {
 		}
 	}
 	return []metrics.Family{state, entered}
+}
+
+// heldFamily has a sample for each shard that holds its writes, so that an alert can name both servers.
+func heldFamily(rows []*shard.Row) metrics.Family {
+	held := metrics.Family{Name: "shard_writes_held", Type: metrics.Gauge, Labels: []string{"shard", "old_primary", "candidate"},
+		Help: "1 while writes wait although the candidate is writable: it was promoted beside the old primary, or it is a copy. Absent otherwise."}
+	for _, r := range rows {
+		if r.Held.Candidate != "" {
+			labels := []string{r.Name, string(r.Held.OldPrimary), string(r.Held.Candidate)}
+			held.Samples = append(held.Samples, metrics.Sample{Labels: labels, Value: 1})
+		}
+	}
+	return held
 }
 
 // hostColumns are the metrics with one value per host; ok is false where there is nothing to tell.

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/admin/web/page"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/story"
 )
@@ -90,6 +91,8 @@ func verdict(r *shard.Row) (story.Tone, string) {
 	case admin.ReplicasOnly(r) && len(r.View.Standbys) == 0:
 		return story.Away, "has no standby that serves reads"
 	case admin.ReplicasOnly(r):
+	case r.Held.Candidate != "":
+		return story.Away, heldVerdict(r.Held)
 	case r.View.Elected == "":
 		return story.Away, "has no primary"
 	case len(admin.Writers(r)) > 1:
@@ -104,6 +107,14 @@ func verdict(r *shard.Row) (story.Tone, string) {
 		return story.Doubted, "serves, but a host does not answer"
 	}
 	return story.Writes, ""
+}
+
+// heldVerdict names the servers between which an operator has to choose. The hint below the headline has the commands.
+func heldVerdict(held election.Held) string {
+	if held.OldPrimary == "" || held.OldPrimary == held.Candidate {
+		return fmt.Sprintf("holds writes: choose between the old primary and %s", held.Candidate)
+	}
+	return fmt.Sprintf("holds writes: choose between the old primary %s and %s", held.OldPrimary, held.Candidate)
 }
 
 // listReads lists the pools that have reads for standbys by name, or those with the most if there are too many.

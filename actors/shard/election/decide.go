@@ -28,6 +28,10 @@ func unfit(m *Machine, h *host) string {
 		return fmt.Sprintf("its system identifier is %d, and the shard's is not known yet", o.SystemID)
 	case o.SystemID != m.floor.SystemID:
 		return fmt.Sprintf("its system identifier is %d, not %d", o.SystemID, m.floor.SystemID)
+	case m.outnumberedBy() != 0:
+		return m.whyOutnumbered()
+	case m.losers.withdrew(o):
+		return whyWithdrawn
 	case o.Timeline < m.bar():
 		return fmt.Sprintf("its timeline %d is below the shard's floor, %d", o.Timeline, m.bar())
 	case o.Verdict == role.ReadOnly && !m.hosts.only(h):
@@ -50,7 +54,13 @@ func (m *Machine) decide() {
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
 	}
-	if m.Waiting() {
+	if m.pardonLosers() {
+		m.raise()
+		m.decide() // a withdrawn server may have raised the floor above the primary
+		return
+	}
+	m.watchPromotion()
+	if m.Waiting() || m.awaitsFleet && m.elected == nil {
 		m.settleConflict(nil)
 		return
 	}
@@ -103,15 +113,17 @@ func (m *Machine) seat(h *host) {
 		why += fmt.Sprintf(" on timeline %d", o.Timeline)
 	}
 	m.elect(h, why)
+	m.settlePromotion(o.Timeline)
+	m.withdrawAbove(o.SystemID, o.Timeline)
 }
 
 // challenge asks whether the elected host stays.
 func (m *Machine) challenge() {
 	proven := m.proven(m.elected)
 	if m.doubted(m.elected) {
-		switch {
-		case len(proven) > 0 && m.silent(m.elected):
-			m.yield(proven)
+		switch successors := m.notWithheld(proven); {
+		case len(successors) > 0 && m.silent(m.elected):
+			m.yield(successors)
 		case m.disputed(m.elected):
 			m.contend(proven)
 		default:
@@ -130,6 +142,9 @@ func (m *Machine) contend(proven []*host) {
 		return
 	}
 	both := !m.doubted(m.elected) && slices.ContainsFunc(rivals, func(h *host) bool { return !m.doubted(h) })
+	if !m.disputed(m.elected) {
+		m.probe(m.elected) // its next answer shows that the others are copies: see noteLosers
+	}
 	rivals = append([]*host{m.elected}, rivals...)
 	if both && m.cfg.TwoWriters == Refuse {
 		m.unseat("another server is writable on its timeline, and on_two_writers = refuse")
@@ -170,19 +185,16 @@ func (m *Machine) silent(h *host) bool {
 func (m *Machine) choose() {
 	proven := m.proven(nil)
 	if rivals := m.stillThere(proven); !oneServer(rivals) {
-		last := m.last
-		if m.seats.rules(m.now, m.cfg.SeatTTL()) {
-			last = m.seats.fleet.Host
-		}
-		if h := find(proven, last); h != nil && m.cfg.TwoWriters == Sitting {
+		if h := m.favourite(proven, rivals); h != nil && m.cfg.TwoWriters == Sitting {
 			m.seat(h)
 		}
 		m.settleConflict(rivals)
 		return
 	}
 	m.settleConflict(nil)
+	proven = m.notWithheld(proven)
 	if len(proven) == 0 {
-		proven = m.fresh()
+		proven = m.notWithheld(m.fresh())
 	}
 	if !oneServer(proven) {
 		proven = nil
@@ -190,6 +202,27 @@ func (m *Machine) choose() {
 	if h := m.route.among(m, proven); h != nil && !m.seats.bars(m.now, m.cfg.SeatTTL(), h) {
 		m.seat(h)
 	}
+}
+
+// favourite picks the one of several writable servers that has a claim to the seat: the fleet's primary, this member's last one, or
+// the only one that has not lost a conflict. It returns nil if there is none, or if that one is not proven.
+func (m *Machine) favourite(proven, rivals []*host) *host {
+	proven = m.notWithheld(proven)
+	if m.seats.rules(m.now, m.cfg.SeatTTL()) {
+		if h := find(proven, m.seats.fleet.Host); h != nil && m.seats.fleet.Cluster == 0 {
+			return h
+		}
+		// The other member may reach its primary at another address.
+		proven = slices.DeleteFunc(proven, func(h *host) bool { return m.seats.bars(m.now, m.cfg.SeatTTL(), h) })
+		rivals = proven
+	}
+	if last := find(proven, m.last); last != nil {
+		return last
+	}
+	if len(proven) > 0 && oneServer(m.notWithheld(rivals)) {
+		return proven[0]
+	}
+	return nil
 }
 
 // proven are the hosts but one that could be elected and are proven, in the order of the list.

@@ -7,7 +7,8 @@
 //	elected --objection where timelines cannot decide: its name has moved, another was promoted (succession.go)--> nobody, or that one
 //	elected --two servers proven on one timeline, on_two_writers = refuse--> nobody
 //	elected --another member of the fleet has had another server on its timeline for longer--> nobody, or that one
-//	elected --another member serves another cluster, to which more of the hosts belong--> nobody
+//	elected --another cluster has the better claim, by this member's hosts or by its fleet (standing.go)--> nobody
+//	nobody  --a promoted server while the old primary takes writes (promotion.go), or a copy that has lost (losers.go)--> nobody: held
 //	elected --doubted, its address gone or silent for unhealthy_after, and one other server proven--> elected (that one)
 //	elected: proven --evidence expires, late, lost, failed, hint--> in doubt --proof asked for after that--> proven
 //
@@ -64,6 +65,7 @@ type Config struct {
 	UnhealthyAfter time.Duration // silence after which a doubted primary yields to another one on its timeline
 	FirstWait      time.Duration // how long the first election waits for hosts that have neither answered nor failed
 	TwoWriters     TwoWriters
+	OnPromotion    OnPromotion
 	SystemID       uint64 // of the shard's cluster (system_identifier); 0: learnt
 }
 
@@ -118,6 +120,19 @@ type Machine struct {
 	lineage    lineage
 	sources    *Sources
 
+	contest   contest
+	losers    losers
+	forgotten []Copy    // see Memory
+	floorHost role.Host // see Memory
+	standing  standing
+	held      Held // as emitted last
+
+	started     time.Time
+	askingSince time.Time // the start, or when all evidence was dropped last
+	// awaitsFleet is set until the other members have been heard. They may know that a server is a copy, so the floor does not rise and
+	// nobody is elected anew before that.
+	awaitsFleet bool
+
 	// Of the step being made.
 	effects []Effect
 	reasons []string
@@ -129,7 +144,7 @@ type Machine struct {
 // shard's actor, or nil: its floor is kept, and its primary stays, in doubt, if it is in the list. The effects this has
 // come with those of the first Step.
 func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *View) *Machine {
-	m := &Machine{cfg: cfg, floor: floor, now: now, sources: &Sources{}}
+	m := &Machine{cfg: cfg, floor: floor, now: now, sources: &Sources{}, started: now, askingSince: now}
 	if last != nil {
 		m.view, m.began, m.seen = *last, now, last.Seen
 		own := last.Floor
@@ -146,6 +161,7 @@ func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *
 	if m.view.Since.IsZero() {
 		m.view.Since = now
 	}
+	m.contest.served = m.floor.Timeline
 	m.replace(hosts)
 	if last != nil {
 		if last.Floor.SystemID == m.floor.SystemID {
@@ -192,7 +208,10 @@ func (m *Machine) apply(ev Event) {
 	case Observed:
 		m.observed(e.Observation)
 	case Late:
-		m.on(e.Host, "late probe", func(h *host) { m.lately = h.rec.Late(m.now, m.cfg.TTL) && h == m.elected })
+		m.on(e.Host, "late probe", func(h *host) {
+			h.unansweredAt = m.now
+			m.lately = h.rec.Late(m.now, m.cfg.TTL) && h == m.elected
+		})
 	case Lost:
 		if !e.Expected {
 			m.on(e.Host, "loss", func(h *host) { h.rec.Lost(m.at(e.At), "a connection to it was lost") })
@@ -202,6 +221,7 @@ func (m *Machine) apply(ev Event) {
 	case Failed:
 		m.on(e.Host, "failure", func(h *host) {
 			h.answered = h.answered || !m.now.Before(m.retryUntil)
+			h.unansweredAt = m.at(e.At)
 			h.rec.Fail(m.at(e.At), e.Why)
 		})
 	case Heard:
@@ -222,6 +242,18 @@ func (m *Machine) apply(ev Event) {
 		m.stoodStill(e.For)
 	case Seat:
 		m.seats.learn(e, m.elected)
+	case LacksCommits:
+		m.lacksCommits(e)
+	case PeerObjects:
+		m.peerObjects(e)
+	case FleetAgrees:
+		m.standing.missedForget = false
+	case AwaitFleet:
+		m.awaitsFleet = true
+	case FleetHeard:
+		m.awaitsFleet = false
+	case Accept:
+		m.accept(e.Host)
 	case FloorKept:
 		m.seen = e.Seen
 	case FloorClaim:

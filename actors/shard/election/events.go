@@ -91,7 +91,29 @@ type (
 		At       time.Time
 		Member   string
 		Cluster  uint64
+		Reason   string
 	}
+	// LacksCommits says that the server of an answer lacks commits of the last primary from well before it left recovery. It comes before
+	// the Observed with that answer. Since is about when the first of them was made.
+	LacksCommits struct {
+		Observation role.Observation
+		Since       time.Time
+	}
+	// PeerObjects is what another member has against a server that it saw writable at a time. It may be role.NoObjection.
+	PeerObjects struct {
+		Copy
+		Objection role.Objection
+		Member    string
+		At        time.Time
+	}
+	// FleetAgrees says that a member which has missed no FORGET serves this member's cluster.
+	FleetAgrees struct{}
+	// AwaitFleet says that there are other members to hear before a host is elected.
+	AwaitFleet struct{}
+	// FleetHeard ends AwaitFleet: the other members have been heard, or the time for that is over.
+	FleetHeard struct{}
+	// Accept is an operator's word that the host is the right primary. It is dropped unless the host is among Machine.Acceptable.
+	Accept struct{ Host role.Host }
 	// Configure replaces the settings.
 	Configure struct{ Config Config }
 	// Consult gives the election its sources, with their settings. Sources is the same one each time, and only the machine changes it.
@@ -126,6 +148,12 @@ func (FloorKept) event()    {}
 func (StoodStill) event()   {}
 func (FloorClaim) event()   {}
 func (Seat) event()         {}
+func (LacksCommits) event() {}
+func (PeerObjects) event()  {}
+func (FleetAgrees) event()  {}
+func (AwaitFleet) event()   {}
+func (FleetHeard) event()   {}
+func (Accept) event()       {}
 func (Configure) event()    {}
 func (Consult) event()      {}
 func (Told) event()         {}
@@ -152,6 +180,14 @@ func (e FloorClaim) String() string  { return fmt.Sprintf("floor claim %s: %s", 
 func (e Seat) String() string {
 	return fmt.Sprintf("seat %q on timeline %d since %d", e.Host, e.Timeline, e.Tag)
 }
+func (e LacksCommits) String() string { return fmt.Sprintf("%s lacks commits", e.Observation.Host) }
+func (e PeerObjects) String() string {
+	return fmt.Sprintf("member %s objects to %s: %s", e.Member, e.Host, e.Objection)
+}
+func (e FleetAgrees) String() string  { return "fleet agrees" }
+func (e AwaitFleet) String() string   { return "await fleet" }
+func (e FleetHeard) String() string   { return "fleet heard" }
+func (e Accept) String() string       { return fmt.Sprintf("accept %s", e.Host) }
 func (e Configure) String() string    { return fmt.Sprintf("configure %+v", e.Config) }
 func (e Consult) String() string      { return fmt.Sprintf("consult %+v", e.Config) }
 func (e Told) String() string         { return fmt.Sprintf("source %s %s", e.Source, e.Notice) }
@@ -201,6 +237,20 @@ type (
 	}
 	// ConflictOver ends Conflict.
 	ConflictOver struct{}
+	// HoldBegan says that writes wait although a server is writable, and why.
+	HoldBegan struct{ Held Held }
+	// HoldOver says that the host is no longer the reason for that: it was elected or withdrawn, or it is gone.
+	HoldOver struct{ Host role.Host }
+	// Barred says that the host has become a Loser. Why begins with "it".
+	Barred struct {
+		Host role.Host
+		Why  string
+	}
+	// Pardoned ends Barred.
+	Pardoned struct {
+		Host role.Host
+		Why  string
+	}
 	// Foreign names a host that belongs to another cluster than the shard: it is refused for writes and reads.
 	Foreign struct {
 		Host           role.Host
@@ -249,6 +299,10 @@ func (Demoted) effect()       {}
 func (Conflict) effect()      {}
 func (Outranked) effect()     {}
 func (ConflictOver) effect()  {}
+func (HoldBegan) effect()     {}
+func (HoldOver) effect()      {}
+func (Barred) effect()        {}
+func (Pardoned) effect()      {}
 func (Foreign) effect()       {}
 func (Disagreement) effect()  {}
 func (Outrun) effect()        {}
@@ -273,6 +327,10 @@ func (e Conflict) String() string {
 }
 func (e Outranked) String() string    { return fmt.Sprintf("outranked %s: %s", e.Host, e.Why) }
 func (e ConflictOver) String() string { return "conflict over" }
+func (e HoldBegan) String() string    { return fmt.Sprintf("hold %s: %s", e.Held.Candidate, e.Held.Why) }
+func (e HoldOver) String() string     { return fmt.Sprintf("hold over %s", e.Host) }
+func (e Barred) String() string       { return fmt.Sprintf("barred %s: %s", e.Host, e.Why) }
+func (e Pardoned) String() string     { return fmt.Sprintf("pardoned %s: %s", e.Host, e.Why) }
 func (e Foreign) String() string {
 	return fmt.Sprintf("foreign %s: system identifier %d instead of %d", e.Host, e.SystemID, e.Want)
 }

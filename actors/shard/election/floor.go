@@ -28,6 +28,9 @@ func (m *Machine) claimed(e FloorClaim) {
 
 // raise lifts the floor to the highest timeline to which a server was promoted, as far as anybody has seen.
 func (m *Machine) raise() {
+	if m.awaitsFleet {
+		return
+	}
 	var highest *host
 	for _, h := range m.hosts {
 		if t := h.out(m.floor.SystemID).Timeline; h.votes() && m.floor.SystemID != 0 && t > m.floor.Timeline {
@@ -40,6 +43,19 @@ func (m *Machine) raise() {
 	if o, ok := Latest(m.OnFloor()); ok && o.Asked.After(m.seen) {
 		m.seen = o.Asked
 	}
+	if m.floorHost == "" || highest != nil {
+		m.floorHost = m.promotedToFloor()
+	}
+}
+
+// promotedToFloor is a host that was seen out of recovery on this process's own floor, or "".
+func (m *Machine) promotedToFloor() role.Host {
+	for o := range m.OnFloor() {
+		if o.Verdict.OutOfRecovery() {
+			return o.Host
+		}
+	}
+	return ""
 }
 
 // promotion says what an observation shows that raises the floor.
@@ -72,15 +88,24 @@ func Latest(all iter.Seq[role.Observation]) (last role.Observation, ok bool) {
 	return last, last.Timeline != 0
 }
 
-// forget obeys FORGET. What was seen here since another member was given it stays; claims that were are told again.
+// forget obeys FORGET. What was seen here since another member was given it stays; claims that were are told again. During a hold
+// FORGET is the operator's choice of the old primary, so the promoted server is withdrawn even if it still runs.
 func (m *Machine) forget(e Forget) {
-	m.claim = FloorClaim{}
+	m.noteForget(e)
 	generation := max(e.Generation, m.floor.Generation)
 	why := fmt.Sprintf("FORGET: generation %d begins", generation)
-	if m.seen.After(e.At) {
+	endsHold := m.holdsPromotion() && !m.contest.since.After(e.At)
+	if m.seen.After(e.At) && !endsHold {
+		m.claim = FloorClaim{}
 		m.floor.Generation = generation
 		m.reason("%s; what was seen since it was given stays", why)
 		return
+	}
+	m.notePromotedBeforeForget()
+	if endsHold {
+		m.withdrawAbove(m.floor.SystemID, m.bar()-1)
+	} else if m.arrivedInTime(e) {
+		m.pardonOnlyWriter()
 	}
 	m.restart(role.Floor{SystemID: m.cfg.SystemID, Generation: generation}, why)
 }
@@ -88,6 +113,7 @@ func (m *Machine) forget(e Forget) {
 func (m *Machine) takeOver(generation uint64) {
 	if generation > m.floor.Generation {
 		m.floor.Generation = generation
+		m.standing.missedForget = true // unless the order itself follows in time
 		m.reason("generation %d of another member is taken over; the floor stays", generation)
 	}
 }
@@ -96,6 +122,9 @@ func (m *Machine) takeOver(generation uint64) {
 func (m *Machine) restart(floor role.Floor, why string) {
 	m.floor, m.seen, m.claim = floor, time.Time{}, FloorClaim{}
 	m.lineage = lineage{}
+	m.floorHost = ""
+	m.contest = contest{}
+	m.standing.unconfirmed = false
 	for _, h := range m.hosts {
 		h.overtaking = overtaking{}
 	}

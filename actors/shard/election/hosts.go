@@ -46,6 +46,10 @@ type host struct {
 	named    role.Observation   // its last answer with an identifier, see name; Asked zero: none
 	foreign  bool               // its last answer was another cluster's
 	outs     []role.Observation // the last ones that showed a promotion to the highest timeline, of each cluster
+
+	refusedAt     time.Time // when it last refused a connection because it is down, starting or stopping
+	unansweredAt  time.Time // when a probe or a connect last got no answer
+	writableSince time.Time // the first of its writable answers without a restart or a demotion in between
 	past
 }
 
@@ -58,6 +62,11 @@ type past struct {
 	standby    bool      // it has no timelines, and was in recovery when it last was not read-only …
 	promoted   bool      // … or has been writable since
 	overtaking overtaking
+
+	standbyAt  time.Time // when it was last asked and found in recovery; zero: never
+	switchedAt time.Time // when it last went over to a later timeline as a standby
+	cascaded   int       // the most standbys that replicated from it while it was a standby itself
+	sharedName bool      // a name has led to it and to the primary at the same time
 }
 
 // out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked

@@ -12,7 +12,7 @@ import (
 // strangers, and what a stranger acknowledges is lost.
 //
 // It takes two servers, the only host of the shard, or a writable one. That one gets writes at once, so its word is final, too: a
-// host that says otherwise later is refused.
+// host that says otherwise later is refused. Several that do stop the writes (standing.go).
 func (m *Machine) identify() {
 	if m.floor.SystemID != 0 || m.Waiting() {
 		return
@@ -25,9 +25,13 @@ func (m *Machine) identify() {
 	m.dissent = dissent
 	switch writer := m.witness(); {
 	case id == 0:
-	case servers > 1 || len(m.hosts.members()) == 1:
+	case servers > 1:
+		m.learn(id, "learnt from the agreement of the hosts")
+	case len(m.hosts.members()) == 1:
+		m.standing.learnFromOneServer(m.hosts)
 		m.learn(id, "learnt from the agreement of the hosts")
 	case writer != nil:
+		m.standing.learnFromOneServer(m.hosts)
 		m.learn(id, fmt.Sprintf("learnt from %s, which is writable", writer.Host))
 	}
 }

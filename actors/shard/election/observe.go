@@ -33,13 +33,17 @@ func (m *Machine) observed(o role.Observation) {
 		}
 		if !believed { // but some server of the shard was seen on that timeline
 			h.rec.Hear(m.at(o.Answered))
-			if o.Verdict.OutOfRecovery() && o.SystemID != 0 {
+			if m.raisesFloor(o) {
 				h.keepOut(o)
 			}
 			m.emit(Stale{h.Host, "observation on an older connection than one that shows another server"})
 			return
 		}
-		if o.SystemID != 0 && !o.Asked.Before(h.named.Asked) && h.name(o) || o.Verdict.OutOfRecovery() && o.SystemID != 0 {
+		isLatest := o.SystemID != 0 && !o.Asked.Before(h.named.Asked)
+		if isLatest && o.Verdict == role.InRecovery {
+			h.noteStandby(m.now, o)
+		}
+		if isLatest && h.name(o) || m.raisesFloor(o) {
 			h.keepOut(o)
 		}
 		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID {
@@ -52,13 +56,25 @@ func (m *Machine) observed(o role.Observation) {
 		if o.Verdict == role.InRecovery {
 			h.left = nil // of its time as the primary
 		}
+		if o.Verdict == role.Writable {
+			m.noteWritable(h, o)
+		}
 		notePromotion(m, h, o)
 		if h.noteReadOnly(o); o.Verdict == role.ReadOnly && tolerated(m, h) {
 			h.rec.Tolerate(m.now, m.cfg.TTL, o)
 			return
 		}
 		h.rec.Observe(m.now, m.cfg.TTL, o)
+		if isLatest && o.Verdict == role.InRecovery {
+			m.pardon(h, "it is a standby again")
+			m.dropForgotten(h.Host)
+		}
 	})
+}
+
+// raisesFloor reports whether an answer shows a server out of recovery whose timeline counts.
+func (m *Machine) raisesFloor(o role.Observation) bool {
+	return o.Verdict.OutOfRecovery() && o.SystemID != 0 && !m.losers.withdrew(o)
 }
 
 // name keeps the host's last answer with an identifier. promotion: a server that is in recovery went over to a later timeline while it
@@ -90,8 +106,10 @@ func (m *Machine) refused(h *host, e Refused) {
 		h.rec.Hear(m.at(e.At))
 		h.rec.Fail(m.at(e.At), "it refused a connection with "+e.Code)
 	case !e.AfterLoss:
+		h.refusedAt = m.at(e.At)
 		h.rec.Fail(m.at(e.At), refusal(e.Code))
 	default:
+		h.refusedAt = m.at(e.At)
 		h.rec.RefusedAfterLoss(m.at(e.At), refusal(e.Code)+" right after one was lost")
 	}
 }
@@ -106,6 +124,7 @@ func refusal(code string) string {
 // askAnew drops all evidence: the next election waits for the hosts as the first one does.
 func (m *Machine) askAnew(why string) {
 	m.began, m.waitUntil, m.dissent, m.last = m.now, m.now, "", ""
+	m.askingSince = m.now
 	m.elect(nil, why)
 	for _, h := range m.hosts {
 		heard := h.rec.Heard()
@@ -152,6 +171,7 @@ func (m *Machine) Next() time.Time {
 	}
 	add(m.route.until)
 	m.sources.next(add)
+	m.nextForHold(add)
 	if m.seats.fleet.Host != "" {
 		add(m.seats.fleet.At.Add(m.cfg.SeatTTL()))
 	}

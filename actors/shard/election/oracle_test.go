@@ -31,6 +31,7 @@ type oracle struct {
 
 	served role.Observation // the evidence of the host elected last
 	detour time.Time        // since when that server is proven at another address alone; zero: it is not
+	copies *copies
 }
 
 type facts struct {
@@ -50,7 +51,7 @@ type facts struct {
 }
 
 func newOracle(now time.Time, cfg Config, list []HostConfig) *oracle {
-	o := &oracle{cfg: cfg, now: now, fresh: true, facts: map[role.Host]*facts{}}
+	o := &oracle{cfg: cfg, now: now, fresh: true, copies: newCopies(), facts: map[role.Host]*facts{}}
 	o.hosts(list)
 	return o
 }
@@ -58,7 +59,7 @@ func newOracle(now time.Time, cfg Config, list []HostConfig) *oracle {
 // restart forgets all but the view.
 func (o *oracle) restart(now time.Time, v View) {
 	list := o.list
-	*o = oracle{cfg: o.cfg, now: now, view: v, restarted: true, forgotten: now, facts: map[role.Host]*facts{}}
+	*o = oracle{cfg: o.cfg, now: now, view: v, restarted: true, copies: o.copies, forgotten: now, facts: map[role.Host]*facts{}}
 	o.hosts(list)
 	if f := o.facts[v.Elected]; f != nil && v.Evidence.Host == v.Elected {
 		f.positive = append(f.positive, v.Evidence)
@@ -192,6 +193,7 @@ func (o *oracle) took(now time.Time, ev Event) {
 		o.seat = e
 	case Forget:
 		o.ordered = true
+		o.copies.forgotten = max(o.copies.forgotten, o.view.Floor.Timeline)
 		if !o.view.Seen.After(e.At) {
 			o.forget()
 		}
@@ -230,6 +232,7 @@ func (o *oracle) observed(f *facts, ob role.Observation) {
 	ob.Answered = known
 	f.answered = true
 	f.hear(known)
+	o.copies.note(ob)
 	if f.outrun(ob) {
 		if ob.Verdict.OutOfRecovery() {
 			f.out = append(f.out, ob)
@@ -351,6 +354,9 @@ func (o *oracle) holds(m *Machine) error {
 			o.served = v.Evidence
 		}
 	}()
+	if err := o.copies.judge(m.Memory().Losers, v); err != nil {
+		return err
+	}
 	if !o.fresh {
 		if err := o.moved(v); err != nil {
 			return err
@@ -417,7 +423,7 @@ func (o *oracle) floor(v View) error {
 				continue
 			}
 			reached = reached || ob.Timeline == g.Timeline
-			if r, _ := o.role(h); (r == Auto || r == Primary) && ob.Timeline > g.Timeline {
+			if r, _ := o.role(h); (r == Auto || r == Primary) && ob.Timeline > g.Timeline && !o.copies.withdrawn[copyOf(ob)] {
 				return fmt.Errorf("%v is below what was seen: %v", g, ob)
 			}
 		}
@@ -508,7 +514,7 @@ func (o *oracle) unseated(v View) error {
 	p := f.latest(v.Floor.SystemID)
 	switch silent := f.gone || !o.now.Before(f.heard.Add(o.cfg.UnhealthyAfter)); {
 	case p.Asked.IsZero(), f.demoted(p.Asked, v.Floor.SystemID), p.Timeline < v.Floor.Timeline:
-	case p.NoTimelines && v.Floor != o.view.Floor, o.mayBeOver(was, p):
+	case p.NoTimelines && v.Floor != o.view.Floor, o.mayBeOver(was, p), o.outnumbered(v):
 	case silent && v.Elected != "" && (o.expired(p.Asked) || since(f.doubted, p.Asked) || since(f.late, p.Asked)):
 	case o.barred(was, p) && (o.seat.Tag < o.own || o.seat.Tag == o.own && o.seat.Host < was):
 	case o.cfg.TwoWriters == Refuse && v.Elected == "" && len(o.writers(v, 0)) > 1:
@@ -546,7 +552,7 @@ func (o *oracle) missed(v View) error {
 		return nil
 	}
 	f := o.facts[w[0]]
-	if p := f.latest(v.Floor.SystemID); o.barred(w[0], p) || o.mayBeOver(w[0], p) {
+	if p := f.latest(v.Floor.SystemID); o.barred(w[0], p) || o.mayBeOver(w[0], p) || o.copies.barred.find(p) != nil || o.outnumbered(v) {
 		return nil
 	}
 	if p := f.latest(v.Floor.SystemID); !o.expired(p.Asked) && !since(f.doubted, p.Asked) && !since(f.late, p.Asked) {

@@ -264,8 +264,9 @@ func run(seed uint64, steps int, judged bool) (tr trace, m *Machine, w *cluster,
 			}
 		}
 		if w.one(100) {
-			v := m.View()
+			v, memory := m.View(), m.Memory()
 			m = New(w.now, w.cfg, w.list, role.Floor{}, &v)
+			m.Remember(memory)
 			check.restart(w.now, v)
 			tr = append(tr, taken{at: w.now})
 			step(Tick{})
@@ -307,7 +308,7 @@ func TestProperties(t *testing.T) {
 			}
 		}
 	}
-	for _, e := range []Effect{ViewChanged{}, Doubt{}, DoubtOver{}, Demoted{}, Conflict{}, ConflictOver{}, Foreign{}, Disagreement{}, ProbeNow{}, Stale{}, Bug{}} {
+	for _, e := range []Effect{ViewChanged{}, Doubt{}, DoubtOver{}, Demoted{}, Conflict{}, ConflictOver{}, Foreign{}, Disagreement{}, Barred{}, ProbeNow{}, Stale{}, Bug{}} {
 		if kind := fmt.Sprintf("%T", e); seen[kind] < 100 {
 			t.Errorf("in all histories there were only %d of %s", seen[kind], kind)
 		}

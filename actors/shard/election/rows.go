@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -26,6 +27,7 @@ type HostRow struct {
 	Foreign        bool          // of another cluster: not to be used for reads either
 	AddressGone    bool
 	Outranked      bool // it is not elected, and the fleet has another server as the primary of its timeline
+	Withheld       bool // it is kept from the writes because its promotion is contested, or because it is a copy that has lost
 	Pending        bool // it has neither answered nor failed yet
 	Only           bool // the shard has no other server
 	// Tolerated: it counts as writable although it is read-only by its own settings. Reader: it does not, and nothing else speaks against it.
@@ -40,10 +42,11 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 		row := HostRow{
 			Host: h.Host, Name: h.Name, Role: h.Role, Elected: h == m.elected, Strength: h.rec.Strength(now, m.cfg.TTL),
 			Last: last, Evidence: h.rec.Evidence(), Why: h.rec.Why(now, m.cfg.TTL),
-			Objection: m.objection(h), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
+			Objection: cmp.Or(m.objection(h), m.withheld(h)), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
 			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
 			Only: m.hosts.only(h), Tolerated: tolerated(m, h), Reader: reader(m, h),
 		}
+		row.Withheld = h != m.elected && m.ownObjection(h) != role.NoObjection
 		if !last.Asked.IsZero() {
 			row.Age = now.Sub(last.Asked)
 		}
@@ -73,7 +76,7 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 			continue
 		}
 		f := h.rec.Against(now, m.cfg.TTL)
-		switch objection := m.objection(h); {
+		switch objection := cmp.Or(m.objection(h), m.withheld(h)); {
 		case !m.hosts.electable(h):
 			f = role.Fact{Why: objection}
 		case objection != "" && objection != f.Why: // to what it said of itself
@@ -104,6 +107,9 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 
 // Disagreement names two hosts that belong to different clusters while the shard's is not known; "" for none.
 func (m *Machine) Disagreement() string { return m.dissent }
+
+// Outnumbered reports whether the shard's identifier rests on one server, and several hosts belong to another cluster.
+func (m *Machine) Outnumbered() bool { return m.outnumberedBy() != 0 }
 
 // BehindFloor reports whether nobody is elected although a host says that it is writable, because its timeline is below
 // the floor, it was overtaken, or it belongs to another cluster: what FORGET is for. What a host said before it failed does not count.

@@ -62,7 +62,7 @@ func (s *seats) learn(f Seat, elected *host) {
 // why says on whom others sit.
 func (s *seats) why() string {
 	if f := s.fleet; f.Cluster != 0 {
-		return fmt.Sprintf("member %s has %s as the primary, of cluster %d, to which more hosts belong than to this member's", f.Member, f.Host, f.Cluster)
+		return fmt.Sprintf("member %s has %s as the primary, of another cluster (system identifier %d), and %s", f.Member, f.Host, f.Cluster, f.Reason)
 	}
 	return fmt.Sprintf("member %s has had %s as the primary of timeline %d since %s", s.fleet.Member, s.fleet.Host, s.fleet.Timeline,
 		time.UnixMicro(int64(s.fleet.Tag)).UTC().Format("15:04:05.000 UTC"))

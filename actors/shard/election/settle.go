@@ -12,11 +12,14 @@ func (m *Machine) settle() {
 	before := m.view.Elected
 	if !m.static() {
 		m.identify()
+		m.confirmIdentifier()
 		m.raise()
 		m.sources.rule(m)
 		m.decide()
+		m.noteLosers()
 	}
 	m.publish()
+	m.emitHeld()
 	m.emitDoubt(m.view.Elected != before)
 	if m.elected == nil && before != "" {
 		for _, h := range m.hosts {
@@ -42,6 +45,7 @@ func (m *Machine) publish() {
 	if m.elected != nil {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
 		m.last, m.route, m.lineage = m.elected.Host, route{last: v.Evidence}, m.elected.lineage()
+		m.noteSharedNames()
 	}
 	if v.Elected == m.view.Elected && v.Floor == m.view.Floor && m.view.Epoch > 0 {
 		m.view.Own, m.view.Claim, m.view.Seen, m.view.Seat = v.Own, v.Claim, v.Seen, v.Seat

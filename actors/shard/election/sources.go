@@ -234,6 +234,9 @@ func (s *Sources) objection(h *host) string {
 	return ""
 }
 
+// names reports whether the notice that the election follows has the host as the primary.
+func (s *Sources) names(h *host) bool { return s.ruling != nil && s.ruling.names(h) }
+
 // WhyPaused says why writes wait at their transaction boundaries, whatever failover_policy says; "" if they do not.
 func (s *Sources) WhyPaused(m *Machine) string {
 	if s.leaves(m) || s.planned && m.elected == nil {

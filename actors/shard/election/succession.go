@@ -144,3 +144,28 @@ func (h *host) lineage() lineage {
 	}
 	return l
 }
+
+// nameMovedTo reports whether a name of the last primary now leads to the host instead. A name that has led to both at once does not
+// count: a service drops the address of a server that merely restarts.
+func (m *Machine) nameMovedTo(h *host) bool {
+	if h.sharedName || h.Host == m.lineage.host {
+		return false
+	}
+	old := m.find(m.lineage.host)
+	return slices.ContainsFunc(m.lineage.names, func(name string) bool {
+		leadsToOld := old != nil && !old.gone && old.called(name)
+		return name != "" && h.called(name) && !leadsToOld
+	})
+}
+
+// noteSharedNames marks the hosts that a name of the elected host leads to as well.
+func (m *Machine) noteSharedNames() {
+	if m.elected.gone {
+		return
+	}
+	for _, h := range m.hosts {
+		if h != m.elected && slices.ContainsFunc(m.elected.names, h.called) {
+			h.sharedName = true
+		}
+	}
+}

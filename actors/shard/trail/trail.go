@@ -2,7 +2,7 @@
 // whether it is left behind on another timeline, and what a new primary lacks of the old one's WAL.
 //
 // A standby cannot say that of itself: one that receives nothing has replayed all that it has. All times are of this process's
-// clock, and every figure is a lower bound. The election does not depend on any of it. Decision 0038 has the reasons.
+// clock, and every figure is a lower bound. The election uses only LacksOldCommits. Decision 0038 has the reasons.
 package trail
 
 import (

@@ -1,0 +1,207 @@
+package election
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"fencepost/internal/role"
+)
+
+// A copy that was writable beside the primary does not have the primary's commits. Timelines cannot show that: a clone has the
+// primary's timeline, and a promoted copy that an operator has withdrawn has a higher one. So the election remembers such
+// servers, and does not elect one of them just because the primary is away.
+
+// Copy names a server that is out of recovery. It has no start time, because a restart does not give a copy what it lacks.
+type Copy struct {
+	Host     role.Host
+	SystemID uint64
+	Timeline uint32
+}
+
+func copyOf(o role.Observation) Copy { return Copy{o.Host, o.SystemID, o.Timeline} }
+
+// Loser is a server that is not elected until it was seen as a standby, or until somebody who knows better says so.
+type Loser struct {
+	Copy
+	// Withdrawn is set if FORGET has withdrawn the server's promotion. Such a server does not raise the floor either.
+	Withdrawn bool
+	// Why completes a sentence about the host, as in "it was writable beside the primary".
+	Why string
+}
+
+// maxLosers bounds the list, since addresses may come and go for ever. The oldest entry makes room.
+const maxLosers = 32
+
+// losers is never changed in place, so that a Memory can share it.
+type losers []Loser
+
+// find returns the entry for the server that gave an answer, or nil.
+func (l losers) find(o role.Observation) *Loser {
+	for i := range l {
+		if l[i].Copy == copyOf(o) {
+			return &l[i]
+		}
+	}
+	return nil
+}
+
+// withdrew reports whether the answer is that of a promoted server which FORGET has withdrawn.
+func (l losers) withdrew(o role.Observation) bool {
+	loser := l.find(o)
+	return loser != nil && loser.Withdrawn
+}
+
+func (l losers) has(h role.Host) bool {
+	return slices.ContainsFunc(l, func(loser Loser) bool { return loser.Host == h })
+}
+
+func (l losers) without(h role.Host) losers {
+	return slices.DeleteFunc(slices.Clone(l), func(loser Loser) bool { return loser.Host == h })
+}
+
+// addLoser remembers a server that has lost.
+func (m *Machine) addLoser(loser Loser) {
+	others := m.losers.without(loser.Host)
+	m.losers = append(others[max(0, len(others)-maxLosers+1):], loser)
+	if h := m.find(loser.Host); h != nil && loser.Withdrawn {
+		h.outs = slices.DeleteFunc(h.outs, func(o role.Observation) bool { return copyOf(o) == loser.Copy })
+	}
+	m.emit(Barred{loser.Host, loser.Why})
+}
+
+// pardon lets a host be elected again. The promotion of a withdrawn server counts again, too.
+func (m *Machine) pardon(h *host, why string) {
+	if !m.losers.has(h.Host) {
+		return
+	}
+	last := h.rec.Last()
+	if m.losers.withdrew(last) && last.Verdict.OutOfRecovery() {
+		h.keepOut(last)
+	}
+	m.losers = m.losers.without(h.Host)
+	m.emit(Pardoned{h.Host, why})
+}
+
+// pardonLosers applies what can speak for a loser besides an operator. It reports whether the floor may have to rise.
+func (m *Machine) pardonLosers() (pardoned bool) {
+	for _, h := range m.hosts {
+		if m.losers.find(h.rec.Evidence()) == nil {
+			continue
+		}
+		if why := m.whyPardoned(h, h.rec.Evidence()); why != "" {
+			m.pardon(h, why)
+			pardoned = true
+		}
+	}
+	return pardoned
+}
+
+// whyPardoned says what speaks for the server that gave an answer at the host, and is "" if nothing does.
+func (m *Machine) whyPardoned(h *host, o role.Observation) string {
+	// The seat of another member counts only where it binds this one. Else that member is about to give way.
+	seat := m.seats.fleet
+	isSeat := seat.Host == h.Host || !seat.Started.IsZero() && seat.Started.Equal(o.Started)
+	chosenByFleet := m.elected == nil && m.fleetHasPrimaryOnFloor() && isSeat
+	switch {
+	case o.SameServer(m.route.last):
+		return "it is another address of the primary"
+	case chosenByFleet && o.Timeline == seat.Timeline:
+		return fmt.Sprintf("member %s has elected it", seat.Member)
+	case m.sources.names(h):
+		return "a cluster manager names it as the primary"
+	case m.nameMovedTo(h):
+		return "the primary's name has moved to it"
+	}
+	return ""
+}
+
+// noteLosers remembers the servers that are writable beside the primary, on its timeline. Under on_two_writers = refuse the primary
+// has lost its seat by then, but it is still the one that has the commits.
+func (m *Machine) noteLosers() {
+	winner := m.elected
+	if winner == nil {
+		winner = m.find(m.last)
+	}
+	if winner == nil || m.objection(winner) != "" || m.seats.bars(m.now, m.cfg.SeatTTL(), winner) {
+		return
+	}
+	for _, h := range m.hosts {
+		if h == winner || m.objection(h) != "" || !writableTogether(h, winner) {
+			continue
+		}
+		m.barCopy(h, h.rec.Evidence(), fmt.Sprintf("it was writable beside the primary %s, and lacks what was written there", winner.Host))
+	}
+}
+
+// barCopy makes a loser of a server on the primary's timeline, unless it is one already or something speaks for it.
+func (m *Machine) barCopy(h *host, o role.Observation, why string) {
+	if m.losers.find(o) == nil && m.whyPardoned(h, o) == "" {
+		m.addLoser(Loser{Copy: copyOf(o), Why: why})
+	}
+}
+
+// writableTogether reports whether two hosts are different servers on one timeline, each of which has answered as writable after the
+// other had begun to. Evidence alone would not show that: the primary may have died just before its replacement came up.
+func writableTogether(a, b *host) bool {
+	first, second := a.rec.Evidence(), b.rec.Evidence()
+	if first.Timeline == 0 || first.Timeline != second.Timeline || first.SameServer(second) {
+		return false
+	}
+	return first.Asked.After(b.writableSince) && second.Asked.After(a.writableSince)
+}
+
+// noteWritable keeps since when the server at the host has been writable without a break. It is called before the answer becomes evidence.
+func (m *Machine) noteWritable(h *host, o role.Observation) {
+	before := h.rec.Evidence()
+	unbroken := !before.Asked.IsZero() && before.Started.Equal(o.Started) && h.rec.Strength(m.now, m.cfg.TTL) != role.Demoted
+	if !unbroken {
+		h.writableSince = m.at(o.Answered)
+	}
+}
+
+// lacksCommits takes in that a server lacks commits of the last primary from well before it left recovery.
+func (m *Machine) lacksCommits(e LacksCommits) {
+	o := e.Observation
+	h := m.find(o.Host)
+	if h == nil || h == m.elected || o.SystemID != m.floor.SystemID || m.losers.withdrew(o) {
+		return
+	}
+	switch {
+	case o.Timeline > m.contest.served && o.Timeline >= m.bar():
+		m.contest.staleTimeline = o.Timeline
+	case o.Timeline == m.contest.served && o.Timeline == m.bar():
+		m.barCopy(h, o, "it is a copy that lacks the primary's commits since "+e.Since.UTC().Format(time.DateTime)+" UTC")
+	}
+}
+
+// peerObjects takes in what another member has against a writable server. That member may know a history that this one has missed.
+func (m *Machine) peerObjects(e PeerObjects) {
+	h := m.find(e.Host)
+	outdated := h != nil && !e.At.After(h.standbyAt) // a host that is not listed may be once its name has been looked up
+	if outdated || e.Host == m.last {
+		return
+	}
+	switch e.Objection {
+	case role.NoObjection:
+		if reported := m.contest.peer; reported.Member == e.Member && reported.Host == e.Host {
+			m.contest.peer = PeerObjects{}
+		}
+	case role.Contested:
+		m.contest.peer = e
+	case role.ContestedAndStale:
+		m.contest.peer = e
+		m.contest.staleTimeline = e.Timeline
+	case role.LostConflict:
+		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s knows it as a copy that lacks the primary's commits", e.Member)})
+	case role.Withdrawn:
+		m.adoptLoser(Loser{Copy: e.Copy, Withdrawn: true, Why: whyWithdrawn})
+	}
+}
+
+func (m *Machine) adoptLoser(loser Loser) {
+	known := slices.ContainsFunc(m.losers, func(l Loser) bool { return l.Copy == loser.Copy })
+	if !known {
+		m.addLoser(loser)
+	}
+}

@@ -1,0 +1,70 @@
+package election
+
+import (
+	"slices"
+
+	"fencepost/internal/role"
+)
+
+// Memory is what the election has concluded and cannot learn again from the hosts, besides the floor. It must outlive a restart of
+// the shard's actor, and of the process where there is a state file. It is immutable. The zero value is what older versions kept.
+type Memory struct {
+	// Unsettled describes a promotion whose server has not been elected, and is zero if there is none.
+	Unsettled UnsettledPromotion
+	Losers    []Loser
+	// Forgotten are the servers that were on the floor at the last FORGET, until the next election.
+	Forgotten []Copy
+	// FloorHost is the host that was last seen on this process's own floor.
+	FloorHost role.Host
+	// Unconfirmed is set while only one of several hosts has shown the system identifier.
+	Unconfirmed bool
+	// MissedForget is set from when this member learns that it was away during a FORGET until it agrees with its fleet.
+	MissedForget bool
+}
+
+// UnsettledPromotion is what Memory keeps of a contest.
+type UnsettledPromotion struct {
+	// Timeline is the one that the server was promoted to, and Served that of the last primary.
+	Timeline, Served uint32
+	// OldPrimary has answered as writable since the promotion, or is "".
+	OldPrimary role.Host
+	// Stale is set if the promoted server lacks commits from well before its promotion.
+	Stale bool
+}
+
+// Equal reports whether both hold the same.
+func (a Memory) Equal(b Memory) bool {
+	sameStanding := a.Unconfirmed == b.Unconfirmed && a.MissedForget == b.MissedForget
+	sameServers := a.FloorHost == b.FloorHost && slices.Equal(a.Losers, b.Losers) && slices.Equal(a.Forgotten, b.Forgotten)
+	return a.Unsettled == b.Unsettled && sameStanding && sameServers
+}
+
+// Memory returns what a later Machine needs to be given with Remember.
+func (m *Machine) Memory() Memory {
+	memory := Memory{Losers: m.losers, Forgotten: m.forgotten, FloorHost: m.floorHost,
+		MissedForget: m.standing.missedForget}
+	memory.Unconfirmed = m.standing.unconfirmed && len(m.hosts) > 1
+	if c := m.contest; c.timeline > 1 { // nobody is promoted to the first timeline
+		memory.Unsettled = UnsettledPromotion{c.timeline, c.served, c.oldPrimary, m.promotionIsStale()}
+	}
+	return memory
+}
+
+// Remember gives a new Machine the Memory of an earlier one, together with which its floor was kept. Call it before the first Step.
+func (m *Machine) Remember(memory Memory) {
+	m.losers = memory.Losers
+	m.forgotten = memory.Forgotten
+	m.standing.missedForget = memory.MissedForget
+	if m.floor.Timeline != 0 {
+		m.floorHost = memory.FloorHost
+	}
+	if memory.Unconfirmed && m.cfg.SystemID == 0 {
+		m.standing.learnFromOneServer(m.hosts)
+	}
+	if p := memory.Unsettled; p.Timeline != 0 && m.floor.SystemID != 0 {
+		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary}
+		if p.Stale {
+			m.contest.staleTimeline = p.Timeline
+		}
+	}
+}

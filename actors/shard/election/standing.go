@@ -1,0 +1,114 @@
+package election
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"fencepost/internal/role"
+)
+
+// A member can serve the wrong cluster in two ways: a server of another cluster was the only one to answer at its first start, or it
+// was away during a cutover and came back with its old hosts. Neither changes the identifier, which only FORGET does. But the member
+// stops writing when its own hosts or its fleet show that another cluster has the better claim.
+
+// standing is how well founded the shard's system identifier is.
+type standing struct {
+	// unconfirmed is set while only one server has shown the identifier.
+	unconfirmed bool
+	// witnesses are the names in the settings at the time when that server answered. Hosts that an operator adds later, for a
+	// cutover, say nothing about whether that choice was right.
+	witnesses []string
+	// missedForget is set from when this member learns that it was away during a FORGET until it agrees with its fleet.
+	missedForget bool
+}
+
+// forgetArrivesWithin is how long FORGET takes to reach a member that hears its fleet, with room for a lost packet.
+const forgetArrivesWithin = 2 * time.Second
+
+func (s *standing) learnFromOneServer(list hosts) {
+	s.unconfirmed = true
+	s.witnesses = nil
+	for _, h := range list {
+		s.witnesses = append(s.witnesses, h.names...)
+	}
+}
+
+// Standing is how well founded this member's choice of the cluster is.
+func (m *Machine) Standing() role.Standing {
+	switch {
+	case m.standing.missedForget:
+		return role.MissedForget
+	case m.standing.unconfirmed:
+		return role.Unconfirmed
+	}
+	return role.Confirmed
+}
+
+// confirmIdentifier notes that the settings or a second server have confirmed the identifier.
+func (m *Machine) confirmIdentifier() {
+	if m.standing.unconfirmed && (m.cfg.SystemID != 0 || countServers(m.hosts.members(), m.floor.SystemID) > 1) {
+		m.standing.unconfirmed = false
+	}
+}
+
+// noteForget keeps whether this member was there when a FORGET was given. An order that it has obeyed before changes nothing.
+func (m *Machine) noteForget(e Forget) {
+	switch {
+	case m.arrivedInTime(e):
+		m.standing.missedForget = false
+	case e.Generation > m.floor.Generation:
+		m.standing.missedForget = true
+	}
+}
+
+// arrivedInTime reports whether a FORGET was given just now. The fleet repeats its last one to every member that joins or returns.
+func (m *Machine) arrivedInTime(e Forget) bool {
+	return !e.At.Before(m.started) && m.now.Sub(e.At) <= forgetArrivesWithin
+}
+
+// outnumberedBy returns the cluster that several hosts belong to, if the shard's own rests on one server. Otherwise it returns 0.
+func (m *Machine) outnumberedBy() uint64 {
+	if !m.standing.unconfirmed {
+		return 0
+	}
+	witnesses := slices.DeleteFunc(m.hosts.members(), func(h *host) bool { return !slices.ContainsFunc(m.standing.witnesses, h.called) })
+	for _, h := range witnesses {
+		if id := h.named.SystemID; id != 0 && id != m.floor.SystemID && countServers(witnesses, id) > 1 {
+			return id
+		}
+	}
+	return 0
+}
+
+// whyOutnumbered is the objection to every server of the shard's cluster while another one has more hosts, and "" otherwise.
+func (m *Machine) whyOutnumbered() string {
+	other := m.outnumberedBy()
+	if other == 0 {
+		return ""
+	}
+	return fmt.Sprintf("it was the only host to answer at first, and more hosts belong to another cluster, with system identifier %d", other)
+}
+
+// stoppedForAnotherCluster reports whether this member keeps writes from its own cluster because of another one.
+func (m *Machine) stoppedForAnotherCluster() bool {
+	_, fleetDoes := m.FleetServesAnotherCluster()
+	return fleetDoes || m.outnumberedBy() != 0
+}
+
+// FleetServesAnotherCluster returns the primary of the member to whose cluster this member has given way, if it has.
+func (m *Machine) FleetServesAnotherCluster() (seat Seat, ok bool) {
+	seat = m.seats.fleet
+	return seat, seat.Cluster != 0 && m.seats.rules(m.now, m.cfg.SeatTTL())
+}
+
+// countServers counts the hosts whose last answer named a cluster. Two addresses of one server count once.
+func countServers(hosts []*host, cluster uint64) (n int) {
+	for i, h := range hosts {
+		counted := slices.ContainsFunc(hosts[:i], func(other *host) bool { return other.named.SameServer(h.named) })
+		if h.named.SystemID == cluster && !counted {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,75 @@
+package election
+
+import (
+	"slices"
+
+	"fencepost/internal/role"
+)
+
+// FORGET lowers the floor. The servers that were on the old floor may boot again, and must not take the writes then. Whether the
+// operator has withdrawn them shows at the next election: they are withdrawn if it goes to an earlier timeline.
+
+const whyWithdrawn = "it was promoted, and FORGET has withdrawn that promotion"
+
+// notePromotedBeforeForget keeps which servers the floor rests on, before FORGET clears it.
+func (m *Machine) notePromotedBeforeForget() {
+	if m.bar() == 0 {
+		return // an earlier FORGET has just cleared the floor, and its list still holds
+	}
+	var promoted []Copy
+	add := func(h role.Host) {
+		c := Copy{h, m.floor.SystemID, m.bar()}
+		if h != "" && !slices.Contains(promoted, c) {
+			promoted = append(promoted, c)
+		}
+	}
+	for o := range m.OnFloor() {
+		if o.Timeline == m.bar() && o.Verdict.OutOfRecovery() {
+			add(o.Host)
+		}
+	}
+	if m.claim.Floor.Timeline == m.bar() {
+		add(m.claim.Host)
+	}
+	if m.floor.Timeline == m.bar() {
+		add(m.floorHost)
+	}
+	for _, earlier := range m.forgotten {
+		if !slices.Contains(promoted, earlier) && len(promoted) < maxLosers {
+			promoted = append(promoted, earlier)
+		}
+	}
+	m.forgotten = promoted
+}
+
+// withdrawAbove withdraws the forgotten servers of a cluster that are on a later timeline than the one that gets the writes.
+func (m *Machine) withdrawAbove(cluster uint64, timeline uint32) {
+	for _, c := range m.forgotten {
+		if c.SystemID == cluster && c.Timeline > timeline {
+			m.addLoser(Loser{Copy: c, Withdrawn: true, Why: whyWithdrawn})
+		}
+	}
+	m.forgotten = nil
+}
+
+// dropForgotten takes a host off the list, because it is a standby again.
+func (m *Machine) dropForgotten(h role.Host) {
+	isHost := func(c Copy) bool { return c.Host == h }
+	if slices.ContainsFunc(m.forgotten, isHost) {
+		m.forgotten = slices.DeleteFunc(slices.Clone(m.forgotten), isHost)
+	}
+}
+
+// pardonOnlyWriter lets FORGET speak for a loser that is the only writable server. The operator can mean no other one.
+func (m *Machine) pardonOnlyWriter() {
+	if m.elected != nil || m.Waiting() {
+		return
+	}
+	writers := slices.DeleteFunc(slices.Clone(m.hosts), func(h *host) bool { return !h.rec.Electable(m.now, m.cfg.TTL) })
+	if !oneServer(writers) {
+		return
+	}
+	for _, h := range writers {
+		m.pardon(h, "an operator ran FORGET while it was the only writable server")
+	}
+}

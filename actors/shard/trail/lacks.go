@@ -1,0 +1,59 @@
+package trail
+
+import (
+	"cmp"
+	"time"
+
+	"fencepost/internal/role"
+)
+
+// wellBefore is how old a missing commit must be at a promotion to show that the server was not a healthy standby. A healthy
+// asynchronous standby lacks a few milliseconds.
+const wellBefore = 2 * time.Second
+
+// LacksOldCommits reports whether a server that is out of recovery, and is not the last primary, lacks commits that the last primary made
+// well before. That is true of a delayed standby, a point-in-time recovery and a clone. since is about when the first of them was made.
+// Call it before the answer is given to Heard.
+func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool) {
+	primary := t.line.last
+	sameHistory := positioned(o) && o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
+	if !sameHistory || len(t.flushed) == 0 || t.line.wrote(o) {
+		return time.Time{}, false
+	}
+	// A server that was restarted after its recovery no longer says where that ended. It was not beyond its present position.
+	fork := cmp.Or(o.Recovered, o.Flushed)
+	since, lacks = t.firstCommitBeyond(fork)
+	if !lacks {
+		return time.Time{}, false
+	}
+	promotedAt := o.Asked
+	if s := t.standby(o.Host); s != nil {
+		if s.last.LSN > fork && !midRecord(s.last.LSN) && s.last.Timeline == primary.Timeline {
+			return since, true // it had received more, and was told to stop its recovery before that
+		}
+		if s.last.Started.Equal(o.Started) {
+			promotedAt = s.last.Asked // it may have been promoted at any time since, unseen
+		}
+	}
+	// What the primary already had when this process first asked it may be of any age.
+	olderThanTrail := t.line.fork == 0 && fork < t.line.first.lsn && promotedAt.After(t.line.first.at.Add(wellBefore/4))
+	return since, olderThanTrail || promotedAt.Sub(since) >= wellBefore
+}
+
+// firstCommitBeyond returns a time at which the primary had flushed a commit that may lie beyond a position. WAL in which no
+// transaction ended, such as a checkpoint, does not count.
+func (t *Trail) firstCommitBeyond(lsn uint64) (at time.Time, found bool) {
+	commit := t.line.commits.after(lsn)
+	flush := t.flushed.after(lsn)
+	for flush < len(t.flushed) && midRecord(t.flushed[flush].lsn) {
+		flush++
+	}
+	if commit == len(t.line.commits) || flush == len(t.flushed) {
+		return time.Time{}, false
+	}
+	at = t.flushed[flush].at
+	if commit > 0 && t.line.commits[commit-1].at.After(at) {
+		at = t.line.commits[commit-1].at
+	}
+	return at, true
+}
