@@ -35,6 +35,7 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 			}
 		case *shard.Forget, *cluster.ForgetOrdered: // before: the actor may panic behind it
 			o.cut = time.Now()
+			o.forgetting()
 			clear(o.known)
 			if o.w.fleet == nil { // else a claim that was made since may have come before the order
 				clear(o.heard)
@@ -42,6 +43,8 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 			clear(o.shown)
 			o.forgets = true
 			o.w.mark(&o.w.obeyed, 0)
+		case *cluster.Ready:
+			o.awaits = false
 		case *shard.Configure: // likewise
 			o.configured(m)
 		case *cluster.PeerFloorClaim:
@@ -153,8 +156,8 @@ func (o *oracle) taken(message any) {
 	if heard := max(o.heard[v.SystemID], o.last.Floor); v.SystemID != 0 && v.Floor > heard && !o.forgets {
 		o.w.problem("the floor is %d, and nobody was seen above %d since it counts", v.Floor, heard)
 	}
-	if v.SystemID != o.last.SystemID {
-		o.fooled = v.SystemID == otherCluster && o.w.exempt(knowsItsCluster, incident{ownAnswered: o.ownAnswered()})
+	if v.SystemID != o.last.SystemID && v.SystemID == otherCluster && o.ownServers() > 0 {
+		o.w.problem("the shard has chosen a server that belongs to another cluster than a host that has answered")
 	}
 	if v != o.last {
 		o.given(v)
@@ -164,6 +167,7 @@ func (o *oracle) taken(message any) {
 	}
 	if v.Elected != "" && v.Elected != o.last.Elected {
 		o.counts.elections++
+		o.elects(v)
 	}
 	o.last = v
 	o.elected[v.Elected] = time.Now()
@@ -198,7 +202,9 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 	if !writable {
 		o.against[host] = later(o.against[host], m.Answered)
 	}
-	if promotion && m.SystemID == v.SystemID {
+	o.copies.observe(m, v)
+	raisesFloor := promotion && !o.awaits && !o.w.showsWithdrawn(m)
+	if raisesFloor && m.SystemID == v.SystemID {
 		o.known[m.SystemID] = max(o.known[m.SystemID], m.Timeline)
 	}
 }
@@ -216,14 +222,15 @@ func (o *oracle) promotion(m *role.Observation) bool {
 	return m.Verdict.OutOfRecovery() || m.Verdict == role.InRecovery && last.Verdict == role.InRecovery && m.SameServer(last) && m.Timeline > last.Timeline
 }
 
-// ownAnswered reports whether the last answer of some host named our cluster.
-func (o *oracle) ownAnswered() bool {
+// ownServers counts the servers that have named our cluster in the last answer of a host.
+func (o *oracle) ownServers() int {
+	servers := map[time.Time]bool{}
 	for host, last := range o.shown {
 		if o.listed(host) && last.SystemID == ourCluster {
-			return true
+			servers[last.Started] = true
 		}
 	}
-	return false
+	return len(servers)
 }
 
 // listed reports whether an address is a host of the shard for sure.

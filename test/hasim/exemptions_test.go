@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"fencepost/actors/shard/election"
 )
 
 // promise is something that Fencepost does, but for the exemptions.
@@ -17,7 +19,6 @@ const (
 	heedsItsFleet                           // what one member knows, all act on
 	leavesTheDeposed                        // nobody goes on waiting for a server that was overtaken
 	refusesRivals                           // … and no write is acknowledged there
-	knowsItsCluster                         // a stranger gets no writes
 	keepsItsPrimary                         // a healthy primary stays elected
 	goesOnServing                           // … and writes for it are not refused
 	sparesWork                              // … and what runs on it is not cut
@@ -33,16 +34,14 @@ const (
 
 // incident is a promise that was not kept.
 type incident struct {
-	*process              // by whom
-	on          *server   // that it is about
-	peer        *process  // that knew better
-	began       time.Time // of the request
-	since       time.Time // what happened before this is no reason
-	target      string    // of the client
-	standby     bool      // the server was one when it answered last
-	reported    bool      // a changed setting came with the answer to BEGIN
-	undecided   bool      // it serves a stranger, and its own hosts do not outnumber that
-	ownAnswered bool      // a host has named the shard's own cluster
+	*process           // by whom
+	on       *server   // that it is about
+	peer     *process  // that knew better
+	began    time.Time // of the request
+	since    time.Time // what happened before this is no reason
+	target   string    // of the client
+	standby  bool      // the server was one when it answered last
+	reported bool      // a changed setting came with the answer to BEGIN
 }
 
 // exemptions are all that the oracle excuses, each with the sentence of docs/failover.md that tells users of it. They are called with world.mu held.
@@ -90,14 +89,12 @@ var exemptions = []struct {
 			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
 		})
 	}},
-	{knowsItsCluster, "So a stranger that alone answers at the first start gets the writes and keeps them", func(i incident) bool { return !i.ownAnswered }},
-	{agrees, "Where as many belong to each, nobody can tell which is the stranger, and both members go on.", func(i incident) bool { return i.undecided }},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
 			i.rivalled(func(t truth, until time.Time) bool { return t.id.Timeline > i.on.id.Timeline && until.After(i.since) })
 	}},
 	{trusts, "With `\"refuse\"` there is none until one is gone.", func(i incident) bool {
-		return i.rivalled(func(t truth, until time.Time) bool {
+		return i.plan.base.Election.TwoWriters == election.Refuse && i.rivalled(func(t truth, until time.Time) bool {
 			return t.id.Timeline == i.on.id.Timeline && !until.Before(i.began)
 		})
 	}},
@@ -105,13 +102,6 @@ var exemptions = []struct {
 		return later(i.forgot, i.obeyed).After(i.since)
 	}},
 	{grants | seesPromotions, "A process that was frozen for that long asks every host again", func(i incident) bool { return i.frozen.Load() || i.thawed.After(i.since) }},
-	{grants, "it refused a connection right after one was lost", incident.refused},
-	{sparesWork, "closes the write connections to the failed host", func(i incident) bool {
-		i.on.link.mu.Lock()
-		lost := i.on.link.losses.After(i.since)
-		i.on.link.mu.Unlock()
-		return lost && i.refused()
-	}},
 	{sparesWork, "asks for target `standby`, and its server was promoted", func(i incident) bool { return i.target == "standby" }},
 	{goesOnServing, "the server refuses logins", func(i incident) bool { return i.on.full.After(i.since) }},
 	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},

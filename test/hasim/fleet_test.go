@@ -83,6 +83,7 @@ func (g *gossip) Receive(ctx actor.Context) {
 	case *cluster.Publish:
 		if r, ok := evidence.NewObserved(g.shard, g.boot, g.seq+1, m.Observation, m.Seat); ok {
 			r.Idle = m.Idle
+			r.Opinion = m.Opinion
 			g.seq++
 			g.spread(now, r)
 		}

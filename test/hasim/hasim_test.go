@@ -22,6 +22,7 @@ var (
 	onlyFlag      = flag.String("only", "", "the one scenario to play")
 	loopsFlag     = flag.Int("loops", 0, "event loops of each process; 0: as the seed has it")
 	plainFlag     = flag.Bool("plain", false, "as in TestPastHistories: no time limits, synchronous standbys, or scenarios of stakes")
+	noCopiesFlag  = flag.Bool("no-copies", false, "as in TestPastHistories: no hold, and no scenarios of copies")
 	readsFlag     = flag.String("reads", "", "fresh or primary; by default fresh with odd seeds")
 	progressFlag  = flag.Bool("progress", false, "show how far it is")
 )
@@ -94,7 +95,10 @@ func TestPastHistories(t *testing.T) {
 		{seed: 14300987, fresh: true},         // a reload from addresses to their name dropped what the hosts had said, and a stranger was elected
 		{seed: 16004837, fresh: true},         // a time limit called a COMMIT rolled back that was only held back, and went out later
 		{seed: 17006969, fresh: true},         // a standby had the WAL of a withdrawn server with the primary's timeline and position
+		{seed: 1796},                          // a member elected a server beside its fleet's primary, which it did not list
+		{seed: 1611, fresh: true},             // a healthy primary was given up under on_two_writers = "sitting"
 	} {
+		past.noCopies = true // which would make other histories of these seeds
 		r := play(t, past, false)
 		r.report(t)
 	}
@@ -175,6 +179,7 @@ type setup struct {
 	loops     int    // of each process; 0: as the seed has it
 	only      string // the one scenario; "": any
 	plain     bool   // without what drawStakes and the scenarios of stakes add
+	noCopies  bool   // without on_promotion = "hold" and the scenarios of copies
 	listeners bool   // clients listen
 	fresh     bool   // reads = "fresh", and standbys have replay positions
 	without   *rule  // that is switched off; nil: none
@@ -183,7 +188,7 @@ type setup struct {
 // flagged is the history of a seed as the command line has it.
 func flagged(seed uint64) setup {
 	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
-	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, listeners: *listenersFlag}
+	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag}
 }
 
 // flags are those that play the history again.
@@ -200,6 +205,9 @@ func (s setup) flags() string {
 	}
 	if s.plain {
 		flags += " -plain"
+	}
+	if s.noCopies {
+		flags += " -no-copies"
 	}
 	if s.listeners {
 		flags += " -listeners"

@@ -50,10 +50,10 @@ func (w *process) knew(timeline uint32) time.Time {
 	return time.Time{}
 }
 
-// overtaken is a server that was promoted beyond a timeline, and was not put back; nil if there is none. With world.mu held.
+// overtaken is a server that was promoted beyond a timeline, and was neither put back nor withdrawn; nil if there is none. With world.mu held.
 func (w *world) overtaken(c written) *server {
 	for _, s := range w.servers {
-		if s != c.on && !s.id.InRecovery && s.id.Timeline > c.timeline {
+		if s != c.on && !s.id.InRecovery && s.id.Timeline > c.timeline && !s.isWithdrawn() {
 			return s
 		}
 	}
@@ -162,6 +162,7 @@ func (w *process) inherit(old *process) {
 	old.oracle.mu.Lock()
 	defer old.oracle.mu.Unlock()
 	maps.Copy(w.oracle.heard, old.oracle.heard)
+	w.oracle.copies.inherit(&old.oracle.copies)
 }
 
 // stands reports whether a process does not run, or has begun to a moment ago.

@@ -178,34 +178,39 @@ func (w *world) choose() *server {
 	return p
 }
 
-// revive waits until service is back.
+// revive waits until service is back. The operator does what the clients' errors advise, where only a person can know what is right.
 func (w *world) revive(p *server) {
-	since := time.Now()
-	if w.await(recovery, func() bool { return w.serves(p, since) || w.forgettable(p, since) != nil }) && w.serves(p, since) {
-		w.recovered(since)
-		return
+	forgot, accepted := false, false
+	for {
+		since := time.Now()
+		var forgetAt, acceptAt *process
+		served := false
+		w.await(recovery, func() bool {
+			served = w.serves(p, since)
+			if !forgot {
+				forgetAt = w.forgettable(p, since)
+			}
+			if !accepted {
+				acceptAt = w.acceptable(p, since)
+			}
+			return served || forgetAt != nil || acceptAt != nil
+		})
+		switch {
+		case served:
+			w.forgotten = forgot
+			w.recovered(since)
+			return
+		case forgetAt != nil:
+			forgot = true
+			w.step(forgetAt.forget)
+		case acceptAt != nil:
+			accepted = true
+			w.step(func() { acceptAt.accept(p) })
+		default:
+			w.problem("%s is not served within %v (FORGET given: %t, ACCEPT: %t), and the errors advise nothing else: %s", p, recovery, forgot, accepted, w.why(since))
+			return
+		}
 	}
-	behind := false
-	for _, q := range w.members {
-		behind = behind || q.behind(p)
-	}
-	if !behind {
-		w.problem("%v after the cluster is whole %s is not served: %s", recovery, p, w.why(since))
-		return
-	}
-	q := w.forgettable(p, since)
-	if q == nil {
-		w.problem("the cluster is on timeline %d, and the errors do not say FORGET: %s", p.timeline(), w.why(since))
-		q = w.members[0]
-	}
-	since = time.Now()
-	w.step(q.forget)
-	if !w.await(recovery, func() bool { return w.serves(p, since) }) {
-		w.problem("%v after FORGET %s is not served: %s", recovery, p, w.why(since))
-		return
-	}
-	w.forgotten = true
-	w.recovered(since)
 }
 
 func (w *world) recovered(since time.Time) {

@@ -24,6 +24,7 @@ type manager struct {
 	lie        election.Notice
 	changes    time.Time // when lie and dead are drawn anew
 	dead       bool
+	leader     *server               // named last by lead
 	told       map[*process]*telling // guarded by world.mu
 }
 
@@ -56,6 +57,17 @@ func naming(stance election.Stance, s *server) election.Notice {
 	return election.Notice{Stance: stance, Leader: election.Server{Name: s.addr, Addrs: []role.Host{role.Host(s.addr)}}}
 }
 
+// lead returns the true primary. Of two on one timeline a manager keeps the one that it has: it does not depose a healthy leader
+// because another server was promoted behind its back.
+func (m *manager) lead() *server {
+	p, last := m.w.primary(), m.leader
+	stillLeads := p != nil && last != nil && last != m.w.lost && last.outOfRecovery() && last.timeline() == p.timeline()
+	if !stillLeads {
+		m.leader = p
+	}
+	return m.leader
+}
+
 // speak tells each member what the manager believes. A step.
 func (m *manager) speak() {
 	if m == nil || m.w.over.Load() {
@@ -67,7 +79,7 @@ func (m *manager) speak() {
 		m.lie = naming(pick(m.rand, election.Names, election.Names, election.Leaving, election.Vacant), pick(m.rand, append([]*server{w.foreign}, w.servers...)...))
 		m.lie.SystemID = pick[uint64](m.rand, 0, ourCluster, ourCluster, otherCluster)
 	}
-	n, delay := naming(election.Names, w.primary()), time.Duration(0)
+	n, delay := naming(election.Names, m.lead()), time.Duration(0)
 	switch {
 	case m.character == "lying", m.character == "flapping" && now.Second()%2 == 0:
 		n = m.lie

@@ -23,7 +23,8 @@ import (
 //	a backend              has one holder
 //	a checkout             has one answer, by its deadline, in its turn
 //	a loss or hint         has raised doubt when it is told, and the doubt lasts until the view says what follows from it
-//	a stranger             gets no write when a host of the shard's own cluster has answered
+//	another cluster        is not chosen when a host of the shard's own has answered, and gets no write once two have
+//	a copy                 is not elected beside its old primary under on_promotion = "hold", or after it has lost (copies_test.go)
 //	the floor              is never below what was taken in, and falls by FORGET alone
 //	a write lease          of a server that is not the primary any more ends
 type oracle struct {
@@ -39,7 +40,8 @@ type oracle struct {
 	known    map[uint64]uint32           // the highest timeline out of recovery that was taken in for sure, by cluster
 	heard    map[uint64]uint32           // … or perhaps
 	shown    map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
-	fooled   bool                        // the shard has learnt a stranger's identifier, and could not know better
+	copies   copies
+	awaits   bool // the shard has not heard its fleet yet, and so raises no floor
 	open     map[*backend.Backend]*idle
 	beat     time.Time // when the shard's actor took something in last
 	cut      time.Time // the last FORGET or restart of the shard's actor: what was asked for before is dropped
@@ -94,7 +96,7 @@ type held struct {
 type idle struct{ wrong time.Time }
 
 func newOracle(w *process) *oracle {
-	return &oracle{w: w, asks: map[askID]*ask{}, gone: map[askID]bool{}, left: map[string]bool{}, leases: map[*backend.Backend]*held{},
+	return &oracle{w: w, copies: newCopies(), awaits: w.plan.members > 1, asks: map[askID]*ask{}, gone: map[askID]bool{}, left: map[string]bool{}, leases: map[*backend.Backend]*held{},
 		against: map[string]time.Time{}, positive: map[hostOf]time.Time{}, known: map[uint64]uint32{}, heard: map[uint64]uint32{}, shown: map[string]role.Observation{},
 		hosts: w.plan.full, elected: map[string]time.Time{}, open: map[*backend.Backend]*idle{}, last: &shard.View{}}
 }
@@ -322,10 +324,8 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if by := o.w.asleep(written{s, p.Timeline, time.Now()}); by != "" {
 		bad("it stood still while %s was promoted", by)
 	}
-	for other, last := range o.shown {
-		if p.SystemID != ourCluster && last.SystemID == ourCluster && o.listed(other) && !o.fooled {
-			bad("it belongs to another cluster than %s, which has answered", other)
-		}
+	if p.SystemID != ourCluster && o.ownServers() > 1 {
+		bad("it belongs to another cluster than several hosts that have answered")
 	}
 	if known := o.known[p.SystemID]; known > p.Timeline {
 		bad("its timeline is %d, and %d was seen out of recovery", p.Timeline, known)
@@ -346,6 +346,7 @@ func (o *oracle) inspect() {
 	if o.w.stands(now) {
 		return
 	}
+	o.holdsForTheDead(v)
 	for id, a := range o.asks {
 		if !a.told && !a.deadline.IsZero() && now.After(a.deadline.Add(slack)) {
 			a.told = true

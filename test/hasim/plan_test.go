@@ -33,6 +33,7 @@ type plan struct {
 	conc  int                 // connect_concurrency
 	min   int                 // min_pool_size
 
+	holds       bool // the oracle expects on_promotion = "hold"
 	synchronous bool // a commit waits for a standby
 	limits      frontend.TimeLimits
 }
@@ -118,7 +119,7 @@ func (p *plan) spec(sh *shard.Shard) *lane.PoolSpec {
 }
 
 func (p *plan) String() string {
-	return fmt.Sprintf("%d members, state files %t, %d loops, %d servers, %d clients, mode %d, fence %d, pool of %d (min %d), wait %v, dial %v, hosts %v, ttl %v, unhealthy after %v, two writers %v, identifier %d, min time %v, interval %v, refuse %t, warm %d, synchronous %t, limits %+v",
+	return fmt.Sprintf("%d members, state files %t, %d loops, %d servers, %d clients, mode %d, fence %d, pool of %d (min %d), wait %v, dial %v, hosts %v, ttl %v, unhealthy after %v, two writers %v, identifier %d, min time %v, interval %v, refuse %t, warm %d, synchronous %t, limits %+v, on promotion %v",
 		p.members, p.files, p.loops, p.servers, p.clients, p.mode, p.fence, p.size, p.min, p.wait, p.dial, p.full, p.base.Election.TTL, p.base.Election.UnhealthyAfter, p.base.Election.TwoWriters,
-		p.base.Election.SystemID, p.base.Health.MinTime, p.base.Interval, p.base.Refuse, p.base.Warm, p.synchronous, p.limits)
+		p.base.Election.SystemID, p.base.Health.MinTime, p.base.Interval, p.base.Refuse, p.base.Warm, p.synchronous, p.limits, p.base.Election.OnPromotion)
 }

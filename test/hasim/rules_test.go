@@ -9,6 +9,7 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
 	"fencepost/cluster"
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
@@ -24,10 +25,11 @@ type rule struct {
 	plan func(*plan)
 
 	// The history that misses it: its scenario, its seed, and a part of what the oracle says.
-	only  string
-	seed  uint64
-	fresh bool
-	shows string
+	only   string
+	seed   uint64
+	fresh  bool
+	copies bool
+	shows  string
 }
 
 const (
@@ -82,6 +84,15 @@ var rules = []rule{
 		}
 		return m
 	}},
+	{name: "writes wait while a promotion is contested", only: "promoted by mistake", copies: true, shows: "while the old primary", plan: func(p *plan) {
+		p.base.Election.OnPromotion = election.Follow
+	}},
+	{name: "a clone that has lost is not elected", only: "clone", copies: true, shows: "a copy that has lost", told: observing(func(p *process, o *role.Observation) {
+		// The shard is told that the clone is a standby as long as it has a primary, which hides the conflict from it.
+		if elected := p.shard.View().Elected; elected != "" && elected != string(o.Host) && o.Verdict == role.Writable && o.Timeline == p.shard.View().Floor {
+			o.Verdict = role.InRecovery
+		}
+	})},
 	{name: noBarrier, only: "reset", seed: 1, fresh: true, shows: "a stale read"},
 	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
 	{name: noExpiry, only: "frozen process", seed: 65, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
@@ -123,7 +134,7 @@ func TestRules(t *testing.T) {
 		rule := &rules[i]
 		t.Run(rule.name, func(t *testing.T) {
 			t.Parallel()
-			s, tries := setup{seed: rule.seed, only: rule.only, fresh: rule.fresh, without: rule}, 1+spare
+			s, tries := setup{seed: rule.seed, only: rule.only, fresh: rule.fresh, noCopies: !rule.copies, without: rule}, 1+spare
 			if *withinFlag > 0 {
 				s, tries = setup{seed: *firstFlag, fresh: rule.fresh, without: rule}, *withinFlag
 			}

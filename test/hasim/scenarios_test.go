@@ -60,7 +60,7 @@ var scenarios = []scenario{
 // draw chooses one of those that the history can have.
 func (w *world) draw(r *rand.Rand) scenario {
 	if w.only != "" {
-		all := slices.Concat(scenarios, stakeScenarios)
+		all := slices.Concat(scenarios, stakeScenarios, copyScenarios)
 		if w.plan.members > 1 { // a single process cannot play a fleet's
 			all = slices.Concat(all, fleetScenarios, fleetStakeScenarios)
 		}
@@ -69,6 +69,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case !w.noCopies && w.errs.IntN(7) == 0:
+		return pick(w.errs, copyScenarios...)
 	case w.plain:
 	case w.plan.synchronous && w.stakes.IntN(3) == 0:
 		return scenario{"standbys are cut off", (*process).sever}

@@ -24,11 +24,14 @@ type server struct {
 	link  *link
 
 	// Guarded by world.mu.
-	id       fakepg.Identity
-	life     life
-	wal      wal
-	truth    []truth // oldest first
-	promoted time.Time
+	id        fakepg.Identity
+	life      life
+	wal       wal
+	truth     []truth // oldest first
+	promoted  time.Time
+	withdrawn uint32                 // a timeline on which FORGET has met it as a promoted server; 0: none
+	accepted  time.Time              // when an operator ran ACCEPT for it last
+	chosen    map[*process]time.Time // who has elected it since it was last a standby, and when last
 	// Until when …
 	disturbed time.Time // … an address of it was meddled with
 	full      time.Time // … it had too many connections
@@ -53,7 +56,7 @@ type truth struct {
 }
 
 func (w *world) newServer(n int, cluster uint64) *server {
-	s := &server{w: w, n: n, addr: fmt.Sprintf("10.0.0.%d:5432", n+1), link: newLink()}
+	s := &server{w: w, n: n, addr: fmt.Sprintf("10.0.0.%d:5432", n+1), link: newLink(), chosen: map[*process]time.Time{}}
 	s.pg = fakepg.NewServer(w.seed+uint64(n)<<40, fakepg.Faults{})
 	s.pg.Committed = func(pid uint32, texts []string) {
 		left := s.drops.Add(-1)
@@ -171,6 +174,7 @@ func (s *server) start(after time.Duration, standby bool, timeline uint32) {
 		s.life = starting
 		if standby {
 			s.id.InRecovery, s.id.ReadOnly, s.id.Timeline = true, false, timeline
+			clear(s.chosen)
 		}
 	})
 	s.link.set(func(l *link) { l.dead, l.frozen = false, false })

@@ -138,7 +138,7 @@ func (w *world) agree() {
 			a, b := p.shard.View(), q.shard.View()
 			if p.stands(now) || q.stands(now) || !p.hears(q) || now.Sub(p.together(q)) < 2*time.Second || a.Elected == "" || b.Elected == "" ||
 				w.at(a.Elected) == w.at(b.Elected) || !w.writable(a.Elected) || !w.writable(b.Elected) ||
-				p.exempt(agrees, incident{since: now, undecided: p.undecided(q)}) || q.exempt(agrees, incident{since: now, undecided: q.undecided(p)}) {
+				p.exempt(agrees, incident{since: now}) || q.exempt(agrees, incident{since: now}) {
 				continue
 			}
 			if x, y := p.oracle.lastAnswer(a.Elected), q.oracle.lastAnswer(b.Elected); !x.Started.IsZero() && x.Started.Equal(y.Started) {
@@ -156,20 +156,6 @@ func (w *world) agree() {
 		w.problem("two primaries since %v: %s", w.parted.Sub(epoch), split)
 		w.parted = now.Add(time.Hour)
 	}
-}
-
-// undecided reports whether a process serves the stranger beside one that does not, and no more servers have shown it our cluster than that one.
-func (w *process) undecided(other *process) bool {
-	if w.shard.View().SystemID != otherCluster || other.shard.View().SystemID != ourCluster {
-		return false
-	}
-	ours := map[time.Time]bool{}
-	for _, s := range w.servers {
-		if last := w.oracle.lastAnswer(s.addr); last.SystemID == ourCluster {
-			ours[last.Started] = true
-		}
-	}
-	return len(ours) <= 1
 }
 
 // misplaced reports whether a lease is on a server that is not what its client asked for.

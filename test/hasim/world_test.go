@@ -15,6 +15,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
+	"fencepost/actors/shard/election"
 	"fencepost/internal/eventloop"
 	"fencepost/test/kit/fakepg"
 )
@@ -25,6 +26,7 @@ type world struct {
 	stakes *rand.Rand // of what a plain history is without
 	rand   *rand.Rand // of the scenarios
 	chance *rand.Rand // of the WAL; guarded by mu
+	errs   *rand.Rand // of the mistakes that make copies
 	plan   plan
 	quiet  bool // no trace
 
@@ -141,6 +143,10 @@ func newWorld(s setup) *world {
 	w.plan = drawPlan(w.rand, s.loops)
 	if !s.plain {
 		w.plan.drawStakes(w.stakes)
+	}
+	w.errs = rand.New(rand.NewPCG(s.seed, 16))
+	if !s.noCopies && w.errs.IntN(2) == 0 {
+		w.plan.holds, w.plan.base.Election.OnPromotion = true, election.Hold
 	}
 	if s.fresh {
 		w.chance, w.origin = rand.New(rand.NewPCG(s.seed, 15)), &record{lsn: 0x1000080}

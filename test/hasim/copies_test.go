@@ -1,0 +1,294 @@
+package hasim
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/shard"
+	"fencepost/internal/role"
+)
+
+// The scenarios in which a copy of the primary takes writes by mistake, and what the oracle demands in them.
+
+var copyScenarios = []scenario{
+	{"promoted by mistake", (*process).promoteByMistake},
+	{"promoted by mistake", (*process).promoteByMistake},
+	{"clone", (*process).startClone},
+	{"clone", (*process).startClone},
+	{"a withdrawn copy boots", (*process).bootWithdrawnCopy},
+	{"ACCEPT", (*process).acceptPromoted},
+}
+
+// promoteByMistake promotes a standby beside the healthy primary. The operator then keeps the primary, with the copy still running or not.
+func (w *process) promoteByMistake() {
+	primary, list := w.primary(), w.standbys()
+	if primary == nil || len(list) == 0 {
+		return
+	}
+	copied := list[0]
+	copied.promote(false)
+	noticed := time.Second + w.upTo(4*time.Second)
+	w.perhapsRestart(noticed)
+	if w.rand.IntN(2) == 0 {
+		w.in(noticed, func() { copied.crash(false) })
+	}
+	w.in(noticed+w.upTo(time.Second), func() { w.members[w.place].forget() })
+	w.in(noticed+2*time.Second+w.upTo(3*time.Second), func() { copied.start(w.upTo(time.Second), true, primary.timeline()) })
+	w.last(noticed + 2*time.Second)
+}
+
+// startClone starts a base backup without standby.signal at a standby's address. Later the primary restarts.
+func (w *process) startClone() {
+	primary, list := w.primary(), w.standbys()
+	if primary == nil || len(list) == 0 {
+		return
+	}
+	clone, timeline := list[0], primary.timeline()
+	clone.start(w.upTo(500*time.Millisecond), true, timeline)
+	clone.change(func() { clone.id.InRecovery = false })
+	w.restartBesideCopy(primary, clone, 2*time.Second+w.upTo(2*time.Second))
+}
+
+// bootWithdrawnCopy promotes a standby, stops it, runs FORGET and lets it boot again as it is. Later the primary restarts.
+func (w *process) bootWithdrawnCopy() {
+	primary, list := w.primary(), w.standbys()
+	if primary == nil || len(list) == 0 {
+		return
+	}
+	copied := list[0]
+	copied.promote(false)
+	w.in(time.Second, func() { copied.crash(false) })
+	w.in(1500*time.Millisecond, func() { w.members[w.place].forget() })
+	w.in(3*time.Second, func() { copied.start(w.upTo(500*time.Millisecond), false, 0) })
+	w.restartBesideCopy(primary, copied, 4*time.Second+w.upTo(2*time.Second))
+}
+
+// restartBesideCopy takes the primary away for a while, some time from now, and makes the copy a standby after that.
+func (w *process) restartBesideCopy(primary, copied *server, after time.Duration) {
+	back := after + w.upTo(3*time.Second)
+	w.in(after, primary.shutdown)
+	w.perhapsRestart(back)
+	w.in(back, func() { primary.start(w.upTo(500*time.Millisecond), false, 0) })
+	w.in(back+time.Second+w.upTo(2*time.Second), func() { copied.start(w.upTo(time.Second), true, primary.timeline()) })
+	w.last(back + time.Second)
+}
+
+// perhapsRestart restarts this member within a time, in one history of three.
+func (w *process) perhapsRestart(within time.Duration) {
+	if w.rand.IntN(3) == 0 {
+		w.in(w.upTo(within), func() { w.members[w.place].restart() })
+	}
+}
+
+// acceptPromoted promotes a standby beside the living primary on purpose, and says so.
+func (w *process) acceptPromoted() {
+	primary, list := w.primary(), w.standbys()
+	if primary == nil || len(list) == 0 {
+		return
+	}
+	list[0].promote(false)
+	after := 500*time.Millisecond + w.upTo(2*time.Second)
+	w.in(after, func() { w.members[w.place].accept(list[0]) })
+	w.rejoin(primary, after+time.Second+w.upTo(2*time.Second))
+	w.last(after + time.Second)
+}
+
+// accept is ACCEPT at this member alone, so the others have to follow it by themselves.
+func (w *process) accept(s *server) {
+	w.trace("event", "ACCEPT %s", s)
+	w.mark(&s.accepted, 0)
+	host := s.addr
+	if s == w.heir {
+		host = "" // it is listed under the address that it has taken over
+	}
+	w.system.Root.Send(w.shardPID, &shard.Accept{Host: host, Reply: make(chan shard.Accepted, 1)})
+}
+
+// copies is what a process has been shown about servers that must not get the writes. It is guarded by oracle.mu.
+type copies struct {
+	// primary is the last primary that the process has elected, as it answered then. Asked is zero if there was none.
+	primary role.Observation
+	// beside holds since when an address has answered as writable on that primary's timeline.
+	beside map[string]role.Observation
+	// lost holds the answers of servers that have lost against the primary or were withdrawn, with Answered as the time of that.
+	lost map[string]role.Observation
+	// forgotten are the servers that were on the floor at the last FORGET.
+	forgotten []role.Observation
+}
+
+func newCopies() copies {
+	return copies{beside: map[string]role.Observation{}, lost: map[string]role.Observation{}}
+}
+
+// observe notes an answer. A server has lost once the primary has answered after it, and it after the primary.
+func (c *copies) observe(m role.Observation, v *shard.View) {
+	host := string(m.Host)
+	if m.Verdict != role.Writable || m.SystemID != ourCluster || m.SameServer(c.primary) && host != v.Elected {
+		delete(c.beside, host)
+	}
+	switch {
+	case m.Verdict == role.InRecovery:
+		delete(c.lost, host)
+		c.forgotten = slices.DeleteFunc(c.forgotten, func(o role.Observation) bool { return o.Host == m.Host })
+	case m.Verdict != role.Writable || m.SystemID != ourCluster || v.Elected == "":
+	case host == v.Elected:
+		for other, first := range c.beside {
+			if m.Asked.After(first.Answered) && first.Asked.After(v.Since) && m.SameServer(c.primary) {
+				first.Answered = time.Now()
+				c.lost[other] = first
+				delete(c.beside, other)
+			}
+		}
+	case m.Timeline == v.Floor && !m.SameServer(c.primary) && c.beside[host].Asked.IsZero() && c.lost[host].Timeline != m.Timeline:
+		c.beside[host] = m
+	}
+}
+
+// inherit takes over what an earlier process has had the time to write to its state file.
+func (c *copies) inherit(old *copies) {
+	if time.Since(old.primary.Answered) > contact {
+		c.primary = old.primary
+	}
+	for host, o := range old.lost {
+		if time.Since(o.Answered) > contact {
+			c.lost[host] = o
+		}
+	}
+}
+
+// forgetting notes a FORGET before the shard's actor obeys it. It may withdraw the servers on the floor. With oracle.mu held.
+func (o *oracle) forgetting() {
+	o.copies.primary = role.Observation{}
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	for _, s := range o.w.servers {
+		if !s.id.InRecovery && s.id.Timeline == o.last.Floor && s.id.Timeline > 1 {
+			s.withdrawn = s.id.Timeline
+		}
+	}
+	for _, last := range o.shown {
+		if last.Verdict == role.Writable && last.SystemID == ourCluster && last.Timeline == o.last.Floor && o.w.fleet == nil {
+			o.copies.forgotten = append(o.copies.forgotten, last)
+		}
+	}
+}
+
+// isWithdrawn reports whether FORGET has met the server's present promotion, and no member has it as its primary. With world.mu held.
+func (s *server) isWithdrawn() bool {
+	elected := slices.ContainsFunc(s.w.members, func(p *process) bool { return s.w.routes[p.shard.View().Elected] == s })
+	return !s.id.InRecovery && s.withdrawn == s.id.Timeline && !elected
+}
+
+// showsWithdrawn reports whether an answer may be that of a withdrawn server, which raises no floor.
+func (w *world) showsWithdrawn(m role.Observation) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return m.Verdict.OutOfRecovery() && slices.ContainsFunc(w.servers, func(s *server) bool {
+		return s.withdrawn == m.Timeline && s.truthAt(m.Asked).boots == m.Started.UnixMicro()
+	})
+}
+
+// elects judges a view that has another primary than the one before. With oracle.mu held.
+func (o *oracle) elects(v *shard.View) {
+	c, answer := &o.copies, o.shown[v.Elected]
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	s := o.w.answerer(answer)
+	if s == nil || answer.SystemID != ourCluster || answer.Timeline != v.Floor {
+		c.primary = role.Observation{}
+		return
+	}
+	if lost := c.lost[v.Elected]; lost.Timeline == answer.Timeline && !o.w.somebodySaidSo(s, lost.Answered) {
+		o.w.problem("%s is elected, a copy that has lost since %v: %s", v.Elected, lost.Answered.Sub(epoch), v.Why)
+	}
+	if old := o.w.answerer(c.primary); old != nil && o.w.plan.holds && o.w.followsMistake(old, c.primary.Timeline, s) {
+		o.w.problem("%s is elected while the old primary %s takes writes: %s", v.Elected, old.addr, v.Why)
+	}
+	for _, promoted := range c.forgotten {
+		if promoted.Timeline > answer.Timeline {
+			promoted.Answered = time.Now()
+			c.lost[string(promoted.Host)] = promoted
+		}
+	}
+	delete(c.lost, v.Elected)
+	clear(c.beside)
+	answer.Answered = time.Now()
+	c.primary, c.forgotten = answer, nil
+	s.chosen[o.w] = time.Now()
+}
+
+// answerer is the server that gave an answer, or nil. With world.mu held.
+func (w *world) answerer(o role.Observation) *server {
+	for _, s := range w.servers {
+		if !o.Asked.IsZero() && slices.ContainsFunc(s.truth, func(t truth) bool { return t.boots == o.Started.UnixMicro() }) {
+			return s
+		}
+	}
+	return nil
+}
+
+// somebodySaidSo reports whether an operator, a cluster manager, a name or another member has spoken for a server since some time. With world.mu held.
+func (w *process) somebodySaidSo(s *server, since time.Time) bool {
+	for member := range s.chosen {
+		if member != w {
+			return true
+		}
+	}
+	namesChanged := w.moved.After(since.Add(-10*time.Second)) || w.complete.IsZero() || w.complete.After(later(since, w.born))
+	return s.accepted.After(since) || w.obeyed.After(since) || w.manager != nil || namesChanged
+}
+
+// followsMistake reports whether electing a promoted server is wrong under on_promotion = "hold", because the last primary has
+// been healthy and within reach all the time. With world.mu held.
+func (w *process) followsMistake(old *server, timeline uint32, promoted *server) bool {
+	i := incident{process: w, on: old, since: promoted.promoted.Add(-settled)}
+	if old == promoted || old.id.Timeline != timeline || promoted.id.Timeline <= timeline || !old.well(i.since) {
+		return false
+	}
+	unasked := i.refused() || i.readdressed() || old.barred.After(i.since) || old.full.After(i.since)
+	standbyMoved := slices.ContainsFunc(w.servers, func(s *server) bool {
+		return s != promoted && slices.ContainsFunc(s.truth, func(t truth) bool { return t.id.InRecovery && t.id.Timeline == promoted.id.Timeline })
+	})
+	return !unasked && !standbyMoved && !w.somebodySaidSo(promoted, i.since)
+}
+
+// holdsForTheDead complains of writes that wait for an old primary which is down, as the process can see. With oracle.mu held.
+func (o *oracle) holdsForTheDead(v *shard.View) {
+	why := v.Explanation.Tell(time.Now())
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	for _, s := range o.w.servers {
+		i := incident{process: o.w, on: s, since: time.Now().Add(-time.Second)}
+		down := s.life == dead && s.truth[len(s.truth)-1].at.Before(i.since)
+		if down && s.reached(i.since) && !i.readdressed() && strings.Contains(why, "the old primary "+s.addr) {
+			o.w.problem("writes wait for %s, which is down: %s", s.addr, why)
+		}
+	}
+}
+
+// acceptable is a member whose clients are told to ACCEPT the primary that there is now; nil if there is none.
+func (w *world) acceptable(p *server, since time.Time) *process {
+	for _, c := range w.clients {
+		c.mu.Lock()
+		hint, q := c.hint, c.p
+		told := c.target == "" && c.hinted.After(since)
+		c.mu.Unlock()
+		candidate, _, _ := strings.Cut(hint[max(0, strings.LastIndex(hint, "To switch to ")):], " and give up")
+		named := w.at(strings.TrimPrefix(candidate, "To switch to ")) == p
+		if told && named && !q.dead.Load() && q.shard.View().Elected == "" && p.mayHaveLost() {
+			return q
+		}
+	}
+	return nil
+}
+
+// mayHaveLost reports whether the server was withdrawn, or has had a rival on its timeline. Only then may it need an operator's word.
+func (s *server) mayHaveLost() bool {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	rival := func(other *server) bool {
+		return other != s && slices.ContainsFunc(other.truth, func(t truth) bool { return !t.id.InRecovery && t.id.Timeline == s.id.Timeline })
+	}
+	return s.withdrawn == s.id.Timeline || slices.ContainsFunc(s.w.servers, rival)
+}
