@@ -15,6 +15,7 @@ type Fencepost struct {
 	ListenBacklog int `key:"listen_backlog" default:"4096" min:"1" max:"65535" unit:"connections" reload:"restart"`
 	// Addresses or networks of load balancers, such as "10.0.1.0/28". Their connections must begin with a PROXY header, version 1
 	// or 2, whose address is then the client's. Whoever connects from there can claim any address. A header from elsewhere is refused.
+	// On admin_http the header is optional, and its address is not used.
 	ProxyProtocolNetworks []string `key:"proxy_protocol_networks" default:"" reload:"yes"`
 	// Directory of the Unix socket .s.PGSQL.<listen_port>. "" is none; a name that starts with @ is in Linux's abstract
 	// namespace.

@@ -20,6 +20,8 @@ const (
 	maxProxyLine = 107
 	// MaxProxyBlock is how many bytes of addresses and TLVs a header of version 2 may have. The protocol allows 65535; balancers send a few hundred.
 	MaxProxyBlock = 4096
+	// MaxProxyHeader is the length in bytes of the longest header that ParseProxyHeader accepts.
+	MaxProxyHeader = proxyHead + MaxProxyBlock
 
 	commandLocal, commandProxy = 0x20, 0x21 // with the version
 

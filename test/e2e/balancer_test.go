@@ -257,3 +257,38 @@ func TestProxyHeaderAndFloods(t *testing.T) {
 	must(t, oldest.write([]byte(loginPacket())))
 	oldest.hears(t, "the oldest of all", loggedIn)
 }
+
+// AWS and Azure send the header on health checks too, also in front of TLS.
+func TestHealthCheckWithAHeader(t *testing.T) {
+	t.Parallel()
+	n, db := newDatabase(t, "18")
+	lines := tlsLines("allow", testcert.New(t).Issue("fencepost", nil), "proxy_protocol_networks = []")
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "log_pooler_errors") })
+	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, lines: lines})}
+	l.command("SHOW VERSION") // Once the console answers, the HTTP port is open too.
+	ready := func(header string, secure bool) string {
+		nc, err := dialerFrom(balancerAddr).Dial("tcp", l.pooler.HTTP)
+		must(t, err)
+		defer nc.Close()
+		must(t, nc.SetDeadline(time.Now().Add(patience)))
+		var c net.Conn = &prefixed{nc, header}
+		if secure {
+			c = tls.Client(c, &tls.Config{InsecureSkipVerify: true})
+		}
+		_, err = fmt.Fprint(c, "GET /readyz HTTP/1.1\r\nHost: member\r\n\r\n")
+		must(t, err)
+		line, err := bufio.NewReader(c).ReadString('\n')
+		must(t, err)
+		return strings.TrimSpace(line)
+	}
+	same(t, "a balancer that is not listed", ready(headerLocal, false), "HTTP/1.1 400 Bad Request")
+	await(t, "the line in the log", func() bool { return strings.Contains(l.pooler.Log(), refusedHeader) })
+
+	l.pooler.rewrite(t, func(s string) string { return replaceLine(s, "proxy_protocol_networks", balancerListed) })
+	l.reload()
+	for _, header := range []string{"", headerLocal, headerOf("192.0.2.1:1"), "PROXY TCP4 192.0.2.1 10.0.0.9 1 6433\r\n"} {
+		for _, secure := range []bool{false, true} {
+			same(t, fmt.Sprintf("%q, TLS %t", header, secure), ready(header, secure), "HTTP/1.1 200 OK")
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"fencepost/internal/tlsconf"
+	"fencepost/internal/wire"
 )
 
 // guard asks for what the settings demand. Probes of health have no credentials, and learn nothing worth keeping from them.
@@ -93,7 +94,7 @@ func (s *Server) access(r *http.Request) int {
 // eitherListener serves HTTP and HTTPS on one port, so that probes stay plain and a RELOAD can turn TLS on.
 type eitherListener struct {
 	net.Listener
-	keeper *tlsconf.Keeper
+	server *Server
 }
 
 func (l eitherListener) Accept() (net.Conn, error) {
@@ -101,7 +102,8 @@ func (l eitherListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &eitherConn{peeked: peeked{c, bufio.NewReaderSize(c, 16)}, config: l.keeper.Config()}, nil
+	reader := bufio.NewReaderSize(c, wire.MaxProxyHeader)
+	return &eitherConn{peeked: peeked{c, reader}, server: l.server, config: l.server.TLS.Config()}, nil
 }
 
 type peeked struct {
@@ -111,23 +113,42 @@ type peeked struct {
 
 func (p peeked) Read(b []byte) (int, error) { return p.reader.Read(b) }
 
-// eitherConn decides by its first byte, within the first Read and so within net/http's deadline for the header.
+// eitherConn finds out from its first bytes whether it has a PROXY header, and whether it speaks TLS. It does so in the first Read,
+// which runs on the connection's own goroutine and under net/http's deadline. In Accept or RemoteAddr a silent peer would block others.
 type eitherConn struct {
 	peeked
+	server  *Server
 	config  *tls.Config // of clients; nil: no TLS
 	decided bool
+	failure error // why the first bytes could not be read or were refused; every Read returns it
+	relayed bool  // the connection began with a PROXY header
 	secure  *tls.Conn
 }
 
-func (c *eitherConn) Read(b []byte) (int, error) {
+func (c *eitherConn) decide() error {
 	const handshakeRecord = 0x16
+	relayed, err := c.server.skipProxyHeader(c.reader, c.RemoteAddr())
+	if err != nil {
+		return err
+	}
+	c.relayed = relayed
+	first, err := c.reader.Peek(1)
+	if err != nil {
+		return err
+	}
+	if first[0] == handshakeRecord && c.config != nil {
+		c.secure = tls.Server(c.peeked, forHTTP(c.config))
+	}
+	return nil
+}
+
+func (c *eitherConn) Read(b []byte) (int, error) {
 	if !c.decided {
 		c.decided = true
-		if first, err := c.reader.Peek(1); err != nil {
-			return 0, err
-		} else if first[0] == handshakeRecord && c.config != nil {
-			c.secure = tls.Server(c.peeked, forHTTP(c.config))
-		}
+		c.failure = c.decide()
+	}
+	if c.failure != nil {
+		return 0, c.failure
 	}
 	if c.secure != nil {
 		return c.secure.Read(b)

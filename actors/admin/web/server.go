@@ -23,6 +23,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/prose"
 	"fencepost/internal/metrics"
+	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
 )
@@ -44,6 +45,8 @@ type Server struct {
 	http     *http.Server
 	listener net.Listener
 	served   chan struct{} // closed when the goroutine that accepts has ended
+
+	refusedHeaders seldom.Shared // limits the log lines about refused PROXY headers
 }
 
 // NewServer makes the HTTP server of a process: Listen opens its port, Serve begins to answer.
@@ -103,7 +106,7 @@ func (s *Server) Serve() {
 	s.served = make(chan struct{})
 	go func() { // ended by Stop
 		defer close(s.served)
-		if err := s.http.Serve(eitherListener{l, s.TLS}); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.http.Serve(eitherListener{l, s}); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Error().Err(err).Msg("http server failed")
 		}
 	}()
@@ -224,11 +227,11 @@ func (s *Server) Handler(loopback bool) http.Handler {
 	mux.HandleFunc("GET /readyz", s.readyz)
 	s.routePages(mux)
 	if loopback {
-		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+		mux.HandleFunc("GET /debug/pprof/", unlessRelayed(pprof.Index))
+		mux.HandleFunc("GET /debug/pprof/cmdline", unlessRelayed(pprof.Cmdline))
+		mux.HandleFunc("GET /debug/pprof/profile", unlessRelayed(pprof.Profile))
+		mux.HandleFunc("GET /debug/pprof/symbol", unlessRelayed(pprof.Symbol))
+		mux.HandleFunc("GET /debug/pprof/trace", unlessRelayed(pprof.Trace))
 	}
 	return s.guard(mux)
 }

@@ -27,7 +27,7 @@ const (
 
 // showsTexts reports whether a request that guard has let in may see statements and the addresses of clients: behind the password or a
 // certificate, or on a loopback address. There the request must name that address, too. Another name is a proxy's in front of this port,
-// or that of a foreign page which has pointed its DNS here.
+// or that of a foreign page which has pointed its DNS here. A PROXY header shows a proxy, too.
 func (s *Server) showsTexts(r *http.Request) bool {
 	if f := &s.ops.Config().Fencepost; f.AdminHTTPCert || f.AdminHTTPPassword.IsSet() {
 		return s.access(r) == http.StatusOK // a reload may have come between
@@ -37,7 +37,7 @@ func (s *Server) showsTexts(r *http.Request) bool {
 		host = name
 	}
 	addr, _ := netip.ParseAddr(strings.Trim(host, "[]")) // a name is no loopback address
-	return s.loopback && (addr.IsLoopback() || strings.EqualFold(host, "localhost"))
+	return s.loopback && !relayed(r) && (addr.IsLoopback() || strings.EqualFold(host, "localhost"))
 }
 
 // listHolders adds the oldest holders to a page.
