@@ -217,8 +217,8 @@ func TestPostgresOtherIdentityQueries(t *testing.T) {
 				t.Errorf("it was tried %d times", n)
 			}
 			must(t, c.Primary().Exec(ctx, `CREATE FUNCTION pg_catalog.aurora_db_instance_identifier() RETURNS varchar LANGUAGE sql AS $$SELECT 'b'::varchar$$`,
-				`CREATE FUNCTION pg_catalog.aurora_replica_status(OUT server_id text, OUT session_id text, OUT replica_lag_in_msec float8)
-				RETURNS SETOF record LANGUAGE sql AS $$VALUES ('a', 'x-y-z', 21.5::float8), ('b', 'MASTER_SESSION_ID', 12.5)$$`))
+				`CREATE FUNCTION pg_catalog.aurora_replica_status(OUT server_id text, OUT session_id text, OUT replica_lag_in_msec float8, OUT last_update_timestamp timestamptz)
+				RETURNS SETOF record LANGUAGE sql AS $$VALUES ('a', 'x-y-z', 21.5::float8, now()), ('b', 'MASTER_SESSION_ID', 12.5, NULL)$$`))
 			check("Aurora", 0, true)
 			// Aurora lacks functions that the query for PostgreSQL calls.
 			must(t, c.Primary().Exec(ctx, "REVOKE EXECUTE ON FUNCTION pg_current_wal_insert_lsn() FROM PUBLIC"))

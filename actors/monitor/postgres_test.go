@@ -123,9 +123,9 @@ func TestAuroraQueries(t *testing.T) {
 		c := cluster(t, pgcluster.Options{Version: version, Conf: map[string]string{"allow_system_table_mods": "on"}})
 		say := func(writer string) {
 			must(t, c.Primary().Exec(ctx, `CREATE OR REPLACE FUNCTION pg_catalog.aurora_db_instance_identifier() RETURNS varchar LANGUAGE sql AS $$SELECT 'b'::varchar$$`,
-				`CREATE OR REPLACE FUNCTION pg_catalog.aurora_replica_status(OUT server_id text, OUT session_id text, OUT replica_lag_in_msec float8)
-				RETURNS SETOF record LANGUAGE sql AS $$VALUES ('a', CASE WHEN 'a' = '`+writer+`' THEN 'MASTER_SESSION_ID' ELSE 'x-y-z' END, 21.5::float8),
-				('b', CASE WHEN 'b' = '`+writer+`' THEN 'MASTER_SESSION_ID' ELSE 'x-y-z' END, 12.5)$$`))
+				`CREATE OR REPLACE FUNCTION pg_catalog.aurora_replica_status(OUT server_id text, OUT session_id text, OUT replica_lag_in_msec float8, OUT last_update_timestamp timestamptz)
+				RETURNS SETOF record LANGUAGE sql AS $$VALUES ('a', CASE WHEN 'a' = '`+writer+`' THEN 'MASTER_SESSION_ID' ELSE 'x-y-z' END, 21.5::float8, now()),
+				('b', CASE WHEN 'b' = '`+writer+`' THEN 'MASTER_SESSION_ID' ELSE 'x-y-z' END, 12.5, NULL)$$`))
 		}
 		say("a")
 		s := watch(t, config(c.Primary()))

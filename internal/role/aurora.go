@@ -24,11 +24,18 @@ const (
 const (
 	auroraHead = `WITH self AS MATERIALIZED (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery,` +
 		` pg_catalog.aurora_db_instance_identifier() AS id),` +
-		` status AS MATERIALIZED (SELECT server_id, session_id, replica_lag_in_msec FROM pg_catalog.aurora_replica_status())` +
+		` status AS MATERIALIZED (SELECT server_id, session_id, replica_lag_in_msec, last_update_timestamp FROM pg_catalog.aurora_replica_status())` +
 		` SELECT 'aurora', self.in_recovery OR NOT EXISTS (SELECT FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.=) 'MASTER_SESSION_ID'),` +
 		readOnlyColumns + ` `
 
-	auroraTail = `, self.id, (SELECT pg_catalog.string_agg(server_id, ' ' ORDER BY server_id) FROM status), NULL,` +
+	// instanceExists leaves out deleted instances. Aurora keeps their rows and stops updating them; Amazon's own drivers drop a row
+	// after 300 s, too. The writer and the instance that answers exist whatever their rows say, and the latter's may have no timestamp.
+	instanceExists = `last_update_timestamp IS NULL` +
+		` OR last_update_timestamp OPERATOR(pg_catalog.>=) (pg_catalog.now() OPERATOR(pg_catalog.-) '300 seconds'::pg_catalog.interval)` +
+		` OR session_id OPERATOR(pg_catalog.=) 'MASTER_SESSION_ID'` +
+		` OR server_id OPERATOR(pg_catalog.=) self.id`
+
+	auroraTail = `, self.id, (SELECT pg_catalog.string_agg(server_id, ' ' ORDER BY server_id) FROM status WHERE ` + instanceExists + `), NULL,` +
 		` (SELECT (pg_catalog.max(replica_lag_in_msec) OPERATOR(pg_catalog.*) 1000)::bigint FROM status WHERE server_id OPERATOR(pg_catalog.=) self.id AND session_id OPERATOR(pg_catalog.<>) 'MASTER_SESSION_ID'),` +
 		` NULL, pg_catalog.pg_backend_pid(),` + startColumn + `, NULL, NULL, NULL FROM self`
 )
@@ -46,7 +53,7 @@ func (id Identity) Unchanged(row [][]byte) bool {
 // other instances. Members of a fleet do not tell it each other.
 type Roster struct {
 	Self string // the instance that was asked
-	All  string // the cluster's, with blanks between them: an Observation stays comparable
+	All  string // the cluster's that are not deleted, with blanks between them: an Observation stays comparable
 }
 
 // Instances are those of All.

@@ -21,11 +21,12 @@ func (g *group) asAurora(prefix string) {
 	for _, db := range []string{"postgres", g.db} {
 		must(g.t, g.node.ExecIn(g.t.Context(), db,
 			`CREATE FUNCTION pg_catalog.aurora_db_instance_identifier() RETURNS varchar LANGUAGE sql AS $$SELECT current_setting('aurora.self')::varchar$$`,
-			`CREATE FUNCTION pg_catalog.aurora_replica_status(OUT server_id text, OUT session_id text, OUT replica_lag_in_msec real) RETURNS SETOF record
-			LANGUAGE plpgsql AS $$BEGIN
+			`CREATE FUNCTION pg_catalog.aurora_replica_status(OUT server_id text, OUT session_id text, OUT replica_lag_in_msec real, OUT last_update_timestamp timestamptz)
+			RETURNS SETOF record LANGUAGE plpgsql AS $$BEGIN
 				IF current_database() <> 'postgres' THEN RAISE LOG 'status asked by a pool'; END IF;
 				RETURN QUERY SELECT id, CASE WHEN id = current_setting('aurora.self') AND NOT pg_is_in_recovery() THEN 'MASTER_SESSION_ID' ELSE 'uuid' END,
-					15::real FROM unnest(string_to_array(current_setting('aurora.all'), ' ')) id;
+					15::real, CASE WHEN id <> current_setting('aurora.self') THEN now() END
+					FROM unnest(string_to_array(current_setting('aurora.all'), ' ')) id;
 			END$$`,
 			`ALTER FUNCTION pg_last_wal_receive_lsn() RENAME TO old_receive`,
 			`CREATE FUNCTION pg_catalog.pg_last_wal_receive_lsn() RETURNS pg_lsn LANGUAGE plpgsql AS $$BEGIN RAISE feature_not_supported; END$$`))
