@@ -76,9 +76,9 @@ const (
 
 var sourceForms = map[string]sourceForm{
 	"patroni":            {"8008", "", "interval no_reads", tlsKeys},
-	"patroni+etcd3":      {"2379", "scope", "no_reads", tlsKeys},
-	"patroni+consul":     {"8500", "scope", "no_reads", tlsKeys},
-	"patroni+kubernetes": {"", "scope", kubeOptions + " no_reads scope_label labels use_endpoints", "kubeconfig"},
+	"patroni+etcd3":      {"2379", "scope", "no_reads group", tlsKeys},
+	"patroni+consul":     {"8500", "scope", "no_reads group", tlsKeys},
+	"patroni+kubernetes": {"", "scope", kubeOptions + " no_reads scope_label labels use_endpoints group", "kubeconfig"},
 	"cloudnativepg":      {"", "cluster", kubeOptions, "kubeconfig"},
 	"stolon+etcd3":       {"2379", "cluster", "", tlsKeys},
 	"stolon+consul":      {"8500", "cluster", "", tlsKeys},
@@ -133,6 +133,9 @@ func ParseSource(text string) (s Source, rule string) {
 // kubernetesNames is a namespace, which may be empty, a slash and an object's name.
 var kubernetesNames = regexp.MustCompile(`^(?:[a-z0-9][a-z0-9-]{0,62})?/[a-z0-9][a-z0-9.-]{0,252}$`)
 
+// citusGroup is a number as Patroni writes it into names and labels, without leading zeros.
+var citusGroup = regexp.MustCompile(`^(?:0|[1-9][0-9]*)$`)
+
 // OnKubernetes reports whether the source is read from Kubernetes' API.
 func (s *Source) OnKubernetes() bool { return s.Store == Kubernetes || s.Manager == CloudNativePG }
 
@@ -156,6 +159,9 @@ func (s *Source) parseOptions(query string, known []string) (rule string) {
 	}
 	if !slices.Contains([]string{"", "true", "false"}, s.Options.Get("use_endpoints")) {
 		return "must have true or false as use_endpoints"
+	}
+	if s.Manager == Patroni && s.Options.Has("group") && !citusGroup.MatchString(s.Options.Get("group")) {
+		return "must have the number of a Citus group as group, such as 0 for the coordinator"
 	}
 	if s.Manager == RDS && !shardName.MatchString(s.Options.Get("region")) {
 		return `must name the region, as in "rds:orders?region=eu-west-1"`

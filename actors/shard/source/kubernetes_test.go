@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,11 +19,12 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// apiServer is a scripted API on loopback. It keeps objects by resource and name, and selects by nothing.
+// apiServer is a scripted API on loopback. It keeps objects by resource and name. An object without labels matches every selector.
 type apiServer struct {
 	*testing.T
 	*httptest.Server
-	dir string
+	dir    string
+	labels map[string]string // of the objects that put makes
 
 	mu       sync.Mutex // guards the rest
 	objects  map[string]map[string]json.RawMessage
@@ -62,7 +62,7 @@ func (s *apiServer) rotate(token string) {
 func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	objects, allowed := s.objects[path.Base(r.URL.Path)]
-	list := object{"metadata": object{"resourceVersion": fmt.Sprint(s.revision)}, "items": slices.Collect(maps.Values(objects))}
+	list := object{"metadata": object{"resourceVersion": fmt.Sprint(s.revision)}, "items": selected(objects, r.FormValue("labelSelector"))}
 	known, changed := r.Header.Get("Authorization") == "Bearer "+s.token, s.changed
 	s.asked[r.URL.Path+" "+r.FormValue("labelSelector")+" "+r.FormValue("fieldSelector")] = true
 	s.mu.Unlock()
@@ -76,6 +76,24 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		s.stream(w, r, changed)
 	}
+}
+
+// selected returns the objects that match a selector of the form key=value,key=value.
+func selected(objects map[string]json.RawMessage, selector string) (items []json.RawMessage) {
+	for _, text := range objects {
+		var o struct {
+			Metadata struct{ Labels map[string]string }
+		}
+		try.To(json.Unmarshal(text, &o))
+		differs := func(term string) bool {
+			key, value, _ := strings.Cut(term, "=")
+			return o.Metadata.Labels[key] != value
+		}
+		if o.Metadata.Labels == nil || !slices.ContainsFunc(strings.Split(selector, ","), differs) {
+			items = append(items, text)
+		}
+	}
+	return items
 }
 
 func (s *apiServer) stream(w http.ResponseWriter, r *http.Request, changed chan struct{}) {
@@ -101,7 +119,7 @@ func (s *apiServer) put(resource, name, fields string, annotations ...string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.objects[resource][name] = fmt.Appendf(nil, `{%s"metadata":%s}`, fields, try.Get(json.Marshal(object{"name": name, "annotations": pairs})))
+	s.objects[resource][name] = fmt.Appendf(nil, `{%s"metadata":%s}`, fields, try.Get(json.Marshal(object{"name": name, "labels": s.labels, "annotations": pairs})))
 	s.revision++
 	close(s.changed)
 	s.changed = make(chan struct{})

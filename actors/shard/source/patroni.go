@@ -122,10 +122,14 @@ func (p patroni) watchStore(ctx context.Context, attempt int, report Report) err
 	}
 	defer s.close()
 	prefix := folder(p.Source, "service")
+	if group := p.citusGroup(); group != "" {
+		prefix += group + "/"
+	}
 	if p.Store == config.Etcd {
 		prefix = "/" + prefix
 	}
 	return s.follow(ctx, prefix, func(s snapshot) error {
+		s.keys = clusterKeys(s.keys)
 		a, err := p.fromKeys(s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", prefix, err)

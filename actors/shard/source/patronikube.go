@@ -20,56 +20,95 @@ type patroniOnKubernetes struct {
 	printed printedToken
 }
 
+// patroniObjects says where one PostgreSQL cluster of Patroni's is kept.
+type patroniObjects struct {
+	resource string // configmaps or endpoints
+	name     string // begins the name of each object: the scope, or SCOPE-GROUP with Citus
+	labels   string // select the objects and the pods
+}
+
+func (o patroniObjects) selection() selection {
+	return selection{group: "/api/v1", resource: o.resource, labels: o.labels}
+}
+
+func (o patroniObjects) lockName() string {
+	if o.resource == "endpoints" {
+		return o.name
+	}
+	return o.name + "-leader"
+}
+
 func (p *patroniOnKubernetes) watch(ctx context.Context, _ int, report Report) error {
 	return withKube(p.Source, &p.printed, func(k kube) error {
-		labels := strings.TrimSuffix(cmp.Or(p.Options.Get("scope_label"), "cluster-name")+"="+p.Path+","+p.Options.Get("labels"), ",")
-		store, err := p.findStore(ctx, k, labels)
+		objects, err := p.findObjects(ctx, k)
 		if err != nil {
 			return err
 		}
 		// The lock is timed anew in each attempt: while we could not read it, its holder may not have been able to renew it.
-		lock := patroniLock{object: p.Path + "-leader"}
-		if store.resource == "endpoints" {
-			lock.object = p.Path
-		}
-		return k.follow(ctx, store, podsWith(labels), func(state, pods *listing) (time.Time, error) {
-			a, err := p.answer(k, &lock, state, pods)
+		var lock patroniLock
+		return k.follow(ctx, objects.selection(), podsWith(objects.labels), func(state, pods *listing) (time.Time, error) {
+			a, err := p.answer(k, objects, &lock, state, pods)
 			if err == nil {
 				_, err = report(a)
 			}
-			return p.next(lock.expires, state), err
+			return objects.next(lock.expires, state), err
 		})
 	})
 }
 
-// findStore finds out whether Patroni uses ConfigMaps or Endpoints. It does not choose between two: the abandoned one has an expired lock.
-func (p *patroniOnKubernetes) findStore(ctx context.Context, k kube, labels string) (found selection, err error) {
+// candidates are the clusters that the URL can mean, the preferred one first. Their resource is not set.
+func (p *patroniOnKubernetes) candidates(scopeLabels string) []patroniObjects {
+	inGroup := func(group string) patroniObjects {
+		return patroniObjects{name: p.Path + "-" + group, labels: scopeLabels + "," + citusGroupLabel + "=" + group}
+	}
+	if group := (patroni{p.Source}).citusGroup(); group != "" {
+		return []patroniObjects{inGroup(group)}
+	}
+	return []patroniObjects{{name: p.Path, labels: scopeLabels}, inGroup(coordinatorGroup)}
+}
+
+// findObjects finds out whether Patroni uses ConfigMaps or Endpoints, and whether it has Citus groups. It does not choose between
+// the two resources: the abandoned one has an expired lock.
+func (p *patroniOnKubernetes) findObjects(ctx context.Context, k kube) (patroniObjects, error) {
+	labels := strings.TrimSuffix(cmp.Or(p.Options.Get("scope_label"), "cluster-name")+"="+p.Path+","+p.Options.Get("labels"), ",")
 	resources := map[string][]string{"": {"configmaps", "endpoints"}, "false": {"configmaps"}, "true": {"endpoints"}}[p.Options.Get("use_endpoints")]
+	lists := map[string]*listing{} // by resource
 	var forbidden error
 	for _, resource := range resources {
-		s := selection{group: "/api/v1", resource: resource, labels: labels}
-		switch l, err := k.list(ctx, s); {
+		list, err := k.list(ctx, patroniObjects{resource: resource, labels: labels}.selection())
+		switch {
 		case refusedWith(err, http.StatusForbidden):
 			forbidden = cmp.Or(forbidden, err)
 		case err != nil:
-			return s, err
-		case annotations(l.find(p.Path + "-config"))["initialize"] == "":
-		case found.resource != "":
-			return s, errors.New("both ConfigMaps and Endpoints hold this Patroni cluster: add use_endpoints=true or false to the URL")
+			return patroniObjects{}, err
 		default:
-			found = s
+			lists[resource] = list
 		}
 	}
-	if found.resource == "" {
-		return found, cmp.Or(forbidden, fmt.Errorf("namespace %s has no initialized %s-config with the labels %s among its %s: check the scope and scope_label",
-			k.namespace, p.Path, labels, strings.Join(resources, " or ")))
+
+	candidates := p.candidates(labels)
+	for _, candidate := range candidates {
+		for resource, list := range lists {
+			if annotations(list.find(candidate.name + "-config"))["initialize"] == "" {
+				continue
+			}
+			if candidate.resource != "" {
+				return patroniObjects{}, errors.New("both ConfigMaps and Endpoints hold this Patroni cluster: add use_endpoints=true or false to the URL")
+			}
+			candidate.resource = resource
+		}
+		if candidate.resource != "" {
+			return candidate, nil
+		}
 	}
-	return found, nil
+	missing := fmt.Errorf("namespace %s has no initialized %s-config with the labels %s among its %s: check the scope, scope_label and, with Citus, group",
+		k.namespace, candidates[0].name, labels, strings.Join(resources, " or "))
+	return patroniObjects{}, cmp.Or(forbidden, missing)
 }
 
 // next is when the answer changes by time alone: the lock expires, or a scheduled switchover begins to hold writes.
-func (p *patroniOnKubernetes) next(expires time.Time, state *listing) time.Time {
-	at, _ := time.Parse(time.RFC3339, annotations(state.find(p.Path + "-failover"))["scheduled_at"])
+func (o patroniObjects) next(expires time.Time, state *listing) time.Time {
+	at, _ := time.Parse(time.RFC3339, annotations(state.find(o.name + "-failover"))["scheduled_at"])
 	if wait := at.Add(-holdBefore).Sub(state.clock); wait >= 0 && wait < time.Until(expires) {
 		return time.Now().Add(wait)
 	}
@@ -83,13 +122,13 @@ func annotations(o *kubeObject) map[string]string {
 	return o.Metadata.Annotations
 }
 
-func (p *patroniOnKubernetes) answer(k kube, lock *patroniLock, state, pods *listing) (Answer, error) {
+func (p *patroniOnKubernetes) answer(k kube, objects patroniObjects, lock *patroniLock, state, pods *listing) (Answer, error) {
 	s := snapshot{keys: map[string][]byte{}, revision: state.revision(), asked: state.asked, clock: state.clock}
 	for _, key := range []string{"initialize", "config", "history"} {
-		s.keys[key] = []byte(annotations(state.find(p.Path + "-config"))[key])
+		s.keys[key] = []byte(annotations(state.find(objects.name + "-config"))[key])
 	}
-	s.keys["failover"], _ = json.Marshal(annotations(state.find(p.Path + "-failover"))) // of strings: it cannot fail
-	record := annotations(state.find(lock.object))
+	s.keys["failover"], _ = json.Marshal(annotations(state.find(objects.name + "-failover"))) // of strings: it cannot fail
+	record := annotations(state.find(objects.lockName()))
 	if s.released = record["renewTime"] != "" && record["leader"] == ""; lock.held(record, state.asked) {
 		s.keys["leader"] = []byte(record["leader"])
 	}
@@ -118,7 +157,6 @@ func inNamespace(addr string, pods *listing, namespace string) string {
 
 // patroniLock times the lock as Patroni's members do: it is free when its record has stayed the same for its ttl, by the observer's clock.
 type patroniLock struct {
-	object  string
 	record  [5]string
 	expires time.Time
 }
