@@ -18,10 +18,12 @@ import (
 //
 //	switchover  targetPrimary = b; a stops; b is promoted; currentPrimary = b; b ends all sessions
 //	failover    phase "Failing over"; targetPrimary = "pending"; targetPrimary = b; b is promoted; currentPrimary = b; b ends all sessions
+//
+// In either, targetPrimary may return to a for a while: see changeTracker.
 type cloudNativePG struct {
 	config.Source
 	printed printedToken
-	failing bool            // the present change of the primary began as a failover
+	changes changeTracker
 	planned election.Notice // the switchover that is under way; zero: none
 	settled time.Time       // when writes resume after it; zero: it has not ended
 }
@@ -81,18 +83,23 @@ func (c *cloudNativePG) answer(cluster *kubeObject, pods *listing, asked time.Ti
 		}
 		a.Members, servers[pod.Metadata.Name] = append(a.Members, m), m.Server
 	}
-	status := cluster.Status
-	current, target, moving := servers[status.CurrentPrimary], servers[status.TargetPrimary], status.CurrentPrimary != status.TargetPrimary
-	// The phase says "Switchover" also when a failover gets another target.
-	c.failing = moving && (c.failing || status.TargetPrimary == "pending" || status.Phase == "Failing over")
+	status := cluster.Status.clusterStatus
+	current, target := servers[status.CurrentPrimary], servers[status.TargetPrimary]
+	change := c.changes.observe(status)
+	hasSuccessor := status.TargetPrimary != status.CurrentPrimary && target.Name != ""
 	switch {
 	case cluster.Spec.Replica.follows(c.Path):
 		a.Why = "it is a replica cluster"
 	case status.CurrentPrimary == "":
 		a.Why = "it has had no primary yet"
-	case moving && !c.failing && current.Name != "" && target.Name != "":
+	case change == switchoverChange && current.Name != "" && hasSuccessor:
 		a.Stance, a.Leader, a.Next = election.Leaving, current, target
-	case moving && target.Name == "", fenced(status.TargetPrimary):
+	case fenced(status.TargetPrimary):
+		a.Stance = election.Vacant
+	case change == switchoverChange && current.Name != "" && status.TargetPrimary == status.CurrentPrimary:
+		// The switchover has no target yet, or has lost it. A primary that has seen another target shuts down all the same.
+		a.Stance, a.Leader = election.Leaving, current
+	case change != noChange && !hasSuccessor:
 		a.Stance = election.Vacant
 	case target.Name == "":
 		a.Why = "its primary has no pod with an address"

@@ -2,6 +2,7 @@ package source
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -159,13 +160,11 @@ func (a access) open(printed *printedToken) (*web, error) {
 	}
 	w := webAt(strings.TrimSuffix(a.cluster.Server, "/"), secure, kubeLimit)
 	w.transport.MaxIdleConnsPerHost = 4
-	if a.cluster.Proxy != "" {
-		proxy, err := url.Parse(a.cluster.Proxy)
-		if err != nil {
-			return nil, errors.New("the kubeconfig's proxy-url is not a URL")
-		}
-		w.transport.Proxy = http.ProxyURL(proxy)
+	w.transport.Proxy, err = a.cluster.proxy()
+	if err != nil {
+		return nil, err
 	}
+	w.transport.OnProxyConnectResponse = explainProxyRefusal
 	switch u := a.user; {
 	case strings.HasPrefix(w.base, "http:"): // as kubectl: no secret without TLS
 	case u.TokenFile != "":
@@ -179,6 +178,26 @@ func (a access) open(printed *printedToken) (*web, error) {
 		w.bearer = func() (string, error) { return printed.get(u.Exec) }
 	}
 	return w, nil
+}
+
+// proxy chooses as kubectl does: proxy-url if it is set, and otherwise HTTPS_PROXY or HTTP_PROXY unless NO_PROXY lists the server.
+func (c kubeCluster) proxy() (func(*http.Request) (*url.URL, error), error) {
+	if c.Proxy == "" {
+		return http.ProxyFromEnvironment, nil
+	}
+	proxy, err := url.Parse(c.Proxy)
+	if err != nil || proxy.Host == "" { // The URL is not quoted, because it may hold a password.
+		return nil, errors.New("the kubeconfig's proxy-url must be a URL such as http://host:3128")
+	}
+	return http.ProxyURL(proxy), nil
+}
+
+// explainProxyRefusal names the proxy. The error of net/http is a bare "Forbidden", which reads like an answer of the API server.
+func explainProxyRefusal(_ context.Context, proxy *url.URL, _ *http.Request, response *http.Response) error {
+	if response.StatusCode == http.StatusOK {
+		return nil
+	}
+	return fmt.Errorf("the proxy %s answered %s", proxy.Host, response.Status)
 }
 
 func (a access) security() (_ *tls.Config, err error) {

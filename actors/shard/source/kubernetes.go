@@ -75,7 +75,10 @@ type kubeObject struct {
 		Containers []struct{ Ports []containerPort }
 		Replica    *replicaSpec
 	}
-	Status struct{ PodIP, Phase, CurrentPrimary, TargetPrimary, SystemID string }
+	Status struct {
+		PodIP string
+		clusterStatus
+	}
 }
 
 // listing is one answer to a list. Without a resourceVersion in the request the server gives the most recent state.
@@ -110,14 +113,15 @@ func (k kube) list(ctx context.Context, s selection) (*listing, error) {
 	return l, k.explain("list", s, err)
 }
 
-// explain puts the server's own sentence, which names the missing right, in the place of its Status object.
+// explain puts the server's own sentence, which names the missing right, in the place of its Status object. It also passes on the
+// pause that the server asks for.
 func (k kube) explain(verb string, s selection, err error) error {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		var status struct{ Message string }
 		if json.Unmarshal(r.body, &status) == nil && status.Message != "" {
 			r.body = []byte(status.Message)
 		}
-		err = r
+		err = withRetryAfter(r)
 	}
 	if err != nil {
 		return fmt.Errorf("%s %s in namespace %s: %w", verb, s.resource, k.namespace, err)

@@ -172,7 +172,9 @@ func (w *worker) run(ctx context.Context) {
 		if time.Since(began) > longestPause {
 			wait = firstPause
 		}
-		if errors.Is(err, errThrottled) { // by chance, so that the members of a fleet do not return together
+		if later, ok := errors.AsType[*retryLater](err); ok {
+			wait = later.wait()
+		} else if errors.Is(err, errThrottled) { // by chance, so that the members of a fleet do not return together
 			wait, quota = quota/2+rand.N(quota/2), min(2*quota, longestQuota)
 		}
 		if pause(ctx, wait) != nil {

@@ -71,6 +71,7 @@ func (w *web) close() { w.transport.CloseIdleConnections() }
 // refusal is an answer with another status than 200.
 type refusal struct {
 	status int
+	header http.Header
 	body   []byte
 }
 
@@ -115,7 +116,7 @@ func (w *web) open(ctx context.Context, method, path string, body any) (_ *http.
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 4<<10))
-	return nil, &refusal{response.StatusCode, text}
+	return nil, &refusal{status: response.StatusCode, header: response.Header, body: text}
 }
 
 // call reads a whole answer within the limits. into is nil, *[]byte, or a pointer for JSON.
