@@ -26,6 +26,12 @@ type failover struct {
 	repeated int             // how many of its requests were sent again
 	block    replay.Block    // in step aborted
 
+	// knownReports are the values that the client has heard of the parameters that do not follow it to another connection.
+	knownReports backend.Params
+	// parametersInDoubt is set if a parameter has changed in the lost transaction, until the proof shows that none of its statements
+	// can have done that. Before then nobody knows which value the session has after a rollback, so it cannot go on.
+	parametersInDoubt bool
+
 	read    []byte       // the request, from step guarded on
 	unsent  []byte       // the part of a replayed request that waits for a statement's description
 	scanner wire.Scanner // of the answer, in step guarded
@@ -148,6 +154,7 @@ func (r *failover) prove(b *backend.Backend, answers []byte) move {
 		return r.ask(proving, next)
 	case r.history != nil:
 		b.Journal.Guarded = false
+		r.parametersInDoubt = false
 		return r.repeat(b)
 	}
 	if !r.proof.Trusted {

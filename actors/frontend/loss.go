@@ -107,6 +107,15 @@ func (f *Frontend) lose(why string) {
 		f.unanswered = 0
 	}
 	d := replay.Decide(loss)
+	var history *replay.History
+	if d.Action == replay.FailBlock {
+		history = f.repeatableHistory(loss, request)
+	}
+	if b.Journal.Reported && history == nil {
+		// No proof will show that the new value came from a reload, so it counts as state of the lost session.
+		loss.Stateful = true
+		d = replay.Decide(loss)
+	}
 	r := &failover{client: &f.client, why: why, request: request, outcome: d.Outcome, conflict: b.Diverted && b.LastCode() == pgerr.SerializationFailure}
 	if f.failover = nil; d.Action != replay.End {
 		sent, _ := b.Journal.Request()
@@ -131,10 +140,11 @@ func (f *Frontend) lose(why string) {
 		f.refuse(r.failed(d.Reason, ""))
 	case replay.FailBlock:
 		r.block.Failed = loss.Status == wire.TxFailed
-		if backend.Unbegun(b) { // sent by itself, the BEGIN might have met the loss, and been sent again
-			r.history = b.Journal.Beginning(request)
-		} else if loss.Status == wire.TxOpen && f.route.Failover.Transactions {
-			r.history = b.Journal.History(request, clientStatements{&f.client, &f.own}.Text)
+		r.history = history
+		r.parametersInDoubt = b.Journal.Reported
+		r.knownReports = b.Reports
+		if b.Preceded() > 0 { // the reports of a request with a prelude are held back until its end
+			r.knownReports = f.own.Reports
 		}
 		f.giveBack(pool.Broken)
 		if f.failover = r; r.history == nil {
@@ -150,6 +160,18 @@ func (f *Frontend) lose(why string) {
 		f.failover, f.checkout.Enqueued, f.checkout.Deadline = r, f.loop.Now(), r.queue(d.Action == replay.Prove, waited)
 		f.waitAgain()
 	}
+}
+
+// repeatableHistory returns what must be repeated of the lost transaction, or nil if the transaction cannot be repeated.
+func (f *Frontend) repeatableHistory(loss replay.Loss, request replay.Request) *replay.History {
+	b := f.backend
+	switch {
+	case backend.Unbegun(b): // sent by itself, the BEGIN might have met the loss, and been sent again
+		return b.Journal.Beginning(request)
+	case loss.Status == wire.TxOpen && f.route.Failover.Transactions:
+		return b.Journal.History(request, clientStatements{&f.client, &f.own}.Text)
+	}
+	return nil
 }
 
 // assess gathers the facts of a loss.
@@ -194,6 +216,9 @@ func (f *Frontend) replay(m move) {
 	switch m.do {
 	case askServer:
 		f.ask(&question{errand: replaying, messages: m.messages, limit: maxTrees, then: func(f *Frontend, answers []byte) {
+			if r.in(repeating) && r.begin == nil {
+				f.reportParameters(answers)
+			}
 			f.replay(r.answered(f.backend, answers))
 		}})
 		f.feed()
@@ -221,6 +246,26 @@ func (f *Frontend) replay(m move) {
 	}
 }
 
+// reportParameters keeps the client informed of its parameters while its transaction is repeated. answers are those to one repeated
+// request, which the client does not get.
+func (f *Frontend) reportParameters(answers []byte) {
+	r, b := f.failover, f.backend
+	var reports []byte
+	for m := range wire.Messages(answers) {
+		if m.Type == wire.MsgParameterStatus {
+			reports = append(reports, m.Whole...)
+		}
+	}
+	// A server reports only its own changes, and not where it differs from the lost one. A value that is sent twice does no harm.
+	known := backend.Told{Params: f.own.Params, Reports: r.knownReports}
+	reports = append(reports, f.deps.Names.Tell(known, b.Told)...)
+	if len(reports) > 0 {
+		f.conn.Write(reports)
+	}
+	f.own.Params = b.Params
+	r.knownReports = b.Reports
+}
+
 // feed relays as much of a replayed request as the server can take.
 func (f *Frontend) feed() {
 	if r := f.failover; len(r.unsent) > 0 && !(f.stalled && f.own.holdsBack(f.backend)) {
@@ -244,6 +289,10 @@ func (f *Frontend) abandon(m move) {
 	}
 	if r.step == repeating {
 		clientStatements{&f.client, &f.own}.Forget(nil) // it may be one from the middle of the block
+	}
+	if r.parametersInDoubt {
+		f.fail(r.failed(replay.SessionState, m.more).Fatal())
+		return
 	}
 	if e := r.failed(m.reason, m.more); r.history != nil {
 		r.history = nil
@@ -273,6 +322,10 @@ func (f *Frontend) inLostBlock(p []byte) []byte {
 		if replay.Read(p, len(p), statements.Text).Kind != replay.Rollback {
 			f.checkOut(r.recall())
 			return p
+		}
+		if r.parametersInDoubt {
+			f.fail(r.failed(replay.SessionState, "").Fatal())
+			return nil
 		}
 		r.history = nil
 		r.record("", "", nil)

@@ -244,7 +244,7 @@ func (o *own) answered(b *backend.Backend, seen backend.Seen) {
 		o.changes.Answered(seen.Set, b.Tracker.AtRest())
 	}
 	if seen.Params {
-		o.Params, b.Journal.Changed = b.Params, true
+		o.Params, b.Journal.Reported = b.Params, true
 	}
 }
 

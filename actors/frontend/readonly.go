@@ -24,11 +24,12 @@ func (o *own) leavesStandby(c *client, b *backend.Backend, p []byte) reads.Reaso
 		return block.why == 0
 	})
 	open := b.Tracker.Status() == wire.TxOpen
+	sessionChanged := b.Journal.Changed || b.Journal.Reported
 	switch {
 	case block.why == 0, o.changes != nil:
 	case b.Detour.Wary && open:
 		return block.why
-	case block.why == reads.Pipeline && first.Is(sqltext.EndsFirst) && (open || first.Kind == sqltext.Rollback) && !b.Journal.Changed:
+	case block.why == reads.Pipeline && first.Is(sqltext.EndsFirst) && (open || first.Kind == sqltext.Rollback) && !sessionChanged:
 		return block.why
 	}
 	return 0

@@ -1,8 +1,6 @@
 package replay
 
 import (
-	"crypto/sha256"
-	"hash"
 	"time"
 
 	"fencepost/internal/wire"
@@ -27,6 +25,9 @@ type Journal struct {
 	Forwarded bool
 	// Changed: answered requests of this transaction may have changed the session.
 	Changed bool
+	// Reported is set when the server has reported a new value of a parameter in this transaction. Either a statement has set
+	// the value, which a rollback would undo, or the server has reloaded its configuration.
+	Reported bool
 	// Cancelled: the client or query_timeout asked to cancel the present request.
 	Cancelled bool
 	// Garbled: the connection ended by a protocol violation or a panic, so its accounts are unreliable.
@@ -39,9 +40,9 @@ type Journal struct {
 	sent    []byte
 	from    int // where the present request begins in sent
 	limit   int
-	kept    bool      // sent[from:] is all of it
-	history bool      // sent[:from] is all of the block before it
-	answers hash.Hash // of the block, while history
+	kept    bool   // sent[from:] is all of it
+	history bool   // sent[:from] is all of the block before it
+	answers digest // of the block, while history
 }
 
 // Reset forgets the last holder.
@@ -51,12 +52,11 @@ func (j *Journal) Reset() { *j = Journal{sent: j.sent[:0], answers: j.answers} }
 func (j *Journal) Begin(p *Policy, inBlock, changed bool) {
 	j.Forwarded, j.Cancelled, j.kept, j.limit = false, false, true, max(p.MaxBytes, j.Least)
 	j.Changed = changed || inBlock && j.Changed
+	j.Reported = inBlock && j.Reported
 	if !inBlock {
-		if j.history = p.Transactions; j.history {
-			if j.answers == nil {
-				j.answers = sha256.New()
-			}
-			j.answers.Reset()
+		j.history = p.Transactions
+		if j.history {
+			j.answers.reset()
 		}
 	}
 	if !inBlock || !j.history {
@@ -94,7 +94,7 @@ func (j *Journal) Sent(p []byte) {
 func (j *Journal) Answered(p []byte) {
 	j.Forwarded = j.Forwarded || len(p) > 0
 	if j.history {
-		j.answers.Write(p)
+		j.answers.add(p)
 	}
 }
 
@@ -109,10 +109,10 @@ func (j *Journal) DropHistory() {
 // Request is the present request, valid until the next change; kept is false if it was too long.
 func (j *Journal) Request() (sent []byte, kept bool) { return j.sent[j.from:], j.kept }
 
-// Digest sums up the answers of the block so far; nil without a history.
+// Digest sums up the results of the block so far; nil without a history.
 func (j *Journal) Digest() []byte {
 	if !j.history {
 		return nil
 	}
-	return j.answers.Sum(nil)
+	return j.answers.sum()
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/product"
 )
 
@@ -99,6 +100,11 @@ failover_replay_transactions = true
 
 func snaredLab(t *testing.T, version string) (*lab, *snare) {
 	n, db := newDatabase(t, version)
+	return snaredLabOn(t, n, db)
+}
+
+// snaredLabOn is snaredLab for a server and database of the caller's choice.
+func snaredLabOn(t *testing.T, n *pgcluster.Node, db string) (*lab, *snare) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { ln.Close() })

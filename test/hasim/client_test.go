@@ -29,9 +29,8 @@ type client struct {
 	f      *pgproto3.Frontend
 	seq    int
 
-	inBlock  bool
-	reported bool // the BEGIN of its block came with a changed setting
-	ear      *ear // of its session; nil: it does not listen
+	inBlock bool
+	ear     *ear // of its session; nil: it does not listen
 
 	mu     sync.Mutex // guards what follows
 	p      *process   // that it is connected to, or was last
@@ -176,7 +175,6 @@ func (c *client) lastHint() string {
 
 // answers is what came up to ReadyForQuery or the end.
 type answers struct {
-	reported       bool // a ParameterStatus was among them
 	rows, complete []string
 	err            *pgproto3.ErrorResponse // the last
 	over           bool                    // the session has ended
@@ -195,9 +193,6 @@ func (c *client) ask(messages ...pgproto3.FrontendMessage) answers {
 	c.locked(func() { c.asked = time.Now() })
 	a := c.read()
 	c.locked(func() { c.asked = time.Time{} })
-	if !c.inBlock {
-		c.reported = a.reported
-	}
 	want := wire.TxIdle
 	if q, ok := messages[0].(*pgproto3.Query); ok && (strings.HasPrefix(q.String, "BEGIN") && a.err == nil || c.inBlock && q.String != "COMMIT" && q.String != "ROLLBACK") {
 		if want = wire.TxOpen; a.err != nil {
@@ -226,8 +221,6 @@ func (c *client) read() (a answers) {
 			a.rows = append(a.rows, string(m.Values[0]))
 		case *pgproto3.NotificationResponse:
 			c.hear(m, c.inBlock && !slices.Contains(a.complete, "COMMIT") && !slices.Contains(a.complete, "ROLLBACK"))
-		case *pgproto3.ParameterStatus:
-			a.reported = true
 		case *pgproto3.CommandComplete:
 			a.complete = append(a.complete, string(m.CommandTag))
 		case *pgproto3.ErrorResponse:
@@ -351,9 +344,7 @@ func (c *client) transaction(began time.Time) {
 		c.think(200 * time.Millisecond)
 	}
 	if a = c.ask(&pgproto3.Query{String: insert(text)}); a.err != nil || a.over {
-		if !c.differs(a) {
-			c.failed(began, a)
-		}
+		c.failed(began, a)
 		c.believe(text, never)
 		if !a.over && c.ask(&pgproto3.Query{String: "ROLLBACK"}).over {
 			c.leave()
@@ -373,11 +364,6 @@ func (c *client) transaction(began time.Time) {
 		return
 	}
 	c.believe(text, c.failed(began, a))
-}
-
-// differs reports whether a block has failed because it was answered differently when it was repeated, and may have been.
-func (c *client) differs(a answers) bool {
-	return !a.over && a.err.Code == "40001" && c.at().exempt(repeatsBlocks, incident{reported: c.reported})
 }
 
 // pinned writes under an advisory lock. A session that goes on still has the lock, and had none before.
@@ -482,7 +468,7 @@ func (p *plan) explains(code string) bool {
 		return p.limits.Transaction > 0
 	case "57P05":
 		return p.limits.Idle > 0
-	case "40001": // but see differs
+	case "40001": // a repeated transaction has the same results here
 		return false
 	}
 	return slices.Contains(certain, code) || code == "08007" || code == "58000" || code == "53200"

@@ -25,7 +25,6 @@ const (
 	letsCommitsWait                         // a commit that waits for a standby is not cancelled for a client that has left
 	refusesReadOnly                         // a server that is read-only by its own settings gets no writes
 	agrees                                  // members that hear each other have one primary
-	repeatsBlocks                           // a block that is repeated on the same data goes on
 
 	looks  = seesPromotions | asksAfterStandstill
 	grants = keepsItsPrimary | goesOnServing
@@ -41,7 +40,6 @@ type incident struct {
 	since    time.Time // what happened before this is no reason
 	target   string    // of the client
 	standby  bool      // the server was one when it answered last
-	reported bool      // a changed setting came with the answer to BEGIN
 }
 
 // exemptions are all that the oracle excuses, each with the sentence of docs/failover.md that tells users of it. They are called with world.mu held.
@@ -115,7 +113,6 @@ var exemptions = []struct {
 	{letsCommitsWait, "A write that reaches its commit after that question can still be hit by the cancel.", func(i incident) bool {
 		return !i.on.reached(i.since) // only a slow way lets the question overtake it: nothing else takes time here
 	}},
-	{repeatsBlocks, "A repeated transaction fails with 40001 if one of its answers had reported a changed setting.", func(i incident) bool { return i.reported }},
 	{trusts | seesPromotions | letsCommitsWait, "After an internal error Fencepost ends the sessions concerned, and asks the hosts anew.", func(i incident) bool {
 		return later(i.panicked, i.restarted).After(i.since)
 	}},

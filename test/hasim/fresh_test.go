@@ -63,7 +63,7 @@ func (c *client) readInBlock(began time.Time) {
 	switch a = c.ask(&pgproto3.Query{String: "SELECT '" + text + "'"}); {
 	case a.err == nil && !a.over:
 		c.saw(text, began)
-	case !c.differs(a):
+	default:
 		c.failed(began, a)
 	}
 	if !a.over && c.ask(&pgproto3.Query{String: "ROLLBACK"}).over {

@@ -97,7 +97,7 @@ func (c *client) listen() {
 func (c *client) does(sql string) bool {
 	began := time.Now()
 	a := c.ask(&pgproto3.Query{String: sql})
-	if a.err != nil && !c.differs(a) {
+	if a.err != nil {
 		c.note(began, a.err)
 	}
 	if a.err != nil || a.over {

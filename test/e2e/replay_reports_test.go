@@ -1,0 +1,101 @@
+package e2e
+
+import (
+	"testing"
+
+	"fencepost/soak/rig/pgcluster"
+)
+
+// A server may send ParameterStatus and NoticeResponse at any time. They are no part of a statement's result, so they do not keep a
+// transaction from being repeated. The client still learns the values that its new server connection has.
+func TestReplayBesideAsynchronousMessages(t *testing.T) {
+	t.Parallel()
+	const row = "T D[1] C[SELECT 1] Z[T]"
+	// The settings of the server are changed below, so it cannot be a shared one.
+	node := pgcluster.New(t, pgcluster.Options{Version: "18", Roles: []pgcluster.Role{{Name: anyUser}}}).Primary()
+	l, snare := snaredLabOn(t, node, "postgres")
+
+	// reload returns when the postmaster has read the new value. By then it has signalled its children.
+	reload := func(t *testing.T, name, value string) {
+		must(t, node.Exec(t.Context(), "ALTER SYSTEM SET "+name+" = '"+value+"'", "SELECT pg_reload_conf()"))
+		await(t, "the reload", func() bool {
+			var current string
+			must(t, node.QueryRow(t.Context(), "SHOW "+name, &current))
+			return current == value
+		})
+	}
+	begin := func(t *testing.T) *raw {
+		c := mustLogin(t, l.mode("repeats"))
+		c.says(t, "C[BEGIN] Z[T]", query("BEGIN"))
+		c.says(t, row, query("TABLE t"))
+		return c
+	}
+	// report makes the server report a new value with an answer inside the client's transaction.
+	report := func(t *testing.T, c *raw, name, value string) {
+		reload(t, name, value)
+		c.says(t, row, query("TABLE t"))
+		same(t, "the reported "+name, c.params[name], value)
+	}
+	// lose ends the server connection in place of the answer to the next read.
+	lose := func(t *testing.T, c *raw, want string) {
+		snare.set("TABLE")
+		c.says(t, want, query("TABLE t"))
+		same(t, "snares left", len(snare.set()), 0)
+	}
+	rollback := func(t *testing.T, c *raw) { c.says(t, "C[ROLLBACK] Z[I]", query("ROLLBACK")) }
+
+	t.Run("a parameter that the new server does not share", func(t *testing.T) {
+		c := begin(t)
+		defer c.close()
+		report(t, c, "scram_iterations", "5000")
+		reload(t, "scram_iterations", "4096")
+		lose(t, c, row)
+		same(t, "scram_iterations", c.params["scram_iterations"], "4096")
+		rollback(t, c)
+	})
+	t.Run("a parameter that follows the client", func(t *testing.T) {
+		c := begin(t)
+		defer c.close()
+		report(t, c, "TimeZone", "Asia/Tokyo")
+		lose(t, c, row)
+		c.says(t, "T D[Asia/Tokyo] C[SHOW] Z[T]", query("SHOW TimeZone"))
+		same(t, "TimeZone", c.params["TimeZone"], "Asia/Tokyo")
+		rollback(t, c)
+	})
+	t.Run("a notice", func(t *testing.T) {
+		c := begin(t)
+		defer c.close()
+		reload(t, "log_statement", "all")
+		reload(t, "client_min_messages", "log")
+		c.says(t, "N[statement: TABLE t] "+row, query("TABLE t"))
+		reload(t, "client_min_messages", "notice")
+		reload(t, "log_statement", "none")
+		lose(t, c, row)
+		rollback(t, c)
+	})
+	t.Run("a parameter that changes a result", func(t *testing.T) {
+		c := begin(t)
+		defer c.close()
+		report(t, c, "scram_iterations", "6000")
+		c.says(t, "T D[6000] C[SHOW] Z[T]", query("SHOW scram_iterations"))
+		reload(t, "scram_iterations", "7000")
+		lose(t, c, "E[40001] Z[E]")
+		same(t, "scram_iterations", c.params["scram_iterations"], "7000")
+		rollback(t, c)
+	})
+	// Only a proof shows that the transaction did not set the value itself. Without one, the value after the rollback is unknown.
+	t.Run("a parameter and no proof", func(t *testing.T) {
+		c := begin(t)
+		defer c.close()
+		c.says(t, "T D[t] C[SELECT 1] Z[T]", query("TABLE outside"))
+		report(t, c, "TimeZone", "Europe/Rome")
+		lose(t, c, "E[57P01] EOF")
+	})
+	t.Run("a parameter and a rollback", func(t *testing.T) {
+		c := begin(t)
+		defer c.close()
+		report(t, c, "TimeZone", "America/Lima")
+		l.terminate()
+		c.says(t, "E[57P01] EOF", query("ROLLBACK"))
+	})
+}
