@@ -98,20 +98,23 @@ func TestServerRefusesLogins(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", "default_pool_size = 2", `server_login_retry = "200ms"`)
 	allow := func(yes bool) {
-		must(t, l.node.Exec(t.Context(), fmt.Sprintf("ALTER DATABASE %s ALLOW_CONNECTIONS %v", l.db, yes), terminateAll(l.db)))
-		l.eventually(0, "true")
+		must(t, l.node.Exec(t.Context(), fmt.Sprintf("ALTER DATABASE %s ALLOW_CONNECTIONS %v", l.db, yes)))
 	}
 	var clients []*raw
 	for range 5 {
 		clients = append(clients, mustLogin(t, l.transaction()))
 	}
-	mustServe(t, l, 2)
+	// A full pool has no login under way, which the server might admit before the change and list only after the terminations.
+	l.whole(l.transaction(), 2)
 	allow(false)
+	must(t, l.node.Exec(t.Context(), terminateAll(l.db)))
+	l.eventually(0, "true")
 	began := time.Now()
 	l.each(len(clients), func(i int) error {
 		return clients[i].hold(conversation{{script(query("SELECT 1")), "E[55000] Z[I]"}, {script(run("SELECT 1"), sync_), "E[55000] Z[I]"}})
 	})
 	lasted(t, "the refusals", began, 0)
+	// The first refused login answers all clients. The pool's second login may still be under way, and succeed from here on.
 	allow(true)
 	l.command("RECONNECT")
 	l.each(len(clients), func(i int) error {
