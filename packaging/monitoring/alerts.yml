@@ -19,6 +19,18 @@ groups:
           summary: "Shard {{ $labels.shard }} has no primary at {{ $labels.instance }}"
           description: "Writes wait or fail. Run: fencepost explain {{ $labels.shard }}"
 
+      - alert: FencepostWritesHeld
+        expr: fencepost_shard_writes_held == 1
+        for: 5s
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes to shard {{ $labels.shard }} wait for a choice between {{ $labels.old_primary }} and {{ $labels.candidate }}"
+          description: >-
+            To keep {{ $labels.candidate }}, run ACCEPT {{ $labels.shard }} on the console.
+            To keep the old primary {{ $labels.old_primary }}, bring it back if it is down,
+            and run FORGET {{ $labels.shard }} if {{ $labels.candidate }} was promoted by mistake.
+            SHOW SHARDS at {{ $labels.instance }} has the exact hint.
+
       - alert: FencepostTwoWriters
         expr: fencepost_shard_writable_servers > 1
         for: 30s

@@ -19,6 +19,7 @@ import (
 
 	"fencepost/soak/fleet"
 	waiting "fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
 	processes "fencepost/soak/rig/program"
 	"fencepost/soak/rig/testcert"
 )
@@ -93,7 +94,8 @@ func TestMonitoringCalm(t *testing.T) {
 func TestMonitoringAlerts(t *testing.T) {
 	t.Parallel()
 	ca, ctx := testcert.New(t), t.Context()
-	l := startFleet(t, fleet.Config{Standbys: 2, Lines: tlsLines("allow", ca.Issue("localhost", nil), "default_pool_size = 1", "max_client_conn = 5", `query_wait_timeout = "0s"`)})
+	hold := func(_ int, settings product.Settings) { must(t, settings.Add("[shards.main]\non_promotion = 'hold'")) }
+	l := startFleet(t, fleet.Config{Standbys: 2, Change: hold, Lines: tlsLines("allow", ca.Issue("localhost", nil), "default_pool_size = 1", "max_client_conn = 5", `query_wait_timeout = "0s"`)})
 	series, rules := prometheus(t, l), file(t, "../../packaging/monitoring/alerts.yml")
 	stage := func(alerts string, fault func()) {
 		firing := `count by (alertname) (ALERTS{alertstate="firing", alertname=~"Fencepost(` + alerts + `)"})`
@@ -124,7 +126,11 @@ func TestMonitoringAlerts(t *testing.T) {
 		must(t, cmp.Or(l.Net.Cut("m3", "m1"), l.Net.Cut("m3", "m2")))
 	})
 	stage("LongDoubt|Down", func() { must(t, cmp.Or(l.Servers[0].Freeze(), l.Members[2].Kill())) })
-	stage("TwoWriters|CommitsLost|StandbyLeftBehind", func() { must(t, cmp.Or(l.Servers[0].Thaw(), l.Servers[1].Promote(ctx))) })
+	stage("TwoWriters|WritesHeld", func() { must(t, cmp.Or(l.Servers[0].Thaw(), l.Servers[1].Promote(ctx))) })
+	stage("CommitsLost|StandbyLeftBehind", func() {
+		_, err := l.Members[1].Console(ctx, "ACCEPT main")
+		must(t, err)
+	})
 	stage("NoPrimary", func() { must(t, l.Servers[1].Kill()) })
 	same(t, "alerts without a fault", strings.Count(rules, "alert: "), 0)
 }
