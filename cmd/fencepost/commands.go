@@ -118,6 +118,9 @@ func checkCommand() *cobra.Command {
 					fmt.Fprintf(c.OutOrStdout(), "%s: warning: %s\n", w.Place(path), w)
 				}
 			}
+			for _, advice := range cfg.Advice() {
+				fmt.Fprintf(c.OutOrStdout(), "%s: advice: %s\n", advice.Place(path), advice)
+			}
 			if mistakes != nil {
 				return mistakes
 			}

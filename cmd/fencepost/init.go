@@ -174,8 +174,8 @@ shard = "main"
 %s
 # The console's user. PostgreSQL need not know it.
 [%s]
-%s%s`, own, keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state), toml.Key{"users", a.user}, keys("password", a.password),
-		toml.Key{"users", a.admin}, keys("password", a.adminPassword), d.fleet)
+%s%s`, own, keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state, "on_promotion", config.PromotionHold),
+		toml.Key{"users", a.user}, keys("password", a.password), toml.Key{"users", a.admin}, keys("password", a.adminPassword), d.fleet)
 }
 
 // write checks every file before it writes the first one.

@@ -52,6 +52,7 @@ type Config struct {
 
 	balancers []netip.Prefix // proxy_protocol_networks
 	warnings  []Problem
+	advice    []Problem
 	origin    origin
 	source    Secret            // the file's text: it may hold secrets
 	files     map[string]string // read besides, with their stamps
@@ -99,6 +100,7 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 	if o.made != nil {
 		c.warnings = append(slices.Clone(o.made.Notes), c.warnings...)
 	}
+	c.advice = o.made.places(r.inOrder(r.advise(c)))
 	c.source, c.files, c.origin = NewSecret(string(data)), seen.files, o
 	return c, nil
 }

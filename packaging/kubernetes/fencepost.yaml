@@ -44,6 +44,7 @@ data:
     [shards.main]
     hosts = ["postgres-0.postgres","postgres-1.postgres","postgres-2.postgres"]
     state_file = "/var/lib/fencepost/main.state"
+    on_promotion = "hold"
     monitor_user = "app"
     [databases."*"]
     shard = "main"
@@ -96,7 +97,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: ce9e1afa729a1abd621c716760c2dd66d8ac4ef84b4806280b90fbf633c83a0e
+        checksum/settings: a713da25e60512d622b14e4234fb122fd2285846841f01623ddd5630127ff6f9
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 80

@@ -100,6 +100,7 @@ fleet_size = %d
 hosts = [%q, %q, %q]
 monitor_user = %q
 monitor_password = %q
+on_promotion = "hold"
 
 [databases.app]
 shard = "main"

@@ -191,6 +191,7 @@ func (r *rig) arm(name string, sources ...product.Section) *arm {
 	if len(sources) > 0 {
 		shard = product.Section{"sources": sources}
 	}
+	shard["on_promotion"] = "hold"
 	settings := product.Settings{
 		"fencepost": {"pool_mode": "transaction", "auth_type": "trust", "default_pool_size": 8, "admin_users": []string{"admin"}},
 		"shards":    {"main": shard}, "databases": {"postgres": product.Section{"shard": "main"}},

@@ -11,6 +11,10 @@ tlsSecret: ""
 # The primary and its standbys: one name for each server, or a headless Service that lists them all.
 hosts: [postgres-0.postgres, postgres-1.postgres, postgres-2.postgres]
 
+# What happens when a standby is promoted while the old primary still takes writes. With hold, writes wait until it is clear
+# which server is the right one. With follow, they go to the promoted server at once, and are lost if the promotion was a mistake.
+onPromotion: hold
+
 # An operator that lists the servers and announces failovers. With a kind, hosts is not used.
 source:
   kind: "" # cloudnativepg, zalando, crunchy or patroni

@@ -2,6 +2,7 @@ package arm
 
 import (
 	"context"
+	"maps"
 	"syscall"
 
 	"fencepost/soak/rig/product"
@@ -12,16 +13,17 @@ import (
 const admin = "operator"
 
 func (r *Running) startFencepost(ctx context.Context, s *Setup) error {
-	return r.launchFencepost(ctx, s, s.Programs.Fencepost, product.Section{"shard": "main"})
+	shard := product.Section{"on_promotion": "hold"} // as fencepost init writes it
+	return r.launchFencepost(ctx, s, s.Programs.Fencepost, shard, product.Section{"shard": "main"})
 }
 
 // startControl: no fence, for a fence alone would find the wrong server out.
 func (r *Running) startControl(ctx context.Context, s *Setup) error {
-	return r.launchFencepost(ctx, s, s.Programs.Control, product.Section{"shard": "main", "fence": "off"}, "-without", "election", "-c")
+	return r.launchFencepost(ctx, s, s.Programs.Control, product.Section{}, product.Section{"shard": "main", "fence": "off"}, "-without", "election", "-c")
 }
 
 // launchFencepost starts either. What is not in its settings has its default.
-func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, database product.Section, args ...string) error {
+func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, shard, database product.Section, args ...string) error {
 	dir, err := program.Folder(s.Dir, r.Name, nil)
 	if err != nil {
 		return err
@@ -30,12 +32,13 @@ func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, 
 	for _, h := range s.Hosts {
 		hosts = append(hosts, h.Addr)
 	}
+	maps.Copy(shard, product.Section{"hosts": hosts, "monitor_user": s.User, "failover_warm": s.Warm})
 	settings := product.Settings{
 		"fencepost": {"auth_type": "trust", "admin_users": []string{admin}, "pool_mode": s.Mode, "default_pool_size": s.Pool,
 			"log_connections": false, "log_disconnections": false,
 			// The readers ask where they are by two volatile functions.
 			"failover_replay_functions": []string{"pg_catalog.pg_is_in_recovery", "pg_catalog.pg_current_wal_insert_lsn"}},
-		"shards":    {"main": product.Section{"hosts": hosts, "monitor_user": s.User, "failover_warm": s.Warm}},
+		"shards":    {"main": shard},
 		"databases": {s.Database: database},
 	}
 	query := s.Security.apply(settings)

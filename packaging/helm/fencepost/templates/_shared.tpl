@@ -64,6 +64,10 @@ sources = [{{ (include "fencepost.source" . | fromJson).url | quote }}]
 hosts = {{ toJson .Values.hosts }}
 {{- end }}
 state_file = "/var/lib/fencepost/main.state"
+{{- /* TOML refuses a key that is written twice, and the text of the value shard may have this one. */}}
+{{- if and .Values.onPromotion (not (regexMatch `(?m)^\s*["']?on_promotion["']?\s*=` (.Values.shard | default ""))) }}
+on_promotion = {{ .Values.onPromotion | quote }}
+{{- end }}
 {{ .Values.shard }}
 {{ .Values.sections }}
 {{- end }}
