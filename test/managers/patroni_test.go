@@ -88,7 +88,7 @@ func TestPatroniEtcd(t *testing.T) {
 	nodes, rest := r.patroni("main", `etcd3: {hosts: "%s", use_proxies: true}`, stores...)
 	r.arm("etcd", url("patroni+etcd3://%s/main", strings.Join(stores, ",")))
 	byREST := r.arm("rest", url("%s", rest))
-	r.arm("none")
+	r.followingArm()
 	noticed := r.deletions(stores[0])
 	var p, next *node
 	wait := func(d time.Duration) { poll.For(r.Context(), d) }

@@ -211,6 +211,15 @@ func (r *rig) arm(name string, sources ...product.Section) *arm {
 	return a
 }
 
+// followingArm starts the arm without a source for a test in which an old primary goes on taking writes after its failover.
+// No manager names the promoted server to this arm, so with on_promotion = "hold" it would rightly wait for an operator.
+func (r *rig) followingArm() {
+	before := r.more
+	r.more = "[shards.main]\non_promotion = 'follow'"
+	r.arm("none")
+	r.more = before
+}
+
 // client writes in every transaction, so each wrong bind is an error 25006.
 func (a *arm) client(ctx context.Context) {
 	var c *pgconn.PgConn
