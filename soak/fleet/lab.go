@@ -201,7 +201,7 @@ func (l *Lab) settings(m *Member) (product.Settings, error) {
 		}
 	}
 	if l.config.State {
-		s["shards"]["main"].(product.Section)["state_file"] = l.stateFile(memberName(m.PeerID - 1))
+		s["shards"]["main"].(product.Section)["state_file"] = l.StateFile(memberName(m.PeerID - 1))
 		if m.PeerID == 1 {
 			s["fleet"]["join"] = []string{}
 		}
@@ -212,7 +212,8 @@ func (l *Lab) settings(m *Member) (product.Settings, error) {
 	return s, nil
 }
 
-func (l *Lab) stateFile(member string) string { return filepath.Join(l.dir, member+".state") }
+// StateFile is the path of a member's state file, where Config.State gives it one.
+func (l *Lab) StateFile(member string) string { return filepath.Join(l.dir, member+".state") }
 
 // reserve takes a port, for TCP and UDP, that a member finds free again when it is restarted, and returns its address at ip,
 // which may have all ports for itself.

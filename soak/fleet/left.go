@@ -119,7 +119,7 @@ func (l *Lab) loseSight(ctx context.Context, how Left, before map[string]string,
 		return err
 	}
 	generation := try.Get(strconv.Atoi(before["generation"]))
-	return os.WriteFile(l.stateFile(back.Name), fmt.Appendf(nil, `{"system_identifier":%q,"generation":%d,"timeline":%s}`,
+	return os.WriteFile(l.StateFile(back.Name), fmt.Appendf(nil, `{"system_identifier":%q,"generation":%d,"timeline":%s}`,
 		before["system_identifier"], generation+1, before["floor"]), 0o600)
 }
 

@@ -91,7 +91,7 @@ func (c *Cell) offences(synchronous bool) (all figures.Problems) {
 	none(r.Never, "clients never served by the new primary")
 	none(r.Doubled, "writes doubled")
 	none(r.Unasked, "transactions committed without a COMMIT")
-	if synchronous && c.Event != world.KindPromoteCopy {
+	if synchronous {
 		none(r.Lost, "acknowledged writes lost")
 	}
 	if c.Event == world.KindSlow {

@@ -128,7 +128,8 @@ func TestServedClusterIsKept(t *testing.T) {
 	same(t, "the stranger's writes", stranger.value("SELECT count(*)::text FROM written"), "0")
 }
 
-// The monitor of a healthy primary loses its connection, and new ones are refused for a while.
+// The monitor of a healthy primary loses its connection, and new ones are refused for a while. The connections that live go on
+// taking writes.
 func TestRefusedConnectsCutNothing(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"reset", "terminated"} {
@@ -156,13 +157,12 @@ func TestRefusedConnectsCutNothing(t *testing.T) {
 			} else {
 				g.value("SELECT count(pg_terminate_backend(pid))::text FROM pg_stat_activity WHERE state <> 'idle in transaction' AND backend_type = 'client backend' AND pid <> pg_backend_pid()")
 			}
-			g.elects(nil, "unhealthy failover")
-			must(t, waiter.send(query("INSERT INTO written VALUES ('waited', 1)")))
+			g.notes(address.Addr(), "note=it refused a connection")
 			clients[0].says(t, "C[COMMIT] Z[I]", query("COMMIT"))
-			same(t, "writes begun meanwhile", g.value("SELECT count(*)::text FROM written WHERE who = 'waited'"), "0")
+			waiter.says(t, "C[INSERT 0 1] Z[I]", query("INSERT INTO written VALUES ('meanwhile', 1)")) // on the connection that became free
+			same(t, "the primary", g.shard()["elected"], address.Addr())
 
 			address.Lead(g.node.Addr())
-			waiter.says(t, "C[INSERT 0 1] Z[I]")
 			for _, c := range clients[1:] {
 				c.says(t, "C[COMMIT] Z[I]", query("COMMIT"))
 			}

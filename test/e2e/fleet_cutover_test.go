@@ -1,0 +1,60 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"fencepost/soak/fleet"
+)
+
+// A member is down during a blue/green cutover, and returns with its old hosts: first with its state file, then without.
+func TestMemberMissedACutover(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	l := startFleet(t, fleet.Config{Members: 2, State: true, Lines: shortWait})
+	green := startFleet(t, fleet.Config{Members: 1, Alone: true}).Servers[0]
+	stayed, missed := l.Members[0], l.Members[1]
+	console := func(m *fleet.Member, commands ...string) {
+		t.Helper()
+		for _, command := range commands {
+			_, err := m.Console(ctx, command)
+			must(t, err)
+		}
+	}
+	listGreen := func(m *fleet.Member) {
+		text, err := os.ReadFile(m.File)
+		must(t, err)
+		must(t, m.Rewrite(replaceLine(string(text), "hosts", fmt.Sprintf("hosts = [%q]", green.Addr()))))
+	}
+	must(t, missed.Stop())
+	listGreen(stayed)
+	console(stayed, "RELOAD FLEET", "FORGET main FLEET")
+	shardShows(t, stayed, "elected", green.Addr())
+
+	for _, keepsState := range []bool{true, false} {
+		if !keepsState {
+			must(t, missed.Stop())
+			must(t, os.Remove(l.StateFile(missed.Name)))
+		}
+		must(t, missed.Start(ctx))
+		_, err := missed.Connect(ctx, "transaction")
+		if err == nil || !strings.Contains(err.Error(), "57P03") {
+			t.Fatalf("a login at the member that missed the cutover: %v", err)
+		}
+		shardShows(t, missed, "hint", "Member "+stayed.Name+" writes to "+green.Addr())
+		if rows, err := missed.Console(ctx, "SHOW EXPLANATIONS"); !strings.Contains(fmt.Sprint(rows), "was away when FORGET was given") {
+			t.Errorf("the member does not say why: %v, %v", rows, err)
+		}
+		row, err := stayed.Shard(ctx)
+		must(t, err)
+		same(t, "the primary of the fleet", row["elected"], green.Addr())
+	}
+
+	listGreen(missed)
+	console(missed, "RELOAD", "FORGET main")
+	for _, m := range l.Members {
+		shardShows(t, m, "elected", green.Addr())
+	}
+}
