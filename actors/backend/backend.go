@@ -146,9 +146,12 @@ type Backend struct {
 	system *actor.ActorSystem
 	mb     *eventloop.Mailbox
 	self   *actor.PID
-	timer  eventloop.Timer // of clean
 	alarm  eventloop.Timer // of Wake
 	inUse  eventloop.Timer // armed while Target.Use counts the connection
+
+	// The timers of a cleaning. They act in the moment they fire: a message could arrive after the step that it was meant for.
+	cleanLimit eventloop.Timer // the present step has taken too long
+	nextCancel eventloop.Timer // the last holder's request is due for a cancel
 
 	// The login: dial sets stopDial and dialledAt, the rest is there once it has succeeded.
 	stopDial  context.CancelFunc
@@ -196,10 +199,15 @@ type Backend struct {
 // New makes the actor; the lane spawns it on loop with mailbox mb. It begins to dial when started.
 func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target, epoch uint64) *Backend {
 	b := &Backend{ID: id, leases: deps.Leases(), Owner: owner, deps: deps, loop: loop, mb: mb, lane: lane, target: target, epoch: epoch}
-	b.timer.Fire = func() { b.system.Root.Send(b.self, cleanTimeout{}) }
+	b.bindTimers()
+	return b
+}
+
+func (b *Backend) bindTimers() {
+	b.cleanLimit.Fire = func() { b.mb.Run(b.cleanTooLong) }
+	b.nextCancel.Fire = func() { b.mb.Run(b.cancelDue) }
 	b.alarm.Fire = func() { ring(b) }
 	b.inUse.Fire = func() { useOver(b) }
-	return b
 }
 
 // Receive implements actor.Actor.
@@ -218,8 +226,6 @@ func (b *Backend) Receive(ctx actor.Context) {
 		b.startFence(m)
 	case Hurry:
 		hurry(b)
-	case cleanTimeout:
-		b.cleanTooLong()
 	case *Close:
 		b.mayTerminate, b.Silent = m.Goodbye, m.Silent
 		b.end(true, errors.New(m.Why))
@@ -427,7 +433,8 @@ func (b *Backend) shut() {
 	if b.stopDial != nil {
 		b.stopDial()
 	}
-	b.loop.StopTimer(&b.timer)
+	b.loop.StopTimer(&b.cleanLimit)
+	b.loop.StopTimer(&b.nextCancel)
 	b.loop.StopTimer(&b.alarm)
 	unuse(b)
 	outdate(b)

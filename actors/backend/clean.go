@@ -72,7 +72,7 @@ func (b *Backend) startCleaning(m *Clean) {
 	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && (!m.Patient || b.unwanted)
 	switch {
 	case b.Tracker.Outstanding() == 0:
-		b.loop.SetTimer(&b.timer, m.Limit)
+		b.loop.SetTimer(&b.cleanLimit, m.Limit)
 	case !b.clean.cancels:
 	case b.MayCommit && b.deps.Commits != nil: // most requests end sooner than a question, and a short one is never far from its commit
 		askLeftover(b, firstCancelRetry)
@@ -161,13 +161,16 @@ func (b *Backend) cleanNext() {
 		b.end(true, errors.New("the server's outstanding answers are unknown"))
 		return
 	}
-	if !b.Tracker.AtRest() || !b.scanner.AtBoundary() {
+	if !b.Tracker.AtRest() {
 		return
 	}
-	if !b.timer.Armed() {
-		b.loop.SetTimer(&b.timer, b.clean.limit)
+	b.loop.StopTimer(&b.nextCancel)
+	if !b.cleanLimit.Armed() {
+		b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
 	}
 	switch {
+	case !b.scanner.AtBoundary():
+		// The rest of a message is still to come.
 	case b.leases.Spoiled():
 		b.end(true, errors.New("a cancel may still arrive for it"))
 	case b.leases.InFlight() > 0:
@@ -187,7 +190,7 @@ func (b *Backend) cleanNext() {
 		b.request(b.clean.then)
 		b.clean.then = ""
 	default:
-		b.loop.StopTimer(&b.timer)
+		b.loop.StopTimer(&b.cleanLimit)
 		resetBy(b, b.clean.reset)
 		b.clean, b.Soiled, b.Listens = cleanup{}, false, false
 		b.rest()
@@ -197,7 +200,7 @@ func (b *Backend) cleanNext() {
 }
 
 func (b *Backend) request(sql string) {
-	b.loop.SetTimer(&b.timer, b.clean.limit)
+	b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
 	b.Tracker.Sent(wire.MsgQuery)
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
@@ -205,20 +208,26 @@ func (b *Backend) request(sql string) {
 // cancelLeftover cancels the running statement, which spares the server abandoned work, and looks again later.
 func (b *Backend) cancelLeftover() {
 	b.clean.due(b.loop.Now())
-	b.loop.SetTimer(&b.timer, b.clean.wait)
+	b.loop.SetTimer(&b.nextCancel, b.clean.wait)
 	b.clean.wait *= 2
 	b.startCancel(nil, nil)
 }
 
-// cleanTooLong cancels, again and again until the limit, and then closes the connection, with a last cancel on the way out: closing our
-// socket alone would not end the statement. A lease and a question are waited for: they have limits of their own.
+// cleanTooLong closes a connection whose present step has taken longer than its limit. A cancel on its way is waited for, since it has
+// a limit of its own.
 func (b *Backend) cleanTooLong() {
+	if b.leases.InFlight() > 0 {
+		b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
+		return
+	}
+	b.endUnclean(errNotAtRest)
+}
+
+// cancelDue cancels the last holder's request, unless a cancel or the query before it is still under way.
+func (b *Backend) cancelDue() {
 	switch {
-	case b.phase != cleaning:
 	case b.leases.InFlight() > 0 || b.question != nil:
-		b.loop.SetTimer(&b.timer, firstCancelRetry)
-	case !b.clean.cancels || b.clean.step != draining || b.Tracker.Outstanding() == 0:
-		b.endUnclean(errNotAtRest)
+		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
 	case b.MayCommit:
 		askLeftover(b, 0)
 	default:
@@ -238,7 +247,7 @@ func cancelAgain(b *Backend) {
 func hurry(b *Backend) {
 	if c := &b.clean; b.phase == cleaning && c.step == draining && b.Tracker.Outstanding() > 0 {
 		c.cancels, c.hurried = true, true
-		b.loop.SetTimer(&b.timer, firstCancelRetry)
+		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
 	}
 }
 
@@ -250,19 +259,19 @@ func askLeftover(b *Backend, after time.Duration) {
 // its place in the pool: its server process is there whether or not we close the connection.
 func leftoverAsked(b *Backend, waits, over bool, err error) {
 	switch c := &b.clean; {
-	case b.phase != cleaning || c.step != draining || !c.cancels: // perhaps a later cleaning
+	case b.phase != cleaning || c.step != draining || !c.cancels || b.Tracker.AtRest(): // perhaps a later cleaning
 	case over && b.Tracker.Outstanding() > 0 && b.loop.Now().After(c.due(b.loop.Now())):
 		// A pipeline whose statements end sooner than a question is never cancelled. The server's next answer meets a closed socket.
 		b.endUnclean(errNotAtRest)
 	case over:
-		if !b.timer.Armed() {
-			b.loop.SetTimer(&b.timer, firstCancelRetry)
+		if !b.nextCancel.Armed() {
+			b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
 		}
 	case (waits || err != nil) && c.hurried:
 		b.endUnclean(errors.New("its commit may wait for a synchronous standby"))
 	case waits || err != nil:
 		c.deadline, c.wait = time.Time{}, min(2*c.wait, maxCommitWait)
-		b.loop.SetTimer(&b.timer, c.wait)
+		b.loop.SetTimer(&b.nextCancel, c.wait)
 	default:
 		cancelAgain(b)
 	}

@@ -3,12 +3,15 @@ package backend_test
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/eventloop"
 	"fencepost/internal/wire"
 )
 
@@ -155,6 +158,60 @@ func TestCleanCancelsAtOnce(t *testing.T) {
 			t.Errorf("it took %v", took)
 		}
 	})
+}
+
+// heldCancel delivers a cancel at once, and reports its end only when told to.
+type heldCancel struct {
+	backend.Dialer
+	release chan struct{}
+}
+
+func (d heldCancel) Cancel(to backend.CancelTarget, key wire.CancelKey, limit time.Duration) backend.CancelResult {
+	result := d.Dialer.Cancel(to, key, limit)
+	<-d.release
+	return result
+}
+
+// interceptedTimers calls before when a timer is due, ahead of the timer's own function.
+type interceptedTimers struct {
+	eventloop.Loop
+	before func()
+}
+
+func (l interceptedTimers) SetTimer(t *eventloop.Timer, d time.Duration) {
+	fire := t.Fire
+	t.Fire = func() {
+		l.before()
+		fire()
+	}
+	l.Loop.SetTimer(t, d)
+}
+
+// A cancel ends in the moment when the next one is due. The timer for that next cancel must not count as the time limit of the ROLLBACK
+// or the reset query, which begin in this moment.
+func TestCleanWhenACancelEndsAsTheNextIsDue(t *testing.T) {
+	for name, c := range map[string]struct{ sql, reset string }{
+		"reset query": {"SELECT pg_sleep(1000), 'x'", "DISCARD ALL"},
+		"rollback":    {"BEGIN; SELECT pg_sleep(1000), 'x'", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(r *rig) {
+				dialer := heldCancel{r.dialer, make(chan struct{})}
+				r.deps.Dialer = dialer
+				r.backendLoop = interceptedTimers{r.loop, sync.OnceFunc(func() {
+					close(dialer.release)
+					synctest.Wait()
+				})}
+				r.open()
+				h := r.hold()
+				h.send(query(c.sql))
+				synctest.Wait()
+				h.release()
+				r.system.Root.Send(r.pid, &backend.Clean{Reset: c.reset, Limit: 2 * time.Second, Cancel: true})
+				hear[*backend.Cleaned](r)
+			})
+		})
+	}
 }
 
 // slowQuestion takes longer than any statement of a test.

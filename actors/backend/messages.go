@@ -24,8 +24,6 @@ type (
 	}
 	// Hurry gives a cleaning an end: what runs is cancelled, and a connection whose commit waits for a standby is closed. No answer of its own.
 	Hurry struct{}
-	// cleanTimeout says that Clean.Limit is over.
-	cleanTimeout struct{}
 	// Close ends the backend. Answered by Lost{Expected: true}.
 	Close struct {
 		Why     string

@@ -30,7 +30,6 @@ func Pack(b *Backend) *Parcel {
 	if err != nil {
 		return nil
 	}
-	b.loop.StopTimer(&b.timer)
 	unuse(b)
 	b.Statements.Pack()
 	next := new(*b)
@@ -61,9 +60,7 @@ func (p *Parcel) Open(h Home) (err error) {
 	b.system, b.loop, b.mb, b.lane, b.self, b.Owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
 	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
 	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
-	b.timer.Fire = func() { b.system.Root.Send(b.self, cleanTimeout{}) }
-	b.alarm.Fire = func() { ring(b) }
-	b.inUse.Fire = func() { useOver(b) }
+	b.bindTimers()
 	b.idleSince = time.Time{} // no loop has watched the socket, so Usable peeks
 	b.conn, err = h.Loop.Adopt(p.socket, b, h.Mailbox)
 	return err

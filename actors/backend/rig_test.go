@@ -40,6 +40,8 @@ type rig struct {
 	ended  chan *backend.CancelEnded
 	b      *backend.Backend
 	pid    *actor.PID
+
+	backendLoop eventloop.Loop // loop, as the backend sees it
 }
 
 func bubble(t *testing.T, f func(r *rig)) {
@@ -64,6 +66,7 @@ func newRig(t *testing.T, kind eventloop.Kind) *rig {
 		t.Fatal(err)
 	}
 	r.loop = r.group.Loop(0)
+	r.backendLoop = r.loop
 	r.system = actortest.NewSystem()
 	r.deps = &backend.Deps{Group: r.group, Names: backend.BaseNames, Log: zerolog.Nop(), Cancels: &atomic.Int64{},
 		CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return false },
@@ -128,7 +131,7 @@ func (r *rig) dial() {
 	r.on(func() {
 		var err error
 		r.pid, err = eventloop.NewSpawner(r.loop).SpawnNamed(r.system.Root, "b1", func(mb *eventloop.Mailbox) actor.Actor {
-			r.b = backend.New(1, r.deps, r.loop, mb, r.lane, nil, r.target, 7)
+			r.b = backend.New(1, r.deps, r.backendLoop, mb, r.lane, nil, r.target, 7)
 			return r.b
 		})
 		if err != nil {
