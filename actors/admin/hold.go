@@ -19,7 +19,7 @@ type holding struct {
 	held    bool   // its writes wait
 	from    string // who was the primary when they began to
 	elected string // the primary now; "" for none
-	busy    int    // server connections to from that clients hold
+	busy    int    // server connections to from that are in use
 	paused  time.Duration
 	pinned  string // the pinned clients among those that hold them
 }
@@ -136,8 +136,8 @@ func (c *Console) heldFor(order string) bool {
 	return slices.Contains(c.held, order)
 }
 
-// leases counts the server connections to a shard's host that clients hold. Reads on it count too: who promotes another
-// host stops this one. pinned names the first few whose clients are pinned.
+// leases counts the server connections to a shard's host that clients hold, or on which something still runs that a client has left
+// behind. Reads count too: who promotes another host stops this one. pinned names the first few whose clients are pinned.
 func leases(rows []lane.Row, name, host string) (n int, pinned string) {
 	var names []string
 	for i := range rows {
@@ -145,7 +145,8 @@ func leases(rows []lane.Row, name, host string) (n int, pinned string) {
 			continue
 		}
 		for _, b := range rows[i].Backends {
-			if b.State == pool.Leased && b.Host == host {
+			inUse := b.State == pool.Leased || b.State == pool.Cleaning
+			if inUse && b.Host == host {
 				n++
 				if b.Pins != 0 && len(names) < 3 {
 					names = append(names, fmt.Sprintf("%q of database %s on server process %d (%s)", b.ApplicationName, rows[i].Pool.Database, b.PID, b.Pins))
