@@ -27,6 +27,7 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/backend/session"
+	"fencepost/internal/catalog"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/queries"
@@ -125,6 +126,8 @@ type Backend struct {
 	Withheld bool
 	// MayCommit: what the holder leaves unanswered may commit; set before Release.
 	MayCommit bool
+	// Access says whether those requests can write; set with MayCommit.
+	Access catalog.Access
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
 	Interrupting bool
 	Flushed      bool // the holder has sent a Flush of its own for the oldest unanswered request
@@ -187,7 +190,7 @@ type Backend struct {
 	leaseID  uint64
 	holding  uint64
 	unwanted bool
-	question *question
+	check    *runningCheck
 	screen   *screen
 
 	// How it ends: set by Close and Terminate.
@@ -225,7 +228,7 @@ func (b *Backend) Receive(ctx actor.Context) {
 	case *Fence:
 		b.startFence(m)
 	case Hurry:
-		hurry(b)
+		b.hurry()
 	case *Close:
 		b.mayTerminate, b.Silent = m.Goodbye, m.Silent
 		b.end(true, errors.New(m.Why))
@@ -320,6 +323,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Hold, b.Alone, b.Defined, b.MayDefine, b.Unsent = Hold{}, false, false, false, 0
 	b.Subjects, b.Altered, b.Unlistens, b.Dropped, b.Reuse = nil, false, false, false, Reuse{}
 	b.Diverted, b.Detour = false, Detour{}
+	b.Access = catalog.MayWrite
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")
@@ -437,7 +441,7 @@ func (b *Backend) shut() {
 	b.loop.StopTimer(&b.nextCancel)
 	b.loop.StopTimer(&b.alarm)
 	unuse(b)
-	outdate(b)
+	b.dropCheck()
 	if b.conn != nil {
 		if b.mayTerminate && b.conn.Queued() == 0 {
 			b.conn.Write(terminate)

@@ -18,31 +18,21 @@ import (
 //	rollingBack: an open transaction is rolled back
 //	resetting: the reset query runs
 type cleanup struct {
-	step     cleanStep
-	reset    string
-	then     string // a second reset query
-	limit    time.Duration
-	cancels  bool // what the last holder has left running is cancelled
-	hurried  bool
-	deadline time.Time     // of the cancels; zero before the first
-	wait     time.Duration // until the next one
-	rows     time.Time     // when the present answer's first rows came
+	step    cleanStep
+	reset   string
+	then    string // a second reset query
+	limit   time.Duration
+	discard bool      // the connection is closed after the first step
+	rows    time.Time // when the present answer's first rows came
+
+	// The request that the last holder has left running (abandoned.go).
+	cancels     bool          // it is to be cancelled
+	hurried     bool          // the connection is closed if it must not be
+	spared      bool          // a check has said that it must not be
+	outsidePool bool          // LeftPool was sent
+	deadline    time.Time     // of the cancels; zero before the first
+	wait        time.Duration // until the next cancel or check
 }
-
-// due is the deadline of the cancels, which begin now unless they have begun.
-func (c *cleanup) due(now time.Time) time.Time {
-	if c.deadline.IsZero() {
-		c.deadline, c.wait = now.Add(c.limit), firstCancelRetry
-	}
-	return c.deadline
-}
-
-// firstCancelRetry is how soon a statement that did not end is cancelled again; the wait doubles. The first cancel may come
-// too early: a server that has not begun with the statement ignores it.
-const firstCancelRetry = 100 * time.Millisecond
-
-// maxCommitWait bounds the growing pause between two questions about a commit that waits for a standby.
-const maxCommitWait = 30 * time.Second
 
 type cleanStep uint8
 
@@ -59,7 +49,7 @@ func (b *Backend) startCleaning(m *Clean) {
 		return // lost meanwhile: Lost answers
 	}
 	b.phase = cleaning
-	b.clean = cleanup{step: draining, reset: m.Reset, limit: m.Limit, wait: firstCancelRetry}
+	b.clean = cleanup{step: draining, reset: m.Reset, limit: m.Limit, discard: m.Discard}
 	if m.Reset == "" {
 		b.clean.reset = leftovers(b)
 	}
@@ -73,11 +63,8 @@ func (b *Backend) startCleaning(m *Clean) {
 	switch {
 	case b.Tracker.Outstanding() == 0:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)
-	case !b.clean.cancels:
-	case b.MayCommit && b.deps.Commits != nil: // most requests end sooner than a question, and a short one is never far from its commit
-		askLeftover(b, firstCancelRetry)
-	default:
-		b.cancelLeftover()
+	case b.clean.cancels:
+		b.beginCancels()
 	}
 	b.endRequests()
 	b.cleanNext()
@@ -145,7 +132,7 @@ func (b *Backend) cleanProgress(seen Seen) {
 	case !seen.Rows:
 	case b.clean.rows.IsZero():
 		b.clean.rows = now
-	case !b.clean.cancels && now.Sub(b.clean.rows) > b.clean.limit:
+	case (!b.clean.cancels || b.clean.spared) && now.Sub(b.clean.rows) > b.clean.limit:
 		// Patience is for statements that do something; rows have lost their reader. PostgreSQL fails as soon as it cannot send.
 		b.endUnclean(errNotAtRest)
 		return
@@ -171,6 +158,9 @@ func (b *Backend) cleanNext() {
 	switch {
 	case !b.scanner.AtBoundary():
 		// The rest of a message is still to come.
+	case b.clean.discard:
+		b.mayTerminate = true
+		b.end(true, errors.New("the request that its client had left has ended"))
 	case b.leases.Spoiled():
 		b.end(true, errors.New("a cancel may still arrive for it"))
 	case b.leases.InFlight() > 0:
@@ -205,14 +195,6 @@ func (b *Backend) request(sql string) {
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 
-// cancelLeftover cancels the running statement, which spares the server abandoned work, and looks again later.
-func (b *Backend) cancelLeftover() {
-	b.clean.due(b.loop.Now())
-	b.loop.SetTimer(&b.nextCancel, b.clean.wait)
-	b.clean.wait *= 2
-	b.startCancel(nil, nil)
-}
-
 // cleanTooLong closes a connection whose present step has taken longer than its limit. A cancel on its way is waited for, since it has
 // a limit of its own.
 func (b *Backend) cleanTooLong() {
@@ -221,60 +203,6 @@ func (b *Backend) cleanTooLong() {
 		return
 	}
 	b.endUnclean(errNotAtRest)
-}
-
-// cancelDue cancels the last holder's request, unless a cancel or the query before it is still under way.
-func (b *Backend) cancelDue() {
-	switch {
-	case b.leases.InFlight() > 0 || b.question != nil:
-		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
-	case b.MayCommit:
-		askLeftover(b, 0)
-	default:
-		cancelAgain(b)
-	}
-}
-
-func cancelAgain(b *Backend) {
-	if b.clean.deadline.IsZero() || b.loop.Now().Before(b.clean.deadline) {
-		b.cancelLeftover()
-		return
-	}
-	b.startCancel(nil, nil)
-	b.endUnclean(errNotAtRest)
-}
-
-func hurry(b *Backend) {
-	if c := &b.clean; b.phase == cleaning && c.step == draining && b.Tracker.Outstanding() > 0 {
-		c.cancels, c.hurried = true, true
-		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
-	}
-}
-
-func askLeftover(b *Backend, after time.Duration) {
-	askCommit(b, after, func(s Stage, over bool, err error) { leftoverAsked(b, s == Waits, over, err) })
-}
-
-// leftoverAsked goes on with a request that may commit. While it waits for a standby, or that is not known, it is not cancelled and keeps
-// its place in the pool: its server process is there whether or not we close the connection.
-func leftoverAsked(b *Backend, waits, over bool, err error) {
-	switch c := &b.clean; {
-	case b.phase != cleaning || c.step != draining || !c.cancels || b.Tracker.AtRest(): // perhaps a later cleaning
-	case over && b.Tracker.Outstanding() > 0 && b.loop.Now().After(c.due(b.loop.Now())):
-		// A pipeline whose statements end sooner than a question is never cancelled. The server's next answer meets a closed socket.
-		b.endUnclean(errNotAtRest)
-	case over:
-		if !b.nextCancel.Armed() {
-			b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
-		}
-	case (waits || err != nil) && c.hurried:
-		b.endUnclean(errors.New("its commit may wait for a synchronous standby"))
-	case waits || err != nil:
-		c.deadline, c.wait = time.Time{}, min(2*c.wait, maxCommitWait)
-		b.loop.SetTimer(&b.nextCancel, c.wait)
-	default:
-		cancelAgain(b)
-	}
 }
 
 // endUnclean closes a connection that could not be brought to rest. That is no loss, which would speak against the host: a

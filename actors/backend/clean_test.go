@@ -217,12 +217,10 @@ func TestCleanWhenACancelEndsAsTheNextIsDue(t *testing.T) {
 // slowQuestion takes longer than any statement of a test.
 type slowQuestion struct{}
 
-func (slowQuestion) Stage(ctx context.Context, _ backend.Target, _ uint32) (backend.Stage, error) {
+func (slowQuestion) Activity(ctx context.Context, _ backend.Target) (backend.Activity, error) {
 	<-ctx.Done()
-	return backend.Runs, ctx.Err()
+	return backend.Activity{}, ctx.Err()
 }
-
-func (slowQuestion) Cancelling(string) func() { return func() {} }
 
 // No answer to the question whether a statement commits is ever about the one that runs: the pipeline has a limit all the same.
 func TestCleanGivesUpOnAPipeline(t *testing.T) {

@@ -22,7 +22,7 @@ type Deps struct {
 	// CancelVanished says whether what a client that vanished was running is cancelled (cancel_on_disconnect).
 	CancelVanished func() bool
 	Commits        Commits         // nil: no server has a synchronous standby
-	Cancels        *atomic.Int64   // CancelRequests on their way, and the questions before them
+	Cancels        *atomic.Int64   // CancelRequests on their way, and the checks before them
 	Tracer         *tracing.Tracer // may be nil
 	Leases         func() Leases   // of one backend: new(cancellease.Machine)
 }

@@ -46,7 +46,7 @@ type Target struct {
 	StoodStill func(writes bool) bool
 	// Use, if not nil, is told when the connection begins to carry requests, before StoodStill is asked, and when it has none any more.
 	Use func(on bool)
-	// Synchronous, if not nil, reports whether the primary had a synchronous standby when it was probed last. It does not block.
+	// Synchronous, if not nil, reports whether the primary had synchronous_standby_names set when it was probed last. It does not block.
 	Synchronous func() bool
 	// Tune sets socket options on a TCP socket, before it connects and again behind that; may be nil.
 	Tune func(syscall.RawConn)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend/cancellease"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 )
 
@@ -21,8 +22,10 @@ type (
 		Patient bool
 		// Cancel: a running statement is cancelled, even if vanished clients' statements are not.
 		Cancel bool
+		// Discard: the connection cannot be used again, and is closed as soon as the server has answered. Answered by Lost.
+		Discard bool
 	}
-	// Hurry gives a cleaning an end: what runs is cancelled, and a connection whose commit waits for a standby is closed. No answer of its own.
+	// Hurry gives a cleaning an end: what runs is cancelled, and a connection whose request must not be cancelled is closed. No answer of its own.
 	Hurry struct{}
 	// Close ends the backend. Answered by Lost{Expected: true}.
 	Close struct {
@@ -46,9 +49,10 @@ type (
 	Cancel struct {
 		Holder Holder
 		Done   func()
-		// MayCommit: the cancel is our own, for requests that may commit. If one waits for a synchronous standby, none is sent, and Spared is
-		// called before Done. Otherwise a success that follows is kept from the holder (Seen.Doubted).
+		// MayCommit: the cancel is our own, for requests that may commit. If it could end a wait for a synchronous standby, none is sent,
+		// and Spared is called before Done. Otherwise a success that follows is kept from the holder (Seen.Doubted).
 		MayCommit bool
+		Access    catalog.Access // whether those requests can write
 		Spared    func()
 	}
 )
@@ -72,6 +76,9 @@ type (
 	Moved struct{ Backend *Backend }
 	// Cleaned answers Clean.
 	Cleaned struct{ Backend *Backend }
+	// LeftPool says that a cleaning waits for a request that must not be cancelled. The backend will never be fit for another client, so
+	// the pool may replace it. Lost follows when the request has ended.
+	LeftPool struct{ Backend *Backend }
 	// Fenced answers Fence. With Err nil Backend.Proof is what the server said, whatever that is.
 	Fenced struct {
 		Backend         *Backend

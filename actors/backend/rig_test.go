@@ -75,7 +75,7 @@ func newRig(t *testing.T, kind eventloop.Kind) *rig {
 		switch m := ctx.Message().(type) {
 		case *backend.CancelEnded:
 			r.ended <- m
-		case *backend.Opened, *backend.DialFailed, *backend.Cleaned, *backend.Lost, *backend.Fenced, *backend.Hinted:
+		case *backend.Opened, *backend.DialFailed, *backend.Cleaned, *backend.LeftPool, *backend.Lost, *backend.Fenced, *backend.Hinted:
 			r.heard <- m
 		}
 	}))

@@ -102,16 +102,16 @@ func interrupt(b *Backend, m *Cancel) {
 		m.Done()
 		return
 	}
-	askCommit(b, 0, func(s Stage, over bool, err error) {
+	b.checkBeforeCancel(m.Access, 0, func(verdict cancelVerdict) {
 		switch {
-		case over || b.holder != m.Holder || b.Tracker.Answered():
-		case s == Waits || err != nil:
+		case verdict.stale || b.holder != m.Holder || b.Tracker.Answered():
+		case !verdict.allowed:
 			m.Spared()
 		default:
 			if b.screen == nil || b.screen.lifted {
 				b.screen = &screen{scanner: b.scanner}
 			}
-			b.screen.untilError = s == Unreplicated
+			b.screen.untilError = !verdict.replicated
 			b.startCancel(m.Holder, m.Done)
 			return
 		}

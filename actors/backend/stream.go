@@ -208,7 +208,7 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 			b.Statements.Rested()
 			b.unwanted = false
 		}
-		outdate(b)
+		b.dropCheck()
 		b.lastCode = "" // a warning was no announcement: a server that ends is not ready for anything
 		seen.Ready++
 	case wire.MsgParameterStatus:

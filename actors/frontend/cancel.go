@@ -49,6 +49,7 @@ func (f *Frontend) interrupt() {
 	b.Interrupting = true
 	f.cancelBackend(&backend.Cancel{
 		MayCommit: f.mayHaveCommitted(),
+		Access:    f.unansweredAccess(),
 		Spared: func() {
 			if f.backend == b {
 				f.kill(pgerr.CommitWaits())

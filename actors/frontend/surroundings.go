@@ -70,8 +70,8 @@ func (c *client) verified(b *backend.Backend, answers []byte) bool {
 	b.Verified = c.loop.Now()
 	for m := range wire.Messages(answers) {
 		if m.Type == wire.MsgDataRow {
-			row, _ := wire.Columns(m.Body, 3)
-			return catalog.ReadLogin(row) == b.Login().Origin
+			row, _ := wire.Columns(m.Body, catalog.LoginColumns)
+			return catalog.ReadLogin(row).BeginsLike(b.Login().Origin)
 		}
 	}
 	return true

@@ -40,6 +40,7 @@ type entry struct {
 
 	counted time.Time // when the shard was told of it
 	arrived bool      // from another loop, and no checkout has had its turn since
+	outside bool      // it is in hostPool.outside, and the machine has forgotten its slot
 }
 
 // entryState is what has become of the connection of an entry, as far as the shard was told.
@@ -94,8 +95,13 @@ func (e *entry) held() bool { return e.lease.to != nil && e.lease.kind != supers
 // writing reports whether a holder may write and does not know that it must not.
 func (e *entry) writing() bool { return e.lease.to != nil && e.lease.kind == writes }
 
-// State is the pool machine's.
-func (e *entry) State() pool.State { return e.slot.State() }
+// State is the pool machine's, and Cleaning for a connection outside the pool.
+func (e *entry) State() pool.State {
+	if e.outside {
+		return pool.Cleaning
+	}
+	return e.slot.State()
+}
 
 // known is what the server said of itself last on this connection, also if that is no proof any more: a client may void
 // a proof by a SET of its own, and the timeline that a connection writes to stays the same.
@@ -228,6 +234,10 @@ func (l *Lane) lost(m *backend.Lost) {
 
 // gone takes a backend out of the books; the checkout that was waiting for its fence goes on waiting.
 func (e *entry) gone() {
+	if e.outside {
+		e.hp.forgetOutside(e)
+		return
+	}
 	l := e.hp.lane
 	var co *Checkout
 	if e.fence != nil {
@@ -252,7 +262,7 @@ func (e *entry) stopActor() {
 func (l *Lane) terminated(who *actor.PID) {
 	var e *entry
 	for _, hp := range l.hostPools {
-		hp.entries(func(x *entry) {
+		hp.connections(func(x *entry) {
 			if x.pid != nil && x.pid.Equal(who) {
 				e = x
 			}

@@ -34,6 +34,7 @@ type hostPool struct {
 	running  bool
 
 	diversions diversions
+	outside    []*entry // connections that have left the pool and are still open (outside.go)
 }
 
 func newHostPool(l *Lane, host string) *hostPool {
@@ -189,7 +190,7 @@ func (hp *hostPool) opened() int {
 
 // cut closes all connections, leased ones too: their server has fallen silent.
 func (hp *hostPool) cut() {
-	hp.entries(func(e *entry) {
+	hp.connections(func(e *entry) {
 		if e.pid != nil {
 			hp.lane.root.Send(e.pid, &backend.Close{Why: hp.host + " has been silent for too long", Silent: true})
 		}
@@ -198,7 +199,7 @@ func (hp *hostPool) cut() {
 
 // proceed lets those go on who were held back after a standstill, and need not be any more.
 func (hp *hostPool) proceed() {
-	hp.entries(func(e *entry) {
+	hp.connections(func(e *entry) {
 		if !e.closeStranded() && e.lease.kind != superseded {
 			e.b.Proceed()
 		}
@@ -239,7 +240,7 @@ func (hp *hostPool) allFencing() bool {
 func (l *Lane) dropHostPools() {
 	keep := l.hostPools[:0]
 	for _, hp := range l.hostPools {
-		if hp == l.write || hp.host == l.view.Reader || hp.warm > 0 || hp.machine.Size() > 0 || hp.machine.Waiting() > 0 || slices.Contains(l.view.Standbys, hp.host) {
+		if hp == l.write || hp.host == l.view.Reader || hp.warm > 0 || hp.size() > 0 || hp.machine.Waiting() > 0 || slices.Contains(l.view.Standbys, hp.host) {
 			keep = append(keep, hp)
 		} else {
 			hp.drop()

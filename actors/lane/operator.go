@@ -32,7 +32,7 @@ func (l *Lane) control(v Verb) {
 			if l.key.Listens { // it is not paused
 				hp.step(pool.Reconnect{})
 			}
-			hp.entries(func(e *entry) {
+			hp.connections(func(e *entry) {
 				if e.State() == pool.Cleaning {
 					l.root.Send(e.pid, backend.Hurry{})
 				}
@@ -92,6 +92,7 @@ func (hp *hostPool) leaveShard(s *shard.Shard, why string) {
 		return
 	}
 	hp.writers = false
+	hp.closeWritersOutside()
 	hp.entries(func(e *entry) {
 		if e.writing() {
 			e.supersede(why)
@@ -160,7 +161,7 @@ func (l *Lane) stop() {
 	}
 	l.all(func(hp *hostPool) {
 		hp.machine.Shut()
-		hp.entries(func(e *entry) {
+		hp.connections(func(e *entry) {
 			if e.state.open() && !l.unsettled.lossRaised(e) { // nothing more is heard of it
 				l.reportTo(e.shard, &shard.HostLost{Host: hp.host, Backend: e.b.ID, Expected: true, Opened: e.b.OpenedAt(), At: l.loop.Now()})
 			}

@@ -239,6 +239,7 @@ func (l *Lane) move(e placement.Effect) {
 		x.supersede(why)
 	case placement.Replace:
 		hp.writers = hp == l.write
+		hp.closeWritersOutside()
 		hp.step(pool.Reconnect{})
 	case placement.Retire:
 		hp.step(pool.Retire{Slot: e.Connection.Owner.(*entry).slot})

@@ -12,22 +12,33 @@ const loginTriggers = events + ` AND evtevent = 'login'`
 
 // LoginQuery returns one row, for ReadLogin. It is one transaction, and needs no privilege.
 const LoginQuery = `SET LOCAL statement_timeout = 0 /* fencepost: login */;SET LOCAL search_path = pg_catalog, pg_temp;` +
-	`SELECT ` + loginSettings + `, to_regrole(quote_ident(session_user))::oid, EXISTS (SELECT FROM ` + loginTriggers + `)`
+	`SELECT ` + loginSettings + `, to_regrole(quote_ident(session_user))::oid, EXISTS (SELECT FROM ` + loginTriggers + `),` +
+	` current_setting('synchronous_standby_names') <> ''`
+
+// LoginColumns is the number of columns of LoginQuery.
+const LoginColumns = 4
 
 // Login is what decides the beginning of one role's sessions in one database. The zero value is not known.
 type Login struct {
 	role, settings string
 	// Triggers: the database has login triggers.
 	Triggers bool
+	// StandbysNamed says that the server had synchronous_standby_names set. It has no bearing on how a session begins.
+	StandbysNamed bool
 }
 
 // ReadLogin reads the row of LoginQuery.
 func ReadLogin(row [][]byte) Login {
-	if len(row) != 3 {
+	if len(row) != LoginColumns {
 		return Login{}
 	}
 	role := string(row[1])
-	return Login{role, concerning(role, string(row[0])), string(row[2]) == "t"}
+	return Login{role, concerning(role, string(row[0])), string(row[2]) == "t", string(row[3]) == "t"}
+}
+
+// BeginsLike reports whether sessions begin in the same way under both.
+func (l Login) BeginsLike(other Login) bool {
+	return l.role == other.role && l.settings == other.settings && l.Triggers == other.Triggers
 }
 
 // Known reports whether a server has said it.

@@ -134,7 +134,7 @@ type Fencepost struct {
 	// be idle for longer. "0s" is no limit.
 	ClientIdleTimeout time.Duration `key:"client_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 	// Cancel what a client is running when it disconnects, instead of letting it run to its end. What it sent before a Terminate is carried
-	// out, and a commit that waits for a synchronous standby is never cancelled.
+	// out. On a server with synchronous standbys, a request that may commit a write is not cancelled.
 	CancelOnDisconnect bool `key:"cancel_on_disconnect" default:"true" reload:"yes"`
 	// Longest wait for PostgreSQL to take a cancel request; then the server connection it was meant for is closed
 	// instead of reused.

@@ -51,7 +51,7 @@ var fieldDocs = map[string]string{
 	"fencepost.auth_user":                     "Server user who looks up the users that are not listed here, by auth_query. Its password is that in [users]. \"\" looks no user up.",
 	"fencepost.autodb_idle_timeout":           "Forget a pool of [databases.\"*\"], with its statistics, that has had no client for this long and has no server connection. \"0s\" is never.",
 	"fencepost.cancel_ack_timeout":            "Longest wait for PostgreSQL to take a cancel request; then the server connection it was meant for is closed instead of reused.",
-	"fencepost.cancel_on_disconnect":          "Cancel what a client is running when it disconnects, instead of letting it run to its end. What it sent before a Terminate is carried out, and a commit that waits for a synchronous standby is never cancelled.",
+	"fencepost.cancel_on_disconnect":          "Cancel what a client is running when it disconnects, instead of letting it run to its end. What it sent before a Terminate is carried out. On a server with synchronous standbys, a request that may commit a write is not cancelled.",
 	"fencepost.catalog_interval":              "How long DDL that has not passed this process may stay unnoticed. It is stretched where looks at a database's catalog would take more than 1 % of a server's core; SHOW CATALOG has the value in force.",
 	"fencepost.client_idle_timeout":           "Longest time a client may ask for nothing. Then its session ends. A client that holds a server connection, as in session mode, may be idle for longer. \"0s\" is no limit.",
 	"fencepost.client_login_timeout":          "Longest time for a client to log in. \"0s\" is no limit.",

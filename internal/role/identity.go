@@ -61,8 +61,8 @@ const (
 		` CASE WHEN NOT self.in_recovery THEN pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())` +
 		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot()))` +
 		` ELSE (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders() HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0) END,` +
-		` pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''` +
-		` AND pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')`
+		` CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.=) '' THEN 'f'` +
+		` WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local}') THEN 'on request' ELSE 't' END`
 
 	identityTail = ` END,` +
 		` CASE WHEN self.in_recovery THEN wal.received ELSE pg_catalog.pg_current_wal_insert_lsn() END,` +
@@ -151,6 +151,8 @@ type Writing struct {
 	Ended uint64
 	// Synchronous: commits wait for a standby, in sessions with the settings of the one that was asked.
 	Synchronous bool
+	// SynchronousOnRequest: synchronous_standby_names is set, but commits wait only in sessions that raise their synchronous_commit.
+	SynchronousOnRequest bool
 }
 
 // Proof is what a server said of itself on a connection in answer to an identity query. It holds for the life of the
@@ -210,7 +212,10 @@ func (p *identityParser) wal(id *Identity) {
 		id.Senders = int(p.number(colSenders, 10, 31, false))
 		return
 	}
-	id.Writing = Writing{p.lsn(colFlushed, false), p.number(colEnded, 10, 64, false), p.word(colSynchronous, "f", "t")}
+	id.Flushed = p.lsn(colFlushed, false)
+	id.Ended = p.number(colEnded, 10, 64, false)
+	id.SynchronousOnRequest = p.text(colSynchronous, true) == "on request"
+	id.Synchronous = !id.SynchronousOnRequest && p.word(colSynchronous, "f", "t")
 	file := p.text(colWALFile, true)
 	if len(file) != 24 && p.err == nil {
 		p.fail(colWALFile, errors.New("not the name of a WAL file"))

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/soak/rig/pgcluster"
-	"fencepost/soak/rig/product"
 )
 
 // newCutOffLab has a server of its own whose synchronous standby is not there: every commit of a client waits.
@@ -67,6 +65,35 @@ func (l *lab) goOnWaiting(n int) {
 	l.poolsAtRest()
 }
 
+// cancelsWhatCannotCommit checks that the reads of clients that vanish are cancelled, and their writes inside a transaction.
+func (l *lab) cancelsWhatCannotCommit() {
+	l.t.Helper()
+	const read = "SELECT pg_sleep(60), (SELECT count(*) FROM said)"
+	talks := []conversation{
+		{says(read, "")},
+		{{script(run(read), sync_), ""}},
+		{says("BEGIN", "C[BEGIN] Z[T]"), says("INSERT INTO said SELECT 1 FROM pg_sleep(60)", "")},
+	}
+	var clients []*raw
+	for _, at := range []place{l.transaction(), l.session()} {
+		for _, talk := range talks {
+			c := mustLogin(l.t, at)
+			must(l.t, c.hold(talk))
+			clients = append(clients, c)
+		}
+	}
+	prepared := mustLogin(l.t, l.transaction())
+	prepared.says(l.t, "1 Z[I]", parse("read", read), sync_)
+	must(l.t, prepared.send(script(runNamed("read"), sync_)...))
+	clients = append(clients, prepared)
+
+	l.eventually(len(clients), "wait_event = 'PgSleep'")
+	for _, c := range clients {
+		c.rst()
+	}
+	l.eventually(0, "wait_event = 'PgSleep'")
+}
+
 func TestCommitWaitsForItsStandby(t *testing.T) {
 	t.Parallel()
 	t.Run("its client leaves", func(t *testing.T) {
@@ -81,11 +108,7 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 				d.go_(c)
 			}
 		}
-		c := mustLogin(t, l.transaction()) // what does not commit is cancelled all the same
-		must(t, c.send(query("INSERT INTO said SELECT 1 FROM pg_sleep(60)")))
-		l.eventually(1, "wait_event = 'PgSleep'")
-		c.rst()
-		l.eventually(0, "wait_event = 'PgSleep'")
+		l.cancelsWhatCannotCommit()
 		l.goOnWaiting(n)
 	})
 	for name, line := range map[string]string{"query_timeout": `query_timeout = "2s"`, "transaction_timeout": `transaction_timeout = "2s"`, "KILL": ""} {
@@ -108,25 +131,117 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 	}
 }
 
-// The cancel for one client that has left frees a lock, for which another that has left is waiting. That one is cancelled before it commits, or not at all.
+// The cancel for one client that has left frees a lock, for which others that have left are waiting. They commit at once, so none of them
+// may be cancelled, however its text hides the write.
 func TestCancelFreesACommit(t *testing.T) {
-	if !full {
-		t.Skip("beside the other tests a server process can be without a core for longer than the pause between two cancels: make test-quiet")
-	}
+	t.Parallel()
 	l := newCutOffLab(t)
-	for round := range 8 {
-		lock := fmt.Sprintf("INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock(%d)", round)
-		holder, waiter := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
-		must(t, holder.send(query(lock+"; SELECT pg_sleep(60)")))
-		l.eventually(1, "wait_event = 'PgSleep'")
-		must(t, waiter.send(query(lock)))
-		l.eventually(1, "wait_event = 'advisory'")
-		holder.rst()
-		waiter.rst()
-		l.eventually(0, "wait_event IN ('PgSleep', 'advisory')")
+	l.sql("SET synchronous_commit = local",
+		`CREATE FUNCTION says() RETURNS int LANGUAGE sql AS 'INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock_shared(1) RETURNING n'`,
+		"CREATE VIEW saying AS SELECT says()", "GRANT ALL ON saying TO PUBLIC")
+	writes := []string{
+		"INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock_shared(1)",
+		"SELECT pg_advisory_xact_lock_shared(1); INSERT INTO said VALUES (1)",
+		"WITH i AS (INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock_shared(1)) SELECT 1",
+		"SELECT says()",
+		"SELECT * FROM saying",
 	}
-	l.sql("SELECT pg_sleep(0.5)")
+	holder := mustLogin(t, l.transaction())
+	must(t, holder.send(query("SELECT pg_advisory_xact_lock(1), pg_sleep(60)")))
+	l.eventually(1, "wait_event = 'PgSleep'")
+	var writers []*raw
+	for _, sql := range writes {
+		c := mustLogin(t, l.transaction())
+		must(t, c.send(query(sql)))
+		writers = append(writers, c)
+	}
+	l.eventually(len(writes), "wait_event = 'advisory'")
+	for _, c := range writers {
+		c.rst()
+	}
+	holder.rst()
+	l.eventually(len(writes), "wait_event = 'SyncRep'")
+	l.goOnWaiting(len(writes))
+}
+
+// Writes that are not cancelled do not keep other clients from the pool. PAUSE still waits for them, and KILL closes their connections.
+func TestUncancelledWritesLeaveThePool(t *testing.T) {
+	t.Parallel()
+	l := newCutOffLab(t, "default_pool_size = 2")
+	const writers = 4
+	for i := range writers {
+		c := mustLogin(t, l.transaction())
+		must(t, c.send(query("INSERT INTO said VALUES (1)")))
+		l.eventually(i+1, "wait_event = 'SyncRep'")
+		c.rst()
+	}
+	l.whole(l.transaction(), 2)
+	await(t, "SHOW SERVERS lists the writes", func() bool { return l.serversInState("used") == writers })
+
+	must(t, l.console().send(query("PAUSE transaction")))
+	await(t, "PAUSE closes the idle connections", func() bool { return len(l.rows("SHOW SERVERS")) == writers })
+	l.command("KILL transaction")
+	await(t, "KILL closes the others", func() bool { return len(l.rows("SHOW SERVERS")) == 0 })
 	same(t, "rows that no standby has and everybody sees", l.value(rowsSaid), "0")
+}
+
+func (l *lab) serversInState(state string) (n int) {
+	l.t.Helper()
+	for _, row := range l.rows("SHOW SERVERS") {
+		if row["state"] == state {
+			n++
+		}
+	}
+	return n
+}
+
+// With a healthy synchronous standby, query_timeout ends a crowd of statements that wait for one lock, reads and writes alike.
+func TestQueryTimeoutOfACrowd(t *testing.T) {
+	t.Parallel()
+	const clients = 50
+	g := newGroup(t, front{standbys: 1, lines: []string{fmt.Sprint("default_pool_size = ", clients), `query_timeout = "2s"`}})
+	g.awaitStandby("*")
+	locker := g.admin()
+	defer pgcluster.HangUp(locker)
+	_, err := locker.Exec(t.Context(), "BEGIN; LOCK written")
+	must(t, err)
+	for _, sql := range []string{"SELECT * FROM written", "DELETE FROM written"} {
+		began := time.Now()
+		g.clients(g.transaction(), clients, func(_ int, c *raw) error {
+			return c.hold(conversation{says(sql, "E[57014] Z[I]")})
+		})
+		t.Logf("%s: the last error came after %v", sql, time.Since(began))
+	}
+	g.eventually(0, "wait_event_type = 'Lock'")
+}
+
+// SWITCHOVER does not report a pause while the write of a client that has left still runs.
+func TestSwitchoverWaitsForClientsThatLeft(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, front{standbys: 1})
+	g.awaitStandby("*")
+	release := g.hold()
+	const write = "INSERT INTO written SELECT 'left', pg_backend_pid() FROM pg_advisory_xact_lock_shared(1)"
+	n := 0
+	// No reset undoes setseed, so that such a connection is closed when its client leaves.
+	for _, sql := range []string{write, "SELECT setseed(0); " + write} {
+		for _, d := range departures {
+			c := mustLogin(t, g.transaction())
+			must(t, c.send(query(sql)))
+			n++
+			g.eventually(n, "wait_event = 'advisory'")
+			d.go_(c)
+		}
+	}
+	await(t, "all clients have left", func() bool { return g.serversInState("active") == 0 })
+	console := g.console()
+	await(t, "SWITCHOVER counts the writes", func() bool { // on a busy machine an attempt may end for another reason
+		body, _ := refused(console, "SWITCHOVER main 2")
+		return strings.Contains(string(body), fmt.Sprintf("%d server connections to %s are still in use", n, g.node.Addr()))
+	})
+	release()
+	g.lab.holds(t, "SELECT count(*)::text FROM written", fmt.Sprint(n))
+	g.poolsAtRest()
 }
 
 // The server answers an interrupted wait for a standby with success, and so does a statement that traps the cancel.
@@ -192,17 +307,30 @@ func TestCancelWithoutRoomToAsk(t *testing.T) {
 	l.poolsAtRest()
 }
 
-// With a synchronous standby, which the monitor has seen, they do not.
+// With a synchronous standby only reads are cancelled then. The server's default for synchronous_commit does not matter, since a session
+// can raise it.
 func TestCommitWithoutRoomToAsk(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{lines: []string{"default_pool_size = 1", `query_timeout = "2s"`}})
-	g.sql("CREATE TABLE said (n int)", "GRANT ALL ON said TO PUBLIC")
-	c := mustLogin(t, g.transaction())
-	c.asks(t, "SELECT 1", "1")
-	g.sql("ALTER DATABASE " + g.db + " CONNECTION LIMIT 1")
-	g.awaitStandby("away")
-	c.says(t, "E[08007] EOF", query("INSERT INTO said VALUES (1)"))
-	g.goOnWaiting(1)
+	lines := []string{"default_pool_size = 1", `query_timeout = "2s"`}
+	labs := map[string]func(t *testing.T) *lab{
+		"probed host":       func(t *testing.T) *lab { return newGroup(t, front{lines: lines}).lab },
+		"host without role": func(t *testing.T) *lab { return newCutOffLab(t, lines...) },
+	}
+	for name, start := range labs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := start(t)
+			l.sql("ALTER SYSTEM SET synchronous_commit = local")
+			l.awaitStandby("away")
+			l.sql("CREATE TABLE IF NOT EXISTS said (n int)", "GRANT ALL ON said TO PUBLIC")
+			c := mustLogin(t, l.transaction())
+			c.says(t, "C[SET] Z[I]", query("SET synchronous_commit = on"))
+			l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT 1")
+			c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
+			c.says(t, "E[08007] EOF", query("INSERT INTO said VALUES (1)"))
+			l.goOnWaiting(1)
+		})
+	}
 }
 
 // The time of a request begins with what runs, not with a Parse whose answer the server has kept.
@@ -215,18 +343,24 @@ func TestQueryTimeoutBehindAnEarlyParse(t *testing.T) {
 	c.says(t, "1 2 D[1] C[SELECT 1] Z[I]", once("")...)
 }
 
-// What a client has left running on a primary does not keep its connection when that server is deposed.
+// What a client has left running on a primary does not keep its connection when that server is deposed, in the pool or outside it.
 func TestLeftoverOnADeposedPrimary(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: []string{"cancel_on_disconnect = false"}})
-	c := mustLogin(t, g.transaction())
-	must(t, c.begun("left", 10*time.Minute))
-	c.rst()
-	cleaned := func() bool {
-		return slices.ContainsFunc(g.rows("SHOW SERVERS"), func(r product.Row) bool { return r["state"] == "used" })
+	for _, cancels := range []bool{false, true} {
+		t.Run(fmt.Sprint("cancel_on_disconnect=", cancels), func(t *testing.T) {
+			t.Parallel()
+			g := newGroup(t, front{standbys: 1, lines: []string{fmt.Sprint("cancel_on_disconnect = ", cancels)}})
+			g.awaitStandby("*")
+			c := mustLogin(t, g.transaction())
+			must(t, c.begun("left", 10*time.Minute))
+			c.rst()
+			if cancels {
+				g.logs("request runs on outside the pool")
+			}
+			await(t, "Fencepost waits for the statement", func() bool { return g.serversInState("used") > 0 })
+			g.promote(g.nodes[1])
+			g.elects(g.node, "healthy")
+			await(t, "the connection is closed", func() bool { return g.serversInState("used") == 0 })
+		})
 	}
-	await(t, "the pool waits for the statement", cleaned)
-	g.promote(g.nodes[1])
-	g.elects(g.node, "healthy")
-	await(t, "the connection is closed", func() bool { return !cleaned() })
 }

@@ -110,9 +110,6 @@ var exemptions = []struct {
 		l, took := i.plan.limits, time.Since(i.began)
 		return i.ended.After(i.since) || !i.began.IsZero() && (l.Query > 0 && took >= l.Query || l.Transaction > 0 && took >= l.Transaction)
 	}},
-	{letsCommitsWait, "A write that reaches its commit after that question can still be hit by the cancel.", func(i incident) bool {
-		return !i.on.reached(i.since) // only a slow way lets the question overtake it: nothing else takes time here
-	}},
 	{trusts | seesPromotions | letsCommitsWait, "After an internal error Fencepost ends the sessions concerned, and asks the hosts anew.", func(i incident) bool {
 		return later(i.panicked, i.restarted).After(i.since)
 	}},

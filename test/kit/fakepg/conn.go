@@ -57,7 +57,7 @@ func newConn(s *Server, pid uint32, nc net.Conn, r *rand.Rand, f Faults) *conn {
 		c.engine.Committed = func(texts []string) { s.Committed(pid, texts) }
 	}
 	if s.Standby != nil {
-		c.engine.Replicate, c.engine.Stage = c.replicate, s.stage
+		c.engine.Replicate, c.engine.Activity = c.replicate, s.activity
 	}
 	return c
 }

@@ -26,8 +26,8 @@ type Engine struct {
 	Read func(text string)
 	// Replicate, if not nil, follows Committed, and returns when the client may be told.
 	Replicate func()
-	// Stage says how far the commit of another session is, in the words of backend.Stage.
-	Stage func(pid uint32) string
+	// Activity returns the rows of backend.ActivityQuery.
+	Activity func() [][][]byte
 	// TellsRole: the role of the server is reported, too, as far as the client has not been told (PostgreSQL 14 and newer).
 	TellsRole bool
 
@@ -99,7 +99,7 @@ func Reported() map[string]string {
 // NewEngine makes a session at rest.
 func NewEngine(send func(pgproto3.BackendMessage)) *Engine {
 	e := &Engine{Send: send, params: Reported(), defaults: Reported(), reported: Reported(),
-		Identity: func() (Identity, uint32) { return Ordinary(), 1 }, Stage: func(uint32) string { return "unreplicated" }}
+		Identity: func() (Identity, uint32) { return Ordinary(), 1 }, Activity: unreplicatedActivity}
 	e.forget()
 	return e
 }

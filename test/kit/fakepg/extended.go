@@ -208,8 +208,10 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 			e.Send(&pgproto3.DataRow{Values: row})
 		}
 		tag = "SELECT 1"
-	case stage:
-		e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(e.Stage(uint32(s.n)))}})
+	case activity:
+		for _, row := range e.Activity() {
+			e.Send(&pgproto3.DataRow{Values: row})
+		}
 		tag = "SELECT 1"
 	case listen, unlisten, notify, listened:
 		return e.channel(s)

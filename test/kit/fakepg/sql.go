@@ -42,7 +42,7 @@ const (
 	guard                  // replay.Guard; with a text, replay.ShowTrees
 	lookUp                 // a replay's question to the catalogue, which has one function
 	look                   // a query of a catalog.Look
-	stage                  // the question whether the commit of process n waits for a standby
+	activity               // backend.ActivityQuery
 	listen                 // LISTEN "name"
 	unlisten               // UNLISTEN "name", UNLISTEN *
 	notify                 // NOTIFY "name", 'text'
@@ -62,7 +62,7 @@ type statement struct {
 // returnsRows reports whether the statement has a row description.
 func (s *statement) returnsRows() bool {
 	return s.kind == selectRows || s.kind == sleep || s.kind == show || s.kind == configure || s.kind == identity ||
-		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == stage || s.kind == listened ||
+		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == activity || s.kind == listened ||
 		s.kind == position || s.kind == replayed
 }
 
@@ -128,10 +128,8 @@ func parse(sql string) (all []statement, ok bool) {
 	if strings.HasPrefix(sql, replay.LookUp) {
 		return []statement{{kind: lookUp, n: strings.Count(sql, writeOID)}}, true
 	}
-	if _, rest, ok := strings.Cut(sql, "pg_stat_get_activity(NULL) WHERE pid = "); ok {
-		pid, _, _ := strings.Cut(rest, " ")
-		n, err := strconv.Atoi(pid)
-		return []statement{{kind: stage, n: n}}, err == nil
+	if strings.Contains(sql, "pg_stat_get_activity(NULL)") {
+		return []statement{{kind: activity}}, true
 	}
 	if sql == state.Reset {
 		return []statement{{kind: reset, n: 1}}, true

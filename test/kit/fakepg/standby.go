@@ -1,6 +1,11 @@
 package fakepg
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+)
 
 // Standby is a synchronous standby, as the sessions of a primary see it. It is called on their goroutines.
 type Standby interface {
@@ -31,10 +36,24 @@ func (c *conn) replicate() {
 	}
 }
 
-// stage is Engine.Stage with a synchronous standby.
-func (s *Server) stage(pid uint32) string {
-	if c := s.find(pid); c != nil && c.replicating.Load() {
-		return "waits"
+// activity is Engine.Activity with a synchronous standby, which always counts as connected.
+func (s *Server) activity() (rows [][][]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, pid := range slices.Sorted(maps.Keys(s.conns)) {
+		rows = append(rows, activityRow(true, pid, s.conns[pid].replicating.Load()))
 	}
-	return "runs"
+	return rows
+}
+
+// unreplicatedActivity is Engine.Activity without a synchronous standby.
+func unreplicatedActivity() [][][]byte { return [][][]byte{activityRow(false, 1, false)} }
+
+func activityRow(replicated bool, pid uint32, waitsForStandby bool) [][]byte {
+	truth := map[bool][]byte{false: []byte("f"), true: []byte("t")}
+	row := [][]byte{truth[replicated], truth[replicated], strconv.AppendUint(nil, uint64(pid), 10), truth[waitsForStandby], nil, nil, nil}
+	if waitsForStandby {
+		row[4], row[5] = []byte("IPC"), []byte("SyncRep")
+	}
+	return row
 }

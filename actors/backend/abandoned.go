@@ -1,0 +1,133 @@
+package backend
+
+import (
+	"errors"
+	"time"
+)
+
+// This file ends the request that a client has left running. It is the first step of a cleaning (clean.go).
+
+const (
+	// firstCancelRetry is how soon a statement that did not end is cancelled again; the wait doubles. The first cancel may come too
+	// early: a server that has not begun with the statement ignores it.
+	firstCancelRetry = 100 * time.Millisecond
+	// poolPatience is how long a request that must not be cancelled keeps its place in the pool.
+	poolPatience = time.Second
+	// maxCheckPause bounds the growing pause between two checks of such a request.
+	maxCheckPause = 30 * time.Second
+)
+
+var errMayCommit = errors.New("its commit may wait for a synchronous standby")
+
+// HasUnansweredCommit reports whether the last holder has left a request behind that the server is working on, and that may commit.
+func (b *Backend) HasUnansweredCommit() bool {
+	return b.phase == left && b.MayCommit && b.Tracker.Outstanding() > 0
+}
+
+// beginCancels sends the first cancel, or begins the check before it.
+func (b *Backend) beginCancels() {
+	if b.MayCommit && b.deps.Commits != nil {
+		b.checkAbandoned(firstCancelRetry) // most requests end sooner than a check would
+		return
+	}
+	b.cancelAbandoned()
+}
+
+// cancelDue cancels the request again, unless a cancel or a check is still under way.
+func (b *Backend) cancelDue() {
+	if b.clean.spared {
+		b.leavePool()
+	}
+	switch {
+	case b.leases.InFlight() > 0 || b.check != nil:
+		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
+	case b.MayCommit:
+		b.checkAbandoned(0)
+	default:
+		b.cancelAbandoned()
+	}
+}
+
+// cancelsExpired reports whether the time for cancels is over. That time begins with the first call.
+func (c *cleanup) cancelsExpired(now time.Time) bool {
+	if c.deadline.IsZero() {
+		c.deadline = now.Add(c.limit)
+		c.wait = firstCancelRetry
+	}
+	return !now.Before(c.deadline)
+}
+
+// cancelAbandoned sends a cancel and plans the next one. After the limit it closes the connection with the last cancel, because
+// closing our socket alone would not end the statement.
+func (b *Backend) cancelAbandoned() {
+	if b.clean.cancelsExpired(b.loop.Now()) {
+		b.startCancel(nil, nil)
+		b.endUnclean(errNotAtRest)
+		return
+	}
+	b.loop.SetTimer(&b.nextCancel, b.clean.wait)
+	b.clean.wait *= 2
+	b.startCancel(nil, nil)
+}
+
+// hurry carries out a Hurry.
+func (b *Backend) hurry() {
+	if b.drainsRequest() {
+		b.clean.cancels = true
+		b.clean.hurried = true
+		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
+	}
+}
+
+// drainsRequest reports whether a cleaning waits for a request of the last holder.
+func (b *Backend) drainsRequest() bool {
+	return b.phase == cleaning && b.clean.step == draining && b.Tracker.Outstanding() > 0
+}
+
+func (b *Backend) checkAbandoned(after time.Duration) {
+	holding := b.holding
+	b.checkBeforeCancel(b.Access, after, func(verdict cancelVerdict) {
+		if b.holding == holding && b.drainsRequest() {
+			b.abandonedChecked(verdict)
+		}
+	})
+}
+
+func (b *Backend) abandonedChecked(verdict cancelVerdict) {
+	switch {
+	case verdict.stale && b.clean.cancelsExpired(b.loop.Now()):
+		// The statements of this pipeline end sooner than a check, so none is ever cancelled. The server's next answer meets a closed socket.
+		b.endUnclean(errNotAtRest)
+	case verdict.stale:
+		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
+	case verdict.allowed:
+		b.cancelAbandoned()
+	case b.clean.hurried:
+		b.endUnclean(errMayCommit)
+	default:
+		b.spare()
+	}
+}
+
+// spare lets the request run on. It is checked again later, since synchronous_standby_names may be cleared, and a check that found no
+// room on the server may find some.
+func (b *Backend) spare() {
+	c := &b.clean
+	c.spared = true
+	c.deadline = time.Time{}
+	c.wait = min(max(2*c.wait, poolPatience), maxCheckPause)
+	b.loop.SetTimer(&b.nextCancel, c.wait)
+}
+
+// leavePool gives the connection's place in the pool to other clients, because nobody knows how long the request will take. The
+// connection stays open until then, so that PAUSE and SWITCHOVER can wait for the request.
+func (b *Backend) leavePool() {
+	if b.clean.outsidePool || b.Queued() > 0 { // the lane decides what becomes of bytes that the server does not have yet
+		return
+	}
+	b.clean.outsidePool = true
+	b.clean.discard = true
+	b.deps.Log.Info().Uint64("backend", b.ID).Str("host", b.target.Host).Uint32("server_pid", b.login.PID).
+		Msg("request runs on outside the pool: its client has left, and a cancel could expose a commit that no standby has")
+	b.send(&LeftPool{Backend: b})
+}

@@ -1,0 +1,29 @@
+package catalog
+
+import "testing"
+
+func TestAccessWithoutACatalog(t *testing.T) {
+	for want, texts := range map[Access][]string{
+		OnlyReads: {
+			"SELECT 1", "SELECT pg_sleep(60)", "select pg_advisory_xact_lock(1);", "(VALUES (now()))", "/* a comment */ SELECT 1; SHOW work_mem;; SELECT 2",
+			"SET LOCAL work_mem = '1MB'; SELECT count(*) FROM generate_series(1, 10)", "SELECT 'INSERT INTO t'", "SELECT 1\x00; DELETE FROM t",
+		},
+		SeemsToRead: {
+			"SELECT * FROM t", "TABLE t", "SELECT n FROM s.t JOIN u USING (n) WHERE n IN (1, 2) FOR UPDATE", "WITH x AS (SELECT * FROM t) SELECT * FROM x",
+		},
+		MayWrite: {
+			"INSERT INTO t VALUES (1)", "COMMIT", "CALL p()", "DO $$BEGIN END$$", "EXECUTE s", "EXPLAIN ANALYZE DELETE FROM t", "SELECT 1; DELETE FROM t",
+			"SELECT 1; COMMIT", "WITH i AS (INSERT INTO t VALUES (1)) SELECT 1", "WITH u AS (UPDATE t SET n = 1) SELECT 1", "WITH d AS (DELETE FROM t) SELECT 1",
+			"WITH x AS (SELECT 1) UPDATE t SET n = 1", "WITH x AS (SELECT 1) MERGE INTO t USING x ON true WHEN MATCHED THEN DELETE", "SELECT 1 INTO t",
+			"SELECT f()", "SELECT * FROM f()", `SELECT "F"(1)`, "SELECT public.lower('x')", "SELECT nextval('s')", "SELECT pg_notify('c', '')",
+			"SELECT lo_unlink(1)", "SELECT pg_sleep(1), query_to_xml('SELECT f()', true, true, '')", `SELECT '\'; DELETE FROM t; --'`,
+		},
+	} {
+		for _, sql := range texts {
+			var none *Catalog
+			if got := none.Access([]byte(sql), true); got != want {
+				t.Errorf("%q: %d, want %d", sql, got, want)
+			}
+		}
+	}
+}
