@@ -22,6 +22,7 @@ nav:
       - Coming from another pooler: migrate.md
   - Guides:
       - Failover: failover.md
+      - When two servers take writes: two-primaries.md
       - Managed services and proxies: managed.md
       - Fleet: fleet.md
       - Logins: logins.md

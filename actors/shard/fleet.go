@@ -45,8 +45,8 @@ type conclusions struct {
 	opinion role.Opinion
 }
 
-func (a *decider) conclusionsAbout(h role.Host) conclusions {
-	return conclusions{seatOf(a.election.View(), h), a.rest.idle, a.election.Opinion(h)}
+func (a *decider) conclusionsAbout(o role.Observation) conclusions {
+	return conclusions{seatOf(a.election.View(), o.Host), a.rest.idle, a.election.Opinion(o)}
 }
 
 // claimed is the last claim that the others were told about a host.
@@ -103,8 +103,8 @@ func (a *decider) feedJudge(now time.Time) {
 	v := a.election.View()
 	a.judge(now, evidence.Decided{Elected: v.Elected, Floor: v.Floor, Silence: a.mem.settings.Election.SeatTTL(), Seat: v.Seat, Standing: a.election.Standing()})
 	for _, h := range a.list {
-		untold := a.mem.peers.published[h.Host].conclusions != a.conclusionsAbout(h.Host)
-		if o := a.election.Last(h.Host); untold && !o.Asked.IsZero() {
+		o := a.election.Last(h.Host)
+		if !o.Asked.IsZero() && a.mem.peers.published[h.Host].conclusions != a.conclusionsAbout(o) {
 			a.publishObserved(now, o)
 		}
 	}
@@ -153,7 +153,7 @@ func (a *decider) publishObserved(now time.Time, o role.Observation) {
 		return
 	}
 	last := a.mem.peers.published[o.Host]
-	c := a.conclusionsAbout(o.Host)
+	c := a.conclusionsAbout(o)
 	unchanged := last.verdict == o.Verdict && last.timeline == o.Timeline && last.conclusions == c
 	if unchanged && now.Sub(last.at) < publishEvery {
 		return

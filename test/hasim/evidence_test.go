@@ -43,6 +43,10 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 			clear(o.shown)
 			o.forgets = true
 			o.w.mark(&o.w.obeyed, 0)
+		case *monitor.Refused:
+			o.noteLockedOut(string(m.Host))
+		case *shard.HostLost:
+			o.noteLockedOut(m.Host)
 		case *cluster.Ready:
 			o.awaits = false
 		case *shard.Configure: // likewise
@@ -65,6 +69,18 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.taken(e.Message)
+	}
+}
+
+// noteLockedOut notes the time if the process has no connection left to a host that refuses new ones. With oracle.mu held.
+func (o *oracle) noteLockedOut(host string) {
+	for b := range o.open {
+		if b.Host() == host {
+			return
+		}
+	}
+	if s := o.w.at(host); s != nil && (incident{on: s, since: time.Now().Add(-time.Second)}).refused() {
+		o.w.mark(&o.w.lockedOut, 0)
 	}
 }
 

@@ -100,6 +100,9 @@ var exemptions = []struct {
 		return later(i.forgot, i.obeyed).After(i.since)
 	}},
 	{grants | seesPromotions, "A process that was frozen for that long asks every host again", func(i incident) bool { return i.frozen.Load() || i.thawed.After(i.since) }},
+	{grants, "When none is left, a server that refuses connections cannot be told from one that is down.", func(i incident) bool {
+		return i.refused() && i.lockedOut.After(i.since)
+	}},
 	{sparesWork, "asks for target `standby`, and its server was promoted", func(i incident) bool { return i.target == "standby" }},
 	{goesOnServing, "the server refuses logins", func(i incident) bool { return i.on.full.After(i.since) }},
 	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},

@@ -104,6 +104,16 @@ func TestPastHistories(t *testing.T) {
 	}
 }
 
+// Histories with copies that once showed a fault.
+func TestPastHistoriesWithCopies(t *testing.T) {
+	for _, seed := range []uint64{
+		612, // a clone's address led to another cluster for a while, and the clone was no longer barred
+	} {
+		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
+		r.report(t)
+	}
+}
+
 // The same seed gives the same history, to the nanosecond: what failed once can be looked at.
 func TestSameSeedSameHistory(t *testing.T) {
 	for seed := range uint64(12) {

@@ -81,6 +81,7 @@ type process struct {
 	first     time.Time       // when it acknowledged one first
 	ended     time.Time       // when an operator ended sessions last
 	obeyed    time.Time       // when a FORGET arrived last
+	lockedOut time.Time       // when a host last refused its monitor, or lost a connection, and no other connection to it was left
 	held      time.Time       // until when PAUSE held its pool
 	panicked  time.Time       // when an actor was made to panic last
 	restarted time.Time       // when its shard's actor began anew last

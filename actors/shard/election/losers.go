@@ -52,17 +52,9 @@ func (l losers) withdrew(o role.Observation) bool {
 	return loser != nil && loser.Withdrawn
 }
 
-func (l losers) has(h role.Host) bool {
-	return slices.ContainsFunc(l, func(loser Loser) bool { return loser.Host == h })
-}
-
-func (l losers) without(h role.Host) losers {
-	return slices.DeleteFunc(slices.Clone(l), func(loser Loser) bool { return loser.Host == h })
-}
-
 // addLoser remembers a server that has lost.
 func (m *Machine) addLoser(loser Loser) {
-	others := m.losers.without(loser.Host)
+	others := slices.DeleteFunc(slices.Clone(m.losers), func(l Loser) bool { return l.Copy == loser.Copy })
 	m.losers = append(others[max(0, len(others)-maxLosers+1):], loser)
 	if h := m.find(loser.Host); h != nil && loser.Withdrawn {
 		h.outs = slices.DeleteFunc(h.outs, func(o role.Observation) bool { return copyOf(o) == loser.Copy })
@@ -70,26 +62,28 @@ func (m *Machine) addLoser(loser Loser) {
 	m.emit(Barred{loser.Host, loser.Why})
 }
 
-// pardon lets a host be elected again. The promotion of a withdrawn server counts again, too.
+// pardon lets the server that gave the host's last answer be elected again. The promotion of a withdrawn server counts again, too.
+// A server of another cluster that has the address for a while changes nothing.
 func (m *Machine) pardon(h *host, why string) {
-	if !m.losers.has(h.Host) {
+	last := h.named
+	isServer := func(l Loser) bool { return l.Host == h.Host && l.SystemID == last.SystemID }
+	if !slices.ContainsFunc(m.losers, isServer) {
 		return
 	}
-	last := h.rec.Last()
 	if m.losers.withdrew(last) && last.Verdict.OutOfRecovery() {
 		h.keepOut(last)
 	}
-	m.losers = m.losers.without(h.Host)
+	m.losers = slices.DeleteFunc(slices.Clone(m.losers), isServer)
 	m.emit(Pardoned{h.Host, why})
 }
 
 // pardonLosers applies what can speak for a loser besides an operator. It reports whether the floor may have to rise.
 func (m *Machine) pardonLosers() (pardoned bool) {
 	for _, h := range m.hosts {
-		if m.losers.find(h.rec.Evidence()) == nil {
+		if m.losers.find(h.named) == nil {
 			continue
 		}
-		if why := m.whyPardoned(h, h.rec.Evidence()); why != "" {
+		if why := m.whyPardoned(h, h.named); why != "" {
 			m.pardon(h, why)
 			pardoned = true
 		}

@@ -70,13 +70,14 @@ func (m *Machine) contestKind() role.Objection {
 	return role.Contested
 }
 
-// Opinion is what the other members are told together with an observation of the host.
-func (m *Machine) Opinion(name role.Host) role.Opinion {
+// Opinion is what the other members are told together with an observation. An objection is about one server, and the address may
+// have led to another one this time.
+func (m *Machine) Opinion(o role.Observation) role.Opinion {
 	opinion := role.Opinion{Standing: m.Standing()}
 	if m.stoppedForAnotherCluster() {
 		opinion.Standing = role.Stopped
 	}
-	if h := m.find(name); h != nil {
+	if h := m.find(o.Host); h != nil && copyOf(o) == copyOf(h.rec.Evidence()) {
 		opinion.Objection = m.ownObjection(h)
 	}
 	return opinion
