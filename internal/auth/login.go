@@ -21,7 +21,8 @@ import (
 // driver reads a login without one. Drivers know passwords alone, and derive keys from them for each connection.
 //
 // Where there is nothing to answer with, Read fails with pgerr.NoServerPassword or pgerr.OtherVerifier before anything is
-// sent: a wrong answer would count as a failed login there.
+// sent: a wrong answer would count as a failed login there. A request for a method that Fencepost lacks fails with
+// pgerr.UnsupportedServerMethod.
 //
 // Where answers is a *tls.Conn SCRAM is bound to it. Where it has a method RequiresBinding every other way to log in fails with
 // pgerr.ServerUnbound, also that of a server which asks for nothing.
@@ -69,6 +70,9 @@ func (l *login) next() error {
 		return err
 	}
 	request, data, ok := authRequest(m)
+	if method := unsupportedMethod(request, data); ok && method != "" {
+		return pgerr.UnsupportedServerMethod(l.credentials.user, method)
+	}
 	// Behind a message that was not seen whole the driver would read the server itself.
 	if l.mustBind && request != wire.AuthSASL && m[0] != wire.MsgErrorResponse && (l.over || !aside(m[0])) {
 		return pgerr.ServerUnbound()
@@ -96,7 +100,7 @@ func (l *login) next() error {
 	case len(m) == 0:
 		l.over = true
 	case !aside(m[0]):
-		l.over = true // let in, refused, or asked for what the driver does not know either
+		l.over = true // let in, refused, or a message that is out of place
 	}
 	return nil
 }
@@ -154,7 +158,7 @@ func (l *login) scram(mechanisms []byte) error {
 		return pgerr.ServerUnbound()
 	}
 	if !slices.Contains(offered, bound.mechanism) {
-		return errors.New("the server does not offer " + bound.mechanism)
+		return pgerr.UnsupportedServerMethod(l.credentials.user, mechanismPlus+" on a connection without channel binding")
 	}
 	if !l.credentials.anySCRAM() {
 		return pgerr.NoServerPassword(l.credentials.user)

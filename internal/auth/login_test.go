@@ -31,7 +31,6 @@ func TestLoginWithoutAPassword(t *testing.T) {
 		"cleartext":    {wire.AppendAuthCleartext(notice), true},
 		"SCRAM":        {wire.AppendSASL(nil, []string{mechanism}), true},
 		"md5":          {wire.AppendAuthMD5(nil, [4]byte{}), true},
-		"GSSAPI":       {[]byte("R\x00\x00\x00\x08\x00\x00\x00\x07"), false}, // the driver refuses it
 		"an error":     {wire.AppendError(nil, pgerr.Canceled()), false},
 		"no protocol":  {[]byte("HTTP/1.1 400 Bad Request"), false},
 		"asks anew":    {wire.AppendAuthCleartext(wire.AppendAuthenticationOk(nil)), false}, // logged in: the driver fails on it

@@ -120,6 +120,13 @@ func NoServerPassword(user string) *Error {
 		Hint: "Set password in the database's section, or a plaintext password in the user's section of [users]."}
 }
 
+// UnsupportedServerMethod is for a server that asks user to log in with a method that Fencepost does not implement.
+func UnsupportedServerMethod(user, method string) *Error {
+	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization,
+		Message: fmt.Sprintf("the server asks user %q to log in with %s, which Fencepost does not support", user, method),
+		Hint:    "In the server's pg_hba.conf, give connections from Fencepost a method that uses a password or a certificate, such as scram-sha-256."}
+}
+
 // NoCredentials is for a login to a server that could not begin, for password_command failed.
 func NoCredentials(user string, cause error) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: fmt.Sprintf("there is no password to log in to the server with as user %q", user),

@@ -113,6 +113,7 @@ func table() []row {
 		{"LDAPFailed", LDAPFailed("u"), f, "28000", `LDAP authentication failed for user "u"`, false},
 		{"NoCredentials", NoCredentials("u", errors.New("x")), f, "28000", `there is no password to log in to the server with as user "u"`, false},
 		{"NoServerPassword", NoServerPassword("u"), f, "28000", `the server asks for a password of user "u", and none is configured`, false},
+		{"UnsupportedServerMethod", UnsupportedServerMethod("u", "GSSAPI"), f, "28000", `the server asks user "u" to log in with GSSAPI, which Fencepost does not support`, false},
 		{"NoRule", NoRule("u", "d", netip.Addr{}, false, false), f, "28000", `no rule for host "[local]", user "u", database "d", no encryption`, false},
 		{"NoRule", NoRule("u", "d", netip.IPv6Loopback(), true, true), f, "28000", `the rules reject host "::1", user "u", database "d", SSL encryption`, false},
 		{"TooManyLogins", TooManyLogins(), f, "53300", "too many connections are logging in", false},
