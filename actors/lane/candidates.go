@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/pgerr"
 )
 
 // probeEvery is how often a lane in which a write waits logs in to a candidate.
@@ -29,12 +30,37 @@ func (l *Lane) probeCandidates() {
 			hp.step(pool.Retire{Slot: s})
 		}
 	}
+	l.refuseHopelessLogins()
 }
 
-// primaryWanted reports whether a checkout or login waits for the primary, or would be refused for lack of one.
+// refuseHopelessLogins refuses the logins that wait for a primary, if every host that may be the primary asks this pool for a login
+// method that Fencepost lacks. They go on waiting while a host is down, and while a standby may be about to succeed a known primary.
+func (l *Lane) refuseHopelessLogins() {
+	v := l.view
+	if v.Elected != "" || len(v.Candidates) == 0 || len(l.logins.pending) == 0 {
+		return
+	}
+	allAnswer := len(v.Candidates)+len(v.Standbys) >= l.spec.Shard.HostCount()
+	mayFailOver := v.Floor != 0 && len(v.Standbys) > 0
+	if !allAnswer || mayFailOver {
+		return
+	}
+	var refusal *pgerr.Error
+	for _, host := range v.Candidates {
+		hp := l.hostPool(host)
+		if !hp.machine.Refuses(l.loop.Now()) || !hp.refusal.IsUnsupportedServerMethod() {
+			return
+		}
+		refusal = hp.refusal
+	}
+	l.logins.refuse(func(a *login) bool { return a.at == l.unplaced }, refusal)
+}
+
+// primaryWanted reports whether a checkout or login waits for the primary, or would be refused for lack of one. A login
+// with another target counts while no server at all is known for it.
 func (l *Lane) primaryWanted() bool {
 	return l.place.Refuses(ReadWrite) ||
-		slices.ContainsFunc(l.logins.pending, func(a *login) bool { return a.Target == ReadWrite }) ||
+		slices.ContainsFunc(l.logins.pending, func(a *login) bool { return a.Target == ReadWrite || a.at == l.unplaced }) ||
 		slices.ContainsFunc(l.write.machine.Waiters(), func(w *pool.Waiter) bool { return w.Owner.(*Checkout).Target == ReadWrite })
 }
 

@@ -302,6 +302,7 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 		}
 		l.logins.answerAll()
 		l.logins.refuse(func(a *login) bool { return a.at == hp }, m.Err)
+		l.refuseHopelessLogins()
 	}
 	e.stopActor()
 	l.retireIfUnused()

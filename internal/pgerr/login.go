@@ -122,10 +122,13 @@ func NoServerPassword(user string) *Error {
 
 // UnsupportedServerMethod is for a server that asks user to log in with a method that Fencepost does not implement.
 func UnsupportedServerMethod(user, method string) *Error {
-	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization,
+	return &Error{unsupportedMethod: true, Severity: SeverityFatal, Code: InvalidAuthorization,
 		Message: fmt.Sprintf("the server asks user %q to log in with %s, which Fencepost does not support", user, method),
 		Hint:    "In the server's pg_hba.conf, give connections from Fencepost a method that uses a password or a certificate, such as scram-sha-256."}
 }
+
+// IsUnsupportedServerMethod reports whether e comes from UnsupportedServerMethod. e may be nil.
+func (e *Error) IsUnsupportedServerMethod() bool { return e != nil && e.unsupportedMethod }
 
 // NoCredentials is for a login to a server that could not begin, for password_command failed.
 func NoCredentials(user string, cause error) *Error {

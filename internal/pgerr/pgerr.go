@@ -60,6 +60,8 @@ type Error struct {
 	// bounced: PgBouncer has this error, with the text theirs if that is set. See LikePgBouncer.
 	bounced bool
 	theirs  string
+
+	unsupportedMethod bool // see IsUnsupportedServerMethod
 }
 
 // Error returns severity, message, detail and SQLSTATE in one line, for logs.

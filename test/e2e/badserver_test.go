@@ -54,7 +54,7 @@ var badLogins = []struct {
 	{"asks for an unknown kind of proof", func(c *fakeConn) error {
 		_ = c.put(typed(wire.MsgAuthentication, []byte{0, 0, 0, 99}))
 		return c.silence()
-	}, "57P03"},
+	}, "28000"},
 	{"has too many clients", func(c *fakeConn) error {
 		return c.put(serverError("FATAL", "53300", "sorry, too many clients already"))
 	}, "53300"},
