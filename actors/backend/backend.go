@@ -136,6 +136,9 @@ type Backend struct {
 	Diverted bool
 	Detour   Detour
 
+	// StandbyWrites is set by the holder while the backend is Unelected.
+	StandbyWrites StandbyWrites
+
 	// Usage is the holder's too, for the console. Its Application is that of UsageParams.
 	Usage       queries.Lease
 	UsageParams Params
@@ -184,6 +187,8 @@ type Backend struct {
 	// What it is: by the login and each fence. proof is nil again as soon as the server says something that speaks against it.
 	proof    *Proof
 	shadowed bool // another pooler is in between: never reset
+
+	promotion promotion
 
 	// Cancels (cancel.go). holding numbers the present or last holding, whose client asked to cancel its unanswered requests if unwanted.
 	leases   Leases
@@ -296,6 +301,9 @@ func (b *Backend) adopt(l *Login) error {
 	}
 	l.TLS = c.TLS().String()
 	b.setProof(l.Proof)
+	if l.Params[hotStandby] == "off" && !b.shadowed { // another pooler may repeat what a server told it long ago
+		b.promotion.outOfRecovery = true
+	}
 	values := UnknownValues(len(b.deps.Names))
 	b.Reports = NoReports
 	for name, v := range l.Params {
@@ -324,6 +332,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Subjects, b.Altered, b.Unlistens, b.Dropped, b.Reuse = nil, false, false, false, Reuse{}
 	b.Diverted, b.Detour = false, Detour{}
 	b.Access = catalog.MayWrite
+	b.StandbyWrites = StandbyWrites{}
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {
 		b.deps.Log.Error().Uint64("backend", b.ID).Msg("lease: handed on with a cancel in flight")
@@ -334,6 +343,7 @@ func (b *Backend) Serve(h Holder) {
 func (b *Backend) Release() {
 	b.holder, b.Pins, b.prelude.unsent, b.prelude.muted = nil, 0, false, false
 	b.loop.StopTimer(&b.alarm)
+	b.loop.StopTimer(&b.promotion.timer)
 	CountIn(b, nil)
 	if b.phase == held {
 		b.phase = left
@@ -379,16 +389,18 @@ func (b *Backend) Outdated() bool {
 }
 
 // Proceed sends what was held back: the server is still the primary. It asks again, because the caller's view may predate the standstill.
+// It also delivers an answer that has waited for the election of its host.
 func (b *Backend) Proceed() {
+	resumeIfElected(b)
 	if b.conn != nil && !b.Outdated() {
 		b.Withheld = false
 		b.conn.Hold(false)
 	}
 }
 
-// Read says whether the server is read: not while its client takes nothing.
+// Read says whether the server is read: not while its client takes nothing, nor while its answer waits for an election.
 func (b *Backend) Read(on bool) {
-	if on {
+	if on && !b.promotion.timer.Armed() {
 		b.conn.Resume()
 	} else {
 		b.conn.Pause()
@@ -440,6 +452,7 @@ func (b *Backend) shut() {
 	b.loop.StopTimer(&b.cleanLimit)
 	b.loop.StopTimer(&b.nextCancel)
 	b.loop.StopTimer(&b.alarm)
+	b.loop.StopTimer(&b.promotion.timer)
 	unuse(b)
 	b.dropCheck()
 	if b.conn != nil {

@@ -84,5 +84,5 @@ func refusal(code string, body []byte) (why reads.Reason, repeats bool) {
 // conceals reports whether a report would show a client that its server is a standby.
 func conceals(b *Backend, body []byte) bool {
 	name, _, _ := wire.ParameterStatus(body)
-	return string(name) == "in_hot_standby" || string(name) == reportNames[ReadOnly] && !b.Detour.Sets
+	return string(name) == hotStandby || string(name) == reportNames[ReadOnly] && !b.Detour.Sets
 }

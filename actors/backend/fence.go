@@ -120,4 +120,7 @@ func (b *Backend) setProof(p *Proof) {
 		p.Dialled = b.dialledAt
 	}
 	b.shadowed = b.shadowed || p != nil && p.BackendPID != b.login.PID
+	if p != nil && !p.InRecovery {
+		b.promotion.outOfRecovery = true
+	}
 }

@@ -93,7 +93,8 @@ type (
 		Code    string
 		At      time.Time
 	}
-	// Promoted says that the server, which was in recovery, told this connection that it is no longer (in_hot_standby = off).
+	// Promoted says that the server, which was in recovery, has shown on this connection that it is no longer: by in_hot_standby = off,
+	// or by carrying out a write.
 	Promoted struct {
 		Backend *Backend
 		At      time.Time

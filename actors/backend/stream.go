@@ -22,6 +22,15 @@ var (
 
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
+	if guardsWrite(b) {
+		receiveGuarded(b, p)
+		return
+	}
+	receive(b, p)
+}
+
+// receive takes a chunk of the server's bytes.
+func receive(b *Backend, p []byte) {
 	if b.Detour.Wary && turnsBack(b, p) {
 		return
 	}
@@ -207,6 +216,7 @@ func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
 		if b.Tracker.AtRest() {
 			b.Statements.Rested()
 			b.unwanted = false
+			b.StandbyWrites.Pending = false
 		}
 		b.dropCheck()
 		b.lastCode = "" // a warning was no announcement: a server that ends is not ready for anything
@@ -239,10 +249,13 @@ func (b *Backend) parameterStatus(body []byte, seen *Seen) {
 		return
 	}
 	switch string(name) {
-	case "in_hot_standby", "default_transaction_read_only": // PostgreSQL 14 and newer report them
+	case hotStandby, "default_transaction_read_only": // PostgreSQL 14 and newer report them
 		// A client's own SET is reported, too, and costs one needless fence. A fence's answer covers the fence's own changes.
 		b.proof = nil
-		if string(name) == "in_hot_standby" && string(value) == "off" {
+	}
+	if string(name) == hotStandby {
+		b.promotion.outOfRecovery = string(value) == "off"
+		if b.promotion.outOfRecovery {
 			b.send(&Promoted{Backend: b, At: time.Now()})
 		}
 	}

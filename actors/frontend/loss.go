@@ -27,6 +27,8 @@ func (f *Frontend) ServerLost(e *pgerr.Error) {
 		f.fail(e)
 	case b.Silent:
 		f.cut("The standby does not answer: " + e.Detail + ".")
+	case backend.PromotedInVain(b):
+		f.cut("Its server, " + b.Host() + ", was promoted and is not the elected primary.")
 	case b.LastCode() != "":
 		f.cut("The server ended the connection with SQLSTATE " + b.LastCode() + ".")
 	default:

@@ -45,6 +45,7 @@ func (ed *edit) plain(p []byte, u *unanswered, counted bool) (rest []byte) {
 			return p
 		}
 		m := wire.Fragment{Type: typ, First: true, Last: true, Len: len(body), Body: body}
+		ed.noteWrite(&m)
 		if *u&mayCommit == 0 {
 			*u = u.with(&m, ed.facts.Block)
 		}

@@ -52,6 +52,7 @@ func (f *Frontend) relay(p []byte) (rest []byte) {
 		n, err := f.scanner.Scan(rest, &m)
 		if err == nil && m.First {
 			f.listening.sent(&m, ed.facts, f.own.names, b)
+			ed.noteWrite(&m)
 			if err = ed.sent(&m); inBlock {
 				f.unanswered = f.unanswered.with(&m, ed.facts.Block)
 			}

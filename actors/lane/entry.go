@@ -3,6 +3,7 @@ package lane
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -137,8 +138,23 @@ func (e *entry) target() backend.Target {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
 		target.Synchronous, target.Use = e.shard.Synchronous.Load, e.use
+		if l.key.Replication == nil { // replication commands are not SQL, and their answers may have no end
+			target.Standing = e.standing
+		}
 	}
 	return target
+}
+
+// standing is what the shard knows of the backend's host while that is not elected.
+func (e *entry) standing() backend.Standing {
+	view := e.shard.View()
+	switch {
+	case view.Reader == e.hp.host:
+		return backend.ReadOnlyPrimary
+	case slices.Contains(view.Promoted, e.hp.host):
+		return backend.SeenPromoted
+	}
+	return backend.SeenAsStandby
 }
 
 // dial spawns a backend, which logs in to the host.

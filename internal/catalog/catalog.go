@@ -126,6 +126,14 @@ func (c *Catalog) All() Reach {
 	return c.all
 }
 
+// Everywhere is the part of every statement's Reach that does not depend on its text, such as the functions of users' casts.
+func (c *Catalog) Everywhere() Reach {
+	if c == nil {
+		return Reach{Does: unknown}
+	}
+	return c.always
+}
+
 // AtLogin is what the database's login triggers can do.
 func (c *Catalog) AtLogin() Reach {
 	if c == nil {

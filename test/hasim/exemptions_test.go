@@ -78,9 +78,6 @@ var exemptions = []struct {
 	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
 		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
 	}},
-	{refusesRivals, "A standby that is promoted out of Fencepost's reach is still a standby to it", func(i incident) bool {
-		return i.standby && i.target != "" && !i.on.reached(i.since)
-	}},
 	{refusesReadOnly, "A shard's only server that stays read-only for `unhealthy_after` is [served as it is]", func(i incident) bool {
 		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name
 		return shortened && slices.ContainsFunc(i.on.truth, func(t truth) bool {

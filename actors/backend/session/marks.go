@@ -71,6 +71,21 @@ func (t *Tracker) Open(typ byte) bool {
 	return false
 }
 
+// ReadyMayFollow reports whether the next CommandComplete may be the last one before a ReadyForQuery that the server already owes.
+// Nothing obliges the server to send such a CommandComplete any earlier than that ReadyForQuery.
+func (t *Tracker) ReadyMayFollow() bool {
+	if t.pinned {
+		return false
+	}
+	switch t.head() {
+	case wire.MsgQuery:
+		return true
+	case wire.MsgExecute:
+		return t.open.n > 1 && t.open.at(1) == wire.MsgSync
+	}
+	return false
+}
+
 // Batch is the number of Syncs sent that count.
 func (t *Tracker) Batch() uint32 { return t.batch }
 
