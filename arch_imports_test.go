@@ -11,7 +11,7 @@ import (
 
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
-	"internal/wire", "internal/role", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
+	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
@@ -20,9 +20,9 @@ var pure = []string{
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
-	{"internal/seldom", "internal/textfile", "internal/pgerr", "internal/charset"},
+	{"internal/seldom", "internal/textfile", "internal/pgerr", "internal/charset", "internal/ownsql"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
-	{"internal/sqltext"},
+	{"internal/sqltext", "internal/ownquery"},
 	{"internal/queries", "internal/state", "internal/tlsconf"},
 	{"internal/replay", "internal/catalog", "internal/config", "internal/metrics", "internal/tracing"},
 	{"internal/reads", "internal/eventloop", "internal/catalog/watch", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},

@@ -13,6 +13,7 @@ import (
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -35,27 +36,35 @@ type Triggered struct {
 	Pins bool
 }
 
+// inspection is what inspectLogin finds; see the fields of Login.
+type inspection struct {
+	origin       catalog.Login
+	serializable bool
+	triggered    Triggered
+}
+
 // inspectLogin asks a new connection what has decided its beginning, and what login triggers have left.
-func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (origin catalog.Login, left Triggered, err error) {
+func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspection, err error) {
 	if t.Catalog == nil {
-		return origin, left, nil
+		return found, nil
 	}
 	rows, err := rowsOf(ctx, c, catalog.LoginQuery)
 	if len(rows) == 1 {
-		origin = catalog.ReadLogin(rows[0])
+		found.origin = catalog.ReadLogin(rows[0])
+		found.serializable = catalog.DefaultsToSerializable(rows[0])
 	}
 	// A server that hides its catalog may have triggers. One that speaks another SQL, or is older than they are, has none.
 	said, refused := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case err != nil && (!refused || c.IsClosed()):
-		return origin, left, fmt.Errorf("settings of the login: %w", err)
-	case refused && (said.Code == pgerr.InsufficientPrivilege || !pgerr.Unsupported(said.Code)) && MajorVersion(c.ParameterStatus("server_version")) >= 17, origin.Triggers:
-		if left, err = askTriggered(ctx, c, t); err != nil {
-			err = fmt.Errorf("what login triggers have left: %w", err)
+		return found, fmt.Errorf("settings of the login: %w", err)
+	case refused && (said.Code == pgerr.InsufficientPrivilege || !pgerr.Unsupported(said.Code)) && MajorVersion(c.ParameterStatus("server_version")) >= 17, found.origin.Triggers:
+		found.triggered, err = askTriggered(ctx, c, t)
+		if err != nil {
+			return found, fmt.Errorf("what login triggers have left: %w", err)
 		}
-		return origin, left, err
 	}
-	return origin, left, nil
+	return found, nil
 }
 
 // MajorVersion reads a server_version; 0 if it makes no sense.
@@ -71,7 +80,7 @@ func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target) (Triggered, e
 	changes.Add(&sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}, untracked)
 	changes.Suspect(reach.Settings, func(name string) bool { return name == "role" }) // it is asked for anyway, and none is no setting
 	q := changes.Question(state.Kept{}, false)
-	rows, err := rowsOf(ctx, c, q.SQL+";"+state.ThingsQuery)
+	rows, err := rowsOf(ctx, c, ownsql.ReadCommitted+";"+q.SQL+";"+ownsql.Limits+state.ThingsQuery)
 	var a state.Answer
 	for _, row := range rows {
 		if len(row) == 3 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -80,6 +81,9 @@ func leftovers(b *Backend) string {
 	}
 	if b.Statements.SQLNames() {
 		reset = append(reset, "DEALLOCATE ALL") // only a client's EXECUTE knows these names, and the next client's must not
+	}
+	if len(reset) > 0 {
+		reset = append([]string{ownsql.ReadCommitted}, reset...)
 	}
 	if b.Listens {
 		reset = append(reset, unlisten)
@@ -190,6 +194,7 @@ func (b *Backend) cleanNext() {
 }
 
 func (b *Backend) request(sql string) {
+	prepareDiscard(b, sql)
 	b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
 	b.Tracker.Sent(wire.MsgQuery)
 	b.conn.Write(wire.AppendQuery(nil, sql))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 )
@@ -69,9 +70,10 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[str
 		return nil, fmt.Errorf("connect_query: %w", err)
 	}
 	var sql strings.Builder
-	sql.WriteString("SELECT n, pg_catalog.current_setting(n, true) FROM (SELECT name FROM pg_catalog.pg_settings WHERE source = 'session'" +
-		" AND name NOT IN ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')" +
-		" UNION SELECT 'role' WHERE current_user <> session_user")
+	sql.WriteString(ownsql.ReadCommitted + ";") // any other setting of ours would show up in the answer
+	sql.WriteString("SELECT n, pg_catalog.current_setting(n, true) FROM (SELECT name FROM pg_catalog.pg_settings WHERE source OPERATOR(pg_catalog.=) 'session'" +
+		" AND name OPERATOR(pg_catalog.<>) ALL ('{transaction_isolation,transaction_read_only,transaction_deferrable}')" +
+		" UNION SELECT 'role' WHERE current_user OPERATOR(pg_catalog.<>) session_user")
 	if r := sqltext.Read([]byte(q.SQL), nil).Session; r != nil {
 		for _, name := range r.Names {
 			if strings.Contains(name, ".") { // pg_settings hides an application's own

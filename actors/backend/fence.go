@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
 )
@@ -38,11 +39,11 @@ func (b *Backend) startFence(m *Fence) {
 	b.fence = &fence{id: m.ID, check: m.Check, brief: m.Brief && b.proof != nil, asked: b.loop.Now()}
 	b.Tracker.Reset()
 	b.Tracker.Sent(wire.MsgQuery)
-	sql := cmp.Or(b.login.Query, role.IdentityQuery)
+	sql := ownsql.Prologue + cmp.Or(b.login.Query, role.IdentityQuery)
 	if m.Check {
 		sql = m.Query
 	} else if b.fence.brief {
-		sql = role.BriefQuery
+		sql = ownsql.Prologue + role.BriefQuery
 	}
 	b.Writes = false // of the last lease
 	b.conn.Write(wire.AppendQuery(nil, sql))

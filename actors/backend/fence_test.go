@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
@@ -173,7 +174,7 @@ func TestFenceAnswers(t *testing.T) {
 				r.deps.Dialer = l
 				r.open()
 				r.system.Root.Send(r.pid, &backend.Fence{ID: 9})
-				if q := l.asked(r); q != role.IdentityQueryNoControl {
+				if q := l.asked(r); q != ownsql.Prologue+role.IdentityQueryNoControl {
 					t.Errorf("%s: it asks %s", name, q)
 				}
 				var all []byte
@@ -235,7 +236,7 @@ func TestFenceAnsweredNonsense(t *testing.T) {
 			r.deps.Dialer = l
 			r.open()
 			r.system.Root.Send(r.pid, &backend.Fence{ID: 9})
-			if q := l.asked(r); q != role.IdentityQuery {
+			if q := l.asked(r); q != ownsql.Prologue+role.IdentityQuery {
 				t.Errorf("it asks %s", q)
 			}
 			l.say(server(m))

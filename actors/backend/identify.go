@@ -3,24 +3,30 @@ package backend
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/role"
 )
 
 // identify asks a server that has just been logged in to who it is, and returns which query it understood. The question
 // whether it is Aurora travels with the query for PostgreSQL, so that one round trip is enough where it is not: whether
-// Aurora answers that query, and how it fails, need not be known.
-func identify(ctx context.Context, c *pgconn.PgConn) (*Proof, string, error) {
+// Aurora answers that query, and how it fails, need not be known. dedicated is Target.Dedicated.
+func identify(ctx context.Context, c *pgconn.PgConn, dedicated bool) (*Proof, string, error) {
+	prologue := ownsql.Prologue
+	if dedicated {
+		prologue += ownsql.SessionSettings(c.PID(), ownsql.Setting{Name: "role", Value: "none"}) + ";"
+	}
 	query, asked := role.IdentityQuery, time.Now()
-	results, err := c.Exec(ctx, role.AuroraCheck+";"+query).ReadAll()
+	results, err := c.Exec(ctx, prologue+role.AuroraCheck+";"+query).ReadAll()
 	ask := func(other string) {
 		query, asked = other, time.Now()
-		results, err = c.Exec(ctx, query).ReadAll()
+		results, err = c.Exec(ctx, prologue+query).ReadAll()
 	}
-	if len(results) > 0 && isTrue(results[0]) {
+	if slices.ContainsFunc(results, isTrue) { // only AuroraCheck has a result of one boolean
 		ask(role.AuroraQuery)
 	}
 	if said := new(pgconn.PgError); errors.As(err, &said) && role.Fallback(query, said.Code) != "" {

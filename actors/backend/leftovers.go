@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // Leftovers are what a client may leave on a server connection that no question shows and that does not keep it there. They are removed
@@ -42,6 +43,22 @@ func resetBy(b *Backend, sql string) {
 		b.Settings = state.Settings{}
 	} else if sql != "" && sql != unlisten && b.Began.Settings != (state.Settings{}) { // it may have removed some
 		b.Foreign |= Unlisted
+	}
+}
+
+// prepareDiscard goes before a reset query. While the default isolation level is SERIALIZABLE, a standby refuses DISCARD ALL, and a
+// read-only session may make it wait for other transactions. DISCARD ALL cannot share a transaction with ownsql.ReadCommitted. So
+// the session's default is changed first, without waiting for the answer, and DISCARD ALL takes that back.
+func prepareDiscard(b *Backend, reset string) {
+	if b.shadowed || !strings.EqualFold(strings.Trim(reset, "; "), "DISCARD ALL") {
+		return
+	}
+	proof := b.login.Proof
+	reportedReadOnly := b.login.Params[hotStandby] == "on" || reportNames.Value(b.Reports, reportNames[ReadOnly]) == "on"
+	provedReadOnly := proof != nil && (proof.InRecovery || proof.ReadOnlySource != "")
+	if reportedReadOnly || provedReadOnly {
+		b.Tracker.Sent(wire.MsgQuery)
+		b.conn.Write(wire.AppendQuery(nil, "SET default_transaction_isolation = 'read committed'"))
 	}
 }
 

@@ -36,6 +36,8 @@ type Target struct {
 	// Identify: after the login the server is asked who it is, before the backend is handed over (Backend.Proof). The host
 	// has a role.
 	Identify bool
+	// Dedicated says that no client will ever get the connection. With Identify, the session is then given ownsql.SessionSettings.
+	Dedicated bool
 	// Lost, if not nil, raises doubt about the host in the moment an unexpected loss of an opened backend is seen, before
 	// the message that says so; false: the host is not the primary. Doubt does the same for hints; it returns false also if there was
 	// one lately, and then nothing is sent. Both are called on the loop and do not block.
@@ -84,6 +86,9 @@ type Login struct {
 	Origin    catalog.Login
 	Triggered Triggered
 	left      map[string]string // the settings that connect_query left
+
+	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
+	Serializable bool
 }
 
 // discard closes the connection of a login that no backend has adopted; l may be nil.
@@ -158,7 +163,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 	if err != nil {
 		return nil, err
 	}
-	origin, triggered, err := inspectLogin(ctx, c, t)
+	found, err := inspectLogin(ctx, c, t)
 	if err != nil {
 		c.Close(ctx)
 		return nil, err
@@ -170,12 +175,12 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 			return nil, warning
 		}
 		// In a startup packet they would be there before the triggers run.
-		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: triggered.Settings}.Sets(name) })
+		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: found.triggered.Settings}.Sets(name) })
 	}
 	var proof *Proof
 	var query string
 	if t.Identify {
-		if proof, query, err = identify(ctx, c); err != nil {
+		if proof, query, err = identify(ctx, c, t.Dedicated); err != nil {
 			c.Close(ctx)
 			return nil, err
 		}
@@ -199,7 +204,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 		return nil, err
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
-		Origin: origin, Triggered: triggered}, nil
+		Origin: found.origin, Triggered: found.triggered, Serializable: found.serializable}, nil
 }
 
 // pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may

@@ -13,6 +13,7 @@ import (
 	"fencepost/actors/barrier/catchup"
 	"fencepost/internal/auth"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
@@ -26,10 +27,11 @@ const (
 	maxMessage = 1 << 20
 )
 
+// The session has all other settings from its login. Its default isolation level stays as it is, because PositionQuery reads it.
 var (
-	askPosition        = wire.AppendQuery(nil, role.PositionQuery)
-	askReplay          = wire.AppendQuery(nil, role.ReplayQuery)
-	askReplayNoControl = wire.AppendQuery(nil, role.ReplayQueryNoControl)
+	askPosition        = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.PositionQuery)
+	askReplay          = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.ReplayQuery)
+	askReplayNoControl = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.ReplayQueryNoControl)
 	terminate          = wire.AppendTerminate(nil)
 
 	errUnanswered = fmt.Errorf("no answer for %v", unanswered)
@@ -118,7 +120,7 @@ func logIn(ctx context.Context, d backend.Dialer, spec *Spec, host string) (_ *b
 	first = errors.New("there is nobody to log in as")
 	for i, as := range spec.Logins {
 		login, err := d.Dial(ctx, backend.Target{Host: host, Name: spec.Shard.NameOf(host), User: as.User, Database: as.Database, Source: as.Source, Identify: true,
-			Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": "fencepost barrier"}})
+			Dedicated: true, Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": "fencepost barrier"}})
 		if err == nil {
 			return login, as.Borrowed, nil
 		}

@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -68,9 +69,15 @@ func (c *Channels) granted(m *lane.Granted) {
 
 // settingsOf are those of a connection that listens. With SQL_ASCII the server converts nothing: its clients' encodings differ.
 func settingsOf(b *backend.Backend) string {
-	sql := "SET application_name = 'fencepost channels'; SET synchronous_commit = off; SET client_encoding = 'SQL_ASCII'; "
-	if backend.MajorVersion(b.Login().Params["server_version"]) >= 14 {
+	sql := ownsql.ReadCommitted + ";SET application_name = 'fencepost channels'; SET synchronous_commit = off; SET client_encoding = 'SQL_ASCII'; "
+	sql += "SET statement_timeout = '0'; SET lock_timeout = '0'; "  // a NOTIFY waits for those of other sessions when it commits
+	sql += "SET default_transaction_isolation = 'read committed'; " // the server takes a snapshot to deliver notifications
+	version := backend.MajorVersion(b.Login().Params["server_version"])
+	if version >= 14 {
 		sql += "SET idle_session_timeout = '0'; "
+	}
+	if version >= 17 {
+		sql += "SET transaction_timeout = '0'; "
 	}
 	return sql
 }

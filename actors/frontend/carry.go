@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/state"
@@ -88,7 +89,7 @@ func (f *Frontend) carry() {
 		out = wire.AppendQuery(out, state.ResetSettings)
 	}
 	if sql := c.statements(f.deps.Names); len(sql) > 0 {
-		out = wire.AppendQuery(out, strings.Join(sql, ";"))
+		out = wire.AppendQuery(out, ownsql.ReadCommitted+";"+strings.Join(sql, ";"))
 	}
 	if c.listens != "" { // by itself, so that it is read in the client's encoding
 		out = wire.AppendQuery(out, strings.ReplaceAll(c.listens, "\x00", ";"))

@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/catalog"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -277,6 +278,9 @@ func (o *own) respell(c *client, b *backend.Backend) string {
 	sql, names := state.Respell(o.home, !idle)
 	if o.way.misspeltInBlock, o.way.asks = false, false; idle && c.mode != Session {
 		o.runs(c, b, &sqltext.Report{Does: sqltext.Sets, Names: names}, catalog.Reach{})
+	}
+	if idle {
+		sql = ownsql.ReadCommitted + ";" + sql
 	}
 	return sql
 }

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/channels"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
@@ -158,7 +159,7 @@ func (l *listening) moves() bool {
 // question asks the server connection what it listens to.
 func (l *listening) question() string {
 	l.changed = false
-	return "LISTEN " + channels.Quote(l.deps.ChannelMark) + "; SELECT pg_catalog.pg_listening_channels()"
+	return ownsql.ReadCommitted + "; LISTEN " + channels.Quote(l.deps.ChannelMark) + "; SELECT pg_catalog.pg_listening_channels()"
 }
 
 // handOver asks Channels to listen to what is new in the answers.

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/catalog"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/seldom"
 	"fencepost/internal/sqltext"
@@ -177,14 +178,12 @@ func (o *own) uncertain(c *client, b *backend.Backend) bool {
 
 // questionFor returns the messages of the question. Its costly part is prepared once for each connection.
 func (o *own) questionFor(b *backend.Backend) (out []byte) {
-	q, level := o.changes.Asked, ""
-	if b.Detour.Block { // it may have made SERIALIZABLE the default, at which a standby answers nothing
-		level = "SET transaction_isolation='read committed';"
-	}
+	q := o.changes.Asked
 	if !q.Things {
-		return wire.AppendQuery(nil, level+q.SQL)
+		return wire.AppendQuery(nil, ownsql.ReadCommitted+";"+q.SQL)
 	}
-	for _, sql := range [...]string{level, q.SQL} {
+	// The limits are lifted only after q.SQL, which would take our values for the client's.
+	for _, sql := range [...]string{ownsql.ReadCommitted, q.SQL, ownsql.LimitsInBatch} {
 		if sql != "" {
 			out = appendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
 		}

@@ -7,7 +7,6 @@ import (
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 )
 
@@ -46,8 +45,6 @@ func divert(l *Lane, co *Checkout) (best *hostPool) {
 		}
 		if why = reads.NoConnection; takesReads(hp, now) && (best == nil || l.view.Balance == shard.LeastWaiting && hp.load() < best.load()) {
 			best = hp
-		} else if hp.refusal != nil && hp.refusal.Code == pgerr.FeatureUnsupported { // the role's default fails the questions of a login
-			why = reads.Serializable
 		}
 	}
 	if best == nil {
@@ -88,6 +85,8 @@ func offerDiverted(e *entry, co *Checkout) {
 	case !co.Pass.Holds(v.Elected, v.Epoch, doubted):
 		e.putBack(nil)
 		decline(l, co, reads.NoPrimary)
+	case e.b.Login().Serializable:
+		declineSerializable(e, co)
 	case admission == catchup.Admitted:
 		hp.diversions.gave, hp.diversions.stuck = l.loop.Now(), time.Time{}
 		e.give(co)
@@ -100,6 +99,20 @@ func offerDiverted(e *entry, co *Checkout) {
 		e.putBack(nil)
 		decline(l, co, reads.NoPosition)
 	}
+}
+
+// serializableFor is how long the default isolation level of a login is believed. Only a new login shows that it was changed.
+const serializableFor = time.Second
+
+// declineSerializable sends a read to the primary, because the standby would refuse it at the default isolation level of its connection.
+func declineSerializable(e *entry, co *Checkout) {
+	l := e.hp.lane
+	if l.loop.Now().Sub(e.b.OpenedAt()) < serializableFor {
+		e.putBack(nil)
+	} else {
+		e.close(nil)
+	}
+	decline(l, co, reads.Serializable)
 }
 
 // tickDiverted declines the checkouts that have waited for too long.

@@ -19,6 +19,7 @@ import (
 
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
+	"fencepost/test/kit/fakepg"
 	"fencepost/test/kit/memconn"
 )
 
@@ -128,7 +129,7 @@ func (c *fakeConn) query() string {
 		switch m := m.(type) {
 		case *pgproto3.Query:
 			c.bound = false
-			return m.String
+			return fakepg.WithoutPrologue(m.String)
 		case *pgproto3.Parse:
 			c.parsed = m.Query
 			c.parses++

@@ -289,7 +289,7 @@ func TestCrashOfAnotherSession(t *testing.T) {
 	find(t, s, "observation", verdict(role.Writable))
 }
 
-// A server that closes idle sessions tells the monitor nothing about itself.
+// A server that closes idle sessions leaves the monitor's open.
 func TestIdleSessionTimeout(t *testing.T) {
 	t.Parallel()
 	c := cluster(t, pgcluster.Options{Conf: map[string]string{"idle_session_timeout": "200ms"}})
@@ -297,10 +297,20 @@ func TestIdleSessionTimeout(t *testing.T) {
 	cfg.Mode.Interval = time.Hour
 	s := watch(t, cfg)
 	defer s.stop()
-	if lost := find[*Lost](t, s, "loss", nil); lost.Code != pgerr.IdleSessionTimeout || !lost.Expected {
-		t.Errorf("%+v", lost)
-	}
 	find(t, s, "observation", verdict(role.Writable))
+
+	later, err := c.Primary().Connect(t.Context(), "postgres")
+	must(t, err)
+	defer later.Close(context.Background())
+	if _, err := later.WaitForNotification(t.Context()); err == nil {
+		t.Fatal("a session that began later was not closed")
+	}
+	var idle int
+	must(t, c.Primary().QueryRow(t.Context(),
+		"SELECT count(*) FROM pg_stat_activity WHERE application_name = 'fencepost monitor' AND state_change < now() - interval '200ms'", &idle))
+	if idle != 1 {
+		t.Errorf("%d monitor connections have outlasted the timeout", idle)
+	}
 }
 
 // Read-only by the server's own settings counts, whatever the way in; read-only for the monitor's role does not.

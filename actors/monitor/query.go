@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
@@ -20,9 +21,13 @@ const askAgain = 5 * time.Second
 // maxMessages bounds how many messages a server may send in answer to one query.
 const maxMessages = 100
 
-// choose finds out which query the server needs.
+// choose finds out which query the server needs. In the same round trip it gives the session the settings that the prepared probe
+// relies on.
 func (l *link) choose() *failure {
-	row, sqlError, f := l.exec(role.AuroraCheck)
+	settings := ownsql.SessionSettings(l.pid,
+		ownsql.Setting{Name: "default_transaction_isolation", Value: "read committed"},
+		ownsql.Setting{Name: "role", Value: "none"})
+	row, sqlError, f := l.exec(settings + ";" + role.AuroraCheck)
 	switch {
 	case f != nil:
 		return f
@@ -93,7 +98,7 @@ func (l *link) probe() (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
 
 // exec runs one query that gives one row, and copies the row.
 func (l *link) exec(query string) (row [][]byte, sqlError *pgconn.PgError, lost *failure) {
-	l.fe.SendQuery(&pgproto3.Query{String: query})
+	l.fe.SendQuery(&pgproto3.Query{String: ownsql.Prologue + query})
 	return l.answer()
 }
 

@@ -1,6 +1,10 @@
 package catalog
 
-import "strings"
+import (
+	"strings"
+
+	"fencepost/internal/ownsql"
+)
 
 // loginSettings has a word for each thing that decides what a login finds: the OID of the role that it concerns, or 0, a colon and a hash.
 const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
@@ -11,12 +15,12 @@ const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' O
 const loginTriggers = events + ` AND evtevent = 'login'`
 
 // LoginQuery returns one row, for ReadLogin. It is one transaction, and needs no privilege.
-const LoginQuery = `SET LOCAL statement_timeout = 0 /* fencepost: login */;SET LOCAL search_path = pg_catalog, pg_temp;` +
+var LoginQuery = ownsql.Prologue + ownsql.CatalogOnly + ` /* fencepost: login */;` +
 	`SELECT ` + loginSettings + `, to_regrole(quote_ident(session_user))::oid, EXISTS (SELECT FROM ` + loginTriggers + `),` +
-	` current_setting('synchronous_standby_names') <> ''`
+	` current_setting('synchronous_standby_names') <> '', current_setting('default_transaction_isolation')`
 
 // LoginColumns is the number of columns of LoginQuery.
-const LoginColumns = 4
+const LoginColumns = 5
 
 // Login is what decides the beginning of one role's sessions in one database. The zero value is not known.
 type Login struct {
@@ -39,6 +43,11 @@ func ReadLogin(row [][]byte) Login {
 // BeginsLike reports whether sessions begin in the same way under both.
 func (l Login) BeginsLike(other Login) bool {
 	return l.role == other.role && l.settings == other.settings && l.Triggers == other.Triggers
+}
+
+// DefaultsToSerializable reports whether the row of LoginQuery is that of a session whose transactions are SERIALIZABLE by default.
+func DefaultsToSerializable(row [][]byte) bool {
+	return len(row) == LoginColumns && string(row[4]) == "serializable"
 }
 
 // Known reports whether a server has said it.

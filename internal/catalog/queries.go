@@ -11,7 +11,7 @@ const firstUserOID = 16384
 // prologue takes the connection's settings out of play.
 const prologue = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY /* fencepost: catalog */;SET LOCAL statement_timeout = 0;` +
 	`SET LOCAL lock_timeout = '1s';SET LOCAL search_path = pg_catalog, pg_temp;SET LOCAL jit = off;SET LOCAL max_parallel_workers_per_gather = 0;` +
-	`SET LOCAL work_mem = '32MB';` +
+	`SET LOCAL work_mem = '32MB';SET LOCAL client_min_messages = warning;` +
 	`SELECT '-', set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true) <> '0';`
 
 // epilogue shows that the answer is whole, and has the microseconds that it took the server.

@@ -9,19 +9,24 @@ import (
 	"strconv"
 	"strings"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/wire"
 )
 
+// Guard begins the block in which a write fails.
+const Guard = "BEGIN READ ONLY"
+
 // The SQL of a Proof.
-const (
+var (
 	// ShowTrees makes the server send the tree of each statement that it parses, with views and policies expanded. The trees stay
 	// out of the server's log where the role may arrange that.
-	ShowTrees = Guard + ";SELECT pg_catalog.set_config('log_min_messages','fatal',true) WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool;" +
+	ShowTrees = beginProof + "SELECT pg_catalog.set_config('log_min_messages','fatal',true) WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool;" +
+		"SET LOCAL debug_print_parse=off;SET LOCAL debug_print_plan=off;" +
 		"SET LOCAL client_min_messages=log;SET LOCAL debug_pretty_print=off;SET LOCAL debug_print_rewritten=on"
 	// LookUp begins each question to the catalogue. The client's search_path has no say in it.
-	LookUp = Guard + ";SET LOCAL search_path=pg_catalog,pg_temp;SET LOCAL jit=off;"
-	// Guard begins the block in which a write fails.
-	Guard = "BEGIN READ ONLY"
+	LookUp = beginProof + ownsql.CatalogOnly + ";"
+
+	beginProof = Guard + ";" + ownsql.ReadCommitted + ";" + ownsql.Limits
 )
 
 //go:embed catalogue.sql

@@ -56,6 +56,8 @@ type link struct {
 	conn   *pgconn.PgConn
 	last   time.Time
 	opened time.Time // when the login began
+	// asLogin says that the query needs the privileges of auth_user itself, which its default role lacks.
+	asLogin bool
 }
 
 // New makes an Asker. target is the login, without a database and a host: that is the shard's primary, or a standby while there is none.

@@ -3,12 +3,16 @@ package authquery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/ownquery"
+	"fencepost/internal/ownsql"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -31,8 +35,11 @@ func Denies(ctx context.Context, t backend.Target, login *backend.Login, query s
 		return false
 	}
 	defer l.close()
-	r := l.conn.ExecParams(ctx, query, nil, nil, nil, nil).Read()
-	return len(r.Rows) == 1 && len(r.Rows[0]) == 1 && string(r.Rows[0][0]) == "f"
+	denied := false
+	err = ownquery.Run(ctx, l.conn, ownquery.Query{SQL: query, Settings: []string{ownsql.LoginRole}}, func(values [][]byte) {
+		denied = len(values) == 1 && string(values[0]) == "f"
+	})
+	return err == nil && denied
 }
 
 // newLink takes over the connection of a login.
@@ -66,15 +73,34 @@ func newLink(t backend.Target, login *backend.Login) (*link, error) {
 }
 
 // ask runs the query. The connection is closed if the answer did not come in time.
+//
+// The query is the operator's, so it keeps the search_path and the default role of auth_user: it may need them. If that role lacks a
+// privilege, the query is tried with those of auth_user itself.
 func (l *link) ask(ctx context.Context, query, user string) (secret string, found bool, err error) {
+	secret, found, err = l.askOnce(ctx, query, user)
+	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	if refused && refusal.Code == pgerr.InsufficientPrivilege && !l.asLogin && !l.conn.IsClosed() {
+		l.asLogin = true
+		secret, found, err = l.askOnce(ctx, query, user)
+		l.asLogin = err == nil
+	}
+	return secret, found, err
+}
+
+// unconverted makes the server take a user's name byte for byte, as it does in a startup packet.
+const unconverted = "SET LOCAL client_encoding = 'SQL_ASCII'"
+
+func (l *link) askOnce(ctx context.Context, query, user string) (secret string, found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	rows := l.conn.ExecParams(ctx, query, [][]byte{[]byte(user)}, nil, nil, nil)
+	q := ownquery.Query{SQL: query, Args: [][]byte{[]byte(user)}, Settings: []string{unconverted}}
+	if l.asLogin {
+		q.Settings = append(q.Settings, ownsql.LoginRole)
+	}
 	n := 0
 	var fault error
-	for rows.NextRow() {
+	err = ownquery.Run(ctx, l.conn, q, func(v [][]byte) {
 		n++
-		v := rows.Values()
 		switch {
 		case n > 1:
 			fault = errRows
@@ -86,8 +112,8 @@ func (l *link) ask(ctx context.Context, query, user string) (secret string, foun
 		default:
 			secret, found = string(v[1]), true
 		}
-	}
-	if _, err := rows.Close(); err != nil {
+	})
+	if err != nil {
 		if ctx.Err() != nil {
 			return "", false, fmt.Errorf("no answer to auth_query within %s: %w", patience, context.DeadlineExceeded)
 		}

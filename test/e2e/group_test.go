@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type group struct {
 
 // front says how Fencepost is started in front of a group. Shard has lines for [shards.main] besides hosts.
 type front struct {
+	version  string // of PostgreSQL; "" for 15
 	standbys int
 	shard    []string
 	lines    []string
@@ -45,7 +47,7 @@ func newGroup(t testing.TB, f front) *group {
 // startGroup starts the servers and prepares the settings of a Fencepost for them.
 func startGroup(t testing.TB, f front) *group {
 	t.Helper()
-	o := serverOptions("15")
+	o := serverOptions(cmp.Or(f.version, "15"))
 	o.Standbys, o.Conf["max_prepared_transactions"] = f.standbys, "1"
 	o.Databases = []string{"e2e"}
 	c := pgcluster.New(t, o)

@@ -72,7 +72,7 @@ func TestFreshReadsWithoutAConnection(t *testing.T) {
 	holder.does(t, "COMMIT")
 	g.diverted(t, c, oneRow, query(readCounter))
 
-	// No standby runs the questions of a login at this level.
+	// No standby runs a read at this level.
 	g.sql("ALTER DATABASE e2e SET default_transaction_isolation = serializable")
 	must(t, g.cluster.CatchUp(t.Context()))
 	g.command("RECONNECT")

@@ -17,6 +17,8 @@ import (
 
 	"fencepost/actors/shard/election"
 	"fencepost/internal/config"
+	"fencepost/internal/ownquery"
+	"fencepost/internal/ownsql"
 )
 
 // session is a connection to a database in which a manager keeps its state.
@@ -54,6 +56,10 @@ func connect(ctx context.Context, c config.Source, endpoint, user, database stri
 	if s.conn, err = pgconn.ConnectConfig(ctx, cfg); err != nil {
 		return nil, err
 	}
+	if err := s.conn.Exec(ctx, ownsql.Prologue+ownsql.SessionSettings(s.conn.PID())).Close(); err != nil {
+		s.close()
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -67,15 +73,16 @@ func (s *session) close() {
 func (s *session) rows(ctx context.Context, columns int, query string, args ...[]byte) (rows [][]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	result := s.conn.ExecParams(ctx, query, args, nil, nil, nil)
-	for result.NextRow() && len(rows) <= maxMembers {
+	err = ownquery.Run(ctx, s.conn, ownquery.Query{SQL: query, Args: args, Settings: []string{ownsql.CatalogOnly}}, func(values [][]byte) {
+		if len(rows) > maxMembers {
+			return
+		}
 		row := make([]string, columns)
-		for i, value := range result.Values()[:min(columns, len(result.Values()))] {
+		for i, value := range values[:min(columns, len(values))] {
 			row[i] = string(value)
 		}
 		rows = append(rows, row)
-	}
-	_, err = result.Close()
+	})
 	return rows, err
 }
 

@@ -302,7 +302,7 @@ func (c *conn) event(m pgproto3.FrontendMessage) Event {
 	e := Event{PID: c.pid, Type: encode(m)[0], AtRest: c.engine.AtRest()}
 	switch m := m.(type) {
 	case *pgproto3.Query:
-		e.Text = m.String
+		e.Text = WithoutPrologue(m.String)
 	case *pgproto3.Parse:
 		e.Text = m.Query
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/replay"
 	"fencepost/internal/role"
 	"fencepost/internal/state"
@@ -105,8 +106,22 @@ const writeOID = "20000"
 
 var comment = regexp.MustCompile(`/\*.*?\*/`)
 
+// WithoutPrologue is the query without the statements of package ownsql in front of it. A fake server has no defaults for them to undo.
+func WithoutPrologue(sql string) string {
+	sql = strings.TrimPrefix(sql, ownsql.Prologue)
+	sql = strings.TrimPrefix(sql, ownsql.ReadCommitted+";")
+	if _, rest, more := strings.Cut(sql, ";"); more && ownsql.AppliesSettings(sql) {
+		return rest
+	}
+	return sql
+}
+
 // parse reads statements separated by semicolons; ok is false for what is none of those above, which is a syntax error.
 func parse(sql string) (all []statement, ok bool) {
+	if sql == catalog.LoginQuery {
+		return []statement{{kind: selectRows}}, true
+	}
+	sql = WithoutPrologue(sql)
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
 		return []statement{{kind: identity, n: 1}}, true
 	}
@@ -116,8 +131,11 @@ func parse(sql string) (all []statement, ok bool) {
 	if sql == role.ReplayQuery {
 		return []statement{{kind: replayed}}, true
 	}
-	if sql == catalog.LoginQuery {
-		return []statement{{kind: selectRows}}, true
+	if sql == ownsql.ReadCommitted {
+		return []statement{{kind: nothing, text: "SET"}}, true
+	}
+	if sql == ownsql.LimitsInBatch {
+		return []statement{{kind: nothing, text: "SELECT 0"}}, true
 	}
 	if catalog.IsLook(sql) {
 		return []statement{{kind: look}}, true
