@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/ownsql"
 	"fencepost/internal/wire"
 )
 
@@ -72,7 +73,7 @@ func (a Activity) stalledSince(earlier Activity) bool {
 
 // ActivityQuery has a row for each process. It needs no privilege, and sets what it depends on, because a role or a database can have
 // defaults of its own. A standby's name is only searched for in synchronous_standby_names: sync_state is hidden from ordinary roles.
-const ActivityQuery = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL ROLE NONE; SET LOCAL search_path = pg_catalog, pg_temp;
+var ActivityQuery = ownsql.Prologue + ownsql.CatalogOnly + `;
 SELECT names <> '' AND NOT pg_is_in_recovery(),
   EXISTS (SELECT FROM pg_stat_replication r WHERE strpos(names, '*') > 0 OR r.application_name <> '' AND strpos(names, lower(r.application_name)) > 0),
   a.pid, a.backend_xid IS NOT NULL, a.wait_event_type, a.wait_event, a.query_start

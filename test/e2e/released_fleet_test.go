@@ -16,10 +16,10 @@ import (
 	process "fencepost/soak/rig/program"
 )
 
-// releasedProgram builds the release from the history. FENCEPOST_E2E_RELEASED names another commit.
-func releasedProgram(t *testing.T) (path, source string) {
+// releasedProgram builds a release from the history. FENCEPOST_E2E_RELEASED names another commit.
+func releasedProgram(t *testing.T, release string) (path, source string) {
 	t.Helper()
-	commit := cmp.Or(os.Getenv("FENCEPOST_E2E_RELEASED"), released)
+	commit := cmp.Or(os.Getenv("FENCEPOST_E2E_RELEASED"), release)
 	archive, err := exec.Command("git", "-C", "../..", "archive", commit).Output()
 	if err != nil {
 		t.Skipf("the history with the commit %s is not here (git fetch --unshallow): %v", commit, err)
@@ -38,7 +38,7 @@ func releasedProgram(t *testing.T) (path, source string) {
 func TestReleasedMemberInTheFleet(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	old, _ := releasedProgram(t)
+	old, _ := releasedProgram(t, firstRelease)
 	today, err := program()
 	must(t, err)
 	today, err = filepath.Abs(today)

@@ -21,8 +21,11 @@ import (
 	"fencepost/soak/rig/product"
 )
 
-// released is the commit whose promises docs/upgrading.md keeps.
-const released = "bf8ab11"
+// The commits whose promises docs/upgrading.md keeps. Each release offers all that the one before did.
+const (
+	firstRelease = "bf8ab11"
+	lastRelease  = "80d5331"
+)
 
 const (
 	offeredFile = "testdata/released/offered.txt"
@@ -34,12 +37,16 @@ type offer map[string]bool
 
 func (o offer) add(format string, args ...any) { o[fmt.Sprintf(format, args...)] = true }
 
-// All that the release offered is still there. With FENCEPOST_E2E_RECORD=1 the test first records that anew, from the history.
+// All that the release offered is still there. With FENCEPOST_E2E_RECORD=1 the test first adds the last release's offer to the record.
 func TestReleasedOffer(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("FENCEPOST_E2E_RECORD") != "" {
-		path, source := releasedProgram(t)
-		text := strings.Join(slices.Sorted(maps.Keys(offered(t, path, source, false))), "\n") + "\n"
+		path, source := releasedProgram(t, lastRelease)
+		all := offered(t, path, source, false)
+		for _, line := range linesOf(t, offeredFile) {
+			all[line] = true
+		}
+		text := strings.Join(slices.Sorted(maps.Keys(all)), "\n") + "\n"
 		must(t, os.WriteFile(offeredFile, []byte(text), 0o644))
 		must(t, os.WriteFile(exampleFile, regexp.MustCompile(`(?m)^(#( .*)?)?\n`).ReplaceAll([]byte(printed(t, path, "example")), nil), 0o644))
 	}
@@ -51,7 +58,7 @@ func TestReleasedOffer(t *testing.T) {
 	}
 	for _, line := range recorded {
 		if !today[line] {
-			t.Errorf("%s offered this, and it is gone or changed: %s", released, line)
+			t.Errorf("%s offered this, and it is gone or changed: %s", lastRelease, line)
 		}
 	}
 	printed(t, path, "check", exampleFile)
