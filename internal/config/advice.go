@@ -9,7 +9,7 @@ func (c *Config) Advice() []Problem { return slices.Clone(c.advice) }
 // advise returns the Advice for valid settings. A file that sets a key has made its choice, and gets no advice on that key.
 func (r *reader) advise(c *Config) []Problem {
 	const why = `With the default, "follow", a standby that is promoted by mistake gets the writes while the primary still runs, ` +
-		`and they are lost when that standby is discarded (docs/failover.md)`
+		`and they are lost when that standby is discarded (docs/two-primaries.md)`
 	var advice []Problem
 	for _, name := range sortedKeys(c.Shards) {
 		key := []string{"shards", name, "on_promotion"}

@@ -66,14 +66,14 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// What an event brings about by its nature is no problem, and a slow primary is not to bring about anything.
+// No event may lose a write or bind a client to the wrong server, and a slow primary may cause neither an error nor an election.
 func TestProblemsOfEvents(t *testing.T) {
 	for _, c := range []struct {
 		event string
 		cell  Cell
 		want  bool
 	}{
-		{world.KindPromoteCopy, Cell{Result: &verdict.Result{Lost: 5}}, false},
+		{world.KindPromoteCopy, Cell{Result: &verdict.Result{Lost: 5}}, true},
 		{world.KindPromoteCopy, Cell{Result: &verdict.Result{WrongBinds: 5}}, true},
 		{world.KindSlow, Cell{Result: &verdict.Result{}}, false},
 		{world.KindSlow, Cell{Result: &verdict.Result{Errors: map[string]int{"57P03": 1}}}, true},
