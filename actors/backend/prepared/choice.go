@@ -4,7 +4,7 @@ import "fencepost/internal/catalog"
 
 // choice is a Chooser's verdict on a statement, with what it depends on.
 type choice struct {
-	by       *catalog.Catalog
+	by       catalog.Identity
 	chooser  *catalog.Chooser
 	refusals uint64
 	stays    catalog.Reason
@@ -19,8 +19,8 @@ func Choose(n *Names, ch *catalog.Chooser, c *catalog.Catalog, name []byte) cata
 	case o == nil:
 		return catalog.Unreadable
 	}
-	if k := &o.st.choice; k.by != c || k.chooser != ch || k.refusals != ch.Refusals() {
-		*k = choice{c, ch, ch.Refusals(), ch.Choose(c, []byte(o.st.text))}
+	if k := &o.st.choice; k.by != c.Identity() || k.chooser != ch || k.refusals != ch.Refusals() {
+		*k = choice{c.Identity(), ch, ch.Refusals(), ch.Choose(c, []byte(o.st.text))}
 	}
 	return o.st.choice.stays
 }

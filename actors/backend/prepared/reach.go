@@ -34,8 +34,9 @@ func (n *Names) Reach(c *catalog.Catalog, name []byte) (r catalog.Reach, read bo
 	if o == nil {
 		return r, true // no server has it, unless SQL has made it
 	}
-	if o.st.reachBy != c || c == nil {
-		o.st.reach, o.st.reachBy = Reach(c, []byte(o.st.text)), c
+	if c == nil || o.st.reachBy != c.Identity() {
+		o.st.reach = Reach(c, []byte(o.st.text))
+		o.st.reachBy = c.Identity()
 	}
 	return o.st.reach, true
 }

@@ -52,7 +52,7 @@ type Statement struct {
 	owners  int // of refs: names of clients. It counts against the Budget while there are any
 	facts   sqltext.Facts
 	reach   catalog.Reach
-	reachBy *catalog.Catalog // nil: it is not kept
+	reachBy catalog.Identity // of the catalog that reach comes from, or nil if reach is not known yet
 	choice  choice
 }
 

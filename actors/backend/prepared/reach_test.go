@@ -1,0 +1,51 @@
+package prepared
+
+import (
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"weak"
+
+	"fencepost/internal/catalog"
+	"fencepost/internal/wire"
+)
+
+// emptyCatalog returns a new catalog of a database that has no objects.
+func emptyCatalog(t *testing.T) *catalog.Catalog {
+	t.Helper()
+	var answers []byte
+	for _, row := range []string{"F|1|0", "N|2200|public", "Z|0"} {
+		answers = wire.AppendDataRow(answers, strings.Split(row, "|"))
+	}
+	look, _ := catalog.Begin(nil)
+	if _, err := look.Answered(answers); err != nil {
+		t.Fatal(err)
+	}
+	return look.Build()
+}
+
+// Every DDL makes a new catalog. A statement that is not used again must not keep the one that it was last judged by.
+func TestStatementKeepsNoCatalogAlive(t *testing.T) {
+	name := []byte("s")
+	uses := map[string]func(*Names, *catalog.Catalog){
+		"Reach":  func(names *Names, c *catalog.Catalog) { names.Reach(c, name) },
+		"Choose": func(names *Names, c *catalog.Catalog) { Choose(names, new(catalog.Chooser), c, name) },
+	}
+	for what, use := range uses {
+		t.Run(what, func(t *testing.T) {
+			names := NewNames(&Store{Budget: new(budget), Clock: new(atomic.Uint64)})
+			if err := names.Define(name, []byte("SELECT 1\x00\x00\x00"), ""); err != nil {
+				t.Fatal(err)
+			}
+			outdated := emptyCatalog(t)
+			watched := weak.Make(outdated)
+			use(names, outdated)
+			runtime.GC()
+			if watched.Value() != nil {
+				t.Error("the catalog is still in memory")
+			}
+			runtime.KeepAlive(names)
+		})
+	}
+}
