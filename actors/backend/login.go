@@ -50,9 +50,9 @@ type Target struct {
 	Use func(on bool)
 	// Synchronous, if not nil, reports whether the primary had synchronous_standby_names set when it was probed last. It does not block.
 	Synchronous func() bool
-	// Standing, if not nil, says what the shard knows of the host while it is not elected. It does not block. With nil, as for a host
+	// HostState, if not nil, says what the shard knows of the host while it is not elected. It does not block. With nil, as for a host
 	// without a role, no answer waits for an election.
-	Standing func() Standing
+	HostState func() HostState
 	// Tune sets socket options on a TCP socket, before it connects and again behind that; may be nil.
 	Tune func(syscall.RawConn)
 	// TLS is how the connection is secured, Name the host's in the settings, without port. nil: it stays plain.

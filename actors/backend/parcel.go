@@ -61,7 +61,7 @@ func (p *Parcel) Open(h Home) (err error) {
 	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
 	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
 	b.bindTimers()
-	b.target.Standing = h.Target.Standing
+	b.target.HostState = h.Target.HostState
 	b.idleSince = time.Time{} // no loop has watched the socket, so Usable peeks
 	b.conn, err = h.Loop.Adopt(p.socket, b, h.Mailbox)
 	return err

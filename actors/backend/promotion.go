@@ -20,13 +20,13 @@ const electionWait = 2 * time.Second
 
 var errNotElected = errors.New("the server was promoted and is not the elected primary, so its answer to a possible write was dropped")
 
-// Standing is what the shard knows of a host that is not elected.
-type Standing uint8
+// HostState is what the shard knows of a host that is not elected.
+type HostState uint8
 
-// The standings.
+// The states of a host.
 const (
 	// SeenAsStandby is that of a host that the shard has not seen out of recovery.
-	SeenAsStandby Standing = iota
+	SeenAsStandby HostState = iota
 	// SeenPromoted is that of a host that the shard has seen out of recovery.
 	SeenPromoted
 	// ReadOnlyPrimary is that of the primary while it is read-only by its own settings and serves reads.
@@ -65,7 +65,7 @@ type promotion struct {
 }
 
 // Unelected reports whether the holder got b as a connection to a standby, and its host has not been elected since.
-func Unelected(b *Backend) bool { return !b.Writes && b.target.Standing != nil }
+func Unelected(b *Backend) bool { return !b.Writes && b.target.HostState != nil }
 
 // PromotedInVain reports whether b was closed because its server answered a possible write and was not elected.
 func PromotedInVain(b *Backend) bool { return b.promotion.notElected }
@@ -110,7 +110,7 @@ func needsElection(b *Backend, answer answerPreview) bool {
 		b.promotion.outOfRecovery = true
 		b.send(&Promoted{Backend: b, At: time.Now()})
 	}
-	switch b.target.Standing() {
+	switch b.target.HostState() {
 	case ReadOnlyPrimary: // it refuses writes like a standby, unless the client overrides its setting
 		return answer.showsWrite
 	case SeenPromoted:

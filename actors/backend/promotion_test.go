@@ -32,10 +32,10 @@ type standbyScene struct {
 	holder *collector
 }
 
-func writeOnStandby(r *rig, standing backend.Standing, request ...byte) standbyScene {
+func writeOnStandby(r *rig, state backend.HostState, request ...byte) standbyScene {
 	s := standbyScene{r, &lines{}, &collector{}}
 	r.deps.Dialer = s.server
-	r.target.Standing = func() backend.Standing { return standing }
+	r.target.HostState = func() backend.HostState { return state }
 	r.open()
 	r.on(func() {
 		r.b.Serve(s.holder)
@@ -105,10 +105,10 @@ func TestAnswerOfPromotedStandbyWaitsForElection(t *testing.T) {
 func TestWhichAnswersWaitForElection(t *testing.T) {
 	query, flushed := []byte{wire.MsgQuery}, []byte{wire.MsgExecute}
 	for name, tc := range map[string]struct {
-		standing backend.Standing
-		request  []byte
-		answer   []byte
-		waits    bool
+		state   backend.HostState
+		request []byte
+		answer  []byte
+		waits   bool
 	}{
 		"a standby":                       {backend.SeenAsStandby, query, encoded(completed, atRest), false},
 		"a client that waits after Flush": {backend.SeenAsStandby, flushed, encoded(completed), false},
@@ -123,7 +123,7 @@ func TestWhichAnswersWaitForElection(t *testing.T) {
 		"a write on a read-only primary":  {backend.ReadOnlyPrimary, query, encoded(tag("DELETE 1"), atRest), true},
 	} {
 		bubble(t, func(r *rig) {
-			s := writeOnStandby(r, tc.standing, tc.request...)
+			s := writeOnStandby(r, tc.state, tc.request...)
 			for piece := range slices.Chunk(tc.answer, 1) {
 				s.answers(piece)
 			}

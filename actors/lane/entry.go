@@ -139,14 +139,14 @@ func (e *entry) target() backend.Target {
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
 		target.Synchronous, target.Use = e.shard.Synchronous.Load, e.use
 		if l.key.Replication == nil { // replication commands are not SQL, and their answers may have no end
-			target.Standing = e.standing
+			target.HostState = e.hostState
 		}
 	}
 	return target
 }
 
-// standing is what the shard knows of the backend's host while that is not elected.
-func (e *entry) standing() backend.Standing {
+// hostState is what the shard knows of the backend's host while that is not elected.
+func (e *entry) hostState() backend.HostState {
 	view := e.shard.View()
 	switch {
 	case view.Reader == e.hp.host:
