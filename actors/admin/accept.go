@@ -54,7 +54,7 @@ func acceptArguments(s statement) (name, host string, err error) {
 		return "", "", nil
 	case len(args) == 1 && args[0].name():
 		return args[0].text, "", nil
-	case len(args) == 2 && args[0].name() && args[1].name():
+	case len(args) == 2 && args[0].name() && args[1].name() && args[1].text != "":
 		return args[0].text, args[1].text, nil
 	}
 	return "", "", pgerr.ConsoleSyntax(s.text).WithHint("Write ACCEPT shard, or ACCEPT shard 'host:port' with the quotes.")
@@ -81,6 +81,8 @@ func (c *Console) acceptHere(ctx context.Context, ref ShardRef, host string) (sh
 func whyNotAccepted(name, host string, answer shard.Accepted) error {
 	err := pgerr.ConsoleError("shard " + name + " has nothing to accept")
 	switch {
+	case errors.Is(answer.Err, shard.ErrTwoWritersRefused):
+		return pgerr.ConsoleError("ACCEPT cannot choose: " + answer.Err.Error()).WithHint("Stop the server that you do not want, and run ACCEPT again if writes still wait.")
 	case !errors.Is(answer.Err, shard.ErrNothingToAccept):
 		return pgerr.ConsoleError("ACCEPT needs a host: " + answer.Err.Error()).
 			WithHint(fmt.Sprintf("Write ACCEPT %s 'host:port'. SHOW REPLICATION shows how much WAL each server has.", name))
@@ -88,7 +90,7 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 		return err.WithDetail(answer.Elected + " is its primary.")
 	case host != "":
 		return err.WithDetail(host + " is not a writable server on the shard's latest timeline, as far as this member sees.").
-			WithHint("SHOW REPLICATION shows each host's address and role.")
+			WithHint(fmt.Sprintf("SHOW REPLICATION shows each host's address and role. To keep an old primary, run FORGET %s.", name))
 	}
 	return err.WithDetail("This member sees no writable server on the shard's latest timeline.").WithHint("SHOW SHARDS says what to do.")
 }

@@ -54,12 +54,15 @@ func (e explainer) hint(rows []election.HostRow) string {
 	case otherCluster:
 		return fmt.Sprintf("Member %s writes to %s, which belongs to another cluster than this member's servers. Give all members the same hosts "+
 			"and system_identifier, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", seat.Member, seat.Host, e.shard)
+	case e.election.MissedCutover():
+		return fmt.Sprintf("This member was away when its fleet moved to another cluster. Give it the hosts and system_identifier of the other "+
+			"members, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", e.shard)
 	case e.election.Outnumbered():
 		return "Hosts of the shard belong to different clusters. Set system_identifier to that of the right cluster, and RELOAD. " +
 			"Or take the wrong hosts out, RELOAD, and run FORGET " + e.shard + " on the admin console."
 	case e.election.Disagreement() != "":
 		return "Hosts of the shard belong to different clusters. Take the wrong ones out of hosts, or set system_identifier, and RELOAD."
-	case e.conflict:
+	case e.conflict && !e.election.Held().Contested():
 		return conflictHint(rows)
 	case e.election.Held().Candidate != "":
 		return e.holdHint(e.election.Held())

@@ -17,6 +17,9 @@ import (
 // ErrNothingToAccept says that ACCEPT found no writable server that waits to be elected.
 var ErrNothingToAccept = errors.New("no writable server is waiting to be elected")
 
+// ErrTwoWritersRefused says that ACCEPT cannot choose, because on_two_writers = refuse elects nobody while several servers are writable.
+var ErrTwoWritersRefused = errors.New(`several servers are writable on one timeline, and on_two_writers is "refuse"`)
+
 // holdHint names the servers of a hold, and both ways out of it.
 func (e explainer) holdHint(held election.Held) string {
 	old := "the old primary"
@@ -30,11 +33,15 @@ func (e explainer) holdHint(held election.Held) string {
 		return fmt.Sprintf("%[1]s was promoted without recent commits, and %[2]s still takes writes. To keep %[2]s, %[3]s, and do not stop it. "+
 			"To switch to %[1]s and give up those commits, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Contested:
-		return fmt.Sprintf("%[1]s was promoted, and %[2]s still takes writes. If the promotion was a mistake, %[3]s to keep %[2]s. "+
-			"To switch to %[1]s, stop the old primary or %[4]s; its last commits may be missing there.", held.Candidate, old, forget, accept)
+		return fmt.Sprintf("%[1]s was promoted, and %[2]s still takes writes. If the promotion was a mistake, %[3]s to keep %[2]s "+
+			"and give up whatever was written to %[1]s. To switch to %[1]s, stop the old primary or %[4]s; its last commits may be missing there.",
+			held.Candidate, old, forget, accept)
 	case e.election.BehindFloor():
 		return fmt.Sprintf("%[1]s was withdrawn, but another member has reported its timeline. To keep %[2]s, %[3]s. "+
 			"To switch to %[1]s and give up what was written since, %[4]s.", held.Candidate, old, forget, accept)
+	case held.Objection == role.Withdrawn:
+		return fmt.Sprintf("%[1]s is writable, but FORGET has withdrawn its promotion, so it may lack commits of %[2]s. Bring that server back, or "+
+			"promote one of its standbys. If %[1]s was rebuilt and promoted since, or to give up those commits, %[3]s.", held.Candidate, old, accept)
 	}
 	return fmt.Sprintf("%[1]s is writable, but it is a copy that lacks commits of %[2]s. Bring that server back, or promote one of its standbys. "+
 		"To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept)
@@ -65,6 +72,9 @@ func (a *decider) accept(now time.Time, m *Accept) {
 // hostToAccept finds the server that an operator means, by its address or its name in the settings. Without either it is the one
 // server that is waiting. The name is needed where there are several, since a wrong guess loses data.
 func (a *decider) hostToAccept(name string) (role.Host, error) {
+	if a.election.RefusesTwoWriters() {
+		return "", ErrTwoWritersRefused
+	}
 	var matches []role.Host
 	for _, host := range a.election.Acceptable() {
 		named := slices.ContainsFunc(a.list, func(c election.HostConfig) bool { return c.Host == host && c.Name == name })

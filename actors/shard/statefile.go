@@ -33,15 +33,24 @@ type state struct {
 	claims  []evidence.FloorClaim
 	members []netip.AddrPort // of the fleet, at last
 	learnt  election.Memory
-	skipped []string // the hosts of the claims that a file had and that made no sense
+	// committed is a WAL position up to which learnt.Primary had committed, or 0.
+	committed uint64
+	skipped   []string // the hosts of the claims that a file had and that made no sense
 }
 
 // seenEvery is how far a state file may be behind with when the floor was last seen: a FORGET that is given voids what was seen before
 // it, and a member must not lose a floor by it that it has seen since.
 const seenEvery = time.Minute
 
+// committedEvery is how far a state file may be behind with the primary's position. A copy that lacks only later commits is not
+// recognised after a restart.
+const committedEvery = 2 * time.Second
+
 // same reports whether a state file with s need not be written anew for t.
 func (s *state) same(t *state) bool {
+	if s.committed != t.committed && t.seen.Sub(s.seen) >= committedEvery {
+		return false
+	}
 	return s.floor == t.floor && s.host == t.host && t.seen.Sub(s.seen) < seenEvery && s.ordered.Equal(t.ordered) && slices.Equal(s.members, t.members) &&
 		s.learnt.Equal(t.learnt) &&
 		slices.EqualFunc(s.claims, t.claims, func(a, b evidence.FloorClaim) bool {
@@ -60,6 +69,7 @@ type stateRecord struct {
 	Forgotten  time.Time        `json:"forgotten,omitzero"`
 	Claims     []claimRecord    `json:"claims,omitempty"`
 	Members    []netip.AddrPort `json:"members,omitempty"`
+	Committed  uint64           `json:"primary_position,string,omitempty"`
 	memoryRecord
 }
 
@@ -115,7 +125,7 @@ func readState(path, shard string) (s state, err error) {
 	}
 	now := time.Now()
 	s = state{floor: role.Floor{SystemID: r.SystemID, Generation: r.Generation, Timeline: r.Timeline}, host: r.Host,
-		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host)}
+		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host), committed: r.Committed}
 	for _, c := range r.Claims {
 		observer, err := evidence.ParseBoot(c.Observer)
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,
@@ -140,7 +150,7 @@ func past(now, t time.Time) time.Time {
 // writeState replaces a state file: after a crash there is the old one or the new one, whole.
 func writeState(path string, s *state) error {
 	r := stateRecord{SystemID: s.floor.SystemID, Generation: s.floor.Generation, Timeline: s.floor.Timeline, Host: s.host,
-		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, memoryRecord: newMemoryRecord(s.learnt)}
+		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, Committed: s.committed, memoryRecord: newMemoryRecord(s.learnt)}
 	for _, c := range s.claims {
 		k := c.Record
 		r.Claims = append(r.Claims, claimRecord{Host: role.Host(k.Host.String()), SystemID: k.Floor.SystemID, Generation: k.Floor.Generation,
@@ -234,12 +244,12 @@ func (k *stateKeeper) written(now time.Time, log zerolog.Logger, m stateWritten)
 
 // save writes what is known to the state file at path if that holds anything else. The goroutine ends with the write, which
 // sends stateWritten.
-func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers) {
+func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed uint64) {
 	if path == "" || k.busy || now.Before(k.retry) {
 		return
 	}
 	v := e.View()
-	s := state{floor: v.Floor, seen: v.Seen, ordered: p.ordered, claims: p.adopted(), members: p.members, learnt: e.Memory()}
+	s := state{floor: v.Floor, seen: v.Seen, ordered: p.ordered, claims: p.adopted(), members: p.members, learnt: e.Memory(), committed: committed}
 	s.floor.Timeline = v.Own // what others claim is among claims
 	if o, ok := election.Latest(e.OnFloor()); ok {
 		s.host = o.Host

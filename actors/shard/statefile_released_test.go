@@ -1,10 +1,8 @@
 package shard
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 
@@ -43,28 +41,14 @@ func TestStateFilesOfOtherVersions(t *testing.T) {
 	}
 }
 
-// The first release ignores a file with a key that it does not know, so a rollback to it keeps the floor only while no key is added.
-// The keys of memoryRecord are therefore absent while a shard has nothing of that kind to remember.
+// A rollback keeps the floor only if the released keys keep their names and their form.
 func TestStateFileOpensInTheRelease(t *testing.T) {
 	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
 	try.Must(t, writeState(path, &s))
 	text, err := os.ReadFile(path)
 	try.Must(t, err)
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[memoryRecord]()) {
-		if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); bytes.Contains(text, []byte(`"`+key+`"`)) {
-			t.Errorf("the release does not know the key %s: %s", key, text)
-		}
-	}
-	for _, record := range []reflect.Type{reflect.TypeFor[stateRecord](), reflect.TypeFor[claimRecord]()} {
-		for _, f := range reflect.VisibleFields(record) {
-			if f.Anonymous || len(f.Index) > 1 {
-				continue
-			}
-			key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if key = `"` + key + `":`; !strings.Contains(stateFormat2, key) || !bytes.Contains(text, []byte(key)) {
-				t.Errorf("%s is not a key of both the release and %s", key, text)
-			}
-		}
+	if string(text) != stateFormat2 {
+		t.Errorf("the release has written\n%sand this version writes\n%s", stateFormat2, text)
 	}
 }
 
@@ -75,11 +59,13 @@ func TestStateFileKeepsWhatTheElectionRemembers(t *testing.T) {
 		Unsettled: election.UnsettledPromotion{Timeline: 3, Served: 2, OldPrimary: "10.0.0.1:5432", Stale: true},
 		Losers:    []election.Loser{{Copy: copied, Withdrawn: true, Why: "it was withdrawn"}},
 		Forgotten: []election.Copy{copied},
-		FloorHost: s.host, Unconfirmed: true, MissedForget: true,
+		FloorHost: s.host, Unconfirmed: true, MissedForget: true, FleetCluster: 9,
+		Primary: election.Copy{Host: s.host, SystemID: s.floor.SystemID, Timeline: 2},
 	}
+	s.committed = 1 << 60
 	try.Must(t, writeState(path, &s))
 	again, err := readState(path, "main")
-	if err != nil || !again.learnt.Equal(s.learnt) {
+	if err != nil || !again.learnt.Equal(s.learnt) || again.committed != s.committed {
 		t.Errorf("read %+v, %v; wrote %+v", again.learnt, err, s.learnt)
 	}
 }

@@ -1,7 +1,10 @@
 package shard
 
 import (
+	"time"
+
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/trail"
 	"fencepost/internal/role"
 )
 
@@ -10,11 +13,13 @@ import (
 
 // memoryRecord is election.Memory as JSON.
 type memoryRecord struct {
+	Primary      *copyRecord      `json:"primary,omitempty"`
 	Promotion    *promotionRecord `json:"unsettled_promotion,omitempty"`
 	Barred       []copyRecord     `json:"barred,omitempty"`
 	Forgotten    []copyRecord     `json:"promoted_before_forget,omitempty"`
 	Unconfirmed  bool             `json:"identifier_unconfirmed,omitempty"`
 	MissedForget bool             `json:"missed_forget,omitempty"`
+	FleetCluster uint64           `json:"fleet_system_identifier,string,omitempty"`
 }
 
 // promotionRecord is election.UnsettledPromotion as JSON.
@@ -35,7 +40,10 @@ type copyRecord struct {
 }
 
 func newMemoryRecord(m election.Memory) memoryRecord {
-	r := memoryRecord{Unconfirmed: m.Unconfirmed, MissedForget: m.MissedForget}
+	r := memoryRecord{Unconfirmed: m.Unconfirmed, MissedForget: m.MissedForget, FleetCluster: m.FleetCluster}
+	if m.Primary.Host != "" {
+		r.Primary = new(newCopyRecord(m.Primary))
+	}
 	if m.Unsettled.Timeline != 0 {
 		promotion := promotionRecord(m.Unsettled)
 		r.Promotion = &promotion
@@ -44,14 +52,17 @@ func newMemoryRecord(m election.Memory) memoryRecord {
 		r.Barred = append(r.Barred, copyRecord{l.Host, l.SystemID, l.Timeline, l.Withdrawn, l.Why})
 	}
 	for _, c := range m.Forgotten {
-		r.Forgotten = append(r.Forgotten, copyRecord{Host: c.Host, SystemID: c.SystemID, Timeline: c.Timeline})
+		r.Forgotten = append(r.Forgotten, newCopyRecord(c))
 	}
 	return r
 }
 
 // memory turns the record back. floorHost is the file's key "host".
 func (r memoryRecord) memory(floorHost role.Host) election.Memory {
-	m := election.Memory{FloorHost: floorHost, Unconfirmed: r.Unconfirmed, MissedForget: r.MissedForget}
+	m := election.Memory{FloorHost: floorHost, Unconfirmed: r.Unconfirmed, MissedForget: r.MissedForget, FleetCluster: r.FleetCluster}
+	if r.Primary != nil {
+		m.Primary = r.Primary.copy()
+	}
 	if r.Promotion != nil {
 		m.Unsettled = election.UnsettledPromotion(*r.Promotion)
 	}
@@ -67,6 +78,34 @@ func (r memoryRecord) memory(floorHost role.Host) election.Memory {
 	return m
 }
 
+func newCopyRecord(c election.Copy) copyRecord {
+	return copyRecord{Host: c.Host, SystemID: c.SystemID, Timeline: c.Timeline}
+}
+
 func (c copyRecord) copy() election.Copy {
 	return election.Copy{Host: c.Host, SystemID: c.SystemID, Timeline: c.Timeline}
+}
+
+// committedPosition is a WAL position up to which the last primary has committed, for the state file. It is 0 if none is known.
+func (a *decider) committedPosition() uint64 {
+	primary := a.mem.learnt.Primary
+	if position := a.mem.trail.Committed(primary.Host, primary.Timeline); position != 0 {
+		return position
+	}
+	if file := &a.mem.file.state; file.learnt.Primary == primary {
+		return file.committed
+	}
+	return 0
+}
+
+// lacksOldCommits reports whether an answer is that of a copy without the last primary's commits, and about since when it lacks
+// them. Until this process has followed a primary itself, it judges by the position in the state file.
+func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bool) {
+	if a.mem.trail.KnowsPrimary() {
+		return a.mem.trail.LacksOldCommits(o)
+	}
+	primary := a.mem.learnt.Primary
+	sameHistory := o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
+	isPrimary := o.Host == primary.Host && o.Timeline == primary.Timeline
+	return a.mem.file.state.seen, sameHistory && !isPrimary && trail.ForkedBefore(o, a.committedPosition())
 }

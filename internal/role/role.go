@@ -99,6 +99,10 @@ func (o Observation) SameServer(p Observation) bool {
 	return !o.Started.IsZero() && o.Started.Equal(p.Started) && o.SystemID == p.SystemID
 }
 
+// HasWALReceiver reports whether the answer of a server in recovery shows a running WAL receiver. It cannot show one while the
+// server has WAL left to replay. See the lag column of IdentityQuery.
+func (o Observation) HasWALReceiver() bool { return o.LagKnown && o.LagBytes == 0 }
+
 // Contradicts reports whether two observations under one address were of different servers that are not in the same role: in
 // recovery or not, on another timeline, of another cluster.
 func (o Observation) Contradicts(p Observation) bool {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
@@ -61,4 +62,32 @@ func TestWithdrawnCopyBootsAgain(t *testing.T) {
 	g.notes(copied.Addr(), "timeline=2", "read_only=no", "monitor=up")
 	same(t, "rows that clients see", g.rowsSeen(), "200")
 	g.waitsForPrimary(primary, copied)
+}
+
+// A whole site boots, and a clone that Fencepost has never seen is up before the primary.
+func TestCloneIsUpFirst(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, front{standbys: 1, lines: shortWait, shard: []string{stateFile(t)}})
+	primary, clone := g.nodes[0], g.nodes[1]
+	must(t, g.cluster.CatchUp(t.Context()))
+	must(t, clone.Stop(t.Context(), pgcluster.Fast))
+	must(t, os.Remove(filepath.Join(clone.DataDir, "standby.signal")))
+	g.acknowledge()
+	end := g.value("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")
+	await(t, "the state file has the commits", func() bool {
+		g.writes(primary)
+		var state struct {
+			Position string `json:"primary_position"`
+		}
+		err := json.Unmarshal(g.stateText(), &state)
+		return err == nil && state.Position != "" && g.holds(primary, state.Position+" >= "+end)
+	})
+	g.pooler.end(t)
+	must(t, primary.Stop(t.Context(), pgcluster.Fast))
+	must(t, clone.Start(t.Context()))
+	g.pooler = startPooler(t, g.settings)
+	g.holdsWrites(primary, clone)
+	must(t, primary.Start(t.Context()))
+	g.elects(primary, "healthy")
+	same(t, "rows that clients see", g.rowsSeen(), "200")
 }

@@ -33,15 +33,18 @@ func (g *group) holdsWrites(old, candidate *pgcluster.Node) {
 	}
 }
 
+// stateText is the content of the state file, and nil while there is none.
+func (g *group) stateText() []byte {
+	_, quoted, _ := strings.Cut(g.settings.shard, `state_file = "`)
+	path, _, _ := strings.Cut(quoted, `"`)
+	text, _ := os.ReadFile(path)
+	return text
+}
+
 // restartPooler ends Fencepost once its state file has a text, and starts it again.
 func (g *group) restartPooler(stateHas string) {
 	g.t.Helper()
-	_, quoted, _ := strings.Cut(g.settings.shard, `state_file = "`)
-	path, _, _ := strings.Cut(quoted, `"`)
-	await(g.t, "the state file has "+stateHas, func() bool {
-		text, _ := os.ReadFile(path)
-		return strings.Contains(string(text), stateHas)
-	})
+	await(g.t, "the state file has "+stateHas, func() bool { return strings.Contains(string(g.stateText()), stateHas) })
 	g.pooler.end(g.t)
 	g.pooler = startPooler(g.t, g.settings)
 }

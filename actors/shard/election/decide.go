@@ -30,6 +30,9 @@ func unfit(m *Machine, h *host) string {
 		return fmt.Sprintf("its system identifier is %d, not %d", o.SystemID, m.floor.SystemID)
 	case m.outnumberedBy() != 0:
 		return m.whyOutnumbered()
+	case m.MissedCutover():
+		return fmt.Sprintf("this member was away when FORGET was given, and its fleet has since served another cluster, with system identifier %d",
+			m.standing.fleetCluster)
 	case m.losers.withdrew(o):
 		return whyWithdrawn
 	case o.Timeline < m.bar():
@@ -53,6 +56,7 @@ func (m *Machine) decide() {
 			m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
+		m.primary = Copy{}
 	}
 	if m.pardonLosers() {
 		m.raise()
@@ -216,11 +220,23 @@ func (m *Machine) favourite(proven, rivals []*host) *host {
 		proven = slices.DeleteFunc(proven, func(h *host) bool { return m.seats.bars(m.now, m.cfg.SeatTTL(), h) })
 		rivals = proven
 	}
-	if last := find(proven, m.last); last != nil {
+	if last := m.lastPrimary(); slices.Contains(proven, last) {
 		return last
 	}
 	if len(proven) > 0 && oneServer(m.notWithheld(rivals)) {
 		return proven[0]
+	}
+	return nil
+}
+
+// lastPrimary returns the host that was elected last, and nil if that is not known. From before a restart or a standstill of this
+// process a host counts only while it answers with the cluster and the timeline that it had then.
+func (m *Machine) lastPrimary() *host {
+	if m.last != "" {
+		return m.find(m.last)
+	}
+	if h := m.find(m.primary.Host); h != nil && copyOf(h.rec.Evidence()) == m.primary {
+		return h
 	}
 	return nil
 }

@@ -124,6 +124,7 @@ type Machine struct {
 	losers    losers
 	forgotten []Copy    // see Memory
 	floorHost role.Host // see Memory
+	primary   Copy      // see Memory
 	standing  standing
 	held      Held // as emitted last
 
@@ -247,7 +248,7 @@ func (m *Machine) apply(ev Event) {
 	case PeerObjects:
 		m.peerObjects(e)
 	case FleetAgrees:
-		m.standing.missedForget = false
+		m.standing.caughtUp()
 	case AwaitFleet:
 		m.awaitsFleet = true
 	case FleetHeard:

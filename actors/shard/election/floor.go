@@ -103,7 +103,7 @@ func (m *Machine) forget(e Forget) {
 	}
 	m.notePromotedBeforeForget()
 	if endsHold {
-		m.withdrawAbove(m.floor.SystemID, m.bar()-1)
+		m.withdrawAbove(m.floor.SystemID, m.oldPrimaryTimeline())
 	} else if m.arrivedInTime(e) {
 		m.pardonOnlyWriter()
 	}
@@ -123,6 +123,7 @@ func (m *Machine) restart(floor role.Floor, why string) {
 	m.floor, m.seen, m.claim = floor, time.Time{}, FloorClaim{}
 	m.lineage = lineage{}
 	m.floorHost = ""
+	m.primary = Copy{}
 	m.contest = contest{}
 	m.standing.unconfirmed = false
 	for _, h := range m.hosts {

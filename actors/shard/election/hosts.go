@@ -66,7 +66,9 @@ type past struct {
 	standbyAt  time.Time // when it was last asked and found in recovery; zero: never
 	switchedAt time.Time // when it last went over to a later timeline as a standby
 	cascaded   int       // the most standbys that replicated from it while it was a standby itself
-	sharedName bool      // a name has led to it and to the primary at the same time
+	// streamingAnswers counts its last answers in a row, on one timeline, that showed a WAL receiver.
+	streamingAnswers int
+	sharedName       bool // a name has led to it and to the primary at the same time
 }
 
 // out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked

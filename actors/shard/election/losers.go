@@ -102,6 +102,8 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 		return "it is another address of the primary"
 	case chosenByFleet && o.Timeline == seat.Timeline:
 		return fmt.Sprintf("member %s has elected it", seat.Member)
+	case m.electedSinceWithdrawal(o):
+		return "it was this member's primary after the last FORGET"
 	case m.sources.names(h):
 		return "a cluster manager names it as the primary"
 	case m.nameMovedTo(h):
@@ -110,12 +112,19 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 	return ""
 }
 
+// electedSinceWithdrawal reports whether another member's withdrawal of a server is out of date. A withdrawn server that is rebuilt
+// and promoted again may get the same timeline, and a member that was away meanwhile cannot tell. The fleet must have been heard,
+// since it may bring a later FORGET.
+func (m *Machine) electedSinceWithdrawal(o role.Observation) bool {
+	return !m.awaitsFleet && m.primary == copyOf(o) && m.losers.withdrew(o)
+}
+
 // noteLosers remembers the servers that are writable beside the primary, on its timeline. Under on_two_writers = refuse the primary
 // has lost its seat by then, but it is still the one that has the commits.
 func (m *Machine) noteLosers() {
 	winner := m.elected
 	if winner == nil {
-		winner = m.find(m.last)
+		winner = m.lastPrimary()
 	}
 	if winner == nil || m.objection(winner) != "" || m.seats.bars(m.now, m.cfg.SeatTTL(), winner) {
 		return
@@ -163,7 +172,7 @@ func (m *Machine) lacksCommits(e LacksCommits) {
 	}
 	switch {
 	case o.Timeline > m.contest.served && o.Timeline >= m.bar():
-		m.contest.staleTimeline = o.Timeline
+		m.contest.markStale(o.Timeline)
 	case o.Timeline == m.contest.served && o.Timeline == m.bar():
 		m.barCopy(h, o, "it is a copy that lacks the primary's commits since "+e.Since.UTC().Format(time.DateTime)+" UTC")
 	}
@@ -185,7 +194,7 @@ func (m *Machine) peerObjects(e PeerObjects) {
 		m.contest.peer = e
 	case role.ContestedAndStale:
 		m.contest.peer = e
-		m.contest.staleTimeline = e.Timeline
+		m.contest.markStale(e.Timeline)
 	case role.LostConflict:
 		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s knows it as a copy that lacks the primary's commits", e.Member)})
 	case role.Withdrawn:

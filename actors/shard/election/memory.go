@@ -9,6 +9,8 @@ import (
 // Memory is what the election has concluded and cannot learn again from the hosts, besides the floor. It must outlive a restart of
 // the shard's actor, and of the process where there is a state file. It is immutable. The zero value is what older versions kept.
 type Memory struct {
+	// Primary is the server that was elected last, and zero after FORGET.
+	Primary Copy
 	// Unsettled describes a promotion whose server has not been elected, and is zero if there is none.
 	Unsettled UnsettledPromotion
 	Losers    []Loser
@@ -20,6 +22,8 @@ type Memory struct {
 	Unconfirmed bool
 	// MissedForget is set from when this member learns that it was away during a FORGET until it agrees with its fleet.
 	MissedForget bool
+	// FleetCluster is the system identifier of the cluster to which this member gave way after it had missed a FORGET, or 0.
+	FleetCluster uint64
 }
 
 // UnsettledPromotion is what Memory keeps of a contest.
@@ -34,15 +38,15 @@ type UnsettledPromotion struct {
 
 // Equal reports whether both hold the same.
 func (a Memory) Equal(b Memory) bool {
-	sameStanding := a.Unconfirmed == b.Unconfirmed && a.MissedForget == b.MissedForget
+	sameStanding := a.Unconfirmed == b.Unconfirmed && a.MissedForget == b.MissedForget && a.FleetCluster == b.FleetCluster
 	sameServers := a.FloorHost == b.FloorHost && slices.Equal(a.Losers, b.Losers) && slices.Equal(a.Forgotten, b.Forgotten)
-	return a.Unsettled == b.Unsettled && sameStanding && sameServers
+	return a.Primary == b.Primary && a.Unsettled == b.Unsettled && sameStanding && sameServers
 }
 
 // Memory returns what a later Machine needs to be given with Remember.
 func (m *Machine) Memory() Memory {
-	memory := Memory{Losers: m.losers, Forgotten: m.forgotten, FloorHost: m.floorHost,
-		MissedForget: m.standing.missedForget}
+	memory := Memory{Primary: m.primary, Losers: m.losers, Forgotten: m.forgotten, FloorHost: m.floorHost,
+		MissedForget: m.standing.missedForget, FleetCluster: m.standing.fleetCluster}
 	memory.Unconfirmed = m.standing.unconfirmed && len(m.hosts) > 1
 	if c := m.contest; c.timeline > 1 { // nobody is promoted to the first timeline
 		memory.Unsettled = UnsettledPromotion{c.timeline, c.served, c.oldPrimary, m.promotionIsStale()}
@@ -55,7 +59,9 @@ func (m *Machine) Remember(memory Memory) {
 	m.losers = memory.Losers
 	m.forgotten = memory.Forgotten
 	m.standing.missedForget = memory.MissedForget
+	m.standing.fleetCluster = memory.FleetCluster
 	if m.floor.Timeline != 0 {
+		m.primary = memory.Primary
 		m.floorHost = memory.FloorHost
 	}
 	if memory.Unconfirmed && m.cfg.SystemID == 0 {
@@ -64,7 +70,7 @@ func (m *Machine) Remember(memory Memory) {
 	if p := memory.Unsettled; p.Timeline != 0 && m.floor.SystemID != 0 {
 		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary}
 		if p.Stale {
-			m.contest.staleTimeline = p.Timeline
+			m.contest.markStale(p.Timeline)
 		}
 	}
 }

@@ -31,6 +31,9 @@ func (p OnPromotion) String() string {
 // probeTimeout is how long the old primary has to answer after a promotion was seen. A monitor calls a probe late after the same time.
 const probeTimeout = time.Second
 
+// answersThatShowStreaming is more than one, because a WAL receiver that its server turns away lives for a few milliseconds.
+const answersThatShowStreaming = 2
+
 // contest is what is known about a promotion whose server has not been elected yet.
 type contest struct {
 	// served is the timeline of the last primary. A higher floor means that a promotion is not settled.
@@ -41,8 +44,8 @@ type contest struct {
 	since time.Time
 	// oldPrimary has answered as writable to a probe sent after since. It is "" until a host has.
 	oldPrimary role.Host
-	// staleTimeline is a timeline whose promoted server lacks commits from well before its promotion, or 0.
-	staleTimeline uint32
+	// staleTimelines are those whose promoted servers lack commits from well before their promotion.
+	staleTimelines []uint32
 	// peer is the last report of another member that sees the old primary take writes.
 	peer PeerObjects
 }
@@ -137,7 +140,14 @@ func (m *Machine) awaitedOldPrimary() *host {
 
 // promotionIsStale reports whether the server that was promoted to the floor lacks commits from well before its promotion.
 func (m *Machine) promotionIsStale() bool {
-	return m.contest.staleTimeline != 0 && m.contest.staleTimeline == m.bar()
+	return slices.Contains(m.contest.staleTimelines, m.bar())
+}
+
+// markStale notes that the server which was promoted to a timeline lacks commits from well before its promotion.
+func (c *contest) markStale(timeline uint32) {
+	if !slices.Contains(c.staleTimelines, timeline) {
+		c.staleTimelines = append(c.staleTimelines, timeline)
+	}
 }
 
 // needsOldPrimaryGone reports whether the host may be elected only once the old primary has stopped taking writes.
@@ -179,6 +189,9 @@ func (m *Machine) whyHeld(h *host) string {
 // standbysWentOverTo reports whether most of the old primary's own standbys have moved to the promoted server. Somebody has then
 // reconfigured them, which nobody does by accident. Standbys that replicate from another standby follow it by themselves, so
 // they are not counted. The rule needs to have seen the promoted server as a standby, or its cascade would be unknown.
+//
+// A standby can also pick up the new timeline from a WAL archive. It then cannot stream from the old primary any more, so only
+// one that streams has moved.
 func (m *Machine) standbysWentOverTo(promoted *host) bool {
 	if promoted.standbyAt.IsZero() {
 		return false
@@ -187,7 +200,8 @@ func (m *Machine) standbysWentOverTo(promoted *host) bool {
 	moved := -promoted.cascaded
 	for _, s := range m.hosts.standbys(m.floor.SystemID) {
 		own += 1 - s.cascaded
-		if s.named.Timeline == m.contest.timeline && !s.switchedAt.Before(m.contest.since) {
+		switched := s.named.Timeline == m.contest.timeline && !s.switchedAt.Before(m.contest.since)
+		if switched && s.streamingAnswers >= answersThatShowStreaming {
 			moved += 1 - s.cascaded
 		}
 	}
@@ -213,6 +227,12 @@ func (h *host) noteStandby(now time.Time, o role.Observation) {
 	}
 	if before.Verdict == role.InRecovery && o.Timeline > before.Timeline {
 		h.switchedAt = now
+		h.streamingAnswers = 0
+	}
+	if o.HasWALReceiver() {
+		h.streamingAnswers++
+	} else {
+		h.streamingAnswers = 0
 	}
 	h.standbyAt = o.Asked
 	h.cascaded = max(h.cascaded, o.Senders)

@@ -94,6 +94,13 @@ func floorOf(t *testing.T, s string) (f role.Floor) {
 }
 
 func (s *scene) line(w *script.Words) []string {
+	if w.Verb == "restart-process" { // with a state file
+		floor, memory := s.m.floor, s.m.Memory()
+		s.m = New(s.Now, s.cfg, s.list, floor, nil)
+		s.m.Remember(memory)
+		s.check = newOracle(s.Now, s.cfg, s.list)
+		return s.step(Tick{})
+	}
 	if w.Verb != "restart" {
 		return s.step(s.event(w))
 	}
@@ -130,6 +137,8 @@ func (s *scene) event(w *script.Words) Event {
 		return Tick{}
 	case "await-fleet":
 		return AwaitFleet{}
+	case "fleet-agrees":
+		return FleetAgrees{}
 	case "fleet-heard":
 		return FleetHeard{}
 	case "stood":
@@ -194,8 +203,9 @@ func (s *scene) event(w *script.Words) Event {
 		if h == "" {
 			return Seat{}
 		}
+		cluster := script.Number(w, "cluster", uint64(0))
 		timeline := script.NextNumber[uint32](w)
-		return Seat{Host: h, Timeline: timeline, Tag: uint64(script.Start.UnixMicro()) + script.NextNumber[uint64](w), At: s.Now, Member: "m2", Started: started}
+		return Seat{Cluster: cluster, Host: h, Timeline: timeline, Tag: uint64(script.Start.UnixMicro()) + script.NextNumber[uint64](w), At: s.Now, Member: "m2", Started: started}
 	}
 	return s.observation(w, role.Host(w.Verb), string(h), started)
 }
@@ -221,6 +231,7 @@ func (s *scene) observation(w *script.Words, h role.Host, verdict string, starte
 		o.Source = role.Gossip
 	}
 	o.SystemID = script.Number(w, "id", o.SystemID)
+	o.LagKnown = w.Has("streams")
 	o.Senders = script.Number(w, "senders", 0)
 	if n := script.Number(w, "on", 0); n > 0 { // the connection that was dialled as the N-th
 		o.Dialled = script.Start.Add(time.Duration(n))

@@ -13,6 +13,7 @@ func (m *Machine) settle() {
 	if !m.static() {
 		m.identify()
 		m.confirmIdentifier()
+		m.noteFleetCluster()
 		m.raise()
 		m.sources.rule(m)
 		m.decide()
@@ -46,6 +47,9 @@ func (m *Machine) publish() {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
 		m.last, m.route, m.lineage = m.elected.Host, route{last: v.Evidence}, m.elected.lineage()
 		m.noteSharedNames()
+		if v.Evidence.Timeline != 0 {
+			m.primary = copyOf(v.Evidence)
+		}
 	}
 	if v.Elected == m.view.Elected && v.Floor == m.view.Floor && m.view.Epoch > 0 {
 		m.view.Own, m.view.Claim, m.view.Seen, m.view.Seat = v.Own, v.Claim, v.Seen, v.Seat

@@ -21,6 +21,17 @@ type standing struct {
 	witnesses []string
 	// missedForget is set from when this member learns that it was away during a FORGET until it agrees with its fleet.
 	missedForget bool
+	// fleetCluster is the cluster to which this member gave way after it had missed a FORGET, or 0. It is kept when the fleet falls
+	// silent or loses its primary, because neither undoes a cutover.
+	fleetCluster uint64
+	// fleetClusterHeard is when the fleet was last known to serve that cluster.
+	fleetClusterHeard time.Time
+}
+
+// caughtUp notes that this member's hosts can be trusted again.
+func (s *standing) caughtUp() {
+	s.missedForget = false
+	s.fleetCluster = 0
 }
 
 // forgetArrivesWithin is how long FORGET takes to reach a member that hears its fleet, with room for a lost packet.
@@ -53,13 +64,29 @@ func (m *Machine) confirmIdentifier() {
 }
 
 // noteForget keeps whether this member was there when a FORGET was given. An order that it has obeyed before changes nothing.
+// Neither does one that comes while the fleet serves another cluster: repeating the FORGET of a cutover does not correct the hosts.
 func (m *Machine) noteForget(e Forget) {
+	stillBehind := m.standing.fleetCluster != 0 && m.now.Sub(m.standing.fleetClusterHeard) <= forgetArrivesWithin
 	switch {
+	case stillBehind:
 	case m.arrivedInTime(e):
-		m.standing.missedForget = false
+		m.standing.caughtUp()
 	case e.Generation > m.floor.Generation:
 		m.standing.missedForget = true
 	}
+}
+
+// noteFleetCluster remembers which cluster the fleet serves, if this member has missed a FORGET and has given way.
+func (m *Machine) noteFleetCluster() {
+	if seat, ok := m.FleetServesAnotherCluster(); ok && m.standing.missedForget {
+		m.standing.fleetCluster = seat.Cluster
+		m.standing.fleetClusterHeard = m.now
+	}
+}
+
+// MissedCutover reports whether this member's servers are not of the cluster that its fleet chose while the member was away.
+func (m *Machine) MissedCutover() bool {
+	return m.standing.fleetCluster != 0 && m.standing.fleetCluster != m.floor.SystemID
 }
 
 // arrivedInTime reports whether a FORGET was given just now. The fleet repeats its last one to every member that joins or returns.
@@ -93,7 +120,7 @@ func (m *Machine) whyOutnumbered() string {
 // stoppedForAnotherCluster reports whether this member keeps writes from its own cluster because of another one.
 func (m *Machine) stoppedForAnotherCluster() bool {
 	_, fleetDoes := m.FleetServesAnotherCluster()
-	return fleetDoes || m.outnumberedBy() != 0
+	return fleetDoes || m.MissedCutover() || m.outnumberedBy() != 0
 }
 
 // FleetServesAnotherCluster returns the primary of the member to whose cluster this member has given way, if it has.

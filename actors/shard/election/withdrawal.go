@@ -28,6 +28,12 @@ func (m *Machine) notePromotedBeforeForget() {
 			add(o.Host)
 		}
 	}
+	for _, h := range m.hosts { // several servers may have been promoted since the last primary was elected
+		o := h.out(m.floor.SystemID)
+		if o.Verdict.OutOfRecovery() && o.Timeline > m.oldPrimaryTimeline() && !slices.Contains(promoted, copyOf(o)) {
+			promoted = append(promoted, copyOf(o))
+		}
+	}
 	if m.claim.Floor.Timeline == m.bar() {
 		add(m.claim.Host)
 	}
@@ -50,6 +56,15 @@ func (m *Machine) withdrawAbove(cluster uint64, timeline uint32) {
 		}
 	}
 	m.forgotten = nil
+}
+
+// oldPrimaryTimeline is the highest timeline that FORGET keeps during a hold. Unless this member sees its own last primary take
+// writes, it does not know which server the operator means, so only the latest promotion is withdrawn.
+func (m *Machine) oldPrimaryTimeline() uint32 {
+	if old := m.contestedBy(); old != nil && m.contest.served != 0 && old.rec.Evidence().Timeline == m.contest.served {
+		return m.contest.served
+	}
+	return m.bar() - 1
 }
 
 // dropForgotten takes a host off the list, because it is a standby again.

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -19,6 +20,11 @@ type Held struct {
 	// Objection is the kind of reason, and Why the reason as a sentence about Candidate that begins with "it".
 	Objection role.Objection
 	Why       string
+}
+
+// Contested reports whether the reason is an old primary that still takes writes.
+func (h Held) Contested() bool {
+	return h.Objection == role.Contested || h.Objection == role.ContestedAndStale
 }
 
 // holdsPromotion reports whether writes are held because of a server that has raised the floor above the old primary.
@@ -96,7 +102,7 @@ func (m *Machine) findHeld() (found Held) {
 		if !m.answersAsCandidate(h) {
 			continue
 		}
-		held := Held{Candidate: h.Host, OldPrimary: m.lineage.host, Objection: m.ownObjection(h), Why: m.withheld(h)}
+		held := Held{Candidate: h.Host, OldPrimary: cmp.Or(m.lineage.host, m.primary.Host), Objection: m.ownObjection(h), Why: m.withheld(h)}
 		switch {
 		case held.Why == "":
 		case m.losers.find(h.rec.Evidence()) != nil:
@@ -138,9 +144,14 @@ func (m *Machine) Acceptable() (names []role.Host) {
 	return names
 }
 
+// RefusesTwoWriters reports whether on_two_writers = refuse keeps the writes from every server. ACCEPT cannot change that.
+func (m *Machine) RefusesTwoWriters() bool {
+	return m.cfg.TwoWriters == Refuse && m.elected == nil && len(m.conflict.Hosts) > 1
+}
+
 // accept obeys ACCEPT. The host must still prove itself like any other.
 func (m *Machine) accept(name role.Host) {
-	if !slices.Contains(m.Acceptable(), name) {
+	if !slices.Contains(m.Acceptable(), name) || m.RefusesTwoWriters() {
 		m.emit(Stale{name, "ACCEPT of a host that is not waiting to be elected"})
 		return
 	}

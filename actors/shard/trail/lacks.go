@@ -20,8 +20,7 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 	if !sameHistory || len(t.flushed) == 0 || t.line.wrote(o) {
 		return time.Time{}, false
 	}
-	// A server that was restarted after its recovery no longer says where that ended. It was not beyond its present position.
-	fork := cmp.Or(o.Recovered, o.Flushed)
+	fork := forkOf(o)
 	since, lacks = t.firstCommitBeyond(fork)
 	if !lacks {
 		return time.Time{}, false
@@ -44,16 +43,43 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 // transaction ended, such as a checkpoint, does not count.
 func (t *Trail) firstCommitBeyond(lsn uint64) (at time.Time, found bool) {
 	commit := t.line.commits.after(lsn)
-	flush := t.flushed.after(lsn)
-	for flush < len(t.flushed) && midRecord(t.flushed[flush].lsn) {
-		flush++
-	}
-	if commit == len(t.line.commits) || flush == len(t.flushed) {
+	flush := t.whole.after(lsn)
+	if commit == len(t.line.commits) || flush == len(t.whole) {
 		return time.Time{}, false
 	}
-	at = t.flushed[flush].at
+	at = t.whole[flush].at
 	if commit > 0 && t.line.commits[commit-1].at.After(at) {
 		at = t.line.commits[commit-1].at
 	}
 	return at, true
+}
+
+// forkOf is a position beyond which a server that is out of recovery has no WAL of another one. A server that was restarted after
+// its recovery no longer says where that ended. It was not beyond its present position.
+func forkOf(o role.Observation) uint64 { return cmp.Or(o.Recovered, o.Flushed) }
+
+// KnowsPrimary reports whether a primary's positions have been followed.
+func (t *Trail) KnowsPrimary() bool { return len(t.flushed) > 0 }
+
+// Committed returns a position that a server must have reached to have the known commits of the last primary. It is 0 unless that
+// primary is the given host on the given timeline.
+func (t *Trail) Committed(host role.Host, timeline uint32) uint64 {
+	if t.line.last.Host != host || t.line.last.Timeline != timeline || len(t.line.commits) == 0 || len(t.whole) == 0 {
+		return 0
+	}
+	return min(t.whole.last().lsn, t.line.commits.last().lsn)
+}
+
+// longPageHeader is the size of the header with which a WAL file begins.
+const longPageHeader = 40
+
+// flushedWholeRecords reports whether a primary's flushed position is the end of a record. At the end of a page that is known only if
+// nothing was inserted beyond it, as after the switch to a new WAL file that every base backup makes.
+func flushedWholeRecords(o role.Observation) bool {
+	return !midRecord(o.Flushed) || o.LSN <= o.Flushed+longPageHeader
+}
+
+// ForkedBefore reports whether a server is out of recovery and has not reached a position that Committed has returned.
+func ForkedBefore(o role.Observation, committed uint64) bool {
+	return positioned(o) && forkOf(o) < committed
 }

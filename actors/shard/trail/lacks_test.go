@@ -36,6 +36,12 @@ func TestLacksOldCommits(t *testing.T) {
 			w.standby("b", 1, 100)
 			return w.lacks("b", 2, 100)
 		}},
+		"the same, when the primary has switched to a new WAL file since": {want: true, history: func(w *world) bool {
+			w.primary("a", 1, 16<<20, 2)
+			w.pass(3 * time.Second)
+			w.standby("b", 1, 100)
+			return w.lacks("b", 2, 100)
+		}},
 		"the same, while the primary made only checkpoints": {want: false, history: func(w *world) bool {
 			w.primary("a", 1, 900, 1)
 			w.pass(3 * time.Second)

@@ -2,7 +2,7 @@
 // whether it is left behind on another timeline, and what a new primary lacks of the old one's WAL.
 //
 // A standby cannot say that of itself: one that receives nothing has replayed all that it has. All times are of this process's
-// clock, and every figure is a lower bound. The election uses only LacksOldCommits. Decision 0038 has the reasons.
+// clock, and every figure is a lower bound. The election uses only lacks.go. Decision 0038 has the reasons.
 package trail
 
 import (
@@ -15,6 +15,7 @@ import (
 type Trail struct {
 	line     line             // of the primary, or of the last one
 	flushed  series           // at: when the primary was first known to have flushed that far
+	whole    series           // those of flushed that are known to lie between two records
 	elected  role.Observation // as given last
 	former   *former
 	standbys []*standby
@@ -73,6 +74,9 @@ func (t *Trail) advance(o role.Observation) {
 	t.line.add(o)
 	if len(t.flushed) == 0 || o.Flushed > t.flushed.last().lsn {
 		t.flushed.add(mark{o.Flushed, o.Answered})
+		if flushedWholeRecords(o) {
+			t.whole.add(t.flushed.last())
+		}
 	}
 	for _, s := range t.standbys {
 		s.compare(o)
@@ -88,12 +92,14 @@ func (t *Trail) succeed(o role.Observation) {
 	t.line, t.former = line{first: mark{o.Flushed, o.Answered}}, nil
 	if old.last.SystemID != o.SystemID || old.last.Timeline > o.Timeline { // no position compares
 		t.flushed = nil
+		t.whole = nil
 	} else {
 		// Where the server's last recovery ended is where it was promoted, or later if it has been restarted since.
 		if t.line.fork = o.Recovered; o.Recovered == 0 {
 			t.line.fork = o.Flushed
 		}
 		t.flushed = t.flushed[:t.flushed.after(t.line.fork)]
+		t.whole = t.whole[:t.whole.after(t.line.fork)]
 		t.replace(old, o, strangers)
 	}
 	for _, s := range t.standbys {
