@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
 
@@ -172,6 +173,9 @@ func Hint(r *shard.Row) string {
 		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
 	}
 	for _, h := range r.Hosts {
+		if h.Monitor == monitor.Rejected && strings.Contains(h.MonitorErr, pgerr.NotSupportedByFencepost) {
+			return fmt.Sprintf("%s does not let the monitor in (%s): give it another method in the server's pg_hba.conf.", h.Host, h.MonitorErr)
+		}
 		if h.Monitor == monitor.Rejected || h.Monitor == monitor.Up && h.MonitorCode != "" {
 			return fmt.Sprintf("%s does not let the monitor in (%s): set monitor_user and monitor_password of the shard.", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
 		}

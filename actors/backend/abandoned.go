@@ -109,14 +109,23 @@ func (b *Backend) abandonedChecked(verdict cancelVerdict) {
 	}
 }
 
-// spare lets the request run on. It is checked again later, since synchronous_standby_names may be cleared, and a check that found no
-// room on the server may find some.
+// spare lets the request run on. It is checked again later, since synchronous_standby_names may be cleared, a check that found no
+// room on the server may find some, and query_timeout applies as if the client had stayed.
 func (b *Backend) spare() {
 	c := &b.clean
 	c.spared = true
 	c.deadline = time.Time{}
 	c.wait = min(max(2*c.wait, poolPatience), maxCheckPause)
-	b.loop.SetTimer(&b.nextCancel, c.wait)
+	wait := c.wait
+	if untilLimit := b.TimeLimit.Sub(b.loop.Now()); untilLimit > 0 {
+		wait = min(wait, untilLimit)
+	}
+	b.loop.SetTimer(&b.nextCancel, wait)
+}
+
+// pastTimeLimit reports whether the request that a client has left behind exceeds query_timeout after some more time.
+func (b *Backend) pastTimeLimit(after time.Duration) bool {
+	return !b.TimeLimit.IsZero() && !b.loop.Now().Add(after).Before(b.TimeLimit)
 }
 
 // leavePool gives the connection's place in the pool to other clients, because nobody knows how long the request will take. The

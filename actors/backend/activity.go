@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -23,12 +24,18 @@ type Commits interface {
 	// Activity returns what t's server does at a moment after the call. It blocks until it knows, or until ctx ends. With an error only
 	// StandbysNamed is set, from the server's last answer. Callers share the result and must not change it.
 	Activity(ctx context.Context, t Target) (Activity, error)
+	// Claim reserves a cancel for a process of a host, which Activity has just shown. It fails if that cancel could meet another
+	// one of Fencepost's (owncancels.go). It does not block.
+	Claim(host string, pid uint32, activity Activity) bool
+	// Cancelling notes that a cancel of Fencepost's is on its way to a process, until arrived is called. It does not block.
+	Cancelling(host string, pid uint32) (arrived func())
 }
 
 // Activity is what a server says of its synchronous standbys and its processes.
 type Activity struct {
+	Asked            time.Time
 	StandbysNamed    bool // synchronous_standby_names is set, and the server is not in recovery
-	StandbyConnected bool // one of these standbys is connected
+	StandbyConnected bool // as many of these standbys are connected as a commit waits for
 	Processes        []Process
 }
 
@@ -36,14 +43,12 @@ type Activity struct {
 type Process struct {
 	PID        uint32
 	HasXID     bool // its transaction has written
-	WaitType   string
 	WaitEvent  string
 	QueryStart string
+	Blockers   []uint32 // the processes that keep it from a lock
 }
 
 func (p Process) waitsForStandby() bool { return p.WaitEvent == "SyncRep" }
-
-func (p Process) waitsForLock() bool { return p.WaitType == "Lock" }
 
 // writesWAL ignores case because PostgreSQL 17 has renamed WALWrite to WalWrite.
 func (p Process) writesWAL() bool {
@@ -68,16 +73,42 @@ func (a Activity) process(pid uint32) Process {
 
 // stalledSince reports whether a commit that waited for a standby in an earlier Activity still does.
 func (a Activity) stalledSince(earlier Activity) bool {
-	return a.has(func(p Process) bool { return p.waitsForStandby() && slices.Contains(earlier.Processes, p) })
+	return a.has(func(p Process) bool {
+		before := earlier.process(p.PID)
+		return p.waitsForStandby() && before.waitsForStandby() && before.PID == p.PID && before.QueryStart == p.QueryStart
+	})
+}
+
+// lockChain returns a process that keeps pid from a lock, then one that keeps that process waiting, and so on. While none of them
+// ends, pid cannot go on. Of several blockers it takes the one that is nearest to the head of the queue.
+func (a Activity) lockChain(pid uint32) (chain []uint32) {
+	blockers := make(map[uint32][]uint32, len(a.Processes))
+	for _, p := range a.Processes {
+		blockers[p.PID] = p.Blockers
+	}
+	byQueuePosition := func(x, y uint32) int { return len(blockers[x]) - len(blockers[y]) }
+	for waiter := pid; len(blockers[waiter]) > 0; {
+		waiter = slices.MinFunc(blockers[waiter], byQueuePosition)
+		if waiter == pid || slices.Contains(chain, waiter) {
+			break // a deadlock, which the server will end
+		}
+		chain = append(chain, waiter)
+	}
+	return chain
 }
 
 // ActivityQuery has a row for each process. It needs no privilege, and sets what it depends on, because a role or a database can have
-// defaults of its own. A standby's name is only searched for in synchronous_standby_names: sync_state is hidden from ordinary roles.
+// defaults of its own. sync_state is hidden from ordinary roles, so the query reads the names and their number from
+// synchronous_standby_names, whose forms are "a, b", "2 (a, b)", "FIRST 2 (a, b)" and "ANY 2 (a, b)".
 var ActivityQuery = ownsql.Prologue + ownsql.CatalogOnly + `;
-SELECT names <> '' AND NOT pg_is_in_recovery(),
-  EXISTS (SELECT FROM pg_stat_replication r WHERE strpos(names, '*') > 0 OR r.application_name <> '' AND strpos(names, lower(r.application_name)) > 0),
-  a.pid, a.backend_xid IS NOT NULL, a.wait_event_type, a.wait_event, a.query_start
-FROM lower(current_setting('synchronous_standby_names')) AS names, pg_stat_get_activity(NULL) AS a`
+WITH setting AS (SELECT lower(current_setting('synchronous_standby_names')) AS names),
+listed AS (SELECT coalesce(m[1], m[2]) AS name FROM setting, regexp_matches(regexp_replace(names, '^[^"(]*[(]', ''), '"([^"]*)"|([^[:space:],()"]+)', 'g') AS m),
+standbys AS (SELECT names <> '' AND NOT pg_is_in_recovery() AS named,
+  (SELECT count(*) FROM pg_stat_replication r WHERE EXISTS (SELECT FROM listed WHERE name IN ('*', lower(r.application_name))))
+    >= coalesce(substring(names FROM '^[^"(0-9]*([0-9]+)[[:space:]]*[(]')::int, 1) AS connected FROM setting OFFSET 0)
+SELECT named, connected, a.pid, a.backend_xid IS NOT NULL, a.wait_event, a.query_start,
+  CASE WHEN named AND a.wait_event_type = 'Lock' THEN array_to_string(pg_blocking_pids(a.pid), ' ') END
+FROM standbys, pg_stat_get_activity(NULL) AS a`
 
 const activityColumns = 7
 
@@ -98,6 +129,7 @@ type ServerCommits struct {
 type checkedHost struct {
 	connections   chan struct{} // a semaphore with room for maxCheckConnections
 	standbysNamed atomic.Bool   // by the host's last answer
+	cancels       ownCancels
 }
 
 type checkLogin struct{ host, addr, database, user string }
@@ -125,19 +157,34 @@ func (s *ServerCommits) Activity(ctx context.Context, t Target) (Activity, error
 	return Activity{StandbysNamed: host.standbysNamed.Load()}, err
 }
 
-// join returns the next query for t's login, which has not been sent yet.
-func (s *ServerCommits) join(t Target) (*checkedHost, *sharedQuery) {
+// Claim implements Commits.
+func (s *ServerCommits) Claim(host string, pid uint32, activity Activity) bool {
+	return s.host(host).cancels.claim(pid, activity.lockChain(pid), activity.Asked)
+}
+
+// Cancelling implements Commits.
+func (s *ServerCommits) Cancelling(host string, pid uint32) (arrived func()) {
+	return s.host(host).cancels.sending(pid)
+}
+
+func (s *ServerCommits) host(name string) *checkedHost {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.hosts == nil {
 		s.hosts = map[string]*checkedHost{}
 		s.next = map[checkLogin]*sharedQuery{}
 	}
-	host := s.hosts[t.Host]
-	if host == nil {
-		host = &checkedHost{connections: make(chan struct{}, maxCheckConnections)}
-		s.hosts[t.Host] = host
+	if s.hosts[name] == nil {
+		s.hosts[name] = &checkedHost{connections: make(chan struct{}, maxCheckConnections)}
 	}
+	return s.hosts[name]
+}
+
+// join returns the next query for t's login, which has not been sent yet.
+func (s *ServerCommits) join(t Target) (*checkedHost, *sharedQuery) {
+	host := s.host(t.Host)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	login := checkLogin{t.Host, t.Addr, t.Database, t.User}
 	query, served := s.next[login]
 	if query == nil {
@@ -218,10 +265,10 @@ func (q *sharedQuery) finish(activity Activity, err error) {
 
 // queryActivity runs ActivityQuery on an idle connection.
 func queryActivity(c net.Conn) (Activity, error) {
+	activity := Activity{Asked: time.Now()}
 	if _, err := c.Write(wire.AppendQuery(nil, ActivityQuery)); err != nil {
 		return Activity{}, err
 	}
-	var activity Activity
 	answers := pgproto3.NewFrontend(c, c)
 	for {
 		m, err := answers.Receive()
@@ -252,14 +299,22 @@ func (a *Activity) addRow(row [][]byte) error {
 	if err != nil {
 		return fmt.Errorf("activity: process id: %w", err)
 	}
+	var blockers []uint32
+	for field := range strings.FieldsSeq(string(row[6])) {
+		blocker, err := strconv.ParseUint(field, 10, 32)
+		if err != nil {
+			return fmt.Errorf("activity: blocking process: %w", err)
+		}
+		blockers = append(blockers, uint32(blocker))
+	}
 	a.StandbysNamed = string(row[0]) == "t"
 	a.StandbyConnected = string(row[1]) == "t"
 	a.Processes = append(a.Processes, Process{
 		PID:        uint32(pid),
 		HasXID:     string(row[3]) == "t",
-		WaitType:   string(row[4]),
-		WaitEvent:  string(row[5]),
-		QueryStart: string(row[6]),
+		WaitEvent:  string(row[4]),
+		QueryStart: string(row[5]),
+		Blockers:   blockers,
 	})
 	return nil
 }

@@ -128,6 +128,8 @@ type Backend struct {
 	MayCommit bool
 	// Access says whether those requests can write; set with MayCommit.
 	Access catalog.Access
+	// TimeLimit is when those requests exceed query_timeout, and zero if there is none; set with MayCommit.
+	TimeLimit time.Time
 	// Interrupting: a cancel of the holder's own is under way, and must not meet a later request.
 	Interrupting bool
 	Flushed      bool // the holder has sent a Flush of its own for the oldest unanswered request
@@ -332,6 +334,7 @@ func (b *Backend) Serve(h Holder) {
 	b.Subjects, b.Altered, b.Unlistens, b.Dropped, b.Reuse = nil, false, false, false, Reuse{}
 	b.Diverted, b.Detour = false, Detour{}
 	b.Access = catalog.MayWrite
+	b.TimeLimit = time.Time{}
 	b.StandbyWrites = StandbyWrites{}
 	b.unwanted, b.Undone, b.MayCommit, b.Interrupting, b.Flushed, b.screen = false, false, false, false, false, nil
 	if !b.leases.Hold(b.holding) {

@@ -108,8 +108,13 @@ func (b *Backend) sendCancel(id uint64, done func()) {
 	key, limit := wire.CancelKey{PID: b.login.PID, Secret: b.login.Secret}, b.deps.CancelLimit()
 	b.deps.Cancels.Add(1)
 	traced := traceCancel(b)
+	arrived := func() {}
+	if b.deps.Commits != nil && (b.phase == cleaning || b.Interrupting) {
+		arrived = b.deps.Commits.Cancelling(b.target.Host, b.login.PID)
+	}
 	go func() {
 		r := b.deps.Dialer.Cancel(to, key, limit)
+		arrived()
 		traced(r)
 		b.deps.Cancels.Add(-1)
 		b.loop.Post(func() {

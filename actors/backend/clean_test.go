@@ -215,7 +215,7 @@ func TestCleanWhenACancelEndsAsTheNextIsDue(t *testing.T) {
 }
 
 // slowQuestion takes longer than any statement of a test.
-type slowQuestion struct{}
+type slowQuestion struct{ *backend.ServerCommits }
 
 func (slowQuestion) Activity(ctx context.Context, _ backend.Target) (backend.Activity, error) {
 	<-ctx.Done()
@@ -225,7 +225,7 @@ func (slowQuestion) Activity(ctx context.Context, _ backend.Target) (backend.Act
 // No answer to the question whether a statement commits is ever about the one that runs: the pipeline has a limit all the same.
 func TestCleanGivesUpOnAPipeline(t *testing.T) {
 	bubble(t, func(r *rig) {
-		r.deps.CancelVanished, r.deps.Commits = func() bool { return true }, slowQuestion{}
+		r.deps.CancelVanished, r.deps.Commits = func() bool { return true }, slowQuestion{&backend.ServerCommits{}}
 		r.open()
 		h := r.hold()
 		h.send(slices.Repeat(messages{query("SELECT pg_sleep(1), 'x'")}, 20)...)

@@ -17,8 +17,8 @@ const (
 	checkLimit = 2 * time.Second
 	// standbyPatience is how long a commit may wait for its standby before the standby counts as stalled.
 	standbyPatience = 250 * time.Millisecond
-	// walPatience is the pause before a process that was writing WAL, perhaps its commit record, is checked again.
-	walPatience = 10 * time.Millisecond
+	// shortPause is the time after which a check tries again, for example when the process was writing what may be its commit record.
+	shortPause = 10 * time.Millisecond
 )
 
 // cancelCheck has what is needed to decide about one cancel. It is a copy, so that a goroutine can use it.
@@ -27,8 +27,8 @@ type cancelCheck struct {
 	target  Target
 	pid     uint32
 	access  catalog.Access
-	// clientWaits is true for query_timeout. Then the client hears 08007 if its request commits in spite of the cancel.
-	clientWaits bool
+	// timedOut is true for query_timeout. A client that is still there hears 08007 if its request commits in spite of the cancel.
+	timedOut bool
 	// standbysNamed is what was last known of synchronous_standby_names without this check.
 	standbysNamed bool
 }
@@ -55,36 +55,58 @@ func (c *cancelCheck) decide(ctx context.Context) (cancelVerdict, error) {
 	case !verdict.replicated:
 		verdict.allowed = true
 	case c.access != catalog.MayWrite && !process.HasXID && !process.waitsForStandby():
-		verdict.allowed = true
-	case c.clientWaits:
+		verdict.allowed, err = c.mayInterruptRead(ctx, activity)
+	case c.timedOut:
 		verdict.allowed, err = c.mayInterruptWrite(ctx, activity)
 	}
 	return verdict, err
 }
 
-// mayInterruptWrite decides for query_timeout about a request that may write. The request can reach its commit between this check and the
-// cancel. That is accepted only while a standby confirms commits, because the standby then has this commit a moment later.
+// mayInterruptRead waits while the read holds up a write whose cancel is under way. What holds up the read does not matter.
+func (c *cancelCheck) mayInterruptRead(ctx context.Context, activity Activity) (bool, error) {
+	for !c.commits.Claim(c.target.Host, c.pid, Activity{Asked: activity.Asked}) {
+		if err := pause(ctx, shortPause); err != nil {
+			return true, err // a read has no commit that the cancel could hit
+		}
+	}
+	return true, nil
+}
+
+// mayInterruptWrite decides for query_timeout about a request that may write. It waits for a moment at which the request is not about
+// to commit. Somebody else can still free it between this check and the cancel. That is accepted only while standbys are connected
+// and not known to be stalled, because they then have this commit a moment later.
 func (c *cancelCheck) mayInterruptWrite(ctx context.Context, activity Activity) (bool, error) {
 	if !activity.StandbyConnected {
 		return false, nil
 	}
-	// Requests that wait for a lock are cancelled first. Otherwise the cancel of the lock's holder would let them run into their commits.
-	mayHoldWantedLock := activity.has(Process.waitsForLock) && !activity.process(c.pid).waitsForLock()
-	if mayHoldWantedLock || activity.has(Process.waitsForStandby) {
+	if activity.has(Process.waitsForStandby) {
 		later, err := c.activityAfter(ctx, standbyPatience)
 		if err != nil || later.stalledSince(activity) {
 			return false, err
 		}
 		activity = later
 	}
-	for activity.process(c.pid).writesWAL() {
-		later, err := c.activityAfter(ctx, walPatience)
-		if err != nil {
+	// A request that has just got its lock may be about to commit, so one that runs must be seen running twice.
+	ranBefore := false
+	for {
+		process := activity.process(c.pid)
+		if process.waitsForStandby() {
+			return false, nil
+		}
+		farFromCommit := len(process.Blockers) > 0 || ranBefore && !process.writesWAL()
+		if farFromCommit && c.commits.Claim(c.target.Host, c.pid, activity) {
+			return true, nil
+		}
+		wait := settling
+		if ranBefore && process.writesWAL() {
+			wait = shortPause
+		}
+		ranBefore = len(process.Blockers) == 0
+		var err error
+		if activity, err = c.activityAfter(ctx, wait); err != nil {
 			return false, err
 		}
-		activity = later
 	}
-	return !activity.process(c.pid).waitsForStandby(), nil
 }
 
 func (c *cancelCheck) activityAfter(ctx context.Context, d time.Duration) (Activity, error) {
@@ -117,7 +139,7 @@ func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, 
 		target:        b.checkTarget(),
 		pid:           b.login.PID,
 		access:        access,
-		clientWaits:   b.phase == held,
+		timedOut:      b.phase == held || b.pastTimeLimit(after),
 		standbysNamed: b.standbysNamed(),
 	}
 	b.dropCheck()
@@ -175,6 +197,9 @@ func (b *Backend) checkTarget() Target {
 
 // standbysNamed reports whether synchronous_standby_names was set at the last probe or, for a host that is not probed, at the login.
 func (b *Backend) standbysNamed() bool {
+	if Unelected(b) && b.target.HostState() == SeenAsStandby {
+		return false // nothing commits there
+	}
 	if b.target.Synchronous != nil {
 		return b.target.Synchronous()
 	}

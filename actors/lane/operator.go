@@ -176,6 +176,9 @@ func (l *Lane) stop() {
 		for hp.permits > 0 {
 			hp.returnPermit()
 		}
+		for len(hp.outside) > 0 {
+			hp.forgetOutside(hp.outside[0])
+		}
 		hp.drop()
 	}
 	l.deps.Budgets.leaveParams(l.key)

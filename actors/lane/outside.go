@@ -9,6 +9,7 @@ import (
 
 // A client can leave a request behind that must not be cancelled (docs/decisions/0035-our-cancels-and-commits.md). Its connection goes
 // outside the pool: the machine forgets it and may open another one. The lane keeps track of it until the backend reports Lost.
+// It goes on counting against max_db_connections, max_user_connections and max_server_connections, which protect the server.
 
 // leavePool carries out a backend.LeftPool.
 func (e *entry) leavePool() {
@@ -17,13 +18,26 @@ func (e *entry) leavePool() {
 	}
 	e.outside = true
 	e.hp.outside = append(e.hp.outside, e)
+	for _, budget := range e.hp.serverBudgets() {
+		budget.overdraw() // the machine is about to give back a permit of each budget
+	}
 	e.hp.step(pool.Lost{Slot: e.slot})
 }
 
 // forgetOutside drops an entry whose connection has ended outside the pool.
 func (hp *hostPool) forgetOutside(e *entry) {
-	hp.outside = slices.DeleteFunc(hp.outside, func(other *entry) bool { return other == e })
+	at := slices.Index(hp.outside, e)
+	if at < 0 {
+		return
+	}
+	hp.outside = slices.Delete(hp.outside, at, at+1)
+	for _, budget := range hp.serverBudgets() {
+		hp.lane.offerPermit(budget.release())
+	}
 }
+
+// serverBudgets are all budgets but that of pool_size.
+func (hp *hostPool) serverBudgets() []*Budget { return hp.budgets[ofPool+1:] }
 
 // connections calls f for every backend of the pool, and for those outside it.
 func (hp *hostPool) connections(f func(*entry)) {

@@ -120,10 +120,13 @@ func NoServerPassword(user string) *Error {
 		Hint: "Set password in the database's section, or a plaintext password in the user's section of [users]."}
 }
 
+// NotSupportedByFencepost ends the message of UnsupportedServerMethod, so that it is recognised where only the text is kept.
+const NotSupportedByFencepost = "which Fencepost does not support"
+
 // UnsupportedServerMethod is for a server that asks user to log in with a method that Fencepost does not implement.
 func UnsupportedServerMethod(user, method string) *Error {
 	return &Error{unsupportedMethod: true, Severity: SeverityFatal, Code: InvalidAuthorization,
-		Message: fmt.Sprintf("the server asks user %q to log in with %s, which Fencepost does not support", user, method),
+		Message: fmt.Sprintf("the server asks user %q to log in with %s, %s", user, method, NotSupportedByFencepost),
 		Hint:    "In the server's pg_hba.conf, give connections from Fencepost a method that uses a password or a certificate, such as scram-sha-256."}
 }
 

@@ -185,6 +185,86 @@ func TestUncancelledWritesLeaveThePool(t *testing.T) {
 	same(t, "rows that no standby has and everybody sees", l.value(rowsSaid), "0")
 }
 
+// Writes that have left the pool still count against max_db_connections, and query_timeout still ends them.
+func TestUncancelledWritesHaveLimits(t *testing.T) {
+	t.Parallel()
+	const limit = 3
+	g := newGroup(t, front{standbys: 1, lines: []string{"default_pool_size = 2", fmt.Sprint("max_db_connections = ", limit), `query_timeout = "8s"`}})
+	g.awaitStandby("*")
+	defer g.hold()()
+	waiting := mustLogin(t, g.transaction())
+	for i := range limit {
+		c := mustLogin(t, g.transaction())
+		must(t, c.send(query("INSERT INTO written SELECT 'left', pg_backend_pid() FROM pg_advisory_xact_lock_shared(1)")))
+		g.eventually(i+1, "wait_event = 'advisory'")
+		c.rst()
+	}
+	// The next client is served only when query_timeout has ended one of the writes.
+	const others = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
+	got, err := waiting.query(others)
+	must(t, err)
+	if got == fmt.Sprint(limit) {
+		t.Errorf("a client was served beside %s writes, although max_db_connections is %d", got, limit)
+	}
+	g.eventually(0, "wait_event = 'advisory'")
+	same(t, "rows of clients that left", g.value("SELECT count(*)::text FROM written"), "0")
+}
+
+// query_timeout cancels a migration that waits for a lock, and that frees the writes behind it. Their own cancels must not hit their
+// commits, which wait for a standby that is connected and confirms nothing.
+func TestQueryTimeoutInALockQueue(t *testing.T) {
+	t.Parallel()
+	const writers = 15
+	g := newGroup(t, front{standbys: 1, lines: []string{"default_pool_size = 20", `query_timeout = "2s"`}})
+	g.awaitStandby("*")
+	must(t, g.nodes[1].Freeze())
+	report := g.admin()
+	defer pgcluster.HangUp(report)
+	_, err := report.Exec(t.Context(), "BEGIN; LOCK written IN ACCESS SHARE MODE")
+	must(t, err)
+	var clients []*raw
+	for range writers + 1 {
+		clients = append(clients, mustLogin(t, g.transaction()))
+	}
+	must(t, clients[0].send(query("DO $$BEGIN LOCK written; END$$")))
+	g.eventually(1, "wait_event_type = 'Lock'")
+	for _, c := range clients[1:] {
+		must(t, c.send(query("INSERT INTO written SELECT 'queued', pg_backend_pid()")))
+	}
+	for i, c := range clients {
+		got, err := c.answers(1)
+		if err != nil || got != "E[57014] Z[I]" && got != "E[08007] EOF" {
+			t.Errorf("client %d: %s, %v", i, got, err)
+		}
+	}
+	same(t, "rows that no standby has and everybody sees", g.value("SELECT count(*)::text FROM written"), "0")
+	must(t, g.nodes[1].Thaw())
+}
+
+// Standbys count as connected only if enough of them have one of the listed names.
+func TestQueryTimeoutNeedsTheNamedStandbys(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, front{standbys: 1, lines: []string{`query_timeout = "500ms"`}})
+	defer g.hold()()
+	await(t, "the standby is connected", func() bool { return g.holds(g.node, "EXISTS (SELECT FROM pg_stat_replication)") })
+	name := g.value("SELECT application_name FROM pg_stat_replication")
+	for names, want := range map[string]string{
+		`other, "NAME"`:           "E[57014] Z[I]",
+		`FIRST 1 ("NAME", other)`: "E[57014] Z[I]",
+		`"NAME0"`:                 "E[08007] EOF",
+		`ANY 2 ("NAME", other)`:   "E[08007] EOF",
+		`2 (*)`:                   "E[08007] EOF",
+	} {
+		g.awaitStandby(strings.ReplaceAll(names, "NAME", name))
+		c := mustLogin(t, g.transaction())
+		must(t, c.send(query("INSERT INTO written SELECT 'late', pg_backend_pid() FROM pg_advisory_xact_lock_shared(1)")))
+		if got, err := c.answers(1); err != nil || got != want {
+			t.Errorf("synchronous_standby_names = '%s': %s, %v; want %s", names, got, err, want)
+		}
+	}
+	g.awaitStandby("")
+}
+
 func (l *lab) serversInState(state string) (n int) {
 	l.t.Helper()
 	for _, row := range l.rows("SHOW SERVERS") {

@@ -53,7 +53,7 @@ func activityRow(replicated bool, pid uint32, waitsForStandby bool) [][]byte {
 	truth := map[bool][]byte{false: []byte("f"), true: []byte("t")}
 	row := [][]byte{truth[replicated], truth[replicated], strconv.AppendUint(nil, uint64(pid), 10), truth[waitsForStandby], nil, nil, nil}
 	if waitsForStandby {
-		row[4], row[5] = []byte("IPC"), []byte("SyncRep")
+		row[4] = []byte("SyncRep")
 	}
 	return row
 }
