@@ -41,7 +41,8 @@ func (e explainer) holdHint(held election.Held) string {
 			"To switch to %[1]s and give up what was written since, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Withdrawn:
 		return fmt.Sprintf("%[1]s is writable, but FORGET has withdrawn its promotion, so it may lack commits of %[2]s. Bring that server back, or "+
-			"promote one of its standbys. If %[1]s was rebuilt and promoted since, or to give up those commits, %[3]s.", held.Candidate, old, accept)
+			"promote one of its standbys. To switch to %[1]s and give up those commits, %[3]s. Do the same if it was rebuilt and promoted since.",
+			held.Candidate, old, accept)
 	}
 	return fmt.Sprintf("%[1]s is writable, but it is a copy that lacks commits of %[2]s. Bring that server back, or promote one of its standbys. "+
 		"To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept)

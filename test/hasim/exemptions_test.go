@@ -51,9 +51,6 @@ var exemptions = []struct {
 	{seesPromotions, "A living old primary gets writes until Fencepost has seen the new one.", func(i incident) bool {
 		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.born.After(i.since)
 	}},
-	{seesPromotions, "A promotion on a host that refuses every login goes unseen.", func(i incident) bool {
-		return i.on.barred.After(i.since) && (i.first.IsZero() || i.first.After(i.since)) // no pool has logged in, whose login the monitor could borrow
-	}},
 	{asksAfterStandstill, "A promoted server that gives no valid answer in that second stays unknown until it does.", func(i incident) bool {
 		then := i.on.truthAt(i.thawed.Add(bound))
 		if !then.up { // it has crashed before it could mend its answers
@@ -65,24 +62,12 @@ var exemptions = []struct {
 		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},
 	{looks | trusts, "Only a new connection reveals a move, so prefer the servers' own addresses.", incident.readdressed},
-	{looks | trusts | agrees, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {
-		return i.plan.named() && i.moved.After(i.since.Add(-10*time.Second))
-	}},
 	{looks | trusts | agrees, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
 		return i.complete.IsZero() || i.complete.After(i.since) || i.on != nil && !i.plan.lists(i.on)
 	}},
 	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
-	}},
-	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
-		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
-	}},
-	{refusesReadOnly, "A shard's only server that stays read-only for `unhealthy_after` is [served as it is]", func(i incident) bool {
-		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name
-		return shortened && slices.ContainsFunc(i.on.truth, func(t truth) bool {
-			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
-		})
 	}},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
@@ -96,12 +81,9 @@ var exemptions = []struct {
 	{trusts | seesPromotions, "`FORGET main` on the console clears the shard's floor and its system identifier", func(i incident) bool {
 		return later(i.forgot, i.obeyed).After(i.since)
 	}},
-	{grants | seesPromotions, "A process that was frozen for that long asks every host again", func(i incident) bool { return i.frozen.Load() || i.thawed.After(i.since) }},
 	{grants, "When none is left, a server that refuses connections cannot be told from one that is down.", func(i incident) bool {
 		return i.refused() && i.lockedOut.After(i.since)
 	}},
-	{sparesWork, "asks for target `standby`, and its server was promoted", func(i incident) bool { return i.target == "standby" }},
-	{goesOnServing, "the server refuses logins", func(i incident) bool { return i.on.full.After(i.since) }},
 	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},
 	{trusts, "A cluster manager that is wrong can take the role from a healthy primary, for `source_ttl` at most.", func(i incident) bool {
 		return i.manager.misleads() // see manager.bounded
