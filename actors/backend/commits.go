@@ -55,21 +55,22 @@ func (c *cancelCheck) decide(ctx context.Context) (cancelVerdict, error) {
 	case !verdict.replicated:
 		verdict.allowed = true
 	case c.access != catalog.MayWrite && !process.HasXID && !process.waitsForStandby():
-		verdict.allowed, err = c.mayInterruptRead(ctx, activity)
+		verdict.allowed = true
+		err = c.awaitTurnOfRead(ctx, activity)
 	case c.timedOut:
 		verdict.allowed, err = c.mayInterruptWrite(ctx, activity)
 	}
 	return verdict, err
 }
 
-// mayInterruptRead waits while the read holds up a write whose cancel is under way. What holds up the read does not matter.
-func (c *cancelCheck) mayInterruptRead(ctx context.Context, activity Activity) (bool, error) {
+// awaitTurnOfRead waits while the read holds up a write whose cancel is under way. What holds up the read does not matter.
+func (c *cancelCheck) awaitTurnOfRead(ctx context.Context, activity Activity) error {
 	for !c.commits.Claim(c.target.Host, c.pid, Activity{Asked: activity.Asked}) {
 		if err := pause(ctx, shortPause); err != nil {
-			return true, err // a read has no commit that the cancel could hit
+			return err
 		}
 	}
-	return true, nil
+	return nil
 }
 
 // mayInterruptWrite decides for query_timeout about a request that may write. It waits for a moment at which the request is not about

@@ -113,7 +113,9 @@ func TestCascadeEndsNoHold(t *testing.T) {
 	primary, copied, cascaded := g.nodes[0], g.nodes[1], g.nodes[2]
 	g.sql("GRANT pg_monitor TO " + appUser)
 	must(t, cascaded.Follow(t.Context(), copied))
-	await(t, "the cascade streams", func() bool { return g.holds(copied, "EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')") })
+	await(t, "the cascade streams", func() bool {
+		return g.holds(copied, "EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')")
+	})
 	g.writes(primary)
 	g.seen(copied)
 	promoted(t, copied)
