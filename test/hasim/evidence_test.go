@@ -175,6 +175,9 @@ func (o *oracle) taken(message any) {
 	if v.SystemID != o.last.SystemID && v.SystemID == otherCluster && o.ownServers() > 0 {
 		o.w.problem("the shard has chosen a server that belongs to another cluster than a host that has answered")
 	}
+	if v.SystemID != o.last.SystemID || o.chosenAmong == nil {
+		o.chosenAmong = o.hosts
+	}
 	if v != o.last {
 		o.given(v)
 	}
@@ -247,6 +250,12 @@ func (o *oracle) ownServers() int {
 		}
 	}
 	return len(servers)
+}
+
+// hostsWereAdded reports whether the operator has added hosts since the shard got its system identifier. That is how a blue/green
+// switch begins, and the listed cluster must keep its writes until FORGET.
+func (o *oracle) hostsWereAdded() bool {
+	return slices.ContainsFunc(o.hosts, func(h shard.HostSetting) bool { return !slices.Contains(o.chosenAmong, h) })
 }
 
 // listed reports whether an address is a host of the shard for sure.

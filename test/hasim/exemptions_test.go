@@ -62,12 +62,18 @@ var exemptions = []struct {
 		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},
 	{looks | trusts, "Only a new connection reveals a move, so prefer the servers' own addresses.", incident.readdressed},
+	{looks | trusts | agrees, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {
+		return i.plan.named() && i.moved.After(i.since.Add(-10*time.Second))
+	}},
 	{looks | trusts | agrees, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
 		return i.complete.IsZero() || i.complete.After(i.since) || i.on != nil && !i.plan.lists(i.on)
 	}},
 	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
+	}},
+	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
+		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
 	}},
 	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||

@@ -30,31 +30,32 @@ import (
 type oracle struct {
 	w *process
 
-	mu       sync.Mutex // guards what follows
-	asks     map[askID]*ask
-	gone     map[askID]bool // abandoned: a grant may cross that
-	left     map[string]bool
-	leases   map[*backend.Backend]*held
-	against  map[string]time.Time        // what spoke against a host last, as far as it is known here
-	positive map[hostOf]time.Time        // when the last writable answer that was taken in was asked for
-	known    map[uint64]uint32           // the highest timeline out of recovery that was taken in for sure, by cluster
-	heard    map[uint64]uint32           // … or perhaps
-	shown    map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
-	copies   copies
-	awaits   bool // the shard has not heard its fleet yet, and so raises no floor
-	open     map[*backend.Backend]*idle
-	beat     time.Time // when the shard's actor took something in last
-	cut      time.Time // the last FORGET or restart of the shard's actor: what was asked for before is dropped
-	last     *shard.View
-	hosts    []shard.HostSetting
-	starts   int
-	elected  map[string]time.Time // when a host was elected last
-	forgets  bool                 // FORGET was asked for, and the view does not show it yet
-	taking   bool                 // the shard's actor is taking in what somebody has raised doubt for
-	stopping bool
-	served   []*ask // in the present step
-	closing  bool   // in the present step a backend was closed: perhaps one that somebody was to get
-	counts   counts
+	mu          sync.Mutex // guards what follows
+	asks        map[askID]*ask
+	gone        map[askID]bool // abandoned: a grant may cross that
+	left        map[string]bool
+	leases      map[*backend.Backend]*held
+	against     map[string]time.Time        // what spoke against a host last, as far as it is known here
+	positive    map[hostOf]time.Time        // when the last writable answer that was taken in was asked for
+	known       map[uint64]uint32           // the highest timeline out of recovery that was taken in for sure, by cluster
+	heard       map[uint64]uint32           // … or perhaps
+	shown       map[string]role.Observation // the last answer of each host with an identifier that the shard's actor was told
+	copies      copies
+	awaits      bool // the shard has not heard its fleet yet, and so raises no floor
+	open        map[*backend.Backend]*idle
+	beat        time.Time // when the shard's actor took something in last
+	cut         time.Time // the last FORGET or restart of the shard's actor: what was asked for before is dropped
+	last        *shard.View
+	hosts       []shard.HostSetting
+	chosenAmong []shard.HostSetting // the hosts when the shard got its system identifier
+	starts      int
+	elected     map[string]time.Time // when a host was elected last
+	forgets     bool                 // FORGET was asked for, and the view does not show it yet
+	taking      bool                 // the shard's actor is taking in what somebody has raised doubt for
+	stopping    bool
+	served      []*ask // in the present step
+	closing     bool   // in the present step a backend was closed: perhaps one that somebody was to get
+	counts      counts
 }
 
 // hostOf is a host as a server of one cluster.
@@ -324,7 +325,7 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if by := o.w.asleep(written{s, p.Timeline, time.Now()}); by != "" {
 		bad("it stood still while %s was promoted", by)
 	}
-	if p.SystemID != ourCluster && o.ownServers() > 1 {
+	if p.SystemID != ourCluster && o.ownServers() > 1 && !o.hostsWereAdded() {
 		bad("it belongs to another cluster than several hosts that have answered")
 	}
 	if known := o.known[p.SystemID]; known > p.Timeline {
