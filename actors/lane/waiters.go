@@ -146,7 +146,8 @@ func (l *Lane) abandon(co *Checkout) {
 // placeView is what the placing needs of a view.
 func placeView(v *shard.View) placement.View {
 	return placement.View{Elected: v.Elected, Standbys: v.Standbys, Promoted: v.Promoted, Silent: v.Silent, Draining: v.Draining, Late: v.Late, Failover: v.State == health.Failover,
-		Outranked: v.Outranked, Rivals: v.Rivals, ReadOnly: v.ReadOnly, Refuse: v.Refuse, Reader: v.Reader, Closing: v.Closing, Grants: grantView(v)}
+		Outranked: v.Outranked, Rivals: v.Rivals, ReadOnly: v.ReadOnly, Refuse: v.Refuse, Reader: v.Reader, Closing: v.Closing, Grants: grantView(v),
+		ElectedStart: v.ElectedStart}
 }
 
 // sync acts on the shard's present view. Everything the lane does begins with it, so that nothing is granted or opened

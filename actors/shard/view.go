@@ -15,6 +15,8 @@ type View struct {
 	Static bool
 	// Elected is the address that gets the writes, "" if no primary is known.
 	Elected string
+	// ElectedStart is the start time of the server that answered at that address when it was elected. It is zero if that is not known.
+	ElectedStart time.Time
 	// StoodStill: this process did not run for a while, and it is not known yet who has been the primary since. Who holds a connection
 	// for writing waits with what it sends.
 	StoodStill bool

@@ -1,6 +1,7 @@
 package hasim
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -133,6 +134,8 @@ func (c *copies) observe(m role.Observation, v *shard.View) {
 		c.forgotten = slices.DeleteFunc(c.forgotten, func(o role.Observation) bool { return o.Host == m.Host })
 	case m.Verdict != role.Writable || m.SystemID != ourCluster || v.Elected == "":
 	case host == v.Elected:
+		// The primary's address may lead to a copy by now. That server then has the writes, under any of its addresses.
+		maps.DeleteFunc(c.lost, func(_ string, lost role.Observation) bool { return lost.SameServer(m) })
 		for other, first := range c.beside {
 			if m.Asked.After(first.Answered) && first.Asked.After(v.Since) && m.SameServer(c.primary) {
 				first.Answered = time.Now()

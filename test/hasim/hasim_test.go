@@ -107,7 +107,9 @@ func TestPastHistories(t *testing.T) {
 // Histories with copies that once showed a fault.
 func TestPastHistoriesWithCopies(t *testing.T) {
 	for _, seed := range []uint64{
-		612, // a clone's address led to another cluster for a while, and the clone was no longer barred
+		612,      // a clone's address led to another cluster for a while, and the clone was no longer barred
+		37001171, // a standby's address moved and was elected, and an older connection to it could write
+		37004446, // ACCEPT named a server that was in doubt, and another promoted one was elected
 	} {
 		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
 		r.report(t)

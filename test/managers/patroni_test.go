@@ -104,6 +104,12 @@ func TestPatroniEtcd(t *testing.T) {
 	}
 	both := func(s syscall.Signal) func() { return func() { p.agent.Signal(s); signal(p.data, s) } }
 	relaunch := func() { r.launch(p) }
+	// A thawed Patroni 3.0 can act on its outdated cache and take the lock back from the new primary, so it is replaced.
+	thaw := func() {
+		p.agent.Signal(syscall.SIGKILL)
+		signal(p.data, syscall.SIGCONT)
+		relaunch()
+	}
 	failsafe := func(on bool) { call("PATCH", "http://"+p.api+"/config", fmt.Sprintf(`{"failsafe_mode": %t}`, on)) }
 	for _, e := range []event{
 		{name: "switchover", clean: "etcd", do: func() { switchover("") }},
@@ -115,7 +121,7 @@ func TestPatroniEtcd(t *testing.T) {
 		{name: "kill server", stays: true, do: func() { signal(p.data, syscall.SIGKILL); wait(2 * time.Second) }},
 		{name: "kill node", do: both(syscall.SIGKILL), heal: relaunch},
 		{name: "kill Patroni", do: func() { p.agent.Signal(syscall.SIGKILL) }, heal: relaunch},
-		{name: "freeze", do: both(syscall.SIGSTOP), heal: both(syscall.SIGCONT)}, // the backends live
+		{name: "freeze", do: both(syscall.SIGSTOP), heal: thaw}, // the backends live
 		{name: "partition", do: func() { cut(p.relays...) }},
 		{name: "standbys unseen", heal: relaunch, do: func() {
 			p.agent.Signal(syscall.SIGKILL)

@@ -173,6 +173,7 @@ func (m *move) supersede(p *Pool, sessions bool) {
 		c := &p.Connections[i]
 		_, no := grant.Outdates(m.now.Grants, c.Known)
 		no = no || rival && c.Reads // also who wants a standby: one request can end its transaction and write
+		no = no || m.missesElected(p, c)
 		if !all && !no && !m.leaves(p, c) {
 			continue
 		}
@@ -189,6 +190,14 @@ func (m *move) supersede(p *Pool, sessions bool) {
 	for _, c := range outdated {
 		m.effects = append(m.effects, Effect{Kind: Retire, Pool: p, Connection: c})
 	}
+}
+
+// missesElected reports whether a connection to a standby's address leads to another server than the one that has just been elected
+// there. The address has moved since, and the connection's server may have been promoted too.
+func (m *move) missesElected(p *Pool, c *Connection) bool {
+	justElected := p.Host == m.now.Elected && m.old.Elected != m.now.Elected && !m.now.ElectedStart.IsZero()
+	toStandby := c.Known != nil && c.Known.InRecovery && !c.Known.Started.IsZero()
+	return justElected && toStandby && !c.Known.Started.Equal(m.now.ElectedStart)
 }
 
 // replaces reports whether all connections of a pool end: it was the primary's, and another host is elected, here or by the

@@ -8,6 +8,7 @@ package placement
 
 import (
 	"slices"
+	"time"
 
 	"fencepost/actors/lane/grant"
 )
@@ -45,6 +46,8 @@ type View struct {
 	ReadOnly  string   // the host that was elected until it became read-only by its own settings, "" for none
 	Refuse    bool     // writes do not wait for a primary (failover_policy = "refuse")
 	Grants    grant.View
+	// ElectedStart is the start time of the server that was elected, and zero if that is not known.
+	ElectedStart time.Time
 }
 
 // Place is where a checkout may wait.

@@ -2,6 +2,7 @@ package election
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -149,7 +150,7 @@ func (m *Machine) RefusesTwoWriters() bool {
 	return m.cfg.TwoWriters == Refuse && m.elected == nil && len(m.conflict.Hosts) > 1
 }
 
-// accept obeys ACCEPT. The host must still prove itself like any other.
+// accept obeys ACCEPT. The host must still prove itself like any other, and no other writable server may be elected meanwhile.
 func (m *Machine) accept(name role.Host) {
 	if !slices.Contains(m.Acceptable(), name) || m.RefusesTwoWriters() {
 		m.emit(Stale{name, "ACCEPT of a host that is not waiting to be elected"})
@@ -157,6 +158,11 @@ func (m *Machine) accept(name role.Host) {
 	}
 	h := m.find(name)
 	m.pardon(h, "an operator accepted it")
+	for _, other := range m.hosts {
+		if other != h && m.answersAsCandidate(other) && !sameServer(other, h) {
+			m.barCopy(other, other.rec.Evidence(), fmt.Sprintf("an operator accepted %s instead", name))
+		}
+	}
 	m.settlePromotion(h.rec.Evidence().Timeline)
 	m.last = name // of two writers on one timeline, the last primary is the one that sits
 	m.reason("an operator accepted %s", name)
