@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -69,7 +70,6 @@ type stateRecord struct {
 	Forgotten  time.Time        `json:"forgotten,omitzero"`
 	Claims     []claimRecord    `json:"claims,omitempty"`
 	Members    []netip.AddrPort `json:"members,omitempty"`
-	Committed  uint64           `json:"primary_position,string,omitempty"`
 	memoryRecord
 }
 
@@ -125,7 +125,10 @@ func readState(path, shard string) (s state, err error) {
 	}
 	now := time.Now()
 	s = state{floor: role.Floor{SystemID: r.SystemID, Generation: r.Generation, Timeline: r.Timeline}, host: r.Host,
-		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host), committed: r.Committed}
+		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host)}
+	primary := readPrimary(path, r)
+	s.learnt.Primary = primary.copy()
+	s.committed = primary.Committed
 	for _, c := range r.Claims {
 		observer, err := evidence.ParseBoot(c.Observer)
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,
@@ -149,8 +152,9 @@ func past(now, t time.Time) time.Time {
 
 // writeState replaces a state file: after a crash there is the old one or the new one, whole.
 func writeState(path string, s *state) error {
+	primaryErr := writePrimary(path, s) // the floor is written even if this fails
 	r := stateRecord{SystemID: s.floor.SystemID, Generation: s.floor.Generation, Timeline: s.floor.Timeline, Host: s.host,
-		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, Committed: s.committed, memoryRecord: newMemoryRecord(s.learnt)}
+		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, memoryRecord: newMemoryRecord(s.learnt)}
 	for _, c := range s.claims {
 		k := c.Record
 		r.Claims = append(r.Claims, claimRecord{Host: role.Host(k.Host.String()), SystemID: k.Floor.SystemID, Generation: k.Floor.Generation,
@@ -160,7 +164,7 @@ func writeState(path string, s *state) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(path, path+".new", append(text, '\n'))
+	return cmp.Or(replaceFile(path, path+".new", append(text, '\n')), primaryErr)
 }
 
 // replaceFile writes text to fresh and gives it the name path.

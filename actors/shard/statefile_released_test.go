@@ -41,9 +41,11 @@ func TestStateFilesOfOtherVersions(t *testing.T) {
 	}
 }
 
-// A rollback keeps the floor only if the released keys keep their names and their form.
+// The first release ignores a file with a key that it does not know, so an ordinary shard's file must stay as that release wrote it.
 func TestStateFileOpensInTheRelease(t *testing.T) {
 	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
+	s.learnt.Primary = election.Copy{Host: s.host, SystemID: s.floor.SystemID, Timeline: s.floor.Timeline}
+	s.committed = 1 << 24
 	try.Must(t, writeState(path, &s))
 	text, err := os.ReadFile(path)
 	try.Must(t, err)
@@ -67,5 +69,18 @@ func TestStateFileKeepsWhatTheElectionRemembers(t *testing.T) {
 	again, err := readState(path, "main")
 	if err != nil || !again.learnt.Equal(s.learnt) || again.committed != s.committed {
 		t.Errorf("read %+v, %v; wrote %+v", again.learnt, err, s.learnt)
+	}
+}
+
+// An older version rewrites only the state file, and may have had another primary.
+func TestPrimaryIsForgottenAfterAnOlderVersion(t *testing.T) {
+	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
+	s.learnt.Primary = election.Copy{Host: s.host, SystemID: s.floor.SystemID, Timeline: s.floor.Timeline}
+	try.Must(t, writeState(path, &s))
+	later := strings.Replace(stateFormat2, `"seen":"2020-`, `"seen":"2021-`, 1)
+	try.Must(t, os.WriteFile(path, []byte(later), 0o600))
+	again, err := readState(path, "main")
+	if err != nil || again.learnt.Primary != (election.Copy{}) {
+		t.Errorf("the primary is %+v, %v", again.learnt.Primary, err)
 	}
 }

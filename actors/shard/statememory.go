@@ -11,9 +11,8 @@ import (
 // This file is the part of a state file that holds election.Memory. Every key may be absent: older versions write none of them, and
 // skip them when they read.
 
-// memoryRecord is election.Memory as JSON.
+// memoryRecord is election.Memory as JSON, without the primary (stateprimary.go).
 type memoryRecord struct {
-	Primary      *copyRecord      `json:"primary,omitempty"`
 	Promotion    *promotionRecord `json:"unsettled_promotion,omitempty"`
 	Barred       []copyRecord     `json:"barred,omitempty"`
 	Forgotten    []copyRecord     `json:"promoted_before_forget,omitempty"`
@@ -41,9 +40,6 @@ type copyRecord struct {
 
 func newMemoryRecord(m election.Memory) memoryRecord {
 	r := memoryRecord{Unconfirmed: m.Unconfirmed, MissedForget: m.MissedForget, FleetCluster: m.FleetCluster}
-	if m.Primary.Host != "" {
-		r.Primary = new(newCopyRecord(m.Primary))
-	}
 	if m.Unsettled.Timeline != 0 {
 		promotion := promotionRecord(m.Unsettled)
 		r.Promotion = &promotion
@@ -60,9 +56,6 @@ func newMemoryRecord(m election.Memory) memoryRecord {
 // memory turns the record back. floorHost is the file's key "host".
 func (r memoryRecord) memory(floorHost role.Host) election.Memory {
 	m := election.Memory{FloorHost: floorHost, Unconfirmed: r.Unconfirmed, MissedForget: r.MissedForget, FleetCluster: r.FleetCluster}
-	if r.Primary != nil {
-		m.Primary = r.Primary.copy()
-	}
 	if r.Promotion != nil {
 		m.Unsettled = election.UnsettledPromotion(*r.Promotion)
 	}

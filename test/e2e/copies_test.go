@@ -77,9 +77,9 @@ func TestCloneIsUpFirst(t *testing.T) {
 	await(t, "the state file has the commits", func() bool {
 		g.writes(primary)
 		var state struct {
-			Position string `json:"primary_position"`
+			Position string `json:"position"`
 		}
-		err := json.Unmarshal(g.stateText(), &state)
+		err := json.Unmarshal(g.stateText(".primary"), &state)
 		return err == nil && state.Position != "" && g.holds(primary, state.Position+" >= "+end)
 	})
 	g.pooler.end(t)

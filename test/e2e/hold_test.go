@@ -33,18 +33,18 @@ func (g *group) holdsWrites(old, candidate *pgcluster.Node) {
 	}
 }
 
-// stateText is the content of the state file, and nil while there is none.
-func (g *group) stateText() []byte {
+// stateText is the content of the state file, or of the one beside it with a suffix. It is nil while there is none.
+func (g *group) stateText(suffix string) []byte {
 	_, quoted, _ := strings.Cut(g.settings.shard, `state_file = "`)
 	path, _, _ := strings.Cut(quoted, `"`)
-	text, _ := os.ReadFile(path)
+	text, _ := os.ReadFile(path + suffix)
 	return text
 }
 
 // restartPooler ends Fencepost once its state file has a text, and starts it again.
 func (g *group) restartPooler(stateHas string) {
 	g.t.Helper()
-	await(g.t, "the state file has "+stateHas, func() bool { return strings.Contains(string(g.stateText()), stateHas) })
+	await(g.t, "the state file has "+stateHas, func() bool { return strings.Contains(string(g.stateText("")), stateHas) })
 	g.pooler.end(g.t)
 	g.pooler = startPooler(g.t, g.settings)
 }
