@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"fencepost/internal/textfile"
 )
 
 // The last primary and its position are kept in a file of their own, beside the state file. Every shard has them, and the first
@@ -43,7 +45,7 @@ func writePrimary(path string, s *state) error {
 // version that has run since has rewritten only the state file, and may have had another primary.
 func readPrimary(path string, main *stateRecord) primaryRecord {
 	var r primaryRecord
-	text, err := os.ReadFile(path + primarySuffix)
+	text, err := textfile.Read(path + primarySuffix)
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		return primaryRecord{}
 	}
