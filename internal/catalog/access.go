@@ -13,15 +13,15 @@ type Access uint8
 const (
 	// MayWrite is everything that is not known to be a read.
 	MayWrite Access = iota
-	// SeemsToRead is a text that shows no write, about tables or views of which the catalog is not known. A view or a policy can
-	// call a function that writes.
+	// SeemsToRead is a text that shows no write, but could hide one. Either the catalog is not known, and a view or a policy may call
+	// a function that writes. Or it calls a STABLE or IMMUTABLE function, which may have been replaced since the catalog was read.
 	SeemsToRead
 	// OnlyReads is a text that shows no write and reaches no user-defined code. It may lock rows and take advisory locks.
 	OnlyReads
 )
 
 // mayWrite are the effects of code that can write, or of which that is not known.
-const mayWrite = Replaceable | Opaque | Draws | Defines | MayDefine | Sticks
+const mayWrite = callsVolatile | Opaque | Draws | Defines | MayDefine | Sticks
 
 // withoutObjects is the catalog of an empty database: every function that is not built in is Opaque in it.
 var withoutObjects = &Catalog{reaches: []Reach{{}}}
@@ -41,14 +41,16 @@ func (c *Catalog) Access(sql []byte, current bool) Access {
 	if c == nil {
 		c, current = withoutObjects, false
 	}
-	if c.Reach(sql).Does&mayWrite != 0 {
-		return MayWrite
-	}
+	effects := c.Reach(sql).Does
 	switch {
+	case effects&mayWrite != 0:
+		return MayWrite
+	case !current && slices.ContainsFunc(found.names, callsUserFunction):
+		return MayWrite
+	case effects&Replaceable != 0:
+		return SeemsToRead
 	case current:
 		return OnlyReads
-	case slices.ContainsFunc(found.names, callsUserFunction):
-		return MayWrite
 	case slices.ContainsFunc(found.names, namesRelation):
 		return SeemsToRead
 	}
@@ -59,15 +61,41 @@ func callsUserFunction(n need) bool { return n.as == asFunction && n.certain }
 
 func namesRelation(n need) bool { return n.as == asRelation }
 
-// hasOnlyQueries reports whether every statement in sql begins with SELECT, WITH, VALUES, TABLE, SHOW or SET.
+// hasOnlyQueries reports whether every statement in sql is a query, an EXPLAIN of a query, SHOW, SET, or the beginning or end of a
+// transaction that begins in sql.
 func hasOnlyQueries(sql []byte) bool {
 	l := sqltext.Lex(sql)
 	beginsStatement := true
+	inTransaction := false
 	for t := l.Next(); t.Class != sqltext.End; t = l.Next() {
-		if beginsStatement && !t.Ends() && !isRead(l, t) && !l.Is(t, "show", "set") {
+		isFirstWord := beginsStatement && !t.Ends()
+		beginsStatement = t.Ends()
+		switch {
+		case !isFirstWord, isRead(l, t), l.Is(t, "show", "set"):
+		case l.Is(t, "explain") && explainsRead(l):
+		case l.Is(t, "begin", "start"):
+			inTransaction = true
+		case l.Is(t, "commit", "end", "rollback") && inTransaction:
+			// COMMIT PREPARED is no exception, because the server refuses it inside a transaction.
+			inTransaction = false
+		default:
 			return false
 		}
-		beginsStatement = t.Ends()
 	}
 	return true
+}
+
+// explainsRead reports whether the words after EXPLAIN are its options and then a query.
+func explainsRead(l sqltext.Lexer) bool {
+	t := l.Next()
+	if t.Sign == '(' && !isRead(l, t) {
+		for t.Sign != ')' && !t.Ends() {
+			t = l.Next()
+		}
+		t = l.Next()
+	}
+	for l.Is(t, "analyze", "analyse", "verbose") {
+		t = l.Next()
+	}
+	return isRead(l, t)
 }

@@ -7,11 +7,15 @@ func TestAccessWithoutACatalog(t *testing.T) {
 		OnlyReads: {
 			"SELECT 1", "SELECT pg_sleep(60)", "select pg_advisory_xact_lock(1);", "(VALUES (now()))", "/* a comment */ SELECT 1; SHOW work_mem;; SELECT 2",
 			"SET LOCAL work_mem = '1MB'; SELECT count(*) FROM generate_series(1, 10)", "SELECT 'INSERT INTO t'", "SELECT 1\x00; DELETE FROM t",
+			"BEGIN READ ONLY; SELECT pg_sleep(60); COMMIT", "EXPLAIN ANALYZE SELECT pg_sleep(60)", "EXPLAIN (SELECT 1)",
 		},
 		SeemsToRead: {
+			"START TRANSACTION; SELECT * FROM t; END", "EXPLAIN (ANALYZE, BUFFERS) SELECT * FROM t",
 			"SELECT * FROM t", "TABLE t", "SELECT n FROM s.t JOIN u USING (n) WHERE n IN (1, 2) FOR UPDATE", "WITH x AS (SELECT * FROM t) SELECT * FROM x",
 		},
 		MayWrite: {
+			"BEGIN; DELETE FROM t; COMMIT", "BEGIN; ROLLBACK; COMMIT PREPARED 'x'", "EXPLAIN (ANALYZE) EXECUTE s", "EXPLAIN ANALYZE SELECT 1 INTO t",
+			"EXPLAIN ANALYZE WITH d AS (DELETE FROM t) SELECT 1", "EXPLAIN (", "EXPLAIN ANALYZE CREATE TABLE u AS SELECT 1",
 			"INSERT INTO t VALUES (1)", "COMMIT", "CALL p()", "DO $$BEGIN END$$", "EXECUTE s", "EXPLAIN ANALYZE DELETE FROM t", "SELECT 1; DELETE FROM t",
 			"SELECT 1; COMMIT", "WITH i AS (INSERT INTO t VALUES (1)) SELECT 1", "WITH u AS (UPDATE t SET n = 1) SELECT 1", "WITH d AS (DELETE FROM t) SELECT 1",
 			"WITH x AS (SELECT 1) UPDATE t SET n = 1", "WITH x AS (SELECT 1) MERGE INTO t USING x ON true WHEN MATCHED THEN DELETE", "SELECT 1 INTO t",
@@ -24,6 +28,29 @@ func TestAccessWithoutACatalog(t *testing.T) {
 			if got := none.Access([]byte(sql), true); got != want {
 				t.Errorf("%q: %d, want %d", sql, got, want)
 			}
+		}
+	}
+}
+
+// checkAccess judges calls of a user's functions by their volatility, also where one is hidden in another or in a view.
+func checkAccess(s *server) {
+	s.exec(`CREATE TABLE t (n int);
+		CREATE FUNCTION reads() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT count(*) FROM t';
+		CREATE FUNCTION writes() RETURNS int LANGUAGE sql AS 'INSERT INTO t VALUES (1) RETURNING n';
+		CREATE FUNCTION hides() RETURNS int STABLE LANGUAGE sql AS 'SELECT writes()';
+		CREATE VIEW reading AS SELECT reads();
+		CREATE VIEW writing AS SELECT hides()`)
+	c := s.look(nil)
+	for sql, want := range map[string]Access{
+		"TABLE t":         OnlyReads,
+		"SELECT reads()":  SeemsToRead,
+		"TABLE reading":   SeemsToRead,
+		"SELECT writes()": MayWrite,
+		"SELECT hides()":  MayWrite,
+		"TABLE writing":   MayWrite,
+	} {
+		if got := c.Access([]byte(sql), true); got != want {
+			s.Errorf("%q: %d, want %d", sql, got, want)
 		}
 	}
 }

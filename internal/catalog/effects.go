@@ -38,6 +38,8 @@ const (
 	Opaque
 	// MayDefine: a function has such DDL, which it may run at every call or once a month.
 	MayDefine
+	// callsVolatile: one of the Replaceable functions is VOLATILE, so PostgreSQL lets it write. The console does not show this.
+	callsVolatile
 
 	// depends: the result may differ between sessions. It becomes Folds in an IMMUTABLE function, and never leaves the package.
 	depends

@@ -134,6 +134,9 @@ func (b *builder) function(r row) {
 			break
 		}
 		b.nodes[n].Does |= Replaceable
+		if f.volatile {
+			b.nodes[n].Does |= callsVolatile
+		}
 		if slices.ContainsFunc(r.oids(7), func(t uint32) bool { return slices.Contains(dependentTypes, t) }) {
 			b.nodes[n].Does |= depends
 		}

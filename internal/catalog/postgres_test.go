@@ -131,7 +131,7 @@ func TestOnPostgreSQL(t *testing.T) {
 			t.Run("choice", func(t *testing.T) { checkChoice(t, cluster) })
 			t.Run("classes", func(t *testing.T) { checkClasses(newDatabase(t, node, "classes")) })
 			for name, check := range map[string]func(*server){"fingerprint": checkFingerprint, "borrowed": checkBorrowed, "bodies": checkBodies,
-				"oids": checkOIDs, "contrib": checkContrib} {
+				"oids": checkOIDs, "access": checkAccess, "contrib": checkContrib} {
 				t.Run(name, func(t *testing.T) { check(newDatabase(t, node, name)) })
 			}
 		})
