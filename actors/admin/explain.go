@@ -241,7 +241,8 @@ func (e *explanation) advise(q queue) {
 		e.say("If this lasts, check the load of %s and the network to it.", e.View.Elected)
 	}
 	awaitsPromotion := !serves && e.withheld == "" && e.Held.Candidate == ""
-	if best := furthestAhead(e.Row); best != "" && awaitsPromotion && (e.View.Elected == "" || e.State != health.Healthy) {
+	lacksPrimary := e.View.Elected == "" || e.State != health.Healthy
+	if best := furthestAhead(e.Row); best != "" && awaitsPromotion && lacksPrimary {
 		e.say("%s", best)
 	}
 	for i := range e.Hosts {

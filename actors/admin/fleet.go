@@ -118,9 +118,18 @@ func inLines(answers []cluster.Answer) string {
 		if result == "" {
 			result = "ok"
 		}
-		lines = append(lines, strings.TrimSpace(a.Member+" "+a.Address)+": "+result)
+		lines = append(lines, memberLine(a, result))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// memberLine puts the name of the member that has answered before a text. A process outside a fleet has no such name.
+func memberLine(a cluster.Answer, text string) string {
+	name := strings.TrimSpace(a.Member + " " + a.Address)
+	if name == "" {
+		return text
+	}
+	return name + ": " + text
 }
 
 // What a PAUSE FLEET that failed leaves.

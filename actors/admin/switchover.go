@@ -202,7 +202,7 @@ func (w *switching) late(answers []cluster.Answer) error {
 				state += "; pinned clients: " + h.pinned
 			}
 		}
-		lines = append(lines, strings.TrimSpace(a.Member+" "+a.Address+": "+state))
+		lines = append(lines, memberLine(a, state))
 	}
 	return pgerr.ConsoleError(why).WithDetail(strings.Join(lines, "\n"))
 }

@@ -79,7 +79,8 @@ func newLink(t backend.Target, login *backend.Login) (*link, error) {
 func (l *link) ask(ctx context.Context, query, user string) (secret string, found bool, err error) {
 	secret, found, err = l.askOnce(ctx, query, user)
 	refusal, refused := errors.AsType[*pgconn.PgError](err)
-	if refused && refusal.Code == pgerr.InsufficientPrivilege && !l.asLogin && !l.conn.IsClosed() {
+	lacksPrivilege := refused && refusal.Code == pgerr.InsufficientPrivilege
+	if lacksPrivilege && !l.asLogin && !l.conn.IsClosed() {
 		l.asLogin = true
 		secret, found, err = l.askOnce(ctx, query, user)
 		l.asLogin = err == nil
