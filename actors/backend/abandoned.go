@@ -21,12 +21,12 @@ var errMayCommit = errors.New("its commit may wait for a synchronous standby")
 
 // HasUnansweredCommit reports whether the last holder has left a request behind that the server is working on, and that may commit.
 func (b *Backend) HasUnansweredCommit() bool {
-	return b.phase == left && b.MayCommit && b.Tracker.Outstanding() > 0
+	return b.phase == left && b.holding.abandoned.MayCommit && b.tracker.Outstanding() > 0
 }
 
 // beginCancels sends the first cancel, or begins the check before it.
 func (b *Backend) beginCancels() {
-	if b.MayCommit && b.deps.Commits != nil {
+	if b.holding.abandoned.MayCommit && b.deps.Commits != nil {
 		b.checkAbandoned(firstCancelRetry) // most requests end sooner than a check would
 		return
 	}
@@ -41,7 +41,7 @@ func (b *Backend) cancelDue() {
 	switch {
 	case b.leases.InFlight() > 0 || b.check != nil:
 		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
-	case b.MayCommit:
+	case b.holding.abandoned.MayCommit:
 		b.checkAbandoned(0)
 	default:
 		b.cancelAbandoned()
@@ -61,13 +61,13 @@ func (c *cleanup) cancelsExpired(now time.Time) bool {
 // closing our socket alone would not end the statement.
 func (b *Backend) cancelAbandoned() {
 	if b.clean.cancelsExpired(b.loop.Now()) {
-		b.startCancel(nil, nil)
+		b.startCancel(canceller{isOurs: true})
 		b.endUnclean(errNotAtRest)
 		return
 	}
 	b.loop.SetTimer(&b.nextCancel, b.clean.wait)
 	b.clean.wait *= 2
-	b.startCancel(nil, nil)
+	b.startCancel(canceller{isOurs: true})
 }
 
 // hurry carries out a Hurry.
@@ -81,13 +81,13 @@ func (b *Backend) hurry() {
 
 // drainsRequest reports whether a cleaning waits for a request of the last holder.
 func (b *Backend) drainsRequest() bool {
-	return b.phase == cleaning && b.clean.step == draining && b.Tracker.Outstanding() > 0
+	return b.phase == cleaning && b.clean.step == draining && b.tracker.Outstanding() > 0
 }
 
 func (b *Backend) checkAbandoned(after time.Duration) {
-	holding := b.holding
-	b.checkBeforeCancel(b.Access, after, func(verdict cancelVerdict) {
-		if b.holding == holding && b.drainsRequest() {
+	holding := b.holdings
+	b.checkBeforeCancel(b.holding.abandoned.Access, after, func(verdict cancelVerdict) {
+		if b.holdings == holding && b.drainsRequest() {
 			b.abandonedChecked(verdict)
 		}
 	})
@@ -117,7 +117,7 @@ func (b *Backend) spare() {
 	c.deadline = time.Time{}
 	c.wait = min(max(2*c.wait, poolPatience), maxCheckPause)
 	wait := c.wait
-	if untilLimit := b.TimeLimit.Sub(b.loop.Now()); untilLimit > 0 {
+	if untilLimit := b.holding.abandoned.Deadline.Sub(b.loop.Now()); untilLimit > 0 {
 		wait = min(wait, untilLimit)
 	}
 	b.loop.SetTimer(&b.nextCancel, wait)
@@ -125,7 +125,7 @@ func (b *Backend) spare() {
 
 // pastTimeLimit reports whether the request that a client has left behind exceeds query_timeout after some more time.
 func (b *Backend) pastTimeLimit(after time.Duration) bool {
-	return !b.TimeLimit.IsZero() && !b.loop.Now().Add(after).Before(b.TimeLimit)
+	return !b.holding.abandoned.Deadline.IsZero() && !b.loop.Now().Add(after).Before(b.holding.abandoned.Deadline)
 }
 
 // leavePool gives the connection's place in the pool to other clients, because nobody knows how long the request will take. The
@@ -136,7 +136,7 @@ func (b *Backend) leavePool() {
 	}
 	b.clean.outsidePool = true
 	b.clean.discard = true
-	b.deps.Log.Info().Uint64("backend", b.ID).Str("host", b.target.Host).Uint32("server_pid", b.login.PID).
+	b.deps.Log.Info().Uint64("backend", b.id).Str("host", b.target.Host).Uint32("server_pid", b.login.PID).
 		Msg("request runs on outside the pool: its client has left, and a cancel could expose a commit that no standby has")
 	b.send(&LeftPool{Backend: b})
 }

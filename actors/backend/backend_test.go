@@ -21,7 +21,7 @@ func TestOpen(t *testing.T) {
 			if !r.b.Usable() || !r.b.Resting() {
 				t.Error("not usable after the login")
 			}
-			if r.b.Login().PID == 0 || r.deps.Names.Value(r.b.Params, "TimeZone") != "Etc/UTC" {
+			if r.b.Login().PID == 0 || r.deps.Names.Value(r.b.Params(), "TimeZone") != "Etc/UTC" {
 				t.Errorf("login %+v", r.b.Login())
 			}
 		})
@@ -84,7 +84,7 @@ func TestIdleServerTalks(t *testing.T) {
 		l.say(server(&pgproto3.ParameterStatus{Name: "TimeZone", Value: "Europe/Vienna"}))
 		r.silent(time.Second)
 		r.on(func() {
-			if got := r.deps.Names.Value(r.b.Params, "TimeZone"); got != "Europe/Vienna" || !r.b.Usable() {
+			if got := r.deps.Names.Value(r.b.Params(), "TimeZone"); got != "Europe/Vienna" || !r.b.Usable() {
 				t.Errorf("TimeZone is %q, usable: %v", got, r.b.Usable())
 			}
 		})

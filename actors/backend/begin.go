@@ -21,34 +21,35 @@ const (
 var (
 	portalBegin = slices.Concat(encode(&pgproto3.Parse{Query: "BEGIN"}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
 
-	// begins have no Sync, unlike a Query: a server that fails one skips what follows, which would otherwise commit by itself.
+	// begins use the extended protocol and have no Sync. So a server that fails one skips what follows, which would otherwise commit
+	// by itself. answers counts their command tags and CloseCompletes.
 	begins = [...]struct {
 		messages []byte
-		owed     int
+		answers  int
 	}{
 		QueryBegin:  {slices.Concat(portalBegin, encode(&pgproto3.Close{ObjectType: wire.ObjectPortal})), 2},
 		PortalBegin: {portalBegin, 1},
 	}
 )
 
-// Alone is the BEGIN as a request of its own.
-func (g Begin) Alone() []byte { return wire.AppendSync(slices.Clone(begins[g].messages)) }
+// AsRequest returns the BEGIN as a request of its own.
+func (g Begin) AsRequest() []byte { return wire.AppendSync(slices.Clone(begins[g].messages)) }
 
-// Precede has the BEGIN sent in front of request, by the rules of Backend.Precede and behind a Prelude that was given to it. From here on
-// the tracker is inside the block.
-func (g Begin) Precede(b *Backend, request []byte, told Told) {
-	if !b.prelude.unsent {
-		b.Precede(&Prelude{settings: b.Settings}, request, told)
+// PrecedeWithBegin has a BEGIN sent in front of the request, by the rules of Precede and after a Prelude that was given to it. From here
+// on the tracker is inside the transaction.
+func (b *Backend) PrecedeWithBegin(begin Begin, request []byte, clientKnows Told) {
+	if !b.prelude.isUnsent {
+		b.Precede(&Prelude{settings: b.settings}, request, clientKnows)
 	}
-	b.prelude.begin = g
-	b.Tracker.Opened()
+	b.prelude.begin = begin
+	b.tracker.Opened()
 }
 
-// Preceded is the Begin that has travelled with the last request that was given to Precede.
-func Preceded(b *Backend) Begin { return b.prelude.begin }
+// PrecedingBegin is the BEGIN that has travelled with the PrecededRequest.
+func (b *Backend) PrecedingBegin() Begin { return b.prelude.begin }
 
-// Unbegun reports whether a Begin was sent, and the server has not shown that it got beyond it. A server keeps its answers back until the
-// request ends, or it does itself: so the request has certainly not run only if there is a LastCode as well.
-func Unbegun(b *Backend) bool {
-	return b.Preceding() && b.prelude.begin != NoBegin && !b.prelude.overrun
+// BeginIsUnanswered reports whether such a BEGIN was sent, and the server has not shown that it got beyond it. A server keeps its
+// answers back until the request ends or the server does. So the request has certainly not run only if there is a LastCode as well.
+func (b *Backend) BeginIsUnanswered() bool {
+	return b.InPrelude() && b.prelude.begin != NoBegin && !b.prelude.answersWithheld
 }

@@ -55,10 +55,11 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 	}
 	// A server that hides its catalog may have triggers. One that speaks another SQL, or is older than they are, has none.
 	said, refused := errors.AsType[*pgconn.PgError](err)
+	hidesCatalog := refused && (said.Code == pgerr.InsufficientPrivilege || !pgerr.Unsupported(said.Code))
 	switch {
 	case err != nil && (!refused || c.IsClosed()):
 		return found, fmt.Errorf("settings of the login: %w", err)
-	case refused && (said.Code == pgerr.InsufficientPrivilege || !pgerr.Unsupported(said.Code)) && MajorVersion(c.ParameterStatus("server_version")) >= 17, found.origin.Triggers:
+	case hidesCatalog && MajorVersion(c.ParameterStatus("server_version")) >= 17, found.origin.Triggers:
 		found.triggered, err = askTriggered(ctx, c, t)
 		if err != nil {
 			return found, fmt.Errorf("what login triggers have left: %w", err)
@@ -129,18 +130,6 @@ func rowsOf(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][][]byte,
 	return rows, err
 }
 
-// begin notes how a connection has begun, whose Told is that of its login.
-func begin(b *Backend) {
-	left, names := b.login.Triggered.Settings, b.deps.Names
-	b.Began = Beginning{b.Told, left, state.Settings{}.Beside(left, names.Reported(b.Params))}
-	b.Settings, b.Initial, b.Verified = b.Began.Settings, b.Params, b.loop.Now()
-	for i, name := range names {
-		if b.Began.Sets(name) {
-			b.Initial = b.Initial.With(i, anyValue) // a reset leads somewhere else
-		}
-	}
-}
-
 // Sets reports whether login triggers have set a parameter. They run behind the startup packet, so they win over it.
 func (g Beginning) Sets(name string) bool {
 	_, ok := g.Triggered.Value(strings.ToLower(name))
@@ -162,14 +151,14 @@ func (n Names) Renewed(t Told, to Beginning, keeps func(name string) bool) Told 
 }
 
 // Outmoded reports whether a look at the catalog has shown that a login would begin in another way than b did.
-func Outmoded(b *Backend, w *watch.Watch) bool {
+func (b *Backend) Outmoded(w *watch.Watch) bool {
 	c := w.Since(b.opened)
-	if c == nil || b.compared != nil && c.LoginSettings == *b.compared {
+	if c == nil || b.verifiedWith != nil && c.LoginSettings == *b.verifiedWith {
 		return false
 	}
 	if b.login.Origin.Differs(c.LoginSettings) {
 		return true
 	}
-	b.compared = new(c.LoginSettings)
+	b.verifiedWith = new(c.LoginSettings)
 	return false
 }

@@ -66,38 +66,51 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// startCancel takes a lease for h (nil: for the last holder, while the backend is brought to rest) and sends the
-// cancel from a goroutine, which ends with the server's close, a failure, or cancel_ack_timeout. It outlives the holder
-// and the canceller; should this actor end first, its connection does, too, and nothing can be handed on.
-func (b *Backend) startCancel(h Holder, done func()) {
-	b.unwanted = b.unwanted || h != nil
+// canceller says for whom a cancel is sent.
+type canceller struct {
+	// holder is the one whose request is meant. It is nil during a cleaning, which cancels for the last holder.
+	holder Holder
+	// isOurs says that Fencepost has decided to cancel, and not the client.
+	isOurs bool
+	// done, which may be nil, is called once on the loop when nothing more will be sent for this cancel.
+	done func()
+}
+
+func (c canceller) finish() {
+	if c.done != nil {
+		c.done()
+	}
+}
+
+// startCancel takes a cancel lease and sends the cancel from a goroutine, which ends with the server's close, with a failure, or after
+// cancel_ack_timeout. It outlives the holder and the canceller. Should this actor end first, its connection ends too, so there is
+// nothing that could be handed on.
+func (b *Backend) startCancel(c canceller) {
+	if c.holder != nil {
+		b.holding.wantsCancel = true
+	}
 	if b.login == nil || len(b.login.Secret) == 0 { // a server that gave no key cannot be asked
 		b.send(&CancelEnded{Outcome: cancellease.NotSent})
-		if done != nil {
-			done()
-		}
+		c.finish()
 		return
 	}
 	b.leaseID++
-	holding := b.holding
-	if b.phase == gone || b.phase == dialling || h != nil && b.holder != h {
-		holding = 0
+	take := cancellease.Take{ID: b.leaseID, Holder: b.holdings}
+	holderHasLeft := c.holder != nil && b.holding.holder != c.holder
+	if holderHasLeft || b.phase == gone || b.phase == dialling {
+		take.Holder = 0
 	}
-	id := b.leaseID
-	for _, e := range b.leases.Step(b.loop.Now(), cancellease.Take{ID: id, Holder: holding}) {
-		switch e.Kind {
-		case cancellease.Send:
-			b.sendCancel(id, done)
-		default:
+	for _, effect := range b.leases.Step(b.loop.Now(), take) {
+		if effect.Kind == cancellease.Send {
+			b.sendCancel(take.ID, c)
+		} else {
 			b.send(&CancelEnded{Outcome: cancellease.Dropped})
-			if done != nil {
-				done()
-			}
+			c.finish()
 		}
 	}
 }
 
-func (b *Backend) sendCancel(id uint64, done func()) {
+func (b *Backend) sendCancel(id uint64, c canceller) {
 	if b.conn != nil {
 		b.conn.Push() // a server ignores a cancel that overtakes its query
 	}
@@ -107,9 +120,9 @@ func (b *Backend) sendCancel(id uint64, done func()) {
 	}
 	key, limit := wire.CancelKey{PID: b.login.PID, Secret: b.login.Secret}, b.deps.CancelLimit()
 	b.deps.Cancels.Add(1)
-	traced := traceCancel(b)
+	traced := b.traceCancel()
 	arrived := func() {}
-	if b.deps.Commits != nil && (b.phase == cleaning || b.Interrupting) {
+	if b.deps.Commits != nil && c.isOurs {
 		arrived = b.deps.Commits.Cancelling(b.target.Host, b.login.PID)
 	}
 	go func() {
@@ -119,9 +132,7 @@ func (b *Backend) sendCancel(id uint64, done func()) {
 		b.deps.Cancels.Add(-1)
 		b.loop.Post(func() {
 			b.mb.Run(func() {
-				if done != nil {
-					defer done() // also if what follows fails: the canceller waits for it
-				}
+				defer c.finish() // also if what follows fails: the canceller waits for it
 				b.cancelEnded(id, r)
 			})
 		})
@@ -129,29 +140,36 @@ func (b *Backend) sendCancel(id uint64, done func()) {
 }
 
 // traceCancel begins the span of a cancel; the result ends it, on any goroutine.
-func traceCancel(b *Backend) func(CancelResult) {
+func (b *Backend) traceCancel() func(CancelResult) {
 	t := b.deps.Tracer
 	if !t.Admits() {
 		return func(CancelResult) {}
 	}
 	s := tracing.Span{Name: "cancel", Start: time.Now(), Attributes: tracing.Attributes{
 		"db.namespace": b.target.Database, "user.name": b.target.User, "fencepost.host": b.target.Host}}
-	if request, kept := b.Journal.Request(); kept {
-		s.Parent = tracing.Parent(request)
-	}
+	s.Parent = b.traceParent()
 	return func(r CancelResult) {
-		if s.End = time.Now(); r.Err != nil {
+		s.End = time.Now()
+		if r.Err != nil {
 			s.Error = r.Err.Error()
 		}
 		t.Send(s)
 	}
 }
 
+// traceParent is the trace that a comment in the unanswered request names.
+func (b *Backend) traceParent() tracing.Context {
+	if b.holding.lease == nil {
+		return b.holding.trace
+	}
+	return tracing.Parent(b.holding.lease.UnansweredRequest())
+}
+
 func (b *Backend) cancelEnded(id uint64, r CancelResult) {
 	var ev cancellease.Event = cancellease.Closed{ID: id}
 	if r.Err != nil {
 		ev = cancellease.Failed{ID: id, Sent: r.Sent, Timeout: r.Timeout}
-		b.deps.Log.Warn().Err(r.Err).Uint64("backend", b.ID).Str("host", b.target.Host).Bool("sent", r.Sent).Msg("cancel request failed")
+		b.deps.Log.Warn().Err(r.Err).Uint64("backend", b.id).Str("host", b.target.Host).Bool("sent", r.Sent).Msg("cancel request failed")
 	}
 	for _, e := range b.leases.Step(b.loop.Now(), ev) {
 		if e.Kind == cancellease.End {

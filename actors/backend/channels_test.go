@@ -27,9 +27,9 @@ func TestListeningHolderGetsReadyWhole(t *testing.T) {
 		r.open()
 		c := &chunks{holder: r.hold()}
 		r.on(func() {
-			r.b.Release()
-			r.b.Serve(c)
-			r.b.Listens = true
+			r.b.Release(backend.Leftovers{})
+			r.b.Serve(c, nil)
+			r.b.NoteListening()
 		})
 		c.send(&pgproto3.Query{String: "LISTEN a"})
 		want := slices.Concat(wire.AppendCommandComplete(nil, "LISTEN"), server(atRest))

@@ -52,17 +52,17 @@ func (b *Backend) startCleaning(m *Clean) {
 	b.phase = cleaning
 	b.clean = cleanup{step: draining, reset: m.Reset, limit: m.Limit, discard: m.Discard}
 	if m.Reset == "" {
-		b.clean.reset = leftovers(b)
+		b.clean.reset = b.leftoversSQL()
 	}
 	if m.Shared {
-		b.Soiled = b.Soiled || b.Settings != state.Settings{} // else Settings would be wrong behind a query that resets some
-		if first := leftovers(b); first != "" {
+		b.needsReset = b.needsReset || b.settings != state.Settings{} // else Settings would be wrong behind a query that resets some
+		if first := b.leftoversSQL(); first != "" {
 			b.clean.reset, b.clean.then = first, m.Reset
 		}
 	}
-	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && (!m.Patient || b.unwanted)
+	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && (!m.Patient || b.holding.wantsCancel)
 	switch {
-	case b.Tracker.Outstanding() == 0:
+	case b.tracker.Outstanding() == 0:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)
 	case b.clean.cancels:
 		b.beginCancels()
@@ -73,19 +73,19 @@ func (b *Backend) startCleaning(m *Clean) {
 
 const unlisten = "UNLISTEN *"
 
-// leftovers is the SQL that removes what the last holder has left in transaction or statement mode.
-func leftovers(b *Backend) string {
+// leftoversSQL is the SQL that removes what the last holder has left in transaction or statement mode.
+func (b *Backend) leftoversSQL() string {
 	var reset []string
-	if b.Soiled {
+	if b.needsReset {
 		reset = append(reset, state.Reset)
 	}
-	if b.Statements.SQLNames() {
+	if b.statements.SQLNames() {
 		reset = append(reset, "DEALLOCATE ALL") // only a client's EXECUTE knows these names, and the next client's must not
 	}
 	if len(reset) > 0 {
 		reset = append([]string{ownsql.ReadCommitted}, reset...)
 	}
-	if b.Listens {
+	if b.listens {
 		reset = append(reset, unlisten)
 	}
 	return strings.Join(reset, ";")
@@ -96,17 +96,17 @@ func leftovers(b *Backend) string {
 // connection ends, rolls back.
 func (b *Backend) endRequests() {
 	var out []byte
-	if b.Tracker.CopyingIn() {
+	if b.tracker.CopyingIn() {
 		out = wire.AppendCopyFail(out, "the client has disconnected")
-		b.Tracker.Sent(wire.MsgCopyFail)
+		b.tracker.Sent(wire.MsgCopyFail)
 	}
-	if b.Tracker.NeedsSync() {
-		if !b.Tracker.Skipping() {
+	if b.tracker.NeedsSync() {
+		if !b.tracker.Skipping() {
 			out = append(out, failing...)
-			b.Tracker.Sent(wire.MsgParse)
+			b.tracker.Sent(wire.MsgParse)
 		}
 		out = wire.AppendSync(out)
-		b.Tracker.Sent(wire.MsgSync)
+		b.tracker.Sent(wire.MsgSync)
 	}
 	if len(out) > 0 {
 		b.conn.Write(out)
@@ -148,11 +148,11 @@ func (b *Backend) cleanProgress(seen Seen) {
 }
 
 func (b *Backend) cleanNext() {
-	if b.Tracker.Pinned() {
+	if b.tracker.Pinned() {
 		b.end(true, errors.New("the server's outstanding answers are unknown"))
 		return
 	}
-	if !b.Tracker.AtRest() {
+	if !b.tracker.AtRest() {
 		return
 	}
 	b.loop.StopTimer(&b.nextCancel)
@@ -169,10 +169,10 @@ func (b *Backend) cleanNext() {
 		b.end(true, errors.New("a cancel may still arrive for it"))
 	case b.leases.InFlight() > 0:
 		// A cancel on its way must hit neither the next holder nor the statements below: cancelEnded goes on.
-	case b.Tracker.Status() != wire.TxIdle && b.clean.step == draining:
+	case b.tracker.Status() != wire.TxIdle && b.clean.step == draining:
 		b.clean.step = rollingBack
 		b.request("ROLLBACK")
-	case b.Tracker.Status() != wire.TxIdle:
+	case b.tracker.Status() != wire.TxIdle:
 		b.end(true, errors.New("the transaction could not be ended"))
 	case b.clean.reset != "" && b.clean.reset != unlisten && b.login.Triggered.Fragile:
 		b.mayTerminate = true
@@ -185,18 +185,18 @@ func (b *Backend) cleanNext() {
 		b.clean.then = ""
 	default:
 		b.loop.StopTimer(&b.cleanLimit)
-		resetBy(b, b.clean.reset)
-		b.clean, b.Soiled, b.Listens = cleanup{}, false, false
-		b.rest()
+		b.noteReset(b.clean.reset)
+		b.clean, b.needsReset, b.listens = cleanup{}, false, false
+		b.becomeIdle()
 		b.idleSince = b.loop.Now()
 		b.send(&Cleaned{Backend: b})
 	}
 }
 
 func (b *Backend) request(sql string) {
-	prepareDiscard(b, sql)
+	b.prepareDiscard(sql)
 	b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
-	b.Tracker.Sent(wire.MsgQuery)
+	b.tracker.Sent(wire.MsgQuery)
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 
@@ -213,6 +213,6 @@ func (b *Backend) cleanTooLong() {
 // endUnclean closes a connection that could not be brought to rest. That is no loss, which would speak against the host: a
 // client's leftovers alone can cause it.
 func (b *Backend) endUnclean(why error) {
-	b.deps.Log.Info().Uint64("backend", b.ID).Str("host", b.target.Host).AnErr("cause", why).Msg("server connection closed: it could not be cleaned")
+	b.deps.Log.Info().Uint64("backend", b.id).Str("host", b.target.Host).AnErr("cause", why).Msg("server connection closed: it could not be cleaned")
 	b.end(true, why)
 }

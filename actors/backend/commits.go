@@ -172,7 +172,7 @@ func (b *Backend) finishCheck(finished *runningCheck, verdict cancelVerdict, err
 	}
 	b.dropCheck()
 	if err != nil {
-		b.deps.Log.Warn().Err(err).Uint64("backend", b.ID).Str("host", b.target.Host).Msg("cannot ask the server whether a statement commits")
+		b.deps.Log.Warn().Err(err).Uint64("backend", b.id).Str("host", b.target.Host).Msg("cannot ask the server whether a statement commits")
 	}
 	return verdict
 }
@@ -198,7 +198,7 @@ func (b *Backend) checkTarget() Target {
 
 // standbysNamed reports whether synchronous_standby_names was set at the last probe or, for a host that is not probed, at the login.
 func (b *Backend) standbysNamed() bool {
-	if Unelected(b) && b.target.HostState() == SeenAsStandby {
+	if b.Unelected() && b.target.HostState() == SeenAsStandby {
 		return false // nothing commits there
 	}
 	if b.target.Synchronous != nil {

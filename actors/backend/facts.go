@@ -3,7 +3,34 @@ package backend
 import (
 	"net/netip"
 	"time"
+
+	"fencepost/actors/backend/prepared"
+	"fencepost/actors/backend/session"
 )
+
+// ID names the connection in the log and the console.
+func (b *Backend) ID() uint64 { return b.id }
+
+// Owner is the lane's record of the backend.
+func (b *Backend) Owner() any { return b.owner }
+
+// Tracker knows which answers the server owes. The holder tells it of every message that it sends.
+func (b *Backend) Tracker() *session.Tracker { return &b.tracker }
+
+// Statements are those that are prepared on the server under Fencepost's names. The holder tells them of every message about one.
+func (b *Backend) Statements() *prepared.Cache { return &b.statements }
+
+// AllowWrites is called by the lane. It says whether the server is the elected primary for the present or next holder.
+func (b *Backend) AllowWrites(allowed bool) { b.writes = allowed }
+
+// Writes returns what AllowWrites was given.
+func (b *Backend) Writes() bool { return b.writes }
+
+// Garbled reports whether the connection has ended with a protocol violation or a panic, so that its tracker cannot be trusted.
+func (b *Backend) Garbled() bool { return b.garbled }
+
+// Silent reports whether the connection was closed because its server, a standby, has stopped answering.
+func (b *Backend) Silent() bool { return b.silent }
 
 // Cancelling is the number of cancels on their way. Until there is none the backend must be cleaned before it is granted.
 func (b *Backend) Cancelling() int { return b.leases.InFlight() }
@@ -20,7 +47,7 @@ func (b *Backend) LastCode() string { return b.lastCode }
 // Farewell reports whether the server has sent a FATAL error: its client, to whom it went, need not be told of the end. A
 // warning tells a client nothing that it acts on: a server in an immediate shutdown, or one that stops waiting for a
 // synchronous standby, sends no more than that.
-func (b *Backend) Farewell() bool { return b.farewell }
+func (b *Backend) Farewell() bool { return b.saidFatal }
 
 // Login is what the server said at login; nil before. Not to be changed.
 func (b *Backend) Login() *Login { return b.login }

@@ -37,15 +37,15 @@ func (b *Backend) startFence(m *Fence) {
 	}
 	b.phase = fencing
 	b.fence = &fence{id: m.ID, check: m.Check, brief: m.Brief && b.proof != nil, asked: b.loop.Now()}
-	b.Tracker.Reset()
-	b.Tracker.Sent(wire.MsgQuery)
+	b.tracker.Reset()
+	b.tracker.Sent(wire.MsgQuery)
 	sql := ownsql.Prologue + cmp.Or(b.login.Query, role.IdentityQuery)
 	if m.Check {
 		sql = m.Query
 	} else if b.fence.brief {
 		sql = ownsql.Prologue + role.BriefQuery
 	}
-	b.Writes = false // of the last lease
+	b.writes = false // of the last lease
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 
@@ -117,7 +117,8 @@ func (b *Backend) fenceDone() {
 }
 
 func (b *Backend) setProof(p *Proof) {
-	if b.proof = p; p != nil {
+	b.proof = p
+	if p != nil {
 		p.Dialled = b.dialledAt
 	}
 	b.shadowed = b.shadowed || p != nil && p.BackendPID != b.login.PID

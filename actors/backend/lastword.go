@@ -8,72 +8,82 @@ import (
 	"fencepost/internal/wire"
 )
 
-// A server that ends flushes the beginning of its answer together with its last word. A holder with an open Journal gets neither, so
-// that it can still replay the request, and tells its client in its own words. Other FATAL errors concern the client's own
-// session (a time limit, a protocol violation) and are passed on.
+// A server that shuts down sends a last error or warning, together with whatever it has of its present answer. A client's session gets
+// neither. It can then still send the request to another server, or tell its client of the loss in its own words. Other FATAL errors,
+// such as a time limit or a protocol violation, concern the client's own session and are passed on.
 
-// lastWord is a server's announcement of its end.
+// lastWord is the message with which a server announces its end.
 type lastWord struct {
-	code    string // "" if there is none
-	at      int
-	certain bool // an error. A warning, which a crash sends, may be a client's own RAISE
-	behind  bool // a ReadyForQuery comes before it
+	code string
+	// position is where the message begins in its chunk.
+	position int
+	// isCertain is set for an error. A warning, which is what a crash sends, may also be a client's own RAISE.
+	isCertain bool
+	// followsReady is set if a ReadyForQuery comes before it in the chunk.
+	followsReady bool
 }
 
-// findLastWord looks ahead in a chunk. A warning counts only if it is the first one and ends the chunk. diverted: a conflict with recovery is
-// the server's own affair too, since the client has not asked for a standby.
-func findLastWord(sc wire.Scanner, p []byte, diverted bool) (w lastWord) {
-	warned := false
-	for w.at < len(p) {
-		boundary := sc.AtBoundary()
-		m, n, err := sc.Next(p[w.at:])
+// findLastWord looks ahead in a chunk, with a copy of the connection's scanner. A warning counts only if it is the first one and ends
+// the chunk. If a standby stands in for the primary, a conflict with recovery counts too, since the client has not asked for a standby.
+func findLastWord(scanner wire.Scanner, p []byte, standsIn bool) (lastWord, bool) {
+	followsReady := false
+	sawShutdownCode := false
+	for position := 0; position < len(p); {
+		beginsHere := scanner.AtBoundary()
+		m, n, err := scanner.Next(p[position:])
 		if err != nil {
-			break
+			break // the real scanner finds the same error
 		}
-		w.behind = w.behind || m.Type == wire.MsgReadyForQuery
-		if boundary && m.Last && (m.Type == wire.MsgErrorResponse || m.Type == wire.MsgNoticeResponse) {
-			f, _ := wire.ErrorFields(m.Body)
-			code, severity := string(f.Code), string(f.Severity)
-			ends := code == pgerr.AdminShutdown || code == pgerr.CrashShutdown
-			w.certain = (ends || diverted && code == pgerr.SerializationFailure) && severity == pgerr.SeverityFatal || severity == "PANIC"
-			if w.certain || ends && severity == "WARNING" && !warned && w.at+n == len(p) {
-				w.code = code
-				return w
+		followsReady = followsReady || m.Type == wire.MsgReadyForQuery
+		hasFields := m.Type == wire.MsgErrorResponse || m.Type == wire.MsgNoticeResponse
+		if hasFields && beginsHere && m.Last {
+			fields, _ := wire.ErrorFields(m.Body)
+			code, severity := string(fields.Code), string(fields.Severity)
+			isShutdown := announcesShutdown(code)
+			isConflict := standsIn && code == pgerr.SerializationFailure
+			isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && (isShutdown || isConflict)
+			isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode
+			if isCertain || isFirstWarning && position+n == len(p) {
+				return lastWord{code: code, position: position, isCertain: isCertain, followsReady: followsReady}, code != ""
 			}
-			warned = warned || ends
+			sawShutdownCode = sawShutdownCode || isShutdown
 		}
-		w.at += n
+		position += n
 	}
-	return lastWord{}
+	return lastWord{}, false
 }
 
-// withhold delivers a chunk without its last word, and without the beginning of an answer that the client has nothing of.
-func withhold(b *Backend, p []byte, w lastWord) {
-	if b.prelude.overrun = b.prelude.overrun || w.at > 0; w.behind || b.Journal.Forwarded {
-		deliver(b, p[:w.at])
-		p = p[w.at:]
+// withholdLastWord delivers a chunk without its last word. It also withholds the beginning of an answer that the client has nothing of yet.
+func (b *Backend) withholdLastWord(p []byte, word lastWord) {
+	if word.position > 0 {
+		b.prelude.answersWithheld = true
 	}
-	switch {
-	case b.phase != held:
-		deliver(b, p)
-	case w.certain:
-		b.lastCode = w.code
-		b.end(false, fmt.Errorf("the server ended the connection: %s", w.code))
-	default: // the end of the connection follows, or more bytes, with which these are delivered
-		b.lastCode = w.code
-		b.hint(w.code)
-		b.conn.Stash(p)
+	if word.followsReady || b.holding.lease.AnswerHasBegun() {
+		b.deliver(p[:word.position])
+		p = p[word.position:]
 	}
+	if b.phase != held { // the holder has its answer and has left
+		b.deliver(p)
+		return
+	}
+	b.lastCode = word.code
+	if word.isCertain {
+		b.end(false, fmt.Errorf("the server ended the connection: %s", word.code))
+		return
+	}
+	// Either the end of the connection follows, or more bytes, with which these are then delivered.
+	b.hint(word.code)
+	b.conn.Stash(p)
 }
 
-// errorInPieces reports whether the ErrorResponse that p may begin with must wait for its end: it may be the last word.
-func errorInPieces(b *Backend, p []byte) bool {
-	if b.phase != held || !b.Journal.Open || !b.scanner.AtBoundary() {
+// awaitsRestOfError reports whether p begins with an incomplete ErrorResponse that may turn out to be the last word.
+func (b *Backend) awaitsRestOfError(p []byte) bool {
+	if p[0] != wire.MsgErrorResponse || b.holding.lease == nil {
 		return false
 	}
 	if len(p) < wire.HeaderSize {
 		return true
 	}
 	size := binary.BigEndian.Uint32(p[1:])
-	return size <= maxCarry && len(p) <= int(size)
+	return size <= maxReadBody && len(p) <= int(size)
 }

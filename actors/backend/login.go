@@ -163,7 +163,14 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 	if err != nil {
 		return nil, err
 	}
+	inspected := false
+	defer func() {
+		if !inspected { // the analysis of the database's functions has panicked
+			c.Close(ctx)
+		}
+	}()
 	found, err := inspectLogin(ctx, c, t)
+	inspected = true
 	if err != nil {
 		c.Close(ctx)
 		return nil, err

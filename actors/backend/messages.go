@@ -3,6 +3,8 @@ package backend
 import (
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
+
 	"fencepost/actors/backend/cancellease"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
@@ -49,13 +51,26 @@ type (
 	Cancel struct {
 		Holder Holder
 		Done   func()
-		// MayCommit: the cancel is our own, for requests that may commit. If it could end a wait for a synchronous standby, none is sent,
-		// and Spared is called before Done. Otherwise a success that follows is kept from the holder (Seen.Doubted).
+	}
+	// Interrupt is a Cancel of Fencepost's own, for query_timeout. It is answered by one Interrupted to ReplyTo, unless the connection
+	// is lost before.
+	Interrupt struct {
+		Holder  Holder
+		ReplyTo *actor.PID
+		Lease   uint64 // comes back in the answer
+		// MayCommit says that the unanswered requests may commit, and Access whether they can write. No cancel is sent if it could
+		// end a wait for a synchronous standby. If one is sent, a success that follows is kept from the holder (Seen.SuccessWithheld).
 		MayCommit bool
-		Access    catalog.Access // whether those requests can write
-		Spared    func()
+		Access    catalog.Access
 	}
 )
+
+// Interrupted is the one message from a backend to its holder. It says that nothing more will be sent for an Interrupt.
+type Interrupted struct {
+	Lease uint64
+	// Spared says that no cancel was sent because the request may be committing.
+	Spared bool
+}
 
 // Messages from a backend to its lane. Epoch is that of the view under which the backend was opened.
 type (

@@ -228,7 +228,7 @@ func (n Names) Tell(was, is Told) (out []byte) {
 	return out
 }
 
-// reading remembers the last result of Names.Reading, which each Bind of a named statement needs.
+// reading remembers the last result of Backend.Reading, which each Bind of a named statement needs.
 type reading struct {
 	params   Params
 	settings state.Settings
@@ -236,17 +236,17 @@ type reading struct {
 }
 
 // Reading joins the values that b has of the settings in sqltext.Interpreting.
-func (n Names) Reading(b *Backend) string {
-	params, settings := b.Params, b.Settings
-	if b.Preceded() > 0 {
-		params, settings = b.prelude.told.Params, b.prelude.settings
+func (b *Backend) Reading() string {
+	params, settings := b.told.Params, b.settings
+	if b.HasPrelude() {
+		params, settings = b.prelude.clientKnows.Params, b.prelude.settings
 	}
 	if b.reading.params != params || b.reading.settings != settings {
 		var all strings.Builder
 		values := params.Values()
 		for _, name := range sqltext.Interpreting {
 			value, ok := settings.Value(name)
-			if i := n.Index(name); !ok && i >= 0 && values[i] != Unknown {
+			if i := b.deps.Names.Index(name); !ok && i >= 0 && values[i] != Unknown {
 				value = values[i]
 			}
 			all.WriteString(value)

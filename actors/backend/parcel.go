@@ -8,7 +8,6 @@ import (
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/replay"
 )
 
 // Parcel is an idle server connection between two event loops, with its proof, settings and statements. Its owner calls Open or
@@ -22,7 +21,7 @@ type Parcel struct {
 
 // Pack takes the connection of an idle backend off its loop. It returns nil and changes nothing if a cancel may still reach the
 // connection, or the server has sent anything. After a success the backend sends no Lost.
-func Pack(b *Backend) *Parcel {
+func (b *Backend) Pack() *Parcel {
 	if !b.Resting() || !b.leases.MayBeHandedOn() || !b.conn.Quiet() {
 		return nil
 	}
@@ -30,11 +29,11 @@ func Pack(b *Backend) *Parcel {
 	if err != nil {
 		return nil
 	}
-	unuse(b)
-	b.Statements.Pack()
+	b.endUse()
+	b.statements.Pack()
 	next := new(*b)
-	next.Statements.Tracker, next.leases, next.conn = &next.Tracker, b.deps.Leases(), nil
-	b.phase, b.conn, b.Statements, b.Journal = gone, nil, prepared.Cache{}, replay.Journal{}
+	next.statements.Tracker, next.leases, next.conn = &next.tracker, b.deps.Leases(), nil
+	b.phase, b.conn, b.statements = gone, nil, prepared.Cache{}
 	return &Parcel{next, socket}
 }
 
@@ -57,7 +56,7 @@ type Home struct {
 // Open puts the connection on its new loop, where it may be granted at once. After an error it is closed.
 func (p *Parcel) Open(h Home) (err error) {
 	b := p.Backend
-	b.system, b.loop, b.mb, b.lane, b.self, b.Owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
+	b.system, b.loop, b.mb, b.lane, b.self, b.owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
 	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
 	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
 	b.bindTimers()

@@ -10,137 +10,171 @@ import (
 	"fencepost/internal/wire"
 )
 
-// Prelude is a transaction of ours that travels in front of a client's request, in the same write; immutable. It has no Sync, so a server
-// that fails it skips the request, and it has committed before the request begins (docs/decisions/0040-preludes.md).
+// Prelude is a transaction of Fencepost's own that gives a connection a client's settings. It travels in front of the client's
+// request, in the same write, and so costs no round trip. It has no Sync, so a server that fails it skips the request too. It has
+// committed before the request begins (docs/decisions/0040-preludes.md). A Prelude is immutable.
 type Prelude struct {
 	messages   []byte
 	statements int
-	settings   state.Settings // the connection's, behind it
-	removes    Leftovers
+	// settings are the connection's after the prelude, and removes is the residue that is gone by then.
+	settings state.Settings
+	removes  Residue
 }
 
-// NewPrelude makes one of statements that lead to settings and remove leftovers.
-func NewPrelude(statements []string, settings state.Settings, removes Leftovers) *Prelude {
-	p := &Prelude{statements: len(statements) + 2, settings: settings, removes: removes}
+// NewPrelude makes a prelude of statements that lead to the given settings and remove some residue.
+func NewPrelude(statements []string, settings state.Settings, removes Residue) *Prelude {
 	// The last client's defaults still hold, and under SERIALIZABLE, READ ONLY, DEFERRABLE a SELECT waits for other transactions.
-	for _, sql := range slices.Concat([]string{"BEGIN ISOLATION LEVEL READ COMMITTED"}, statements, []string{"COMMIT"}) {
+	statements = slices.Concat([]string{"BEGIN ISOLATION LEVEL READ COMMITTED"}, statements, []string{"COMMIT"})
+	p := &Prelude{statements: len(statements), settings: settings, removes: removes}
+	for _, sql := range statements {
 		p.messages = slices.Concat(p.messages, encode(&pgproto3.Parse{Query: sql}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
 	}
 	return p
 }
 
-// MaxPreceded bounds a request that travels behind a Prelude.
+// MaxPreceded bounds a request that travels after a Prelude.
 const MaxPreceded = 32 << 10
 
-// preceding is a Prelude on its way.
-type preceding struct {
+// runningPrelude is a Prelude from Precede until the server has answered the request after it.
+type runningPrelude struct {
 	Prelude
-	begin   Begin // behind it
-	overrun bool  // answers came with the server's last word
-	unsent  bool
-	owed    int    // command tags, and the answer to a Close
-	request []byte // the client's own words, in case the server skips them
-	out     []byte
+	// begin is the client's deferred BEGIN, if that travels between the prelude and the request.
+	begin Begin
+	// request is a copy of the client's request, in case the server skips it.
+	request []byte
+	out     []byte // memory for the write
 
-	// Servers report parameters in front of ReadyForQuery, whoever has changed them, and only if they differ from the last report. So
-	// until then no report passes, and the client is told what differs from what it was told before.
-	muted   bool
-	told    Told
-	scanner wire.Scanner
-	hidden  bool // the present message
+	isUnsent bool
+	// answersOwed counts the command tags and CloseCompletes that the server still owes for the prelude and the BEGIN.
+	answersOwed int
+	// answersWithheld is set if answers came with the server's last word, and were never counted.
+	answersWithheld bool
+
+	// A server reports parameters just before ReadyForQuery, whoever has changed them, and only if they differ from its last report.
+	// So while mutesReports is set no report passes. The client is then told what differs from clientKnows.
+	mutesReports bool
+	clientKnows  Told
+	scanner      wire.Scanner
+	inReport     bool // the scanner is inside a report
 }
 
-// Precede has p sent in front of the next Write, which must be all or the beginning of request. The server is at rest. Nothing more may
-// be written while it is Preceding.
-func (b *Backend) Precede(p *Prelude, request []byte, told Told) {
-	b.prelude = preceding{Prelude: *p, unsent: true, request: append(b.prelude.request[:0], request...), out: b.prelude.out, told: told}
-}
-
-// Preceded is the length of the request that was given to Precede, until the server has answered it; else 0.
-func (b *Backend) Preceded() int {
-	if !b.prelude.unsent && !b.prelude.muted {
-		return 0
+// Precede has p sent in front of the next Write, which must be all of the request or its beginning. The server must have answered
+// everything. Nothing more may be written while the backend is InPrelude. clientKnows are the parameters as the client has heard them.
+func (b *Backend) Precede(p *Prelude, request []byte, clientKnows Told) {
+	b.prelude = runningPrelude{
+		Prelude:     *p,
+		request:     append(b.prelude.request[:0], request...),
+		out:         b.prelude.out,
+		isUnsent:    true,
+		clientKnows: clientKnows,
 	}
-	return len(b.prelude.request)
 }
 
-// Removing is what a prelude that is on its way removes before any request runs.
-func (b *Backend) Removing() Leftovers {
-	if b.Preceded() == 0 {
-		return 0
+// HasPrelude reports whether Precede was called and the server has not yet answered the request that was given to it.
+func (b *Backend) HasPrelude() bool { return b.prelude.isUnsent || b.prelude.mutesReports }
+
+// InPrelude reports whether the prelude was sent and the server may still fail it.
+func (b *Backend) InPrelude() bool { return b.prelude.answersOwed > 0 }
+
+// PrecededRequest is the request that was last given to Precede.
+func (b *Backend) PrecededRequest() []byte { return b.prelude.request }
+
+// ResidueForRequest is the ForeignResidue that the client's next message will find, after a prelude that is on its way.
+func (b *Backend) ResidueForRequest() Residue {
+	if b.HasPrelude() {
+		return b.foreignResidue &^ b.prelude.removes
 	}
-	return b.prelude.removes
+	return b.foreignResidue
 }
 
-// Preceding reports whether the server may still skip the request.
-func (b *Backend) Preceding() bool { return b.prelude.owed > 0 }
-
-// Skipped is the request that was given to Precede, for a holder that has Seen.Skipped.
-func (b *Backend) Skipped() []byte { return b.prelude.request }
-
-// inFront returns what is written for p.
-func (s *preceding) inFront(p []byte) []byte {
-	s.unsent, s.owed, s.muted = false, s.statements+begins[s.begin].owed, true
-	s.out = append(append(append(s.out[:0], s.messages...), begins[s.begin].messages...), p...)
-	return s.out
+// putInFrontOf returns the prelude's messages followed by p, and counts them as sent.
+func (r *runningPrelude) putInFrontOf(p []byte) []byte {
+	begin := begins[r.begin]
+	r.isUnsent = false
+	r.answersOwed = r.statements + begin.answers
+	r.mutesReports = true
+	r.out = append(r.out[:0], r.messages...)
+	r.out = append(r.out, begin.messages...)
+	r.out = append(r.out, p...)
+	return r.out
 }
 
-// preluded takes the whole message m, which answers a Prelude. It returns what the client gets for it.
-func preluded(b *Backend, m []byte, seen *Seen) (out []byte, err error) {
-	s, body := &b.prelude, m[wire.HeaderSize:]
-	switch m[0] {
+// abandon is for a holder that leaves. The answers that the server still owes are counted on.
+func (r *runningPrelude) abandon() {
+	r.isUnsent = false
+	r.mutesReports = false
+}
+
+// preludeAnswer takes a message that answers the prelude, and returns what the client gets for it.
+func (b *Backend) preludeAnswer(m wire.Message, seen *Seen) (forClient []byte, err error) {
+	prelude := &b.prelude
+	switch m.Type {
 	case wire.MsgParseComplete, wire.MsgBindComplete, wire.MsgDataRow:
 	case wire.MsgNoticeResponse:
-		return nil, b.notice(body)
+		return nil, b.notice(m.Body)
 	case wire.MsgParameterStatus:
-		b.parameterStatus(body, new(Seen))
+		b.parameterStatus(m.Body, new(Seen))
 	case wire.MsgCommandComplete, wire.MsgCloseComplete:
-		if s.owed--; s.owed == 0 {
-			b.Settings, b.Foreign = s.settings, b.Foreign&^s.removes
+		prelude.answersOwed--
+		if prelude.answersOwed == 0 {
+			b.NoteSettings(prelude.settings, prelude.removes)
 		}
 	case wire.MsgErrorResponse:
-		s.owed, s.muted = 0, false
-		if f, _ := wire.ErrorFields(body); string(f.Severity) != pgerr.SeverityError {
-			return m, b.errorResponse(body, seen)
+		prelude.answersOwed = 0
+		prelude.mutesReports = false
+		if fields, _ := wire.ErrorFields(m.Body); string(fields.Severity) != pgerr.SeverityError {
+			return m.Whole, b.errorResponse(m.Body, seen)
 		}
-		b.Statements.Skipped()
-		b.Soiled, seen.Skipped = true, true
+		b.statements.Skipped()
+		b.needsReset = true
+		seen.Skipped = true
 	default:
 		return nil, errDesync
 	}
 	return nil, nil
 }
 
-// unreported returns what the client gets of a chunk while reports are muted. It may change p.
-func unreported(b *Backend, p []byte, seen *Seen) []byte {
-	s, out := &b.prelude, p[:0]
-	seen.Params = false
-	for len(p) > 0 && s.muted {
-		if s.scanner.AtBoundary() {
-			s.hidden, s.muted = p[0] == wire.MsgParameterStatus, p[0] != wire.MsgReadyForQuery
+// withoutReports returns what the client gets of a chunk while reports are muted. It may overwrite p.
+func (b *Backend) withoutReports(p []byte, seen *Seen) []byte {
+	prelude := &b.prelude
+	out := p[:0]
+	seen.ParamsChanged = false
+	for len(p) > 0 {
+		if prelude.scanner.AtBoundary() {
+			if p[0] == wire.MsgReadyForQuery {
+				return b.endMutedReports(out, p, seen)
+			}
+			prelude.inReport = p[0] == wire.MsgParameterStatus
 		}
-		if !s.muted && b.Diverted && !b.Detour.Sets {
-			s.told.Reports = s.told.Reports.As(b.Reports, ReadOnly) // see conceals
-		}
-		if !s.muted && s.told != b.Told {
-			seen.Params = true
-			return slices.Concat(out, b.deps.Names.Tell(s.told, b.Told), p)
-		}
-		_, n, err := s.scanner.Next(p)
+		_, n, err := prelude.scanner.Next(p)
 		if err != nil {
 			break // scan has read it before and would have failed
 		}
-		if !s.hidden {
-			out = keep(out, p[:n])
+		if !prelude.inReport {
+			out = appendInPlace(out, p[:n])
 		}
 		p = p[n:]
 	}
-	seen.Boundary = seen.Boundary || s.hidden
-	return keep(out, p)
+	seen.Boundary = seen.Boundary || prelude.inReport // the client has got nothing of an incomplete report
+	return appendInPlace(out, p)
 }
 
-// keep appends p to out, of which it is a later part. What stays where it is is not written to.
-func keep(out, p []byte) []byte {
+// endMutedReports puts the reports that the client needs between out and the ReadyForQuery that rest begins with.
+func (b *Backend) endMutedReports(out, rest []byte, seen *Seen) []byte {
+	b.prelude.mutesReports = false
+	known := b.prelude.clientKnows
+	if b.hidesReadOnly() {
+		known.Reports = known.Reports.As(b.told.Reports, ReadOnly)
+	}
+	if known == b.told {
+		return appendInPlace(out, rest)
+	}
+	seen.ParamsChanged = true
+	return slices.Concat(out, b.deps.Names.Tell(known, b.told), rest)
+}
+
+// appendInPlace appends p to out, where both are parts of one buffer and p is the later one. It copies nothing if they are neighbours.
+func appendInPlace(out, p []byte) []byte {
 	if len(p) > 0 && &out[:len(out)+1][len(out)] == &p[0] {
 		return out[:len(out)+len(p)]
 	}

@@ -33,27 +33,6 @@ const (
 	ReadOnlyPrimary
 )
 
-// StandbyWrites is what the holder of an Unelected backend has found out about the statements that it sends. It starts from zero
-// with each holder.
-type StandbyWrites struct {
-	// Pending says that an unanswered request may write. The backend clears it when the server has answered everything.
-	Pending bool
-	// Unnamed describes the unnamed statement that this holder has parsed last.
-	Unnamed UnnamedStatement
-	// NamedMayWrite says that the holder has prepared a named statement that may write.
-	NamedMayWrite bool
-}
-
-// UnnamedStatement says whether the unnamed statement may write.
-type UnnamedStatement uint8
-
-// The values. UnnamedUnknown means that the present holder has not parsed one.
-const (
-	UnnamedUnknown UnnamedStatement = iota
-	UnnamedReads
-	UnnamedMayWrite
-)
-
 // promotion is what a backend knows about the promotion of its server.
 type promotion struct {
 	// outOfRecovery says that the server has shown on this connection that it is not a standby.
@@ -65,46 +44,45 @@ type promotion struct {
 }
 
 // Unelected reports whether the holder got b as a connection to a standby, and its host has not been elected since.
-func Unelected(b *Backend) bool { return !b.Writes && b.target.HostState != nil }
+func (b *Backend) Unelected() bool { return !b.writes && b.target.HostState != nil }
 
 // PromotedInVain reports whether b was closed because its server answered a possible write and was not elected.
-func PromotedInVain(b *Backend) bool { return b.promotion.notElected }
+func (b *Backend) PromotedInVain() bool { return b.promotion.notElected }
 
-// guardsWrite reports whether the server's next bytes may acknowledge a write that must not be acknowledged. The READ ONLY
-// transaction of a replay cannot write.
-func guardsWrite(b *Backend) bool {
-	return b.StandbyWrites.Pending && b.phase == held && Unelected(b) && !b.Journal.Guarded
+// guardsWrite reports whether the server's next bytes may acknowledge a write that must not be acknowledged.
+func (b *Backend) guardsWrite() bool {
+	return b.Unelected() && b.holding.lease != nil && b.holding.lease.MayHaveWritten()
 }
 
 // receiveGuarded takes a chunk of the answer to a request that may write.
-func receiveGuarded(b *Backend, p []byte) {
+func (b *Backend) receiveGuarded(p []byte) {
 	answer := previewAnswer(b.scanner, p)
-	mustWait := needsElection(b, answer)
+	mustWait := b.needsElection(answer)
 	passing := answer.undecidedAt
 	if mustWait {
 		passing = answer.firstBoundary // the client could not read an error in the middle of a message
 	}
 	if passing == len(p) {
-		receive(b, p)
+		b.receive(p)
 		return
 	}
-	deliver(b, p[:passing])
+	b.deliver(p[:passing])
 	rest := p[passing:]
-	reportMayFollow := len(rest) <= maxCarry && (answer.incomplete || b.Tracker.ReadyMayFollow())
+	reportMayFollow := len(rest) <= maxReadBody && (answer.incomplete || b.tracker.ReadyMayFollow())
 	switch {
 	case b.phase == gone:
-	case mustWait && guardsWrite(b):
-		awaitElection(b, rest)
-	case reportMayFollow && guardsWrite(b):
+	case mustWait && b.guardsWrite():
+		b.awaitElection(rest)
+	case reportMayFollow && b.guardsWrite():
 		b.conn.Stash(rest)
 	default:
-		receive(b, rest)
+		b.receive(rest)
 	}
 }
 
 // needsElection reports whether an answer comes from a server that takes writes. If that is news, it tells the lane, so that the
 // monitors check the hosts at once.
-func needsElection(b *Backend, answer answerPreview) bool {
+func (b *Backend) needsElection(answer answerPreview) bool {
 	showsPromotion := answer.showsWrite || answer.reportsPromotion
 	if showsPromotion && !b.promotion.outOfRecovery {
 		b.promotion.outOfRecovery = true
@@ -185,7 +163,7 @@ func tagShowsWrite(body []byte) bool {
 }
 
 // awaitElection leaves p and all that follows unread until the host is elected, the holder leaves, or electionWait is over.
-func awaitElection(b *Backend, p []byte) {
+func (b *Backend) awaitElection(p []byte) {
 	b.conn.Stash(p)
 	b.conn.Pause()
 	b.promotion.timer.Fire = func() {
@@ -198,8 +176,8 @@ func awaitElection(b *Backend, p []byte) {
 }
 
 // resumeIfElected lets an answer through that has waited for the election of its host.
-func resumeIfElected(b *Backend) {
-	if b.promotion.timer.Armed() && !Unelected(b) {
+func (b *Backend) resumeIfElected() {
+	if b.promotion.timer.Armed() && !b.Unelected() {
 		b.loop.StopTimer(&b.promotion.timer)
 		b.conn.Resume()
 	}

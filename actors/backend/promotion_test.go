@@ -25,6 +25,17 @@ func (c *collector) ServerData(p []byte, _ backend.Seen) { c.got = append(c.got,
 func (c *collector) ServerDrained()                      {}
 func (c *collector) ServerLost(*pgerr.Error)             { c.lost = true }
 
+// writingLease is that of a client whose requests all may write.
+type writingLease struct {
+	backend.Lease // the other questions are asked only for a read on a standby
+	backend       *backend.Backend
+}
+
+func (l writingLease) MayHaveWritten() bool { return !l.backend.Tracker().AtRest() }
+func (writingLease) AnswerHasBegun() bool   { return false }
+func (writingLease) MayChangeCatalog() bool { return false }
+func (writingLease) InOwnTransaction() bool { return false }
+
 // standbyScene is a request that may write, on a connection that was opened to a standby.
 type standbyScene struct {
 	r      *rig
@@ -38,10 +49,9 @@ func writeOnStandby(r *rig, state backend.HostState, request ...byte) standbySce
 	r.target.HostState = func() backend.HostState { return state }
 	r.open()
 	r.on(func() {
-		r.b.Serve(s.holder)
-		r.b.StandbyWrites.Pending = true
+		r.b.Serve(s.holder, writingLease{backend: r.b})
 		for _, typ := range request {
-			r.b.Tracker.Sent(typ)
+			r.b.Tracker().Sent(typ)
 		}
 	})
 	return s
@@ -88,7 +98,7 @@ func TestAnswerOfPromotedStandbyWaitsForElection(t *testing.T) {
 						t.Fatalf("split at %d: before the election the holder has %q, lost: %t", split, c.got, c.lost)
 					}
 					r.on(func() {
-						r.b.Writes = elected
+						r.b.AllowWrites(elected)
 						r.b.Proceed()
 					})
 					r.sleep(time.Minute)
@@ -139,12 +149,11 @@ func TestWhichAnswersWaitForElection(t *testing.T) {
 func TestPromotionIsRememberedForLaterHolders(t *testing.T) {
 	bubble(t, func(r *rig) {
 		s := writeOnStandby(r, backend.SeenAsStandby)
-		r.on(r.b.Release)
+		r.on(func() { r.b.Release(backend.Leftovers{}) })
 		s.answers(server(reportsPromotion))
 		r.on(func() {
-			r.b.Serve(s.holder)
-			r.b.StandbyWrites.Pending = true
-			r.b.Tracker.Sent(wire.MsgQuery)
+			r.b.Serve(s.holder, writingLease{backend: r.b})
+			r.b.Tracker().Sent(wire.MsgQuery)
 		})
 		s.answers(encoded(completed, atRest))
 		r.sleep(time.Minute)
@@ -159,7 +168,7 @@ func TestHolderLeavesWhileAnswerWaitsForElection(t *testing.T) {
 	bubble(t, func(r *rig) {
 		s := writeOnStandby(r, backend.SeenPromoted, wire.MsgQuery)
 		s.answers(encoded(completed, atRest))
-		r.on(r.b.Release)
+		r.on(func() { r.b.Release(backend.Leftovers{}) })
 		r.system.Root.Send(r.pid, &backend.Clean{Limit: time.Second, Patient: true})
 		hear[*backend.Cleaned](r)
 		r.silent(time.Minute)

@@ -201,7 +201,7 @@ func (r *rig) hold() *holder {
 		if !r.b.Usable() || !r.b.Resting() {
 			r.t.Error("the backend is not fit to be held")
 		}
-		r.b.Serve(h)
+		r.b.Serve(h, nil)
 	})
 	return h
 }
@@ -214,7 +214,7 @@ func (h *holder) send(all ...pgproto3.FrontendMessage) {
 			if err != nil {
 				h.r.t.Error(err)
 			}
-			if !h.r.b.Tracker.Sent(b[0]) {
+			if !h.r.b.Tracker().Sent(b[0]) {
 				h.r.t.Errorf("%T is refused", m)
 			}
 			h.r.b.Write(b)
@@ -259,7 +259,7 @@ func (h *holder) ask(sql string) (answer string) {
 	}
 }
 
-func (h *holder) release() { h.r.on(h.r.b.Release) }
+func (h *holder) release() { h.r.on(func() { h.r.b.Release(backend.Leftovers{}) }) }
 
 // lines is a server whose bytes the test writes itself.
 type lines struct {

@@ -46,12 +46,12 @@ func TestScreen(t *testing.T) {
 	} {
 		all := answerOf(c.sent)
 		for size := 1; size <= len(all); size++ {
-			s, got := screen{untilError: c.untilError}, []byte(nil)
+			s, got := screen{liftsAtError: c.untilError}, []byte(nil)
 			for at := 0; at < len(all); at += size {
 				got = append(got, s.pass(all[at:min(at+size, len(all))], at+size >= len(all))...)
 			}
-			if !bytes.Equal(got, answerOf(c.passed)) || s.doubted != (c.sent != c.passed) {
-				t.Fatalf("%s in pieces of %d: %q, doubted: %v; want %s", c.sent, size, got, s.doubted, c.passed)
+			if !bytes.Equal(got, answerOf(c.passed)) || s.isClosed != (c.sent != c.passed) {
+				t.Fatalf("%s in pieces of %d: %q, doubted: %v; want %s", c.sent, size, got, s.isClosed, c.passed)
 			}
 		}
 	}

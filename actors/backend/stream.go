@@ -1,19 +1,17 @@
 package backend
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"fencepost/internal/eventloop"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
-// maxCarry bounds the body of a message that is looked at whole. Longer ones are passed on unread.
-const maxCarry = 64 << 10
+// This file follows the server's bytes. They arrive in chunks that may begin and end anywhere in a message. Most of them are only
+// scanned, and go to the holder as they are. answers.go reads the few messages whose bodies matter, and edits.go deals with those that
+// the client must not get as they are.
 
 var (
 	errDesync  = errors.New("the server's answers do not match what was asked")
@@ -22,310 +20,17 @@ var (
 
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
-	if guardsWrite(b) {
-		receiveGuarded(b, p)
+	if b.guardsWrite() {
+		b.receiveGuarded(p)
 		return
 	}
-	receive(b, p)
-}
-
-// receive takes a chunk of the server's bytes.
-func receive(b *Backend, p []byte) {
-	if b.Detour.Wary && turnsBack(b, p) {
-		return
-	}
-	if b.phase == held && b.Journal.Open && len(p) > 0 && p[len(p)-1] == 0 { // so ends an error or a notice, and no ReadyForQuery
-		if w := findLastWord(b.scanner, p, b.Diverted); w.code != "" {
-			withhold(b, p, w)
-			return
-		}
-	}
-	deliver(b, p)
-}
-
-// deliver notes what the server has sent and passes it on.
-func deliver(b *Backend, p []byte) {
-	for len(p) > 0 && b.phase != gone {
-		out, seen := p, Seen{}
-		var n int
-		var err error
-		preceded := b.Preceding()
-		if preceded || (b.Tracker.Watched() || b.Listens || p[0] == wire.MsgErrorResponse || p[0] == wire.MsgParameterStatus) && b.scanner.AtBoundary() && apart(b, p) {
-			out, n, err = b.edit(p, &seen)
-		} else if n, err = b.scan(p, &seen); err == nil {
-			out = p[:n]
-		}
-		if n == 0 && err == nil {
-			b.conn.Stash(p)
-			return
-		}
-		if err != nil {
-			b.Journal.Garbled = true
-			if !errors.Is(err, errGoodbye) {
-				b.deps.Log.Error().Err(err).Uint64("backend", b.ID).Str("host", b.target.Host).Msg("server protocol violation")
-			}
-			b.end(false, err)
-			return
-		}
-		switch b.phase {
-		case held:
-			if b.prelude.muted && len(out) > 0 {
-				out = unreported(b, out, &seen)
-			}
-			if b.screen != nil && !seen.Skipped {
-				out = screened(b, out, &seen)
-				b.holder.ServerData(out, seen)
-			} else if len(out) > 0 || seen.Described || seen.Skipped || preceded && !b.Preceding() && n == len(p) {
-				b.holder.ServerData(out, seen)
-			}
-		case cleaning:
-			b.cleanProgress(seen)
-		case fencing:
-			if seen.Ready > 0 {
-				b.fenceDone()
-			}
-		}
-		p = p[n:]
-	}
-}
-
-// scan notes the messages in p in the tracker and picks up what concerns the connection itself. It stops behind a
-// ReadyForQuery after which nothing is owed: the holder may give the backend back there, and what follows is then not its
-// client's (a FATAL error of a server that ends, above all), and before an answer that the client does not get as it is. n is
-// how far it got.
-func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
-	var f wire.Fragment
-	edits := b.Tracker.Watched() || b.Listens // only a holder begins that
-scan:
-	for n < len(p) {
-		if (edits || p[n] == wire.MsgErrorResponse || p[n] == wire.MsgParameterStatus && b.Diverted) && b.scanner.AtBoundary() && breaksOff(b, p[n:]) {
-			break
-		}
-		k, err := b.scanner.Scan(p[n:], &f)
-		if err != nil {
-			return n, err
-		}
-		n += k
-		if f.First && f.Len > maxShort && !mayBeLong(f.Type) {
-			return n, fmt.Errorf("%w: %d bytes of type %q", errDesync, f.Len, f.Type)
-		}
-		switch f.Type {
-		case wire.MsgDataRow, wire.MsgCopyData:
-			if b.phase == idle || b.phase == fencing {
-				if err := b.unheldRow(&f, seen); err != nil {
-					return n, err
-				}
-			}
-			seen.Rows = true
-		case 0:
-		case wire.MsgReadyForQuery, wire.MsgParameterStatus, wire.MsgErrorResponse:
-			if err := b.whole(&f, seen); err != nil {
-				return n, err
-			}
-			if f.Type == wire.MsgReadyForQuery && f.Last && b.phase != idle && (b.Tracker.Idle() || b.prelude.muted) {
-				seen.Boundary = true
-				return n, nil
-			}
-		default:
-			if edits && f.First && b.Statements.Describes(f.Type) {
-				b.Statements.Described(f.Type, f.Body)
-			}
-			if f.First && !b.received(f.Type) {
-				return n, fmt.Errorf("%w: unexpected %q", errDesync, f.Type)
-			}
-			if f.Type == wire.MsgNoticeResponse || f.Type == wire.MsgCommandComplete && (telling(&f) || behindDDL(b, seen)) {
-				if err := b.whole(&f, seen); err != nil {
-					return n, err
-				}
-				if seen.Cleared || seen.Channels != 0 { // the holder must know before what follows is noted
-					break scan
-				}
-			}
-		}
-	}
-	seen.Boundary = b.scanner.AtBoundary()
-	return n, nil
-}
-
-// breaksOff reports whether scan stops in front of the message that p begins with.
-func breaksOff(b *Backend, p []byte) bool {
-	return apart(b, p) || readyInPieces(b, p) || p[0] == wire.MsgErrorResponse && errorInPieces(b, p)
-}
-
-// maxShort is the longest message of a type that is never long. Without it a server that does not speak the protocol (an
-// HTTP error page) would be waited for until gigabytes had come.
-const maxShort = 30000
-
-// mayBeLong is libpq's rule for the same (VALID_LONG_MESSAGE_TYPE in fe-protocol3.c), and the description of a statement with many
-// parameters, which other drivers take.
-func mayBeLong(typ byte) bool {
-	switch typ {
-	case wire.MsgRowDescription, wire.MsgDataRow, wire.MsgCopyData, wire.MsgFunctionCallResponse, wire.MsgErrorResponse,
-		wire.MsgNoticeResponse, wire.MsgNotificationResponse, wire.MsgParameterDescription:
-		return true
-	}
-	return false
-}
-
-// received notes a message in the tracker. Without a holder only asynchronous messages are allowed.
-func (b *Backend) received(typ byte) bool {
-	switch b.phase {
-	case idle:
-		return typ == wire.MsgNoticeResponse || typ == wire.MsgNotificationResponse
-	case fencing:
-		return answersFence(typ) && b.Tracker.Received(typ)
-	}
-	return b.Statements.Answered(typ)
-}
-
-// unheldRow takes a row while the backend has no holder: only a fence has asked for one.
-func (b *Backend) unheldRow(f *wire.Fragment, seen *Seen) error {
-	if b.phase == idle || f.Type != wire.MsgDataRow {
-		return fmt.Errorf("%w: rows without a query", errDesync)
-	}
-	return b.whole(f, seen)
-}
-
-// whole looks at a message whose body matters, which may have come in pieces.
-func (b *Backend) whole(f *wire.Fragment, seen *Seen) error {
-	body := f.Body
-	if !f.First || !f.Last {
-		if f.First {
-			b.carry, b.carried = b.carry[:0], f.Len <= maxCarry
-		}
-		if b.carried {
-			b.carry = append(b.carry, f.Body...)
-		}
-		if !f.Last {
-			return nil
-		}
-		body = b.carry
-		if !b.carried {
-			body = nil
-		}
-		b.carry = nil
-	}
-	switch f.Type {
-	case wire.MsgReadyForQuery:
-		if len(body) != 1 || b.phase == idle || !b.Tracker.Ready(body[0]) {
-			return fmt.Errorf("%w: unexpected ReadyForQuery", errDesync)
-		}
-		if b.phase == fencing && body[0] != wire.TxIdle {
-			return fmt.Errorf("%w: a transaction that no client began", errDesync)
-		}
-		if b.Tracker.AtRest() {
-			b.Statements.Rested()
-			b.unwanted = false
-			b.StandbyWrites.Pending = false
-		}
-		b.dropCheck()
-		b.lastCode = "" // a warning was no announcement: a server that ends is not ready for anything
-		seen.Ready++
-	case wire.MsgParameterStatus:
-		b.parameterStatus(body, seen)
-	case wire.MsgErrorResponse:
-		return b.errorResponse(body, seen)
-	case wire.MsgNoticeResponse:
-		return b.notice(body)
-	case wire.MsgCommandComplete:
-		tag := bytes.TrimSuffix(body, []byte{0})
-		b.Undone = b.Undone || string(tag) == "ROLLBACK"
-		seen.Cleared = b.Statements.Completed(tag) || seen.Cleared
-		seen.Set = seen.Set || string(tag) == "SET" || string(tag) == "LOAD"
-		seen.Defined = seen.Defined || bytes.HasPrefix(tag, []byte("CREATE")) || bytes.HasPrefix(tag, []byte("ALTER")) || string(tag) == "DO"
-		b.Dropped = b.Dropped || bytes.HasPrefix(tag, []byte("DROP")) || bytes.HasPrefix(tag, []byte("GRANT")) || bytes.HasPrefix(tag, []byte("REVOKE"))
-		seen.Logins = seen.Logins || changesLogins(tag)
-		seen.noteChannels(tag)
-		seen.noteEnd(tag)
-	case wire.MsgDataRow:
-		b.fenceRow(body)
-	}
-	return nil
-}
-
-func (b *Backend) parameterStatus(body []byte, seen *Seen) {
-	name, value, ok := wire.ParameterStatus(body)
-	if !ok {
-		return
-	}
-	switch string(name) {
-	case hotStandby, "default_transaction_read_only": // PostgreSQL 14 and newer report them
-		// A client's own SET is reported, too, and costs one needless fence. A fence's answer covers the fence's own changes.
-		b.proof = nil
-	}
-	if string(name) == hotStandby {
-		b.promotion.outOfRecovery = string(value) == "off"
-		if b.promotion.outOfRecovery {
-			b.send(&Promoted{Backend: b, At: time.Now()})
-		}
-	}
-	before := b.Params
-	b.Told = b.reported.after(b.deps.Names, b.Told, body)
-	seen.Params = seen.Params || b.Params != before
-}
-
-func (b *Backend) errorResponse(body []byte, seen *Seen) error {
-	seen.Failed, b.Undone = true, true
-	e := wire.ParseError(body)
-	fatal := e != nil && (e.Severity == "FATAL" || e.Severity == "PANIC")
-	if fatal {
-		b.lastCode, b.farewell = e.Code, true
-	}
-	if b.phase == idle || fatal && b.phase != held { // the socket may stay open for a while, and the lane must stop granting it
-		code := "?"
-		if e != nil {
-			code = e.Code
-		}
-		return fmt.Errorf("%w: %s", errGoodbye, code)
-	}
-	if e != nil && e.Code == pgerr.ReadOnlyTransaction && !b.Journal.Guarded {
-		b.hint(e.Code)
-	}
-	if e != nil && b.Diverted {
-		_, b.Detour.Repeats = refusal(e.Code, body)
-	}
-	if b.phase == fencing && e != nil {
-		b.fence.fail(e)
-	}
-	b.Statements.Answered(wire.MsgErrorResponse)
-	return nil
-}
-
-// notice looks for a server that announces its end: an immediate shutdown and a crash are warnings, after which the
-// connection ends without a word.
-func (b *Backend) notice(body []byte) error {
-	f, _ := wire.ErrorFields(body)
-	if string(f.Severity) != "WARNING" {
-		return nil
-	}
-	switch code := string(f.Code); code {
-	case pgerr.AdminShutdown, pgerr.CrashShutdown:
-		if b.lastCode == "" {
-			b.lastCode = code
-		}
-		b.hint(code)
-		if b.phase == idle {
-			return fmt.Errorf("%w: %s", errGoodbye, code)
-		}
-	}
-	return nil
-}
-
-// hint raises doubt for what the server has said, which clients may have brought about, and tells the lane unless there
-// was such a hint lately.
-func (b *Backend) hint(code string) {
-	if b.target.Doubt == nil {
-		return
-	}
-	if at := time.Now(); b.target.Doubt(at) {
-		b.send(&Hinted{Backend: b, Code: code, At: at})
-	}
+	b.receive(p)
 }
 
 // OnDrained implements eventloop.Handler.
 func (b *Backend) OnDrained(eventloop.Conn) {
 	if b.phase == held {
-		b.holder.ServerDrained()
+		b.holding.holder.ServerDrained()
 	}
 }
 
@@ -335,4 +40,193 @@ func (b *Backend) OnClosed(_ eventloop.Conn, err error) {
 		err = errors.New("server closed the connection")
 	}
 	b.end(b.terminated, err)
+}
+
+// receive looks ahead in a chunk for errors after which the client's request may be sent to another server. The client must get
+// nothing of such a chunk. Any other chunk is delivered.
+func (b *Backend) receive(p []byte) {
+	if b.standsIn() && b.endIfRefused(p) {
+		return
+	}
+	// An error or a notice ends with a zero byte and a ReadyForQuery does not, so most chunks need no look.
+	mayEndWithError := len(p) > 0 && p[len(p)-1] == 0
+	if mayEndWithError && b.holding.lease != nil {
+		if word, found := findLastWord(b.scanner, p, b.standsIn()); found {
+			b.withholdLastWord(p, word)
+			return
+		}
+	}
+	b.deliver(p)
+}
+
+// deliver notes what the server has sent and passes it on, in one or more parts.
+func (b *Backend) deliver(p []byte) {
+	for len(p) > 0 && b.phase != gone {
+		wasInPrelude := b.InPrelude()
+		var seen Seen
+		forClient, n, err := b.takePart(p, &seen)
+		if err != nil {
+			b.endGarbled(err)
+			return
+		}
+		if n == 0 { // the next message must be seen whole
+			b.conn.Stash(p)
+			return
+		}
+		p = p[n:]
+		switch b.phase {
+		case held:
+			// The holder sends nothing during a prelude, so it must hear of its end even if no answer follows yet.
+			preludeEnded := wasInPrelude && !b.InPrelude() && len(p) == 0
+			b.passToHolder(forClient, seen, preludeEnded)
+		case cleaning:
+			b.cleanProgress(seen)
+		case fencing:
+			if seen.Ready > 0 {
+				b.fenceDone()
+			}
+		}
+	}
+}
+
+// takePart notes the first n bytes of p, and returns what the client gets for them.
+func (b *Backend) takePart(p []byte, seen *Seen) (forClient []byte, n int, err error) {
+	if b.InPrelude() || b.mayNeedEdit(p[0], b.expectsEdits()) && b.needsEdit(p) {
+		return b.edit(p, seen)
+	}
+	n, err = b.scan(p, seen)
+	return p[:n], n, err
+}
+
+func (b *Backend) passToHolder(p []byte, seen Seen, evenIfEmpty bool) {
+	if b.prelude.mutesReports && len(p) > 0 {
+		p = b.withoutReports(p, &seen)
+	}
+	if b.holding.screen != nil && !seen.Skipped {
+		p = b.screened(p, &seen)
+		evenIfEmpty = true
+	}
+	hasNews := len(p) > 0 || seen.Described || seen.Skipped
+	if hasNews || evenIfEmpty {
+		b.holding.holder.ServerData(p, seen)
+	}
+}
+
+func (b *Backend) endGarbled(err error) {
+	b.garbled = true
+	if !errors.Is(err, errGoodbye) {
+		b.deps.Log.Error().Err(err).Uint64("backend", b.id).Str("host", b.target.Host).Msg("server protocol violation")
+	}
+	b.end(false, err)
+}
+
+// scan notes messages that go to the client as they are, and returns how many bytes of p these have. It stops
+//   - before a message that needs an edit, or that must be seen whole and is not;
+//   - after a command tag that the holder must know of before anything else is noted;
+//   - after a ReadyForQuery that leaves the connection idle. The holder may give the backend back there, and what follows, such as the
+//     FATAL error of a server that shuts down, is then not for its client.
+func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
+	var f wire.Fragment
+	expectsEdits := b.expectsEdits() // only a holder can begin that, so it does not become true during a scan
+	for n < len(p) {
+		if b.mayNeedEdit(p[n], expectsEdits) && b.stopsScan(p[n:]) {
+			break
+		}
+		fragmentLen, err := b.scanner.Scan(p[n:], &f)
+		if err != nil {
+			return n, err
+		}
+		n += fragmentLen
+		if f.First && f.Len > maxShortMessage && !mayBeLong(f.Type) {
+			return n, fmt.Errorf("%w: %d bytes of type %q", errDesync, f.Len, f.Type)
+		}
+		if f.Type == wire.MsgDataRow && b.phase == held { // the commonest case by far
+			seen.Rows = true
+			continue
+		}
+		endsPart, err := b.noteFragment(&f, seen, expectsEdits)
+		if err != nil {
+			return n, err
+		}
+		if endsPart {
+			break
+		}
+	}
+	seen.Boundary = b.scanner.AtBoundary()
+	return n, nil
+}
+
+// noteFragment notes a piece of a message, and reports whether the scan must stop after it.
+func (b *Backend) noteFragment(f *wire.Fragment, seen *Seen, expectsEdits bool) (endsPart bool, err error) {
+	switch f.Type {
+	case 0: // a part of a header
+		return false, nil
+	case wire.MsgDataRow, wire.MsgCopyData:
+		seen.Rows = true
+		return false, b.noteRow(f, seen)
+	case wire.MsgParameterStatus, wire.MsgErrorResponse:
+		return false, b.readBody(f, seen)
+	case wire.MsgReadyForQuery:
+		err := b.readBody(f, seen)
+		return f.Last && (b.tracker.Idle() || b.prelude.mutesReports), err
+	}
+	if f.First {
+		if expectsEdits && b.statements.Describes(f.Type) {
+			b.statements.Described(f.Type, f.Body)
+		}
+		if !b.trackAnswer(f.Type) {
+			return false, fmt.Errorf("%w: unexpected %q", errDesync, f.Type)
+		}
+	}
+	if f.Type == wire.MsgNoticeResponse || f.Type == wire.MsgCommandComplete && b.readsTag(f, seen) {
+		err := b.readBody(f, seen)
+		return seen.StatementsDropped || seen.Channels != 0, err
+	}
+	return false, nil
+}
+
+// readsTag reports whether the tag of a CommandComplete is worth reading. That of a COMMIT is only after DDL.
+func (b *Backend) readsTag(f *wire.Fragment, seen *Seen) bool {
+	if mayHaveNotableTag(f) || seen.Defined || seen.Dropped {
+		return true
+	}
+	return b.holding.lease != nil && b.holding.lease.MayChangeCatalog()
+}
+
+// noteRow takes a piece of a row or of COPY data. Without a client's request, only a fence can have asked for a row.
+func (b *Backend) noteRow(f *wire.Fragment, seen *Seen) error {
+	switch {
+	case b.phase == fencing && f.Type == wire.MsgDataRow:
+		return b.readBody(f, seen)
+	case b.phase == fencing, b.phase == idle:
+		return fmt.Errorf("%w: rows without a query", errDesync)
+	}
+	return nil
+}
+
+// trackAnswer notes a message in the tracker, and reports false if the server cannot have meant it. An idle connection may only get
+// messages that answer nothing.
+func (b *Backend) trackAnswer(messageType byte) bool {
+	switch b.phase {
+	case idle:
+		return messageType == wire.MsgNoticeResponse || messageType == wire.MsgNotificationResponse
+	case fencing:
+		return answersFence(messageType) && b.tracker.Received(messageType)
+	}
+	return b.statements.Answered(messageType)
+}
+
+// maxShortMessage is the longest message of a type that is never long. Without this limit, a server that does not speak the protocol,
+// such as one that sends an HTTP error page, would be waited for until gigabytes had come.
+const maxShortMessage = 30000
+
+// mayBeLong is libpq's rule for the same (VALID_LONG_MESSAGE_TYPE in fe-protocol3.c). It adds the description of a statement with many
+// parameters, which other drivers accept.
+func mayBeLong(messageType byte) bool {
+	switch messageType {
+	case wire.MsgRowDescription, wire.MsgDataRow, wire.MsgCopyData, wire.MsgFunctionCallResponse, wire.MsgErrorResponse,
+		wire.MsgNoticeResponse, wire.MsgNotificationResponse, wire.MsgParameterDescription:
+		return true
+	}
+	return false
 }

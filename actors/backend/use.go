@@ -2,29 +2,33 @@ package backend
 
 import "time"
 
-// useFor is how long a connection counts as used at least, so that a busy one tells its shard once in that time and not per request.
-const useFor = time.Second
+// A shard whose connections are all unused is probed less often. A connection counts as used from before a holder's first byte until
+// the server has answered everything, because a statement may commit long after it was sent.
 
-// use keeps the shard from resting, from before a holder's first byte until the server owes nothing: a statement may commit long after
-// it was sent. first: nothing else is under way.
-func use(b *Backend) (first bool) {
-	if first = !b.inUse.Armed() && b.target.Use != nil && b.phase != gone; first {
-		b.target.Use(true)
-		b.loop.SetTimer(&b.inUse, useFor)
+// minUse is how long a connection counts as used at least, so that a busy one tells its shard once in that time and not for each request.
+const minUse = time.Second
+
+// beginUse counts the connection as used, and reports whether it was unused before.
+func (b *Backend) beginUse() bool {
+	if b.inUse.Armed() || b.target.Use == nil || b.phase == gone {
+		return false
 	}
-	return first
+	b.target.Use(true)
+	b.loop.SetTimer(&b.inUse, minUse)
+	return true
 }
 
-func useOver(b *Backend) {
-	if b.Tracker.AtRest() && b.conn.Queued() == 0 {
+// checkUse runs when minUse is over.
+func (b *Backend) checkUse() {
+	if b.tracker.AtRest() && b.conn.Queued() == 0 {
 		b.target.Use(false)
 	} else {
-		b.loop.SetTimer(&b.inUse, useFor)
+		b.loop.SetTimer(&b.inUse, minUse)
 	}
 }
 
-// unuse is for a connection that ends, or leaves its loop.
-func unuse(b *Backend) {
+// endUse is for a connection that ends, or leaves its loop.
+func (b *Backend) endUse() {
 	if b.inUse.Armed() {
 		b.loop.StopTimer(&b.inUse)
 		b.target.Use(false)

@@ -61,7 +61,7 @@ func (c *Channels) granted(m *lane.Granted) {
 		c.root.Send(l.lane, &lane.Spoiled{Backend: m.Backend, Checkout: l.asked})
 	default:
 		l.backend = m.Backend
-		l.backend.Serve(l)
+		l.backend.Serve(l, nil)
 		l.ask(alive, settingsOf(m.Backend)+"LISTEN "+Quote(c.Mark))
 		l.step(registry.Connected{})
 	}
@@ -85,7 +85,7 @@ func settingsOf(b *backend.Backend) string {
 // ask sends SQL to the server.
 func (l *listener) ask(r request, sql string) {
 	l.requests = append(l.requests, r)
-	l.backend.Tracker.Sent(wire.MsgQuery)
+	l.backend.Tracker().Sent(wire.MsgQuery)
 	l.backend.Write(wire.AppendQuery(nil, sql))
 }
 
@@ -117,7 +117,7 @@ func (l *listener) lost(why error) {
 // giveBack ends the lease.
 func (l *listener) giveBack(condition pool.Condition) {
 	if b := l.backend; b != nil {
-		b.Release()
+		b.Release(backend.Leftovers{})
 		l.released(b, condition)
 	}
 }

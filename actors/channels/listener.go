@@ -135,7 +135,7 @@ func Quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`
 func (l *listener) row() Row {
 	r := Row{Pool: l.key, Channels: l.registry.Channels(), Clients: len(l.clients), Notifications: l.notifications, Delivered: l.delivered}
 	if l.backend != nil {
-		r.Host, r.Backend = l.backend.Host(), l.backend.ID
+		r.Host, r.Backend = l.backend.Host(), l.backend.ID()
 	}
 	return r
 }

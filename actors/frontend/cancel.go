@@ -5,65 +5,115 @@ import (
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
+	"fencepost/internal/request"
 )
 
-// cancelQuery cancels what the client runs or waits for. An idle client has nothing to cancel.
+// cancelQuery carries out a client's cancel request. It cancels what the client runs or waits for. An idle client has nothing to cancel.
 func (f *Frontend) cancelQuery(m *CancelQuery) {
 	switch {
 	case f.phase == phase.Active:
-		f.cancelBackend(&backend.Cancel{Done: m.Done})
-		return
+		if f.lease.noteCancel() {
+			f.root.Send(f.lane, &lane.CancelLease{Backend: f.lease.backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
+			return // the backend calls Done
+		}
 	case f.phase == phase.Waiting:
 		f.traceWait(f.requested, nil, pgerr.Canceled())
 		f.stats.QueueCancels++
 		f.takeBack(pgerr.Canceled())
-	case f.asked.on(before): // the cleaning waits for our answers
+	case f.ownQuery.isFor(beforeRequest):
 		f.stats.QueueCancels++
-		f.backend.Soiled = true
+		f.lease.leftovers.NeedsReset = true // the cleaning waits for our query, and nobody reads how far that has come
 		f.giveBack(pool.Dirty)
 		f.refuse(pgerr.Canceled())
-	case f.failover.pending():
+	case f.loss.is(recovering):
 		f.refuse(pgerr.Canceled())
-	case f.stats != nil && !f.asked.on(replaying):
+	case f.stats != nil && !f.ownQuery.isFor(forReplay):
 		f.stats.IdleCancels++
 	}
 	m.Done()
 }
 
-func (f *Frontend) cancelBackend(c *backend.Cancel) {
-	b := f.backend
-	c.Holder = f
-	b.Journal.Cancelled = true
-	if b.Tracker.Outstanding() == 0 {
-		f.stats.IdleCancels++
-		c.Done()
-		return
+// noteCancel notes that the present request is to be cancelled. It reports false if the server has nothing to cancel.
+func (l *lease) noteCancel() bool {
+	l.journal.NoteCancel()
+	if l.backend.Tracker().Outstanding() == 0 {
+		l.stats.IdleCancels++
+		return false
 	}
-	f.root.Send(f.lane, &lane.CancelLease{Backend: b, Cancel: c})
+	return true
 }
 
-// interrupt cancels what runs, for query_timeout. The client's further requests wait until the cancel has arrived: it could hit their commit.
+// interrupt cancels what runs, for query_timeout. The client's further requests wait until the backend has answered, because the cancel
+// could hit their commit.
 func (f *Frontend) interrupt() {
-	b := f.backend
-	b.Interrupting = true
-	f.cancelBackend(&backend.Cancel{
-		MayCommit: f.mayHaveCommitted(),
-		Access:    f.unansweredAccess(),
-		Spared: func() {
-			if f.backend == b {
-				f.kill(pgerr.CommitWaits())
+	l := f.lease
+	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
+	if l.noteCancel() {
+		l.timeout.cancelIsUnderWay = true
+		f.root.Send(f.lane, &lane.InterruptLease{Backend: l.backend, Interrupt: interrupt})
+	}
+}
+
+// interrupted takes the backend's answer to interrupt.
+func (f *Frontend) interrupted(m *backend.Interrupted) {
+	l := f.lease
+	switch {
+	case l == nil || l.number != m.Lease: // the request has ended, and its lease too
+	case m.Spared && f.phase == phase.Active && !l.backend.Tracker().Answered():
+		f.kill(pgerr.CommitWaits())
+	case l.backend.Spoiled(): // the cancel may yet arrive at any time, and hit another request
+		f.kill(pgerr.QueryNotCanceled())
+	default:
+		l.timeout.cancelIsUnderWay = false
+	}
+}
+
+// mayHaveCommitted reports whether a request that the server has not answered may commit. It judges as for a lost connection. A read
+// inside the guard of a replay cannot.
+func (f *Frontend) mayHaveCommitted() bool {
+	if f.phase != phase.Active || f.lease == nil {
+		return false
+	}
+	if f.lease.backend.Tracker().Answered() || f.loss.is(guarded) {
+		return false
+	}
+	facts, _ := f.factsOfLoss()
+	facts.Unsent = false // this connection lives on, so what is held back will be sent
+	return replay.Decide(facts).Outcome == replay.Unknown
+}
+
+// unansweredAccess says whether the requests that the server has not answered can write. It reads their texts from the journal, so it is
+// meant for the rare moment before a cancel.
+func (f *Frontend) unansweredAccess() catalog.Access {
+	l := f.lease
+	sent := l.UnansweredRequest()
+	// Inside a transaction, a request can commit earlier writes, or execute a portal whose text is no longer known.
+	if len(sent) == 0 || l.inTransaction() {
+		return catalog.MayWrite
+	}
+	watch := l.catalogWatch()
+	isCurrent := watch.Known(f.timeOf(f.requested)) != nil
+	// After a Parse, a statement's name may stand for another text than it did when it was bound.
+	namesAreReliable := !request.HasParse(sent)
+
+	judge := watch.Last().JudgeAccess(isCurrent)
+	for len(sent) > 0 {
+		r := l.readRequest(sent)
+		if !r.IsRegular() {
+			return catalog.MayWrite
+		}
+		for i := range r.Statements {
+			statement := &r.Statements[i]
+			text := f.sessions.reader.StatementText(statement)
+			if len(text) == 0 || statement.Text == nil && !namesAreReliable {
+				return catalog.MayWrite
 			}
-		},
-		Done: func() {
-			switch {
-			case f.backend != b:
-			case b.Spoiled(): // it may arrive at any time
-				f.kill(pgerr.QueryNotCanceled())
-			default:
-				b.Interrupting = false
-				f.endTurn()
-			}
-		},
-	})
+			judge.Add(text)
+		}
+		sent = sent[r.Len:]
+	}
+	return judge.Access()
 }

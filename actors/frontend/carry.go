@@ -9,149 +9,205 @@ import (
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
+	"fencepost/internal/request"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
 
-// change is what makes a server connection a client's.
+// This file gives a server connection the client's settings where they differ, and removes what other clients have left there. As a rule
+// the statements for that travel in front of the client's request, as a backend.Prelude. Otherwise they take a round trip of their own.
+
+// change is what makes a server connection a client's. It is comparable, so that the prelude for it can be remembered.
 type change struct {
+	// have are the connection's reported parameters, initial what they would be after RESET ALL, and want the client's.
 	have, initial, want backend.Params
-	from, to            state.Settings
-	removes             backend.Leftovers
-	listens             string // statements, with zero bytes between them: see listening.lend
+	// from are the connection's other settings, and to the client's.
+	from, to state.Settings
+	removes  backend.Residue
+	// listens has LISTEN statements, with zero bytes between them. See listening.lend.
+	listens string
 }
 
-// statements carry it out, behind the reset that Unlisted asks for.
-func (c change) statements(names backend.Names) (sql []string) {
-	if c.removes&backend.Unlisted != 0 {
-		c.have, c.from = c.have.Reset(c.initial), none
+func (c change) isEmpty() bool {
+	hasSameSettings := c.have == c.want && c.from == c.to
+	return hasSameSettings && c.removes == 0 && c.listens == ""
+}
+
+// resetsAll reports whether the change begins with state.ResetSettings.
+func (c change) resetsAll() bool { return c.removes.Has(backend.UnlistedSettings) }
+
+// statements returns the SQL for the change, without that reset and without the LISTEN statements.
+func (c change) statements(tracked backend.Names) (sql []string) {
+	if c.resetsAll() {
+		c.have = c.have.Reset(c.initial)
+		c.from = none
 	}
-	sql = names.SetStatements(c.have, c.want)
+	sql = tracked.SetStatements(c.have, c.want)
 	if set := state.Change(c.from, c.to); set != "" {
 		sql = append(sql, set)
 	}
-	if c.removes&backend.Numbers != 0 {
+	if c.removes.Has(backend.SequenceValues) {
 		sql = append(sql, state.DiscardNumbers)
 	}
-	if c.removes&backend.Plans != 0 {
+	if c.removes.Has(backend.FoldedPlans) {
 		sql = append(sql, "DISCARD PLANS")
 	}
 	return sql
 }
 
-// prelude is nil if there is nothing to do.
-func (p *place) prelude(c change) *backend.Prelude {
-	if known, ok := p.preludes[c]; ok {
+// asQueries returns the change as messages for a round trip of its own.
+func (c change) asQueries(tracked backend.Names) (out []byte) {
+	if c.resetsAll() { // by itself, so that it lasts if the rest fails
+		out = wire.AppendQuery(out, state.ResetSettings)
+	}
+	if sql := c.statements(tracked); len(sql) > 0 {
+		out = wire.AppendQuery(out, ownsql.ReadCommitted+";"+strings.Join(sql, ";"))
+	}
+	if c.listens != "" { // by itself, so that the server reads it in the client's encoding
+		out = wire.AppendQuery(out, strings.ReplaceAll(c.listens, "\x00", ";"))
+	}
+	return out
+}
+
+// preludeFor returns the change as a prelude, or nil if it takes no statement.
+func (p *place) preludeFor(c change) *backend.Prelude {
+	if c.isEmpty() {
+		return nil
+	}
+	if known, found := p.preludes[c]; found {
 		return known
 	}
 	sql := c.statements(p.deps.Names)
-	if c.removes&backend.Unlisted != 0 {
+	if c.resetsAll() {
 		sql = slices.Concat(strings.Split(state.ResetSettings, ";"), sql)
 	}
 	if c.listens != "" {
 		sql = append(sql, strings.Split(c.listens, "\x00")...)
 	}
-	var made *backend.Prelude
+	var prelude *backend.Prelude
 	if len(sql) > 0 {
-		made = backend.NewPrelude(sql, c.to, c.removes)
+		prelude = backend.NewPrelude(sql, c.to, c.removes)
 	}
-	return remember(&p.preludes, c, made)
+	return remember(&p.preludes, c, prelude)
 }
 
-// carry gives the backend the client's settings where they differ, removes what others have left, and goes on. That travels in front of
-// the client's request, or where that cannot be undone, takes a round trip of its own.
+// carry makes the connection the client's, and goes on with activate.
 func (f *Frontend) carry() {
-	b, o := f.backend, &f.own
+	l, session := f.lease, &f.session
 	if f.startup == nil {
-		o.meet(&f.client, b)
+		l.meetClient()
 	}
-	c := change{b.Params, b.Initial, o.Params, b.Settings, o.Settings, b.Foreign, f.listening.lend(o, b)}
-	if c.removes&backend.Numbers != 0 && !o.discards(&f.client, b, f.conn.Stashed(), f.begun != backend.NoBegin) {
-		c.removes &^= backend.Numbers
-	}
-	var p *backend.Prelude
-	if c.have != c.want || c.from != c.to || c.removes != 0 || c.listens != "" {
-		p = f.prelude(c)
-	}
-	if p == nil {
+	c := f.neededChange()
+	prelude := f.preludeFor(c)
+	if prelude == nil {
 		f.activate()
 		return
 	}
 	f.stats.Carried++
-	o.preferring = preferringHoldings
-	if request := o.precedable(f.conn.Stashed()); request != nil && f.mode != Session && f.startup == nil && f.failover == nil {
-		b.Precede(p, request, o.Told)
+	session.preferLastFor = maxPreferLast
+	if first := f.precedableRequest(); first != nil && f.mode != Session && f.isAtOrdinaryWork() {
+		l.backend.Precede(prelude, first, session.Told)
 		f.activate()
 		return
 	}
-	var out []byte
-	if c.removes&backend.Unlisted != 0 { // by itself, so that it lasts if the rest fails
-		out = wire.AppendQuery(out, state.ResetSettings)
-	}
-	if sql := c.statements(f.deps.Names); len(sql) > 0 {
-		out = wire.AppendQuery(out, ownsql.ReadCommitted+";"+strings.Join(sql, ";"))
-	}
-	if c.listens != "" { // by itself, so that it is read in the client's encoding
-		out = wire.AppendQuery(out, strings.ReplaceAll(c.listens, "\x00", ";"))
-	}
-	if f.begun == backend.NoBegin {
+	if f.deferredBegin == backend.NoBegin {
 		f.txBegan = f.now()
 	}
-	f.ask(&question{errand: before, messages: out, limit: maxAnswers, then: func(f *Frontend, answers []byte) { f.carried(c, firstError(answers)) }})
+	f.ask(&ownQuery{
+		purpose:  beforeRequest,
+		messages: c.asQueries(f.deps.Names),
+		limit:    maxAnswers,
+		then:     func(f *Frontend, answers []byte) { f.carried(c, firstError(answers)) },
+	})
 }
 
-// precedable is the request that p begins with, if something of ours can travel in front of it; else nil.
-func (o *own) precedable(p []byte) []byte {
-	if request := firstRequest(p); len(request) <= backend.MaxPreceded && !o.careful && o.way == nil {
-		return request
+func (f *Frontend) neededChange() change {
+	l := f.lease
+	b := l.backend
+	c := change{
+		have:    b.Params(),
+		initial: b.InitialParams(),
+		want:    f.session.Params,
+		from:    b.Settings(),
+		to:      f.session.settings,
+		removes: b.ForeignResidue(),
+		listens: f.listening.lend(l),
 	}
-	return nil
+	if c.removes.Has(backend.SequenceValues) && l.leavesSequenceValues(f.stashedRequest(), f.deferredBegin != backend.NoBegin) {
+		c.removes &^= backend.SequenceValues
+	}
+	return c
 }
 
-// carried goes on with the client's message. If a value was refused that is not sent: PostgreSQL, too, ends a session whose
-// startup parameters it cannot take.
+// precedableRequest returns the stashed request if something of Fencepost's own can travel in front of it, and otherwise nil.
+func (f *Frontend) precedableRequest() []byte {
+	first := request.UpToFirstAnswer(f.conn.Stashed())
+	if len(first) > backend.MaxPreceded || f.session.preludeFailed || f.session.reset != nil {
+		return nil
+	}
+	return first
+}
+
+// carried goes on after the round trip for a change. e is the server's error, if any.
 func (f *Frontend) carried(c change, e *pgerr.Error) {
-	b, o := f.backend, &f.own
-	// An error is this client's only if the connection had no settings of another: those may be a time limit that hit our request,
-	// or values that the role cannot take back one by one.
-	switch reset := c.removes&backend.Unlisted != 0; {
-	case e == nil:
-		if b.Settings, b.Foreign = c.to, b.Foreign&^c.removes; reset && o.Params != b.Params { // the server's own values have changed
-			f.carry()
-			return
-		}
-		if told := f.deps.Names.Tell(backend.Told{Params: o.Params, Reports: b.Reports}, b.Told); len(told) > 0 && f.startup == nil {
-			f.conn.Write(told) // as the server spells them
-		}
-		o.Params = b.Params
-		f.activate()
-	case b.Diverted:
-		b.Soiled = true
-		f.fallBack(reads.Refused, pool.Dirty)
-	case b.Login().Triggered.Fragile && c.from != b.Began.Settings:
-		f.waitAgain()
-	case c.from != none && !reset && !b.Login().Triggered.Fragile:
-		b.Foreign |= backend.Unlisted
+	if e != nil {
+		f.carryFailed(c, e)
+		return
+	}
+	b, session := f.lease.backend, &f.session
+	b.NoteSettings(c.to, c.removes)
+	if c.resetsAll() && session.Params != b.Params() { // the server's own defaults have changed since the connection was opened
 		f.carry()
-	case (c.from != none || reset) && e.Code == pgerr.QueryCanceled:
+		return
+	}
+	// The server may spell a value in another way than the client has heard it.
+	respelled := f.deps.Names.Tell(backend.Told{Params: session.Params, Reports: b.Reports()}, b.Told())
+	if len(respelled) > 0 && f.startup == nil {
+		f.conn.Write(respelled)
+	}
+	session.Params = b.Params()
+	f.activate()
+}
+
+// carryFailed deals with a change that the server has refused. The error is this client's only if the connection had no settings of
+// another. Those may include a time limit that has hit our query, or values that the role cannot take back one by one.
+func (f *Frontend) carryFailed(c change, e *pgerr.Error) {
+	l := f.lease
+	b := l.backend
+	canBeReset := !b.Login().Triggered.Fragile
+	hadSettings := c.from != none
+	switch {
+	case l.standby.isActive:
+		l.leftovers.NeedsReset = true
+		f.fallBack(reads.Refused, pool.Dirty)
+	case !canBeReset && c.from != b.Began().Settings:
+		f.waitAgain()
+	case canBeReset && hadSettings && !c.resetsAll():
+		b.SuspectResidue(backend.UnlistedSettings)
+		f.carry()
+	case e.Code == pgerr.QueryCanceled && (hadSettings || c.resetsAll()):
 		f.waitAgain()
 	default:
-		f.fail(e)
+		f.fail(e) // PostgreSQL too ends a session whose startup parameters it cannot take
 	}
 }
 
-// skipped goes on with a client whose request the server has skipped, because the prelude failed. The careful way finds out whose fault that is.
-func (f *Frontend) skipped(c pool.Condition) {
-	b := f.backend
-	cancelled := b.Journal.Cancelled
-	if b.Diverted {
+// preludeFailed goes on with a client whose request the server has skipped. It tries again on another connection, with a round trip for
+// the settings, so that carryFailed can find out whose fault the error is.
+func (f *Frontend) preludeFailed(condition pool.Condition) {
+	l := f.lease
+	wasCancelled := l.journal.Cancelled()
+	if l.standby.isActive {
 		f.stats.Reads.Stays(reads.Refused)
 	}
-	f.conn.Stash(f.conn.Stashed()[b.Unsent:])
-	f.rewind(b.Skipped())
-	f.begun = backend.Preceded(b)
-	f.giveBack(c)
-	if f.own.way, f.own.careful, f.terminated = nil, true, false; cancelled {
+	f.conn.Stash(f.conn.Stashed()[l.unsentAfterPrelude:])
+	f.rewind(l.backend.PrecededRequest())
+	f.deferredBegin = l.backend.PrecedingBegin()
+	f.giveBack(condition)
+	f.session.reset = nil
+	f.session.preludeFailed = true
+	f.terminated = false
+	if wasCancelled {
 		f.refuse(pgerr.Canceled())
 	} else {
 		f.checkOut(f.checkout.Deadline)

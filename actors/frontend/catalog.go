@@ -2,7 +2,10 @@ package frontend
 
 import (
 	"errors"
+	"strconv"
 	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
@@ -12,215 +15,168 @@ import (
 	"fencepost/internal/wire"
 )
 
-// The catalog has no connection of its own. A session that finds it out of date looks before its request, and others wait for that look;
-// one that finds it getting old looks behind its transaction.
+// The catalog says what a database's functions and triggers can do to a session. It has no connection of its own: a session reads it on
+// the connection that it holds. A session that finds the catalog out of date reads it before its request, and other sessions wait for
+// that. One that finds it merely getting old reads it after its transaction, and nobody waits.
 
 const (
-	maxCatalog  = 256 << 20 // bytes of the answers to a look
-	maxBuiltNow = 32 << 10  // more are analysed on a goroutine, which ends with that
-	awaitStep   = 2 * time.Millisecond
+	// maxCatalogBytes bounds the server's answers to one query for the catalog.
+	maxCatalogBytes = 256 << 20
+	// maxAnalysedOnLoop is the size of answers from which they are analysed off the event loop.
+	maxAnalysedOnLoop = 32 << 10
+	// catalogPollInterval is how often a session checks whether another has finished reading the catalog.
+	catalogPollInterval = 2 * time.Millisecond
 )
 
-var errLookGivenUp = errors.New("its session or its server connection ended")
+var (
+	errCatalogReadDropped = errors.New("its session or its server connection ended")
+	errAnalysisFailed     = errors.New("internal error in the analysis of the catalog")
+)
 
-// watch is that of the server that b leads to.
-func (r *Route) watch(b *backend.Backend) *watch.Watch {
-	if b.Writes {
+// watchFor returns the watch of the catalog on the server that b leads to. Standbys have one of their own, since they may lag.
+func (r *Route) watchFor(b *backend.Backend) *watch.Watch {
+	if b.Writes() {
 		return r.Catalog
 	}
 	return r.Catalog.Standby()
 }
 
-// looking is a look under way.
-type looking struct {
-	*catalog.Look
-	watch  *watch.Watch
-	ticket watch.Ticket
-}
+func (l *lease) catalogWatch() *watch.Watch { return l.route.watchFor(l.backend) }
 
-// answered returns the next query. Without one the look is over.
-func (l looking) answered(answers []byte) string {
-	next, err := l.Answered(answers)
-	build := func() { l.watch.Done(l.ticket, l.Build(), l.Cost(), nil) }
+func (l *lease) catalogIsCurrent() bool { return l.catalogWatch().Known(l.loop.Now()) != nil }
+
+// refreshCatalogThenCarry is the first step of a lease. It goes on with carry, after the catalog is read if the request needs that.
+func (f *Frontend) refreshCatalogThenCarry() {
+	l := f.lease
 	switch {
-	case err != nil:
-		l.watch.Done(l.ticket, nil, l.Cost(), err)
-	case next != "":
-	case len(answers) > maxBuiltNow:
-		go build()
-	default:
-		build()
+	case !f.isAtOrdinaryWork(), f.mode != Session && l.catalogIsCurrent():
+		f.carry()
+	case f.mode == Session, f.isMigrationStep():
+		f.verifyLoginThenCarry()
+	case !f.readCatalogIfDue(beforeRequest, (*Frontend).carryWhenCatalogIsRead):
+		f.carryWhenCatalogIsRead()
 	}
-	return next
 }
 
-// look begins a look if one is due, and reports whether it has.
-func (f *Frontend) look(e errand, then func(*Frontend)) bool {
-	w := f.route.watch(f.backend)
-	ticket, due := w.Take(f.loop.Now())
-	if !due {
+// isMigrationStep reports whether the request is plain DDL, for which an old catalog will do. Otherwise every step of a migration
+// would read the catalog again. A DO or a call is no such step, because only the catalog knows whether its code pins the client.
+func (f *Frontend) isMigrationStep() bool {
+	text := f.checkout.firstText()
+	if text == nil || f.lease.catalogWatch().Last() == nil {
 		return false
 	}
-	look, sql := w.Begin()
-	l := looking{look, w, ticket}
-	var step func(f *Frontend, answers []byte)
-	ask := func(sql string) {
-		f.ask(&question{errand: e, messages: wire.AppendQuery(nil, sql), limit: maxCatalog, then: step,
-			dropped: func() { w.Done(ticket, nil, 0, errLookGivenUp) }})
+	return text.Facts.Is(sqltext.Defines) && !text.Facts.May(sqltext.Hidden|sqltext.Calls)
+}
+
+// carryWhenCatalogIsRead goes on with carry once the read that is under way has ended, or has taken too long.
+func (f *Frontend) carryWhenCatalogIsRead() {
+	l := f.lease
+	catalogWatch := l.catalogWatch()
+	hasWaited := f.phase == phase.Asking
+	switch {
+	case !l.catalogIsCurrent() && catalogWatch.Awaited(f.loop.Now()):
+		f.ask(&ownQuery{purpose: beforeRequest})
+		l.backend.Wake(catalogPollInterval)
+	case hasWaited && l.backend.Outmoded(catalogWatch): // the new catalog shows that a login would get other settings by now
+		f.waitAgain()
+	default:
+		f.carry()
 	}
-	step = func(f *Frontend, answers []byte) {
-		if sql := l.answered(answers); sql != "" {
-			ask(sql)
-		} else {
-			then(f)
-		}
+}
+
+func (f *Frontend) awaitsCatalog() bool {
+	return f.ownQuery.isFor(beforeRequest) && f.ownQuery.messages == nil
+}
+
+// refreshCatalogAfterTransaction reads the catalog if that is due and no later request would do it, and reports whether it does.
+func (f *Frontend) refreshCatalogAfterTransaction() bool {
+	l := f.lease
+	switch {
+	case f.session.keepsConnection(): // its next request begins no lease
+		return f.readCatalogIfDue(afterAnswer, (*Frontend).resume)
+	case l.catalogIsCurrent() && !l.awaitsBindOfLongUnnamed(): // a query would replace that statement
+		return f.readCatalogIfDue(nothingAtStake, (*Frontend).resume)
 	}
-	ask(sql)
+	return false
+}
+
+// readCatalogIfDue begins to read the catalog if it is this session's turn, and reports whether it is. then is called at the end.
+func (f *Frontend) readCatalogIfDue(p purpose, then func(*Frontend)) bool {
+	catalogWatch := f.lease.catalogWatch()
+	ticket, isDue := catalogWatch.Take(f.loop.Now())
+	if !isDue {
+		return false
+	}
+	look, sql := catalogWatch.Begin()
+	f.queryCatalog(&catalogRead{look: look, watch: catalogWatch, ticket: ticket, purpose: p, then: then}, sql)
 	return true
 }
 
-// await goes on with a request when the look that is under way has ended, or takes too long.
-func (f *Frontend) await() {
-	if w, now := f.route.watch(f.backend), f.loop.Now(); w.Known(now) != nil || !w.Awaited(now) {
-		if f.phase == phase.Asking && backend.Outmoded(f.backend, w) {
-			f.waitAgain()
-		} else {
-			f.carry()
-		}
-		return
-	}
-	f.ask(&question{errand: before})
-	f.backend.Wake(awaitStep)
+// catalogRead is a read of the catalog that is under way. It may take several queries, and ends with one call of watch.Done.
+type catalogRead struct {
+	look    catalogLook
+	watch   *watch.Watch
+	ticket  watch.Ticket
+	purpose purpose
+	then    func(*Frontend)
 }
 
-// reverified goes on with a request, on this connection if logins still begin as it did.
-func (f *Frontend) reverified(answers []byte) {
-	if f.verified(f.backend, answers) {
-		f.carry()
-	} else {
-		f.waitAgain()
-	}
+// catalogLook is what a catalogRead needs of a catalog.Look.
+type catalogLook interface {
+	Answered(answers []byte) (nextSQL string, err error)
+	Build() *catalog.Catalog
+	Cost() time.Duration
 }
 
-// Woken implements backend.Sleeper.
-func (f *Frontend) Woken() {
-	if f.asked.on(before) && f.asked.messages == nil {
-		f.await()
-	} else if f.own.endHold(&f.client, f.backend); f.phase == phase.Active {
-		f.proceed()
-	}
-	f.endTurn()
+func (f *Frontend) queryCatalog(read *catalogRead, sql string) {
+	f.ask(&ownQuery{
+		purpose:  read.purpose,
+		messages: wire.AppendQuery(nil, sql),
+		limit:    maxCatalogBytes,
+		then:     func(f *Frontend, answers []byte) { f.catalogAnswered(read, answers) },
+		dropped:  func() { read.watch.Done(read.ticket, nil, 0, errCatalogReadDropped) },
+	})
 }
 
-// defines notes what a statement may do to the catalog.
-func (c *client) defines(b *backend.Backend, does catalog.Effects) {
-	b.Defined, b.MayDefine = b.Defined || does&catalog.Defines != 0, b.MayDefine || does&catalog.MayDefine != 0
-	if w := c.route.Catalog; w != nil && (b.Defined || b.MayDefine) {
-		backend.CountIn(b, &w.Defining)
-	}
-}
-
-// inTwoPhases follows DDL through PREPARE TRANSACTION. No tag says which transaction a COMMIT PREPARED ends, so from then on each is suspect.
-func (c *client) inTwoPhases(b *backend.Backend, ends backend.EndsSeen) {
-	w := c.route.Catalog
-	if w == nil {
-		return
-	}
-	if ends&backend.Prepared != 0 && (b.Defined || b.MayDefine || b.Dropped) {
-		w.PreparedDDL.Store(true)
-	}
-	if ends&backend.CommittedPrepared != 0 && w.PreparedDDL.Load() {
-		w.Suspect(c.loop.Now())
-	}
-}
-
-// defined tells the watch of a transaction that is over and may have changed the catalog.
-func (c *client) defined(b *backend.Backend) {
-	if w := c.route.Catalog; b.Dropped && w != nil {
-		w.Dropped.Add(1)
-		b.Dropped = !b.Tracker.Idle()
-	}
+func (f *Frontend) catalogAnswered(read *catalogRead, answers []byte) {
+	nextSQL, err := read.look.Answered(answers)
 	switch {
-	case b.Defined:
-		c.route.Catalog.Outdate()
-		b.Judged++
-	case !b.MayDefine:
+	case err != nil:
+		read.watch.Done(read.ticket, nil, read.look.Cost(), err)
+	case nextSQL != "":
+		f.queryCatalog(read, nextSQL)
 		return
-	case c.route.Catalog.Suspect(c.loop.Now()):
-		b.Judged++
+	default:
+		f.sessions.analyse(read, len(answers))
 	}
-	if b.Tracker.Idle() { // else it may be a later one of the pipeline
-		b.Defined, b.MayDefine = false, false
-		backend.CountIn(b, nil)
+	read.then(f)
+}
+
+// analyse builds the catalog from the server's answers, which have the given size. That reads the source of users' functions, so a
+// panic in it must end neither the process nor a session. It runs under a supervisor: a small one as a part of Sessions, and a large one
+// as an actor of its own on another goroutine.
+func (s *Sessions) analyse(read *catalogRead, size int) {
+	if size <= maxAnalysedOnLoop {
+		s.mailbox.Run(read.build)
+		return
+	}
+	props := actor.PropsFromFunc(func(ctx actor.Context) {
+		if _, started := ctx.Message().(*actor.Started); started {
+			read.build()
+			ctx.Stop(ctx.Self())
+		}
+	})
+	s.analyses++
+	if _, err := s.parent.SpawnNamed(props, "analysis-"+strconv.FormatUint(s.analyses, 10)); err != nil {
+		read.watch.Done(read.ticket, nil, read.look.Cost(), err)
 	}
 }
 
-// overtaken reports, once, whether another client's DDL has passed since the statements on b were judged: one that has waited for a
-// migration's lock fires the trigger that this has made. Its answer may even come before the migration's. A question for all that end
-// beside DDL would last as long as an index is built, so those get the cheap reset only.
-func (c *client) overtaken(b *backend.Backend) bool {
-	w := c.route.Catalog
-	if w == nil {
-		return false
-	}
-	if w.Defining.Load() > 0 {
-		b.Left |= backend.Unlisted
-	}
-	judged := b.Judged
-	b.Judged = w.Outdatings()
-	return b.Judged != judged
-}
-
-// knowledge is the catalog by which a client's statements are judged.
-type knowledge struct {
-	*catalog.Catalog
-	trusted bool
-}
-
-func (c *client) knowledge(b *backend.Backend) knowledge {
-	w := c.route.watch(b)
-	if known := w.Known(c.loop.Now()); known != nil {
-		return knowledge{known, !c.route.AlwaysIsolate && !b.Defined}
-	}
-	return knowledge{w.Last(), false}
-}
-
-// widen makes r what a statement can do for certain. Of a catalog that is not trusted only what speaks against the statement counts.
-func (k knowledge) widen(r catalog.Reach, facts sqltext.Facts) catalog.Reach {
-	switch facts.Kind {
-	case sqltext.Empty, sqltext.Show, sqltext.Set, sqltext.Begin, sqltext.Commit, sqltext.Rollback: // what a commit runs was reached before
-		return catalog.Reach{}
-	}
-	if !k.trusted {
-		r.Add(k.unknown())
-	}
-	return r
-}
-
-// unknown is the reach of code that the catalog may lack.
-func (k knowledge) unknown() catalog.Reach {
-	return catalog.Reach{Does: catalog.Opaque | catalog.Folds | catalog.Draws, Settings: k.All().Settings}
-}
-
-// unread is the reach of a text that is too long to be read.
-func (k knowledge) unread() catalog.Reach {
-	all := k.All()
-	return catalog.Reach{Does: all.Does&^(catalog.ReadsSequences|catalog.Sticks|catalog.SetsComputed) | catalog.Opaque | catalog.Draws, Settings: all.Settings}
-}
-
-// doings are what code with these effects may do, in the words of a text.
-func doings(of catalog.Effects) (does sqltext.Does) {
-	if of&catalog.Sets != 0 {
-		does |= sqltext.Sets
-	}
-	if of&(catalog.Keeps|catalog.Unlistens) != 0 {
-		does |= sqltext.Keeps
-	}
-	if of&(catalog.SetsAny|catalog.Opaque) != 0 {
-		does |= sqltext.Hidden | sqltext.Keeps
-	}
-	if of&(catalog.SetsComputed|catalog.Sticks) != 0 {
-		does |= sqltext.Sticks
-	}
-	return does
+// build ends the read, also if the analysis panics.
+func (r *catalogRead) build() {
+	var built *catalog.Catalog
+	err := errAnalysisFailed
+	defer func() { r.watch.Done(r.ticket, built, r.look.Cost(), err) }()
+	built = r.look.Build()
+	err = nil
 }

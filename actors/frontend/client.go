@@ -75,7 +75,7 @@ func (c *client) logStep(b *backend.Backend, step string) {
 func (c *client) writeStep(b *backend.Backend, step string) {
 	line := c.about(c.deps.Log.Debug())
 	if b != nil {
-		line.Uint64("backend", b.ID).Str("host", b.Host())
+		line.Uint64("backend", b.ID()).Str("host", b.Host())
 	}
 	line.Msg(step)
 }

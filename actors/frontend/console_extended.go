@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
@@ -20,9 +21,7 @@ func (c *console) extended(typ byte, body []byte) {
 	if c.skipping {
 		return
 	}
-	m := map[byte]pgproto3.FrontendMessage{wire.MsgParse: &pgproto3.Parse{}, wire.MsgBind: &pgproto3.Bind{},
-		wire.MsgDescribe: &pgproto3.Describe{}, wire.MsgClose: &pgproto3.Close{}, wire.MsgExecute: &pgproto3.Execute{}}[typ]
-	err := m.Decode(body)
+	m, err := request.Decode(typ, body)
 	if err == nil {
 		err = c.handle(m)
 	}

@@ -117,7 +117,7 @@ func (s *Sessions) explain(f *Frontend, m *lane.Refused) bool {
 func (s *Sessions) countHolders(m *countHolders) {
 	counted := census{}
 	for f := s.first; f != nil; f = f.next {
-		if f.backend != nil {
+		if f.lease != nil {
 			counted.add(f.route.Pool.Shared(), s.holderState(f), 1)
 		}
 	}

@@ -18,18 +18,19 @@ func (f *Frontend) row() ClientRow {
 	if f.phase == phase.Waiting {
 		r.Wait = f.now().Sub(f.requested)
 	}
-	if b := f.backend; b != nil {
-		r.Backend = b.ID
+	if f.lease != nil {
+		b := f.lease.backend
+		r.Backend = b.ID()
 		if l := b.Login(); l != nil {
 			r.BackendPID = l.PID
 		}
-		if (f.own.stays() || b.Hold.Wanted) && b.Tracker.Idle() {
+		if f.lease.outlastsTransaction() && b.Tracker().Idle() {
 			r.State = "idle"
 		}
 	}
-	r.Pinned = f.own.Pins.String()
-	if f.own.Params.Known() {
-		r.ApplicationName = f.deps.Names.Value(f.own.Params, "application_name")
+	r.Pinned = f.session.pins.String()
+	if f.session.Params.Known() {
+		r.ApplicationName = f.deps.Names.Value(f.session.Params, "application_name")
 	}
 	if f.route != nil {
 		r.ServerUser = f.route.Pool.ServerUser

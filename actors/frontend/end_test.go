@@ -18,8 +18,8 @@ func TestEndBehindAnUnknownOutcome(t *testing.T) {
 		l.slow(fakepg.Faults{Slow: 1000, SlowBy: time.Second})
 		l.begin()
 		l.write(query("COMMIT"))
-		l.when("COMMIT is unanswered", func(f *Frontend) bool { return f.backend != nil && f.backend.Tracker.Outstanding() > 0 }, func() {
-			l.f.cut(whyLost)
+		l.when("COMMIT is unanswered", func(f *Frontend) bool { return f.lease != nil && f.heldBackend().Tracker().Outstanding() > 0 }, func() {
+			l.f.loseConnection(whyLost)
 			l.f.drain(pgerr.Shutdown(), true)
 		})
 		if a := l.c.read(100); len(a.errors) != 1 || a.errors[0].Code != "08007" || a.fatal == nil || a.fatal.Code != "08007" {

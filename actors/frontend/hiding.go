@@ -2,59 +2,76 @@ package frontend
 
 import "fencepost/internal/wire"
 
-// hiding takes the answers to what was added to a reset out of the stream to the client. It begins while the server owes nothing. An error
-// ends it: the server skips the rest.
+// hiding takes the answers to what reset.go has added out of the stream to the client. It begins while the server owes nothing, so
+// it can tell those answers by counting. An error ends it, because the server then skips the rest.
 type hiding struct {
-	now    int   // so many of the next answers are hidden
-	behind []int // and so many behind each of the next command tags SET, RESET and DISCARD ALL
+	// now is how many of the next answers are hidden.
+	now int
+	// behind says how many more are hidden after each of the next command tags SET, RESET and DISCARD ALL.
+	behind []int
 
 	scanner wire.Scanner
-	hidden  bool   // the present message
-	tag     []byte // its beginning
+	// isHidden and tag are about the message that the scanner is in.
+	isHidden bool
+	tag      []byte
 }
 
 func (h *hiding) hides() bool { return h.now > 0 || len(h.behind) > 0 }
 
-// filter returns what the client gets of p. It calls answered behind each message that answers one of the client's.
+// filter returns what the client gets of p. It calls answered after each message that ends the server's work on one of the client's.
 func (h *hiding) filter(p []byte, answered func(failed bool)) (out []byte) {
 	for len(p) > 0 {
 		if h.scanner.AtBoundary() {
-			h.hidden, h.tag = h.now > 0 && completes(p[0]), h.tag[:0]
+			h.isHidden = h.now > 0 && isCompletion(p[0])
+			h.tag = h.tag[:0]
 		}
 		m, n, err := h.scanner.Next(p)
 		if err != nil {
 			break // the backend has read it before and would have failed
 		}
-		if !h.hidden {
+		if !h.isHidden {
 			out = append(out, p[:n]...)
 		}
-		if p = p[n:]; m.Type == wire.MsgCommandComplete {
+		p = p[n:]
+		if m.Type == wire.MsgCommandComplete {
 			h.tag = append(h.tag, m.Body...)
 		}
-		switch {
-		case !m.Last:
+		failed := m.Type == wire.MsgErrorResponse
+		if !m.Last || !failed && !isCompletion(m.Type) {
 			continue
-		case m.Type == wire.MsgErrorResponse:
-			h.now, h.behind = 0, nil
-		case !completes(m.Type):
-			continue
-		case h.hidden:
-			h.now--
-		case len(h.behind) > 0 && leadsBack(string(h.tag)):
-			h.now, h.behind = h.behind[0], h.behind[1:]
 		}
-		if answered(m.Type == wire.MsgErrorResponse); !h.hides() {
+		h.count(failed)
+		answered(failed)
+		if !h.hides() {
 			break
 		}
 	}
 	return append(out, p...)
 }
 
-func leadsBack(tag string) bool {
+// count notes a whole answer.
+func (h *hiding) count(failed bool) {
+	switch {
+	case failed:
+		h.now = 0
+		h.behind = nil
+	case h.isHidden:
+		h.now--
+	case len(h.behind) > 0 && isResetTag(string(h.tag)):
+		h.now = h.behind[0]
+		h.behind = h.behind[1:]
+	}
+}
+
+func isResetTag(tag string) bool {
 	return tag == "SET\x00" || tag == "RESET\x00" || tag == "DISCARD ALL\x00"
 }
 
-// completes reports whether a message of type typ is the answer to a Parse, Bind, Close or statement without rows.
-func completes(typ byte) bool {
-	return typ == wire.MsgParseComplete || typ == wire.MsgBindComplete || typ == wire.MsgCloseComplete || typ == wire.MsgCommandComplete
+// isCompletion reports whether a message of this type is the answer to a Parse, a Bind, a Close or a statement without rows.
+func isCompletion(messageType byte) bool {
+	switch messageType {
+	case wire.MsgParseComplete, wire.MsgBindComplete, wire.MsgCloseComplete, wire.MsgCommandComplete:
+		return true
+	}
+	return false
 }

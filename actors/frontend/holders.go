@@ -47,12 +47,12 @@ type HolderRow struct {
 
 // holderState is that of a session with a backend.
 func (*Sessions) holderState(f *Frontend) HolderState {
-	switch t := &f.backend.Tracker; {
+	switch t := f.lease.backend.Tracker(); {
 	case f.route.Pool.Replication != nil:
 		return Replicating
 	case f.conn.Queued() > 0:
 		return Sending
-	case f.phase != phase.Active, f.backend.Queued() > 0:
+	case f.phase != phase.Active, f.lease.backend.Queued() > 0:
 		return Active
 	case t.CopyingIn(), t.Answered() && (!f.scanner.AtBoundary() || len(f.conn.Stashed()) > 0):
 		return Receiving
@@ -66,9 +66,9 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 		return IdleInAborted
 	case t.NeedsSync():
 		return IdleWithoutSync
-	case f.backend.Hold.Wanted:
+	case f.lease.sequence.isWanted():
 		return IdleAfterDraw
-	case f.own.session:
+	case f.session.inSessionMode:
 		return IdleInSession
 	}
 	return Pinned
@@ -77,14 +77,15 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 func (s *Sessions) holders() (rows []HolderRow) {
 	now := s.place.now()
 	for f := s.first; f != nil; f = f.next {
-		b := f.backend
-		if b == nil {
+		if f.lease == nil {
 			continue
 		}
-		r := HolderRow{Pool: f.route.Pool.Shared(), Client: f.id, User: f.user, Application: s.Deps.Names.Value(f.own.Params, applicationName),
-			Remote: f.conn.RemoteAddr(), State: s.holderState(f), Pins: f.own.Pins.String(), Session: f.own.session,
-			Held: now.Sub(moment(b.Usage.Began)), Host: b.Host(), Query: b.Usage.Query()}
-		if r.InState = min(now.Sub(f.requested), r.Held); !b.Tracker.Idle() {
+		b, usage := f.lease.backend, f.lease.usage
+		r := HolderRow{Pool: f.route.Pool.Shared(), Client: f.id, User: f.user, Application: s.Deps.Names.Value(f.session.Params, applicationName),
+			Remote: f.conn.RemoteAddr(), State: s.holderState(f), Pins: f.session.pins.String(), Session: f.session.inSessionMode,
+			Held: now.Sub(moment(usage.Began)), Host: b.Host(), Query: usage.Query()}
+		r.InState = min(now.Sub(f.requested), r.Held)
+		if !b.Tracker().Idle() {
 			r.InTransaction = min(now.Sub(f.txBegan), r.Held)
 		}
 		if l := b.Login(); l != nil {
@@ -99,8 +100,8 @@ func (s *Sessions) holders() (rows []HolderRow) {
 func (s *Sessions) settleUsage() {
 	now := time.Duration(s.place.now())
 	for f := s.first; f != nil; f = f.next {
-		if f.backend != nil {
-			f.backend.Usage.Settle(now)
+		if f.lease != nil {
+			f.lease.usage.Settle(now)
 		}
 	}
 }

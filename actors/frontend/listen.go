@@ -6,10 +6,10 @@ import (
 	"strconv"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/backend/prepared"
 	"fencepost/actors/channels"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -48,24 +48,26 @@ type listening struct {
 }
 
 // listens notes that the client's server connection may listen to channels.
-func (l *listening) listens(c *client, b *backend.Backend) *listening {
+func (l *listening) listens(held *lease) *listening {
 	if l == nil {
-		l = &listening{client: c, channels: map[string]bool{}, lent: true}
-		l.noteEncodings(b)
+		l = &listening{client: held.client, channels: map[string]bool{}, lent: true}
+		l.noteEncodings(held.backend)
 	}
-	l.changed, b.Listens = true, true
+	l.changed = true
+	held.backend.NoteListening()
 	return l
 }
 
 // answered notes what the server said of channels, before the client hears it.
-func (l *listening) answered(c *client, b *backend.Backend, seen backend.Seen) *listening {
+func (l *listening) answered(held *lease, seen backend.Seen) *listening {
+	b := held.backend
 	if seen.Channels == backend.Listened {
-		l = l.listens(c, b)
+		l = l.listens(held)
 	}
 	if l == nil {
 		return nil
 	}
-	if (seen.Failed || seen.Undone) && (l.carried > 0 || len(l.leaving) > 0) {
+	if (seen.Failed || seen.RolledBack) && (l.carried > 0 || len(l.leaving) > 0) {
 		l.undone = true
 	}
 	switch seen.Channels {
@@ -76,10 +78,10 @@ func (l *listening) answered(c *client, b *backend.Backend, seen backend.Seen) *
 	}
 	if seen.Ready > 0 {
 		l.noteEncodings(b)
-		l.changed = l.changed || l.lent && b.Unlistens
+		l.changed = l.changed || l.lent && held.mayUnlisten
 	}
-	if seen.Ready > 0 && b.Tracker.AtRest() {
-		b.Unlistens = false
+	if seen.Ready > 0 && b.Tracker().AtRest() {
+		held.mayUnlisten = false
 		if l.carried == len(l.said) { // else some were not carried out, and nobody knows which
 			l.leaving = append(l.leaving, l.said...)
 		}
@@ -109,24 +111,20 @@ func (l *listening) sendReady() {
 	}
 }
 
-// sent looks for UNLISTEN in a message about to be forwarded: the server does not say what it was about.
-func (l *listening) sent(m *wire.Fragment, facts sqltext.Facts, names *prepared.Names, b *backend.Backend) {
-	if l != nil {
-		l.noteUnlisten(m, facts, names, b)
-	}
-}
-
-func (l *listening) noteUnlisten(m *wire.Fragment, facts sqltext.Facts, names *prepared.Names, b *backend.Backend) {
-	if len(l.channels) == 0 || !m.Last || names == nil && m.Type == wire.MsgBind || b.Tracker.Skipping() {
+// noteUnlisten looks for UNLISTEN in a message that is being sent, because the server does not say which channel that was about. facts
+// are those of a Query.
+func (l *listening) noteUnlisten(m request.Message, facts sqltext.Facts, held *lease) {
+	if l == nil || len(l.channels) == 0 {
 		return
 	}
-	switch m.Type {
-	case wire.MsgQuery:
-	case wire.MsgBind:
-		_, rest, _ := bytes.Cut(m.Body, []byte{0})
-		name, _, _ := bytes.Cut(rest, []byte{0})
-		facts = names.Facts(name)
-	default:
+	if !m.IsWhole() || held.backend.Tracker().Skipping() {
+		return
+	}
+	switch names := held.session.names; {
+	case m.Type == wire.MsgBind && names != nil:
+		bind, _ := m.Bind()
+		facts = names.Facts(bind.Statement)
+	case m.Type != wire.MsgQuery:
 		return
 	}
 	if r := facts.Session; r != nil {

@@ -16,15 +16,16 @@ type place struct {
 	sessions *Sessions
 	root     *actor.RootContext
 
-	origin    time.Time // of moments
-	turn      time.Time
-	moment    moment    // of turn
-	checkouts []*ticket // spare ones
-	whos      map[who]*who
-	greetings map[greeted]*greeting
-	preludes  map[change]*backend.Prelude
-	wasted    map[drawing]time.Duration // see maxWaste
-	diverting diverting
+	origin       time.Time // of moments
+	turn         time.Time
+	moment       moment      // of turn
+	checkouts    []*checkout // spare ones
+	whos         map[who]*who
+	greetings    map[greeted]*greeting
+	preludes     map[change]*backend.Prelude
+	wasted       map[sequenceSource]time.Duration // see maxWaste
+	standbyReads standbyReads
+	leases       spareLeases
 }
 
 // Bounds on what a place keeps. Clients can make up names, so a full map begins anew.
@@ -75,10 +76,10 @@ func (p *place) timeOf(m moment) time.Time {
 	return p.origin.Add(time.Duration(m))
 }
 
-func (p *place) newCheckout() *ticket {
+func (p *place) newCheckout() *checkout {
 	n := len(p.checkouts)
 	if n == 0 {
-		return new(ticket)
+		return new(checkout)
 	}
 	co := p.checkouts[n-1]
 	p.checkouts = p.checkouts[:n-1]
@@ -86,7 +87,7 @@ func (p *place) newCheckout() *ticket {
 }
 
 // spareCheckout takes the checkout, if any, of a session whose lease is over: the lane has answered it and keeps no pointer.
-func (p *place) spareCheckout(co *ticket) {
+func (p *place) spareCheckout(co *checkout) {
 	if co != nil && len(p.checkouts) < maxSpareCheckouts {
 		p.checkouts = append(p.checkouts, co)
 	}

@@ -1,94 +1,119 @@
 package frontend
 
 import (
-	"fencepost/actors/backend"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
-// A READ ONLY block has passed the barrier once, for itself. So on its standby nothing may run behind its end, and nothing may tie the client to
-// that connection. A request that would moves the block to the primary where nobody can tell, and is refused otherwise.
+// A standby was chosen for one read, or for one READ ONLY transaction. So nothing may run there after that, because it might write or
+// miss a commit. And nothing may tie the client to that connection, as an advisory lock would. This file sees to both. A request that
+// breaks the rule moves the transaction to the primary if the client cannot tell, and is refused otherwise.
 
-// leavesStandby says why the primary is to serve the request that p begins with, for which a diverted block's server is at rest; 0 if it is not.
-func (o *own) leavesStandby(c *client, b *backend.Backend, p []byte) reads.Reason {
-	var block leaving
-	var first sqltext.Facts
-	runs := 0
-	o.statementsIn(p, nil, func(s statement) bool {
-		if runs++; runs == 1 {
-			first = s.facts
-		}
-		block.add(o.course(s, &c.diverting.text), s.facts)
-		return block.why == 0
-	})
-	open := b.Tracker.Status() == wire.TxOpen
-	sessionChanged := b.Journal.Changed || b.Journal.Reported
-	switch {
-	case block.why == 0, o.changes != nil:
-	case b.Detour.Wary && open:
-		return block.why
-	case block.why == reads.Pipeline && first.Is(sqltext.EndsFirst) && (open || first.Kind == sqltext.Rollback) && !sessionChanged:
-		return block.why
+// transactionEnding follows a COMMIT or ROLLBACK that is sent by the extended protocol. More messages may follow it in the same batch.
+type transactionEnding uint8
+
+const (
+	notEnding transactionEnding = iota
+	endIsBound
+	endIsExecuted
+)
+
+// standbyIsBusy reports whether the client's next message must wait. A standby gets one request at a time, and none after the end of
+// the transaction. The next request then begins another lease.
+func (l *lease) standbyIsBusy() bool {
+	if !l.standby.isActive {
+		return false
+	}
+	tracker := l.backend.Tracker()
+	isOver := l.standby.progress != nothingSent && tracker.Idle()
+	awaitsReady := tracker.Open(wire.MsgSync) || tracker.Open(wire.MsgQuery) || tracker.Open(wire.MsgFunctionCall)
+	return isOver || awaitsReady
+}
+
+// whyLeaveStandby is called before each request. It says why the primary should take the transaction over for the request that p
+// begins with. It returns 0 if there is no need, or if that cannot be done unnoticed.
+func (l *lease) whyLeaveStandby(p []byte) reads.Reason {
+	if !l.standby.isActive || !l.inTransaction() || l.session.changes != nil {
+		return 0
+	}
+	r := l.readRequest(p)
+	why := unfitForStandby(l.sessions.reader, r)
+	isOpen := l.backend.Tracker().Status() == wire.TxOpen
+	if why == 0 || l.standby.canMove && isOpen {
+		return why
+	}
+	// A request that ends the transaction first, such as "COMMIT; INSERT …", does not depend on what the transaction has read.
+	first := r.Statements[0].Facts
+	endsFirst := first.Is(sqltext.EndsFirst) && (isOpen || first.Kind == sqltext.Rollback)
+	sessionChanged := l.journal.SessionChanged() || l.journal.ParameterReported()
+	if why == reads.Pipeline && endsFirst && !sessionChanged {
+		return why
 	}
 	return 0
 }
 
-// gate is look for a diverted backend. It reports whether it has dealt with the message that p begins with.
-func (ed *edit) gate(p, before []byte) (done bool, e *pgerr.Error) {
-	b, d := ed.b, &ed.b.Detour
-	if backend.Awaits(b) {
-		ed.wait = true
+// guardStandby checks a message on its way to a standby. It reports whether it has dealt with the message, which then waits or is
+// refused. An error ends the session.
+func (r *relayPass) guardStandby(m request.Message) (isDealtWith bool, e *pgerr.Error) {
+	standby, tracker := &r.standby, r.backend.Tracker()
+	if r.standbyIsBusy() {
+		r.waits = true
 		return true, nil
 	}
-	if !d.Block || b.Tracker.Skipping() {
+	if !standby.isTransaction || tracker.Skipping() {
 		return false, nil
 	}
-	if b.Tracker.AtRest() && !d.Dangling {
-		d.Over = false // it was skipped
+	if standby.ending == endIsExecuted && tracker.AtRest() { // the transaction is still there, so the server has skipped its end
+		standby.ending = notEnding
 	}
-	var s statement
-	switch p[0] {
-	case wire.MsgExecute:
-		d.Dangling = false
-		return false, nil
-	case wire.MsgQuery, wire.MsgBind, wire.MsgFunctionCall:
-		if more, e := incomplete(p); len(p) < wire.HeaderSize || p[0] != wire.MsgFunctionCall && (more || e != nil) {
-			return false, nil //nolint:nilerr // it waits, or the relay refuses it
-		}
-	default:
-		return false, nil
+	if m.Type == wire.MsgExecute && standby.ending == endIsBound {
+		standby.ending = endIsExecuted
 	}
-	size := messageSize(p)
-	body := messageBody(p, size)
+	runsStatement := m.Type == wire.MsgQuery || m.Type == wire.MsgBind || m.Type == wire.MsgFunctionCall
+	if awaitsMore, tooLong := awaitsMoreBytes(m); !runsStatement || awaitsMore || tooLong != nil {
+		return false, nil // the other rules make it wait, or end the session
+	}
+	refusal := r.noteStandbyStatement(m)
 	switch {
-	case p[0] == wire.MsgQuery:
-		s = statement{text: body, facts: ed.facts}
-	case p[0] == wire.MsgBind && ed.own.names != nil:
-		_, rest := firstName(body)
-		s.name, _ = firstName(rest)
-		s.facts = ed.own.names.Facts(s.name)
-	}
-	c := ed.own.course(s, &ed.diverting.text)
-	d.Ran, d.Sets = d.Ran || d.Sent, d.Sets || s.facts.May(sqltext.Sets|sqltext.Resets|sqltext.ResetsAll)
-	switch {
-	case c.Outlives || d.Over && !c.Ends:
-		e = pgerr.BehindReadOnlyBlock()
-	case c.Locks || c.Shares || s.facts.May(pinning):
-		e = pgerr.NotOnStandby()
-	default:
-		if c.Ends && p[0] == wire.MsgBind {
-			d.Over, d.Dangling = true, true
-		}
+	case refusal == nil:
 		return false, nil
+	case m.Type == wire.MsgBind:
+		return true, r.refuseBind(m, refusal)
+	case m.Type == wire.MsgQuery && r.refuseQuery(m, refusal):
+		return true, nil
 	}
+	return true, refusal
+}
+
+// noteStandbyStatement notes a Query, Bind or FunctionCall inside the transaction. It returns an error if the standby must not run it.
+func (r *relayPass) noteStandbyStatement(m request.Message) *pgerr.Error {
+	var text []byte
+	var facts sqltext.Facts
 	switch {
-	case p[0] == wire.MsgQuery && ed.refuseQuery(e, p, before):
-	case p[0] == wire.MsgBind && len(body) == size && !b.Tracker.Pinned():
-		ed.refuse(e, size, before)
-	default:
-		return true, e
+	case m.Type == wire.MsgQuery:
+		text = m.Body
+		facts = r.text.Facts
+	case m.Type == wire.MsgBind && r.session.names != nil:
+		bind, _ := m.Bind()
+		text = r.sessions.reader.PreparedText(r.session.names, bind.Statement)
+		facts = r.session.names.Facts(bind.Statement)
 	}
-	return true, nil
+	course := sqltext.ReadCourse(text, facts)
+
+	standby := &r.standby
+	standby.hasRunStatement = standby.hasRunStatement || standby.progress != nothingSent
+	standby.hasSentSet = standby.hasSentSet || facts.May(sqltext.Sets|sqltext.Resets|sqltext.ResetsAll)
+	followsEnd := standby.ending != notEnding && !course.Ends
+	switch {
+	case course.Outlives || followsEnd:
+		return pgerr.BehindReadOnlyBlock()
+	case course.Locks || course.Shares || facts.May(pinning):
+		return pgerr.NotOnStandby()
+	case course.Ends && m.Type == wire.MsgBind:
+		standby.ending = endIsBound
+	}
+	return nil
 }

@@ -1,192 +1,254 @@
 package frontend
 
 import (
-	"fmt"
-
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/phase"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/sqltext"
+	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
-// relay forwards what the client sends to its backend, noting each message. What must wait is returned, for the caller to hold. So is
-// an incomplete header: what is behind it may be something no server must get.
-func (f *Frontend) relay(p []byte) (rest []byte) {
-	b := f.backend
-	inBlock := b.Tracker.Status() != wire.TxIdle
-	if b.Tracker.AtRest() && f.scanner.AtBoundary() {
-		if b.Diverted && inBlock {
-			if why := f.own.leavesStandby(&f.client, b, p); why != 0 {
-				f.fallBack(why, f.own.leave(b, f.mode))
-				return p
-			}
+// relay forwards the client's bytes to its server connection, and notes each message on the way. It returns the bytes that must wait,
+// for the caller to stash.
+func (f *Frontend) relay(p []byte) (unsent []byte) {
+	l := f.lease
+	tracker := l.backend.Tracker()
+	if tracker.AtRest() && f.scanner.AtBoundary() {
+		if why := l.whyLeaveStandby(p); why != 0 {
+			f.fallBack(why, l.conditionWithoutInspection())
+			return p
 		}
-		b.Journal.Begin(&f.route.Failover, inBlock, f.own.changes != nil)
-		f.sessions.usage.request(&f.client, &f.own, b)
+		l.journal.Begin(&f.route.Failover, l.inTransaction(), f.session.changes != nil)
+		l.countRequest()
 	}
-	if !b.Tracker.Running() && f.failover == nil { // a replay has the time of its first attempt
-		f.requested, b.Flushed = f.now(), false
-		if b.Tracker.Idle() {
+	if !tracker.Running() && f.loss == nil { // a replay keeps the time of the first attempt
+		f.requested = f.now()
+		l.timeout.flushSent = false
+		if tracker.Idle() {
 			f.txBegan = f.requested
 		}
 	}
-	ed := edit{client: &f.client, own: &f.own, b: b}
-	if co := f.checkout; co != nil && co.read {
-		ed.said, ed.read, co.read = co.said, true, false
+	if !l.inTransaction() {
+		l.commits.AssumeCommit()
 	}
-	if rest = p; !inBlock {
-		f.unanswered = mayCommit
+
+	pass := relayPass{lease: l, scanner: &f.scanner, listening: f.listening, chunk: p, textPosition: -1}
+	pass.isCounted = f.phase == phase.Active // otherwise it repeats requests whose answers the client already has
+	if c := f.checkout; c != nil && c.hasText {
+		c.hasText = false
+		pass.text = c.text
+		pass.textPosition = 0
 	}
-	if f.scanner.AtBoundary() && f.listening == nil {
-		rest = ed.plain(p, &f.unanswered, f.phase == phase.Active)
-	}
-	var m wire.Fragment
-	var turned []byte
-	var e *pgerr.Error
-	for len(rest) > 0 {
-		if f.scanner.AtBoundary() {
-			if turned, e = ed.look(rest, p[:len(p)-len(rest)]); turned != nil || e != nil || ed.wait {
-				break
-			}
-		}
-		n, err := f.scanner.Scan(rest, &m)
-		if err == nil && m.First {
-			f.listening.sent(&m, ed.facts, f.own.names, b)
-			ed.noteWrite(&m)
-			if err = ed.sent(&m); inBlock {
-				f.unanswered = f.unanswered.with(&m, ed.facts.Block)
-			}
-		}
-		// Terminate is the client's goodbye to us, not to the server.
-		if e = pgerr.As(err); e != nil || m.Type == wire.MsgTerminate || m.Type == 0 {
-			f.scanner.Reset()
-			break
-		}
-		if rest = rest[n:]; f.phase == phase.Active { // else it repeats what the client has the answers to
-			f.sessions.usage.sent(&f.client, &f.own, b, &m)
-		}
-	}
-	p = p[:len(p)-len(rest)]
-	b.Journal.Sent(p)
-	b.Detour.Sent = b.Detour.Sent || len(p) > 0
-	if out := ed.rest(p); len(out) > 0 {
-		f.stats.Received += uint64(len(out))
-		b.Write(out)
-	}
-	f.sessions.keepScratch(ed.out)
-	switch f.stalled = f.stalled || ed.stalled; {
+	e := pass.run()
+	pass.send()
+
+	switch {
 	case e != nil:
 		f.fail(e)
 		return nil
-	case turned != nil:
-		return f.relay(turned)
-	case m.Type == wire.MsgTerminate:
+	case pass.replacement != nil:
+		return f.relay(pass.replacement)
+	case pass.saidTerminate:
 		f.terminate()
 		return nil
-	case b.Tracker.Outstanding() == 0 && f.phase == phase.Active: // a late CopyData may have been all that kept the transaction open
+	case tracker.Outstanding() == 0 && f.phase == phase.Active: // a late CopyData may have been all that kept the lease
 		f.proceed()
 	}
-	return rest
+	return p[pass.position:]
 }
 
-// look is for the message that p begins with, behind before. That may have to wait (ed.wait), or turned takes the place of p, or an error
-// ends the session.
-func (ed *edit) look(p, before []byte) (turned []byte, e *pgerr.Error) {
-	hasText := p[0] == wire.MsgQuery || p[0] == wire.MsgParse
-	if hasText && !ed.read {
-		ed.said = ed.sessions.readings.read(p)
-	}
-	if ed.read = false; hasText || ed.route.MaxPacket > 0 {
-		if e := ed.route.forbids(p, ed.facts); e != nil {
-			return nil, e
-		}
-	}
-	if ed.b.Diverted {
-		if done, e := ed.gate(p, before); done {
-			return nil, e
-		}
-	}
-	if ed.own.home != none && (hasText || ed.own.way != nil) {
-		if turned := ed.homeward(p, before); turned != nil || ed.wait {
-			return turned, nil
-		}
-	}
-	if ed.mode == Session && hasText {
-		ed.announce(ed.b, ed.facts)
-	}
-	if ed.mode != Session && lookedAt(p[0]) {
-		return nil, ed.statement(p, before)
-	}
-	return nil, nil
+// relayPass is one pass over a chunk of the client's bytes, which may begin and end anywhere in a message.
+//
+// Most chunks go to the server as they are, without a copy. If a message must be changed or something must be put in front of it, the
+// pass builds what the server gets in out: see beginEdit.
+type relayPass struct {
+	*lease
+	scanner   *wire.Scanner
+	listening *listening // may be nil
+	isCounted bool       // the messages count for SHOW QUERIES
+
+	chunk []byte
+	// position is where the message, or the piece of one, begins that is being dealt with. All before it will be sent.
+	position int
+	// out takes the place of chunk[:editedUpTo].
+	out        []byte
+	editedUpTo int
+
+	// text is that of the last Query or Parse, which began at textPosition. reach is that of the statement that is run next.
+	text         request.Text
+	textPosition int
+	reach        catalog.Reach
+	// isTracked is set if the present message, or what replaces it, has been noted in the backend's tracker already.
+	isTracked bool
+
+	// The pass stops at the present message if that must wait, if it is Terminate, or if replacement takes the place of it and of
+	// all that follows it.
+	waits         bool
+	saidTerminate bool
+	replacement   []byte
 }
 
-// sent notes a message about to be forwarded, in the tracker unless statement has noted it there; an error if no client may
-// send it.
-func (ed *edit) sent(m *wire.Fragment) error {
-	noted := ed.noted
-	switch ed.noted = false; m.Type {
+// run goes through the chunk until it ends or the pass stops. An error ends the session.
+func (r *relayPass) run() *pgerr.Error {
+	if r.scanner.AtBoundary() && r.listening == nil {
+		r.takeOrdinaryMessages()
+	}
+	var fragment wire.Fragment
+	for r.position < len(r.chunk) {
+		if r.scanner.AtBoundary() {
+			if e := r.beginMessage(); e != nil || r.hasStopped() {
+				return e
+			}
+		}
+		n, err := r.scanner.Scan(r.chunk[r.position:], &fragment)
+		if err != nil {
+			return pgerr.As(err)
+		}
+		r.position += n
+		if r.longParse != nil {
+			r.continueLongParse(&fragment)
+		}
+		if r.isCounted {
+			r.countFragment(&fragment)
+		}
+	}
+	return nil
+}
+
+func (r *relayPass) hasStopped() bool { return r.waits || r.saidTerminate || r.replacement != nil }
+
+// beginMessage checks, edits and notes the message at the present position.
+func (r *relayPass) beginMessage() *pgerr.Error {
+	m, hasHeader := request.First(r.chunk[r.position:])
+	if !hasHeader { // it may turn out to be something that no server must get
+		r.waits = true
+		return nil
+	}
+	if m.HasText() {
+		r.readText(m)
+	}
+	if e := r.route.forbids(m, r.text.Facts); e != nil {
+		return e
+	}
+	if e := checkHeader(m, r.chunk[r.position:]); e != nil {
+		return e
+	}
+	r.isTracked = false
+	if e := r.editMessage(m); e != nil || r.hasStopped() {
+		return e
+	}
+	if m.Type == wire.MsgTerminate { // that is the client's goodbye to Fencepost, not to the server
+		r.saidTerminate = true
+		return nil
+	}
+	return r.noteMessage(m)
+}
+
+// readText reads the Query or Parse at the present position, unless that has been done.
+func (r *relayPass) readText(m request.Message) {
+	if r.textPosition != r.position {
+		r.text = r.sessions.reader.ReadText(m)
+		r.textPosition = r.position
+	}
+}
+
+// editMessage applies the rules that may change a message, refuse it or make it wait.
+func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
+	if r.standby.isActive {
+		if isDealtWith, e := r.guardStandby(m); isDealtWith {
+			return e
+		}
+	}
+	if r.mayConcernReset(m) {
+		r.redirectReset(m)
+		if r.hasStopped() {
+			return nil
+		}
+	}
+	switch {
+	case r.mode == Session:
+		if m.HasText() {
+			r.announceLoginChanges(r.text.Facts)
+		}
+	case m.Type == wire.MsgQuery:
+		return r.editQuery(m)
+	case m.NamesStatement():
+		return r.editStatementMessage(m)
+	}
+	return nil
+}
+
+// noteMessage notes a message that goes to the server.
+func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
+	tracker := r.backend.Tracker()
+	r.listening.noteUnlisten(m, r.text.Facts, r.lease)
+	r.noteWrite(m)
+	switch m.Type {
 	case wire.MsgQuery:
-		if ed.mode != Session && !noted && !ed.b.Tracker.Skipping() {
-			ed.query()
+		if r.mode != Session && !r.isTracked && !tracker.Skipping() {
+			r.noteQuery()
 		}
 	case wire.MsgFunctionCall:
-		if ed.mode != Session {
-			k := ed.knowledge(ed.b)
-			if ed.reach = k.widen(calledReach(k, m.Body), sqltext.Facts{}); ed.readsForeign() {
-				return pgerr.NumbersNotKept()
-			}
-			ed.runs(called(m.Body))
+		if e := r.noteFunctionCall(m); e != nil {
+			return e
 		}
-	case wire.MsgTerminate:
-		return nil
 	case wire.MsgParse:
-		ed.stats.Parses++
+		r.stats.Parses++
 	case wire.MsgBind:
-		ed.stats.Binds++
+		r.stats.Binds++
 	}
-	if err := allowed(m); err != nil {
-		return err
+	if r.longParse == nil { // a long Parse is noted at its end, when its text is known
+		r.commits.Sent(m, r.text.Facts.Block)
 	}
-	if !noted && !ed.b.Tracker.Sent(m.Type) {
+	if !r.isTracked && !tracker.Sent(m.Type) {
 		return unexpected(m.Type)
 	}
 	return nil
 }
 
-// forbids returns the error for the message that p begins with, if no server may get it.
-func (r *Route) forbids(p []byte, facts sqltext.Facts) *pgerr.Error {
-	switch {
-	case len(p) < wire.HeaderSize: // relay keeps it back
-	case r.MaxPacket > 0 && wire.HeaderSize+messageSize(p) > r.MaxPacket:
-		return pgerr.PacketTooLarge()
-	case p[0] == wire.MsgQuery && r.NoSimple:
-		return pgerr.SimpleQueryDisabled()
-	case (p[0] == wire.MsgQuery || p[0] == wire.MsgParse) && facts.Is(sqltext.SetsTarget):
-		return pgerr.FeatureNotSupported("the reads and the target of a session cannot be changed").
-			WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby' or options='-c " + sqltext.ReadsOption + "=fresh'.")
+// beginEdit copies the chunk up to the present position to out. What is appended to out next goes in front of the present message.
+func (r *relayPass) beginEdit() {
+	if r.out == nil {
+		r.out = r.sessions.scratch[:0]
 	}
-	return nil
+	r.out = append(r.out, r.chunk[r.editedUpTo:r.position]...)
+	r.editedUpTo = r.position
 }
 
-// allowed holds a message against PostgreSQL's limits for its type.
-func allowed(m *wire.Fragment) error {
-	limit := wire.ClientMessageLimit(m.Type)
-	switch {
-	case limit == 0:
-		return unexpected(m.Type)
-	case m.Len > limit:
-		return pgerr.ProtocolViolation(fmt.Sprintf("invalid message length %d for message type %s", m.Len, printable(m.Type)))
-	}
-	return nil
+// leaveOut keeps the first n bytes of the present message from the server. beginEdit must have been called.
+func (r *relayPass) leaveOut(n int) { r.editedUpTo = r.position + n }
+
+// waitForAnswers stops the pass until the server has answered more.
+func (r *relayPass) waitForAnswers() {
+	r.waits = true
+	r.awaitsAnswers = true
 }
 
-func unexpected(typ byte) *pgerr.Error {
-	return pgerr.ProtocolViolation("unexpected message type " + printable(typ))
+// flushAndWait is waitForAnswers for answers that the server would keep back until the next Sync or Flush.
+func (r *relayPass) flushAndWait() {
+	r.waitForAnswers()
+	if r.backend.Tracker().NeedsSync() {
+		r.beginEdit()
+		r.out = prepared.AppendFlush(r.out)
+	}
 }
 
-func printable(typ byte) string {
-	if typ > ' ' && typ < 0x7f {
-		return fmt.Sprintf("%q", typ)
+// send writes what the pass has dealt with to the server.
+func (r *relayPass) send() {
+	passed := r.chunk[:r.position]
+	r.journal.Sent(passed)
+	if len(passed) > 0 {
+		r.standby.noteSent()
 	}
-	return fmt.Sprintf("0x%02x", typ)
+	out := passed
+	if r.editedUpTo > 0 || len(r.out) > 0 {
+		r.out = append(r.out, passed[min(r.editedUpTo, len(passed)):]...)
+		out = r.out
+	}
+	if len(out) > 0 {
+		r.stats.Received += uint64(len(out))
+		r.backend.Write(out)
+	}
+	r.sessions.keepScratch(r.out)
 }

@@ -2,119 +2,169 @@ package frontend
 
 import (
 	"bytes"
-	"encoding/binary"
 	"slices"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
-// With prepare_unnamed a request that is one unnamed SELECT outside a block may leave out its Parse. If the server then refuses the Bind, nothing
-// has run and nothing is lost: the client hears nothing of it, and the request is sent again with a Parse
-// (docs/decisions/0067-unnamed-statements-are-reused.md).
+// With prepare_unnamed, a request that is one unnamed SELECT outside a transaction runs as a named statement. If the connection has
+// parsed the same text a moment ago, the client's Parse is left out, which saves the server that work.
+//
+// Should the server then refuse the Bind, nothing has run and nothing is lost. The client hears nothing of the error, and its request is
+// sent again with a Parse (docs/decisions/0067-unnamed-statements-are-reused.md).
 
 const parseComplete = "1\x00\x00\x00\x04"
 
-// reuse is for the Parse of a harmless unnamed statement that p begins with, in front of rest. It reports whether it has noted the Parse, and
-// put a name into the Bind behind it.
-func (ed *edit) reuse(p, text, rest []byte) bool {
-	b, o, w := ed.b, ed.own, ed.route.Catalog
-	typ, bind, rest := wholeMessage(rest)
-	if _, alone := executesPortal(rest); !alone || typ != wire.MsgBind || !bytes.HasPrefix(bind, []byte{0, 0}) ||
-		ed.facts.Kind != sqltext.Select || b.Tracker.Status() != wire.TxIdle || o.Pins != 0 || o.changes != nil ||
-		len(p) > ed.route.Failover.MaxBytes || // the journal must keep it
-		w.Defining.Load() > 0 { // the Bind may wait for the migration's lock, and would keep the types of its parameters
+// parseReuse is what has become of the Parse in the present request, until the server's first answers have shown whether that will do.
+type parseReuse struct {
+	how prepared.Reuse
+	// held are answers that do not show it yet, such as notices.
+	held []byte
+}
+
+func (p *parseReuse) isUndecided() bool { return p.how != prepared.AsItIs }
+
+// RetriesWithParse implements backend.Lease.
+func (l *lease) RetriesWithParse() bool { return l.reuse.how == prepared.Reused }
+
+// reuseParse is given the Parse of a harmless unnamed statement, at the beginning of the chunk. It reports whether it has noted that
+// Parse, and has put the statement's new name into the Bind that follows.
+func (r *relayPass) reuseParse(m request.Message, parse request.Parse) bool {
+	bindMessage, _ := request.First(r.chunk[m.Len():])
+	if !bindMessage.BindsUnnamed() || !isWholeAndShort(bindMessage) {
 		return false
 	}
-	at := prepared.Occasion{Now: ed.loop.Now(), DDLs: w.Outdatings() + w.Dropped.Load(), Limit: ed.sessions.statementLimit()}
-	at.Settings[0], at.Settings[1] = o.pathAndRole(ed.deps.Names)
-	at.Settings[2], _ = o.Settings.Value("client_min_messages") // a Parse that has a notice for the client is never left out
-	c := &b.Statements
-	c.Counts, c.Reading.Values = &ed.stats.Statements, ed.deps.Names.Reading(b)
-	out, name, how := o.names.ReuseUnnamed(ed.sessions.scratch[:0], c, text, ed.facts, &at)
+	if _, isAll := request.ExecutesPortalOnce(r.chunk[m.Len()+bindMessage.Len():]); !isAll || !r.mayReuse() {
+		return false
+	}
+	statements := r.backend.Statements()
+	statements.SetContext(&r.stats.Statements, r.backend.Reading())
+	occasion := r.reuseOccasion()
+	out, name, how := r.session.names.ReuseUnnamed(r.sessions.scratch[:0], statements, parse.Text, r.text.Facts, &occasion)
 	if how == prepared.AsItIs {
 		return false
 	}
-	out = binary.BigEndian.AppendUint32(append(out, wire.MsgBind), uint32(4+len(bind)+len(name)))
-	ed.out = append(append(out, 0), name...)
-	ed.drop(len(p) - len(rest) - len(bind) + 1)
-	b.Reuse, ed.stalled = backend.Reuse{How: how}, how == prepared.Reused // a later request must not overtake the second attempt
+	bind, _ := bindMessage.Bind()
+	var replaced int
+	r.out, replaced = bind.AppendRenamed(out, bindMessage, name)
+	r.leaveOut(m.Len() + replaced)
+	r.reuse = parseReuse{how: how}
+	r.awaitsAnswers = how == prepared.Reused // a later request must not overtake the second attempt
 	return true
 }
 
-// reused takes the first answers to such a request, and returns what the client gets for all of them so far. With nil they are dealt with.
-func (f *Frontend) reused(p []byte, seen backend.Seen) []byte {
-	b := f.backend
-	r := &b.Reuse
+// mayReuse reports whether a second attempt of the request would be possible and invisible.
+func (r *relayPass) mayReuse() bool {
+	isSingleRead := r.text.Facts.Kind == sqltext.Select && !r.inTransaction()
+	hasNoState := r.session.pins == 0 && r.session.changes == nil
+	fitsJournal := len(r.chunk) <= r.route.Failover.MaxBytes
+	if !isSingleRead || !hasNoState || !fitsJournal {
+		return false
+	}
+	// During DDL the Bind may wait for a migration's lock, and would then run with the old types of its parameters.
+	return r.route.Catalog.Defining.Load() == 0
+}
+
+// reuseOccasion returns all that must be the same for an earlier Parse to stand for this one.
+func (r *relayPass) reuseOccasion() prepared.Occasion {
+	watch := r.route.Catalog
+	path, role := r.session.pathAndRole(r.deps.Names)
+	minMessages, _ := r.session.settings.Value("client_min_messages") // a Parse that has a notice for the client is never left out
+	return prepared.Occasion{
+		Now:      r.loop.Now(),
+		DDLs:     watch.Outdatings() + watch.Dropped.Load(),
+		Settings: [3]string{path, role, minMessages},
+		Limit:    r.sessions.statementLimit(),
+	}
+}
+
+// answerToReusedParse takes the first answers to such a request. It returns what the client gets for all of them so far, or nil if
+// they are held or dealt with.
+func (f *Frontend) answerToReusedParse(p []byte, seen backend.Seen) []byte {
+	l := f.lease
 	switch {
 	case len(p) == 0:
 		return nil
-	case r.How == prepared.Parsing:
-		if r.How = prepared.AsItIs; p[0] == wire.MsgNoticeResponse {
-			prepared.Unreliable(&b.Statements)
+	case l.reuse.how == prepared.Parsing:
+		l.reuse = parseReuse{}
+		if p[0] == wire.MsgNoticeResponse { // later clients would miss this notice
+			prepared.Unreliable(l.backend.Statements())
 		}
 		return p
-	case r.Held == nil && p[0] == wire.MsgBindComplete:
-		return f.sessions.bound(r, p)
+	case l.reuse.held == nil && p[0] == wire.MsgBindComplete:
+		return l.acceptReuse(p)
 	}
-	r.Held = append(r.Held, p...)
-	held := r.Held
-	e, bound := bindOutcome(held)
+	l.reuse.held = append(l.reuse.held, p...)
+	held := l.reuse.held
+	isBound, e := outcomeOfBind(held)
 	switch {
-	case bound:
-		return f.sessions.bound(r, held)
-	case e != nil && waitedFor(e):
-		*r = backend.Reuse{}
-		f.own.names.Queried() // the client's Parse would have waited, and failed
+	case isBound:
+		return l.acceptReuse(held)
+	case e != nil && endsWait(e):
+		l.reuse = parseReuse{}
+		f.session.dropUnnamed() // the client's Parse would have waited, and failed in the same way
 		return held
 	case e == nil || seen.Ready == 0:
 		return nil
 	}
-	prepared.Unreliable(&b.Statements)
-	if *r = (backend.Reuse{}); b.Journal.Cancelled {
-		f.own.names.Queried()
-		return wire.AppendReadyForQuery(append(wire.AppendError(nil, pgerr.Canceled()), unasked(held)...), wire.TxIdle)
+	prepared.Unreliable(l.backend.Statements())
+	l.reuse = parseReuse{}
+	if l.journal.Cancelled() {
+		f.session.dropUnnamed()
+		cancelled := append(wire.AppendError(nil, pgerr.Canceled()), asynchronousMessages(held)...)
+		return wire.AppendReadyForQuery(cancelled, wire.TxIdle)
 	}
-	f.conn.Write(unasked(held))
-	f.own.answered(b, seen)
-	request, _ := b.Journal.Request()
-	requested, began := f.requested, f.txBegan
-	f.stalled, b.Undone, b.Detour.Sent = false, false, false
-	if rest := f.relay(bytes.Clone(request)); len(rest) > 0 {
-		f.conn.Stash(slices.Concat(rest, f.conn.Stashed()))
-	}
-	f.requested, f.txBegan = requested, began
+	f.conn.Write(asynchronousMessages(held))
+	l.noteSessionAnswers(seen)
+	f.resendWithParse()
 	return nil
 }
 
-// bound returns the answers of a Bind that has succeeded, behind that to the Parse which was left out.
-func (s *Sessions) bound(r *backend.Reuse, p []byte) []byte {
-	*r = backend.Reuse{}
-	s.answers = append(append(s.answers[:0], parseComplete...), p...)
-	p = s.answers
-	if cap(p) > maxAnswers {
-		s.answers = nil
+// acceptReuse returns the answers to a Bind that has succeeded, after the answer to the Parse that was left out.
+func (l *lease) acceptReuse(answers []byte) []byte {
+	l.reuse = parseReuse{}
+	out := append(append(l.sessions.answers[:0], parseComplete...), answers...)
+	if cap(out) <= maxAnswers {
+		l.sessions.answers = out
 	}
-	return p
+	return out
 }
 
-// bindOutcome finds the answer to a Bind, which notices may precede.
-func bindOutcome(answers []byte) (e *pgerr.Error, bound bool) {
+// resendWithParse sends the request again as if for the first time. It keeps the time of the first attempt.
+func (f *Frontend) resendWithParse() {
+	l := f.lease
+	sent, _ := l.journal.Request()
+	requested, began := f.requested, f.txBegan
+	l.awaitsAnswers = false
+	l.rolledBack = false
+	l.standby.progress = nothingSent
+	if unsent := f.relay(bytes.Clone(sent)); len(unsent) > 0 {
+		f.conn.Stash(slices.Concat(unsent, f.conn.Stashed()))
+	}
+	f.requested = requested
+	f.txBegan = began
+}
+
+// outcomeOfBind finds the answer to a Bind, which notices may precede. It returns neither result if that has not arrived.
+func outcomeOfBind(answers []byte) (isBound bool, e *pgerr.Error) {
 	for m := range wire.Messages(answers) {
 		switch m.Type {
 		case wire.MsgErrorResponse:
-			return wire.ParseError(m.Body), false
+			return false, wire.ParseError(m.Body)
 		case wire.MsgBindComplete:
-			return nil, true
+			return true, nil
 		}
 	}
-	return nil, false
+	return false, nil
 }
 
-// waitedFor reports whether an error ends a wait or the session. It says nothing against the statement, and another attempt would wait again.
-func waitedFor(e *pgerr.Error) bool {
+// endsWait reports whether an error ends a wait or the session. It says nothing against the statement, and another attempt would only
+// wait again.
+func endsWait(e *pgerr.Error) bool {
 	return e.Severity != pgerr.SeverityError || e.Code == pgerr.QueryCanceled || e.Code == pgerr.LockNotAvailable
 }

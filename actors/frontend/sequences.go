@@ -7,92 +7,159 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 )
 
-// currval and lastval answer from the server connection, and nothing can take their numbers to another. So no statement that may read them
-// runs on a connection that has numbers of another client, or older ones of its own; and a client that has drawn one keeps its connection
-// for a moment, in case its next statement asks (docs/decisions/0041-sequences.md).
+// currval() and lastval() answer from the server connection, and nothing can take their values to another. Two rules follow
+// (docs/decisions/0041-sequences.md):
+//
+//   - No statement that may call them runs on a connection that has another client's values, or older ones of this client.
+//   - A client that has called nextval() keeps its connection for a moment after its transaction (lastval_wait), in case its next
+//     statement asks for the value. Such holds stop once they have made other clients wait in vain for long enough.
 
-// drawing is a table or function through which clients draw numbers. The name 0 stands for all whose numbers nobody has asked for.
-type drawing struct {
+// sequenceHold is what a lease knows about that.
+type sequenceHold struct {
+	state holdState
+	// since is when the state became holding.
+	since moment
+	// singleRequest is set for a lease on a connection where other clients' values were left in place. The client's second request
+	// waits for the answer to the first, and so gets a lease of its own.
+	singleRequest bool
+}
+
+type holdState uint8
+
+const (
+	noHold holdState = iota
+	// holdWanted: the transaction has called nextval(), and is not over yet.
+	holdWanted
+	holding
+)
+
+func (h *sequenceHold) isWanted() bool { return h.state != noHold }
+
+// sequenceSource is a table or function through which clients call nextval(). The name 0 stands for all those whose values nobody
+// has asked for yet.
+type sequenceSource struct {
 	database *watch.Watch
 	name     uint32
 }
 
-// maxWaste is how long connections may be held in vain for one drawing while other clients wait. A client that asks begins that anew.
+// maxWaste is how long connections may be held in vain for one source while other clients wait. The count begins anew whenever a
+// client does ask for the value.
 const maxWaste = 3 * time.Second
 
-// account is the drawing that pays for a hold after a draw through name.
-func (c *client) account(name uint32) drawing {
-	if _, asked := c.wasted[drawing{c.route.Catalog, name}]; !asked {
-		name = 0
+// wasteAccount returns the source whose count a hold after a nextval() through name adds to.
+func (c *client) wasteAccount(name uint32) sequenceSource {
+	source := sequenceSource{c.route.Catalog, name}
+	if _, wasAskedFor := c.wasted[source]; !wasAskedFor {
+		source.name = 0
 	}
-	return drawing{c.route.Catalog, name}
+	return source
 }
 
-func (c *client) worthHolding(name uint32) bool {
-	return name != 0 && c.route.LastvalWait > 0 && c.wasted[c.account(name)] < maxWaste
+func (c *client) isWorthHolding(name uint32) bool {
+	return name != 0 && c.route.LastvalWait > 0 && c.wasted[c.wasteAccount(name)] < maxWaste
 }
 
-// numbers notes a statement that draws or reads them.
-func (o *own) numbers(c *client, b *backend.Backend, facts sqltext.Facts, r catalog.Reach) {
-	if r.Does&catalog.ReadsSequences != 0 && c.route.Catalog != nil {
-		c.route.Catalog.NumbersAsked.Store(true)
+// noteSequenceUse notes a statement that is being sent and may call nextval(), currval() or lastval().
+func (l *lease) noteSequenceUse(facts sqltext.Facts, reach catalog.Reach) {
+	readsValue := reach.Does&catalog.ReadsSequences != 0
+	if readsValue && l.route.Catalog != nil {
+		l.route.Catalog.NumbersAsked.Store(true)
 	}
+	session := l.session
+	asksForEarlierValue := facts.May(sqltext.Sequences) || readsValue && reach.Sequence == 0
 	switch {
-	case facts.May(sqltext.Sequences) || r.Does&catalog.ReadsSequences != 0 && r.Sequence == 0:
-		if o.drew != 0 {
-			remember(&c.wasted, drawing{c.route.Catalog, o.drew}, 0)
+	case asksForEarlierValue:
+		if session.lastSequence != 0 {
+			remember(&l.wasted, sequenceSource{l.route.Catalog, session.lastSequence}, 0)
 		}
-		if facts.Kind == sqltext.Select { // rows that refer to the number may be many
-			b.Hold = backend.Hold{}
+		// A SELECT gives the client the value. After an INSERT that uses it, there may be more rows that do.
+		if facts.Kind == sqltext.Select {
+			l.sequence.state = noHold
 		}
-	case r.Sequence != 0:
-		o.drew, o.preferring = r.Sequence, preferringHoldings
-		b.Hold = backend.Hold{Wanted: b.Foreign&^b.Removing()&backend.Numbers == 0 && c.worthHolding(r.Sequence)}
+	case reach.Sequence != 0:
+		session.lastSequence = reach.Sequence
+		session.preferLastFor = maxPreferLast
+		l.sequence.state = noHold
+		if !l.hasForeignSequenceValues() && l.isWorthHolding(reach.Sequence) {
+			l.sequence.state = holdWanted
+		}
 	}
 }
 
-// holds reports whether a client keeps its connection for now, behind a transaction.
-func (o *own) holds(c *client, b *backend.Backend) bool {
-	if b.Hold.Wanted && b.Hold.Since.IsZero() {
-		b.Hold.Since = c.loop.Now()
-		b.Wake(c.route.LastvalWait)
-	}
-	return b.Hold.Wanted
+func (l *lease) hasForeignSequenceValues() bool {
+	return l.backend.ResidueForRequest().Has(backend.SequenceValues)
 }
 
-// endHold ends a hold that has begun, and was in vain.
-func (o *own) endHold(c *client, b *backend.Backend) {
-	if b.Hold.Since.IsZero() {
-		return
-	}
-	if d := c.account(o.drew); lane.Wanted(b) {
-		remember(&c.wasted, d, c.wasted[d]+c.loop.Now().Sub(b.Hold.Since))
-	}
-	b.Hold = backend.Hold{}
-}
-
-// outlives reports whether a hold goes on for the request that p begins with: that asks for a number, or runs nothing. Any other takes its
-// turn in the queue.
-func (o *own) outlives(c *client, b *backend.Backend, p []byte) bool {
-	next := o.preview(c.knowledge(b), p)
-	return next.Does&catalog.ReadsSequences != 0 || next.size > 0 && next.statements == 0
-}
-
-// discards reports whether the numbers of others are discarded in front of the request that p begins with. That is not needed for one plain
-// statement, behind which the lease ends. It also wastes the cache of a sequence that has one, so there it waits until a client has asked.
-func (o *own) discards(c *client, b *backend.Backend, p []byte, inBlock bool) bool {
-	k := c.knowledge(b)
-	next := o.preview(k, p)
-	switch {
-	case next.Does&catalog.ReadsSequences != 0, c.route.AlwaysIsolate, k.Catalog == nil, c.mode == Session:
-		return true
-	case k.CachedSequences() && !c.route.Catalog.NumbersAsked.Load() && k.All().Does&catalog.ReadsSequences == 0:
+// mayReadForeignSequenceValue reports whether the next statement could get another client's value, and so must be refused. It also
+// notes that this client asks for values, so that its next lease begins without foreign ones.
+func (r *relayPass) mayReadForeignSequenceValue() bool {
+	if r.reach.Does&catalog.ReadsSequences == 0 || !r.hasForeignSequenceValues() {
 		return false
 	}
-	b.Alone = !inBlock && next.size == len(p) && next.statements == 1 && next.plain && !c.worthHolding(next.Sequence) &&
-		k.trusted && next.Does&catalog.Opaque == 0 // code that cannot be read may ask
-	return !b.Alone
+	r.noteSequenceUse(sqltext.Facts{}, catalog.Reach{Does: catalog.ReadsSequences})
+	return true
+}
+
+// leavesSequenceValues decides whether other clients' values may stay on the connection for the next request, which saves a
+// DISCARD SEQUENCES. inTransaction says that a deferred BEGIN goes before that request.
+func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) bool {
+	known := l.knowledge()
+	if l.route.AlwaysIsolate || l.mode == Session || known.Catalog == nil {
+		return false
+	}
+	reach := next.Reach(known.Catalog)
+	if reach.Does&catalog.ReadsSequences != 0 {
+		return false
+	}
+	// The discard wastes the numbers that a sequence with CACHE has reserved. So where there is one, it waits until somebody needs it.
+	anybodyAsks := l.route.Catalog.NumbersAsked.Load() || known.All().Does&catalog.ReadsSequences != 0
+	if known.CachedSequences() && !anybodyAsks {
+		return true
+	}
+	// Otherwise the values stay only for one statement whose code is all known, and after which the lease ends.
+	isAlone := next.IsOnePlainStatement() && next.Len == len(l.conn.Stashed()) && !inTransaction
+	isKnown := known.isTrusted && reach.Does&catalog.Opaque == 0
+	l.sequence.singleRequest = isAlone && isKnown && !l.isWorthHolding(reach.Sequence)
+	return l.sequence.singleRequest
+}
+
+// holdsForSequence is called after a transaction. It reports whether the client keeps its connection for now.
+func (l *lease) holdsForSequence() bool {
+	if l.sequence.state == holdWanted {
+		l.sequence.state = holding
+		l.sequence.since = l.now()
+		l.backend.Wake(l.route.LastvalWait)
+	}
+	return l.sequence.state == holding
+}
+
+// holdIsInVain reports whether the client has kept its connection, and the request that p begins with does not ask for the value.
+// Such a request takes its turn in the queue, so that a busy client cannot keep the connection for good.
+func (l *lease) holdIsInVain(p []byte) bool {
+	if !l.sequence.isWanted() || !l.backend.Tracker().Idle() {
+		return false
+	}
+	next := l.readRequest(p)
+	return !next.RunsNothing() && !next.ReadsSequences(l.knowledge().Catalog)
+}
+
+// requestMayGrow reports whether p is the beginning of a short request whose client will send more before it waits for an answer.
+func requestMayGrow(p []byte) bool {
+	return len(p) < maxOrdinaryMessage && request.ExpectsNoAnswerYet(p)
+}
+
+// endSequenceHold ends a hold that was in vain. It does nothing unless one has begun.
+func (l *lease) endSequenceHold() {
+	if l.sequence.state != holding {
+		return
+	}
+	l.sequence.state = noHold
+	if lane.Wanted(l.backend) {
+		account := l.wasteAccount(l.session.lastSequence)
+		remember(&l.wasted, account, l.wasted[account]+l.now().Sub(l.sequence.since))
+	}
 }

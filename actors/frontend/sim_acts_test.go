@@ -54,7 +54,7 @@ func (c *simClient) simple(tag string) bool {
 		sql = fmt.Sprintf("SELECT pg_sleep(%.3f), '%s'", c.r.Float64()/20, tag)
 	}
 	c.send(&pgproto3.Query{String: sql})
-	return c.verify(request{rows: []string{tag}}, tag, c.read(1))
+	return c.verify(simRequest{rows: []string{tag}}, tag, c.read(1))
 }
 
 // many reads an answer that does not fit any buffer, slowly.
@@ -73,7 +73,7 @@ func (c *simClient) many() {
 	for range n {
 		want = append(want, text)
 	}
-	c.verify(request{rows: want}, tag, c.read(1))
+	c.verify(simRequest{rows: want}, tag, c.read(1))
 }
 
 func raise(tag string) string { return "DO $$BEGIN RAISE EXCEPTION '" + tag + "'; END$$" }
@@ -83,13 +83,13 @@ func (c *simClient) failing() {
 	switch c.r.IntN(3) {
 	case 0:
 		c.send(&pgproto3.Query{String: raise(tag)})
-		c.verify(request{code: "P0001"}, tag, c.read(1))
+		c.verify(simRequest{code: "P0001"}, tag, c.read(1))
 	case 1:
 		c.send(&pgproto3.Query{String: "nonsense /* " + tag + " */"})
-		c.verify(request{code: "42601"}, tag, c.read(1))
+		c.verify(simRequest{code: "42601"}, tag, c.read(1))
 	default: // what follows the error in the batch is skipped
 		c.send(extended(sel(tag), raise(tag), sel(tag))...)
-		c.verify(request{code: "P0001"}, tag, c.read(1))
+		c.verify(simRequest{code: "P0001"}, tag, c.read(1))
 	}
 	if !c.over && c.status != wire.TxIdle {
 		c.problem("status %c after an error outside a transaction", c.status)
@@ -111,14 +111,14 @@ func (c *simClient) batch() {
 		sql, want = append(sql, sel(tag)), append(want, tag)
 	}
 	c.send(extended(sql...)...)
-	c.verify(request{rows: want}, tag, c.read(1))
+	c.verify(simRequest{rows: want}, tag, c.read(1))
 }
 
 // pipeline sends several requests before it reads the first answer. Each is answered by its own.
 func (c *simClient) pipeline() {
 	type sent struct {
 		tag string
-		q   request
+		q   simRequest
 	}
 	var all []sent
 	var out []pgproto3.FrontendMessage
@@ -161,9 +161,9 @@ func (c *simClient) flushed() {
 	}
 	c.think(100 * time.Millisecond)
 	c.send(&pgproto3.Bind{}, &pgproto3.Execute{}, &pgproto3.Sync{}) // the statement must still be there
-	q := request{rows: []string{tag}}
+	q := simRequest{rows: []string{tag}}
 	if failed {
-		q = request{}
+		q = simRequest{}
 	}
 	c.verify(q, tag, c.read(1))
 }
@@ -183,19 +183,19 @@ func (c *simClient) transaction() {
 		}
 		return
 	}
-	if !c.verify(request{rows: []string{begin}, status: wire.TxOpen}, begin, a) {
+	if !c.verify(simRequest{rows: []string{begin}, status: wire.TxOpen}, begin, a) {
 		return
 	}
 	for range c.r.IntN(4) {
 		c.think(100 * time.Millisecond)
 		tag, failed := c.tag(), c.status == wire.TxFailed
-		q := request{rows: []string{tag}, status: wire.TxOpen}
+		q := simRequest{rows: []string{tag}, status: wire.TxOpen}
 		sql := sel(tag)
 		if c.r.IntN(5) == 0 {
-			sql, q = raise(tag), request{code: "P0001", status: wire.TxFailed}
+			sql, q = raise(tag), simRequest{code: "P0001", status: wire.TxFailed}
 		}
 		if failed {
-			q = request{code: "25P02", status: wire.TxFailed}
+			q = simRequest{code: "25P02", status: wire.TxFailed}
 		}
 		if c.r.IntN(2) == 0 {
 			c.send(&pgproto3.Query{String: sql})
@@ -218,7 +218,7 @@ func (c *simClient) finish() {
 		return
 	}
 	c.send(&pgproto3.Query{String: []string{"COMMIT", "ROLLBACK"}[c.r.IntN(2)]})
-	c.verify(request{status: wire.TxIdle}, "", c.read(1))
+	c.verify(simRequest{status: wire.TxIdle}, "", c.read(1))
 }
 
 func (c *simClient) sleepAndCancel() {
@@ -232,7 +232,7 @@ func (c *simClient) sleepAndCancel() {
 			c.w.system.Root.Send(c.w.deps.Cancel, &CancelRequest{Key: c.key, Done: func() {}})
 		}
 	}
-	c.verify(request{rows: []string{tag}}, tag, c.read(1))
+	c.verify(simRequest{rows: []string{tag}}, tag, c.read(1))
 }
 
 // cancelAtOnce cancels what is over as soon as it began: the cancel arrives before it, in it, behind it or when the server
@@ -248,7 +248,7 @@ func (c *simClient) cancelAtOnce() {
 		if c.r.IntN(2) == 0 {
 			c.w.system.Root.Send(c.w.deps.Cancel, &CancelRequest{Key: c.key, Done: func() {}})
 		}
-		c.verify(request{rows: []string{tag}}, tag, c.read(1))
+		c.verify(simRequest{rows: []string{tag}}, tag, c.read(1))
 		if c.r.IntN(2) == 0 && !c.over {
 			c.simple(c.tag())
 		}
@@ -261,16 +261,16 @@ func (c *simClient) mark() {
 		return
 	}
 	c.send(&pgproto3.Query{String: "SHOW app.mark"})
-	q := request{code: "42704"}
+	q := simRequest{code: "42704"}
 	if c.marked != "" {
-		q = request{rows: []string{c.marked}}
+		q = simRequest{rows: []string{c.marked}}
 	}
 	if !c.verify(q, "", c.read(1)) {
 		return
 	}
 	mark := fmt.Sprintf("mark%d", c.seq)
 	c.send(&pgproto3.Query{String: "SET app.mark = '" + mark + "'"})
-	if c.verify(request{}, "", c.read(1)) {
+	if c.verify(simRequest{}, "", c.read(1)) {
 		c.marked = mark
 	}
 }
@@ -283,14 +283,14 @@ func (c *simClient) parameter() {
 	if c.r.IntN(2) == 0 {
 		name := fmt.Sprintf("app%d_%d", c.id, c.seq)
 		c.send(&pgproto3.Query{String: "SET application_name = '" + name + "'"})
-		if !c.verify(request{}, "", c.read(1)) {
+		if !c.verify(simRequest{}, "", c.read(1)) {
 			return
 		}
 		c.appName = name
 	}
 	c.think(100 * time.Millisecond)
 	c.send(&pgproto3.Query{String: "SHOW application_name"})
-	c.verify(request{rows: []string{c.appName}}, "", c.read(1))
+	c.verify(simRequest{rows: []string{c.appName}}, "", c.read(1))
 }
 
 func (c *simClient) copyOut() {
@@ -301,7 +301,7 @@ func (c *simClient) copyOut() {
 	for range n {
 		want = append(want, tag)
 	}
-	c.verify(request{copied: want}, tag, c.read(1))
+	c.verify(simRequest{copied: want}, tag, c.read(1))
 }
 
 // copyIn copies some rows, good or bad, by the simple or the extended protocol; it may give up.
@@ -316,13 +316,13 @@ func (c *simClient) copyIn() {
 	}
 	a := c.read(1)
 	if c.over || !a.copyIn {
-		c.verify(request{}, tag, a)
+		c.verify(simRequest{}, tag, a)
 		if !c.over && c.status == wire.TxIdle && a.code() == "" {
 			c.problem("request %s: no copy, and no error", tag)
 		}
 		return
 	}
-	q := request{}
+	q := simRequest{}
 	long := c.r.IntN(6) == 0 // more than all buffers on the way hold
 	for range c.r.IntN(5) {
 		data := "1\n2\n3\n"

@@ -139,7 +139,7 @@ func (c *simClient) login() bool {
 		c.problem("welcomed with key %v and parameters %v", c.key.PID, a.params)
 	}
 	if tag != "" {
-		c.verify(request{rows: []string{tag}}, tag, c.read(1))
+		c.verify(simRequest{rows: []string{tag}}, tag, c.read(1))
 	}
 	return true
 }
@@ -315,7 +315,7 @@ func encode(m pgproto3.FrontendMessage) []byte {
 }
 
 // request says what is expected of the answer to something, if nothing goes wrong.
-type request struct {
+type simRequest struct {
 	rows   []string // each row's text
 	copied []string
 	code   string // of the error that is to come
@@ -325,7 +325,7 @@ type request struct {
 
 // verify checks an answer. It reports whether it was the expected one; another is a problem unless something may have gone
 // wrong, and even then it must not be somebody else's.
-func (c *simClient) verify(q request, tag string, a answers) bool {
+func (c *simClient) verify(q simRequest, tag string, a answers) bool {
 	c.foreign(tag, a)
 	if c.over {
 		return false

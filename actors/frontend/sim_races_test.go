@@ -80,11 +80,11 @@ func TestCancelOfAFinishedQueryHitsNobody(t *testing.T) {
 				time.Sleep(time.Nanosecond)
 				tag := b.tag()
 				b.send(&pgproto3.Query{String: fmt.Sprintf("SELECT pg_sleep(0.2), '%s'", tag)})
-				b.verify(request{rows: []string{tag}}, tag, b.read(1))
+				b.verify(simRequest{rows: []string{tag}}, tag, b.read(1))
 			})
 			tag := a.tag()
 			a.send(&pgproto3.Query{String: sel(tag)})
-			a.verify(request{rows: []string{tag}}, tag, a.read(1))
+			a.verify(simRequest{rows: []string{tag}}, tag, a.read(1))
 			both.Wait()
 		})
 	}
@@ -118,13 +118,13 @@ func TestCancelInTheQueue(t *testing.T) {
 			var holder sync.WaitGroup
 			tag := b.tag()
 			b.send(&pgproto3.Query{String: fmt.Sprintf("SELECT pg_sleep(0.000001), '%s'", tag)})
-			holder.Go(func() { b.verify(request{rows: []string{tag}}, tag, b.read(1)) })
+			holder.Go(func() { b.verify(simRequest{rows: []string{tag}}, tag, b.read(1)) })
 			time.Sleep(time.Microsecond - 20 + time.Duration(seed%30))
 			a.cancelled = true
 			first := a.tag()
 			a.send(&pgproto3.Query{String: sel(first)})
 			w.system.Root.Send(w.deps.Cancel, &CancelRequest{Key: a.key, Done: func() {}})
-			if !a.verify(request{rows: []string{first}}, first, a.read(1)) {
+			if !a.verify(simRequest{rows: []string{first}}, first, a.read(1)) {
 				canceled++
 			}
 			a.simple(a.tag())

@@ -11,96 +11,134 @@ import (
 	"fencepost/internal/wire"
 )
 
-// A session begins as a login to the server would begin now, and Fencepost's connections do not stand in the way of statements about
-// databases (docs/decisions/0055-surroundings.md).
+// A pooled connection may have logged in long ago. This file keeps clients from noticing (docs/decisions/0055-surroundings.md):
+//
+//   - A session begins as a login to the server would begin now, also after ALTER ROLE … SET or with a new login trigger.
+//   - Idle connections of the pool do not stand in the way of DROP DATABASE and the like.
 
-// announce notes a statement that is about to be sent. Connections that it would wait for are closed meanwhile.
-func (c *client) announce(b *backend.Backend, facts sqltext.Facts) {
-	if !facts.Is(sqltext.Vacates|sqltext.ChangesLogins) || facts.Session == nil || c.deps.Renew == nil {
+// loginChanges are the roles and databases that a lease's open transaction may have altered or dropped.
+type loginChanges struct {
+	subjects []sqltext.Subject
+	// isCarriedOut is set once the server has carried out such a statement.
+	isCarriedOut bool
+}
+
+// announceLoginChanges notes a statement that is about to be sent. Connections that it would wait for are closed meanwhile.
+func (l *lease) announceLoginChanges(facts sqltext.Facts) {
+	if !facts.Is(sqltext.Vacates|sqltext.ChangesLogins) || facts.Session == nil || l.deps.Renew == nil {
 		return
 	}
-	for _, s := range facts.Session.Subjects {
-		if s.Vacates {
-			c.deps.Renew(s)
-		} else if len(b.Subjects) < sqltext.MaxNamed && !slices.Contains(b.Subjects, s) {
-			b.Subjects = append(b.Subjects, s)
+	for _, subject := range facts.Session.Subjects {
+		switch {
+		case subject.Vacates:
+			l.deps.Renew(subject)
+		case len(l.logins.subjects) < sqltext.MaxNamed && !slices.Contains(l.logins.subjects, subject):
+			l.logins.subjects = append(l.logins.subjects, subject)
 		}
 	}
 }
 
-// altered renews connections when a transaction that has changed logins is over, before its client can hear of that and tell another.
-func (c *client) altered(b *backend.Backend, seen backend.Seen) {
-	if b.Altered = b.Altered || seen.Logins; !b.Altered || seen.Ready == 0 || b.Tracker.Status() != wire.TxIdle {
+// noteLoginChanges has connections renewed when a transaction that has changed their logins is over.
+func (l *lease) noteLoginChanges(seen backend.Seen) {
+	l.logins.isCarriedOut = l.logins.isCarriedOut || seen.ChangedLogins
+	if !l.logins.isCarriedOut || seen.Ready == 0 || l.inTransaction() {
 		return
 	}
-	for _, s := range b.Subjects {
-		c.deps.Renew(s)
+	for _, subject := range l.logins.subjects {
+		l.deps.Renew(subject)
 	}
-	if b.Tracker.Idle() { // else some may be of statements that are yet to run
-		b.Subjects, b.Altered = nil, false
+	if l.backend.Tracker().Idle() { // otherwise some may be of statements that are yet to run
+		l.logins = loginChanges{}
 	}
 }
 
-// shuns reports whether a backend must be closed instead of serving the client: logins begin in another way by now, or what login triggers
-// have left would be lost. Neither holds of a new one.
-func (o *own) shuns(c *client, b *backend.Backend) bool {
-	if backend.Outmoded(b, c.route.watch(b)) {
+// mustAvoid reports whether a connection must be closed instead of serving the client. That is so if a login would begin in another way
+// by now, or if giving it the client's settings takes a reset, which would remove what login triggers have left.
+func (s *sessionState) mustAvoid(c *client, b *backend.Backend) bool {
+	if b.Outmoded(c.route.watchFor(b)) {
 		return true
 	}
 	if !b.Login().Triggered.Fragile {
 		return false
 	}
-	foreign := b.Foreign
-	if b.Client != c.id || o.last != b.ID {
-		foreign |= b.Left
+	foreign := b.ForeignResidue()
+	if !s.returnsTo(c, b) {
+		foreign |= b.OwnResidue()
 	}
-	return foreign&backend.Unlisted != 0 || slices.ContainsFunc(b.Settings.List(), func(x state.Setting) bool {
-		_, stays := o.Settings.Value(x.Name)
-		return !stays && !b.Began.Sets(x.Name)
-	})
+	mustBeReset := func(setting state.Setting) bool {
+		_, clientHasIt := s.settings.Value(setting.Name)
+		return !clientHasIt && !b.Began().Sets(setting.Name)
+	}
+	return foreign.Has(backend.UnlistedSettings) || slices.ContainsFunc(b.Settings().List(), mustBeReset)
 }
 
-// unverified reports whether a backend has to be asked if logins still begin as it did, where no look at the catalog says so.
-func (c *client) unverified(b *backend.Backend) bool {
-	return b.Login().Origin.Known() && c.loop.Now().Sub(b.Verified) >= c.route.Catalog.Interval()
-}
-
-// verified takes the answers to catalog.LoginQuery, and reports false if the backend is to be replaced.
-func (c *client) verified(b *backend.Backend, answers []byte) bool {
-	b.Verified = c.loop.Now()
-	for m := range wire.Messages(answers) {
-		if m.Type == wire.MsgDataRow {
-			row, _ := wire.Columns(m.Body, catalog.LoginColumns)
-			return catalog.ReadLogin(row).BeginsLike(b.Login().Origin)
-		}
-	}
-	return true
-}
-
-// meet is for a client that is about to be served by b. One that has made no request yet was greeted from memory, and begins as b did if
-// that is the later word.
-func (o *own) meet(c *client, b *backend.Backend) {
-	hello, pins := o.hello, b.Login().Triggered.Pins
-	if o.hello = nil; pins {
-		o.Pins |= state.Fixed
-	}
-	if hello == nil || hello.pool.Began == b.Began || !pins && !b.OpenedAt().After(hello.pool.At) {
+// verifyLoginThenCarry is for a lease that does not read the catalog, which would show whether logins still begin as this connection's
+// did. Once in each catalog_interval it asks the server just that.
+func (f *Frontend) verifyLoginThenCarry() {
+	b := f.lease.backend
+	if b.Login().Origin.Known() && f.loop.Now().Sub(b.VerifiedAt()) >= f.route.Catalog.Interval() {
+		f.ask(ownSQL(beforeRequest, catalog.LoginQuery, (*Frontend).loginVerified))
 		return
 	}
-	names := c.deps.Names
-	told := names.Renewed(o.Told, b.Began, func(name string) bool {
-		i := names.Index(name)
-		_, wished := hello.wishedFor.Value(strings.ToLower(name))
-		// Its request is written already, by these two.
-		return name == "client_encoding" || name == "standard_conforming_strings" || (wished || i >= 0 && hello.tracked&(1<<i) != 0) && !b.Began.Sets(name)
-	})
-	if changed := names.Tell(o.Told, told); len(changed) > 0 {
-		c.conn.Write(changed)
-	}
-	o.Told, o.Settings = told, over(b.Began, hello.wishedFor)
+	f.carry()
 }
 
-// over is what a session begins with that has wished for some settings.
-func over(g backend.Beginning, wished state.Settings) state.Settings {
-	return g.Settings.Beside(wished, g.Sets)
+func (f *Frontend) loginVerified(answers []byte) {
+	b := f.lease.backend
+	b.NoteVerified()
+	for m := range wire.Messages(answers) {
+		if m.Type != wire.MsgDataRow {
+			continue
+		}
+		if row, _ := wire.Columns(m.Body, catalog.LoginColumns); !catalog.ReadLogin(row).BeginsLike(b.Login().Origin) {
+			f.waitAgain()
+			return
+		}
+	}
+	f.carry()
+}
+
+// meetClient is called before the connection gets the client's settings. A client that has made no request yet was greeted with what an
+// earlier connection had reported. If this connection is newer and has begun in another way, the client now begins in that way too.
+func (l *lease) meetClient() {
+	b, session := l.backend, l.session
+	greeting := session.greeting
+	session.greeting = nil
+	triggersPin := b.Login().Triggered.Pins
+	if triggersPin {
+		session.pins |= state.Fixed
+	}
+	if greeting == nil || greeting.pool.Began == b.Began() {
+		return
+	}
+	if !triggersPin && !b.OpenedAt().After(greeting.pool.At) {
+		return
+	}
+	tracked, began := l.deps.Names, b.Began()
+	keepsValue := func(name string) bool {
+		if name == "client_encoding" || name == "standard_conforming_strings" {
+			return true // the client has already written its request by these two
+		}
+		return greeting.wasAskedFor(tracked, name) && !began.Sets(name)
+	}
+	told := tracked.Renewed(session.Told, began, keepsValue)
+	if changed := tracked.Tell(session.Told, told); len(changed) > 0 {
+		l.conn.Write(changed)
+	}
+	session.Told = told
+	session.settings = over(began, greeting.wishedFor)
+}
+
+// wasAskedFor reports whether the client's startup packet has a value for a parameter.
+func (g *greeting) wasAskedFor(tracked backend.Names, name string) bool {
+	if _, found := g.wishedFor.Value(strings.ToLower(name)); found {
+		return true
+	}
+	i := tracked.Index(name)
+	return i >= 0 && g.tracked&(1<<i) != 0
+}
+
+// over returns the settings that a session begins with if its startup packet has asked for some. Login triggers win over that packet.
+func over(began backend.Beginning, asked state.Settings) state.Settings {
+	return began.Settings.Beside(asked, began.Sets)
 }

@@ -1,141 +1,150 @@
 package frontend
 
 import (
-	"bytes"
-
 	"fencepost/actors/backend/prepared"
+	"fencepost/actors/barrier"
+	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
 	"fencepost/internal/reads"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
-	"fencepost/internal/wire"
 )
 
-// statement is one that a request runs.
-type statement struct {
-	// text is that of its Query, or of its Parse in the same request. Without one it is the client's prepared statement of this name.
-	text, name []byte
-	facts      sqltext.Facts
+// This file decides whether a request is a read that a standby may serve. standby.go takes it there.
+//
+// A reads.Reason says why a read stays on the primary. The value 0 means that nothing speaks against a standby.
+
+// maxStandbyRequest bounds such a request, because it is kept for the primary while a standby has it.
+const maxStandbyRequest = 1 << 20
+
+// surveyedRead is what a request outside a transaction is, as far as the choice of its server goes.
+type surveyedRead struct {
+	// isRead says that the request runs a SELECT, VALUES, TABLE or WITH first, or begins a READ ONLY transaction. The other fields
+	// count only then.
+	isRead bool
+	// isTransaction says that it is the latter, at this level of isolation. isOnlyBegin says that it has nothing but that BEGIN.
+	isTransaction bool
+	isOnlyBegin   bool
+	isolation     sqltext.Isolation
+	// against is what the request's own form says against a standby.
+	against reads.Reason
 }
 
-// course reads the statement. memory is for a prepared one's text.
-func (o *own) course(s statement, memory *[]byte) sqltext.Course {
-	if s.text == nil && o.names != nil {
-		s.text = o.names.AppendText((*memory)[:0], s.name)
-		if cap(s.text) <= maxPlain {
-			*memory = s.text
-		}
-	}
-	return sqltext.ReadCourse(s.text, s.facts)
+// readsMayUseStandbys reports whether the settings let this client's reads go to standbys.
+func (f *Frontend) readsMayUseStandbys() bool {
+	return f.reading != reads.Primary && f.target == lane.ReadWrite && !f.session.inSessionMode
 }
 
-// statementsIn calls run for the statements of the request that p begins with, as long as that returns true. size is that of the request; 0 if its end
-// is not there, or it is not certain what it runs. co, if not nil, may have the facts of its first message.
-func (o *own) statementsIn(p []byte, co *ticket, run func(statement) bool) (size int) {
-	var parsed statement
-	parses, n := 0, 0
-	facts := func(text []byte) sqltext.Facts {
-		if co != nil && co.read && n == 0 {
-			return co.facts
-		}
-		return sqltext.Read(text, nil)
+// survey looks at a request. received is the number of bytes that the client has sent from its beginning on.
+func survey(reader *request.Reader, r *request.Request, received int) (read surveyedRead) {
+	if len(r.Statements) == 0 {
+		return read
 	}
-	for m := range wire.Messages(p) {
-		switch m.Type {
-		case wire.MsgQuery:
-			if !run(statement{text: m.Body, facts: facts(m.Body)}) || n > 0 { // it would be skipped, should a message before it fail
-				return 0
-			}
-			return len(m.Whole)
-		case wire.MsgSync:
-			return n + len(m.Whole)
-		case wire.MsgParse:
-			x, ok := prepared.ReadParse(m.Body)
-			if !ok {
-				return 0
-			}
-			parsed = statement{x.Text, x.Name, facts(x.Text)}
-			parses++
-		case wire.MsgBind:
-			_, rest := firstName(m.Body)
-			s := parsed
-			if name, _ := firstName(rest); parses == 0 || !bytes.Equal(name, parsed.name) {
-				if o.names == nil || parses > 1 { // an earlier Parse may have made it
-					return 0
-				}
-				s = statement{name: name, facts: o.names.Facts(name)}
-			}
-			if !run(s) {
-				return 0
-			}
-		case wire.MsgExecute, wire.MsgDescribe, wire.MsgClose, wire.MsgFlush:
-		default:
-			return 0
+	first := &r.Statements[0]
+	if first.MayOpenTransaction() {
+		course := courseOf(reader, first)
+		read.isTransaction = course.Begins && course.Beginning.ReadOnly
+		read.isolation = course.Beginning.Isolation
+	}
+	read.isRead = read.isTransaction || r.BeginsWithRead()
+	if read.isTransaction {
+		read.isOnlyBegin = len(r.Statements) == 1 && first.Facts.Statements == 1
+		read.against = unfitForStandby(reader, r)
+	}
+	// Whatever follows a single read may write. Inside a transaction, the requests that follow are checked as they come.
+	isFollowed := !read.isTransaction && (len(r.Statements) > 1 || r.Len < received)
+	cannotBeKept := !r.IsRegular() || r.Len > maxStandbyRequest
+	if read.against == 0 && (isFollowed || cannotBeKept) {
+		read.against = reads.Pipeline
+	}
+	return read
+}
+
+func courseOf(reader *request.Reader, s *request.Statement) sqltext.Course {
+	return sqltext.ReadCourse(reader.StatementText(s), s.Facts)
+}
+
+// unfitForStandby says why no standby may run a request that begins a READ ONLY transaction, or is part of one.
+func unfitForStandby(reader *request.Reader, r *request.Request) reads.Reason {
+	hasEnded := false
+	for i := range r.Statements {
+		s := &r.Statements[i]
+		course := courseOf(reader, s)
+		switch {
+		case hasEnded || course.Outlives: // something runs after the transaction's end
+			return reads.Pipeline
+		case course.Locks:
+			return reads.ByText(catalog.Locks)
+		case course.Shares:
+			return reads.ByText(catalog.Server)
+		case s.Facts.May(pinning):
+			return reads.Pinned
+		case course.Primary:
+			return reads.ByText(catalog.Asked)
 		}
-		n += len(m.Whole)
+		hasEnded = course.Ends
 	}
 	return 0
 }
 
-// survey is what a request outside of a block is, for the choice of its server.
-type survey struct {
-	read      bool // it runs SELECT, VALUES, TABLE or WITH first, or begins a READ ONLY block
-	statement      // the first
-	block     bool
-	bare      bool // it is nothing but that BEGIN
-	isolation sqltext.Isolation
-	against   reads.Reason
-}
-
-// survey looks at the request that p begins with.
-func (o *own) survey(p []byte, co *ticket, memory *[]byte) (s survey) {
-	runs := 0
-	var block leaving
-	size := o.statementsIn(p, co, func(x statement) bool {
-		if runs++; runs == 1 {
-			s.statement, s.read = x, x.facts.Kind == sqltext.Select
-			if k := x.facts.Kind; k != sqltext.Begin && k != sqltext.Opens && k != sqltext.Opaque {
-				return s.read
-			}
-		} else if !s.block {
-			return false
-		}
-		c := o.course(x, memory)
-		if runs == 1 {
-			s.block, s.isolation = c.Begins && c.Beginning.ReadOnly, c.Beginning.Isolation
-			s.read = s.block
-		}
-		block.add(c, x.facts)
-		return s.block
-	})
-	s.bare = s.block && runs == 1 && s.facts.Statements == 1
-	switch {
-	case block.why != 0:
-		s.against = block.why
-	case size == 0, size > maxDiverted, !s.block && size < len(p):
-		s.against = reads.Pipeline
+// seeksStandby reports whether a standby should be sought for a request, of which read is the survey. It counts a read that stays.
+func (f *Frontend) seeksStandby(r *request.Request, read surveyedRead) bool {
+	if !read.isRead || read.isTransaction && f.mode == Statement {
+		return false
 	}
-	return s
-}
-
-// leaving finds what no standby may run, among statements of a READ ONLY block.
-type leaving struct {
-	ended bool
-	why   reads.Reason
-}
-
-func (l *leaving) add(c sqltext.Course, f sqltext.Facts) {
-	switch {
-	case l.why != 0:
-	case l.ended || c.Outlives:
-		l.why = reads.Pipeline
-	case c.Locks:
-		l.why = reads.ByText(catalog.Locks)
-	case c.Shares:
-		l.why = reads.ByText(catalog.Server)
-	case f.May(pinning):
-		l.why = reads.Pinned
-	case c.Primary:
-		l.why = reads.ByText(catalog.Asked)
+	why := f.whyReadStays(r, read)
+	if why == 0 && f.listening != nil {
+		why = reads.Pinned
 	}
-	l.ended = l.ended || c.Ends
+	if why != 0 {
+		f.stats.Reads.Stays(why)
+	}
+	return why == 0
+}
+
+// whyReadStays says why a read stays on the primary, as far as that is known without asking the barrier.
+func (f *Frontend) whyReadStays(r *request.Request, read surveyedRead) reads.Reason {
+	view := f.route.Spec.Shard.View()
+	defaultIsolation, _ := f.session.settings.Value("default_transaction_isolation")
+	switch {
+	case view.Static || len(view.Standbys) == 0:
+		return reads.NoStandby
+	case read.against != 0:
+		return read.against
+	case f.session.reset != nil:
+		return reads.Pinned
+	case defaultIsolation == "serializable", read.isolation == sqltext.Serializable:
+		return reads.Serializable
+	case !read.isTransaction:
+		if why := f.verdictOfCatalog(&r.Statements[0], view.Elected != ""); why != 0 {
+			return why
+		}
+	}
+	if f.reading == reads.Lagging {
+		return 0
+	}
+	if recent, found := f.standbyReads.recentRefusals[f.route.Barrier]; found && f.loop.Now().Before(recent.until) {
+		return recent.why
+	}
+	return barrier.Against(view)
+}
+
+// verdictOfCatalog says whether a standby would answer a statement as the primary does, by the primary's catalog.
+func (f *Frontend) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads.Reason {
+	watch, chooser, now := f.route.Catalog, &f.standbyReads.chooser, f.loop.Now()
+	known := watch.ForReads(now)
+	if known == nil && !hasPrimary { // then nobody can change the catalog either
+		known = watch.Last()
+	}
+	var verdict catalog.Reason
+	if s.Text != nil {
+		verdict = chooser.Choose(known, s.Text)
+	} else {
+		verdict = prepared.Choose(f.session.names, chooser, known, s.Name)
+	}
+	// Only a lease of the primary reads its catalog. So when that is due, this read goes there.
+	if verdict == catalog.Anywhere && hasPrimary && watch.Due(now) {
+		return reads.Looking
+	}
+	return reads.ByText(verdict)
 }

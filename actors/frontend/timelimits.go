@@ -19,82 +19,79 @@ type TimeLimits struct {
 }
 
 const (
-	// limitsPeriod is how often the sessions of a loop are looked at, if there are limits at all: no session has a timer of its own.
+	// limitsPeriod is how often the sessions of a loop are checked, if there are limits at all. No session has a timer of its own.
 	limitsPeriod = 250 * time.Millisecond
-	// cancelEffect is how long a statement that was cancelled for query_timeout may take to end. Then its session does.
+	// cancelEffect is how long a statement that was cancelled for query_timeout may take to end. After that its session is ended.
 	cancelEffect = 5 * time.Second
 )
 
-// watchLimits looks at all sessions now and again while the settings have any TimeLimits.
+// queryTimeout is what has been done about a request that exceeds query_timeout.
+type queryTimeout struct {
+	// flushSent is set once Fencepost has sent a Flush of its own for the oldest unanswered request.
+	flushSent bool
+	// hasCancelled is set once that request has been cancelled.
+	hasCancelled bool
+	// cancelIsUnderWay is set from a backend.Interrupt until its answer.
+	cancelIsUnderWay bool
+}
+
+// watchLimits checks all sessions, and does so again and again while the settings have any TimeLimits.
 func (s *Sessions) watchLimits() {
 	if !s.Deps.Settings.Load().TimeLimits {
 		s.Loop.StopTimer(&s.limits)
 		return
 	}
-	now := s.place.now()
-	for f := s.first; f != nil; {
-		next := f.next
-		f.limit(now)
-		f.endTurn()
-		f = next
-	}
 	s.Loop.SetTimer(&s.limits, limitsPeriod)
+	s.forEach(func(f *Frontend) {
+		f.enforceLimits()
+		f.endTurn()
+	})
 }
 
-// limit ends what takes too long. Sessions that hold a server connection between transactions are not idle in the sense of
-// client_idle_timeout, as with PgBouncer.
-func (f *Frontend) limit(now moment) {
-	if f.phase == phase.Attaching && exceeds(now.Sub(f.connected), f.route.Query) && f.deps.Settings.Load().LikePgBouncer {
-		f.fail(pgerr.QueryTimeout())
+func exceeds(took, limit time.Duration) bool { return limit > 0 && took > limit }
+
+// enforceLimits ends what takes too long.
+func (f *Frontend) enforceLimits() {
+	if f.route == nil {
 		return
 	}
-	if f.route == nil || f.startup != nil {
-		return // a login has limits of its own
+	limits, now := &f.route.TimeLimits, f.now()
+	if f.startup != nil { // a login has limits of its own, but PgBouncer applies query_timeout to its wait too
+		if f.phase == phase.Attaching && exceeds(now.Sub(f.connected), limits.Query) && f.deps.Settings.Load().LikePgBouncer {
+			f.fail(pgerr.QueryTimeout())
+		}
+		return
 	}
-	if f.sessions.suspended {
-		return // the delay is ours
+	if f.sessions.suspended { // the delay is ours
+		return
 	}
-	l := &f.route.TimeLimits
 	took := now.Sub(f.requested)
-	if f.phase == phase.Doomed || f.phase == phase.Idle && f.begun != backend.NoBegin {
-		if e := l.limitBlock(now.Sub(f.txBegan), took); e != nil {
-			f.fail(e)
-		}
-		return
-	}
-	switch f.phase {
-	case phase.Idle:
-		if f.requested == 0 {
-			f.requested = now // it has just logged in
-		} else if exceeds(took, l.Idle) {
-			f.fail(pgerr.ClientIdleTimeout())
-		}
-	case phase.Waiting:
-		switch {
-		case exceeds(took, l.Query):
-			f.takeBack(waitedInVain(f.route))
-		case exceeds(took, l.Notify) && !f.timedOut:
-			f.timedOut = true
-			f.conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
-		}
-	case phase.Active, phase.Asking:
-		if exceeds(took, l.Query) && f.asked.on(replaying) && f.failover.pending() {
-			f.refuse(pgerr.QueryTimeout())
-		} else {
-			f.limitHolder(now, l)
-		}
+	inTransactionWithoutServer := f.phase == phase.Doomed || f.phase == phase.Idle && f.deferredBegin != backend.NoBegin
+	switch {
+	case inTransactionWithoutServer && exceeds(took, limits.IdleTransaction):
+		f.fail(pgerr.IdleTransactionTimeout())
+	case inTransactionWithoutServer && exceeds(now.Sub(f.txBegan), limits.Transaction):
+		f.fail(pgerr.TransactionTimeLimit())
+	case inTransactionWithoutServer:
+	case f.phase == phase.Idle && f.requested == 0: // it has just logged in
+		f.requested = now
+	case f.phase == phase.Idle && exceeds(took, limits.Idle):
+		f.fail(pgerr.ClientIdleTimeout())
+	case f.phase == phase.Waiting:
+		f.limitWait(took)
+	case f.lease != nil:
+		f.limitLease(took)
 	}
 }
 
-// limitBlock returns the error for a client that has been inside a block without a server, or idle there, for too long.
-func (l *TimeLimits) limitBlock(inBlock, idle time.Duration) *pgerr.Error {
+func (f *Frontend) limitWait(took time.Duration) {
 	switch {
-	case exceeds(idle, l.IdleTransaction):
-		return pgerr.IdleTransactionTimeout()
-	case exceeds(inBlock, l.Transaction):
-		return pgerr.TransactionTimeLimit()
+	case exceeds(took, f.route.Query):
+		f.takeBack(waitedInVain(f.route))
+	case exceeds(took, f.route.Notify) && !f.toldOfWait:
+		f.toldOfWait = true
+		f.conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
 	}
-	return nil
 }
 
 // waitedInVain is the error for query_timeout in the queue. Where only an operator can give the shard a primary, the hint says how.
@@ -105,33 +102,47 @@ func waitedInVain(r *Route) *pgerr.Error {
 	return pgerr.QueryTimeout()
 }
 
-func exceeds(took, limit time.Duration) bool { return limit > 0 && took > limit }
-
-// limitHolder is limit for a session that has a backend. A statement that takes too long is cancelled: then the server says what became
-// of it, and the session goes on.
-func (f *Frontend) limitHolder(now moment, l *TimeLimits) {
-	t, running := &f.backend.Tracker, f.phase == phase.Active
-	if running && t.Idle() {
-		return
-	}
-	between := running && t.Answered()
-	took := now.Sub(f.requested)
+// limitLease is for a session that has a server connection. One that keeps it between transactions is not idle in the sense of
+// client_idle_timeout, as with PgBouncer.
+func (f *Frontend) limitLease(took time.Duration) {
+	limits, tracker := &f.route.TimeLimits, f.lease.backend.Tracker()
+	isActive := f.phase == phase.Active
 	switch {
-	case running && exceeds(now.Sub(f.txBegan), l.Transaction):
+	case isActive && tracker.Idle():
+	case isActive && exceeds(f.now().Sub(f.txBegan), limits.Transaction):
 		f.kill(pgerr.TransactionTimeLimit())
-	case between && exceeds(took, l.IdleTransaction):
-		f.kill(pgerr.IdleTransactionTimeout())
-	case between || !exceeds(took, l.Query):
-	case running && t.NeedsSync() && !f.backend.Flushed && !f.terminated && f.scanner.AtBoundary():
-		f.backend.Flushed = true // perhaps nothing runs, and the server keeps its answers back
-		f.backend.Write(flush)
+	case isActive && tracker.Answered():
+		if exceeds(took, limits.IdleTransaction) {
+			f.kill(pgerr.IdleTransactionTimeout())
+		}
+	case exceeds(took, limits.Query):
+		f.queryTimedOut(took)
+	}
+}
+
+// queryTimedOut deals with a request that exceeds query_timeout. As a rule it is cancelled. The server then says what has become of it,
+// and the session goes on.
+func (f *Frontend) queryTimedOut(took time.Duration) {
+	timeout := &f.lease.timeout
+	switch {
+	case f.loss.is(recovering) && f.ownQuery.isFor(forReplay):
+		f.refuse(pgerr.QueryTimeout())
+	case f.serverMayKeepAnswersBack() && !timeout.flushSent:
+		timeout.flushSent = true
+		f.lease.backend.Write(flush)
 	case f.deps.Settings.Load().LikePgBouncer:
 		f.kill(pgerr.QueryNotCanceled().WithHint("The request took longer than query_timeout and is being cancelled."))
-	case took > l.Query+cancelEffect:
+	case took > f.route.Query+cancelEffect:
 		f.kill(pgerr.QueryNotCanceled())
-	case running && !f.timedOut && !f.backend.Interrupting:
-		f.timedOut = true
-		f.about(f.deps.Log.Info()).Dur("query_timeout", l.Query).Msg("statement cancelled: it took longer than query_timeout")
+	case f.phase == phase.Active && !timeout.hasCancelled && !timeout.cancelIsUnderWay:
+		timeout.hasCancelled = true
+		f.about(f.deps.Log.Info()).Dur("query_timeout", f.route.Query).Msg("statement cancelled: it took longer than query_timeout")
 		f.interrupt()
 	}
+}
+
+// serverMayKeepAnswersBack reports whether the server may have finished its work, and only waits for a Sync or a Flush to say so.
+func (f *Frontend) serverMayKeepAnswersBack() bool {
+	canSendFlush := f.phase == phase.Active && !f.terminated && f.scanner.AtBoundary()
+	return canSendFlush && f.lease.backend.Tracker().NeedsSync()
 }

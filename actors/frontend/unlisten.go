@@ -11,28 +11,26 @@ import (
 	"fencepost/internal/catalog"
 	"fencepost/internal/charset"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
 
-// unlistens reports whether a statement may leave channels that its text does not show, or not as the server spells them. r may be nil.
-func unlistens(r *sqltext.Report, reach catalog.Reach) bool {
+// mayUnlistenUnseen reports whether a statement may leave channels that its text does not show, or not as the server spells them. r may be nil.
+func mayUnlistenUnseen(r *sqltext.Report, reach catalog.Reach) bool {
 	return reach.Does&(catalog.Unlistens|catalog.Opaque) != 0 ||
 		r != nil && slices.ContainsFunc(r.Channels, func(c sqltext.Channel) bool { return c.Unlisten && !state.ASCII(c.Name) })
 }
 
 // lend returns the statements by which a server connection listens to the client's channels during a lease that may run such a statement:
 // only there does an UNLISTEN leave a trace. They have zero bytes between them.
-func (l *listening) lend(o *own, b *backend.Backend) string {
+func (l *listening) lend(held *lease) string {
 	if l == nil {
 		return ""
 	}
-	if l.lent = len(l.channels) == 0; l.lent || !b.Writes {
-		return ""
-	}
-	request := l.conn.Stashed()
-	if next := o.preview(l.knowledge(b), request); next.size == len(request) && !next.lingers && !next.unlistens && !l.route.AlwaysIsolate {
+	l.lent = len(l.channels) == 0
+	if l.lent || !held.backend.Writes() || !held.leaseMayUnlistenUnseen() {
 		return ""
 	}
 	var sql []string
@@ -43,14 +41,31 @@ func (l *listening) lend(o *own, b *backend.Backend) string {
 		}
 		sql = append(sql, "LISTEN "+channels.Quote(spelt))
 	}
-	l.lent, b.Listens = true, true
+	l.lent = true
+	held.backend.NoteListening()
 	return strings.Join(sql, "\x00")
+}
+
+// leaseMayUnlistenUnseen reports whether the stashed request has such a statement, or the lease may go on with requests that are not
+// known yet.
+func (l *lease) leaseMayUnlistenUnseen() bool {
+	stashed := l.conn.Stashed()
+	next := l.readRequest(stashed)
+	if next.Len != len(stashed) || l.route.AlwaysIsolate {
+		return true
+	}
+	reach := next.Reach(l.knowledge().Catalog)
+	mayPin := reach.Does&(catalog.Keeps|catalog.Sticks) != 0
+	return mayPin || slices.ContainsFunc(next.Statements, func(s request.Statement) bool {
+		mayExtendLease := s.MayOpenTransaction() || s.Facts.May(sqltext.Keeps|sqltext.Sticks)
+		return mayExtendLease || mayUnlistenUnseen(s.Facts.Session, reach)
+	})
 }
 
 // noteEncodings takes them from a server that is at one with its client.
 func (l *listening) noteEncodings(b *backend.Backend) {
-	if l.params != b.Params {
-		l.params, l.serverEncoding, l.clientEncoding = b.Params, b.Login().Params["server_encoding"], l.deps.Names.Value(b.Params, "client_encoding")
+	if l.params != b.Params() {
+		l.params, l.serverEncoding, l.clientEncoding = b.Params(), b.Login().Params["server_encoding"], l.deps.Names.Value(b.Params(), "client_encoding")
 	}
 }
 

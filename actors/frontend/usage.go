@@ -8,81 +8,95 @@ import (
 	"fencepost/internal/wire"
 )
 
-// usage tells the server connections of a loop what their holders send and are answered, for SHOW HOLDERS and SHOW QUERIES. What is known
-// of a lease is the backend's, so a client pays nothing for it. It must be shown the answers to exactly those messages that it was shown.
-type usage struct {
-	table   queries.Table
-	refusal queries.Lease // memory for unserved
+// This file tells package queries what clients send and are answered, for SHOW HOLDERS and SHOW QUERIES. That package matches answers
+// with statements by their order, so it must be shown the answers to exactly those messages that it was shown.
+
+// loopUsage has the counts of all sessions of a loop.
+type loopUsage struct {
+	table queries.Table
+	// withoutServer is memory for a request that no server gets.
+	withoutServer queries.Lease
+}
+
+// leaseUsage follows one lease. Its memory is used again for later ones.
+type leaseUsage struct {
+	queries.Lease
+	// params are those that Lease.Application was taken from.
+	params backend.Params
 }
 
 func poolOf(c *client) queries.Pool {
 	return queries.Pool{Database: c.route.Pool.Database, User: c.route.Pool.ServerUser}
 }
 
-// begin starts a lease that was asked for at a moment.
-func (*usage) begin(c *client, b *backend.Backend, asked moment) {
-	now := c.now()
-	b.Usage.Begin(poolOf(c), time.Duration(now), now.Sub(asked))
-}
-
-// request precedes the messages to a server at rest.
-func (u *usage) request(c *client, o *own, b *backend.Backend) {
-	b.Usage.Request(u.counts(c), time.Duration(c.now()))
-	if b.UsageParams != o.Params {
-		b.UsageParams, b.Usage.Application = o.Params, c.deps.Names.Value(o.Params, applicationName)
-	}
-}
-
-// counts is the table, or nil without track_queries.
-func (u *usage) counts(c *client) *queries.Table {
+// tableFor returns the table, or nil without track_queries.
+func (u *loopUsage) tableFor(c *client) *queries.Table {
 	if !c.deps.Settings.Load().TrackQueries {
 		return nil
 	}
 	return &u.table
 }
 
-func statementsOf(c *client, o *own) queries.Statements {
-	if c.mode == Session || o.names == nil {
+// knownStatements returns the client's prepared statements, or nil if Fencepost does not keep them.
+func knownStatements(c *client, session *sessionState) queries.Statements {
+	if c.mode == Session || session.names == nil {
 		return nil
 	}
-	return o.names
+	return session.names
 }
 
-// sent takes a piece of a message.
-func (*usage) sent(c *client, o *own, b *backend.Backend, m *wire.Fragment) {
-	b.Usage.Sent(m, time.Duration(c.now()), statementsOf(c, o))
+// beginUsage starts the count of a lease that was asked for at the given moment.
+func (l *lease) beginUsage(asked moment) {
+	now := l.now()
+	l.usage.Begin(poolOf(l.client), time.Duration(now), now.Sub(asked))
 }
 
-// sentWhole takes the whole messages that p begins with.
-func sentWhole(l *queries.Lease, p []byte, now moment, known queries.Statements) {
-	for len(p) >= wire.HeaderSize {
-		size := messageSize(p)
-		if uint(size) > uint(len(p)-wire.HeaderSize) {
-			return
-		}
-		l.Sent(&wire.Fragment{Type: p[0], First: true, Last: true, Len: size, Body: p[wire.HeaderSize:][:size]}, time.Duration(now), known)
-		p = p[wire.HeaderSize+size:]
+// countRequest comes before the messages to a server that has answered everything.
+func (l *lease) countRequest() {
+	l.usage.Request(l.sessions.usage.tableFor(l.client), time.Duration(l.now()))
+	if l.usage.params != l.session.Params {
+		l.usage.params = l.session.Params
+		l.usage.Application = l.deps.Names.Value(l.session.Params, applicationName)
 	}
 }
 
-// answered takes what the server says to them, after the tracker.
-func (*usage) answered(c *client, b *backend.Backend, p []byte) {
-	b.Usage.Answered(p, time.Duration(c.now()), queries.Server{AtRest: b.Tracker.AtRest(), Idle: b.Tracker.Idle()})
+// countFragment takes a piece of a message that is being sent.
+func (l *lease) countFragment(fragment *wire.Fragment) {
+	l.usage.Sent(fragment, time.Duration(l.now()), knownStatements(l.client, l.session))
 }
 
-func (*usage) end(c *client, b *backend.Backend) { b.Usage.End(time.Duration(c.now())) }
-
-// refused counts the request in the client's stash, which has waited in vain since a moment.
-func (u *usage) refused(c *client, o *own, asked moment) {
-	u.unserved(c, o, asked, c.conn.Stashed()).End(time.Duration(c.now()))
+// countAnswer takes bytes of the server that the tracker has already noted.
+func (l *lease) countAnswer(p []byte) {
+	tracker := l.backend.Tracker()
+	l.usage.Answered(p, time.Duration(l.now()), queries.Server{AtRest: tracker.AtRest(), Idle: tracker.Idle()})
 }
 
-// unserved begins the lease of a request that no server gets.
-func (u *usage) unserved(c *client, o *own, asked moment, request []byte) *queries.Lease {
-	l, now := &u.refusal, c.now()
-	l.Begin(poolOf(c), time.Duration(now), now.Sub(asked))
-	l.Request(u.counts(c), time.Duration(now))
-	l.Application = c.deps.Names.Value(o.Params, applicationName)
-	sentWhole(l, request, now, statementsOf(c, o))
-	return l
+func (l *lease) endUsage() { l.usage.End(time.Duration(l.now())) }
+
+// countRefused counts the stashed request as an error. It has waited in vain since the given moment.
+func (u *loopUsage) countRefused(c *client, session *sessionState, asked moment) {
+	u.beginWithoutServer(c, session, asked, c.conn.Stashed())
+	u.withoutServer.End(time.Duration(c.now()))
+}
+
+// countAnsweredHere counts a request that Fencepost has answered itself.
+func (u *loopUsage) countAnsweredHere(c *client, session *sessionState, sent, answer []byte) {
+	if u.tableFor(c) == nil {
+		return
+	}
+	now := c.now()
+	u.beginWithoutServer(c, session, now, sent)
+	u.withoutServer.Answered(answer, time.Duration(now), queries.Server{AtRest: true, Idle: true})
+	u.withoutServer.End(time.Duration(now))
+}
+
+func (u *loopUsage) beginWithoutServer(c *client, session *sessionState, asked moment, sent []byte) {
+	usage, now := &u.withoutServer, c.now()
+	usage.Begin(poolOf(c), time.Duration(now), now.Sub(asked))
+	usage.Request(u.tableFor(c), time.Duration(now))
+	usage.Application = c.deps.Names.Value(session.Params, applicationName)
+	for m := range wire.Messages(sent) {
+		whole := wire.Fragment{Type: m.Type, First: true, Last: true, Len: len(m.Body), Body: m.Body}
+		usage.Sent(&whole, time.Duration(now), knownStatements(c, session))
+	}
 }

@@ -98,8 +98,8 @@ func wishQuery(wishes []wire.Param) string {
 
 // learn reads a server's answers, and remembers them; nil if they make no sense.
 func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
-	g, names := &grantedWishes{params: b.Params}, st.deps.Names
-	without, values := st.pool.Params.Values(), b.Params.Values()
+	g, names := &grantedWishes{params: b.Params()}, st.deps.Names
+	without, values := st.pool.Params.Values(), b.Params().Values()
 	var settings, home []state.Setting
 	rows := 0
 	for m := range wire.Messages(answers) {

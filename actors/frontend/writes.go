@@ -1,82 +1,92 @@
 package frontend
 
 import (
-	"bytes"
-
-	"fencepost/actors/backend"
-	"fencepost/actors/backend/prepared"
 	"fencepost/internal/catalog"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
-// noteWrite tells the backend if the message that begins in m may write on a server that is not elected. A standby refuses a
-// write, but one that was promoted does not, and its answer must then be kept from the client (backend/promotion.go).
-func (ed *edit) noteWrite(m *wire.Fragment) {
-	if !backend.Unelected(ed.b) {
+// A standby refuses a write, but one that has been promoted does not, and it may never become the elected primary. The backend
+// then keeps the answer from the client (backend/promotion.go). For that it must know which requests may write, which this file finds out.
+
+// standbyWrites is what a lease on a server that is not elected knows of the statements that it has sent.
+type standbyWrites struct {
+	// isUnanswered says that an unanswered request may write.
+	isUnanswered bool
+	// unnamed describes the unnamed statement that was parsed last in this lease.
+	unnamed unnamedAccess
+	// namedMayWrite says that a named statement which may write was prepared in this lease.
+	namedMayWrite bool
+}
+
+type unnamedAccess uint8
+
+const (
+	unnamedNotParsed unnamedAccess = iota
+	unnamedReads
+	unnamedMayWrite
+)
+
+// MayHaveWritten implements backend.Lease. The READ ONLY transaction of a replay cannot write.
+func (l *lease) MayHaveWritten() bool { return l.writes.isUnanswered && !l.replay.inOwnTransaction }
+
+// noteWrite notes a message that is being sent.
+func (r *relayPass) noteWrite(m request.Message) {
+	if !r.backend.Unelected() {
 		return
 	}
-	writes := &ed.b.StandbyWrites
+	writes := &r.writes
 	switch m.Type {
 	case wire.MsgQuery:
-		writes.Pending = writes.Pending || ed.queryMayWrite(m)
-	case wire.MsgParse:
-		ed.noteParsedWrite(m)
-	case wire.MsgBind:
-		writes.Pending = writes.Pending || ed.bindMayWrite(m.Body)
-	case wire.MsgFunctionCall:
-		writes.Pending = true
-	}
-}
-
-func (ed *edit) queryMayWrite(m *wire.Fragment) bool {
-	if ed.facts.May(sqltext.Keeps | sqltext.Hidden) { // PREPARE makes a statement that a Bind can run
-		ed.b.StandbyWrites.NamedMayWrite = true
-	}
-	return !m.Last || ed.reachesUserFunction() || sqltext.MayWrite(m.Body, ed.facts)
-}
-
-// noteParsedWrite remembers what a later Bind needs to know.
-func (ed *edit) noteParsedWrite(m *wire.Fragment) {
-	writes := &ed.b.StandbyWrites
-	parsed, ok := prepared.ReadParse(m.Body)
-	mayWrite := !ok || !m.Last || sqltext.MayWrite(parsed.Text, ed.facts)
-	if len(m.Body) > 0 && m.Body[0] == 0 {
-		writes.Unnamed = backend.UnnamedReads
-		if mayWrite {
-			writes.Unnamed = backend.UnnamedMayWrite
+		if r.text.Facts.May(sqltext.Keeps | sqltext.Hidden) { // PREPARE makes a statement that a Bind can run
+			writes.namedMayWrite = true
 		}
-	} else if mayWrite {
-		writes.NamedMayWrite = true
+		writes.isUnanswered = writes.isUnanswered || r.reachesUserFunction() || r.textMayWrite(m)
+	case wire.MsgParse:
+		writes.noteParse(m.IsUnnamedParse(), r.textMayWrite(m))
+	case wire.MsgBind:
+		writes.isUnanswered = writes.isUnanswered || r.bindMayWrite(m)
+	case wire.MsgFunctionCall:
+		writes.isUnanswered = true
 	}
 }
 
-func (ed *edit) bindMayWrite(body []byte) bool {
-	writes := &ed.b.StandbyWrites
-	_, afterPortal, _ := bytes.Cut(body, []byte{0})
-	name, _, complete := bytes.Cut(afterPortal, []byte{0})
+func (r *relayPass) textMayWrite(m request.Message) bool {
+	return !m.IsWhole() || sqltext.MayWrite(m.Text(), r.text.Facts)
+}
+
+// noteParse remembers what a later Bind needs to know.
+func (w *standbyWrites) noteParse(isUnnamed, mayWrite bool) {
 	switch {
-	case !complete, ed.reachesUserFunction():
-		return true
-	case len(name) == 0 && writes.Unnamed != backend.UnnamedUnknown:
-		return writes.Unnamed == backend.UnnamedMayWrite
-	case ed.mode == Session: // the texts of a session's statements are not kept
-		return writes.NamedMayWrite
-	case ed.own.names == nil:
-		return true
+	case !isUnnamed:
+		w.namedMayWrite = w.namedMayWrite || mayWrite
+	case mayWrite:
+		w.unnamed = unnamedMayWrite
+	default:
+		w.unnamed = unnamedReads
 	}
-	text := ed.own.names.AppendText(ed.sessions.boundText[:0], name)
-	if cap(text) <= maxPlain {
-		ed.sessions.boundText = text
+}
+
+func (r *relayPass) bindMayWrite(m request.Message) bool {
+	bind, hasNames := m.Bind()
+	switch {
+	case !hasNames, r.reachesUserFunction():
+		return true
+	case len(bind.Statement) == 0 && r.writes.unnamed != unnamedNotParsed:
+		return r.writes.unnamed == unnamedMayWrite
+	case r.mode == Session: // the texts of a session's statements are not kept
+		return r.writes.namedMayWrite
 	}
-	return len(text) == 0 || sqltext.MayWrite(text, ed.own.names.Facts(name))
+	text := r.sessions.reader.PreparedText(r.session.prepared(), bind.Statement)
+	return len(text) == 0 || sqltext.MayWrite(text, r.session.names.Facts(bind.Statement))
 }
 
 // reachesUserFunction reports whether the catalog knows of a function that the statement calls without naming it, as through a view.
 // A catalog that says so of every statement tells nothing about this one, and would make a write of each read.
-func (ed *edit) reachesUserFunction() bool {
-	if ed.reach.Does&catalog.Replaceable == 0 {
+func (r *relayPass) reachesUserFunction() bool {
+	if r.reach.Does&catalog.Replaceable == 0 {
 		return false
 	}
-	return ed.knowledge(ed.b).Everywhere().Does&catalog.Replaceable == 0
+	return r.knowledge().Everywhere().Does&catalog.Replaceable == 0
 }

@@ -115,7 +115,7 @@ func (e *entry) known() *backend.Proof {
 
 // owner is the entry of a backend, also of the lane that failed before this one; nil if its slot is gone.
 func owner(b *backend.Backend) *entry {
-	if e, _ := b.Owner.(*entry); e != nil && e.slot.Owner == e {
+	if e, _ := b.Owner().(*entry); e != nil && e.slot.Owner == e {
 		return e
 	}
 	return nil
@@ -180,7 +180,7 @@ func (hp *hostPool) dial(s *pool.Slot) {
 // opened has a backend that is logged in: the shard counts it, logins that wait can be answered, and the machine grants it.
 func (e *entry) opened() {
 	l, hp := e.hp.lane, e.hp
-	connected := &shard.Connected{Host: hp.host, Backend: e.b.ID, At: l.loop.Now()}
+	connected := &shard.Connected{Host: hp.host, Backend: e.b.ID(), At: l.loop.Now()}
 	if p := e.b.Proof(); p != nil {
 		o := p.Observation(role.Host(hp.host), role.Fence)
 		connected.Observation = &o
@@ -230,7 +230,7 @@ func (e *entry) opened() {
 func (l *Lane) lost(m *backend.Lost) {
 	if !m.Expected {
 		l.stats.Losses++
-		l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", m.Backend.ID).Str("host", m.Backend.Host()).Str("code", m.Code).AnErr("cause", m.Err).Msg("server connection lost")
+		l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", m.Backend.ID()).Str("host", m.Backend.Host()).Str("code", m.Code).AnErr("cause", m.Err).Msg("server connection lost")
 	}
 	e := l.entryOf(m.Backend)
 	if e == nil || e.state == ended {
@@ -340,5 +340,5 @@ func (hp *hostPool) answer(m *backend.DialFailed) pool.Answer {
 // log names the backend in a line of the log.
 func (e *entry) log(line *zerolog.Event) *zerolog.Event {
 	key := e.hp.lane.key
-	return line.Uint64("backend", e.b.ID).Str("database", key.Database).Str("user", key.ServerUser).Str("host", e.b.Host())
+	return line.Uint64("backend", e.b.ID()).Str("database", key.Database).Str("user", key.ServerUser).Str("host", e.b.Host())
 }

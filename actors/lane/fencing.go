@@ -95,7 +95,7 @@ func (l *Lane) fenced(m *backend.Fenced) {
 	}
 	if m.Err != nil {
 		l.stats.Fences[FenceFailed]++
-		l.deps.Log.Warn().Err(m.Err).Str("pool", l.name()).Uint64("backend", e.b.ID).Str("host", e.hp.host).Msg("fence failed")
+		l.deps.Log.Warn().Err(m.Err).Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Msg("fence failed")
 		e.closeUnfit(f.co, "its fence failed: "+m.Err.Error())
 		return
 	}
@@ -117,7 +117,7 @@ func (l *Lane) fenced(m *backend.Fenced) {
 	case grant.Close:
 		l.stats.Fences[FenceNo]++
 		e.closeUnfit(f.co, "its fence said no")
-		l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID).Str("host", e.hp.host).Stringer("reason", why).Msg("fence said no")
+		l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Stringer("reason", why).Msg("fence said no")
 	case grant.AskAgain: // not counted: the checkout has had no answer yet
 		f.brief = false
 		e.sendFence(f)
@@ -210,7 +210,7 @@ func (l *Lane) tickFences() {
 			// something in between.
 			e.endFence()
 			l.stats.Fences[FenceSlow]++
-			l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID).Str("host", e.hp.host).Dur("after", now.Sub(f.began)).Msg("fence unanswered")
+			l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Dur("after", now.Sub(f.began)).Msg("fence unanswered")
 			e.closeUnfit(nil, "it did not answer its fence")
 			if co != nil {
 				l.refuseWith(co, pgerr.FenceUnanswered(now.Sub(f.began)))

@@ -65,7 +65,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 		return false // its end, or a message about it, is on the way
 	}
 	s.publish()
-	packed := backend.Pack(e.b)
+	packed := e.b.Pack()
 	if packed == nil {
 		return false
 	}
@@ -172,7 +172,7 @@ func (s *sibling) unpack(p *parcel, now time.Time) bool {
 	home := backend.Home{System: l.ctx.ActorSystem(), Loop: l.loop, Lane: l.self, Owner: e, Target: e.target()}
 	l.arrivals++ // the connection's last actor here may still be ending
 	var err error
-	home.Self, err = l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID, 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
+	home.Self, err = l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID(), 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
 		home.Mailbox = mb
 		return e.b
 	})
@@ -189,7 +189,7 @@ func (s *sibling) unpack(p *parcel, now time.Time) bool {
 	effects := hp.machine.Step(now, pool.Arrived{Slot: e.slot})
 	if !e.counted.After(l.orders.recount) {
 		e.counted = time.Now()
-		l.reportTo(e.shard, &shard.Connected{Host: hp.host, Backend: e.b.ID, At: e.b.OpenedAt()})
+		l.reportTo(e.shard, &shard.Connected{Host: hp.host, Backend: e.b.ID(), At: e.b.OpenedAt()})
 	}
 	hp.run(effects)
 	return true
@@ -201,7 +201,7 @@ func (s *sibling) discard(p *parcel) {
 	p.Close(l.loop)
 	s.own(1)
 	s.hp.returnPermit()
-	l.reportTo(e.shard, &shard.HostLost{Host: s.hp.host, Backend: e.b.ID, Expected: true, Opened: e.b.OpenedAt(), At: time.Now()})
+	l.reportTo(e.shard, &shard.HostLost{Host: s.hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: time.Now()})
 	if e.hp = s.hp; l.spec.LogCloses {
 		e.log(l.deps.Log.Info()).Str("reason", "outdated between two event loops").Bool("expected", true).Dur("age", time.Since(e.b.OpenedAt())).Msg("server connection closed")
 	}

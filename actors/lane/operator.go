@@ -163,7 +163,7 @@ func (l *Lane) stop() {
 		hp.machine.Shut()
 		hp.connections(func(e *entry) {
 			if e.state.open() && !l.unsettled.lossRaised(e) { // nothing more is heard of it
-				l.reportTo(e.shard, &shard.HostLost{Host: hp.host, Backend: e.b.ID, Expected: true, Opened: e.b.OpenedAt(), At: l.loop.Now()})
+				l.reportTo(e.shard, &shard.HostLost{Host: hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: l.loop.Now()})
 			}
 		})
 	})

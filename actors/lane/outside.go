@@ -53,7 +53,7 @@ func (hp *hostPool) size() int { return hp.machine.Size() + len(hp.outside) }
 // closeWritersOutside closes the connections outside the pool that may write, when their server has lost its role.
 func (hp *hostPool) closeWritersOutside() {
 	for _, e := range hp.outside {
-		if e.b.Writes {
+		if e.b.Writes() {
 			hp.lane.root.Send(e.pid, &backend.Close{Why: whyStranded})
 		}
 	}

@@ -83,7 +83,7 @@ func TestBetweenTwoLoops(t *testing.T) {
 			got := "refused"
 			if len(p.denied) == 0 {
 				switch b := p.take(); {
-				case b.ID != held.ID:
+				case b.ID() != held.ID():
 					got = "another"
 				case b.Proof() != held.Proof():
 					got = "the same, fenced"
@@ -110,11 +110,11 @@ func TestCancelCrossesAMove(t *testing.T) {
 		r.sleep(time.Millisecond)
 		r.on(0, func() {
 			r.system.Root.Send(a.lane, &CancelLease{Backend: held, Cancel: &backend.Cancel{Holder: a, Done: func() { done <- true }}})
-			held.Release()
+			held.Release(backend.Leftovers{})
 			r.system.Root.Send(a.lane, &Checkin{Backend: held})
 		})
 		get(r, done)
-		if b.take().ID != held.ID || r.row(0, key).Stats.Cancels[cancellease.Dropped] != 1 {
+		if b.take().ID() != held.ID() || r.row(0, key).Stats.Cancels[cancellease.Dropped] != 1 {
 			t.Error("the connection stayed, or the cancel was sent")
 		}
 	})

@@ -195,7 +195,7 @@ func (l *Lane) snapshot() (pools []*placement.Pool) {
 		}
 		hp.entries(func(e *entry) {
 			c := placement.Connection{Owner: e, Known: e.known(), Writes: e.writing(), Reads: e.held() && !e.writing(), Standby: e.held() && e.lease.standby,
-				Kept: e.b.Pins != 0, Listens: l.key.Listens}
+				Kept: e.b.Pins() != 0, Listens: l.key.Listens}
 			if e.fence != nil && e.fence.co != nil {
 				co := e.fence.co
 				c.FencedFor = &placement.Waiter{Owner: co, Target: co.Target, Turn: co.Turn}

@@ -26,12 +26,35 @@ const mayWrite = callsVolatile | Opaque | Draws | Defines | MayDefine | Sticks
 // withoutObjects is the catalog of an empty database: every function that is not built in is Opaque in it.
 var withoutObjects = &Catalog{reaches: []Reach{{}}}
 
-// Access judges the statements in sql, which a zero byte may end. current says that c describes the database as it was when they
+// AccessJudge finds out whether the statements that a session runs one after the other can write. The first of them must run outside a
+// transaction.
+type AccessJudge struct {
+	catalog *Catalog
+	current bool
+	access  Access
+	// inTransaction is set while a BEGIN among the statements has had no end.
+	inTransaction bool
+}
+
+// JudgeAccess returns a judge that has seen no statement yet. current says that c describes the database as it was when the statements
 // began. A catalog that is not current still counts where it shows that they may write. c may be nil.
-func (c *Catalog) Access(sql []byte, current bool) Access {
-	if len(sql) > sqltext.MaxRead || !hasOnlyQueries(sql) {
-		return MayWrite
+func (c *Catalog) JudgeAccess(current bool) AccessJudge {
+	return AccessJudge{catalog: c, current: current, access: OnlyReads}
+}
+
+// Add takes the next statements. A zero byte may end sql.
+func (j *AccessJudge) Add(sql []byte) {
+	if len(sql) > sqltext.MaxRead || !j.hasOnlyQueries(sql) {
+		j.access = MayWrite
+		return
 	}
+	j.access = min(j.access, j.catalog.accessOfQueries(sql, j.current))
+}
+
+// Access is the result for all statements so far.
+func (j *AccessJudge) Access() Access { return j.access }
+
+func (c *Catalog) accessOfQueries(sql []byte, current bool) Access {
 	var found needs
 	s := scanner{choice: noChoice, needs: &found, l: sqltext.Lex(sql)}
 	s.run()
@@ -62,11 +85,10 @@ func callsUserFunction(n need) bool { return n.as == asFunction && n.certain }
 func namesRelation(n need) bool { return n.as == asRelation }
 
 // hasOnlyQueries reports whether every statement in sql is a query, an EXPLAIN of a query, SHOW, SET, or the beginning or end of a
-// transaction that begins in sql.
-func hasOnlyQueries(sql []byte) bool {
+// transaction that the judge has seen begin.
+func (j *AccessJudge) hasOnlyQueries(sql []byte) bool {
 	l := sqltext.Lex(sql)
 	beginsStatement := true
-	inTransaction := false
 	for t := l.Next(); t.Class != sqltext.End; t = l.Next() {
 		isFirstWord := beginsStatement && !t.Ends()
 		beginsStatement = t.Ends()
@@ -74,10 +96,10 @@ func hasOnlyQueries(sql []byte) bool {
 		case !isFirstWord, isRead(l, t), l.Is(t, "show", "set"):
 		case l.Is(t, "explain") && explainsRead(l):
 		case l.Is(t, "begin", "start"):
-			inTransaction = true
-		case l.Is(t, "commit", "end", "rollback") && inTransaction:
+			j.inTransaction = true
+		case l.Is(t, "commit", "end", "rollback") && j.inTransaction:
 			// COMMIT PREPARED is no exception, because the server refuses it inside a transaction.
-			inTransaction = false
+			j.inTransaction = false
 		default:
 			return false
 		}

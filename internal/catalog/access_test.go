@@ -2,6 +2,24 @@ package catalog
 
 import "testing"
 
+func accessOf(c *Catalog, texts ...string) Access {
+	judge := c.JudgeAccess(true)
+	for _, sql := range texts {
+		judge.Add([]byte(sql))
+	}
+	return judge.Access()
+}
+
+// A pipeline has its BEGIN and its COMMIT in messages of their own.
+func TestAccessOfSeveralTexts(t *testing.T) {
+	if got := accessOf(nil, "BEGIN READ ONLY", "SELECT pg_sleep(9)", "COMMIT"); got != OnlyReads {
+		t.Errorf("a read: %d", got)
+	}
+	if got := accessOf(nil, "BEGIN", "DELETE FROM t", "SELECT 1", "COMMIT"); got != MayWrite {
+		t.Errorf("a write: %d", got)
+	}
+}
+
 func TestAccessWithoutACatalog(t *testing.T) {
 	for want, texts := range map[Access][]string{
 		OnlyReads: {
@@ -24,8 +42,7 @@ func TestAccessWithoutACatalog(t *testing.T) {
 		},
 	} {
 		for _, sql := range texts {
-			var none *Catalog
-			if got := none.Access([]byte(sql), true); got != want {
+			if got := accessOf(nil, sql); got != want {
 				t.Errorf("%q: %d, want %d", sql, got, want)
 			}
 		}
@@ -49,7 +66,7 @@ func checkAccess(s *server) {
 		"SELECT hides()":  MayWrite,
 		"TABLE writing":   MayWrite,
 	} {
-		if got := c.Access([]byte(sql), true); got != want {
+		if got := accessOf(c, sql); got != want {
 			s.Errorf("%q: %d, want %d", sql, got, want)
 		}
 	}

@@ -121,6 +121,9 @@ func (m *Mailbox) UserMessageCount() int {
 // Suspended reports whether the actor failed and its supervisor has not decided yet. On the loop.
 func (m *Mailbox) Suspended() bool { return m.suspended }
 
+// Context is that of the mailbox's actor, for spawning a child of it from a callback, where Receive is not running. On the loop.
+func (m *Mailbox) Context() actor.SpawnerContext { return m.invoker.(actor.SpawnerContext) }
+
 // Fail escalates a failure that happened outside of Receive, such as a panic in a callback, as if Receive had
 // panicked: the actor is suspended at once and its supervisor decides. On the loop.
 func (m *Mailbox) Fail(reason any) {

@@ -1,10 +1,10 @@
 package queries
 
 import (
-	"bytes"
 	"hash/maphash"
 	"time"
 
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -49,40 +49,40 @@ func (r *requests) dropText() {
 	r.text = r.text[:0]
 }
 
-// Hint remembers the shape of a text for a caller who knows that text when it comes again. The zero value is ready.
-type Hint struct {
-	poolKey uint64
-	shape   *shape
-}
-
 // SentWhole is Sent for a message in one piece. hint is that of its text, if it has one; it may be nil.
-func (l *Lease) SentWhole(m *wire.Fragment, now time.Duration, known Statements, hint *Hint) {
+func (l *Lease) SentWhole(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
 	switch {
 	case l.table == nil:
 		l.keep(m, known)
 	case m.Type != wire.MsgDescribe:
-		l.message(m.Type, m.Body, now, known, hint)
+		l.message(m, now, known, hint)
 	}
 }
 
 // hinted is the shape that a hint has for this lease, if any.
-func (l *Lease) hinted(h *Hint) *shape {
-	if h == nil || h.shape == nil || h.poolKey != l.poolKey || !h.shape.listed {
+func (l *Lease) hinted(h *request.Hint) *shape {
+	if h == nil || h.Key != l.poolKey {
 		return nil
 	}
-	return h.shape
+	if s, _ := h.Shape.(*shape); s != nil && s.listed {
+		return s
+	}
+	return nil
 }
 
-func (l *Lease) hint(h *Hint, s *shape) {
+func (l *Lease) hint(h *request.Hint, s *shape) {
 	if h != nil {
-		*h = Hint{l.poolKey, s}
+		*h = request.Hint{Key: l.poolKey, Shape: s}
 	}
 }
 
 // Sent takes each piece of each message on its way to the server. known is nil if the client's statements end with the lease.
 func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
+	beginning := request.Message{Type: m.Type, Size: m.Len, Body: m.Body}
 	if l.table == nil {
-		l.keep(m, known)
+		if m.First {
+			l.keep(beginning, known)
+		}
 		return
 	}
 	limit := maxHead
@@ -94,56 +94,44 @@ func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
 		return
 	}
 	if m.First && m.Last {
-		l.message(m.Type, m.Body, now, known, nil)
+		l.message(beginning, now, known, nil)
 		return
 	}
-	if l.text = append(l.text, m.Body[:min(len(m.Body), limit-len(l.text))]...); m.Last {
-		l.message(m.Type, l.text, now, known, nil)
+	l.text = append(l.text, m.Body[:min(len(m.Body), limit-len(l.text))]...)
+	if m.Last {
+		beginning.Body = l.text
+		l.message(beginning, now, known, nil)
 		l.dropText()
 	}
 }
 
-// keep is Sent without a table.
-func (l *Lease) keep(m *wire.Fragment, known Statements) {
-	if !m.First {
-		return
-	}
-	_, text := cut(m.Body)
+// keep is Sent without a table, for the beginning of a message.
+func (l *Lease) keep(m request.Message, known Statements) {
 	switch m.Type {
-	case wire.MsgQuery:
-		text = m.Body
-		fallthrough
-	case wire.MsgParse:
+	case wire.MsgQuery, wire.MsgParse:
+		text := m.Text()
 		l.dropText()
 		l.text = append(l.text, text[:min(len(text), keptText)]...)
 	case wire.MsgBind:
-		if name, _ := cut(text); len(name) > 0 || len(l.text) == 0 {
-			if l.dropText(); known != nil {
-				l.text = known.AppendText(l.text, name)
-			}
+		bind, _ := m.Bind()
+		if len(bind.Statement) == 0 && len(l.text) > 0 {
+			return // the text is that of its Parse
+		}
+		l.dropText()
+		if known != nil {
+			l.text = known.AppendText(l.text, bind.Statement)
 		}
 	}
 }
 
-// cut takes a string off the front of a message's body.
-func cut(body []byte) (s, rest []byte) {
-	if len(body) > 0 && body[0] == 0 { // most names
-		return body[:0], body[1:]
-	}
-	if n := bytes.IndexByte(body, 0); n >= 0 {
-		return body[:n], body[n+1:]
-	}
-	return body, nil
-}
-
-func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statements, hint *Hint) {
+func (l *Lease) message(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
 	if l.head == len(l.open) && now != l.mark {
 		l.Settle(now)
 	}
 	t := l.table
-	switch typ {
+	switch m.Type {
 	case wire.MsgQuery:
-		l.query(body, hint)
+		l.query(m.Body, hint)
 	case wire.MsgFunctionCall:
 		l.push(step{t.other(l.pool), part})
 		l.push(step{kind: queryEnd})
@@ -151,37 +139,41 @@ func (l *Lease) message(typ byte, body []byte, now time.Duration, known Statemen
 		l.deaf = l.deaf && len(l.open)-l.head >= maxOpen
 		l.push(step{kind: batchEnd})
 	case wire.MsgParse:
-		name, text := cut(body)
-		s := l.hinted(hint)
-		if s == nil {
-			s = t.findAgain(l.pool, l.poolKey, text)
-			l.hint(hint, s)
-		}
-		if len(name) == 0 {
-			l.unnamed = s
-		} else if known == nil {
-			remember(&l.statements, l.hash(name), s)
-		}
-		l.push(step{s, parse})
+		l.parse(m, known, hint)
 	case wire.MsgBind:
-		portal, rest := cut(body)
-		name, _ := cut(rest)
-		if s := (step{l.statement(name, known), execute}); len(portal) == 0 {
-			l.portal = s
+		bind, _ := m.Bind()
+		bound := step{l.statement(request.Significant(bind.Statement), known), execute}
+		if len(bind.Portal) == 0 {
+			l.portal = bound
 		} else {
-			remember(&l.portals, l.hash(portal), s)
+			remember(&l.portals, l.hash(bind.Portal), bound)
 		}
 	case wire.MsgExecute:
-		l.execute(body)
+		l.execute(m.Portal())
 	case wire.MsgClose:
-		if name, _ := cut(body); len(name) > 0 && name[0] == wire.ObjectStatement {
-			delete(l.statements, l.hash(name[1:]))
+		if object, _ := m.Object(); object.IsStatement() {
+			delete(l.statements, l.hash(object.Name))
 		}
 	}
 }
 
+func (l *Lease) parse(m request.Message, known Statements, hint *request.Hint) {
+	s := l.hinted(hint)
+	if s == nil {
+		s = l.table.findAgain(l.pool, l.poolKey, m.Text())
+		l.hint(hint, s)
+	}
+	if m.IsUnnamedParse() {
+		l.unnamed = s
+	} else if known == nil {
+		parsed, _ := m.Parse()
+		remember(&l.statements, l.hash(parsed.Name), s)
+	}
+	l.push(step{s, parse})
+}
+
 // query takes the statements of a Query. One that stands alone is remembered, for the next with other numbers.
-func (l *Lease) query(text []byte, hint *Hint) {
+func (l *Lease) query(text []byte, hint *request.Hint) {
 	t, slot := l.table, &recalled{shape: l.hinted(hint)}
 	if slot.shape == nil && len(text) <= maxGist {
 		t.text = sqltext.AppendGist(t.text[:0], text)
@@ -229,9 +221,9 @@ func (l *Lease) statement(name []byte, known Statements) (s *shape) {
 }
 
 // execute counts the first Execute of a portal as a call, as pg_stat_statements does.
-func (l *Lease) execute(body []byte) {
+func (l *Lease) execute(name []byte) {
 	s := l.portal
-	if name, _ := cut(body); len(name) == 0 {
+	if len(name) == 0 {
 		l.portal.kind = fetch
 	} else if s = l.portals[l.hash(name)]; s.shape != nil {
 		l.portals[l.hash(name)] = step{s.shape, fetch}
@@ -242,7 +234,9 @@ func (l *Lease) execute(body []byte) {
 	l.push(s)
 }
 
-func (l *Lease) hash(name []byte) uint64 { return maphash.Bytes(l.table.Seed, name) }
+func (l *Lease) hash(name []byte) uint64 {
+	return maphash.Bytes(l.table.Seed, request.Significant(name))
+}
 
 // remember begins anew with a full map: what is forgotten counts as Other.
 func remember[V any](m *map[uint64]V, key uint64, v V) {

@@ -1,7 +1,7 @@
 // Package replay decides what becomes of a client whose server connection is lost or superseded. It is pure. Decision record 0023
 // has the reasons; testdata/matrix.txt has every case.
 //
-// A Journal keeps the client's present request with its backend. After a loss, Read classifies that request and Decide picks an action:
+// A Journal keeps the client's present request in its lease. After a loss, Client.Classify reads that request and Decide picks an action:
 //
 //	               +-- Move ----------> idle: the next request gets another backend
 //	               +-- Resend --------> waiting --Granted--> active

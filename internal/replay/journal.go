@@ -16,59 +16,59 @@ type Policy struct {
 	Functions    []string // schema.name of functions that the operator declares free of effects
 }
 
-// Journal is what a client has sent to a server connection since the server was last at rest, in the client's own words. Each
-// connection has one and uses its memory again for every request.
+// Journal keeps what a client has sent to a server connection since the server had last answered everything, in the client's own
+// words. If the Policy allows transactions to be repeated, it keeps the earlier requests of the transaction too: its history.
+// Each lease has a Journal, which uses its memory again for every request. The zero value is ready.
 type Journal struct {
-	// Open: the holder keeps this journal, and the backend withholds the server's last word from it.
-	Open bool
-	// Forwarded: a byte of the present answer has left for the client.
-	Forwarded bool
-	// Changed: answered requests of this transaction may have changed the session.
-	Changed bool
-	// Reported is set when the server has reported a new value of a parameter in this transaction. Either a statement has set
-	// the value, which a rollback would undo, or the server has reloaded its configuration.
-	Reported bool
-	// Cancelled: the client or query_timeout asked to cancel the present request.
-	Cancelled bool
-	// Garbled: the connection ended by a protocol violation or a panic, so its accounts are unreliable.
-	Garbled bool
-	// Guarded: the open READ ONLY block is ours, so 25006 says nothing about the server's role.
-	Guarded bool
-	// Least is how many bytes of a request are kept whatever the Policy says.
-	Least int
+	// sent holds the history, and from requestStart on the present request.
+	sent         []byte
+	requestStart int
+	// limit bounds sent. It is at least minLimit, whatever the Policy says.
+	limit, minLimit int
+	// hasRequest and hasHistory are false once these have exceeded the limit.
+	hasRequest, hasHistory bool
+	answers                digest // of the transaction, while hasHistory is set
 
-	sent    []byte
-	from    int // where the present request begins in sent
-	limit   int
-	kept    bool   // sent[from:] is all of it
-	history bool   // sent[:from] is all of the block before it
-	answers digest // of the block, while history
+	answerHasBegun    bool
+	cancelled         bool
+	sessionChanged    bool
+	parameterReported bool
 }
 
-// Reset forgets the last holder.
+// Reset prepares the journal for another lease. It keeps the memory.
 func (j *Journal) Reset() { *j = Journal{sent: j.sent[:0], answers: j.answers} }
 
-// Begin starts a request to a server at rest. changed: earlier requests may have changed the session.
-func (j *Journal) Begin(p *Policy, inBlock, changed bool) {
-	j.Forwarded, j.Cancelled, j.kept, j.limit = false, false, true, max(p.MaxBytes, j.Least)
-	j.Changed = changed || inBlock && j.Changed
-	j.Reported = inBlock && j.Reported
-	if !inBlock {
-		j.history = p.Transactions
-		if j.history {
+// Memory is the number of bytes that the journal holds for requests.
+func (j *Journal) Memory() int { return cap(j.sent) }
+
+// KeepAtLeast makes the journal keep requests of up to n bytes until the next Reset, whatever the Policy says.
+func (j *Journal) KeepAtLeast(n int) { j.minLimit = n }
+
+// Begin starts a request to a server that has answered everything. sessionChanged says that earlier requests may have changed the session.
+func (j *Journal) Begin(p *Policy, inTransaction, sessionChanged bool) {
+	j.answerHasBegun = false
+	j.cancelled = false
+	j.hasRequest = true
+	j.limit = max(p.MaxBytes, j.minLimit)
+	if !inTransaction {
+		j.sessionChanged = false
+		j.parameterReported = false
+		j.hasHistory = p.Transactions
+		if j.hasHistory {
 			j.answers.reset()
 		}
 	}
-	if !inBlock || !j.history {
+	j.sessionChanged = j.sessionChanged || sessionChanged
+	if !inTransaction || !j.hasHistory {
 		j.sent = j.sent[:0]
 	}
-	j.from = len(j.sent)
+	j.requestStart = len(j.sent)
 }
 
-// Begun starts a block whose BEGIN was answered without a server.
-func (j *Journal) Begun(p *Policy) {
+// BeginDeferred starts a transaction whose BEGIN was answered without a server.
+func (j *Journal) BeginDeferred(p *Policy) {
 	j.Begin(p, false, false)
-	if j.history {
+	if j.hasHistory {
 		j.Sent(beginRequest)
 		j.Answered(beginAnswer)
 	}
@@ -83,35 +83,55 @@ var (
 func (j *Journal) Sent(p []byte) {
 	if len(j.sent)+len(p) > j.limit {
 		j.DropHistory()
-		j.kept = j.kept && len(j.sent)+len(p) <= j.limit
+		j.hasRequest = j.hasRequest && len(j.sent)+len(p) <= j.limit
 	}
-	if j.kept {
+	if j.hasRequest {
 		j.sent = append(j.sent, p...)
 	}
 }
 
 // Answered notes bytes that go to the client.
 func (j *Journal) Answered(p []byte) {
-	j.Forwarded = j.Forwarded || len(p) > 0
-	if j.history {
+	j.answerHasBegun = j.answerHasBegun || len(p) > 0
+	if j.hasHistory {
 		j.answers.add(p)
 	}
 }
 
-// DropHistory keeps the present block from being repeated.
+// AnswerHasBegun reports whether a byte of the present answer has left for the client.
+func (j *Journal) AnswerHasBegun() bool { return j.answerHasBegun }
+
+// NoteCancel notes that the client or query_timeout has asked to cancel the present request.
+func (j *Journal) NoteCancel() { j.cancelled = true }
+
+// Cancelled reports whether NoteCancel was called for the present request.
+func (j *Journal) Cancelled() bool { return j.cancelled }
+
+// SessionChanged reports whether answered requests of this transaction may have changed the session.
+func (j *Journal) SessionChanged() bool { return j.sessionChanged }
+
+// NoteParameter notes that the server has reported a new value of a parameter. Either a statement has set the value, which a
+// rollback would undo, or the server has reloaded its configuration.
+func (j *Journal) NoteParameter() { j.parameterReported = true }
+
+// ParameterReported reports whether NoteParameter was called in this transaction.
+func (j *Journal) ParameterReported() bool { return j.parameterReported }
+
+// DropHistory keeps the present transaction from being repeated.
 func (j *Journal) DropHistory() {
-	if j.from > 0 {
-		j.sent = j.sent[:copy(j.sent, j.sent[j.from:])]
+	if j.requestStart > 0 {
+		j.sent = j.sent[:copy(j.sent, j.sent[j.requestStart:])]
 	}
-	j.from, j.history = 0, false
+	j.requestStart = 0
+	j.hasHistory = false
 }
 
-// Request is the present request, valid until the next change; kept is false if it was too long.
-func (j *Journal) Request() (sent []byte, kept bool) { return j.sent[j.from:], j.kept }
+// Request is the present request, valid until the next change. kept is false if it was too long.
+func (j *Journal) Request() (sent []byte, kept bool) { return j.sent[j.requestStart:], j.hasRequest }
 
-// Digest sums up the results of the block so far; nil without a history.
+// Digest sums up the results of the transaction so far. It is nil without a history.
 func (j *Journal) Digest() []byte {
-	if !j.history {
+	if !j.hasHistory {
 		return nil
 	}
 	return j.answers.sum()

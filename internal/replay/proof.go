@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"fencepost/internal/ownsql"
+	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
@@ -41,7 +42,7 @@ const (
 // about every function, operator, relation and type in their trees, and about those that these lead to. Anything unknown counts
 // against the replay.
 type Proof struct {
-	// Texts are the statements, as type Texts has them.
+	// Texts are the statements, as Request.Text has them.
 	Texts [][]byte
 	// Functions are trusted, by schema.name.
 	Functions []string
@@ -80,9 +81,8 @@ func (p *Proof) Start() []byte {
 		out = binary.BigEndian.AppendUint32(append(out, wire.MsgParse), uint32(5+len(text)))
 		out = append(append(out, 0), text...)
 		// Bind reads a declared parameter even if the tree does not use it.
-		_, types := cut(text)
-		for at := 2; at+4 <= len(types); at += 4 {
-			p.add(dataType, fmt.Sprint(binary.BigEndian.Uint32(types[at:])))
+		for oid := range request.ParameterTypes(text) {
+			p.add(dataType, fmt.Sprint(oid))
 		}
 	}
 	return wire.AppendQuery(wire.AppendSync(out), "ROLLBACK")
@@ -91,9 +91,8 @@ func (p *Proof) Start() []byte {
 // Step takes all answers to the last messages. It returns the next messages, or an objection, or neither: the proof holds.
 func (p *Proof) Step(answers []byte) (next []byte, against string) {
 	ready, parsed, tree, complete := 0, 0, false, false
-	for typ, body, n := message(answers); n > 0; typ, body, n = message(answers) {
-		answers = answers[n:]
-		switch typ {
+	for m := range wire.Messages(answers) {
+		switch body := m.Body; m.Type {
 		case wire.MsgErrorResponse:
 			f, _ := wire.ErrorFields(body)
 			return nil, "the analysis failed with SQLSTATE " + string(f.Code)

@@ -2,12 +2,14 @@ package replay
 
 import (
 	"fmt"
+	"hash/maphash"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/request"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/script"
 )
@@ -40,7 +42,7 @@ func row(t *testing.T, line string) string {
 	if len(p) == 0 {
 		l.Kind = Idle
 	} else if !l.Forwarded && !l.TooLong {
-		l.Kind = Read(p, len(p), func([]byte) []byte { return nil }).Kind
+		l.Kind = Client{Reader: request.NewReader(maphash.MakeSeed())}.Classify(p, len(p)).Kind
 	}
 	d := Decide(l)
 	told := [...]string{End: "FATAL #", FailBlock: "failed block, #", FailStatement: "ERROR #", Prove: "replayed if proved, else ERROR #",
@@ -69,8 +71,8 @@ func TestMatrix(t *testing.T) {
 
 func TestJournalAllocatesNothing(t *testing.T) {
 	var j Journal
-	p, request := Policy{MaxBytes: 100, Transactions: true}, encode("SELECT 1")
-	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.Begin(&p, false, false); j.Sent(request); j.Answered(request) }); n != 0 {
+	p, sent := Policy{MaxBytes: 100, Transactions: true}, encode("SELECT 1")
+	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.Begin(&p, false, false); j.Sent(sent); j.Answered(sent) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -79,7 +81,7 @@ func TestJournalAllocatesNothing(t *testing.T) {
 func TestProofNeedsItsTree(t *testing.T) {
 	p := Proof{Texts: [][]byte{[]byte("SELECT f()\x00\x00\x00")}}
 	p.Start()
-	if _, against := p.Step(append(wire.AppendReadyForQuery(nil, wire.TxOpen), empty(wire.MsgParseComplete)...)); against == "" {
+	if _, against := p.Step(append(wire.AppendReadyForQuery(nil, wire.TxOpen), withoutBody(wire.MsgParseComplete)...)); against == "" {
 		t.Error("proved")
 	}
 }

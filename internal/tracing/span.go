@@ -5,13 +5,12 @@ package tracing
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"time"
 
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
-	"fencepost/internal/wire"
 )
 
 // Context names a span of a trace. With a zero Span it names the trace alone; the zero value names nothing.
@@ -28,24 +27,22 @@ func Derived(text string) Context {
 
 // Parent finds a sqlcommenter comment, /*traceparent='00-…-…-01'*/, in the Query and Parse messages of a client's request. It returns
 // the zero value if there is none, or if the application does not record that trace.
-func Parent(request []byte) Context {
-	for len(request) >= wire.HeaderSize {
-		kind, end := request[0], min(uint64(binary.BigEndian.Uint32(request[1:]))+1, uint64(len(request)))
-		if end < wire.HeaderSize {
-			break
+func Parent(messages []byte) Context {
+	for {
+		m, hasHeader := request.First(messages)
+		if !hasHeader {
+			return Context{}
 		}
-		if kind == wire.MsgQuery || kind == wire.MsgParse {
-			sql := request[wire.HeaderSize:end]
-			if kind == wire.MsgParse {
-				_, sql, _ = bytes.Cut(sql, []byte{0})
-			}
-			if c, ok := commented(sql); ok {
+		if m.HasText() {
+			if c, ok := commented(m.Text()); ok {
 				return c
 			}
 		}
-		request = request[end:]
+		if !m.IsWhole() {
+			return Context{}
+		}
+		messages = messages[m.Len():]
 	}
-	return Context{}
 }
 
 func commented(sql []byte) (c Context, ok bool) {

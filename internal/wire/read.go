@@ -121,29 +121,3 @@ func ColumnsInto(values [][]byte, body []byte) bool {
 	}
 	return len(body) == 0
 }
-
-// BindParameter returns the value of $n in the body of a Bind, which may be cut off; nil if it is NULL or not there.
-func BindParameter(body []byte, n int) (value []byte) {
-	_, body, _ = cutString(body)
-	_, body, ok := cutString(body)
-	if !ok || len(body) < 2 {
-		return nil
-	}
-	formats := 2 + 2*int(binary.BigEndian.Uint16(body))
-	if len(body) < formats+2 || n > int(binary.BigEndian.Uint16(body[formats:])) {
-		return nil
-	}
-	for body = body[formats+2:]; n > 0; n-- {
-		if len(body) < 4 {
-			return nil
-		}
-		size := int(int32(binary.BigEndian.Uint32(body)))
-		if value, body = nil, body[4:]; size > len(body) {
-			return nil
-		}
-		if size >= 0 {
-			value, body = body[:size], body[size:]
-		}
-	}
-	return value
-}

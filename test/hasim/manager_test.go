@@ -148,7 +148,7 @@ func (m *manager) bounded(p *process, now time.Time) {
 	defer p.oracle.mu.Unlock()
 	for b, h := range p.oracle.leases {
 		if h.target == lane.ReadWrite && h.host != t.ruled.Leader.Name && h.since.Before(t.ruled.Asked) {
-			p.problem("backend %d on %s is leased for writes, and since %v the source %s", b.ID, h.host, t.since.Sub(epoch), t.ruled)
+			p.problem("backend %d on %s is leased for writes, and since %v the source %s", b.ID(), h.host, t.since.Sub(epoch), t.ruled)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func (o *oracle) sent(to *actor.PID, message any) {
 		if h := o.leases[m.Backend]; h != nil && m.Promoted {
 			h.finishes = true
 		}
-		o.w.trace("lane", "superseded backend %d on %s: %s", m.Backend.ID, m.Backend.Host(), m.Why)
+		o.w.trace("lane", "superseded backend %d on %s: %s", m.Backend.ID(), m.Backend.Host(), m.Why)
 	case *backend.Fence:
 		o.counts.fences++
 	case *backend.Close:
@@ -253,7 +253,7 @@ func (o *oracle) granted(from string, m *lane.Granted) {
 		return // the lane takes it back when it hears of that
 	}
 	if h := o.leases[b]; h != nil {
-		o.w.problem("backend %d was granted to %s while %s holds it", b.ID, from, h.from)
+		o.w.problem("backend %d was granted to %s while %s holds it", b.ID(), from, h.from)
 	}
 	h := &held{from: from, host: b.Host(), target: lane.Any, ignored: a == nil, since: time.Now()}
 	o.leases[b] = h
@@ -272,7 +272,7 @@ func (o *oracle) granted(from string, m *lane.Granted) {
 		o.served = append(o.served, a)
 		o.write(a, b, v)
 	case a.target == lane.Standby && !slices.Contains(v.Standbys, b.Host()):
-		o.w.problem("backend %d on %s was granted for target standby; standbys are %v", b.ID, b.Host(), v.Standbys)
+		o.w.problem("backend %d on %s was granted for target standby; standbys are %v", b.ID(), b.Host(), v.Standbys)
 	}
 }
 
@@ -281,9 +281,9 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	o.counts.grants++
 	host, p := b.Host(), b.Proof()
 	bad := func(format string, args ...any) {
-		o.w.problem("write granted on backend %d, %s (epoch %d, floor %d): "+format, append([]any{b.ID, host, v.Epoch, v.Floor}, args...)...)
+		o.w.problem("write granted on backend %d, %s (epoch %d, floor %d): "+format, append([]any{b.ID(), host, v.Epoch, v.Floor}, args...)...)
 	}
-	o.w.trace("lane", "grants a write on backend %d, %s, to %s", b.ID, host, a.co.From.Id)
+	o.w.trace("lane", "grants a write on backend %d, %s, to %s", b.ID(), host, a.co.From.Id)
 	if v.Elected != host {
 		bad("elected is %q", v.Elected)
 	}
@@ -355,8 +355,8 @@ func (o *oracle) inspect() {
 		}
 	}
 	for b, h := range o.leases {
-		oneTransaction := o.w.plan.mode != frontend.Session && b.Pins == 0 // such a lease ends by itself, and its session is not told
-		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Tracker.Idle() && !b.Tracker.Pinned() &&
+		oneTransaction := o.w.plan.mode != frontend.Session && b.Pins() == 0 // such a lease ends by itself, and its session is not told
+		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Tracker().Idle() && !b.Tracker().Pinned() &&
 			(v.Elected == "" || v.Elected == h.host) // nobody finishes on a rival
 		switch {
 		case !misplaced(v, h), h.finishes:
@@ -364,7 +364,7 @@ func (o *oracle) inspect() {
 		case h.wrong.IsZero():
 			h.wrong = now
 		case now.Sub(h.wrong) > slack:
-			o.w.problem("backend %d on %s, timeline %d, is leased for target %d to %s since %v, while %s is elected and the floor is %d", b.ID, h.host, h.timeline, h.target, h.from,
+			o.w.problem("backend %d on %s, timeline %d, is leased for target %d to %s since %v, while %s is elected and the floor is %d", b.ID(), h.host, h.timeline, h.target, h.from,
 				h.wrong.Sub(epoch), v.Elected, v.Floor)
 			h.ignored = true
 		}
@@ -377,7 +377,7 @@ func (o *oracle) inspect() {
 		case i.wrong.IsZero():
 			i.wrong = now
 		case now.Sub(i.wrong) > slack:
-			o.w.problem("backend %d on %s, proven on timeline %d, is idle since %v, while %s is elected and the floor is %d", b.ID, b.Host(), p.Timeline,
+			o.w.problem("backend %d on %s, proven on timeline %d, is idle since %v, while %s is elected and the floor is %d", b.ID(), b.Host(), p.Timeline,
 				i.wrong.Sub(epoch), v.Elected, v.Floor)
 			delete(o.open, b)
 		}
@@ -394,7 +394,7 @@ func (o *oracle) rests() bool {
 
 func (o *oracle) cleaning() bool {
 	for b := range o.open {
-		if b.Tracker.Outstanding() > 0 {
+		if b.Tracker().Outstanding() > 0 {
 			return true
 		}
 	}

@@ -451,7 +451,7 @@ func (w *process) settled() {
 		w.problem("checkout %d of %s was never answered", id.req, id.from)
 	}
 	for b, h := range o.leases {
-		w.problem("backend %d on %s is still leased to %s", b.ID, h.host, h.from)
+		w.problem("backend %d on %s is still leased to %s", b.ID(), h.host, h.from)
 	}
 	if since, doubted := w.shard.InDoubt(); doubted {
 		w.problem("in doubt since %v with everything at rest", since.Sub(epoch))

@@ -15,13 +15,13 @@ const maxSpareOps = 64
 // be set before the first use; it and the cache are told of the same messages.
 type Cache struct {
 	Tracker *session.Tracker
-	// Counts is where the cache counts. The holder sets it and Reading.Values before each use.
-	Counts  *Counts
-	Reading Reading
-	// TemporarySchema: the connection has had temporary objects, so that the server will not notice the next one. Holders set it.
-	TemporarySchema bool
-	// HasQuestion: the question about a session is prepared there. Holders set it.
-	HasQuestion bool
+	// counts is where the cache counts. SetContext sets it and reading.Values.
+	counts  *Counts
+	reading Reading
+	// hadTemporarySchema is set once the connection has had temporary objects, because the server will not notice the next one.
+	hadTemporarySchema bool
+	// hasInspection is set while the connection has Fencepost's own query about the state of a session as a prepared statement.
+	hasInspection bool
 
 	store *Store
 	id    uint64 // of the connection, from the Clock
@@ -82,6 +82,21 @@ func (c *Cache) sent(mark byte, o op) {
 
 // Unsure reports whether something was sent in an earlier batch of which it is not known whether it has happened.
 func (c *Cache) Unsure() bool { return len(c.open()) > 0 && c.open()[0].batch != c.Tracker.Batch() }
+
+// SetContext must be called before a client's message is noted. It says where to count, and gives the present Reading.Values.
+func (c *Cache) SetContext(counts *Counts, readingValues string) {
+	c.counts = counts
+	c.reading.Values = readingValues
+}
+
+// HasInspection reports whether Fencepost's own query about the state of a session is prepared on the connection.
+func (c *Cache) HasInspection() bool { return c.hasInspection }
+
+// NoteInspection notes whether that query is prepared.
+func (c *Cache) NoteInspection(isPrepared bool) { c.hasInspection = isPrepared }
+
+// NoteTemporarySchema notes that the connection has had temporary objects.
+func (c *Cache) NoteTemporarySchema() { c.hadTemporarySchema = true }
 
 // SQLNames reports whether the server has statements made by SQL's PREPARE.
 func (c *Cache) SQLNames() bool { return c.sqlNames }
@@ -190,7 +205,7 @@ func (c *Cache) Refusal(code string) *pgerr.Error {
 
 // clear notes that all statements of the server are gone: DEALLOCATE ALL, DISCARD ALL. None was sent behind that (Names.Unsure).
 func (c *Cache) clear() {
-	c.sqlNames, c.HasQuestion = false, false
+	c.sqlNames, c.hasInspection = false, false
 	for c.oldest != nil {
 		c.remove(c.oldest, c.store)
 	}

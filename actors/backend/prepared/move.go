@@ -3,7 +3,7 @@ package prepared
 // Pack makes a cache whose server is at rest independent of its event loop: it gets private copies of its statements.
 func (c *Cache) Pack() {
 	c.Rested()
-	c.Counts = nil
+	c.counts = nil
 	from := c.store
 	c.store = new(Store)
 	c.rehome(func(st *Statement) *Statement {

@@ -7,6 +7,7 @@ import (
 
 	"fencepost/actors/backend/session"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -113,15 +114,11 @@ func (n *Names) Unsure(c *Cache) bool {
 }
 
 // Parse appends what a client's Parse of a named statement becomes: a Parse under a name of ours.
-func (n *Names) Parse(out []byte, c *Cache, p Parsed, env string, limit int) []byte {
+func (n *Names) Parse(out []byte, c *Cache, p request.Parse, env string, limit int) []byte {
 	if n.Has(p.Name) {
-		// The server finds out what is wrong with the new text; if nothing is, the name is taken.
-		c.sent(session.InjectedClose, op{})
-		c.sent(session.InjectedParse, op{})
-		c.sent(session.Refused, op{refusal: pgerr.DuplicateStatement(string(p.Name)), code: pgerr.DuplicatePreparedStatement})
-		return appendParse(appendParse(appendClose(out, taken), taken, emptyText), taken, p.Text)
+		return appendParse(beginDuplicate(out, c, p.Name), taken, p.Text)
 	}
-	if len(n.byName) >= MaxStatements || n.bytes+len(p.Name)+len(p.Text) > MaxClientBytes {
+	if !n.hasRoomFor(p.Name, len(p.Text)) {
 		return refuse(out, c, pgerr.TooManyStatements())
 	}
 	st := n.store.intern(env, p.Text)
@@ -134,6 +131,20 @@ func (n *Names) Parse(out []byte, c *Cache, p Parsed, env string, limit int) []b
 	o.serial, e.shape = e.serial, o.shape
 	n.add(o)
 	return c.describe(out, e.name, e.shape)
+}
+
+// hasRoomFor reports whether one more statement stays within the bounds of one client.
+func (n *Names) hasRoomFor(name []byte, textLen int) bool {
+	return len(n.byName) < MaxStatements && n.bytes+len(name)+textLen <= MaxClientBytes
+}
+
+// beginDuplicate is for a Parse of a name that the client has already. It appends messages after which the name taken exists, and the
+// client's text must follow under that name. The server then reports what is wrong with the text or, if nothing is, that the name is taken.
+func beginDuplicate(out []byte, c *Cache, name []byte) []byte {
+	c.sent(session.InjectedClose, op{})
+	c.sent(session.InjectedParse, op{})
+	c.sent(session.Refused, op{refusal: pgerr.DuplicateStatement(string(name)), code: pgerr.DuplicatePreparedStatement})
+	return appendParse(appendClose(out, taken), taken, emptyText)
 }
 
 func refuse(out []byte, c *Cache, e *pgerr.Error) []byte {
@@ -175,6 +186,14 @@ func (n *Names) Text(name []byte) []byte {
 		return []byte(o.st.text)
 	}
 	return nil
+}
+
+// HasText reports whether the client has a statement of that name whose text is kept.
+func (n *Names) HasText(name []byte) bool {
+	if len(name) == 0 {
+		return n.kept
+	}
+	return n.Has(name)
 }
 
 // Facts are those of a statement of the client's, as they were read at its Parse.

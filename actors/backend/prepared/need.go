@@ -77,7 +77,7 @@ func (s *Store) Begin(c *Cache, n *Names) {
 	c.Committed(false) // as far as anybody knows, if the last holder left in the middle of a transaction
 	c.Rested()
 	c.held++
-	c.since, c.Reading.Change = s.Clock.Load(), 0
+	c.since, c.reading.Change = s.Clock.Load(), 0
 }
 
 // serves is the rule: it reports whether a Bind of o may go to e, which fits its shape. A server sees what others have committed before
@@ -135,15 +135,25 @@ func (c *Cache) outOfDate() {
 
 // parse appends a Parse of o in place of the statement replaced, which may be nil. It is the client's own if own has its names.
 func (c *Cache) parse(out []byte, o *owned, replaced *entry, limit int, own op) ([]byte, *entry) {
+	out, e := c.addEntry(out, o, replaced, limit, own)
+	text := o.st.text
+	if o.shape.state == known { // a ParameterDescription lists the types as a Parse does
+		text = text[:strings.IndexByte(text, 0)+1] + o.shape.types.Value()
+	}
+	return appendParse(out, e.name, text), e
+}
+
+// addEntry notes the Parse that parse appends, and appends the Closes that make room for it.
+func (c *Cache) addEntry(out []byte, o *owned, replaced *entry, limit int, own op) ([]byte, *entry) {
 	c.checkReading()
 	if replaced != nil {
 		out = c.close(out, replaced)
 	}
 	for c.oldest != nil && (c.count >= limit || c.bytes+o.st.size() > MaxCacheBytes) {
-		c.Counts.Evictions++
+		c.counts.Evictions++
 		out = c.close(out, c.oldest)
 	}
-	c.Counts.Misses++
+	c.counts.Misses++
 	e := &entry{st: o.st, shape: new(shape), reading: c.readingOf(o.st), since: c.since, serial: c.store.Clock.Add(1), held: c.held}
 	if replaced != nil {
 		e.name = replaced.name
@@ -152,15 +162,12 @@ func (c *Cache) parse(out []byte, o *owned, replaced *entry, limit int, own op) 
 	}
 	c.add(e)
 	mark := session.InjectedParse
-	if own.parsed = e; own.names != nil {
+	if own.names != nil {
 		mark = session.ClientParse
 	}
+	own.parsed = e
 	c.sent(mark, own)
-	text := o.st.text
-	if o.shape.state == known { // a ParameterDescription lists the types as a Parse does
-		text = text[:strings.IndexByte(text, 0)+1] + o.shape.types.Value()
-	}
-	return appendParse(out, e.name, text), e
+	return out, e
 }
 
 func (c *Cache) close(out []byte, e *entry) []byte {

@@ -18,7 +18,7 @@ func (n *Names) Define(name, text []byte, env string) *pgerr.Error {
 		return nil
 	case n.Has(name):
 		return pgerr.DuplicateStatement(string(name))
-	case len(n.byName) >= MaxStatements || n.bytes+len(name)+len(text) > MaxClientBytes:
+	case !n.hasRoomFor(name, len(text)):
 		return pgerr.TooManyStatements()
 	}
 	st := n.store.intern(env, text)

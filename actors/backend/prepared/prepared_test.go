@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"fencepost/actors/backend/session"
+	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
@@ -21,9 +22,10 @@ type server struct {
 
 type budget int
 
-func (b *budget) Fits(int) bool   { return true }
-func (b *budget) Spares(int) bool { return true }
-func (b *budget) Add(n int)       { *b += budget(n) }
+func (b *budget) Fits(int) bool       { return true }
+func (b *budget) Spares(int) bool     { return true }
+func (b *budget) SparesLong(int) bool { return true }
+func (b *budget) Add(n int)           { *b += budget(n) }
 
 // take lets the server work off what is in out; with fail it fails at the first message and skips to a Sync.
 func (s *server) take(t *testing.T, out []byte, fail bool) {
@@ -47,7 +49,7 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 			s.cache.Described(wire.MsgNoData, nil)
 			answer = wire.MsgNoData
 		case wire.MsgParse:
-			p, ok := ReadParse(m.Body)
+			p, ok := request.Message{Type: m.Type, Size: m.Len, Body: m.Body}.Parse()
 			if !ok {
 				t.Fatalf("a malformed Parse: %q", m.Body)
 			}
@@ -87,7 +89,7 @@ func TestStatementsAreTheClients(t *testing.T) {
 	for i := range servers {
 		servers[i] = &server{has: map[string]string{}, parsed: map[string]int{}, time: &now}
 		servers[i].tracker.Reset()
-		servers[i].cache = Cache{Tracker: &servers[i].tracker, Counts: new(Counts)}
+		servers[i].cache = Cache{Tracker: &servers[i].tracker, counts: new(Counts)}
 	}
 	clients, texts := make([]*Names, 5), make([]map[string]string, 5)
 	for i := range clients {
@@ -98,7 +100,7 @@ func TestStatementsAreTheClients(t *testing.T) {
 		n, own, s := clients[i], texts[i], servers[r.IntN(len(servers))]
 		if s.cache.store != n.store { // the connection comes from the other loop
 			s.cache.Pack()
-			s.cache.Counts = new(Counts)
+			s.cache.counts = new(Counts)
 		}
 		n.store.Begin(&s.cache, n)
 		name := fmt.Sprint("s", r.IntN(3))
@@ -115,7 +117,7 @@ func TestStatementsAreTheClients(t *testing.T) {
 			}
 		case !has:
 			text := fmt.Sprintf("SELECT %d\x00\x00\x00", r.IntN(12))
-			out = n.Parse(out, &s.cache, Parsed{Name: []byte(name), Text: []byte(text)}, "", limit)
+			out = n.Parse(out, &s.cache, request.Parse{Name: []byte(name), Text: []byte(text)}, "", limit)
 			if !fail {
 				own[name], parsed[fmt.Sprint(i, name)] = text, now+1
 			}

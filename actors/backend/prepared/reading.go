@@ -17,26 +17,26 @@ type Reading struct {
 // readingOf is the Reading under which st is read now. Most texts mean the same under all settings, but any may name a
 // temporary table that a function has made.
 func (c *Cache) readingOf(st *Statement) Reading {
-	r := c.Reading
-	if st.facts.Is(sqltext.Steady) && !c.TemporarySchema {
+	r := c.reading
+	if st.facts.Is(sqltext.Steady) && !c.hadTemporarySchema {
 		r.Call = 0
 	}
 	return r
 }
 
 // Reinterprets notes a statement that may change how the server reads later texts.
-func (c *Cache) Reinterprets() { c.Reading.Change, c.batch = c.store.Clock.Add(1), c.Tracker.Batch() }
+func (c *Cache) Reinterprets() { c.reading.Change, c.batch = c.store.Clock.Add(1), c.Tracker.Batch() }
 
 // MayUndo notes a statement that may end a transaction or go back to a savepoint.
 func (c *Cache) MayUndo() {
-	if c.Reading.Change != 0 {
+	if c.reading.Change != 0 {
 		c.Reinterprets()
 	}
 }
 
 // checkReading accounts for the Syncs since the last statement: outside of a block each ends a transaction.
 func (c *Cache) checkReading() {
-	if c.Reading.Change != 0 && c.batch != c.Tracker.Batch() {
+	if c.reading.Change != 0 && c.batch != c.Tracker.Batch() {
 		if c.batch = c.Tracker.Batch(); !c.Tracker.InBlock() {
 			c.Reinterprets()
 		}
@@ -46,20 +46,24 @@ func (c *Cache) checkReading() {
 // Hides notes a call of a function. It may define things, too, but a Reading for that would cost every statement behind it a Parse: that is
 // paid only if the transaction does not commit.
 func (c *Cache) Hides() {
-	if c.Reading.Call == 0 {
-		c.Reading.Call = c.store.Clock.Add(1)
+	if c.reading.Call == 0 {
+		c.reading.Call = c.store.Clock.Add(1)
 	}
 }
+
+// ReadingIsKnown notes that Values tell the whole state of the session again, because the holder's transaction is over and the server
+// has said what it has left.
+func (c *Cache) ReadingIsKnown() { c.reading.Change = 0 }
 
 // Committed notes the end of the holder's transactions. Unless all of them have committed whole, what was used behind a function
 // may mean something that never came to be.
 func (c *Cache) Committed(whole bool) {
-	if c.Reading.Call != 0 && !whole {
+	if c.reading.Call != 0 && !whole {
 		for e := c.oldest; e != nil; e = e.newer {
 			e.distrusted = e.distrusted || e.held == c.held
 		}
 	}
-	c.Reading.Call = 0
+	c.reading.Call = 0
 }
 
 // Distrust has each statement closed and parsed before its next use: the server may lack it, or a temporary object may have taken a name

@@ -71,11 +71,11 @@ var nameless = owned{shape: &shape{state: lost}}
 // ReuseUnnamed is ParseUnnamed for a harmless SELECT to a server at rest, outside a block. Unless the Parse is to go AsItIs, it has
 // appended what takes its place, and the Bind that must follow gets name.
 func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Facts, at *Occasion) (_ []byte, name string, _ Reuse) {
-	if c.Reading.Change != 0 || c.Reading.Call != 0 || at.Limit == 0 {
+	if c.reading.Change != 0 || c.reading.Call != 0 || at.Limit == 0 {
 		return out, "", AsItIs
 	}
 	s := n.store
-	s.key = append(append(s.key[:0], 1), c.Reading.Values...)
+	s.key = append(append(s.key[:0], 1), c.reading.Values...)
 	for _, value := range at.Settings {
 		s.key = append(append(s.key, value...), 0)
 	}

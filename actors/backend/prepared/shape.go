@@ -76,6 +76,11 @@ func hashColumns(body []byte) uint64 {
 func (c *Cache) describe(out []byte, name string, s *shape) []byte {
 	c.asked++
 	c.sent(session.InjectedDescribe, op{described: s})
+	return AppendDescribe(out, name)
+}
+
+// AppendDescribe appends a Describe of a statement.
+func AppendDescribe(out []byte, name string) []byte {
 	out = appendMessage(out, wire.MsgDescribe, 1+len(name)+1)
 	return append(append(append(out, wire.ObjectStatement), name...), 0)
 }

@@ -1,11 +1,11 @@
 package prepared
 
 import (
-	"bytes"
 	"encoding/binary"
 	"hash/maphash"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -28,6 +28,8 @@ type Budget interface {
 	Fits(bytes int) bool
 	// Spares is Fits for unnamed texts, which idle clients keep without need: they leave half of the room to named statements.
 	Spares(bytes int) bool
+	// SparesLong is Spares for the unnamed texts of a LongParse, which leave seven eighths of the room.
+	SparesLong(bytes int) bool
 	// Add counts bytes, or gives them back if negative.
 	Add(bytes int)
 }
@@ -54,21 +56,23 @@ type Statement struct {
 	reach   catalog.Reach
 	reachBy catalog.Identity // of the catalog that reach comes from, or nil if reach is not known yet
 	choice  choice
+	// arrivingBytes is the length of a text that is not there yet (LongParse). Such a statement has no key.
+	arrivingBytes int
 }
 
 // size is what the statement counts for in bounds on bytes.
-func (s *Statement) size() int { return len(s.text) }
+func (s *Statement) size() int { return len(s.text) + s.arrivingBytes }
 
 // cost is what one more name for the statement takes of the Budget.
 func (s *Statement) cost(name int) int {
 	if s.owners > 0 {
 		return nameCost + name
 	}
-	return nameCost + name + statementCost + len(s.key)
+	return nameCost + name + statementCost + len(s.key) + s.arrivingBytes
 }
 
 // significant is the part of a statement's name that PostgreSQL compares.
-func significant(name []byte) []byte { return name[:min(len(name), wire.MaxName)] }
+func significant(name []byte) []byte { return request.Significant(name) }
 
 // Store holds the statements of an event loop. Budget, Clock and Seed must be set before the first use.
 type Store struct {
@@ -86,16 +90,22 @@ type Store struct {
 // text.
 func (s *Store) intern(env string, text []byte) *Statement {
 	s.key = append(append(append(s.key[:0], env...), 0), text...)
-	if st := s.byKey[string(s.key)]; st != nil {
-		st.refs++
-		return st
-	}
-	key := string(s.key)
-	st := &Statement{key: key, text: key[len(env)+1:], refs: 1, facts: sqltext.ReadPrepared(text, nil)}
-	s.add(st)
+	st := s.internKey(s.key, len(env)+1)
 	if cap(s.key) > 64<<10 {
 		s.key = nil
 	}
+	return st
+}
+
+// internKey is intern for a key that is already put together. The text begins at textStart.
+func (s *Store) internKey(key []byte, textStart int) *Statement {
+	if st := s.byKey[string(key)]; st != nil {
+		st.refs++
+		return st
+	}
+	kept := string(key)
+	st := &Statement{key: kept, text: kept[textStart:], refs: 1, facts: sqltext.ReadPrepared(key[textStart:], nil)}
+	s.add(st)
 	return st
 }
 
@@ -107,32 +117,10 @@ func (s *Store) add(st *Statement) {
 }
 
 func (s *Store) release(st *Statement) {
-	if st.refs--; st.refs == 0 {
+	st.refs--
+	if st.refs == 0 {
 		delete(s.byKey, st.key)
 	}
-}
-
-// Parsed are the parts of a Parse's body.
-type Parsed struct {
-	Name  []byte
-	Text  []byte // SQL, a zero byte, the parameter types
-	Typed bool   // there are any
-}
-
-// ReadParse reads the body of a Parse; ok is false if it is malformed.
-func ReadParse(body []byte) (p Parsed, ok bool) {
-	end := bytes.IndexByte(body, 0)
-	if end < 0 {
-		return p, false
-	}
-	p.Name, p.Text = significant(body[:end]), body[end+1:]
-	sql := bytes.IndexByte(p.Text, 0)
-	if sql < 0 || len(p.Text) < sql+3 {
-		return p, false
-	}
-	types := int(binary.BigEndian.Uint16(p.Text[sql+1:]))
-	p.Typed = types > 0
-	return p, len(p.Text) == sql+3+4*types
 }
 
 func appendMessage(out []byte, typ byte, body int) []byte {
@@ -140,8 +128,13 @@ func appendMessage(out []byte, typ byte, body int) []byte {
 }
 
 func appendParse[T string | []byte](out []byte, name string, text T) []byte {
-	out = appendMessage(out, wire.MsgParse, len(name)+1+len(text))
-	return append(append(append(out, name...), 0), text...)
+	return append(appendParseHead(out, name, len(text)), text...)
+}
+
+// appendParseHead appends a Parse up to the end of its name.
+func appendParseHead(out []byte, name string, textLen int) []byte {
+	out = appendMessage(out, wire.MsgParse, len(name)+1+textLen)
+	return append(append(out, name...), 0)
 }
 
 func appendClose[T string | []byte](out []byte, name T) []byte {

@@ -54,9 +54,6 @@ func (n *Names) charge() {
 	}
 }
 
-// KeepsUnnamed reports whether the text of an unnamed statement is kept if its Parse has a body of this length.
-func KeepsUnnamed(body int) bool { return body <= MaxClientBytes }
-
 // ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
 func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
 	n.sentUnnamed(c, session.ClientParse, op{prior: n.replace(text, facts, true)})

@@ -19,7 +19,7 @@ type use struct {
 // use notes that the next message names e for o.
 func (c *Cache) use(e *entry, o *owned) {
 	if c.missed != e {
-		c.Counts.Hits++
+		c.counts.Hits++
 	}
 	c.missed, e.held = nil, c.held
 	if c.newest != e {

@@ -1,4 +1,4 @@
-package frontend
+package request
 
 import (
 	"fmt"
@@ -7,27 +7,27 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/wire"
+	"fencepost/internal/sqltext"
 )
 
 // Whatever has come before, a text has the facts of its own reading.
-func TestReadingsAreThoseOfTheText(t *testing.T) {
-	r := readings{seed: maphash.MakeSeed()}
+func TestFactsAreThoseOfTheText(t *testing.T) {
+	r := NewReader(maphash.MakeSeed())
 	for range 3 {
 		for _, sql := range []string{"SELECT set_config('a.b', 'c', 1::bool)", "SELECT set_config('a.b', 'c', 0::bool)", "SELECT set_config('a. 2', 'c', false)",
 			"SELECT set_config('a. 3', 'c', false)", `SELECT "f 2"()`, `SELECT "f 3"()`, "SELECT '/*', 1 -- */", "SELECT '/*', f() -- */",
 			"SELECT 10; LISTEN a", "SELECT 100; LISTEN a", "LISTEN a /* b */;", "BEGIN", "COMMIT", "ROLLBACK", ""} {
-			p := wire.AppendQuery(nil, sql)
-			if got, want := r.read(p).facts, textFacts(p); !reflect.DeepEqual(got, want) {
+			m := message(query(sql))
+			if got, want := r.ReadText(m).Facts, sqltext.Read(m.Body, nil); !reflect.DeepEqual(got, want) {
 				t.Errorf("%s: %+v, want %+v", sql, got, want)
 			}
 		}
 	}
 }
 
-func TestWhichReadingsAreKept(t *testing.T) {
-	r := readings{seed: maphash.MakeSeed()}
-	kept := func(sql string) bool { return r.read(wire.AppendQuery(nil, sql)).kept != nil }
+func TestWhichTextsAreRemembered(t *testing.T) {
+	r := NewReader(maphash.MakeSeed())
+	kept := func(sql string) bool { return r.ReadText(message(query(sql))).cached != nil }
 	for i := range 3 {
 		if got := kept(fmt.Sprintf(`SELECT "a" FROM t WHERE n = %d /*trace='%[1]d'*/`, 10+i)); got != (i > 0) {
 			t.Errorf("sight %d: kept is %v", i+1, got)
@@ -39,8 +39,20 @@ func TestWhichReadingsAreKept(t *testing.T) {
 		}
 	}
 	for i := range 400 {
-		if kept(fmt.Sprintf("SELECT '%d%s'", i/2, strings.Repeat("x", 30<<10))); r.bytes > maxKeysBytes {
-			t.Fatalf("%d bytes are kept", r.bytes)
+		kept(fmt.Sprintf("SELECT '%d%s'", i/2, strings.Repeat("x", 30<<10)))
+		if r.texts.keyBytes > maxCacheBytes {
+			t.Fatalf("%d bytes are kept", r.texts.keyBytes)
 		}
+	}
+}
+
+// A session that looks ahead at a request and then relays it must not make a text look like one that repeats.
+func TestLookingAheadIsNoRepetition(t *testing.T) {
+	r := NewReader(maphash.MakeSeed())
+	p := encode(query("SELECT 'once'"))
+	r.Read(p, nil, nil)
+	r.Read(p, nil, nil)
+	if m, _ := First(p); r.ReadText(m).cached != nil {
+		t.Error("the text is remembered")
 	}
 }

@@ -1,0 +1,87 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"time"
+)
+
+// dial logs in on a goroutine, which ends with the login, with its failure, or when the actor stops.
+func (b *Backend) dial() {
+	ctx, stop := context.WithTimeout(context.Background(), b.target.Timeout)
+	b.stopDial = stop
+	b.dialledAt = time.Now()
+	go func() {
+		defer stop()
+		defer b.escalatePanic()
+		login, err := b.deps.Dialer.Dial(ctx, b.target)
+		posted := b.loop.Post(func() {
+			b.mb.Run(func() {
+				defer login.discard() // unless it was adopted, also if that has failed halfway
+				b.dialled(login, err)
+			})
+		})
+		if !posted {
+			login.discard()
+		}
+	}()
+}
+
+// escalatePanic makes a panic on the login's goroutine a failure of this actor, which its lane supervises. A login may analyse the
+// source of a database's functions, and nothing that a user writes there must be able to end the process. It must be deferred.
+func (b *Backend) escalatePanic() {
+	if reason := recover(); reason != nil {
+		failure := fmt.Errorf("login: %v\n%s", reason, debug.Stack())
+		b.loop.Post(func() { b.mb.Fail(failure) })
+	}
+}
+
+// dialled takes the result of the login, on the loop.
+func (b *Backend) dialled(login *Login, err error) {
+	if b.phase != dialling {
+		return
+	}
+	if err == nil {
+		err = b.adopt(login)
+	}
+	if err != nil {
+		e, rejected := loginError(err)
+		b.phase = gone
+		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: e, Rejected: rejected})
+		return
+	}
+	b.phase = idle
+	b.opened = b.loop.Now()
+	b.idleSince = b.opened
+	b.send(&Opened{Backend: b, Epoch: b.epoch})
+}
+
+// adopt puts the login's socket on the loop.
+func (b *Backend) adopt(login *Login) error {
+	b.addr = cancelAddr(login.Conn)
+	socket, err := b.deps.Group.Socket(login.Conn)
+	if err != nil {
+		return err
+	}
+	conn, err := b.loop.Adopt(socket, b, b.mb)
+	if err != nil {
+		return err
+	}
+	login.Conn = nil
+	login.TLS = conn.TLS().String()
+	b.conn = conn
+	b.login = login
+	if login.Host != "" {
+		b.target.Host = login.Host
+		b.target.Name = login.Name
+	}
+	b.setProof(login.Proof)
+	if login.Params[hotStandby] == "off" && !b.shadowed { // another pooler may repeat what a server told it long ago
+		b.promotion.outOfRecovery = true
+	}
+	b.beginSession()
+	b.tracker.Reset()
+	b.statements.Tracker = &b.tracker
+	return nil
+}

@@ -1,0 +1,188 @@
+package backend
+
+import (
+	"time"
+
+	"fencepost/internal/catalog"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/state"
+	"fencepost/internal/tracing"
+)
+
+// This file has what a holder does with a backend, from Serve to Release.
+
+// Holder is who holds a backend, on the same loop. Its methods are called from the callbacks of the backend's socket.
+type Holder interface {
+	// ServerData delivers bytes that the server has sent. They are already noted in the tracker. p is valid until it returns.
+	ServerData(p []byte, seen Seen)
+	// ServerDrained says that Write will take more after it has reported false.
+	ServerDrained()
+	// ServerLost says that the connection is gone, and err says how. The backend is no longer held.
+	ServerLost(err *pgerr.Error)
+}
+
+// Sleeper is a Holder that calls Wake.
+type Sleeper interface{ Woken() }
+
+// Lease answers the backend's questions about the client that it serves. Some of the server's answers must be dealt with before they
+// are noted and delivered, and what to do with them depends on what the client has sent and heard.
+type Lease interface {
+	// AnswerHasBegun reports whether the client has got a part of the present answer.
+	AnswerHasBegun() bool
+	// UnansweredRequest returns the client's present request, or nil if that is not kept.
+	UnansweredRequest() []byte
+	// MayChangeCatalog reports whether the open transaction may have run DDL. Seen.Committed is then reliable.
+	MayChangeCatalog() bool
+	// InOwnTransaction reports whether the open READ ONLY transaction is Fencepost's own, so that the refusal of a write says nothing
+	// about the server's role.
+	InOwnTransaction() bool
+	// MayHaveWritten reports whether an unanswered request may write. It is asked only while the backend is Unelected.
+	MayHaveWritten() bool
+
+	// The others are asked only after StandIn.
+
+	// MayMoveToPrimary reports whether the primary could still take the request over without the client noticing.
+	MayMoveToPrimary() bool
+	// RetriesWithParse reports whether the holder sends the request again if the server finds its prepared statement out of date.
+	RetriesWithParse() bool
+	// HasSetParameter reports whether the client has sent a SET or RESET during this lease.
+	HasSetParameter() bool
+}
+
+// holding is what the backend itself notes about one holder. Serve begins it anew, and it stays until the cleaning after that holder is over.
+type holding struct {
+	holder Holder // nil unless the phase is held
+	lease  Lease  // likewise; also nil for a holder that serves no client
+
+	pins    state.Pins // see NotePins
+	standIn standIn
+	// wantsCancel is set if the client has asked to cancel requests that are still unanswered.
+	wantsCancel bool
+	// screen is there from a cancel of our own until the server has answered everything.
+	screen *screen
+
+	// abandoned and trace describe what the holder has left unanswered.
+	abandoned Unanswered
+	trace     tracing.Context
+}
+
+// Leftovers is what a holder leaves behind on a connection. The zero value is nothing.
+type Leftovers struct {
+	// Residue must be removed before another client uses the connection.
+	Residue Residue
+	// NeedsReset says that the session has more state than the backend's Settings say. The next cleaning resets it.
+	NeedsReset bool
+	// Unanswered describes the requests that the server is still working on, if there are any.
+	Unanswered Unanswered
+}
+
+// Unanswered describes requests that the server has not answered, for the decision whether they may be cancelled.
+type Unanswered struct {
+	// MayCommit says that they may commit something. The other fields count only then.
+	MayCommit bool
+	// Access says whether they can write.
+	Access catalog.Access
+	// Deadline is when they exceed query_timeout. It is zero if there is no such limit.
+	Deadline time.Time
+}
+
+// Serve makes h the holder. Only the one to whom the lane has granted the backend may call it. lease is nil if h serves no client.
+func (b *Backend) Serve(h Holder, lease Lease) {
+	b.phase = held
+	b.holding = holding{holder: h, lease: lease}
+	b.holdings++
+	b.tracker.Reset()
+	if !b.leases.Hold(b.holdings) {
+		b.deps.Log.Error().Uint64("backend", b.id).Msg("lease: handed on with a cancel in flight")
+	}
+}
+
+// Release ends the holding. The holder must hand the backend back to the lane (lane.Checkin) in the same turn of the loop.
+func (b *Backend) Release(leftovers Leftovers) {
+	b.ownResidue |= leftovers.Residue
+	b.needsReset = b.needsReset || leftovers.NeedsReset
+	b.holding.abandoned = leftovers.Unanswered
+	if b.deps.Tracer != nil && b.tracker.Outstanding() > 0 {
+		b.holding.trace = b.traceParent()
+	}
+	b.holding.holder = nil
+	b.holding.lease = nil
+	b.holding.pins = 0
+	b.prelude.abandon()
+	b.loop.StopTimer(&b.alarm)
+	b.loop.StopTimer(&b.promotion.timer)
+	if b.phase == held {
+		b.phase = left
+		if b.tracker.Idle() && b.scanner.AtBoundary() && b.lastCode == "" {
+			b.becomeIdle()
+		}
+		b.idleSince = b.loop.Now()
+	}
+	if b.conn != nil {
+		b.conn.Resume()
+	}
+}
+
+// NotePins notes why the holder keeps the backend between transactions, for the lane and the console. Release clears it.
+func (b *Backend) NotePins(pins state.Pins) { b.holding.pins = pins }
+
+// Pins returns what NotePins was given.
+func (b *Backend) Pins() state.Pins { return b.holding.pins }
+
+// Write sends p to the server. It reports false when bytes stay queued. The holder must then pause its client until ServerDrained.
+func (b *Backend) Write(p []byte) bool {
+	nothingElseUnderWay := b.beginUse()
+	if b.Outdated() {
+		b.conn.Hold(true)
+		b.writeIsHeldBack = b.writeIsHeldBack || nothingElseUnderWay
+	}
+	if b.prelude.isUnsent {
+		p = b.prelude.putInFrontOf(p)
+	}
+	return b.conn.Write(p)
+}
+
+// Terminate passes a client's Terminate on, once. The server's close that follows is no loss.
+func (b *Backend) Terminate() {
+	if !b.terminated {
+		b.terminated = true
+		b.Write(terminate)
+	}
+}
+
+// Outdated implements eventloop.Doubter. After this process has stood still, or while the shard is probed less often, the primary may
+// have changed unnoticed, so what a holder sends must wait. A fence does not wait, because its answer may end the wait.
+func (b *Backend) Outdated() bool {
+	return b.phase != fencing && b.target.StoodStill != nil && b.target.StoodStill(b.writes)
+}
+
+// Withheld reports whether the server has had no byte of what is unanswered, because all of it was held back while b was Outdated.
+func (b *Backend) Withheld() bool { return b.writeIsHeldBack }
+
+// Proceed sends what was held back, because the server is still the primary. It checks Outdated again, since the caller's view may be
+// older than the standstill. It also delivers an answer that has waited for the election of its host.
+func (b *Backend) Proceed() {
+	b.resumeIfElected()
+	if b.conn != nil && !b.Outdated() {
+		b.writeIsHeldBack = false
+		b.conn.Hold(false)
+	}
+}
+
+// Read says whether the holder can take more of the server's bytes. The server is not read while its answer waits for an election either.
+func (b *Backend) Read(canTakeMore bool) {
+	if canTakeMore && !b.promotion.timer.Armed() {
+		b.conn.Resume()
+	} else {
+		b.conn.Pause()
+	}
+}
+
+// Wake calls the holder's Woken after d, unless the holding ends first. It replaces an earlier call.
+func (b *Backend) Wake(d time.Duration) { b.loop.SetTimer(&b.alarm, d) }
+
+func (b *Backend) wakeHolder() {
+	if sleeper, ok := b.holding.holder.(Sleeper); ok {
+		sleeper.Woken()
+	}
+}

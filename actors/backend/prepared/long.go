@@ -1,0 +1,139 @@
+package prepared
+
+import (
+	"fencepost/internal/pgerr"
+	"fencepost/internal/sqltext"
+)
+
+// LongParse is a Parse that is too long to wait for. Its text goes on to the server piece by piece, as it arrives. A copy is collected
+// on the way only if the Budget has room for it, and it counts there from the first byte on.
+//
+// The caller gives every piece of the text to Add, and then calls Finish. If the lease ends before that, it calls Abandon.
+type LongParse struct {
+	names *Names
+	// collected holds the text so far, after prefixLen bytes that make it a key of the Store. It is nil if no copy is made.
+	collected []byte
+	prefixLen int
+	isUnnamed bool
+	isRefused bool
+
+	// For the unnamed statement: its Names.change, and the bytes that were added to the Budget for it.
+	change   uint32
+	reserved int
+
+	// For a named statement: the client's name and the server's. Until Finish both refer to a Statement without a text.
+	owned *owned
+	entry *entry
+}
+
+// BeginLongUnnamed notes that a Parse of the unnamed statement is sent to c as it is. textLen is the length of what follows the name.
+func (n *Names) BeginLongUnnamed(c *Cache, textLen int, facts sqltext.Facts) *LongParse {
+	n.ParseUnnamed(c, nil, facts)
+	long := &LongParse{names: n, isUnnamed: true, change: n.change}
+	if textLen <= MaxClientBytes && n.store.Budget.SparesLong(textLen) {
+		long.reserved = textLen
+		long.collected = make([]byte, 0, textLen)
+		n.store.Budget.Add(textLen)
+	}
+	return long
+}
+
+// BeginLongNamed is Names.Parse for a statement whose text is yet to come. It appends what takes the place of the Parse's header and name.
+func (n *Names) BeginLongNamed(out []byte, c *Cache, name []byte, textLen int, env string, limit int) ([]byte, *LongParse) {
+	long := &LongParse{names: n}
+	if n.Has(name) {
+		return appendParseHead(beginDuplicate(out, c, name), taken, textLen), long
+	}
+	arriving := &Statement{arrivingBytes: textLen}
+	if !n.hasRoomFor(name, textLen) || !n.store.Budget.Fits(arriving.cost(len(name))) {
+		long.isRefused = true
+		return refuse(out, c, pgerr.TooManyStatements()), long
+	}
+	o := &owned{name: string(name), st: arriving, shape: new(shape), holding: n.present(c)}
+	out, e := c.addEntry(out, o, nil, limit, op{names: n, now: o})
+	o.serial = e.serial
+	e.shape = o.shape
+	n.add(o)
+
+	long.owned = o
+	long.entry = e
+	long.prefixLen = len(env) + 1
+	long.collected = append(append(make([]byte, 0, long.prefixLen+textLen), env...), 0)
+	return appendParseHead(out, e.name, textLen), long
+}
+
+// IsRefused reports whether a failing message has taken the place of the Parse. The text must then not be sent.
+func (p *LongParse) IsRefused() bool { return p.isRefused }
+
+// IsUnnamed reports whether it is a Parse of the unnamed statement.
+func (p *LongParse) IsUnnamed() bool { return p.isUnnamed }
+
+// Add takes the next piece of the text.
+func (p *LongParse) Add(piece []byte) {
+	if p.wasUndone() {
+		p.Abandon()
+	}
+	if p.collected != nil {
+		p.collected = append(p.collected, piece...)
+	}
+}
+
+// wasUndone reports whether the server skips the Parse because an earlier message has failed.
+func (p *LongParse) wasUndone() bool {
+	if p.owned != nil {
+		return p.names.byName[p.owned.name] != p.owned
+	}
+	return p.names.change != p.change
+}
+
+// Finish is called after the last piece. It appends what must follow the Parse.
+func (p *LongParse) Finish(out []byte, c *Cache) []byte {
+	collected := p.collected
+	p.Abandon()
+	switch {
+	case collected == nil:
+		return out
+	case p.owned != nil:
+		return p.finishNamed(out, c, collected)
+	}
+	n := p.names
+	n.text = collected
+	n.kept = true
+	n.facts = sqltext.Read(collected, nil)
+	n.charge()
+	return out
+}
+
+// finishNamed gives the name its real statement, which other clients may have already.
+func (p *LongParse) finishNamed(out []byte, c *Cache, key []byte) []byte {
+	n, o, e := p.names, p.owned, p.entry
+	statement := n.store.internKey(key, p.prefixLen)
+	defer n.store.release(statement)
+
+	n.remove(o.name)
+	o.st = statement
+	n.add(o)
+	if !e.present || c.Tracker.Pinned() { // the connection's accounts are void, so nothing more may be noted in them
+		o.shape.state = lost
+		return out
+	}
+	if older := c.first[statement]; older != nil {
+		out = c.close(out, older)
+	}
+	c.remove(e, c.store)
+	e.st = statement
+	e.reading = c.readingOf(statement)
+	c.add(e)
+	return c.describe(out, e.name, e.shape)
+}
+
+// Abandon lets go of the copy.
+func (p *LongParse) Abandon() {
+	p.names.store.Budget.Add(-p.reserved)
+	p.reserved = 0
+	p.collected = nil
+}
+
+// UnnamedIsOnlyHere reports whether the client has an unnamed statement that no other server connection could be given, because its
+// text is not kept.
+func (n *Names) UnnamedIsOnlyHere() bool { return n.exists && !n.kept && n.here }

@@ -1,0 +1,180 @@
+package backend
+
+import (
+	"strings"
+	"time"
+
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
+)
+
+// serverSession is the state of the server's session that outlasts a client. In transaction and statement mode, the next client's
+// session compares it with its own state, and changes what differs.
+type serverSession struct {
+	// told has the parameters as the server has reported them last.
+	told Told
+	// initial is what told.Params will be after a RESET ALL.
+	initial Params
+	// settings are the other settings that the session was given.
+	settings state.Settings
+
+	// began is how the session began. verifiedAt is when a new login was last known to begin in the same way, and verifiedWith is
+	// the catalog's LoginSettings that were last found to agree.
+	began        Beginning
+	verifiedAt   time.Time
+	verifiedWith *string
+
+	// lastClient has left ownResidue, and the clients before it have left foreignResidue.
+	lastClient                 uint64
+	ownResidue, foreignResidue Residue
+	// listens is set if the session may listen to channels. The next cleaning ends that.
+	listens bool
+	// needsReset is set if the session has more state than this struct describes. The next cleaning resets it.
+	needsReset bool
+
+	// These two only save work.
+	reading  reading
+	reported reported
+}
+
+// Residue is state that a client may leave in a session, that no query can show, and that does not keep the client on the connection.
+// It is removed when another client comes.
+type Residue uint8
+
+// The kinds of residue.
+const (
+	// UnlistedSettings are settings beyond the backend's Params and Settings, which a function may have changed.
+	UnlistedSettings Residue = 1 << iota
+	// SequenceValues are what currval() and lastval() return.
+	SequenceValues
+	// FoldedPlans are cached plans in which an IMMUTABLE function was replaced by the value that it had for that client.
+	FoldedPlans
+)
+
+// Has reports whether r has any of the given kinds.
+func (r Residue) Has(kinds Residue) bool { return r&kinds != 0 }
+
+// Told returns the parameters as the server has reported them last.
+func (b *Backend) Told() Told { return b.told }
+
+// Params is Told().Params.
+func (b *Backend) Params() Params { return b.told.Params }
+
+// Reports is Told().Reports.
+func (b *Backend) Reports() Params { return b.told.Reports }
+
+// InitialParams is what Params will be after a RESET ALL.
+func (b *Backend) InitialParams() Params { return b.initial }
+
+// Began is how the session began.
+func (b *Backend) Began() Beginning { return b.began }
+
+// Settings are the session's settings that the server does not report.
+func (b *Backend) Settings() state.Settings { return b.settings }
+
+// NoteSettings notes that the session has these settings now, and that some residue was removed on the way.
+func (b *Backend) NoteSettings(settings state.Settings, removed Residue) {
+	b.settings = settings
+	b.foreignResidue &^= removed
+}
+
+// VerifiedAt is when a new login was last known to begin as this session did.
+func (b *Backend) VerifiedAt() time.Time { return b.verifiedAt }
+
+// NoteVerified sets VerifiedAt to now.
+func (b *Backend) NoteVerified() { b.verifiedAt = b.loop.Now() }
+
+// LastClient is the client that ChangeClient has named last.
+func (b *Backend) LastClient() uint64 { return b.lastClient }
+
+// ChangeClient notes that a client begins to use the session. All residue counts as foreign from now on.
+func (b *Backend) ChangeClient(id uint64) {
+	b.lastClient = id
+	b.foreignResidue |= b.ownResidue
+	b.ownResidue = 0
+}
+
+// OwnResidue is what the LastClient has left in its earlier leases.
+func (b *Backend) OwnResidue() Residue { return b.ownResidue }
+
+// ForeignResidue is what the clients before the LastClient have left.
+func (b *Backend) ForeignResidue() Residue { return b.foreignResidue }
+
+// SuspectResidue notes that the session may have residue that is not the present client's.
+func (b *Backend) SuspectResidue(r Residue) { b.foreignResidue |= r }
+
+// NoteListening notes that the session may listen to channels. Until the next cleaning, the holder gets each notification by itself.
+func (b *Backend) NoteListening() { b.listens = true }
+
+// Listens reports whether NoteListening was called since the last cleaning.
+func (b *Backend) Listens() bool { return b.listens }
+
+// NeedsReset reports whether a holder has left state that only a reset removes.
+func (b *Backend) NeedsReset() bool { return b.needsReset }
+
+// beginSession notes how the session has begun, from what the server has said at the login.
+func (b *Backend) beginSession() {
+	names := b.deps.Names
+	values := UnknownValues(len(names))
+	reports := NoReports
+	for name, value := range b.login.Params {
+		if i := names.Index(name); i >= 0 {
+			values[i] = value
+		} else {
+			reports = reports.Reported(names, name, value)
+		}
+	}
+	b.told = Told{Params: MakeParams(values), Reports: reports}
+
+	triggered := b.login.Triggered.Settings
+	b.began = Beginning{Told: b.told, Triggered: triggered, Settings: state.Settings{}.Beside(triggered, names.Reported(b.told.Params))}
+	b.settings = b.began.Settings
+	b.verifiedAt = b.loop.Now()
+	b.initial = b.told.Params
+	for i, name := range names {
+		if b.began.Sets(name) {
+			b.initial = b.initial.With(i, anyValue) // a reset does not lead back to what a login trigger has set
+		}
+	}
+}
+
+// noteReset notes what a reset query has removed for certain.
+func (b *Backend) noteReset(sql string) {
+	sql = strings.ToUpper(sql)
+	var removed Residue
+	if strings.Contains(sql, "RESET ALL") {
+		removed |= UnlistedSettings
+	}
+	if strings.Contains(sql, "DISCARD SEQUENCES") {
+		removed |= SequenceValues
+	}
+	if strings.Contains(sql, "DISCARD ALL") {
+		removed = UnlistedSettings | SequenceValues | FoldedPlans
+	}
+	b.ownResidue &^= removed
+	b.foreignResidue &^= removed
+
+	mayResetSome := sql != "" && sql != unlisten
+	switch {
+	case removed.Has(UnlistedSettings):
+		b.settings = state.Settings{}
+	case mayResetSome && b.began.Settings != (state.Settings{}):
+		b.foreignResidue |= UnlistedSettings // nobody knows which settings of the login triggers are left
+	}
+}
+
+// prepareDiscard goes before a reset query. While the default isolation level is SERIALIZABLE, a standby refuses DISCARD ALL, and a
+// read-only session may make it wait for other transactions. DISCARD ALL cannot share a transaction with ownsql.ReadCommitted. So
+// the session's default is changed first, without waiting for the answer, and DISCARD ALL takes that back.
+func (b *Backend) prepareDiscard(reset string) {
+	if b.shadowed || !strings.EqualFold(strings.Trim(reset, "; "), "DISCARD ALL") {
+		return
+	}
+	proof := b.login.Proof
+	reportedReadOnly := b.login.Params[hotStandby] == "on" || reportNames.Value(b.told.Reports, reportNames[ReadOnly]) == "on"
+	provedReadOnly := proof != nil && (proof.InRecovery || proof.ReadOnlySource != "")
+	if reportedReadOnly || provedReadOnly {
+		b.tracker.Sent(wire.MsgQuery)
+		b.conn.Write(wire.AppendQuery(nil, "SET default_transaction_isolation = 'read committed'"))
+	}
+}

@@ -1,0 +1,116 @@
+package frontend
+
+import (
+	"fencepost/actors/backend"
+	"fencepost/internal/catalog"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
+)
+
+// This file notes what a statement may do to the session while the statement is being sent. Two sources say that: the statement's own
+// text (a sqltext.Report), and the functions and triggers that it can reach according to the catalog (a catalog.Reach). Neither says
+// what has really happened. inspect.go asks the server for that when the transaction is over.
+
+// pinning is what a text shows that would keep the client on its server connection.
+const pinning = sqltext.Leaves | sqltext.Sticks
+
+// hiddenCode is the report on code that runs without a text to read.
+var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
+
+// noteStatement notes a statement that is being sent, by its facts and by r.reach.
+func (r *relayPass) noteStatement(facts sqltext.Facts) {
+	if facts.Session == nil && r.reach.Does == 0 {
+		return
+	}
+	r.announceLoginChanges(facts)
+	r.noteEffects(facts.Session, r.reach)
+	r.noteSequenceUse(facts, r.reach)
+}
+
+// noteEffects notes what a statement may do. shown is the report on its text, and may be nil.
+func (l *lease) noteEffects(shown *sqltext.Report, reach catalog.Reach) {
+	all := l.combine(shown, reach)
+	l.noteForPreparedStatements(&all, reach)
+	l.leftovers.Residue |= l.residueOf(&all, reach)
+	l.mayUnlisten = l.mayUnlisten || mayUnlistenUnseen(shown, reach)
+	l.noteDDL(reach.Does)
+
+	const needsNoInspection = sqltext.Reinterprets | sqltext.Sequences // such as SET LOCAL and ALTER
+	if all.Does&^needsNoInspection == 0 {
+		return
+	}
+	l.stats.Examined++
+	l.standby.mayChangeSettings = true
+	if l.session.changes == nil {
+		l.session.changes = new(state.Changes)
+	}
+	isReported := l.deps.Names.Reported(l.backend.Params())
+	l.session.changes.Add(&all, isReported)
+	l.session.changes.Suspect(reach.Settings, isReported)
+}
+
+// combine makes one report of what the text shows and what the code that it reaches may do.
+func (l *lease) combine(shown *sqltext.Report, reach catalog.Reach) sqltext.Report {
+	all := sqltext.Report{Does: asDoings(reach.Does)}
+	if shown != nil {
+		all.Does |= shown.Does &^ sqltext.Calls // the catalog has said what the calls do
+		all.Names = shown.Names
+		if reach.Does&catalog.Opaque != 0 {
+			all.Functions = shown.Functions
+		}
+	}
+	// Dropping a temporary object can run code of other temporary objects, of which the catalog knows nothing.
+	if l.session.pins&state.Temporary != 0 && all.May(sqltext.Frees|sqltext.ResetsAll) {
+		all.Does |= sqltext.Hidden
+	}
+	return all
+}
+
+// asDoings translates the effects of code into the terms of a report on a text.
+func asDoings(effects catalog.Effects) (does sqltext.Does) {
+	if effects&catalog.Sets != 0 {
+		does |= sqltext.Sets
+	}
+	if effects&(catalog.Keeps|catalog.Unlistens) != 0 {
+		does |= sqltext.Keeps
+	}
+	if effects&(catalog.SetsAny|catalog.Opaque) != 0 {
+		does |= sqltext.Hidden | sqltext.Keeps
+	}
+	if effects&(catalog.SetsComputed|catalog.Sticks) != 0 {
+		does |= sqltext.Sticks
+	}
+	return does
+}
+
+// noteForPreparedStatements tells the connection's prepared statements if the server may read a text differently from now on.
+func (l *lease) noteForPreparedStatements(all *sqltext.Report, reach catalog.Reach) {
+	statements := l.backend.Statements()
+	if all.May(sqltext.Reinterprets | sqltext.Resets | sqltext.ResetsAll) {
+		statements.Reinterprets()
+	}
+	const changesMeaning = catalog.Sets | catalog.SetsLocal | catalog.Keeps | catalog.Defines | catalog.MayDefine
+	if all.May(sqltext.Hidden) || reach.Does&changesMeaning != 0 {
+		statements.Hides()
+	}
+}
+
+// residueOf returns what a statement may leave that no inspection would show.
+func (l *lease) residueOf(all *sqltext.Report, reach catalog.Reach) (residue backend.Residue) {
+	if all.May(sqltext.Hidden | sqltext.Keeps) {
+		residue |= backend.UnlistedSettings | backend.SequenceValues
+	}
+	if reach.Does&catalog.Replaceable != 0 { // the function may have been replaced since the catalog was read
+		residue |= backend.UnlistedSettings
+	}
+	if all.May(sqltext.Resets|sqltext.ResetsAll) && l.backend.Login().Triggered.Fragile { // it may undo what a login trigger has set
+		residue |= backend.UnlistedSettings
+	}
+	if reach.Does&catalog.Draws != 0 {
+		residue |= backend.SequenceValues
+	}
+	if reach.Does&catalog.Folds != 0 {
+		residue |= backend.FoldedPlans
+	}
+	return residue
+}

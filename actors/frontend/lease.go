@@ -1,0 +1,220 @@
+package frontend
+
+import (
+	"fencepost/actors/backend"
+	"fencepost/actors/backend/prepared"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/replay"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
+)
+
+// lease is one client's use of one server connection. It is made at the grant and is gone at the checkin, so nothing in it can reach
+// the connection's next client. Each part starts from its zero value, and is explained in the file that has its methods.
+//
+// The memory of a lease belongs to the event loop, which uses it again for a later grant. A pointer to a lease that has ended may be
+// read until the present callback returns, and not after that.
+type lease struct {
+	*client
+	session *sessionState
+	backend *backend.Backend
+	// number tells this lease from all others on its loop. Messages that may arrive after its end carry it.
+	number uint64
+
+	// journal keeps the present request in case the connection is lost, and commits knows whether it may commit the open transaction.
+	journal *replay.Journal
+	commits request.CommitWatch
+	// usage follows the statements for SHOW HOLDERS and SHOW QUERIES.
+	usage *leaseUsage
+
+	// leftovers is what the client leaves on the connection so far.
+	leftovers backend.Leftovers
+	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
+	explainedReports backend.Params
+	// rolledBack is set if a statement has failed or was rolled back since the last inspection.
+	rolledBack bool
+	// mayUnlisten is set if a statement may have left channels in a way that only the server can tell.
+	mayUnlisten bool
+
+	// awaitsAnswers is set while the client's next message must wait for an answer that says what that message means.
+	awaitsAnswers bool
+	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.
+	unsentAfterPrelude int
+	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
+	timesTransaction bool
+
+	standby     standbyRead    // standby.go
+	writes      standbyWrites  // writes.go
+	ddl         pendingDDL     // ddl.go
+	logins      loginChanges   // surroundings.go
+	sequence    sequenceHold   // sequences.go
+	reuse       parseReuse     // reuse.go
+	timeout     queryTimeout   // timelimits.go
+	replay      replayProgress // replay.go
+	longUnnamed unnamedHold    // longparse.go
+	// longParse is there while a long Parse is on its way to the server.
+	longParse *prepared.LongParse
+}
+
+const (
+	// maxSpareLeases bounds the leases that a loop keeps for later, and maxSpareJournalBytes the memory of their journals together.
+	maxSpareLeases       = 1024
+	maxSpareJournalBytes = 4 << 20
+)
+
+// spareLeases is the memory of a loop's leases that have ended.
+type spareLeases struct {
+	leases       []*lease
+	journalBytes int
+	lastNumber   uint64
+}
+
+// begin returns a new lease.
+func (s *spareLeases) begin(c *client, session *sessionState, b *backend.Backend) *lease {
+	var l *lease
+	if n := len(s.leases); n > 0 {
+		l = s.leases[n-1]
+		s.leases = s.leases[:n-1]
+		s.journalBytes -= l.journal.Memory()
+		l.journal.Reset()
+	} else {
+		l = &lease{journal: new(replay.Journal), usage: new(leaseUsage)}
+	}
+	s.lastNumber++
+	*l = lease{client: c, session: session, backend: b, number: s.lastNumber, journal: l.journal, usage: l.usage}
+	l.markStartingPoint()
+	return l
+}
+
+// keep takes a lease that has ended, unless there are enough.
+func (s *spareLeases) keep(l *lease) {
+	journalBytes := s.journalBytes + l.journal.Memory()
+	if len(s.leases) < maxSpareLeases && journalBytes <= maxSpareJournalBytes {
+		s.leases = append(s.leases, l)
+		s.journalBytes = journalBytes
+	}
+}
+
+// markStartingPoint notes the state from which later changes of the catalog and of the server's parameters are counted.
+func (l *lease) markStartingPoint() {
+	l.ddl.outdatingsSeen = l.route.Catalog.Outdatings()
+	l.explainedReports = l.backend.Reports()
+}
+
+// adoptConnection notes that the client has the connection. The residue there is its own only if neither of them has had another since.
+//
+// isSingleStandbyRead is for a read on a standby outside a transaction. That changes nothing in the session, so it does not part the
+// client from the connection where it has last called nextval().
+func (l *lease) adoptConnection(isSingleStandbyRead bool) {
+	b, session := l.backend, l.session
+	if session.returnsTo(l.client, b) {
+		return
+	}
+	b.ChangeClient(l.id)
+	if !isSingleStandbyRead || session.lastSequence == 0 {
+		session.lastBackend = b.ID()
+	}
+	// Once clients call currval(), every connection counts as having values, because a table that the catalog lacks may have set one.
+	if watch := l.route.Catalog; watch != nil && l.mode != Session && watch.NumbersAsked.Load() {
+		b.SuspectResidue(backend.SequenceValues)
+	}
+}
+
+// returnsTo reports whether the client was the last user of b, and b its last connection.
+func (s *sessionState) returnsTo(c *client, b *backend.Backend) bool {
+	return b.LastClient() == c.id && s.lastBackend == b.ID()
+}
+
+// beforeFirstRequest is called when the connection has the client's settings, or a prelude that gives them.
+func (l *lease) beforeFirstRequest() {
+	b, session := l.backend, l.session
+	l.markStartingPoint()
+	l.standby.paramsBefore = session.Params
+	session.preludeFailed = false
+	if !b.HasPrelude() {
+		session.Reports = b.Reports()
+	}
+	l.explainedReports = session.Reports.As(b.Reports(), backend.SessionUser)
+}
+
+// beforeCheckin notes what the end of the lease means for the session and the catalog.
+func (l *lease) beforeCheckin() {
+	b := l.backend
+	isIdle := b.Tracker().Idle()
+	if isIdle && !b.HasPrelude() && l.session.Params == b.Params() {
+		l.session.Reports = b.Reports()
+	}
+	l.publishDDL() // it may have committed
+	if !isIdle && l.mode != Session && l.overtakenByDDL() {
+		l.leftovers.NeedsReset = true
+	}
+}
+
+// end releases the backend and everything else that the lease holds.
+func (l *lease) end() {
+	l.endUsage()
+	l.ddl.countIn(nil)
+	if l.longParse != nil {
+		l.longParse.Abandon()
+	}
+	l.backend.Release(l.leftovers)
+}
+
+// conditionWithoutInspection is the condition in which the connection goes back if the client leaves it before the inspection. It notes
+// that the connection needs a reset if the client may have more state there than its settings say.
+func (l *lease) conditionWithoutInspection() pool.Condition {
+	b, session := l.backend, l.session
+	if session.pins&state.Fixed != 0 || session.changes.May(sqltext.Sticks) {
+		return pool.Broken // no reset removes that
+	}
+	mayHaveState := !session.inSessionMode && (session.changes != nil || session.pins != 0)
+	hasUnexplainedReports := l.mode != Session && b.Reports() != l.explainedReports
+	if mayHaveState || hasUnexplainedReports {
+		l.leftovers.NeedsReset = true
+		if session.pins&state.Statements != 0 || session.changes.May(sqltext.Hidden|sqltext.Keeps) {
+			b.Statements().MayHaveSQLNames()
+		}
+		return pool.Dirty
+	}
+	needsCleaning := session.inSessionMode || b.Statements().SQLNames() || b.Listens()
+	isQuiet := b.Tracker().Idle() && b.AtBoundary() && b.Queued() == 0
+	if needsCleaning || !isQuiet {
+		return pool.Dirty
+	}
+	return pool.Clean
+}
+
+// inTransaction reports whether the server has last said that a transaction is open, or has failed.
+func (l *lease) inTransaction() bool { return l.backend.Tracker().Status() != wire.TxIdle }
+
+// blocksClient reports whether the client's next bytes must wait. atBoundary says that they begin a message.
+func (l *lease) blocksClient(atBoundary bool) bool {
+	b := l.backend
+	switch {
+	case l.awaitsAnswers, l.timeout.cancelIsUnderWay:
+		return true
+	case b.Queued() > 0, b.InPrelude():
+		return true
+	case l.sequence.singleRequest && b.Tracker().Running():
+		return true
+	}
+	return atBoundary && l.standbyIsBusy()
+}
+
+// readRequest reads the request that p begins with. The result is valid until the loop's next request is read.
+func (l *lease) readRequest(p []byte) *request.Request {
+	return l.sessions.reader.Read(p, l.session.prepared(), nil)
+}
+
+// AnswerHasBegun implements backend.Lease.
+func (l *lease) AnswerHasBegun() bool { return l.journal.AnswerHasBegun() }
+
+// UnansweredRequest implements backend.Lease.
+func (l *lease) UnansweredRequest() []byte {
+	if sent, kept := l.journal.Request(); kept {
+		return sent
+	}
+	return nil
+}

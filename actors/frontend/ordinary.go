@@ -1,0 +1,140 @@
+package frontend
+
+import (
+	"time"
+
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+)
+
+// Most messages need none of the rules in relayPass.editMessage. This file is a short way for them: for a harmless Query, and for the
+// messages that run harmless SQL as the unnamed statement. It notes them exactly as the long way would, and leaves everything from the
+// first other message on to the long way (docs/decisions/0029-cost-of-a-client.md).
+
+const (
+	// maxOrdinaryMessage is below PostgreSQL's limit for every type of message, so the short way need not check that limit.
+	maxOrdinaryMessage = 8 << 10
+	// maxOrdinaryText is the same for messages that have a text or parameters.
+	maxOrdinaryText = 64 << 10
+)
+
+// takeOrdinaryMessages notes the ordinary messages at the front of the chunk.
+func (r *relayPass) takeOrdinaryMessages() {
+	tracker := r.backend.Tracker()
+	needsEveryRule := r.session.reset != nil || r.route.MaxPacket > 0 || r.standby.isTransaction
+	if needsEveryRule || !tracker.AtRest() {
+		return
+	}
+	now := time.Duration(r.now())
+	known := knownStatements(r.client, r.session)
+	// hasUnnamed is set from a Parse of the unnamed statement until the next Sync. After that, the server may have skipped the Parse.
+	hasUnnamed := false
+	for {
+		m, hasHeader := request.First(r.chunk[r.position:])
+		if !hasHeader || !isWholeAndShort(m) {
+			return
+		}
+		switch {
+		case m.Type == wire.MsgQuery:
+			if !r.takeOrdinaryQuery(m) {
+				return
+			}
+			hasUnnamed = false
+		case m.Type == wire.MsgParse:
+			if !r.takeOrdinaryParse(m) {
+				return
+			}
+			hasUnnamed = true
+		case !hasUnnamed:
+			return
+		case m.Type == wire.MsgExecute, m.DescribesPortal():
+			tracker.Sent(m.Type)
+		case m.BindsUnnamed():
+			r.takeOrdinaryBind()
+		case m.Type == wire.MsgSync:
+			tracker.Sent(m.Type)
+			hasUnnamed = false
+		default:
+			return
+		}
+		r.noteWrite(m)
+		if !r.commits.MayCommit() {
+			r.commits.Sent(m, r.text.Facts.Block)
+		}
+		if r.isCounted {
+			r.usage.SentWhole(m, now, known, r.text.Hint())
+		}
+		r.position += m.Len()
+		if endsRequest := m.Type == wire.MsgQuery || m.Type == wire.MsgSync; endsRequest && r.standby.isActive {
+			return // guardStandby makes the next request wait
+		}
+	}
+}
+
+func isWholeAndShort(m request.Message) bool {
+	limit := maxOrdinaryMessage
+	if m.HasText() || m.Type == wire.MsgBind {
+		limit = maxOrdinaryText
+	}
+	return m.IsWhole() && m.Size <= limit
+}
+
+// takeOrdinaryQuery notes a Query if it is ordinary, and reports whether it is.
+func (r *relayPass) takeOrdinaryQuery(m request.Message) bool {
+	r.readText(m)
+	if r.route.NoSimple || !r.textLeavesSessionAlone() || !r.reachesNothing(m.Body, false) {
+		return false
+	}
+	r.session.dropUnnamed()
+	r.backend.Statements().MayUndo()
+	r.backend.Tracker().Sent(m.Type)
+	return true
+}
+
+// takeOrdinaryParse notes a Parse if it is ordinary, and reports whether it is.
+func (r *relayPass) takeOrdinaryParse(m request.Message) bool {
+	if r.mode == Session || r.session.names == nil || !m.IsUnnamedParse() {
+		return false
+	}
+	r.readText(m)
+	facts := r.text.Facts
+	isUsualStatement := facts.Is(sqltext.Plain) || request.OnlyControlsTransaction(facts)
+	if !isUsualStatement || !r.textLeavesSessionAlone() {
+		return false
+	}
+	parse, wellFormed := m.Parse()
+	if !wellFormed || !r.reachesNothing(parse.Text, parse.HasTypes) {
+		return false
+	}
+	mayReuse := r.route.PrepareUnnamed && r.position == 0
+	if !mayReuse || !r.reuseParse(m, parse) {
+		r.session.names.ParseUnnamed(r.backend.Statements(), parse.Text, facts)
+	}
+	r.stats.Parses++
+	return true
+}
+
+func (r *relayPass) takeOrdinaryBind() {
+	r.stats.Binds++
+	r.longUnnamed = unnamedHold{}
+	if !r.text.Facts.Is(sqltext.Plain) {
+		r.backend.Statements().MayUndo()
+	}
+	r.backend.Tracker().Sent(wire.MsgBind)
+}
+
+// textLeavesSessionAlone reports whether the text that was read last shows nothing that could change the session.
+func (r *relayPass) textLeavesSessionAlone() bool {
+	return r.text.Facts.Session == nil && !r.text.Facts.Is(sqltext.SetsTarget|sqltext.Restores)
+}
+
+// reachesNothing reports whether that text is known to reach no function, trigger or sequence. hasTypes says that it is the text of a
+// Parse which declares parameter types.
+func (r *relayPass) reachesNothing(text []byte, hasTypes bool) bool {
+	if r.mode == Session || request.OnlyControlsTransaction(r.text.Facts) {
+		return true
+	}
+	known := r.knowledge()
+	return known.isTrusted && r.text.Reach(known.Catalog, text, hasTypes).Does == 0
+}

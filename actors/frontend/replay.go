@@ -1,0 +1,252 @@
+package frontend
+
+import (
+	"bytes"
+	"strconv"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
+	"fencepost/internal/wire"
+)
+
+// This file is the session's side of a replay. The session gets another connection, and its child, a recovery.Recovery, decides what
+// must happen there before the client's request can be sent again. The session sends what the Recovery asks for, and brings back the
+// answers. guard.go has what follows for a read.
+
+// replayProgress is what has happened for a replay on the present lease.
+type replayProgress struct {
+	// inOwnTransaction is set while the open READ ONLY transaction is Fencepost's own.
+	inOwnTransaction bool
+	// isRepeating is set from the first request of a lost transaction that is sent again, until the repetition is over.
+	isRepeating bool
+	// unsent is the part of a replayed request that the relay has not taken yet.
+	unsent []byte
+
+	// read is the request that runs in the state guarded, and scanner follows its answer.
+	read    []byte
+	scanner wire.Scanner
+}
+
+// InOwnTransaction implements backend.Lease.
+func (l *lease) InOwnTransaction() bool { return l.replay.inOwnTransaction }
+
+// replayRequest ends the lease, and waits for another connection for the request, which must be back in the stash.
+func (f *Frontend) replayRequest(lost *loss, plan recovery.Plan) {
+	var waitedBefore time.Duration
+	if !f.session.inSessionMode {
+		waitedBefore = f.timeOf(f.txBegan).Sub(f.checkout.Enqueued)
+	}
+	f.loss = lost
+	f.checkout.Enqueued = f.loop.Now()
+	f.checkout.Deadline = f.replayDeadline(waitedBefore)
+	f.waitAgain()
+	f.spawnRecovery(plan)
+}
+
+// replayDeadline is until when a replay waits for a connection. Together with its first wait, a request stays within query_wait_timeout.
+func (f *Frontend) replayDeadline(waitedBefore time.Duration) time.Time {
+	left := f.route.Failover.MaxReconnect
+	if limit := f.route.Spec.WaitLimit; limit > 0 {
+		left = min(left, max(limit-waitedBefore, 0))
+	}
+	return f.loop.Now().Add(left)
+}
+
+func (f *Frontend) spawnRecovery(plan recovery.Plan) {
+	f.sessions.recoveries++
+	name := "recovery-" + strconv.FormatUint(f.sessions.recoveries, 10)
+	produce := func(*eventloop.Mailbox) actor.Actor { return recovery.New(f.self, plan, f.deps.Log) }
+	pid, err := f.sessions.spawner.SpawnNamed(f.mailbox.Context(), name, produce)
+	if err != nil {
+		f.fail(pgerr.Internal(err))
+		return
+	}
+	f.loss.state = recovering
+	f.loss.recovery = pid
+}
+
+// offerConnectionToRecovery is called when the new connection has the client's settings.
+func (f *Frontend) offerConnectionToRecovery() {
+	f.tellRecovery(&recovery.Connected{Lease: f.lease.number})
+}
+
+// tellRecovery sends the Recovery a message, and waits for its next one.
+func (f *Frontend) tellRecovery(m any) {
+	f.ask(&ownQuery{purpose: forReplay, limit: recovery.MaxAnswers})
+	f.root.Send(f.loss.recovery, m)
+}
+
+// obeyRecovery acts on a message from the Recovery, unless the session has lost that lease or given up meanwhile.
+func (f *Frontend) obeyRecovery(leaseNumber uint64, act func()) {
+	if !f.loss.is(recovering) || f.lease == nil || f.lease.number != leaseNumber {
+		return
+	}
+	if f.lease.backend.AtBoundary() {
+		act()
+		return
+	}
+	// The server has begun to send a notice meanwhile. Its rest must not be taken for an answer.
+	f.ownQuery.then = func(*Frontend, []byte) { act() }
+}
+
+func (f *Frontend) runForRecovery(m *recovery.Run) {
+	f.lease.replay.inOwnTransaction = true
+	if m.ReadHadNoEffect {
+		f.loss.outcome = replay.NoEffect
+	}
+	f.ask(&ownQuery{purpose: forReplay, messages: m.Messages, limit: recovery.MaxAnswers, then: (*Frontend).reportToRecovery})
+}
+
+func (f *Frontend) repeatRequest(m *recovery.Repeat) {
+	f.lease.replay = replayProgress{isRepeating: true, unsent: m.Request}
+	f.loss.parameters.areInDoubt = false // the proof has shown that no statement of the transaction can have set one
+	f.ask(&ownQuery{purpose: forReplay, limit: recovery.MaxAnswers, then: func(f *Frontend, answers []byte) {
+		f.reportParameters(answers)
+		f.reportToRecovery(answers)
+	}})
+	f.relayReplayed()
+}
+
+// relayReplayed relays as much of a replayed request as the server can take.
+func (f *Frontend) relayReplayed() {
+	l := f.lease
+	mustWait := l.awaitsAnswers && l.stillAwaitsAnswers()
+	if len(l.replay.unsent) > 0 && !mustWait {
+		l.awaitsAnswers = false
+		l.replay.unsent = f.relay(l.replay.unsent)
+	}
+}
+
+func (f *Frontend) reportToRecovery(answers []byte) {
+	l := f.lease
+	f.tellRecovery(&recovery.Answered{
+		Lease:   l.number,
+		Answers: answers,
+		TooLong: bytes.Equal(answers, answersTooLong),
+		Status:  l.backend.Tracker().Status(),
+		Digest:  l.journal.Digest(),
+	})
+}
+
+// recovered takes the Recovery's result.
+func (f *Frontend) recovered(m *recovery.Finished) {
+	l := f.lease
+	switch m.Result {
+	case recovery.Failed:
+		f.giveUpReplay(m.Reason, m.Detail)
+	case recovery.Resend:
+		f.loss.moveTo(resent)
+		f.activate()
+	case recovery.RunGuarded:
+		f.runGuarded()
+	case recovery.Continue:
+		f.loss.stopRecovery()
+		f.loss.survived()
+		f.loss = nil
+		l.journal.DropHistory() // a transaction is repeated at most once
+		l.replay = replayProgress{}
+		l.forgetCommits()
+		f.activate()
+	}
+}
+
+// answerToReplay returns what the client gets for a part of the answer to its replayed request.
+func (f *Frontend) answerToReplay(p []byte) []byte {
+	if f.loss.is(guarded) {
+		return f.answerInGuard(p)
+	}
+	if len(p) > 0 {
+		f.loss.survived()
+		f.loss = nil
+	}
+	return p
+}
+
+// childStopped hears that a Recovery has ended. That is news only if the session has not stopped it, so that it has failed.
+func (f *Frontend) childStopped(child *actor.PID) {
+	if !f.loss.is(recovering) || !f.loss.recovery.Equal(child) {
+		return
+	}
+	f.loss.recovery = nil
+	if f.phase == phase.Waiting {
+		f.takeBack(pgerr.Internal(errFailed))
+	} else {
+		f.giveUpRefusedReplay(pgerr.Internal(errFailed))
+	}
+}
+
+// replacementLost deals with the loss of the connection that was to take the place of a lost one.
+func (f *Frontend) replacementLost() {
+	switch {
+	case f.loss.is(recovering) && f.mayTryAnotherConnection():
+		f.waitAgain()
+	case f.loss.is(closingGuard): // the client has its answer
+		f.dropConnection()
+	case f.loss.is(guarded) && f.lease.journal.AnswerHasBegun():
+		f.giveBack(pool.Broken)
+		f.fail(f.loss.failed(replay.PartialAnswer, ""))
+	default:
+		f.giveUpReplay(replay.LostAgain, "")
+	}
+}
+
+// mayTryAnotherConnection reports whether nothing of the client's has run on the replacement, and there is time left.
+func (f *Frontend) mayTryAnotherConnection() bool {
+	l := f.lease
+	// The proof waits for the read's locks, so whoever calls pg_terminate_backend() for it means the read. A connection that was dead
+	// before it was used has answered nothing.
+	wasTerminated := l.backend.LastCode() == pgerr.AdminShutdown && len(f.ownQuery.answers) > 0
+	return !l.replay.isRepeating && !wasTerminated && f.loop.Now().Before(f.checkout.Deadline)
+}
+
+// giveUpRefusedReplay ends a replay that has been refused, cancelled or timed out with e. The client does not get e itself, because that
+// would say that its request was never sent.
+func (f *Frontend) giveUpRefusedReplay(e *pgerr.Error) {
+	if e.Code == pgerr.QueryCanceled {
+		f.giveUpReplay(replay.Cancelled, "")
+	} else {
+		f.giveUpReplay(replay.NoServer, e.Message)
+	}
+}
+
+// giveUpReplay ends a replay, and tells the client of the first loss.
+func (f *Frontend) giveUpReplay(reason replay.Reason, detail string) {
+	lost := f.loss
+	lost.stopRecovery()
+	if f.lease != nil {
+		f.giveBackReplacement(reason == replay.LostAgain)
+	}
+	switch {
+	case lost.parameters.areInDoubt:
+		f.fail(lost.failed(replay.SessionState, detail))
+	case lost.repetition != nil:
+		lost.repetition = nil
+		f.failTransaction(lost.failed(reason, detail))
+	default:
+		f.loss = nil
+		f.refuse(lost.failed(reason, detail))
+	}
+}
+
+func (f *Frontend) giveBackReplacement(isLost bool) {
+	l := f.lease
+	if !isLost && !l.replay.isRepeating { // only queries of Fencepost's own have run there, and the cleaning ends them
+		l.leftovers.NeedsReset = l.leftovers.NeedsReset || f.ownQuery.isFor(beforeRequest)
+		f.checkin.Cancel = true
+		f.giveBack(pool.Dirty)
+		return
+	}
+	l.backend.Statements().Drop() // late answers must not change the client's statements
+	f.giveBack(pool.Broken)
+	f.rewind(l.replay.read)
+	if l.replay.isRepeating {
+		f.session.dropUnnamed() // it may be one from the middle of the transaction
+	}
+}

@@ -1,0 +1,301 @@
+package frontend
+
+import (
+	"slices"
+	"time"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/barrier"
+	"fencepost/actors/barrier/catchup"
+	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/catalog"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
+	"fencepost/internal/replay"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+)
+
+// With the setting reads, a standby may serve a read of a client that has asked for the primary (docs/decisions/0060-detours.md). For
+// reads = "fresh", the barrier is the actor that waits until a standby has every commit that the client could know of.
+//
+//	request --survey--> barrier --Released--> lane --Granted--> standby --> answer
+//	   |                   |                    |                  |
+//	   +-------------------+--------------------+------------------+--(a reason)--> primary
+
+// standbyCheckout is what a checkout needs for that.
+type standbyCheckout struct {
+	barrier.Await
+	read surveyedRead
+}
+
+// standbyRead is the state of a lease in which a standby stands in for the primary.
+type standbyRead struct {
+	isActive bool
+	// isTransaction says that the lease is for a READ ONLY transaction, and not for one statement.
+	isTransaction bool
+	progress      standbyProgress
+	// hasRunStatement is set once the standby has been sent more than a BEGIN.
+	hasRunStatement bool
+	// canMove is set while the primary could take over, because the client has seen no result from the standby.
+	canMove bool
+	ending  transactionEnding // readonly.go
+
+	// hasSentSet is set once the client has sent a SET or RESET, and mayChangeSettings once it has sent anything that may change a
+	// setting for the session. paramsBefore are its parameters before the lease.
+	hasSentSet, mayChangeSettings bool
+	paramsBefore                  backend.Params
+}
+
+// standbyProgress says how far the lease's first request has come.
+type standbyProgress uint8
+
+const (
+	nothingSent standbyProgress = iota
+	requestSent
+	answerBegun
+)
+
+func (s *standbyRead) isSingleRead() bool { return s.isActive && !s.isTransaction }
+
+func (s *standbyRead) noteSent() { s.progress = max(s.progress, requestSent) }
+
+// standbyReads is what the sessions of a loop share for their reads.
+type standbyReads struct {
+	chooser catalog.Chooser
+	// readersBeside is how many checkouts the standbys had at the last grant. The barrier spreads reads by it.
+	readersBeside int
+	// recentRefusals are what the barrier has answered without a wait. That holds for a moment, and saves reads the way to its loop.
+	recentRefusals map[*barrier.Spec]recentRefusal
+}
+
+type recentRefusal struct {
+	until time.Time
+	why   reads.Reason
+}
+
+const refusalLasts = 5 * time.Millisecond
+
+// tryStandby reports whether the stashed request is on its way to a standby. Its checkout is already filled in for the primary.
+func (f *Frontend) tryStandby() bool {
+	r := f.stashedRequest()
+	read := survey(f.sessions.reader, r, len(f.conn.Stashed()))
+	if !f.seeksStandby(r, read) {
+		return false
+	}
+	c := f.checkout
+	if c.standby == nil {
+		c.standby = new(standbyCheckout)
+	}
+	c.standby.read = read
+	if f.reading == reads.Lagging {
+		c.Pass = &catchup.Unproved
+		c.Target = lane.Standby
+		f.root.Send(f.lane, &c.Checkout)
+		return true
+	}
+	await := &c.standby.Await
+	await.Req = f.req
+	await.From = f.self
+	await.Spec = f.route.Barrier
+	await.Beside = f.standbyReads.readersBeside * len(f.deps.Lanes)
+	f.root.Send(f.deps.Barrier, await)
+	return true
+}
+
+// standbyChosen goes on with a read that has been to the barrier, or to a standby's pool in vain. If why is 0, the barrier has named
+// standbys for it. Otherwise it goes to the primary.
+func (f *Frontend) standbyChosen(req uint64, why reads.Reason) {
+	if f.phase != phase.Waiting || req != f.req {
+		return
+	}
+	c, now := f.checkout, f.loop.Now()
+	if comesFromBarrier := c.Pass == nil; comesFromBarrier {
+		waited := now.Sub(c.Enqueued)
+		f.stats.Reads.Wait.Observe(waited)
+		if why != 0 && waited < c.standby.Spec.Wait/2 {
+			remember(&f.standbyReads.recentRefusals, c.standby.Spec, recentRefusal{now.Add(refusalLasts), why})
+		}
+	}
+	if why == 0 {
+		c.Pass = &c.standby.Pass
+		c.Target = lane.Standby
+		c.Enqueued = now
+	} else {
+		f.stats.Reads.Stays(why)
+		c.Pass = nil
+		c.Target = f.target
+	}
+	f.root.Send(f.lane, &c.Checkout)
+}
+
+// standbyDeclined takes the lane's word that it has no fitting connection to a standby.
+func (f *Frontend) standbyDeclined(m *lane.Declined) {
+	if m.Moved != "" { // the standby's address leads to another server than the barrier has asked
+		f.root.Send(f.deps.Barrier, &barrier.Moved{Shard: f.route.Spec.Shard, Host: m.Moved})
+	}
+	f.standbyChosen(m.Req, m.Why)
+}
+
+// beginStandbyRead notes that a standby serves the checkout's read. It reports false if this connection must not.
+func (l *lease) beginStandbyRead(c *checkout) bool {
+	b, read := l.backend, c.standby.read
+	l.standbyReads.readersBeside = c.Beside
+	l.standby = standbyRead{isActive: true, isTransaction: read.isTransaction, hasRunStatement: !read.isOnlyBegin}
+	l.journal.KeepAtLeast(maxStandbyRequest)
+	b.StandIn()
+	// The settings that a new client begins with are for the primary to say, so the standby must agree with its greeting.
+	if greeting := l.session.greeting; greeting != nil {
+		began := b.Began()
+		began.Reports = began.Reports.As(greeting.pool.Began.Reports, backend.ReadOnly)
+		if began != greeting.pool.Began {
+			return false
+		}
+	}
+	if b.Login().Triggered.Pins {
+		return false
+	}
+	l.session.greeting = nil
+	return true
+}
+
+// endStandbyRead takes back the values that the standby has reported because it has reloaded its own configuration. The client would
+// otherwise write with them on the primary.
+func (l *lease) endStandbyRead() {
+	session := l.session
+	if l.standby.mayChangeSettings || session.Params == l.standby.paramsBefore {
+		return
+	}
+	heard := session.Told
+	session.Params = l.standby.paramsBefore
+	l.conn.Write(l.deps.Names.Tell(heard, session.Told))
+}
+
+// noteStandbyAnswer notes that bytes of the standby's answer leave for the client.
+func (l *lease) noteStandbyAnswer(seen backend.Seen) {
+	if l.standby.progress != answerBegun {
+		l.standby.progress = answerBegun
+		l.stats.Reads.Standby++
+	}
+	if l.standby.hasRunStatement {
+		l.standby.canMove = false
+	}
+	if seen.Failed {
+		l.rememberRefusal()
+	}
+}
+
+// rememberRefusal keeps reads of the same shape from standbys if this one has refused the read, and would do so again.
+func (l *lease) rememberRefusal() {
+	if !l.backend.Refusal().Repeats || l.standby.isTransaction {
+		return
+	}
+	sent, _ := l.journal.Request()
+	r := l.readRequest(slices.Concat(sent, l.conn.Stashed())) // its Bind may not have been sent yet
+	var text []byte
+	if len(r.Statements) > 0 {
+		text = l.sessions.reader.StatementText(&r.Statements[0])
+	}
+	l.standbyReads.chooser.Refuse(l.route.Catalog.Last(), text)
+}
+
+// MayMoveToPrimary implements backend.Lease.
+func (l *lease) MayMoveToPrimary() bool {
+	_, kept := l.journal.Request()
+	return l.standby.canMove && kept && !l.journal.AnswerHasBegun()
+}
+
+// HasSetParameter implements backend.Lease.
+func (l *lease) HasSetParameter() bool { return l.standby.hasSentSet }
+
+// canFallBack reports whether the primary can take over from a lost standby without the client noticing.
+func (f *Frontend) canFallBack() bool {
+	l := f.lease
+	isPastBegin := l.standby.progress == answerBegun && l.backend.Tracker().Status() != wire.TxOpen
+	if isPastBegin || !l.standby.canMove {
+		return false
+	}
+	return f.isBetweenRequests() || l.MayMoveToPrimary()
+}
+
+// fallBack gives the standby's connection back, and has the primary serve the client. If the client is inside a transaction, either
+// only its BEGIN has been answered or only its end is still to come. So it is enough to send a BEGIN to the primary.
+func (f *Frontend) fallBack(why reads.Reason, condition pool.Condition) {
+	l := f.lease
+	wasCancelled := false
+	if f.phase == phase.Active && !f.isBetweenRequests() {
+		wasCancelled = l.journal.Cancelled()
+		l.backend.Statements().Drop() // the client's statements are as before its unanswered messages
+		l.rememberRefusal()
+		sent, _ := l.journal.Request()
+		f.rewind(sent)
+		f.session.reset = nil
+	}
+	f.giveBack(condition)
+	if l.standby.progress == answerBegun {
+		f.moveTransactionToPrimary(wasCancelled)
+		return
+	}
+	f.stats.Reads.Stays(why)
+	if wasCancelled {
+		f.refuse(pgerr.Canceled())
+	} else {
+		f.checkOut(f.route.waitUntil(f.loop.Now()))
+	}
+}
+
+// moveTransactionToPrimary treats the transaction as a lost one that can be repeated.
+func (f *Frontend) moveTransactionToPrimary(wasCancelled bool) {
+	f.loss = &loss{client: &f.client, why: "Its standby could not go on with it.", outcome: replay.RolledBack, isRecorded: true}
+	if wasCancelled {
+		f.failTransaction(pgerr.Canceled())
+		return
+	}
+	f.loss.repetition = &recovery.Plan{Begin: readOnlyBegins[f.checkout.standby.read.isolation]}
+	f.failTransaction(f.loss.outcome.Tell(f.loss.why))
+}
+
+var readOnlyBegins = [...][]byte{
+	sqltext.DefaultIsolation: wire.AppendQuery(nil, "BEGIN READ ONLY"),
+	sqltext.ReadCommitted:    wire.AppendQuery(nil, "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY"),
+	sqltext.RepeatableRead:   wire.AppendQuery(nil, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"),
+}
+
+// readFollowsUnsyncedParse reports whether p is a read that could go to a standby, although the client holds a connection to the
+// primary. That happens with drivers that send Parse and Flush, and bind the statement when they have the answer.
+func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {
+	if !f.readsMayUseStandbys() || f.loss != nil || !f.scanner.AtBoundary() {
+		return false
+	}
+	if !f.lease.hasOnlyPrepared() {
+		return false
+	}
+	r := f.lease.readRequest(p)
+	return f.seeksStandby(r, survey(f.sessions.reader, r, len(p)))
+}
+
+// hasOnlyPrepared reports whether the client has had the primary do nothing but prepare statements, has all answers, and would give
+// the connection back at a Sync.
+func (l *lease) hasOnlyPrepared() bool {
+	b, tracker := l.backend, l.backend.Tracker()
+	awaitsOnlySync := tracker.NeedsSync() && tracker.Answered() && !tracker.Skipping()
+	if !awaitsOnlySync || !b.AtBoundary() || l.inTransaction() {
+		return false
+	}
+	if l.standby.isActive || l.outlastsTransaction() || l.session.changes != nil {
+		return false
+	}
+	sent, kept := l.journal.Request()
+	return kept && request.OnlyPrepares(sent)
+}
+
+var syncAlone = wire.AppendSync(nil)
+
+// syncBeforeRead ends the lease with a Sync of Fencepost's own, so that the stashed read gets a checkout of its own.
+func (f *Frontend) syncBeforeRead() {
+	f.ask(&ownQuery{purpose: nothingAtStake, messages: syncAlone, limit: maxAnswers, then: func(f *Frontend, _ []byte) { f.resume() }})
+}

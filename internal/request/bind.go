@@ -1,0 +1,80 @@
+package request
+
+import (
+	"encoding/binary"
+
+	"fencepost/internal/wire"
+)
+
+// Bind holds the parts of a Bind message.
+type Bind struct {
+	// Portal and Statement are the two names as the client wrote them. An empty name stands for the unnamed portal or statement.
+	Portal, Statement []byte
+	// values is the rest of the body, as far as it has arrived: the parameters' formats, the parameters and the results' formats.
+	values []byte
+}
+
+// Bind takes a Bind apart. It reports false if its two names have not arrived completely.
+func (m Message) Bind() (Bind, bool) {
+	portal, rest, _ := cutString(m.Body)
+	statement, values, found := cutString(rest)
+	return Bind{Portal: portal, Statement: statement, values: values}, found
+}
+
+// Parameter returns the value of $n. It returns nil if that is NULL, does not exist or has not arrived.
+func (b Bind) Parameter(n int) (value []byte) {
+	rest := b.values
+	if len(rest) < 2 {
+		return nil
+	}
+	formatsLen := 2 + 2*int(binary.BigEndian.Uint16(rest))
+	if len(rest) < formatsLen+2 {
+		return nil
+	}
+	if count := int(binary.BigEndian.Uint16(rest[formatsLen:])); n > count {
+		return nil
+	}
+	rest = rest[formatsLen+2:]
+	for range n {
+		if len(rest) < 4 {
+			return nil
+		}
+		size := int(int32(binary.BigEndian.Uint32(rest)))
+		rest = rest[4:]
+		if size > len(rest) {
+			return nil
+		}
+		value = nil // a negative size stands for NULL
+		if size >= 0 {
+			value = rest[:size]
+			rest = rest[size:]
+		}
+	}
+	return value
+}
+
+// hasNoParameters reports whether the Bind is well-formed and passes no parameters. It may ask for all results in one format.
+func (b Bind) hasNoParameters() bool {
+	const noParameters = "\x00\x00\x00\x00"
+	const defaultResults, textResults, binaryResults = "\x00\x00", "\x00\x01\x00\x00", "\x00\x01\x00\x01"
+	switch string(b.values) {
+	case noParameters + defaultResults, noParameters + textResults, noParameters + binaryResults:
+		return true
+	}
+	return false
+}
+
+// AppendRenamed appends the beginning of the Bind m, up to the end of its names, with another name for the statement. replaced is
+// the number of bytes of the original message that this stands for. The rest of the original must follow unchanged.
+func (b Bind) AppendRenamed(out []byte, m Message, statement string) (_ []byte, replaced int) {
+	size := m.Size - len(b.Statement) + len(statement)
+	out = appendHeader(out, wire.MsgBind, size)
+	out = append(append(out, b.Portal...), 0)
+	out = append(append(out, statement...), 0)
+	return out, wire.HeaderSize + len(b.Portal) + 1 + len(b.Statement) + 1
+}
+
+// appendHeader appends the header of a message whose body has the given size.
+func appendHeader(out []byte, messageType byte, size int) []byte {
+	return binary.BigEndian.AppendUint32(append(out, messageType), uint32(4+size))
+}

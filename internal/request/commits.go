@@ -1,0 +1,97 @@
+package request
+
+import (
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+)
+
+// CommitWatch follows the messages that are sent inside a transaction, and tells whether any of them may commit something. That
+// decides what the client hears if the server vanishes before it has answered them.
+//
+// A client that is told "not committed" may repeat its transaction, so whatever is not certain counts as a commit. The zero value
+// stands for an open transaction in which the server has answered everything.
+type CommitWatch struct {
+	mayCommit bool
+	// rolledBack is set once a ROLLBACK was sent. A later statement runs outside the transaction, and commits by itself.
+	rolledBack bool
+	// unnamedIsKnown is set while the unnamed statement is one whose text was seen, and unnamedRollsBack if that may be a ROLLBACK.
+	unnamedIsKnown   bool
+	unnamedRollsBack bool
+	// portalIsKnown is set while the unnamed portal is bound to such a statement.
+	portalIsKnown bool
+}
+
+// MayCommit reports whether a message that was sent may commit.
+func (w *CommitWatch) MayCommit() bool { return w.mayCommit }
+
+// AssumeCommit makes MayCommit true. It is for messages outside a transaction, where every statement commits.
+func (w *CommitWatch) AssumeCommit() { w.mayCommit = true }
+
+// Sent notes a message that is being sent. effect is that of its text if it is a Query or a Parse.
+func (w *CommitWatch) Sent(m Message, effect sqltext.Effect) {
+	if w.mayCommit {
+		return
+	}
+	switch m.Type {
+	case wire.MsgQuery, wire.MsgParse, wire.MsgBind, wire.MsgExecute, wire.MsgFunctionCall:
+		if !m.IsWhole() {
+			w.mayCommit = true
+			return
+		}
+	}
+	switch m.Type {
+	case wire.MsgQuery:
+		w.runs(effect)
+		w.forgetUnnamed()
+	case wire.MsgSync:
+		// If an error has made the server skip the last Parse, the unnamed statement is now an older one again.
+		w.forgetUnnamed()
+	case wire.MsgParse:
+		if m.IsUnnamedParse() { // a named statement does nothing before a Bind names it
+			w.ParsedUnnamed(effect)
+		}
+	case wire.MsgBind:
+		w.portalIsKnown = w.unnamedIsKnown && m.BindsUnnamed()
+	case wire.MsgExecute:
+		w.executes(m.Portal())
+	case wire.MsgFunctionCall:
+		w.runs(sqltext.Stays)
+	}
+}
+
+// ParsedUnnamed notes a whole Parse of the unnamed statement. Sent calls it. Use it directly for a Parse that was sent in pieces.
+func (w *CommitWatch) ParsedUnnamed(effect sqltext.Effect) {
+	w.unnamedIsKnown = true
+	switch effect {
+	case sqltext.MayCommit:
+		w.mayCommit = true
+	case sqltext.RollsBack:
+		w.unnamedRollsBack = true
+	}
+}
+
+func (w *CommitWatch) forgetUnnamed() {
+	w.unnamedIsKnown = false
+	w.portalIsKnown = false
+}
+
+func (w *CommitWatch) executes(portal []byte) {
+	switch {
+	case len(portal) > 0 || !w.portalIsKnown:
+		w.mayCommit = true
+	case w.unnamedRollsBack:
+		w.runs(sqltext.RollsBack)
+	default:
+		w.runs(sqltext.Stays)
+	}
+}
+
+func (w *CommitWatch) runs(effect sqltext.Effect) {
+	switch {
+	case effect == sqltext.Nothing:
+	case effect == sqltext.MayCommit || w.rolledBack:
+		w.mayCommit = true
+	case effect == sqltext.RollsBack:
+		w.rolledBack = true
+	}
+}

@@ -1,0 +1,150 @@
+package request
+
+import (
+	"bytes"
+
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+)
+
+// The functions in this file recognise a few fixed sequences of messages. They run for every transaction of some clients, so they
+// look at no more than they must.
+
+// UpToFirstAnswer returns p up to the end of the first message that makes the server send its answers. It returns nil if that message
+// has not arrived, or if anything but messages of the extended protocol comes before it.
+func UpToFirstAnswer(p []byte) []byte {
+	length := 0
+	for m := range wire.Messages(p) {
+		length += len(m.Whole)
+		switch m.Type {
+		case wire.MsgQuery, wire.MsgSync, wire.MsgFlush, wire.MsgFunctionCall:
+			return p[:length]
+		}
+		if !(Message{Type: m.Type}).NeedsSync() {
+			return nil
+		}
+	}
+	return nil
+}
+
+// ExpectsNoAnswerYet reports whether p has no whole message that makes the server send its answers, so that the client will send more.
+func ExpectsNoAnswerYet(p []byte) bool {
+	for m := range wire.Messages(p) {
+		if !(Message{Type: m.Type}).NeedsSync() {
+			return false
+		}
+	}
+	return true
+}
+
+// OnlyPrepares reports whether the messages in p run no statement. The last of them may be incomplete only if it is a Parse.
+func OnlyPrepares(p []byte) bool {
+	for len(p) > 0 {
+		m, hasHeader := First(p)
+		if !hasHeader || !m.IsWhole() {
+			return p[0] == wire.MsgParse
+		}
+		switch m.Type {
+		case wire.MsgParse, wire.MsgDescribe, wire.MsgClose, wire.MsgSync, wire.MsgFlush:
+			p = p[m.Len():]
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// HasParse reports whether the whole messages in p include a Parse.
+func HasParse(p []byte) bool {
+	for m := range wire.Messages(p) {
+		if m.Type == wire.MsgParse {
+			return true
+		}
+	}
+	return false
+}
+
+// ExecutesPortalOnce reports whether p is an Execute of the unnamed portal and a Sync, and nothing more. A Describe of that portal
+// may come first, and described says whether it does.
+func ExecutesPortalOnce(p []byte) (described, ok bool) {
+	const (
+		describe    = "D\x00\x00\x00\x06P\x00"
+		execute     = "E\x00\x00\x00\x09\x00"
+		rowLimitLen = 4 // the end of the Execute, which may have any value
+		sync        = "S\x00\x00\x00\x04"
+	)
+	p, described = bytes.CutPrefix(p, []byte(describe))
+	if len(p) != len(execute)+rowLimitLen+len(sync) {
+		return described, false
+	}
+	return described, bytes.HasPrefix(p, []byte(execute)) && bytes.HasSuffix(p, []byte(sync))
+}
+
+// Bare is a request that has a BEGIN, COMMIT or ROLLBACK without any options, and nothing else. Every server answers it in the same way.
+type Bare struct {
+	// Kind is sqltext.Begin, Commit or Rollback, and Tag is the command tag of the answer.
+	Kind sqltext.Kind
+	Tag  string
+	// IsExtended says that the request uses the extended protocol and the unnamed portal. Otherwise it is a Query.
+	IsExtended bool
+	// ParsedText is the text of the request's Parse of the unnamed statement, or nil if it has no Parse.
+	ParsedText []byte
+	// IsDescribed says that the request has a Describe of the portal.
+	IsDescribed bool
+}
+
+// ReadBare reports whether p is a Bare request with nothing after it. prepared may be nil.
+func (r *Reader) ReadBare(p []byte, prepared Prepared) (Bare, bool) {
+	m, hasHeader := First(p)
+	if !hasHeader || !m.IsWhole() {
+		return Bare{}, false
+	}
+	rest := p[m.Len():]
+	switch {
+	case m.Type == wire.MsgQuery && len(rest) == 0:
+		if _, wellFormed := wire.QueryText(m.Body); !wellFormed {
+			return Bare{}, false
+		}
+		kind, tag := sqltext.Bare(m.Body)
+		return Bare{Kind: kind, Tag: tag}, kind != sqltext.Opaque
+	case m.IsUnnamedParse():
+		name, described, ok := runsOnce(rest)
+		if !ok || len(name) > 0 {
+			return Bare{}, false
+		}
+		bare, ok := bareStatement(m.Text(), described)
+		bare.ParsedText = m.Text()
+		return bare, ok
+	case m.Type == wire.MsgBind && prepared != nil:
+		name, described, ok := runsOnce(p)
+		if !ok || prepared.Facts(name).Is(sqltext.Plain) {
+			return Bare{}, false
+		}
+		return bareStatement(r.PreparedText(prepared, name), described)
+	}
+	return Bare{}, false
+}
+
+// runsOnce reports whether p binds a statement to the unnamed portal without parameters, and then goes on as ExecutesPortalOnce wants.
+func runsOnce(p []byte) (statement []byte, described, ok bool) {
+	m, _ := First(p)
+	if m.Type != wire.MsgBind || !m.IsWhole() {
+		return nil, false, false
+	}
+	bind, _ := m.Bind()
+	if len(bind.Portal) > 0 || !bind.hasNoParameters() {
+		return nil, false, false
+	}
+	described, ok = ExecutesPortalOnce(p[m.Len():])
+	return bind.Statement, described, ok
+}
+
+// bareStatement reads the text of a Parse, which must declare no parameters.
+func bareStatement(text []byte, described bool) (Bare, bool) {
+	const noTypes = "\x00\x00"
+	if _, types, _ := cutString(text); string(types) != noTypes {
+		return Bare{}, false
+	}
+	kind, tag := sqltext.Bare(text)
+	return Bare{Kind: kind, Tag: tag, IsExtended: true, IsDescribed: described}, kind != sqltext.Opaque
+}
