@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/trail"
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
@@ -34,9 +35,11 @@ type state struct {
 	claims  []evidence.FloorClaim
 	members []netip.AddrPort // of the fleet, at last
 	learnt  election.Memory
-	// committed is a WAL position up to which learnt.Primary had committed, or 0.
-	committed uint64
-	skipped   []string // the hosts of the claims that a file had and that made no sense
+	// committed is how far learnt.Primary had come.
+	committed trail.Progress
+	// primaryErr says why the file with these two could not be used, if the state file was read and names a host.
+	primaryErr error
+	skipped    []string // the hosts of the claims that a file had and that made no sense
 }
 
 // seenEvery is how far a state file may be behind with when the floor was last seen: a FORGET that is given voids what was seen before
@@ -126,9 +129,12 @@ func readState(path, shard string) (s state, err error) {
 	now := time.Now()
 	s = state{floor: role.Floor{SystemID: r.SystemID, Generation: r.Generation, Timeline: r.Timeline}, host: r.Host,
 		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host)}
-	primary := readPrimary(path, r)
+	primary, err := readPrimary(path, r)
+	if r.Host != "" {
+		s.primaryErr = err
+	}
 	s.learnt.Primary = primary.copy()
-	s.committed = primary.Committed
+	s.committed = trail.Progress{Position: primary.Committed, Ended: primary.Ended}
 	for _, c := range r.Claims {
 		observer, err := evidence.ParseBoot(c.Observer)
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,
@@ -228,6 +234,10 @@ func (k *stateKeeper) read(log zerolog.Logger, m stateRead) {
 	if len(m.state.skipped) > 0 {
 		log.Error().Str("state_file", m.path).Strs("hosts", m.state.skipped).Msg("shard: claims in the state file make no sense and are skipped")
 	}
+	if m.state.primaryErr != nil {
+		log.Warn().Str("state_file", m.path+primarySuffix).Err(m.state.primaryErr).
+			Msg("shard: the last primary's position is not known: until that server has answered, a copy that lacks its commits would not be noticed")
+	}
 	if m.state.floor != (role.Floor{}) {
 		log.Info().Str("state_file", m.path).Stringer("floor", m.state.floor).Int("claims", len(m.state.claims)).Msg("shard: state file read")
 	}
@@ -248,7 +258,7 @@ func (k *stateKeeper) written(now time.Time, log zerolog.Logger, m stateWritten)
 
 // save writes what is known to the state file at path if that holds anything else. The goroutine ends with the write, which
 // sends stateWritten.
-func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed uint64) {
+func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed trail.Progress) {
 	if path == "" || k.busy || now.Before(k.retry) {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/trail"
 	"fencepost/internal/role"
 	"fencepost/soak/rig/try"
 )
@@ -45,7 +46,7 @@ func TestStateFilesOfOtherVersions(t *testing.T) {
 func TestStateFileOpensInTheRelease(t *testing.T) {
 	s, path := opened(t, stateFormat2), filepath.Join(t.TempDir(), "state")
 	s.learnt.Primary = election.Copy{Host: s.host, SystemID: s.floor.SystemID, Timeline: s.floor.Timeline}
-	s.committed = 1 << 24
+	s.committed = trail.Progress{Position: 1 << 24, Ended: 700}
 	try.Must(t, writeState(path, &s))
 	text, err := os.ReadFile(path)
 	try.Must(t, err)
@@ -64,7 +65,7 @@ func TestStateFileKeepsWhatTheElectionRemembers(t *testing.T) {
 		FloorHost: s.host, Unconfirmed: true, MissedForget: true, FleetCluster: 9,
 		Primary: election.Copy{Host: s.host, SystemID: s.floor.SystemID, Timeline: 2},
 	}
-	s.committed = 1 << 60
+	s.committed = trail.Progress{Position: 1 << 60, Ended: 1 << 59}
 	try.Must(t, writeState(path, &s))
 	again, err := readState(path, "main")
 	if err != nil || !again.learnt.Equal(s.learnt) || again.committed != s.committed {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"time"
 
 	"fencepost/actors/shard/election"
@@ -79,16 +80,15 @@ func (c copyRecord) copy() election.Copy {
 	return election.Copy{Host: c.Host, SystemID: c.SystemID, Timeline: c.Timeline}
 }
 
-// committedPosition is a WAL position up to which the last primary has committed, for the state file. It is 0 if none is known.
-func (a *decider) committedPosition() uint64 {
+// primaryProgress is how far the last primary has come with its commits, by this process or by the state file.
+func (a *decider) primaryProgress() trail.Progress {
 	primary := a.mem.learnt.Primary
-	if position := a.mem.trail.Committed(primary.Host, primary.Timeline); position != 0 {
-		return position
-	}
+	var inFile trail.Progress
 	if file := &a.mem.file.state; file.learnt.Primary == primary {
-		return file.committed
+		inFile = file.committed
 	}
-	return 0
+	seen := a.mem.trail.Progress(primary.Host, primary.Timeline)
+	return trail.Progress{Position: cmp.Or(seen.Position, inFile.Position), Ended: cmp.Or(seen.Ended, inFile.Ended)}
 }
 
 // lacksOldCommits reports whether an answer is that of a copy without the last primary's commits, and about since when it lacks
@@ -100,5 +100,5 @@ func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bo
 	primary := a.mem.learnt.Primary
 	sameHistory := o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
 	isPrimary := o.Host == primary.Host && o.Timeline == primary.Timeline
-	return a.mem.file.state.seen, sameHistory && !isPrimary && trail.ForkedBefore(o, a.committedPosition())
+	return a.mem.file.state.seen, sameHistory && !isPrimary && a.primaryProgress().NotReachedBy(o, primary.Timeline)
 }

@@ -20,6 +20,7 @@ const primarySuffix = ".primary"
 type primaryRecord struct {
 	copyRecord
 	Committed uint64 `json:"position,string"`
+	Ended     uint64 `json:"transactions,string"`
 	// Generation and Seen are those of the state file that was written next.
 	Generation uint64    `json:"generation"`
 	Seen       time.Time `json:"seen"`
@@ -34,23 +35,26 @@ func writePrimary(path string, s *state) error {
 		}
 		return nil
 	}
-	text, err := json.Marshal(primaryRecord{newCopyRecord(s.learnt.Primary), s.committed, s.floor.Generation, stamp(s.seen)})
+	text, err := json.Marshal(primaryRecord{newCopyRecord(s.learnt.Primary), s.committed.Position, s.committed.Ended, s.floor.Generation, stamp(s.seen)})
 	if err != nil {
 		return err
 	}
 	return replaceFile(path, path+".new", append(text, '\n'))
 }
 
-// readPrimary returns the record that belongs to a state file, and the zero record if there is none that can be used. An older
+// readPrimary returns the record that belongs to a state file, or the zero record and the reason why there is none. An older
 // version that has run since has rewritten only the state file, and may have had another primary.
-func readPrimary(path string, main *stateRecord) primaryRecord {
-	var r primaryRecord
+func readPrimary(path string, main *stateRecord) (primaryRecord, error) {
 	text, err := textfile.Read(path + primarySuffix)
-	if err != nil || json.Unmarshal(text, &r) != nil {
-		return primaryRecord{}
+	if err != nil {
+		return primaryRecord{}, err
+	}
+	var r primaryRecord
+	if err := json.Unmarshal(text, &r); err != nil {
+		return primaryRecord{}, err
 	}
 	if r.SystemID != main.SystemID || r.Generation != main.Generation || r.Seen.Before(main.Seen) {
-		return primaryRecord{}
+		return primaryRecord{}, errors.New("it does not belong to the present state file")
 	}
-	return r
+	return r, nil
 }

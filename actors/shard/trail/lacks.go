@@ -23,7 +23,8 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 	fork := forkOf(o)
 	since, lacks = t.firstCommitBeyond(fork)
 	if !lacks {
-		return time.Time{}, false
+		settled := t.line.ended.settled
+		return settled.at, o.Timeline == primary.Timeline && hasEndedFewer(o, settled.count)
 	}
 	promotedAt := o.Asked
 	if s := t.standby(o.Host); s != nil {
@@ -61,14 +62,49 @@ func forkOf(o role.Observation) uint64 { return cmp.Or(o.Recovered, o.Flushed) }
 // KnowsPrimary reports whether a primary's positions have been followed.
 func (t *Trail) KnowsPrimary() bool { return len(t.flushed) > 0 }
 
-// Committed returns a position that a server must have reached to have the known commits of the last primary. It is 0 unless that
-// primary is the given host on the given timeline.
-func (t *Trail) Committed(host role.Host, timeline uint32) uint64 {
-	if t.line.last.Host != host || t.line.last.Timeline != timeline || len(t.line.commits) == 0 || len(t.whole) == 0 {
-		return 0
-	}
-	return min(t.whole.last().lsn, t.line.commits.last().lsn)
+// Progress is how far a primary had come with its commits. A field is 0 if it is not known.
+type Progress struct {
+	// Position is a WAL position that a server must have reached to have those commits.
+	Position uint64
+	// Ended is a count of transactions (role.Writing.Ended) that such a server must have reached.
+	Ended uint64
 }
+
+// Progress is that of the last primary, if that is the given host on the given timeline.
+func (t *Trail) Progress(host role.Host, timeline uint32) Progress {
+	isPrimary := t.line.last.Host == host && t.line.last.Timeline == timeline
+	if !isPrimary || len(t.line.commits) == 0 || len(t.whole) == 0 {
+		return Progress{}
+	}
+	return Progress{Position: min(t.whole.last().lsn, t.line.commits.last().lsn), Ended: t.line.ended.settled.count}
+}
+
+// NotReachedBy reports whether a server is out of recovery and lacks some of the commits. timeline is the primary's.
+func (p Progress) NotReachedBy(o role.Observation, timeline uint32) bool {
+	return positioned(o) && (forkOf(o) < p.Position || o.Timeline == timeline && hasEndedFewer(o, p.Ended))
+}
+
+// endedCounts follows how many transactions have ended on a primary. That shows what a clone lacks when its WAL position cannot,
+// because the clone has written WAL of its own and has been restarted since.
+type endedCounts struct {
+	// settled is at least wellBefore older than recent. Even asynchronous commits from before it are on the primary's disk, so that disk
+	// is not taken for a clone when it comes back at another address after a crash.
+	settled, recent endedCount
+}
+
+type endedCount struct {
+	count uint64
+	at    time.Time
+}
+
+func (e *endedCounts) add(o role.Observation) {
+	if o.Asked.Sub(e.recent.at) >= wellBefore {
+		e.settled = e.recent
+		e.recent = endedCount{o.Ended, o.Asked}
+	}
+}
+
+func hasEndedFewer(o role.Observation, count uint64) bool { return o.Ended != 0 && o.Ended < count }
 
 // longPageHeader is the size of the header with which a WAL file begins.
 const longPageHeader = 40
@@ -77,9 +113,4 @@ const longPageHeader = 40
 // nothing was inserted beyond it, as after the switch to a new WAL file that every base backup makes.
 func flushedWholeRecords(o role.Observation) bool {
 	return !midRecord(o.Flushed) || o.LSN <= o.Flushed+longPageHeader
-}
-
-// ForkedBefore reports whether a server is out of recovery and has not reached a position that Committed has returned.
-func ForkedBefore(o role.Observation, committed uint64) bool {
-	return positioned(o) && forkOf(o) < committed
 }

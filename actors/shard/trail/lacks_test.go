@@ -21,6 +21,13 @@ func (w *world) lacks(h role.Host, timeline uint32, fork uint64, changes ...chan
 func TestLacksOldCommits(t *testing.T) {
 	// In each history the primary a has flushed up to 100, and the standby b has all of that.
 	commit := func(w *world) { w.primary("a", 1, 900, 2) }
+	commitSlowly := func(w *world) {
+		for _, count := range []uint64{10, 20, 30} {
+			w.pass(wellBefore)
+			w.primary("a", 1, 900+count, count)
+		}
+	}
+	ended := func(count uint64) change { return func(o *role.Observation) { o.Ended = count } }
 	for name, c := range map[string]struct {
 		history func(w *world) bool
 		want    bool
@@ -72,6 +79,14 @@ func TestLacksOldCommits(t *testing.T) {
 			commit(w)
 			w.pass(3 * time.Second)
 			return w.lacks("c", 1, 900)
+		}},
+		"a clone that has more WAL than the primary, and fewer transactions": {want: true, history: func(w *world) bool {
+			commitSlowly(w)
+			return w.lacks("c", 1, 5000, ended(2))
+		}},
+		"the primary's own disk, after a crash that has cost the last moment's transactions": {want: false, history: func(w *world) bool {
+			commitSlowly(w)
+			return w.lacks("c", 1, 5000, ended(20))
 		}},
 		"a backup from before this process started": {want: true, history: func(w *world) bool { return w.lacks("c", 2, 40) }},
 	} {

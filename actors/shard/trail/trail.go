@@ -117,6 +117,7 @@ type line struct {
 	commits series
 	// unguarded is such a bound for the commits that did not have to wait for a standby.
 	unguarded uint64
+	ended     endedCounts
 }
 
 // wrote reports whether an answer is of the line's server, perhaps after a restart or under another address.
@@ -128,6 +129,7 @@ func (l *line) wrote(o role.Observation) bool {
 func (l *line) goesOn(o role.Observation) bool { return l.wrote(o) && o.Flushed >= l.last.Flushed }
 
 func (l *line) add(o role.Observation) {
+	l.ended.add(o)
 	if len(l.commits) == 0 {
 		l.commits.add(mark{o.LSN, o.Asked})
 	} else if o.Ended > l.last.Ended {
