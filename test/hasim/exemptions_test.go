@@ -68,6 +68,12 @@ var exemptions = []struct {
 	{looks | trusts | agrees, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
 		return i.complete.IsZero() || i.complete.After(i.since) || i.on != nil && !i.plan.lists(i.on)
 	}},
+	{refusesReadOnly, "A shard's only server that stays read-only for `unhealthy_after` is [served as it is]", func(i incident) bool {
+		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name
+		return shortened && slices.ContainsFunc(i.on.truth, func(t truth) bool {
+			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
+		})
+	}},
 	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
