@@ -37,7 +37,9 @@ func (l *lease) needsInspection() bool {
 	return true
 }
 
-func (s *sessionState) kept() state.Kept { return state.Kept{Settings: s.settings, Pins: s.pins} }
+func (s *sessionState) kept() state.Kept {
+	return state.Kept{Settings: s.settings, Pins: s.pins, Startup: s.startupSettings}
+}
 
 // explainReports accounts for parameters, such as search_path, that the server has reported with other values than the transaction
 // began with. If no statement was suspected of that, some code has run that the catalog does not know.

@@ -14,6 +14,8 @@ import (
 type Kept struct {
 	Settings Settings
 	Pins     Pins
+	// Startup are the settings of the client's startup packet. Only Question reads them.
+	Startup Settings
 }
 
 // Pins are reasons for a client to stay with its server connection.
@@ -114,6 +116,7 @@ func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 	had := kept.Settings != Settings{}
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
 	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || undone && slices.ContainsFunc(c.names, declared)
+	q.settings = q.settings || c.mayHaveReset(kept.Startup)
 	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	var b strings.Builder
 	part := func(sql string) {
@@ -147,6 +150,15 @@ func (c *Changes) Question(kept Kept, undone bool) (q Question) {
 	q.SQL = b.String()
 	c.Asked = q
 	return q
+}
+
+// mayHaveReset reports whether code may have reset one of some settings. Asked for by name, the server's own value would pass for one
+// that the code has set. Only pg_settings tells the two apart.
+func (c *Changes) mayHaveReset(settings Settings) bool {
+	return slices.ContainsFunc(c.suspects, func(name string) bool {
+		_, found := settings.Value(name)
+		return found && declared(name) && name != role
+	})
 }
 
 // IsQuestion reports whether sql is that of a Question.
@@ -294,7 +306,7 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 	if c.May(sqltext.Sticks) || size > maxCarried {
 		pins |= Fixed
 	}
-	return Kept{MakeSettings(list), pins | a.pins}
+	return Kept{Settings: MakeSettings(list), Pins: pins | a.pins}
 }
 
 // ResetSettings is the SQL that removes all settings of a session, those with unknown names included.
