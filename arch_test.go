@@ -111,6 +111,7 @@ var parsed []source
 var rules = map[string]func(source) []string{
 	"imports": checkImports, "purity": checkPurity, "actors": checkActors, "sqlstates": checkSQLSTATEs,
 	"frontend": checkFrontend, "message types": checkMessageTypes,
+	"headers": checkHeaders, "backend fields": checkBackendFields, "one reader": checkOneReader,
 }
 
 func TestRules(t *testing.T) {
@@ -260,7 +261,11 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"frontend", "actors/frontend/x.go", "package frontend; func step(f *Frontend) {}"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.n, f.phase = 1, 2 }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.conn.Resume() }"},
-		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.backend.Tracker.Sent(0) }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.backend.Tracker().Sent(0) }"},
+		{"headers", "actors/backend/x.go", "package backend; func (b *Backend) x() { if b.n = 1; b.m {} }"},
+		{"headers", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { switch f.n++; {} }"},
+		{"backend fields", "actors/backend/x.go", "package backend; type Backend struct{ id, Flag int }"},
+		{"one reader", "actors/frontend/x.go", "package frontend; func name(m Message) { bytes.Cut(m.Body, zero) }"},
 	} {
 		if problems := rules[c.rule](parse(t, c.name, c.text)); len(problems) != 1 {
 			t.Errorf("%s found %d problems instead of 1 in %s: %.120s\n%s", c.rule, len(problems), c.name, c.text, strings.Join(problems, "\n"))

@@ -37,7 +37,8 @@ func (r *Rotation) pick(now time.Time) int {
 			best = i
 		}
 	}
-	if r.next = best; !r.sticky {
+	r.next = best
+	if !r.sticky {
 		r.next = (best + 1) % len(r.hosts)
 	}
 	return best

@@ -31,7 +31,8 @@ type client struct {
 
 // setRoute makes r the session's route. A target that the client chose outlives its database's.
 func (c *client) setRoute(r *Route) {
-	if c.route = r; !c.aimed {
+	c.route = r
+	if !c.aimed {
 		c.target = r.Target
 	}
 	if !c.chose {

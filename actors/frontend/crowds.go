@@ -134,7 +134,8 @@ func (s *Sessions) holdersCounted(m *holdersCounted) {
 			c.counted.add(pool, state, n)
 		}
 	}
-	if c.missing--; c.missing == 0 {
+	c.missing--
+	if c.missing == 0 {
 		s.endCensus()
 	}
 }

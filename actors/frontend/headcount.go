@@ -42,7 +42,8 @@ func (h *headcount) leave(database, user string) {
 
 // drop takes one off, and the entry with the last: names may be made up by clients.
 func drop(counts map[string]int, name string) {
-	if counts[name]--; counts[name] <= 0 {
+	counts[name]--
+	if counts[name] <= 0 {
 		delete(counts, name)
 	}
 }

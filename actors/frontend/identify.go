@@ -72,7 +72,8 @@ func (st *startup) identify() *pgerr.Error {
 			m.err = access.CheckPeer(demand, uid, known, user)
 		} else {
 			found, err := lookup(ctx, user)
-			if m.secret = found; err != nil {
+			m.secret = found
+			if err != nil {
 				m.err = pgerr.LookupFailed(err)
 				if r, ok := errors.AsType[LookupRefusal](err); ok {
 					m.err = r.Err
@@ -94,7 +95,8 @@ func (st *startup) heard(m any) *pgerr.Error {
 	case loginTimeout:
 		return pgerr.LoginTimeout()
 	case *identified:
-		if st.stepping = false; m.err != nil {
+		st.stepping = false
+		if m.err != nil {
 			return st.failed(m.err)
 		}
 		return st.prove(m.method, m.secret)
@@ -164,7 +166,8 @@ func (st *startup) step(body []byte) *pgerr.Error {
 }
 
 func (st *startup) stepped(m *authenticated) *pgerr.Error {
-	if st.stepping, st.proved = false, m.done; m.done {
+	st.stepping, st.proved = false, m.done
+	if m.done {
 		st.signature = slices.Clone(m.out)
 	} else if len(m.out) > 0 {
 		st.conn.Write(m.out)

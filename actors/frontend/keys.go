@@ -118,7 +118,8 @@ func (t *KeyTable) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *Bind:
 		if k := t.find(headOf(m.Key)); t.Keys.pids[k] == nil { // else chance has drawn it twice, and it stays the first session's
-			if t.Keys.pids[k] = m.PID; len(m.Key.Secret) > shortSecret {
+			t.Keys.pids[k] = m.PID
+			if len(m.Key.Secret) > shortSecret {
 				t.Keys.tails[k] = m.Key.Secret[shortSecret:]
 			}
 		}

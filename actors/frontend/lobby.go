@@ -44,14 +44,16 @@ func (l *Lobby) Enter(g *Guest, addr netip.Addr, most int, turnOut func()) {
 		l.from = map[netip.Prefix]party{}
 	}
 	all := l.from[from]
-	if all.n++; all.oldest == nil {
+	all.n++
+	if all.oldest == nil {
 		all.oldest, g.prev = g, g
 	}
 	g.prev, g.next = all.oldest.prev, all.oldest
 	g.prev.next, g.next.prev = g, g
 	l.from[from] = all
 	var turnOldestOut func()
-	if l.n++; l.n > most {
+	l.n++
+	if l.n > most {
 		out := l.heaviest()
 		turnOldestOut = out.turnOut
 		l.remove(out)
@@ -76,10 +78,12 @@ func (l *Lobby) heaviest() *Guest {
 
 func (l *Lobby) remove(g *Guest) {
 	all := l.from[g.from]
-	if all.n--; all.oldest == g {
+	all.n--
+	if all.oldest == g {
 		all.oldest = g.next
 	}
-	if l.from[g.from] = all; all.n == 0 {
+	l.from[g.from] = all
+	if all.n == 0 {
 		delete(l.from, g.from)
 	}
 	g.prev.next, g.next.prev = g.next, g.prev

@@ -18,9 +18,9 @@ func TestRedirectResetAllocatesNothing(t *testing.T) {
 	p := wire.AppendQuery(nil, "SELECT abalance FROM pgbench_accounts WHERE aid = 1;")
 	m, _ := request.First(p)
 	if n := testing.AllocsPerRun(100, func() {
-		pass := relayPass{lease: l, chunk: p}
-		pass.redirectReset(m)
-		if pass.hasStopped() {
+		r := relayPass{lease: l, chunk: p}
+		r.redirectReset(m)
+		if r.hasStopped() {
 			t.Error("an ordinary statement is held or changed")
 		}
 	}); n != 0 {

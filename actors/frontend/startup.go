@@ -48,7 +48,8 @@ type startup struct {
 // database exists is told only to who has proved to be somebody.
 func (st *startup) begin() *pgerr.Error {
 	a, c := st.admit, st.client
-	if st.timer.Fire = func() { c.root.Send(c.self, loginTimeout{}) }; a.Timeout > 0 {
+	st.timer.Fire = func() { c.root.Send(c.self, loginTimeout{}) }
+	if a.Timeout > 0 {
 		st.deadline = st.loop.Now().Add(a.Timeout)
 		st.loop.SetTimer(&st.timer, a.Timeout)
 	}
@@ -102,9 +103,12 @@ func (st *startup) refusal(e *pgerr.Error) *pgerr.Error {
 
 // readParameters notes what the startup packet sets. What cannot be honoured is refused, not dropped.
 func (st *startup) readParameters(s *wire.Startup) *pgerr.Error {
-	if on, err := s.WantsReplication(); err != nil {
+	replicates, err := s.WantsReplication()
+	if err != nil {
 		return pgerr.As(err)
-	} else if st.replicates = on; on && Consoles[st.database] {
+	}
+	st.replicates = replicates
+	if replicates && Consoles[st.database] {
 		return pgerr.FeatureNotSupported("the console takes no replication connections")
 	}
 	ignored := st.settings.Ignore

@@ -121,7 +121,8 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 				}
 				if at := names.Index(w.Name); at < 0 || values[at] == backend.Unknown {
 					settings, home = append(settings, s), append(home, s)
-				} else if s.Value = values[at]; s.Value != without[at] {
+				} else if values[at] != without[at] {
+					s.Value = values[at]
 					home = append(home, s)
 				}
 			}

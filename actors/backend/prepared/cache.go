@@ -111,7 +111,8 @@ func (c *Cache) Len() int { return c.count }
 func (c *Cache) Rested() {
 	c.missed = nil
 	clear(c.uses)
-	if c.uses = c.uses[:0]; cap(c.uses) > maxSpareOps {
+	c.uses = c.uses[:0]
+	if cap(c.uses) > maxSpareOps {
 		c.uses = nil
 	}
 }

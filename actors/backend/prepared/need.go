@@ -46,7 +46,8 @@ func (n *Names) Released(backend uint64) {
 		n.holding.ended, n.holding = n.store.Clock.Add(1), nil
 		n.preferring = preferringHoldings
 	}
-	if n.preferred = 0; n.preferring > 0 {
+	n.preferred = 0
+	if n.preferring > 0 {
 		n.preferring, n.preferred = n.preferring-1, backend
 	}
 }
@@ -122,7 +123,8 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 		return out, nil, Changed
 	}
 	out, e := c.parse(out, o, stale, limit, op{})
-	if c.missed = e; o.shape.state == lost { // nothing was resolved that the client could know of
+	c.missed = e
+	if o.shape.state == lost { // nothing was resolved that the client could know of
 		o.shape = e.shape
 	}
 	return AppendFlush(c.describe(out, e.name, e.shape)), nil, Wait

@@ -37,7 +37,8 @@ func (c *Cache) MayUndo() {
 // checkReading accounts for the Syncs since the last statement: outside of a block each ends a transaction.
 func (c *Cache) checkReading() {
 	if c.reading.Change != 0 && c.batch != c.Tracker.Batch() {
-		if c.batch = c.Tracker.Batch(); !c.Tracker.InBlock() {
+		c.batch = c.Tracker.Batch()
+		if !c.Tracker.InBlock() {
 			c.Reinterprets()
 		}
 	}

@@ -83,7 +83,8 @@ func (n *Names) define(text []byte, facts sqltext.Facts) {
 // prior is the unnamed statement, to go back to. Its memory is the op's until that is answered.
 func (n *Names) prior() unnamed {
 	p := n.unnamed
-	if p.loose = n.pending > 0; p.loose {
+	p.loose = n.pending > 0
+	if p.loose {
 		n.text = n.store.spareText()
 	} else {
 		n.text, n.before = n.before, n.text
@@ -183,7 +184,8 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 	c.sent(session.InjectedParse, op{names: n, unnamed: true, carried: true})
 	out = appendParse(out, "", n.text)
 	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
-	if n.checking = n.described && (n.columns != noColumns || !n.facts.Is(sqltext.Plain)) && !n.facts.Is(sqltext.Borrows); !n.checking {
+	n.checking = n.described && (n.columns != noColumns || !n.facts.Is(sqltext.Plain)) && !n.facts.Is(sqltext.Borrows)
+	if !n.checking {
 		return out, Ready
 	}
 	n.carried = shape{}

@@ -1,0 +1,92 @@
+package fencepost_test
+
+import (
+	"fmt"
+	"go/ast"
+	"regexp"
+	"slices"
+)
+
+var (
+	dataPath = regexp.MustCompile(`^(actors/(frontend|backend)|internal/request)(/|$)`)
+	// handlesRequests matches the packages that are given a client's messages, besides package request.
+	handlesRequests = regexp.MustCompile(`^(actors/frontend|internal/(replay|queries|tracing))(/|$)`)
+)
+
+// checkHeaders keeps side effects out of the headers of if and switch statements in the data path, where a reader would overlook them.
+func checkHeaders(s source) (problems []string) {
+	if s.isTest() || !dataPath.MatchString(s.dir()) {
+		return nil
+	}
+	ast.Inspect(s.ast, func(n ast.Node) bool {
+		var header ast.Stmt
+		switch n := n.(type) {
+		case *ast.IfStmt:
+			header = n.Init
+		case *ast.SwitchStmt:
+			header = n.Init
+		}
+		if assignsField(header) {
+			problems = append(problems, fmt.Sprintf("%s: the header assigns to a field; make that a statement of its own", s.at(header)))
+		}
+		return true
+	})
+	return problems
+}
+
+func assignsField(statement ast.Stmt) bool {
+	isNoVariable := func(e ast.Expr) bool {
+		_, isVariable := e.(*ast.Ident)
+		return !isVariable
+	}
+	switch statement := statement.(type) {
+	case *ast.AssignStmt:
+		return slices.ContainsFunc(statement.Lhs, isNoVariable)
+	case *ast.IncDecStmt:
+		return isNoVariable(statement.X)
+	}
+	return false
+}
+
+// checkBackendFields keeps the fields of a Backend private, so that what belongs to one client cannot be noted there.
+func checkBackendFields(s source) (problems []string) {
+	if s.dir() != "actors/backend" {
+		return nil
+	}
+	ast.Inspect(s.ast, func(n ast.Node) bool {
+		spec, ok := n.(*ast.TypeSpec)
+		if !ok || spec.Name.Name != "Backend" && spec.Name.Name != "serverSession" {
+			return true
+		}
+		for _, field := range spec.Type.(*ast.StructType).Fields.List {
+			embedsExported := len(field.Names) == 0 && ast.IsExported(typeName(field.Type))
+			if embedsExported || slices.ContainsFunc(field.Names, (*ast.Ident).IsExported) {
+				problems = append(problems, fmt.Sprintf("%s: a field of Backend is exported", s.at(field)))
+			}
+		}
+		return true
+	})
+	return problems
+}
+
+// checkOneReader finds code outside package request that takes the body of a message apart at its zero bytes, or decodes it.
+func checkOneReader(s source) (problems []string) {
+	if s.isTest() || !handlesRequests.MatchString(s.dir()) {
+		return nil
+	}
+	isBody := func(e ast.Expr) bool {
+		name, _ := e.(*ast.Ident)
+		return selects(e, "Body") || name != nil && name.Name == "body"
+	}
+	ast.Inspect(s.ast, func(n ast.Node) bool {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || len(call.Args) == 0 || !isBody(call.Args[0]) {
+			return true
+		}
+		if selects(call.Fun, "Cut") || selects(call.Fun, "IndexByte") || selects(call.Fun, "Decode") {
+			problems = append(problems, fmt.Sprintf("%s: only package request takes a client's messages apart", s.at(call)))
+		}
+		return true
+	})
+	return problems
+}

@@ -1,0 +1,88 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// longSelect returns a statement of about the given size whose result is n.
+func longSelect(n, size int) string {
+	return fmt.Sprintf("SELECT /*%s*/ %d", strings.Repeat("x", size), n)
+}
+
+// A long Parse is not buffered. What is kept of its text stays within max_prepared_bytes, so the memory does not grow with the clients.
+func TestLongParsesStreamThrough(t *testing.T) {
+	t.Parallel()
+	const clients, size = 24, 12 * mib
+	l := newLab(t, "")
+	all := make([]*raw, clients)
+	for i := range all {
+		all[i] = mustLogin(t, l.transaction())
+	}
+	sql := longSelect(7, size)
+	l.each(clients, func(i int) error {
+		var got string
+		var err error
+		if i%2 == 0 {
+			got, err = all[i].exchange(1, script(run(sql), sync_)...)
+		} else if got, err = all[i].exchange(1, parse("", sql), sync_); got == "1 Z[I]" { // as lib/pq does it
+			got, err = all[i].exchange(1, bind("", ""), execute("", 0), sync_)
+			got = "1 " + got
+		}
+		check(t, fmt.Sprint("client ", i), got, err, "1 2 D[7] C[SELECT 1] Z[I]")
+		return nil
+	})
+	peak := l.pooler.status(t).VmHWM
+	t.Logf("at most %d MiB were resident, and %d MiB are kept", peak/mib, l.measured("prepared_bytes")/mib)
+	if peak >= 128*mib && !raceDetector {
+		t.Errorf("%d MiB were resident", peak/mib)
+	}
+	for _, c := range all {
+		c.close()
+	}
+	await(t, "all bytes are given back", func() bool { return l.measured("prepared_bytes") == 0 })
+}
+
+func TestLongParsesKeepTheirMeaning(t *testing.T) {
+	t.Parallel()
+	const size = mib
+	l := newLab(t, "", "default_pool_size = 1", fmt.Sprint("max_prepared_bytes = ", 10*size))
+	c, other := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	const rowOf = "2 D[%d] C[SELECT 1] Z[I]"
+	result := func(n int) string { return fmt.Sprintf(rowOf, n) }
+
+	// The unnamed statement is kept while there is room, and follows its client.
+	c.says(t, "1 "+result(1), script(run(longSelect(1, size)), sync_)...)
+	other.asks(t, "SELECT 0", "0")
+	c.says(t, result(1), script(runNamed(""), sync_)...)
+	c.asks(t, "SELECT 0", "0")
+
+	// Clients share a named statement, which counts once.
+	c.says(t, "1 "+result(2), script(parse("a", longSelect(2, size)), runNamed("a"), sync_)...)
+	other.says(t, "1 Z[I]", parse("b", longSelect(2, size)), sync_)
+	if kept := l.measured("prepared_bytes"); kept < size || kept > size+size/2 {
+		t.Errorf("%d bytes are kept", kept)
+	}
+	other.says(t, result(2), script(runNamed("b"), sync_)...)
+	c.says(t, "E[42P05] Z[I]", parse("a", longSelect(3, size)), sync_)
+	c.says(t, result(2), script(runNamed("a"), sync_)...)
+
+	// A statement that is refused, fails or is skipped does not exist afterwards.
+	c.says(t, "E[54000] Z[I]", script(parse("c", longSelect(4, 10*size)), runNamed("c"), sync_)...)
+	c.says(t, "E[42601] Z[I]", parse("c", longSelect(5, size)+" +"), sync_)
+	c.says(t, "1 2 E[22012] Z[I]", script(divide, parse("c", longSelect(6, size)), sync_)...)
+	c.says(t, "E[26000] Z[I]", script(runNamed("c"), sync_)...)
+
+	// Without room for its text, the unnamed statement keeps its connection until it is bound.
+	c.says(t, "1 Z[I]", parse("", longSelect(7, 2*size)), sync_)
+	must(t, other.send(query("SELECT 0")))
+	l.waiting(1)
+	c.says(t, result(7), script(runNamed(""), sync_)...)
+	_, err := other.answers(1)
+	must(t, err)
+
+	c.close()
+	other.close()
+	await(t, "all bytes are given back", func() bool { return l.measured("prepared_bytes") == 0 })
+}
