@@ -7,7 +7,7 @@
 //	generate.go  a seed's script
 //	standby.go   scripts and subjects for reads = "fresh"
 //	rig.go       the server, Fencepost, and the two databases (database.go), which serve many scripts
-//	client.go    a client on the wire; ledger.go: what it has prepared, and what may have changed since
+//	session.go   a client on top of soak/raw; ledger.go: what it has prepared, and what may have changed since
 //	through.go   the run through Fencepost, which is recorded
 //	direct.go    the run on connections of their own, which is held against the record; reading.go: the allowance
 //	compare.go   the search for a direct run that equals the record; accepted.go: what may differ

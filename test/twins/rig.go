@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"time"
 
@@ -85,20 +84,14 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 	return r.restart(ctx)
 }
 
-// socket is the server's, which costs less than TCP.
-func (r *Rig) socket() string {
-	server := r.cluster.Primary()
-	return filepath.Join(server.SocketDir, fmt.Sprint(".s.PGSQL.", server.Port))
-}
-
 func poolName(size int) string { return fmt.Sprint("pool", size) }
 
 func (r *Rig) furnish(ctx context.Context, name string) (_ *database, err error) {
 	defer try.Catch(&err)
 	server := r.cluster.Primary()
 	try.To(server.ExecIn(ctx, name, append([]string{"ALTER DATABASE " + name + " OWNER TO " + user}, furniture...)...))
-	outside := try.Get(login(r.socket(), name, nil, time.Minute))
-	return &database{addr: r.socket(), name: name, outside: outside, spare: map[int][]*client{}}, nil
+	outside := try.Get(login(server.Addr(), name, nil, time.Minute))
+	return &database{addr: server.Addr(), name: name, outside: outside, spare: map[int][]*client{}}, nil
 }
 
 // restart gives the rig a Fencepost that has seen no script.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -155,9 +154,10 @@ func (r *recorder) send(ctx context.Context, c *client, step Step) (err error) {
 	case terminates:
 		err = c.write(step.Messages, &pgproto3.Terminate{})
 	case resets:
-		err = c.conn.(*net.TCPConn).SetLinger(0)
+		c.conn.Reset()
 	}
-	return errors.Join(err, c.conn.Close())
+	c.conn.Close()
+	return err
 }
 
 // transcript is what is compared of a step. The server reports settings before ReadyForQuery, older ones earlier.

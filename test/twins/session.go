@@ -1,28 +1,27 @@
 package twins
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/soak/raw"
 )
 
-// client is one connection, to the server or to Fencepost.
+// client is one session, with the server or with Fencepost. raw.Conn carries its messages. This type adds what the twins
+// need beyond a raw.Reply: it assigns every reply to the message that caused it, and keeps all fields that are compared.
 type client struct {
 	ledger
-	conn     net.Conn
-	wire     *pgproto3.Frontend
-	patience time.Duration     // for the answers to one write
-	params   map[string]string // as ParameterStatus has reported them
-	skipping bool              // after an error the server answers nothing before a Sync
+	conn     *raw.Conn
+	patience time.Duration // for the answers to one write
+	deadline time.Time     // for the answers to the last write
+	skipping bool          // after an error the server answers nothing before a Sync
 }
 
 // answer is what the server said to one message.
@@ -35,39 +34,25 @@ type answer struct {
 	columns string   // of RowDescription, what PostgreSQL holds constant for a prepared statement
 }
 
-// login connects as the user app, to host:port or to the path of a socket.
+// login connects to host:port as the user app.
 func login(addr, database string, startup map[string]string, patience time.Duration) (*client, error) {
-	network := "tcp"
-	if filepath.IsAbs(addr) {
-		network = "unix"
-	}
-	conn, err := net.DialTimeout(network, addr, patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	conn, err := raw.Open(ctx, raw.Login{Addr: addr, User: user, Database: database, Params: startup}, new(raw.Meter))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("login to %s: %w", database, err)
 	}
-	c := &client{ledger: newLedger(), conn: conn, wire: pgproto3.NewFrontend(conn, conn), patience: patience, params: map[string]string{}}
-	params := map[string]string{"user": user, "database": database}
-	maps.Copy(params, startup)
-	c.wire.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: params})
-	if err := c.write(nil); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	if a, err := c.readOne(Message{Kind: syncs}); err != nil || !a.ok {
-		conn.Close()
-		return nil, errors.Join(fmt.Errorf("login to %s: %q", database, a.lines), err)
-	}
-	return c, nil
+	return &client{ledger: newLedger(), conn: conn, patience: patience}, nil
 }
 
-// write sends messages, and more behind them, in one piece.
+// write sends messages, and more after them, in one piece.
 func (c *client) write(messages []Message, more ...pgproto3.FrontendMessage) error {
+	var all []pgproto3.FrontendMessage
 	for _, m := range messages {
-		c.wire.Send(m.encoded())
+		all = append(all, m.encoded())
 	}
-	for _, m := range more {
-		c.wire.Send(m)
-	}
-	return errors.Join(c.conn.SetDeadline(time.Now().Add(c.patience)), c.wire.Flush())
+	c.deadline = time.Now().Add(c.patience)
+	return c.conn.Send(c.deadline, append(all, more...)...)
 }
 
 func (m Message) encoded() pgproto3.FrontendMessage {
@@ -144,11 +129,11 @@ func (c *client) readOne(m Message) (a answer, err error) {
 	}
 	c.skipping, a.ok = false, true
 	for {
-		reply, err := c.wire.Receive()
+		reply, err := c.conn.Receive(c.deadline)
 		if err != nil {
 			return a, err
 		}
-		if last := c.take(reply, &a); a.status != 0 || last && !m.endsBatch() {
+		if last := a.take(reply); a.status != 0 || last && !m.endsBatch() {
 			c.skipping = !a.ok && a.status == 0
 			return a, nil
 		}
@@ -156,12 +141,10 @@ func (c *client) readOne(m Message) (a answer, err error) {
 }
 
 // take adds a reply to an answer, and reports whether it is of a kind that ends the answer to an extended message.
-func (c *client) take(reply pgproto3.BackendMessage, a *answer) (last bool) {
+func (a *answer) take(reply pgproto3.BackendMessage) (last bool) {
 	say := func(format string, args ...any) { a.lines = append(a.lines, fmt.Sprintf(format, args...)) }
 	switch r := reply.(type) {
-	case *pgproto3.AuthenticationOk, *pgproto3.BackendKeyData:
-	case *pgproto3.ParameterStatus:
-		c.params[r.Name] = r.Value
+	case *pgproto3.ParameterStatus: // raw.Conn keeps the values, which are compared at the end of a step
 	case *pgproto3.NoticeResponse:
 		say("%s %s %s", r.Severity, r.Code, r.Message)
 	case *pgproto3.DataRow:
@@ -206,16 +189,29 @@ func row(values [][]byte) string {
 
 // reported is what the client has been told of its settings.
 func (c *client) reported() (lines []string) {
-	for _, name := range slices.Sorted(maps.Keys(c.params)) {
-		lines = append(lines, "reported "+name+" = "+c.params[name])
+	for _, name := range slices.Sorted(maps.Keys(c.conn.Params)) {
+		lines = append(lines, "reported "+name+" = "+c.conn.Params[name])
 	}
 	return lines
 }
 
-// awaitClose drops what still comes, until the other side closes.
+// awaitClose waits until the other side closes the connection. The caller has read all answers, so any message is an error.
 func (c *client) awaitClose() error {
-	if _, err := io.Copy(io.Discard, c.conn); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+	reply, err := c.conn.Collect(c.deadline, 1, nil)
+	if reply.String() != "" {
+		return fmt.Errorf("wait for the close: got %s", reply)
+	}
+	if !isClosed(err) {
 		return fmt.Errorf("wait for the close: %w", err)
 	}
 	return nil
+}
+
+// isClosed reports whether a read has failed because the other side closed the connection.
+func isClosed(err error) bool {
+	if err == nil {
+		return false
+	}
+	code, _ := raw.Describe(err)
+	return code == raw.CodeLost
 }
