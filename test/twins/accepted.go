@@ -1,24 +1,75 @@
 package twins
 
-// accepted is all that may differ between the twins, each by words of the list in docs/drivers.md, and how it is allowed.
-var accepted = []struct{ listed, how string }{
-	{"may also behave as if it had prepared after it", "a reading, which the direct run has to bear out"},
-	{"need not make a statement see objects", "a reading of an earlier moment is made under the settings of the Bind"},
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// listed names a documented difference by words from the list in docs/drivers.md.
+type listed string
+
+// The differences that a Tally counts.
+const (
+	emptyForNull          listed = "may read as `''` instead of NULL"
+	respelledList         listed = "reads as `a, b`"
+	serverValueAfterReset listed = "Inside of a function, `RESET`"
+	lostNumbers           listed = "they can fail with 55000"
+	missedCode            listed = "for one `catalog_interval`"
+	missedCommit          listed = "may miss commits made since it began"
+	unloggedTable         listed = "cannot read unlogged tables"
+	processNumber         listed = "`pg_backend_pid()` can change between transactions"
+	sharedStatements      listed = "`pg_prepared_statements`"
+	cancelledAtClose      listed = "closes its socket without Terminate"
+	answersAfterTerminate listed = "sends Terminate and waits"
+)
+
+// accepted is all that may differ between the twins, and what exactly is accepted. The scripts bring about each of them.
+var accepted = []struct {
+	listed listed
+	how    string
+}{
+	// reading.go
+	{"may also behave as if it had prepared after it", "the direct run prepares the statement later, and has to give the same answers"},
+	{"need not make a statement see objects", "a statement that is prepared earlier than its Bind gets the settings of the Bind"},
 	{"Literals follow the present settings", "the same"},
-	{"In a failed block", "the reading of that moment is the error of a Parse"},
+	{"In a failed transaction", "the answer is the error that a Parse gets at that moment"},
 	{"without its ParameterDescription", "the same"},
-	{"may read as `''` instead of NULL", "scripts read such a setting by tenant"},
-	{"reads as `a, b`", "startups spell their lists so"},
-	{"Inside of a function `RESET`", "no script does it"},
-	{"Later they fail with 55000", "scripts read a number in the statement that draws it, or one that nobody has drawn"},
-	{"for one `catalog_interval`", "DDL of code that touches the session passes Fencepost"},
-	{"may miss commits made since it began", "the standby catches up before a client goes on with its block behind the steps of others"},
-	{"cannot read unlogged tables", "scripts with such blocks have no such objects"},
-	{"The process number", "BackendKeyData is not compared, and no script asks for pg_backend_pid()"},
-	{"`pg_prepared_statements`", "no script reads it"},
-	{"closes its socket without Terminate", "only Terminate follows a client's last messages"},
-	{"behind a Terminate", "answers to last messages are compared only if a Sync or Query ends them"},
+
+	// answers.go
+	{emptyForNull, "an empty value where the direct session has NULL"},
+	{respelledList, "that spelling of search_path, after a reset in the same transaction or the same write"},
+	{serverValueAfterReset, "the server's value for that of the startup packet, in the transaction that called the function"},
+	{missedCode, "a client has lost what a function set in an earlier transaction, after DDL that Fencepost has not seen"},
+	{processNumber, "a number that is constant within a transaction, and that no other open transaction has"},
+	{sharedStatements, "only texts that a client of the script has parsed, and Fencepost's own"},
+
+	// events.go, numbers.go
+	{lostNumbers, "the direct session runs DISCARD SEQUENCES between two transactions, if the server connection may have changed hands"},
+	{missedCommit, "the direct run makes the commit after the read"},
+	{unloggedTable, "the direct run fails with the standby's error, unless it is the first statement of the transaction"},
+	{cancelledAtClose, "the direct run leaves out the last messages; it must do so if the server was still running them"},
+
+	// direct.go
+	{answersAfterTerminate, "the answers that a server gives to the same messages and a Flush, or the first of them"},
 }
 
-// tenant reads a setting that no extension declares.
-const tenant = `nullif(current_setting('app.tenant', true), '')`
+// Tally counts how often a run has accepted each documented difference.
+type Tally map[listed]int
+
+// Add adds the counts of another run.
+func (t Tally) Add(other Tally) {
+	for kind, n := range other {
+		t[kind] += n
+	}
+}
+
+// String has one line for each difference that has occurred.
+func (t Tally) String() string {
+	var b strings.Builder
+	for _, kind := range slices.Sorted(maps.Keys(t)) {
+		fmt.Fprintf(&b, "%7d  %s\n", t[kind], kind)
+	}
+	return b.String()
+}

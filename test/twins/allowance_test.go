@@ -125,7 +125,7 @@ func TestAcceptedDifferencesAreListed(t *testing.T) {
 	list, _, _ = strings.Cut(list, "\n## ")
 	list = strings.Join(strings.Fields(list), " ")
 	for _, a := range accepted {
-		if !strings.Contains(list, a.listed) {
+		if !strings.Contains(list, string(a.listed)) {
 			t.Errorf("docs/drivers.md does not list %q, which the twins accept: %s", a.listed, a.how)
 		}
 	}

@@ -67,6 +67,7 @@ var policies = subject{
 	settings: []setting{tenancy, tenancy, role},
 }
 
+// sequences reads a number only in the statement that calls nextval(). The subject lastNumbers reads it later.
 var sequences = subject{
 	code: true,
 	setup: []string{

@@ -70,6 +70,7 @@ type Outcome struct {
 	Steps      int         // that were run
 	Readings   int         // messages that were answered as if their statement had been prepared later
 	Replays    int         // direct runs
+	Accepted   Tally       // the other documented differences
 }
 
 // Compare runs a script on both twins. An error is one of the rig, not of Fencepost.
@@ -81,34 +82,59 @@ func (r *Rig) Compare(ctx context.Context, s Script) (Outcome, error) {
 	return r.explain(rec)
 }
 
-// explain looks for readings with which the direct run equals the record. It keeps each that brings the run closer, so it
-// may miss some that only help together; it cannot excuse anything that PostgreSQL has not done.
+// explain looks for an explanation with which the direct run equals the record. It keeps each change that brings the run
+// closer, so it may miss some that only help together; it cannot excuse anything that PostgreSQL has not done.
 func (r *Rig) explain(rec *record) (o Outcome, err error) {
 	defer try.Catch(&err)
-	readings := map[place]reading{}
+	how := explanation{readings: map[place]reading{}, reversed: map[event]bool{}}
 	o = Outcome{Steps: len(rec.Steps), Replays: 1}
-	differs, doubts, err := r.replay(rec, readings)
-	try.To(err)
+	best := try.Get(r.replay(rec, how))
 search:
-	for differs != nil {
-		for _, trial := range trials(rec, readings, differs, doubts) {
+	for best.differs != nil {
+		for _, trial := range alternatives(rec, how, best) {
 			o.Replays++
-			d, more, err := r.replay(rec, trial)
+			found, err := r.replay(rec, trial)
 			if errors.Is(err, errNoReading) {
 				continue
 			}
 			try.To(err)
-			if d.closer(differs) {
-				readings, differs, doubts = trial, d, more
+			if found.differs.closer(best.differs) {
+				how, best = trial, found
 				continue search
 			}
 		}
-		differs.Script = rec.Script
-		differs.Script.Steps = rec.Steps[:min(differs.at.step+1, len(rec.Steps))]
+		best.differs.Script = rec.Script
+		best.differs.Script.Steps = rec.Steps[:min(best.differs.at.step+1, len(rec.Steps))]
 		break
 	}
-	o.Difference, o.Readings = differs, len(readings)
+	o.Difference, o.Readings, o.Accepted = best.differs, len(how.readings), best.accepted
 	return o, nil
+}
+
+// alternatives are the explanations that are tried after one has led to a difference.
+func alternatives(rec *record, how explanation, found findings) (all []explanation) {
+	reverse := func(events ...event) {
+		reversed := maps.Clone(how.reversed)
+		for _, e := range events {
+			reversed[e] = !reversed[e]
+		}
+		all = append(all, explanation{readings: how.readings, reversed: reversed})
+	}
+	for _, e := range slices.Backward(found.events) {
+		reverse(e)
+	}
+	for _, readings := range trials(rec, how.readings, found.differs, found.doubts) {
+		all = append(all, explanation{readings: readings, reversed: how.reversed})
+	}
+	// An event may have happened at another step than the record suggests. Moving it takes two changes at once.
+	for i, first := range found.events {
+		for _, second := range found.events[i+1:] {
+			if first.kind == second.kind && rec.Steps[first.step].Client == rec.Steps[second.step].Client {
+				reverse(first, second)
+			}
+		}
+	}
+	return all
 }
 
 // trials are the readings with one more, or one other, that may end a difference; the likeliest come first.

@@ -10,13 +10,17 @@ import (
 // Generate returns the script of a seed.
 func Generate(seed uint64) Script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), subjects: subjects}
-	return g.generate()
+	if g.oneIn(6) {
+		g.subjects = []*subject{pick(g, differingSubjects)}
+	}
+	return g.generate(seed)
 }
 
-func (g *generator) generate() Script {
+func (g *generator) generate(seed uint64) Script {
 	// A script in which settings change all the time has few statements that two clients share.
 	g.calm = g.oneIn(2)
-	g.script = Script{Pool: pick(g, []int{1, 2, 2, 3, maxPool}), Fresh: g.oneIn(20)}
+	g.script = Script{Pool: pick(g, []int{1, 2, 2, 3, maxPool}), Fresh: g.oneIn(20), Enabled: enabledFor(seed)}
+	g.moves, g.logins = slices.Clone(usualMoves), usualLogins
 	chosen := []*subject{pick(g, g.subjects), pick(g, g.subjects)}
 	for _, s := range slices.Compact(chosen[:pick(g, []int{1, 1, 1, 2})]) {
 		g.script.Setup = append(g.script.Setup, s.setup...)
@@ -24,19 +28,35 @@ func (g *generator) generate() Script {
 		g.changes = append(g.changes, s.changes...)
 		g.settings = append(g.settings, s.settings...)
 		g.reads = append(g.reads, s.statements...)
-		favourite := pick(g, s.statements)
-		g.statements = append(g.statements, favourite, favourite, pick(g, s.statements))
+		g.adopt(s)
 	}
 	// Statements that the connections of the pool have from before any change.
 	for range g.IntN(2*g.script.Pool) + 1 {
 		g.run(g.next())
 	}
-	for n := 16 + g.IntN(20); len(g.script.Steps) < n; {
+	for n := 15 + g.IntN(20); len(g.script.Steps) < n; {
 		if g.move(); g.rereads && g.oneIn(4) {
 			g.reread()
 		}
 	}
 	return g.script
+}
+
+// adopt chooses the statements that the script takes from a subject, and gives the subject what it needs.
+func (g *generator) adopt(s *subject) {
+	favourite := pick(g, s.statements)
+	g.statements = append(g.statements, favourite, favourite, pick(g, s.statements))
+	g.moves = append(g.moves, s.moves...)
+	if s.logins != nil {
+		g.logins = s.logins
+	}
+	if s.needsNewSessions {
+		g.script.Fresh = true
+		g.script.NewServerConnections = true
+	}
+	if s.code && !s.hidesDDL {
+		g.showsAllDDL = true
+	}
 }
 
 // generator guesses what has become of each client, so that most steps make sense. Where it is wrong the server says so,
@@ -50,6 +70,10 @@ type generator struct {
 	present    []*guess
 	rows       int
 	calm       bool // settings change rarely
+
+	moves       []move
+	logins      []int // the indexes of startups that new clients choose from
+	showsAllDDL bool  // all DDL goes through Fencepost, in a text that shows it
 
 	subjects   []*subject
 	beginnings []string    // of blocks, beside the usual ones
@@ -72,14 +96,17 @@ func pick[T any](g *generator, from []T) T { return from[g.IntN(len(from))] }
 
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
-// moves are what a client may do next, and how often.
-var moves = []struct {
+// A move is something that a client may do next. Its weight says how often it is chosen.
+type move struct {
 	weight int
 	do     func(*generator, *guess)
-}{
-	{30, (*generator).run}, {8, (*generator).prepare}, {5, (*generator).pipeline}, {3, (*generator).fetch},
+}
+
+// usualMoves are part of every script.
+var usualMoves = []move{
+	{26, (*generator).run}, {8, (*generator).prepare}, {5, (*generator).pipeline}, {3, (*generator).fetch},
 	{4, (*generator).ask}, {3, (*generator).forget}, {10, (*generator).set}, {7, (*generator).block},
-	{12, (*generator).migrate}, {5, (*generator).leave},
+	{12, (*generator).migrate}, {5, (*generator).leave}, {6, (*generator).parsesFirst}, {2, (*generator).repeatUnnamed},
 }
 
 func (g *generator) move() {
@@ -89,11 +116,11 @@ func (g *generator) move() {
 		return
 	}
 	total := 0
-	for _, m := range moves {
+	for _, m := range g.moves {
 		total += m.weight
 	}
 	n := g.IntN(total)
-	for _, m := range moves {
+	for _, m := range g.moves {
 		if n -= m.weight; n < 0 {
 			m.do(g, c)
 			return
@@ -114,10 +141,15 @@ func (g *generator) next() *guess {
 	if len(g.present) >= 2 && (len(g.present) >= 4 || !g.oneIn(8)) {
 		return pick(g, g.present)
 	}
+	return g.newClient()
+}
+
+// newClient adds a client, which logs in at its first step.
+func (g *generator) newClient() *guess {
 	c := &guess{client: len(g.script.Logins), prepared: map[string]statement{}}
-	startup := g.IntN(len(startups))
+	startup := pick(g, g.logins)
 	if g.calm && !g.oneIn(6) {
-		startup = 0
+		startup = g.logins[0]
 	}
 	g.script.Logins = append(g.script.Logins, startup)
 	g.present = append(g.present, c)
@@ -184,11 +216,15 @@ func (g *generator) values(c *guess, s statement) (values []string) {
 }
 
 // parse prepares a statement under a name, which it mostly frees first if it is taken.
-func (g *generator) parse(c *guess, name string) (messages []Message) {
+func (g *generator) parse(c *guess, name string) []Message {
+	return g.parseStatement(c, name, g.statement())
+}
+
+// parseStatement is parse for a given statement.
+func (g *generator) parseStatement(c *guess, name string, s statement) (messages []Message) {
 	if _, taken := c.prepared[name]; taken && name != "" && !g.oneIn(8) {
 		messages = append(messages, Message{Kind: closeStatement, Name: name})
 	}
-	s := g.statement()
 	c.prepared[name] = s
 	m := Message{Kind: parse, Name: name, SQL: s.sql, Effect: s.effect}
 	if len(s.values) > 0 && g.oneIn(8) {
@@ -268,8 +304,10 @@ func (g *generator) fetch(c *guess) {
 }
 
 // literal is a statement as a Query.
-func (g *generator) literal(c *guess) Message {
-	s := g.statement()
+func (g *generator) literal(c *guess) Message { return g.asQuery(c, g.statement()) }
+
+// asQuery is literal for a given statement.
+func (g *generator) asQuery(c *guess, s statement) Message {
 	for i, v := range g.values(c, s) {
 		s.sql = strings.ReplaceAll(s.sql, fmt.Sprint("$", i+1), "'"+v+"'")
 	}
@@ -359,6 +397,9 @@ func (g *generator) begin(c *guess) {
 
 // migrate runs DDL: through Fencepost or past it, as it is, inside of DO or inside of a function.
 func (g *generator) migrate(c *guess) {
+	if len(g.changes) == 0 {
+		return
+	}
 	holders := g.inBlocks()
 	if len(holders) > 1 || len(holders) == 1 && holders[0] != c {
 		g.block(pick(g, holders))
@@ -369,11 +410,11 @@ func (g *generator) migrate(c *guess) {
 	case 0:
 		texts = []string{"DO $do$BEGIN EXECUTE $x$" + strings.Join(texts, "$x$; EXECUTE $x$") + "$x$; END$do$"}
 	case 1:
-		if !g.script.Code {
+		if !g.showsAllDDL {
 			texts = []string{"SELECT public.migrate($x$" + strings.Join(texts, "$x$), public.migrate($x$") + "$x$)"}
 		}
 	}
-	if !c.inBlock && g.oneIn(2) && !g.script.Code {
+	if !c.inBlock && g.oneIn(2) && !g.showsAllDDL {
 		g.script.Steps = append(g.script.Steps, Step{Client: outside, Messages: []Message{{Kind: query, SQL: strings.Join(texts, "; "), Effect: alters}}})
 	} else {
 		c.altered = c.inBlock
@@ -404,11 +445,32 @@ func (g *generator) leave(c *guess) {
 		g.send(c, append(g.use(c), Message{Kind: flush})...)
 	case 4:
 		g.send(c, append(g.parse(c, g.name()), Message{Kind: flush})...)
+	case 5:
+		if g.oneIn(3) {
+			g.interrupt(c)
+			return
+		}
 	}
 	ways := []Leaving{terminates, awaitsTheClose}
-	if last == nil {
+	// A cancel can stop a statement between two calls of nextval(), which no direct run can repeat. Only subjects with code
+	// have sequences.
+	if last == nil || !g.script.Code {
 		ways = append(ways, closes, resets)
 	}
 	step := g.send(c, last...)
 	step.Leave, step.Crowded = pick(g, ways), last != nil && g.oneIn(2)
+}
+
+// longSleep tells its client that it runs, and then takes longer than any test waits.
+const longSleep = `DO $$BEGIN RAISE NOTICE 'asleep'; PERFORM pg_sleep(600); END$$`
+
+// interrupt closes a client's socket while its Query runs. Fencepost has to cancel the Query, so nothing of it may be stored.
+func (g *generator) interrupt(c *guess) {
+	last := Message{Kind: query, SQL: longSleep}
+	if !g.script.Code { // a rollback would not undo nextval()
+		last = g.literal(c)
+		last.SQL += "; " + longSleep
+	}
+	last.Effect |= calls
+	g.send(c, last).Leave = interrupts
 }

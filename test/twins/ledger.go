@@ -3,6 +3,7 @@ package twins
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // ledger is what a session has, as far as its messages and their answers show.
@@ -12,6 +13,11 @@ type ledger struct {
 	midBatch   bool   // messages have followed it
 	pending    Effect // of all that the present transaction has begun to run
 	touched    Effect // of the transactions that the present step has been part of
+
+	portals     map[string]string // the text of each portal's statement
+	transaction []string          // the texts that the present transaction has begun to run
+	// usedTransaction is set when the client has had an answer to something else than the BEGIN of its transaction.
+	usedTransaction bool
 }
 
 // prepared is a statement of a session.
@@ -21,7 +27,32 @@ type prepared struct {
 	first   answer // to a Describe right behind the Parse; only direct runs ask
 }
 
-func newLedger() ledger { return ledger{statements: map[string]*prepared{}, status: 'I'} }
+func newLedger() ledger {
+	return ledger{statements: map[string]*prepared{}, portals: map[string]string{}, status: 'I'}
+}
+
+// textOf returns the text that a Query or an Execute runs, or that a Bind binds. For other messages it returns "".
+func (l *ledger) textOf(m Message) string {
+	switch {
+	case m.Kind == query:
+		return m.SQL
+	case m.Kind == execute:
+		return l.portals[m.Portal]
+	case m.Kind == bind && l.statements[m.Name] != nil:
+		return l.statements[m.Name].SQL
+	}
+	return ""
+}
+
+// inReadOnlyTransaction reports whether the session is in a transaction that Fencepost may have sent to a standby.
+func (l *ledger) inReadOnlyTransaction() bool {
+	return l.status == 'T' && slices.ContainsFunc(l.transaction, beginsOnStandby)
+}
+
+// beginsOnStandby reports whether a text of the generator begins a transaction that a standby may serve.
+func beginsOnStandby(sql string) bool {
+	return strings.Contains(sql, "READ ONLY") && !strings.Contains(sql, "SERIALIZABLE")
+}
 
 // holds reports whether the session is in a transaction, and so needs its server connection and may have locks.
 func (l *ledger) holds() bool { return l.status != 'I' || l.midBatch }
@@ -34,9 +65,23 @@ func (l *ledger) effect(m Message) Effect {
 	return m.Effect
 }
 
+// usesTransaction reports whether a message runs a statement after a BEGIN, or asks for the answers to a request after it.
+func (l *ledger) usesTransaction(m Message) bool {
+	switch m.Kind {
+	case query:
+		return len(l.transaction) > 0 || strings.Contains(m.SQL, "; ")
+	case execute:
+		return len(l.transaction) > 0
+	case syncs, flush:
+		return l.status == 'T'
+	}
+	return false
+}
+
 // note enters a message of a step and its answer.
 func (l *ledger) note(step int, m Message, a answer) {
 	l.midBatch = l.midBatch || m.Kind != flush
+	l.usedTransaction = l.usedTransaction || l.usesTransaction(m)
 	if a.lines == nil { // skipped
 		return
 	}
@@ -44,6 +89,12 @@ func (l *ledger) note(step int, m Message, a answer) {
 		l.pending |= l.effect(m)
 	}
 	l.touched |= l.pending
+	switch m.Kind {
+	case bind:
+		l.portals[m.Portal] = l.textOf(m)
+	case query, execute:
+		l.transaction = append(l.transaction, l.textOf(m))
+	}
 	if m.Kind == query || m.Kind == parse && m.Name == "" {
 		delete(l.statements, "")
 	}
@@ -60,5 +111,7 @@ func (l *ledger) note(step int, m Message, a answer) {
 	}
 	if a.status == 'I' {
 		l.pending = 0
+		l.transaction = nil
+		l.usedTransaction = false
 	}
 }

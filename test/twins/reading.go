@@ -45,7 +45,7 @@ func (r *replay) suspect(at place, c *client) {
 	if s == nil || m.Kind != bind && m.Kind != describe {
 		return
 	}
-	d := doubt{place: at, moments: []int{now}, lasting: m.Kind == bind && (s.Effect&^calls != 0 || m.Portal != "" || !listens(step))}
+	d := doubt{place: at, moments: []int{now}, lasting: m.Kind == bind && (s.Effect&^calls != 0 || m.Portal != "" || step.Leave != stays)}
 	changed := c.touched&(sets|alters) != 0
 	for _, ch := range slices.Backward(r.changes) {
 		changed = changed || ch.step >= s.step && (ch.effect&alters != 0 || r.Steps[ch.step].Client == step.Client)

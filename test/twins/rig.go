@@ -22,7 +22,9 @@ type Rig struct {
 	// Patience is how long an answer may take before it counts as missing.
 	Patience time.Duration
 
-	switches        []string
+	alwaysEnabled   []string          // settings that are on in every script
+	inForce         map[string]string // what set has given the present Fencepost
+	replayPaused    bool
 	standby         bool
 	cluster         *pgcluster.Cluster
 	fencepost       *product.Fencepost
@@ -35,9 +37,9 @@ type Rig struct {
 }
 
 // Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir. With a standby
-// that has reads = "fresh". switches are settings to turn on.
+// that has reads = "fresh". switches are settings to turn on for all scripts.
 func Start(ctx context.Context, version, path, dir string, standby bool, switches ...string) (*Rig, error) {
-	r := &Rig{Patience: 20 * time.Second, standby: standby, switches: switches}
+	r := &Rig{Patience: 20 * time.Second, standby: standby, alwaysEnabled: switches}
 	if err := r.start(ctx, version, path, dir); err != nil {
 		return nil, errors.Join(err, r.Stop())
 	}
@@ -61,15 +63,16 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 	settings := product.Settings{
 		// In turns, so that a client's next transaction meets another connection; with room for few statements, so that some go.
 		"fencepost": {"auth_type": "trust", "admin_users": []string{"ops"}, "log_level": "warn", "server_round_robin": true, "max_prepared_statements": 6,
-			"lastval_wait": "1ms"},
+			"lastval_wait": shortLastvalWait},
 		"shards":    {"main": product.Section{"hosts": product.AnyRole(fmt.Sprint(r.cluster.Primary().SocketDir, ":", r.cluster.Primary().Port))}},
 		"databases": {},
 		"users":     {user: product.Section{"password": "any"}, "ops": product.Section{"password": "any"}},
 	}
-	for _, name := range r.switches {
+	for _, name := range r.alwaysEnabled {
 		settings["fencepost"][name] = true
 	}
 	if r.standby {
+		try.To(r.cluster.Primary().ExecIn(ctx, r.through.name, "GRANT EXECUTE ON FUNCTION pg_wal_replay_pause, pg_wal_replay_resume TO "+user))
 		try.To(r.cluster.CatchUp(ctx))
 		r.replayer = try.Get(login(r.cluster.Standbys()[0].Addr(), r.through.name, nil, time.Minute))
 		try.To(settings.Add(fmt.Sprintf("[fencepost]\nreads = \"fresh\"\nreads_wait = \"1s\"\n[shards.main]\nhosts = [%q, %q]",
@@ -110,6 +113,7 @@ func (r *Rig) restart(ctx context.Context) (err error) {
 		}
 	}
 	r.spoiled, r.levelled = false, 0
+	r.inForce = map[string]string{}
 	return nil
 }
 
@@ -125,10 +129,15 @@ func (r *Rig) disperse() {
 
 // level makes the connections of a pool alike, all open and without statements or settings, so that a seed gives the same
 // run alone as behind others.
-func (r *Rig) level(ctx context.Context, size int) (err error) {
+func (r *Rig) level(ctx context.Context, s Script) (err error) {
 	defer try.Catch(&err)
+	size := s.Pool
 	if r.spoiled {
 		try.To(r.restart(ctx))
+	}
+	try.To(r.enable(ctx, s.Enabled))
+	if s.NewServerConnections {
+		try.Get(r.console.Run(ctx, "RECONNECT "+poolName(size)))
 	}
 	try.To(r.crowd(size, size, "BEGIN; DEALLOCATE ALL"))
 	try.To(r.crowd(size, size, "COMMIT"))
@@ -140,6 +149,9 @@ func (r *Rig) level(ctx context.Context, size int) (err error) {
 	}
 	return r.settle(ctx, size, 0, 0)
 }
+
+// occupyingBegin takes a server connection at once. With defer_begin a plain BEGIN would not.
+const occupyingBegin = "BEGIN READ WRITE"
 
 // crowd has n clients that are in no script send a Query, one after the other.
 func (r *Rig) crowd(size, n int, sql string) error {

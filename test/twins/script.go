@@ -15,6 +15,11 @@ type Script struct {
 	Setup  []string // makes the objects, in the empty schemas own and common
 	Logins []int    // of each client, an index of startups
 	Steps  []Step
+
+	// Enabled are those of optionalSettings that Fencepost has turned on during the script.
+	Enabled []string
+	// NewServerConnections makes the pool begin with server processes that no earlier script has used.
+	NewServerConnections bool
 }
 
 // Step is one write of one client, and the wait for its answers. A client logs in at its first step.
@@ -23,6 +28,13 @@ type Step struct {
 	Messages []Message
 	Crowded  bool    // no server connection is free until the step has been sent
 	Leave    Leaving // what follows the messages in the same write
+
+	// Contested is for two Queries. The second is sent when the first is answered, within lastval_wait, and other clients
+	// ask for every server connection between the two.
+	Contested bool
+	// Unreplayed is for a commit of the client outside. The standby replays it only after the next step, if that step
+	// continues a READ ONLY transaction.
+	Unreplayed bool
 }
 
 // outside is the client that always goes straight to the server, as migrations do.
@@ -31,13 +43,15 @@ const outside = -1
 // Leaving is a way to end a session.
 type Leaving string
 
-// Only Terminate may follow messages (see accepted).
+// The ways to end a session. Each of them may follow messages.
 const (
 	stays          Leaving = ""
 	terminates     Leaving = "Terminate, close"
 	awaitsTheClose Leaving = "Terminate, wait for the close"
 	closes         Leaving = "close"
 	resets         Leaving = "reset"
+	// interrupts follows a Query that ends with longSleep. The client closes its socket when the server has begun to sleep.
+	interrupts Leaving = "close while that runs"
 )
 
 // Kind is the type of a message.
@@ -115,12 +129,18 @@ func (s Step) String() string {
 	if s.Crowded {
 		who += ", while the pool is taken"
 	}
+	if s.Contested {
+		who += ", one by one within lastval_wait"
+	}
+	if s.Unreplayed {
+		who += ", while the standby's replay is paused"
+	}
 	return who + ": " + strings.Join(parts, "; ")
 }
 
 func (s Script) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "pool of %d, search_path = %s\n", s.Pool, defaultPath)
+	fmt.Fprintf(&b, "pool of %d, search_path = %s, turned on: %v\n", s.Pool, defaultPath, s.Enabled)
 	for _, sql := range s.Setup {
 		fmt.Fprintf(&b, "    %s\n", sql)
 	}

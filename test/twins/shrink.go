@@ -53,7 +53,7 @@ func (s *shrinker) steps(ctx context.Context) (shorter bool) {
 	return shorter
 }
 
-// details leaves out messages, crowds, startup settings and server connections.
+// details leaves out messages, crowds, startup settings, Fencepost's optional settings and server connections.
 func (s *shrinker) details(ctx context.Context) (shorter bool) {
 	try := func(change func(*Script)) { shorter = s.try(ctx, change) || shorter }
 	for i := 0; i < len(s.best.Script.Steps); i++ {
@@ -71,6 +71,11 @@ func (s *shrinker) details(ctx context.Context) (shorter bool) {
 				}
 			}
 		}
+	}
+	for _, name := range s.best.Script.Enabled {
+		try(func(c *Script) {
+			c.Enabled = slices.DeleteFunc(slices.Clone(c.Enabled), func(other string) bool { return other == name })
+		})
 	}
 	if s.best.Script.Pool > 1 {
 		try(func(c *Script) { c.Pool-- })

@@ -16,8 +16,8 @@ import (
 // With a standby, Fencepost has reads = "fresh". The direct twin stays on the primary, so a read that a standby answers otherwise, or
 // too early, is a difference like any other.
 
-// GenerateReads returns the script of a seed for a rig with a standby. It may have blocks that begin READ ONLY, or else subjects that a
-// standby cannot serve: inside of such a block they would differ, as docs/reads.md says.
+// GenerateReads returns the script of a seed for a rig with a standby. It has either subjects that a standby cannot serve,
+// or transactions that begin READ ONLY. Some of the latter are about what differs in such a transaction.
 func GenerateReads(seed uint64) Script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), subjects: subjects}
 	if g.oneIn(3) {
@@ -25,9 +25,12 @@ func GenerateReads(seed uint64) Script {
 	} else {
 		g.beginnings = []string{"BEGIN READ ONLY", "BEGIN READ ONLY", "START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY",
 			"BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY"}
+		if g.oneIn(4) {
+			g.subjects = []*subject{&readOnlyTransactions}
+		}
 	}
 	g.rereads = true
-	return g.generate()
+	return g.generate(seed)
 }
 
 // reread has another client, mostly, read behind a step that may have written.
@@ -120,4 +123,24 @@ func (r *Rig) Reads(ctx context.Context) (all, onStandby int, why string, err er
 		all, onStandby, why = all+n, onStandby+served, fmt.Sprintf("%s\n    %s: %s", why, row["database"], row["why_primary"])
 	}
 	return all - r.levelled, onStandby - r.levelled, why, err
+}
+
+// pauseReplay lets the standby catch up, and then keeps further commits from it until resumeReplay.
+func (r *Rig) pauseReplay(ctx context.Context) error {
+	if err := r.catchUp(ctx); err != nil {
+		return err
+	}
+	r.replayPaused = true
+	_, err := r.replayer.command("SELECT pg_wal_replay_pause()")
+	return err
+}
+
+// resumeReplay undoes pauseReplay. It does nothing if the replay is not paused.
+func (r *Rig) resumeReplay() error {
+	if !r.replayPaused {
+		return nil
+	}
+	r.replayPaused = false
+	_, err := r.replayer.command("SELECT pg_wal_replay_resume()")
+	return err
 }

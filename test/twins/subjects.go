@@ -9,6 +9,15 @@ type subject struct {
 	statements []statement
 	changes    [][]string // each is the statements of one migration
 	settings   []setting  // those that matter most to the statements
+
+	// moves are steps that only make sense with this subject. A script has them in addition to the usual moves.
+	moves []move
+	// logins are the indexes of startups that the clients choose from. nil stands for usualLogins.
+	logins []int
+	// needsNewSessions is set if the answers depend on what DISCARD ALL leaves in a server process.
+	needsNewSessions bool
+	// hidesDDL lets the DDL of a subject with code go past Fencepost.
+	hidesDDL bool
 }
 
 // A statement has, for each parameter, the values to choose from. Clients in blocks must not wait for each other: no
@@ -43,6 +52,18 @@ func writes(sql string, values ...[]string) statement { return statement{sql, st
 
 const defaultPath = "own, common"
 
+// The indexes of startups.
+const (
+	plainLogin = iota
+	optionsLogin
+	parametersLogin
+	compactListLogin
+)
+
+// tenant reads a setting that no extension declares. It makes no difference between an empty value and NULL, so that it can
+// run in a server process that has served before. The subject undeclaredSetting tests that difference.
+const tenant = `nullif(current_setting('app.tenant', true), '')`
+
 var (
 	path     = setting{"search_path", []string{"own, common", "common, own", "common", "own", `"$user", common`}}
 	role     = setting{"role", []string{"own", "none"}}
@@ -62,10 +83,12 @@ var (
 
 	// startups are the settings with which clients log in.
 	startups = []map[string]string{
-		nil,
-		{"options": "-c search_path=common,\\ own -c work_mem=2MB"},
-		{"DateStyle": "ISO, DMY", "TimeZone": "Europe/Rome", "application_name": "twin", "options": "-c app.tenant=home"},
+		plainLogin:       nil,
+		optionsLogin:     {"options": "-c search_path=common,\\ own -c work_mem=" + loginWorkMem},
+		parametersLogin:  {"DateStyle": "ISO, DMY", "TimeZone": "Europe/Rome", "application_name": "twin", "options": "-c app.tenant=home"},
+		compactListLogin: {"options": "-c search_path=" + compactList},
 	}
+	usualLogins = []int{plainLogin, optionsLogin, parametersLogin}
 
 	// anyStatement may be run in every script.
 	anyStatement = []statement{
@@ -81,7 +104,7 @@ var (
 
 // subjects has those twice whose faults store wrong data without an error.
 var subjects = []*subject{&columnTypes, &columnTypes, &shadowing, &shadowing, &defaults, &domains, &overloads, &tenants, &views, &literals,
-	&triggers, &triggers, &policies, &sequences}
+	&triggers, &triggers, &policies, &sequences, &lastNumbers}
 
 var columnTypes = subject{
 	setup: []string{`CREATE TABLE common.t (id int, price real)`},

@@ -17,6 +17,9 @@ type record struct {
 	tables   []string
 	settings map[place][]string // the values of readBy at some of the messages, as direct runs find them
 	broken   error              // why the last step has no end; nil if it has
+
+	hasStandby  bool // Fencepost had reads = "fresh"
+	defersBegin bool // Fencepost had defer_begin
 }
 
 // recorder runs a script through Fencepost.
@@ -29,7 +32,7 @@ type recorder struct {
 
 func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	defer try.Catch(&err)
-	try.To(r.level(ctx, s.Pool))
+	try.To(r.level(ctx, s))
 	try.To(r.through.renew(s.Setup))
 	if s.Code || r.standby { // a read of a table that the catalog lacks would stay on the primary
 		try.To(r.crowd(s.Pool, 1, "ALTER SCHEMA own OWNER TO "+user)) // it changes nothing
@@ -37,12 +40,15 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	}
 	run := &recorder{Rig: r, record: record{Script: s, settings: map[place][]string{}}, clients: map[int]*client{}, left: map[int]bool{}}
 	run.Steps = nil
+	run.hasStandby = r.standby
+	run.defersBegin = r.inForce["defer_begin"] == "true"
 	for _, step := range s.Steps {
 		if run.broken == nil && run.admits(step) {
 			run.Steps, run.seen = append(run.Steps, step), append(run.seen, nil)
 			run.broken = run.step(ctx, step)
 		}
 	}
+	try.To(r.resumeReplay())
 	for _, c := range run.clients {
 		c.conn.Close()
 	}
@@ -80,7 +86,11 @@ func (r *recorder) admits(step Step) bool {
 		}
 	}
 	others, altering := holders(r.clients, step.Client)
-	return others < r.Pool && !altering && (others == 0 || effect&alters == 0)
+	getsConnection := others < r.Pool || step.Client == outside
+	waitsForLocks := altering || others > 0 && effect&alters != 0
+	// After an error in a batch the server skips every Query, and these steps would wait for the answer to one.
+	waitsForSync := c != nil && c.skipping && (step.Contested || step.Leave == interrupts)
+	return getsConnection && !waitsForLocks && !waitsForSync
 }
 
 func (r *recorder) step(ctx context.Context, step Step) (err error) {
@@ -92,16 +102,11 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 		c = try.Get(login(r.fencepost.Addr, poolName(r.Pool), startups[r.Logins[step.Client]], r.Patience))
 		r.clients[step.Client] = c
 	}
-	if n := len(r.Steps); r.standby && c.holds() && r.Steps[n-2].Client != step.Client {
-		try.To(r.catchUp(ctx))
-	}
+	try.To(r.steerReplay(ctx, c, step))
 	c.touched = c.pending
-	try.To(r.send(ctx, c, step))
-	var answers []answer
-	if listens(step) {
-		if answers, err = c.read(step.Messages); err != nil {
-			return fmt.Errorf("%s: behind %q: %w", step.Messages[len(answers)-1], answers[len(answers)-1].lines, err)
-		}
+	answers := try.Get(r.converse(ctx, c, step))
+	if !step.Unreplayed {
+		try.To(r.resumeReplay())
 	}
 	for i, a := range answers {
 		c.note(len(r.Steps)-1, step.Messages[i], a)
@@ -125,35 +130,126 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 	return nil
 }
 
+// steerReplay brings the standby, if there is one, into the state that a step needs.
+func (r *recorder) steerReplay(ctx context.Context, c *client, step Step) error {
+	if !r.standby || r.replayPaused && mayMissCommit(c, step) {
+		return nil
+	}
+	if err := r.resumeReplay(); err != nil {
+		return err
+	}
+	if step.Unreplayed {
+		return r.pauseReplay(ctx)
+	}
+	if c.holds() && r.standbyMayLag(step.Client) {
+		return r.catchUp(ctx)
+	}
+	return nil
+}
+
+// standbyMayLag reports whether there may be commits that the standby had not replayed at a client's previous step.
+func (r *recorder) standbyMayLag(who int) bool {
+	previous := len(r.Steps) - 2
+	followsAnotherClient := r.Steps[previous].Client != who
+	followsMissedCommit := previous > 0 && r.Steps[previous-1].Unreplayed
+	return followsAnotherClient || followsMissedCommit
+}
+
+// converse sends a step, and returns the answers that its client reads.
+func (r *recorder) converse(ctx context.Context, c *client, step Step) ([]answer, error) {
+	// A client in a transaction keeps its server connection anyway, and its rivals might wait for ever.
+	if step.Contested && len(step.Messages) == 2 && !c.holds() {
+		return r.contest(ctx, c, step.Messages[0], step.Messages[1])
+	}
+	if err := r.send(ctx, c, step); err != nil {
+		return nil, err
+	}
+	if step.Leave == interrupts {
+		return nil, closeWhenAsleep(c)
+	}
+	if !listens(step) {
+		return nil, nil
+	}
+	answers, err := c.read(step.Messages)
+	if err == nil {
+		return answers, nil
+	}
+	last := len(answers) - 1
+	if isClosed(err) && answers[last].lines == nil && terminatesMidBatch(step) {
+		return answers[:last], nil
+	}
+	return nil, fmt.Errorf("%s: after %q: %w", step.Messages[last], answers[last].lines, err)
+}
+
+// closeWhenAsleep closes a client's socket when longSleep has sent its notice, or the Query has failed before that.
+func closeWhenAsleep(c *client) error {
+	defer c.conn.Close()
+	_, err := c.conn.Collect(c.deadline, 1, func(reply pgproto3.BackendMessage) bool {
+		notice, isNotice := reply.(*pgproto3.NoticeResponse)
+		return isNotice && notice.Message == "asleep"
+	})
+	return err
+}
+
+// contest runs the two Queries of a contested step. If Fencepost does not keep the server connection for the client after
+// the first, the rivals get it.
+func (r *recorder) contest(ctx context.Context, c *client, first, second Message) (answers []answer, err error) {
+	defer try.Catch(&err)
+	rivals := r.crowds[r.Pool]
+	visit := []Message{{Kind: query, SQL: occupyingBegin + "; COMMIT"}}
+
+	try.To(r.set(ctx, "lastval_wait", longLastvalWait))
+	answers = try.Get(c.exchange(first))
+	for _, rival := range rivals {
+		try.To(rival.write(visit))
+	}
+	try.Get(r.pool(ctx, r.Pool)) // when the console has answered, the event loop has read what the rivals sent
+	answers = append(answers, try.Get(c.exchange(second))...)
+	try.To(r.set(ctx, "lastval_wait", shortLastvalWait))
+	for _, rival := range rivals {
+		try.Get(rival.read(visit))
+	}
+	return answers, nil
+}
+
 func (r *recorder) rest(ctx context.Context) error {
 	held, _ := holders(r.clients, outside)
 	return r.settle(ctx, r.Pool, len(r.clients), held)
 }
 
-// listens reports whether the client reads the answers to a step. Of last words a server sends those up to ReadyForQuery.
+// listens reports whether the client reads the answers to a step.
 func listens(step Step) bool {
+	return step.Leave == stays || step.Leave == awaitsTheClose && len(step.Messages) > 0
+}
+
+// terminatesMidBatch reports whether a client waits for the close after a Terminate that follows no Sync or Query. A server
+// would not flush its answers to those messages. Fencepost may send them, and then they have to be the right ones.
+func terminatesMidBatch(step Step) bool {
 	n := len(step.Messages)
-	return step.Leave == stays || step.Leave == awaitsTheClose && n > 0 && step.Messages[n-1].endsBatch()
+	return step.Leave == awaitsTheClose && n > 0 && !step.Messages[n-1].endsBatch()
 }
 
 // send writes a step, if it says so while other clients have all free connections.
 func (r *recorder) send(ctx context.Context, c *client, step Step) (err error) {
 	defer try.Catch(&err)
 	if held, _ := holders(r.clients, outside); step.Crowded && !c.holds() && held < r.Pool {
-		try.To(r.crowd(r.Pool, r.Pool-held, "BEGIN"))
+		try.To(r.crowd(r.Pool, r.Pool-held, occupyingBegin))
 		defer func() {
 			_, late := r.pool(ctx, r.Pool) // by its answer the event loop has come by the step
 			err = errors.Join(err, late, r.crowd(r.Pool, r.Pool-held, "COMMIT"))
 		}()
 	}
 	switch step.Leave {
-	case stays:
+	case stays, interrupts:
 		return c.write(step.Messages, flushed(step.Messages)...)
 	case awaitsTheClose:
 		return c.write(step.Messages, &pgproto3.Terminate{})
 	case terminates:
 		err = c.write(step.Messages, &pgproto3.Terminate{})
+	case closes:
+		err = c.write(step.Messages)
 	case resets:
+		err = c.write(step.Messages)
 		c.conn.Reset()
 	}
 	c.conn.Close()

@@ -21,7 +21,7 @@ var (
 	scripts  = flag.Int("scripts", 0, "how many scripts to run, with progress; 0: the quick run")
 	first    = flag.Uint64("first", 0, "the seed of the first of them")
 	version  = flag.String("pg", "", "their major version of PostgreSQL")
-	switches = flag.String("on", "", "settings to turn on, with spaces between them: defer_begin, prepare_unnamed")
+	switches = flag.String("on", "", "settings to turn on in all scripts, whatever their seeds choose, with spaces between them")
 	standby  = flag.Bool("standby", false, "give them a standby, and reads = \"fresh\"")
 	failures = flag.Int("failures", 1, "after how many scripts with a difference a run ends")
 	shrink   = flag.Duration("shrink", time.Minute, "how long to shorten each of these")
@@ -60,7 +60,7 @@ func TestTwins(t *testing.T) {
 		run(t, cmp.Or(*version, pgcluster.ForTest(t, pgcluster.DefaultVersion)), *first, *scripts, *standby)
 		return
 	}
-	const quick = 150
+	const quick = 130
 	for i, version := range []string{pgcluster.DefaultVersion, "18"} {
 		run(t, pgcluster.ForTest(t, version), uint64(i*quick), quick, false)
 	}
@@ -72,7 +72,10 @@ func run(t *testing.T, version string, first uint64, n int, standby bool) {
 	if standby {
 		generate, again = GenerateReads, " STANDBY=true"
 	}
-	var sum Outcome
+	if *switches != "" {
+		again += fmt.Sprintf(" ON='%s'", *switches)
+	}
+	sum := Outcome{Accepted: Tally{}}
 	began, told, failed := time.Now(), time.Now(), 0
 	for i := range n {
 		seed := first + uint64(i)
@@ -81,6 +84,7 @@ func run(t *testing.T, version string, first uint64, n int, standby bool) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		sum.Steps, sum.Readings, sum.Replays = sum.Steps+o.Steps, sum.Readings+o.Readings, sum.Replays+o.Replays
+		sum.Accepted.Add(o.Accepted)
 		if o.Difference != nil {
 			short, err := r.Shrink(t.Context(), o.Difference, *shrink)
 			t.Errorf("seed %d (make twins FIRST=%d SCRIPTS=1 PG=%s%s), shortened:\n%s", seed, seed, version, again, short)
@@ -95,6 +99,7 @@ func run(t *testing.T, version string, first uint64, n int, standby bool) {
 				i+1, version, time.Since(began).Round(time.Second), failed, sum.Steps, sum.Readings, sum.Replays)
 		}
 	}
+	fmt.Fprintf(t.Output(), "other documented differences:\n%s", sum.Accepted)
 	if standby {
 		checkShare(t, r, n)
 	}

@@ -1,0 +1,255 @@
+package twins
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"fencepost/soak/rig/try"
+)
+
+// queries is a step in which a client sends each text as a Query.
+func queries(client int, texts ...string) Step {
+	step := Step{Client: client}
+	for _, sql := range texts {
+		step.Messages = append(step.Messages, Message{Kind: query, SQL: sql, Effect: calls})
+	}
+	return step
+}
+
+// forgery changes a record into one that the documentation does not allow.
+type forgery func(*testing.T, *record)
+
+// forgeLine replaces a text in the answers of a step.
+func forgeLine(step int, was, becomes string) forgery {
+	return func(t *testing.T, rec *record) {
+		t.Helper()
+		for _, lines := range rec.seen[step] {
+			for i, line := range lines {
+				if strings.Contains(line, was) {
+					lines[i] = strings.Replace(line, was, becomes, 1)
+					return
+				}
+			}
+		}
+		t.Fatalf("step %d has no %s: %q", step, was, rec.seen[step])
+	}
+}
+
+// forgeAnswer gives the first message of a step the answer that the first message of another step got.
+func forgeAnswer(step, from int) forgery {
+	return func(_ *testing.T, rec *record) { rec.seen[step][0] = rec.seen[from][0] }
+}
+
+// A differenceCase is a script that shows one documented difference, and results near it that are not documented.
+type differenceCase struct {
+	kind      listed
+	script    Script
+	forgeries map[string]forgery
+}
+
+// check requires that the twins accept the difference that Fencepost shows, and none of the forgeries.
+func (c differenceCase) check(t *testing.T, r *Rig) {
+	original, err := r.record(t.Context(), c.script)
+	try.Must(t, err)
+	outcome, err := r.explain(original)
+	try.Must(t, err)
+	if outcome.Difference != nil || outcome.Accepted[c.kind] == 0 {
+		t.Fatalf("accepted:\n%sdifference: %v", outcome.Accepted, outcome.Difference)
+	}
+	for name, forge := range c.forgeries {
+		forged := copyOf(original)
+		forge(t, forged)
+		outcome, err := r.explain(forged)
+		try.Must(t, err)
+		if outcome.Difference == nil {
+			t.Errorf("the twins accept %s", name)
+		}
+	}
+}
+
+// copyOf returns a record that a forgery can change without changing the original.
+func copyOf(original *record) *record {
+	rec := *original
+	rec.tables = slices.Clone(rec.tables)
+	rec.seen = slices.Clone(rec.seen)
+	for step := range rec.seen {
+		rec.seen[step] = slices.Clone(rec.seen[step])
+		for message := range rec.seen[step] {
+			rec.seen[step][message] = slices.Clone(rec.seen[step][message])
+		}
+	}
+	return &rec
+}
+
+func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
+	const nextTicket = `SELECT nextval('common.ticket')`
+	twoClients := []int{plainLogin, plainLogin}
+	insertAndSleep := queries(0, `INSERT INTO common.t VALUES (1); `+longSleep)
+	insertAndSleep.Leave = interrupts
+	contested := queries(0, nextTicket, selectLastval.sql)
+	contested.Contested = true
+
+	cases := map[string]differenceCase{
+		"undeclared setting": {
+			emptyForNull,
+			Script{Pool: 1, Fresh: true, NewServerConnections: true, Logins: twoClients, Steps: []Step{
+				queries(0, `SET app.note = 'a'`),
+				queries(1, readUndeclared.sql),
+				queries(0, readUndeclared.sql),
+			}},
+			map[string]forgery{
+				"another client's value": forgeAnswer(1, 2),
+				"a lost value":           forgeAnswer(2, 1),
+			},
+		},
+		"spelling of a list": {
+			respelledList,
+			Script{Pool: 1, Logins: []int{compactListLogin}, Steps: []Step{
+				queries(0, resetPath.sql+"; "+readPath.sql),
+				queries(0, readPath.sql),
+			}},
+			map[string]forgery{
+				"another list":                      forgeLine(0, spacedList, "own, common"),
+				"the spelling in a later statement": forgeLine(1, compactList, spacedList),
+			},
+		},
+		"RESET in a function": {
+			serverValueAfterReset,
+			Script{Pool: 2, Code: true, Setup: resetInFunction.setup, Logins: []int{optionsLogin}, Steps: []Step{
+				queries(0, callReset.sql),
+				queries(0, readWorkMem.sql),
+			}},
+			map[string]forgery{
+				"another value": forgeLine(0, serverWorkMem, "7MB"),
+				"the server's value in a later transaction": forgeLine(1, loginWorkMem, serverWorkMem),
+			},
+		},
+		"lastval": {
+			lostNumbers,
+			Script{Pool: 1, Code: true, Setup: lastNumbers.setup, Logins: twoClients, Steps: []Step{
+				queries(0, nextTicket),
+				queries(0, selectLastval.sql),
+				queries(1, nextTicket),
+				queries(1, selectLastval.sql),
+				queries(0, selectLastval.sql),
+				contested,
+			}},
+			map[string]forgery{
+				"another client's number":                forgeAnswer(4, 3),
+				"55000 without a change of connection":   forgeAnswer(1, 4),
+				"55000 for a statement that was in time": func(_ *testing.T, rec *record) { rec.seen[5][1] = rec.seen[4][0] },
+			},
+		},
+		"DDL past Fencepost": {
+			missedCode,
+			Script{Pool: 1, Code: true, Setup: replacedFunction.setup, Logins: twoClients, Steps: []Step{
+				queries(0, callReplaced.sql), // Fencepost has read the catalog by now
+				past(replacedFunction.changes[0][0]),
+				queries(0, callReplaced.sql),
+				queries(1, readTuned.sql),
+				queries(0, readTuned.sql),
+			}},
+			map[string]forgery{
+				"a setting that reaches another client": forgeLine(3, serverMemory, tunedMemory),
+				"the same loss after DDL through Fencepost": func(_ *testing.T, rec *record) {
+					rec.Steps = slices.Clone(rec.Steps)
+					rec.Steps[1].Client = 1
+				},
+			},
+		},
+		"process number": {
+			processNumber,
+			Script{Pool: 2, Logins: twoClients, Steps: []Step{
+				queries(0, "BEGIN", readProcess.sql),
+				queries(0, readProcess.sql),
+				queries(1, readProcess.sql),
+			}},
+			map[string]forgery{
+				"a change within a transaction": forgeLine(1, `row "`, `row "9`),
+				"the process of another client's open transaction": func(_ *testing.T, rec *record) {
+					rec.seen[2][0][1] = rec.seen[1][0][1]
+				},
+			},
+		},
+		"pg_prepared_statements": {
+			sharedStatements,
+			Script{Pool: 1, Logins: twoClients, Steps: []Step{
+				prepares("s1", shows(`SELECT 17`)),
+				runs("s1"),
+				queries(1, readPrepared.sql),
+			}},
+			map[string]forgery{"a text that no client has parsed": forgeLine(2, "SELECT 17", "SELECT 18")},
+		},
+		"close without Terminate": {
+			cancelledAtClose,
+			Script{Pool: 1, Setup: columnTypes.setup, Logins: twoClients, Steps: []Step{insertAndSleep}},
+			map[string]forgery{
+				"a row of the cancelled Query": func(_ *testing.T, rec *record) { rec.tables = append(rec.tables, `row "common.t (1,)"`) },
+			},
+		},
+		"Terminate without Sync": {
+			answersAfterTerminate,
+			Script{Pool: 1, Logins: twoClients, Steps: []Step{{Messages: extended(`SELECT 17`, 0), Leave: awaitsTheClose}}},
+			map[string]forgery{"a wrong row": forgeLine(0, `"17"`, `"18"`)},
+		},
+	}
+	r := start(t, *version, false)
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) { c.check(t, r) })
+	}
+}
+
+func TestOnlyTheDocumentedResultIsAcceptedOnAStandby(t *testing.T) {
+	insert := queries(outside, `INSERT INTO common.logged VALUES (1)`)
+	insert.Unreplayed = true
+	script := func(steps ...Step) Script {
+		return Script{Pool: 1, Setup: readOnlyTransactions.setup, Logins: []int{plainLogin}, Steps: steps}
+	}
+
+	cases := map[string]differenceCase{
+		"missed commit": {
+			missedCommit,
+			script(
+				queries(0, readLogged.sql), // the first read after DDL stays on the primary
+				queries(0, "BEGIN READ ONLY"),
+				insert,
+				queries(0, readLogged.sql),
+				queries(0, "COMMIT"),
+				queries(0, "BEGIN READ ONLY"),
+				queries(0, readLogged.sql),
+			),
+			map[string]forgery{"a missed commit from before the BEGIN": forgeAnswer(6, 3)},
+		},
+		"unlogged table": {
+			unloggedTable,
+			script(
+				queries(0, readLogged.sql),
+				queries(0, "BEGIN READ ONLY"),
+				queries(0, readLogged.sql),
+				queries(0, readUnlogged.sql),
+				queries(0, "ROLLBACK"),
+				queries(0, "BEGIN READ ONLY"),
+				queries(0, readUnlogged.sql),
+			),
+			map[string]forgery{
+				"the error in the first statement": forgeAnswer(6, 3),
+				"another error":                    forgeLine(3, "0A000", "57P01"),
+			},
+		},
+	}
+	r := start(t, *version, true)
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) { c.check(t, r) })
+	}
+}
+
+func TestTwentySeedsHaveAllOptionalSettings(t *testing.T) {
+	combinations := map[string]bool{}
+	for seed := range uint64(20) {
+		combinations[strings.Join(Generate(seed).Enabled, " ")] = true
+	}
+	if len(combinations) != 1<<len(optionalSettings) {
+		t.Errorf("the combinations of %v are %v", optionalSettings, combinations)
+	}
+}

@@ -1,0 +1,176 @@
+package twins
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file has the documented differences that show in one answer and change nothing else.
+
+// circumstances are what a direct session knew when it came to a message.
+type circumstances struct {
+	sql         string   // what the message runs, if anything
+	transaction []string // the texts that its transaction had run before
+}
+
+// ranText is a text that a client has begun to run.
+type ranText struct {
+	place
+	client int
+	sql    string
+}
+
+// answerRules say, for each of these differences, whether a pair of answers is exactly what the documentation describes.
+var answerRules = []struct {
+	kind    listed
+	accepts func(*replay, *Difference, circumstances) bool
+}{
+	{emptyForNull, (*replay).isEmptyForNull},
+	{respelledList, (*replay).isRespelledList},
+	{serverValueAfterReset, (*replay).isServerValueAfterReset},
+	{missedCode, (*replay).isLostByMissedCode},
+	{processNumber, (*replay).isOwnServerProcess},
+	{sharedStatements, (*replay).isListOfSharedStatements},
+}
+
+// acceptsAnswer reports whether a difference in the present step is a documented one, and counts it.
+func (r *replay) acceptsAnswer(d *Difference) bool {
+	for _, rule := range answerRules {
+		if rule.accepts(r, d, r.circumstances[d.at.message]) {
+			r.accepted[rule.kind]++
+			return true
+		}
+	}
+	return false
+}
+
+// isOnly reports whether the answers are equal, except that Fencepost's has one text wherever the direct one has another.
+func (d *Difference) isOnly(through, direct string) bool {
+	return slices.EqualFunc(d.through, d.direct, func(throughLine, directLine string) bool {
+		return throughLine == strings.ReplaceAll(directLine, direct, through)
+	})
+}
+
+// onlyValue returns Fencepost's value, if the answers are equal except for one row with one column.
+func (d *Difference) onlyValue() (value string, ok bool) {
+	through, direct := d.odd()
+	if len(through) != 1 || len(direct) != 1 || !strings.HasPrefix(direct[0], "row ") || !d.isOnly(through[0], direct[0]) {
+		return "", false
+	}
+	value, err := strconv.Unquote(strings.TrimPrefix(through[0], "row "))
+	return value, err == nil
+}
+
+// isEmptyForNull needs no look at the history: a direct session returns NULL only before it has set the setting.
+func (r *replay) isEmptyForNull(d *Difference, in circumstances) bool {
+	return in.sql == readUndeclared.sql && d.isOnly(`row ""`, `row NULL`)
+}
+
+// isRespelledList accepts the other spelling after a reset, in the same transaction or in the same write.
+func (r *replay) isRespelledList(d *Difference, in circumstances) bool {
+	recent := slices.Clone(in.transaction)
+	for _, ran := range r.history {
+		if ran.step == d.at.step && ran.message <= d.at.message {
+			recent = append(recent, ran.sql)
+		}
+	}
+	return slices.ContainsFunc(recent, resetsSearchPath) && d.isOnly(spacedList, compactList)
+}
+
+func resetsSearchPath(sql string) bool {
+	ways := []string{"RESET search_path", "RESET ALL", "search_path TO DEFAULT", "DISCARD ALL"}
+	return slices.ContainsFunc(ways, func(way string) bool { return strings.Contains(sql, way) })
+}
+
+// isServerValueAfterReset accepts the server's work_mem from a RESET in a function to the end of that transaction.
+func (r *replay) isServerValueAfterReset(d *Difference, in circumstances) bool {
+	functionHasReset := in.sql == callReset.sql || slices.Contains(in.transaction, callReset.sql)
+	return functionHasReset && d.isOnly(strconv.Quote(serverWorkMem), strconv.Quote(loginWorkMem))
+}
+
+// isLostByMissedCode accepts that a client has lost what a function set for it in an earlier transaction, if the function was
+// replaced without Fencepost seeing the DDL. It never accepts that another client gets the value.
+func (r *replay) isLostByMissedCode(d *Difference, in circumstances) bool {
+	if in.sql != readTuned.sql || !d.isOnly(strconv.Quote(serverMemory), strconv.Quote(tunedMemory)) {
+		return false
+	}
+	replacedUnseen := false
+	calls := 0
+	for _, ran := range r.history {
+		if !ran.before(d.at) {
+			break
+		}
+		// Fencepost cannot read the text that migrate() executes.
+		if ran.client == outside || strings.Contains(ran.sql, "public.migrate(") {
+			replacedUnseen = true
+		}
+		if replacedUnseen && ran.client == r.Steps[d.at.step].Client && ran.sql == callReplaced.sql {
+			calls++
+		}
+	}
+	for _, sql := range in.transaction {
+		if sql == callReplaced.sql {
+			calls--
+		}
+	}
+	return calls > 0
+}
+
+// isOwnServerProcess accepts any process number that stays the same within a transaction, and that no open transaction of
+// another client has.
+func (r *replay) isOwnServerProcess(d *Difference, in circumstances) bool {
+	process, ok := d.onlyValue()
+	if in.sql != readProcess.sql || !ok {
+		return false
+	}
+	if _, err := strconv.Atoi(process); err != nil {
+		return false
+	}
+	who := r.Steps[d.at.step].Client
+	for client, known := range r.serverProcesses {
+		hasChanged := client == who && known != process
+		isShared := client != who && known == process
+		if hasChanged || isShared {
+			return false
+		}
+	}
+	r.serverProcesses[who] = process
+	return true
+}
+
+// restoresStartupSetting matches the statements that Fencepost prepares to give a client its startup settings after a reset.
+var restoresStartupSetting = regexp.MustCompile(`^(BEGIN|COMMIT|SET (LOCAL )?"[a-z_.]+"='[^;]*')$`)
+
+// isFencepostsOwn reports whether a text is one that Fencepost prepares for itself. Its queries about a session's state name
+// the schema pg_catalog, which no statement of a script does.
+func isFencepostsOwn(text string) bool {
+	checksSessionState := strings.HasPrefix(text, "SELECT ") && strings.Contains(text, "pg_catalog.")
+	// These only occupy a name, so that the server itself refuses a client's duplicate Parse or answers its DEALLOCATE.
+	isPlaceholder := text == "" || text == "SELECT"
+	return checksSessionState || isPlaceholder || restoresStartupSetting.MatchString(text)
+}
+
+// isListOfSharedStatements accepts a pg_prepared_statements in which every text is one that a client of the pool has parsed,
+// or one of Fencepost's own.
+func (r *replay) isListOfSharedStatements(d *Difference, in circumstances) bool {
+	list, ok := d.onlyValue()
+	if in.sql != readPrepared.sql || !ok {
+		return false
+	}
+	var texts []string
+	if err := json.Unmarshal([]byte(list), &texts); err != nil {
+		return false
+	}
+	texts = slices.DeleteFunc(texts, isFencepostsOwn)
+	for _, step := range r.Steps[:d.at.step+1] {
+		for _, m := range step.Messages {
+			if m.Kind == parse {
+				texts = slices.DeleteFunc(texts, func(text string) bool { return text == m.SQL })
+			}
+		}
+	}
+	return len(texts) == 0
+}

@@ -1,0 +1,150 @@
+package twins
+
+// The subjects of this file bring about differences that docs/drivers.md lists. A script has only one of them and no other
+// subject, because the statements of other subjects could store a value that differs.
+var differingSubjects = []*subject{&undeclaredSetting, &listSpelling, &resetInFunction, &replacedFunction, &serverProcess}
+
+// inTurn returns a move in which one client runs some statements, one step for each.
+func inTurn(weight int, statements ...statement) move {
+	return move{weight, func(g *generator, c *guess) {
+		for _, s := range statements {
+			g.runStatement(c, s)
+		}
+	}}
+}
+
+// inOneBatch returns a move in which one client runs some statements in a batch that has its Parses in front.
+func inOneBatch(weight int, statements ...statement) move {
+	return move{weight, func(g *generator, c *guess) { g.sendParsesFirst(c, statements) }}
+}
+
+var readUndeclared = shows(`SELECT current_setting('app.note', true)`)
+
+// undeclaredSetting reads a setting that a server process knows only once one of its clients has set it.
+var undeclaredSetting = subject{
+	needsNewSessions: true,
+	statements:       []statement{readUndeclared},
+	settings:         []setting{{"app.note", []string{"a", "b"}}},
+	moves:            []move{inTurn(4, touches(`SET app.note = 'c'`), readUndeclared)},
+}
+
+// One value of search_path, as a client's startup packet has it and as SET spells it.
+const (
+	compactList = "common,own"
+	spacedList  = "common, own"
+)
+
+var (
+	resetPath = statement{`RESET search_path`, sets, nil}
+	readPath  = shows(`SELECT current_setting('search_path')`)
+)
+
+// listSpelling has clients whose startup packet has a list without spaces.
+var listSpelling = subject{
+	logins:     []int{compactListLogin, compactListLogin, plainLogin},
+	statements: []statement{readPath, shows(`SHOW search_path`)},
+	settings:   []setting{{"search_path", []string{"own", "own, common"}}},
+	moves:      []move{inTurn(6, resetPath, readPath), inOneBatch(6, resetPath, readPath)},
+}
+
+// The values of work_mem in the startup packet optionsLogin, and on the server.
+const (
+	loginWorkMem  = "2MB"
+	serverWorkMem = "4MB"
+)
+
+var (
+	callReset   = touches(`SELECT common.reset_work_mem()`)
+	readWorkMem = shows(`SELECT current_setting('work_mem')`)
+)
+
+// resetInFunction has a function that resets a setting of the client's startup packet, and returns the new value.
+var resetInFunction = subject{
+	code:   true,
+	logins: []int{optionsLogin, optionsLogin, plainLogin},
+	setup: []string{`CREATE FUNCTION common.reset_work_mem() RETURNS text LANGUAGE plpgsql AS $f$
+		BEGIN RESET work_mem; RETURN current_setting('work_mem'); END$f$`},
+	statements: []statement{callReset, readWorkMem},
+	settings:   []setting{{"work_mem", []string{"'1MB'", "'7MB'"}}},
+	moves:      []move{inTurn(6, callReset, readWorkMem), inOneBatch(4, callReset, readWorkMem)},
+}
+
+// The values of maintenance_work_mem that the replaced function sets, and on the server.
+const (
+	tunedMemory  = "3MB"
+	serverMemory = "64MB"
+)
+
+var (
+	callReplaced = touches(`SELECT common.tune()`)
+	readTuned    = shows(`SELECT current_setting('maintenance_work_mem')`)
+)
+
+func tuneFunction(body string) string {
+	return `CREATE OR REPLACE FUNCTION common.tune() RETURNS int LANGUAGE plpgsql AS $f$BEGIN ` + body + `; RETURN 1; END$f$`
+}
+
+// replacedFunction has a harmless function, and DDL that makes it change a setting. That DDL may go past Fencepost.
+var replacedFunction = subject{
+	code:       true,
+	hidesDDL:   true,
+	setup:      []string{tuneFunction(`NULL`)},
+	statements: []statement{callReplaced, readTuned},
+	changes:    [][]string{{tuneFunction(`SET maintenance_work_mem = '` + tunedMemory + `'`)}},
+	moves:      []move{inTurn(12, callReplaced, readTuned), inTurn(6, readTuned)},
+}
+
+var (
+	readProcess = shows(`SELECT pg_backend_pid()::text`)
+	// It returns one row, so that the command tag does not depend on the number of statements.
+	readPrepared = shows(`SELECT coalesce(json_agg(statement), '[]')::text FROM pg_prepared_statements`)
+)
+
+// serverProcess has statements that show the server connection itself.
+var serverProcess = subject{
+	statements: []statement{readProcess, readPrepared},
+	moves:      []move{inTurn(6, readProcess, readPrepared, readProcess)},
+}
+
+var (
+	readLogged   = shows(`SELECT id FROM common.logged ORDER BY id`)
+	readUnlogged = shows(`SELECT id FROM common.scratch ORDER BY id`)
+	insertLogged = writes(`INSERT INTO common.logged VALUES ($1)`, id)
+)
+
+// readOnlyTransactions is for scripts with a standby.
+var readOnlyTransactions = subject{
+	setup: []string{
+		`CREATE TABLE common.logged (id int)`,
+		`CREATE UNLOGGED TABLE common.scratch (id int)`,
+		`INSERT INTO common.scratch VALUES (1)`,
+	},
+	statements: []statement{readLogged, readUnlogged, insertLogged},
+	moves:      []move{{12, (*generator).readAfterUnreplayedCommit}, {12, (*generator).readUnloggedInTransaction}},
+}
+
+// readAfterUnreplayedCommit reads in a transaction while the standby lacks a commit that was made since the BEGIN.
+func (g *generator) readAfterUnreplayedCommit(c *guess) {
+	g.beginReadOnly(c)
+	insert := g.asQuery(c, insertLogged)
+	g.script.Steps = append(g.script.Steps, Step{Client: outside, Messages: []Message{insert}, Unreplayed: true})
+	g.send(c, g.asQuery(c, readLogged))
+}
+
+// readUnloggedInTransaction reads the unlogged table in the first or in the second statement of a transaction.
+func (g *generator) readUnloggedInTransaction(c *guess) {
+	g.beginReadOnly(c)
+	if !g.oneIn(3) {
+		g.runStatement(c, readLogged)
+	}
+	g.runStatement(c, readUnlogged)
+}
+
+// beginReadOnly ends the client's transaction if it has one, and begins a READ ONLY one.
+func (g *generator) beginReadOnly(c *guess) {
+	if c.inBlock {
+		g.command(c, 0, "COMMIT")
+	}
+	c.inBlock, c.saved, c.altered = true, false, false
+	g.command(c, 0, pick(g, []string{"BEGIN READ ONLY", "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"}))
+}
