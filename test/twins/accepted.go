@@ -13,6 +13,7 @@ type listed string
 // The differences that a Tally counts.
 const (
 	emptyForNull          listed = "may read as `''` instead of NULL"
+	nullForEmpty          listed = "may read as NULL instead of `''`"
 	respelledList         listed = "reads as `a, b`"
 	serverValueAfterReset listed = "Inside of a function, `RESET`"
 	lostNumbers           listed = "they can fail with 55000"
@@ -39,6 +40,7 @@ var accepted = []struct {
 
 	// answers.go
 	{emptyForNull, "an empty value where the direct session has NULL"},
+	{nullForEmpty, "NULL where the direct session has an empty value"},
 	{respelledList, "that spelling of search_path, after a reset in the same transaction or the same write"},
 	{serverValueAfterReset, "the server's value for that of the startup packet, in the transaction that called the function"},
 	{missedCode, "a client has lost what a function set in an earlier transaction, after DDL that Fencepost has not seen"},

@@ -29,6 +29,7 @@ var answerRules = []struct {
 	accepts func(*replay, *Difference, circumstances) bool
 }{
 	{emptyForNull, (*replay).isEmptyForNull},
+	{nullForEmpty, (*replay).isNullForEmpty},
 	{respelledList, (*replay).isRespelledList},
 	{serverValueAfterReset, (*replay).isServerValueAfterReset},
 	{missedCode, (*replay).isLostByMissedCode},
@@ -62,6 +63,11 @@ func (d *Difference) onlyValue() (value string, ok bool) {
 	}
 	value, err := strconv.Unquote(strings.TrimPrefix(through[0], "row "))
 	return value, err == nil
+}
+
+// isNullForEmpty accepts NULL for a setting that has no value. A direct session returns an empty one after it has reset it.
+func (r *replay) isNullForEmpty(d *Difference, in circumstances) bool {
+	return in.sql == readUndeclared.sql && d.isOnly(`row NULL`, `row ""`)
 }
 
 // isEmptyForNull needs no look at the history: a direct session returns NULL only before it has set the setting.
