@@ -23,6 +23,7 @@ const (
 	processNumber         listed = "`pg_backend_pid()` can change between transactions"
 	sharedStatements      listed = "`pg_prepared_statements`"
 	cancelledAtClose      listed = "closes its socket without Terminate"
+	reusedParse           listed = "may run as it was parsed before"
 	answersAfterTerminate listed = "sends Terminate and waits"
 )
 
@@ -52,6 +53,9 @@ var accepted = []struct {
 	{missedCommit, "the direct run makes the commit after the read"},
 	{unloggedTable, "the direct run fails with the standby's error, unless it is the first statement of the transaction"},
 	{cancelledAtClose, "the direct run leaves out the last messages; it must do so if the server was still running them"},
+
+	// reused.go
+	{reusedParse, "a second direct session parses the text before DDL that Fencepost has not seen, and has to give the answers"},
 
 	// direct.go
 	{answersAfterTerminate, "the answers that a server gives to the same messages and a Flush, or the first of them"},

@@ -89,6 +89,10 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 	insertAndSleep.Leave = interrupts
 	contested := queries(0, nextTicket, selectLastval.sql)
 	contested.Contested = true
+	readView := Step{Messages: append(extended(`SELECT * FROM v`, 0), Message{Kind: syncs})}
+	shadowedView := Script{Pool: 1, Setup: views.setup, Logins: twoClients, Enabled: []string{"prepare_unnamed"}, Steps: []Step{
+		readView, past(`CREATE VIEW own.v AS SELECT 5 AS n`), readView,
+	}}
 
 	cases := map[string]differenceCase{
 		"undeclared setting": {
@@ -198,6 +202,26 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) { c.check(t, r) })
 	}
+
+	// Fencepost reuses a Parse only within a second. The stale answer is forged, so that the test does not depend on a clock.
+	t.Run("reused Parse", func(t *testing.T) {
+		stale, err := r.record(t.Context(), shadowedView)
+		try.Must(t, err)
+		stale.seen[2] = stale.seen[0]
+		withoutSetting := copyOf(stale)
+		withoutSetting.preparesUnnamed = false
+		afterVisibleDDL := copyOf(stale)
+		afterVisibleDDL.Steps = slices.Clone(stale.Steps)
+		afterVisibleDDL.Steps[1].Client = 1
+
+		for _, rec := range []*record{stale, withoutSetting, afterVisibleDDL} {
+			outcome, err := r.explain(rec)
+			try.Must(t, err)
+			if isAccepted := outcome.Difference == nil; isAccepted != (rec == stale) {
+				t.Errorf("accepted: %t\n%s", isAccepted, rec.Script)
+			}
+		}
+	})
 }
 
 func TestOnlyTheDocumentedResultIsAcceptedOnAStandby(t *testing.T) {

@@ -82,12 +82,19 @@ func (g *generator) bindAllThenExecute(c *guess, statementNames []string) (messa
 }
 
 // repeatUnnamed runs one text several times as the unnamed statement, as most drivers do. With prepare_unnamed, Fencepost
-// leaves out a Parse only if the text has come before.
+// leaves out a Parse only if the text has come before. DDL may come before the last run.
 func (g *generator) repeatUnnamed(c *guess) {
 	s := g.statement()
-	c.prepared[""] = s
-	for range 2 + g.IntN(3) {
+	send := func() {
+		c.prepared[""] = s
 		g.batch(c, Message{Kind: parse, SQL: s.sql, Effect: s.effect}, g.bindTo(c, "", ""), Message{Kind: execute})
+	}
+	for range 2 + g.IntN(3) {
+		send()
+	}
+	if g.oneIn(2) {
+		g.migrate(c)
+		send()
 	}
 }
 

@@ -118,13 +118,17 @@ func alternatives(rec *record, how explanation, found findings) (all []explanati
 		for _, e := range events {
 			reversed[e] = !reversed[e]
 		}
-		all = append(all, explanation{readings: how.readings, reversed: reversed})
+		all = append(all, explanation{readings: how.readings, reversed: reversed, reuses: how.reuses})
+	}
+	for _, possible := range found.possibleReuses {
+		reuses := append(slices.Clone(how.reuses), possible)
+		all = append(all, explanation{readings: how.readings, reversed: how.reversed, reuses: reuses})
 	}
 	for _, e := range slices.Backward(found.events) {
 		reverse(e)
 	}
 	for _, readings := range trials(rec, how.readings, found.differs, found.doubts) {
-		all = append(all, explanation{readings: readings, reversed: how.reversed})
+		all = append(all, explanation{readings: readings, reversed: how.reversed, reuses: how.reuses})
 	}
 	// An event may have happened at another step than the record suggests. Moving it takes two changes at once.
 	for i, first := range found.events {

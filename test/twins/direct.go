@@ -30,6 +30,8 @@ type replay struct {
 	circumstances []circumstances
 	// serverProcesses has what pg_backend_pid() has returned through Fencepost in the open transaction of each client.
 	serverProcesses map[int]string
+	// witnesses has, for the step of each reuse, the session that has parsed its SELECT.
+	witnesses map[int]*client
 }
 
 // An explanation is what a direct run does otherwise than its script says, in order to give the answers of the record.
@@ -37,6 +39,7 @@ type explanation struct {
 	readings map[place]reading
 	// reversed are the events that happen although the record does not suggest it, or do not happen although it does.
 	reversed map[event]bool
+	reuses   []reuse
 }
 
 // findings are the result of a direct run.
@@ -45,6 +48,8 @@ type findings struct {
 	doubts   []doubt     // up to the difference
 	events   []event     // those that the documentation allows up to the difference, whether they happened or not
 	accepted Tally
+
+	possibleReuses []reuse // for the step that differs
 }
 
 // change is a step that may have changed the catalog or its client's settings, or undone that.
@@ -59,7 +64,11 @@ func (r *Rig) replay(rec *record, how explanation) (_ findings, err error) {
 	try.To(r.direct.renew(rec.Setup))
 	run := &replay{Rig: r, record: rec, explanation: how, clients: map[int]*client{}, serverProcesses: map[int]string{}}
 	run.accepted = Tally{}
+	run.witnesses = map[int]*client{}
 	run.differs, err = run.steps()
+	for _, witness := range run.witnesses {
+		witness.conn.Terminate()
+	}
 	for i := range run.clients {
 		try.To(run.leave(i))
 	}
@@ -93,6 +102,7 @@ func (r *replay) compareStep(i int) (_ *Difference, err error) {
 		return &Difference{at: place{step: i}, through: []string{r.broken.Error()}, broken: true}, nil
 	}
 	try.To(r.prepareFor(i))
+	try.To(r.summonWitnesses(i))
 	c := r.clients[step.Client]
 	if step.Client == outside {
 		c = r.direct.outside
@@ -110,13 +120,20 @@ func (r *replay) compareStep(i int) (_ *Difference, err error) {
 	r.circumstances = nil
 	// The server reports a setting before it says that the transaction is over, so the reports belong to that transaction.
 	ofReportedSettings := circumstances{transaction: c.transaction}
+	wasIdle := !c.holds()
 	answers := try.Get(r.step(i, c))
+	if witness := r.witnesses[i]; witness != nil {
+		answers = try.Get(r.testify(i, witness))
+	}
 	r.circumstances = append(r.circumstances, ofReportedSettings)
 	if c.touched&(sets|alters) != 0 {
 		r.changes = append(r.changes, change{i, c.touched})
 	}
 	if r.seen[i] != nil {
 		if d := r.compareAnswers(i, try.Get(transcript(r.direct, c, answers))); d != nil {
+			if wasIdle && r.witnesses[i] == nil {
+				try.To(r.suspectReuse(i, c))
+			}
 			return d, nil
 		}
 	}

@@ -14,7 +14,7 @@
 //	through.go    the run through Fencepost, which is recorded
 //	direct.go     the run on connections of their own, which is held against the record
 //	compare.go    the search for a direct run that equals the record
-//	accepted.go   the list of what may differ, which reading.go, events.go and answers.go carry out
+//	accepted.go   the list of what may differ, which reading.go, reused.go, events.go and answers.go carry out
 //	shrink.go     a failing script without all that it does not need
 //
 // One thing runs at a time, so a script has one right outcome, except for the differences that docs/drivers.md lists. No

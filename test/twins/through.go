@@ -18,8 +18,9 @@ type record struct {
 	settings map[place][]string // the values of readBy at some of the messages, as direct runs find them
 	broken   error              // why the last step has no end; nil if it has
 
-	hasStandby  bool // Fencepost had reads = "fresh"
-	defersBegin bool // Fencepost had defer_begin
+	hasStandby      bool // Fencepost had reads = "fresh"
+	defersBegin     bool // Fencepost had defer_begin
+	preparesUnnamed bool // Fencepost had prepare_unnamed
 }
 
 // recorder runs a script through Fencepost.
@@ -42,6 +43,7 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	run.Steps = nil
 	run.hasStandby = r.standby
 	run.defersBegin = r.inForce["defer_begin"] == "true"
+	run.preparesUnnamed = r.inForce["prepare_unnamed"] == "true"
 	for _, step := range s.Steps {
 		if run.broken == nil && run.admits(step) {
 			run.Steps, run.seen = append(run.Steps, step), append(run.seen, nil)
