@@ -226,7 +226,7 @@ func TestGeneratedShapes(t *testing.T) {
 
 type named string
 
-func (n named) AppendText(dst, _ []byte) []byte { return append(dst, n...) }
+func (n named) AppendBeginning(dst, _ []byte, _ int) []byte { return append(dst, n...) }
 
 // requestsOfPgbench are its SELECT in the three modes, each as a function that runs one lease.
 func requestsOfPgbench(table *Table) map[string]func() {

@@ -11,8 +11,8 @@ import (
 
 // Statements knows the prepared statements that a client has beyond its present lease.
 type Statements interface {
-	// AppendText appends the text of one, or nothing if that is not known.
-	AppendText(dst, name []byte) []byte
+	// AppendBeginning appends at most limit bytes of the text of one, or nothing if that is not known.
+	AppendBeginning(dst, name []byte, limit int) []byte
 }
 
 // requests is what a Lease knows of its holder's messages.
@@ -119,7 +119,7 @@ func (l *Lease) keep(m request.Message, known Statements) {
 		}
 		l.dropText()
 		if known != nil {
-			l.text = known.AppendText(l.text, bind.Statement)
+			l.text = known.AppendBeginning(l.text, bind.Statement, keptText)
 		}
 	}
 }
@@ -208,7 +208,7 @@ func (l *Lease) statement(name []byte, known Statements) (s *shape) {
 	case known == nil:
 		s = l.statements[l.hash(name)]
 	default:
-		text := known.AppendText(t.text[:0], name)
+		text := known.AppendBeginning(t.text[:0], name, maxRead+maxHead)
 		s = t.findAgain(l.pool, l.poolKey, text)
 		if clear(text); cap(text) <= 64<<10 {
 			t.text = text

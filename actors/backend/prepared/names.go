@@ -3,6 +3,7 @@ package prepared
 import (
 	"bytes"
 	"maps"
+	"math"
 	"slices"
 
 	"fencepost/actors/backend/session"
@@ -208,12 +209,16 @@ func (n *Names) Facts(name []byte) sqltext.Facts {
 }
 
 // AppendText appends what Known returns, without an allocation of its own.
-func (n *Names) AppendText(dst, name []byte) []byte {
+func (n *Names) AppendText(dst, name []byte) []byte { return n.AppendBeginning(dst, name, math.MaxInt) }
+
+// AppendBeginning is AppendText for at most limit bytes.
+func (n *Names) AppendBeginning(dst, name []byte, limit int) []byte {
 	if len(name) == 0 {
-		return append(dst, n.Known(nil)...)
+		text := n.Known(nil)
+		return append(dst, text[:min(len(text), limit)]...)
 	}
 	if o := n.byName[string(significant(name))]; o != nil {
-		return append(dst, o.st.text...)
+		return append(dst, o.st.text[:min(len(o.st.text), limit)]...)
 	}
 	return dst
 }
