@@ -18,5 +18,7 @@
 //	repeating  the answered requests of a block run again; their answers are compared and dropped
 //	doomed     a Block answers in the server's place until the client ends its transaction
 //
+// The actor of package actors/frontend/recovery goes through proving and repeating.
+//
 // Refused, CancelQuery, a time limit, a failed proof or a second loss ends a replay with the error of its Outcome.
 package replay
