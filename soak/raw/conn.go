@@ -1,10 +1,12 @@
 // Package raw is a PostgreSQL client for tests that sends exactly what it is told to, writes down what comes back, and
 // leaves as it is told to: politely, by closing, by a reset, by closing one direction only, in the middle of a message.
 //
-// It logs in with pgconn and takes the connection over from there, so that SCRAM is pgx's and all that follows is ours.
+// Open logs in with pgconn and takes the connection over from there, so that SCRAM is pgx's and all that follows is ours.
+// A test of the login itself begins with Wrap and sends the startup packet on its own.
 package raw
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -60,11 +62,33 @@ type Conn struct {
 	Status byte              // of the last ReadyForQuery: 'I', 'T' or 'E'
 	// Notified, if set, is told of every NotificationResponse.
 	Notified func(channel, payload string)
+	// Reported, if set, is told of every ParameterStatus.
+	Reported func(name, value string)
 
-	addr string
-	m    *Meter
-	nc   *metered
-	fe   *pgproto3.Frontend
+	// Socket is the connection, and In buffers what is read from it. They are for bytes that are not messages, such as the
+	// answer to an SSLRequest. A caller that starts TLS replaces both.
+	Socket net.Conn
+	In     *bufio.Reader
+
+	addr    string
+	m       *Meter
+	decoder *pgproto3.Frontend
+	partial []byte  // the part of a message that has arrived so far
+	last    Message // the last complete message
+}
+
+// Wrap makes a Conn of an open connection and sends nothing. The Conn is not metered, so Pace has no effect on it.
+func Wrap(nc net.Conn) *Conn {
+	c := &Conn{Params: map[string]string{}, Socket: nc, addr: nc.RemoteAddr().String(), m: new(Meter)}
+	c.readFrom(nc, nc)
+	return c
+}
+
+// readFrom makes r the source of all messages, and returns their decoder. Only pgconn's login writes through the decoder.
+func (c *Conn) readFrom(r io.Reader, w io.Writer) *pgproto3.Frontend {
+	c.In = bufio.NewReader(r)
+	c.decoder = pgproto3.NewFrontend(&singleMessages{conn: c}, w)
+	return c.decoder
 }
 
 // Open connects and logs in. A refusal is a *pgconn.PgError in the error's chain.
@@ -72,11 +96,22 @@ func Open(ctx context.Context, l Login, m *Meter) (_ *Conn, err error) {
 	defer try.Catch(&err)
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
+	c := &Conn{Params: map[string]string{}, addr: l.Addr, m: m}
 	cfg := try.Get(l.Config(m))
-	pc := try.Get(pgconn.ConnectConfig(ctx, &cfg.Config))
-	h := try.Get(pc.Hijack())
-	return &Conn{PID: h.PID, Secret: h.SecretKey, Params: h.ParameterStatuses, Status: h.TxStatus,
-		addr: l.Addr, m: m, nc: h.Conn.(*metered), fe: h.Frontend}, nil
+	cfg.BuildFrontend = c.readFrom
+	loggedIn := try.Get(pgconn.ConnectConfig(ctx, &cfg.Config))
+	c.Socket = try.Get(loggedIn.Hijack()).Conn
+	return c, nil
+}
+
+// Encode returns the bytes of the messages, one after the other.
+func Encode(msgs ...pgproto3.FrontendMessage) (b []byte, err error) {
+	for _, m := range msgs {
+		if b, err = m.Encode(b); err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
 }
 
 // Send writes messages in one go. It blocks until they are with the kernel or until is over.
@@ -95,67 +130,55 @@ func (c *Conn) Ask(limit time.Duration, msgs ...pgproto3.FrontendMessage) (*Repl
 
 // SendPart writes the messages without their last cut bytes.
 func (c *Conn) SendPart(until time.Time, cut int, msgs ...pgproto3.FrontendMessage) error {
-	var b []byte
-	for _, m := range msgs {
-		var err error
-		if b, err = m.Encode(b); err != nil {
-			return err
-		}
+	b, err := Encode(msgs...)
+	if err != nil {
+		return err
 	}
 	return c.Write(until, b[:max(len(b)-cut, 0)])
 }
 
 // Write writes bytes as they are.
 func (c *Conn) Write(until time.Time, b []byte) error {
-	if err := c.nc.SetWriteDeadline(until); err != nil {
+	if err := c.Socket.SetWriteDeadline(until); err != nil {
 		return err
 	}
-	_, err := c.nc.Write(b)
+	_, err := c.Socket.Write(b)
 	return err
 }
 
-// Receive returns the next message, which is valid until the next call, waiting for it until the given time.
-func (c *Conn) Receive(until time.Time) (pgproto3.BackendMessage, error) {
-	if err := c.nc.SetReadDeadline(until); err != nil {
-		return nil, err
-	}
-	m, err := c.fe.Receive()
-	if err != nil {
-		return nil, err
-	}
-	switch m := m.(type) {
-	case *pgproto3.ReadyForQuery:
-		c.Status = m.TxStatus
-	case *pgproto3.ParameterStatus:
-		c.Params[m.Name] = m.Value
-	case *pgproto3.NotificationResponse:
-		if c.Notified != nil {
-			c.Notified(m.Channel, m.Payload)
-		}
-	}
-	return m, nil
-}
-
 // LocalAddr is the client's end of the connection.
-func (c *Conn) LocalAddr() string { return c.nc.LocalAddr().String() }
+func (c *Conn) LocalAddr() string { return c.Socket.LocalAddr().String() }
 
 // Pace has the connection read no more than so many bytes a second from now on; 0 is no limit.
-func (c *Conn) Pace(bytesPerSecond int) { c.nc.pace.Store(int64(bytesPerSecond)) }
+func (c *Conn) Pace(bytesPerSecond int) {
+	if socket, ok := c.Socket.(*metered); ok {
+		socket.pace.Store(int64(bytesPerSecond))
+	}
+}
 
 // Close closes the socket without a word (the peer sees the end of the stream, or a reset if there was unread input).
-func (c *Conn) Close() { c.nc.Close() }
+func (c *Conn) Close() { c.Socket.Close() }
 
 // Reset closes the socket so that the peer gets a reset.
-func (c *Conn) Reset() { c.nc.reset() } //nolint:errcheck // a socket that is gone needs no reset
+func (c *Conn) Reset() {
+	c.Socket.(tcpSocket).SetLinger(0) //nolint:errcheck // a socket that is gone needs no reset
+	c.Socket.Close()
+}
+
+// tcpSocket is what Reset and CloseWrite need of Socket. A TLS connection does not have it.
+type tcpSocket interface {
+	SetLinger(seconds int) error
+	CloseWrite() error
+}
 
 // Terminate says goodbye and closes.
 func (c *Conn) Terminate() {
 	c.Send(time.Now().Add(time.Second), &pgproto3.Terminate{}) //nolint:errcheck // leaving anyway
-	c.nc.Close()
+	c.Socket.Close()
 }
 
 // CloseWrite ends the sending direction only.
-func (c *Conn) CloseWrite() error { return c.nc.TCPConn.CloseWrite() }
+func (c *Conn) CloseWrite() error { return c.Socket.(tcpSocket).CloseWrite() }
 
 // Cancel is Meter.Cancel at the session's address. It accepts a reset in place of the close.
 func (c *Conn) Cancel(ctx context.Context, pid uint32, secret []byte) error {

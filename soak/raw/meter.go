@@ -131,14 +131,6 @@ func (c *metered) Close() error {
 	return err
 }
 
-// reset closes with a reset instead of an orderly end.
-func (c *metered) reset() error {
-	if err := c.SetLinger(0); err != nil {
-		return err
-	}
-	return c.Close()
-}
-
 // framer follows message boundaries.
 type framer struct {
 	head [5]byte

@@ -89,11 +89,11 @@ func (c *Conn) Collect(until time.Time, n int, stop func(pgproto3.BackendMessage
 				loss = last
 			}
 		}
-		if word := describe(m); word != "" {
+		if !comesAtAnyTime(c.last.Type) {
 			if text.Len() > 0 {
 				text.WriteByte(' ')
 			}
-			text.WriteString(word)
+			text.WriteString(c.last.Brief(clip))
 		}
 		if loss != nil { // the client gives its session up, as applications' pools do
 			return r, &Lost{Said: loss, Err: loss}
@@ -117,46 +117,23 @@ func (c *Conn) ended(err error, said *Error) error {
 	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
 		return fmt.Errorf("%w: %w", ErrLate, err)
 	}
-	return &Lost{Said: said, Err: err, Inside: !c.nc.in.atBoundary()}
+	return &Lost{Said: said, Err: err, Inside: len(c.partial) > 0}
 }
 
 // Letter is what a Reply has of a message, without what is in brackets.
 func Letter(m pgproto3.BackendMessage) string {
-	letter, _, _ := strings.Cut(describe(m), "[")
-	return letter
-}
-
-func describe(m pgproto3.BackendMessage) string {
-	switch m := m.(type) {
-	case *pgproto3.DataRow:
-		values := make([]string, len(m.Values))
-		for i, v := range m.Values {
-			values[i] = clip(v)
-			if v == nil {
-				values[i] = "NULL"
-			}
-		}
-		return "D[" + strings.Join(values, "|") + "]"
-	case *pgproto3.CommandComplete:
-		return "C[" + string(m.CommandTag) + "]"
-	case *pgproto3.ErrorResponse:
-		return "E[" + m.Code + "]"
-	case *pgproto3.NoticeResponse:
-		return "N[" + m.Message + "]"
-	case *pgproto3.CopyData:
-		return "d[" + clip(m.Data) + "]"
-	case *pgproto3.FunctionCallResponse:
-		return "V[" + clip(m.Result) + "]"
-	case *pgproto3.ReadyForQuery:
-		return "Z[" + string(m.TxStatus) + "]"
-	case *pgproto3.ParameterStatus, *pgproto3.NotificationResponse:
+	b, err := m.Encode(nil)
+	if err != nil {
+		return fmt.Sprintf("%T", m)
+	}
+	if comesAtAnyTime(b[0]) {
 		return ""
 	}
-	if b, err := m.Encode(nil); err == nil {
-		return string(b[:1])
-	}
-	return fmt.Sprintf("%T", m)
+	return string(b[:1])
 }
+
+// comesAtAnyTime reports whether a message type is that of ParameterStatus or NotificationResponse.
+func comesAtAnyTime(messageType byte) bool { return messageType == 'S' || messageType == 'A' }
 
 func clip(b []byte) string {
 	if len(b) <= maxText {

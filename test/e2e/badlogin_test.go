@@ -68,8 +68,8 @@ func TestBadGreetings(t *testing.T) {
 	c := mustDial(t, l.pooler.addr)
 	must(t, c.write(startupPacket(version30, "user", anyUser, "database", "missing")))
 	m, err := c.next()
-	if err != nil || !strings.Contains(field(m.body, wire.FieldMessage), `database "this database does not exist" does not exist`) {
-		t.Errorf("the client of a missing database is told %q, %v", m.body, err)
+	if err != nil || !strings.Contains(field(m.Body, wire.FieldMessage), `database "this database does not exist" does not exist`) {
+		t.Errorf("the client of a missing database is told %q, %v", m.Body, err)
 	}
 	healthy(t, l)
 }
@@ -104,7 +104,7 @@ func mustDial(t testing.TB, addr string) *raw {
 	t.Helper()
 	c, err := dial(addr)
 	must(t, err)
-	t.Cleanup(func() { c.nc.Close() })
+	t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
 

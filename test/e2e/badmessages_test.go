@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"strings"
 	"testing"
+
+	soakraw "fencepost/soak/raw"
 )
 
 func word(n uint32) string { return string(binary.BigEndian.AppendUint32(nil, n)) }
@@ -42,7 +44,7 @@ func TestBadMessages(t *testing.T) {
 				c := mustLogin(t, at)
 				var send []byte
 				if want != "" {
-					send, _ = encode(query(before))
+					send, _ = soakraw.Encode(query(before))
 				}
 				must(t, c.write(append(send, p...)))
 				got, err := c.first("")

@@ -203,7 +203,7 @@ func TestServerThatNeverAnswers(t *testing.T) {
 		await(t, "the first query runs", func() bool { return queries.Load() > 0 })
 		must(t, c.cancel(l.pooler.addr))
 		departures[i%3].go_(c)
-		c.nc.Close()
+		c.Socket.Close()
 	}
 	l.poolsAtRest()
 	await(t, "a cancel reaches the server", func() bool { return f.cancels.Load() > 0 })
@@ -217,8 +217,8 @@ func TestServerThatDiesInARow(t *testing.T) {
 	l, _ := labWithFake(t, always(row, []byte(strings.Repeat("x", 1<<20)), nil))
 	c := mustLogin(t, place{"fake", l.pooler.addr, "fake"})
 	must(t, c.send(query("SELECT 1")))
-	must(t, c.nc.SetReadDeadline(time.Now().Add(patience)))
-	if _, err := io.Copy(io.Discard, c.r); err != nil && !gone(err) {
+	must(t, c.Socket.SetReadDeadline(time.Now().Add(patience)))
+	if _, err := io.Copy(io.Discard, c.In); err != nil && !gone(err) {
 		t.Errorf("a row that is cut off is followed by %v, want the end", err)
 	}
 	healthy(t, l)

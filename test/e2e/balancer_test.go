@@ -37,7 +37,7 @@ func connectWith(t *testing.T, d *net.Dialer, network, to, first string) *raw {
 	nc, err := d.Dial(network, to)
 	must(t, err)
 	t.Cleanup(func() { nc.Close() })
-	c := &raw{nc: nc, r: bufio.NewReader(nc), params: map[string]string{}}
+	c := newRaw(nc)
 	must(t, c.write([]byte(first)))
 	return c
 }
@@ -73,8 +73,8 @@ func (c *raw) isRefused(t *testing.T, text string) {
 	t.Helper()
 	m, err := c.next()
 	must(t, err, text)
-	if got := field(m.body, wire.FieldMessage); m.typ != wire.MsgErrorResponse || !strings.Contains(got, text) {
-		t.Fatalf("%c %q, want an error with %q", m.typ, got, text)
+	if got := field(m.Body, wire.FieldMessage); m.Type != wire.MsgErrorResponse || !strings.Contains(got, text) {
+		t.Fatalf("%c %q, want an error with %q", m.Type, got, text)
 	}
 	c.hears(t, text, "EOF")
 }
@@ -82,8 +82,8 @@ func (c *raw) isRefused(t *testing.T, text string) {
 // answersTLS checks the byte that answers a request for TLS.
 func (c *raw) answersTLS(t *testing.T, want byte) {
 	t.Helper()
-	must(t, c.nc.SetReadDeadline(time.Now().Add(patience)))
-	got, err := c.r.ReadByte()
+	must(t, c.Socket.SetReadDeadline(time.Now().Add(patience)))
+	got, err := c.In.ReadByte()
 	must(t, err)
 	same(t, "the answer to SSLRequest", got, want)
 }
@@ -130,7 +130,7 @@ func TestProxyHeaderNamesTheClient(t *testing.T) {
 	} {
 		c := balanced(t, l.pooler, header+loginPacket())
 		known(c, client)
-		c.nc.Close()
+		c.Socket.Close()
 		c = balanced(t, l.pooler, "")
 		for part := range slices.Chunk([]byte(header+loginPacket()), 9) {
 			must(t, c.write(part))
@@ -140,10 +140,10 @@ func TestProxyHeaderNamesTheClient(t *testing.T) {
 	}
 	secure := &tls.Config{RootCAs: ca.Pool, ServerName: "fencepost", NextProtos: []string{"postgresql"}}
 	asked, direct := balanced(t, l.pooler, headerOf("192.0.2.6:6")+string(askTLS)), balanced(t, l.pooler, "")
-	direct.nc = &prefixed{direct.nc, headerOf("192.0.2.7:7")}
+	direct.Socket = &prefixed{direct.Socket, headerOf("192.0.2.7:7")}
 	inTLS := func(c *raw) *raw {
-		c.nc = tls.Client(c.nc, secure)
-		c.r.Reset(c.nc)
+		c.Socket = tls.Client(c.Socket, secure)
+		c.In.Reset(c.Socket)
 		must(t, c.write([]byte(loginPacket())))
 		return c
 	}
@@ -173,7 +173,7 @@ func TestProxyHeaderIsRefused(t *testing.T) {
 		if strings.HasSuffix(first, string(askTLS)) {
 			c.answersTLS(t, 'S')
 		}
-		must(t, c.nc.(*net.TCPConn).CloseWrite())
+		must(t, c.Socket.(*net.TCPConn).CloseWrite())
 		c.hears(t, "a health check", "EOF")
 	}
 
@@ -223,7 +223,7 @@ func TestProxyHeaderAndCancels(t *testing.T) {
 		c.hears(t, "login", loggedIn)
 		must(t, c.send(query("DO 'BEGIN PERFORM pg_sleep(60); END'")))
 		l.eventually(1, "wait_event = 'PgSleep'")
-		request := string(wire.AppendCancelRequest(nil, wire.CancelKey{PID: c.pid, Secret: c.secret}))
+		request := string(wire.AppendCancelRequest(nil, wire.CancelKey{PID: c.PID, Secret: c.Secret}))
 		if way.of == alone {
 			balanced(t, alone, request).hears(t, "without header and peer_id", "EOF")
 			same(t, "statements that still run", l.backends("wait_event = 'PgSleep'"), 1)

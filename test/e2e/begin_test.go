@@ -122,7 +122,7 @@ func TestDeferredBeginTimeLimits(t *testing.T) {
 		must(t, c.hold(conversation{beginTurn}))
 		m, err := c.next()
 		must(t, err)
-		same(t, limit, c.note(m), map[string]string{"idle_transaction_timeout": "E[25P03]", "transaction_timeout": "E[25P04]"}[limit])
+		same(t, limit, note(m), map[string]string{"idle_transaction_timeout": "E[25P03]", "transaction_timeout": "E[25P04]"}[limit])
 	}
 }
 

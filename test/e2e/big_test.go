@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"fencepost/internal/wire"
+	soakraw "fencepost/soak/raw"
 )
 
 const mib = 1 << 20
@@ -62,13 +63,13 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	}
 	// And a client that sends without reading: the answers of its queries wait, and so does it.
 	flood := mustLogin(t, l.transaction())
-	must(t, flood.nc.SetWriteDeadline(time.Now().Add(2*time.Second)))
-	p, err := encode(query("SELECT repeat(repeat('x', 100), 1000)"))
+	must(t, flood.Socket.SetWriteDeadline(time.Now().Add(2*time.Second)))
+	p, err := soakraw.Encode(query("SELECT repeat(repeat('x', 100), 1000)"))
 	must(t, err)
 	sent := 0
 	for err == nil {
 		var n int
-		n, err = flood.nc.Write(p)
+		n, err = flood.Socket.Write(p)
 		sent += n
 	}
 	if gone(err) {
@@ -81,7 +82,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		t.Errorf("Fencepost's memory grew by %d KiB while a client sent and did not read", grown)
 	}
 	mustServe(t, l, 100)
-	flood.rst()
+	flood.Reset()
 	slow.close()
 	l.atRest()
 	l.whole(l.transaction(), 4)
@@ -111,11 +112,11 @@ func (c *raw) count(typ byte) (n int, err error) {
 		if err != nil {
 			return n, err
 		}
-		switch m.typ {
+		switch m.Type {
 		case typ:
 			n++
 		case wire.MsgErrorResponse:
-			return n, errors.New(c.note(m))
+			return n, errors.New(note(m))
 		case wire.MsgReadyForQuery:
 			return n, nil
 		}
@@ -163,8 +164,8 @@ func TestNotices(t *testing.T) {
 		must(t, c.send(query(fmt.Sprintf("DO $$ BEGIN FOR i IN 1..%d LOOP RAISE NOTICE '%%', i; END LOOP; END $$", n))))
 		for i := 1; i <= n; i++ {
 			m, err := c.next()
-			if err != nil || m.typ != wire.MsgNoticeResponse || field(m.body, wire.FieldMessage) != fmt.Sprint(i) {
-				t.Fatalf("notice %d is %s, %v", i, c.note(m), err)
+			if err != nil || m.Type != wire.MsgNoticeResponse || field(m.Body, wire.FieldMessage) != fmt.Sprint(i) {
+				t.Fatalf("notice %d is %s, %v", i, note(m), err)
 			}
 		}
 		should(t, c.expect("C[DO] Z[I]"))

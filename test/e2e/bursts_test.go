@@ -91,7 +91,7 @@ func TestNobodyGetsAnothersAnswer(t *testing.T) {
 				try.Get(c.answers(1))
 			}
 			departures[round%3].go_(c)
-			c.nc.Close()
+			c.Socket.Close()
 		}
 		return nil
 	})

@@ -90,7 +90,7 @@ func TestMoreCancelsThanTheBudget(t *testing.T) {
 		for range each {
 			open.Add(1)
 			cancels.Go(func() {
-				if _, err := silentCancel(w.pooler.addr, c.pid, c.secret); err == nil {
+				if _, err := silentCancel(w.pooler.addr, c.PID, c.Secret); err == nil {
 					closed.Add(1)
 				}
 				open.Add(-1)

@@ -19,10 +19,10 @@ func TestCancelKeys(t *testing.T) {
 			for i := range 100 {
 				for protocol, size := range map[uint32]int{version30: 4, version32: 32} {
 					c := loginKey(t, w.pooler.addr, protocol)
-					if len(c.secret) != size || int32(c.pid) <= 0 || c.pid&0xffff00 != peerBits(300) || seen[string(c.secret)] {
-						t.Fatalf("login %d with %x: key %d, %x", i, protocol, c.pid, c.secret)
+					if len(c.Secret) != size || int32(c.PID) <= 0 || c.PID&0xffff00 != peerBits(300) || seen[string(c.Secret)] {
+						t.Fatalf("login %d with %x: key %d, %x", i, protocol, c.PID, c.Secret)
 					}
-					seen[string(c.secret)] = true
+					seen[string(c.Secret)] = true
 					if i == 0 {
 						must(t, c.begun("key", time.Minute))
 						must(t, c.cancel(w.pooler.addr))
@@ -50,16 +50,16 @@ func TestWrongCancelKeys(t *testing.T) {
 		must(t, c.begun("mine", time.Minute))
 		over := loginKey(t, w.pooler.addr, protocol)
 		over.close()
-		flipped := append([]byte(nil), c.secret...)
+		flipped := append([]byte(nil), c.Secret...)
 		flipped[len(flipped)-1] ^= 1
 		for _, k := range []struct {
 			name   string
 			pid    uint32
 			secret []byte
 		}{
-			{"last bit wrong", c.pid, flipped}, {"other process id", c.pid ^ 1, c.secret}, {"longer", c.pid, append(c.secret[:len(c.secret):len(c.secret)], 0)},
-			{"first bytes only", c.pid, c.secret[:len(c.secret)-1]}, {"random", 1 << 20, flipped}, {"over", over.pid, over.secret}, {"zeros", 0, make([]byte, 4)},
-			{"very long", c.pid, make([]byte, 256)},
+			{"last bit wrong", c.PID, flipped}, {"other process id", c.PID ^ 1, c.Secret}, {"longer", c.PID, append(c.Secret[:len(c.Secret):len(c.Secret)], 0)},
+			{"first bytes only", c.PID, c.Secret[:len(c.Secret)-1]}, {"random", 1 << 20, flipped}, {"over", over.PID, over.Secret}, {"zeros", 0, make([]byte, 4)},
+			{"very long", c.PID, make([]byte, 256)},
 		} {
 			if n, err := silentCancel(w.pooler.addr, k.pid, k.secret); err != nil || n > 0 {
 				t.Errorf("%s: %d bytes came back, %v", k.name, n, err)
@@ -92,7 +92,7 @@ func TestServerWithoutKey(t *testing.T) {
 	w := startWired(t, f.addr, "any")
 	for _, protocol := range []uint32{version30, version32} {
 		c := loginKey(t, w.pooler.addr, protocol)
-		if n := len(c.secret); n != 4 && n != 32 {
+		if n := len(c.Secret); n != 4 && n != 32 {
 			t.Errorf("the client's secret has %d bytes", n)
 		}
 		must(t, c.send(query("SELECT 1")))

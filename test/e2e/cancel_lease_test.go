@@ -112,7 +112,7 @@ func TestLeaseOutlivesEverybody(t *testing.T) {
 			}
 			await(t, "the cancel leaves", func() bool { return w.wire.Seen.Load() > 0 })
 			if c.owner {
-				cl.rst()
+				cl.Reset()
 			}
 			release()
 			if !c.owner {
@@ -154,8 +154,8 @@ func TestCancelOutlivesItsBackend(t *testing.T) {
 func cancelAndGo(addr string, c *raw) (err error) {
 	defer try.Catch(&err)
 	nc := try.Get(dial(addr))
-	defer nc.nc.Close()
-	p := try.Get((&pgproto3.CancelRequest{ProcessID: c.pid, SecretKey: c.secret}).Encode(nil))
+	defer nc.Socket.Close()
+	p := try.Get((&pgproto3.CancelRequest{ProcessID: c.PID, SecretKey: c.Secret}).Encode(nil))
 	return nc.write(p)
 }
 

@@ -54,7 +54,7 @@ func TestPgBouncerPeers(t *testing.T) {
 		c := loginKey(t, fencepost.addr, version32)
 		defer c.close()
 		must(t, c.begun("long key", time.Second))
-		if n, err := silentCancel(pgbouncer.addr, c.pid, c.secret); err != nil || n > 0 {
+		if n, err := silentCancel(pgbouncer.addr, c.PID, c.Secret); err != nil || n > 0 {
 			t.Errorf("%d bytes came back, %v", n, err)
 		}
 		got, err := c.answers(1)
@@ -132,7 +132,7 @@ func (p *peered) hits(t *testing.T, of, by place) {
 		tag := fmt.Sprintf("cancelled %s %d", of.name, i)
 		must(t, c.begun(tag, time.Minute))
 		began := time.Now()
-		if n, err := silentCancel(by.addr, c.pid, c.secret); err != nil || n > 0 {
+		if n, err := silentCancel(by.addr, c.PID, c.Secret); err != nil || n > 0 {
 			t.Errorf("%d bytes came back, %v", n, err)
 		}
 		must(t, c.expect("E[57014] Z[I]"), "a cancel by way of", by.name)
@@ -161,11 +161,11 @@ func (p *peered) misses(t *testing.T, of, by place) {
 	c := mustLogin(t, of)
 	must(t, c.begun("missed "+of.name, time.Second))
 	for i, key := range []func() (uint32, []byte){
-		func() (uint32, []byte) { return c.pid ^ 1, c.secret },
-		func() (uint32, []byte) { return c.pid ^ 1<<24, c.secret },
-		func() (uint32, []byte) { return c.pid, flipped(c.secret, 0, 1) },
-		func() (uint32, []byte) { return c.pid, flipped(c.secret, 3, 4) },
-		func() (uint32, []byte) { return c.pid, make([]byte, 4) },
+		func() (uint32, []byte) { return c.PID ^ 1, c.Secret },
+		func() (uint32, []byte) { return c.PID ^ 1<<24, c.Secret },
+		func() (uint32, []byte) { return c.PID, flipped(c.Secret, 0, 1) },
+		func() (uint32, []byte) { return c.PID, flipped(c.Secret, 3, 4) },
+		func() (uint32, []byte) { return c.PID, make([]byte, 4) },
 	} {
 		pid, secret := key()
 		if n, err := silentCancel(by.addr, pid, secret); err != nil || n > 0 {
@@ -191,8 +191,8 @@ func (p *peered) nobodys(t *testing.T, fencepost, pgbouncer place) {
 	var closed []time.Duration
 	for _, at := range []place{fencepost, pgbouncer} {
 		for _, peer := range []uint32{fencepostPeer, pgbouncerPeer, nobodysPeer, eachOthers, itself} {
-			pid := c.pid&^0xffff00 | peerBits(peer) // the rest of the key is that of a session
-			secret := c.secret
+			pid := c.PID&^0xffff00 | peerBits(peer) // the rest of the key is that of a session
+			secret := c.Secret
 			if peer == fencepostPeer {
 				secret = flipped(secret, 1, 1)
 			}

@@ -85,12 +85,12 @@ func TestCancelPackets(t *testing.T) {
 			c := mustLogin(t, at)
 			must(t, c.send(query("SELECT pg_sleep(60)")))
 			l.eventually(1, "state = 'active' AND query = 'SELECT pg_sleep(60)'")
-			wrong := append([]byte(nil), c.secret...)
+			wrong := append([]byte(nil), c.Secret...)
 			wrong[len(wrong)-1] ^= 1
 			for _, k := range []struct {
 				pid    uint32
 				secret []byte
-			}{{c.pid, wrong}, {c.pid + 1, c.secret}, {c.pid, append(c.secret[:4:4], 0)}} {
+			}{{c.PID, wrong}, {c.PID + 1, c.Secret}, {c.PID, append(c.Secret[:4:4], 0)}} {
 				must(t, cancelKey(at.addr, k.pid, k.secret))
 			}
 			if n := l.backends("state = 'active' AND query = 'SELECT pg_sleep(60)'"); n != 1 {

@@ -27,7 +27,7 @@ func TestCancelOnDisconnect(t *testing.T) {
 					before := w.pids()
 					d.go_(c)
 					w.atRest()
-					c.nc.Close()
+					c.Socket.Close()
 					if mode == "transaction" {
 						should(t, next.hold(conversation{{script(query("SELECT 1")), "T D[1] C[SELECT 1] Z[I]"}}))
 					}
@@ -44,7 +44,7 @@ func TestCancelOnDisconnect(t *testing.T) {
 		c := mustLogin(t, w.transaction())
 		must(t, c.send(query("SELECT pg_sleep(0.5); INSERT INTO done VALUES (1)")))
 		w.eventually(1, "state = 'active'")
-		c.rst()
+		c.Reset()
 		w.atRest()
 		check(t, "rows", w.value("SELECT count(*)::text FROM done"), nil, "1")
 		w.counted("")
@@ -58,7 +58,7 @@ func TestDrainWaitsForCancels(t *testing.T) {
 	w.treat(relay.Treatment{Wait: time.Second})
 	c := mustLogin(t, w.transaction())
 	must(t, c.begun("runs on", time.Minute))
-	c.rst()
+	c.Reset()
 	await(t, "the cancel leaves", func() bool { return w.wire.Seen.Load() > 0 })
 	must(t, w.pooler.Signal(syscall.SIGTERM))
 	await(t, "Fencepost ends", func() bool { return !w.pooler.Running() })
@@ -114,7 +114,7 @@ func TestCancelMeetsGoodbye(t *testing.T) {
 							return fmt.Errorf("round %d: %w", round, err)
 						}
 					}
-					c.nc.Close()
+					c.Socket.Close()
 				}
 				return nil
 			})

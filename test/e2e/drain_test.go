@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bufio"
 	"net"
 	"strings"
 	"syscall"
@@ -21,7 +20,7 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 		nc, err := net.Dial("unix", dir+"/.s.PGSQL."+port)
 		must(t, err)
 		t.Cleanup(func() { nc.Close() })
-		c := &raw{nc: nc, r: bufio.NewReader(nc), params: map[string]string{}}
+		c := newRaw(nc)
 		got, err := c.startup(version30, "user", user, "database", database)
 		if err != nil && !gone(err) {
 			t.Fatal(err)

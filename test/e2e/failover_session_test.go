@@ -92,8 +92,8 @@ func (g *group) ends(what string, c *raw, asks, code, text string) {
 	g.t.Helper()
 	if asks != "" {
 		// What it hears unasked would be too early: many drivers do not read between their statements.
-		if m, err := c.nextWithin(300 * time.Millisecond); err == nil || gone(err) {
-			g.t.Errorf("%s: heard %q, %v before it asked", what, m.typ, err)
+		if m, err := c.Next(time.Now().Add(300 * time.Millisecond)); err == nil || gone(err) {
+			g.t.Errorf("%s: heard %q, %v before it asked", what, m.Type, err)
 			return
 		}
 		if err := c.send(query(asks)); err != nil {
@@ -107,12 +107,12 @@ func (g *group) ends(what string, c *raw, asks, code, text string) {
 		case err != nil:
 			g.t.Errorf("%s: %v without an error before", what, err)
 			return
-		case m.typ != wire.MsgErrorResponse:
+		case m.Type != wire.MsgErrorResponse:
 			continue
 		}
-		said := strings.Join([]string{field(m.body, wire.FieldMessage), field(m.body, wire.FieldDetail), field(m.body, wire.FieldHint)}, "\n")
-		if field(m.body, wire.FieldLocalizedSeverity) != "FATAL" || field(m.body, wire.FieldCode) != code || !strings.Contains(said, text) {
-			g.t.Errorf("%s: %s %s, want FATAL %s with %q:\n%s", what, field(m.body, wire.FieldLocalizedSeverity), field(m.body, wire.FieldCode), code, text, said)
+		said := strings.Join([]string{field(m.Body, wire.FieldMessage), field(m.Body, wire.FieldDetail), field(m.Body, wire.FieldHint)}, "\n")
+		if field(m.Body, wire.FieldLocalizedSeverity) != "FATAL" || field(m.Body, wire.FieldCode) != code || !strings.Contains(said, text) {
+			g.t.Errorf("%s: %s %s, want FATAL %s with %q:\n%s", what, field(m.Body, wire.FieldLocalizedSeverity), field(m.Body, wire.FieldCode), code, text, said)
 		}
 		if _, err := c.next(); !gone(err) {
 			g.t.Errorf("%s: the session goes on after a FATAL: %v", what, err)

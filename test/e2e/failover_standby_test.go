@@ -84,18 +84,18 @@ func TestFrozenStandby(t *testing.T) {
 				for time.Since(began) < patience {
 					try.To(c.send(query("SELECT inet_server_port()")))
 					for {
-						m, err := c.nextWithin(patience)
+						m, err := c.next()
 						switch {
 						case err != nil:
 							return fmt.Errorf("after %s: %w", time.Since(began).Round(time.Millisecond), err)
-						case m.typ == wire.MsgErrorResponse:
-							ends[i] = end{code: field(m.body, wire.FieldCode), took: time.Since(began)}
+						case m.Type == wire.MsgErrorResponse:
+							ends[i] = end{code: field(m.Body, wire.FieldCode), took: time.Since(began)}
 							return nil
-						case m.typ == wire.MsgDataRow && strings.Contains(string(m.body), fmt.Sprint(well.Port)):
+						case m.Type == wire.MsgDataRow && strings.Contains(string(m.Body), fmt.Sprint(well.Port)):
 							ends[i] = end{took: time.Since(began)}
 							return nil
 						}
-						if m.typ == wire.MsgReadyForQuery {
+						if m.Type == wire.MsgReadyForQuery {
 							break
 						}
 					}

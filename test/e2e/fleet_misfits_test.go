@@ -13,6 +13,7 @@ import (
 
 	"fencepost/cluster"
 	"fencepost/soak/fleet"
+	soakraw "fencepost/soak/raw"
 	"fencepost/soak/rig/product"
 )
 
@@ -127,9 +128,9 @@ func allocations(t *testing.T, s settings) float64 {
 	c := mustLogin(t, place{"transaction", addr, "transaction"})
 	defer c.close()
 	lasted(t, "the first client was served", began, 0)
-	ask, err := encode(&pgproto3.Query{String: "SELECT 1"})
+	ask, err := soakraw.Encode(&pgproto3.Query{String: "SELECT 1"})
 	must(t, err)
-	must(t, c.nc.SetDeadline(time.Now().Add(time.Minute)))
+	must(t, c.Socket.SetDeadline(time.Now().Add(time.Minute)))
 	buf := make([]byte, 4096)
 	for range count / 4 {
 		answered(t, c, ask, buf)
@@ -152,11 +153,11 @@ func allocations(t *testing.T, s settings) float64 {
 
 // answered sends a query and reads its answer into buf, without an allocation.
 func answered(t *testing.T, c *raw, ask, buf []byte) {
-	if _, err := c.nc.Write(ask); err != nil {
+	if _, err := c.Socket.Write(ask); err != nil {
 		t.Fatal(err)
 	}
 	for got := 0; ; {
-		n, err := c.nc.Read(buf[got:])
+		n, err := c.Socket.Read(buf[got:])
 		must(t, err)
 		if got += n; got > 6 && buf[got-6] == 'Z' && buf[got-1] == 'I' {
 			return

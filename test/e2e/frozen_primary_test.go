@@ -36,15 +36,15 @@ func TestFrozenPrimary(t *testing.T) {
 			return err
 		}
 		for {
-			m, err := all[i].nextWithin(5 * time.Second)
+			m, err := all[i].Next(time.Now().Add(5 * time.Second))
 			if err != nil {
 				return nil //nolint:nilerr // it has a connection, and may have committed
 			}
-			if m.typ == wire.MsgErrorResponse {
-				if strings.HasPrefix(field(m.body, wire.FieldMessage), "no primary") {
-					same(t, "the routine field", field(m.body, 'R'), "fencepost_failover")
+			if m.Type == wire.MsgErrorResponse {
+				if strings.HasPrefix(field(m.Body, wire.FieldMessage), "no primary") {
+					same(t, "the routine field", field(m.Body, 'R'), "fencepost_failover")
 				}
-				errors[i] = field(m.body, wire.FieldCode) + " " + field(m.body, wire.FieldMessage) + " " + field(m.body, wire.FieldDetail) + " " + field(m.body, wire.FieldHint)
+				errors[i] = field(m.Body, wire.FieldCode) + " " + field(m.Body, wire.FieldMessage) + " " + field(m.Body, wire.FieldDetail) + " " + field(m.Body, wire.FieldHint)
 				return nil
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	soakraw "fencepost/soak/raw"
 )
 
 var goodbye = &pgproto3.Terminate{}
@@ -96,27 +98,27 @@ func TestLastWordsOfAWaitingClient(t *testing.T) {
 		for i, way := range ways {
 			c := mustLogin(t, at, "application_name", fmt.Sprint("leaver ", i))
 			must(t, way(c))
-			c.nc.Close()
+			c.Socket.Close()
 		}
 		late := mustLogin(t, at) // its Terminate is still in the socket when that is reset
 		must(t, late.send(query(insert)))
 		l.waiting(len(ways) + 1)
 		must(t, late.send(goodbye))
-		late.rst()
+		late.Reset()
 		holder.close()
 		l.holds(t, rowsSaid, fmt.Sprint(len(ways)+1))
 		for i := range 20 { // they wait for their settings
 			c := mustLogin(t, at, "application_name", fmt.Sprint("quick ", i))
 			must(t, ways[i%len(ways)](c))
-			c.nc.Close()
+			c.Socket.Close()
 		}
 		l.holds(t, rowsSaid, fmt.Sprint(len(ways)+21))
 		for i := range 5 { // they wait for their logins
 			c := mustDial(t, at.addr)
-			words, err := encode(query(insert), goodbye)
+			words, err := soakraw.Encode(query(insert), goodbye)
 			must(t, err)
 			must(t, c.write(append(startupPacket(pgproto3.ProtocolVersion30, "user", anyUser, "database", at.database, "work_mem", fmt.Sprint(1000+i)), words...)))
-			c.nc.Close()
+			c.Socket.Close()
 		}
 		l.holds(t, rowsSaid, fmt.Sprint(len(ways)+26))
 		l.poolsAtRest()
@@ -136,7 +138,7 @@ func TestTerminateBeforeStartup(t *testing.T) {
 			send = askTLS + bye
 		case "an answered request for TLS":
 			must(t, c.write([]byte(askTLS)))
-			_, err := c.r.ReadByte()
+			_, err := c.In.ReadByte()
 			must(t, err)
 		}
 		must(t, c.write([]byte(send)))

@@ -238,13 +238,13 @@ func refused(c *raw, sql string) (body []byte, err error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case m.typ == wire.MsgErrorResponse && field(m.body, wire.FieldLocalizedSeverity) == "FATAL":
-			return m.body, nil
-		case m.typ == wire.MsgErrorResponse:
-			body = m.body
-		case m.typ == wire.MsgReadyForQuery && body == nil:
+		case m.Type == wire.MsgErrorResponse && field(m.Body, wire.FieldLocalizedSeverity) == "FATAL":
+			return m.Body, nil
+		case m.Type == wire.MsgErrorResponse:
+			body = m.Body
+		case m.Type == wire.MsgReadyForQuery && body == nil:
 			return nil, errors.New("it was not refused")
-		case m.typ == wire.MsgReadyForQuery:
+		case m.Type == wire.MsgReadyForQuery:
 			return body, nil
 		}
 	}
@@ -256,14 +256,14 @@ func (g *group) loginRefused(want ...string) {
 	g.t.Helper()
 	c, err := dial(g.pooler.addr)
 	must(g.t, err)
-	defer c.nc.Close()
+	defer c.Socket.Close()
 	must(g.t, c.write(startupPacket(version30, "user", anyUser, "database", "transaction")))
 	m, err := c.next()
-	if err != nil || m.typ != wire.MsgErrorResponse || field(m.body, wire.FieldLocalizedSeverity) != "FATAL" || field(m.body, wire.FieldCode) != "57P03" {
-		g.t.Errorf("a login without a primary: %q %q, %v; want FATAL 57P03\n%s", m.typ, m.body, err, g.said())
+	if err != nil || m.Type != wire.MsgErrorResponse || field(m.Body, wire.FieldLocalizedSeverity) != "FATAL" || field(m.Body, wire.FieldCode) != "57P03" {
+		g.t.Errorf("a login without a primary: %q %q, %v; want FATAL 57P03\n%s", m.Type, m.Body, err, g.said())
 		return
 	}
-	g.explains(m.body, want)
+	g.explains(m.Body, want)
 }
 
 // explains checks that an error is in the words of an operator.

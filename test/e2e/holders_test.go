@@ -84,9 +84,9 @@ func TestIncidents(t *testing.T) {
 			must(t, waiter.send(slices.Repeat(script(query("SELECT 1 AS victim")), 30)...))
 			m, err := waiter.next()
 			must(t, err)
-			if detail := field(m.body, wire.FieldDetail); !strings.Contains(detail, "in use: 2 "+c.state+".") || !strings.Contains(detail, c.detail) ||
-				strings.Contains(string(m.body), "culprit") || strings.Contains(string(m.body), c.shape) {
-				t.Errorf("the error: %q", m.body)
+			if detail := field(m.Body, wire.FieldDetail); !strings.Contains(detail, "in use: 2 "+c.state+".") || !strings.Contains(detail, c.detail) ||
+				strings.Contains(string(m.Body), "culprit") || strings.Contains(string(m.Body), c.shape) {
+				t.Errorf("the error: %q", m.Body)
 			}
 			line, page, shapes := l.names(c.cause, c.sentence), l.pooler.statusPage(t), l.rows("SHOW QUERIES")
 			if !strings.Contains(line, "culprit") || !strings.Contains(line, c.shape) || !strings.Contains(page, c.shape) {

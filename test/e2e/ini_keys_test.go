@@ -63,7 +63,7 @@ var iniKeys = []struct {
 			c.close()
 			b.client().asks(t, "SELECT current_setting('work_mem') || current_setting('a.b') || current_user", "77kBc dclient")
 		}
-		p := b.client().params
+		p := b.client().Params
 		same(t, "parameters", p["TimeZone"]+p["DateStyle"][:6]+p["client_encoding"]+p["application_name"], "Asia/TokyoGermanLATIN1x")
 		b.client("database", "other").asks(t, "SELECT 1", "1")
 		b.logs("WARNING .*connect_query")
@@ -120,7 +120,7 @@ var iniKeys = []struct {
 	}},
 	{"logins", "application_name_add_host=1\nlogin_notify_message=hello\nlogfile=/dev/full\n[users]\nlimited = pool_size=1", func(t *testing.T, b *bouncer) {
 		c := b.client("application_name", "x")
-		c.asks(t, "SELECT current_setting('application_name')", "x - "+c.nc.LocalAddr().String())
+		c.asks(t, "SELECT current_setting('application_name')", "x - "+c.Socket.LocalAddr().String())
 		for name, want := range map[string]string{anyUser: " N", "unknown": "E[28000]", "limited": "E[28000]"} {
 			c, err := dial(b.place.addr)
 			must(t, err)
@@ -205,8 +205,8 @@ var iniKeys = []struct {
 		c := b.holder()
 		b.order("SUSPEND")
 		must(t, c.send(query("COMMIT")))
-		if m, err := c.nextWithin(200 * time.Millisecond); err == nil {
-			t.Fatal("answered:", c.note(m))
+		if m, err := c.Next(time.Now().Add(200 * time.Millisecond)); err == nil {
+			t.Fatal("answered:", note(m))
 		}
 		b.order("RESUME")
 		got, err := c.answers(1)

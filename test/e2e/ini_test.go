@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	soakraw "fencepost/soak/raw"
 	"fencepost/soak/rig/pgcluster"
 )
 
@@ -180,13 +181,13 @@ func TestErrorsOfPgBouncer(t *testing.T) {
 			} else if c.then != "" {
 				must(t, cl.send(query(c.then)))
 			}
-			var m message
-			for m.typ != 'E' {
+			var m soakraw.Message
+			for m.Type != 'E' {
 				m, err = cl.next()
 				must(t, err)
 			}
-			text, _, _ := strings.Cut(field(m.body, 'M'), ": '") // PgBouncer adds the bytes of a bad header
-			same(t, "error", field(m.body, 'S')+" "+field(m.body, 'C')+" "+text, "FATAL 08P01 "+c.want)
+			text, _, _ := strings.Cut(field(m.Body, 'M'), ": '") // PgBouncer adds the bytes of a bad header
+			same(t, "error", field(m.Body, 'S')+" "+field(m.Body, 'C')+" "+text, "FATAL 08P01 "+c.want)
 			b.logs(`LOG C-0x\w+: \S+@127.0.0.1:\d+ closing because: ` + regexp.QuoteMeta(c.want) + `.* \(age=\d+s\)`)
 		})
 	}
@@ -211,11 +212,11 @@ func TestErrorsOfPgBouncerAtLogin(t *testing.T) {
 			if method == "plain" {
 				packet = packet[:6]
 			}
-			var m message
-			for err = c.write(packet); err == nil && m.typ != 'E'; {
+			var m soakraw.Message
+			for err = c.write(packet); err == nil && m.Type != 'E'; {
 				m, err = c.next()
 			}
-			return err == nil && field(m.body, 'S')+" "+field(m.body, 'C')+" "+field(m.body, 'M') == "FATAL 08P01 "+want &&
+			return err == nil && field(m.Body, 'S')+" "+field(m.Body, 'C')+" "+field(m.Body, 'M') == "FATAL 08P01 "+want &&
 				(method != "trust" || strings.Contains(b.log(), "closing because: connect timeout"))
 		})
 	}
@@ -231,7 +232,7 @@ func TestConsoleIsBounded(t *testing.T) {
 	c.says(t, "1 1 1 1 1 E[08P01] Z[I]", parse("", long), parse("", long), parse("a", long), parse(long, ""), parse("b", long), parse("c", long), sync_)
 
 	const n = 12 // 2 MB in all, which exceeds the sockets' buffers
-	must(t, c.nc.(*net.TCPConn).SetReadBuffer(128<<10))
+	must(t, c.Socket.(*net.TCPConn).SetReadBuffer(128<<10))
 	must(t, c.send(append(slices.Repeat(script(query(strings.Repeat("SHOW CONFIG;", 30))), n), query("SET max_client_conn=76543"))...))
 	for range 3 * n {
 		same(t, "the last command has run", strings.Contains(b.order("SHOW CONFIG"), "76543"), false)

@@ -316,7 +316,7 @@ func mustLogin(t testing.TB, at place, params ...string) *raw {
 	t.Helper()
 	c, err := at.login(params...)
 	must(t, err)
-	t.Cleanup(func() { c.nc.Close() })
+	t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
 
@@ -324,7 +324,7 @@ func mustLogin(t testing.TB, at place, params ...string) *raw {
 func (l *lab) patientLogin() (c *raw) {
 	l.t.Helper()
 	must(l.t, poll(patience, func() (ok bool, err error) { c, err = l.transaction().login(); return err == nil, nil }))
-	l.t.Cleanup(func() { c.nc.Close() })
+	l.t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
 

@@ -139,7 +139,7 @@ func (l *lab) comeAndGo(n int) {
 				}
 			}
 			departures[(i+k)%3].go_(c)
-			c.nc.Close()
+			c.Socket.Close()
 		}
 		return nil
 	})
@@ -176,6 +176,6 @@ func (l *lab) misbehave() {
 	}
 	l.terminate()
 	for _, c := range open {
-		c.nc.Close()
+		c.Socket.Close()
 	}
 }

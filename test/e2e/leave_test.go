@@ -7,8 +7,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/soak/rig/try"
 )
 
@@ -18,26 +16,17 @@ type departure struct {
 	go_  func(*raw)
 }
 
-var departures = []departure{{"terminate", (*raw).close}, {"fin", (*raw).fin}, {"rst", (*raw).rst}}
+var departures = []departure{{"terminate", (*raw).close}, {"fin", (*raw).fin}, {"rst", (*raw).Reset}}
 
 // close says goodbye.
-func (c *raw) close() {
-	c.send(&pgproto3.Terminate{}) //nolint:errcheck // it goes in any case
-	c.nc.Close()
-}
+func (c *raw) close() { c.Terminate() }
 
 // fin closes the sending half without a word; what still arrives is left unread.
-func (c *raw) fin() { c.nc.(*net.TCPConn).CloseWrite() }
-
-// rst cuts the connection: the kernel tells the other side that nothing was read and nobody is there.
-func (c *raw) rst() {
-	c.nc.(*net.TCPConn).SetLinger(0)
-	c.nc.Close()
-}
+func (c *raw) fin() { c.CloseWrite() }
 
 // cancel asks for the cancel of what the session runs, with tail appended to the packet, and waits for the close.
 func (c *raw) cancel(addr string, tail ...byte) error {
-	return cancelKey(addr, c.pid, c.secret, tail...)
+	return cancelKey(addr, c.PID, c.Secret, tail...)
 }
 
 func cancelKey(addr string, pid uint32, secret []byte, tail ...byte) error {

@@ -56,8 +56,8 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	c := mustLogin(t, l.transaction())
 	must(t, c.send(query("SELECT 1")))
 	m, err := c.next()
-	if err != nil || field(m.body, wire.FieldLocalizedSeverity) != "ERROR" || field(m.body, wire.FieldSeverity) != "ERROR" || !strings.HasPrefix(field(m.body, wire.FieldMessage), "query_wait_timeout") || field(m.body, wire.FieldHint) == "" {
-		t.Errorf("%q, %v", m.body, err)
+	if err != nil || field(m.Body, wire.FieldLocalizedSeverity) != "ERROR" || field(m.Body, wire.FieldSeverity) != "ERROR" || !strings.HasPrefix(field(m.Body, wire.FieldMessage), "query_wait_timeout") || field(m.Body, wire.FieldHint) == "" {
+		t.Errorf("%q, %v", m.Body, err)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestDescriptorsExhausted(t *testing.T) {
 	}
 	silent := others
 	for _, c := range silent {
-		c.nc.Close()
+		c.Socket.Close()
 	}
 	mustServe(t, l, 2)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/wire"
+	soakraw "fencepost/soak/raw"
 )
 
 // A client that does not read what it is notified of is ended, and told why; one beside it misses nothing.
@@ -56,8 +57,8 @@ func (c *raw) counts(first, last int) error {
 		if err != nil {
 			return err
 		}
-		if m.typ != wire.MsgNotificationResponse || !strings.HasPrefix(string(m.body[4:]), fmt.Sprintf("a\x00%dx", i)) {
-			return fmt.Errorf("%.40s instead of notification %d", c.note(m), i)
+		if m.Type != wire.MsgNotificationResponse || !strings.HasPrefix(string(m.Body[4:]), fmt.Sprintf("a\x00%dx", i)) {
+			return fmt.Errorf("%.40s instead of notification %d", note(m), i)
 		}
 	}
 	return nil
@@ -119,7 +120,7 @@ func TestListenBeforeHalfAMessage(t *testing.T) {
 	c := l.listener("a")
 	_, err := c.query("SELECT 1") // waits for the first channel to be handed over
 	must(t, err)
-	p, err := encode(query("LISTEN b"), &pgproto3.CopyData{Data: []byte("ignored outside of a COPY")})
+	p, err := soakraw.Encode(query("LISTEN b"), &pgproto3.CopyData{Data: []byte("ignored outside of a COPY")})
 	must(t, err)
 	must(t, c.write(p[:len(p)-1]))
 	must(t, c.expect("C[LISTEN] Z[I]"))

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/wire"
+	soakraw "fencepost/soak/raw"
 )
 
 // What a client listens to after its statements is what it would listen to on the server itself, and nobody else listens to it.
@@ -177,8 +178,8 @@ func (l *lab) listensTo(at place, steps []string) (string, error) {
 		trace = append(trace, answer)
 	}
 	l.sql("NOTIFY a, '1'", `NOTIFY "A b"`, "NOTIFY b", "NOTIFY c", "NOTIFY a, '2'", "NOTIFY last")
-	heard, err := c.until(func(m message) bool {
-		return m.typ == wire.MsgNotificationResponse && strings.HasPrefix(string(m.body[4:]), "last\x00")
+	heard, err := c.until(func(m soakraw.Message) bool {
+		return m.Type == wire.MsgNotificationResponse && strings.HasPrefix(string(m.Body[4:]), "last\x00")
 	})
 	return strings.Join(append(trace, heard), " "), err
 }

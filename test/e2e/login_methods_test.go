@@ -32,12 +32,12 @@ func TestServerAsksForUnsupportedLoginMethod(t *testing.T) {
 
 				c, err := dial(g.pooler.addr)
 				must(t, err)
-				defer c.nc.Close()
+				defer c.Socket.Close()
 				must(t, c.write(startupPacket(version30, "user", anyUser, "database", "transaction")))
 				refusal, err := c.next()
 				must(t, err)
-				same(t, "SQLSTATE", field(refusal.body, wire.FieldCode), "28000")
-				if message := field(refusal.body, wire.FieldMessage); !strings.Contains(message, method) {
+				same(t, "SQLSTATE", field(refusal.Body, wire.FieldCode), "28000")
+				if message := field(refusal.Body, wire.FieldMessage); !strings.Contains(message, method) {
 					t.Errorf("the error does not name the method: %s", message)
 				}
 				if role == "auto" {

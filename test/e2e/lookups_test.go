@@ -21,15 +21,15 @@ func challenge(t testing.TB, at place, user string) string {
 	must(t, c.write(startupPacket(version30, "user", user, "database", at.database)))
 	m, err := c.next()
 	must(t, err)
-	if m.typ == wire.MsgErrorResponse {
-		return field(m.body, wire.FieldCode)
-	} else if m.body[3] == byte(wire.AuthMD5) {
+	if m.Type == wire.MsgErrorResponse {
+		return field(m.Body, wire.FieldCode)
+	} else if m.Body[3] == byte(wire.AuthMD5) {
 		return "md5"
 	}
 	must(t, c.send(&pgproto3.SASLInitialResponse{AuthMechanism: "SCRAM-SHA-256", Data: []byte("n,,n=,r=abc")}))
 	m, err = c.next()
 	must(t, err)
-	_, iterations, _ := strings.Cut(string(m.body), ",i=")
+	_, iterations, _ := strings.Cut(string(m.Body), ",i=")
 	return iterations
 }
 

@@ -120,7 +120,7 @@ func neighbours(t *testing.T, at place, steps []any) (transcript string) {
 		switch step := step.(type) {
 		case neighbourStep:
 			if c, other = other, c; step == clientGoes {
-				other.nc.Close()
+				other.Socket.Close()
 			}
 			continue
 		case string:
@@ -130,7 +130,7 @@ func neighbours(t *testing.T, at place, steps []any) (transcript string) {
 		}
 		got, err := c.exchange(1, msgs...)
 		must(t, err, transcript)
-		transcript += got + " " + c.params["application_name"] + "\n"
+		transcript += got + " " + c.Params["application_name"] + "\n"
 	}
 	return transcript
 }
@@ -163,7 +163,7 @@ func TestSharedStatements(t *testing.T) {
 	for range 2 { // the server's error, then Fencepost's
 		must(t, a.send(bind("", "s"), sync_))
 		m, err := a.next()
-		check(t, "routine", field(m.body, wire.FieldRoutine), err, "RevalidateCachedQuery")
+		check(t, "routine", field(m.Body, wire.FieldRoutine), err, "RevalidateCachedQuery")
 		must(t, a.expect("Z[I]"))
 	}
 }

@@ -122,8 +122,8 @@ func TestLingeringProcess(t *testing.T) {
 	console := g.console()
 	defer console.close()
 	must(t, console.send(query("SWITCHOVER main 1")))
-	if m, err := console.next(); err != nil || m.typ != 'E' || !strings.Contains(string(m.body), name) {
-		t.Errorf("SWITCHOVER: %q, %v; want an error that names %s", m.body, err, name)
+	if m, err := console.next(); err != nil || m.Type != 'E' || !strings.Contains(string(m.Body), name) {
+		t.Errorf("SWITCHOVER: %q, %v; want an error that names %s", m.Body, err, name)
 	}
 	_, err := console.answers(1)
 	must(t, err)

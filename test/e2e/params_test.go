@@ -26,8 +26,8 @@ func (c *raw) sees(want map[string]string) error {
 		if err != nil {
 			return err
 		}
-		if got != value || c.params[name] != value {
-			return fmt.Errorf("%s is %q, and the client was told %q; want %q", name, got, c.params[name], value)
+		if got != value || c.Params[name] != value {
+			return fmt.Errorf("%s is %q, and the client was told %q; want %q", name, got, c.Params[name], value)
 		}
 	}
 	return nil
@@ -119,7 +119,7 @@ func TestToldAtLogin(t *testing.T) {
 			if !slices.Equal(told, direct) {
 				t.Errorf("told\n%s\nthe server itself tells\n%s", strings.Join(told, "\n"), strings.Join(direct, "\n"))
 			}
-			for name, value := range c.params {
+			for name, value := range c.Params {
 				c.asks(t, "SHOW "+name, value)
 			}
 		})

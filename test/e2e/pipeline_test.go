@@ -38,17 +38,17 @@ func (c *raw) expect(want string) error {
 	rest := want
 	for rest != "" {
 		m, err := c.next()
-		note := "EOF"
+		brief := "EOF"
 		switch {
-		case err == nil && (m.typ == wire.MsgParameterStatus || m.typ == wire.MsgBackendKeyData):
+		case err == nil && (m.Type == wire.MsgParameterStatus || m.Type == wire.MsgBackendKeyData):
 			continue
 		case err == nil:
-			note = c.note(m)
+			brief = note(m)
 		case !gone(err):
 			return fmt.Errorf("after %s: %w; want %s", short(strings.Join(got, " ")), err, short(want))
 		}
-		got = append(got, note)
-		after, ok := strings.CutPrefix(rest, note)
+		got = append(got, brief)
+		after, ok := strings.CutPrefix(rest, brief)
 		if !ok || after != "" && after[0] != ' ' {
 			return fmt.Errorf("\n got %s …\nwant %s", short(strings.Join(got, " ")), short(want))
 		}

@@ -248,7 +248,7 @@ func readsBehind(t *testing.T, g *readers, standby *pgcluster.Node) {
 	must(t, patient.cancel(g.pooler.addr))
 	must(t, patient.expect("E[57014] Z[I]"))
 	waits(leaving)
-	leaving.rst()
+	leaving.Reset()
 	must(t, patient.send(query(readCounter)))
 	g.replays(t, standby, true)
 	g.fresh(t, patient)

@@ -34,7 +34,7 @@ func TestReplayBesideAsynchronousMessages(t *testing.T) {
 	report := func(t *testing.T, c *raw, name, value string) {
 		reload(t, name, value)
 		c.says(t, row, query("TABLE t"))
-		same(t, "the reported "+name, c.params[name], value)
+		same(t, "the reported "+name, c.Params[name], value)
 	}
 	// lose ends the server connection in place of the answer to the next read.
 	lose := func(t *testing.T, c *raw, want string) {
@@ -50,7 +50,7 @@ func TestReplayBesideAsynchronousMessages(t *testing.T) {
 		report(t, c, "scram_iterations", "5000")
 		reload(t, "scram_iterations", "4096")
 		lose(t, c, row)
-		same(t, "scram_iterations", c.params["scram_iterations"], "4096")
+		same(t, "scram_iterations", c.Params["scram_iterations"], "4096")
 		rollback(t, c)
 	})
 	t.Run("a parameter that follows the client", func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestReplayBesideAsynchronousMessages(t *testing.T) {
 		report(t, c, "TimeZone", "Asia/Tokyo")
 		lose(t, c, row)
 		c.says(t, "T D[Asia/Tokyo] C[SHOW] Z[T]", query("SHOW TimeZone"))
-		same(t, "TimeZone", c.params["TimeZone"], "Asia/Tokyo")
+		same(t, "TimeZone", c.Params["TimeZone"], "Asia/Tokyo")
 		rollback(t, c)
 	})
 	t.Run("a notice", func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestReplayBesideAsynchronousMessages(t *testing.T) {
 		c.says(t, "T D[6000] C[SHOW] Z[T]", query("SHOW scram_iterations"))
 		reload(t, "scram_iterations", "7000")
 		lose(t, c, "E[40001] Z[E]")
-		same(t, "scram_iterations", c.params["scram_iterations"], "7000")
+		same(t, "scram_iterations", c.Params["scram_iterations"], "7000")
 		rollback(t, c)
 	})
 	// Only a proof shows that the transaction did not set the value itself. Without one, the value after the rollback is unknown.

@@ -219,14 +219,14 @@ func TestReplayInsideAMessage(t *testing.T) {
 // readAnswer returns the bytes up to ReadyForQuery or the end of the connection, and the boundaries of their messages.
 func readAnswer(t *testing.T, c *raw) (got []byte, ends []int) {
 	var seen bytes.Buffer
-	c.r, ends = bufio.NewReader(io.TeeReader(c.r, &seen)), []int{0}
+	c.In, ends = bufio.NewReader(io.TeeReader(c.In, &seen)), []int{0}
 	for {
 		m, err := c.next()
-		if gone(err) || m.typ == 'Z' {
+		if gone(err) || m.Type == 'Z' {
 			return seen.Bytes(), ends
 		}
 		must(t, err)
-		ends = append(ends, ends[len(ends)-1]+5+len(m.body))
+		ends = append(ends, ends[len(ends)-1]+5+len(m.Body))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/wire"
+	soakraw "fencepost/soak/raw"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/try"
 )
@@ -45,10 +46,10 @@ func (c *raw) drip(p []byte) error {
 
 // one reads a single byte, the answer to a request for encryption.
 func (c *raw) one() (string, error) {
-	if err := c.nc.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.Socket.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		return "", err
 	}
-	b, err := c.r.ReadByte()
+	b, err := c.In.ReadByte()
 	return string(b), err
 }
 
@@ -135,7 +136,7 @@ func TestStartupInPieces(t *testing.T) {
 		}
 		// Every later message in pieces, too.
 		c := mustLogin(t, at)
-		p, err := encode(script(run("SELECT $1::text", "in pieces"), sync_)...)
+		p, err := soakraw.Encode(script(run("SELECT $1::text", "in pieces"), sync_)...)
 		must(t, err)
 		must(t, c.drip(p))
 		should(t, c.expect("1 2 D[in pieces] C[SELECT 1] Z[I]"))
@@ -151,7 +152,7 @@ func TestPasswordInPieces(t *testing.T) {
 		must(t, c.write(startupPacket(version30, "user", appUser, "database", "transaction")))
 		got, err := c.first("R")
 		check(t, "request", got, err, "R[3]")
-		p, err := encode(&pgproto3.PasswordMessage{Password: password})
+		p, err := soakraw.Encode(&pgproto3.PasswordMessage{Password: password})
 		must(t, err)
 		must(t, c.drip(p))
 		want := "R[0] Z[I]"
@@ -198,8 +199,8 @@ func TestBytesBehindEncryptionRequest(t *testing.T) {
 			}
 			c := mustDial(t, at.addr)
 			must(t, c.write(append(p[:8:8], startupPacket(version30, "user", anyUser, "database", at.database)...)))
-			must(t, c.nc.SetReadDeadline(time.Now().Add(patience)))
-			b, err := io.ReadAll(c.r)
+			must(t, c.Socket.SetReadDeadline(time.Now().Add(patience)))
+			b, err := io.ReadAll(c.In)
 			if err != nil && !gone(err) {
 				t.Fatal(err)
 			}
@@ -237,8 +238,8 @@ func TestProtocolNegotiation(t *testing.T) {
 			what := fmt.Sprintf("%x %v", v.version, v.params)
 			got, err := c.startup(v.version, append(v.params, "user", anyUser, "database", at.database)...)
 			check(t, what, got, err, v.want)
-			if len(c.secret) != v.secret || c.pid == 0 {
-				t.Errorf("%s: secret of %d bytes and pid %d, want %d bytes", what, len(c.secret), c.pid, v.secret)
+			if len(c.Secret) != v.secret || c.PID == 0 {
+				t.Errorf("%s: secret of %d bytes and pid %d, want %d bytes", what, len(c.Secret), c.PID, v.secret)
 			}
 			c.asks(t, "SELECT 'works'", "works")
 		}
@@ -254,11 +255,11 @@ func TestOptions(t *testing.T) {
 		c := mustDial(t, addr)
 		must(t, c.write(startupPacket(version30, append(params, "user", anyUser, "database", database)...)))
 		var said string
-		got, err := c.until(func(m message) bool {
-			if m.typ == wire.MsgErrorResponse {
-				said = field(m.body, wire.FieldMessage)
+		got, err := c.until(func(m soakraw.Message) bool {
+			if m.Type == wire.MsgErrorResponse {
+				said = field(m.Body, wire.FieldMessage)
 			}
-			return m.typ == wire.MsgReadyForQuery
+			return m.Type == wire.MsgReadyForQuery
 		})
 		must(t, err)
 		return got, c, said
@@ -271,8 +272,8 @@ func TestOptions(t *testing.T) {
 			for name, want := range map[string]string{"TimeZone": "Asia/Tokyo", "application_name": `a b\c`, "DateStyle": "German, DMY",
 				"client_encoding": "LATIN1", "IntervalStyle": "iso_8601"} {
 				c.asks(t, "SHOW "+name, want)
-				if c.params[name] != want {
-					t.Errorf("%s: the client was told %q, want %q", name, c.params[name], want)
+				if c.Params[name] != want {
+					t.Errorf("%s: the client was told %q, want %q", name, c.Params[name], want)
 				}
 			}
 		}

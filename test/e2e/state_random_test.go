@@ -100,7 +100,7 @@ func (c *stateClient) step(t *testing.T, r *rand.Rand, mayPin bool) {
 		must(t, err)
 		c.has[setting] = c.began[setting]
 	case n == 10:
-		query(fmt.Sprint("LISTEN of", c.pid)) // keeps no connection
+		query(fmt.Sprint("LISTEN of", c.PID)) // keeps no connection
 	case n == 11 && c.has["table"] == "0": // only its owner drops it
 		c.has["role"] = []string{"none", "pg_read_all_settings"}[r.IntN(2)]
 		query("SET ROLE " + c.has["role"])
@@ -149,7 +149,7 @@ func TestStateAtRandom(t *testing.T) {
 			if r.IntN(2) == 0 { // in the middle of a change
 				must(t, c.send(query("SET enable_sort = off; SET app.x = gone; "+things[keptKinds[3+r.IntN(4)]][0])))
 			}
-			c.nc.Close()
+			c.Socket.Close()
 			clients[i] = nil
 		}
 		if clients[i] == nil {
@@ -168,7 +168,7 @@ func TestStateAtRandom(t *testing.T) {
 		for _, kind := range keptKinds {
 			want += "|" + c.has[kind]
 		}
-		got, err := c.query(strings.Replace(keptQuery, "CLIENT", fmt.Sprint(c.pid), 1))
+		got, err := c.query(strings.Replace(keptQuery, "CLIENT", fmt.Sprint(c.PID), 1))
 		check(t, "what a client has", got, err, want[1:])
 		if t.Failed() {
 			t.Logf("seed %d, comparison %d", seed, n)

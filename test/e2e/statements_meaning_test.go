@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	soakraw "fencepost/soak/raw"
 )
 
 // cast is the clients of one story. Each logs in when it is first needed.
@@ -214,11 +216,11 @@ var meanings = map[string]func(*cast){
 			r := c.client("new")
 			must(c.t, r.send(x.send...))
 			said := ""
-			_, err := r.until(func(m message) bool {
-				if m.typ == 'E' {
-					said = field(m.body, 'M')
+			_, err := r.until(func(m soakraw.Message) bool {
+				if m.Type == 'E' {
+					said = field(m.Body, 'M')
 				}
-				return m.typ == 'Z'
+				return m.Type == 'Z'
 			})
 			if err != nil || !strings.Contains(said, `prepared statement "`+x.name+`"`) {
 				c.t.Errorf("%q, %v; want an error about %s", said, err, x.name)
@@ -302,7 +304,7 @@ func TestResetTakesNoSnapshot(t *testing.T) {
 			}
 		}
 		c.says(t, "C[SET] Z[I] C[DISCARD ALL] Z[I]", query("SET DateStyle = ISO"), query("DISCARD ALL"))
-		same(t, at.name+": DateStyle as it was told", c.params["DateStyle"], "German, DMY")
+		same(t, at.name+": DateStyle as it was told", c.Params["DateStyle"], "German, DMY")
 		c.says(t, "1 2 C[DISCARD ALL] 1 2 E[22012] Z[I]", script(run("DISCARD ALL"), divide, sync_)...)
 		c.asks(t, settings, `6MB "A b",public`)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/internal/wire"
 	"fencepost/soak/fleet"
+	soakraw "fencepost/soak/raw"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/product"
 )
@@ -24,7 +25,7 @@ func superuserAt(t *testing.T, addr, database string) *raw {
 	t.Helper()
 	c, err := dial(addr)
 	must(t, err)
-	t.Cleanup(func() { c.nc.Close() })
+	t.Cleanup(func() { c.Socket.Close() })
 	if got, err := c.startup(version30, "user", pgcluster.Superuser, "database", database); err != nil || !strings.HasSuffix(got, "Z[I]") {
 		t.Fatalf("login to %s: %s, %v", database, got, err)
 	}
@@ -208,8 +209,8 @@ func TestNotificationsAsOnTheServer(t *testing.T) {
 			client := mustLogin(t, at, c.params...)
 			client.does(t, append(c.steps, "LISTEN last")...)
 			l.sql("NOTIFY a, 'é'", "NOTIFY café, 'ü'", "NOTIFY last")
-			heard, err := client.until(func(m message) bool {
-				return m.typ == wire.MsgErrorResponse || m.typ == wire.MsgNotificationResponse && strings.HasPrefix(string(m.body[4:]), "last")
+			heard, err := client.until(func(m soakraw.Message) bool {
+				return m.Type == wire.MsgErrorResponse || m.Type == wire.MsgNotificationResponse && strings.HasPrefix(string(m.Body[4:]), "last")
 			})
 			must(t, err, c.steps)
 			got[i] = heard

@@ -89,7 +89,7 @@ func (l *lab) cancelsWhatCannotCommit() {
 
 	l.eventually(len(clients), "wait_event = 'PgSleep'")
 	for _, c := range clients {
-		c.rst()
+		c.Reset()
 	}
 	l.eventually(0, "wait_event = 'PgSleep'")
 }
@@ -157,9 +157,9 @@ func TestCancelFreesACommit(t *testing.T) {
 	}
 	l.eventually(len(writes), "wait_event = 'advisory'")
 	for _, c := range writers {
-		c.rst()
+		c.Reset()
 	}
-	holder.rst()
+	holder.Reset()
 	l.eventually(len(writes), "wait_event = 'SyncRep'")
 	l.goOnWaiting(len(writes))
 }
@@ -173,7 +173,7 @@ func TestUncancelledWritesLeaveThePool(t *testing.T) {
 		c := mustLogin(t, l.transaction())
 		must(t, c.send(query("INSERT INTO said VALUES (1)")))
 		l.eventually(i+1, "wait_event = 'SyncRep'")
-		c.rst()
+		c.Reset()
 	}
 	l.whole(l.transaction(), 2)
 	await(t, "SHOW SERVERS lists the writes", func() bool { return l.serversInState("used") == writers })
@@ -197,7 +197,7 @@ func TestUncancelledWritesHaveLimits(t *testing.T) {
 		c := mustLogin(t, g.transaction())
 		must(t, c.send(query("INSERT INTO written SELECT 'left', pg_backend_pid() FROM pg_advisory_xact_lock_shared(1)")))
 		g.eventually(i+1, "wait_event = 'advisory'")
-		c.rst()
+		c.Reset()
 	}
 	// The next client is served only when query_timeout has ended one of the writes.
 	const others = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
@@ -365,7 +365,7 @@ func TestNoCancelOnDisconnect(t *testing.T) {
 	}
 	w.eventually(len(clients), "wait_event = 'advisory'")
 	for _, c := range clients {
-		c.rst()
+		c.Reset()
 	}
 	release()
 	w.atRest()
@@ -382,7 +382,7 @@ func TestCancelWithoutRoomToAsk(t *testing.T) {
 	l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT 1")
 	c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
 	must(t, c.begun("vanishes", time.Minute))
-	c.rst()
+	c.Reset()
 	l.atRest()
 	l.poolsAtRest()
 }
@@ -433,7 +433,7 @@ func TestLeftoverOnADeposedPrimary(t *testing.T) {
 			g.awaitStandby("*")
 			c := mustLogin(t, g.transaction())
 			must(t, c.begun("left", 10*time.Minute))
-			c.rst()
+			c.Reset()
 			if cancels {
 				g.logs("request runs on outside the pool")
 			}

@@ -71,8 +71,8 @@ func TestTimeLimits(t *testing.T) {
 			cl := mustLogin(t, l.session())
 			defer cl.close()
 			must(t, cl.hold(over))
-			if m, err := cl.nextWithin(4 * time.Second); err == nil || gone(err) {
-				t.Errorf("%q, %v: a client that has a server connection is not idle", m.body, err)
+			if m, err := cl.Next(time.Now().Add(4 * time.Second)); err == nil || gone(err) {
+				t.Errorf("%q, %v: a client that has a server connection is not idle", m.Body, err)
 			}
 		})
 	})

@@ -3,7 +3,6 @@ package e2e
 import (
 	"crypto/tls"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,20 +47,18 @@ func TestLoginsAreThoseOfPostgreSQL(t *testing.T) {
 // stripped is the error for a client that says over TLS that it was offered no channel binding.
 func stripped(t *testing.T, at place) string {
 	t.Helper()
-	nc, err := net.Dial("tcp", at.addr)
-	must(t, err)
-	defer nc.Close()
-	_, _ = nc.Write(askTLS) // what fails here fails in the handshake
-	_, _ = nc.Read(make([]byte, 1))
-	c := tls.Client(nc, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's
-	f := pgproto3.NewFrontend(c, c)
+	c := mustDial(t, at.addr)
+	must(t, c.write(askTLS))
+	c.answersTLS(t, 'S')
+	c.Socket = tls.Client(c.Socket, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's
+	c.In.Reset(c.Socket)
 	var last pgproto3.BackendMessage
 	for _, m := range script(&pgproto3.StartupMessage{ProtocolVersion: version30, Parameters: map[string]string{"user": "scram-sha-256", "database": at.database}},
 		&pgproto3.SASLInitialResponse{AuthMechanism: "SCRAM-SHA-256", Data: []byte("y,,n=,r=abc")}) {
-		f.Send(m)
-		must(t, f.Flush())
-		last, err = f.Receive()
+		must(t, c.send(m))
+		answer, err := c.Receive(deadline())
 		must(t, err)
+		last = answer
 	}
 	if e, ok := last.(*pgproto3.ErrorResponse); ok {
 		return e.Code + " " + e.Message

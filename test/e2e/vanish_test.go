@@ -132,7 +132,7 @@ func TestLastWords(t *testing.T) {
 		l.sql("TRUNCATE said")
 		c := mustLogin(t, at)
 		must(t, c.send(script(run("INSERT INTO said VALUES (1)"), sync_, query("SELECT pg_sleep(3); INSERT INTO said VALUES (2)"), &pgproto3.Terminate{})...))
-		c.nc.Close()
+		c.Socket.Close()
 		rows := ""
 		err := poll(patience, func() (bool, error) {
 			rows = l.value("SELECT coalesce(string_agg(n::text, ' ' ORDER BY n), '') FROM said")
@@ -158,7 +158,7 @@ func TestBeginAndGo(t *testing.T) {
 				c := try.Get(l.mode(mode).login())
 				try.To(c.send(script(run("BEGIN"), flush, run("SELECT 1"), flush)...))
 				departures[i%3].go_(c)
-				c.nc.Close()
+				c.Socket.Close()
 			}
 			return nil
 		})
@@ -182,7 +182,7 @@ func TestAbruptExitsKeepBackends(t *testing.T) {
 			try.To(c.send(query(sql)))
 			try.Get(c.next())
 		}
-		c.rst()
+		c.Reset()
 		served.Add(1)
 		return nil
 	})

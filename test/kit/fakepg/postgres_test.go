@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/raw"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/try"
 )
@@ -65,25 +65,14 @@ func fakeAnswers(sent []pgproto3.FrontendMessage) (all []string) {
 // realAnswers sends all in one go on a connection of its own.
 func realAnswers(t *testing.T, addr string, sent []pgproto3.FrontendMessage) (all []string) {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", addr, 10*time.Second)
+	c, err := raw.Open(t.Context(), raw.Login{Addr: addr, User: pgcluster.Superuser, Database: "postgres"}, new(raw.Meter))
 	try.Must(t, err)
-	defer nc.Close()
-	try.Must(t, nc.SetDeadline(time.Now().Add(20*time.Second)))
-	f := pgproto3.NewFrontend(nc, nc)
-	f.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": pgcluster.Superuser, "database": "postgres"}})
-	try.Must(t, f.Flush())
-	for ready := false; !ready; {
-		m, err := f.Receive()
-		try.Must(t, err)
-		_, ready = m.(*pgproto3.ReadyForQuery)
-	}
-	for _, m := range sent {
-		f.Send(m)
-	}
-	try.Must(t, f.Flush())
+	defer c.Close()
+	until := time.Now().Add(time.Minute)
+	try.Must(t, c.Send(until, sent...))
 	end := false
 	for {
-		m, err := f.Receive()
+		m, err := c.Receive(until)
 		if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 			return append(all, "the end")
 		}
