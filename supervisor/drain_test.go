@@ -16,7 +16,9 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/soak/raw"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // free is a TCP port without a listener, below the range from which the kernel gives ports to other sockets.
@@ -84,13 +86,12 @@ func enters(t *testing.T, addr string) bool {
 		return false
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(10 * time.Second))
-	f := pgproto3.NewFrontend(c, c)
-	f.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "ops", "database": "fencepost"}})
-	if err := f.Flush(); err != nil {
+	client, until := raw.Wrap(c), time.Now().Add(poll.Patience)
+	startup := &pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "ops", "database": "fencepost"}}
+	if err := client.Send(until, startup); err != nil {
 		return false
 	}
-	m, err := f.Receive()
+	m, err := client.Receive(until)
 	_, ok := m.(*pgproto3.AuthenticationOk)
 	return err == nil && ok
 }
@@ -102,18 +103,14 @@ func TestDrainGrace(t *testing.T) {
 		t.Fatalf("/readyz %d", got)
 	}
 	s.Shutdown(admin.WaitForServers)
-	for end := time.Now().Add(10 * time.Second); ready(t, web) != http.StatusServiceUnavailable; {
-		if time.Now().After(end) {
-			t.Fatal("/readyz does not say it")
-		}
-	}
+	poll.Await(t, "/readyz says it", func() bool { return ready(t, web) == http.StatusServiceUnavailable })
 	if !enters(t, clients) {
 		t.Error("no client is taken within drain_grace")
 	}
 	s.Shutdown(admin.Immediate)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Wait() }()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), poll.Patience)
 	defer cancel()
 	select {
 	case err := <-ended:
@@ -220,7 +217,7 @@ password = "o"
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	limit := time.After(10 * time.Second)
+	limit := time.After(poll.Patience)
 	for {
 		select {
 		case line := <-lines:

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/actortest"
 )
 
@@ -82,7 +82,7 @@ hosts = [{ addr = "127.0.0.1:1", role = "any" }]
 	if len(want) != 6+len(users)+2 {
 		t.Fatalf("not all are looked at: %v", want)
 	}
-	eventually(t, "all are there", func() bool {
+	poll.Await(t, "all are there", func() bool {
 		names := actortest.Names(s.system)
 		for name := range want {
 			if !slices.Contains(names, name) {
@@ -93,20 +93,11 @@ hosts = [{ addr = "127.0.0.1:1", role = "any" }]
 	})
 	for name := range want {
 		s.system.Root.Send(s.system.NewLocalPID(name), crash{})
-		eventually(t, name+" fails", func() bool { return log.outcome(name) != "" })
+		poll.Await(t, name+" fails", func() bool { return log.outcome(name) != "" })
 	}
 	for name, w := range want {
 		if got := log.outcome(name); got != w {
 			t.Errorf("%s was %s, want %s", name, got, w)
-		}
-	}
-}
-
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !f(); <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 10 s: %s", what)
 		}
 	}
 }

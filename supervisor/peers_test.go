@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -50,5 +51,5 @@ addr = %q
 	}
 	await(t, &log, "cancel requests are dropped")
 	s.forwardCancel(2, key, func() {})
-	eventually(t, "the living peer gets its request", func() bool { return visits.Load() > 0 })
+	poll.Await(t, "the living peer gets its request", func() bool { return visits.Load() > 0 })
 }

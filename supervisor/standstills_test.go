@@ -12,6 +12,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/standstill"
+	"fencepost/soak/rig/poll"
 )
 
 // logged is a log that can be read meanwhile.
@@ -70,11 +71,7 @@ func keepTheLoop(release <-chan struct{}) { <-release }
 
 func await(t *testing.T, log *logged, text string) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !log.has(text); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the log has no line %q", text)
-		}
-	}
+	poll.Await(t, "a line of the log says "+text, func() bool { return log.has(text) })
 }
 
 // Standstills are in the log, at most one line a minute.

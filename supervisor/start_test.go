@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/soak/rig/poll"
 )
 
 // visited is a port that counts who connects to it.
@@ -112,11 +112,7 @@ func TestEveryAddressIsServed(t *testing.T) {
 		}
 		c.Close()
 	}
-	for end := time.Now().Add(10 * time.Second); joins.Load() == 0; <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it does not join")
-		}
-	}
+	poll.Await(t, "it joins", func() bool { return joins.Load() > 0 })
 	s.Shutdown(admin.Immediate)
 	if err := s.Wait(); err != nil {
 		t.Error(err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"fencepost/soak/demo"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -18,7 +19,7 @@ import (
 // second failover can be asked for, and nothing is left behind.
 func TestDemo(t *testing.T) {
 	before := demoFolders(t)
-	ctx, end := context.WithTimeout(t.Context(), time.Minute)
+	ctx, end := context.WithTimeout(t.Context(), 4*poll.Patience) // a start, two failovers and the end
 	defer end()
 	again := make(chan struct{}, 1)
 	out := &demoOutput{}

@@ -7,7 +7,8 @@ import (
 	"os"
 	"runtime"
 	"testing"
-	"time"
+
+	"fencepost/soak/rig/poll"
 )
 
 // kinds runs a test with each implementation that exists here.
@@ -130,7 +131,7 @@ func TestEcho(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		nc, err := net.DialTimeout("tcp", addr, time.Second)
+		nc, err := net.DialTimeout("tcp", addr, poll.Patience)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/goleak"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/actortest"
 )
 
@@ -133,7 +134,7 @@ func visit(t *testing.T, addr string, how int) {
 		nc.(*net.TCPConn).SetLinger(0)
 		return
 	}
-	nc.SetReadDeadline(time.Now().Add(20 * time.Second))
+	nc.SetReadDeadline(time.Now().Add(poll.Patience))
 	n, err := nc.Read(make([]byte, 1))
 	if how == 2 && n != 1 {
 		t.Errorf("session %d: read %d, %v", how, n, err)

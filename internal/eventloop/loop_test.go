@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"fencepost/soak/rig/poll"
 )
 
 // Pitfall 15: whatever is posted runs, however the post falls into the loop's going to sleep.
@@ -175,7 +177,7 @@ func TestHeartbeat(t *testing.T) {
 		l := g.Loop(0)
 		stuck, release := make(chan time.Time), make(chan struct{})
 		on(l, func() {})
-		deadline := time.Now().Add(20 * time.Second)
+		deadline := time.Now().Add(poll.Patience)
 		// The loop may still be on its way to sleep, or wake once more for the post above.
 		for asked := time.Now(); l.Stats().Heartbeat.Before(asked); asked = time.Now() {
 			if asked.After(deadline) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/memconn"
 )
 
@@ -126,7 +127,7 @@ func (r *rig) write(far net.Conn, b []byte) {
 // read reads n bytes within a time that fails the test instead of hanging.
 func (r *rig) read(far net.Conn, n int) []byte {
 	r.t.Helper()
-	far.SetReadDeadline(time.Now().Add(20 * time.Second))
+	far.SetReadDeadline(time.Now().Add(poll.Patience))
 	b := make([]byte, n)
 	if k, err := io.ReadFull(far, b); err != nil {
 		r.t.Fatalf("read %d of %d bytes: %v", k, n, err)
@@ -140,7 +141,7 @@ func get[T any](t testing.TB, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(20 * time.Second):
+	case <-time.After(poll.Patience):
 		t.Fatal("nothing came")
 		panic("unreachable")
 	}

@@ -9,22 +9,20 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/soak/rig/pgcluster"
-	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
+	clients "fencepost/soak/writer"
 )
 
 func (o *Options) readers() int { return max(1, o.Clients/4) }
 func (o *Options) writers() int { return max(1, o.Clients-o.readers()) }
 
-// session connects to a member or to PgBouncer, which before 1.21 has no named statements in transaction mode.
-func session(port int) *pgcluster.Session {
-	return &pgcluster.Session{URL: fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s dbname=app sslmode=disable default_query_exec_mode=exec",
-		port, user, password)}
+// url leads to a member or to PgBouncer, which before 1.21 has no named statements in transaction mode.
+func url(port int) string {
+	return fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s dbname=app sslmode=disable default_query_exec_mode=exec", port, user, password)
 }
 
 func setUp(ctx context.Context, port int) error {
-	c, err := session(port).Conn(ctx)
+	c, err := pgx.Connect(ctx, url(port))
 	if err != nil {
 		return fmt.Errorf("connect through Fencepost: %w", err)
 	}
@@ -44,27 +42,30 @@ func (s *stage) client(ctx context.Context, k kind, i int) {
 	if k == bounced {
 		entry = s.bouncer.port
 	}
-	own := session(entry)
-	defer own.Close()
-	name := fmt.Sprint(k, i)
-	for n := i; ctx.Err() == nil; n++ {
-		began := time.Now()
-		c, err := own.Conn(ctx)
-		port := 0
-		if err == nil {
-			port, err = work(ctx, c, n)
-		}
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err != nil:
-			s.tally.failed(k, inShort(err))
-		default:
-			s.tally.done(k, name, port, began)
-		}
-		poll.For(ctx, 50*time.Millisecond) //nolint:errcheck // the loop looks at ctx
+	client := clients.Client{
+		Name:    fmt.Sprint(k, i),
+		Connect: clients.To(url(entry)),
+		Transaction: func(ctx context.Context, c *pgx.Conn, _ string, n int) (int, error) {
+			return work(ctx, c, i+n) // clients begin at different accounts
+		},
+		Pause: func(time.Duration) time.Duration { return 50 * time.Millisecond },
 	}
+	client.Run(ctx, counter{s.tally, k})
 }
+
+// counter enters the outcomes of one kind of client in the tally. It keeps no list, since a demo may run for days.
+type counter struct {
+	tally *tally
+	kind  kind
+}
+
+// Acknowledged implements the Recorder of soak/writer.
+func (c counter) Acknowledged(a clients.Ack) {
+	c.tally.done(c.kind, a.Who, a.Port, a.Began.Add(-a.Login))
+}
+
+// Failed implements the Recorder of soak/writer.
+func (c counter) Failed(f clients.Failure) { c.tally.failed(c.kind, inShort(f.Err)) }
 
 // inShort is the server's SQLSTATE and words, or the kind of the failure.
 func inShort(err error) string {
@@ -108,7 +109,7 @@ func checkSum(port int) (err error) {
 	defer try.Catch(&err)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	c := try.Get(session(port).Conn(ctx))
+	c := try.Get(pgx.Connect(ctx, url(port)))
 	defer c.Close(ctx)
 	var sum int
 	try.To(c.QueryRow(ctx, "SELECT sum(balance) FROM accounts").Scan(&sum))

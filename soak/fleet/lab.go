@@ -31,20 +31,22 @@ import (
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
+	"fencepost/soak/writer"
 )
 
 // Config says what to start.
 type Config struct {
-	Program  string       // Fencepost
-	Programs []string     // of the first members, in its place
-	Members  int          // 0: three
-	Standbys int          // 0: one
-	Alone    bool         // the control: members do not know of each other, there is no [fleet]
-	Peers    bool         // cancels by [peers]; with Alone
-	Lines    []string     // of [fencepost], besides
-	Fleet    []string     // of [fleet], besides
-	State    bool         // members have state files, and the first one has nobody to join by
-	Network  network.Kind // "": of ports
+	Program  string        // Fencepost
+	Programs []string      // of the first members, in its place
+	Members  int           // 0: three
+	Standbys int           // 0: one
+	Alone    bool          // the control: members do not know of each other, there is no [fleet]
+	Peers    bool          // cancels by [peers]; with Alone
+	Lines    []string      // of [fencepost], besides
+	Fleet    []string      // of [fleet], besides
+	State    bool          // members have state files, and the first one has nobody to join by
+	Network  network.Kind  // "": of ports
+	Pace     time.Duration // from one transaction of a client of Write to its next; 0: 2 ms
 
 	// Change, if not nil, may change the settings of the member with that index, before it starts for the first time.
 	Change func(i int, settings product.Settings)
@@ -87,6 +89,7 @@ type Server struct {
 // every other.
 func Start(ctx context.Context, c Config) (_ *Lab, err error) {
 	c.Members, c.Standbys = cmp.Or(c.Members, 3), cmp.Or(c.Standbys, 1)
+	c.Pace = cmp.Or(c.Pace, fullPace)
 	l := &Lab{config: c}
 	if l.Net, err = network.Open(c.Network); err != nil {
 		return nil, fmt.Errorf("start the fleet: %w", err)
@@ -119,7 +122,7 @@ func (l *Lab) startServers(ctx context.Context) (err error) {
 		front := try.Get(l.Net.Server(serverName(i), n.Addr()))
 		l.Servers = append(l.Servers, &Server{n, front})
 	}
-	return l.cluster.Primary().ExecIn(ctx, Database, "GRANT ALL ON SCHEMA public TO PUBLIC", "CREATE TABLE written (who text, n bigint, PRIMARY KEY (who, n))",
+	return l.cluster.Primary().ExecIn(ctx, Database, "GRANT ALL ON SCHEMA public TO PUBLIC", writer.Table,
 		"GRANT ALL ON written TO PUBLIC")
 }
 
@@ -234,7 +237,7 @@ func (l *Lab) reserve(ip string) (addr string, err error) {
 // Whole waits until every member that runs has elected the server and knows of every other that runs.
 func (l *Lab) Whole(ctx context.Context, primary *Server) error {
 	var why error
-	err := poll.Within(ctx, 40*time.Second, 50*time.Millisecond, func() (bool, error) {
+	err := poll.EventuallyIn(ctx, func() (bool, error) {
 		why = l.whole(ctx, primary)
 		return why == nil, nil
 	})

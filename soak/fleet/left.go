@@ -55,7 +55,7 @@ func (l *Lab) LeftBehind(ctx context.Context, how Left) (r SplitResult, err erro
 		writers = append(writers, l.Write("session", 2, m.Addr), l.Write("transaction", 2, m.Addr))
 	}
 	defer writers.End()
-	try.To(writers.Await(ctx, 2, old, began))
+	try.To(writers.Await(ctx, old.Port, began))
 	switch how {
 	case Rivals:
 		old, err = l.rivals(ctx, &r)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/writer"
 )
 
 // A report of what went well, each of whose parts can be bad on its own.
@@ -37,8 +39,8 @@ func TestProblems(t *testing.T) {
 		"one-way network in which nothing":      func(r *Report) { r.OneWays[0].Split.Before = 0 },
 		"after members were heard one way":      func(r *Report) { r.OneWays[0].Whole++ },
 		"whole only 15.000000001s after a part": func(r *Report) { r.Partition.Whole++ },
-		"saw an error in a switchover":          func(r *Report) { r.Slows[0].Errors = make([]Failure, 1) },
-		"failed in a rolling restart":           func(r *Report) { r.Rollings[0].Failed = make([]Failure, 1) },
+		"saw an error in a switchover":          func(r *Report) { r.Slows[0].Errors = make([]writer.Failure, 1) },
+		"failed in a rolling restart":           func(r *Report) { r.Rollings[0].Failed = make([]writer.Failure, 1) },
 	} {
 		r := good()
 		spoil(r)

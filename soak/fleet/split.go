@@ -13,6 +13,7 @@ import (
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
+	"fencepost/soak/writer"
 )
 
 // Split says how the cluster is split in SplitBrain.
@@ -104,7 +105,7 @@ func (l *Lab) SplitBrain(ctx context.Context, s Split) (r SplitResult, err error
 		return err
 	})
 	defer heal() //nolint:errcheck // after a failure, so that waiting writers end
-	try.To(writers.Await(ctx, each, primary, began))
+	try.To(writers.Await(ctx, primary.Port, began))
 	cut := time.Now()
 	try.To(l.cutOff(behind, l.standbys()...))
 	if s.Freeze {
@@ -159,7 +160,7 @@ func (m *Member) elections(since time.Time, front string) []product.Line {
 
 // sees waits until one of the members has elected the new primary, since a moment before there was one.
 func (r *SplitResult) sees(ctx context.Context, ahead []*Member, next *Server, since time.Time) error {
-	err := poll.Within(ctx, 20*time.Second, 10*time.Millisecond, func() (bool, error) {
+	err := poll.EventuallyIn(ctx, func() (bool, error) {
 		for _, m := range ahead {
 			for _, line := range m.elections(since, next.Front) {
 				if r.Seen.IsZero() || line.At.Before(r.Seen) {
@@ -191,7 +192,7 @@ func (r *SplitResult) told(behind []*Member, cut time.Time) {
 }
 
 // count looks at what the clients saw.
-func (r *SplitResult) count(w *Writers, old *Server) {
+func (r *SplitResult) count(w *writer.Group, old *Server) {
 	for _, a := range w.Acks() {
 		late := a.At.Sub(r.Seen)
 		switch {
@@ -203,7 +204,7 @@ func (r *SplitResult) count(w *Writers, old *Server) {
 			r.Last = max(r.Last, late)
 			if late > seenLimit {
 				r.Later500++
-				if a.Database == "session" {
+				if inSessionMode(a) {
 					r.Session++
 				}
 			}

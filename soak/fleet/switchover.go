@@ -11,12 +11,13 @@ import (
 
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/try"
+	"fencepost/soak/writer"
 )
 
 // SwitchoverResult is what came of Switchover.
 type SwitchoverResult struct {
 	Clients  int
-	Errors   []Failure
+	Errors   []writer.Failure
 	Paused   time.Duration // from the last write that the old primary acknowledged to the first one of the new
 	Longest  time.Duration // the longest a client waited for one acknowledgement
 	Switched time.Duration // from the stop of the old primary to the promotion
@@ -37,12 +38,12 @@ func (l *Lab) Switchover(ctx context.Context, each int) (r SwitchoverResult, err
 	old, next := l.Primary(), l.standbys()[0]
 	r = SwitchoverResult{Clients: each * len(l.Members)}
 	began := time.Now()
-	writers := l.WriteAll(each, false)
+	writers := l.writeAtFullPace(each, false)
 	defer writers.End()
-	try.To(writers.Await(ctx, each, old, began))
+	try.To(writers.Await(ctx, old.Port, began))
 	started := time.Now()
 	try.To(l.switchOver(ctx, old, next, &r))
-	try.To(writers.Await(ctx, each, next, time.Now()))
+	try.To(writers.Await(ctx, next.Port, time.Now()))
 	writers.End()
 	r.count(writers, old, next, started)
 	try.To(old.Follow(ctx, next.Node))
@@ -94,7 +95,7 @@ func (l *Lab) switchOver(ctx context.Context, old, next *Server, r *SwitchoverRe
 }
 
 // count looks at what the clients saw.
-func (r *SwitchoverResult) count(writers []*Writers, old, next *Server, since time.Time) {
+func (r *SwitchoverResult) count(writers []*writer.Group, old, next *Server, since time.Time) {
 	var last, first time.Time
 	for _, w := range writers {
 		r.Errors = append(r.Errors, w.Failures()...)
@@ -119,7 +120,7 @@ type RollingResult struct {
 	Clients    int
 	Acks       int
 	Reconnects int // sessions that were told to go between two transactions, and logins that found nobody
-	Failed     []Failure
+	Failed     []writer.Failure
 	Took       []time.Duration // each member's restart
 }
 
@@ -133,16 +134,16 @@ func (l *Lab) Rolling(ctx context.Context, each int) (r RollingResult, err error
 	defer try.Catch(&err)
 	r = RollingResult{Clients: each * len(l.Members)}
 	began := time.Now()
-	writers := l.WriteAll(each, true)
+	writers := l.writeAtFullPace(each, true)
 	defer writers.End()
-	try.To(writers.Await(ctx, each, l.Primary(), began))
+	try.To(writers.Await(ctx, l.Primary().Port, began))
 	for _, m := range l.Members {
 		from := time.Now()
 		try.To(m.Stop())
 		try.To(m.Start(ctx))
 		try.To(l.Whole(ctx, l.Primary()))
 		r.Took = append(r.Took, time.Since(from).Round(10*time.Millisecond))
-		try.To(writers.Await(ctx, each, l.Primary(), time.Now()))
+		try.To(writers.Await(ctx, l.Primary().Port, time.Now()))
 	}
 	writers.End()
 	for _, w := range writers {

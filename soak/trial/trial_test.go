@@ -69,9 +69,7 @@ func (s *soak) ask(sql string, into ...any) {
 
 func (s *soak) until(what string, so func() bool) {
 	s.Helper()
-	if poll.Within(s.Context(), time.Minute, 50*time.Millisecond, func() (bool, error) { return so(), nil }) != nil {
-		s.Fatal("never: ", what)
-	}
+	poll.Await(s, what, so)
 }
 
 func (s *soak) await(sql string) {

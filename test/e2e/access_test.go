@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"fencepost/soak/rig/poll"
 )
 
 // write puts a file beside the settings.
@@ -26,7 +28,7 @@ func wrong(user string) string {
 func (a *account) soon(what string, where place, want string) {
 	a.l.t.Helper()
 	got := ""
-	if err := poll(patience, func() (bool, error) { got = a.at(where, a.password); return got == want, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { got = a.at(where, a.password); return got == want, nil }); err != nil {
 		a.l.t.Errorf("%s: %s, want %s", what, got, want)
 	}
 }
@@ -47,7 +49,7 @@ func TestUserlistLogins(t *testing.T) {
 	l.pooler.Tolerate("reload failed")
 	l.write("userlist.txt", fmt.Sprintf("%q %q\nnonsense\n", b.name, b.stored()))
 	began := time.Now().Add(-time.Second)
-	must(t, poll(patience, func() (bool, error) { return len(l.pooler.Lines(began, "reload failed", "userlist.txt:2")) > 0, nil }))
+	must(t, poll.Eventually(func() (bool, error) { return len(l.pooler.Lines(began, "reload failed", "userlist.txt:2")) > 0, nil }))
 	check(t, "after a mistake", a.at(l.transaction(), a.password), nil, a.name)
 	l.write("userlist.txt", fmt.Sprintf("%q %q\n", b.name, b.stored()))
 	b.soon("changed", l.transaction(), b.name)
@@ -128,7 +130,7 @@ func TestAuthQuery(t *testing.T) {
 	} {
 		l.sql(fmt.Sprintf(lookup, "user_lookup", body))
 		check(t, what, b.at(l.transaction(), b.password), nil, failed)
-		if poll(patience, func() (bool, error) { return len(l.pooler.Lines(time.Time{}, "login refused", what)) > 0, nil }) != nil {
+		if poll.Eventually(func() (bool, error) { return len(l.pooler.Lines(time.Time{}, "login refused", what)) > 0, nil }) != nil {
 			t.Errorf("the log does not say %q", what)
 		}
 	}

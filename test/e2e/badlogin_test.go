@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -225,7 +226,7 @@ func TestTooManyClients(t *testing.T) {
 		t.Errorf("the console at the limit: %q", rows)
 	}
 	open[0].close()
-	err = poll(patience, func() (bool, error) {
+	err = poll.Eventually(func() (bool, error) {
 		got, err := greet(l.pooler.addr, packet)
 		return got == "R[0] Z[I]", err
 	})

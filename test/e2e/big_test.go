@@ -10,6 +10,7 @@ import (
 
 	"fencepost/internal/wire"
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 const mib = 1 << 20
@@ -145,7 +146,7 @@ func TestBuffersShrink(t *testing.T) {
 		defer func() { <-slots }()
 		return open[i].hold(conversation{{script(run("SELECT length($1)", value), sync_), fmt.Sprintf("1 2 D[%d] C[SELECT 1] Z[I]", size)}})
 	})
-	err := poll(time.Minute, func() (bool, error) { return l.pooler.residentKiB(t)-base < 40<<10, nil })
+	err := poll.Within(t.Context(), time.Minute, 50*time.Millisecond, func() (bool, error) { return l.pooler.residentKiB(t)-base < 40<<10, nil })
 	if err != nil {
 		t.Errorf("%d KiB before, %d KiB after: %v", base, l.pooler.residentKiB(t), err)
 	}

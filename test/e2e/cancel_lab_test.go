@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
 )
 
@@ -77,7 +78,7 @@ func (w *wired) outcomes() string {
 func (w *wired) counted(want string) {
 	w.t.Helper()
 	got := ""
-	if err := poll(patience, func() (bool, error) { got = w.outcomes(); return got == want, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { got = w.outcomes(); return got == want, nil }); err != nil {
 		w.t.Errorf("cancels by outcome: %q, want %q", got, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
 )
 
@@ -13,7 +14,7 @@ import (
 func (g *group) on(n *pgcluster.Node, at place, target, sql string) *raw {
 	g.t.Helper()
 	var c *raw
-	must(g.t, poll(patience, func() (_ bool, err error) {
+	must(g.t, poll.Eventually(func() (_ bool, err error) {
 		if c, err = at.login("options", "-c fencepost.target="+target); err != nil {
 			if strings.Contains(err.Error(), "E[57P03]") { // a short query_wait_timeout on a busy machine
 				return false, nil

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"fencepost/soak/rig/poll"
 )
 
 // A drain waits for a statement; whoever sent it can cancel it, and admins on the Unix socket get in, until the end. Nobody
@@ -30,7 +32,7 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 	running := loginKey(t, p.addr, version30)
 	must(t, running.begun("held", time.Hour))
 	must(t, p.Signal(syscall.SIGTERM))
-	if err := poll(patience, func() (bool, error) {
+	if err := poll.Eventually(func() (bool, error) {
 		c, err := login(p.addr, "transaction")
 		if err == nil {
 			c.close()

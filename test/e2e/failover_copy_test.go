@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // forgetHint is how an error leads an operator to FORGET.
@@ -57,7 +58,7 @@ func TestStandbyFollowsAnotherServer(t *testing.T) {
 	g.command("RELOAD")
 	g.sql("GRANT pg_monitor TO " + appUser)
 	must(t, standby.Follow(t.Context(), other))
-	must(t, poll(patience, func() (follows bool, err error) {
+	must(t, poll.Eventually(func() (follows bool, err error) {
 		err = other.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_replication)", &follows)
 		return follows, err
 	}))

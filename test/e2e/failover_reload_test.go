@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 )
 
@@ -24,7 +25,7 @@ func TestReloadHosts(t *testing.T) {
 	for _, list := range []string{hosts(two, one, primary), hosts(primary, two), hosts(primary), hosts(one, primary), hosts(two, primary, one)} {
 		g.pooler.rewrite(t, func(text string) string { return replaceLine(text, "hosts", list) })
 		g.command("RELOAD")
-		must(t, poll(patience, func() (bool, error) {
+		must(t, poll.Eventually(func() (bool, error) {
 			if _, err := reader.where(false); err != nil {
 				return false, fmt.Errorf("a reader, after %s: %w", list, err)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 )
 
 // superseded are the predicaments of clients in session mode whose server loses its role while it lives or stands still,
@@ -50,7 +51,7 @@ func TestFailoverSessionMode(t *testing.T) {
 			}
 			// Commits wait for a standby that does not exist: so one can be caught in the middle.
 			must(t, old.Configure(map[string]string{"synchronous_standby_names": "nobody"}))
-			must(t, poll(patience, func() (bool, error) { return g.value("SHOW synchronous_standby_names") == "nobody", nil }))
+			must(t, poll.Eventually(func() (bool, error) { return g.value("SHOW synchronous_standby_names") == "nobody", nil }))
 
 			var clients []*raw
 			active := 0
@@ -151,7 +152,7 @@ func TestIdleSessionsAreEnded(t *testing.T) {
 	for range 20 {
 		g.value("SELECT count(pg_terminate_backend(pid))::text FROM pg_stat_activity WHERE state = 'idle' AND backend_type = 'client backend' AND pid <> pg_backend_pid()")
 		// A statement may meet a connection that is being ended just then, and hears of it.
-		must(t, poll(patience, func() (bool, error) { _, err := served(g.transaction(), true); return err == nil, nil }))
+		must(t, poll.Eventually(func() (bool, error) { _, err := served(g.transaction(), true); return err == nil, nil }))
 	}
 	c.says(t, "C[COMMIT] Z[I]", query("COMMIT"))
 	g.elects(g.node, "healthy")

@@ -7,6 +7,7 @@ import (
 
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/testcert"
+	"fencepost/soak/writer"
 )
 
 // What a session may be told when its server goes away: rolled back, without effect, or unknown.
@@ -73,7 +74,7 @@ func (g *group) secure() *group {
 	}
 	must(g.t, g.nodes[0].Exec(g.t.Context(), "CREATE DATABASE secure", "GRANT ALL ON DATABASE secure TO PUBLIC"))
 	s := &group{lab: &lab{t: g.t, node: g.node, db: "secure", tls: true}, cluster: g.cluster, nodes: g.nodes, settings: g.settings}
-	s.sql("GRANT ALL ON SCHEMA public TO PUBLIC", "CREATE TABLE written (who text, n bigint, PRIMARY KEY (who, n))", "GRANT ALL ON written TO PUBLIC")
+	s.sql("GRANT ALL ON SCHEMA public TO PUBLIC", writer.Table, "GRANT ALL ON written TO PUBLIC")
 	s.settings.dbname = s.db
 	s.settings.lines = tlsLines("require", pair, `log_level = "info"`, `server_tls_sslmode = "verify-full"`, fmt.Sprintf("server_tls_ca_file = %q", a.CA))
 	s.pooler = startPooler(g.t, s.settings)

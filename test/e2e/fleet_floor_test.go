@@ -49,7 +49,7 @@ func TestIsolatedMember(t *testing.T) {
 	alone := time.Now()
 	w := l.Write("transaction", 2, m.Addr)
 	defer w.End()
-	must(t, w.Await(t.Context(), 2, old, alone.Add(time.Second)))
+	must(t, w.Await(t.Context(), old.Port, alone.Add(time.Second)))
 	must(t, l.Net.Cut(m.Name, l.ServerName(next)))
 	await(t, "no primary", func() bool {
 		row, err := m.Shard(t.Context())
@@ -58,7 +58,7 @@ func TestIsolatedMember(t *testing.T) {
 	})
 	at := promoted(t, next.Node)
 	must(t, l.Net.Heal(m.Name, l.ServerName(next)))
-	should(t, w.Await(t.Context(), 2, next, at))
+	should(t, w.Await(t.Context(), next.Port, at))
 	w.End()
 	if n, _ := late(w, old, at); n > 0 {
 		t.Errorf("the old primary got %d writes after the promotion", n)

@@ -8,6 +8,8 @@ import (
 	"fencepost/cluster"
 	"fencepost/internal/role"
 	"fencepost/soak/fleet"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/writer"
 )
 
 // A member that lies about roles makes the others careful, until they have looked for themselves. One that lies about timelines stops
@@ -22,13 +24,13 @@ func fleetLies(t *testing.T, l *fleet.Lab) {
 		fmt.Sscan(row["generation"], &generation) //nolint:errcheck // likewise
 		return id != 0, err
 	}
-	must(t, poll(patience, learnt))
+	must(t, poll.Eventually(learnt))
 	w := l.Write("transaction", clients, l.Members[0].Addr)
 	defer w.End()
 	since := time.Now()
 	settled := func() {
 		t.Helper()
-		must(t, w.Await(t.Context(), clients, primary, since))
+		must(t, w.Await(t.Context(), primary.Port, since))
 	}
 	settled()
 	liar := joinFleet(t, l, "liar", nil)
@@ -54,7 +56,7 @@ func fleetLies(t *testing.T, l *fleet.Lab) {
 			}
 			return lie.says == "" || len(l.Members[0].Lines(since.Add(-10*time.Millisecond), lie.says)) > 0, nil
 		}
-		if err := poll(patience, said); err != nil {
+		if err := poll.Eventually(said); err != nil {
 			t.Errorf("%s: the log does not say %q", lie.name, lie.says)
 		}
 		told := since
@@ -79,7 +81,7 @@ func fleetLies(t *testing.T, l *fleet.Lab) {
 }
 
 // onlyAt checks that writers wrote at one server, and saw no other errors than those of sessions that lies have ended.
-func onlyAt(t *testing.T, w *fleet.Writers, s *fleet.Server) {
+func onlyAt(t *testing.T, w *writer.Group, s *fleet.Server) {
 	t.Helper()
 	for _, a := range w.Acks() {
 		if a.Port != s.Port {

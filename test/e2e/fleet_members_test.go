@@ -10,6 +10,7 @@ import (
 	"fencepost/internal/role"
 	"fencepost/soak/fleet"
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 type fleetStep struct {
@@ -133,7 +134,7 @@ func goesOn(t *testing.T, l *fleet.Lab, m *fleet.Member, cancel func(own fleet.C
 		err = l.Primary().QueryRow(t.Context(), "SELECT count(*) > 0 FROM pg_stat_activity WHERE state = 'active' AND query = '"+sleeps+"'", &n)
 		return n, err
 	}
-	must(t, poll(patience, runs), "the statement is not seen at its server")
+	must(t, poll.Eventually(runs), "the statement is not seen at its server")
 	cancel(fleet.CancelKey{PID: c.PgConn().PID(), Secret: c.PgConn().SecretKey()})
 	should(t, <-done, "a statement was hit by a cancel that was not for it")
 }

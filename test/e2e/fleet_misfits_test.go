@@ -14,6 +14,7 @@ import (
 	"fencepost/cluster"
 	"fencepost/soak/fleet"
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 )
 
@@ -21,7 +22,7 @@ import (
 func shows(t *testing.T, m *fleet.Member, parts ...string) {
 	t.Helper()
 	said := ""
-	err := poll(patience, func() (ok bool, err error) {
+	err := poll.Eventually(func() (ok bool, err error) {
 		said, err = m.Problems(t.Context())
 		for _, p := range parts {
 			if !strings.Contains(said, p) {
@@ -68,13 +69,13 @@ func TestFleetMisfits(t *testing.T) {
 	})
 	for _, what := range []string{"members are named m1", "cancels for it are dropped"} {
 		n := 0
-		if err := poll(patience, func() (bool, error) { n = len(first.Lines(time.Time{}, what)); return n > 0, nil }); err != nil || n != 1 {
+		if err := poll.Eventually(func() (bool, error) { n = len(first.Lines(time.Time{}, what)); return n > 0, nil }); err != nil || n != 1 {
 			t.Errorf("the log has %d lines about %q, want one", n, what)
 		}
 	}
 	w := l.Write("transaction", 2, first.Addr)
 	defer w.End()
-	should(t, w.Await(t.Context(), 2, l.Servers[0], time.Now()))
+	should(t, w.Await(t.Context(), l.Servers[0].Port, time.Now()))
 }
 
 // Cancels by [peers], without a fleet; one for a peer that is down is dropped within its time.
@@ -96,7 +97,7 @@ func TestPeers(t *testing.T) {
 	said := func() (bool, error) {
 		return len(l.Members[0].Lines(began.Add(-time.Second), "cancel request could not be passed on", "connection refused")) == 1, nil
 	}
-	should(t, poll(patience, said), "the log does not say so")
+	should(t, poll.Eventually(said), "the log does not say so")
 }
 
 // A fleet of one grants writes at once, and a transaction costs what it costs without [fleet]: no allocation. Not parallel:

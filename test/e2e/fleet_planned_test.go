@@ -13,6 +13,8 @@ import (
 
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/writer"
 )
 
 // each is the number of writers of each member.
@@ -22,7 +24,7 @@ const each = 2
 type planned struct {
 	*fleet.Lab
 	t       *testing.T
-	writers []*fleet.Writers
+	writers []*writer.Group
 	order   *order
 }
 
@@ -46,7 +48,7 @@ func startPlanned(t *testing.T, c fleet.Config) *planned {
 func (p *planned) pause(m *fleet.Member, sql string) (o *order) {
 	p.t.Helper()
 	var last error
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		o = p.give(m, sql)
 		select {
 		case <-o.paused:
@@ -102,17 +104,17 @@ func (p *planned) await(what string, done <-chan struct{}) {
 }
 
 // write waits until each writer has written to a server, from now on.
-func (p *planned) write(s *fleet.Server, writers ...*fleet.Writers) {
+func (p *planned) write(s *fleet.Server, writers ...*writer.Group) {
 	p.t.Helper()
 	since := time.Now()
 	for _, w := range writers {
-		must(p.t, w.Await(p.t.Context(), each, s, since))
+		must(p.t, w.Await(p.t.Context(), s.Port, since))
 	}
 }
 
 // resumed waits until the writes of members go on by themselves after the starter was lost: they wait for 2 s after they have heard of the
 // SWITCHOVER, and whatever a busy machine adds.
-func (p *planned) resumed(lost time.Time, writers ...*fleet.Writers) {
+func (p *planned) resumed(lost time.Time, writers ...*writer.Group) {
 	p.t.Helper()
 	p.write(p.Servers[0], writers...)
 	longest := time.Duration(0)
@@ -138,7 +140,7 @@ func (p *planned) free(s *fleet.Server, members ...*fleet.Member) {
 	for _, m := range members {
 		var row map[string]string
 		waiting := 0
-		err := poll(patience, func() (bool, error) {
+		err := poll.Eventually(func() (bool, error) {
 			var err error
 			if row, err = m.Shard(p.t.Context()); err != nil {
 				return false, err
@@ -213,7 +215,7 @@ func detail(err error) string {
 }
 
 // unharmed ends writers and checks that none of them has seen an error.
-func (p *planned) unharmed(writers ...*fleet.Writers) {
+func (p *planned) unharmed(writers ...*writer.Group) {
 	p.t.Helper()
 	for _, w := range writers {
 		w.End()

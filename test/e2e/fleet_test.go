@@ -9,6 +9,7 @@ import (
 
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/product"
+	"fencepost/soak/writer"
 )
 
 // startFleet starts a fleet that is ended, and whose logs are looked at, when the test ends.
@@ -39,14 +40,14 @@ func sharded(more product.Section) func(int, product.Settings) {
 func writeAll(t *testing.T, l *fleet.Lab, n int, to *fleet.Server) fleet.Everywhere {
 	t.Helper()
 	began := time.Now()
-	all := l.WriteAll(n, false)
+	all := l.WriteAll(n)
 	t.Cleanup(all.End)
-	must(t, all.Await(t.Context(), n, to, began))
+	must(t, all.Await(t.Context(), to.Port, began))
 	return all
 }
 
 // late counts the writes that a server acknowledged although they began after a moment, and says how long after it the last did.
-func late(w *fleet.Writers, by *fleet.Server, since time.Time) (n int, last time.Duration) {
+func late(w *writer.Group, by *fleet.Server, since time.Time) (n int, last time.Duration) {
 	for _, a := range w.Acks() {
 		if a.Port == by.Port && a.Began.After(since) {
 			n++

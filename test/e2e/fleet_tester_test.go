@@ -15,6 +15,7 @@ import (
 
 	"fencepost/cluster"
 	"fencepost/soak/fleet"
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/actortest"
 )
 
@@ -102,7 +103,7 @@ func (p *tester) describe() *cluster.Description {
 func (p *tester) sees(n int) {
 	p.t.Helper()
 	alive := 0
-	if err := poll(patience, func() (bool, error) { alive = p.describe().Alive; return alive == n, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { alive = p.describe().Alive; return alive == n, nil }); err != nil {
 		p.t.Fatalf("the test's member sees %d members, want %d", alive, n)
 	}
 }

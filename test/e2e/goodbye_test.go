@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 var goodbye = &pgproto3.Terminate{}
@@ -23,7 +24,7 @@ func newSaidLab(t *testing.T, lines ...string) *lab {
 func (l *lab) holds(t testing.TB, sql, want string) {
 	t.Helper()
 	var got string
-	if err := poll(patience, func() (bool, error) { got = l.value(sql); return got == want, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { got = l.value(sql); return got == want, nil }); err != nil {
 		t.Errorf("%s: %s, want %s", sql, got, want)
 	}
 }

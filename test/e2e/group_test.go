@@ -12,6 +12,8 @@ import (
 
 	"fencepost/internal/wire"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/writer"
 )
 
 // group is one test's own replication group, its hosts all with the role auto, and a Fencepost in front of it. Its lab's
@@ -52,7 +54,7 @@ func startGroup(t testing.TB, f front) *group {
 	o.Databases = []string{"e2e"}
 	c := pgcluster.New(t, o)
 	g := &group{lab: &lab{t: t, node: c.Primary(), db: "e2e"}, cluster: c, nodes: c.Nodes}
-	g.sql("GRANT ALL ON SCHEMA public TO PUBLIC", "CREATE TABLE written (who text, n bigint, PRIMARY KEY (who, n))", "GRANT ALL ON written TO PUBLIC")
+	g.sql("GRANT ALL ON SCHEMA public TO PUBLIC", writer.Table, "GRANT ALL ON written TO PUBLIC")
 	g.settings = settings{shard: strings.Join(append([]string{hosts(g.nodes...)}, f.shard...), "\n"), dbname: "e2e",
 		lines: append([]string{`log_level = "info"`}, f.lines...), sections: f.sections}
 	return g
@@ -115,7 +117,7 @@ func (g *group) elects(n *pgcluster.Node, states string) {
 		want = n.Addr()
 	}
 	var row map[string]string
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		row = g.shard()
 		return row["elected"] == want && slices.Contains(strings.Fields(states), row["state"]), nil
 	})
@@ -139,7 +141,7 @@ func (g *group) replication(host string) map[string]string {
 func (g *group) notes(host string, want ...string) {
 	g.t.Helper()
 	var row map[string]string
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		row = g.replication(host)
 		for _, w := range want {
 			column, part, _ := strings.Cut(w, "=")
@@ -157,7 +159,7 @@ func (g *group) notes(host string, want ...string) {
 // logs waits until Fencepost's log has a line with all of these.
 func (g *group) logs(parts ...string) {
 	g.t.Helper()
-	err := poll(patience, func() (bool, error) { return len(g.pooler.Lines(time.Time{}, parts...)) > 0, nil })
+	err := poll.Eventually(func() (bool, error) { return len(g.pooler.Lines(time.Time{}, parts...)) > 0, nil })
 	if err != nil {
 		g.t.Errorf("no line of the log has %q: %v", parts, err)
 	}
@@ -209,7 +211,7 @@ func (g *group) by(what string, nodes ...*pgcluster.Node) func(port string, err 
 
 // served asks for so long as no server is known that may answer: a test whose clients wait for a second is not about that.
 func (g *group) served(write bool, params ...string) (port string, err error) {
-	poll(soon, func() (bool, error) { //nolint:errcheck // the last answer tells
+	poll.Eventually(func() (bool, error) { //nolint:errcheck // the last answer tells
 		port, err = served(g.transaction(), write, params...)
 		return err == nil || !strings.Contains(err.Error(), "57P03"), nil
 	})
@@ -304,7 +306,7 @@ func (g *group) none() {
 			continue
 		}
 		left := -1
-		err := poll(patience, func() (bool, error) {
+		err := poll.Eventually(func() (bool, error) {
 			err := n.QueryRow(g.t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename IN ('"+appUser+"', '"+anyUser+"')", &left)
 			return left == 0, err
 		})

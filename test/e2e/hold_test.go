@@ -10,6 +10,7 @@ import (
 
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 )
 
@@ -24,7 +25,7 @@ func stateFile(t *testing.T) string {
 func (g *group) holdsWrites(old, candidate *pgcluster.Node) {
 	g.t.Helper()
 	var row map[string]string
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		row = g.shard()
 		return row["elected"] == "NULL" && strings.Contains(row["hint"], "To switch to "+candidate.Addr()), nil
 	})

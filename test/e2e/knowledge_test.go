@@ -14,6 +14,7 @@ import (
 	"fencepost/soak/fleet"
 	"fencepost/soak/fleet/network"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 )
 
@@ -21,7 +22,7 @@ import (
 func shardShows(t *testing.T, m *fleet.Member, column, part string) {
 	t.Helper()
 	var row map[string]string
-	err := poll(patience, func() (ok bool, err error) {
+	err := poll.Eventually(func() (ok bool, err error) {
 		row, err = m.Shard(t.Context())
 		return strings.Contains(row[column], part), err
 	})
@@ -57,7 +58,7 @@ func TestReportOutlastsAnAddressThatLeadsBack(t *testing.T) {
 	}
 
 	ports.Lead(l.ServerName(next), next.Addr())
-	should(t, w.Await(t.Context(), 2, next, told))
+	should(t, w.Await(t.Context(), next.Port, told))
 	w.End()
 	if n, _ := late(w, old, told); n > 0 {
 		t.Errorf("the old primary acknowledged %d writes after the report", n)
@@ -87,7 +88,7 @@ func TestNewPrimaryIsNotListed(t *testing.T) {
 	must(t, m.Rewrite(strings.Replace(string(text), old.Front, old.Front+`", "`+next.Front, 1)))
 	_, err = m.Console(t.Context(), "RELOAD")
 	must(t, err)
-	should(t, w.Await(t.Context(), 2, next, told))
+	should(t, w.Await(t.Context(), next.Port, told))
 	w.End()
 	if n, _ := late(w, old, told); n > 0 {
 		t.Errorf("the old primary acknowledged %d writes after the report", n)
@@ -103,7 +104,7 @@ func TestReportAboutAReplica(t *testing.T) {
 	await(t, "the report is rejected", func() bool {
 		return len(m.Lines(began.Add(-time.Second), "a peer's claim was rejected", "replica")) > 0
 	})
-	should(t, w.Await(t.Context(), 2, old, time.Now()))
+	should(t, w.Await(t.Context(), old.Port, time.Now()))
 }
 
 // The primary has answered alone since the start, and its standby returns as a new cluster.

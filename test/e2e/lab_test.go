@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
@@ -154,7 +155,7 @@ func (l *lab) eventually(want int, where string) {
 	if w, shared := watchers.Load(l.node); shared {
 		ask = w.(*watcher).look
 	}
-	if err := poll(patience, func() (bool, error) { n = l.countBackends(ask, where); return n == want, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { n = l.countBackends(ask, where); return n == want, nil }); err != nil {
 		l.t.Errorf("%d backends with %s, want %d, %v; pg_stat_activity:\n%s", n, where, want, err, l.activity())
 	}
 }
@@ -184,7 +185,7 @@ func (l *lab) whole(at place, n int) {
 		mu.Lock()
 		pids[pid] = true
 		mu.Unlock()
-		if err := poll(patience, func() (bool, error) { mu.Lock(); defer mu.Unlock(); return len(pids) == n, nil }); err != nil {
+		if err := poll.Eventually(func() (bool, error) { mu.Lock(); defer mu.Unlock(); return len(pids) == n, nil }); err != nil {
 			return fmt.Errorf("the pool gives fewer than %d connections: %w", n, err)
 		}
 		_, err = c.query("COMMIT")
@@ -286,9 +287,7 @@ func mostly(t testing.TB, what string, limit time.Duration, took []time.Duration
 // await waits until it is so.
 func await(t testing.TB, what string, so func() bool) {
 	t.Helper()
-	if err := poll(patience, func() (bool, error) { return so(), nil }); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
+	poll.Await(t, what, so)
 }
 
 // says checks the answers to messages that are sent in one write, asks the first column of a query's first row.
@@ -323,7 +322,7 @@ func mustLogin(t testing.TB, at place, params ...string) *raw {
 // patientLogin tries until it is let in, for a test whose short timeouts are about what comes later.
 func (l *lab) patientLogin() (c *raw) {
 	l.t.Helper()
-	must(l.t, poll(patience, func() (ok bool, err error) { c, err = l.transaction().login(); return err == nil, nil }))
+	must(l.t, poll.Eventually(func() (ok bool, err error) { c, err = l.transaction().login(); return err == nil, nil }))
 	l.t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
@@ -358,7 +357,7 @@ func (l *lab) rows(sql string) []product.Row {
 // waiting waits until n clients are in queues for a backend.
 func (l *lab) waiting(n int) {
 	l.t.Helper()
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		got := 0
 		for _, row := range l.rows("SHOW POOLS") {
 			waiting, err := strconv.Atoi(row["cl_waiting"])

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // The monitors of these tests log in as a role without privileges, which may not see what a standby receives.
@@ -138,10 +139,11 @@ func TestIdlePrimaryMakesNoStandbyLate(t *testing.T) {
 	g.seen(standby)
 	g.notes(standby.Addr(), "reads=yes")
 	var row map[string]string
-	if poll(2500*time.Millisecond, func() (bool, error) {
+	notLate := func() bool {
 		row = g.replication(standby.Addr())
-		return strings.Contains(row["note"], "max_lag_time"), nil
-	}) == nil {
+		return !strings.Contains(row["note"], "max_lag_time")
+	}
+	if !poll.Stays(2500*time.Millisecond, notLate) {
 		t.Errorf("the standby has all that it can have: %v", row)
 	}
 }

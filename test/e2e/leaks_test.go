@@ -13,6 +13,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 	"fencepost/supervisor"
@@ -32,7 +33,7 @@ func holdsNow(t testing.TB, s *supervisor.Fencepost) held {
 func holds(t testing.TB, s *supervisor.Fencepost) held {
 	t.Helper()
 	last, same := held{}, 0
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		now := holdsNow(t, s)
 		if same++; now != last {
 			last, same = now, 0
@@ -49,7 +50,7 @@ func holds(t testing.TB, s *supervisor.Fencepost) held {
 func settlesAt(t testing.TB, what string, s *supervisor.Fencepost, before held) {
 	t.Helper()
 	var now held
-	if err := poll(patience, func() (bool, error) { now = holdsNow(t, s); return now == before, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { now = holdsNow(t, s); return now == before, nil }); err != nil {
 		buf := make([]byte, 1<<20)
 		t.Errorf("%s: before %+v, after %+v\n%s", what, before, now, short(string(buf[:runtime.Stack(buf, true)])))
 	}
@@ -93,7 +94,7 @@ func TestNothingLeaks(t *testing.T) {
 			ignore := goleak.IgnoreCurrent()
 			t.Cleanup(func() { // behind the end of Fencepost
 				// The actor runtime's throttle lives for a second behind a dead letter, longer than goleak waits.
-				if poll(soon, func() (bool, error) { return goleak.Find(ignore) == nil, nil }) != nil {
+				if poll.Eventually(func() (bool, error) { return goleak.Find(ignore) == nil, nil }) != nil {
 					should(t, goleak.Find(ignore))
 				}
 			})

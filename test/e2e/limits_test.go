@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -111,7 +112,7 @@ func TestBackendsAge(t *testing.T) {
 	idle.whole(idle.transaction(), 3)
 	c := mustLogin(t, l.transaction())
 	pids := map[string]bool{}
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		pid, err := c.query("SELECT pg_backend_pid()")
 		pids[pid] = true
 		return len(pids) >= 4, err
@@ -188,7 +189,7 @@ func TestDescriptorsExhausted(t *testing.T) {
 	t.Parallel()
 	n, db := newDatabase(t, "18")
 	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, files: 60, lines: []string{"default_pool_size = 2", `log_level = "info"`}})}
-	if err := poll(patience, func() (bool, error) {
+	if err := poll.Eventually(func() (bool, error) {
 		return len(l.pooler.Lines(time.Time{}, `"warn"`, "limit of open files", `"limit":60`, `"needed":`, `"max_client_conn":1000`)) == 1, nil
 	}); err != nil {
 		t.Errorf("no warning at the start: %v", err)
@@ -260,7 +261,7 @@ func TestClientLimits(t *testing.T) {
 	mustLogin(t, l.transaction(), "user", appUser)
 	refused(l.transaction(), "ops")
 	second.close()
-	must(t, poll(patience, func() (bool, error) {
+	must(t, poll.Eventually(func() (bool, error) {
 		c, err := l.session().login()
 		if err == nil {
 			c.close()

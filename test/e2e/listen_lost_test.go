@@ -12,6 +12,7 @@ import (
 
 	"fencepost/internal/wire"
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 // A client that does not read what it is notified of is ended, and told why; one beside it misses nothing.
@@ -20,7 +21,7 @@ func TestListenSlow(t *testing.T) {
 	l := newLab(t, "18", "default_pool_size = 2")
 	slow, quick := l.listener("a"), l.listener("a")
 	clients := func() string { return l.rows("SHOW CHANNELS")[0]["clients"] }
-	must(t, poll(patience, func() (bool, error) { return len(l.rows("SHOW CHANNELS")) == 1 && clients() == "2", nil }))
+	must(t, poll.Eventually(func() (bool, error) { return len(l.rows("SHOW CHANNELS")) == 1 && clients() == "2", nil }))
 	const batch, most = 100, 10000 // a batch is far below the limit, so the quick one may take its time
 	sent := 0
 	round := func() {

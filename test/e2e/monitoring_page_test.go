@@ -25,10 +25,10 @@ import (
 	"fencepost/soak/rig/product"
 )
 
-type figures = map[string][]product.Row
+type pageFigures = map[string][]product.Row
 
 // browse opens a page in Chromium, and returns a function that runs a step of testdata/browser.cjs.
-func browse(t *testing.T, url string) func(step string) figures {
+func browse(t *testing.T, url string) func(step string) pageFigures {
 	chromium, err := exec.LookPath("chromium")
 	must(t, err)
 	cmd := exec.Command("node", "testdata/browser.cjs", url, "../../out/screenshots")
@@ -38,10 +38,10 @@ func browse(t *testing.T, url string) func(step string) figures {
 	must(t, cmd.Start())
 	t.Cleanup(func() { in.Close(); should(t, cmd.Wait()) })
 	answers := json.NewDecoder(out)
-	return func(step string) figures {
+	return func(step string) pageFigures {
 		t.Helper()
 		var a struct {
-			Figures  figures
+			Figures  pageFigures
 			Problems []string
 		}
 		fmt.Fprintln(in, step)
@@ -53,7 +53,7 @@ func browse(t *testing.T, url string) func(step string) figures {
 }
 
 // differences compares a page with the console a moment later. Ages move meanwhile: TestPageHasTheConsolesFigures in admin stops the clock.
-func differences(t *testing.T, m *fleet.Member, step func(string) figures) (compared int, all []string) {
+func differences(t *testing.T, m *fleet.Member, step func(string) pageFigures) (compared int, all []string) {
 	began := time.Now().Add(-time.Second) // a probe may come in between
 	page := step("figures")
 	show := func(what string) []product.Row {

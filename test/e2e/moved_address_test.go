@@ -23,8 +23,8 @@ func TestAddressMoves(t *testing.T) {
 	moved := time.Now()
 	fresh := l.Write("session", 2, l.Members[0].Addr) // they need connections of their own
 	defer fresh.End()
-	should(t, fresh.Await(t.Context(), 2, next, moved))
-	should(t, w.Await(t.Context(), 2, next, moved))
+	should(t, fresh.Await(t.Context(), next.Port, moved))
+	should(t, w.Await(t.Context(), next.Port, moved))
 	fresh.End()
 	w.End()
 	n, last := late(w, old, fresh.Acks()[0].Began)

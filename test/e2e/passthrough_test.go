@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/rig/poll"
 )
 
 // account is a login role of the server that a test has for itself.
@@ -104,7 +106,7 @@ func (l *lab) reload() {
 	if err := l.pooler.Signal(syscall.SIGHUP); err != nil {
 		l.t.Fatal(err)
 	}
-	err := poll(patience, func() (bool, error) { return len(l.pooler.Lines(began, "settings reloaded")) > 0, nil })
+	err := poll.Eventually(func() (bool, error) { return len(l.pooler.Lines(began, "settings reloaded")) > 0, nil })
 	if err != nil {
 		l.t.Fatalf("reload: %v\n%s", err, l.pooler.LogEnd())
 	}

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"fencepost/soak/rig/poll"
 )
 
 // Started under PgBouncer's name, with its command line and its files: in the background, as another user, with a log that is rotated.
@@ -99,17 +101,17 @@ admin_users = ops
 		}
 		return err == nil, nil
 	}
-	must(t, poll(10*time.Second, func() (bool, error) { return log("pkt_buf", "pgbouncer.ini:5") }), "what is missing is not said")
+	must(t, poll.Eventually(func() (bool, error) { return log("pkt_buf", "pgbouncer.ini:5") }), "what is missing is not said")
 	must(t, os.Rename(at("log"), at("log.1")))
 	must(t, os.WriteFile(at("pgbouncer.ini"), []byte(ini+"default_pool_size = 7\n"), 0o644))
 	must(t, syscall.Kill(pid, syscall.SIGHUP))
-	must(t, poll(10*time.Second, func() (bool, error) { return log("settings reloaded", "default_pool_size") }), "not in the new log")
+	must(t, poll.Eventually(func() (bool, error) { return log("settings reloaded", "default_pool_size") }), "not in the new log")
 
 	told("RELOADING=1")
 	told("READY=1")
 	for i, command := range []string{"PAUSE", "RESUME"} {
 		must(t, syscall.Kill(pid, []syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2}[i]))
-		must(t, poll(10*time.Second, func() (bool, error) { return log("command="+command, "order of a signal carried out") }), command)
+		must(t, poll.Eventually(func() (bool, error) { return log("command="+command, "order of a signal carried out") }), command)
 	}
 
 	must(t, os.WriteFile(at("bad.ini"), []byte(ini+"pool_mode = none\n"), 0o644))
@@ -117,7 +119,7 @@ admin_users = ops
 		t.Errorf("%q, %v", out, err)
 	}
 	must(t, syscall.Kill(pid, syscall.SIGINT))
-	must(t, poll(10*time.Second, func() (bool, error) {
+	must(t, poll.Eventually(func() (bool, error) {
 		_, err := os.Stat(at("pid"))
 		return os.IsNotExist(err), nil
 	}), "SIGINT does not end it")

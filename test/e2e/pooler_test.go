@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/prometheus/procfs"
 
 	"fencepost/soak/rig/pgcluster"
-	waiting "fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	processes "fencepost/soak/rig/program"
 )
@@ -132,24 +130,6 @@ func (p *pooler) busy(t testing.TB) time.Duration {
 	s, err := proc.Stat()
 	must(t, err)
 	return time.Duration(s.CPUTime() * float64(time.Second))
-}
-
-// poll calls ready until it reports true or an error, or limit is over: every 10 ms at first, and in a long wait every 50 ms.
-// Most looks are a login, and ten tests that wait would keep a core busy with them.
-func poll(limit time.Duration, ready func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	began := time.Now()
-	ok, err := ready()
-	for !ok && err == nil {
-		if err = waiting.For(ctx, min(max(time.Since(began)/10, 10*time.Millisecond), 50*time.Millisecond)); err == nil {
-			ok, err = ready()
-		}
-	}
-	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("not within %s: %w", limit, err)
-	}
-	return err
 }
 
 // rewrite changes the settings file.

@@ -33,7 +33,7 @@ func TestPromotedBesideTheLiving(t *testing.T) {
 					go func() { read <- readUntil(ctx, c) }()
 				}
 				since := promoted(t, next.Node)
-				should(t, w.Await(t.Context(), 4, next, since))
+				should(t, w.Await(t.Context(), next.Port, since))
 				w.End()
 				stop()
 				if reads {

@@ -14,6 +14,7 @@ import (
 
 	"fencepost/internal/wire"
 	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 // raw is the raw client of soak/raw with the vocabulary of these tests: every wait is bounded by patience, and answers are
@@ -23,8 +24,8 @@ type raw struct {
 	told []string // ParameterStatus messages since the last call of settings
 }
 
-// patience bounds every wait for an answer: shorter than what runs for ever here, a minute.
-const patience = 45 * time.Second
+// patience bounds every wait for an answer.
+const patience = poll.Patience
 
 func deadline() time.Time { return time.Now().Add(patience) }
 

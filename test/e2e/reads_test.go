@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 // The functions that name a server keep a statement on the primary. So the standbys of these tests write a bytea in another way.
@@ -61,7 +62,7 @@ func (g *readers) row(at string) string { return fmt.Sprintf("D[%s|%d]", at, g.n
 // catalog, and one that finds no connection open soon, goes to the primary.
 func (g *readers) diverted(t testing.TB, c *raw, want string, request ...pgproto3.FrontendMessage) {
 	t.Helper()
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		got, err := c.exchange(strings.Count(want, "Z["), request...)
 		must(t, err)
 		if got != fmt.Sprintf(want, g.row(atPrimary)) && got != fmt.Sprintf(want, g.row(atStandby)) {

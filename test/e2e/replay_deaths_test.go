@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
 	"fencepost/soak/rig/try"
 )
@@ -193,7 +194,7 @@ func (l *lab) underKills(kills int, next *atomic.Int64, naive bool) *killRun {
 				made[i].Store(0)
 			}
 			// A request is replayed once, so the next kill waits until the last one is dealt with.
-			try.To(poll(patience, func() (bool, error) {
+			try.To(poll.Eventually(func() (bool, error) {
 				left, err := killer.Exec(l.t.Context(), "SELECT FROM pg_stat_activity WHERE pid::text = current_setting('killed.pid', true)")
 				return over.Load() || left.RowsAffected() == 0 && min(made[1].Load(), made[2].Load(), made[3].Load()) >= 2, err
 			}))

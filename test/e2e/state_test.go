@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"fencepost/soak/rig/poll"
 )
 
 // leavings are what PostgreSQL keeps for a session: statements that leave it, and a question that shows it.
@@ -85,7 +87,7 @@ func TestPinsAreVisible(t *testing.T) {
 		{"DROP TABLE x", "advisory_locks"}, {"SELECT pg_advisory_unlock(1)", ""}, {"SELECT pg_advisory_lock(1)", "advisory_locks"}, {"DISCARD ALL", ""}} {
 		_, err := c.query(step[0])
 		must(t, err)
-		must(t, poll(patience, func() (bool, error) {
+		must(t, poll.Eventually(func() (bool, error) {
 			for _, row := range l.rows("SHOW CLIENTS") {
 				if row["database"] == at.database && row["pinned"] == step[1] {
 					return true, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -120,7 +121,7 @@ func eachTLSMode(t *testing.T, f func(mode string, server, pooler place, logins 
 		must(t, os.WriteFile(hba, []byte(rulesLike(mode)+base), 0o600))
 		before := g.value("SELECT pg_conf_load_time()::text")
 		must(t, g.node.Configure(map[string]string{"ssl": ssl}))
-		must(t, poll(patience, func() (bool, error) { return g.value("SELECT pg_conf_load_time()::text") != before, nil }))
+		must(t, poll.Eventually(func() (bool, error) { return g.value("SELECT pg_conf_load_time()::text") != before, nil }))
 		same(t, "rules with a mistake", g.value("SELECT count(*)::text FROM pg_hba_file_rules WHERE error IS NOT NULL"), "0")
 		g.pooler.rewrite(t, func(s string) string {
 			return replaceLine(s, "client_tls_sslmode", fmt.Sprintf("client_tls_sslmode = %q", mode))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -41,7 +42,7 @@ func TestCertificatesByName(t *testing.T) {
 		check(t, "psql at "+host, strings.TrimSpace(out), err, "1")
 	}
 	a.Issue("two.internal", nil)
-	must(t, poll(patience, func() (bool, error) { return len(l.pooler.Lines(time.Time{}, "changed TLS files are in use")) > 0, nil }))
+	must(t, poll.Eventually(func() (bool, error) { return len(l.pooler.Lines(time.Time{}, "changed TLS files are in use")) > 0, nil }))
 	check(t, "a new certificate", seen(t, l.pooler.addr, "two.internal"), nil, "two.internal")
 }
 

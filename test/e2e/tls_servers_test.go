@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -110,21 +111,21 @@ func TestServersSpeakTLS(t *testing.T) {
 	c.close()
 
 	reload("prefer", "")
-	must(t, poll(patience, func() (bool, error) { return answer() == "true /CN=fencepost", nil }))
+	must(t, poll.Eventually(func() (bool, error) { return answer() == "true /CN=fencepost", nil }))
 	began := time.Now()
 	reload("verify-ca", testcert.New(t).CA)
-	must(t, poll(patience, func() (bool, error) { return len(g.pooler.Lines(began, "signed by unknown authority")) > 0, nil }))
+	must(t, poll.Eventually(func() (bool, error) { return len(g.pooler.Lines(began, "signed by unknown authority")) > 0, nil }))
 	g.pooler.rewrite(t, func(s string) string {
 		return replaceLine(s, "server_tls_cert_file", fmt.Sprintf("server_tls_cert_file = %q\nserver_tls_crl_file = %q", own.Cert, revoked))
 	})
 	for _, mode := range []string{"verify-full", "verify-ca"} {
 		began = time.Now()
 		reload(mode, a.CA)
-		must(t, poll(patience, func() (bool, error) { return len(g.pooler.Lines(began, "was revoked on")) > 0, nil }))
+		must(t, poll.Eventually(func() (bool, error) { return len(g.pooler.Lines(began, "was revoked on")) > 0, nil }))
 	}
 	g.pooler.rewrite(t, func(s string) string { return replaceLine(s, "server_tls_crl_file", "") })
 	reload("allow", "")
-	must(t, poll(patience, func() (bool, error) { return strings.HasPrefix(answer(), "true"), nil }))
+	must(t, poll.Eventually(func() (bool, error) { return strings.HasPrefix(answer(), "true"), nil }))
 }
 
 // A host's own settings hold for its pools, monitor and cancels, and for no other host. Then logins have to be bound to the certificate.

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -73,7 +74,7 @@ func TestClientsSpeakTLS(t *testing.T) {
 	})
 	began := time.Now()
 	must(t, l.pooler.Signal(syscall.SIGHUP))
-	must(t, poll(patience, func() (bool, error) { return ask(t, l.transaction(), "sslmode=disable") == "28000", nil }))
+	must(t, poll.Eventually(func() (bool, error) { return ask(t, l.transaction(), "sslmode=disable") == "28000", nil }))
 	if got := ask(t, l.transaction(), "sslmode=require"); got != "28000" {
 		t.Errorf("without a certificate: %s", got)
 	}

@@ -10,6 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/fleet"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/writer"
 )
 
 // Two standbys are promoted at once, on one timeline. Members that have chosen different ones come to one and the same, say so, and stay
@@ -46,8 +48,8 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			}
 			must(t, g.Wait())
 			for i, s := range []*fleet.Server{one, one, two} {
-				must(t, all[i].Await(t.Context(), 3, s, promoted))
-				must(t, all[len(l.Members)+i].Await(t.Context(), 1, s, promoted))
+				must(t, all[i].Await(t.Context(), s.Port, promoted))
+				must(t, all[len(l.Members)+i].Await(t.Context(), s.Port, promoted))
 			}
 			healed := time.Now()
 			for i, m := range l.Members {
@@ -78,11 +80,15 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			since := time.Now()
 			t.Logf("agreed %s after they could hear each other: %v", since.Sub(healed).Round(time.Millisecond), elected())
 			rows := []string{}
-			for end := since.Add(3 * time.Second); time.Now().Before(end); {
-				if err := poll(100*time.Millisecond, func() (bool, error) { return !agreed(), nil }); err == nil {
-					t.Fatalf("they have elected %v", elected())
-				}
+			if !poll.Stays(3*time.Second, agreed) {
+				t.Fatalf("they have elected %v", elected())
 			}
+			settled := since.Add(1500 * time.Millisecond)
+			await(t, "a write after the members have settled", func() bool {
+				return slices.ContainsFunc(all, func(w *writer.Group) bool {
+					return slices.ContainsFunc(w.Acks(), func(a writer.Ack) bool { return a.Began.After(settled) })
+				})
+			})
 			all.End()
 			for i, w := range all[:len(l.Members)] {
 				doubts := len(l.Members[i].Lines(since, `"shard: doubt"`)) - len(l.Members[i].Lines(since, `"shard: doubt"`, "its probe is late"))
@@ -97,7 +103,7 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			var ports []int
 			for _, w := range all {
 				for _, a := range w.Acks() {
-					if a.Began.After(since.Add(1500*time.Millisecond)) && !slices.Contains(ports, a.Port) {
+					if a.Began.After(settled) && !slices.Contains(ports, a.Port) {
 						ports = append(ports, a.Port)
 					}
 				}
@@ -118,8 +124,8 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			if !said {
 				t.Error("no member says that it has followed another one")
 			}
-			explained := slices.ContainsFunc(all, func(w *fleet.Writers) bool {
-				return slices.ContainsFunc(w.Failures(), func(f fleet.Failure) bool {
+			explained := slices.ContainsFunc(all, func(w *writer.Group) bool {
+				return slices.ContainsFunc(w.Failures(), func(f writer.Failure) bool {
 					return f.Code == "57P03" && strings.Contains(f.Text, "as the primary of timeline 2 since")
 				})
 			})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -103,7 +104,7 @@ func vanish(t *testing.T, l *lab, at place, d departure) {
 func (l *lab) poolsAtRest() {
 	l.t.Helper()
 	var last string
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		last = ""
 		for _, row := range l.rows("SHOW POOLS") {
 			if row["database"] == "fencepost" || row["database"] == "pgbouncer" {
@@ -134,7 +135,7 @@ func TestLastWords(t *testing.T) {
 		must(t, c.send(script(run("INSERT INTO said VALUES (1)"), sync_, query("SELECT pg_sleep(3); INSERT INTO said VALUES (2)"), &pgproto3.Terminate{})...))
 		c.Socket.Close()
 		rows := ""
-		err := poll(patience, func() (bool, error) {
+		err := poll.Eventually(func() (bool, error) {
 			rows = l.value("SELECT coalesce(string_agg(n::text, ' ' ORDER BY n), '') FROM said")
 			return rows == "1 2", nil
 		})

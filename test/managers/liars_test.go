@@ -68,16 +68,12 @@ func TestLiars(t *testing.T) {
 			if poll.At(from, nil); i < obeyed {
 				poll.At(from.Add(ttl+time.Second), nil)
 			}
-			a.mu.Lock()
-			t.Logf("errors allowed: %v", a.errors)
-			clear(a.errors)
-			a.mu.Unlock()
+			recovered := time.Now()
+			t.Logf("errors allowed: %v", a.writers.Codes())
 			poll.At(from.Add(4*ttl), nil)
 			r.serves("")
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			if len(a.errors) > 0 {
-				t.Errorf("errors: %v", a.errors)
+			if codes := a.writers.CodesSince(recovered); len(codes) > 0 {
+				t.Errorf("errors: %v", codes)
 			}
 		})
 	}

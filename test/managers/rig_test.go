@@ -6,7 +6,6 @@ package managers
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -15,17 +14,18 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/program"
+	"fencepost/soak/writer"
 )
 
 const (
@@ -48,14 +48,7 @@ type rig struct {
 // arm is one Fencepost; the one called none has no source.
 type arm struct {
 	*product.Fencepost
-	mu     sync.Mutex // guards the rest
-	acks   []ack
-	errors map[string]int
-}
-
-type ack struct {
-	at   time.Time
-	port string
+	writers writer.Group
 }
 
 func get[T any](v T, err error) T { must(err); return v }
@@ -197,13 +190,19 @@ func (r *rig) arm(name string, sources ...product.Section) *arm {
 		"shards":    {"main": shard}, "databases": {"postgres": product.Section{"shard": "main"}},
 		"users": {"postgres": product.Section{"password": "secret"}, "admin": product.Section{"password": "secret"}}}
 	must(settings.Add(r.more))
-	a := &arm{errors: map[string]int{}, Fencepost: get(product.Start(r.Context(), product.Config{Name: name, Program: r.program, Dir: get(program.Folder(r.dir, name, nil)), Settings: settings, Run: r.within}))}
-	var load sync.WaitGroup
-	for range clients {
-		load.Go(func() { a.client(r.Context()) })
+	a := &arm{Fencepost: get(product.Start(r.Context(), product.Config{Name: name, Program: r.program, Dir: get(program.Folder(r.dir, name, nil)), Settings: settings, Run: r.within}))}
+	for i := range clients {
+		a.writers.Start(writer.Client{
+			Name:                 strconv.Itoa(i),
+			Connect:              writer.To("postgres://postgres@" + a.Addr + "/postgres?sslmode=disable"),
+			Transaction:          slowInsert,
+			Pause:                func(time.Duration) time.Duration { return rand.N(time.Second) },
+			ReconnectsAfterError: true,
+		})
 	}
 	r.Cleanup(func() {
-		if load.Wait(); a.End() != nil {
+		a.writers.End()
+		if a.End() != nil {
 			r.Error(a.End())
 		}
 	})
@@ -220,33 +219,17 @@ func (r *rig) followingArm() {
 	r.more = before
 }
 
-// client writes in every transaction, so each wrong bind is an error 25006.
-func (a *arm) client(ctx context.Context) {
-	var c *pgconn.PgConn
-	for poll.For(ctx, rand.N(time.Second)) == nil {
-		var results []*pgconn.Result
-		var err error
-		if c == nil {
-			c, err = pgconn.Connect(ctx, "postgres://postgres@"+a.Addr+"/postgres?sslmode=disable")
-		}
-		if err == nil {
-			results, err = c.Exec(ctx, "BEGIN; INSERT INTO t VALUES (1) RETURNING inet_server_port()").ReadAll()
-		}
-		if err == nil {
-			poll.For(ctx, 20*time.Millisecond) // some transaction is open at every moment
-			_, err = c.Exec(ctx, "COMMIT").ReadAll()
-		}
-		a.mu.Lock()
-		if e, _ := errors.AsType[*pgconn.PgError](err); err != nil {
-			a.errors[cmp.Or(e, &pgconn.PgError{Code: "closed"}).Code]++
-		} else {
-			a.acks = append(a.acks, ack{time.Now(), string(results[1].Rows[0][0])})
-		}
-		if a.mu.Unlock(); err != nil && c != nil {
-			c.Close(ctx)
-			c = nil
-		}
+// slowInsert writes in every transaction, so each wrong bind is an error 25006.
+func slowInsert(ctx context.Context, conn *pgx.Conn, _ string, _ int) (port int, err error) {
+	results, err := conn.PgConn().Exec(ctx, "BEGIN; INSERT INTO t VALUES (1) RETURNING inet_server_port()").ReadAll()
+	if err != nil {
+		return 0, err
 	}
+	poll.For(ctx, 20*time.Millisecond) // some transaction is open at every moment
+	if _, err := conn.PgConn().Exec(ctx, "COMMIT").ReadAll(); err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(string(results[1].Rows[0][0]))
 }
 
 // serves waits until each arm has committed for a while on one server other than not, and returns its port.
@@ -255,14 +238,14 @@ func (r *rig) serves(not string) (at string) {
 	since := time.Now()
 	for _, a := range r.arms {
 		r.until("writes through "+a.Name, func() bool {
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			n := len(a.acks)
+			acks := a.writers.Acks()
+			n := len(acks)
 			if n < 3*clients {
 				return false
 			}
-			at = a.acks[n-1].port
-			return at != not && a.acks[n-3*clients].port == at && a.acks[n-3*clients].at.After(since)
+			earlier, newest := acks[n-3*clients], acks[n-1]
+			at = strconv.Itoa(newest.Port)
+			return at != not && earlier.Port == newest.Port && earlier.At.After(since)
 		})
 	}
 	return at
@@ -281,11 +264,6 @@ type event struct {
 
 func (r *rig) play(e event) {
 	old := r.serves("")
-	for _, a := range r.arms {
-		a.mu.Lock()
-		a.acks, a.errors = a.acks[len(a.acks)-1:], map[string]int{}
-		a.mu.Unlock()
-	}
 	began, noticed := time.Now(), time.Time{}
 	if e.do(); e.stays {
 		r.serves("")
@@ -293,26 +271,28 @@ func (r *rig) play(e event) {
 		noticed = e.noticed(began)
 	}
 	for _, a := range r.arms {
-		a.mu.Lock()
+		acks, codes := a.writers.Acks(), a.writers.CodesSince(began)
 		var gap, lastOld, resumed time.Duration
 		late, elsewhere := 0, 0
-		for i, k := range a.acks[1:] {
-			gap = max(gap, k.at.Sub(a.acks[i].at))
-			if k.port != old {
+		for i, k := range acks[1:] {
+			if k.At.Before(began) {
+				continue
+			}
+			gap = max(gap, k.At.Sub(acks[i].At))
+			if strconv.Itoa(k.Port) != old {
 				elsewhere++
-				resumed = cmp.Or(resumed, k.at.Sub(began))
+				resumed = cmp.Or(resumed, k.At.Sub(began))
 			} else if !noticed.IsZero() {
-				if lastOld = k.at.Sub(noticed); lastOld > bound {
+				if lastOld = k.At.Sub(noticed); lastOld > bound {
 					late++
 				}
 			}
 		}
 		r.Logf("%-18s %-6s longest gap %5d ms; new primary at %5d ms (%4d writes); old one's last write %+6d ms from the notice, %3d late; errors %v",
-			e.name, a.Name, gap.Milliseconds(), resumed.Milliseconds(), elsewhere, lastOld.Milliseconds(), late, a.errors)
-		if clean := strings.Contains(e.clean, a.Name); a.errors["25006"] > 0 || a.Name != "none" && late > 0 || clean && (len(a.errors) > 0 || e.stays && elsewhere > 0) {
+			e.name, a.Name, gap.Milliseconds(), resumed.Milliseconds(), elsewhere, lastOld.Milliseconds(), late, codes)
+		if clean := strings.Contains(e.clean, a.Name); codes["25006"] > 0 || a.Name != "none" && late > 0 || clean && (len(codes) > 0 || e.stays && elsewhere > 0) {
 			r.Errorf("%s: %s failed", e.name, a.Name)
 		}
-		a.mu.Unlock()
 	}
 	if e.heal != nil {
 		e.heal()

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -62,9 +61,7 @@ func TestNamespacesCommand(t *testing.T) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // as package program has it
 	try.Must(t, cmd.Start())
 	dir := fmt.Sprintf("/proc/%d", cmd.Process.Pid)
-	bounded, cancel := context.WithTimeout(t.Context(), soon)
-	defer cancel()
-	err := poll.Until(bounded, 5*time.Millisecond, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		name, err := os.ReadFile(filepath.Join(dir, "comm"))
 		return strings.TrimSpace(string(name)) == "sleep", err
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -171,7 +172,7 @@ func hears(t *testing.T, c net.Conn, line string, limit time.Duration) bool {
 }
 
 const (
-	soon = 5 * time.Second
+	soon = poll.Patience
 	now  = 50 * time.Millisecond
 )
 

@@ -185,7 +185,7 @@ func (s *scene) slow() {
 	try.Must(s.t, err)
 	defer pgcluster.HangUp(conn)
 	checked := s.whenDone(DidSlow, func() {
-		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(s.t.Context(), poll.Patience)
 		defer cancel()
 		began := time.Now()
 		if err := conn.Ping(ctx); err != nil || time.Since(began) < short().SlowMin {
@@ -231,7 +231,7 @@ func TestBest(t *testing.T) {
 	c := &course{ctx: t.Context(), w: s.World, old: s.Primary()}
 	for i, lagging := range s.standbys() {
 		try.Must(t, lagging.Node.Configure(map[string]string{"primary_conninfo": ""}))
-		err := poll.Until(t.Context(), pollEvery, func() (ok bool, err error) {
+		err := poll.Eventually(func() (ok bool, err error) {
 			err = lagging.Node.QueryRow(t.Context(), "SELECT NOT EXISTS (SELECT FROM pg_stat_wal_receiver)", &ok)
 			return ok, err
 		})
@@ -278,9 +278,7 @@ func TestFailedStart(t *testing.T) {
 	if w, err := Start(t.Context(), Config{Standbys: 1, Conf: map[string]string{"work_mem": "much"}}); err == nil || !strings.Contains(err.Error(), "work_mem") {
 		t.Errorf("a setting that is none: %v, %v", w, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	if err := poll.Until(ctx, pollEvery, func() (bool, error) { return descriptors(t) <= before, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { return descriptors(t) <= before, nil }); err != nil {
 		t.Errorf("%d descriptors, %d before", descriptors(t), before)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
+	"fencepost/soak/writer"
 )
 
 // full is set for all kinds of events and for other versions of PostgreSQL: minutes.
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type scene struct {
 	*World
 	t       *testing.T
-	clients *clients
+	clients *writer.Group
 
 	mu sync.Mutex // guards at
 	at func(line string)
@@ -72,9 +72,7 @@ func setUp(t *testing.T, c Config) *scene {
 			t.Errorf("the cluster's folder: %v", err)
 		}
 		// The runtime gives sockets up a moment after they were closed.
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		if err := poll.Until(ctx, pollEvery, func() (bool, error) { return descriptors(t) <= before, nil }); err != nil {
+		if err := poll.Eventually(func() (bool, error) { return descriptors(t) <= before, nil }); err != nil {
 			t.Errorf("%d descriptors, %d before", descriptors(t), before)
 		}
 	})
@@ -95,67 +93,42 @@ func (s *scene) during(f func(line string)) {
 	s.at = f
 }
 
-// clients write through the relays to whichever server takes it.
-type clients struct {
-	ids   atomic.Int64
-	mu    sync.Mutex // guards acked
-	acked map[int64]string
-}
-
-// write lets n clients write until stop is called.
+// write lets n clients write until stop is called. Each writes through one relay until that fails, and then tries the next.
 func (s *scene) write(n int) (stop func()) {
 	s.t.Helper()
-	try.Must(s.t, s.Primary().Node.Exec(s.t.Context(), "CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY)", "TRUNCATE ledger"))
-	s.clients = &clients{acked: map[int64]string{}}
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
+	try.Must(s.t, s.Primary().Node.Exec(s.t.Context(), "DROP TABLE IF EXISTS written", writer.Table))
+	s.clients = new(writer.Group)
 	for i := range n {
-		running.Go(func() {
-			for next := i; ctx.Err() == nil; next++ {
-				s.clients.work(ctx, s.servers[next%len(s.servers)])
-			}
-		})
-	}
-	return func() { cancel(); running.Wait() }
-}
-
-// work writes to one server until it fails.
-func (c *clients) work(ctx context.Context, srv *Server) {
-	brief, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	conn, err := pgx.Connect(brief, "postgres://postgres@"+srv.RelayAddr+"/postgres?sslmode=disable")
-	if err != nil {
-		return
-	}
-	defer pgcluster.HangUp(conn)
-	for ctx.Err() == nil {
-		id := c.ids.Add(1)
-		brief, cancel := context.WithTimeout(ctx, time.Second)
-		_, err := conn.Exec(brief, "INSERT INTO ledger VALUES ($1)", id)
-		cancel()
-		if err != nil {
-			return
+		next := i
+		connect := func(ctx context.Context) (*pgx.Conn, error) {
+			srv := s.servers[next%len(s.servers)]
+			next++
+			return pgx.Connect(ctx, "postgres://postgres@"+srv.RelayAddr+"/postgres?sslmode=disable")
 		}
-		c.mu.Lock()
-		c.acked[id] = srv.Name
-		c.mu.Unlock()
+		s.clients.Start(writer.Client{Name: fmt.Sprint(i), Connect: connect, Transaction: writer.Insert,
+			Pause: writer.Every(2 * time.Millisecond), Limit: time.Second, ReconnectsAfterError: true})
 	}
+	return s.clients.End
 }
 
 // lost are acknowledged writes that are not there, without those on one server.
-func (s *scene) lost(except string) (lost []int64, all int) {
+func (s *scene) lost(except string) (lost []string, all int) {
 	s.t.Helper()
-	var there []int64
-	try.Must(s.t, s.Primary().Node.QueryRow(s.t.Context(), "SELECT coalesce(array_agg(id), '{}') FROM ledger", &there))
+	var there []string
+	try.Must(s.t, s.Primary().Node.QueryRow(s.t.Context(), "SELECT coalesce(array_agg(who || '.' || n), '{}') FROM written", &there))
 	slices.Sort(there)
-	s.clients.mu.Lock()
-	defer s.clients.mu.Unlock()
-	for id, server := range s.clients.acked {
-		if _, ok := slices.BinarySearch(there, id); !ok && server != except {
-			lost = append(lost, id)
+	names := map[int]string{}
+	for _, srv := range s.servers {
+		names[srv.Node.Port] = srv.Name
+	}
+	acks := s.clients.Acks()
+	for _, a := range acks {
+		row := fmt.Sprintf("%s.%d", a.Who, a.N)
+		if _, found := slices.BinarySearch(there, row); !found && names[a.Port] != except {
+			lost = append(lost, row)
 		}
 	}
-	return lost, len(s.clients.acked)
+	return lost, len(acks)
 }
 
 // short are times as short as what is to be seen allows.
@@ -311,7 +284,7 @@ func (s *scene) holdAfter(step, what string, seen func(since time.Time) bool) {
 	err := errors.New("the step did not happen")
 	s.whenDone(step, func() {
 		since := time.Now()
-		err = poll.Within(s.t.Context(), 30*time.Second, 100*time.Millisecond, func() (bool, error) { return seen(since), nil })
+		err = poll.Eventually(func() (bool, error) { return seen(since), nil })
 	})
 	s.t.Cleanup(func() {
 		if err != nil {

@@ -260,9 +260,7 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 	}
 	try.Must(t, cmd.Process.Kill())
 	cmd.Wait()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	err = poll.Until(ctx, pollEvery, func() (bool, error) {
+	err = poll.Eventually(func() (bool, error) {
 		_, err := os.Stat(fields[0])
 		primary, _ := strconv.Atoi(fields[1])
 		standby, _ := strconv.Atoi(fields[2])

@@ -2,14 +2,12 @@ package pgcluster
 
 import (
 	"bytes"
-	"context"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -47,7 +45,7 @@ func TestStandbyTurns(t *testing.T) {
 				t.Errorf("the standby follows %s, want %s", info, names[next.Name])
 			}
 			try.Must(t, third.Configure(map[string]string{"default_transaction_read_only": "on"}))
-			try.Must(t, poll.Until(ctx, pollEvery, func() (bool, error) {
+			try.Must(t, poll.Eventually(func() (bool, error) {
 				return query[string](t, third, "SHOW default_transaction_read_only") == "on", nil
 			}))
 		})
@@ -58,10 +56,9 @@ func TestStandbyTurns(t *testing.T) {
 func TestProcesses(t *testing.T) {
 	c := New(t, Options{})
 	n := c.Primary()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
+	ctx := t.Context()
 	var pids []int
-	try.Must(t, poll.Until(ctx, pollEvery, func() (bool, error) { // one may have ended since it was listed: a worker that had nothing to do
+	try.Must(t, poll.Eventually(func() (bool, error) { // one may have ended since it was listed: a worker that had nothing to do
 		pids = n.Processes()
 		return len(pids) >= 4 && len(Alive(pids)) == len(pids), nil
 	}))
@@ -70,7 +67,7 @@ func TestProcesses(t *testing.T) {
 		t.Errorf("log: %v\n%s", err, log)
 	}
 	try.Must(t, n.Stop(ctx, Fast))
-	try.Must(t, poll.Until(ctx, pollEvery, func() (bool, error) { return len(Alive(pids)) == 0, nil }))
+	try.Must(t, poll.Eventually(func() (bool, error) { return len(Alive(pids)) == 0, nil }))
 	if len(n.Processes()) > 0 {
 		t.Error("a stopped server has processes")
 	}

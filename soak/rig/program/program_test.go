@@ -12,10 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
-const patience = 10 * time.Second
+const patience = poll.Patience
 
 // shell starts a script with a file of its own for what it prints.
 func shell(t *testing.T, script string) *Process {
@@ -54,20 +55,14 @@ func says(t *testing.T, p *Process) string {
 func TestStopKillsTheGroup(t *testing.T) {
 	p := shell(t, "trap '' INT; sleep 1000 & echo $!; wait; wait; sleep 1000")
 	child := says(t, p)
-	begun := time.Now()
 	if err := p.Stop(syscall.SIGINT, 50*time.Millisecond); err == nil || !strings.Contains(err.Error(), "did not end") {
 		t.Errorf("stopped: %v", err)
 	}
 	// The grandchild has its signal; init reaps it when the kernel has taken it down.
-	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+	poll.Await(t, "the grandchild ends", func() bool {
 		state, err := os.ReadFile("/proc/" + child + "/stat")
-		if err != nil || strings.Contains(string(state), ") Z ") {
-			break
-		}
-		if time.Since(begun) > patience {
-			t.Fatalf("still running: %s", state)
-		}
-	}
+		return err != nil || strings.Contains(string(state), ") Z ")
+	})
 	if p.Running() {
 		t.Error("it is running")
 	}

@@ -15,12 +15,13 @@ import (
 	"go.uber.org/goleak"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const limit = 10 * time.Second
+const limit = poll.Patience
 
 // address of a port that stays ours.
 func address(t *testing.T) string {
