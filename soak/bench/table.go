@@ -18,6 +18,7 @@ func (r *report) markdown() string {
 	r.pairTable(&b)
 	r.countTable(&b)
 	r.memoryTable(&b)
+	r.leakTable(&b)
 	r.verdictTable(&b)
 	return b.String()
 }
@@ -26,13 +27,17 @@ func (r *report) verdictTable(b *strings.Builder) {
 	if len(r.Verdicts) == 0 {
 		return
 	}
-	b.WriteString("\n## Against the aims\n\n| load | figure | value | aim | noise | |\n|---|---|---|---|---|---|\n")
+	t := figures.Table{Head: []string{"load", "figure", "value", "aim", "noise", ""}}
 	outcomes := map[string]float64{}
 	for _, v := range r.Verdicts {
-		fmt.Fprintf(b, "| %s | %s | %s | at %s %.3g | %.2f | %s |\n", v.Cell, v.figure(), v.Value.full(2), map[bool]string{false: "most", true: "least"}[v.Least], v.Aim, v.Noise, v.Outcome)
+		bound := "most"
+		if v.Least {
+			bound = "least"
+		}
+		t.Add(v.Cell, v.figure(), v.Value.full(2), fmt.Sprintf("at %s %.3g", bound, v.Aim), fmt.Sprintf("%.2f", v.Noise), v.Outcome)
 		outcomes[string(v.Outcome)]++
 	}
-	fmt.Fprintf(b, "\n%s\n", figures.Ranking(outcomes, "%.0[2]f %[1]s"))
+	fmt.Fprintf(b, "\n## Against the aims\n\n%s\n%s\n", t.Markdown(), figures.Ranking(outcomes, "%.0[2]f %[1]s"))
 }
 
 func (r *report) heading(b *strings.Builder) {
@@ -65,17 +70,17 @@ func (r *report) mainTable(b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "\nMedians over the rounds, in parentheses: %s. Ratios are to PgBouncer in the same round. "+
 		"CPU time is for a transaction: with -C its connection too, without clients for a second.\n\n", how)
-	b.WriteString("| load | arm | tps | p50 ms | p99 ms | CPU us | user us | csw | server's CPU us | % of a core, server's | CPU ratio | server's | tps ratio | p50 ratio | p99 ratio | |\n" +
-		strings.Repeat("|---", 16) + "|\n")
+	t := figures.Table{Head: []string{"load", "arm", "tps", "p50 ms", "p99 ms", "CPU us", "user us", "csw", "server's CPU us", "% of a core, server's", "CPU ratio", "server's", "tps ratio", "p50 ratio", "p99 ratio", ""}}
 	for _, row := range r.Rows {
 		note := ""
 		if row.Failed > 0 {
-			note = fmt.Sprintf("%d of %d failed: %s", row.Failed, row.Failed+row.TPS.N, oneLine(row.LastFail))
+			note = fmt.Sprintf("%d of %d failed: %s", row.Failed, row.Failed+row.TPS.N, row.LastFail)
 		}
-		fmt.Fprintf(b, "| %s |\n", strings.Join([]string{row.cell.String(), row.Arm, row.TPS.plain(0), row.P50.plain(2), row.P99.plain(2), row.CPU.full(1),
-			row.User.plain(1), row.Switches.plain(2), row.ServerCPU.plain(1), row.Core.plain(1) + " " + row.ServerCore.plain(1),
-			row.CPURatio.full(2), row.ServerRatio.plain(2), row.TPSRatio.full(2), row.P50Ratio.plain(2), row.P99Ratio.full(2), note}, " | "))
+		t.Add(row.cell.String(), row.Arm, row.TPS.plain(0), row.P50.plain(2), row.P99.plain(2), row.CPU.full(1),
+			row.User.plain(1), row.Switches.plain(2), row.ServerCPU.plain(1), row.Core.plain(1)+" "+row.ServerCore.plain(1),
+			row.CPURatio.full(2), row.ServerRatio.plain(2), row.TPSRatio.full(2), row.P50Ratio.plain(2), row.P99Ratio.full(2), note)
 	}
+	b.WriteString(t.Markdown())
 }
 
 func (r *report) pairTable(b *strings.Builder) {
@@ -86,49 +91,51 @@ func (r *report) pairTable(b *strings.Builder) {
 	if r.Resolution > 0 {
 		fmt.Fprintf(b, "The same program twice differs by up to %.0f %% of its CPU time in this run (medians); less than that says nothing.\n\n", r.Resolution*100)
 	}
-	b.WriteString("| load | arm | over | CPU ratio | server's | tps ratio | p99 ratio |\n|---|---|---|---|---|---|---|\n")
+	t := figures.Table{Head: []string{"load", "arm", "over", "CPU ratio", "server's", "tps ratio", "p99 ratio"}}
 	for _, p := range r.Pairs {
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s |\n", p.cell, p.Arm, p.Base, p.CPURatio.full(2), p.ServerRatio.full(2), p.TPSRatio.full(2), p.P99Ratio.full(2))
+		t.Add(p.cell, p.Arm, p.Base, p.CPURatio.full(2), p.ServerRatio.full(2), p.TPSRatio.full(2), p.P99Ratio.full(2))
 	}
+	b.WriteString(t.Markdown())
 }
 
 func (r *report) countTable(b *strings.Builder) {
 	if len(r.Counts) == 0 {
 		return
 	}
-	b.WriteString("\n## Per transaction in steady state\n\n| load | arm | syscalls | which | allocations | round trips per request | |\n|---|---|---|---|---|---|---|\n")
+	t := figures.Table{Head: []string{"load", "arm", "syscalls", "which", "allocations", "round trips per request", ""}}
 	for _, c := range r.Counts {
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s |\n", c.cell, c.Arm, count(c.Syscalls, 1), figures.Ranking(c.ByName, "%.1[2]f %[1]s"), count(c.Allocations, 3), count(c.RoundTrips, 3), oneLine(c.Why))
+		t.Add(c.cell, c.Arm, count(c.Syscalls, 1), figures.Ranking(c.ByName, "%.1[2]f %[1]s"), count(c.Allocations, 3), count(c.RoundTrips, 3), c.Why)
 	}
+	b.WriteString("\n## Per transaction in steady state\n\n" + t.Markdown())
 }
 
 func (r *report) memoryTable(b *strings.Builder) {
-	if len(r.Memory) > 0 {
-		b.WriteString("\n## Idle clients\n\n| arm | clients | resident before, KiB | with them, KiB | KiB per client | live | 11 s after they left, KiB | slowest query during the logins, ms | |\n|---|---|---|---|---|---|---|---|---|\n")
-		for _, m := range r.Memory {
-			if m.Error != "" {
-				fmt.Fprintf(b, "| %s | %d | | | | | | | %s |\n", m.Arm, m.Clients, oneLine(m.Error))
-				continue
-			}
-			fmt.Fprintf(b, "| %s | %d | %d | %d | %.2f | %.2f | %d | %.0f | |\n", m.Arm, m.Clients, m.Before/kb, m.With/kb, m.PerClient/kb, m.Live/kb, m.After/kb, m.Slowest)
-		}
+	if len(r.Memory) == 0 {
+		return
 	}
-	if len(r.Leaks) > 0 {
-		b.WriteString("\n## What clients leave behind\n\n| arm | connections | | descriptors | goroutines | actors | |\n|---|---|---|---|---|---|---|\n")
-		for _, l := range r.Leaks {
-			fmt.Fprintf(b, "| %s | %d | before | %s | %s |\n", l.Arm, l.Connections, l.Before.columns(), oneLine(l.Error))
-			fmt.Fprintf(b, "| | | after | %s | |\n", l.After.columns())
+	t := figures.Table{Head: []string{"arm", "clients", "resident before, KiB", "with them, KiB", "KiB per client", "live", "11 s after they left, KiB",
+		"slowest query during the logins, ms", ""}}
+	for _, m := range r.Memory {
+		if m.Error != "" {
+			t.Add(m.Arm, m.Clients, "", "", "", "", "", "", m.Error)
+			continue
 		}
+		t.Add(m.Arm, m.Clients, m.Before/kb, m.With/kb, fmt.Sprintf("%.2f", m.PerClient/kb), fmt.Sprintf("%.2f", m.Live/kb), m.After/kb, fmt.Sprintf("%.0f", m.Slowest))
 	}
+	b.WriteString("\n## Idle clients\n\n" + t.Markdown())
 }
 
-func (h held) columns() string {
-	return strings.Join([]string{count(float64(h.Descriptors), 0), count(float64(h.Goroutines), 0), count(float64(h.Actors), 0)}, " | ")
-}
-
-// oneLine makes an error fit into a cell of a table.
-func oneLine(s string) string {
-	return strings.NewReplacer("|", "/", "\n", " ").Replace(s)
+func (r *report) leakTable(b *strings.Builder) {
+	if len(r.Leaks) == 0 {
+		return
+	}
+	t := figures.Table{Head: []string{"arm", "connections", "", "descriptors", "goroutines", "actors", ""}}
+	known := func(n int) string { return count(float64(n), 0) }
+	for _, l := range r.Leaks {
+		t.Add(l.Arm, l.Connections, "before", known(l.Before.Descriptors), known(l.Before.Goroutines), known(l.Before.Actors), l.Error)
+		t.Add("", "", "after", known(l.After.Descriptors), known(l.After.Goroutines), known(l.After.Actors))
+	}
+	b.WriteString("\n## What clients leave behind\n\n" + t.Markdown())
 }
 
 // plain is the median alone, full has the interval beside it; both are empty where nothing was measured.

@@ -89,19 +89,18 @@ func (c *Cell) name() string {
 func (r *Report) Table(w io.Writer) {
 	fmt.Fprintf(w, "\n%s, PostgreSQL %s, %d victims, %d cancellers, %.0f s\n", r.Arm, r.PostgreSQL, r.Victims, r.Cancellers, r.Seconds)
 	var short []string
-	const row = "%-22s %8s %8s %8s %8s %7s %7s %7s %7s %8s %8s %8s\n"
-	fmt.Fprintf(w, row, "cell", "sent", "foreign", "missed", "of", "hit", "queued", "over", "own", "victims", "p50 ms", "max ms")
+	t := figures.Table{Head: []string{"cell", "sent", "foreign", "missed", "of", "hit", "queued", "over", "own", "victims", "p50 ms", "max ms"}, FirstNumber: 1}
 	for _, c := range r.Cells {
 		name := c.name()
 		if c.Short {
 			short = append(short, fmt.Sprintf("%s (%d of %d)", name, c.Sent, c.Target))
 			name += " *"
 		}
-		n := func(v int64) string { return fmt.Sprint(v) }
-		fmt.Fprintf(w, row, name, n(c.Sent), n(c.Foreign), n(c.Missed), n(c.Judged), n(c.Hit), n(c.Unstarted), n(c.Untouched), n(c.OwnLater),
-			n(c.Statements), fmt.Sprintf("%.1f", c.EffectP50), fmt.Sprintf("%.1f", c.EffectMax))
+		t.Add(name, c.Sent, c.Foreign, c.Missed, c.Judged, c.Hit, c.Unstarted, c.Untouched, c.OwnLater,
+			c.Statements, fmt.Sprintf("%.1f", c.EffectP50), fmt.Sprintf("%.1f", c.EffectMax))
 	}
-	fmt.Fprintf(w, row, "all", fmt.Sprint(r.Sent), fmt.Sprint(r.Foreign), fmt.Sprint(r.Missed), "", "", "", "", "", "", "", "")
+	t.Add("all", r.Sent, r.Foreign, r.Missed)
+	fmt.Fprint(w, t.Text(""))
 	if len(short) > 0 {
 		fmt.Fprintf(w, "* its time was over before its cancels were sent: %s\n", strings.Join(short, "; "))
 	}

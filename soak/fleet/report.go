@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"fencepost/soak/rig/figures"
@@ -55,12 +54,10 @@ func (r *Report) Problems() figures.Problems {
 
 // table prints the figures.
 func (r *Report) table(out io.Writer) {
-	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	defer t.Flush() //nolint:errcheck // as with everything that is printed
+	t := figures.Table{Head: []string{"what", "runs", "figures"}}
 	row := func(what string, n int, format string, args ...any) {
-		fmt.Fprintf(t, "%s\t%d\t%s\n", what, n, fmt.Sprintf(format, args...))
+		t.Add(what, n, fmt.Sprintf(format, args...))
 	}
-	fmt.Fprintln(t, "\nwhat\truns\tfigures")
 	type kind struct {
 		name          string
 		alone, freeze bool
@@ -103,8 +100,9 @@ func (r *Report) table(out io.Writer) {
 		row("rolling restarts", len(r.Rollings), "%d writes, %d reconnects, %d failed transactions", acks, reconnects, failed)
 	}
 	for _, p := range r.Problems() {
-		fmt.Fprintln(t, "PROBLEM\t\t"+p)
+		t.Add("PROBLEM", "", p)
 	}
+	fmt.Fprint(out, "\n", t.Text(""))
 }
 
 // printer prints a row of the table.

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"fencepost/soak/rig/figures"
@@ -95,15 +94,13 @@ func (r *run) write(rep *Report) error {
 // Table is the report for people.
 func (rep *Report) Table() string {
 	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "activity\tdone\tdisturbed\tmean ms\tlongest ms\t")
+	t := figures.Table{Head: []string{"activity", "done", "disturbed", "mean ms", "longest ms"}, FirstNumber: 1}
 	for _, name := range slices.Sorted(maps.Keys(rep.Acts)) {
 		a := rep.Acts[name]
 		mean := figures.Milliseconds(a.Total) / float64(max(a.Done, 1))
-		fmt.Fprintf(w, "%s\t%d\t%d\t%.1f\t%.0f\t\n", name, a.Done, a.Disturbed, mean, float64(a.Longest.Microseconds())/1000)
+		t.Add(name, a.Done, a.Disturbed, fmt.Sprintf("%.1f", mean), fmt.Sprintf("%.0f", figures.Milliseconds(a.Longest)))
 	}
-	w.Flush() //nolint:errcheck // of a strings.Builder
-	fmt.Fprintln(&b)
+	fmt.Fprintln(&b, t.Text(""))
 	rep.counted(&b)
 	rep.verdict(&b)
 	return b.String()

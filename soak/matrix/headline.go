@@ -2,7 +2,6 @@ package matrix
 
 import (
 	"fmt"
-	"strings"
 
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/rig/figures"
@@ -18,26 +17,27 @@ var compared = []struct{ arm, title string }{
 
 // headline compares the arms in one table of Markdown, by kind of event and in all; "" if none was played.
 func (r *Report) headline(o *Options) string {
-	var b strings.Builder
+	t := figures.Table{FirstNumber: 2, Head: []string{"event", "through", "runs", "writes", "wrong binds", "lost", "doubled", "errors",
+		"no primary, ms", "pause beyond that: median, ms", "longest, ms"}}
 	rows := func(title string, events ...string) {
 		for _, c := range compared {
 			s := r.sum(c.arm, events...)
 			if s.cells == 0 {
 				continue
 			}
-			fmt.Fprintf(&b, "| %s | %s | %d | %d | %d | %d | %d | %d | %.0f | %s | %s |\n", title, c.title, s.cells, s.Writes, s.WrongBinds, s.Lost, s.Doubled,
-				figures.Total(s.Errors), s.NoWriter/float64(s.cells), typicalPause(s), spread(unavailable, 100)(s))
+			t.Add(title, c.title, s.cells, s.Writes, s.WrongBinds, s.Lost, s.Doubled,
+				figures.Total(s.Errors), fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)), typicalPause(s), spread(unavailable, 100)(s))
 			title = ""
 		}
 	}
 	for _, e := range o.Events {
 		rows("`"+e+"`", e)
 	}
-	if rows("all", o.Events...); b.Len() == 0 {
+	rows("all", o.Events...)
+	if len(t.Rows) == 0 {
 		return ""
 	}
-	return "| event | through | runs | writes | wrong binds | lost | doubled | errors | no primary, ms | pause beyond that: median, ms | longest, ms |\n" +
-		"|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n" + b.String()
+	return t.Markdown()
 }
 
 // typicalPause is the median over all clients. Those that were never served again count, or an arm would look quick by losing them.

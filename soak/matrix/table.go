@@ -13,7 +13,6 @@ import (
 // column is one of the table's.
 type column struct {
 	head  string
-	width int
 	value func(*summary) string
 }
 
@@ -39,31 +38,31 @@ func unavailable(s *summary) []float64 { return s.Unavailable }
 func waited(s *summary) []float64      { return s.Waited }
 
 var columns = []column{
-	{"runs", 4, whole(func(s *summary) int { return s.cells })},
-	{"writes", 7, whole(func(s *summary) int { return s.Writes })},
-	{"wrong", 6, whole(func(s *summary) int { return s.WrongBinds })},
-	{"(obs.)", 6, whole(func(s *summary) int { return s.ObserverOnly })},
-	{"25006", 6, whole(func(s *summary) int { return s.ReadOnlyErrors })},
-	{"in logs", 7, whole(func(s *summary) int { return s.LogErrors })},
-	{"wedged", 6, whole(func(s *summary) int { return s.Wedged })},
-	{"astray", 6, whole(func(s *summary) int { return s.Unbound })},
-	{"errors", 7, whole(func(s *summary) int { return figures.Total(s.Errors) })},
-	{"unread", 6, whole(func(s *summary) int { return s.FailedReads })},
-	{"dropped", 7, whole(func(s *summary) int { return s.Dropped })},
-	{"connects", 8, whole(func(s *summary) int { return s.FailedConnects })},
-	{"p50 ms", 7, spread(unavailable, 50)},
-	{"p99", 7, spread(unavailable, 99)},
-	{"max", 7, spread(unavailable, 100)},
-	{"waited", 7, spread(waited, 50)},
-	{"p99", 7, spread(waited, 99)},
-	{"max", 7, spread(waited, 100)},
-	{"no writer", 9, func(s *summary) string { return fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)) }},
-	{"lost", 5, whole(func(s *summary) int { return s.Lost })},
-	{"twice", 5, whole(func(s *summary) int { return s.Doubled })},
-	{"unasked", 7, whole(func(s *summary) int { return s.Unasked })},
-	{"no sync", 7, whole(func(s *summary) int { return s.SyncCancelled })},
-	{"old acks", 8, whole(func(s *summary) int { return s.OldAcks })},
-	{"polls/s", 7, func(s *summary) string { return fmt.Sprintf("%.0f", s.rate) }},
+	{"runs", whole(func(s *summary) int { return s.cells })},
+	{"writes", whole(func(s *summary) int { return s.Writes })},
+	{"wrong", whole(func(s *summary) int { return s.WrongBinds })},
+	{"(obs.)", whole(func(s *summary) int { return s.ObserverOnly })},
+	{"25006", whole(func(s *summary) int { return s.ReadOnlyErrors })},
+	{"in logs", whole(func(s *summary) int { return s.LogErrors })},
+	{"wedged", whole(func(s *summary) int { return s.Wedged })},
+	{"astray", whole(func(s *summary) int { return s.Unbound })},
+	{"errors", whole(func(s *summary) int { return figures.Total(s.Errors) })},
+	{"unread", whole(func(s *summary) int { return s.FailedReads })},
+	{"dropped", whole(func(s *summary) int { return s.Dropped })},
+	{"connects", whole(func(s *summary) int { return s.FailedConnects })},
+	{"p50 ms", spread(unavailable, 50)},
+	{"p99", spread(unavailable, 99)},
+	{"max", spread(unavailable, 100)},
+	{"waited", spread(waited, 50)},
+	{"p99", spread(waited, 99)},
+	{"max", spread(waited, 100)},
+	{"no writer", func(s *summary) string { return fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)) }},
+	{"lost", whole(func(s *summary) int { return s.Lost })},
+	{"twice", whole(func(s *summary) int { return s.Doubled })},
+	{"unasked", whole(func(s *summary) int { return s.Unasked })},
+	{"no sync", whole(func(s *summary) int { return s.SyncCancelled })},
+	{"old acks", whole(func(s *summary) int { return s.OldAcks })},
+	{"polls/s", func(s *summary) string { return fmt.Sprintf("%.0f", s.rate) }},
 }
 
 // Table writes what there is for people, and what is wrong with it.
@@ -82,14 +81,15 @@ func (r *Report) Table(w io.Writer, o *Options) {
 			continue
 		}
 		fmt.Fprintf(w, "\n%s (%s)\n", name, r.Versions[name])
-		r.row(w, "event", nil)
+		t := newEventTable()
 		for _, e := range o.Events {
 			if s := r.sum(name, e); s.cells > 0 {
-				r.row(w, e, s)
+				t.Rows = append(t.Rows, s.row(e))
 			}
 		}
 		s := r.sum(name)
-		r.row(w, "all", s)
+		t.Rows = append(t.Rows, s.row("all"))
+		fmt.Fprint(w, t.Text(""))
 		r.details(w, s)
 	}
 	fmt.Fprintf(w, "\n%s", r.headline(o))
@@ -97,16 +97,20 @@ func (r *Report) Table(w io.Writer, o *Options) {
 	fmt.Fprintf(w, "\n%s\n", r.Problems(o).Verdict())
 }
 
-func (r *Report) row(w io.Writer, name string, s *summary) {
-	fmt.Fprintf(w, "%-16s", name)
+func newEventTable() figures.Table {
+	t := figures.Table{Head: []string{"event"}, FirstNumber: 1}
 	for _, c := range columns {
-		text := c.head
-		if s != nil {
-			text = c.value(s)
-		}
-		fmt.Fprintf(w, " %*s", c.width, text)
+		t.Head = append(t.Head, c.head)
 	}
-	fmt.Fprintln(w)
+	return t
+}
+
+func (s *summary) row(event string) []string {
+	row := []string{event}
+	for _, c := range columns {
+		row = append(row, c.value(s))
+	}
+	return row
 }
 
 // details are the causes of wrong binds and the errors with their texts.

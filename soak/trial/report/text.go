@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"fencepost/soak/rig/figures"
@@ -14,16 +13,11 @@ import (
 // table is a part of the report, for the text and for the page.
 type table struct {
 	Title string
-	Head  []string
-	Rows  [][]string
+	figures.Table
 }
 
-func (t *table) add(cells ...any) {
-	row := make([]string, len(cells))
-	for i, c := range cells {
-		row[i] = fmt.Sprint(c)
-	}
-	t.Rows = append(t.Rows, row)
+func newTable(title string, head ...string) table {
+	return table{Title: title, Table: figures.Table{Head: head}}
 }
 
 // Length is a time for people.
@@ -43,7 +37,7 @@ func (r *Report) summary() string {
 }
 
 func (r *Report) tables() []table {
-	pauses := table{Title: "Pauses", Head: []string{"at", "length", "member", "server", "errors"}}
+	pauses := newTable("Pauses", "at", "length", "member", "server", "errors")
 	for _, p := range r.Pauses {
 		length, server := Length(p.Length), cmp.Or(p.From, p.To, "-")
 		if !p.Ended {
@@ -51,36 +45,36 @@ func (r *Report) tables() []table {
 		} else if p.To != "" && p.To != server {
 			server += " → " + p.To
 		}
-		pauses.add(r.clock(p.At), length, cmp.Or(p.Member, "all"), server, cmp.Or(figures.Ranking(p.Errors, "%s ×%d"), "none"))
+		pauses.Add(r.clock(p.At), length, cmp.Or(p.Member, "all"), server, cmp.Or(figures.Ranking(p.Errors, "%s ×%d"), "none"))
 	}
-	errors := table{Title: "Errors", Head: []string{"code", "count", "the first one"}}
+	errors := newTable("Errors", "code", "count", "the first one")
 	for _, e := range r.Errors {
-		errors.add(e.Code, e.Count, e.First)
+		errors.Add(e.Code, e.Count, e.First)
 	}
-	doubts := table{Title: "Unknown outcomes", Head: []string{"at", "member", "client", "write", "code", "what became of it"}}
+	doubts := newTable("Unknown outcomes", "at", "member", "client", "write", "code", "what became of it")
 	outcomes := map[string]int{}
 	for _, d := range r.Doubts {
 		write := "-"
 		if outcomes[d.Outcome]++; d.Write > 0 {
 			write = fmt.Sprint(d.Write)
 		}
-		doubts.add(r.clock(d.At), d.Member, d.Client, write, d.Code, d.Outcome)
+		doubts.Add(r.clock(d.At), d.Member, d.Client, write, d.Code, d.Outcome)
 	}
 	if len(outcomes) > 0 {
 		doubts.Title += " (" + figures.Ranking(outcomes, "%s ×%d") + ")"
 	}
-	latencies := table{Title: "Latencies in ms", Head: []string{"of", "count", "p50", "p95", "p99", "max"}}
+	latencies := newTable("Latencies in ms", "of", "count", "p50", "p95", "p99", "max")
 	for _, l := range r.Latencies {
 		ms := func(v float64) string { return fmt.Sprintf("%.2f", v) }
-		latencies.add(l.Kind, l.Count, ms(l.P50), ms(l.P95), ms(l.P99), ms(l.Max))
+		latencies.Add(l.Kind, l.Count, ms(l.P50), ms(l.P95), ms(l.P99), ms(l.Max))
 	}
 	return []table{pauses, errors, doubts, latencies}
 }
 
 func (r *Report) verdicts() table {
-	t := table{Title: "Promises", Head: []string{"verdict", "promise", "checks"}}
+	t := newTable("Promises", "verdict", "promise", "checks")
 	for _, p := range r.Promises {
-		t.add(map[Verdict]string{Held: "held", Broken: "BROKEN", Unknown: "not checked"}[p.Verdict], p.Text, p.Checks)
+		t.Add(map[Verdict]string{Held: "held", Broken: "BROKEN", Unknown: "not checked"}[p.Verdict], p.Text, p.Checks)
 	}
 	return t
 }
@@ -88,10 +82,10 @@ func (r *Report) verdicts() table {
 // breaches has a table for each broken promise.
 func (r *Report) breaches() (tables []table) {
 	for _, p := range r.Promises {
-		t := table{Title: "Against \"" + p.Text + "\"", Head: []string{"at", "member", "client", "what"}}
+		t := newTable("Against \""+p.Text+"\"", "at", "member", "client", "what")
 		for _, f := range r.Findings.List {
 			if f.Promise == p.Promise {
-				t.add(r.clock(f.At), f.Member, f.Client, f.Text)
+				t.Add(r.clock(f.At), f.Member, f.Client, f.Text)
 			}
 		}
 		if p.Broken > 0 {
@@ -134,12 +128,7 @@ func (r *Report) Text() string {
 				fmt.Fprintf(&b, "\n%s: none\n", t.Title)
 				continue
 			}
-			fmt.Fprintf(&b, "\n%s\n", t.Title)
-			w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-			for _, row := range append([][]string{t.Head}, t.cut(100).Rows...) {
-				fmt.Fprintln(w, "  "+strings.Join(row, "\t"))
-			}
-			_ = w.Flush() // into memory
+			fmt.Fprintf(&b, "\n%s\n%s", t.Title, t.cut(100).Text("  "))
 		}
 	}
 	fmt.Fprintf(&b, "\n%s\n", r.summary())
