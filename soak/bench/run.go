@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
@@ -77,7 +78,7 @@ func (l *lab) prepare(ctx context.Context, rep *report) (err error) {
 	}
 	if slices.ContainsFunc(l.opts.arms, ofThisTree) {
 		progress("building fencepost")
-		l.fencepost = try.Get(program.Binary(ctx, "", l.dir, "fencepost/cmd/fencepost"))
+		l.fencepost = try.Get(product.Build(ctx, "", l.dir))
 		rep.Versions["fencepost"] = program.Version(l.fencepost, "version")
 	}
 	if l.uses(armOther) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/relay"
 	"fencepost/soak/rig/try"
 )
@@ -20,7 +21,7 @@ import (
 func short(t *testing.T) Options {
 	o := DefaultOptions()
 	o.PostgreSQL = pgcluster.ForTest(t, o.PostgreSQL)
-	o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
+	o.Binary = product.Prebuilt()
 	o.Out, o.OutDir = &bytes.Buffer{}, ""
 	o.Pools, o.Delays, o.Late = []int{1}, []time.Duration{0}, false
 	o.PerCell, o.Total, o.CellLimit, o.Progress = 100, 0, 2*time.Minute, time.Second

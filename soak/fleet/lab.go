@@ -105,11 +105,11 @@ func (l *Lab) start(ctx context.Context) (err error) {
 	l.dir = try.Get(os.MkdirTemp("", "fencepost-fleet-"))
 	try.To(l.startServers(ctx))
 	try.To(l.lay())
-	var g errgroup.Group
+	var processes []*product.Fencepost
 	for _, m := range l.Members {
-		g.Go(func() error { return m.Start(ctx) })
+		processes = append(processes, m.Fencepost)
 	}
-	try.To(g.Wait())
+	try.To(product.StartAll(ctx, processes))
 	return l.Whole(ctx, l.Servers[0])
 }
 
@@ -196,8 +196,9 @@ func (l *Lab) settings(m *Member) (product.Settings, error) {
 	} else {
 		delete(s, "peers")
 	}
-	s["fleet"] = product.Section{"name": Name, "member": memberName(m.PeerID - 1), "peer_id": m.PeerID, "bind": m.bind, "advertise": m.front,
-		"join": join, "secret_key": Key, "fleet_size": l.config.Members}
+	s["fleet"] = product.FleetSection(Name, memberName(m.PeerID-1), m.PeerID, l.config.Members, m.bind, join)
+	s["fleet"]["advertise"] = m.front
+	s["fleet"]["secret_key"] = Key
 	for section, lines := range map[string][]string{"fencepost": l.config.Lines, "fleet": l.config.Fleet} {
 		if err := s.Add("[" + section + "]\n" + strings.Join(lines, "\n")); err != nil {
 			return nil, err
@@ -221,17 +222,12 @@ func (l *Lab) StateFile(member string) string { return filepath.Join(l.dir, memb
 // reserve takes a port, for TCP and UDP, that a member finds free again when it is restarted, and returns its address at ip,
 // which may have all ports for itself.
 func (l *Lab) reserve(ip string) (addr string, err error) {
-	for range 20 { // a port that is free for TCP may not be for UDP
-		port, held, err := pgcluster.ReservePort()
-		if err != nil {
-			return "", err
-		}
-		l.ports = append(l.ports, held)
-		if u, err := net.ListenPacket("udp4", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err == nil {
-			return net.JoinHostPort(ip, strconv.Itoa(port)), u.Close()
-		}
+	port, held, err := pgcluster.ReservePort()
+	if err != nil {
+		return "", err
 	}
-	return "", errors.New("no free port")
+	l.ports = append(l.ports, held)
+	return net.JoinHostPort(ip, strconv.Itoa(port)), nil
 }
 
 // Whole waits until every member that runs has elected the server and knows of every other that runs.

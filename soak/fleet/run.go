@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"fencepost/soak/fleet/network"
-	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
 
@@ -62,7 +62,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	fmt.Fprintf(o.Out, "network: %s (%s)\n", kind, why)
 	dir := try.Get(os.MkdirTemp("", "fencepost-fleet-"))
 	defer os.RemoveAll(dir)
-	o.Binary = try.Get(program.Binary(ctx, o.Binary, dir, "fencepost/cmd/fencepost"))
+	o.Binary = try.Get(product.Build(ctx, o.Binary, dir))
 	r := &Report{}
 	for _, part := range []func(context.Context, Options) error{r.alone, r.left, r.together} {
 		if err := part(ctx, o); err != nil {

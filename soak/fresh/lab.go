@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/pgcluster"
@@ -41,7 +40,7 @@ type lab struct {
 func (l *lab) start(ctx context.Context) (err error) {
 	defer try.Catch(&err)
 	l.dir = try.Get(program.Folder("", "fencepost-fresh", nil))
-	binary := try.Get(program.Binary(ctx, l.Binary, l.dir, "fencepost/cmd/fencepost"))
+	binary := try.Get(product.Build(ctx, l.Binary, l.dir))
 	l.cluster = try.Get(pgcluster.Start(ctx, pgcluster.Options{Version: l.PostgreSQL, Standbys: 2, Databases: []string{database},
 		Roles: []pgcluster.Role{{Name: user}, {Name: watcher, Attributes: "IN ROLE pg_read_all_stats"}},
 		Conf: map[string]string{"max_connections": "300", "autovacuum": "off", "shared_preload_libraries": "pg_stat_statements",
@@ -59,17 +58,13 @@ func (l *lab) start(ctx context.Context) (err error) {
 		binds[i], _, err = pgcluster.FreeAddr()
 		try.To(err)
 	}
-	var g errgroup.Group
 	for i := range binds {
 		name := fmt.Sprint("m", i+1)
 		dir := filepath.Join(l.dir, name)
 		try.To(os.Mkdir(dir, 0o700))
 		l.members = append(l.members, try.Get(product.Lay(product.Config{Name: name, Program: binary, Dir: dir, Session: true, Settings: try.Get(l.settings(name, i, binds))})))
 	}
-	for _, m := range l.members {
-		g.Go(func() error { return m.Start(ctx) })
-	}
-	return g.Wait()
+	return product.StartAll(ctx, l.members)
 }
 
 func (l *lab) settings(name string, i int, binds []string) (product.Settings, error) {
@@ -80,7 +75,7 @@ func (l *lab) settings(name string, i int, binds []string) (product.Settings, er
 	s := product.Settings{
 		"fencepost": {"auth_type": "trust", "admin_users": []string{user}, "pool_mode": "transaction", "default_pool_size": poolSize, "event_loops": l.Loops,
 			"max_client_conn": 3 * maxClients, "log_connections": false, "log_disconnections": false, "log_format": "json"},
-		"fleet":     {"name": "fresh", "member": name, "peer_id": i + 1, "bind": binds[i], "join": binds, "fleet_size": len(binds)},
+		"fleet":     product.FleetSection("fresh", name, i+1, len(binds), binds[i], binds),
 		"shards":    {"main": product.Section{"hosts": hosts, "monitor_user": watcher, "monitor_password": "any"}},
 		"users":     {user: product.Section{"password": "any"}},
 		"databases": {},

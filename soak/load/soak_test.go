@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
 
@@ -32,7 +33,7 @@ func TestLoad(t *testing.T) {
 	o.Duration, o.Restart, o.Sabotage, o.Seed = 20*time.Second, 8*time.Second, 300*time.Millisecond, uint64(time.Now().UnixNano())
 	o.Clients, o.Race, o.OutDir, o.Out = 40, raceDetector, t.TempDir(), testWriter{t}
 	if !o.Race {
-		o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
+		o.Binary = product.Prebuilt()
 	}
 	for ; ; o.Duration *= 2 { // a busy machine needs longer for the same work; a violation fails any run
 		rep, err := Run(t.Context(), o)
@@ -55,7 +56,7 @@ func TestInterrupted(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()
 	o.Duration, o.Restart, o.Clients, o.OutDir, o.Out = time.Hour, 0, 5, "", testWriter{t}
-	o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
+	o.Binary = product.Prebuilt()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	o.Progress, o.Out = time.Second, watchFor{testWriter{t}, "activities/s", cancel}

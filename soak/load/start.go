@@ -9,7 +9,6 @@ import (
 
 	"fencepost/soak/raw"
 	"fencepost/soak/rig/product"
-	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
 
@@ -19,7 +18,7 @@ func (r *run) start(ctx context.Context) (stop func() error, err error) {
 	defer cancel()
 	defer try.Catch(&err)
 	r.say("preparing fencepost and PostgreSQL …")
-	path := try.Get(program.Binary(ctx, r.opts.Binary, r.dir, "fencepost/cmd/fencepost", fmt.Sprint("-race=", r.opts.Race)))
+	path := try.Get(product.Build(ctx, r.opts.Binary, r.dir, fmt.Sprint("-race=", r.opts.Race)))
 	cluster := try.Get(startServer(ctx, r.opts.PostgreSQL, r.dbs))
 	r.node = cluster.Primary()
 	r.product, err = product.Start(ctx, product.Config{Program: path, Dir: r.dir, Settings: r.settings(smallPoolMin + 1), Line: r.log.line})

@@ -10,6 +10,7 @@ import (
 
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
+	"fencepost/soak/rig/product"
 )
 
 // TestRun plays two cells on real servers and looks at what is left of them.
@@ -20,7 +21,7 @@ func TestRun(t *testing.T) {
 	o := DefaultOptions()
 	o.Events, o.Arms, o.PerEvent, o.Short = []string{world.KindSwitchover}, []string{arm.Fencepost, arm.Direct}, 1, true
 	o.Clients, o.Before, o.OutDir, o.Out = 6, 500*time.Millisecond, t.TempDir(), &out
-	o.Binary = os.Getenv("FENCEPOST_E2E_PROGRAM")
+	o.Binary = product.Prebuilt()
 	r, err := Run(ctx, o)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())

@@ -27,7 +27,7 @@ var (
 type result struct{ Outcome, Why string }
 
 func TestSuite(t *testing.T) {
-	path, err := program.Binary(t.Context(), os.Getenv("FENCEPOST_E2E_PROGRAM"), t.TempDir(), "fencepost/cmd/fencepost")
+	path, err := product.Build(t.Context(), product.Prebuilt(), t.TempDir())
 	try.Must(t, err)
 	direct := suite(t, server(t).Addr())
 	for _, mode := range []string{"session", "transaction"} {

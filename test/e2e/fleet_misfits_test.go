@@ -107,7 +107,7 @@ func TestFleetOfOne(t *testing.T) {
 	for _, c := range []struct{ name, section string }{
 		{"without [fleet]", ""},
 		// It has no reason to wait for fleet_join_wait.
-		{"in a fleet of one", "[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + freeUDP(t) + "\"\nfleet_join_wait = \"1m\"\n"},
+		{"in a fleet of one", "[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + freeAddr(t) + "\"\nfleet_join_wait = \"1m\"\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := allocations(t, settings{shard: hosts(n), dbname: db, sections: c.section})

@@ -3,7 +3,6 @@ package e2e
 import (
 	"encoding/base64"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"sync"
@@ -34,7 +33,7 @@ type tester struct {
 // joinFleet has a tester join a lab's fleet. change may change who it is.
 func joinFleet(t testing.TB, l *fleet.Lab, name string, change func(*cluster.Config)) *tester {
 	t.Helper()
-	bind := freeUDP(t)
+	bind := freeAddr(t)
 	front, err := l.Net.Member(name, bind)
 	must(t, err)
 	l.Net.Runs("tester", os.Getpid()) // whose TCP connections are whose is not told apart
@@ -105,19 +104,5 @@ func (p *tester) sees(n int) {
 	alive := 0
 	if err := poll.Eventually(func() (bool, error) { alive = p.describe().Alive; return alive == n, nil }); err != nil {
 		p.t.Fatalf("the test's member sees %d members, want %d", alive, n)
-	}
-}
-
-// freeUDP is an address free for TCP and UDP a moment ago.
-func freeUDP(t testing.TB) string {
-	t.Helper()
-	for {
-		addr := freeAddr(t)
-		u, err := net.ListenPacket("udp4", addr)
-		if err != nil {
-			continue
-		}
-		u.Close()
-		return addr
 	}
 }

@@ -87,7 +87,7 @@ func startHAProxied(t *testing.T) *haproxied {
 	must(t, os.WriteFile(rules, []byte("host all ops 127.0.0.1/32 trust\nhostssl all all 127.0.1.0/24 trust\n"), 0o600))
 	lines := tlsLines("allow", ca.Issue("fencepost", nil), `auth_type = "hba"`, fmt.Sprintf("auth_hba_file = %q", rules))
 	conf := moved(t, blockOf(t, "haproxy"), "bind :5432", "bind "+h.addr) + "    source " + balancerAddr + "\n"
-	binds := []string{freeUDP(t), freeUDP(t), freeUDP(t)}
+	binds := []string{freeAddr(t), freeAddr(t), freeAddr(t)}
 	for i, bind := range binds {
 		web := freeAddr(t)
 		own := moved(t, blockOf(t, "toml"), `listen_addr = "10.0.0.9"`, "", "10.0.0.9:6433", web, "10.0.1.0/28", balancerAddr)

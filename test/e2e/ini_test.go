@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	soakraw "fencepost/soak/raw"
-	"fencepost/soak/rig/pgcluster"
 )
 
 // bouncer is a pooler that runs from a pgbouncer.ini, with a database of its own. $DIR, $PORT, $PGPORT, $DB and $PG in its files
@@ -47,7 +46,7 @@ func layBouncer(t *testing.T, l *lab, ini string) *bouncer {
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	must(t, os.Chmod(dir, 0o777))
-	b := &bouncer{lab: &lab{t: t, node: l.node, db: l.db}, place: place{"ini", heldAddr(t), "app"}, dir: dir}
+	b := &bouncer{lab: &lab{t: t, node: l.node, db: l.db}, place: place{"ini", freeAddr(t), "app"}, dir: dir}
 	b.program, err = program()
 	must(t, err)
 	b.words = strings.NewReplacer("$DIR", dir, "$PORT", fmt.Sprint(b.port()), "$PGPORT", fmt.Sprint(l.node.Port), "$DB", l.db,
@@ -55,14 +54,6 @@ func layBouncer(t *testing.T, l *lab, ini string) *bouncer {
 	b.file("pgbouncer.ini", ini)
 	b.file("users", fmt.Sprintf("%q \"\"\n%q %q\n\"postgres\" \"\"\n\"ops\" \"\"\n", anyUser, appUser, appPassword))
 	return b
-}
-
-// heldAddr is an address that other tests leave alone, also between two processes.
-func heldAddr(t *testing.T) string {
-	port, held, err := pgcluster.ReservePort()
-	must(t, err)
-	t.Cleanup(func() { held.Close() })
-	return fmt.Sprint("127.0.0.1:", port)
 }
 
 func bareLab(t *testing.T) *lab {

@@ -13,6 +13,7 @@ import (
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
 
+	processes "fencepost/soak/rig/program"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -151,16 +152,11 @@ access to * by dn="cn=reader,dc=test" read by * none
 	add := exec.Command("slapadd", "-f", file, "-l", filepath.Join(dir, "entries"))
 	out, err := add.CombinedOutput()
 	must(d.t, err, string(out))
-	cmd := exec.Command(program, "-d", "0", "-f", file, "-h", "ldap://127.0.0.1:"+d.plain+" ldaps://127.0.0.1:"+d.tls)
-	must(d.t, cmd.Start())
-	d.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	await(d.t, "slapd", func() bool {
-		c, err := net.Dial("tcp", "127.0.0.1:"+d.tls)
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
-	})
+	argv := []string{program, "-d", "0", "-f", file, "-h", "ldap://127.0.0.1:" + d.plain + " ldaps://127.0.0.1:" + d.tls}
+	slapd, err := processes.Start(processes.Command{Name: "slapd", Argv: argv, Log: filepath.Join(dir, "log")})
+	must(d.t, err)
+	d.t.Cleanup(func() { should(d.t, slapd.Kill()) })
+	must(d.t, slapd.Listening(d.t.Context(), patience, "127.0.0.1:"+d.tls))
 }
 
 // A directory says who a client is, however it is asked, and the password that it took logs in to the server.

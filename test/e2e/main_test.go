@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/product"
 )
 
 // Roles of every server. The server asks app for its password, and takes client at its word.
@@ -64,19 +64,7 @@ func runTests(m *testing.M) int {
 // program builds Fencepost, under the race detector if the tests run under it. FENCEPOST_E2E_PROGRAM names one that is
 // built already.
 var program = sync.OnceValues(func() (string, error) {
-	if path := os.Getenv("FENCEPOST_E2E_PROGRAM"); path != "" {
-		return path, nil
-	}
-	path := filepath.Join(workDir, "fencepost")
-	args := []string{"build", "-ldflags=-w", "-o", path} // links faster without DWARF
-	if raceDetector {
-		args = append(args, "-race")
-	}
-	cmd := exec.Command("go", append(args, "fencepost/cmd/fencepost")...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build fencepost: %w\n%s", err, out)
-	}
-	return path, nil
+	return product.Build(context.Background(), product.Prebuilt(), workDir, fmt.Sprint("-race=", raceDetector))
 })
 
 // servers are shared by all tests, one for each version, each test in a database of its own.

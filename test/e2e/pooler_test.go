@@ -80,12 +80,13 @@ func startPooler(t testing.TB, s settings) *pooler {
 	return p
 }
 
-// freeAddr is an address for a listener that is opened at once.
+// freeAddr is an address that nobody listens at. No other test gets its port until this one ends.
 func freeAddr(t testing.TB) string {
 	t.Helper()
-	addr, _, err := pgcluster.FreeAddr()
+	port, held, err := pgcluster.ReservePort()
 	must(t, err)
-	return addr
+	t.Cleanup(func() { held.Close() })
+	return fmt.Sprint("127.0.0.1:", port)
 }
 
 // end stops the process as an operator would, and looks at how it ended and at its log.

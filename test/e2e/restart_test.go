@@ -56,7 +56,7 @@ func TestRestarts(t *testing.T) {
 	for _, way := range []string{"-R", "so_reuseport", "socket activation"} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			b := layBouncer(t, l, plainINI+fmt.Sprintf("log_connections=0\nlog_disconnections=0\nadmin_http=%s\nso_reuseport=%t", heldAddr(t), way == "so_reuseport"))
+			b := layBouncer(t, l, plainINI+fmt.Sprintf("log_connections=0\nlog_disconnections=0\nadmin_http=%s\nso_reuseport=%t", freeAddr(t), way == "so_reuseport"))
 			var socket *os.File
 			if way == "socket activation" {
 				ln, err := net.Listen("tcp", b.place.addr)
@@ -113,7 +113,7 @@ func TestSigtermDuringTakeover(t *testing.T) {
 // Reloads that change the limits every 200 ms drop no client, and made-up names leave no pool. FENCEPOST_E2E_FOR=5m: that long, with 1,200 names.
 func TestReloadsUnderLoad(t *testing.T) {
 	t.Parallel()
-	web := heldAddr(t)
+	web := freeAddr(t)
 	ini := "[databases]\n* = host=127.0.0.1 port=$PGPORT\n" + plainINI + "admin_http=" + web + "\n"
 	b := layBouncer(t, bareLab(t), ini)
 	b.start(nil)

@@ -68,7 +68,7 @@ func free() string {
 func port(addr string) string { return addr[strings.LastIndex(addr, ":")+1:] }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{T: t, as: get(program.ServerAccount()), program: os.Getenv("FENCEPOST_E2E_PROGRAM")}
+	r := &rig{T: t, as: get(program.ServerAccount()), program: product.Prebuilt()}
 	r.dir = get(program.Folder(os.TempDir(), "managers", r.as))
 	r.program = r.write("fencepost", "%s", get(os.ReadFile(r.program))) // where the servers' account can run it
 	t.Cleanup(func() {                                                  // managers detach their servers

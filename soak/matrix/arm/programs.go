@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"fencepost/soak/rig/debian"
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
@@ -26,7 +27,7 @@ func (p *Programs) Find(ctx context.Context, dir, fencepost string, arms []strin
 		return slices.ContainsFunc(names, func(n string) bool { return slices.Contains(arms, n) })
 	}
 	if needs(Fencepost, Control) {
-		p.Fencepost = try.Get(program.Binary(ctx, fencepost, dir, "fencepost/cmd/fencepost"))
+		p.Fencepost = try.Get(product.Build(ctx, fencepost, dir))
 	}
 	if needs(Control) {
 		p.Control = try.Get(program.Binary(ctx, "", dir, "fencepost/test/control"))

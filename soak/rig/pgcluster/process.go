@@ -73,7 +73,7 @@ func Alive(pids []int) []int {
 	return slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return !exists(pid) })
 }
 
-// ReservePort finds a port nobody listens on and keeps it from other users of this package, in this process or another,
+// ReservePort finds a port that is free for TCP and UDP and keeps it from other users of this package, in this process or another,
 // until held is closed: each port is one byte of a shared file, and the reservation is a lock on that byte.
 func ReservePort() (port int, held *os.File, err error) {
 	defer try.Catch(&err)
@@ -88,8 +88,8 @@ func ReservePort() (port int, held *os.File, err error) {
 		if unix.FcntlFlock(held.Fd(), unix.F_OFD_SETLK, &lock) != nil {
 			continue
 		}
-		if l, err := net.Listen("tcp4", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err == nil {
-			return port, held, l.Close()
+		if isFree(port) {
+			return port, held, nil
 		}
 		lock.Type = unix.F_UNLCK
 		if err := unix.FcntlFlock(held.Fd(), unix.F_OFD_SETLK, &lock); err != nil {
@@ -97,6 +97,21 @@ func ReservePort() (port int, held *os.File, err error) {
 		}
 	}
 	return 0, nil, errors.Join(fmt.Errorf("no free port between %d and %d", firstPort, firstPort+ports), held.Close())
+}
+
+// isFree also tries UDP, because the members of a fleet use both protocols on one port.
+func isFree(port int) bool {
+	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	tcp, err := net.Listen("tcp4", addr)
+	if err != nil {
+		return false
+	}
+	defer tcp.Close()
+	udp, err := net.ListenPacket("udp4", addr)
+	if err != nil {
+		return false
+	}
+	return udp.Close() == nil
 }
 
 // descendants lists the children of a process and theirs. Every process of a PostgreSQL server makes itself the leader
