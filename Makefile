@@ -11,13 +11,18 @@ FUZZTIME ?= 10s
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 # Not from the cache: some tests build the program and run it, which the cache does not see. make test has vetted before.
-TESTFLAGS ?= -count=1 -timeout 12m -vet=off
+# The timeout is for a package that hangs. Beside a busy core the longest packages need more than ten minutes.
+TESTFLAGS ?= -count=1 -timeout 25m -vet=off
 
 # The end-to-end tests compile in half the time without inlining. The flags leave the product's packages alone.
 QUICKLY := '-gcflags=fencepost/test/e2e=-l -dwarf=false'
 
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
 LONG := /test/(e2e|hasim)$$|/cmd/fencepost$$|/soak/(load|fleet|matrix|cancelrace)|/cluster$$
+
+# Tests whose names begin like this put an upper bound on a duration. They run after all others, with nothing beside them.
+TIMED := TestTimed
+TIMED_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=out '^func $(TIMED)' .)))
 
 # For make bench: the loads beside pgbench's select-only transactions over TCP.
 PARTS ?= $(if $(QUICK),,all)
@@ -78,8 +83,12 @@ test: ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none 
 	@scripts/install.sh ca-certificates
 	@export GOFLAGS="$$($(GO) env GOFLAGS) -gcflags=fencepost/...=-dwarf=false"; \
 		$(MAKE) --no-print-directory -j2 test-tools test-program; \
-		all=$$($(GO) list ./...); FENCEPOST_E2E_PROGRAM=$${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost} \
-		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
+		export FENCEPOST_E2E_PROGRAM=$${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost}; \
+		all=$$($(GO) list ./...); status=0; \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 -skip '^$(TIMED)' $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all") || status=$$?; \
+		echo '== the tests that judge by a clock, one at a time'; \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 1 -run '^$(TIMED)' $(TIMED_PACKAGES) || status=$$?; \
+		exit $$status
 	@out/test/pgversions
 
 # Beside the installations, which mostly wait. It follows pgversions, since two compilers would both build what the two share.
@@ -113,7 +122,7 @@ test-drivers: test-tools ## every driver, JDBC, node-postgres, PDO and Django to
 	FENCEPOST_E2E_FULL=1 $(GO) test -count=1 -timeout 20m -run 'Driver' ./test/e2e
 
 # One at a time: they judge by a clock, or lose a race against a test beside them.
-QUIET := LookupsSurviveFailovers RefusalsAreTheSame CancelFreesACommit EverythingRotates
+QUIET := LookupsSurviveFailovers RefusalsAreTheSame CancelFreesACommit EverythingRotates FailoverTransactionMode FleetMembersGo
 
 .PHONY: test-quiet
 test-quiet: test-tools build ## the tests that need a machine that does nothing else (FENCEPOST_E2E_FOR=10m: secrets rotate that long)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -135,6 +136,10 @@ func TestChangeTriesOnce(t *testing.T) {
 
 // A server that does not answer says nothing about the password, and keeps others waiting for a moment only.
 func TestChangeAtASilentServer(t *testing.T) {
+	synctest.Test(t, changeAtASilentServer)
+}
+
+func changeAtASilentServer(t *testing.T) {
 	source, server := NewChange("u", "new", "old"), &changing{right: "old"}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -144,7 +149,7 @@ func TestChangeAtASilentServer(t *testing.T) {
 	}()
 	<-inside
 	began := time.Now()
-	if err := source.LogIn(t.Context(), Server{}, server.login); err != nil || time.Since(began) > 20*patience {
+	if err := source.LogIn(t.Context(), Server{}, server.login); err != nil || time.Since(began) > patience {
 		t.Errorf("%v after %s", err, time.Since(began))
 	}
 }

@@ -136,18 +136,17 @@ const starveEnv = "EVENTLOOP_TEST_STARVE"
 
 // Without a free descriptor accepting rests for AcceptPause, is reported once per rest, does not spin, and goes on when
 // there is one again. Runs in a process of its own, whose limit it lowers.
-func TestAcceptWithoutDescriptors(t *testing.T) {
+func TestTimedAcceptWithoutDescriptors(t *testing.T) {
 	if kind := os.Getenv(starveEnv); kind != "" {
 		starve(t, Kind(kind))
 		return
 	}
-	t.Parallel()
 	kinds(t, func(t *testing.T, kind Kind) {
 		if kind == IOUring {
 			newGroup(t, Options{Kind: kind}).Stop() // skips here, where it shows
 		}
 		t.Parallel()
-		cmd := exec.Command(os.Args[0], "-test.run=^TestAcceptWithoutDescriptors$", "-test.timeout=60s")
+		cmd := exec.Command(os.Args[0], "-test.run=^TestTimedAcceptWithoutDescriptors$", "-test.timeout=60s")
 		cmd.Env = append(os.Environ(), starveEnv+"="+string(kind))
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {
 			t.Fatalf("%v\n%s", err, out)

@@ -12,7 +12,7 @@ import (
 
 // A stop-the-world is not held up by a loop that is just about to block. With unix.Syscall6 in waitBlocked this test meets a
 // stop that lasts until the next Go timer, which is the one below. No other timer must be there: each would end it.
-func TestStopTheWorldMeetsALoopThatBlocks(t *testing.T) {
+func TestTimedStopTheWorldMeetsALoopThatBlocks(t *testing.T) {
 	const stops, late = 150_000, 5 * time.Second
 	const enough = 3 * time.Second                                              // where other programs hold the processors, fewer stops have to do
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(2, runtime.GOMAXPROCS(0)))) // each of the two needs a processor
@@ -70,7 +70,7 @@ func TestStopTheWorldMeetsALoopThatBlocks(t *testing.T) {
 }
 
 // A stop-the-world gets through to a loop that waits without telling the scheduler.
-func TestStopTheWorldMeetsTheRawWait(t *testing.T) {
+func TestTimedStopTheWorldMeetsTheRawWait(t *testing.T) {
 	g := newGroup(t, Options{Kind: Epoll, Loops: 2})
 	var stats runtime.MemStats
 	for range 200 {

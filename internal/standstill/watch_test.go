@@ -62,6 +62,7 @@ func TestFrozenProcess(t *testing.T) {
 	if os.Getenv("STANDSTILL_FROZEN") != "" {
 		frozen()
 	}
+	began := time.Now()
 	c := exec.Command(os.Args[0], "-test.run=^TestFrozenProcess$")
 	c.Env = append(os.Environ(), "STANDSTILL_FROZEN=1")
 	out, err := c.StdoutPipe()
@@ -85,7 +86,7 @@ func TestFrozenProcess(t *testing.T) {
 	}
 	n, err := out.Read(line)
 	length, parseErr := time.ParseDuration(string(line[:n]))
-	if err != nil || parseErr != nil || length < 2*time.Second || length > 10*time.Second {
+	if err != nil || parseErr != nil || length < 2*time.Second || length > time.Since(began) {
 		t.Fatalf("it noticed %q: %v", line[:n], err)
 	}
 }

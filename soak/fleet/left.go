@@ -3,9 +3,11 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -94,8 +96,8 @@ func (l *Lab) restarted(ctx context.Context, r *SplitResult) (err error) {
 	r.Promoted = time.Now()
 	try.To(r.sees(ctx, []*Member{saw}, next, began))
 	try.To(l.loseSight(ctx, r.Left, row, next))
-	restarted := time.Now()
-	err = cmp.Or(back.Start(ctx), until(ctx, restarted.Add(r.Stays)))
+	r.Restarted = time.Now()
+	err = cmp.Or(back.Start(ctx), until(ctx, r.Restarted.Add(r.Stays)))
 	if next.Frozen() { // clients may wait for it
 		err = errors.Join(err, next.Thaw())
 	}
@@ -123,17 +125,30 @@ func (l *Lab) loseSight(ctx context.Context, how Left, before map[string]string,
 		before["system_identifier"], generation+1, before["floor"]), 0o600)
 }
 
-// knowBetter waits until members have another floor than before, and have had time to write it down.
+// knowBetter waits until members have another floor than before, and have written it to their state files.
 func (l *Lab) knowBetter(ctx context.Context, members []*Member, floor string) error {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
 	for _, m := range members {
-		if err := poll.Until(ctx, 10*time.Millisecond, func() (bool, error) {
+		err := poll.EventuallyIn(ctx, func() (bool, error) {
 			row, err := m.Shard(ctx)
-			return row["floor"] != floor, err
-		}); err != nil {
-			return fmt.Errorf("%s has not heard of the new primary: %w", m.Name, err)
+			return row["floor"] != floor && l.hasSaved(m, row["floor"]), err
+		})
+		if err != nil {
+			return fmt.Errorf("%s has not heard of the new primary, or has not saved that: %w", m.Name, err)
 		}
 	}
-	return until(ctx, time.Now().Add(200*time.Millisecond))
+	return nil
+}
+
+// hasSaved reports whether a member's state file has the timeline, as its own observation or as another member's report.
+func (l *Lab) hasSaved(m *Member, timeline string) bool {
+	type record struct{ Timeline json.Number }
+	var state struct {
+		record
+		Claims []record
+	}
+	text, err := os.ReadFile(l.StateFile(m.Name))
+	if err != nil || json.Unmarshal(text, &state) != nil {
+		return false
+	}
+	return slices.Contains(append(state.Claims, state.record), record{json.Number(timeline)})
 }

@@ -44,6 +44,11 @@ type SplitResult struct {
 	Told     []time.Duration // after Seen each member that was left behind knew better, by its log, if the old primary was cut off
 	Untold   int             // those that did not as long as clients went on
 
+	// Restarted is when LeftBehind restarted a member, which is after all others knew of the new primary; zero if it restarted none.
+	// AfterRestart counts the writes that began later and that the old primary acknowledged.
+	Restarted    time.Time
+	AfterRestart int
+
 	Before   int           // writes that the old primary acknowledged before Seen
 	Late     int           // later than that
 	Later500 int           // more than 500 ms later
@@ -194,6 +199,9 @@ func (r *SplitResult) told(behind []*Member, cut time.Time) {
 // count looks at what the clients saw.
 func (r *SplitResult) count(w *writer.Group, old *Server) {
 	for _, a := range w.Acks() {
+		if a.Port == old.Port && !r.Restarted.IsZero() && a.Began.After(r.Restarted) {
+			r.AfterRestart++
+		}
 		late := a.At.Sub(r.Seen)
 		switch {
 		case a.Port != old.Port:

@@ -54,16 +54,14 @@ var badGreetings = []struct {
 
 func TestBadGreetings(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18")
+	l := newLab(t, "18", `client_login_timeout = "1h"`) // so each refusal is due to the packet itself
 	for _, bad := range badGreetings {
 		want := "E[" + bad.code + "] EOF"
 		if bad.code == "" {
 			want = "EOF"
 		}
-		began := time.Now()
 		got, err := greet(l.pooler.addr, bad.packet)
 		check(t, bad.name, got, err, want)
-		lasted(t, bad.name, began, 0)
 	}
 	// The server's own words about a database that it does not have.
 	c := mustDial(t, l.pooler.addr)
@@ -194,8 +192,7 @@ func TestBadPasswordMessages(t *testing.T) {
 }
 
 // All the places where a client may fall silent during its login end with client_login_timeout.
-func TestLoginTimeout(t *testing.T) {
-	t.Parallel()
+func TestTimedLoginTimeout(t *testing.T) {
 	l := newLab(t, "18", `auth_type = "scram-sha-256"`, `client_login_timeout = "700ms"`)
 	l.each(4, func(i int) error {
 		began := time.Now() // the limit counts from the accept

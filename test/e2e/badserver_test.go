@@ -87,6 +87,7 @@ func TestServersThatFailLogins(t *testing.T) {
 			if n := f.logins.Load(); n > 40 {
 				t.Errorf("%d attempts to log in", n)
 			}
+			l.set(`server_connect_timeout = "1m"`, `client_login_timeout = "1m"`) // the real server may be slow
 			healthy(t, l)
 		})
 	}
@@ -156,11 +157,19 @@ func TestServersThatSayTooMuch(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, late %t", name, late), func(t *testing.T) {
 				t.Parallel()
 				whole := append(append(append([]byte(nil), dataRow...), complete...), ready...)
+				var dropped atomic.Int64 // connections that have ended after saying too much
 				l, _ := labWithFake(t, func(c *fakeConn) error {
 					if err := c.welcome(); err != nil {
 						return err
 					}
+					answered := false
+					defer func() {
+						if answered {
+							dropped.Add(1)
+						}
+					}()
 					return c.serve(func(byte, []byte) error {
+						answered = true
 						if !late {
 							return c.put(append(whole[:len(whole):len(whole)], more...))
 						}
@@ -172,10 +181,10 @@ func TestServersThatSayTooMuch(t *testing.T) {
 				})
 				l.pooler.Tolerate("server protocol violation")
 				c := mustLogin(t, place{"fake", l.pooler.addr, "fake"})
-				for range 5 {
+				for i := range int64(5) {
 					c.says(t, "T D[value] C[SELECT 1] Z[I]", query("SELECT 1"))
 					if late {
-						<-time.After(200 * time.Millisecond)
+						await(t, "Fencepost closes the connection", func() bool { return dropped.Load() > i })
 					}
 				}
 				healthy(t, l)

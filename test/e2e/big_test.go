@@ -24,7 +24,7 @@ func TestHugeMessages(t *testing.T) {
 	digest := fmt.Sprintf("%x", md5.Sum([]byte(value)))
 	before := l.pooler.residentKiB(t)
 	for _, at := range []place{l.session(), l.transaction()} {
-		began := time.Now()
+		used := l.pooler.busy(t)
 		l.clients(at, 2, func(_ int, c *raw) error {
 			return c.hold(conversation{
 				{script(run("SELECT octet_length($1::text), md5($1)", value), sync_), fmt.Sprintf("1 2 D[%d|%s] C[SELECT 1] Z[I]", size, digest)},
@@ -35,8 +35,8 @@ func TestHugeMessages(t *testing.T) {
 				{script(query("SELECT 'last'")), "T D[last] C[SELECT 1] Z[I]"},
 			})
 		})
-		if took := time.Since(began); took > time.Minute && !raceDetector {
-			t.Errorf("%s: took %s", at.name, took)
+		if used = l.pooler.busy(t) - used; used > 20*time.Second && !raceDetector {
+			t.Errorf("%s: Fencepost used %s of processor time", at.name, used)
 		}
 	}
 	if grown := int(l.pooler.status(t).VmHWM>>10) - before; grown > 100<<10 {
@@ -46,15 +46,14 @@ func TestHugeMessages(t *testing.T) {
 }
 
 // Field case 9.02: a client that does not read holds up its own server connection, not memory and not other clients.
-func TestClientThatDoesNotRead(t *testing.T) {
-	t.Parallel()
+func TestTimedClientThatDoesNotRead(t *testing.T) {
 	l := newLab(t, "18", "default_pool_size = 4")
 	mustServe(t, l, 1)
 	before := l.pooler.residentKiB(t)
 	slow := mustLogin(t, l.transaction())
 	must(t, slow.send(query("SELECT repeat('x', 1000) FROM generate_series(1, 200000)")))
 	l.eventually(1, "wait_event = 'ClientWrite'")
-	mustServe(t, l, 100)
+	mostly(t, "queries of another client", time.Second, mustServe(t, l, 100))
 	if grown := l.pooler.residentKiB(t) - before; grown > 100<<10 {
 		t.Errorf("Fencepost's memory grew by %d KiB while a client did not read", grown)
 	}
@@ -82,16 +81,15 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	if grown := l.pooler.residentKiB(t) - before; grown > 100<<10 {
 		t.Errorf("Fencepost's memory grew by %d KiB while a client sent and did not read", grown)
 	}
-	mustServe(t, l, 100)
+	mostly(t, "queries of another client", time.Second, mustServe(t, l, 100))
 	flood.Reset()
 	slow.close()
 	l.atRest()
 	l.whole(l.transaction(), 4)
 }
 
-// mustServe runs n small queries of a new client: all must be answered, half of them within a second. Who waits for another client,
-// a server or a timer waits longer. Single ones may be late on a busy machine, the first above all, which opens a connection.
-func mustServe(t testing.TB, l *lab, n int) {
+// mustServe runs n small queries of a new client, and returns how long each took.
+func mustServe(t testing.TB, l *lab, n int) []time.Duration {
 	t.Helper()
 	c := l.patientLogin()
 	defer c.close()
@@ -101,9 +99,7 @@ func mustServe(t testing.TB, l *lab, n int) {
 		c.asks(t, "SELECT 'quick'", "quick")
 		took[i] = time.Since(began)
 	}
-	if n > 1 {
-		mostly(t, "queries of another client", time.Second, took)
-	}
+	return took
 }
 
 // count reads up to ReadyForQuery and counts the messages of a type.

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -12,25 +13,24 @@ import (
 // Field case 9.09: many logins at the same instant, while other sockets say nothing.
 func TestLoginBurst(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", `auth_type = "scram-sha-256"`, "default_pool_size = 10")
+	// The silent sockets stay open throughout, so a login that waited for them would never end.
+	l := newLab(t, "18", `client_login_timeout = "1h"`, `auth_type = "scram-sha-256"`, "default_pool_size = 10")
 	for range 20 {
 		mustDial(t, l.pooler.addr)
 	}
-	rounds := make([]time.Duration, 5)
-	for i := range rounds {
-		began := time.Now()
+	for range 5 {
 		l.each(80, func(i int) error {
-			conn := try.Get(l.transaction().pgx(t.Context()))
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			conn := try.Get(l.transaction().pgx(ctx))
 			defer conn.Close(t.Context())
 			var n int
-			if err := conn.QueryRow(t.Context(), "SELECT $1::int", i).Scan(&n); err != nil || n != i {
+			if err := conn.QueryRow(ctx, "SELECT $1::int", i).Scan(&n); err != nil || n != i {
 				return fmt.Errorf("%d, %w", n, err)
 			}
 			return nil
 		})
-		rounds[i] = time.Since(began)
 	}
-	mostly(t, "rounds", soon, rounds)
 	l.atRest()
 }
 

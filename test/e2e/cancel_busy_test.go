@@ -27,7 +27,6 @@ func TestCancelReleasesAll(t *testing.T) {
 		all = append(all, c)
 	}
 	w.waiting(waiting)
-	began := time.Now()
 	w.each(len(all), func(i int) error {
 		sent := make(chan error, 1)
 		go func() { sent <- all[i].cancel(w.pooler.addr) }()
@@ -38,7 +37,6 @@ func TestCancelReleasesAll(t *testing.T) {
 		}
 		return <-sent
 	})
-	lasted(t, "all were released", began, 0)
 	t.Logf("cancels: %s", w.outcomes())
 	for _, c := range all {
 		c.close()
@@ -50,8 +48,7 @@ func TestCancelReleasesAll(t *testing.T) {
 
 // The server's cancel port hangs: the backend that the cancel was for is out until cancel_ack_timeout, and then replaced.
 // Nobody else notices.
-func TestHangingCancelPort(t *testing.T) {
-	// Not parallel: its load would hold up the relays of the fleet tests.
+func TestTimedHangingCancelPort(t *testing.T) {
 	const size, ack = 5, 5 * time.Second // the default of cancel_ack_timeout
 	w := newWired(t, "18", fmt.Sprintf("default_pool_size = %d", size))
 	w.pooler.Tolerate("cancel request failed")

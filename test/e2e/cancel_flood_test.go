@@ -13,8 +13,7 @@ import (
 )
 
 // A flood of false keys neither keeps clients from logging in nor true cancels from being served.
-func TestFloodOfFalseKeys(t *testing.T) {
-	// Not parallel: its load would hold up the relays of the fleet tests.
+func TestTimedFloodOfFalseKeys(t *testing.T) {
 	w := newWired(t, "18", "default_pool_size = 2")
 	var sent atomic.Int64
 	end := make(chan struct{})
@@ -65,8 +64,7 @@ func loginCancelGo(t *testing.T, w *wired) (login, cancel time.Duration) {
 
 // More true cancels than there is room for, all of them waiting for a server that does not answer: what is above the
 // budget is closed at once, and logins do not notice.
-func TestMoreCancelsThanTheBudget(t *testing.T) {
-	t.Parallel()
+func TestTimedMoreCancelsThanTheBudget(t *testing.T) {
 	const clients, each, budget = 150, 4, 512
 	f := startFake(t, func(c *fakeConn) error {
 		if err := c.welcome(); err != nil {

@@ -63,10 +63,13 @@ func TestPgBouncerPeers(t *testing.T) {
 		}
 		t.Logf("by way of PgBouncer: %s", got)
 	})
-	// Alone: of two cancels for one peer at the same moment, PgBouncer may keep the second until its cancel_wait_timeout.
-	t.Run("nobody's", func(t *testing.T) {
-		p.nobodys(t, fencepost, pgbouncer)
-	})
+}
+
+// These cancels have a PgBouncer of their own: of two cancels for one peer at the same moment, it may keep the second until its
+// cancel_wait_timeout.
+func TestTimedCancelsForNobody(t *testing.T) {
+	p := startPeered(t)
+	p.nobodys(t, place{"Fencepost", p.pooler.addr, "transaction"}, place{"PgBouncer", p.bouncer, "transaction"})
 }
 
 // startPeered starts both. The test is skipped if there is no PgBouncer.

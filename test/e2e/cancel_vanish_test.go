@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/relay"
 	"fencepost/soak/rig/try"
 )
@@ -42,9 +44,14 @@ func TestCancelOnDisconnect(t *testing.T) {
 		w := newWired(t, "18", "default_pool_size = 1", "cancel_on_disconnect = false")
 		w.sql("CREATE TABLE done (n int)", "GRANT ALL ON done TO PUBLIC")
 		c := mustLogin(t, w.transaction())
-		must(t, c.send(query("SELECT pg_sleep(0.5); INSERT INTO done VALUES (1)")))
-		w.eventually(1, "state = 'active'")
+		release := w.hold()
+		must(t, c.send(query("SELECT pg_advisory_xact_lock_shared(1); INSERT INTO done VALUES (1)")))
+		w.eventually(1, "wait_event = 'advisory'")
 		c.Reset()
+		await(t, "Fencepost has seen the client go", func() bool {
+			return !slices.ContainsFunc(w.rows("SHOW CLIENTS"), func(r product.Row) bool { return r["database"] == "transaction" })
+		})
+		release()
 		w.atRest()
 		check(t, "rows", w.value("SELECT count(*)::text FROM done"), nil, "1")
 		w.counted("")

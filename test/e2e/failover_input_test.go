@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // Fencepost starts while nothing of its shard is there, says so, and serves as soon as a server is.
@@ -30,15 +29,13 @@ func TestStartsWithoutServers(t *testing.T) {
 // refuse nobody waits for that, at a login neither.
 func TestAllStandbys(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{standbys: 1})
+	g := startGroup(t, front{standbys: 1, lines: []string{`query_wait_timeout = "1h"`, `client_login_timeout = "1h"`}})
 	standby := g.nodes[1]
 	g.settings.shard = hosts(standby) + "\nfailover_policy = \"refuse\""
 	g.pooler = startPooler(t, g.settings)
 	g.reads("standby", standby)
 	g.reads("prefer-standby", standby)
-	began := time.Now()
 	g.loginRefused(standby.Addr() + ": it is in recovery")
-	lasted(t, "a login was refused", began, 0) // query_wait_timeout is two minutes
 	g.promote(standby)
 	g.elects(standby, "healthy")
 	g.writes(standby)

@@ -48,8 +48,7 @@ func TestStandbyPromoted(t *testing.T) {
 
 // A standby that is frozen gets no reads any more as soon as its monitor has waited a second for an answer and another server is well;
 // what it leaves unanswered ends when nothing was heard from it for unhealthy_after, on a new connection neither.
-func TestFrozenStandby(t *testing.T) {
-	t.Parallel()
+func TestTimedFrozenStandby(t *testing.T) {
 	for _, standbys := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d standbys", standbys), func(t *testing.T) {
 			t.Parallel()
@@ -110,7 +109,8 @@ func TestFrozenStandby(t *testing.T) {
 				last = max(last, e.took)
 			}
 			t.Logf("the last of %d clients had its answer or its error after %s; errors %v", clients, last.Round(time.Millisecond), codes)
-			if last > soon || codes["08007"] == 0 || codes["08007"]+codes[""] != clients {
+			atMost(t, "the last answer or error", last, soon)
+			if codes["08007"] == 0 || codes["08007"]+codes[""] != clients {
 				t.Errorf("errors %v", codes)
 			}
 			g.logs("shard: silent", frozen.Addr())
@@ -128,16 +128,13 @@ func TestFrozenStandby(t *testing.T) {
 }
 
 // As soon as its monitor waits for an answer, a standby is not offered to anybody new while another server is well.
-func TestLateStandbyIsNotOffered(t *testing.T) {
-	t.Parallel()
+func TestTimedLateStandbyIsNotOffered(t *testing.T) {
 	g := newGroup(t, front{standbys: 2})
 	frozen, well := g.nodes[1], g.nodes[2]
 	began := time.Now()
 	must(t, frozen.Freeze())
 	g.notes(frozen.Addr(), "reads=no", "note=its monitor waits for an answer")
-	if took := time.Since(began); took > 8*time.Second { // about one; the monitor gives up after 10
-		t.Errorf("it was offered for %s", took)
-	}
+	atMost(t, "it was offered", time.Since(began), 8*time.Second) // about one; the monitor gives up after 10
 	for _, target := range slices.Repeat([]string{"standby", "prefer-standby"}, 5) {
 		g.reads(target, well)
 	}

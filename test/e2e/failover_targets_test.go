@@ -98,19 +98,17 @@ func (g *group) withoutPrimary(primary, standby *pgcluster.Node) {
 	g.elects(nil, "unhealthy failover")
 	began := time.Now()
 	g.noPrimary(primary.Addr()+": ", standby.Addr()+": ", "in recovery", "no primary has been known since 2", "the shard is ")
-	lasted(g.t, "two writes were refused", began, 2*targetsWait)
+	notBefore(g.t, "two writes were refused", began, 2*targetsWait)
 	g.by("a session that reads, without a primary", standby)(stays.where(false))
 	g.reads("standby", standby)
 	g.reads("any", standby)
 
 	g.pooler.rewrite(g.t, func(text string) string {
-		text = replaceLine(text, "query_wait_timeout", `query_wait_timeout = "1m"`)
+		text = replaceLine(text, "query_wait_timeout", `query_wait_timeout = "1h"`)
 		return strings.Replace(text, "[shards.main]\n", "[shards.main]\nfailover_policy = \"refuse\"\n", 1)
 	})
 	g.command("RELOAD")
-	began = time.Now()
-	g.noPrimary()
-	lasted(g.t, "failover_policy = refuse", began, 0)
+	g.noPrimary() // without waiting for that hour
 	g.reads("prefer-standby", standby)
 	g.promote(standby)
 	g.elects(standby, "healthy")

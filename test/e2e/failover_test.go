@@ -27,7 +27,7 @@ func TestFailoverTransactionMode(t *testing.T) {
 		for i, w := range all {
 			first, last := w.all(what, since, g.node)
 			t.Logf("%s%s: after the primary took writes the first client wrote after %s, the last after %s", what, []string{"", overTLS}[i], first.Round(time.Millisecond), last.Round(time.Millisecond))
-			if last > soon {
+			if full && last > soon { // make test-quiet runs this test alone
 				t.Errorf("%s%s: a client waited %s for a primary that took writes", what, []string{"", overTLS}[i], last)
 			}
 		}

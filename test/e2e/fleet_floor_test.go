@@ -13,25 +13,32 @@ import (
 var loginWait = []string{`query_wait_timeout = "5s"`}
 
 // A member that is restarted beside an old primary that lives, when nobody sees its successor any more, writes nothing there: what it and the
-// others have heard is kept, and only FORGET ends it. Nor do members whose open connections stay with the old one behind an address that
-// leads elsewhere by now, once a new connection of one of them has shown that. TestTwoPromotedAtOnce and TestIdleSessionsAreEnded are the other
-// ways.
+// others have heard is kept, and only FORGET ends it.
 func TestLeftBehind(t *testing.T) {
 	t.Parallel()
-	for _, how := range []fleet.Left{fleet.Generation, fleet.Witness, fleet.Seed, fleet.Moved} {
+	for _, how := range []fleet.Left{fleet.Generation, fleet.Witness, fleet.Seed} {
 		t.Run(string(how), func(t *testing.T) {
 			t.Parallel()
-			c := how.Config()
-			c.Lines = loginWait
-			l := startFleet(t, c)
-			r, err := l.LeftBehind(t.Context(), how)
-			must(t, err)
-			t.Log(r)
-			if r.Later500 > 0 {
-				t.Errorf("the old primary acknowledged %d writes", r.Later500)
+			if r := leftBehind(t, how); r.AfterRestart > 0 {
+				t.Errorf("the old primary acknowledged %d writes after the restart", r.AfterRestart)
 			}
 		})
 	}
+}
+
+// The open connections of all members stay with the old primary when its address leads to the new one. Once a new connection of one
+// member has shown that, all of them stop writing to the old one within 500 ms.
+func TestTimedAddressMovesInAFleet(t *testing.T) {
+	atMost(t, "the old primary's last write", leftBehind(t, fleet.Moved).Last, 500*time.Millisecond)
+}
+
+func leftBehind(t *testing.T, how fleet.Left) fleet.SplitResult {
+	c := how.Config()
+	c.Lines = loginWait
+	r, err := startFleet(t, c).LeftBehind(t.Context(), how)
+	must(t, err)
+	t.Log(r)
+	return r
 }
 
 // A member that hears no other one may be alone with an old primary. With isolated = "fence" it grants writes only as long as it sees for

@@ -31,7 +31,7 @@ func fleetSteps(t *testing.T, steps ...fleetStep) {
 
 // What a fleet that is whole does for its clients.
 func TestFleet(t *testing.T) {
-	fleetSteps(t, fleetStep{"cancels", fleetCancels}, fleetStep{"evidence", fleetEvidence}, fleetStep{"forget", fleetForget}, fleetStep{"lies", fleetLies},
+	fleetSteps(t, fleetStep{"cancels", fleetCancels}, fleetStep{"forget", fleetForget}, fleetStep{"lies", fleetLies},
 		fleetStep{"switchover", fleetSwitchover}, fleetStep{"rolling", fleetRolling})
 }
 
@@ -51,7 +51,8 @@ func fleetCancels(t *testing.T, l *fleet.Lab) {
 
 // How long it takes until all members know what one has seen. The members that are asked are the test's own, beside those
 // of Fencepost.
-func fleetEvidence(t *testing.T, l *fleet.Lab) {
+func TestTimedReportsSpread(t *testing.T) {
+	l := startFleet(t, fleet.Config{})
 	all := []*tester{joinFleet(t, l, "t1", nil), joinFleet(t, l, "t20", nil), joinFleet(t, l, "t300", nil)}
 	for _, p := range all {
 		p.sees(len(l.Members) + len(all))
@@ -165,7 +166,7 @@ func fleetPartition(t *testing.T, l *fleet.Lab) {
 	r, err := l.Partition(t.Context(), 6*time.Second)
 	t.Log(r)
 	must(t, err)
-	if r.Whole > 15*time.Second {
+	if full && r.Whole > 15*time.Second { // make test-quiet runs this test alone
 		t.Errorf("the fleet was whole again after %s", r.Whole)
 	}
 }

@@ -78,10 +78,10 @@ func TestFleetMisfits(t *testing.T) {
 	should(t, w.Await(t.Context(), l.Servers[0].Port, time.Now()))
 }
 
-// Cancels by [peers], without a fleet; one for a peer that is down is dropped within its time.
+// Cancels by [peers], without a fleet; one for a peer that is down is dropped without waiting for cancel_ack_timeout.
 func TestPeers(t *testing.T) {
 	t.Parallel()
-	l := startFleet(t, fleet.Config{Alone: true, Peers: true, Lines: []string{`cancel_ack_timeout = "500ms"`}})
+	l := startFleet(t, fleet.Config{Alone: true, Peers: true, Lines: []string{`cancel_ack_timeout = "1h"`}})
 	r, err := l.RandomCancels(t.Context(), fleet.Cancels{Count: 40, Seed: 2})
 	must(t, err)
 	t.Log(r)
@@ -93,7 +93,6 @@ func TestPeers(t *testing.T) {
 	must(t, down.Kill())
 	began := time.Now()
 	should(t, l.Members[0].Cancel(t.Context(), fleet.CancelKey{PID: c.PID, Secret: c.Secret}), "a cancel for a peer that is down")
-	lasted(t, "it was closed", began, 0)
 	said := func() (bool, error) {
 		return len(l.Members[0].Lines(began.Add(-time.Second), "cancel request could not be passed on", "connection refused")) == 1, nil
 	}
@@ -106,7 +105,7 @@ func TestFleetOfOne(t *testing.T) {
 	n, db := newDatabase(t, "15")
 	for _, c := range []struct{ name, section string }{
 		{"without [fleet]", ""},
-		// It has no reason to wait for fleet_join_wait.
+		// It has no reason to wait for fleet_join_wait, which is longer than the patience of its first client.
 		{"in a fleet of one", "[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + freeAddr(t) + "\"\nfleet_join_wait = \"1m\"\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -125,10 +124,8 @@ func allocations(t *testing.T, s settings) float64 {
 	const count = 4000
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // Fencepost sets its own
 	_, addr := startInside(t, s)
-	began := time.Now()
 	c := mustLogin(t, place{"transaction", addr, "transaction"})
 	defer c.close()
-	lasted(t, "the first client was served", began, 0)
 	ask, err := soakraw.Encode(&pgproto3.Query{String: "SELECT 1"})
 	must(t, err)
 	must(t, c.Socket.SetDeadline(time.Now().Add(time.Minute)))

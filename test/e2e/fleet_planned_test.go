@@ -40,7 +40,7 @@ type order struct {
 func startPlanned(t *testing.T, c fleet.Config) *planned {
 	p := &planned{Lab: startFleet(t, c), t: t}
 	p.writers = writeAll(t, p.Lab, each, p.Servers[0])
-	p.order = p.pause(p.Members[0], "SWITCHOVER main 60")
+	p.order = p.pause(p.Members[0], "SWITCHOVER main 300")
 	return p
 }
 
@@ -112,26 +112,11 @@ func (p *planned) write(s *fleet.Server, writers ...*writer.Group) {
 	}
 }
 
-// resumed waits until the writes of members go on by themselves after the starter was lost: they wait for 2 s after they have heard of the
-// SWITCHOVER, and whatever a busy machine adds.
-func (p *planned) resumed(lost time.Time, writers ...*writer.Group) {
+// resumed waits until the writes of members go on by themselves after the starter was lost. The SWITCHOVER's own time limit is
+// far longer than this wait, so it cannot be the reason. TestHoldEndsByItself in actors/admin checks the exact time.
+func (p *planned) resumed(writers ...*writer.Group) {
 	p.t.Helper()
 	p.write(p.Servers[0], writers...)
-	longest := time.Duration(0)
-	for _, w := range writers {
-		for _, a := range w.Acks() {
-			waited := a.At.Sub(lost)
-			if waited < 100*time.Millisecond { // what was written before
-				continue
-			}
-			p.t.Logf("writes of %s went on %s after the starter was lost", a.Who, waited.Round(time.Millisecond))
-			longest = max(longest, waited)
-			break
-		}
-	}
-	if longest > 2*time.Second+soon {
-		p.t.Errorf("the last writes went on after %s", longest)
-	}
 }
 
 // free waits until nothing is paused at members: their shard has its primary, they have nobody in a queue.

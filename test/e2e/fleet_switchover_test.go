@@ -31,8 +31,7 @@ func starterKilled(t *testing.T) {
 	p := startPlanned(t, fleet.Config{})
 	first, others := p.Members[0], p.Members[1:]
 	must(t, first.Kill())
-	lost := time.Now()
-	p.resumed(lost, p.writers[1:]...)
+	p.resumed(p.writers[1:]...)
 	p.free(p.Servers[0], others...)
 	missed(t, first, others...)
 	primary := p.another(true)
@@ -62,7 +61,7 @@ func starterFrozen(t *testing.T) {
 	first, others := p.Members[0], p.Members[1:]
 	freeze(t, first)
 	lost := time.Now()
-	p.resumed(lost, p.writers[1:]...)
+	p.resumed(p.writers[1:]...)
 	p.free(p.Servers[0], others...)
 	missed(t, first, others...)
 	primary := p.another(true)
@@ -85,7 +84,7 @@ func starterFrozenForAMoment(t *testing.T) {
 	p := startPlanned(t, fleet.Config{})
 	first, others := p.Members[0], p.Members[1:]
 	freeze(t, first)
-	p.resumed(time.Now(), p.writers[1:]...)
+	p.resumed(p.writers[1:]...)
 	o := p.give(others[0], "SWITCHOVER main 60")
 	if o.refused("not heard: " + first.Name) {
 		t.Log("the machine is slow: the frozen member is missed already")
@@ -115,7 +114,7 @@ func starterCutOff(t *testing.T) {
 		must(t, p.Net.Cut(first.Name, m.Name))
 	}
 	lost := time.Now()
-	p.resumed(lost, p.writers...)
+	p.resumed(p.writers...)
 	p.await("the first SWITCHOVER has been given up", p.order.ended)
 	t.Logf("SWITCHOVER said after %s: %v", time.Since(lost).Round(time.Millisecond), detail(p.order.err))
 	if p.order.err == nil {

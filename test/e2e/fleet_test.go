@@ -18,6 +18,8 @@ func startFleet(t *testing.T, c fleet.Config) *fleet.Lab {
 	path, err := program()
 	must(t, err)
 	c.Program = path
+	// At the soak's pace the writers of one test would fill both cores of a small machine.
+	c.Pace = 10 * time.Millisecond
 	l, err := fleet.Start(t.Context(), c)
 	must(t, err)
 	t.Cleanup(func() {
@@ -71,8 +73,7 @@ func missed(t *testing.T, lost *fleet.Member, members ...*fleet.Member) {
 
 // The old primary is cut off, or frozen, so that one member alone reaches it, while the others have seen its successor: the
 // fleet's word stops the writes there. Without a fleet they go on: the run sees it.
-func TestFleetSplitBrain(t *testing.T) {
-	t.Parallel()
+func TestTimedFleetSplitBrain(t *testing.T) {
 	for name, c := range map[string]struct {
 		split fleet.Split
 		alone bool
@@ -90,9 +91,8 @@ func TestFleetSplitBrain(t *testing.T) {
 				t.Error("the control was not caught: no write was acknowledged by the old primary")
 			case c.alone:
 				return
-			case r.Last > 2*time.Second: // of three; aimed at are 500 ms
-				t.Errorf("%d writes were acknowledged by the old primary, the last after %s", r.Late, r.Last)
 			}
+			atMost(t, "the old primary's last write", r.Last, 2*time.Second) // of three; aimed at are 500 ms
 			t.Logf("the member says: %s\nand shows: %s", r.Says, r.Shows)
 			for _, part := range []string{"57P03", "member m", "on timeline 2", "Another member sees", "FORGET main"} {
 				if !strings.Contains(r.Says, part) {

@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,7 +14,7 @@ import (
 // the pool is too small.
 func TestFrozenPrimary(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: []string{`query_wait_timeout = "3s"`, `default_pool_size = 4`}})
+	g := newGroup(t, front{standbys: 1, lines: []string{`default_pool_size = 4`}})
 	g.elects(g.node, "healthy")
 	const clients = 12
 	var all []*raw
@@ -29,18 +31,31 @@ func TestFrozenPrimary(t *testing.T) {
 		}
 		all = append(all, c)
 	}
+	g.set(`query_wait_timeout = "3s"`)
 	must(t, g.node.Freeze())
 	errors := make([]string, clients)
+	var refusals atomic.Int64
+	// Clients that have a connection get no answer. The others are all refused at about the same time.
+	const leastRefused = clients - 8
+	began := time.Now()
+	enough := func() bool {
+		waited := time.Since(began)
+		return waited > 5*time.Second && refusals.Load() >= leastRefused || waited > patience
+	}
 	if err := together(clients, func(i int) error {
 		if err := all[i].send(query("INSERT INTO written VALUES ('frozen', 1)")); err != nil {
 			return err
 		}
 		for {
-			m, err := all[i].Next(time.Now().Add(5 * time.Second))
+			m, err := all[i].Next(time.Now().Add(100 * time.Millisecond))
+			if os.IsTimeout(err) && !enough() {
+				continue
+			}
 			if err != nil {
 				return nil //nolint:nilerr // it has a connection, and may have committed
 			}
 			if m.Type == wire.MsgErrorResponse {
+				refusals.Add(1)
 				if strings.HasPrefix(field(m.Body, wire.FieldMessage), "no primary") {
 					same(t, "the routine field", field(m.Body, 'R'), "fencepost_failover")
 				}
@@ -61,7 +76,7 @@ func TestFrozenPrimary(t *testing.T) {
 			t.Error(e)
 		}
 	}
-	if refused < clients-8 {
+	if refused < leastRefused {
 		t.Errorf("%d of %d clients were refused", refused, clients)
 	}
 	must(t, g.node.Thaw())

@@ -64,7 +64,7 @@ func TestIncidents(t *testing.T) {
 	} {
 		t.Run(c.state, func(t *testing.T) {
 			t.Parallel()
-			l := newLab(t, "18", "default_pool_size = 2", "event_loops = 2", `query_wait_timeout = "2s"`, c.setting)
+			l := newLab(t, "18", "default_pool_size = 2", "event_loops = 2", c.setting)
 			for range 2 {
 				holder := l.patientLogin()
 				must(t, holder.send(query("SET application_name = 'culprit'")))
@@ -81,6 +81,7 @@ func TestIncidents(t *testing.T) {
 				same(t, "its server process", l.backends("pid = "+r["server_pid"]), 1)
 			}
 			waiter := l.patientLogin()
+			l.set(`query_wait_timeout = "2s"`)
 			must(t, waiter.send(slices.Repeat(script(query("SELECT 1 AS victim")), 30)...))
 			m, err := waiter.next()
 			must(t, err)

@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -264,26 +262,6 @@ func check(t testing.TB, what, got string, err error, want string) {
 	}
 }
 
-// soon is what still counts as at once on a machine that does much else. What is wrong waits for a timeout, which is longer here.
-const soon = 10 * time.Second
-
-// lasted checks that something that began then took this long at least, and no longer than soon after that.
-func lasted(t testing.TB, what string, began time.Time, least time.Duration) {
-	t.Helper()
-	if took := time.Since(began); took < least || took > least+soon {
-		t.Errorf("%s after %s, want from %s to %s", what, took, least, least+soon)
-	}
-}
-
-// mostly checks that half of what took these times took no longer than limit. Single ones may, on a busy machine.
-func mostly(t testing.TB, what string, limit time.Duration, took []time.Duration) {
-	t.Helper()
-	slices.Sort(took)
-	if half := took[(len(took)-1)/2]; half > limit {
-		t.Errorf("%s: half of %d took %s and more", what, len(took), half)
-	}
-}
-
 // await waits until it is so.
 func await(t testing.TB, what string, so func() bool) {
 	t.Helper()
@@ -342,6 +320,19 @@ func (l *lab) console() *raw {
 func (l *lab) command(sql string) {
 	l.t.Helper()
 	l.rows(sql)
+}
+
+// set changes settings of [fencepost] and reloads. A test sets a short timeout this way once its clients are in place, so that the
+// timeout cannot hit the preparations on a busy machine.
+func (l *lab) set(lines ...string) {
+	l.t.Helper()
+	l.pooler.rewrite(l.t, func(text string) string {
+		all := product.Settings{}
+		must(l.t, all.Add(text))
+		must(l.t, all.Add("[fencepost]\n"+strings.Join(lines, "\n")))
+		return all.Text()
+	})
+	l.command("RELOAD")
 }
 
 // rows runs a command of the console and returns its rows.

@@ -18,9 +18,10 @@ import (
 // behind a Query, at the Sync in an extended batch. Its session goes on.
 func TestQueryWaitTimeout(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", `query_wait_timeout = "500ms"`)
-	holder := l.patientLogin()
+	l := newLab(t, "18", "default_pool_size = 1")
+	holder := mustLogin(t, l.transaction())
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
+	l.set(`query_wait_timeout = "500ms"`)
 	whole := script(parse("", "SELECT 1"), describeStatement(""), bind("", ""), execute("", 0), sync_)
 	for _, c := range []struct {
 		name string
@@ -41,7 +42,7 @@ func TestQueryWaitTimeout(t *testing.T) {
 			began := time.Now()
 			cl := mustLogin(t, l.transaction())
 			should(t, cl.hold(c.talk))
-			lasted(t, "it", began, 400*time.Millisecond)
+			notBefore(t, "it", began, 400*time.Millisecond)
 			cl.hold(conversation{{script(sync_), "E[53300] Z[I]"}}) //nolint:errcheck // only that the session lives
 			cl.close()
 		})
@@ -51,9 +52,10 @@ func TestQueryWaitTimeout(t *testing.T) {
 // The error says what was waited for and what to do.
 func TestErrorsSayWhatToDo(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", `query_wait_timeout = "100ms"`)
-	holder := l.patientLogin()
+	l := newLab(t, "18", "default_pool_size = 1")
+	holder := mustLogin(t, l.transaction())
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
+	l.set(`query_wait_timeout = "100ms"`)
 	c := mustLogin(t, l.transaction())
 	must(t, c.send(query("SELECT 1")))
 	m, err := c.next()
@@ -90,8 +92,7 @@ func TestMaxDBConnections(t *testing.T) {
 }
 
 // A client that waits for another pool of its database is told so in time, at its login or at its query.
-func TestMaxDBConnectionsReached(t *testing.T) {
-	t.Parallel()
+func TestTimedMaxDBConnectionsReached(t *testing.T) {
 	l := newLab(t, "18", "max_db_connections = 1", `query_wait_timeout = "500ms"`, `client_login_timeout = "1s"`)
 	holder := l.patientLogin()
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
@@ -144,12 +145,14 @@ func TestStatementMode(t *testing.T) {
 // PAUSE makes clients wait, RESUME lets them go on; whoever waits too long is told why.
 func TestPauseAndResume(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 2", `query_wait_timeout = "3s"`)
+	l := newLab(t, "18", "default_pool_size = 2")
 	mustServe(t, l, 5)
 	l.command("PAUSE transaction")
 	l.eventually(0, "true")
 	waits := mustLogin(t, l.transaction())
+	l.set(`query_wait_timeout = "200ms"`)
 	should(t, waits.hold(conversation{{script(query("SELECT 1")), "E[57P03] Z[I]"}}))
+	l.set(`query_wait_timeout = "1h"`)
 	must(t, waits.send(query("SELECT 2")))
 	l.waiting(1)
 	l.command("RESUME transaction")
@@ -188,7 +191,7 @@ func TestDrain(t *testing.T) {
 func TestDescriptorsExhausted(t *testing.T) {
 	t.Parallel()
 	n, db := newDatabase(t, "18")
-	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, files: 60, lines: []string{"default_pool_size = 2", `log_level = "info"`}})}
+	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, files: 60, lines: []string{"default_pool_size = 2", `log_level = "info"`, `client_login_timeout = "1h"`}})}
 	if err := poll.Eventually(func() (bool, error) {
 		return len(l.pooler.Lines(time.Time{}, `"warn"`, "limit of open files", `"limit":60`, `"needed":`, `"max_client_conn":1000`)) == 1, nil
 	}); err != nil {
@@ -211,7 +214,6 @@ func TestDescriptorsExhausted(t *testing.T) {
 	if len(others) < 5 {
 		t.Errorf("%d clients were served", len(others))
 	}
-	began := time.Now()
 	for range 60 {
 		others = append(others, mustDial(t, l.pooler.addr))
 	}
@@ -219,7 +221,6 @@ func TestDescriptorsExhausted(t *testing.T) {
 	check(t, "one that says nothing", got, err, refused)
 	got, err = greet(l.pooler.addr, packet)
 	check(t, "one that logs in beside", got, err, refused)
-	lasted(t, "the refusals", began, 0)
 	before := l.pooler.busy(t)
 	for range 10 {
 		<-time.After(100 * time.Millisecond)

@@ -10,9 +10,8 @@ import (
 
 // The one address of the shard is a service's: after a promotion beside the living primary new connections come to the new one,
 // while those that are open stay with the old one, the monitor's among them. The newest connection is believed. With a fleet, where it
-// may be another member's, that is TestLeftBehind.
-func TestAddressMoves(t *testing.T) {
-	t.Parallel()
+// may be another member's, that is TestTimedAddressMovesInAFleet.
+func TestTimedAddressMoves(t *testing.T) {
 	c := fleet.Moved.Config()
 	c.Members, c.Alone, c.Lines = 1, true, loginWait
 	l := startFleet(t, c)
@@ -29,7 +28,5 @@ func TestAddressMoves(t *testing.T) {
 	w.End()
 	n, last := late(w, old, fresh.Acks()[0].Began)
 	t.Logf("the old primary acknowledged %d writes that began after a client had come to the new one; errors %v", n, w.Codes())
-	if last > 2*time.Second {
-		t.Errorf("the last of them began %s after it", last)
-	}
+	atMost(t, "the start of the last of them", last, 2*time.Second)
 }

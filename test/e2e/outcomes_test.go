@@ -90,7 +90,11 @@ func TestEndsSayWhatMayHaveCommitted(t *testing.T) {
 // A client that has all its answers and sends no Sync runs nothing: it is idle in a transaction.
 func TestSuspendedPortalIsIdle(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", `query_timeout = "1s"`, `idle_transaction_timeout = "8s"`)
+	l := newLab(t, "18")
+	// With the server connections open beforehand, query_timeout cannot end a wait for a login.
+	l.whole(l.transaction(), 5)
+	l.whole(l.session(), 5)
+	l.set(`query_timeout = "1s"`, `idle_transaction_timeout = "8s"`)
 	portal := script(parse("", "VALUES (1), (2), (3)"), bind("p", ""), execute("p", 1), flush)
 	states := []conversation{
 		{{portal, "1 2 D[1] s"}},
@@ -108,7 +112,7 @@ func TestSuspendedPortalIsIdle(t *testing.T) {
 			}
 			got, err := c.answers(-1)
 			check(t, "the end", strings.TrimPrefix(got, "1 "), err, "E[25P03] EOF")
-			lasted(t, "the session", began, 8*time.Second)
+			notBefore(t, "the session", began, 8*time.Second)
 			return nil
 		})
 	})

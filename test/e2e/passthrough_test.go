@@ -137,7 +137,7 @@ func TestPassThroughLogins(t *testing.T) {
 	for _, auth := range []string{"scram-sha-256", "md5", "password"} {
 		t.Run(auth, func(t *testing.T) {
 			t.Parallel()
-			l := newLab(t, "15", fmt.Sprintf("auth_type = %q", auth), "default_pool_size = 3", `query_wait_timeout = "5s"`)
+			l := newLab(t, "15", fmt.Sprintf("auth_type = %q", auth), "default_pool_size = 3", `server_login_retry = "1h"`)
 			a := l.account(scramUsers, "it's a secret")
 			l.setSecret(a.name, a.stored())
 			check(t, "wrong password", a.at(l.transaction(), "wrong"), nil, fmt.Sprintf("28P01 password authentication failed for user %q", a.name))
@@ -156,7 +156,8 @@ func TestPassThroughLogins(t *testing.T) {
 				return
 			}
 
-			// A new password: the old verifier is of no use at the server, and a client with the new one ends that at once.
+			// A new password: the old verifier is of no use at the server, and a client with the new one ends that without waiting for
+			// server_login_retry.
 			old := a.password
 			a.change("another", false)
 			l.command("RECONNECT")
@@ -165,10 +166,8 @@ func TestPassThroughLogins(t *testing.T) {
 				t.Errorf("with the old verifier: %s", refusal)
 			}
 			l.setSecret(a.name, a.stored())
-			began := time.Now()
 			check(t, "old password", a.at(l.transaction(), old), nil, fmt.Sprintf("28P01 password authentication failed for user %q", a.name))
 			check(t, "new password", a.at(l.transaction(), a.password), nil, a.name)
-			lasted(t, "the new password was good", began, 0)
 			if log := l.node.Log(); strings.Contains(log, fmt.Sprintf("password authentication failed for user %q", a.name)) {
 				t.Error("the server has counted a failed login")
 			}

@@ -133,7 +133,7 @@ func (s *pgxScript) cancelled() {
 		asked, over := make(chan error, 1), make(chan struct{})
 		go func() { // a cancel that comes before the statement has no effect, so another follows
 			var err error
-			for wait := 300 * time.Millisecond; ; wait = soon {
+			for wait := 300 * time.Millisecond; ; wait = 10 * time.Second {
 				select {
 				case <-over:
 					asked <- err

@@ -14,8 +14,7 @@ import (
 
 // Where a standby is promoted beside the living primary, the old one gets no write for longer than it takes to ask the standbys:
 // 100 ms, or, where a client reads from the standby, until the server tells that client's connection (PostgreSQL 14 and newer).
-func TestPromotedBesideTheLiving(t *testing.T) {
-	t.Parallel()
+func TestTimedPromotedBesideTheLiving(t *testing.T) {
 	for _, reads := range []bool{false, true} {
 		t.Run(fmt.Sprintf("reads %t", reads), func(t *testing.T) {
 			t.Parallel()

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -16,21 +18,33 @@ import (
 	process "fencepost/soak/rig/program"
 )
 
-// releasedProgram builds a release from the history. FENCEPOST_E2E_RELEASED names another commit.
+// releasedProgram builds a release from the history. FENCEPOST_E2E_RELEASED names another commit. The result is kept in the cache
+// folder, because Go compiles a source tree anew in each temporary folder.
 func releasedProgram(t *testing.T, release string) (path, source string) {
 	t.Helper()
-	commit := cmp.Or(os.Getenv("FENCEPOST_E2E_RELEASED"), release)
+	name := cmp.Or(os.Getenv("FENCEPOST_E2E_RELEASED"), release)
+	out, err := exec.Command("git", "-C", "../..", "rev-parse", "--verify", name+"^{commit}").Output()
+	if err != nil {
+		t.Skipf("the history with the commit %s is not here (git fetch --unshallow): %v", name, err)
+	}
+	commit := strings.TrimSpace(string(out))
+	source, err = cached("released-"+commit+"-"+runtime.Version(), func(dir string) error { return buildCommit(commit, dir) })
+	must(t, err)
+	return filepath.Join(source, "bin", "fencepost"), source
+}
+
+// buildCommit unpacks a commit into dir and builds bin/fencepost there.
+func buildCommit(commit, dir string) error {
 	archive, err := exec.Command("git", "-C", "../..", "archive", commit).Output()
 	if err != nil {
-		t.Skipf("the history with the commit %s is not here (git fetch --unshallow): %v", commit, err)
+		return fmt.Errorf("git archive %s: %w", commit, err)
 	}
-	source = t.TempDir()
-	path = filepath.Join(t.TempDir(), "fencepost")
-	unpack, build := exec.Command("tar", "-x"), exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", path, "./cmd/fencepost")
-	unpack.Dir, unpack.Stdin, build.Dir = source, bytes.NewReader(archive), source
-	must(t, process.Run(unpack))
-	must(t, process.Run(build))
-	return path, source
+	unpack := exec.Command("tar", "-x", "-C", dir)
+	unpack.Stdin = bytes.NewReader(archive)
+	if err := process.Run(unpack); err != nil {
+		return err
+	}
+	return process.Run(exec.Command("go", "build", "-C", dir, "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/fencepost"))
 }
 
 // Members of the release and of today share a fleet: cancels cross between them, either one leads a SWITCHOVER, each is replaced by the other

@@ -149,5 +149,5 @@ func TestReusedStatementWaitsOnce(t *testing.T) {
 	locks.does(t, "BEGIN", "LOCK t")
 	began := time.Now()
 	c.says(t, "E[55P03] Z[I]", unnamedRequest("TABLE t")...)
-	lasted(t, "lock_timeout", began, 50*time.Millisecond)
+	notBefore(t, "lock_timeout", began, 50*time.Millisecond)
 }

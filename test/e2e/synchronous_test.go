@@ -114,11 +114,13 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 	for name, line := range map[string]string{"query_timeout": `query_timeout = "2s"`, "transaction_timeout": `transaction_timeout = "2s"`, "KILL": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := newCutOffLab(t, line)
+			l := newCutOffLab(t, `query_timeout = "1h"`, `transaction_timeout = "1h"`)
 			clients := l.committers()
 			l.eventually(len(clients), "wait_event = 'SyncRep'")
 			if line == "" {
 				l.command("KILL")
+			} else {
+				l.set(line)
 			}
 			for i, c := range clients {
 				// A long answer may end inside a row, where no error can follow.
@@ -212,8 +214,7 @@ func TestUncancelledWritesHaveLimits(t *testing.T) {
 
 // query_timeout cancels a migration that waits for a lock, and that frees the writes behind it. Their own cancels must not hit their
 // commits, which wait for a standby that is connected and confirms nothing.
-func TestQueryTimeoutInALockQueue(t *testing.T) {
-	t.Parallel()
+func TestTimedQueryTimeoutInALockQueue(t *testing.T) {
 	const writers = 15
 	g := newGroup(t, front{standbys: 1, lines: []string{"default_pool_size = 20", `query_timeout = "2s"`}})
 	g.awaitStandby("*")
@@ -416,10 +417,10 @@ func TestCommitWithoutRoomToAsk(t *testing.T) {
 // The time of a request begins with what runs, not with a Parse whose answer the server has kept.
 func TestQueryTimeoutBehindAnEarlyParse(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "", `query_timeout = "4s"`)
+	l := newLab(t, "", `query_timeout = "10s"`)
 	c := mustLogin(t, l.transaction())
 	must(t, c.send(parse("", "SELECT 1 FROM pg_sleep(2.5)")))
-	l.sql("SELECT pg_sleep(3)")
+	l.sql("SELECT pg_sleep(9)") // together with the statement, this is longer than query_timeout
 	c.says(t, "1 2 D[1] C[SELECT 1] Z[I]", once("")...)
 }
 

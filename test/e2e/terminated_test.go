@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 )
 
 const administrator = "E[57P01] EOF"
@@ -96,7 +97,7 @@ func (l *lab) terminate() {
 // A database that takes no new connections any more: its clients hear that at once, not after query_wait_timeout, and go on when it does.
 func TestServerRefusesLogins(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 2", `server_login_retry = "200ms"`)
+	l := newLab(t, "18", "default_pool_size = 2", `server_login_retry = "200ms"`, `query_wait_timeout = "1h"`)
 	allow := func(yes bool) {
 		must(t, l.node.Exec(t.Context(), fmt.Sprintf("ALTER DATABASE %s ALLOW_CONNECTIONS %v", l.db, yes)))
 	}
@@ -104,16 +105,20 @@ func TestServerRefusesLogins(t *testing.T) {
 	for range 5 {
 		clients = append(clients, mustLogin(t, l.transaction()))
 	}
-	// A full pool has no login under way, which the server might admit before the change and list only after the terminations.
 	l.whole(l.transaction(), 2)
 	allow(false)
+	// A login that the server admitted before the change appears in pg_stat_activity a little later, and would escape the
+	// terminations. Until it appears, it holds a lock on the database.
+	must(t, poll.Eventually(func() (noLogin bool, err error) {
+		err = l.node.QueryRow(t.Context(), `SELECT NOT EXISTS (SELECT FROM pg_locks JOIN pg_database d ON d.oid = objid
+		WHERE classid = 'pg_database'::regclass AND datname = '`+l.db+`')`, &noLogin)
+		return noLogin, err
+	}))
 	must(t, l.node.Exec(t.Context(), terminateAll(l.db)))
 	l.eventually(0, "true")
-	began := time.Now()
 	l.each(len(clients), func(i int) error {
 		return clients[i].hold(conversation{{script(query("SELECT 1")), "E[55000] Z[I]"}, {script(run("SELECT 1"), sync_), "E[55000] Z[I]"}})
 	})
-	lasted(t, "the refusals", began, 0)
 	// The first refused login answers all clients. The pool's second login may still be under way, and succeed from here on.
 	allow(true)
 	l.command("RECONNECT")
@@ -123,8 +128,7 @@ func TestServerRefusesLogins(t *testing.T) {
 }
 
 // The server as a whole goes and comes back, in each of the ways it can.
-func TestServerRestarts(t *testing.T) {
-	t.Parallel()
+func TestTimedServerRestarts(t *testing.T) {
 	cluster := pgcluster.New(t, pgcluster.Options{Version: "15", Roles: []pgcluster.Role{{Name: anyUser}}})
 	node := cluster.Primary()
 	p := startPooler(t, settings{host: node.Addr(), dbname: "postgres", lines: []string{`server_login_retry = "200ms"`, "default_pool_size = 5"}})

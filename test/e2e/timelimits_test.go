@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strconv"
 	"syscall"
 	"testing"
@@ -9,8 +10,7 @@ import (
 
 // query_timeout, idle_transaction_timeout, transaction_timeout and client_idle_timeout: each ends what it is for and nothing else, and the
 // server connections are there again afterwards.
-func TestTimeLimits(t *testing.T) {
-	t.Parallel()
+func TestTimedTimeLimits(t *testing.T) {
 	n, db := newDatabase(t, "18")
 	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, lines: []string{"default_pool_size = 12", "cancel_on_disconnect = false",
 		`query_timeout = "1s"`, `query_wait_notify = "250ms"`, `idle_transaction_timeout = "1s"`, `transaction_timeout = "3s"`, `client_idle_timeout = "2s"`},
@@ -85,4 +85,28 @@ func TestTimeLimits(t *testing.T) {
 	should(t, cl.hold(conversation{{script(query("SELECT 1")), "N[No server connection available in postgres backend, client being queued] E[57014] Z[I]"}}))
 	l.command("RESUME transaction")
 	should(t, cl.hold(over))
+}
+
+// The limits on waiting end a wait when they are due. Other tests check what the client is told in each case.
+func TestTimedWaitsEnd(t *testing.T) {
+	const limit = 300 * time.Millisecond
+	g := newGroup(t, front{lines: []string{"default_pool_size = 1"}})
+	holder, waiter := mustLogin(t, g.transaction()), mustLogin(t, g.transaction())
+	holder.does(t, "BEGIN")
+	g.set(fmt.Sprintf("query_wait_timeout = %q", limit))
+	began := time.Now()
+	waiter.says(t, "E[53300] Z[I]", query("SELECT 1"))
+	lasted(t, "a wait for a full pool", began, limit)
+	holder.does(t, "ROLLBACK")
+
+	g.set(fmt.Sprintf("idle_transaction_timeout = %q", limit))
+	began = time.Now()
+	holder.says(t, "1 2 D[1] s E[25P03] EOF", parse("", "VALUES (1), (2)"), bind("p", ""), execute("p", 1), flush)
+	lasted(t, "a suspended portal", began, limit)
+
+	must(t, g.node.Kill())
+	g.elects(nil, "unhealthy failover")
+	began = time.Now()
+	g.noPrimary()
+	lasted(t, "two waits for a primary", began, 2*limit)
 }

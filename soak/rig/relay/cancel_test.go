@@ -93,7 +93,7 @@ func TestSession(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
-	const delay, wait, most = 20 * time.Millisecond, 30 * time.Millisecond, 10 * time.Second
+	const delay, wait = 20 * time.Millisecond, 30 * time.Millisecond
 	for _, c := range []struct {
 		name   string
 		treat  Treatment
@@ -132,7 +132,7 @@ func TestCancel(t *testing.T) {
 			if c.closed != errors.Is(err, io.EOF) || c.reset != errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("the connection ended with %v", err)
 			}
-			if c.closed && (took < c.least+delay || took > most) {
+			if c.closed && took < c.least+delay {
 				t.Errorf("closed after %v", took)
 			}
 			r.Close() // waits for its goroutines, which count

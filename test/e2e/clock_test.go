@@ -1,0 +1,48 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A busy machine can make anything slow, so only a test whose name begins with TestTimed may put an upper bound on a duration.
+// make test runs those tests one at a time, after all others. They do not call t.Parallel, except in subtests.
+const timedPrefix = "TestTimed"
+
+// soon is how late something may be that is due at once.
+const soon = 10 * time.Second
+
+// notBefore checks that something that began then took this long at least. Any test may do that.
+func notBefore(t testing.TB, what string, began time.Time, least time.Duration) {
+	t.Helper()
+	if took := time.Since(began); took < least {
+		t.Errorf("%s after %s, want %s at least", what, took, least)
+	}
+}
+
+// atMost checks an upper bound. It is for timed tests.
+func atMost(t testing.TB, what string, took, limit time.Duration) {
+	t.Helper()
+	if !strings.HasPrefix(t.Name(), timedPrefix) {
+		t.Fatalf("%s judges by a clock, so its name must begin with %s", t.Name(), timedPrefix)
+	}
+	if took > limit {
+		t.Errorf("%s: %s, want %s at most", what, took, limit)
+	}
+}
+
+// lasted checks that something that began then took this long at least, and ended soon after that. It is for timed tests.
+func lasted(t testing.TB, what string, began time.Time, least time.Duration) {
+	t.Helper()
+	notBefore(t, what, began, least)
+	atMost(t, what, time.Since(began), least+soon)
+}
+
+// mostly checks that the median of some durations is within a limit. It is for timed tests.
+func mostly(t testing.TB, what string, limit time.Duration, took []time.Duration) {
+	t.Helper()
+	slices.Sort(took)
+	atMost(t, what+", the median", took[(len(took)-1)/2], limit)
+}
