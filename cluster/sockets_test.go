@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"fencepost/internal/role"
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/actortest"
 )
 
@@ -38,7 +39,7 @@ func realFleet(t *testing.T, count int, change func(int, *Config)) []*proxy {
 			change(i, &cfg)
 		}
 		p := start(t, system, cfg)
-		eventually(t, 10*time.Second, "it listens", func() bool { return p.describe().Open })
+		poll.Await(t, "it listens", func() bool { return p.describe().Open })
 		proxies = append(proxies, p)
 	}
 	return proxies
@@ -47,20 +48,16 @@ func realFleet(t *testing.T, count int, change func(int, *Config)) []*proxy {
 // noneLeft waits for the last streams to time out, and fails if a goroutine remains.
 func noneLeft(t *testing.T, before goleak.Option) {
 	t.Helper()
-	var err error
-	for range 20 {
-		if err = goleak.Find(before); err == nil {
-			return
-		}
+	if poll.Eventually(func() (bool, error) { return goleak.Find(before) == nil, nil }) != nil {
+		t.Error(goleak.Find(before))
 	}
-	t.Error(err)
 }
 
-// TestFleetOnSockets: three members on real sockets know at once what one of them saw, and leave nothing behind.
-func TestFleetOnSockets(t *testing.T) {
+// TestTimedFleetOnSockets: three members on real sockets know at once what one of them saw, and leave nothing behind.
+func TestTimedFleetOnSockets(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	proxies := realFleet(t, 3, nil)
-	eventually(t, 20*time.Second, "all see all", func() bool { return whole(proxies) })
+	poll.Await(t, "all see all", func() bool { return whole(proxies) })
 	var late []time.Duration
 	for trial := range 60 {
 		from, timeline, begin := proxies[trial%3], uint32(100+trial), time.Now()
@@ -69,7 +66,7 @@ func TestFleetOnSockets(t *testing.T) {
 			if p == from {
 				continue
 			}
-			eventually(t, 10*time.Second, "it is known", func() bool { _, ok := p.knows("10.0.0.1:5432", timeline); return ok })
+			poll.Await(t, "it is known", func() bool { _, ok := p.knows("10.0.0.1:5432", timeline); return ok })
 			at, _ := p.knows("10.0.0.1:5432", timeline)
 			late = append(late, at.Sub(begin))
 		}
@@ -84,7 +81,7 @@ func TestFleetOnSockets(t *testing.T) {
 		p.send(&CancelFor{PeerID: uint32((i+1)%3 + 1), Key: []byte("key")})
 	}
 	for _, p := range proxies {
-		eventually(t, 5*time.Second, "the cancel arrives", func() bool { return has(p.office, any1[*CancelFor]) })
+		poll.Await(t, "the cancel arrives", func() bool { return has(p.office, any1[*CancelFor]) })
 	}
 	garbage, err := net.Dial("udp", proxies[0].describe().Members[0].Address)
 	if err != nil {
@@ -100,7 +97,7 @@ func TestFleetOnSockets(t *testing.T) {
 	}
 	_, _ = stream.Write([]byte("GET / HTTP/1.1\r\n\r\n"))
 	_ = stream.Close()
-	eventually(t, 5*time.Second, "the garbage is reported", func() bool { return len(proxies[0].describe().Problems) > 0 })
+	poll.Await(t, "the garbage is reported", func() bool { return len(proxies[0].describe().Problems) > 0 })
 	if !whole(proxies) {
 		t.Error("garbage broke the fleet")
 	}
@@ -126,10 +123,10 @@ func TestAddressInUse(t *testing.T) {
 	taken := netip.MustParseAddrPort(proxies[0].describe().Members[0].Address)
 	second := start(t, proxies[0].system, Config{Member: "m1", PeerID: 2, Bind: taken, Join: []string{taken.String()}, Keys: [][]byte{key(1)},
 		JoinWait: 50 * time.Millisecond})
-	eventually(t, 5*time.Second, "it is ready alone", func() bool { return has(second.shard, func(m *Ready) bool { return !m.Joined }) })
-	eventually(t, 5*time.Second, "it says why", func() bool { _, ok := second.problem("cannot listen"); return ok })
+	poll.Await(t, "it is ready alone", func() bool { return has(second.shard, func(m *Ready) bool { return !m.Joined }) })
+	poll.Await(t, "it says why", func() bool { _, ok := second.problem("cannot listen"); return ok })
 	closeAll(proxies)
-	eventually(t, 10*time.Second, "it listens at last", func() bool { return second.describe().Open })
+	poll.Await(t, "it listens at last", func() bool { return second.describe().Open })
 	second.close()
 	noneLeft(t, before)
 }
@@ -147,7 +144,7 @@ func TestStopAtOnce(t *testing.T) {
 			system.Root.Stop(p.pid)
 			<-p.gone
 		case 2:
-			eventually(t, 5*time.Second, "open", func() bool { return p.describe().Open })
+			poll.Await(t, "open", func() bool { return p.describe().Open })
 			system.Root.Stop(p.pid)
 			<-p.gone
 		}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"fencepost/internal/role"
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/actortest"
 )
 
@@ -83,7 +84,7 @@ func (s *shard) tell(m any) { s.system.Root.Send(s.child, m) }
 // find waits for a message that fits, among those that came after the one found before, and takes all up to it.
 func find[T any](t *testing.T, s *shard, what string, fits func(T) bool) T {
 	t.Helper()
-	limit := time.NewTimer(20 * time.Second)
+	limit := time.NewTimer(poll.Patience)
 	defer limit.Stop()
 	for {
 		s.mu.Lock()

@@ -15,6 +15,7 @@ import (
 	"fencepost/actors/shard/health"
 	"fencepost/internal/role"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/test/kit/actortest"
 )
 
@@ -35,13 +36,9 @@ func onServers(t *testing.T, s shard.Settings) *shard.Shard {
 // eventually waits until the view is as wanted, and returns how long that took.
 func eventually(t *testing.T, sh *shard.Shard, what string, ok func(*shard.View) bool) time.Duration {
 	t.Helper()
-	const limit = 20 * time.Second // a busy machine; what is aimed at is logged
 	start := time.Now()
-	for !ok(sh.View()) {
-		if time.Since(start) > limit {
-			t.Fatalf("%s: not within %v: %+v", what, limit, sh.View())
-		}
-		<-time.After(time.Millisecond)
+	if err := poll.Eventually(func() (bool, error) { return ok(sh.View()), nil }); err != nil {
+		t.Fatalf("%s: %v: %+v", what, err, sh.View())
 	}
 	return time.Since(start)
 }

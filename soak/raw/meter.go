@@ -138,8 +138,6 @@ type framer struct {
 	skip int // bytes of the body still to come
 }
 
-func (f *framer) atBoundary() bool { return f.have == 0 && f.skip == 0 }
-
 func (f *framer) scan(p []byte, message func(typ byte)) {
 	for len(p) > 0 {
 		if f.skip > 0 {

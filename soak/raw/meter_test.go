@@ -71,3 +71,5 @@ func TestMeter(t *testing.T) {
 		t.Error("closed twice")
 	}
 }
+
+func (f *framer) atBoundary() bool { return f.have == 0 && f.skip == 0 }

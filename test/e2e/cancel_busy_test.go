@@ -49,8 +49,8 @@ func TestCancelReleasesAll(t *testing.T) {
 // The server's cancel port hangs: the backend that the cancel was for is out until cancel_ack_timeout, and then replaced.
 // Nobody else notices.
 func TestTimedHangingCancelPort(t *testing.T) {
-	const size, ack = 5, 5 * time.Second // the default of cancel_ack_timeout
-	w := newWired(t, "18", fmt.Sprintf("default_pool_size = %d", size))
+	const size, ack = 5, 3 * time.Second
+	w := newWired(t, "18", fmt.Sprintf("default_pool_size = %d", size), fmt.Sprintf("cancel_ack_timeout = %q", ack))
 	w.pooler.Tolerate("cancel request failed")
 	w.whole(w.transaction(), size)
 	before := w.pids()

@@ -67,7 +67,8 @@ func TestTimedReportsSpread(t *testing.T) {
 			if p == from {
 				continue
 			}
-			await(t, "a change is known", func() bool { return !p.knows(host, timeline).IsZero() })
+			known := func() (bool, error) { return !p.knows(host, timeline).IsZero(), nil }
+			must(t, poll.Within(t.Context(), patience, time.Millisecond, known)) // with the usual pauses, 400 waits would take seconds
 			took = append(took, p.knows(host, timeline).Sub(began))
 		}
 	}

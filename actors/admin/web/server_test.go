@@ -13,6 +13,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/soak/rig/poll"
 )
 
 // settled is a process of which only the settings are asked.
@@ -60,7 +61,7 @@ func TestStartAndStop(t *testing.T) {
 		t.Errorf("profiles on a loopback address: %d", resp.StatusCode)
 	}
 	http.DefaultClient.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), poll.Patience)
 	defer cancel()
 	for _, s := range []*Server{a, b} {
 		if err := s.Stop(ctx); err != nil {
@@ -86,7 +87,7 @@ func TestStartAndStop(t *testing.T) {
 }
 
 // A client that sends nothing does not keep Stop waiting beyond its limit.
-func TestStopCutsOff(t *testing.T) {
+func TestTimedStopCutsOff(t *testing.T) {
 	s := NewServer(settled{}, zerolog.Nop())
 	if err := s.Listen("127.0.0.1:0", false); err != nil {
 		t.Fatal(err)
