@@ -31,20 +31,22 @@ import (
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
+	"fencepost/soak/writer"
 )
 
 // Config says what to start.
 type Config struct {
-	Program  string       // Fencepost
-	Programs []string     // of the first members, in its place
-	Members  int          // 0: three
-	Standbys int          // 0: one
-	Alone    bool         // the control: members do not know of each other, there is no [fleet]
-	Peers    bool         // cancels by [peers]; with Alone
-	Lines    []string     // of [fencepost], besides
-	Fleet    []string     // of [fleet], besides
-	State    bool         // members have state files, and the first one has nobody to join by
-	Network  network.Kind // "": of ports
+	Program  string        // Fencepost
+	Programs []string      // of the first members, in its place
+	Members  int           // 0: three
+	Standbys int           // 0: one
+	Alone    bool          // the control: members do not know of each other, there is no [fleet]
+	Peers    bool          // cancels by [peers]; with Alone
+	Lines    []string      // of [fencepost], besides
+	Fleet    []string      // of [fleet], besides
+	State    bool          // members have state files, and the first one has nobody to join by
+	Network  network.Kind  // "": of ports
+	Pace     time.Duration // from one transaction of a client of Write to its next; 0: 2 ms
 
 	// Change, if not nil, may change the settings of the member with that index, before it starts for the first time.
 	Change func(i int, settings product.Settings)
@@ -87,6 +89,7 @@ type Server struct {
 // every other.
 func Start(ctx context.Context, c Config) (_ *Lab, err error) {
 	c.Members, c.Standbys = cmp.Or(c.Members, 3), cmp.Or(c.Standbys, 1)
+	c.Pace = cmp.Or(c.Pace, fullPace)
 	l := &Lab{config: c}
 	if l.Net, err = network.Open(c.Network); err != nil {
 		return nil, fmt.Errorf("start the fleet: %w", err)
@@ -102,11 +105,11 @@ func (l *Lab) start(ctx context.Context) (err error) {
 	l.dir = try.Get(os.MkdirTemp("", "fencepost-fleet-"))
 	try.To(l.startServers(ctx))
 	try.To(l.lay())
-	var g errgroup.Group
+	var processes []*product.Fencepost
 	for _, m := range l.Members {
-		g.Go(func() error { return m.Start(ctx) })
+		processes = append(processes, m.Fencepost)
 	}
-	try.To(g.Wait())
+	try.To(product.StartAll(ctx, processes))
 	return l.Whole(ctx, l.Servers[0])
 }
 
@@ -119,7 +122,7 @@ func (l *Lab) startServers(ctx context.Context) (err error) {
 		front := try.Get(l.Net.Server(serverName(i), n.Addr()))
 		l.Servers = append(l.Servers, &Server{n, front})
 	}
-	return l.cluster.Primary().ExecIn(ctx, Database, "GRANT ALL ON SCHEMA public TO PUBLIC", "CREATE TABLE written (who text, n bigint, PRIMARY KEY (who, n))",
+	return l.cluster.Primary().ExecIn(ctx, Database, "GRANT ALL ON SCHEMA public TO PUBLIC", writer.Table,
 		"GRANT ALL ON written TO PUBLIC")
 }
 
@@ -193,8 +196,9 @@ func (l *Lab) settings(m *Member) (product.Settings, error) {
 	} else {
 		delete(s, "peers")
 	}
-	s["fleet"] = product.Section{"name": Name, "member": memberName(m.PeerID - 1), "peer_id": m.PeerID, "bind": m.bind, "advertise": m.front,
-		"join": join, "secret_key": Key, "fleet_size": l.config.Members}
+	s["fleet"] = product.FleetSection(Name, memberName(m.PeerID-1), m.PeerID, l.config.Members, m.bind, join)
+	s["fleet"]["advertise"] = m.front
+	s["fleet"]["secret_key"] = Key
 	for section, lines := range map[string][]string{"fencepost": l.config.Lines, "fleet": l.config.Fleet} {
 		if err := s.Add("[" + section + "]\n" + strings.Join(lines, "\n")); err != nil {
 			return nil, err
@@ -218,23 +222,18 @@ func (l *Lab) StateFile(member string) string { return filepath.Join(l.dir, memb
 // reserve takes a port, for TCP and UDP, that a member finds free again when it is restarted, and returns its address at ip,
 // which may have all ports for itself.
 func (l *Lab) reserve(ip string) (addr string, err error) {
-	for range 20 { // a port that is free for TCP may not be for UDP
-		port, held, err := pgcluster.ReservePort()
-		if err != nil {
-			return "", err
-		}
-		l.ports = append(l.ports, held)
-		if u, err := net.ListenPacket("udp4", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err == nil {
-			return net.JoinHostPort(ip, strconv.Itoa(port)), u.Close()
-		}
+	port, held, err := pgcluster.ReservePort()
+	if err != nil {
+		return "", err
 	}
-	return "", errors.New("no free port")
+	l.ports = append(l.ports, held)
+	return net.JoinHostPort(ip, strconv.Itoa(port)), nil
 }
 
 // Whole waits until every member that runs has elected the server and knows of every other that runs.
 func (l *Lab) Whole(ctx context.Context, primary *Server) error {
 	var why error
-	err := poll.Within(ctx, 40*time.Second, 50*time.Millisecond, func() (bool, error) {
+	err := poll.EventuallyIn(ctx, func() (bool, error) {
 		why = l.whole(ctx, primary)
 		return why == nil, nil
 	})

@@ -131,22 +131,12 @@ func (c *metered) Close() error {
 	return err
 }
 
-// reset closes with a reset instead of an orderly end.
-func (c *metered) reset() error {
-	if err := c.SetLinger(0); err != nil {
-		return err
-	}
-	return c.Close()
-}
-
 // framer follows message boundaries.
 type framer struct {
 	head [5]byte
 	have int
 	skip int // bytes of the body still to come
 }
-
-func (f *framer) atBoundary() bool { return f.have == 0 && f.skip == 0 }
 
 func (f *framer) scan(p []byte, message func(typ byte)) {
 	for len(p) > 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -53,23 +54,21 @@ var badGreetings = []struct {
 
 func TestBadGreetings(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18")
+	l := newLab(t, "18", `client_login_timeout = "1h"`) // so each refusal is due to the packet itself
 	for _, bad := range badGreetings {
 		want := "E[" + bad.code + "] EOF"
 		if bad.code == "" {
 			want = "EOF"
 		}
-		began := time.Now()
 		got, err := greet(l.pooler.addr, bad.packet)
 		check(t, bad.name, got, err, want)
-		lasted(t, bad.name, began, 0)
 	}
 	// The server's own words about a database that it does not have.
 	c := mustDial(t, l.pooler.addr)
 	must(t, c.write(startupPacket(version30, "user", anyUser, "database", "missing")))
 	m, err := c.next()
-	if err != nil || !strings.Contains(field(m.body, wire.FieldMessage), `database "this database does not exist" does not exist`) {
-		t.Errorf("the client of a missing database is told %q, %v", m.body, err)
+	if err != nil || !strings.Contains(field(m.Body, wire.FieldMessage), `database "this database does not exist" does not exist`) {
+		t.Errorf("the client of a missing database is told %q, %v", m.Body, err)
 	}
 	healthy(t, l)
 }
@@ -104,7 +103,7 @@ func mustDial(t testing.TB, addr string) *raw {
 	t.Helper()
 	c, err := dial(addr)
 	must(t, err)
-	t.Cleanup(func() { c.nc.Close() })
+	t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
 
@@ -193,8 +192,7 @@ func TestBadPasswordMessages(t *testing.T) {
 }
 
 // All the places where a client may fall silent during its login end with client_login_timeout.
-func TestLoginTimeout(t *testing.T) {
-	t.Parallel()
+func TestTimedLoginTimeout(t *testing.T) {
 	l := newLab(t, "18", `auth_type = "scram-sha-256"`, `client_login_timeout = "700ms"`)
 	l.each(4, func(i int) error {
 		began := time.Now() // the limit counts from the accept
@@ -225,7 +223,7 @@ func TestTooManyClients(t *testing.T) {
 		t.Errorf("the console at the limit: %q", rows)
 	}
 	open[0].close()
-	err = poll(patience, func() (bool, error) {
+	err = poll.Eventually(func() (bool, error) {
 		got, err := greet(l.pooler.addr, packet)
 		return got == "R[0] Z[I]", err
 	})

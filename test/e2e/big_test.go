@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"fencepost/internal/wire"
+	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 const mib = 1 << 20
@@ -22,7 +24,7 @@ func TestHugeMessages(t *testing.T) {
 	digest := fmt.Sprintf("%x", md5.Sum([]byte(value)))
 	before := l.pooler.residentKiB(t)
 	for _, at := range []place{l.session(), l.transaction()} {
-		began := time.Now()
+		used := l.pooler.busy(t)
 		l.clients(at, 2, func(_ int, c *raw) error {
 			return c.hold(conversation{
 				{script(run("SELECT octet_length($1::text), md5($1)", value), sync_), fmt.Sprintf("1 2 D[%d|%s] C[SELECT 1] Z[I]", size, digest)},
@@ -33,8 +35,8 @@ func TestHugeMessages(t *testing.T) {
 				{script(query("SELECT 'last'")), "T D[last] C[SELECT 1] Z[I]"},
 			})
 		})
-		if took := time.Since(began); took > time.Minute && !raceDetector {
-			t.Errorf("%s: took %s", at.name, took)
+		if used = l.pooler.busy(t) - used; used > 20*time.Second && !raceDetector {
+			t.Errorf("%s: Fencepost used %s of processor time", at.name, used)
 		}
 	}
 	if grown := int(l.pooler.status(t).VmHWM>>10) - before; grown > 100<<10 {
@@ -44,15 +46,14 @@ func TestHugeMessages(t *testing.T) {
 }
 
 // Field case 9.02: a client that does not read holds up its own server connection, not memory and not other clients.
-func TestClientThatDoesNotRead(t *testing.T) {
-	t.Parallel()
+func TestTimedClientThatDoesNotRead(t *testing.T) {
 	l := newLab(t, "18", "default_pool_size = 4")
 	mustServe(t, l, 1)
 	before := l.pooler.residentKiB(t)
 	slow := mustLogin(t, l.transaction())
 	must(t, slow.send(query("SELECT repeat('x', 1000) FROM generate_series(1, 200000)")))
 	l.eventually(1, "wait_event = 'ClientWrite'")
-	mustServe(t, l, 100)
+	mostly(t, "queries of another client", time.Second, mustServe(t, l, 100))
 	if grown := l.pooler.residentKiB(t) - before; grown > 100<<10 {
 		t.Errorf("Fencepost's memory grew by %d KiB while a client did not read", grown)
 	}
@@ -62,13 +63,13 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	}
 	// And a client that sends without reading: the answers of its queries wait, and so does it.
 	flood := mustLogin(t, l.transaction())
-	must(t, flood.nc.SetWriteDeadline(time.Now().Add(2*time.Second)))
-	p, err := encode(query("SELECT repeat(repeat('x', 100), 1000)"))
+	must(t, flood.Socket.SetWriteDeadline(time.Now().Add(2*time.Second)))
+	p, err := soakraw.Encode(query("SELECT repeat(repeat('x', 100), 1000)"))
 	must(t, err)
 	sent := 0
 	for err == nil {
 		var n int
-		n, err = flood.nc.Write(p)
+		n, err = flood.Socket.Write(p)
 		sent += n
 	}
 	if gone(err) {
@@ -80,16 +81,15 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	if grown := l.pooler.residentKiB(t) - before; grown > 100<<10 {
 		t.Errorf("Fencepost's memory grew by %d KiB while a client sent and did not read", grown)
 	}
-	mustServe(t, l, 100)
-	flood.rst()
+	mostly(t, "queries of another client", time.Second, mustServe(t, l, 100))
+	flood.Reset()
 	slow.close()
 	l.atRest()
 	l.whole(l.transaction(), 4)
 }
 
-// mustServe runs n small queries of a new client: all must be answered, half of them within a second. Who waits for another client,
-// a server or a timer waits longer. Single ones may be late on a busy machine, the first above all, which opens a connection.
-func mustServe(t testing.TB, l *lab, n int) {
+// mustServe runs n small queries of a new client, and returns how long each took.
+func mustServe(t testing.TB, l *lab, n int) []time.Duration {
 	t.Helper()
 	c := l.patientLogin()
 	defer c.close()
@@ -99,9 +99,7 @@ func mustServe(t testing.TB, l *lab, n int) {
 		c.asks(t, "SELECT 'quick'", "quick")
 		took[i] = time.Since(began)
 	}
-	if n > 1 {
-		mostly(t, "queries of another client", time.Second, took)
-	}
+	return took
 }
 
 // count reads up to ReadyForQuery and counts the messages of a type.
@@ -111,11 +109,11 @@ func (c *raw) count(typ byte) (n int, err error) {
 		if err != nil {
 			return n, err
 		}
-		switch m.typ {
+		switch m.Type {
 		case typ:
 			n++
 		case wire.MsgErrorResponse:
-			return n, errors.New(c.note(m))
+			return n, errors.New(note(m))
 		case wire.MsgReadyForQuery:
 			return n, nil
 		}
@@ -144,7 +142,7 @@ func TestBuffersShrink(t *testing.T) {
 		defer func() { <-slots }()
 		return open[i].hold(conversation{{script(run("SELECT length($1)", value), sync_), fmt.Sprintf("1 2 D[%d] C[SELECT 1] Z[I]", size)}})
 	})
-	err := poll(time.Minute, func() (bool, error) { return l.pooler.residentKiB(t)-base < 40<<10, nil })
+	err := poll.Within(t.Context(), time.Minute, 50*time.Millisecond, func() (bool, error) { return l.pooler.residentKiB(t)-base < 40<<10, nil })
 	if err != nil {
 		t.Errorf("%d KiB before, %d KiB after: %v", base, l.pooler.residentKiB(t), err)
 	}
@@ -163,8 +161,8 @@ func TestNotices(t *testing.T) {
 		must(t, c.send(query(fmt.Sprintf("DO $$ BEGIN FOR i IN 1..%d LOOP RAISE NOTICE '%%', i; END LOOP; END $$", n))))
 		for i := 1; i <= n; i++ {
 			m, err := c.next()
-			if err != nil || m.typ != wire.MsgNoticeResponse || field(m.body, wire.FieldMessage) != fmt.Sprint(i) {
-				t.Fatalf("notice %d is %s, %v", i, c.note(m), err)
+			if err != nil || m.Type != wire.MsgNoticeResponse || field(m.Body, wire.FieldMessage) != fmt.Sprint(i) {
+				t.Fatalf("notice %d is %s, %v", i, note(m), err)
 			}
 		}
 		should(t, c.expect("C[DO] Z[I]"))

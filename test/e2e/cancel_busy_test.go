@@ -27,7 +27,6 @@ func TestCancelReleasesAll(t *testing.T) {
 		all = append(all, c)
 	}
 	w.waiting(waiting)
-	began := time.Now()
 	w.each(len(all), func(i int) error {
 		sent := make(chan error, 1)
 		go func() { sent <- all[i].cancel(w.pooler.addr) }()
@@ -38,7 +37,6 @@ func TestCancelReleasesAll(t *testing.T) {
 		}
 		return <-sent
 	})
-	lasted(t, "all were released", began, 0)
 	t.Logf("cancels: %s", w.outcomes())
 	for _, c := range all {
 		c.close()
@@ -50,10 +48,9 @@ func TestCancelReleasesAll(t *testing.T) {
 
 // The server's cancel port hangs: the backend that the cancel was for is out until cancel_ack_timeout, and then replaced.
 // Nobody else notices.
-func TestHangingCancelPort(t *testing.T) {
-	// Not parallel: its load would hold up the relays of the fleet tests.
-	const size, ack = 5, 5 * time.Second // the default of cancel_ack_timeout
-	w := newWired(t, "18", fmt.Sprintf("default_pool_size = %d", size))
+func TestTimedHangingCancelPort(t *testing.T) {
+	const size, ack = 5, 3 * time.Second
+	w := newWired(t, "18", fmt.Sprintf("default_pool_size = %d", size), fmt.Sprintf("cancel_ack_timeout = %q", ack))
 	w.pooler.Tolerate("cancel request failed")
 	w.whole(w.transaction(), size)
 	before := w.pids()

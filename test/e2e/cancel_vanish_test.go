@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/relay"
 	"fencepost/soak/rig/try"
 )
@@ -27,7 +29,7 @@ func TestCancelOnDisconnect(t *testing.T) {
 					before := w.pids()
 					d.go_(c)
 					w.atRest()
-					c.nc.Close()
+					c.Socket.Close()
 					if mode == "transaction" {
 						should(t, next.hold(conversation{{script(query("SELECT 1")), "T D[1] C[SELECT 1] Z[I]"}}))
 					}
@@ -42,9 +44,14 @@ func TestCancelOnDisconnect(t *testing.T) {
 		w := newWired(t, "18", "default_pool_size = 1", "cancel_on_disconnect = false")
 		w.sql("CREATE TABLE done (n int)", "GRANT ALL ON done TO PUBLIC")
 		c := mustLogin(t, w.transaction())
-		must(t, c.send(query("SELECT pg_sleep(0.5); INSERT INTO done VALUES (1)")))
-		w.eventually(1, "state = 'active'")
-		c.rst()
+		release := w.hold()
+		must(t, c.send(query("SELECT pg_advisory_xact_lock_shared(1); INSERT INTO done VALUES (1)")))
+		w.eventually(1, "wait_event = 'advisory'")
+		c.Reset()
+		await(t, "Fencepost has seen the client go", func() bool {
+			return !slices.ContainsFunc(w.rows("SHOW CLIENTS"), func(r product.Row) bool { return r["database"] == "transaction" })
+		})
+		release()
 		w.atRest()
 		check(t, "rows", w.value("SELECT count(*)::text FROM done"), nil, "1")
 		w.counted("")
@@ -58,7 +65,7 @@ func TestDrainWaitsForCancels(t *testing.T) {
 	w.treat(relay.Treatment{Wait: time.Second})
 	c := mustLogin(t, w.transaction())
 	must(t, c.begun("runs on", time.Minute))
-	c.rst()
+	c.Reset()
 	await(t, "the cancel leaves", func() bool { return w.wire.Seen.Load() > 0 })
 	must(t, w.pooler.Signal(syscall.SIGTERM))
 	await(t, "Fencepost ends", func() bool { return !w.pooler.Running() })
@@ -114,7 +121,7 @@ func TestCancelMeetsGoodbye(t *testing.T) {
 							return fmt.Errorf("round %d: %w", round, err)
 						}
 					}
-					c.nc.Close()
+					c.Socket.Close()
 				}
 				return nil
 			})

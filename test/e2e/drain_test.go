@@ -1,12 +1,13 @@
 package e2e
 
 import (
-	"bufio"
 	"net"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"fencepost/soak/rig/poll"
 )
 
 // A drain waits for a statement; whoever sent it can cancel it, and admins on the Unix socket get in, until the end. Nobody
@@ -21,7 +22,7 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 		nc, err := net.Dial("unix", dir+"/.s.PGSQL."+port)
 		must(t, err)
 		t.Cleanup(func() { nc.Close() })
-		c := &raw{nc: nc, r: bufio.NewReader(nc), params: map[string]string{}}
+		c := newRaw(nc)
 		got, err := c.startup(version30, "user", user, "database", database)
 		if err != nil && !gone(err) {
 			t.Fatal(err)
@@ -31,7 +32,7 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 	running := loginKey(t, p.addr, version30)
 	must(t, running.begun("held", time.Hour))
 	must(t, p.Signal(syscall.SIGTERM))
-	if err := poll(patience, func() (bool, error) {
+	if err := poll.Eventually(func() (bool, error) {
 		c, err := login(p.addr, "transaction")
 		if err == nil {
 			c.close()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 )
 
 // superseded are the predicaments of clients in session mode whose server loses its role while it lives or stands still,
@@ -50,7 +51,7 @@ func TestFailoverSessionMode(t *testing.T) {
 			}
 			// Commits wait for a standby that does not exist: so one can be caught in the middle.
 			must(t, old.Configure(map[string]string{"synchronous_standby_names": "nobody"}))
-			must(t, poll(patience, func() (bool, error) { return g.value("SHOW synchronous_standby_names") == "nobody", nil }))
+			must(t, poll.Eventually(func() (bool, error) { return g.value("SHOW synchronous_standby_names") == "nobody", nil }))
 
 			var clients []*raw
 			active := 0
@@ -92,8 +93,8 @@ func (g *group) ends(what string, c *raw, asks, code, text string) {
 	g.t.Helper()
 	if asks != "" {
 		// What it hears unasked would be too early: many drivers do not read between their statements.
-		if m, err := c.nextWithin(300 * time.Millisecond); err == nil || gone(err) {
-			g.t.Errorf("%s: heard %q, %v before it asked", what, m.typ, err)
+		if m, err := c.Next(time.Now().Add(300 * time.Millisecond)); err == nil || gone(err) {
+			g.t.Errorf("%s: heard %q, %v before it asked", what, m.Type, err)
 			return
 		}
 		if err := c.send(query(asks)); err != nil {
@@ -107,12 +108,12 @@ func (g *group) ends(what string, c *raw, asks, code, text string) {
 		case err != nil:
 			g.t.Errorf("%s: %v without an error before", what, err)
 			return
-		case m.typ != wire.MsgErrorResponse:
+		case m.Type != wire.MsgErrorResponse:
 			continue
 		}
-		said := strings.Join([]string{field(m.body, wire.FieldMessage), field(m.body, wire.FieldDetail), field(m.body, wire.FieldHint)}, "\n")
-		if field(m.body, wire.FieldLocalizedSeverity) != "FATAL" || field(m.body, wire.FieldCode) != code || !strings.Contains(said, text) {
-			g.t.Errorf("%s: %s %s, want FATAL %s with %q:\n%s", what, field(m.body, wire.FieldLocalizedSeverity), field(m.body, wire.FieldCode), code, text, said)
+		said := strings.Join([]string{field(m.Body, wire.FieldMessage), field(m.Body, wire.FieldDetail), field(m.Body, wire.FieldHint)}, "\n")
+		if field(m.Body, wire.FieldLocalizedSeverity) != "FATAL" || field(m.Body, wire.FieldCode) != code || !strings.Contains(said, text) {
+			g.t.Errorf("%s: %s %s, want FATAL %s with %q:\n%s", what, field(m.Body, wire.FieldLocalizedSeverity), field(m.Body, wire.FieldCode), code, text, said)
 		}
 		if _, err := c.next(); !gone(err) {
 			g.t.Errorf("%s: the session goes on after a FATAL: %v", what, err)
@@ -151,7 +152,7 @@ func TestIdleSessionsAreEnded(t *testing.T) {
 	for range 20 {
 		g.value("SELECT count(pg_terminate_backend(pid))::text FROM pg_stat_activity WHERE state = 'idle' AND backend_type = 'client backend' AND pid <> pg_backend_pid()")
 		// A statement may meet a connection that is being ended just then, and hears of it.
-		must(t, poll(patience, func() (bool, error) { _, err := served(g.transaction(), true); return err == nil, nil }))
+		must(t, poll.Eventually(func() (bool, error) { _, err := served(g.transaction(), true); return err == nil, nil }))
 	}
 	c.says(t, "C[COMMIT] Z[I]", query("COMMIT"))
 	g.elects(g.node, "healthy")

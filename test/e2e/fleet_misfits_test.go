@@ -13,6 +13,8 @@ import (
 
 	"fencepost/cluster"
 	"fencepost/soak/fleet"
+	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 )
 
@@ -20,7 +22,7 @@ import (
 func shows(t *testing.T, m *fleet.Member, parts ...string) {
 	t.Helper()
 	said := ""
-	err := poll(patience, func() (ok bool, err error) {
+	err := poll.Eventually(func() (ok bool, err error) {
 		said, err = m.Problems(t.Context())
 		for _, p := range parts {
 			if !strings.Contains(said, p) {
@@ -67,19 +69,19 @@ func TestFleetMisfits(t *testing.T) {
 	})
 	for _, what := range []string{"members are named m1", "cancels for it are dropped"} {
 		n := 0
-		if err := poll(patience, func() (bool, error) { n = len(first.Lines(time.Time{}, what)); return n > 0, nil }); err != nil || n != 1 {
+		if err := poll.Eventually(func() (bool, error) { n = len(first.Lines(time.Time{}, what)); return n > 0, nil }); err != nil || n != 1 {
 			t.Errorf("the log has %d lines about %q, want one", n, what)
 		}
 	}
 	w := l.Write("transaction", 2, first.Addr)
 	defer w.End()
-	should(t, w.Await(t.Context(), 2, l.Servers[0], time.Now()))
+	should(t, w.Await(t.Context(), l.Servers[0].Port, time.Now()))
 }
 
-// Cancels by [peers], without a fleet; one for a peer that is down is dropped within its time.
+// Cancels by [peers], without a fleet; one for a peer that is down is dropped without waiting for cancel_ack_timeout.
 func TestPeers(t *testing.T) {
 	t.Parallel()
-	l := startFleet(t, fleet.Config{Alone: true, Peers: true, Lines: []string{`cancel_ack_timeout = "500ms"`}})
+	l := startFleet(t, fleet.Config{Alone: true, Peers: true, Lines: []string{`cancel_ack_timeout = "1h"`}})
 	r, err := l.RandomCancels(t.Context(), fleet.Cancels{Count: 40, Seed: 2})
 	must(t, err)
 	t.Log(r)
@@ -91,11 +93,10 @@ func TestPeers(t *testing.T) {
 	must(t, down.Kill())
 	began := time.Now()
 	should(t, l.Members[0].Cancel(t.Context(), fleet.CancelKey{PID: c.PID, Secret: c.Secret}), "a cancel for a peer that is down")
-	lasted(t, "it was closed", began, 0)
 	said := func() (bool, error) {
 		return len(l.Members[0].Lines(began.Add(-time.Second), "cancel request could not be passed on", "connection refused")) == 1, nil
 	}
-	should(t, poll(patience, said), "the log does not say so")
+	should(t, poll.Eventually(said), "the log does not say so")
 }
 
 // A fleet of one grants writes at once, and a transaction costs what it costs without [fleet]: no allocation. Not parallel:
@@ -104,8 +105,8 @@ func TestFleetOfOne(t *testing.T) {
 	n, db := newDatabase(t, "15")
 	for _, c := range []struct{ name, section string }{
 		{"without [fleet]", ""},
-		// It has no reason to wait for fleet_join_wait.
-		{"in a fleet of one", "[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + freeUDP(t) + "\"\nfleet_join_wait = \"1m\"\n"},
+		// It has no reason to wait for fleet_join_wait, which is longer than the patience of its first client.
+		{"in a fleet of one", "[fleet]\nname = \"one\"\nmember = \"m1\"\npeer_id = 1\nbind = \"" + freeAddr(t) + "\"\nfleet_join_wait = \"1m\"\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := allocations(t, settings{shard: hosts(n), dbname: db, sections: c.section})
@@ -123,13 +124,11 @@ func allocations(t *testing.T, s settings) float64 {
 	const count = 4000
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // Fencepost sets its own
 	_, addr := startInside(t, s)
-	began := time.Now()
 	c := mustLogin(t, place{"transaction", addr, "transaction"})
 	defer c.close()
-	lasted(t, "the first client was served", began, 0)
-	ask, err := encode(&pgproto3.Query{String: "SELECT 1"})
+	ask, err := soakraw.Encode(&pgproto3.Query{String: "SELECT 1"})
 	must(t, err)
-	must(t, c.nc.SetDeadline(time.Now().Add(time.Minute)))
+	must(t, c.Socket.SetDeadline(time.Now().Add(time.Minute)))
 	buf := make([]byte, 4096)
 	for range count / 4 {
 		answered(t, c, ask, buf)
@@ -152,11 +151,11 @@ func allocations(t *testing.T, s settings) float64 {
 
 // answered sends a query and reads its answer into buf, without an allocation.
 func answered(t *testing.T, c *raw, ask, buf []byte) {
-	if _, err := c.nc.Write(ask); err != nil {
+	if _, err := c.Socket.Write(ask); err != nil {
 		t.Fatal(err)
 	}
 	for got := 0; ; {
-		n, err := c.nc.Read(buf[got:])
+		n, err := c.Socket.Read(buf[got:])
 		must(t, err)
 		if got += n; got > 6 && buf[got-6] == 'Z' && buf[got-1] == 'I' {
 			return

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/soak/fleet"
 	"fencepost/soak/rig/product"
+	"fencepost/soak/writer"
 )
 
 // startFleet starts a fleet that is ended, and whose logs are looked at, when the test ends.
@@ -17,6 +18,8 @@ func startFleet(t *testing.T, c fleet.Config) *fleet.Lab {
 	path, err := program()
 	must(t, err)
 	c.Program = path
+	// At the soak's pace the writers of one test would fill both cores of a small machine.
+	c.Pace = 10 * time.Millisecond
 	l, err := fleet.Start(t.Context(), c)
 	must(t, err)
 	t.Cleanup(func() {
@@ -39,14 +42,14 @@ func sharded(more product.Section) func(int, product.Settings) {
 func writeAll(t *testing.T, l *fleet.Lab, n int, to *fleet.Server) fleet.Everywhere {
 	t.Helper()
 	began := time.Now()
-	all := l.WriteAll(n, false)
+	all := l.WriteAll(n)
 	t.Cleanup(all.End)
-	must(t, all.Await(t.Context(), n, to, began))
+	must(t, all.Await(t.Context(), to.Port, began))
 	return all
 }
 
 // late counts the writes that a server acknowledged although they began after a moment, and says how long after it the last did.
-func late(w *fleet.Writers, by *fleet.Server, since time.Time) (n int, last time.Duration) {
+func late(w *writer.Group, by *fleet.Server, since time.Time) (n int, last time.Duration) {
 	for _, a := range w.Acks() {
 		if a.Port == by.Port && a.Began.After(since) {
 			n++
@@ -70,8 +73,7 @@ func missed(t *testing.T, lost *fleet.Member, members ...*fleet.Member) {
 
 // The old primary is cut off, or frozen, so that one member alone reaches it, while the others have seen its successor: the
 // fleet's word stops the writes there. Without a fleet they go on: the run sees it.
-func TestFleetSplitBrain(t *testing.T) {
-	t.Parallel()
+func TestTimedFleetSplitBrain(t *testing.T) {
 	for name, c := range map[string]struct {
 		split fleet.Split
 		alone bool
@@ -89,9 +91,8 @@ func TestFleetSplitBrain(t *testing.T) {
 				t.Error("the control was not caught: no write was acknowledged by the old primary")
 			case c.alone:
 				return
-			case r.Last > 2*time.Second: // of three; aimed at are 500 ms
-				t.Errorf("%d writes were acknowledged by the old primary, the last after %s", r.Late, r.Last)
 			}
+			atMost(t, "the old primary's last write", r.Last, 2*time.Second) // of three; aimed at are 500 ms
 			t.Logf("the member says: %s\nand shows: %s", r.Says, r.Shows)
 			for _, part := range []string{"57P03", "member m", "on timeline 2", "Another member sees", "FORGET main"} {
 				if !strings.Contains(r.Says, part) {

@@ -4,19 +4,18 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
 	"golang.org/x/sync/errgroup"
 
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
@@ -154,7 +153,7 @@ func (l *lab) eventually(want int, where string) {
 	if w, shared := watchers.Load(l.node); shared {
 		ask = w.(*watcher).look
 	}
-	if err := poll(patience, func() (bool, error) { n = l.countBackends(ask, where); return n == want, nil }); err != nil {
+	if err := poll.Eventually(func() (bool, error) { n = l.countBackends(ask, where); return n == want, nil }); err != nil {
 		l.t.Errorf("%d backends with %s, want %d, %v; pg_stat_activity:\n%s", n, where, want, err, l.activity())
 	}
 }
@@ -184,7 +183,7 @@ func (l *lab) whole(at place, n int) {
 		mu.Lock()
 		pids[pid] = true
 		mu.Unlock()
-		if err := poll(patience, func() (bool, error) { mu.Lock(); defer mu.Unlock(); return len(pids) == n, nil }); err != nil {
+		if err := poll.Eventually(func() (bool, error) { mu.Lock(); defer mu.Unlock(); return len(pids) == n, nil }); err != nil {
 			return fmt.Errorf("the pool gives fewer than %d connections: %w", n, err)
 		}
 		_, err = c.query("COMMIT")
@@ -263,32 +262,10 @@ func check(t testing.TB, what, got string, err error, want string) {
 	}
 }
 
-// soon is what still counts as at once on a machine that does much else. What is wrong waits for a timeout, which is longer here.
-const soon = 10 * time.Second
-
-// lasted checks that something that began then took this long at least, and no longer than soon after that.
-func lasted(t testing.TB, what string, began time.Time, least time.Duration) {
-	t.Helper()
-	if took := time.Since(began); took < least || took > least+soon {
-		t.Errorf("%s after %s, want from %s to %s", what, took, least, least+soon)
-	}
-}
-
-// mostly checks that half of what took these times took no longer than limit. Single ones may, on a busy machine.
-func mostly(t testing.TB, what string, limit time.Duration, took []time.Duration) {
-	t.Helper()
-	slices.Sort(took)
-	if half := took[(len(took)-1)/2]; half > limit {
-		t.Errorf("%s: half of %d took %s and more", what, len(took), half)
-	}
-}
-
 // await waits until it is so.
 func await(t testing.TB, what string, so func() bool) {
 	t.Helper()
-	if err := poll(patience, func() (bool, error) { return so(), nil }); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
+	poll.Await(t, what, so)
 }
 
 // says checks the answers to messages that are sent in one write, asks the first column of a query's first row.
@@ -316,15 +293,15 @@ func mustLogin(t testing.TB, at place, params ...string) *raw {
 	t.Helper()
 	c, err := at.login(params...)
 	must(t, err)
-	t.Cleanup(func() { c.nc.Close() })
+	t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
 
 // patientLogin tries until it is let in, for a test whose short timeouts are about what comes later.
 func (l *lab) patientLogin() (c *raw) {
 	l.t.Helper()
-	must(l.t, poll(patience, func() (ok bool, err error) { c, err = l.transaction().login(); return err == nil, nil }))
-	l.t.Cleanup(func() { c.nc.Close() })
+	must(l.t, poll.Eventually(func() (ok bool, err error) { c, err = l.transaction().login(); return err == nil, nil }))
+	l.t.Cleanup(func() { c.Socket.Close() })
 	return c
 }
 
@@ -345,6 +322,19 @@ func (l *lab) command(sql string) {
 	l.rows(sql)
 }
 
+// set changes settings of [fencepost] and reloads. A test sets a short timeout this way once its clients are in place, so that the
+// timeout cannot hit the preparations on a busy machine.
+func (l *lab) set(lines ...string) {
+	l.t.Helper()
+	l.pooler.rewrite(l.t, func(text string) string {
+		all := product.Settings{}
+		must(l.t, all.Add(text))
+		must(l.t, all.Add("[fencepost]\n"+strings.Join(lines, "\n")))
+		return all.Text()
+	})
+	l.command("RELOAD")
+}
+
 // rows runs a command of the console and returns its rows.
 func (l *lab) rows(sql string) []product.Row {
 	l.t.Helper()
@@ -358,7 +348,7 @@ func (l *lab) rows(sql string) []product.Row {
 // waiting waits until n clients are in queues for a backend.
 func (l *lab) waiting(n int) {
 	l.t.Helper()
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		got := 0
 		for _, row := range l.rows("SHOW POOLS") {
 			waiting, err := strconv.Atoi(row["cl_waiting"])

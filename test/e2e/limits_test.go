@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/wire"
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -17,9 +18,10 @@ import (
 // behind a Query, at the Sync in an extended batch. Its session goes on.
 func TestQueryWaitTimeout(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", `query_wait_timeout = "500ms"`)
-	holder := l.patientLogin()
+	l := newLab(t, "18", "default_pool_size = 1")
+	holder := mustLogin(t, l.transaction())
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
+	l.set(`query_wait_timeout = "500ms"`)
 	whole := script(parse("", "SELECT 1"), describeStatement(""), bind("", ""), execute("", 0), sync_)
 	for _, c := range []struct {
 		name string
@@ -40,7 +42,7 @@ func TestQueryWaitTimeout(t *testing.T) {
 			began := time.Now()
 			cl := mustLogin(t, l.transaction())
 			should(t, cl.hold(c.talk))
-			lasted(t, "it", began, 400*time.Millisecond)
+			notBefore(t, "it", began, 400*time.Millisecond)
 			cl.hold(conversation{{script(sync_), "E[53300] Z[I]"}}) //nolint:errcheck // only that the session lives
 			cl.close()
 		})
@@ -50,14 +52,15 @@ func TestQueryWaitTimeout(t *testing.T) {
 // The error says what was waited for and what to do.
 func TestErrorsSayWhatToDo(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", `query_wait_timeout = "100ms"`)
-	holder := l.patientLogin()
+	l := newLab(t, "18", "default_pool_size = 1")
+	holder := mustLogin(t, l.transaction())
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
+	l.set(`query_wait_timeout = "100ms"`)
 	c := mustLogin(t, l.transaction())
 	must(t, c.send(query("SELECT 1")))
 	m, err := c.next()
-	if err != nil || field(m.body, wire.FieldLocalizedSeverity) != "ERROR" || field(m.body, wire.FieldSeverity) != "ERROR" || !strings.HasPrefix(field(m.body, wire.FieldMessage), "query_wait_timeout") || field(m.body, wire.FieldHint) == "" {
-		t.Errorf("%q, %v", m.body, err)
+	if err != nil || field(m.Body, wire.FieldLocalizedSeverity) != "ERROR" || field(m.Body, wire.FieldSeverity) != "ERROR" || !strings.HasPrefix(field(m.Body, wire.FieldMessage), "query_wait_timeout") || field(m.Body, wire.FieldHint) == "" {
+		t.Errorf("%q, %v", m.Body, err)
 	}
 }
 
@@ -89,8 +92,7 @@ func TestMaxDBConnections(t *testing.T) {
 }
 
 // A client that waits for another pool of its database is told so in time, at its login or at its query.
-func TestMaxDBConnectionsReached(t *testing.T) {
-	t.Parallel()
+func TestTimedMaxDBConnectionsReached(t *testing.T) {
 	l := newLab(t, "18", "max_db_connections = 1", `query_wait_timeout = "500ms"`, `client_login_timeout = "1s"`)
 	holder := l.patientLogin()
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
@@ -111,7 +113,7 @@ func TestBackendsAge(t *testing.T) {
 	idle.whole(idle.transaction(), 3)
 	c := mustLogin(t, l.transaction())
 	pids := map[string]bool{}
-	err := poll(patience, func() (bool, error) {
+	err := poll.Eventually(func() (bool, error) {
 		pid, err := c.query("SELECT pg_backend_pid()")
 		pids[pid] = true
 		return len(pids) >= 4, err
@@ -143,12 +145,14 @@ func TestStatementMode(t *testing.T) {
 // PAUSE makes clients wait, RESUME lets them go on; whoever waits too long is told why.
 func TestPauseAndResume(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 2", `query_wait_timeout = "3s"`)
+	l := newLab(t, "18", "default_pool_size = 2")
 	mustServe(t, l, 5)
 	l.command("PAUSE transaction")
 	l.eventually(0, "true")
 	waits := mustLogin(t, l.transaction())
+	l.set(`query_wait_timeout = "200ms"`)
 	should(t, waits.hold(conversation{{script(query("SELECT 1")), "E[57P03] Z[I]"}}))
+	l.set(`query_wait_timeout = "1h"`)
 	must(t, waits.send(query("SELECT 2")))
 	l.waiting(1)
 	l.command("RESUME transaction")
@@ -187,8 +191,8 @@ func TestDrain(t *testing.T) {
 func TestDescriptorsExhausted(t *testing.T) {
 	t.Parallel()
 	n, db := newDatabase(t, "18")
-	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, files: 60, lines: []string{"default_pool_size = 2", `log_level = "info"`}})}
-	if err := poll(patience, func() (bool, error) {
+	l := &lab{t: t, node: n, db: db, pooler: startPooler(t, settings{host: n.Addr(), dbname: db, files: 60, lines: []string{"default_pool_size = 2", `log_level = "info"`, `client_login_timeout = "1h"`}})}
+	if err := poll.Eventually(func() (bool, error) {
 		return len(l.pooler.Lines(time.Time{}, `"warn"`, "limit of open files", `"limit":60`, `"needed":`, `"max_client_conn":1000`)) == 1, nil
 	}); err != nil {
 		t.Errorf("no warning at the start: %v", err)
@@ -210,7 +214,6 @@ func TestDescriptorsExhausted(t *testing.T) {
 	if len(others) < 5 {
 		t.Errorf("%d clients were served", len(others))
 	}
-	began := time.Now()
 	for range 60 {
 		others = append(others, mustDial(t, l.pooler.addr))
 	}
@@ -218,7 +221,6 @@ func TestDescriptorsExhausted(t *testing.T) {
 	check(t, "one that says nothing", got, err, refused)
 	got, err = greet(l.pooler.addr, packet)
 	check(t, "one that logs in beside", got, err, refused)
-	lasted(t, "the refusals", began, 0)
 	before := l.pooler.busy(t)
 	for range 10 {
 		<-time.After(100 * time.Millisecond)
@@ -234,7 +236,7 @@ func TestDescriptorsExhausted(t *testing.T) {
 	}
 	silent := others
 	for _, c := range silent {
-		c.nc.Close()
+		c.Socket.Close()
 	}
 	mustServe(t, l, 2)
 }
@@ -260,7 +262,7 @@ func TestClientLimits(t *testing.T) {
 	mustLogin(t, l.transaction(), "user", appUser)
 	refused(l.transaction(), "ops")
 	second.close()
-	must(t, poll(patience, func() (bool, error) {
+	must(t, poll.Eventually(func() (bool, error) {
 		c, err := l.session().login()
 		if err == nil {
 			c.close()

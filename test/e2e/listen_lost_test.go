@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/wire"
+	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/poll"
 )
 
 // A client that does not read what it is notified of is ended, and told why; one beside it misses nothing.
@@ -19,7 +21,7 @@ func TestListenSlow(t *testing.T) {
 	l := newLab(t, "18", "default_pool_size = 2")
 	slow, quick := l.listener("a"), l.listener("a")
 	clients := func() string { return l.rows("SHOW CHANNELS")[0]["clients"] }
-	must(t, poll(patience, func() (bool, error) { return len(l.rows("SHOW CHANNELS")) == 1 && clients() == "2", nil }))
+	must(t, poll.Eventually(func() (bool, error) { return len(l.rows("SHOW CHANNELS")) == 1 && clients() == "2", nil }))
 	const batch, most = 100, 10000 // a batch is far below the limit, so the quick one may take its time
 	sent := 0
 	round := func() {
@@ -56,8 +58,8 @@ func (c *raw) counts(first, last int) error {
 		if err != nil {
 			return err
 		}
-		if m.typ != wire.MsgNotificationResponse || !strings.HasPrefix(string(m.body[4:]), fmt.Sprintf("a\x00%dx", i)) {
-			return fmt.Errorf("%.40s instead of notification %d", c.note(m), i)
+		if m.Type != wire.MsgNotificationResponse || !strings.HasPrefix(string(m.Body[4:]), fmt.Sprintf("a\x00%dx", i)) {
+			return fmt.Errorf("%.40s instead of notification %d", note(m), i)
 		}
 	}
 	return nil
@@ -119,7 +121,7 @@ func TestListenBeforeHalfAMessage(t *testing.T) {
 	c := l.listener("a")
 	_, err := c.query("SELECT 1") // waits for the first channel to be handed over
 	must(t, err)
-	p, err := encode(query("LISTEN b"), &pgproto3.CopyData{Data: []byte("ignored outside of a COPY")})
+	p, err := soakraw.Encode(query("LISTEN b"), &pgproto3.CopyData{Data: []byte("ignored outside of a COPY")})
 	must(t, err)
 	must(t, c.write(p[:len(p)-1]))
 	must(t, c.expect("C[LISTEN] Z[I]"))

@@ -89,7 +89,7 @@ func (l *lab) cancelsWhatCannotCommit() {
 
 	l.eventually(len(clients), "wait_event = 'PgSleep'")
 	for _, c := range clients {
-		c.rst()
+		c.Reset()
 	}
 	l.eventually(0, "wait_event = 'PgSleep'")
 }
@@ -114,11 +114,13 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 	for name, line := range map[string]string{"query_timeout": `query_timeout = "2s"`, "transaction_timeout": `transaction_timeout = "2s"`, "KILL": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := newCutOffLab(t, line)
+			l := newCutOffLab(t, `query_timeout = "1h"`, `transaction_timeout = "1h"`)
 			clients := l.committers()
 			l.eventually(len(clients), "wait_event = 'SyncRep'")
 			if line == "" {
 				l.command("KILL")
+			} else {
+				l.set(line)
 			}
 			for i, c := range clients {
 				// A long answer may end inside a row, where no error can follow.
@@ -157,9 +159,9 @@ func TestCancelFreesACommit(t *testing.T) {
 	}
 	l.eventually(len(writes), "wait_event = 'advisory'")
 	for _, c := range writers {
-		c.rst()
+		c.Reset()
 	}
-	holder.rst()
+	holder.Reset()
 	l.eventually(len(writes), "wait_event = 'SyncRep'")
 	l.goOnWaiting(len(writes))
 }
@@ -173,7 +175,7 @@ func TestUncancelledWritesLeaveThePool(t *testing.T) {
 		c := mustLogin(t, l.transaction())
 		must(t, c.send(query("INSERT INTO said VALUES (1)")))
 		l.eventually(i+1, "wait_event = 'SyncRep'")
-		c.rst()
+		c.Reset()
 	}
 	l.whole(l.transaction(), 2)
 	await(t, "SHOW SERVERS lists the writes", func() bool { return l.serversInState("used") == writers })
@@ -197,7 +199,7 @@ func TestUncancelledWritesHaveLimits(t *testing.T) {
 		c := mustLogin(t, g.transaction())
 		must(t, c.send(query("INSERT INTO written SELECT 'left', pg_backend_pid() FROM pg_advisory_xact_lock_shared(1)")))
 		g.eventually(i+1, "wait_event = 'advisory'")
-		c.rst()
+		c.Reset()
 	}
 	// The next client is served only when query_timeout has ended one of the writes.
 	const others = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
@@ -212,8 +214,7 @@ func TestUncancelledWritesHaveLimits(t *testing.T) {
 
 // query_timeout cancels a migration that waits for a lock, and that frees the writes behind it. Their own cancels must not hit their
 // commits, which wait for a standby that is connected and confirms nothing.
-func TestQueryTimeoutInALockQueue(t *testing.T) {
-	t.Parallel()
+func TestTimedQueryTimeoutInALockQueue(t *testing.T) {
 	const writers = 15
 	g := newGroup(t, front{standbys: 1, lines: []string{"default_pool_size = 20", `query_timeout = "2s"`}})
 	g.awaitStandby("*")
@@ -365,7 +366,7 @@ func TestNoCancelOnDisconnect(t *testing.T) {
 	}
 	w.eventually(len(clients), "wait_event = 'advisory'")
 	for _, c := range clients {
-		c.rst()
+		c.Reset()
 	}
 	release()
 	w.atRest()
@@ -382,7 +383,7 @@ func TestCancelWithoutRoomToAsk(t *testing.T) {
 	l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT 1")
 	c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
 	must(t, c.begun("vanishes", time.Minute))
-	c.rst()
+	c.Reset()
 	l.atRest()
 	l.poolsAtRest()
 }
@@ -416,10 +417,10 @@ func TestCommitWithoutRoomToAsk(t *testing.T) {
 // The time of a request begins with what runs, not with a Parse whose answer the server has kept.
 func TestQueryTimeoutBehindAnEarlyParse(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "", `query_timeout = "4s"`)
+	l := newLab(t, "", `query_timeout = "10s"`)
 	c := mustLogin(t, l.transaction())
 	must(t, c.send(parse("", "SELECT 1 FROM pg_sleep(2.5)")))
-	l.sql("SELECT pg_sleep(3)")
+	l.sql("SELECT pg_sleep(9)") // together with the statement, this is longer than query_timeout
 	c.says(t, "1 2 D[1] C[SELECT 1] Z[I]", once("")...)
 }
 
@@ -433,7 +434,7 @@ func TestLeftoverOnADeposedPrimary(t *testing.T) {
 			g.awaitStandby("*")
 			c := mustLogin(t, g.transaction())
 			must(t, c.begun("left", 10*time.Minute))
-			c.rst()
+			c.Reset()
 			if cancels {
 				g.logs("request runs on outside the pool")
 			}

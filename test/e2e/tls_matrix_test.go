@@ -3,7 +3,6 @@ package e2e
 import (
 	"crypto/tls"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/testcert"
 )
 
@@ -48,20 +48,18 @@ func TestLoginsAreThoseOfPostgreSQL(t *testing.T) {
 // stripped is the error for a client that says over TLS that it was offered no channel binding.
 func stripped(t *testing.T, at place) string {
 	t.Helper()
-	nc, err := net.Dial("tcp", at.addr)
-	must(t, err)
-	defer nc.Close()
-	_, _ = nc.Write(askTLS) // what fails here fails in the handshake
-	_, _ = nc.Read(make([]byte, 1))
-	c := tls.Client(nc, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's
-	f := pgproto3.NewFrontend(c, c)
+	c := mustDial(t, at.addr)
+	must(t, c.write(askTLS))
+	c.answersTLS(t, 'S')
+	c.Socket = tls.Client(c.Socket, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // a test's
+	c.In.Reset(c.Socket)
 	var last pgproto3.BackendMessage
 	for _, m := range script(&pgproto3.StartupMessage{ProtocolVersion: version30, Parameters: map[string]string{"user": "scram-sha-256", "database": at.database}},
 		&pgproto3.SASLInitialResponse{AuthMechanism: "SCRAM-SHA-256", Data: []byte("y,,n=,r=abc")}) {
-		f.Send(m)
-		must(t, f.Flush())
-		last, err = f.Receive()
+		must(t, c.send(m))
+		answer, err := c.Receive(deadline())
 		must(t, err)
+		last = answer
 	}
 	if e, ok := last.(*pgproto3.ErrorResponse); ok {
 		return e.Code + " " + e.Message
@@ -123,7 +121,7 @@ func eachTLSMode(t *testing.T, f func(mode string, server, pooler place, logins 
 		must(t, os.WriteFile(hba, []byte(rulesLike(mode)+base), 0o600))
 		before := g.value("SELECT pg_conf_load_time()::text")
 		must(t, g.node.Configure(map[string]string{"ssl": ssl}))
-		must(t, poll(patience, func() (bool, error) { return g.value("SELECT pg_conf_load_time()::text") != before, nil }))
+		must(t, poll.Eventually(func() (bool, error) { return g.value("SELECT pg_conf_load_time()::text") != before, nil }))
 		same(t, "rules with a mistake", g.value("SELECT count(*)::text FROM pg_hba_file_rules WHERE error IS NOT NULL"), "0")
 		g.pooler.rewrite(t, func(s string) string {
 			return replaceLine(s, "client_tls_sslmode", fmt.Sprintf("client_tls_sslmode = %q", mode))
