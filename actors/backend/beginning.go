@@ -130,8 +130,8 @@ func rowsOf(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][][]byte,
 	return rows, err
 }
 
-// Sets reports whether login triggers have set a parameter. They run behind the startup packet, so they win over it.
-func (g Beginning) Sets(name string) bool {
+// IsSetByTrigger reports whether login triggers have set a parameter. They run after the startup packet, so they win over it.
+func (g Beginning) IsSetByTrigger(name string) bool {
 	_, ok := g.Triggered.Value(strings.ToLower(name))
 	return ok
 }

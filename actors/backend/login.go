@@ -182,7 +182,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 			return nil, warning
 		}
 		// In a startup packet they would be there before the triggers run.
-		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: found.triggered.Settings}.Sets(name) })
+		maps.DeleteFunc(left, func(name, _ string) bool { return Beginning{Triggered: found.triggered.Settings}.IsSetByTrigger(name) })
 	}
 	var proof *Proof
 	var query string

@@ -78,6 +78,9 @@ func (b *Backend) NoteSettings(settings state.Settings, removed Residue) {
 	b.foreignResidue &^= removed
 }
 
+// NoteRemoved notes that other clients' residue of some kind is gone from the session.
+func (b *Backend) NoteRemoved(removed Residue) { b.foreignResidue &^= removed }
+
 // VerifiedAt is when a new login was last known to begin as this session did.
 func (b *Backend) VerifiedAt() time.Time { return b.verifiedAt }
 
@@ -132,7 +135,7 @@ func (b *Backend) beginSession() {
 	b.verifiedAt = b.loop.Now()
 	b.initial = b.told.Params
 	for i, name := range names {
-		if b.began.Sets(name) {
+		if b.began.IsSetByTrigger(name) {
 			b.initial = b.initial.With(i, anyValue) // a reset does not lead back to what a login trigger has set
 		}
 	}

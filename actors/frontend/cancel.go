@@ -19,24 +19,29 @@ func (f *Frontend) cancelQuery(m *CancelQuery) {
 			f.root.Send(f.lane, &lane.CancelLease{Backend: f.lease.backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
 			return // the backend calls Done
 		}
-	case f.phase == phase.Waiting:
+	case f.phase == phase.Waiting: // the request is still in the pool's queue
 		f.traceWait(f.requested, nil, pgerr.Canceled())
 		f.stats.QueueCancels++
 		f.takeBack(pgerr.Canceled())
 	case f.ownQuery.isFor(beforeRequest):
+		// The request waits for a query of Fencepost's own, such as the one that applies the client's settings. Nobody will read that
+		// query's answers, so the state of the connection is unknown, and it must be reset before its next use.
 		f.stats.QueueCancels++
-		f.lease.leftovers.NeedsReset = true // the cleaning waits for our query, and nobody reads how far that has come
+		f.lease.leftovers.NeedsReset = true
 		f.giveBack(pool.Dirty)
 		f.refuse(pgerr.Canceled())
-	case f.loss.is(recovering):
+	case f.loss.is(recovering): // the request's connection was lost, and it has not been repeated on another yet
 		f.refuse(pgerr.Canceled())
-	case f.stats != nil && !f.ownQuery.isFor(forReplay):
+	case f.ownQuery.isFor(forReplay):
+		// A repeated read has run to its end, and only its transaction is being closed. The cancel comes too late, as it may on a server.
+	case f.stats != nil: // the client has logged in
 		f.stats.IdleCancels++
 	}
 	m.Done()
 }
 
-// noteCancel notes that the present request is to be cancelled. It reports false if the server has nothing to cancel.
+// noteCancel notes that the present request is to be cancelled, so that it is not repeated if the connection is lost. It reports
+// false if the server has nothing to cancel.
 func (l *lease) noteCancel() bool {
 	l.journal.NoteCancel()
 	if l.backend.Tracker().Outstanding() == 0 {
@@ -48,6 +53,9 @@ func (l *lease) noteCancel() bool {
 
 // interrupt cancels what runs, for query_timeout. The client's further requests wait until the backend has answered, because the cancel
 // could hit their commit.
+//
+// A cancel that hits a commit while it waits for a synchronous standby makes that commit visible although no standby has it. So the
+// backend is told whether the request may commit and whether it may write, and it decides whether a cancel is safe.
 func (f *Frontend) interrupt() {
 	l := f.lease
 	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
@@ -63,6 +71,8 @@ func (f *Frontend) interrupted(m *backend.Interrupted) {
 	switch {
 	case l == nil || l.number != m.Lease: // the request has ended, and its lease too
 	case m.Spared && f.phase == phase.Active && !l.backend.Tracker().Answered():
+		// No cancel was sent, because the request may be waiting in its commit. The client must not wait beyond its time limit, and
+		// cannot be told that the request has failed. So its session ends with an error that says that the outcome is unknown.
 		f.kill(pgerr.CommitWaits())
 	case l.backend.Spoiled(): // the cancel may yet arrive at any time, and hit another request
 		f.kill(pgerr.QueryNotCanceled())
@@ -71,8 +81,9 @@ func (f *Frontend) interrupted(m *backend.Interrupted) {
 	}
 }
 
-// mayHaveCommitted reports whether a request that the server has not answered may commit. It judges as for a lost connection. A read
-// inside the guard of a replay cannot.
+// mayHaveCommitted reports whether a request that the server has not answered has committed or may still commit. It asks whether the
+// outcome would be unknown if the connection were lost now. A read that is being repeated after a lost connection cannot commit
+// anything: it runs in a read-only transaction of Fencepost's own, which is called its guard.
 func (f *Frontend) mayHaveCommitted() bool {
 	if f.phase != phase.Active || f.lease == nil {
 		return false
@@ -81,7 +92,7 @@ func (f *Frontend) mayHaveCommitted() bool {
 		return false
 	}
 	facts, _ := f.factsOfLoss()
-	facts.Unsent = false // this connection lives on, so what is held back will be sent
+	facts.Unsent = false // this connection lives on, so bytes that have not left for the server yet will still be sent
 	return replay.Decide(facts).Outcome == replay.Unknown
 }
 
@@ -108,7 +119,8 @@ func (f *Frontend) unansweredAccess() catalog.Access {
 		for i := range r.Statements {
 			statement := &r.Statements[i]
 			text := f.sessions.reader.StatementText(statement)
-			if len(text) == 0 || statement.Text == nil && !namesAreReliable {
+			wasFoundByName := statement.Text == nil
+			if len(text) == 0 || (wasFoundByName && !namesAreReliable) {
 				return catalog.MayWrite
 			}
 			judge.Add(text)

@@ -95,7 +95,7 @@ func (p *place) preludeFor(c change) *backend.Prelude {
 func (f *Frontend) carry() {
 	l, session := f.lease, &f.session
 	if f.startup == nil {
-		l.meetClient()
+		l.correctGreeting()
 	}
 	c := f.neededChange()
 	prelude := f.preludeFor(c)

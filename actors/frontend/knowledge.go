@@ -5,28 +5,36 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// knowledge is the catalog by which a client's statements are judged. The Catalog may be nil.
+// A harmless-looking statement can run functions, triggers and defaults that change the session. What it can do in that way is called its
+// reach. The catalog is Fencepost's copy of a database's code, and it gives the reach of a statement. This file decides how far the
+// catalog is believed, and what is assumed where it is not.
+
+// knowledge is the catalog by which a client's statements are judged. The Catalog may be nil, and its methods allow for that.
 type knowledge struct {
 	*catalog.Catalog
-	// isTrusted says that the database has no code that the catalog lacks. Of a catalog that is not trusted, only what speaks
-	// against a statement counts.
+	// isTrusted says that the database has no code that the catalog lacks. A catalog that is not trusted can still show that a statement
+	// changes the session, but not that it is harmless.
 	isTrusted bool
 }
 
 func (l *lease) knowledge() knowledge {
 	catalogWatch := l.catalogWatch()
 	current := catalogWatch.Known(l.loop.Now())
-	if current == nil {
+	if current == nil { // the last catalog, if there is one, is out of date
 		return knowledge{Catalog: catalogWatch.Last()}
 	}
-	// The client's own transaction sees its DDL before anybody else does.
-	return knowledge{Catalog: current, isTrusted: !l.route.AlwaysIsolate && l.ddl.certainty != certainDDL}
+	// A transaction that has run DDL sees code that is in no catalog yet. A call of a function that merely has DDL in its body does
+	// not end the trust, because most calls of such a function do not run that DDL.
+	seesOwnDDL := l.ddl.certainty == certainDDL
+	// With AlwaysIsolate the operator has asked that every statement be taken to run unknown code.
+	return knowledge{Catalog: current, isTrusted: !seesOwnDDL && !l.route.AlwaysIsolate}
 }
 
-// widen returns all that a statement may do, given the reach that the catalog has found for it.
-func (k knowledge) widen(found catalog.Reach, facts sqltext.Facts) catalog.Reach {
+// possibleReach returns all that a statement may do through code, given the reach that the catalog has found for it.
+func (k knowledge) possibleReach(found catalog.Reach, facts sqltext.Facts) catalog.Reach {
 	switch facts.Kind {
 	case sqltext.Empty, sqltext.Show, sqltext.Set, sqltext.Begin, sqltext.Rollback:
+		// These run no code of the database. What a SET itself does is in its text, and effects.go notes that.
 		return catalog.Reach{}
 	case sqltext.Commit: // the deferred triggers that it runs were counted with their statements
 		return catalog.Reach{}
@@ -37,15 +45,29 @@ func (k knowledge) widen(found catalog.Reach, facts sqltext.Facts) catalog.Reach
 	return found
 }
 
-// reachOfUnknownCode is the reach of code that the catalog may lack.
+// These effects are assumed where Fencepost cannot see what runs. Each costs at most a query that checks or cleans the session.
+const (
+	// runsUnreadableCode has the session inspected after the transaction.
+	runsUnreadableCode = catalog.Opaque
+	// callsNextval has the values of currval() and lastval() removed before another client can ask for them.
+	callsNextval = catalog.Draws
+	// putsSessionIntoPlans stands for an IMMUTABLE function that reads a setting. PostgreSQL may keep its result in a cached plan,
+	// so the plans are discarded before another client gets the connection.
+	putsSessionIntoPlans = catalog.Folds
+)
+
+// reachOfUnknownCode is the reach of code that the catalog may lack. PostgreSQL cannot list custom settings such as app.tenant, so the
+// inspection has to ask for them by name. The best guess is the names that the known code uses.
 func (k knowledge) reachOfUnknownCode() catalog.Reach {
-	return catalog.Reach{Does: catalog.Opaque | catalog.Folds | catalog.Draws, Settings: k.All().Settings}
+	return catalog.Reach{Does: runsUnreadableCode | callsNextval | putsSessionIntoPlans, Settings: k.All().Settings}
 }
 
-// reachOfUnread is the reach of a text that is too long to be read: that of all code in the database. It leaves out the effects that
-// would refuse the statement or pin its client on a mere guess.
-func (k knowledge) reachOfUnread() catalog.Reach {
+// reachOfTooLongText is the reach of a statement whose text is too long to be read. It may call any code in the database.
+func (k knowledge) reachOfTooLongText() catalog.Reach {
+	// These are left out, because they would harm the client on a mere guess. A statement that may call currval() can be refused. The
+	// other two stand for state that no query shows, which ties the client to its connection.
 	const tooHarsh = catalog.ReadsSequences | catalog.Sticks | catalog.SetsComputed
-	all := k.All()
-	return catalog.Reach{Does: all.Does&^tooHarsh | catalog.Opaque | catalog.Draws, Settings: all.Settings}
+	allCode := k.All()
+	effects := allCode.Does &^ tooHarsh
+	return catalog.Reach{Does: effects | runsUnreadableCode | callsNextval, Settings: allCode.Settings}
 }

@@ -17,9 +17,9 @@ func (r *relayPass) editQuery(m request.Message) *pgerr.Error {
 	}
 	known := r.knowledge()
 	if m.IsLong() {
-		r.reach = known.reachOfUnread()
+		r.reach = known.reachOfTooLongText()
 	} else {
-		r.reach = known.widen(r.text.Reach(known.Catalog, m.Body, false), r.text.Facts)
+		r.reach = known.possibleReach(r.text.Reach(known.Catalog, m.Body, false), r.text.Facts)
 	}
 	if r.refusesAsPinning() && r.refuseQuery(m, pgerr.StatementPins()) {
 		return nil
@@ -100,11 +100,11 @@ func (r *relayPass) noteFunctionCall(m request.Message) *pgerr.Error {
 	}
 	known := r.knowledge()
 	function, hasArrived := m.Function()
-	reach := known.reachOfUnread()
+	reach := known.reachOfTooLongText()
 	if hasArrived {
 		reach = known.Function(function)
 	}
-	r.reach = known.widen(reach, sqltext.Facts{})
+	r.reach = known.possibleReach(reach, sqltext.Facts{})
 	if r.mayReadForeignSequenceValue() {
 		return pgerr.NumbersNotKept()
 	}

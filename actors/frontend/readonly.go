@@ -73,8 +73,10 @@ func (r *relayPass) guardStandby(m request.Message) (isDealtWith bool, e *pgerr.
 		standby.ending = endIsExecuted
 	}
 	runsStatement := m.Type == wire.MsgQuery || m.Type == wire.MsgBind || m.Type == wire.MsgFunctionCall
-	if awaitsMore, tooLong := awaitsMoreBytes(m); !runsStatement || awaitsMore || tooLong != nil {
-		return false, nil // the other rules make it wait, or end the session
+	awaitsMore, tooLong := awaitsMoreBytes(m)
+	canBeRead := !awaitsMore && tooLong == nil // otherwise the other rules make it wait, or end the session
+	if !runsStatement || !canBeRead {
+		return false, nil
 	}
 	refusal := r.noteStandbyStatement(m)
 	switch {

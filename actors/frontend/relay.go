@@ -15,10 +15,11 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 	l := f.lease
 	tracker := l.backend.Tracker()
 	if tracker.AtRest() && f.scanner.AtBoundary() {
-		if why := l.whyLeaveStandby(p); why != 0 {
+		if why := l.whyLeaveStandby(p); why != 0 { // this request must run on the primary
 			f.fallBack(why, l.conditionWithoutInspection())
 			return p
 		}
+		// A new request begins. The journal keeps a copy, so that it can be repeated if the connection is lost.
 		l.journal.Begin(&f.route.Failover, l.inTransaction(), f.session.changes != nil)
 		l.countRequest()
 	}
@@ -29,13 +30,13 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 			f.txBegan = f.requested
 		}
 	}
-	if !l.inTransaction() {
+	if !l.inTransaction() { // outside a transaction block, every request ends in a commit
 		l.commits.AssumeCommit()
 	}
 
 	pass := relayPass{lease: l, scanner: &f.scanner, listening: f.listening, chunk: p, textPosition: -1}
-	pass.isCounted = f.phase == phase.Active // otherwise it repeats requests whose answers the client already has
-	if c := f.checkout; c != nil && c.hasText {
+	pass.isCounted = f.phase == phase.Active    // otherwise it repeats requests whose answers the client already has
+	if c := f.checkout; c != nil && c.hasText { // the first message was read already, to choose a server
 		c.hasText = false
 		pass.text = c.text
 		pass.textPosition = 0
@@ -75,7 +76,8 @@ type relayPass struct {
 	out        []byte
 	editedUpTo int
 
-	// text is that of the last Query or Parse, which began at textPosition. reach is that of the statement that is run next.
+	// text is that of the last Query or Parse, which began at textPosition. It says nothing about a message of another type.
+	// reach is what the next statement to run can do through the database's code. query.go and statements.go set it.
 	text         request.Text
 	textPosition int
 	reach        catalog.Reach
@@ -83,7 +85,7 @@ type relayPass struct {
 	isTracked bool
 
 	// The pass stops at the present message if that must wait, if it is Terminate, or if replacement takes the place of it and of
-	// all that follows it.
+	// all that follows it. A replacement comes from reset.go, which turns a RESET into a SET of the client's startup value.
 	waits         bool
 	saidTerminate bool
 	replacement   []byte
@@ -92,7 +94,7 @@ type relayPass struct {
 // run goes through the chunk until it ends or the pass stops. An error ends the session.
 func (r *relayPass) run() *pgerr.Error {
 	if r.scanner.AtBoundary() && r.listening == nil {
-		r.takeOrdinaryMessages()
+		r.takeOrdinaryMessages() // the quick path, for messages that need no edit and leave nothing in the session
 	}
 	var fragment wire.Fragment
 	for r.position < len(r.chunk) {
@@ -160,14 +162,14 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 			return e
 		}
 	}
-	if r.mayConcernReset(m) {
+	if r.mayConcernReset(m) { // RESET must return to the client's startup values, not to those of the server connection
 		r.redirectReset(m)
 		if r.hasStopped() {
 			return nil
 		}
 	}
 	switch {
-	case r.mode == Session:
+	case r.mode == Session: // nothing is edited; in the other modes the two edit functions announce these changes
 		if m.HasText() {
 			r.announceLoginChanges(r.text.Facts)
 		}
@@ -201,7 +203,10 @@ func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
 	if r.longParse == nil { // a long Parse is noted at its end, when its text is known
 		r.commits.Sent(m, r.text.Facts.Block)
 	}
-	if !r.isTracked && !tracker.Sent(m.Type) {
+	if r.isTracked {
+		return nil
+	}
+	if isAllowedNow := tracker.Sent(m.Type); !isAllowedNow {
 		return unexpected(m.Type)
 	}
 	return nil
@@ -247,7 +252,7 @@ func (r *relayPass) send() {
 		out = r.out
 	}
 	if len(out) > 0 {
-		r.stats.Received += uint64(len(out))
+		r.stats.Received += uint64(len(out)) // as in PgBouncer's SHOW STATS, this counts traffic from clients to servers
 		r.backend.Write(out)
 	}
 	r.sessions.keepScratch(r.out)

@@ -11,22 +11,25 @@ import (
 	"fencepost/internal/state"
 )
 
-// This file has the one rule for giving a server connection back. Between the client's last answer and the checkin there may be several
-// steps, most of which ask the server something. proceed takes the first one that is due, and each comes back to proceed when it is over.
+// This file has the rule for giving a server connection back after the client's work is done. Between the client's last answer and the
+// checkin there may be several steps, most of which ask the server something. proceed takes the first one that is due, and each comes
+// back to proceed when it is over.
 
 // proceed is called in phase Active whenever the client's work may have come to an end.
 func (f *Frontend) proceed() {
 	l := f.lease
 	switch {
-	case l.backend.LastCode() != "": // the server has announced its end, and ServerLost will follow
+	case l.backend.LastCode() != "": // the server has sent a FATAL error, and ServerLost will follow
 	case f.terminated:
 		f.endIfAnswered()
-	case !f.nothingIsUnderWay():
-	case f.loss.is(guarded):
+	case !f.nothingIsUnderWay(): // proceed is called again when more has arrived
+	case f.loss.is(guarded): // a read was repeated after a lost connection, in a read-only transaction that must now end
 		f.closeGuard()
 	case l.needsRespelling():
+		// The client has reset a list such as search_path. It has the right value again, but SHOW would print it with other quotes
+		// and spaces than the client's startup packet had. This query restores the client's spelling.
 		f.ask(ownSQL(afterAnswer, l.respellingSQL(), (*Frontend).resumeUnlessFailed))
-	case l.inTransaction(), f.mode == Session:
+	case l.inTransaction(), f.mode == Session: // the client keeps the connection
 	default:
 		f.finishTransaction()
 	}
@@ -61,8 +64,10 @@ func (f *Frontend) finishTransaction() {
 		return
 	}
 	if session.keepsConnection() && l.backend.ForeignResidue().Has(backend.SequenceValues) {
-		// Other clients' values were left in place for what looked like a short lease. This client may call currval() later.
-		l.backend.NoteSettings(l.backend.Settings(), backend.SequenceValues)
+		// Other clients' values of currval() were left in place, because this lease looked short and did not ask for any. Now the
+		// client stays and may ask later, so DISCARD SEQUENCES removes them. PostgreSQL cannot remove only some: a value that this
+		// client drew in the same transaction goes too, and currval() then fails instead of showing another client's.
+		l.backend.NoteRemoved(backend.SequenceValues)
 		f.ask(ownSQL(afterAnswer, ownsql.ReadCommitted+";"+state.DiscardNumbers, (*Frontend).resumeUnlessFailed))
 		return
 	}
@@ -102,19 +107,21 @@ func (f *Frontend) settle() {
 	}
 	b.NotePins(session.pins)
 	if session.changes == nil {
+		// No change of the session is left unchecked. The connection's prepared statements need to know that, because a statement
+		// is shared only between sessions whose settings, such as search_path, give it the same meaning.
 		b.Statements().ReadingIsKnown()
 		b.Statements().Committed(!l.rolledBack)
 	}
 	switch {
 	case session.keepsConnection():
-		l.sequence = sequenceHold{}
+		l.sequence = sequenceHold{} // it needs no short hold for currval() any more
 		return
 	case l.standby.isActive:
 		l.endStandbyRead()
-	case l.holdsForSequence() || l.holdsForLongUnnamed():
+	case l.holdsForSequence() || l.holdsForLongUnnamed(): // the client keeps the connection for a short time, and Woken ends that
 		return
 	}
-	if session.names != nil && f.sessions.statementLimit() == 0 {
+	if session.names != nil && f.sessions.statementLimit() == 0 { // prepared statements do not follow their client
 		session.names.Cleared()
 	}
 	f.giveBack(pool.Clean)
@@ -146,7 +153,7 @@ func (f *Frontend) acceptPins() bool {
 	return true
 }
 
-// dropConnection has the connection closed when the client has its answer and nothing to lose there.
+// dropConnection has the connection closed. The client must have its answer already, and have no state on that connection.
 func (f *Frontend) dropConnection() {
 	f.giveBack(pool.Broken)
 	f.session.changes = nil

@@ -91,9 +91,9 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 	names := r.session.names
 	known := r.knowledge()
 	if reach, hasText := names.Reach(known.Catalog, bind.Statement); hasText {
-		r.reach = known.widen(reach, names.Facts(bind.Statement))
+		r.reach = known.possibleReach(reach, names.Facts(bind.Statement))
 	} else {
-		r.reach = known.reachOfUnread()
+		r.reach = known.reachOfTooLongText()
 	}
 	switch {
 	case r.mayReadForeignSequenceValue():

@@ -175,9 +175,9 @@ func (k greeted) greet(names backend.Names) *greeting {
 		g.params = g.params.With(i, k.application)
 		g.home = state.MakeSettings(append(g.home.List(), state.Setting{Name: applicationName, Value: k.application}))
 	}
-	g.wishedFor, g.settings = g.settings, over(k.pool.Began, g.settings)
+	g.wishedFor, g.settings = g.settings, initialSettings(k.pool.Began, g.settings)
 	for i, name := range names {
-		if k.pool.Began.Sets(name) {
+		if k.pool.Began.IsSetByTrigger(name) {
 			g.params = g.params.With(i, k.pool.Params.Values()[i])
 		}
 	}
@@ -188,7 +188,7 @@ func (k greeted) greet(names backend.Names) *greeting {
 		value := p[1]
 		if i := names.Index(p[0]); i >= 0 && values[i] != backend.Unknown {
 			value = values[i]
-		} else if i := slices.IndexFunc(g.reported, func(r [2]string) bool { return r[0] == p[0] }); i >= 0 && !k.pool.Began.Sets(p[0]) {
+		} else if i := slices.IndexFunc(g.reported, func(r [2]string) bool { return r[0] == p[0] }); i >= 0 && !k.pool.Began.IsSetByTrigger(p[0]) {
 			value = g.reported[i][1]
 		}
 		out, g.reports = wire.AppendParameterStatus(out, p[0], value), g.reports.Reported(names, p[0], value)

@@ -23,7 +23,8 @@ type loginChanges struct {
 	isCarriedOut bool
 }
 
-// announceLoginChanges notes a statement that is about to be sent. Connections that it would wait for are closed meanwhile.
+// announceLoginChanges is called before a statement is sent. If the statement needs a database without sessions, as DROP DATABASE does,
+// Renew closes the pools' connections to it now. If it changes how logins begin, its subject is remembered until the transaction ends.
 func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 	if !facts.Is(sqltext.Vacates|sqltext.ChangesLogins) || facts.Session == nil || l.deps.Renew == nil {
 		return
@@ -32,13 +33,15 @@ func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 		switch {
 		case subject.Vacates:
 			l.deps.Renew(subject)
-		case len(l.logins.subjects) < sqltext.MaxNamed && !slices.Contains(l.logins.subjects, subject):
+		case len(l.logins.subjects) >= sqltext.MaxNamed: // the check in each catalog_interval finds further changes
+		case !slices.Contains(l.logins.subjects, subject):
 			l.logins.subjects = append(l.logins.subjects, subject)
 		}
 	}
 }
 
-// noteLoginChanges has connections renewed when a transaction that has changed their logins is over.
+// noteLoginChanges is called with the server's answers. When a transaction that has changed logins is over, it has the connections of
+// those roles and databases replaced. After a rollback that is needless, but harmless.
 func (l *lease) noteLoginChanges(seen backend.Seen) {
 	l.logins.isCarriedOut = l.logins.isCarriedOut || seen.ChangedLogins
 	if !l.logins.isCarriedOut || seen.Ready == 0 || l.inTransaction() {
@@ -65,15 +68,17 @@ func (s *sessionState) mustAvoid(c *client, b *backend.Backend) bool {
 	if !s.returnsTo(c, b) {
 		foreign |= b.OwnResidue()
 	}
+	// A value that a login trigger has set can be restored with SET. Any other that the client does not have takes a RESET.
 	mustBeReset := func(setting state.Setting) bool {
 		_, clientHasIt := s.settings.Value(setting.Name)
-		return !clientHasIt && !b.Began().Sets(setting.Name)
+		return !clientHasIt && !b.Began().IsSetByTrigger(setting.Name)
 	}
 	return foreign.Has(backend.UnlistedSettings) || slices.ContainsFunc(b.Settings().List(), mustBeReset)
 }
 
-// verifyLoginThenCarry is for a lease that does not read the catalog, which would show whether logins still begin as this connection's
-// did. Once in each catalog_interval it asks the server just that.
+// verifyLoginThenCarry makes sure that a new login would still begin as this connection's did, and then has carry give the connection the
+// client's settings. Most leases learn that from the catalog. This is for those that read no catalog, as in session mode. They ask the
+// server, once in each catalog_interval.
 func (f *Frontend) verifyLoginThenCarry() {
 	b := f.lease.backend
 	if b.Login().Origin.Known() && f.loop.Now().Sub(b.VerifiedAt()) >= f.route.Catalog.Interval() {
@@ -83,6 +88,8 @@ func (f *Frontend) verifyLoginThenCarry() {
 	f.carry()
 }
 
+// loginVerified takes the answers to that query. If logins begin in another way by now, the connection is closed and the client waits for
+// another. If the query has failed, the connection is kept: a new one would fail in the same way, and the client would get none.
 func (f *Frontend) loginVerified(answers []byte) {
 	b := f.lease.backend
 	b.NoteVerified()
@@ -98,14 +105,15 @@ func (f *Frontend) loginVerified(answers []byte) {
 	f.carry()
 }
 
-// meetClient is called before the connection gets the client's settings. A client that has made no request yet was greeted with what an
-// earlier connection had reported. If this connection is newer and has begun in another way, the client now begins in that way too.
-func (l *lease) meetClient() {
+// correctGreeting is called before the connection gets the client's settings. At its login, a client is greeted with the parameters that
+// an earlier connection had reported. If its first connection is newer and has begun with other values, the client now gets those, in
+// ParameterStatus messages. Values from its startup packet stay, unless a login trigger overrides them.
+func (l *lease) correctGreeting() {
 	b, session := l.backend, l.session
 	greeting := session.greeting
 	session.greeting = nil
 	triggersPin := b.Login().Triggered.Pins
-	if triggersPin {
+	if triggersPin { // a login trigger has left state that cannot move to another connection
 		session.pins |= state.Fixed
 	}
 	if greeting == nil || greeting.pool.Began == b.Began() {
@@ -119,14 +127,14 @@ func (l *lease) meetClient() {
 		if name == "client_encoding" || name == "standard_conforming_strings" {
 			return true // the client has already written its request by these two
 		}
-		return greeting.wasAskedFor(tracked, name) && !began.Sets(name)
+		return greeting.wasAskedFor(tracked, name) && !began.IsSetByTrigger(name)
 	}
 	told := tracked.Renewed(session.Told, began, keepsValue)
 	if changed := tracked.Tell(session.Told, told); len(changed) > 0 {
 		l.conn.Write(changed)
 	}
 	session.Told = told
-	session.settings = over(began, greeting.wishedFor)
+	session.settings = initialSettings(began, greeting.wishedFor)
 }
 
 // wasAskedFor reports whether the client's startup packet has a value for a parameter.
@@ -138,7 +146,7 @@ func (g *greeting) wasAskedFor(tracked backend.Names, name string) bool {
 	return i >= 0 && g.tracked&(1<<i) != 0
 }
 
-// over returns the settings that a session begins with if its startup packet has asked for some. Login triggers win over that packet.
-func over(began backend.Beginning, asked state.Settings) state.Settings {
-	return began.Settings.Beside(asked, began.Sets)
+// initialSettings returns the settings that a session begins with if its startup packet has asked for some. Login triggers win over that packet.
+func initialSettings(began backend.Beginning, asked state.Settings) state.Settings {
+	return began.Settings.Beside(asked, began.IsSetByTrigger)
 }
