@@ -130,7 +130,10 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 }
 
 func (b *Backend) inOwnTransaction() bool {
-	return b.holding.lease != nil && b.holding.lease.InOwnTransaction()
+	if b.holding.lease == nil {
+		return b.holding.leftOwnTransaction
+	}
+	return b.holding.lease.InOwnTransaction()
 }
 
 // notice looks for a server that announces its end. An immediate shutdown and a crash send a warning, and then close the connection.

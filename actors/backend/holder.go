@@ -64,6 +64,8 @@ type holding struct {
 	// abandoned and trace describe what the holder has left unanswered.
 	abandoned Unanswered
 	trace     tracing.Context
+	// leftOwnTransaction is what the lease's InOwnTransaction said at its end.
+	leftOwnTransaction bool
 }
 
 // Leftovers is what a holder leaves behind on a connection. The zero value is nothing.
@@ -105,6 +107,7 @@ func (b *Backend) Release(leftovers Leftovers) {
 	if b.deps.Tracer != nil && b.tracker.Outstanding() > 0 {
 		b.holding.trace = b.traceParent()
 	}
+	b.holding.leftOwnTransaction = !b.tracker.Idle() && b.inOwnTransaction()
 	b.holding.holder = nil
 	b.holding.lease = nil
 	b.holding.pins = 0

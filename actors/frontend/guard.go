@@ -21,6 +21,7 @@ func (f *Frontend) runGuarded() {
 	f.conn.Stash(stashed[length:])
 	f.loss.moveTo(guarded)
 	f.enter(phase.Active)
+	f.lease.timesTransaction = true
 	f.relayReplayed()
 }
 

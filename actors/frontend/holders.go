@@ -22,7 +22,7 @@ const (
 	IdleInSession     HolderState = "idle in session"
 	IdleAfterDraw     HolderState = "idle after nextval"    // for lastval_wait
 	Sending           HolderState = "sending to client"     // which does not read as fast
-	Receiving         HolderState = "receiving from client" // the rest of a message, or the data of a COPY
+	Receiving         HolderState = "receiving from client" // the rest of a message, the data of a COPY, or the Bind of a long statement
 	Replicating       HolderState = "replication"
 )
 
@@ -55,6 +55,8 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 	case f.phase != phase.Active, f.lease.backend.Queued() > 0:
 		return Active
 	case t.CopyingIn(), t.Answered() && (!f.scanner.AtBoundary() || len(f.conn.Stashed()) > 0):
+		return Receiving
+	case f.lease.onlyAwaitsRestOfLongParse(), t.Idle() && f.lease.awaitsBindOfLongUnnamed():
 		return Receiving
 	case t.Pinned(): // nobody knows what the server owes
 		return Pinned

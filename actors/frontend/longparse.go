@@ -32,7 +32,7 @@ func (r *relayPass) beginLongParse(m request.Message, parse request.Parse) {
 	textLen := m.Size - nameLen
 	if m.IsUnnamedParse() {
 		r.longParse = names.BeginLongUnnamed(statements, textLen, r.text.Facts)
-		r.longUnnamed.awaitsBind = true
+		r.longUnnamed = unnamedHold{awaitsBind: true}
 	} else {
 		r.beginEdit()
 		r.out, r.longParse = names.BeginLongNamed(r.out, statements, parse.Name, textLen, r.parseEnvironment(), r.sessions.statementLimit())
@@ -59,6 +59,11 @@ func (r *relayPass) continueLongParse(piece *wire.Fragment) {
 	if long.IsUnnamed() {
 		r.commits.ParsedUnnamed(r.session.names.Facts(nil).Block)
 	}
+}
+
+// onlyAwaitsRestOfLongParse reports whether the server runs nothing, and waits for the client to finish a long Parse.
+func (l *lease) onlyAwaitsRestOfLongParse() bool {
+	return l.longParse != nil && !l.backend.Tracker().Running()
 }
 
 // awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it has not used yet, and could use nowhere else.

@@ -193,6 +193,10 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		unanswered = f.replayClient().Classify(slices.Concat(sent, f.conn.Stashed()), len(sent))
 	}
 	_, kept := journal.Request()
+	if l.onlyAwaitsRestOfLongParse() && !journal.AnswerHasBegun() { // nothing of the request has run, but it cannot be sent again
+		unanswered = replay.Request{Kind: replay.Prepare}
+		kept = false
+	}
 	hasState := f.mode == Session || session.pins != 0 || journal.SessionChanged()
 	// Statement mode ends a session whose request leaves a transaction open.
 	wouldBeRefused := f.mode == Statement && unanswered.Kind == replay.Opens

@@ -50,6 +50,9 @@ func (f *Frontend) isBetweenRequests() bool {
 // finishTransaction takes the next step after a transaction on a shared connection.
 func (f *Frontend) finishTransaction() {
 	l, session := f.lease, &f.session
+	if session.changes == nil && !l.standby.isActive && l.holdsForLongUnnamed() {
+		return // any of the queries below would replace the statement that the client is about to bind
+	}
 	if l.needsInspection() {
 		f.stats.Inspections++
 		f.ask(&ownQuery{purpose: afterAnswer, messages: l.inspectionMessages(), limit: maxAnswers, then: (*Frontend).inspected})

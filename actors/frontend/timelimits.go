@@ -107,6 +107,8 @@ func waitedInVain(r *Route) *pgerr.Error {
 func (f *Frontend) limitLease(took time.Duration) {
 	limits, tracker := &f.route.TimeLimits, f.lease.backend.Tracker()
 	isActive := f.phase == phase.Active
+	// A client that stops in the middle of a long Parse is idle, although the server has a message that it has not answered.
+	stopsInParse := isActive && f.lease.onlyAwaitsRestOfLongParse()
 	switch {
 	case isActive && tracker.Idle():
 	case isActive && exceeds(f.now().Sub(f.txBegan), limits.Transaction):
@@ -115,6 +117,10 @@ func (f *Frontend) limitLease(took time.Duration) {
 		if exceeds(took, limits.IdleTransaction) {
 			f.kill(pgerr.IdleTransactionTimeout())
 		}
+	case stopsInParse && exceeds(took, limits.IdleTransaction):
+		f.kill(pgerr.IdleTransactionTimeout())
+	case stopsInParse && !f.lease.inTransaction() && exceeds(took, limits.Idle):
+		f.kill(pgerr.ClientIdleTimeout())
 	case exceeds(took, limits.Query):
 		f.queryTimedOut(took)
 	}

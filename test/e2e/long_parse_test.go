@@ -2,8 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+
+	soakraw "fencepost/soak/raw"
+	"fencepost/soak/rig/product"
 )
 
 // longSelect returns a statement of about the given size whose result is n.
@@ -85,4 +89,66 @@ func TestLongParsesKeepTheirMeaning(t *testing.T) {
 	c.close()
 	other.close()
 	await(t, "all bytes are given back", func() bool { return l.measured("prepared_bytes") == 0 })
+}
+
+// Another client's DDL makes an inspection due, and that query would replace the unnamed statement.
+func TestLongUnnamedStatementOutlastsOtherClientsDDL(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "", fmt.Sprint("max_prepared_bytes = ", 4*mib))
+	c, other := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	c.asks(t, "SELECT 0", "0")
+	request, err := soakraw.Encode(parse("", longSelect(7, mib)), sync_)
+	must(t, err)
+	must(t, c.write(request[:len(request)/2]))
+	l.awaitHolder("receiving from client")
+	other.does(t, "CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'")
+	must(t, c.write(request[len(request)/2:]))
+	got, err := c.answers(1)
+	check(t, "Parse", got, err, "1 Z[I]")
+	l.awaitHolder("receiving from client")
+	c.says(t, "2 D[7] C[SELECT 1] Z[I]", script(runNamed(""), sync_)...)
+}
+
+func TestClientStopsInALongParse(t *testing.T) {
+	t.Parallel()
+	request, err := soakraw.Encode(parse("", longSelect(7, mib)))
+	must(t, err)
+	firstHalf := request[:len(request)/2]
+	endsWith := func(t *testing.T, c *raw, code string) {
+		t.Helper()
+		got, err := c.first("E")
+		if err != nil || !strings.Contains(got, code) {
+			t.Errorf("the client got %s (%v), want %s", got, err, code)
+		}
+	}
+	t.Run("idle in a transaction", func(t *testing.T) {
+		t.Parallel()
+		l := newLab(t, "", `idle_transaction_timeout = "2s"`)
+		c := mustLogin(t, l.transaction())
+		c.does(t, "BEGIN")
+		must(t, c.write(firstHalf))
+		endsWith(t, c, "25P03")
+	})
+	t.Run("idle", func(t *testing.T) {
+		t.Parallel()
+		l := newLab(t, "", `client_idle_timeout = "2s"`)
+		c := mustLogin(t, l.transaction())
+		must(t, c.write(firstHalf))
+		endsWith(t, c, "57P05")
+	})
+	t.Run("its connection is lost", func(t *testing.T) {
+		t.Parallel()
+		l := newLab(t, "")
+		c := mustLogin(t, l.transaction())
+		must(t, c.write(firstHalf))
+		l.awaitHolder("receiving from client")
+		l.terminate()
+		endsWith(t, c, "08006")
+	})
+}
+
+func (l *lab) awaitHolder(state string) {
+	await(l.t, "a holder is "+state, func() bool {
+		return slices.ContainsFunc(l.rows("SHOW HOLDERS"), func(row product.Row) bool { return row["state"] == state })
+	})
 }
