@@ -48,7 +48,7 @@ type lease struct {
 	standby     standbyRead    // standby.go
 	writes      standbyWrites  // writes.go
 	ddl         pendingDDL     // ddl.go
-	logins      loginChanges   // surroundings.go
+	logins      loginChanges   // oldlogins.go
 	sequence    sequenceHold   // sequences.go
 	reuse       parseReuse     // reuse.go
 	timeout     queryTimeout   // timelimits.go
@@ -83,7 +83,11 @@ func (s *spareLeases) begin(c *client, session *sessionState, b *backend.Backend
 		l = &lease{journal: new(replay.Journal), usage: new(leaseUsage)}
 	}
 	s.lastNumber++
-	*l = lease{client: c, session: session, backend: b, number: s.lastNumber, journal: l.journal, usage: l.usage}
+	// The lease is cleared in place. A literal with these fields would be built elsewhere and copied, which shows in a profile.
+	journal, usage := l.journal, l.usage
+	*l = lease{}
+	l.client, l.session, l.backend = c, session, b
+	l.number, l.journal, l.usage = s.lastNumber, journal, usage
 	l.markStartingPoint()
 	return l
 }
