@@ -183,6 +183,9 @@ func (r *replay) step(i int, c *client) (answers []answer, err error) {
 	messages := r.Steps[i].Messages
 	for len(answers) < len(messages) {
 		at := place{i, len(answers)}
+		if r.numbersAreLostWithinStep(at, c) {
+			try.To(discardSequences(c))
+		}
 		if r.failedForUnloggedTable(at) {
 			a := try.Get(r.refuseUnloggedTable(at, c))
 			r.note(at, c, a)
@@ -203,6 +206,9 @@ func (r *replay) step(i int, c *client) (answers []answer, err error) {
 			}
 			if write = append(write, messages[m]); messages[m].Kind == parse {
 				write = append(write, Message{Kind: describe, Name: messages[m].Name})
+			}
+			if r.readsNumbers() && messages[m].endsBatch() { // the numbers may be lost before the next request
+				break
 			}
 		}
 		for got := try.Get(c.exchange(write...)); len(got) > 0; got = got[1:] {

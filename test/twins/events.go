@@ -7,6 +7,8 @@ import "slices"
 type event struct {
 	kind listed
 	step int
+	// message is the one that the event comes before. It is 0 for an event before the whole step.
+	message int
 }
 
 // happens decides whether this direct run has an event that the documentation allows. suggested is what the record makes

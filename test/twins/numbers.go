@@ -76,6 +76,19 @@ func (r *replay) numbersAreLost(i int, c *client) bool {
 	return r.happens(event{kind: lostNumbers, step: i}, r.missesNumber(i))
 }
 
+// numbersAreLostWithinStep is numbersAreLost between two transactions of one write. The second may get another server
+// connection of the pool, unless the first has called nextval(): then the second is in time for lastval_wait.
+func (r *replay) numbersAreLostWithinStep(at place, c *client) bool {
+	followsTransaction := at.message > 0 && !c.holds()
+	if !followsTransaction || !r.readsNumbers() || r.Pool == 1 {
+		return false
+	}
+	hasCalledNextval := slices.ContainsFunc(r.history, func(ran ranText) bool {
+		return ran.step == at.step && (strings.Contains(ran.sql, "nextval(") || strings.Contains(ran.sql, "INTO common.invoice"))
+	})
+	return !hasCalledNextval && r.happens(event{kind: lostNumbers, step: at.step, message: at.message}, false)
+}
+
 // readsNumbers reports whether the script has the subject lastNumbers.
 func (r *record) readsNumbers() bool { return slices.Contains(r.Setup, lastNumbers.setup[0]) }
 
@@ -91,6 +104,9 @@ func (r *record) mayChangeConnection(i int) bool {
 		return false
 	}
 	if r.Pool > 1 || r.hasStandby {
+		return true
+	}
+	if r.Steps[previous].Contested { // its rivals have had the connection since
 		return true
 	}
 	// With defer_begin the transaction gets its server connection only at the client's next step.
