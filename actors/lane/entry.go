@@ -39,6 +39,7 @@ type entry struct {
 	clean backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
 	heard time.Time      // when it was opened or came back from a client; kept only for server_check_query
 
+	dialled time.Time // when its login began
 	counted time.Time // when the shard was told of it
 	arrived bool      // from another loop, and no checkout has had its turn since
 	outside bool      // it is in hostPool.outside, and the machine has forgotten its slot
@@ -160,7 +161,7 @@ func (e *entry) hostState() backend.HostState {
 // dial spawns a backend, which logs in to the host.
 func (hp *hostPool) dial(s *pool.Slot) {
 	l := hp.lane
-	e := &entry{hp: hp, shard: l.spec.Shard, slot: s}
+	e := &entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now()}
 	id := l.deps.NextID()
 	l.stats.Dials++
 	s.Owner, s.ID = e, id

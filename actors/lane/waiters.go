@@ -297,7 +297,7 @@ func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Erro
 		return pgerr.NoPrimary(l.spec.Shard.Name, l.loop.Now().Sub(v.Since), v.State.String(), v.Explanation.Tell(l.loop.Now()), v.Hint)
 	case m.Failing() && hp.refusal != nil:
 		return hp.whyNoLogin()
-	case m.Size() > 0 && m.Size() == m.Count(pool.Dialling) && m.Elsewhere.Open == 0:
+	case hp.hasOnlySlowLogins(waited):
 		return pgerr.CannotConnect(errSlowLogin)
 	case hp.allFencing():
 		return pgerr.FenceUnanswered(waited)
@@ -309,6 +309,18 @@ func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Erro
 		return pgerr.CannotConnect(errLateElection)
 	}
 	return pgerr.QueryWaitTimeout(waited)
+}
+
+// hasOnlySlowLogins reports whether the pool has no open connection, and its logins are to blame for a wait. A login that has only just
+// begun is not: it replaces a connection that was in use until then.
+func (hp *hostPool) hasOnlySlowLogins(waited time.Duration) bool {
+	m := hp.machine
+	if m.Size() != m.Count(pool.Dialling) || m.Elsewhere.Open > 0 {
+		return false
+	}
+	now, isSlow := hp.lane.loop.Now(), false
+	hp.entries(func(e *entry) { isSlow = isSlow || now.Sub(e.dialled) >= waited/10 })
+	return isSlow
 }
 
 // whyNoLogin is what a client hears of the last login that failed.
