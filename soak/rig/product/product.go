@@ -94,7 +94,14 @@ func Start(ctx context.Context, c Config) (*Fencepost, error) {
 }
 
 // Rewrite puts another text into the settings file. It has no effect before a reload.
-func (f *Fencepost) Rewrite(text string) error { return os.WriteFile(f.File, []byte(text), 0o600) }
+// It does so in one step, because a reload that is still under way must not read an empty file.
+func (f *Fencepost) Rewrite(text string) error {
+	next := f.File + ".next"
+	if err := os.WriteFile(next, []byte(text), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(next, f.File)
+}
 
 // Start starts the process and returns when it accepts clients; if it does not, it is ended.
 func (f *Fencepost) Start(ctx context.Context) error {
