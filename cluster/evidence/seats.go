@@ -60,6 +60,9 @@ func (j *Judge) settleSeat() {
 }
 
 // firstSeat is the oldest of the other members' seats on the shard's floor, or the zero Seat.
+//
+// What this member sees at a seat's address does not end the seat. The address may lead to another server by now, while the other
+// member still writes to its primary on open connections. Only that member's own report ends it, or its silence.
 func (j *Judge) firstSeat() Seat {
 	j.seats = slices.DeleteFunc(j.seats, func(s seat) bool { return j.now.Sub(s.at) >= seatFor })
 	var first *seat
@@ -68,7 +71,7 @@ func (j *Judge) firstSeat() Seat {
 		if j.expired(s.at) {
 			continue // the election would ignore it, and never hear of the next one
 		}
-		if j.outdated(s) || s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
+		if s.seen.SystemID != j.floor.SystemID || s.seen.Timeline != j.floor.Timeline {
 			continue
 		}
 		if first == nil || cmp.Or(cmp.Compare(s.tag, first.tag), s.addr.Compare(first.addr), first.at.Compare(s.at)) < 0 {
@@ -79,14 +82,4 @@ func (j *Judge) firstSeat() Seat {
 		return Seat{}
 	}
 	return Seat{Host: j.name(first.addr), Timeline: first.seen.Timeline, Tag: first.tag, Started: first.seen.Started, At: first.at, Member: first.member}
-}
-
-// outdated reports whether the host has shown since that it is not writable on that timeline.
-func (j *Judge) outdated(s *seat) bool {
-	h := j.find(s.addr)
-	if h == nil {
-		return false
-	}
-	o := h.last
-	return o.Asked.After(s.at) && (o.Verdict == role.InRecovery || o.SystemID != 0 && o.SystemID != s.seen.SystemID || o.Timeline != 0 && o.Timeline < s.seen.Timeline)
 }
