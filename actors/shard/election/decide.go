@@ -64,7 +64,8 @@ func (m *Machine) decide() {
 		return
 	}
 	m.watchPromotion()
-	if m.Waiting() || m.awaitsFleet && m.elected == nil {
+	waitsForFleet := m.awaitsFleet || m.standing.listensToFleet(m.now)
+	if m.Waiting() || waitsForFleet && m.elected == nil {
 		m.settleConflict(nil)
 		return
 	}

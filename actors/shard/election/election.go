@@ -128,6 +128,9 @@ type Machine struct {
 	standing  standing
 	held      Held // as emitted last
 
+	// standbysSinceWithdrawal are the start times of the servers that were seen in recovery while a server was withdrawn.
+	standbysSinceWithdrawal []time.Time
+
 	started     time.Time
 	askingSince time.Time // the start, or when all evidence was dropped last
 	// awaitsFleet is set until the other members have been heard. They may know that a server is a copy, so the floor does not rise and

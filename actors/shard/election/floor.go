@@ -113,7 +113,7 @@ func (m *Machine) forget(e Forget) {
 func (m *Machine) takeOver(generation uint64) {
 	if generation > m.floor.Generation {
 		m.floor.Generation = generation
-		m.standing.missedForget = true // unless the order itself follows in time
+		m.standing.fellBehind(m.now) // unless the order itself follows in time
 		m.reason("generation %d of another member is taken over; the floor stays", generation)
 	}
 }
@@ -124,6 +124,7 @@ func (m *Machine) restart(floor role.Floor, why string) {
 	m.lineage = lineage{}
 	m.floorHost = ""
 	m.primary = Copy{}
+	m.standbysSinceWithdrawal = nil
 	m.contest = contest{}
 	m.standing.unconfirmed = false
 	for _, h := range m.hosts {

@@ -104,6 +104,8 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 		return fmt.Sprintf("member %s has elected it", seat.Member)
 	case m.electedSinceWithdrawal(o):
 		return "it was this member's primary after the last FORGET"
+	case m.losers.withdrew(o) && m.wasStandbySinceWithdrawal(o):
+		return "its address leads to a server that was promoted after the last FORGET"
 	case m.sources.names(h):
 		return "a cluster manager names it as the primary"
 	case m.nameMovedTo(h):
@@ -198,7 +200,9 @@ func (m *Machine) peerObjects(e PeerObjects) {
 	case role.LostConflict:
 		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s knows it as a copy that lacks the primary's commits", e.Member)})
 	case role.Withdrawn:
-		m.adoptLoser(Loser{Copy: e.Copy, Withdrawn: true, Why: whyWithdrawn})
+		if h == nil || !m.wasStandbySinceWithdrawal(h.named) {
+			m.adoptLoser(Loser{Copy: e.Copy, Withdrawn: true, Why: whyWithdrawn})
+		}
 	}
 }
 

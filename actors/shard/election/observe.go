@@ -68,6 +68,7 @@ func (m *Machine) observed(o role.Observation) {
 		if isLatest && o.Verdict == role.InRecovery {
 			m.pardon(h, "it is a standby again")
 			m.dropForgotten(h.Host)
+			m.noteStandbySinceWithdrawal(o)
 		}
 	})
 }
@@ -168,6 +169,9 @@ func (m *Machine) Next() time.Time {
 	}
 	if m.Waiting() {
 		add(m.waitUntil)
+	}
+	if m.standing.listensToFleet(m.now) {
+		add(m.standing.listenUntil)
 	}
 	add(m.route.until)
 	m.sources.next(add)

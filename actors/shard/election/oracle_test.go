@@ -32,6 +32,9 @@ type oracle struct {
 	served role.Observation // the evidence of the host elected last
 	detour time.Time        // since when that server is proven at another address alone; zero: it is not
 	copies *copies
+
+	started     time.Time // when the machine was made
+	listenUntil time.Time // how long a member that has missed a FORGET may wait for the others
 }
 
 type facts struct {
@@ -51,7 +54,7 @@ type facts struct {
 }
 
 func newOracle(now time.Time, cfg Config, list []HostConfig) *oracle {
-	o := &oracle{cfg: cfg, now: now, fresh: true, copies: newCopies(), facts: map[role.Host]*facts{}}
+	o := &oracle{started: now, cfg: cfg, now: now, fresh: true, copies: newCopies(), facts: map[role.Host]*facts{}}
 	o.hosts(list)
 	return o
 }
@@ -59,7 +62,7 @@ func newOracle(now time.Time, cfg Config, list []HostConfig) *oracle {
 // restart forgets all but the view.
 func (o *oracle) restart(now time.Time, v View) {
 	list := o.list
-	*o = oracle{cfg: o.cfg, now: now, view: v, restarted: true, copies: o.copies, forgotten: now, facts: map[role.Host]*facts{}}
+	*o = oracle{cfg: o.cfg, now: now, started: now, view: v, restarted: true, copies: o.copies, forgotten: now, facts: map[role.Host]*facts{}}
 	o.hosts(list)
 	if f := o.facts[v.Elected]; f != nil && v.Evidence.Host == v.Elected {
 		f.positive = append(f.positive, v.Evidence)
@@ -193,6 +196,7 @@ func (o *oracle) took(now time.Time, ev Event) {
 		o.seat = e
 	case Forget:
 		o.ordered = true
+		o.noteMissedForget(e)
 		o.copies.forgotten = max(o.copies.forgotten, o.view.Floor.Timeline)
 		if !o.view.Seen.After(e.At) {
 			o.forget()
@@ -202,6 +206,16 @@ func (o *oracle) took(now time.Time, ev Event) {
 		if id := o.view.Floor.SystemID; id != 0 && e.Config.SystemID != 0 && id != e.Config.SystemID {
 			o.forget()
 		}
+	}
+}
+
+// noteMissedForget allows a wait after a FORGET that was given before the machine was made, or that took long to arrive.
+func (o *oracle) noteMissedForget(e Forget) {
+	late := e.At.Before(o.started) || o.now.Sub(e.At) > forgetArrivesWithin
+	if !late {
+		o.listenUntil = time.Time{}
+	} else if e.Generation > o.view.Floor.Generation {
+		o.listenUntil = o.now.Add(minSeatTTL)
 	}
 }
 
@@ -544,7 +558,7 @@ func (o *oracle) writers(v View, age time.Duration) (hosts []role.Host) {
 func (o *oracle) missed(v View) error {
 	detour := cmp.Or(o.detour, o.now)
 	o.detour = time.Time{}
-	if v.Elected != "" || o.waiting() {
+	if v.Elected != "" || o.waiting() || o.now.Before(o.listenUntil) {
 		return nil
 	}
 	w := o.writers(v, 1000*time.Hour)

@@ -21,11 +21,27 @@ type standing struct {
 	witnesses []string
 	// missedForget is set from when this member learns that it was away during a FORGET until it agrees with its fleet.
 	missedForget bool
+	// listenUntil is when this member, having missed a FORGET, stops waiting to hear which cluster the others serve.
+	listenUntil time.Time
 	// fleetCluster is the cluster to which this member gave way after it had missed a FORGET, or 0. It is kept when the fleet falls
 	// silent or loses its primary, because neither undoes a cutover.
 	fleetCluster uint64
 	// fleetClusterHeard is when the fleet was last known to serve that cluster.
 	fleetClusterHeard time.Time
+}
+
+// fellBehind notes that this member was away during a FORGET. The order can arrive ahead of any report about the primary that the
+// others have elected since. Each member repeats that report within minSeatTTL, so that is how long this one listens.
+func (s *standing) fellBehind(now time.Time) {
+	if !s.missedForget {
+		s.listenUntil = now.Add(minSeatTTL)
+	}
+	s.missedForget = true
+}
+
+// listensToFleet reports whether this member elects nobody yet, because its hosts may be those from before a cutover.
+func (s *standing) listensToFleet(now time.Time) bool {
+	return s.missedForget && s.fleetCluster == 0 && now.Before(s.listenUntil)
 }
 
 // caughtUp notes that this member's hosts can be trusted again.
@@ -72,7 +88,7 @@ func (m *Machine) noteForget(e Forget) {
 	case m.arrivedInTime(e):
 		m.standing.caughtUp()
 	case e.Generation > m.floor.Generation:
-		m.standing.missedForget = true
+		m.standing.fellBehind(m.now)
 	}
 }
 

@@ -75,6 +75,23 @@ func (m *Machine) dropForgotten(h role.Host) {
 	}
 }
 
+// noteStandbySinceWithdrawal remembers a standby while any server is withdrawn. If that standby is promoted, it gets the withdrawn
+// server's timeline, and it may be given that server's address too. A promotion keeps the start time, which then tells the two apart.
+func (m *Machine) noteStandbySinceWithdrawal(o role.Observation) {
+	anyWithdrawn := slices.ContainsFunc(m.losers, func(l Loser) bool { return l.Withdrawn })
+	if !anyWithdrawn || o.Started.IsZero() || m.wasStandbySinceWithdrawal(o) {
+		return
+	}
+	starts := append(m.standbysSinceWithdrawal, o.Started)
+	m.standbysSinceWithdrawal = starts[max(0, len(starts)-maxLosers):]
+}
+
+// wasStandbySinceWithdrawal reports whether the answer is that of a server which was still a standby after the last FORGET had
+// withdrawn one. That FORGET cannot have meant its promotion.
+func (m *Machine) wasStandbySinceWithdrawal(o role.Observation) bool {
+	return slices.ContainsFunc(m.standbysSinceWithdrawal, o.Started.Equal)
+}
+
 // pardonOnlyWriter lets FORGET speak for a loser that is the only writable server. The operator can mean no other one.
 func (m *Machine) pardonOnlyWriter() {
 	if m.elected != nil || m.Waiting() {
