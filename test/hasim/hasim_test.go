@@ -110,10 +110,15 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 		612,      // a clone's address led to another cluster for a while, and the clone was no longer barred
 		37001171, // a standby's address moved and was elected, and an older connection to it could write
 		37004446, // ACCEPT named a server that was in doubt, and another promoted one was elected
+		41000773, // the address of a withdrawn server led to another one, which was promoted later and did not count
+		41001623, // a standby had another history of the primary's timeline, and served a fresh read when the primary reached its position
 	} {
 		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
 		r.report(t)
 	}
+	// The primary's address had moved, and only a standby's later timeline showed it.
+	r := play(t, setup{seed: 42000396, fresh: true}, false)
+	r.report(t)
 }
 
 // The same seed gives the same history, to the nanosecond: what failed once can be looked at.

@@ -133,6 +133,9 @@ func (w *world) whole() *server {
 		}
 	}
 	w.follow(p)
+	if w.fresh {
+		w.in(3*time.Second, func() { w.rebuildStrays(p) })
+	}
 	w.trace("event", "whole: %s", p)
 	return p
 }

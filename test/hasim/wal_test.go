@@ -71,6 +71,7 @@ func (s *server) track() {
 		s.rewind()
 	}
 	s.id.LSN = l.head.lsn
+	s.id.Flushes = true
 }
 
 // rewind makes a server a standby on its timeline, as after pg_rewind or a base backup. Even an ordinary restart begins its replay at
@@ -154,5 +155,18 @@ func (w *world) churn() {
 	w.mu.Unlock()
 	for _, s := range primaries {
 		s.ship()
+	}
+}
+
+// rebuildStrays rebuilds the standbys that follow another server, on the primary's timeline or a later one. Nothing else makes them usable. A step.
+func (w *world) rebuildStrays(p *server) {
+	for _, s := range w.servers {
+		w.mu.Lock()
+		followsAnother := s.wal.reign != nil && s.wal.reign != p.wal.reign
+		strays := s.id.Timeline > p.id.Timeline || s.id.Timeline == p.id.Timeline && followsAnother
+		w.mu.Unlock()
+		if strays {
+			s.rebuild(p)
+		}
 	}
 }

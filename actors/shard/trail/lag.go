@@ -28,6 +28,8 @@ type Lag struct {
 type LeftBehind struct {
 	Host role.Host
 	Why  string
+	// LaterTimeline is set if the standby follows a promoted server. It may be the primary that is left behind, then.
+	LaterTimeline bool
 }
 
 // Follows says that a standby that was LeftBehind is so no longer.
@@ -69,11 +71,11 @@ func (s *standby) answeredBy(at time.Time) role.Observation {
 	return role.Observation{}
 }
 
-// compare takes an answer of the primary. A follower never has more than the primary has flushed. One that had, on an older timeline,
-// stays astray when the primary passes its position: it needs pg_rewind, and so a restart.
+// compare takes an answer of the primary. A follower never has more than the primary has flushed. One that had stays astray when the
+// primary reaches its position, because the two have different WAL there. It needs pg_rewind, and so a restart.
 func (s *standby) compare(primary role.Observation) {
 	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
-		s.ahead = replayed(o) > primary.Flushed || s.ahead && s.last.Timeline < primary.Timeline
+		s.ahead = s.ahead || replayed(o) > primary.Flushed
 		if o.LSN > primary.Flushed {
 			s.beyond = o.LSN
 		}
@@ -108,7 +110,8 @@ func (t *Trail) heardStandby(o role.Observation) {
 	case s.astray.IsZero():
 		s.astray = o.Asked
 	case !s.told && t.line.last.Asked.Sub(s.astray) >= grace:
-		s.told, t.news = true, append(t.news, LeftBehind{o.Host, why})
+		s.told = true
+		t.news = append(t.news, LeftBehind{Host: o.Host, Why: why, LaterTimeline: o.Timeline > t.line.last.Timeline})
 	}
 }
 

@@ -270,3 +270,14 @@ func TestThinnedSeries(t *testing.T) {
 		}
 	}
 }
+
+// A standby of another server that wrote on the same timeline has other WAL at the same positions.
+func TestStandbyThatWasAheadStaysAstray(t *testing.T) {
+	w := newWorld(t)
+	w.standby("b", 1, 300)
+	w.primary("a", 1, 100, 1)
+	w.astray(w.standby("b", 1, 300), "it has WAL that the primary does not have")
+	w.primary("a", 1, 300, 2)
+	w.astray(w.standby("b", 1, 300), "it has WAL that the primary does not have")
+	w.astray(w.standby("b", 1, 300, restarted), "")
+}

@@ -16,6 +16,8 @@ type Identity struct {
 	SystemID   uint64
 	Timeline   uint32 // 0: not known
 	LSN        uint64
+	// Flushes makes a server out of recovery report LSN as its flushed position too. Fencepost then measures the standbys against it.
+	Flushes bool
 	// Synchronous: it names synchronous standbys. Server.Standby makes commits wait for one.
 	Synchronous bool
 	// PID is the process that serves the session; 0: the one named at login.
@@ -48,6 +50,9 @@ func (id Identity) Row(pid uint32) [][]byte {
 		}
 	} else {
 		row[5] = fmt.Appendf(nil, "%08X%016X", id.Timeline, 1)
+	}
+	if id.Flushes && !id.InRecovery {
+		row[12] = lsnText(id.LSN)
 	}
 	if id.ReadOnly {
 		row[2], row[3] = text("on"), text("configuration file")
