@@ -3,28 +3,26 @@ package main
 import (
 	"bufio"
 	"cmp"
+	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"os/signal"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"fencepost/actors/admin"
-	"fencepost/internal/config"
 	"fencepost/soak/demo"
 	"fencepost/soak/rig/program"
-	"fencepost/supervisor"
 )
 
 // extraCommands are those that exist on this system alone. The demo runs on test support, which is written for Linux.
 func extraCommands() []*cobra.Command { return []*cobra.Command{demoCommand()} }
 
 func demoCommand() *cobra.Command {
-	o := demo.Options{Start: startMember}
+	var o demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: "Show it at work: a primary, two standbys, a fleet of three, and a failover",
@@ -37,6 +35,11 @@ installed (make demo does that). If PgBouncer is installed, the report shows its
 clients too.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			self, err := os.Executable()
+			if err != nil {
+				return fmt.Errorf("find this program, which the members run: %w", err)
+			}
+			o.Program = self
 			ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
 			o.Out, o.Again = c.OutOrStdout(), lines(c.InOrStdin())
@@ -53,22 +56,6 @@ clients too.`,
 	c.Flags().DurationVar(&o.Failover, "failover", 30*time.Second, "kill the primary after this time; 0s: only when you press Enter")
 	c.Flags().DurationVar(&o.For, "for", time.Duration(0), "end the demo after this time; 0s: at Ctrl-C")
 	return c
-}
-
-// startMember is the demo's demo.Start: its members run in this process.
-func startMember(settings string, log io.Writer) (stop func() error, err error) {
-	cfg, err := config.Load(settings)
-	if err != nil {
-		return nil, err
-	}
-	f, err := supervisor.Start(cfg, version, zerolog.New(log).With().Timestamp().Logger())
-	if err != nil {
-		return nil, err
-	}
-	return func() error {
-		f.Shutdown(admin.WaitForServers)
-		return f.Wait()
-	}, nil
 }
 
 // lines passes on that lines were entered. The goroutine ends with the input, at the latest with the process.

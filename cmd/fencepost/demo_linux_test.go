@@ -12,12 +12,15 @@ import (
 
 	"fencepost/soak/demo"
 	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/product"
 	"fencepost/soak/rig/try"
 )
 
 // The demo kills its primary and promotes a standby, the clients go on at the new one and what they noticed is said, a
 // second failover can be asked for, and nothing is left behind.
 func TestDemo(t *testing.T) {
+	program, err := product.Build(t.Context(), product.Prebuilt(), t.TempDir())
+	try.Must(t, err)
 	before := demoFolders(t)
 	ctx, end := context.WithTimeout(t.Context(), 4*poll.Patience) // a start, two failovers and the end
 	defer end()
@@ -42,7 +45,7 @@ func TestDemo(t *testing.T) {
 			<-tick.C
 		}
 	}()
-	err := demo.Run(ctx, demo.Options{Out: out, Port: 6432, Clients: 8, Start: startMember, Failover: time.Second, Again: again})
+	err = demo.Run(ctx, demo.Options{Out: out, Port: 6432, Clients: 8, Program: program, Failover: time.Second, Again: again})
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -15,16 +15,12 @@ import (
 	"fencepost/soak/rig/pgcluster"
 )
 
-// Start starts a Fencepost from a settings file, with its log as JSON lines, and returns when it serves. stop blocks until
-// it has ended.
-type Start func(settings string, log io.Writer) (stop func() error, err error)
-
 // Options of a demo.
 type Options struct {
 	Out       io.Writer
 	Port      int             // of the first member, and the next ones of the others; free ones are taken for those in use
 	Clients   int             // sample clients, spread over the members; a quarter of them, at least one, only reads
-	Start     Start           // required
+	Program   string          // the file of Fencepost, which the members run; required
 	PgBouncer string          // the program to compare with; "": none
 	For       time.Duration   // 0: until ctx ends
 	Failover  time.Duration   // when the primary is killed; 0: only when asked
@@ -78,11 +74,11 @@ func Run(ctx context.Context, o Options) (err error) {
 
 	s.place()
 	s.say("Starting a fleet of %d Fenceposts, whose settings list the three servers without roles (%s) …", members, filepath.Join(dir, "m1.toml"))
-	end, err := s.begin(dir)
-	defer func() { err = errors.Join(err, end()) }()
+	fleet, err := s.startMembers(ctx, dir)
 	if err != nil {
-		return err
+		return unlessEnded(ctx, err)
 	}
+	defer func() { err = errors.Join(err, s.stopMembers(fleet)) }()
 	if err := setUp(ctx, s.port(0)); err != nil {
 		return unlessEnded(ctx, err)
 	}

@@ -1,16 +1,15 @@
 package demo
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 
-	"fencepost/soak/rig/try"
+	"fencepost/soak/rig/product"
 )
 
 // member is one Fencepost of the fleet.
@@ -31,45 +30,44 @@ func (s *stage) place() {
 // port is where client number i of a kind connects to.
 func (s *stage) port(i int) int { return s.members[i%members].port }
 
-// begin starts the members; end, which is to be called whatever begin returns, ends them.
-func (s *stage) begin(dir string) (end func() error, err error) {
-	defer try.Catch(&err)
-	var ends []func() error
-	end = func() error {
-		s.say("Stopping Fencepost …")
-		var all errgroup.Group
-		for _, e := range ends {
-			all.Go(e)
-		}
-		return all.Wait()
-	}
+// startMembers starts the fleet, with the settings files and the logs in dir. After an error no member is running.
+func (s *stage) startMembers(ctx context.Context, dir string) ([]*product.Fencepost, error) {
+	var fleet []*product.Fencepost
 	for i := range s.members {
-		path := filepath.Join(dir, fmt.Sprintf("m%d.toml", i+1))
-		try.To(os.WriteFile(path, s.settings(i), 0o600))
-		log := logFile{try.Get(os.Create(filepath.Join(dir, fmt.Sprintf("m%d.log", i+1))))}
-		stop, err := s.options.Start(path, log)
+		name := fmt.Sprint("m", i+1)
+		f, err := product.Lay(product.Config{Name: name, Program: s.options.Program, Text: s.settings(i), Dir: dir, SharesDir: true})
 		if err != nil {
-			return end, errors.Join(err, log.Close())
+			return nil, err
 		}
-		ends = append(ends, func() error { return errors.Join(stop(), log.Close()) })
+		fleet = append(fleet, f)
 	}
-	return end, nil
+	if err := product.StartAll(ctx, fleet); err != nil {
+		for _, f := range fleet {
+			err = errors.Join(err, f.Kill())
+		}
+		return nil, err
+	}
+	return fleet, nil
 }
 
-// logFile drops lines once it is closed: the last streams between members end after the members do.
-type logFile struct{ *os.File }
-
-// Write implements io.Writer.
-func (l logFile) Write(b []byte) (int, error) {
-	n, err := l.File.Write(b)
-	if errors.Is(err, os.ErrClosed) {
-		return len(b), nil
+// stopMembers shuts all members down at the same time. The error has the end of the log of one that failed, because the log is
+// about to be removed.
+func (s *stage) stopMembers(fleet []*product.Fencepost) error {
+	s.say("Stopping Fencepost …")
+	var stops errgroup.Group
+	for _, f := range fleet {
+		stops.Go(func() error {
+			if err := f.Stop(); err != nil {
+				return f.Process().Failed(err)
+			}
+			return nil
+		})
 	}
-	return n, err
+	return stops.Wait()
 }
 
 // settings are those of a member.
-func (s *stage) settings(i int) []byte {
+func (s *stage) settings(i int) string {
 	n, m := s.cluster.Nodes, s.members[i]
 	var join []string
 	for k, o := range s.members {
@@ -77,7 +75,7 @@ func (s *stage) settings(i int) []byte {
 			join = append(join, fmt.Sprintf("%q", o.fleet))
 		}
 	}
-	return fmt.Appendf(nil, `# Written by fencepost demo; removed when it ends.
+	return fmt.Sprintf(`# Written by fencepost demo; removed when it ends.
 [fencepost]
 listen_port = %d
 unix_socket_dir = ""

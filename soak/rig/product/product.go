@@ -1,5 +1,5 @@
-// Package product runs Fencepost as those who use it do, for soak runs, benchmarks and end-to-end tests: a process with a
-// settings file, asked by its console, /metrics and its log.
+// Package product runs Fencepost as those who use it do, for soak runs, benchmarks, end-to-end tests and the demo: a process
+// with a settings file, asked by its console, /metrics and its log.
 //
 //	f, err := product.Start(ctx, product.Config{Program: path, Dir: dir, Settings: settings})
 //	defer f.Kill() // whatever happens
@@ -35,6 +35,12 @@ type Config struct {
 	Settings Settings // the addresses it leaves out are free ones of the loopback interface
 	Dir      string   // an existing folder for the settings file and the log
 	Env      []string // nil: ours, without libpq's variables and GOGC
+
+	// Text takes the place of Settings for a settings file that people read. It is written as it is, so it must name listen_port
+	// and admin_http.
+	Text string
+	// SharesDir names the files NAME.toml and NAME.log instead of fencepost.toml and log, so that Dir can hold several members.
+	SharesDir bool
 
 	MayFallBack bool // else a start fails if event_loop is "io_uring" and the process uses epoll
 	Session     bool // see program.Command
@@ -76,12 +82,21 @@ func Lay(c Config) (*Fencepost, error) {
 	if c.Env == nil {
 		c.Env = program.Environ("PG", "GOGC")
 	}
+	if c.Text != "" {
+		c.Settings = Settings{}
+		if err := c.Settings.Add(c.Text); err != nil {
+			return nil, err
+		}
+	}
 	addr, http, err := c.Settings.place()
 	if err != nil {
 		return nil, err
 	}
 	f := &Fencepost{Name: c.Name, Addr: addr, HTTP: http, File: filepath.Join(c.Dir, "fencepost.toml"), config: c}
-	return f, f.Rewrite(c.Settings.Text())
+	if c.SharesDir {
+		f.File = filepath.Join(c.Dir, c.Name+".toml")
+	}
+	return f, f.Rewrite(cmp.Or(c.Text, c.Settings.Text()))
 }
 
 // Start lays a Fencepost and starts it.
@@ -176,7 +191,12 @@ func (f *Fencepost) End() error {
 }
 
 // LogFile is what all its runs have printed.
-func (f *Fencepost) LogFile() string { return filepath.Join(f.config.Dir, "log") }
+func (f *Fencepost) LogFile() string {
+	if f.config.SharesDir {
+		return filepath.Join(f.config.Dir, f.Name+".log")
+	}
+	return filepath.Join(f.config.Dir, "log")
+}
 
 // Log is what all its runs have printed.
 func (f *Fencepost) Log() string { return program.ReadLog(f.LogFile()) }
