@@ -1,8 +1,11 @@
 package fresh
 
 import (
+	"fmt"
 	"sync"
 	"time"
+
+	"fencepost/soak/ledger"
 )
 
 // write sets the counter id to n. Only one client writes a counter, and each of its attempts has the next n.
@@ -10,6 +13,9 @@ type write struct {
 	id int
 	n  int64
 }
+
+// key names the write's row in the ledger.
+func (w write) key() ledger.Key { return ledger.Key{Client: w.id, N: int(w.n)} }
 
 // miss is a read that saw less than had been acknowledged before it began.
 type miss struct {
@@ -21,6 +27,8 @@ type miss struct {
 
 // book is what the clients of one round were told.
 type book struct {
+	writes *ledger.Book // the outcome of each write
+
 	mu       sync.Mutex    // guards all below
 	ackedBy  map[write]int // the port of the server
 	newest   []int64       // by counter
@@ -39,7 +47,7 @@ type promotion struct {
 }
 
 func newBook(counters int) *book {
-	return &book{ackedBy: map[write]int{}, newest: make([]int64, counters)}
+	return &book{writes: ledger.NewBook(), ackedBy: map[write]int{}, newest: make([]int64, counters)}
 }
 
 func (b *book) promote(port int, oldLives bool) {
@@ -48,8 +56,16 @@ func (b *book) promote(port int, oldLives bool) {
 	b.promoted = promotion{ordered: time.Now(), port: port, oldLives: oldLives, through: map[int]time.Time{}}
 }
 
+// begin enters the next write of a counter, just before it is sent. Its outcome is unknown until it is acknowledged.
+func (b *book) begin(id int) write {
+	k := b.writes.Begin(0, id, 1)
+	b.writes.Set(k, ledger.Unknown)
+	return write{id, int64(k.N)}
+}
+
 // acknowledged enters a commit of the server with that port, which came by way of a member or directly.
 func (b *book) acknowledged(w write, port, member int, at time.Time) {
+	b.writes.Set(w.key(), ledger.Present)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ackedBy[w], b.newest[w.id], b.latest = port, w.n, w.id
@@ -92,7 +108,7 @@ const (
 const noticeLimit = 500 * time.Millisecond
 
 // judge tells why a read missed something. survivors are the writes that the last primary has. The clients have ended.
-func (b *book) judge(m miss, survivors map[write]bool) cause {
+func (b *book) judge(m miss, survivors ledger.Found) cause {
 	p := b.promoted
 	if p.ordered.IsZero() || m.ended.Before(p.ordered) {
 		return stale // there was one history, whatever became of it later
@@ -102,7 +118,7 @@ func (b *book) judge(m miss, survivors map[write]bool) cause {
 	why := lost
 	for w := (write{m.id, m.saw + 1}); w.n <= m.want; w.n++ {
 		switch port, acked := b.ackedBy[w]; {
-		case !acked || !survivors[w]:
+		case !acked || survivors[w.key()].Count == 0:
 		case unaware && port == p.port:
 			why = twoPrimaries
 		default:
@@ -112,12 +128,15 @@ func (b *book) judge(m miss, survivors map[write]bool) cause {
 	return why
 }
 
-// lostCommits counts the acknowledged writes that the last primary lacks. The clients have ended.
-func (b *book) lostCommits(survivors map[write]bool) (n int) {
-	for w := range b.ackedBy {
-		if !survivors[w] {
-			n++
+// judgeWrites counts the acknowledged writes that the last primary lacks, which a failover may cause. It describes every other
+// fault of a write, for which there is no excuse. The clients have ended.
+func (b *book) judgeWrites(survivors ledger.Found) (lostCommits int, wrong []string) {
+	for k, fault := range b.writes.Faults(survivors) {
+		if fault == ledger.Lost {
+			lostCommits++
+		} else {
+			wrong = append(wrong, fmt.Sprintf("write %d of counter %d: %s", k.N, k.Client, fault))
 		}
 	}
-	return n
+	return lostCommits, wrong
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"fencepost/soak/ledger"
 )
 
 func TestWhyAReadMissedACommit(t *testing.T) {
@@ -11,7 +13,8 @@ func TestWhyAReadMissedACommit(t *testing.T) {
 	at := func(ms int) time.Time { return time.Unix(1000, 0).Add(time.Duration(ms) * time.Millisecond) }
 	// The old primary acknowledged 1 and 2, and only 1 survived. 3 survived without an answer. The promotion is ordered at 100; the new
 	// primary acknowledges 4 directly at 110, and 5 through member 0 at 150.
-	survivors := map[write]bool{{0, 1}: true, {0, 3}: true, {0, 4}: true, {0, 5}: true}
+	once := ledger.Rows{Count: 1, Of: 1}
+	survivors := ledger.Found{{N: 1}: once, {N: 3}: once, {N: 4}: once, {N: 5}: once}
 	for _, tt := range []struct {
 		name      string
 		oldLives  bool
@@ -31,6 +34,9 @@ func TestWhyAReadMissedACommit(t *testing.T) {
 		{"… but should have by now", true, 2, 4, 1, 611, stale},
 	} {
 		b := newBook(1)
+		for range 5 {
+			b.begin(0)
+		}
 		b.acknowledged(write{0, 1}, old, 0, at(10))
 		b.acknowledged(write{0, 2}, old, 0, at(20))
 		b.promote(next, tt.oldLives)
@@ -40,9 +46,19 @@ func TestWhyAReadMissedACommit(t *testing.T) {
 		if got := b.judge(miss{saw: tt.saw, want: tt.want, member: tt.member, began: at(tt.began), ended: at(tt.began + 1)}, survivors); got != tt.is {
 			t.Errorf("%s: cause %d, want %d", tt.name, got, tt.is)
 		}
-		if n := b.lostCommits(survivors); n != 1 {
-			t.Errorf("%d lost commits, want 1", n)
+		if n, wrong := b.judgeWrites(survivors); n != 1 || len(wrong) > 0 {
+			t.Errorf("%d lost commits and the faults %q, want 1 and none", n, wrong)
 		}
+	}
+}
+
+func TestADoubledWriteIsWrong(t *testing.T) {
+	b := newBook(1)
+	w := b.begin(0)
+	b.acknowledged(w, 1, 0, time.Now())
+	lostCommits, wrong := b.judgeWrites(ledger.Found{w.key(): {Count: 2, Of: 1}})
+	if lostCommits != 0 || len(wrong) != 1 || !strings.Contains(wrong[0], string(ledger.Doubled)) {
+		t.Errorf("%d lost commits and the faults %q, want one doubled write", lostCommits, wrong)
 	}
 }
 

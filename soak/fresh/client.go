@@ -60,7 +60,6 @@ type client struct {
 	id                int
 	writesBy, readsBy int // indexes of members
 	writer, reader    session
-	n                 int64
 	errors            map[string]int
 	wrong             []string
 	took              []timing
@@ -178,15 +177,15 @@ func (c *client) write() error {
 	if err := c.openWriter(); err != nil {
 		return err
 	}
-	c.n++
-	row, err := c.writer.prepared(int64(c.id), c.n)
+	w := c.book.begin(c.id)
+	row, err := c.writer.prepared(int64(w.id), w.n)
 	switch {
 	case err != nil:
 		return err
 	case len(row) != 1:
-		c.wrong = append(c.wrong, fmt.Sprintf("write %d of counter %d was answered %v", c.n, c.id, row))
+		c.wrong = append(c.wrong, fmt.Sprintf("write %d of counter %d was answered %v", w.n, w.id, row))
 	default:
-		c.book.acknowledged(write{c.id, c.n}, int(row[0]), c.writesBy, time.Now())
+		c.book.acknowledged(w, int(row[0]), c.writesBy, time.Now())
 	}
 	return nil
 }

@@ -9,8 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
+	"fencepost/soak/ledger"
 	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
@@ -49,7 +48,7 @@ func (l *lab) start(ctx context.Context) (err error) {
 	try.To(l.cluster.Primary().Exec(ctx, "CREATE EXTENSION pg_stat_statements"))
 	try.To(l.cluster.Primary().ExecIn(ctx, database,
 		"CREATE TABLE counters (id int PRIMARY KEY, n bigint NOT NULL) WITH (fillfactor = 10)",
-		"CREATE TABLE ledger (id int NOT NULL, n bigint NOT NULL)",
+		ledger.Table,
 		"CREATE TABLE ballast (v int NOT NULL)",
 		"GRANT ALL ON counters, ledger, ballast TO "+user))
 	try.To(l.cluster.CatchUp(ctx))
@@ -165,17 +164,12 @@ func (l *lab) sayReasons(ctx context.Context, before map[string]float64) error {
 }
 
 // survivors are the writes that the primary has.
-func (l *lab) survivors(ctx context.Context) (_ map[write]bool, err error) {
+func (l *lab) survivors(ctx context.Context) (_ ledger.Found, err error) {
 	defer try.Catch(&err)
 	conn := try.Get(l.cluster.Primary().Connect(ctx, database))
 	defer pgcluster.HangUp(conn)
-	all := map[write]bool{}
-	var w write
-	_, err = pgx.ForEachRow(try.Get(conn.Query(ctx, "SELECT id, n FROM ledger")), []any{&w.id, &w.n}, func() error {
-		all[w] = true
-		return nil
-	})
-	return all, err
+	found := ledger.Found{}
+	return found, found.Read(ctx, conn, 0, ledger.TableQuery)
 }
 
 // close ends everything. The error has what the members logged as errors.

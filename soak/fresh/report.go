@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/soak/ledger"
 	"fencepost/soak/rig/figures"
 )
 
@@ -40,10 +41,14 @@ func newRow(s scene, arm string) *Row {
 const examples = 5
 
 // add enters a load that has ended.
-func (r *Row) add(ld *load, ran Ran, survivors map[write]bool) {
+func (r *Row) add(ld *load, ran Ran, survivors ledger.Found) {
 	b := ld.book
 	r.Ran.add(ran)
-	r.Reads, r.Writes, r.LostCommits = r.Reads+ld.reads.Load(), r.Writes+len(b.ackedBy), r.LostCommits+b.lostCommits(survivors)
+	r.Reads += ld.reads.Load()
+	r.Writes += len(b.ackedBy)
+	lostCommits, wrongWrites := b.judgeWrites(survivors)
+	r.LostCommits += lostCommits
+	r.Wrong = append(r.Wrong, wrongWrites[:min(len(wrongWrites), examples)]...)
 	for _, c := range ld.clients {
 		r.Wrong = append(r.Wrong, c.wrong[:min(len(c.wrong), examples)]...)
 		for code, n := range c.errors {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/writer"
 )
 
 // session is a connection with one prepared statement. Its requests return their only row, all numbers; nil for any other answer.
@@ -43,12 +45,8 @@ func (s *session) open(url, first, sql string) (err error) {
 }
 
 func (s *session) close() {
-	if s.conn != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		s.conn.Close(ctx) //nolint:errcheck // it goes in any case
-		s.conn = nil
-	}
+	writer.HangUp(s.conn)
+	s.conn = nil
 }
 
 func (s *session) simple(sql string) ([]int64, error) {

@@ -8,6 +8,7 @@ package ledger
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -104,34 +105,52 @@ func (b *Book) entry(k Key) entry {
 	return entry{}
 }
 
-// Compare says what is wrong with what was found, in order, and how many of the unknown ones turned out to be there.
-func (b *Book) Compare(found map[Key]Rows) (problems []string, committed int) {
+// Faults returns what is wrong with each transaction that has a fault, and with all rows that no transaction of the book has written.
+func (b *Book) Faults(found Found) map[Key]Fault {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var wrong []Key
+	faults := map[Key]Fault{}
 	for client, entries := range b.entries {
 		for i, e := range entries {
-			if k := (Key{int(e.place), client, i + 1}); e.check(found[k]) != "" {
-				wrong = append(wrong, k)
-			} else if e.outcome == Unknown && found[k].Count > 0 {
-				committed++
+			k := Key{int(e.place), client, i + 1}
+			if fault := e.check(found[k]); fault != "" {
+				faults[k] = fault
 			}
 		}
 	}
 	for k := range found {
 		if b.entry(k).parts == 0 {
-			wrong = append(wrong, k)
+			faults[k] = Stranger
 		}
 	}
-	slices.SortFunc(wrong, func(x, y Key) int {
-		return slices.Compare([]int{x.Place, x.Client, x.N}, []int{y.Place, y.Client, y.N})
-	})
-	for _, k := range wrong {
+	return faults
+}
+
+// Compare describes the Faults, in order, and says how many of the unknown transactions turned out to be there.
+func (b *Book) Compare(found Found) (problems []string, committed int) {
+	faults := b.Faults(found)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for k, rows := range found {
+		if b.entry(k).outcome == Unknown && rows.Count > 0 && faults[k] == "" {
+			committed++
+		}
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(faults), compareKeys) {
 		e := b.entry(k)
 		problems = append(problems, fmt.Sprintf("database %d client %d transaction %d: %s (expected %s of %d parts, found %d)",
-			k.Place, k.Client, k.N, e.check(found[k]), e.outcome, e.parts, found[k].Count))
+			k.Place, k.Client, k.N, faults[k], e.outcome, e.parts, found[k].Count))
 	}
 	return problems, committed
+}
+
+func compareKeys(x, y Key) int {
+	return slices.Compare([]int{x.Place, x.Client, x.N}, []int{y.Place, y.Client, y.N})
+}
+
+// JudgeRow says what is wrong with a transaction of one row, for a run that keeps its own records instead of a Book.
+func JudgeRow(o Outcome, found Rows) Fault {
+	return entry{parts: 1, outcome: o}.check(found)
 }
 
 // check says what is wrong with what was found of a transaction.

@@ -107,19 +107,8 @@ func (d *driver) transaction() (err error) {
 	}
 	d.r.book.Set(k, ledger.Unknown)
 	err = tx.Commit(ctx)
-	d.knownOf(k, err)
+	d.known(k, err)
 	return err
-}
-
-// knownOf is what the ledger may be told after a request that might have committed.
-func (d *driver) knownOf(k ledger.Key, err error) {
-	var pe *pgconn.PgError
-	switch {
-	case err == nil:
-		d.r.book.Set(k, ledger.Present)
-	case errors.As(err, &pe) && (pe.Code == "08006" || pe.Severity == "ERROR" && pe.Code != "08007"):
-		d.r.book.Set(k, ledger.Absent)
-	}
 }
 
 func (d *driver) copyFrom() error {
@@ -129,7 +118,7 @@ func (d *driver) copyFrom() error {
 	d.r.book.Set(k, ledger.Unknown)
 	got, err := d.conn.CopyFrom(d.ctx, pgx.Identifier{"ledger"}, []string{"client", "n", "part", "parts", "tag"},
 		pgx.CopyFromSlice(n, func(i int) ([]any, error) { return []any{d.id.client, k.N, i + 1, n, t}, nil }))
-	d.knownOf(k, err)
+	d.known(k, err)
 	if err == nil {
 		return d.expect(got, int64(n))
 	}

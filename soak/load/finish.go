@@ -140,7 +140,7 @@ func (r *run) memory() {
 
 // ledger compares what clients know with what is in the databases, and the accounts with their sum.
 func (r *run) ledger(ctx context.Context) {
-	found := map[ledger.Key]ledger.Rows{}
+	found := ledger.Found{}
 	for i := range r.dbs {
 		sum, err := readLedger(ctx, r.node, &r.dbs[i], found)
 		if err != nil {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"fencepost/soak/ledger"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/try"
@@ -107,18 +105,10 @@ func (r *run) direct() pgcluster.Session {
 }
 
 // readLedger reads what is in a database's ledger.
-func readLedger(ctx context.Context, n *pgcluster.Node, d *database, into map[ledger.Key]ledger.Rows) (sum int64, err error) {
+func readLedger(ctx context.Context, n *pgcluster.Node, d *database, into ledger.Found) (sum int64, err error) {
 	defer try.Catch(&err)
 	c := try.Get(n.Connect(ctx, d.server))
 	defer c.Close(ctx)
 	try.To(c.QueryRow(ctx, "SELECT sum(balance) FROM accounts").Scan(&sum))
-	rows := try.Get(c.Query(ctx, "SELECT client, n, count(*)::int, max(parts) FROM ledger GROUP BY client, n"))
-	var k ledger.Key
-	var r ledger.Rows
-	_, err = pgx.ForEachRow(rows, []any{&k.Client, &k.N, &r.Count, &r.Of}, func() error {
-		k.Place = d.index
-		into[k] = r
-		return nil
-	})
-	return sum, err
+	return sum, into.Read(ctx, c, d.index, "SELECT client, n, count(*), max(parts) FROM ledger GROUP BY client, n")
 }

@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/soak/raw"
-	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/writer"
 )
 
 // driver is a session with pgx, as applications have them.
@@ -94,20 +93,19 @@ func (d *driver) work(w *worker) {
 		// pgx would say goodbye; this one just goes.
 		d.conn.PgConn().Conn().Close()
 	}
-	pgcluster.HangUp(d.conn)
+	writer.HangUp(d.conn)
 }
 
 // judge notes an error that may not happen and reports whether the session is over.
 func (d *driver) judge(err error) (over bool) {
-	var pe *pgconn.PgError
+	e := raw.ServerError(err)
 	switch {
 	case err == nil:
 		return d.conn.IsClosed()
 	case d.r.hard.Err() != nil, errors.Is(err, errLeft), errors.Is(err, errViolated):
 		return true
-	case errors.As(err, &pe):
-		e := raw.Error{Severity: pe.Severity, Code: pe.Code, Message: pe.Message, Detail: pe.Detail, Hint: pe.Hint}
-		if d.r.refusal(d.db, &e) || (e.Fatal() || e.Loss()) && d.r.mayEnd(&e) {
+	case e != nil:
+		if d.r.refusal(d.db, e) || (e.Fatal() || e.Loss()) && d.r.mayEnd(e) {
 			d.r.error(e.Code, e.Error())
 			return e.Fatal() || e.Loss() || d.conn.IsClosed()
 		}
@@ -115,7 +113,7 @@ func (d *driver) judge(err error) (over bool) {
 		if e.Code == "57014" {
 			k = foreignCancel
 		}
-		d.r.violate(k, "%s %s/%s %s: %v", d.id.name(), d.db.name, d.user, d.doing, &e)
+		d.r.violate(k, "%s %s/%s %s: %v", d.id.name(), d.db.name, d.user, d.doing, e)
 	case errors.Is(d.ctx.Err(), context.DeadlineExceeded):
 		d.r.violate(noAnswer, "%s %s/%s %s: nothing within %v: %v; %s", d.id.name(), d.db.name, d.user, d.doing, patience, err, d.r.clientsNow())
 	case (broken(err) || d.conn.IsClosed()) && (d.r.causes.harmed() || recent(&d.r.causes.lastKill)):

@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/soak/ledger"
 	"fencepost/soak/raw"
+	"fencepost/soak/writer"
 )
 
 // patience bounds every wait for an answer: longer than any query_wait_timeout of the run.
@@ -232,16 +232,13 @@ func errorTexts(all []raw.Error) string {
 	return text
 }
 
-// known is what the ledger may be told after a request that might have committed ended with err.
+// known tells the ledger how a request that might have committed has ended.
 func (s *session) known(k ledger.Key, err error) {
-	switch lost := (*raw.Lost)(nil); {
-	case err == nil:
-		s.r.book.Set(k, ledger.Present)
-	case errors.As(err, &lost) && lost.Said != nil && (lost.Said.Code == "08006" || lost.Said.RolledBack()):
-		s.r.book.Set(k, ledger.Absent) // 08006 says that no write was sent
-	case errors.As(err, new(*disturbed)):
-		s.r.book.Set(k, ledger.Absent)
+	outcome := writer.OutcomeAtFencepost(err)
+	if errors.As(err, new(*disturbed)) {
+		outcome = ledger.Absent
 	}
+	s.r.book.Set(k, outcome)
 }
 
 // commits is ask for what may commit a transaction, and writes down what is known of it then.
@@ -277,16 +274,15 @@ func (s *session) judge(err error) {
 
 // judgeLogin notes a login that failed if it may not fail.
 func (r *run) judgeLogin(db *database, who string, err error) {
-	var pe *pgconn.PgError
+	e := raw.ServerError(err)
 	switch {
 	case r.hard.Err() != nil:
-	case errors.As(err, &pe):
-		e := raw.Error{Severity: pe.Severity, Code: pe.Code, Message: pe.Message, Detail: pe.Detail, Hint: pe.Hint}
-		if r.mayEnd(&e) || r.mayRefuseLogin(db, &e) {
-			r.error(pe.Code, e.Error())
+	case e != nil:
+		if r.mayEnd(e) || r.mayRefuseLogin(db, e) {
+			r.error(e.Code, e.Error())
 			return
 		}
-		r.violate(unexpected, "%s: login: %v (detail %q)", who, &e, pe.Detail)
+		r.violate(unexpected, "%s: login: %v (detail %q)", who, e, e.Detail)
 	default:
 		r.violate(noAnswer, "%s: login: %v", who, err)
 	}

@@ -9,8 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
+	"fencepost/soak/ledger"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
@@ -62,7 +61,7 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	try.To(err)
 	try.To(p.arm.Alive())
 	writer := p.w.Primary()
-	ledger, err := readLedger(ctx, writer)
+	found, err := readLedger(ctx, writer)
 	if err != nil {
 		return fmt.Errorf("read the ledger: %w", err)
 	}
@@ -71,7 +70,7 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	h.PerClient = p.arm.PerClient
 	v.said(p.arm.Said(), h)
 	c.Old, c.New, c.Rate, c.Steps, c.Elections = occurrence.Old, occurrence.New, v.rate(), v.marks(), v.elections
-	c.Result = verdict.Judge(h, t, ledger)
+	c.Result = verdict.Judge(h, t, found)
 	if c.Repeat == 1 || c.suspicious(p.report.Settings.Synchronous) {
 		return figures.Save(p.store.dir, filepath.Join("accounts", c.name()+".json"), try.Get(json.Marshal(account{c.Steps, t, h})))
 	}
@@ -100,19 +99,12 @@ func (p *pass) served(ctx context.Context, crew *client.Crew) error {
 	return nil
 }
 
-func readLedger(ctx context.Context, s *world.Server) (_ verdict.Ledger, err error) {
+func readLedger(ctx context.Context, s *world.Server) (_ ledger.Found, err error) {
 	defer try.Catch(&err)
 	conn := try.Get(s.Node.Connect(ctx, database))
 	defer conn.Close(ctx)
-	rows := try.Get(conn.Query(ctx, client.Ledger))
-	l := verdict.Ledger{}
-	var row verdict.Row
-	var n int
-	_, err = pgx.ForEachRow(rows, []any{&row.Client, &row.Seq, &n}, func() error {
-		l[row] = n
-		return nil
-	})
-	return l, err
+	found := ledger.Found{}
+	return found, found.Read(ctx, conn, 0, ledger.TableQuery)
 }
 
 // keepLogs copies what the arm has printed.

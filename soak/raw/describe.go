@@ -46,3 +46,14 @@ func Describe(err error) (code, message string) {
 	}
 	return CodeOther, message
 }
+
+// ServerError returns the ErrorResponse behind an error of pgx or of this package, and nil if there was none.
+func ServerError(err error) *Error {
+	if lost, ok := errors.AsType[*Lost](err); ok {
+		return lost.Said
+	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return &Error{Severity: e.Severity, Code: e.Code, Message: e.Message, Detail: e.Detail, Hint: e.Hint}
+	}
+	return nil
+}

@@ -13,6 +13,7 @@ import (
 	"fencepost/soak/ledger"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/trial/report"
+	"fencepost/soak/writer"
 )
 
 // act is one thing that a client does.
@@ -54,6 +55,7 @@ func (c *client) login() (err error) {
 	ctx, cancel := context.WithTimeout(c.requests, c.r.Timeout)
 	defer cancel()
 	c.name, c.zone = c.tag(), ""
+	c.cancelled = false
 	c.conn, err = c.member.connect(ctx, c.name)
 	return err
 }
@@ -87,14 +89,13 @@ func (c *client) insert(k ledger.Key, part int) error {
 
 // ended notes what the answer to a request that may commit says of its write.
 func (c *client) ended(k ledger.Key, err error) error {
-	outcome, by := ledger.Present, c.server
+	outcome := writer.OutcomeAtAnyServer(err, !c.conn.IsClosed())
+	if outcome == ledger.Unknown {
+		c.doubt(k.N, err)
+	}
+	by := c.server
 	if err != nil {
-		outcome = ledger.Absent
 		by, _ = describe(err)
-		if !refusal(err, !c.conn.IsClosed()) {
-			outcome = ledger.Unknown
-			c.doubt(k.N, err)
-		}
 	}
 	c.r.book.Set(k, outcome)
 	c.writes[k.N-1] = write{c.r.journal.now(), unique.Make(by)}
@@ -180,7 +181,7 @@ func (c *client) changeSettings() error {
 		err = c.expect("SET TimeZone = '"+c.zone+"'", "SET")
 	}
 	if err != nil {
-		c.leave() // nobody knows which values it has
+		writer.HangUp(c.conn) // nobody knows which values it has
 	}
 	return err
 }

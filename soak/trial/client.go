@@ -13,23 +13,28 @@ import (
 
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/trial/report"
+	"fencepost/soak/writer"
 )
 
 // retryEvery is the rest after a failure, of a client and of the end's search for a primary.
 const retryEvery = 100 * time.Millisecond
 
-// client is one connection of an application. All of it belongs to its goroutine until that has ended.
+// client is one connection of an application, and the writer.Workload of that connection. All of it belongs to its goroutine until that has ended.
 type client struct {
 	r        *run
 	n        int // from 1
 	member   *member
 	requests context.Context // ends what is under way
 
-	conn      *pgconn.PgConn // nil between sessions
+	conn      *pgconn.PgConn // of the last login; nil if that failed
 	name      string         // the application_name that the session has asked for
 	zone      string         // its TimeZone; "" until it has set one
 	cancelled bool           // the session has sent a cancel
 	questions int
+
+	interval time.Duration // from the start of one act to that of the next; 0: no pause
+	due      time.Time     // when the next act starts
+	next     act
 
 	writes []write        // write n is at n-1
 	doubts []report.Doubt // in the order of time
@@ -45,53 +50,72 @@ type write struct {
 // errWrong ends a session that got something that is not its own: nothing that follows on it can be judged.
 var errWrong = errors.New("wrong answer")
 
-// live works until load ends. After a failure it writes again at once, whatever the rate, so that a pause has its true length.
+// live works until load ends. The clients' first acts are spread over one interval.
 func (c *client) live(load context.Context) {
-	defer c.leave()
-	var interval time.Duration
 	if c.r.Rate > 0 {
-		interval = time.Duration(float64(c.r.Clients) / c.r.Rate * float64(time.Second))
+		c.interval = time.Duration(float64(c.r.Clients) / c.r.Rate * float64(time.Second))
 	}
-	due := time.Now().Add(interval / time.Duration(c.r.Clients) * time.Duration(c.n-1))
-	next := acts[0]
-	for poll.At(due, load.Done()) && load.Err() == nil {
-		if (c.conn != nil || c.attempt(login)) && c.attempt(next) {
-			if next, due = pick(), due.Add(interval); time.Since(due) > interval {
-				due = time.Now() // what a pause has cost is not made up for
-			}
-		} else {
-			next, due = acts[0], time.Now().Add(retryEvery/2+rand.N(retryEvery))
-		}
-		if c.cancelled {
-			c.leave()
-		}
-	}
+	c.next = acts[0]
+	c.due = time.Now().Add(c.interval / time.Duration(c.r.Clients) * time.Duration(c.n-1))
+	poll.At(c.due, load.Done())
+	writer.Work(load, c)
 }
 
-// attempt does one act and enters it in the journal; false: it failed.
-func (c *client) attempt(a act) bool {
+// Login implements writer.Workload.
+func (c *client) Login() (*pgconn.PgConn, error) {
+	err := c.perform(login)
+	return c.conn, err
+}
+
+// Attempt implements writer.Workload. As an application's pool does, the client keeps a session that can go on after an error.
+func (c *client) Attempt(conn *pgconn.PgConn) error {
+	err := c.perform(c.next)
+	unusable := err != nil && !c.recoverFrom(err)
+	if unusable || c.cancelled {
+		writer.HangUp(conn)
+	}
+	return err
+}
+
+// Next implements writer.Workload. After a failure the client soon writes again, whatever the rate, so that a pause is measured
+// with its true length.
+func (c *client) Next(err error) time.Time {
+	if err != nil {
+		c.next = acts[0]
+		c.due = time.Now().Add(retryEvery/2 + rand.N(retryEvery))
+		return c.due
+	}
+	c.next = pick()
+	c.due = c.due.Add(c.interval)
+	if time.Since(c.due) > c.interval {
+		c.due = time.Now() // the client does not catch up on the acts that a pause has cost
+	}
+	return c.due
+}
+
+// perform does one act and enters it in the journal.
+func (c *client) perform(a act) error {
 	j := c.r.journal
 	began := j.begin(c.member, a.kind)
 	err := a.do(c)
 	if err == nil {
 		j.served(c.member, a.kind, began, c.server)
-		return true
+		return nil
 	}
 	code, text := describe(err)
 	j.failed(c.member, began, code, text)
 	if code == resolutionUnknown && a.kind != report.Write {
 		c.doubt(0, err)
 	}
-	// As an application's pool does, the client keeps a session that can go on.
-	if c.conn != nil && (errors.Is(err, errWrong) || c.conn.IsClosed() || c.conn.TxStatus() != 'I' && c.expect("ROLLBACK", "ROLLBACK") != nil) {
-		c.leave()
-	}
-	return false
+	return err
 }
 
-func (c *client) leave() {
-	hangUp(c.conn)
-	c.conn, c.cancelled = nil, false
+// recoverFrom rolls back the transaction that an error has left open, and reports whether the session can go on.
+func (c *client) recoverFrom(err error) bool {
+	if errors.Is(err, errWrong) || c.conn.IsClosed() {
+		return false
+	}
+	return c.conn.TxStatus() == 'I' || c.expect("ROLLBACK", "ROLLBACK") == nil
 }
 
 // tag is a text that no other question of any soak has.

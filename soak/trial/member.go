@@ -80,15 +80,6 @@ func (m *member) connect(ctx context.Context, name string) (*pgconn.PgConn, erro
 	return pgconn.ConnectConfig(ctx, config)
 }
 
-// hangUp closes a connection, which may be nil, within a moment.
-func hangUp(conn *pgconn.PgConn) {
-	if conn != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		conn.Close(ctx)
-	}
-}
-
 // describe is an error's code, and its text fit for a terminal.
 func describe(err error) (code, text string) {
 	code, text = raw.Describe(err)

@@ -7,6 +7,9 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/ledger"
+	"fencepost/soak/writer"
 )
 
 // prepare makes sure that every member leads to the primary of one database, and makes the schema there. What is wrong before the first
@@ -42,7 +45,7 @@ func (r *run) visit(ctx context.Context, members []*member, do func(context.Cont
 				errs[i] = m.failed("log in", err)
 				return
 			}
-			defer hangUp(conn)
+			defer writer.HangUp(conn)
 			errs[i] = do(ctx, m, conn)
 		})
 	}
@@ -71,7 +74,7 @@ func (r *run) examine(ctx context.Context, m *member, conn *pgconn.PgConn) error
 		})
 		return refused, err
 	}
-	hangUp(conn) // a pool in session mode may have no second connection
+	writer.HangUp(conn) // a pool in session mode may have no second connection
 	var blocks, limit error
 	m.noBlocks, blocks = refuses("BEGIN", featureNotSupported, protocolViolation)
 	m.hasty, limit = refuses(fmt.Sprintf("SELECT pg_sleep(%g)", youngRequest.Seconds()), queryCanceled, protocolViolation, resolutionUnknown)
@@ -80,7 +83,9 @@ func (r *run) examine(ctx context.Context, m *member, conn *pgconn.PgConn) error
 
 func (r *run) create(ctx context.Context, m *member, conn *pgconn.PgConn) error {
 	_, err := conn.Exec(ctx, r.schema.create()).ReadAll()
-	r.schema.surely, r.schema.begun = err == nil, err == nil || !refusal(err, !conn.IsClosed())
+	outcome := writer.OutcomeAtAnyServer(err, !conn.IsClosed())
+	r.schema.begun = outcome != ledger.Absent
+	r.schema.surely = outcome == ledger.Present
 	if hasCode(err, insufficientPrivilege) {
 		return fmt.Errorf("%w; the user needs GRANT CREATE ON DATABASE", m.failed("create the schema", err))
 	} else if err != nil {

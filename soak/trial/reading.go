@@ -14,6 +14,7 @@ import (
 	"fencepost/soak/ledger"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/trial/report"
+	"fencepost/soak/writer"
 )
 
 const (
@@ -57,7 +58,7 @@ func (r *run) reach(ctx context.Context) (primaries []primary, absent []error) {
 			primaries = append(primaries, p)
 			continue
 		}
-		hangUp(p.conn)
+		writer.HangUp(p.conn)
 	}
 	return primaries, absent
 }
@@ -83,7 +84,7 @@ func (r *run) read(hurry context.Context, rep *report.Report) {
 					readings[p.server] = g
 				}
 			}
-			hangUp(p.conn)
+			writer.HangUp(p.conn)
 		}
 		if len(primaries) == 0 {
 			failed = absent

@@ -11,6 +11,7 @@ import (
 
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/trial/report"
+	"fencepost/soak/writer"
 )
 
 // schema holds the ledger, and is all that a soak changes.
@@ -102,7 +103,7 @@ func (r *run) remove(hurry context.Context) error {
 			if _, _, err := onPrimary(ctx, p.conn, sql+r.schema.drop()); err != nil {
 				failed = append(failed, p.member.failed("DROP", err))
 			}
-			hangUp(p.conn)
+			writer.HangUp(p.conn)
 		}
 		if len(primaries) == 0 {
 			failed = absent

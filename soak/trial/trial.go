@@ -2,7 +2,7 @@
 // on what they saw. It needs nothing but the protocol and SQL, so a member may as well be PgBouncer or a server.
 //
 //	prepare.go    asks each member what it is, and makes the schema
-//	client.go     a client's life; acts.go: what it does; outcome.go: what an error says of a write
+//	client.go     a client, as a workload of package writer; acts.go: what it does; codes.go: the SQLSTATEs that it tells apart
 //	journal.go    what the clients saw; pauses.go: when they were not served
 //	reading.go    reads the ledger back, from every primary that a member leads to
 //	fresh.go      reads that must see the last write, and the verdict on those that did not

@@ -1,5 +1,10 @@
 // Package writer has the client that writes all the time while a test or a soak run does something to the servers.
 //
+// Work is the life of such a client: it logs in, makes attempts, pauses, and logs in again when the connection is gone. A soak run
+// gives it a Workload of its own. OutcomeAtAnyServer and OutcomeAtFencepost say what package ledger is told after an error.
+//
+// Client is the workload that repeats one transaction, which is all that most tests need. A Group runs several of them:
+//
 //	var writers writer.Group
 //	writers.Start(writer.Client{Name: "c1", Connect: writer.To(url), Transaction: writer.Insert, Pause: writer.Every(pace), Limit: limit})
 //	defer writers.End()
@@ -14,9 +19,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"fencepost/soak/rig/pgcluster"
-	"fencepost/soak/rig/poll"
 )
 
 // Client runs one transaction again and again on one connection, and connects again when the connection is gone.
@@ -85,60 +87,72 @@ func Every(period time.Duration) func(time.Duration) time.Duration {
 
 // Run works until ctx ends, and closes the client's connection.
 func (c Client) Run(ctx context.Context, to Recorder) {
-	s := session{Client: c}
-	defer s.disconnect()
-	for ctx.Err() == nil {
-		began := time.Now()
-		s.attempt(ctx, to)
-		poll.At(time.Now().Add(c.Pause(time.Since(began))), ctx.Done())
-	}
+	Work(ctx, &repeater{Client: c, ctx: ctx, to: to})
 }
 
-// session is a client at work.
-type session struct {
+// repeater is the Workload of a Client.
+type repeater struct {
 	Client
-	conn     *pgx.Conn // nil before the first login, and after one that failed
+	ctx      context.Context // of the run
+	to       Recorder
 	attempts int
+
+	// How long the present attempt has spent on its login and on its transaction.
+	login, transaction time.Duration
 }
 
-func (s *session) attempt(ctx context.Context, to Recorder) {
-	if s.Limit > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), s.Limit)
-		defer cancel()
-	}
-	fail := func(err error, nothingLost bool) {
-		if interrupted := s.Limit == 0 && ctx.Err() != nil; !interrupted {
-			to.Failed(newFailure(s.Name, err, nothingLost))
-		}
-	}
-	var login time.Duration
-	if s.conn == nil || s.conn.IsClosed() {
-		connecting := time.Now()
-		var err error
-		s.conn, err = s.Connect(ctx)
-		if err != nil {
-			fail(err, true)
-			return
-		}
-		login = time.Since(connecting)
-	}
-	s.attempts++
+// Login implements Workload.
+func (r *repeater) Login() (*pgx.Conn, error) {
+	ctx, cancel := r.limited()
+	defer cancel()
 	began := time.Now()
-	port, err := s.Transaction(ctx, s.conn, s.Name, s.attempts)
-	if err == nil {
-		to.Acknowledged(Ack{Who: s.Name, N: s.attempts, Port: port, Began: began, Login: login, At: time.Now()})
-		return
+	conn, err := r.Connect(ctx)
+	r.login = time.Since(began)
+	if err != nil {
+		r.fail(err, true)
 	}
-	fail(err, pgconn.SafeToRetry(err))
-	if s.ReconnectsAfterError {
-		s.disconnect()
-	}
+	return conn, err
 }
 
-func (s *session) disconnect() {
-	pgcluster.HangUp(s.conn)
-	s.conn = nil
+// Attempt implements Workload.
+func (r *repeater) Attempt(conn *pgx.Conn) error {
+	ctx, cancel := r.limited()
+	defer cancel()
+	r.attempts++
+	began := time.Now()
+	port, err := r.Transaction(ctx, conn, r.Name, r.attempts)
+	r.transaction = time.Since(began)
+	if err == nil {
+		r.to.Acknowledged(Ack{Who: r.Name, N: r.attempts, Port: port, Began: began, Login: r.login, At: time.Now()})
+		return nil
+	}
+	r.fail(err, pgconn.SafeToRetry(err))
+	if r.ReconnectsAfterError {
+		HangUp(conn)
+	}
+	return err
+}
+
+// Next implements Workload.
+func (r *repeater) Next(error) time.Time {
+	pause := r.Pause(r.login + r.transaction)
+	r.login, r.transaction = 0, 0
+	return time.Now().Add(pause)
+}
+
+// limited returns a context with the part of Client.Limit that the login has left over.
+func (r *repeater) limited() (context.Context, context.CancelFunc) {
+	if r.Limit == 0 {
+		return r.ctx, func() {}
+	}
+	return context.WithTimeout(context.WithoutCancel(r.ctx), r.Limit-r.login)
+}
+
+func (r *repeater) fail(err error, nothingLost bool) {
+	interrupted := r.Limit == 0 && r.ctx.Err() != nil
+	if !interrupted {
+		r.to.Failed(newFailure(r.Name, err, nothingLost))
+	}
 }
 
 func newFailure(who string, err error, nothingLost bool) Failure {

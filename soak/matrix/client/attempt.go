@@ -9,17 +9,16 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/soak/ledger"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/raw"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
+	"fencepost/soak/writer"
 )
 
-// Schema is what the clients need. The ledger has no key, so that a row written twice is there twice.
-const Schema = "CREATE TABLE ledger (client int NOT NULL, seq bigint NOT NULL); CREATE INDEX ON ledger (client, seq)"
-
-// Ledger reads what is in it.
-const Ledger = "SELECT client, seq, count(*) FROM ledger GROUP BY client, seq"
+// Schema is what the clients need.
+const Schema = ledger.Table + "; CREATE INDEX ON ledger (client, n)"
 
 // identity is what the server says of itself. A WAL file's name begins with the timeline, in hexadecimal digits.
 const identity = `inet_server_port(), (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint, pg_is_in_recovery(),
@@ -27,20 +26,21 @@ const identity = `inet_server_port(), (extract(epoch FROM pg_postmaster_start_ti
 	CASE WHEN pg_is_in_recovery() THEN '0' ELSE left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) END`
 
 const (
-	insertSQL  = "INSERT INTO ledger (client, seq) VALUES ($1, $2)"
+	insertSQL  = "INSERT INTO ledger (client, n) VALUES ($1, $2)"
 	returning  = " RETURNING " + identity
 	selectSQL  = "SELECT " + identity
 	dwellLimit = 4 * time.Millisecond // the most that a client thinks inside of a transaction
 )
 
 // readerSQL asks for the server's default, because Fencepost replays a read in a READ ONLY transaction.
-var readerSQL = strings.Replace(selectSQL, "'transaction_", "'default_transaction_", 1) + ", max(seq) FROM ledger WHERE client = $1"
+var readerSQL = strings.Replace(selectSQL, "'transaction_", "'default_transaction_", 1) + ", max(n) FROM ledger WHERE client = $1"
 
 // longWait is what counts as waiting in the line of progress.
 const longWait = 250 * time.Millisecond
 
-// attempt makes one transaction and notes it; false: it failed.
-func (w *worker) attempt(kind verdict.Kind) bool {
+// Attempt implements writer.Workload. It runs a transaction of a random kind and records it.
+func (w *worker) Attempt(conn *pgx.Conn) error {
+	kind := w.draw()
 	a := verdict.Attempt{Client: w.n, Kind: kind}
 	if kind.Writes() {
 		w.seq++
@@ -54,13 +54,13 @@ func (w *worker) attempt(kind verdict.Kind) bool {
 	var err error
 	switch kind {
 	case verdict.Insert:
-		err = w.bind(w.conn.QueryRow(ctx, insertSQL+returning, w.n, a.Seq), &a)
+		err = w.bind(conn.QueryRow(ctx, insertSQL+returning, w.n, a.Seq), &a)
 		a.CommitSent = !pgconn.SafeToRetry(err)
 	case verdict.Block:
-		err = w.block(ctx, &a)
+		err = w.block(ctx, conn, &a)
 	case verdict.Read:
 		var newest *int64
-		err = w.bind(w.conn.QueryRow(ctx, readerSQL, w.n), &a, &newest)
+		err = w.bind(conn.QueryRow(ctx, readerSQL, w.n), &a, &newest)
 	}
 	a.End = w.c.since()
 	if !slow.Stop() {
@@ -69,13 +69,16 @@ func (w *worker) attempt(kind verdict.Kind) bool {
 	a.Acked, a.SyncCancelled = err == nil, w.warned
 	if err != nil {
 		a.Code, a.Message = raw.Describe(err)
-		a.Dropped = w.conn.IsClosed()
+		a.Dropped = conn.IsClosed()
 		if w.hard.Err() != nil {
 			a.Cut, a.Code = true, raw.CodeCut
 		}
 	}
 	w.c.note(a)
-	return err == nil
+	if err != nil && !w.keeps {
+		writer.HangUp(conn)
+	}
+	return err
 }
 
 // bind reads the answer of a first statement.
@@ -92,8 +95,8 @@ func (w *worker) bind(row pgx.Row, a *verdict.Attempt, more ...any) (err error) 
 
 // block is an explicit transaction. It asks where it is before it writes, so that a wrong server is seen even if the
 // write does not fail.
-func (w *worker) block(ctx context.Context, a *verdict.Attempt) error {
-	tx, err := w.conn.Begin(ctx)
+func (w *worker) block(ctx context.Context, conn *pgx.Conn, a *verdict.Attempt) error {
+	tx, err := conn.Begin(ctx)
 	if err != nil {
 		return err
 	}

@@ -13,8 +13,8 @@ import (
 
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/rig/figures"
-	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
+	"fencepost/soak/writer"
 )
 
 // Options say who the clients are. Equal options make clients that want the same things in the same order.
@@ -85,36 +85,29 @@ func (c *Crew) note(a verdict.Attempt) {
 	c.attempts.Add(a)
 }
 
-// worker is one client. Half of them keep a connection for as long as it is one, whatever errors come over it, as a
-// program does that trusts its pooler; the others open a new one after each error.
+// worker is the writer.Workload of one client. Half of the clients keep a connection for as long as it is open, whatever errors
+// come over it, as a program does that trusts its pooler. The others open a new one after each error.
 type worker struct {
 	c             *Crew
 	n             int
 	keeps         bool
 	stopped, hard context.Context
 	rng           *rand.Rand
-	conn          *pgx.Conn
-	seq           int64
+	seq           int
 	warned        bool // the server said that it did not wait for a standby
 }
 
 func (w *worker) work() {
-	defer w.leave()
-	w.pause(w.c.o.Think)
-	for w.stopped.Err() == nil {
-		if w.conn == nil && !w.connect() {
-			w.pause(w.c.o.Backoff)
-			continue
-		}
-		if w.attempt(w.draw()) {
-			w.pause(w.c.o.Think)
-			continue
-		}
-		if !w.keeps || w.conn.IsClosed() {
-			w.leave()
-		}
-		w.pause(w.c.o.Backoff)
+	poll.At(w.after(w.c.o.Think), w.stopped.Done())
+	writer.Work(w.stopped, w)
+}
+
+// Next implements writer.Workload.
+func (w *worker) Next(err error) time.Time {
+	if err != nil {
+		return w.after(w.c.o.Backoff)
 	}
+	return w.after(w.c.o.Think)
 }
 
 // draw is what to do next. Each client's row of draws is the same in every arm; where it stands in it depends on how
@@ -129,12 +122,7 @@ func (w *worker) draw() verdict.Kind {
 	return verdict.Read
 }
 
-// pause waits between half and one and a half of the mean, or until the end.
-func (w *worker) pause(mean time.Duration) {
-	poll.For(w.stopped, mean/2+time.Duration(w.rng.Int64N(int64(mean)+1))) //nolint:errcheck // work looks at stopped
-}
-
-func (w *worker) leave() {
-	pgcluster.HangUp(w.conn)
-	w.conn = nil
+// after returns the end of a pause that lasts between half and one and a half of the mean.
+func (w *worker) after(mean time.Duration) time.Time {
+	return time.Now().Add(mean/2 + time.Duration(w.rng.Int64N(int64(mean)+1)))
 }

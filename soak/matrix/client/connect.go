@@ -12,8 +12,8 @@ import (
 	"fencepost/soak/raw"
 )
 
-// connect opens the client's connection; false: it could not.
-func (w *worker) connect() bool {
+// Login implements writer.Workload. It records a failure as a refusal.
+func (w *worker) Login() (*pgx.Conn, error) {
 	cfg := w.c.o.Connect.Copy()
 	// Names of prepared statements belong to a server connection, of which a pooler may have several.
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec
@@ -35,9 +35,8 @@ func (w *worker) connect() bool {
 			w.c.failed.Add(1)
 			w.c.refusals.Add(verdict.Refusal{Client: w.n, Start: start, End: w.c.since(), Code: code, Message: message})
 		}
-		return false
+		return nil, err
 	}
 	w.c.opened.Add(1)
-	w.conn = conn
-	return true
+	return conn, nil
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"fencepost/soak/ledger"
 )
 
 // Result is what a run has shown.
@@ -55,7 +57,7 @@ const (
 )
 
 // Judge draws the conclusions. Nothing it is given is changed or kept.
-func Judge(h *History, t *Truth, l Ledger) *Result {
+func Judge(h *History, t *Truth, found ledger.Found) *Result {
 	r := &Result{Opened: h.Opened, FailedConnects: len(h.Refusals), NoWriter: milliseconds(t.NoWriter), HasNew: t.HasNew, LogErrors: t.LogErrors,
 		WrongCauses: map[string]int{}, Errors: map[string]int{}, Samples: map[string]string{}}
 	attempts := slices.Clone(h.Attempts)
@@ -64,7 +66,7 @@ func Judge(h *History, t *Truth, l Ledger) *Result {
 	r.binds(h, t, attempts)
 	r.ending(h, t, attempts)
 	r.service(h, t, attempts)
-	r.writes(t, attempts, l)
+	r.writes(t, attempts, found)
 	return r
 }
 
@@ -185,29 +187,36 @@ func asking(h *History, attempts []Attempt) []time.Duration {
 }
 
 // writes compares what was acknowledged with what is there.
-func (r *Result) writes(t *Truth, attempts []Attempt, l Ledger) {
+func (r *Result) writes(t *Truth, attempts []Attempt, found ledger.Found) {
 	for i := range attempts {
 		a := &attempts[i]
 		if !a.Kind.Writes() {
 			continue
 		}
-		n := l[Row{a.Client, a.Seq}]
-		if n > 1 {
-			r.Doubled++
-		}
-		switch {
-		case a.Acked && a.SyncCancelled:
-			r.SyncCancelled++
-			if n == 0 {
-				r.SyncCancelledLost++
-			}
-		case a.Acked && n == 0:
-			r.Lost++
-		case !a.CommitSent && n > 0:
-			r.Unasked++
-		}
+		r.countFault(a, ledger.JudgeRow(a.outcome(), found[a.key()]))
 		if a.Acked && t.HasNew && t.New != t.Old && a.Bound != nil && a.Bound.Port == t.Ports[t.Old] && a.Bound.Timeline < t.NewTimeline && a.End > t.NewFirst {
 			r.OldAcks++
 		}
+	}
+}
+
+// countFault counts what the ledger says of one write. A write whose commit did not wait for a standby is counted apart, because a
+// failover may lose it.
+func (r *Result) countFault(a *Attempt, fault ledger.Fault) {
+	withoutStandby := a.Acked && a.SyncCancelled
+	if withoutStandby {
+		r.SyncCancelled++
+	}
+	switch {
+	case fault == ledger.Lost && withoutStandby:
+		r.SyncCancelledLost++
+	case fault == ledger.Lost:
+		r.Lost++
+	case fault == ledger.Doubled:
+		r.Doubled++
+	}
+	// Any fault of a write whose COMMIT was never sent means that it is there, whether once or twice.
+	if fault != "" && a.outcome() == ledger.Absent {
+		r.Unasked++
 	}
 }

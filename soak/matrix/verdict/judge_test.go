@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"fencepost/soak/ledger"
 )
 
 const (
@@ -26,11 +28,11 @@ func readOnly(port int, timeline uint32) *Server {
 }
 
 // acked is a write of a client that took 10 ms.
-func acked(client int, seq int64, start time.Duration, s *Server) Attempt {
+func acked(client int, seq int, start time.Duration, s *Server) Attempt {
 	return Attempt{Client: client, Seq: seq, Start: start, BoundAt: start + 5*ms, End: start + 10*ms, Bound: s, CommitSent: true, Acked: true}
 }
 
-func failed(client int, seq int64, start time.Duration, s *Server, code string) Attempt {
+func failed(client int, seq int, start time.Duration, s *Server, code string) Attempt {
 	a := acked(client, seq, start, s)
 	a.Acked, a.Code, a.Message = false, code, "text of "+code
 	return a
@@ -58,7 +60,7 @@ type scene struct {
 	refusals []Refusal
 	history  func(*History)
 	truth    func(*Truth)
-	ledger   Ledger
+	ledger   ledger.Found
 	figure   func(*Result) any
 	want     any
 }
@@ -74,10 +76,10 @@ func (s scene) judge() *Result {
 	}
 	l := s.ledger
 	if l == nil { // everything that was acknowledged is there, once
-		l = Ledger{}
+		l = ledger.Found{}
 		for _, a := range s.attempts {
 			if a.Acked && a.Kind.Writes() {
-				l[Row{a.Client, a.Seq}]++
+				l[a.key()] = ledger.Rows{Count: l[a.key()].Count + 1, Of: 1}
 			}
 		}
 	}
@@ -247,22 +249,23 @@ func TestWaited(t *testing.T) {
 }
 
 func TestWrites(t *testing.T) {
-	row := Row{0, 1}
+	times := func(n int) ledger.Found { return ledger.Found{{N: 1}: {Count: n, Of: 1}} }
 	lost := func(r *Result) any { return [3]int{r.Lost, r.Doubled, r.Unasked} }
 	good := acked(0, 1, 500*ms, server(oldPort, 1))
 	cancelled := with(good, func(a *Attempt) { a.SyncCancelled = true })
 	unasked := with(failed(0, 1, 500*ms, server(oldPort, 1), "57P01"), func(a *Attempt) { a.CommitSent = false })
 	play(t, []scene{
 		{name: "there", attempts: []Attempt{good}, figure: lost, want: [3]int{0, 0, 0}},
-		{name: "lost", attempts: []Attempt{good}, ledger: Ledger{}, figure: lost, want: [3]int{1, 0, 0}},
-		{name: "a read has no row", attempts: []Attempt{read(good)}, ledger: Ledger{}, figure: lost, want: [3]int{0, 0, 0}},
-		{name: "doubled", attempts: []Attempt{good}, ledger: Ledger{row: 2}, figure: lost, want: [3]int{0, 1, 0}},
-		{name: "doubled without an answer", attempts: []Attempt{failed(0, 1, 500*ms, nil, "08007")}, ledger: Ledger{row: 2}, figure: lost, want: [3]int{0, 1, 0}},
-		{name: "no answer, not there", attempts: []Attempt{failed(0, 1, 500*ms, nil, "08007")}, ledger: Ledger{}, figure: lost, want: [3]int{0, 0, 0}},
-		{name: "no answer, there", attempts: []Attempt{failed(0, 1, 500*ms, nil, "08007")}, ledger: Ledger{row: 1}, figure: lost, want: [3]int{0, 0, 0}},
-		{name: "committed without COMMIT", attempts: []Attempt{unasked}, ledger: Ledger{row: 1}, figure: lost, want: [3]int{0, 0, 1}},
-		{name: "not committed without COMMIT", attempts: []Attempt{unasked}, ledger: Ledger{}, figure: lost, want: [3]int{0, 0, 0}},
-		{name: "did not wait for a standby, lost", attempts: []Attempt{cancelled}, ledger: Ledger{},
+		{name: "lost", attempts: []Attempt{good}, ledger: ledger.Found{}, figure: lost, want: [3]int{1, 0, 0}},
+		{name: "a read has no row", attempts: []Attempt{read(good)}, ledger: ledger.Found{}, figure: lost, want: [3]int{0, 0, 0}},
+		{name: "doubled", attempts: []Attempt{good}, ledger: times(2), figure: lost, want: [3]int{0, 1, 0}},
+		{name: "doubled without an answer", attempts: []Attempt{failed(0, 1, 500*ms, nil, "08007")}, ledger: times(2), figure: lost, want: [3]int{0, 1, 0}},
+		{name: "no answer, not there", attempts: []Attempt{failed(0, 1, 500*ms, nil, "08007")}, ledger: ledger.Found{}, figure: lost, want: [3]int{0, 0, 0}},
+		{name: "no answer, there", attempts: []Attempt{failed(0, 1, 500*ms, nil, "08007")}, ledger: times(1), figure: lost, want: [3]int{0, 0, 0}},
+		{name: "committed without COMMIT", attempts: []Attempt{unasked}, ledger: times(1), figure: lost, want: [3]int{0, 0, 1}},
+		{name: "committed twice without COMMIT", attempts: []Attempt{unasked}, ledger: times(2), figure: lost, want: [3]int{0, 1, 1}},
+		{name: "not committed without COMMIT", attempts: []Attempt{unasked}, ledger: ledger.Found{}, figure: lost, want: [3]int{0, 0, 0}},
+		{name: "did not wait for a standby, lost", attempts: []Attempt{cancelled}, ledger: ledger.Found{},
 			figure: func(r *Result) any { return [3]int{r.Lost, r.SyncCancelled, r.SyncCancelledLost} }, want: [3]int{0, 1, 1}},
 		{name: "did not wait for a standby, there", attempts: []Attempt{cancelled},
 			figure: func(r *Result) any { return [3]int{r.Lost, r.SyncCancelled, r.SyncCancelledLost} }, want: [3]int{0, 1, 0}},

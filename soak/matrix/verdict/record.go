@@ -4,7 +4,11 @@
 // All times are since the beginning of the run.
 package verdict
 
-import "time"
+import (
+	"time"
+
+	"fencepost/soak/ledger"
+)
 
 // Kind is what an attempt does.
 type Kind uint8
@@ -43,7 +47,7 @@ func (s *Server) incarnation() incarnation { return incarnation{s.Port, s.Starte
 type Attempt struct {
 	Client int
 	Kind   Kind
-	Seq    int64 // of its row in the ledger, 0 for reads
+	Seq    int // of its row in the ledger, 0 for reads
 
 	Start   time.Duration // its first statement was sent
 	Bound   *Server       // by the answer to the first statement; nil: there was none
@@ -58,6 +62,20 @@ type Attempt struct {
 	Code          string // SQLSTATE, or a word for what is no server's error; "" if Acked
 	Message       string
 	Dropped       bool // the session ended with it
+}
+
+// key names the row of a write in the ledger.
+func (a *Attempt) key() ledger.Key { return ledger.Key{Client: a.Client, N: a.Seq} }
+
+// outcome is what the client knows of a write. It takes no error for a promise, because the arms promise different things.
+func (a *Attempt) outcome() ledger.Outcome {
+	switch {
+	case a.Acked:
+		return ledger.Present
+	case a.CommitSent:
+		return ledger.Unknown
+	}
+	return ledger.Absent
 }
 
 // Refusal is a connection that could not be opened.
@@ -105,12 +123,3 @@ type Truth struct {
 	// LogErrors is how often the servers' logs have an error ReadOnlyError of a client's.
 	LogErrors int
 }
-
-// Row names a row of the ledger.
-type Row struct {
-	Client int
-	Seq    int64
-}
-
-// Ledger is how often each row is in the ledger of the writer at the end.
-type Ledger map[Row]int
