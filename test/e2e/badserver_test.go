@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,11 +15,12 @@ import (
 )
 
 // labWithFake has a real server behind its databases session and transaction, and a fake one behind the databases fake and
-// fake_session.
+// fake_session. The real server only shows that Fencepost still serves, so all these labs share its database postgres.
 func labWithFake(t testing.TB, script func(c *fakeConn) error, lines ...string) (*lab, *fakeServer) {
 	t.Helper()
 	f := startFake(t, script)
-	n, db := newDatabase(t, "18")
+	n := server(t, "18")
+	const db = "postgres"
 	s := settings{host: n.Addr(), dbname: db, lines: lines, sections: fmt.Sprintf(`[shards.fake]
 hosts = [{ addr = %q, role = "any" }]
 [databases.fake]
@@ -37,7 +39,7 @@ func serverError(severity, code, message string) []byte {
 	return typed(wire.MsgErrorResponse, []byte(body))
 }
 
-// badLogins are servers that a login fails at. The client is told within client_login_timeout.
+// badLogins are servers that a login fails at, and the SQLSTATE that the client gets.
 var badLogins = []struct {
 	name   string
 	script func(c *fakeConn) error
@@ -69,25 +71,28 @@ func TestServersThatFailLogins(t *testing.T) {
 	for _, bad := range badLogins {
 		t.Run(bad.name, func(t *testing.T) {
 			t.Parallel()
-			l, f := labWithFake(t, bad.script, `server_connect_timeout = "500ms"`, `client_login_timeout = "2s"`)
-			// The first, one that comes while it waits, and one that comes when it has failed.
-			l.each(3, func(i int) error {
-				if i == 1 {
-					<-time.After(200 * time.Millisecond)
-				}
-				if i == 2 {
-					<-time.After(2500 * time.Millisecond)
-				}
+			// Fencepost passes a server's refusal on without any timeout, and a short one could overtake that refusal.
+			// With 57P03 it keeps trying for as long as the client may wait.
+			var limits []string
+			if bad.code == "57P03" {
+				limits = []string{`server_connect_timeout = "500ms"`, `query_wait_timeout = "1s"`}
+			}
+			l, f := labWithFake(t, bad.script, limits...)
+			isRefused := func(who string) {
 				got, err := greet(l.pooler.addr, startupPacket(version30, "user", anyUser, "database", "fake"))
-				if err != nil || got != "E["+bad.code+"] EOF" {
-					return fmt.Errorf("%s, %w; want E[%s]", got, err, bad.code)
-				}
-				return nil
-			})
+				check(t, who, got, err, "E["+bad.code+"] EOF")
+			}
+			var first sync.WaitGroup
+			defer first.Wait()
+			first.Go(func() { isRefused("the first client") })
+			await(t, "the first login reaches the server", func() bool { return f.logins.Load() > 0 })
+			isRefused("a client that comes while the first one waits")
+			first.Wait()
+			isRefused("a client that comes after the others have failed")
 			if n := f.logins.Load(); n > 40 {
 				t.Errorf("%d attempts to log in", n)
 			}
-			l.set(`server_connect_timeout = "1m"`, `client_login_timeout = "1m"`) // the real server may be slow
+			l.set(`server_connect_timeout = "1m"`, `query_wait_timeout = "1m"`) // the real server may be slow
 			healthy(t, l)
 		})
 	}
