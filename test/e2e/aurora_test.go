@@ -72,7 +72,7 @@ func TestAuroraWriterHangs(t *testing.T) {
 // An unrelated cluster at a listed address gets no writes while the writer restarts, and neither does a clone.
 func TestAuroraStrangers(t *testing.T) {
 	t.Parallel()
-	g, stranger := startGroup(t, front{standbys: 1, lines: shortWait}), startGroup(t, front{})
+	g, stranger := startGroup(t, front{standbys: 1}), startGroup(t, front{})
 	g.asAurora("orders")
 	stranger.asAurora("other")
 	writer, clone := g.nodes[0], g.nodes[1]
@@ -88,7 +88,7 @@ func TestAuroraStrangers(t *testing.T) {
 	g.notes(clone.Addr(), "note=not one of the last primary's cluster")
 	must(t, writer.Stop(t.Context(), pgcluster.Fast))
 	g.elects(nil, "unhealthy failover")
-	g.noPrimary("FORGET")
+	g.withShortWait(func() { g.noPrimary("FORGET") })
 	must(t, writer.Start(t.Context()))
 	g.elects(writer, "healthy")
 	g.writes(writer)

@@ -15,7 +15,7 @@ func (g *group) waitsForPrimary(primary, copied *pgcluster.Node) {
 	g.t.Helper()
 	must(g.t, primary.Stop(g.t.Context(), pgcluster.Fast))
 	g.holdsWrites(primary, copied)
-	g.noPrimary("ACCEPT main")
+	g.withShortWait(func() { g.noPrimary("ACCEPT main") })
 	g.restartPooler("barred")
 	g.holdsWrites(nil, copied)
 	must(g.t, primary.Start(g.t.Context()))
@@ -26,7 +26,7 @@ func (g *group) waitsForPrimary(primary, copied *pgcluster.Node) {
 // A base backup is started without standby.signal on a listed host, and loses the conflict.
 func TestCloneIsNotElectedWhileThePrimaryRestarts(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait, shard: []string{stateFile(t)}})
+	g := newGroup(t, front{standbys: 1, shard: []string{stateFile(t)}})
 	primary, clone := g.nodes[0], g.nodes[1]
 	must(t, g.cluster.CatchUp(t.Context()))
 	must(t, clone.Stop(t.Context(), pgcluster.Fast))
@@ -47,7 +47,7 @@ func TestCloneIsNotElectedWhileThePrimaryRestarts(t *testing.T) {
 // A promoted copy is stopped and withdrawn by FORGET, and then boots again as it is.
 func TestWithdrawnCopyBootsAgain(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait, shard: []string{stateFile(t)}})
+	g := newGroup(t, front{standbys: 1, shard: []string{stateFile(t)}})
 	primary, copied := g.nodes[0], g.nodes[1]
 	must(t, g.cluster.CatchUp(t.Context()))
 	promoted(t, copied)
@@ -67,7 +67,7 @@ func TestWithdrawnCopyBootsAgain(t *testing.T) {
 // A whole site boots, and a clone that Fencepost has never seen is up before the primary.
 func TestCloneIsUpFirst(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait, shard: []string{stateFile(t)}})
+	g := newGroup(t, front{standbys: 1, shard: []string{stateFile(t)}})
 	primary, clone := g.nodes[0], g.nodes[1]
 	must(t, g.cluster.CatchUp(t.Context()))
 	must(t, clone.Stop(t.Context(), pgcluster.Fast))

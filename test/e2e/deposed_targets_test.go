@@ -125,7 +125,7 @@ func TestSessionsOnAPromotedStandby(t *testing.T) {
 // An address of the primary that leads to the deposed one again gives no client a connection to it.
 func TestNoTargetGetsAServerBelowTheFloor(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{standbys: 1, lines: []string{`query_wait_timeout = "1s"`}})
+	g := startGroup(t, front{standbys: 1})
 	old, next := g.nodes[0], g.nodes[1]
 	g.promote(next)
 	way, err := relay.Listen(next.Addr())
@@ -134,6 +134,7 @@ func TestNoTargetGetsAServerBelowTheFloor(t *testing.T) {
 	g.settings.shard = fmt.Sprintf("hosts = [%q]", way.Addr())
 	g.pooler = startPooler(t, g.settings)
 	g.on(next, g.session(), "any", "") // it keeps the pool's only connection
+	g.set(shortWait...)
 	way.Lead(old.Addr())
 	if port, _ := served(g.session(), true, "options", "-c fencepost.target=any"); port == fmt.Sprint(old.Port) {
 		t.Error("the deposed primary has acknowledged a write")

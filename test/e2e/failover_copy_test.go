@@ -14,25 +14,47 @@ import (
 // forgetHint is how an error leads an operator to FORGET.
 const forgetHint = "FORGET main"
 
-// shortWait lets writes wait no longer than a test wants to.
-var shortWait = []string{`query_wait_timeout = "1s"`}
+// shortWaitLimit is how long a client waits for a server when the test expects that there is none.
+const shortWaitLimit = time.Second
+
+// shortWait is the setting for that limit.
+var shortWait = []string{fmt.Sprintf("query_wait_timeout = %q", shortWaitLimit)}
+
+// withShortWait runs steps in which clients wait in vain. Only these steps get the short limit, because on a busy machine a login to
+// a healthy server can take longer.
+func (g *group) withShortWait(steps func()) {
+	g.t.Helper()
+	g.set(shortWait...)
+	steps()
+	g.set(`query_wait_timeout = "2m"`)
+}
+
+// suggestsForget waits until the shard has no primary and its hint names FORGET. That takes an answer from the server that was left behind.
+func (g *group) suggestsForget() {
+	g.t.Helper()
+	await(g.t, "SHOW SHARDS suggests FORGET", func() bool {
+		row := g.shard()
+		return row["elected"] == "NULL" && strings.Contains(row["hint"], forgetHint)
+	})
+}
 
 // A standby that is promoted by hand beside the living primary gets the writes, for it is on the higher timeline. When it
 // is withdrawn the primary is not trusted again by itself; FORGET says that it is right.
 func TestPromotedCopyAndForget(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 2, lines: shortWait})
+	g := newGroup(t, front{standbys: 2})
 	primary, copied, standby := g.nodes[0], g.nodes[1], g.nodes[2]
 	w := g.startWriters("transaction", 1)
 	w.all("promoted copy", g.promote(copied), copied)
 	g.elects(copied, "healthy")
 	g.notes(primary.Addr(), "role=writable", "note=timeline")
 	g.writes(copied)
-	w.verdict(lossCodes + " 57P03") // who waits a second, and then is told
+	w.verdict(lossCodes)
 
 	must(t, copied.Stop(t.Context(), pgcluster.Fast))
 	g.elects(nil, "unhealthy failover")
-	g.noPrimary(forgetHint, primary.Addr())
+	g.suggestsForget()
+	g.withShortWait(func() { g.noPrimary(forgetHint, primary.Addr()) })
 	if row := g.shard(); !strings.Contains(row["hint"], forgetHint) || row["floor"] != "2" {
 		t.Errorf("SHOW SHARDS: %v", row)
 	}
@@ -52,7 +74,7 @@ func TestPromotedCopyAndForget(t *testing.T) {
 // standby that is wrong, FORGET says so. Without pg_monitor the monitor hears of it with the standby's next restartpoint.
 func TestStandbyFollowsAnotherServer(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 2, lines: shortWait})
+	g := newGroup(t, front{standbys: 2})
 	primary, other, standby := g.nodes[0], g.nodes[1], g.nodes[2]
 	g.pooler.rewrite(t, func(text string) string { return replaceLine(text, "hosts", hosts(primary, standby)) })
 	g.command("RELOAD")
@@ -65,7 +87,9 @@ func TestStandbyFollowsAnotherServer(t *testing.T) {
 	g.writes(primary)
 	promoted(t, other)
 	g.elects(nil, "unhealthy")
-	g.noPrimary(forgetHint, standby.Addr()+", a standby, went over to timeline 2: a server was promoted to that")
+	g.withShortWait(func() {
+		g.noPrimary(forgetHint, standby.Addr()+", a standby, went over to timeline 2: a server was promoted to that")
+	})
 	g.forget("1")
 	g.elects(primary, "healthy")
 	g.writes(primary)
@@ -89,7 +113,7 @@ func TestTwoWriters(t *testing.T) {
 	for _, policy := range []string{"sitting", "refuse"} {
 		t.Run(policy, func(t *testing.T) {
 			t.Parallel()
-			g := newGroup(t, front{standbys: 2, lines: shortWait, shard: []string{fmt.Sprintf("on_two_writers = %q", policy)}})
+			g := newGroup(t, front{standbys: 2, shard: []string{fmt.Sprintf("on_two_writers = %q", policy)}})
 			primary, one, two := g.nodes[0], g.nodes[1], g.nodes[2]
 			must(t, primary.Kill())
 			g.promote(one)
@@ -99,7 +123,7 @@ func TestTwoWriters(t *testing.T) {
 			g.notes(two.Addr(), "read_only=no", "timeline=2")
 			if policy == "refuse" {
 				g.elects(nil, "healthy unhealthy failover")
-				g.noPrimary("Stop or demote all but one of the writable servers")
+				g.withShortWait(func() { g.noPrimary("Stop or demote all but one of the writable servers") })
 				must(t, two.Stop(t.Context(), pgcluster.Fast))
 			} else {
 				for range 5 {
@@ -119,7 +143,7 @@ func TestTwoWriters(t *testing.T) {
 func TestStateFile(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "main.state")
-	g := newGroup(t, front{standbys: 1, lines: shortWait, shard: []string{fmt.Sprintf("state_file = %q", file)}})
+	g := newGroup(t, front{standbys: 1, shard: []string{fmt.Sprintf("state_file = %q", file)}})
 	old, next := g.nodes[0], g.nodes[1]
 	must(t, old.Freeze())
 	g.promote(next)
@@ -129,8 +153,11 @@ func TestStateFile(t *testing.T) {
 	g.pooler.end(t)
 	must(t, old.Thaw())
 	g.pooler = startPooler(t, g.settings)
-	g.loginRefused(forgetHint, old.Addr())
-	g.unserved("any")
+	g.suggestsForget()
+	g.withShortWait(func() {
+		g.loginRefused(forgetHint, old.Addr())
+		g.unserved("any")
+	})
 	if row := g.shard(); row["floor"] != "2" || !strings.Contains(row["hint"], forgetHint) {
 		t.Errorf("SHOW SHARDS: %v", row)
 	}
@@ -162,7 +189,7 @@ func (g *group) written(n *pgcluster.Node) string {
 // A cold backup that is restored is on an earlier timeline than its shard has seen: the documented command brings it in.
 func TestRestoredBackup(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait})
+	g := newGroup(t, front{standbys: 1})
 	backup, next := g.nodes[0], g.nodes[1]
 	must(t, backup.Stop(t.Context(), pgcluster.Fast)) // its folder is the backup
 	g.promote(next)
@@ -171,7 +198,8 @@ func TestRestoredBackup(t *testing.T) {
 	must(t, next.Kill())                 // the disaster
 	must(t, backup.Start(t.Context()))   // restored
 	g.notes(backup.Addr(), "timeline=1") // seen
-	g.noPrimary(forgetHint, backup.Addr())
+	g.suggestsForget()
+	g.withShortWait(func() { g.noPrimary(forgetHint, backup.Addr()) })
 	g.forget("1")
 	g.elects(backup, "healthy")
 	g.writes(backup)
@@ -186,14 +214,14 @@ func TestUpgradedCluster(t *testing.T) {
 	at := startRelay(t, old.node.Addr())
 	g := old
 	g.settings.shard = fmt.Sprintf("hosts = [%q]", at.Addr())
-	g.settings.lines = append(g.settings.lines, shortWait...)
 	g.pooler = startPooler(t, g.settings)
 	g.writes(g.node)
 	lead(at, "")
 	must(t, old.node.Stop(t.Context(), pgcluster.Fast))
 	lead(at, next.node.Addr())
 	g.notes(at.Addr(), "role=foreign", "note=system identifier")
-	g.noPrimary(forgetHint, at.Addr())
+	g.suggestsForget()
+	g.withShortWait(func() { g.noPrimary(forgetHint, at.Addr()) })
 	g.forget("1")
 	g.node = next.node
 	g.writes(next.node)
@@ -205,7 +233,7 @@ func TestUpgradedCluster(t *testing.T) {
 	g.writes(next.node)
 	g.named("1234567")
 	g.elects(nil, "unhealthy")
-	g.noPrimary("change system_identifier in the settings")
+	g.withShortWait(func() { g.noPrimary("change system_identifier in the settings") })
 	g.named(id)
 	g.writes(next.node)
 }

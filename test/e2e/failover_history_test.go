@@ -76,7 +76,7 @@ func TestPointInTimeRecovery(t *testing.T) {
 // A logical replica has the same databases and rows, and is writable: it is never the primary.
 func TestLogicalReplica(t *testing.T) {
 	t.Parallel()
-	g, replica := startGroup(t, front{standbys: 1, lines: shortWait}), startGroup(t, front{})
+	g, replica := startGroup(t, front{standbys: 1}), startGroup(t, front{})
 	must(t, g.node.Configure(map[string]string{"wal_level": "logical"}))
 	must(t, g.node.Restart(t.Context()))
 	g.sql("CREATE PUBLICATION p FOR TABLE written")
@@ -92,5 +92,5 @@ func TestLogicalReplica(t *testing.T) {
 	await(t, "the row is replicated", func() bool { return replica.value("SELECT count(*)::text FROM written") == "1" })
 	must(t, g.node.Kill())
 	g.elects(nil, "unhealthy failover")
-	g.noPrimary(replica.node.Addr() + ": it belongs to another cluster")
+	g.withShortWait(func() { g.noPrimary(replica.node.Addr() + ": it belongs to another cluster") })
 }

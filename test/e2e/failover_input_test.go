@@ -10,7 +10,7 @@ import (
 // Fencepost starts while nothing of its shard is there, says so, and serves as soon as a server is.
 func TestStartsWithoutServers(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{lines: shortWait})
+	g := startGroup(t, front{})
 	at := startRelay(t, "")
 	const nowhere = "no-such-host.invalid:5432"
 	g.settings.shard = fmt.Sprintf("hosts = [%q, %q]", nowhere, at.Addr())
@@ -18,7 +18,7 @@ func TestStartsWithoutServers(t *testing.T) {
 	g.elects(nil, "unhealthy")
 	g.notes(nowhere, "role=unknown", "note=no-such-host.invalid")
 	g.notes(at.Addr(), "role=unknown", "note=refused a connection")
-	g.loginRefused(nowhere, at.Addr())
+	g.withShortWait(func() { g.loginRefused(nowhere, at.Addr()) })
 	g.logs(`"level":"warn"`, at.Addr(), "monitor cannot see its host")
 	g.logs(`"level":"warn"`, nowhere)
 	lead(at, g.node.Addr())
@@ -45,7 +45,7 @@ func TestAllStandbys(t *testing.T) {
 // An address of the shard that another cluster has taken over gets nothing, not even when nobody else is left.
 func TestStrangerAtAReusedAddress(t *testing.T) {
 	t.Parallel()
-	g, stranger := startGroup(t, front{standbys: 1, lines: shortWait}), startGroup(t, front{})
+	g, stranger := startGroup(t, front{standbys: 1}), startGroup(t, front{})
 	at := startRelay(t, g.nodes[1].Addr())
 	g.settings.shard = fmt.Sprintf("hosts = [%q, %q]", g.node.Addr(), at.Addr())
 	g.pooler = startPooler(t, g.settings)
@@ -58,8 +58,10 @@ func TestStrangerAtAReusedAddress(t *testing.T) {
 	g.reads("prefer-standby", g.node)
 	must(t, g.node.Kill())
 	g.elects(nil, "unhealthy failover")
-	g.noPrimary(at.Addr() + ": it belongs to another cluster")
-	g.unserved("any")
+	g.withShortWait(func() {
+		g.noPrimary(at.Addr() + ": it belongs to another cluster")
+		g.unserved("any")
+	})
 	lead(at, g.nodes[1].Addr())
 	g.reads("standby", g.nodes[1])
 	g.promote(g.nodes[1])
@@ -71,15 +73,17 @@ func TestStrangerAtAReusedAddress(t *testing.T) {
 // writable server: two standbys of the shard contradict that, so nobody gets writes until a person says who is right.
 func TestStrangerAtTheStart(t *testing.T) {
 	t.Parallel()
-	g, stranger := startGroup(t, front{standbys: 2, lines: shortWait}), startGroup(t, front{})
+	g, stranger := startGroup(t, front{standbys: 2}), startGroup(t, front{})
 	must(t, g.node.Kill())
 	g.settings.shard = hosts(stranger.node, g.nodes[1], g.nodes[2])
 	g.pooler = startPooler(t, g.settings)
 	g.elects(nil, "unhealthy")
 	g.logs("shard: disagreement", stranger.node.Addr())
-	g.loginRefused("the hosts belong to different clusters", stranger.node.Addr()+" has system identifier")
+	g.withShortWait(func() {
+		g.loginRefused("the hosts belong to different clusters", stranger.node.Addr()+" has system identifier")
+	})
 	g.promote(g.nodes[1])
-	g.loginRefused("the hosts belong to different clusters")
+	g.withShortWait(func() { g.loginRefused("the hosts belong to different clusters") })
 	g.pooler.rewrite(t, func(text string) string {
 		return strings.Replace(text, hosts(stranger.node, g.nodes[1], g.nodes[2]), hosts(g.nodes[1:]...), 1)
 	})
@@ -92,7 +96,7 @@ func TestStrangerAtTheStart(t *testing.T) {
 // A stranger that alone answers at first is served, and so stays the shard's cluster until a person names the right one.
 func TestStrangerAnswersFirst(t *testing.T) {
 	t.Parallel()
-	g, stranger := startGroup(t, front{lines: shortWait}), startGroup(t, front{})
+	g, stranger := startGroup(t, front{}), startGroup(t, front{})
 	late := startRelay(t, "")
 	list := fmt.Sprintf("hosts = [%q, %q]", stranger.node.Addr(), late.Addr())
 	g.settings.shard = fmt.Sprintf("%s\nstate_file = %q", list, filepath.Join(t.TempDir(), "main.state"))
@@ -120,7 +124,7 @@ func TestMonitorCannotLogIn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := startGroup(t, front{lines: shortWait, shard: c.shard})
+			g := startGroup(t, front{shard: c.shard})
 			g.pooler = startPooler(t, g.settings)
 			g.notes(g.node.Addr(), "monitor=rejected", "note="+c.code)
 			g.logs(`"level":"warn"`, g.node.Addr(), c.code)
@@ -160,13 +164,13 @@ func TestFailoverWithoutMonitors(t *testing.T) {
 // a system identifier it could be a server of any cluster.
 func TestMonitorWithoutRights(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{standbys: 1, lines: shortWait})
+	g := startGroup(t, front{standbys: 1})
 	must(t, g.node.Exec(t.Context(), "CREATE ROLE watcher LOGIN PASSWORD 'watches'", "REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC"))
 	must(t, g.cluster.CatchUp(t.Context()))
 	g.settings.shard += "\nmonitor_user = \"watcher\"\nmonitor_password = \"watches\""
 	g.pooler = startPooler(t, g.settings)
 	g.notes(g.node.Addr(), "role=unknown", "monitor=up", "note=lacks its system identifier")
-	g.loginRefused(g.node.Addr() + ": its answer lacks its system identifier")
+	g.withShortWait(func() { g.loginRefused(g.node.Addr() + ": its answer lacks its system identifier") })
 	must(t, g.node.Exec(t.Context(), "GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC"))
 	g.elects(g.node, "healthy")
 	g.writes(g.node)
@@ -191,7 +195,7 @@ var nonsense = []struct {
 // behind their addresses later does.
 func TestNonsenseHosts(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{lines: shortWait})
+	g := startGroup(t, front{})
 	at := startRelay(t, "")
 	list := []string{fmt.Sprintf("%q", at.Addr())}
 	var addrs []string
@@ -202,7 +206,7 @@ func TestNonsenseHosts(t *testing.T) {
 	g.settings.shard = "hosts = [" + strings.Join(list, ", ") + "]"
 	g.pooler = startPooler(t, g.settings)
 	g.elects(nil, "unhealthy")
-	g.loginRefused(addrs[0])
+	g.withShortWait(func() { g.loginRefused(addrs[0]) })
 	lead(at, g.node.Addr())
 	g.writes(g.node)
 	for i, addr := range addrs {

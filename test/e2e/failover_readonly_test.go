@@ -9,7 +9,7 @@ import (
 // kept read-only for a while, as some cluster managers do, gets the writes when that is over, and not one before.
 func TestReadOnlyBySettings(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait})
+	g := newGroup(t, front{standbys: 1})
 	old, next := g.nodes[0], g.nodes[1]
 	g.writes(old)
 	idle := mustLogin(t, g.session())
@@ -18,7 +18,7 @@ func TestReadOnlyBySettings(t *testing.T) {
 	g.elects(nil, "unhealthy")
 	g.notes(old.Addr(), "role=read-only")
 	g.ends("idle, in session mode", idle, "", "57P01", "No transaction was open")
-	g.noPrimary(old.Addr() + ": it is read-only by its own settings")
+	g.withShortWait(func() { g.noPrimary(old.Addr() + ": it is read-only by its own settings") })
 	must(t, old.Configure(map[string]string{"default_transaction_read_only": "off"}))
 	g.elects(old, "healthy")
 
@@ -28,7 +28,7 @@ func TestReadOnlyBySettings(t *testing.T) {
 	g.promote(next)
 	g.notes(next.Addr(), "role=read-only", "timeline=2")
 	g.elects(nil, "unhealthy failover")
-	g.noPrimary(next.Addr() + ": it is read-only by its own settings")
+	g.withShortWait(func() { g.noPrimary(next.Addr() + ": it is read-only by its own settings") })
 	since := time.Now()
 	must(t, next.Configure(map[string]string{"default_transaction_read_only": "off"}))
 	w.all("promoted read-only", since, next)

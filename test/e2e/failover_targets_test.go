@@ -12,14 +12,11 @@ import (
 	"fencepost/soak/rig/pgcluster"
 )
 
-// targetsWait is how long clients of TestTargets wait for a server.
-const targetsWait = 1200 * time.Millisecond
-
 // Clients choose the kind of server by a startup option or by their database. Reads go on while a standby is left, and
 // without a primary; writes wait for one as long as query_wait_timeout, and the error says why there is none.
 func TestTargets(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 2, lines: []string{fmt.Sprintf("query_wait_timeout = %q", targetsWait)},
+	g := newGroup(t, front{standbys: 2,
 		sections: "[databases.reads]\nshard = \"main\"\ndbname = \"e2e\"\ntarget = \"standby\"\n"})
 	ctx := t.Context()
 	primary, one, two := g.nodes[0], g.nodes[1], g.nodes[2]
@@ -44,10 +41,13 @@ func TestTargets(t *testing.T) {
 	g.reads("prefer-standby", primary)
 	g.reads("any", primary)
 	c := mustLogin(t, g.mode("reads"))
-	e, err := refused(c, "SELECT 1")
-	if err != nil || field(e, wire.FieldCode) != "57P03" || !strings.Contains(field(e, wire.FieldMessage), `no standby of shard "main"`) || !strings.Contains(field(e, wire.FieldDetail), two.Addr()+": its monitor") {
-		t.Errorf("a read without a standby: %q, %v", e, err)
-	}
+	g.notes(two.Addr(), "reads=no", "note=its monitor")
+	g.withShortWait(func() {
+		e, err := refused(c, "SELECT 1")
+		if err != nil || field(e, wire.FieldCode) != "57P03" || !strings.Contains(field(e, wire.FieldMessage), `no standby of shard "main"`) || !strings.Contains(field(e, wire.FieldDetail), two.Addr()+": its monitor") {
+			t.Errorf("a read without a standby: %q, %v", e, err)
+		}
+	})
 
 	must(t, two.Start(ctx))
 	g.notes(two.Addr(), "reads=yes")
@@ -96,9 +96,11 @@ func (g *group) withoutPrimary(primary, standby *pgcluster.Node) {
 	}
 	must(g.t, primary.Kill())
 	g.elects(nil, "unhealthy failover")
-	began := time.Now()
-	g.noPrimary(primary.Addr()+": ", standby.Addr()+": ", "in recovery", "no primary has been known since 2", "the shard is ")
-	notBefore(g.t, "two writes were refused", began, 2*targetsWait)
+	g.withShortWait(func() {
+		began := time.Now()
+		g.noPrimary(primary.Addr()+": ", standby.Addr()+": ", "in recovery", "no primary has been known since 2", "the shard is ")
+		notBefore(g.t, "two writes were refused", began, 2*shortWaitLimit)
+	})
 	g.by("a session that reads, without a primary", standby)(stays.where(false))
 	g.reads("standby", standby)
 	g.reads("any", standby)

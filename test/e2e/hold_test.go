@@ -64,19 +64,21 @@ func (g *group) rowsSeen() string {
 // copy still runs.
 func TestMistakenPromotionIsHeld(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait, shard: []string{holdPromotions, stateFile(t)}})
+	g := newGroup(t, front{standbys: 1, shard: []string{holdPromotions, stateFile(t)}})
 	primary, copied := g.nodes[0], g.nodes[1]
 	g.writes(primary)
 	must(t, g.cluster.CatchUp(t.Context()))
 	promoted(t, copied)
 	g.holdsWrites(primary, copied)
-	g.noPrimary(primary.Addr(), copied.Addr(), "ACCEPT main", forgetHint)
+	g.withShortWait(func() { g.noPrimary(primary.Addr(), copied.Addr(), "ACCEPT main", forgetHint) })
 	if held := g.metric("fencepost_shard_writes_held", `old_primary="`+primary.Addr()+`"`, `candidate="`+copied.Addr()+`"`); held != 1 {
 		t.Errorf("fencepost_shard_writes_held is %v", held)
 	}
-	if page, err := g.pooler.Get(t.Context(), "/"); !strings.Contains(page, g.shard()["hint"]) {
-		t.Errorf("the status page lacks the hint: %v\n%s", err, page)
-	}
+	await(t, "the status page has the hint", func() bool { // it leaves out a shard that takes a second to answer
+		page, err := g.pooler.Get(t.Context(), "/")
+		must(t, err)
+		return strings.Contains(page, g.shard()["hint"])
+	})
 
 	g.restartPooler("old_primary")
 	g.holdsWrites(primary, copied)
@@ -110,7 +112,7 @@ func TestHoldEndsByItself(t *testing.T) {
 // A standby that replicates from the promoted one goes over by itself. That is nobody's decision, and ends no hold.
 func TestCascadeEndsNoHold(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 2, lines: shortWait, shard: []string{holdPromotions}})
+	g := newGroup(t, front{standbys: 2, shard: []string{holdPromotions}})
 	primary, copied, cascaded := g.nodes[0], g.nodes[1], g.nodes[2]
 	g.sql("GRANT pg_monitor TO " + appUser)
 	must(t, cascaded.Follow(t.Context(), copied))
@@ -122,13 +124,13 @@ func TestCascadeEndsNoHold(t *testing.T) {
 	promoted(t, copied)
 	g.notes(cascaded.Addr(), "timeline=2")
 	g.holdsWrites(primary, copied)
-	g.noPrimary("ACCEPT main")
+	g.withShortWait(func() { g.noPrimary("ACCEPT main") })
 }
 
 // A delayed standby is promoted to rescue a table. It is not elected under the default settings either.
 func TestDelayedStandbyIsNotFollowed(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: shortWait})
+	g := newGroup(t, front{standbys: 1})
 	primary, delayed := g.nodes[0], g.nodes[1]
 	must(t, g.cluster.CatchUp(t.Context()))
 	must(t, delayed.Configure(map[string]string{"recovery_min_apply_delay": "1h"}))
@@ -144,7 +146,7 @@ func TestDelayedStandbyIsNotFollowed(t *testing.T) {
 	must(t, delayed.Start(t.Context()))
 	g.notes(delayed.Addr(), "timeline=2", "read_only=no")
 	g.holdsWrites(primary, delayed)
-	g.noPrimary("lacks commits from well before its promotion", forgetHint)
+	g.withShortWait(func() { g.noPrimary("lacks commits from well before its promotion", forgetHint) })
 	g.forget("1")
 	g.elects(primary, "healthy")
 	same(t, "rows that clients see", g.rowsSeen(), "200")
