@@ -84,7 +84,7 @@ func TestLoginsThatTheSettingsExclude(t *testing.T) {
 		await(t, strings.Join(parts, " "), func() bool { return len(l.pooler.Lines(since, parts...)) == 1 })
 	}
 	said(time.Time{}, `"warn"`, "settings: warning", "fencepost.admin_users", "there is no section")
-	began := time.Now()
+	began := time.Now().Truncate(time.Millisecond) // as the log has it
 	l.pooler.rewrite(t, func(s string) string {
 		return s + "\n[users.hashed]\npassword = \"" + hash + "\"\n[users.empty]\npool_size = 1\n"
 	})

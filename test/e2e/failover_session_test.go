@@ -52,6 +52,8 @@ func TestFailoverSessionMode(t *testing.T) {
 			// Commits wait for a standby that does not exist: so one can be caught in the middle.
 			must(t, old.Configure(map[string]string{"synchronous_standby_names": "nobody"}))
 			must(t, poll.Eventually(func() (bool, error) { return g.value("SHOW synchronous_standby_names") == "nobody", nil }))
+			// Commits wait only after the checkpointer has read that setting too, which it does before its next checkpoint.
+			g.sql("CHECKPOINT")
 
 			var clients []*raw
 			active := 0

@@ -17,20 +17,7 @@ func TestStandbyPromoted(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, front{standbys: 2, shard: []string{`standby_balance = "round_robin"`}})
 	next, other := g.nodes[1], g.nodes[2]
-	// at logs in until the session has a connection to the server that is to be promoted.
-	at := func(where place, target string) *raw {
-		for range 20 {
-			c := mustLogin(t, where, "options", "-c fencepost.target="+target)
-			switch by, err := c.where(false); {
-			case err != nil:
-				t.Fatal(err)
-			case by == fmt.Sprint(next.Port):
-				return c
-			}
-		}
-		t.Fatal("no session is served by " + next.Addr())
-		return nil
-	}
+	at := func(where place, target string) *raw { return g.on(next, where, target, "") }
 	idle, busy, prefers, moves := at(g.session(), "standby"), at(g.session(), "standby"), at(g.session(), "prefer-standby"), at(g.transaction(), "standby")
 	if got, err := busy.exchange(1, query("BEGIN; SELECT 1")); err != nil || !strings.HasSuffix(got, "Z[T]") {
 		t.Fatalf("%s, %v", got, err)

@@ -18,9 +18,7 @@ func TestFailoverWithSessionState(t *testing.T) {
 			g := newGroup(t, front{standbys: 1, lines: []string{"default_pool_size = 10"}})
 			old, next := g.nodes[0], g.nodes[1]
 			g.sql("GRANT pg_monitor TO "+anyUser, leaveFunction)
-			await(t, "the standby has the role's grant", func() bool {
-				return next.Exec(t.Context(), "SELECT 1/pg_has_role('"+anyUser+"', 'pg_monitor', 'member')::int") == nil
-			})
+			must(t, g.cluster.CatchUp(t.Context()))
 			clients, answers := make([]*raw, len(leavings)), make([]string, len(leavings))
 			for i, x := range leavings {
 				clients[i] = mustLogin(t, g.transaction())

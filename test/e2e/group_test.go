@@ -55,6 +55,10 @@ func startGroup(t testing.TB, f front) *group {
 	c := pgcluster.New(t, o)
 	g := &group{lab: &lab{t: t, node: c.Primary(), db: "e2e"}, cluster: c, nodes: c.Nodes}
 	g.sql("GRANT ALL ON SCHEMA public TO PUBLIC", writer.Table, "GRANT ALL ON written TO PUBLIC")
+	if f.standbys > 0 {
+		// Many tests begin by killing the primary, and then write to this table on a promoted standby.
+		must(t, c.CatchUp(t.Context()))
+	}
 	g.settings = settings{shard: strings.Join(append([]string{hosts(g.nodes...)}, f.shard...), "\n"), dbname: "e2e",
 		lines: append([]string{`log_level = "info"`}, f.lines...), sections: f.sections}
 	return g

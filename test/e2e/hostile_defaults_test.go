@@ -78,9 +78,11 @@ func hostileDefaultsOn(t *testing.T, version string) {
 		forOwnConnections = append(forOwnConnections, "transaction_timeout = '1s'")
 	}
 	alter := func(role string, settings ...string) {
+		var statements []string
 		for _, setting := range settings {
-			g.sql("ALTER ROLE " + role + " SET " + setting)
+			statements = append(statements, "ALTER ROLE "+role+" SET "+setting)
 		}
+		g.sql(statements...)
 	}
 	alter("watcher", append(forOwnConnections, forAll...)...)
 	alter("asker", append(forOwnConnections, forAll...)...)
