@@ -123,21 +123,27 @@ func fleetRestart(t *testing.T, l *fleet.Lab) {
 // while the statement runs.
 func goesOn(t *testing.T, l *fleet.Lab, m *fleet.Member, cancel func(own fleet.CancelKey)) {
 	t.Helper()
-	const sleeps = "SELECT pg_sleep(1)"
+	holder, err := m.Connect(t.Context(), "session")
+	must(t, err)
+	defer holder.Close(t.Context())
+	_, err = holder.Exec(t.Context(), "SELECT pg_advisory_lock(1)")
+	must(t, err)
 	c, err := m.Connect(t.Context(), "session")
 	must(t, err)
 	defer c.Close(t.Context()) //nolint:errcheck // the test is over
 	done := make(chan error, 1)
 	go func() { // ends with the statement
-		_, err := c.Exec(t.Context(), sleeps)
+		_, err := c.Exec(t.Context(), "SELECT pg_advisory_xact_lock(1)")
 		done <- err
 	}()
 	runs := func() (n bool, err error) {
-		err = l.Primary().QueryRow(t.Context(), "SELECT count(*) > 0 FROM pg_stat_activity WHERE state = 'active' AND query = '"+sleeps+"'", &n)
+		err = l.Primary().QueryRow(t.Context(), "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'advisory'", &n)
 		return n, err
 	}
 	must(t, poll.Eventually(runs), "the statement is not seen at its server")
 	cancel(fleet.CancelKey{PID: c.PgConn().PID(), Secret: c.PgConn().SecretKey()})
+	_, err = holder.Exec(t.Context(), "SELECT pg_advisory_unlock(1)")
+	must(t, err)
 	should(t, <-done, "a statement was hit by a cancel that was not for it")
 }
 

@@ -84,12 +84,12 @@ func (p *planned) give(m *fleet.Member, sql string) *order {
 	return o
 }
 
-// refused reports whether the order was refused at once, for this reason.
+// refused reports whether the order has ended by now, with this reason in its error.
 func (o *order) refused(why string) bool {
 	select {
 	case <-o.ended:
 		return o.err != nil && strings.Contains(detail(o.err), why)
-	case <-time.After(time.Second):
+	default:
 		return false
 	}
 }
