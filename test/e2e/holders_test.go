@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -85,8 +86,12 @@ func TestIncidents(t *testing.T) {
 			must(t, waiter.send(slices.Repeat(script(query("SELECT 1 AS victim")), 30)...))
 			m, err := waiter.next()
 			must(t, err)
-			if detail := field(m.Body, wire.FieldDetail); !strings.Contains(detail, "in use: 2 "+c.state+".") || !strings.Contains(detail, c.detail) ||
-				strings.Contains(string(m.Body), "culprit") || strings.Contains(string(m.Body), c.shape) {
+			// The error counts the holders only if both event loops answer within 100 ms. TestTimedErrorCountsTheHolders checks that they do.
+			detail := field(m.Body, wire.FieldDetail)
+			hasCounts := strings.Contains(detail, "in use: ")
+			countsAreRight := strings.Contains(detail, "in use: 2 "+c.state+".") && strings.Contains(detail, c.detail)
+			showsAHolder := strings.Contains(string(m.Body), "culprit") || strings.Contains(string(m.Body), c.shape)
+			if field(m.Body, wire.FieldCode) != "53300" || hasCounts && !countsAreRight || showsAHolder {
 				t.Errorf("the error: %q", m.Body)
 			}
 			line, page, shapes := l.names(c.cause, c.sentence), l.pooler.statusPage(t), l.rows("SHOW QUERIES")
@@ -111,23 +116,48 @@ func TestIncidents(t *testing.T) {
 	}
 }
 
-// Many clients with short statements: nobody is to blame but the size.
-func TestIncidentOfASmallPool(t *testing.T) {
-	t.Parallel()
+// A client that waits in vain is told who holds the pool, on all event loops. Fencepost gives the loops 100 ms to count.
+func TestTimedErrorCountsTheHolders(t *testing.T) {
+	l := newLab(t, "18", "default_pool_size = 2", "event_loops = 2")
+	for range 2 {
+		mustLogin(t, l.transaction()).says(t, "C[BEGIN] Z[T]", query("BEGIN"))
+	}
+	waiter := mustLogin(t, l.transaction())
+	l.set(`query_wait_timeout = "50ms"`)
+	body, err := refused(waiter, "SELECT 1")
+	must(t, err)
+	if !strings.Contains(field(body, wire.FieldDetail), "in use: 2 idle in transaction.") {
+		t.Errorf("the error: %q", body)
+	}
+}
+
+// Many clients with short statements: nobody is to blame but the size. The test is timed, because a statement that a busy machine
+// stretches to half a second is rightly logged as a slow query.
+func TestTimedIncidentOfASmallPool(t *testing.T) {
 	l := newLab(t, "18", "default_pool_size = 2")
 	var enough atomic.Bool
-	done := make(chan error)
-	go func() {
-		done <- together(60, func(int) error {
-			return l.transaction().with(func(c *raw) (err error) {
-				for err == nil && !enough.Load() {
-					_, err = c.query("SELECT pg_sleep(0.07)")
-				}
-				return err
-			})
-		})
+	var running sync.WaitGroup
+	var clients []*raw
+	defer func() {
+		enough.Store(true)
+		for _, c := range clients {
+			c.Socket.Close() // it would take two seconds to serve the queue
+		}
+		running.Wait()
 	}()
-	defer func() { enough.Store(true); should(t, <-done) }()
+	for range 60 {
+		c := mustLogin(t, l.transaction())
+		clients = append(clients, c)
+		running.Go(func() {
+			var err error
+			for err == nil {
+				_, err = c.query("SELECT pg_sleep(0.07)")
+			}
+			if !enough.Load() {
+				t.Error(err)
+			}
+		})
+	}
 	l.names("pool too small", "is too small for its load")
 }
 
