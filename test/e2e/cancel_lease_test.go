@@ -15,25 +15,26 @@ import (
 
 // outcome is a way for a cancel to end.
 type outcome struct {
-	name   string
-	treat  relay.Treatment
-	refuse bool   // the server takes no connections when it is sent
-	counts string // as
-	hit    bool   // the statement is cancelled
-	kept   bool   // the backend is used again
+	name    string
+	treat   relay.Treatment
+	refuse  bool   // the server takes no connections when it is sent
+	counts  string // as
+	hit     bool   // the statement is cancelled
+	kept    bool   // the backend is used again
+	overdue bool   // the network keeps the cancel until Fencepost has given up on it
 }
 
 // How a cancel ends decides whether its backend is used again; each end is counted.
 func TestCancelOutcomes(t *testing.T) {
 	t.Parallel()
 	for _, o := range []outcome{
-		{"delivered", relay.Treatment{}, false, "delivered 1", true, true},
-		{"delivered late", relay.Treatment{Wait: 200 * time.Millisecond}, false, "delivered 1", true, true},
-		{"refused", relay.Treatment{}, true, "not_sent 1", false, true},
-		{"never answered", relay.Treatment{Fate: relay.Mute}, false, "timed_out 1", true, false},
-		{"lost", relay.Treatment{Fate: relay.Hang}, false, "timed_out 1", false, false},
-		{"after cancel_ack_timeout", relay.Treatment{Wait: 700 * time.Millisecond}, false, "timed_out 1", true, false},
-		{"reset, and passed on", relay.Treatment{Fate: relay.Reset, Wait: 100 * time.Millisecond}, false, "uncertain 1", true, false},
+		{name: "delivered", counts: "delivered 1", hit: true, kept: true},
+		{name: "delivered late", treat: relay.Treatment{Wait: 200 * time.Millisecond}, counts: "delivered 1", hit: true, kept: true},
+		{name: "refused", refuse: true, counts: "not_sent 1", kept: true},
+		{name: "never answered", treat: relay.Treatment{Fate: relay.Mute}, counts: "timed_out 1", hit: true},
+		{name: "lost", treat: relay.Treatment{Fate: relay.Hang}, counts: "timed_out 1"},
+		{name: "after cancel_ack_timeout", overdue: true, counts: "timed_out 1", hit: true},
+		{name: "reset, and passed on", treat: relay.Treatment{Fate: relay.Reset, Wait: 100 * time.Millisecond}, counts: "uncertain 1", hit: true},
 	} {
 		t.Run(o.name, func(t *testing.T) {
 			t.Parallel()
@@ -70,7 +71,13 @@ func (o outcome) holder(t *testing.T, w *wired) (pid string) {
 		w.wire.Lead(freeAddr(t)) // nobody is there
 		w.wire.Down()
 	}
-	must(t, c.cancel(w.pooler.addr))
+	pass := func() {}
+	if o.overdue {
+		pass = w.keepCancels()
+	}
+	err := c.cancel(w.pooler.addr)
+	pass()
+	must(t, err)
 	if o.hit {
 		must(t, c.expect("E[57014] Z[E]"))
 	} else {

@@ -190,7 +190,8 @@ func flipped(secret []byte, at int, bit byte) []byte {
 // one they are for.
 func (p *peered) nobodys(t *testing.T, fencepost, pgbouncer place) {
 	c := mustLogin(t, fencepost)
-	must(t, c.begun("for nobody", 2*time.Second))
+	release := p.hold()
+	must(t, c.blocked("for nobody"))
 	var closed []time.Duration
 	for _, at := range []place{fencepost, pgbouncer} {
 		for _, peer := range []uint32{fencepostPeer, pgbouncerPeer, nobodysPeer, eachOthers, itself} {
@@ -207,6 +208,7 @@ func (p *peered) nobodys(t *testing.T, fencepost, pgbouncer place) {
 		}
 	}
 	mostly(t, "cancels for nobody", time.Second, closed)
+	release()
 	check(t, "a session whose key was used in part", rest(c), nil, "C[DO] Z[I]")
 	// A key may be passed on three times. From Fencepost: to PgBouncer, back, to PgBouncer; from PgBouncer: to Fencepost,
 	// to PgBouncer, back.

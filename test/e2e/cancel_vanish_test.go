@@ -35,7 +35,10 @@ func TestCancelOnDisconnect(t *testing.T) {
 					}
 					same(t, "the backends", w.pids(), before)
 				}
-				w.counted("delivered 2")
+				// Fencepost cancels again if a statement has not ended after 100 ms, so there may be more than two cancels.
+				await(t, "every cancel is counted as delivered", func() bool {
+					return w.outcomes() == fmt.Sprintf("delivered %d", w.wire.Seen.Load())
+				})
 			})
 		}
 	}
@@ -69,7 +72,9 @@ func TestDrainWaitsForCancels(t *testing.T) {
 	await(t, "the cancel leaves", func() bool { return w.wire.Seen.Load() > 0 })
 	must(t, w.pooler.Signal(syscall.SIGTERM))
 	await(t, "Fencepost ends", func() bool { return !w.pooler.Running() })
-	same(t, "cancels that had been sent to the server when Fencepost ended", w.wire.Sent.Load(), 1)
+	if w.wire.Sent.Load() == 0 { // a server that is slow to obey gets a second cancel
+		t.Error("Fencepost ended before its cancel had reached the server")
+	}
 	w.eventually(0, "state = 'active'")
 }
 
@@ -103,12 +108,16 @@ func TestReloadLeavesCancels(t *testing.T) {
 // at the latest when the lease is over.
 func TestCancelMeetsGoodbye(t *testing.T) {
 	t.Parallel()
+	rounds := 20 // each one makes the server start up to four processes
+	if full {
+		rounds = 60
+	}
 	for _, loops := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d event loops", loops), func(t *testing.T) {
 			t.Parallel()
 			w := newWired(t, "18", "default_pool_size = 8", fmt.Sprintf("event_loops = %d", loops))
 			w.each(8, func(i int) error {
-				for round := range 60 {
+				for round := range rounds {
 					c := try.Get(w.transaction().login())
 					try.To(c.begun("meets", time.Minute))
 					done := make(chan error, 3)
