@@ -16,9 +16,6 @@ func (g *group) on(n *pgcluster.Node, at place, target, sql string) *raw {
 	var c *raw
 	must(g.t, poll.Eventually(func() (_ bool, err error) {
 		if c, err = at.login("options", "-c fencepost.target="+target); err != nil {
-			if strings.Contains(err.Error(), "E[57P03]") { // a short query_wait_timeout on a busy machine
-				return false, nil
-			}
 			return false, err
 		}
 		port, err := c.query(sql + "; SELECT inet_server_port()")
