@@ -40,8 +40,9 @@ const (
 	leave              // its client goes as soon as the cancels are sent
 )
 
-// margin is what a statement has left at least, when a cancel reaches the server, to be judged: more than anybody takes on a busy machine.
-const margin = 2 * time.Second
+// margin is what a statement has left at least, when a cancel reaches the server, to be judged. It is far more than any process of a
+// busy machine stands still, and costs no time unless a cancel is lost.
+const margin = 20 * time.Second
 
 // plan makes up the next round.
 func (k *canceller) plan() plan {
@@ -223,6 +224,9 @@ func (k *canceller) between(ctx context.Context) (err error) {
 	defer try.Catch(&err)
 	if k.rng.IntN(2) == 0 {
 		for _, q := range k.open {
+			if q.vanish {
+				continue
+			}
 			select {
 			case <-q.ended:
 			case <-ctx.Done():

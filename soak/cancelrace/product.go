@@ -43,7 +43,7 @@ func launch(ctx context.Context, path, arm, dir string, s setting, loops int, se
 	return product.Start(ctx, c)
 }
 
-// settled puts Fencepost's own counts into the report, once no cancel is on its way and the relay has seen no more than were sent.
+// settled puts Fencepost's own counts into the report, once no cancel is on its way and the relay has seen as many as were sent.
 // The last cancel for a backend that is given up is counted when it ends, and shows in no gauge until then.
 func (c *cell) settled(ctx context.Context, report *Cell) (sent, seen int64, err error) {
 	defer try.Catch(&err)
@@ -58,7 +58,9 @@ func (c *cell) settled(ctx context.Context, report *Cell) (sent, seen int64, err
 		report.LeaseMean = 1000 * m.Sum("fencepost_pool_cancel_lease_seconds_sum") / max(m.Sum("fencepost_pool_cancel_lease_seconds_count"), 1)
 		sent = int64(by["delivered"] + by["timed_out"] + by["uncertain"])
 		seen = c.relay.Seen.Load() // with each reading: cleaning sends cancels after the last client has left
-		return running == 0 && sent >= seen, nil
+		// Fencepost counts a cancel that has timed out even if the relay has not read it yet. The control's count is not judged.
+		countsAgree := sent == seen || c.o.Control && sent > seen
+		return running == 0 && countsAgree, nil
 	})
 	if running > 0 {
 		err = fmt.Errorf("%.0f cancels are still on their way %v after the last client has left", running, stopLimit)

@@ -15,7 +15,7 @@ import (
 type request struct {
 	packet []byte
 	after  time.Duration // from now to its sending
-	vanish bool          // do not wait for the end of its connection
+	vanish bool          // close the connection at once; the canceller does not wait for its end
 
 	sent  atomic.Int64  // Unix nanoseconds of its leaving, 0 before
 	left  chan struct{} // closed when it has left, or never will
@@ -26,7 +26,7 @@ type request struct {
 // closeLimit bounds how long a cancel connection may stay open. Fencepost gives the server 5 s.
 const closeLimit = 30 * time.Second
 
-// vanishedFor is how long a request whose connection was closed at once may still be under way, beside the link's delays.
+// vanishedFor is how long a request that vanished may still be under way after Fencepost has read it, beside the link's delays.
 const vanishedFor = 2 * time.Second
 
 // send is the goroutine of one request; it ends with its connection.
@@ -51,11 +51,16 @@ func (q *request) send(ctx context.Context, c *cell) {
 	}
 	left()
 	if q.vanish {
-		q.free = time.Now().Add(vanishedFor + 4*c.set.delay + 2*c.set.extra())
-		return
+		// Fencepost cannot tell this from a close. Its own close then shows that it has read the request, however late.
+		if err := nc.(*net.TCPConn).CloseWrite(); err != nil {
+			c.fault("end of a cancel request: %v", err)
+		}
 	}
 	if err := raw.AwaitClose(nc, time.Now().Add(closeLimit)); err != nil {
 		c.fault("the connection of a cancel request ended with %v", err)
+	}
+	if q.vanish {
+		q.free = time.Now().Add(vanishedFor + 4*c.set.delay + 2*c.set.extra())
 	}
 }
 
