@@ -110,7 +110,7 @@ func TestReportAboutAReplica(t *testing.T) {
 // The primary has answered alone since the start, and its standby returns as a new cluster.
 func TestServedClusterIsKept(t *testing.T) {
 	t.Parallel()
-	g, stranger := startGroup(t, front{lines: shortWait}), startGroup(t, front{})
+	g, stranger := startGroup(t, front{}), startGroup(t, front{})
 	standby := startRelay(t, "")
 	g.settings.shard = fmt.Sprintf("hosts = [%q, %q]\nstate_file = %q", standby.Addr(), g.node.Addr(), filepath.Join(t.TempDir(), "main.state"))
 	g.pooler = startPooler(t, g.settings)

@@ -86,16 +86,16 @@ func TestMaxDBConnections(t *testing.T) {
 		return nil
 	})
 	l.poolsAtRest()
-	if n := l.backends("true"); n > 3 {
-		t.Errorf("%d backends at rest", n)
-	}
+	await(t, "the server processes that were told to go have ended", func() bool { return l.backends("true") <= 3 })
 }
 
 // A client that waits for another pool of its database is told so in time, at its login or at its query.
-func TestTimedMaxDBConnectionsReached(t *testing.T) {
-	l := newLab(t, "18", "max_db_connections = 1", `query_wait_timeout = "500ms"`, `client_login_timeout = "1s"`)
-	holder := l.patientLogin()
+func TestMaxDBConnectionsReached(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "18", "max_db_connections = 1", `client_login_timeout = "1h"`)
+	holder := mustLogin(t, l.transaction())
 	must(t, holder.hold(conversation{{script(query("BEGIN")), "C[BEGIN] Z[T]"}}))
+	l.set(`query_wait_timeout = "200ms"`)
 	c := mustDial(t, l.pooler.addr)
 	got, err := c.startup(version30, "user", "another", "database", "transaction")
 	check(t, "login of another pool", got, err, "E[53300] EOF")
@@ -167,8 +167,9 @@ func TestDrain(t *testing.T) {
 	for c, talk := range map[*raw]conversation{open: {{script(query("BEGIN")), "C[BEGIN] Z[T]"}}, session: {{script(query("SELECT 1")), "T D[1] C[SELECT 1] Z[I]"}}} {
 		must(t, c.hold(talk))
 	}
-	must(t, running.send(query("SELECT pg_sleep(0.5), 'done'")))
-	l.eventually(1, "query LIKE '%done%' AND state = 'active'")
+	release := l.hold()
+	must(t, running.send(query("SELECT pg_advisory_xact_lock_shared(1), 'done'")))
+	l.eventually(1, "wait_event = 'advisory'")
 	must(t, l.pooler.Signal(syscall.SIGTERM))
 	for _, c := range []*raw{idle, session} {
 		should(t, c.expect(administrator))
@@ -177,6 +178,7 @@ func TestDrain(t *testing.T) {
 		c.close()
 		t.Error("a client was let in")
 	}
+	release()
 	should(t, running.expect("T D[|done] C[SELECT 1] Z[I] "+administrator))
 	if !l.pooler.Running() {
 		t.Error("Fencepost ended with a transaction open")

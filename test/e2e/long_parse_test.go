@@ -123,17 +123,21 @@ func TestClientStopsInALongParse(t *testing.T) {
 	}
 	t.Run("idle in a transaction", func(t *testing.T) {
 		t.Parallel()
-		l := newLab(t, "", `idle_transaction_timeout = "2s"`)
+		l := newLab(t, "")
 		c := mustLogin(t, l.transaction())
 		c.does(t, "BEGIN")
 		must(t, c.write(firstHalf))
+		l.awaitHolder("receiving from client")
+		l.set(`idle_transaction_timeout = "500ms"`)
 		endsWith(t, c, "25P03")
 	})
 	t.Run("idle", func(t *testing.T) {
 		t.Parallel()
-		l := newLab(t, "", `client_idle_timeout = "2s"`)
+		l := newLab(t, "")
 		c := mustLogin(t, l.transaction())
 		must(t, c.write(firstHalf))
+		l.awaitHolder("receiving from client")
+		l.set(`client_idle_timeout = "500ms"`)
 		endsWith(t, c, "57P05")
 	})
 	t.Run("its connection is lost", func(t *testing.T) {

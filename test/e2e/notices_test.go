@@ -159,7 +159,8 @@ func TestLingeringProcess(t *testing.T) {
 	g.writes(g.node)
 	console = g.console()
 	defer console.close()
-	if got, err := console.exchange(1, query("SWITCHOVER main 1")); err != nil || !strings.Contains(got, "are paused at every member") {
+	must(t, console.send(query("SWITCHOVER main 3600"))) // it ends when the console is closed
+	if got, err := console.first("NE"); err != nil || !strings.Contains(got, "are paused at every member") {
 		t.Errorf("SWITCHOVER of a process that is alone: %s, %v", got, err)
 	}
 }

@@ -91,10 +91,9 @@ func TestEndsSayWhatMayHaveCommitted(t *testing.T) {
 func TestSuspendedPortalIsIdle(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18")
-	// With the server connections open beforehand, query_timeout cannot end a wait for a login.
+	// The limits count from each request. With the server connections open beforehand, no request has waited for a login.
 	l.whole(l.transaction(), 5)
 	l.whole(l.session(), 5)
-	l.set(`query_timeout = "1s"`, `idle_transaction_timeout = "8s"`)
 	portal := script(parse("", "VALUES (1), (2), (3)"), bind("p", ""), execute("p", 1), flush)
 	states := []conversation{
 		{{portal, "1 2 D[1] s"}},
@@ -103,18 +102,23 @@ func TestSuspendedPortalIsIdle(t *testing.T) {
 		{{script(parse("", "SELEC")), "E[42601]"}},
 		{{script(parse("", "SELECT 1")), ""}}, // the server keeps this answer back
 	}
-	places := []place{l.transaction(), l.session()}
-	l.each(2*len(states), func(i int) error {
-		return places[i%2].with(func(c *raw) error {
-			began := time.Now()
-			if err := c.hold(states[i/2]); err != nil {
-				return err
-			}
-			got, err := c.answers(-1)
-			check(t, "the end", strings.TrimPrefix(got, "1 "), err, "E[25P03] EOF")
-			notBefore(t, "the session", began, 8*time.Second)
-			return nil
-		})
+	var clients []*raw
+	var began []time.Time
+	for _, state := range states {
+		for _, at := range []place{l.transaction(), l.session()} {
+			c := mustLogin(t, at)
+			clients = append(clients, c)
+			began = append(began, time.Now())
+			must(t, c.hold(state))
+		}
+	}
+	await(t, "every client has a server connection", func() bool { return l.serversInState("active") == len(clients) })
+	l.set(`query_timeout = "1s"`, `idle_transaction_timeout = "8s"`)
+	l.each(len(clients), func(i int) error {
+		got, err := clients[i].answers(-1)
+		check(t, "the end", strings.TrimPrefix(got, "1 "), err, "E[25P03] EOF")
+		notBefore(t, "the session", began[i], 8*time.Second)
+		return nil
 	})
 }
 

@@ -64,7 +64,7 @@ func TestOnlyServerIsReadOnly(t *testing.T) {
 // Beside other hosts a read-only primary gets no writes, and serves reads that no standby can.
 func TestReadOnlyPrimaryServesReads(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{lines: shortWait})
+	g := startGroup(t, front{})
 	g.settings.shard = fmt.Sprintf("hosts = [%q, %q]\nunhealthy_after = \"2s\"", g.node.Addr(), freeAddr(t))
 	g.pooler = startPooler(t, g.settings)
 	g.writes(g.node)
@@ -72,18 +72,20 @@ func TestReadOnlyPrimaryServesReads(t *testing.T) {
 	g.elects(nil, "unhealthy")
 	g.reads("any", g.node)
 	g.reads("prefer-standby", g.node)
+	g.set(`query_wait_timeout = "300ms"`)
 	g.noPrimary("read-only by its own settings")
 }
 
 // Servers that are never elected: the hint and check --connect say what to set, and that works.
 func TestOnlyServerIsRefused(t *testing.T) {
 	t.Parallel()
-	g := startGroup(t, front{standbys: 1, lines: shortWait})
+	g := startGroup(t, front{standbys: 1})
 	try := func(n *pgcluster.Node, role string) {
 		g.settings.shard = hosts(n)
 		g.pooler = startPooler(t, g.settings)
 		advice := fmt.Sprintf("role = %q", role)
 		g.hints(advice)
+		g.set(`query_wait_timeout = "300ms"`)
 		g.loginRefused(advice)
 		g.checkup(false, advice)
 		g.settings.shard = fmt.Sprintf("hosts = [{addr = %q, %s}]", n.Addr(), advice)

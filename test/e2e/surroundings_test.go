@@ -223,9 +223,11 @@ func TestNotificationsAsOnTheServer(t *testing.T) {
 
 func TestListenerOutlastsIdleSessionTimeout(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18")
-	l.sql("ALTER ROLE " + anyUser + " IN DATABASE " + l.db + " SET idle_session_timeout = '1500ms'")
+	l := newLab(t, "18", "default_pool_size = 1", `catalog_interval = "1h"`)
 	c := mustLogin(t, l.transaction())
+	// The pool's connection is opened before the timeout is set, because it has to last until the listener has logged in.
+	c.does(t, "SELECT 1")
+	l.sql("ALTER ROLE " + anyUser + " IN DATABASE " + l.db + " SET idle_session_timeout = '1500ms'")
 	c.does(t, "LISTEN a")
 	l.eventually(1, "application_name = 'fencepost channels' AND state = 'idle' AND state_change < now() - interval '2s'")
 	l.sql("NOTIFY a, 'still'")

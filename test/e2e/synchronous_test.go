@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/soak/rig/pgcluster"
 )
 
@@ -201,6 +199,9 @@ func TestUncancelledWritesHaveLimits(t *testing.T) {
 		g.eventually(i+1, "wait_event = 'advisory'")
 		c.Reset()
 	}
+	// The writes keep the limit that held when their clients left. The next client must not reach its own while it waits for them.
+	await(t, "all clients have left", func() bool { return g.serversInState("active") == 0 })
+	g.set(`query_timeout = "1h"`)
 	// The next client is served only when query_timeout has ended one of the writes.
 	const others = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
 	got, err := waiting.query(others)
@@ -245,7 +246,7 @@ func TestTimedQueryTimeoutInALockQueue(t *testing.T) {
 // Standbys count as connected only if enough of them have one of the listed names.
 func TestQueryTimeoutNeedsTheNamedStandbys(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, front{standbys: 1, lines: []string{`query_timeout = "500ms"`}})
+	g := newGroup(t, front{standbys: 1, lines: []string{`query_timeout = "1h"`}})
 	defer g.hold()()
 	await(t, "the standby is connected", func() bool { return g.holds(g.node, "EXISTS (SELECT FROM pg_stat_replication)") })
 	name := g.value("SELECT application_name FROM pg_stat_replication")
@@ -258,10 +259,15 @@ func TestQueryTimeoutNeedsTheNamedStandbys(t *testing.T) {
 	} {
 		g.awaitStandby(strings.ReplaceAll(names, "NAME", name))
 		c := mustLogin(t, g.transaction())
-		must(t, c.send(query("INSERT INTO written SELECT 'late', pg_backend_pid() FROM pg_advisory_xact_lock_shared(1)")))
+		pid, err := c.query("SELECT pg_backend_pid()") // opens a connection, so that the write need not wait for a login
+		must(t, err)
+		must(t, c.send(query("INSERT INTO written SELECT 'late', "+pid+" FROM pg_advisory_xact_lock_shared(1)")))
+		g.eventually(1, "wait_event = 'advisory' AND query LIKE '% "+pid+" %'")
+		g.set(`query_timeout = "100ms"`)
 		if got, err := c.answers(1); err != nil || got != want {
 			t.Errorf("synchronous_standby_names = '%s': %s, %v; want %s", names, got, err, want)
 		}
+		g.set(`query_timeout = "1h"`)
 	}
 	g.awaitStandby("")
 }
@@ -277,10 +283,10 @@ func (l *lab) serversInState(state string) (n int) {
 }
 
 // With a healthy synchronous standby, query_timeout ends a crowd of statements that wait for one lock, reads and writes alike.
-func TestQueryTimeoutOfACrowd(t *testing.T) {
-	t.Parallel()
+// It is a timed test because Fencepost ends a session whose statement is not cancelled within a few seconds.
+func TestTimedQueryTimeoutOfACrowd(t *testing.T) {
 	const clients = 50
-	g := newGroup(t, front{standbys: 1, lines: []string{fmt.Sprint("default_pool_size = ", clients), `query_timeout = "2s"`}})
+	g := newGroup(t, front{standbys: 1, lines: []string{fmt.Sprint("default_pool_size = ", clients), `query_timeout = "400ms"`}})
 	g.awaitStandby("*")
 	locker := g.admin()
 	defer pgcluster.HangUp(locker)
@@ -328,28 +334,49 @@ func TestSwitchoverWaitsForClientsThatLeft(t *testing.T) {
 // The server answers an interrupted wait for a standby with success, and so does a statement that traps the cancel.
 func TestNoSuccessAfterOurCancel(t *testing.T) {
 	t.Parallel()
-	l := newSaidLab(t, `query_timeout = "1s"`)
+	l := newSaidLab(t)
 	l.sql(`CREATE FUNCTION traps() RETURNS int LANGUAGE plpgsql AS $$BEGIN
 		BEGIN PERFORM pg_sleep(60); EXCEPTION WHEN query_canceled THEN END;
 		BEGIN PERFORM pg_sleep(0.5); EXCEPTION WHEN query_canceled THEN END; RETURN 1; END$$`) // the signal may come twice
 	insert := "INSERT INTO said VALUES (traps())"
-	begin := says("BEGIN", "C[BEGIN] Z[T]")
-	talks := []conversation{
-		{says(insert, "E[08007] EOF")},
-		{{script(run(insert), sync_), "1 2 E[08007] EOF"}},
-		{begin, says(insert+"; COMMIT; SELECT 1/0", "C[INSERT 0 1] E[08007] EOF")},
-		{begin, {script(query(insert), query("COMMIT")), "C[INSERT 0 1] Z[T] E[08007] EOF"}},
+	begin := conversation{says("BEGIN", "C[BEGIN] Z[T]")}
+	cases := []struct {
+		before    conversation
+		cancelled turn
+		after     conversation
+	}{
+		{nil, says(insert, "E[08007] EOF"), nil},
+		{nil, turn{script(run(insert), sync_), "1 2 E[08007] EOF"}, nil},
+		{begin, says(insert+"; COMMIT; SELECT 1/0", "C[INSERT 0 1] E[08007] EOF"), nil},
+		{begin, turn{script(query(insert), query("COMMIT")), "C[INSERT 0 1] Z[T] E[08007] EOF"}, nil},
 		// Nothing has committed.
-		{begin, says(insert, "C[INSERT 0 1] Z[T]"), says("COMMIT", "C[COMMIT] Z[I]")},
-		{{script(run(insert), flush), "1 2 C[INSERT 0 1]"}, {[]pgproto3.FrontendMessage{sync_}, "Z[I]"}},
-		{says("SELECT 1; SELECT pg_sleep(60)", "T D[1] C[SELECT 1] T E[57014] Z[I]"), says("INSERT INTO said VALUES (1)", "C[INSERT 0 1] Z[I]")},
+		{begin, says(insert, "C[INSERT 0 1] Z[T]"), conversation{says("COMMIT", "C[COMMIT] Z[I]")}},
+		{nil, turn{script(run(insert), flush), "1 2 C[INSERT 0 1]"}, conversation{{script(sync_), "Z[I]"}}},
+		{nil, says("SELECT 1; SELECT pg_sleep(60)", "T D[1] C[SELECT 1] T E[57014] Z[I]"),
+			conversation{says("INSERT INTO said VALUES (1)", "C[INSERT 0 1] Z[I]")}},
 	}
+	// The limit holds only while the statements sleep. It counts from each request, so no request may have waited for a login.
 	places := []place{l.transaction(), l.session()}
-	l.each(2*len(talks), func(i int) error {
-		err := places[i%2].with(func(c *raw) error { return c.hold(talks[i/2]) })
-		should(t, err, "conversation", i/2)
-		return nil
-	})
+	for _, at := range places {
+		l.whole(at, len(cases))
+	}
+	clients := make([]*raw, len(places)*len(cases))
+	for i := range clients {
+		clients[i] = mustLogin(t, places[i%2])
+		must(t, clients[i].hold(cases[i/2].before))
+	}
+	for i, c := range clients {
+		must(t, c.send(cases[i/2].cancelled.send...))
+	}
+	l.eventually(len(clients), "wait_event = 'PgSleep'")
+	l.set(`query_timeout = "100ms"`)
+	for i, c := range clients {
+		should(t, c.expect(cases[i/2].cancelled.want), "case", i/2)
+	}
+	l.set(`query_timeout = "1h"`)
+	for i, c := range clients {
+		should(t, c.hold(cases[i/2].after), "after case", i/2)
+	}
 }
 
 // With cancel_on_disconnect = false a statement runs to its end, however long that takes.
@@ -374,14 +401,24 @@ func TestNoCancelOnDisconnect(t *testing.T) {
 	w.counted("")
 }
 
+// sleepTimesOut checks that query_timeout cancels a read. The limit is short only while that read runs.
+func (l *lab) sleepTimesOut(c *raw) {
+	l.t.Helper()
+	must(l.t, c.send(query("SELECT pg_sleep(60)")))
+	l.eventually(1, "wait_event = 'PgSleep'")
+	l.set(`query_timeout = "100ms"`)
+	must(l.t, c.expect("T E[57014] Z[I]"))
+	l.set(`query_timeout = "1h"`)
+}
+
 // Where the server has no room for the question and no synchronous standby, cancels go out all the same.
 func TestCancelWithoutRoomToAsk(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", `query_timeout = "2s"`)
+	l := newLab(t, "18", "default_pool_size = 1")
 	c := mustLogin(t, l.transaction())
 	c.asks(t, "SELECT 1", "1")
 	l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT 1")
-	c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
+	l.sleepTimesOut(c)
 	must(t, c.begun("vanishes", time.Minute))
 	c.Reset()
 	l.atRest()
@@ -392,7 +429,7 @@ func TestCancelWithoutRoomToAsk(t *testing.T) {
 // can raise it.
 func TestCommitWithoutRoomToAsk(t *testing.T) {
 	t.Parallel()
-	lines := []string{"default_pool_size = 1", `query_timeout = "2s"`}
+	lines := []string{"default_pool_size = 1"}
 	labs := map[string]func(t *testing.T) *lab{
 		"probed host":       func(t *testing.T) *lab { return newGroup(t, front{lines: lines}).lab },
 		"host without role": func(t *testing.T) *lab { return newCutOffLab(t, lines...) },
@@ -407,8 +444,11 @@ func TestCommitWithoutRoomToAsk(t *testing.T) {
 			c := mustLogin(t, l.transaction())
 			c.says(t, "C[SET] Z[I]", query("SET synchronous_commit = on"))
 			l.sql("ALTER DATABASE " + l.db + " CONNECTION LIMIT 1")
-			c.says(t, "T E[57014] Z[I]", query("SELECT pg_sleep(60)"))
-			c.says(t, "E[08007] EOF", query("INSERT INTO said VALUES (1)"))
+			l.sleepTimesOut(c)
+			must(t, c.send(query("INSERT INTO said VALUES (1)")))
+			l.eventually(1, "wait_event = 'SyncRep'")
+			l.set(`query_timeout = "100ms"`)
+			must(t, c.expect("E[08007] EOF"))
 			l.goOnWaiting(1)
 		})
 	}
