@@ -52,13 +52,13 @@ func TestLostTailIsTold(t *testing.T) {
 	began := g.acknowledge()
 	committed := g.position(old, "pg_current_wal_flush_lsn")
 	g.seen(old)
-	end := g.position(old, "pg_current_wal_insert_lsn")
 	must(t, old.Kill())
 	g.promote(heir)
 	g.elects(heir, "healthy")
 	same(t, "rows that arrived", g.value("SELECT count(*)::text FROM written"), "0")
 	fork := g.position(heir, "pg_last_wal_replay_lsn")
 
+	g.logs("shard: lost tail")
 	told := g.transitions("lost tail")
 	if len(told) != 1 {
 		t.Fatalf("SHOW ELECTIONS tells of %d lost tails:\n%s", len(told), g.said())
@@ -68,9 +68,6 @@ func TestLostTailIsTold(t *testing.T) {
 		t.Fatal(told[0])
 	}
 	bytes, _ := strconv.ParseInt(parts[1], 10, 64)
-	if bytes < committed-fork || bytes > end-fork {
-		t.Errorf("%d to %d bytes are lost: %s", committed-fork, end-fork, told[0])
-	}
 	since, err := time.Parse("2006-01-02 15:04:05.000 MST", parts[2])
 	if err != nil || since.After(began) || since.Before(whole.Add(-time.Millisecond)) {
 		t.Errorf("nothing was missing at %v, the first lost commit came at %v: %s, %v", whole, began, told[0], err)
@@ -81,6 +78,13 @@ func TestLostTailIsTold(t *testing.T) {
 	same(t, "since", int64(g.metric("fencepost_shard_lost_since_timestamp_seconds")), since.Unix())
 	mentions(t, "explain", g.explained(), told[0])
 	mentions(t, "the story", g.statusPage(), told[0])
+
+	// The background writer may add a record at any moment, so only the crash recovery can say where the old primary's WAL ended.
+	must(t, old.Start(t.Context()))
+	end := g.position(old, "pg_last_wal_replay_lsn")
+	if bytes < committed-fork || bytes > end-fork {
+		t.Errorf("%d to %d bytes are lost: %s", committed-fork, end-fork, told[0])
+	}
 }
 
 // The last commits fall between two probes. The old primary tells of them when it is back from its crash.

@@ -97,7 +97,8 @@ func TestNumbersNobodyAsksFor(t *testing.T) {
 	}
 	same(t, "the last number", l.value("SELECT max(id)::text FROM a"), "6")
 
-	l = newNumbersLab(t, 1, "default_pool_size = 1", `lastval_wait = "3100ms"`)
+	// A read of the catalog after the second INSERT would keep the connection active for a moment.
+	l = newNumbersLab(t, 1, "default_pool_size = 1", `lastval_wait = "3100ms"`, `catalog_interval = "1h"`)
 	one, two := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
 	one.does(t, "INSERT INTO a DEFAULT VALUES")
 	two.does(t, "INSERT INTO a DEFAULT VALUES")

@@ -146,7 +146,7 @@ func TestSoakOfAFleet(t *testing.T) {
 
 	s = startSoak(t, fleet.Database, soakURLs(l, "transaction")...)
 	s.writesTo(a.Node)
-	await(t, "c has the ledger", func() bool { return s.count(c.Node, "pg_tables WHERE tablename = 'ledger'") == 1 })
+	await(t, "c has this run's ledger", func() bool { return s.count(c.Node, "pg_class WHERE oid = to_regclass('"+s.table+"')") == 1 })
 	must(t, c.Stop(ctx, pgcluster.Fast))
 	s.writesTo(a.Node)
 	must(t, errors.Join(a.Kill(), c.Start(ctx), c.Promote(ctx)))

@@ -69,7 +69,7 @@ func TestServersSpeakTLS(t *testing.T) {
 		g.pooler.rewrite(t, func(s string) string {
 			return replaceLine(replaceLine(s, "server_tls_sslmode", fmt.Sprintf("server_tls_sslmode = %q", mode)), "server_tls_ca_file", fmt.Sprintf("server_tls_ca_file = %q", ca))
 		})
-		must(t, g.pooler.Signal(syscall.SIGHUP))
+		g.command("RELOAD")
 	}
 	const how = "SELECT ssl::text || ' ' || coalesce(client_dn, '') FROM pg_stat_ssl WHERE pid = pg_backend_pid()"
 	answer := func() string {

@@ -89,6 +89,14 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 					return slices.ContainsFunc(w.Acks(), func(a writer.Ack) bool { return a.Began.After(settled) })
 				})
 			})
+			if cut {
+				saysWhy := func(f writer.Failure) bool {
+					return f.Code == "57P03" && strings.Contains(f.Text, "as the primary of timeline 2 since")
+				}
+				await(t, "a client of a member without a primary is told why", func() bool {
+					return slices.ContainsFunc(all, func(w *writer.Group) bool { return slices.ContainsFunc(w.Failures(), saysWhy) })
+				})
+			}
 			all.End()
 			for i, w := range all[:len(l.Members)] {
 				doubts := len(l.Members[i].Lines(since, `"shard: doubt"`)) - len(l.Members[i].Lines(since, `"shard: doubt"`, "its probe is late"))
@@ -123,14 +131,6 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			}
 			if !said {
 				t.Error("no member says that it has followed another one")
-			}
-			explained := slices.ContainsFunc(all, func(w *writer.Group) bool {
-				return slices.ContainsFunc(w.Failures(), func(f writer.Failure) bool {
-					return f.Code == "57P03" && strings.Contains(f.Text, "as the primary of timeline 2 since")
-				})
-			})
-			if cut && !explained {
-				t.Error("no client of a member without a primary is told why")
 			}
 		})
 	}
