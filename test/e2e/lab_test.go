@@ -149,10 +149,17 @@ func (l *lab) pids() string {
 // eventually waits until as many backends as wanted meet the condition.
 func (l *lab) eventually(want int, where string) {
 	l.t.Helper()
-	n, ask := -1, l.node.QueryRow
+	var ask func(context.Context, string, ...any) error
 	if w, shared := watchers.Load(l.node); shared {
 		ask = w.(*watcher).look
+	} else {
+		// One connection serves the whole wait, because a login costs the server far more than a check.
+		conn, err := l.node.Connect(l.t.Context(), "postgres")
+		must(l.t, err)
+		defer pgcluster.HangUp(conn)
+		ask = func(ctx context.Context, sql string, into ...any) error { return conn.QueryRow(ctx, sql).Scan(into...) }
 	}
+	n := -1
 	if err := poll.Eventually(func() (bool, error) { n = l.countBackends(ask, where); return n == want, nil }); err != nil {
 		l.t.Errorf("%d backends with %s, want %d, %v; pg_stat_activity:\n%s", n, where, want, err, l.activity())
 	}

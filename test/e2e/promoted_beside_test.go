@@ -22,6 +22,10 @@ func TestTimedPromotedBesideTheLiving(t *testing.T) {
 			old, next := l.Servers[0], l.Servers[1]
 			lasts := make([]time.Duration, 3)
 			for i := range lasts {
+				if i > 0 {
+					must(t, l.Mend(t.Context()))
+					old, next = next, old
+				}
 				w := writeAll(t, l, 4, old)[0]
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
@@ -41,8 +45,6 @@ func TestTimedPromotedBesideTheLiving(t *testing.T) {
 				n, last := late(w, old, since)
 				t.Logf("%d writes that began after the promotion were acknowledged by the old primary, the last begun after %s", n, last.Round(time.Millisecond))
 				lasts[i] = last
-				must(t, l.Mend(t.Context()))
-				old, next = next, old
 			}
 			mostly(t, "writes on the old primary", time.Second, lasts) // aimed at are 100 ms; the primary itself is asked every 5 s
 		})

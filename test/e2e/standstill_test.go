@@ -15,7 +15,11 @@ func TestFrozenProcess(t *testing.T) {
 	t.Parallel()
 	l := startFleet(t, fleet.Config{Members: 1, Alone: true, Change: sharded(product.Section{"role_check_interval": "500ms", "evidence_ttl": "1s"})})
 	m, old, next := l.Members[0], l.Servers[0], l.Servers[1]
-	for range 3 {
+	for round := range 3 {
+		if round > 0 {
+			must(t, l.Mend(t.Context()))
+			old, next = next, old
+		}
 		w := writeAll(t, l, 8, old)[0]
 		began := time.Now()
 		holders := l.Write("session", 4, m.Addr)
@@ -39,7 +43,5 @@ func TestFrozenProcess(t *testing.T) {
 		n, _ = late(holders, old, stopped)
 		same(t, "writes of sessions that held a connection through it", n, 0)
 		t.Logf("the last of them began after %s; errors %v", last, w.Codes())
-		must(t, l.Mend(t.Context()))
-		old, next = next, old
 	}
 }

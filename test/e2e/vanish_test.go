@@ -134,13 +134,14 @@ func TestLastWords(t *testing.T) {
 		c := mustLogin(t, at)
 		must(t, c.send(script(run("INSERT INTO said VALUES (1)"), sync_, query("SELECT pg_sleep(3); INSERT INTO said VALUES (2)"), &pgproto3.Terminate{})...))
 		c.Socket.Close()
+		watcher := mustLogin(t, l.direct())
 		rows := ""
-		err := poll.Eventually(func() (bool, error) {
-			rows = l.value("SELECT coalesce(string_agg(n::text, ' ' ORDER BY n), '') FROM said")
-			return rows == "1 2", nil
+		err := poll.Eventually(func() (ok bool, err error) {
+			rows, err = watcher.query("SELECT coalesce(string_agg(n::text, ' ' ORDER BY n), '') FROM said")
+			return rows == "1 2", err
 		})
 		if err != nil {
-			t.Errorf("rows %q, want both", rows)
+			t.Errorf("rows %q, want both: %v", rows, err)
 		}
 		l.atRest()
 		// And with somebody who listens, it is answered first.
