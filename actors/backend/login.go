@@ -163,6 +163,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 	if err != nil {
 		return nil, err
 	}
+	c.Frontend().SetMaxBodyLen(0) // the server speaks our protocol, and the rows of the next queries may be long
 	inspected := false
 	defer func() {
 		if !inspected { // the analysis of the database's functions has panicked
@@ -214,6 +215,10 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 		Origin: found.origin, Triggered: found.triggered, Serializable: found.serializable}, nil
 }
 
+// maxLoginMessage bounds a server's messages until the login has succeeded, in bytes. The driver allocates the announced length at
+// once, and the greeting of another protocol reads as a length of hundreds of megabytes.
+const maxLoginMessage = 1 << 20
+
 // pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may
 // leak into a server login.
 func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*pgconn.Config, error) {
@@ -235,6 +240,7 @@ func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*
 	cfg.Fallbacks, cfg.TLSConfig = nil, nil
 	cfg.MaxProtocolVersion = "3.0" // as libpq: proxies refuse a later version instead of negotiating
 	cfg.ConnectTimeout = t.Timeout
+	cfg.MaxProtocolMessageBodyLen = maxLoginMessage
 	cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		return pgproto3.NewFrontend(credentials.Login(r, t.TLS.Answers(w)), w)
 	}

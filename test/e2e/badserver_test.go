@@ -92,6 +92,9 @@ func TestServersThatFailLogins(t *testing.T) {
 			if n := f.logins.Load(); n > 40 {
 				t.Errorf("%d attempts to log in", n)
 			}
+			if peak := l.pooler.status(t).VmHWM >> 20; peak > 256 {
+				t.Errorf("Fencepost took %d MiB, as if it had believed the length of a message", peak)
+			}
 			l.set(`server_connect_timeout = "1m"`, `query_wait_timeout = "1m"`) // the real server may be slow
 			healthy(t, l)
 		})
