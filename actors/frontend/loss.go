@@ -50,6 +50,8 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 	case f.lease == nil || f.lease.backend != m.Backend: // it was given back before the message arrived
 	case m.Obsolete:
 		f.drain(pgerr.DatabaseChanged(), false)
+	case m.Closing && f.canMoveNow():
+		f.loseConnection("Its server, " + m.Why + ", is shutting down.")
 	case m.Closing:
 		f.drain(pgerr.ServerClosing(m.Why), false)
 	case m.Promoted:
@@ -59,6 +61,13 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 	default:
 		f.loseConnection("Its server is no longer the primary: " + m.Why + ".")
 	}
+}
+
+// canMoveNow reports whether this is an idle session of session mode that failover_replay_session_state lets move to another connection.
+func (f *Frontend) canMoveNow() bool {
+	isFollowed := f.session.inSessionMode && f.mode != Session
+	isIdle := f.phase == phase.Active && f.isIdleOnConnection()
+	return isFollowed && isIdle && f.session.pins == 0
 }
 
 // loseConnection ends the lease. why is a sentence for the client.
