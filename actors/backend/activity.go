@@ -75,7 +75,8 @@ func (a Activity) process(pid uint32) Process {
 func (a Activity) stalledSince(earlier Activity) bool {
 	return a.has(func(p Process) bool {
 		before := earlier.process(p.PID)
-		return p.waitsForStandby() && before.waitsForStandby() && before.PID == p.PID && before.QueryStart == p.QueryStart
+		isSameStatement := before.PID == p.PID && before.QueryStart == p.QueryStart
+		return isSameStatement && before.waitsForStandby() && p.waitsForStandby()
 	})
 }
 

@@ -60,7 +60,8 @@ func (b *Backend) startCleaning(m *Clean) {
 			b.clean.reset, b.clean.then = first, m.Reset
 		}
 	}
-	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && (!m.Patient || b.holding.wantsCancel)
+	mayFinish := m.Patient && !b.holding.wantsCancel
+	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && !mayFinish
 	switch {
 	case b.tracker.Outstanding() == 0:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)

@@ -102,7 +102,8 @@ func (b *Backend) fenceDone() {
 		f.fail(errNotOneRow)
 	}
 	b.fence, b.phase, b.idleSince = nil, idle, b.loop.Now()
-	if f.brief && f.err == nil && (f.proof == nil || b.proof == nil) {
+	confirmsProof := f.proof != nil && b.proof != nil
+	if f.brief && f.err == nil && !confirmsProof {
 		b.startFence(&Fence{ID: f.id}) // something has changed: the whole query says what
 		return
 	}

@@ -41,7 +41,8 @@ func findLastWord(scanner wire.Scanner, p []byte, standsIn bool) (lastWord, bool
 			code, severity := string(fields.Code), string(fields.Severity)
 			isShutdown := announcesShutdown(code)
 			isConflict := standsIn && code == pgerr.SerializationFailure
-			isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && (isShutdown || isConflict)
+			concernsServer := isShutdown || isConflict // and not the client's own session
+			isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && concernsServer
 			isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode
 			if isCertain || isFirstWarning && position+n == len(p) {
 				return lastWord{code: code, position: position, isCertain: isCertain, followsReady: followsReady}, code != ""

@@ -28,7 +28,8 @@ func (r LookupRefusal) Error() string { return r.Err.Error() }
 // identify finds out what the client has to show, and asks for it. What takes more than the settings runs on a goroutine that answers by
 // message.
 func (st *startup) identify() *pgerr.Error {
-	if Consoles[st.database] && Consoles[st.user] && st.peerKnown && st.peer == uint32(os.Geteuid()) {
+	asksForConsoleAsOwner := Consoles[st.database] && Consoles[st.user]
+	if asksForConsoleAsOwner && st.hasUIDOfThisProcess() {
 		st.owner = true // whoever runs this process may as well read its memory
 		return st.prove(auth.Trust, nil)
 	}
@@ -43,7 +44,8 @@ func (st *startup) identify() *pgerr.Error {
 	}
 	secret := cmp.Or(demand.Secret, access.Secret(st.user))
 	var lookup func(context.Context, string) (*auth.Secret, error)
-	unlisted := demand.Method == auth.Trust && !demand.Peer && !demand.Listed && st.settings.Knows != nil && !st.settings.Knows(st.user)
+	isMerelyTrusted := demand.Method == auth.Trust && !demand.Peer && !demand.Listed
+	unlisted := isMerelyTrusted && st.settings.Knows != nil && !st.settings.Knows(st.user)
 	missing := unlisted || demand.Method != auth.Trust && !secret.HasPassword() || demand.Listed && secret == nil
 	if missing && st.settings.Lookup != nil {
 		lookup = st.settings.Lookup(st.database, demand.Method)
@@ -88,6 +90,9 @@ func (st *startup) identify() *pgerr.Error {
 	}()
 	return nil
 }
+
+// hasUIDOfThisProcess reports whether the client has come by the Unix socket, and runs as the same user of the system as Fencepost.
+func (st *startup) hasUIDOfThisProcess() bool { return st.peerKnown && st.peer == uint32(os.Geteuid()) }
 
 // heard takes a message about the login.
 func (st *startup) heard(m any) *pgerr.Error {
@@ -180,7 +185,8 @@ func (st *startup) failed(err error) *pgerr.Error {
 	if cause := errors.Unwrap(err); cause != nil && st.settings.LogErrors {
 		st.deps.Log.Info().Str("user", st.user).Str("database", st.database).Err(cause).Msg("login refused")
 	}
-	if err != nil && st.sasl && st.settings.LikePgBouncer && pgerr.As(err).Code == pgerr.InvalidPassword {
+	isWrongPassword := err != nil && pgerr.As(err).Code == pgerr.InvalidPassword
+	if isWrongPassword && st.sasl && st.settings.LikePgBouncer {
 		return pgerr.SASLFailed()
 	}
 	return pgerr.As(err)

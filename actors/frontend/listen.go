@@ -67,7 +67,8 @@ func (l *listening) answered(held *lease, seen backend.Seen) *listening {
 	if l == nil {
 		return nil
 	}
-	if (seen.Failed || seen.RolledBack) && (l.carried > 0 || len(l.leaving) > 0) {
+	hasUncommittedUnlisten := l.carried > 0 || len(l.leaving) > 0
+	if hasUncommittedUnlisten && (seen.Failed || seen.RolledBack) {
 		l.undone = true
 	}
 	switch seen.Channels {
@@ -97,7 +98,8 @@ var readyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
 // Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
 // So the client must not take the LISTEN for finished before.
 func (l *listening) withholdReady(p []byte, ends bool) []byte {
-	if l != nil && ends && l.changed && len(l.channels) > 0 {
+	mayHaveAddedChannel := l != nil && l.changed && len(l.channels) > 0
+	if ends && mayHaveAddedChannel {
 		p, l.withheld = bytes.CutSuffix(p, readyIdle)
 	}
 	return p

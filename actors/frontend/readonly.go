@@ -29,8 +29,7 @@ func (l *lease) standbyIsBusy() bool {
 	}
 	tracker := l.backend.Tracker()
 	isOver := l.standby.progress != nothingSent && tracker.Idle()
-	awaitsReady := tracker.Open(wire.MsgSync) || tracker.Open(wire.MsgQuery) || tracker.Open(wire.MsgFunctionCall)
-	return isOver || awaitsReady
+	return isOver || tracker.OwesReady()
 }
 
 // whyLeaveStandby is called before each request. It says why the primary should take the transaction over for the request that p

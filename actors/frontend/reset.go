@@ -265,7 +265,11 @@ func owesAnswers(b *backend.Backend) bool {
 
 // holdsBack reports whether the client's next message still waits for this file's sake. s may be nil.
 func (s *startupReset) holdsBack(b *backend.Backend) bool {
-	return s != nil && (s.respellingIsDue || s.awaitsQuiet && owesAnswers(b))
+	if s == nil {
+		return false
+	}
+	awaitsAnswers := s.awaitsQuiet && owesAnswers(b)
+	return s.respellingIsDue || awaitsAnswers
 }
 
 // isBusy reports whether something of Fencepost's is among the unanswered messages, or is due. s may be nil.

@@ -111,7 +111,8 @@ func (n *Names) MayClearLater() { n.clearingPortal = true }
 func (n *Names) Unsure(c *Cache) bool {
 	n.clearing = n.clearing && c.Tracker.Open(wire.MsgQuery)
 	n.clearingPortal = n.clearingPortal && !c.Tracker.Idle()
-	return n.clearing || n.clearingPortal && c.Tracker.Open(wire.MsgExecute) || c.Unsure()
+	clearingPortalMayRun := n.clearingPortal && c.Tracker.Open(wire.MsgExecute)
+	return n.clearing || clearingPortalMayRun || c.Unsure()
 }
 
 // Parse appends what a client's Parse of a named statement becomes: a Parse under a name of ours.

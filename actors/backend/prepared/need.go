@@ -117,7 +117,7 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 	switch m := c.missed; {
 	case c.asked > 0:
 		return AppendFlush(out), nil, Wait
-	case m != nil && m.present && m.st == o.st && m.shape.state == known && !o.fits(m):
+	case m.isDescribedCopyOf(o.st) && !o.fits(m):
 		out = c.close(out, m)
 		c.outOfDate()
 		return out, nil, Changed
@@ -177,4 +177,12 @@ func (c *Cache) close(out []byte, e *entry) []byte {
 	e.st.refs++ // the op's
 	c.remove(e, c.store)
 	return appendClose(out, e.name)
+}
+
+// isDescribedCopyOf reports whether the server connection has st prepared as e, and has described it. e may be nil.
+func (e *entry) isDescribedCopyOf(st *Statement) bool {
+	if e == nil || !e.present {
+		return false
+	}
+	return e.st == st && e.shape.state == known
 }

@@ -62,7 +62,14 @@ func (s *Store) again(key, text []byte, now time.Time) bool {
 // and cost the named statements a round trip each time.
 func hasRoom(c *Cache, size, limit int) bool {
 	const idleHoldings = 4 // for each statement that is kept
-	return c.count < limit && c.bytes+size <= MaxCacheBytes || c.oldest != nil && int(c.held-c.oldest.held) > idleHoldings*limit
+	fitsBesideOthers := c.count < limit && c.bytes+size <= MaxCacheBytes
+	oldestIsUnused := c.oldest != nil && int(c.held-c.oldest.held) > idleHoldings*limit
+	return fitsBesideOthers || oldestIsUnused
+}
+
+// isFreshAt reports whether e was parsed recently and after the last DDL, so that it can stand for a new Parse.
+func (e *entry) isFreshAt(at *Occasion) bool {
+	return !e.distrusted && e.ddls == at.DDLs && at.Now.Sub(e.parsed) < MaxAge
 }
 
 // nameless is the owner of such statements, and has nothing resolved.
@@ -82,15 +89,19 @@ func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Fa
 	s.key = append(s.key, text...)
 	st := s.byKey[string(s.key)]
 	e := c.first[st]
-	if e != nil && !e.distrusted && e.ddls == at.DDLs && at.Now.Sub(e.parsed) < MaxAge {
+	if e != nil && e.isFreshAt(at) {
 		n.define(text, facts)
 		c.use(e, &nameless)
 		return out, e.name, Reused
 	}
-	if e == nil && !hasRoom(c, len(text), at.Limit) || st == nil && !s.again(s.key, text, at.Now) {
+	if e == nil && !hasRoom(c, len(text), at.Limit) {
 		return out, "", AsItIs
 	}
 	if st == nil {
+		isWorthKeeping := s.again(s.key, text, at.Now)
+		if !isWorthKeeping {
+			return out, "", AsItIs
+		}
 		key := string(s.key)
 		st = &Statement{key: key, text: key[len(key)-len(text):], facts: facts}
 		s.add(st)

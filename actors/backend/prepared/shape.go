@@ -32,8 +32,15 @@ const (
 
 // fits reports whether the client of o may use e, as far as shapes tell.
 func (o *owned) fits(e *entry) bool {
-	s, on := o.shape, e.shape
-	return s == on || s.state == known && on.state == known && s.types == on.types && (s.columns == on.columns || o.st.facts.Is(sqltext.Borrows))
+	ofClient, onServer := o.shape, e.shape
+	if ofClient == onServer {
+		return true
+	}
+	if ofClient.state != known || onServer.state != known {
+		return false
+	}
+	columnsFit := ofClient.columns == onServer.columns || o.st.facts.Is(sqltext.Borrows)
+	return ofClient.types == onServer.types && columnsFit
 }
 
 // FNV-1a.
@@ -87,7 +94,8 @@ func AppendDescribe(out []byte, name string) []byte {
 
 // Describes reports whether an answer that begins with typ must be given to Described as a whole.
 func (c *Cache) Describes(typ byte) bool {
-	if c.Tracker.Marked() == 0 || typ != wire.MsgParameterDescription && typ != wire.MsgRowDescription && typ != wire.MsgNoData {
+	isDescription := typ == wire.MsgParameterDescription || typ == wire.MsgRowDescription || typ == wire.MsgNoData
+	if !isDescription || c.Tracker.Marked() == 0 {
 		return false
 	}
 	head := c.Tracker.Head()

@@ -104,7 +104,8 @@ func (s *Store) spareText() (text []byte) {
 
 // recycle takes the memory of a statement that was replaced for good.
 func (s *Store) recycle(u *unnamed) {
-	if u.loose && cap(u.text) > 0 && cap(u.text) <= maxSpareText && len(s.spare) < maxSpareTexts {
+	hasUsefulSize := cap(u.text) > 0 && cap(u.text) <= maxSpareText
+	if u.loose && hasUsefulSize && len(s.spare) < maxSpareTexts {
 		s.spare = append(s.spare, u.text[:0])
 	}
 }
@@ -163,10 +164,11 @@ func (n *Names) CloseUnnamed(c *Cache) {
 // NeedUnnamed appends what must be sent to c before a Bind or Describe of the unnamed statement. Unowned: the client has none that
 // could be given to this server connection.
 func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
+	isBeingCompared := n.here && n.checking
 	switch {
-	case n.here && n.checking && n.carried.state == asked:
+	case isBeingCompared && n.carried.state == asked:
 		return out, Wait
-	case n.here && n.checking && n.carried.state == known && n.carried.columns != n.columns:
+	case isBeingCompared && n.carried.state == known && n.carried.columns != n.columns:
 		n.Granted()
 		c.sent(session.InjectedClose, op{})
 		c.outOfDate()
@@ -184,7 +186,8 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 	c.sent(session.InjectedParse, op{names: n, unnamed: true, carried: true})
 	out = appendParse(out, "", n.text)
 	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
-	n.checking = n.described && (n.columns != noColumns || !n.facts.Is(sqltext.Plain)) && !n.facts.Is(sqltext.Borrows)
+	neverHasColumns := n.columns == noColumns && n.facts.Is(sqltext.Plain)
+	n.checking = n.described && !neverHasColumns && !n.facts.Is(sqltext.Borrows)
 	if !n.checking {
 		return out, Ready
 	}

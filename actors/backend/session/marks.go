@@ -33,7 +33,11 @@ func (t *Tracker) SentMarked(mark byte) {
 
 // edits reports whether the answer to a message does not reach the client as it is.
 func edits(mark byte) bool {
-	return mark == InjectedParse || mark == InjectedClose || mark == Refused || mark == InjectedDescribe || mark == Deallocate
+	switch mark {
+	case InjectedParse, InjectedClose, Refused, InjectedDescribe, Deallocate:
+		return true
+	}
+	return false
 }
 
 func (t *Tracker) unmark(m byte) {
@@ -104,7 +108,15 @@ func (t *Tracker) Head() byte { return t.head() }
 // Running reports whether something is unanswered that runs a statement or ends a transaction. A server keeps the answer to a mere Parse or
 // Bind until more comes.
 func (t *Tracker) Running() bool {
-	return t.pinned || t.open.n > 0 && (t.Open(wire.MsgExecute) || t.Open(wire.MsgSync) || t.Open(wire.MsgQuery) || t.Open(wire.MsgFunctionCall))
+	if t.open.n == 0 {
+		return t.pinned
+	}
+	return t.pinned || t.Open(wire.MsgExecute) || t.OwesReady()
+}
+
+// OwesReady reports whether a message is unanswered that the server answers with ReadyForQuery.
+func (t *Tracker) OwesReady() bool {
+	return t.Open(wire.MsgSync) || t.Open(wire.MsgQuery) || t.Open(wire.MsgFunctionCall)
 }
 
 // Positions are those of the oldest open message and of the next one to be sent, among all since Reset. They wrap around.
@@ -115,5 +127,5 @@ func (t *Tracker) Positions() (head, next uint32) {
 // InBlock reports whether a message sent now is either skipped or finds the transaction block that the server reported last: nothing
 // is open that would tell of its end.
 func (t *Tracker) InBlock() bool {
-	return t.status == wire.TxOpen && !t.Open(wire.MsgSync) && !t.Open(wire.MsgQuery) && !t.Open(wire.MsgFunctionCall)
+	return t.status == wire.TxOpen && !t.OwesReady()
 }
