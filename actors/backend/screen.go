@@ -38,6 +38,10 @@ func (b *Backend) raiseScreen(replicated bool) {
 	b.holding.screen.liftsAtError = !replicated
 }
 
+// MayKeepAnswersBack reports whether an answer that the tracker has noted may not have reached the holder, because Fencepost has
+// cancelled its request. The tracker then does not show that a statement has run. It can still be asked in Holder.ServerLost.
+func (b *Backend) MayKeepAnswersBack() bool { return b.holding.screen != nil }
+
 // screened returns what the holder gets of a chunk while there is a screen.
 func (b *Backend) screened(p []byte, seen *Seen) []byte {
 	s := b.holding.screen

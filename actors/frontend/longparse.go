@@ -66,6 +66,14 @@ func (l *lease) onlyAwaitsRestOfLongParse() bool {
 	return l.longParse != nil && !l.backend.Tracker().Running()
 }
 
+// nothingRanBeforeLongParse reports whether the server waits for the rest of a long Parse, and has certainly run no statement of the
+// present request. A statement that has run has an answer. That has gone to the client, unless the backend keeps it back after a cancel
+// for query_timeout, as it does with the answer to a COMMIT.
+func (l *lease) nothingRanBeforeLongParse() bool {
+	mayHaveAnswered := l.journal.AnswerHasBegun() || l.backend.MayKeepAnswersBack()
+	return l.onlyAwaitsRestOfLongParse() && !mayHaveAnswered
+}
+
 // awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it has not used yet, and could use nowhere else.
 func (l *lease) awaitsBindOfLongUnnamed() bool {
 	return l.longUnnamed.awaitsBind && l.session.names.UnnamedIsOnlyHere()

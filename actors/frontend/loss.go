@@ -202,7 +202,7 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		unanswered = f.replayClient().Classify(slices.Concat(sent, f.conn.Stashed()), len(sent))
 	}
 	_, kept := journal.Request()
-	if l.onlyAwaitsRestOfLongParse() && !journal.AnswerHasBegun() { // nothing of the request has run, but it cannot be sent again
+	if l.nothingRanBeforeLongParse() { // the request has had no effect, but it cannot be sent again
 		unanswered = replay.Request{Kind: replay.Prepare}
 		kept = false
 	}

@@ -140,6 +140,15 @@ func TestClientStopsInALongParse(t *testing.T) {
 		l.set(`client_idle_timeout = "500ms"`)
 		endsWith(t, c, "57P05")
 	})
+	t.Run("query_timeout", func(t *testing.T) { // the cancel alone does not make the outcome unknown
+		t.Parallel()
+		l := newLab(t, "")
+		c := mustLogin(t, l.transaction())
+		must(t, c.write(firstHalf))
+		l.awaitHolder("receiving from client")
+		l.set(`query_timeout = "1s"`)
+		endsWith(t, c, "57014")
+	})
 	t.Run("its connection is lost", func(t *testing.T) {
 		t.Parallel()
 		l := newLab(t, "")
@@ -149,6 +158,33 @@ func TestClientStopsInALongParse(t *testing.T) {
 		l.terminate()
 		endsWith(t, c, "08006")
 	})
+}
+
+// A COMMIT succeeds in spite of the cancel for query_timeout, so Fencepost keeps its answer back. The server then runs nothing and the
+// client has heard nothing, just as if it had sent only its half of a long Parse. It must not be told that its transaction is rolled back.
+func TestCancelledCommitBeforeALongParse(t *testing.T) {
+	t.Parallel()
+	l := newSaidLab(t)
+	l.sql(waitsAtCommit...)
+	release := l.hold()
+	c := mustLogin(t, l.transaction())
+	c.does(t, "BEGIN")
+	c.does(t, "INSERT INTO said VALUES (1)")
+	c.says(t, "1 2 Z[T]", parse("", "COMMIT"), bind("commit", ""), sync_)
+
+	request, err := soakraw.Encode(execute("commit", 0), flush, parse("", longSelect(7, mib)))
+	must(t, err)
+	const intoTheParse = 1000
+	must(t, c.write(request[:intoTheParse]))
+	l.eventually(1, "wait_event = 'advisory'")
+	l.set(`query_timeout = "1s"`)
+	await(t, "the cancel is over", func() bool { return l.measured("pool_cancels_total") > 0 })
+	release()
+	l.holds(t, rowsSaid, "1")
+	l.terminate()
+
+	got, err := c.answers(-1)
+	check(t, "the end", got, err, "E[08007] EOF")
 }
 
 func (l *lab) awaitHolder(state string) {
