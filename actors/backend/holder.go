@@ -112,8 +112,10 @@ func (b *Backend) Release(leftovers Leftovers) {
 	b.holding.lease = nil
 	b.holding.pins = 0
 	b.prelude.abandon()
-	b.loop.StopTimer(&b.alarm)
-	b.loop.StopTimer(&b.promotion.timer)
+	if b.alarm.Armed() || b.promotion.timer.Armed() {
+		b.loop.StopTimer(&b.alarm)
+		b.loop.StopTimer(&b.promotion.timer)
+	}
 	if b.phase == held {
 		b.phase = left
 		if b.tracker.Idle() && b.scanner.AtBoundary() && b.lastCode == "" {

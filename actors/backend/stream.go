@@ -190,6 +190,9 @@ func (b *Backend) readsTag(f *wire.Fragment, seen *Seen) bool {
 	if mayHaveNotableTag(f) || seen.Defined || seen.Dropped {
 		return true
 	}
+	if string(f.Body) != "COMMIT\x00" {
+		return false
+	}
 	return b.holding.lease != nil && b.holding.lease.MayChangeCatalog()
 }
 

@@ -16,7 +16,7 @@ import (
 // ServerData implements backend.Holder.
 func (f *Frontend) ServerData(p []byte, seen backend.Seen) {
 	l := f.lease
-	l.noteSeen(seen)
+	l.noteSeen(&seen)
 	switch {
 	case seen.Channels == backend.Notified:
 		f.listening.notifiedHere(p)
@@ -26,11 +26,11 @@ func (f *Frontend) ServerData(p []byte, seen backend.Seen) {
 	case f.phase == phase.Asking:
 		f.ownAnswer(p)
 	case l.reuse.isUndecided():
-		if forClient := f.answerToReusedParse(p, seen); forClient != nil || seen.SuccessWithheld {
-			f.answer(forClient, seen)
+		if forClient := f.answerToReusedParse(p, &seen); forClient != nil || seen.SuccessWithheld {
+			f.answer(forClient, &seen)
 		}
 	default:
-		f.answer(p, seen)
+		f.answer(p, &seen)
 	}
 	f.endTurn()
 }
@@ -44,7 +44,7 @@ func (f *Frontend) ServerDrained() {
 }
 
 // noteSeen notes what matters in any answer, also in one to a query of Fencepost's own.
-func (l *lease) noteSeen(seen backend.Seen) {
+func (l *lease) noteSeen(seen *backend.Seen) {
 	l.rolledBack = l.rolledBack || seen.Failed || seen.RolledBack
 	l.ddl.hasDropped = l.ddl.hasDropped || seen.Dropped
 	if seen.Ready > 0 && l.backend.Tracker().AtRest() {
@@ -53,9 +53,8 @@ func (l *lease) noteSeen(seen backend.Seen) {
 }
 
 // answer passes on what the server says to the client's requests.
-func (f *Frontend) answer(p []byte, seen backend.Seen) {
+func (f *Frontend) answer(p []byte, seen *backend.Seen) {
 	l := f.lease
-	tracker := l.backend.Tracker()
 	l.countAnswer(p)
 	if f.loss != nil {
 		p = f.answerToReplay(p)
@@ -66,17 +65,25 @@ func (f *Frontend) answer(p []byte, seen backend.Seen) {
 	}
 
 	// Other sessions must learn of a change before this client can hear of its commit and tell them.
-	l.noteDDLAnswers(seen)
-	l.noteLoginChanges(seen)
+	if l.answerMayConcernDDL(seen) {
+		l.noteDDLAnswers(seen)
+	}
+	if seen.ChangedLogins || l.logins.isCarriedOut {
+		l.noteLoginChanges(seen)
+	}
 
 	hasChannels := seen.Channels != 0 || f.listening != nil
 	if hasChannels && f.mode != Session {
 		f.listening = f.listening.answered(l, seen)
 	}
-	p = f.session.reset.hideAddedAnswers(p)
+	if f.session.reset != nil {
+		p = f.session.reset.hideAddedAnswers(p)
+	}
 	f.stats.Sent += uint64(len(p))
 	f.midAnswer = !seen.Boundary
-	p = f.listening.withholdReady(p, tracker.Idle() && seen.Ready > 0)
+	if f.listening != nil {
+		p = f.listening.withholdReady(p, l.backend.Tracker().Idle() && seen.Ready > 0)
+	}
 	if len(p) > 0 {
 		f.conn.Write(p)
 	}
@@ -87,7 +94,7 @@ func (f *Frontend) answer(p []byte, seen backend.Seen) {
 }
 
 // afterAnswer goes on when the client has been sent a part of its answers.
-func (f *Frontend) afterAnswer(seen backend.Seen) {
+func (f *Frontend) afterAnswer(seen *backend.Seen) {
 	l := f.lease
 	switch {
 	case seen.SuccessWithheld:
@@ -118,7 +125,7 @@ func (f *Frontend) hasNoReaderForRows() bool {
 }
 
 // noteSessionAnswers notes what a chunk of answers says about the client's session.
-func (l *lease) noteSessionAnswers(seen backend.Seen) {
+func (l *lease) noteSessionAnswers(seen *backend.Seen) {
 	session := l.session
 	if seen.StatementsDropped && session.names != nil {
 		session.names.Cleared()

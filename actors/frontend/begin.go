@@ -14,13 +14,14 @@ import (
 // (Frontend.deferredBegin), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK, no
 // server ever hears of the transaction (docs/decisions/0066-deferred-begin.md).
 
+// usesDeferredBegin reports whether defer_begin is on, or was on when the client's open transaction began.
+func (f *Frontend) usesDeferredBegin() bool {
+	return f.route.DeferBegin || f.deferredBegin != backend.NoBegin
+}
+
 // answerWithoutServer answers an idle client's request p if that begins a transaction, or ends one in which nothing has run. It reports
 // whether it has.
 func (f *Frontend) answerWithoutServer(p []byte) bool {
-	inTransaction := f.deferredBegin != backend.NoBegin
-	if !f.route.DeferBegin && !inTransaction {
-		return false
-	}
 	// A client that listens must get no notifications inside a transaction, and a startupReset must see every message.
 	if f.mode != Transaction || f.listening != nil || f.session.reset != nil {
 		return false
@@ -30,6 +31,7 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 		return false
 	}
 	begins := bare.Kind == sqltext.Begin
+	inTransaction := f.deferredBegin != backend.NoBegin
 	if begins == inTransaction { // the server has a warning for those
 		return false
 	}

@@ -93,10 +93,26 @@ func (p *place) preludeFor(c change) *backend.Prelude {
 
 // carry makes the connection the client's, and goes on with activate.
 func (f *Frontend) carry() {
-	l, session := f.lease, &f.session
+	l := f.lease
 	if f.startup == nil {
 		l.correctGreeting()
 	}
+	if f.listening == nil && l.connectionFitsClient() {
+		f.activate()
+	} else {
+		f.changeConnection()
+	}
+}
+
+// connectionFitsClient reports whether the connection has the client's settings and nothing of another client's, as it has as a rule.
+func (l *lease) connectionFitsClient() bool {
+	b, session := l.backend, l.session
+	return b.Params() == session.Params && b.Settings() == session.settings && b.ForeignResidue() == 0
+}
+
+// changeConnection is carry for a connection that may need a change.
+func (f *Frontend) changeConnection() {
+	l, session := f.lease, &f.session
 	c := f.neededChange()
 	prelude := f.preludeFor(c)
 	if prelude == nil {

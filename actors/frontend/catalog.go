@@ -92,6 +92,7 @@ func (f *Frontend) awaitsCatalog() bool {
 func (f *Frontend) refreshCatalogAfterTransaction() bool {
 	l := f.lease
 	switch {
+	case !l.catalogWatch().Due(f.loop.Now()):
 	case f.session.keepsConnection(): // its next request begins no lease
 		return f.readCatalogIfDue(afterAnswer, (*Frontend).resume)
 	case l.catalogIsCurrent() && !l.awaitsBindOfLongUnnamed(): // a query would replace that statement

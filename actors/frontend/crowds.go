@@ -69,9 +69,15 @@ type delayed struct {
 
 // watchWaits is told of each checkout.
 func (s *Sessions) watchWaits() {
-	if c := &s.crowds; !c.watches && s.Deps.Sessions != nil {
-		c.watches = true
-		s.Loop.SetTimer(&c.watch, LongWait/2)
+	if !s.crowds.watches {
+		s.beginWatchingWaits()
+	}
+}
+
+func (s *Sessions) beginWatchingWaits() {
+	if s.Deps.Sessions != nil {
+		s.crowds.watches = true
+		s.Loop.SetTimer(&s.crowds.watch, LongWait/2)
 	}
 }
 

@@ -62,8 +62,13 @@ func (l *lease) noteDDL(effects catalog.Effects) {
 	}
 }
 
+// answerMayConcernDDL reports whether a chunk of answers may show DDL, or the end of a transaction that has some.
+func (l *lease) answerMayConcernDDL(seen *backend.Seen) bool {
+	return seen.Defined || seen.CommittedPrepared || l.MayChangeCatalog()
+}
+
 // noteDDLAnswers notes what a chunk of answers says about DDL and its commit.
-func (l *lease) noteDDLAnswers(seen backend.Seen) {
+func (l *lease) noteDDLAnswers(seen *backend.Seen) {
 	if seen.Defined && (l.mode == Session || l.session.changes.May(sqltext.TooLong)) { // its text was not read, so only its tag tells
 		l.noteDDL(catalog.Defines)
 	}
@@ -76,16 +81,14 @@ func (l *lease) noteDDLAnswers(seen backend.Seen) {
 			watch.Suspect(l.loop.Now())
 		}
 	}
-	if seen.Committed || seen.Ready > 0 && !l.inTransaction() {
+	transactionIsOver := seen.Committed || seen.Ready > 0 && !l.inTransaction()
+	if transactionIsOver && l.MayChangeCatalog() {
 		l.publishDDL()
 	}
 }
 
 // publishDDL tells the watch of a transaction that is over and may have changed the catalog.
 func (l *lease) publishDDL() {
-	if !l.MayChangeCatalog() {
-		return
-	}
 	watch := l.route.Catalog
 	if l.ddl.hasDropped && watch != nil {
 		watch.Dropped.Add(1)

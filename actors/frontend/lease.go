@@ -16,46 +16,61 @@ import (
 //
 // The memory of a lease belongs to the event loop, which uses it again for a later grant. A pointer to a lease that has ended may be
 // read until the present callback returns, and not after that.
+//
+// The fields that every answer needs come first, so that they share cache lines.
 type lease struct {
 	*client
 	session *sessionState
 	backend *backend.Backend
-	// number tells this lease from all others on its loop. Messages that may arrive after its end carry it.
-	number uint64
 
+	// usage follows the statements for SHOW HOLDERS and SHOW QUERIES.
+	usage *leaseUsage
 	// journal keeps the present request in case the connection is lost, and commits knows whether it may commit the open transaction.
 	journal *replay.Journal
 	commits request.CommitWatch
-	// usage follows the statements for SHOW HOLDERS and SHOW QUERIES.
-	usage *leaseUsage
 
-	// leftovers is what the client leaves on the connection so far.
-	leftovers backend.Leftovers
-	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
-	explainedReports backend.Params
 	// rolledBack is set if a statement has failed or was rolled back since the last inspection.
 	rolledBack bool
 	// mayUnlisten is set if a statement may have left channels in a way that only the server can tell.
 	mayUnlisten bool
-
 	// awaitsAnswers is set while the client's next message must wait for an answer that says what that message means.
 	awaitsAnswers bool
-	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.
-	unsentAfterPrelude int
 	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	timesTransaction bool
 
-	standby     standbyRead    // standby.go
-	writes      standbyWrites  // writes.go
-	ddl         pendingDDL     // ddl.go
-	logins      loginChanges   // oldlogins.go
-	sequence    sequenceHold   // sequences.go
-	reuse       parseReuse     // reuse.go
-	timeout     queryTimeout   // timelimits.go
-	replay      replayProgress // replay.go
-	longUnnamed unnamedHold    // longparse.go
+	writes      standbyWrites // writes.go
+	timeout     queryTimeout  // timelimits.go
+	ddl         pendingDDL    // ddl.go
+	sequence    sequenceHold  // sequences.go
+	longUnnamed unnamedHold   // longparse.go
+	logins      loginChanges  // oldlogins.go
+	reuse       parseReuse    // reuse.go
+	standby     standbyRead   // standby.go
+
+	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
+	explainedReports backend.Params
 	// longParse is there while a long Parse is on its way to the server.
 	longParse *prepared.LongParse
+	// leftovers is what the client leaves on the connection so far.
+	leftovers backend.Leftovers
+
+	// number tells this lease from all others on its loop. Messages that may arrive after its end carry it.
+	number uint64
+	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.
+	unsentAfterPrelude int
+	replay             replayProgress // replay.go
+}
+
+// newLease allocates a lease in one piece with the parts that are used again, because every answer touches all three.
+func newLease() *lease {
+	memory := new(struct {
+		journal replay.Journal
+		lease   lease
+		usage   leaseUsage
+	})
+	memory.lease.journal = &memory.journal
+	memory.lease.usage = &memory.usage
+	return &memory.lease
 }
 
 const (
@@ -80,7 +95,7 @@ func (s *spareLeases) begin(c *client, session *sessionState, b *backend.Backend
 		s.journalBytes -= l.journal.Memory()
 		l.journal.Reset()
 	} else {
-		l = &lease{journal: new(replay.Journal), usage: new(leaseUsage)}
+		l = newLease()
 	}
 	s.lastNumber++
 	// The lease is cleared in place. A literal with these fields would be built elsewhere and copied, which shows in a profile.
@@ -150,7 +165,9 @@ func (l *lease) beforeCheckin() {
 	if isIdle && !b.HasPrelude() && l.session.Params == b.Params() {
 		l.session.Reports = b.Reports()
 	}
-	l.publishDDL() // it may have committed
+	if l.MayChangeCatalog() { // it may have committed
+		l.publishDDL()
+	}
 	if !isIdle && l.mode != Session && l.overtakenByDDL() {
 		l.leftovers.NeedsReset = true
 	}

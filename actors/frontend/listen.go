@@ -59,7 +59,7 @@ func (l *listening) listens(held *lease) *listening {
 }
 
 // answered notes what the server said of channels, before the client hears it.
-func (l *listening) answered(held *lease, seen backend.Seen) *listening {
+func (l *listening) answered(held *lease, seen *backend.Seen) *listening {
 	b := held.backend
 	if seen.Channels == backend.Listened {
 		l = l.listens(held)
@@ -98,7 +98,7 @@ var readyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
 // Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
 // So the client must not take the LISTEN for finished before.
 func (l *listening) withholdReady(p []byte, ends bool) []byte {
-	mayHaveAddedChannel := l != nil && l.changed && len(l.channels) > 0
+	mayHaveAddedChannel := l.changed && len(l.channels) > 0
 	if ends && mayHaveAddedChannel {
 		p, l.withheld = bytes.CutSuffix(p, readyIdle)
 	}
@@ -116,7 +116,7 @@ func (l *listening) sendReady() {
 // noteUnlisten looks for UNLISTEN in a message that is being sent, because the server does not say which channel that was about. facts
 // are those of a Query.
 func (l *listening) noteUnlisten(m request.Message, facts sqltext.Facts, held *lease) {
-	if l == nil || len(l.channels) == 0 {
+	if len(l.channels) == 0 {
 		return
 	}
 	if !m.IsWhole() || held.backend.Tracker().Skipping() {
@@ -144,9 +144,6 @@ func (l *listening) noteUnlisten(m request.Message, facts sqltext.Facts, held *l
 
 // moves reports whether the transaction that is over may have added channels. If not, it takes back those that the client has left.
 func (l *listening) moves() bool {
-	if l == nil {
-		return false
-	}
 	if l.undone {
 		l.leaving, l.undone = nil, false
 	}

@@ -29,7 +29,7 @@ type unnamedHold struct {
 func (r *relayPass) beginLongParse(m request.Message, parse request.Parse) {
 	names, statements := r.session.names, r.backend.Statements()
 	nameLen := len(m.Body) - len(parse.Text) // with its zero byte
-	textLen := m.Size - nameLen
+	textLen := int(m.Size) - nameLen
 	if m.IsUnnamedParse() {
 		r.longParse = names.BeginLongUnnamed(statements, textLen, r.text.Facts)
 		r.longUnnamed = unnamedHold{awaitsBind: true}
@@ -82,7 +82,11 @@ func (l *lease) awaitsBindOfLongUnnamed() bool {
 // holdsForLongUnnamed is called after a transaction. It reports whether the client keeps its connection for now, and if so has the
 // session woken when the time is over.
 func (l *lease) holdsForLongUnnamed() bool {
-	if !l.awaitsBindOfLongUnnamed() {
+	return l.longUnnamed.awaitsBind && l.continueUnnamedHold()
+}
+
+func (l *lease) continueUnnamedHold() bool {
+	if !l.session.names.UnnamedIsOnlyHere() {
 		return false
 	}
 	hold, now := &l.longUnnamed, l.now()

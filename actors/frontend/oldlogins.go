@@ -40,11 +40,11 @@ func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 	}
 }
 
-// noteLoginChanges is called with the server's answers. When a transaction that has changed logins is over, it has the connections of
-// those roles and databases replaced. After a rollback that is needless, but harmless.
-func (l *lease) noteLoginChanges(seen backend.Seen) {
-	l.logins.isCarriedOut = l.logins.isCarriedOut || seen.ChangedLogins
-	if !l.logins.isCarriedOut || seen.Ready == 0 || l.inTransaction() {
+// noteLoginChanges is called with the server's answers from the one on that shows a change of logins. When that transaction is over, it
+// has the connections of those roles and databases replaced. After a rollback that is needless, but harmless.
+func (l *lease) noteLoginChanges(seen *backend.Seen) {
+	l.logins.isCarriedOut = true
+	if seen.Ready == 0 || l.inTransaction() {
 		return
 	}
 	for _, subject := range l.logins.subjects {

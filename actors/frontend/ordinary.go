@@ -10,7 +10,8 @@ import (
 
 // Most messages need none of the rules in relayPass.editMessage. This file is a short way for them: for a harmless Query, and for the
 // messages that run harmless SQL as the unnamed statement. It notes them exactly as the long way would, and leaves everything from the
-// first other message on to the long way (docs/decisions/0029-cost-of-a-client.md).
+// first other message on to the long way (docs/decisions/0029-cost-of-a-client.md). The Bind of a named statement takes the long way,
+// and the messages that run its portal take the short way again.
 
 const (
 	// maxOrdinaryMessage is below PostgreSQL's limit for every type of message, so the short way need not check that limit.
@@ -22,8 +23,7 @@ const (
 // takeOrdinaryMessages notes the ordinary messages at the front of the chunk.
 func (r *relayPass) takeOrdinaryMessages() {
 	tracker := r.backend.Tracker()
-	needsEveryRule := r.session.reset != nil || r.route.MaxPacket > 0 || r.standby.isTransaction
-	if needsEveryRule || !tracker.AtRest() {
+	if r.needsEveryRule() || !tracker.AtRest() {
 		return
 	}
 	now := time.Duration(r.now())
@@ -58,7 +58,9 @@ func (r *relayPass) takeOrdinaryMessages() {
 		default:
 			return
 		}
-		r.noteWrite(m)
+		if r.backend.Unelected() {
+			r.noteWrite(m)
+		}
 		if !r.commits.MayCommit() {
 			r.commits.Sent(m, r.text.Facts.Block)
 		}
@@ -72,12 +74,41 @@ func (r *relayPass) takeOrdinaryMessages() {
 	}
 }
 
+// takeMessagesAfterBind notes the Describe of a portal, the Execute and the Sync that follow a Bind which has taken the long way. They
+// name no statement, so only the rarer rules concern them.
+func (r *relayPass) takeMessagesAfterBind() {
+	if r.needsEveryRule() || r.standby.isActive || r.listening != nil {
+		return
+	}
+	now := time.Duration(r.now())
+	for {
+		m, hasHeader := request.First(r.chunk[r.position:])
+		namesNoStatement := m.Type == wire.MsgExecute || m.Type == wire.MsgSync || m.DescribesPortal()
+		if !hasHeader || !namesNoStatement || !isWholeAndShort(m) {
+			return
+		}
+		r.backend.Tracker().Sent(m.Type)
+		if !r.commits.MayCommit() {
+			r.commits.Sent(m, sqltext.Nothing)
+		}
+		if r.isCounted {
+			r.usage.SentWhole(m, now, nil, nil)
+		}
+		r.position += m.Len()
+	}
+}
+
+// needsEveryRule reports whether a rule is in force that must see each message.
+func (r *relayPass) needsEveryRule() bool {
+	return r.session.reset != nil || r.route.MaxPacket > 0 || r.standby.isTransaction
+}
+
 func isWholeAndShort(m request.Message) bool {
 	limit := maxOrdinaryMessage
 	if m.HasText() || m.Type == wire.MsgBind {
 		limit = maxOrdinaryText
 	}
-	return m.IsWhole() && m.Size <= limit
+	return m.IsWhole() && int(m.Size) <= limit
 }
 
 // takeOrdinaryQuery notes a Query if it is ordinary, and reports whether it is.

@@ -32,10 +32,10 @@ func (l *lease) standbyIsBusy() bool {
 	return isOver || tracker.OwesReady()
 }
 
-// whyLeaveStandby is called before each request. It says why the primary should take the transaction over for the request that p
-// begins with. It returns 0 if there is no need, or if that cannot be done unnoticed.
+// whyLeaveStandby is called before each request to a standby. It says why the primary should take the transaction over for the request
+// that p begins with. It returns 0 if there is no need, or if that cannot be done unnoticed.
 func (l *lease) whyLeaveStandby(p []byte) reads.Reason {
-	if !l.standby.isActive || !l.inTransaction() || l.session.changes != nil {
+	if !l.inTransaction() || l.session.changes != nil {
 		return 0
 	}
 	r := l.readRequest(p)

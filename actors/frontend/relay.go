@@ -15,9 +15,11 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 	l := f.lease
 	tracker := l.backend.Tracker()
 	if tracker.AtRest() && f.scanner.AtBoundary() {
-		if why := l.whyLeaveStandby(p); why != 0 { // this request must run on the primary
-			f.fallBack(why, l.conditionWithoutInspection())
-			return p
+		if l.standby.isActive {
+			if why := l.whyLeaveStandby(p); why != 0 { // this request must run on the primary
+				f.fallBack(why, l.conditionWithoutInspection())
+				return p
+			}
 		}
 		// A new request begins. The journal keeps a copy, so that it can be repeated if the connection is lost.
 		l.journal.Begin(&f.route.Failover, l.inTransaction(), f.session.changes != nil)
@@ -114,6 +116,9 @@ func (r *relayPass) run() *pgerr.Error {
 		if r.isCounted {
 			r.countFragment(&fragment)
 		}
+		if fragment.Type == wire.MsgBind && fragment.Last {
+			r.takeMessagesAfterBind()
+		}
 	}
 	return nil
 }
@@ -184,8 +189,12 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 // noteMessage notes a message that goes to the server.
 func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
 	tracker := r.backend.Tracker()
-	r.listening.noteUnlisten(m, r.text.Facts, r.lease)
-	r.noteWrite(m)
+	if r.listening != nil {
+		r.listening.noteUnlisten(m, r.text.Facts, r.lease)
+	}
+	if r.backend.Unelected() {
+		r.noteWrite(m)
+	}
 	switch m.Type {
 	case wire.MsgQuery:
 		if r.mode != Session && !r.isTracked && !tracker.Skipping() {

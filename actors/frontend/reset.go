@@ -279,9 +279,9 @@ func (s *startupReset) isBusy() bool {
 
 func (s *startupReset) followsAnswers() bool { return s.undo != nil || s.hides() }
 
-// hideAddedAnswers returns what the client gets of the server's answers. s may be nil.
+// hideAddedAnswers returns what the client gets of the server's answers.
 func (s *startupReset) hideAddedAnswers(p []byte) []byte {
-	if s == nil || !s.followsAnswers() {
+	if !s.followsAnswers() {
 		return p
 	}
 	return s.filter(p, func(failed bool) {
@@ -305,13 +305,10 @@ func (r *relayPass) waitIfRespellingIsDue() {
 	}
 }
 
-// needsRespelling is called when the server has answered everything. It reports whether the query that respells is due. At the end of a
-// transaction it also drops what is no longer needed.
+// needsRespelling is called when the server has answered everything, if the session has a startupReset. It reports whether the query
+// that respells is due. At the end of a transaction it also drops what is no longer needed.
 func (l *lease) needsRespelling() bool {
 	reset := l.session.reset
-	if reset == nil {
-		return false
-	}
 	if !l.inTransaction() {
 		clear(reset.portals)
 		reset.respellingIsDue = reset.respellingIsDue || reset.misspeltInSession

@@ -85,7 +85,7 @@ func (r *relayPass) reuseOccasion() prepared.Occasion {
 
 // answerToReusedParse takes the first answers to such a request. It returns what the client gets for all of them so far, or nil if
 // they are held or dealt with.
-func (f *Frontend) answerToReusedParse(p []byte, seen backend.Seen) []byte {
+func (f *Frontend) answerToReusedParse(p []byte, seen *backend.Seen) []byte {
 	l := f.lease
 	switch {
 	case len(p) == 0:

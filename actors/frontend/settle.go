@@ -25,7 +25,7 @@ func (f *Frontend) proceed() {
 	case !f.nothingIsUnderWay(): // proceed is called again when more has arrived
 	case f.loss.is(guarded): // a read was repeated after a lost connection, in a read-only transaction that must now end
 		f.closeGuard()
-	case l.needsRespelling():
+	case f.session.reset != nil && l.needsRespelling():
 		// The client has reset a list such as search_path. It has the right value again, but SHOW would print it with other quotes
 		// and spaces than the client's startup packet had. This query restores the client's spelling.
 		f.ask(ownSQL(afterAnswer, l.respellingSQL(), (*Frontend).resumeUnlessFailed))
@@ -62,7 +62,7 @@ func (f *Frontend) finishTransaction() {
 		session.pins &^= state.Channels
 		f.listening = f.listening.listens(l)
 	}
-	if f.listening.moves() {
+	if f.listening != nil && f.listening.moves() {
 		f.ask(ownSQL(channelHandover, f.listening.question(), (*Frontend).channelsKnown))
 		return
 	}

@@ -176,7 +176,7 @@ func (l *lease) endStandbyRead() {
 }
 
 // noteStandbyAnswer notes that bytes of the standby's answer leave for the client.
-func (l *lease) noteStandbyAnswer(seen backend.Seen) {
+func (l *lease) noteStandbyAnswer(seen *backend.Seen) {
 	if l.standby.progress != answerBegun {
 		l.standby.progress = answerBegun
 		l.stats.Reads.Standby++

@@ -23,9 +23,11 @@ func (r *relayPass) editStatementMessage(m request.Message) *pgerr.Error {
 	if tracker := r.backend.Tracker(); tracker.Skipping() || tracker.CopyingIn() {
 		return nil // the server does not carry it out either
 	}
-	if awaitsMore, e := awaitsMoreBytes(m); awaitsMore || e != nil {
-		r.waits = awaitsMore
-		return e
+	if !m.IsWhole() {
+		if awaitsMore, e := awaitsMoreBytes(m); awaitsMore || e != nil {
+			r.waits = awaitsMore
+			return e
+		}
 	}
 	r.session.statements(r.place)
 	r.backend.Statements().SetContext(&r.stats.Statements, r.backend.Reading())
@@ -99,7 +101,7 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 	case r.mayReadForeignSequenceValue():
 		return r.refuseBind(m, pgerr.NumbersNotKept())
 	case len(bind.Statement) == 0:
-		return r.bindUnnamed(m, bind)
+		return r.bindUnnamed(m, &bind)
 	case r.nameIsUncertain():
 		return r.errorIfTrackIsLost()
 	case r.mayBeSQLStatement(bind.Statement):
@@ -111,7 +113,7 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 		return nil
 	}
 	if !r.isTracked { // otherwise it is going to fail
-		r.noteBind(m, bind, names.Runs)
+		r.noteBind(m, &bind, names.Runs)
 	}
 	if !r.waits {
 		var replaced int
@@ -121,7 +123,7 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 	return nil
 }
 
-func (r *relayPass) bindUnnamed(m request.Message, bind request.Bind) *pgerr.Error {
+func (r *relayPass) bindUnnamed(m request.Message, bind *request.Bind) *pgerr.Error {
 	if e := r.provideUnnamed(); e != nil || r.waits || r.isTracked {
 		return e
 	}
@@ -131,12 +133,12 @@ func (r *relayPass) bindUnnamed(m request.Message, bind request.Bind) *pgerr.Err
 }
 
 // noteBind notes what the statement of a Bind may do to the session, unless it finds that the Bind must wait.
-func (r *relayPass) noteBind(m request.Message, bind request.Bind, facts sqltext.Facts) {
+func (r *relayPass) noteBind(m request.Message, bind *request.Bind, facts sqltext.Facts) {
 	names, statements := r.session.names, r.backend.Statements()
 	report := facts.Session
 	switch {
 	case report == nil:
-	case namesSettingsByParameter(report) && len(m.Body) < min(m.Size, sqltext.MaxRead):
+	case namesSettingsByParameter(report) && len(m.Body) < min(int(m.Size), sqltext.MaxRead):
 		r.waits = true
 	case len(report.Parameters) > 0:
 		report = report.Bound(bind.Parameter)

@@ -31,11 +31,8 @@ const (
 // MayHaveWritten implements backend.Lease. The READ ONLY transaction of a replay cannot write.
 func (l *lease) MayHaveWritten() bool { return l.writes.isUnanswered && !l.replay.inOwnTransaction }
 
-// noteWrite notes a message that is being sent.
+// noteWrite notes a message that is being sent to a backend that is Unelected.
 func (r *relayPass) noteWrite(m request.Message) {
-	if !r.backend.Unelected() {
-		return
-	}
 	writes := &r.writes
 	switch m.Type {
 	case wire.MsgQuery:

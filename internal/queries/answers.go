@@ -41,7 +41,10 @@ func (l *Lease) Answered(p []byte, now time.Duration, server Server) {
 	if typ := l.scan(p); l.head != from {
 		l.share(t.answered, now, typ == wire.MsgReadyForQuery)
 	}
-	if clear(t.answered); cap(t.answered) > 1024 {
+	for i := range t.answered { // for the usual single booking, this is quicker than clear
+		t.answered[i].shape = nil
+	}
+	if cap(t.answered) > 1024 {
 		t.answered = nil
 	}
 	if l.idles = !server.Idle; server.AtRest {

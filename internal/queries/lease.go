@@ -73,7 +73,10 @@ func (l *Lease) Request(t *Table, now time.Duration) {
 }
 
 func (l *Lease) rest() {
-	if clear(l.open); cap(l.open) > keptOpen {
+	for i := range l.open { // for the usual two or three steps, this is quicker than clear
+		l.open[i].shape = nil
+	}
+	if cap(l.open) > keptOpen {
 		l.open = nil
 	}
 	l.open, l.head, l.deaf = l.open[:0], 0, false
@@ -94,8 +97,15 @@ func (l *Lease) End(now time.Duration) {
 
 // Settle books the time up to now, so that the table also shows what is not over.
 func (l *Lease) Settle(now time.Duration) {
+	if now != l.mark {
+		l.bookTimeUpTo(now)
+	}
+}
+
+func (l *Lease) bookTimeUpTo(now time.Duration) {
 	took := now - l.mark
-	if l.mark = now; took <= 0 {
+	l.mark = now
+	if took < 0 {
 		return
 	}
 	switch s := l.running(); {

@@ -228,6 +228,10 @@ type named string
 
 func (n named) AppendBeginning(dst, _ []byte, _ int) []byte { return append(dst, n...) }
 
+var seedOfNamed = maphash.MakeSeed()
+
+func (n named) TextHash([]byte) (uint64, bool) { return maphash.String(seedOfNamed, string(n)), true }
+
 // requestsOfPgbench are its SELECT in the three modes, each as a function that runs one lease.
 func requestsOfPgbench(table *Table) map[string]func() {
 	const sql = "SELECT abalance FROM pgbench_accounts WHERE aid = 12345;|"

@@ -13,6 +13,8 @@ import (
 type Statements interface {
 	// AppendBeginning appends at most limit bytes of the text of one, or nothing if that is not known.
 	AppendBeginning(dst, name []byte, limit int) []byte
+	// TextHash returns a seeded hash of the text of a named one, if that is known. It spares reading the text for each Bind.
+	TextHash(name []byte) (hash uint64, found bool)
 }
 
 // requests is what a Lease knows of its holder's messages.
@@ -78,7 +80,7 @@ func (l *Lease) hint(h *request.Hint, s *shape) {
 
 // Sent takes each piece of each message on its way to the server. known is nil if the client's statements end with the lease.
 func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
-	beginning := request.Message{Type: m.Type, Size: m.Len, Body: m.Body}
+	beginning := request.Message{Type: m.Type, Size: int32(m.Len), Body: m.Body}
 	if l.table == nil {
 		if m.First {
 			l.keep(beginning, known)
@@ -125,7 +127,7 @@ func (l *Lease) keep(m request.Message, known Statements) {
 }
 
 func (l *Lease) message(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
-	if l.head == len(l.open) && now != l.mark {
+	if l.head == len(l.open) {
 		l.Settle(now)
 	}
 	t := l.table
@@ -174,8 +176,18 @@ func (l *Lease) parse(m request.Message, known Statements, hint *request.Hint) {
 
 // query takes the statements of a Query. One that stands alone is remembered, for the next with other numbers.
 func (l *Lease) query(text []byte, hint *request.Hint) {
-	t, slot := l.table, &recalled{shape: l.hinted(hint)}
-	if slot.shape == nil && len(text) <= maxGist {
+	if s := l.hinted(hint); s != nil {
+		l.push(step{s, part})
+	} else {
+		l.readQuery(text, hint)
+	}
+	l.push(step{kind: queryEnd})
+}
+
+// readQuery takes the statements of a Query whose hint has no shape.
+func (l *Lease) readQuery(text []byte, hint *request.Hint) {
+	t, slot := l.table, &recalled{}
+	if len(text) <= maxGist {
 		t.text = sqltext.AppendGist(t.text[:0], text)
 		slot = t.recall(l.poolKey, t.text)
 		clear(t.text)
@@ -196,7 +208,6 @@ func (l *Lease) query(text []byte, hint *request.Hint) {
 		}
 	}
 	l.hint(hint, slot.shape)
-	l.push(step{kind: queryEnd})
 }
 
 // statement finds the shape that a Bind names.
@@ -208,14 +219,36 @@ func (l *Lease) statement(name []byte, known Statements) (s *shape) {
 	case known == nil:
 		s = l.statements[l.hash(name)]
 	default:
-		text := known.AppendBeginning(t.text[:0], name, maxRead+maxHead)
-		s = t.findAgain(l.pool, l.poolKey, text)
-		if clear(text); cap(text) <= 64<<10 {
-			t.text = text
-		}
+		s = l.knownStatement(name, known)
 	}
 	if s == nil {
 		return t.other(l.pool)
+	}
+	return s
+}
+
+// knownStatement finds the shape of a statement that the client has beyond this lease, or returns nil.
+func (l *Lease) knownStatement(name []byte, known Statements) *shape {
+	hash, hasHash := known.TextHash(name)
+	if !hasHash {
+		return l.readStatement(name, known)
+	}
+	if s := l.table.recallHash(l.poolKey, hash).shape; s != nil {
+		return s
+	}
+	s := l.readStatement(name, known) // it may give the place of that hash to another
+	l.table.recallHash(l.poolKey, hash).shape = s
+	return s
+}
+
+// readStatement is knownStatement by the statement's text.
+func (l *Lease) readStatement(name []byte, known Statements) *shape {
+	t := l.table
+	text := known.AppendBeginning(t.text[:0], name, maxRead+maxHead)
+	s := t.findAgain(l.pool, l.poolKey, text)
+	clear(text)
+	if cap(text) <= 64<<10 {
+		t.text = text
 	}
 	return s
 }

@@ -89,7 +89,12 @@ type recalled struct {
 
 // recall returns the place of a text among the recent ones, which has no shape unless it is that text's.
 func (t *Table) recall(poolKey uint64, text []byte) *recalled {
-	h := maphash.Bytes(t.Seed, text) ^ poolKey
+	return t.recallHash(poolKey, maphash.Bytes(t.Seed, text))
+}
+
+// recallHash is recall for a text whose hash is known.
+func (t *Table) recallHash(poolKey, textHash uint64) *recalled {
+	h := textHash ^ poolKey
 	slot := &t.recent[h%uint64(len(t.recent))]
 	if slot.text != h || slot.shape != nil && !slot.shape.listed {
 		*slot = recalled{text: h}

@@ -36,7 +36,11 @@ type Journal struct {
 }
 
 // Reset prepares the journal for another lease. It keeps the memory.
-func (j *Journal) Reset() { *j = Journal{sent: j.sent[:0], answers: j.answers} }
+func (j *Journal) Reset() {
+	sent, hash := j.sent[:0], j.answers.hash
+	*j = Journal{} // in place: a literal with fields would be built elsewhere and copied
+	j.sent, j.answers.hash = sent, hash
+}
 
 // Memory is the number of bytes that the journal holds for requests.
 func (j *Journal) Memory() int { return cap(j.sent) }

@@ -67,7 +67,7 @@ func (b Bind) hasNoParameters() bool {
 // AppendRenamed appends the beginning of the Bind m, up to the end of its names, with another name for the statement. replaced is
 // the number of bytes of the original message that this stands for. The rest of the original must follow unchanged.
 func (b Bind) AppendRenamed(out []byte, m Message, statement string) (_ []byte, replaced int) {
-	size := m.Size - len(b.Statement) + len(statement)
+	size := int(m.Size) - len(b.Statement) + len(statement)
 	out = appendHeader(out, wire.MsgBind, size)
 	out = append(append(out, b.Portal...), 0)
 	out = append(append(out, statement...), 0)

@@ -3,16 +3,19 @@ package request
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
 // Message is a message from a client whose header has arrived. Its body may be incomplete.
+//
+// It takes four words, which is the most that the compiler keeps in registers. A larger Message would be copied for each call of a method.
 type Message struct {
 	Type byte
 	// Size is the length of the body according to the header. It is negative if the header is malformed.
-	Size int
+	Size int32
 	// Body is as much of the body as has arrived.
 	Body []byte
 }
@@ -23,19 +26,21 @@ func First(p []byte) (Message, bool) {
 		return Message{}, false
 	}
 	const lengthWord = 4 // the length in a header counts itself
-	size := int(binary.BigEndian.Uint32(p[1:])) - lengthWord
+	size := min(int(binary.BigEndian.Uint32(p[1:]))-lengthWord, math.MaxInt32)
 	body := p[wire.HeaderSize:]
-	return Message{Type: p[0], Size: size, Body: body[:min(len(body), max(size, 0))]}, true
+	return Message{Type: p[0], Size: int32(size), Body: body[:min(len(body), max(size, 0))]}, true
 }
 
 // IsWhole reports whether the whole body has arrived.
-func (m Message) IsWhole() bool { return len(m.Body) == m.Size }
+func (m Message) IsWhole() bool { return len(m.Body) == int(m.Size) }
 
 // Len is the length of the whole message, with its header.
-func (m Message) Len() int { return wire.HeaderSize + m.Size }
+func (m Message) Len() int { return wire.HeaderSize + int(m.Size) }
 
 // HasValidSize reports whether PostgreSQL accepts a message of this type and size.
-func (m Message) HasValidSize() bool { return m.Size >= 0 && m.Size <= wire.ClientMessageLimit(m.Type) }
+func (m Message) HasValidSize() bool {
+	return m.Size >= 0 && int(m.Size) <= wire.ClientMessageLimit(m.Type)
+}
 
 // IsLong reports whether the message is too long for its SQL to be read before it is sent.
 func (m Message) IsLong() bool { return m.Size > sqltext.MaxRead }

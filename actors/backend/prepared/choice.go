@@ -12,7 +12,7 @@ type choice struct {
 
 // Choose is the verdict on a statement of the client's: why it stays on the primary. A named one is judged once for each catalog.
 func Choose(n *Names, ch *catalog.Chooser, c *catalog.Catalog, name []byte) catalog.Reason {
-	o := n.byName[string(significant(name))]
+	o := n.find(name)
 	switch {
 	case len(name) == 0 && n.kept:
 		return ch.Choose(c, n.text)

@@ -2,6 +2,7 @@ package prepared
 
 import (
 	"bytes"
+	"hash/maphash"
 	"maps"
 	"math"
 	"slices"
@@ -25,7 +26,9 @@ const (
 type Names struct {
 	store  *Store
 	byName map[string]*owned
-	bytes  int
+	// lastFound is the entry of byName that find has returned last, or nil.
+	lastFound *owned
+	bytes     int
 	// holding is the present one, if the client has parsed in it.
 	holding    *holding
 	preferred  uint64 // see Preferred, for so many more holdings
@@ -73,6 +76,15 @@ func (n *Names) Cleared() {
 	}
 }
 
+// find returns the client's statement of that name, or nil. One Bind needs its statement several times, so the last one is remembered.
+func (n *Names) find(name []byte) *owned {
+	name = significant(name)
+	if n.lastFound == nil || n.lastFound.name != string(name) {
+		n.lastFound = n.byName[string(name)]
+	}
+	return n.lastFound
+}
+
 // add gives the client a statement under a name that is free.
 func (n *Names) add(o *owned) {
 	if n.gone {
@@ -85,6 +97,7 @@ func (n *Names) add(o *owned) {
 	o.st.owners++
 	o.st.refs++
 	n.byName[o.name] = o
+	n.lastFound = nil
 	n.bytes += len(o.name) + o.st.size()
 }
 
@@ -94,6 +107,7 @@ func (n *Names) remove(name string) {
 		return
 	}
 	delete(n.byName, name)
+	n.lastFound = nil
 	n.bytes -= len(name) + o.st.size()
 	o.st.owners--
 	n.store.Budget.Add(-o.st.cost(len(name)))
@@ -156,7 +170,7 @@ func refuse(out []byte, c *Cache, e *pgerr.Error) []byte {
 
 // Need appends what must be sent to c before a message that names a statement, and the name for the server in it.
 func (n *Names) Need(out []byte, c *Cache, name []byte, limit int) (_ []byte, server string, v Verdict) {
-	o := n.byName[string(significant(name))]
+	o := n.find(name)
 	if o == nil && bytes.HasPrefix(name, []byte(Prefix)) { // other clients need it
 		c.sent(session.Refused, op{refusal: pgerr.NoStatement(string(name)), code: pgerr.InvalidStatementName})
 		return out, nothing, Changed
@@ -177,14 +191,14 @@ func (n *Names) Need(out []byte, c *Cache, name []byte, limit int) (_ []byte, se
 func (n *Names) Refuse(out []byte, c *Cache, e *pgerr.Error) []byte { return refuse(out, c, e) }
 
 // Has reports whether the client has a statement of that name.
-func (n *Names) Has(name []byte) bool { return n.byName[string(significant(name))] != nil }
+func (n *Names) Has(name []byte) bool { return n.find(name) != nil }
 
 // Text is the SQL of a statement, with a zero byte and more behind it; nil if it is not known. No name is the unnamed one's.
 func (n *Names) Text(name []byte) []byte {
 	if len(name) == 0 {
 		return n.text
 	}
-	if o := n.byName[string(significant(name))]; o != nil {
+	if o := n.find(name); o != nil {
 		return []byte(o.st.text)
 	}
 	return nil
@@ -203,7 +217,7 @@ func (n *Names) Facts(name []byte) sqltext.Facts {
 	if len(name) == 0 {
 		return n.facts
 	}
-	if o := n.byName[string(significant(name))]; o != nil {
+	if o := n.find(name); o != nil {
 		return o.st.facts
 	}
 	return sqltext.Unread()
@@ -218,10 +232,22 @@ func (n *Names) AppendBeginning(dst, name []byte, limit int) []byte {
 		text := n.Known(nil)
 		return append(dst, text[:min(len(text), limit)]...)
 	}
-	if o := n.byName[string(significant(name))]; o != nil {
+	if o := n.find(name); o != nil {
 		return append(dst, o.st.text[:min(len(o.st.text), limit)]...)
 	}
 	return dst
+}
+
+// TextHash returns a hash of a named statement's text, which is computed only once. It reports false if the client has no such statement.
+func (n *Names) TextHash(name []byte) (hash uint64, found bool) {
+	o := n.find(name)
+	if o == nil || o.st.arrivingBytes > 0 {
+		return 0, false
+	}
+	if o.st.textHash == 0 {
+		o.st.textHash = maphash.String(n.store.Seed, o.st.text)
+	}
+	return o.st.textHash, true
 }
 
 // Close appends what a client's Close of a statement becomes: other clients may have the same, so the server's stays.
@@ -250,7 +276,7 @@ func (n *Names) Deallocating(out []byte, c *Cache, name string) []byte {
 
 func (n *Names) close(out []byte, c *Cache, name []byte, mark byte) []byte {
 	o := op{}
-	if was := n.byName[string(significant(name))]; was != nil {
+	if was := n.find(name); was != nil {
 		o = op{names: n, was: was}
 		was.st.refs++ // the op's
 		n.remove(was.name)

@@ -49,7 +49,7 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 			s.cache.Described(wire.MsgNoData, nil)
 			answer = wire.MsgNoData
 		case wire.MsgParse:
-			p, ok := request.Message{Type: m.Type, Size: m.Len, Body: m.Body}.Parse()
+			p, ok := request.Message{Type: m.Type, Size: int32(m.Len), Body: m.Body}.Parse()
 			if !ok {
 				t.Fatalf("a malformed Parse: %q", m.Body)
 			}

@@ -13,7 +13,7 @@ func (n *Names) Reach(c *catalog.Catalog, name []byte) (r catalog.Reach, known b
 		}
 		return request.ReachOf(c, n.text), true
 	}
-	o := n.byName[string(significant(name))]
+	o := n.find(name)
 	if o == nil {
 		return r, true // no server has it, unless SQL has made it
 	}

@@ -56,6 +56,8 @@ type Statement struct {
 	reach   catalog.Reach
 	reachBy catalog.Identity // of the catalog that reach comes from, or nil if reach is not known yet
 	choice  choice
+	// textHash is 0 until Names.TextHash has needed it.
+	textHash uint64
 	// arrivingBytes is the length of a text that is not there yet (LongParse). Such a statement has no key.
 	arrivingBytes int
 }

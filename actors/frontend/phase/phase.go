@@ -94,16 +94,22 @@ const (
 	Gone                        // it has said Terminate
 )
 
-// heeded are the reasons that count in the phases in which a client is read at all. What Fencepost answers by itself must not pile up for
-// a client that never reads; what a server answers does not, because that server is not read, and so the two directions stay apart.
-var heeded = [...]Holds{
-	Login:    Stepping | Gone,
-	Idle:     Suspended | Unread | Gone,
-	Active:   Suspended | Blocked | Gone,
-	Skipping: Gone,
-	Doomed:   Unread | Gone,
-	Ended:    0,
+// Reads reports whether a client is read in phase p. Each phase in which it is read at all heeds some of the reasons. What Fencepost
+// answers by itself must not pile up for a client that never reads; what a server answers does not, because that server is not read, and
+// so the two directions stay apart.
+func (p Phase) Reads(h Holds) bool {
+	switch p {
+	case Login:
+		return h&(Stepping|Gone) == 0
+	case Idle:
+		return h&(Suspended|Unread|Gone) == 0
+	case Active:
+		return h&(Suspended|Blocked|Gone) == 0
+	case Skipping:
+		return h&Gone == 0
+	case Doomed:
+		return h&(Unread|Gone) == 0
+	default:
+		return false
+	}
 }
-
-// Reads reports whether a client is read in phase p.
-func (p Phase) Reads(h Holds) bool { return heeded[p] != 0 && heeded[p]&h == 0 }
