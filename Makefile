@@ -18,7 +18,7 @@ TESTFLAGS ?= -count=1 -timeout 25m -vet=off
 QUICKLY := '-gcflags=fencepost/test/e2e=-l -dwarf=false'
 
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
-LONG := /test/(e2e|hasim)$$|/cmd/fencepost$$|/soak/(load|fleet|matrix|cancelrace)|/cluster$$
+LONG := /test/(e2e|hasim|twins)$$|/cmd/fencepost$$|/soak/(load|fleet|matrix|cancelrace|trial|rig/pgcluster)|/cluster$$|/internal/(catalog|eventloop)$$
 
 # Tests whose names begin like this put an upper bound on a duration. They run after all others, with nothing beside them.
 TIMED := TestTimed
