@@ -112,6 +112,7 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 		37004446, // ACCEPT named a server that was in doubt, and another promoted one was elected
 		41000773, // the address of a withdrawn server led to another one, which was promoted later and did not count
 		41001623, // a standby had another history of the primary's timeline, and served a fresh read when the primary reached its position
+		43003631, // ACCEPT named a copy that could not be elected at once, and its next answer barred it again
 	} {
 		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
 		r.report(t)

@@ -118,6 +118,7 @@ func (m *Machine) seat(h *host) {
 		why += fmt.Sprintf(" on timeline %d", o.Timeline)
 	}
 	m.elect(h, why)
+	m.accepted = Copy{}
 	m.settlePromotion(o.Timeline)
 	m.withdrawAbove(o.SystemID, o.Timeline)
 }

@@ -128,6 +128,8 @@ type Machine struct {
 	standing  standing
 	held      Held // as emitted last
 
+	// accepted is the server that an operator has chosen with ACCEPT, until the next election or FORGET.
+	accepted Copy
 	// standbysSinceWithdrawal are the start times of the servers that were seen in recovery while a server was withdrawn.
 	standbysSinceWithdrawal []time.Time
 

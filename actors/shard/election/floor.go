@@ -124,6 +124,7 @@ func (m *Machine) restart(floor role.Floor, why string) {
 	m.lineage = lineage{}
 	m.floorHost = ""
 	m.primary = Copy{}
+	m.accepted = Copy{}
 	m.standbysSinceWithdrawal = nil
 	m.contest = contest{}
 	m.standing.unconfirmed = false

@@ -98,6 +98,8 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 	isSeat := seat.Host == h.Host || !seat.Started.IsZero() && seat.Started.Equal(o.Started)
 	chosenByFleet := m.elected == nil && m.fleetHasPrimaryOnFloor() && isSeat
 	switch {
+	case copyOf(o) == m.accepted: // each of its answers shows again what it lacks, and the operator knew that
+		return whyAccepted
 	case o.SameServer(m.route.last):
 		return "it is another address of the primary"
 	case chosenByFleet && o.Timeline == seat.Timeline:

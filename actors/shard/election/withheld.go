@@ -150,6 +150,8 @@ func (m *Machine) RefusesTwoWriters() bool {
 	return m.cfg.TwoWriters == Refuse && m.elected == nil && len(m.conflict.Hosts) > 1
 }
 
+const whyAccepted = "an operator accepted it"
+
 // accept obeys ACCEPT. The host must still prove itself like any other, and no other writable server may be elected meanwhile.
 func (m *Machine) accept(name role.Host) {
 	if !slices.Contains(m.Acceptable(), name) || m.RefusesTwoWriters() {
@@ -157,7 +159,8 @@ func (m *Machine) accept(name role.Host) {
 		return
 	}
 	h := m.find(name)
-	m.pardon(h, "an operator accepted it")
+	m.accepted = copyOf(h.rec.Evidence())
+	m.pardon(h, whyAccepted)
 	for _, other := range m.hosts {
 		if other != h && m.answersAsCandidate(other) && !sameServer(other, h) {
 			m.barCopy(other, other.rec.Evidence(), fmt.Sprintf("an operator accepted %s instead", name))
