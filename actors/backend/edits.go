@@ -12,7 +12,10 @@ import (
 //   - answers to the Parse, Describe and Close messages that Fencepost has added for prepared statements;
 //   - errors that speak of a statement by Fencepost's name for it;
 //   - notifications, while the session listens to channels;
-//   - reports of parameters that would show a client that a standby serves it.
+//   - reports of parameters that would show a client that a standby serves it;
+//   - answers to the prelude, which are the statements that give the connection the client's settings before its request.
+//
+// Everything else is passed on unchanged by scan. A backend is in phase held while a client uses it.
 
 // maxEdited bounds a message that is edited. The longest is the description of a statement with as many parameters, or columns, as
 // PostgreSQL allows.
@@ -20,7 +23,7 @@ const maxEdited = 512 << 10
 
 var deallocated = wire.AppendCommandComplete(nil, "DEALLOCATE")
 
-// expectsEdits reports whether a message of any type may need an edit.
+// expectsEdits reports whether a message of any type may need an edit, because an added message is unanswered or the session listens.
 func (b *Backend) expectsEdits() bool { return b.tracker.Watched() || b.listens }
 
 // mayNeedEdit is the cheap check that comes before needsEdit and stopsScan. next is the next byte of the stream.
@@ -32,16 +35,17 @@ func (b *Backend) mayNeedEdit(next byte, expectsEdits bool) bool {
 // needsEdit reports whether the message that p begins with must go through edit.
 func (b *Backend) needsEdit(p []byte) bool {
 	switch messageType := p[0]; {
-	case b.statements.Edited(messageType):
+	case b.statements.Edited(messageType): // it answers a message that Fencepost has added
 		return true
 	case messageType == wire.MsgNotificationResponse:
 		return b.listens && b.phase == held
 	case messageType == wire.MsgParameterStatus:
-		return b.standsIn() && b.phase == held
+		return b.standsIn() && b.phase == held // a standby serves a read in place of the primary
 	case messageType == wire.MsgErrorResponse:
 		body, isWhole := wholeBody(p)
 		return isWhole && b.statements.Misnames(body)
-	case b.statements.Describes(messageType): // scan can read it only if it is whole
+	case b.statements.IsDescriptionToRead(messageType):
+		// It needs no change, but scan can read it only if it is whole. edit makes the caller wait for the rest.
 		_, isWhole := wholeBody(p)
 		return !isWhole
 	}
@@ -50,7 +54,8 @@ func (b *Backend) needsEdit(p []byte) bool {
 
 // stopsScan reports whether scan must stop before the message that p begins with.
 func (b *Backend) stopsScan(p []byte) bool {
-	// A holder that listens may withhold a ReadyForQuery, so it must get that message in one piece.
+	// A client must not hear that its LISTEN is done before Fencepost's shared connection listens too. Its session withholds the
+	// ReadyForQuery until then, and so must get that message in one piece.
 	awaitsReady := b.listens && b.phase == held && p[0] == wire.MsgReadyForQuery
 	if awaitsReady && len(p) <= wire.HeaderSize {
 		return true
@@ -66,7 +71,8 @@ func wholeBody(p []byte) (body []byte, isWhole bool) {
 	return nil, false
 }
 
-// edit takes the message that p begins with, which has n bytes, and returns what the client gets for it. n is 0 while it is incomplete.
+// edit takes the message that p begins with, and returns what the client gets for it. It notes in seen what the client's session must
+// know. n is the number of bytes that it has consumed, and 0 while the message is incomplete.
 func (b *Backend) edit(p []byte, seen *Seen) (forClient []byte, n int, err error) {
 	if len(p) < wire.HeaderSize {
 		return nil, 0, nil
@@ -106,6 +112,7 @@ func (b *Backend) errorForClient(m wire.Message) []byte {
 	if string(fields.Severity) != pgerr.SeverityError {
 		return m.Whole
 	}
+	// To refuse a message in its proper turn, Fencepost sends the server one that must fail. Its own error replaces the server's here.
 	if e := b.statements.Refusal(string(fields.Code)); e != nil {
 		return wire.AppendError(nil, e)
 	}
@@ -121,11 +128,13 @@ func (b *Backend) answerToAddedMessage(m wire.Message, seen *Seen) (forClient []
 	if answered == session.InjectedDescribe {
 		b.statements.Described(m.Type, m.Body)
 	}
-	if !b.statements.Answered(m.Type) {
+	wasExpected := b.statements.Answered(m.Type) // this takes the message off the list of unanswered ones
+	if !wasExpected {
 		return nil, errDesync
 	}
-	seen.Described = answered == session.InjectedDescribe && !b.statements.Asked()
-	if answered == session.Deallocate {
+	awaitsMoreDescriptions := b.statements.Asked()
+	seen.Described = answered == session.InjectedDescribe && !awaitsMoreDescriptions
+	if answered == session.Deallocate { // the client's DEALLOCATE went to the server as a Close
 		return deallocated, nil
 	}
 	return nil, nil

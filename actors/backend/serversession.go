@@ -18,22 +18,26 @@ type serverSession struct {
 	// settings are the other settings that the session was given.
 	settings state.Settings
 
-	// began is how the session began. verifiedAt is when a new login was last known to begin in the same way, and verifiedWith is
-	// the catalog's LoginSettings that were last found to agree.
-	began        Beginning
-	verifiedAt   time.Time
+	// began has the settings that the session had right after its login. ALTER ROLE … SET or a new login trigger changes what later
+	// logins get, and this connection is then replaced, so that a new client sees what it would see on a connection of its own.
+	began Beginning
+	// verifiedAt is when a new login was last known to get the same settings.
+	verifiedAt time.Time
+	// verifiedWith is the catalog's text of the role's and the database's settings that last agreed with began, or nil before that.
 	verifiedWith *string
 
 	// lastClient has left ownResidue, and the clients before it have left foreignResidue.
 	lastClient                 uint64
 	ownResidue, foreignResidue Residue
-	// listens is set if the session may listen to channels. The next cleaning ends that.
+	// listens is set if the session may listen to channels. The next cleaning ends that. A cleaning is what the backend does by
+	// itself before it returns to the pool with state left on it, such as a ROLLBACK, an UNLISTEN or the reset query.
 	listens bool
 	// needsReset is set if the session has more state than this struct describes. The next cleaning resets it.
 	needsReset bool
 
-	// These two only save work.
-	reading  reading
+	// reading caches the values of the settings that change what SQL means, such as search_path. Each Bind of a named statement needs them.
+	reading reading
+	// reported caches what recent ParameterStatus messages have made of told, so that a repeated message allocates nothing.
 	reported reported
 }
 
@@ -57,16 +61,16 @@ func (r Residue) Has(kinds Residue) bool { return r&kinds != 0 }
 // Told returns the parameters as the server has reported them last.
 func (b *Backend) Told() Told { return b.told }
 
-// Params is Told().Params.
+// Params are the reported parameters that Fencepost sets for each client, such as TimeZone and application_name.
 func (b *Backend) Params() Params { return b.told.Params }
 
-// Reports is Told().Reports.
+// Reports are the other reported parameters, such as is_superuser. A change in them shows that a function has changed the session.
 func (b *Backend) Reports() Params { return b.told.Reports }
 
 // InitialParams is what Params will be after a RESET ALL.
 func (b *Backend) InitialParams() Params { return b.initial }
 
-// Began is how the session began.
+// Began returns the settings that the session had right after its login.
 func (b *Backend) Began() Beginning { return b.began }
 
 // Settings are the session's settings that the server does not report.
@@ -90,7 +94,7 @@ func (b *Backend) NoteVerified() { b.verifiedAt = b.loop.Now() }
 // LastClient is the client that ChangeClient has named last.
 func (b *Backend) LastClient() uint64 { return b.lastClient }
 
-// ChangeClient notes that a client begins to use the session. All residue counts as foreign from now on.
+// ChangeClient notes that another client than the last one begins to use the session. All residue counts as foreign from now on.
 func (b *Backend) ChangeClient(id uint64) {
 	b.lastClient = id
 	b.foreignResidue |= b.ownResidue
@@ -106,7 +110,8 @@ func (b *Backend) ForeignResidue() Residue { return b.foreignResidue }
 // SuspectResidue notes that the session may have residue that is not the present client's.
 func (b *Backend) SuspectResidue(r Residue) { b.foreignResidue |= r }
 
-// NoteListening notes that the session may listen to channels. Until the next cleaning, the holder gets each notification by itself.
+// NoteListening notes that the session may listen to channels. Until the next cleaning, the holder gets each notification
+// in a call of its own.
 func (b *Backend) NoteListening() { b.listens = true }
 
 // Listens reports whether NoteListening was called since the last cleaning.
@@ -130,13 +135,16 @@ func (b *Backend) beginSession() {
 	b.told = Told{Params: MakeParams(values), Reports: reports}
 
 	triggered := b.login.Triggered.Settings
-	b.began = Beginning{Told: b.told, Triggered: triggered, Settings: state.Settings{}.Beside(triggered, names.Reported(b.told.Params))}
+	isAmongParams := names.Reported(b.told.Params)
+	triggeredExceptParams := state.Settings{}.Beside(triggered, isAmongParams)
+	b.began = Beginning{Told: b.told, Triggered: triggered, Settings: triggeredExceptParams}
 	b.settings = b.began.Settings
 	b.verifiedAt = b.loop.Now()
 	b.initial = b.told.Params
 	for i, name := range names {
 		if b.began.IsSetByTrigger(name) {
-			b.initial = b.initial.With(i, anyValue) // a reset does not lead back to what a login trigger has set
+			// A reset does not lead back to what a login trigger has set. anyValue equals no real value, so the parameter is set again.
+			b.initial = b.initial.With(i, anyValue)
 		}
 	}
 }
@@ -167,13 +175,15 @@ func (b *Backend) noteReset(sql string) {
 }
 
 // prepareDiscard goes before a reset query. While the default isolation level is SERIALIZABLE, a standby refuses DISCARD ALL, and a
-// read-only session may make it wait for other transactions. DISCARD ALL cannot share a transaction with ownsql.ReadCommitted. So
-// the session's default is changed first, without waiting for the answer, and DISCARD ALL takes that back.
+// read-only DEFERRABLE session waits for other transactions. DISCARD ALL cannot share a transaction with ownsql.ReadCommitted. So
+// the session's default is changed first, without waiting for the answer, and DISCARD ALL takes that back. That is done whatever
+// the level is, because the server does not report it.
 func (b *Backend) prepareDiscard(reset string) {
-	if b.shadowed || !strings.EqualFold(strings.Trim(reset, "; "), "DISCARD ALL") {
+	hasPoolerInBetween := b.shadowed // which might send the two queries to different sessions
+	if hasPoolerInBetween || !strings.EqualFold(strings.Trim(reset, "; "), "DISCARD ALL") {
 		return
 	}
-	proof := b.login.Proof
+	proof := b.login.Proof // the server's answer to the query about its role at the login
 	reportedReadOnly := b.login.Params[hotStandby] == "on" || reportNames.Value(b.told.Reports, reportNames[ReadOnly]) == "on"
 	provedReadOnly := proof != nil && (proof.InRecovery || proof.ReadOnlySource != "")
 	if reportedReadOnly || provedReadOnly {

@@ -171,7 +171,7 @@ func (b *Backend) noteFragment(f *wire.Fragment, seen *Seen, expectsEdits bool) 
 		return f.Last && (b.tracker.Idle() || b.prelude.mutesReports), err
 	}
 	if f.First {
-		if expectsEdits && b.statements.Describes(f.Type) {
+		if expectsEdits && b.statements.IsDescriptionToRead(f.Type) {
 			b.statements.Described(f.Type, f.Body)
 		}
 		if !b.trackAnswer(f.Type) {

@@ -53,8 +53,8 @@ func (f *Frontend) refreshCatalogThenCarry() {
 		f.carry()
 	case f.mode == Session, f.isMigrationStep():
 		f.verifyLoginThenCarry()
-	case !f.readCatalogIfDue(beforeRequest, (*Frontend).carryWhenCatalogIsRead):
-		f.carryWhenCatalogIsRead()
+	case !f.readCatalogIfDue(beforeRequest, (*Frontend).prepareConnectionAfterCatalog):
+		f.prepareConnectionAfterCatalog()
 	}
 }
 
@@ -68,8 +68,8 @@ func (f *Frontend) isMigrationStep() bool {
 	return text.Facts.Is(sqltext.Defines) && !text.Facts.May(sqltext.Hidden|sqltext.Calls)
 }
 
-// carryWhenCatalogIsRead goes on with carry once the read that is under way has ended, or has taken too long.
-func (f *Frontend) carryWhenCatalogIsRead() {
+// prepareConnectionAfterCatalog goes on with carry once the read that is under way has ended, or has taken too long.
+func (f *Frontend) prepareConnectionAfterCatalog() {
 	l := f.lease
 	catalogWatch := l.catalogWatch()
 	hasWaited := f.phase == phase.Asking

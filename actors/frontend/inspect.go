@@ -127,7 +127,7 @@ func (l *lease) learn(answer *state.Answer) {
 	if answer.TemporarySchema {
 		statements.NoteTemporarySchema()
 	}
-	statements.Committed(!l.rolledBack)
+	statements.NoteTransactionsEnded(!l.rolledBack)
 	l.rolledBack = false
 
 	b.NoteSettings(kept.Settings, 0)

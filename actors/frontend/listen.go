@@ -47,8 +47,8 @@ type listening struct {
 	full  bool // there were too many, or one cannot be converted, and the session is to end
 }
 
-// listens notes that the client's server connection may listen to channels.
-func (l *listening) listens(held *lease) *listening {
+// noteListen notes that the client's server connection may listen to channels.
+func (l *listening) noteListen(held *lease) *listening {
 	if l == nil {
 		l = &listening{client: held.client, channels: map[string]bool{}, lent: true}
 		l.noteEncodings(held.backend)
@@ -62,7 +62,7 @@ func (l *listening) listens(held *lease) *listening {
 func (l *listening) answered(held *lease, seen *backend.Seen) *listening {
 	b := held.backend
 	if seen.Channels == backend.Listened {
-		l = l.listens(held)
+		l = l.noteListen(held)
 	}
 	if l == nil {
 		return nil
@@ -142,8 +142,8 @@ func (l *listening) noteUnlisten(m request.Message, facts sqltext.Facts, held *l
 	}
 }
 
-// moves reports whether the transaction that is over may have added channels. If not, it takes back those that the client has left.
-func (l *listening) moves() bool {
+// needsHandover reports whether the transaction that is over may have added channels. If not, it takes back those that the client has left.
+func (l *listening) needsHandover() bool {
 	if l.undone {
 		l.leaving, l.undone = nil, false
 	}
@@ -153,8 +153,8 @@ func (l *listening) moves() bool {
 	return l.changed
 }
 
-// question asks the server connection what it listens to.
-func (l *listening) question() string {
+// channelsQuery returns the query for the channels that the server connection listens to.
+func (l *listening) channelsQuery() string {
 	l.changed = false
 	return ownsql.ReadCommitted + "; LISTEN " + channels.Quote(l.deps.ChannelMark) + "; SELECT pg_catalog.pg_listening_channels()"
 }

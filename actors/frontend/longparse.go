@@ -79,9 +79,9 @@ func (l *lease) awaitsBindOfLongUnnamed() bool {
 	return l.longUnnamed.awaitsBind && l.session.names.UnnamedIsOnlyHere()
 }
 
-// holdsForLongUnnamed is called after a transaction. It reports whether the client keeps its connection for now, and if so has the
+// holdsForLongUnnamedStatement is called after a transaction. It reports whether the client keeps its connection for now, and if so has the
 // session woken when the time is over.
-func (l *lease) holdsForLongUnnamed() bool {
+func (l *lease) holdsForLongUnnamedStatement() bool {
 	return l.longUnnamed.awaitsBind && l.continueUnnamedHold()
 }
 

@@ -14,6 +14,9 @@ import (
 // This file has the rule for giving a server connection back after the client's work is done. Between the client's last answer and the
 // checkin there may be several steps, most of which ask the server something. proceed takes the first one that is due, and each comes
 // back to proceed when it is over.
+//
+// session.changes is what the client's statements may have changed in the session, and nil if that is nothing. An inspection is the
+// query that finds out what they did change. A pin is state, such as a temporary table, that ties a client to its connection.
 
 // proceed is called in phase Active whenever the client's work may have come to an end.
 func (f *Frontend) proceed() {
@@ -50,8 +53,11 @@ func (f *Frontend) isBetweenRequests() bool {
 // finishTransaction takes the next step after a transaction on a shared connection.
 func (f *Frontend) finishTransaction() {
 	l, session := f.lease, &f.session
-	if session.changes == nil && !l.standby.isActive && l.holdsForLongUnnamed() {
-		return // any of the queries below would replace the statement that the client is about to bind
+	// An unnamed statement that was too long to copy exists only on this connection, and any of the queries below would replace it
+	// before the client has bound it. Still, changes must be inspected, and a read's connection to a standby is never kept.
+	mayPutOffQueries := session.changes == nil && !l.standby.isActive
+	if mayPutOffQueries && l.holdsForLongUnnamedStatement() {
+		return
 	}
 	if l.needsInspection() {
 		f.stats.Inspections++
@@ -60,16 +66,17 @@ func (f *Frontend) finishTransaction() {
 	}
 	if session.pins&state.Channels != 0 { // the inspection has found a LISTEN inside a function, which has no command tag
 		session.pins &^= state.Channels
-		f.listening = f.listening.listens(l)
+		f.listening = f.listening.noteListen(l)
 	}
-	if f.listening != nil && f.listening.moves() {
-		f.ask(ownSQL(channelHandover, f.listening.question(), (*Frontend).channelsKnown))
+	if f.listening != nil && f.listening.needsHandover() {
+		// Fencepost's shared connection takes over the channels, so that the client need not keep this one.
+		f.ask(ownSQL(channelHandover, f.listening.channelsQuery(), (*Frontend).channelsKnown))
 		return
 	}
 	if session.keepsConnection() && l.backend.ForeignResidue().Has(backend.SequenceValues) {
-		// Other clients' values of currval() were left in place, because this lease looked short and did not ask for any. Now the
-		// client stays and may ask later, so DISCARD SEQUENCES removes them. PostgreSQL cannot remove only some: a value that this
-		// client drew in the same transaction goes too, and currval() then fails instead of showing another client's.
+		// Other clients' values of currval() were left in place, because this client's request did not call that function. Now the
+		// client stays and may call it later, so DISCARD SEQUENCES removes them. PostgreSQL cannot remove only some: what this client
+		// got from nextval() in the same transaction goes too, and currval() then fails instead of showing another client's value.
 		l.backend.NoteRemoved(backend.SequenceValues)
 		f.ask(ownSQL(afterAnswer, ownsql.ReadCommitted+";"+state.DiscardNumbers, (*Frontend).resumeUnlessFailed))
 		return
@@ -97,7 +104,7 @@ func (f *Frontend) resumeUnlessFailed(answers []byte) {
 		f.fail(e)
 		return
 	}
-	f.lease.awaitsAnswers = false
+	f.lease.awaitsAnswers = false // the client's next message may have been kept back for this query
 	f.resume()
 }
 
@@ -111,9 +118,10 @@ func (f *Frontend) settle() {
 	b.NotePins(session.pins)
 	if session.changes == nil {
 		// No change of the session is left unchecked. The connection's prepared statements need to know that, because a statement
-		// is shared only between sessions whose settings, such as search_path, give it the same meaning.
-		b.Statements().ReadingIsKnown()
-		b.Statements().Committed(!l.rolledBack)
+		// is shared only between sessions whose settings, such as search_path, give it the same meaning. After a rollback they must
+		// also distrust what was parsed under a setting that the rollback has undone.
+		b.Statements().NoteSettingsAreKnown()
+		b.Statements().NoteTransactionsEnded(!l.rolledBack)
 	}
 	switch {
 	case session.keepsConnection():
@@ -121,10 +129,10 @@ func (f *Frontend) settle() {
 		return
 	case l.standby.isActive:
 		l.endStandbyRead()
-	case l.holdsForSequence() || l.holdsForLongUnnamed(): // the client keeps the connection for a short time, and Woken ends that
+	case l.holdsForSequence() || l.holdsForLongUnnamedStatement(): // the client keeps the connection for a short time, and Woken ends that
 		return
 	}
-	if session.names != nil && f.sessions.statementLimit() == 0 { // prepared statements do not follow their client
+	if session.names != nil && f.sessions.statementLimit() == 0 { // max_prepared_statements = 0: they do not follow their client
 		session.names.Cleared()
 	}
 	f.giveBack(pool.Clean)
@@ -150,7 +158,7 @@ func (f *Frontend) acceptPins() bool {
 		f.fail(pgerr.PinnedToStandby(session.pins.String()))
 		return false
 	case b.Pins() == 0:
-		f.root.Send(f.lane, &lane.Kept{Backend: b})
+		f.root.Send(f.lane, &lane.Kept{Backend: b}) // the pool's actor must now tell this client when its session has to end
 		f.sessions.pins.report(&f.client, session.pins)
 	}
 	return true
@@ -163,11 +171,11 @@ func (f *Frontend) dropConnection() {
 	f.becomeIdle()
 }
 
-// Woken implements backend.Sleeper. Either the session waits for the catalog, or the time is over for which it has kept its connection
-// after a transaction.
+// Woken implements backend.Sleeper. Either the session waits for the catalog before its request is sent, or the short hold after a
+// transaction has expired.
 func (f *Frontend) Woken() {
 	if f.awaitsCatalog() {
-		f.carryWhenCatalogIsRead()
+		f.prepareConnectionAfterCatalog()
 	} else {
 		f.lease.endSequenceHold()
 		if f.phase == phase.Active {

@@ -10,20 +10,20 @@ import (
 type Bind struct {
 	// Portal and Statement are the two names as the client wrote them. An empty name stands for the unnamed portal or statement.
 	Portal, Statement []byte
-	// values is the rest of the body, as far as it has arrived: the parameters' formats, the parameters and the results' formats.
-	values []byte
+	// afterNames is the rest of the body, as far as it has arrived: the parameters' formats, the parameters and the results' formats.
+	afterNames []byte
 }
 
 // Bind takes a Bind apart. It reports false if its two names have not arrived completely.
 func (m Message) Bind() (Bind, bool) {
 	portal, rest, _ := cutString(m.Body)
-	statement, values, found := cutString(rest)
-	return Bind{Portal: portal, Statement: statement, values: values}, found
+	statement, afterNames, found := cutString(rest)
+	return Bind{Portal: portal, Statement: statement, afterNames: afterNames}, found
 }
 
-// Parameter returns the value of $n. It returns nil if that is NULL, does not exist or has not arrived.
+// Parameter returns the bytes of $n, in whichever format the client has sent them. It returns nil if that is NULL, does not exist or has not arrived.
 func (b Bind) Parameter(n int) (value []byte) {
-	rest := b.values
+	rest := b.afterNames
 	if len(rest) < 2 {
 		return nil
 	}
@@ -53,11 +53,12 @@ func (b Bind) Parameter(n int) (value []byte) {
 	return value
 }
 
-// hasNoParameters reports whether the Bind is well-formed and passes no parameters. It may ask for all results in one format.
+// hasNoParameters recognizes the three usual forms of a Bind without parameters, which ask for all results in one format. It reports
+// false for a rarer form too, and the caller then treats the Bind like any other.
 func (b Bind) hasNoParameters() bool {
 	const noParameters = "\x00\x00\x00\x00"
 	const defaultResults, textResults, binaryResults = "\x00\x00", "\x00\x01\x00\x00", "\x00\x01\x00\x01"
-	switch string(b.values) {
+	switch string(b.afterNames) {
 	case noParameters + defaultResults, noParameters + textResults, noParameters + binaryResults:
 		return true
 	}

@@ -9,13 +9,16 @@ import (
 // decides what the client hears if the server vanishes before it has answered them.
 //
 // A client that is told "not committed" may repeat its transaction, so whatever is not certain counts as a commit. The zero value
-// stands for an open transaction in which the server has answered everything.
+// stands for an open transaction in which the server has answered everything. The owner goes back to the zero value whenever that
+// is so again.
 type CommitWatch struct {
 	mayCommit bool
 	// rolledBack is set once a ROLLBACK was sent. A later statement runs outside the transaction, and commits by itself.
 	rolledBack bool
-	// unnamedIsKnown is set while the unnamed statement is one whose text was seen, and unnamedRollsBack if that may be a ROLLBACK.
-	unnamedIsKnown   bool
+	// unnamedIsKnown is set while the unnamed statement is one whose text was seen.
+	unnamedIsKnown bool
+	// unnamedRollsBack is set if the unnamed statement may be a ROLLBACK. A later Parse does not clear it, because a portal of the
+	// earlier one may still run, and assuming a ROLLBACK is the cautious choice.
 	unnamedRollsBack bool
 	// portalIsKnown is set while the unnamed portal is bound to such a statement.
 	portalIsKnown bool
@@ -41,7 +44,7 @@ func (w *CommitWatch) Sent(m Message, effect sqltext.Effect) {
 	}
 	switch m.Type {
 	case wire.MsgQuery:
-		w.runs(effect)
+		w.noteStatement(effect)
 		w.forgetUnnamed()
 	case wire.MsgSync:
 		// If an error has made the server skip the last Parse, the unnamed statement is now an older one again.
@@ -53,13 +56,14 @@ func (w *CommitWatch) Sent(m Message, effect sqltext.Effect) {
 	case wire.MsgBind:
 		w.portalIsKnown = w.unnamedIsKnown && m.BindsUnnamed()
 	case wire.MsgExecute:
-		w.executes(m.Portal())
+		w.noteExecute(m.Portal())
 	case wire.MsgFunctionCall:
-		w.runs(sqltext.Stays)
+		w.noteStatement(sqltext.Stays)
 	}
 }
 
-// ParsedUnnamed notes a whole Parse of the unnamed statement. Sent calls it. Use it directly for a Parse that was sent in pieces.
+// ParsedUnnamed notes a whole Parse of the unnamed statement. For a Parse that was sent in pieces, call it instead of Sent, when
+// the last piece has gone.
 func (w *CommitWatch) ParsedUnnamed(effect sqltext.Effect) {
 	w.unnamedIsKnown = true
 	switch effect {
@@ -75,20 +79,20 @@ func (w *CommitWatch) forgetUnnamed() {
 	w.portalIsKnown = false
 }
 
-func (w *CommitWatch) executes(portal []byte) {
+func (w *CommitWatch) noteExecute(portal []byte) {
 	switch {
 	case len(portal) > 0 || !w.portalIsKnown:
 		w.mayCommit = true
 	case w.unnamedRollsBack:
-		w.runs(sqltext.RollsBack)
+		w.noteStatement(sqltext.RollsBack)
 	default:
-		w.runs(sqltext.Stays)
+		w.noteStatement(sqltext.Stays)
 	}
 }
 
-func (w *CommitWatch) runs(effect sqltext.Effect) {
+func (w *CommitWatch) noteStatement(effect sqltext.Effect) {
 	switch {
-	case effect == sqltext.Nothing:
+	case effect == sqltext.Nothing: // an empty query
 	case effect == sqltext.MayCommit || w.rolledBack:
 		w.mayCommit = true
 	case effect == sqltext.RollsBack:

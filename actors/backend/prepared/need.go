@@ -75,7 +75,7 @@ func (s *Store) Begin(c *Cache, n *Names) {
 	if c.id == 0 {
 		c.id = s.Clock.Add(1)
 	}
-	c.Committed(false) // as far as anybody knows, if the last holder left in the middle of a transaction
+	c.NoteTransactionsEnded(false) // as far as anybody knows, if the last holder left in the middle of a transaction
 	c.Rested()
 	c.held++
 	c.since, c.reading.Change = s.Clock.Load(), 0

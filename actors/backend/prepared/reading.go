@@ -52,13 +52,13 @@ func (c *Cache) Hides() {
 	}
 }
 
-// ReadingIsKnown notes that Values tell the whole state of the session again, because the holder's transaction is over and the server
+// NoteSettingsAreKnown notes that Values tell the whole state of the session again, because the holder's transaction is over and the server
 // has said what it has left.
-func (c *Cache) ReadingIsKnown() { c.reading.Change = 0 }
+func (c *Cache) NoteSettingsAreKnown() { c.reading.Change = 0 }
 
-// Committed notes the end of the holder's transactions. Unless all of them have committed whole, what was used behind a function
+// NoteTransactionsEnded notes the end of the holder's transactions. Unless all of them have committed whole, what was used behind a function
 // may mean something that never came to be.
-func (c *Cache) Committed(whole bool) {
+func (c *Cache) NoteTransactionsEnded(whole bool) {
 	if c.reading.Call != 0 && !whole {
 		for e := c.oldest; e != nil; e = e.newer {
 			e.distrusted = e.distrusted || e.held == c.held

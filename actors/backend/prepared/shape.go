@@ -92,8 +92,8 @@ func AppendDescribe(out []byte, name string) []byte {
 	return append(append(append(out, wire.ObjectStatement), name...), 0)
 }
 
-// Describes reports whether an answer that begins with typ must be given to Described as a whole.
-func (c *Cache) Describes(typ byte) bool {
+// IsDescriptionToRead reports whether an answer that begins with typ must be given to Described as a whole.
+func (c *Cache) IsDescriptionToRead(typ byte) bool {
 	isDescription := typ == wire.MsgParameterDescription || typ == wire.MsgRowDescription || typ == wire.MsgNoData
 	if !isDescription || c.Tracker.Marked() == 0 {
 		return false
