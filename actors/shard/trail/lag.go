@@ -46,6 +46,7 @@ const grace = 2 * time.Second
 type standby struct {
 	last, before role.Observation // two, because it may be asked at the same moments as the server that it is compared with
 	ahead        bool             // it has replayed WAL that the primary does not have
+	forked       bool             // it has been beyond the primary's insert position, so ahead stays set
 	beyond       uint64           // the last position that it had received and the primary did not have
 	others       uint64           // what other standbys had received of the line while this one was still in recovery
 	astray       time.Time        // since when; zero: it is not
@@ -71,11 +72,16 @@ func (s *standby) answeredBy(at time.Time) role.Observation {
 	return role.Observation{}
 }
 
-// compare takes an answer of the primary. A follower never has more than the primary has flushed. One that had stays astray when the
-// primary reaches its position, because the two have different WAL there. It needs pg_rewind, and so a restart.
+// compare takes an answer of the primary. A follower has no more than the primary has flushed. One that had more stays astray when
+// the primary reaches its position, because the two have different WAL there. It needs pg_rewind, and so a restart.
+//
+// There is one exception. A follower that replays a switch to a new WAL file jumps to the end of the old one, which the primary may
+// still be flushing. The primary's insert position is there already, so on its own timeline only that position proves a fork.
 func (s *standby) compare(primary role.Observation) {
 	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
-		s.ahead = s.ahead || replayed(o) > primary.Flushed
+		s.forked = s.forked || replayed(o) > max(primary.LSN, primary.Flushed)
+		wasAheadOnOlderTimeline := s.ahead && s.last.Timeline < primary.Timeline
+		s.ahead = replayed(o) > primary.Flushed || s.forked || wasAheadOnOlderTimeline
 		if o.LSN > primary.Flushed {
 			s.beyond = o.LSN
 		}

@@ -281,3 +281,14 @@ func TestStandbyThatWasAheadStaysAstray(t *testing.T) {
 	w.astray(w.standby("b", 1, 300), "it has WAL that the primary does not have")
 	w.astray(w.standby("b", 1, 300, restarted), "")
 }
+
+// A standby that replays a switch to a new WAL file is at the end of the old one before the primary has flushed all of that.
+func TestStandbyAtAWALSwitchStillFollows(t *testing.T) {
+	const endOfFile = 16 << 20
+	w := newWorld(t)
+	w.primary("a", 1, 100, 1)
+	w.standby("b", 1, endOfFile)
+	w.primary("a", 1, pageSize, 1, inserted(endOfFile+longPageHeader))
+	w.primary("a", 1, endOfFile, 1, inserted(endOfFile+longPageHeader))
+	w.astray(w.standby("b", 1, endOfFile), "")
+}
