@@ -92,6 +92,7 @@ func Latest(all iter.Seq[role.Observation]) (last role.Observation, ok bool) {
 // FORGET is the operator's choice of the old primary, so the promoted server is withdrawn even if it still runs.
 func (m *Machine) forget(e Forget) {
 	m.noteForget(e)
+	m.standbysSinceWithdrawal = nil // this FORGET may mean the promotion of one of them
 	generation := max(e.Generation, m.floor.Generation)
 	why := fmt.Sprintf("FORGET: generation %d begins", generation)
 	endsHold := m.holdsPromotion() && !m.contest.since.After(e.At)
@@ -113,7 +114,8 @@ func (m *Machine) forget(e Forget) {
 func (m *Machine) takeOver(generation uint64) {
 	if generation > m.floor.Generation {
 		m.floor.Generation = generation
-		m.standing.fellBehind(m.now) // unless the order itself follows in time
+		m.fellBehind() // unless the order itself follows in time
+		m.standbysSinceWithdrawal = nil
 		m.reason("generation %d of another member is taken over; the floor stays", generation)
 	}
 }
@@ -125,7 +127,6 @@ func (m *Machine) restart(floor role.Floor, why string) {
 	m.floorHost = ""
 	m.primary = Copy{}
 	m.accepted = Copy{}
-	m.standbysSinceWithdrawal = nil
 	m.contest = contest{}
 	m.standing.unconfirmed = false
 	for _, h := range m.hosts {

@@ -60,6 +60,10 @@ func (m *Machine) Remember(memory Memory) {
 	m.forgotten = memory.Forgotten
 	m.standing.missedForget = memory.MissedForget
 	m.standing.fleetCluster = memory.FleetCluster
+	hasElectedNobodySince := memory.Primary == Copy{}
+	if memory.MissedForget && hasElectedNobodySince {
+		m.fellBehind()
+	}
 	if m.floor.Timeline != 0 {
 		m.primary = memory.Primary
 		m.floorHost = memory.FloorHost

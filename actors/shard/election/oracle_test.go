@@ -61,8 +61,11 @@ func newOracle(now time.Time, cfg Config, list []HostConfig) *oracle {
 
 // restart forgets all but the view.
 func (o *oracle) restart(now time.Time, v View) {
-	list := o.list
-	*o = oracle{cfg: o.cfg, now: now, started: now, view: v, restarted: true, copies: o.copies, forgotten: now, facts: map[role.Host]*facts{}}
+	list, listenUntil := o.list, o.listenUntil
+	if !listenUntil.IsZero() { // the wait for the fleet may begin again
+		listenUntil = now.Add(o.cfg.SeatTTL())
+	}
+	*o = oracle{listenUntil: listenUntil, cfg: o.cfg, now: now, started: now, view: v, restarted: true, copies: o.copies, forgotten: now, facts: map[role.Host]*facts{}}
 	o.hosts(list)
 	if f := o.facts[v.Elected]; f != nil && v.Evidence.Host == v.Elected {
 		f.positive = append(f.positive, v.Evidence)
@@ -215,7 +218,7 @@ func (o *oracle) noteMissedForget(e Forget) {
 	if !late {
 		o.listenUntil = time.Time{}
 	} else if e.Generation > o.view.Floor.Generation {
-		o.listenUntil = o.now.Add(minSeatTTL)
+		o.listenUntil = o.now.Add(o.cfg.SeatTTL())
 	}
 }
 

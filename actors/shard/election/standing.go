@@ -31,12 +31,10 @@ type standing struct {
 }
 
 // fellBehind notes that this member was away during a FORGET. The order can arrive ahead of any report about the primary that the
-// others have elected since. Each member repeats that report within minSeatTTL, so that is how long this one listens.
-func (s *standing) fellBehind(now time.Time) {
-	if !s.missedForget {
-		s.listenUntil = now.Add(minSeatTTL)
-	}
-	s.missedForget = true
+// others have elected since. Each member repeats that report within SeatTTL, so that is how long this one listens.
+func (m *Machine) fellBehind() {
+	m.standing.missedForget = true
+	m.standing.listenUntil = m.now.Add(m.cfg.SeatTTL())
 }
 
 // listensToFleet reports whether this member elects nobody yet, because its hosts may be those from before a cutover.
@@ -88,7 +86,7 @@ func (m *Machine) noteForget(e Forget) {
 	case m.arrivedInTime(e):
 		m.standing.caughtUp()
 	case e.Generation > m.floor.Generation:
-		m.standing.fellBehind(m.now)
+		m.fellBehind()
 	}
 }
 
