@@ -46,7 +46,7 @@ const grace = 2 * time.Second
 type standby struct {
 	last, before role.Observation // two, because it may be asked at the same moments as the server that it is compared with
 	ahead        bool             // it has replayed WAL that the primary does not have
-	forked       bool             // it has been beyond the primary's insert position, so ahead stays set
+	forkedUpTo   uint64           // how much WAL it had when it was last beyond the primary's insert position
 	beyond       uint64           // the last position that it had received and the primary did not have
 	others       uint64           // what other standbys had received of the line while this one was still in recovery
 	astray       time.Time        // since when; zero: it is not
@@ -73,15 +73,19 @@ func (s *standby) answeredBy(at time.Time) role.Observation {
 }
 
 // compare takes an answer of the primary. A follower has no more than the primary has flushed. One that had more stays astray when
-// the primary reaches its position, because the two have different WAL there. It needs pg_rewind, and so a restart.
+// the primary reaches its position, because the two have different WAL there. It needs pg_rewind, and so a restart. On the primary's
+// own timeline it also counts again once it replays further than that, which a standby with other WAL cannot do.
 //
-// There is one exception. A follower that replays a switch to a new WAL file jumps to the end of the old one, which the primary may
-// still be flushing. The primary's insert position is there already, so on its own timeline only that position proves a fork.
+// A follower that replays a switch to a new WAL file jumps to the end of the old one, which the primary may still be flushing. The
+// primary's insert position is there already, so only that position proves a fork.
 func (s *standby) compare(primary role.Observation) {
 	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
-		s.forked = s.forked || replayed(o) > max(primary.LSN, primary.Flushed)
+		if replayed(o) > max(primary.LSN, primary.Flushed) {
+			s.forkedUpTo = o.LSN
+		}
+		isStuckInFork := replayed(o) <= s.forkedUpTo
 		wasAheadOnOlderTimeline := s.ahead && s.last.Timeline < primary.Timeline
-		s.ahead = replayed(o) > primary.Flushed || s.forked || wasAheadOnOlderTimeline
+		s.ahead = replayed(o) > primary.Flushed || isStuckInFork || wasAheadOnOlderTimeline
 		if o.LSN > primary.Flushed {
 			s.beyond = o.LSN
 		}

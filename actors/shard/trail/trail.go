@@ -104,7 +104,7 @@ func (t *Trail) succeed(o role.Observation) {
 	}
 	for _, s := range t.standbys {
 		s.ahead, s.beyond, s.others = false, 0, 0
-		s.forked = false
+		s.forkedUpTo = 0
 	}
 	t.advance(o)
 }

@@ -282,6 +282,16 @@ func TestStandbyThatWasAheadStaysAstray(t *testing.T) {
 	w.astray(w.standby("b", 1, 300, restarted), "")
 }
 
+// The primary's address has led to another server for a moment. The standby shows that it follows by replaying more.
+func TestStandbyThatReplaysMoreCountsAgain(t *testing.T) {
+	w := newWorld(t)
+	w.standby("b", 1, 300)
+	w.primary("a", 1, 100, 1)
+	w.standby("b", 1, 400)
+	w.primary("a", 1, 400, 2)
+	w.astray(w.standby("b", 1, 400), "")
+}
+
 // A standby that replays a switch to a new WAL file is at the end of the old one before the primary has flushed all of that.
 func TestStandbyAtAWALSwitchStillFollows(t *testing.T) {
 	const endOfFile = 16 << 20
