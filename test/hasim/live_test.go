@@ -157,7 +157,9 @@ func (w *world) choose() *server {
 		return p
 	}
 	for _, s := range w.servers { // one that was the primary and is starting, or dead
-		if _, id := s.state(); s != w.lost && !id.InRecovery && (p == nil || s.timeline() > p.timeline()) {
+		isOutranked := w.lost != nil && s.timeline() < w.lost.timeline()
+		mayReturn := s != w.lost && !isOutranked
+		if _, id := s.state(); mayReturn && !id.InRecovery && (p == nil || s.timeline() > p.timeline()) {
 			p = s
 		}
 	}
