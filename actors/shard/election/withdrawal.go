@@ -34,11 +34,12 @@ func (m *Machine) notePromotedBeforeForget() {
 			promoted = append(promoted, copyOf(o))
 		}
 	}
-	if m.claim.Floor.Timeline == m.bar() {
-		add(m.claim.Host)
-	}
 	if m.floor.Timeline == m.bar() {
 		add(m.floorHost)
+	}
+	promoted = slices.DeleteFunc(promoted, m.isStandbyAgain)
+	if m.claim.Floor.Timeline == m.bar() {
+		add(m.claim.Host)
 	}
 	for _, earlier := range m.forgotten {
 		if !slices.Contains(promoted, earlier) && len(promoted) < maxLosers {
@@ -46,6 +47,17 @@ func (m *Machine) notePromotedBeforeForget() {
 		}
 	}
 	m.forgotten = promoted
+}
+
+// isStandbyAgain reports whether a promoted server was restarted as a standby since. It has no promotion left to withdraw, and a
+// later promotion of it must count.
+func (m *Machine) isStandbyAgain(c Copy) bool {
+	h := m.find(c.Host)
+	if h == nil || h.named.Verdict != role.InRecovery {
+		return false
+	}
+	promotion := h.out(c.SystemID)
+	return promotion.Verdict.OutOfRecovery() && h.named.Asked.After(promotion.Asked)
 }
 
 // withdrawAbove withdraws the forgotten servers of a cluster that are on a later timeline than the one that gets the writes.
