@@ -123,7 +123,7 @@ func (p *peers) unclaimed(m *election.Machine, file *state) (news []*cluster.Pub
 	own := v.Floor
 	own.Timeline = v.Own
 	if own.Timeline == 0 {
-		return nil
+		return p.unclaimedInDispute(m)
 	}
 	claim := func(h role.Host, at, started time.Time) {
 		if last := p.claimed[h]; last.floor != own || !started.IsZero() && !started.Equal(last.started) {
@@ -139,6 +139,19 @@ func (p *peers) unclaimed(m *election.Machine, file *state) (news []*cluster.Pub
 	}
 	if !seen && file.host != "" && file.floor.Timeline == own.Timeline && file.floor.SystemID == own.SystemID {
 		claim(file.host, v.Seen, time.Time{}) // an earlier process saw it there
+	}
+	return news
+}
+
+// unclaimedInDispute is unclaimed for a member whose hosts belong to different clusters. Each claim names its own cluster.
+func (p *peers) unclaimedInDispute(m *election.Machine) (news []*cluster.PublishFloorClaim) {
+	for _, o := range m.PromotionsInDispute() {
+		floor := role.Floor{SystemID: o.SystemID, Generation: m.View().Floor.Generation, Timeline: o.Timeline}
+		if last := p.claimed[o.Host]; last.floor == floor && last.started.Equal(o.Started) {
+			continue
+		}
+		p.claimed[o.Host] = claimed{floor, o.Started}
+		news = append(news, &cluster.PublishFloorClaim{Host: o.Host, Floor: floor, At: o.Asked, Started: o.Started})
 	}
 	return news
 }

@@ -78,6 +78,21 @@ func (m *Machine) OnFloor() iter.Seq[role.Observation] {
 	}
 }
 
+// PromotionsInDispute are the last observations of promoted servers while the hosts belong to different clusters. This member has no
+// floor then, but another one may know which cluster is the shard's, and must not go on writing to a server that was replaced.
+func (m *Machine) PromotionsInDispute() (promotions []role.Observation) {
+	if m.dissent == "" || m.floor.SystemID != 0 || m.awaitsFleet {
+		return nil
+	}
+	for _, h := range m.hosts {
+		o := h.out(h.named.SystemID)
+		if h.votes() && o.Timeline > 1 {
+			promotions = append(promotions, o)
+		}
+	}
+	return promotions
+}
+
 // Latest is the one of several observations that was asked for last; false if there is none.
 func Latest(all iter.Seq[role.Observation]) (last role.Observation, ok bool) {
 	for o := range all {
