@@ -160,13 +160,19 @@ func (c *copies) inherit(old *copies) {
 	}
 }
 
-// forgetting notes a FORGET before the shard's actor obeys it. It may withdraw the servers on the floor. With oracle.mu held.
+// forgetting notes a FORGET before the shard's actor obeys it. It may withdraw the servers on the floor. While nobody is elected it may
+// also withdraw those that were promoted since the last primary was. With oracle.mu held.
 func (o *oracle) forgetting() {
+	lowest := o.last.Floor
+	if served := o.copies.primary.Timeline; served != 0 && o.last.Elected == "" {
+		lowest = min(lowest, served+1)
+	}
 	o.copies.primary = role.Observation{}
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	for _, s := range o.w.servers {
-		if !s.id.InRecovery && s.id.Timeline == o.last.Floor && s.id.Timeline > 1 {
+		mayBeMeant := s.id.Timeline >= max(lowest, 2) && s.id.Timeline <= o.last.Floor
+		if !s.id.InRecovery && mayBeMeant {
 			s.withdrawn = s.id.Timeline
 		}
 	}

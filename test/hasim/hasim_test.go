@@ -117,6 +117,7 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 		45003175, // FORGET withdrew a server that was a standby again, and its next promotion did not count
 		46002774, // only a member whose hosts belonged to different clusters saw a promotion, and told nobody
 		47003789, // the primary was shut down, and the oracle took the server that its address had moved to for the primary
+		47004632, // FORGET ended a hold of two promotions, and the oracle knew only the later one as withdrawn
 	} {
 		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
 		r.report(t)
