@@ -51,8 +51,8 @@ func cancelRunning(s *session) (err error) {
 		return s.violate(s.classify(&reply.Segments[0]), "got %s%s, wanted E[57014] Z[I]", reply, errorTexts(reply.Segments[0].Errors))
 	}
 	s.r.error("57014", reply.Segments[0].Errors[0].Error())
-	if time.Since(began) > cancelLimit {
-		return s.violate(lostCancel, "the cancel took %v", time.Since(began))
+	if took := s.r.standstills.runningTimeSince(began); took > cancelLimit {
+		return s.violate(lostCancel, "the cancel took %v", took)
 	}
 	return s.again(simpleQuery)
 }

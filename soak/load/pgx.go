@@ -52,9 +52,10 @@ func (w *worker) pgxSession() {
 	if s.want["client_encoding"] != "UTF8" {
 		cfg.DefaultQueryExecMode = pgx.QueryExecModeExec // pgx refuses the simple protocol in other encodings
 	}
+	began := time.Now()
 	c, err := pgx.ConnectConfig(w.r.hard, cfg)
 	if err != nil {
-		w.r.judgeLogin(s.db, "pgx "+s.id.name(), err)
+		w.r.judgeLogin(s.db, "pgx "+s.id.name(), began, err)
 		return
 	}
 	d := &driver{session: s, conn: c}

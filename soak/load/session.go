@@ -273,10 +273,14 @@ func (s *session) judge(err error) {
 }
 
 // judgeLogin notes a login that failed if it may not fail.
-func (r *run) judgeLogin(db *database, who string, err error) {
+func (r *run) judgeLogin(db *database, who string, began time.Time, err error) {
 	e := raw.ServerError(err)
+	// A client whose startup packet is late is disconnected without an error, as PostgreSQL does it.
+	looksTimedOut := e == nil || e.Message == "client_login_timeout"
 	switch {
 	case r.hard.Err() != nil:
+	case looksTimedOut && r.standstills.usedUp(loginTimeout, began):
+		r.error("login timeout in a standstill", err.Error())
 	case e != nil:
 		if r.mayEnd(e) || r.mayRefuseLogin(db, e) {
 			r.error(e.Code, e.Error())

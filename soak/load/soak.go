@@ -66,6 +66,8 @@ type run struct {
 	workers   []*worker
 	sab       *saboteur
 	watch     *watcher
+
+	standstills standstills
 }
 
 // violateOnce notes a violation of which one is enough.
@@ -139,6 +141,9 @@ func (r *run) load(ctx context.Context) {
 	var watching sync.WaitGroup
 	watching.Go(func() { r.watch.work(looking) })
 	watching.Go(func() { r.progress(looking) })
+	watching.Go(func() {
+		r.standstills.watch(looking, func(length time.Duration) { r.say("the load itself stood still for %.1f s", length.Seconds()) })
+	})
 	<-soft.Done()
 	r.loadEnd = time.Since(r.began).Seconds()
 	r.say("the load ends: %d connections open", r.meter.Open.Load())

@@ -128,6 +128,7 @@ func (w *worker) directTLS() error {
 // asksForEncryption is told no twice and then goes on as it is.
 func (w *worker) asksForEncryption() (err error) {
 	defer try.Catch(&err)
+	began := time.Now()
 	nc := try.Get(w.connect())
 	defer nc.Close()
 	try.To(nc.SetDeadline(time.Now().Add(patience)))
@@ -135,7 +136,11 @@ func (w *worker) asksForEncryption() (err error) {
 		if _, err := nc.Write(b); err != nil {
 			return nil
 		}
-		if _, err := io.ReadFull(nc, b[:1]); (err != nil || b[0] != "NNR"[i]) && w.r.hard.Err() == nil {
+		_, err := io.ReadFull(nc, b[:1])
+		if err != nil && w.r.standstills.usedUp(loginTimeout, began) {
+			return nil
+		}
+		if (err != nil || b[0] != "NNR"[i]) && w.r.hard.Err() == nil {
 			w.r.violate(wrongAnswer, "%s: packet %d was answered with %q, %v", w.doing, i+1, b[0], err)
 			break
 		}
@@ -194,6 +199,7 @@ func (w *worker) unknownDatabase() error {
 }
 
 func (w *worker) refused(l raw.Login, code string) error {
+	began := time.Now()
 	c, err := raw.Open(w.r.hard, l, &w.r.meter)
 	var pe *pgconn.PgError
 	switch {
@@ -203,7 +209,7 @@ func (w *worker) refused(l raw.Login, code string) error {
 	case errors.As(err, &pe) && pe.Code == code:
 		w.r.error(code+" at login", pe.Error())
 	default:
-		w.r.judgeLogin(new(database), w.doing, err)
+		w.r.judgeLogin(new(database), w.doing, began, err)
 	}
 	return nil
 }
@@ -216,8 +222,9 @@ func (w *worker) burst() error {
 	for range n {
 		s := w.newSession(db, user) // numbers and choices are made here: they belong to one goroutine
 		all.Go(func() {
+			began := time.Now()
 			if err := s.login(); err != nil {
-				w.r.judgeLogin(s.db, s.id.name()+" (burst)", err)
+				w.r.judgeLogin(s.db, s.id.name()+" (burst)", began, err)
 				return
 			}
 			defer func() { s.own.leave(s.doing) }()

@@ -86,8 +86,10 @@ func (w *watcher) look(ctx context.Context) {
 	} else {
 		w.unheard = 0
 	}
-	if age := m.Sum("fencepost_loop_heartbeat_age_seconds"); age > loopBeat*float64(w.r.opts.Loops) {
-		w.r.violate(processTrouble, "the heartbeats of the loops are %.1f s old", age)
+	meanAge := m.Sum("fencepost_loop_heartbeat_age_seconds") / float64(w.r.opts.Loops)
+	lastHeartbeat := time.Now().Add(-time.Duration(meanAge * float64(time.Second)))
+	if w.r.standstills.runningTimeSince(lastHeartbeat).Seconds() > loopBeat {
+		w.r.violate(processTrouble, "the heartbeats of the loops are %.1f s old on average", meanAge)
 	}
 }
 
@@ -138,8 +140,8 @@ func (w *watcher) lasts(key string, limit time.Duration, k kind, format string, 
 		w.suspect[key] = time.Now()
 		return
 	}
-	if time.Since(since) >= limit {
-		w.r.violate(k, "for %.0f s: %s", time.Since(since).Seconds(), fmt.Sprintf(format, args...))
+	if lasted := w.r.standstills.runningTimeSince(since); lasted >= limit {
+		w.r.violate(k, "for %.0f s: %s", lasted.Seconds(), fmt.Sprintf(format, args...))
 		delete(w.suspect, key)
 	}
 }

@@ -79,8 +79,9 @@ func (w *worker) newSession(db *database, user string) *session {
 // login opens a session; nil if it was refused, which has been judged then.
 func (w *worker) login(db *database, user string) *session {
 	s := w.newSession(db, user)
+	began := time.Now()
 	if err := s.login(); err != nil {
-		w.r.judgeLogin(db, s.id.name()+" "+db.name+"/"+user, err)
+		w.r.judgeLogin(db, s.id.name()+" "+db.name+"/"+user, began, err)
 		return nil
 	}
 	return s
