@@ -35,12 +35,25 @@ func TestFleetSpreadsEvidence(t *testing.T) {
 				took := eventually(t, 30*time.Second, "all see all", func() bool { time.Sleep(time.Second); return whole(proxies) })
 				n.lose(c.loss)
 				var late []time.Duration
-				for trial := range 20 {
+				// Gossip chooses its targets by chance, so under loss it misses a member now and then. The 99th percentile
+				// needs enough samples that two such misses do not decide it.
+				trials := 20
+				if c.loss > 0 {
+					trials = 1500 / (c.members - 1)
+				}
+				for trial := range trials {
 					from := proxies[trial*7%c.members]
 					timeline, begin := uint32(100+trial), time.Now()
+					hasNotHeard := func(p *proxy) bool {
+						_, knows := p.knows("10.0.0.1:5432", timeline)
+						return p != from && !knows
+					}
 					for range 5 { // as a monitor does
 						from.saw("10.0.0.1:5432", role.Writable, timeline)
 						time.Sleep(time.Second)
+						if !slices.ContainsFunc(proxies, hasNotHeard) {
+							break
+						}
 					}
 					for _, p := range proxies {
 						if p == from {
@@ -57,6 +70,8 @@ func TestFleetSpreadsEvidence(t *testing.T) {
 				slices.Sort(late)
 				p50, p99 := late[len(late)/2], late[len(late)*99/100]
 				t.Logf("whole after %s; known by all: p50 %s p99 %s max %s; %d packets", took, p50, p99, late[len(late)-1], n.sent())
+				beyondLimit, _ := slices.BinarySearch(late, c.p99)
+				t.Logf("%d of %d took longer than %s", len(late)-beyondLimit, len(late), c.p99)
 				if p50 > c.p50 || p99 > c.p99 {
 					t.Errorf("p50 %s (at most %s), p99 %s (at most %s)", p50, c.p50, p99, c.p99)
 				}
