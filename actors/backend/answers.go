@@ -131,7 +131,7 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 
 func (b *Backend) inOwnTransaction() bool {
 	if b.holding.lease == nil {
-		return b.holding.leftOwnTransaction
+		return b.holding.ownTransactionIsOpen
 	}
 	return b.holding.lease.InOwnTransaction()
 }

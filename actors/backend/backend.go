@@ -105,7 +105,7 @@ type Backend struct {
 	// writeIsHeldBack is set while the server has had no byte of what is unanswered. See Withheld.
 	writeIsHeldBack bool
 
-	alarm eventloop.Timer // of Wake
+	alarm eventloop.Timer // of WakeHolderAfter
 	inUse eventloop.Timer // armed while Target.Use counts the connection
 	// The timers of a cleaning act in the moment they fire, because a message could arrive after the step that it was meant for.
 	cleanLimit eventloop.Timer // the present step has taken too long

@@ -9,7 +9,8 @@ import (
 	"fencepost/internal/tracing"
 )
 
-// This file has what a holder does with a backend, from Serve to Release.
+// This file has what a holder does with a backend, from Serve to Release. The holder is as a rule a client's session. It gets the
+// backend from the lane, which is the actor of the pool on this event loop. A host is elected when Fencepost has chosen it as the primary.
 
 // Holder is who holds a backend, on the same loop. Its methods are called from the callbacks of the backend's socket.
 type Holder interface {
@@ -21,7 +22,7 @@ type Holder interface {
 	ServerLost(err *pgerr.Error)
 }
 
-// Sleeper is a Holder that calls Wake.
+// Sleeper is a Holder that calls WakeHolderAfter.
 type Sleeper interface{ Woken() }
 
 // Lease answers the backend's questions about the client that it serves. Some of the server's answers must be dealt with before they
@@ -39,7 +40,7 @@ type Lease interface {
 	// MayHaveWritten reports whether an unanswered request may write. It is asked only while the backend is Unelected.
 	MayHaveWritten() bool
 
-	// The others are asked only after StandIn.
+	// The methods below are called only while a standby serves a read in place of the primary (StandIn).
 
 	// MayMoveToPrimary reports whether the primary could still take the request over without the client noticing.
 	MayMoveToPrimary() bool
@@ -64,8 +65,8 @@ type holding struct {
 	// abandoned and trace describe what the holder has left unanswered.
 	abandoned Unanswered
 	trace     tracing.Context
-	// leftOwnTransaction is what the lease's InOwnTransaction said at its end.
-	leftOwnTransaction bool
+	// ownTransactionIsOpen is what the lease's InOwnTransaction said at its end.
+	ownTransactionIsOpen bool
 }
 
 // Leftovers is what a holder leaves behind on a connection. The zero value is nothing.
@@ -94,7 +95,8 @@ func (b *Backend) Serve(h Holder, lease Lease) {
 	b.holding = holding{holder: h, lease: lease}
 	b.holdings++
 	b.tracker.Reset()
-	if !b.leases.Hold(b.holdings) {
+	// The lane grants no backend with a cancel in flight (see Usable), so this can only report a bug.
+	if noCancelInFlight := b.leases.Hold(b.holdings); !noCancelInFlight {
 		b.deps.Log.Error().Uint64("backend", b.id).Msg("lease: handed on with a cancel in flight")
 	}
 }
@@ -107,7 +109,7 @@ func (b *Backend) Release(leftovers Leftovers) {
 	if b.deps.Tracer != nil && b.tracker.Outstanding() > 0 {
 		b.holding.trace = b.traceParent()
 	}
-	b.holding.leftOwnTransaction = !b.tracker.Idle() && b.inOwnTransaction()
+	b.holding.ownTransactionIsOpen = !b.tracker.Idle() && b.inOwnTransaction()
 	b.holding.holder = nil
 	b.holding.lease = nil
 	b.holding.pins = 0
@@ -117,7 +119,7 @@ func (b *Backend) Release(leftovers Leftovers) {
 		b.loop.StopTimer(&b.promotion.timer)
 	}
 	if b.phase == held {
-		b.phase = left
+		b.phase = left // it needs a cleaning, unless nothing is under way and the server has not announced its end
 		if b.tracker.Idle() && b.scanner.AtBoundary() && b.lastCode == "" {
 			b.becomeIdle()
 		}
@@ -155,8 +157,9 @@ func (b *Backend) Terminate() {
 	}
 }
 
-// Outdated implements eventloop.Doubter. After this process has stood still, or while the shard is probed less often, the primary may
-// have changed unnoticed, so what a holder sends must wait. A fence does not wait, because its answer may end the wait.
+// Outdated implements eventloop.Doubter. It reports whether Fencepost's knowledge of the primary is too old to act on, because this
+// process was paused or the idle shard is probed less often. What a holder sends must wait then. A fence, which is the query that
+// checks the server's role, does not wait, because its answer may end the wait.
 func (b *Backend) Outdated() bool {
 	return b.phase != fencing && b.target.StoodStill != nil && b.target.StoodStill(b.writes)
 }
@@ -174,8 +177,9 @@ func (b *Backend) Proceed() {
 	}
 }
 
-// Read says whether the holder can take more of the server's bytes. The server is not read while its answer waits for an election either.
-func (b *Backend) Read(canTakeMore bool) {
+// ControlFlow pauses or resumes reading from the server, depending on whether the holder can take more bytes. The server also stays
+// paused while its answer waits for an election.
+func (b *Backend) ControlFlow(canTakeMore bool) {
 	if canTakeMore && !b.promotion.timer.Armed() {
 		b.conn.Resume()
 	} else {
@@ -183,8 +187,8 @@ func (b *Backend) Read(canTakeMore bool) {
 	}
 }
 
-// Wake calls the holder's Woken after d, unless the holding ends first. It replaces an earlier call.
-func (b *Backend) Wake(d time.Duration) { b.loop.SetTimer(&b.alarm, d) }
+// WakeHolderAfter calls the holder's Woken after d, unless the holding ends first. It replaces an earlier call.
+func (b *Backend) WakeHolderAfter(d time.Duration) { b.loop.SetTimer(&b.alarm, d) }
 
 func (b *Backend) wakeHolder() {
 	if sleeper, ok := b.holding.holder.(Sleeper); ok {

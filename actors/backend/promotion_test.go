@@ -92,7 +92,7 @@ func TestAnswerOfPromotedStandbyWaitsForElection(t *testing.T) {
 				bubble(t, func(r *rig) {
 					s := writeOnStandby(r, backend.SeenAsStandby, request...)
 					s.answers(whole[:split], whole[split:])
-					r.on(func() { r.b.Read(true) }) // flow control does not end the wait
+					r.on(func() { r.b.ControlFlow(true) }) // flow control does not end the wait
 					r.sleep(time.Second)
 					if c := s.result(); c.lost || len(c.got) != 0 && !bytes.Equal(c.got, server(row)) {
 						t.Fatalf("split at %d: before the election the holder has %q, lost: %t", split, c.got, c.lost)

@@ -12,6 +12,14 @@ import (
 // This file follows the server's bytes. They arrive in chunks that may begin and end anywhere in a message. Most of them are only
 // scanned, and go to the holder as they are. answers.go reads the few messages whose bodies matter, and edits.go deals with those that
 // the client must not get as they are.
+//
+// These terms come from other files:
+//   - A prelude is the statements that give the connection a client's settings, sent in front of its request (prelude.go).
+//   - A report is a ParameterStatus message.
+//   - A fence is Fencepost's query that checks whether the server is still a writable primary (fence.go).
+//   - A standby stands in when it serves a read for a client that has asked for the primary (standin.go).
+//   - The last word is the error or warning with which a server announces its shutdown (lastword.go).
+//   - The screen keeps the news of a commit from a client whose request Fencepost has cancelled (screen.go).
 
 var (
 	errDesync  = errors.New("the server's answers do not match what was asked")
@@ -20,7 +28,7 @@ var (
 
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
-	if b.guardsWrite() {
+	if b.guardsWrite() { // a standby may have been promoted unnoticed, and must not acknowledge a write
 		b.receiveGuarded(p)
 		return
 	}
@@ -76,7 +84,7 @@ func (b *Backend) deliver(p []byte) {
 		p = p[n:]
 		switch b.phase {
 		case held:
-			// The holder sends nothing during a prelude, so it must hear of its end even if no answer follows yet.
+			// The holder sends no second request during a prelude, so it must hear of its end even if no answer follows yet.
 			preludeEnded := wasInPrelude && !b.InPrelude() && len(p) == 0
 			b.passToHolder(forClient, seen, preludeEnded)
 		case cleaning:
@@ -106,12 +114,14 @@ func (b *Backend) passToHolder(p []byte, seen Seen, evenIfEmpty bool) {
 		p = b.screened(p, &seen)
 		evenIfEmpty = true
 	}
+	// The holder also waits for two things that have no bytes for the client: the answers to our own Describes, and a failed prelude.
 	hasNews := len(p) > 0 || seen.Described || seen.Skipped
 	if hasNews || evenIfEmpty {
 		b.holding.holder.ServerData(p, seen)
 	}
 }
 
+// endGarbled closes a connection whose server has sent something that answers no request.
 func (b *Backend) endGarbled(err error) {
 	b.garbled = true
 	if !errors.Is(err, errGoodbye) {
@@ -185,7 +195,7 @@ func (b *Backend) noteFragment(f *wire.Fragment, seen *Seen, expectsEdits bool) 
 	return false, nil
 }
 
-// readsTag reports whether the tag of a CommandComplete is worth reading. That of a COMMIT is only after DDL.
+// readsTag reports whether the tag of a CommandComplete is worth reading. The tag COMMIT matters only in a transaction with DDL.
 func (b *Backend) readsTag(f *wire.Fragment, seen *Seen) bool {
 	if mayHaveNotableTag(f) || seen.Defined || seen.Dropped {
 		return true

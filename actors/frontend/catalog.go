@@ -76,7 +76,7 @@ func (f *Frontend) prepareConnectionAfterCatalog() {
 	switch {
 	case !l.catalogIsCurrent() && catalogWatch.Awaited(f.loop.Now()):
 		f.ask(&ownQuery{purpose: beforeRequest})
-		l.backend.Wake(catalogPollInterval)
+		l.backend.WakeHolderAfter(catalogPollInterval)
 	case hasWaited && l.backend.Outmoded(catalogWatch): // the new catalog shows that a login would get other settings by now
 		f.waitAgain()
 	default:

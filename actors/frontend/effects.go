@@ -87,11 +87,11 @@ func asDoings(effects catalog.Effects) (does sqltext.Does) {
 func (l *lease) noteForPreparedStatements(all *sqltext.Report, reach catalog.Reach) {
 	statements := l.backend.Statements()
 	if all.May(sqltext.Reinterprets | sqltext.Resets | sqltext.ResetsAll) {
-		statements.Reinterprets()
+		statements.NoteChangeOfMeaning()
 	}
 	const changesMeaning = catalog.Sets | catalog.SetsLocal | catalog.Keeps | catalog.Defines | catalog.MayDefine
 	if all.May(sqltext.Hidden) || reach.Does&changesMeaning != 0 {
-		statements.Hides()
+		statements.NoteFunctionCall()
 	}
 }
 

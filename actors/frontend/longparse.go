@@ -96,6 +96,6 @@ func (l *lease) continueUnnamedHold() bool {
 	if now >= hold.until {
 		return false
 	}
-	l.backend.Wake(hold.until.Sub(now))
+	l.backend.WakeHolderAfter(hold.until.Sub(now))
 	return true
 }

@@ -118,7 +118,7 @@ func (r *relayPass) takeOrdinaryQuery(m request.Message) bool {
 		return false
 	}
 	r.session.dropUnnamed()
-	r.backend.Statements().MayUndo()
+	r.backend.Statements().NotePossibleRollback()
 	r.backend.Tracker().Sent(m.Type)
 	return true
 }
@@ -150,7 +150,7 @@ func (r *relayPass) takeOrdinaryBind() {
 	r.stats.Binds++
 	r.longUnnamed = unnamedHold{}
 	if !r.text.Facts.Is(sqltext.Plain) {
-		r.backend.Statements().MayUndo()
+		r.backend.Statements().NotePossibleRollback()
 	}
 	r.backend.Tracker().Sent(wire.MsgBind)
 }

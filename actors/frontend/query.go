@@ -85,7 +85,7 @@ func (r *relayPass) rewriteDeallocate(m request.Message) {
 
 // noteQuery notes a Query that the server will run.
 func (r *relayPass) noteQuery() {
-	r.backend.Statements().MayUndo()
+	r.backend.Statements().NotePossibleRollback()
 	r.noteStatement(r.text.Facts)
 	if r.text.Facts.May(sqltext.Clears) {
 		r.session.statements(r.place).MayClear() // the client's first Parse may follow at once

@@ -132,7 +132,7 @@ func (l *lease) holdsForSequence() bool {
 	if l.sequence.state == holdWanted {
 		l.sequence.state = holding
 		l.sequence.since = l.now()
-		l.backend.Wake(l.route.LastvalWait)
+		l.backend.WakeHolderAfter(l.route.LastvalWait)
 	}
 	return l.sequence.state == holding
 }

@@ -150,13 +150,13 @@ func (r *relayPass) noteBind(m request.Message, bind *request.Bind, facts sqltex
 		return
 	}
 	if !facts.Is(sqltext.Plain) {
-		statements.MayUndo()
+		statements.NotePossibleRollback()
 	}
 	if report.May(sqltext.Clears) {
 		names.MayClearLater()
 	}
 	if report != nil && report.SetsReading(bind.Parameter) {
-		statements.Reinterprets()
+		statements.NoteChangeOfMeaning()
 	}
 	facts.Session = report
 	r.noteStatement(facts)
