@@ -28,6 +28,9 @@ type peers struct {
 	kept      []evidence.FloorClaim // those that are adopted, if not stale
 	stale     bool
 	judges    bool // there is something of others to judge
+
+	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
+	barsPublished time.Time // see publishSilentBars
 }
 
 // published is what the others were told of a host last.
@@ -111,6 +114,7 @@ func (a *decider) feedJudge(now time.Time) {
 	if a.cfg.Fleet == nil {
 		return
 	}
+	a.publishSilentBars(now)
 	for _, c := range a.mem.peers.unclaimed(a.election, &a.mem.file.state) {
 		c.Shard = a.cfg.Shard.Name
 		a.ctx.Send(a.cfg.Fleet, c)
@@ -215,7 +219,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.elect(now, now, a.mem.peers.seat)
 		case evidence.Objection:
 			server := election.Copy{Host: e.Host, SystemID: e.SystemID, Timeline: e.Timeline}
-			a.elect(now, now, election.PeerObjects{Copy: server, Objection: e.Objection, Member: e.Member, At: e.At})
+			a.elect(now, now, election.PeerObjects{Copy: server, Objection: e.Objection, Member: e.Member, At: e.At, Remembered: e.Remembered})
 		case evidence.FleetAgrees:
 			a.elect(now, now, election.FleetAgrees{})
 		case evidence.Isolated:
@@ -231,7 +235,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			}
 			clear(a.mem.peers.claimed) // what the others were told before the order may be void for them: tell it again
 			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: system identifier and floor were cleared, except for what was seen since it was given")
-			a.elect(now, now, election.Forget{Generation: e.Generation, At: e.At})
+			a.elect(now, now, election.Forget{Generation: e.Generation, At: e.At, Relayed: !e.At.Equal(a.mem.peers.ownOrderAt)})
 		case evidence.Refused:
 			a.log.Warn().Str("host", string(e.Host)).Str("member", e.Member).Str("reason", e.Why).Msg("shard: a peer's claim was rejected")
 		}

@@ -19,6 +19,7 @@ import (
 func (a *decider) forget(now time.Time, m *Forget) {
 	order := evidence.ForgetOrdered{Generation: a.election.View().Floor.Generation + 1, At: now}
 	_, _ = rand.Read(order.Order[:]) // never fails: see crypto/rand
+	a.mem.peers.ownOrderAt = now
 	a.judge(now, order)
 	if a.cfg.Fleet != nil {
 		a.ctx.Send(a.cfg.Fleet, &cluster.ForgetOrdered{Shard: a.cfg.Shard.Name, ForgetOrdered: order})

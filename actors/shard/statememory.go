@@ -91,14 +91,24 @@ func (a *decider) primaryProgress() trail.Progress {
 	return trail.Progress{Position: cmp.Or(seen.Position, inFile.Position), Ended: cmp.Or(seen.Ended, inFile.Ended)}
 }
 
+// earlierProgress is how far the primary had come before this process started, by the state file.
+type earlierProgress struct {
+	trail.Progress
+	primary election.Copy
+	seen    time.Time
+}
+
 // lacksOldCommits reports whether an answer is that of a copy without the last primary's commits, and about since when it lacks
-// them. Until this process has followed a primary itself, it judges by the position in the state file.
+// them. Until this process has followed the primary for a while, it also judges by what the state file said at the start.
 func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bool) {
-	if a.mem.trail.KnowsPrimary() {
-		return a.mem.trail.LacksOldCommits(o)
+	if since, lacks := a.mem.trail.LacksOldCommits(o); lacks {
+		return since, true
 	}
-	primary := a.mem.learnt.Primary
+	earlier, primary := a.mem.earlier, a.mem.learnt.Primary
+	if a.mem.trail.KnowsPrimary() || earlier.primary != primary {
+		return time.Time{}, false
+	}
 	sameHistory := o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
 	isPrimary := o.Host == primary.Host && o.Timeline == primary.Timeline
-	return a.mem.file.state.seen, sameHistory && !isPrimary && a.primaryProgress().NotReachedBy(o, primary.Timeline)
+	return earlier.seen, sameHistory && !isPrimary && earlier.NotReachedBy(o)
 }

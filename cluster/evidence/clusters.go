@@ -20,6 +20,7 @@ type choice struct {
 	tag      uint64           // see Seat
 	standing role.Standing
 	seq      uint64    // of the report that standing is from
+	seatSeq  uint64    // of the report that primary is from
 	vacant   bool      // the member has reported since that the host is no longer its primary
 	seatedAt time.Time // when the member last reported that primary as its own
 	heardAt  time.Time // when it last reported anything about the shard
@@ -54,7 +55,9 @@ func (j *Judge) keepChoice(e PeerObserved) {
 		c.standing = r.Opinion.Standing
 	}
 	switch {
-	case seated && !r.At.Before(c.seatedAt):
+	case r.Seq < c.seatSeq: // packets that have waited in a socket are read in any order, and all look new
+	case seated:
+		c.seatSeq = r.Seq
 		c.primary, c.seen, c.tag, c.seatedAt = r.Host, r.Observation, r.Seat, r.At
 		c.vacant = false
 	case !seated && r.Host == c.primary:

@@ -123,6 +123,8 @@ func (j *Judge) decided(e Decided) {
 // to forget anything here.
 func (j *Judge) takeOver(generation uint64) {
 	if generation > j.floor.Generation {
+		// That the others served this member's cluster before the FORGET does not show that they still do.
+		j.choices = slices.DeleteFunc(j.choices, j.vouches)
 		j.emit(TakeOver{generation})
 	}
 }
@@ -187,16 +189,23 @@ func (j *Judge) peerObserved(e PeerObserved) {
 }
 
 // passObjection tells the shard what another member has against a writable server, or that a member has nothing against it any more.
+// A bar also counts while its server is down.
 func (j *Judge) passObjection(e PeerObserved) {
 	r, o := e.Record, e.Record.Observation
-	if r.Kind != Observed || o.Verdict != role.Writable || !r.At.After(j.ordered) {
+	if r.Kind != Observed || !r.At.After(j.ordered) {
+		return
+	}
+	isBar := r.Opinion.Objection == role.Withdrawn || r.Opinion.Objection == role.LostConflict
+	remembered := o.Verdict == role.Unknown && isBar && !j.expired(r.At)
+	if o.Verdict != role.Writable && !remembered {
 		return
 	}
 	if r.Opinion.Objection == role.NoObjection && !j.objected {
 		return
 	}
 	j.objected = true
-	j.emit(Objection{Host: j.name(r.Host), SystemID: o.SystemID, Timeline: o.Timeline, Objection: r.Opinion.Objection, Member: e.Member, At: r.At})
+	j.emit(Objection{Host: j.name(r.Host), SystemID: o.SystemID, Timeline: o.Timeline, Objection: r.Opinion.Objection,
+		Member: e.Member, At: r.At, Remembered: remembered})
 }
 
 func (j *Judge) foreign(id uint64) bool {

@@ -119,6 +119,8 @@ type (
 		Objection role.Objection
 		Member    string
 		At        time.Time
+		// Remembered says that the server did not answer that member at that time. The objection is an older one.
+		Remembered bool
 	}
 	// FleetAgrees says that a member which has missed no FORGET serves the shard's cluster, while this one has missed one.
 	FleetAgrees struct{}

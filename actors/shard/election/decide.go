@@ -64,7 +64,7 @@ func (m *Machine) decide() {
 		return
 	}
 	m.watchPromotion()
-	waitsForFleet := m.awaitsFleet || m.standing.listensToFleet(m.now)
+	waitsForFleet := m.awaitsFleet || m.readsBacklog() || m.standing.listensToFleet(m.now)
 	if m.Waiting() || waitsForFleet && m.elected == nil {
 		m.settleConflict(nil)
 		return
@@ -119,6 +119,7 @@ func (m *Machine) seat(h *host) {
 	}
 	m.elect(h, why)
 	m.accepted = Copy{}
+	m.barReplacedPrimary(copyOf(o))
 	m.settlePromotion(o.Timeline)
 	m.withdrawAbove(o.SystemID, o.Timeline)
 }

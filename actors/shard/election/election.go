@@ -130,6 +130,8 @@ type Machine struct {
 
 	// accepted is the server that an operator has chosen with ACCEPT, until the next election or FORGET.
 	accepted Copy
+	// replacement is set when a copy's bar is lifted, until the next election.
+	replacement replacement
 	// standbysSinceWithdrawal are the start times of the servers that were seen in recovery while a server was withdrawn.
 	standbysSinceWithdrawal []time.Time
 
@@ -246,6 +248,9 @@ func (m *Machine) apply(ev Event) {
 		m.takeOver(e.Generation)
 	case StoodStill:
 		m.stoodStill(e.For)
+		if e.HasPeers {
+			m.standing.wokeAt = m.now
+		}
 	case Seat:
 		m.seats.learn(e, m.elected)
 	case LacksCommits:
@@ -253,7 +258,7 @@ func (m *Machine) apply(ev Event) {
 	case PeerObjects:
 		m.peerObjects(e)
 	case FleetAgrees:
-		m.standing.caughtUp()
+		m.fleetAgrees()
 	case AwaitFleet:
 		m.awaitsFleet = true
 	case FleetHeard:

@@ -65,13 +65,19 @@ type (
 	Forget struct {
 		Generation uint64
 		At         time.Time
+		// Relayed says that the order was given at another member.
+		Relayed bool
 	}
 	// TakeOver counts on from a later generation, which another member is in. Identifier, floor and evidence stay: nobody has
 	// ordered anything here.
 	TakeOver struct{ Generation uint64 }
 	// StoodStill says that this process did nothing for so long: all evidence is void, and the next election waits for the
 	// hosts as the first one does. Identifier, floor and claims stay.
-	StoodStill struct{ For time.Duration }
+	StoodStill struct {
+		For time.Duration
+		// HasPeers says that there are other members, whose orders this one may have missed meanwhile.
+		HasPeers bool
+	}
 	// FloorKept says when the floor that New was given was seen last.
 	FloorKept struct{ Seen time.Time }
 	// FloorClaim is what the floor has to be at least by the word of other members, who saw the host on a timeline. The host need not
@@ -105,6 +111,8 @@ type (
 		Objection role.Objection
 		Member    string
 		At        time.Time
+		// Remembered says that the server did not answer that member at that time. The objection is an older one.
+		Remembered bool
 	}
 	// FleetAgrees says that a member which has missed no FORGET serves this member's cluster.
 	FleetAgrees struct{}

@@ -30,6 +30,14 @@ type Loser struct {
 	Why string
 }
 
+// Objection is the kind of the bar.
+func (l Loser) Objection() role.Objection {
+	if l.Withdrawn {
+		return role.Withdrawn
+	}
+	return role.LostConflict
+}
+
 // maxLosers bounds the list, since addresses may come and go for ever. The oldest entry makes room.
 const maxLosers = 32
 
@@ -75,6 +83,24 @@ func (m *Machine) pardon(h *host, why string) {
 	}
 	m.losers = slices.DeleteFunc(slices.Clone(m.losers), isServer)
 	m.emit(Pardoned{h.Host, why})
+	isAnotherServer := h.Host != m.primary.Host && !last.SameServer(m.route.last)
+	if last.Verdict.OutOfRecovery() && isAnotherServer {
+		m.replacement = replacement{pardoned: copyOf(last), primary: m.primary}
+	}
+}
+
+// replacement is a copy that may be elected again, and the last primary, whose place it would take.
+type replacement struct{ pardoned, primary Copy }
+
+// barReplacedPrimary is called with the server that has been elected. If that is a copy on the last primary's timeline, it is now the
+// last primary that lacks commits. Nothing else would show that when it boots, since it may well have more WAL than the copy.
+func (m *Machine) barReplacedPrimary(elected Copy) {
+	pardoned, primary := m.replacement.pardoned, m.replacement.primary
+	m.replacement = replacement{}
+	onSameTimeline := primary.SystemID == elected.SystemID && primary.Timeline == elected.Timeline
+	if elected == pardoned && onSameTimeline {
+		m.adoptLoser(Loser{Copy: primary, Why: fmt.Sprintf("it was given up for the copy %s, and lacks what was written there", elected.Host)})
+	}
 }
 
 // pardonLosers applies what can speak for a loser besides an operator. It reports whether the floor may have to rise.
@@ -182,11 +208,32 @@ func (m *Machine) lacksCommits(e LacksCommits) {
 	}
 }
 
+// SilentLosers are the barred servers of the list that have not answered lately. There are none while this member has no primary,
+// because the others may then have chosen one of them.
+func (m *Machine) SilentLosers() (silent []Loser) {
+	if m.elected == nil {
+		return nil
+	}
+	for _, loser := range m.losers {
+		h := m.find(loser.Host)
+		if h == nil || h == m.elected || loser.SystemID != m.floor.SystemID {
+			continue
+		}
+		if m.now.Sub(h.rec.Last().Asked) > m.cfg.TTL {
+			silent = append(silent, loser)
+		}
+	}
+	return silent
+}
+
 // peerObjects takes in what another member has against a writable server. That member may know a history that this one has missed.
 func (m *Machine) peerObjects(e PeerObjects) {
 	h := m.find(e.Host)
 	outdated := h != nil && !e.At.After(h.standbyAt) // a host that is not listed may be once its name has been looked up
-	if outdated || e.Host == m.last {
+	// The other member cannot know what has become of a server that does not answer there. Whatever was seen here counts more.
+	seenHere := h != nil && (h.named.SystemID != 0 || !h.standbyAt.IsZero())
+	knowsBetter := e.Remembered && (seenHere || e.Host == m.primary.Host)
+	if outdated || knowsBetter || e.Host == m.last {
 		return
 	}
 	switch e.Objection {

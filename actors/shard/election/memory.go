@@ -71,6 +71,10 @@ func (m *Machine) Remember(memory Memory) {
 	if memory.Unconfirmed && m.cfg.SystemID == 0 {
 		m.standing.learnFromOneServer(m.hosts)
 	}
+	// Memory does not say it for a shard with one host, and a restart must not give that member a better claim than its fleet has.
+	if len(m.hosts) == 1 && m.floor.SystemID != 0 && m.cfg.SystemID == 0 {
+		m.standing.unconfirmed = true
+	}
 	if p := memory.Unsettled; p.Timeline != 0 && m.floor.SystemID != 0 {
 		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary}
 		if p.Stale {

@@ -170,6 +170,9 @@ func (m *Machine) Next() time.Time {
 	if m.Waiting() {
 		add(m.waitUntil)
 	}
+	if m.readsBacklog() {
+		add(m.backlogReadAt())
+	}
 	if m.standing.listensToFleet(m.now) {
 		add(m.standing.listenUntil)
 	}

@@ -96,6 +96,9 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 	if m.elected == nil && m.seats.rules(m.now, m.cfg.SeatTTL()) {
 		facts = append(facts, role.Fact{Why: m.seats.why()})
 	}
+	if m.elected == nil && m.readsBacklog() {
+		facts = append(facts, role.Fact{Why: "this member stood still, and first reads what the others have sent meanwhile"})
+	}
 	if m.elected == nil && m.standing.listensToFleet(now) {
 		facts = append(facts, role.Fact{Why: "this member was away when FORGET was given, and waits to hear which cluster the others serve"})
 	}

@@ -143,7 +143,7 @@ func (s *scene) event(w *script.Words) Event {
 		return FleetHeard{}
 	case "stood":
 		w.Has("still")
-		return StoodStill{w.NextDuration()}
+		return StoodStill{For: w.NextDuration()}
 	case "takeover":
 		return TakeOver{script.NextNumber[uint64](w)}
 	case "kept":

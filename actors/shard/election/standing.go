@@ -28,7 +28,15 @@ type standing struct {
 	fleetCluster uint64
 	// fleetClusterHeard is when the fleet was last known to serve that cluster.
 	fleetClusterHeard time.Time
+	// wokeAt is when the last standstill ended during which other members may have gone on.
+	wokeAt time.Time
 }
+
+// backlogReadAt is when this member has had time to read what the others sent during its standstill. It elects nobody before that,
+// because its old primary may answer sooner than it gets to the FORGET of a cutover.
+func (m *Machine) backlogReadAt() time.Time { return m.standing.wokeAt.Add(m.cfg.FirstWait) }
+
+func (m *Machine) readsBacklog() bool { return m.now.Before(m.backlogReadAt()) }
 
 // fellBehind notes that this member was away during a FORGET. The order can arrive ahead of any report about the primary that the
 // others have elected since. Each member repeats that report within SeatTTL, so that is how long this one listens.
@@ -105,7 +113,17 @@ func (m *Machine) MissedCutover() bool {
 
 // arrivedInTime reports whether a FORGET was given just now. The fleet repeats its last one to every member that joins or returns.
 func (m *Machine) arrivedInTime(e Forget) bool {
-	return !e.At.Before(m.started) && m.now.Sub(e.At) <= forgetArrivesWithin
+	// An order is dated when it is read, so one that has waited in the socket of a frozen process looks new.
+	mayHaveWaited := e.Relayed && e.At.Before(m.standing.wokeAt.Add(forgetArrivesWithin))
+	return !mayHaveWaited && !e.At.Before(m.started) && m.now.Sub(e.At) <= forgetArrivesWithin
+}
+
+// fleetAgrees takes the news that another member serves this member's cluster. A report from the backlog of a standstill may be older
+// than the cutover, however new it looks. The news comes again for as long as it is true.
+func (m *Machine) fleetAgrees() {
+	if !m.readsBacklog() {
+		m.standing.caughtUp()
+	}
 }
 
 // outnumberedBy returns the cluster that several hosts belong to, if the shard's own rests on one server. Otherwise it returns 0.

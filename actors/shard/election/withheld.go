@@ -60,10 +60,8 @@ func (m *Machine) answersAsCandidate(h *host) bool {
 func (m *Machine) ownObjection(h *host) role.Objection {
 	loser := m.losers.find(h.rec.Evidence())
 	switch {
-	case loser != nil && loser.Withdrawn:
-		return role.Withdrawn
 	case loser != nil:
-		return role.LostConflict
+		return loser.Objection()
 	case !m.needsOldPrimaryGone(h) || m.contestedBy() == nil:
 		return role.NoObjection
 	}

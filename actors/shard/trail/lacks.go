@@ -23,8 +23,11 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 	fork := forkOf(o)
 	since, lacks = t.firstCommitBeyond(fork)
 	if !lacks {
+		// A server that has run since it was a standby says exactly where it forked. Any other may count WAL of its own.
+		s := t.standby(o.Host)
+		forkIsExact := s != nil && s.last.Started.Equal(o.Started) && o.Timeline > primary.Timeline
 		settled := t.line.ended.settled
-		return settled.at, o.Timeline == primary.Timeline && hasEndedFewer(o, settled.count)
+		return settled.at, !forkIsExact && hasEndedFewer(o, settled.count)
 	}
 	promotedAt := o.Asked
 	if s := t.standby(o.Host); s != nil {
@@ -59,8 +62,8 @@ func (t *Trail) firstCommitBeyond(lsn uint64) (at time.Time, found bool) {
 // its recovery no longer says where that ended. It was not beyond its present position.
 func forkOf(o role.Observation) uint64 { return cmp.Or(o.Recovered, o.Flushed) }
 
-// KnowsPrimary reports whether a primary's positions have been followed.
-func (t *Trail) KnowsPrimary() bool { return len(t.flushed) > 0 }
+// KnowsPrimary reports whether the last primary has been followed for long enough to tell which of its commits are old.
+func (t *Trail) KnowsPrimary() bool { return !t.line.ended.settled.at.IsZero() }
 
 // Progress is how far a primary had come with its commits. A field is 0 if it is not known.
 type Progress struct {
@@ -79,9 +82,9 @@ func (t *Trail) Progress(host role.Host, timeline uint32) Progress {
 	return Progress{Position: min(t.whole.last().lsn, t.line.commits.last().lsn), Ended: t.line.ended.settled.count}
 }
 
-// NotReachedBy reports whether a server is out of recovery and lacks some of the commits. timeline is the primary's.
-func (p Progress) NotReachedBy(o role.Observation, timeline uint32) bool {
-	return positioned(o) && (forkOf(o) < p.Position || o.Timeline == timeline && hasEndedFewer(o, p.Ended))
+// NotReachedBy reports whether a server is out of recovery and lacks some of the commits.
+func (p Progress) NotReachedBy(o role.Observation) bool {
+	return positioned(o) && (forkOf(o) < p.Position || hasEndedFewer(o, p.Ended))
 }
 
 // endedCounts follows how many transactions have ended on a primary. That shows what a clone lacks when its WAL position cannot,

@@ -84,6 +84,14 @@ func TestLacksOldCommits(t *testing.T) {
 			commitSlowly(w)
 			return w.lacks("c", 1, 5000, ended(2))
 		}},
+		"a stale standby that was promoted, used and restarted": {want: true, history: func(w *world) bool {
+			commitSlowly(w)
+			return w.lacks("b", 2, 5000, ended(2), restarted)
+		}},
+		"a current standby that was promoted, used and restarted": {want: false, history: func(w *world) bool {
+			commitSlowly(w)
+			return w.lacks("b", 2, 5000, ended(31), restarted)
+		}},
 		"the primary's own disk, after a crash that has cost the last moment's transactions": {want: false, history: func(w *world) bool {
 			commitSlowly(w)
 			return w.lacks("c", 1, 5000, ended(20))
