@@ -62,6 +62,10 @@ func (k knowledge) reachOfUnknownCode() catalog.Reach {
 	return catalog.Reach{Does: runsUnreadableCode | callsNextval | putsSessionIntoPlans, Settings: k.All().Settings}
 }
 
+// unknownSequence stands for whatever an unread text calls nextval() through, so that its client keeps the connection for lastval().
+// The catalog's own numbers are odd.
+const unknownSequence = 2
+
 // reachOfTooLongText is the reach of a statement whose text is too long to be read. It may call any code in the database.
 func (k knowledge) reachOfTooLongText() catalog.Reach {
 	// These are left out, because they would harm the client on a mere guess. A statement that may call currval() can be refused. The
@@ -69,5 +73,5 @@ func (k knowledge) reachOfTooLongText() catalog.Reach {
 	const tooHarsh = catalog.ReadsSequences | catalog.Sticks | catalog.SetsComputed
 	allCode := k.All()
 	effects := allCode.Does &^ tooHarsh
-	return catalog.Reach{Does: effects | runsUnreadableCode | callsNextval, Settings: allCode.Settings}
+	return catalog.Reach{Does: effects | runsUnreadableCode | callsNextval, Sequence: unknownSequence, Settings: allCode.Settings}
 }

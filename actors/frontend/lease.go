@@ -51,6 +51,8 @@ type lease struct {
 	explainedReports backend.Params
 	// longParse is there while a long Parse is on its way to the server.
 	longParse *prepared.LongParse
+	// valueSearch belongs to the last long text, if that met other clients' sequence values. Otherwise it is nil.
+	valueSearch *valueSearch
 	// leftovers is what the client leaves on the connection so far.
 	leftovers backend.Leftovers
 

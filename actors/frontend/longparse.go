@@ -1,8 +1,11 @@
 package frontend
 
 import (
+	"sync"
 	"time"
+	"weak"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
@@ -12,7 +15,7 @@ import (
 //
 // A named statement without room for its text is refused. The unnamed statement works without the copy, but only on the connection
 // that has it. Drivers such as lib/pq end their request after the Parse and bind the statement in the next one, so such a client keeps
-// its connection until that Bind.
+// its connection until that Bind. So does a client whose text is kept but very long, because to send it again takes two more copies.
 
 // maxUnnamedHold is how long a client keeps its connection for the Bind of an unnamed statement whose text is not kept.
 const maxUnnamedHold = 10 * time.Second
@@ -33,6 +36,7 @@ func (r *relayPass) beginLongParse(m request.Message, parse request.Parse) {
 	if m.IsUnnamedParse() {
 		r.longParse = names.BeginLongUnnamed(statements, textLen, r.text.Facts)
 		r.longUnnamed = unnamedHold{awaitsBind: true}
+		r.beginValueSearch(m)
 	} else {
 		r.beginEdit()
 		r.out, r.longParse = names.BeginLongNamed(r.out, statements, parse.Name, textLen, r.parseEnvironment(), r.sessions.statementLimit())
@@ -55,7 +59,7 @@ func (r *relayPass) continueLongParse(piece *wire.Fragment) {
 	}
 	r.longParse = nil
 	r.beginEdit()
-	r.out = long.Finish(r.out, r.backend.Statements())
+	r.out = long.Finish(r.out, r.backend.Statements(), r.knowledge().Catalog)
 	if long.IsUnnamed() {
 		r.commits.ParsedUnnamed(r.session.names.Facts(nil).Block)
 	}
@@ -74,9 +78,9 @@ func (l *lease) nothingRanBeforeLongParse() bool {
 	return l.onlyAwaitsRestOfLongParse() && !mayHaveAnswered
 }
 
-// awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it has not used yet, and could use nowhere else.
+// awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it has not used yet, and should use on this connection.
 func (l *lease) awaitsBindOfLongUnnamed() bool {
-	return l.longUnnamed.awaitsBind && l.session.names.UnnamedIsOnlyHere()
+	return l.longUnnamed.awaitsBind && l.session.names.UnnamedShouldStay()
 }
 
 // holdsForLongUnnamedStatement is called after a transaction. It reports whether the client keeps its connection for now, and if so has the
@@ -86,7 +90,7 @@ func (l *lease) holdsForLongUnnamedStatement() bool {
 }
 
 func (l *lease) continueUnnamedHold() bool {
-	if !l.session.names.UnnamedIsOnlyHere() {
+	if !l.session.names.UnnamedShouldStay() {
 		return false
 	}
 	hold, now := &l.longUnnamed, l.now()
@@ -98,4 +102,57 @@ func (l *lease) continueUnnamedHold() bool {
 	}
 	l.backend.WakeHolderAfter(hold.until.Sub(now))
 	return true
+}
+
+// reachOfUnkeptUnnamed is the reach of the unnamed statement if its text is not kept.
+func (l *lease) reachOfUnkeptUnnamed(known knowledge) catalog.Reach {
+	reach := known.reachOfTooLongText() // This also covers changes of the catalog since the text was analysed.
+	if found := l.session.names.ReachOfDroppedText(); found != nil {
+		reach.Add(*found)
+		reach.Sequence = found.Sequence
+	} else if l.valueSearch.hasFound() {
+		reach.Does |= catalog.ReadsSequences
+	}
+	return reach
+}
+
+// borrowedMemory is what all event loops have borrowed for long texts that are analysed and then dropped.
+type borrowedMemory struct {
+	mutex sync.Mutex
+	bytes int
+	// spare is the memory that came back last, until the garbage collector takes it. Without it, a series of long texts would leave
+	// several times their share as garbage.
+	spare weak.Pointer[[]byte]
+}
+
+// Borrow implements prepared.Budget. The share is a sixteenth, which by default has room for the longest text that could be kept.
+func (b statementBudget) Borrow(bytes int) []byte {
+	borrowed := &b.deps.borrowed
+	borrowed.mutex.Lock()
+	defer borrowed.mutex.Unlock()
+	room := int(b.deps.Settings.Load().MaxStatementBytes/16) - borrowed.bytes
+	if bytes > room || !b.Fits(bytes) {
+		return nil
+	}
+	var memory []byte
+	spare := borrowed.spare.Value()
+	spareHasRightSize := spare != nil && cap(*spare) >= bytes && cap(*spare) <= min(2*bytes, room)
+	if spareHasRightSize {
+		memory, *spare = (*spare)[:0], nil
+	} else {
+		memory = make([]byte, 0, bytes)
+	}
+	borrowed.bytes += cap(memory)
+	b.Add(cap(memory))
+	return memory
+}
+
+// Return implements prepared.Budget.
+func (b statementBudget) Return(memory []byte) {
+	borrowed := &b.deps.borrowed
+	borrowed.mutex.Lock()
+	defer borrowed.mutex.Unlock()
+	borrowed.bytes -= cap(memory)
+	borrowed.spare = weak.Make(&memory)
+	b.Add(-cap(memory))
 }

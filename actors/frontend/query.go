@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -18,6 +19,10 @@ func (r *relayPass) editQuery(m request.Message) *pgerr.Error {
 	known := r.knowledge()
 	if m.IsLong() {
 		r.reach = known.reachOfTooLongText()
+		r.beginValueSearch(m)
+		if r.valueSearch.hasFound() {
+			r.reach.Does |= catalog.ReadsSequences
+		}
 	} else {
 		r.reach = known.possibleReach(r.text.Reach(known.Catalog, m.Body, false), r.text.Facts)
 	}

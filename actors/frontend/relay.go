@@ -104,6 +104,10 @@ func (r *relayPass) run() *pgerr.Error {
 			if e := r.beginMessage(); e != nil || r.hasStopped() {
 				return e
 			}
+		} else if r.valueSearch != nil {
+			if e := r.continueValueSearch(); e != nil {
+				return e
+			}
 		}
 		n, err := r.scanner.Scan(r.chunk[r.position:], &fragment)
 		if err != nil {

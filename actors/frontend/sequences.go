@@ -9,6 +9,7 @@ import (
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
 )
 
 // currval() and lastval() answer from the server connection, and nothing can take their values to another. Two rules follow
@@ -26,6 +27,8 @@ type sequenceHold struct {
 	// singleRequest is set for a lease on a connection where other clients' values were left in place. The client's second request
 	// waits for the answer to the first, and so gets a lease of its own.
 	singleRequest bool
+	// unreadRequests counts up to maxUnreadRequests.
+	unreadRequests uint8
 }
 
 type holdState uint8
@@ -118,7 +121,7 @@ func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) 
 	// The discard wastes the numbers that a sequence with CACHE has reserved. So where there is one, it waits until somebody needs it.
 	anybodyAsks := l.route.Catalog.NumbersAsked.Load() || known.All().Does&catalog.ReadsSequences != 0
 	if known.CachedSequences() && !anybodyAsks {
-		return true
+		return !next.HasUnreadText()
 	}
 	// Otherwise the values stay only for one statement whose code is all known, and after which the lease ends.
 	isAlone := next.IsOnePlainStatement() && next.Len == len(l.conn.Stashed()) && !inTransaction
@@ -137,19 +140,38 @@ func (l *lease) holdsForSequence() bool {
 	return l.sequence.state == holding
 }
 
-// holdIsInVain reports whether the client has kept its connection, and the request that p begins with does not ask for the value.
-// Such a request takes its turn in the queue, so that a busy client cannot keep the connection for good.
-func (l *lease) holdIsInVain(p []byte) bool {
-	if !l.sequence.isWanted() || !l.backend.Tracker().Idle() {
-		return false
-	}
-	next := l.readRequest(p)
-	return !next.RunsNothing() && !next.ReadsSequences(l.knowledge().Catalog)
+// isHeldForSequence reports whether the client has its connection only in case its next request asks for the value.
+func (l *lease) isHeldForSequence() bool {
+	return l.sequence.isWanted() && l.backend.Tracker().Idle()
 }
 
-// requestMayGrow reports whether p is the beginning of a short request whose client will send more before it waits for an answer.
-func requestMayGrow(p []byte) bool {
-	return len(p) < maxOrdinaryMessage && request.ExpectsNoAnswerYet(p)
+// maxUnreadRequests is how many requests of one lease may use a hold although it is not known whether they ask for the value. Each of
+// them can begin a new hold, so without a bound a busy client could keep the connection for good.
+const maxUnreadRequests = 8
+
+// stashUnlessHoldServes decides on the request that p begins with, during a hold. It reports false if the request is to run on the
+// held connection. A request that does not ask for the value takes its turn in the queue.
+func (f *Frontend) stashUnlessHoldServes(p []byte) bool {
+	l := f.lease
+	next := l.readRequest(p)
+	if next.RunsNothing() || next.ReadsSequences(l.knowledge().Catalog) {
+		return false
+	}
+	hasUnreadText, willGrow := next.HasUnreadText(), request.ExpectsNoAnswerYet(p)
+	if willGrow && !hasUnreadText && len(p) < wire.HeaderSize+sqltext.MaxRead {
+		f.conn.Stash(p) // Its rest may yet ask for the value. The hold's time limit stands.
+		return true
+	}
+	mayAsk := hasUnreadText || willGrow || next.ShowsNoStatementYet()
+	if mayAsk && l.sequence.unreadRequests < maxUnreadRequests {
+		l.sequence.unreadRequests++
+		return false
+	}
+	f.conn.Stash(p)
+	l.endSequenceHold()
+	f.stashPending = true
+	f.proceed()
+	return true
 }
 
 // endSequenceHold ends a hold that was in vain. It does nothing unless one has begun.

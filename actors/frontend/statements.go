@@ -95,7 +95,7 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 	if reach, hasText := names.Reach(known.Catalog, bind.Statement); hasText {
 		r.reach = known.possibleReach(reach, names.Facts(bind.Statement))
 	} else {
-		r.reach = known.reachOfTooLongText()
+		r.reach = r.reachOfUnkeptUnnamed(known)
 	}
 	switch {
 	case r.mayReadForeignSequenceValue():

@@ -54,6 +54,7 @@ func (r *Reader) Read(p []byte, prepared Prepared, firstText *Text) *Request {
 		m, hasHeader := First(p[position:])
 		if !hasHeader || !m.IsWhole() {
 			request.endsInsideMessage = true
+			request.partial = m
 			break
 		}
 		var text Text

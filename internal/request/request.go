@@ -5,6 +5,7 @@ import (
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
 )
 
 // Request is one Query, one FunctionCall, or one batch of the extended protocol up to its Sync.
@@ -32,6 +33,8 @@ type Request struct {
 	isIrregular bool
 	// endsInsideMessage is set if the bytes that were read end with a part of a message.
 	endsInsideMessage bool
+	// partial is that message, if its header has arrived.
+	partial Message
 	// dependsOnHistory is set if the request would act differently when it is sent a second time.
 	dependsOnHistory bool
 }
@@ -118,7 +121,42 @@ func (r *Request) Reach(c *catalog.Catalog) catalog.Reach {
 	for i := range r.parses[:r.parsesBeforeFlush] {
 		reach.Does |= r.statementReach(c, &r.parses[i]).Does & catalog.ReadsSequences
 	}
+	if r.partial.Type == wire.MsgBind {
+		reach.Does |= r.reachOfPartialBind(c).Does & catalog.ReadsSequences
+	}
 	return reach
+}
+
+// reachOfPartialBind is the reach of a Bind whose parameters are still arriving. Its names already say which statement it runs.
+func (r *Request) reachOfPartialBind(c *catalog.Catalog) catalog.Reach {
+	bind, hasNames := r.partial.Bind()
+	if !hasNames {
+		return catalog.Reach{}
+	}
+	name := Significant(bind.Statement)
+	if parsed := r.lastParse(name); parsed != nil {
+		return r.statementReach(c, parsed)
+	}
+	return r.statementReach(c, &Statement{Name: name, isPrepared: r.prepared != nil})
+}
+
+// HasUnreadText reports whether the request has SQL that is too long to wait for, or binds an unnamed statement whose text is not kept.
+// Reach may then lack something.
+func (r *Request) HasUnreadText() bool {
+	for i := range r.Statements {
+		s := &r.Statements[i]
+		bindsEarlierUnnamed := s.isPrepared && len(s.Name) == 0
+		if len(s.Text) > sqltext.MaxRead || bindsEarlierUnnamed && !r.knowsText(s) {
+			return true
+		}
+	}
+	return r.partial.HasText() && r.partial.IsLong()
+}
+
+// ShowsNoStatementYet reports whether the request is incomplete and so far has only messages such as Describe, Close and Flush.
+func (r *Request) ShowsNoStatementYet() bool {
+	hasStatements := len(r.Statements) > 0 || len(r.parses) > 0
+	return !r.IsComplete() && !r.isIrregular && !hasStatements
 }
 
 // ReadsSequences reports whether the request may call currval() or lastval().

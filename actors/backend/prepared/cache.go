@@ -50,6 +50,8 @@ type Counts struct {
 // op is a change that was sent and not answered.
 type op struct {
 	batch uint32
+	// priorBytes is what the text of prior counts for in the Budget.
+	priorBytes int32
 	// Of the server connection: parsed is a statement it has when this succeeds, closed one that it has no more.
 	parsed, closed *entry
 	described      *shape // … that is asked for
@@ -191,7 +193,12 @@ func (c *Cache) releaseOp(o *op) {
 		c.store.release(o.closed.st)
 	}
 	if o.was != nil {
+		o.was.st.closing--
+		c.store.dropOversizedText(o.was.st)
 		c.store.release(o.was.st)
+	}
+	if o.priorBytes != 0 {
+		o.names.store.Budget.Add(-int(o.priorBytes))
 	}
 }
 

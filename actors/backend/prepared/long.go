@@ -1,7 +1,9 @@
 package prepared
 
 import (
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 )
 
@@ -20,6 +22,8 @@ type LongParse struct {
 	// For the unnamed statement: its Names.change, and the bytes that were added to the Budget for it.
 	change   uint32
 	reserved int
+	// isBorrowed says that collected is from Budget.Borrow, because there is room to analyse the text, but not to keep it.
+	isBorrowed bool
 
 	// For a named statement: the client's name and the server's. Until Finish both refer to a Statement without a text.
 	owned *owned
@@ -28,12 +32,21 @@ type LongParse struct {
 
 // BeginLongUnnamed notes that a Parse of the unnamed statement is sent to c as it is. textLen is the length of what follows the name.
 func (n *Names) BeginLongUnnamed(c *Cache, textLen int, facts sqltext.Facts) *LongParse {
+	if len(n.text) > sqltext.MaxRead { // The new text has more use for the room than the one that it replaces.
+		n.text = nil
+		n.kept = false
+	}
 	n.ParseUnnamed(c, nil, facts)
 	long := &LongParse{names: n, isUnnamed: true, change: n.change}
-	if textLen <= MaxClientBytes && n.store.Budget.SparesLong(textLen) {
+	switch {
+	case textLen > MaxClientBytes:
+	case n.store.Budget.SparesLong(textLen):
 		long.reserved = textLen
 		long.collected = make([]byte, 0, textLen)
 		n.store.Budget.Add(textLen)
+	default:
+		long.collected = n.store.Budget.Borrow(textLen)
+		long.isBorrowed = long.collected != nil
 	}
 	return long
 }
@@ -86,8 +99,15 @@ func (p *LongParse) wasUndone() bool {
 	return p.names.change != p.change
 }
 
-// Finish is called after the last piece. It appends what must follow the Parse.
-func (p *LongParse) Finish(out []byte, c *Cache) []byte {
+// Finish is called after the last piece. It appends what must follow the Parse. A text that cannot be kept is analysed with
+// the catalog code, which may be nil.
+func (p *LongParse) Finish(out []byte, c *Cache, code *catalog.Catalog) []byte {
+	if p.isBorrowed {
+		p.names.facts = sqltext.Read(p.collected, nil)
+		p.names.reach = new(request.ReachOf(code, p.collected))
+		p.Abandon()
+		return out
+	}
 	collected := p.collected
 	p.Abandon()
 	switch {
@@ -131,9 +151,16 @@ func (p *LongParse) finishNamed(out []byte, c *Cache, key []byte) []byte {
 func (p *LongParse) Abandon() {
 	p.names.store.Budget.Add(-p.reserved)
 	p.reserved = 0
+	if p.isBorrowed {
+		p.names.store.Budget.Return(p.collected)
+		p.isBorrowed = false
+	}
 	p.collected = nil
 }
 
-// UnnamedIsOnlyHere reports whether the client has an unnamed statement that no other server connection could be given, because its
-// text is not kept.
-func (n *Names) UnnamedIsOnlyHere() bool { return n.exists && !n.kept && n.here }
+// UnnamedShouldStay reports whether the client has an unnamed statement that no other server connection could be given, because its
+// text is not kept, or one so long that sending it again would take much memory.
+func (n *Names) UnnamedShouldStay() bool {
+	isEasyToMove := n.kept && len(n.text) <= MaxCacheBytes
+	return n.exists && n.here && !isEasyToMove
+}

@@ -20,10 +20,13 @@ func (s *Store) unpack(c *Cache) {
 
 // adopt finds or makes the store's own equal of another store's statement, and holds it once more.
 func (s *Store) adopt(other *Statement) *Statement {
+	if other.size() > MaxCacheBytes { // Its owners stay on the other loop, so nobody here would free its text.
+		return &Statement{arrivingBytes: other.size(), refs: 1}
+	}
 	st := s.byKey[other.key]
 	if st == nil {
 		st = new(*other)
-		st.refs, st.owners = 0, 0
+		st.refs, st.owners, st.closing = 0, 0, 0
 		s.add(st)
 	}
 	st.refs++

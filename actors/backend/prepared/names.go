@@ -111,6 +111,7 @@ func (n *Names) remove(name string) {
 	n.bytes -= len(name) + o.st.size()
 	o.st.owners--
 	n.store.Budget.Add(-o.st.cost(len(name)))
+	n.store.dropOversizedText(o.st)
 	n.store.release(o.st)
 }
 
@@ -279,6 +280,7 @@ func (n *Names) close(out []byte, c *Cache, name []byte, mark byte) []byte {
 	if was := n.find(name); was != nil {
 		o = op{names: n, was: was}
 		was.st.refs++ // the op's
+		was.st.closing++
 		n.remove(was.name)
 	}
 	c.sent(mark, o)

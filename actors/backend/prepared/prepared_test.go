@@ -25,6 +25,8 @@ type budget int
 func (b *budget) Fits(int) bool       { return true }
 func (b *budget) Spares(int) bool     { return true }
 func (b *budget) SparesLong(int) bool { return true }
+func (b *budget) Borrow(int) []byte   { return nil }
+func (b *budget) Return([]byte)       {}
 func (b *budget) Add(n int)           { *b += budget(n) }
 
 // take lets the server work off what is in out; with fail it fails at the first message and skips to a Sync.

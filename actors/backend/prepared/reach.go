@@ -23,3 +23,6 @@ func (n *Names) Reach(c *catalog.Catalog, name []byte) (r catalog.Reach, known b
 	}
 	return o.st.reach, true
 }
+
+// ReachOfDroppedText returns what was found in the unnamed statement's text before that was dropped, or nil if it was never analysed.
+func (n *Names) ReachOfDroppedText() *catalog.Reach { return n.reach }

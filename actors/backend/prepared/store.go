@@ -30,6 +30,10 @@ type Budget interface {
 	Spares(bytes int) bool
 	// SparesLong is Spares for the unnamed texts of a LongParse, which leave seven eighths of the room.
 	SparesLong(bytes int) bool
+	// Borrow returns empty memory for a text that is dropped as soon as it has been analysed, or nil if there is no room. Such texts have a
+	// share of their own, which idle clients cannot fill. Return gives the memory back.
+	Borrow(bytes int) []byte
+	Return(memory []byte)
 	// Add counts bytes, or gives them back if negative.
 	Add(bytes int)
 }
@@ -52,13 +56,14 @@ type Statement struct {
 	key     string
 	refs    int
 	owners  int // of refs: names of clients. It counts against the Budget while there are any
+	closing int // of refs: unanswered Closes, which give the name back if the server skips them
 	facts   sqltext.Facts
 	reach   catalog.Reach
 	reachBy catalog.Identity // of the catalog that reach comes from, or nil if reach is not known yet
 	choice  choice
 	// textHash is 0 until Names.TextHash has needed it.
 	textHash uint64
-	// arrivingBytes is the length of a text that is not there yet (LongParse). Such a statement has no key.
+	// arrivingBytes is the length of a text that is not there yet (LongParse) or any more (dropOversizedText). Such a statement has no key.
 	arrivingBytes int
 }
 
@@ -123,6 +128,17 @@ func (s *Store) release(st *Statement) {
 	if st.refs == 0 {
 		delete(s.byKey, st.key)
 	}
+}
+
+// dropOversizedText frees a text above MaxCacheBytes once no client has it, because no limit would cover it then. The statement
+// keeps its size, so that each connection which has it closes it before the next named Parse.
+func (s *Store) dropOversizedText(st *Statement) {
+	if len(st.text) <= MaxCacheBytes || st.owners > 0 || st.closing > 0 {
+		return
+	}
+	delete(s.byKey, st.key)
+	st.arrivingBytes = len(st.text)
+	st.key, st.text = "", ""
 }
 
 func appendMessage(out []byte, typ byte, body int) []byte {

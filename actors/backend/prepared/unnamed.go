@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"fencepost/actors/backend/session"
+	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -16,6 +17,8 @@ type unnamed struct {
 	loose        bool // in an op: nobody else has the memory of text
 	columns      uint64
 	facts        sqltext.Facts
+	// reach is set for a long text that was analysed when it arrived, and then not kept.
+	reach *catalog.Reach
 }
 
 // Granted notes that another server connection is held: its unnamed statement is another client's. n may be nil.
@@ -63,6 +66,7 @@ func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
 func (n *Names) replace(text []byte, facts sqltext.Facts, here bool) (prior unnamed) {
 	prior = n.prior()
 	n.facts = facts
+	n.reach = nil
 	if len(text) > maxShortText && !n.store.Budget.Spares(len(text)-n.charged) {
 		text = nil
 	}
@@ -119,7 +123,35 @@ func (n *Names) aboutUnnamed(c *Cache, o op) op {
 	n.batch = c.Tracker.Batch()
 	o.names, o.unnamed, o.change = n, true, n.change
 	n.charge()
+	if cap(o.prior.text) > maxSpareText {
+		n.chargePrior(&o)
+	}
 	return o
+}
+
+// chargePrior counts the text that o has replaced, or lets go of it if there is no room. A batch can have any number of such texts, and
+// each is needed only if the server skips o and the client then binds the older statement without parsing it again.
+func (n *Names) chargePrior(o *op) {
+	size, budget := cap(o.prior.text), n.store.Budget
+	isShort := size <= maxShortText
+	var hasRoom bool
+	switch {
+	case !o.prior.loose && isShort: // A client has only one such text, in Names.before.
+		return
+	case !o.prior.loose: // It has counted until now as the client's present text.
+		hasRoom = true
+	case isShort:
+		hasRoom = budget.Spares(size)
+	default:
+		hasRoom = budget.SparesLong(size)
+	}
+	if !hasRoom {
+		o.prior.text = nil
+		o.prior.kept = false
+		return
+	}
+	o.priorBytes = int32(size)
+	budget.Add(size)
 }
 
 // unnamedUndone notes that an op about the unnamed statement has not happened: the previous statement is back, if
@@ -139,6 +171,7 @@ func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
 	for i := range later {
 		if l := &later[i]; l.names == n && l.unnamed && !l.carried {
 			l.prior = o.prior
+			l.priorBytes, o.priorBytes = o.priorBytes, l.priorBytes
 			return
 		}
 	}
