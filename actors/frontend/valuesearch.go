@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"bytes"
+	"regexp"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
@@ -24,6 +25,9 @@ type valueSearch struct {
 	found bool
 }
 
+// valueFunction matches whole words only, so that a column such as lastvalue does not count. A zero byte ends every text.
+var valueFunction = regexp.MustCompile(`\W(currval|lastval)\W`)
+
 func (s *valueSearch) hasFound() bool { return s != nil && s.found }
 
 // add searches the next bytes of the client, as far as they belong to the message.
@@ -32,8 +36,10 @@ func (s *valueSearch) add(p []byte) {
 	s.remaining -= len(p)
 	s.tail = append(s.tail, p...)
 	text := bytes.ToLower(s.tail)
-	s.found = s.found || bytes.Contains(text, []byte("currval")) || bytes.Contains(text, []byte("lastval"))
-	s.tail = append(s.tail[:0], text[max(0, len(text)-len("lastval")):]...)
+	// The plain search comes first because it is many times quicker, and this runs on the event loop.
+	mayHaveName := bytes.Contains(text, []byte("currval")) || bytes.Contains(text, []byte("lastval"))
+	s.found = s.found || mayHaveName && valueFunction.Match(text)
+	s.tail = append(s.tail[:0], text[max(0, len(text)-len(" lastval")):]...)
 }
 
 // beginValueSearch takes what has arrived of a long message.
