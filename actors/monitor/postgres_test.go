@@ -292,7 +292,10 @@ func TestCrashOfAnotherSession(t *testing.T) {
 // A server that closes idle sessions leaves the monitor's open.
 func TestIdleSessionTimeout(t *testing.T) {
 	t.Parallel()
-	c := cluster(t, pgcluster.Options{Conf: map[string]string{"idle_session_timeout": "200ms"}})
+	c := cluster(t, pgcluster.Options{})
+	// For the whole server, this limit would also end the test's own connections on a busy machine.
+	const closeWhenIdle = "SET idle_session_timeout = '200ms'"
+	must(t, c.Primary().Exec(t.Context(), "ALTER ROLE watcher "+closeWhenIdle))
 	cfg := config(c.Primary())
 	cfg.Mode.Interval = time.Hour
 	s := watch(t, cfg)
@@ -302,6 +305,8 @@ func TestIdleSessionTimeout(t *testing.T) {
 	later, err := c.Primary().Connect(t.Context(), "postgres")
 	must(t, err)
 	defer later.Close(context.Background())
+	_, err = later.Exec(t.Context(), closeWhenIdle)
+	must(t, err)
 	if _, err := later.WaitForNotification(t.Context()); err == nil {
 		t.Fatal("a session that began later was not closed")
 	}

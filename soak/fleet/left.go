@@ -97,7 +97,8 @@ func (l *Lab) restarted(ctx context.Context, r *SplitResult) (err error) {
 	try.To(r.sees(ctx, []*Member{saw}, next, began))
 	try.To(l.loseSight(ctx, r.Left, row, next))
 	r.Restarted = time.Now()
-	err = cmp.Or(back.Start(ctx), until(ctx, r.Restarted.Add(r.Stays)))
+	err = back.Start(ctx)
+	err = cmp.Or(err, until(ctx, time.Now().Add(r.Stays))) // a slow start must not shorten the time in which the member is watched
 	if next.Frozen() { // clients may wait for it
 		err = errors.Join(err, next.Thaw())
 	}

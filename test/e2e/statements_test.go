@@ -249,7 +249,10 @@ func TestRandomPipelines(t *testing.T) {
 	if n, err := strconv.Atoi(os.Getenv("FENCEPOST_PIPELINES")); err == nil {
 		end, most = time.Now().Add(time.Hour), n
 	}
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1) // make test gives the same result each time, and the longer runs look for new cases
+	if full || os.Getenv("FENCEPOST_PIPELINES") != "" {
+		seed = uint64(time.Now().UnixNano())
+	}
 	var counts, apart [12]int
 	l.each(12, func(i int) error {
 		p := &pair{l: l, r: rand.New(rand.NewPCG(seed, uint64(i))), client: fmt.Sprint("client ", i)}
@@ -265,6 +268,9 @@ func TestRandomPipelines(t *testing.T) {
 		}
 		return nil
 	})
+	if counts == [12]int{} {
+		t.Error("no pipeline was run")
+	}
 	t.Log(counts, "pipelines,", apart, "ended by the known difference")
 }
 

@@ -199,6 +199,8 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 		},
 	}
 	r := start(t, *version, false)
+	// A periodic read of the catalog could find the DDL that one case needs Fencepost to miss.
+	try.Must(t, r.set(t.Context(), "catalog_interval", "1h"))
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) { c.check(t, r) })
 	}

@@ -191,6 +191,9 @@ func (s *scene) slow() {
 		if err := conn.Ping(ctx); err != nil || time.Since(began) < short().SlowMin {
 			s.t.Errorf("an answer of a slow primary after %v, %v", time.Since(began), err)
 		}
+		if err := poll.Eventually(func() (bool, error) { return len(s.observer.Writes(began, time.Now())) > 0, nil }); err != nil {
+			s.t.Errorf("the observer could not write to a slow primary: %v", err)
+		}
 	})
 	o := s.play(KindSlow)
 	s.oneWriter(o)

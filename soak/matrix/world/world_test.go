@@ -145,6 +145,7 @@ func (s *scene) play(kind string) Occurrence {
 	s.t.Helper()
 	timing := short()
 	stop := s.write(4)
+	poll.Await(s.t, "a client has written", func() bool { return len(s.clients.Acks()) > 0 })
 	began := time.Now()
 	before := s.observer.WritersAt(began)[0].Timeline
 	o, err := EventNamed(kind, timing).Run(s.t.Context(), s.World)
@@ -295,7 +296,11 @@ func (s *scene) holdAfter(step, what string, seen func(since time.Time) bool) {
 
 func (s *scene) refused(srv *Server) func() {
 	return func() {
-		if err := knock(srv); !errors.Is(err, syscall.ECONNREFUSED) {
+		c, err := net.DialTimeout("tcp", srv.RelayAddr, poll.Patience)
+		if err == nil {
+			c.Close()
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) {
 			s.t.Errorf("connect to the relay of a dead server: %v", err)
 		}
 	}
