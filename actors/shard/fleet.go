@@ -141,8 +141,13 @@ func (p *peers) unclaimed(m *election.Machine, file *state) (news []*cluster.Pub
 		seen = true
 		claim(o.Host, o.Asked, o.Started)
 	}
-	if !seen && file.host != "" && file.floor.Timeline == own.Timeline && file.floor.SystemID == own.SystemID {
+	isFloorOfFile := file.floor.Timeline == own.Timeline && file.floor.SystemID == own.SystemID
+	switch floorHost := m.Memory().FloorHost; {
+	case seen:
+	case isFloorOfFile && file.host != "":
 		claim(file.host, v.Seen, time.Time{}) // an earlier process saw it there
+	case floorHost != "":
+		claim(floorHost, v.Seen, time.Time{}) // the actor may have failed before it could tell the others
 	}
 	return news
 }
