@@ -58,6 +58,10 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 			if m := observation(m); m != nil && m.Asked.After(o.cut) && o.promotion(m) {
 				o.heard[m.SystemID] = max(o.heard[m.SystemID], m.Timeline)
 			}
+			// This is noted beforehand, because the actor may act on the answer and then panic, so that taken never sees it.
+			if m := observation(m); m != nil && m.SystemID == otherCluster && o.shown[string(m.Host)].SystemID == ourCluster {
+				delete(o.shown, string(m.Host))
+			}
 		}
 		o.mu.Unlock()
 		defer func() {

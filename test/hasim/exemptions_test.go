@@ -100,6 +100,9 @@ var exemptions = []struct {
 	{trusts, "A cluster manager that is wrong can take the role from a healthy primary, for `source_ttl` at most.", func(i incident) bool {
 		return i.manager.misleads() // see manager.bounded
 	}},
+	{keepsItsPrimary | sparesWork, "Of two writable servers on one timeline, the one that the manager names gets the writes.", func(i incident) bool {
+		return i.manager.namesRivalOf(i.on)
+	}},
 	{sparesWork | letsCommitsWait, "`KILL`, a shutdown and the time limits end work on a healthy primary, too.", func(i incident) bool {
 		l, took := i.plan.limits, time.Since(i.began)
 		return i.ended.After(i.since) || !i.began.IsZero() && (l.Query > 0 && took >= l.Query || l.Transaction > 0 && took >= l.Transaction)

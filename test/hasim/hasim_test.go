@@ -118,6 +118,9 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 		46002774, // only a member whose hosts belonged to different clusters saw a promotion, and told nobody
 		47003789, // the primary was shut down, and the oracle took the server that its address had moved to for the primary
 		47004632, // FORGET ended a hold of two promotions, and the oracle knew only the later one as withdrawn
+		52000911, // a server was promoted beside the manager's frozen leader, and the oracle wanted it to keep the writes
+		52003191, // the shard's actor failed just after it had raised the floor, and never told the fleet
+		52003461, // it failed just after its last own host had turned into another cluster's, and the oracle missed that answer
 	} {
 		r := play(t, setup{seed: seed, fresh: seed%2 == 1}, false)
 		r.report(t)

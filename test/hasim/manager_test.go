@@ -50,6 +50,15 @@ func (w *world) hireManager() {
 // misleads reports whether a sound primary may lose its role by the manager's fault.
 func (m *manager) misleads() bool { return m != nil && m.character != "honest" }
 
+// namesRivalOf reports whether the manager's leader is another primary on the timeline of s. The manager will rebuild s, so writes must
+// not stay there. With world.mu held.
+func (m *manager) namesRivalOf(s *server) bool {
+	if m == nil || m.leader == nil || m.leader == s {
+		return false
+	}
+	return !m.leader.id.InRecovery && m.leader.id.Timeline == s.id.Timeline
+}
+
 func naming(stance election.Stance, s *server) election.Notice {
 	if s == nil || stance == election.Vacant {
 		return election.Notice{Stance: election.Vacant}
@@ -63,7 +72,9 @@ func (m *manager) lead() *server {
 	p, last := m.w.primary(), m.leader
 	stillLeads := p != nil && last != nil && last != m.w.lost && last.outOfRecovery() && last.timeline() == p.timeline()
 	if !stillLeads {
+		m.w.mu.Lock()
 		m.leader = p
+		m.w.mu.Unlock()
 	}
 	return m.leader
 }
