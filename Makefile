@@ -85,11 +85,15 @@ test: ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none 
 		$(MAKE) --no-print-directory -j2 test-tools test-program; \
 		export FENCEPOST_E2E_PROGRAM=$${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost}; \
 		all=$$($(GO) list ./...); status=0; \
-		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 4 -skip '^$(TIMED)' $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all") || status=$$?; \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -short -p 4 -skip '^$(TIMED)' $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all") || status=$$?; \
 		echo '== the tests that judge by a clock, one at a time'; \
 		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 1 -run '^$(TIMED)' $(TIMED_PACKAGES) || status=$$?; \
 		exit $$status
 	@out/test/pgversions
+
+.PHONY: test-random
+test-random: test-tools ## the tests with generated inputs, at several times the length that make test gives them
+	$(GO) test $(TESTFLAGS) -run '^Test(Histories|Twins|LanesInRandomWorlds|RandomSequences)$$' ./test/hasim ./test/twins ./actors/lane/...
 
 # Beside the installations, which mostly wait. It follows pgversions, since two compilers would both build what the two share.
 .PHONY: test-program

@@ -44,14 +44,18 @@ func TestHistories(t *testing.T) {
 		r.report(t)
 		return
 	}
-	all := &tally{start: time.Now(), total: *historiesFlag}
+	histories := *historiesFlag
+	if testing.Short() {
+		histories /= 10
+	}
+	all := &tally{start: time.Now(), total: histories}
 	var next atomic.Uint64
 	for worker := range 2 {
 		t.Run(fmt.Sprintf("worker%d", worker), func(t *testing.T) {
 			t.Parallel()
 			for {
 				n := next.Add(1) - 1
-				if n >= uint64(*historiesFlag) || all.failed() >= *stopFlag {
+				if n >= uint64(histories) || all.failed() >= *stopFlag {
 					return
 				}
 				r := play(t, flagged(*firstFlag+n), false)

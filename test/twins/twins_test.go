@@ -60,7 +60,10 @@ func TestTwins(t *testing.T) {
 		run(t, cmp.Or(*version, pgcluster.ForTest(t, pgcluster.DefaultVersion)), *first, *scripts, *standby)
 		return
 	}
-	const quick = 130
+	quick := 130
+	if testing.Short() {
+		quick = 20
+	}
 	for i, version := range []string{pgcluster.DefaultVersion, "18"} {
 		run(t, pgcluster.ForTest(t, version), uint64(i*quick), quick, false)
 	}
