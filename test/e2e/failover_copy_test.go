@@ -230,6 +230,8 @@ func TestUpgradedCluster(t *testing.T) {
 	id := old.shard()["system_identifier"]
 	g.named(id)
 	lead(at, next.node.Addr())
+	// A write that gets an old connection before its reset has arrived rightly fails with 08007.
+	await(t, "the old connections are gone", func() bool { return len(g.rows("SHOW SERVERS")) == 0 })
 	g.writes(next.node)
 	g.named("1234567")
 	g.elects(nil, "unhealthy")
