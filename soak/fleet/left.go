@@ -99,7 +99,7 @@ func (l *Lab) restarted(ctx context.Context, r *SplitResult) (err error) {
 	r.Restarted = time.Now()
 	err = back.Start(ctx)
 	err = cmp.Or(err, until(ctx, time.Now().Add(r.Stays))) // a slow start must not shorten the time in which the member is watched
-	if next.Frozen() { // clients may wait for it
+	if next.Frozen() {                                     // clients may wait for it
 		err = errors.Join(err, next.Thaw())
 	}
 	return err

@@ -138,7 +138,7 @@ func (n *Names) chargePrior(o *op) {
 	switch {
 	case !o.prior.loose && isShort: // A client has only one such text, in Names.before.
 		return
-	case !o.prior.loose: // It has counted until now as the client's present text.
+	case !o.prior.loose: // Its room is already reserved, because it was the client's present text.
 		hasRoom = true
 	case isShort:
 		hasRoom = budget.Spares(size)
