@@ -27,6 +27,8 @@ type sequenceHold struct {
 	// singleRequest is set for a lease on a connection where other clients' values were left in place. The client's second request
 	// waits for the answer to the first, and so gets a lease of its own.
 	singleRequest bool
+	// wasAskedFor is set if a hold has ended because the client has asked for its value.
+	wasAskedFor bool
 	// unreadRequests counts up to maxUnreadRequests.
 	unreadRequests uint8
 }
@@ -80,8 +82,9 @@ func (l *lease) noteSequenceUse(facts sqltext.Facts, reach catalog.Reach) {
 			remember(&l.wasted, sequenceSource{l.route.Catalog, session.lastSequence}, 0)
 		}
 		// A SELECT gives the client the value. After an INSERT that uses it, there may be more rows that do.
-		if facts.Kind == sqltext.Select {
+		if facts.Kind == sqltext.Select && l.sequence.isWanted() {
 			l.sequence.state = noHold
+			l.sequence.wasAskedFor = true
 		}
 	case reach.Sequence != 0:
 		session.lastSequence = reach.Sequence
@@ -132,6 +135,12 @@ func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) 
 
 // holdsForSequence is called after a transaction. It reports whether the client keeps its connection for now.
 func (l *lease) holdsForSequence() bool {
+	// The rest of a pipeline may have waited for this transaction's answers, and may ask again.
+	if l.sequence.wasAskedFor && len(l.conn.Stashed()) > 0 {
+		l.sequence.state = holdWanted
+		l.timesTransaction = true
+	}
+	l.sequence.wasAskedFor = false
 	if l.sequence.state == holdWanted {
 		l.sequence.state = holding
 		l.sequence.since = l.now()
@@ -162,7 +171,8 @@ func (f *Frontend) stashUnlessHoldServes(p []byte) bool {
 		f.conn.Stash(p) // Its rest may yet ask for the value. The hold's time limit stands.
 		return true
 	}
-	mayAsk := hasUnreadText || willGrow || next.ShowsNoStatementYet()
+	isPipeline := next.Len < len(p) // one of its later requests may ask
+	mayAsk := hasUnreadText || willGrow || isPipeline || next.ShowsNoStatementYet()
 	if mayAsk && l.sequence.unreadRequests < maxUnreadRequests {
 		l.sequence.unreadRequests++
 		return false
