@@ -65,12 +65,13 @@ func staleEvents(t *testing.T, kind Kind) {
 			far[i].Close()
 		}
 	}
-	close(release)
-	reused := 0
 	numbers := map[int32]bool{}
 	for _, c := range conns {
 		numbers[c.fd] = true
+		awaitArrival(t, c)
 	}
+	close(release)
+	reused := 0
 	for range n - 1 {
 		if c := get(t, successors); numbers[c.fd] {
 			reused++
@@ -87,6 +88,22 @@ func staleEvents(t *testing.T, kind Kind) {
 	}
 	if len(spoiled) > 0 {
 		t.Fatal(<-spoiled)
+	}
+}
+
+// awaitArrival waits until a socket has data or an error. A busy kernel delivers a packet after the write has returned, also on loopback.
+func awaitArrival(t *testing.T, c *conn) {
+	t.Helper()
+	const limitMillis = 30_000
+	for {
+		n, err := unix.Poll([]unix.PollFd{{Fd: c.fd, Events: unix.POLLIN}}, limitMillis)
+		if errors.Is(err, unix.EINTR) {
+			continue
+		}
+		if n != 1 {
+			t.Errorf("nothing has arrived: %v", err)
+		}
+		return
 	}
 }
 
