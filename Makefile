@@ -93,7 +93,7 @@ test: ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none 
 
 .PHONY: test-random
 test-random: test-tools ## the tests with generated inputs, at several times the length that make test gives them
-	$(GO) test $(TESTFLAGS) -run '^Test(Histories|Twins|LanesInRandomWorlds|RandomSequences)$$' ./test/hasim ./test/twins ./actors/lane/...
+	$(GO) test $(TESTFLAGS) -run '^Test(Histories|SameSeedSameHistory|Twins|LanesInRandomWorlds|RandomSequences|ImpossibleEvents)$$' ./test/hasim ./test/twins ./actors/lane/...
 
 # Beside the installations, which mostly wait. It follows pgversions, since two compilers would both build what the two share.
 .PHONY: test-program

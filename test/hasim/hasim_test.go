@@ -136,7 +136,11 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 
 // The same seed gives the same history, to the nanosecond: what failed once can be looked at.
 func TestSameSeedSameHistory(t *testing.T) {
-	for seed := range uint64(12) {
+	seeds := uint64(12)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		first, again := history(t, seed), history(t, seed)
 		if n := prefix(first, again); n < max(len(first), len(again)) {
 			t.Errorf("seed %d: the same up to line %d, then\n%s\nand\n%s", seed, n, lineAt(first, n), lineAt(again, n))

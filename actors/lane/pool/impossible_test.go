@@ -11,7 +11,11 @@ import (
 // does one about a backend that is gone, which can happen when messages cross, and is not.
 func TestImpossibleEvents(t *testing.T) {
 	foreign := append(foreignSlots(), &Slot{}) // of a machine that is no more, and one that is gone
-	for seed := range uint64(60) {
+	worlds := uint64(60)
+	if testing.Short() {
+		worlds = 10
+	}
+	for seed := range worlds {
 		w := newWorld(seed)
 		for range 300 {
 			w.step()
