@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -63,7 +64,7 @@ func TestCancelsAreRepeated(t *testing.T) {
 		proxies := memFleet(t, n, 3, nil)
 		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
 		n.stall()
-		n.lose(0.3)
+		n.lose(1)
 		const all = 30
 		var arrived, over atomic.Int32
 		proxies[1].office.does(func(ctx actor.Context) {
@@ -75,6 +76,15 @@ func TestCancelsAreRepeated(t *testing.T) {
 		for range all {
 			proxies[0].send(&CancelFor{PeerID: 2, Key: []byte("key"), Done: func() { over.Add(1) }})
 		}
+		// The first attempts are lost, and so are the answers to the second ones. Random loss could hit every attempt of one cancel.
+		time.Sleep(firstAgain / 2)
+		n.mute(memAddr(1))
+		n.lose(0)
+		time.Sleep(firstAgain)
+		if arrived.Load() != all || over.Load() != 0 {
+			t.Errorf("after the second attempt, %d cancels have arrived and %d are over", arrived.Load(), over.Load())
+		}
+		n.mute(netip.AddrPort{})
 		time.Sleep(CancelWait + time.Second)
 		if arrived.Load() != all || over.Load() != all {
 			t.Errorf("of %d cancels %d arrived and %d were over", all, arrived.Load(), over.Load())
