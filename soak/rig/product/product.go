@@ -132,8 +132,13 @@ func (f *Fencepost) Start(ctx context.Context) error {
 	if f.config.Started != nil {
 		f.config.Started(p)
 	}
-	if err := p.Listening(ctx, startLimit, f.Addr); err != nil {
-		return errors.Join(err, p.Kill())
+	for _, addr := range []string{f.Addr, f.HTTP} { // the HTTP port opens a moment after that for clients
+		if addr == "" {
+			continue
+		}
+		if err := p.Listening(ctx, startLimit, addr); err != nil {
+			return errors.Join(err, p.Kill())
+		}
 	}
 	if err := f.awaitRing(ctx, p); err != nil {
 		return errors.Join(err, p.Kill())
