@@ -77,12 +77,13 @@ func staleEvents(t *testing.T, kind Kind) {
 			reused++
 		}
 	}
-	on(l, func() {})
-	on(l, func() {
-		if l.count.StaleEvents == 0 {
-			t.Error("there was no stale event")
-		}
-	})
+	// A posted function can run between two events of the batch. A timer fires only after the last one.
+	staleEvents := make(chan uint64, 1)
+	afterBatch := &Timer{Fire: func() { staleEvents <- l.count.StaleEvents }}
+	on(l, func() { l.SetTimer(afterBatch, 1) })
+	if get(t, staleEvents) == 0 {
+		t.Error("there was no stale event")
+	}
 	if reused == 0 {
 		t.Fatal("no number was used again")
 	}
