@@ -2,6 +2,7 @@ package eventloop
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"path/filepath"
@@ -54,7 +55,16 @@ func newRig(t *testing.T, opt Options, pair func(t testing.TB) (a, b net.Conn)) 
 	return &rig{Group: g, t: t, l: g.Loop(0), kind: opt.Kind, pair: pair}
 }
 
-func tcpConns(t testing.TB) (a, b net.Conn) { return tcpPair(t) }
+// tcpConns is a pair with buffers of a fixed size. Linux otherwise lets them grow to many megabytes, and a test could not count on a
+// large write to be queued.
+func tcpConns(t testing.TB) (a, b net.Conn) {
+	const size = 192 << 10
+	near, far := tcpPair(t)
+	if err := errors.Join(near.SetWriteBuffer(size), far.SetReadBuffer(size)); err != nil {
+		t.Fatal(err)
+	}
+	return near, far
+}
 
 func unixPair(t testing.TB) (a, b net.Conn) {
 	t.Helper()
