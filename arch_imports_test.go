@@ -43,7 +43,7 @@ var order = [][]string{
 	{"actors/lane/placement"},
 	{"actors/lane"},
 	{"actors/channels/registry"},
-	{"actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},
+	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},
 	{"actors/frontend"},
 	{"actors/admin/prose"},
 	{"actors/admin"},

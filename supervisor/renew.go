@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/catalogs"
 	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/sqltext"
@@ -45,8 +46,10 @@ func (t *tree) killed(database string) {
 	t.vacateLookups(func(name string) bool { return database == "" || ok && name == db.DBName })
 }
 
-// vacateLookups closes the connections of auth_query to some databases. It blocks while a reload runs, and for a second at most for each.
+// vacateLookups closes the connections of auth_query and of the catalog's readers to some databases.
+// It blocks while a reload runs, and for a second at most for each.
 func (t *tree) vacateLookups(which func(database string) bool) {
+	t.s.system.Root.Send(t.catalogs, &catalogs.Vacate{Which: which})
 	t.s.reloading.Lock()
 	l := t.s.lookups
 	t.s.reloading.Unlock()

@@ -164,10 +164,10 @@ func (p *process) Catalogs() *watch.Registry {
 	}
 	look, _ := catalog.Begin(nil)
 	_, err := look.Answered(answers)
-	ticket, _ := p.watches[0].Take(time.Now())
-	p.watches[0].Done(ticket, look.Build(), look.Cost(), err)
-	ticket, _ = p.watches[1].Take(time.Now())
-	p.watches[1].Done(ticket, nil, 0, errors.New("permission denied for table pg_proc"))
+	ticket, _ := p.watches[0].Take(time.Now(), "db1")
+	ticket.Done(time.Now(), look.Build(), look.Cost(), err)
+	ticket, _ = p.watches[1].Take(time.Now(), "db1")
+	ticket.Done(time.Now(), nil, 0, errors.New("permission denied for table pg_proc"))
 	return r
 }
 

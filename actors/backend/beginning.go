@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
@@ -65,7 +63,22 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 			return found, fmt.Errorf("what login triggers have left: %w", err)
 		}
 	}
+	if t.SamplesFunctions && found.origin.Known() {
+		sampleFunctions(ctx, c, t.Catalog)
+	}
 	return found, nil
+}
+
+// sampleFunctions finds names of custom settings for the statements that run before the catalog is known. It does so once for each database.
+func sampleFunctions(ctx context.Context, c *pgconn.PgConn, w *watch.Watch) {
+	if w.Sampled.Load() {
+		return
+	}
+	defer w.Sampled.Store(true)
+	rows, _ := rowsOf(ctx, c, catalog.SampleQuery) // After an error there are merely fewer names to try.
+	for _, row := range slices.Backward(rows) {
+		w.Hint(catalog.GuessSettings(row))
+	}
 }
 
 // MajorVersion reads a server_version; 0 if it makes no sense.
@@ -75,20 +88,23 @@ func MajorVersion(version string) (n int) {
 }
 
 func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target) (Triggered, error) {
-	reach := lookAtLogin(ctx, c, t.Catalog).AtLogin() // no server lists undeclared settings: only the code has their names
+	reach := reachOfLogin(ctx, c, t.Catalog) // no server lists undeclared settings: only the code has their names
 	untracked := func(string) bool { return false }
 	var changes state.Changes
 	changes.Add(&sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}, untracked)
 	changes.Suspect(reach.Settings, func(name string) bool { return name == "role" }) // it is asked for anyway, and none is no setting
-	q := changes.Question(state.Kept{}, false)
-	rows, err := rowsOf(ctx, c, ownsql.ReadCommitted+";"+q.SQL+";"+ownsql.Limits+state.ThingsQuery)
+	changes.Guess(reach.Guesses)
+	rows, err := askQuestion(ctx, c, &changes, state.AllCatalogs)
+	if refusal, refused := errors.AsType[*pgconn.PgError](err); refused && refusal.Code == pgerr.InsufficientPrivilege {
+		rows, err = askQuestion(ctx, c, &changes, state.NoCatalogs)
+	}
 	var a state.Answer
 	for _, row := range rows {
 		if len(row) == 3 {
 			a.Row(row[0], row[1], row[2])
 		}
 	}
-	kept := changes.After(state.Kept{}, q, &a, untracked)
+	kept := changes.After(state.Kept{}, changes.Asked, &a, untracked)
 	// Every reset leads back to the startup packet, and connect_query has the last word.
 	settings := slices.DeleteFunc(kept.Settings.List(), func(x state.Setting) bool {
 		return t.Params[x.Name] == x.Value && x.Value != "" || t.Connect.names(x.Name)
@@ -98,28 +114,31 @@ func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target) (Triggered, e
 	return left, err
 }
 
-// lookAtLogin is the catalog as it is now; nil if it cannot be read.
-func lookAtLogin(ctx context.Context, c *pgconn.PgConn, w *watch.Watch) *catalog.Catalog {
-	look, sql := catalog.Begin(cmp.Or(w.OfLogins.Load(), w.Last()))
-	for sql != "" {
-		rows, err := rowsOf(ctx, c, sql)
-		if err != nil {
-			return nil
-		}
-		var answers []byte
-		for _, row := range rows {
-			if answers, err = (&pgproto3.DataRow{Values: row}).Encode(answers); err != nil {
-				return nil
-			}
-		}
-		if sql, err = look.Answered(answers); err != nil {
-			return nil
-		}
-	}
-	built := look.Build()
-	w.OfLogins.Store(built)
-	return built
+func askQuestion(ctx context.Context, c *pgconn.PgConn, changes *state.Changes, p state.Privileges) (rows [][][]byte, err error) {
+	q := changes.Question(state.Kept{}, state.Circumstances{Privileges: p})
+	return rowsOf(ctx, c, ownsql.ReadCommitted+";"+q.SQL+";"+ownsql.Limits+state.ThingsQuery(p)+";"+state.LocksQuery)
 }
+
+// reachOfLogin is what the login triggers can do. A client may be waiting for this connection, so it reads only their own functions,
+// and adds what the last catalog knows about the rest.
+func reachOfLogin(ctx context.Context, c *pgconn.PgConn, w *watch.Watch) catalog.Reach {
+	rows, err := rowsOf(ctx, c, catalog.LoginCodeQuery)
+	if err != nil {
+		// If not even the triggers are visible, nothing shows that there are any.
+		if triggers, _ := rowsOf(ctx, c, ownsql.Prologue+loginTriggerFlag); len(triggers) == 0 {
+			return catalog.Reach{}
+		}
+		return catalog.Reach{Does: catalog.Opaque}
+	}
+	reach := catalog.ReachOfLoginCode(rows)
+	if last := w.Last(); last != nil {
+		reach.Add(last.AtLogin())
+	}
+	return reach
+}
+
+// loginTriggerFlag returns a row if the database has login triggers. It needs version 17, and no privilege on pg_event_trigger.
+const loginTriggerFlag = ownsql.CatalogOnly + ";SELECT 1 FROM pg_database WHERE datname = current_database() AND dathasloginevt"
 
 // rowsOf returns the rows of all statements in sql.
 func rowsOf(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][][]byte, err error) {
@@ -148,6 +167,11 @@ func (n Names) Renewed(t Told, to Beginning, keeps func(name string) bool) Told 
 		return MakeParams(values)
 	}
 	return Told{renew(n, t.Params, to.Params), renew(reportNames, t.Reports, to.Reports)}
+}
+
+// MayHaveRunStickyCode reports whether b's clients may have run code whose effect no reset removes, before the catalog showed that code.
+func (b *Backend) MayHaveRunStickyCode(w *watch.Watch) bool {
+	return b.lastClient != 0 && b.opened.Before(w.StickySince())
 }
 
 // Outmoded reports whether a look at the catalog has shown that a login would begin in another way than b did.

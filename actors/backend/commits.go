@@ -137,7 +137,7 @@ func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, 
 	}
 	check := cancelCheck{
 		commits:       b.deps.Commits,
-		target:        b.checkTarget(),
+		target:        b.SameServer("fencepost cancel"),
 		pid:           b.login.PID,
 		access:        access,
 		timedOut:      b.phase == held || b.pastTimeLimit(after),
@@ -185,11 +185,11 @@ func (b *Backend) dropCheck() {
 	}
 }
 
-// checkTarget is a plain login with the backend's role, at the very address of its connection: the host's name may lead elsewhere by now.
-func (b *Backend) checkTarget() Target {
+// SameServer is the target of a short connection of Fencepost's own, to the same server and database and as the same user.
+func (b *Backend) SameServer(applicationName string) Target {
 	t := b.target
 	t.Hosts, t.Connect, t.Catalog, t.Identify = nil, nil, nil, false
-	t.Params = map[string]string{"application_name": "fencepost cancel", "statement_timeout": "0"}
+	t.Params = map[string]string{"application_name": applicationName, "statement_timeout": "0"}
 	if a, ok := b.addr.(*net.TCPAddr); ok {
 		t.Addr = a.String()
 	}

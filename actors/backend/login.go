@@ -67,6 +67,8 @@ type Target struct {
 	Connect *ConnectQuery
 	// Catalog, if not nil, is that of the database: the login finds out its Origin and what is Triggered.
 	Catalog *watch.Watch
+	// SamplesFunctions says that the pool's sessions use the catalog, so that the login should give it hints.
+	SamplesFunctions bool
 }
 
 // Login is a server connection that is logged in and at rest. The receiver owns Conn.

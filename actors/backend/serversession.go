@@ -35,6 +35,8 @@ type serverSession struct {
 	// needsReset is set if the session has more state than this struct describes. The next cleaning resets it.
 	needsReset bool
 
+	inspections inspections
+
 	// reading caches the values of the settings that change what SQL means, such as search_path. Each Bind of a named statement needs them.
 	reading reading
 	// reported caches what recent ParameterStatus messages have made of told, so that a repeated message allocates nothing.
@@ -53,6 +55,11 @@ const (
 	SequenceValues
 	// FoldedPlans are cached plans in which an IMMUTABLE function was replaced by the value that it had for that client.
 	FoldedPlans
+	// RandomSeed is the effect of a setseed() in code that Fencepost could not read.
+	RandomSeed
+	// UnseenLocks and UnseenTemporary are advisory locks and temporary objects for which the server could not be asked.
+	UnseenLocks
+	UnseenTemporary
 )
 
 // Has reports whether r has any of the given kinds.
@@ -160,7 +167,7 @@ func (b *Backend) noteReset(sql string) {
 		removed |= SequenceValues
 	}
 	if strings.Contains(sql, "DISCARD ALL") {
-		removed = UnlistedSettings | SequenceValues | FoldedPlans
+		removed = UnlistedSettings | SequenceValues | FoldedPlans | UnseenLocks | UnseenTemporary
 	}
 	b.ownResidue &^= removed
 	b.foreignResidue &^= removed

@@ -46,13 +46,24 @@ func (c change) statements(tracked backend.Names) (sql []string) {
 	if set := state.Change(c.from, c.to); set != "" {
 		sql = append(sql, set)
 	}
-	if c.removes.Has(backend.SequenceValues) {
-		sql = append(sql, state.DiscardNumbers)
-	}
-	if c.removes.Has(backend.FoldedPlans) {
-		sql = append(sql, "DISCARD PLANS")
+	for _, removal := range removals {
+		if c.removes.Has(removal.residue) {
+			sql = append(sql, removal.sql)
+		}
 	}
 	return sql
+}
+
+// removals are the statements that remove residue other than settings.
+var removals = []struct {
+	residue backend.Residue
+	sql     string
+}{
+	{backend.UnseenTemporary, "DISCARD TEMP"},
+	{backend.UnseenLocks, state.Unlock},
+	{backend.SequenceValues, state.DiscardNumbers},
+	{backend.FoldedPlans, "DISCARD PLANS"},
+	{backend.RandomSeed, state.Reseed},
 }
 
 // asQueries returns the change as messages for a round trip of its own.
@@ -196,6 +207,8 @@ func (f *Frontend) carryFailed(c change, e *pgerr.Error) {
 	case l.standby.isActive:
 		l.leftovers.NeedsReset = true
 		f.fallBack(reads.Refused, pool.Dirty)
+	case e.Code == pgerr.InsufficientPrivilege && c.removes.Has(backend.RandomSeed|backend.UnseenLocks):
+		f.waitAgain() // EXECUTE may be revoked on the functions that remove these
 	case !canBeReset && c.from != b.Began().Settings:
 		f.waitAgain()
 	case canBeReset && hadSettings && !c.resetsAll():

@@ -16,6 +16,8 @@ type pendingDDL struct {
 	certainty ddlCertainty
 	// hasDropped is set after a DROP, GRANT or REVOKE. These add no code, so the catalog stays good, but prepared statements may not.
 	hasDropped bool
+	// wasPublished is set once the lease has told the watch of some DDL.
+	wasPublished bool
 	// outdatingsSeen is the watch's count of outdatings that this lease's statements have taken into account.
 	outdatingsSeen uint64
 	// countedIn is the watch's number of open transactions with DDL, while this one is among them.
@@ -90,6 +92,7 @@ func (l *lease) noteDDLAnswers(seen *backend.Seen) {
 // publishDDL tells the watch of a transaction that is over and may have changed the catalog.
 func (l *lease) publishDDL() {
 	watch := l.route.Catalog
+	l.ddl.wasPublished = true
 	if l.ddl.hasDropped && watch != nil {
 		watch.Dropped.Add(1)
 	}
@@ -114,7 +117,7 @@ func (l *lease) publishDDL() {
 // on for as long as an index is built, so such transactions only get the cheap reset of their settings.
 func (l *lease) overtakenByDDL() bool {
 	watch := l.route.Catalog
-	if watch == nil {
+	if watch == nil || l.route.Isolation == IsolateText {
 		return false
 	}
 	if watch.Defining.Load() > 0 {

@@ -29,6 +29,12 @@ func (r *relayPass) noteStatement(facts sqltext.Facts) {
 
 // noteEffects notes what a statement may do. shown is the report on its text, and may be nil.
 func (l *lease) noteEffects(shown *sqltext.Report, reach catalog.Reach) {
+	if reach.Does&catalog.Unjudged != 0 {
+		l.noteUnjudged(shown)
+	}
+	if reach.Does&catalog.Defines != 0 {
+		l.route.Catalog.Hint(reach.Guesses)
+	}
 	all := l.combine(shown, reach)
 	l.noteForPreparedStatements(&all, reach)
 	l.leftovers.Residue |= l.residueOf(&all, reach)
@@ -47,6 +53,10 @@ func (l *lease) noteEffects(shown *sqltext.Report, reach catalog.Reach) {
 	isReported := l.deps.Names.Reported(l.backend.Params())
 	l.session.changes.Add(&all, isReported)
 	l.session.changes.Suspect(reach.Settings, isReported)
+	l.session.changes.Guess(reach.Guesses)
+	if reach.Does&catalog.TakesLocks != 0 {
+		l.session.changes.SuspectLocks()
+	}
 }
 
 // combine makes one report of what the text shows and what the code that it reaches may do.
@@ -71,7 +81,7 @@ func asDoings(effects catalog.Effects) (does sqltext.Does) {
 	if effects&catalog.Sets != 0 {
 		does |= sqltext.Sets
 	}
-	if effects&(catalog.Keeps|catalog.Unlistens) != 0 {
+	if effects&(catalog.Keeps|catalog.TakesLocks|catalog.Unlistens) != 0 {
 		does |= sqltext.Keeps
 	}
 	if effects&(catalog.SetsAny|catalog.Opaque) != 0 {
@@ -108,6 +118,9 @@ func (l *lease) residueOf(all *sqltext.Report, reach catalog.Reach) (residue bac
 	}
 	if reach.Does&catalog.Draws != 0 {
 		residue |= backend.SequenceValues
+	}
+	if reach.Does&catalog.Opaque != 0 {
+		residue |= backend.RandomSeed
 	}
 	if reach.Does&catalog.Folds != 0 {
 		residue |= backend.FoldedPlans

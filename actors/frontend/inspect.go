@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"time"
+
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
@@ -15,21 +17,37 @@ import (
 // of the settings in doubt, and whether the session has temporary objects, advisory locks and the like. The answer becomes the
 // client's sessionState. Package state writes the query and reads its rows.
 
+const (
+	// manyLocks is the number of locks on a server from which it takes more than a millisecond or two to list them.
+	manyLocks = 2000
+	// manyLocksPause is how long they are not listed on a guess after that.
+	manyLocksPause = 10 * time.Second
+	// prepareFromRate is the number of inspections in a second from which it pays to prepare one.
+	prepareFromRate = 20
+)
+
 // needsInspection is called when a transaction is over. It reports whether the server must be asked what the transaction has left.
 // If the texts alone tell that, it updates the session itself.
 func (l *lease) needsInspection() bool {
 	session := l.session
 	if l.overtakenByDDL() {
-		lastKnown := knowledge{Catalog: l.catalogWatch().Last()}
-		l.noteEffects(nil, lastKnown.reachOfUnknownCode())
+		l.noteUnjudged(nil)
 	}
 	if l.backend.Reports() != l.explainedReports {
 		l.explainReports()
 	}
+	if l.unjudged.hasRun {
+		l.inspectsOnAGuess = session.changes == nil && session.pins == 0
+		l.suspectUnjudged()
+	}
 	if session.changes == nil || session.inspectionFailed {
 		return false
 	}
-	query := session.changes.Question(session.kept(), l.rolledBack)
+	query := session.changes.Question(session.kept(), state.Circumstances{
+		Undone:     l.rolledBack,
+		Privileges: l.backend.InspectionPrivileges(),
+		ManyLocks:  l.now() < l.manyLocksUntil[l.backend.Host()],
+	})
 	if query.SQL == "" && !query.Things {
 		l.learn(&state.Answer{})
 		return false
@@ -62,43 +80,87 @@ func (l *lease) explainReports() {
 	}
 }
 
-// inspectionMessages returns the inspection that needsInspection has found due. Its costly part, which looks for objects, is prepared
-// once for each connection.
+// inspect sends the inspection that needsInspection has found due.
+func (f *Frontend) inspect() {
+	f.stats.Inspections++
+	stake := afterAnswer
+	if f.lease.inspectsOnAGuess {
+		stake = nothingAtStake
+	}
+	f.ask(&ownQuery{purpose: stake, messages: f.lease.inspectionMessages(), limit: maxAnswers, then: (*Frontend).inspected})
+}
+
 func (l *lease) inspectionMessages() (out []byte) {
 	query := l.session.changes.Asked
 	if !query.Things {
 		return wire.AppendQuery(nil, ownsql.ReadCommitted+";"+query.SQL)
 	}
+	out = appendUnnamed(out, ownsql.ReadCommitted)
+	if query.SQL != "" {
+		out = appendUnnamed(out, query.SQL)
+	}
 	// The time limits are lifted only after query.SQL, which would otherwise take our values for the client's.
-	for _, sql := range [...]string{ownsql.ReadCommitted, query.SQL, ownsql.LimitsInBatch} {
-		if sql != "" {
-			out = appendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
-		}
+	out = appendUnnamed(out, ownsql.LimitsInBatch)
+	if query.Locks {
+		out = appendUnnamed(out, state.LocksQuery)
 	}
-	const name = state.ThingsName
-	if !l.backend.Statements().HasInspection() {
-		out = appendMessages(out, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}, &pgproto3.Parse{Name: name, Query: state.ThingsQuery})
-	}
-	return appendMessages(out, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{}, &pgproto3.Sync{})
+	return wire.AppendSync(l.appendThingsQuery(out, state.ThingsQuery(query.Privileges)))
 }
 
-// readInspection takes the server's answers.
-func (l *lease) readInspection(answers []byte) {
+func appendUnnamed(out []byte, sql string) []byte {
+	return appendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
+}
+
+// appendThingsQuery appends the part that looks for objects. As a prepared statement it is quicker, but shows in pg_prepared_statements.
+// So it is prepared only while it runs often, and not for a client such as psql that makes its objects and statements with SQL.
+func (l *lease) appendThingsQuery(out []byte, sql string) []byte {
+	const name = state.ThingsName
 	session, statements := l.session, l.backend.Statements()
-	if e := firstError(answers); e != nil {
-		// If a function has dropped our prepared statement, the inspection is simply tried again. After any other error, such as a
-		// time limit of the client's own, the client stays on the connection until an inspection succeeds.
-		wasDropped := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
-		statements.NoteInspection(false)
-		session.inspectionFailed = !wasDropped
-		if session.inspectionFailed {
-			session.pins |= state.Unknown
-		}
+	runsOften := l.backend.CountInspection() >= prepareFromRate
+	looksLikeAScript := session.pins&state.Statements != 0 || l.ddl.wasPublished || session.changes.May(sqltext.Prepares)
+	wasPrepared, isPrepared := statements.HasInspection(), runsOften && !looksLikeAScript
+	statements.NoteInspection(isPrepared)
+	if !wasPrepared || !isPrepared {
+		out = appendMessages(out, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
+	}
+	if !isPrepared {
+		return appendUnnamed(out, sql)
+	}
+	if !wasPrepared {
+		out = appendMessages(out, &pgproto3.Parse{Name: name, Query: sql})
+	}
+	return appendMessages(out, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{})
+}
+
+// inspected takes the server's answers.
+func (f *Frontend) inspected(answers []byte) {
+	l, session := f.lease, &f.session
+	e := firstError(answers)
+	switch {
+	case e == nil:
+		l.readInspection(answers)
+	case l.mayInspectAgain(e):
+	case l.inspectsOnAGuess: // Nothing shows that the client has any state, so the connection is only reset.
+		f.giveBack(l.conditionWithoutInspection())
+		session.changes = nil
+		f.becomeIdle()
 		return
+	default: // It may have hit a time limit of the client's own. The client stays on the connection until an inspection succeeds.
+		session.inspectionFailed = true
+		session.pins |= state.Unknown
 	}
-	if session.changes.Asked.Things {
-		statements.NoteInspection(true)
-	}
+	f.resume()
+}
+
+// mayInspectAgain notes that an inspection has failed, and reports whether the next attempt will avoid the cause.
+func (l *lease) mayInspectAgain(e *pgerr.Error) bool {
+	statements := l.backend.Statements()
+	wasDroppedByAFunction := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
+	statements.NoteInspection(false)
+	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.backend.LowerInspectionPrivileges()
+}
+
+func (l *lease) readInspection(answers []byte) {
 	var answer state.Answer
 	for m := range wire.Messages(answers) {
 		if m.Type != wire.MsgDataRow {
@@ -107,6 +169,17 @@ func (l *lease) readInspection(answers []byte) {
 		if row, ok := wire.Columns(m.Body, 3); ok {
 			answer.Row(row[0], row[1], row[2])
 		}
+	}
+	if answer.AllLocks >= manyLocks {
+		remember(&l.manyLocksUntil, l.backend.Host(), l.now()+moment(manyLocksPause))
+	}
+	// What the server was not asked for is removed before the next client.
+	changes := l.session.changes
+	if changes.May(sqltext.Hidden) && !changes.Asked.Locks {
+		l.leftovers.Residue |= backend.UnseenLocks
+	}
+	if changes.Asked.Privileges == state.NoCatalogs && answer.TemporarySchema {
+		l.leftovers.Residue |= backend.UnseenTemporary
 	}
 	l.learn(&answer)
 }
@@ -129,6 +202,7 @@ func (l *lease) learn(answer *state.Answer) {
 	}
 	statements.NoteTransactionsEnded(!l.rolledBack)
 	l.rolledBack = false
+	l.inspectsOnAGuess = false
 
 	b.NoteSettings(kept.Settings, 0)
 	session.changes = nil

@@ -1,15 +1,18 @@
 package frontend
 
 import (
+	"cmp"
+
+	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 )
 
 // A harmless-looking statement can run functions, triggers and defaults that change the session. What it can do in that way is called its
 // reach. The catalog is Fencepost's copy of a database's code, and it gives the reach of a statement. This file decides how far the
-// catalog is believed, and what is assumed where it is not.
+// catalog is believed, and what is done where it is not.
 
-// knowledge is the catalog by which a client's statements are judged. The Catalog may be nil, and its methods allow for that.
+// knowledge is the catalog by which a client's statements are judged.
 type knowledge struct {
 	*catalog.Catalog
 	// isTrusted says that the database has no code that the catalog lacks. A catalog that is not trusted can still show that a statement
@@ -18,20 +21,22 @@ type knowledge struct {
 }
 
 func (l *lease) knowledge() knowledge {
+	if l.route.Isolation == IsolateText {
+		return knowledge{Catalog: catalog.TextOnly, isTrusted: true}
+	}
 	catalogWatch := l.catalogWatch()
 	current := catalogWatch.Known(l.loop.Now())
-	if current == nil { // the last catalog, if there is one, is out of date
-		return knowledge{Catalog: catalogWatch.Last()}
+	if current == nil {
+		return knowledge{Catalog: cmp.Or(catalogWatch.Last(), catalog.None)}
 	}
 	// A transaction that has run DDL sees code that is in no catalog yet. A call of a function that merely has DDL in its body does
 	// not end the trust, because most calls of such a function do not run that DDL.
 	seesOwnDDL := l.ddl.certainty == certainDDL
-	// With AlwaysIsolate the operator has asked that every statement be taken to run unknown code.
-	return knowledge{Catalog: current, isTrusted: !seesOwnDDL && !l.route.AlwaysIsolate}
+	return knowledge{Catalog: current, isTrusted: !seesOwnDDL && l.route.Isolation != IsolateAlways}
 }
 
 // possibleReach returns all that a statement may do through code, given the reach that the catalog has found for it.
-func (k knowledge) possibleReach(found catalog.Reach, facts sqltext.Facts) catalog.Reach {
+func (l *lease) possibleReach(known knowledge, found catalog.Reach, facts sqltext.Facts) catalog.Reach {
 	switch facts.Kind {
 	case sqltext.Empty, sqltext.Show, sqltext.Set, sqltext.Begin, sqltext.Rollback:
 		// These run no code of the database. What a SET itself does is in its text, and effects.go notes that.
@@ -39,30 +44,56 @@ func (k knowledge) possibleReach(found catalog.Reach, facts sqltext.Facts) catal
 	case sqltext.Commit: // the deferred triggers that it runs were counted with their statements
 		return catalog.Reach{}
 	}
-	if !k.isTrusted {
-		found.Add(k.reachOfUnknownCode())
+	if !known.isTrusted {
+		found.Does |= catalog.Unjudged
+	}
+	writesRows := facts.Kind == sqltext.Write && facts.Is(sqltext.Plain)
+	if writesRows && found.Does&catalog.ReadsSequences == 0 && l.assumesNextval(known) {
+		found.Add(catalog.Reach{Does: catalog.Draws, Sequence: unknownSequence})
 	}
 	return found
 }
 
-// These effects are assumed where Fencepost cannot see what runs. Each costs at most a query that checks or cleans the session.
-const (
-	// runsUnreadableCode has the session inspected after the transaction.
-	runsUnreadableCode = catalog.Opaque
-	// callsNextval has the values of currval() and lastval() removed before another client can ask for them.
-	callsNextval = catalog.Draws
-	// putsSessionIntoPlans stands for an IMMUTABLE function that reads a setting. PostgreSQL may keep its result in a cached plan,
-	// so the plans are discarded before another client gets the connection.
-	putsSessionIntoPlans = catalog.Folds
-)
-
-// reachOfUnknownCode is the reach of code that the catalog may lack. PostgreSQL cannot list custom settings such as app.tenant, so the
-// inspection has to ask for them by name. The best guess is the names that the known code uses.
-func (k knowledge) reachOfUnknownCode() catalog.Reach {
-	return catalog.Reach{Does: runsUnreadableCode | callsNextval | putsSessionIntoPlans, Settings: k.All().Settings}
+// assumesNextval reports whether every write must count as a call of nextval(), because no catalog says which tables have sequences.
+func (l *lease) assumesNextval(known knowledge) bool {
+	if known.Catalog == catalog.TextOnly {
+		return l.route.Catalog.NumbersAsked.Load()
+	}
+	return !known.isTrusted && l.catalogWatch().Known(l.loop.Now()) == nil
 }
 
-// unknownSequence stands for whatever an unread text calls nextval() through, so that its client keeps the connection for lastval().
+// unjudgedCode is what a lease knows about statements that no trusted catalog has judged. Most of them leave nothing. So they are kept
+// apart from sessionState.changes until the transaction is over, and do not keep a session from moving to another connection.
+type unjudgedCode struct {
+	hasRun bool
+	// functions are those that the statements call by name.
+	functions []string
+}
+
+// noteUnjudged notes such a statement. shown is the report on its text, and may be nil.
+func (l *lease) noteUnjudged(shown *sqltext.Report) {
+	l.unjudged.hasRun = true
+	if shown != nil {
+		for _, name := range shown.Functions {
+			l.unjudged.functions = sqltext.Note(l.unjudged.functions, name)
+		}
+	}
+	l.leftovers.Residue |= backend.UnlistedSettings | backend.SequenceValues | backend.FoldedPlans | backend.RandomSeed
+	l.mayUnlisten = true
+	l.standby.mayChangeSettings = true
+	l.backend.Statements().NoteFunctionCall()
+}
+
+// suspectUnjudged is called when the transaction is over. It has the inspection look for all that such statements may have left.
+func (l *lease) suspectUnjudged() {
+	catalogWatch := l.catalogWatch()
+	catalogWatch.NoteInspection()
+	calls := sqltext.Report{Functions: l.unjudged.functions}
+	l.noteEffects(&calls, catalog.Reach{Does: catalog.Opaque, Guesses: catalogWatch.Guesses()})
+	l.unjudged = unjudgedCode{}
+}
+
+// unknownSequence stands for whatever a statement may call nextval() through, so that its client keeps the connection for lastval().
 // The catalog's own numbers are odd.
 const unknownSequence = 2
 
@@ -71,7 +102,11 @@ func (k knowledge) reachOfTooLongText() catalog.Reach {
 	// These are left out, because they would harm the client on a mere guess. A statement that may call currval() can be refused. The
 	// other two stand for state that no query shows, which ties the client to its connection.
 	const tooHarsh = catalog.ReadsSequences | catalog.Sticks | catalog.SetsComputed
-	allCode := k.All()
-	effects := allCode.Does &^ tooHarsh
-	return catalog.Reach{Does: effects | runsUnreadableCode | callsNextval, Sequence: unknownSequence, Settings: allCode.Settings}
+	reach := k.All()
+	reach.Does = reach.Does&^tooHarsh | catalog.Opaque | catalog.Draws | catalog.TakesLocks
+	reach.Sequence = unknownSequence
+	if !k.isTrusted {
+		reach.Does |= catalog.Unjudged
+	}
+	return reach
 }

@@ -31,6 +31,8 @@ type lease struct {
 
 	// rolledBack is set if a statement has failed or was rolled back since the last inspection.
 	rolledBack bool
+	// inspectsOnAGuess is set if the inspection is due only because of unjudged statements.
+	inspectsOnAGuess bool
 	// mayUnlisten is set if a statement may have left channels in a way that only the server can tell.
 	mayUnlisten bool
 	// awaitsAnswers is set while the client's next message must wait for an answer that says what that message means.
@@ -41,6 +43,7 @@ type lease struct {
 	writes      standbyWrites // writes.go
 	timeout     queryTimeout  // timelimits.go
 	ddl         pendingDDL    // ddl.go
+	unjudged    unjudgedCode  // knowledge.go
 	sequence    sequenceHold  // sequences.go
 	longUnnamed unnamedHold   // longparse.go
 	logins      loginChanges  // oldlogins.go
@@ -192,11 +195,11 @@ func (l *lease) conditionWithoutInspection() pool.Condition {
 	if session.pins&state.Fixed != 0 || session.changes.May(sqltext.Sticks) {
 		return pool.Broken // no reset removes that
 	}
-	mayHaveState := !session.inSessionMode && (session.changes != nil || session.pins != 0)
+	mayHaveState := !session.inSessionMode && (session.changes != nil || session.pins != 0 || l.unjudged.hasRun)
 	hasUnexplainedReports := l.mode != Session && b.Reports() != l.explainedReports
 	if mayHaveState || hasUnexplainedReports {
 		l.leftovers.NeedsReset = true
-		if session.pins&state.Statements != 0 || session.changes.May(sqltext.Hidden|sqltext.Keeps) {
+		if session.pins&state.Statements != 0 || session.changes.May(sqltext.Hidden|sqltext.Keeps) || l.unjudged.hasRun {
 			b.Statements().MayHaveSQLNames()
 		}
 		return pool.Dirty

@@ -58,7 +58,8 @@ func (l *lease) noteLoginChanges(seen *backend.Seen) {
 // mustAvoid reports whether a connection must be closed instead of serving the client. That is so if a login would begin in another way
 // by now, or if giving it the client's settings takes a reset, which would remove what login triggers have left.
 func (s *sessionState) mustAvoid(c *client, b *backend.Backend) bool {
-	if b.Outmoded(c.route.watchFor(b)) {
+	catalogWatch := c.route.watchFor(b)
+	if b.Outmoded(catalogWatch) || b.MayHaveRunStickyCode(catalogWatch) && !s.returnsTo(c, b) {
 		return true
 	}
 	if !b.Login().Triggered.Fragile {
@@ -77,11 +78,11 @@ func (s *sessionState) mustAvoid(c *client, b *backend.Backend) bool {
 }
 
 // verifyLoginThenCarry makes sure that a new login would still begin as this connection's did, and then has carry give the connection the
-// client's settings. Most leases learn that from the catalog. This is for those that read no catalog, as in session mode. They ask the
-// server, once in each catalog_interval.
+// client's settings. Most leases learn that from a recent catalog. The others ask the server, once in each catalog_interval.
 func (f *Frontend) verifyLoginThenCarry() {
-	b := f.lease.backend
-	if b.Login().Origin.Known() && f.loop.Now().Sub(b.VerifiedAt()) >= f.route.Catalog.Interval() {
+	b, now := f.lease.backend, f.loop.Now()
+	catalogTells := f.mode != Session && f.lease.catalogWatch().IsRecent(now)
+	if !catalogTells && b.Login().Origin.Known() && now.Sub(b.VerifiedAt()) >= f.route.Catalog.Interval() {
 		f.ask(ownSQL(beforeRequest, catalog.LoginQuery, (*Frontend).loginVerified))
 		return
 	}

@@ -19,8 +19,6 @@ type ownQuery struct {
 	limit int
 	// then gets the answers when the server has sent them all. It is nil from then on.
 	then func(f *Frontend, answers []byte)
-	// dropped, which may be nil, is called in its place if the session goes another way before that.
-	dropped func()
 
 	answers []byte
 	repeats int
@@ -61,16 +59,8 @@ func (q *ownQuery) isFor(p purpose) bool { return q != nil && q.purpose == p }
 // isAnswered reports whether nothing waits for the server's answers.
 func (q *ownQuery) isAnswered() bool { return q.then == nil }
 
-// drop is called when the session leaves phase Asking. q may be nil.
-func (q *ownQuery) drop() {
-	if q != nil && !q.isAnswered() && q.dropped != nil {
-		q.dropped()
-	}
-}
-
 // ask sends a query of Fencepost's own. The server must have answered everything before it.
 func (f *Frontend) ask(q *ownQuery) {
-	f.ownQuery = nil // an earlier one is answered or being repeated, not dropped
 	f.enter(phase.Asking)
 	f.ownQuery = q
 	q.answers = nil

@@ -16,16 +16,18 @@ type place struct {
 	sessions *Sessions
 	root     *actor.RootContext
 
-	origin       time.Time // of moments
-	turn         time.Time
-	moment       moment      // of turn
-	checkouts    []*checkout // spare ones
-	whos         map[who]*who
-	greetings    map[greeted]*greeting
-	preludes     map[change]*backend.Prelude
-	wasted       map[sequenceSource]time.Duration // see maxWaste
-	standbyReads standbyReads
-	leases       spareLeases
+	origin    time.Time // of moments
+	turn      time.Time
+	moment    moment      // of turn
+	checkouts []*checkout // spare ones
+	whos      map[who]*who
+	greetings map[greeted]*greeting
+	preludes  map[change]*backend.Prelude
+	wasted    map[sequenceSource]time.Duration // see maxWaste
+	// manyLocksUntil says, by host, until when a server counts as having too many locks to list them on a guess.
+	manyLocksUntil map[string]moment
+	standbyReads   standbyReads
+	leases         spareLeases
 }
 
 // Bounds on what a place keeps. Clients can make up names, so a full map begins anew.

@@ -24,7 +24,7 @@ func (r *relayPass) editQuery(m request.Message) *pgerr.Error {
 			r.reach.Does |= catalog.ReadsSequences
 		}
 	} else {
-		r.reach = known.possibleReach(r.text.Reach(known.Catalog, m.Body, false), r.text.Facts)
+		r.reach = r.possibleReach(known, r.text.Reach(known.Catalog, m.Body, false), r.text.Facts)
 	}
 	if r.refusesAsPinning() && r.refuseQuery(m, pgerr.StatementPins()) {
 		return nil
@@ -109,7 +109,7 @@ func (r *relayPass) noteFunctionCall(m request.Message) *pgerr.Error {
 	if hasArrived {
 		reach = known.Function(function)
 	}
-	r.reach = known.possibleReach(reach, sqltext.Facts{})
+	r.reach = r.possibleReach(known, reach, sqltext.Facts{})
 	if r.mayReadForeignSequenceValue() {
 		return pgerr.NumbersNotKept()
 	}

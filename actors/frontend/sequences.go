@@ -114,7 +114,7 @@ func (r *relayPass) mayReadForeignSequenceValue() bool {
 // DISCARD SEQUENCES. inTransaction says that a deferred BEGIN goes before that request.
 func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) bool {
 	known := l.knowledge()
-	if l.route.AlwaysIsolate || l.mode == Session || known.Catalog == nil {
+	if !known.isTrusted || l.mode == Session {
 		return false
 	}
 	reach := next.Reach(known.Catalog)
@@ -128,7 +128,7 @@ func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) 
 	}
 	// Otherwise the values stay only for one statement whose code is all known, and after which the lease ends.
 	isAlone := next.IsOnePlainStatement() && next.Len == len(l.conn.Stashed()) && !inTransaction
-	isKnown := known.isTrusted && reach.Does&catalog.Opaque == 0
+	isKnown := reach.Does&catalog.Opaque == 0
 	l.sequence.singleRequest = isAlone && isKnown && !l.isWorthHolding(reach.Sequence)
 	return l.sequence.singleRequest
 }

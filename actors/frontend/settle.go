@@ -60,8 +60,7 @@ func (f *Frontend) finishTransaction() {
 		return
 	}
 	if l.needsInspection() {
-		f.stats.Inspections++
-		f.ask(&ownQuery{purpose: afterAnswer, messages: l.inspectionMessages(), limit: maxAnswers, then: (*Frontend).inspected})
+		f.inspect()
 		return
 	}
 	if session.pins&state.Channels != 0 { // the inspection has found a LISTEN inside a function, which has no command tag
@@ -81,8 +80,8 @@ func (f *Frontend) finishTransaction() {
 		f.ask(ownSQL(afterAnswer, ownsql.ReadCommitted+";"+state.DiscardNumbers, (*Frontend).resumeUnlessFailed))
 		return
 	}
-	if f.refreshCatalogAfterTransaction() {
-		return
+	if l.ddl.wasPublished || session.keepsConnection() { // otherwise the next lease does this
+		f.requestCatalogIfDue()
 	}
 	f.settle()
 }
@@ -91,11 +90,6 @@ func (f *Frontend) finishTransaction() {
 func (f *Frontend) resume() {
 	f.enter(phase.Active)
 	f.proceed()
-}
-
-func (f *Frontend) inspected(answers []byte) {
-	f.lease.readInspection(answers)
-	f.resume()
 }
 
 // resumeUnlessFailed is resume after a query without which the session cannot go on.
@@ -171,16 +165,11 @@ func (f *Frontend) dropConnection() {
 	f.becomeIdle()
 }
 
-// Woken implements backend.Sleeper. Either the session waits for the catalog before its request is sent, or the short hold after a
-// transaction has expired.
+// Woken implements backend.Sleeper. The short hold after a transaction has expired.
 func (f *Frontend) Woken() {
-	if f.awaitsCatalog() {
-		f.prepareConnectionAfterCatalog()
-	} else {
-		f.lease.endSequenceHold()
-		if f.phase == phase.Active {
-			f.proceed()
-		}
+	f.lease.endSequenceHold()
+	if f.phase == phase.Active {
+		f.proceed()
 	}
 	f.endTurn()
 }

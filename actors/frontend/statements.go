@@ -93,7 +93,7 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 	names := r.session.names
 	known := r.knowledge()
 	if reach, hasText := names.Reach(known.Catalog, bind.Statement); hasText {
-		r.reach = known.possibleReach(reach, names.Facts(bind.Statement))
+		r.reach = r.possibleReach(known, reach, names.Facts(bind.Statement))
 	} else {
 		r.reach = r.reachOfUnkeptUnnamed(known)
 	}

@@ -1,42 +1,14 @@
 package frontend
 
 import (
-	"errors"
-	"slices"
 	"testing"
 	"time"
 
 	"fencepost/actors/frontend/phase"
-	"fencepost/internal/catalog"
-	"fencepost/internal/catalog/watch"
 	"fencepost/internal/replay"
 	"fencepost/test/kit/actortest"
 	"fencepost/test/kit/fakepg"
 )
-
-// panickingLook stands for a function whose source the analysis cannot cope with.
-type panickingLook struct{ catalogLook }
-
-func (panickingLook) Build() *catalog.Catalog { panic(actortest.ErrInjected) }
-func (panickingLook) Cost() time.Duration     { return 0 }
-
-func TestPanicInTheAnalysisOfTheCatalog(t *testing.T) {
-	for name, size := range map[string]int{"on the loop": 1, "off the loop": maxAnalysedOnLoop + 1} {
-		play(t, name, 0, Transaction, func(l *lost) {
-			registry := watch.NewRegistry(time.Minute, l.deps.Log)
-			read := &catalogRead{look: panickingLook{}, watch: registry.Watch("shard", "db")}
-			l.on(0, func() {
-				read.ticket, _ = read.watch.Take(time.Now())
-				l.sessions[0].analyse(read, size)
-			})
-			time.Sleep(time.Second)
-			if !slices.ContainsFunc(registry.Statuses(time.Now()), func(s watch.Status) bool { return errors.Is(s.Err, errAnalysisFailed) }) {
-				l.problem("the read has not ended with its error: %+v", registry.Statuses(time.Now()))
-			}
-			l.goesOn(l.c)
-		})
-	}
-}
 
 // The sessions before and after the one that panics are visited, and only that one ends.
 func TestPanicInALoopOverSessions(t *testing.T) {

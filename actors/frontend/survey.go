@@ -131,6 +131,9 @@ func (f *Frontend) whyReadStays(r *request.Request, read surveyedRead) reads.Rea
 
 // verdictOfCatalog says whether a standby would answer a statement as the primary does, by the primary's catalog.
 func (f *Frontend) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads.Reason {
+	if f.route.Isolation == IsolateText {
+		return reads.ByText(catalog.NoCatalog)
+	}
 	watch, chooser, now := f.route.Catalog, &f.standbyReads.chooser, f.loop.Now()
 	known := watch.ForReads(now)
 	if known == nil && !hasPrimary { // then nobody can change the catalog either
@@ -142,7 +145,7 @@ func (f *Frontend) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads
 	} else {
 		verdict = prepared.Choose(f.session.names, chooser, known, s.Name)
 	}
-	// Only a lease of the primary reads its catalog. So when that is due, this read goes there.
+	// Only a lease of the primary has its catalog read. So when that is due, this read goes there.
 	if verdict == catalog.Anywhere && hasPrimary && watch.Due(now) {
 		return reads.Looking
 	}

@@ -51,7 +51,7 @@ func (l *listening) lend(held *lease) string {
 func (l *lease) leaseMayUnlistenUnseen() bool {
 	stashed := l.conn.Stashed()
 	next := l.readRequest(stashed)
-	if next.Len != len(stashed) || l.route.AlwaysIsolate {
+	if next.Len != len(stashed) || !l.knowledge().isTrusted {
 		return true
 	}
 	reach := next.Reach(l.knowledge().Catalog)

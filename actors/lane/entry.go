@@ -134,7 +134,8 @@ func (l *Lane) entryOf(b *backend.Backend) *entry {
 func (e *entry) target() backend.Target {
 	hp, l := e.hp, e.hp.lane
 	target := backend.Target{Host: hp.host, Database: l.spec.DBName, User: l.key.ServerUser, Source: l.spec.Source, Timeout: l.spec.Dial, Tune: l.spec.Tune,
-		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog}
+		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog,
+		SamplesFunctions: l.spec.SamplesFunctions}
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }

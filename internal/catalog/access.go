@@ -23,9 +23,6 @@ const (
 // mayWrite are the effects of code that can write, or of which that is not known.
 const mayWrite = callsVolatile | Opaque | Draws | Defines | MayDefine | Sticks
 
-// withoutObjects is the catalog of an empty database: every function that is not built in is Opaque in it.
-var withoutObjects = &Catalog{reaches: []Reach{{}}}
-
 // AccessJudge finds out whether the statements that a session runs one after the other can write. The first of them must run outside a
 // transaction.
 type AccessJudge struct {
@@ -62,7 +59,7 @@ func (c *Catalog) accessOfQueries(sql []byte, current bool) Access {
 		return MayWrite
 	}
 	if c == nil {
-		c, current = withoutObjects, false
+		c, current = None, false
 	}
 	effects := c.Reach(sql).Does
 	switch {

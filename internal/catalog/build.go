@@ -166,7 +166,7 @@ func (b *builder) linkObjects(l link) {
 	}
 	var reach Reach
 	if direct.does&Opaque != 0 {
-		reach.Settings = l.guesses
+		reach.Guesses = l.guesses
 	}
 	for _, name := range direct.settings {
 		setting := b.c.setting(name)
@@ -236,7 +236,7 @@ func (b *builder) finish() {
 		if r.Does == 0 {
 			return 0
 		}
-		key := string(rune(r.Does)) + strings.Join(r.Settings, "\x00")
+		key := string(rune(r.Does)) + strings.Join(r.Settings, "\x00") + "\x01" + strings.Join(r.Guesses, "\x00")
 		if places[key] == 0 {
 			places[key], c.reaches = int32(len(c.reaches)), append(c.reaches, r)
 			c.all.Add(r)

@@ -29,8 +29,8 @@ var stateful = []struct {
 	names string
 }{
 	{SetsComputed | SetsLocal, "set_config"},
-	{Keeps, `pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared pg_advisory_unlock
-		pg_advisory_unlock_shared pg_advisory_unlock_all`},
+	{Keeps | TakesLocks, "pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared"},
+	{Keeps, "pg_advisory_unlock pg_advisory_unlock_shared pg_advisory_unlock_all"},
 	{Sticks, "setseed pg_backup_start pg_start_backup pg_replication_origin_session_setup " + slotMakers},
 	{Draws, "nextval setval"},
 	{ReadsSequences, "currval lastval"},

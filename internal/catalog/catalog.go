@@ -82,6 +82,8 @@ type Catalog struct {
 	suspects  []Suspect
 	count     int
 	choice    *choice // nil unless the look was for reads
+
+	trustsEveryCall bool // see TextOnly
 }
 
 // Identity tells a Catalog from all others. Who keeps it does not keep the Catalog's memory.
@@ -112,6 +114,8 @@ func (c *Catalog) Reach(sql []byte) Reach {
 	r.run()
 	if r.Does&Opaque != 0 {
 		r.Does |= Draws
+	}
+	if r.Does&(Opaque|Defines) != 0 {
 		r.guess()
 	}
 	r.Does &^= depends

@@ -88,13 +88,13 @@ func TestSequenceIsTheName(t *testing.T) {
 	}
 }
 
-func TestTooManySettingsAreComputed(t *testing.T) {
+func TestTooManySettingsPinNobody(t *testing.T) {
 	var body strings.Builder
 	for i := range MaxSettings + 1 {
 		fmt.Fprintf(&body, "SET app.x%d = 1;", i)
 	}
 	c := of(t, "P|16384|f|2200|14", "X|f|16384|7|16384|||"+body.String())
-	if r := c.Reach([]byte("SELECT f()")); r.Does&SetsComputed == 0 || len(r.Settings) > MaxSettings || len(c.All().Settings) > MaxSettings {
+	if r := c.Reach([]byte("SELECT f()")); r.Does&(SetsComputed|SetsAny) != SetsAny || len(r.Settings) > MaxSettings || len(c.All().Settings) > MaxSettings {
 		t.Error(r)
 	}
 }

@@ -123,7 +123,7 @@ func (b *builder) read(r row) *code {
 		c.compact()
 	case c == nil || c.version != version: // another server has given the transaction's number to something else
 		b.incomplete = true
-		return &code{does: Opaque | Sticks, why: []string{"not read yet"}}
+		return &code{does: Opaque, why: []string{"not read yet"}}
 	}
 	b.c.codes[key] = c
 	return c

@@ -247,6 +247,8 @@ func (r *reader) loosely() {
 			r.does(w.does, string(bytes.ToLower(text[start:at])))
 		case w.does&(Sticks|ReadsSequences) != 0:
 			r.does(w.does, "")
+		case w.does&TakesLocks != 0:
+			r.does(TakesLocks, "")
 		case w.text == "temp" || w.text == "temporary":
 			r.does(Keeps, "a temporary object")
 		case w.text == "set_config" && !r.own && r.ahead > 16*len(text):

@@ -6,7 +6,7 @@ import (
 )
 
 // Effects are what code may do to the session that runs it.
-type Effects uint16
+type Effects uint32
 
 // The effects.
 const (
@@ -43,6 +43,11 @@ const (
 
 	// depends: the result may differ between sessions. It becomes Folds in an IMMUTABLE function, and never leaves the package.
 	depends
+
+	// TakesLocks: an advisory lock may be taken for the session. The console shows only the Keeps that comes with it.
+	TakesLocks
+	// Unjudged is never found by a Catalog. Sessions add it to the reach of a statement if they do not trust their catalog.
+	Unjudged
 )
 
 const (
@@ -51,7 +56,7 @@ const (
 	// costly make a database pay.
 	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque
 	// unknown is what anything may do while there is no catalog.
-	unknown = Opaque | Replaceable | Folds | Draws
+	unknown = Opaque | Replaceable | Folds | Draws | TakesLocks
 )
 
 var effectNames = [...]string{"replaceable", "sets", "sets_local", "sets_any", "sets_computed", "keeps", "unlistens", "sticks", "draws",
@@ -73,37 +78,50 @@ type Reach struct {
 	Does Effects
 	// Sequence stands for the first table, function or sequence through which the text Draws; 0 if it has no name.
 	Sequence uint32
-	// Settings are names to ask the server for: in lower case, sorted, at most MaxSettings. With Opaque some are guesses, which need
-	// not exist. They may belong to the Catalog: do not change them.
-	Settings []string
+	// Settings are the names of the settings that it sets. Guesses are strings in Opaque code or in DDL that may be names of custom
+	// settings. Both are in lower case and sorted. They may belong to the Catalog, so they must not be changed.
+	Settings, Guesses []string
 }
 
-// MaxSettings bounds Reach.Settings. More than that count as SetsComputed.
+// MaxSettings bounds Reach.Settings. More than that count as SetsAny.
 const MaxSettings = 200
 
-// Add makes r the union of both, and reports whether it has grown. It allocates only if each has Settings that the other lacks.
+// Add makes r the union of both, and reports whether it has grown. It allocates only if each has names that the other lacks.
 func (r *Reach) Add(other Reach) (grown bool) {
-	before := r.Does
+	effectsBefore, namesBefore := r.Does, len(r.Settings)+len(r.Guesses)
 	r.Does |= other.Does
 	if r.Sequence == 0 {
 		r.Sequence = other.Sequence
 	}
+	var isComplete bool
+	r.Settings, isComplete = union(r.Settings, other.Settings, MaxSettings)
+	if !isComplete {
+		r.Does |= SetsAny
+	}
+	r.Guesses, _ = union(r.Guesses, other.Guesses, maxGuesses)
+	return r.Does != effectsBefore || len(r.Settings)+len(r.Guesses) != namesBefore
+}
+
+// union joins two sorted lists without changing them. Past the limit it leaves out names of the second one.
+func union(first, second []string, limit int) (all []string, isComplete bool) {
 	switch {
-	case within(other.Settings, r.Settings):
-	case within(r.Settings, other.Settings):
-		r.Settings, grown = other.Settings, true
-	case len(r.Settings) == MaxSettings:
-		r.Does |= SetsComputed
-	default:
-		all := slices.Concat(r.Settings, other.Settings)
-		slices.Sort(all)
-		if all = slices.Compact(all); len(all) > MaxSettings {
-			r.Does |= SetsComputed
-		} else {
-			r.Settings, grown = all, true
+	case within(second, first):
+		return first, true
+	case within(first, second) && len(second) <= limit:
+		return second, true
+	case len(first) >= limit:
+		return first, false
+	}
+	all = slices.Clone(first)
+	for _, name := range second {
+		if _, found := slices.BinarySearch(first, name); !found {
+			all = append(all, name)
 		}
 	}
-	return grown || r.Does != before
+	isComplete = len(all) <= limit
+	all = all[:min(len(all), limit)]
+	slices.Sort(all)
+	return all, isComplete
 }
 
 func within(some, all []string) bool {

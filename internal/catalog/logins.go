@@ -7,10 +7,11 @@ import (
 )
 
 // loginSettings has a word for each thing that decides what a login finds: the OID of the role that it concerns, or 0, a colon and a hash.
+// It does not read pg_proc, on which SELECT may be revoked. The quotes are left out because they depend on quote_all_identifiers.
 const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
 	`SELECT setrole, hashtextextended(concat(setdatabase, setconfig), 0) FROM pg_db_role_setting` +
 	` WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))` +
-	` UNION ALL SELECT 0::oid, hashoidextended(oid, (SELECT xmin::text::int8 FROM pg_proc WHERE oid = evtfoid)) FROM ` + loginTriggers + `) AS s(who, hash))`
+	` UNION ALL SELECT 0::oid, hashtextextended(replace(pg_get_functiondef(evtfoid), '"', ''), oid::int8) FROM ` + loginTriggers + `) AS s(who, hash))`
 
 const loginTriggers = events + ` AND evtevent = 'login'`
 

@@ -112,7 +112,8 @@ func (s *server) look(last *Catalog) *Catalog {
 }
 
 func (r Reach) String() string {
-	return strings.TrimSpace(r.Does.String() + " " + strings.Join(r.Settings, " "))
+	names, _ := union(r.Settings, r.Guesses, 2*MaxSettings)
+	return strings.TrimSpace(r.Does.String() + " " + strings.Join(names, " "))
 }
 
 // slowly is Reach without the quick look.
@@ -205,7 +206,7 @@ func (s *server) holds(r Reach, text string, names []string) int {
 	}
 	for _, what := range left {
 		anySetting := r.Does&SetsComputed != 0 || r.Does&SetsAny != 0 && !strings.Contains(what, ".")
-		if !strings.Contains(r.Does.String(), what) && !slices.Contains(r.Settings, what) && (!anySetting || what == "keeps" || what == "draws") {
+		if !strings.Contains(r.Does.String(), what) && !slices.Contains(slices.Concat(r.Settings, r.Guesses), what) && (!anySetting || what == "keeps" || what == "draws") {
 			s.Errorf("%s has left %s, and reaches %v", text, what, r)
 		}
 	}

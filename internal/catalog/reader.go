@@ -257,6 +257,9 @@ func (c *Catalog) callable(n name) bool {
 	if c == nil {
 		return false
 	}
+	if c.trustsEveryCall {
+		return true
+	}
 	if n.foreign {
 		n.hash = foreignName
 	}

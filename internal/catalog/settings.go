@@ -160,16 +160,24 @@ func (r *reader) guess() {
 			end++
 		}
 		at = end
-		if name := text[start:end]; settingLike(name) && introduces(text[:start]) {
+		if name := text[start:end]; settingLike(name) && introduces(text[:start]) && !namesRelationAt(text[:start], text[end:]) {
 			found = append(found, strings.ToLower(string(name)))
 		}
 	}
 	slices.Sort(found)
 	if found = slices.Compact(found); r.code != nil {
 		r.code.guesses = found
-	} else if len(found)+len(r.Settings) <= MaxSettings {
-		r.Add(Reach{Settings: found})
+	} else {
+		r.Add(Reach{Guesses: found})
 	}
+}
+
+// namesRelationAt reports whether the string between two parts of a text is the name of a sequence or a table.
+func namesRelationAt(before, after []byte) bool {
+	const nextvalOrItsLike, cast = "val(", "::regclass"
+	before, after = bytes.TrimRight(before, `'" `), bytes.TrimLeft(after, `'" `)
+	return bytes.EqualFold(before[max(0, len(before)-len(nextvalOrItsLike)):], []byte(nextvalOrItsLike)) ||
+		bytes.EqualFold(after[:min(len(after), len(cast))], []byte(cast))
 }
 
 func inWord(c byte) bool { return c|0x20-'a' < 26 || c-'0' < 10 || c == '_' || c >= 0x80 }

@@ -105,12 +105,16 @@ type Fencepost struct {
 	// holds the server connection for less time. now() is the time of that statement.
 	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes"`
 	// How state that triggers, functions and other code in the database leave in a session is kept from the next client, in transaction and
-	// statement mode. auto: the database's catalog says which statements can leave any, and only those pay for a question and a reset.
-	// always: every transaction does.
+	// statement mode. auto: the session is checked and reset unless the database's catalog shows that the statements can leave nothing.
+	// always: after every transaction. text: only where the client's own text changes the session. The catalog is then never read, and what
+	// triggers and functions leave reaches the next client, as with PgBouncer.
 	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes"`
-	// How long DDL that has not passed this process may stay unnoticed. It is stretched where looks at a database's catalog would take
+	// How long DDL that has not passed this process may stay unnoticed. It is stretched where reading a database's catalog would take
 	// more than 1 % of a server's core; SHOW CATALOG has the value in force.
 	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes"`
+	// Memory for the catalogs of all databases together. A database whose catalog does not fit is served without it, and its sessions are
+	// checked and reset after every transaction. 0 is no limit.
+	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
 	// How long a client in transaction or statement mode keeps its server connection after it has drawn from a sequence, in case its next
 	// statement calls lastval or currval. That stops for tables where nobody does. "0s": never.
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`

@@ -182,9 +182,10 @@ type SessionIsolation string
 const (
 	IsolateAuto   SessionIsolation = "auto"   // where the catalog says that it can have left something
 	IsolateAlways SessionIsolation = "always" // after every transaction
+	IsolateText   SessionIsolation = "text"   // where the client's own text shows it
 )
 
-func (SessionIsolation) words() []string { return []string{"auto", "always"} }
+func (SessionIsolation) words() []string { return []string{"auto", "always", "text"} }
 
 // choice is a type whose values are a closed set of words.
 type choice interface{ words() []string }

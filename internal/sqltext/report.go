@@ -24,6 +24,7 @@ const (
 	TooLong                       // was not read
 	Clears                        // drops all prepared statements
 	Calls                         // Report.Functions, or a procedure: the catalog says what they do
+	Prepares                      // SQL's PREPARE
 )
 
 // Report is what a text may do to its session. It is not changed any more.

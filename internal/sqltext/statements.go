@@ -36,7 +36,7 @@ func (r *reader) statement(head Token, defines bool) {
 	case r.Is(head, "deallocate"):
 		r.deallocate()
 	case r.Is(head, "prepare") && !r.Is(r.Peek(), "transaction"):
-		r.Does |= Keeps | Leaves
+		r.Does |= Keeps | Leaves | Prepares
 		for !r.next().Ends() { // a name may have types behind it
 		}
 		return

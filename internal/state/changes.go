@@ -54,6 +54,8 @@ type Changes struct {
 	names     []string // of settings that may have another value now
 	suspects  []string // of settings that code may have set
 	functions []string // called, whose sources may have others
+	guesses   []string // what may be names of custom settings
+	mayLock   bool     // code has run that takes an advisory lock
 }
 
 // maxCarried is the size in bytes of all settings of a client beyond which it stays on its server connection.
@@ -80,14 +82,34 @@ func (c *Changes) Add(r *sqltext.Report, tracked func(name string) bool) {
 // Suspect notes settings that code may have set behind a text.
 func (c *Changes) Suspect(names []string, tracked func(name string) bool) {
 	for _, name := range names {
-		if !tracked(name) && !slices.Contains(c.suspects, name) {
+		switch {
+		case tracked(name), slices.Contains(c.suspects, name):
+		case len(c.suspects) < maxSuspects:
 			c.suspects = append(c.suspects, name)
+		default:
+			c.does |= sqltext.Hidden
 		}
 	}
-	if len(c.suspects) > 4*sqltext.MaxNamed {
-		c.suspects, c.does = nil, c.does|sqltext.Sticks
+}
+
+// maxSuspects bounds the names that Suspect and Guess keep.
+const maxSuspects = 4 * sqltext.MaxNamed
+
+// Guess notes what may be names of custom settings that unreadable code has set. names must not change afterwards.
+func (c *Changes) Guess(names []string) {
+	if c.guesses == nil {
+		c.guesses = slices.Clip(names)
+		return
+	}
+	for _, name := range names {
+		if len(c.guesses) < maxSuspects && !slices.Contains(c.guesses, name) {
+			c.guesses = append(c.guesses, name)
+		}
 	}
 }
+
+// SuspectLocks notes code that takes an advisory lock for the session.
+func (c *Changes) SuspectLocks() { c.mayLock = true }
 
 // May reports whether a statement was sent that may do any of d. c may be nil.
 func (c *Changes) May(d sqltext.Does) bool { return c != nil && c.does&d != 0 }
@@ -107,47 +129,49 @@ func (c *Changes) Answered(set, all bool) {
 type Question struct {
 	SQL      string // returns rows of three columns: Answer.Row
 	Things   bool   // ThingsQuery is asked as well
+	Locks    bool   // and LocksQuery
 	settings bool   // all settings are asked for
+	Circumstances
 }
 
-// Question finds out what has become of the session of a client that had kept. undone: something has failed or was rolled back
-// since.
-func (c *Changes) Question(kept Kept, undone bool) (q Question) {
+// Circumstances are what a Question depends on besides the client.
+type Circumstances struct {
+	// Undone says that something has failed or was rolled back since the last Question.
+	Undone     bool
+	Privileges Privileges
+	// ManyLocks says that LocksQuery is expensive now. It is then not asked merely because unreadable code has run.
+	ManyLocks bool
+}
+
+// Question finds out what has become of the session of a client that had kept.
+func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
+	q.Circumstances = in
 	had := kept.Settings != Settings{}
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
-	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || undone && slices.ContainsFunc(c.names, declared)
+	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || in.Undone && slices.ContainsFunc(c.names, declared)
 	q.settings = q.settings || c.mayHaveReset(kept.Startup)
 	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
-	var b strings.Builder
-	part := func(sql string) {
-		if b.Len() > 0 {
-			b.WriteString(" UNION ALL ")
-		}
-		b.WriteString(sql)
-	}
+	expectsLocks := c.mayLock || q.Things && kept.Pins&Locks != 0
+	q.Locks = expectsLocks || c.May(sqltext.Hidden) && !in.ManyLocks
+	q.Things = q.Things || q.Locks
+
+	var parts []string
 	names := slices.Concat(c.names, c.suspects)
 	if q.settings {
-		part(settingsQuery)
+		parts = append(parts, settingsQuery(in.Privileges))
 		names = append(customNames(kept.Settings, names), role)
 	}
 	for _, name := range names {
-		part("SELECT 's',")
-		Quote(&b, name)
-		b.WriteString("," + hexOf + "pg_catalog.current_setting(")
-		Quote(&b, name)
-		b.WriteString(",true)" + hexEnd)
+		parts = append(parts, valueQuery(name))
 	}
-	if len(c.functions) > 0 {
-		part(sourcesBefore)
-		for i, name := range c.functions {
-			if i > 0 {
-				b.WriteByte(',')
-			}
-			Quote(&b, name)
-		}
-		b.WriteString(sourcesBehind)
+	// A guess may name a setting that only a superuser can read, so the simplest form of the query has none.
+	if q.settings && len(c.guesses) > 0 && in.Privileges != NoCatalogs {
+		parts = append(parts, guessesQuery(c.guesses))
 	}
-	q.SQL = b.String()
+	if len(c.functions) > 0 && in.Privileges == AllCatalogs {
+		parts = append(parts, sourcesQuery(c.functions))
+	}
+	q.SQL = strings.Join(parts, " UNION ALL ")
 	c.Asked = q
 	return q
 }
@@ -160,58 +184,6 @@ func (c *Changes) mayHaveReset(settings Settings) bool {
 		return found && declared(name) && name != role
 	})
 }
-
-// IsQuestion reports whether sql is that of a Question.
-func IsQuestion(sql string) bool {
-	return strings.HasPrefix(sql, "SELECT 's',") || strings.HasPrefix(sql, "SELECT 'p',") || strings.HasPrefix(sql, settingsQuery)
-}
-
-// hexOf and hexEnd stand around a value, which then comes in the server's encoding whatever the client's is.
-const (
-	hexOf  = "pg_catalog.encode(pg_catalog.convert_to("
-	hexEnd = ",pg_catalog.getdatabaseencoding()),'hex')"
-)
-
-// settingsQuery has a row for each setting of the session: 's' if the login may set it, else 'v' if it differs from the login's value. 'd' is
-// a setting with a dot that is not the session's.
-const settingsQuery = `SELECT CASE WHEN s.source OPERATOR(pg_catalog.<>) 'session' THEN 'd'` +
-	` WHEN s.context OPERATOR(pg_catalog.=) 'user' THEN 's' WHEN s.setting OPERATOR(pg_catalog.=) s.reset_val THEN 'd'` +
-	` WHEN (SELECT r.rolsuper FROM pg_catalog.pg_roles AS r WHERE r.rolname OPERATOR(pg_catalog.=) SESSION_USER) THEN 's' ELSE 'v' END,` +
-	` s.name::pg_catalog.text, ` + hexOf + `s.setting` + hexEnd + ` FROM pg_catalog.pg_settings AS s` +
-	` WHERE s.source OPERATOR(pg_catalog.=) 'session' OR pg_catalog.strpos(s.name, '.') OPERATOR(pg_catalog.>) 0`
-
-// sourcesBefore and sourcesBehind stand around names of functions. The query reads their sources, and those of the functions that they
-// call, for undeclared settings, which pg_settings lacks: each name with a dot is tried. A set_config for the session with a computed
-// name pins. OFFSET 0 keeps the planner on the index of names.
-const (
-	sourcesBefore = `(WITH RECURSIVE f(source) AS (SELECT ` + sourceOf + `ARRAY[`
-	sourcesBehind = `]::pg_catalog.name[]) UNION SELECT g.* FROM f, LATERAL (SELECT ` + sourceOf +
-		`ARRAY(SELECT pg_catalog.unnest(ARRAY[m[1], pg_catalog.lower(m[1])])::pg_catalog.name` +
-		` FROM pg_catalog.regexp_matches(f.source, '([[:alnum:]_]+)"?[[:space:]]*[(]', 'g') AS m)) OFFSET 0) AS g)` +
-		` SELECT 's', m[1], ` + hexOf + `pg_catalog.current_setting(m[1], true)` + hexEnd +
-		` FROM f, pg_catalog.regexp_matches(f.source, '[[:alpha:]_][[:alnum:]_]*[.][[:alpha:]_][[:alnum:]_.]*', 'g') AS m` +
-		` WHERE pg_catalog.current_setting(m[1], true) OPERATOR(pg_catalog.<>) ''` +
-		` UNION ALL SELECT 'p', '5', NULL FROM f WHERE f.source OPERATOR(pg_catalog.~*)` +
-		` 'set_config *[(](?![[:space:]]*''+[[:alnum:]_.]+''+(::text)? *,)[^;]*,[[:space:]]*false[[:space:]]*[)]')`
-	sourceOf = `CASE WHEN p.prosrc OPERATOR(pg_catalog.=) '' THEN pg_catalog.pg_get_functiondef(p.oid) ELSE p.prosrc END` +
-		` FROM pg_catalog.pg_proc AS p WHERE p.pronamespace OPERATOR(pg_catalog.<>) 11 AND p.proname OPERATOR(pg_catalog.=) ANY (`
-)
-
-// ThingsQuery has a row for each kind of thing that pins: the number of its bit. One more row counts the shared statements,
-// and one is there if the connection has a schema for temporary objects.
-const ThingsQuery = `SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_depend AS d` +
-	` WHERE d.refclassid OPERATOR(pg_catalog.=) 2615 AND d.refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema())` +
-	` UNION ALL SELECT 'p', '1', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_locks AS l` +
-	` WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory' AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid())` +
-	` UNION ALL SELECT 'p', '2', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_cursors AS c WHERE c.is_holdable)` +
-	` UNION ALL SELECT 'p', '3', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_prepared_statements AS s WHERE s.from_sql)` +
-	` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
-	` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` +
-	` UNION ALL SELECT 'n', pg_catalog.count(*)::pg_catalog.text, NULL FROM pg_catalog.pg_prepared_statements AS s` +
-	` WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `') AND s.name OPERATOR(pg_catalog.<>) '` + ThingsName + `'`
-
-// ThingsName is the name under which ThingsQuery is prepared.
-const ThingsName = sqltext.SharedPrefix + "the_question"
 
 // declared reports whether pg_settings is sure to have a setting, if it exists.
 func declared(name string) bool { return !strings.Contains(name, ".") }
@@ -240,6 +212,8 @@ type Answer struct {
 	counted           bool
 	// TemporarySchema: the connection has had temporary objects.
 	TemporarySchema bool
+	// AllLocks is the number of locks on the server, if LocksQuery was asked.
+	AllLocks int
 }
 
 // Lacks reports whether the server has fewer than n shared statements: SQL has dropped some.
@@ -258,6 +232,14 @@ func (a *Answer) Row(kind, name, value []byte) {
 	case string(kind) == "n":
 		a.shared, _ = strconv.Atoi(setting) // 0 is the safe side
 		a.counted = true
+		if string(value) == "true" {
+			a.pins |= Statements
+		}
+	case string(kind) == "l":
+		a.AllLocks, _ = strconv.Atoi(setting)
+		if string(value) != "0" {
+			a.pins |= Locks
+		}
 	case value == nil, setting == "transaction_isolation", setting == "transaction_read_only", setting == "transaction_deferrable":
 	case setting == "temp_buffers": // cannot be changed any more where temporary tables were used
 		a.pins |= Fixed
@@ -306,6 +288,12 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 	if c.May(sqltext.Sticks) || size > maxCarried {
 		pins |= Fixed
 	}
+	if q.Privileges == NoCatalogs && a.TemporarySchema { // the server cannot say whether that schema is empty, so the texts decide
+		hasOlderObjects := kept.Pins&Temporary != 0 && !c.May(sqltext.Clears)
+		if hasOlderObjects || c.May(sqltext.Leaves) && !c.mayLock {
+			pins |= Temporary
+		}
+	}
 	return Kept{Settings: MakeSettings(list), Pins: pins | a.pins}
 }
 
@@ -314,6 +302,13 @@ const ResetSettings = "RESET ROLE;RESET ALL"
 
 // DiscardNumbers is the SQL that makes a session forget what currval and lastval return.
 const DiscardNumbers = "DISCARD SEQUENCES"
+
+// Reseed is the SQL that undoes a setseed(). The clock makes the new seed independent of the old one.
+const Reseed = "SELECT pg_catalog.setseed(pg_catalog.hashtextextended(pg_catalog.concat(pg_catalog.random(), pg_catalog.clock_timestamp()," +
+	" pg_catalog.pg_backend_pid()), 0)::pg_catalog.float8 OPERATOR(pg_catalog./) 9.3e18)"
+
+// Unlock is the SQL that releases a session's advisory locks.
+const Unlock = "SELECT pg_catalog.pg_advisory_unlock_all()"
 
 // Reset is the SQL that removes all that any client may have left on a server connection, but for SQL's prepared statements and
 // what Sticks. Unlike DISCARD ALL it leaves the statements that clients share.

@@ -136,14 +136,14 @@ func (l *lab) backends(where string) int {
 func (l *lab) countBackends(ask func(context.Context, string, ...any) error, where string) (n int) {
 	l.t.Helper()
 	err := ask(l.t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE datname = '"+l.db+
-		"' AND backend_type = 'client backend' AND NOT (state = 'active' AND strpos(query, '"+lookMark+"') > 0) AND ("+where+")", &n)
+		"' AND backend_type = 'client backend' AND "+isNoReader+" AND NOT (state = 'active' AND strpos(query, '"+lookMark+"') > 0) AND ("+where+")", &n)
 	must(l.t, err)
 	return n
 }
 
 // pids are the server processes that clients have in the test's database.
 func (l *lab) pids() string {
-	return l.value("SELECT coalesce(string_agg(pid::text, ' ' ORDER BY backend_start), '') FROM pg_stat_activity WHERE datname = current_database() AND usename <> 'postgres' AND backend_type = 'client backend'")
+	return l.value("SELECT coalesce(string_agg(pid::text, ' ' ORDER BY backend_start), '') FROM pg_stat_activity WHERE datname = current_database() AND usename <> 'postgres' AND backend_type = 'client backend' AND " + isNoReader)
 }
 
 // eventually waits until as many backends as wanted meet the condition.

@@ -278,6 +278,7 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 		w.lanes = append(w.lanes, spawn(fmt.Sprintf("lanes-%d", i), lane.LanesProps(&lane.Lanes{Deps: w.laneDeps, Loop: l}).Configure(actor.WithReceiverMiddleware(w.drops))))
 	}
 	w.deps.Lanes = w.lanes
+	w.deps.Catalogs = spawn("catalogs", actor.PropsFromFunc(readEmptyCatalog, on(control)...))
 	if w.fresh {
 		w.deps.Barrier = spawn("barrier", w.barrier(loops[0], log))
 	}

@@ -35,7 +35,7 @@ CREATE TABLE IF NOT EXISTS pg_temp.u (a int) -->
 SELECT 1 INTO TEMP u -->
 SELECT 1 INTO u --> defines
 DROP TABLE u -->
-ALTER ROLE r SET app.x = 1 --> defines
+ALTER ROLE r SET app.x = 1 --> defines app.x
 CREATE TABLE u (a int); SELECT 1 --> draws,defines,opaque
 CREATE FUNCTION pg_temp.f() RETURNS void LANGUAGE sql AS 'SELECT setseed(1)' --> sticks
 DO $$BEGIN PERFORM 1; END$$ -->

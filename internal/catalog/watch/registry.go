@@ -27,11 +27,15 @@ type Key struct {
 type Registry struct {
 	log      zerolog.Logger
 	interval atomic.Int64
+	maxBytes atomic.Int64
+	// growing is held while a catalog is fitted into maxBytes. It is taken before any other mutex, and never on an event loop.
+	growing sync.Mutex
 	// Unchanged, Changed and Failed count looks.
 	Unchanged, Changed, Failed atomic.Uint64
 
 	mu       sync.Mutex // guards what follows
 	watches  map[Key]weak.Pointer[Watch]
+	servers  map[string]*server
 	sweepAt  int
 	warned   time.Time
 	failures int // since then
@@ -39,16 +43,18 @@ type Registry struct {
 
 // NewRegistry begins with an interval, which is catalog_interval.
 func NewRegistry(interval time.Duration, log zerolog.Logger) *Registry {
-	r := &Registry{log: log, watches: map[Key]weak.Pointer[Watch]{}}
+	r := &Registry{log: log, watches: map[Key]weak.Pointer[Watch]{}, servers: map[string]*server{}}
 	r.interval.Store(int64(interval))
 	return r
 }
 
-// SetInterval applies another one, also to the looks that were made.
+// SetInterval applies another one, also to the catalogs that there are. It is called at each reload, so it also ends the pauses after
+// failures: the operator may have removed their cause.
 func (r *Registry) SetInterval(interval time.Duration) {
 	r.interval.Store(int64(interval))
 	for _, w := range r.all() {
 		w.mu.Lock()
+		w.notBefore = time.Time{}
 		w.publish()
 		w.mu.Unlock()
 	}
@@ -113,7 +119,7 @@ func (r *Registry) Statuses(now time.Time) (all []Status) {
 	for _, w := range r.all() {
 		w.mu.Lock()
 		if w.last != nil || w.err != nil {
-			all = append(all, Status{w.key, w.last, w.Known(now) != nil, now.Sub(w.began), w.interval(), w.cost, w.looks, w.err})
+			all = append(all, Status{w.key, w.last, w.Known(now) != nil, now.Sub(w.began), w.interval(), w.cost, w.reads, w.err})
 		}
 		w.mu.Unlock()
 	}
@@ -152,8 +158,12 @@ func Names(c *catalog.Catalog) (names []string) {
 	return names
 }
 
-// warn logs the errors of servers, once a minute. A look that ends with its client or its connection is nobody's fault.
+// warn logs the errors of servers, once a minute. A read that ends with its connection is nobody's fault.
 func (r *Registry) warn(key Key, err error) {
+	if errors.Is(err, catalog.ErrTooLarge) {
+		r.log.Warn().Str("shard", key.Shard).Str("database", key.Database).Int64("max_catalog_bytes", r.maxBytes.Load()).Msg("catalog is too large")
+		return
+	}
 	if !errors.Is(err, catalog.ErrLook) {
 		return
 	}

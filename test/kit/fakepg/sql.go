@@ -173,6 +173,9 @@ func parseOne(text string) (s statement, ok bool) {
 	if text == role.AuroraCheck {
 		return statement{kind: selectRows, text: "f", n: 1}, true
 	}
+	if text == state.Reseed {
+		return statement{kind: nothing, text: "SELECT 0"}, true
+	}
 	if state.IsQuestion(text) {
 		return statement{kind: question}, true
 	}

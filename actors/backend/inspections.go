@@ -1,0 +1,39 @@
+package backend
+
+import (
+	"time"
+
+	"fencepost/internal/state"
+)
+
+// inspections is what a connection remembers of the queries by which sessions find out what a transaction has left.
+type inspections struct {
+	privileges state.Privileges
+	// count is their number in the second from countedSince on, and previousCount that in the second before.
+	countedSince         time.Time
+	count, previousCount int
+}
+
+// InspectionPrivileges says which system catalogs an inspection on this connection may try to read.
+func (b *Backend) InspectionPrivileges() state.Privileges { return b.inspections.privileges }
+
+// LowerInspectionPrivileges notes that an inspection lacked a privilege. It reports false if there is no simpler one to try.
+func (b *Backend) LowerInspectionPrivileges() bool {
+	if b.inspections.privileges == state.NoCatalogs {
+		return false
+	}
+	b.inspections.privileges++
+	return true
+}
+
+// CountInspection counts one, and returns about how many there are in a second.
+func (b *Backend) CountInspection() (perSecond int) {
+	i, now := &b.inspections, b.loop.Now()
+	if age := now.Sub(i.countedSince); age >= time.Second {
+		i.previousCount = int(float64(i.count) / age.Seconds())
+		i.count = 0
+		i.countedSince = now
+	}
+	i.count++
+	return max(i.count, i.previousCount)
+}

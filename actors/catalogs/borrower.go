@@ -1,0 +1,189 @@
+package catalogs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// Where the number of server connections has a hard limit, a reader takes its turn in the pool as a client does. A pool's connection
+// can be used only on its event loop. So a borrower holds it there, and passes the bytes to and from the reader.
+
+const (
+	// checkoutLimit is how long a borrower waits in the pool's queue.
+	checkoutLimit = 30 * time.Second
+	// maxUnread is how many bytes may wait for the reader before the server is paused.
+	maxUnread = 256 << 10
+)
+
+var errNoAnswer = errors.New("the pool has not answered")
+
+// The reader's messages to its borrower. The borrower answers its own start and each wantBytes with one delivery.
+type (
+	sendQuery []byte
+	wantBytes struct{}
+)
+
+type delivery struct {
+	bytes []byte
+	err   error
+}
+
+// borrow returns a connection of the pool. It goes back when the reader stops.
+func (r *reader) borrow(self actor.Context) (*borrowed, error) {
+	deliveries := make(chan delivery, 1)
+	produce := func() actor.Actor { return &borrower{pool: r.Pool, deliveries: deliveries} }
+	newMailbox := func() actor.Mailbox { return r.Pool.Loop.NewMailbox() }
+	pid := self.Spawn(actor.PropsFromProducer(produce, actor.WithDispatcher(r.Pool.Loop), actor.WithMailbox(newMailbox)))
+	// The end of r.ctx must not end this wait, because nobody would give back a connection that is granted later.
+	select {
+	case d := <-deliveries:
+		return &borrowed{ctx: r.ctx, send: func(m any) { self.Send(pid, m) }, deliveries: deliveries}, d.err
+	case <-time.After(2 * checkoutLimit): // the pool is gone
+	case <-r.shutdown:
+	}
+	return nil, errNoAnswer
+}
+
+// borrowed is the reader's end of the connection. Each Write must be one Query.
+type borrowed struct {
+	ctx        context.Context
+	send       func(message any)
+	deliveries <-chan delivery
+	unread     []byte
+}
+
+func (c *borrowed) Write(query []byte) (int, error) {
+	c.send(sendQuery(bytes.Clone(query)))
+	return len(query), nil
+}
+
+func (c *borrowed) Read(p []byte) (int, error) {
+	if len(c.unread) == 0 {
+		c.send(wantBytes{})
+		select {
+		case d := <-c.deliveries:
+			if d.err != nil {
+				return 0, d.err
+			}
+			c.unread = d.bytes
+		case <-c.ctx.Done():
+			return 0, c.ctx.Err()
+		}
+	}
+	n := copy(p, c.unread)
+	c.unread = c.unread[n:]
+	return n, nil
+}
+
+// borrower is the actor on the pool's event loop.
+type borrower struct {
+	pool       Pool
+	deliveries chan<- delivery
+	root       *actor.RootContext
+
+	checkout  lane.Checkout
+	isWaiting bool // for the answer to checkout
+	backend   *backend.Backend
+	// next is what the reader gets once isAskedFor is set.
+	next       delivery
+	isAskedFor bool
+}
+
+// Receive implements actor.Actor.
+func (b *borrower) Receive(ctx actor.Context) {
+	switch m := ctx.Message().(type) {
+	case *actor.Started:
+		b.root = ctx.ActorSystem().Root
+		b.checkOut(ctx.Self())
+	case *lane.Granted:
+		b.granted(m.Backend)
+	case *lane.Refused:
+		b.isWaiting = false
+		b.deliveries <- delivery{err: m.Err}
+	case *lane.Superseded:
+		b.ServerLost(pgerr.Superseded(m.Why))
+	case sendQuery:
+		if b.backend != nil {
+			b.backend.Tracker().Sent(wire.MsgQuery)
+			b.backend.Write(m)
+		}
+	case wantBytes:
+		b.isAskedFor = true
+		b.deliver()
+	case *actor.Stopping:
+		if b.isWaiting {
+			b.root.Send(b.pool.Lane, &lane.Abandon{Checkout: &b.checkout})
+		}
+		b.giveBack()
+	}
+}
+
+func (b *borrower) checkOut(self *actor.PID) {
+	b.checkout = lane.Checkout{From: self, Target: b.pool.Target}
+	b.checkout.Enqueued = b.pool.Loop.Now()
+	b.checkout.Deadline = b.checkout.Enqueued.Add(checkoutLimit)
+	b.isWaiting = true
+	b.root.Send(b.pool.Lane, &b.checkout)
+}
+
+func (b *borrower) granted(granted *backend.Backend) {
+	if !granted.Resting() { // it has died while the grant was on its way
+		b.root.Send(b.pool.Lane, &lane.Spoiled{Backend: granted, Checkout: &b.checkout})
+		return
+	}
+	b.isWaiting = false
+	b.backend = granted
+	granted.Serve(b, nil)
+	b.deliveries <- delivery{}
+}
+
+func (b *borrower) deliver() {
+	if b.isAskedFor && (len(b.next.bytes) > 0 || b.next.err != nil) {
+		b.deliveries <- b.next
+		b.next.bytes = nil
+		b.isAskedFor = false
+	}
+	if b.backend != nil {
+		b.backend.ControlFlow(len(b.next.bytes) < maxUnread)
+	}
+}
+
+func (b *borrower) giveBack() {
+	held := b.backend
+	if held == nil {
+		return
+	}
+	b.backend = nil
+	held.Release(backend.Leftovers{})
+	condition := pool.Broken
+	if b.next.err == nil && held.Resting() {
+		condition = pool.Clean
+	}
+	b.root.Send(b.pool.Lane, &lane.Checkin{Backend: held, Condition: condition})
+}
+
+// ServerData implements backend.Holder.
+func (b *borrower) ServerData(p []byte, _ backend.Seen) {
+	b.next.bytes = append(b.next.bytes, p...)
+	b.deliver()
+}
+
+// ServerDrained implements backend.Holder.
+func (b *borrower) ServerDrained() {}
+
+// ServerLost implements backend.Holder.
+func (b *borrower) ServerLost(e *pgerr.Error) {
+	b.next.err = e
+	b.giveBack()
+	b.deliver()
+}

@@ -1,0 +1,95 @@
+package watch
+
+import (
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+// rate is a share of one core of a server. What was not used can be saved up for as long as the window.
+type rate struct {
+	percent float64
+	window  time.Duration
+}
+
+var (
+	// totalRate bounds all reads on one server, and calmRate those of them that are not urgent.
+	totalRate = rate{20, time.Minute}
+	calmRate  = rate{1.5, time.Minute}
+	// databaseRate bounds the routine reads of one database. Beyond it, the database's interval is stretched.
+	databaseRate = rate{1, 25 * time.Second}
+	// inVainRate bounds the reads of one database that follow a Suspect and find no change.
+	inVainRate = rate{1, 10 * time.Second}
+)
+
+const (
+	// maxReadsAtOnce is for each server. It is more than one, so that a huge database does not hold up the others.
+	maxReadsAtOnce = 2
+	// inspectionCost is less than what the inspection of a session costs a server, and leastReadCost about what the smallest read does.
+	inspectionCost, leastReadCost = 500 * time.Microsecond, 10 * time.Millisecond
+	// maxCalmCharge is how much a read that finds changes counts against calmRate. The first read of a huge database would
+	// otherwise use up many minutes of it.
+	maxCalmCharge = 200 * time.Millisecond
+	// warnAgainAfter is how long a server must have had enough budget before a shortage is logged again.
+	warnAgainAfter = time.Hour
+)
+
+// account knows when a rate will have paid for the work so far.
+type account struct{ paidAt time.Time }
+
+func (a *account) charge(r rate, began time.Time, cost time.Duration) {
+	a.paidAt = later(a.paidAt, began.Add(-r.window)).Add(time.Duration(float64(cost) * 100 / r.percent))
+}
+
+func (a *account) isOverdrawn(now time.Time) bool { return a.paidAt.After(now) }
+
+// server is the budget that all databases of one server share.
+type server struct {
+	log zerolog.Logger
+
+	mu          sync.Mutex // guards what follows
+	reads       int        // under way
+	total, calm account
+	lastRefusal time.Time
+}
+
+func (r *Registry) server(host string) *server {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.servers[host] == nil {
+		r.servers[host] = &server{log: r.log.With().Str("host", host).Logger()}
+	}
+	return r.servers[host]
+}
+
+// admit reports whether a read may begin. If so, finish must follow.
+func (s *server) admit(now time.Time, isUrgent bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.total.isOverdrawn(now) || !isUrgent && s.calm.isOverdrawn(now) {
+		if now.Sub(s.lastRefusal) >= warnAgainAfter {
+			s.log.Warn().Msg("catalog budget is used up")
+		}
+		s.lastRefusal = now
+		return false
+	}
+	if s.reads == maxReadsAtOnce {
+		return false
+	}
+	s.reads++
+	return true
+}
+
+func (s *server) finish(t Ticket, cost time.Duration, foundNoChange bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reads--
+	s.total.charge(totalRate, t.began, cost)
+	if !foundNoChange {
+		cost = min(cost, maxCalmCharge)
+	}
+	if !t.isUrgent {
+		s.calm.charge(calmRate, t.began, cost)
+	}
+}

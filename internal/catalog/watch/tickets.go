@@ -1,0 +1,145 @@
+package watch
+
+import (
+	"errors"
+	"time"
+
+	"fencepost/internal/catalog"
+)
+
+const (
+	// overdueAfter is when another read may begin although one is under way. That one may hang on a server that has lost its role.
+	overdueAfter = 30 * time.Second
+	// minBackoff and maxBackoff bound the pause after a failure, which doubles each time.
+	minBackoff, maxBackoff = 100 * time.Millisecond, time.Minute
+	// tooLargeBackoff is the pause after a catalog that did not fit. A reload ends it.
+	tooLargeBackoff = time.Hour
+	// seldomIntervals is how many intervals pass between the reads of a database that has less than one transaction in each.
+	seldomIntervals = 10
+)
+
+// Ticket is the right to read a catalog once. It must end with one call of Done.
+type Ticket struct {
+	watch      *Watch
+	server     *server
+	began      time.Time
+	outdatings uint64
+	// isUrgent says that the read follows DDL, or saves the server more time than it takes.
+	isUrgent bool
+}
+
+// Take returns a ticket if a read is due, and the budget of the server at host allows it.
+func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
+	if !w.Due(now) {
+		return Ticket{}, false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.Due(now) {
+		return Ticket{}, false
+	}
+	if now.Sub(w.countedSince) >= w.Interval() {
+		w.restartCount(now)
+		if w.mayBeUsedTooSeldom(now) {
+			return Ticket{}, false
+		}
+	}
+	defer w.publish()
+	t = Ticket{watch: w, server: w.registry.server(host), began: now, outdatings: w.outdatings}
+	t.isUrgent = w.isOutdated || time.Duration(w.inspections.Load())*inspectionCost >= max(w.cost, leastReadCost)
+	if !t.server.admit(now, t.isUrgent) {
+		w.notBefore = now.Add(minBackoff)
+		return Ticket{}, false
+	}
+	w.reading = now
+	w.restartCount(now)
+	return t, true
+}
+
+func (w *Watch) restartCount(now time.Time) {
+	w.countedSince = now
+	w.inspections.Store(0)
+}
+
+// mayBeUsedTooSeldom reports whether the catalog has expired because the database was idle. The next one might expire unused too, so it
+// takes a second transaction within the interval to have it read.
+func (w *Watch) mayBeUsedTooSeldom(now time.Time) bool {
+	hasExpired := w.last != nil && !w.isOutdated && w.Known(now) == nil
+	return hasExpired && now.Sub(w.began) < seldomIntervals*w.Interval()
+}
+
+// Watch is the watch that has given the ticket.
+func (t Ticket) Watch() *Watch { return t.watch }
+
+// Options are those for catalog.Read. It goes through all watches, so it should not be called on an event loop.
+func (t Ticket) Options() catalog.Options {
+	return catalog.Options{ForReads: t.watch.forReads.Load(), MaxBytes: t.watch.registry.roomFor(t.watch, t.began)}
+}
+
+// Done ends a read with a catalog or an error. cost is the server's time for it. It should not be called on an event loop.
+func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err error) {
+	w := t.watch
+	before := w.Last()
+	hasChanged := err == nil && c != before
+	hasNewStickyCode := hasChanged && c.HasNewStickyCode(before)
+	t.server.finish(t, cost, c != nil && c == before)
+
+	w.registry.growing.Lock()
+	defer w.registry.growing.Unlock()
+	if hasChanged && !w.registry.makeRoom(w, c, now) {
+		c, err = nil, catalog.ErrTooLarge
+	}
+	w.mu.Lock()
+	isRepeatedError := errors.Is(err, catalog.ErrTooLarge) && errors.Is(w.err, catalog.ErrTooLarge)
+	if w.reading.Equal(t.began) {
+		w.reading = time.Time{}
+	}
+	switch {
+	case t.began.Before(w.began): // a later read has overtaken this one
+	case err != nil:
+		w.noteFailure(now, err)
+	default:
+		w.noteCatalog(t, c, cost)
+	}
+	if hasNewStickyCode {
+		w.stickySince = now
+	}
+	w.publish()
+	w.mu.Unlock()
+
+	if isRepeatedError {
+		w.registry.Failed.Add(1)
+		return
+	}
+	w.registry.looked(w.key, before, c, err)
+}
+
+func (w *Watch) noteFailure(now time.Time, err error) {
+	w.err = err
+	w.backoff = min(max(2*w.backoff, minBackoff), maxBackoff)
+	if errors.Is(err, catalog.ErrTooLarge) {
+		w.backoff = tooLargeBackoff
+		w.last = nil
+	}
+	w.notBefore = now.Add(w.backoff)
+}
+
+func (w *Watch) noteCatalog(t Ticket, c *catalog.Catalog, cost time.Duration) {
+	if w.isSuspected && c == w.last {
+		w.inVain.charge(inVainRate, t.began, cost)
+	}
+	if w.last != nil && !w.isOutdated {
+		// One slow read may be a server that stood still, which is no reason to know less for minutes.
+		w.routine.charge(databaseRate, t.began, min(cost, w.routineCost))
+		w.routineCost = cost
+	}
+	w.last = c
+	w.began = t.began
+	w.cost = cost
+	w.reads++
+	w.err = nil
+	w.backoff = 0
+	w.isOutdated = t.outdatings != w.outdatings
+	w.isSuspected = w.isSuspected && w.isOutdated
+	w.updateGuesses()
+}

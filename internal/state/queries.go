@@ -1,0 +1,119 @@
+package state
+
+import (
+	"strings"
+
+	"fencepost/internal/sqltext"
+)
+
+// This file has the SQL of a Question. Each part returns rows of three columns, for Answer.Row. The parts call the functions behind
+// PostgreSQL's views, which is quicker to plan and works where SELECT on the views is revoked. None but LocksQuery takes longer on a
+// large or busy server.
+
+// Privileges say which system catalogs a Question may read. Some operators revoke SELECT on them.
+type Privileges uint8
+
+// The privileges, from most to fewest.
+const (
+	AllCatalogs Privileges = iota
+	// NoSources leaves out pg_proc.
+	NoSources
+	// NoCatalogs leaves out pg_roles and pg_depend too.
+	NoCatalogs
+)
+
+// hexOf and hexEnd stand around a value, which then comes in the server's encoding whatever the client's is.
+const (
+	hexOf  = "pg_catalog.encode(pg_catalog.convert_to("
+	hexEnd = ",pg_catalog.getdatabaseencoding()),'hex')"
+)
+
+const settingsHead = `SELECT CASE WHEN s.source OPERATOR(pg_catalog.<>) 'session' THEN 'd'`
+
+// settingsQuery has a row for each setting of the session. Its kind is 's' if the login may set it, and otherwise 'v' if it differs
+// from the login's value. 'd' is a setting with a dot that the session has not set.
+func settingsQuery(p Privileges) string {
+	isSuperuser := `(SELECT r.rolsuper FROM pg_catalog.pg_roles AS r WHERE r.rolname OPERATOR(pg_catalog.=) SESSION_USER)`
+	if p == NoCatalogs { // a superuser would have had the privilege
+		isSuperuser = `false`
+	}
+	return settingsHead + ` WHEN s.context OPERATOR(pg_catalog.=) 'user' THEN 's' WHEN s.setting OPERATOR(pg_catalog.=) s.reset_val THEN 'd'` +
+		` WHEN ` + isSuperuser + ` THEN 's' ELSE 'v' END, s.name, ` + hexOf + `s.setting` + hexEnd + ` FROM pg_catalog.pg_show_all_settings() AS s` +
+		` WHERE s.source OPERATOR(pg_catalog.=) 'session' OR pg_catalog.strpos(s.name, '.') OPERATOR(pg_catalog.>) 0`
+}
+
+// valueQuery has the row of one setting.
+func valueQuery(name string) string {
+	literal := literals([]string{name})
+	return `SELECT 's',` + literal + `,` + hexOf + `pg_catalog.current_setting(` + literal + `,true)` + hexEnd
+}
+
+// guessesQuery has a row for each of the names that turns out to be a custom setting with a value.
+func guessesQuery(names []string) string {
+	return `SELECT 's', g, ` + hexOf + `pg_catalog.current_setting(g, true)` + hexEnd + ` FROM pg_catalog.unnest(ARRAY[` + literals(names) + `]) AS g` +
+		` WHERE pg_catalog.current_setting(g, true) OPERATOR(pg_catalog.<>) ''`
+}
+
+// sourcesQuery reads the sources of some functions and of those that they call, up to a limit. It tries each name with a dot as a
+// custom setting, and reports a pin for a source that leaves what no query shows.
+func sourcesQuery(functions []string) string {
+	const (
+		sourceOf = `SELECT CASE WHEN p.prosrc OPERATOR(pg_catalog.=) '' THEN pg_catalog.pg_get_functiondef(p.oid) ELSE p.prosrc END` +
+			` FROM pg_catalog.pg_proc AS p WHERE p.pronamespace OPERATOR(pg_catalog.<>) 11 AND p.proname OPERATOR(pg_catalog.=) ANY `
+		// Each of thousands of tenants may have a function of the same name. OFFSET 0 keeps the planner on the index of names.
+		limit  = ` OFFSET 0) AS named LIMIT 32`
+		called = `ARRAY(SELECT pg_catalog.unnest(ARRAY[m[1], pg_catalog.lower(m[1])])::pg_catalog.name` +
+			` FROM pg_catalog.regexp_matches(r.source, '([[:alnum:]_]+)"?[[:space:]]*[(]', 'g') AS m)`
+		setsComputedName = `set_config *[(](?![[:space:]]*''+[[:alnum:]_.]+''+(::text)? *,)[^;]*,[[:space:]]*false[[:space:]]*[)]`
+		sticks           = `[[:<:]]((setseed|dblink_connect(_u)?) *[(]|[GS]D[[]["'']|_SHARED[{])`
+	)
+	return `(WITH RECURSIVE r(source) AS ((SELECT * FROM (` + sourceOf + `(ARRAY[` + literals(functions) + `]::pg_catalog.name[])` + limit + `)` +
+		` UNION SELECT g.* FROM r, LATERAL (SELECT * FROM (` + sourceOf + `(` + called + `)` + limit + `) AS g), f AS (SELECT * FROM r LIMIT 64)` +
+		` SELECT 's', m[1], ` + hexOf + `pg_catalog.current_setting(m[1], true)` + hexEnd +
+		` FROM f, pg_catalog.regexp_matches(f.source, '[[:alpha:]_][[:alnum:]_]*[.][[:alpha:]_][[:alnum:]_.]*', 'g') AS m` +
+		` WHERE pg_catalog.current_setting(m[1], true) OPERATOR(pg_catalog.<>) ''` +
+		` UNION ALL SELECT 'p', '5', NULL FROM f` +
+		` WHERE pg_catalog.regexp_replace(f.source, '--.*', '', 'gn') OPERATOR(pg_catalog.~*) '` + setsComputedName + `|` + sticks + `')`
+}
+
+// LocksQuery has a row with the number of all locks on the server, and that of the session's advisory locks. PostgreSQL has no way
+// to list only the latter, so this takes about a millisecond for each thousand locks of other sessions.
+const LocksQuery = `SELECT 'l', pg_catalog.count(*)::pg_catalog.text, (pg_catalog.count(*) FILTER (WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory'` +
+	` AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()))::pg_catalog.text FROM pg_catalog.pg_lock_status() AS l`
+
+// ThingsQuery has a row for each other kind of thing that pins, with the number of its bit. One more row counts the shared statements,
+// and one is there if the connection has a schema for temporary objects.
+func ThingsQuery(p Privileges) string {
+	const withoutCatalogs = `SELECT 'p', '2', NULL FROM pg_catalog.pg_cursor() AS c WHERE c.is_holdable HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0` +
+		` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
+		` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` +
+		` UNION ALL SELECT 'n', (pg_catalog.count(*) FILTER (WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `')` +
+		` AND s.name OPERATOR(pg_catalog.<>) '` + ThingsName + `'))::pg_catalog.text, pg_catalog.bool_or(s.from_sql)::pg_catalog.text` +
+		` FROM pg_catalog.pg_prepared_statement() AS s`
+	if p == NoCatalogs {
+		return withoutCatalogs
+	}
+	return withoutCatalogs + ` UNION ALL SELECT 'p', '0', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_depend AS d` +
+		` WHERE d.refclassid OPERATOR(pg_catalog.=) 2615 AND d.refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema())`
+}
+
+// ThingsName is the name under which ThingsQuery is prepared.
+const ThingsName = sqltext.SharedPrefix + "the_question"
+
+// IsQuestion reports whether sql is a part of a Question.
+func IsQuestion(sql string) bool {
+	isAboutSettings := strings.HasPrefix(sql, "SELECT 's',") || strings.HasPrefix(sql, settingsHead)
+	return isAboutSettings || strings.HasPrefix(sql, "SELECT 'p',") || sql == LocksQuery
+}
+
+// literals returns the texts in quotes, with commas between them.
+func literals(texts []string) string {
+	var b strings.Builder
+	for i, text := range texts {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		Quote(&b, text)
+	}
+	return b.String()
+}
