@@ -224,7 +224,8 @@ func (w *watcher) backends(ctx context.Context) (all []backendNow, err error) {
 	defer try.Catch(&err)
 	rows := try.Get(try.Get(w.direct.Conn(ctx)).Query(ctx, `SELECT pid, datname, usename, application_name, coalesce(state, ''),
 		concat_ws(' ', backend_start, xact_start, query_start), query
-		FROM pg_stat_activity WHERE usename = ANY($1)`, users))
+		FROM pg_stat_activity WHERE usename = ANY($1)
+		AND NOT (application_name = 'fencepost catalog' AND backend_start > now() - interval '1 minute')`, users))
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[backendNow])
 }
 

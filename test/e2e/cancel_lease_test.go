@@ -126,7 +126,7 @@ func TestLeaseOutlivesEverybody(t *testing.T) {
 				must(t, cl.expect("C[DO] Z[I]"))
 			}
 			w.nextWaits(next, pass)
-			same(t, "backends", w.value("SELECT count(*)::text FROM pg_stat_activity WHERE datname = current_database() AND usename <> 'postgres'"), "1")
+			same(t, "backends", w.value("SELECT count(*)::text FROM pg_stat_activity WHERE datname = current_database() AND usename <> 'postgres' AND "+isNoReader), "1")
 		})
 	}
 }

@@ -21,6 +21,8 @@ func TestFunctionsAndSettings(t *testing.T) {
 		at := l.transaction()
 		a, b := mustLogin(t, at), mustLogin(t, at)
 
+		l.knowsCatalog(a)
+
 		// Tenants share no plan into which the tenant is folded.
 		a.does(t, "SET app.tenant = 1")
 		b.does(t, "SET app.tenant = 2")

@@ -21,6 +21,7 @@ func TestLongStatementGetsNoNumberOfAnother(t *testing.T) {
 				t.Parallel()
 				l := newNumbersLab(t, 50, "default_pool_size = 1", `lastval_wait = "0s"`, fmt.Sprint("max_prepared_bytes = ", mib))
 				other, c := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+				l.knowsCatalog(other)
 				other.does(t, "INSERT INTO a DEFAULT VALUES")
 				c.does(t, before)
 				request := script(run(sql), sync_)

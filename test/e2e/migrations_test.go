@@ -13,6 +13,7 @@ func newMigrationLab(t *testing.T, size string) (l *lab, a, b *raw) {
 	l.sql("CREATE TABLE t (n int)", "ALTER TABLE t OWNER TO "+anyUser,
 		"CREATE FUNCTION tenant() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN SET app.tenant = 2; RETURN NEW; END$$")
 	a, b = mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	l.knowsCatalog(a)
 	a.does(t, "SET app.tenant = 1")
 	b.does(t, "SET app.tenant = 1")
 	return l, a, b

@@ -34,6 +34,7 @@ func TestNoNumberOfAnother(t *testing.T) {
 				l := newNumbersLab(t, cache, "default_pool_size = 1", `lastval_wait = "20ms"`)
 				l.sql(c.setUp)
 				other, reader := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+				l.knowsCatalog(other)
 				other.does(t, "INSERT INTO a DEFAULT VALUES")
 				last := len(c.reads) - 1
 				reader.does(t, c.reads[:last]...)
@@ -90,16 +91,17 @@ func TestLastInsertID(t *testing.T) {
 // Clients that never ask waste neither a sequence's cache nor, for long, the pool.
 func TestNumbersNobodyAsksFor(t *testing.T) {
 	t.Parallel()
-	l := newNumbersLab(t, 50, "default_pool_size = 1", `lastval_wait = "10ms"`)
+	l := newNumbersLab(t, 50, "default_pool_size = 1", `lastval_wait = "10ms"`, `catalog_interval = "1h"`)
 	clients := []*raw{mustLogin(t, l.transaction()), mustLogin(t, l.transaction())}
+	l.knowsCatalog(clients[0])
 	for i := range 6 {
 		clients[i%2].does(t, "BEGIN", "INSERT INTO a DEFAULT VALUES", "COMMIT")
 	}
 	same(t, "the last number", l.value("SELECT max(id)::text FROM a"), "6")
 
-	// A read of the catalog after the second INSERT would keep the connection active for a moment.
 	l = newNumbersLab(t, 1, "default_pool_size = 1", `lastval_wait = "3100ms"`, `catalog_interval = "1h"`)
 	one, two := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	l.knowsCatalog(one)
 	one.does(t, "INSERT INTO a DEFAULT VALUES")
 	two.does(t, "INSERT INTO a DEFAULT VALUES")
 	same(t, "connections held behind one hold in vain", l.rows("SHOW SERVERS")[0]["state"], "idle")

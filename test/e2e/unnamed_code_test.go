@@ -96,12 +96,12 @@ type cell struct {
 }
 
 // Whichever way code runs, what it leaves in the session stays with the client whose statement ran it, and the next client of the only server
-// connection does not see it. The code is there before Fencepost starts, or comes through it, or past it. Without FENCEPOST_E2E_FULL each cell
-// has one of the three on one version, and the ways that must be alone have the settings only.
+// connection does not see it. The code is there before Fencepost starts, or comes through it, or past it, or the catalog is never known. Without
+// FENCEPOST_E2E_FULL each cell has one of the four on one version, and the ways that must be alone have the first kinds of state only.
 func TestCodeThatRunsUnnamed(t *testing.T) {
 	t.Parallel()
 	for v, version := range []string{"15", "18"} {
-		for m, made := range []string{"before", "through", "past"} {
+		for m, made := range []string{"before", "through", "past", "unknown"} {
 			t.Run(version+"/"+made, func(t *testing.T) {
 				t.Parallel()
 				var joint, alone []cell
@@ -109,7 +109,7 @@ func TestCodeThatRunsUnnamed(t *testing.T) {
 					for j, state := range leftovers {
 						texts := strings.NewReplacer("#", fmt.Sprintf("_%d_%d", i, j), "ACT", fmt.Sprint("act", j), "SURE", fmt.Sprint("sure", j), "FIRE", fmt.Sprint("fire", j))
 						switch {
-						case !full && ((i+j)%6 != 3*v+m || w.drop != "" && j > 5), w.since > version:
+						case !full && ((i+j)%8 != 4*v+m || w.drop != "" && j > 5), w.since > version:
 						case w.name == "foreign key" && state.name == "role" && version >= "18": // the server refuses it there
 						case w.drop == "":
 							joint = append(joint, cell{w, state, texts})
@@ -136,9 +136,12 @@ func runCells(t *testing.T, version, made string, joint, alone []cell) {
 		if made == "past" {
 			lines = append(lines, "catalog_interval = '100ms'")
 		}
+		if made == "unknown" {
+			lines = append(lines, neverKnown)
+		}
 		l.pooler = startPooler(t, settings{host: node.Addr(), dbname: db, sections: "[users.postgres]\npassword = 'any'", lines: lines})
 	}
-	if made == "through" {
+	if made == "through" || made == "unknown" {
 		start()
 	}
 	run := func(cells []cell, drop string) {
@@ -150,14 +153,19 @@ func runCells(t *testing.T, version, made string, joint, alone []cell) {
 		case "before":
 			l.sql(sql)
 			start()
+			c := mustLogin(t, l.transaction())
+			l.knowsCatalog(c)
+			c.close()
+		case "unknown":
+			l.sql(sql)
 		case "through":
 			l.onceThrough(anyUser, "SELECT 1")
 			l.onceThrough("postgres", sql)
 		case "past":
 			start() // anew: so many changes would stretch its interval
 			l.onceThrough(anyUser, "SELECT 1")
-			l.sql(sql)
 			l.intervalPasses()
+			l.sql(sql)
 		}
 		for _, c := range cells {
 			if err := c.hold(l.transaction()); err != nil {

@@ -69,7 +69,11 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 		"users":     {user: product.Section{"password": "any"}, "ops": product.Section{"password": "any"}},
 	}
 	for _, name := range r.alwaysEnabled {
-		settings["fencepost"][name] = true
+		if name == withoutCatalog {
+			settings["fencepost"]["max_catalog_bytes"] = 1
+		} else {
+			settings["fencepost"][name] = true
+		}
 	}
 	if r.standby {
 		try.To(r.cluster.Primary().ExecIn(ctx, r.through.name, "GRANT EXECUTE ON FUNCTION pg_wal_replay_pause, pg_wal_replay_resume TO "+user))

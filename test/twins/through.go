@@ -34,11 +34,7 @@ type recorder struct {
 func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	defer try.Catch(&err)
 	try.To(r.level(ctx, s))
-	try.To(r.through.renew(s.Setup))
-	if s.Code || r.standby { // a read of a table that the catalog lacks would stay on the primary
-		try.To(r.crowd(s.Pool, 1, "ALTER SCHEMA own OWNER TO "+user)) // it changes nothing
-		try.To(r.settle(ctx, s.Pool, 0, 0))
-	}
+	try.To(r.setUpThrough(ctx, s))
 	run := &recorder{Rig: r, record: record{Script: s, settings: map[place][]string{}}, clients: map[int]*client{}, left: map[int]bool{}}
 	run.Steps = nil
 	run.hasStandby = r.standby

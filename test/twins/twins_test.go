@@ -21,7 +21,7 @@ var (
 	scripts  = flag.Int("scripts", 0, "how many scripts to run, with progress; 0: the quick run")
 	first    = flag.Uint64("first", 0, "the seed of the first of them")
 	version  = flag.String("pg", "", "their major version of PostgreSQL")
-	switches = flag.String("on", "", "settings to turn on in all scripts, whatever their seeds choose, with spaces between them")
+	switches = flag.String("on", "", "settings to turn on in all scripts, whatever their seeds choose, with spaces between them; also "+withoutCatalog)
 	standby  = flag.Bool("standby", false, "give them a standby, and reads = \"fresh\"")
 	failures = flag.Int("failures", 1, "after how many scripts with a difference a run ends")
 	shrink   = flag.Duration("shrink", time.Minute, "how long to shorten each of these")

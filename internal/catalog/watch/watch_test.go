@@ -35,9 +35,14 @@ func with(t *testing.T, body string) *catalog.Catalog {
 
 func newWatch() *Watch { return NewRegistry(10*time.Second, zerolog.Nop()).Watch("main", "app") }
 
+const host = "db1:5432"
+
+// done ends a read at the time at which it began.
+func done(t Ticket, c *catalog.Catalog, cost time.Duration, err error) { t.Done(t.began, c, cost, err) }
+
 func take(t *testing.T, w *Watch, seconds float64) Ticket {
 	t.Helper()
-	ticket, ok := w.Take(at(seconds))
+	ticket, ok := w.Take(at(seconds), host)
 	if !ok {
 		t.Fatalf("no look is due at %v s", seconds)
 	}
@@ -47,9 +52,9 @@ func take(t *testing.T, w *Watch, seconds float64) Ticket {
 func is(t *testing.T, w *Watch, seconds float64, want string) {
 	t.Helper()
 	var got []string
-	for i, so := range []bool{w.Known(at(seconds)) != nil, w.Due(at(seconds)), w.Awaited(at(seconds))} {
+	for i, so := range []bool{w.Known(at(seconds)) != nil, w.Due(at(seconds))} {
 		if so {
-			got = append(got, []string{"known", "due", "awaited"}[i])
+			got = append(got, []string{"known", "due"}[i])
 		}
 	}
 	if strings.Join(got, " ") != want {
@@ -61,9 +66,8 @@ func TestLookHoldsForTheInterval(t *testing.T) {
 	w, c := newWatch(), with(t, "")
 	is(t, w, 0, "due")
 	ticket := take(t, w, 0)
-	is(t, w, 0.9, "awaited")
 	is(t, w, 1, "")
-	w.Done(ticket, c, time.Millisecond, nil)
+	done(ticket, c, time.Millisecond, nil)
 	is(t, w, 4.9, "known")
 	is(t, w, 5, "known due")
 	is(t, w, 10, "due")
@@ -75,33 +79,35 @@ func TestLookHoldsForTheInterval(t *testing.T) {
 
 func TestDDLDuringALookOutdatesIt(t *testing.T) {
 	w, c := newWatch(), with(t, "")
-	w.Standby().Done(take(t, w.Standby(), 0), c, 0, nil)
+	done(take(t, w.Standby(), 0), c, 0, nil)
 	ticket := take(t, w, 0)
 	w.Outdate()
 	is(t, w, 0.1, "")
 	is(t, w.Standby(), 0.1, "due")
-	w.Done(ticket, c, 0, nil)
+	done(ticket, c, 0, nil)
 	is(t, w, 0.1, "due")
 	if w.Last() != c {
 		t.Error("the next look cannot build on this one")
 	}
-	w.Done(take(t, w, 0.1), c, 0, nil)
+	done(take(t, w, 0.1), c, 0, nil)
 	is(t, w, 0.2, "known")
 }
 
 func TestFailedAndAbandonedLooks(t *testing.T) {
 	w, c := newWatch(), with(t, "")
-	w.Done(take(t, w, 0), nil, 0, errors.New("gone"))
+	done(take(t, w, 0), nil, 0, errors.New("gone"))
 	is(t, w, 0.09, "")
-	w.Done(take(t, w, 0.1), nil, 0, errors.New("gone"))
+	done(take(t, w, 0.1), nil, 0, errors.New("gone"))
 	is(t, w, 0.29, "")
 	lost := take(t, w, 0.31)
 	is(t, w, 30, "")
 	second := take(t, w, 31)
-	w.Done(lost, c, 0, nil)
-	is(t, w, 31, "")
-	w.Done(second, c, 0, nil)
-	w.Done(take(t, w, 36), nil, 0, errors.New("gone"))
+	done(second, c, 0, nil)
+	done(lost, with(t, "LISTEN x"), 0, nil)
+	if w.Last() != c {
+		t.Error("an older read has replaced a newer one")
+	}
+	done(take(t, w, 36), nil, 0, errors.New("gone"))
 	is(t, w, 40, "known due")
 }
 
@@ -113,8 +119,8 @@ func spend(w *Watch, c *catalog.Catalog, cost time.Duration, ddl bool) (share fl
 		if ddl {
 			w.Outdate()
 		}
-		if ticket, ok := w.Take(now); ok {
-			w.Done(ticket, c, cost, nil)
+		if ticket, ok := w.Take(now, host); ok {
+			done(ticket, c, cost, nil)
 			spent += cost
 		}
 		if w.Known(now) == nil {
@@ -135,29 +141,29 @@ func TestPace(t *testing.T) {
 			t.Errorf("looks of %s: %.4f of a core, not known for %s, interval %s", test.cost, share, unknown, got)
 		}
 	}
-	if share, _ := spend(newWatch(), c, 200*time.Millisecond, true); share < 0.49 || share > 0.52 {
+	if share, _ := spend(newWatch(), c, 200*time.Millisecond, true); share < 0.19 || share > 0.21 {
 		t.Errorf("after DDL: %.4f of a core", share)
 	}
 	w := newWatch()
 	for range 100 { // a migration
 		w.Outdate()
-		w.Done(take(t, w, 0), c, 40*time.Millisecond, nil)
+		done(take(t, w, 0), c, 40*time.Millisecond, nil)
 	}
-	w.Done(take(t, w, 5), c, 20*time.Second, nil) // a server that stood still
+	done(take(t, w, 5), c, 20*time.Second, nil) // a server that stood still
 	is(t, w, 10, "known due")
 }
 
 func TestSuspicionInVainIsPaced(t *testing.T) {
 	w, c := newWatch(), with(t, "")
-	w.Done(take(t, w, 0), c, 0, nil)
+	done(take(t, w, 0), c, 0, nil)
 	w.Suspect(at(1))
 	is(t, w, 1, "due")
 	const cost = 5 * time.Millisecond
 	var spent time.Duration
 	for now := at(1); now.Before(at(600)); now = now.Add(10 * time.Millisecond) {
 		w.Suspect(now)
-		if ticket, ok := w.Take(now); ok {
-			w.Done(ticket, c, cost, nil)
+		if ticket, ok := w.Take(now, host); ok {
+			done(ticket, c, cost, nil)
 			spent += cost
 		}
 		if w.Known(now) == nil {
@@ -171,13 +177,13 @@ func TestSuspicionInVainIsPaced(t *testing.T) {
 
 func TestLog(t *testing.T) {
 	var log bytes.Buffer
-	w := NewRegistry(time.Second, zerolog.New(&log)).Watch("main", "app")
+	w := NewRegistry(1500*time.Millisecond, zerolog.New(&log)).Watch("main", "app")
 	for i, body := range []string{"SELECT 1", "LISTEN x", "LISTEN y"} {
-		w.Done(take(t, w, float64(i)), with(t, body), 0, nil)
+		done(take(t, w, float64(i)), with(t, body), 0, nil)
 	}
-	w.Done(take(t, w, 10), nil, 0, errors.New("the client has left"))
-	w.Done(take(t, w, 20), nil, 0, catalog.ErrLook)
-	w.Done(take(t, w, 30), nil, 0, catalog.ErrLook)
+	done(take(t, w, 3), nil, 0, errors.New("the connection has ended"))
+	done(take(t, w, 20), nil, 0, catalog.ErrLook)
+	done(take(t, w, 30), nil, 0, catalog.ErrLook)
 	want := `{"level":"info","shard":"main","database":"app","count":1,"functions":["public.f"],"message":"functions touch the session"}
 {"level":"warn","error":"look at the catalog","shard":"main","database":"app","count":1,"message":"catalog cannot be read"}
 `
@@ -201,20 +207,18 @@ func TestRegistryForgetsWhatNobodyHas(t *testing.T) {
 
 func TestLooksAreForReadsOnceAsked(t *testing.T) {
 	w, c := newWatch(), with(t, "")
-	_, plain := catalog.Begin(nil)
-	_, forReads := catalog.BeginForReads(nil)
-	if _, sql := w.Begin(); sql != plain || plain == forReads {
+	ticket := take(t, w, 0)
+	if ticket.Options().ForReads {
 		t.Error("a look is for reads that nobody has asked for")
 	}
-	ticket := take(t, w, 0)
 	w.ForReads(at(0))
-	w.Done(ticket, c, 0, nil) // it began before
+	done(ticket, c, 0, nil) // it began before
 	is(t, w, 1, "due")
 	ticket = take(t, w, 1)
-	if _, sql := w.Begin(); sql != forReads {
+	if !ticket.Options().ForReads {
 		t.Error("the next look is not a whole one for reads")
 	}
-	if w.Done(ticket, c, 0, nil); w.ForReads(at(2)) != c {
+	if done(ticket, c, 0, nil); w.ForReads(at(2)) != c {
 		t.Error("asking again has outdated the catalog")
 	}
 }

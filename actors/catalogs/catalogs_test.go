@@ -1,0 +1,50 @@
+package catalogs
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/backend"
+	"fencepost/internal/catalog/watch"
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/try"
+	"fencepost/test/kit/actortest"
+)
+
+// badDialer panics for the database "panics", and hangs for any other.
+type badDialer struct{ backend.Dialer }
+
+func (badDialer) Dial(ctx context.Context, t backend.Target) (*backend.Login, error) {
+	if t.Database == "panics" {
+		panic(actortest.ErrInjected)
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestEveryReadEndsItsTicket(t *testing.T) {
+	root := actortest.NewSystem().Root
+	parent := root.Spawn(Props(&Catalogs{Dialer: badDialer{}, Log: zerolog.Nop()}))
+	for _, c := range []struct {
+		database string
+		end      func()
+		want     error
+	}{
+		{"panics", func() {}, errAnalysisFailed},
+		{"dropped", func() { root.Send(parent, &Vacate{Which: func(name string) bool { return name == "dropped" }}) }, context.Canceled},
+		{"last", func() { try.Must(t, root.PoisonFuture(parent).Wait()) }, context.Canceled},
+	} {
+		registry := watch.NewRegistry(time.Hour, zerolog.Nop())
+		ticket, _ := registry.Watch("main", c.database).Take(time.Now(), "db1")
+		root.Send(parent, &Read{Ticket: ticket, Server: backend.Target{Database: c.database}})
+		c.end()
+		poll.Await(t, c.database, func() bool { return registry.Failed.Load() == 1 })
+		if err := registry.Statuses(time.Now())[0].Err; !errors.Is(err, c.want) || ticket.Watch().Last() != nil {
+			t.Errorf("%s: %v, want %v", c.database, err, c.want)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package watch
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+// A thousand databases with a statement every four seconds use up the calm rate. A busy database on that server is read all the same.
+func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
+	const cost, step, seconds = 15 * time.Millisecond, 4 * time.Millisecond, 600
+	var log bytes.Buffer
+	r, c := NewRegistry(10*time.Second, zerolog.New(&log)), with(t, "")
+	var light []*Watch
+	for i := range 1000 {
+		light = append(light, r.Watch("main", fmt.Sprint(i)))
+	}
+	var spent time.Duration
+	transaction := func(w *Watch, now time.Time) (wasInspected bool) {
+		wasInspected = w.Known(now) == nil
+		if ticket, ok := w.Take(now, host); ok {
+			ticket.Done(now, c, cost, nil)
+			spent += cost
+		}
+		if wasInspected {
+			w.NoteInspection()
+		}
+		return wasInspected
+	}
+	busy, all, inspected := r.Watch("main", "busy"), 0, 0
+	for now := start; now.Before(at(seconds)); now = now.Add(step) {
+		all++
+		transaction(light[all%len(light)], now)
+		if transaction(busy, now) {
+			inspected++
+		}
+	}
+	if share := spent.Seconds() / seconds; share < 0.015 || share > 0.02 || inspected > all/30 {
+		t.Errorf("%.4f of a core; %d of the busy database's %d transactions were inspected", share, inspected, all)
+	}
+	if n := strings.Count(log.String(), "catalog budget is used up"); n != 1 {
+		t.Errorf("the log says it %d times", n)
+	}
+}
+
+func TestSeldomUsedDatabaseIsSeldomRead(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	for i := range 100 {
+		if ticket, ok := w.Take(at(float64(11*i)), host); ok {
+			done(ticket, c, 0, nil)
+		}
+	}
+	if w.reads != 10 {
+		t.Errorf("%d reads", w.reads)
+	}
+	take(t, w, 11*99+0.5) // a second transaction
+}
+
+func TestIdleCatalogsMakeRoom(t *testing.T) {
+	r, c := NewRegistry(10*time.Second, zerolog.Nop()), with(t, "")
+	r.SetMaxBytes(c.Bytes())
+	first, early, late := r.Watch("main", "first"), r.Watch("main", "early"), r.Watch("main", "late")
+	done(take(t, first, 0), c, 0, nil)
+	done(take(t, early, 1), c, 0, nil)
+	is(t, first, 2, "known")
+	is(t, early, 1000, "")
+	done(take(t, late, 100), c, 0, nil)
+	is(t, late, 101, "known")
+	if first.Last() != nil || early.Last() != nil {
+		t.Error("there are more catalogs than fit")
+	}
+}
