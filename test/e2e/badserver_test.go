@@ -25,6 +25,7 @@ func labWithFake(t testing.TB, script func(c *fakeConn) error, lines ...string) 
 hosts = [{ addr = %q, role = "any" }]
 [databases.fake]
 shard = "fake"
+session_isolation = "text" # the scripts answer only the queries of clients
 [databases.fake_session]
 shard = "fake"
 pool_mode = "session"
