@@ -135,7 +135,7 @@ func TestEverySetting(t *testing.T) {
 	wantFencepost := Fencepost{
 		"::1, 10.0.0.1", 5433, 7, []string{"::1"}, "@x", 0o700, true, "/p", "nobody", 3, 2, LoopPortable, PoolSession, 9, 2, 8, 6, 31, 32, true,
 		false, 41 * time.Second, 42, []string{"a.b"}, true, true,
-		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, true, true, IsolateAlways, 18 * time.Second, 19 * time.Millisecond, ReadsFresh, 61 * time.Millisecond, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
+		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, true, true, IsolateAlways, 18 * time.Second, 4321, 19 * time.Millisecond, ReadsFresh, 61 * time.Millisecond, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
 		[]string{"options"}, []string{"search_path"}, AuthMD5, "/u", "/h", "/i", "x", "au", "q $1", "app", 99, []string{"ops"}, []string{"ops"}, "", 8 * time.Second, NewSecret("hp"), true, 61, false, "http://t", 62 * time.Second,
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
 		13 * time.Millisecond, "verify-ca", pair.Key, pair.Cert, []string{another.Cert}, ca.CA, crl, "tlsv1.3", "ECDHE-RSA-AES128-GCM-SHA256", "X25519",
