@@ -27,17 +27,6 @@ const (
 
 var errNoAnswer = errors.New("the pool has not answered")
 
-// The reader's messages to its borrower. The borrower answers its own start and each wantBytes with one delivery.
-type (
-	sendQuery []byte
-	wantBytes struct{}
-)
-
-type delivery struct {
-	bytes []byte
-	err   error
-}
-
 // borrow returns a connection of the pool. It goes back when the reader stops.
 func (r *reader) borrow(self actor.Context) (*borrowed, error) {
 	deliveries := make(chan delivery, 1)

@@ -13,10 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/lane"
 	"fencepost/actors/strategy"
-	"fencepost/internal/catalog/watch"
-	"fencepost/internal/eventloop"
 )
 
 // ApplicationName is that of a reader's own connection.
@@ -24,26 +21,6 @@ const ApplicationName = "fencepost catalog"
 
 // readerLimit bounds the life of a reader.
 const readerLimit = 5 * time.Minute
-
-// Read asks for a read of a catalog. Nothing answers it: the result goes to the ticket's watch.
-type Read struct {
-	Ticket watch.Ticket
-	// Server is where a connection of the reader's own logs in.
-	Server backend.Target
-	// Pool lends a connection if the server has no room for another, or if MustBorrow is set.
-	Pool       Pool
-	MustBorrow bool
-}
-
-// Pool says how to get a connection from a pool.
-type Pool struct {
-	Lane   *actor.PID
-	Loop   eventloop.Loop // the lane's
-	Target lane.Target
-}
-
-// Vacate ends the reads in some databases, so that they do not stand in the way of DROP DATABASE.
-type Vacate struct{ Which func(database string) bool }
 
 // Catalogs is the parent of the readers.
 type Catalogs struct {
