@@ -29,8 +29,8 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/queries"
-	"fencepost/internal/wire"
 	"fencepost/test/kit/actortest"
+	"fencepost/test/kit/fakecatalog"
 )
 
 func TestMain(m *testing.M) {
@@ -158,14 +158,10 @@ func (p *process) StatementBytes() int64 { return 4096 }
 func (p *process) Catalogs() *watch.Registry {
 	r := watch.NewRegistry(10*time.Second, zerolog.Nop())
 	p.watches = []*watch.Watch{r.Watch("main", "app"), r.Watch("main", "locked").Standby(), r.Watch("main", "locked")}
-	var answers []byte
-	for _, row := range []string{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|enter|2200|14|f|f", "X|f|16384|7|16384|||SET app.tenant = 1", "Z|1500"} {
-		answers = wire.AppendDataRow(answers, strings.Split(row, "|"))
-	}
-	look, _ := catalog.Begin(nil)
-	_, err := look.Answered(answers)
+	rows := fakecatalog.Rows{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|enter|2200|14|f|f", "X|f|16384|7|16384|||SET app.tenant = 1", "Z|1500"}
+	c, cost, err := catalog.Read(rows, nil, catalog.Options{})
 	ticket, _ := p.watches[0].Take(time.Now(), "db1")
-	ticket.Done(time.Now(), look.Build(), look.Cost(), err)
+	ticket.Done(time.Now(), c, cost, err)
 	ticket, _ = p.watches[1].Take(time.Now(), "db1")
 	ticket.Done(time.Now(), nil, 0, errors.New("permission denied for table pg_proc"))
 	return r

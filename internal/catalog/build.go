@@ -1,40 +1,45 @@
 package catalog
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
 	"fencepost/internal/sqltext"
-	"fencepost/internal/wire"
 )
 
-// builder makes a Catalog of the rows of a look, which come in the order of contents.
+// builder makes a Catalog of the rows of a snapshot, which come in the order of the sections.
 type builder struct {
 	graph
-	c, last *Catalog
+	c       *Catalog
+	options Options
 
-	texts      map[[2]uint32]string // names of schemas, languages and extensions, by the kind of row and OID
-	members    map[uint32]string    // the extensions of functions
-	builtins   map[uint32]string    // the names of those that are not immutable
-	symbols    map[string]string    // the same by their symbols in C
-	functions  map[uint32]*function
-	relations  map[uint32]relation
-	types      map[uint32]string
-	operators  map[uint32]uint32  // their functions
-	generated  map[[2]uint32]byte // by relation and column
-	named      []namedObject
-	links      []link
-	anywhere   int32
-	atLogin    int32
-	versions   map[string]bool
-	incomplete bool
+	texts     map[[2]uint32]string // names of schemas, languages and extensions, by the kind of row and OID
+	members   map[uint32]string    // the extensions of functions
+	builtins  map[uint32]string    // the names of those that are not immutable
+	symbols   map[string]string    // the same by their symbols in C
+	functions map[uint32]*function
+	relations map[uint32]relation
+	types     map[uint32]qualifiedName
+	operators map[uint32]uint32 // their functions
+	handlers  map[uint32]uint32 // of foreign-data wrappers
+	links     []link
+	anywhere  node
+	atLogin   node
+
+	// plainRowTypes are those of relations whose columns all have built-in types. They run nothing, and neither do their arrays.
+	plainRowTypes   map[uint32]bool
+	expressions     list[expression]
+	sharedCode      map[*code]sharedCode
+	identifiers     list[identifier]
+	identifierIndex map[string]int32
+
+	verdictBytes int64 // of the catalog's suspects and lists of settings
+	isTooLarge   bool
 }
 
 type function struct {
 	schema, language, extension, symbol string
-	size                                string // of its source
 	immutable, volatile                 bool
 }
 
@@ -42,103 +47,67 @@ type function struct {
 func (f *function) known() bool { return f != nil && slices.Contains(stateless, f.extension) }
 
 type relation struct {
-	name      string
+	qualifiedName
+	rowType   uint32
 	kind      byte
 	protected bool // by row security
 }
 
-type namedObject struct {
-	object
-	name     string
-	callable bool
-	unary    bool
-}
-
 // link is code whose names are looked up when all are known.
 type link struct {
-	node int32
+	node node
 	*code
 	of *function // whose body it is
 }
 
-type codeKey struct {
-	kind byte
-	oid  uint32
+// build fails with ErrTooLarge, and in no other way. latest is the response that has the common rows.
+func build(s *snapshot, latest *response, expectedRelations int, o Options) (*Catalog, error) {
+	c := &Catalog{LoginSettings: latest.login, identity: new(byte), snapshot: s, reaches: []Reach{{}}, functions: map[uint32]int32{},
+		builtins: map[uint32]Effects{}, types: map[uint32]int32{}, settable: map[string]bool{}}
+	b := &builder{graph: newGraph(), c: c, options: o,
+		texts: map[[2]uint32]string{}, members: map[uint32]string{}, builtins: map[uint32]string{}, symbols: map[string]string{},
+		functions: map[uint32]*function{}, relations: make(map[uint32]relation, expectedRelations), types: map[uint32]qualifiedName{},
+		operators: map[uint32]uint32{}, handlers: map[uint32]uint32{}, plainRowTypes: make(map[uint32]bool, expectedRelations),
+		sharedCode: map[*code]sharedCode{}, identifierIndex: map[string]int32{}}
+	b.objects[aRelation] = make(map[uint32]node, expectedRelations)
+	chunks := append([]*chunk{&latest.common}, s.chunks...)
+	b.findReaches(chunks)
+	if o.ForReads && b.fits(0) {
+		// The two graphs need not be in memory together.
+		b.graph = graph{}
+		b.expressions = list[expression]{}
+		newChoiceBuilder(b).findReasons(chunks)
+	}
+	if !b.fits(0) {
+		return nil, ErrTooLarge
+	}
+	c.relationCount = len(b.relations)
+	c.bytes = b.keptBytes()
+	return c, nil
 }
 
-func build(l *Look) *Catalog {
-	c := &Catalog{identity: new(byte), fingerprint: l.fingerprint, codes: map[codeKey]*code{}, reaches: []Reach{{}}, functions: map[uint32]int32{},
-		builtins: map[uint32]Effects{}, types: map[uint32]int32{}, settable: map[string]bool{}}
-	b := &builder{graph: graph{nodes: make([]node, 1), objects: map[object]int32{}}, c: c, last: cmp.Or(l.last, &Catalog{}),
-		texts: map[[2]uint32]string{}, members: map[uint32]string{}, builtins: map[uint32]string{}, symbols: map[string]string{},
-		functions: map[uint32]*function{}, relations: map[uint32]relation{}, types: map[uint32]string{}, generated: map[[2]uint32]byte{},
-		operators: map[uint32]uint32{}, versions: map[string]bool{}}
-	b.anywhere, b.atLogin = b.add(nil), b.add(nil)
-	var r row
-	var reads *choiceBuilder
-	if l.forReads {
-		reads = newChoiceBuilder(b)
-	}
-	for typ, body, rest := message(l.answers); typ != 0; typ, body, rest = message(rest) {
-		if typ == wire.MsgDataRow {
-			r = columns(r[:0], body)
-			if b.row(r); reads != nil {
-				reads.row(r)
-			}
+// findReaches gives up if it needs too much memory.
+func (b *builder) findReaches(chunks []*chunk) {
+	b.anywhere = b.add(plainVertex, 0)
+	b.atLogin = b.add(plainVertex, 0)
+	for _, c := range chunks {
+		for r, body := range c.rows {
+			b.row(r, body)
+		}
+		if !b.fits(0) {
+			return
 		}
 	}
 	for _, l := range b.links {
 		b.linkObjects(l)
-	}
-	b.nameAll()
-	for _, l := range b.links {
 		b.linkNames(l)
-	}
-	b.close()
-	if reads != nil {
-		c.choice = reads.finish()
-	}
-	b.finish()
-	return c
-}
-
-// impliedOperators are those that words of SQL's look up by name.
-var impliedOperators = [][2]string{{"like", "~~ !~~"}, {"ilike", "~~* !~~*"}, {"similar", "~ !~"}, {"between", "< <= > >="}, {"in", "= <>"},
-	{"case", "="}, {"nullif", "="}, {"distinct", "="}, {"using", "="}, {"natural", "="}}
-
-// nameAll gives the objects their names. Relations and types without nodes reach nothing.
-func (b *builder) nameAll() {
-	for _, o := range b.named {
-		if o.callable {
-			b.names.put(nameOf(o.name)).callable = true
+		if !b.fits(0) {
+			return
 		}
-		first, found := b.objects[o.object]
-		switch {
-		case !found:
-		case o.class == aFunction:
-			b.name(o.name, call, first)
-			b.runs(b.byName(anyName, call), first)
-			if b.functions[o.oid].known() {
-				b.runs(b.byName(nameOf(o.name)^amongKnown, call), first)
-			}
-			if o.unary {
-				b.name(o.name, attribute, first)
-			}
-		case o.class == anOperator:
-			b.name(o.name, read, first)
-			for _, implied := range impliedOperators {
-				if slices.Contains(strings.Fields(implied[1]), o.name) {
-					b.name(implied[0], read, first)
-				}
-			}
-		default:
-			for as := range (allRoles &^ (call.set() | attribute.set() | define.set())).each {
-				b.name(o.name, as, first+int32(as))
-				if o.oid >= firstUserOID {
-					b.runs(b.byName(anyName, as), first+int32(as))
-				}
-			}
-		}
+	}
+	b.close(func() bool { return b.fits(0) })
+	if b.fits(0) {
+		b.finish()
 	}
 }
 
@@ -174,9 +143,10 @@ func (b *builder) linkObjects(l link) {
 		direct.note(setting.Does|depends, "sets "+name)
 	}
 	reach.Does |= direct.does
-	n := &b.nodes[l.node]
-	n.Add(reach)
-	n.own, n.why = n.own|reach.Does, append(n.why, direct.why...)
+	b.extend(l.node, b.reaches.put(reach))
+	p := b.piece(l.node)
+	p.own |= reach.Does
+	p.why = append(p.why, direct.why...)
 }
 
 // builtin notes a call of a built-in function by its name, which is "" if it is immutable.
@@ -205,44 +175,52 @@ func (b *builder) linkNames(l link) {
 			u.name ^= amongKnown
 		}
 		if n := b.names.get(u.name); n != nil {
-			for as := range u.as.each {
-				if n.at[as] != 0 {
-					b.runs(l.node, n.at[as])
-				}
-			}
+			b.connect(l.node, read.set(), n.node, u.as)
 		}
 	}
 	for _, name := range l.calls {
 		if n := b.names.get(sqltext.HashOf(name)); (n == nil || !n.callable) && !known {
-			caller := &b.nodes[l.node]
+			caller := b.piece(l.node)
 			if caller.own&Opaque == 0 {
 				caller.why = append(caller.why, "calls "+strings.Trim(name, "\x00")+", which is not known")
 			}
-			caller.Does, caller.own = caller.Does|Opaque, caller.own|Opaque
+			caller.own |= Opaque
+			b.does(l.node, Opaque)
 		}
 	}
 }
 
 // finish keeps what Reach needs of the closed graph.
 func (b *builder) finish() {
-	c, places := b.c, map[string]int32{}
-	reach := func(node int32) Reach {
-		r := b.nodes[node].Reach
+	c := b.c
+	places := make([]int32, b.reaches.all.length+1)
+	isCounted := map[*string]bool{}
+	reach := func(n node) Reach {
+		r := b.reach(n)
 		r.Does &^= depends
 		return r
 	}
-	place := func(node int32) int32 {
-		r := reach(node)
+	place := func(n node) int32 {
+		id := b.reachID(n)
+		if id == 0 || places[id] != 0 {
+			return places[id]
+		}
+		r := reach(n)
 		if r.Does == 0 {
 			return 0
 		}
-		key := string(rune(r.Does)) + strings.Join(r.Settings, "\x00") + "\x01" + strings.Join(r.Guesses, "\x00")
-		if places[key] == 0 {
-			places[key], c.reaches = int32(len(c.reaches)), append(c.reaches, r)
-			c.all.Add(r)
+		places[id] = int32(len(c.reaches))
+		c.reaches = append(c.reaches, r)
+		c.all.Add(r)
+		for _, names := range [][]string{r.Settings, r.Guesses} {
+			if !isCounted[storageOf(names)] {
+				isCounted[storageOf(names)] = true
+				b.verdictBytes += sliceBytes(names)
+			}
 		}
-		return places[key]
+		return places[id]
 	}
+	b.reaches.listBytes = 0 // The lists that stay are counted as part of the catalog.
 	for _, s := range b.names.slots {
 		if s.at == 0 {
 			continue
@@ -250,7 +228,8 @@ func (b *builder) finish() {
 		n := b.names.values[s.at-1]
 		e := entry{callable: n.callable}
 		for as := range allRoles.each {
-			if e.at[as] = place(n.at[as]); e.at[as] != 0 {
+			e.at[as] = place(n.node.as(as))
+			if e.at[as] != 0 {
 				e.reaches |= as.set()
 			}
 		}
@@ -258,22 +237,23 @@ func (b *builder) finish() {
 			*c.names.put(s.name) = e
 		}
 		c.used |= e.reaches
-	}
-	for _, o := range b.named {
-		if first, found := b.objects[o.object]; found && o.class == aFunction {
-			c.functions[o.oid] = place(first)
-		} else if found && o.class == aType && place(first) != 0 {
-			c.types[o.oid] = place(first)
+		if !b.fits(0) {
+			return
 		}
 	}
-	c.always, c.login = c.reaches[place(b.anywhere)], reach(b.atLogin)
+	for _, oid := range slices.Sorted(maps.Keys(b.functions)) {
+		c.functions[oid] = place(b.objects[aFunction][oid])
+	}
+	for _, oid := range slices.Sorted(maps.Keys(b.objects[aType])) {
+		if at := place(b.objects[aType][oid]); at != 0 {
+			c.types[oid] = at
+		}
+	}
+	always := place(b.anywhere)
+	c.always = c.reaches[always]
+	c.login = reach(b.atLogin)
 	if c.always.Does&Draws != 0 {
 		c.always.Sequence = 1
 	}
 	c.suspects, c.count = b.suspects(), len(b.functions)
-	if b.incomplete {
-		c.fingerprint = "" // the next look fetches everything
-	} else {
-		c.versions = strings.Join(slices.Sorted(maps.Keys(b.versions)), ",")
-	}
 }

@@ -26,6 +26,7 @@ const (
 	bounds      // the partition keys of a table and those above it
 	arrive      // insert without defaults: triggers and policies
 	columnTypes // the checks of domains in a row
+	identities  // the identity columns of a table, as part of defaults
 	roleCount
 )
 
@@ -63,10 +64,10 @@ type Catalog struct {
 	// LoginSettings changes with ALTER DATABASE … SET and ALTER ROLE … SET, as far as they concern this database, and with its login triggers.
 	LoginSettings string
 
-	identity    Identity
-	fingerprint string
-	codes       map[codeKey]*code // for the next look
-	versions    string            // the transactions that wrote them, as an array
+	identity      Identity
+	snapshot      *snapshot // for the next Read
+	relationCount int       // lets the next build make its maps at their full size
+	bytes         int64
 
 	names     table[entry]
 	reaches   []Reach // entry.at points here; the first is nothing

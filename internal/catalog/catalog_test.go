@@ -7,26 +7,27 @@ import (
 	"testing"
 
 	"fencepost/internal/sqltext"
-	"fencepost/internal/wire"
+	"fencepost/test/kit/fakecatalog"
 )
 
 // of builds a catalog from rows with bars between their columns.
 func of(tb testing.TB, rows ...string) *Catalog {
 	tb.Helper()
-	var answers []byte
-	for _, row := range append(append([]string{"F|1|0", "N|2200|public", "L|14|sql", "L|99|plpgsql"}, rows...), "Z|0") {
-		answers = wire.AppendDataRow(answers, strings.SplitN(row, "|", 8))
-	}
-	l, _ := Begin(nil)
-	if _, err := l.Answered(answers); err != nil {
+	return readRows(tb, Options{}, append([]string{"N|2200|public", "L|14|sql", "L|99|plpgsql"}, rows...))
+}
+
+func readRows(tb testing.TB, o Options, rows []string) *Catalog {
+	tb.Helper()
+	c, _, err := Read(append(append(fakecatalog.Rows{"F|1|0"}, rows...), "Z|0"), nil, o)
+	if err != nil {
 		tb.Fatal(err)
 	}
-	return l.Build()
+	return c
 }
 
 // small has a function f, a table t with an identity column whose inserts run f, and with reads a view v that runs it.
 func small(tb testing.TB, reads bool) *Catalog {
-	rows := []string{"P|16384|f|2200|99|f|t", "R|16385|t|2200|r|f", "R|16386|v|2200|v|f", "A|16385|1|23|a|",
+	rows := []string{"P|16384|f|2200|99|f|t", "R|16385|t|2200|r|f", "R|16386|v|2200|v|f", "J|16390|16385",
 		"X|f|16384|7|16384|||BEGIN SET app.x = 1; END", "X|t|16387|7|16385|4 16384|audit| "}
 	if reads {
 		rows = append(rows, "X|r|16388|7|16386|1|_RETURN|({QUERY :x {FUNCEXPR :funcid 16384}})")
@@ -151,6 +152,6 @@ func FuzzReach(f *testing.F) {
 			readSource(&code{}, []byte(text), language)
 		}
 		readTree(&code{}, []byte(text))
-		of(t, strings.Split(strings.ReplaceAll(text, "F", "f"), "\n")...)
+		Read(fakecatalog.Rows(strings.Split("F|1|0\n"+text+"\nZ|0", "\n")), nil, Options{ForReads: true})
 	})
 }

@@ -67,8 +67,7 @@ type choice struct {
 	always   Reason            // by what may run in any statement
 	suspect  uint8             // a bit for each usage in which any name has a reason
 	settable map[string]bool
-	seed     maphash.Seed       // keeps a Chooser's keys apart from those of other catalogs, and from clients' guesses
-	needs    map[codeKey]*needs // for the next look
+	seed     maphash.Seed // keeps a Chooser's keys apart from those of other catalogs, and from clients' guesses
 }
 
 // noChoice knows no name.

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"fencepost/internal/sqltext"
-	"fencepost/internal/wire"
 	"fencepost/soak/rig/pgcluster"
 )
 
@@ -168,15 +167,11 @@ func checkClasses(s *server) {
 // lookedAt is a catalog for reads of some rows.
 func lookedAt(t testing.TB, rows ...[]string) *Catalog {
 	t.Helper()
-	l, _ := BeginForReads(nil)
-	answers := wire.AppendDataRow(nil, []string{"F", "1", "0"})
-	for _, r := range append(rows, []string{"Z", "0"}) {
-		answers = wire.AppendDataRow(answers, r)
+	var texts []string
+	for _, columns := range rows {
+		texts = append(texts, strings.Join(columns, "|"))
 	}
-	if _, err := l.Answered(answers); err != nil {
-		t.Fatal(err)
-	}
-	return l.Build()
+	return readRows(t, Options{ForReads: true}, texts)
 }
 
 func TestFunctionOfANewerServer(t *testing.T) {

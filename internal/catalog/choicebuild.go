@@ -3,35 +3,36 @@ package catalog
 import (
 	"cmp"
 	"hash/maphash"
-	"maps"
 	"slices"
 
 	"fencepost/internal/sqltext"
 )
 
-// choiceBuilder makes a choice of the rows of a look, each after the builder has had it. Its graph has a node for each object and for each
+// choiceBuilder makes a choice of the rows of a snapshot, after the builder has had them. Its graph has a node for each object and for each
 // name in a usage; a node has the highest reason of all that it needs.
 type choiceBuilder struct {
-	b    *builder
-	c    *choice
-	last map[codeKey]*needs
+	b *builder
+	c *choice
 
-	nodes     []choiceNode
-	objects   map[object]int32
-	names     table[[usages]int32]
-	rowTypes  map[uint32]uint32 // by relation
-	builtins  map[uint32]string // the immutable ones that may be about the server
-	symbols   map[string]string // the same by their symbols in C
-	unlogged  map[uint32]bool
-	machinery [][4]uint32 // of casts and operator classes: two types, a function or an operator
-	links     []choiceLink
+	nodes       list[choiceNode]
+	edges       list[choiceEdge]
+	objects     [classCount]map[uint32]int32
+	names       table[[usages]int32]
+	sharedNeeds map[*needs]int32  // the nodes of bodies
+	builtins    map[uint32]string // the immutable ones that may be about the server
+	symbols     map[string]string // the same by their symbols in C
+	machinery   [][4]uint32       // of casts and operator classes: two types, a function or an operator
+	links       []choiceLink
 }
 
 type choiceNode struct {
-	stays   Reason
-	missing bool // no row has described the object
-	users   []int32
+	stays    Reason
+	missing  bool   // no row has described the object
+	lastEdge int32  // of those that lead to its users
+	typeOID  uint32 // if it is a type that has a row
 }
+
+type choiceEdge struct{ user, previous int32 }
 
 type choiceLink struct {
 	node int32
@@ -39,48 +40,63 @@ type choiceLink struct {
 }
 
 // anyRead is the node of what may run in any statement.
-const anyRead = 0
+const anyRead = 1
 
 func newChoiceBuilder(b *builder) *choiceBuilder {
-	g := &choiceBuilder{b: b, last: cmp.Or(b.last.choice, noChoice).needs, nodes: make([]choiceNode, 1), objects: map[object]int32{},
-		rowTypes: map[uint32]uint32{}, builtins: map[uint32]string{}, symbols: map[string]string{}, unlogged: map[uint32]bool{},
-		c: &choice{types: map[uint32]Reason{}, settable: b.c.settable, seed: maphash.MakeSeed(), needs: map[codeKey]*needs{}}}
+	b.c.choice = &choice{settable: b.c.settable, seed: maphash.MakeSeed()}
+	g := &choiceBuilder{b: b, c: b.c.choice, sharedNeeds: map[*needs]int32{}, builtins: map[uint32]string{}, symbols: map[string]string{}}
+	// Most relations have a sequence, a row type and an array type.
+	expected := 2 * len(b.relations)
+	g.objects = [classCount]map[uint32]int32{aFunction: {}, anOperator: {},
+		aRelation: make(map[uint32]int32, expected), aType: make(map[uint32]int32, expected)}
+	g.nodes.add(choiceNode{}) // anyRead
 	g.note(g.byName(sqltext.HashOf("information_schema"), asSchema), Server)
 	return g
 }
 
-func (g *choiceBuilder) note(node int32, r Reason) { g.nodes[node].stays = max(g.nodes[node].stays, r) }
+func (g *choiceBuilder) note(node int32, r Reason) {
+	n := g.nodes.at(node)
+	n.stays = max(n.stays, r)
+}
 
 func (g *choiceBuilder) of(o object) int32 {
-	if g.objects[o] == 0 {
-		g.objects[o], g.nodes = int32(len(g.nodes)), append(g.nodes, choiceNode{missing: true})
+	n := g.objects[o.class][o.oid]
+	if n == 0 {
+		n = g.nodes.add(choiceNode{missing: true})
+		g.objects[o.class][o.oid] = n
 	}
-	return g.objects[o]
+	return n
 }
 
 // described is the node of an object that has a row.
 func (g *choiceBuilder) described(class class, oid uint32) int32 {
 	n := g.of(object{class, oid})
-	g.nodes[n].missing = false
+	g.nodes.at(n).missing = false
+	if class == aType {
+		g.nodes.at(n).typeOID = oid
+	}
 	return n
 }
 
 func (g *choiceBuilder) byName(name sqltext.Hash, as usage) int32 {
 	at := g.names.put(name)
 	if at[as] == 0 {
-		at[as], g.nodes = int32(len(g.nodes)), append(g.nodes, choiceNode{})
+		at[as] = g.nodes.add(choiceNode{})
 	}
 	return at[as]
 }
 
 func (g *choiceBuilder) edge(user, used int32) {
-	g.nodes[used].users = append(g.nodes[used].users, user)
+	n := g.nodes.at(used)
+	n.lastEdge = g.edges.add(choiceEdge{user, n.lastEdge})
 }
 
 // name lets a name stand for a node in some usages.
 func (g *choiceBuilder) name(name string, node int32, all ...usage) {
+	hash, isForeign := sqltext.HashOf(name), !isASCII(name)
 	for _, as := range all {
-		if g.edge(g.byName(sqltext.HashOf(name), as), node); !isASCII(name) {
+		g.edge(g.byName(hash, as), node)
+		if isForeign {
 			g.edge(g.byName(foreignName, as), node)
 		}
 	}
@@ -137,28 +153,51 @@ func (g *choiceBuilder) linkMachinery() {
 	}
 }
 
-func (g *choiceBuilder) finish() *choice {
+// findReasons gives up if it needs too much memory.
+func (g *choiceBuilder) findReasons(chunks []*chunk) {
+	for _, c := range chunks {
+		for r, body := range c.rows {
+			g.row(r, body)
+		}
+		if !g.fits() {
+			return
+		}
+	}
 	for _, l := range g.links {
 		g.link(l)
+		if !g.fits() {
+			return
+		}
 	}
 	g.linkMachinery()
+	g.close()
+	g.finish()
+}
+
+// close gives every node the highest reason of all that it needs.
+func (g *choiceBuilder) close() {
 	var work []int32
-	for i := range g.nodes {
-		if g.nodes[i].missing {
-			g.note(int32(i), Unknown)
+	for i := int32(1); i <= g.nodes.length; i++ {
+		if g.nodes.at(i).missing {
+			g.note(i, Unknown)
 		}
-		if g.nodes[i].stays != Anywhere {
-			work = append(work, int32(i))
+		if g.nodes.at(i).stays != Anywhere {
+			work = append(work, i)
 		}
 	}
 	for ; len(work) > 0; work = work[1:] {
-		n := g.nodes[work[0]]
-		for _, user := range n.users {
-			if g.nodes[user].stays < n.stays {
-				g.nodes[user].stays, work = n.stays, append(work, user)
+		n := g.nodes.at(work[0])
+		for at := n.lastEdge; at != 0; at = g.edges.at(at).previous {
+			if user := g.edges.at(at).user; g.nodes.at(user).stays < n.stays {
+				g.note(user, n.stays)
+				work = append(work, user)
 			}
 		}
 	}
+}
+
+// finish keeps what a Chooser needs of the closed graph.
+func (g *choiceBuilder) finish() {
 	c := g.c
 	for _, s := range g.names.slots {
 		if s.at == 0 {
@@ -169,14 +208,18 @@ func (g *choiceBuilder) finish() *choice {
 			if node == 0 {
 				continue
 			}
-			if m.known, m.stays[as] = m.known|1<<as, g.nodes[node].stays; m.stays[as] != Anywhere {
+			m.known |= 1 << as
+			m.stays[as] = g.nodes.at(node).stays
+			if m.stays[as] != Anywhere {
 				c.suspect |= 1 << as
 			}
 		}
 	}
-	for _, oid := range slices.Sorted(maps.Keys(c.types)) {
-		c.types[oid] = g.nodes[g.objects[object{aType, oid}]].stays
+	c.types = make(map[uint32]Reason, len(g.objects[aType]))
+	for i := range g.nodes.length {
+		if n := g.nodes.at(i + 1); n.typeOID != 0 {
+			c.types[n.typeOID] = n.stays
+		}
 	}
-	c.always = g.nodes[anyRead].stays
-	return c
+	c.always = g.nodes.at(anyRead).stays
 }

@@ -8,11 +8,9 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// row takes one of the contents. queries.go has their columns.
-func (g *choiceBuilder) row(r row) {
+// row takes one row, and its body if it has code. sections.go and queries.go have the columns.
+func (g *choiceBuilder) row(r row, body *body) {
 	switch r.letter(0) {
-	case rowUnlogged:
-		g.unlogged[r.oid(1)] = true
 	case rowSystem:
 		g.note(g.byName(sqltext.HashOf(r.text(1)), asRelation), Server)
 	case rowSign:
@@ -20,7 +18,7 @@ func (g *choiceBuilder) row(r row) {
 	case rowImmutable:
 		g.builtins[r.oid(1)], g.symbols[r.text(3)] = r.text(2), r.text(2)
 	case rowMachinery:
-		g.machinery = append(g.machinery, [4]uint32{r.oid(1), r.oid(2), r.oid(3), r.oid(4)})
+		g.machinery = append(g.machinery, [4]uint32{r.oid(2), r.oid(3), r.oid(4), r.oid(5)})
 	case rowSchema:
 		g.byName(sqltext.HashOf(r.text(2)), asSchema)
 	case rowFunction:
@@ -30,8 +28,8 @@ func (g *choiceBuilder) row(r row) {
 	case rowType:
 		g.typ(r)
 	case rowColumn: // the checks of a domain run when a value is made to fit a column's type
-		if rowType := g.rowTypes[r.oid(1)]; rowType != 0 {
-			g.uses(g.of(object{aType, rowType}), aType, r.oid(3))
+		if rowType := g.b.relations[r.oid(1)].rowType; rowType != 0 {
+			g.uses(g.of(object{aType, rowType}), aType, r.oid(2))
 		}
 	case rowOperator:
 		g.operator(r)
@@ -50,7 +48,7 @@ func (g *choiceBuilder) row(r row) {
 			g.uses(g.of(object{aRelation, r.oid(2)}), aRelation, r.oid(1))
 		}
 	case rowCode:
-		g.code(r)
+		g.code(r, body.needs)
 	}
 }
 
@@ -87,25 +85,25 @@ func (g *choiceBuilder) relation(r row) {
 		return
 	}
 	n := g.described(aRelation, r.oid(1))
-	switch g.name(r.text(2), n, asRelation); {
+	name := r.text(2)
+	g.name(name, n, asRelation)
+	if oid := r.oid(6); oid != 0 {
+		rowType := g.described(aType, oid)
+		g.name(name, rowType, asType)
+		g.edge(n, rowType)
+	}
+	switch {
 	case r.letter(4) == 'S':
 		g.note(n, Sequence)
-	case r.letter(4) == 'f', g.unlogged[r.oid(1)]:
+	case r.letter(4) == 'f', r.is(7):
 		g.note(n, Unreplicated)
 	}
 }
 
 func (g *choiceBuilder) typ(r row) {
 	n := g.described(aType, r.oid(1))
-	g.c.types[r.oid(1)] = Anywhere
-	g.uses(n, aType, r.oids(5)...)
-	g.name(r.text(2), n, asType)
-	if table := r.oid(4); table != 0 {
-		g.rowTypes[table] = r.oid(1)
-		g.edge(g.of(object{aRelation, table}), n)
-	} else {
-		g.name(r.text(2), n, asFunction, asScalarField)
-	}
+	g.uses(n, aType, r.oid(4), r.oid(5))
+	g.name(r.text(2), n, asType, asFunction, asScalarField)
 }
 
 func (g *choiceBuilder) operator(r row) {
@@ -121,38 +119,47 @@ func (g *choiceBuilder) operator(r row) {
 	g.uses(n, anOperator, r.oids(4)...)
 }
 
-// code takes a body or an expression, if a read can run it.
-func (g *choiceBuilder) code(r row) {
-	const commandSelect = 1
-	key, owner, f := codeKey{r.letter(1), r.oid(2)}, object{aRelation, r.oid(4)}, g.b.functions[r.oid(4)]
-	table, runs := g.b.relations[owner.oid], false
-	switch key.kind {
-	case codeSource, codeAtomic, codeArguments:
-		owner.class, runs = aFunction, f != nil && !f.volatile && (key.kind != codeSource || f.language == "sql" || f.language == "plpgsql")
-	case codeDomainCheck:
-		owner.class, runs = aType, true
+// readsMayRun reports whether a read may run the node tree of a rowCode, as far as that row alone can tell.
+func readsMayRun(r row) bool {
+	switch detail := r.letter(5); r.letter(1) {
+	case codeAtomic, codeArguments, codeDomainCheck:
+		return true
 	case codeDefault:
-		runs = g.b.generated[[2]uint32{owner.oid, r.oid(5)}] == 'v'
+		return detail == 'v'
 	case codePolicy:
-		runs = r.letter(5) == 'r' || r.letter(5) == '*'
+		return detail == 'r' || detail == '*'
 	case codeRule:
-		runs = r.oid(5) == commandSelect && table.kind != 'm'
+		return detail == selectRule
+	}
+	return false
+}
+
+// code takes a body or an expression. n is nil if no read can run it.
+func (g *choiceBuilder) code(r row, n *needs) {
+	if n == nil {
+		return
+	}
+	owner, runs := object{aRelation, r.oid(4)}, true
+	switch r.letter(1) {
+	case codeSource, codeAtomic, codeArguments:
+		f := g.b.functions[owner.oid]
+		owner.class = aFunction
+		runs = f != nil && !f.volatile
+	case codeDomainCheck:
+		owner.class = aType
+	case codePolicy:
+		runs = g.b.relations[owner.oid].protected
+	case codeRule:
+		runs = g.b.relations[owner.oid].kind != 'm'
 	}
 	if !runs {
 		return
 	}
-	n := g.last[key]
-	switch {
-	case r.at(7) != nil && key.kind == codeSource:
-		n = sourceNeeds(r.raw(7), f.language == "plpgsql").compact()
-	case r.at(7) != nil:
-		n = treeNeeds(r.raw(7)).compact()
-	case n == nil || g.b.c.codes[key] == nil:
-		g.b.incomplete, n = true, &needs{stays: Unknown}
+	if g.sharedNeeds[n] == 0 {
+		g.sharedNeeds[n] = g.nodes.add(choiceNode{})
+		g.links = append(g.links, choiceLink{g.sharedNeeds[n], n})
 	}
-	if g.c.needs[key] = n; key.kind != codePolicy || table.protected {
-		g.links = append(g.links, choiceLink{g.of(owner), n})
-	}
+	g.edge(g.of(owner), g.sharedNeeds[n])
 }
 
 func sourceNeeds(body []byte, pl bool) *needs {

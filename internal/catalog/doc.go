@@ -1,8 +1,11 @@
 // Package catalog knows what the code in a database can do to a session, and which statements can run that code without showing it.
 //
-// A Look asks a server, with simple queries on any connection, and Builds a Catalog. Catalog.Reach then answers for a client's text.
+// Read sends simple queries on any connection to a server, and builds a Catalog. Catalog.Reach then answers for a client's text.
 //
-//	look.go, queries.go    the questions: a fingerprint, and the contents if it has changed
+//	read.go                compares checksums, and fetches the rows that have changed; sections.go and queries.go have the SQL
+//	response.go            packs rows into chunks (chunk.go) as they arrive; bodies.go analyses each distinct text among them once
+//	snapshot.go            the chunks that a Catalog keeps for the next Read
+//	memory.go              estimates the size of all this, for Options.MaxBytes
 //	reader.go …            reads SQL and PL/pgSQL, clients' texts and functions' bodies alike: what they do, which names they use, and how
 //	trees.go               the same for what the server keeps parsed: defaults, checks, views, policies, rules, BEGIN ATOMIC
 //	build.go …             joins these to a graph, whose nodes are an object or a name in one role, and closes it

@@ -148,13 +148,8 @@ func TestCostOfLooks(t *testing.T) {
 			var server, build []time.Duration
 			for range times {
 				s.exec(before)
-				l, err := s.try(c)
-				if err != nil {
-					t.Fatal(err)
-				}
-				began := time.Now()
-				c = l.Build()
-				server, build = append(server, l.Cost()), append(build, time.Since(began))
+				c = s.look(c)
+				server, build = append(server, s.cost), append(build, time.Since(s.answered))
 			}
 			slices.Sort(server)
 			slices.Sort(build)

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"fencepost/internal/wire"
 	"fencepost/soak/rig/pgcluster"
+	"fencepost/test/kit/fakecatalog"
 )
 
 const furniture = `CREATE TABLE t (id serial PRIMARY KEY, a int CHECK (a > 0), b text); CREATE INDEX ON t (lower(b)); CREATE TABLE u (a int);
@@ -80,7 +80,7 @@ func checkBorrowed(s *server) {
 	const settings = "SELECT string_agg(name || setting, ' ') FROM pg_settings"
 	before := s.exec(settings)
 	got := s.look(nil)
-	if s.look(got) != got || got.fingerprint != want.fingerprint || !slices.Equal(got.Suspects(), want.Suspects()) || len(got.Suspects()) != 2 {
+	if s.look(got) != got || s.look(want) != want || !slices.Equal(got.Suspects(), want.Suspects()) || len(got.Suspects()) != 2 {
 		s.Errorf("got  %v\nwant %v", got.Suspects(), want.Suspects())
 	}
 	for _, name := range []string{"größe", "gr\xf6\xdfe", "\"GR\xd6\xdfE\"", "\x83\x5c"} {
@@ -111,7 +111,7 @@ func checkStandby(t *testing.T, cluster *pgcluster.Cluster) {
 	}
 }
 
-// checkBodies: only what has changed is fetched, and what was left out by mistake is fetched next time.
+// checkBodies: only what has changed is fetched, unless the last catalog is that of another server.
 func checkBodies(s *server) {
 	const long = 100_000
 	s.exec("CREATE FUNCTION long() RETURNS void LANGUAGE sql AS 'LISTEN x --" + strings.Repeat("x", long) + "'")
@@ -128,12 +128,21 @@ func checkBodies(s *server) {
 		s.Errorf("%d bytes, and %d at first", s.sent[1], all)
 	}
 	reaches("replaceable,keeps")
-	other := *c
-	other.codes, other.fingerprint = nil, "another server's"
-	c = s.look(&other)
-	reaches("replaceable,draws,opaque")
+	c.snapshot.source.started = "another server's"
+	if s.look(c) != c {
+		s.Error("an equal copy of the database counts as changed")
+	}
+	s.exec("CREATE TABLE t ()")
 	c = s.look(c)
+	if s.sent[1] < all {
+		s.Errorf("%d bytes from another server, and %d at first", s.sent[1], all)
+	}
 	reaches("replaceable,keeps")
+
+	_, _, err := Read(connect(s.T, s.node, s.name), nil, Options{MaxBytes: 10 * long})
+	if !errors.Is(err, ErrTooLarge) {
+		s.Errorf("with a source that is too long: %v", err)
+	}
 }
 
 func checkOIDs(s *server) {
@@ -153,11 +162,9 @@ func checkOIDs(s *server) {
 }
 
 func TestAnswersThatAreNone(t *testing.T) {
-	whole := wire.AppendDataRow(wire.AppendDataRow(nil, []string{"F", "1", "0"}), []string{"Z", "7"})
-	for n := range len(whole) {
-		l, _ := Begin(nil)
-		if _, err := l.Answered(whole[:n]); !errors.Is(err, ErrLook) {
-			t.Errorf("%d of %d bytes: %v", n, len(whole), err)
+	for _, rows := range []fakecatalog.Rows{{}, {"F|1|0"}, {"Z|7"}, {"F", "Z|7"}} {
+		if _, _, err := Read(rows, nil, Options{}); !errors.Is(err, ErrLook) {
+			t.Errorf("%q: %v", rows, err)
 		}
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// row takes one of the contents. queries.go has their columns.
-func (b *builder) row(r row) {
+// row takes one row, and its body if it has code. sections.go and queries.go have the columns.
+func (b *builder) row(r row, body *body) {
 	switch kind := r.letter(0); kind {
 	case rowSchema, rowLanguage, rowExtension:
 		b.texts[[2]uint32{uint32(kind), r.oid(1)}] = r.text(2)
@@ -30,8 +30,8 @@ func (b *builder) row(r row) {
 		b.column(r)
 	case rowOperator:
 		o := object{anOperator, r.oid(1)}
-		b.named = append(b.named, namedObject{object: o, name: r.text(2)})
 		n := b.of(o, read)
+		b.nameOperator(n, r.text(2))
 		if f := b.functions[r.oid(3)]; f == nil || f.language != "c" || f.volatile { // else one || of an extension's would make all pay
 			b.calls(n, "operator "+r.text(2), r.oid(3))
 		}
@@ -44,38 +44,42 @@ func (b *builder) row(r row) {
 		b.uses(n, aType, read, r.oids(3)...)
 	case rowRange:
 		n := b.of(object{aType, r.oid(1)}, read)
-		b.calls(n, "type "+b.types[r.oid(1)], b.scripted(r.oids(2))...)
+		b.calls(n, "type "+b.spell(b.types[r.oid(1)]), b.scripted(r.oids(2))...)
 		b.uses(n, aType, read, r.oid(3))
 		if multirange := r.oid(4); multirange != 0 {
 			b.runs(b.of(object{aType, multirange}, read), n)
 		}
-	case rowAnywhere:
-		b.calls(b.anywhere, r.text(1), b.scripted([]uint32{r.oid(2), b.operators[r.oid(3)]})...)
+	case rowMachinery:
+		b.calls(b.anywhere, r.text(6), b.scripted([]uint32{r.oid(4), b.operators[r.oid(5)]})...)
 	case rowEvent:
 		from := b.atLogin
-		if !r.is(3) {
+		if !r.is(4) {
 			from = b.byName(eventName, define)
 		}
-		b.calls(from, "event trigger "+r.text(1), r.oid(2))
+		b.calls(from, "event trigger "+r.text(2), r.oid(3))
 	case rowChild:
 		b.child(r.oid(1), r.oid(2))
 	case rowForeignKey:
 		b.foreignKey(r)
 	case rowForeign:
-		b.calls(b.table(r.oid(1), read), "foreign table "+b.relations[r.oid(1)].name, r.oids(2)...)
+		b.calls(b.table(r.oid(1), read), "foreign table "+b.spell(b.relations[r.oid(1)].qualifiedName), b.handlers[r.oid(2)])
+	case rowWrapper:
+		b.handlers[r.oid(1)] = r.oid(2)
+	case rowIdentity:
+		b.does(b.table(r.oid(2), identities), Draws)
 	case rowCached:
 		b.c.cached = true
 	case rowCode:
-		b.code(r)
+		b.code(r, &body.code)
 	}
 }
 
 func (b *builder) text(kind byte, oid uint32) string { return b.texts[[2]uint32{uint32(kind), oid}] }
 
-func (b *builder) table(oid uint32, as role) int32 { return b.of(object{aRelation, oid}, as) }
+func (b *builder) table(oid uint32, as role) node { return b.of(object{aRelation, oid}, as) }
 
 // uses notes that a node uses those of some objects that are not built in.
-func (b *builder) uses(from int32, class class, as role, oids ...uint32) {
+func (b *builder) uses(from node, class class, as role, oids ...uint32) {
 	for _, oid := range oids {
 		if oid >= firstUserOID {
 			b.runs(from, b.of(object{class, oid}, as))
@@ -84,7 +88,7 @@ func (b *builder) uses(from int32, class class, as role, oids ...uint32) {
 }
 
 // calls notes that a node runs functions, by way of something that has a name unless the node is a function itself.
-func (b *builder) calls(from int32, name string, oids ...uint32) {
+func (b *builder) calls(from node, name string, oids ...uint32) {
 	c := &code{}
 	for _, oid := range oids {
 		if oid >= firstUserOID || b.builtins[oid] != "" {
@@ -94,8 +98,8 @@ func (b *builder) calls(from int32, name string, oids ...uint32) {
 	if c.refs == nil {
 		return
 	}
-	if name != "" || b.nodes[from].piece == nil {
-		through := b.add(&piece{name: name})
+	if name != "" || b.piece(from) == nil {
+		through := b.add(pieceVertex, b.pieces.add(piece{name: name}))
 		b.runs(from, through)
 		from = through
 	}
@@ -115,12 +119,12 @@ func (b *builder) function(r row) {
 	const catalogSchema = 11
 	oid, name := r.oid(1), r.text(2)
 	f := &function{schema: b.text(rowSchema, r.oid(3)), language: b.text(rowLanguage, r.oid(4)), extension: b.members[oid], immutable: r.letter(5) == 'i', volatile: r.letter(5) == 'v',
-		symbol: r.text(8), size: r.text(9)}
+		symbol: r.text(8)}
 	b.functions[oid] = f
 	o := object{aFunction, oid}
-	b.named = append(b.named, namedObject{o, name, true, r.is(6)})
 	n := b.of(o, call)
-	b.nodes[n].piece = &piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !f.known(), extension: f.extension}
+	b.nameFunction(n, name, f, r.is(6))
+	b.setPiece(n, piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !f.known(), extension: f.extension})
 	b.uses(n, aType, read, r.oids(7)...)
 	switch f.language {
 	case "c":
@@ -133,12 +137,12 @@ func (b *builder) function(r row) {
 		if f.extension != "" {
 			break
 		}
-		b.nodes[n].Does |= Replaceable
+		b.does(n, Replaceable)
 		if f.volatile {
-			b.nodes[n].Does |= callsVolatile
+			b.does(n, callsVolatile)
 		}
 		if slices.ContainsFunc(r.oids(7), func(t uint32) bool { return slices.Contains(dependentTypes, t) }) {
-			b.nodes[n].Does |= depends
+			b.does(n, depends)
 		}
 	}
 	// SQL's grammar calls functions of pg_catalog without their names: AT TIME ZONE, TRIM, OVERLAPS.
@@ -148,62 +152,73 @@ func (b *builder) function(r row) {
 }
 
 func (b *builder) relation(r row) {
-	oid, name := r.oid(1), r.text(2)
-	b.relations[oid] = relation{b.text(rowSchema, r.oid(3)) + "." + name, r.letter(4), r.is(5)}
-	b.named = append(b.named, namedObject{object: object{aRelation, oid}, name: name})
+	if r.letter(4) == 'S' { // A sequence runs nothing.
+		return
+	}
+	oid := r.oid(1)
+	table := relation{qualifiedName{r.oid(3), b.intern(r.raw(2))}, r.oid(6), r.letter(4), r.is(5)}
+	b.relations[oid] = table
+	// The rows of columns come first, and have made a vertex for their relation.
+	_, hasUserTypes := b.objects[aRelation][oid]
+	switch {
+	case table.rowType == 0:
+	case hasUserTypes:
+		b.runs(b.of(object{aType, table.rowType}, read), b.table(oid, columnTypes))
+	default:
+		b.plainRowTypes[table.rowType] = true
+	}
+	b.nameObject(object{aRelation, oid}, b.identifiers.at(table.name))
 	if oid < firstUserOID { // pg_settings
-		n := b.table(oid, update)
-		b.nodes[n].Does |= SetsAny | SetsLocal
+		b.does(b.table(oid, update), SetsAny|SetsLocal)
 	}
 }
 
 func (b *builder) typ(r row) {
-	o, name, table := object{aType, r.oid(1)}, r.text(2), r.oid(4)
-	b.types[o.oid] = b.text(rowSchema, r.oid(3)) + "." + name
-	b.named = append(b.named, namedObject{object: o, name: name, callable: table == 0})
-	n := b.of(o, read)
-	if table != 0 {
-		b.runs(n, b.table(table, columnTypes))
+	o, element, base := object{aType, r.oid(1)}, r.oid(4), r.oid(5)
+	if base == 0 && b.plainRowTypes[element] {
+		return
 	}
-	b.uses(n, aType, read, r.oids(5)...)
-	b.uses(b.of(o, defaults), aType, defaults, r.oids(5)...)
+	index := b.intern(r.raw(2))
+	b.types[o.oid] = qualifiedName{r.oid(3), index}
+	name := b.identifiers.at(index)
+	b.nameObject(o, name)
+	b.names.get(name.hash).callable = true
+	b.uses(b.of(o, read), aType, read, element, base)
+	b.uses(b.of(o, defaults), aType, defaults, element, base)
 }
 
 func (b *builder) column(r row) {
-	table := r.oid(1)
-	if _, found := b.relations[table]; !found {
-		return
-	}
-	b.uses(b.table(table, columnTypes), aType, read, r.oid(3))
-	b.uses(b.table(table, defaults), aType, defaults, r.oid(3))
-	if r.letter(4) != 0 {
-		n := b.table(table, defaults)
-		b.nodes[n].Does |= Draws
-	}
-	b.generated[[2]uint32{table, r.oid(2)}] = r.letter(5)
+	b.uses(b.table(r.oid(1), columnTypes), aType, read, r.oid(2))
+	b.uses(b.table(r.oid(1), defaults), aType, defaults, r.oid(2))
 }
+
+// partitionsShareIdentities is the first version of PostgreSQL in which a partition has the identity columns of its parent.
+const partitionsShareIdentities = 170000
 
 func (b *builder) child(child, parent uint32) {
 	if _, found := b.relations[parent]; !found { // an index
 		return
 	}
-	for _, as := range []role{read, insert, update, remove, truncate, maintain} {
-		b.runs(b.table(parent, as), b.table(child, as))
+	above, below := b.table(parent, read), b.table(child, read)
+	b.connect(above, sameRole, below, read.set()|insert.set()|update.set()|remove.set()|truncate.set()|maintain.set())
+	if b.relations[parent].kind != 'p' {
+		return
 	}
-	if b.relations[parent].kind == 'p' {
-		b.runs(b.table(child, bounds), b.table(parent, bounds))
-		// A row may move to another partition, whose defaults do not run.
-		b.runs(b.table(parent, update), b.table(child, remove))
-		b.runs(b.table(parent, update), b.table(child, arrive))
-		b.runs(b.table(parent, arrive), b.table(child, arrive))
+	inherited := bounds.set()
+	if b.c.snapshot.source.version >= partitionsShareIdentities {
+		inherited |= identities.set()
 	}
+	b.connect(below, sameRole, above, inherited)
+	// A row may move to another partition, whose defaults do not run.
+	b.connect(above, sameRole, below, arrive.set())
+	b.connect(above, update.set(), below, remove.set()|arrive.set())
 }
 
 func (b *builder) foreignKey(r row) {
-	table, referenced := r.oid(1), r.oid(2)
+	table, referenced := r.oid(2), r.oid(3)
 	b.runs(b.table(referenced, truncate), b.table(table, truncate))
 	for i, as := range []role{update, remove} {
-		switch action := r.letter(3 + i); action {
+		switch action := r.letter(4 + i); action {
 		case 'c':
 			b.runs(b.table(referenced, as), b.table(table, as))
 		case 'd':

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -26,6 +27,8 @@ type server struct {
 	sent []int // the sizes of the answers to the last look
 
 	forReads bool
+	cost     time.Duration // of the last look
+	answered time.Time     // when its last query ended
 }
 
 func newDatabase(t *testing.T, node *pgcluster.Node, name string) *server {
@@ -60,55 +63,55 @@ func (s *server) exec(sql ...string) (last string) {
 	return last
 }
 
-// ask returns the messages that answer a query, which must leave the session as it was.
-func (s *server) ask(sql string) (answers []byte) {
+// Query implements Connection. The query must leave the session as it was.
+func (s *server) Query(sql string, row func([][]byte) error) (refusal error) {
 	s.Helper()
+	s.sent = append(s.sent, 0)
 	s.conn.Frontend().Send(&pgproto3.Query{String: sql})
 	if err := s.conn.Frontend().Flush(); err != nil {
 		s.Fatal(err)
 	}
 	for {
-		m, err := s.conn.ReceiveMessage(s.Context())
+		m, err := s.conn.Frontend().Receive()
 		if err != nil {
 			s.Fatal(err)
 		}
-		if answers, err = m.Encode(answers); err != nil {
-			s.Fatal(err)
-		}
 		switch m := m.(type) {
+		case *pgproto3.DataRow:
+			for _, column := range m.Values {
+				s.sent[len(s.sent)-1] += 4 + len(column)
+			}
+			if err := row(m.Values); err != nil {
+				return err
+			}
+		case *pgproto3.ErrorResponse:
+			refusal = pgconn.ErrorResponseToPgError(m)
 		case *pgproto3.ParameterStatus, *pgproto3.NoticeResponse:
 			s.Errorf("a look has caused %+v", m)
 		case *pgproto3.ReadyForQuery:
 			if m.TxStatus != 'I' {
 				s.Errorf("a look has left the status %c", m.TxStatus)
 			}
-			return answers
+			s.answered = time.Now()
+			return refusal
 		}
 	}
 }
 
-func (s *server) try(last *Catalog) (_ *Look, err error) {
+func (s *server) try(last *Catalog) (c *Catalog, err error) {
 	s.Helper()
 	s.sent = nil
-	l, sql := Begin(last)
-	if s.forReads {
-		l, sql = BeginForReads(last)
-	}
-	for sql != "" && err == nil {
-		answers := s.ask(sql)
-		s.sent = append(s.sent, len(answers))
-		sql, err = l.Answered(answers)
-	}
-	return l, err
+	c, s.cost, err = Read(s, last, Options{ForReads: s.forReads})
+	return c, err
 }
 
 func (s *server) look(last *Catalog) *Catalog {
 	s.Helper()
-	l, err := s.try(last)
+	c, err := s.try(last)
 	if err != nil {
 		s.Fatal(err)
 	}
-	return l.Build()
+	return c
 }
 
 func (r Reach) String() string {
@@ -126,6 +129,7 @@ func TestOnPostgreSQL(t *testing.T) {
 			t.Parallel()
 			cluster := pgcluster.New(t, pgcluster.Options{Version: version, Standbys: 1})
 			node := cluster.Primary()
+			t.Run("incremental", func(t *testing.T) { checkIncremental(newDatabase(t, node, "incremental")) })
 			t.Run("builtins", func(t *testing.T) { checkBuiltins(t, node) })
 			t.Run("reach", func(t *testing.T) { checkScript(newDatabase(t, node, "reach"), "testdata/reach.sql") })
 			t.Run("standby", func(t *testing.T) { checkStandby(t, cluster) })

@@ -2,10 +2,7 @@ package catalog
 
 import (
 	"errors"
-	"fmt"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgproto3"
 )
 
 // Connection leads to a server, and is outside a transaction. It may have any settings and any role, and Read leaves it as it was.
@@ -17,46 +14,119 @@ type Connection interface {
 
 // Options say what Read is to find, and how much memory it may take.
 type Options struct {
-	// ForReads asks also for what a Chooser needs.
+	// ForReads asks also for what a Chooser needs. It is implied if the last catalog has that.
 	ForReads bool
-	// MaxBytes bounds the memory of the catalog. 0 is no limit.
+	// MaxBytes bounds the memory of the catalog together with the memory for building it. 0 is no limit. The lists of the server's
+	// built-in objects do not count. They take about 200 KiB until Read returns.
 	MaxBytes int64
 }
 
-// ErrTooLarge says that a catalog does not fit into Options.MaxBytes.
-var ErrTooLarge = errors.New("the catalog does not fit into max_catalog_bytes")
+var (
+	// ErrTooLarge says that a catalog does not fit into Options.MaxBytes.
+	ErrTooLarge = errors.New("the catalog does not fit into max_catalog_bytes")
+	// ErrLook is in the error of a Read whose query has failed, or has returned something else than was asked for.
+	ErrLook = errors.New("look at the catalog")
+)
 
 // Read returns the catalog of a database. last is the result of the previous Read, or nil, and is itself returned if nothing has changed.
-// serverTime is how long the server has worked, by its own clock. Read blocks, so it must not be called on an event loop.
+// It may come from another server, and Read does not change it. serverTime is how long the server has worked, by its own clock.
+// Read blocks, so it must not be called on an event loop.
 func Read(server Connection, last *Catalog, o Options) (c *Catalog, serverTime time.Duration, err error) {
-	look, sql := Begin(last)
-	if o.ForReads {
-		look, sql = BeginForReads(last)
+	if !o.allow(emptyCatalogBytes) {
+		return nil, 0, ErrTooLarge
 	}
-	for sql != "" {
-		var answers []byte
-		err := server.Query(sql, func(columns [][]byte) (err error) {
-			if o.MaxBytes > 0 && int64(len(answers)) > o.MaxBytes {
-				return ErrTooLarge
-			}
-			answers, err = (&pgproto3.DataRow{Values: columns}).Encode(answers)
-			return err
-		})
-		if err != nil {
-			return nil, look.Cost(), fmt.Errorf("%w: %w", ErrLook, err)
-		}
-		if sql, err = look.Answered(answers); err != nil {
-			return nil, look.Cost(), err
-		}
+	o.ForReads = o.ForReads || last.forReads()
+	v := visit{server: server, options: o, last: &snapshot{}}
+	var found *snapshot
+	var relationCount int
+	if last != nil && last.snapshot != nil && last.forReads() == o.ForReads {
+		v.last = last.snapshot
+		relationCount = last.relationCount
+		found, err = v.fetchChanges()
+	} else {
+		found, err = v.fetchAll()
 	}
-	return look.Build(), look.Cost(), nil
+	switch {
+	case err != nil:
+	case found != v.last:
+		c, err = build(found, v.latest, relationCount, o)
+	case v.latest.login == last.LoginSettings:
+		c = last
+	default:
+		c = new(*last)
+		c.LoginSettings = v.latest.login
+	}
+	if !o.allow(c.Bytes()) {
+		return nil, v.serverTime, ErrTooLarge
+	}
+	return c, v.serverTime, err
 }
 
-// Bytes estimates the memory that the catalog keeps. It is 0 for a nil Catalog.
-func (c *Catalog) Bytes() int64 {
-	if c == nil {
-		return 0
+func (c *Catalog) forReads() bool { return c != nil && c.choice != nil }
+
+// visit is the part of a Read that talks to the server.
+type visit struct {
+	server     Connection
+	options    Options
+	last       *snapshot
+	latest     *response
+	serverTime time.Duration
+}
+
+// fetchChanges returns v.last if nothing has changed.
+//
+// Each query is a transaction of its own, and DDL may commit between two of them. A mixture of two states could lack a trigger that
+// both have in different chunks. So a snapshot is only made of chunks that match all the checksums of one query.
+func (v *visit) fetchChanges() (*snapshot, error) {
+	check, err := v.query(everything, nil)
+	switch {
+	case err != nil:
+		return nil, err
+	case v.last.matches(check):
+		return v.last, nil
+	case check.source != v.last.source:
+		// Another server may have given the same OIDs and transaction IDs to other things.
+		return v.fetchAll()
 	}
-	const perEntry = 256
-	return perEntry * int64(1+len(c.codes)+len(c.names.values))
+
+	changed := v.last.changedChunks(check)
+	fetched, err := v.query(selectChunks(changed), selectChunks(changed))
+	if err != nil {
+		return nil, err
+	}
+	if found := v.last.updated(check, fetched); found != nil {
+		return found, nil
+	}
+
+	// DDL is going on. It most likely creates objects, or alters some near those that it has altered already.
+	fetched, err = v.query(everything, selectAround(changed, check.highestRange()))
+	if err != nil {
+		return nil, err
+	}
+	if found := v.last.updated(fetched, fetched); found != nil {
+		return found, nil
+	}
+	return v.fetchAll()
+}
+
+func (v *visit) fetchAll() (*snapshot, error) {
+	v.last = &snapshot{bodies: v.last.bodies} // These are found by their text, so they hold for any server.
+	fetched, err := v.query(everything, everything)
+	if err != nil {
+		return nil, err
+	}
+	return newSnapshot(fetched.source, fetched.chunks), nil
+}
+
+// query fetches the checksums of some chunks, and the rows of some of these.
+func (v *visit) query(checksums, rows selection) (*response, error) {
+	r := newResponse(v.last, rows, v.options)
+	v.latest = r
+	sql := prologue + sourceQuery + checksumQuery(checksums, v.options)
+	if rows != nil {
+		sql += rowsQuery(rows, r.bodies.omitted, v.options)
+	}
+	err := r.receive(v.server, sql+epilogue)
+	v.serverTime += r.serverTime
+	return r, err
 }

@@ -10,7 +10,6 @@ import (
 // code is what a function's body or a stored expression does and uses. It does not depend on the rest of the catalog, so it lasts from
 // one look to the next.
 type code struct {
-	version  string
 	does     Effects
 	converts bool // it has a type or function that may depend on settings; an extension is believed if it says that it does not
 	why      []string

@@ -2,27 +2,23 @@ package prepared
 
 import (
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"weak"
 
 	"fencepost/internal/catalog"
-	"fencepost/internal/wire"
+	"fencepost/test/kit/fakecatalog"
 )
 
 // emptyCatalog returns a new catalog of a database that has no objects.
 func emptyCatalog(t *testing.T) *catalog.Catalog {
 	t.Helper()
-	var answers []byte
-	for _, row := range []string{"F|1|0", "N|2200|public", "Z|0"} {
-		answers = wire.AppendDataRow(answers, strings.Split(row, "|"))
-	}
-	look, _ := catalog.Begin(nil)
-	if _, err := look.Answered(answers); err != nil {
+	rows := fakecatalog.Rows{"F|1|0", "N|2200|public", "Z|0"}
+	c, _, err := catalog.Read(rows, nil, catalog.Options{})
+	if err != nil {
 		t.Fatal(err)
 	}
-	return look.Build()
+	return c
 }
 
 // Every DDL makes a new catalog. A statement that is not used again must not keep the one that it was last judged by.

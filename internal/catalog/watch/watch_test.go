@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/catalog"
-	"fencepost/internal/wire"
+	"fencepost/test/kit/fakecatalog"
 )
 
 var start = time.Unix(1_700_000_000, 0)
@@ -22,15 +22,12 @@ func at(seconds float64) time.Time { return start.Add(time.Duration(seconds * fl
 // with is a catalog of one function.
 func with(t *testing.T, body string) *catalog.Catalog {
 	t.Helper()
-	var answers []byte
-	for _, row := range []string{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|f|2200|14", "X|f|16384|7|16384|||" + body, "Z|0"} {
-		answers = wire.AppendDataRow(answers, strings.Split(row, "|"))
-	}
-	look, _ := catalog.Begin(nil)
-	if _, err := look.Answered(answers); err != nil {
+	rows := fakecatalog.Rows{"F|1|0", "N|2200|public", "L|14|sql", "P|16384|f|2200|14", "X|f|16384|7|16384|||" + body, "Z|0"}
+	c, _, err := catalog.Read(rows, nil, catalog.Options{})
+	if err != nil {
 		t.Fatal(err)
 	}
-	return look.Build()
+	return c
 }
 
 func newWatch() *Watch { return NewRegistry(10*time.Second, zerolog.Nop()).Watch("main", "app") }
