@@ -21,7 +21,7 @@ const (
 )
 
 // mayWrite are the effects of code that can write, or of which that is not known.
-const mayWrite = callsVolatile | Opaque | Draws | Defines | MayDefine | Sticks
+const mayWrite = callsVolatile | Opaque | Draws | Defines | MayDefine | Sticks | MayStick
 
 // AccessJudge finds out whether the statements that a session runs one after the other can write. The first of them must run outside a
 // transaction.

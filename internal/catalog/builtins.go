@@ -18,6 +18,7 @@ type word struct {
 	text     string  // if the reader has a case for it
 	callable bool    // a parenthesis may follow
 	does     Effects // if one does
+	isUnary  bool    // it is one of unaryStateful
 	stays    Reason  // why a call keeps a read on the primary
 	grammar  bool    // no function has the name
 	part     part    // in a read
@@ -57,14 +58,12 @@ const grammar = `all analyse analyze and any array as asymmetric assert between 
 // keywords are those for which the reader has a case.
 const keywords = `abort alter analyse analyze as begin case close cluster comment copy create cursor deallocate declare default delete discard distinct
 	do drop else end execute explain from grant hold import insert into join listen load loop merge only operator perform prepare reassign
-	refresh reindex reset revoke security select set show table temp temporary then truncate unlisten update vacuum values set_config nextval setval ` + slotMakers
+	refresh reindex reset revoke security select set show table temp temporary then truncate unlisten update vacuum values set_config nextval setval
+	setseed treat where group having order limit union intersect except ` + slotMakers
 
 // dependent are words without parentheses whose value depends on the session.
 const dependent = `current_user session_user user current_role system_user current_schema current_catalog current_date current_time
 	current_timestamp localtime localtimestamp`
-
-// converted are types whose conversion to and from text depends on it.
-const converted = `timestamptz timetz timestamp date interval money regclass regtype regproc regconfig`
 
 var words = func() (all table[word]) {
 	each := func(names string, f func(w *word, name string)) {
@@ -77,13 +76,21 @@ var words = func() (all table[word]) {
 	each(others, func(w *word, _ string) { w.callable, w.does = true, depends })
 	each(keywords, func(w *word, name string) { w.text = name })
 	each(dependent, func(w *word, _ string) { w.text = "current_user" })
-	each(converted, func(w *word, _ string) { w.text = "timestamptz" })
+	each(unaryStateful, func(w *word, _ string) { w.isUnary = true })
+	for _, s := range conditionallyStable {
+		each(s.names, func(w *word, _ string) { w.does = s.does })
+	}
 	for _, s := range stateful {
 		each(s.names, func(w *word, _ string) { w.callable, w.does = true, s.does|depends })
 	}
 	classify(&all, immutable, others)
 	return all
 }()
+
+// isAboutSession reports whether a built-in function that is not immutable reads the session or the server, and not just a format.
+func isAboutSession(function string) bool {
+	return strings.HasPrefix(function, "current_") || strings.HasPrefix(function, "has_") || strings.HasPrefix(function, "pg_")
+}
 
 // builtin is what a call of the built-in function of a name does at most.
 func builtin(name string) Effects {

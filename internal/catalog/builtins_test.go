@@ -33,6 +33,11 @@ func callableBuiltins(t *testing.T, node *pgcluster.Node, into map[string]bool) 
 func checkBuiltins(t *testing.T, node *pgcluster.Node) {
 	all := map[string]bool{}
 	callableBuiltins(t, node, all)
+	for _, s := range conditionallyStable {
+		for name := range strings.FieldsSeq(s.names) {
+			delete(all, name)
+		}
+	}
 	for name, mutable := range all {
 		if w := words.get(sqltext.HashOf(name)); w == nil || !w.callable || mutable && w.does&depends == 0 {
 			t.Errorf("%s is not in builtins.txt as it is in the server: see what it does to a session, then run TestBuiltins with -rewrite", name)

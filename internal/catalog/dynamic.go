@@ -243,6 +243,8 @@ func (r *reader) loosely() {
 		}
 		switch w := words.get(h); {
 		case w == nil:
+		case w.does&(Sticks|ReadsSequences) != 0 && r.own && !bytes.HasPrefix(bytes.TrimLeft(text[at:], "\" \t\r\n"), []byte("(")):
+			r.possibleCall(w)
 		case w.does&(Sticks|ReadsSequences) != 0 && r.code != nil:
 			r.does(w.does, string(bytes.ToLower(text[start:at])))
 		case w.does&(Sticks|ReadsSequences) != 0:

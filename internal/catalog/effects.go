@@ -30,7 +30,7 @@ const (
 	Draws
 	// ReadsSequences: currval or lastval.
 	ReadsSequences
-	// Folds: an IMMUTABLE function depends on the session, so that a plan may hold one client's value.
+	// Folds: a plan may hold one client's value, from an IMMUTABLE function that depends on the session or from a literal such as 'now'.
 	Folds
 	// Defines: the client's text has DDL that may change the catalog.
 	Defines
@@ -41,20 +41,35 @@ const (
 	// callsVolatile: one of the Replaceable functions is VOLATILE, so PostgreSQL lets it write. The console does not show this.
 	callsVolatile
 
-	// depends: the result may differ between sessions. It becomes Folds in an IMMUTABLE function, and never leaves the package.
-	depends
+	// readsSession says that the result may differ between sessions in any way. It becomes Folds in an IMMUTABLE function.
+	readsSession
 
 	// TakesLocks: an advisory lock may be taken for the session. The console shows only the Keeps that comes with it.
 	TakesLocks
 	// Unjudged is never found by a Catalog. Sessions add it to the reach of a statement if they do not trust their catalog.
 	Unjudged
+	// Converts says that a plan may keep a value that depends on one of sqltext.Interpreting, such as a timestamptz literal.
+	Converts
+	// Remote says that postgres_fdw may use a session on another server, whose state no query shows.
+	Remote
+	// MayStick stands for Sticks where a name may as well be that of a column.
+	MayStick
+
+	// convertsValues says that code converts values to or from text, or between types of time.
+	convertsValues
+	// hasTimestamptz, hasFormattedType and hasOtherType say which types those values may have. See ofTypes.
+	hasTimestamptz
+	hasFormattedType
+	hasOtherType
 )
 
 const (
+	// depends are all the ways in which a result may differ between sessions. They are for ofImmutable, and never leave the package.
+	depends = readsSession | convertsValues | hasTimestamptz | hasFormattedType | hasOtherType
 	// shown are left to package state where they stand in the client's own text.
 	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens
 	// costly make a database pay.
-	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque
+	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque | Remote | MayStick
 	// unknown is what anything may do while there is no catalog.
 	unknown = Opaque | Replaceable | Folds | Draws | TakesLocks
 )
@@ -69,6 +84,15 @@ func (e Effects) String() string {
 		if e&(1<<i) != 0 {
 			on = append(on, name)
 		}
+	}
+	if e&(Converts|Folds) == Converts { // Folds includes it.
+		on = append(on, "converts")
+	}
+	if e&Remote != 0 {
+		on = append(on, "remote")
+	}
+	if e&MayStick != 0 {
+		on = append(on, "may_stick")
 	}
 	return strings.Join(on, ",")
 }

@@ -16,13 +16,14 @@ var stateless = strings.Fields(`adminpack amcheck autoinc bloom bool_plperl bool
 
 // exceptions go by the function's symbol in C, which a user's own declaration has too (CREATE FUNCTION crosstab_n … AS '$libdir/tablefunc').
 var exceptions = map[string]code{
-	"dblink_connect":    {does: Sticks, why: []string{"keeps a connection"}},
-	"accept_weak_input": {does: Sticks, why: []string{"keeps isn's weak mode"}},
-	"set_limit":         {settings: []string{"pg_trgm.similarity_threshold"}},
-	"show_limit":        {does: depends},
-	"autoinc":           {does: Draws},
-	"check_foreign_key": {uses: []use{{anyName, update.set() | remove.set()}}},
-	"crosstab":          runsText, "crosstab_hash": runsText, "connectby_text": runsText, "connectby_text_serial": runsText, "xpath_table": runsText,
+	"dblink_connect":       {does: Sticks, why: []string{"keeps a connection"}},
+	"postgres_fdw_handler": {does: Remote, why: []string{"keeps sessions on other servers"}},
+	"accept_weak_input":    {does: Sticks, why: []string{"keeps isn's weak mode"}},
+	"set_limit":            {settings: []string{"pg_trgm.similarity_threshold"}},
+	"show_limit":           {does: depends},
+	"autoinc":              {does: Draws},
+	"check_foreign_key":    {uses: []use{{anyName, update.set() | remove.set()}}},
+	"crosstab":             runsText, "crosstab_hash": runsText, "connectby_text": runsText, "connectby_text_serial": runsText, "xpath_table": runsText,
 }
 
 var runsText = code{does: Opaque, why: []string{"runs its argument as SQL"}}

@@ -56,11 +56,14 @@ func (r *reader) quickWrite(l *sqltext.Lexer, as role) bool {
 
 // quickCalls reports whether all that may be a call in a text is of a function that the built-ins or the catalog know.
 func (r *reader) quickCalls(text []byte) bool {
+	if mayCallAfterDot(text) {
+		return false
+	}
 	n := bytes.IndexByte(text, '(')
 	if n < 0 {
 		return true
 	}
-	if bytes.Contains(text, []byte("/*")) || bytes.Contains(text, []byte("--")) || selectsField(text) {
+	if bytes.Contains(text, []byte("/*")) || bytes.Contains(text, []byte("--")) {
 		return false // a comment may stand between a name and its parenthesis
 	}
 	l := sqltext.Lex(text)
@@ -83,28 +86,13 @@ func (r *reader) quickCalls(text []byte) bool {
 		}
 		h, _ := l.Hash(sqltext.Token{Class: sqltext.Word, Start: start, End: end})
 		w := words.get(h)
-		if w != nil && w.does&^(depends|shown) != 0 || (w == nil || !w.callable) && !r.c.callable(name{hash: h}) {
+		needsReader := w != nil && (w.does&^(depends|shown) != 0 || w.text == "treat")
+		if needsReader || (w == nil || !w.callable) && !r.c.callable(name{hash: h}) {
 			return false
 		}
 		r.use(name{hash: h}, call.set())
 	}
-	return r.Does&Opaque == 0
-}
-
-// selectsField reports whether a dot follows a closing parenthesis: (x).f calls f.
-func selectsField(text []byte) bool {
-	for {
-		n := bytes.IndexByte(text, ')')
-		if n < 0 {
-			return false
-		}
-		for text = text[n+1:]; len(text) > 0 && text[0] <= ' '; {
-			text = text[1:]
-		}
-		if len(text) > 0 && text[0] == '.' {
-			return true
-		}
-	}
+	return r.Does&(Opaque|harsh) == 0 // The name may be an alias, or stand in a string.
 }
 
 // has reports whether a text has four letters, in any case. It looks at five positions at a time, without a branch that depends on them.

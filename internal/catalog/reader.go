@@ -54,6 +54,8 @@ type reader struct {
 	defined    bool          // an earlier statement was DDL
 	unbounded  bool          // dynamic SQL that cannot be read has passed
 	cursors    []sqltext.Hash
+	// namesTimeZone is set once a body has had AT TIME ZONE.
+	namesTimeZone bool
 	statement
 }
 
@@ -78,6 +80,10 @@ type statement struct {
 	expected roles   // of the next name
 	targets  [4]name // the first names that were expected
 	writes   int     // how many there were
+
+	treats   bool // TREAT has passed, which calls the function that is named like its type
+	constant constantState
+	queries  []visibleQuery // only in a body
 }
 
 type kind uint8
@@ -117,8 +123,15 @@ func (r *reader) run() {
 		case t.Class == sqltext.Operator:
 			r.operator(t)
 		}
+		if r.code != nil && r.kind != inert {
+			r.followPurity(t, next)
+		}
+		if r.constant != noConstant || t.Sign == '(' {
+			r.followConstant(t)
+		}
 		r.last = t
 	}
+	r.finishPurity()
 	if r.l.Unsure {
 		r.does(Opaque, "a text whose reading depends on settings")
 		r.loosely()
@@ -201,25 +214,19 @@ func (r *reader) mention(n name, w *word, t, next sqltext.Token) {
 			r.does(Opaque, "a function with a computed name")
 		}
 	case next.Sign == '(':
-		as |= call.set()
-		r.call(n, w, t, next)
-	case r.last.Sign == '.':
-		as |= attribute.set()
-		if w != nil && w.does&^depends != 0 && r.afterParenthesis() {
-			r.does(w.does, "a built-in function behind a dot")
+		if r.c.mayBeHarsh() && r.l.MayNameColumns(r.lead, r.operand) {
+			r.mayCall(n, call)
+		} else {
+			as |= call.set()
 		}
-		fallthrough
+		r.call(n, w, t, next)
 	default:
-		if r.code != nil && r.froms&r.level() != 0 && next.Sign != '.' && (r.lead.Sign == ',' || r.l.Is(r.lead, "from", "join") && r.lead.Start != r.compares) {
-			r.code.does |= depends // a table
+		r.withoutParenthesis(n, w)
+		if r.code != nil && r.isTable(n, t, next) {
+			r.code.does |= depends
 		}
 	}
 	r.use(n, as)
-}
-
-// afterParenthesis reports whether the last token, a dot, follows a closing parenthesis.
-func (r *reader) afterParenthesis() bool {
-	return bytes.HasSuffix(bytes.TrimRight(r.l.Text()[:r.last.Start], " \t\r\n"), []byte(")"))
 }
 
 // call notes a name before a parenthesis, as far as it is not the catalog's.

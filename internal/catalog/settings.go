@@ -69,18 +69,17 @@ func isASCII(s string) bool {
 // builtin notes a call of a built-in function that is not immutable.
 func (r *reader) builtin(w *word, t, open sqltext.Token) {
 	switch {
-	case w.does == depends && r.code == nil:
-	case w.does == depends:
-		if name := r.l.Identifier(t); strings.HasPrefix(name, "current_") || strings.HasPrefix(name, "has_") || strings.HasPrefix(name, "pg_") {
-			r.code.does |= depends
-		}
-		r.code.converts = true
+	case !w.isStateful() && r.code == nil:
+	case !w.isStateful():
+		r.stableCall(w, t, open)
+	case r.l.MayNameColumns(r.lead, r.operand):
+		r.possibleCall(w)
 	case w.text == "set_config":
 		r.does(depends, "")
 		if !r.own {
 			r.setConfig(open)
 		}
-	case w.does&Sticks != 0 && w.text != "":
+	case strings.HasSuffix(w.text, "_slot"):
 		args := r.arguments(open)
 		named := slices.ContainsFunc(args, func(a span) bool { l := r.within(a); return l.Is(l.Next(), "temporary") })
 		if args == nil || named || len(args) >= 3 && !r.isFalse(args[2]) {

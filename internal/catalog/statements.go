@@ -62,14 +62,16 @@ func (r *reader) utility(text string, t, next sqltext.Token) {
 		if r.kind = defining; r.l.Is(next, "function", "procedure", "routine", "policy", "role", "user", "database", "system") {
 			r.kind = inert
 		}
-		r.does(Defines, "DDL")
+		if !isPlainAlter(r.behind(t)) {
+			r.does(Defines, "DDL")
+		}
 		if r.l.Is(next, "extension") {
 			r.does(Opaque, "an extension's script")
 		}
 	case "drop":
 		// A relation that is gone reaches nothing, and temporary ones are dropped too often to have a look each time.
 		r.kind = inert
-		if r.does(Keeps, "DROP"); !r.l.Is(next, "table", "index", "view", "sequence") {
+		if r.does(Keeps, "DROP"); !r.l.Is(next, "table", "index", "view", "sequence", "materialized", "statistics") {
 			r.does(Defines, "DDL")
 		}
 	case "grant", "revoke", "comment", "security", "reassign":
@@ -93,12 +95,15 @@ func (r *reader) create(t sqltext.Token) {
 	for t = l.Next(); l.Is(t, "or", "replace", "global", "local", "temp", "temporary", "unlogged", "unique", "recursive"); t = l.Next() {
 		temporary = temporary || l.Is(t, "temp", "temporary")
 	}
+	r.kind = defining
+	if l.Is(t, "index") && isPlainIndex(l) {
+		return
+	}
 	first := l.Next()
 	for l.Is(first, "if", "not", "exists") {
 		first = l.Next()
 	}
 	temporary = temporary || isTemporary(&l, first) && l.Next().Sign == '.'
-	r.kind = defining
 	if temporary {
 		r.does(Keeps, "a temporary object")
 	} else {
@@ -161,14 +166,18 @@ func (r *reader) keyword(text string, t, next sqltext.Token) {
 		} else {
 			r.compares = t.Start
 		}
-	case "distinct", "operator":
-		r.operand = r.operand || next.Sign == '(' || r.l.Is(next, "on")
+	case "distinct":
+		r.operand = r.operand || r.l.Is(next, "on")
+	case "operator":
+		r.operand = r.operand || next.Sign == '('
 	case "table", "current_user":
 		r.does(depends, "")
-	case "timestamptz":
-		if r.code != nil {
-			r.code.converts = true
+	case "where", "group", "having", "order", "limit", "union", "intersect", "except":
+		if !r.l.Is(r.last, "within") {
+			r.froms &^= r.level()
 		}
+	case "treat":
+		r.treats = r.treats || next.Sign == '('
 	case "hold":
 		if r.l.Is(r.last, "with") {
 			r.does(Keeps, "a cursor WITH HOLD")
@@ -226,6 +235,7 @@ func (r *reader) procedural(text string, t sqltext.Token) {
 	case "then", "else", "loop":
 		if r.cases == 0 && !r.declaring {
 			r.started, r.froms, r.selects = false, 0, 0
+			r.queries = nil
 		}
 	case "execute":
 		if r.l.Is(r.last, "query", "in", "for") {

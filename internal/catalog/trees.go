@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 )
 
@@ -112,7 +113,7 @@ func (n *treeNode) number(c *code, token []byte) {
 		n.datum = append(n.datum, byte(b))
 	case ":funcid", ":relid":
 		n.oid = value
-	case ":consttype":
+	case ":consttype", ":resulttype", ":funcresulttype", ":opresulttype":
 		n.datumType = value
 	case ":commandType":
 		n.command = value
@@ -136,10 +137,7 @@ func (n *treeNode) close(c *code) {
 	case "FUNCEXPR":
 		f := ref{object: object{aFunction, n.oid}, as: read.set()}
 		if args := n.children; len(args) >= 3 {
-			const lengthAndHeader = 1 + 4
-			if a := args[0]; a.tag == "CONST" && (a.datumType == textType || a.datumType == varcharType) && len(a.datum) > lengthAndHeader {
-				f.first = string(a.datum[lengthAndHeader:])
-			}
+			f.first = args[0].constantText()
 			if a := args[2]; a.tag == "CONST" && a.datumType == boolType && len(a.datum) > 1 {
 				if f.third = no; len(bytes.Trim(a.datum[1:], "\x00")) > 0 {
 					f.third = yes
@@ -147,12 +145,20 @@ func (n *treeNode) close(c *code) {
 			}
 		} else {
 			f.third = no
+			if len(args) > 0 && args[0].constantText() == epoch {
+				f.first = epoch
+			}
 		}
+		c.does |= n.typesAround()
 		c.refs = append(c.refs, f)
 	case "NEXTVALUEEXPR":
 		c.does |= Draws
-	case "SQLVALUEFUNCTION", "COERCEVIAIO":
+	case "SQLVALUEFUNCTION":
 		c.does |= depends
+	case "COERCEVIAIO":
+		if ofTypes(n.datumType) != 0 || slices.Contains(textTypes, n.datumType) {
+			c.does |= convertsValues | n.typesAround()
+		}
 	case "QUERY":
 		if n.result == 0 {
 			return
@@ -172,6 +178,27 @@ func (n *treeNode) close(c *code) {
 		}
 		c.refs = append(c.refs, ref{object: object{aRelation, n.children[n.result-1].oid}, as: as})
 	}
+}
+
+// constantText is empty for a node that is no constant text.
+func (n *treeNode) constantText() string {
+	const lengthAndHeader = 1 + 4
+	isText := n.datumType == textType || n.datumType == varcharType
+	if n.tag != "CONST" || !isText || len(n.datum) <= lengthAndHeader {
+		return ""
+	}
+	return string(n.datum[lengthAndHeader:])
+}
+
+// typesAround is ofTypes for a node's result and arguments. Parameters are left out, because a function's signature has their types.
+func (n *treeNode) typesAround() Effects {
+	types := ofTypes(n.datumType)
+	for _, argument := range n.children {
+		if argument.datumType != 0 {
+			types |= ofTypes(argument.datumType)
+		}
+	}
+	return types
 }
 
 // number is 0 for what is none.

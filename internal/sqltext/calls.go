@@ -17,7 +17,7 @@ var (
 		conflict check references unique interval time timestamp varchar char character varying bit numeric decimal dec float precision
 		xmlelement xmlforest xmlconcat xmlattributes xmlparse xmlpi xmlroot xmlserialize xmlexists normalize treat explain analyze
 		vacuum to default constraint rows range groups tablesample bernoulli system exclude return repeatable called
-		only include stdin stdout exists nothing escape ordinality columns passing do update insert delete`)
+		only include stdin stdout exists nothing escape ordinality columns passing do update insert delete operator`)
 	// special are built-in functions that do leave something, or may.
 	special = map[string]Does{
 		"setseed": Sticks, "pg_backup_start": Sticks, "pg_start_backup": Sticks, "pg_replication_origin_session_setup": Sticks,
@@ -55,12 +55,11 @@ const settingsView = "pg_settings"
 // with columns) are told by what is around them; where that is not certain, they count as functions.
 func (r *reader) calls(head, last Token) {
 	var schema, lead, beforeLast Token // lead is in front of the present name, which may be qualified
-	distinctOn, updating := false, r.Is(head, "update")
+	followsOperand, updating := false, r.Is(head, "update")
 	for t := r.next(); !t.Ends(); beforeLast, last, t = last, t, r.next() {
 		if t.Sign == '(' && last.IsName() {
-			if lead.Class != Cast && (lead.Sign != ')' || distinctOn) && !r.Is(lead, "into", "copy", "as", "with", "recursive", "table", "references") {
-				r.call(schema, last)
-			}
+			r.call(lead, schema, last, followsOperand)
+			followsOperand = followsOperand || r.Is(last, "operator")
 		}
 		if !t.IsName() {
 			continue
@@ -94,36 +93,50 @@ func (r *reader) calls(head, last Token) {
 				r.Does |= Keeps | Hidden
 			}
 		case 'o':
-			distinctOn = distinctOn || is(word, "on") && r.Is(last, "distinct")
+			followsOperand = followsOperand || is(word, "on") && r.Is(last, "distinct")
 		}
 	}
 }
 
-// call notes a name with a parenthesis behind it. schema is End if it has none.
-func (r *reader) call(schema, name Token) {
+// call notes a name with a parenthesis after it. schema is End if it has none. lead and followsOperand are as for MayNameColumns.
+func (r *reader) call(lead, schema, name Token, followsOperand bool) {
 	if schema.Class == End || r.Spells(schema, "pg_catalog") {
-		if r.among(name, callable) || r.namesQuery() {
-			return
-		}
-		var b NameBuffer
-		function := r.Name(&b, name)
-		if string(function) == "set_config" {
-			r.setConfig()
-			return
-		}
-		if does := special[string(function)]; does != 0 {
-			r.Does |= does
+		if r.among(name, callable) || r.specialCall(lead, name, followsOperand) || r.namesQuery() {
 			return
 		}
 	}
+	isAlias := lead.Sign == ')' && !followsOperand
+	if isAlias || lead.Class == Cast || r.Is(lead, "into", "copy", "as", "with", "recursive", "table", "references") {
+		return
+	}
 	r.Does |= Calls
-	r.noteFunction(name)
+	if !r.MayNameColumns(lead, followsOperand) { // The source of a function in this list can pin the client.
+		r.noteFunction(name)
+	}
+}
+
+// specialCall notes the name of a built-in function that touches the session, and reports whether it is one. Such a name counts wherever
+// it stands. Where it may be an alias, it only has the session checked, and package catalog adds what else the next client needs.
+func (r *reader) specialCall(lead, name Token, followsOperand bool) bool {
+	var b NameBuffer
+	function := r.Name(&b, name)
+	does, isSetConfig := special[string(function)], string(function) == "set_config"
+	switch {
+	case does == 0 && !isSetConfig:
+		return false
+	case r.MayNameColumns(lead, followsOperand):
+		r.Does |= Hidden | Keeps
+	case isSetConfig:
+		r.setConfig()
+	default:
+		r.Does |= does
+	}
+	return true
 }
 
 // namesQuery looks ahead, from behind a parenthesis, for the rest of WITH's name(columns) AS (query). A function in FROM can be followed
 // by AS (column type), so it takes words that cannot be such.
-func (r *reader) namesQuery() bool {
-	l := r.Lexer
+func (l Lexer) namesQuery() bool {
 	for t := (Token{Sign: ','}); t.Sign != ')'; t = l.Next() {
 		if t.Sign != ',' || !l.Next().IsName() {
 			return false

@@ -11,7 +11,8 @@ import (
 // and works out constants when it plans.
 // search_path and the role are missing because the server itself analyses a statement anew when they change.
 var Interpreting = []string{"client_encoding", "datestyle", "timezone", "intervalstyle", "standard_conforming_strings", "backslash_quote",
-	"array_nulls", "transform_null_equals", "lc_monetary", "timezone_abbreviations", "xmloption", "extra_float_digits", "bytea_output", "quote_all_identifiers"}
+	"array_nulls", "transform_null_equals", "lc_monetary", "timezone_abbreviations", "xmloption", "extra_float_digits", "bytea_output", "quote_all_identifiers",
+	"lc_numeric", "lc_time"}
 
 func interprets(name []byte) bool {
 	return slices.ContainsFunc(Interpreting, func(x string) bool { return is(name, x) })
