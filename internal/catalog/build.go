@@ -151,7 +151,7 @@ func (b *builder) linkObjects(l link) {
 
 // builtin notes a call of a built-in function by its name, which is "" if it is immutable.
 func (b *builder) builtin(to *code, name string, f ref) {
-	switch does := builtin(name); {
+	switch {
 	case name == "":
 	case name == "set_config":
 		r := reader{code: to}
@@ -160,7 +160,7 @@ func (b *builder) builtin(to *code, name string, f ref) {
 	case strings.Contains(slotMakers, name) && f.third == no:
 		to.does |= depends
 	default:
-		to.note(does|depends, name)
+		to.note(ofStableCall(name, f), name)
 	}
 }
 

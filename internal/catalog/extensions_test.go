@@ -46,14 +46,14 @@ func checkContrib(s *server) {
 	}
 	s.exec(`CREATE TABLE t (id int, at timestamp, name citext, place earth); CREATE SEQUENCE s; CREATE INDEX ON t USING gin (name gin_trgm_ops);
 		CREATE TRIGGER a BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION autoinc(id, s); CREATE TRIGGER m BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION moddatetime(at);
-		CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw; CREATE FOREIGN TABLE far (a int) SERVER far`)
+		CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw`)
 	c := s.look(nil)
-	s.reaches(c, "SELECT unaccent('a'), 'a=>1'::hstore -> 'a', 'a' % 'b', replace(name, 'a', 'b'), earth_distance(place, ll_to_earth(1, 2)) FROM t, far -->",
+	s.reaches(c, "SELECT unaccent('a'), 'a=>1'::hstore -> 'a', 'a' % 'b', replace(name, 'a', 'b'), earth_distance(place, ll_to_earth(1, 2)) FROM t -->",
 		"UPDATE t SET name = 'a' -->", "INSERT INTO t DEFAULT VALUES --> draws", "SELECT set_limit(0.1) --> sets pg_trgm.similarity_threshold",
 		"SELECT dblink_connect('a', '') --> sticks", "SELECT dblink_connect_u('') --> sticks", "SELECT dblink_exec('', '') -->",
 		"SELECT * FROM crosstab('') AS c(a int) --> draws,opaque")
 	for _, f := range c.Suspects() {
-		if !slices.Contains([]string{"dblink", "pg_trgm", "tablefunc"}, f.Extension) {
+		if !slices.Contains([]string{"dblink", "pg_trgm", "postgres_fdw", "tablefunc"}, f.Extension) {
 			s.Errorf("suspect: %v", f)
 		}
 	}
@@ -61,6 +61,8 @@ func checkContrib(s *server) {
 		s.Error("contrib has taken the quick look away")
 	}
 	s.leavesReadsAlone("SELECT unaccent(name::text), 'a=>1'::hstore -> 'a', replace(name, 'a', 'b'), earth_distance(place, ll_to_earth(1, 2)) FROM t WHERE name % 'a'")
+	s.exec("CREATE FOREIGN TABLE far (a int) SERVER far")
+	s.reaches(s.look(nil), "TABLE far --> remote", "INSERT INTO far VALUES (1) --> remote", "TRUNCATE far --> remote", "TABLE t -->")
 }
 
 // leavesReadsAlone checks that the installed extensions keep no built-in function or operator from standbys by a namesake, nor some texts.

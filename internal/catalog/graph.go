@@ -238,6 +238,16 @@ func (g *graph) extend(n node, reachID int32) {
 	v.grown |= n.role().set()
 }
 
+// reachForCallers is reachID, except for a name after a dot. That may be a column, so it must pin nobody.
+func (g *graph) reachForCallers(n node) int32 {
+	reach := g.reach(n)
+	if n.role() != attribute || reach.Does&harsh == 0 {
+		return g.reachID(n)
+	}
+	reach.Does = reach.Does.ifCalled()
+	return g.reaches.put(reach)
+}
+
 // close makes every node reach all that it runs. It gives up if mayGoOn, which it calls from time to time, returns false.
 func (g *graph) close(mayGoOn func() bool) {
 	const stepsBetweenChecks = 256
@@ -246,14 +256,15 @@ func (g *graph) close(mayGoOn func() bool) {
 		n := g.grown[0]
 		g.grown = g.grown[1:]
 		if p := g.piece(n); p != nil && p.immutable && g.reach(n).Does&depends != 0 {
-			p.own |= Folds
-			g.does(n, Folds)
+			inPlans := g.reach(n).Does.ofImmutable()
+			p.own |= inPlans
+			g.does(n, inPlans)
 		}
 		v := g.vertex(n)
 		grown := v.grown
 		v.grown = 0
 		for as := range grown.each {
-			reachID := g.reachID(n.as(as))
+			reachID := g.reachForCallers(n.as(as))
 			callers = g.appendCallers(callers[:0], n.as(as), math.MaxInt)
 			for _, caller := range callers {
 				g.extend(caller, reachID)

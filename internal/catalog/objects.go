@@ -112,9 +112,6 @@ func (b *builder) scripted(oids []uint32) []uint32 {
 	return slices.DeleteFunc(oids, func(oid uint32) bool { f := b.functions[oid]; return f != nil && f.language == "c" || f.known() })
 }
 
-// dependentTypes have operators, or conversions to and from text, that depend on settings: money, date, timestamp, timestamptz, interval, timetz.
-var dependentTypes = []uint32{790, 1082, 1114, 1184, 1186, 1266}
-
 func (b *builder) function(r row) {
 	const catalogSchema = 11
 	oid, name := r.oid(1), r.text(2)
@@ -141,9 +138,7 @@ func (b *builder) function(r row) {
 		if f.volatile {
 			b.does(n, callsVolatile)
 		}
-		if slices.ContainsFunc(r.oids(7), func(t uint32) bool { return slices.Contains(dependentTypes, t) }) {
-			b.does(n, depends)
-		}
+		b.does(n, ofTypes(r.oids(7)...))
 	}
 	// SQL's grammar calls functions of pg_catalog without their names: AT TIME ZONE, TRIM, OVERLAPS.
 	if w := words.get(nameOf(name)); r.oid(3) == catalogSchema && w != nil && w.callable && f.extension == "" {

@@ -114,7 +114,7 @@ func (f *suspectFinder) noteCallee(caller, callee node) {
 func (f *suspectFinder) why(n node) string {
 	p := f.codeOf(n)
 	why := slices.Clone(p.why)
-	if p.own&Folds != 0 {
+	if p.immutable && p.own&Folds != 0 {
 		why = append(why, "IMMUTABLE, but may depend on the session")
 	}
 	if callees := f.callees[n]; callees != nil {

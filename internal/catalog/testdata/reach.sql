@@ -184,6 +184,77 @@ SELECT looks() --> replaceable,folds
 SELECT shown(now()) --> replaceable,folds
 SELECT setting('a.b') --> folds
 
+-- IMMUTABLE functions that are pure, or depend only on formats; literals that plans keep.
+CREATE TABLE t (at timestamptz);
+CREATE FUNCTION texts(s text) RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT format('%s', length(s)::numeric(3)) || concat(s, to_jsonb(s), 1::text)$$;
+CREATE FUNCTION series(n int) RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT array_to_string(ARRAY(SELECT g FROM generate_series(1, n) g ORDER BY n, g), '')$$;
+CREATE FUNCTION counts() RETURNS int IMMUTABLE LANGUAGE sql AS $$WITH RECURSIVE a(n) AS (SELECT 1 UNION SELECT n FROM a), b AS (SELECT 2) SELECT n FROM a, b$$;
+CREATE FUNCTION shadows() RETURNS int IMMUTABLE LANGUAGE sql AS $$WITH t AS (SELECT FROM t) SELECT 1 FROM t$$;
+CREATE FUNCTION outside() RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT (WITH t AS (SELECT) SELECT 1 FROM t) FROM t$$;
+CREATE FUNCTION english(s text) RETURNS tsvector IMMUTABLE LANGUAGE sql AS $$SELECT to_tsvector('english'::regconfig, s)$$;
+CREATE FUNCTION any_language(s text) RETURNS tsvector IMMUTABLE LANGUAGE sql AS $$SELECT to_tsvector(s)$$;
+CREATE FUNCTION seconds(timestamptz) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT extract(epoch FROM $1)::int$$;
+CREATE FUNCTION hours(timestamptz) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT extract(hour FROM $1)::int$$;
+CREATE FUNCTION utc_day(timestamptz) RETURNS date IMMUTABLE LANGUAGE sql AS $$SELECT ($1 AT TIME ZONE 'UTC')::date$$;
+CREATE FUNCTION whole(t) RETURNS jsonb IMMUTABLE LANGUAGE sql AS $$SELECT to_jsonb($1)$$;
+CREATE FUNCTION clock() RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT concat(now())$$;
+CREATE FUNCTION since() RETURNS bool STABLE LANGUAGE plpgsql AS $$BEGIN RETURN now() > '2030-01-01'; END$$;
+CREATE FUNCTION ambiguous() RETURNS date LANGUAGE sql AS $$SELECT date '01/02/2030'$$;
+CREATE FUNCTION today() RETURNS date LANGUAGE plpgsql AS $$BEGIN RETURN 'today'::date; END$$;
+CREATE FUNCTION fixed() RETURNS void LANGUAGE plpgsql AS $$BEGIN
+  PERFORM '2030-01-01 12:00+02'::timestamptz, date '2030-01-01', '2030-01-01'::timestamp, now() - interval '1 day', 'infinity', '1.2.3', 'not now'; END$$;
+SELECT texts('a') --> replaceable
+SELECT series(1) --> replaceable
+SELECT counts() --> replaceable
+SELECT shadows() --> replaceable,folds
+SELECT outside() --> replaceable,folds
+SELECT english('a') --> replaceable
+SELECT any_language('a') --> replaceable,folds
+SELECT seconds(now()) --> replaceable,converts
+SELECT hours(now()) --> replaceable,folds
+SELECT utc_day(now()) --> replaceable,converts
+SELECT whole(NULL) --> replaceable,converts
+SELECT clock() --> replaceable,folds
+SELECT since() --> replaceable,converts
+SELECT ambiguous() --> replaceable,converts
+SELECT today() --> replaceable,folds
+SELECT fixed() --> replaceable
+
+-- Other spellings of calls, and names that only look like them.
+CREATE TABLE t (setseed int, currval int, seeds int); CREATE SEQUENCE s;
+CREATE FUNCTION seeds(float8) RETURNS void LANGUAGE sql AS 'SELECT setseed($1)';
+CREATE FUNCTION locks(int) RETURNS void LANGUAGE sql AS 'SELECT $1.pg_advisory_lock';
+CREATE FUNCTION reads_column() RETURNS int LANGUAGE sql AS 'SELECT t.seeds FROM t';
+SELECT locks(1) --> replaceable,keeps
+SELECT (42) /**/ . "pg_advisory_lock" --> keeps
+SELECT (ARRAY[1])[1].pg_try_advisory_lock --> keeps
+SELECT TREAT(1 AS pg_advisory_lock) --> keeps
+SELECT x.nextval FROM to_regclass('s') x --> draws
+SELECT (0.5).setseed --> sticks
+SELECT (0.5).seeds --> replaceable,sticks
+SELECT setseed, currval, 1 AS lastval, 'seeds(1)' FROM t -->
+SELECT (t).setseed, t.currval FROM t --> draws,opaque
+SELECT 1 FROM t setseed(a) --> draws,opaque
+SELECT t.seeds FROM t --> replaceable,may_stick
+SELECT 1 FROM t AS seeds(a) --> replaceable,may_stick
+SELECT reads_column() --> replaceable,may_stick
+
+-- DDL that adds nothing to the catalog.
+CREATE UNIQUE INDEX CONCURRENTLY i ON t USING btree (a DESC, b text_pattern_ops) INCLUDE (c) WITH (fillfactor = 50) -->
+CREATE TEMP TABLE t (a int); CREATE INDEX ON t (a); SELECT 1 -->
+CREATE INDEX ON t (a, lower(b)) --> defines
+CREATE INDEX ON t (a) WHERE b --> defines
+ALTER TABLE IF EXISTS ONLY public.t ADD CONSTRAINT k PRIMARY KEY (a, b) -->
+ALTER TABLE t ALTER COLUMN a SET NOT NULL -->
+ALTER TABLE t SET (fillfactor = 50, autovacuum_enabled = off) -->
+ALTER TABLE t ADD UNIQUE (a), ADD CHECK (b) --> defines
+ALTER TABLE t ALTER a SET DEFAULT 1 --> defines
+ALTER TABLE t SET UNLOGGED --> defines
+ALTER INDEX t RENAME TO u --> defines
+ALTER SEQUENCE s RESTART WITH 1 -->
+ALTER SEQUENCE s RESTART CACHE 2 --> defines
+DROP MATERIALIZED VIEW m -->
+
 -- Types, operators, aggregates, and built-in names.
 CREATE FUNCTION f(int, text) RETURNS bool LANGUAGE sql AS $$SELECT set_config('m.op', '1', false) > ''$$;
 CREATE OPERATOR ~~ (function = f, leftarg = int, rightarg = text);
@@ -220,6 +291,12 @@ CREATE FUNCTION f() RETURNS void BEGIN ATOMIC INSERT INTO t DEFAULT VALUES; SELE
 CREATE FUNCTION g() RETURNS int RETURN (SELECT count(*) FROM t);
 CREATE FUNCTION h() RETURNS text IMMUTABLE RETURN current_user;
 CREATE FUNCTION k(n text) RETURNS text RETURN set_config(n, '1', false);
+CREATE FUNCTION parsed(s text) RETURNS text IMMUTABLE RETURN concat(s::int + 1, length(s)::text);
+CREATE FUNCTION printed(t timestamptz) RETURNS text IMMUTABLE RETURN t::text;
+CREATE FUNCTION seconds(t timestamptz) RETURNS numeric IMMUTABLE RETURN extract(epoch FROM t);
+SELECT parsed('1') --> replaceable
+SELECT printed(now()) --> replaceable,folds
+SELECT seconds(now()) --> replaceable,converts
 SELECT f() --> replaceable,sets m.def
 SELECT g() --> replaceable
 SELECT h() --> replaceable,folds
