@@ -83,7 +83,12 @@ func sampleFunctions(ctx context.Context, c *pgconn.PgConn, w *watch.Watch) {
 
 // MajorVersion reads a server_version; 0 if it makes no sense.
 func MajorVersion(version string) (n int) {
-	_, _ = fmt.Sscanf(version, "%d", &n) // n stays 0
+	for _, c := range []byte(version) {
+		if c < '0' || c > '9' {
+			break
+		}
+		n = 10*n + int(c-'0')
+	}
 	return n
 }
 

@@ -36,6 +36,8 @@ type serverSession struct {
 	needsReset bool
 
 	inspections inspections
+	// convertedUnder is zero unless the session HasConversions.
+	convertedUnder Formats
 
 	// reading caches the values of the settings that change what SQL means, such as search_path. Each Bind of a named statement needs them.
 	reading reading
@@ -60,6 +62,10 @@ const (
 	// UnseenLocks and UnseenTemporary are advisory locks and temporary objects for which the server could not be asked.
 	UnseenLocks
 	UnseenTemporary
+	// RemoteSessions are the sessions that postgres_fdw keeps on other servers, with their settings and locks.
+	RemoteSessions
+	// Irremovable is state that only the end of the session removes. The connection is closed when another client comes.
+	Irremovable
 )
 
 // Has reports whether r has any of the given kinds.

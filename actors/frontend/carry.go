@@ -64,6 +64,7 @@ var removals = []struct {
 	{backend.SequenceValues, state.DiscardNumbers},
 	{backend.FoldedPlans, "DISCARD PLANS"},
 	{backend.RandomSeed, state.Reseed},
+	{backend.RemoteSessions, state.CloseRemoteSessions},
 }
 
 // asQueries returns the change as messages for a round trip of its own.
@@ -107,6 +108,9 @@ func (f *Frontend) carry() {
 	l := f.lease
 	if f.startup == nil {
 		l.correctGreeting()
+	}
+	if l.backend.HasConversions() && !f.canShareConversions() {
+		l.backend.DiscardConversions()
 	}
 	if f.listening == nil && l.connectionFitsClient() {
 		f.activate()
@@ -206,9 +210,12 @@ func (f *Frontend) carryFailed(c change, e *pgerr.Error) {
 	switch {
 	case l.standby.isActive:
 		l.leftovers.NeedsReset = true
+		l.giveUpOnRemoteSessions()
 		f.fallBack(reads.Refused, pool.Dirty)
 	case e.Code == pgerr.InsufficientPrivilege && c.removes.Has(backend.RandomSeed|backend.UnseenLocks):
 		f.waitAgain() // EXECUTE may be revoked on the functions that remove these
+	case c.removes.Has(backend.RemoteSessions): // The extension may be too old, or the role may lack a privilege.
+		f.waitAgain()
 	case !canBeReset && c.from != b.Began().Settings:
 		f.waitAgain()
 	case canBeReset && hadSettings && !c.resetsAll():
@@ -232,6 +239,7 @@ func (f *Frontend) preludeFailed(condition pool.Condition) {
 	f.conn.Stash(f.conn.Stashed()[l.unsentAfterPrelude:])
 	f.rewind(l.backend.PrecededRequest())
 	f.deferredBegin = l.backend.PrecedingBegin()
+	l.giveUpOnRemoteSessions()
 	f.giveBack(condition)
 	f.session.reset = nil
 	f.session.preludeFailed = true

@@ -24,6 +24,7 @@ func (r *relayPass) noteStatement(facts sqltext.Facts) {
 	}
 	r.announceLoginChanges(facts)
 	r.noteEffects(facts.Session, r.reach)
+	r.noteConversions(facts, r.reach.Does)
 	r.noteSequenceUse(facts, r.reach)
 }
 
@@ -125,5 +126,27 @@ func (l *lease) residueOf(all *sqltext.Report, reach catalog.Reach) (residue bac
 	if reach.Does&catalog.Folds != 0 {
 		residue |= backend.FoldedPlans
 	}
+	if reach.Does&catalog.MayStick != 0 {
+		residue |= backend.Irremovable
+	}
+	if reach.Does&catalog.Remote != 0 {
+		residue |= l.residueOfForeignTables()
+	}
 	return residue
+}
+
+// residueOfForeignTables returns what postgres_fdw leaves on the lease's server.
+func (l *lease) residueOfForeignTables() backend.Residue {
+	if backend.MajorVersion(l.backend.Login().Params["server_version"]) < state.CloseRemoteSessionsFrom {
+		return backend.Irremovable
+	}
+	return backend.RemoteSessions
+}
+
+// giveUpOnRemoteSessions is called after a failed attempt to remove residue. If remote sessions were part of it, each later client
+// might fail in the same way, so the connection is closed instead.
+func (l *lease) giveUpOnRemoteSessions() {
+	if l.backend.ForeignResidue().Has(backend.RemoteSessions) {
+		l.backend.SuspectResidue(backend.Irremovable)
+	}
 }

@@ -181,6 +181,9 @@ func (l *lease) readInspection(answers []byte) {
 	if changes.Asked.Privileges == state.NoCatalogs && answer.TemporarySchema {
 		l.leftovers.Residue |= backend.UnseenTemporary
 	}
+	if changes.May(sqltext.Hidden) && answer.HasLoadedFDW {
+		l.leftovers.Residue |= backend.RemoteSessions
+	}
 	l.learn(&answer)
 }
 

@@ -103,7 +103,7 @@ func (k knowledge) reachOfTooLongText() catalog.Reach {
 	// other two stand for state that no query shows, which ties the client to its connection.
 	const tooHarsh = catalog.ReadsSequences | catalog.Sticks | catalog.SetsComputed
 	reach := k.All()
-	reach.Does = reach.Does&^tooHarsh | catalog.Opaque | catalog.Draws | catalog.TakesLocks
+	reach.Does = reach.Does&^(tooHarsh|catalog.MayStick) | catalog.Opaque | catalog.Draws | catalog.TakesLocks
 	reach.Sequence = unknownSequence
 	if !k.isTrusted {
 		reach.Does |= catalog.Unjudged

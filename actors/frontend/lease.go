@@ -44,6 +44,7 @@ type lease struct {
 	timeout     queryTimeout  // timelimits.go
 	ddl         pendingDDL    // ddl.go
 	unjudged    unjudgedCode  // knowledge.go
+	conversions conversions   // conversions.go
 	sequence    sequenceHold  // sequences.go
 	longUnnamed unnamedHold   // longparse.go
 	logins      loginChanges  // oldlogins.go

@@ -56,18 +56,22 @@ func (l *lease) noteLoginChanges(seen *backend.Seen) {
 }
 
 // mustAvoid reports whether a connection must be closed instead of serving the client. That is so if a login would begin in another way
-// by now, or if giving it the client's settings takes a reset, which would remove what login triggers have left.
+// by now, if another client may have left what nothing removes,
+// or if giving it the client's settings takes a reset, which would remove what login triggers have left.
 func (s *sessionState) mustAvoid(c *client, b *backend.Backend) bool {
 	catalogWatch := c.route.watchFor(b)
 	if b.Outmoded(catalogWatch) || b.MayHaveRunStickyCode(catalogWatch) && !s.returnsTo(c, b) {
 		return true
 	}
-	if !b.Login().Triggered.Fragile {
-		return false
-	}
 	foreign := b.ForeignResidue()
 	if !s.returnsTo(c, b) {
 		foreign |= b.OwnResidue()
+	}
+	if foreign.Has(backend.Irremovable) {
+		return true
+	}
+	if !b.Login().Triggered.Fragile {
+		return false
 	}
 	// A value that a login trigger has set can be restored with SET. Any other that the client does not have takes a RESET.
 	mustBeReset := func(setting state.Setting) bool {

@@ -157,6 +157,7 @@ func (r *relayPass) noteBind(m request.Message, bind *request.Bind, facts sqltex
 	}
 	if report != nil && report.SetsReading(bind.Parameter) {
 		statements.NoteChangeOfMeaning()
+		r.conversions.hasSetFormats = true
 	}
 	facts.Session = report
 	r.noteStatement(facts)

@@ -212,6 +212,8 @@ type Answer struct {
 	counted           bool
 	// TemporarySchema: the connection has had temporary objects.
 	TemporarySchema bool
+	// HasLoadedFDW says that the session has loaded postgres_fdw, and so may have sessions on other servers.
+	HasLoadedFDW bool
 	// AllLocks is the number of locks on the server, if LocksQuery was asked.
 	AllLocks int
 }
@@ -227,6 +229,8 @@ func (a *Answer) Row(kind, name, value []byte) {
 		a.pins |= 1 << (name[0] - '0')
 	case string(kind) == "t":
 		a.TemporarySchema = true
+	case string(kind) == "r":
+		a.HasLoadedFDW = true
 	case string(kind) == "d":
 		a.unset = append(a.unset, setting)
 	case string(kind) == "n":

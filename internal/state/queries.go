@@ -86,7 +86,7 @@ const LocksQuery = `SELECT 'l', pg_catalog.count(*)::pg_catalog.text, (pg_catalo
 func ThingsQuery(p Privileges) string {
 	const withoutCatalogs = `SELECT 'p', '2', NULL FROM pg_catalog.pg_cursor() AS c WHERE c.is_holdable HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0` +
 		` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
-		` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` +
+		` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` + remoteSessionsRow +
 		` UNION ALL SELECT 'n', (pg_catalog.count(*) FILTER (WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `')` +
 		` AND s.name OPERATOR(pg_catalog.<>) '` + ThingsName + `'))::pg_catalog.text, pg_catalog.bool_or(s.from_sql)::pg_catalog.text` +
 		` FROM pg_catalog.pg_prepared_statement() AS s`

@@ -21,6 +21,8 @@ import (
 type Watch struct {
 	// NumbersAsked is set once a client has run something that calls currval or lastval.
 	NumbersAsked atomic.Bool
+	// FormatsVary is set once a transaction has set TimeZone or the like, and has then run code that Converts.
+	FormatsVary atomic.Bool
 	// Defining counts the open transactions that have DDL. Each calls Outdate or Suspect before it leaves the count.
 	Defining atomic.Int32
 	// Dropped counts the transactions with a DROP, GRANT or REVOKE, which need not outdate the catalog.

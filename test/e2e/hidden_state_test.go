@@ -1,0 +1,87 @@
+package e2e
+
+import (
+	"testing"
+)
+
+// newSharedConnection has two clients in a pool of one connection, so a client that is pinned makes the other one fail.
+func newSharedConnection(t *testing.T, version string, schema ...string) (l *lab, a, b *raw) {
+	l = newLab(t, version, "default_pool_size = 1", `catalog_interval = "1h"`, `lastval_wait = "0s"`)
+	l.sql(schema...)
+	a, b = mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
+	l.knowsCatalog(a)
+	return l, a, b
+}
+
+func TestSpellingsOfCalls(t *testing.T) {
+	t.Parallel()
+	l, a, b := newSharedConnection(t, "", "CREATE TABLE t AS SELECT 1 AS setseed, 2 AS currval, 3 AS pg_advisory_lock, 4 AS pg_backup_start, 5 AS put",
+		"GRANT ALL ON t TO PUBLIC", "CREATE FUNCTION put(k text) RETURNS text LANGUAGE sql AS $$SELECT set_config(k, '', false)$$")
+
+	a.does(t, "SELECT '' OPERATOR(pg_catalog.||) set_config('app.tenant', '1', false)")
+	b.asks(t, showTenant, ".")
+	a.asks(t, showTenant, "1.")
+
+	seeded := l.value("SELECT random()::text FROM setseed(0.5)")
+	a.does(t, "SELECT x.setseed FROM abs(0.5) x")
+	b.asks(t, "SELECT random() = "+seeded, "f")
+
+	for _, lock := range []string{"(42).pg_advisory_lock", "x.pg_advisory_lock FROM abs(42) x", "TREAT(42 AS pg_advisory_lock)"} {
+		owner := mustLogin(t, l.transaction())
+		owner.does(t, "SELECT "+lock)
+		owner.close()
+		b.asks(t, "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()", "0")
+	}
+
+	for _, noCall := range []string{"t.setseed, (t).setseed, t.currval, t.pg_advisory_lock, t.pg_backup_start, t.put FROM t",
+		"1 FROM t setseed(a), t set_config(a, b, c), t put(a)"} {
+		a.does(t, "SELECT "+noCall)
+		b.asks(t, "SELECT 1", "1")
+	}
+}
+
+const noonFunction = `CREATE FUNCTION noon() RETURNS text STABLE LANGUAGE plpgsql AS $$
+	BEGIN RETURN to_char('2030-01-01 12:00'::timestamptz AT TIME ZONE 'UTC', 'HH24'); END$$`
+
+func TestLiteralsFollowTheTimeZone(t *testing.T) {
+	t.Parallel()
+	_, a, b := newSharedConnection(t, "", noonFunction)
+	a.does(t, "SET TimeZone = 'UTC'")
+	b.does(t, "SET TimeZone = 'Asia/Tokyo'")
+	for range 2 {
+		a.asks(t, "SELECT noon()", "12")
+		b.asks(t, "SELECT noon()", "03")
+	}
+
+	b.does(t, "SET TimeZone = 'UTC'")
+	a.asks(t, "SELECT noon()", "12")
+	for _, begin := range [][]string{{"BEGIN; SET LOCAL TimeZone = 'Asia/Tokyo'"}, {"BEGIN", "SELECT 1", "SET LOCAL TimeZone = 'Asia/Tokyo'"}} {
+		b.does(t, begin...)
+		b.asks(t, "SELECT noon()", "03")
+		b.does(t, "COMMIT")
+		a.asks(t, "SELECT noon()", "12")
+	}
+}
+
+func TestOrdinaryFunctionsKeepTheirPlans(t *testing.T) {
+	t.Parallel()
+	// planned() returns the time at which its plan was made. Fencepost does not look for 'now' in an array.
+	_, a, b := newSharedConnection(t, "", noonFunction,
+		`CREATE FUNCTION planned() RETURNS text LANGUAGE plpgsql AS $$BEGIN RETURN '{now}'::timestamptz[]; END$$`,
+		`CREATE FUNCTION pure(s text) RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT format('%s', length(s))$$`)
+	b.does(t, "SET application_name = 'other'")
+	const sql = "SELECT planned() || pure('a') || noon()"
+	first, err := a.query(sql)
+	must(t, err)
+	b.asks(t, sql, first)
+	a.asks(t, sql, first)
+}
+
+func TestPlainIndexKeepsTheCatalog(t *testing.T) {
+	t.Parallel()
+	l, a, _ := newSharedConnection(t, "")
+	locker := mustLogin(t, l.direct(), "user", "postgres")
+	locker.does(t, "BEGIN", "LOCK pg_foreign_data_wrapper") // A catalog that is outdated cannot be read again.
+	a.does(t, "CREATE TEMP TABLE t (a int)", "CREATE INDEX ON t (a)", "ALTER TABLE t ADD PRIMARY KEY (a)", "DROP TABLE t")
+	same(t, "the catalog is known", l.catalogIs("known"), true)
+}
