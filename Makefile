@@ -145,6 +145,13 @@ test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=versi
 	$(call servers)
 	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost scripts/test-asyncpg.sh -pg '$(PG)' -only '$(RUN)'
 
+REGRESSION_SQL ?= out/regression-sql
+
+.PHONY: test-parser
+test-parser: ## the readers of SQL against PostgreSQL's parser, on its regression suite and on generated texts (REGRESSION_SQL=folder, else from Debian)
+	@[ -d '$(REGRESSION_SQL)' ] || scripts/regression-sql.sh '$(REGRESSION_SQL)'
+	$(GO) test -C test/parser -count=1 -timeout 30m -vet=off -v . -suite '$(abspath $(REGRESSION_SQL))'
+
 .PHONY: test-pam
 test-pam: build-pam ## logins by PAM, with the system's library
 	@scripts/install.sh postgresql pam-wrapper

@@ -1,0 +1,18 @@
+module fencepost/test/parser
+
+go 1.26.0
+
+require (
+	fencepost v0.0.0
+	github.com/wasilibs/go-pgquery v0.0.0-20261106060434-4301e51f8dbf
+)
+
+require (
+	github.com/jackc/pgx/v5 v5.13.0 // indirect
+	github.com/pganalyze/pg_query_go/v6 v6.2.5 // indirect
+	github.com/tetratelabs/wazero v1.12.0 // indirect
+	github.com/wasilibs/wazero-helpers v0.0.0-20250123031827-cd30c44769bb // indirect
+	golang.org/x/sys v0.50.0 // indirect
+)
+
+replace fencepost => ../..
