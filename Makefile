@@ -252,6 +252,12 @@ bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: un
 	$(call servers,18)
 	$(GO) run ./soak/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
 
+.PHONY: bench-catalog
+bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a missed aim fails (SCALE=1: full size, not a tenth; ONLY=scenarios)
+	$(call servers,18)
+	$(GO) run ./soak/benchcatalog $(if $(SCALE),-scale $(SCALE)) $(if $(ONLY),-only $(ONLY)) \
+		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+
 .PHONY: demo
 demo: ## a primary, two standbys, three members, a live load, and a failover after 30 s; Ctrl-C ends and cleans up
 	@scripts/install.sh ca-certificates postgresql

@@ -18,6 +18,7 @@ import (
 
 	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
 
@@ -40,7 +41,7 @@ func idleClients(args []string, in io.Reader, out io.Writer) error {
 	if err := fs.Parse(args); err != nil {
 		return errUsage
 	}
-	raiseDescriptorLimit()
+	program.RaiseDescriptorLimit()
 	clients := make([]*client, *n)
 	err := concurrently(*n, func(i int) error {
 		c, err := dial(context.Background(), *addr)
@@ -75,18 +76,6 @@ func concurrently(n int, f func(int) error) error {
 		g.Go(func() error { return f(i) })
 	}
 	return g.Wait()
-}
-
-// raiseDescriptorLimit goes as high as the hard limit and returns what it reached. Go's runtime has raised the limit
-// of this process already, but gives its children the old one unless the program itself sets it.
-func raiseDescriptorLimit() uint64 {
-	var l syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-		return 0
-	}
-	l.Cur = l.Max
-	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &l)
-	return l.Cur
 }
 
 // memoryResult is what the idle clients of one arm cost.

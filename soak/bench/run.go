@@ -20,7 +20,7 @@ import (
 // then it reports what it has and returns the cause.
 func bench(ctx context.Context, opts options) error {
 	begun := time.Now()
-	limit := raiseDescriptorLimit()
+	limit := program.RaiseDescriptorLimit()
 	if need := opts.descriptors(); limit < need {
 		return fmt.Errorf("%d open files are allowed for a process and %d are needed: raise the hard limit (ulimit -Hn), or lower -idle and -clients", limit, need)
 	}

@@ -28,9 +28,15 @@ func (n *Node) CPUTime() (sum time.Duration) {
 		used, _ := CPUTime(pid) // one that has ended counts below
 		sum += used
 	}
-	if p, err := procfs.NewProc(n.PID()); err == nil {
-		stat, _ := p.Stat()
-		sum += time.Duration(stat.CUTime+stat.CSTime) * Tick
+	return sum + n.EndedCPUTime()
+}
+
+// EndedCPUTime is the CPU time of the server's processes that have ended, in steps of Tick; 0 when the server is not running.
+func (n *Node) EndedCPUTime() time.Duration {
+	p, err := procfs.NewProc(n.PID())
+	if err != nil {
+		return 0
 	}
-	return sum
+	stat, _ := p.Stat()
+	return time.Duration(stat.CUTime+stat.CSTime) * Tick
 }

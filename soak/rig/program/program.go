@@ -109,3 +109,15 @@ func Environ(without ...string) []string {
 		return slices.ContainsFunc(without, func(start string) bool { return strings.HasPrefix(kv, start) })
 	})
 }
+
+// RaiseDescriptorLimit goes as high as the hard limit and returns what it reached. Go's runtime has raised the limit
+// of this process already, but gives its children the old one unless the program itself sets it.
+func RaiseDescriptorLimit() uint64 {
+	var l syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
+		return 0
+	}
+	l.Cur = l.Max
+	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &l)
+	return l.Cur
+}
