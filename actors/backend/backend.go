@@ -121,6 +121,7 @@ type Backend struct {
 // New makes the actor. The lane spawns it on loop with mailbox mb. It begins to dial when it is started.
 func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target, epoch uint64) *Backend {
 	b := &Backend{id: id, leases: deps.Leases(), owner: owner, deps: deps, loop: loop, mb: mb, lane: lane, target: target, epoch: epoch}
+	b.verifiedAt = loop.Now() // The server checks the login after this moment.
 	b.bindTimers()
 	return b
 }

@@ -23,6 +23,7 @@ type Beginning struct {
 	Told
 	Triggered state.Settings // all that login triggers have set
 	Settings  state.Settings // those of them that are not in Params
+	Identity  Identity
 }
 
 // Triggered is what login triggers have left on a connection.
@@ -36,9 +37,8 @@ type Triggered struct {
 
 // inspection is what inspectLogin finds; see the fields of Login.
 type inspection struct {
-	origin       catalog.Login
-	serializable bool
-	triggered    Triggered
+	origin    catalog.Login
+	triggered Triggered
 }
 
 // inspectLogin asks a new connection what has decided its beginning, and what login triggers have left.
@@ -46,11 +46,7 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 	if t.Catalog == nil {
 		return found, nil
 	}
-	rows, err := rowsOf(ctx, c, catalog.LoginQuery)
-	if len(rows) == 1 {
-		found.origin = catalog.ReadLogin(rows[0])
-		found.serializable = catalog.DefaultsToSerializable(rows[0])
-	}
+	found.origin, err = readOrigin(ctx, c)
 	// A server that hides its catalog may have triggers. One that speaks another SQL, or is older than they are, has none.
 	said, refused := errors.AsType[*pgconn.PgError](err)
 	hidesCatalog := refused && (said.Code == pgerr.InsufficientPrivilege || !pgerr.Unsupported(said.Code))
@@ -58,7 +54,7 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 	case err != nil && (!refused || c.IsClosed()):
 		return found, fmt.Errorf("settings of the login: %w", err)
 	case hidesCatalog && MajorVersion(c.ParameterStatus("server_version")) >= 17, found.origin.Triggers:
-		found.triggered, err = askTriggered(ctx, c, t)
+		found.triggered, err = askTriggered(ctx, c, t, found.origin.Identity.DefaultRole)
 		if err != nil {
 			return found, fmt.Errorf("what login triggers have left: %w", err)
 		}
@@ -92,7 +88,7 @@ func MajorVersion(version string) (n int) {
 	return n
 }
 
-func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target) (Triggered, error) {
+func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target, defaultRole state.Role) (Triggered, error) {
 	reach := reachOfLogin(ctx, c, t.Catalog) // no server lists undeclared settings: only the code has their names
 	untracked := func(string) bool { return false }
 	var changes state.Changes
@@ -112,7 +108,8 @@ func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target) (Triggered, e
 	kept := changes.After(state.Kept{}, changes.Asked, &a, untracked)
 	// Every reset leads back to the startup packet, and connect_query has the last word.
 	settings := slices.DeleteFunc(kept.Settings.List(), func(x state.Setting) bool {
-		return t.Params[x.Name] == x.Value && x.Value != "" || t.Connect.names(x.Name)
+		isDefault := t.Params[x.Name] == x.Value && x.Value != "" || x == state.Setting{Name: "role", Value: string(defaultRole)}
+		return isDefault || t.Connect.names(x.Name)
 	})
 	left := Triggered{Settings: state.MakeSettings(settings), Pins: kept.Pins&^state.Fixed != 0 || reach.Does&catalog.Sticks != 0}
 	left.Fragile = left.Pins || kept.Pins != 0 || reach.Does&(catalog.SetsAny|catalog.SetsComputed|catalog.Opaque) != 0

@@ -214,7 +214,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 		return nil, err
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
-		Origin: found.origin, Triggered: found.triggered, Serializable: found.serializable}, nil
+		Origin: found.origin, Triggered: found.triggered, Serializable: found.origin.Serializable}, nil
 }
 
 // maxLoginMessage bounds a server's messages until the login has succeeded, in bytes. The driver allocates the announced length at

@@ -37,7 +37,7 @@ type Seen struct {
 	Set bool
 	// Defined stands for CREATE, ALTER and DO, and Dropped for DROP, GRANT and REVOKE.
 	Defined, Dropped bool
-	// ChangedLogins stands for the statements that may be sqltext.ChangesLogins.
+	// ChangedLogins stands for the statements that may be sqltext.ChangesLogins, or may change who can take a role.
 	ChangedLogins bool
 	// StatementsDropped stands for DEALLOCATE ALL and DISCARD ALL. The chunk ends with that tag.
 	StatementsDropped bool
@@ -75,7 +75,8 @@ func (s *Seen) noteTag(tag []byte) {
 		s.Channels = Unlistened
 	case "DISCARD ALL":
 		s.Channels = Discarded
-	case "CREATE DATABASE", "ALTER DATABASE", "DROP DATABASE", "ALTER ROLE", "DROP ROLE":
+	case "CREATE DATABASE", "ALTER DATABASE", "DROP DATABASE", "ALTER ROLE", "DROP ROLE",
+		"CREATE ROLE", "GRANT ROLE", "REVOKE ROLE", "GRANT", "REVOKE", "DROP OWNED", "REASSIGN OWNED":
 		s.ChangedLogins = true
 	}
 	switch command, _, _ := bytes.Cut(tag, []byte(" ")); string(command) {
@@ -96,7 +97,7 @@ func mayHaveNotableTag(f *wire.Fragment) bool {
 		return string(f.Body) == "DO\x00"
 	}
 	switch string(f.Body[:4]) {
-	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE", "DROP", "GRAN", "REVO":
+	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE", "DROP", "GRAN", "REVO", "REAS":
 		return true
 	case "COMM":
 		return string(f.Body) == "COMMIT PREPARED\x00"

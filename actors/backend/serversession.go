@@ -23,6 +23,8 @@ type serverSession struct {
 	began Beginning
 	// verifiedAt is when a new login was last known to get the same settings.
 	verifiedAt time.Time
+	// roleCheckedAt is explained at RoleCheckedAt.
+	roleCheckedAt time.Time
 	// verifiedWith is the catalog's text of the role's and the database's settings that last agreed with began, or nil before that.
 	verifiedWith *string
 
@@ -101,8 +103,8 @@ func (b *Backend) NoteRemoved(removed Residue) { b.foreignResidue &^= removed }
 // VerifiedAt is when a new login was last known to begin as this session did.
 func (b *Backend) VerifiedAt() time.Time { return b.verifiedAt }
 
-// NoteVerified sets VerifiedAt to now.
-func (b *Backend) NoteVerified() { b.verifiedAt = b.loop.Now() }
+// NoteVerified sets VerifiedAt to the time at which a successful check was sent.
+func (b *Backend) NoteVerified(sent time.Time) { b.verifiedAt = sent }
 
 // LastClient is the client that ChangeClient has named last.
 func (b *Backend) LastClient() uint64 { return b.lastClient }
@@ -150,9 +152,9 @@ func (b *Backend) beginSession() {
 	triggered := b.login.Triggered.Settings
 	isAmongParams := names.Reported(b.told.Params)
 	triggeredExceptParams := state.Settings{}.Beside(triggered, isAmongParams)
-	b.began = Beginning{Told: b.told, Triggered: triggered, Settings: triggeredExceptParams}
+	b.began = Beginning{Told: b.told, Triggered: triggered, Settings: triggeredExceptParams, Identity: makeIdentity(b.login.Origin.Identity)}
 	b.settings = b.began.Settings
-	b.verifiedAt = b.loop.Now()
+	b.roleCheckedAt = b.verifiedAt
 	b.initial = b.told.Params
 	for i, name := range names {
 		if b.began.IsSetByTrigger(name) {

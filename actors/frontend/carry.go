@@ -223,6 +223,8 @@ func (f *Frontend) carryFailed(c change, e *pgerr.Error) {
 		f.carry()
 	case e.Code == pgerr.QueryCanceled && (hadSettings || c.resetsAll()):
 		f.waitAgain()
+	case e.Code == pgerr.InsufficientPrivilege, e.Code == pgerr.InvalidParameterValue && c.to.Role() != "":
+		f.fail(pgerr.NotRestored(e, c.to.Role().Name()))
 	default:
 		f.fail(e) // PostgreSQL too ends a session whose startup parameters it cannot take
 	}

@@ -22,7 +22,8 @@ func (h *hiding) hides() bool { return h.now > 0 || len(h.behind) > 0 }
 func (h *hiding) filter(p []byte, answered func(failed bool)) (out []byte) {
 	for len(p) > 0 {
 		if h.scanner.AtBoundary() {
-			h.isHidden = h.now > 0 && isCompletion(p[0])
+			isResult := p[0] == wire.MsgRowDescription || p[0] == wire.MsgDataRow
+			h.isHidden = h.now > 0 && (isResult || isCompletion(p[0]))
 			h.tag = h.tag[:0]
 		}
 		m, n, err := h.scanner.Next(p)
@@ -67,7 +68,7 @@ func isResetTag(tag string) bool {
 	return tag == "SET\x00" || tag == "RESET\x00" || tag == "DISCARD ALL\x00"
 }
 
-// isCompletion reports whether a message of this type is the answer to a Parse, a Bind, a Close or a statement without rows.
+// isCompletion reports whether a message of this type ends the answer to a Parse, a Bind, a Close or a statement.
 func isCompletion(messageType byte) bool {
 	switch messageType {
 	case wire.MsgParseComplete, wire.MsgBindComplete, wire.MsgCloseComplete, wire.MsgCommandComplete:

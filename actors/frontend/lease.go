@@ -138,6 +138,7 @@ func (l *lease) adoptConnection(isSingleStandbyRead bool) {
 		return
 	}
 	b.ChangeClient(l.id)
+	l.doubtInheritedRole()
 	if !isSingleStandbyRead || session.lastSequence == 0 {
 		session.lastBackend = b.ID()
 	}

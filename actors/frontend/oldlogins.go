@@ -5,15 +5,14 @@ import (
 	"strings"
 
 	"fencepost/actors/backend"
-	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
-	"fencepost/internal/wire"
 )
 
 // A pooled connection may have logged in long ago. This file keeps clients from noticing (docs/decisions/0055-surroundings.md):
 //
 //   - A session begins as a login to the server would begin now, also after ALTER ROLE … SET or with a new login trigger.
+//   - A new client is not served if the server would refuse its login now, as after REVOKE CONNECT.
 //   - Idle connections of the pool do not stand in the way of DROP DATABASE and the like.
 
 // loginChanges are the roles and databases that a lease's open transaction may have altered or dropped.
@@ -29,6 +28,9 @@ func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 	if !facts.Is(sqltext.Vacates|sqltext.ChangesLogins) || facts.Session == nil || l.deps.Renew == nil {
 		return
 	}
+	if len(facts.Session.Subjects) == 0 { // This is a DO block, whose command tag does not show what it has done.
+		l.logins.isCarriedOut = true
+	}
 	for _, subject := range facts.Session.Subjects {
 		switch {
 		case subject.Vacates:
@@ -41,10 +43,15 @@ func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 }
 
 // noteLoginChanges is called with the server's answers from the one on that shows a change of logins. When that transaction is over, it
-// has the connections of those roles and databases replaced. After a rollback that is needless, but harmless.
+// has the connections of those roles and databases replaced, and all others checked again.
+// After a rollback that is needless, but harmless.
 func (l *lease) noteLoginChanges(seen *backend.Seen) {
 	l.logins.isCarriedOut = true
-	if seen.Ready == 0 || l.inTransaction() {
+	isOver := seen.Ready > 0 && !l.inTransaction()
+	if isOver || seen.Committed {
+		l.deps.roleDDL.note()
+	}
+	if !isOver {
 		return
 	}
 	for _, subject := range l.logins.subjects {
@@ -81,33 +88,37 @@ func (s *sessionState) mustAvoid(c *client, b *backend.Backend) bool {
 	return foreign.Has(backend.UnlistedSettings) || slices.ContainsFunc(b.Settings().List(), mustBeReset)
 }
 
-// verifyLoginThenCarry makes sure that a new login would still begin as this connection's did, and then has carry give the connection the
-// client's settings. Most leases learn that from a recent catalog. The others ask the server, once in each catalog_interval.
+// verifyLoginThenCarry makes sure that a new login would still begin as this connection's did, and then has the connection given the
+// client's roles and settings.
 func (f *Frontend) verifyLoginThenCarry() {
-	b, now := f.lease.backend, f.loop.Now()
-	catalogTells := f.mode != Session && f.lease.catalogWatch().IsRecent(now)
-	if !catalogTells && b.Login().Origin.Known() && now.Sub(b.VerifiedAt()) >= f.route.Catalog.Interval() {
-		f.ask(ownSQL(beforeRequest, catalog.LoginQuery, (*Frontend).loginVerified))
+	b := f.lease.backend
+	if !f.loginNeedsCheck() || !b.Login().Origin.CanBeChecked() {
+		f.matchIdentityThenCarry()
 		return
 	}
-	f.carry()
-}
-
-// loginVerified takes the answers to that query. If logins begin in another way by now, the connection is closed and the client waits for
-// another. If the query has failed, the connection is kept: a new one would fail in the same way, and the client would get none.
-func (f *Frontend) loginVerified(answers []byte) {
-	b := f.lease.backend
-	b.NoteVerified()
-	for m := range wire.Messages(answers) {
-		if m.Type != wire.MsgDataRow {
-			continue
-		}
-		if row, _ := wire.Columns(m.Body, catalog.LoginColumns); !catalog.ReadLogin(row).BeginsLike(b.Login().Origin) {
+	sent := f.loop.Now()
+	f.ask(ownSQL(beforeRequest, b.Login().Origin.CheckQuery(b.Began().Settings.Role()), func(f *Frontend, answers []byte) {
+		if firstError(answers) != nil || !b.Login().Origin.StillHolds(rowsIn(answers)) {
 			f.waitAgain()
 			return
 		}
+		b.NoteVerified(sent)
+		f.matchIdentityThenCarry()
+	}))
+}
+
+// loginNeedsCheck reports whether the server must be asked about the connection's login. A server checks a login only once. So a check
+// after the client has connected is enough for that client, and clients that stay connected cause no more queries.
+func (f *Frontend) loginNeedsCheck() bool {
+	l := f.lease
+	verifiedAt := l.backend.VerifiedAt()
+	if f.momentOf(verifiedAt) <= f.connected && l.rolesMayHaveChangedSince(verifiedAt) {
+		return true
 	}
-	f.carry()
+	// If the roles differ, the check shows whether the connection or the client is out of date. A connection that was opened while the
+	// client waited needs none, and a check that always fails would otherwise have connections opened without end.
+	hasOtherRoles := f.startup == nil && !l.hasClientsIdentity() && l.beganWithOtherRoles()
+	return hasOtherRoles && !verifiedAt.After(f.checkout.Enqueued)
 }
 
 // correctGreeting is called before the connection gets the client's settings. At its login, a client is greeted with the parameters that

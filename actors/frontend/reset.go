@@ -125,7 +125,7 @@ func (r *relayPass) rewriteResetQuery(sql []byte) []byte {
 	}
 	reset := r.session.reset
 	if back.Text == nil {
-		// DISCARD ALL cannot share a Query with other statements, so it becomes an Execute, which then gets the SETs after it. The
+		// A statement such as DISCARD ALL cannot share a Query with others, so it becomes an Execute, which then gets the SETs after it. The
 		// client does not get the answers to the Parse, the Bind and the Close. Like the Query, this leaves no unnamed statement.
 		reset.hiding = hiding{now: 3}
 		return appendMessages(nil,

@@ -29,6 +29,8 @@ type sessionState struct {
 	reset           *startupReset
 	// greeting is what the client was told at its login. It is nil once a server connection has served it.
 	greeting *greeting
+	// identity is that of the client's last server connection, or of the one that its greeting came from (roles.go).
+	identity backend.Identity
 
 	// lastBackend is the ID of the server connection that the client had last.
 	lastBackend uint64

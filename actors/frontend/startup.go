@@ -30,6 +30,7 @@ type startup struct {
 	application string
 	wishes      []wire.Param
 	sql         string
+	kind        wishKind
 	pool        *lane.StartupParams // what the pool's clients have without
 	timer       eventloop.Timer
 	deadline    time.Time // client_login_timeout; zero: none

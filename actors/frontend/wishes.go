@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"cmp"
+	"encoding/hex"
 	"slices"
 	"strings"
 
@@ -15,7 +16,7 @@ import (
 
 // A client's startup packet may set whatever its role may set. What a server makes of that (its spelling, or an error) is found out by setting it
 // on a backend of the pool; the answer serves all clients of the pool that wish the same. Whoever wishes nothing but what the pool's servers have
-// anyway, and an application_name, needs no server.
+// anyway, and an application_name, needs no server. Wishes that take a privilege are checked at each login (wishprivileges.go).
 
 // wished names what clients of a pool wish for.
 type wished struct {
@@ -30,6 +31,12 @@ type grantedWishes struct {
 	settings state.Settings // those that are not in params
 	home     state.Settings // what RESET leads back to, if that is not what the pool's servers have
 	reported [][2]string    // ParameterStatus that the client is to be told in place of the pool's
+	kind     wishKind
+}
+
+func (g *grantedWishes) equals(other *grantedWishes) bool {
+	hasSameSettings := g.params == other.params && g.settings == other.settings && g.home == other.home
+	return hasSameSettings && g.kind == other.kind && slices.Equal(g.reported, other.reported)
 }
 
 const applicationName = "application_name"
@@ -73,7 +80,7 @@ func (st *startup) granted() (g *grantedWishes, known bool) {
 	cleanNames(st.wishes, st.pool.Parameters)
 	st.sql = wishQuery(st.wishes)
 	g = st.sessions.wishes[wished{st.route.Pool, st.pool.Began, st.sql}]
-	return g, g != nil
+	return g, g != nil && g.kind == ordinaryWishes
 }
 
 // needsServer reports whether something is wished for that the pool's servers do not have anyway.
@@ -86,19 +93,22 @@ func (st *startup) needsServer(names backend.Names) bool {
 	return false
 }
 
-// wishQuery sets what is wished for, and returns a column for each.
+// wishQuery sets what is wished for, and returns a column for each. If a role is among them, one more column has its state.Role.
 func wishQuery(wishes []wire.Param) string {
 	var b strings.Builder
 	for i, w := range wishes {
 		b.WriteString([]string{"SELECT ", ","}[min(i, 1)])
 		state.SetConfig(&b, w.Name, w.Value, false)
 	}
+	if slices.ContainsFunc(wishes, isRoleWish) {
+		b.WriteString("," + state.CurrentRole)
+	}
 	return b.String()
 }
 
 // learn reads a server's answers, and remembers them; nil if they make no sense.
 func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
-	g, names := &grantedWishes{params: b.Params()}, st.deps.Names
+	g, names := &grantedWishes{params: b.Params(), kind: st.kind}, st.deps.Names
 	without, values := st.pool.Params.Values(), b.Params().Values()
 	var settings, home []state.Setting
 	rows := 0
@@ -109,14 +119,17 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 				g.reported = append(g.reported, [2]string{string(name), string(value)})
 			}
 		case wire.MsgDataRow:
-			row, ok := wire.Columns(m.Body, len(st.wishes))
-			if !ok {
+			row := columnsOf(m)
+			if len(row) < len(st.wishes) {
 				return nil
 			}
 			rows++
 			for i, w := range st.wishes {
 				s := state.Setting{Name: string(sqltext.Lower([]byte(w.Name))), Value: string(row[i])}
-				if !state.ASCII(w.Value) {
+				if isRoleWish(w) {
+					role, _ := hex.DecodeString(string(row[len(row)-1])) // The server has encoded it.
+					s.Value = string(role)
+				} else if !state.ASCII(w.Value) {
 					s.Value = w.Value // the row is in the client's encoding, a startup packet in the server's
 				}
 				if at := names.Index(w.Name); at < 0 || values[at] == backend.Unknown {
@@ -132,7 +145,14 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 		return nil
 	}
 	g.settings, g.home = state.MakeSettings(settings), state.MakeSettings(home)
-	return remember(&st.sessions.wishes, wished{st.route.Pool, st.pool.Began, st.sql}, g)
+	if b.Identity().Value().Cluster != st.pool.Began.Identity.Value().Cluster { // The session will begin with the pool's identity.
+		g.settings, g.home = g.settings.WithoutRoleOID(), g.home.WithoutRoleOID()
+	}
+	key := wished{st.route.Pool, st.pool.Began, st.sql}
+	if last := st.sessions.wishes[key]; last != nil && last.equals(g) {
+		return last // Its clients share one greeting.
+	}
+	return remember(&st.sessions.wishes, key, g)
 }
 
 // greeted is all that a greeting depends on.

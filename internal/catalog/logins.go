@@ -1,70 +1,159 @@
 package catalog
 
 import (
+	"encoding/hex"
+	"slices"
 	"strings"
 
 	"fencepost/internal/ownsql"
+	"fencepost/internal/state"
 )
+
+// A server resolves and checks some things only when a connection logs in. This file has the query that records them at the login, and
+// the query that finds out later whether a new login would fare in the same way. The first column of each row names its kind.
 
 // loginSettings has a word for each thing that decides what a login finds: the OID of the role that it concerns, or 0, a colon and a hash.
 // It does not read pg_proc, on which SELECT may be revoked. The quotes are left out because they depend on quote_all_identifiers.
-const loginSettings = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
-	`SELECT setrole, hashtextextended(concat(setdatabase, setconfig), 0) FROM pg_db_role_setting` +
-	` WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))` +
-	` UNION ALL SELECT 0::oid, hashtextextended(replace(pg_get_functiondef(evtfoid), '"', ''), oid::int8) FROM ` + loginTriggers + `) AS s(who, hash))`
+const loginSettings = loginSettingsHead + databaseDefaults + loginSettingsTail
 
-const loginTriggers = events + ` AND evtevent = 'login'`
+const (
+	loginSettingsHead = `(SELECT coalesce(string_agg(concat(who, ':', hash), ' ' ORDER BY who, hash), '') FROM (` +
+		`SELECT setrole, hashtextextended(concat(setdatabase, setconfig), 0) FROM `
+	loginSettingsTail = ` UNION ALL SELECT 0::oid, hashtextextended(replace(pg_get_functiondef(evtfoid), '"', ''), oid::int8) FROM ` +
+		loginTriggers + `) AS s(who, hash))`
 
-// LoginQuery returns one row, for ReadLogin. It is one transaction, and needs no privilege.
-var LoginQuery = ownsql.Prologue + ownsql.CatalogOnly + ` /* fencepost: login */;` +
-	`SELECT ` + loginSettings + `, to_regrole(quote_ident(session_user))::oid, EXISTS (SELECT FROM ` + loginTriggers + `),` +
-	` current_setting('synchronous_standby_names') <> '', current_setting('default_transaction_isolation')`
+	databaseDefaults = `pg_db_role_setting WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))`
+	// ownDefaults has at most four rows, which an index finds however many roles there are.
+	ownDefaults   = databaseDefaults + ` AND setrole IN (0, (SELECT ` + loginOID + `))`
+	loginOID      = `to_regrole(quote_ident(session_user))::oid`
+	loginTriggers = events + ` AND evtevent = 'login'`
+)
 
-// LoginColumns is the number of columns of LoginQuery.
-const LoginColumns = 5
+var (
+	loginPrologue = ownsql.Prologue + ownsql.CatalogOnly + ` /* fencepost: login */;`
+
+	// sessionPart and sessionCheck read no system catalog.
+	sessionPart = `SET LOCAL role TO DEFAULT;SELECT 'session', ` + loginOID + `, hashtextextended(session_user, 0), ` + state.CurrentRole +
+		`, date_part('epoch', pg_postmaster_start_time())::numeric, current_setting('synchronous_standby_names') <> '',` +
+		` current_setting('default_transaction_isolation');` + ownsql.LoginRole + `;`
+	// The settings session_authorization, role and is_superuser show what was true at the login. Taking a role refreshes the last one.
+	sessionCheck = `SELECT 'holds', session_user = current_setting('session_authorization') AND has_database_privilege(current_database(), 'CONNECT')` +
+		` AND current_setting('is_superuser') = CASE WHEN set_config('role', session_user, true) IS NOT NULL THEN current_setting('is_superuser') END;` +
+		`SET LOCAL role TO DEFAULT;SELECT 'holds', current_setting('role') = 'none'` +
+		` OR current_setting('role') = current_user AND ` + state.MayTake("current_user") + `;` + ownsql.LoginRole + `;`
+
+	// A login goes on without the role of ALTER ROLE … SET role if it may not take it. The last column changes when it may.
+	defaultsPart = `SELECT 'defaults', (SELECT datallowconn FROM pg_database WHERE datname = current_database()), ` +
+		loginSettingsHead + ownDefaults + loginSettingsTail + `, EXISTS (SELECT FROM ` + loginTriggers + `),` +
+		` (SELECT count(*) FROM (SELECT unnest(setconfig) FROM ` + ownDefaults + `) AS c(item)` +
+		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END);`
+)
+
+const (
+	userPart    = `SELECT 'user', rolcanlogin FROM pg_roles WHERE rolname = session_user;`
+	clusterPart = `SELECT 'cluster', system_identifier FROM pg_control_system();`
+)
+
+// LoginQuery returns the rows for ReadLogin. It is one transaction.
+var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + defaultsPart
+
+// LoginQueryParts return the same rows, one each. They are for a server that refuses some, because privileges on its catalogs are revoked.
+var LoginQueryParts = []string{loginPrologue + sessionPart, loginPrologue + clusterPart, loginPrologue + userPart, loginPrologue + defaultsPart}
+
+// LoginIdentity says as whom a session begins. The zero value is not known.
+type LoginIdentity struct {
+	// Cluster is equal for servers on which an OID means the same role. It is the system identifier. Where that is hidden, it is the
+	// time at which the server started.
+	Cluster string
+	// UserName is a hash of the login user's name, and UserOID is that user's OID.
+	UserName, UserOID string
+	// DefaultRole is what RESET ROLE leads back to. ALTER ROLE … SET role and connect_query can set it.
+	DefaultRole state.Role
+}
 
 // Login is what decides the beginning of one role's sessions in one database. The zero value is not known.
 type Login struct {
-	role, settings string
+	Identity LoginIdentity
 	// Triggers: the database has login triggers.
 	Triggers bool
 	// StandbysNamed says that the server had synchronous_standby_names set. It has no bearing on how a session begins.
 	StandbysNamed bool
+	// Serializable says that transactions are SERIALIZABLE by default.
+	Serializable bool
+
+	settings, permittedDefaultRoles string
+	// seesUser and seesDefaults say that the server has answered userPart and defaultsPart.
+	seesUser, seesDefaults bool
 }
 
-// ReadLogin reads the row of LoginQuery.
-func ReadLogin(row [][]byte) Login {
-	if len(row) != LoginColumns {
-		return Login{}
+// ReadLogin reads the rows of LoginQuery, or those of some LoginQueryParts in their order.
+func ReadLogin(rows [][][]byte) (l Login) {
+	for _, row := range rows {
+		switch {
+		case isLoginRow(row, "session", 7):
+			defaultRole, _ := hex.DecodeString(string(row[3])) // The server has encoded it.
+			l.Identity = LoginIdentity{UserOID: string(row[1]), UserName: string(row[2]), DefaultRole: state.Role(defaultRole), Cluster: string(row[4])}
+			l.StandbysNamed = string(row[5]) == "t"
+			l.Serializable = string(row[6]) == "serializable"
+		case isLoginRow(row, "cluster", 2):
+			l.Identity.Cluster = string(row[1])
+		case isLoginRow(row, "user", 2):
+			l.seesUser = true
+		case isLoginRow(row, "defaults", 5):
+			l.seesDefaults = true
+			l.settings = string(row[2])
+			l.Triggers = string(row[3]) == "t"
+			l.permittedDefaultRoles = string(row[4])
+		}
 	}
-	role := string(row[1])
-	return Login{role, concerning(role, string(row[0])), string(row[2]) == "t", string(row[3]) == "t"}
+	return l
 }
 
-// BeginsLike reports whether sessions begin in the same way under both.
-func (l Login) BeginsLike(other Login) bool {
-	return l.role == other.role && l.settings == other.settings && l.Triggers == other.Triggers
+func isLoginRow(row [][]byte, kind string, columns int) bool {
+	return len(row) == columns && string(row[0]) == kind
 }
 
-// DefaultsToSerializable reports whether the row of LoginQuery is that of a session whose transactions are SERIALIZABLE by default.
-func DefaultsToSerializable(row [][]byte) bool {
-	return len(row) == LoginColumns && string(row[4]) == "serializable"
+// CanBeChecked reports whether the server understands CheckQuery.
+func (l *Login) CanBeChecked() bool { return l.Identity.UserOID != "" }
+
+// Known reports whether the server has shown the login's defaults and triggers.
+func (l *Login) Known() bool { return l.CanBeChecked() && l.seesDefaults }
+
+// CheckQuery returns the rows for StillHolds. It leaves out what the server has refused at the login, and fails if one of the session's
+// roles was dropped. triggered is the role that a login trigger has set, if any.
+func (l *Login) CheckQuery(triggered state.Role) string {
+	sql := loginPrologue + sessionCheck
+	if triggered != "" {
+		sql += `SELECT 'holds', ` + triggered.StillHolds() + `;`
+	}
+	if l.seesUser {
+		sql += userPart
+	}
+	if l.seesDefaults {
+		sql += defaultsPart
+	}
+	return sql
 }
 
-// Known reports whether a server has said it.
-func (l Login) Known() bool { return l.role != "" }
+// StillHolds reports whether a new login would be admitted and would begin in the same way. In each row of CheckQuery, the second
+// column is a condition for that.
+func (l *Login) StillHolds(rows [][][]byte) bool {
+	fails := func(row [][]byte) bool { return len(row) < 2 || string(row[1]) != "t" }
+	now := ReadLogin(rows)
+	return !slices.ContainsFunc(rows, fails) && now.settings == l.settings && now.permittedDefaultRoles == l.permittedDefaultRoles
+}
 
 // Differs reports whether the role begins in another way under these Catalog.LoginSettings.
-func (l Login) Differs(settings string) bool {
-	return l.Known() && concerning(l.role, settings) != l.settings
+func (l *Login) Differs(settings string) bool {
+	return l.Known() && concerning(l.Identity.UserOID, settings) != l.settings
 }
 
 func concerning(role, settings string) string {
-	var own strings.Builder
+	var own []string
 	for word := range strings.FieldsSeq(settings) {
 		if who, _, _ := strings.Cut(word, ":"); who == role || who == "0" {
-			own.WriteString(word + " ")
+			own = append(own, word)
 		}
 	}
-	return own.String()
+	return strings.Join(own, " ")
 }

@@ -89,6 +89,8 @@ func table() []row {
 		{"BehindReadOnlyBlock", BehindReadOnlyBlock(), e, "0A000", "a request cannot go on behind the end of a READ ONLY block that runs on a standby", false},
 		{"ConflictWithRecovery", ConflictWithRecovery(), e, "40001", "the read-only transaction was ended by a conflict with recovery on its standby", false},
 		{"PinnedToStandby", PinnedToStandby("advisory lock"), f, "0A000", "a read has left session state on a standby, where the session cannot stay", false},
+		{"NotRestored", NotRestored(&Error{Code: "42501", Message: "no"}, "r"), f, "42501", "cannot restore the session's role and settings on a server connection: no", false},
+		{"RoleReplaced", RoleReplaced(), f, "28000", "the role that this session began with was renamed or dropped, and another role has its name", false},
 		{"PinRefused", PinRefused("listen"), f, "0A000", "session state that needs a server connection of its own is refused for this database", false},
 		{"DuplicateStatement", DuplicateStatement("x"), e, "42P05", `prepared statement "x" already exists`, true},
 		{"StatementNotKept", StatementNotKept("x"), e, "26000", `prepared statement "x" does not exist`, false},

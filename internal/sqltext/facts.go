@@ -106,7 +106,7 @@ const (
 	Defines
 	// Vacates: it fails while one of Report.Subjects has other sessions. DROP DATABASE, CREATE DATABASE, and ALTER DATABASE with RENAME or SET TABLESPACE.
 	Vacates
-	// ChangesLogins: ALTER or DROP of a role or a database, after which a login may fail or get other settings.
+	// ChangesLogins: DDL of a role or a database, after which a login may fail or get other settings. A DO block that may have some has no Subjects.
 	ChangesLogins
 )
 

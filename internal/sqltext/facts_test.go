@@ -86,7 +86,13 @@ func TestSubjectsOfChanges(t *testing.T) {
 	for sql, want := range map[string][]Subject{
 		"ALTER ROLE R IN DATABASE d SET a = 1": {{Role: "r"}}, "ALTER USER current_user RESET ALL": {{}}, `DROP ROLE IF EXISTS a, "B"`: {{Role: "a"}, {Role: "B"}},
 		"ALTER ROLE r PASSWORD 'set'": nil, "CREATE ROLE r LOGIN": nil, "ALTER ROLE r WITH NOLOGIN": {{Role: "r"}},
-		"CREATE DATABASE a": {{Database: "template1", Vacates: true}, {Database: "a"}},
+		"ALTER ROLE r NOSUPERUSER":                                 {{Role: "r"}},
+		"REVOKE TEMP, CONNECT ON DATABASE a, b FROM r":             {{Database: "a"}, {Database: "b"}},
+		"GRANT ALL PRIVILEGES ON DATABASE a TO r, s":               {{Database: "a", Role: "r"}, {Database: "a", Role: "s"}},
+		"GRANT CONNECT ON DATABASE a TO PUBLIC":                    {{Database: "a"}},
+		"REVOKE TEMP ON DATABASE a FROM r":                         nil,
+		"REVOKE ALL ON database FROM r":                            nil,
+		"CREATE DATABASE a":                                        {{Database: "template1", Vacates: true}, {Database: "a"}},
 		"ALTER DATABASE a RENAME TO b; ALTER DATABASE c SET x = 1": {{Database: "a", Vacates: true}, {Database: "a"}, {Database: "b"}, {Database: "c"}},
 	} {
 		if got := Read([]byte(sql), nil).Session.Subjects; !slices.Equal(got, want) {

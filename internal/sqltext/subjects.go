@@ -1,6 +1,9 @@
 package sqltext
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Subject is a database or a role whose connections a statement concerns. Without either it is all of them.
 type Subject struct {
@@ -29,6 +32,14 @@ func (r *reader) concerns(s Subject, trait Traits) {
 // surroundings looks ahead for the databases or roles that a statement is about.
 func (r *reader) surroundings(head Token) {
 	l := r.Lexer
+	switch {
+	case l.Is(head, "grant", "revoke"):
+		r.ofConnectPrivilege(l, head)
+		return
+	case l.Is(head, "do"):
+		r.ofBlock(l)
+		return
+	}
 	what, name := l.Next(), l.Next()
 	ofRole := l.Is(what, "role", "user", "group")
 	if !ofRole && !l.Is(what, "database") {
@@ -73,9 +84,55 @@ func (r *reader) ofRole(l Lexer, head, name Token) {
 		switch {
 		case l.Is(head, "drop") && last.Sign == ',' && t.IsName():
 			changed(t)
-		case l.Is(head, "alter") && l.Is(t, "set", "reset", "rename", "login", "nologin"):
+		case l.Is(head, "alter") && l.Is(t, "set", "reset", "rename", "login", "nologin", "superuser", "nosuperuser"):
 			changed(name)
 			return
+		}
+	}
+}
+
+// ofConnectPrivilege reads what follows GRANT or REVOKE, in case it is about the privilege to connect to a database.
+func (r *reader) ofConnectPrivilege(l Lexer, head Token) {
+	isConnect := false
+	t := l.Next()
+	for ; !t.Ends() && !l.Is(t, "on"); t = l.Next() {
+		isConnect = isConnect || l.Spells(t, "connect") || l.Is(t, "all")
+	}
+	if !isConnect || t.Ends() || !l.Is(l.Next(), "database") {
+		return
+	}
+	databases := nameList(&l)
+	// A REVOKE also concerns the members of its roles, who are not known here. A GRANT only ends the pause after a refused login.
+	roles := []string{""}
+	if grantees := nameList(&l); l.Is(head, "grant") && !slices.Contains(grantees, "public") {
+		roles = grantees
+	}
+	for _, database := range databases {
+		for _, role := range roles {
+			r.concerns(Subject{Database: database, Role: role}, ChangesLogins)
+		}
+	}
+}
+
+// nameList reads up to MaxNamed names with commas between them, and the token after them.
+func nameList(l *Lexer) (names []string) {
+	for t := l.Next(); t.IsName() && !l.Is(t, "to", "from"); t = l.Next() {
+		names = Note(names, l.Identifier(t))
+		if l.Next().Sign != ',' {
+			break
+		}
+	}
+	return names
+}
+
+// ofBlock reads what follows DO. Its DDL may be dynamic SQL, so the beginning of a keyword counts wherever it stands.
+func (r *reader) ofBlock(l Lexer) {
+	for t := l.Next(); !t.Ends(); t = l.Next() {
+		code := l.Text()[t.Start:t.End]
+		has := func(word string) bool { return contains(code, word) }
+		altersRole := (has("alte") || has("drop")) && slices.ContainsFunc([]string{"role", "user", "grou"}, has)
+		if altersRole || has("gran") || has("revo") {
+			r.traits |= ChangesLogins
 		}
 	}
 }

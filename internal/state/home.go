@@ -10,12 +10,12 @@ import (
 // back to the server's own values.
 
 // Return is what makes a text lead back to where its client began. It consists of SET statements, because these take no snapshot: the client
-// may be in a block whose isolation level or snapshot is yet to come.
+// may be in a block whose isolation level or snapshot is yet to come. Only a role cannot be restored in that way (Role.statement).
 type Return struct {
 	// Text takes the place of the client's; nil: that is sent. Added has, for each SET and RESET in it, the number of our statements behind that.
 	Text  []byte
 	Added []int
-	// Behind are to be run behind a text to which nothing can be added: that of a Parse, and DISCARD ALL.
+	// Behind are to be run behind a text to which nothing can be added: that of a Parse, DISCARD ALL, and a lone SET LOCAL.
 	Behind []string
 	// Misspells: a list gets its meaning back, but SET spells it in another way than the client did. See Respell.
 	Misspells bool
@@ -47,8 +47,12 @@ func Home(sql []byte, facts sqltext.Facts, home Settings, simple bool) (back Ret
 	case lexer.Unsure || !slices.ContainsFunc(all, func(l leading) bool { return l.ofTheClient != nil }):
 		return Return{}
 	case facts.Statements == 1 && all[0].discards: // it commits by itself, and no later error may undo our part
-		back.Behind = slices.Concat([]string{"BEGIN"}, all[0].sets(), []string{"COMMIT"})
-	case facts.Statements == 1 && all[0].resets && !simple:
+		start := "BEGIN"
+		if home.Role().hasOID() { // A standby refuses a SELECT if the default is SERIALIZABLE.
+			start = "BEGIN ISOLATION LEVEL READ COMMITTED"
+		}
+		back.Behind = slices.Concat([]string{start}, all[0].sets(), []string{"COMMIT"})
+	case facts.Statements == 1 && all[0].resets && (!simple || all[0].local): // Beside other statements, SET LOCAL would lose its warning.
 		back.Behind = all[0].sets()
 	case facts.Statements == 1 || simple:
 		back.Text, back.Added = inPlace(lexer.Text(), all)
@@ -61,7 +65,7 @@ func (l leading) sets() (sql []string) {
 	last := ""
 	for _, x := range l.ofTheClient {
 		if x.Name == role {
-			last = setStatement(x, l.local)
+			last = Role(x.Value).statement(l.local)
 		} else {
 			sql = append(sql, setStatement(x, l.local))
 		}
@@ -86,6 +90,7 @@ func leads(lexer *sqltext.Lexer, t sqltext.Token, home Settings) leading {
 		}
 		if value, ok := home.Value(name); ok && a.Back {
 			l.ofTheClient = []Setting{{name, value}}
+			l.resets = l.resets || name == role && Role(value).hasOID() // Our SELECT lacks the command tag of the client's SET.
 		} else if l.resets && name == "all" {
 			l.ofTheClient = slices.DeleteFunc(home.List(), func(x Setting) bool { return x.Name == role }) // RESET ALL leaves it
 		}

@@ -44,8 +44,17 @@ func settingsQuery(p Privileges) string {
 
 // valueQuery has the row of one setting.
 func valueQuery(name string) string {
+	if name == role {
+		return `SELECT 's','role',` + CurrentRole
+	}
 	literal := literals([]string{name})
 	return `SELECT 's',` + literal + `,` + hexOf + `pg_catalog.current_setting(` + literal + `,true)` + hexEnd
+}
+
+// PrivilegedQuery has a row for each of some settings that not every user may change. It is no part of a Question.
+func PrivilegedQuery(names []string) string {
+	return `SELECT 1 FROM pg_catalog.pg_show_all_settings() AS s WHERE s.context OPERATOR(pg_catalog.<>) 'user'` +
+		` AND pg_catalog.lower(s.name COLLATE pg_catalog."C") OPERATOR(pg_catalog.=) ANY (ARRAY[` + literals(names) + `])`
 }
 
 // guessesQuery has a row for each of the names that turns out to be a custom setting with a value.

@@ -9,6 +9,7 @@ import (
 )
 
 // Setting is the value of one setting as the server spells it. Names are in lower case, values in the server's encoding.
+// The value of "role" is a Role.
 type Setting struct{ Name, Value string }
 
 // Settings are those that differ from what a login to the server gives, of a client or of a server connection. Equal ones are
@@ -112,7 +113,8 @@ func Change(have, want Settings) string {
 		}
 	}
 	if value, ok := want.Value(role); ok {
-		set(role, value)
+		begin(&b)
+		Role(value).writeTaking(&b, false)
 	}
 	return b.String()
 }
@@ -138,8 +140,6 @@ func SetConfig(b *strings.Builder, name, value string, local bool) {
 		b.WriteString(",false)")
 	}
 }
-
-const role = "role"
 
 // ASCII reports whether s means the same in every encoding.
 func ASCII(s string) bool { return !strings.ContainsFunc(s, func(c rune) bool { return c >= 0x80 }) }

@@ -5,6 +5,7 @@
 //	subjects.go   what scripts are about: objects, statements on them, and DDL that changes what these mean
 //	code.go       subjects with triggers, policies, defaults, sequences and functions that touch the session
 //	numbers.go    currval() and lastval() in a later statement than nextval()
+//	roles.go      roles that are renamed, replaced and revoked
 //	differing.go  subjects that bring about a documented difference
 //	generate.go   a seed's script; batches.go: batches with all Parses in front
 //	options.go    the settings of Fencepost that a seed turns on

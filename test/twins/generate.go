@@ -12,6 +12,8 @@ func Generate(seed uint64) Script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), subjects: subjects}
 	if g.oneIn(6) {
 		g.subjects = []*subject{pick(g, differingSubjects)}
+	} else if seed%seedsPerRoleScript == 0 {
+		g.subjects = []*subject{&roleDDL}
 	}
 	return g.generate(seed)
 }
@@ -389,7 +391,7 @@ func (g *generator) begin(c *guess) {
 	if !g.calm && !g.oneIn(3) {
 		texts, effect = append(texts, g.setting(c)), sets
 	}
-	if g.oneIn(8) { // is refused once the block has a snapshot
+	if g.oneIn(8) && !g.resetMayTakeSnapshot(c) { // is refused once the block has a snapshot
 		texts = append(texts, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
 	}
 	g.command(c, effect, texts...)

@@ -50,7 +50,7 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 	defer try.Catch(&err)
 	options := pgcluster.Options{
 		Version: version, Databases: []string{"through", "direct"},
-		Roles: []pgcluster.Role{{Name: "own"}, {Name: user, Attributes: "IN ROLE own"}},
+		Roles: []pgcluster.Role{{Name: "own"}, {Name: user, Attributes: "CREATEROLE IN ROLE own"}},
 		Conf: map[string]string{"autovacuum": "off", "synchronous_commit": "off", "search_path": defaultPath, "log_min_messages": "fatal",
 			"max_wal_size": "128MB"},
 	}
@@ -109,7 +109,7 @@ func (r *Rig) restart(ctx context.Context) (err error) {
 	try.To(r.fencepost.Start(ctx))
 	for size := 1; size <= maxPool; size++ {
 		// The first login with each startup packet takes a turn of the connections, which later ones do not.
-		for _, startup := range startups {
+		for _, startup := range startups[:roleLogin] {
 			try.Get(login(r.fencepost.Addr, poolName(size), startup, time.Minute)).conn.Close()
 		}
 		for range size {

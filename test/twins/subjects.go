@@ -58,6 +58,7 @@ const (
 	optionsLogin
 	parametersLogin
 	compactListLogin
+	roleLogin // Its role exists only during a script, so it must be the last.
 )
 
 // tenant reads a setting that no extension declares. It makes no difference between an empty value and NULL, so that it can
@@ -87,6 +88,7 @@ var (
 		optionsLogin:     {"options": "-c search_path=common,\\ own -c work_mem=" + loginWorkMem},
 		parametersLogin:  {"DateStyle": "ISO, DMY", "TimeZone": "Europe/Rome", "application_name": "twin", "options": "-c app.tenant=home"},
 		compactListLogin: {"options": "-c search_path=" + compactList},
+		roleLogin:        {"options": "-c role=red"},
 	}
 	usualLogins = []int{plainLogin, optionsLogin, parametersLogin}
 

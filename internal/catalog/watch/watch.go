@@ -127,11 +127,6 @@ func (w *Watch) Since(t time.Time) *catalog.Catalog {
 	return nil
 }
 
-// IsRecent reports whether the last read began within catalog_interval.
-func (w *Watch) IsRecent(now time.Time) bool {
-	return w != nil && now.Sub(w.load().began) < w.Interval()
-}
-
 // StickySince is when a read has last found new code that leaves what no reset removes. Older connections may have run it unnoticed.
 func (w *Watch) StickySince() time.Time { return w.load().stickySince }
 
