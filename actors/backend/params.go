@@ -235,7 +235,7 @@ type reading struct {
 	values   string
 }
 
-// Reading joins the values that b has of the settings in sqltext.Interpreting.
+// Reading joins the values that b has of the settings in sqltext.Interpreting, and of those that affect plans.
 func (b *Backend) Reading() string {
 	params, settings := b.told.Params, b.settings
 	if b.HasPrelude() {
@@ -252,6 +252,8 @@ func (b *Backend) Reading() string {
 			all.WriteString(value)
 			all.WriteByte(0)
 		}
+		settings.WritePlannerSettings(&all)
+		all.WriteByte(0)
 		b.reading = reading{params, settings, all.String()}
 	}
 	return b.reading.values

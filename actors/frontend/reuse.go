@@ -73,13 +73,13 @@ func (r *relayPass) mayReuse() bool {
 // reuseOccasion returns all that must be the same for an earlier Parse to stand for this one.
 func (r *relayPass) reuseOccasion() prepared.Occasion {
 	watch := r.route.Catalog
-	path, role := r.session.pathAndRole(r.deps.Names)
-	minMessages, _ := r.session.settings.Value("client_min_messages") // a Parse that has a notice for the client is never left out
+	path, _ := r.session.pathAndRole(r.deps.Names)
 	return prepared.Occasion{
-		Now:      r.loop.Now(),
-		DDLs:     watch.Outdatings() + watch.Dropped.Load(),
-		Settings: [3]string{path, role, minMessages},
-		Limit:    r.sessions.statementLimit(),
+		Now:        r.loop.Now(),
+		DDLs:       watch.Outdatings() + watch.Dropped.Load(),
+		Settings:   r.session.settings,
+		SearchPath: path,
+		Limit:      r.sessions.statementLimit(),
 	}
 }
 

@@ -72,6 +72,9 @@ func (r *relayPass) editParse(m request.Message) *pgerr.Error {
 		r.beginLongParse(m, parse)
 	case isUnnamed:
 		names.ParseUnnamed(r.backend.Statements(), parse.Text, r.text.Facts)
+		if r.route.PrepareUnnamed {
+			r.logIfReuseIsOff()
+		}
 	default:
 		r.beginEdit()
 		r.out = names.Parse(r.out, r.backend.Statements(), parse, r.parseEnvironment(), r.sessions.statementLimit())

@@ -99,7 +99,7 @@ type Fencepost struct {
 	// Memory for the prepared statements of all clients together: names, and each text once. A Parse beyond it gets 54000. 0 is no limit.
 	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
 	// Run a SELECT that comes again and again as the unnamed statement, outside a block, as a prepared statement that clients share. It is
-	// parsed anew every second and after DDL. The server saves parsing and planning, and may choose a generic plan.
+	// parsed anew every second and after DDL. The server saves most of the parsing, and the planning of a statement without parameters.
 	PrepareUnnamed bool `key:"prepare_unnamed" default:"false" reload:"yes"`
 	// In transaction mode, answer a BEGIN without modes at once and send it with the block's first statement. That saves a round trip, and
 	// holds the server connection for less time. now() is the time of that statement.

@@ -86,7 +86,7 @@ func (r *Report) Bound(value func(n int) []byte) *Report {
 	return &bound.Report
 }
 
-// SetsReading reports whether one of the Locals is among the Interpreting in one execution. value is as for Bound.
+// SetsReading reports whether one of the Locals is among the Interpreting, or AffectsPlans, in one execution. value is as for Bound.
 func (r *Report) SetsReading(value func(n int) []byte) bool {
 	for _, n := range r.Locals {
 		if name := value(n); name == nil || interprets(name) {

@@ -14,8 +14,9 @@ var Interpreting = []string{"client_encoding", "datestyle", "timezone", "interva
 	"array_nulls", "transform_null_equals", "lc_monetary", "timezone_abbreviations", "xmloption", "extra_float_digits", "bytea_output", "quote_all_identifiers",
 	"lc_numeric", "lc_time"}
 
+// interprets reports whether a prepared statement keeps the effect of a setting, in its meaning or in its plan.
 func interprets(name []byte) bool {
-	return slices.ContainsFunc(Interpreting, func(x string) bool { return is(name, x) })
+	return AffectsPlans(name) || slices.ContainsFunc(Interpreting, func(x string) bool { return is(name, x) })
 }
 
 // Assignment is what a SET, a RESET or a call of set_config does.

@@ -11,6 +11,9 @@ import (
 
 const prepareUnnamed = "prepare_unnamed = true"
 
+// catalogStaysKnown keeps the catalog from expiring during a test, because no Parse is reused without it.
+const catalogStaysKnown = `catalog_interval = "1h"`
+
 // unnamedRequest is a request as drivers send a statement with parameters.
 func unnamedRequest(sql string, params ...string) []pgproto3.FrontendMessage {
 	return script(parse("", sql), bind("", "", params...), describePortal(""), execute("", 0), sync_)
@@ -32,14 +35,18 @@ func (c *raw) parsedAt(t *testing.T, sql string) string {
 	return at
 }
 
-// warm repeats a request until its Parse has been left out.
+// warm repeats a request until its Parse has been left out, and can be left out again.
 func (c *raw) warm(t *testing.T, sql string, params ...string) {
 	t.Helper()
-	await(t, "a Parse of "+sql+" is reused", func() bool {
+	isReused := func() bool {
 		before := c.parsedAt(t, sql)
 		c.verbatim(t, unnamedRequest(sql, params...)...)
 		return before != "" && c.parsedAt(t, sql) == before
-	})
+	}
+	if len(params) > 0 { // Such a Parse serves only a few Binds, so the present one may be nearly used up.
+		await(t, "a new Parse of "+sql, func() bool { return !isReused() })
+	}
+	await(t, "a Parse of "+sql+" is reused", isReused)
 }
 
 // Whatever becomes of a statement's meaning, behind Fencepost's back, a client gets the bytes that the server itself would send.
@@ -49,7 +56,7 @@ func TestReusedStatementsAnswerAsTheServer(t *testing.T) {
 	for _, version := range versions(t, "12", "18") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			l := newLab(t, version, "default_pool_size = 1", prepareUnnamed)
+			l := newLab(t, version, "default_pool_size = 1", catalogStaysKnown, prepareUnnamed)
 			l.sql("CREATE TABLE t AS SELECT 1 AS n", "CREATE SCHEMA s", "CREATE TABLE s.t AS SELECT '1'::text AS n, 2 AS m",
 				"GRANT ALL ON t, s.t TO PUBLIC", "GRANT ALL ON SCHEMA s TO PUBLIC")
 			direct, c, other := mustLogin(t, l.direct()), mustLogin(t, l.transaction()), mustLogin(t, l.transaction(), "application_name", "other")
@@ -98,10 +105,11 @@ func TestReusedStatementsAnswerAsTheServer(t *testing.T) {
 
 func TestWhichStatementsAreReused(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", "max_prepared_statements = 4", prepareUnnamed)
+	l := newLab(t, "18", "default_pool_size = 1", "max_prepared_statements = 4", catalogStaysKnown, prepareUnnamed)
 	l.sql("CREATE TABLE t (n int)", "GRANT ALL ON t TO PUBLIC", "GRANT ALL ON SCHEMA public TO PUBLIC",
 		"CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'INSERT INTO t VALUES (1) RETURNING 1'")
 	c := mustLogin(t, l.transaction())
+	l.knowsCatalog(c)
 	for _, sql := range []string{"INSERT INTO t VALUES (1)", "SELECT f()", "SELECT n FROM t FOR UPDATE", "SELECT 'now'::timestamptz",
 		"WITH d AS (DELETE FROM t) SELECT 1"} {
 		for range 4 {
@@ -118,13 +126,10 @@ func TestWhichStatementsAreReused(t *testing.T) {
 		c.warm(t, sql)
 		before := c.parsedAt(t, sql)
 		c.does(t, event)
+		l.knowsCatalog(c)
 		c.verbatim(t, unnamedRequest(sql)...)
-		if after := c.parsedAt(t, sql); after == before {
-			// Without a name, as while the catalog is not known, it was parsed as well: then it has not run under this one.
-			c.warm(t, sql)
-			if c.parsedAt(t, sql) == before {
-				t.Errorf("the Parse is still in use behind %s", event)
-			}
+		if c.parsedAt(t, sql) == before {
+			t.Errorf("the Parse is still in use after %s", event)
 		}
 	}
 }
@@ -132,7 +137,7 @@ func TestWhichStatementsAreReused(t *testing.T) {
 // A wait that ends in an error is not repeated.
 func TestReusedStatementWaitsOnce(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, "18", "default_pool_size = 1", prepareUnnamed)
+	l := newLab(t, "18", "default_pool_size = 1", catalogStaysKnown, prepareUnnamed)
 	l.sql("CREATE TABLE t (n int)", "GRANT ALL ON t TO PUBLIC")
 	c, locks := mustLogin(t, l.transaction()), mustLogin(t, l.direct())
 	c.warm(t, "TABLE t")

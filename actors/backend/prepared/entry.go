@@ -15,6 +15,8 @@ type entry struct {
 	// Of one that stands for unnamed statements: the Occasion of its Parse.
 	parsed time.Time
 	ddls   uint64
+	// bindsLeft is how many more Binds such a statement may serve.
+	bindsLeft int
 
 	present    bool // among the entries
 	distrusted bool // it serves nobody any more

@@ -11,7 +11,8 @@ import "fencepost/internal/sqltext"
 //
 // The numbers come from Store.Clock, a counter, so that no two states get the same one.
 type Reading struct {
-	// Values are those of the settings in sqltext.Interpreting, such as DateStyle and TimeZone.
+	// Values are those of the settings in sqltext.Interpreting, such as DateStyle and TimeZone. The planner's settings are among
+	// them too, because a prepared statement keeps its generic plan when they change.
 	Values string
 	// Change is 0 unless the client has sent a SET or DDL whose effect Values does not show yet. From then on it gets a new number
 	// after every statement that may have changed that state again, or rolled it back.

@@ -1,10 +1,14 @@
 package prepared
 
 import (
+	"bytes"
+	"encoding/binary"
 	"hash/maphash"
+	"math"
 	"time"
 
 	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
 )
 
 // With prepare_unnamed a client's unnamed statement runs under a name of ours, and a recent Parse of its text stands for the client's own.
@@ -13,13 +17,34 @@ import (
 // MaxAge is how long a Parse stands for later ones.
 const MaxAge = time.Second
 
+// customPlans is how often the server plans a prepared statement for the values of its parameters, as it plans an unnamed one. At the next
+// Bind it builds a generic plan (manual, "PREPARE", Notes), which locks every partition of the statement's tables.
+const customPlans = 5
+
+// maxSettingsBytes bounds the settings in a statement's key, which no other limit counts.
+const maxSettingsBytes = 4 << 10
+
 // Occasion is when and where a client parses.
 type Occasion struct {
 	Now  time.Time
 	DDLs uint64 // another number after each DDL
-	// Settings are those beside Reading.Values that have a say in the Parse.
-	Settings [3]string
-	Limit    int // of statements on the server connection
+	// Settings are all that the client has set and the server does not report. Any of them can affect a plan: even an application's own
+	// does, through the row estimate for a condition with current_setting().
+	Settings state.Settings
+	// SearchPath is not among the Settings on servers that report it.
+	SearchPath string
+	Limit      int // of statements on the server connection
+}
+
+// maxBinds returns how many Binds a Parse of text can serve with the same plans that the unnamed statement would get.
+func (at *Occasion) maxBinds(text []byte) int {
+	mayHaveParameters := bytes.IndexByte(text, '$') >= 0
+	mode, _ := at.Settings.Value("plan_cache_mode")
+	isForced := mode == "force_custom_plan" || mode == "force_generic_plan"
+	if mayHaveParameters && !isForced {
+		return customPlans
+	}
+	return math.MaxInt
 }
 
 // Reuse says what becomes of a client's Parse.
@@ -67,9 +92,10 @@ func hasRoom(c *Cache, size, limit int) bool {
 	return fitsBesideOthers || oldestIsUnused
 }
 
-// isFreshAt reports whether e was parsed recently and after the last DDL, so that it can stand for a new Parse.
+// isFreshAt reports whether e can stand for a new Parse.
 func (e *entry) isFreshAt(at *Occasion) bool {
-	return !e.distrusted && e.ddls == at.DDLs && at.Now.Sub(e.parsed) < MaxAge
+	isRecent := e.ddls == at.DDLs && at.Now.Sub(e.parsed) < MaxAge
+	return isRecent && !e.distrusted && e.bindsLeft > 0
 }
 
 // nameless is the owner of such statements, and has nothing resolved.
@@ -78,18 +104,21 @@ var nameless = owned{shape: &shape{state: lost}}
 // ReuseUnnamed is ParseUnnamed for a harmless SELECT to a server at rest, outside a block. Unless the Parse is to go AsItIs, it has
 // appended what takes its place, and the Bind that must follow gets name.
 func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Facts, at *Occasion) (_ []byte, name string, _ Reuse) {
-	if c.reading.Change != 0 || c.reading.Call != 0 || at.Limit == 0 {
+	settings := at.Settings.Text()
+	settingsMayHaveChanged := c.reading.Change != 0 || c.reading.Call != 0
+	if settingsMayHaveChanged || at.Limit == 0 || len(settings) > maxSettingsBytes {
 		return out, "", AsItIs
 	}
 	s := n.store
 	s.key = append(append(s.key[:0], 1), c.reading.Values...)
-	for _, value := range at.Settings {
-		s.key = append(append(s.key, value...), 0)
-	}
+	s.key = append(append(s.key, at.SearchPath...), 0)
+	s.key = binary.BigEndian.AppendUint16(s.key, uint16(len(settings)))
+	s.key = append(s.key, settings...)
 	s.key = append(s.key, text...)
 	st := s.byKey[string(s.key)]
 	e := c.first[st]
 	if e != nil && e.isFreshAt(at) {
+		e.bindsLeft--
 		n.define(text, facts)
 		c.use(e, &nameless)
 		return out, e.name, Reused
@@ -111,6 +140,7 @@ func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Fa
 	prior := n.replace(text, facts, false)
 	out, e = c.parse(out, &owned{st: st, shape: nameless.shape}, e, at.Limit, n.aboutUnnamed(c, op{prior: prior}))
 	e.parsed, e.ddls, c.missed = at.Now, at.DDLs, e
+	e.bindsLeft = at.maxBinds(text) - 1
 	c.use(e, &nameless)
 	return out, e.name, Parsing
 }
