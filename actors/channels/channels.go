@@ -57,6 +57,8 @@ func (c *Channels) Receive(ctx actor.Context) {
 		if l := c.listeners[m.Pool]; l != nil {
 			l.unlisten(m)
 		}
+	case *Convert:
+		c.convert(m)
 	case *lane.Attached:
 		if l := c.answered(m.Req); l != nil {
 			l.lane = m.Lane
@@ -151,6 +153,7 @@ func (c *Channels) answered(req uint64) *listener {
 
 func (c *Channels) tick() {
 	for _, l := range c.listeners {
+		l.converter.remembered = nil // Clients ask for the same conversion at nearly the same time.
 		l.check()
 	}
 	if len(c.listeners) > 0 {

@@ -70,8 +70,9 @@ func (c *Channels) granted(m *lane.Granted) {
 // settingsOf are those of a connection that listens. With SQL_ASCII the server converts nothing: its clients' encodings differ.
 func settingsOf(b *backend.Backend) string {
 	sql := ownsql.ReadCommitted + ";SET application_name = 'fencepost channels'; SET synchronous_commit = off; SET client_encoding = 'SQL_ASCII'; "
-	sql += "SET statement_timeout = '0'; SET lock_timeout = '0'; "  // a NOTIFY waits for those of other sessions when it commits
-	sql += "SET default_transaction_isolation = 'read committed'; " // the server takes a snapshot to deliver notifications
+	sql += "SET statement_timeout = '0'; SET lock_timeout = '0'; "        // a NOTIFY waits for those of other sessions when it commits
+	sql += "SET default_transaction_isolation = 'read committed'; "       // the server takes a snapshot to deliver notifications
+	sql += "SET jit = 'off'; SET max_parallel_workers_per_gather = '0'; " // a conversion is too small for either
 	version := backend.MajorVersion(b.Login().Params["server_version"])
 	if version >= 14 {
 		sql += "SET idle_session_timeout = '0'; "
@@ -124,6 +125,7 @@ func (l *listener) giveBack(condition pool.Condition) {
 
 func (l *listener) released(b *backend.Backend, condition pool.Condition) {
 	l.backend, l.requests, l.carry, l.silent, l.failure = nil, nil, nil, false, nil
+	l.abandonConversions()
 	l.channels.root.Send(l.lane, &lane.Checkin{Backend: b, Condition: condition})
 }
 
@@ -177,12 +179,16 @@ func (l *listener) message(typ byte, m []byte) {
 	switch typ {
 	case wire.MsgNotificationResponse:
 		l.notified(m)
+	case wire.MsgDataRow:
+		l.converter.takeRow(m[wire.HeaderSize:])
 	case wire.MsgErrorResponse:
 		l.failure = wire.ParseError(m[wire.HeaderSize:])
 	case wire.MsgReadyForQuery:
 		done, failure := l.requests[0], l.failure
 		l.requests, l.failure = l.requests[1:], nil
 		switch {
+		case done == converts:
+			l.finishConversion(failure)
 		case failure != nil && done == listens && l.registry.Unmarked():
 			l.execute(l.registry.Step(registry.Failed{}), failure)
 		case failure != nil:

@@ -39,6 +39,8 @@ type listener struct {
 	carry    []byte       // the beginning of a message
 	failure  *pgerr.Error // of the request that is being answered
 
+	converter converter
+
 	touched []*client // who has a batch
 
 	notifications, delivered uint64
@@ -55,8 +57,9 @@ type client struct {
 type request uint8
 
 const (
-	listens request = iota // what the registry wants
-	alive                  // nothing: it is to answer
+	listens  request = iota // what the registry wants
+	alive                   // nothing: it is to answer
+	converts                // a notification in a client's encoding
 )
 
 // step executes what the registry wants.

@@ -1,6 +1,9 @@
 package channels
 
 import (
+	"slices"
+	"unicode/utf8"
+
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane"
@@ -29,6 +32,14 @@ type (
 		Channels []string
 		All      bool
 	}
+	// Convert asks for notifications in a client's encoding. Converted answers it with the same ID.
+	Convert struct {
+		ID            uint64
+		From          *actor.PID
+		Pool          lane.PoolKey
+		Encoding      string
+		Notifications []Notification // at least one
+	}
 )
 
 // Messages from Channels to frontends.
@@ -42,6 +53,11 @@ type (
 	}
 	// Notified brings notifications, in the order in which the server sent them.
 	Notified struct{ Notifications []Notification }
+	// Converted answers Convert with a result for each notification. Results is nil if the connection that listens is gone.
+	Converted struct {
+		ID      uint64
+		Results []Conversion
+	}
 	// Missed says that notifications may not have come. Channels has forgotten the client, which must be told, and be it by the
 	// end of its session.
 	Missed struct{ Err *pgerr.Error }
@@ -51,6 +67,17 @@ type (
 type Notification struct {
 	Channel string
 	Message []byte // the whole NotificationResponse, in the server's encoding
+}
+
+// IsASCII reports whether the channel and the payload have the same bytes in every encoding.
+func (n Notification) IsASCII() bool {
+	return !slices.ContainsFunc(n.Message[textsOffset:], func(b byte) bool { return b >= utf8.RuneSelf })
+}
+
+// Conversion is a NotificationResponse in a client's encoding, or the error that ends that client instead. Many clients share it.
+type Conversion struct {
+	Message []byte
+	Err     *pgerr.Error
 }
 
 // Describe asks for a row per pool whose clients listen. Reply has room for the answer.

@@ -19,8 +19,7 @@ func (f *Frontend) ServerData(p []byte, seen backend.Seen) {
 	l.noteSeen(&seen)
 	switch {
 	case seen.Channels == backend.Notified:
-		f.listening.notifiedHere(p)
-		f.resumeIfHandedOver()
+		f.notifiedOnOwnConnection(p)
 	case seen.Skipped:
 		f.preludeFailed(pool.Dirty)
 	case f.phase == phase.Asking:

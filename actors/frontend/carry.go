@@ -76,7 +76,7 @@ func (c change) asQueries(tracked backend.Names) (out []byte) {
 		out = wire.AppendQuery(out, ownsql.ReadCommitted+";"+strings.Join(sql, ";"))
 	}
 	if c.listens != "" { // by itself, so that the server reads it in the client's encoding
-		out = wire.AppendQuery(out, strings.ReplaceAll(c.listens, "\x00", ";"))
+		out = appendListens(out, c.listens)
 	}
 	return out
 }

@@ -2,12 +2,10 @@ package frontend
 
 import (
 	"bytes"
-	"errors"
 	"strconv"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/channels"
-	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -30,7 +28,7 @@ type listening struct {
 	changed  bool // by a LISTEN, perhaps, since the server was last asked
 	withheld bool // the client lacks the ReadyForQuery of its transaction: from withholdReady to sendReady
 
-	// UNLISTEN in the transaction under way. Names are those of channels, "" is all of them.
+	// UNLISTEN in the transaction under way. Names are in the client's encoding, and "" is all channels.
 	said    []string // in what was sent and is not answered
 	carried int      // how many the server has carried out since it was last at rest
 	leaving []string // what takes effect with COMMIT
@@ -40,11 +38,15 @@ type listening struct {
 	id        uint64 // of the request to Channels; 0: there is none yet
 	marked    bool   // the mark has come on the server connection: what comes behind it is not from here
 	confirmed bool   // the mark has come to Channels: what comes behind it is from there
+	// namesToSpell are the earlier channels for whose names in the client's encoding the server is asked.
+	namesToSpell []string
+	// spellings has these channels by those names. It is nil except from the server's answer to the end of the handover.
+	spellings map[string]string
 
-	// Notifications that wait for the end of a transaction, or for a client that does not read.
-	queue [][]byte
-	size  int
-	full  bool // there were too many, or one cannot be converted, and the session is to end
+	// doubtful are notifications from the client's server connection that wait for spellings, because Channels may deliver them too.
+	doubtful []byte
+
+	inbox
 }
 
 // noteListen notes that the client's server connection may listen to channels.
@@ -132,11 +134,7 @@ func (l *listening) noteUnlisten(m request.Message, facts sqltext.Facts, held *l
 	if r := facts.Session; r != nil {
 		for _, c := range r.Channels {
 			if c.Unlisten {
-				name, err := l.channel(c.Name)
-				if err != nil {
-					name = c.Name // the server refuses it
-				}
-				l.said = append(l.said, name)
+				l.said = append(l.said, c.Name)
 			}
 		}
 	}
@@ -147,39 +145,20 @@ func (l *listening) needsHandover() bool {
 	if l.undone {
 		l.leaving, l.undone = nil, false
 	}
+	l.changed = l.changed || l.leavesBySpelling()
 	if !l.changed {
 		l.leave(nil)
 	}
 	return l.changed
 }
 
-// channelsQuery returns the query for the channels that the server connection listens to.
-func (l *listening) channelsQuery() string {
-	l.changed = false
-	return ownsql.ReadCommitted + "; LISTEN " + channels.Quote(l.deps.ChannelMark) + "; SELECT pg_catalog.pg_listening_channels()"
-}
-
 // handOver asks Channels to listen to what is new in the answers.
 func (l *listening) handOver(answers []byte) *pgerr.Error {
-	if e := firstError(answers); e != nil {
-		return pgerr.NotificationsMissed(e)
+	now, err := l.readChannels(answers)
+	if err != nil {
+		return pgerr.NotificationsMissed(err)
 	}
-	now := map[string]bool{}
-	for m := range wire.Messages(answers) {
-		if m.Type != wire.MsgDataRow {
-			continue
-		}
-		row, ok := wire.Columns(m.Body, 1)
-		if !ok {
-			return pgerr.NotificationsMissed(errors.New("the server does not say what it listens to"))
-		}
-		name, err := l.channel(string(row[0]))
-		if err != nil {
-			return pgerr.NotificationUntranslatable(err)
-		}
-		now[name] = true
-	}
-	delete(now, l.deps.ChannelMark)
+	l.applySpellings()
 	if l.lent {
 		l.leaving = []string{""}
 	}
@@ -205,6 +184,9 @@ func (l *listening) handedOver() bool {
 			l.channels[name] = true
 		}
 		l.id, l.marked, l.confirmed = 0, false, false
+	}
+	if l.id == 0 {
+		l.spellings = nil
 	}
 	return l.id == 0
 }
@@ -245,6 +227,8 @@ func (l *listening) heard(m any) *pgerr.Error {
 		}
 	case *channels.Notified:
 		l.notified(m.Notifications)
+	case *channels.Converted:
+		l.converted(m)
 	case *channels.Missed:
 		if len(l.channels) > 0 { // else it has left them in time
 			return m.Err
@@ -259,57 +243,16 @@ func (l *listening) notifiedHere(m []byte) {
 	if l == nil {
 		return
 	}
-	name, _ := l.channel(string(channel)) // else it is none of its channels yet
+	name := string(channel)
 	switch {
 	case name == l.deps.ChannelMark:
 		l.marked = l.marked || l.id != 0 && string(payload) == strconv.FormatUint(l.id, 10)
-	case !l.marked && !l.channels[name]: // else it comes from Channels as well
+	case l.marked, l.isSharedChannel(name): // It comes from Channels as well.
+	case l.lacksSpellings():
+		l.doubtful = append(l.doubtful, m...)
+	default:
 		l.conn.Write(m)
 	}
-}
-
-// maxUnread is how many bytes of notifications may wait for a client.
-const maxUnread = 4 << 20
-
-// notified takes notifications from Channels. Those of channels that the client has left are dropped.
-func (l *listening) notified(all []channels.Notification) {
-	for _, n := range all {
-		if here, ok := l.channels[n.Channel]; ok && (here || l.confirmed) && !l.full {
-			l.queue = append(l.queue, n.Message)
-			l.size += len(n.Message)
-		}
-	}
-}
-
-// overflows reports, once, that too many notifications wait.
-func (l *listening) overflows() bool {
-	if l.size <= maxUnread {
-		return false
-	}
-	l.queue, l.size, l.full = nil, 0, true
-	return true
-}
-
-// deliver sends a client that is between transactions what waits, as fast as it reads. An error ends the session.
-func (l *listening) deliver() (e *pgerr.Error) {
-	for len(l.queue) > 0 && l.conn.Queued() == 0 {
-		var out []byte
-		n := 0
-		for n < len(l.queue) && len(out) < 64<<10 && e == nil {
-			out, e = l.appendTranslated(out, l.queue[n])
-			l.size -= len(l.queue[n])
-			n++
-		}
-		clear(l.queue[:n])
-		l.queue = l.queue[n:]
-		if l.conn.Write(out); e != nil {
-			l.queue, l.size, l.full = nil, 0, true
-		}
-	}
-	if len(l.queue) == 0 {
-		l.queue = nil
-	}
-	return e
 }
 
 // close ends what the client has of channels.

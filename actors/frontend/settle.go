@@ -69,7 +69,7 @@ func (f *Frontend) finishTransaction() {
 	}
 	if f.listening != nil && f.listening.needsHandover() {
 		// Fencepost's shared connection takes over the channels, so that the client need not keep this one.
-		f.ask(ownSQL(channelHandover, f.listening.channelsQuery(), (*Frontend).channelsKnown))
+		f.beginHandover()
 		return
 	}
 	if session.keepsConnection() && l.backend.ForeignResidue().Has(backend.SequenceValues) {

@@ -1,16 +1,12 @@
 package frontend
 
 import (
-	"encoding/binary"
 	"maps"
 	"slices"
 	"strings"
 
-	"fencepost/actors/backend"
 	"fencepost/actors/channels"
 	"fencepost/internal/catalog"
-	"fencepost/internal/charset"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
@@ -22,6 +18,9 @@ func mayUnlistenUnseen(r *sqltext.Report, reach catalog.Reach) bool {
 	return reach.Does&(catalog.Unlistens|catalog.Opaque) != 0 ||
 		r != nil && slices.ContainsFunc(r.Channels, func(c sqltext.Channel) bool { return c.Unlisten && !state.ASCII(c.Name) })
 }
+
+// stopConverting makes the server read the later messages of a transaction in its own encoding.
+const stopConverting = "SET LOCAL client_encoding = 'SQL_ASCII'"
 
 // lend returns the statements by which a server connection listens to the client's channels during a lease that may run such a statement:
 // only there does an UNLISTEN leave a trace. They have zero bytes between them.
@@ -35,11 +34,10 @@ func (l *listening) lend(held *lease) string {
 	}
 	var sql []string
 	for _, name := range slices.Sorted(maps.Keys(l.channels)) {
-		spelt, err := charset.Convert(name, l.serverEncoding, l.clientEncoding)
-		if err != nil { // its client has changed to an encoding that lacks the name
-			return ""
-		}
-		sql = append(sql, "LISTEN "+channels.Quote(spelt))
+		sql = append(sql, "LISTEN "+channels.Quote(name))
+	}
+	if slices.ContainsFunc(sql, l.hasTwoSpellings) {
+		sql = slices.Insert(sql, 0, stopConverting)
 	}
 	l.lent = true
 	held.backend.NoteListening()
@@ -62,28 +60,15 @@ func (l *lease) leaseMayUnlistenUnseen() bool {
 	})
 }
 
-// noteEncodings takes them from a server that is at one with its client.
-func (l *listening) noteEncodings(b *backend.Backend) {
-	if l.params != b.Params() {
-		l.params, l.serverEncoding, l.clientEncoding = b.Params(), b.Login().Params["server_encoding"], l.deps.Names.Value(b.Params(), "client_encoding")
+// appendListens appends the statements of lend as Query messages.
+func appendListens(out []byte, listens string) []byte {
+	listens, needsServerEncoding := strings.CutPrefix(listens, stopConverting+"\x00")
+	sql := strings.ReplaceAll(listens, "\x00", ";")
+	if !needsServerEncoding {
+		return wire.AppendQuery(out, sql)
 	}
-}
-
-// channel is the server's spelling of a name in the client's encoding.
-func (l *listening) channel(name string) (string, error) {
-	return charset.Convert(name, l.clientEncoding, l.serverEncoding)
-}
-
-// appendTranslated appends a NotificationResponse that is in the server's encoding, in the client's.
-func (l *listening) appendTranslated(out, m []byte) ([]byte, *pgerr.Error) {
-	const head = wire.HeaderSize + 4 // with the process that has notified
-	if l.serverEncoding == l.clientEncoding {
-		return append(out, m...), nil
-	}
-	texts, err := charset.Convert(string(m[head:]), l.serverEncoding, l.clientEncoding)
-	if err != nil {
-		return out, pgerr.NotificationUntranslatable(err)
-	}
-	out = binary.BigEndian.AppendUint32(append(out, m[0]), uint32(head-1+len(texts)))
-	return append(append(out, m[wire.HeaderSize:head]...), texts...), nil
+	// The server converts a whole message before it runs any statement in it.
+	out = wire.AppendQuery(out, "BEGIN;"+stopConverting)
+	out = wire.AppendQuery(out, sql)
+	return wire.AppendQuery(out, "COMMIT")
 }

@@ -8,6 +8,7 @@ const (
 	TransactionOutcomeUnknown  = "08007" // transaction_resolution_unknown: a request was sent and not answered
 	ProtocolViolated           = "08P01"
 	FeatureUnsupported         = "0A000"
+	CharacterNotInRepertoire   = "22021"
 	InvalidParameterValue      = "22023"
 	UntranslatableCharacter    = "22P05"
 	ReadOnlyTransaction        = "25006"

@@ -1,6 +1,7 @@
 package fakepg
 
 import (
+	"encoding/hex"
 	"maps"
 	"slices"
 
@@ -16,7 +17,7 @@ var channelTags = map[kind]string{listen: "LISTEN", unlisten: "UNLISTEN", notify
 func (e *Engine) channel(s *statement) *Error {
 	if s.kind == listened {
 		for _, name := range slices.Sorted(maps.Keys(e.channels)) {
-			e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(name)}})
+			e.Send(&pgproto3.DataRow{Values: [][]byte{hex.AppendEncode(nil, []byte(name))}})
 		}
 		return e.complete("SELECT")
 	}

@@ -47,7 +47,7 @@ const (
 	listen                 // LISTEN "name"
 	unlisten               // UNLISTEN "name", UNLISTEN *
 	notify                 // NOTIFY "name", 'text'
-	listened               // SELECT pg_catalog.pg_listening_channels()
+	listened               // pg_listening_channels(), as hexadecimal digits
 	defer1                 // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
 )
 
@@ -97,7 +97,7 @@ var patterns = []struct {
 	{listen, regexp.MustCompile(`^LISTEN "(?P<name>[^"]+)"$`)},
 	{unlisten, regexp.MustCompile(`^UNLISTEN (?:\*|"(?P<name>[^"]+)")$`)},
 	{notify, regexp.MustCompile(`^NOTIFY "(?P<name>[^"]+)", '(?P<text>[^']*)'$`)},
-	{listened, regexp.MustCompile(`^SELECT pg_catalog.pg_listening_channels\(\)$`)},
+	{listened, regexp.MustCompile(`^SELECT pg_catalog.encode\(.*\) FROM pg_catalog.pg_listening_channels\(\)$`)},
 	{defer1, regexp.MustCompile(`^INSERT INTO d VALUES \(1\)$`)},
 }
 
