@@ -21,7 +21,7 @@ const (
 	// manyLocks is the number of locks on a server from which it takes more than a millisecond or two to list them.
 	manyLocks = 2000
 	// manyLocksPause is how long they are not listed on a guess after that.
-	manyLocksPause = 10 * time.Second
+	manyLocksPause = 30 * time.Second
 	// prepareFromRate is the number of inspections in a second from which it pays to prepare one.
 	prepareFromRate = 20
 )
@@ -46,13 +46,27 @@ func (l *lease) needsInspection() bool {
 	query := session.changes.Question(session.kept(), state.Circumstances{
 		Undone:     l.rolledBack,
 		Privileges: l.backend.InspectionPrivileges(),
-		ManyLocks:  l.now() < l.manyLocksUntil[l.backend.Host()],
+		ManyLocks:  l.serverHasManyLocks(),
 	})
 	if query.SQL == "" && !query.Things {
 		l.learn(&state.Answer{})
 		return false
 	}
 	return true
+}
+
+// serverHasManyLocks reports whether locks should not be listed on a guess. After each pause, one inspection counts them again.
+func (l *lease) serverHasManyLocks() bool {
+	host := l.backend.Host()
+	until, hadMany := l.manyLocksUntil[host]
+	if !hadMany || !l.session.changes.May(sqltext.Hidden) {
+		return false
+	}
+	if l.now() < until {
+		return true
+	}
+	l.manyLocksUntil[host] = l.now() + moment(manyLocksPause)
+	return false
 }
 
 func (s *sessionState) kept() state.Kept {
@@ -172,6 +186,8 @@ func (l *lease) readInspection(answers []byte) {
 	}
 	if answer.AllLocks >= manyLocks {
 		remember(&l.manyLocksUntil, l.backend.Host(), l.now()+moment(manyLocksPause))
+	} else if l.session.changes.Asked.Locks {
+		delete(l.manyLocksUntil, l.backend.Host())
 	}
 	// What the server was not asked for is removed before the next client.
 	changes := l.session.changes
