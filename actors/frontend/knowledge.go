@@ -80,7 +80,6 @@ func (l *lease) noteUnjudged(shown *sqltext.Report) {
 	}
 	l.leftovers.Residue |= backend.UnlistedSettings | backend.SequenceValues | backend.FoldedPlans | backend.RandomSeed
 	l.mayUnlisten = true
-	l.standby.mayChangeSettings = true
 	l.backend.Statements().NoteFunctionCall()
 }
 
@@ -89,7 +88,10 @@ func (l *lease) suspectUnjudged() {
 	catalogWatch := l.catalogWatch()
 	catalogWatch.NoteInspection()
 	calls := sqltext.Report{Functions: l.unjudged.functions}
+	// A guess is no reason to take a value that a standby has reloaded for the client's own.
+	mayChangeSettings := l.standby.mayChangeSettings
 	l.noteEffects(&calls, catalog.Reach{Does: catalog.Opaque, Guesses: catalogWatch.Guesses()})
+	l.standby.mayChangeSettings = mayChangeSettings
 	l.unjudged = unjudgedCode{}
 }
 

@@ -75,11 +75,12 @@ func (r *relayPass) reuseOccasion() prepared.Occasion {
 	watch := r.route.Catalog
 	path, _ := r.session.pathAndRole(r.deps.Names)
 	return prepared.Occasion{
-		Now:        r.loop.Now(),
-		DDLs:       watch.Outdatings() + watch.Dropped.Load(),
-		Settings:   r.session.settings,
-		SearchPath: path,
-		Limit:      r.sessions.statementLimit(),
+		Now:              r.loop.Now(),
+		DDLs:             watch.Outdatings() + watch.Dropped.Load(),
+		Settings:         r.session.settings,
+		SearchPath:       path,
+		Limit:            r.sessions.statementLimit(),
+		NeedsCustomPlans: r.knowledge().NeedsCustomPlans(),
 	}
 }
 

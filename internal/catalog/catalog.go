@@ -84,7 +84,8 @@ type Catalog struct {
 	count     int
 	choice    *choice // nil unless the look was for reads
 
-	trustsEveryCall bool // see TextOnly
+	trustsEveryCall  bool // see TextOnly
+	needsCustomPlans bool
 }
 
 // Identity tells a Catalog from all others. Who keeps it does not keep the Catalog's memory.
@@ -175,6 +176,10 @@ func (c *Catalog) Type(oid uint32) Reach {
 
 // CachedSequences reports whether a sequence may have a CACHE above 1, whose numbers DISCARD SEQUENCES would waste.
 func (c *Catalog) CachedSequences() bool { return c == nil || c.cached }
+
+// NeedsCustomPlans reports whether a generic plan may do other things than a plan for the values of the parameters. It locks every
+// partition of a table, and with an index type of an extension, such as pgvector's, it may find other rows.
+func (c *Catalog) NeedsCustomPlans() bool { return c == nil || c.snapshot == nil || c.needsCustomPlans }
 
 // Suspect is code that makes the statements pay that can reach it.
 type Suspect struct {

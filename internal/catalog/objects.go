@@ -59,6 +59,9 @@ func (b *builder) row(r row, body *body) {
 		b.calls(from, "event trigger "+r.text(2), r.oid(3))
 	case rowChild:
 		b.child(r.oid(1), r.oid(2))
+		b.c.needsCustomPlans = true
+	case rowIndexType:
+		b.c.needsCustomPlans = true
 	case rowForeignKey:
 		b.foreignKey(r)
 	case rowForeign:

@@ -89,7 +89,7 @@ func TestServerWithoutKey(t *testing.T) {
 			return c.put(append(append([]byte(nil), complete...), ready...))
 		})
 	})
-	w := startWired(t, f.addr, "any")
+	w := startWired(t, f.addr, "any", `session_isolation = "text"`)
 	for _, protocol := range []uint32{version30, version32} {
 		c := loginKey(t, w.pooler.addr, protocol)
 		if n := len(c.Secret); n != 4 && n != 32 {

@@ -196,7 +196,7 @@ func TestLateCancelPinsNobody(t *testing.T) {
 	defer pass()
 	cl, next := mustLogin(t, w.transaction()), mustLogin(t, w.transaction())
 	locker := w.admin()
-	_, err := locker.Exec(t.Context(), "BEGIN; LOCK pg_catalog.pg_cursors") // the question reads it
+	_, err := locker.Exec(t.Context(), "BEGIN; LOCK pg_catalog.pg_roles") // the question reads it
 	must(t, err)
 	must(t, cl.blocked("late"))
 	must(t, cancelAndGo(w.pooler.addr, cl))

@@ -35,18 +35,14 @@ func (c *raw) parsedAt(t *testing.T, sql string) string {
 	return at
 }
 
-// warm repeats a request until its Parse has been left out, and can be left out again.
+// warm repeats a request until its Parse has been left out.
 func (c *raw) warm(t *testing.T, sql string, params ...string) {
 	t.Helper()
-	isReused := func() bool {
+	await(t, "a Parse of "+sql+" is reused", func() bool {
 		before := c.parsedAt(t, sql)
 		c.verbatim(t, unnamedRequest(sql, params...)...)
 		return before != "" && c.parsedAt(t, sql) == before
-	}
-	if len(params) > 0 { // Such a Parse serves only a few Binds, so the present one may be nearly used up.
-		await(t, "a new Parse of "+sql, func() bool { return !isReused() })
-	}
-	await(t, "a Parse of "+sql+" is reused", isReused)
+	})
 }
 
 // Whatever becomes of a statement's meaning, behind Fencepost's back, a client gets the bytes that the server itself would send.

@@ -91,6 +91,27 @@ func TestReusedStatementsLockNoOtherPartition(t *testing.T) {
 	}
 }
 
+func TestGenericPlansEndWithAnExtensionsIndexType(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "18", "default_pool_size = 1", catalogStaysKnown, prepareUnnamed)
+	l.sql("GRANT ALL ON SCHEMA public TO PUBLIC")
+	c := mustLogin(t, l.transaction())
+	getsGenericPlan := func(sql string) bool {
+		c.verbatim(t, unnamedRequest(sql, "1")...)
+		plans, err := c.query("SELECT coalesce(sum(generic_plans), 0) FROM pg_prepared_statements WHERE statement = '" + sql + "'")
+		must(t, err)
+		return plans != "0"
+	}
+	await(t, "a generic plan", func() bool { return getsGenericPlan("SELECT $1::int") })
+
+	l.sql("CREATE EXTENSION bloom")
+	c.does(t, "CREATE TABLE outdates_the_catalog (n serial)")
+	c.warm(t, "SELECT $1::bigint", "1")
+	for range 12 {
+		same(t, "a generic plan", getsGenericPlan("SELECT $1::bigint"), false)
+	}
+}
+
 func TestLogSaysWherePrepareUnnamedHasNoEffect(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "18", prepareUnnamed)

@@ -34,14 +34,16 @@ type Occasion struct {
 	// SearchPath is not among the Settings on servers that report it.
 	SearchPath string
 	Limit      int // of statements on the server connection
+	// NeedsCustomPlans says that the server must not be led to build a generic plan.
+	NeedsCustomPlans bool
 }
 
-// maxBinds returns how many Binds a Parse of text can serve with the same plans that the unnamed statement would get.
+// maxBinds returns how many Binds a Parse of text can serve.
 func (at *Occasion) maxBinds(text []byte) int {
 	mayHaveParameters := bytes.IndexByte(text, '$') >= 0
 	mode, _ := at.Settings.Value("plan_cache_mode")
 	isForced := mode == "force_custom_plan" || mode == "force_generic_plan"
-	if mayHaveParameters && !isForced {
+	if at.NeedsCustomPlans && mayHaveParameters && !isForced {
 		return customPlans
 	}
 	return math.MaxInt
