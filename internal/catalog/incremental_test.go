@@ -15,6 +15,7 @@ var ddlRounds = flag.Int("ddl-rounds", 40, "of random DDL, after each of which a
 
 func checkIncremental(s *server) {
 	checkOnlyChangesAreFetched(s)
+	checkNewTablesNeedNoBuild(s)
 	checkDDLBetweenQueries(s)
 	checkIdentityOfPartitions(s)
 	if testing.Short() {
@@ -81,6 +82,29 @@ func checkOnlyChangesAreFetched(s *server) {
 	}
 	s.reaches(after, "INSERT INTO added DEFAULT VALUES --> draws", "INSERT INTO v DEFAULT VALUES --> replaceable,sets,draws app.x")
 	s.reaches(before, "INSERT INTO added DEFAULT VALUES -->")
+}
+
+func checkNewTablesNeedNoBuild(s *server) {
+	s.exec("CREATE FUNCTION fill() RETURNS void LANGUAGE plpgsql AS 'BEGIN INSERT INTO filled DEFAULT VALUES; END'")
+	last := s.look(nil)
+	for _, test := range []struct {
+		ddl, verdict string
+		needsBuild   bool
+	}{
+		{"CREATE TABLE n1 (a serial, b int CHECK (b > 0) REFERENCES added, c date DEFAULT now())", "INSERT INTO n1 DEFAULT VALUES --> draws", false},
+		{"CREATE TABLE n2 (a int DEFAULT lastval())", "INSERT INTO n2 DEFAULT VALUES --> reads_sequences", true},
+		{"CREATE TABLE n3 (a serial REFERENCES added ON DELETE SET DEFAULT)", "DELETE FROM added --> draws", true},
+		{"CREATE TABLE filled (a serial)", "SELECT fill() --> replaceable,draws", true},
+		{"DROP TABLE n1", "INSERT INTO n1 DEFAULT VALUES -->", true},
+	} {
+		s.exec(test.ddl)
+		next := s.look(last)
+		s.reaches(next, test.verdict)
+		if wasBuilt := &next.suspects[0] != &last.suspects[0]; wasBuilt != test.needsBuild {
+			s.Errorf("%s: built anew: %v", test.ddl, wasBuilt)
+		}
+		last = next
+	}
 }
 
 // checkDDLBetweenQueries moves a trigger's work between two distant ranges while a read is under way. One of the two is always enabled.

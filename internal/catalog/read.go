@@ -38,18 +38,17 @@ func Read(server Connection, last *Catalog, o Options) (c *Catalog, serverTime t
 	o.ForReads = o.ForReads || last.forReads()
 	v := visit{server: server, options: o, last: &snapshot{}}
 	var found *snapshot
-	var relationCount int
 	if last != nil && last.snapshot != nil && last.forReads() == o.ForReads {
 		v.last = last.snapshot
-		relationCount = last.relationCount
 		found, err = v.fetchChanges()
 	} else {
+		last = nil
 		found, err = v.fetchAll()
 	}
 	switch {
 	case err != nil:
 	case found != v.last:
-		c, err = build(found, v.latest, relationCount, o)
+		c, err = v.catalogOf(found, last)
 	case v.latest.login == last.LoginSettings:
 		c = last
 	default:
@@ -71,6 +70,17 @@ type visit struct {
 	last       *snapshot
 	latest     *response
 	serverTime time.Duration
+}
+
+// catalogOf returns the catalog for a new snapshot. last may be nil.
+func (v *visit) catalogOf(found *snapshot, last *Catalog) (*Catalog, error) {
+	if last == nil {
+		return build(found, v.latest, 0, v.options)
+	}
+	if c := last.withNewTables(found, v.latest); c != nil {
+		return c, nil
+	}
+	return build(found, v.latest, last.relationCount, v.options)
 }
 
 // fetchChanges returns v.last if nothing has changed.
