@@ -61,9 +61,9 @@ const (
 	FoldedPlans
 	// RandomSeed is the effect of a setseed() in code that Fencepost could not read.
 	RandomSeed
-	// UnseenLocks and UnseenTemporary are advisory locks and temporary objects for which the server could not be asked.
+	// UnseenLocks are advisory locks for which the server was not asked. UnseenObjects are such temporary objects, cursors and channels.
 	UnseenLocks
-	UnseenTemporary
+	UnseenObjects
 	// RemoteSessions are the sessions that postgres_fdw keeps on other servers, with their settings and locks.
 	RemoteSessions
 	// Irremovable is state that only the end of the session removes. The connection is closed when another client comes.
@@ -175,7 +175,7 @@ func (b *Backend) noteReset(sql string) {
 		removed |= SequenceValues
 	}
 	if strings.Contains(sql, "DISCARD ALL") {
-		removed = UnlistedSettings | SequenceValues | FoldedPlans | UnseenLocks | UnseenTemporary
+		removed = UnlistedSettings | SequenceValues | FoldedPlans | UnseenLocks | UnseenObjects
 	}
 	b.ownResidue &^= removed
 	b.foreignResidue &^= removed

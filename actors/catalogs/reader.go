@@ -20,7 +20,7 @@ import (
 
 const (
 	// loginCost is about what a server spends on the start and the end of a connection.
-	loginCost = 5 * time.Millisecond
+	loginCost = 15 * time.Millisecond
 	// maxFailureCost bounds what a failed read is charged. Its duration may have been a wait for a server that was gone.
 	maxFailureCost = time.Second
 	// maxRowBytes bounds one message of the server. The longest ones have the source of a function.

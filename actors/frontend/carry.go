@@ -59,7 +59,9 @@ var removals = []struct {
 	residue backend.Residue
 	sql     string
 }{
-	{backend.UnseenTemporary, "DISCARD TEMP"},
+	{backend.UnseenObjects, "CLOSE ALL"},
+	{backend.UnseenObjects, "UNLISTEN *"},
+	{backend.UnseenObjects, "DISCARD TEMP"},
 	{backend.UnseenLocks, state.Unlock},
 	{backend.SequenceValues, state.DiscardNumbers},
 	{backend.FoldedPlans, "DISCARD PLANS"},

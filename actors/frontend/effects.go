@@ -22,6 +22,9 @@ func (r *relayPass) noteStatement(facts sqltext.Facts) {
 	if facts.Session == nil && r.reach.Does == 0 {
 		return
 	}
+	if r.reach.Does == catalog.Unjudged && facts.Kind == sqltext.Select && facts.Is(sqltext.Plain) {
+		r.unjudged.plainReads++
+	}
 	r.announceLoginChanges(facts)
 	r.noteEffects(facts.Session, r.reach)
 	r.noteConversions(facts, r.reach.Does)

@@ -195,7 +195,7 @@ func (l *lease) readInspection(answers []byte) {
 		l.leftovers.Residue |= backend.UnseenLocks
 	}
 	if changes.Asked.Privileges == state.NoCatalogs && answer.TemporarySchema {
-		l.leftovers.Residue |= backend.UnseenTemporary
+		l.leftovers.Residue |= backend.UnseenObjects
 	}
 	if changes.May(sqltext.Hidden) && answer.HasLoadedFDW {
 		l.leftovers.Residue |= backend.RemoteSessions

@@ -66,6 +66,8 @@ func (l *lease) assumesNextval(known knowledge) bool {
 // apart from sessionState.changes until the transaction is over, and do not keep a session from moving to another connection.
 type unjudgedCode struct {
 	hasRun bool
+	// statements counts them. plainReads counts the SELECTs among them that reach no code by the last catalog.
+	statements, plainReads int
 	// functions are those that the statements call by name.
 	functions []string
 }
@@ -73,6 +75,7 @@ type unjudgedCode struct {
 // noteUnjudged notes such a statement. shown is the report on its text, and may be nil.
 func (l *lease) noteUnjudged(shown *sqltext.Report) {
 	l.unjudged.hasRun = true
+	l.unjudged.statements++
 	if shown != nil {
 		for _, name := range shown.Functions {
 			l.unjudged.functions = sqltext.Note(l.unjudged.functions, name)
@@ -87,12 +90,28 @@ func (l *lease) noteUnjudged(shown *sqltext.Report) {
 func (l *lease) suspectUnjudged() {
 	catalogWatch := l.catalogWatch()
 	catalogWatch.NoteInspection()
+	if l.maySkipInspection() {
+		l.leftovers.Residue |= backend.UnseenObjects | backend.UnseenLocks
+		l.unjudged = unjudgedCode{}
+		l.inspectsOnAGuess = false
+		return
+	}
 	calls := sqltext.Report{Functions: l.unjudged.functions}
 	// A guess is no reason to take a value that a standby has reloaded for the client's own.
 	mayChangeSettings := l.standby.mayChangeSettings
 	l.noteEffects(&calls, catalog.Reach{Does: catalog.Opaque, Guesses: catalogWatch.Guesses()})
 	l.standby.mayChangeSettings = mayChangeSettings
 	l.unjudged = unjudgedCode{}
+}
+
+// maySkipInspection reports whether a reset before the next client is enough. On a server with a thousand quiet databases, most catalogs
+// have expired at any time, and an inspection after each read would take a large part of a core.
+func (l *lease) maySkipInspection() bool {
+	hasOnlyRead := l.inspectsOnAGuess && l.unjudged.plainReads == l.unjudged.statements
+	if !hasOnlyRead || l.route.Isolation != IsolateAuto {
+		return false
+	}
+	return l.catalogWatch().MaySkipInspection(l.loop.Now(), l.backend.Host())
 }
 
 // unknownSequence stands for whatever a statement may call nextval() through, so that its client keeps the connection for lastval().

@@ -17,17 +17,20 @@ const (
 	writerPeriod = 2 * time.Second
 	// lightUsePeriod is just above the default of catalog_interval, so each statement finds that its catalog has expired.
 	lightUsePeriod = 11 * time.Second
+	// firstReadTime is about how long the budget takes to pay for the first read of one database.
+	firstReadTime = 300 * time.Millisecond
 )
 
 // job is the statement that one client of each pooler repeats.
 type job struct{ database, sql string }
 
+// measureTenants has no aim for the checks. They follow dynamic SQL, so they are needed with any catalog and grow with the writes.
 func (l *lab) measureTenants(ctx context.Context) {
-	l.measureCalm(ctx, l.writerJobs(writeToTenant), writerPeriod)
+	l.measureCalm(ctx, l.writerJobs(writeToTenant), writerPeriod, noAim)
 }
 
 func (l *lab) measurePartitions(ctx context.Context) {
-	l.measureCalm(ctx, l.writerJobs(writeToPartition), writerPeriod)
+	l.measureCalm(ctx, l.writerJobs(writeToPartition), writerPeriod, maxCalmPercent)
 }
 
 func (l *lab) measureDatabases(ctx context.Context) {
@@ -35,7 +38,7 @@ func (l *lab) measureDatabases(ctx context.Context) {
 	for i := range l.server.databases {
 		jobs = append(jobs, job{databaseName(i), plainRead})
 	}
-	l.measureCalm(ctx, jobs, lightUsePeriod)
+	l.measureCalm(ctx, jobs, lightUsePeriod, maxCalmPercent)
 }
 
 // writerJobs spreads the writers over the tenants or partitions.
@@ -46,17 +49,18 @@ func (l *lab) writerJobs(writeTo func(int) string) (jobs []job) {
 	return jobs
 }
 
-func (l *lab) measureCalm(ctx context.Context, jobs []job, period time.Duration) {
+func (l *lab) measureCalm(ctx context.Context, jobs []job, period time.Duration, aimWithChecks float64) {
 	start := l.snapshot(ctx)
 	running := newLoad(ctx)
 	defer running.stop()
 	longest := l.startBystanders(ctx, running)
 	l.startJobs(ctx, running, jobs, period)
-	l.progress("warming up for %s", l.options.warmUp)
-	try.To(poll.For(ctx, l.options.warmUp))
+	warmUp := l.options.warmUp + time.Duration(l.server.databases)*firstReadTime
+	l.progress("warming up for %s", warmUp)
+	try.To(poll.For(ctx, warmUp))
 	l.awaitCatalog(ctx)
 	l.report.add("start: server reads catalogs", milliseconds, figures.Milliseconds(l.usageSince(ctx, start).reading), noAim)
-	l.measureShares(ctx, "calm", l.options.duration, maxCalmPercent)
+	l.measureShares(ctx, "calm", l.options.duration, maxCalmPercent, aimWithChecks)
 	running.stop()
 	l.reportWaits(longest)
 	l.reportAftermath(ctx)
@@ -79,7 +83,7 @@ func (l *lab) startJobs(ctx context.Context, running *load, jobs []job, period t
 }
 
 // measureShares reports what the running load costs, in percent of one core.
-func (l *lab) measureShares(ctx context.Context, phase string, duration time.Duration, aim float64) {
+func (l *lab) measureShares(ctx context.Context, phase string, duration time.Duration, aim, aimWithChecks float64) {
 	l.progress("%s: measuring for %s", phase, duration)
 	before := l.snapshot(ctx)
 	try.To(poll.For(ctx, duration))
@@ -91,7 +95,7 @@ func (l *lab) measureShares(ctx context.Context, phase string, duration time.Dur
 	r.compare(phase+": server's CPU in the pools", percent, share(u.fencepost.pool), share(u.pgbouncer.pool), noAim)
 	r.add(phase+": server checks sessions", percent, share(u.checking()), noAim)
 	r.add(phase+": server reads catalogs", percent, share(u.reading), aim)
-	r.add(phase+": checks and reads together", percent, share(u.reading+max(0, u.checking())), aim)
+	r.add(phase+": checks and reads together", percent, share(u.reading+max(0, u.checking())), aimWithChecks)
 }
 
 // reportAftermath reports memory, errors and pins. It must be the last step of a scenario, because it leaves the pools full.

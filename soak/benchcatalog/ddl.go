@@ -31,12 +31,12 @@ func (l *lab) measureDDL(ctx context.Context) {
 	longest := l.startBystanders(ctx, running)
 	l.startJobs(ctx, running, l.writerJobs(writeToTenant), writerPeriod)
 	l.startJobs(ctx, running, []job{{firstDatabase, indexTemporary}}, time.Second/5)
-	l.measureShares(ctx, "temporary DDL", l.options.duration/2, noAim)
+	l.measureShares(ctx, "temporary DDL", l.options.duration/2, noAim, noAim)
 	for _, p := range l.poolers() {
 		c := p.newClient(firstDatabase)
 		running.repeat(0, time.Second, func() { c.attempt(ctx, p.createTable()) })
 	}
-	l.measureShares(ctx, "real DDL too", l.options.duration/2, noAim)
+	l.measureShares(ctx, "real DDL too", l.options.duration/2, noAim, noAim)
 	running.stop()
 	l.reportWaits(longest)
 	l.reportAftermath(ctx)

@@ -12,6 +12,7 @@ import (
 
 const (
 	vote        = `UPDATE votes SET score = -score WHERE post = $1`
+	tenVotes    = `UPDATE votes SET score = -score WHERE post BETWEEN 10 * $1 AND 10 * $1 + 9`
 	dynamicCall = `SELECT run_dynamic('SELECT ' || $1::int)`
 	lockingCall = `SELECT lock_briefly($1)`
 )
@@ -63,11 +64,14 @@ func (t turns) measure(ctx context.Context, sql string, duration time.Duration) 
 
 func (l *lab) measureWrite(ctx context.Context) {
 	duration := l.options.duration / 2
-	l.progress("measuring for %s", duration)
-	c := l.newTurns(ctx, vote).measure(ctx, vote, duration)
-	l.report.compare("one write: server's CPU in the pool", microseconds, c.fencepost, c.pgbouncer, noAim)
-	l.report.add("one write: server reads the catalog", microseconds, c.reading, noAim)
-	l.report.add("one write: both over PgBouncer's", ratio, (c.fencepost+c.reading)/c.pgbouncer, maxWriteRatio)
+	t := l.newTurns(ctx, vote, tenVotes)
+	for _, write := range []struct{ name, sql string }{{"one row", vote}, {"ten rows", tenVotes}} {
+		l.progress("%s: measuring for %s", write.name, duration)
+		c := t.measure(ctx, write.sql, duration)
+		l.report.compare(write.name+": server's CPU in the pool", microseconds, c.fencepost, c.pgbouncer, noAim)
+		l.report.add(write.name+": server reads the catalog", microseconds, c.reading, noAim)
+		l.report.add(write.name+": both over PgBouncer's", ratio, (c.fencepost+c.reading)/c.pgbouncer, maxWriteRatio)
+	}
 	l.reportAftermath(ctx)
 }
 

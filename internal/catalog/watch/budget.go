@@ -17,6 +17,8 @@ var (
 	// totalRate bounds all reads on one server, and calmRate those of them that are not urgent.
 	totalRate = rate{20, time.Minute}
 	calmRate  = rate{1.5, time.Minute}
+	// inspectionRate bounds the inspections on one server that MaySkipInspection can leave out.
+	inspectionRate = rate{0.1, 2 * time.Minute}
 	// databaseRate bounds the routine reads of one database. Beyond it, the database's interval is stretched.
 	databaseRate = rate{1, 25 * time.Second}
 	// inVainRate bounds the reads of one database that follow a Suspect and find no change.
@@ -27,7 +29,7 @@ const (
 	// maxReadsAtOnce is for each server. It is more than one, so that a huge database does not hold up the others.
 	maxReadsAtOnce = 2
 	// inspectionCost is less than what the inspection of a session costs a server, and leastReadCost about what the smallest read does.
-	inspectionCost, leastReadCost = 500 * time.Microsecond, 10 * time.Millisecond
+	inspectionCost, leastReadCost = 2 * time.Millisecond, 20 * time.Millisecond
 	// maxCalmCharge is how much a read that finds changes counts against calmRate. The first read of a huge database would
 	// otherwise use up many minutes of it.
 	maxCalmCharge = 200 * time.Millisecond
@@ -51,6 +53,7 @@ type server struct {
 	mu          sync.Mutex // guards what follows
 	reads       int        // under way
 	total, calm account
+	inspections account
 	lastRefusal time.Time
 }
 
@@ -68,10 +71,7 @@ func (s *server) admit(now time.Time, isUrgent bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.total.isOverdrawn(now) || !isUrgent && s.calm.isOverdrawn(now) {
-		if now.Sub(s.lastRefusal) >= warnAgainAfter {
-			s.log.Warn().Msg("catalog budget is used up")
-		}
-		s.lastRefusal = now
+		s.noteRefusal(now)
 		return false
 	}
 	if s.reads == maxReadsAtOnce {
@@ -79,6 +79,25 @@ func (s *server) admit(now time.Time, isUrgent bool) bool {
 	}
 	s.reads++
 	return true
+}
+
+// admitInspection reports whether the budget has room for one, and counts it if so.
+func (s *server) admitInspection(now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.inspections.isOverdrawn(now) {
+		s.noteRefusal(now)
+		return false
+	}
+	s.inspections.charge(inspectionRate, now, inspectionCost)
+	return true
+}
+
+func (s *server) noteRefusal(now time.Time) {
+	if now.Sub(s.lastRefusal) >= warnAgainAfter {
+		s.log.Warn().Msg("catalog budget is used up")
+	}
+	s.lastRefusal = now
 }
 
 func (s *server) finish(t Ticket, cost time.Duration, foundNoChange bool) {
@@ -89,7 +108,7 @@ func (s *server) finish(t Ticket, cost time.Duration, foundNoChange bool) {
 	if !foundNoChange {
 		cost = min(cost, maxCalmCharge)
 	}
-	if !t.isUrgent {
+	if t.isRoutine {
 		s.calm.charge(calmRate, t.began, cost)
 	}
 }

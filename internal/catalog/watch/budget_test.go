@@ -24,7 +24,9 @@ func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
 		wasInspected = w.Known(now) == nil
 		if ticket, ok := w.Take(now, host); ok {
 			ticket.Done(now, c, cost, nil)
-			spent += cost
+			if w.reads > 1 {
+				spent += cost
+			}
 		}
 		if wasInspected {
 			w.NoteInspection()
@@ -45,6 +47,32 @@ func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
 	if n := strings.Count(log.String(), "catalog budget is used up"); n != 1 {
 		t.Errorf("the log says it %d times", n)
 	}
+}
+
+func TestInspectionsAreSkippedOnlyBeyondTheirBudget(t *testing.T) {
+	w, c := newWatch(), with(t, "")
+	skipped := func(seconds float64) (n int) {
+		for range 100 {
+			if w.MaySkipInspection(at(seconds), host) {
+				n++
+			}
+		}
+		return n
+	}
+	expect := func(when string, got, want int) {
+		if got != want {
+			t.Errorf("%s: %d of 100 were skipped, want %d", when, got, want)
+		}
+	}
+	expect("without a catalog", skipped(0), 0)
+	done(take(t, w, 0), c, 0, nil)
+	expect("expired", skipped(200), 39)
+	ticket := take(t, w, 200)
+	expect("during a read", skipped(200), 0)
+	done(ticket, c, 0, nil)
+	expect("after an hour", skipped(4000), 0)
+	w.Outdate()
+	expect("after DDL", skipped(300), 0)
 }
 
 func TestSeldomUsedDatabaseIsSeldomRead(t *testing.T) {

@@ -16,6 +16,8 @@ const (
 	tooLargeBackoff = time.Hour
 	// seldomIntervals is how many intervals pass between the reads of a database that has less than one transaction in each.
 	seldomIntervals = 10
+	// maxAge is the age from which an expired catalog saves no inspection, and its next read is urgent.
+	maxAge = time.Hour
 )
 
 // Ticket is the right to read a catalog once. It must end with one call of Done.
@@ -24,8 +26,8 @@ type Ticket struct {
 	server     *server
 	began      time.Time
 	outdatings uint64
-	// isUrgent says that the read follows DDL, or saves the server more time than it takes.
-	isUrgent bool
+	// isRoutine is false for the first read, after DDL, and for a read that saves the server more time than it takes.
+	isRoutine bool
 }
 
 // Take returns a ticket if a read is due, and the budget of the server at host allows it.
@@ -46,14 +48,38 @@ func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
 	}
 	defer w.publish()
 	t = Ticket{watch: w, server: w.registry.server(host), began: now, outdatings: w.outdatings}
-	t.isUrgent = w.isOutdated || time.Duration(w.inspections.Load())*inspectionCost >= max(w.cost, leastReadCost)
-	if !t.server.admit(now, t.isUrgent) {
+	isFirst := w.reads == 0 && w.err == nil
+	paysForItself := time.Duration(w.inspections.Load())*inspectionCost >= max(w.cost, leastReadCost)
+	t.isRoutine = !isFirst && !w.isOutdated && !paysForItself
+	// Without this, the same few databases could get all routine reads.
+	hasWaitedLong := w.last != nil && now.Sub(w.began) >= maxAge
+	if !t.server.admit(now, !t.isRoutine || hasWaitedLong) {
 		w.notBefore = now.Add(minBackoff)
 		return Ticket{}, false
 	}
 	w.reading = now
 	w.restartCount(now)
 	return t, true
+}
+
+// MaySkipInspection is asked after reads that the last catalog shows to be harmless. It reports true if that catalog has merely expired,
+// no read of it is under way, and the server at host has used up its budget for such inspections.
+func (w *Watch) MaySkipInspection(now time.Time, host string) bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	waitsForItsTurn := w.hasExpired(now) && w.err == nil && w.reading.IsZero()
+	if !waitsForItsTurn || now.Sub(w.began) >= maxAge {
+		return false
+	}
+	return !w.registry.server(host).admitInspection(now)
+}
+
+// hasExpired reports whether nothing but its age speaks against the last catalog.
+func (w *Watch) hasExpired(now time.Time) bool {
+	return w.last != nil && !w.isOutdated && w.Known(now) == nil
 }
 
 func (w *Watch) restartCount(now time.Time) {
@@ -64,8 +90,7 @@ func (w *Watch) restartCount(now time.Time) {
 // mayBeUsedTooSeldom reports whether the catalog has expired because the database was idle. The next one might expire unused too, so it
 // takes a second transaction within the interval to have it read.
 func (w *Watch) mayBeUsedTooSeldom(now time.Time) bool {
-	hasExpired := w.last != nil && !w.isOutdated && w.Known(now) == nil
-	return hasExpired && now.Sub(w.began) < seldomIntervals*w.Interval()
+	return w.hasExpired(now) && now.Sub(w.began) < seldomIntervals*w.Interval()
 }
 
 // Watch is the watch that has given the ticket.
