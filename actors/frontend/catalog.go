@@ -38,6 +38,10 @@ func (f *Frontend) requestCatalogIfDue() {
 		Pool:       catalogs.Pool{Lane: f.lane, Loop: f.loop, Target: lane.PreferStandby},
 		MustBorrow: spec.DBLimit > 0 || spec.UserLimit > 0 || spec.ServerLimit > 0,
 	}
+	// A further connection could take the place that the pool needs to grow.
+	if b.Login().Origin.HasConnectionLimit && spec.Size > 1 {
+		read.MustBorrow = true
+	}
 	if b.Writes() {
 		read.Pool.Target = lane.ReadWrite
 	}

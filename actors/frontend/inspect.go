@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
@@ -44,9 +45,10 @@ func (l *lease) needsInspection() bool {
 		return false
 	}
 	query := session.changes.Question(session.kept(), state.Circumstances{
-		Undone:     l.rolledBack,
-		Privileges: l.backend.InspectionPrivileges(),
-		ManyLocks:  l.serverHasManyLocks(),
+		Undone:      l.rolledBack,
+		Privileges:  l.backend.InspectionPrivileges(),
+		ManyLocks:   l.serverHasManyLocks(),
+		HiddenLocks: l.backend.HidesLocks(),
 	})
 	if query.SQL == "" && !query.Things {
 		l.learn(&state.Answer{})
@@ -171,7 +173,7 @@ func (l *lease) mayInspectAgain(e *pgerr.Error) bool {
 	statements := l.backend.Statements()
 	wasDroppedByAFunction := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
 	statements.NoteInspection(false)
-	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.backend.LowerInspectionPrivileges()
+	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.backend.LowerInspectionPrivileges(e.Message)
 }
 
 func (l *lease) readInspection(answers []byte) {
@@ -191,7 +193,7 @@ func (l *lease) readInspection(answers []byte) {
 	}
 	// What the server was not asked for is removed before the next client.
 	changes := l.session.changes
-	if changes.May(sqltext.Hidden) && !changes.Asked.Locks {
+	if changes.May(sqltext.Hidden) && !changes.Asked.Locks || changes.Asked.HiddenLocks {
 		l.leftovers.Residue |= backend.UnseenLocks
 	}
 	if changes.Asked.Privileges == state.NoCatalogs && answer.TemporarySchema {
@@ -199,6 +201,9 @@ func (l *lease) readInspection(answers []byte) {
 	}
 	if changes.May(sqltext.Hidden) && answer.HasLoadedFDW {
 		l.leftovers.Residue |= backend.RemoteSessions
+	}
+	if catalog.CallsStick(changes.Functions(), answer.Sources) {
+		changes.Add(&sqltext.Report{Does: sqltext.Sticks}, nil)
 	}
 	l.learn(&answer)
 }

@@ -47,11 +47,19 @@ func (l *lease) possibleReach(known knowledge, found catalog.Reach, facts sqltex
 	if !known.isTrusted {
 		found.Does |= catalog.Unjudged
 	}
-	writesRows := facts.Kind == sqltext.Write && facts.Is(sqltext.Plain)
-	if writesRows && found.Does&catalog.ReadsSequences == 0 && l.assumesNextval(known) {
+	if mayInsert(found, facts) && l.assumesNextval(known) {
 		found.Add(catalog.Reach{Does: catalog.Draws, Sequence: unknownSequence})
 	}
 	return found
+}
+
+// mayInsert reports whether a statement may insert rows, and does not itself ask for the value of a sequence.
+func mayInsert(found catalog.Reach, facts sqltext.Facts) bool {
+	if found.Does&catalog.ReadsSequences != 0 {
+		return false
+	}
+	writesRows := facts.Kind == sqltext.Write && facts.Is(sqltext.Plain)
+	return writesRows || found.Does&catalog.Draws != 0
 }
 
 // assumesNextval reports whether every write must count as a call of nextval(), because no catalog says which tables have sequences.

@@ -58,14 +58,22 @@ const maxWaste = 3 * time.Second
 // wasteAccount returns the source whose count a hold after a nextval() through name adds to.
 func (c *client) wasteAccount(name uint32) sequenceSource {
 	source := sequenceSource{c.route.Catalog, name}
-	if _, wasAskedFor := c.wasted[source]; !wasAskedFor {
+	if _, wasAskedFor := c.wasted[source]; !wasAskedFor && name != unknownSequence {
 		source.name = 0
 	}
 	return source
 }
 
 func (c *client) isWorthHolding(name uint32) bool {
-	return name != 0 && c.route.LastvalWait > 0 && c.wasted[c.wasteAccount(name)] < maxWaste
+	if name == 0 || c.route.LastvalWait == 0 {
+		return false
+	}
+	wasted := c.wasted[c.wasteAccount(name)]
+	// It is only a guess that nextval() was called. Where nobody has ever asked for a value, one wait in vain ends such holds.
+	if name == unknownSequence && c.route.Catalog != nil && !c.route.Catalog.NumbersAsked.Load() {
+		return wasted == 0
+	}
+	return wasted < maxWaste
 }
 
 // noteSequenceUse notes a statement that is being sent and may call nextval(), currval() or lastval().

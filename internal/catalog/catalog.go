@@ -116,6 +116,9 @@ func (c *Catalog) Reach(sql []byte) Reach {
 	r.run()
 	if r.Does&Opaque != 0 {
 		r.Does |= Draws
+		if sqltext.MayNameAdvisoryLock(sql) { // It may be an argument that becomes dynamic SQL.
+			r.Does |= TakesLocks
+		}
 	}
 	if r.Does&(Opaque|Defines) != 0 {
 		r.guess()

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"regexp"
 
 	"fencepost/internal/sqltext"
@@ -44,10 +45,10 @@ func (r *reader) literal(t, next sqltext.Token) {
 	hasNoZone := l.Is(typ, "date") || l.Is(typ, "timestamp") && !l.Is(l.Peek(), "with") && l.Peek().Sign != '('
 	readsClock := clockLiteral.Match(value)
 	switch {
-	case readsClock && isTime:
+	case readsClock && isTime, string(value) == "now":
 		r.code.note(Folds, "a literal such as 'now', which a plan keeps")
 	case zonedISOLiteral.Match(value), hasNoZone && localISOLiteral.Match(value):
-	case readsClock, formattedLiteral.Match(value), l.Is(typ, "money", "xml"):
+	case readsClock, formattedLiteral.Match(value), l.Is(typ, "money", "xml"), isTime && bytes.ContainsAny(value, "0123456789"):
 		r.code.does |= Converts
 	}
 }

@@ -42,15 +42,16 @@ var (
 		`SET LOCAL role TO DEFAULT;SELECT 'holds', current_setting('role') = 'none'` +
 		` OR current_setting('role') = current_user AND ` + state.MayTake("current_user") + `;` + ownsql.LoginRole + `;`
 
-	// A login goes on without the role of ALTER ROLE … SET role if it may not take it. The last column changes when it may.
+	// A login goes on without the role of ALTER ROLE … SET role if it may not take it. The count changes when it may.
 	defaultsPart = `SELECT 'defaults', (SELECT datallowconn FROM pg_database WHERE datname = current_database()), ` +
 		loginSettingsHead + ownDefaults + loginSettingsTail + `, EXISTS (SELECT FROM ` + loginTriggers + `),` +
 		` (SELECT count(*) FROM (SELECT unnest(setconfig) FROM ` + ownDefaults + `) AS c(item)` +
-		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END);`
+		` WHERE CASE WHEN starts_with(item, 'role=') THEN ` + state.MayTake(`to_regrole(quote_ident(substr(item, 6)))::oid`) + ` END),` +
+		` (SELECT datconnlimit >= 0 FROM pg_database WHERE datname = current_database());`
 )
 
 const (
-	userPart    = `SELECT 'user', rolcanlogin FROM pg_roles WHERE rolname = session_user;`
+	userPart    = `SELECT 'user', rolcanlogin, rolconnlimit >= 0 FROM pg_roles WHERE rolname = session_user;`
 	clusterPart = `SELECT 'cluster', system_identifier FROM pg_control_system();`
 )
 
@@ -80,6 +81,8 @@ type Login struct {
 	StandbysNamed bool
 	// Serializable says that transactions are SERIALIZABLE by default.
 	Serializable bool
+	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
+	HasConnectionLimit bool
 
 	settings, permittedDefaultRoles string
 	// seesUser and seesDefaults say that the server has answered userPart and defaultsPart.
@@ -97,9 +100,11 @@ func ReadLogin(rows [][][]byte) (l Login) {
 			l.Serializable = string(row[6]) == "serializable"
 		case isLoginRow(row, "cluster", 2):
 			l.Identity.Cluster = string(row[1])
-		case isLoginRow(row, "user", 2):
+		case isLoginRow(row, "user", 3):
 			l.seesUser = true
-		case isLoginRow(row, "defaults", 5):
+			l.HasConnectionLimit = string(row[2]) == "t"
+		case isLoginRow(row, "defaults", 6):
+			l.HasConnectionLimit = l.HasConnectionLimit || string(row[5]) == "t"
 			l.seesDefaults = true
 			l.settings = string(row[2])
 			l.Triggers = string(row[3]) == "t"

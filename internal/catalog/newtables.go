@@ -169,10 +169,8 @@ func (c *Catalog) addDraws(other *Catalog) (changed map[sqltext.Hash]bool) {
 
 // hasCodeThatUses reports whether a function's source has one of some names. Its verdict may then change with theirs.
 func (s *snapshot) hasCodeThatUses(names map[sqltext.Hash]bool) bool {
-	for _, b := range s.bodies {
-		if slices.ContainsFunc(b.uses, func(u use) bool { return names[u.name] }) {
-			return true
-		}
+	usesOne := func(b *body) bool {
+		return slices.ContainsFunc(b.uses, func(u use) bool { return names[u.name] })
 	}
-	return false
+	return slices.ContainsFunc(s.chunks, func(c *chunk) bool { return slices.ContainsFunc(c.bodies, usesOne) })
 }

@@ -126,6 +126,9 @@ func (b *builder) function(r row) {
 	b.nameFunction(n, name, f, r.is(6))
 	b.setPiece(n, piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !f.known(), extension: f.extension})
 	b.uses(n, aType, read, r.oids(7)...)
+	if r.is(9) {
+		b.does(n, SetsLocal)
+	}
 	switch f.language {
 	case "c":
 		b.links = append(b.links, link{node: n, code: compiled(f)})

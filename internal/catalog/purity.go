@@ -15,8 +15,9 @@ var conditionallyStable = []struct {
 	does  Effects
 	names string
 }{
-	{0, `length numeric generate_series convert convert_from convert_to pg_typeof pg_column_size`},
-	{convertsValues, `format concat concat_ws anytextcat textanycat array_to_string quote_literal quote_nullable
+	{0, `length numeric generate_series convert_from pg_column_size`},
+	// The arguments of these may be the results of other functions, whose types are not known here.
+	{convertsValues | hasOtherType, `convert convert_to pg_typeof format concat concat_ws anytextcat textanycat array_to_string quote_literal quote_nullable
 		to_json to_jsonb row_to_json array_to_json json_build_array json_build_object jsonb_build_array jsonb_build_object
 		json_agg json_agg_strict jsonb_agg jsonb_agg_strict json_object_agg json_object_agg_strict json_object_agg_unique
 		json_object_agg_unique_strict json_to_record json_to_recordset jsonb_to_record jsonb_to_recordset`},

@@ -311,6 +311,9 @@ func (r *reader) use(n name, as roles) {
 		r.code.uses = append(r.code.uses, use{n.hash, as})
 		return
 	}
+	if r.c == None && as&insert.set() != 0 { // Any table may have a serial column.
+		r.Does |= Draws
+	}
 	if r.c == nil || r.c.used&as == 0 {
 		return
 	}

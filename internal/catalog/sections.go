@@ -42,6 +42,9 @@ const (
 
 	events = `pg_event_trigger WHERE evtenabled <> 'D'`
 
+	// setsFormats holds for a function with a SET clause that changes how values are converted, also in the functions that it calls.
+	setsFormats = `proconfig::text ~* '(timezone|datestyle|intervalstyle|lc_[a-z]+|extra_float_digits|bytea_output)='`
+
 	// byXmin lets a row's xmin stand for its contents. VACUUM leaves it as it is.
 	byXmin = `hashoidextended(oid, xmin::text::int8)`
 )
@@ -89,7 +92,7 @@ func makeSections(forReads bool) []section {
 			kind: rowFunction,
 			columns: raw(`proname`) + `, pronamespace, prolang, CASE prokind WHEN 'a' THEN 'v' ELSE provolatile END,` +
 				` pronargs > 0 AND pronargs - pronargdefaults <= 1, concat_ws(' ', proargtypes, prorettype, array_to_string(proallargtypes, ' ')),` +
-				` CASE WHEN prolang IN ('12', '13') THEN ` + raw(`prosrc`) + ` END`,
+				` CASE WHEN prolang IN ('12', '13') THEN ` + raw(`prosrc`) + ` END, ` + setsFormats,
 		}, {
 			kind: rowAggregate, origin: origin{from: `pg_aggregate WHERE aggfnoid::oid >= '16384'`, key: `aggfnoid::oid`},
 			columns: `concat_ws(' ', aggtransfn::oid, aggfinalfn::oid, aggcombinefn::oid, aggserialfn::oid, aggdeserialfn::oid, aggmtransfn::oid,` +

@@ -5,6 +5,7 @@ import (
 
 	"fencepost/internal/ownsql"
 	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
 )
 
 // This file has what Fencepost knows about a database whose catalog it has not read.
@@ -19,14 +20,28 @@ var (
 // SampleQuery returns the source of those of the newest functions that may change a setting, for GuessSettings. Its cost does not depend
 // on the size of the database.
 var SampleQuery = ownsql.Prologue + ownsql.CatalogOnly + ` /* fencepost: login */;SET LOCAL lock_timeout = '20ms';` +
-	`SELECT ` + raw(`source`) + ` FROM (SELECT substr(prosrc, 1, 8192) AS source FROM pg_proc WHERE oid >= 16384 ORDER BY oid DESC LIMIT 200) AS newest` +
-	` WHERE strpos(lower(source), 'set') > 0`
+	`SELECT ` + raw(`source`) + ` FROM (SELECT substr(prosrc, 1, 8192) AS source FROM pg_proc WHERE oid >= 16384 ORDER BY oid DESC LIMIT 1000) AS newest` +
+	` WHERE strpos(lower(source), 'set') > 0 LIMIT 200`
 
 // GuessSettings returns what may be names of custom settings in a row of SampleQuery.
 func GuessSettings(columns [][]byte) []string {
 	r := reader{source: source{l: sqltext.Lex(row(columns).raw(0))}}
 	r.guess()
 	return r.Guesses
+}
+
+// CallsStick reports whether a client must keep its connection because it has called some functions, which lead to these sources.
+func CallsStick(functions []string, sources []state.Source) bool {
+	keepsConnection := func(function string) bool { return function == "dblink_connect" || function == "dblink_connect_u" }
+	sticks := func(s state.Source) bool {
+		if s.Language == "c" || s.Language == "internal" { // Their source is only a symbol.
+			return false
+		}
+		var found code
+		readSource(&found, s.Text, s.Language)
+		return found.does&(Sticks|SetsComputed) != 0 || slices.ContainsFunc(found.calls, keepsConnection)
+	}
+	return slices.ContainsFunc(functions, keepsConnection) || slices.ContainsFunc(sources, sticks)
 }
 
 // maxLoginFunctions is the LIMIT of LoginCodeQuery.

@@ -192,3 +192,6 @@ func (l *Lexer) ending(alone Kind) Kind {
 	}
 	return Opaque
 }
+
+// MayNameAdvisoryLock reports whether a text may have the name of a function that takes one for the session, also inside of a string.
+func MayNameAdvisoryLock(text []byte) bool { return contains(text, "advi") && !contains(text, "xact") }

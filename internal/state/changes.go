@@ -141,6 +141,8 @@ type Circumstances struct {
 	Privileges Privileges
 	// ManyLocks says that LocksQuery is expensive now. It is then not asked merely because unreadable code has run.
 	ManyLocks bool
+	// HiddenLocks says that the server refuses LocksQuery.
+	HiddenLocks bool
 }
 
 // Question finds out what has become of the session of a client that had kept.
@@ -154,6 +156,7 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	expectsLocks := c.mayLock || q.Things && kept.Pins&Locks != 0
 	q.Locks = expectsLocks || c.May(sqltext.Hidden) && !in.ManyLocks
 	q.Things = q.Things || q.Locks
+	q.Locks = q.Locks && !in.HiddenLocks
 
 	var parts []string
 	names := slices.Concat(c.names, c.suspects)
@@ -166,9 +169,9 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	}
 	// A guess may name a setting that only a superuser can read, so the simplest form of the query has none.
 	if q.settings && len(c.guesses) > 0 && in.Privileges != NoCatalogs {
-		parts = append(parts, guessesQuery(c.guesses))
+		parts = append(parts, guessesQuery(`pg_catalog.unnest(ARRAY[`+literals(c.guesses)+`]) AS guess`))
 	}
-	if len(c.functions) > 0 && in.Privileges == AllCatalogs {
+	if q.settings && len(c.functions) > 0 && in.Privileges == AllCatalogs {
 		parts = append(parts, sourcesQuery(c.functions))
 	}
 	q.SQL = strings.Join(parts, " UNION ALL ")
@@ -216,7 +219,18 @@ type Answer struct {
 	HasLoadedFDW bool
 	// AllLocks is the number of locks on the server, if LocksQuery was asked.
 	AllLocks int
+	// Sources are those of functions that were called, and that may leave what no query shows.
+	Sources []Source
 }
+
+// Source is the body of a function.
+type Source struct {
+	Language string
+	Text     []byte
+}
+
+// Functions are the names of those that were called although the catalog cannot say what they do.
+func (c *Changes) Functions() []string { return c.functions }
 
 // Lacks reports whether the server has fewer than n shared statements: SQL has dropped some.
 func (a *Answer) Lacks(n int) bool { return a.counted && a.shared < n }
@@ -229,6 +243,9 @@ func (a *Answer) Row(kind, name, value []byte) {
 		a.pins |= 1 << (name[0] - '0')
 	case string(kind) == "t":
 		a.TemporarySchema = true
+	case string(kind) == "f":
+		text, _ := hex.AppendDecode(nil, value) // The server has encoded it.
+		a.Sources = append(a.Sources, Source{Language: string(name), Text: text})
 	case string(kind) == "r":
 		a.HasLoadedFDW = true
 	case string(kind) == "d":
@@ -298,7 +315,17 @@ func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name stri
 			pins |= Temporary
 		}
 	}
+	if q.HiddenLocks && c.isKnownToHaveLocks(kept) {
+		pins |= Locks
+	}
 	return Kept{Settings: MakeSettings(list), Pins: pins | a.pins}
+}
+
+// isKnownToHaveLocks goes by the texts alone. They cannot show that all locks were released, except by DISCARD ALL.
+func (c *Changes) isKnownToHaveLocks(kept Kept) bool {
+	isGuess := c.May(sqltext.Hidden) && !c.May(sqltext.Leaves)
+	hasOlderLocks := kept.Pins&Locks != 0 && !c.May(sqltext.Clears)
+	return hasOlderLocks || c.mayLock && !isGuess
 }
 
 // ResetSettings is the SQL that removes all settings of a session, those with unknown names included.

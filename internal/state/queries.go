@@ -28,7 +28,8 @@ const (
 	hexEnd = ",pg_catalog.getdatabaseencoding()),'hex')"
 )
 
-const settingsHead = `SELECT CASE WHEN s.source OPERATOR(pg_catalog.<>) 'session' THEN 'd'`
+const settingsHead = `WITH declared AS (SELECT name, setting, source, context, reset_val FROM pg_catalog.pg_show_all_settings())` +
+	` SELECT CASE WHEN s.source OPERATOR(pg_catalog.<>) 'session' THEN 'd'`
 
 // settingsQuery has a row for each setting of the session. Its kind is 's' if the login may set it, and otherwise 'v' if it differs
 // from the login's value. 'd' is a setting with a dot that the session has not set.
@@ -38,7 +39,7 @@ func settingsQuery(p Privileges) string {
 		isSuperuser = `false`
 	}
 	return settingsHead + ` WHEN s.context OPERATOR(pg_catalog.=) 'user' THEN 's' WHEN s.setting OPERATOR(pg_catalog.=) s.reset_val THEN 'd'` +
-		` WHEN ` + isSuperuser + ` THEN 's' ELSE 'v' END, s.name, ` + hexOf + `s.setting` + hexEnd + ` FROM pg_catalog.pg_show_all_settings() AS s` +
+		` WHEN ` + isSuperuser + ` THEN 's' ELSE 'v' END, s.name, ` + hexOf + `s.setting` + hexEnd + ` FROM declared AS s` +
 		` WHERE s.source OPERATOR(pg_catalog.=) 'session' OR pg_catalog.strpos(s.name, '.') OPERATOR(pg_catalog.>) 0`
 }
 
@@ -57,33 +58,43 @@ func PrivilegedQuery(names []string) string {
 		` AND pg_catalog.lower(s.name COLLATE pg_catalog."C") OPERATOR(pg_catalog.=) ANY (ARRAY[` + literals(names) + `])`
 }
 
-// guessesQuery has a row for each of the names that turns out to be a custom setting with a value.
-func guessesQuery(names []string) string {
-	return `SELECT 's', g, ` + hexOf + `pg_catalog.current_setting(g, true)` + hexEnd + ` FROM pg_catalog.unnest(ARRAY[` + literals(names) + `]) AS g` +
-		` WHERE pg_catalog.current_setting(g, true) OPERATOR(pg_catalog.<>) ''`
+// guessesQuery has a row for each of some names that turns out to be a custom setting which the session has changed. from is a FROM
+// clause with the column guess. The query must follow settingsQuery and any valueQuery.
+//
+// The server shows the default of an undeclared setting only as the result of resetting it, which lasts until our transaction ends.
+func guessesQuery(from string) string {
+	return `SELECT 's', guess, ` + hexOf + `value` + hexEnd +
+		` FROM (SELECT guess, pg_catalog.current_setting(guess, true) AS value FROM ` + from + ` OFFSET 0) AS guesses` +
+		` WHERE CASE WHEN value IS NULL THEN false` +
+		` WHEN pg_catalog.lower(guess) OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.lower(name) FROM declared) THEN false` +
+		` ELSE value OPERATOR(pg_catalog.<>) pg_catalog.set_config(guess, NULL, true) END`
 }
 
 // sourcesQuery reads the sources of some functions and of those that they call, up to a limit. It tries each name with a dot as a
-// custom setting, and reports a pin for a source that leaves what no query shows.
+// custom setting. It also returns a few short sources that may leave what no query shows, with their languages.
 func sourcesQuery(functions []string) string {
 	const (
-		sourceOf = `SELECT CASE WHEN p.prosrc OPERATOR(pg_catalog.=) '' THEN pg_catalog.pg_get_functiondef(p.oid) ELSE p.prosrc END` +
+		atomicBody = `pg_catalog.substring(pg_catalog.pg_get_functiondef(p.oid), '(?w)^(?:BEGIN ATOMIC|RETURN) ?(.*)')`
+		sourceOf   = `SELECT CASE WHEN p.prosrc OPERATOR(pg_catalog.=) '' THEN ` + atomicBody + ` ELSE p.prosrc END, p.prolang` +
 			` FROM pg_catalog.pg_proc AS p WHERE p.pronamespace OPERATOR(pg_catalog.<>) 11 AND p.proname OPERATOR(pg_catalog.=) ANY `
 		// Each of thousands of tenants may have a function of the same name. OFFSET 0 keeps the planner on the index of names.
 		limit  = ` OFFSET 0) AS named LIMIT 32`
 		called = `ARRAY(SELECT pg_catalog.unnest(ARRAY[m[1], pg_catalog.lower(m[1])])::pg_catalog.name` +
 			` FROM pg_catalog.regexp_matches(r.source, '([[:alnum:]_]+)"?[[:space:]]*[(]', 'g') AS m)`
-		setsComputedName = `set_config *[(](?![[:space:]]*''+[[:alnum:]_.]+''+(::text)? *,)[^;]*,[[:space:]]*false[[:space:]]*[)]`
-		sticks           = `[[:<:]]((setseed|dblink_connect(_u)?) *[(]|[GS]D[[]["'']|_SHARED[{])`
+		dottedNames = `f, pg_catalog.regexp_matches(f.source, '[[:alpha:]_][[:alnum:]_]*[.][[:alpha:]_][[:alnum:]_.]*', 'g') AS m,` +
+			` LATERAL (SELECT m[1]) AS names(guess)`
+		mayStick = `set_config|setseed|dblink_connect|[GS]D[[]|_SHARED|[''$][[:space:]]*set[[:space:]]|[[:<:]]load[[:space:]]`
+		language = `(SELECT l.lanname::pg_catalog.text FROM pg_catalog.pg_language AS l WHERE l.oid OPERATOR(pg_catalog.=) f.language)`
 	)
-	return `(WITH RECURSIVE r(source) AS ((SELECT * FROM (` + sourceOf + `(ARRAY[` + literals(functions) + `]::pg_catalog.name[])` + limit + `)` +
-		` UNION SELECT g.* FROM r, LATERAL (SELECT * FROM (` + sourceOf + `(` + called + `)` + limit + `) AS g), f AS (SELECT * FROM r LIMIT 64)` +
-		` SELECT 's', m[1], ` + hexOf + `pg_catalog.current_setting(m[1], true)` + hexEnd +
-		` FROM f, pg_catalog.regexp_matches(f.source, '[[:alpha:]_][[:alnum:]_]*[.][[:alpha:]_][[:alnum:]_.]*', 'g') AS m` +
-		` WHERE pg_catalog.current_setting(m[1], true) OPERATOR(pg_catalog.<>) ''` +
-		` UNION ALL SELECT 'p', '5', NULL FROM f` +
-		` WHERE pg_catalog.regexp_replace(f.source, '--.*', '', 'gn') OPERATOR(pg_catalog.~*) '` + setsComputedName + `|` + sticks + `')`
+	return `(WITH RECURSIVE r(source, language) AS ((SELECT * FROM (` + sourceOf + `(ARRAY[` + literals(functions) + `]::pg_catalog.name[])` + limit + `)` +
+		` UNION SELECT g.* FROM r, LATERAL (SELECT * FROM (` + sourceOf + `(` + called + `)` + limit + `) AS g), f AS (SELECT * FROM r LIMIT 64) ` +
+		guessesQuery(dottedNames) +
+		` UNION ALL (SELECT 'f', ` + language + `, ` + hexOf + `f.source` + hexEnd + ` FROM f` +
+		` WHERE pg_catalog.octet_length(f.source) OPERATOR(pg_catalog.<) 16384 AND f.source OPERATOR(pg_catalog.~*) '` + mayStick + `' LIMIT 8))`
 }
+
+// LocksFunction is the function that LocksQuery calls. Some operators revoke EXECUTE on it.
+const LocksFunction = "pg_lock_status"
 
 // LocksQuery has a row with the number of all locks on the server, and that of the session's advisory locks. PostgreSQL has no way
 // to list only the latter, so this takes about a millisecond for each thousand locks of other sessions.

@@ -191,12 +191,13 @@ func TestCancelsStack(t *testing.T) {
 // A late cancel hits our question about the session. We ask again: the idle client would otherwise keep the only backend.
 func TestLateCancelPinsNobody(t *testing.T) {
 	t.Parallel()
-	w := newWired(t, "18", "default_pool_size = 1", `cancel_ack_timeout = "1m"`)
+	w := newWired(t, "18", "default_pool_size = 1", `cancel_ack_timeout = "1m"`, catalogStaysKnown)
 	pass, release := w.keepCancels(), w.hold()
 	defer pass()
 	cl, next := mustLogin(t, w.transaction()), mustLogin(t, w.transaction())
+	w.knowsCatalog(next)
 	locker := w.admin()
-	_, err := locker.Exec(t.Context(), "BEGIN; LOCK pg_catalog.pg_roles") // the question reads it
+	_, err := locker.Exec(t.Context(), "BEGIN; LOCK pg_catalog.pg_depend") // the question reads it
 	must(t, err)
 	must(t, cl.blocked("late"))
 	must(t, cancelAndGo(w.pooler.addr, cl))

@@ -163,17 +163,13 @@ func TestInspectionBesideManyLocks(t *testing.T) {
 	mustLogin(t, g.direct()).does(t, "SELECT count(pg_advisory_lock(n)) FROM generate_series(1, 2500) AS n")
 	c, other := mustLogin(t, g.transaction()), mustLogin(t, g.transaction())
 	g.knowsCatalog(c)
-	isPinned := func() bool {
-		c.does(t, "SHOW work_mem")
-		return strings.Contains(fmt.Sprint(g.rows("SHOW CLIENTS")), "advisory_locks")
-	}
 	await(t, "an inspection leaves the locks out", func() bool {
-		c.does(t, "SELECT pg_advisory_unlock_all()", "SELECT run('SELECT pg_advisory_' || 'lock(-1)')")
-		return !isPinned()
+		c.does(t, "SELECT pg_advisory_unlock_all()", "SELECT run('SELECT pg_ad' || 'visory_lock(-1)')")
+		return !g.isPinned(c, "advisory_locks")
 	})
 	other.asks(t, "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()", "0")
 	c.does(t, "SELECT take()")
-	same(t, "pinned after a known function", isPinned(), true)
+	same(t, "pinned after a known function", g.isPinned(c, "advisory_locks"), true)
 }
 
 func TestInspectionIsNoPreparedStatementForScripts(t *testing.T) {

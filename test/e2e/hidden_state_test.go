@@ -63,6 +63,16 @@ func TestLiteralsFollowTheTimeZone(t *testing.T) {
 	}
 }
 
+func TestSetClauseDoesNotStayInACalleesPlan(t *testing.T) {
+	t.Parallel()
+	_, a, b := newSharedConnection(t, "", noonFunction,
+		"CREATE FUNCTION noon_in_tokyo() RETURNS text SET TimeZone = 'Asia/Tokyo' LANGUAGE sql AS 'SELECT noon()'")
+	a.does(t, "SET TimeZone = 'UTC'")
+	b.does(t, "SET TimeZone = 'UTC'")
+	a.asks(t, "SELECT noon_in_tokyo()", "03")
+	b.asks(t, "SELECT noon()", "12")
+}
+
 func TestOrdinaryFunctionsKeepTheirPlans(t *testing.T) {
 	t.Parallel()
 	// planned() returns the time at which its plan was made. Fencepost does not look for 'now' in an array.

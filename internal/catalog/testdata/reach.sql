@@ -203,8 +203,8 @@ CREATE FUNCTION ambiguous() RETURNS date LANGUAGE sql AS $$SELECT date '01/02/20
 CREATE FUNCTION today() RETURNS date LANGUAGE plpgsql AS $$BEGIN RETURN 'today'::date; END$$;
 CREATE FUNCTION fixed() RETURNS void LANGUAGE plpgsql AS $$BEGIN
   PERFORM '2030-01-01 12:00+02'::timestamptz, date '2030-01-01', '2030-01-01'::timestamp, now() - interval '1 day', 'infinity', '1.2.3', 'not now'; END$$;
-SELECT texts('a') --> replaceable
-SELECT series(1) --> replaceable
+SELECT texts('a') --> replaceable,converts
+SELECT series(1) --> replaceable,converts
 SELECT counts() --> replaceable
 SELECT shadows() --> replaceable,folds
 SELECT outside() --> replaceable,folds
@@ -294,7 +294,7 @@ CREATE FUNCTION k(n text) RETURNS text RETURN set_config(n, '1', false);
 CREATE FUNCTION parsed(s text) RETURNS text IMMUTABLE RETURN concat(s::int + 1, length(s)::text);
 CREATE FUNCTION printed(t timestamptz) RETURNS text IMMUTABLE RETURN t::text;
 CREATE FUNCTION seconds(t timestamptz) RETURNS numeric IMMUTABLE RETURN extract(epoch FROM t);
-SELECT parsed('1') --> replaceable
+SELECT parsed('1') --> replaceable,converts
 SELECT printed(now()) --> replaceable,folds
 SELECT seconds(now()) --> replaceable,converts
 SELECT f() --> replaceable,sets m.def
