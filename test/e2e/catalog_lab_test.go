@@ -11,9 +11,11 @@ import (
 const isNoReader = "application_name <> '" + catalogs.ApplicationName + "'"
 
 // catalogIs reports whether the catalog of the lab's database on the primary has that state in SHOW CATALOG.
-func (l *lab) catalogIs(state string) bool {
+func (l *lab) catalogIs(state string) bool { return l.catalogOnServerIs("primary", state) }
+
+func (l *lab) catalogOnServerIs(server, state string) bool {
 	return slices.ContainsFunc(l.rows("SHOW CATALOG"), func(row product.Row) bool {
-		return row["database"] == l.db && row["server"] == "primary" && row["state"] == state
+		return row["database"] == l.db && row["server"] == server && row["state"] == state
 	})
 }
 

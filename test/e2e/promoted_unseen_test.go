@@ -32,6 +32,7 @@ func TestWritesOnAStandbyPromotedUnseen(t *testing.T) {
 		"CREATE VIEW writing AS SELECT write()", "GRANT ALL ON writing TO PUBLIC")
 	must(t, g.cluster.CatchUp(t.Context()))
 	g.settings.shard = fmt.Sprintf(`hosts = [%q, { addr = %q, role = "replica" }]`, g.node.Addr(), standby.Addr())
+	g.settings.lines = append(g.settings.lines, catalogStaysKnown)
 	g.pooler = startPooler(t, g.settings)
 	g.elects(g.node, "healthy")
 	g.notes(standby.Addr(), "reads=yes")
@@ -100,6 +101,7 @@ func TestWritesOnAStandbyPromotedUnseen(t *testing.T) {
 			})
 		}
 	}
+	await(t, "the catalog shows the view", func() bool { return g.catalogOnServerIs("standby", "known") })
 	must(t, standby.Promote(t.Context()))
 	must(t, together(len(checks), func(i int) error { return checks[i]() }))
 }

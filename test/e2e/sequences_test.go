@@ -145,3 +145,20 @@ func TestNoNumberForOpaqueCode(t *testing.T) {
 	other.does(t, "INSERT INTO a DEFAULT VALUES")
 	reader.says(t, "E[55000] Z[I]", query("INSERT INTO plain DEFAULT VALUES"))
 }
+
+// The client keeps its connection for lastval(), and the rest of its CopyData must not be taken for its next request.
+func TestCopyFailsInTheMiddleOfAMessage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "", `lastval_wait = "10s"`)
+	c := mustLogin(t, l.transaction())
+	c.does(t, "CREATE TABLE t (id serial, n int)")
+	must(t, c.send(query("COPY t (n) FROM STDIN")))
+	_, err := c.first("G")
+	must(t, err)
+	err = c.write([]byte("d\x00\x00\x00\x06x\n" + "d\x00\x00\x00\x0c1\n"))
+	must(t, err)
+	must(t, c.expect("E[22P02] Z[I]"))
+	err = c.write([]byte("2\n3\n4\n" + "c\x00\x00\x00\x04"))
+	must(t, err)
+	c.asks(t, "SELECT count(*) FROM t", "0")
+}

@@ -147,6 +147,7 @@ func TestCancelFreesACommit(t *testing.T) {
 		"SELECT * FROM saying",
 	}
 	holder := mustLogin(t, l.transaction())
+	l.knowsCatalog(holder)
 	must(t, holder.send(query("SELECT pg_advisory_xact_lock(1), pg_sleep(60)")))
 	l.eventually(1, "wait_event = 'PgSleep'")
 	var writers []*raw
