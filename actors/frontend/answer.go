@@ -140,7 +140,7 @@ func (l *lease) noteSessionAnswers(seen *backend.Seen) {
 
 // stillAwaitsAnswers reports whether a message that waits for answers must go on waiting.
 func (l *lease) stillAwaitsAnswers() bool {
-	if l.session.reset.holdsBack(l.backend) {
+	if l.session.reset.holdsBack(l.backend) || l.awaitsHiddenReset() {
 		return true
 	}
 	names, statements, tracker := l.session.names, l.backend.Statements(), l.backend.Tracker()

@@ -27,6 +27,7 @@ func (r *relayPass) noteStatement(facts sqltext.Facts) {
 	}
 	r.announceLoginChanges(facts)
 	r.noteEffects(facts.Session, r.reach)
+	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.session.mayResetStartupSetting(r.reach)
 	r.noteConversions(facts, r.reach.Does)
 	r.noteSequenceUse(facts, r.reach)
 }

@@ -226,6 +226,7 @@ func (l *lease) learn(answer *state.Answer) {
 	}
 	statements.NoteTransactionsEnded(!l.rolledBack)
 	l.rolledBack = false
+	l.mayHaveHiddenReset = false
 	l.inspectsOnAGuess = false
 
 	b.NoteSettings(kept.Settings, 0)

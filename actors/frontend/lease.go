@@ -33,6 +33,8 @@ type lease struct {
 	rolledBack bool
 	// inspectsOnAGuess is set if the inspection is due only because of unjudged statements.
 	inspectsOnAGuess bool
+	// mayHaveHiddenReset is set from a statement that mayResetStartupSetting until the next inspection.
+	mayHaveHiddenReset bool
 	// mayUnlisten is set if a statement may have left channels in a way that only the server can tell.
 	mayUnlisten bool
 	// awaitsAnswers is set while the client's next message must wait for an answer that says what that message means.

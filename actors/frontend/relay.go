@@ -171,6 +171,10 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 			return e
 		}
 	}
+	if r.awaitsHiddenReset() && (m.Type == wire.MsgQuery || m.NamesStatement()) {
+		r.waitForAnswers()
+		return nil
+	}
 	if r.mayConcernReset(m) { // RESET must return to the client's startup values, not to those of the server connection
 		r.redirectReset(m)
 		if r.hasStopped() {

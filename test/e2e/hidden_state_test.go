@@ -73,6 +73,15 @@ func TestSetClauseDoesNotStayInACalleesPlan(t *testing.T) {
 	b.asks(t, "SELECT noon()", "12")
 }
 
+func TestPipelineAfterAResetInAFunction(t *testing.T) {
+	t.Parallel()
+	l, _, _ := newSharedConnection(t, "", "CREATE FUNCTION f() RETURNS void LANGUAGE sql AS 'RESET work_mem'")
+	c := mustLogin(t, l.transaction(), "work_mem", "2MB")
+	c.does(t, "SELECT 1") // The connection has the client's settings after this, so nothing else holds up the pipeline.
+	got, err := c.exchange(2, query("SELECT FROM f()"), query("SHOW work_mem"))
+	check(t, "the pipeline", got, err, "T D[] C[SELECT 1] Z[I] T D[2MB] C[SHOW] Z[I]")
+}
+
 func TestOrdinaryFunctionsKeepTheirPlans(t *testing.T) {
 	t.Parallel()
 	// planned() returns the time at which its plan was made. Fencepost does not look for 'now' in an array.

@@ -130,6 +130,12 @@ func alternatives(rec *record, how explanation, found findings) (all []explanati
 	for _, readings := range trials(rec, how.readings, found.differs, found.doubts) {
 		all = append(all, explanation{readings: readings, reversed: how.reversed, reuses: how.reuses})
 	}
+	// A request that raced with its client's close may have run, and as if prepared later. Neither change helps alone.
+	for _, e := range found.events {
+		if e.kind == cancelledAtClose && !how.reversed[e] {
+			all = append(all, how.withLateRun(rec, e))
+		}
+	}
 	// An event may have happened at another step than the record suggests. Moving it takes two changes at once.
 	for i, first := range found.events {
 		for _, second := range found.events[i+1:] {
@@ -139,6 +145,19 @@ func alternatives(rec *record, how explanation, found findings) (all []explanati
 		}
 	}
 	return all
+}
+
+// withLateRun is how, except that the request of an event was not cancelled, and its Binds ran as if just prepared.
+func (how explanation) withLateRun(rec *record, cancel event) explanation {
+	how.reversed = maps.Clone(how.reversed)
+	how.reversed[cancel] = true
+	how.readings = maps.Clone(how.readings)
+	for i, m := range rec.Steps[cancel.step].Messages {
+		if m.Kind == bind {
+			how.readings[place{step: cancel.step, message: i}] = reading{step: now}
+		}
+	}
+	return how
 }
 
 // trials are the readings with one more, or one other, that may end a difference; the likeliest come first.

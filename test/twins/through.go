@@ -196,6 +196,7 @@ func (r *recorder) contest(ctx context.Context, c *client, first, second Message
 	rivals := r.crowds[r.Pool]
 	visit := []Message{{Kind: query, SQL: occupyingBegin + "; COMMIT"}}
 
+	try.To(r.rest(ctx)) // Otherwise the previous client, if it is still being inspected, could begin a long hold.
 	try.To(r.set(ctx, "lastval_wait", longLastvalWait))
 	answers = try.Get(c.exchange(first))
 	for _, rival := range rivals {
