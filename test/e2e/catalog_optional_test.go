@@ -34,7 +34,7 @@ func keepsTenantApart(t *testing.T, owner, other *raw) {
 // inspections is their number so far. The client's round trip ends any that is under way.
 func (l *lab) inspections(c *raw) int {
 	c.does(l.t, "SHOW work_mem")
-	return int(l.measured("pool_session_inspections_total"))
+	return l.measured("pool_session_inspections_total")
 }
 
 // A read hangs on a lock. Clients are served meanwhile, and the read outlives them.
@@ -113,7 +113,7 @@ func TestCatalogThatDoesNotFit(t *testing.T) {
 	await(t, "the log says it", func() bool { return len(l.pooler.Lines(time.Time{}, "catalog is too large")) == 1 })
 	owner.does(t, "CREATE TABLE u ()")
 	keepsTenantApart(t, owner, other)
-	same(t, "reads", int(l.measured("catalog_looks_total")), 1)
+	same(t, "reads", l.measured("catalog_looks_total"), 1)
 	l.set("max_catalog_bytes = 0")
 	l.knowsCatalog(owner)
 }
