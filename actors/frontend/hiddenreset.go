@@ -4,10 +4,12 @@ import (
 	"slices"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/ownsql"
+	"fencepost/internal/state"
 )
 
 // A RESET inside of a function leads to the server's value, and not to that of the client's startup packet. The inspection after the
-// transaction mends that. This file keeps the next request of a pipeline from running before the inspection.
+// transaction finds that, and the client's next lease restores the value. This file is for requests that would run before then.
 
 // mayResetStartupSetting reports whether code may change a setting that the client's startup packet has.
 func (s *sessionState) mayResetStartupSetting(reach catalog.Reach) bool {
@@ -29,4 +31,16 @@ func (l *lease) awaitsHiddenReset() bool {
 	tracker := l.backend.Tracker()
 	answerWillCome := tracker.OwesReady() && !tracker.Pinned() && !tracker.CopyingIn()
 	return answerWillCome && !tracker.NeedsSync()
+}
+
+// restoreStartupSettings is for a client that stays on its connection after such a reset.
+func (f *Frontend) restoreStartupSettings() {
+	b, wanted := f.lease.backend, f.session.settings
+	f.lease.lacksStartupSettings = false
+	f.ask(ownSQL(afterAnswer, ownsql.ReadCommitted+";"+state.Change(b.Settings(), wanted), func(f *Frontend, answers []byte) {
+		if firstError(answers) == nil {
+			b.NoteSettings(wanted, 0)
+		}
+		f.resumeUnlessFailed(answers)
+	}))
 }

@@ -35,6 +35,8 @@ type lease struct {
 	inspectsOnAGuess bool
 	// mayHaveHiddenReset is set from a statement that mayResetStartupSetting until the next inspection.
 	mayHaveHiddenReset bool
+	// lacksStartupSettings is set if that inspection has found such a reset.
+	lacksStartupSettings bool
 	// mayUnlisten is set if a statement may have left channels in a way that only the server can tell.
 	mayUnlisten bool
 	// awaitsAnswers is set while the client's next message must wait for an answer that says what that message means.

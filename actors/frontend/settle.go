@@ -63,6 +63,10 @@ func (f *Frontend) finishTransaction() {
 		f.inspect()
 		return
 	}
+	if l.lacksStartupSettings && (session.keepsConnection() || l.sequence.isWanted()) {
+		f.restoreStartupSettings()
+		return
+	}
 	if session.pins&state.Channels != 0 { // the inspection has found a LISTEN inside a function, which has no command tag
 		session.pins &^= state.Channels
 		f.listening = f.listening.noteListen(l)

@@ -80,6 +80,8 @@ func TestPipelineAfterAResetInAFunction(t *testing.T) {
 	c.does(t, "SELECT 1") // The connection has the client's settings after this, so nothing else holds up the pipeline.
 	got, err := c.exchange(2, query("SELECT FROM f()"), query("SHOW work_mem"))
 	check(t, "the pipeline", got, err, "T D[] C[SELECT 1] Z[I] T D[2MB] C[SHOW] Z[I]")
+	c.does(t, "CREATE TEMP TABLE pins ()", "SELECT f()")
+	c.asks(t, "SHOW work_mem", "2MB")
 }
 
 func TestOrdinaryFunctionsKeepTheirPlans(t *testing.T) {

@@ -145,7 +145,16 @@ func runCells(t *testing.T, version, made string, joint, alone []cell) {
 		start()
 	}
 	run := func(cells []cell, drop string) {
-		sql := drop
+		// The last catalog counts where it shows code that pins, so it must not have the earlier cells any more.
+		if drop != "" {
+			l.onceThrough("postgres", drop)
+		}
+		if drop != "" && made == "through" {
+			c := mustLogin(t, l.transaction())
+			l.knowsCatalog(c)
+			c.close()
+		}
+		var sql string
 		for _, c := range cells {
 			sql += ";" + c.texts.Replace(c.create)
 		}
