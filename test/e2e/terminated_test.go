@@ -131,7 +131,9 @@ func TestServerRefusesLogins(t *testing.T) {
 func TestTimedServerRestarts(t *testing.T) {
 	cluster := pgcluster.New(t, pgcluster.Options{Version: "15", Roles: []pgcluster.Role{{Name: anyUser}}})
 	node := cluster.Primary()
-	p := startPooler(t, settings{host: node.Addr(), dbname: "postgres", lines: []string{`server_login_retry = "200ms"`, "default_pool_size = 5"}})
+	// The running client's two Queries must reach the server together. After a reset for an unknown catalog, the second would wait.
+	lines := []string{`server_login_retry = "200ms"`, "default_pool_size = 5", `session_isolation = "text"`}
+	p := startPooler(t, settings{host: node.Addr(), dbname: "postgres", lines: lines})
 	at := func(mode string) place { return place{mode, p.addr, mode} }
 	for name, stop := range map[string]func() error{
 		"fast":      func() error { return node.Stop(t.Context(), pgcluster.Fast) },
