@@ -119,5 +119,5 @@ func RaiseDescriptorLimit() uint64 {
 	}
 	l.Cur = l.Max
 	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &l)
-	return l.Cur
+	return uint64(l.Cur) //nolint:unconvert // It is signed on FreeBSD.
 }
