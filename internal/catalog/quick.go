@@ -87,7 +87,8 @@ func (r *reader) quickCalls(text []byte) bool {
 		h, _ := l.Hash(sqltext.Token{Class: sqltext.Word, Start: start, End: end})
 		w := words.get(h)
 		needsReader := w != nil && (w.does&^(depends|shown) != 0 || w.text == "treat")
-		if needsReader || (w == nil || !w.callable) && !r.c.callable(name{hash: h}) {
+		isBuiltin := w != nil && w.callable
+		if needsReader || !isBuiltin && !r.c.callable(name{hash: h}) {
 			return false
 		}
 		r.use(name{hash: h}, call.set())

@@ -1,4 +1,4 @@
-// Package fakecatalog answers catalog.Read with rows that a test has written by hand.
+// Package fakecatalog answers catalog.Read with rows that a test supplies.
 package fakecatalog
 
 import "bytes"
