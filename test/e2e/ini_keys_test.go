@@ -91,7 +91,12 @@ var iniKeys = []struct {
 		c := b.client()
 		await(t, "the check runs", func() bool { got, _ := c.query("SELECT current_setting('a.n', true) LIKE 'x%'"); return got == "t" })
 		b.order("SET server_check_query='SELECT 1/0'")
-		c.asks(t, "SELECT current_setting('a.n', true) IS NULL", "t") // on a new connection
+		// A connection that is still busy with the end of the last transaction is known to be alive, and gets no check.
+		await(t, "the client gets a new connection", func() bool {
+			got, err := c.query("SELECT current_setting('a.n', true) IS NULL")
+			must(t, err)
+			return got == "t"
+		})
 		b.logs("server_check_query failed")
 	}},
 	{"reset always", "default_pool_size=1\nserver_reset_query_always=1\nserver_reset_query=RESET work_mem; SET a.r=ran", func(t *testing.T, b *bouncer) {
