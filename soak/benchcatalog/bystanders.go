@@ -32,6 +32,9 @@ func (l *lab) startBystanders(ctx context.Context, running *load) *waits {
 		longest.pgbouncer = max(longest.pgbouncer, theirWait)
 		longest.extra = max(longest.extra, ourWait-theirWait)
 		longest.noise = max(longest.noise, theirWait-ourWait)
+		if figures.Milliseconds((ourWait - theirWait).Abs()) > maxWaitMS/2 {
+			l.progress("a bystander waited %s through Fencepost and %s through PgBouncer", ourWait, theirWait)
+		}
 	})
 	return longest
 }

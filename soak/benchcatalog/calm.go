@@ -17,8 +17,8 @@ const (
 	writerPeriod = 2 * time.Second
 	// lightUsePeriod is just above the default of catalog_interval, so each statement finds that its catalog has expired.
 	lightUsePeriod = 11 * time.Second
-	// firstReadTime is about how long the budget takes to pay for the first read of one database.
-	firstReadTime = 300 * time.Millisecond
+	// firstReadLimit is how long the budget may take to pay for the first read of one database.
+	firstReadLimit = time.Second
 )
 
 // job is the statement that one client of each pooler repeats.
@@ -55,15 +55,33 @@ func (l *lab) measureCalm(ctx context.Context, jobs []job, period time.Duration,
 	defer running.stop()
 	longest := l.startBystanders(ctx, running)
 	l.startJobs(ctx, running, jobs, period)
-	warmUp := l.options.warmUp + time.Duration(l.server.databases)*firstReadTime
-	l.progress("warming up for %s", warmUp)
-	try.To(poll.For(ctx, warmUp))
+	l.awaitFirstReads(ctx)
+	l.progress("warming up for %s", l.options.warmUp)
+	try.To(poll.For(ctx, l.options.warmUp))
 	l.awaitCatalog(ctx)
 	l.report.add("start: server reads catalogs", milliseconds, figures.Milliseconds(l.usageSince(ctx, start).reading), noAim)
 	l.measureShares(ctx, "calm", l.options.duration, maxCalmPercent, aimWithChecks)
 	running.stop()
 	l.reportWaits(longest)
 	l.reportAftermath(ctx)
+}
+
+// awaitFirstReads waits until the catalog of every database has been read once, and reports how long that took.
+func (l *lab) awaitFirstReads(ctx context.Context) {
+	began := time.Now()
+	limit := catalogLimit + time.Duration(l.server.databases)*firstReadLimit
+	err := poll.Within(ctx, limit, 5*time.Second, func() (bool, error) {
+		read := 0
+		for _, row := range try.Get(l.product.Console(ctx, "SHOW CATALOG")) {
+			if row["state"] == "known" || row["state"] == "outdated" {
+				read++
+			}
+		}
+		l.progress("catalogs read: %d of %d", read, l.server.databases)
+		return read >= l.server.databases, nil
+	})
+	l.report.problems.If(err != nil, "%s: wait for the first reads: %v", l.report.scenario, err)
+	l.report.add("start: until every catalog is read", milliseconds, figures.Milliseconds(time.Since(began)), noAim)
 }
 
 // startJobs logs the clients in one after another, and then spreads their statements evenly over the period.
