@@ -240,7 +240,9 @@ func (hp *hostPool) allFencing() bool {
 func (l *Lane) dropHostPools() {
 	keep := l.hostPools[:0]
 	for _, hp := range l.hostPools {
-		if hp == l.write || hp.host == l.view.Reader || hp.warm > 0 || hp.size() > 0 || hp.machine.Waiting() > 0 || slices.Contains(l.view.Standbys, hp.host) {
+		isWanted := hp == l.write || hp.host == l.view.Reader || slices.Contains(l.view.Standbys, hp.host)
+		isInUse := hp.warm > 0 || hp.size() > 0 || hp.machine.Waiting() > 0
+		if isWanted || isInUse {
 			keep = append(keep, hp)
 		} else {
 			hp.drop()
