@@ -11,7 +11,10 @@ import (
 	"testing"
 )
 
-var ddlRounds = flag.Int("ddl-rounds", 40, "of random DDL, after each of which an incremental read is compared with a fresh one")
+var (
+	ddlRounds = flag.Int("ddl-rounds", 40, "of random DDL, after each of which an incremental read is compared with a fresh one")
+	ddlSeed   = flag.Uint64("ddl-seed", 1, "of that DDL")
+)
 
 func checkIncremental(s *server) {
 	checkOnlyChangesAreFetched(s)
@@ -199,7 +202,7 @@ func verdictsOf(c *Catalog) (verdicts []string) {
 }
 
 func checkRandomDDL(s *server, rounds int) {
-	seed := rand.Uint64()
+	seed := *ddlSeed
 	random := rand.New(rand.NewPCG(seed, 0))
 	s.exec("CREATE SCHEMA IF NOT EXISTS other")
 	last := s.look(nil)

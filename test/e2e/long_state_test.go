@@ -19,7 +19,7 @@ func TestLongStatementGetsNoNumberOfAnother(t *testing.T) {
 		for _, isQuery := range []bool{true, false} {
 			t.Run(fmt.Sprint(before, ", Query ", isQuery), func(t *testing.T) {
 				t.Parallel()
-				l := newNumbersLab(t, 50, "default_pool_size = 1", `lastval_wait = "0s"`, fmt.Sprint("max_prepared_bytes = ", mib))
+				l := newNumbersLab(t, 50, "default_pool_size = 1", catalogStaysKnown, `lastval_wait = "0s"`, fmt.Sprint("max_prepared_bytes = ", mib))
 				other, c := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
 				l.knowsCatalog(other)
 				other.does(t, "INSERT INTO a DEFAULT VALUES")

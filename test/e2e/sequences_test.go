@@ -31,7 +31,7 @@ func TestNoNumberOfAnother(t *testing.T) {
 		for _, cache := range []int{1, 50} {
 			t.Run(fmt.Sprint(name, ", cache ", cache), func(t *testing.T) {
 				t.Parallel()
-				l := newNumbersLab(t, cache, "default_pool_size = 1", `lastval_wait = "20ms"`)
+				l := newNumbersLab(t, cache, "default_pool_size = 1", catalogStaysKnown, `lastval_wait = "20ms"`)
 				l.sql(c.setUp)
 				other, reader := mustLogin(t, l.transaction()), mustLogin(t, l.transaction())
 				l.knowsCatalog(other)

@@ -135,7 +135,7 @@ func TestCommitWaitsForItsStandby(t *testing.T) {
 // may be cancelled, however its text hides the write.
 func TestCancelFreesACommit(t *testing.T) {
 	t.Parallel()
-	l := newCutOffLab(t)
+	l := newCutOffLab(t, catalogStaysKnown)
 	l.sql("SET synchronous_commit = local",
 		`CREATE FUNCTION says() RETURNS int LANGUAGE sql AS 'INSERT INTO said SELECT 1 FROM pg_advisory_xact_lock_shared(1) RETURNING n'`,
 		"CREATE VIEW saying AS SELECT says()", "GRANT ALL ON saying TO PUBLIC")
