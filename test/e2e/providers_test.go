@@ -123,6 +123,7 @@ func TestSmartShutdown(t *testing.T) {
 		_, err := c.query(sql)
 		must(t, err, sql)
 	}
+	listener.does(t, afterHandover)
 	g.writes(old)
 	stopped := make(chan error, len(g.nodes))
 	for _, n := range g.nodes {

@@ -139,8 +139,9 @@ func TestReplayUnderKills(t *testing.T) {
 		kills = 25
 	}
 	l := newLab(t, "18", "default_pool_size = 4")
-	l.sql(`CREATE TABLE w (n int); GRANT ALL ON w TO PUBLIC;
-		CREATE FUNCTION put(n int) RETURNS int LANGUAGE plpgsql AS $$BEGIN RAISE LOG '% ran %.', current_database(), n; INSERT INTO w VALUES (n); PERFORM pg_sleep(0.002); RETURN n; END$$;
+	const createPut = `CREATE OR REPLACE FUNCTION put(n int) RETURNS int LANGUAGE plpgsql AS $$
+		BEGIN RAISE LOG '%% ran %%.', current_database(), n; INSERT INTO w VALUES (n); PERFORM pg_sleep(%g); RETURN n; END$$`
+	l.sql(fmt.Sprintf(createPut, 0.002), `CREATE TABLE w (n int); GRANT ALL ON w TO PUBLIC;
 		CREATE FUNCTION stable(n int) RETURNS int STABLE LANGUAGE plpgsql AS $$BEGIN RETURN put(n); END$$; CREATE DOMAIN checked AS int CHECK (put(VALUE) > 0)`)
 	var next atomic.Int64
 	r := l.underKills(kills, &next, false)
@@ -153,7 +154,8 @@ func TestReplayUnderKills(t *testing.T) {
 	for _, reason := range []string{"lost_again", "partial_answer", "session_state"} {
 		t.Logf("%s: %d", reason, len(l.pooler.Lines(time.Time{}, "failover failed", reason)))
 	}
-	await(t, "the control is caught", func() bool { return len(l.underKills(5, &next, true).wrong(l)) > 0 })
+	l.sql(fmt.Sprintf(createPut, 0.2))
+	await(t, "the control is caught", func() bool { return len(l.underKills(1, &next, true).wrong(l)) > 0 })
 }
 
 // wrong holds what the clients were told against the rows, and against the server's log, which shows runs that were rolled back.
@@ -184,11 +186,15 @@ func (l *lab) underKills(kills int, next *atomic.Int64, naive bool) *killRun {
 	defer killer.Close(l.t.Context())
 	idler := mustLogin(l.t, l.transaction(), "work_mem", "77kB")
 	defer idler.close()
+	victims := "query <> ''"
+	if naive { // The control shows only if a write has run, so its kills aim at the sleep in put().
+		victims = "wait_event = 'PgSleep'"
+	}
 	l.each(4, func(i int) error {
 		defer over.Store(true)
 		for i == 0 && kills > 0 && !over.Load() {
 			tag := try.Get(killer.Exec(l.t.Context(), `SELECT pg_terminate_backend(pid), pg_sleep(0.005), set_config('killed.pid', pid::text, false) FROM (SELECT pid FROM pg_stat_activity
-				WHERE datname = current_database() AND usename <> 'postgres' AND query <> '' ORDER BY random() LIMIT 1) x`))
+				WHERE datname = current_database() AND usename <> 'postgres' AND `+isNoReader+` AND `+victims+` ORDER BY random() LIMIT 1) x`))
 			kills -= int(tag.RowsAffected())
 			for i := range made {
 				made[i].Store(0)
