@@ -21,7 +21,7 @@ func (r *run) start(ctx context.Context) (stop func() error, err error) {
 	path := try.Get(product.Build(ctx, r.opts.Binary, r.dir, fmt.Sprint("-race=", r.opts.Race)))
 	cluster := try.Get(startServer(ctx, r.opts.PostgreSQL, r.dbs))
 	r.node = cluster.Primary()
-	r.product, err = product.Start(ctx, product.Config{Program: path, Dir: r.dir, Settings: r.settings(smallPoolMin + 1), Line: r.log.line})
+	r.product, err = product.Start(ctx, product.Config{Program: path, Dir: r.dir, Settings: r.settings(smallPoolMin + 1), Line: r.log.line, Session: true})
 	if err != nil {
 		return nil, errors.Join(err, cluster.Stop())
 	}

@@ -21,12 +21,12 @@ type Console struct {
 	conn                 *pgconn.PgConn
 }
 
-// consoleLimit bounds one command.
-const consoleLimit = 20 * time.Second
+// answerLimit bounds one command or HTTP request. It is generous, because it only has to end a run that hangs.
+const answerLimit = 45 * time.Second
 
 // Run runs a command and returns its rows. An error of the console itself is a *pgconn.PgError in the error's chain.
 func (c *Console) Run(ctx context.Context, command string) ([]Row, error) {
-	ctx, cancel := context.WithTimeout(ctx, consoleLimit)
+	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
 	if c.conn == nil || c.conn.IsClosed() {
 		if err := c.connect(ctx); err != nil {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"fencepost/soak/rig/try"
 )
@@ -20,7 +19,7 @@ type Metrics map[string]float64
 // Get reads a page of the HTTP server on a connection of its own, which is closed then.
 func (f *Fencepost) Get(ctx context.Context, path string) (_ string, err error) {
 	defer try.Catch(&err)
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
 	req := try.Get(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.HTTP+path, nil))
 	req.Close = true
