@@ -147,7 +147,7 @@ func (l *Lab) lay() (err error) {
 	}
 	for i, m := range l.Members {
 		name := memberName(i)
-		c := product.Config{Name: name, Program: l.config.Program, Dir: filepath.Join(l.dir, name),
+		c := product.Config{Name: name, Program: l.config.Program, Dir: filepath.Join(l.dir, name), Session: true,
 			Run: func(argv ...string) []string { return l.Net.Command(name, argv...) }}
 		if i < len(l.config.Programs) {
 			c.Program = l.config.Programs[i]

@@ -61,7 +61,7 @@ func startPooler(t testing.TB, s settings) *pooler {
 	must(t, err)
 	dir, err := os.MkdirTemp(workDir, "pooler-")
 	must(t, err)
-	c := product.Config{Program: path, Dir: dir, Settings: s.data(t)}
+	c := product.Config{Program: path, Dir: dir, Settings: s.data(t), Session: true}
 	if s.files > 0 {
 		c.Run = func(argv ...string) []string {
 			return append([]string{"prlimit", fmt.Sprintf("--nofile=%d", s.files)}, argv...)
