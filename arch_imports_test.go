@@ -40,7 +40,7 @@ var order = [][]string{
 	{"actors/shard"},
 	{"actors/barrier/catchup"},
 	{"actors/barrier", "actors/lane/pool", "actors/lane/grant"},
-	{"actors/lane/placement"},
+	{"actors/lane/placement", "actors/lane/conflicts"},
 	{"actors/lane"},
 	{"actors/channels/registry"},
 	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},

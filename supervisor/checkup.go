@@ -39,7 +39,7 @@ type visit struct {
 	otherwise  []string      // databases to try if the target's is refused
 	unchecked  bool          // the host has the role any, and need not say what it is
 	identity   role.Identity
-	blind      bool // a standby does not show the monitor which timeline it receives
+	reads      readSettings
 	said       string
 	err        error
 }
@@ -68,6 +68,9 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) error {
 			unfit = fmt.Errorf("shard %s would get no primary", name)
 		} else if note := aboutFresh(cfg, cfg.Shards[name], visits); note != "" {
 			say(out, "shard %s: note: %s", name, note)
+		}
+		for _, warning := range aboutConflicts(cfg, cfg.Shards[name], visits) {
+			say(out, "shard %s: warning: %s", name, warning)
 		}
 	}
 	if failed > 0 {
@@ -158,7 +161,9 @@ func (v *visit) knock(ctx context.Context) {
 	}
 	v.identity = login.Proof.Identity
 	v.said = describe(&v.identity)
-	v.blind = v.monitors != nil && v.identity.InRecovery && authquery.Denies(ctx, v.target, login, seesTimelines)
+	if v.monitors != nil {
+		authquery.ReadFlags(ctx, v.target, login, readSettingsQuery, v.reads.columns())
+	}
 }
 
 // logIn falls back as the running process does: to other databases, and for the role any to a login without a question.

@@ -8,17 +8,14 @@ import (
 	"fencepost/internal/config"
 )
 
-// seesTimelines asks whether the role may see which timeline a standby receives (manual, "Viewing Statistics").
-const seesTimelines = `SELECT pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE')`
-
-// wantsFresh reports whether the settings give any client of a shard fresh reads.
-func wantsFresh(cfg *config.Config, s *config.Shard) bool {
+// wantsReads reports whether the settings give any client of a shard that mode of reads.
+func wantsReads(cfg *config.Config, s *config.Shard, wanted config.Reads) bool {
 	users := append(slices.Collect(maps.Keys(cfg.Users)), "")
 	for _, db := range cfg.Databases {
 		if db.Shard == s.Name && db.Target == config.TargetReadWrite && slices.ContainsFunc(users, func(client string) bool {
 			user, _ := cfg.ServerLogin(db, client)
 			mode, _ := cfg.Reads(db, client, user)
-			return mode == config.ReadsFresh
+			return mode == wanted
 		}) {
 			return true
 		}
@@ -38,13 +35,13 @@ func aboutFresh(cfg *config.Config, s *config.Shard, visits []*visit) string {
 		case v.identity.NoTimelines:
 			return `on Aurora, reads = "fresh" uses the primary: its instances have no WAL positions to compare. reads = "lagging" uses the readers`
 		case v.identity.InRecovery && !v.unchecked:
-			if standbys = true; v.blind {
+			if standbys = true; v.reads.isBlind {
 				blind = v.target.User
 			}
 		}
 	}
 	switch {
-	case !wantsFresh(cfg, s):
+	case !wantsReads(cfg, s, config.ReadsFresh):
 	case blind != "":
 		return fmt.Sprintf(`after a failover, reads = "fresh" will use the primary for minutes: %q cannot see which timeline a standby receives. Grant it pg_monitor`, blind)
 	case !standbys && !unknown:

@@ -120,7 +120,7 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 		b.hint(e.Code)
 	}
 	if b.standsIn() {
-		b.holding.standIn.refusal.Repeats = refusalOf(e.Code, body).Repeats
+		b.holding.standIn.refusal = Refusal{Code: e.Code, Repeats: refusalOf(e.Code, body).Repeats}
 	}
 	if b.phase == fencing {
 		b.fence.fail(e)

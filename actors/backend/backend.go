@@ -150,6 +150,8 @@ func (b *Backend) Receive(ctx actor.Context) {
 		b.startFence(m)
 	case Hurry:
 		b.hurry()
+	case *Yield:
+		b.yield(m)
 	case *Close:
 		b.mayTerminate = m.Goodbye
 		b.silent = m.Silent
@@ -200,6 +202,9 @@ func (b *Backend) end(expected bool, why error) {
 	}
 	holder := b.holding.holder
 	hadWork := b.tracker.Outstanding() > 0 || b.tracker.NeedsSync()
+	if _, standsIn := b.StandsInSince(); standsIn && expected { // Nobody would watch a read that runs on.
+		b.cancelForGood()
+	}
 	b.shut()
 	switch {
 	case holder == nil:

@@ -114,10 +114,7 @@ func (b *Backend) sendCancel(id uint64, c canceller) {
 	if b.conn != nil {
 		b.conn.Push() // a server ignores a cancel that overtakes its query
 	}
-	to := CancelTarget{Addr: b.addr}
-	if b.conn != nil && b.conn.TLS() != nil {
-		to.TLS, to.Name = b.target.TLS.For(b.target.Name, b.target.Host), b.target.Name
-	}
+	to := b.cancelTarget()
 	key, limit := wire.CancelKey{PID: b.login.PID, Secret: b.login.Secret}, b.deps.CancelLimit()
 	b.deps.Cancels.Add(1)
 	traced := b.traceCancel()
@@ -137,6 +134,14 @@ func (b *Backend) sendCancel(id uint64, c canceller) {
 			})
 		})
 	}()
+}
+
+func (b *Backend) cancelTarget() CancelTarget {
+	to := CancelTarget{Addr: b.addr}
+	if b.conn != nil && b.conn.TLS() != nil {
+		to.TLS, to.Name = b.target.TLS.For(b.target.Name, b.target.Host), b.target.Name
+	}
+	return to
 }
 
 // traceCancel begins the span of a cancel; the result ends it, on any goroutine.

@@ -63,7 +63,7 @@ func (b *Backend) startCleaning(m *Clean) {
 	mayFinish := m.Patient && !b.holding.wantsCancel
 	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && !mayFinish
 	switch {
-	case b.tracker.Outstanding() == 0:
+	case b.tracker.Outstanding() == 0, b.holding.standIn.isStopped:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)
 	case b.clean.cancels:
 		b.beginCancels()

@@ -178,9 +178,9 @@ func (b *Backend) Proceed() {
 }
 
 // ControlFlow pauses or resumes reading from the server, depending on whether the holder can take more bytes. The server also stays
-// paused while its answer waits for an election.
+// paused while its answer waits for an election. It is not paused while a Yield waits for the end of a message.
 func (b *Backend) ControlFlow(canTakeMore bool) {
-	if canTakeMore && !b.promotion.timer.Armed() {
+	if (canTakeMore || b.Yielded() != 0) && !b.promotion.timer.Armed() {
 		b.conn.Resume()
 	} else {
 		b.conn.Pause()

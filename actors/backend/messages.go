@@ -29,6 +29,12 @@ type (
 	}
 	// Hurry gives a cleaning an end: what runs is cancelled, and a connection whose request must not be cancelled is closed. No answer of its own.
 	Hurry struct{}
+	// Yield ends the read for which a standby stands in, if that is still the one that Began then. Lost answers if it does. The lane
+	// repeats it while its cause lasts.
+	Yield struct {
+		Began time.Time
+		Cause YieldCause
+	}
 	// Close ends the backend. Answered by Lost{Expected: true}.
 	Close struct {
 		Why     string

@@ -3,6 +3,7 @@ package backend
 import (
 	"bytes"
 	"fmt"
+	"time"
 
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
@@ -16,33 +17,63 @@ import (
 // standIn is the state of such a holding.
 type standIn struct {
 	isActive bool
+	since    time.Time
 	refusal  Refusal
+	// isStopped says that the read needs no further cancel, because it has failed or cancelForGood was called.
+	isStopped bool
+	// These are set from a Yield on (yield.go).
+	yielded         YieldCause
+	bytesSinceYield int
+}
+
+// StandbyHolder is a Holder that calls StandIn.
+type StandbyHolder interface {
+	// TakeRefusal offers an error of which nothing is noted yet. It reports true if the holder has released the backend, in order to
+	// send its request to the primary.
+	TakeRefusal(Refusal) bool
+	// MayYield reports whether the holder can do without the connection at this moment.
+	MayYield() bool
 }
 
 // Refusal describes an error of a standby where the primary may have none. The zero value stands for any other error.
 type Refusal struct {
 	// Reason is why the read goes to the primary.
 	Reason reads.Reason
-	// Repeats says that the standby would answer the same text with the same error again.
+	// Repeats says that the standby may well answer the same text with the same error again.
 	Repeats bool
+	// Code is the SQLSTATE.
+	Code string
 }
 
-// StandIn notes that the server stands in for the primary until the next Serve. The holder must have given Serve a Lease.
-func (b *Backend) StandIn() { b.holding.standIn.isActive = true }
+// BlamesServer reports whether the error's class points at the server's state or resources, and not at the statement or its data.
+func (r Refusal) BlamesServer() bool {
+	switch r.Code[:min(2, len(r.Code))] {
+	case "0A", "25", "40", "53", "55", "58", "F0", "XX":
+		return r.Code != pgerr.LockNotAvailable
+	}
+	return false
+}
+
+// StandIn notes that the server stands in for the primary until the next Serve. The holder must be a StandbyHolder, and have given Serve a Lease.
+func (b *Backend) StandIn() { b.holding.standIn = standIn{isActive: true, since: b.loop.Now()} }
 
 func (b *Backend) standsIn() bool { return b.holding.standIn.isActive }
 
 // Refusal describes the standby's last error. Its Reason is set only if the connection was closed for that error.
 func (b *Backend) Refusal() Refusal { return b.holding.standIn.refusal }
 
-// endIfRefused closes the connection if p has an error after which the primary should serve the read, and reports whether it has.
-// No byte of p is noted then, so the holder sees a request without an answer, and can send it elsewhere.
-func (b *Backend) endIfRefused(p []byte) bool {
+// interceptStandby looks in p for an error after which the primary should serve the read. No byte of p is noted before that, so the holder
+// sees a request without an answer, and can send it elsewhere. It reports whether p is dealt with.
+func (b *Backend) interceptStandby(p []byte) bool {
 	lease := b.holding.lease
 	if lease == nil || !lease.MayMoveToPrimary() || !b.scanner.AtBoundary() {
 		return false
 	}
+	owedForPrelude := b.prelude.answersOwed
 	for m := range wire.Messages(p) {
+		if m.Type == wire.MsgCommandComplete || m.Type == wire.MsgCloseComplete {
+			owedForPrelude--
+		}
 		if m.Type != wire.MsgErrorResponse {
 			continue
 		}
@@ -52,16 +83,20 @@ func (b *Backend) endIfRefused(p []byte) bool {
 		fields, _ := wire.ErrorFields(m.Body)
 		code := string(fields.Code)
 		refusal := refusalOf(code, m.Body)
-		b.holding.standIn.refusal = refusal
-		switch {
-		case refusal.Reason != 0:
-			b.end(true, fmt.Errorf("the standby has not served a read: %s", code))
-		case string(fields.Severity) == pgerr.SeverityFatal:
-			b.lastCode = code
-			b.end(false, fmt.Errorf("the server ended the connection: %s", code))
-		default:
-			return false // the primary would give the same error
+		standIn := &b.holding.standIn
+		if string(fields.Severity) == pgerr.SeverityError {
+			// The connection stays in the pool. Its cleaning takes the rest of the answer.
+			isAboutRead := refusal.Reason != 0 && owedForPrelude <= 0
+			standIn.isStopped = isAboutRead && b.holding.holder.(StandbyHolder).TakeRefusal(refusal)
+			return false
 		}
+		isConflict := refusal.Reason == reads.Conflict
+		if isConflict {
+			standIn.refusal = refusal
+		}
+		standIn.isStopped = true
+		b.lastCode = code
+		b.end(isConflict, fmt.Errorf("the server ended the connection: %s", code))
 		return true
 	}
 	return false
@@ -75,14 +110,12 @@ func isOutdatedPlan(body []byte) bool {
 
 func refusalOf(code string, body []byte) Refusal {
 	switch code {
-	case pgerr.ReadOnlyTransaction, pgerr.ObjectNotInPrerequisite, pgerr.FeatureUnsupported:
-		return Refusal{Reason: reads.Refused, Repeats: !isOutdatedPlan(body)}
-	case pgerr.InternalError:
-		return Refusal{Reason: reads.Refused}
+	case pgerr.SyntaxError, pgerr.ProtocolViolated, pgerr.InvalidStatementName, pgerr.DuplicatePreparedStatement, pgerr.InFailedTransaction:
+		return Refusal{} // The client's own messages are at fault.
 	case pgerr.SerializationFailure, pgerr.DeadlockDetected, pgerr.DatabaseDropped:
-		return Refusal{Reason: reads.Conflict}
+		return Refusal{Reason: reads.Conflict, Code: code}
 	}
-	return Refusal{}
+	return Refusal{Reason: reads.Refused, Code: code, Repeats: !isOutdatedPlan(body)}
 }
 
 // revealsStandby reports whether a ParameterStatus would show the client that its server is a standby.

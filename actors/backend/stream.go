@@ -28,6 +28,10 @@ var (
 
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
+	if b.Yielded() != 0 {
+		b.finishMessage(p)
+		return
+	}
 	if b.guardsWrite() { // a standby may have been promoted unnoticed, and must not acknowledge a write
 		b.receiveGuarded(p)
 		return
@@ -53,7 +57,7 @@ func (b *Backend) OnClosed(_ eventloop.Conn, err error) {
 // receive looks ahead in a chunk for errors after which the client's request may be sent to another server. The client must get
 // nothing of such a chunk. Any other chunk is delivered.
 func (b *Backend) receive(p []byte) {
-	if b.standsIn() && b.endIfRefused(p) {
+	if b.standsIn() && b.interceptStandby(p) {
 		return
 	}
 	// An error or a notice ends with a zero byte and a ReadyForQuery does not, so most chunks need no look.

@@ -94,7 +94,7 @@ func (l *link) dial(now time.Time) {
 	dial, mb := l.dials, g.mailbox()
 	go func() {
 		defer stop()
-		login, borrowed, err := logIn(ctx, g.Dialer, spec, l.host)
+		login, borrowed, err := logIn(ctx, g.Dialer, spec, l.host, "fencepost barrier")
 		discard := func() {
 			if err == nil {
 				login.Conn.Close()
@@ -116,11 +116,11 @@ func (l *link) dial(now time.Time) {
 }
 
 // logIn returns the first login that the server takes, or the first refusal.
-func logIn(ctx context.Context, d backend.Dialer, spec *Spec, host string) (_ *backend.Login, borrowed bool, first error) {
+func logIn(ctx context.Context, d backend.Dialer, spec *Spec, host, application string) (_ *backend.Login, borrowed bool, first error) {
 	first = errors.New("there is nobody to log in as")
 	for i, as := range spec.Logins {
 		login, err := d.Dial(ctx, backend.Target{Host: host, Name: spec.Shard.NameOf(host), User: as.User, Database: as.Database, Source: as.Source, Identify: true,
-			Dedicated: true, Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": "fencepost barrier"}})
+			Dedicated: true, Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": application}})
 		if err == nil {
 			return login, as.Borrowed, nil
 		}

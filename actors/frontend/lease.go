@@ -43,6 +43,8 @@ type lease struct {
 	awaitsAnswers bool
 	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	timesTransaction bool
+	// isRedirected is set if a standby serves a checkout that was meant for the primary. With onlyPrepares, it must run nothing (outage.go).
+	isRedirected, onlyPrepares bool
 
 	writes      standbyWrites // writes.go
 	timeout     queryTimeout  // timelimits.go

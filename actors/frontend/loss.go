@@ -74,6 +74,9 @@ func (f *Frontend) canMoveNow() bool {
 func (f *Frontend) loseConnection(why string) {
 	l := f.lease
 	b := l.backend
+	if l.endedForReplay() && f.yieldToReplay() {
+		return
+	}
 	switch {
 	case f.phase == phase.Asking && !f.ownQuery.isFor(forReplay):
 		f.lostDuringOwnQuery(why)
@@ -137,7 +140,7 @@ func (f *Frontend) decideAboutLoss(why string) {
 
 	f.loss = nil // this may be the loss of a request that was resent
 	lost := &loss{client: &f.client, why: why, request: unanswered, outcome: decision.Outcome}
-	lost.isRecoveryConflict = l.standby.isActive && l.backend.LastCode() == pgerr.SerializationFailure
+	lost.isRecoveryConflict = l.endedForReplay()
 	if decision.Action != replay.End {
 		sent, _ := l.journal.Request()
 		f.rewind(sent)

@@ -53,6 +53,9 @@ func (f *Frontend) isBetweenRequests() bool {
 // finishTransaction takes the next step after a transaction on a shared connection.
 func (f *Frontend) finishTransaction() {
 	l, session := f.lease, &f.session
+	if c := f.checkout; c != nil && c.refusedText != nil {
+		l.rememberRefusal(c)
+	}
 	// An unnamed statement that was too long to copy exists only on this connection, and any of the queries below would replace it
 	// before the client has bound it. Still, changes must be inspected, and a read's connection to a standby is never kept.
 	mayPutOffQueries := session.changes == nil && !l.standby.isActive

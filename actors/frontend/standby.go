@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"slices"
 	"time"
 
 	"fencepost/actors/backend"
@@ -71,6 +70,8 @@ type standbyReads struct {
 	readersBeside int
 	// recentRefusals are what the barrier has answered without a wait. That holds for a moment, and saves reads the way to its loop.
 	recentRefusals map[*barrier.Spec]recentRefusal
+	// failedLate has checksums of the texts that a standby has failed after their first rows (refusals.go).
+	failedLate map[uint32]bool
 }
 
 type recentRefusal struct {
@@ -84,7 +85,7 @@ const refusalLasts = 5 * time.Millisecond
 func (f *Frontend) tryStandby() bool {
 	r := f.stashedRequest()
 	read := survey(f.sessions.reader, r, len(f.conn.Stashed()))
-	if !f.seeksStandby(r, read) {
+	if !f.seeksStandby(r, read) || f.retriesOnPrimary(r) {
 		return false
 	}
 	c := f.checkout
@@ -114,6 +115,11 @@ func (f *Frontend) standbyChosen(req uint64, why reads.Reason) {
 		return
 	}
 	c, now := f.checkout, f.loop.Now()
+	if c.Redirected {
+		c.OrStandby = c.OrStandby && why != reads.Serializable
+		f.waitForPrimary()
+		return
+	}
 	if comesFromBarrier := c.Pass == nil; comesFromBarrier {
 		waited := now.Sub(c.Enqueued)
 		f.stats.Reads.Wait.Observe(waited)
@@ -149,7 +155,7 @@ func (l *lease) beginStandbyRead(c *checkout) bool {
 	l.journal.KeepAtLeast(maxStandbyRequest)
 	b.StandIn()
 	// The settings that a new client begins with are for the primary to say, so the standby must agree with its greeting.
-	if greeting := l.session.greeting; greeting != nil {
+	if greeting := l.session.greeting; greeting != nil && !l.lagsWithoutPrimary() {
 		began := b.Began()
 		began.Reports = began.Reports.As(greeting.pool.Began.Reports, backend.ReadOnly)
 		if began != greeting.pool.Began {
@@ -179,28 +185,16 @@ func (l *lease) endStandbyRead() {
 func (l *lease) noteStandbyAnswer(seen *backend.Seen) {
 	if l.standby.progress != answerBegun {
 		l.standby.progress = answerBegun
-		l.stats.Reads.Standby++
+		if !l.isRedirected {
+			l.stats.Reads.Standby++
+		}
 	}
 	if l.standby.hasRunStatement {
 		l.standby.canMove = false
 	}
 	if seen.Failed {
-		l.rememberRefusal()
+		l.noteLateRefusal()
 	}
-}
-
-// rememberRefusal keeps reads of the same shape from standbys if this one has refused the read, and would do so again.
-func (l *lease) rememberRefusal() {
-	if !l.backend.Refusal().Repeats || l.standby.isTransaction {
-		return
-	}
-	sent, _ := l.journal.Request()
-	r := l.readRequest(slices.Concat(sent, l.conn.Stashed())) // its Bind may not have been sent yet
-	var text []byte
-	if len(r.Statements) > 0 {
-		text = l.sessions.reader.StatementText(&r.Statements[0])
-	}
-	l.standbyReads.chooser.Refuse(l.route.Catalog.Last(), text)
 }
 
 // MayMoveToPrimary implements backend.Lease.
@@ -229,8 +223,7 @@ func (f *Frontend) fallBack(why reads.Reason, condition pool.Condition) {
 	wasCancelled := false
 	if f.phase == phase.Active && !f.isBetweenRequests() {
 		wasCancelled = l.journal.Cancelled()
-		l.backend.Statements().Drop() // the client's statements are as before its unanswered messages
-		l.rememberRefusal()
+		l.backend.Statements().Disown() // the client's statements are as before its unanswered messages
 		sent, _ := l.journal.Request()
 		f.rewind(sent)
 		f.session.reset = nil

@@ -116,7 +116,7 @@ func (f *Frontend) whyReadStays(r *request.Request, read surveyedRead) reads.Rea
 	case defaultIsolation == "serializable", read.isolation == sqltext.Serializable:
 		return reads.Serializable
 	case !read.isTransaction:
-		if why := f.verdictOfCatalog(&r.Statements[0], view.Elected != ""); why != 0 {
+		if why := f.verdictOfCatalog(&r.Statements[0], view.Elected != "" && !view.LacksPrimary()); why != 0 {
 			return why
 		}
 	}
@@ -137,8 +137,9 @@ func (f *Frontend) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads
 	watch, chooser, now := f.route.Catalog, &f.standbyReads.chooser, f.loop.Now()
 	known := watch.ForReads(now)
 	if known == nil && !hasPrimary { // then nobody can change the catalog either
-		known = watch.Last()
+		known = f.catalogWithoutPrimary()
 	}
+	chooser.Advance(now)
 	var verdict catalog.Reason
 	if s.Text != nil {
 		verdict = chooser.Choose(known, s.Text)

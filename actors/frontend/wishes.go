@@ -148,6 +148,9 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 	if b.Identity().Value().Cluster != st.pool.Began.Identity.Value().Cluster { // The session will begin with the pool's identity.
 		g.settings, g.home = g.settings.WithoutRoleOID(), g.home.WithoutRoleOID()
 	}
+	if _, standsIn := b.StandsInSince(); standsIn { // The primary may answer otherwise, so later clients must not get this.
+		return g
+	}
 	key := wished{st.route.Pool, st.pool.Began, st.sql}
 	if last := st.sessions.wishes[key]; last != nil && last.equals(g) {
 		return last // Its clients share one greeting.

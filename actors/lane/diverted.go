@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/barrier"
 	"fencepost/actors/barrier/catchup"
+	"fencepost/actors/lane/conflicts"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/internal/reads"
@@ -25,6 +27,9 @@ type diversions struct {
 	gave   time.Time // when one last got a connection
 	stuck  time.Time // until when it gets none unless a connection is idle
 	wanted time.Time // until when a connection is kept open, because its logins failed for one
+
+	watch  *conflicts.Watch // of the host's replay; nil before the first such checkout
+	logins *barrier.Spec    // for the watch, from the last one
 }
 
 // divert is the host pool in which a checkout with a Pass waits; nil if it was declined.
@@ -54,7 +59,12 @@ func divert(l *Lane, co *Checkout) (best *hostPool) {
 }
 
 func takesReads(hp *hostPool, now time.Time) bool {
+	if hp.diversions.watch == nil {
+		hp.diversions.watch = hp.lane.deps.Conflicts.Of(hp.lane.spec.Shard.Name, hp.host)
+	}
 	switch m := hp.machine; {
+	case hp.diversions.watch.IsClosed(now):
+		return false
 	case m.Count(pool.Idle) > 0:
 		return true
 	case m.Failing():
@@ -85,10 +95,14 @@ func offerDiverted(e *entry, co *Checkout) {
 	case !co.Pass.Holds(v.Elected, v.Epoch, doubted):
 		e.putBack(nil)
 		decline(l, co, reads.NoPrimary)
+	case hp.diversions.watch.IsClosed(l.loop.Now()):
+		e.putBack(nil)
+		decline(l, co, reads.NoConnection)
 	case e.b.Login().Serializable:
 		declineSerializable(e, co)
 	case admission == catchup.Admitted:
 		hp.diversions.gave, hp.diversions.stuck = l.loop.Now(), time.Time{}
+		e.noteMovedRead(co)
 		e.give(co)
 	case admission == catchup.Outlived:
 		e.close(co)
@@ -126,10 +140,15 @@ func tickDiverted(hp *hostPool) {
 	if hp == l.write || hp.machine.Waiting() == 0 {
 		return
 	}
+	isBestChance := l.view.LacksPrimary() && !hp.machine.Failing()
 	stuck := now.Sub(d.gave) >= stuckAfter
 	for _, w := range hp.machine.Withdraw(func(w *pool.Waiter) bool {
 		waited := now.Sub(w.Enqueued)
-		return w.Owner.(*Checkout).Pass != nil && (waited >= maxDiverted || stuck && waited >= stuckAfter)
+		pass := w.Owner.(*Checkout).Pass
+		if pass == nil || pass.Unproved && isBestChance {
+			return false
+		}
+		return waited >= maxDiverted || stuck && waited >= stuckAfter
 	}) {
 		if stuck {
 			d.stuck = now.Add(stuckFor)

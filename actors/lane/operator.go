@@ -155,6 +155,7 @@ func (l *Lane) retireIfUnused() {
 // failed in the middle of anything: only what record has noted for this moment is to be relied on.
 func (l *Lane) stop() {
 	l.stopped = true
+	l.loop.StopTimer(&l.readsTimer)
 	l.loop.StopTimer(&l.timer)
 	if l.unplaced == nil { // it failed before it had started
 		return

@@ -41,7 +41,8 @@ func vacateUntil(l *Lane, end time.Time) {
 // greets reports whether a login can be answered. What is remembered may be of a database that is gone, if no connection holds that, and
 // of settings that were changed. Then a server login comes first, unless none is to be had.
 func (g *logins) greets(a *login) bool {
-	l, w := g.lane, g.params(a.Target)
+	target := g.targetOf(a.Attach)
+	l, w := g.lane, g.params(target)
 	if w == nil {
 		return false
 	}
@@ -50,10 +51,10 @@ func (g *logins) greets(a *login) bool {
 		return true
 	}
 	if a.at == nil {
-		a.at = l.aim(a.Target)
+		a.at = l.aim(target)
 	}
 	m, patience := a.at.machine, permitPatience
-	if a.at == l.unplaced || l.paused || l.draining || m.Failing() || l.place.Refuses(a.Target) {
+	if a.at == l.unplaced || l.paused || l.draining || m.Failing() || l.place.Refuses(target) {
 		return true
 	}
 	if m.Count(pool.Dialling) > 0 {

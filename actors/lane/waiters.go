@@ -50,6 +50,9 @@ func (l *Lane) checkout(co *Checkout) {
 	co.Owner = co
 	l.waiters.turn++
 	co.Turn = l.waiters.turn
+	if co.OrStandby {
+		l.redirectNew(co)
+	}
 	hp := queueFor(l, co)
 	if hp == nil {
 		return
@@ -282,7 +285,7 @@ func (l *Lane) refuseWrites() {
 	for _, w := range l.write.machine.Withdraw(func(w *pool.Waiter) bool { return w.Owner.(*Checkout).Target == ReadWrite }) {
 		l.refuse(l.write, w.Owner.(*Checkout))
 	}
-	l.logins.refuse(func(a *login) bool { return a.Target == ReadWrite }, l.whyLate(l.write, ReadWrite, 0))
+	l.logins.refuse(func(a *login) bool { return l.logins.targetOf(a.Attach) == ReadWrite }, l.whyLate(l.write, ReadWrite, 0))
 }
 
 // whyLate is why a checkout or login waited in vain in a host pool.

@@ -95,6 +95,13 @@ const (
 // Holds reports whether what the holder of a connection sends has to wait. writes: the connection is to a host that is elected, or was.
 func (v *View) Holds(writes bool) bool { return v.Asking || v.Resting || writes && v.StoodStill }
 
+// LacksPrimary reports whether writes wait for a failover or a switchover, and not just for the check after a standstill.
+func (v *View) LacksPrimary() bool {
+	isSilent := v.State == health.Unhealthy && !v.Unanswered.IsZero() // It stays elected until its successor is seen.
+	isMissing := v.Elected == "" || v.State == health.Failover || isSilent
+	return isMissing && !v.Static && !v.StoodStill
+}
+
 // ActsLike reports whether lanes do the same under both views.
 func (v *View) ActsLike(w *View) bool {
 	return v.Epoch == w.Epoch && v.Static == w.Static && v.Elected == w.Elected && v.StoodStill == w.StoodStill && v.Asking == w.Asking && v.Resting == w.Resting &&

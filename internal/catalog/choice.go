@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"fencepost/internal/sqltext"
 )
@@ -95,8 +97,10 @@ func (c *choice) setting(name []byte) Reason {
 type Chooser struct {
 	verdicts *[remembered]verdict
 	outline  []byte
-	refused  map[uint64]struct{} // shapes
+	refused  map[uint64]time.Time // shapes, with the end of their refusal
 	refusals uint64
+	// now is the time of the last Advance, and nextExpiry when that next looks for refusals that have ended.
+	now, nextExpiry time.Time
 }
 
 type verdict struct {
@@ -160,23 +164,42 @@ func (ch *Chooser) verdict(c *choice, sql []byte) Reason {
 	return reason
 }
 
-// Refuse notes that a standby has refused a text. Those with the same names in the same order are Refused until the database's catalog changes,
-// or thousands of others have been.
+// Refuse notes that a standby has refused a text. Those with the same names in the same order are Refused for a minute from the last
+// Advance, or until the database's catalog changes or thousands of others have been.
 func (ch *Chooser) Refuse(c *Catalog, text []byte) {
 	if !c.forReads() {
 		return
 	}
 	if ch.refused == nil || len(ch.refused) >= remembered {
-		ch.refused = map[uint64]struct{}{}
+		ch.refused = map[uint64]time.Time{}
 	}
 	_, shape := c.choice.judge(text)
-	ch.refused[maphash.Comparable(c.choice.seed, shape)] = struct{}{}
-	if ch.refusals++; ch.verdicts != nil {
+	ch.refused[maphash.Comparable(c.choice.seed, shape)] = ch.now.Add(time.Minute)
+	ch.forgetVerdicts()
+}
+
+// Advance tells the Chooser the time, so that refusals end.
+func (ch *Chooser) Advance(now time.Time) {
+	ch.now = now
+	before := len(ch.refused)
+	if before == 0 || now.Before(ch.nextExpiry) {
+		return
+	}
+	ch.nextExpiry = now.Add(time.Second)
+	maps.DeleteFunc(ch.refused, func(_ uint64, end time.Time) bool { return !now.Before(end) })
+	if len(ch.refused) < before {
+		ch.forgetVerdicts()
+	}
+}
+
+func (ch *Chooser) forgetVerdicts() {
+	ch.refusals++
+	if ch.verdicts != nil {
 		clear(ch.verdicts[:])
 	}
 }
 
-// Refusals counts the calls of Refuse. A verdict holds as long as that number and the catalog are the same.
+// Refusals counts the changes of what is refused. A verdict holds as long as that number and the catalog are the same.
 func (ch *Chooser) Refusals() uint64 { return ch.refusals }
 
 // judge reads a client's text. Where standard_conforming_strings has a say, as in Hibernate's ESCAPE '\', it is read both ways; one in which

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"fencepost/internal/sqltext"
 	"fencepost/soak/rig/pgcluster"
@@ -101,6 +102,9 @@ func checkChanges(s *server, c *Catalog) {
 	expect("SELECT f() FROM t WHERE a = 1", Refused)
 	expect("select f() from t where a = '2'", Refused)
 	expect("SELECT a FROM t", Anywhere)
+	chooser.Advance(time.Time{}.Add(time.Minute))
+	expect("SELECT f() FROM t WHERE a = 1", Anywhere)
+	chooser.Refuse(c, []byte("SELECT f() FROM t WHERE a = 1"))
 	s.exec("CREATE TABLE u ()")
 	c = s.look(c)
 	expect("SELECT f() FROM t WHERE a = 1", Anywhere)

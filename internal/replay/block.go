@@ -32,6 +32,12 @@ type Block struct {
 	portalKind Kind
 }
 
+// NoteTold notes that the client has had an error for this transaction already.
+func (b *Block) NoteTold() {
+	b.toldOfLoss = true
+	b.Failed = true
+}
+
 // Status is the transaction status for the next ReadyForQuery.
 func (b *Block) Status() byte {
 	switch {

@@ -28,18 +28,18 @@ func Try(ctx context.Context, t backend.Target, login *backend.Login, query stri
 	return err
 }
 
-// Denies runs a query for one boolean on a connection that it then closes, and reports whether the server said false: for check --connect.
-func Denies(ctx context.Context, t backend.Target, login *backend.Login, query string) bool {
+// ReadFlags runs a query that has one row of booleans, and closes the login's connection. If the query fails, the flags stay as they are.
+func ReadFlags(ctx context.Context, t backend.Target, login *backend.Login, query string, flags []*bool) {
 	l, err := newLink(t, login)
 	if err != nil {
-		return false
+		return
 	}
 	defer l.close()
-	denied := false
-	err = ownquery.Run(ctx, l.conn, ownquery.Query{SQL: query, Settings: []string{ownsql.LoginRole}}, func(values [][]byte) {
-		denied = len(values) == 1 && string(values[0]) == "f"
+	_ = ownquery.Run(ctx, l.conn, ownquery.Query{SQL: query, Settings: []string{ownsql.LoginRole, ownsql.CatalogOnly}}, func(values [][]byte) {
+		for i := range min(len(values), len(flags)) {
+			*flags[i] = string(values[i]) == "t"
+		}
 	})
-	return err == nil && denied
 }
 
 // newLink takes over the connection of a login.

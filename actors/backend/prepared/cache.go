@@ -157,6 +157,10 @@ func (c *Cache) undo(o *op, failed bool, later []op) {
 		c.asked--
 		o.described.state = lost
 	}
+	o.undoForClient(failed, later)
+}
+
+func (o *op) undoForClient(failed bool, later []op) {
 	switch {
 	case o.names == nil, o.told:
 	case o.carried:

@@ -1,0 +1,135 @@
+package conflicts
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/barrier"
+	"fencepost/internal/ownsql"
+	"fencepost/internal/wire"
+)
+
+// answerLimit bounds a login, and each query.
+const answerLimit = 5 * time.Second
+
+// query needs no privilege, but shows the startup process only to members of pg_read_all_stats. On a standby, no other process can ask
+// for an AccessExclusiveLock on a relation. The lock_timeout is for a replayed lock on a system catalog, since the query has a snapshot too.
+const query = ownsql.ReadCommitted + ";" + ownsql.CatalogOnly + `; SET LOCAL lock_timeout = 200;
+WITH locks AS (SELECT pid, granted, database::int8 << 32 | relation::int8 AS relation, mode = 'AccessExclusiveLock' AS exclusive
+    FROM pg_locks WHERE locktype = 'relation'),
+  processes AS (SELECT pid, backend_type, backend_xmin, wait_event FROM pg_stat_get_activity(NULL))
+SELECT json_build_object(
+  'InRecovery', pg_is_in_recovery(),
+  'Received', pg_last_wal_receive_lsn() - '0/0'::pg_lsn,
+  'Replayed', pg_last_wal_replay_lsn() - '0/0'::pg_lsn,
+  'PageBytes', current_setting('wal_block_size')::int,
+  'Version', current_setting('server_version_num')::int,
+  'IsPaused', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END,
+  'Delay', (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1e9)::int8,
+  'ReplayWait', (SELECT max(coalesce(wait_event, '')) FROM processes WHERE backend_type = 'startup'),
+  'WithSnapshot', ARRAY(SELECT pid FROM processes WHERE backend_xmin IS NOT NULL),
+  'LockBlockers', ARRAY(SELECT pid FROM locks WHERE granted AND relation IN (SELECT relation FROM locks WHERE exclusive AND NOT granted)),
+  'LockWaits', (SELECT json_agg(w) FROM (SELECT pid, relation FROM locks WHERE NOT granted AND NOT exclusive) AS w),
+  'Locked', ARRAY(SELECT relation FROM locks WHERE exclusive AND NOT pg_is_in_recovery()))`
+
+// sample is a server's answer to query.
+type sample struct {
+	asked time.Time
+
+	InRecovery         bool
+	Received, Replayed uint64
+	PageBytes          uint64
+	Version            int
+	IsPaused           bool
+	Delay              time.Duration // recovery_min_apply_delay
+	// ReplayWait is the wait event of the startup process. It is empty if that runs, and nil if the role may not see it.
+	ReplayWait *string
+	// WithSnapshot are the processes that have a snapshot, and LockBlockers those that hold a lock for which replay waits.
+	WithSnapshot, LockBlockers []uint32
+	LockWaits                  []lockWait
+	// Locked are the relations that a read would have to wait for on a primary.
+	Locked []int64
+}
+
+// lockWait is a read that waits for a lock.
+type lockWait struct {
+	PID      uint32
+	Relation int64 // the OIDs of the database and of the relation
+}
+
+// link is a connection that is opened when it is needed.
+type link struct {
+	dialer  backend.Dialer
+	host    string
+	stamp   uint64   // of the TLS settings
+	conn    net.Conn // nil: there is none
+	answers *pgproto3.Frontend
+}
+
+// sample queries a host. It blocks for twice answerLimit at most.
+func (l *link) sample(spec *barrier.Spec, host string) (*sample, error) {
+	if l.host != host || l.stamp != spec.Stamp {
+		l.close()
+	}
+	if l.conn == nil {
+		ctx, stop := context.WithTimeout(context.Background(), answerLimit)
+		defer stop()
+		login, err := spec.LogIn(ctx, l.dialer, host, "fencepost conflicts")
+		if err != nil {
+			return nil, err
+		}
+		*l = link{dialer: l.dialer, host: host, stamp: spec.Stamp, conn: login.Conn, answers: pgproto3.NewFrontend(login.Conn, login.Conn)}
+	}
+	s, err := l.runQuery()
+	if err != nil {
+		l.close()
+		return nil, fmt.Errorf("query locks and replay: %w", err)
+	}
+	return s, nil
+}
+
+func (l *link) runQuery() (*sample, error) {
+	s := &sample{asked: time.Now()}
+	if err := l.conn.SetDeadline(s.asked.Add(answerLimit)); err != nil {
+		return nil, err
+	}
+	if _, err := l.conn.Write(wire.AppendQuery(nil, query)); err != nil {
+		return nil, err
+	}
+	for {
+		m, err := l.answers.Receive()
+		if err != nil {
+			return nil, err
+		}
+		switch m := m.(type) {
+		case *pgproto3.DataRow:
+			for _, value := range m.Values {
+				if err := json.Unmarshal(value, s); err != nil {
+					return nil, err
+				}
+			}
+		case *pgproto3.ErrorResponse:
+			return nil, errors.New(m.Message)
+		case *pgproto3.ReadyForQuery:
+			if s.PageBytes == 0 {
+				return nil, errors.New("the answer has no row")
+			}
+			return s, nil
+		}
+	}
+}
+
+func (l *link) close() {
+	if l.conn != nil {
+		_, _ = l.conn.Write(wire.AppendTerminate(nil)) // It only spares the server a line in its log.
+		l.conn.Close()
+		l.conn = nil
+	}
+}
