@@ -39,6 +39,10 @@ func (f *Frontend) answerWithoutServer(p []byte) bool {
 	now := f.now()
 	switch {
 	case !begins:
+		if f.moved != nil && f.moved.status == wire.TxFailed {
+			bare.Tag = "ROLLBACK"
+		}
+		f.endMove(f.session.Told)
 		f.deferredBegin = backend.NoBegin
 		f.countTransaction(now.Sub(f.txBegan))
 	case bare.IsExtended:
@@ -131,6 +135,7 @@ func (f *Frontend) beginAnswered(answers []byte) {
 // failDeferredTransaction is for a client whose first request in such a transaction gets no server. As after any error in a
 // transaction, the client must roll back.
 func (f *Frontend) failDeferredTransaction(e *pgerr.Error) {
+	f.endMove(f.session.Told)
 	f.deferredBegin = backend.NoBegin
 	f.loss = &loss{client: &f.client, outcome: replay.RolledBack, isRecorded: true} // no server was lost, so there is nothing to record
 	f.failTransaction(e)

@@ -14,6 +14,9 @@ import (
 // cancelQuery carries out a client's cancel request. It cancels what the client runs or waits for. An idle client has nothing to cancel.
 func (f *Frontend) cancelQuery(m *CancelQuery) {
 	switch {
+	case f.awaitsBarrier():
+		f.stats.QueueCancels++
+		f.beginMove(f.lease.conditionWithoutInspection(), true)
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
 			f.root.Send(f.lane, &lane.CancelLease{Backend: f.lease.backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})

@@ -174,6 +174,9 @@ func (f *Frontend) neededChange() change {
 
 // precedableRequest returns the stashed request if something of Fencepost's own can travel in front of it, and otherwise nil.
 func (f *Frontend) precedableRequest() []byte {
+	if f.moved != nil { // its transaction must be rebuilt in between
+		return nil
+	}
 	first := request.UpToFirstAnswer(f.conn.Stashed())
 	if len(first) > backend.MaxPreceded || f.session.preludeFailed || f.session.reset != nil {
 		return nil

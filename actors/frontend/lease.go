@@ -136,16 +136,16 @@ func (l *lease) markStartingPoint() {
 
 // adoptConnection notes that the client has the connection. The residue there is its own only if neither of them has had another since.
 //
-// isSingleStandbyRead is for a read on a standby outside a transaction. That changes nothing in the session, so it does not part the
+// isJudgedRead is for a standby that runs only what the catalog has judged. That changes nothing in the session, so it does not part the
 // client from the connection where it has last called nextval().
-func (l *lease) adoptConnection(isSingleStandbyRead bool) {
+func (l *lease) adoptConnection(isJudgedRead bool) {
 	b, session := l.backend, l.session
 	if session.returnsTo(l.client, b) {
 		return
 	}
 	b.ChangeClient(l.id)
 	l.doubtInheritedRole()
-	if !isSingleStandbyRead || session.lastSequence == 0 {
+	if !isJudgedRead || session.lastSequence == 0 {
 		session.lastBackend = b.ID()
 	}
 	// Once clients call currval(), every connection counts as having values, because a table that the catalog lacks may have set one.

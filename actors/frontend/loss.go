@@ -50,6 +50,8 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 	case f.lease == nil || f.lease.backend != m.Backend: // it was given back before the message arrived
 	case m.Obsolete:
 		f.drain(pgerr.DatabaseChanged(), false)
+	case f.reading == reads.Fresh && f.canLeaveStandbyNow(): // the client has not asked for this standby
+		f.fallBack(reads.Lost, pool.Broken)
 	case m.Closing && f.canMoveNow():
 		f.loseConnection("Its server, " + m.Why + ", is shutting down.")
 	case m.Closing:
@@ -80,7 +82,7 @@ func (f *Frontend) loseConnection(why string) {
 	switch {
 	case f.phase == phase.Asking && !f.ownQuery.isFor(forReplay):
 		f.lostDuringOwnQuery(why)
-	case f.phase == phase.Active && !f.terminated && f.canFallBack():
+	case f.canLeaveStandbyNow():
 		f.fallBack(cmp.Or(b.Refusal().Reason, reads.Lost), pool.Broken)
 	case f.phase == phase.Active && b.Farewell(): // the client has got a FATAL error about its own session
 		f.giveBack(pool.Broken)
@@ -110,7 +112,7 @@ func (f *Frontend) lostDuringOwnQuery(why string) {
 		f.giveBack(pool.Broken)
 		f.fail(pgerr.NotificationsMissed(errors.New(why)))
 	default:
-		if l.standby.isSingleRead() { // a read has left nothing that its client relies on
+		if l.standby.leavesNoState() { // a read has left nothing that its client relies on
 			f.dropConnection()
 			return
 		}

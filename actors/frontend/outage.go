@@ -54,10 +54,7 @@ func preparingLen(reader *request.Reader, p []byte) (n int) {
 // there, it has the checkout wait for the primary again, and reports false.
 func (f *Frontend) acceptRedirection() bool {
 	c := f.checkout
-	if c.standby == nil {
-		c.standby = new(standbyCheckout)
-	}
-	c.standby.read = surveyedRead{}
+	c.forStandby().read = surveyedRead{}
 	f.lease.isRedirected = true
 	if f.startup != nil {
 		return true
@@ -69,7 +66,7 @@ func (f *Frontend) acceptRedirection() bool {
 	read := f.surveyStash()
 	c.standby.read = read
 	if read.isRead && !(read.isTransaction && f.mode == Statement) {
-		why := f.whyReadStays(f.stashedRequest(), read)
+		why := f.whyReadStays(f.conn.Stashed(), f.stashedRequest(), read)
 		if why == 0 {
 			return true
 		}

@@ -10,7 +10,8 @@ import (
 
 // A standby was chosen for one read, or for one READ ONLY transaction. So nothing may run there after that, because it might write or
 // miss a commit. And nothing may tie the client to that connection, as an advisory lock would. This file sees to both. A request that
-// breaks the rule moves the transaction to the primary if the client cannot tell, and is refused otherwise.
+// breaks the rule moves the transaction to the primary if the client cannot tell, and is refused otherwise. A transaction that
+// judge.go follows can always move.
 
 // transactionEnding follows a COMMIT or ROLLBACK that is sent by the extended protocol. More messages may follow it in the same batch.
 type transactionEnding uint8
@@ -25,17 +26,17 @@ const (
 // the transaction. The next request then begins another lease.
 func (l *lease) standbyIsBusy() bool {
 	if !l.standby.isActive {
-		return false
+		return l.standby.precedesRead && l.backend.Tracker().OwesReady()
 	}
 	tracker := l.backend.Tracker()
 	isOver := l.standby.progress != nothingSent && tracker.Idle()
-	return isOver || tracker.OwesReady()
+	return isOver || tracker.OwesReady() || l.standby.awaitsBarrier
 }
 
-// whyLeaveStandby is called before each request to a standby. It says why the primary should take the transaction over for the request
+// whyLeaveStandby is for a transaction that is not judged. It says why the primary should take the transaction over for the request
 // that p begins with. It returns 0 if there is no need, or if that cannot be done unnoticed.
 func (l *lease) whyLeaveStandby(p []byte) reads.Reason {
-	if !l.inTransaction() || l.session.changes != nil {
+	if l.session.changes != nil {
 		return 0
 	}
 	r := l.readRequest(p)

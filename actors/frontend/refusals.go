@@ -38,9 +38,11 @@ func (f *Frontend) TakeRefusal(refusal backend.Refusal) bool {
 
 // hasAskedFor reports whether an error comes from a cancel, or from a time limit that the client has set itself.
 func (l *lease) hasAskedFor(code string) bool {
+	hasLocalSettings := l.standby.isTransaction && l.standby.transaction.sent.hasSettings
+	mayHaveSetAny := l.standby.hasSentSet || hasLocalSettings
 	hasSet := func(name string) bool {
 		value, found := l.session.settings.Value(name)
-		return found && value != "0" || l.standby.hasSentSet
+		return found && value != "0" || mayHaveSetAny
 	}
 	switch code {
 	case pgerr.QueryCanceled:

@@ -15,11 +15,11 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 	l := f.lease
 	tracker := l.backend.Tracker()
 	if tracker.AtRest() && f.scanner.AtBoundary() {
-		if l.standby.isActive {
-			if why := l.whyLeaveStandby(p); why != 0 { // this request must run on the primary
-				f.fallBack(why, l.conditionWithoutInspection())
-				return p
-			}
+		if l.standby.isActive && !f.admitToStandby(p) {
+			return p
+		}
+		if l.standby.precedesRead && l.standby.progress != nothingSent { // the client has kept its connection after all
+			l.standby.precedesRead = false
 		}
 		// A new request begins. The journal keeps a copy, so that it can be repeated if the connection is lost.
 		l.journal.Begin(&f.route.Failover, l.inTransaction(), f.session.changes != nil)
@@ -166,7 +166,7 @@ func (r *relayPass) readText(m request.Message) {
 
 // editMessage applies the rules that may change a message, refuse it or make it wait.
 func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
-	if r.standby.isActive {
+	if r.standby.isActive || r.standby.precedesRead {
 		if isDealtWith, e := r.guardStandby(m); isDealtWith {
 			return e
 		}
@@ -261,7 +261,7 @@ func (r *relayPass) send() {
 	passed := r.chunk[:r.position]
 	r.journal.Sent(passed)
 	if len(passed) > 0 {
-		r.standby.noteSent()
+		r.standby.noteSent(len(passed))
 	}
 	out := passed
 	if r.editedUpTo > 0 || len(r.out) > 0 {

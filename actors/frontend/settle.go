@@ -149,7 +149,7 @@ func (f *Frontend) acceptPins() bool {
 	case hasNewPins && f.route.RefusePins:
 		f.fail(pgerr.PinRefused(session.pins.String()))
 		return false
-	case session.pins == state.Unknown && l.standby.isSingleRead():
+	case session.pins == state.Unknown && l.standby.leavesNoState():
 		// The inspection has failed, but a read on a standby has left nothing that its client relies on.
 		session.pins = 0
 		session.inspectionFailed = false

@@ -7,15 +7,12 @@ import (
 	"fencepost/actors/barrier"
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/frontend/phase"
-	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
-	"fencepost/internal/replay"
 	"fencepost/internal/request"
-	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -30,6 +27,17 @@ import (
 type standbyCheckout struct {
 	barrier.Await
 	read surveyedRead
+	// transaction counts if read.isTransaction.
+	transaction readOnlyTransaction
+	// arrivedBytes is how much the client had sent when the read went to the barrier.
+	arrivedBytes int
+}
+
+func (c *checkout) forStandby() *standbyCheckout {
+	if c.standby == nil {
+		c.standby = new(standbyCheckout)
+	}
+	return c.standby
 }
 
 // standbyRead is the state of a lease in which a standby stands in for the primary.
@@ -40,7 +48,7 @@ type standbyRead struct {
 	progress      standbyProgress
 	// hasRunStatement is set once the standby has been sent more than a BEGIN.
 	hasRunStatement bool
-	// canMove is set while the primary could take over, because the client has seen no result from the standby.
+	// canMove is set while the primary could take over, because the client has seen no result that ties it to the standby.
 	canMove bool
 	ending  transactionEnding // readonly.go
 
@@ -48,6 +56,15 @@ type standbyRead struct {
 	// setting for the session. paramsBefore are its parameters before the lease.
 	hasSentSet, mayChangeSettings bool
 	paramsBefore                  backend.Params
+
+	// transaction is the checkout's, if isTransaction.
+	transaction *readOnlyTransaction
+	// provedBytes counts the client's unsent bytes that had arrived when the barrier was last asked, and so need no further proof.
+	// awaitsBarrier is set until the barrier has answered (admit.go).
+	provedBytes   int
+	awaitsBarrier bool
+	// precedesRead is the only field that is set for a lease of the primary. See readFollowsReset.
+	precedesRead bool
 }
 
 // standbyProgress says how far the lease's first request has come.
@@ -59,9 +76,15 @@ const (
 	answerBegun
 )
 
-func (s *standbyRead) isSingleRead() bool { return s.isActive && !s.isTransaction }
+func (s *standbyRead) isJudged() bool { return s.isTransaction && s.transaction.isJudged }
 
-func (s *standbyRead) noteSent() { s.progress = max(s.progress, requestSent) }
+// leavesNoState reports whether the standby has run only statements that the catalog has found to leave nothing in a session.
+func (s *standbyRead) leavesNoState() bool { return s.isActive && (!s.isTransaction || s.isJudged()) }
+
+func (s *standbyRead) noteSent(bytes int) {
+	s.progress = max(s.progress, requestSent)
+	s.provedBytes -= bytes
+}
 
 // standbyReads is what the sessions of a loop share for their reads.
 type standbyReads struct {
@@ -83,34 +106,43 @@ const refusalLasts = 5 * time.Millisecond
 
 // tryStandby reports whether the stashed request is on its way to a standby. Its checkout is already filled in for the primary.
 func (f *Frontend) tryStandby() bool {
+	c, p := f.checkout, f.conn.Stashed()
 	r := f.stashedRequest()
-	read := survey(f.sessions.reader, r, len(f.conn.Stashed()))
-	if !f.seeksStandby(r, read) || f.retriesOnPrimary(r) {
+	read := survey(f.sessions.reader, r, len(p))
+	if !f.seeksStandby(p, r, read) || f.retriesOnPrimary(r) {
+		c.precedesRead = r.Len < len(p) && f.readFollowsReset(p, r)
 		return false
 	}
-	c := f.checkout
-	if c.standby == nil {
-		c.standby = new(standbyCheckout)
-	}
-	c.standby.read = read
+	c.forStandby().read = read
+	c.standby.arrivedBytes = len(p)
 	if f.reading == reads.Lagging {
 		c.Pass = &catchup.Unproved
 		c.Target = lane.Standby
 		f.root.Send(f.lane, &c.Checkout)
 		return true
 	}
-	await := &c.standby.Await
+	f.askBarrier("")
+	return true
+}
+
+// askBarrier asks which standbys have every commit up to now. host is the one that the read needs, or "" if any will do.
+func (f *Frontend) askBarrier(host string) {
+	await := &f.checkout.standby.Await
+	await.Host = host
 	await.Req = f.req
 	await.From = f.self
 	await.Spec = f.route.Barrier
 	await.Beside = f.standbyReads.readersBeside * len(f.deps.Lanes)
 	f.root.Send(f.deps.Barrier, await)
-	return true
 }
 
 // standbyChosen goes on with a read that has been to the barrier, or to a standby's pool in vain. If why is 0, the barrier has named
 // standbys for it. Otherwise it goes to the primary.
 func (f *Frontend) standbyChosen(req uint64, why reads.Reason) {
+	if f.awaitsBarrier() && req == f.req {
+		f.releasedInTransaction(why)
+		return
+	}
 	if f.phase != phase.Waiting || req != f.req {
 		return
 	}
@@ -147,26 +179,32 @@ func (f *Frontend) standbyDeclined(m *lane.Declined) {
 	f.standbyChosen(m.Req, m.Why)
 }
 
-// beginStandbyRead notes that a standby serves the checkout's read. It reports false if this connection must not.
-func (l *lease) beginStandbyRead(c *checkout) bool {
+// beginStandbyRead notes that a standby serves the checkout's read. It returns a reason if this connection must not.
+func (l *lease) beginStandbyRead(c *checkout) reads.Reason {
 	b, read := l.backend, c.standby.read
 	l.standbyReads.readersBeside = c.Beside
 	l.standby = standbyRead{isActive: true, isTransaction: read.isTransaction, hasRunStatement: !read.isOnlyBegin}
 	l.journal.KeepAtLeast(maxStandbyRequest)
 	b.StandIn()
+	l.standby.transaction = &c.standby.transaction
+	l.standby.provedBytes = c.standby.arrivedBytes
 	// The settings that a new client begins with are for the primary to say, so the standby must agree with its greeting.
 	if greeting := l.session.greeting; greeting != nil && !l.lagsWithoutPrimary() {
 		began := b.Began()
 		began.Reports = began.Reports.As(greeting.pool.Began.Reports, backend.ReadOnly)
 		if began != greeting.pool.Began {
-			return false
+			return reads.Pinned
 		}
 	}
 	if b.Login().Triggered.Pins {
-		return false
+		return reads.Pinned
+	}
+	isRepeatableByDefault := c.Pass.RepeatableRead || b.Login().Origin.RepeatableRead
+	if read.isTransaction && isRepeatableByDefault && !l.standby.transaction.acceptsRepeatableDefault() {
+		return reads.RepeatableRead
 	}
 	l.session.greeting = nil
-	return true
+	return 0
 }
 
 // endStandbyRead takes back the values that the standby has reported because it has reloaded its own configuration. The client would
@@ -183,13 +221,15 @@ func (l *lease) endStandbyRead() {
 
 // noteStandbyAnswer notes that bytes of the standby's answer leave for the client.
 func (l *lease) noteStandbyAnswer(seen *backend.Seen) {
-	if l.standby.progress != answerBegun {
-		l.standby.progress = answerBegun
-		if !l.isRedirected {
-			l.stats.Reads.Standby++
-		}
+	isNewRead := l.standby.progress != answerBegun
+	l.standby.progress = answerBegun
+	if l.standby.isTransaction {
+		isNewRead = l.standby.transaction.noteAnswer()
 	}
-	if l.standby.hasRunStatement {
+	if isNewRead && !l.isRedirected {
+		l.stats.Reads.Standby++
+	}
+	if l.standby.hasRunStatement && !l.standby.isJudged() {
 		l.standby.canMove = false
 	}
 	if seen.Failed {
@@ -209,15 +249,20 @@ func (l *lease) HasSetParameter() bool { return l.standby.hasSentSet }
 // canFallBack reports whether the primary can take over from a lost standby without the client noticing.
 func (f *Frontend) canFallBack() bool {
 	l := f.lease
-	isPastBegin := l.standby.progress == answerBegun && l.backend.Tracker().Status() != wire.TxOpen
-	if isPastBegin || !l.standby.canMove {
+	isOver := l.standby.progress == answerBegun && !l.inTransaction()
+	if isOver || !l.standby.canMove || l.backend.Farewell() {
 		return false
 	}
 	return f.isBetweenRequests() || l.MayMoveToPrimary()
 }
 
-// fallBack gives the standby's connection back, and has the primary serve the client. If the client is inside a transaction, either
-// only its BEGIN has been answered or only its end is still to come. So it is enough to send a BEGIN to the primary.
+// canLeaveStandbyNow is canFallBack for a session in any phase that has a lease.
+func (f *Frontend) canLeaveStandbyNow() bool {
+	return f.phase == phase.Active && !f.terminated && f.canFallBack()
+}
+
+// fallBack gives the standby's connection back, and has the primary serve the client. A transaction of which the client has had
+// an answer moves there (move.go).
 func (f *Frontend) fallBack(why reads.Reason, condition pool.Condition) {
 	l := f.lease
 	wasCancelled := false
@@ -228,34 +273,20 @@ func (f *Frontend) fallBack(why reads.Reason, condition pool.Condition) {
 		f.rewind(sent)
 		f.session.reset = nil
 	}
-	f.giveBack(condition)
 	if l.standby.progress == answerBegun {
-		f.moveTransactionToPrimary(wasCancelled)
+		if l.standby.isJudged() { // any other transaction has been counted as a whole
+			f.stats.Reads.Stays(why)
+		}
+		f.beginMove(condition, wasCancelled)
 		return
 	}
+	f.giveBack(condition)
 	f.stats.Reads.Stays(why)
 	if wasCancelled {
 		f.refuse(pgerr.Canceled())
 	} else {
 		f.checkOut(f.route.waitUntil(f.loop.Now()))
 	}
-}
-
-// moveTransactionToPrimary treats the transaction as a lost one that can be repeated.
-func (f *Frontend) moveTransactionToPrimary(wasCancelled bool) {
-	f.loss = &loss{client: &f.client, why: "Its standby could not go on with it.", outcome: replay.RolledBack, isRecorded: true}
-	if wasCancelled {
-		f.failTransaction(pgerr.Canceled())
-		return
-	}
-	f.loss.repetition = &recovery.Plan{Begin: readOnlyBegins[f.checkout.standby.read.isolation]}
-	f.failTransaction(f.loss.outcome.Tell(f.loss.why))
-}
-
-var readOnlyBegins = [...][]byte{
-	sqltext.DefaultIsolation: wire.AppendQuery(nil, "BEGIN READ ONLY"),
-	sqltext.ReadCommitted:    wire.AppendQuery(nil, "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY"),
-	sqltext.RepeatableRead:   wire.AppendQuery(nil, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"),
 }
 
 // readFollowsUnsyncedParse reports whether p is a read that could go to a standby, although the client holds a connection to the
@@ -268,7 +299,7 @@ func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {
 		return false
 	}
 	r := f.lease.readRequest(p)
-	return f.seeksStandby(r, survey(f.sessions.reader, r, len(p)))
+	return f.seeksStandby(p, r, survey(f.sessions.reader, r, len(p)))
 }
 
 // hasOnlyPrepared reports whether the client has had the primary do nothing but prepare statements, has all answers, and would give

@@ -26,6 +26,8 @@ type surveyedRead struct {
 	isTransaction bool
 	isOnlyBegin   bool
 	isolation     sqltext.Isolation
+	// asksForStandby says that the text with the BEGIN has the comment for that.
+	asksForStandby bool
 	// against is what the request's own form says against a standby.
 	against reads.Reason
 }
@@ -45,6 +47,7 @@ func survey(reader *request.Reader, r *request.Request, received int) (read surv
 		course := courseOf(reader, first)
 		read.isTransaction = course.Begins && course.Beginning.ReadOnly
 		read.isolation = course.Beginning.Isolation
+		read.asksForStandby = course.Standby
 	}
 	read.isRead = read.isTransaction || r.BeginsWithRead()
 	if read.isTransaction {
@@ -58,6 +61,37 @@ func survey(reader *request.Reader, r *request.Request, received int) (read surv
 		read.against = reads.Pipeline
 	}
 	return read
+}
+
+// awaitsRestOfRead reports whether p may be the first part of a read. Its server is chosen when the rest has arrived.
+func (f *Frontend) awaitsRestOfRead(p []byte) bool {
+	return request.IsStillArriving(p) && f.sessions.reader.Read(p, f.session.prepared(), nil).MayBecomeRead()
+}
+
+// maxResetsBeforeRead bounds how many requests readFollowsReset looks past, because each of them then takes a round trip of its own.
+const maxResetsBeforeRead = 4
+
+// readFollowsReset reports whether p has requests such as DISCARD ALL, of which r is the first, and then a read. Npgsql sends that for
+// every connection that it takes from its pool. The read waits until the reset's lease is over, and so gets a checkout of its own.
+func (f *Frontend) readFollowsReset(p []byte, r *request.Request) bool {
+	if len(f.route.Spec.Shard.View().Standbys) == 0 {
+		return false
+	}
+	for range maxResetsBeforeRead {
+		if !r.OnlyPreparesSession() {
+			return false
+		}
+		p = p[r.Len:]
+		r = f.sessions.reader.Read(p, f.session.prepared(), nil)
+		read := survey(f.sessions.reader, r, len(p))
+		if read.isRead && read.against == 0 {
+			return true
+		}
+		if request.IsStillArriving(p) {
+			return r.MayBecomeRead()
+		}
+	}
+	return false
 }
 
 func courseOf(reader *request.Reader, s *request.Statement) sqltext.Course {
@@ -87,12 +121,13 @@ func unfitForStandby(reader *request.Reader, r *request.Request) reads.Reason {
 	return 0
 }
 
-// seeksStandby reports whether a standby should be sought for a request, of which read is the survey. It counts a read that stays.
-func (f *Frontend) seeksStandby(r *request.Request, read surveyedRead) bool {
+// seeksStandby reports whether a standby should be sought for the request r, which was read from p and has the survey read. It
+// counts a read that stays.
+func (f *Frontend) seeksStandby(p []byte, r *request.Request, read surveyedRead) bool {
 	if !read.isRead || read.isTransaction && f.mode == Statement {
 		return false
 	}
-	why := f.whyReadStays(r, read)
+	why := f.whyReadStays(p, r, read)
 	if why == 0 && f.listening != nil {
 		why = reads.Pinned
 	}
@@ -103,9 +138,8 @@ func (f *Frontend) seeksStandby(r *request.Request, read surveyedRead) bool {
 }
 
 // whyReadStays says why a read stays on the primary, as far as that is known without asking the barrier.
-func (f *Frontend) whyReadStays(r *request.Request, read surveyedRead) reads.Reason {
+func (f *Frontend) whyReadStays(p []byte, r *request.Request, read surveyedRead) reads.Reason {
 	view := f.route.Spec.Shard.View()
-	defaultIsolation, _ := f.session.settings.Value("default_transaction_isolation")
 	switch {
 	case view.Static || len(view.Standbys) == 0:
 		return reads.NoStandby
@@ -113,10 +147,15 @@ func (f *Frontend) whyReadStays(r *request.Request, read surveyedRead) reads.Rea
 		return read.against
 	case f.session.reset != nil:
 		return reads.Pinned
-	case defaultIsolation == "serializable", read.isolation == sqltext.Serializable:
+	case f.session.defaultIsolation() == sqltext.Serializable, read.isolation == sqltext.Serializable:
 		return reads.Serializable
 	case !read.isTransaction:
 		if why := f.verdictOfCatalog(&r.Statements[0], view.Elected != "" && !view.LacksPrimary()); why != 0 {
+			return why
+		}
+	default:
+		why := f.judgeFirstRequest(p, r, read)
+		if why != 0 {
 			return why
 		}
 	}

@@ -17,26 +17,27 @@ type Reason uint8
 
 // The reasons. docs/read-statements.md has them for users.
 const (
-	Anywhere     Reason = iota // none: a standby answers the text as the primary would
-	Refused                    // a standby has refused its shape
-	NoCatalog                  // there is no look for reads that holds
-	Unknown                    // a name that the catalog lacks, or code that cannot be read
-	Volatile                   // a VOLATILE function
-	Server                     // statistics, settings, catalogs and identity of the server itself
-	Unreplicated               // an unlogged or foreign table
-	Sequence                   // which a standby knows only in steps of 32
-	Locks                      // FOR UPDATE and its like, advisory locks
-	Writes                     // a writing part of WITH, SELECT INTO, a function that writes
-	Unreadable                 // too long, too deep, or not read for certain
-	Asked                      // by a comment
-	Several                    // statements
-	NotARead                   // no SELECT, VALUES, TABLE or WITH
+	Anywhere        Reason = iota // none: a standby answers the text as the primary would
+	TransactionTime               // now() and its like, which count only inside a transaction
+	Refused                       // a standby has refused its shape
+	NoCatalog                     // there is no look for reads that holds
+	Unknown                       // a name that the catalog lacks, or code that cannot be read
+	Volatile                      // a VOLATILE function
+	Server                        // statistics, settings, catalogs and identity of the server itself
+	Unreplicated                  // an unlogged or foreign table
+	Sequence                      // which a standby knows only in steps of 32
+	Locks                         // FOR UPDATE and its like, advisory locks
+	Writes                        // a writing part of WITH, SELECT INTO, a function that writes
+	Unreadable                    // too long, too deep, or not read for certain
+	Asked                         // by a comment
+	Several                       // statements
+	NotARead                      // no SELECT, VALUES, TABLE or WITH
 
 	// Reasons is their number, with Anywhere.
 	Reasons = int(NotARead) + 1
 )
 
-var reasonNames = [Reasons]string{"anywhere", "refused_before", "no_catalog", "unknown_object", "volatile_function", "server_state",
+var reasonNames = [Reasons]string{"anywhere", "transaction_time", "refused_before", "no_catalog", "unknown_object", "volatile_function", "server_state",
 	"unreplicated_table", "sequence", "locks", "writes", "unreadable", "comment", "several_statements", "not_a_read"}
 
 // String is the name in the console and the metrics.
@@ -116,6 +117,16 @@ const (
 // Choose is the verdict on the body of a Query, or on that of a Parse from its SQL on. c is nil if no catalog holds. Texts with one outline are
 // read once, as long as the verdict is remembered; that takes one pass and a lookup for each name. Only the first calls allocate.
 func (ch *Chooser) Choose(c *Catalog, text []byte) Reason {
+	reason := ch.ChooseInTransaction(c, text)
+	if reason == TransactionTime {
+		return Anywhere
+	}
+	return reason
+}
+
+// ChooseInTransaction is Choose for a statement of a transaction that may have to move to the primary later. The time at which a
+// transaction has begun cannot move with it.
+func (ch *Chooser) ChooseInTransaction(c *Catalog, text []byte) Reason {
 	sql, types, _ := bytes.Cut(text, []byte{0})
 	if !c.forReads() {
 		reason, _ := noChoice.judge(sql)
@@ -155,7 +166,7 @@ func (ch *Chooser) verdict(c *choice, sql []byte) Reason {
 		return v.reason
 	}
 	reason, shape := c.judge(sql)
-	if reason == Anywhere && len(ch.refused) > 0 {
+	if reason <= TransactionTime && len(ch.refused) > 0 {
 		if _, found := ch.refused[maphash.Comparable(c.seed, shape)]; found {
 			reason = Refused
 		}

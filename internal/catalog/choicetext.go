@@ -85,6 +85,10 @@ func (s *scanner) run() {
 			s.note(Unreadable)
 			return
 		}
+		// A client's strings are not part of its text's outline, so the caller has to look at those.
+		if s.needs != nil && t.Class == sqltext.String && sqltext.MayNameTransactionTime(s.l.Bytes(t)) {
+			s.note(TransactionTime)
+		}
 		s.last = t
 	}
 	if s.age && s.xmin { // counts the server's transactions
@@ -255,6 +259,8 @@ func (s *scanner) keyword(p part, t, next sqltext.Token) bool {
 // command takes a word that may be a column's name as well.
 func (s *scanner) command(p part, next sqltext.Token) {
 	switch {
+	case p == partTime:
+		s.note(TransactionTime)
 	case p == partUpdate:
 		s.updates = s.updates || next.IsName() && !s.l.Is(next, "from")
 	case p == partSet && s.updates, p == partDelete && s.l.Is(next, "from") && s.last.Sign != ',' && s.leadPart != partSelect:

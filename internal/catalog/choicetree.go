@@ -25,6 +25,8 @@ func treeNeeds(text []byte) *needs {
 				n.stays = max(n.stays, Locks)
 			} else if string(token) == "NEXTVALUEEXPR" {
 				n.stays = max(n.stays, Sequence)
+			} else if showsTransactionTime(token, rest) {
+				n.stays = max(n.stays, TransactionTime)
 			}
 		case token[0] == ':':
 			field = string(token)
@@ -33,6 +35,20 @@ func treeNeeds(text []byte) *needs {
 		}
 	}
 	return n
+}
+
+// showsTransactionTime reports whether a node is CURRENT_DATE or its like, or converts a text such as 'now' when it runs.
+func showsTransactionTime(node, fields []byte) bool {
+	const lastTimeOp = 8 // SVFOP_LOCALTIMESTAMP_N in primnodes.h
+	switch string(node) {
+	case "SQLVALUEFUNCTION":
+		_, afterName := treeToken(fields)
+		op, _ := treeToken(afterName)
+		return number(op) <= lastTimeOp
+	case "COERCEVIAIO":
+		return sqltext.MayNameTransactionTime(constantText(bytes.TrimPrefix(bytes.TrimSpace(fields), []byte(":arg "))))
+	}
+	return false
 }
 
 func (n *needs) number(field string, token, rest []byte) {
@@ -55,9 +71,14 @@ func (n *needs) number(field string, token, rest []byte) {
 }
 
 // firstArgument is that of the call whose fields follow, if it is a constant text.
-func firstArgument(fields []byte) (text []byte) {
-	const lengthAndHeader = 1 + 4
+func firstArgument(fields []byte) []byte {
 	_, args, _ := bytes.Cut(fields, []byte(":args ("))
+	return constantText(args)
+}
+
+// constantText is the value of the node that args begins with, if it is a constant text.
+func constantText(args []byte) (text []byte) {
+	const lengthAndHeader = 1 + 4
 	if args = bytes.TrimPrefix(args, []byte("{RELABELTYPE :arg ")); !bytes.HasPrefix(args, []byte("{CONST ")) {
 		return nil
 	}

@@ -32,6 +32,9 @@ const alike = `aclexplode age anytextcat textanycat array_to_json array_to_strin
 	pg_lsn_eq pg_lsn_ge pg_lsn_gt pg_lsn_hash pg_lsn_hash_extended pg_lsn_larger pg_lsn_le pg_lsn_lt pg_lsn_mi pg_lsn_mii pg_lsn_ne pg_lsn_pli
 	pg_lsn_smaller`
 
+// timeFunctions are those of alike that may depend on when the transaction has begun.
+const timeFunctions = `now transaction_timestamp age`
+
 // unlike are the others, with a * for any beginning or end. The first that fits counts; a function that none fits is Unknown.
 var unlike = []struct {
 	stays Reason
@@ -102,6 +105,7 @@ const (
 	partXmin
 	partHidden // a system column that the WAL does not keep as it is
 	partLogin  // how the server connection has logged in
+	partTime   // the start of the transaction
 )
 
 var partWords = [...]string{partSelect: "select perform", partValues: "values", partTable: "table", partWith: "with", partRecursive: "recursive",
@@ -109,7 +113,8 @@ var partWords = [...]string{partSelect: "select perform", partValues: "values", 
 	partEnd: "where having window order limit offset fetch union intersect except", partNot: "not", partDistinct: "distinct",
 	partOperand: "and or on by when then else case like ilike between using", partInto: "into", partInsert: "insert merge", partUpdate: "update",
 	partSet: "set", partDelete: "delete", partExecute: "execute", partExtract: "extract substring trim overlay", partCast: "cast treat xmlserialize",
-	partSetting: "current_setting", partAge: "age", partXmin: "xmin", partHidden: "cmin cmax xmax", partLogin: "system_user"}
+	partSetting: "current_setting", partAge: "age", partXmin: "xmin", partHidden: "cmin cmax xmax", partLogin: "system_user",
+	partTime: "current_date current_time current_timestamp localtime localtimestamp"}
 
 // classify adds to the words what a Chooser needs of them.
 func classify(all *table[word], immutable, others string) {
@@ -134,6 +139,9 @@ func classify(all *table[word], immutable, others string) {
 		if w := put(name); w.stays != Anywhere {
 			w.stays, _ = builtinReason(name)
 		}
+	}
+	for name := range strings.FieldsSeq(timeFunctions) {
+		put(name).stays = TransactionTime
 	}
 	for p, names := range partWords {
 		for name := range strings.FieldsSeq(names) {

@@ -81,6 +81,8 @@ type Login struct {
 	StandbysNamed bool
 	// Serializable says that transactions are SERIALIZABLE by default.
 	Serializable bool
+	// RepeatableRead says that they are REPEATABLE READ by default.
+	RepeatableRead bool
 	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
 	HasConnectionLimit bool
 
@@ -98,6 +100,7 @@ func ReadLogin(rows [][][]byte) (l Login) {
 			l.Identity = LoginIdentity{UserOID: string(row[1]), UserName: string(row[2]), DefaultRole: state.Role(defaultRole), Cluster: string(row[4])}
 			l.StandbysNamed = string(row[5]) == "t"
 			l.Serializable = string(row[6]) == "serializable"
+			l.RepeatableRead = string(row[6]) == "repeatable read"
 		case isLoginRow(row, "cluster", 2):
 			l.Identity.Cluster = string(row[1])
 		case isLoginRow(row, "user", 3):

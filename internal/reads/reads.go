@@ -29,23 +29,25 @@ type Reason uint8
 
 // The reasons. docs/reads.md has them for users.
 const (
-	Pinned       Reason = iota + 1 // the client listens to channels, or cannot leave the primary's connection
-	Pipeline                       // the request has more statements, is followed by others, or is not all there
-	Serializable                   // no standby runs at that level
-	Looking                        // a look at the catalog is due, which needs a connection to the primary
-	NoStandby                      // none serves reads
-	NoPrimary                      // none is elected, or the one that answered the barrier has been put in doubt
-	NoPosition                     // the servers have no positions that compare (Aurora), or the barrier cannot ask them
-	NoAnswer                       // they have not answered it within reads_wait
-	Timeline                       // no standby shows that it is on the primary's timeline
-	Behind                         // no standby has caught up within reads_wait
-	Stalled                        // the standbys keep failing to, so that the read has not waited
-	NoConnection                   // the standby's pool gives none
-	Refused                        // the standby has refused it
-	Conflict                       // the standby has cancelled it for its recovery
-	Lost                           // the standby's connection has ended
-	byText                         // and those of ByText
-	reasons      = byText + Reason(catalog.NotARead) - 1
+	Pinned           Reason = iota + 1 // the client listens to channels, or cannot leave the primary's connection
+	Pipeline                           // the request has more statements, is followed by others, or is not all there
+	Serializable                       // no standby runs at that level
+	RepeatableRead                     // a transaction with one snapshot could not move to the primary
+	TransactionState                   // a transaction is about to get what could not move with it, such as a cursor
+	Looking                            // a look at the catalog is due, which needs a connection to the primary
+	NoStandby                          // none serves reads
+	NoPrimary                          // none is elected, or the one that answered the barrier has been put in doubt
+	NoPosition                         // the servers have no positions that compare (Aurora), or the barrier cannot ask them
+	NoAnswer                           // they have not answered it within reads_wait
+	Timeline                           // no standby shows that it is on the primary's timeline
+	Behind                             // no standby has caught up within reads_wait
+	Stalled                            // the standbys keep failing to, so that the read has not waited
+	NoConnection                       // the standby's pool gives none
+	Refused                            // the standby has refused it
+	Conflict                           // the standby has cancelled it for its recovery
+	Lost                               // the standby's connection has ended
+	byText                             // and those of ByText
+	reasons          = byText + Reason(catalog.NotARead) - 1
 )
 
 // ByText is the reason for a verdict on a text; none for one that any server may answer.
@@ -56,7 +58,8 @@ func ByText(r catalog.Reason) Reason {
 	return byText + Reason(min(r, catalog.Several)) - 1 // what begins like a read and is none has more behind it
 }
 
-var names = [byText]string{"", "pinned", "pipeline", "serializable", "catalog_due", "no_standby", "no_primary", "no_position", "no_answer", "timeline", "behind",
+var names = [byText]string{"", "pinned", "pipeline", "serializable", "repeatable_read", "transaction_state",
+	"catalog_due", "no_standby", "no_primary", "no_position", "no_answer", "timeline", "behind",
 	"stalled", "no_connection", "refused", "conflict", "lost"}
 
 func (r Reason) String() string {
@@ -67,7 +70,8 @@ func (r Reason) String() string {
 }
 
 // Counts are those of the reads of clients whose mode is not Primary. A read is a request outside of a block that runs SELECT, VALUES, TABLE or
-// WITH, or a block that begins READ ONLY. Each counts once.
+// WITH, or a block that begins READ ONLY. Each counts once. While a standby serves such a transaction with fresh reads, each of its
+// requests that reads counts instead, and so does its move to the primary.
 type Counts struct {
 	// Standby counts those that a standby has begun to answer.
 	Standby uint64

@@ -35,8 +35,8 @@ type Position struct {
 	Flushed uint64
 	// Xmax is above the ID of every transaction that has ended. Ended grows with each that has written.
 	Xmax, Ended uint64
-	// Serializable is the level at which transactions run that name none.
-	Serializable bool
+	// Serializable and RepeatableRead give the level at which transactions run that name none.
+	Serializable, RepeatableRead bool
 }
 
 // Replay is a standby's answer to ReplayQuery. What the server does not know or tell is 0.
@@ -56,6 +56,7 @@ const longestHeader = 40
 func ParsePosition(row *[PositionColumns][]byte) (p Position, err error) {
 	r := positionReader{}
 	p.End, p.Flushed, p.Serializable = r.lsn(row[0]), r.lsn(row[3]), string(row[4]) == "serializable"
+	p.RepeatableRead = bytes.HasPrefix(row[4], []byte("repeatable read"))
 	_, rest, _ := bytes.Cut(row[1], []byte(":"))
 	xmax, running, whole := bytes.Cut(rest, []byte(":"))
 	p.Xmax = r.number(xmax)

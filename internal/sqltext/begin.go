@@ -71,8 +71,10 @@ func ReadBegin(text []byte) (b Beginning, ok bool) {
 }
 
 // AsksForPrimary reports whether a comment has "fencepost: primary" in it, in any case and with any space around the colon.
-func AsksForPrimary(comment []byte) bool {
-	const before, behind = "fencepost", "primary"
+func AsksForPrimary(comment []byte) bool { return asksFor(comment, "primary") }
+
+func asksFor(comment []byte, server string) bool {
+	const before = "fencepost"
 	for at := 0; ; {
 		n := bytes.IndexByte(comment[at:], ':')
 		if n < 0 {
@@ -81,7 +83,7 @@ func AsksForPrimary(comment []byte) bool {
 		left := bytes.TrimRight(comment[:at+n], " \t\r\n")
 		at += n + 1
 		start := over(comment, at, white)
-		if len(left) >= len(before) && is(left[len(left)-len(before):], before) && is(comment[start:over(comment, start, inWord)], behind) {
+		if len(left) >= len(before) && is(left[len(left)-len(before):], before) && is(comment[start:over(comment, start, inWord)], server) {
 			return true
 		}
 	}

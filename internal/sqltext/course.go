@@ -15,6 +15,8 @@ type Course struct {
 	Shares bool
 	// Primary: a comment asks for the primary.
 	Primary bool
+	// Standby: a comment asks for a standby.
+	Standby bool
 }
 
 // ReadCourse reads a text of which f are the facts. A zero byte ends it if it has one. It allocates nothing.
@@ -28,6 +30,7 @@ func ReadCourse(text []byte, f Facts) (c Course) {
 		switch {
 		case t.Class == Comment:
 			c.Primary = c.Primary || AsksForPrimary(l.Bytes(t))
+			c.Standby = c.Standby || asksFor(l.Bytes(t), "standby")
 		case t.Sign == ';':
 			atHead = true
 		case atHead:

@@ -10,7 +10,7 @@ import (
 func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 	c := mustLogin(t, g.transaction())
 	g.write()
-	g.diverted(t, c, "C[BEGIN] T %s C[SELECT 1] C[COMMIT] Z[I]", query("begin isolation level repeatable read read only; "+readCounter+"; commit"))
+	g.diverted(t, c, "C[BEGIN] T %s C[SELECT 1] C[COMMIT] Z[I]", query(beginReport+"; "+readCounter+"; commit"))
 	g.write()
 	g.diverted(t, c, "1 2 C[BEGIN] 1 2 %s C[SELECT 1] 1 2 C[COMMIT] Z[I]", script(run("BEGIN READ ONLY"), run(readCounter), run("COMMIT"), sync_)...)
 
@@ -20,7 +20,7 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 		script(query("BEGIN READ ONLY"), run(readCounter), sync_, query("COMMIT"), query("UPDATE counter SET n = n"))...)
 	c.asks(t, "BEGIN READ ONLY; "+readCounter+"; COMMIT; UPDATE counter SET n = n", atPrimary)
 
-	g.inBlock(t, c)
+	g.onStandbyAfter(t, c, beginReport)
 	c.says(t, "C[SAVEPOINT] E[25006] Z[E]", query("SAVEPOINT a; UPDATE counter SET n = 0"))
 	for _, sql := range []string{"SELECT pg_advisory_xact_lock(1)", "PREPARE p AS SELECT 1", "DECLARE c CURSOR WITH HOLD FOR SELECT 1", "SELECT 1; COMMIT; SELECT 2"} {
 		c.says(t, "C[ROLLBACK] Z[T]", query("ROLLBACK TO a"))
@@ -31,7 +31,7 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 
 	// A setting that no standby can run under follows the client all the same.
 	for _, more := range []string{"SELECT 1", "DO 'BEGIN END'"} {
-		g.inBlock(t, c)
+		g.onStandbyAfter(t, c, beginReport)
 		c.does(t, "SET default_transaction_isolation = serializable", more, "COMMIT")
 		c.asks(t, "SHOW transaction_isolation", "serializable")
 		c.does(t, "RESET default_transaction_isolation")
@@ -39,12 +39,12 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 	}
 
 	// A block that is lost in its middle fails as on the primary.
-	g.inBlock(t, c)
+	g.onStandbyAfter(t, c, beginReport)
 	must(t, standby.Exec(t.Context(), "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE state = 'idle in transaction'"))
 	c.says(t, "E[57P01] Z[E]", query(readCounter))
 	c.says(t, "C[ROLLBACK] Z[I]", query("ROLLBACK"))
 
-	g.inBlock(t, c)
+	g.onStandbyAfter(t, c, beginReport)
 	g.sql("BEGIN; LOCK counter; INSERT INTO written VALUES ('block', 1); COMMIT")
 	await(t, "recovery has ended the block", func() bool {
 		return g.holds(standby, "NOT EXISTS (SELECT FROM pg_stat_activity WHERE state = 'idle in transaction')")
@@ -54,14 +54,27 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 
 	// A lock that only the server knows of would tie the client to the standby.
 	c.does(t, "CREATE FUNCTION hides() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_lock(1); END'")
-	g.inBlock(t, c)
+	g.onStandbyAfter(t, c, beginReport)
 	c.does(t, "SELECT hides()")
 	c.says(t, "C[COMMIT] Z[I] E[0A000] EOF", query("COMMIT"))
 	await(t, "the lock is gone", func() bool { return g.holds(standby, "NOT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory')") })
 }
 
 func blocksThatLeave(t *testing.T, g *readers, standby *pgcluster.Node) {
-	c := g.warm(t, g.transaction())
+	for _, mode := range []string{"fresh", "lagging"} {
+		must(t, g.cluster.CatchUp(t.Context()))
+		blocksOfAClientThatLeave(t, g, standby, g.warm(t, g.transaction(), "options", "-c fencepost.reads="+mode))
+	}
+
+	lagging := mustLogin(t, g.transaction(), "options", "-c fencepost.reads=lagging")
+	for _, level := range []string{"READ COMMITTED", "REPEATABLE READ"} {
+		g.onStandbyAfter(t, lagging, "BEGIN READ ONLY ISOLATION LEVEL "+level)
+		lagging.asks(t, "SELECT pg_is_in_recovery()", "t")
+		lagging.does(t, "COMMIT")
+	}
+}
+
+func blocksOfAClientThatLeave(t *testing.T, g *readers, standby *pgcluster.Node, c *raw) {
 	const open = "SELECT FROM pg_stat_activity WHERE state = 'idle in transaction'"
 	begin := func(sql string) {
 		await(t, "a block begins on the standby", func() bool {
@@ -80,7 +93,7 @@ func blocksThatLeave(t *testing.T, g *readers, standby *pgcluster.Node) {
 		await(t, "the standby has no block", func() bool { return g.holds(standby, "NOT EXISTS ("+open+")") })
 	}
 	for first, want := range map[string]string{"TABLE scratch": "7", "SELECT pg_try_advisory_xact_lock(1)": "t", readCounter + " -- fencepost: primary": atPrimary} {
-		begin("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
+		begin(beginReport)
 		c.asks(t, first, want)
 		onPrimary("repeatable read")
 	}
@@ -89,7 +102,7 @@ func blocksThatLeave(t *testing.T, g *readers, standby *pgcluster.Node) {
 	exporter.does(t, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
 	snapshot, err := exporter.query("SELECT pg_export_snapshot()")
 	must(t, err)
-	begin("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
+	begin(beginReport)
 	c.does(t, "SET TRANSACTION SNAPSHOT '"+snapshot+"'")
 	onPrimary("repeatable read")
 	exporter.does(t, "COMMIT")

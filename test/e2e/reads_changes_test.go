@@ -43,7 +43,7 @@ func readsBesideAReload(t *testing.T, g *readers, standby *pgcluster.Node) {
 	c := g.warm(t, g.transaction())
 	own, err := c.query(zone)
 	must(t, err)
-	g.inBlock(t, c)
+	g.onStandbyAfter(t, c, beginReport)
 	must(t, standby.Configure(map[string]string{"timezone": "Pacific/Chatham"}))
 	defer func() { must(t, standby.Configure(map[string]string{"timezone": own})) }()
 	await(t, "the standby's session has the new value", func() bool { v, _ := c.query(zone); return v == "Pacific/Chatham" })

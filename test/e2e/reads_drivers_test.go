@@ -24,7 +24,8 @@ func TestDriverReads(t *testing.T) {
 		must(t, err)
 		logger, err := archive("org.slf4j", "slf4j-api", "2.0.17", "7b751d952061954d5abfed7181c1f645d336091b679891591d63329c622eb832")
 		must(t, err)
-		readsOnStandby(t, 30*6, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", strings.Join([]string{driver, pool, logger}, ":"),
+		// Of its 30 READ ONLY transactions, 7 are REPEATABLE READ. The others move for the current_timestamp in their second read.
+		readsOnStandby(t, 30*3+23, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", strings.Join([]string{driver, pool, logger}, ":"),
 			"testdata/drivers/reads/HikariReads.java")
 	})
 }
@@ -32,7 +33,7 @@ func TestDriverReads(t *testing.T) {
 // shopReads finds the executions of an application's reads in a server's log; not the further fetches from a portal.
 var shopReads = regexp.MustCompile(`(?im)LOG:  (statement|execute \S+): select .* from "?shop_`)
 
-// readsOnStandby runs a program directly and through Fencepost. It has so many reads outside of blocks that write.
+// readsOnStandby runs a program directly and through Fencepost. It has so many reads that a standby may serve.
 func readsOnStandby(t *testing.T, reads int, command ...string) {
 	g := newGroup(t, front{standbys: 1, lines: []string{`reads = "fresh"`, `reads_wait = "5s"`, `catalog_interval = "10m"`}})
 	g.sql("ALTER DATABASE e2e SET log_statement = 'all'")
@@ -53,5 +54,5 @@ func readsOnStandby(t *testing.T, reads int, command ...string) {
 }
 
 // onlyAtFirst are the reasons of the first reads behind DDL, and of those that find no connection to the standby open. How many these are
-// depends on the machine.
-var onlyAtFirst = regexp.MustCompile(`^((no_catalog|catalog_due|no_connection)=\d+(, )?)*$`)
+// depends on the machine. The last two reasons are those of transactions that must run on the primary.
+var onlyAtFirst = regexp.MustCompile(`^((no_catalog|catalog_due|no_connection|repeatable_read|transaction_time)=\d+(, )?)*$`)

@@ -94,8 +94,14 @@ func (g *readers) warm(t testing.TB, at place, params ...string) *raw {
 // inBlock begins a READ ONLY block on a standby.
 func (g *readers) inBlock(t testing.TB, c *raw) {
 	t.Helper()
+	g.onStandbyAfter(t, c, "BEGIN READ ONLY")
+}
+
+// onStandbyAfter begins a transaction with some statements, until a standby serves the read that follows them.
+func (g *readers) onStandbyAfter(t testing.TB, c *raw, statements ...string) {
+	t.Helper()
 	await(t, "a block runs on a standby", func() bool {
-		c.does(t, "BEGIN READ ONLY")
+		c.does(t, statements...)
 		at, err := c.query(readCounter)
 		if must(t, err); at != atStandby {
 			c.does(t, "COMMIT")
@@ -141,6 +147,9 @@ func TestFreshReads(t *testing.T) {
 		{"a standby that is behind", readsBehind}, {"an idle primary", readsOfAnIdlePrimary}, {"pipelines", readsInPipelines},
 		{"blocks", readOnlyBlocks}, {"blocks that leave", blocksThatLeave}, {"a standby that gives up", readsGivenUp}, {"PAUSE", readsInAPause},
 		{"DDL", readsBehindDDL}, {"lastval", readsBehindADraw}, {"a standby reloads", readsBesideAReload},
+		{"statements that move", statementsThatMove}, {"now", timeOfATransaction}, {"settings that move", settingsThatMove},
+		{"fresh statements", freshStatements}, {"lost transactions", transactionsThatLoseTheirStandby},
+		{"after a reset", readsAfterAReset}, {"two writes", readsInTwoWrites}, {"one snapshot", transactionsWithOneSnapshot},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}
@@ -211,7 +220,7 @@ func readsWithSettings(t *testing.T, g *readers, _ *pgcluster.Node) {
 	c.does(t, "SET TimeZone = 'Asia/Tokyo'", "SET extra_float_digits = -12")
 	g.diverted(t, c, oneRow, query(readCounter+" WHERE 'epoch'::timestamptz::text = '1970-01-01 09:00:00+09' AND (1::float8/3)::text = '0.333'"))
 	other := g.warm(t, g.transaction())
-	g.inBlock(t, other)
+	g.onStandbyAfter(t, other, beginReport)
 	must(t, g.nodes[1].Configure(map[string]string{"default_transaction_read_only": "off"}))
 	await(t, "the standby's session has the new value", func() bool { v, _ := other.query("SHOW default_transaction_read_only"); return v == "off" })
 	must(t, g.nodes[1].Configure(map[string]string{"default_transaction_read_only": "on"}))

@@ -51,7 +51,7 @@ func (d staggered) Dial(ctx context.Context, t backend.Target) (*backend.Login, 
 	return d.dialer.Dial(ctx, t)
 }
 
-// readInBlock reads in a block that begins READ ONLY, which is as fresh as its beginning.
+// readInBlock reads in a block that begins READ ONLY. The read must also see what was committed since the BEGIN.
 func (c *client) readInBlock(began time.Time) {
 	a := c.ask(&pgproto3.Query{String: "BEGIN READ ONLY"})
 	if a.err != nil || a.over {
@@ -59,6 +59,7 @@ func (c *client) readInBlock(began time.Time) {
 		return
 	}
 	c.think(50 * time.Millisecond)
+	began = time.Now()
 	text := c.text()
 	switch a = c.ask(&pgproto3.Query{String: "SELECT '" + text + "'"}); {
 	case a.err == nil && !a.over:

@@ -18,8 +18,6 @@ const (
 	serverValueAfterReset listed = "Inside of a function, `RESET`"
 	lostNumbers           listed = "they can fail with 55000"
 	missedCode            listed = "for one `catalog_interval`"
-	missedCommit          listed = "may miss commits made since it began"
-	unloggedTable         listed = "cannot read unlogged tables"
 	processNumber         listed = "`pg_backend_pid()` can change between transactions"
 	sharedStatements      listed = "`pg_prepared_statements`"
 	cancelledAtClose      listed = "closes its socket without Terminate"
@@ -50,8 +48,6 @@ var accepted = []struct {
 
 	// events.go, numbers.go
 	{lostNumbers, "the direct session runs DISCARD SEQUENCES between two transactions, if the server connection may have changed hands"},
-	{missedCommit, "the direct run makes the commit after the read"},
-	{unloggedTable, "the direct run fails with the standby's error, unless it is the first statement of the transaction"},
 	{cancelledAtClose, "the direct run leaves out the last messages; it must do so if the server was still running them"},
 
 	// reused.go

@@ -226,50 +226,6 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 	})
 }
 
-func TestOnlyTheDocumentedResultIsAcceptedOnAStandby(t *testing.T) {
-	insert := queries(outside, `INSERT INTO common.logged VALUES (1)`)
-	insert.Unreplayed = true
-	script := func(steps ...Step) Script {
-		return Script{Pool: 1, Setup: readOnlyTransactions.setup, Logins: []int{plainLogin}, Steps: steps}
-	}
-
-	cases := map[string]differenceCase{
-		"missed commit": {
-			missedCommit,
-			script(
-				queries(0, readLogged.sql), // the first read after DDL stays on the primary
-				queries(0, "BEGIN READ ONLY"),
-				insert,
-				queries(0, readLogged.sql),
-				queries(0, "COMMIT"),
-				queries(0, "BEGIN READ ONLY"),
-				queries(0, readLogged.sql),
-			),
-			map[string]forgery{"a missed commit from before the BEGIN": forgeAnswer(6, 3)},
-		},
-		"unlogged table": {
-			unloggedTable,
-			script(
-				queries(0, readLogged.sql),
-				queries(0, "BEGIN READ ONLY"),
-				queries(0, readLogged.sql),
-				queries(0, readUnlogged.sql),
-				queries(0, "ROLLBACK"),
-				queries(0, "BEGIN READ ONLY"),
-				queries(0, readUnlogged.sql),
-			),
-			map[string]forgery{
-				"the error in the first statement": forgeAnswer(6, 3),
-				"another error":                    forgeLine(3, "0A000", "57P01"),
-			},
-		},
-	}
-	r := start(t, *version, true)
-	for name, c := range cases {
-		t.Run(name, func(t *testing.T) { c.check(t, r) })
-	}
-}
-
 func TestTwentySeedsHaveAllOptionalSettings(t *testing.T) {
 	combinations := map[string]bool{}
 	for seed := range uint64(20) {

@@ -30,9 +30,6 @@ var furniture = []string{
 	// It fails while a Bind is planned.
 	`CREATE FUNCTION public.refuse() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN RAISE feature_not_supported USING MESSAGE = 'cached plan must not change result type'; END$$`,
-	// It fails while a statement is planned, as a read of an unlogged table does on a standby.
-	`CREATE FUNCTION public.refuse_unlogged() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
-	BEGIN RAISE feature_not_supported USING MESSAGE = '` + unloggedMessage + `'; END$$`,
 	`CREATE FUNCTION public.name_of(o oid) RETURNS text LANGUAGE plpgsql SET search_path = pg_catalog AS $$
 	BEGIN
 		RETURN coalesce((SELECT oid::regtype::text FROM pg_type WHERE oid = o), (SELECT oid::regclass::text FROM pg_class WHERE oid = o));

@@ -79,16 +79,10 @@ func (r *Rig) replay(rec *record, how explanation) (_ findings, err error) {
 }
 
 func (r *replay) steps() (*Difference, error) {
-	for i := 0; i < len(r.Steps); i++ {
-		order := []int{i}
-		if r.commitIsMissed(i) {
-			order = []int{i + 1, i}
-			i++
-		}
-		for _, next := range order {
-			if d, err := r.compareStep(next); d != nil || err != nil {
-				return d, err
-			}
+	for i := range r.Steps {
+		d, err := r.compareStep(i)
+		if d != nil || err != nil {
+			return d, err
 		}
 	}
 	return nil, nil
@@ -186,12 +180,6 @@ func (r *replay) step(i int, c *client) (answers []answer, err error) {
 		if r.numbersAreLostWithinStep(at, c) {
 			try.To(discardSequences(c))
 		}
-		if r.failedForUnloggedTable(at) {
-			a := try.Get(r.refuseUnloggedTable(at, c))
-			r.note(at, c, a)
-			answers = append(answers, a)
-			continue
-		}
 		if _, other := r.readings[at]; other {
 			r.suspect(at, c)
 			a := try.Get(r.read(at, c))
@@ -201,7 +189,7 @@ func (r *replay) step(i int, c *client) (answers []answer, err error) {
 		}
 		var write []Message
 		for m := at.message; m < len(messages); m++ {
-			if _, other := r.readings[place{i, m}]; other || r.failedForUnloggedTable(place{i, m}) {
+			if _, other := r.readings[place{i, m}]; other {
 				break
 			}
 			if write = append(write, messages[m]); messages[m].Kind == parse {

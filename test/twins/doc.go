@@ -9,6 +9,7 @@
 //	differing.go  subjects that bring about a documented difference
 //	generate.go   a seed's script; batches.go: batches with all Parses in front
 //	options.go    the settings of Fencepost that a seed turns on
+//	readonly.go   READ ONLY transactions that have to leave the standby
 //	standby.go    scripts and subjects for reads = "fresh"
 //	rig.go        the server, Fencepost, and the two databases (database.go), which serve many scripts
 //	session.go    a client on top of soak/raw; ledger.go: what it has prepared, and what may have changed since

@@ -3,7 +3,6 @@ package twins
 import (
 	"maps"
 	"slices"
-	"strings"
 )
 
 // ledger is what a session has, as far as its messages and their answers show.
@@ -16,8 +15,6 @@ type ledger struct {
 
 	portals     map[string]string // the text of each portal's statement
 	transaction []string          // the texts that the present transaction has begun to run
-	// usedTransaction is set when the client has had an answer to something else than the BEGIN of its transaction.
-	usedTransaction bool
 }
 
 // prepared is a statement of a session.
@@ -44,16 +41,6 @@ func (l *ledger) textOf(m Message) string {
 	return ""
 }
 
-// inReadOnlyTransaction reports whether the session is in a transaction that Fencepost may have sent to a standby.
-func (l *ledger) inReadOnlyTransaction() bool {
-	return l.status == 'T' && slices.ContainsFunc(l.transaction, beginsOnStandby)
-}
-
-// beginsOnStandby reports whether a text of the generator begins a transaction that a standby may serve.
-func beginsOnStandby(sql string) bool {
-	return strings.Contains(sql, "READ ONLY") && !strings.Contains(sql, "SERIALIZABLE")
-}
-
 // holds reports whether the session is in a transaction, and so needs its server connection and may have locks.
 func (l *ledger) holds() bool { return l.status != 'I' || l.midBatch }
 
@@ -65,23 +52,9 @@ func (l *ledger) effect(m Message) Effect {
 	return m.Effect
 }
 
-// usesTransaction reports whether a message runs a statement after a BEGIN, or asks for the answers to a request after it.
-func (l *ledger) usesTransaction(m Message) bool {
-	switch m.Kind {
-	case query:
-		return len(l.transaction) > 0 || strings.Contains(m.SQL, "; ")
-	case execute:
-		return len(l.transaction) > 0
-	case syncs, flush:
-		return l.status == 'T'
-	}
-	return false
-}
-
 // note enters a message of a step and its answer.
 func (l *ledger) note(step int, m Message, a answer) {
 	l.midBatch = l.midBatch || m.Kind != flush
-	l.usedTransaction = l.usedTransaction || l.usesTransaction(m)
 	if a.lines == nil { // skipped
 		return
 	}
@@ -112,6 +85,5 @@ func (l *ledger) note(step int, m Message, a answer) {
 	if a.status == 'I' {
 		l.pending = 0
 		l.transaction = nil
-		l.usedTransaction = false
 	}
 }

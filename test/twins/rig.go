@@ -79,7 +79,7 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 		try.To(r.cluster.Primary().ExecIn(ctx, r.through.name, "GRANT EXECUTE ON FUNCTION pg_wal_replay_pause, pg_wal_replay_resume TO "+user))
 		try.To(r.cluster.CatchUp(ctx))
 		r.replayer = try.Get(login(r.cluster.Standbys()[0].Addr(), r.through.name, nil, time.Minute))
-		try.To(settings.Add(fmt.Sprintf("[fencepost]\nreads = \"fresh\"\nreads_wait = \"1s\"\n[shards.main]\nhosts = [%q, %q]",
+		try.To(settings.Add(fmt.Sprintf("[fencepost]\nreads = \"fresh\"\nreads_wait = \"200ms\"\n[shards.main]\nhosts = [%q, %q]",
 			r.cluster.Primary().Addr(), r.cluster.Standbys()[0].Addr())))
 	}
 	for size := 1; size <= maxPool; size++ {
@@ -147,7 +147,7 @@ func (r *Rig) level(ctx context.Context, s Script) (err error) {
 	try.To(r.crowd(size, size, "COMMIT"))
 	if r.standby {
 		r.levelled += size
-		for _, sql := range []string{"BEGIN READ ONLY", "DEALLOCATE ALL", "COMMIT"} {
+		for _, sql := range []string{"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY /* fencepost: standby */", "DEALLOCATE ALL", "COMMIT"} {
 			try.To(r.crowd(size, size, sql))
 		}
 	}

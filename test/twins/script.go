@@ -33,7 +33,7 @@ type Step struct {
 	// ask for every server connection between the two.
 	Contested bool
 	// Unreplayed is for a commit of the client outside. The standby replays it only after the next step, if that step
-	// continues a READ ONLY transaction.
+	// reads the table.
 	Unreplayed bool
 }
 

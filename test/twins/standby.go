@@ -17,7 +17,7 @@ import (
 // too early, is a difference like any other.
 
 // GenerateReads returns the script of a seed for a rig with a standby. It has either subjects that a standby cannot serve,
-// or transactions that begin READ ONLY. Some of the latter are about what differs in such a transaction.
+// or transactions that begin READ ONLY. Some of the latter have to move to the primary in their middle.
 func GenerateReads(seed uint64) Script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), subjects: subjects}
 	if g.oneIn(3) {
@@ -102,8 +102,7 @@ var hiding = subject{
 	},
 }
 
-// catchUp waits until the standby has replayed all commits. A block there is fresh at its beginning only, so a client that goes on with one
-// behind the steps of others would race with their replay.
+// catchUp waits until the standby has replayed all commits.
 func (r *Rig) catchUp(ctx context.Context) (err error) {
 	defer try.Catch(&err)
 	mark := try.Get(r.through.outside.command(`SELECT pg_logical_emit_message(true, 'twins', set_config('synchronous_commit', 'on', true))`))

@@ -100,7 +100,7 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 		c = try.Get(login(r.fencepost.Addr, poolName(r.Pool), startups[r.Logins[step.Client]], r.Patience))
 		r.clients[step.Client] = c
 	}
-	try.To(r.steerReplay(ctx, c, step))
+	try.To(r.steerReplay(ctx, step))
 	c.touched = c.pending
 	answers := try.Get(r.converse(ctx, c, step))
 	if !step.Unreplayed {
@@ -128,29 +128,17 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 	return nil
 }
 
-// steerReplay brings the standby, if there is one, into the state that a step needs.
-func (r *recorder) steerReplay(ctx context.Context, c *client, step Step) error {
-	if !r.standby || r.replayPaused && mayMissCommit(c, step) {
+// steerReplay keeps the commit of an Unreplayed step from the standby while the next step reads.
+func (r *recorder) steerReplay(ctx context.Context, step Step) error {
+	isOneRead := len(step.Messages) == 1 && step.Messages[0].SQL == readLogged.sql
+	if !r.standby || isOneRead {
 		return nil
 	}
-	if err := r.resumeReplay(); err != nil {
+	err := r.resumeReplay()
+	if err != nil || !step.Unreplayed {
 		return err
 	}
-	if step.Unreplayed {
-		return r.pauseReplay(ctx)
-	}
-	if c.holds() && r.standbyMayLag(step.Client) {
-		return r.catchUp(ctx)
-	}
-	return nil
-}
-
-// standbyMayLag reports whether there may be commits that the standby had not replayed at a client's previous step.
-func (r *recorder) standbyMayLag(who int) bool {
-	previous := len(r.Steps) - 2
-	followsAnotherClient := r.Steps[previous].Client != who
-	followsMissedCommit := previous > 0 && r.Steps[previous-1].Unreplayed
-	return followsAnotherClient || followsMissedCommit
+	return r.pauseReplay(ctx)
 }
 
 // converse sends a step, and returns the answers that its client reads.

@@ -16,7 +16,7 @@ import (
 // TestScripts plays testdata. The events:
 //
 //	view [epoch=1] [primary=p] [timeline=1] standbys=a,b [aurora]
-//	read NAME [wait=20ms] [beside=0]
+//	read NAME [wait=20ms] [beside=0] [host=HOST]
 //	position END [flushed=END] [xmax=END] [ended=XMAX] [timeline=1] [system=7] [serializable]
 //	replay HOST POSITION [timeline=1] [received=POSITION] [xmin=0] [system=7] [promoted]
 //	failed HOST
@@ -58,7 +58,8 @@ func event(m *Machine, w *script.Words) *Event {
 		}
 		return &Event{Kind: Viewed, View: v}
 	case "read":
-		return &Event{Kind: Arrived, Waiter: &Waiter{Owner: w.Next(), Wait: w.Duration("wait", 20*time.Millisecond), Beside: script.Number(w, "beside", 0)}}
+		return &Event{Kind: Arrived, Waiter: &Waiter{Owner: w.Next(), Wait: w.Duration("wait", 20*time.Millisecond), Beside: script.Number(w, "beside", 0),
+			Host: w.Text("host", "")}}
 	case "position":
 		end, s := script.NextNumber[uint64](w), server()
 		s.Timeline = script.Number(w, "timeline", uint32(1))

@@ -24,6 +24,8 @@ type Waiter struct {
 	Wait  time.Duration // reads_wait
 	// Beside is about how many reads the standbys have at hand.
 	Beside int
+	// Host is the standby that has the read's transaction, or empty. Until Wait is over, no other standby releases the read.
+	Host string
 	// Pass is filled in for a Release without a reason.
 	Pass Pass
 }

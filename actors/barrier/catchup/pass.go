@@ -17,6 +17,8 @@ type Pass struct {
 	// End is the position that they have reached.
 	End      uint64
 	Standbys []Standby
+	// RepeatableRead says that this is the primary's default isolation level.
+	RepeatableRead bool
 }
 
 // Unproved is the pass of a read that may lag.

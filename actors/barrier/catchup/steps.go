@@ -23,7 +23,7 @@ func (m *Machine) pass(now time.Time) {
 			reached = max(reached, s.last.Replayed)
 		}
 	}
-	n := 0
+	n, kept := 0, 0
 	for ; n < len(m.placed); n++ {
 		r := &m.placed[n]
 		if r.end = min(r.end, m.position.End); r.end > reached || reached == 0 { // a later position has all commits of an earlier one
@@ -33,9 +33,26 @@ func (m *Machine) pass(now time.Time) {
 			m.due = earlier(m.due, until)
 			break
 		}
+		if m.awaitsOwnStandby(now, r) {
+			m.placed[kept] = *r
+			kept++
+			continue
+		}
 		m.grant(now, r)
 	}
-	m.placed = slices.Delete(m.placed, 0, n)
+	m.placed = slices.Delete(m.placed, kept, n)
+}
+
+// awaitsOwnStandby reports whether a read needs one certain standby, and that may still catch up in time.
+func (m *Machine) awaitsOwnStandby(now time.Time, r *read) bool {
+	if r.waiter == nil || !now.Before(r.deadline()) {
+		return false
+	}
+	s := m.standby(r.waiter.Host)
+	if s == nil || !s.follows(&m.view) {
+		return false
+	}
+	return !s.counts(now, &m.view) || s.last.Replayed < r.end
 }
 
 // awaitsPeer reports whether a standby that lacks a read's position is being asked for the first time.
@@ -54,6 +71,7 @@ func (m *Machine) grant(now time.Time, r *read) {
 	}
 	if w := r.waiter; w != nil {
 		w.Pass = Pass{Primary: m.view.Primary, Epoch: m.view.Epoch, Asked: r.asked, End: r.end, Standbys: w.Pass.Standbys[:0]}
+		w.Pass.RepeatableRead = m.position.RepeatableRead
 		for i := range m.standbys {
 			if s := &m.standbys[i]; s.counts(now, &m.view) && s.last.Replayed >= r.end {
 				w.Pass.Standbys = append(w.Pass.Standbys, Standby{s.host, s.server, s.asked})

@@ -62,7 +62,7 @@ var next = [Ended][Ended]bool{
 		Doomed:   true, // the repetition of a block is given up
 	},
 	Active: {
-		Idle:     true, // the transaction is over, or the connection lost between two
+		Idle:     true, // the transaction is over or has left its standby, or the connection is lost between two
 		Asking:   true, // the server is at rest, and there is something to find out
 		Waiting:  true, // the connection is lost, and the request is replayed; or the server has skipped it
 		Skipping: true, // … the request fails

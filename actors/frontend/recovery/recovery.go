@@ -6,7 +6,6 @@
 //	a request that runs nothing   Connected -> Finished(Resend)
 //	a read                        Connected -> prove -> BEGIN READ ONLY -> Finished(RunGuarded)
 //	a transaction of reads        Connected -> prove -> repeat each request -> compare the results -> Finished(Continue)
-//	a transaction from a standby  Connected -> BEGIN -> Finished(Continue)
 //
 // The connection stays the session's all the time, because only the session knows the client's names for prepared statements. So the
 // Recovery asks the session for each round trip (Run, Repeat). It owns no socket. If it fails, its supervisor stops it, and the session
@@ -26,7 +25,7 @@ import (
 // MaxAnswers bounds the answers to one Run or Repeat. Those of a proof contain parse trees.
 const MaxAnswers = 4 << 20
 
-// Plan says what must happen before the client's request can be sent. At most one of Read, History and Begin is set. With none, the
+// Plan says what must happen before the client's request can be sent. At most one of Read and History is set. With neither, the
 // request can be sent as it is.
 type Plan struct {
 	// Read is the text of a lost statement that may be sent again if it only reads. TrustedFunctions count as reading.
@@ -34,8 +33,6 @@ type Plan struct {
 	TrustedFunctions []string
 	// History is a lost transaction that may be repeated if it has only read, and gives the same results again.
 	History *replay.History
-	// Begin is a request that opens the client's transaction again.
-	Begin []byte
 }
 
 // step is what a Recovery waits for the answers to.
@@ -45,7 +42,6 @@ const (
 	proving step = iota + 1
 	guarding
 	repeating
-	beginning
 )
 
 // Recovery is the actor. It may live on any goroutine.
@@ -90,11 +86,8 @@ func (r *Recovery) Receive(ctx actor.Context) {
 func (r *Recovery) connected(m *Connected) any {
 	r.lease = m.Lease
 	r.repeated = 0
-	switch {
-	case r.proof != nil:
+	if r.proof != nil {
 		return r.run(proving, r.proof.Start())
-	case r.plan.Begin != nil:
-		return r.run(beginning, r.plan.Begin)
 	}
 	return r.finish(Resend)
 }
@@ -107,14 +100,10 @@ func (r *Recovery) answered(m *Answered) any {
 		return r.continueProof(m)
 	case r.step == repeating:
 		return r.continueRepetition(m)
-	case r.step == guarding && isOpen:
-		return r.finish(RunGuarded)
-	case r.step == guarding:
-		return r.fail(replay.NoServer, "the server refused "+replay.Guard)
 	case isOpen:
-		return r.finish(Continue)
+		return r.finish(RunGuarded)
 	}
-	return r.fail(replay.NoServer, "the primary refused its BEGIN")
+	return r.fail(replay.NoServer, "the server refused "+replay.Guard)
 }
 
 func (r *Recovery) continueProof(m *Answered) any {
