@@ -16,7 +16,7 @@ var pure = []string{
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
-	"actors/barrier/catchup", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
+	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
 }
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
@@ -38,7 +38,7 @@ var order = [][]string{
 	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/story"},
 	{"actors/shard/source"},
 	{"actors/shard"},
-	{"actors/barrier/catchup"},
+	{"actors/barrier/catchup", "actors/barrier/visible"},
 	{"actors/barrier", "actors/lane/pool", "actors/lane/grant"},
 	{"actors/lane/placement", "actors/lane/conflicts"},
 	{"actors/lane"},

@@ -26,6 +26,10 @@ func (b *Backend) HasUnansweredCommit() bool {
 
 // beginCancels sends the first cancel, or begins the check before it.
 func (b *Backend) beginCancels() {
+	if b.holding.answer.isHeld { // as a rule all of it has arrived, and is only unread
+		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
+		return
+	}
 	if b.holding.abandoned.MayCommit && b.deps.Commits != nil {
 		b.checkAbandoned(firstCancelRetry) // most requests end sooner than a check would
 		return

@@ -57,6 +57,7 @@ type holding struct {
 
 	pins    state.Pins // see NotePins
 	standIn standIn
+	answer  heldAnswer
 	// wantsCancel is set if the client has asked to cancel requests that are still unanswered.
 	wantsCancel bool
 	// screen is there from a cancel of our own until the server has answered everything.
@@ -178,9 +179,10 @@ func (b *Backend) Proceed() {
 }
 
 // ControlFlow pauses or resumes reading from the server, depending on whether the holder can take more bytes. The server also stays
-// paused while its answer waits for an election. It is not paused while a Yield waits for the end of a message.
+// paused while its answer waits for an election or a confirmation. It is not paused while a Yield waits for the end of a message.
 func (b *Backend) ControlFlow(canTakeMore bool) {
-	if (canTakeMore || b.Yielded() != 0) && !b.promotion.timer.Armed() {
+	answerWaits := b.promotion.timer.Armed() || b.holding.answer.isHeld
+	if (canTakeMore || b.Yielded() != 0) && !answerWaits {
 		b.conn.Resume()
 	} else {
 		b.conn.Pause()

@@ -32,6 +32,14 @@ func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
 		b.finishMessage(p)
 		return
 	}
+	if b.standsIn() {
+		b.receiveOrHold(p)
+		return
+	}
+	b.receiveUnheld(p)
+}
+
+func (b *Backend) receiveUnheld(p []byte) {
 	if b.guardsWrite() { // a standby may have been promoted unnoticed, and must not acknowledge a write
 		b.receiveGuarded(p)
 		return

@@ -1,5 +1,6 @@
 // Package barrier is the actor at which fresh reads wait until a standby has caught up with the primary. There is one for all event loops and
 // shards, so that all reads share its questions. It executes what the machines of package catchup decide, one for each shard.
+// Under synchronous replication the standbys' answers wait here too (confirm.go).
 //
 // Its connections live on its loop: on goroutines a question would cost more than the reads that it serves. They are opened for the first
 // read, and closed a minute after the last.
@@ -57,6 +58,8 @@ func (b *barrier) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *Await:
 		b.gate(m.Spec.Shard).await(m)
+	case *Confirm:
+		b.gate(m.Spec.Shard).confirm(m)
 	case *Moved:
 		b.gate(m.Shard).moved(m.Host)
 	case *actor.Started:
@@ -94,6 +97,8 @@ type gate struct {
 	machine catchup.Machine
 	links   []*link
 	used    time.Time
+
+	confirmations confirmations
 
 	timer  eventloop.Timer
 	alarm  time.Time // of the timer
@@ -138,6 +143,7 @@ func (g *gate) look(now time.Time) {
 	if slices.Contains(v.Closing, v.Elected) { // its shutdown waits for our connection
 		seen.Primary = ""
 	}
+	g.confirmBy(now, seen.Primary, v.Epoch)
 	g.run(now, &catchup.Event{Kind: catchup.Viewed, View: seen})
 }
 
@@ -172,6 +178,9 @@ func (g *gate) execute(now time.Time, effects []catchup.Effect) {
 		switch e.Kind {
 		case catchup.Release:
 			m := e.Waiter.Owner.(*Await)
+			if e.Why == 0 {
+				e.Why = g.avoidFutileReads(now, &m.Pass)
+			}
 			m.Answer(g.root, m.Pass, e.Why)
 		case catchup.AskPrimary, catchup.AskStandby:
 			g.link(e.Host).ask(now, e.Kind == catchup.AskPrimary)
@@ -183,22 +192,27 @@ func (g *gate) execute(now time.Time, effects []catchup.Effect) {
 	}
 }
 
-func (g *gate) link(host string) *link {
+func (g *gate) link(host string) *link { return g.findLink(host, false) }
+
+// findLink finds or makes one of the two links to a host.
+func (g *gate) findLink(host string, confirms bool) *link {
 	for _, l := range g.links {
-		if l.host == host {
+		if l.host == host && l.confirms == confirms {
 			return l
 		}
 	}
-	l := &link{gate: g, host: host}
+	l := &link{gate: g, host: host, confirms: confirms}
 	g.links = append(g.links, l)
 	return l
 }
 
 // arm moves the timer only forward, so that steady reads seldom touch it.
 func (g *gate) arm(now time.Time) {
-	due := g.machine.Due()
-	if latest := now.Add(lookEvery); due.IsZero() || due.After(latest) {
-		due = latest
+	due := now.Add(lookEvery)
+	for _, at := range [...]time.Time{g.machine.Due(), g.confirmations.machine.Due()} {
+		if !at.IsZero() && at.Before(due) {
+			due = at
+		}
 	}
 	if !g.timer.Armed() || due.Before(g.alarm) {
 		g.alarm = due
@@ -208,12 +222,16 @@ func (g *gate) arm(now time.Time) {
 
 func (g *gate) tick() {
 	now := g.Loop.Now()
+	if !g.confirmations.machine.IsIdle() {
+		g.used = now
+	}
 	idle := now.Sub(g.used)
 	if g.spec == nil || idle > g.spec.Wait && (idle >= keep || idle >= keepBorrowed && slices.ContainsFunc(g.links, func(l *link) bool { return l.borrowed })) {
 		g.end()
 		return
 	}
 	g.links = slices.DeleteFunc(g.links, func(l *link) bool { return l.spent(now) })
+	g.tickConfirmations()
 	g.step(&catchup.Event{Kind: catchup.Tick})
 }
 
@@ -230,6 +248,7 @@ func (g *gate) end() {
 	g.gates = slices.DeleteFunc(g.gates, func(o *gate) bool { return o == g })
 	g.Loop.StopTimer(&g.timer)
 	now := time.Now()
+	g.confirmBy(now, "", 0)
 	g.execute(now, g.machine.Step(now, &catchup.Event{Kind: catchup.Viewed}))
 	for _, l := range g.links {
 		l.close()

@@ -43,6 +43,8 @@ var (
 type link struct {
 	gate *gate
 	host string
+	// confirms says that the link serves package visible (confirmlink.go), and not package catchup.
+	confirms bool
 
 	dialled  time.Time
 	stopDial context.CancelFunc // nil unless a login is under way
@@ -56,6 +58,12 @@ type link struct {
 	primary bool      // what it asks for
 	rows    int
 	answer  catchup.Event
+	// snapshot is that of the last answer which had one.
+	snapshot role.Snapshot
+
+	// Only a link that confirms uses these. request is the query that is under way.
+	session confirmSession
+	request []byte
 }
 
 // ask sends a question, behind a login if need be.
@@ -72,6 +80,10 @@ func (l *link) ask(now time.Time, primary bool) {
 }
 
 func (l *link) send() {
+	if l.confirms {
+		l.sendSnapshotQuery()
+		return
+	}
 	counts, question := &l.gate.shard.Questions, askReplay
 	switch {
 	case l.primary:
@@ -187,7 +199,12 @@ func (l *link) OnData(c eventloop.Conn, p []byte) {
 
 // take takes one whole message.
 func (l *link) take(typ byte, body []byte) (err error) {
+	if l.confirms && (typ == wire.MsgDataRow || typ == wire.MsgReadyForQuery) {
+		return l.takeSnapshot(typ, body)
+	}
 	switch typ {
+	case wire.MsgParseComplete, wire.MsgBindComplete:
+		return nil
 	case wire.MsgRowDescription, wire.MsgCommandComplete, wire.MsgNoticeResponse, wire.MsgParameterStatus, wire.MsgNotificationResponse:
 		return nil
 	case wire.MsgErrorResponse:
@@ -202,6 +219,9 @@ func (l *link) take(typ byte, body []byte) (err error) {
 		case l.primary:
 			l.answer.Kind = catchup.Positioned
 			l.answer.Position, err = role.ParsePosition(&row)
+			if err == nil {
+				err = l.snapshot.Parse(row[role.SnapshotColumn])
+			}
 		default:
 			l.answer.Kind = catchup.Replayed
 			l.answer.Replay, err = role.ParseReplay(&row)
@@ -210,6 +230,9 @@ func (l *link) take(typ byte, body []byte) (err error) {
 	case wire.MsgReadyForQuery:
 		if !l.asked.IsZero() && l.rows == 1 {
 			l.asked, l.answer.Host, l.answer.Server = time.Time{}, l.host, l.login.Proof
+			if l.answer.Kind == catchup.Positioned {
+				l.gate.overhear(l)
+			}
 			l.gate.step(&l.answer)
 			return nil
 		}
@@ -226,6 +249,7 @@ func (l *link) OnClosed(_ eventloop.Conn, err error) { l.lost(err) }
 // lost is fail outside of a step.
 func (l *link) lost(err error) {
 	l.fail(err)
+	l.gate.reportFailedConfirmations(time.Now())
 	l.gate.step(&catchup.Event{Kind: catchup.Tick})
 }
 
@@ -238,10 +262,15 @@ func (l *link) fail(err error) {
 		}
 	}
 	l.close()
+	if l.confirms {
+		g.confirmations.failed = append(g.confirmations.failed, l.host)
+		return
+	}
 	g.failed = append(g.failed, l.host)
 }
 
 func (l *link) close() {
+	l.session = confirmSession{}
 	if l.stopDial != nil {
 		l.stopDial()
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/barrier/catchup"
+	"fencepost/actors/barrier/visible"
 	"fencepost/actors/shard"
 	"fencepost/internal/auth"
 	"fencepost/internal/reads"
@@ -24,6 +25,15 @@ type (
 		Spec *Spec
 
 		answer Released
+	}
+	// Confirm asks whether the primary shows every commit that a standby's answer can have shown. Confirmed answers once, within the
+	// Waiter's Wait. The message belongs to the barrier until then.
+	Confirm struct {
+		visible.Waiter
+		From *actor.PID
+		Spec *Spec
+
+		answer Confirmed
 	}
 	// Moved says that a new connection to a standby's address has led to another server than the barrier's own. Nothing answers.
 	Moved struct {
@@ -46,6 +56,15 @@ func (m *Await) Answer(ctx actor.SenderContext, pass catchup.Pass, why reads.Rea
 
 // IgnoreDeadLetterLogging keeps the answer to a client that has left out of the log.
 func (*Released) IgnoreDeadLetterLogging() {}
+
+// Confirmed answers Confirm. The standby's answer may go to the client, unless there is a reason Why.
+type Confirmed struct {
+	Of  *Confirm
+	Why reads.Reason
+}
+
+// IgnoreDeadLetterLogging keeps the answer to a client that has left out of the log.
+func (*Confirmed) IgnoreDeadLetterLogging() {}
 
 // Spec is what the barrier needs to know for the reads of one route; immutable.
 type Spec struct {

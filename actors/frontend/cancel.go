@@ -17,6 +17,8 @@ func (f *Frontend) cancelQuery(m *CancelQuery) {
 	case f.awaitsBarrier():
 		f.stats.QueueCancels++
 		f.beginMove(f.lease.conditionWithoutInspection(), true)
+	case f.holdsAnswer():
+		f.cancelHeldAnswer()
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
 			f.root.Send(f.lane, &lane.CancelLease{Backend: f.lease.backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
@@ -60,6 +62,10 @@ func (l *lease) noteCancel() bool {
 // A cancel that hits a commit while it waits for a synchronous standby makes that commit visible although no standby has it. So the
 // backend is told whether the request may commit and whether it may write, and it decides whether a cancel is safe.
 func (f *Frontend) interrupt() {
+	if f.holdsAnswer() {
+		f.cancelHeldAnswer()
+		return
+	}
 	l := f.lease
 	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
 	if l.noteCancel() {

@@ -52,6 +52,8 @@ type standbyRead struct {
 	canMove bool
 	ending  transactionEnding // readonly.go
 
+	confirmation confirmation // heldanswer.go
+
 	// hasSentSet is set once the client has sent a SET or RESET, and mayChangeSettings once it has sent anything that may change a
 	// setting for the session. paramsBefore are its parameters before the lease.
 	hasSentSet, mayChangeSettings bool
@@ -185,6 +187,7 @@ func (l *lease) beginStandbyRead(c *checkout) reads.Reason {
 	l.standbyReads.readersBeside = c.Beside
 	l.standby = standbyRead{isActive: true, isTransaction: read.isTransaction, hasRunStatement: !read.isOnlyBegin}
 	l.journal.KeepAtLeast(maxStandbyRequest)
+	l.expectConfirmations(c.Pass, c.standby.Spec)
 	b.StandIn()
 	l.standby.transaction = &c.standby.transaction
 	l.standby.provedBytes = c.standby.arrivedBytes

@@ -22,6 +22,13 @@ func PinnedToStandby(reason string) *Error {
 		Detail:  "The session has: " + reason + ".", Hint: onThePrimary}
 }
 
+// ReadNotConfirmed is for a read whose answer from a standby may show a commit that the primary has never shown.
+func ReadNotConfirmed() *Error {
+	return &Error{Severity: SeverityError, Code: SerializationFailure,
+		Message: "could not confirm that the primary shows the commits which this read has seen on a standby",
+		Hint:    "Retry it. The primary has changed, or a server could not be queried."}
+}
+
 // ConflictWithRecovery is for a read whose standby has ended the connection in order to replay.
 func ConflictWithRecovery() *Error {
 	return &Error{Severity: SeverityError, Code: SerializationFailure,

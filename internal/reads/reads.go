@@ -42,6 +42,7 @@ const (
 	Timeline                           // no standby shows that it is on the primary's timeline
 	Behind                             // no standby has caught up within reads_wait
 	Stalled                            // the standbys keep failing to, so that the read has not waited
+	Hidden                             // a standby shows a commit that the primary still hides
 	NoConnection                       // the standby's pool gives none
 	Refused                            // the standby has refused it
 	Conflict                           // the standby has cancelled it for its recovery
@@ -60,7 +61,7 @@ func ByText(r catalog.Reason) Reason {
 
 var names = [byText]string{"", "pinned", "pipeline", "serializable", "repeatable_read", "transaction_state",
 	"catalog_due", "no_standby", "no_primary", "no_position", "no_answer", "timeline", "behind",
-	"stalled", "no_connection", "refused", "conflict", "lost"}
+	"stalled", "hidden_commit", "no_connection", "refused", "conflict", "lost"}
 
 func (r Reason) String() string {
 	if r >= byText {

@@ -11,7 +11,10 @@ const (
 	// PositionQuery is for a primary, and fails in recovery. Its snapshot is taken before its functions run, so every commit in the snapshot
 	// lies below the insert position.
 	PositionQuery = `SELECT pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.txid_current_snapshot(), pg_catalog.current_setting('wal_block_size'),` +
-		` pg_catalog.pg_current_wal_flush_lsn(), pg_catalog.current_setting('default_transaction_isolation')`
+		` pg_catalog.pg_current_wal_flush_lsn(),` +
+		` pg_catalog.concat(pg_catalog.current_setting('default_transaction_isolation'), ':', pg_catalog.current_setting('synchronous_standby_names'))`
+	// SnapshotColumn is the index of its snapshot.
+	SnapshotColumn = 1
 
 	// ReplayQuery is for a standby. The timeline comes last: a standby that changes to another while the query runs must not show the position
 	// of the new one under the number of the old.
@@ -37,6 +40,8 @@ type Position struct {
 	Xmax, Ended uint64
 	// Serializable and RepeatableRead give the level at which transactions run that name none.
 	Serializable, RepeatableRead bool
+	// Synchronous says that synchronous_standby_names is set. Any session can then make its commits wait for a standby.
+	Synchronous bool
 }
 
 // Replay is a standby's answer to ReplayQuery. What the server does not know or tell is 0.
@@ -55,8 +60,10 @@ const longestHeader = 40
 // ParsePosition reads the row of PositionQuery, in text format. It allocates only for an error.
 func ParsePosition(row *[PositionColumns][]byte) (p Position, err error) {
 	r := positionReader{}
-	p.End, p.Flushed, p.Serializable = r.lsn(row[0]), r.lsn(row[3]), string(row[4]) == "serializable"
-	p.RepeatableRead = bytes.HasPrefix(row[4], []byte("repeatable read"))
+	isolation, standbyNames, _ := bytes.Cut(row[4], []byte(":"))
+	p.Synchronous = len(standbyNames) > 0
+	p.End, p.Flushed, p.Serializable = r.lsn(row[0]), r.lsn(row[3]), string(isolation) == "serializable"
+	p.RepeatableRead = string(isolation) == "repeatable read"
 	_, rest, _ := bytes.Cut(row[1], []byte(":"))
 	xmax, running, whole := bytes.Cut(rest, []byte(":"))
 	p.Xmax = r.number(xmax)

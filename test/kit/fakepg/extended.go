@@ -232,6 +232,8 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 		}
 	case identity:
 		return e.tellIdentity()
+	case snapshot:
+		return e.tellSnapshot()
 	case position:
 		return e.tellPosition()
 	case replayed:

@@ -35,6 +35,16 @@ func (e *Engine) tellPosition() *Error {
 	return e.complete("SELECT 1")
 }
 
+// tellSnapshot answers role.SnapshotQuery and role.UncommittedQuery.
+func (e *Engine) tellSnapshot() *Error {
+	id, _ := e.Identity()
+	if id.Trouble != nil {
+		return id.Trouble
+	}
+	e.Send(&pgproto3.DataRow{Values: [][]byte{fmt.Appendf(nil, "0:%d:", id.LSN/WALStep)}})
+	return e.complete("SELECT 1")
+}
+
 // tellReplay answers role.ReplayQuery.
 func (e *Engine) tellReplay() *Error {
 	id, _ := e.Identity()

@@ -38,6 +38,7 @@ const (
 	identity               // role.IdentityQuery
 	position               // role.PositionQuery
 	replayed               // role.ReplayQuery
+	snapshot               // role.SnapshotQuery, role.UncommittedQuery
 	insert                 // INSERT INTO w VALUES ('text')
 	call                   // SELECT write('text'): inserts like the one above
 	guard                  // replay.Guard; with a text, replay.ShowTrees
@@ -124,6 +125,9 @@ func parse(sql string) (all []statement, ok bool) {
 	sql = WithoutPrologue(sql)
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
 		return []statement{{kind: identity, n: 1}}, true
+	}
+	if sql == role.SnapshotQuery || sql == role.UncommittedQuery {
+		return []statement{{kind: snapshot}}, true
 	}
 	if sql == role.PositionQuery {
 		return []statement{{kind: position}}, true
