@@ -298,7 +298,7 @@ soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, 
 	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
 .PHONY: soak-fresh
-soak-fresh: ## a million reads on standbys that lag and fail over, with a control; then what standbys save: about seven minutes
+soak-fresh: ## two million reads on standbys that lag and fail over, with a control; then what standbys save and cost
 	$(call servers)
 	$(GO) run ./soak/cmd fresh $(SOAKFLAGS)
 

@@ -56,6 +56,12 @@ func (b *book) promote(port int, oldLives bool) {
 	b.promoted = promotion{ordered: time.Now(), port: port, oldLives: oldLives, through: map[int]time.Time{}}
 }
 
+func (b *book) isFailingOver() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.promoted.ordered.IsZero()
+}
+
 // begin enters the next write of a counter, just before it is sent. Its outcome is unknown until it is acknowledged.
 func (b *book) begin(id int) write {
 	k := b.writes.Begin(0, id, 1)

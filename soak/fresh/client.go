@@ -33,25 +33,27 @@ const (
 
 // plan is what the clients of a load do.
 type plan struct {
-	arm     string // the members' database
-	members []*product.Fencepost
-	direct  bool // some clients write past the members
-	async   bool
-	blocks  bool // some reads are blocks that begin READ ONLY
-	sql     string
-	every   time.Duration // mean time from one request of a client to its next; 0: at once
-	timed   bool          // latencies are kept
+	arm      string // the members' database
+	members  []*product.Fencepost
+	direct   bool // some clients write past the members
+	async    bool
+	blocks   bool // some reads are blocks that begin READ ONLY
+	rechecks bool // a read that has shown an unacknowledged write is repeated on the primary
+	sql      string
+	every    time.Duration // mean time from one request of a client to its next; 0: at once
+	timed    bool          // latencies are kept
 }
 
 // load is clients that each write their own counter on one connection, and read counters on another.
 type load struct {
 	plan
-	book    *book
-	clients []*client
-	primary atomic.Pointer[pgcluster.Node] // where those write who write directly
-	deposed atomic.Pointer[pgcluster.Node] // … and half of them, while it is not nil
-	reads   atomic.Int64
-	end     func() // returns when the clients have ended; may be called again
+	book      *book
+	sightings sightings
+	clients   []*client
+	primary   atomic.Pointer[pgcluster.Node] // where those write who write directly
+	deposed   atomic.Pointer[pgcluster.Node] // … and half of them, while it is not nil
+	reads     atomic.Int64
+	end       func() // returns when the clients have ended; may be called again
 }
 
 // client belongs to its goroutine until the load has ended.
@@ -196,6 +198,7 @@ func (c *client) read(id int) error {
 		return err
 	}
 	want := c.book.due(id)
+	seen := c.sightings.due(want.id)
 	began := time.Now()
 	var row []int64
 	var err error
@@ -218,7 +221,13 @@ func (c *client) read(id int) error {
 	}
 	if len(row) < 2 || row[0] != int64(want.id) {
 		c.wrong = append(c.wrong, fmt.Sprintf("a read of counter %d was answered %v", want.id, row))
-	} else if row[1] < want.n {
+		return nil
+	}
+	c.sightings.saw(seen, row[1], c.members[c.readsBy].Name)
+	if c.rechecks && row[1] > want.n {
+		return c.recheck(want.id)
+	}
+	if row[1] < want.n {
 		c.book.missed(miss{id: want.id, saw: row[1], want: want.n, member: c.readsBy, began: began, ended: ended})
 	}
 	return nil

@@ -45,12 +45,16 @@ const (
 	heavyRate = 600
 )
 
+// FigureSets are the names of the groups of figures.
+func FigureSets() []string { return []string{"savings", "latency"} }
+
 // sample is one measurement.
 type sample struct {
 	Ran
 	reads float64
 	cpu   float64 // of the primary for each read, in µs
 	p50   float64 // in ms
+	p99   float64
 }
 
 // pair is the two arms in one round.
@@ -78,24 +82,44 @@ func (l *lab) measureAll(ctx context.Context) (all []Figure, err error) {
 	questions := func(p pair) float64 { return float64(p.fresh.Questions) / p.fresh.reads }
 	p50 := func(p pair) float64 { return p.fresh.p50 / p.primary.p50 }
 
-	compare(plan{sql: readSQL}, delay())
-	add(Figure{Name: "point reads, at full speed: on standbys, %", Least: 95}, share)
-	add(Figure{Name: "  questions to the primary for a read", Most: 0.25}, questions)
-	add(Figure{Name: "  the primary's CPU over that with primary"}, func(p pair) float64 { return p.fresh.cpu / p.primary.cpu })
-	add(Figure{Name: "  p50 over that with primary"}, p50)
+	if slices.Contains(l.Figures, "savings") {
+		compare(plan{sql: readSQL}, delay())
+		add(Figure{Name: "point reads, at full speed: on standbys, %", Least: 95}, share)
+		add(Figure{Name: "  questions to the primary for a read", Most: 0.25}, questions)
+		add(Figure{Name: "  the primary's CPU over that with primary"}, func(p pair) float64 { return p.fresh.cpu / p.primary.cpu })
+		add(Figure{Name: "  p50 over that with primary"}, p50)
 
-	try.To(l.fillBallast(ctx))
-	compare(plan{sql: heavySQL, every: time.Duration(l.Clients) * time.Second / heavyRate}, delay())
-	add(Figure{Name: fmt.Sprintf("reads of 1 ms, %d requests a second: on standbys, %%", heavyRate), Least: 95}, share)
+		try.To(l.fillBallast(ctx))
+		compare(plan{sql: heavySQL, every: time.Duration(l.Clients) * time.Second / heavyRate}, delay())
+		add(Figure{Name: fmt.Sprintf("reads of 1 ms, %d requests a second: on standbys, %%", heavyRate), Least: 95}, share)
+		add(Figure{Name: "  questions to the primary for a read"}, questions)
+		add(Figure{Name: "  the primary's CPU for each read with primary, µs"}, func(p pair) float64 { return p.primary.cpu })
+		add(Figure{Name: "  … falls with fresh by, %", Least: 70}, func(p pair) float64 { return 100 - 100*p.fresh.cpu/p.primary.cpu })
+		add(Figure{Name: "  p50 over that with primary"}, p50)
+
+		compare(plan{sql: readSQL}, pause)
+		add(Figure{Name: "point reads, replay paused: p50 over that with primary", Most: 1.1}, p50)
+		compare(plan{sql: readSQL}, freeze)
+		add(Figure{Name: "point reads, standbys frozen: p50 over that with primary", Most: 1.1}, p50)
+	}
+	if !slices.Contains(l.Figures, "latency") {
+		return all, nil
+	}
+	for _, s := range scenes {
+		if !slices.Contains([]string{"healthy", "sync", "sync-2ms"}, s.name) {
+			continue
+		}
+		compare(plan{sql: readSQL, every: time.Duration(l.Clients) * time.Second / heavyRate}, s.hinder)
+		add(Figure{Name: fmt.Sprintf("%s, point reads, %d requests a second: on standbys, %%", s.name, heavyRate), Least: 95}, share)
+		add(Figure{Name: "  questions to the primary for a read"}, questions)
+		add(Figure{Name: "  p50 with primary, ms"}, func(p pair) float64 { return p.primary.p50 })
+		add(Figure{Name: "  p50 with fresh, ms"}, func(p pair) float64 { return p.fresh.p50 })
+		add(Figure{Name: "  p99 with fresh, ms"}, func(p pair) float64 { return p.fresh.p99 })
+	}
+	compare(plan{sql: readSQL}, synchronous("on", delay()))
+	add(Figure{Name: "sync, point reads, at full speed: on standbys, %", Least: 95}, share)
 	add(Figure{Name: "  questions to the primary for a read"}, questions)
-	add(Figure{Name: "  the primary's CPU for each read with primary, µs"}, func(p pair) float64 { return p.primary.cpu })
-	add(Figure{Name: "  … falls with fresh by, %", Least: 70}, func(p pair) float64 { return 100 - 100*p.fresh.cpu/p.primary.cpu })
 	add(Figure{Name: "  p50 over that with primary"}, p50)
-
-	compare(plan{sql: readSQL}, pause)
-	add(Figure{Name: "point reads, replay paused: p50 over that with primary", Most: 1.1}, p50)
-	compare(plan{sql: readSQL}, freeze)
-	add(Figure{Name: "point reads, standbys frozen: p50 over that with primary", Most: 1.1}, p50)
 	return all, nil
 }
 
@@ -145,6 +169,7 @@ func (l *lab) measure(ctx context.Context, p plan, hinder hindrance) (s sample, 
 		return s, fmt.Errorf("no read was answered in %s (-measure)", l.Measure)
 	}
 	s.p50 = figures.Milliseconds(figures.Quantile(took, 0.5))
+	s.p99 = figures.Milliseconds(figures.Quantile(took, 0.99))
 	row := newRow(scene{name: "figures"}, p.arm)
 	row.add(ld, s.Ran, try.Get(l.survivors(ctx)))
 	return s, (&Report{Rows: []*Row{row}}).Problems().Err()

@@ -145,7 +145,8 @@ func (l *lab) reasons(ctx context.Context) (map[string]float64, error) {
 			all[reason] += n
 		}
 	}
-	delete(all, "writes") // the clients' writes begin with WITH, and so count there
+	delete(all, "writes")  // the clients' writes begin with WITH, and so count there
+	delete(all, "comment") // the rechecks ask for the primary
 	return all, nil
 }
 

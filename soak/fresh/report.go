@@ -21,15 +21,17 @@ type Row struct {
 	Arm   string `json:"arm"`
 	Reads int64  `json:"reads"`
 	Ran
-	Writes       int            `json:"writes"` // acknowledged
-	Stale        int            `json:"stale_reads"`
-	LostCommits  int            `json:"lost_commits"`
-	OfLost       int            `json:"reads_of_lost_commits"`
-	TwoPrimaries int            `json:"reads_between_two_primaries"`
-	Unaware      time.Duration  `json:"last_of_them_ns"` // after the new primary's first commit
-	Errors       map[string]int `json:"errors"`
-	Wrong        []string       `json:"wrong_answers"`
-	Examples     []string       `json:"first_stale_reads"`
+	Writes        int            `json:"writes"` // acknowledged
+	Stale         int            `json:"stale_reads"`
+	Vanished      int            `json:"reads_of_vanished_writes"`
+	LostCommits   int            `json:"lost_commits"`
+	OfLost        int            `json:"reads_of_lost_commits"`
+	TwoPrimaries  int            `json:"reads_between_two_primaries"`
+	Unaware       time.Duration  `json:"last_of_them_ns"` // after the new primary's first commit
+	Errors        map[string]int `json:"errors"`
+	Wrong         []string       `json:"wrong_answers"`
+	Examples      []string       `json:"first_stale_reads"`
+	FirstVanished []string       `json:"first_vanished_writes"`
 
 	scene scene
 }
@@ -45,6 +47,10 @@ func (r *Row) add(ld *load, ran Ran, survivors ledger.Found) {
 	b := ld.book
 	r.Ran.add(ran)
 	r.Reads += ld.reads.Load()
+	r.Vanished += ld.sightings.vanished
+	if r.FirstVanished == nil {
+		r.FirstVanished = ld.sightings.examples
+	}
 	r.Writes += len(b.ackedBy)
 	lostCommits, wrongWrites := b.judgeWrites(survivors)
 	r.LostCommits += lostCommits
@@ -70,20 +76,24 @@ func (r *Row) add(ld *load, ran Ran, survivors ledger.Found) {
 	}
 }
 
-const columns = "%-12s %-8s %8v %8v %12v %8v %13v %14v %14v  %s"
+const columns = "%-12s %-8s %8v %8v %8v %12v %8v %13v %14v %14v  %s"
 
-var heading = fmt.Sprintf(columns, "scene", "reads =", "reads", "stale", "on standbys", "writes", "lost commits", "reads of them", "two primaries", "errors")
+var heading = fmt.Sprintf(columns, "scene", "reads =", "reads", "stale", "vanished", "on standbys", "writes", "lost commits", "reads of them", "two primaries", "errors")
 
 // String is a line below the heading.
 func (r *Row) String() string {
-	return strings.TrimSpace(fmt.Sprintf(columns, r.Scene, r.Arm, r.Reads, r.Stale, fmt.Sprintf("%.1f %%", r.share()), r.Writes, r.LostCommits, r.OfLost, r.TwoPrimaries,
+	return strings.TrimSpace(fmt.Sprintf(columns, r.Scene, r.Arm, r.Reads, r.Stale, r.Vanished, fmt.Sprintf("%.1f %%", r.share()), r.Writes, r.LostCommits, r.OfLost, r.TwoPrimaries,
 		figures.Ranking(r.Errors, "%s ×%d")))
 }
 
 // total sums up the scenes, without the control.
 func (r *Report) total() string {
-	var all Row
+	var all, underSynchronous Row
 	for _, row := range r.Rows {
+		if row.scene.synchronous {
+			underSynchronous.Reads += row.Reads
+			underSynchronous.Vanished += row.Vanished
+		}
 		if row.Arm != armLagging {
 			all.Ran.add(row.Ran)
 			all.Reads, all.Stale, all.LostCommits = all.Reads+row.Reads, all.Stale+row.Stale, all.LostCommits+row.LostCommits
@@ -91,6 +101,9 @@ func (r *Report) total() string {
 		}
 	}
 	text := fmt.Sprintf("\n%d stale of %d reads. The servers count %d on standbys and %d on a primary.", all.Stale, all.Reads, all.OnStandbys, all.OnPrimary)
+	if underSynchronous.Reads > 0 {
+		text += fmt.Sprintf("\nUnder synchronous replication a write that a client had seen was missed %d times in %d reads.", underSynchronous.Vanished, underSynchronous.Reads)
+	}
 	if all.LostCommits > 0 {
 		text += fmt.Sprintf("\nFailovers lost %d acknowledged commits, and %d reads missed those.", all.LostCommits, all.OfLost)
 	}
@@ -112,6 +125,7 @@ func (r *Report) Problems() (p figures.Problems) {
 		}
 		p.If(row.Arm == armFresh && s.serves && row.OnStandbys == 0, "%s: no read ran on a standby, so this scene proves nothing", name)
 		p.If(row.Arm == armPrimary && row.OnStandbys > 0, "%s: %d reads ran on standbys", name, row.OnStandbys)
+		p.If(s.synchronous && row.Vanished > 0, "%s: %d reads missed a write that a client had seen; %s", name, row.Vanished, strings.Join(row.FirstVanished, "; "))
 		p.If(row.Writes == 0, "%s: no write was acknowledged", name)
 		p.If(len(row.Wrong) > 0, "%s: wrong answers; %s", name, strings.Join(row.Wrong[:min(len(row.Wrong), examples)], "; "))
 		if s.failover == nil {

@@ -4,6 +4,7 @@
 //	lab.go       the servers and members; account.go: what the servers say they have run
 //	scenes.go    what is done to the servers meanwhile
 //	client.go    the load; book.go: what it was told, and the verdict on a read that missed something
+//	sightings.go whether a write that one read has shown is missing from a later one; synchronous.go: the servers for that
 //	figures.go   the share on standbys, the primary's CPU, the questions, the cost of a stalled standby
 package fresh
 
@@ -33,12 +34,13 @@ type Options struct {
 	Binary     string // "": built from this module
 	PostgreSQL string // major version; "": pgcluster's default
 	Clients    int
-	Reads      int      // of all scenes together, at least; 0: no scenes
+	Reads      int      // of the asynchronous scenes together, and of the synchronous ones, at least; 0: no scenes
 	Scenes     []string // of Scenes
 	Failovers  int      // in each scene that has them
 	Arm        string   // the setting reads of the clients that are judged
 	Control    bool
 	Measure    time.Duration // of one measurement of the figures; 0: no figures
+	Figures    []string      // of FigureSets
 	Loops      int
 	Set        []string // lines of [fencepost]
 	OutDir     string   // "": nothing is saved
@@ -48,7 +50,7 @@ type Options struct {
 // DefaultOptions are those of make soak-fresh.
 func DefaultOptions() Options {
 	return Options{Clients: 64, Reads: 1_000_000, Scenes: Scenes(), Failovers: 4, Arm: armFresh, Control: true, Measure: 3 * time.Second, Loops: 1,
-		OutDir: "out", Out: io.Discard}
+		Figures: FigureSets(), OutDir: "out", Out: io.Discard}
 }
 
 // maxClients leaves the servers room for the pools beside the clients that write directly.
@@ -64,6 +66,9 @@ func (o Options) check() error {
 	p.Unless(o.Arm == armFresh || o.Arm == armPrimary, "-arm %q: fresh or primary", o.Arm)
 	for _, name := range o.Scenes {
 		p.Unless(slices.Contains(Scenes(), name), "-scenes: %q is none of %s", name, strings.Join(Scenes(), ", "))
+	}
+	for _, name := range o.Figures {
+		p.Unless(slices.Contains(FigureSets(), name), "-figures: %q is none of %s", name, strings.Join(FigureSets(), ", "))
 	}
 	return p.Err()
 }
@@ -89,6 +94,9 @@ func Run(ctx context.Context, o Options) (r *Report, err error) {
 		l.say("%s", r.total())
 	}
 	if o.Measure > 0 {
+		if slices.ContainsFunc(r.Rows, func(row *Row) bool { return row.scene.synchronous }) {
+			try.To(poll.For(ctx, 5*time.Second)) // members go on checking answers for so long
+		}
 		l.say("\nNine reads to one write, %d clients of one member; medians of %d rounds of %s:", o.Clients, figureRounds, o.Measure)
 		r.Figures = try.Get(l.measureAll(ctx))
 	}
@@ -105,7 +113,7 @@ func (l *lab) playScene(ctx context.Context, s scene, r *Report) (err error) {
 	defer try.Catch(&err)
 	quick := 0
 	for _, other := range scenes {
-		if slices.Contains(l.Scenes, other.name) && !other.patient {
+		if slices.Contains(l.Scenes, other.name) && !other.patient && other.synchronous == s.synchronous {
 			quick++
 		}
 	}
@@ -120,7 +128,8 @@ func (l *lab) playScene(ctx context.Context, s scene, r *Report) (err error) {
 		row := newRow(s, arm)
 		for n := range rounds {
 			// Asynchronous commits are what a failover loses.
-			async := s.async || s.failover != nil && n%2 == 1
+			losesCommits := s.failover != nil && !s.synchronous
+			async := s.async || losesCommits && n%2 == 1
 			if err := l.playRound(ctx, s, row, async, reads/rounds+1); err != nil {
 				try.To(fmt.Errorf("%s with reads = %q: %w", s.name, arm, err))
 			}
@@ -131,7 +140,8 @@ func (l *lab) playScene(ctx context.Context, s scene, r *Report) (err error) {
 	before := try.Get(l.reasons(ctx))
 	play(l.Arm, reads)
 	try.To(l.sayReasons(ctx, before))
-	if l.Control && s.failover == nil && !s.patient {
+	hasControl := s.failover == nil && !s.patient && !s.synchronous
+	if l.Control && hasControl {
 		play(armLagging, max(reads/controlShare, 20*l.Clients))
 	}
 	return nil
@@ -150,7 +160,7 @@ func (l *lab) playRound(ctx context.Context, s scene, row *Row, async bool, read
 	if s.patient {
 		arm += patient
 	}
-	ld := try.Get(l.startLoad(ctx, plan{arm: arm, members: l.members, direct: true, async: async, blocks: true, sql: readSQL}))
+	ld := try.Get(l.startLoad(ctx, plan{arm: arm, members: l.members, direct: true, async: async, blocks: true, rechecks: true, sql: readSQL}))
 	defer ld.end()
 	if s.failover != nil {
 		try.To(ld.await(ctx, reads/3))

@@ -18,13 +18,15 @@ type hindrance func(context.Context, *lab) (undo func() error, err error)
 
 // scene is what happens to the servers while the clients work.
 type scene struct {
-	name     string
-	hinder   hindrance
-	async    bool // commits do not wait for their WAL to be written
-	lags     bool // standbys are certainly behind: the control must have stale reads
-	patient  bool // reads wait for as long as the standbys take, and so are few
-	serves   bool // a standby keeps up: without reads there the scene has shown nothing
-	failover func(*lab, context.Context, *load) error
+	name    string
+	hinder  hindrance
+	async   bool // commits do not wait for their WAL to be written
+	lags    bool // standbys are certainly behind: the control must have stale reads
+	patient bool // reads wait for as long as the standbys take, and so are few
+	serves  bool // a standby keeps up: without reads there the scene has shown nothing
+	// synchronous says that commits wait for a standby, so that no write may vanish.
+	synchronous bool
+	failover    func(*lab, context.Context, *load) error
 }
 
 var scenes = []scene{
@@ -40,6 +42,10 @@ var scenes = []scene{
 	{name: "crash", hinder: delay(), failover: (*lab).crash, serves: true},
 	{name: "switchover", hinder: delay(), failover: (*lab).switchover, serves: true},
 	{name: "beside", hinder: delay(), failover: (*lab).promoteBeside, serves: true},
+	{name: "sync", hinder: synchronous("on", delay()), synchronous: true, serves: true},
+	{name: "sync-2ms", hinder: synchronous("remote_apply", delay("2ms")), synchronous: true, serves: true},
+	{name: "sync-stutter", hinder: synchronous("remote_apply", stutter), synchronous: true},
+	{name: "sync-crash", hinder: synchronous("on", delay()), synchronous: true, failover: (*lab).crash, serves: true},
 }
 
 // Scenes are the names of all scenes, in the order in which they run.
