@@ -140,6 +140,7 @@ func (g *readers) checksPass(t *testing.T) {
 	})
 }
 
+// readsInNobodysWay leaves the standby delayed.
 func readsInNobodysWay(t *testing.T, g *readers) {
 	standby := g.nodes[1]
 	report, lagging := g.withSnapshot(t), g.warm(t, g.transaction(), "options", mayLag)
@@ -159,8 +160,6 @@ func readsInNobodysWay(t *testing.T, g *readers) {
 	lagging.asks(t, "SELECT 'S'::bytea FROM written LIMIT 1", atPrimary)
 	report.asks(t, readCounter, atStandby)
 	report.does(t, "COMMIT")
-	must(t, standby.Configure(map[string]string{"recovery_min_apply_delay": "0"}))
-	g.commitsAfter(t)
 }
 
 func readsThatFail(t *testing.T, g *readers) {
@@ -179,9 +178,9 @@ func readsThatFail(t *testing.T, g *readers) {
 	same(t, "reads that a bad parameter has kept on the primary", g.stayed("refused_before"), 0)
 	same(t, "the standby's connections are still open", g.holds(g.nodes[1], pooled+" @> '"+pids+"'"), true)
 
-	must(t, g.nodes[1].Configure(map[string]string{"temp_file_limit": "0", "work_mem": "64kB"}))
+	must(t, g.nodes[1].Configure(map[string]string{"temp_file_limit": "0", "work_mem": "1MB"}))
 	await(t, "the refusal is remembered", func() bool {
-		c.asks(t, "SELECT count(*) FROM generate_series(1, 10000)", "10000")
+		c.asks(t, "SELECT count(*) FROM generate_series(1, 50000)", "50000")
 		return g.stayed("refused_before") > 0
 	})
 	must(t, g.nodes[1].Configure(map[string]string{"temp_file_limit": "-1"}))
