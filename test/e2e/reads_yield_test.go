@@ -100,6 +100,8 @@ func TestReadsYieldToReplay(t *testing.T) {
 func readsYield(t *testing.T, g *readers, conflict ...string) {
 	idle := g.withSnapshot(t)
 	idle.does(t, "SET TimeZone = 'Asia/Tokyo'")
+	movable := mustLogin(t, g.transaction())
+	g.inBlock(t, movable)
 	deaf := g.warm(t, g.transaction())
 	running := g.warm(t, g.transaction())
 	leaving := g.warm(t, g.transaction(), "application_name", "leaving")
@@ -113,6 +115,7 @@ func readsYield(t *testing.T, g *readers, conflict ...string) {
 	g.commitsAfter(t, conflict...)
 
 	must(t, running.expect(fmt.Sprintf(oneRow, g.row(atPrimary))))
+	movable.does(t, readCounter, "COMMIT")
 	got, err := deaf.answers(1)
 	if err != nil || !strings.HasSuffix(got, "E[40001] Z[I]") {
 		t.Errorf("a client that did not read got %s, %v", short(got), err)
