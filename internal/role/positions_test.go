@@ -19,9 +19,10 @@ func TestParsePosition(t *testing.T) {
 	for text, want := range map[string]Position{
 		"1/3000148|740:740:|8192|1/3000100|read committed":      {End: 0x1_03000148, Flushed: 0x1_03000100, Xmax: 740, Ended: 740},
 		"0/3002018|730:740:730,735|8192|0/3002000|serializable": {End: 0x3002000, Flushed: 0x3002000, Xmax: 740, Ended: 738, Serializable: true},
-		"0/3000028|730:740:730|8192|0/3000000|repeatable read":  {End: 0x3000000, Flushed: 0x3000000, Xmax: 740, Ended: 739},
+		"0/3000028|730:740:730|8192|0/3000000|repeatable read":  {End: 0x3000000, Flushed: 0x3000000, Xmax: 740, Ended: 739, RepeatableRead: true},
 		"0/3002030|740:740:|8192|0/3002000|read committed":      {End: 0x3002030, Flushed: 0x3002000, Xmax: 740, Ended: 740}, // a record fits
 		"0/3002018|740:740:|65536|0/3002000|read committed":     {End: 0x3002018, Flushed: 0x3002000, Xmax: 740, Ended: 740},
+		"0/100|740:740:|8192|0/100|serializable:a":              {End: 0x100, Flushed: 0x100, Xmax: 740, Ended: 740, Serializable: true, Synchronous: true},
 		"|740:740:|8192|0/1|":                                   {},
 		"0/100|740|8192|0/1|":                                   {},
 		"0/100|740:740:|0|0/1|":                                 {},

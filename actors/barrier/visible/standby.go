@@ -15,6 +15,7 @@ const (
 
 // standby is what the machine knows of one host.
 type standby struct {
+	host string
 	// checks counts the queries. If isAsked is set the last one is under way, and it is about askedAbout.
 	checks     uint64
 	isAsked    bool

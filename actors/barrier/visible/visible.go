@@ -21,7 +21,7 @@ const (
 type Machine struct {
 	epoch    uint64
 	primary  primary
-	standbys map[string]*standby
+	standbys []*standby
 	waiters  []*Waiter
 	// overdue is a hidden transaction for which an answer has waited in vain, or 0.
 	overdue uint64
@@ -50,7 +50,7 @@ func (m *Machine) Against(now time.Time, host string) reads.Reason {
 	if m.overdue != 0 {
 		return reads.Hidden
 	}
-	s := m.standbys[host]
+	s := m.standby(host)
 	if s != nil && now.Before(s.avoidUntil) {
 		return s.whyMissed
 	}
@@ -68,7 +68,7 @@ func (m *Machine) Step(now time.Time, ev *Event) []Effect {
 		for _, w := range m.waiters {
 			m.release(w, reads.NoPrimary)
 		}
-		*m = Machine{epoch: ev.Epoch, primary: primary{host: ev.Host}, standbys: map[string]*standby{}, effects: m.effects}
+		*m = Machine{epoch: ev.Epoch, primary: primary{host: ev.Host}, effects: m.effects}
 	case Shown:
 		m.primary.isAsked = false
 		m.shown(ev.Snapshot)
@@ -84,6 +84,16 @@ func (m *Machine) Step(now time.Time, ev *Event) []Effect {
 	m.askStandbys(now)
 	m.askPrimary(now)
 	return m.effects
+}
+
+// standby returns nil for a host from which no answer has arrived.
+func (m *Machine) standby(host string) *standby {
+	for _, s := range m.standbys {
+		if s.host == host {
+			return s
+		}
+	}
+	return nil
 }
 
 func (m *Machine) release(w *Waiter, why reads.Reason) {
@@ -107,11 +117,11 @@ func (m *Machine) arrived(now time.Time, w *Waiter) {
 		m.release(w, reads.NoPrimary)
 		return
 	}
-	if m.standbys[w.Host] == nil {
-		m.standbys[w.Host] = &standby{transactions: map[uint64]transaction{}}
+	if m.standby(w.Host) == nil {
+		m.standbys = append(m.standbys, &standby{host: w.Host, transactions: map[uint64]transaction{}})
 	}
 	w.arrived = now
-	w.firstCheck = m.standbys[w.Host].checks + 1
+	w.firstCheck = m.standby(w.Host).checks + 1
 	w.needsCheck = true
 	w.hasHeardPrimary = false
 	m.waiters = append(m.waiters, w)
@@ -133,7 +143,7 @@ func (m *Machine) shown(snapshot role.Snapshot) {
 }
 
 func (m *Machine) checked(ev *Event) {
-	s := m.standbys[ev.Host]
+	s := m.standby(ev.Host)
 	if s == nil || !s.isAsked {
 		return // an answer to no query proves nothing
 	}
@@ -158,7 +168,7 @@ func (m *Machine) confirm(w *Waiter) bool {
 	if w.bound == 0 {
 		return false
 	}
-	s := m.standbys[w.Host]
+	s := m.standby(w.Host)
 	w.hidden = 0
 	w.needsCheck = false
 	if m.primary.snapshot.Xmax < w.bound { // a snapshot does not list the running transactions above its xmax
@@ -183,7 +193,7 @@ func (m *Machine) confirm(w *Waiter) bool {
 }
 
 func (m *Machine) failed(now time.Time, host string) {
-	s := m.standbys[host]
+	s := m.standby(host)
 	isPrimary := host == m.primary.host
 	switch {
 	case isPrimary:
@@ -218,13 +228,13 @@ func (m *Machine) expire(now time.Time) {
 }
 
 func (m *Machine) miss(now time.Time, w *Waiter, why reads.Reason) {
-	m.standbys[w.Host].missed(now, w.arrived, why)
+	m.standby(w.Host).missed(now, w.arrived, why)
 	m.release(w, why)
 }
 
 func (m *Machine) askStandbys(now time.Time) {
 	for _, w := range m.waiters {
-		s := m.standbys[w.Host]
+		s := m.standby(w.Host)
 		if w.needsCheck && !s.isAsked && m.hasCome(now, s.notBefore) {
 			s.ask(m.primary.snapshot.Running)
 			m.effects = append(m.effects, Effect{Kind: AskStandby, Host: w.Host, Snapshot: m.primary.snapshot})
