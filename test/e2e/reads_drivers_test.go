@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -56,3 +57,22 @@ func readsOnStandby(t *testing.T, reads int, command ...string) {
 // onlyAtFirst are the reasons of the first reads behind DDL, and of those that find no connection to the standby open. How many these are
 // depends on the machine. The last two reasons are those of transactions that must run on the primary.
 var onlyAtFirst = regexp.MustCompile(`^((no_catalog|catalog_due|no_connection|repeatable_read|transaction_time)=\d+(, )?)*$`)
+
+func TestDuckDBScansInParallel(t *testing.T) {
+	python := os.Getenv("FENCEPOST_DUCKDB_PYTHON")
+	if python == "" {
+		t.Skip("set FENCEPOST_DUCKDB_PYTHON to the python of an environment with duckdb and duckdb-extension-postgres-scanner")
+	}
+	t.Parallel()
+	g := newReaders(t, front{standbys: 1}, func(g *group) {
+		g.sql("CREATE TABLE scanned AS SELECT id, repeat('x', 100) FROM generate_series(1, 120000) AS id", "ANALYZE scanned",
+			"GRANT SELECT ON scanned TO PUBLIC", "ALTER DATABASE e2e SET log_statement = 'all'")
+	})
+	g.warm(t, g.transaction())
+	got, err := g.transaction().command(t, nil, python, "testdata/drivers/reads/duckdb_scan.py")
+	must(t, err, short(got))
+	same(t, "right answers", strings.Count(got, "120000 7200060000"), 5)
+	if !strings.Contains(g.node.Log(), "SET TRANSACTION SNAPSHOT") {
+		t.Error("the scan has used only one connection")
+	}
+}

@@ -82,6 +82,11 @@ func TestFreshReadsWithoutAConnection(t *testing.T) {
 	g.diverted(t, c, oneRow, query(readCounter))
 
 	// The primary's default is not the standby's.
+	must(t, g.node.Configure(map[string]string{"default_transaction_isolation": "repeatable read"}))
+	await(t, "transactions stay on the primary", func() bool {
+		c.does(t, "BEGIN READ ONLY", "COMMIT")
+		return g.stayed("repeatable_read") > 0
+	})
 	must(t, g.node.Configure(map[string]string{"default_transaction_isolation": "serializable"}))
 	before := g.stayed("serializable")
 	await(t, "reads stay on the primary", func() bool {

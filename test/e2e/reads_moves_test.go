@@ -307,3 +307,27 @@ func (g *readers) mostlyOnStandby(t *testing.T, read func() (string, error)) {
 		return true
 	})
 }
+
+func TestReadOnlyTransactionsOutliveAFailover(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs two servers of its own")
+	}
+	t.Parallel()
+	g := newPatientReaders(t, front{standbys: 1})
+	c, next := mustLogin(t, g.transaction()), g.nodes[1]
+	must(t, next.Configure(map[string]string{"default_transaction_read_only": "off"}))
+
+	// The transaction's lock is in the way of replay.
+	g.onStandbyAfter(t, c, "BEGIN READ ONLY", "SET LOCAL app.tenant = 'one'")
+	g.sql("BEGIN; LOCK counter; INSERT INTO written VALUES ('lock', 1); COMMIT")
+	must(t, g.cluster.CatchUp(t.Context()))
+	c.asks(t, "SELECT current_setting('app.tenant') FROM counter", "one")
+	c.does(t, "COMMIT")
+
+	g.onStandbyAfter(t, c, "BEGIN READ ONLY", "SET LOCAL app.tenant = 'two'")
+	must(t, g.node.Kill())
+	g.promote(next)
+	g.elects(next, "healthy")
+	c.asks(t, "SELECT current_setting('app.tenant') FROM counter", "two")
+	c.does(t, "COMMIT", "UPDATE counter SET n = n")
+}
