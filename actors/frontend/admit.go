@@ -78,6 +78,7 @@ func (f *Frontend) releasedInTransaction(why reads.Reason) {
 		f.fallBack(why, l.conditionWithoutInspection())
 		return
 	}
+	l.expectConfirmations(&f.checkout.standby.Pass, f.checkout.standby.Spec)
 	f.stashPending = true
 }
 
