@@ -23,7 +23,11 @@ var readOnlyTransactions = subject{
 	},
 	statements: []statement{readLogged, readUnlogged, insertLogged, followers},
 	settings:   []setting{path, {"TimeZone", []string{"'Asia/Tokyo'", "'Europe/Paris'"}}},
-	moves:      []move{{12, (*generator).readAfterUnreplayedCommit}, {12, (*generator).readUnloggedInTransaction}},
+	moves: []move{
+		{6, (*generator).readAfterUnreplayedCommit},
+		{24, (*generator).readBetweenCommits},
+		{12, (*generator).readUnloggedInTransaction},
+	},
 }
 
 // readAfterUnreplayedCommit reads in a transaction while the standby lacks a commit that was made since the BEGIN.
@@ -32,6 +36,16 @@ func (g *generator) readAfterUnreplayedCommit(c *guess) {
 	insert := g.asQuery(c, insertLogged)
 	g.script.Steps = append(g.script.Steps, Step{Client: outside, Messages: []Message{insert}, Unreplayed: true})
 	g.send(c, g.asQuery(c, readLogged))
+}
+
+// readBetweenCommits races the statements of a transaction against the standby's replay.
+func (g *generator) readBetweenCommits(c *guess) {
+	g.beginReadOnly(c)
+	for range 3 {
+		g.script.Steps = append(g.script.Steps, Step{Client: outside, Messages: []Message{g.asQuery(c, insertLogged)}})
+		g.runStatement(c, readLogged)
+		g.runStatement(c, followers)
+	}
 }
 
 // readUnloggedInTransaction reads the unlogged table in the first or in the second statement of a transaction.

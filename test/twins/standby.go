@@ -25,7 +25,7 @@ func GenerateReads(seed uint64) Script {
 	} else {
 		g.beginnings = []string{"BEGIN READ ONLY", "BEGIN READ ONLY", "START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY",
 			"BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY"}
-		if g.oneIn(4) {
+		if g.oneIn(2) {
 			g.subjects = []*subject{&readOnlyTransactions}
 		}
 	}
