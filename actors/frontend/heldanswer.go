@@ -10,7 +10,6 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
-	"fencepost/internal/replay"
 )
 
 // Under synchronous replication a standby shows a commit before the primary does. So the backend holds a standby's answer to a fresh
@@ -130,20 +129,12 @@ func (f *Frontend) abandonHeldAnswer() pool.Condition {
 	return f.lease.conditionWithoutInspection()
 }
 
-// failHeldAnswer fails the client's transaction with e. It ends the session if that could not survive the loss of its connection either.
+// failHeldAnswer fails the client's request with e. The session goes on, unless the client has sent Terminate or has half a message.
 func (f *Frontend) failHeldAnswer(e *pgerr.Error) {
-	l := f.lease
-	facts, _ := f.factsOfLoss()
-	condition := f.abandonHeldAnswer()
-	if replay.Decide(facts).Action != replay.FailBlock || l.journal.ParameterReported() {
-		f.giveBack(condition)
+	if f.terminated || f.midAnswer {
+		f.giveBack(f.abandonHeldAnswer())
 		f.fail(e)
 		return
 	}
-	l.backend.Statements().Disown()
-	sent, _ := l.journal.Request()
-	f.rewind(sent)
-	f.giveBack(condition)
-	f.loss = &loss{client: &f.client, outcome: replay.RolledBack, isRecorded: true}
-	f.failTransaction(e)
+	f.failStandbyRead(e)
 }

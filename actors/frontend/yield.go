@@ -68,7 +68,7 @@ func (f *Frontend) failStandbyRead(e *pgerr.Error) {
 	l.rollBackSession()
 	f.giveBack(pool.Broken)
 	if l.standby.isTransaction {
-		f.loss = &loss{client: &f.client, outcome: replay.RolledBack, isRecoveryConflict: true, isRecorded: true}
+		f.loss = &loss{client: &f.client, outcome: replay.RolledBack, isRecoveryConflict: l.endedForReplay(), isRecorded: true}
 		if isInsideRequest || tracker.Status() == wire.TxFailed {
 			f.loss.transaction.NoteTold()
 		}

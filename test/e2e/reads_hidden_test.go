@@ -92,7 +92,6 @@ func TestHiddenCommits(t *testing.T) {
 			}{
 				{"kinds of commits", hiddenKindsOfCommits}, {"kinds of answers", hiddenKindsOfAnswers}, {"waits", hiddenUntilShown},
 				{"cancel", hiddenAndCancelled}, {"transactions", hiddenInTransactions}, {"lost standby", hiddenWithLostStandby},
-
 				{"query_timeout", hiddenAndTimedOut}, {"reports", hiddenInReports},
 				{"missing privilege", hiddenWithoutPrivilege}, {"lost primary", hiddenWithLostPrimary},
 			} {
@@ -213,6 +212,7 @@ func hiddenInReports(t *testing.T, g *readers) {
 			}
 			return at == atStandby
 		})
+		c.does(t, "SET LOCAL TimeZone = 'Asia/Tokyo'") // A reported setting must not cost the session.
 		want := "T " + g.row(atStandby) + " C[SELECT 1] Z[T]"
 		show := g.hide(t, raiseCounter)
 		g.held(t, c, asQuery)
