@@ -114,7 +114,9 @@ func checkShare(t *testing.T, r *Rig, scripts int) {
 	all, onStandby, why, err := r.Reads(t.Context())
 	try.Must(t, err)
 	fmt.Fprintf(t.Output(), "%d of %d reads on the standby; the others:%s\n", onStandby, all, why)
-	if scripts >= 20 && !t.Failed() && (onStandby < scripts || 4*onStandby < all) {
+	hasTooFew := scripts >= 20 && onStandby < scripts
+	hasLowShare := scripts >= 200 && 4*onStandby < all // In a short run the share depends on how busy the machine is.
+	if !t.Failed() && (hasTooFew || hasLowShare) {
 		t.Error("too few reads have run on the standby")
 	}
 }
