@@ -67,6 +67,8 @@ func (s *sample) cause() cause {
 	switch {
 	case s.IsPaused || s.Received <= s.Replayed:
 		return noRead
+	case s.EndsReadsItself: // A guess could only end reads that are in nobody's way.
+		return noRead
 	case s.Received%s.PageBytes == 0 && s.Received-s.Replayed < maxRecordBytes: // WAL is cut only at the end of a page or a record.
 		return unknownOrMoreWAL
 	}

@@ -34,6 +34,7 @@ func TestWhenAReadEnds(t *testing.T) {
 		{"a busy startup process", waitsFor(""), never, never},
 		{"PostgreSQL 12", func(s *sample, _ int) { s.ReplayWait, s.Version = new(""), 120000 }, 2, 2},
 		{"no privilege", func(*sample, int) {}, 2, 2},
+		{"the standby ends reads itself", func(s *sample, _ int) { s.EndsReadsItself = true }, never, never},
 		{"no snapshot", func(s *sample, _ int) { s.WithSnapshot = nil }, 7, 7},
 		{"behind", func(s *sample, turn int) { s.Replayed += uint64(turn) }, never, never},
 		{"paused", func(s *sample, _ int) { s.IsPaused = true }, never, never},

@@ -33,6 +33,7 @@ SELECT json_build_object(
   'Version', current_setting('server_version_num')::int,
   'IsPaused', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END,
   'Delay', (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1e9)::int8,
+  'EndsReadsItself', current_setting('max_standby_streaming_delay')::interval BETWEEN '0' AND '500ms',
   'ReplayWait', (SELECT max(coalesce(wait_event, '')) FROM processes WHERE backend_type = 'startup'),
   'WithSnapshot', ARRAY(SELECT pid FROM processes WHERE backend_xmin IS NOT NULL),
   'LockBlockers', ARRAY(SELECT pid FROM locks WHERE granted AND relation IN (SELECT relation FROM locks WHERE exclusive AND NOT granted)),
@@ -49,6 +50,8 @@ type sample struct {
 	Version            int
 	IsPaused           bool
 	Delay              time.Duration // recovery_min_apply_delay
+	// EndsReadsItself says that the standby waits for a conflicting read no longer than Fencepost would.
+	EndsReadsItself bool
 	// ReplayWait is the wait event of the startup process. It is empty if that runs, and nil if the role may not see it.
 	ReplayWait *string
 	// WithSnapshot are the processes that have a snapshot, and LockBlockers those that hold a lock for which replay waits.
@@ -74,19 +77,21 @@ type link struct {
 }
 
 // sample queries a host. It blocks for twice answerLimit at most.
-func (l *link) sample(spec *barrier.Spec, host string) (*sample, error) {
+func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string) (*sample, error) {
 	if l.host != host || l.stamp != spec.Stamp {
 		l.close()
 	}
 	if l.conn == nil {
-		ctx, stop := context.WithTimeout(context.Background(), answerLimit)
+		limited, stop := context.WithTimeout(ctx, answerLimit)
 		defer stop()
-		login, err := spec.LogIn(ctx, l.dialer, host, "fencepost conflicts")
+		login, err := spec.LogIn(limited, l.dialer, host, "fencepost conflicts")
 		if err != nil {
 			return nil, err
 		}
 		*l = link{dialer: l.dialer, host: host, stamp: spec.Stamp, conn: login.Conn, answers: pgproto3.NewFrontend(login.Conn, login.Conn)}
 	}
+	conn := l.conn
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	s, err := l.runQuery()
 	if err != nil {
 		l.close()
