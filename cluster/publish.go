@@ -94,7 +94,7 @@ func (f *fleet) publish(now time.Time, msg *Publish) {
 	sameVerdicts := last.Seat == r.Seat && last.Idle == r.Idle && last.Opinion == r.Opinion
 	changed := !known || !same(last.Observation, r.Observation) || !sameVerdicts
 	every := f.refresh()
-	if r.Seat != 0 || r.Opinion.Objection != role.NoObjection {
+	if r.Seat != 0 || r.Opinion.Objection != role.NoObjection || r.Opinion.Fork.Position != 0 {
 		every = min(every, seatEvery)
 	}
 	if !changed && now.Sub(last.At) < every {

@@ -18,6 +18,10 @@ func standbyHint(r *shard.Row) string {
 	if i < 0 || r.View.Elected == "" {
 		return ""
 	}
+	if h := r.Hosts[i]; h.Lag.Forked && h.Last.Timeline == r.Floor.Timeline {
+		return fmt.Sprintf("The standby %s has another history than %s. Rebuild it from a new base backup: pg_rewind may find nothing to do, "+
+			"because both have the same timeline number. It gets reads again once it replays the primary's WAL.", h.Host, r.View.Elected)
+	}
 	return fmt.Sprintf("The standby %s does not follow %s. Point its primary_conninfo there; if it has WAL that the primary lacks, run pg_rewind or copy it anew.",
 		r.Hosts[i].Host, r.View.Elected)
 }

@@ -186,6 +186,8 @@ func (g *gate) execute(now time.Time, effects []catchup.Effect) {
 			g.link(e.Host).ask(now, e.Kind == catchup.AskPrimary)
 		case catchup.Drop:
 			g.link(e.Host).close()
+		case catchup.Forked:
+			g.shard.ReportFork(g.view, e.Host, g.machine.Fork(e.Host), now)
 		case catchup.Bug:
 			g.Log.Error().Str("shard", g.shard.Name).Str("host", e.Host).Msg("internal error: the barrier was told of an answer to no question")
 		}

@@ -144,7 +144,7 @@ func (a *decider) finish(now time.Time) {
 	}
 	// Behind the view as well: a slow disk must not keep lanes from a new primary. What the file does not hold yet when the
 	// process dies is learnt anew from the hosts.
-	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, a.primaryProgress())
+	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, a.primaryProgress(), a.mem.trail.Forks())
 	a.arm(now)
 }
 

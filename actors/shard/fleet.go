@@ -49,7 +49,9 @@ type conclusions struct {
 }
 
 func (a *decider) conclusionsAbout(o role.Observation) conclusions {
-	return conclusions{seatOf(a.election.View(), o.Host), a.rest.idle, a.election.Opinion(o)}
+	opinion := a.election.Opinion(o)
+	opinion.Fork = a.forkToPublish(o.Host, o.SystemID)
+	return conclusions{seatOf(a.election.View(), o.Host), a.rest.idle, opinion}
 }
 
 // claimed is the last claim that the others were told about a host.
@@ -238,6 +240,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			if e.At.After(a.mem.peers.ordered) {
 				a.mem.peers.ordered = e.At
 			}
+			a.mem.trail.ForgetWriters()
 			clear(a.mem.peers.claimed) // what the others were told before the order may be void for them: tell it again
 			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: system identifier and floor were cleared, except for what was seen since it was given")
 			a.elect(now, now, election.Forget{Generation: e.Generation, At: e.At, Relayed: !e.At.Equal(a.mem.peers.ownOrderAt)})

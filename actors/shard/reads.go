@@ -169,8 +169,16 @@ func forked(onFloor iter.Seq[role.Observation], primary role.Observation) bool {
 func (s reads) contested(rows []election.HostRow, primary role.Observation) bool {
 	return slices.ContainsFunc(rows, func(r election.HostRow) bool {
 		w, o := s.hosts[r.Host], r.Last
-		return !r.Elected && !r.Foreign && o.Verdict.OutOfRecovery() && o.Timeline != 0 && o.Timeline == primary.Timeline && !o.SameServer(primary) &&
-			w != nil && w.kind != monitor.Closed && w.kind != monitor.Reset
+		mayRun := w != nil && w.kind != monitor.Closed && w.kind != monitor.Reset
+		if r.Elected || r.Foreign || !mayRun {
+			return false
+		}
+		if o.Asked.IsZero() { // an earlier process or another member may have seen it
+			fork := s.trail.ForkOf(r.Host, primary.SystemID)
+			return fork.StillWrites && fork.Timeline == primary.Timeline
+		}
+		hasSameTimeline := o.Timeline != 0 && o.Timeline == primary.Timeline
+		return o.Verdict.OutOfRecovery() && hasSameTimeline && !o.SameServer(primary)
 	})
 }
 

@@ -35,6 +35,7 @@ type state struct {
 	claims  []evidence.FloorClaim
 	members []netip.AddrPort // of the fleet, at last
 	learnt  election.Memory
+	forks   []forkRecord
 	// committed is how far learnt.Primary had come.
 	committed trail.Progress
 	// primaryErr says why the file with these two could not be used, if the state file was read and names a host.
@@ -52,7 +53,11 @@ const committedEvery = 2 * time.Second
 
 // same reports whether a state file with s need not be written anew for t.
 func (s *state) same(t *state) bool {
-	if s.committed != t.committed && t.seen.Sub(s.seen) >= committedEvery {
+	if !sameForksButForPositions(s.forks, t.forks) {
+		return false
+	}
+	positionsMoved := s.committed != t.committed || !slices.Equal(s.forks, t.forks)
+	if positionsMoved && t.seen.Sub(s.seen) >= committedEvery {
 		return false
 	}
 	return s.floor == t.floor && s.host == t.host && t.seen.Sub(s.seen) < seenEvery && s.ordered.Equal(t.ordered) && slices.Equal(s.members, t.members) &&
@@ -73,6 +78,7 @@ type stateRecord struct {
 	Forgotten  time.Time        `json:"forgotten,omitzero"`
 	Claims     []claimRecord    `json:"claims,omitempty"`
 	Members    []netip.AddrPort `json:"members,omitempty"`
+	Forked     []forkRecord     `json:"forked,omitempty"`
 	memoryRecord
 }
 
@@ -128,7 +134,7 @@ func readState(path, shard string) (s state, err error) {
 	}
 	now := time.Now()
 	s = state{floor: role.Floor{SystemID: r.SystemID, Generation: r.Generation, Timeline: r.Timeline}, host: r.Host,
-		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host)}
+		seen: past(now, r.Seen), ordered: past(now, r.Forgotten), members: r.Members, learnt: r.memory(r.Host), forks: r.Forked}
 	primary, err := readPrimary(path, r)
 	if r.Host != "" {
 		s.primaryErr = err
@@ -160,7 +166,7 @@ func past(now, t time.Time) time.Time {
 func writeState(path string, s *state) error {
 	primaryErr := writePrimary(path, s) // the floor is written even if this fails
 	r := stateRecord{SystemID: s.floor.SystemID, Generation: s.floor.Generation, Timeline: s.floor.Timeline, Host: s.host,
-		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, memoryRecord: newMemoryRecord(s.learnt)}
+		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, Forked: s.forks, memoryRecord: newMemoryRecord(s.learnt)}
 	for _, c := range s.claims {
 		k := c.Record
 		r.Claims = append(r.Claims, claimRecord{Host: role.Host(k.Host.String()), SystemID: k.Floor.SystemID, Generation: k.Floor.Generation,
@@ -258,12 +264,13 @@ func (k *stateKeeper) written(now time.Time, log zerolog.Logger, m stateWritten)
 
 // save writes what is known to the state file at path if that holds anything else. The goroutine ends with the write, which
 // sends stateWritten.
-func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed trail.Progress) {
+func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed trail.Progress, forks []trail.ForkedHost) {
 	if path == "" || k.busy || now.Before(k.retry) {
 		return
 	}
 	v := e.View()
 	s := state{floor: v.Floor, seen: v.Seen, ordered: p.ordered, claims: p.adopted(), members: p.members, learnt: e.Memory(), committed: committed}
+	s.forks = newForkRecords(forks)
 	s.floor.Timeline = v.Own // what others claim is among claims
 	if o, ok := election.Latest(e.OnFloor()); ok {
 		s.host = o.Host

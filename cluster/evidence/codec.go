@@ -22,9 +22,10 @@ const (
 	shardLength   = 16
 	keyLength     = shardLength + 16 + 2 + 16
 	seenLength    = keyLength + 8 + 1 + 1 + 1 + 8 + 4 + 8 + 4 + 8 + 8
-	seatLength    = 8 // behind an Observed, from members that know of seats
-	idleLength    = 1 // behind that, from members whose shards rest
-	opinionLength = 2 // after that, from members that hold writes for a contested promotion
+	seatLength    = 8             // behind an Observed, from members that know of seats
+	idleLength    = 1             // behind that, from members whose shards rest
+	opinionLength = 2             // after that, from members that hold writes for a contested promotion
+	forkLength    = 8 + 4 + 8 + 1 // after that, from members that remember forked servers
 	claimLength   = keyLength + 8 + 8 + 8 + 4
 	startLength   = 8 // behind a Claimed, from members that tell the server's start
 	noticeLength  = keyLength + 8 + 8 + 1
@@ -32,7 +33,7 @@ const (
 	orderLength   = forgetLength + 16
 
 	// MaxRecordLength is the length of the longest encoded record, age and header included.
-	MaxRecordLength = 2 + ageLength + seenLength + seatLength + idleLength + opinionLength
+	MaxRecordLength = 2 + ageLength + seenLength + seatLength + idleLength + opinionLength + forkLength
 )
 
 // Limits of what is believed. Nothing honest comes near them.
@@ -65,7 +66,7 @@ func Length(k Kind) int {
 	n := 2 + ageLength + bodyLength(k)
 	switch k {
 	case Observed:
-		n += seatLength + idleLength + opinionLength
+		n += seatLength + idleLength + opinionLength + forkLength
 	case Claimed:
 		n += startLength
 	}
@@ -148,7 +149,18 @@ func encodeBody(b []byte, r Record) []byte {
 	if r.Idle {
 		idle = 1
 	}
-	return append(b, idle, byte(r.Opinion.Objection), byte(r.Opinion.Standing))
+	b = append(b, idle, byte(r.Opinion.Objection), byte(r.Opinion.Standing))
+	return appendFork(b, r.Opinion.Fork)
+}
+
+func appendFork(b []byte, f role.Fork) []byte {
+	b = binary.BigEndian.AppendUint64(b, f.Position)
+	b = binary.BigEndian.AppendUint32(b, f.Timeline)
+	b = binary.BigEndian.AppendUint64(b, uint64(f.StartedMicros))
+	if f.StillWrites {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 // CopyOf reports whether r is the value own as another member passes it on. A member of an older version drops the fields that it
@@ -249,6 +261,9 @@ func decodeBody(kind Kind, b []byte, now time.Time, age uint32) (Record, error) 
 	}
 	if len(in.b) >= opinionLength {
 		r.Opinion = role.Opinion{Objection: role.Objection(in.u8()), Standing: role.Standing(in.u8())}
+	}
+	if len(in.b) >= forkLength {
+		r.Opinion.Fork = role.Fork{Position: in.u64(), Timeline: in.u32(), StartedMicros: int64(in.u64()), StillWrites: in.u8() == 1}
 	}
 	if flags&^knownFlags != 0 {
 		return r, errors.New("flags that are not known")

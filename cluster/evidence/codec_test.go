@@ -26,6 +26,7 @@ func TestEncodingIsFixedWidthAndExact(t *testing.T) {
 		t.Errorf("source %s, seat %d", r.Observation.Source, r.Seat)
 	}
 	r.Idle = true
+	r.Opinion.Fork = role.Fork{Position: 1 << 40, Timeline: 2, StartedMicros: 77, StillWrites: true}
 	b := Append(Header(), epoch.Add(time.Second), r)
 	if len(b) != 1+Length(Observed) || Length(Observed) != MaxRecordLength {
 		t.Errorf("%d bytes", len(b))
@@ -37,8 +38,8 @@ func TestEncodingIsFixedWidthAndExact(t *testing.T) {
 	b = append(append(b, longer...), 8, 9)
 	// An earlier version's Observed has no seat, and is never idle.
 	earlier := Append(nil, epoch.Add(time.Second), r)
-	earlier = earlier[:len(earlier)-seatLength-idleLength]
-	earlier[1] -= seatLength + idleLength
+	earlier = earlier[:2+ageLength+seenLength]
+	earlier[1] = ageLength + seenLength
 	b = append(b, earlier...)
 	var got []Record
 	if skipped := Decode(b, epoch.Add(time.Second), func(r Record) { got = append(got, r) }); skipped != 1 || len(got) != 3 || got[0] != r || got[2].Seat != 0 || got[2].Idle || got[2].Observation != r.Observation {

@@ -5,6 +5,7 @@ package role
 type Opinion struct {
 	Objection Objection // to the observed host
 	Standing  Standing  // of the member itself
+	Fork      Fork      // of the observed host
 }
 
 // Objection is why a member keeps writes from a server that answers as writable. The numbers are part of the fleet's messages.

@@ -26,8 +26,9 @@ const (
 	// PositionColumns is how many columns each of them has.
 	PositionColumns = 5
 
-	replayHead = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.pg_last_wal_replay_lsn(), pg_catalog.pg_last_wal_receive_lsn(),` +
-		` pg_catalog.txid_snapshot_xmin(pg_catalog.txid_current_snapshot()), `
+	replayHead = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.pg_last_wal_replay_lsn(),` +
+		` CASE WHEN (pg_catalog.pg_stat_get_wal_receiver()).pid IS NOT NULL THEN pg_catalog.pg_last_wal_receive_lsn() END,` +
+		` pg_catalog.txid_current_snapshot(), `
 	receivedTimeline = `(pg_catalog.pg_stat_get_wal_receiver()).received_tli`
 )
 
@@ -46,10 +47,12 @@ type Position struct {
 
 // Replay is a standby's answer to ReplayQuery. What the server does not know or tell is 0.
 type Replay struct {
-	InRecovery         bool
-	Replayed, Received uint64
-	Xmin               uint64 // the end of every transaction below it has been replayed
-	Timeline           uint32 // as Identity.Timeline
+	InRecovery bool
+	Replayed   uint64
+	Received   uint64 // 0 unless a WAL receiver runs
+	Xmin       uint64 // the end of every transaction below it has been replayed
+	Xmax       uint64 // above the ID of every transaction whose end has been replayed
+	Timeline   uint32 // as Identity.Timeline
 }
 
 // longestHeader is that of a segment's first page, SizeOfXLogLongPHD in xlog_internal.h. The insert position on an empty page lies behind
@@ -83,7 +86,11 @@ func ParsePosition(row *[PositionColumns][]byte) (p Position, err error) {
 // ParseReplay is ParsePosition for ReplayQuery.
 func ParseReplay(row *[PositionColumns][]byte) (Replay, error) {
 	r := positionReader{}
-	p := Replay{InRecovery: string(row[0]) == "t", Replayed: r.lsn(row[1]), Received: r.lsn(row[2]), Xmin: r.number(row[3])}
+	p := Replay{InRecovery: string(row[0]) == "t", Replayed: r.lsn(row[1]), Received: r.lsn(row[2])}
+	xmin, rest, _ := bytes.Cut(row[3], []byte(":"))
+	xmax, _, _ := bytes.Cut(rest, []byte(":"))
+	p.Xmin = r.number(xmin)
+	p.Xmax = r.number(xmax)
 	timeline := r.number(row[4])
 	if p.Timeline = uint32(timeline); r.failed || uint64(p.Timeline) != timeline || !p.InRecovery && string(row[0]) != "f" {
 		return Replay{}, senseless(row)

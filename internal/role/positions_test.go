@@ -37,14 +37,14 @@ func TestParsePosition(t *testing.T) {
 
 func TestParseReplay(t *testing.T) {
 	for text, want := range map[string]Replay{
-		"t|0/10|0/20|740|2": {true, 0x10, 0x20, 740, 2}, "t|0/10|||": {InRecovery: true, Replayed: 0x10}, "f|||740|": {Xmin: 740},
+		"t|0/10|0/20|740:745:|2": {true, 0x10, 0x20, 740, 745, 2}, "t|0/10|||": {InRecovery: true, Replayed: 0x10}, "f|||740|": {Xmin: 740},
 		"|0/10|0/20|740|2": {}, "t|10|0/20|740|2": {}, "t|0/10|0/20|740|4294967297": {},
 	} {
 		if got, err := ParseReplay(positionRow(text)); got != want || (err == nil) != (want != Replay{}) {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
 	}
-	position, replay := positionRow("FFFFFFFF/FF000148|740:18446744073709551615:|8192|1/3000100|read committed"), positionRow("t|0/10|0/20|740|2")
+	position, replay := positionRow("FFFFFFFF/FF000148|740:18446744073709551615:|8192|1/3000100|read committed"), positionRow("t|0/10|0/20|740:745:|2")
 	if n := testing.AllocsPerRun(10, func() { _, _ = ParsePosition(position); _, _ = ParseReplay(replay) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}

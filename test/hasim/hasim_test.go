@@ -23,6 +23,7 @@ var (
 	loopsFlag     = flag.Int("loops", 0, "event loops of each process; 0: as the seed has it")
 	plainFlag     = flag.Bool("plain", false, "as in TestPastHistories: no time limits, synchronous standbys, or scenarios of stakes")
 	noCopiesFlag  = flag.Bool("no-copies", false, "as in TestPastHistories: no hold, and no scenarios of copies")
+	noForksFlag   = flag.Bool("no-forks", false, "as in the tests of past histories: no scenarios of forks")
 	readsFlag     = flag.String("reads", "", "fresh or primary; by default fresh with odd seeds")
 	progressFlag  = flag.Bool("progress", false, "show how far it is")
 )
@@ -98,6 +99,7 @@ func TestPastHistories(t *testing.T) {
 		{seed: 14004563},                      // a read-only primary became writable with its pool full, and no login was answered any more
 		{seed: 14300987, fresh: true},         // a reload from addresses to their name dropped what the hosts had said, and a stranger was elected
 		{seed: 16004837, fresh: true},         // a time limit called a COMMIT rolled back that was only held back, and went out later
+		{seed: 17006449, fresh: true},         // two servers were promoted to one timeline, the members restarted, and a standby followed the one that they did not see
 		{seed: 17006969, fresh: true},         // a standby had the WAL of a withdrawn server with the primary's timeline and position
 		{seed: 1796},                          // a member elected a server beside its fleet's primary, which it did not list
 		{seed: 1611, fresh: true},             // a healthy primary was given up under on_two_writers = "sitting"
@@ -216,13 +218,15 @@ type setup struct {
 	noCopies  bool   // without on_promotion = "hold" and the scenarios of copies
 	listeners bool   // clients listen
 	fresh     bool   // reads = "fresh", and standbys have replay positions
+	withForks bool   // with the scenarios of forks; needs fresh
 	without   *rule  // that is switched off; nil: none
 }
 
 // flagged is the history of a seed as the command line has it.
 func flagged(seed uint64) setup {
 	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
-	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag}
+	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag,
+		withForks: fresh && !*noForksFlag}
 }
 
 // flags are those that play the history again.
@@ -242,6 +246,9 @@ func (s setup) flags() string {
 	}
 	if s.noCopies {
 		flags += " -no-copies"
+	}
+	if s.fresh && !s.withForks {
+		flags += " -no-forks"
 	}
 	if s.listeners {
 		flags += " -listeners"

@@ -61,6 +61,9 @@ var scenarios = []scenario{
 func (w *world) draw(r *rand.Rand) scenario {
 	if w.only != "" {
 		all := slices.Concat(scenarios, stakeScenarios, copyScenarios)
+		if w.withForks {
+			all = slices.Concat(all, forkScenarios)
+		}
 		if w.plan.members > 1 { // a single process cannot play a fleet's
 			all = slices.Concat(all, fleetScenarios, fleetStakeScenarios)
 		}
@@ -69,6 +72,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case w.withForks && w.errs.IntN(12) == 0:
+		return pick(w.errs, forkScenarios...)
 	case !w.noCopies && w.errs.IntN(7) == 0:
 		return pick(w.errs, copyScenarios...)
 	case w.plain:

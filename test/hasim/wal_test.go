@@ -3,8 +3,6 @@ package hasim
 import (
 	"slices"
 	"time"
-
-	"fencepost/test/kit/fakepg"
 )
 
 // The servers' WAL in histories with fresh reads. A position alone says little: after a promotion two histories have the same ones.
@@ -17,6 +15,8 @@ type record struct {
 	timeline uint32
 	text     string
 	acked    time.Time // when somebody was told of it; zero: nobody was
+	// extraXIDs is fakepg.Identity.ExtraXIDs of a server whose WAL ends here.
+	extraXIDs uint64
 }
 
 // has reports whether a record is part of the history that ends with r.
@@ -33,6 +33,8 @@ type reign struct {
 	timeline uint32
 	head     *record
 	ended    time.Time // zero: it lasts
+	// sharesTimeline is set if an earlier reign had the same timeline number.
+	sharesTimeline bool
 }
 
 // wal is a server's place in the histories.
@@ -41,6 +43,8 @@ type wal struct {
 	reign   *reign  // its own, or the one that it follows; nil: none yet
 	started int64
 	delay   time.Duration // of its replay
+	// skipsRewind is set while it starts as a standby with all of its WAL.
+	skipsRewind bool
 }
 
 // writes reports whether the server's reign is its own, and lasts.
@@ -61,16 +65,20 @@ func (s *server) track() {
 	restarted := l.started != s.id.Started
 	switch l.started = s.id.Started; {
 	case !s.id.InRecovery && (!s.writes() || l.reign.timeline != s.id.Timeline):
-		l.reign = &reign{of: s, timeline: s.id.Timeline}
+		l.reign = &reign{of: s, timeline: s.id.Timeline, sharesTimeline: w.reigning(s.id.Timeline) != nil}
 		w.reigns = append(w.reigns, l.reign)
 		s.log("a promotion")
 	case s.id.InRecovery && restarted:
 		if s.writes() {
 			l.reign.ended = time.Now()
 		}
-		s.rewind()
+		s.id.Received = 0
+		if !l.skipsRewind {
+			s.rewind()
+		}
 	}
 	s.id.LSN = l.head.lsn
+	s.id.ExtraXIDs = l.head.extraXIDs
 	s.id.Flushes = true
 }
 
@@ -102,7 +110,8 @@ func (w *world) reigning(timeline uint32) (found *reign) {
 // log writes a record.
 func (s *server) log(text string) *record {
 	l := &s.wal
-	l.head = &record{prev: l.head, lsn: l.head.lsn + fakepg.WALStep, timeline: s.id.Timeline, text: text}
+	l.head = s.w.nextRecord(l.reign, l.head, text)
+	s.id.ExtraXIDs = l.head.extraXIDs
 	l.reign.head, s.id.LSN = l.head, l.head.lsn
 	return l.head
 }
@@ -131,14 +140,21 @@ func (s *server) ship() {
 	}
 }
 
-// replay brings a standby to a record. Without world.mu held.
+// replay brings a standby to a record. One with another history only receives it. Without world.mu held.
 func (s *server) replay(from *reign, head *record) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
-	if s.life == alive && s.id.InRecovery && s.wal.reign == from && !time.Now().Before(s.w.severed) && head.has(s.wal.head) {
-		s.wal.head, s.id.LSN = head, head.lsn
-		s.pg.SetIdentity(s.id)
+	streams := s.life == alive && s.id.InRecovery && s.wal.reign == from
+	if !streams || time.Now().Before(s.w.severed) {
+		return
 	}
+	if head.has(s.wal.head) {
+		s.wal.head = head
+		s.id.LSN = head.lsn
+		s.id.ExtraXIDs = head.extraXIDs
+	}
+	s.id.Received = head.lsn
+	s.pg.SetIdentity(s.id)
 }
 
 // churn changes how far standbys are behind, and has somebody write past Fencepost. A step.
@@ -162,7 +178,7 @@ func (w *world) churn() {
 func (w *world) rebuildStrays(p *server) {
 	for _, s := range w.servers {
 		w.mu.Lock()
-		followsAnother := s.wal.reign != nil && s.wal.reign != p.wal.reign
+		followsAnother := s.wal.reign != nil && s.wal.reign != p.wal.reign || !p.wal.head.has(s.wal.head)
 		strays := s.id.Timeline > p.id.Timeline || s.id.Timeline == p.id.Timeline && followsAnother
 		w.mu.Unlock()
 		if strays {

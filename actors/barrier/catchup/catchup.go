@@ -30,7 +30,7 @@ type read struct {
 	wait    time.Duration
 	arrived time.Time
 	// Once it is placed:
-	end           uint64
+	end, xmax     uint64
 	asked, placed time.Time
 }
 
@@ -49,6 +49,8 @@ type Machine struct {
 	sent   time.Time // when it was asked last
 	// position is its last answer on the present connection, with the lowest End that holds all its commits.
 	position role.Position
+	// inserted is the End of that answer as the primary gave it. firstXmax is the Xmax of the first answer on the connection.
+	inserted, firstXmax uint64
 
 	// missed is when a read first waited in vain, for missedWait, since one passed sooner than that.
 	missed     time.Time
@@ -207,9 +209,14 @@ func (m *Machine) positioned(now time.Time, server *role.Proof, p role.Position)
 	}
 	for i := range m.standbys {
 		s := &m.standbys[i]
-		if s.compare(&p); len(m.asked) > 0 && s.server != nil {
+		m.compare(now, s, &p)
+		if len(m.asked) > 0 && s.server != nil {
 			s.tries, s.next = 0, now
 		}
+	}
+	m.inserted = p.End
+	if m.position.End == 0 {
+		m.firstXmax = p.Xmax
 	}
 	if m.position.End != 0 && p.Ended == m.position.Ended { // nothing has been committed since
 		p.End = min(p.End, m.position.End)
@@ -219,6 +226,7 @@ func (m *Machine) positioned(now time.Time, server *role.Proof, p role.Position)
 	}
 	for _, r := range m.asked {
 		r.end, r.asked, r.placed = p.End, m.sent, now
+		r.xmax = p.Xmax
 		m.placed = append(m.placed, r)
 	}
 	m.asked = slices.Delete(m.asked, 0, len(m.asked))

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -18,7 +19,7 @@ import (
 //	view [epoch=1] [primary=p] [timeline=1] standbys=a,b [aurora]
 //	read NAME [wait=20ms] [beside=0] [host=HOST]
 //	position END [flushed=END] [xmax=END] [ended=XMAX] [timeline=1] [system=7] [serializable]
-//	replay HOST POSITION [timeline=1] [received=POSITION] [xmin=0] [system=7] [promoted]
+//	replay HOST POSITION [timeline=1] [received=POSITION] [xmin=0] [xmax=XMIN, or else POSITION] [system=7] [promoted]
 //	failed HOST
 //	tick    lets the time pass that is Due
 func TestScripts(t *testing.T) {
@@ -68,8 +69,9 @@ func event(m *Machine, w *script.Words) *Event {
 			Xmax: xmax, Ended: script.Number(w, "ended", xmax), Serializable: w.Has("serializable")}}
 	case "replay":
 		host, at := w.Next(), script.NextNumber[uint64](w)
+		xmin := script.Number(w, "xmin", uint64(0))
 		return &Event{Kind: Replayed, Host: host, Server: server(), Replay: role.Replay{InRecovery: !w.Has("promoted"), Replayed: at,
-			Received: script.Number(w, "received", at), Xmin: script.Number(w, "xmin", uint64(0)), Timeline: script.Number(w, "timeline", uint32(1))}}
+			Received: script.Number(w, "received", at), Xmin: xmin, Xmax: script.Number(w, "xmax", cmp.Or(xmin, at)), Timeline: script.Number(w, "timeline", uint32(1))}}
 	case "failed":
 		return &Event{Kind: Failed, Host: w.Next()}
 	case "tick":
@@ -82,7 +84,7 @@ func event(m *Machine, w *script.Words) *Event {
 func tell(e Effect) string {
 	switch {
 	case e.Kind != Release:
-		return [...]string{AskPrimary: "ask the primary", AskStandby: "ask", Drop: "drop", Bug: "bug"}[e.Kind] + " " + e.Host
+		return [...]string{AskPrimary: "ask the primary", AskStandby: "ask", Drop: "drop", Forked: "report the fork of", Bug: "bug"}[e.Kind] + " " + e.Host
 	case e.Why != 0:
 		return fmt.Sprintf("%s goes to the primary: %v", e.Waiter.Owner, e.Why)
 	}
@@ -143,6 +145,7 @@ func TestRandomOrders(t *testing.T) {
 		now, server := script.Start, &role.Proof{Identity: role.Identity{Timeline: 1}}
 		inserted, committed, commits := uint64(100), uint64(100), uint64(3)
 		replayed := map[string]uint64{"a": 50, "b": 50}
+		xmaxAt := map[uint64]uint64{50: 2, 90: 2, 100: commits}
 		type waiting struct {
 			needs uint64
 			until time.Time
@@ -182,8 +185,10 @@ func TestRandomOrders(t *testing.T) {
 			switch host, n := []string{"p", "a", "b"}[random.IntN(3)], random.IntN(100); {
 			case n < 6:
 				inserted += 10
+				xmaxAt[inserted] = commits
 			case n < 12:
 				inserted, committed, commits = inserted+10, inserted+10, commits+1
+				xmaxAt[inserted] = commits
 			case n < 26 && host != "p":
 				replayed[host] = max(replayed[host], inserted-uint64(10*random.IntN(2)))
 			case n < 40:
@@ -191,7 +196,8 @@ func TestRandomOrders(t *testing.T) {
 				waiters[w] = waiting{committed, now.Add(w.Wait)}
 				step(&Event{Kind: Arrived, Waiter: w})
 			case n < 62 && asked[host]:
-				asked[host], answers[host] = false, &Event{Kind: Replayed, Host: host, Server: server, Replay: role.Replay{InRecovery: true, Replayed: replayed[host], Timeline: 1}}
+				asked[host], answers[host] = false, &Event{Kind: Replayed, Host: host, Server: server, Replay: role.Replay{InRecovery: true, Replayed: replayed[host],
+					Received: replayed[host], Xmax: xmaxAt[replayed[host]], Timeline: 1}}
 				if host == "p" {
 					answers[host].Kind, answers[host].Position = Positioned, role.Position{End: inserted, Flushed: inserted, Xmax: commits, Ended: commits}
 				}
@@ -226,7 +232,7 @@ func TestAReadAllocatesNothing(t *testing.T) {
 			if m.asking {
 				e = m.Step(now, &Event{Kind: Positioned, Host: "p", Server: server, Position: role.Position{End: at, Flushed: at, Ended: at}})
 			} else {
-				e = m.Step(now, &Event{Kind: Replayed, Host: "a", Server: server, Replay: role.Replay{InRecovery: true, Replayed: at, Timeline: 1}})
+				e = m.Step(now, &Event{Kind: Replayed, Host: "a", Server: server, Replay: role.Replay{InRecovery: true, Replayed: at, Received: at, Timeline: 1}})
 			}
 		}
 	}

@@ -11,7 +11,8 @@
 // The position of a standby counts only if it
 //
 //   - is in recovery, in the primary's cluster, and shows the primary's timeline,
-//   - has been held against a later answer of the primary, and was never ahead of one,
+//   - has been held against a later answer of the primary, and was not ahead of it,
+//   - has a source of WAL, and shows no position or transaction that the primary has not shown too (history.go),
 //   - was asked on the present connection, a moment ago at most.
 //
 // It says nothing about a server that has been started since: see Pass.Admits.

@@ -71,5 +71,6 @@ const (
 	AskPrimary                       // Host; Positioned or Failed follows
 	AskStandby                       // Host; Replayed or Failed follows
 	Drop                             // the connection to Host leads to a server that is not what the view says. No Failed need follow
+	Forked                           // Host was ahead of the primary, so it has another history; see Machine.Fork
 	Bug                              // an answer to no question
 )

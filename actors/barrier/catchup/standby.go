@@ -33,39 +33,34 @@ type standby struct {
 
 	// claimed is what it had replayed, on the primary's timeline, when the primary was asked last. A server that follows the primary never has
 	// more than that one has flushed by then. One that has follows another history under the same number.
-	claimed         uint64
-	vouched, astray bool
+	claimed     uint64
+	vouched     bool      // a claimed position has been compared
+	astrayUntil time.Time // zero unless it was ahead of the primary
+
+	newerThanPrimary bool // last has arrived since the primary was asked
+	advanced         bool // it has replayed something between two of its answers
 }
 
 // follows reports whether its positions are, by its own word, those of the primary.
 func (s *standby) follows(v *View) bool {
-	return s.server != nil && s.last.InRecovery && s.last.Timeline == v.Timeline && s.last.Replayed != 0 && !s.astray
-}
-
-// counts reports whether a read may rely on its last answer.
-func (s *standby) counts(now time.Time, v *View) bool {
-	return s.vouched && s.follows(v) && now.Sub(s.asked) < maxAge
-}
-
-// hasAll reports whether it has all commits of a position, wherever that ends. A primary keeps records that commit nothing in its memory for
-// up to 15 seconds.
-func (s *standby) hasAll(p *role.Position) bool {
-	return s.last.Received == p.Flushed && s.last.Xmin >= p.Xmax && s.asked.Sub(s.same) >= settling
+	hasPosition := s.server != nil && s.last.InRecovery && s.last.Replayed != 0
+	return hasPosition && s.last.Timeline == v.Timeline && s.astrayUntil.IsZero()
 }
 
 func (s *standby) answered(now time.Time, server *role.Proof, r role.Replay) {
 	if s.server == nil || r != s.last {
 		s.same = now
 	}
+	if s.server != nil && r.Replayed > s.last.Replayed {
+		s.advanced = true
+	}
+	if !s.astrayUntil.IsZero() && now.After(s.astrayUntil) {
+		s.astrayUntil = time.Time{}
+		s.vouched = false
+	}
+	s.newerThanPrimary = true
 	s.server, s.last, s.asked, s.asking = server, r, s.asking, time.Time{}
 	if s.next = now; s.tries >= eagerTries {
 		s.next = now.Add(min(shortPause<<min(s.tries-eagerTries, 8), longPause))
-	}
-}
-
-// compare takes the primary's answer to the question before which claimed was noted.
-func (s *standby) compare(p *role.Position) {
-	if s.claimed != 0 {
-		s.vouched, s.astray = true, s.astray || s.claimed > p.Flushed
 	}
 }

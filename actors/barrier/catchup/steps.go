@@ -14,19 +14,16 @@ func (m *Machine) pass(now time.Time) {
 	if len(m.placed) == 0 {
 		return
 	}
-	var reached uint64
 	for i := range m.standbys {
-		if s := &m.standbys[i]; s.counts(now, &m.view) {
-			if s.hasAll(&m.position) {
-				m.position.End = min(m.position.End, s.last.Replayed)
-			}
-			reached = max(reached, s.last.Replayed)
+		if s := &m.standbys[i]; m.counts(now, s) && s.hasAll(&m.position) {
+			m.position.End = min(m.position.End, s.last.Replayed)
 		}
 	}
 	n, kept := 0, 0
 	for ; n < len(m.placed); n++ {
 		r := &m.placed[n]
-		if r.end = min(r.end, m.position.End); r.end > reached || reached == 0 { // a later position has all commits of an earlier one
+		r.end = min(r.end, m.position.End) // a later position has all commits of an earlier one
+		if !m.anyMayServe(now, r) {
 			break
 		}
 		if until := r.placed.Add(peerPatience); now.Before(until) && until.Before(r.deadline()) && m.awaitsPeer(r) {
@@ -52,7 +49,20 @@ func (m *Machine) awaitsOwnStandby(now time.Time, r *read) bool {
 	if s == nil || !s.follows(&m.view) {
 		return false
 	}
-	return !s.counts(now, &m.view) || s.last.Replayed < r.end
+	return !m.mayServe(now, s, r)
+}
+
+func (m *Machine) mayServe(now time.Time, s *standby, r *read) bool {
+	return m.counts(now, s) && m.hasReached(s, r.end, r.xmax)
+}
+
+func (m *Machine) anyMayServe(now time.Time, r *read) bool {
+	for i := range m.standbys {
+		if m.mayServe(now, &m.standbys[i], r) {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitsPeer reports whether a standby that lacks a read's position is being asked for the first time.
@@ -73,7 +83,7 @@ func (m *Machine) grant(now time.Time, r *read) {
 		w.Pass = Pass{Primary: m.view.Primary, Epoch: m.view.Epoch, Asked: r.asked, End: r.end, Standbys: w.Pass.Standbys[:0]}
 		w.Pass.RepeatableRead = m.position.RepeatableRead
 		for i := range m.standbys {
-			if s := &m.standbys[i]; s.counts(now, &m.view) && s.last.Replayed >= r.end {
+			if s := &m.standbys[i]; m.mayServe(now, s, r) {
 				w.Pass.Standbys = append(w.Pass.Standbys, Standby{s.host, s.server, s.asked})
 			}
 		}
@@ -147,15 +157,12 @@ func (m *Machine) probe(now time.Time) {
 	}
 }
 
-// askPrimary reports whether it has asked: for the reads that have gathered, to vouch for a standby, or because one that has every transaction
-// has received more than was flushed at the last answer.
+// askPrimary reports whether it has asked: for the reads that have gathered, or to check the answer of a standby.
 func (m *Machine) askPrimary(now time.Time) bool {
 	if m.asking {
 		return false
 	}
-	vouches := len(m.placed) > 0 && slices.ContainsFunc(m.standbys, func(s standby) bool {
-		return s.follows(&m.view) && (!s.vouched || s.last.Xmin >= m.position.Xmax && s.last.Received > m.position.Flushed && now.Sub(m.sent) >= settling)
-	})
+	vouches := len(m.placed) > 0 && slices.ContainsFunc(m.standbys, func(s standby) bool { return m.needsPrimary(now, &s) })
 	switch {
 	case vouches:
 	case len(m.unasked) == 0:
@@ -173,6 +180,7 @@ func (m *Machine) askPrimary(now time.Time) bool {
 	m.asking, m.sent, m.asked, m.unasked = true, now, m.unasked, m.asked
 	for i := range m.standbys {
 		s := &m.standbys[i]
+		s.newerThanPrimary = false
 		if s.claimed = 0; s.follows(&m.view) {
 			s.claimed = s.last.Replayed
 		}
@@ -186,9 +194,11 @@ func (m *Machine) askStandbys(now time.Time, beside bool) {
 	for i := range m.standbys {
 		s := &m.standbys[i]
 		old := now.Sub(s.asked) >= maxAge/2
+		renews := old && beside
+		isAwaited := len(m.placed) > 0 && (old || !m.hasToldEnough(s))
 		switch {
 		case !s.asking.IsZero():
-		case !(old && beside) && (len(m.placed) == 0 || !old && s.follows(&m.view) && s.last.Replayed >= m.position.End):
+		case !renews && !isAwaited:
 		case now.Before(s.next):
 			m.due = earlier(m.due, s.next)
 		default:

@@ -22,6 +22,8 @@ type Lag struct {
 	Measured bool
 	// Astray says, as "it ...", that the standby does not replay the WAL of the primary or of the last one; "" if it may.
 	Astray string
+	// Forked is set if the standby was seen with WAL of another history, and has not replayed the primary's WAL since.
+	Forked bool
 }
 
 // LeftBehind says that a standby has been astray for longer than it takes to follow a promotion.
@@ -46,7 +48,7 @@ const grace = 2 * time.Second
 type standby struct {
 	last, before role.Observation // two, because it may be asked at the same moments as the server that it is compared with
 	ahead        bool             // it has replayed WAL that the primary does not have
-	forkedUpTo   uint64           // how much WAL it had when it was last beyond the primary's insert position
+	rejoined     bool             // it was remembered as forked, and has replayed the primary's WAL since
 	beyond       uint64           // the last position that it had received and the primary did not have
 	others       uint64           // what other standbys had received of the line while this one was still in recovery
 	astray       time.Time        // since when; zero: it is not
@@ -72,20 +74,12 @@ func (s *standby) answeredBy(at time.Time) role.Observation {
 	return role.Observation{}
 }
 
-// compare takes an answer of the primary. A follower has no more than the primary has flushed. One that had more stays astray when
-// the primary reaches its position, because the two have different WAL there. It needs pg_rewind, and so a restart. On the primary's
-// own timeline it also counts again once it replays further than that, which a standby with other WAL cannot do.
-//
-// A follower that replays a switch to a new WAL file jumps to the end of the old one, which the primary may still be flushing. The
-// primary's insert position is there already, so only that position proves a fork.
+// compare takes an answer of the primary. A follower has no more than the primary has flushed. One that had more on an older timeline
+// needs pg_rewind, and so a restart.
 func (s *standby) compare(primary role.Observation) {
 	if o := s.answeredBy(primary.Asked); o.LSN != 0 {
-		if replayed(o) > max(primary.LSN, primary.Flushed) {
-			s.forkedUpTo = o.LSN
-		}
-		isStuckInFork := replayed(o) <= s.forkedUpTo
 		wasAheadOnOlderTimeline := s.ahead && s.last.Timeline < primary.Timeline
-		s.ahead = replayed(o) > primary.Flushed || isStuckInFork || wasAheadOnOlderTimeline
+		s.ahead = replayed(o) > primary.Flushed || wasAheadOnOlderTimeline
 		if o.LSN > primary.Flushed {
 			s.beyond = o.LSN
 		}
@@ -104,6 +98,7 @@ func (t *Trail) heardStandby(o role.Observation) {
 		*s = standby{astray: s.astray, told: s.told}
 	}
 	s.before, s.last = s.last, o
+	t.checkStandby(s, o)
 	for _, other := range t.standbys {
 		if seen := other.answeredBy(o.Asked); other != s && seen.LSN > s.others {
 			if l := t.Lag(seen); l.Measured && l.Astray == "" {
@@ -135,8 +130,9 @@ func (t *Trail) Lag(o role.Observation) Lag {
 		return own
 	}
 	l, primary := Lag{Measured: true, Astray: t.astray(o)}, &t.line.last
+	l.Forked = t.ForkOf(o.Host, o.SystemID).Position != 0
 	has, received := replayed(o), o.LSN
-	if s := t.standby(o.Host); o.Timeline > primary.Timeline || s != nil && s.ahead {
+	if o.Timeline > primary.Timeline || t.hasOtherWAL(o) {
 		if t.line.fork == 0 || o.Timeline >= primary.Timeline {
 			return l // nobody knows where their histories part
 		}
@@ -172,16 +168,22 @@ func (t *Trail) waited(o role.Observation, since time.Time) time.Duration {
 	return max(0, min(o.Asked.Sub(since), t.line.last.Answered.Sub(since)))
 }
 
+// hasOtherWAL reports whether a standby is ahead of the primary, or is remembered as forked.
+func (t *Trail) hasOtherWAL(o role.Observation) bool {
+	s := t.standby(o.Host)
+	return s != nil && s.ahead || t.ForkOf(o.Host, o.SystemID).Position != 0
+}
+
 // astray says why a standby does not replay the primary's WAL. To a role without privileges a standby shows the timeline of its control
 // file, which stays the old one for minutes after it has followed a promotion. So one that shows an older timeline counts as
 // following while its positions say so: it has received this line, has never been ahead of it, and goes on receiving it.
 func (t *Trail) astray(o role.Observation) string {
 	s, timeline := t.standby(o.Host), t.line.last.Timeline
-	ahead := s != nil && s.ahead
+	ahead := t.hasOtherWAL(o)
 	switch {
 	case o.Timeline > timeline:
 		return fmt.Sprintf("it is on timeline %d, the primary on %d", o.Timeline, timeline)
-	case o.Timeline == timeline && ahead:
+	case ahead && (o.Timeline == timeline || o.Timeline == 0):
 		return "it has WAL that the primary does not have"
 	case o.Timeline == timeline, o.Timeline == 0:
 		return ""

@@ -1,5 +1,5 @@
 // Package trail remembers where the primary's WAL ended at each of its answers, and measures against that: how far a standby lags,
-// whether it is left behind on another timeline, and what a new primary lacks of the old one's WAL.
+// whether it is left behind on another timeline or has forked, and what a new primary lacks of the old one's WAL.
 //
 // A standby cannot say that of itself: one that receives nothing has replayed all that it has. All times are of this process's
 // clock, and every figure is a lower bound. The election uses only lacks.go. Decision 0038 has the reasons.
@@ -7,6 +7,7 @@ package trail
 
 import (
 	"slices"
+	"time"
 
 	"fencepost/internal/role"
 )
@@ -19,6 +20,9 @@ type Trail struct {
 	elected  role.Observation // as given last
 	former   *former
 	standbys []*standby
+	forks    []*fork
+	earlier  ForkedHost // see RecallPrimary
+	replaced time.Time  // when the line last took the place of another
 	news     []Effect
 }
 
@@ -49,6 +53,9 @@ func (t *Trail) Elected(o role.Observation) {
 
 // Heard takes an answer of any host.
 func (t *Trail) Heard(o role.Observation) {
+	if positioned(o) {
+		t.checkWriter(o)
+	}
 	switch {
 	case o.Verdict == role.InRecovery && o.LSN != 0:
 		t.heardStandby(o)
@@ -63,6 +70,7 @@ func (t *Trail) Heard(o role.Observation) {
 // Keep forgets the standbys that are no longer listed.
 func (t *Trail) Keep(listed func(role.Host) bool) {
 	t.standbys = slices.DeleteFunc(t.standbys, func(s *standby) bool { return !listed(s.last.Host) })
+	t.expireForks(listed)
 }
 
 func positioned(o role.Observation) bool { return o.Verdict.OutOfRecovery() && o.Flushed != 0 }
@@ -80,6 +88,7 @@ func (t *Trail) advance(o role.Observation) {
 	}
 	for _, s := range t.standbys {
 		s.compare(o)
+		t.checkStandby(s, s.answeredBy(o.Asked))
 	}
 	if t.former != nil {
 		t.question(o)
@@ -104,8 +113,8 @@ func (t *Trail) succeed(o role.Observation) {
 	}
 	for _, s := range t.standbys {
 		s.ahead, s.beyond, s.others = false, 0, 0
-		s.forkedUpTo = 0
 	}
+	t.reviewForks(old.last, o)
 	t.advance(o)
 }
 

@@ -279,7 +279,7 @@ func TestStandbyThatWasAheadStaysAstray(t *testing.T) {
 	w.astray(w.standby("b", 1, 300), "it has WAL that the primary does not have")
 	w.primary("a", 1, 300, 2)
 	w.astray(w.standby("b", 1, 300), "it has WAL that the primary does not have")
-	w.astray(w.standby("b", 1, 300, restarted), "")
+	w.astray(w.standby("b", 1, 300, restarted), "it has WAL that the primary does not have")
 }
 
 // The primary's address has led to another server for a moment. The standby shows that it follows by replaying more.

@@ -16,6 +16,10 @@ type Identity struct {
 	SystemID   uint64
 	Timeline   uint32 // 0: not known
 	LSN        uint64
+	// Received is how much WAL a standby has received, if that is more than the LSN that it has replayed.
+	Received uint64
+	// ExtraXIDs is how many transaction IDs were used besides one for each WALStep.
+	ExtraXIDs uint64
 	// Flushes makes a server out of recovery report LSN as its flushed position too. Fencepost then measures the standbys against it.
 	Flushes bool
 	// Synchronous: it names synchronous standbys. Server.Standby makes commits wait for one.
@@ -45,6 +49,7 @@ func (id Identity) Row(pid uint32) [][]byte {
 		lsnText(id.LSN), text("0"), nil, nil, text("1700000000000000"), nil, nil, text("f")}
 	if id.InRecovery {
 		row[1], row[9] = text("t"), row[7]
+		row[7] = lsnText(max(id.LSN, id.Received))
 		if id.Timeline != 0 {
 			row[6] = strconv.AppendUint(nil, uint64(id.Timeline), 10)
 		}

@@ -18,6 +18,8 @@ var positionColumns = &pgproto3.RowDescription{Fields: slices.Repeat([]pgproto3.
 
 func lsnText(lsn uint64) []byte { return fmt.Appendf(nil, "%X/%X", lsn>>32, lsn&0xFFFFFFFF) }
 
+func (id Identity) xmax() uint64 { return id.LSN/WALStep + id.ExtraXIDs }
+
 // tellPosition answers role.PositionQuery. Behind every eighth commit lies a record that commits nothing, and is not flushed.
 func (e *Engine) tellPosition() *Error {
 	id, _ := e.Identity()
@@ -27,7 +29,7 @@ func (e *Engine) tellPosition() *Error {
 	case id.InRecovery:
 		return fail("55000", "recovery is in progress")
 	}
-	xid, insert := id.LSN/WALStep, id.LSN
+	xid, insert := id.xmax(), id.LSN
 	if xid%8 == 0 {
 		insert += WALStep / 4
 	}
@@ -41,7 +43,7 @@ func (e *Engine) tellSnapshot() *Error {
 	if id.Trouble != nil {
 		return id.Trouble
 	}
-	e.Send(&pgproto3.DataRow{Values: [][]byte{fmt.Appendf(nil, "0:%d:", id.LSN/WALStep)}})
+	e.Send(&pgproto3.DataRow{Values: [][]byte{fmt.Appendf(nil, "0:%d:", id.xmax())}})
 	return e.complete("SELECT 1")
 }
 
@@ -52,6 +54,7 @@ func (e *Engine) tellReplay() *Error {
 		return id.Trouble
 	}
 	recovery := map[bool]string{false: "f", true: "t"}[id.InRecovery]
-	e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(recovery), lsnText(id.LSN), lsnText(id.LSN), fmt.Append(nil, id.LSN/WALStep), fmt.Append(nil, id.Timeline)}})
+	e.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(recovery), lsnText(id.LSN), lsnText(max(id.LSN, id.Received)),
+		fmt.Appendf(nil, "%d:%[1]d:", id.xmax()), fmt.Append(nil, id.Timeline)}})
 	return e.complete("SELECT 1")
 }
