@@ -15,6 +15,8 @@ const (
 	checkReadsEvery = 50 * time.Millisecond
 	// slowRead is the age from which a read is worth queries to its standby.
 	slowRead = 25 * time.Millisecond
+	// laggingGrace is how long a lagging read may run in any case. Its transaction cannot move to the primary, and a short one ends by itself.
+	laggingGrace = 250 * time.Millisecond
 )
 
 // noteMovedRead is called before the connection is leased for a checkout with a Pass.
@@ -57,8 +59,12 @@ func (e *entry) checkMovedRead() {
 	if d.watch == nil || d.logins == nil || login.Proof.NoTimelines { // Aurora has no positions of replay.
 		return
 	}
-	if l.loop.Now().Sub(began) >= slowRead {
+	age := l.loop.Now().Sub(began)
+	if age >= slowRead {
 		d.watch.Want(d.logins)
+	}
+	if e.lease.freshFrom == "" && age < laggingGrace {
+		return
 	}
 	switch verdict := d.watch.Verdict(); {
 	case verdict.IsStranded(login.PID, began):
