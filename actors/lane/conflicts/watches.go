@@ -25,9 +25,6 @@ type Watches struct {
 	endLife context.CancelFunc
 }
 
-// startChecker says that a Watch needs one. Nothing answers.
-type startChecker struct{ watch *Watch }
-
 // Spawn starts the actor. It must be called before any Watch is used.
 func (ws *Watches) Spawn(parent actor.SpawnerContext) (*actor.PID, error) {
 	props := actor.PropsFromProducer(func() actor.Actor { return ws }, actor.WithSupervisor(strategy.Stop(ws.Log)))

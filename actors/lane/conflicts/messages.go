@@ -1,0 +1,4 @@
+package conflicts
+
+// startChecker says that a Watch needs one. Nothing answers.
+type startChecker struct{ watch *Watch }
