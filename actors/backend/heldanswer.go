@@ -1,6 +1,8 @@
 package backend
 
 import (
+	"bytes"
+
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -26,6 +28,14 @@ type heldAnswer struct {
 	examined int
 	// inResult is set from a statement's first row to its end.
 	inResult bool
+	// hasHadRow and hasHadSelect say that a row, and the tag of a SELECT, have arrived.
+	hasHadRow, hasHadSelect bool
+}
+
+// HasTakenSnapshot reports whether the answers so far show that a statement has taken a snapshot. Only SHOW returns rows without one.
+func (b *Backend) HasTakenSnapshot(mayHaveRunShow bool) bool {
+	answer := &b.holding.answer
+	return answer.hasHadSelect || answer.hasHadRow && !mayHaveRunShow
 }
 
 // PassAnswer ends the hold. The answer is delivered after the next ControlFlow.
@@ -92,10 +102,12 @@ func (a *heldAnswer) needsConfirmation(messageType byte, m *wire.Fragment) bool 
 		return false
 	case wire.MsgDataRow, wire.MsgCopyData:
 		a.inResult = true
+		a.hasHadRow = true
 	case wire.MsgPortalSuspended:
 		a.inResult = false
 	case wire.MsgCommandComplete:
 		a.inResult = false
+		a.hasHadSelect = a.hasHadSelect || m.Last && bytes.HasPrefix(m.Body, []byte("SELECT "))
 		isCovered = isCovered || m.Last && tagShowsNoData(m.Body)
 	case wire.MsgErrorResponse:
 		a.inResult = false

@@ -99,6 +99,9 @@ func (f *Frontend) confirmed(m *barrier.Confirmed) {
 	case m.Why == 0:
 		c.pending = nil
 		l.backend.PassAnswer()
+		if l.hasItsOnlySnapshot() { // Later statements see the same commits, and must not wait for newer ones.
+			*c = confirmation{}
+		}
 	case l.journal.Cancelled(): // the cancel has reached the standby too late
 		f.cancelHeldAnswer()
 	case f.canReplaceHeldAnswer():
@@ -108,6 +111,12 @@ func (f *Frontend) confirmed(m *barrier.Confirmed) {
 	default:
 		f.requestConfirmation()
 	}
+}
+
+// hasItsOnlySnapshot reports whether the standby runs a REPEATABLE READ transaction whose snapshot is taken.
+func (l *lease) hasItsOnlySnapshot() bool {
+	s := &l.standby
+	return s.isTransaction && s.transaction.sent.hasOneSnapshot() && l.backend.HasTakenSnapshot(s.mayHaveSentShow)
 }
 
 // cancelHeldAnswer fails the request as a cancel would. The standby cannot do that, because it may have finished.

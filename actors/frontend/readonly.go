@@ -108,6 +108,7 @@ func (r *relayPass) noteStandbyStatement(m request.Message) *pgerr.Error {
 	standby := &r.standby
 	standby.hasRunStatement = standby.hasRunStatement || standby.progress != nothingSent
 	standby.hasSentSet = standby.hasSentSet || facts.May(sqltext.Sets|sqltext.Resets|sqltext.ResetsAll)
+	standby.mayHaveSentShow = standby.mayHaveSentShow || facts.Kind == sqltext.Show || facts.Statements != 1
 	followsEnd := standby.ending != notEnding && !course.Ends
 	switch {
 	case course.Outlives || followsEnd:

@@ -52,7 +52,11 @@ type standbyRead struct {
 	canMove bool
 	ending  transactionEnding // readonly.go
 
-	confirmation confirmation // heldanswer.go
+	// These are for heldanswer.go.
+	confirmation    confirmation
+	mayHaveSentShow bool
+	// tendsSession is set if the standby runs a driver's ping or reset in place of a read (outage.go).
+	tendsSession bool
 
 	// hasSentSet is set once the client has sent a SET or RESET, and mayChangeSettings once it has sent anything that may change a
 	// setting for the session. paramsBefore are its parameters before the lease.
@@ -81,7 +85,10 @@ const (
 func (s *standbyRead) isJudged() bool { return s.isTransaction && s.transaction.isJudged }
 
 // leavesNoState reports whether the standby has run only statements that the catalog has found to leave nothing in a session.
-func (s *standbyRead) leavesNoState() bool { return s.isActive && (!s.isTransaction || s.isJudged()) }
+func (s *standbyRead) leavesNoState() bool {
+	isSingleRead := s.isActive && !s.isTransaction && !s.tendsSession
+	return isSingleRead || s.isJudged()
+}
 
 func (s *standbyRead) noteSent(bytes int) {
 	s.progress = max(s.progress, requestSent)
@@ -186,6 +193,8 @@ func (l *lease) beginStandbyRead(c *checkout) reads.Reason {
 	b, read := l.backend, c.standby.read
 	l.standbyReads.readersBeside = c.Beside
 	l.standby = standbyRead{isActive: true, isTransaction: read.isTransaction, hasRunStatement: !read.isOnlyBegin}
+	l.standby.tendsSession = read.tendsSession
+	l.standby.hasSentSet = read.tendsSession
 	l.journal.KeepAtLeast(maxStandbyRequest)
 	l.expectConfirmations(c.Pass, c.standby.Spec)
 	b.StandIn()

@@ -28,6 +28,8 @@ type surveyedRead struct {
 	isolation     sqltext.Isolation
 	// asksForStandby says that the text with the BEGIN has the comment for that.
 	asksForStandby bool
+	// tendsSession is set only for a request that a standby runs because there is no primary. See onlyTendsSession.
+	tendsSession bool
 	// against is what the request's own form says against a standby.
 	against reads.Reason
 }

@@ -199,34 +199,34 @@ func hiddenInTransactions(t *testing.T, g *readers) {
 	c.says(t, "C[COMMIT] Z[I]", query("COMMIT")) // that shows no data, and does not wait
 }
 
-// A transaction with one snapshot cannot move to the primary, so its answers wait beyond reads_wait.
+// A report waits for the commits that its snapshot shows, even beyond reads_wait if it cannot move, and for no later ones.
 func hiddenInReports(t *testing.T, g *readers) {
 	c := g.warm(t, g.database("brief"))
+	g.onStandbyAfter(t, c, beginReport)
+	show := g.hide(t, raiseCounter)
+	c.says(t, fmt.Sprintf(rowInBlock, g.row(atStandby)), query(readCounter))
+	show()
+
 	for _, cancels := range []bool{false, true} {
-		await(t, "a report runs on the standby", func() bool {
-			c.does(t, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY /* fencepost: standby */")
-			at, err := c.query(readCounter)
+		await(t, "a report is on the standby, without a snapshot", func() bool {
+			c.does(t, "ROLLBACK", beginReport, "SET LOCAL TimeZone = 'Asia/Tokyo'")
+			format, err := c.query("SHOW bytea_output")
 			must(t, err)
-			if at != atStandby {
-				c.does(t, "COMMIT")
-			}
-			return at == atStandby
+			return format == "escape"
 		})
-		c.does(t, "SET LOCAL TimeZone = 'Asia/Tokyo'") // A reported setting must not cost the session.
-		want := "T " + g.row(atStandby) + " C[SELECT 1] Z[T]"
-		show := g.hide(t, raiseCounter)
+		show = g.hide(t, raiseCounter)
 		g.held(t, c, asQuery)
 		if cancels {
 			must(t, c.cancel(g.pooler.addr))
-			want = "E[57014] Z[E]"
-		} else {
-			g.seen(g.node)
-			g.seen(g.node) // two probes take longer than one round at the barrier
-			show()
+			must(t, c.expect("E[57014] Z[E]"))
+			continue
 		}
-		must(t, c.expect(want))
-		c.does(t, "ROLLBACK")
+		g.seen(g.node)
+		g.seen(g.node) // two probes take longer than one round at the barrier
+		show()
+		must(t, c.expect(fmt.Sprintf(rowInBlock, g.row(atStandby))))
 	}
+	c.does(t, "ROLLBACK")
 }
 
 func hiddenWithLostStandby(t *testing.T, g *readers) {
