@@ -177,6 +177,14 @@ func readsThatFail(t *testing.T, g *readers) {
 		c.says(t, "3 1 E[22012] Z[I]", closeStatement("d"), parse("d", divides), bind("", "d", "0"), execute("", 0), sync_)
 		return g.stayed("refused") >= refusedBefore+10
 	})
+	await(t, "the primary is asked on a connection that must prepare the statement first", func() bool {
+		holder := mustLogin(t, g.transaction())
+		defer holder.close()
+		holder.does(t, "BEGIN")
+		refusedBefore = g.stayed("refused")
+		c.says(t, "E[22P02] Z[I]", bind("", "d", "bad"), execute("", 0), sync_)
+		return g.stayed("refused") > refusedBefore
+	})
 	g.diverted(t, c, "2 %s C[SELECT 1] Z[I]", bind("", "d", "1"), execute("", 0), sync_)
 	same(t, "reads that a bad parameter has kept on the primary", g.stayed("refused_before"), 0)
 	same(t, "the standby's connections are still open", g.holds(g.nodes[1], pooled+" @> '"+pids+"'"), true)
