@@ -88,7 +88,7 @@ func table() []row {
 		{"NotOnStandby", NotOnStandby(), e, "0A000", "advisory locks, exported snapshots and session state cannot be had in a READ ONLY block that runs on a standby", false},
 		{"BehindReadOnlyBlock", BehindReadOnlyBlock(), e, "0A000", "a request cannot go on behind the end of a READ ONLY block that runs on a standby", false},
 		{"ReadNotConfirmed", ReadNotConfirmed(), e, "40001", "could not confirm that the primary shows the commits which this read has seen on a standby", false},
-		{"ConflictWithRecovery", ConflictWithRecovery(), e, "40001", "the read-only transaction was ended by a conflict with recovery on its standby", false},
+		{"ConflictWithRecovery", ConflictWithRecovery(), e, "40001", "the read was ended on its standby, by a conflict with recovery or the loss of the primary", false},
 		{"PinnedToStandby", PinnedToStandby("advisory lock"), f, "0A000", "a read has left session state on a standby, where the session cannot stay", false},
 		{"NotRestored", NotRestored(&Error{Code: "42501", Message: "no"}, "r"), f, "42501", "cannot restore the session's role and settings on a server connection: no", false},
 		{"RoleReplaced", RoleReplaced(), f, "28000", "the role that this session began with was renamed or dropped, and another role has its name", false},

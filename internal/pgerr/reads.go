@@ -29,9 +29,9 @@ func ReadNotConfirmed() *Error {
 		Hint:    "Retry it. The primary has changed, or a server could not be queried."}
 }
 
-// ConflictWithRecovery is for a read whose standby has ended the connection in order to replay.
+// ConflictWithRecovery is for a read that has lost its connection to a standby, so that the standby can replay.
 func ConflictWithRecovery() *Error {
 	return &Error{Severity: SeverityError, Code: SerializationFailure,
-		Message: "the read-only transaction was ended by a conflict with recovery on its standby",
+		Message: "the read was ended on its standby, by a conflict with recovery or the loss of the primary",
 		Hint:    "Retry it. hot_standby_feedback and max_standby_streaming_delay on the standby make that rarer."}
 }
