@@ -12,8 +12,8 @@ import (
 )
 
 // A client with reads = "lagging" goes on while there is no primary. For that, a standby also does what is otherwise the primary's work: it
-// checks the settings of a login, prepares reads, and has its catalog read. The session marks such checkouts with OrStandby, and the
-// lane redirects them if it has no primary.
+// checks the settings of a login, answers a driver's pings and resets, prepares reads, and has its catalog read. The session marks such
+// checkouts with OrStandby, and the lane redirects them if it has no primary.
 
 func (f *Frontend) mayLag() bool { return f.reading == reads.Lagging && f.readsMayUseStandbys() }
 
@@ -23,7 +23,25 @@ func (c *client) lagsWithoutPrimary() bool {
 
 // standbyCouldServe reports whether the stashed request is worth taking to a standby if there is no primary.
 func (f *Frontend) standbyCouldServe() bool {
-	return f.listening == nil && (f.onlyPreparesReads() || f.surveyStash().isRead)
+	if f.listening != nil {
+		return false
+	}
+	return f.onlyPreparesReads() || f.surveyStash().isRead || f.onlyTendsSession()
+}
+
+// onlyTendsSession reports whether the stashed request is a ping, or changes only settings that can follow the client.
+func (f *Frontend) onlyTendsSession() bool {
+	r := f.stashedRequest()
+	if !r.IsRegular() || r.Len > maxStandbyRequest || r.HasUnreadText() {
+		return false
+	}
+	for i := range r.Statements {
+		s := &r.Statements[i]
+		if s.Facts.May(pinning) || !sqltext.OnlyTendsSession(f.sessions.reader.StatementText(s)) {
+			return false
+		}
+	}
+	return len(r.Statements) > 0
 }
 
 func (f *Frontend) surveyStash() surveyedRead {
@@ -61,6 +79,10 @@ func (f *Frontend) acceptRedirection() bool {
 	}
 	if f.onlyPreparesReads() {
 		f.lease.onlyPrepares = true
+		return true
+	}
+	if f.onlyTendsSession() {
+		c.standby.read.tendsSession = true
 		return true
 	}
 	read := f.surveyStash()

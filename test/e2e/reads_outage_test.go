@@ -22,6 +22,15 @@ func TestLaggingReadsWithoutAPrimary(t *testing.T) {
 		c.says(t, "1 "+answer, parse("", readCounter), flush, bind("", ""), execute("", 0), sync_)
 		c.says(t, "3 Z[I]", closeStatement("synced"), sync_)
 		c.says(t, "E[42703] Z[I]", parse("", "SELECT missing FROM counter"), flush, sync_)
+		c.says(t, "I Z[I]", query("-- ping"))
+		c.says(t, "1 2 I Z[I]", script(run(""), sync_)...)
+		for _, reset := range []string{"DISCARD ALL", "SELECT pg_advisory_unlock_all(); CLOSE ALL; UNLISTEN *; RESET ALL;"} {
+			c.does(t, "SET app.tenant = 1")
+			c.asks(t, showTenant, "1.")
+			got, err := c.exchange(2, query(reset), query(showTenant))
+			must(t, err)
+			mentions(t, reset, got, "D[.]")
+		}
 		c.says(t, "E[22012] Z[I]", query("SELECT 1 / 0"))
 		c.says(t, fmt.Sprintf(oneRow, g.row(atStandby)), query(readCounter))
 		if told := strings.Join(c.settings(), " "); strings.Contains(told, "only=on") || strings.Contains(told, "standby=on") {
