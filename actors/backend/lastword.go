@@ -24,8 +24,8 @@ type lastWord struct {
 }
 
 // findLastWord looks ahead in a chunk, with a copy of the connection's scanner. A warning counts only if it is the first one and ends
-// the chunk. If a standby stands in for the primary, a conflict with recovery counts too, since the client has not asked for a standby.
-func findLastWord(scanner wire.Scanner, p []byte, standsIn bool) (lastWord, bool) {
+// the chunk. A FATAL error also counts if isStandbysOwn reports true for its SQLSTATE.
+func findLastWord(scanner wire.Scanner, p []byte, isStandbysOwn func(code string) bool) (lastWord, bool) {
 	followsReady := false
 	sawShutdownCode := false
 	for position := 0; position < len(p); {
@@ -40,8 +40,7 @@ func findLastWord(scanner wire.Scanner, p []byte, standsIn bool) (lastWord, bool
 			fields, _ := wire.ErrorFields(m.Body)
 			code, severity := string(fields.Code), string(fields.Severity)
 			isShutdown := announcesShutdown(code)
-			isConflict := standsIn && code == pgerr.SerializationFailure
-			concernsServer := isShutdown || isConflict // and not the client's own session
+			concernsServer := isShutdown || isStandbysOwn(code) // and not the client's own session
 			isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && concernsServer
 			isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode
 			if isCertain || isFirstWarning && position+n == len(p) {

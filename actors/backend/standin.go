@@ -33,6 +33,8 @@ type StandbyHolder interface {
 	TakeRefusal(Refusal) bool
 	// MayYield reports whether the holder can do without the connection at this moment.
 	MayYield() bool
+	// OutlivesIdleLimit reports whether the holder's transaction goes on on the primary if the standby ends it for being idle.
+	OutlivesIdleLimit() bool
 }
 
 // Refusal describes an error of a standby where the primary may have none. The zero value stands for any other error.
@@ -61,6 +63,17 @@ func (b *Backend) standsIn() bool { return b.holding.standIn.isActive }
 
 // Refusal describes the standby's last error. Its Reason is set only if the connection was closed for that error.
 func (b *Backend) Refusal() Refusal { return b.holding.standIn.refusal }
+
+// isStandbysOwn reports whether a FATAL error must not end the session of a client that has not asked for a standby.
+func (b *Backend) isStandbysOwn(code string) bool {
+	if !b.standsIn() {
+		return false
+	}
+	if code == pgerr.IdleInTransactionTimeout {
+		return b.holding.holder.(StandbyHolder).OutlivesIdleLimit()
+	}
+	return code == pgerr.SerializationFailure
+}
 
 // interceptStandby looks in p for an error after which the primary should serve the read. No byte of p is noted before that, so the holder
 // sees a request without an answer, and can send it elsewhere. It reports whether p is dealt with.

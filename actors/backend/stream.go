@@ -71,7 +71,7 @@ func (b *Backend) receive(p []byte) {
 	// An error or a notice ends with a zero byte and a ReadyForQuery does not, so most chunks need no look.
 	mayEndWithError := len(p) > 0 && p[len(p)-1] == 0
 	if mayEndWithError && b.holding.lease != nil {
-		if word, found := findLastWord(b.scanner, p, b.standsIn()); found {
+		if word, found := findLastWord(b.scanner, p, b.isStandbysOwn); found {
 			b.withholdLastWord(p, word)
 			return
 		}

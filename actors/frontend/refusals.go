@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend/phase"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
@@ -18,8 +17,7 @@ import (
 // TakeRefusal implements backend.StandbyHolder.
 func (f *Frontend) TakeRefusal(refusal backend.Refusal) bool {
 	l := f.lease
-	canMove := f.phase == phase.Active && !f.terminated && f.canFallBack()
-	if !canMove || l.hasAskedFor(refusal.Code) {
+	if !f.canLeaveStandbyNow() || l.hasAskedFor(refusal.Code) {
 		return false
 	}
 	if f.lagsWithoutPrimary() && !refusal.BlamesServer() { // The client would wait, most likely for the same error.
@@ -36,6 +34,11 @@ func (f *Frontend) TakeRefusal(refusal backend.Refusal) bool {
 	return true
 }
 
+// OutlivesIdleLimit implements backend.StandbyHolder.
+func (f *Frontend) OutlivesIdleLimit() bool {
+	return f.canLeaveStandbyNow() && !f.lease.hasAskedFor(pgerr.IdleInTransactionTimeout)
+}
+
 // hasAskedFor reports whether an error comes from a cancel, or from a time limit that the client has set itself.
 func (l *lease) hasAskedFor(code string) bool {
 	hasLocalSettings := l.standby.isTransaction && l.standby.transaction.sent.hasSettings
@@ -49,6 +52,8 @@ func (l *lease) hasAskedFor(code string) bool {
 		return l.journal.Cancelled() || hasSet("statement_timeout")
 	case pgerr.LockNotAvailable:
 		return hasSet("lock_timeout")
+	case pgerr.IdleInTransactionTimeout:
+		return hasSet("idle_in_transaction_session_timeout")
 	}
 	return false
 }

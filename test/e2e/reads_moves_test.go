@@ -308,6 +308,20 @@ func (g *readers) mostlyOnStandby(t *testing.T, read func() (string, error)) {
 	})
 }
 
+func TestReadOnlyTransactionOutlivesTheStandbysIdleLimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a time limit")
+	}
+	t.Parallel()
+	g := newReaders(t, front{standbys: 1}, func(g *group) {
+		must(t, g.nodes[1].Configure(map[string]string{"idle_in_transaction_session_timeout": "1s"}))
+	})
+	c := mustLogin(t, g.transaction())
+	g.inBlock(t, c)
+	await(t, "the standby has ended it", func() bool { return g.holds(g.nodes[1], "NOT EXISTS (SELECT "+idleInBlock+")") })
+	c.asks(t, readCounter, atPrimary)
+}
+
 func TestReadOnlyTransactionsOutliveAFailover(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs two servers of its own")
