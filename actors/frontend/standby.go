@@ -307,7 +307,8 @@ func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {
 	if !f.readsMayUseStandbys() || f.loss != nil || !f.scanner.AtBoundary() {
 		return false
 	}
-	if !f.lease.hasOnlyPrepared() {
+	// A Bind may wait for a Parse of Fencepost's own. If a standby has failed it, it would go back and forth for ever.
+	if !f.lease.hasOnlyPrepared() || f.checkout.isRetry {
 		return false
 	}
 	r := f.lease.readRequest(p)
@@ -326,7 +327,7 @@ func (l *lease) hasOnlyPrepared() bool {
 		return false
 	}
 	sent, kept := l.journal.Request()
-	return kept && request.OnlyPrepares(sent)
+	return kept && len(sent) > 0 && request.OnlyPrepares(sent)
 }
 
 var syncAlone = wire.AppendSync(nil)

@@ -185,6 +185,8 @@ func readsThatFail(t *testing.T, g *readers) {
 		c.says(t, "E[22P02] Z[I]", bind("", "d", "bad"), execute("", 0), sync_)
 		return g.stayed("refused") > refusedBefore
 	})
+	c.says(t, "1 t T Z[I]", parse("", divides), describeStatement(""), sync_)
+	c.says(t, "E[22P02] Z[I]", bind("", "", "bad"), execute("", 0), sync_)
 	g.diverted(t, c, "2 %s C[SELECT 1] Z[I]", bind("", "d", "1"), execute("", 0), sync_)
 	same(t, "reads that a bad parameter has kept on the primary", g.stayed("refused_before"), 0)
 	same(t, "the standby's connections are still open", g.holds(g.nodes[1], pooled+" @> '"+pids+"'"), true)
