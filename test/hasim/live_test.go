@@ -193,13 +193,16 @@ func (w *world) revive(p *server) {
 		w.await(recovery, func() bool {
 			served = w.serves(p, since)
 			if !forgot {
-				forgetAt = w.forgettable(p, since)
+				forgetAt = w.forgettable(p, since, false)
 			}
 			if !accepted {
 				acceptAt = w.acceptable(p, since)
 			}
 			return served || forgetAt != nil || acceptAt != nil
 		})
+		if forgetAt == nil && acceptAt == nil && !forgot { // A member may have had only clients with a target.
+			forgetAt = w.forgettable(p, since, true)
+		}
 		switch {
 		case served:
 			w.forgotten = forgot
@@ -284,10 +287,12 @@ func (w *process) behind(p *server) bool {
 }
 
 // forgettable is a member where the floor is in the way and clients are told what to do about it; nil if there is none.
-func (w *world) forgettable(p *server, since time.Time) *process {
+// Clients with a target count only with anyTarget.
+func (w *world) forgettable(p *server, since time.Time, anyTarget bool) *process {
 	for _, c := range w.clients {
 		c.mu.Lock()
-		told, q := c.target == "" && c.hinted.After(since) && strings.Contains(c.hint, "FORGET main"), c.p
+		isHeard := anyTarget || c.target == ""
+		told, q := isHeard && c.hinted.After(since) && strings.Contains(c.hint, "FORGET main"), c.p
 		c.mu.Unlock()
 		if told && !q.dead.Load() && q.shard.View().Elected == "" && q.behind(p) {
 			return q
