@@ -54,7 +54,8 @@ func (g *logins) greets(a *login) bool {
 		a.at = l.aim(target)
 	}
 	m, patience := a.at.machine, permitPatience
-	if a.at == l.unplaced || l.paused || l.draining || m.Failing() || l.place.Refuses(target) {
+	opensNoConnections := a.at == l.unplaced || l.paused || l.draining
+	if opensNoConnections || m.Failing() || l.place.Refuses(target) {
 		return true
 	}
 	if m.Count(pool.Dialling) > 0 {
