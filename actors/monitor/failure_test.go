@@ -44,7 +44,9 @@ func TestFirstAttempt(t *testing.T) {
 		"asks for a password": {handler{serve: func(c *fakeConn) { // there is none, and none is sent
 			closing(c)
 			c.send(&pgproto3.AuthenticationMD5Password{})
-			if n, _ := c.Read(make([]byte, 1)); n > 0 {
+			// When pgconn gives up, it may still send Terminate before the connection closes.
+			kind := make([]byte, 1)
+			if n, _ := c.Read(kind); n > 0 && kind[0] != wire.MsgTerminate {
 				panic("an empty password was sent")
 			}
 		}}, "Failed rejected 28000, State rejected", 0},
