@@ -12,7 +12,7 @@ import (
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
-	"internal/request",
+	"internal/request", "internal/outcome",
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
@@ -26,7 +26,7 @@ var order = [][]string{
 	{"internal/sqltext", "internal/ownquery"},
 	{"internal/state", "internal/tlsconf"},
 	{"internal/catalog", "internal/config", "internal/metrics"},
-	{"internal/request"},
+	{"internal/request", "internal/outcome"},
 	{"internal/queries", "internal/replay", "internal/tracing"},
 	{"internal/reads", "internal/eventloop", "internal/catalog/watch", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},
 	{"internal/auth"},

@@ -125,6 +125,7 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	if b.phase == fencing {
 		b.fence.fail(e)
 	}
+	b.skipExchange()
 	b.statements.Answered(wire.MsgErrorResponse)
 	return nil
 }

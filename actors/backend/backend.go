@@ -87,6 +87,8 @@ type Backend struct {
 	scanner wire.Scanner
 	partial partialMessage
 	prelude runningPrelude
+	// receipts is nil until NoteServer.
+	receipts *receipts
 	// lastCode and saidFatal are what the server has said about its own end. See LastCode and Farewell.
 	lastCode  string
 	saidFatal bool

@@ -96,6 +96,9 @@ func (b *Backend) leftoversSQL() string {
 // is made to fail first: its Sync would commit what the client sent and never confirmed, where PostgreSQL, when a
 // connection ends, rolls back.
 func (b *Backend) endRequests() {
+	if b.IsExchanging() { // nothing may overtake the message that it holds back, and its end leads here again
+		return
+	}
 	var out []byte
 	if b.tracker.CopyingIn() {
 		out = wire.AppendCopyFail(out, "the client has disconnected")

@@ -66,6 +66,11 @@ func (b *Backend) withholdLastWord(p []byte, word lastWord) {
 		b.deliver(p)
 		return
 	}
+	b.noteLastWord(p, word)
+}
+
+// noteLastWord takes the bytes that are withheld, which include the last word.
+func (b *Backend) noteLastWord(p []byte, word lastWord) {
 	b.lastCode = word.code
 	if word.isCertain {
 		b.end(false, fmt.Errorf("the server ended the connection: %s", word.code))

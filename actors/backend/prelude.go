@@ -125,6 +125,7 @@ func (b *Backend) preludeAnswer(m wire.Message, seen *Seen) (forClient []byte, e
 		if fields, _ := wire.ErrorFields(m.Body); string(fields.Severity) != pgerr.SeverityError {
 			return m.Whole, b.errorResponse(m.Body, seen)
 		}
+		b.skipExchange()
 		b.statements.Skipped()
 		b.needsReset = true
 		seen.Skipped = true

@@ -40,6 +40,10 @@ func (b *Backend) OnData(_ eventloop.Conn, p []byte) {
 }
 
 func (b *Backend) receiveUnheld(p []byte) {
+	if b.IsExchanging() {
+		b.receiveInExchange(p)
+		return
+	}
 	if b.guardsWrite() { // a standby may have been promoted unnoticed, and must not acknowledge a write
 		b.receiveGuarded(p)
 		return

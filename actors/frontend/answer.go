@@ -132,6 +132,9 @@ func (l *lease) noteSessionAnswers(seen *backend.Seen) {
 	if session.changes != nil {
 		session.changes.Answered(seen.Set, l.backend.Tracker().AtRest())
 	}
+	if seen.Failed && l.receipts != nil {
+		l.receipts.statements.Failed()
+	}
 	if seen.ParamsChanged {
 		session.Params = l.backend.Params()
 		l.journal.NoteParameter()

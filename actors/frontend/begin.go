@@ -3,6 +3,7 @@ package frontend
 import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/request"
@@ -119,6 +120,9 @@ func (f *Frontend) sendDeferredBegin() bool {
 		b.PrecedeWithBegin(f.deferredBegin, first, f.session.Told)
 	}
 	l.journal.BeginDeferred(&f.route.Failover)
+	if l.receipts != nil {
+		l.receipts.Query(outcome.Statement{Class: outcome.Begin}, nil)
+	}
 	f.deferredBegin = backend.NoBegin
 	return true
 }

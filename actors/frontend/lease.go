@@ -28,6 +28,8 @@ type lease struct {
 	// journal keeps the present request in case the connection is lost, and commits knows whether it may commit the open transaction.
 	journal *replay.Journal
 	commits request.CommitWatch
+	// receipts is nil unless resolve_commits is on and works on this connection.
+	receipts *receiptTaker
 
 	// rolledBack is set if a statement has failed or was rolled back since the last inspection.
 	rolledBack bool
@@ -94,6 +96,7 @@ const (
 // spareLeases is the memory of a loop's leases that have ended.
 type spareLeases struct {
 	leases       []*lease
+	takers       []*receiptTaker
 	journalBytes int
 	lastNumber   uint64
 }
@@ -121,6 +124,9 @@ func (s *spareLeases) begin(c *client, session *sessionState, b *backend.Backend
 
 // keep takes a lease that has ended, unless there are enough.
 func (s *spareLeases) keep(l *lease) {
+	if l.receipts != nil && len(s.takers) < maxSpareLeases {
+		s.takers = append(s.takers, l.receipts)
+	}
 	journalBytes := s.journalBytes + l.journal.Memory()
 	if len(s.leases) < maxSpareLeases && journalBytes <= maxSpareJournalBytes {
 		s.leases = append(s.leases, l)

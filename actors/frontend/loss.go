@@ -76,6 +76,7 @@ func (f *Frontend) canMoveNow() bool {
 func (f *Frontend) loseConnection(why string) {
 	l := f.lease
 	b := l.backend
+	b.AbandonExchange()
 	if l.endedForReplay() && f.yieldToReplay() {
 		return
 	}
@@ -94,6 +95,7 @@ func (f *Frontend) loseConnection(why string) {
 			f.preludeFailed(pool.Broken)
 		case f.loss != nil && !f.loss.is(resent):
 			f.replacementLost()
+		case l.takesReceipts() && f.resolveLoss(why):
 		default:
 			f.decideAboutLoss(why)
 		}

@@ -17,6 +17,8 @@ type Failover struct {
 	Kind           string // of the request
 	// Code is the SQLSTATE that the client got and Reason why; both are empty if it noticed nothing.
 	Code, Reason, Detail string
+	// Outcome is what resolve_commits has found: committed, not_committed or unknown. It is empty for other losses.
+	Outcome string
 }
 
 // Failovers are the last ones, oldest first, and the counts of all.

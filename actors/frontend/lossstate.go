@@ -1,9 +1,12 @@
 package frontend
 
 import (
+	"cmp"
+
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/frontend/recovery"
+	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 )
@@ -21,6 +24,10 @@ type loss struct {
 	// isRecoveryConflict says that a standby has ended the connection because the read was in the way of its recovery.
 	isRecoveryConflict bool
 	isRecorded         bool
+
+	// commit is there if the request was to commit a transaction whose outcome can be resolved. obstacle is why that is not known yet.
+	commit   *lostCommit
+	obstacle string
 
 	// recovery is the child actor, in the state recovering.
 	recovery *actor.PID
@@ -75,6 +82,12 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 	}
 	e := l.outcome.Tell(why)
 	switch {
+	case l.commit != nil:
+		detail = cmp.Or(detail, l.obstacle, "the wait for it was ended")
+		if l.commit.result == outcome.NotCommitted {
+			detail = ""
+		}
+		e = l.commit.tell(l.why, detail)
 	case l.isRecoveryConflict:
 		e = pgerr.ConflictWithRecovery()
 	case reason == replay.Differs:
@@ -109,6 +122,9 @@ func (l *loss) record(reason replay.Reason, detail string, e *pgerr.Error) {
 		message = "failover failed"
 	case l.outcome == replay.RolledBack:
 		row.Kind = "transaction"
+	}
+	if l.commit != nil {
+		row.Outcome = l.commit.result.String()
 	}
 	l.deps.Failovers.AddFailover(row)
 	l.route.Spec.Shard.Stories.Loss(row.At, row.Code)

@@ -58,6 +58,9 @@ func (r *relayPass) takeOrdinaryMessages() {
 		default:
 			return
 		}
+		if r.takesReceipts() {
+			r.followOrdinary(m)
+		}
 		if r.backend.Unelected() {
 			r.noteWrite(m)
 		}
@@ -77,7 +80,8 @@ func (r *relayPass) takeOrdinaryMessages() {
 // takeMessagesAfterBind notes the Describe of a portal, the Execute and the Sync that follow a Bind which has taken the long way. They
 // name no statement, so only the rarer rules concern them.
 func (r *relayPass) takeMessagesAfterBind() {
-	if r.needsEveryRule() || r.standby.isActive || r.listening != nil {
+	isWatched := r.standby.isActive || r.listening != nil || r.receipts != nil
+	if r.needsEveryRule() || isWatched {
 		return
 	}
 	now := time.Duration(r.now())
@@ -117,6 +121,9 @@ func (r *relayPass) takeOrdinaryQuery(m request.Message) bool {
 	if r.route.NoSimple || !r.textLeavesSessionAlone() || !r.reachesNothing(m.Body, false) {
 		return false
 	}
+	if r.needsFollower(m) {
+		return false
+	}
 	r.session.dropUnnamed()
 	r.backend.Statements().NotePossibleRollback()
 	r.backend.Tracker().Sent(m.Type)
@@ -135,7 +142,7 @@ func (r *relayPass) takeOrdinaryParse(m request.Message) bool {
 		return false
 	}
 	parse, wellFormed := m.Parse()
-	if !wellFormed || !r.reachesNothing(parse.Text, parse.HasTypes) {
+	if !wellFormed || !r.reachesNothing(parse.Text, parse.HasTypes) || r.needsFollower(m) {
 		return false
 	}
 	mayReuse := r.route.PrepareUnnamed && r.position == 0

@@ -25,6 +25,9 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 		l.journal.Begin(&f.route.Failover, l.inTransaction(), f.session.changes != nil)
 		l.countRequest()
 	}
+	if l.takesReceipts() && f.scanner.AtBoundary() {
+		f.followRequest()
+	}
 	if !tracker.Running() && f.loss == nil { // a replay keeps the time of the first attempt
 		f.requested = f.now()
 		l.timeout.flushSent = false
@@ -145,6 +148,12 @@ func (r *relayPass) beginMessage() *pgerr.Error {
 	if e := checkHeader(m, r.chunk[r.position:]); e != nil {
 		return e
 	}
+	if r.takesReceipts() {
+		r.waitForReceipts(m)
+		if r.waits {
+			return nil
+		}
+	}
 	r.isTracked = false
 	if e := r.editMessage(m); e != nil || r.hasStopped() {
 		return e
@@ -197,6 +206,9 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 // noteMessage notes a message that goes to the server.
 func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
 	tracker := r.backend.Tracker()
+	if r.takesReceipts() {
+		r.followMessage(m)
+	}
 	if r.listening != nil {
 		r.listening.noteUnlisten(m, r.text.Facts, r.lease)
 	}

@@ -74,6 +74,9 @@ func (f *Frontend) spawnRecovery(plan recovery.Plan) {
 
 // offerConnectionToRecovery is called when the new connection has the client's settings.
 func (f *Frontend) offerConnectionToRecovery() {
+	if f.loss.resolves() { // the server may have to be asked again and again, or may wait for a standby
+		f.lease.backend.WakeHolderAfter(max(f.checkout.Deadline.Sub(f.loop.Now()), minInquiryTime))
+	}
 	f.tellRecovery(&recovery.Connected{Lease: f.lease.number})
 }
 
@@ -98,6 +101,7 @@ func (f *Frontend) obeyRecovery(leaseNumber uint64, act func()) {
 
 func (f *Frontend) runForRecovery(m *recovery.Run) {
 	f.lease.replay.inOwnTransaction = true
+	f.loss.obstacle = m.Obstacle
 	if m.ReadHadNoEffect {
 		f.loss.outcome = replay.NoEffect
 	}
@@ -144,6 +148,8 @@ func (f *Frontend) recovered(m *recovery.Finished) {
 	case recovery.Resend:
 		f.loss.moveTo(resent)
 		f.activate()
+	case recovery.Resolved:
+		f.commitResolved(m.Verdict)
 	case recovery.RunGuarded:
 		f.runGuarded()
 	case recovery.Continue:
@@ -202,7 +208,7 @@ func (f *Frontend) mayTryAnotherConnection() bool {
 	l := f.lease
 	// The proof waits for the read's locks, so whoever calls pg_terminate_backend() for it means the read. A connection that was dead
 	// before it was used has answered nothing.
-	wasTerminated := l.backend.LastCode() == pgerr.AdminShutdown && len(f.ownQuery.answers) > 0
+	wasTerminated := l.backend.LastCode() == pgerr.AdminShutdown && len(f.ownQuery.answers) > 0 && !f.loss.resolves()
 	return !l.replay.isRepeating && !wasTerminated && f.loop.Now().Before(f.checkout.Deadline)
 }
 

@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
 	"fencepost/internal/seldom"
 	"fencepost/internal/state"
 )
@@ -172,10 +173,13 @@ func (f *Frontend) dropConnection() {
 	f.becomeIdle()
 }
 
-// Woken implements backend.Sleeper. The short hold after a transaction has expired.
+// Woken implements backend.Sleeper. The short hold after a transaction has expired, or the time to resolve a commit.
 func (f *Frontend) Woken() {
 	f.lease.endSequenceHold()
-	if f.phase == phase.Active {
+	switch {
+	case f.loss.resolves():
+		f.giveUpReplay(replay.NotProved, "")
+	case f.phase == phase.Active:
 		f.proceed()
 	}
 	f.endTurn()

@@ -54,6 +54,8 @@ const (
 	Remote
 	// MayStick stands for Sticks where a name may as well be that of a column.
 	MayStick
+	// external says that a known extension may act outside the transaction, as dblink does. The console does not show this.
+	external
 
 	// convertsValues says that code converts values to or from text, or between types of time.
 	convertsValues
@@ -96,6 +98,12 @@ func (e Effects) String() string {
 	}
 	return strings.Join(on, ",")
 }
+
+// MayWrite reports whether the code may change data other than sequences.
+func (e Effects) MayWrite() bool { return e&(callsVolatile|Opaque|Defines|MayDefine) != 0 }
+
+// MayActOutside reports whether the code may have effects that a rollback does not undo, other than on sequences and its own session.
+func (e Effects) MayActOutside() bool { return e&(external|Remote|Opaque|Sticks) != 0 }
 
 // Reach is what a statement may do. The zero value is nothing.
 type Reach struct {

@@ -39,6 +39,8 @@ func compiled(f *function) *code {
 		return &c
 	}
 	switch {
+	case f.extension == "dblink", f.extension == "adminpack", f.extension == "tcn":
+		return &code{does: external}
 	case known, f.immutable:
 		return &code{}
 	case slices.Contains(keepers, f.extension), f.extension == "orafce" && slices.Contains(keepers, f.schema), f.symbol == "http_set_curlopt":

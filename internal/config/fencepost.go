@@ -76,6 +76,10 @@ type Fencepost struct {
 	// Repeat a READ COMMITTED transaction of proved reads on another server connection. It goes on if all results are the same, and
 	// fails with 40001 otherwise. Fencepost then computes a hash of every answer.
 	FailoverReplayTransactions bool `key:"failover_replay_transactions" default:"false" reload:"yes"`
+	// When a server connection is lost during a commit, find out whether the transaction has committed. The client then gets its success
+	// or an error that is safe to repeat, instead of 08007. This costs one small query for each writing transaction, and one more round
+	// trip for a write outside a transaction. The wait for the new primary is failover_max_reconnect.
+	ResolveCommits bool `key:"resolve_commits" default:"false" reload:"yes"`
 
 	// Longest wait of a client for a server connection; then its query is refused. "0s" is no limit.
 	QueryWaitTimeout time.Duration `group:"Time limits and server connections" key:"query_wait_timeout" default:"2m" min:"0s" max:"8760h" reload:"yes"`

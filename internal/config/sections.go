@@ -66,6 +66,8 @@ type Database struct {
 	FailoverMaxReconnect Optional[time.Duration] `key:"failover_max_reconnect" example:"30s" min:"1ms" max:"8760h" reload:"yes"`
 	// failover_replay_session_state for this database.
 	FailoverReplaySessionState Optional[bool] `key:"failover_replay_session_state" example:"true" reload:"yes"`
+	// resolve_commits for this database.
+	ResolveCommits Optional[bool] `key:"resolve_commits" example:"true" reload:"yes"`
 	// failover_replay_transactions for this database.
 	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes"`
 	// server_lifetime for this database.
@@ -123,6 +125,8 @@ type User struct {
 	FailoverMaxReconnect Optional[time.Duration] `key:"failover_max_reconnect" example:"30s" min:"1ms" max:"8760h" reload:"yes"`
 	// failover_replay_session_state for this user.
 	FailoverReplaySessionState Optional[bool] `key:"failover_replay_session_state" example:"true" reload:"yes"`
+	// resolve_commits for this user.
+	ResolveCommits Optional[bool] `key:"resolve_commits" example:"true" reload:"yes"`
 	// failover_replay_transactions for this user.
 	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes"`
 	// client_idle_timeout for this user.

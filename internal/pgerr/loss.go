@@ -1,5 +1,7 @@
 package pgerr
 
+import "fmt"
+
 // The errors for a client whose server connection was lost or superseded. They depend on what the client had sent; why, a sentence,
 // says what became of the server.
 
@@ -40,4 +42,21 @@ func ReplayDiffers(why string) *Error {
 func TransactionAborted() *Error {
 	return &Error{Severity: SeverityError, Code: InFailedTransaction,
 		Message: "current transaction is aborted, commands ignored until end of transaction block", Hint: "Send ROLLBACK."}
+}
+
+// CommitNotFound is for a transaction that was about to commit, and is known not to have. The client is outside a transaction afterwards.
+func CommitNotFound(why string) *Error {
+	return &Error{Severity: SeverityError, Code: SerializationFailure, Message: "the transaction was lost before it committed",
+		Detail: "The transaction was not committed: it is rolled back. " + why,
+		Hint:   "It is safe to repeat the transaction from its beginning. As after any rollback, what it did through dblink is not undone."}
+}
+
+// CommitNotResolved is LostUnanswered with resolve_commits. obstacle says why the outcome stays unknown. id is 0 without a receipt.
+func CommitNotResolved(why, obstacle string, id uint64, position string, timeline uint32) *Error {
+	e := LostUnanswered(why + " Its outcome could not be resolved: " + obstacle + ".")
+	if id != 0 {
+		e.Detail += fmt.Sprintf(" The transaction ID is %d. Its commit record, if there is one, is at or after WAL position %s on timeline %d.",
+			id, position, timeline)
+	}
+	return e
 }

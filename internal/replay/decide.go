@@ -76,6 +76,7 @@ const (
 	NotProved     Reason = "not_proved"
 	NoServer      Reason = "no_server"
 	Differs       Reason = "results_differ"
+	NotCommitted  Reason = "not_committed"
 )
 
 // Decision is the answer to a Loss. For a replay Outcome is what the client hears if that fails, and Reason is empty.

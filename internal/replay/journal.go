@@ -14,6 +14,8 @@ type Policy struct {
 	MaxReconnect time.Duration
 	MaxBytes     int      // of a Journal
 	Functions    []string // schema.name of functions that the operator declares free of effects
+
+	ResolvesCommits bool
 }
 
 // Journal keeps what a client has sent to a server connection since the server had last answered everything, in the client's own
@@ -92,6 +94,11 @@ func (j *Journal) Sent(p []byte) {
 	if j.hasRequest {
 		j.sent = append(j.sent, p...)
 	}
+}
+
+// HasRoomFor reports whether the present request will still be kept after n more bytes.
+func (j *Journal) HasRoomFor(n int) bool {
+	return j.hasRequest && len(j.sent)-j.requestStart+n <= j.limit
 }
 
 // Answered notes bytes that go to the client.

@@ -56,8 +56,9 @@ const (
 	controlTimeline = `greatest((pg_catalog.pg_control_checkpoint()).timeline_id, (pg_catalog.pg_control_recovery()).min_recovery_end_timeline)`
 
 	// What standbys and a successor are measured against. Of the transactions below a snapshot's xmax all have ended but those that it lists.
-	// In recovery that column counts the server's WAL senders instead, which needs no privilege.
-	primaryColumns = `, CASE WHEN NOT self.in_recovery THEN pg_catalog.pg_current_wal_flush_lsn() END,` +
+	// In recovery these two columns have the process of the WAL receiver and the number of WAL senders instead, which need no privilege.
+	primaryColumns = `, CASE WHEN NOT self.in_recovery THEN pg_catalog.pg_current_wal_flush_lsn()::pg_catalog.text` +
+		` ELSE (pg_catalog.pg_stat_get_wal_receiver()).pid::pg_catalog.text END,` +
 		` CASE WHEN NOT self.in_recovery THEN pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())` +
 		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot()))` +
 		` ELSE (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders() HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0) END,` +
@@ -108,6 +109,7 @@ const (
 
 	colInstance, colInstances = colWALFile, colReceivedTimeline // on Aurora
 	colSenders                = colEnded                        // in recovery
+	colReceiver               = colFlushed                      // likewise
 )
 
 // Identity is what a server said of itself in answer to an identity query.
@@ -131,6 +133,8 @@ type Identity struct {
 	Writing
 	// Senders is how many standbys and backup tools replicate from a server in recovery. It is 0 out of recovery.
 	Senders int
+	// Receiver is the process of the WAL receiver, or 0 if none is connected.
+	Receiver uint32
 	// Lag is how old what was replayed last is, while there is something to replay; 0 when all that was received is
 	// replayed and a receiver runs. By the two servers' clocks; below zero is taken for zero.
 	Lag      time.Duration
@@ -210,6 +214,7 @@ func (p *identityParser) wal(id *Identity) {
 	if id.InRecovery {
 		id.Timeline = uint32(p.number(colReceivedTimeline, 10, 32, false))
 		id.Senders = int(p.number(colSenders, 10, 31, false))
+		id.Receiver = uint32(p.number(colReceiver, 10, 32, false))
 		return
 	}
 	id.Flushed = p.lsn(colFlushed, false)

@@ -75,6 +75,8 @@ type Observation struct {
 	LagBytes uint64 // received and not yet replayed
 	// Senders is Identity.Senders. Members of a fleet do not tell it to each other.
 	Senders int
+	// Receiver is Identity.Receiver. Members do not tell that either.
+	Receiver uint32
 	// Recovered is Identity.Replayed of a server out of recovery. Members of a fleet tell each other neither this nor Writing.
 	Recovered uint64
 	Writing
@@ -145,7 +147,7 @@ func (id Identity) Observation(h Host, source Source, asked, answered time.Time)
 	o := Observation{
 		Host: h, Verdict: Writable, SystemID: id.SystemID, Timeline: id.Timeline, LSN: id.LSN, Lag: id.Lag, LagKnown: id.LagKnown,
 		NoTimelines: id.NoTimelines, Roster: id.Roster, Started: id.Started, Source: source, Asked: asked, Answered: answered, Writing: id.Writing,
-		Senders: id.Senders,
+		Senders: id.Senders, Receiver: id.Receiver,
 	}
 	switch {
 	case id.InRecovery:

@@ -8,12 +8,12 @@ import (
 )
 
 // optionalSettings are settings of Fencepost that are off by default, and change how it handles a client's requests.
-var optionalSettings = []string{"defer_begin", "prepare_unnamed"}
+var optionalSettings = []string{"defer_begin", "prepare_unnamed", "resolve_commits"}
 
 // seedsPerCombination is how many consecutive seeds have the same optional settings. Each change costs a reload.
-const seedsPerCombination = 5
+const seedsPerCombination = 3
 
-// enabledFor returns the optional settings that are on for a seed. Any 20 consecutive seeds have all four combinations.
+// enabledFor returns the optional settings that are on for a seed. Any 24 consecutive seeds have all eight combinations.
 func enabledFor(seed uint64) (enabled []string) {
 	combination := seed / seedsPerCombination
 	for bit, name := range optionalSettings {

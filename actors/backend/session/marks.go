@@ -129,3 +129,17 @@ func (t *Tracker) Positions() (head, next uint32) {
 func (t *Tracker) InBlock() bool {
 	return t.status == wire.TxOpen && !t.OwesReady()
 }
+
+// IsInjected reports whether an open message is one of Fencepost's own, whose answer the client does not get.
+func IsInjected(m byte) bool {
+	return m == InjectedParse || m == InjectedClose || m == InjectedDescribe
+}
+
+// OpenMessages returns the types or marks of the unanswered messages, oldest first.
+func (t *Tracker) OpenMessages() []byte {
+	open := make([]byte, t.open.n)
+	for i := range t.open.n {
+		open[i] = t.open.at(i)
+	}
+	return open
+}

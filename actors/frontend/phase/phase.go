@@ -45,6 +45,7 @@ var next = [Ended][Ended]bool{
 	},
 	Idle: {
 		Waiting: true, // it sends a request
+		Doomed:  true, // its commit was found on another server, but the state of its session is lost
 	},
 	Waiting: {
 		Active:   true, // granted

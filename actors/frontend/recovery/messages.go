@@ -1,6 +1,9 @@
 package recovery
 
-import "fencepost/internal/replay"
+import (
+	"fencepost/internal/outcome"
+	"fencepost/internal/replay"
+)
 
 // Every message has the number of the session's lease that it is about. A session that loses the replacement too gets another lease,
 // and drops the messages about the last one.
@@ -30,6 +33,8 @@ type (
 		Messages []byte
 		// ReadHadNoEffect says that the lost read is by now proved to have changed nothing. The client may be told so if it fails after all.
 		ReadHadNoEffect bool
+		// Obstacle says why the outcome of a commit is not known yet, in case the session gives up.
+		Obstacle string
 	}
 	// Repeat asks the session to relay one of the client's earlier requests again, without passing its answer on. It is answered
 	// like Run. The first Repeat also means that all statements of the transaction are proved to only read.
@@ -44,6 +49,8 @@ type (
 		// Reason and Detail say why the Result is Failed.
 		Reason replay.Reason
 		Detail string
+		// Verdict is for the Result Resolved.
+		Verdict outcome.Verdict
 	}
 )
 
@@ -60,4 +67,6 @@ const (
 	RunGuarded
 	// Continue: the client's transaction is open again, and its next request is sent.
 	Continue
+	// Resolved: the transaction is known to have committed, or known not to have.
+	Resolved
 )

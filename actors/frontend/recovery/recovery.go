@@ -6,6 +6,7 @@
 //	a request that runs nothing   Connected -> Finished(Resend)
 //	a read                        Connected -> prove -> BEGIN READ ONLY -> Finished(RunGuarded)
 //	a transaction of reads        Connected -> prove -> repeat each request -> compare the results -> Finished(Continue)
+//	an unanswered commit          Connected -> inquire, perhaps again -> perhaps await the standbys -> Finished(Resolved)
 //
 // The connection stays the session's all the time, because only the session knows the client's names for prepared statements. So the
 // Recovery asks the session for each round trip (Run, Repeat). It owns no socket. If it fails, its supervisor stops it, and the session
@@ -18,6 +19,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/internal/outcome"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
 )
@@ -25,7 +27,7 @@ import (
 // MaxAnswers bounds the answers to one Run or Repeat. Those of a proof contain parse trees.
 const MaxAnswers = 4 << 20
 
-// Plan says what must happen before the client's request can be sent. At most one of Read and History is set. With neither, the
+// Plan says what must happen before the client's request can be sent. At most one of Read, History and Commit is set. With none, the
 // request can be sent as it is.
 type Plan struct {
 	// Read is the text of a lost statement that may be sent again if it only reads. TrustedFunctions count as reading.
@@ -33,6 +35,7 @@ type Plan struct {
 	TrustedFunctions []string
 	// History is a lost transaction that may be repeated if it has only read, and gives the same results again.
 	History *replay.History
+	Commit  *Commit
 }
 
 // step is what a Recovery waits for the answers to.
@@ -42,6 +45,8 @@ const (
 	proving step = iota + 1
 	guarding
 	repeating
+	inquiring
+	confirming
 )
 
 // Recovery is the actor. It may live on any goroutine.
@@ -65,6 +70,8 @@ func New(session *actor.PID, plan Plan, log zerolog.Logger) *Recovery {
 	case plan.History != nil:
 		// The client's own BEGIN decides whether the transaction is READ ONLY, so no function is trusted for being on a list.
 		r.proof = &replay.Proof{Texts: plan.History.Reads, Block: true}
+	case plan.Commit != nil && plan.Commit.HasOnlyReads:
+		r.proof = &replay.Proof{Texts: plan.Commit.Reads}
 	}
 	return r
 }
@@ -89,6 +96,9 @@ func (r *Recovery) connected(m *Connected) any {
 	if r.proof != nil {
 		return r.run(proving, r.proof.Start())
 	}
+	if r.plan.Commit != nil {
+		return r.run(inquiring, r.plan.Commit.Inquiry(false))
+	}
 	return r.finish(Resend)
 }
 
@@ -100,6 +110,10 @@ func (r *Recovery) answered(m *Answered) any {
 		return r.continueProof(m)
 	case r.step == repeating:
 		return r.continueRepetition(m)
+	case r.step == inquiring:
+		return r.continueInquiry(m)
+	case r.step == confirming:
+		return r.endConfirmation(m)
 	case isOpen:
 		return r.finish(RunGuarded)
 	}
@@ -118,6 +132,8 @@ func (r *Recovery) continueProof(m *Answered) any {
 		return r.run(proving, next)
 	case r.plan.History != nil:
 		return r.repeatNext()
+	case r.plan.Commit != nil:
+		return r.resolve(outcome.Verdict{Result: outcome.NotCommitted})
 	}
 	guard := r.run(guarding, wire.AppendQuery(nil, replay.Guard))
 	guard.ReadHadNoEffect = !r.proof.Trusted // a function that is merely trusted may have had an effect after all

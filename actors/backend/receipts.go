@@ -1,0 +1,209 @@
+package backend
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"fencepost/actors/backend/session"
+	"fencepost/internal/outcome"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// With resolve_commits, the server's messages go through an outcome.Exchange while that takes a transaction's receipt. The tracker knows
+// only the client's messages, and hears of an answer only when the exchange passes it on. The backend runs the exchange, and not its
+// holder, because a write must still commit if its client says Terminate without waiting for the answer.
+
+// receipts is there once the connection has served a client with resolve_commits.
+type receipts struct {
+	// server is the zero value if the connection can give no receipts.
+	server   outcome.Server
+	exchange outcome.Exchange
+	// isReading is set once the exchange has been given a message. Answers to a prelude, and the rest of an earlier message, come first.
+	isReading bool
+	// isAbandoned is set when the exchange must send nothing more.
+	isAbandoned bool
+}
+
+// NoteServer keeps the result of outcome.ServerQuery for the life of the connection.
+func (b *Backend) NoteServer(server outcome.Server) { b.receipts = &receipts{server: server} }
+
+// Server returns what NoteServer was given, if it was called.
+func (b *Backend) Server() (server outcome.Server, isNoted bool) {
+	if b.receipts == nil {
+		return outcome.Server{}, false
+	}
+	return b.receipts.server, true
+}
+
+// BeginExchange is outcome.Exchange.Begin. The holder must note the client's message in the tracker as usual, and must send nothing but
+// Flush while the backend IsExchanging.
+func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, holdsAnswers bool) []byte {
+	b.receipts.isReading = false
+	return b.receipts.exchange.Begin(out, form, message, holdsAnswers)
+}
+
+// Exchange is the present or last one. The caller must not change it.
+func (b *Backend) Exchange() *outcome.Exchange { return &b.receipts.exchange }
+
+// IsExchanging reports whether an exchange is under way.
+func (b *Backend) IsExchanging() bool { return b.receipts != nil && b.receipts.exchange.IsUnderWay() }
+
+// AbandonExchange sees to it that a commit which is still held back is never sent. The connection must then be closed.
+func (b *Backend) AbandonExchange() {
+	if b.IsExchanging() {
+		b.receipts.isAbandoned = true
+	}
+}
+
+// receiveInExchange is receive while the backend IsExchanging.
+func (b *Backend) receiveInExchange(p []byte) {
+	end := len(p)
+	word, isDying := findLastWord(b.scanner, p, b.isStandbysOwn)
+	if isDying {
+		end = word.position
+	}
+	rest := p[b.feedExchange(p[:end]):]
+	switch {
+	case len(rest) == 0, b.phase == gone, b.receipts.isAbandoned:
+	case !b.IsExchanging():
+		b.receive(rest)
+	case isDying:
+		b.noteLastWord(rest, word)
+	default:
+		b.conn.Stash(rest)
+	}
+}
+
+// feedExchange returns how many bytes of p it has dealt with.
+func (b *Backend) feedExchange(p []byte) (n int) {
+	for n < len(p) && b.readsForExchange() {
+		taken := b.feedMessage(p[n:])
+		if taken == 0 {
+			break
+		}
+		n += taken
+	}
+	if !b.receipts.isAbandoned {
+		b.deliver(b.receipts.exchange.Due())
+	}
+	return n
+}
+
+func (b *Backend) readsForExchange() bool {
+	return b.IsExchanging() && !b.receipts.isAbandoned && b.phase != gone
+}
+
+// feedMessage deals with the message that p begins with, or with the rest of one. It returns 0 if more must arrive first.
+func (b *Backend) feedMessage(p []byte) (n int) {
+	r := b.receipts
+	scanner := b.scanner
+	fragment, n, err := scanner.Next(p)
+	m := wire.Message{Type: p[0], Body: fragment.Body, Whole: p[:n]}
+	switch {
+	case err != nil:
+		b.endGarbled(err)
+		return 0
+	case !b.scanner.AtBoundary():
+		b.deliver(p[:n])
+		return n
+	case !fragment.Last && !isTooLongToAwait(p):
+		return 0
+	case b.InPrelude():
+		b.deliver(p[:n])
+		return n
+	case endsSession(m):
+		r.exchange.Skip()
+		b.deliver(append(r.exchange.Due(), m.Whole...))
+		return n
+	}
+	if !r.isReading {
+		r.isReading = true
+		r.exchange.Expect(b.tracker.Outstanding())
+	}
+	b.writeForExchange(r.exchange.Take(m))
+	if !fragment.Last && !r.exchange.Spill(m) {
+		b.endGarbled(fmt.Errorf("%w: a very long answer to the query for a receipt", errDesync))
+	}
+	return n
+}
+
+// isTooLongToAwait reports whether the incomplete message in p is passed on in pieces.
+func isTooLongToAwait(p []byte) bool {
+	if len(p) < wire.HeaderSize {
+		return false
+	}
+	size := binary.BigEndian.Uint32(p[1:])
+	return size > maxEdited || p[0] == wire.MsgDataRow && size > outcome.MaxHeld
+}
+
+func endsSession(m wire.Message) bool {
+	if m.Type != wire.MsgErrorResponse {
+		return false
+	}
+	fields, _ := wire.ErrorFields(m.Body)
+	return string(fields.Severity) == pgerr.SeverityFatal
+}
+
+// skipExchange is called for an error. One that has not come through the exchange makes the server skip its messages.
+func (b *Backend) skipExchange() {
+	if b.IsExchanging() && !b.receipts.isReading {
+		b.writeForExchange(b.receipts.exchange.Skip())
+	}
+}
+
+func (b *Backend) writeForExchange(p []byte) {
+	if len(p) == 0 {
+		return
+	}
+	if b.phase == held && b.Outdated() {
+		b.conn.Hold(true)
+	}
+	b.conn.Write(p)
+}
+
+// UndeliveredAnswer returns what the client would still have got from an abandoned exchange, if its commit had been answered. It leaves
+// out the reports of parameters, which concern the lost session.
+func (b *Backend) UndeliveredAnswer() (answer []byte) {
+	x := b.Exchange()
+	open := b.tracker.OpenMessages()
+	hasTag := false
+	for m := range wire.Messages(x.Held()) {
+		isAsynchronous := m.Type == wire.MsgNoticeResponse || m.Type == wire.MsgNotificationResponse
+		answersOurs := len(open) > 0 && session.IsInjected(open[0])
+		if isAsynchronous || !answersOurs && m.Type != wire.MsgParameterStatus {
+			answer = append(answer, m.Whole...)
+		}
+		hasTag = hasTag || m.Type == wire.MsgCommandComplete
+		if outcome.EndsAnswer(m.Type) && len(open) > 0 && open[0] != wire.MsgQuery {
+			open = open[1:]
+		}
+	}
+	if slices.Contains(open, wire.MsgQuery) && !hasTag && !x.Form().IsAutocommit() {
+		answer = wire.AppendCommandComplete(answer, "COMMIT")
+	}
+	for _, message := range open {
+		answer = appendAnswerOfCommit(answer, message)
+	}
+	return answer
+}
+
+// appendAnswerOfCommit appends what every server says to one of the messages that run a COMMIT.
+func appendAnswerOfCommit(out []byte, message byte) []byte {
+	switch message {
+	case wire.MsgParse, session.ClientParse:
+		return append(out, wire.MsgParseComplete, 0, 0, 0, 4)
+	case wire.MsgBind:
+		return append(out, wire.MsgBindComplete, 0, 0, 0, 4)
+	case wire.MsgClose, session.ClientClose:
+		return append(out, wire.MsgCloseComplete, 0, 0, 0, 4)
+	case wire.MsgDescribe:
+		return append(out, wire.MsgNoData, 0, 0, 0, 4)
+	case wire.MsgExecute:
+		return wire.AppendCommandComplete(out, "COMMIT")
+	case wire.MsgSync, wire.MsgQuery:
+		return wire.AppendReadyForQuery(out, wire.TxIdle)
+	}
+	return out
+}

@@ -1,0 +1,299 @@
+package outcome
+
+import (
+	"slices"
+
+	"fencepost/internal/wire"
+)
+
+// MaxHeld bounds the answers that an Exchange keeps from the client. Longer ones are passed on as they arrive.
+const MaxHeld = 64 << 10
+
+// Exchange takes one receipt. It stands between the server's socket and all else that follows the connection, which sees only the
+// client's messages and the answers that these would have had by themselves. A connection uses one Exchange again and again.
+//
+//	beginning -> running -> receipting -> finishing -> over
+//
+// Each Form leaves out some of these steps. An error leaves out the receipt, or makes the commit a rollback.
+type Exchange struct {
+	form Form
+	step step
+	// endsWithReady is false for the Execute of a COMMIT that no Sync has followed yet.
+	endsWithReady bool
+	// owed counts the messages of a batch that the server must answer before the next step.
+	owed int
+	// withheld is what the server gets when the receipt has arrived.
+	withheld []byte
+
+	// answers go to the client next. While isHolding is set they wait for the end, so that the request can still run elsewhere.
+	answers   []byte
+	isHolding bool
+	// ending is the last CommandComplete, if any, and what has followed it. It always waits, because a client may take it for the commit.
+	ending []byte
+	tagLen int
+
+	receipt     Receipt
+	hasReceipt  bool
+	changedRows bool
+	mayCommit   bool
+	hasFailed   bool
+}
+
+type step uint8
+
+const (
+	over       step = iota
+	beginning       // the server answers our BEGIN
+	running         // it answers the client's statements
+	receipting      // it answers the receipt
+	finishing       // it answers the message that ends the request or the transaction
+)
+
+// Begin starts an exchange, and appends to out what the server gets in place of the client's message. That is a Query, a Sync, or the
+// Execute of a COMMIT together with its Sync if it has one. holdsAnswers says that the client has no part of its answer yet.
+func (x *Exchange) Begin(out []byte, form Form, message []byte, holdsAnswers bool) []byte {
+	*x = Exchange{form: form, step: running, withheld: x.withheld[:0], answers: x.answers[:0], ending: x.ending[:0]}
+	x.isHolding = holdsAnswers && form.Commits()
+	for m := range wire.Messages(message) {
+		x.endsWithReady = m.Type != wire.MsgExecute
+	}
+	switch form {
+	case AfterQuery:
+		return append(append(out, message...), receiptAsQuery...)
+	case BeforeSync:
+		return append(append(out, receiptInBatch...), message...)
+	case AroundQuery:
+		x.step = beginning
+		x.withheld = append(x.withheld, commitQuery...)
+		out = append(out, beginWithoutSync...)
+		return append(append(out, message...), receiptAsQuery...)
+	}
+	x.withheld = append(x.withheld, message...)
+	if !x.endsWithReady {
+		x.withheld = append(x.withheld, flushMessage...)
+	}
+	switch form {
+	case PlainCommit:
+		return append(out, x.release()...)
+	case HoldCommitQuery:
+		x.step = receipting
+		return append(out, receiptAsQuery...)
+	}
+	return append(out, flushedReceipt...)
+}
+
+// Expect must be called before the first Take. unanswered counts the client's open messages, including those that Begin was given.
+func (x *Exchange) Expect(unanswered int) {
+	if x.form.usesQuery() || x.step != running {
+		return
+	}
+	x.owed = unanswered - 1
+	if x.form == HoldCommitExecute && x.endsWithReady {
+		x.owed--
+	}
+	x.awaitReceiptIfNext()
+}
+
+// Skip ends an exchange whose messages the server skips because of an earlier error. It returns what the server must still get.
+func (x *Exchange) Skip() (toServer []byte) {
+	if x.step == running && !x.form.usesQuery() {
+		toServer = x.withheld
+	}
+	x.step = over
+	x.hasFailed = true
+	return toServer
+}
+
+// Take reads the server's next message, and returns what the server must be sent now. Of a very long message m has only the beginning,
+// and Spill must follow.
+func (x *Exchange) Take(m wire.Message) (toServer []byte) {
+	switch {
+	case m.Type == wire.MsgErrorResponse:
+		toServer = x.takeError(m)
+	case m.Type == wire.MsgNoticeResponse:
+		x.takeNotice(m)
+	case m.Type == wire.MsgParameterStatus, m.Type == wire.MsgNotificationResponse:
+		x.ending = append(x.ending, m.Whole...)
+	case x.step == beginning:
+		if m.Type == wire.MsgCommandComplete {
+			x.step = running
+		}
+	case x.step == running:
+		x.takeClientsAnswer(m)
+	case x.step == receipting:
+		toServer = x.takeReceipt(m)
+	default:
+		toServer = x.takeLastAnswer(m)
+	}
+	if len(x.ending) > MaxHeld {
+		x.closeEnding()
+	}
+	if len(x.answers) > MaxHeld {
+		x.isHolding = false
+	}
+	return toServer
+}
+
+// Spill makes the beginning of a very long message Due, so that its rest can follow directly. It reports false if that message was
+// not for the client.
+func (x *Exchange) Spill(m wire.Message) bool {
+	x.isHolding = false
+	if m.Type == wire.MsgParameterStatus || x.step == finishing && !x.form.usesQuery() {
+		x.closeEnding()
+	}
+	return len(x.answers) >= len(m.Whole) && slices.Equal(x.answers[len(x.answers)-len(m.Whole):], m.Whole)
+}
+
+func (x *Exchange) takeClientsAnswer(m wire.Message) {
+	if m.Type == wire.MsgReadyForQuery {
+		x.step = receipting
+		return
+	}
+	x.closeEnding()
+	switch m.Type {
+	case wire.MsgCommandComplete, wire.MsgPortalSuspended, wire.MsgEmptyQueryResponse:
+		x.changedRows = reportsChangedRows(m.Body)
+		x.ending = append(x.ending, m.Whole...)
+		x.tagLen = len(m.Whole)
+	default:
+		x.answers = append(x.answers, m.Whole...)
+	}
+	if !x.form.usesQuery() && EndsAnswer(m.Type) {
+		x.owed--
+		x.awaitReceiptIfNext()
+	}
+}
+
+func (x *Exchange) awaitReceiptIfNext() {
+	if x.owed == 0 {
+		x.step = receipting
+		x.owed = receiptMessages
+	}
+}
+
+func (x *Exchange) takeReceipt(m wire.Message) (toServer []byte) {
+	switch {
+	case m.Type == wire.MsgDataRow:
+		x.receipt, x.hasReceipt = parseReceipt(m.Body)
+		x.receipt.FollowsChange = x.changedRows
+	case m.Type == wire.MsgReadyForQuery && x.form == AfterQuery:
+		x.finish(m)
+	case m.Type == wire.MsgReadyForQuery:
+		return x.release() // after an error the server takes the COMMIT for a ROLLBACK
+	case !x.form.usesQuery():
+		x.owed--
+		if x.owed == 0 {
+			return x.release()
+		}
+	}
+	return nil
+}
+
+func (x *Exchange) release() (toServer []byte) {
+	x.step = finishing
+	x.mayCommit = x.form.Commits() && !x.hasFailed
+	return x.withheld
+}
+
+func (x *Exchange) takeLastAnswer(m wire.Message) (toServer []byte) {
+	isReady := m.Type == wire.MsgReadyForQuery
+	isTag := m.Type == wire.MsgCommandComplete
+	switch {
+	case isReady && x.form == AroundQuery && !slices.Contains(m.Body, wire.TxIdle):
+		return rollbackQuery // a cancel has hit our BEGIN or COMMIT
+	case isReady, isTag && !x.endsWithReady:
+		x.finish(m)
+	case isTag && (x.form == AroundQuery || x.hasFailed): // the client has its own tag, or an error
+	default:
+		x.ending = append(x.ending, m.Whole...)
+	}
+	return nil
+}
+
+func (x *Exchange) takeNotice(m wire.Message) {
+	switch {
+	case x.step == beginning, x.step == receipting: // a client with client_min_messages = log would see our statements
+	case x.step == running: // it may report progress, so it must not wait
+		x.closeEnding()
+		x.answers = append(x.answers, m.Whole...)
+		x.isHolding = false
+	case x.form == AroundQuery: // a Query runs its deferred triggers before it sends its last tag
+		x.answers = append(x.answers, m.Whole...)
+	default:
+		x.ending = append(x.ending, m.Whole...)
+	}
+}
+
+// takeError gives the client the first error, also one of our own statements, because that has failed the client's transaction.
+func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
+	if x.hasFailed {
+		return nil
+	}
+	x.hasFailed = true
+	if x.form.usesQuery() && x.step != running { // a statement of a Query has either a tag or an error
+		x.ending = slices.Delete(x.ending, 0, x.tagLen)
+		x.tagLen = 0
+	} else {
+		x.closeEnding()
+	}
+	x.answers = append(x.answers, m.Whole...)
+	switch {
+	case x.step == beginning:
+		x.step = finishing
+		return syncMessage
+	case x.form.usesQuery():
+		return nil
+	case x.step != finishing: // the server skips all up to the Sync
+		toServer = x.release()
+	}
+	if !x.endsWithReady {
+		x.step = over
+	}
+	return toServer
+}
+
+func (x *Exchange) closeEnding() {
+	x.answers = append(x.answers, x.ending...)
+	x.ending = x.ending[:0]
+	x.tagLen = 0
+}
+
+func (x *Exchange) finish(last wire.Message) {
+	x.closeEnding()
+	x.answers = append(x.answers, last.Whole...)
+	x.step = over
+}
+
+// Due returns the answers that the client may have now, once. They are valid until the next Take or Begin.
+func (x *Exchange) Due() []byte {
+	if x.isHolding && x.step != over {
+		return nil
+	}
+	due := x.answers
+	x.answers = x.answers[:0]
+	if x.step == over && cap(due) > maxSpareBytes {
+		x.answers = nil
+	}
+	return due
+}
+
+// maxSpareBytes bounds a buffer that is kept for the next transaction.
+const maxSpareBytes = 8 << 10
+
+// IsUnderWay reports whether the server's messages must go through Take.
+func (x *Exchange) IsUnderWay() bool { return x.step != over }
+
+// Form is the one that Begin was given.
+func (x *Exchange) Form() Form { return x.form }
+
+// Receipt returns the receipt, if it has arrived.
+func (x *Exchange) Receipt() (Receipt, bool) { return x.receipt, x.hasReceipt }
+
+// MayCommit reports whether the server was sent a message that can commit the transaction.
+func (x *Exchange) MayCommit() bool { return x.mayCommit }
+
+// HasFailed reports whether the server has sent an error.
+func (x *Exchange) HasFailed() bool { return x.hasFailed }
+
+// Held returns a copy of the answers that have arrived and that the client has not got.
+func (x *Exchange) Held() []byte { return slices.Concat(x.answers, x.ending) }

@@ -1,0 +1,129 @@
+package outcome
+
+import (
+	"fmt"
+
+	"fencepost/internal/ownsql"
+	"fencepost/internal/wire"
+)
+
+// Case is a transaction that has lost its server connection.
+type Case struct {
+	Transaction
+	Server Server
+	// CommitWasSent says that the server may have got a message that commits it.
+	CommitWasSent bool
+	// MayUseTemporaryTables says that a table which it has named may have been a temporary one.
+	MayUseTemporaryTables bool
+}
+
+// Status is what a server says about a transaction ID.
+type Status string
+
+// The values of a Status. It is empty for an ID that is too old.
+const (
+	StatusCommitted Status = "committed"
+	StatusAborted   Status = "aborted"
+	// StatusOpen is that of an ID which has not ended for other sessions, or which the server has not given out yet.
+	StatusOpen Status = "in progress"
+)
+
+// Findings are the present primary's answer to an inquiry.
+type Findings struct {
+	Server Server
+	Status Status
+	// NamesStandbys says that synchronous_standby_names is set.
+	NamesStandbys bool
+	// TableIsLogged says that every table with the name of ChangedTable writes WAL for each row that it changes.
+	TableIsLogged bool
+	// HasUnloggedTables is checked only if the verdict may depend on it.
+	HasUnloggedTables bool
+	// HasForeignTables and HasUntrustedCode are checked only for a transaction with the risk MayActOutside.
+	HasForeignTables, HasUntrustedCode bool
+}
+
+// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID, the name of ChangedTable and whether the transaction
+// MayActOutside. txid_status() fails for an ID that is not given out yet, and in older versions it shows a commit that still waits for its
+// standby, so the snapshot is consulted first. Users' objects have OIDs from 16384 on, and access method 2 is the heap.
+const InquiryFormat = `WITH RECURSIVE given AS (SELECT %d::bigint AS id, '%s'::name AS changed, %t AS outside),
+family AS (SELECT oid FROM pg_class, given WHERE relname = changed UNION SELECT inhrelid FROM pg_inherits, family WHERE inhparent = family.oid),
+facts AS MATERIALIZED (SELECT outside,
+  CASE WHEN txid_visible_in_snapshot(id, txid_current_snapshot()) THEN txid_status(id) ELSE 'in progress' END AS status,
+  coalesce((SELECT bool_and(relpersistence = 'p' AND NOT relhasrules AND (relkind = 'p' OR relkind = 'r' AND relam = 2))
+    FROM pg_class WHERE oid = ANY (ARRAY(SELECT oid FROM family))), false) AS logged FROM given)
+SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names') <> '', logged,
+  CASE WHEN status = 'committed' AND NOT logged
+    THEN EXISTS (SELECT FROM pg_class WHERE relkind = 'r' AND (relpersistence = 'u' OR relam <> 2)) END,
+  CASE WHEN outside THEN EXISTS (SELECT FROM pg_foreign_table) END,
+  CASE WHEN outside THEN EXISTS (SELECT FROM pg_proc AS p JOIN pg_language AS l ON l.oid = p.prolang
+    WHERE p.oid >= 16384 AND p.provolatile <> 'i' AND NOT l.lanpltrusted
+    AND coalesce(p.probin, '') !~ '/(plpgsql|pg_stat_statements|pgcrypto|uuid-ossp|pg_trgm|citext|hstore|unaccent)$') END
+FROM facts`
+
+const inquiryColumnCount = serverColumnCount + 6
+
+// PauseQuery goes in front of an inquiry that is repeated. It returns no row.
+const PauseQuery = `SELECT WHERE pg_sleep(0.05) IS NULL`
+
+// ConfirmationQuery returns when the synchronous standbys have all that was committed before it. An ordinary role cannot see their
+// positions, and a commit waits for them only if it has written WAL. Making and removing a large object writes WAL, needs no privilege,
+// leaves nothing behind and is not replicated logically.
+var ConfirmationQuery = "SET transaction_read_only = off;" + ownsql.Prologue + ownsql.CatalogOnly +
+	";SET LOCAL synchronous_commit = remote_apply;SELECT lo_unlink(lo_create(0))"
+
+// Inquiry returns the Query whose answers ReadFindings takes.
+func (c *Case) Inquiry(afterPause bool) []byte {
+	sql := ownsql.Prologue + ownsql.CatalogOnly + ";"
+	if afterPause {
+		sql += PauseQuery + ";"
+	}
+	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable, c.Risks&MayActOutside != 0)
+	return wire.AppendQuery(nil, sql)
+}
+
+// ReadFindings takes the answers to an Inquiry. If they have no findings, the problem says why.
+func ReadFindings(answers []byte) (findings Findings, problem string) {
+	problem = "the server that was asked is not a primary"
+	for m := range wire.Messages(answers) {
+		if m.Type == wire.MsgErrorResponse {
+			return Findings{}, "the query about the transaction failed with SQLSTATE " + wire.ParseError(m.Body).Code
+		}
+		if m.Type != wire.MsgDataRow {
+			continue
+		}
+		row, isWhole := wire.Columns(m.Body, inquiryColumnCount)
+		if !isWhole {
+			continue
+		}
+		server, isPrimary := parseServer(row)
+		if isPrimary {
+			findings = findingsOf(server, row[serverColumnCount:])
+			problem = ""
+		}
+	}
+	return findings, problem
+}
+
+func findingsOf(server Server, row [][]byte) Findings {
+	return Findings{
+		Server:            server,
+		Status:            Status(row[0]),
+		NamesStandbys:     string(row[1]) == "t",
+		TableIsLogged:     string(row[2]) == "t",
+		HasUnloggedTables: string(row[3]) == "t",
+		HasForeignTables:  string(row[4]) == "t",
+		HasUntrustedCode:  string(row[5]) == "t",
+	}
+}
+
+// IsConfirmed takes the answers to ConfirmationQuery. A server whose wait was cancelled reports success after a warning.
+func IsConfirmed(answers []byte) bool {
+	hasRow := false
+	for m := range wire.Messages(answers) {
+		if m.Type == wire.MsgErrorResponse || m.Type == wire.MsgNoticeResponse {
+			return false
+		}
+		hasRow = hasRow || m.Type == wire.MsgDataRow
+	}
+	return hasRow
+}

@@ -1,0 +1,127 @@
+package outcome
+
+import (
+	"fencepost/internal/catalog"
+	"fencepost/internal/sqltext"
+)
+
+// Class is what a statement means for the transaction that it runs in.
+type Class uint8
+
+// The classes.
+const (
+	// Opaque may do anything, such as commit one transaction and begin the next.
+	Opaque Class = iota
+	// Harmless changes no data and runs no code: SHOW, SET and the empty query.
+	Harmless
+	// Read is one SELECT that seems to write nothing.
+	Read
+	// Utility seems to write nothing either, but that cannot be proved later: SAVEPOINT, FETCH and the like.
+	Utility
+	// Write may write, and does the same inside a transaction block as outside.
+	Write
+	// OtherWrite may write too. Outside a transaction block it may commit by itself, as CALL and VACUUM do. Inside one, no receipt may
+	// follow it directly: COPY would take that for data, and after LOCK it would take the transaction's snapshot too early.
+	OtherWrite
+	Begin
+	// BeginAndMore is a Query in which other statements follow the BEGIN.
+	BeginAndMore
+	Commit
+	Rollback
+)
+
+// Risks are things that a statement may do, and that limit what a receipt proves.
+type Risks uint8
+
+// The risks.
+const (
+	// MayWrite says that the statement may change data.
+	MayWrite Risks = 1 << iota
+	// MayNotify stands for work at the commit of a transaction that has no ID until then.
+	MayNotify
+	// MayTakeID says that it may ask for a transaction ID without writing anything.
+	MayTakeID
+	// MayActOutside stands for effects that the server's rollback does not undo, through dblink, a foreign table or unknown code.
+	MayActOutside
+
+	allRisks = MayWrite | MayNotify | MayTakeID | MayActOutside
+)
+
+// Statement is what is known of the text of a Query or Parse. The zero value is a statement of which nothing is known.
+type Statement struct {
+	Class Class
+	Risks Risks
+	// Table is the target of an INSERT, UPDATE, DELETE or MERGE, if it is known.
+	Table sqltext.TableName
+}
+
+// Code is what is known of the functions and triggers that a statement may run.
+type Code struct {
+	Does catalog.Effects
+	// IsKnown says that Does comes from a catalog of the database, and IsCurrent that this catalog is trusted.
+	IsKnown, IsCurrent bool
+}
+
+// Describe reads a text, which is empty if it is too long or not kept. To take a write for a read is no danger: it gets no receipt, and
+// its outcome stays unknown.
+func Describe(text []byte, facts sqltext.Facts, code Code) Statement {
+	switch facts.Kind {
+	case sqltext.Opaque:
+		return Statement{}
+	case sqltext.Begin:
+		return Statement{Class: Begin}
+	case sqltext.Commit:
+		return Statement{Class: Commit}
+	case sqltext.Rollback:
+		return Statement{Class: Rollback}
+	case sqltext.Empty, sqltext.Show, sqltext.Set:
+		if facts.May(sqltext.Clears) { // DISCARD ALL commits at once
+			return Statement{Class: Utility}
+		}
+		return Statement{Class: Harmless}
+	}
+	s := Statement{Risks: risksOf(text, facts, code)}
+	mayWrite := s.Risks&MayWrite != 0
+	switch {
+	case facts.Kind == sqltext.Opens:
+		s.Class = BeginAndMore
+	case !mayWrite && facts.Kind == sqltext.Select:
+		s.Class = Read
+	case !mayWrite:
+		s.Class = Utility
+	case facts.Is(sqltext.Plain):
+		s.Class = Write
+		s.Table = sqltext.ChangedTable(text)
+	case sqltext.IsTransactional(text):
+		s.Class = Write
+	default:
+		s.Class = OtherWrite
+	}
+	return s
+}
+
+func risksOf(text []byte, facts sqltext.Facts, code Code) (risks Risks) {
+	if len(text) == 0 || len(text) > sqltext.MaxRead {
+		return allRisks
+	}
+	callsWrite := code.IsKnown && code.Does.MayWrite()
+	calls := facts
+	if code.IsKnown { // the catalog knows better than the text what a call does
+		calls = sqltext.Facts{}
+	}
+	if callsWrite || sqltext.MayWrite(text, calls) {
+		risks |= MayWrite
+	}
+	// EXECUTE and FETCH run what another statement has defined, and ROLLBACK TO may revive a transaction that was taken for ended.
+	runsUnknownCode := !code.IsCurrent || facts.Is(sqltext.Borrows|sqltext.Rewinds) || facts.May(sqltext.Hidden)
+	if runsUnknownCode || code.Does.MayActOutside() {
+		risks |= MayActOutside | MayNotify
+	}
+	if code.Does&catalog.Replaceable != 0 || sqltext.MayNameNotify(text) {
+		risks |= MayNotify
+	}
+	if sqltext.MayNameTransactionID(text) {
+		risks |= MayTakeID
+	}
+	return risks
+}

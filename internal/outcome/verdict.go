@@ -1,0 +1,122 @@
+package outcome
+
+// Result is what has become of a transaction, or what must happen before that is known.
+type Result uint8
+
+// The results.
+const (
+	Unknown Result = iota
+	Committed
+	NotCommitted
+	// AskAgain says that a later inquiry may tell.
+	AskAgain
+	// CommittedLocally becomes Committed when ConfirmationQuery succeeds.
+	CommittedLocally
+)
+
+// String is the word for the console and the log.
+func (r Result) String() string {
+	return [...]string{"unknown", "committed", "not_committed", "ask_again", "committed_locally"}[r]
+}
+
+// Verdict is the decision about a Case.
+type Verdict struct {
+	Result Result
+	// Why says what is missing for an answer. It is empty for Committed and NotCommitted.
+	Why string
+	// MayRunAgain says that a transaction which is NotCommitted has had no other effects either.
+	MayRunAgain bool
+}
+
+// Judge is the type of Decide.
+type Judge func(Case, Findings, Testimony) Verdict
+
+// Decide says what has become of a transaction. Whatever it cannot prove is Unknown.
+func Decide(c Case, f Findings, t Testimony) Verdict {
+	verdict := decideLocally(c, f, t)
+	if verdict.Result != NotCommitted {
+		return verdict
+	}
+	if c.CommitWasSent && f.HasForeignTables {
+		return unknown("it has not committed here, but it may have used a foreign table, whose server commits first")
+	}
+	verdict.MayRunAgain = !f.HasForeignTables && !f.HasUntrustedCode
+	return verdict
+}
+
+func decideLocally(c Case, f Findings, t Testimony) Verdict {
+	switch {
+	case !c.CommitWasSent, c.WasEmpty():
+		return Verdict{Result: NotCommitted}
+	case c.Receipt.ID == 0:
+		return unknown(NoID)
+	case f.Status == "":
+		return unknown("the server no longer knows the transaction ID")
+	case f.Server == c.Server:
+		return decideOnSameServer(f)
+	case f.Server.Timeline <= c.Server.Timeline:
+		return unknown("the server has restarted, and may have given out the transaction ID again")
+	case t.SawPromotion:
+		return decideOnSuccessor(c, f, t)
+	case t.IsPending:
+		return Verdict{Result: AskAgain, Why: "the monitor of the new primary has not seen its promotion"}
+	}
+	return unknown("Fencepost has not seen the promotion of the new primary, or that has restarted since")
+}
+
+// NoID is the reason for a transaction about which no server can be asked.
+const NoID = "no transaction ID was known before the commit"
+
+// WasEmpty reports whether the transaction had nothing to commit, as after an UPDATE that has found no row.
+func (c *Case) WasEmpty() bool {
+	return c.IsComplete && c.Receipt.ID == 0 && c.Risks&MayNotify == 0
+}
+
+func decideOnSameServer(f Findings) Verdict {
+	switch {
+	case f.Status == StatusAborted:
+		return Verdict{Result: NotCommitted}
+	case f.Status != StatusCommitted:
+		return Verdict{Result: AskAgain, Why: "the transaction is still open on the server, or waits for its synchronous standby"}
+	case f.NamesStandbys: // a process that is terminated stops waiting for its standby
+		return Verdict{Result: CommittedLocally, Why: "it has committed on the primary, but no synchronous standby has confirmed that"}
+	}
+	return Verdict{Result: Committed}
+}
+
+// decideOnSuccessor is for a promoted standby. That gives out again all IDs that never reached it, so "committed" may be about another
+// transaction. Any other status is safe to believe: had the commit arrived, the ID would show it for ever.
+func decideOnSuccessor(c Case, f Findings, t Testimony) Verdict {
+	position := c.Receipt.Position
+	// A standby that was connected before the receipt, and stayed so until it had passed the position, has that WAL from the lost server.
+	stream := t.Stream
+	wasStreamed := !stream.Since.After(c.Asked) && stream.From <= position && position < stream.To
+	switch {
+	case f.Server.RecoveryEnd == 0:
+		return unknown("the new primary does not show where its recovery ended")
+	case f.Server.RecoveryEnd <= position, f.Status != StatusCommitted:
+		return Verdict{Result: NotCommitted}
+	case f.Server.Timeline != c.Server.Timeline+1:
+		return unknown("there was more than one promotion")
+	case t.HasForked, t.SawRival, !wasStreamed:
+		return unknown("the new primary was not seen to receive this part of the WAL from the lost one")
+	case !c.hasWrittenWAL(f):
+		return unknown("the transaction may have written no WAL before its commit, so the new primary may have given out its ID again")
+	}
+	return Verdict{Result: Committed}
+}
+
+// hasWrittenWAL reports whether a WAL record with the transaction's ID lies before the receipt's position. It also accepts a transaction
+// that lacks such a record only if it has changed nothing at all, as when a function has merely taken an ID.
+func (c *Case) hasWrittenWAL(f Findings) bool {
+	switch {
+	case c.MayUseTemporaryTables:
+		return false
+	case f.TableIsLogged:
+		return true
+	}
+	everyChangeIsLogged := !f.HasUnloggedTables && !f.HasForeignTables
+	return everyChangeIsLogged && c.IsComplete && c.Risks&MayTakeID == 0
+}
+
+func unknown(why string) Verdict { return Verdict{Result: Unknown, Why: why} }

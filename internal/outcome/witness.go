@@ -1,0 +1,115 @@
+package outcome
+
+import (
+	"maps"
+	"time"
+
+	"fencepost/internal/role"
+)
+
+// maxUnwatched is the longest time between two probes of a standby in which its primary is assumed not to have crashed, recovered, fed
+// it again and lost it again. PostgreSQL's standbys wait five seconds before they reconnect, by default.
+const maxUnwatched = 2 * time.Second
+
+// Witness remembers what the monitors of a shard have seen of its hosts. The zero value has seen nothing.
+type Witness struct{ hosts map[role.Host]*watchedHost }
+
+type watchedHost struct {
+	// last is the monitor's last answer, and lastAsPrimary its last one out of recovery.
+	last, lastAsPrimary role.Observation
+	// receiver is the process of the last WAL receiver, and stream is what that has brought.
+	receiver  uint32
+	stream    Stream
+	hasForked bool
+	// promotedTo is set if one connection has seen the server in recovery and then out of it, so that it has not restarted in between.
+	promotedTo Server
+}
+
+// Stream is the WAL that a standby has received over one connection, and so from one run of its upstream server.
+type Stream struct {
+	// Since is when that connection was first seen, and From is how far the standby had come by then.
+	Since    time.Time
+	From, To uint64
+}
+
+// Testimony is what the monitors can say about the present primary.
+type Testimony struct {
+	// IsPending says that its monitor has last seen it in recovery. The next probe will tell more.
+	IsPending bool
+	// SawPromotion says that its RecoveryEnd is the position of its promotion. The other fields count only then.
+	SawPromotion bool
+	Stream       Stream
+	// HasForked says that it had WAL of another history than its primary's.
+	HasForked bool
+	// SawRival says that the lost server has restarted after the receipt, or that another one has written on its timeline.
+	SawRival bool
+}
+
+// Probed takes the answer to a monitor's probe. hasForked counts only for a server in recovery.
+func (w *Witness) Probed(o role.Observation, hasForked bool) {
+	h := w.host(o.Host)
+	before := h.last
+	h.last = o
+	wasStandby := before.Verdict == role.InRecovery && before.SameServer(o)
+	sameConnection := wasStandby && !o.Dialled.IsZero() && before.Dialled.Equal(o.Dialled)
+	// A receiver that has ended since the last probe has brought all that the standby has now.
+	hasJustEnded := sameConnection && before.Receiver != 0 && o.Answered.Sub(before.Asked) <= maxUnwatched
+
+	if o.Verdict.OutOfRecovery() {
+		h.lastAsPrimary = o
+		if sameConnection {
+			h.promotedTo = serverOf(o)
+		}
+		if hasJustEnded {
+			h.stream.To = o.Recovered
+		}
+		return
+	}
+	h.promotedTo = Server{}
+	h.hasForked = hasForked
+	switch {
+	case !wasStandby, o.Receiver != 0 && o.Receiver != h.receiver:
+		h.receiver = o.Receiver
+		h.stream = Stream{Since: o.Answered, From: o.LSN, To: o.LSN}
+	case o.Receiver != 0, hasJustEnded:
+		h.stream.To = o.LSN
+	}
+}
+
+func (w *Witness) host(name role.Host) *watchedHost {
+	if w.hosts == nil {
+		w.hosts = map[role.Host]*watchedHost{}
+	}
+	if w.hosts[name] == nil {
+		w.hosts[name] = new(watchedHost)
+	}
+	return w.hosts[name]
+}
+
+// Keep forgets the hosts that are no longer listed.
+func (w *Witness) Keep(isListed func(role.Host) bool) {
+	maps.DeleteFunc(w.hosts, func(name role.Host, _ *watchedHost) bool { return !isListed(name) })
+}
+
+// Testify says what was seen of the present primary, for a receipt that the lost server was asked for at the given time.
+func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
+	for _, h := range w.hosts {
+		if h.promotedTo == present {
+			t.SawPromotion = true
+			t.HasForked = t.HasForked || h.hasForked
+			t.Stream = h.stream
+		}
+		if h.last.Verdict == role.InRecovery && h.last.Started.UnixMicro() == present.StartedMicros {
+			t.IsPending = true
+		}
+		writer := serverOf(h.lastAsPrimary)
+		if writer.Timeline == lost.Timeline && writer != lost && !h.lastAsPrimary.Answered.Before(asked) {
+			t.SawRival = true
+		}
+	}
+	return t
+}
+
+func serverOf(o role.Observation) Server {
+	return Server{StartedMicros: o.Started.UnixMicro(), Timeline: o.Timeline, RecoveryEnd: o.Recovered}
+}

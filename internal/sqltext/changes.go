@@ -1,0 +1,81 @@
+package sqltext
+
+// TableName is the name of a table without its schema. It has only letters, digits and underscores of ASCII, so it is the same in every
+// encoding and needs no escapes in a literal. The zero value is no name.
+type TableName struct {
+	length uint8
+	bytes  [MaxName]byte
+}
+
+// IsEmpty reports whether there is no name.
+func (n TableName) IsEmpty() bool { return n.length == 0 }
+
+func (n TableName) String() string { return string(n.bytes[:n.length]) }
+
+// ChangedTable returns the target of a statement that begins with INSERT, UPDATE, DELETE or MERGE. It does not allocate.
+func ChangedTable(text []byte) (table TableName) {
+	l := Lex(text)
+	head := l.Next()
+	if l.Is(head, "insert", "delete", "merge") {
+		l.Next() // INTO or FROM
+	} else if !l.Is(head, "update") {
+		return TableName{}
+	}
+	t := l.Next()
+	if l.Is(t, "only") {
+		t = l.Next()
+	}
+	for l.Peek().Sign == '.' {
+		l.Next()
+		t = l.Next()
+	}
+	if !t.IsName() || l.Unsure {
+		return TableName{}
+	}
+	var buffer NameBuffer
+	name := l.Name(&buffer, t)
+	for _, c := range name {
+		isLetter := 'a' <= fold(c) && fold(c) <= 'z'
+		isDigit := '0' <= c && c <= '9'
+		if !isLetter && !isDigit && c != '_' {
+			return TableName{}
+		}
+	}
+	table.length = uint8(copy(table.bytes[:], name))
+	return table
+}
+
+var (
+	transactionalCommands = keywords(`select values table with insert update delete merge execute truncate grant revoke comment refresh`)
+	// transactionalObjects may follow CREATE, ALTER and DROP. "or" begins OR REPLACE.
+	transactionalObjects = keywords(`table unlogged view materialized index unique sequence schema function procedure trigger policy domain or`)
+)
+
+// IsTransactional reports whether every statement of a text does the same inside a transaction block as outside, and takes a snapshot.
+// It knows only the usual ones. It does not allocate.
+func IsTransactional(text []byte) bool {
+	l := Lex(text)
+	hasStatement := false
+	for head := l.Next(); head.Class != End; head = l.Next() {
+		if head.Sign == ';' {
+			continue
+		}
+		hasStatement = true
+		isUsualDDL := l.Is(head, "create", "alter", "drop") && l.among(l.Peek(), transactionalObjects)
+		if !isUsualDDL && !l.among(head, transactionalCommands) {
+			return false
+		}
+		for t := l.Next(); !t.Ends(); t = l.Next() {
+			if l.Is(t, "concurrently") {
+				return false
+			}
+		}
+	}
+	return hasStatement && !l.Unsure
+}
+
+// MayNameNotify reports whether a text may have NOTIFY or pg_notify(), also inside a string.
+func MayNameNotify(text []byte) bool { return contains(text, "tify") }
+
+// MayNameTransactionID reports whether a text may call txid_current() or pg_current_xact_id().
+func MayNameTransactionID(text []byte) bool { return contains(text, "txid") || contains(text, "xact") }
