@@ -54,6 +54,7 @@ nav:
   - How it works:
       - Overview: how-it-works.md
       - Lost connections: replay.md
+      - Resolving commits: resolve-commits.md
       - Cluster managers: managers.md
       - Cancels: cancel.md
       - Decisions: decisions/index.md

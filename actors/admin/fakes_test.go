@@ -144,7 +144,7 @@ func (p *process) Failovers() frontend.Failovers {
 	var l frontend.FailoverLog
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	l.AddFailover(frontend.Failover{At: at, Client: 7, User: "app", Database: "shop", Kind: "select"})
-	l.AddFailover(frontend.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f"})
+	l.AddFailover(frontend.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f", Outcome: "unknown"})
 	return l.Failovers()
 }
 func (p *process) Logins() Logins {

@@ -26,6 +26,7 @@ type Failovers struct {
 	Last             []Failover
 	Survived, Failed map[string]uint64 // by kind, by reason
 	Unknown          uint64
+	Outcomes         map[string]uint64
 }
 
 const keptFailovers = 100
@@ -46,12 +47,16 @@ func (l *FailoverLog) AddFailover(f Failover) {
 	a := &l.all
 	if a.Last == nil {
 		a.Survived, a.Failed = map[string]uint64{}, map[string]uint64{}
+		a.Outcomes = map[string]uint64{}
 	}
 	a.Last = append(a.Last[max(len(a.Last)+1-keptFailovers, 0):], f)
 	if f.Code == "" {
 		a.Survived[f.Kind]++
 	} else {
 		a.Failed[f.Reason]++
+	}
+	if f.Outcome != "" {
+		a.Outcomes[f.Outcome]++
 	}
 	if f.Code == pgerr.TransactionOutcomeUnknown {
 		a.Unknown++
@@ -62,5 +67,5 @@ func (l *FailoverLog) AddFailover(f Failover) {
 func (l *FailoverLog) Failovers() Failovers {
 	l.guard.Lock()
 	defer l.guard.Unlock()
-	return Failovers{slices.Clone(l.all.Last), maps.Clone(l.all.Survived), maps.Clone(l.all.Failed), l.all.Unknown}
+	return Failovers{slices.Clone(l.all.Last), maps.Clone(l.all.Survived), maps.Clone(l.all.Failed), l.all.Unknown, maps.Clone(l.all.Outcomes)}
 }

@@ -80,6 +80,9 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 	if detail != "" {
 		why += " It was not replayed: " + detail + "."
 	}
+	if l.route.Failover.ResolvesCommits && l.outcome == replay.Unknown {
+		why += " Its outcome could not be resolved: " + outcome.NoID + "."
+	}
 	e := l.outcome.Tell(why)
 	switch {
 	case l.commit != nil:
@@ -123,10 +126,18 @@ func (l *loss) record(reason replay.Reason, detail string, e *pgerr.Error) {
 	case l.outcome == replay.RolledBack:
 		row.Kind = "transaction"
 	}
-	if l.commit != nil {
+	switch {
+	case l.commit != nil:
 		row.Outcome = l.commit.result.String()
+	case l.route.Failover.ResolvesCommits && row.Code == pgerr.TransactionOutcomeUnknown:
+		row.Outcome = outcome.Unknown.String()
 	}
 	l.deps.Failovers.AddFailover(row)
 	l.route.Spec.Shard.Stories.Loss(row.At, row.Code)
-	l.about(l.deps.Log.Info()).Str("kind", row.Kind).Str("reason", row.Reason).Str("detail", detail).Str("code", row.Code).Msg(message)
+	line := l.about(l.deps.Log.Info())
+	if row.Outcome != "" {
+		l.route.Spec.Shard.Stories.Commit(row.At, row.Outcome)
+		line = line.Str("outcome", row.Outcome)
+	}
+	line.Str("kind", row.Kind).Str("reason", row.Reason).Str("detail", detail).Str("code", row.Code).Msg(message)
 }

@@ -27,7 +27,7 @@ type answers struct {
 	user, password, admin, adminPassword string
 	listen, cert, key, serverCA          string
 	port                                 int
-	service                              bool
+	service, resolveCommits              bool
 }
 
 func initCommand() *cobra.Command {
@@ -69,6 +69,7 @@ settings file. With --fleet it writes a file for each member: fencepost-1.toml, 
 	f.StringVar(&a.serverCA, "server-ca", "", "require TLS of servers, signed by this authority")
 	f.StringSliceVar(&a.fleet, "fleet", nil, "the members of a fleet: ip[:7946],...")
 	f.BoolVar(&a.service, "service", false, "use the directories of the systemd unit")
+	f.BoolVar(&a.resolveCommits, "resolve-commits", false, "find out if a commit survived a failover")
 	c.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	return c
 }
@@ -160,6 +161,7 @@ func (a *answers) text(d draft) []byte {
 	if a.serverCA != "" {
 		own += keys("server_tls_sslmode", "verify-full", "server_tls_ca_file", a.serverCA)
 	}
+	own += a.resolveCommitsLines()
 	return fmt.Appendf(nil, `# "fencepost example" prints every setting with its meaning.
 [fencepost]
 %s
@@ -176,6 +178,16 @@ shard = "main"
 [%s]
 %s%s`, own, keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state, "on_promotion", config.PromotionHold),
 		toml.Key{"users", a.user}, keys("password", a.password), toml.Key{"users", a.admin}, keys("password", a.adminPassword), d.fleet)
+}
+
+// resolveCommitsLines turns the setting on, or offers it in a comment.
+func (a *answers) resolveCommitsLines() string {
+	const purpose = "# After a failover, tell each client whether its commit survived. This costs a query for each writing transaction.\n"
+	prefix := "# "
+	if a.resolveCommits {
+		prefix = ""
+	}
+	return purpose + prefix + keys("resolve_commits", true) + prefix + keys("failover_max_reconnect", "60s")
 }
 
 // write checks every file before it writes the first one.

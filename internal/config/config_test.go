@@ -99,7 +99,7 @@ func TestEverySetting(t *testing.T) {
 		"listen_addr": `"::1, 10.0.0.1"`, "listen_port": "5433", "listen_backlog": "7", "proxy_protocol_networks": `["::1"]`, "unix_socket_dir": `"@x"`, "unix_socket_mode": `"0700"`,
 		"so_reuseport": "true", "pidfile": `"/p"`, "user": `"nobody"`, "logfile": `"/l"`, "peer_id": "3", "event_loops": "2", "event_loop": `"portable"`, "pool_mode": `"session"`,
 		"default_pool_size": "9", "min_pool_size": "2", "max_client_conn": "8", "max_db_connections": "6", "max_db_client_connections": "31", "max_user_client_connections": "32", "server_round_robin": "true",
-		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
+		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true", "resolve_commits": "true",
 		"failover_max_request": "42", "failover_replay_functions": `["a.b"]`,
 		"query_wait_timeout": `"1s"`, "query_timeout": `"21s"`, "query_wait_notify": `"25s"`, "idle_transaction_timeout": `"22s"`, "transaction_timeout": `"23s"`, "client_idle_timeout": `"24s"`, "server_connect_timeout": `"2s"`, "server_login_retry": `"3s"`, "server_idle_timeout": `"4s"`,
 		"server_lifetime": `"5s"`, "server_reset_query": `""`, "max_prepared_statements": "17", "max_prepared_bytes": "1700", "prepare_unnamed": "true", "defer_begin": "true", "session_isolation": `"always"`, "catalog_interval": `"18s"`, "max_catalog_bytes": "4321", "lastval_wait": `"19ms"`, "reads": `"fresh"`, "reads_wait": `"61ms"`, "client_login_timeout": `"6s"`, "cancel_on_disconnect": "false", "cancel_ack_timeout": `"7s"`,
@@ -123,18 +123,18 @@ func TestEverySetting(t *testing.T) {
 	}
 	database := map[string]string{
 		"shard": `"main"`, "hosts": `["h"]`, "dbname": `"d"`, "user": `"u"`, "password": `"p"`, "auth_user": `"a"`, "auth_query": `"$1"`, "auth_dbname": `"h"`, "target": `"standby"`, "fence": `"off"`, "pin": `"refuse"`, "session_isolation": `"auto"`, "reads": `"lagging"`, "reads_wait": `"62ms"`, "pool_mode": `"statement"`, "pool_size": "4",
-		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
+		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true", "resolve_commits": "true",
 		"min_pool_size": "1", "max_db_connections": "0", "max_db_client_connections": "33", "query_wait_timeout": `"0s"`, "server_lifetime": `"14s"`,
 		"reserve_pool_size": "51", "load_balance_hosts": `"disable"`, "connect_query": `"q"`, "client_encoding": `"e"`, "datestyle": `"d"`, "timezone": `"z"`, "application_name": `"n"`,
 	}
-	user := map[string]string{"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true",
+	user := map[string]string{"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true", "resolve_commits": "true",
 		"password": `"p"`, "password_command": `["t", "x", "x"]`, "reads": `"primary"`, "reads_wait": `"63ms"`, "pool_mode": `"session"`, "pool_size": "3", "max_user_client_connections": "34", "query_wait_timeout": `"15s"`, "query_timeout": `"31s"`, "idle_transaction_timeout": `"32s"`, "transaction_timeout": `"33s"`, "client_idle_timeout": `"34s"`, "reserve_pool_size": "52", "max_user_connections": "53"}
 	other := slices.DeleteFunc(slices.Clone(databaseSettings), func(s setting) bool { return s.key == "hosts" })
 	c := load(t, "[fencepost]\n"+text(fencepostSettings, fencepost)+shards+
 		"[databases.app]\n"+text(other, database)+"[databases.h]\nhosts = ["+`"h"`+"]\n[users.app]\n"+text(userSettings, user))
 	wantFencepost := Fencepost{
 		"::1, 10.0.0.1", 5433, 7, []string{"::1"}, "@x", 0o700, true, "/p", "nobody", 3, 2, LoopPortable, PoolSession, 9, 2, 8, 6, 31, 32, true,
-		false, 41 * time.Second, 42, []string{"a.b"}, true, true,
+		false, 41 * time.Second, 42, []string{"a.b"}, true, true, true,
 		time.Second, 25 * time.Second, 2 * time.Second, 3 * time.Second, 4 * time.Second, 5 * time.Second, "", 17, 1700, true, true, IsolateAlways, 18 * time.Second, 4321, 19 * time.Millisecond, ReadsFresh, 61 * time.Millisecond, 6 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second, 24 * time.Second, false, 7 * time.Second,
 		[]string{"options"}, []string{"search_path"}, AuthMD5, "/u", "/h", "/i", "x", "au", "q $1", "app", 99, []string{"ops"}, []string{"ops"}, "", 8 * time.Second, NewSecret("hp"), true, 61, false, "http://t", 62 * time.Second,
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
@@ -146,11 +146,11 @@ func TestEverySetting(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", c.Fencepost, wantFencepost)
 	}
 	wantDatabase := Database{"app", "main", nil, "d", "u", NewSecret("p"), "a", "$1", "h", TargetStandby, FenceOff, PoolStatement, PinRefuse, IsolateAuto, ReadsLagging, Some(62 * time.Millisecond), Some(4), Some(1), Some(0), Some(33),
-		Some(time.Duration(0)), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(14 * time.Second), Some(51), HostsSticky, "q", "e", "d", "z", "n"}
+		Some(time.Duration(0)), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(true), Some(14 * time.Second), Some(51), HostsSticky, "q", "e", "d", "z", "n"}
 	if !reflect.DeepEqual(*c.Databases["app"], wantDatabase) {
 		t.Errorf("got  %+v\nwant %+v", *c.Databases["app"], wantDatabase)
 	}
-	wantUser := User{"app", NewSecret("p"), Command{"t", "x", "x"}, PoolSession, ReadsPrimary, Some(63 * time.Millisecond), Some(3), Some(34), Some(15 * time.Second), Some(31 * time.Second), Some(32 * time.Second), Some(33 * time.Second), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(34 * time.Second), Some(52), Some(53), false}
+	wantUser := User{"app", NewSecret("p"), Command{"t", "x", "x"}, PoolSession, ReadsPrimary, Some(63 * time.Millisecond), Some(3), Some(34), Some(15 * time.Second), Some(31 * time.Second), Some(32 * time.Second), Some(33 * time.Second), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(true), Some(34 * time.Second), Some(52), Some(53), false}
 	if !reflect.DeepEqual(*c.Users["app"], wantUser) {
 		t.Errorf("got  %+v\nwant %+v", *c.Users["app"], wantUser)
 	}

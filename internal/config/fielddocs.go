@@ -30,6 +30,7 @@ var fieldDocs = map[string]string{
 	"databases.reads":                         "reads for this database.",
 	"databases.reads_wait":                    "reads_wait for this database.",
 	"databases.reserve_pool_size":             "reserve_pool_size for this database.",
+	"databases.resolve_commits":               "resolve_commits for this database.",
 	"databases.server_lifetime":               "server_lifetime for this database.",
 	"databases.session_isolation":             "session_isolation for this database.",
 	"databases.shard":                         "Shard the database lives on, a name of a [shards.NAME] section. Either this or hosts.",
@@ -119,6 +120,7 @@ var fieldDocs = map[string]string{
 	"fencepost.reads_wait":                    "How long a fresh read waits for a standby to catch up. Then the primary serves it.",
 	"fencepost.reserve_pool_size":             "Server connections that a pool may open beyond its size when a client has waited for reserve_pool_timeout.",
 	"fencepost.reserve_pool_timeout":          "Wait of a client after which its pool uses the reserve. \"0s\" turns the reserve off.",
+	"fencepost.resolve_commits":               "When a server connection is lost during a commit, find out whether the transaction has committed. The client then gets its success or an error that is safe to repeat, instead of 08007. This costs one small query for each writing transaction, and one more round trip for a write outside a transaction. The wait for the new primary is failover_max_reconnect.",
 	"fencepost.scram_iterations":              "Rounds of hashing that SCRAM asks of clients whose password is listed in plain text; a verifier has its own count. With auth_query set it as on the server: unknown users are shown this count until the first user was found.",
 	"fencepost.server_channel_binding":        "Whether SCRAM logins to servers over TLS are bound to their certificate: prefer (where the server can), require (any other login is refused) or disable, which a proxy needs that ends TLS before the server.",
 	"fencepost.server_check_delay":            "Idle time after which server_check_query runs. \"0s\" is before every use.",
@@ -222,5 +224,6 @@ var fieldDocs = map[string]string{
 	"users.reads":                             "reads for this user.",
 	"users.reads_wait":                        "reads_wait for this user.",
 	"users.reserve_pool_size":                 "reserve_pool_size for the pools of this user.",
+	"users.resolve_commits":                   "resolve_commits for this user.",
 	"users.transaction_timeout":               "transaction_timeout for this user.",
 }

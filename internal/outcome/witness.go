@@ -2,6 +2,7 @@ package outcome
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"fencepost/internal/role"
@@ -93,7 +94,8 @@ func (w *Witness) Keep(isListed func(role.Host) bool) {
 
 // Testify says what was seen of the present primary, for a receipt that the lost server was asked for at the given time.
 func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
-	for _, h := range w.hosts {
+	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
+		h := w.hosts[name]
 		if h.promotedTo == present {
 			t.SawPromotion = true
 			t.HasForked = t.HasForked || h.hasForked

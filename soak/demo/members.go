@@ -85,6 +85,7 @@ default_pool_size = %d
 log_connections = false
 log_disconnections = false
 drain_timeout = "3s"
+resolve_commits = true
 
 [fleet]
 name = "demo"

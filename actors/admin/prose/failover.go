@@ -38,6 +38,9 @@ func Summary(s story.Story) string {
 	if losses != nil {
 		text += " Clients that lost a server connection: " + strings.Join(losses, ", ") + "."
 	}
+	if c.Commits != (story.Commits{}) {
+		text += fmt.Sprintf(" Unanswered commits: %d found, %d not found, %d left unknown.", c.Commits.Found, c.Commits.NotFound, c.Commits.Unknown)
+	}
 	if s.Tail != "" {
 		text += " In this failover " + s.Tail + "."
 	}

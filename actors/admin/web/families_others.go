@@ -26,6 +26,8 @@ func failoverFamilies(f frontend.Failovers) []metrics.Family {
 			Help: "Lost server connections that their clients were told of, by reason."},
 		{Name: "outcomes_unknown_total", Type: metrics.Counter, Samples: single(float64(f.Unknown)),
 			Help: "Requests that lost their server connection and may or may not have taken effect."},
+		{Name: "commits_resolved_total", Type: metrics.Counter, Labels: []string{"outcome"}, Samples: samples(f.Outcomes),
+			Help: "Commits that lost their server connection under resolve_commits: committed, not_committed or unknown."},
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"fencepost/internal/outcome"
 )
 
 const (
@@ -28,6 +30,7 @@ type Book struct {
 	primary Primary        // Host "": none
 	doubt   time.Time      // since when; zero: none
 	losses  map[string]int // of the current story before that
+	commits Commits        // likewise
 	cast    []*player
 	current *Story   // a draft while Lost is zero; nil: calm
 	stories []*Story // oldest first
@@ -56,13 +59,15 @@ func (b *Book) Decided(now time.Time, p Primary, why string, doubted bool, hosts
 	if s := b.current; s != nil && !s.Elected.IsZero() && (lost || now.Sub(s.Elected) >= epilogue) {
 		s.Complete, b.current = true, nil
 		if b.doubt.After(s.Elected) {
-			b.current = s.split(b.doubt, b.losses)
+			b.current = s.split(b.doubt, b.losses, b.commits)
 		}
 		complete = new(s.clone())
 	}
 	if !doubted {
+		b.commits = Commits{}
 		if b.doubt, b.losses = (time.Time{}), nil; b.current != nil {
 			b.losses = maps.Clone(b.current.Clients.Losses)
+			b.commits = b.current.Clients.Commits
 		}
 	} else if b.doubt.IsZero() {
 		b.doubt = now
@@ -216,6 +221,21 @@ func (b *Book) Loss(now time.Time, code string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.draft(now).Clients.Losses[code]++
+}
+
+// Commit counts the outcome of a lost commit, by the word that SHOW FAILOVERS has for it.
+func (b *Book) Commit(now time.Time, result string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	commits := &b.draft(now).Clients.Commits
+	switch result {
+	case outcome.Committed.String():
+		commits.Found++
+	case outcome.NotCommitted.String():
+		commits.NotFound++
+	default:
+		commits.Unknown++
+	}
 }
 
 // Tail takes what is missing of a former primary's WAL, for the last story in which writes left that host.

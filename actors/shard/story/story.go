@@ -114,6 +114,14 @@ type Clients struct {
 	Longest         time.Duration
 	From, Until     time.Time      // of all these waits
 	Losses          map[string]int // server connections lost under a client, by the SQLSTATE it got; "": it noticed nothing
+	Commits         Commits
+}
+
+// Commits counts what resolve_commits has found out about the transactions that lost their connection during a commit.
+type Commits struct{ Found, NotFound, Unknown int }
+
+func (c Commits) without(earlier Commits) Commits {
+	return Commits{Found: c.Found - earlier.Found, NotFound: c.NotFound - earlier.NotFound, Unknown: c.Unknown - earlier.Unknown}
 }
 
 // StillWaiting adds the present queues to a copy of a story without an election.
@@ -166,8 +174,8 @@ func (s *Story) step(of subject, step Step) {
 	b.Steps = append(b.Steps, step)
 }
 
-// split moves what happened from at on into a new draft: the next trouble began during the epilogue. losses are those before it.
-func (s *Story) split(at time.Time, losses map[string]int) *Story {
+// split moves what happened from at on into a new draft: the next trouble began during the epilogue. losses and commits are those before it.
+func (s *Story) split(at time.Time, losses map[string]int, commits Commits) *Story {
 	next := &Story{Shard: s.Shard, Began: at, Clients: Clients{Losses: map[string]int{}}}
 	for code, n := range s.Clients.Losses {
 		if n > losses[code] {
@@ -175,6 +183,8 @@ func (s *Story) split(at time.Time, losses map[string]int) *Story {
 		}
 	}
 	s.Clients.Losses = losses
+	next.Clients.Commits = s.Clients.Commits.without(commits)
+	s.Clients.Commits = commits
 	if i := slices.IndexFunc(s.Events, func(e Event) bool { return !e.At.Before(at) }); i >= 0 {
 		s.Events, next.Events = s.Events[:i], slices.Clone(s.Events[i:])
 	}

@@ -55,6 +55,27 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// A failover that begins during the epilogue of another gets its own counts of commits.
+func TestCommitsOfTwoFailovers(t *testing.T) {
+	var b Book
+	b.Decided(epoch, Primary{Host: "a"}, "", false, nil)
+	b.Decided(epoch.Add(time.Second), Primary{Host: "b"}, "", false, nil)
+	b.Commit(epoch.Add(time.Second), "committed")
+	b.Commit(epoch.Add(time.Second), "not_committed")
+	b.Decided(epoch.Add(1500*time.Millisecond), Primary{Host: "b"}, "", false, nil)
+	b.Decided(epoch.Add(2*time.Second), Primary{Host: "b"}, "", true, nil)
+	b.Commit(epoch.Add(2*time.Second), "unknown")
+	b.Decided(epoch.Add(2100*time.Millisecond), Primary{}, "", true, nil)
+	all := b.Stories()
+	if len(all) != 2 {
+		t.Fatalf("%d stories", len(all))
+	}
+	first, second := all[0].Clients.Commits, all[1].Clients.Commits
+	if first != (Commits{Found: 1, NotFound: 1}) || second != (Commits{Unknown: 1}) {
+		t.Errorf("%+v, then %+v", first, second)
+	}
+}
+
 func TestBounds(t *testing.T) {
 	t.Parallel()
 	var b Book

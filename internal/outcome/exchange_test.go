@@ -1,0 +1,130 @@
+package outcome
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+	"fencepost/test/kit/script"
+)
+
+// clientPlayer joins a Follower and an Exchange as the relay does.
+type clientPlayer struct {
+	follower   Follower
+	exchange   Exchange
+	unanswered int
+}
+
+func playClient(command *script.Words, lines string) string {
+	var p clientPlayer
+	p.follower.BeginRequest(wire.TxIdle)
+	return new(script.Clock).Lines(command, lines, 0, p.play)
+}
+
+func (p *clientPlayer) play(w *script.Words) []string {
+	words := w.All()
+	text := []byte(strings.Join(words, " "))
+	statement := Describe(text, sqltext.Read(text, nil), Code{})
+	switch w.Verb {
+	case "query":
+		return p.send(p.follower.Query(statement, text), wire.AppendQuery(nil, string(text)))
+	case "execute":
+		p.follower.Bind(nil, statement, text)
+		p.unanswered++
+		return p.send(p.follower.Execute(nil), encode(&pgproto3.Execute{}))
+	case "sync":
+		return p.send(p.follower.Sync(), syncMessage)
+	case "ready":
+		p.rest(text[0])
+		return nil
+	}
+	return p.answer(words)
+}
+
+func (p *clientPlayer) rest(status byte) {
+	p.unanswered = 0
+	p.follower.BeginRequest(status)
+}
+
+func (p *clientPlayer) send(form Form, message []byte) []string {
+	p.unanswered++
+	if form == NoExchange {
+		return nil
+	}
+	out := p.exchange.Begin(nil, form, message, true)
+	p.exchange.Expect(p.unanswered)
+	return []string{"to server: " + spell(out)}
+}
+
+// answer takes messages such as C:INSERT_0_1, which stands for a type and a body.
+func (p *clientPlayer) answer(words []string) (lines []string) {
+	var toServer []byte
+	var last wire.Message
+	for _, word := range words {
+		last = serverMessage(word)
+		toServer = append(toServer, p.exchange.Take(last)...)
+	}
+	if len(toServer) > 0 {
+		lines = append(lines, fmt.Sprintf("to server: %s (may commit: %t)", spell(toServer), p.exchange.MayCommit()))
+	}
+	if due := p.exchange.Due(); len(due) > 0 {
+		lines = append(lines, "to client: "+spell(due))
+	}
+	if !p.exchange.IsUnderWay() {
+		p.follower.Exchanged(&p.exchange)
+		if last.Type == wire.MsgReadyForQuery {
+			p.rest(last.Body[0])
+		}
+	}
+	return lines
+}
+
+func serverMessage(word string) wire.Message {
+	_, body, _ := strings.Cut(word, ":")
+	whole := append([]byte{word[0], 0, 0, 0, byte(4 + len(body))}, body...)
+	switch {
+	case word == "receipt":
+		whole = wire.AppendDataRow(nil, []string{"700", "1/A0", "0"})
+	case word[0] == wire.MsgCommandComplete:
+		whole = wire.AppendCommandComplete(nil, strings.ReplaceAll(body, "_", " "))
+	}
+	return wire.Message{Type: whole[0], Body: whole[wire.HeaderSize:], Whole: whole}
+}
+
+func spell(p []byte) string {
+	p = bytes.ReplaceAll(p, receiptAsQuery, wire.AppendQuery(nil, "receipt"))
+	p = bytes.ReplaceAll(p, receiptInBatch, encode(&pgproto3.Execute{Portal: "receipt"}))
+	p = bytes.ReplaceAll(p, beginWithoutSync, encode(&pgproto3.Execute{Portal: "BEGIN"}))
+	var words []string
+	for m := range wire.Messages(p) {
+		body := strings.ReplaceAll(strings.Trim(string(m.Body), "\x00"), " ", "_")
+		words = append(words, strings.TrimSuffix(string(m.Type)+":"+body, ":"))
+	}
+	return strings.Join(words, " ")
+}
+
+func TestExchangeDoesNotAllocate(t *testing.T) {
+	var answers []wire.Message
+	for word := range strings.FieldsSeq("1 2 C:BEGIN C:INSERT_0_1 Z:T T receipt C:SELECT_1 Z:T C:COMMIT Z:I") {
+		answers = append(answers, serverMessage(word))
+	}
+	query := wire.AppendQuery(nil, "insert into t values (1)")
+	var x Exchange
+	var out []byte
+	allocations := testing.AllocsPerRun(100, func() {
+		out = x.Begin(out[:0], AroundQuery, query, true)
+		for _, m := range answers {
+			x.Take(m)
+		}
+		x.Due()
+	})
+	receipt, _ := x.Receipt()
+	if want := (Receipt{ID: 700, Position: 1<<32 | 0xA0, FollowsChange: true}); receipt != want || allocations != 0 {
+		t.Errorf("%+v with %v allocations", receipt, allocations)
+	}
+}

@@ -1,0 +1,149 @@
+package outcome
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"fencepost/internal/role"
+	"fencepost/internal/sqltext"
+	"fencepost/test/kit/script"
+)
+
+// TestScripts plays testdata. Each command has a player of its own, in this file or in exchange_test.go.
+func TestScripts(t *testing.T) {
+	script.Run(t, func() func(*script.Words, string) string {
+		return func(command *script.Words, lines string) string {
+			if command.Verb == "client" {
+				return playClient(command, lines)
+			}
+			p := failoverPlayer{clock: script.Clock{Now: script.Start}}
+			return p.clock.Lines(command, lines, 10*time.Millisecond, p.play)
+		}
+	})
+}
+
+// failoverPlayer has a primary that was started at 1 and writes on timeline 1, and a standby that was started at 2.
+type failoverPlayer struct {
+	clock   script.Clock
+	witness Witness
+	lost    Case
+	present Server
+}
+
+func number(w *script.Words, key string, without uint64) uint64 {
+	n, err := strconv.ParseUint(w.Text(key, strconv.FormatUint(without, 10)), 10, 64)
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	return n
+}
+
+func (p *failoverPlayer) play(w *script.Words) []string {
+	switch w.Verb {
+	case "standby":
+		o := p.probe(w, "b", 2)
+		o.Verdict = role.InRecovery
+		o.LSN = number(w, "at", 0)
+		o.Receiver = uint32(number(w, "receiver", 7))
+		p.witness.Probed(o, w.Has("forked"))
+	case "promoted":
+		p.writes(w, p.probe(w, "b", 2), 2)
+	case "primary":
+		p.writes(w, p.probe(w, "a", 1), 1)
+	case "receipt":
+		p.takeReceipt(w)
+	case "ask":
+		return p.ask(w)
+	default:
+		w.T.Fatalf("unknown verb %s", w.Verb)
+	}
+	return nil
+}
+
+func (p *failoverPlayer) probe(w *script.Words, host role.Host, started uint64) role.Observation {
+	return role.Observation{
+		Host:     host,
+		Started:  time.UnixMicro(int64(number(w, "started", started))),
+		Dialled:  time.UnixMicro(int64(number(w, "connection", 1))),
+		Asked:    p.clock.Now,
+		Answered: p.clock.Now,
+	}
+}
+
+func (p *failoverPlayer) writes(w *script.Words, o role.Observation, timeline uint64) {
+	o.Verdict = role.Writable
+	o.Timeline = uint32(number(w, "timeline", timeline))
+	o.Recovered = number(w, "end", 0)
+	p.present = serverOf(o)
+	if !w.Has("unseen") {
+		p.witness.Probed(o, false)
+	}
+}
+
+func (p *failoverPlayer) takeReceipt(w *script.Words) {
+	p.lost = Case{Server: Server{StartedMicros: 1, Timeline: 1}, CommitWasSent: !w.Has("held-back"), MayUseTemporaryTables: w.Has("temporary")}
+	p.lost.Receipt = Receipt{ID: number(w, "id", 700), Position: number(w, "at", 100)}
+	p.lost.Asked = p.clock.Now
+	p.lost.IsComplete = w.Has("complete")
+	if w.Has("takes-id") {
+		p.lost.Risks |= MayTakeID
+	}
+	if w.Has("notifies") {
+		p.lost.Risks |= MayNotify
+	}
+}
+
+func (p *failoverPlayer) ask(w *script.Words) []string {
+	statuses := map[string]Status{"committed": StatusCommitted, "aborted": StatusAborted, "open": StatusOpen, "forgotten": ""}
+	findings := Findings{
+		Server:            p.present,
+		Status:            statuses[w.Next()],
+		NamesStandbys:     w.Has("synchronous"),
+		TableIsLogged:     !w.Has("no-logged-table"),
+		HasUnloggedTables: w.Has("has-unlogged"),
+		HasForeignTables:  w.Has("has-foreign"),
+		HasUntrustedCode:  w.Has("has-dblink"),
+	}
+	verdict := Decide(p.lost, findings, p.witness.Testify(p.present, p.lost.Server, p.lost.Asked))
+	text := verdict.Result.String()
+	if verdict.MayRunAgain {
+		text += ", may run again"
+	}
+	if verdict.Why != "" {
+		text += ": " + verdict.Why
+	}
+	return []string{text}
+}
+
+func TestDescribe(t *testing.T) {
+	for sql, want := range map[string]struct {
+		class Class
+		table string
+	}{
+		`insert into s . "Big_1" values (1)`:           {Write, "Big_1"},
+		`/* x */ UPDATE ONLY Orders SET a = 1`:         {Write, "orders"},
+		`delete from "it's"`:                           {Write, ""},
+		`merge into d.s.t using u on true`:             {Write, "t"},
+		`with x as (delete from u) update t set a = 1`: {Write, ""},
+		`insert into t values (1); delete from u`:      {Write, ""},
+		`select f()`:                                    {Write, ""},
+		`create unique index on t (a)`:                  {Write, ""},
+		`create index concurrently on t (a)`:            {OtherWrite, ""},
+		`alter table t detach partition p concurrently`: {OtherWrite, ""},
+		`delete from t; vacuum`:                         {OtherWrite, ""},
+		`call p()`:                                      {OtherWrite, ""},
+		`lock t`:                                        {OtherWrite, ""},
+		`copy t from stdin`:                             {OtherWrite, ""},
+		`select count(*) from t`:                        {Read, ""},
+		`rollback to a`:                                 {Utility, ""},
+		`discard all`:                                   {Utility, ""},
+		`delete from t; commit`:                         {Opaque, ""},
+		`commit and chain`:                              {Opaque, ""},
+	} {
+		got := Describe([]byte(sql), sqltext.Read([]byte(sql), nil), Code{})
+		if got.Class != want.class || got.Table.String() != want.table {
+			t.Errorf("%s: class %d and table %q, want %+v", sql, got.Class, got.Table, want)
+		}
+	}
+}
