@@ -41,10 +41,16 @@ func (g *group) fill(who string, rows int) {
 // seen waits until Fencepost has an answer that the server gave after this call began.
 func (g *group) seen(n *pgcluster.Node) {
 	g.t.Helper()
+	g.seenHost(n.Addr())
+}
+
+// seenHost is seen for a host by its name in the settings.
+func (g *group) seenHost(host string) {
+	g.t.Helper()
 	began := time.Now()
-	await(g.t, n.Addr()+" is asked again", func() bool {
+	await(g.t, host+" is asked again", func() bool {
 		passed := time.Since(began)
-		age, err := strconv.Atoi(g.replication(n.Addr())["evidence_age_ms"])
+		age, err := strconv.Atoi(g.replication(host)["evidence_age_ms"])
 		return err == nil && int64(age) < passed.Milliseconds()
 	})
 }
