@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/frontend"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/fakepg"
 	"fencepost/test/kit/memconn"
@@ -39,15 +40,15 @@ type client struct {
 	hinted time.Time  // … whose request began then
 	doing  string     // the text of what it does, until that is over; "": nothing
 	asked  time.Time  // since when it waits for an answer; zero: it does not
-	told   map[string]outcome
+	told   map[string]belief
 	ended  bool
 }
 
-// outcome is what a client may believe of a write.
-type outcome uint8
+// belief is what a client may believe of a write.
+type belief uint8
 
 const (
-	unknown outcome = iota
+	unknown belief = iota
 	done
 	never
 )
@@ -66,7 +67,7 @@ func (w *world) someProcess(r *rand.Rand) *process {
 }
 
 func (w *world) newClient(id int) *client {
-	c := &client{w: w, id: id, name: fmt.Sprintf("client %d", id), r: rand.New(rand.NewPCG(w.seed, 1000+uint64(id))), told: map[string]outcome{}}
+	c := &client{w: w, id: id, name: fmt.Sprintf("client %d", id), r: rand.New(rand.NewPCG(w.seed, 1000+uint64(id))), told: map[string]belief{}}
 	if id > 0 && id < w.plan.clients && !w.plan.crowded && c.r.IntN(3) == 0 {
 		c.target = pick(c.r, "standby", "prefer-standby", "any")
 	}
@@ -313,7 +314,7 @@ func insert(text string) string { return "INSERT INTO w VALUES ('" + text + "')"
 
 func (c *client) autocommit(began time.Time) {
 	text := c.text()
-	sql := insert(text)
+	sql := c.anyInsert(text)
 	if c.seq%3 == 0 { // it looks like a read
 		sql = "SELECT write('" + text + "')"
 	}
@@ -343,7 +344,8 @@ func (c *client) transaction(began time.Time) {
 	if c.r.IntN(2) == 0 {
 		c.think(200 * time.Millisecond)
 	}
-	if a = c.ask(&pgproto3.Query{String: insert(text)}); a.err != nil || a.over {
+	a = c.writeInTransaction(text)
+	if a.err != nil || a.over {
 		c.failed(began, a)
 		c.believe(text, never)
 		if !a.over && c.ask(&pgproto3.Query{String: "ROLLBACK"}).over {
@@ -354,7 +356,7 @@ func (c *client) transaction(began time.Time) {
 	if c.r.IntN(2) == 0 {
 		c.think(300 * time.Millisecond)
 	}
-	a = c.ask(&pgproto3.Query{String: "COMMIT"})
+	a = c.ask(c.commitRequest()...)
 	if a.err == nil && !a.over {
 		if !slices.Equal(a.complete, []string{"COMMIT"}) {
 			c.w.problem("%s: COMMIT of %s was answered with %v", c.name, text, a.complete)
@@ -416,7 +418,10 @@ func (c *client) worked(began time.Time) {
 	c.mu.Unlock()
 }
 
-func (c *client) believe(text string, o outcome) {
+func (c *client) believe(text string, o belief) {
+	c.w.mu.Lock()
+	c.w.answers[text] = o
+	c.w.mu.Unlock()
 	if o == done {
 		c.w.told(text)
 		c.at().acknowledged(text, c.target)
@@ -432,7 +437,7 @@ func (c *client) believe(text string, o outcome) {
 var certain = []string{"57P03", "53300", "08006", "57P01", "25006", "40001", "57014", "25P03", "25P04", "57P05"}
 
 // failed says what is known of a request that failed, and ends a session that is over.
-func (c *client) failed(began time.Time, a answers) outcome {
+func (c *client) failed(began time.Time, a answers) belief {
 	if a.over {
 		defer c.leave()
 	}
@@ -452,7 +457,8 @@ func (c *client) note(began time.Time, e *pgproto3.ErrorResponse) {
 	c.mu.Lock()
 	c.hint, c.hinted = e.Hint, began
 	c.mu.Unlock()
-	if !c.w.plan.explains(e.Code) {
+	isCommitNotFound := c.w.resolves && e.Message == pgerr.CommitNotFound("").Message
+	if !c.w.plan.explains(e.Code) && !isCommitNotFound {
 		c.w.problem("%s: %s %s %s", c.name, e.Severity, e.Code, e.Message)
 	}
 }
@@ -481,7 +487,7 @@ func (c *client) verify() {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	for text, o := range c.told {
-		wrote := c.w.wrote[text]
+		wrote := c.w.standingCommits(text)
 		switch {
 		case len(wrote) > 1:
 			c.w.problem("%s: %s was written by %v", c.name, text, wrote)

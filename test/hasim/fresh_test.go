@@ -83,7 +83,13 @@ type snapshot struct {
 func (w *world) told(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if r := w.records[text]; r != nil {
+	r := w.records[text]
+	for _, c := range w.standingCommits(text) {
+		if c.transaction != nil { // An old primary may have committed the first run after the second.
+			r = c.transaction.commit
+		}
+	}
+	if r != nil {
 		r.acked = time.Now()
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"fencepost/internal/outcome"
 )
 
 var (
@@ -68,6 +70,11 @@ func TestHistories(t *testing.T) {
 	t.Cleanup(func() {
 		if t.Logf("%s", all); all.played >= 20 && *readsFlag != "primary" && all.counts.standbyReads == 0 {
 			t.Error("no fresh read ran on a standby, so none could be stale")
+		}
+		commits := all.counts.commits
+		mustResolve := all.played >= 200 && *resolveFlag != "off" && *onlyFlag == ""
+		if mustResolve && min(commits.foundOnSuccessor, commits.notFound, commits.reusedIDs) == 0 {
+			t.Errorf("too few commits were resolved for a wrong verdict to show: %+v", commits)
 		}
 	})
 }
@@ -220,13 +227,20 @@ type setup struct {
 	fresh     bool   // reads = "fresh", and standbys have replay positions
 	withForks bool   // with the scenarios of forks; needs fresh
 	without   *rule  // that is switched off; nil: none
+
+	resolves bool          // resolve_commits is on, and transactions have IDs
+	judge    outcome.Judge // nil: the product's
 }
+
+// hasWAL reports whether the servers have histories of WAL records.
+func (s setup) hasWAL() bool { return s.fresh || s.resolves }
 
 // flagged is the history of a seed as the command line has it.
 func flagged(seed uint64) setup {
 	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
+	resolves := *resolveFlag == "on" || *resolveFlag == "" && resolvesByDefault(seed)
 	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag,
-		withForks: fresh && !*noForksFlag}
+		withForks: fresh && !*noForksFlag, resolves: resolves}
 }
 
 // flags are those that play the history again.
@@ -234,6 +248,9 @@ func (s setup) flags() string {
 	flags := fmt.Sprintf("-seed %d", s.seed)
 	if s.fresh != (s.seed%2 == 1) {
 		flags += map[bool]string{true: " -reads fresh", false: " -reads primary"}[s.fresh]
+	}
+	if s.resolves != resolvesByDefault(s.seed) {
+		flags += map[bool]string{true: " -resolve on", false: " -resolve off"}[s.resolves]
 	}
 	if s.loops > 0 {
 		flags += fmt.Sprintf(" -loops %d", s.loops)
@@ -349,6 +366,7 @@ type counts struct {
 	heard      int // notifications
 
 	standbyReads int // of clients with the target read-write
+	commits      commitCounts
 }
 
 func (c *counts) add(d counts) {
@@ -363,4 +381,5 @@ func (c *counts) add(d counts) {
 	c.restarts += d.restarts
 	c.heard += d.heard
 	c.standbyReads += d.standbyReads
+	c.commits.add(d.commits)
 }

@@ -16,6 +16,8 @@ type written struct {
 	on       *server
 	timeline uint32
 	sent     time.Time // by the process that the client is connected to
+	// transaction is nil without resolve_commits.
+	transaction *transaction
 }
 
 func (c written) String() string { return fmt.Sprintf("%s on timeline %d", c.on.addr, c.timeline) }
@@ -128,7 +130,7 @@ func (w *process) acknowledged(text, target string) {
 	v := w.shard.View()
 	outranked := v.Elected == "" && now.Sub(v.Since) > w.grace() && !w.stands(now)
 	w.mu.Lock()
-	wrote := w.wrote[text]
+	wrote := w.standingCommits(text)
 	w.mu.Unlock()
 	for _, c := range wrote {
 		standby := w.oracle.lastAnswer(c.on.addr).Verdict == role.InRecovery

@@ -63,6 +63,7 @@ func (w *world) play() {
 	for _, c := range w.clients {
 		c.verify()
 	}
+	w.verifyCommits(primary)
 }
 
 // rests reports whether what was sent and stalled is worked off, and what is closed has ended. A step.
@@ -86,7 +87,7 @@ func (w *world) inspect(stop chan struct{}) {
 					c.waits()
 				}
 				w.agree()
-				if w.fresh {
+				if w.hasWAL() {
 					w.churn()
 				}
 				w.manager.speak()
@@ -133,7 +134,7 @@ func (w *world) whole() *server {
 		}
 	}
 	w.follow(p)
-	if w.fresh {
+	if w.hasWAL() {
 		w.in(3*time.Second, func() { w.rebuildStrays(p) })
 	}
 	w.trace("event", "whole: %s", p)

@@ -253,6 +253,7 @@ func (c *serverEnd) end() {
 // clientEnd is Fencepost's end: it knows the address it was dialled at.
 type clientEnd struct {
 	*memconn.Conn
+	from   *process
 	to     *server
 	remote net.Addr
 	sent   atomic.Int64 // when something was written last
@@ -323,7 +324,7 @@ func (w *process) connectTo(ctx context.Context, address string) (*clientEnd, *s
 		return nil, nil, err
 	}
 	ours, theirs := memconn.Pipe(1 << 14)
-	near := &clientEnd{Conn: ours, to: s, remote: remote}
+	near := &clientEnd{Conn: ours, from: w, to: s, remote: remote}
 	end := &serverEnd{Conn: theirs, near: near, link: s.link, from: w, n: n, addr: address, gone: make(chan struct{}), reads: r, writes: rand.New(rand.NewPCG(r.Uint64(), 1))}
 	s.link.mu.Lock()
 	s.link.open[end] = true

@@ -322,7 +322,7 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if s == nil || !s.could(p.Asked, p.Answered, p.Started.UnixMicro(), p.Timeline) {
 		bad("%v could not write between %v and %v", s, p.Asked.Sub(epoch), p.Answered.Sub(epoch))
 	}
-	if by := o.w.asleep(written{s, p.Timeline, time.Now()}); by != "" {
+	if by := o.w.asleep(written{on: s, timeline: p.Timeline, sent: time.Now()}); by != "" {
 		bad("it stood still while %s was promoted", by)
 	}
 	if p.SystemID != ourCluster && o.ownServers() > 1 && !o.hostsWereAdded() {

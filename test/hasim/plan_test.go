@@ -36,6 +36,8 @@ type plan struct {
 	holds       bool // the oracle expects on_promotion = "hold"
 	synchronous bool // a commit waits for a standby
 	limits      frontend.TimeLimits
+
+	hasUnloggedTable bool
 }
 
 // watcher is the monitors' user.

@@ -30,6 +30,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
@@ -222,6 +223,11 @@ func (w *process) start() {
 			CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return true },
 			Leases: func() backend.Leases { return &cancellease.Machine{} }}}
 	w.deps = &frontend.Deps{Settings: &w.settings, Names: backend.BaseNames, Clients: clients, Draining: &atomic.Bool{}, NextID: next, Version: "simulated", Log: log}
+	w.deps.Failovers = new(frontend.FailoverLog)
+	w.deps.Judge = outcome.Decide
+	if w.judge != nil {
+		w.deps.Judge = w.judge
+	}
 	w.spec.Store(w.plan.spec(w.shard))
 	w.settings.Store(&frontend.Settings{
 		MaxClients: 1000, Access: auth.NewAccess(auth.Trust, nil, nil, nil),
@@ -468,6 +474,7 @@ func (w *process) settled() {
 // policy is the failover settings of a history. In one of three the operator is wrong about a function, and the READ ONLY block must hold.
 func (w *world) policy() replay.Policy {
 	p := replay.Policy{Enabled: w.seed%7 != 0, Sessions: w.seed%2 == 0, Transactions: w.seed%5 < 2, MaxReconnect: 2 * time.Second, MaxBytes: 16 << 10}
+	p.ResolvesCommits = w.resolves
 	if w.seed%3 == 0 {
 		p.Functions = []string{"public.write"}
 	}

@@ -61,6 +61,9 @@ var scenarios = []scenario{
 func (w *world) draw(r *rand.Rand) scenario {
 	if w.only != "" {
 		all := slices.Concat(scenarios, stakeScenarios, copyScenarios)
+		if w.resolves {
+			all = slices.Concat(all, commitScenarios)
+		}
 		if w.withForks {
 			all = slices.Concat(all, forkScenarios)
 		}
@@ -72,6 +75,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case w.resolves && w.errs.IntN(3) == 0:
+		return pick(w.errs, commitScenarios...)
 	case w.withForks && w.errs.IntN(12) == 0:
 		return pick(w.errs, forkScenarios...)
 	case !w.noCopies && w.errs.IntN(7) == 0:

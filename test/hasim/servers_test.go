@@ -60,7 +60,11 @@ func (w *world) newServer(n int, cluster uint64) *server {
 	s.pg = fakepg.NewServer(w.seed+uint64(n)<<40, fakepg.Faults{})
 	s.pg.Committed = func(pid uint32, texts []string) {
 		left := s.drops.Add(-1)
-		if left < 0 || left%2 == 0 {
+		switch {
+		case left >= 0 && left%2 == 1:
+		case w.resolves:
+			s.commitSlowly(pid, texts)
+		default:
 			w.committed(s, pid, texts)
 		}
 		if left >= 0 {
@@ -69,6 +73,9 @@ func (w *world) newServer(n int, cluster uint64) *server {
 	}
 	if w.fresh {
 		s.pg.Read = s.answered
+	}
+	if w.resolves {
+		s.pg.Transactions = transactions{s}
 	}
 	if w.plan.synchronous {
 		s.pg.Standby = replication{s}
@@ -87,7 +94,7 @@ func (w *world) boot() int64 {
 
 // note makes what is true of s now part of its history. With world.mu held.
 func (s *server) note() {
-	if s.w.fresh {
+	if s.w.hasWAL() {
 		s.track()
 	}
 	s.truth = append(s.truth, truth{time.Now(), s.id.Started, s.life == alive, s.id})
@@ -150,6 +157,7 @@ func (s *server) crash(reset bool) {
 // shutdown stops the server as a fast shutdown does: with a word to everybody.
 func (s *server) shutdown() {
 	s.w.trace("event", "shutdown %s", s)
+	s.checkpointForShutdown()
 	s.change(func() { s.life = dead })
 	s.link.set(func(l *link) { l.dead, l.reset = true, false })
 	for _, pid := range s.pg.PIDs() {

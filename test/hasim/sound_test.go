@@ -74,7 +74,7 @@ func (o *oracle) given(v *shard.View) {
 func (w *process) serve(c *client, text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if wrote := w.wrote[text]; c.target == "" && len(wrote) > 0 {
+	if wrote := w.standingCommits(text); c.target == "" && len(wrote) > 0 {
 		w.served, w.first = wrote[0], cmp.Or(w.first, time.Now())
 	}
 }

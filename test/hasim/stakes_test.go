@@ -93,6 +93,9 @@ func (r replication) Confirms(pid uint32) bool {
 	for _, text := range w.waiting[session{r.from, pid}] {
 		w.copied[text] = true
 	}
+	if t := r.from.transactionOf(pid); t != nil {
+		w.noteCopied(t.commit)
+	}
 	return true
 }
 

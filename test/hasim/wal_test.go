@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// The servers' WAL in histories with fresh reads. A position alone says little: after a promotion two histories have the same ones.
+// The servers' WAL in histories with fresh reads or resolve_commits. A position alone says little: after a promotion two histories have the same ones.
 // Everything here is guarded by world.mu.
 
-// record is a commit or a promotion, and with those before it a server's history.
+// record is a commit, a promotion or another entry of the WAL, and with those before it a server's history.
 type record struct {
 	prev     *record
 	lsn      uint64
@@ -17,6 +17,10 @@ type record struct {
 	acked    time.Time // when somebody was told of it; zero: nobody was
 	// extraXIDs is fakepg.Identity.ExtraXIDs of a server whose WAL ends here.
 	extraXIDs uint64
+
+	// With resolve_commits, lastXID is the highest transaction ID in the WAL so far. committedXID is 0 unless the record is a commit.
+	lastXID, committedXID uint64
+	isCopied              bool // to a standby
 }
 
 // has reports whether a record is part of the history that ends with r.
@@ -45,6 +49,11 @@ type wal struct {
 	delay   time.Duration // of its replay
 	// skipsRewind is set while it starts as a standby with all of its WAL.
 	skipsRewind bool
+
+	// These are used with resolve_commits. run is nil unless the server is a running primary.
+	run                *run
+	shutdownCheckpoint *record
+	receiver           receiver
 }
 
 // writes reports whether the server's reign is its own, and lasts.
@@ -62,6 +71,7 @@ func (s *server) track() {
 			l.head = &record{lsn: w.origin.lsn << 1}
 		}
 	}
+	before := l.head
 	restarted := l.started != s.id.Started
 	switch l.started = s.id.Started; {
 	case !s.id.InRecovery && (!s.writes() || l.reign.timeline != s.id.Timeline):
@@ -77,9 +87,13 @@ func (s *server) track() {
 			s.rewind()
 		}
 	}
+	if w.resolves {
+		s.trackRun(before)
+	}
 	s.id.LSN = l.head.lsn
 	s.id.ExtraXIDs = l.head.extraXIDs
 	s.id.Flushes = true
+	w.trackReceivers()
 }
 
 // rewind makes a server a standby on its timeline, as after pg_rewind or a base backup. Even an ordinary restart begins its replay at
@@ -107,10 +121,13 @@ func (w *world) reigning(timeline uint32) (found *reign) {
 	return found
 }
 
-// log writes a record.
+// log writes a record, and flushes the WAL.
 func (s *server) log(text string) *record {
 	l := &s.wal
-	l.head = s.w.nextRecord(l.reign, l.head, text)
+	l.head = s.w.nextRecord(l.reign, l.lastRecord(), text)
+	if l.run != nil {
+		l.run.unflushed = nil
+	}
 	s.id.ExtraXIDs = l.head.extraXIDs
 	l.reign.head, s.id.LSN = l.head, l.head.lsn
 	return l.head
@@ -120,7 +137,7 @@ func (s *server) log(text string) *record {
 func (s *server) forks(p *server) bool {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
-	return s.w.fresh && !p.wal.head.has(s.wal.head)
+	return s.w.hasWAL() && !p.wal.head.has(s.wal.head)
 }
 
 // ship sends the standbys of a server what it has written so far. Without world.mu held.
@@ -132,6 +149,7 @@ func (s *server) ship() {
 		if to.id.InRecovery && to.wal.reign == nil && to.id.Timeline == from.timeline && s != w.foreign {
 			to.wal.reign = from
 		}
+		w.trackReceivers()
 		follows := to.id.InRecovery && to.wal.reign == from
 		w.mu.Unlock()
 		if follows {
@@ -145,13 +163,17 @@ func (s *server) replay(from *reign, head *record) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	streams := s.life == alive && s.id.InRecovery && s.wal.reign == from
-	if !streams || time.Now().Before(s.w.severed) {
+	lacksReceiver := s.w.resolves && s.id.Receiver == 0
+	if !streams || lacksReceiver || time.Now().Before(s.w.severed) {
 		return
 	}
 	if head.has(s.wal.head) {
 		s.wal.head = head
 		s.id.LSN = head.lsn
 		s.id.ExtraXIDs = head.extraXIDs
+		if s.w.resolves {
+			s.w.noteCopied(head)
+		}
 	}
 	s.id.Received = head.lsn
 	s.pg.SetIdentity(s.id)
@@ -165,7 +187,7 @@ func (w *world) churn() {
 	}
 	primaries := slices.DeleteFunc(slices.Clone(w.servers), func(s *server) bool { return s.life != alive || !s.writes() || w.chance.IntN(3) > 0 })
 	for _, s := range primaries {
-		s.log("a write past Fencepost").acked = time.Now()
+		s.commitPastFencepost().acked = time.Now()
 		s.pg.SetIdentity(s.id)
 	}
 	w.mu.Unlock()

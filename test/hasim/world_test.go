@@ -75,12 +75,19 @@ type world struct {
 	dials         int
 	events        int
 
-	// With fresh reads; guarded by mu.
+	// With fresh reads or resolve_commits; guarded by mu.
 	origin       *record
 	reigns       []*reign
 	records      map[string]*record  // by a client's text
 	snapshots    map[string]snapshot // likewise
 	standbyReads int
+
+	// With resolve_commits; guarded by mu.
+	byXID            map[uint64][]*transaction
+	answers          map[string]belief // what clients were told, by text
+	receivers        uint32            // how many WAL receivers have started
+	slowCommitsUntil time.Time
+	commits          commitCounts
 
 	tmu      sync.Mutex // guards what follows
 	problems []string
@@ -148,9 +155,14 @@ func newWorld(s setup) *world {
 	if !s.noCopies && w.errs.IntN(2) == 0 {
 		w.plan.holds, w.plan.base.Election.OnPromotion = true, election.Hold
 	}
-	if s.fresh {
+	if s.hasWAL() {
 		w.chance, w.origin = rand.New(rand.NewPCG(s.seed, 15)), &record{lsn: 0x1000080}
 		w.records, w.snapshots = map[string]*record{}, map[string]snapshot{}
+	}
+	w.answers = map[string]belief{}
+	if s.resolves {
+		w.byXID = map[uint64][]*transaction{}
+		w.plan.hasUnloggedTable = w.chance.IntN(2) == 0
 	}
 	if s.listeners || s.fresh {
 		w.plan.mode = frontend.Transaction
@@ -216,6 +228,7 @@ func (w *world) stop() (all counts) {
 	}
 	ends.Wait()
 	all.heard, all.standbyReads = w.heard, w.standbyReads
+	all.commits = w.commits
 	for _, p := range append(w.members, w.killed...) {
 		all.add(p.oracle.counts)
 	}
@@ -283,21 +296,27 @@ type session struct {
 
 // committed notes a transaction's texts.
 func (w *world) committed(s *server, pid uint32, texts []string) {
-	if w.fresh {
+	if w.hasWAL() {
 		defer s.ship()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sent := time.Unix(0, w.ends[session{s, pid}].sent.Load())
+	t := s.transactionOf(pid)
 	for _, text := range texts {
-		w.wrote[text] = append(w.wrote[text], written{s, s.id.Timeline, sent})
+		w.wrote[text] = append(w.wrote[text], written{s, s.id.Timeline, sent, t})
 	}
 	w.waiting[session{s, pid}] = texts
 	if w.listeners {
 		w.notify(s)
 	}
 	s.id.LSN += fakepg.WALStep
-	if w.fresh && s.writes() {
+	switch {
+	case t != nil:
+		t.commit = s.log(t.text)
+		t.commit.markCommit(t.xid)
+		w.records[t.text] = t.commit
+	case w.fresh && s.writes():
 		w.records[texts[0]] = s.log(texts[0])
 	}
 	s.pg.SetIdentity(s.id)

@@ -53,6 +53,7 @@ func newConn(s *Server, pid uint32, nc net.Conn, r *rand.Rand, f Faults) *conn {
 	c.engine.Flush, c.engine.Sleep, c.engine.session = c.flush, c.sleep, c
 	c.engine.Identity = func() (Identity, uint32) { return s.Identity(), pid }
 	c.engine.Read = s.Read
+	c.engine.transactions = s.Transactions
 	if s.Committed != nil {
 		c.engine.Committed = func(texts []string) { s.Committed(pid, texts) }
 	}
@@ -165,6 +166,7 @@ func (c *conn) leave() {
 	if c.said || c.engine.ended {
 		time.Sleep(upTo(c.rand, lastMoments))
 	}
+	c.engine.endWrites()
 	c.nc.Close()
 	c.server.remove(c)
 	c.watch(Event{PID: c.pid, Trouble: c.trouble})

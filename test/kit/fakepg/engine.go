@@ -37,6 +37,9 @@ type Engine struct {
 	trees    bool     // the transaction shows the tree of each Parse
 	inserted []string // in the transaction
 
+	transactions Transactions // nil: transactions have no IDs
+	hasWritten   bool         // in the transaction
+
 	session  *conn           // nil: it is no Server's
 	channels map[string]bool // that it listens to; replaced under session.mu, never changed
 	pending  []statement     // about channels, in the transaction
@@ -191,6 +194,7 @@ func (e *Engine) error(err *Error) {
 		e.abort()
 	case explicit:
 		e.restore()
+		e.endWrites()
 		e.tx = failed
 	}
 }
@@ -241,6 +245,7 @@ func (e *Engine) abort() {
 }
 
 func (e *Engine) over() {
+	e.endWrites()
 	e.tx, e.doomed, e.saved, e.inserted = none, false, nil, nil
 	e.trees, e.pending = false, nil
 	clear(e.portals)
@@ -256,10 +261,10 @@ func (e *Engine) finish(committed bool) *Error {
 		e.abort()
 		return fail("23505", "duplicate key value violates unique constraint \"d_pkey\"")
 	}
-	if e.Committed != nil && len(e.inserted) > 0 {
+	if e.Committed != nil && e.hasWritten {
 		e.Committed(e.inserted)
 	}
-	if e.Replicate != nil && len(e.inserted) > 0 {
+	if e.Replicate != nil && e.hasWritten {
 		e.Replicate()
 	}
 	e.commitChannels()

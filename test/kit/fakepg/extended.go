@@ -238,10 +238,13 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 		return e.tellPosition()
 	case replayed:
 		return e.tellReplay()
+	case receipt, serverRun, inquiry, confirmation:
+		return e.answerResolver(s)
 	case insert, call:
 		if err := e.refuses("INSERT"); err != nil {
 			return err
 		}
+		e.write(s.name, s.text)
 		e.inserted = append(e.inserted, s.text)
 		tag = "INSERT 0 1"
 	case defer1:

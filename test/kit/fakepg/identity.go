@@ -18,6 +18,10 @@ type Identity struct {
 	LSN        uint64
 	// Received is how much WAL a standby has received, if that is more than the LSN that it has replayed.
 	Received uint64
+	// Receiver is the process of a standby's WAL receiver, or 0 if it has no connection to its upstream server.
+	Receiver uint32
+	// RecoveryEnd is where a primary's promotion or crash recovery ended, or 0 after a clean start.
+	RecoveryEnd uint64
 	// ExtraXIDs is how many transaction IDs were used besides one for each WALStep.
 	ExtraXIDs uint64
 	// Flushes makes a server out of recovery report LSN as its flushed position too. Fencepost then measures the standbys against it.
@@ -53,8 +57,14 @@ func (id Identity) Row(pid uint32) [][]byte {
 		if id.Timeline != 0 {
 			row[6] = strconv.AppendUint(nil, uint64(id.Timeline), 10)
 		}
+		if id.Receiver != 0 {
+			row[12] = fmt.Append(nil, id.Receiver)
+		}
 	} else {
 		row[5] = fmt.Appendf(nil, "%08X%016X", id.Timeline, 1)
+		if id.RecoveryEnd != 0 {
+			row[9] = lsnText(id.RecoveryEnd)
+		}
 	}
 	if id.Flushes && !id.InRecovery {
 		row[12] = lsnText(id.LSN)

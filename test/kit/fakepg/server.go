@@ -60,6 +60,8 @@ type Server struct {
 	Read func(text string)
 	// Standby, if not nil, makes replication synchronous. Set before the first Login.
 	Standby Standby
+	// Transactions, if not nil, lets the server answer the queries of resolve_commits. Set before the first Login.
+	Transactions Transactions
 
 	seed uint64
 

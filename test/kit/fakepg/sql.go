@@ -16,56 +16,61 @@ import (
 type kind uint8
 
 const (
-	selectRows kind = iota // SELECT 'text' [FROM generate_series(1,n)]
-	sleep                  // SELECT pg_sleep(seconds), 'text'
-	raise                  // DO $$BEGIN RAISE EXCEPTION 'text'; END$$
-	notice                 // DO $$BEGIN RAISE NOTICE 'text'; END$$
-	begin                  // BEGIN
-	commit                 // COMMIT
-	rollback               // ROLLBACK
-	copyIn                 // COPY t FROM STDIN
-	copyOut                // COPY (SELECT 'text' FROM generate_series(1,n)) TO STDOUT
-	set                    // SET name = 'text'
-	configure              // SELECT pg_catalog.set_config('name','text',false)
-	show                   // SHOW name
-	discard                // DISCARD ALL
-	reset                  // state.Reset
-	nothing                // of what Fencepost sends to reset a session, the parts that have nothing to do here
-	resetAll               // RESET ALL
-	lock                   // SELECT pg_try_advisory_lock(1)
-	unlock                 // SELECT pg_advisory_unlock(1)
-	question               // a state.Question
-	identity               // role.IdentityQuery
-	position               // role.PositionQuery
-	replayed               // role.ReplayQuery
-	snapshot               // role.SnapshotQuery, role.UncommittedQuery
-	insert                 // INSERT INTO w VALUES ('text')
-	call                   // SELECT write('text'): inserts like the one above
-	guard                  // replay.Guard; with a text, replay.ShowTrees
-	lookUp                 // a replay's question to the catalogue, which has one function
-	look                   // a query of a catalog.Look
-	activity               // backend.ActivityQuery
-	listen                 // LISTEN "name"
-	unlisten               // UNLISTEN "name", UNLISTEN *
-	notify                 // NOTIFY "name", 'text'
-	listened               // pg_listening_channels(), as hexadecimal digits
-	defer1                 // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
+	selectRows   kind = iota // SELECT 'text' [FROM generate_series(1,n)]
+	sleep                    // SELECT pg_sleep(seconds), 'text'
+	raise                    // DO $$BEGIN RAISE EXCEPTION 'text'; END$$
+	notice                   // DO $$BEGIN RAISE NOTICE 'text'; END$$
+	begin                    // BEGIN
+	commit                   // COMMIT
+	rollback                 // ROLLBACK
+	copyIn                   // COPY t FROM STDIN
+	copyOut                  // COPY (SELECT 'text' FROM generate_series(1,n)) TO STDOUT
+	set                      // SET name = 'text'
+	configure                // SELECT pg_catalog.set_config('name','text',false)
+	show                     // SHOW name
+	discard                  // DISCARD ALL
+	reset                    // state.Reset
+	nothing                  // of what Fencepost sends to reset a session, the parts that have nothing to do here
+	resetAll                 // RESET ALL
+	lock                     // SELECT pg_try_advisory_lock(1)
+	unlock                   // SELECT pg_advisory_unlock(1)
+	question                 // a state.Question
+	identity                 // role.IdentityQuery
+	position                 // role.PositionQuery
+	replayed                 // role.ReplayQuery
+	snapshot                 // role.SnapshotQuery, role.UncommittedQuery
+	insert                   // INSERT INTO w VALUES ('text'), or into the unlogged table u
+	call                     // SELECT write('text'): inserts like the one above
+	guard                    // replay.Guard; with a text, replay.ShowTrees
+	lookUp                   // a replay's question to the catalogue, which has one function
+	look                     // a query of a catalog.Look
+	activity                 // backend.ActivityQuery
+	listen                   // LISTEN "name"
+	unlisten                 // UNLISTEN "name", UNLISTEN *
+	notify                   // NOTIFY "name", 'text'
+	listened                 // pg_listening_channels(), as hexadecimal digits
+	receipt                  // outcome.ReceiptQuery
+	serverRun                // outcome.ServerQuery
+	inquiry                  // outcome.InquiryFormat
+	confirmation             // outcome.ConfirmationQuery
+	defer1                   // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
 )
 
 // statement is one parsed statement.
 type statement struct {
 	kind kind
 	text string // the literal, or the value of a SET
-	name string // the parameter
+	name string // the parameter, channel or table
 	n    int    // rows
 	wait time.Duration
+	xid  uint64 // that an inquiry is about
 }
 
 // returnsRows reports whether the statement has a row description.
 func (s *statement) returnsRows() bool {
 	return s.kind == selectRows || s.kind == sleep || s.kind == show || s.kind == configure || s.kind == identity ||
 		s.kind == lock || s.kind == unlock || s.kind == question || s.kind == call || s.kind == activity || s.kind == listened ||
-		s.kind == position || s.kind == replayed
+		s.kind == position || s.kind == replayed || s.kind == receipt
 }
 
 // ends reports whether the statement is allowed in a failed transaction.
@@ -92,7 +97,7 @@ var patterns = []struct {
 	{nothing, regexp.MustCompile(`^(?P<text>RESET|DISCARD SEQUENCES|DISCARD PLANS)(?: ROLE)?$`)},
 	{resetAll, regexp.MustCompile(`^RESET ALL$`)},
 	{discard, regexp.MustCompile(`^DISCARD ALL$`)},
-	{insert, regexp.MustCompile(`^INSERT INTO w VALUES \('(?P<text>[^']*)'\)$`)},
+	{insert, regexp.MustCompile(`^INSERT INTO (?P<name>[wu]) VALUES \('(?P<text>[^']*)'\)$`)},
 	{call, regexp.MustCompile(`^SELECT write\('(?P<text>[^']*)'\)$`)},
 	{set, regexp.MustCompile(`^SET (?P<name>synchronous_commit) = (?P<text>off)$`)},
 	{listen, regexp.MustCompile(`^LISTEN "(?P<name>[^"]+)"$`)},
@@ -121,6 +126,9 @@ func WithoutPrologue(sql string) string {
 func parse(sql string) (all []statement, ok bool) {
 	if sql == catalog.LoginQuery {
 		return []statement{{kind: selectRows}}, true
+	}
+	if s, isResolvers := parseResolverQuery(sql); isResolvers {
+		return []statement{s}, true
 	}
 	sql = WithoutPrologue(sql)
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked

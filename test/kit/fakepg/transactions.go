@@ -1,0 +1,136 @@
+package fakepg
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/outcome"
+)
+
+// Transactions keeps a server's transaction IDs and WAL, from which it answers the queries of package outcome. It is called on the
+// goroutines of the sessions. Commits go to Server.Committed.
+type Transactions interface {
+	// Write gives a session's transaction an ID if it has none. A logged write also makes a WAL record.
+	Write(pid uint32, text string, isLogged bool)
+	// End says that a transaction which has written is over for other sessions. A commit has waited for its standby by then.
+	End(pid uint32)
+	// Receipt returns the ID of a session's transaction, or 0, and the insert position in the WAL.
+	Receipt(pid uint32) (xid, position uint64)
+	// Status is what a session sees of a transaction ID.
+	Status(pid uint32, xid uint64) outcome.Status
+	// HasUnloggedTable reports whether the table u exists.
+	HasUnloggedTable() bool
+}
+
+const (
+	loggedTable   = "w"
+	unloggedTable = "u"
+	// inquiryPause is how long outcome.PauseQuery takes.
+	inquiryPause = 50 * time.Millisecond
+)
+
+// inquiryPattern captures the transaction ID and the table of an inquiry.
+var inquiryPattern = regexp.MustCompile(
+	strings.NewReplacer("%d", `(\d+)`, "%s", `(\w*)`, "%t", `\w+`).Replace(regexp.QuoteMeta(outcome.InquiryFormat)))
+
+func parseResolverQuery(sql string) (s statement, ok bool) {
+	switch sql {
+	case outcome.ReceiptQuery:
+		return statement{kind: receipt}, true
+	case outcome.ServerQuery:
+		return statement{kind: serverRun}, true
+	case outcome.ConfirmationQuery:
+		return statement{kind: confirmation}, true
+	}
+	match := inquiryPattern.FindStringSubmatch(sql)
+	if match == nil {
+		return statement{}, false
+	}
+	xid, err := strconv.ParseUint(match[1], 10, 64)
+	s = statement{kind: inquiry, xid: xid, name: match[2]}
+	if strings.Contains(sql, outcome.PauseQuery) {
+		s.wait = inquiryPause
+	}
+	return s, err == nil
+}
+
+func (e *Engine) write(table, text string) {
+	e.hasWritten = true
+	if e.transactions != nil {
+		e.transactions.Write(e.session.pid, text, table != unloggedTable)
+	}
+}
+
+func (e *Engine) endWrites() {
+	if e.hasWritten && e.transactions != nil {
+		e.transactions.End(e.session.pid)
+	}
+	e.hasWritten = false
+}
+
+// answerResolver runs one of the queries of package outcome.
+func (e *Engine) answerResolver(s *statement) *Error {
+	if e.transactions == nil {
+		return fail("0A000", "this server has no transaction IDs")
+	}
+	if s.wait > 0 {
+		err := e.Sleep(s.wait)
+		if err != nil {
+			return err
+		}
+	}
+	id, pid := e.Identity()
+	var row [][]byte
+	switch {
+	case s.kind == serverRun:
+		row = append(id.runColumns(), fmt.Append(nil, pid), boolText(true))
+	case s.kind == inquiry:
+		row = e.findings(s)
+	case id.InRecovery:
+		return fail("55000", "recovery is in progress")
+	case s.kind == receipt:
+		row = receiptRow(e.transactions.Receipt(pid))
+	case s.kind == confirmation:
+		e.write(loggedTable, "")
+		row = [][]byte{[]byte("1")}
+	}
+	e.Send(&pgproto3.DataRow{Values: row})
+	return e.complete("SELECT 1")
+}
+
+func receiptRow(xid, position uint64) [][]byte {
+	row := [][]byte{nil, lsnText(position), []byte("0")}
+	if xid != 0 {
+		row[0] = fmt.Append(nil, xid)
+	}
+	return row
+}
+
+// findings answers an inquiry in a database without foreign tables or untrusted code.
+func (e *Engine) findings(s *statement) [][]byte {
+	id, pid := e.Identity()
+	status := e.transactions.Status(pid, s.xid)
+	return append(id.runColumns(), []byte(status), boolText(id.Synchronous), boolText(s.name == loggedTable),
+		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false))
+}
+
+// runColumns are those of an outcome.Server.
+func (id Identity) runColumns() [][]byte {
+	started := fmt.Append(nil, id.Started)
+	if id.InRecovery {
+		return [][]byte{nil, started, lsnText(id.LSN)}
+	}
+	return [][]byte{fmt.Appendf(nil, "%08X", id.Timeline), started, lsnText(id.RecoveryEnd)}
+}
+
+func boolText(b bool) []byte {
+	if b {
+		return []byte("t")
+	}
+	return []byte("f")
+}
