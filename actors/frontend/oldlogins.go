@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // A pooled connection may have logged in long ago. This file keeps clients from noticing (docs/decisions/0055-surroundings.md):
@@ -98,7 +99,7 @@ func (f *Frontend) verifyLoginThenCarry() {
 	}
 	sent := f.loop.Now()
 	f.ask(ownSQL(beforeRequest, b.Login().Origin.CheckQuery(b.Began().Settings.Role()), func(f *Frontend, answers []byte) {
-		if firstError(answers) != nil || !b.Login().Origin.StillHolds(rowsIn(answers)) {
+		if firstError(answers) != nil || !b.Login().Origin.StillHolds(wire.Rows(answers)) {
 			f.waitAgain()
 			return
 		}

@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"encoding/binary"
 	"errors"
 
 	"fencepost/actors/backend/cancellease"
@@ -127,27 +126,6 @@ func asynchronousMessages(answers []byte) (out []byte) {
 		}
 	}
 	return out
-}
-
-// rowsIn returns the rows among some answers.
-func rowsIn(answers []byte) (rows [][][]byte) {
-	for m := range wire.Messages(answers) {
-		if m.Type == wire.MsgDataRow {
-			rows = append(rows, columnsOf(m))
-		}
-	}
-	return rows
-}
-
-// columnsOf returns all columns of a DataRow, or nil if it is malformed.
-func columnsOf(m wire.Message) [][]byte {
-	if len(m.Body) < 2 {
-		return nil
-	}
-	if row, ok := wire.Columns(m.Body, int(binary.BigEndian.Uint16(m.Body))); ok {
-		return row
-	}
-	return nil
 }
 
 func firstError(answers []byte) *pgerr.Error {

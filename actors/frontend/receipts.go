@@ -16,6 +16,9 @@ type receiptTaker struct {
 	outcome.Follower
 	// statements are the client's in session mode.
 	statements outcome.SessionStatements
+	// catalog is the trusted one that has judged the statements of the lease. hadOtherCatalogs says that it was not the only one.
+	catalog          *catalog.Catalog
+	hadOtherCatalogs bool
 	// awaitsExchange is set from the beginning of an exchange until the follower has its result.
 	awaitsExchange bool
 	// syncIsTaken is set if the client's next message is a Sync that the present exchange has sent, or will send.
@@ -45,7 +48,7 @@ func (f *Frontend) prepareReceipts() {
 
 func (f *Frontend) serverDescribed(answers []byte) {
 	b := f.lease.backend
-	server, obstacle := outcome.ReadServer(rowsIn(answers), b.Login().PID)
+	server, obstacle := outcome.ReadServer(wire.Rows(answers), b.Login().PID)
 	if obstacle != "" {
 		if count, isDue := f.sessions.noReceipts.Due(f.loop.Now()); isDue {
 			f.about(f.deps.Log.Warn()).Str("host", b.Host()).Str("reason", obstacle).Int("connections", count).
@@ -148,7 +151,12 @@ func (l *lease) codeOf(reach catalog.Reach) outcome.Code {
 	}
 	known := l.knowledge()
 	isKnown := known.Catalog != catalog.None && known.Catalog != catalog.TextOnly
-	return outcome.Code{Does: reach.Does, IsKnown: isKnown, IsCurrent: isKnown && known.isTrusted}
+	code := outcome.Code{Does: reach.Does, IsKnown: isKnown, IsCurrent: isKnown && known.isTrusted}
+	if taker := l.receipts; code.IsCurrent && taker.catalog != known.Catalog {
+		taker.hadOtherCatalogs = taker.catalog != nil
+		taker.catalog = known.Catalog
+	}
+	return code
 }
 
 // needsFollower reports whether a Query or Parse must not take the short way of ordinary.go, on which the follower sees nothing.

@@ -48,17 +48,11 @@ func (f *Frontend) resolveLoss(why string) bool {
 		return false
 	}
 	facts, unanswered := f.factsOfLoss()
-	plan := recovery.Plan{Commit: &recovery.Commit{Case: commit.Case, Judge: f.deps.Judge, Witness: &f.route.Spec.Shard.Witness}}
-	if commit.CommitWasSent && commit.Receipt.ID == 0 && !commit.WasEmpty() {
-		reads, areAll := l.receipts.Reads()
-		if !areAll {
-			return false // a SELECT may still be proved to have only read
-		}
-		plan.Commit.Reads = reads
-		plan.Commit.HasOnlyReads = true
+	plan := f.planResolution(commit.Case, facts)
+	if plan == nil {
+		return false // a SELECT may still be proved to have only read
 	}
 	f.judgeSession(commit, facts)
-	plan.Commit.MayUseTemporaryTables = commit.Receipt.HasTemporarySchema && facts.Stateful
 	f.rewindCommit(commit, facts)
 
 	if f.loss != nil { // the request was sent again, and its first loss has had no effect
@@ -76,7 +70,7 @@ func (f *Frontend) resolveLoss(why string) bool {
 	}
 	l.beforeCheckin()
 	f.session.pins = 0 // what they stood for is gone, and endsSession says so
-	f.replayRequest(lost, plan)
+	f.replayRequest(lost, recovery.Plan{Commit: plan})
 	return true
 }
 
@@ -102,6 +96,32 @@ func (f *Frontend) commitAtStake() *lostCommit {
 		return nil
 	}
 	return commit
+}
+
+// planResolution returns nil if no server could tell the outcome.
+func (f *Frontend) planResolution(lost outcome.Case, facts replay.Loss) *recovery.Commit {
+	l := f.lease
+	plan := &recovery.Commit{
+		Case:    lost,
+		Judge:   f.deps.Judge,
+		Witness: &f.route.Spec.Shard.Witness,
+		Catalog: l.receipts.catalog,
+		Process: l.backend.Login().PID,
+		AliveAt: f.timeOf(max(f.requested, f.momentOf(l.backend.OpenedAt()))),
+	}
+	plan.MayUseTemporaryTables = lost.Receipt.HasTemporarySchema && facts.Stateful
+	if l.receipts.hadOtherCatalogs {
+		plan.DistrustCatalog()
+	}
+	if !lost.CommitWasSent || lost.Receipt.ID != 0 || plan.WasEmpty() {
+		return plan
+	}
+	// Without the session's state, another connection might take the names in the texts for other objects.
+	plan.Reads, plan.HasOnlyReads = l.receipts.Reads()
+	if !plan.HasOnlyReads || facts.Stateful {
+		return nil
+	}
+	return plan
 }
 
 // judgeSession notes whether the session can go on without what it had on the lost connection.

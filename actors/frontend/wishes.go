@@ -119,7 +119,7 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 				g.reported = append(g.reported, [2]string{string(name), string(value)})
 			}
 		case wire.MsgDataRow:
-			row := columnsOf(m)
+			row := wire.AllColumns(m)
 			if len(row) < len(st.wishes) {
 				return nil
 			}

@@ -55,7 +55,7 @@ func (f *Frontend) askAboutPrivileges(sql string) {
 	f.ask(ownSQL(beforeRequest, sql, func(f *Frontend, answers []byte) {
 		st, e := f.startup, firstError(answers)
 		st.kind = privilegedWishes
-		if e == nil && len(rowsIn(answers)) == 0 {
+		if e == nil && len(wire.Rows(answers)) == 0 {
 			st.kind = ordinaryWishes
 		}
 		if e == nil || e.Code == pgerr.InsufficientPrivilege { // Any other error may pass.

@@ -159,7 +159,7 @@ func (f *Follower) commitForm(holding Form) Form {
 	switch {
 	case !f.inBlock:
 		return NoExchange
-	case !f.transaction.needsReceipt() && !f.hasOtherWork:
+	case !f.transaction.needsLastReceipt() && !f.hasOtherWork:
 		return PlainCommit
 	case f.transaction.Risks&MayWrite != 0:
 		return holding
@@ -173,6 +173,7 @@ func (f *Follower) noteRisks(s Statement, text []byte) {
 	t.hasNewWrite = t.hasNewWrite || s.Risks&MayWrite != 0
 	switch s.Class {
 	case Harmless, Begin, Commit, Rollback:
+		f.reads.hasGaps = f.reads.hasGaps || s.MaySet
 		return
 	case Read:
 		f.reads.add(text)
@@ -224,6 +225,9 @@ func (f *Follower) Exchanged(x *Exchange) {
 		t.Asked = f.asked
 		t.IsComplete = true
 		t.hasNewWrite = false
+		if receipt.FollowsChange && receipt.ID == 0 { // the rows were not on this server
+			t.Risks |= MayActOutside | MayWorkAtCommit
+		}
 		if receipt.FollowsChange && receipt.ID != 0 && !t.isSettled() {
 			t.ChangedTable = f.askedAfter
 		}

@@ -2,7 +2,10 @@ package outcome
 
 import (
 	"fmt"
+	"strings"
+	"time"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/wire"
 )
@@ -38,29 +41,35 @@ type Findings struct {
 	TableIsLogged bool
 	// HasUnloggedTables is checked only if the verdict may depend on it.
 	HasUnloggedTables bool
-	// HasForeignTables and HasUntrustedCode are checked only for a transaction with the risk MayActOutside.
+	// HasForeignTables and HasUntrustedCode say that a statement in this database can have effects outside its transaction.
 	HasForeignTables, HasUntrustedCode bool
+	// HasRules says that a rule may add statements, such as NOTIFY, to a write.
+	HasRules bool
 }
 
-// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID, the name of ChangedTable and whether the transaction
-// MayActOutside. txid_status() fails for an ID that is not given out yet, and in older versions it shows a commit that still waits for its
+// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID, the name of ChangedTable and externalCalls.
+// txid_status() fails for an ID that is not given out yet, and in older versions it shows a commit that still waits for its
 // standby, so the snapshot is consulted first. Users' objects have OIDs from 16384 on, and access method 2 is the heap.
-const InquiryFormat = `WITH RECURSIVE given AS (SELECT %d::bigint AS id, '%s'::name AS changed, %t AS outside),
+const InquiryFormat = `WITH RECURSIVE given AS (SELECT %d::bigint AS id, '%s'::name AS changed, '%s'::text AS calls),
 family AS (SELECT oid FROM pg_class, given WHERE relname = changed UNION SELECT inhrelid FROM pg_inherits, family WHERE inhparent = family.oid),
-facts AS MATERIALIZED (SELECT outside,
+facts AS MATERIALIZED (SELECT calls,
   CASE WHEN txid_visible_in_snapshot(id, txid_current_snapshot()) THEN txid_status(id) ELSE 'in progress' END AS status,
   coalesce((SELECT bool_and(relpersistence = 'p' AND NOT relhasrules AND (relkind = 'p' OR relkind = 'r' AND relam = 2))
     FROM pg_class WHERE oid = ANY (ARRAY(SELECT oid FROM family))), false) AS logged FROM given)
 SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names') <> '', logged,
   CASE WHEN status = 'committed' AND NOT logged
     THEN EXISTS (SELECT FROM pg_class WHERE relkind = 'r' AND (relpersistence = 'u' OR relam <> 2)) END,
-  CASE WHEN outside THEN EXISTS (SELECT FROM pg_foreign_table) END,
-  CASE WHEN outside THEN EXISTS (SELECT FROM pg_proc AS p JOIN pg_language AS l ON l.oid = p.prolang
-    WHERE p.oid >= 16384 AND p.provolatile <> 'i' AND NOT l.lanpltrusted
-    AND coalesce(p.probin, '') !~ '/(plpgsql|pg_stat_statements|pgcrypto|uuid-ossp|pg_trgm|citext|hstore|unaccent)$') END
+  EXISTS (SELECT FROM pg_foreign_table),
+  EXISTS (SELECT FROM pg_proc AS p JOIN pg_language AS l ON l.oid = p.prolang WHERE p.oid >= 16384 AND p.provolatile <> 'i'
+    AND (p.prosrc ~* calls OR NOT l.lanpltrusted
+      AND coalesce(p.probin, '') !~ '/(plpgsql|pg_stat_statements|pgcrypto|uuid-ossp|pg_trgm|citext|hstore|unaccent)$')),
+  EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1')
 FROM facts`
 
-const inquiryColumnCount = serverColumnCount + 6
+const inquiryColumnCount = serverColumnCount + 7
+
+// externalCalls is a pattern for the source of a function that acts outside its transaction.
+var externalCalls = strings.Join(strings.Fields(catalog.ExternalBuiltins), "|") + "|copy[^;]+(to|program)[[:space:]]"
 
 // PauseQuery goes in front of an inquiry that is repeated. It returns no row.
 const PauseQuery = `SELECT WHERE pg_sleep(0.05) IS NULL`
@@ -77,8 +86,24 @@ func (c *Case) Inquiry(afterPause bool) []byte {
 	if afterPause {
 		sql += PauseQuery + ";"
 	}
-	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable, c.Risks&MayActOutside != 0)
+	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable, externalCalls)
 	return wire.AppendQuery(nil, sql)
+}
+
+// EndOrphanFormat is the SQL of EndOrphan. Its arguments are the process, a number of seconds for which that has run at least, and
+// whether it may be committing.
+const EndOrphanFormat = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = %d AND usename = session_user` +
+	` AND backend_start <= clock_timestamp() - make_interval(secs => %f) AND (NOT %t OR wait_event = 'ClientRead')`
+
+// MayHaveOrphan reports whether the lost connection's process may still hold the transaction and its locks.
+func (c *Case) MayHaveOrphan(f Findings) bool {
+	return f.Server == c.Server && (!c.CommitWasSent || f.Status == StatusOpen)
+}
+
+// EndOrphan returns a Query that ends that process, whose server may not notice the loss for hours. It spares a process that is
+// committing, and a younger one that has got the same number.
+func (c *Case) EndOrphan(pid uint32, age time.Duration) []byte {
+	return wire.AppendQuery(nil, ownsql.Prologue+ownsql.CatalogOnly+";"+fmt.Sprintf(EndOrphanFormat, pid, age.Seconds(), c.CommitWasSent))
 }
 
 // ReadFindings takes the answers to an Inquiry. If they have no findings, the problem says why.
@@ -113,6 +138,7 @@ func findingsOf(server Server, row [][]byte) Findings {
 		HasUnloggedTables: string(row[3]) == "t",
 		HasForeignTables:  string(row[4]) == "t",
 		HasUntrustedCode:  string(row[5]) == "t",
+		HasRules:          string(row[6]) == "t",
 	}
 }
 

@@ -37,14 +37,16 @@ type Risks uint8
 const (
 	// MayWrite says that the statement may change data.
 	MayWrite Risks = 1 << iota
-	// MayNotify stands for work at the commit of a transaction that has no ID until then.
-	MayNotify
+	// MayWorkAtCommit stands for what a commit does in a transaction that has no ID until then: NOTIFY, or a cursor WITH HOLD.
+	MayWorkAtCommit
 	// MayTakeID says that it may ask for a transaction ID without writing anything.
 	MayTakeID
 	// MayActOutside stands for effects that the server's rollback does not undo, through dblink, a foreign table or unknown code.
 	MayActOutside
+	// ActsOutside says that it reaches a function which is known to have such effects.
+	ActsOutside
 
-	allRisks = MayWrite | MayNotify | MayTakeID | MayActOutside
+	allRisks = MayWrite | MayWorkAtCommit | MayTakeID | MayActOutside
 )
 
 // Statement is what is known of the text of a Query or Parse. The zero value is a statement of which nothing is known.
@@ -53,6 +55,8 @@ type Statement struct {
 	Risks Risks
 	// Table is the target of an INSERT, UPDATE, DELETE or MERGE, if it is known.
 	Table sqltext.TableName
+	// MaySet says that it may change a setting such as search_path, and with it the meaning of later texts.
+	MaySet bool
 }
 
 // Code is what is known of the functions and triggers that a statement may run.
@@ -69,7 +73,7 @@ func Describe(text []byte, facts sqltext.Facts, code Code) Statement {
 	case sqltext.Opaque:
 		return Statement{}
 	case sqltext.Begin:
-		return Statement{Class: Begin}
+		return Statement{Class: Begin, MaySet: facts.Statements > 1}
 	case sqltext.Commit:
 		return Statement{Class: Commit}
 	case sqltext.Rollback:
@@ -78,7 +82,7 @@ func Describe(text []byte, facts sqltext.Facts, code Code) Statement {
 		if facts.May(sqltext.Clears) { // DISCARD ALL commits at once
 			return Statement{Class: Utility}
 		}
-		return Statement{Class: Harmless}
+		return Statement{Class: Harmless, MaySet: facts.Kind == sqltext.Set}
 	}
 	s := Statement{Risks: risksOf(text, facts, code)}
 	mayWrite := s.Risks&MayWrite != 0
@@ -115,10 +119,13 @@ func risksOf(text []byte, facts sqltext.Facts, code Code) (risks Risks) {
 	// EXECUTE and FETCH run what another statement has defined, and ROLLBACK TO may revive a transaction that was taken for ended.
 	runsUnknownCode := !code.IsCurrent || facts.Is(sqltext.Borrows|sqltext.Rewinds) || facts.May(sqltext.Hidden)
 	if runsUnknownCode || code.Does.MayActOutside() {
-		risks |= MayActOutside | MayNotify
+		risks |= MayActOutside | MayWorkAtCommit
 	}
-	if code.Does&catalog.Replaceable != 0 || sqltext.MayNameNotify(text) {
-		risks |= MayNotify
+	if code.Does.ActsOutside() {
+		risks |= ActsOutside
+	}
+	if code.Does&catalog.Replaceable != 0 || !facts.Is(sqltext.Plain) || sqltext.MayNameNotify(text) {
+		risks |= MayWorkAtCommit
 	}
 	if sqltext.MayNameTransactionID(text) {
 		risks |= MayTakeID

@@ -30,6 +30,11 @@ func (t *Transaction) isSettled() bool { return !t.ChangedTable.IsEmpty() }
 
 func (t *Transaction) needsReceipt() bool { return t.hasNewWrite && !t.isSettled() }
 
+// needsLastReceipt is needsReceipt before the COMMIT, where a statement that only seemed to read counts too.
+func (t *Transaction) needsLastReceipt() bool {
+	return t.Risks&MayWrite != 0 && !t.IsComplete && !t.isSettled()
+}
+
 // readLog keeps the texts of a transaction that seems to only read. Such a transaction has no receipt. If its COMMIT is lost, the next
 // server can prove from the texts that there was nothing to commit.
 type readLog struct {

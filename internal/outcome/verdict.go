@@ -33,6 +33,10 @@ type Judge func(Case, Findings, Testimony) Verdict
 
 // Decide says what has become of a transaction. Whatever it cannot prove is Unknown.
 func Decide(c Case, f Findings, t Testimony) Verdict {
+	if c.Risks&MayActOutside == 0 { // the transaction has reached none of them
+		f.HasForeignTables = false
+		f.HasUntrustedCode = false
+	}
 	verdict := decideLocally(c, f, t)
 	if verdict.Result != NotCommitted {
 		return verdict
@@ -40,13 +44,13 @@ func Decide(c Case, f Findings, t Testimony) Verdict {
 	if c.CommitWasSent && f.HasForeignTables {
 		return unknown("it has not committed here, but it may have used a foreign table, whose server commits first")
 	}
-	verdict.MayRunAgain = !f.HasForeignTables && !f.HasUntrustedCode
+	verdict.MayRunAgain = !f.HasForeignTables && !f.HasUntrustedCode && c.Risks&ActsOutside == 0
 	return verdict
 }
 
 func decideLocally(c Case, f Findings, t Testimony) Verdict {
 	switch {
-	case !c.CommitWasSent, c.WasEmpty():
+	case !c.CommitWasSent, c.WasEmpty() && !f.HasRules:
 		return Verdict{Result: NotCommitted}
 	case c.Receipt.ID == 0:
 		return unknown(NoID)
@@ -69,8 +73,17 @@ const NoID = "no transaction ID was known before the commit"
 
 // WasEmpty reports whether the transaction had nothing to commit, as after an UPDATE that has found no row.
 func (c *Case) WasEmpty() bool {
-	return c.IsComplete && c.Receipt.ID == 0 && c.Risks&MayNotify == 0
+	return c.IsComplete && c.Receipt.ID == 0 && c.Risks&MayWorkAtCommit == 0
 }
+
+// RestsOnCatalog reports whether the verdict could be another if the catalog by which the Risks were judged was out of date.
+func (c *Case) RestsOnCatalog(f Findings) bool {
+	couldActOutside := f.HasForeignTables || f.HasUntrustedCode
+	return c.CommitWasSent && c.WasEmpty() || couldActOutside && c.Risks&MayActOutside == 0
+}
+
+// DistrustCatalog adds the risks that a catalog can rule out.
+func (c *Case) DistrustCatalog() { c.Risks |= MayActOutside | MayWorkAtCommit }
 
 func decideOnSameServer(f Findings) Verdict {
 	switch {

@@ -89,8 +89,14 @@ func (p *failoverPlayer) takeReceipt(w *script.Words) {
 	if w.Has("takes-id") {
 		p.lost.Risks |= MayTakeID
 	}
+	if w.Has("unknown-code") {
+		p.lost.DistrustCatalog()
+	}
+	if w.Has("acts-outside") {
+		p.lost.Risks |= ActsOutside
+	}
 	if w.Has("notifies") {
-		p.lost.Risks |= MayNotify
+		p.lost.Risks |= MayWorkAtCommit
 	}
 }
 
@@ -104,6 +110,7 @@ func (p *failoverPlayer) ask(w *script.Words) []string {
 		HasUnloggedTables: w.Has("has-unlogged"),
 		HasForeignTables:  w.Has("has-foreign"),
 		HasUntrustedCode:  w.Has("has-dblink"),
+		HasRules:          w.Has("has-rules"),
 	}
 	verdict := Decide(p.lost, findings, p.witness.Testify(p.present, p.lost.Server, p.lost.Asked))
 	text := verdict.Result.String()

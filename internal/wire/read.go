@@ -121,3 +121,24 @@ func ColumnsInto(values [][]byte, body []byte) bool {
 	}
 	return len(body) == 0
 }
+
+// Rows returns the rows among some answers.
+func Rows(answers []byte) (rows [][][]byte) {
+	for m := range Messages(answers) {
+		if m.Type == MsgDataRow {
+			rows = append(rows, AllColumns(m))
+		}
+	}
+	return rows
+}
+
+// AllColumns returns all columns of a DataRow, or nil if it is malformed.
+func AllColumns(m Message) [][]byte {
+	if len(m.Body) < 2 {
+		return nil
+	}
+	if row, ok := Columns(m.Body, int(binary.BigEndian.Uint16(m.Body))); ok {
+		return row
+	}
+	return nil
+}

@@ -3,6 +3,7 @@ package recovery
 import (
 	"time"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/outcome"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
@@ -13,6 +14,11 @@ type Commit struct {
 	outcome.Case
 	Judge   outcome.Judge
 	Witness Witness
+	// Catalog is the one by which the Risks were judged. It is nil if there was none, and once it has been checked.
+	Catalog *catalog.Catalog
+	// Process is that of the lost connection, which has run since AliveAt or longer. It is 0 once it was told to end.
+	Process uint32
+	AliveAt time.Time
 	// HasOnlyReads says that the transaction has no receipt, and has run nothing but Reads. If these are proved, it had nothing to commit.
 	HasOnlyReads bool
 	Reads        [][]byte
@@ -28,6 +34,12 @@ func (r *Recovery) continueInquiry(m *Answered) any {
 	findings, problem := outcome.ReadFindings(m.Answers)
 	if problem != "" {
 		return r.fail(replay.NotProved, problem)
+	}
+	switch {
+	case commit.Process != 0 && commit.MayHaveOrphan(findings):
+		return r.run(endingOrphan, commit.EndOrphan(commit.Process, time.Since(commit.AliveAt)))
+	case commit.Catalog != nil && commit.RestsOnCatalog(findings): // DDL may have bypassed Fencepost since it was read
+		return r.run(checkingCatalog, wire.AppendQuery(nil, commit.Catalog.CheckQuery()))
 	}
 	testimony := commit.Witness.Testify(findings.Server, commit.Server, commit.Asked)
 	verdict := commit.Judge(commit.Case, findings, testimony)
@@ -45,6 +57,23 @@ func (r *Recovery) continueInquiry(m *Answered) any {
 	next.Obstacle = verdict.Why
 	return next
 }
+
+// orphanEnded goes on whether or not the role was allowed to end the process.
+func (r *Recovery) orphanEnded() any {
+	r.plan.Commit.Process = 0
+	return r.inquire()
+}
+
+func (r *Recovery) catalogChecked(m *Answered) any {
+	commit := r.plan.Commit
+	if !commit.Catalog.StillHolds(wire.Rows(m.Answers)) {
+		commit.DistrustCatalog()
+	}
+	commit.Catalog = nil
+	return r.inquire()
+}
+
+func (r *Recovery) inquire() *Run { return r.run(inquiring, r.plan.Commit.Inquiry(false)) }
 
 func (r *Recovery) endConfirmation(m *Answered) any {
 	if !outcome.IsConfirmed(m.Answers) {

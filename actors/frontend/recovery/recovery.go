@@ -46,6 +46,8 @@ const (
 	guarding
 	repeating
 	inquiring
+	endingOrphan
+	checkingCatalog
 	confirming
 )
 
@@ -97,7 +99,7 @@ func (r *Recovery) connected(m *Connected) any {
 		return r.run(proving, r.proof.Start())
 	}
 	if r.plan.Commit != nil {
-		return r.run(inquiring, r.plan.Commit.Inquiry(false))
+		return r.inquire()
 	}
 	return r.finish(Resend)
 }
@@ -112,6 +114,10 @@ func (r *Recovery) answered(m *Answered) any {
 		return r.continueRepetition(m)
 	case r.step == inquiring:
 		return r.continueInquiry(m)
+	case r.step == endingOrphan:
+		return r.orphanEnded()
+	case r.step == checkingCatalog:
+		return r.catalogChecked(m)
 	case r.step == confirming:
 		return r.endConfirmation(m)
 	case isOpen:
