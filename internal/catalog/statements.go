@@ -43,6 +43,9 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 	case "explain":
 		r.kind = explained
 	case "copy":
+		if r.code != nil { // a function can copy only with a file or a program
+			r.does(external, "")
+		}
 		if next.Sign != '(' {
 			r.kind, r.expected = copying, read.set()
 		}

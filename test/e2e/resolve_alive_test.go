@@ -107,10 +107,23 @@ func (c *committer) staysUnknown(t testing.TB) {
 	same(t, c.String(), c.answer(t), "E[08007] Z[I]")
 }
 
-// A COMMIT that the network has delayed can arrive for as long as the server keeps the connection.
+// A server that has not noticed the loss keeps the transaction, whose locks would block a second run for hours.
+func TestResolveEndsTheOrphan(t *testing.T) {
+	longResolveVersions(t, func(t *testing.T, version string) {
+		l := newResolveLab(t, version, "CREATE UNIQUE INDEX ON marks (mark) WHERE mark LIKE '<%>'")
+		for _, c := range []*committer{l.prepare(simpleWrite, dropsWriteAnswer), l.prepare(simpleWrite, dropsCommit), l.prepare(simpleCommit, dropsCommit)} {
+			l.commit(c)
+			server := l.relay.disconnectHalf(c.mark)
+			l.judge(c)
+			server.Close()
+		}
+	})
+}
+
+// A COMMIT that the network has delayed can arrive for as long as the server keeps the connection, which this role may not end.
 func TestResolveOpenTransaction(t *testing.T) {
 	resolveVersions(t, func(t *testing.T, version string) {
-		l := newResolveLab(t, version)
+		l := newResolveLab(t, version, "REVOKE EXECUTE ON FUNCTION pg_terminate_backend FROM PUBLIC")
 		for _, end := range []string{"commit", "rollback", "cancel", "timeout"} {
 			if end == "timeout" {
 				l.set(`failover_max_reconnect = "200ms"`)
@@ -204,7 +217,7 @@ func TestResolveAwaitsSynchronousStandby(t *testing.T) {
 
 // What a statement does on another server is not rolled back with it, so it must not run again.
 func TestResolveRemoteWrites(t *testing.T) {
-	test := func(t *testing.T, newLabWith func(schema string) *resolveLab) {
+	test := func(t *testing.T, localWrite commitCase, newLabWith func(schema string) *resolveLab) {
 		// The remote server is the same database. The functions and the view belong to a superuser, who needs no password there.
 		const viaDblink = `CREATE EXTENSION dblink; CREATE TABLE mirrored (mark text);
 			CREATE FUNCTION remote(m text) RETURNS text SECURITY DEFINER LANGUAGE sql AS $$SELECT dblink_exec(
@@ -236,17 +249,19 @@ func TestResolveRemoteWrites(t *testing.T) {
 			{name: "foreign table", last: says("INSERT INTO far_view VALUES ('@')", "C[INSERT 0 1] Z[I]"), mayStayUnknown: true},
 			{name: "foreign table in a transaction", last: commitTurn, refusal: safeToRepeat, mayStayUnknown: true,
 				before: conversation{beginTurn, says("INSERT INTO far_view VALUES ('@')", "C[INSERT 0 1] Z[T]")}},
-			simpleWrite,
+			localWrite,
 		}, dropsWriteAnswer, dropsCommit, dropsCommitAnswer)
 		l.disconnect(clients...)
 		l.judge(clients...)
 	}
 	longResolveVersions(t, func(t *testing.T, version string) {
 		t.Run("known objects", func(t *testing.T) {
-			test(t, func(schema string) *resolveLab { return newResolveLab(t, version, schema) })
+			test(t, simpleWrite, func(schema string) *resolveLab { return newResolveLab(t, version, schema) })
 		})
 		t.Run("objects that are newer than the catalog", func(t *testing.T) {
-			test(t, func(schema string) *resolveLab {
+			localWrite := simpleWrite
+			localWrite.mayStayUnknown = true // a new trigger could lead from its table to the foreign one
+			test(t, localWrite, func(schema string) *resolveLab {
 				l := newResolveLab(t, version)
 				l.sql(schema)
 				return l

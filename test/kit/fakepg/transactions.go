@@ -36,7 +36,7 @@ const (
 
 // inquiryPattern captures the transaction ID and the table of an inquiry.
 var inquiryPattern = regexp.MustCompile(
-	strings.NewReplacer("%d", `(\d+)`, "%s", `(\w*)`, "%t", `\w+`).Replace(regexp.QuoteMeta(outcome.InquiryFormat)))
+	strings.NewReplacer("%d", `(\d+)`, "%s", `([^']*)`).Replace(regexp.QuoteMeta(outcome.InquiryFormat)))
 
 func parseResolverQuery(sql string) (s statement, ok bool) {
 	switch sql {
@@ -46,6 +46,9 @@ func parseResolverQuery(sql string) (s statement, ok bool) {
 		return statement{kind: serverRun}, true
 	case outcome.ConfirmationQuery:
 		return statement{kind: confirmation}, true
+	}
+	if head, _, _ := strings.Cut(outcome.EndOrphanFormat, "%"); strings.Contains(sql, head) {
+		return statement{kind: raise, text: "permission denied to terminate process"}, true
 	}
 	match := inquiryPattern.FindStringSubmatch(sql)
 	if match == nil {
@@ -111,12 +114,12 @@ func receiptRow(xid, position uint64) [][]byte {
 	return row
 }
 
-// findings answers an inquiry in a database without foreign tables or untrusted code.
+// findings answers an inquiry in a database without foreign tables, untrusted code or rules.
 func (e *Engine) findings(s *statement) [][]byte {
 	id, pid := e.Identity()
 	status := e.transactions.Status(pid, s.xid)
 	return append(id.runColumns(), []byte(status), boolText(id.Synchronous), boolText(s.name == loggedTable),
-		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false))
+		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false))
 }
 
 // runColumns are those of an outcome.Server.
