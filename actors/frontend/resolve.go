@@ -7,7 +7,9 @@ import (
 
 	"fencepost/actors/backend/session"
 	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/eventloop"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -69,7 +71,8 @@ func (f *Frontend) resolveLoss(why string) bool {
 		return true
 	}
 	l.beforeCheckin()
-	f.session.pins = 0 // what they stood for is gone, and endsSession says so
+	f.session.pins = 0                 // what they stood for is gone, and endsSession says so
+	f.checkout.Target = lane.ReadWrite // only the primary can tell, whichever servers the client accepts
 	f.replayRequest(lost, recovery.Plan{Commit: plan})
 	return true
 }
@@ -179,10 +182,11 @@ func unansweredDefinitions(sent []byte, tracker *session.Tracker) (definitions [
 func (f *Frontend) commitResolved(verdict outcome.Verdict) {
 	commit := f.loss.commit
 	commit.result = verdict.Result
+	hasLeft := eventloop.Spent(f.conn) // such a client may have looked for its write, and repeated it itself
 	switch {
 	case verdict.Result == outcome.Committed:
 		f.answerLostCommit()
-	case commit.mayRunAgain && verdict.MayRunAgain:
+	case commit.mayRunAgain && verdict.MayRunAgain && !hasLeft:
 		f.loss.survived() // the second run is a transaction of its own, of which this verdict says nothing
 		f.loss.commit = nil
 		f.lease.replay = replayProgress{}
