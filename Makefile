@@ -273,9 +273,19 @@ soak: ## failovers of three kinds with Fencepost and with a control that has to 
 		-per-event 1 -arms fencepost,control -clients 20 $(SOAKFLAGS)
 
 .PHONY: soak-long
-soak-long: ## failovers of every kind with five arms, about an hour; goes on where it was interrupted
+soak-long: ## failovers of every kind with six arms, about 80 minutes; goes on where it was interrupted
 	$(call servers)
 	$(GO) run ./soak/cmd matrix $(SOAKFLAGS)
+
+COMMITS_MATRIX = matrix -short -in-flight -after 2s -clients 40
+COMMITS_EVENTS = -arms fencepost-resolve -events crash,freeze,partition,switchover -per-event 13
+
+.PHONY: soak-commits
+soak-commits: ## 104 failovers with resolve_commits, and a control that has to fail: about 20 minutes; goes on where it was interrupted
+	$(call servers)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) $(COMMITS_EVENTS) -out out/commits-sync $(SOAKFLAGS)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) $(COMMITS_EVENTS) -out out/commits-async -sync=false $(SOAKFLAGS)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms control-status -events crash -per-event-others 3 -sync=false -out out/commits-control $(SOAKFLAGS)
 
 .PHONY: soak-minute
 soak-minute: test-tools ## one minute of mixed load with clients and backends killed at random

@@ -60,6 +60,13 @@ var aims = []aim{
 	{loads: reads, figure: onStandbys, bound: 95, arm: armFresh},
 	{loads: reads, figure: allocations, bound: noAllocation, arm: armFresh},
 
+	// resolve_commits costs a transaction block little, a single write one more round trip, and a read nothing.
+	{loads: "read-write(-prepared)?", figure: throughput, bound: 0.93, over: armFencepost, arm: armResolve},
+	{loads: selects + "|block|read-write(-prepared)?", figure: roundTrips, bound: oneTrip, arm: armResolve},
+	{loads: "insert(-prepared)?", figure: roundTrips, bound: 2 * oneTrip, arm: armResolve},
+	{loads: selects + "|block", figure: throughput, bound: 1.0, over: armFencepost, arm: armResolve},
+	{loads: selects + "|block", figure: allocations, bound: noAllocation, arm: armResolve},
+
 	// Keeping a session's state with its client is cheap.
 	{loads: selects + "|function|extension|rpc|application-names|search-paths|beside-trigger", figure: roundTrips, bound: oneTrip},
 	{loads: "extension", figure: throughput, bound: 0.9, over: armPgBouncer},

@@ -37,8 +37,9 @@ var groups = map[string]string{
 	"sessions":  "function extension rpc application-names search-paths trigger beside-trigger",
 	"applications": "select-16 read-write block select-64 select-1 application-names search-paths orm pipeline trickle rate-400 " +
 		"pools scram-login idle-shards unnamed named",
-	"reads": "reads-16 reads-64 reads-mixed",
-	"all":   "transport sessions applications reads",
+	"reads":   "reads-16 reads-64 reads-mixed",
+	"commits": "select-16 block read-write read-write-prepared insert insert-prepared",
+	"all":     "transport sessions applications reads commits",
 }
 
 var parts = []part{
@@ -55,6 +56,9 @@ var parts = []part{
 
 	named("block", "simple", 16, part{core: true, requests: 3, script: anyAccount + "BEGIN;\n" + pointSelect + "COMMIT;\n"}),
 	named("read-write", "simple", 16, part{core: true, requests: 7, world: world{schema: "written"}, args: []string{"--builtin=tpcb-like"}}),
+	named("read-write-prepared", "prepared", 16, part{requests: 7, world: world{schema: "written"}, args: []string{"--builtin=tpcb-like"}}),
+	named("insert", "simple", 16, part{world: world{schema: "written"}, script: anyAccount + singleInsert}),
+	named("insert-prepared", "prepared", 16, part{world: world{schema: "written"}, script: anyAccount + singleInsert}),
 	named("orm", "extended", 16, part{script: anyAccount + ormText()}),
 	named("pipeline", "extended", 16, part{script: "\\startpipeline\n" + strings.Repeat(anyAccount+pointSelect, 10) + "\\endpipeline\n"}),
 	named("unnamed", "extended", 16, part{script: anyAccount + join}),
@@ -98,9 +102,10 @@ var schemas = map[string][]string{
 }
 
 const (
-	anyAccount  = "\\set aid random(1, 100000 * :scale)\n"
-	pointSelect = "SELECT abalance FROM pgbench_accounts WHERE aid = :aid;\n"
-	join        = "SELECT a.abalance, b.bbalance, t.tbalance FROM pgbench_accounts a JOIN pgbench_branches b USING (bid) " +
+	anyAccount   = "\\set aid random(1, 100000 * :scale)\n"
+	pointSelect  = "SELECT abalance FROM pgbench_accounts WHERE aid = :aid;\n"
+	singleInsert = "INSERT INTO pgbench_history (aid, delta) VALUES (:aid, 1);\n"
+	join         = "SELECT a.abalance, b.bbalance, t.tbalance FROM pgbench_accounts a JOIN pgbench_branches b USING (bid) " +
 		"JOIN pgbench_tellers t ON t.tid = a.aid % 10 + 1 WHERE a.aid = :aid;\n"
 	// rpc has the shape of PostgREST's transaction for a call of a function.
 	rpc = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;

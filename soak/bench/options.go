@@ -71,12 +71,13 @@ const (
 	armUnnamed       = "fencepost-unnamed" // with prepare_unnamed
 	armDefer         = "fencepost-defer"   // with defer_begin
 	armFresh         = "fencepost-fresh"
+	armResolve       = "fencepost-resolve" // with resolve_commits
 	armOther         = "other"
 	armDirect        = "direct"
 )
 
 var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways,
-	armPgBouncerCore, armCore, armSet, armUring, armUringCore, armUnnamed, armDefer, armFresh, armOther, armDirect}
+	armPgBouncerCore, armCore, armSet, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armOther, armDirect}
 
 func parseOptions(args []string, getenv func(string) string) (options, error) {
 	var o options

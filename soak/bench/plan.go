@@ -93,8 +93,9 @@ func (o options) isProgram(arm string) bool {
 func (o options) counts() (all []countResult) {
 	add := func(c cell, relayed bool) {
 		for _, arm := range o.arms {
-			// Of the arms with one more setting only defer_begin changes the round trips.
-			counted := o.isProgram(arm) || arm == armDefer || !relayed && variants[arm].loads != "" && !hasCore(arm)
+			// Of the arms with one more setting only defer_begin and resolve_commits change the round trips.
+			changesTrips := arm == armDefer || arm == armResolve
+			counted := o.isProgram(arm) || changesTrips || !relayed && variants[arm].loads != "" && !hasCore(arm)
 			if o.counters > 0 && o.rounds > 0 && counted && o.measures(arm, c) {
 				all = append(all, countResult{cell: c, Arm: arm, Relayed: relayed, Syscalls: -1, Allocations: -1, RoundTrips: -1})
 			}

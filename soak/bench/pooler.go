@@ -169,6 +169,7 @@ var variants = map[string]variant{
 	armUnnamed:   {loops: 1, line: "prepare_unnamed = true", loads: "unnamed orm pipeline"},
 	armDefer:     {loops: 1, line: "defer_begin = true", loads: "block read-write"},
 	armFresh:     {loops: 1, line: `reads = "fresh"`, loads: "reads"},
+	armResolve:   {loops: 1, line: "resolve_commits = true", loads: "commits"},
 }
 
 func isPgBouncer(arm string) bool {

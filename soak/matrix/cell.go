@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"fencepost/soak/ledger"
+	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/matrix/world"
@@ -41,7 +42,7 @@ func (p *pass) cell(ctx context.Context, repeat int) error {
 	}
 	p.report.put(c)
 	p.progress.end(c)
-	if c.suspicious(p.report.Settings.Synchronous) {
+	if c.suspicious(p.report.Settings) {
 		err = errors.Join(err, p.keepLogs(c))
 	}
 	return errors.Join(err, p.store.save(p.report))
@@ -51,15 +52,17 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	defer try.Catch(&err)
 	try.To(p.startArm(ctx))
 	try.To(p.w.Primary().Node.ExecIn(ctx, database, "TRUNCATE ledger"))
+	commitsBefore := try.Get(p.arm.Commits(ctx))
 	began, limit := time.Now(), p.o.limit(c.Event)
 	crew := client.Start(client.Options{Connect: p.arm.Connect, Clients: p.o.Clients, Seed: p.o.Seed + uint64(c.Repeat)<<32, Began: began,
-		Think: p.o.Think, Backoff: p.o.Backoff, Limit: limit, Dial: dialLimit})
+		Think: p.o.Think, Backoff: p.o.Backoff, Limit: limit, Dial: dialLimit, HalfInAutocommit: p.o.InFlight, AtFencepost: arm.IsFencepost(p.name)})
 	watched := p.progress.watch(c, crew, p.w)
 	occurrence, forgot, err := p.happen(ctx, crew)
 	watched()
 	h := crew.Stop(limit / 2)
 	try.To(err)
 	try.To(p.arm.Alive())
+	c.Commits = try.Get(p.arm.Commits(ctx)).Since(commitsBefore)
 	writer := p.w.Primary()
 	found, err := readLedger(ctx, writer)
 	if err != nil {
@@ -71,7 +74,7 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	v.said(p.arm.Said(), h)
 	c.Old, c.New, c.Rate, c.Steps, c.Elections = occurrence.Old, occurrence.New, v.rate(), v.marks(), v.elections
 	c.Result = verdict.Judge(h, t, found)
-	if c.Repeat == 1 || c.suspicious(p.report.Settings.Synchronous) {
+	if c.Repeat == 1 || c.suspicious(p.report.Settings) {
 		return figures.Save(p.store.dir, filepath.Join("accounts", c.name()+".json"), try.Get(json.Marshal(account{c.Steps, t, h})))
 	}
 	return nil

@@ -12,13 +12,14 @@ const headlineFile = "comparison.md"
 
 // compared are the arms that somebody may run, by the names that pages give them.
 var compared = []struct{ arm, title string }{
-	{arm.Fencepost, "Fencepost"}, {arm.Balanced, "HAProxy and PgBouncer"}, {arm.Fixed, "PgBouncer"}, {arm.Direct, "driver alone"},
+	{arm.Fencepost, "Fencepost"}, {arm.Resolve, "Fencepost with `resolve_commits`"},
+	{arm.Balanced, "HAProxy and PgBouncer"}, {arm.Fixed, "PgBouncer"}, {arm.Direct, "driver alone"},
 }
 
 // headline compares the arms in one table of Markdown, by kind of event and in all; "" if none was played.
 func (r *Report) headline(o *Options) string {
-	t := figures.Table{FirstNumber: 2, Head: []string{"event", "through", "runs", "writes", "wrong binds", "lost", "doubled", "errors",
-		"no primary, ms", "pause beyond that: median, ms", "longest, ms"}}
+	t := figures.Table{FirstNumber: 2, Head: []string{"event", "through", "runs", "writes", "wrong binds", "lost", "doubled",
+		"errors: safe to repeat", "unknown", "no primary, ms", "pause beyond that: median, ms", "longest, ms"}}
 	rows := func(title string, events ...string) {
 		for _, c := range compared {
 			s := r.sum(c.arm, events...)
@@ -26,7 +27,7 @@ func (r *Report) headline(o *Options) string {
 				continue
 			}
 			t.Add(title, c.title, s.cells, s.Writes, s.WrongBinds, s.Lost, s.Doubled,
-				figures.Total(s.Errors), fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)), typicalPause(s), spread(unavailable, 100)(s))
+				s.safeErrors(), s.Unknown, fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)), typicalPause(s), spread(unavailable, 100)(s))
 			title = ""
 		}
 	}

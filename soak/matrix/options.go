@@ -34,6 +34,7 @@ type Options struct {
 	PerEvent int      // how often each event happens to Fencepost and the control
 	Others   int      // … and to the other arms; 0: as often
 	Short    bool     // the events' short timing
+	InFlight bool     // many commits are under way when the primary is lost, and half of the clients are in autocommit
 
 	Clients     int
 	Mode        string // transaction or session
@@ -69,7 +70,8 @@ func Events() []string {
 // DefaultOptions are those of a long run.
 func DefaultOptions() Options {
 	return Options{
-		Events: Events(), Arms: slices.Clone(arm.Names), PerEvent: 5, Others: 2,
+		Events: Events(), Arms: []string{arm.Fencepost, arm.Resolve, arm.Control, arm.Balanced, arm.Fixed, arm.Direct},
+		PerEvent: 5, Others: 2,
 		Clients: 60, Mode: Transaction, Synchronous: true, Pool: 20, Warm: -1, Seed: 1,
 		Think: 80 * time.Millisecond, Backoff: 50 * time.Millisecond, Limit: 10 * time.Second,
 		Before: 2 * time.Second, After: 5 * time.Second,
@@ -85,7 +87,7 @@ func (o *Options) check() error {
 	}
 	for _, a := range o.Arms {
 		bad.Unless(slices.Contains(arm.Names, a), "no arm is called %q: there are %s", a, strings.Join(arm.Names, ", "))
-		bad.Unless(!o.TLS || a == arm.Fencepost || a == arm.Control, "arm %s is not set up for TLS", a)
+		bad.Unless(!o.TLS || arm.IsFencepost(a), "arm %s is not set up for TLS", a)
 	}
 	bad.Unless(o.PostgreSQL == "" || slices.Contains(pgcluster.Versions(), o.PostgreSQL), "PostgreSQL %q: one of %v", o.PostgreSQL, pgcluster.Versions())
 	bad.Unless(o.Mode == Transaction || o.Mode == Session, "mode %q: %s or %s", o.Mode, Transaction, Session)
@@ -98,7 +100,7 @@ func (o *Options) check() error {
 
 // repeats is how often an event happens to an arm.
 func (o *Options) repeats(name string) int {
-	if name == arm.Fencepost || name == arm.Control || o.Others == 0 {
+	if arm.IsProduct(name) || name == arm.Control || o.Others == 0 {
 		return o.PerEvent
 	}
 	return min(o.Others, o.PerEvent)
@@ -106,10 +108,14 @@ func (o *Options) repeats(name string) int {
 
 // timing is that of the events.
 func (o *Options) timing() world.Timing {
+	timing := world.DefaultTiming()
 	if o.Short {
-		return world.ShortTiming()
+		timing = world.ShortTiming()
 	}
-	return world.DefaultTiming()
+	if o.InFlight {
+		timing.Congested = 600 * time.Millisecond
+	}
+	return timing
 }
 
 // slowLimit is the clients' patience with a slow primary, of which they shall see the end.
@@ -155,9 +161,11 @@ type settings struct {
 	Backoff     string `json:"backoff"`
 	Limit       string `json:"limit"`
 	TLS         bool   `json:"tls,omitempty"`
+	InFlight    bool   `json:"in_flight,omitempty"`
 }
 
 func (o *Options) settings() settings {
 	pg := cmp.Or(o.PostgreSQL, pgcluster.DefaultVersion)
-	return settings{o.Clients, o.Mode, o.Synchronous, pg, o.pool(), o.warm(), o.Seed, o.Short, o.Think.String(), o.Backoff.String(), o.Limit.String(), o.TLS}
+	return settings{o.Clients, o.Mode, o.Synchronous, pg, o.pool(), o.warm(), o.Seed, o.Short,
+		o.Think.String(), o.Backoff.String(), o.Limit.String(), o.TLS, o.InFlight}
 }

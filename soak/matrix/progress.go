@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/client"
 	"fencepost/soak/matrix/world"
 	"fencepost/soak/rig/figures"
@@ -55,6 +56,9 @@ func (p *progress) end(c *Cell) {
 		text += fmt.Sprintf(", back after %s (max %s)", ms(figures.Quantile(r.Unavailable, 0.5)), ms(figures.Quantile(r.Unavailable, 1)))
 	}
 	p.line("        %s; no writer for %s, %.0f polls/s, %.0f s", text, ms(r.NoWriter), c.Rate, c.Seconds)
+	if arm.Resolves(c.Arm) {
+		p.line("        %s", describeCommits(c.Commits))
+	}
 	var steps []string
 	for _, s := range c.Steps {
 		steps = append(steps, fmt.Sprintf("%.2f s %s", s.At.Seconds(), s.Text))

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/verdict"
 	"fencepost/soak/rig/figures"
 )
@@ -35,6 +36,7 @@ type Cell struct {
 	// Elections is how often Fencepost chose another primary, or none.
 	Elections int             `json:"elections"`
 	Result    *verdict.Result `json:"result,omitempty"`
+	Commits   arm.Commits     `json:"unanswered_commits,omitzero"`
 	// Error is why there is no result. Such a cell is played again.
 	Error string `json:"error,omitempty"`
 }

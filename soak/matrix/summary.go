@@ -17,7 +17,11 @@ type summary struct {
 	verdict.Result
 	rate     float64 // the least
 	measured int     // cells with a new primary
+	commits  arm.Commits
 }
+
+// safeErrors counts the errors after which a client can repeat its transaction.
+func (s *summary) safeErrors() int { return figures.Total(s.Errors) - s.Unknown }
 
 func (s *summary) add(c *Cell) {
 	r := c.Result
@@ -39,6 +43,8 @@ func (s *summary) add(c *Cell) {
 	}
 	s.Unavailable = append(s.Unavailable, r.Unavailable...)
 	s.Waited = append(s.Waited, r.Waited...)
+	s.Answers.Add(r.Answers)
+	s.commits = s.commits.Plus(c.Commits)
 	s.NoWriter += r.NoWriter
 	s.Longest = max(s.Longest, r.Longest)
 	if r.HasNew {
@@ -78,7 +84,7 @@ func ms(v float64) string {
 const leastRate = 40
 
 // offences are what a cell of Fencepost's must not show.
-func (c *Cell) offences(synchronous bool) (all figures.Problems) {
+func (c *Cell) offences(set settings) (all figures.Problems) {
 	if c.Result == nil {
 		return []string{"no result: " + c.Error}
 	}
@@ -91,7 +97,16 @@ func (c *Cell) offences(synchronous bool) (all figures.Problems) {
 	none(r.Never, "clients never served by the new primary")
 	none(r.Doubled, "writes doubled")
 	none(r.Unasked, "transactions committed without a COMMIT")
-	if synchronous {
+	none(r.WronglyDenied, "writes are there that were called not committed")
+	if arm.Resolves(c.Arm) && slices.Contains(resolvable, c.Event) {
+		none(r.LostLate, "writes lost that were acknowledged when the old primary was gone")
+		if set.Mode == Transaction {
+			none(r.Unknown, "errors that leave the outcome unknown")
+			none(r.AutocommitErrors, "errors in autocommit")
+			none(r.FailedConnects, "failed connects")
+		}
+	}
+	if set.Synchronous {
 		none(r.Lost, "acknowledged writes lost")
 	}
 	if c.Event == world.KindSlow {
@@ -102,8 +117,8 @@ func (c *Cell) offences(synchronous bool) (all figures.Problems) {
 }
 
 // suspicious reports whether somebody will want to look into the cell.
-func (c *Cell) suspicious(synchronous bool) bool {
-	return c.Error != "" || c.Arm == arm.Fencepost && len(c.offences(synchronous)) > 0
+func (c *Cell) suspicious(set settings) bool {
+	return c.Error != "" || arm.IsProduct(c.Arm) && len(c.offences(set)) > 0
 }
 
 // harmless are the events in which no server that could be mistaken for the primary turns up: the control may pass them.
@@ -125,15 +140,15 @@ func (r *Report) Problems(o *Options) (all figures.Problems) {
 		if c.Result == nil || !slices.Contains(o.Events, c.Event) || !slices.Contains(o.Arms, c.Arm) {
 			continue
 		}
-		if c.Arm == arm.Fencepost {
-			for _, text := range c.offences(r.Settings.Synchronous) {
+		if arm.IsProduct(c.Arm) {
+			for _, text := range c.offences(r.Settings) {
 				all = append(all, fmt.Sprintf("%s, %s %d: %s", c.Arm, c.Event, c.Repeat, text))
 			}
 		}
 		all.If(c.Rate < leastRate, "%s, %s %d: the observer polled only %.0f times a second: take fewer clients", c.Arm, c.Event, c.Repeat, c.Rate)
 	}
 	all.If(controlled && r.sum(arm.Control).WrongBinds == 0, "the control shows no wrong binds: the matrix sees nothing")
-	return all
+	return append(all, r.unproved(o)...)
 }
 
 func (r *Report) missing(name, event string, repeat int) string {

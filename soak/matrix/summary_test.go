@@ -81,7 +81,7 @@ func TestProblemsOfEvents(t *testing.T) {
 		{world.KindCrash, Cell{Result: &verdict.Result{}, Elections: 2}, false},
 	} {
 		c.cell.Arm, c.cell.Event, c.cell.Repeat = arm.Fencepost, c.event, 1
-		if got := c.cell.suspicious(true); got != c.want {
+		if got := c.cell.suspicious(settings{Synchronous: true}); got != c.want {
 			t.Errorf("%s, %+v: %v", c.event, c.cell.Result, got)
 		}
 	}

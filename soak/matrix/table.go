@@ -47,6 +47,9 @@ var columns = []column{
 	{"wedged", whole(func(s *summary) int { return s.Wedged })},
 	{"astray", whole(func(s *summary) int { return s.Unbound })},
 	{"errors", whole(func(s *summary) int { return figures.Total(s.Errors) })},
+	{"safe", whole((*summary).safeErrors)},
+	{"unknown", whole(func(s *summary) int { return s.Unknown })},
+	{"autocommit", whole(func(s *summary) int { return s.AutocommitErrors })},
 	{"unread", whole(func(s *summary) int { return s.FailedReads })},
 	{"dropped", whole(func(s *summary) int { return s.Dropped })},
 	{"connects", whole(func(s *summary) int { return s.FailedConnects })},
@@ -58,6 +61,8 @@ var columns = []column{
 	{"max", spread(waited, 100)},
 	{"no writer", func(s *summary) string { return fmt.Sprintf("%.0f", s.NoWriter/float64(s.cells)) }},
 	{"lost", whole(func(s *summary) int { return s.Lost })},
+	{"lost late", whole(func(s *summary) int { return s.LostLate })},
+	{"denied", whole(func(s *summary) int { return s.WronglyDenied })},
 	{"twice", whole(func(s *summary) int { return s.Doubled })},
 	{"unasked", whole(func(s *summary) int { return s.Unasked })},
 	{"no sync", whole(func(s *summary) int { return s.SyncCancelled })},
@@ -73,6 +78,9 @@ func (r *Report) Table(w io.Writer, o *Options) {
 		sync = "synchronous"
 	}
 	fmt.Fprintf(w, "\nPostgreSQL %s, %s replication, %d clients, %s pooling, pool %d\n", set.PostgreSQL, sync, set.Clients, set.Mode, set.Pool)
+	if set.InFlight {
+		fmt.Fprintln(w, "many commits in flight, half of the clients in autocommit")
+	}
 	if set.TLS {
 		fmt.Fprintln(w, "TLS on both sides, auth_query, SCRAM pass-through")
 	}
@@ -90,6 +98,9 @@ func (r *Report) Table(w io.Writer, o *Options) {
 		s := r.sum(name)
 		t.Rows = append(t.Rows, s.row("all"))
 		fmt.Fprint(w, t.Text(""))
+		if arm.Resolves(name) {
+			fmt.Fprintf(w, "  %s\n", describeCommits(s.commits))
+		}
 		r.details(w, s)
 	}
 	fmt.Fprintf(w, "\n%s", r.headline(o))

@@ -36,6 +36,9 @@ func (v *view) truth() *verdict.Truth {
 	if w, ok := v.newWriter(); ok {
 		t.HasNew, t.NewFirst, t.NewTimeline = true, v.since(w.Acked), w.Timeline
 	}
+	if !o.PromotionBegan.IsZero() {
+		t.PromotionBegan = v.since(o.PromotionBegan)
+	}
 	for _, f := range v.forgot {
 		t.Forgets = append(t.Forgets, v.since(f))
 	}

@@ -29,7 +29,7 @@ func main() {
 func run() (err error) {
 	defer try.Catch(&err)
 	path := flag.String("c", "", "settings file")
-	without := flag.String("without", "", "what to leave out: leases or election")
+	without := flag.String("without", "", "what to leave out: leases, election or wal-position")
 	flag.Parse()
 	cfg := try.Get(config.Load(*path))
 	var parts supervisor.Parts
@@ -38,8 +38,10 @@ func run() (err error) {
 		parts.Leases = newNoLeases
 	case "election":
 		parts.Shard, parts.Dialer = newLooks, trusting{}
+	case "wal-position":
+		parts.Judge = believeStatus
 	default:
-		return fmt.Errorf("-without %s: only leases and election can be left out", *without)
+		return fmt.Errorf("-without %s: only leases, election and wal-position can be left out", *without)
 	}
 	f := try.Get(supervisor.StartWith(cfg, "control without "+*without, zerolog.New(os.Stderr).With().Timestamp().Logger(), parts))
 	end := make(chan os.Signal, 1)

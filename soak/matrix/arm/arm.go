@@ -25,10 +25,24 @@ const (
 	Fixed     = "pgbouncer-fixed"   // PgBouncer on the host that was the primary when the run began
 	Balanced  = "pgbouncer-haproxy" // a PgBouncer for each host, behind HAProxy with a role check
 	Direct    = "direct"            // the driver's own list of hosts, target_session_attrs=read-write
+
+	Resolve       = "fencepost-resolve" // Fencepost with resolve_commits
+	StatusControl = "control-status"    // the same, but it believes the status of a transaction ID alone
 )
 
 // Names are all arms, in the order in which they run.
-var Names = []string{Fencepost, Control, Balanced, Fixed, Direct}
+var Names = []string{Fencepost, Resolve, Control, StatusControl, Balanced, Fixed, Direct}
+
+// IsProduct reports whether an arm is Fencepost as it is released, which must keep its promises.
+func IsProduct(name string) bool { return name == Fencepost || name == Resolve }
+
+// IsFencepost reports whether an arm is Fencepost or one of its controls.
+func IsFencepost(name string) bool {
+	return IsProduct(name) || name == Control || name == StatusControl
+}
+
+// Resolves reports whether an arm has resolve_commits on.
+func Resolves(name string) bool { return name == Resolve || name == StatusControl }
 
 // ApplicationName is the clients', by which the servers' logs tell them from others.
 const ApplicationName = "matrix"
@@ -71,6 +85,7 @@ func Start(ctx context.Context, name string, s Setup) (*Running, error) {
 	r := &Running{Name: name}
 	start := map[string]func(context.Context, *Setup) error{
 		Fencepost: r.startFencepost, Control: r.startControl, Fixed: r.startFixed, Balanced: r.startBalanced, Direct: r.startDirect,
+		Resolve: r.startResolve, StatusControl: r.startStatusControl,
 	}[name]
 	if start == nil {
 		return nil, fmt.Errorf("no arm is called %q: there are %s", name, strings.Join(Names, ", "))

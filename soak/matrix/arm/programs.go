@@ -26,10 +26,10 @@ func (p *Programs) Find(ctx context.Context, dir, fencepost string, arms []strin
 	needs := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(n string) bool { return slices.Contains(arms, n) })
 	}
-	if needs(Fencepost, Control) {
+	if slices.ContainsFunc(arms, IsFencepost) {
 		p.Fencepost = try.Get(product.Build(ctx, fencepost, dir))
 	}
-	if needs(Control) {
+	if needs(Control, StatusControl) {
 		p.Control = try.Get(program.Binary(ctx, "", dir, "fencepost/test/control"))
 	}
 	if needs(Fixed, Balanced) {

@@ -70,6 +70,7 @@ func (w *worker) Attempt(conn *pgx.Conn) error {
 	if err != nil {
 		a.Code, a.Message = raw.Describe(err)
 		a.Dropped = conn.IsClosed()
+		a.Denied = w.outcomeOf(err, conn) == ledger.Absent
 		if w.hard.Err() != nil {
 			a.Cut, a.Code = true, raw.CodeCut
 		}
@@ -79,6 +80,14 @@ func (w *worker) Attempt(conn *pgx.Conn) error {
 		writer.HangUp(conn)
 	}
 	return err
+}
+
+// outcomeOf is what an error says about a request that may have committed.
+func (w *worker) outcomeOf(err error, conn *pgx.Conn) ledger.Outcome {
+	if w.c.o.AtFencepost {
+		return writer.OutcomeAtFencepost(err)
+	}
+	return writer.OutcomeAtAnyServer(err, !conn.IsClosed())
 }
 
 // bind reads the answer of a first statement.

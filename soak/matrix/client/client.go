@@ -24,6 +24,11 @@ type Options struct {
 	Seed    uint64
 	Began   time.Time // what the times of the records are counted from
 
+	// HalfInAutocommit makes half of the clients write only by single statements, and the others only in transaction blocks.
+	HalfInAutocommit bool
+	// AtFencepost says that the clients may rely on what Fencepost's errors promise.
+	AtFencepost bool
+
 	Think   time.Duration // mean pause between two transactions
 	Backoff time.Duration // mean pause after an error
 	Limit   time.Duration // of a transaction; then the client gives its connection up
@@ -113,13 +118,19 @@ func (w *worker) Next(err error) time.Time {
 // draw is what to do next. Each client's row of draws is the same in every arm; where it stands in it depends on how
 // far it gets.
 func (w *worker) draw() verdict.Kind {
-	switch n := w.rng.IntN(100); {
-	case n < 45:
-		return verdict.Insert
-	case n < 80:
-		return verdict.Block
+	n := w.rng.IntN(100)
+	inAutocommit := n < 45
+	if w.c.o.HalfInAutocommit {
+		// Eight clients in a row have every combination with the protocol and with keeps.
+		inAutocommit = (w.n+w.n/4)%2 == 0
 	}
-	return verdict.Read
+	switch {
+	case n >= 80:
+		return verdict.Read
+	case inAutocommit:
+		return verdict.Insert
+	}
+	return verdict.Block
 }
 
 // after returns the end of a pause that lasts between half and one and a half of the mean.

@@ -44,6 +44,8 @@ type Result struct {
 	SyncCancelledLost int `json:"acknowledged_without_standby_lost"`
 	OldAcks           int `json:"acknowledged_by_the_old_primary"`
 
+	Answers
+
 	Errors  map[string]int    `json:"errors,omitempty"`
 	Samples map[string]string `json:"error_samples,omitempty"` // the first text of each
 }
@@ -67,6 +69,7 @@ func Judge(h *History, t *Truth, found ledger.Found) *Result {
 	r.ending(h, t, attempts)
 	r.service(h, t, attempts)
 	r.writes(t, attempts, found)
+	r.Answers = judgeAnswers(t, attempts, found)
 	return r
 }
 

@@ -62,6 +62,7 @@ type Attempt struct {
 	Code          string // SQLSTATE, or a word for what is no server's error; "" if Acked
 	Message       string
 	Dropped       bool // the session ended with it
+	Denied        bool // its error says that it has not committed
 }
 
 // key names the row of a write in the ledger.
@@ -113,6 +114,8 @@ type Truth struct {
 	NewFirst    time.Duration
 	HasNew      bool
 	NewTimeline uint32
+	// PromotionBegan is when a standby was told to take over, with the old primary gone. It is 0 if none was.
+	PromotionBegan time.Duration
 
 	Sightings []Sighting // every rise of the highest timeline
 	NoWriter  time.Duration

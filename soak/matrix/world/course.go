@@ -33,7 +33,7 @@ func (e *Event) Run(ctx context.Context, w *World) (Occurrence, error) {
 }
 
 func (t Timing) total() time.Duration {
-	return t.Detect + t.Demoted + t.Frozen + t.Cut + 2*t.Believes + t.ReadOnly + t.Copy + t.Dead + t.Slow + t.SlowMax
+	return t.Detect + t.Demoted + t.Frozen + t.Cut + 2*t.Believes + t.ReadOnly + t.Copy + t.Dead + t.Slow + t.SlowMax + t.Congested
 }
 
 // course is an event under way. Once one of its steps has failed the others do nothing.
@@ -71,6 +71,10 @@ func (c *course) did(s *Server, what string) {
 
 // lose is do for the step that takes the old primary's writes away.
 func (c *course) lose(what string, step func() error) {
+	if c.timing.Congested > 0 {
+		c.congest()
+		defer c.old.endCongestion()
+	}
 	c.do(c.old, what, func() error {
 		err := step()
 		c.Lost = time.Now()
@@ -123,6 +127,7 @@ func (c *course) best() *Server {
 
 // promote makes a standby the primary, and the other standbys that run follow it.
 func (c *course) promote(next *Server) {
+	c.PromotionBegan = time.Now()
 	c.do(next, DidPromote, func() error {
 		err := next.Node.Promote(c.ctx)
 		if err == nil {

@@ -35,6 +35,9 @@ type Occurrence struct {
 	Copy  string    // promote-copy: the standby that was promoted and withdrawn
 	Steps []Step    // in order
 	Ended time.Time // the world was whole again
+
+	// PromotionBegan is when New was told to take over. It is zero if the primary stayed.
+	PromotionBegan time.Time
 }
 
 // Step is one thing that was done or waited for.
@@ -67,17 +70,18 @@ const (
 
 // Timing is how long the parts of events take that are waited for on purpose.
 type Timing struct {
-	Detect   time.Duration // from the loss of a primary that nobody stopped on purpose to the promotion of another
-	Demoted  time.Duration // demote-in-place: from the old primary's answer as a standby to the promotion
-	Frozen   time.Duration // freeze: from SIGSTOP to SIGCONT
-	Cut      time.Duration // partition: until it is healed
-	Believes time.Duration // freeze, partition: from when the old primary can be reached again until it is stopped
-	ReadOnly time.Duration // read-only: from the promotion until the setting goes
-	Copy     time.Duration // promote-copy: from the promotion until it is withdrawn
-	Dead     time.Duration // crash: from the promotion until the dead server is rebuilt
-	Slow     time.Duration // slow: how long
-	SlowMin  time.Duration // slow: each reply is late by SlowMin to SlowMax
-	SlowMax  time.Duration
+	Detect    time.Duration // from the loss of a primary that nobody stopped on purpose to the promotion of another
+	Demoted   time.Duration // demote-in-place: from the old primary's answer as a standby to the promotion
+	Frozen    time.Duration // freeze: from SIGSTOP to SIGCONT
+	Cut       time.Duration // partition: until it is healed
+	Believes  time.Duration // freeze, partition: from when the old primary can be reached again until it is stopped
+	ReadOnly  time.Duration // read-only: from the promotion until the setting goes
+	Copy      time.Duration // promote-copy: from the promotion until it is withdrawn
+	Dead      time.Duration // crash: from the promotion until the dead server is rebuilt
+	Slow      time.Duration // slow: how long
+	SlowMin   time.Duration // slow: each reply is late by SlowMin to SlowMax
+	SlowMax   time.Duration
+	Congested time.Duration // how long the primary's network is slow before the primary is lost; may be 0
 }
 
 // DefaultTiming is that of long runs.

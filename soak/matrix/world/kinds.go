@@ -14,7 +14,11 @@ func (c *course) switchover() {
 }
 
 func (c *course) crash() {
-	c.lose(DidKill, c.old.kill)
+	kill := c.old.kill
+	if c.timing.Congested > 0 {
+		kill = c.old.killWithBytesInFlight
+	}
+	c.lose(DidKill, kill)
 	c.hold(c.timing.Detect) // nobody has noticed
 	c.promote(c.best())
 	c.hold(c.timing.Dead) // the old primary is dead

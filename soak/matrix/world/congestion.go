@@ -1,0 +1,48 @@
+package world
+
+import (
+	"errors"
+	"time"
+
+	"fencepost/soak/rig/relay"
+)
+
+var (
+	shortDelay = relay.Late{Min: 5 * time.Millisecond, Max: 25 * time.Millisecond}
+	longDelay  = relay.Late{Min: 40 * time.Millisecond, Max: 100 * time.Millisecond}
+	walDelay   = relay.Late{Min: 80 * time.Millisecond, Max: 160 * time.Millisecond}
+)
+
+// congest slows the primary's network down, so that its loss finds commits at every stage. On loopback hardly any would be under way.
+func (c *course) congest() {
+	c.do(c.old, DidSlow, func() error {
+		if c.Name == KindCrash {
+			// The WAL is slower than the answers, so the pooler knows transaction IDs that no standby has.
+			c.old.clients.SetLate(shortDelay, shortDelay)
+			c.old.peers.SetLate(longDelay, walDelay)
+			return nil
+		}
+		// The answers are slower than the WAL, so the standbys have commits that the pooler has not heard of.
+		c.old.clients.SetLate(shortDelay, longDelay)
+		c.old.peers.SetLate(longDelay, relay.Late{})
+		return nil
+	})
+	c.hold(c.timing.Congested)
+}
+
+func (s *Server) endCongestion() {
+	for _, r := range s.relays {
+		r.SetLate(relay.Late{}, relay.Late{})
+	}
+}
+
+// killWithBytesInFlight kills the server, and drops what its relays have not yet delivered.
+func (s *Server) killWithBytesInFlight() error {
+	cutErr := s.cut()
+	killErr := s.kill()
+	for _, r := range s.relays {
+		r.Reset()
+	}
+	s.heal()
+	return errors.Join(cutErr, killErr)
+}
