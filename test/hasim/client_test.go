@@ -421,6 +421,9 @@ func (c *client) worked(began time.Time) {
 func (c *client) believe(text string, o belief) {
 	c.w.mu.Lock()
 	c.w.answers[text] = o
+	if o == done && c.w.plan.synchronous && !c.w.copied[text] {
+		c.w.problem("%s: %s was acknowledged, and no synchronous standby has it", c.name, text)
+	}
 	c.w.mu.Unlock()
 	if o == done {
 		c.w.told(text)
@@ -493,8 +496,6 @@ func (c *client) verify() {
 			c.w.problem("%s: %s was written by %v", c.name, text, wrote)
 		case o == done && len(wrote) == 0:
 			c.w.problem("%s: %s was acknowledged and never written", c.name, text)
-		case o == done && c.w.plan.synchronous && !c.w.copied[text]:
-			c.w.problem("%s: %s was acknowledged, and no synchronous standby has it", c.name, text)
 		case o == never && len(wrote) > 0:
 			c.w.problem("%s: %s failed with an error that says it was not done, and was written by %v", c.name, text, wrote)
 		}

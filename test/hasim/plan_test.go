@@ -37,6 +37,7 @@ type plan struct {
 	synchronous bool // a commit waits for a standby
 	limits      frontend.TimeLimits
 
+	reconnect        time.Duration // failover_max_reconnect
 	hasUnloggedTable bool
 }
 
@@ -54,6 +55,7 @@ func drawPlan(r *rand.Rand, loops int) plan {
 	if p.crowded = r.IntN(4) == 0; p.crowded {
 		p.loops, p.clients, p.size, p.scenarios, p.mode = 1, 6+r.IntN(5), 1+r.IntN(2), min(p.scenarios, 3), frontend.Transaction
 	}
+	p.reconnect = 2 * time.Second
 	p.conc, p.min = 1+r.IntN(8), r.IntN(3)
 	p.members, p.files = 1, r.IntN(4) == 0
 	if !p.crowded && r.IntN(3) == 0 {
@@ -98,6 +100,16 @@ func (p *plan) drawStakes(r *rand.Rand) {
 	if r.IntN(4) == 0 || p.synchronous && r.IntN(3) == 0 {
 		p.limits = frontend.TimeLimits{Query: pick(r, 0, 500*time.Millisecond, 2*time.Second), Transaction: pick(r, 0, 0, 400*time.Millisecond, 3*time.Second),
 			IdleTransaction: pick(r, 0, 0, 200*time.Millisecond), Idle: pick(r, 0, 0, 140*time.Millisecond)}
+	}
+}
+
+// drawCommits is for a history with resolve_commits. In most of them, clients wait long enough to learn an outcome.
+func (p *plan) drawCommits(r *rand.Rand) {
+	p.hasUnloggedTable = r.IntN(2) == 0
+	if r.IntN(4) > 0 {
+		p.base.Refuse = false
+		p.wait = 5 * time.Second
+		p.reconnect = p.wait
 	}
 }
 

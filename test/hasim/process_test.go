@@ -473,7 +473,7 @@ func (w *process) settled() {
 
 // policy is the failover settings of a history. In one of three the operator is wrong about a function, and the READ ONLY block must hold.
 func (w *world) policy() replay.Policy {
-	p := replay.Policy{Enabled: w.seed%7 != 0, Sessions: w.seed%2 == 0, Transactions: w.seed%5 < 2, MaxReconnect: 2 * time.Second, MaxBytes: 16 << 10}
+	p := replay.Policy{Enabled: w.seed%7 != 0, Sessions: w.seed%2 == 0, Transactions: w.seed%5 < 2, MaxReconnect: w.plan.reconnect, MaxBytes: 16 << 10}
 	p.ResolvesCommits = w.resolves
 	if w.seed%3 == 0 {
 		p.Functions = []string{"public.write"}

@@ -40,9 +40,25 @@ func duringCommits(fault func(*process)) func(*process) {
 	return func(w *process) {
 		const lead = 2 * slowCommit
 		w.mark(&w.slowCommitsUntil, lead)
+		if w.rand.IntN(2) == 0 {
+			w.in(lead-w.upTo(20*time.Millisecond), w.vacuum)
+		}
 		w.in(lead, func() { fault(w) })
 		w.last(lead + 3*time.Second)
 	}
+}
+
+// vacuum writes WAL without a transaction ID. A standby can then pass a receipt's position without learning of its ID.
+func (w *world) vacuum() {
+	p := w.primary()
+	if p == nil {
+		return
+	}
+	w.mu.Lock()
+	p.log("a vacuum")
+	p.pg.SetIdentity(p.id)
+	w.mu.Unlock()
+	p.ship()
 }
 
 // commitSlowly is world.committed with resolve_commits. It runs on the session's goroutine.
@@ -193,18 +209,23 @@ var wrongJudges = []struct {
 	shows          string
 	judge          outcome.Judge
 }{
-	{"the status alone", "commits, failover", 0, "the answering primary", believeStatus},
-	{"every table is logged", "commits, failover", 0, "the answering primary",
+	{"the status alone", "commits, failover", 10, "the answering primary", believeStatus},
+	{"every table is logged", "commits, failover", 127, "the answering primary",
 		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
 			f.TableIsLogged = true
 			return outcome.Decide(c, f, t)
 		}},
-	{"any WAL receiver will do", "commits, unseen restart", 0, "the answering primary",
+	{"any WAL receiver will do", "commits, unseen restart", 13, "the answering primary",
 		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
 			t.Stream = outcome.Stream{To: f.Server.RecoveryEnd}
 			return outcome.Decide(c, f, t)
 		}},
-	{"a promotion loses every commit", "commits, failover", 0, "was written by",
+	{"a visible commit is replicated", "commits, lost connections", 5, "no synchronous standby has it",
+		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
+			f.NamesStandbys = false
+			return outcome.Decide(c, f, t)
+		}},
+	{"a promotion loses every commit", "commits, failover", 6, "was written by",
 		func(c outcome.Case, f outcome.Findings, t outcome.Testimony) outcome.Verdict {
 			c.Receipt.Position = f.Server.RecoveryEnd
 			return outcome.Decide(c, f, t)

@@ -75,7 +75,7 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
-	case w.resolves && w.errs.IntN(3) == 0:
+	case w.resolves && w.errs.IntN(2) == 0:
 		return pick(w.errs, commitScenarios...)
 	case w.withForks && w.errs.IntN(12) == 0:
 		return pick(w.errs, forkScenarios...)

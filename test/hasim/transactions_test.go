@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"fencepost/internal/outcome"
-	"fencepost/test/kit/fakepg"
 )
 
 // The servers' transaction IDs in histories with resolve_commits. As in PostgreSQL, recovery knows only the IDs in the WAL that it has
@@ -105,8 +104,6 @@ func (s *server) checkpointForShutdown() {
 // transactions implements fakepg.Transactions. Its methods take world.mu.
 type transactions struct{ *server }
 
-var _ fakepg.Transactions = transactions{}
-
 func (s transactions) Write(pid uint32, text string, isLogged bool) {
 	w := s.w
 	w.mu.Lock()
@@ -156,8 +153,9 @@ func (s transactions) Status(pid uint32, xid uint64) outcome.Status {
 	}
 	status := s.statusOf(xid)
 	s.w.trace("server "+s.addr, "transaction %d is %s, and recovery ended at %X", xid, status, s.id.RecoveryEnd)
-	sent := time.Unix(0, s.w.ends[session{s.server, pid}].sent.Load())
-	s.w.inquired(s.w.ends[session{s.server, pid}].from, xid, &inquiry{of: s.wal.reign, sent: sent, status: status})
+	end := s.w.ends[session{s.server, pid}]
+	sent := time.Unix(0, end.sent.Load())
+	s.w.inquired(end.from, xid, &inquiry{of: s.wal.reign, sent: sent, status: status})
 	return status
 }
 

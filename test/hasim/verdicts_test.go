@@ -36,10 +36,14 @@ func (c *commitCounts) add(d commitCounts) {
 	c.revived += d.revived
 }
 
-// inquired notes an inquiry for the transactions of a process that have this ID, and whose clients still wait.
+// inquired notes an inquiry for the transactions of a process that have this ID, and whose clients have no answer yet.
 func (w *world) inquired(by *process, xid uint64, i *inquiry) {
 	for _, t := range w.byXID[xid] {
-		if _, isAnswered := w.answers[t.text]; t.from == by && !isAnswered {
+		_, isOver := w.answers[t.text]
+		if w.left[t.text] != nil { // Fencepost may still resolve the write of a client that has left, and run it again.
+			isOver = len(w.wrote[t.text]) > 1
+		}
+		if t.from == by && !isOver {
 			t.inquiry = i
 		}
 	}

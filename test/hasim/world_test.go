@@ -162,7 +162,7 @@ func newWorld(s setup) *world {
 	w.answers = map[string]belief{}
 	if s.resolves {
 		w.byXID = map[uint64][]*transaction{}
-		w.plan.hasUnloggedTable = w.chance.IntN(2) == 0
+		w.plan.drawCommits(w.chance)
 	}
 	if s.listeners || s.fresh {
 		w.plan.mode = frontend.Transaction
