@@ -22,6 +22,8 @@ type watchedHost struct {
 	receiver  uint32
 	stream    Stream
 	hasForked bool
+	// isPromoting is set while a server in recovery shows a later timeline that no receiver has brought.
+	isPromoting bool
 	// promotedTo is set if one connection has seen the server in recovery and then out of it, so that it has not restarted in between.
 	promotedTo Server
 }
@@ -67,7 +69,12 @@ func (w *Witness) Probed(o role.Observation, hasForked bool) {
 		return
 	}
 	h.promotedTo = Server{}
-	h.hasForked = hasForked
+	// A promotion writes the new timeline into the control file before recovery ends. That looks like a fork, but changes no earlier WAL.
+	hasNewTimeline := h.isPromoting || o.Timeline > before.Timeline
+	h.isPromoting = sameConnection && o.Receiver == 0 && hasNewTimeline
+	if !h.isPromoting {
+		h.hasForked = hasForked
+	}
 	switch {
 	case !wasStandby, o.Receiver != 0 && o.Receiver != h.receiver:
 		h.receiver = o.Receiver

@@ -123,6 +123,19 @@ func TestResolveAfterPromotion(t *testing.T) {
 	})
 }
 
+// Near the end of its promotion a server shows the new timeline, and is still in recovery. recovery_end_command runs at that moment.
+func TestResolveAfterSlowPromotion(t *testing.T) {
+	longResolveVersions(t, func(t *testing.T, version string) {
+		g := newResolveGroup(t, version, 1)
+		standby := g.nodes[1]
+		must(t, standby.Configure(map[string]string{"recovery_end_command": "sleep 2"}))
+		clients := g.strand(basicCommits, dropsCommit, dropsCommitAnswer)
+		g.replicateTo(standby)
+		g.failOver(standby)
+		g.judge(clients...)
+	})
+}
+
 // Each of these events moves the end of the primary's recovery past the position of a transaction that it never got.
 func TestResolveAfterSecondEvent(t *testing.T) {
 	events := map[string]func(g *resolveGroup){
