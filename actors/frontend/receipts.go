@@ -134,7 +134,7 @@ func (r *relayPass) nextRequestWantsRest() bool {
 	code := r.codeOf(next.Reach(r.knowledge().Catalog))
 	for i := range next.Statements {
 		s := &next.Statements[i]
-		statement := outcome.Describe(r.sessions.reader.StatementText(s), s.Facts, code)
+		statement := outcome.Describe(sqltext.ReadChanges(r.sessions.reader.StatementText(s), s.Facts), s.Facts, code)
 		if r.mode == Session && s.Text == nil {
 			statement = r.receipts.statements.Find(s.Name)
 		}
@@ -159,12 +159,17 @@ func (l *lease) codeOf(reach catalog.Reach) outcome.Code {
 	return code
 }
 
+// describeText is for the Query or Parse that was read last.
+func (r *relayPass) describeText(m request.Message, reach catalog.Reach) outcome.Statement {
+	return outcome.Describe(r.text.Changes(m.Text()), r.text.Facts, r.codeOf(reach))
+}
+
 // needsFollower reports whether a Query or Parse must not take the short way of ordinary.go, on which the follower sees nothing.
 func (r *relayPass) needsFollower(m request.Message) bool {
 	if !r.takesReceipts() {
 		return false
 	}
-	return r.receipts.InBlock() || outcome.Describe(m.Text(), r.text.Facts, r.codeOf(catalog.Reach{})).Class != outcome.Read
+	return r.receipts.InBlock() || r.describeText(m, catalog.Reach{}).Class != outcome.Read
 }
 
 // followOrdinary notes a message that has taken the short way.
@@ -191,7 +196,7 @@ func (r *relayPass) followMessage(m request.Message) {
 	case wire.MsgQuery:
 		r.followQuery(m)
 	case wire.MsgFunctionCall:
-		taker.Query(outcome.Describe(nil, sqltext.Facts{Kind: sqltext.Write}, outcome.Code{}), nil)
+		taker.Query(outcome.Describe(sqltext.Changes{}, sqltext.Facts{Kind: sqltext.Write}, outcome.Code{}), nil)
 	case wire.MsgParse:
 		r.followParse(m)
 	case wire.MsgBind:
@@ -222,7 +227,7 @@ func (r *relayPass) followQuery(m request.Message) {
 	if r.isTracked { // it was replaced by other messages
 		taker.LoseTrack()
 	}
-	statement := outcome.Describe(m.Body, r.text.Facts, r.codeOf(r.reach))
+	statement := r.describeText(m, r.reach)
 	r.beginExchange(taker.Query(statement, m.Body), m.Len())
 }
 
@@ -230,7 +235,7 @@ func (r *relayPass) followParse(m request.Message) {
 	r.receipts.Prepare(r.text.Facts.Kind == sqltext.Commit)
 	if r.mode == Session {
 		parse, _ := m.Parse()
-		r.receipts.statements.Parse(parse.Name, outcome.Describe(parse.Text, r.text.Facts, outcome.Code{}))
+		r.receipts.statements.Parse(parse.Name, r.describeText(m, catalog.Reach{}))
 	}
 }
 
@@ -244,7 +249,8 @@ func (r *relayPass) followBind(m request.Message) {
 		statement = r.receipts.statements.Find(request.Significant(bind.Statement))
 	case names != nil:
 		text = r.sessions.reader.PreparedText(names, bind.Statement)
-		statement = outcome.Describe(text, names.Facts(bind.Statement), r.codeOf(r.reach))
+		known := r.sessions.reader.ReadPrepared(text)
+		statement = outcome.Describe(known.Changes(text), names.Facts(bind.Statement), r.codeOf(r.reach))
 	}
 	r.receipts.Bind(request.Significant(bind.Portal), statement, text)
 }

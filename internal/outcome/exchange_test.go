@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/script"
 )
@@ -29,7 +28,7 @@ func playClient(command *script.Words, lines string) string {
 func (p *clientPlayer) play(w *script.Words) []string {
 	words := w.All()
 	text := []byte(strings.Join(words, " "))
-	statement := Describe(text, sqltext.Read(text, nil), Code{})
+	statement := describe(text)
 	switch w.Verb {
 	case "query":
 		return p.send(p.follower.Query(statement, text), wire.AppendQuery(nil, string(text)))

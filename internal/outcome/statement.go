@@ -66,9 +66,8 @@ type Code struct {
 	IsKnown, IsCurrent bool
 }
 
-// Describe reads a text, which is empty if it is too long or not kept. To take a write for a read is no danger: it gets no receipt, and
-// its outcome stays unknown.
-func Describe(text []byte, facts sqltext.Facts, code Code) Statement {
+// Describe sums up a text. To take a write for a read is no danger: it gets no receipt, and its outcome stays unknown.
+func Describe(text sqltext.Changes, facts sqltext.Facts, code Code) Statement {
 	switch facts.Kind {
 	case sqltext.Opaque:
 		return Statement{}
@@ -93,27 +92,24 @@ func Describe(text []byte, facts sqltext.Facts, code Code) Statement {
 		s.Class = Read
 	case !mayWrite:
 		s.Class = Utility
-	case facts.Is(sqltext.Plain):
+	case facts.Is(sqltext.Plain), text.IsTransactional:
 		s.Class = Write
-		s.Table = sqltext.ChangedTable(text)
-	case sqltext.IsTransactional(text):
-		s.Class = Write
+		s.Table = text.Table
 	default:
 		s.Class = OtherWrite
 	}
 	return s
 }
 
-func risksOf(text []byte, facts sqltext.Facts, code Code) (risks Risks) {
-	if len(text) == 0 || len(text) > sqltext.MaxRead {
+func risksOf(text sqltext.Changes, facts sqltext.Facts, code Code) (risks Risks) {
+	if !text.IsRead {
 		return allRisks
 	}
-	callsWrite := code.IsKnown && code.Does.MayWrite()
-	calls := facts
+	mayWrite := text.MayWrite
 	if code.IsKnown { // the catalog knows better than the text what a call does
-		calls = sqltext.Facts{}
+		mayWrite = text.ShowsWrite || code.Does.MayWrite()
 	}
-	if callsWrite || sqltext.MayWrite(text, calls) {
+	if mayWrite {
 		risks |= MayWrite
 	}
 	// EXECUTE and FETCH run what another statement has defined, and ROLLBACK TO may revive a transaction that was taken for ended.
@@ -124,10 +120,10 @@ func risksOf(text []byte, facts sqltext.Facts, code Code) (risks Risks) {
 	if code.Does.ActsOutside() {
 		risks |= ActsOutside
 	}
-	if code.Does&catalog.Replaceable != 0 || !facts.Is(sqltext.Plain) || sqltext.MayNameNotify(text) {
+	if code.Does&catalog.Replaceable != 0 || !facts.Is(sqltext.Plain) || text.NamesNotify {
 		risks |= MayWorkAtCommit
 	}
-	if sqltext.MayNameTransactionID(text) {
+	if text.NamesTransactionID {
 		risks |= MayTakeID
 	}
 	return risks

@@ -44,6 +44,7 @@ func (p *failoverPlayer) play(w *script.Words) []string {
 	case "standby":
 		o := p.probe(w, "b", 2)
 		o.Verdict = role.InRecovery
+		o.Timeline = uint32(number(w, "timeline", 1))
 		o.LSN = number(w, "at", 0)
 		o.Receiver = uint32(number(w, "receiver", 7))
 		p.witness.Probed(o, w.Has("forked"))
@@ -123,6 +124,11 @@ func (p *failoverPlayer) ask(w *script.Words) []string {
 	return []string{text}
 }
 
+func describe(text []byte) Statement {
+	facts := sqltext.Read(text, nil)
+	return Describe(sqltext.ReadChanges(text, facts), facts, Code{})
+}
+
 func TestDescribe(t *testing.T) {
 	for sql, want := range map[string]struct {
 		class Class
@@ -148,7 +154,7 @@ func TestDescribe(t *testing.T) {
 		`delete from t; commit`:                         {Opaque, ""},
 		`commit and chain`:                              {Opaque, ""},
 	} {
-		got := Describe([]byte(sql), sqltext.Read([]byte(sql), nil), Code{})
+		got := describe([]byte(sql))
 		if got.Class != want.class || got.Table.String() != want.table {
 			t.Errorf("%s: class %d and table %q, want %+v", sql, got.Class, got.Table, want)
 		}

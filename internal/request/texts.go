@@ -42,6 +42,7 @@ type cachedText struct {
 	reach   catalog.Reach
 	reachBy catalog.Identity
 	hint    Hint
+	changes *sqltext.Changes // nil until it is asked for
 	credit  uint8
 }
 
@@ -67,12 +68,19 @@ func (c *textCache) read(m Message, mayRemember bool) Text {
 	if !m.IsWhole() {
 		return Text{Facts: sqltext.ReadBeginning(text)}
 	}
+	return c.readWhole(text, m.Type == wire.MsgQuery, mayRemember)
+}
+
+// ReadPrepared is ReadText for the text of a statement that is being bound.
+func (r *Reader) ReadPrepared(text []byte) Text { return r.texts.readWhole(text, false, true) }
+
+func (c *textCache) readWhole(text []byte, isQuery, mayRemember bool) Text {
 	if len(text) > maxKeyBytes {
 		return Text{Facts: sqltext.Read(text, nil)}
 	}
 	sql := sqltext.Uncommented(text)
 	key := sql
-	if m.Type == wire.MsgQuery { // a Query has its numbers in the text, and the gist leaves them out
+	if isQuery { // a Query has its numbers in the text, and the gist leaves them out
 		c.gist = sqltext.AppendGist(c.gist[:0], sql)
 		key = c.gist
 	}
@@ -156,6 +164,17 @@ func (t *Text) reachOfSQL(c *catalog.Catalog, text []byte) catalog.Reach {
 		t.cached.reachBy = identity
 	}
 	return t.cached.reach
+}
+
+// Changes is sqltext.ReadChanges for the text that t was read from.
+func (t *Text) Changes(text []byte) sqltext.Changes {
+	if t.cached == nil {
+		return sqltext.ReadChanges(text, t.Facts)
+	}
+	if t.cached.changes == nil {
+		t.cached.changes = new(sqltext.ReadChanges(text, t.Facts))
+	}
+	return *t.cached.changes
 }
 
 // Hint returns the hint of the text, or nil if the text is not remembered.

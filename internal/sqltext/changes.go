@@ -1,5 +1,37 @@
 package sqltext
 
+// Changes is what a text shows of the changes that it makes. The zero value is for a text that was not read.
+type Changes struct {
+	IsRead bool
+	// ShowsWrite is MayWrite without the calls of users' functions, and MayWrite is the same with them.
+	ShowsWrite, MayWrite bool
+	// IsTransactional says that the text does the same inside a transaction block as outside.
+	IsTransactional bool
+	// NamesNotify and NamesTransactionID say that it may have NOTIFY, or txid_current() and its like, also inside a string.
+	NamesNotify, NamesTransactionID bool
+	// Table is the target of a single INSERT, UPDATE, DELETE or MERGE.
+	Table TableName
+}
+
+// ReadChanges reads a text of which facts are known. It does not allocate.
+func ReadChanges(text []byte, facts Facts) Changes {
+	if len(text) == 0 || len(text) > MaxRead {
+		return Changes{}
+	}
+	c := Changes{
+		IsRead:             true,
+		ShowsWrite:         MayWrite(text, Facts{}),
+		IsTransactional:    facts.Is(Plain) || isTransactional(text),
+		NamesNotify:        contains(text, "tify"),
+		NamesTransactionID: contains(text, "txid") || contains(text, "xact"),
+	}
+	c.MayWrite = c.ShowsWrite || facts.Session != nil && MayWrite(text, facts)
+	if facts.Is(Plain) {
+		c.Table = changedTable(text)
+	}
+	return c
+}
+
 // TableName is the name of a table without its schema. It has only letters, digits and underscores of ASCII, so it is the same in every
 // encoding and needs no escapes in a literal. The zero value is no name.
 type TableName struct {
@@ -12,8 +44,8 @@ func (n TableName) IsEmpty() bool { return n.length == 0 }
 
 func (n TableName) String() string { return string(n.bytes[:n.length]) }
 
-// ChangedTable returns the target of a statement that begins with INSERT, UPDATE, DELETE or MERGE. It does not allocate.
-func ChangedTable(text []byte) (table TableName) {
+// changedTable returns the target of a statement that begins with INSERT, UPDATE, DELETE or MERGE.
+func changedTable(text []byte) (table TableName) {
 	l := Lex(text)
 	head := l.Next()
 	if l.Is(head, "insert", "delete", "merge") {
@@ -51,9 +83,9 @@ var (
 	transactionalObjects = keywords(`table unlogged view materialized index unique sequence schema function procedure trigger policy domain or`)
 )
 
-// IsTransactional reports whether every statement of a text does the same inside a transaction block as outside, and takes a snapshot.
-// It knows only the usual ones. It does not allocate.
-func IsTransactional(text []byte) bool {
+// isTransactional reports whether every statement of a text does the same inside a transaction block as outside, and takes a snapshot.
+// It knows only the usual ones.
+func isTransactional(text []byte) bool {
 	l := Lex(text)
 	hasStatement := false
 	for head := l.Next(); head.Class != End; head = l.Next() {
@@ -73,9 +105,3 @@ func IsTransactional(text []byte) bool {
 	}
 	return hasStatement && !l.Unsure
 }
-
-// MayNameNotify reports whether a text may have NOTIFY or pg_notify(), also inside a string.
-func MayNameNotify(text []byte) bool { return contains(text, "tify") }
-
-// MayNameTransactionID reports whether a text may call txid_current() or pg_current_xact_id().
-func MayNameTransactionID(text []byte) bool { return contains(text, "txid") || contains(text, "xact") }
