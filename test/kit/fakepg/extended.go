@@ -240,6 +240,8 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 		return e.tellReplay()
 	case receipt, serverRun, inquiry, confirmation:
 		return e.answerResolver(s)
+	case endOrphan:
+		return e.endOrphan(s)
 	case insert, call:
 		if err := e.refuses("INSERT"); err != nil {
 			return err

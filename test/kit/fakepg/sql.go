@@ -53,6 +53,7 @@ const (
 	serverRun                // outcome.ServerQuery
 	inquiry                  // outcome.InquiryFormat
 	confirmation             // outcome.ConfirmationQuery
+	endOrphan                // outcome.EndOrphanFormat
 	defer1                   // INSERT INTO d VALUES (1): violates a deferred constraint, so that the commit fails
 )
 
@@ -64,6 +65,10 @@ type statement struct {
 	n    int    // rows
 	wait time.Duration
 	xid  uint64 // that an inquiry is about
+
+	// pid is the process that endOrphan ends. With sparesBusy it does so only if that waits for its client.
+	pid        uint32
+	sparesBusy bool
 }
 
 // returnsRows reports whether the statement has a row description.

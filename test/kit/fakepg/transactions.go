@@ -35,8 +35,15 @@ const (
 )
 
 // inquiryPattern captures the transaction ID and the table of an inquiry.
-var inquiryPattern = regexp.MustCompile(
-	strings.NewReplacer("%d", `(\d+)`, "%s", `([^']*)`).Replace(regexp.QuoteMeta(outcome.InquiryFormat)))
+var inquiryPattern = patternOf(outcome.InquiryFormat)
+
+// orphanPattern captures the process that is to end, and whether it may be committing.
+var orphanPattern = patternOf(outcome.EndOrphanFormat)
+
+func patternOf(format string) *regexp.Regexp {
+	verbs := strings.NewReplacer("%d", `(\d+)`, "%s", `([^']*)`, "%t", `(true|false)`, "%f", `[0-9.]+`)
+	return regexp.MustCompile(verbs.Replace(regexp.QuoteMeta(format)))
+}
 
 func parseResolverQuery(sql string) (s statement, ok bool) {
 	switch sql {
@@ -47,8 +54,10 @@ func parseResolverQuery(sql string) (s statement, ok bool) {
 	case outcome.ConfirmationQuery:
 		return statement{kind: confirmation}, true
 	}
-	if head, _, _ := strings.Cut(outcome.EndOrphanFormat, "%"); strings.Contains(sql, head) {
-		return statement{kind: raise, text: "permission denied to terminate process"}, true
+	orphan := orphanPattern.FindStringSubmatch(sql)
+	if orphan != nil {
+		pid, err := strconv.ParseUint(orphan[1], 10, 32)
+		return statement{kind: endOrphan, pid: uint32(pid), sparesBusy: orphan[2] == "true"}, err == nil
 	}
 	match := inquiryPattern.FindStringSubmatch(sql)
 	if match == nil {
@@ -104,6 +113,22 @@ func (e *Engine) answerResolver(s *statement) *Error {
 	}
 	e.Send(&pgproto3.DataRow{Values: row})
 	return e.complete("SELECT 1")
+}
+
+// endOrphan terminates another session. It refuses for one process in four, as a server does on which that function is revoked.
+func (e *Engine) endOrphan(s *statement) *Error {
+	if s.pid%4 == 0 {
+		return fail("42501", "permission denied for function pg_terminate_backend")
+	}
+	orphan := e.session.server.find(s.pid)
+	if orphan != nil {
+		orphan.signal(func() {
+			if !s.sparesBusy || !orphan.busy {
+				orphan.killed = true
+			}
+		})
+	}
+	return e.complete("SELECT 0")
 }
 
 func receiptRow(xid, position uint64) [][]byte {
