@@ -1,9 +1,12 @@
 package frontend
 
 import (
+	"cmp"
+
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/frontend/recovery"
+	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 )
@@ -21,6 +24,10 @@ type loss struct {
 	// isRecoveryConflict says that a standby has ended the connection because the read was in the way of its recovery.
 	isRecoveryConflict bool
 	isRecorded         bool
+
+	// commit is there if the request was to commit a transaction whose outcome can be resolved. obstacle is why that is not known yet.
+	commit   *lostCommit
+	obstacle string
 
 	// recovery is the child actor, in the state recovering.
 	recovery *actor.PID
@@ -73,8 +80,17 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 	if detail != "" {
 		why += " It was not replayed: " + detail + "."
 	}
+	if l.route.Failover.ResolvesCommits && l.outcome == replay.Unknown {
+		why += " Its outcome could not be resolved: " + outcome.NoID + "."
+	}
 	e := l.outcome.Tell(why)
 	switch {
+	case l.commit != nil:
+		detail = cmp.Or(detail, l.obstacle, "the wait for it was ended")
+		if l.commit.result == outcome.NotCommitted {
+			detail = ""
+		}
+		e = l.commit.tell(l.why, detail)
 	case l.isRecoveryConflict:
 		e = pgerr.ConflictWithRecovery()
 	case reason == replay.Differs:
@@ -110,7 +126,18 @@ func (l *loss) record(reason replay.Reason, detail string, e *pgerr.Error) {
 	case l.outcome == replay.RolledBack:
 		row.Kind = "transaction"
 	}
+	switch {
+	case l.commit != nil:
+		row.Outcome = l.commit.result.String()
+	case l.route.Failover.ResolvesCommits && row.Code == pgerr.TransactionOutcomeUnknown:
+		row.Outcome = outcome.Unknown.String()
+	}
 	l.deps.Failovers.AddFailover(row)
 	l.route.Spec.Shard.Stories.Loss(row.At, row.Code)
-	l.about(l.deps.Log.Info()).Str("kind", row.Kind).Str("reason", row.Reason).Str("detail", detail).Str("code", row.Code).Msg(message)
+	line := l.about(l.deps.Log.Info())
+	if row.Outcome != "" {
+		l.route.Spec.Shard.Stories.Commit(row.At, row.Outcome)
+		line = line.Str("outcome", row.Outcome)
+	}
+	line.Str("kind", row.Kind).Str("reason", row.Reason).Str("detail", detail).Str("code", row.Code).Msg(message)
 }
