@@ -45,7 +45,7 @@ var order = [][]string{
 	{"actors/channels/registry"},
 	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},
 	{"actors/frontend"},
-	{"actors/admin/prose"},
+	{"actors/admin/locks", "actors/admin/prose"},
 	{"actors/admin"},
 	{"actors/admin/web/page"},
 	{"actors/admin/web"},

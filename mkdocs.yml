@@ -35,7 +35,7 @@ nav:
       - Containers and Kubernetes: containers.md
       - Soak your fleet: soak-your-fleet.md
       - Monitoring: monitoring.md
-      - Who holds the pool: holders.md
+      - Diagnosing a full pool: holders.md
       - Logs: logs.md
       - Sizing: sizing.md
       - Troubleshooting: troubleshooting.md

@@ -22,18 +22,23 @@ type cause struct{ name, holders, advice string }
 
 var (
 	tooSmall = &cause{"pool too small", "", "Raise pool_size if the server has capacity to spare; SHOW QUERIES says which statements take the pool's time."}
-	slow     = &cause{"slow query", "slow queries", "Look at their plans, and for locks that they wait for; query_timeout limits them."}
+	slow     = &cause{"slow query", "slow queries", "Look at their plans with EXPLAIN (without ANALYZE, which would run them); query_timeout limits them."}
 	lengthy  = &cause{"long transaction", "long transactions", "Have the application commit sooner; transaction_timeout limits them."}
-	idling   = &cause{"idle in transaction", "clients that are idle in transaction", "Have the application commit before it does other work; idle_transaction_timeout ends such clients."}
+	idling   = &cause{"idle in transaction", "clients that are idle in transaction", "Have the application commit before it does other work; idle_transaction_timeout ends such clients and rolls their transactions back."}
 	unsynced = &cause{"idle without sync", "idle clients that have sent no Sync after a statement, as asyncpg does after prepare()",
 		"Have them run what they prepare at once; idle_transaction_timeout ends such clients."}
 	pinning = &cause{"pinned", "pinned clients, which keep them between transactions",
 		"Have them drop what the column pinned of SHOW HOLDERS names, or give them a pool of their own."}
-	sessions  = &cause{"session mode", "clients in session mode, which keep them until they disconnect", "Raise pool_size, or use transaction mode."}
+	sessions  = &cause{"session mode", "clients in session mode, which keep them until they disconnect", "Raise pool_size, or use transaction mode if the application can work with it."}
 	unread    = &cause{"sending to client", "clients that do not read their results fast enough (sending to client)", "Check these clients and their network; query_timeout limits them."}
 	unsent    = &cause{"receiving from client", "clients that are slow to send a message or the data of a COPY (receiving from client)", "Check these clients and their network."}
 	streams   = &cause{"replication", "replication clients", "Give them a database entry of their own."}
 	abandoned = &cause{"cleaning", "what clients have left running (cleaning)", "Look for these statements in pg_stat_activity, and see cancel_on_disconnect."}
+
+	locked = &cause{"lock", "statements that wait for a lock",
+		"Have the application hold its locks for a shorter time, or spread its writes over more rows. A bigger pool does not help."}
+	unconfirmed = &cause{"synchronous standby", "commits that wait for a synchronous standby",
+		"Bring the synchronous standby back, or find out why it is slow (pg_stat_replication). Do not cancel or end the waiting commits: they would become visible without a second copy."}
 
 	causeOfState = map[frontend.HolderState]*cause{frontend.IdleInTransaction: idling, frontend.IdleInAborted: idling, frontend.IdleWithoutSync: unsynced,
 		frontend.Pinned: pinning, frontend.IdleInSession: sessions, frontend.Sending: unread, frontend.Receiving: unsent, frontend.Replicating: streams, Cleaning: abandoned}
@@ -43,6 +48,10 @@ var (
 func causeOf(h *Holder) *cause {
 	lasts := h.InState >= h.Held/2
 	switch c := causeOfState[h.State]; {
+	case h.wait != nil && h.wait.forLock:
+		return locked
+	case h.wait != nil && h.wait.forStandby && lasts:
+		return unconfirmed
 	case c != nil && (lasts || c != idling):
 		return c
 	case lasts:
@@ -61,6 +70,10 @@ type Crowd struct {
 	holders  []Holder // the oldest first
 	cause    *cause
 	culprits []Holder // those of them that the cause is about
+	// root is what most culprits wait for, if the cause is a lock with a lasting root. roots is the number of all such roots.
+	root    *lockRoot
+	roots   int
+	waiters []frontend.WaiterRow // the longest wait first
 }
 
 // crowd finds the cause of a wait; nil if nobody holds anything. A holder counts if it has had its connection for a good part of that
@@ -70,20 +83,53 @@ func crowd(key lane.PoolKey, waited time.Duration, all []Holder) *Crowd {
 	if len(c.holders) == 0 {
 		return nil
 	}
-	byCause, long := map[*cause][]Holder{}, 0
+	someAreChecked := slices.ContainsFunc(c.holders, func(h Holder) bool { return h.wait != nil })
+	byCause := map[*cause][]Holder{}
+	long := 0
 	for i := range c.holders {
-		if h := &c.holders[i]; h.Held >= min(waited, 2*frontend.LongWait)/2 {
-			why := causeOf(h)
-			byCause[why] = append(byCause[why], *h)
-			if long++; len(byCause[why]) > len(c.culprits) {
-				c.cause, c.culprits = why, byCause[why]
-			}
+		h := &c.holders[i]
+		why := causeOf(h)
+		if why != locked && h.Held < min(waited, 2*frontend.LongWait)/2 {
+			continue
+		}
+		long++
+		isLeftOut := why == slow && h.wait == nil && someAreChecked
+		if isLeftOut && len(c.culprits) > 0 {
+			continue // The check has not covered it, and those that were covered speak for it.
+		}
+		byCause[why] = append(byCause[why], *h)
+		if len(byCause[why]) > len(c.culprits) {
+			c.cause = why
+			c.culprits = byCause[why]
 		}
 	}
 	if 2*long < len(c.holders) {
-		c.cause, c.culprits = tooSmall, nil
+		c.cause = tooSmall
+		c.culprits = nil
+		return c
+	}
+	// In a tie the lock wins, because the other holders are often those that hold it.
+	if len(byCause[locked]) == len(c.culprits) {
+		c.cause = locked
+		c.culprits = byCause[locked]
+		c.findRoot()
 	}
 	return c
+}
+
+func (c *Crowd) findRoot() {
+	blocked := map[*lockRoot]int{}
+	for i := range c.culprits {
+		root := c.culprits[i].root()
+		if root == nil {
+			continue
+		}
+		blocked[root]++
+		if blocked[root] > blocked[c.root] {
+			c.root = root
+		}
+	}
+	c.roots = len(blocked)
 }
 
 // crowds are the pools among all whose clients have waited for long now. The holders are asked for only if there are any.
@@ -107,8 +153,13 @@ func explainWaits(ctx context.Context, ops Operations, all []*PoolRow, waits map
 	if err != nil {
 		return nil // a part of the holders would mislead
 	}
+	waiters, _, _ := Waiters(ctx, ops) // The cause does not depend on them.
+	ops.LockChecks().annotate(ctx, ops, held, func(h *Holder) bool {
+		return slices.ContainsFunc(all, func(p *PoolRow) bool { return p.Key.Database == h.Pool.Database })
+	})
 	for _, p := range all {
 		if c := crowd(p.Key, waits[p.Key], held); c != nil {
+			c.waiters = slices.DeleteFunc(slices.Clone(waiters), func(w frontend.WaiterRow) bool { return w.Pool != p.Key })
 			found = append(found, c)
 		}
 	}
@@ -119,24 +170,6 @@ func explainWaits(ctx context.Context, ops Operations, all []*PoolRow, waits map
 func withoutHost(p *PoolRow) bool {
 	return p.Spec != nil && p.Spec.Shard != nil && p.Spec.Shard.View().Elected == "" && p.size() < p.Spec.Size
 }
-
-// Cause says who holds the pool. It has no text of a statement.
-func (c *Crowd) Cause() string {
-	pool := fmt.Sprintf("The pool of database %s and user %s", c.Pool.Database, c.Pool.ServerUser)
-	if c.cause == tooSmall {
-		return fmt.Sprintf("%s is too small for its load: %s in use, and they change hands quickly.", pool, prose.Count(len(c.holders), "server connection"))
-	}
-	oldest := &c.culprits[0]
-	text := fmt.Sprintf("%s is full: %d of %s in use are held by %s; the oldest for %s", pool, len(c.culprits),
-		prose.Count(len(c.holders), "server connection"), c.cause.holders, prose.Duration(oldest.Held))
-	if oldest.Application != "" {
-		text += fmt.Sprintf(", by the application %q", oldest.Application)
-	}
-	return text + "."
-}
-
-// Advice says what helps.
-func (c *Crowd) Advice() string { return c.cause.advice }
 
 // biggest names the groups of like holders that have had the most of the pool.
 func (c *Crowd) biggest() string {
@@ -212,7 +245,11 @@ func (c *Console) logCrowds(ctx context.Context, waits map[lane.PoolKey]time.Dur
 		for i := range crowd.holders {
 			states[crowd.holders[i].State]++
 		}
-		c.log.Warn().Str("database", crowd.Pool.Database).Str("user", crowd.Pool.ServerUser).Dur("longest_wait", waits[crowd.Pool].Round(time.Millisecond)).
+		line := c.log.Warn()
+		if root := crowd.root; root != nil {
+			line = line.Str("blocker", root.describe()).Str("blocker_query", root.Query)
+		}
+		line.Str("database", crowd.Pool.Database).Str("user", crowd.Pool.ServerUser).Dur("longest_wait", waits[crowd.Pool].Round(time.Millisecond)).
 			Str("cause", crowd.cause.name).Stringer("states", states).Str("holders", crowd.biggest()).Str("hint", crowd.Advice()).Msg("clients wait for a full pool")
 		delete(waits, crowd.Pool)
 	}

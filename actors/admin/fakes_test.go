@@ -155,6 +155,8 @@ func (p *process) Logins() Logins {
 func (p *process) StatementBytes() int64 { return 4096 }
 
 // Catalogs has one database that is known, and one whose look has failed.
+func (p *process) LockChecks() *LockChecks { return nil }
+
 func (p *process) Catalogs() *watch.Registry {
 	r := watch.NewRegistry(10*time.Second, zerolog.Nop())
 	p.watches = []*watch.Watch{r.Watch("main", "app"), r.Watch("main", "locked").Standby(), r.Watch("main", "locked")}
@@ -250,6 +252,8 @@ func (s *fakeSessions) Receive(ctx actor.Context) {
 		m.Reply <- slices.Clone(s.rows)
 	case *frontend.DescribeHolders:
 		m.Reply <- slices.Clone(s.holders)
+	case *frontend.DescribeWaiters:
+		m.Reply <- frontend.WaiterRows{}
 	case *frontend.DescribeQueries:
 		m.Reply <- slices.Clone(s.queries)
 	case *frontend.ResetQueries:

@@ -13,7 +13,7 @@ import (
 // What members ask of each other about their pools. Each row of an answer is one value in JSON; a second column is a remark on the answer. A
 // member that does not know a verb says so, and is named in the result.
 const (
-	holdersVerb = "HOLDERS"
+	holdersVerb = "HOLDERS" // optionally the server processes whose holders are sought
 	queriesVerb = "QUERIES" // yes or no: by application
 	resetVerb   = "RESET QUERIES"
 )
@@ -34,11 +34,20 @@ func packed[T any](all []T) (rows [][]string) {
 	return rows
 }
 
-func packedHolders(ctx context.Context, ops Operations) ([][]string, error) {
+// packedHoldersOf answers a member that has found these server processes to block its clients.
+func packedHoldersOf(ctx context.Context, ops Operations, pids []string) ([][]string, error) {
 	all, err := holders(ctx, ops)
+	return packed(slices.DeleteFunc(all, func(h Holder) bool { return !slices.Contains(pids, fmt.Sprint(h.ServerPID)) })), err
+}
+
+func packedHolders(ctx context.Context, ops Operations) ([][]string, error) {
+	all, gaps, err := holdersAndRoots(ctx, ops)
 	rows := packed(all)
 	if len(rows) < len(all) {
 		rows = append(rows, []string{"", fmt.Sprintf("only the oldest %d of its %d holders are shown", len(rows), len(all))})
+	}
+	for _, gap := range gaps {
+		rows = append(rows, []string{"", gap})
 	}
 	return rows, err
 }

@@ -54,8 +54,8 @@ func TestHoldersAndQueriesOfAFleet(t *testing.T) {
 		busy(b, "cron")
 		const left = "NOTICE 00000 member c is left out: this version"
 		s := p.session("grafana")
-		has(t, s.query("SHOW HOLDERS"), "query text\napp|alice|web|192.0.2.7|5000|idle in transaction|1999-12-31 23:59:56 UTC|4000|3000|3000|4012|10.0.0.1:5433|NULL|2|update stock set n = ?\n", "!cron")
-		has(t, s.query("SHOW HOLDERS FLEET"), left, "|cron|", "n = ?|a\n", "n = ?|b\n")
+		has(t, s.query("SHOW HOLDERS"), "end_with text\napp|alice|web|192.0.2.7|5000|idle in transaction|1999-12-31 23:59:56 UTC|4000|3000|3000|4012|10.0.0.1:5433|NULL|2|update stock set n = ?|NULL|0|NULL|NULL\n", "!cron")
+		has(t, s.query("SHOW HOLDERS FLEET"), left, "|cron|", "n = ?|a|", "n = ?|b|")
 		has(t, s.query("SHOW QUERIES"), "\napp|app_owner|10|2|2.000|2000.000|6000.000|100.0|0000000000000007|update stock set n = ?\n= SHOW")
 		has(t, s.query("SHOW QUERIES BY APPLICATION FLEET"), left, "application_name", "|15|3|")
 		for _, wrong := range []string{"SHOW HOLDERS BY APPLICATION", "SHOW QUERIES BY", "SHOW QUERIES FLEET FLEET", "SHOW POOLS FLEET", "RESET QUERIES app"} {

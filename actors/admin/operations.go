@@ -50,6 +50,8 @@ type Operations interface {
 	StatementBytes() int64
 	// Catalogs are what is known of the code in the databases.
 	Catalogs() *watch.Registry
+	// LockChecks query servers for who blocks whom. With nil, no server is queried.
+	LockChecks() *LockChecks
 	// Logins is what there is to say of passwords and certificates; a copy.
 	Logins() Logins
 	// Failovers is what became of clients that lost their server connections; a copy.

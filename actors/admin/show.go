@@ -45,6 +45,7 @@ var shows = map[string]func(x *execution) (*table, error){
 	"totals":         showTotals,
 	"users":          showUsers,
 	"version":        always(showVersion),
+	"waiters":        showWaiters,
 }
 
 // scopedShows are those that take a Scope.
@@ -104,6 +105,7 @@ const help = `
 	SHOW LISTS|STATE|LOOPS
 	SHOW SOCKETS|ACTIVE_SOCKETS|MEM
 	SHOW HOLDERS [FLEET]
+	SHOW WAITERS
 	SHOW QUERIES [BY APPLICATION] [FLEET]
 	SHOW CHANNELS|CATALOG|READS
 	SHOW TOKENS

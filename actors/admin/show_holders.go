@@ -39,19 +39,29 @@ func showHolders(x *execution, sc Scope) (*table, error) {
 	if sc.Fleet {
 		t.columns, t.names = t.columns+"s", append(t.names, "member")
 	}
+	t.columns += "qiss"
+	t.names = append(t.names, "blocked_by", "blocks", "origin", "end_with")
 	now, listenPort := time.Now(), x.ops.Config().Fencepost.ListenPort
 	for i := range all {
 		h := &all[i]
-		var addr, port, transaction any = null{}, null{}, null{}
-		if h.State != Cleaning {
-			addr, port = address(h.Remote, listenPort)
+		row := map[string]any{"database": valid(h.Pool.Database), "user": valid(h.User), "application_name": valid(h.Application),
+			"state": string(h.State), "server_pid": uint64(h.ServerPID), "host": h.Host, "pinned": orNull(h.Pins), "client_id": orNone(h.Client),
+			"query": orNull(h.Query), "member": orNull(h.Member), "blocks": h.Blocks, "origin": orNull(h.Origin), "end_with": orNull(h.EndWith)}
+		if h.Client != 0 || h.Remote.IsValid() {
+			row["addr"], row["port"] = address(h.Remote, listenPort)
+		}
+		if h.State != stateUnknown {
+			row["since"] = timestamp(now.Add(-h.Held))
+			row["held_ms"] = h.Held.Milliseconds()
+			row["state_ms"] = h.InState.Milliseconds()
 		}
 		if h.InTransaction > 0 {
-			transaction = h.InTransaction.Milliseconds()
+			row["xact_ms"] = h.InTransaction.Milliseconds()
 		}
-		row := []any{valid(h.Pool.Database), valid(h.User), valid(h.Application), addr, port, string(h.State), timestamp(now.Add(-h.Held)), h.Held.Milliseconds(),
-			transaction, h.InState.Milliseconds(), uint64(h.ServerPID), h.Host, orNull(h.Pins), orNone(h.Client), orNull(h.Query), orNull(h.Member)}
-		t.row(row[:len(t.names)]...)
+		if h.BlockedBy != nil {
+			row["blocked_by"] = *h.BlockedBy
+		}
+		t.blank(row)
 	}
 	x.notices(gaps)
 	return t, err

@@ -149,6 +149,8 @@ const (
 type (
 	// DescribeHolders asks the sessions of a loop for a row per client that holds a server connection.
 	DescribeHolders struct{ Reply chan<- []HolderRow }
+	// DescribeWaiters asks them for the clients that wait for one.
+	DescribeWaiters struct{ Reply chan<- WaiterRows }
 	// DescribeQueries asks them for the loop's counts by shape, with the time of what is not over yet.
 	DescribeQueries struct {
 		ByApplication bool

@@ -1,0 +1,122 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/actors/frontend"
+)
+
+// This file puts a full pool into words. Only Statements has texts that a page may have to hide.
+
+// Headline names the cause in a few words, without a full stop.
+func (c *Crowd) Headline() string {
+	clients := "Clients of database " + c.Pool.Database
+	switch {
+	case c.cause == tooSmall:
+		return clients + " wait because their pool is too small"
+	case c.root == nil:
+		return clients + " wait: the pool is held by " + c.holdersInWords()
+	case c.root.forStandby:
+		return clients + " are blocked by a commit that waits for a synchronous standby"
+	case c.root.kind == preparedTransaction:
+		return clients + " wait for a lock of a prepared transaction"
+	}
+	blocker := fmt.Sprintf("server process %d", c.root.ServerPID)
+	if c.root.Application != "" {
+		blocker = fmt.Sprintf("the application %q", c.root.Application)
+	}
+	if c.root.State == frontend.IdleInTransaction {
+		blocker += ", which is idle in transaction"
+	}
+	return clients + " wait for a lock of " + blocker
+}
+
+// holdersInWords does not call statements slow if they may as well be blocked.
+func (c *Crowd) holdersInWords() string {
+	if c.cause == slow && c.culprits[0].wait == nil {
+		return "statements that are slow or wait for a lock"
+	}
+	return c.cause.holders
+}
+
+// Cause says who holds the pool, and who blocks them.
+func (c *Crowd) Cause() string {
+	pool := fmt.Sprintf("The pool of database %s and user %s", c.Pool.Database, c.Pool.ServerUser)
+	inUse := prose.Count(len(c.holders), "server connection")
+	if c.cause == tooSmall {
+		return fmt.Sprintf("%s is too small for its load: %s in use, and they change hands quickly.", pool, inUse)
+	}
+	text := fmt.Sprintf("%s is full: %d of %s in use are held by %s", pool, len(c.culprits), inUse, c.holdersInWords())
+	switch {
+	case c.roots > 1:
+		return fmt.Sprintf("%s. %s SHOW HOLDERS has %s.", text, c.root.describe(), prose.Count(c.roots-1, "more blocker"))
+	case c.root != nil:
+		return text + ". " + c.root.describe()
+	case c.cause == locked:
+		return text + ". No single transaction was found to keep it for long."
+	}
+	oldest := &c.culprits[0]
+	text += "; the oldest for " + prose.Duration(oldest.Held)
+	if oldest.Application != "" {
+		text += fmt.Sprintf(", by the application %q", oldest.Application)
+	}
+	switch {
+	case oldest.whyUnchecked != "":
+		text += ". Fencepost could not check for locks: " + oldest.whyUnchecked
+	case c.cause == slow && oldest.wait != nil:
+		text += ". They do not wait for a lock"
+	}
+	return text + "."
+}
+
+// Advice says what helps.
+func (c *Crowd) Advice() string {
+	switch {
+	case c.root != nil:
+		return c.root.advice()
+	case c.cause == slow && c.culprits[0].wait == nil:
+		oldest := &c.culprits[0]
+		return fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)
+	case c.cause == slow, c.cause == idling, c.cause == lengthy:
+		return fmt.Sprintf("%s KILL_CLIENT %d on this console ends the oldest, and rolls back its uncommitted work.", c.cause.advice, c.culprits[0].Client)
+	}
+	return c.cause.advice
+}
+
+// Statements returns a line each for the statement of the blocker, of the oldest culprit and of the first client in the queue, as far
+// as they are known. Show them only to those who may see statements.
+func (c *Crowd) Statements() []string {
+	var lines []string
+	add := func(whose, query string) {
+		const most = 200
+		if runes := []rune(query); len(runes) > most {
+			query = string(runes[:most]) + "..."
+		}
+		if query != "" {
+			lines = append(lines, whose+": "+query)
+		}
+	}
+	if c.root != nil {
+		add("The blocker's last statement", c.root.Query)
+	}
+	switch {
+	case c.cause == locked:
+		at := slices.IndexFunc(c.culprits, func(h Holder) bool { return h.root() == c.root })
+		add("Waiting for the lock"+ofApplication(c.culprits[at].Application), c.culprits[at].Query)
+	case len(c.culprits) > 0:
+		add("The oldest holder's statement", c.culprits[0].Query)
+	}
+	if len(c.waiters) > 0 {
+		add("First in the pool's queue"+ofApplication(c.waiters[0].Application), c.waiters[0].Query)
+	}
+	return lines
+}
+
+func ofApplication(name string) string {
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (application %q)", name)
+}

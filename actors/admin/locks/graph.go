@@ -1,0 +1,80 @@
+// Package locks queries a server for who blocks whom, and finds the root of a chain of lock waits
+// (docs/decisions/0079-the-root-of-a-lock-chain.md). It needs no privilege, and it ends nothing.
+package locks
+
+import (
+	"slices"
+	"time"
+)
+
+// Process is a row of pg_stat_activity, or a prepared transaction.
+type Process struct {
+	// PID is 0 for a prepared transaction, as in the result of pg_blocking_pids.
+	PID uint32
+	// GID is the name of a prepared transaction.
+	GID string
+	// User is empty for the server's own processes, such as autovacuum and the replay of WAL.
+	User, Database, Application string
+	// Blockers are the first of the processes that keep this one from a lock.
+	Blockers []uint32
+
+	// The server shows the remaining fields only to the process's own role and to members of pg_read_all_stats.
+	State, WaitEvent string
+	Addr             string
+	Port             uint16
+	// Query is the beginning of the last statement, with its constants.
+	Query                  string
+	InTransaction, InState time.Duration
+}
+
+// IsHidden reports whether the server withholds what a client's process does.
+func (p *Process) IsHidden() bool { return p.PID != 0 && p.User != "" && p.State == "" }
+
+// WaitsForStandby reports whether the process has committed, and waits for a synchronous standby.
+func (p *Process) WaitsForStandby() bool { return p.WaitEvent == "SyncRep" }
+
+// Graph has some processes of a server, and those that block them.
+type Graph struct {
+	Processes map[uint32]*Process
+	// prepared has the prepared transactions by the process that waits for them.
+	prepared map[uint32]*Process
+}
+
+// Root returns what keeps a process waiting and does not wait for a lock itself. Of several, it takes the oldest transaction.
+// It returns nil if the process is not blocked, in a deadlock, and if the end of the chain is not in the graph.
+func (g *Graph) Root(pid uint32) *Process {
+	var root *Process
+	seen := map[uint32]bool{pid: true}
+	for queue := []uint32{pid}; len(queue) > 0; queue = queue[1:] {
+		p := g.Processes[queue[0]]
+		if p == nil {
+			continue
+		}
+		if len(p.Blockers) == 0 && p.PID != pid {
+			root = older(root, p)
+		}
+		root = older(root, g.prepared[p.PID])
+		for _, blocker := range p.Blockers {
+			if !seen[blocker] {
+				seen[blocker] = true
+				queue = append(queue, blocker)
+			}
+		}
+	}
+	return root
+}
+
+// older prefers a unless b's transaction is older. Both may be nil.
+func older(a, b *Process) *Process {
+	if a == nil || b != nil && b.InTransaction > a.InTransaction {
+		return b
+	}
+	return a
+}
+
+func (g *Graph) hasHiddenRoot(pids []uint32) bool {
+	return slices.ContainsFunc(pids, func(pid uint32) bool {
+		root := g.Root(pid)
+		return root != nil && root.IsHidden()
+	})
+}
