@@ -23,6 +23,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
+	"fencepost/internal/safetext"
 	"fencepost/internal/tlsconf"
 	"fencepost/supervisor/authquery"
 )
@@ -218,7 +219,7 @@ func say(out io.Writer, format string, a ...any) {
 		switch {
 		case unicode.IsSpace(r):
 			line.WriteByte(' ')
-		case unicode.IsPrint(r):
+		case !safetext.IsUnsafe(r):
 			line.WriteRune(r)
 		default:
 			line.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))

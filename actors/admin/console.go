@@ -15,6 +15,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/safetext"
 	"fencepost/internal/seldom"
 	"fencepost/internal/wire"
 )
@@ -195,7 +196,7 @@ func (x *execution) flush() {
 
 // notice adds one to the answer.
 func (x *execution) notice(text string) {
-	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: text})
+	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.Lines(text)})
 }
 
 // gone reports whether the session that asked has ended.

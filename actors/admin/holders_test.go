@@ -112,6 +112,16 @@ func TestWhoSeesTexts(t *testing.T) {
 	}
 }
 
+func TestConsoleAndPageShowNoControls(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		busy(p, "größe\x1b\u009b\u202e")
+		for _, shown := range []string{p.session("grafana").query("SHOW HOLDERS"), fetch(p, "/holders", "text/html")} {
+			has(t, shown, "größe", "!\x1b", "!\u009b", "!\u202e")
+		}
+	})
+}
+
 func TestTextPageAndOldMetrics(t *testing.T) {
 	t.Parallel()
 	inProcess(t, "", func(t *testing.T, p *process) {

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"fencepost/internal/pgerr"
@@ -26,9 +25,6 @@ func scope(s statement, mayGroup bool) (sc Scope, err error) {
 // millis writes a duration for a numeric column.
 func millis(d time.Duration) string { return fmt.Sprintf("%.3f", float64(d)/float64(time.Millisecond)) }
 
-// valid is a name that a client has chosen, for a console that speaks UTF-8.
-func valid(name string) string { return strings.ToValidUTF8(name, "\uFFFD") }
-
 // showHolders is SHOW HOLDERS, which PgBouncer has not: the server connections in use.
 func showHolders(x *execution, sc Scope) (*table, error) {
 	ctx, cancel := x.limitedFor(sc)
@@ -44,7 +40,7 @@ func showHolders(x *execution, sc Scope) (*table, error) {
 	now, listenPort := time.Now(), x.ops.Config().Fencepost.ListenPort
 	for i := range all {
 		h := &all[i]
-		row := map[string]any{"database": valid(h.Pool.Database), "user": valid(h.User), "application_name": valid(h.Application),
+		row := map[string]any{"database": h.Pool.Database, "user": h.User, "application_name": h.Application,
 			"state": string(h.State), "server_pid": uint64(h.ServerPID), "host": h.Host, "pinned": orNull(h.Pins), "client_id": orNone(h.Client),
 			"query": orNull(h.Query), "member": orNull(h.Member), "blocks": h.Blocks, "origin": orNull(h.Origin), "end_with": orNull(h.EndWith)}
 		if h.Client != 0 || h.Remote.IsValid() {
@@ -79,9 +75,9 @@ func showQueries(x *execution, sc Scope) (*table, error) {
 	}
 	for i := range all {
 		r := &all[i]
-		row := []any{valid(r.Database), valid(r.User)}
+		row := []any{r.Database, r.User}
 		if sc.ByApplication {
-			row = append(row, valid(r.Application))
+			row = append(row, r.Application)
 		}
 		t.row(append(row, r.Calls, r.Errors, millis(r.Waited), millis(r.Server), millis(r.Idle), fmt.Sprintf("%.1f", 100*r.Share), QueryID(r.ID), r.Query)...)
 	}

@@ -2,9 +2,11 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
+	"fencepost/internal/safetext"
 	"fencepost/internal/wire"
 )
 
@@ -89,9 +91,20 @@ func (t *table) encode(dst []byte, tag string) []byte {
 	}
 	dst = wire.AppendRowDescription(dst, columns)
 	for _, r := range t.rows {
-		dst = wire.AppendDataRow(dst, r)
+		dst = wire.AppendDataRow(dst, safeValues(r))
 	}
 	return wire.AppendCommandComplete(dst, tag)
+}
+
+// safeValues makes a row safe for a terminal. Line feeds stay, because settings such as auth_query have them.
+func safeValues(row []string) []string {
+	safe := slices.Clone(row)
+	for i, value := range row {
+		if value != wire.Null {
+			safe[i] = safetext.Lines(value)
+		}
+	}
+	return safe
 }
 
 // timestamp is a time as PgBouncer shows it.

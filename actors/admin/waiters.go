@@ -32,7 +32,7 @@ func showWaiters(x *execution) (*table, error) {
 	for i := range rows {
 		w := &rows[i]
 		addr, port := address(w.Remote, x.ops.Config().Fencepost.ListenPort)
-		t.row(valid(w.Pool.Database), valid(w.User), valid(w.Application), addr, port, w.Waited.Milliseconds(), w.Client, orNull(w.Query))
+		t.row(w.Pool.Database, w.User, w.Application, addr, port, w.Waited.Milliseconds(), w.Client, orNull(w.Query))
 	}
 	if len(rows) < total {
 		x.notice(fmt.Sprintf("only %d of %d waiting clients are shown; SHOW CLIENTS has all", len(rows), total))

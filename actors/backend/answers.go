@@ -107,6 +107,7 @@ func (b *Backend) parameterStatus(body []byte, seen *Seen) {
 func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	seen.Failed = true
 	e := wire.ParseError(body)
+	seen.SyntaxError = seen.SyntaxError || e.Code == pgerr.SyntaxError
 	isFatal := e.Severity == pgerr.SeverityFatal || e.Severity == "PANIC"
 	if isFatal {
 		b.lastCode = e.Code

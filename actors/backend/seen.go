@@ -16,6 +16,8 @@ type Seen struct {
 	Rows bool
 	// Failed says that it has an ErrorResponse.
 	Failed bool
+	// SyntaxError says that the server could not parse a statement.
+	SyntaxError bool
 	// ParamsChanged says that Backend.Params has a new value.
 	ParamsChanged bool
 	// Described says that the server has now answered all of Fencepost's own Describe messages.

@@ -55,6 +55,9 @@ func (l *lease) noteSeen(seen *backend.Seen) {
 func (f *Frontend) answer(p []byte, seen *backend.Seen) {
 	l := f.lease
 	l.countAnswer(p)
+	if seen.SyntaxError {
+		l.usage.HideText()
+	}
 	if f.loss != nil {
 		p = f.answerToReplay(p)
 	}

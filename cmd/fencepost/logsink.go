@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/config"
+	"fencepost/internal/safetext"
 )
 
 // sink takes whole lines of JSON from the log's queue, on its goroutine, and writes them in log_format to each destination.
@@ -52,7 +53,7 @@ func newSink(f *config.Fencepost, out *logFile, o options) *sink {
 func (s *sink) Write(lines []byte) (int, error) {
 	s.all = s.all[:0]
 	for line := range bytes.Lines(lines) {
-		text := s.format(line)
+		text := s.format(safetext.Bytes(line)) // JSON escapes only the C0 controls.
 		if s.all = append(s.all, text...); s.syslog != nil && len(text) > 0 {
 			s.syslog(line, text)
 		}

@@ -7,7 +7,8 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode"
+
+	"fencepost/internal/safetext"
 )
 
 // sentences word the events that tell the story of a process. The actors log a constant name and fields; the sentence is made here,
@@ -135,5 +136,5 @@ func (e event) fill(form string) (text string, used []string) {
 
 // oneLine keeps a client's name or a server's error from beginning a line of its own, or from steering a terminal.
 func oneLine(text string) string {
-	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+	return strings.Join(strings.FieldsFunc(text, safetext.IsUnsafe), " ")
 }

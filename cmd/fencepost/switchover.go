@@ -17,6 +17,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/safetext"
 )
 
 // switchover is one run of fencepost switchover.
@@ -59,7 +60,7 @@ Patroni's user comes from PATRONI_RESTAPI_PASSWORD.
 }
 
 func (s *switchover) say(format string, args ...any) {
-	fmt.Fprintf(s.out, "%6.2fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
+	fmt.Fprintf(s.out, "%6.2fs  %s\n", time.Since(s.began).Seconds(), safetext.Line(fmt.Sprintf(format, args...)))
 }
 
 func (s *switchover) connect(ctx context.Context, login *pgconn.Config) (*pgconn.PgConn, error) {

@@ -52,6 +52,14 @@ func (l *Lease) Answered(p []byte, now time.Duration, server Server) {
 	}
 }
 
+// HideText is told of a syntax error. Any word of that statement may be a secret that lacks its quotes, so Query must not show it.
+// With a table, Answered has seen to that.
+func (l *Lease) HideText() {
+	if l.table == nil {
+		l.dropText()
+	}
+}
+
 // scan returns the type of the last message that begins in p.
 func (l *Lease) scan(p []byte) (typ byte) {
 	at := l.skip

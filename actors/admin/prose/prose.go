@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
+
+	"fencepost/internal/safetext"
 )
 
 // Topic is a part of an explanation.
@@ -56,11 +57,4 @@ func Wrap(text string, width int) []string {
 }
 
 // Printable keeps what clients and servers say from controlling a terminal: all that is no character becomes a space.
-func Printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, s)
-}
+func Printable(s string) string { return safetext.Line(s) }

@@ -16,10 +16,8 @@ import (
 	"net/netip"
 	"regexp"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
@@ -28,6 +26,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/internal/config"
 	"fencepost/internal/role"
+	"fencepost/internal/safetext"
 )
 
 // Answer is what an adapter makes of a manager's document. Its servers have names, and no addresses yet.
@@ -213,12 +212,7 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // printable makes a text that a manager has chosen fit for the log and the console.
 func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text[:min(len(text), maxText)])
+	return safetext.Line(text[:min(len(text), maxText)])
 }
 
 // book keeps the addresses of the names in the last answer.

@@ -14,6 +14,7 @@ import (
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/queries"
+	"fencepost/internal/safetext"
 )
 
 // Assets are the files that a page loads.
@@ -77,7 +78,7 @@ type Pool struct {
 func Render(name string, s *Status) ([]byte, error) {
 	var b bytes.Buffer
 	err := templates().ExecuteTemplate(&b, name, s)
-	return b.Bytes(), err
+	return safetext.Bytes(b.Bytes()), err
 }
 
 // escape is for text in SVG, where a control character would make the whole file unreadable.
