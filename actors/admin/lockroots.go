@@ -72,17 +72,21 @@ func serverWaits(ops Operations, graph *locks.Graph, active []Holder, asked time
 	if err := findClients(ops, roots); err != nil {
 		return nil, err
 	}
-	for _, wait := range waits {
-		if wait.root != nil && !wait.root.isLasting(leastAge) {
+	for pid, wait := range waits {
+		if wait.root != nil && !wait.root.isLasting(graph.Processes[pid], leastAge) {
 			wait.root = nil
 		}
 	}
 	return waits, nil
 }
 
-// isLasting takes a root of unknown age for an old one. Outside a transaction a session can hold only advisory locks.
-func (r *lockRoot) isLasting(leastAge time.Duration) bool {
-	return r.State == stateUnknown || r.kind == serverProcess || cmp.Or(r.InTransaction, r.Held) >= leastAge
+// isLasting takes a root of unknown age for an old one.
+func (r *lockRoot) isLasting(victim *locks.Process, leastAge time.Duration) bool {
+	age := cmp.Or(r.InTransaction, r.Held)
+	if victim.WaitEvent == "advisory" { // Such a lock can outlast its transaction.
+		age = r.Held
+	}
+	return r.State == stateUnknown || r.kind == serverProcess || age >= leastAge
 }
 
 // newLockRoot describes a root by what the server says of it.

@@ -68,6 +68,8 @@ func (r *lockRoot) activity() string {
 		return "The server shows what it does only to its own role and to members of pg_monitor."
 	case r.InState < r.InTransaction/2:
 		return fmt.Sprintf("It is %s, and its transaction has been open for %s.", r.State, prose.Duration(r.InTransaction))
+	case r.InState < lastingRoot:
+		return "It keeps the lock while it runs other statements."
 	case r.State == frontend.Active, r.State == Cleaning:
 		return fmt.Sprintf("It has been running a slow query for %s.", prose.Duration(r.InState))
 	}
