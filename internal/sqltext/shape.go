@@ -2,12 +2,13 @@ package sqltext
 
 import (
 	"strings"
-	"unicode"
 	"unicode/utf8"
+
+	"fencepost/internal/safetext"
 )
 
 // Shape takes the next statement and returns its shape, 0 if there is none. That is the same for statements that differ only in constants and
-// parameters, comments, case and white space, the number of rows behind VALUES, and the length of an IN list or ARRAY that begins with a
+// parameters, generated names, comments, case and white space, the number of rows behind VALUES, and the length of an IN list or ARRAY that begins with a
 // constant. Every semicolon ends one, and none follows one that is not certain. It allocates nothing. cut: the text is the beginning of a longer one.
 func (l *Lexer) Shape(cut bool) Hash {
 	s := shaper{Lexer: *l}
@@ -24,7 +25,7 @@ func (l *Lexer) ShapeText(cut bool, limit int) string {
 	s.run(cut)
 	*l = s.Lexer
 	out := strings.Map(func(c rune) rune {
-		if !unicode.IsPrint(c) {
+		if safetext.IsUnsafe(c) {
 			return utf8.RuneError
 		}
 		return c
@@ -47,6 +48,8 @@ type shaper struct {
 	last   Token // that was put; End for a constant
 	word   Hash  // of last, if it is a Word
 	broken bool
+	// afterCurrentOf says that the next name is that of a cursor.
+	afterCurrentOf bool
 }
 
 // The words that matter to a shape.
@@ -109,11 +112,16 @@ func (s *shaper) take() Token {
 // statement puts one that begins with t, and takes its semicolon.
 func (s *shaper) statement(t Token) {
 	head := t
-	utility := !selects(s.text[t.Start:]) && s.Is(head, "set", "create", "alter", "savepoint", "release", "rollback", "deallocate")
+	isSelect := selects(s.text[t.Start:])
+	hasCursor := !isSelect && s.Is(head, "declare", "fetch", "move", "close")
+	utility := !isSelect && s.Is(head, "set", "create", "alter", "savepoint", "release", "rollback", "deallocate")
 	// One bit for each depth, the present one lowest: the brackets hold a list, a constant was put in them, they are a row of VALUES.
 	var lists, constant, rows uint64
 	for sets := false; !t.Ends(); t = s.take() {
 		switch {
+		case hasCursor && t.IsName() && s.isCursor(head, t), s.afterCurrentOf:
+			s.afterCurrentOf = false
+			s.put(Token{}, "?")
 		case t.IsName():
 			if s.name(t) {
 				constant = ^uint64(0)
@@ -202,6 +210,10 @@ func (s *shaper) name(t Token) (constant bool) {
 		s.put(Token{}, "?")
 		return true
 	}
+	if s.putGenerated(t) {
+		return false
+	}
+	s.afterCurrentOf = h == wordOf && s.word == wordCurrent
 	s.spell(t, "")
 	if s.hash, s.last, s.word = s.hash.with(uint64(h)+uint64(t.Class)), t, h; t.Class != Word {
 		s.word = 0

@@ -33,6 +33,16 @@ var shapes = map[string][]string{
 	"...":                       {"secret'", "secret; SELECT secret"},
 	"select \"\uFFFD\uFFFD\"":   {"SELECT \"\x1b\xff\""},
 	"":                          {"", "; /* secret */"},
+
+	"declare ? no scroll cursor for select a":      {`DECLARE "_django_curs_1403_sync_1" NO SCROLL CURSOR FOR SELECT a`, "DECLARE c NO SCROLL CURSOR FOR SELECT a"},
+	"fetch forward ? from ?":                       {`FETCH FORWARD 2000 FROM "_django_curs_1403_sync_1"`, `FETCH FORWARD 1 FROM "<unnamed portal 7>";`},
+	"move ?; close ?; close all":                   {"MOVE a; CLOSE a; CLOSE ALL", "MOVE b; CLOSE b; CLOSE ALL"},
+	"delete from t where current of ? returning a": {"DELETE FROM t WHERE CURRENT OF x RETURNING a", "DELETE FROM t WHERE CURRENT OF y RETURNING a"},
+	"prepare s_? as select ?; execute s_?(?)":      {"PREPARE S_1 AS SELECT 1; EXECUTE s_1(2)", "PREPARE s_2f AS SELECT 1; EXECUTE s_2f(2)"},
+	"execute get_user":                             {"EXECUTE get_user"},
+	`listen "job:?"`:                               {`LISTEN "job:7"`, `LISTEN "job:c9bf9e57-1685-4c89-bafb-ff5af830be8a"`},
+	"drop table tmp_?, s.stage?, load_?_rows":      {"DROP TABLE tmp_1, s.stage12345, load_ab12cd34_rows", "DROP TABLE TMP_22, s.stage777777, load_0f0f0f0f0f_rows"},
+	"select md5(t1.id1_0_) from orders_2024_01":    {"SELECT md5(t1.id1_0_) FROM orders_2024_01"},
 }
 
 func hashes(text []byte) (all Hash) {
