@@ -128,6 +128,7 @@ func (c *client) rollBack() error {
 	if _, err := c.openBlock(); err != nil {
 		return err
 	}
+	c.rolledBack++
 	return c.expect("ROLLBACK", "ROLLBACK")
 }
 

@@ -39,6 +39,8 @@ type client struct {
 	writes []write        // write n is at n-1
 	doubts []report.Doubt // in the order of time
 	server string         // who answered the present write
+
+	rolledBack int // writes that it has given up on purpose
 }
 
 // write is what a report needs to name a write, beside the book's entry.

@@ -157,6 +157,7 @@ func (j *journal) report(r *run) *report.Report {
 	}
 	for _, c := range r.clients {
 		rep.Doubts = append(rep.Doubts, c.doubts...)
+		rep.Writes.RolledBack += c.rolledBack
 	}
 	for _, m := range j.members {
 		rep.Members = append(rep.Members, m.name)

@@ -199,7 +199,7 @@ func TestOneServer(t *testing.T) {
 			if rep, err := other.result(); err != nil || rep.ExitCode() != 0 {
 				s.Errorf("the other soak: %v %+v", err, rep)
 			}
-			s.end(0, nil, "The promises held.")
+			s.end(0, nil, "The promises held.", " 0 refused, ")
 		},
 		"ends by itself": func(s *soak) {
 			rep, err := Run(s.Context(), s.Context(), Options{URLs: []string{s.url(node.Addr())}, For: time.Second, Clients: 1, Timeout: time.Minute, Settle: time.Minute, Say: io.Discard})

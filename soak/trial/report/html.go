@@ -20,8 +20,8 @@ func (r *Report) HTML() ([]byte, error) {
 		return nil, err
 	}
 	var tables []table
-	for _, t := range append(append(r.breaches(), r.verdicts()), r.tables()...) {
-		tables = append(tables, t.cut(1000))
+	for _, t := range append(append(r.breaches(), r.verdicts()), r.tables(pageRows)...) {
+		tables = append(tables, t.cut(pageRows))
 	}
 	var b bytes.Buffer
 	err = t.Execute(&b, map[string]any{"Report": r, "Lines": r.lastLines(), "Summary": r.summary(), "Tables": tables,

@@ -73,7 +73,8 @@ type Report struct {
 
 	Writes struct {
 		Acknowledged int `json:"acknowledged"`
-		Refused      int `json:"refused"` // or rolled back
+		Refused      int `json:"refused"`     // with RolledBack
+		RolledBack   int `json:"rolled_back"` // by the soak itself, on purpose
 		Unknown      int `json:"unknown"`
 	} `json:"writes"`
 	Pauses    []Pause   `json:"pauses"`

@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"fencepost/soak/rig/figures"
 )
+
+// The most rows of a table in the text, and on the page.
+const textRows, pageRows = 100, 1000
 
 // table is a part of the report, for the text and for the page.
 type table struct {
@@ -32,13 +36,31 @@ func Length(d time.Duration) string {
 func (r *Report) clock(at time.Duration) string { return r.Began.Add(at).Format("15:04:05.000") }
 
 func (r *Report) summary() string {
-	return fmt.Sprintf("%d clients for %s from %s, at %s. Writes: %d acknowledged, %d refused or rolled back, %d of unknown outcome.", r.Clients,
-		r.Length.Round(time.Second), r.Began.Format("2006-01-02 15:04:05 MST"), strings.Join(r.Members, ", "), r.Writes.Acknowledged, r.Writes.Refused, r.Writes.Unknown)
+	w := r.Writes
+	text := fmt.Sprintf("%d clients for %s from %s, at %s. Writes: %d acknowledged, %d refused, %d of unknown outcome; the soak rolled back %d more on purpose.",
+		r.Clients, r.Length.Round(time.Second), r.Began.Format("2006-01-02 15:04:05 MST"), strings.Join(r.Members, ", "),
+		w.Acknowledged, w.Refused-w.RolledBack, w.Unknown, w.RolledBack)
+	for _, p := range r.longestPauses(1) {
+		text += fmt.Sprintf(" The longest pause lasted %s, from %s at %s.", Length(p.Length), r.clock(p.At), cmp.Or(p.Member, "all members"))
+	}
+	return text
 }
 
-func (r *Report) tables() []table {
+// longestPauses returns so many of them at most, in the order of time.
+func (r *Report) longestPauses(most int) []Pause {
+	pauses := slices.Clone(r.Pauses)
+	slices.SortStableFunc(pauses, func(a, b Pause) int { return cmp.Compare(b.Length, a.Length) })
+	pauses = pauses[:min(len(pauses), most)]
+	slices.SortStableFunc(pauses, func(a, b Pause) int { return cmp.Compare(a.At, b.At) })
+	return pauses
+}
+
+func (r *Report) tables(mostPauses int) []table {
 	pauses := newTable("Pauses", "at", "length", "member", "server", "errors")
-	for _, p := range r.Pauses {
+	if len(r.Pauses) > mostPauses {
+		pauses.Title += fmt.Sprintf(" (the %d longest of %d; the JSON has all)", mostPauses, len(r.Pauses))
+	}
+	for _, p := range r.longestPauses(mostPauses) {
 		length, server := Length(p.Length), cmp.Or(p.From, p.To, "-")
 		if !p.Ended {
 			length += ", to the end"
@@ -128,11 +150,11 @@ func (r *Report) Text() string {
 				fmt.Fprintf(&b, "\n%s: none\n", t.Title)
 				continue
 			}
-			fmt.Fprintf(&b, "\n%s\n%s", t.Title, t.cut(100).Text("  "))
+			fmt.Fprintf(&b, "\n%s\n%s", t.Title, t.cut(textRows).Text("  "))
 		}
 	}
 	fmt.Fprintf(&b, "\n%s\n", r.summary())
-	write(r.tables()...)
+	write(r.tables(textRows)...)
 	write(r.verdicts())
 	for _, note := range r.Notes {
 		fmt.Fprintf(&b, "\nNote: %s\n", note)
