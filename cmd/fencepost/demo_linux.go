@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"fencepost/soak/demo"
 	"fencepost/soak/rig/program"
@@ -43,6 +44,7 @@ clients too.`,
 			ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
 			o.Out, o.Again = c.OutOrStdout(), lines(c.InOrStdin())
+			o.Terminal = term.IsTerminal(int(os.Stdout.Fd())) && os.Getenv("TERM") != "dumb"
 			for _, name := range []string{"pgbouncer", "/usr/sbin/pgbouncer"} {
 				if path, err := exec.LookPath(name); err == nil && strings.HasPrefix(program.Version(path, "-V"), "PgBouncer") { // not a link to us
 					o.PgBouncer = cmp.Or(o.PgBouncer, path)

@@ -18,6 +18,7 @@ import (
 // Options of a demo.
 type Options struct {
 	Out       io.Writer
+	Terminal  bool            // Out is one, so that a line can be replaced
 	Port      int             // of the first member, and the next ones of the others; free ones are taken for those in use
 	Clients   int             // sample clients, spread over the members; a quarter of them, at least one, only reads
 	Program   string          // the file of Fencepost, which the members run; required
@@ -36,7 +37,7 @@ const (
 
 // stage is what a running demo consists of.
 type stage struct {
-	say     func(format string, args ...any)
+	*screen
 	options Options
 	cluster *pgcluster.Cluster
 	members [members]member
@@ -51,7 +52,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, o.For)
 		defer cancel()
 	}
-	s := &stage{say: func(format string, args ...any) { fmt.Fprint(o.Out, wrap(fmt.Sprintf(format, args...))) }, options: o, tally: newTally()}
+	s := &stage{screen: &screen{out: o.Out, isTerminal: o.Terminal}, options: o, tally: newTally()}
 	dir, err := os.MkdirTemp("", "fencepost-demo-")
 	if err != nil {
 		return err
@@ -143,6 +144,6 @@ The members' logs: %[7]s`, m[0].port, s.options.writers(), s.options.readers(), 
 		s.say("Press Enter to start a failover at any time, as often as you like.")
 	}
 	s.say("Ctrl-C ends the demo and removes everything it made.\n")
-	s.say("Each line is one second: the transactions that succeeded, the port of the server that took the writes, the share of the reads on standbys, and the time within which 99 %% ended (p99). " +
+	s.say("The status line shows the last second: the transactions that succeeded, the port of the server that took the writes, the share of the reads on standbys, and the time within which 99 %% ended (p99). " +
 		"A client rests 50 ms between transactions, so these figures are no benchmark.\n")
 }

@@ -59,7 +59,7 @@ func (s *stage) play(ctx context.Context) error {
 			return s.settle()
 		case <-second.C:
 			if line := s.tally.line(share.since(ctx)); ctx.Err() == nil {
-				s.say("%s", line)
+				s.status(line)
 			}
 		case <-due:
 			due = nil
@@ -129,6 +129,7 @@ func (s *stage) failover(ctx context.Context) (err error) {
 		return fmt.Errorf("make %s a standby of %s: %w", old.Addr(), next.Addr(), err)
 	}
 	s.say("*** %s is a standby of %s now.", old.Addr(), next.Addr())
+	s.say("The timeline of the failover is at http://%s/. Ctrl-C ends the demo.", s.members[0].http)
 	return nil
 }
 
