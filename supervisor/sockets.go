@@ -19,6 +19,9 @@ import (
 	"fencepost/internal/config"
 )
 
+// ErrFleetBind is part of the error of a start that could not listen on the member's address in the fleet.
+var ErrFleetBind = errors.New("fleet.bind")
+
 // sockets are all that the process listens on. They are open before anything else begins: a port in use ends a start that no
 // server and no other member has heard of. What connects meanwhile waits in the kernel's queue.
 type sockets struct {
@@ -153,7 +156,7 @@ func (b *sockets) listenFleet(s *Fencepost, cfg *config.Config) error {
 		return fmt.Errorf("fleet: %w", err)
 	}
 	if b.fleet, b.gossip, err = c.Bound(); err != nil {
-		return fmt.Errorf("fleet.bind %s: %w", cfg.Fleet.Bind, err)
+		return fmt.Errorf("%w %s: %w", ErrFleetBind, cfg.Fleet.Bind, err)
 	}
 	return nil
 }

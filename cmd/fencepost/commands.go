@@ -17,8 +17,6 @@ import (
 	"fencepost/supervisor"
 )
 
-const defaultConfig = "/etc/fencepost/fencepost.toml"
-
 // taggedCommands exist only in builds with a tag.
 var taggedCommands []*cobra.Command
 
@@ -46,21 +44,6 @@ program's bin: /usr/share/doc/fencepost/docs for the packages.`,
 	c.SetVersionTemplate("Fencepost {{.Version}}\n")
 	c.Flags().BoolP("version", "V", false, "print the version")
 	return c
-}
-
-func configFlag(c *cobra.Command, path *string) {
-	c.Flags().StringVarP(path, "config", "c", defaultConfig, "settings file, or a pgbouncer.ini")
-}
-
-// fileArgument accepts the settings file in the place of -c.
-func fileArgument(c *cobra.Command, args []string) error {
-	switch {
-	case len(args) == 0:
-		return nil
-	case len(args) > 1 || c.Flags().Changed("config"):
-		return errors.New("name the settings file once")
-	}
-	return c.Flags().Set("config", args[0])
 }
 
 func counted(n int, noun string) string {

@@ -43,7 +43,7 @@ settings file. With --fleet it writes a file for each member: fencepost-1.toml, 
 		Example: "  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			path := "fencepost.toml"
+			path := localConfig
 			if len(args) > 0 {
 				path = args[0]
 			} else if a.service && len(a.fleet) == 0 {

@@ -41,10 +41,13 @@ func (o options) load() (*config.Config, error) {
 	}
 	cfg, err := config.Load(o.path)
 	if errors.Is(err, os.ErrNotExist) {
-		err = fmt.Errorf("%w; fencepost init writes a first file", err)
+		err = fmt.Errorf("%w; name your settings file with -c, or write a first one with fencepost init", err)
 	}
 	return cfg, err
 }
+
+var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, because the running process keeps its fleet address. " +
+	`Stop that member and start it again while the others serve: see "Restarting one member after another" in docs/fleet.md`)
 
 func serve(o options) error {
 	cfg, err := o.load()
@@ -70,6 +73,9 @@ func serve(o options) error {
 	log, flush := newLogger(f, file, o)
 	defer flush()
 	inherited, err := inherit(f, o.reboot, log)
+	if err != nil && o.reboot && cfg.Fleet != nil {
+		return errors.Join(err, errRebootOfMember)
+	}
 	if err != nil {
 		return err
 	}
@@ -82,6 +88,9 @@ func serve(o options) error {
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	s, err := supervisor.StartWith(cfg, version, log, supervisor.Parts{Inherited: inherited, Linger: o.linger})
 	if err != nil {
+		if o.reboot && errors.Is(err, supervisor.ErrFleetBind) {
+			err = errors.Join(err, errRebootOfMember)
+		}
 		if len(before) > 0 { // the process that has the port keeps its file
 			err = errors.Join(err, os.WriteFile(f.Pidfile, before, 0o644))
 		}

@@ -84,10 +84,8 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 		ways := []string{dsn}
 		if dsn == "" {
 			cfg, err := options{path: path}.load()
-			if err != nil && c.Flags().Changed("config") {
+			if err != nil {
 				return fmt.Errorf("%w\nWith -d, a connection string of a member, no settings file is needed", err)
-			} else if err != nil {
-				return fmt.Errorf("%w\nName the settings file with -c, or a member with -d", err)
 			}
 			ways = consoleLogins(cfg)
 		}
@@ -105,6 +103,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 		}
 		return errors.Join(failures...)
 	}
+	acceptFileArgument(c)
 	return c
 }
 

@@ -107,7 +107,7 @@ func TestValues(t *testing.T) {
 		{`track_extra_parameters = ["x; DROP"]`, "= [\"x; DROP\"]: must name parameters of PostgreSQL, which \"x; DROP\" cannot be"},
 		{`min_pool_size = 21`, "= 21: must not be more than default_pool_size (20)"},
 		{`auth_file = "/no/userlist.txt"`, "= \"/no/userlist.txt\": there is no such file"},
-		{`cancel_wait_timeout = "10s"`, ": unknown key, instead of this setting of PgBouncer use cancel_ack_timeout"},
+		{`cancel_wait_timeout = "10s"`, ": unknown key, only PgBouncer has it; use cancel_ack_timeout"},
 		{`poolmode = "session"`, ": unknown key, did you mean pool_mode?"},
 		{`Listen_Addr = "*"`, ": unknown key, did you mean listen_addr?"},
 		{`pool_size = 5`, ": unknown key, did you mean default_pool_size?"},
@@ -189,8 +189,8 @@ func TestSections(t *testing.T) {
 		"shard of hosts": {shards + databases + "[databases.b]\nhosts = [\"h\"]\n[databases.c]\nshard = \"h:5432\"\n" + users, []string{
 			`f.toml:8: databases.c.shard = "h:5432": must be the name of a [shards.NAME] section`}},
 		"database keys": {shards + databases + "host = \"h\"\nreserve_pool = \"q\"\ndefault_pool_size = 4\npool_sise = 4\n" + users, []string{
-			`f.toml:5: databases.app.host: unknown key, instead of this setting of PgBouncer use hosts = ["HOST:PORT"]`,
-			`f.toml:6: databases.app.reserve_pool: unknown key, instead of this setting of PgBouncer use reserve_pool_size`,
+			`f.toml:5: databases.app.host: unknown key, only PgBouncer has it; use hosts = ["HOST:PORT"]`,
+			`f.toml:6: databases.app.reserve_pool: unknown key, only PgBouncer has it; use reserve_pool_size`,
 			`f.toml:7: databases.app.default_pool_size: unknown key here, it belongs to [fencepost]`,
 			`f.toml:8: databases.app.pool_sise: unknown key, did you mean pool_size?`}},
 		"database values": {shards + databases + "dbname = \"\"\nuser = \"" + strings.Repeat("u", 64) + "\"\npool_size = 0\nserver_lifetime = 60\n" + users, []string{

@@ -27,7 +27,7 @@ func TestTLSWithClients(t *testing.T) {
 			`fencepost.client_tls_cert_file = "missing.crt": cannot be read: no such file or directory`, ""},
 		"no authority": {"client_tls_sslmode = \"verify-full\"\n" + files(good.Cert, good.Key), "fencepost.client_tls_ca_file: must be set", ""},
 		"ciphers":      {"client_tls_ciphers = \"HIGH\"\n", `fencepost.client_tls_ciphers = "HIGH": must be "default" or names`, ""},
-		"TLS 1.3":      {"client_tls13_ciphers = \"x\"\n", "instead of this setting of PgBouncer use none", ""},
+		"TLS 1.3":      {"client_tls13_ciphers = \"x\"\n", "only PgBouncer has it; remove it", ""},
 		"cert":         {"auth_type = \"cert\"\nclient_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_ca_file = %q\n", a.CA), "", ""},
 		"cert alone": {"auth_type = \"cert\"\nclient_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key),
 			`fencepost.client_tls_ca_file: must be set: auth_type "cert" goes by`, ""},

@@ -12,13 +12,13 @@ var pgbouncerOnly = map[string]map[string]string{
 		"cancel_wait_timeout":   "use cancel_ack_timeout",
 		"verbose":               "use log_level",
 		"conffile":              "use the command line to name the file",
-		"job_name":              "use none: it names a service of Windows",
-		"service_name":          "use none: it names a service of Windows",
+		"job_name":              "remove it: it names a service of Windows",
+		"service_name":          "remove it: it names a service of Windows",
 		"stats_users_prefix":    "use stats_users: only Zalando's build of PgBouncer takes a prefix",
-		"pkt_buf":               "use none: the connections of an event loop share one buffer",
-		"sbuf_loopcnt":          "use none: an event loop bounds each connection's turn by itself",
-		"suspend_timeout":       "use none: SUSPEND returns at once and drops no client",
-		"dns_nxdomain_ttl":      "use none: the next attempt to connect repeats a failed lookup",
+		"pkt_buf":               "remove it: the connections of an event loop share one buffer",
+		"sbuf_loopcnt":          "remove it: an event loop bounds each connection's turn by itself",
+		"suspend_timeout":       "remove it: SUSPEND returns at once and drops no client",
+		"dns_nxdomain_ttl":      "remove it: the next attempt to connect repeats a failed lookup",
 		"dns_zone_check_period": "use dns_max_ttl: Fencepost watches names, and no serial numbers of zones",
 		"resolv_conf":           "use the system's resolv.conf: Go's resolver reads no other",
 		"client_tls13_ciphers":  noTLS13Ciphers,
@@ -32,7 +32,7 @@ var pgbouncerOnly = map[string]map[string]string{
 	},
 }
 
-const noTLS13Ciphers = "use none: Go's TLS chooses among the ciphers of TLS 1.3 by itself, all of which are sound"
+const noTLS13Ciphers = "remove it: Go's TLS chooses among the ciphers of TLS 1.3 by itself, all of which are sound"
 
 // InsteadOf says what takes the place of a key of [pgbouncer] that Fencepost lacks; "" for any other key.
 func InsteadOf(key string) string { return pgbouncerOnly["fencepost"][key] }
@@ -43,7 +43,7 @@ func PgBouncerOnly() []string { return sortedKeys(pgbouncerOnly["fencepost"]) }
 // unknownSetting is the rule for a key that the section does not have.
 func unknownSetting(section, key string, known []setting) string {
 	if hint, ok := pgbouncerOnly[section][key]; ok {
-		return "unknown key, instead of this setting of PgBouncer " + hint
+		return "unknown key, only PgBouncer has it; " + hint
 	}
 	names := make([]string, len(known))
 	for i, s := range known {

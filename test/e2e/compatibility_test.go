@@ -92,7 +92,7 @@ func TestCompatibilityPage(t *testing.T) {
 			switch kind {
 			case "keys":
 				if verdict = cmp.Or(verdicts[name], settings[name], "not"); !strings.Contains(verdict, "|") {
-					verdict += " | " + strings.TrimPrefix(config.InsteadOf(name), "use none: ")
+					verdict += " | " + strings.TrimPrefix(config.InsteadOf(name), "remove it: ")
 				}
 				same(t, name+" is known", settings[name]+config.InsteadOf(name) != "", true)
 			case "commands": // a known one is refused to a user who may only look

@@ -66,7 +66,7 @@ func TestMistakes(t *testing.T) {
 			t.Errorf("%v: %v", c, err)
 		}
 	}
-	warned(t, "host=a reserve_pool=1", "pkt_buf = 1\nservice_name = x\nverbose = 0\ncancel_wait_timeout = 1\nadmin_http =", "pkt_buf: has no effect")
+	warned(t, "host=a reserve_pool=1", "pkt_buf = 1\nservice_name = x\nverbose = 0\ncancel_wait_timeout = 1\nadmin_http =", "pkt_buf: has no effect; remove it")
 }
 
 func TestWhatPgBouncerStartsOn(t *testing.T) {

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Every command finds its settings file in the same way: as its last argument or with -c, and otherwise in one of these two places.
+// The service's file comes first, so that a stray file in the working directory cannot take its place.
+const (
+	defaultConfig = "/etc/fencepost/fencepost.toml"
+	localConfig   = "fencepost.toml"
+)
+
+func configFlag(c *cobra.Command, path *string) {
+	c.Flags().StringVarP(path, "config", "c", defaultConfig, "settings file, or a pgbouncer.ini; ./"+localConfig+" if the default does not exist")
+	c.PreRun = func(c *cobra.Command, _ []string) {
+		if !c.Flags().Changed("config") && isMissing(defaultConfig) && !isMissing(localConfig) {
+			*path = localConfig
+		}
+	}
+}
+
+// isMissing is false for a file that may not be read, so that its error is reported.
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, os.ErrNotExist)
+}
+
+// fileArgument accepts the settings file in the place of -c.
+func fileArgument(c *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+		return nil
+	case len(args) > 1 || c.Flags().Changed("config"):
+		return errors.New("name the settings file once")
+	}
+	return c.Flags().Set("config", args[0])
+}
+
+// acceptFileArgument lets the settings file stand among a command's own arguments. It wraps Args and RunE, which see only the others.
+func acceptFileArgument(c *cobra.Command) {
+	check := c.Args
+	run := c.RunE
+	var own []string
+	c.Use += " [FILE]"
+	c.Args = func(c *cobra.Command, args []string) error {
+		var files []string
+		for i, arg := range args {
+			isSurplus := check(c, args[:i+1]) != nil && check(c, own) == nil && len(files) == 0
+			if isSurplus || looksLikeSettings(arg) {
+				files = append(files, arg)
+			} else {
+				own = append(own, arg)
+			}
+		}
+		return errors.Join(check(c, own), fileArgument(c, files))
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error { return run(c, own) }
+}
+
+func looksLikeSettings(arg string) bool {
+	isPath := strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, "./")
+	return isPath || strings.HasSuffix(arg, ".toml") || strings.HasSuffix(arg, ".ini")
+}
