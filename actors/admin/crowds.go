@@ -74,6 +74,8 @@ type Crowd struct {
 	root    *lockRoot
 	roots   int
 	waiters []frontend.WaiterRow // the longest wait first
+	// hasUncounted says that some holders may be culprits too, but were not checked for locks.
+	hasUncounted bool
 }
 
 // crowd finds the cause of a wait; nil if nobody holds anything. A holder counts if it has had its connection for a good part of that
@@ -95,6 +97,7 @@ func crowd(key lane.PoolKey, waited time.Duration, all []Holder) *Crowd {
 		long++
 		isLeftOut := why == slow && h.wait == nil && someAreChecked
 		if isLeftOut && len(c.culprits) > 0 {
+			c.hasUncounted = true
 			continue // The check has not covered it, and those that were covered speak for it.
 		}
 		byCause[why] = append(byCause[why], *h)

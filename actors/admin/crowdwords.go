@@ -48,7 +48,11 @@ func (c *Crowd) Cause() string {
 	if c.cause == tooSmall {
 		return fmt.Sprintf("%s is too small for its load: %s in use, and they change hands quickly.", pool, inUse)
 	}
-	text := fmt.Sprintf("%s is full: %d of %s in use are held by %s", pool, len(c.culprits), inUse, c.holdersInWords())
+	count := fmt.Sprint(len(c.culprits))
+	if c.hasUncounted {
+		count = "at least " + count
+	}
+	text := fmt.Sprintf("%s is full: %s of %s in use are held by %s", pool, count, inUse, c.holdersInWords())
 	switch {
 	case c.roots > 1:
 		return fmt.Sprintf("%s. %s SHOW HOLDERS has %s.", text, c.root.describe(), prose.Count(c.roots-1, "more blocker"))
