@@ -173,7 +173,7 @@ func (f *fleet) families() []metrics.Family {
 		one("fleet_health_score", "Memberlist's health score of this member: 0 is healthy, more means that its own probes are late.", metrics.Gauge, float64(health)),
 		one("fleet_records", "Records of evidence that are kept.", metrics.Gauge, float64(records)),
 		one("fleet_queued_records", "Records still to be sent to other members.", metrics.Gauge, float64(queued)),
-		one("fleet_problems", "Distinct problems shown by SHOW FLEET.", metrics.Gauge, float64(f.journal.len())),
+		one("fleet_problems", "Distinct problems shown by SHOW FLEET.", metrics.Gauge, float64(len(f.journal.rows()))),
 		many("fleet_received_total", "Messages and records received from other members, by kind.", "what", map[string]uint64{
 			"packet": c.packets, "message": c.messages, "state": c.states, "record": c.records, "news": c.news}),
 		many("fleet_dropped_total", "Messages and records dropped, by reason.", "why", map[string]uint64{

@@ -14,19 +14,21 @@ import (
 )
 
 // journal logs what goes wrong, each problem at once and then at most once a minute with its count, and remembers it for
-// SHOW FLEET. It is memberlist's log, too. It may be used on any goroutine.
+// SHOW FLEET until it expires. It is memberlist's log, too. It may be used on any goroutine.
 type journal struct {
 	log zerolog.Logger
 	now func() time.Time
 
-	mu       sync.Mutex // guards what follows; nothing but the log is called while it is held
-	problems map[string]*problem
+	mu       sync.Mutex          // guards what follows; nothing but the log is called while it is held
+	problems map[string]*problem // by their name in the log
 }
 
 type problem struct {
 	ProblemRow
 	line seldom.Line
 }
+
+func (p *problem) hasExpired(now time.Time) bool { return now.Sub(p.Last) > problemLasts }
 
 // ProblemRow is one problem of the fleet: what it is, where it came from last, how often and when.
 type ProblemRow struct {
@@ -40,6 +42,8 @@ type ProblemRow struct {
 const (
 	maxProblems = 128
 	maxDetail   = 300
+	// problemLasts is how long a problem is shown after it occurred last.
+	problemLasts = 5 * time.Minute
 )
 
 func newJournal(log zerolog.Logger) *journal {
@@ -48,6 +52,11 @@ func newJournal(log zerolog.Logger) *journal {
 
 // note notes a problem. what is always the same text for the same problem.
 func (j *journal) note(level zerolog.Level, what, detail string) {
+	j.noteAs(level, what, detail, what, detail)
+}
+
+// noteAs is note for a problem that SHOW FLEET has in other words than the log. Several problems may share a sentence.
+func (j *journal) noteAs(level zerolog.Level, what, detail, sentence, shownDetail string) {
 	detail = detail[:min(len(detail), maxDetail)]
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -55,11 +64,15 @@ func (j *journal) note(level zerolog.Level, what, detail string) {
 	p := j.problems[what]
 	if p == nil {
 		j.makeRoom()
-		p = &problem{ProblemRow: ProblemRow{What: what, First: now}}
+		p = &problem{}
 		j.problems[what] = p
 	}
+	if p.hasExpired(now) {
+		p.ProblemRow = ProblemRow{What: sentence, First: now}
+	}
 	p.Count++
-	p.Last, p.Detail = now, detail
+	p.Last = now
+	p.Detail = shownDetail[:min(len(shownDetail), maxDetail)]
 	count, due := p.line.Due(now)
 	if !due {
 		return
@@ -85,22 +98,30 @@ func (j *journal) makeRoom() {
 	delete(j.problems, oldest)
 }
 
-// rows are all problems, the latest first.
+// rows are the problems that have not expired, one for each sentence, the latest first.
 func (j *journal) rows() []ProblemRow {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	rows := make([]ProblemRow, 0, len(j.problems))
+	now := j.now()
+	var recent, rows []ProblemRow
 	for _, p := range j.problems {
-		rows = append(rows, p.ProblemRow)
+		if !p.hasExpired(now) {
+			recent = append(recent, p.ProblemRow)
+		}
 	}
-	slices.SortFunc(rows, func(a, b ProblemRow) int { return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.What, b.What)) })
+	slices.SortFunc(recent, func(a, b ProblemRow) int { return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.What, b.What)) })
+	for _, p := range recent {
+		i := slices.IndexFunc(rows, func(r ProblemRow) bool { return r.What == p.What })
+		if i < 0 {
+			rows = append(rows, p)
+			continue
+		}
+		rows[i].Count += p.Count
+		if p.First.Before(rows[i].First) {
+			rows[i].First = p.First
+		}
+	}
 	return rows
-}
-
-func (j *journal) len() int {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return len(j.problems)
 }
 
 var (
@@ -124,6 +145,7 @@ func (j *journal) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	what := variable.ReplaceAllString(line, "…")
-	j.note(level, what[:min(len(what), 120)], line)
+	sentence, from := inPlainWords(line)
+	j.noteAs(level, what[:min(len(what), 120)], line, sentence, from)
 	return len(b), nil
 }

@@ -222,7 +222,7 @@ func (f *fleet) finish(id uint64) {
 
 func (f *fleet) undelivered(msg *undelivered) {
 	f.counts.undelivered++
-	f.journal.note(zerolog.WarnLevel, "a message to a member could not be sent", msg.err.Error())
+	f.journal.noteAs(zerolog.WarnLevel, "a message to a member could not be sent", msg.err.Error(), lateMessages, "")
 	if msg.request != 0 {
 		f.recordAnswer(msg.request, msg.to, "the member cannot be reached", nil)
 		f.finish(msg.request)

@@ -56,8 +56,8 @@ func TestFleetMisfits(t *testing.T) {
 	shows(t, first, "two members have peer_id 3: m3 and same-number; cancels for it are dropped")
 	shows(t, first, "two members are named m1")
 	shows(t, first, "fleet_size is 3")
-	shows(t, first, "no installed keys could decrypt the message")
-	shows(t, first, "unacceptable label") // of another fleet
+	shows(t, first, "messages with another secret_key were refused")
+	shows(t, first, "messages of a fleet with another name were refused")
 	if text, err := first.Problems(t.Context()); err != nil {
 		t.Error(err)
 	} else {

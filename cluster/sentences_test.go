@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+func TestStallLeavesOneSentenceThatExpires(t *testing.T) {
+	j := newJournal(zerolog.Nop())
+	now := time.Unix(1e9, 0)
+	j.now = func() time.Time { return now }
+	lines := []string{
+		"[WARN] memberlist: Refuting a suspect message (from: m2@0123456789abcdef)",
+		"[WARN] memberlist: Refuting a dead message (from: m3@0123456789abcdef)",
+		"[ERR] memberlist: Failed fallback TCP ping: timeout 1s: read tcp 10.0.0.1:5->10.0.0.2:7946: i/o timeout",
+		"[ERR] memberlist: Failed to send ack: write: broken pipe from=10.0.0.2:5",
+		"[WARN] memberlist: Was able to connect to m2 over TCP but UDP probes failed, network may be misconfigured",
+	}
+	for range 2 { // The second stall is counted from zero.
+		for _, line := range lines {
+			fmt.Fprint(j, line)
+		}
+		rows := j.rows()
+		if len(rows) != 1 {
+			t.Fatalf("%+v", rows)
+		}
+		if !strings.Contains(rows[0].What, "late or lost") || rows[0].Detail != "" || rows[0].Count != 5 {
+			t.Errorf("%+v", rows)
+		}
+		now = now.Add(6 * time.Minute)
+		if len(j.rows()) != 0 {
+			t.Errorf("after six minutes: %+v", j.rows())
+		}
+	}
+}
