@@ -15,7 +15,7 @@ var pure = []string{
 	"internal/request", "internal/safetext",
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
-	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
+	"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
 }
 
@@ -35,7 +35,7 @@ var order = [][]string{
 	{"actors/strategy", "actors/backend/session", "actors/backend/cancellease", "cluster/evidence"},
 	{"actors/backend/prepared"},
 	{"actors/monitor", "actors/backend", "cluster"},
-	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/story"},
+	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost", "actors/shard/story"},
 	{"actors/shard/source"},
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/visible"},

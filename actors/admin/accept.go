@@ -82,7 +82,7 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 	err := pgerr.ConsoleError("shard " + name + " has nothing to accept")
 	switch {
 	case errors.Is(answer.Err, shard.ErrTwoWritersRefused):
-		return pgerr.ConsoleError("ACCEPT cannot choose: " + answer.Err.Error()).WithHint("Stop the server that you do not want, and run ACCEPT again if writes still wait.")
+		return pgerr.ConsoleError("ACCEPT cannot choose: " + answer.Err.Error()).WithHint("Stop the server that you do not want, keep its data, and run ACCEPT again if writes still wait.")
 	case !errors.Is(answer.Err, shard.ErrNothingToAccept):
 		return pgerr.ConsoleError("ACCEPT needs a host: " + answer.Err.Error()).
 			WithHint(fmt.Sprintf("Write ACCEPT %s 'host:port'. SHOW REPLICATION shows how much WAL each server has.", name))

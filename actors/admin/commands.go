@@ -30,6 +30,7 @@ var commands = map[string]command{
 	"drain":       {admin: true, run: drain},
 	"forget":      {admin: true, fleet: true, run: forget},
 	"accept":      {admin: true, run: accept},
+	"acknowledge": {admin: true, run: acknowledge},
 	"switchover":  {admin: true, run: switchover},
 
 	"disable": {admin: true, run: disable},

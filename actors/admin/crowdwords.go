@@ -84,7 +84,7 @@ func (c *Crowd) Advice() string {
 		oldest := &c.culprits[0]
 		return fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)
 	case c.cause == slow, c.cause == idling, c.cause == lengthy:
-		return fmt.Sprintf("%s KILL_CLIENT %d on this console ends the oldest, and rolls back its uncommitted work.", c.cause.advice, c.culprits[0].Client)
+		return fmt.Sprintf("%s KILL_CLIENT %d on this process's admin console ends the oldest, and rolls back its uncommitted work.", c.cause.advice, c.culprits[0].Client)
 	}
 	return c.cause.advice
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,9 +20,6 @@ import (
 type queue struct {
 	waiting int
 	oldest  time.Duration
-	paused  bool
-	failing bool
-	crowds  []*Crowd // only after blame
 }
 
 // queues are those of all shards by name; nil if a loop did not answer.
@@ -35,51 +31,41 @@ func queues(rows []lane.Row, err error) map[string]queue {
 	for i := range rows {
 		if r := &rows[i]; r.Spec != nil && r.Spec.Shard != nil {
 			q := all[r.Spec.Shard.Name]
-			all[r.Spec.Shard.Name] = queue{q.waiting + r.Waiting, max(q.oldest, r.OldestWait), q.paused || r.Paused, q.failing || r.Failing, nil}
+			all[r.Spec.Shard.Name] = queue{q.waiting + r.Waiting, max(q.oldest, r.OldestWait)}
 		}
 	}
 	return all
 }
 
-// maxCrowds is how many full pools of a shard are explained.
-const maxCrowds = 5
-
-// blame adds to the queues why their pools are full, and returns all such pools.
-func blame(ctx context.Context, ops Operations, queued map[string]queue, all []*PoolRow) []*Crowd {
-	if queued == nil {
-		return nil
-	}
-	found := crowds(ctx, ops, all)
-	for _, c := range found {
-		spec := all[slices.IndexFunc(all, func(p *PoolRow) bool { return p.Key == c.Pool })].Spec
-		if spec == nil || spec.Shard == nil {
-			continue
-		}
-		if q := queued[spec.Shard.Name]; len(q.crowds) < maxCrowds {
-			q.crowds = append(q.crowds, c)
-			queued[spec.Shard.Name] = q
-		}
-	}
-	return found
-}
-
-// showExplanations is SHOW EXPLANATIONS, which PgBouncer has not: each shard in sentences.
+// showExplanations is SHOW EXPLANATIONS, which PgBouncer has not: each shard in sentences, beginning with what is wrong.
 func showExplanations(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	question := AskShards(x.ops, x.ops.Shards()...)
-	rows, err := BriefLanes(ctx, x.ops)
-	queued := queues(rows, err)
-	blame(ctx, x.ops, queued, Pools(rows))
+	survey := TakeSurvey(ctx, x.ops, time.Now())
 	t := &table{columns: "sss", names: []string{"shard", "topic", "text"}}
-	for _, d := range question.Answers(ctx) {
-		for _, topic := range explain(d, x.ops.Config(), queued, time.Now()) {
+	for _, d := range survey.Shards {
+		for _, topic := range append(findingTopics(survey.Findings, d.Name), d.Explanation...) {
 			for _, s := range topic.Sentences {
 				t.row(d.Name, topic.Name, s)
 			}
 		}
 	}
 	return t
+}
+
+// findingTopics has the findings of a shard, and those of the whole process.
+func findingTopics(all []*Finding, shardName string) (topics []prose.Topic) {
+	for _, f := range all {
+		if f.Shard == "" || f.Shard == shardName {
+			topics = append(topics,
+				prose.Topic{Name: "What is wrong", Sentences: slices.Concat([]string{f.Headline + "."}, f.Facts, f.Statements)},
+				prose.Topic{Name: "What to do", Sentences: f.Steps})
+		}
+	}
+	if topics == nil {
+		return []prose.Topic{{Name: "What to do", Sentences: []string{"Nothing."}}}
+	}
+	return topics
 }
 
 // explanation puts a shard's row into words. The reasons are the election's own; it decides nothing anew.
@@ -104,11 +90,7 @@ func explain(d Described, cfg *config.Config, queued map[string]queue, now time.
 		e.say("The shard's actor did not answer in time. Read the log.")
 		return e.topics
 	}
-	for i := range e.Hosts {
-		if e.Hosts[i].Elected && e.View.Elected == "" {
-			e.withheld = string(e.Hosts[i].Host)
-		}
-	}
+	e.withheld = withheldPrimary(d.Row)
 	e.primary()
 	e.hosts()
 	e.change(cmp.Or(cfg.Shards[d.Name], &config.Shard{}))
@@ -128,10 +110,6 @@ func explain(d Described, cfg *config.Config, queued map[string]queue, now time.
 	default:
 		e.say("The queues are empty.")
 	}
-	for _, c := range queued[d.Name].crowds {
-		e.say("%s", c.Cause())
-	}
-	e.advise(queued[d.Name])
 	if all := e.Stories.Stories(); len(all) > 0 && !all[len(all)-1].Elected.IsZero() {
 		s := all[len(all)-1]
 		e.topic("Last failover")
@@ -219,52 +197,5 @@ func (e *explanation) change(settings *config.Shard) {
 		}
 		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. An answer older than %s (evidence_ttl) only puts it in doubt.",
 			v.Elected, prose.Duration(settings.EvidenceTTL))
-	}
-}
-
-func (e *explanation) advise(q queue) {
-	e.topic("What to do")
-	serves := e.View.Elected != "" && e.Doubt == "" && e.State == health.Healthy || ReplicasOnly(e.Row)
-	if len(Writers(e.Row)) > 1 && e.View.Elected != "" && e.View.Hint == "" {
-		e.say("Stop or demote all writable servers but the primary: clients that bypass Fencepost can write to them.")
-	}
-	switch {
-	case Hint(e.Row) != "":
-		e.say("%s", Hint(e.Row))
-	case e.withheld != "":
-		e.say("Finish the switchover if one is under way; else look for missing members in SHOW FLEET.")
-	case !serves && e.View.Elected == "" && len(e.Sources) > 0:
-		e.say("Check the cluster manager and SHOW SOURCES. Promote through the manager, not by hand.")
-	case !serves && e.View.Elected == "":
-		e.say("Bring the primary back, or make sure that it is stopped and promote a standby. Fencepost promotes no server; it follows by itself.")
-	case !serves:
-		e.say("If this lasts, check the load of %s and the network to it.", e.View.Elected)
-	}
-	awaitsPromotion := !serves && e.withheld == "" && e.Held.Candidate == ""
-	lacksPrimary := e.View.Elected == "" || e.State != health.Healthy
-	if best := furthestAhead(e.Row); best != "" && awaitsPromotion && lacksPrimary {
-		e.say("%s", best)
-	}
-	for i := range e.Hosts {
-		if h := &e.Hosts[i]; serves && HostRole(h) == RoleUnknown {
-			e.say("Bring %s back as a standby, or remove it from hosts. SHOW REPLICATION has its error.", h.Host)
-		}
-	}
-	switch {
-	case q.paused:
-		e.say("A database of this shard is paused: RESUME lets its clients go on.")
-	case serves && q.failing:
-		e.say("A pool gets no server connection: the log and its clients' errors say why.")
-	case q.crowds != nil:
-		for i, c := range q.crowds {
-			if !slices.ContainsFunc(q.crowds[:i], func(o *Crowd) bool { return o.cause == c.cause }) {
-				e.say("%s", c.Advice())
-			}
-		}
-		e.say("SHOW HOLDERS, and the tab Holders of fencepost top, name each holder and its statement.")
-	case serves && q.oldest > time.Second:
-		e.say("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
-	case e.topics[len(e.topics)-1].Sentences == nil:
-		e.say("Nothing.")
 	}
 }

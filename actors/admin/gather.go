@@ -130,6 +130,7 @@ type PoolRow struct {
 	BeingCanceled   int                   // no longer leased, a cancel is still on its way to them
 	Cancelling      int                   // cancel requests on their way
 	Paused, Failing bool
+	TimedOut        time.Time                // the latest of its lanes
 	Pinned          [len(state.PinNames)]int // server connections that their clients keep, by reason
 	Stats           lane.Stats
 }
@@ -175,6 +176,9 @@ func (p *PoolRow) add(r *lane.Row) {
 	p.Cancelling += r.Cancelling
 	p.Paused = p.Paused || r.Paused
 	p.Failing = p.Failing && r.Failing
+	if r.TimedOut.After(p.TimedOut) {
+		p.TimedOut = r.TimedOut
+	}
 	for s, n := range r.Counts {
 		p.Servers[s] += n
 	}

@@ -91,7 +91,7 @@ func (r *lockRoot) advice() string {
 	case r.State == Cleaning:
 		return inspect
 	case r.kind == ownClient:
-		command = r.endWith() + " on this console"
+		command = r.endWith() + " on this process's admin console"
 	case r.kind == membersClient:
 		command = fmt.Sprintf("KILL_CLIENT %d on the console of member %s", r.Client, r.member)
 	}

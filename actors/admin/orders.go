@@ -75,6 +75,8 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 		return nil, c.acceptForFleet(ctx, args[0], args[1])
 	case verb == holdersVerb && len(args) > 0:
 		return packedHoldersOf(ctx, c.ops, args)
+	case verb == shard.LostCommitsVerb && len(args) == 2:
+		return nil, c.hearOfLostCommits(args[0], args[1])
 	case verb == holdersVerb:
 		return packedHolders(ctx, c.ops)
 	case verb == queriesVerb && len(args) == 1:

@@ -32,11 +32,14 @@ func fetch(p *process, path, accept string) string {
 func TestPageHasTheConsolesFigures(t *testing.T) {
 	t.Parallel()
 	fleetTest(t, func(t *testing.T, p, _ *process, _ *fakeFleet, _ *fakeMember) {
-		body, compared, markup := fetch(p, "/", "text/html"), 0, regexp.MustCompile(` <small>.*</small>|<[^>]*>|\n`)
+		body, compared, markup := fetch(p, "/", "text/html"), 0, regexp.MustCompile(`<data value="|">[^<]*</data>|<[^>]*>|\n`)
 		for _, show := range []string{"REPLICATION", "FLEET"} {
 			console := p.session("ops").query("SHOW " + show)
 			rows := strings.Split(regexp.MustCompile(`(?s)data-show="`+show+`".*?</table>`).FindString(body), "<tr>")
-			for k, c := range regexp.MustCompile(`data-column="(\w+)"`).FindAllStringSubmatch(rows[1], -1) {
+			for k, c := range regexp.MustCompile(`<th[^>]*?(?:data-column="(\w+)")?>`).FindAllStringSubmatch(rows[1], -1) {
+				if c[1] == "" {
+					continue
+				}
 				for i, row := range rows[2:] {
 					got := html.UnescapeString(markup.ReplaceAllString(strings.Split(strings.ReplaceAll(row, "<td", "\x00<td"), "\x00")[k], ""))
 					if compared++; got != strings.TrimPrefix(column(t, console, c[1])[i], "NULL") {
@@ -96,12 +99,14 @@ func TestExplanations(t *testing.T) {
 			"to do [Nothing.]":   func(r *shard.Row) { r.Hosts[1].Last.Verdict, r.Hosts[1].Late = role.Writable, true },
 			"not by hand":        func(r *shard.Row) { lose(r); r.Sources = make([]election.SourceRow, 1) },
 			"check the load":     func(r *shard.Row) { r.Doubt = "it is late" },
-			"Stop or demote":     func(r *shard.Row) { r.Hosts[1].Last.Verdict = role.Writable },
+			"Stop all writable":  func(r *shard.Row) { r.Hosts[1].Last.Verdict = role.Writable },
 		} {
 			r := shardRows(time.Now())[0]
 			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
 			change(&r)
-			if got := fmt.Sprint(explain(Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
+			var found findings
+			found.checkShard(Described{"main", &r}, time.Now())
+			if got := fmt.Sprint(findingTopics(found, "main"), explain(Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
 				t.Errorf("no %q in %s", want, got)
 			}
 		}

@@ -35,7 +35,7 @@ func column(t *testing.T, result, name string) (values []string) {
 // A shard whose actor does not answer has a row that says so; the other shards are shown, and what needs the actor fails.
 func TestShardThatDoesNotAnswer(t *testing.T) {
 	for query, want := range map[string]string{
-		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + NoAnswer + "|NULL|NULL|NULL\nreports|healthy|",
+		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + NoAnswer + "|NULL|NULL|NULL|NULL\nreports|healthy|",
 		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + NoAnswer + "\nreports|/run/postgresql:5432|",
 		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + NoAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
 		"FORGET main":      "ERROR 08P01 no answer in time from the actor of shard main\n",
@@ -109,7 +109,7 @@ func TestShardOfWhichNothingIsKnown(t *testing.T) {
 			s.row = shard.Row{Name: "main", View: *shard.NewShard("main").View()}
 		})
 		s := p.session("grafana")
-		if got := s.query("SHOW SHARDS"); !strings.Contains(got, "\nmain|unhealthy|NULL|0|NULL|0|NULL|NULL|1|0|NULL|NULL|NULL|nothing is known yet|NULL\n") {
+		if got := s.query("SHOW SHARDS"); !strings.Contains(got, "\nmain|unhealthy|NULL|0|NULL|0|NULL|NULL|1|0|NULL|NULL|NULL|nothing is known yet|NULL|0\n") {
 			t.Error(got)
 		}
 		if got := s.query("SHOW REPLICATION"); strings.Contains(got, "main") {

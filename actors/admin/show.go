@@ -126,6 +126,7 @@ const help = `
 	SET <key> = <value>
 	FORGET <shard> [FLEET]
 	ACCEPT <shard> ['<host:port>']
+	ACKNOWLEDGE <shard> '<WAL position>'
 	SWITCHOVER <shard> [<seconds>] [WITHOUT <member>, ...]
 	DRAIN
 	SHUTDOWN

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/prose"
 	"fencepost/cluster"
 )
 
@@ -34,11 +35,16 @@ func (x *execution) describeFleet() (*cluster.Description, error) {
 // showFleet is SHOW FLEET, which PgBouncer has not: the members as this one sees them. What is wrong with the fleet as a
 // whole is among the problems of this member, whose self is yes.
 func showFleet(x *execution) (*table, error) {
+	d, err := x.describeFleet()
+	return fleetTable(d), err
+}
+
+// fleetTable has no rows if d is nil.
+func fleetTable(d *cluster.Description) *table {
 	t := &table{columns: "ssisssNiiqssiis", names: []string{"member", "address", "peer_id", "state", "version", "boot", "round_trip_ms",
 		"clients", "servers", "last_heard_ms", "draining", "problems", "alive", "fleet_size", "self"}}
-	d, err := x.describeFleet()
-	if d == nil || err != nil {
-		return t, err
+	if d == nil {
+		return t
 	}
 	now := time.Now()
 	for i := range d.Members {
@@ -57,7 +63,7 @@ func showFleet(x *execution) (*table, error) {
 		t.row(m.Member, m.Address, orNone(uint64(m.PeerID)), m.State.String(), m.Version, m.Boot, trip, m.Clients, m.Servers, heard,
 			yesNo(m.Draining), orNull(strings.Join(problems, "; ")), d.Alive, d.Size, yesNo(m.Self))
 	}
-	return t, nil
+	return t
 }
 
 func memberProblems(m *cluster.MemberRow) []string {
@@ -85,7 +91,7 @@ func fleetProblems(d *cluster.Description) (problems []string) {
 		if p.Detail != "" {
 			text += " (" + p.Detail + ")"
 		}
-		problems = append(problems, fmt.Sprintf("%s: %d times, last at %s", text, p.Count, timestamp(p.Last)))
+		problems = append(problems, fmt.Sprintf("%s: %s, last at %s", text, prose.Count(int(p.Count), "time"), timestamp(p.Last)))
 	}
 	return problems
 }

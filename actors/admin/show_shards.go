@@ -143,8 +143,8 @@ func showShards(x *execution) *table {
 }
 
 func shardsTable(queued map[string]queue, all ...Described) *table {
-	t := &table{columns: "sssqqqssiisssss", names: []string{"name", "state", "elected", "epoch", "floor", "generation",
-		"system_identifier", "doubt", "waiting", "connections", "since", "reason", "elected_since", "elected_reason", "hint"}}
+	t := &table{columns: "sssqqqssiisssssi", names: []string{"name", "state", "elected", "epoch", "floor", "generation",
+		"system_identifier", "doubt", "waiting", "connections", "since", "reason", "elected_since", "elected_reason", "hint", "lost_tails"}}
 	for _, d := range all {
 		var n any = queued[d.Name].waiting
 		if queued == nil {
@@ -161,7 +161,7 @@ func shardsTable(queued map[string]queue, all ...Described) *table {
 		}
 		t.row(d.Name, r.State.String(), orNull(r.View.Elected), r.View.Epoch, orNone(uint64(r.Floor.Timeline)), generation,
 			orNone(r.Floor.SystemID), orNull(r.Doubt), n, r.Connections, orNull(timestamp(r.StateSince)),
-			orNull(r.StateReason), orNull(timestamp(r.View.Since)), orNull(r.View.Why), orNull(Hint(r)))
+			orNull(r.StateReason), orNull(timestamp(r.View.Since)), orNull(r.View.Why), orNull(Hint(r)), len(r.LostCommits))
 	}
 	return t
 }

@@ -18,11 +18,17 @@ func standbyHint(r *shard.Row) string {
 	if i < 0 || r.View.Elected == "" {
 		return ""
 	}
+	if h := r.Hosts[i]; h.Last.Timeline > r.Floor.Timeline {
+		return fmt.Sprintf("The standby %s is on a later timeline than %s, so another server was promoted. Find that server in the standby's "+
+			"primary_conninfo. If it is the real primary, add it to hosts and RELOAD. If not, save its data before you rebuild the standby.", h.Host, r.View.Elected)
+	}
 	if h := r.Hosts[i]; h.Lag.Forked && h.Last.Timeline == r.Floor.Timeline {
-		return fmt.Sprintf("The standby %s has another history than %s. Rebuild it from a new base backup: pg_rewind may find nothing to do, "+
+		return fmt.Sprintf("The standby %s has another history than %s. Save its data first, because it may have commits that the primary lacks. "+
+			"Rebuild it from a new base backup: pg_rewind may find nothing to do, "+
 			"because both have the same timeline number. It gets reads again once it replays the primary's WAL.", h.Host, r.View.Elected)
 	}
-	return fmt.Sprintf("The standby %s does not follow %s. Point its primary_conninfo there; if it has WAL that the primary lacks, run pg_rewind or copy it anew.",
+	return fmt.Sprintf("The standby %s does not follow %s. Point its primary_conninfo there. If it has WAL that the primary lacks, "+
+		"that may be the last copy of some commits: save its data before you run pg_rewind or rebuild it.",
 		r.Hosts[i].Host, r.View.Elected)
 }
 

@@ -2,10 +2,12 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"fencepost/actors/admin/prose"
+	"fencepost/cluster"
 	"fencepost/internal/wire"
 )
 
@@ -15,11 +17,10 @@ type Row map[string]string
 // Survey is what the console would say of pools, shards and the fleet at one moment.
 type Survey struct {
 	Pools    []*PoolRow
-	PoolsErr error // not nil: the pools of some loops are missing
-	Crowds   []*Crowd
-	Fleet    []Row // SHOW FLEET
-	FleetErr error
-	Shards   []SurveyedShard
+	PoolsErr error           // not nil: the pools of some loops are missing
+	Fleet    []Row           // SHOW FLEET
+	Findings []*Finding      // the most urgent first
+	Shards   []SurveyedShard // in the order of their findings, then by name
 }
 
 // SurveyedShard is a shard in a Survey.
@@ -36,22 +37,36 @@ type SurveyedShard struct {
 func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	s := &Survey{}
 	question := AskShards(ops, ops.Shards()...)
+	var fleet *cluster.Description
+	var fleetErr error
 	var asked sync.WaitGroup
 	asked.Go(func() { // beside the loops, so that neither uses up the other's time
-		var t *table
-		t, s.FleetErr = showFleet(&execution{ops: ops, ctx: ctx})
-		s.Fleet = t.byName()
+		fleet, fleetErr = (&execution{ops: ops, ctx: ctx}).describeFleet()
 	})
 	rows, err := BriefLanes(ctx, ops)
 	queued := queues(rows, err)
-	s.Pools, s.PoolsErr = Pools(rows), err
-	s.Crowds = blame(ctx, ops, queued, s.Pools)
+	s.Pools = Pools(rows)
+	s.PoolsErr = err
+	var full []*Crowd
+	if err == nil {
+		full = crowds(ctx, ops, s.Pools)
+	}
+	asked.Wait()
+	s.Fleet = fleetTable(fleet).byName()
+
+	var found findings
+	found.checkProcess(ops.Draining(), err, fleetErr)
+	found.checkFleet(fleet, now)
 	for _, d := range question.Answers(ctx) {
+		found.checkShard(d, now)
+		found.checkPools(d, s.Pools, full, now)
 		q := queued[d.Name]
 		s.Shards = append(s.Shards, SurveyedShard{d, shardsTable(queued, d).byName()[0], replicationTable(d).byName(),
 			explain(d, ops.Config(), queued, now), q.waiting, q.oldest})
 	}
-	asked.Wait()
+	found.sort()
+	s.Findings = found
+	slices.SortStableFunc(s.Shards, func(a, b SurveyedShard) int { return found.rank(a.Name) - found.rank(b.Name) })
 	return s
 }
 

@@ -273,6 +273,9 @@ func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
 	if co.Target == ReadWrite {
 		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued)
 	}
+	if !co.Deadline.IsZero() && !l.loop.Now().Before(co.Deadline) {
+		l.timedOut = l.loop.Now()
+	}
 	l.stats.Refused++
 	l.stats.WaitTime += waited
 	l.stats.Wait.Observe(waited)

@@ -6,6 +6,7 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/lost"
 	"fencepost/actors/shard/story"
 	"fencepost/actors/shard/trail"
 	"fencepost/internal/auth"
@@ -66,6 +67,8 @@ type Row struct {
 	DoubtSince time.Time
 	// Held is the writable server that is kept from the writes while there is no primary; zero for none.
 	Held election.Held
+	// LostCommits are the failovers that may have lost commits and that no operator has acknowledged.
+	LostCommits lost.List
 	// Connections to the elected host that are open.
 	Connections int
 	Hosts       []HostRow
@@ -88,13 +91,15 @@ type HostRow struct {
 	ReadsWhy    string // why not
 	BannedUntil time.Time
 	Lag         trail.Lag // as of Last
+	// ExceedsMaxLag is set if Lag is beyond max_lag_time or max_lag_bytes.
+	ExceedsMaxLag bool
 }
 
 // Transition is one line of SHOW ELECTIONS.
 type Transition struct {
 	At      time.Time
 	Epoch   uint64
-	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, barred, bar lifted, accept, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of trail.go
+	Kind    string // fleet, switchover, view, state, doubt, doubt over, demoted, conflict, conflict over, hold, hold over, barred, bar lifted, accept, acknowledge, foreign, disagreement, outranked, outrun, silent, forget, hosts, source, and those of trail.go
 	Host    string
 	Elected string
 	State   health.State

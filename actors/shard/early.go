@@ -12,10 +12,17 @@ const maxDescribe = 64
 // while there is no view, but say again and again that somebody waits.
 func (a *decider) keepEarly(m any) {
 	early := &a.mem.early
-	switch m.(type) {
+	switch m := m.(type) {
 	case *Waiting:
 		a.pacer.waited = time.Now()
 		return
+	case *MergeLostCommits: // Other members repeat theirs, so one message stands for all.
+		for i, kept := range *early {
+			if first, ok := kept.(*MergeLostCommits); ok {
+				(*early)[i] = &MergeLostCommits{Failovers: first.Failovers.Merge(m.Failovers...)}
+				return
+			}
+		}
 	case *DescribeShard:
 		asks := func(m any) bool { _, ok := m.(*DescribeShard); return ok }
 		if first := slices.IndexFunc(*early, asks); first >= 0 && len(*early)-first >= maxDescribe {

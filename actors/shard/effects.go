@@ -138,13 +138,14 @@ func (a *decider) finish(now time.Time) {
 		a.stale = false
 	}
 	tellTrail(a, now)
+	a.shareLostCommits(now)
 	// Behind the view: a lane that sees the doubt over also sees who is elected, and never grants on the old view without it.
 	if _, doubted := a.election.InDoubt(); !doubted && a.cfg.Shard.doubted.Load() {
 		a.cfg.Shard.Doubted(false, now)
 	}
 	// Behind the view as well: a slow disk must not keep lanes from a new primary. What the file does not hold yet when the
 	// process dies is learnt anew from the hosts.
-	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, a.primaryProgress(), a.mem.trail.Forks())
+	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, a.primaryProgress(), a.mem.trail.Forks(), a.mem.lost.list)
 	a.arm(now)
 }
 

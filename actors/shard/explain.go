@@ -68,18 +68,18 @@ func (e explainer) hint(rows []election.HostRow) string {
 		return e.holdHint(e.election.Held())
 	case missing(v, rows):
 		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
-			"If that server is gone for good, run FORGET %s on the admin console.", v.Floor.Timeline, v.Claim.Host, e.shard)
+			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard)
 	case behind && v.Floor.Timeline > v.Own:
 		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's way to %s. "+
-			"If that server is gone for good or was withdrawn, run FORGET %s on the admin console.", v.Claim.Host, e.shard)
+			"If that server is gone for good or was withdrawn, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard)
 	case behind && slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.NoTimelines && !r.Foreign && r.Objection != "" }):
-		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console."
+		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
 	case behind:
 		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps by hand while a cluster manager " +
 			"was paused?), or it belongs to a different cluster. " +
-			"If it is the right server, run FORGET " + e.shard + " on the admin console."
+			"If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case servesReadOnly(rows):
 		return "The shard's only server is read-only by its own settings, and is served as it is. Providers do that when the disk is nearly full."
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Only && r.Last.Verdict == role.InRecovery }):
@@ -91,6 +91,9 @@ func (e explainer) hint(rows []election.HostRow) string {
 	}
 	return ""
 }
+
+// forgetWarning follows each hint whose FORGET sends the writes back to a server that has been replaced.
+const forgetWarning = " That gives up whatever was written to the newer primary, so stop that server and save its data first."
 
 // What to set for servers that are never elected, in hints and for check --connect.
 const (

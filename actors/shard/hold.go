@@ -50,7 +50,7 @@ func (e explainer) holdHint(held election.Held) string {
 
 // conflictHint says what to do about several writable servers on one timeline. It names the copies where they are known.
 func conflictHint(rows []election.HostRow) string {
-	hint := "Stop or demote all but one of the writable servers."
+	hint := "Stop or demote all but one of the writable servers. Save a server's data before you rewind it: each may have commits that the others lack."
 	for _, r := range rows {
 		if r.Withheld && r.Strength != role.Demoted {
 			hint += fmt.Sprintf(" %s is a copy that lacks the primary's commits.", r.Host)

@@ -51,7 +51,7 @@ func (a *decider) describe(now time.Time) Row {
 		Name: a.cfg.Shard.Name, View: v, Floor: a.election.View().Floor,
 		State: a.health.State(), StateReason: a.health.Reason(), StateSince: a.health.Since(),
 		Connections: open, Transitions: slices.Clone(a.mem.history.transitions), Counts: a.mem.history.counts, Stories: &a.cfg.Shard.Stories,
-		Sources: a.mem.notices.rules.Rows(now), Held: a.election.Held(),
+		Sources: a.mem.notices.rules.Rows(now), Held: a.election.Held(), LostCommits: a.mem.lost.list.Unacknowledged(),
 	}
 	row.Questions.Primary, row.Questions.Standbys = a.cfg.Shard.Questions.Primary.Load(), a.cfg.Shard.Questions.Standbys.Load()
 	if doubted {
@@ -62,6 +62,7 @@ func (a *decider) describe(now time.Time) Row {
 	for i, h := range rows {
 		r := HostRow{HostRow: h, ReadsWhy: why[i], Lag: a.mem.trail.Lag(h.Last)}
 		r.Reads = r.ReadsWhy == ""
+		r.ExceedsMaxLag = a.reads().lagObjection(r.Lag) != ""
 		if w := a.monitors.hosts[h.Host]; w != nil {
 			r.Monitor, r.MonitorCode, r.MonitorErr, r.Late = w.kind, w.code, w.err, w.late
 			if w.banned(now) {

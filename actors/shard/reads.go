@@ -77,9 +77,16 @@ func (s reads) objection(now time.Time, row election.HostRow) string {
 	case last.Verdict != role.InRecovery:
 		return "it is not in recovery"
 	}
-	switch lag := s.trail.Lag(last); {
-	case s.primary && lag.Astray != "":
+	lag := s.trail.Lag(last)
+	if s.primary && lag.Astray != "" {
 		return lag.Astray
+	}
+	return s.lagObjection(lag)
+}
+
+// lagObjection says which limit of the settings a lag exceeds; "" for none.
+func (s reads) lagObjection(lag trail.Lag) string {
+	switch {
 	case s.settings.MaxLagTime > 0 && lag.TimeKnown && lag.Time > s.settings.MaxLagTime:
 		return fmt.Sprintf("it lags %v (max_lag_time)", lag.Time.Round(time.Millisecond))
 	case s.settings.MaxLagTime > 0 && lag.Unbounded:

@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/lost"
 	"fencepost/actors/shard/trail"
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
@@ -36,6 +37,7 @@ type state struct {
 	members []netip.AddrPort // of the fleet, at last
 	learnt  election.Memory
 	forks   []forkRecord
+	lost    lost.List // only written; recallLost reads it
 	// committed is how far learnt.Primary had come.
 	committed trail.Progress
 	// primaryErr says why the file with these two could not be used, if the state file was read and names a host.
@@ -53,7 +55,7 @@ const committedEvery = 2 * time.Second
 
 // same reports whether a state file with s need not be written anew for t.
 func (s *state) same(t *state) bool {
-	if !sameForksButForPositions(s.forks, t.forks) {
+	if !sameForksButForPositions(s.forks, t.forks) || !slices.Equal(s.lost, t.lost) {
 		return false
 	}
 	positionsMoved := s.committed != t.committed || !slices.Equal(s.forks, t.forks)
@@ -176,7 +178,7 @@ func writeState(path string, s *state) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(replaceFile(path, path+".new", append(text, '\n')), primaryErr)
+	return cmp.Or(replaceFile(path, path+".new", append(text, '\n')), primaryErr, writeLost(path, s.lost))
 }
 
 // replaceFile writes text to fresh and gives it the name path.
@@ -264,13 +266,14 @@ func (k *stateKeeper) written(now time.Time, log zerolog.Logger, m stateWritten)
 
 // save writes what is known to the state file at path if that holds anything else. The goroutine ends with the write, which
 // sends stateWritten.
-func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed trail.Progress, forks []trail.ForkedHost) {
+func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed trail.Progress, forks []trail.ForkedHost, lostCommits lost.List) {
 	if path == "" || k.busy || now.Before(k.retry) {
 		return
 	}
 	v := e.View()
 	s := state{floor: v.Floor, seen: v.Seen, ordered: p.ordered, claims: p.adopted(), members: p.members, learnt: e.Memory(), committed: committed}
 	s.forks = newForkRecords(forks)
+	s.lost = lostCommits
 	s.floor.Timeline = v.Own // what others claim is among claims
 	if o, ok := election.Latest(e.OnFloor()); ok {
 		s.host = o.Host

@@ -27,6 +27,7 @@ func tellTrail(a *decider, now time.Time) {
 				a.logTransition(now, zerolog.InfoLevel, "unconfirmed tail", e.From, e.String())
 				continue
 			}
+			a.recordLostTail(now, e)
 			c := &a.mem.history.counts
 			if c.LostBytes, c.LostSince = c.LostBytes+e.Bytes-e.Told, e.Since; e.Told == 0 {
 				c.LostTails++

@@ -36,8 +36,9 @@ func switchoverCommand() *cobra.Command {
 		Use:   "switchover SHARD",
 		Short: "Pause writes while another host becomes the primary",
 		Long: `Pause a shard's writes between transactions, at every member of a fleet, until
-another host is the primary. Stop the old primary and promote a standby when the
-command says so; with --manager it asks Patroni to do that. Writes resume on an
+another host is the primary. When the command says so, shut the old primary down
+cleanly, and promote a standby that has received all of its WAL.
+With --manager the command asks Patroni to do that. Writes resume on an
 error, at --timeout, and when the command is interrupted.
 
 It logs in as fencepost top does, and needs one of admin_users. The password of

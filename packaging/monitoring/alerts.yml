@@ -29,6 +29,7 @@ groups:
             To keep {{ $labels.candidate }}, run ACCEPT {{ $labels.shard }} on the console.
             To keep the old primary {{ $labels.old_primary }}, bring it back if it is down,
             and run FORGET {{ $labels.shard }} if {{ $labels.candidate }} was promoted by mistake.
+            Either choice gives up what only the other server has, so save its data.
             SHOW SHARDS at {{ $labels.instance }} has the exact hint.
 
       - alert: FencepostTwoWriters
@@ -37,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} servers of shard {{ $labels.shard }} take writes"
-          description: "Fencepost writes to at most one; other clients can write to any. Stop the wrong one. Run: fencepost explain {{ $labels.shard }}"
+          description: "Fencepost writes to at most one; other clients can write to any. Stop the wrong one, and save its data before you rewind it. Run: fencepost explain {{ $labels.shard }}"
 
       - alert: FencepostCommitsLost
         expr: increase(fencepost_shard_lost_wal_bytes_total[1h]) > 0

@@ -94,6 +94,7 @@ func TestIncidents(t *testing.T) {
 			if field(m.Body, wire.FieldCode) != "53300" || hasCounts && !countsAreRight || showsAHolder {
 				t.Errorf("the error: %q", m.Body)
 			}
+			await(t, "the page reports the timeout", func() bool { return strings.Contains(l.pooler.statusPage(t), "A client timed out at") })
 			line, page, shapes := l.names(c.cause, c.sentence), l.pooler.statusPage(t), l.rows("SHOW QUERIES")
 			if !strings.Contains(line, "culprit") || !strings.Contains(line, c.shape) || !strings.Contains(page, c.shape) {
 				t.Errorf("the log or the page lacks the holder: %s", line)

@@ -136,6 +136,7 @@ func rootInThePool(t *testing.T, n *pgcluster.Node) {
 	l.says("SHOW EXPLANATIONS", "wait for a lock", `application "billing"`, "idle in transaction", "KILL_CLIENT "+root["client_id"])
 	l.says("SHOW WAITERS", "application_name:web", "update stock set id = ?")
 	await(t, "the page has the command", func() bool { return strings.Contains(l.pooler.statusPage(t), root["end_with"]) })
+	leadsWith(t, l.pooler.Fencepost, `Clients of database transaction wait for a lock of the application "billing"`)
 	l.command(root["end_with"])
 	l.victimsGoOn()
 }

@@ -98,6 +98,9 @@ type request struct {
 
 // operate has those members carry something out that this one believes to be alive.
 func (g *gossip) operate(ctx actor.Context, now time.Time, m *cluster.Operate) {
+	if m.Verb == shard.LostCommitsVerb {
+		return // No election depends on it, and its messages would change the histories of the recorded seeds.
+	}
 	g.number++
 	r := &request{Operate: m, missing: []*gossip{g}}
 	for _, f := range g.friends {

@@ -32,6 +32,16 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%.1f h", d.Hours())
 }
 
+// Bytes writes a size for people, in PostgreSQL's units. It rounds down, so that "at least" stays true.
+func Bytes(n uint64) string {
+	units := []string{"bytes", "kB", "MB", "GB", "TB"}
+	for n >= 10*1024 && len(units) > 1 {
+		n /= 1024
+		units = units[1:]
+	}
+	return fmt.Sprintf("%d %s", n, units[0])
+}
+
 // UTC writes a time so that it means the same to every reader.
 func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 

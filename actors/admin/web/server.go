@@ -173,44 +173,6 @@ func (l httpLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-const indexText = `Fencepost %s
-
-/          in a browser, the status page
-/holders   in a browser, who holds the server connections
-/queries   in a browser, the statements by shape
-/metrics   for Prometheus
-/healthz   200 while every event loop runs
-/readyz    200 while clients are taken, and not about to be refused
-
-Shards
-%s`
-
-// indexLimit is how long shards have to answer for the index.
-const indexLimit = time.Second
-
-// index says what there is, and how each shard fares.
-func (s *Server) index(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), indexLimit)
-	defer cancel()
-	var shards strings.Builder
-	for _, d := range admin.AskShards(s.ops, s.ops.Shards()...).Answers(ctx) {
-		switch {
-		case d.Row == nil:
-			fmt.Fprintf(&shards, "  %s: %s\n", d.Name, admin.NoAnswer)
-		case d.Row.View.Elected == "":
-			fmt.Fprintf(&shards, "  %s: %s, no primary\n", d.Name, d.Row.State)
-		case d.Row.Static:
-			fmt.Fprintf(&shards, "  %s: %s, one host %s\n", d.Name, d.Row.State, d.Row.View.Elected)
-		default:
-			fmt.Fprintf(&shards, "  %s: %s, primary %s\n", d.Name, d.Row.State, d.Row.View.Elected)
-		}
-		if d.Row != nil && admin.Hint(d.Row) != "" {
-			fmt.Fprintf(&shards, "    %s\n", prose.Printable(admin.Hint(d.Row)))
-		}
-	}
-	plain(w, http.StatusOK, fmt.Sprintf(indexText, s.ops.Version(), shards.String()))
-}
-
 // Handler serves everything; loopback says that it does so on a loopback address alone. It is called once.
 func (s *Server) Handler(loopback bool) http.Handler {
 	s.loopback = loopback

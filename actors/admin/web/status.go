@@ -3,16 +3,13 @@ package web
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/web/page"
+	"fencepost/actors/frontend"
 	"fencepost/actors/lane/pool"
-	"fencepost/actors/shard"
-	"fencepost/actors/shard/election"
-	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/story"
 )
 
@@ -22,31 +19,21 @@ func (s *Server) status(ctx context.Context, mostPools int, texts bool) *page.St
 	ctx, cancel := context.WithTimeout(ctx, indexLimit)
 	defer cancel()
 	st := s.blank(texts)
-	survey := admin.TakeSurvey(ctx, s.ops, st.At)
-	if err := survey.PoolsErr; err != nil {
-		st.Problems = append(st.Problems, "The pools are incomplete: "+err.Error())
-	} else {
+	survey := s.survey(ctx, st.At, texts)
+	if survey.PoolsErr == nil {
 		s.Sample(st.At, survey.Pools)
 	}
-	if survey.FleetErr != nil {
-		st.Problems = append(st.Problems, "The fleet's actor does not answer")
-	} else if st.Fleet = survey.Fleet; len(st.Fleet) > 0 && st.Fleet[0]["alive"] != st.Fleet[0]["fleet_size"] {
-		st.Problems = append(st.Problems, fmt.Sprintf("The fleet has %s of %s members", st.Fleet[0]["alive"], st.Fleet[0]["fleet_size"]))
-	}
-	if s.ops.Draining() {
-		st.Problems = append(st.Problems, "This process is draining")
-	}
-	for _, c := range survey.Crowds[:min(len(survey.Crowds), liveCrowds)] {
-		st.Crowds = append(st.Crowds, c.Cause()+" "+c.Advice())
+	st.Fleet = survey.Fleet
+	st.Findings = survey.Findings[:min(len(survey.Findings), liveFindings)]
+	st.MoreFindings = len(survey.Findings) - len(st.Findings)
+	st.Headline = "All shards are healthy"
+	if len(st.Findings) > 0 {
+		st.Headline = st.Findings[0].Headline
 	}
 	listReads(st, survey.Pools)
 	s.listPools(st, survey.Pools, mostPools)
 	for _, d := range survey.Shards {
-		tone, text := verdict(d.Row)
-		if tone != story.Writes && st.Tone != story.Away {
-			st.Tone, st.Headline = tone, "Shard "+d.Name+" "+text
-		}
-		st.Shards = append(st.Shards, page.Shard{Row: d.Summary, Tone: tone, Hosts: d.Hosts, Explanation: d.Explanation})
+		st.Shards = append(st.Shards, page.Shard{Row: d.Summary, Hosts: hostsInBrief(d.Row), Replication: d.Hosts, Explanation: d.Explanation})
 		if d.Row != nil {
 			for _, one := range d.Row.Stories.Stories() {
 				if one.Elected.IsZero() {
@@ -57,14 +44,18 @@ func (s *Server) status(ctx context.Context, mostPools int, texts bool) *page.St
 		}
 	}
 	slices.SortFunc(st.Stories, func(a, b story.Story) int { return b.Lost.Compare(a.Lost) })
-	switch {
-	case st.Headline != "":
-	case len(st.Problems) > 0:
-		st.Tone, st.Headline, st.Problems = story.Doubted, st.Problems[0], st.Problems[1:]
-	default:
-		st.Tone, st.Headline = story.Writes, "All shards are healthy"
-	}
 	return st
+}
+
+// survey leaves the statements out of the findings unless texts is set.
+func (s *Server) survey(ctx context.Context, now time.Time, texts bool) *admin.Survey {
+	survey := admin.TakeSurvey(ctx, s.ops, now)
+	if !texts {
+		for _, f := range survey.Findings {
+			f.Statements = nil
+		}
+	}
+	return survey
 }
 
 // blank is a page with nothing gathered yet.
@@ -80,41 +71,10 @@ func (s *Server) first(ctx context.Context, texts bool) *page.Status {
 	defer cancel()
 	s.listHolders(ctx, st, liveHolders)
 	s.listQueries(ctx, st, liveQueries)
+	if slices.ContainsFunc(st.Pools, func(p page.Pool) bool { return p.MaxWait >= frontend.LongWait }) {
+		s.listWaiters(ctx, st)
+	}
 	return st
-}
-
-// verdict says how a shard is; r is nil if its actor is silent.
-func verdict(r *shard.Row) (story.Tone, string) {
-	switch {
-	case r == nil:
-		return story.Away, "does not answer"
-	case admin.ReplicasOnly(r) && len(r.View.Standbys) == 0:
-		return story.Away, "has no standby that serves reads"
-	case admin.ReplicasOnly(r):
-	case r.Held.Candidate != "":
-		return story.Away, heldVerdict(r.Held)
-	case r.View.Elected == "":
-		return story.Away, "has no primary"
-	case len(admin.Writers(r)) > 1:
-		return story.Away, "has more than one writable server"
-	case r.State != health.Healthy || r.Doubt != "":
-		return story.Doubted, "doubts its primary"
-	case slices.ContainsFunc(r.Hosts, admin.LeftBehind):
-		return story.Doubted, "has a standby that is left behind"
-	case admin.Hint(r) != "":
-		return story.Doubted, "needs an operator"
-	case slices.ContainsFunc(r.Hosts, func(h shard.HostRow) bool { return admin.HostRole(&h) == admin.RoleUnknown }):
-		return story.Doubted, "serves, but a host does not answer"
-	}
-	return story.Writes, ""
-}
-
-// heldVerdict names the servers between which an operator has to choose. The hint below the headline has the commands.
-func heldVerdict(held election.Held) string {
-	if held.OldPrimary == "" || held.OldPrimary == held.Candidate {
-		return fmt.Sprintf("holds writes: choose between the old primary and %s", held.Candidate)
-	}
-	return fmt.Sprintf("holds writes: choose between the old primary %s and %s", held.OldPrimary, held.Candidate)
 }
 
 // listReads lists the pools that have reads for standbys by name, or those with the most if there are too many.
@@ -130,9 +90,6 @@ func listReads(st *page.Status, all []*admin.PoolRow) {
 // listPools lists pools by name, or the busiest ones if there are too many.
 func (s *Server) listPools(st *page.Status, all []*admin.PoolRow, most int) {
 	st.AllPools, st.Charts = len(all), s.charts.ofAll()
-	if i := slices.IndexFunc(all, func(p *admin.PoolRow) bool { return p.Failing || p.Oldest > time.Second }); i >= 0 {
-		st.Problems = append(st.Problems, "Clients of database "+all[i].Key.Database+" get no server connection in time")
-	}
 	if len(all) > most {
 		slices.SortStableFunc(all, func(a, b *admin.PoolRow) int { return cmp.Or(b.Waiting-a.Waiting, b.Clients-a.Clients) })
 		all = all[:most]

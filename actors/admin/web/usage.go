@@ -54,6 +54,22 @@ func (s *Server) listHolders(ctx context.Context, st *page.Status, most int) {
 	}
 }
 
+// listWaiters adds the clients that have waited longest to the first page.
+func (s *Server) listWaiters(ctx context.Context, st *page.Status) {
+	all, total, err := admin.Waiters(ctx, s.ops)
+	if err != nil {
+		st.Problems = append(st.Problems, "The waiting clients are incomplete: "+err.Error())
+	}
+	st.Waiters = all[:min(len(all), liveHolders)]
+	st.AllWaiters = total
+	if !st.Texts {
+		for i := range st.Waiters {
+			st.Waiters[i].Query = ""
+			st.Waiters[i].Remote = netip.AddrPort{}
+		}
+	}
+}
+
 // listQueries adds the heaviest shapes to a page.
 func (s *Server) listQueries(ctx context.Context, st *page.Status, most int) {
 	all, gaps, err := admin.Queries(ctx, s.ops, st.Scope)

@@ -10,6 +10,8 @@ import (
 // Tail is WAL of a former primary that its successor does not have.
 type Tail struct {
 	From, To role.Host
+	SystemID uint64 // of the cluster
+	Timeline uint32 // of From
 	Fork     uint64 // To has nothing of From beyond this position
 	Bytes    uint64 // at least
 	// Told is the Bytes of the lost Tail that this one corrects; 0: it is the first of its failover.
@@ -59,7 +61,8 @@ type former struct {
 
 // replace takes the first answer of a new primary.
 func (t *Trail) replace(old line, heir role.Observation, strangers map[role.Host]bool) {
-	t.former = &former{line: old, tail: Tail{From: old.last.Host, To: heir.Host, Fork: t.line.fork}, replaced: heir.Answered,
+	tail := Tail{From: old.last.Host, To: heir.Host, SystemID: old.last.SystemID, Timeline: old.last.Timeline, Fork: t.line.fork}
+	t.former = &former{line: old, tail: tail, replaced: heir.Answered,
 		witnesses: map[role.Host]uint64{}, dismissed: strangers}
 	if s := t.standby(heir.Host); s != nil {
 		t.former.others, t.former.received = s.others, s.last.LSN

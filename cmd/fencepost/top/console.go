@@ -107,8 +107,13 @@ func explanation(rows []row, width int) (lines []string) {
 		if r["topic"] != last["topic"] {
 			lines = append(lines, "", prose.Printable(r["topic"]))
 		}
-		for _, l := range prose.Wrap(prose.Printable(r["text"]), width-2) {
-			lines = append(lines, "  "+l)
+		indent := "  "
+		if r["topic"] == "What to do" {
+			indent = "  - "
+		}
+		for _, l := range prose.Wrap(prose.Printable(r["text"]), width-len(indent)) {
+			lines = append(lines, indent+l)
+			indent = strings.Repeat(" ", len(indent))
 		}
 		last = r
 	}

@@ -46,8 +46,26 @@ func (m *model) lines(height int) []line {
 			names += fmt.Sprintf("%d %s ", i+1, t.name)
 		}
 	}
-	all := []line{{title, strong}, m.summary(), {names, plain}, {m.remarks, plain.Foreground(color.Olive)}}
+	all := append(m.lostCommits(), line{title, strong}, m.summary(), line{names, plain}, line{m.remarks, plain.Foreground(color.Olive)})
 	return append(append(all, m.table(max(height-len(all)-2, 1))...), m.footer())
+}
+
+// lostCommits is the warning above everything else, while a shard has lost commits that no operator has acknowledged.
+func (m *model) lostCommits() []line {
+	var names []string
+	for _, s := range m.shards {
+		if number(s["lost_tails"]) > 0 {
+			names = append(names, s["name"])
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	alarm := strong.Foreground(color.Red).Reverse(true)
+	return []line{
+		{"A failover may have LOST COMMITS of shard " + strings.Join(names, ", "), alarm},
+		{"Save the old primary's data before it is rewound. Run: fencepost explain", alarm},
+	}
 }
 
 // summary has the shards in one line, those in trouble first.

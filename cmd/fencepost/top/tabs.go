@@ -20,7 +20,7 @@ var tabs = []tab{
 	{"Pools", "POOLS; SHOW LATENCY; SHOW DATABASES", 2, strings.Fields("database user cl_active cl_waiting maxwait sv_active sv_idle xact/s p99_us paused pool_mode")},
 	{"Clients", "CLIENTS", 1, strings.Fields("id database user state wait addr port application_name pinned request_time tls")},
 	{"Servers", "SERVERS", 1, strings.Fields("id database user state addr port remote_pid application_name request_time tls")},
-	{"Shards", "REPLICATION", 2, strings.Fields("shard address role strength timeline lag_ms evidence_age_ms monitor note")},
+	{"Shards", "REPLICATION", 2, strings.Fields("shard address role lag_ms reads monitor timeline evidence_age_ms note")},
 	{"Fleet", "FLEET", 2, strings.Fields("member address state clients servers last_heard_ms version draining problems")},
 	{"Elections", "ELECTIONS", 5, strings.Fields("at shard kind host reason")},
 	{"Holders", "HOLDERS", 0, strings.Fields("held_ms state database application_name server_pid query")},

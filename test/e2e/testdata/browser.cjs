@@ -14,7 +14,7 @@ const [url, folder] = process.argv.slice(2);
   await page.goto(url);
 
   const steps = {
-    live: (text) => page.getByText(text).first().waitFor(),
+    live: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
     // Screenshots, and axe's rules for contrast, headings, names and roles.
     async shoot(name) {
       await page.evaluate(require("axe-core").source);
@@ -23,6 +23,7 @@ const [url, folder] = process.argv.slice(2);
         await page.emulateMedia({ colorScheme });
         await page.screenshot({ path: `${folder}/${name}-${look}.png`, fullPage: true, caret: "initial" });
         assert(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "the page scrolls sideways");
+        assert(await page.$$eval(".hosts td", (all) => all.every((c) => c.getBoundingClientRect().right <= innerWidth)), "a host's state is out of sight");
         for (const v of (await page.evaluate("axe.run({preload: false})")).violations) problems.push(`${look}: ${v.help}: ${v.nodes[0].html}`);
       }
     },
@@ -43,11 +44,14 @@ const [url, folder] = process.argv.slice(2);
       }
     },
     back: () => page.goto(url).then(() => {}),
-    // The visible text of each figure, by SHOW, row and column, without JavaScript.
+    // Each figure, by SHOW, row and column, without JavaScript.
     async figures() {
       await still.goto(url);
       return still.$$eval("[data-show]", (all) => Object.fromEntries(all.map((of) => [of.dataset.show, [...(of.tBodies?.[0].rows ?? [of])].map((row) =>
-        Object.fromEntries([...of.querySelectorAll("[data-column]")].map((c) => [c.dataset.column, (row.cells?.[c.cellIndex] ?? c).innerText])))])));
+        Object.fromEntries([...of.querySelectorAll("[data-column]")].map((c) => {
+          const cell = row.cells?.[c.cellIndex] ?? c;
+          return [c.dataset.column, cell.querySelector("data")?.value ?? cell.textContent.trim()];
+        })))])));
     },
   };
   for await (const line of require("readline").createInterface({ input: process.stdin })) {

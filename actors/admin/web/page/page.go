@@ -12,6 +12,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/prose"
+	"fencepost/actors/frontend"
 	"fencepost/actors/shard/story"
 	"fencepost/internal/queries"
 	"fencepost/internal/safetext"
@@ -22,12 +23,13 @@ import (
 //go:embed style.css live.js icon.svg
 var Assets embed.FS
 
-//go:embed page.html usage.html reads.html
+//go:embed findings.html page.html usage.html reads.html
 var sources embed.FS
 
 // templates are parsed when the first page is asked for.
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
+		"tone": tone, "commands": commands, "withUnit": withUnit,
 		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": admin.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
 })
 
@@ -37,8 +39,9 @@ type Status struct {
 	Root          string // the way from this page to the first one, so that a proxy may add a prefix
 	At            time.Time
 	Headline      string
-	Tone          story.Tone
-	Problems      []string // of the process
+	Findings      []*admin.Finding // the most urgent first
+	MoreFindings  int              // that are left out
+	Problems      []string         // why a list is incomplete
 	Shards        []Shard
 	Stories       []story.Story // newest first
 	Fleet         []admin.Row   // SHOW FLEET
@@ -47,21 +50,32 @@ type Status struct {
 	AllPools      int         // Pools may have fewer
 	Reads         []admin.Row // SHOW READS
 	AllReads      int         // Reads may have fewer
-	Crowds        []string    // why pools are full
 
 	Texts, InFleet, Tracks bool        // statements may be shown; there is a fleet; track_queries
 	Scope                  admin.Scope // of what follows
 	Holders                []admin.Holder
 	Queries                []queries.Row
 	AllHolders, AllQueries int // these may have fewer
+	Waiters                []frontend.WaiterRow
+	AllWaiters             int // Waiters may have fewer
 }
 
-// Shard is a shard's row of SHOW SHARDS, its rows of SHOW REPLICATION, and its explanation.
+// Shard is a shard's row of SHOW SHARDS, its hosts in brief, its rows of SHOW REPLICATION, and its explanation.
 type Shard struct {
 	Row         admin.Row
-	Tone        story.Tone
-	Hosts       []admin.Row
+	Hosts       []Host
+	Replication []admin.Row
 	Explanation []prose.Topic
+}
+
+// Host is what an operator needs to know of a host at first sight. What is unknown is "".
+type Host struct {
+	Address       string
+	Name          string // in the settings, if that is not the address
+	Role          string
+	Lag, LagBytes string
+	State         string
+	Tone          story.Tone // of State
 }
 
 // Pool has figures of SHOW POOLS and SHOW LATENCY, and charts.

@@ -3,6 +3,8 @@ package page
 import (
 	"cmp"
 	"fmt"
+	"html/template"
+	"regexp"
 	"strings"
 	"time"
 
@@ -41,4 +43,21 @@ func lastWord(s story.Story, h story.Host) string {
 		text += "; then " + h.Failure
 	}
 	return text
+}
+
+// withUnit writes a duration of the console, which is a number of "ms" or "us", for people. The markup keeps the exact figure.
+func withUnit(figure, unit string) template.HTML {
+	d, err := time.ParseDuration(figure + unit)
+	if err != nil { // It is NULL.
+		return ""
+	}
+	return template.HTML(`<data value="` + escape(figure) + `">` + prose.Duration(d) + `</data>`)
+}
+
+// command matches what an operator may want to copy from a step.
+var command = regexp.MustCompile(`ACKNOWLEDGE .*;|KILL_CLIENT \d+|SELECT pg_\w+\(\d+\)`)
+
+// commands marks the commands in a step.
+func commands(step string) template.HTML {
+	return template.HTML(command.ReplaceAllString(escape(step), "<code>$0</code>"))
 }

@@ -1,0 +1,64 @@
+package admin
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/lost"
+	"fencepost/internal/pgerr"
+)
+
+// acknowledge is ACKNOWLEDGE shard 'position': it ends the warning about one failover that lost commits. The position is required,
+// so that the command cannot hide a later failover that the operator has not seen. The shard tells the other members.
+func acknowledge(x *execution, s statement) error {
+	args := s.args()
+	if len(args) != 2 || !args[0].name() || !args[1].name() {
+		return pgerr.ConsoleSyntax(s.text).WithHint("Write ACKNOWLEDGE shard 'WAL position', with the quotes. SHOW EXPLANATIONS has the whole command.")
+	}
+	ref, err := x.shard(s, args[0].text)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := x.limited()
+	defer cancel()
+	row, ok := Await(ctx, AskShards(x.ops, ref).replies[0])
+	if !ok {
+		return pgerr.ConsoleError(NoAnswer).WithHint("Nothing was acknowledged. See the log.")
+	}
+	position := args[1].text
+	named := slices.DeleteFunc(slices.Clone(row.LostCommits), func(f lost.Failover) bool { return !strings.EqualFold(f.Position(), position) })
+	if len(named) == 0 {
+		return pgerr.ConsoleError(fmt.Sprintf("shard %s has no warning about lost commits at %s", ref.Name, position)).
+			WithHint("SHOW EXPLANATIONS has the command for each warning that is left.")
+	}
+	for i := range named {
+		named[i].Acknowledged = true
+	}
+	x.ops.System().Root.Send(ref.PID, &shard.MergeLostCommits{Failovers: named})
+	return x.done("ACKNOWLEDGE")
+}
+
+// acknowledgeCommand is the command for a failover, as an operator can paste it.
+func acknowledgeCommand(shardName string, f lost.Failover) string {
+	if leadingWord(shardName) != shardName {
+		shardName = `"` + strings.ReplaceAll(shardName, `"`, `""`) + `"`
+	}
+	return fmt.Sprintf("ACKNOWLEDGE %s '%s'", shardName, f.Position())
+}
+
+// hearOfLostCommits carries out a member's shard.LostCommitsVerb.
+func (c *Console) hearOfLostCommits(name, text string) error {
+	ref, ok := c.shardRef(name)
+	if !ok {
+		return pgerr.ConsoleError("no such shard: " + name)
+	}
+	var list lost.List
+	if err := json.Unmarshal([]byte(text), &list); err != nil {
+		return fmt.Errorf("read the lost commits of shard %s: %w", name, err)
+	}
+	c.ops.System().Root.Send(ref.PID, &shard.MergeLostCommits{Failovers: list})
+	return nil
+}

@@ -1,0 +1,93 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
+// with the same findings. See docs/decisions/0078-findings-and-lost-commits.md.
+type Finding struct {
+	Urgency Urgency
+	// Shard is the shard's name, or "" if the finding is about the whole process.
+	Shard   string
+	Subject Subject
+	// Headline names the cause in a sentence without a full stop.
+	Headline string
+	// Facts are what Fencepost has seen.
+	Facts []string
+	// Statements are further facts, which contain clients' statements. The status page shows them only to those who may see these.
+	Statements []string
+	// Steps are in the order in which to take them. A step that can destroy data comes after the one that saves it.
+	Steps []string
+}
+
+// Urgency orders findings. The lowest value comes first.
+type Urgency int
+
+// The urgencies.
+const (
+	DataAtRisk  Urgency = iota // the usual repair would destroy the last copy of commits
+	CutOff                     // this member's other findings may only be its own view
+	Outage                     // writes fail, or can go to the wrong server
+	ClientsWait                // a pool does not serve its clients in time
+	Degraded                   // clients are served
+)
+
+// Subject is the part of the status page that has the figures for a finding.
+type Subject string
+
+// The subjects.
+const (
+	AboutShards  Subject = "shards"
+	AboutPools   Subject = "pools"
+	AboutHolders Subject = "holders"
+	AboutFleet   Subject = "fleet"
+)
+
+func (f *Finding) fact(format string, args ...any) {
+	f.Facts = append(f.Facts, fmt.Sprintf(format, args...))
+}
+
+func (f *Finding) step(format string, args ...any) {
+	f.Steps = append(f.Steps, fmt.Sprintf(format, args...))
+}
+
+// findings collects them.
+type findings []*Finding
+
+// add appends a finding, to which the caller adds facts and steps.
+func (all *findings) add(urgency Urgency, subject Subject, shard, headline string) *Finding {
+	f := &Finding{Urgency: urgency, Subject: subject, Shard: shard, Headline: headline}
+	*all = append(*all, f)
+	return f
+}
+
+func (all *findings) sort() {
+	slices.SortStableFunc(*all, func(a, b *Finding) int { return cmp.Compare(a.Urgency, b.Urgency) })
+}
+
+// rank is the place of a shard's first finding. A shard without findings comes last.
+func (all *findings) rank(shard string) int {
+	i := slices.IndexFunc(*all, func(f *Finding) bool { return f.Shard == shard })
+	if i < 0 {
+		return len(*all)
+	}
+	return i
+}
+
+// checkProcess adds what is wrong with this process itself. The errors are those of the event loops and of the fleet's actor.
+func (all *findings) checkProcess(isDraining bool, loopsErr, fleetErr error) {
+	if loopsErr != nil {
+		f := all.add(ClientsWait, AboutPools, "", "An event loop is stuck or overloaded")
+		f.fact("The pools are incomplete: %v.", loopsErr)
+		f.step("Read SHOW LOOPS and Fencepost's log, and check the load of this machine.")
+	}
+	if fleetErr != nil {
+		all.add(Degraded, AboutFleet, "", "The fleet's actor does not answer").step("Read Fencepost's log.")
+	}
+	if isDraining {
+		all.add(Degraded, AboutHolders, "", "This process is draining").step("Wait for it to end. SHOW HOLDERS lists the transactions that are still open.")
+	}
+}

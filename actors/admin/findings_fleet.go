@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/prose"
+	"fencepost/cluster"
+)
+
+// checkFleet adds a finding if the fleet has too few or too many members. d is nil without a fleet.
+func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
+	if d == nil {
+		return
+	}
+	var self string
+	var silent, facts []string
+	left := 0
+	for _, m := range d.Members {
+		runsAgain := slices.ContainsFunc(d.Members, func(o cluster.MemberRow) bool { return o.Member == m.Member && o.State == cluster.Alive })
+		switch {
+		case m.Self:
+			self = m.Member
+		case runsAgain:
+		case m.State == cluster.Dead:
+			silent = append(silent, m.Member)
+			facts = append(facts, fmt.Sprintf("%s (%s) was last heard %s ago.", m.Member, m.Address, prose.Duration(now.Sub(m.LastHeard))))
+		default:
+			left++
+			facts = append(facts, fmt.Sprintf("%s was shut down %s ago.", m.Member, prose.Duration(now.Sub(m.Since))))
+		}
+	}
+	size := d.Size
+	if size == 1 && len(silent) > 0 { // Without fleet_size, only the members that have been heard show what is missing.
+		size = d.Alive + len(silent) + left
+	}
+	if d.Alive == size {
+		return
+	}
+	f := all.add(Degraded, AboutFleet, "", fmt.Sprintf("The fleet has %d of %d members", d.Alive, size))
+	f.Facts = facts[:min(len(facts), maxProblems)]
+	unheard := size - d.Alive - left
+	switch {
+	case d.Alive > size:
+		f.step("Look for an unexpected member in SHOW FLEET. If all belong there, correct fleet_size.")
+	case unheard >= d.Alive:
+		f.Urgency = CutOff
+		f.Headline = fmt.Sprintf("This member, %s, is cut off from its fleet, or the others are down", self)
+		f.fact("This member hears %d of %s. It may miss a failover, and what it then writes to the old primary is lost.", d.Alive-1, prose.Count(size-1, "other member"))
+		f.step("Run fencepost explain on another member. Do not promote a server or run FORGET because of what this member sees.")
+		f.step("If the others work, take this member out of the load balancer. If they are down, start them.")
+		f.step("Check the network between the members, for TCP and UDP on the fleet's port. This member rejoins by itself.")
+	case len(silent) > 0:
+		f.Headline += ": no answer from " + strings.Join(silent[:min(len(silent), maxProblems)], ", ")
+		f.fact("A silent member is down or cut off. If it is cut off, it may miss a failover and keep writing to the old primary.")
+		f.step("Check whether it runs. If it does, take it out of the load balancer, and check the network to its fleet port for TCP and UDP.")
+		f.step("Put off planned switchovers until it is back or stopped.")
+	default:
+		f.step("Start the missing members, or correct fleet_size. If they run, read the problems in SHOW FLEET.")
+	}
+}

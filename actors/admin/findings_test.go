@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/lost"
+	"fencepost/actors/shard/trail"
+	"fencepost/cluster"
+	"fencepost/internal/role"
+)
+
+// calm leaves a healthy primary, a healthy standby and pools without a queue.
+func (p *process) calm() {
+	p.shards[0].set(func(s *fakeShard) {
+		s.row = shardRows(time.Now())[0]
+		s.row.Hosts = s.row.Hosts[:2]
+		s.row.Doubt = ""
+		s.row.Sources = nil
+	})
+	for _, lanes := range p.lanes {
+		lanes.set(func(l *fakeLanes) {
+			for i := range l.rows {
+				l.rows[i].Waiting = 0
+				l.rows[i].OldestWait = 0
+				l.rows[i].Failing = false
+			}
+		})
+	}
+}
+
+func losePrimary(r *shard.Row) {
+	r.View.Elected = ""
+	r.Hosts[0].Elected = false
+}
+
+// leadsWith checks that the page, its plain text and SHOW EXPLANATIONS begin with a headline, and returns the plain text.
+func (p *process) leadsWith(t *testing.T, headline string) string {
+	t.Helper()
+	text := fetch(p, "/", "")
+	has(t, "^"+text, "^"+headline)
+	has(t, fetch(p, "/", "text/html"), `<h1 aria-live="polite">`+headline)
+	has(t, column(t, p.session("ops").query("SHOW EXPLANATIONS"), "text")[0], headline)
+	return text
+}
+
+func TestFindingsOfAShard(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		behind := trail.Lag{Time: time.Minute, Bytes: 1 << 20, Measured: true}
+		for _, c := range []struct {
+			headline, advice string
+			change           func(*shard.Row)
+		}{
+			{"may have lost commits", "1. Save the old primary's data", func(r *shard.Row) {
+				losePrimary(r)
+				r.LostCommits = lost.List{{From: "10.0.0.9:5432"}}
+			}},
+			{"may have lost commits", "!stop PostgreSQL", func(r *shard.Row) { r.LostCommits = lost.List{{From: r.Hosts[0].Host}} }},
+			{"holds writes", "do not stop or restart the old primary", func(r *shard.Row) {
+				losePrimary(r)
+				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Contested}
+			}},
+			{"has no primary", "1. Check from another machine", losePrimary},
+			{"has a standby that is far behind", "primary_conninfo", func(r *shard.Row) { r.Hosts[1].Lag = behind }},
+			{"has a standby that is far behind", "pg_is_wal_replay_paused", func(r *shard.Row) {
+				r.Hosts[1].Lag = behind
+				r.Hosts[1].Last.LagBytes = behind.Bytes
+			}},
+			{"has a standby that is left behind", "save its data before you run pg_rewind", func(r *shard.Row) {
+				r.Hosts[1].Lag.Astray = "it is left behind"
+				r.Hosts[1].ReadsWhy = "it is left behind"
+			}},
+		} {
+			p.calm()
+			p.shards[0].set(func(s *fakeShard) { c.change(&s.row) })
+			has(t, p.leadsWith(t, "Shard main "+c.headline), c.advice)
+		}
+	})
+}
+
+func TestMemberThatIsCutOffAdvisesNoPromotion(t *testing.T) {
+	t.Parallel()
+	fleetTest(t, func(t *testing.T, p, _ *process, f *fakeFleet, _ *fakeMember) {
+		p.calm()
+		p.shards[0].set(func(s *fakeShard) { losePrimary(&s.row) })
+		f.mu.Lock()
+		f.torn = true
+		f.description.Alive = 1
+		f.description.Members[1].State = cluster.Dead
+		f.mu.Unlock()
+		has(t, p.leadsWith(t, "This member, a, is cut off"), "Promote nothing", "!promote a standby")
+
+		f.mu.Lock()
+		f.description.Size = 1 // the default
+		f.mu.Unlock()
+		p.calm()
+		p.shards[0].set(func(s *fakeShard) { s.row.Hosts[1].Failure = role.Fact{At: time.Now(), Why: "timeout"} })
+		has(t, fetch(p, "/", ""), "leave it in hosts", "!remove it")
+	})
+}
+
+func TestCalmPage(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.calm()
+		page := fetch(p, "/", "text/html")
+		top, _, _ := strings.Cut(page, "<details>")
+		has(t, top, "All shards are healthy", "serves reads", "!epoch", "!floor", "!Strength", "!Evidence")
+		has(t, page, "!demoted", "!, ms")
+		if strings.Index(page, `id="failovers"`) < strings.Index(page, `id="pools"`) {
+			t.Error("the empty section of failovers comes before the pools")
+		}
+	})
+}
+
+func TestOnlyATimeoutIsCalledOne(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		has(t, fetch(p, "/", "text/html"), "has waited 2.5 s", "!no server connection in time", "!timed out")
+		p.calm()
+		p.lanes[0].set(func(l *fakeLanes) { l.rows[0].TimedOut = time.Now() })
+		p.leadsWith(t, "Clients of database app got no server connection in time")
+		p.lanes[0].set(func(l *fakeLanes) { l.rows[0].TimedOut = time.Now().Add(-timeoutLasts) })
+		has(t, fetch(p, "/", "text/html"), "All shards are healthy")
+	})
+}
+
+func TestAcknowledgeNeedsAnAdminAndThePosition(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.shards[0].set(func(s *fakeShard) { s.row.LostCommits = lost.List{{Fork: 0xA0}} })
+		has(t, p.session("grafana").query("ACKNOWLEDGE main '0/A0'"), "admin_users")
+		ops := p.session("ops")
+		has(t, ops.query("ACKNOWLEDGE main"), "with the quotes")
+		has(t, ops.query("ACKNOWLEDGE main '0/A1'"), "has no warning")
+		has(t, ops.query("ACKNOWLEDGE mian '0/A0'"), "no such shard")
+		has(t, ops.query("ACKNOWLEDGE main '0/a0'"), "= ACKNOWLEDGE")
+	})
+}
+
+func TestPlainTextHidesStatementsFromStrangers(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		busy(p, "web")
+		has(t, p.session("ops").query("SHOW EXPLANATIONS"), "update stock")
+		has(t, fetch(p, "/", ""), "is full", "!update stock")
+	})
+}

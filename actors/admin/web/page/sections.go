@@ -1,0 +1,37 @@
+package page
+
+import (
+	"slices"
+
+	"fencepost/actors/admin"
+	"fencepost/actors/shard/story"
+)
+
+// Sections names the sections of the first page that have something to show. Those that a finding is about come first.
+func (s *Status) Sections() []string {
+	var wanted, sections []string
+	for _, f := range s.Findings {
+		wanted = append(wanted, string(f.Subject))
+		if f.Subject == admin.AboutHolders {
+			wanted = append(wanted, string(admin.AboutPools))
+		}
+	}
+	// Holders come and go with each update. At the end of the page that moves nothing else.
+	wanted = append(wanted, "shards", "failovers", "pools", "reads", "queries", "fleet", "holders")
+	rows := map[string]int{"shards": len(s.Shards), "failovers": len(s.Stories), "pools": len(s.Pools), "reads": len(s.Reads),
+		"holders": len(s.Holders) + len(s.Waiters), "queries": len(s.Queries), "fleet": len(s.Fleet)}
+	for _, name := range wanted {
+		if rows[name] > 0 && !slices.Contains(sections, name) {
+			sections = append(sections, name)
+		}
+	}
+	return sections
+}
+
+// tone is the colour of a finding.
+func tone(f *admin.Finding) story.Tone {
+	if f.Urgency <= admin.Outage {
+		return story.Away
+	}
+	return story.Doubted
+}
