@@ -12,16 +12,16 @@ import (
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
-	"internal/request", "internal/outcome",
+	"internal/request", "internal/outcome", "internal/safetext",
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
-	"actors/shard/election", "actors/shard/health", "actors/shard/trail",
+	"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
 }
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
-	{"internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
+	{"internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
 	{"internal/sqltext", "internal/ownquery"},
 	{"internal/state", "internal/tlsconf"},
@@ -35,7 +35,7 @@ var order = [][]string{
 	{"actors/strategy", "actors/backend/session", "actors/backend/cancellease", "cluster/evidence"},
 	{"actors/backend/prepared"},
 	{"actors/monitor", "actors/backend", "cluster"},
-	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/story"},
+	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost", "actors/shard/story"},
 	{"actors/shard/source"},
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/visible"},
@@ -45,7 +45,7 @@ var order = [][]string{
 	{"actors/channels/registry"},
 	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},
 	{"actors/frontend"},
-	{"actors/admin/prose"},
+	{"actors/admin/locks", "actors/admin/prose"},
 	{"actors/admin"},
 	{"actors/admin/web/page"},
 	{"actors/admin/web"},

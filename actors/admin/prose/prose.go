@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
+
+	"fencepost/internal/safetext"
 )
 
 // Topic is a part of an explanation.
@@ -29,6 +30,16 @@ func Duration(d time.Duration) string {
 		return fmt.Sprintf("%.3g min", d.Minutes())
 	}
 	return fmt.Sprintf("%.1f h", d.Hours())
+}
+
+// Bytes writes a size for people, in PostgreSQL's units. It rounds down, so that "at least" stays true.
+func Bytes(n uint64) string {
+	units := []string{"bytes", "kB", "MB", "GB", "TB"}
+	for n >= 10*1024 && len(units) > 1 {
+		n /= 1024
+		units = units[1:]
+	}
+	return fmt.Sprintf("%d %s", n, units[0])
 }
 
 // UTC writes a time so that it means the same to every reader.
@@ -56,11 +67,4 @@ func Wrap(text string, width int) []string {
 }
 
 // Printable keeps what clients and servers say from controlling a terminal: all that is no character becomes a space.
-func Printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, s)
-}
+func Printable(s string) string { return safetext.Line(s) }
