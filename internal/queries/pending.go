@@ -12,14 +12,14 @@ import (
 const maxPendingMessages = 12
 
 // Pending returns the shape of the first statement in messages that no server has got yet, or "" if that is not known. It passes over
-// BEGIN and the like if another statement follows. known may be nil.
+// BEGIN and the like if another statement follows. See uncheckedShape for what is left out. known may be nil.
 func Pending(messages []byte, known Statements) string {
 	var lease Lease
 	var shape string
 	count := 0
 	for m := range wire.Messages(messages) {
 		lease.keep(request.Message{Type: m.Type, Size: int32(len(m.Body)), Body: m.Body}, known)
-		if text := lease.Query(); text != "" {
+		if text := uncheckedShape(lease.text); text != "" {
 			shape = text
 		}
 		verb, _, _ := strings.Cut(shape, " ")
@@ -30,4 +30,29 @@ func Pending(messages []byte, known Statements) string {
 		}
 	}
 	return shape
+}
+
+// dataVerbs begin the statements whose whole shape is shown before a server has checked them.
+var dataVerbs = []string{"select", "with", "values", "table", "insert", "update", "delete", "merge", "call"}
+
+// uncheckedShape spells statements that may have syntax errors, where a password without quotes would pass for a name. Commands other
+// than dataVerbs keep only their first keyword. The result ends before the first statement that begins with no known command.
+func uncheckedShape(text []byte) string {
+	var all string
+	r := read(text)
+	for {
+		shape := r.ShapeText(r.cut, MaxText) // It has no word of an unknown command.
+		afterVerb := strings.TrimLeft(shape, "abcdefghijklmnopqrstuvwxyz")
+		verb := strings.TrimSuffix(shape, afterVerb)
+		if !slices.Contains(dataVerbs, verb) {
+			shape = verb
+		}
+		if all != "" {
+			shape = "; " + shape
+		}
+		if verb == "" || len(all)+len(shape) > MaxText {
+			return all
+		}
+		all += shape
+	}
 }
