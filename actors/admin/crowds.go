@@ -22,15 +22,15 @@ type cause struct{ name, holders, advice string }
 
 var (
 	tooSmall = &cause{"pool too small", "", "Raise pool_size if the server has capacity to spare; SHOW QUERIES says which statements take the pool's time."}
-	slow     = &cause{"slow query", "slow queries", "Look at their plans with EXPLAIN (without ANALYZE, which would run them); query_timeout limits them."}
-	lengthy  = &cause{"long transaction", "long transactions", "Have the application commit sooner; transaction_timeout limits them."}
+	slow     = &cause{"slow query", "slow queries", "Look at the queries' plans with EXPLAIN (without ANALYZE, which would run them). Set query_timeout to limit them."}
+	lengthy  = &cause{"long transaction", "long transactions", "Have the application commit sooner. Set transaction_timeout to limit them."}
 	idling   = &cause{"idle in transaction", "clients that are idle in transaction", "Have the application commit before it does other work; idle_transaction_timeout ends such clients and rolls their transactions back."}
 	unsynced = &cause{"idle without sync", "idle clients that have sent no Sync after a statement, as asyncpg does after prepare()",
 		"Have them run what they prepare at once; idle_transaction_timeout ends such clients."}
 	pinning = &cause{"pinned", "pinned clients, which keep them between transactions",
 		"Have them drop what the column pinned of SHOW HOLDERS names, or give them a pool of their own."}
 	sessions  = &cause{"session mode", "clients in session mode, which keep them until they disconnect", "Raise pool_size, or use transaction mode if the application can work with it."}
-	unread    = &cause{"sending to client", "clients that do not read their results fast enough (sending to client)", "Check these clients and their network; query_timeout limits them."}
+	unread    = &cause{"sending to client", "clients that do not read their results fast enough (sending to client)", "Check these clients and their network. Set query_timeout to limit them."}
 	unsent    = &cause{"receiving from client", "clients that are slow to send a message or the data of a COPY (receiving from client)", "Check these clients and their network."}
 	streams   = &cause{"replication", "replication clients", "Give them a database entry of their own."}
 	abandoned = &cause{"cleaning", "what clients have left running (cleaning)", "Look for these statements in pg_stat_activity, and see cancel_on_disconnect."}

@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
@@ -21,7 +22,7 @@ func (c *Crowd) Headline() string {
 	case c.root.forStandby:
 		return clients + " are blocked by a commit that waits for a synchronous standby"
 	case c.root.kind == preparedTransaction:
-		return clients + " wait for a lock of a prepared transaction"
+		return clients + " wait for a lock held by a prepared transaction"
 	}
 	blocker := fmt.Sprintf("server process %d", c.root.ServerPID)
 	if c.root.Application != "" {
@@ -30,7 +31,7 @@ func (c *Crowd) Headline() string {
 	if c.root.State == frontend.IdleInTransaction {
 		blocker += ", which is idle in transaction"
 	}
-	return clients + " wait for a lock of " + blocker
+	return clients + " wait for a lock held by " + blocker
 }
 
 // holdersInWords does not call statements slow if they may as well be blocked.
@@ -43,7 +44,7 @@ func (c *Crowd) holdersInWords() string {
 
 // Cause says who holds the pool, and who blocks them.
 func (c *Crowd) Cause() string {
-	pool := fmt.Sprintf("The pool of database %s and user %s", c.Pool.Database, c.Pool.ServerUser)
+	pool := fmt.Sprintf("The pool of database %s and user %q", c.Pool.Database, c.Pool.ServerUser)
 	inUse := prose.Count(len(c.holders), "server connection")
 	if c.cause == tooSmall {
 		return fmt.Sprintf("%s is too small for its load: %s in use, and they change hands quickly.", pool, inUse)
@@ -52,7 +53,11 @@ func (c *Crowd) Cause() string {
 	if c.hasUncounted {
 		count = "at least " + count
 	}
-	text := fmt.Sprintf("%s is full: %s of %s in use are held by %s", pool, count, inUse, c.holdersInWords())
+	verb := "are"
+	if len(c.culprits) == 1 {
+		verb = "is"
+	}
+	text := fmt.Sprintf("%s is full, with %s in use. Of these, %s %s held by %s", pool, inUse, count, verb, c.holdersInWords())
 	switch {
 	case c.roots > 1:
 		return fmt.Sprintf("%s. %s SHOW HOLDERS has %s.", text, c.root.describe(), prose.Count(c.roots-1, "more blocker"))
@@ -63,7 +68,12 @@ func (c *Crowd) Cause() string {
 	}
 	oldest := &c.culprits[0]
 	text += "; the oldest for " + prose.Duration(oldest.Held)
-	if oldest.Application != "" {
+	hasOtherApplications := slices.ContainsFunc(c.culprits, func(h Holder) bool { return h.Application != oldest.Application })
+	switch {
+	case oldest.Application == "":
+	case len(c.culprits) > 1 && !hasOtherApplications:
+		text += fmt.Sprintf(". They all come from the application %q", oldest.Application)
+	default:
 		text += fmt.Sprintf(", by the application %q", oldest.Application)
 	}
 	switch {
@@ -76,17 +86,22 @@ func (c *Crowd) Cause() string {
 }
 
 // Advice says what helps.
-func (c *Crowd) Advice() string {
+func (c *Crowd) Advice() string { return strings.Join(c.steps(), " ") }
+
+// steps begin with what helps at once.
+func (c *Crowd) steps() []string {
 	switch {
 	case c.root != nil:
-		return c.root.advice()
+		return []string{c.root.advice()}
 	case c.cause == slow && c.culprits[0].wait == nil:
 		oldest := &c.culprits[0]
-		return fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)
+		return []string{fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)}
 	case c.cause == slow, c.cause == idling, c.cause == lengthy:
-		return fmt.Sprintf("%s KILL_CLIENT %d on this process's admin console ends the oldest, and rolls back its uncommitted work.", c.cause.advice, c.culprits[0].Client)
+		free := fmt.Sprintf("To free a connection, run KILL_CLIENT %d; on this process's admin console. "+
+			"That disconnects the oldest of these clients, and its transaction is rolled back.", c.culprits[0].Client)
+		return []string{free, c.cause.advice}
 	}
-	return c.cause.advice
+	return []string{c.cause.advice}
 }
 
 // Statements returns a line each for the statement of the blocker, of the oldest culprit and of the first client in the queue, as far

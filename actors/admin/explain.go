@@ -44,7 +44,7 @@ func showExplanations(x *execution) *table {
 	survey := TakeSurvey(ctx, x.ops, time.Now())
 	t := &table{columns: "sss", names: []string{"shard", "topic", "text"}}
 	for _, d := range survey.Shards {
-		for _, topic := range append(findingTopics(survey.Findings, d.Name), d.Explanation...) {
+		for _, topic := range append(findingTopics(survey.Findings, d.Name, survey.Console), d.Explanation...) {
 			for _, s := range topic.Sentences {
 				t.row(d.Name, topic.Name, s)
 			}
@@ -54,7 +54,7 @@ func showExplanations(x *execution) *table {
 }
 
 // findingTopics has the findings of a shard, and those of the whole process.
-func findingTopics(all []*Finding, shardName string) (topics []prose.Topic) {
+func findingTopics(all []*Finding, shardName, console string) (topics []prose.Topic) {
 	for _, f := range all {
 		if f.Shard == "" || f.Shard == shardName {
 			topics = append(topics,
@@ -65,7 +65,7 @@ func findingTopics(all []*Finding, shardName string) (topics []prose.Topic) {
 	if topics == nil {
 		return []prose.Topic{{Name: "What to do", Sentences: []string{"Nothing."}}}
 	}
-	return topics
+	return append(topics, prose.Topic{Name: "Admin console", Sentences: []string{console}})
 }
 
 // explanation puts a shard's row into words. The reasons are the election's own; it decides nothing anew.
@@ -81,7 +81,12 @@ func (e *explanation) topic(name string) { e.topics = append(e.topics, prose.Top
 
 func (e *explanation) say(format string, args ...any) {
 	t := &e.topics[len(e.topics)-1]
-	t.Sentences = append(t.Sentences, fmt.Sprintf(format, args...))
+	t.Sentences = append(t.Sentences, withoutJargon(fmt.Sprintf(format, args...)))
+}
+
+// withoutJargon rewords a reason of the election. The log and the other views keep its words, because scripts match them.
+func withoutJargon(reason string) string {
+	return strings.ReplaceAll(reason, "is below the shard's floor,", "is older than the newest known timeline,")
 }
 
 func explain(d Described, cfg *config.Config, queued map[string]queue, now time.Time) []prose.Topic {
@@ -135,7 +140,12 @@ func (e *explanation) primary() {
 			}
 		}
 	default:
-		e.say("%s has been the primary for %s. Reason: %s.", v.Elected, prose.Duration(e.now.Sub(v.Since)), v.Why)
+		age := prose.Duration(e.now.Sub(v.Since))
+		if e.Counts.Elections == 1 {
+			e.say("%s is the primary. This process found it %s ago, and has used no other. Reason: %s.", v.Elected, age, v.Why)
+		} else {
+			e.say("%s has been the primary for %s. Reason: %s.", v.Elected, age, v.Why)
+		}
 		if e.Doubt != "" {
 			e.say("It has been in doubt for %s: %s.", prose.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
 		}
@@ -176,7 +186,7 @@ func (e *explanation) hosts() {
 }
 
 func (e *explanation) change(settings *config.Shard) {
-	e.topic("What would change it")
+	e.topic(prose.TopicOfChange)
 	switch v := &e.View; {
 	case e.Static || v.Static || ReplicasOnly(e.Row):
 		e.say("Only other hosts or roles in the settings, and RELOAD.")
@@ -195,7 +205,8 @@ func (e *explanation) change(settings *config.Shard) {
 		if !v.NoTimelines {
 			e.say("A promotion: a host of this cluster that is writable on a timeline above %d takes over.", v.Floor)
 		}
-		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. An answer older than %s (evidence_ttl) only puts it in doubt.",
+		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. "+
+			"If its last answer is older than %s (evidence_ttl), writes go on, but each first waits for a check that it is still the primary.",
 			v.Elected, prose.Duration(settings.EvidenceTTL))
 	}
 }

@@ -3,7 +3,10 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
+
+	"fencepost/internal/config"
 )
 
 // Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
@@ -90,4 +93,17 @@ func (all *findings) checkProcess(isDraining bool, loopsErr, fleetErr error) {
 	if isDraining {
 		all.add(Degraded, AboutHolders, "", "This process is draining").step("Wait for it to end. SHOW HOLDERS lists the transactions that are still open.")
 	}
+}
+
+// howToReachConsole gives the psql command. It names none of admin_users, because the status page may need no password.
+func howToReachConsole(f *config.Fencepost) string {
+	const opening = "To open the admin console, run this on Fencepost's machine"
+	if f.UnixSocketDir != "" {
+		return fmt.Sprintf("%s, as the system user that runs Fencepost: psql -h %s -p %d -U fencepost fencepost", opening, f.UnixSocketDir, f.ListenPort)
+	}
+	var host string
+	if addrs := f.ListenAddresses(); len(addrs) > 0 {
+		host, _, _ = net.SplitHostPort(addrs[0]) // ListenAddresses has joined them.
+	}
+	return fmt.Sprintf("%s, with a USER from admin_users: psql -h %s -p %d -U USER fencepost", opening, cmp.Or(host, "localhost"), f.ListenPort)
 }

@@ -2,11 +2,13 @@ package admin
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"fencepost/actors/admin/prose"
+	"fencepost/actors/shard/health"
 	"fencepost/cluster"
 )
 
@@ -16,9 +18,13 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 		return
 	}
 	var self string
-	var silent, facts []string
+	var silent, facts, ports []string
 	left := 0
 	for _, m := range d.Members {
+		_, port, err := net.SplitHostPort(m.Address)
+		if err == nil && !slices.Contains(ports, port) {
+			ports = append(ports, port)
+		}
 		runsAgain := slices.ContainsFunc(d.Members, func(o cluster.MemberRow) bool { return o.Member == m.Member && o.State == cluster.Alive })
 		switch {
 		case m.Self:
@@ -47,17 +53,41 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 		f.step("Look for an unexpected member in SHOW FLEET. If all belong there, correct fleet_size.")
 	case unheard >= d.Alive:
 		f.Urgency = CutOff
-		f.Headline = fmt.Sprintf("This member, %s, is cut off from its fleet, or the others are down", self)
-		f.fact("This member hears %d of %s. It may miss a failover, and what it then writes to the old primary is lost.", d.Alive-1, prose.Count(size-1, "other member"))
+		f.Headline = fmt.Sprintf("This Fencepost process, %s, is cut off from the others, or they are down", self)
+		f.fact("Each Fencepost process is a member of the fleet. This one hears %d of %s. "+
+			"It may miss a failover, and what it then writes to the old primary is lost.", d.Alive-1, prose.Count(size-1, "other member"))
 		f.step("Run fencepost explain on another member. Do not promote a server or run FORGET because of what this member sees.")
 		f.step("If the others work, take this member out of the load balancer. If they are down, start them.")
-		f.step("Check the network between the members, for TCP and UDP on the fleet's port. This member rejoins by itself.")
+		f.step("Check the network between the members, for TCP and UDP on port %s. This member rejoins by itself.", strings.Join(ports, ", "))
 	case len(silent) > 0:
 		f.Headline += ": no answer from " + strings.Join(silent[:min(len(silent), maxProblems)], ", ")
-		f.fact("A silent member is down or cut off. If it is cut off, it may miss a failover and keep writing to the old primary.")
+		f.fact("A member is a Fencepost process. A silent one is down or cut off. If it is cut off, it may miss a failover and keep writing to the old primary.")
 		f.step("Check whether it runs. If it does, take it out of the load balancer, and check the network to its fleet port for TCP and UDP.")
 		f.step("Put off planned switchovers until it is back or stopped.")
 	default:
 		f.step("Start the missing members, or correct fleet_size. If they run, read the problems in SHOW FLEET.")
 	}
+}
+
+// tellWritesIfCutOff begins the finding of a member that is cut off with where it sends writes.
+func (all *findings) tellWritesIfCutOff(shards []SurveyedShard) {
+	i := slices.IndexFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
+	if i < 0 {
+		return
+	}
+	var facts []string
+	for _, s := range shards {
+		switch {
+		case s.Row == nil || ReplicasOnly(s.Row):
+		case s.Row.View.Elected == "" || s.Row.State == health.Failover:
+			facts = append(facts, fmt.Sprintf("It sends no writes to shard %s at the moment.", s.Name))
+		default:
+			facts = append(facts, fmt.Sprintf("It still sends the writes of shard %s to %s.", s.Name, s.Row.View.Elected))
+		}
+	}
+	if len(facts) > maxProblems {
+		facts = append(facts[:maxProblems], "SHOW SHARDS has the other shards.")
+	}
+	f := (*all)[i]
+	f.Facts = slices.Concat(facts, f.Facts)
 }

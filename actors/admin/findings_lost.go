@@ -20,22 +20,24 @@ func (d shardDiagnosis) lostCommits() {
 		failovers = prose.Count(len(d.LostCommits), "failover")
 	}
 	f := d.add(DataAtRisk, "may have lost commits in "+failovers)
-	var commands []string
+	var dumps, commands []string
 	for _, l := range d.LostCommits {
 		since := prose.UTC(l.Since)
 		if l.Earlier {
 			since += ", and earlier ones too,"
 		}
-		f.fact("%s took over without at least %s of WAL of the old primary %s, from position %s on timeline %d. "+
-			"Transactions that were committed there since %s may be missing.", l.To, prose.Bytes(l.Bytes), l.From, l.Position(), l.Timeline, since)
+		f.fact("%s is missing at least %s of WAL of the old primary %s, from position %s on timeline %d. "+
+			"Transactions that were committed on %s since %s may be missing.", l.To, prose.Bytes(l.Bytes), l.From, l.Position(), l.Timeline, l.From, since)
 		save := d.howToSave(l)
 		if !slices.Contains(f.Steps, save) {
 			f.step("%s", save)
 		}
+		dumps = append(dumps, fmt.Sprintf("pg_waldump -p pg_wal -t %d -s %s", l.Timeline, l.Position()))
 		commands = append(commands, acknowledgeCommand(d.Name, l))
 	}
-	f.step("To recover the missing rows, start a copy of the saved data with archive_mode = off, where no client can reach it.")
-	f.step("When the data is saved, end this warning on the admin console: %s;", strings.Join(commands, "; "))
+	f.step("To find the missing rows, run %s in the saved directory: it lists the commits and the changed blocks. "+
+		"To read the rows, start a copy of that directory with archive_mode = off, where no client can reach it.", strings.Join(dumps, " or "))
+	f.step("When the data is saved, resume the cluster manager, and end this warning on the admin console: %s;", strings.Join(commands, "; "))
 }
 
 // howToSave is the first step for an old primary. It depends on what that server has become, since it must not be stopped if it is
@@ -47,8 +49,9 @@ func (d shardDiagnosis) howToSave(l lost.Failover) string {
 		return fmt.Sprintf("Save what is left of the old primary's data: its WAL archive, backups and disk snapshots, and any standby that is left behind. "+
 			"%s has been in service again, so it has probably been rewound or rebuilt.", old)
 	}
-	return fmt.Sprintf("Save the old primary's data: stop PostgreSQL on %s if it runs, and copy its data directory with pg_wal and tablespaces. "+
-		"Until then, do not rewind or rebuild it, or let a cluster manager do so. It may have the only copy.", old)
+	return fmt.Sprintf("Save the old primary's data: first pause the cluster manager, if you have one, so that it cannot rewind or rebuild that server. "+
+		"Then stop PostgreSQL on %s if it runs, and copy its data directory with pg_wal and tablespaces. "+
+		"It may have the only copy of these commits.", old)
 }
 
 // hasReturned reports whether the old primary of a failover has been a primary or a working standby since.

@@ -51,7 +51,7 @@ func (all *findings) checkPools(d Described, pools []*PoolRow, crowds []*Crowd, 
 func (all *findings) addPool(p *PoolRow, headline string, now time.Time) *Finding {
 	f := all.add(ClientsWait, AboutPools, p.Spec.Shard.Name, headline)
 	if p.Waiting > 0 {
-		f.fact("The queue of user %s has %s; the first has waited %s.", p.Key.ServerUser, prose.Count(p.Waiting, "client"), prose.Duration(p.Oldest))
+		f.fact("%s for a connection as user %q; the first has waited %s.", waiting(p.Waiting, "client"), p.Key.ServerUser, prose.Duration(p.Oldest))
 	}
 	if now.Sub(p.TimedOut) < timeoutLasts {
 		f.fact("A client timed out at %s.", prose.UTC(p.TimedOut))
@@ -62,7 +62,17 @@ func (all *findings) addPool(p *PoolRow, headline string, now time.Time) *Findin
 func (all *findings) addFullPool(p *PoolRow, c *Crowd, now time.Time) {
 	f := all.addPool(p, c.Headline(), now)
 	f.Subject = AboutHolders
+	if p.Waiting > 0 { // The cause names the pool and its holders, so the queue is told in relation to them.
+		f.Facts[0] = waiting(p.Waiting, "more client") + " for a connection; the first has waited " + prose.Duration(p.Oldest) + "."
+	}
 	f.Facts = slices.Insert(f.Facts, 0, c.Cause())
 	f.Statements = c.Statements()
-	f.step("%s", c.Advice())
+	f.Steps = c.steps()
+}
+
+func waiting(n int, noun string) string {
+	if n == 1 {
+		return prose.Count(n, noun) + " waits"
+	}
+	return prose.Count(n, noun) + " wait"
 }

@@ -73,8 +73,10 @@ func (d shardDiagnosis) primary() {
 		if len(d.View.Standbys) == 0 {
 			d.add(Outage, "has no standby that serves reads").step("Read each host's note in SHOW REPLICATION.")
 		}
+	case d.Held.Contested():
+		d.twoPrimaries()
 	case d.Held.Candidate != "":
-		d.held()
+		d.barredCopy()
 	case withheldPrimary(d.Row) != "":
 		f := d.add(Outage, "keeps writes from its primary")
 		f.fact("%s gets no writes: %s.", withheldPrimary(d.Row), d.View.Explanation.Tell(d.now))
@@ -87,28 +89,9 @@ func (d shardDiagnosis) primary() {
 	}
 }
 
-func (d shardDiagnosis) held() {
-	old := "the old primary"
-	if d.Held.OldPrimary != "" && d.Held.OldPrimary != d.Held.Candidate {
-		old += " " + string(d.Held.OldPrimary)
-	}
-	f := d.add(Outage, fmt.Sprintf("holds writes: choose between %s and %s", old, d.Held.Candidate))
-	if d.Held.Contested() {
-		f.fact("A standby was promoted while the primary was working. Fencepost sends writes to neither of them until you choose.")
-		f.step("Find out who promoted %s, and whether anybody has written to it. Until you have chosen, do not stop or restart the old primary: "+
-			"that would move the writes.", d.Held.Candidate)
-	} else {
-		f.fact("%s gets no writes: %s.", d.Held.Candidate, d.Held.Why)
-	}
-	if hint := Hint(d.Row); hint != "" {
-		f.step("%s", hint)
-	}
-	f.step("Save the data of the server that you give up before you rewind or rebuild it.")
-}
-
 func (d shardDiagnosis) noPrimary() {
 	f := d.add(Outage, "has no primary")
-	f.fact("No server has had the writes for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), d.View.Why)
+	f.fact("No server has had the writes for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
 	switch {
 	case d.isCutOff:
 		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
@@ -118,7 +101,7 @@ func (d shardDiagnosis) noPrimary() {
 	case Hint(d.Row) != "":
 		f.step("%s", Hint(d.Row))
 	case len(d.Sources) > 0:
-		f.step("Check the cluster manager and SHOW SOURCES. Promote through the manager, not by hand.")
+		f.step("Check the cluster manager and SHOW SOURCES. Promote only through the manager.")
 	default:
 		f.step("Check from another machine that the primary is down, and that no other server was promoted. Then start it again if you can: that loses no commits.")
 		f.step("Otherwise make sure that it stays stopped, keep its data, and promote a standby. Commits that the standby has not received will be missing. " +
@@ -175,7 +158,7 @@ func (d shardDiagnosis) remainingHints() {
 	if hint := standbyHint(d.Row); hint != "" {
 		d.add(Degraded, "has a standby that is left behind").step("%s", hint)
 	}
-	hint := Hint(d.Row)
+	hint := d.hint()
 	isTold := slices.ContainsFunc(*d.found, func(f *Finding) bool { return f.Shard == d.Name && slices.Contains(f.Steps, hint) })
 	if hint != "" && !isTold {
 		d.add(Degraded, "needs an operator").step("%s", hint)
@@ -198,7 +181,11 @@ func (d shardDiagnosis) farBehind(h *shard.HostRow) {
 	f.fact("It is at least %s and %s of WAL behind the primary.", prose.Duration(h.Lag.Time), prose.Bytes(h.Lag.Bytes))
 	unreplayed := h.Last.LagBytes
 	if 2*unreplayed >= h.Lag.Bytes {
-		f.fact("It has received %s of that WAL, so its replay is slow or has stopped.", prose.Bytes(unreplayed))
+		received := "all"
+		if unreplayed < h.Lag.Bytes {
+			received = prose.Bytes(unreplayed)
+		}
+		f.fact("It has received %s of that WAL but has not replayed it.", received)
 		f.step("On the standby, check pg_is_wal_replay_paused(), recovery_min_apply_delay, long queries in pg_stat_activity, and the load of its disk. " +
 			"If replay is paused, find out why before you resume it.")
 	} else {
@@ -207,7 +194,8 @@ func (d shardDiagnosis) farBehind(h *shard.HostRow) {
 	}
 	f.step("Do not switch over to it until it has caught up. If the primary fails, promote the standby that has received the most WAL.")
 	if h.Reads {
-		f.step("To keep clients from reading old data there, set max_lag_time for the shard and RELOAD.")
+		f.fact("It still serves reads, so clients can get old data.")
+		f.step(`To stop these reads, give the shard a limit in Fencepost's settings, such as max_lag_time = "10s", and run RELOAD;`)
 	} else {
 		f.fact("It gets no reads.")
 	}
@@ -229,7 +217,7 @@ func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 		f.fact("Its last error: %s.", why)
 	}
 	if d.isCutOff {
-		f.step("Check it from another machine, and leave it in hosts. It may have become the primary without this member's knowledge.")
+		f.step("Check it from another machine, and leave it in Fencepost's hosts setting. It may have become the primary without this member's knowledge.")
 		return
 	}
 	if h.Last.Verdict == role.InRecovery {
@@ -239,5 +227,5 @@ func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 		f.step("If it was the primary, copy its data directory first: it may have commits that no other server has.")
 		f.step("If it is down, bring it back as a standby, not as a primary. If it runs, check the network to it, and whether it was promoted.")
 	}
-	f.step("If it is gone for good, remove it from hosts.")
+	f.step("If it is gone for good, remove it from Fencepost's hosts setting.")
 }

@@ -60,7 +60,7 @@ func TestFindingsOfAShard(t *testing.T) {
 				r.LostCommits = lost.List{{From: "10.0.0.9:5432"}}
 			}},
 			{"may have lost commits", "!stop PostgreSQL", func(r *shard.Row) { r.LostCommits = lost.List{{From: r.Hosts[0].Host}} }},
-			{"holds writes", "do not stop or restart the old primary", func(r *shard.Row) {
+			{"has two primaries", "do not stop or restart the old primary", func(r *shard.Row) {
 				losePrimary(r)
 				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Contested}
 			}},
@@ -82,6 +82,31 @@ func TestFindingsOfAShard(t *testing.T) {
 	})
 }
 
+func TestTwoPrimariesAreCompared(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.calm()
+		p.shards[0].set(func(s *fakeShard) {
+			losePrimary(&s.row)
+			s.row.Held = election.Held{OldPrimary: s.row.Hosts[0].Host, Candidate: s.row.Hosts[1].Host, Objection: role.Contested}
+			s.row.View.Hint = "Run FORGET or ACCEPT."
+		})
+		has(t, fetch(p, "/", "text/html"), "without your choice", "an unknown amount", "!No write transaction", "!needs an operator",
+			"<code>FORGET main;</code>", "<code>ACCEPT main;</code>", "<code>psql -h")
+		p.shards[0].set(func(s *fakeShard) {
+			old := &s.row.Hosts[0].Last
+			old.LSN = 1900
+			old.Ended = 12
+			promoted := &s.row.Hosts[1].Last
+			promoted.Recovered = 1000
+			promoted.LSN = 1200
+			promoted.Ended = 10
+			s.row.HoldStart = shard.HoldStart{OldPrimary: *old, Candidate: *promoted}
+		})
+		has(t, fetch(p, "/", ""), "900 bytes of WAL since the two diverged. Write transactions", "200 bytes of WAL since the two diverged. No write")
+	})
+}
+
 func TestMemberThatIsCutOffAdvisesNoPromotion(t *testing.T) {
 	t.Parallel()
 	fleetTest(t, func(t *testing.T, p, _ *process, f *fakeFleet, _ *fakeMember) {
@@ -92,14 +117,15 @@ func TestMemberThatIsCutOffAdvisesNoPromotion(t *testing.T) {
 		f.description.Alive = 1
 		f.description.Members[1].State = cluster.Dead
 		f.mu.Unlock()
-		has(t, p.leadsWith(t, "This member, a, is cut off"), "Promote nothing", "!promote a standby")
+		has(t, p.leadsWith(t, "This Fencepost process, a, is cut off"), "sends no writes to shard main", "port 7946", "Promote nothing", "!promote a standby")
 
 		f.mu.Lock()
 		f.description.Size = 1 // the default
 		f.mu.Unlock()
 		p.calm()
 		p.shards[0].set(func(s *fakeShard) { s.row.Hosts[1].Failure = role.Fact{At: time.Now(), Why: "timeout"} })
-		has(t, fetch(p, "/", ""), "leave it in hosts", "!remove it")
+		has(t, fetch(p, "/", ""), "still sends the writes of shard main to 10.0.0.1:5433", "leave it in Fencepost's hosts", "!remove it")
+		has(t, fetch(p, "/", "text/html"), ">unreachable<")
 	})
 }
 

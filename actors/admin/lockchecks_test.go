@@ -70,5 +70,5 @@ func TestAdviceOnServerWaits(t *testing.T) {
 		has(t, c.Cause()+c.Advice(), want, "!KILL_CLIENT", "!pg_terminate_backend")
 	}
 	mostlySlow := []Holder{activeHolder(&serverWait{forLock: true}), activeHolder(&serverWait{}), activeHolder(&serverWait{})}
-	has(t, crowd(app, time.Minute, mostlySlow).Cause(), "2 of 3", "slow queries")
+	has(t, crowd(app, time.Minute, mostlySlow).Cause(), "3 server connections in use. Of these, 2 are", "slow queries")
 }

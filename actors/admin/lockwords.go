@@ -79,7 +79,7 @@ func (r *lockRoot) activity() string {
 // advice says how to free the lock, and what that costs.
 func (r *lockRoot) advice() string {
 	inspect := fmt.Sprintf("See what the blocker does, as a superuser on %s: SELECT * FROM pg_stat_activity WHERE pid = %d.", r.Host, r.ServerPID)
-	command := fmt.Sprintf("%s on %s", r.endWith(), r.Host)
+	command := fmt.Sprintf("%s; on %s", r.endWith(), r.Host)
 	switch {
 	case r.forStandby:
 		return unconfirmed.advice
@@ -91,17 +91,17 @@ func (r *lockRoot) advice() string {
 	case r.State == Cleaning:
 		return inspect
 	case r.kind == ownClient:
-		command = r.endWith() + " on this process's admin console"
+		command = r.endWith() + "; on this process's admin console"
 	case r.kind == membersClient:
-		command = fmt.Sprintf("KILL_CLIENT %d on the console of member %s", r.Client, r.member)
+		command = fmt.Sprintf("KILL_CLIENT %d; on the console of member %s", r.Client, r.member)
 	}
-	end := fmt.Sprintf("end it with %s, which rolls back its uncommitted work.", command)
+	end := fmt.Sprintf("To disconnect the blocker, run %s. Its transaction is rolled back.", command)
 	switch r.State {
 	case stateUnknown:
-		return inspect + " If it is idle and its owner cannot finish it, " + end
+		return inspect + " Disconnect it only if it is idle and its owner cannot finish it. " + end
 	case frontend.Active:
-		return "Let the blocker finish if the clients can wait. Otherwise " + end
+		return "Let the blocker finish if the clients can wait. " + end
 	default:
-		return "Have the blocker's application finish its work, or " + end
+		return "Have the blocker's application finish its work if you can. " + end
 	}
 }

@@ -97,7 +97,7 @@ func TestExplanations(t *testing.T) {
 			"Also: m2 claims":    func(r *shard.Row) { lose(r); r.View.Explanation = role.Facts{{Why: "m2 claims"}} },
 			"but gets no writes": func(r *shard.Row) { r.View.Elected = "" },
 			"to do [Nothing.]":   func(r *shard.Row) { r.Hosts[1].Last.Verdict, r.Hosts[1].Late = role.Writable, true },
-			"not by hand":        func(r *shard.Row) { lose(r); r.Sources = make([]election.SourceRow, 1) },
+			"only through the":   func(r *shard.Row) { lose(r); r.Sources = make([]election.SourceRow, 1) },
 			"check the load":     func(r *shard.Row) { r.Doubt = "it is late" },
 			"Stop all writable":  func(r *shard.Row) { r.Hosts[1].Last.Verdict = role.Writable },
 		} {
@@ -106,7 +106,7 @@ func TestExplanations(t *testing.T) {
 			change(&r)
 			var found findings
 			found.checkShard(Described{"main", &r}, time.Now())
-			if got := fmt.Sprint(findingTopics(found, "main"), explain(Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
+			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
 				t.Errorf("no %q in %s", want, got)
 			}
 		}

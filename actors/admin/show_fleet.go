@@ -84,7 +84,11 @@ func fleetProblems(d *cluster.Description) (problems []string) {
 		problems = append(problems, "it waits for the others before it grants writes")
 	}
 	if d.Alive != d.Size {
-		problems = append(problems, fmt.Sprintf("%d members are alive, fleet_size is %d", d.Alive, d.Size))
+		alive := fmt.Sprintf("%d members are alive", d.Alive)
+		if d.Alive == 1 {
+			alive = "1 member is alive"
+		}
+		problems = append(problems, fmt.Sprintf("%s, fleet_size is %d", alive, d.Size))
 	}
 	for _, p := range d.Problems[:min(len(d.Problems), maxProblems)] { // the latest one is first
 		text := p.What

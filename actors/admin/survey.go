@@ -20,6 +20,7 @@ type Survey struct {
 	PoolsErr error           // not nil: the pools of some loops are missing
 	Fleet    []Row           // SHOW FLEET
 	Findings []*Finding      // the most urgent first
+	Console  string          // how to reach the admin console, on which their steps run
 	Shards   []SurveyedShard // in the order of their findings, then by name
 }
 
@@ -35,7 +36,7 @@ type SurveyedShard struct {
 
 // TakeSurvey asks all actors, and waits until ctx ends at most. One that is silent costs its part.
 func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
-	s := &Survey{}
+	s := &Survey{Console: howToReachConsole(&ops.Config().Fencepost)}
 	question := AskShards(ops, ops.Shards()...)
 	var fleet *cluster.Description
 	var fleetErr error
@@ -64,6 +65,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 		s.Shards = append(s.Shards, SurveyedShard{d, shardsTable(queued, d).byName()[0], replicationTable(d).byName(),
 			explain(d, ops.Config(), queued, now), q.waiting, q.oldest})
 	}
+	found.tellWritesIfCutOff(s.Shards)
 	found.sort()
 	s.Findings = found
 	slices.SortStableFunc(s.Shards, func(a, b SurveyedShard) int { return found.rank(a.Name) - found.rank(b.Name) })

@@ -66,7 +66,8 @@ type Row struct {
 	Doubt      string
 	DoubtSince time.Time
 	// Held is the writable server that is kept from the writes while there is no primary; zero for none.
-	Held election.Held
+	Held      election.Held
+	HoldStart HoldStart
 	// LostCommits are the failovers that may have lost commits and that no operator has acknowledged.
 	LostCommits lost.List
 	// Connections to the elected host that are open.

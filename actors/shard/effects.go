@@ -138,6 +138,7 @@ func (a *decider) finish(now time.Time) {
 		a.stale = false
 	}
 	tellTrail(a, now)
+	a.mem.holdStart.note(a.election)
 	a.shareLostCommits(now)
 	// Behind the view: a lane that sees the doubt over also sees who is elected, and never grants on the old view without it.
 	if _, doubted := a.election.InDoubt(); !doubted && a.cfg.Shard.doubted.Load() {

@@ -20,6 +20,26 @@ var ErrNothingToAccept = errors.New("no writable server is waiting to be elected
 // ErrTwoWritersRefused says that ACCEPT cannot choose, because on_two_writers = refuse elects nobody while several servers are writable.
 var ErrTwoWritersRefused = errors.New(`several servers are writable on one timeline, and on_two_writers is "refuse"`)
 
+// HoldStart has each server's first answer during a hold that counts its ended transactions. A later answer then shows whether
+// anybody writes to that server. An answer is zero until there is one.
+type HoldStart struct {
+	Candidate, OldPrimary role.Observation
+}
+
+// note keeps the answers that are still missing, and drops them when the hold is over.
+func (s *HoldStart) note(m *election.Machine) {
+	keepFirst := func(first *role.Observation, host role.Host) {
+		switch {
+		case host == "":
+			*first = role.Observation{}
+		case first.Host != host || first.Ended == 0:
+			*first = m.Last(host)
+		}
+	}
+	keepFirst(&s.Candidate, m.Held().Candidate)
+	keepFirst(&s.OldPrimary, m.Held().OldPrimary)
+}
+
 // holdHint names the servers of a hold, and both ways out of it.
 func (e explainer) holdHint(held election.Held) string {
 	old := "the old primary"
@@ -30,10 +50,11 @@ func (e explainer) holdHint(held election.Held) string {
 	accept := fmt.Sprintf("run ACCEPT %s on the admin console", e.shard)
 	switch {
 	case held.Objection == role.ContestedAndStale:
-		return fmt.Sprintf("%[1]s was promoted without recent commits, and %[2]s still takes writes. To keep %[2]s, %[3]s, and do not stop it. "+
+		return fmt.Sprintf("%[1]s was promoted without recent commits, and %[2]s is still writable by direct connections. To keep %[2]s, %[3]s, and do not stop it. "+
 			"To switch to %[1]s and give up those commits, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Contested:
-		return fmt.Sprintf("%[1]s was promoted, and %[2]s still takes writes. If the promotion was a mistake, %[3]s to keep %[2]s "+
+		return fmt.Sprintf("%[1]s was promoted, and %[2]s is still writable by direct connections. "+
+			"If the promotion was a mistake, %[3]s to keep %[2]s "+
 			"and give up whatever was written to %[1]s. To switch to %[1]s, stop the old primary or %[4]s; its last commits may be missing there.",
 			held.Candidate, old, forget, accept)
 	case e.election.BehindFloor():

@@ -71,13 +71,17 @@ func TestMistakenPromotionIsHeld(t *testing.T) {
 	promoted(t, copied)
 	g.holdsWrites(primary, copied)
 	g.withShortWait(func() { g.noPrimary(primary.Addr(), copied.Addr(), "ACCEPT main", forgetHint) })
+	await(t, "explain says that nobody writes to the copy", func() bool {
+		_, ofCopy, _ := strings.Cut(g.explained(), copied.Addr()+" has written at least")
+		return strings.Contains(ofCopy, "No write transaction has ended")
+	})
 	if held := g.metric("fencepost_shard_writes_held", `old_primary="`+primary.Addr()+`"`, `candidate="`+copied.Addr()+`"`); held != 1 {
 		t.Errorf("fencepost_shard_writes_held is %v", held)
 	}
-	await(t, "the status page has the hint", func() bool { // it leaves out a shard that takes a second to answer
+	await(t, "the status page has both choices", func() bool { // it leaves out a shard that takes a second to answer
 		page, err := g.pooler.Get(t.Context(), "/")
 		must(t, err)
-		return strings.Contains(page, g.shard()["hint"])
+		return strings.Contains(page, "Keep "+primary.Addr()+": stop "+copied.Addr()) && strings.Contains(page, "ACCEPT main;")
 	})
 
 	g.restartPooler("old_primary")

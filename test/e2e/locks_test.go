@@ -136,7 +136,7 @@ func rootInThePool(t *testing.T, n *pgcluster.Node) {
 	l.says("SHOW EXPLANATIONS", "wait for a lock", `application "billing"`, "idle in transaction", "KILL_CLIENT "+root["client_id"])
 	l.says("SHOW WAITERS", "application_name:web", "update stock set id = ?")
 	await(t, "the page has the command", func() bool { return strings.Contains(l.pooler.statusPage(t), root["end_with"]) })
-	leadsWith(t, l.pooler.Fencepost, `Clients of database transaction wait for a lock of the application "billing"`)
+	leadsWith(t, l.pooler.Fencepost, `Clients of database transaction wait for a lock held by the application "billing"`)
 	l.command(root["end_with"])
 	l.victimsGoOn()
 }
@@ -206,7 +206,7 @@ func rootOfAnotherMember(t *testing.T, n *pgcluster.Node) {
 	l.lockRow(other.transaction())
 	kill := "KILL_CLIENT " + other.rows("SHOW HOLDERS")[0]["client_id"]
 	l.crowd()
-	l.says("SHOW EXPLANATIONS", kill+" on the console of member m2")
+	l.says("SHOW EXPLANATIONS", kill+"; on the console of member m2")
 	same(t, "the root's client_id on the wrong member", l.root("SHOW HOLDERS", 3)["client_id"], "NULL")
 	l.says("SHOW HOLDERS FLEET", "end_with:on member m2: "+kill)
 	l.root("SHOW HOLDERS FLEET", 3)

@@ -36,7 +36,8 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 	g.elects(second, "healthy")
 	const headline = "Shard main may have lost commits in a failover"
 	page := leadsWith(t, g.pooler.Fencepost, headline)
-	mentions(t, "the status", page, "1. Save the old primary's data: stop PostgreSQL on "+first.Addr())
+	mentions(t, "the status", page, "1. Save the old primary's data: first pause the cluster manager")
+	mentions(t, "the status", page, "stop PostgreSQL on "+first.Addr())
 	same(t, "it advises to bring the old primary back", strings.Contains(page, "back as a standby"), false)
 	same(t, "explain begins with it", strings.HasPrefix(g.explained(), headline), true)
 	await(t, "the page's headline", func() bool { return strings.Contains(g.statusPage(), "<title>"+headline) })

@@ -15,6 +15,17 @@ type Topic struct {
 	Sentences []string
 }
 
+// TopicOfChange is the topic of SHOW EXPLANATIONS that says when the primary changes.
+const TopicOfChange = "What would change it"
+
+// Heading is a topic's name for people. Below a problem, TopicOfChange would read as its remedy.
+func Heading(topic string) string {
+	if topic == TopicOfChange {
+		return "When Fencepost changes the primary"
+	}
+	return topic
+}
+
 // Duration writes d for people, with three digits.
 func Duration(d time.Duration) string {
 	switch {

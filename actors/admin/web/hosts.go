@@ -53,9 +53,11 @@ func hostState(r *shard.Row, h *shard.HostRow) (string, story.Tone) {
 	case h.Foreign:
 		return "of another cluster", story.Away
 	case h.Last.Verdict != role.InRecovery:
-		return "gets no writes", story.Doubted
+		return "gets no writes from Fencepost", story.Doubted
 	case admin.LeftBehind(*h):
 		return "left behind", story.Doubted
+	case admin.FarBehind(h) && h.Reads:
+		return "far behind, still serves reads", story.Doubted
 	case admin.FarBehind(h):
 		return "far behind", story.Doubted
 	case h.Reads:

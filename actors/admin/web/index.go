@@ -41,6 +41,9 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 		}
 		lines = append(lines, "")
 	}
+	if len(survey.Findings) > 0 {
+		lines = append(lines, survey.Console, "")
+	}
 	for i := range lines { // A name with a line break must not be able to add a line of advice.
 		lines[i] = strings.ReplaceAll(lines[i], "\n", " ")
 	}

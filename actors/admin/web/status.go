@@ -24,6 +24,7 @@ func (s *Server) status(ctx context.Context, mostPools int, texts bool) *page.St
 		s.Sample(st.At, survey.Pools)
 	}
 	st.Fleet = survey.Fleet
+	st.Console = survey.Console
 	st.Findings = survey.Findings[:min(len(survey.Findings), liveFindings)]
 	st.MoreFindings = len(survey.Findings) - len(st.Findings)
 	st.Headline = "All shards are healthy"

@@ -175,10 +175,10 @@ func (m *Machine) whyHeld(h *host) string {
 		promoted = "it lacks commits from well before its promotion"
 	}
 	if old := m.contestedBy(); old != nil {
-		return fmt.Sprintf("%s, and the old primary %s still takes writes", promoted, old.Host)
+		return fmt.Sprintf("%s, and the old primary %s is still writable by direct connections", promoted, old.Host)
 	}
 	if m.peerContests() {
-		return fmt.Sprintf("%s, and member %s sees that the old primary still takes writes", promoted, m.contest.peer.Member)
+		return fmt.Sprintf("%s, and member %s sees that the old primary is still writable by direct connections", promoted, m.contest.peer.Member)
 	}
 	if old := m.awaitedOldPrimary(); old != nil {
 		return fmt.Sprintf("%s, and the old primary %s is being checked", promoted, old.Host)

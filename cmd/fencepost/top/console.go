@@ -105,13 +105,13 @@ func explanation(rows []row, width int) (lines []string) {
 			lines, last = append(lines, "", "Shard "+prose.Printable(r["shard"])), nil
 		}
 		if r["topic"] != last["topic"] {
-			lines = append(lines, "", prose.Printable(r["topic"]))
+			lines = append(lines, "", prose.Printable(prose.Heading(r["topic"])))
 		}
 		indent := "  "
 		if r["topic"] == "What to do" {
 			indent = "  - "
 		}
-		for _, l := range prose.Wrap(prose.Printable(r["text"]), width-len(indent)) {
+		for _, l := range prose.WrapAdvice(prose.Printable(r["text"]), width-len(indent)) {
 			lines = append(lines, indent+l)
 			indent = strings.Repeat(" ", len(indent))
 		}

@@ -41,7 +41,7 @@ function follow(main) {
   $("#pause").hidden = false;
   $("#pause").onclick = () => {
     paused = !paused;
-    $("#pause").textContent = paused ? "Resume updates" : "Pause updates";
+    $("#pause").textContent = paused ? "Resume auto-refresh" : "Pause auto-refresh";
     connect();
   };
   connect();

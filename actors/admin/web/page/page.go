@@ -29,7 +29,7 @@ var sources embed.FS
 // templates are parsed when the first page is asked for.
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{"picture": inline, "title": prose.Title, "summary": prose.Summary, "since": since, "sentence": sentence,
-		"tone": tone, "commands": commands, "withUnit": withUnit,
+		"tone": tone, "heading": prose.Heading, "commands": commands, "withUnit": withUnit,
 		"duration": prose.Duration, "utc": prose.UTC, "lastWord": lastWord, "pause": pause, "queryID": admin.QueryID, "percent": percent}).ParseFS(sources, "*.html"))
 })
 
@@ -41,6 +41,7 @@ type Status struct {
 	Headline      string
 	Findings      []*admin.Finding // the most urgent first
 	MoreFindings  int              // that are left out
+	Console       string           // how to reach the admin console
 	Problems      []string         // why a list is incomplete
 	Shards        []Shard
 	Stories       []story.Story // newest first

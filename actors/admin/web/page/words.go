@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
-	"regexp"
 	"strings"
 	"time"
 
@@ -54,10 +53,14 @@ func withUnit(figure, unit string) template.HTML {
 	return template.HTML(`<data value="` + escape(figure) + `">` + prose.Duration(d) + `</data>`)
 }
 
-// command matches what an operator may want to copy from a step.
-var command = regexp.MustCompile(`ACKNOWLEDGE .*;|KILL_CLIENT \d+|SELECT pg_\w+\(\d+\)`)
-
 // commands marks the commands in a step.
 func commands(step string) template.HTML {
-	return template.HTML(command.ReplaceAllString(escape(step), "<code>$0</code>"))
+	var marked strings.Builder
+	done := 0
+	for _, span := range prose.Commands(step) {
+		marked.WriteString(escape(step[done:span[0]]))
+		marked.WriteString("<code>" + escape(step[span[0]:span[1]]) + "</code>")
+		done = span[1]
+	}
+	return template.HTML(marked.String() + escape(step[done:]))
 }

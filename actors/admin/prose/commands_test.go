@@ -1,0 +1,16 @@
+package prose
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestCommandsStayOnOneLine(t *testing.T) {
+	t.Parallel()
+	for _, c := range []string{"KILL_CLIENT 37;", "FORGET main;", "ACKNOWLEDGE main '0/A0';", "pg_waldump -p pg_wal -t 1 -s 0/A0", "psql -p 6432 fencepost"} {
+		got := WrapAdvice("Run "+c+" once", 5)
+		if !slices.Equal(got, []string{"Run", c, "once"}) {
+			t.Errorf("%q", got)
+		}
+	}
+}
