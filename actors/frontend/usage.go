@@ -76,6 +76,7 @@ func (l *lease) endUsage() { l.usage.End(time.Duration(l.now())) }
 // countRefused counts the stashed request as an error. It has waited in vain since the given moment.
 func (u *loopUsage) countRefused(c *client, session *sessionState, asked moment) {
 	u.beginWithoutServer(c, session, asked, c.conn.Stashed())
+	u.withoutServer.HideUnchecked()
 	u.withoutServer.End(time.Duration(c.now()))
 }
 

@@ -42,8 +42,7 @@ func uncheckedShape(text []byte) string {
 	r := read(text)
 	for {
 		shape := r.ShapeText(r.cut, MaxText) // It has no word of an unknown command.
-		afterVerb := strings.TrimLeft(shape, "abcdefghijklmnopqrstuvwxyz")
-		verb := strings.TrimSuffix(shape, afterVerb)
+		verb := verbOf(shape)
 		if !slices.Contains(dataVerbs, verb) {
 			shape = verb
 		}
@@ -54,5 +53,21 @@ func uncheckedShape(text []byte) string {
 			return all
 		}
 		all += shape
+	}
+}
+
+func verbOf(shape string) string {
+	afterVerb := strings.TrimLeft(shape, "abcdefghijklmnopqrstuvwxyz")
+	return strings.TrimSuffix(shape, afterVerb)
+}
+
+// HideUnchecked is called before End for a request that no server will get. Its commands other than dataVerbs count as if they had
+// a syntax error.
+func (l *Lease) HideUnchecked() {
+	for i := l.head; i < len(l.open); i++ {
+		s := l.open[i].shape
+		if s != nil && s.text != "begin" && !slices.Contains(dataVerbs, verbOf(s.text)) {
+			l.open[i].shape = l.table.disown(s)
+		}
 	}
 }

@@ -1,6 +1,9 @@
 package queries
 
 import (
+	"fmt"
+	"hash/maphash"
+	"strings"
 	"testing"
 
 	"fencepost/internal/wire"
@@ -24,5 +27,22 @@ func TestPendingHidesWhatMayBeASecret(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %q, want %q", sql, got, want)
 		}
+	}
+}
+
+func TestRefusedCommandLeavesNoSecret(t *testing.T) {
+	table := Table{Seed: maphash.MakeSeed()}
+	for _, sql := range []string{"ALTER ROLE u WITH secret", "BEGIN; DELETE FROM orders"} {
+		var lease Lease
+		lease.Begin(Pool{}, 0, 0)
+		lease.Request(&table, 0)
+		body := []byte(sql + "\x00")
+		lease.Sent(&wire.Fragment{Type: wire.MsgQuery, First: true, Last: true, Len: len(body), Body: body}, 0, nil)
+		lease.HideUnchecked()
+		lease.End(0)
+	}
+	rows := fmt.Sprint(table.Rows(false))
+	if strings.Contains(rows, "secret") || !strings.Contains(rows, "delete from orders") {
+		t.Error(rows)
 	}
 }
