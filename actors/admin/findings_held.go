@@ -37,10 +37,10 @@ func (d shardDiagnosis) twoPrimaries() {
 		f.fact("%s lacks commits from well before its promotion.", promoted)
 	}
 	d.compareWrites(f)
-	f.step("Find out who promoted %s, then take one of the next two steps. Until then, do not stop or restart the old primary.", promoted)
+	f.step("Find out who promoted %s, and pause your cluster manager. For now, do not stop or restart the old primary, cut it off or make it read-only.", promoted)
+	f.step("Take one of the next two steps. Commits that only the stopped server has will be missing. Save its data before you rewind or rebuild it.")
 	f.step("Keep %s: stop %s, then run FORGET %s; on the admin console.", old, promoted, d.Name)
 	f.step("Or switch to %[1]s: stop %[2]s, or run ACCEPT %[3]s; and then stop %[2]s.", promoted, old, d.Name)
-	f.step("Commits that only the stopped server has will be missing. Save its data before you rewind or rebuild it.")
 }
 
 func (d shardDiagnosis) knowsOldPrimary() bool {
@@ -98,7 +98,7 @@ func transactionsSince(first, last role.Observation) string {
 	case first.Ended == 0 || last.Ended == 0:
 		return "Whether that includes commits is unknown."
 	case last.Ended > first.Ended:
-		return "Write transactions have ended on it."
+		return "It has committed or rolled back writes that the other server lacks."
 	}
-	return fmt.Sprintf("No write transaction has ended on it since %s; earlier ones are unknown.", prose.UTC(first.Answered))
+	return fmt.Sprintf("It has committed no write since %s; earlier ones are unknown.", prose.UTC(first.Answered))
 }

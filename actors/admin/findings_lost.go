@@ -36,7 +36,7 @@ func (d shardDiagnosis) lostCommits() {
 		commands = append(commands, acknowledgeCommand(d.Name, l))
 	}
 	f.step("To find the missing rows, run %s in the saved directory: it lists the commits and the changed blocks. "+
-		"To read the rows, start a copy of that directory with archive_mode = off, where no client can reach it.", strings.Join(dumps, " or "))
+		"To read the rows, start a copy of that directory with archive_mode = off and copies of its tablespaces, where no client can reach it.", strings.Join(dumps, " or "))
 	f.step("When the data is saved, resume the cluster manager, and end this warning on the admin console: %s;", strings.Join(commands, "; "))
 }
 
@@ -50,7 +50,7 @@ func (d shardDiagnosis) howToSave(l lost.Failover) string {
 			"%s has been in service again, so it has probably been rewound or rebuilt.", old)
 	}
 	return fmt.Sprintf("Save the old primary's data: first pause the cluster manager, if you have one, so that it cannot rewind or rebuild that server. "+
-		"Then stop PostgreSQL on %s if it runs, and copy its data directory with pg_wal and tablespaces. "+
+		"Then stop PostgreSQL on %s if it runs (in immediate mode, which removes no WAL), and copy its data directory with pg_wal and tablespaces. "+
 		"It may have the only copy of these commits.", old)
 }
 

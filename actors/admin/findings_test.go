@@ -103,7 +103,7 @@ func TestTwoPrimariesAreCompared(t *testing.T) {
 			promoted.Ended = 10
 			s.row.HoldStart = shard.HoldStart{OldPrimary: *old, Candidate: *promoted}
 		})
-		has(t, fetch(p, "/", ""), "900 bytes of WAL since the two diverged. Write transactions", "200 bytes of WAL since the two diverged. No write")
+		has(t, fetch(p, "/", ""), "900 bytes of WAL since the two diverged. It has committed or", "200 bytes of WAL since the two diverged. It has committed no write")
 	})
 }
 
