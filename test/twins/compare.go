@@ -144,6 +144,23 @@ func alternatives(rec *record, how explanation, found findings) (all []explanati
 			}
 		}
 	}
+	return append(all, how.withMovedRow(rec, found)...)
+}
+
+// withMovedRow are the explanations in which an INSERT went to another table, and one SELECT is read differently too. Neither change helps
+// alone, because the SELECT would then miss the row or get one too many.
+func (how explanation) withMovedRow(rec *record, found findings) (all []explanation) {
+	likeliest := trials(rec, how.readings, found.differs, found.doubts)[0]
+	for _, second := range found.doubts {
+		trial := how
+		trial.readings = maps.Clone(likeliest)
+		if _, isTaken := likeliest[second.place]; isTaken {
+			delete(trial.readings, second.place)
+		} else {
+			trial.readings[second.place] = reading{step: now}
+		}
+		all = append(all, trial)
+	}
 	return all
 }
 
