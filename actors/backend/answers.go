@@ -60,6 +60,7 @@ func (b *Backend) readBody(f *wire.Fragment, seen *Seen) error {
 		seen.noteTag(tag)
 		if b.statements.Completed(tag) {
 			seen.StatementsDropped = true
+			b.DoubtPreparedReceipt()
 		}
 	case wire.MsgDataRow:
 		b.fenceRow(body)
@@ -125,6 +126,9 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	}
 	if b.phase == fencing {
 		b.fence.fail(e)
+	}
+	if e.Code == pgerr.InvalidStatementName {
+		b.DoubtPreparedReceipt()
 	}
 	b.skipExchange()
 	b.statements.Answered(wire.MsgErrorResponse)

@@ -24,6 +24,9 @@ type receipts struct {
 	isReading bool
 	// isAbandoned is set when the exchange must send nothing more.
 	isAbandoned bool
+	// isPrepared is set while the server has the receipt's statement. unprepared counts the receipts that were taken without it.
+	isPrepared bool
+	unprepared int
 }
 
 // NoteServer keeps the result of outcome.ServerQuery for the life of the connection.
@@ -41,7 +44,30 @@ func (b *Backend) Server() (server outcome.Server, isNoted bool) {
 // Flush while the backend IsExchanging.
 func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, holdsAnswers bool) []byte {
 	b.receipts.isReading = false
-	return b.receipts.exchange.Begin(out, form, message, holdsAnswers)
+	if form != outcome.PlainCommit && !b.receipts.isPrepared {
+		b.receipts.unprepared++
+	}
+	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude()}
+	return b.receipts.exchange.Begin(out, form, message, options)
+}
+
+// prepareReceiptAfter is the number of receipts that make a round trip for outcome.Preparation worth while.
+const prepareReceiptAfter = 100
+
+// WantsPreparedReceipt reports whether outcome.Preparation is due.
+func (b *Backend) WantsPreparedReceipt() bool { return b.receipts.unprepared >= prepareReceiptAfter }
+
+// NotePreparation takes the result of outcome.Preparation.
+func (b *Backend) NotePreparation(hasSucceeded bool) {
+	b.receipts.isPrepared = hasSucceeded
+	b.receipts.unprepared = 0
+}
+
+// DoubtPreparedReceipt is called for all that may deallocate statements. A receipt that fails would fail the client's transaction.
+func (b *Backend) DoubtPreparedReceipt() {
+	if b.receipts != nil {
+		b.receipts.isPrepared = false
+	}
 }
 
 // Exchange is the present or last one. The caller must not change it.

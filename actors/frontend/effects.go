@@ -42,6 +42,9 @@ func (l *lease) noteEffects(shown *sqltext.Report, reach catalog.Reach) {
 	}
 	all := l.combine(shown, reach)
 	l.noteForPreparedStatements(&all, reach)
+	if all.May(sqltext.Hidden|sqltext.Keeps|sqltext.Frees|sqltext.Clears) || reach.Does&catalog.Unjudged != 0 {
+		l.backend.DoubtPreparedReceipt()
+	}
 	l.leftovers.Residue |= l.residueOf(&all, reach)
 	l.mayUnlisten = l.mayUnlisten || mayUnlistenUnseen(shown, reach)
 	l.noteDDL(reach.Does)

@@ -58,7 +58,7 @@ func (r *relayPass) takeOrdinaryMessages() {
 		default:
 			return
 		}
-		if r.takesReceipts() {
+		if r.takesReceipts() && m.Type != wire.MsgQuery {
 			r.followOrdinary(m)
 		}
 		if r.backend.Unelected() {
@@ -71,6 +71,9 @@ func (r *relayPass) takeOrdinaryMessages() {
 			r.usage.SentWhole(m, now, known, r.text.Hint())
 		}
 		r.position += m.Len()
+		if m.Type == wire.MsgQuery && r.receipts != nil {
+			return // waitForReceipts may make the next request wait
+		}
 		if endsRequest := m.Type == wire.MsgQuery || m.Type == wire.MsgSync; endsRequest && r.standby.isActive {
 			return // guardStandby makes the next request wait
 		}
@@ -121,8 +124,11 @@ func (r *relayPass) takeOrdinaryQuery(m request.Message) bool {
 	if r.route.NoSimple || !r.textLeavesSessionAlone() || !r.reachesNothing(m.Body, false) {
 		return false
 	}
-	if r.needsFollower(m) {
-		return false
+	if r.takesReceipts() {
+		if r.position > 0 { // it may have to wait for earlier answers
+			return false
+		}
+		r.followQuery(m)
 	}
 	r.session.dropUnnamed()
 	r.backend.Statements().NotePossibleRollback()

@@ -40,10 +40,26 @@ func (f *Frontend) prepareReceipts() {
 	case !isNoted:
 		f.ask(ownSQL(beforeRequest, outcome.ServerQuery, (*Frontend).serverDescribed))
 		return
+	case b.WantsPreparedReceipt() && f.mayPrepareReceipt():
+		f.ask(&ownQuery{purpose: beforeRequest, messages: outcome.Preparation, limit: maxAnswers, then: (*Frontend).receiptPrepared})
+		return
 	case server != outcome.Server{}:
 		l.receipts = f.leases.receiptTaker()
 	}
+	if !f.mayPrepareReceipt() {
+		b.DoubtPreparedReceipt()
+	}
 	f.verifyLoginThenCarry()
+}
+
+// mayPrepareReceipt reports whether Fencepost would know of a function that deallocates statements.
+func (f *Frontend) mayPrepareReceipt() bool {
+	return !f.session.inSessionMode && f.route.Isolation == IsolateAuto
+}
+
+func (f *Frontend) receiptPrepared(answers []byte) {
+	f.lease.backend.NotePreparation(firstError(answers) == nil)
+	f.prepareReceipts()
 }
 
 func (f *Frontend) serverDescribed(answers []byte) {
@@ -164,7 +180,7 @@ func (r *relayPass) describeText(m request.Message, reach catalog.Reach) outcome
 	return outcome.Describe(r.text.Changes(m.Text()), r.text.Facts, r.codeOf(reach))
 }
 
-// needsFollower reports whether a Query or Parse must not take the short way of ordinary.go, on which the follower sees nothing.
+// needsFollower reports whether a Parse must not take the short way of ordinary.go, on which the follower sees nothing of a batch.
 func (r *relayPass) needsFollower(m request.Message) bool {
 	if !r.takesReceipts() {
 		return false
@@ -172,7 +188,7 @@ func (r *relayPass) needsFollower(m request.Message) bool {
 	return r.receipts.InBlock() || r.describeText(m, catalog.Reach{}).Class != outcome.Read
 }
 
-// followOrdinary notes a message that has taken the short way.
+// followOrdinary notes a message of a batch that has taken the short way.
 func (r *relayPass) followOrdinary(m request.Message) {
 	r.receipts.MissReads()
 	r.receipts.isInRequest = m.NeedsSync()

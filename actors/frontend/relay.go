@@ -206,9 +206,6 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 // noteMessage notes a message that goes to the server.
 func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
 	tracker := r.backend.Tracker()
-	if r.takesReceipts() {
-		r.followMessage(m)
-	}
 	if r.listening != nil {
 		r.listening.noteUnlisten(m, r.text.Facts, r.lease)
 	}
@@ -228,6 +225,9 @@ func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
 		r.stats.Parses++
 	case wire.MsgBind:
 		r.stats.Binds++
+	}
+	if r.takesReceipts() {
+		r.followMessage(m)
 	}
 	if r.longParse == nil { // a long Parse is noted at its end, when its text is known
 		r.commits.Sent(m, r.text.Facts.Block)

@@ -16,8 +16,9 @@ const MaxHeld = 64 << 10
 //
 // Each Form leaves out some of these steps. An error leaves out the receipt, or makes the commit a rollback.
 type Exchange struct {
-	form Form
-	step step
+	form   Form
+	step   step
+	asking *receiptMessages
 	// endsWithReady is false for the Execute of a COMMIT that no Sync has followed yet.
 	endsWithReady bool
 	// owed counts the messages of a batch that the server must answer before the next step.
@@ -49,24 +50,38 @@ const (
 	finishing       // it answers the message that ends the request or the transaction
 )
 
+// Options are the circumstances of an exchange.
+type Options struct {
+	// HoldsAnswers says that the client has no part of its answer yet.
+	HoldsAnswers bool
+	// IsPrepared says that the connection has had the Preparation, and that nothing can have deallocated its statement.
+	IsPrepared bool
+	// MayBeSkipped says that messages without a Sync come first. If they fail, the server must meet no Sync that the client has not sent.
+	MayBeSkipped bool
+}
+
 // Begin starts an exchange, and appends to out what the server gets in place of the client's message. That is a Query, a Sync, or the
-// Execute of a COMMIT together with its Sync if it has one. holdsAnswers says that the client has no part of its answer yet.
-func (x *Exchange) Begin(out []byte, form Form, message []byte, holdsAnswers bool) []byte {
+// Execute of a COMMIT together with its Sync if it has one.
+func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byte {
 	*x = Exchange{form: form, step: running, withheld: x.withheld[:0], answers: x.answers[:0], ending: x.ending[:0]}
-	x.isHolding = holdsAnswers && form.Commits()
+	x.isHolding = o.HoldsAnswers && form.Commits()
+	x.asking = &unpreparedReceipt
+	if mustAddNoSync := o.MayBeSkipped && form.usesQuery(); o.IsPrepared && !mustAddNoSync {
+		x.asking = &preparedReceipt
+	}
 	for m := range wire.Messages(message) {
 		x.endsWithReady = m.Type != wire.MsgExecute
 	}
 	switch form {
 	case AfterQuery:
-		return append(append(out, message...), receiptAsQuery...)
+		return append(append(out, message...), x.asking.request...)
 	case BeforeSync:
-		return append(append(out, receiptInBatch...), message...)
+		return append(append(out, x.asking.batch...), message...)
 	case AroundQuery:
 		x.step = beginning
 		x.withheld = append(x.withheld, commitQuery...)
 		out = append(out, beginWithoutSync...)
-		return append(append(out, message...), receiptAsQuery...)
+		return append(append(out, message...), x.asking.request...)
 	}
 	x.withheld = append(x.withheld, message...)
 	if !x.endsWithReady {
@@ -77,9 +92,9 @@ func (x *Exchange) Begin(out []byte, form Form, message []byte, holdsAnswers boo
 		return append(out, x.release()...)
 	case HoldCommitQuery:
 		x.step = receipting
-		return append(out, receiptAsQuery...)
+		return append(out, x.asking.request...)
 	}
-	return append(out, flushedReceipt...)
+	return append(append(out, x.asking.batch...), flushMessage...)
 }
 
 // Expect must be called before the first Take. unanswered counts the client's open messages, including those that Begin was given.
@@ -167,7 +182,7 @@ func (x *Exchange) takeClientsAnswer(m wire.Message) {
 func (x *Exchange) awaitReceiptIfNext() {
 	if x.owed == 0 {
 		x.step = receipting
-		x.owed = receiptMessages
+		x.owed = x.asking.batchCount
 	}
 }
 
@@ -240,6 +255,9 @@ func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
 	switch {
 	case x.step == beginning:
 		x.step = finishing
+		if x.asking == &preparedReceipt { // that ends with a Sync
+			return nil
+		}
 		return syncMessage
 	case x.form.usesQuery():
 		return nil

@@ -17,10 +17,11 @@ type clientPlayer struct {
 	follower   Follower
 	exchange   Exchange
 	unanswered int
+	options    Options
 }
 
 func playClient(command *script.Words, lines string) string {
-	var p clientPlayer
+	p := clientPlayer{options: Options{HoldsAnswers: true, IsPrepared: command.Has("prepared"), MayBeSkipped: command.Has("prelude")}}
 	p.follower.BeginRequest(wire.TxIdle)
 	return new(script.Clock).Lines(command, lines, 0, p.play)
 }
@@ -55,7 +56,7 @@ func (p *clientPlayer) send(form Form, message []byte) []string {
 	if form == NoExchange {
 		return nil
 	}
-	out := p.exchange.Begin(nil, form, message, true)
+	out := p.exchange.Begin(nil, form, message, p.options)
 	p.exchange.Expect(p.unanswered)
 	return []string{"to server: " + spell(out)}
 }
@@ -96,8 +97,9 @@ func serverMessage(word string) wire.Message {
 }
 
 func spell(p []byte) string {
-	p = bytes.ReplaceAll(p, receiptAsQuery, wire.AppendQuery(nil, "receipt"))
-	p = bytes.ReplaceAll(p, receiptInBatch, encode(&pgproto3.Execute{Portal: "receipt"}))
+	p = bytes.ReplaceAll(p, unpreparedReceipt.request, wire.AppendQuery(nil, "receipt"))
+	p = bytes.ReplaceAll(p, unpreparedReceipt.batch, encode(&pgproto3.Execute{Portal: "receipt"}))
+	p = bytes.ReplaceAll(p, runReceipt, encode(&pgproto3.Execute{Portal: "prepared"}))
 	p = bytes.ReplaceAll(p, beginWithoutSync, encode(&pgproto3.Execute{Portal: "BEGIN"}))
 	var words []string
 	for m := range wire.Messages(p) {
@@ -116,7 +118,7 @@ func TestExchangeDoesNotAllocate(t *testing.T) {
 	var x Exchange
 	var out []byte
 	allocations := testing.AllocsPerRun(100, func() {
-		out = x.Begin(out[:0], AroundQuery, query, true)
+		out = x.Begin(out[:0], AroundQuery, query, Options{HoldsAnswers: true})
 		for _, m := range answers {
 			x.Take(m)
 		}

@@ -5,6 +5,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/ownsql"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -37,25 +39,33 @@ func (f Form) Commits() bool { return f >= AroundQuery }
 // IsAutocommit reports whether the client's statements run outside a transaction block.
 func (f Form) IsAutocommit() bool { return f == AroundQuery || f == HoldSync }
 
-// usesQuery reports whether the receipt is a Query. Otherwise it is a part of the client's batch.
+// usesQuery reports whether the client has sent a Query, so that the receipt is a request of its own. Otherwise it is a part of the client's batch.
 func (f Form) usesQuery() bool { return f == AfterQuery || f == AroundQuery || f == HoldCommitQuery }
 
 // receiptName is that of the receipt's statement and portal, because the unnamed ones belong to the client.
-const receiptName = "fencepost receipt"
+const receiptName = sqltext.SharedPrefix + "receipt"
+
+// receiptMessages are a way to ask for a receipt: as a request of its own, or inside a batch. batchCount is the number of messages in batch.
+type receiptMessages struct {
+	request, batch []byte
+	batchCount     int
+}
 
 var (
-	receiptAsQuery = wire.AppendQuery(nil, ReceiptQuery)
-
-	// receiptInBatch leaves nothing prepared, because a function may deallocate a statement unnoticed. Its first Close is for a statement
-	// that a cancelled receipt has left.
-	receiptInBatch = encode(
-		&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: receiptName},
-		&pgproto3.Parse{Name: receiptName, Query: ReceiptQuery},
+	closeReceipt = encode(&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: receiptName})
+	// parseReceiptAnew begins with a Close, in case a cancelled receipt has left its statement.
+	parseReceiptAnew = slices.Concat(closeReceipt, encode(&pgproto3.Parse{Name: receiptName, Query: ReceiptQuery}))
+	runReceipt       = encode(
 		&pgproto3.Bind{DestinationPortal: receiptName, PreparedStatement: receiptName},
 		&pgproto3.Execute{Portal: receiptName},
-		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: receiptName},
-		&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: receiptName})
-	flushedReceipt = slices.Concat(receiptInBatch, flushMessage)
+		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: receiptName})
+
+	unpreparedReceipt = receiptMessages{wire.AppendQuery(nil, ReceiptQuery), slices.Concat(parseReceiptAnew, runReceipt, closeReceipt), 6}
+	preparedReceipt   = receiptMessages{slices.Concat(runReceipt, syncMessage), runReceipt, 3}
+
+	// Preparation is a request of its own that leaves ReceiptQuery prepared, which saves the server most of its cost.
+	Preparation = slices.Concat(
+		encode(&pgproto3.Parse{Query: ownsql.ReadCommitted}, &pgproto3.Bind{}, &pgproto3.Execute{}), parseReceiptAnew, syncMessage)
 
 	// beginWithoutSync makes the server skip the client's Query if the BEGIN fails. That Query would otherwise commit by itself.
 	beginWithoutSync = encode(&pgproto3.Parse{Query: "BEGIN"}, &pgproto3.Bind{}, &pgproto3.Execute{})
@@ -65,9 +75,6 @@ var (
 	flushMessage  = encode(&pgproto3.Flush{})
 	syncMessage   = wire.AppendSync(nil)
 )
-
-// receiptMessages is the number of messages in receiptInBatch.
-const receiptMessages = 6
 
 func encode(messages ...pgproto3.FrontendMessage) (out []byte) {
 	for _, m := range messages {

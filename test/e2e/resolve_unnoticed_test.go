@@ -185,3 +185,36 @@ func TestResolveWithRevokedFunctions(t *testing.T) {
 		}
 	})
 }
+
+// A busy connection keeps the receipt's query prepared. No way of deallocating it may fail a write.
+func TestResolveWithPreparedReceipt(t *testing.T) {
+	resolveVersions(t, func(t *testing.T, version string) {
+		l := newResolveLab(t, version, "CREATE FUNCTION forgets() RETURNS text LANGUAGE plpgsql AS $$BEGIN DEALLOCATE ALL; RETURN 'x'; END$$")
+		l.set("default_pool_size = 1")
+		c := mustLogin(t, l.transaction())
+		const write = "INSERT INTO marks VALUES ('x')"
+		writes := conversation{says(write, "C[INSERT 0 1] Z[I]"), runsExtended(write, "C[INSERT 0 1] Z[I]")}
+		awaitPreparation := func() {
+			await(t, "the receipt is prepared", func() bool {
+				must(t, c.hold(slices.Repeat(writes, 55)))
+				count, err := c.query("SELECT count(*) FROM pg_prepared_statements WHERE name LIKE '%receipt'")
+				must(t, err)
+				return count == "1"
+			})
+		}
+		for _, sql := range []string{"INSERT INTO marks VALUES (forgets())", "DEALLOCATE ALL", "DO $$BEGIN EXECUTE 'DEALLOCATE' || ' ALL'; END$$"} {
+			awaitPreparation()
+			c.does(t, sql)
+			must(t, c.hold(writes), sql)
+			if testing.Short() {
+				return
+			}
+		}
+		for _, test := range basicCommits {
+			awaitPreparation()
+			clients := l.strand([]commitCase{test}, dropsCommitAnswer)
+			l.disconnect(clients...)
+			l.judge(clients...)
+		}
+	})
+}
