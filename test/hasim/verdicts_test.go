@@ -43,7 +43,9 @@ func (w *world) inquired(by *process, xid uint64, i *inquiry) {
 		if w.left[t.text] != nil { // Fencepost may still resolve the write of a client that has left, and run it again.
 			isOver = len(w.wrote[t.text]) > 1
 		}
-		if t.from == by && !isOver {
+		// An old primary may get to an inquiry after its pause, when Fencepost has long closed that connection and asked the new one.
+		isOvertaken := t.inquiry != nil && i.sent.Before(t.inquiry.sent)
+		if t.from == by && !isOver && !isOvertaken {
 			t.inquiry = i
 		}
 	}
