@@ -46,6 +46,9 @@ func (l *lease) noteEffects(shown *sqltext.Report, reach catalog.Reach) {
 		l.backend.DoubtPreparedReceipt()
 	}
 	l.leftovers.Residue |= l.residueOf(&all, reach)
+	if all.May(sqltext.Resets|sqltext.ResetsAll) && l.backend.KeepsEndedRole() {
+		l.backend.SuspectResidue(backend.UnlistedSettings)
+	}
 	l.mayUnlisten = l.mayUnlisten || mayUnlistenUnseen(shown, reach)
 	l.noteDDL(reach.Does)
 

@@ -125,6 +125,7 @@ func (d *database) keep(c *client, startup int) error {
 	if c.holds() {
 		undo = []Message{{Kind: parse, SQL: "fail, lest the Sync commit"}, {Kind: syncs}, {Kind: query, SQL: "ROLLBACK"}}
 	}
+	undo = append(undo, Message{Kind: query, SQL: "RESET ROLE"}) // before 12.21, a role can come back after DISCARD ALL
 	answers, err := c.exchange(append(undo, Message{Kind: query, SQL: "DISCARD ALL"})...)
 	if err != nil {
 		return err
