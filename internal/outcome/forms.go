@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/ownsql"
-	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
 
@@ -43,7 +43,7 @@ func (f Form) IsAutocommit() bool { return f == AroundQuery || f == HoldSync }
 func (f Form) usesQuery() bool { return f == AfterQuery || f == AroundQuery || f == HoldCommitQuery }
 
 // receiptName is that of the receipt's statement and portal, because the unnamed ones belong to the client.
-const receiptName = sqltext.SharedPrefix + "receipt"
+const receiptName = state.OwnPrefix + "receipt"
 
 // receiptMessages are a way to ask for a receipt: as a request of its own, or inside a batch. batchCount is the number of messages in batch.
 type receiptMessages struct {

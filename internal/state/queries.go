@@ -108,7 +108,7 @@ func ThingsQuery(p Privileges) string {
 		` UNION ALL SELECT 'p', '4', NULL WHERE EXISTS (SELECT FROM pg_catalog.pg_listening_channels())` +
 		` UNION ALL SELECT 't', NULL, NULL WHERE pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0` + remoteSessionsRow +
 		` UNION ALL SELECT 'n', (pg_catalog.count(*) FILTER (WHERE NOT s.from_sql AND pg_catalog.starts_with(s.name, '` + sqltext.SharedPrefix + `')` +
-		` AND s.name OPERATOR(pg_catalog.<>) '` + ThingsName + `'))::pg_catalog.text, pg_catalog.bool_or(s.from_sql)::pg_catalog.text` +
+		` AND NOT pg_catalog.starts_with(s.name, '` + OwnPrefix + `')))::pg_catalog.text, pg_catalog.bool_or(s.from_sql)::pg_catalog.text` +
 		` FROM pg_catalog.pg_prepared_statement() AS s`
 	if p == NoCatalogs {
 		return withoutCatalogs
@@ -117,8 +117,11 @@ func ThingsQuery(p Privileges) string {
 		` WHERE d.refclassid OPERATOR(pg_catalog.=) 2615 AND d.refobjid OPERATOR(pg_catalog.=) pg_catalog.pg_my_temp_schema())`
 }
 
+// OwnPrefix begins the names of the statements that Fencepost prepares for itself.
+const OwnPrefix = sqltext.SharedPrefix + "the_"
+
 // ThingsName is the name under which ThingsQuery is prepared.
-const ThingsName = sqltext.SharedPrefix + "the_question"
+const ThingsName = OwnPrefix + "question"
 
 // IsQuestion reports whether sql is a part of a Question.
 func IsQuestion(sql string) bool {
