@@ -185,6 +185,7 @@ func (b *Backend) ControlFlow(canTakeMore bool) {
 	if (canTakeMore || b.Yielded() != 0) && !answerWaits {
 		b.conn.Resume()
 	} else {
+		b.commitWithoutReceipt()
 		b.conn.Pause()
 	}
 }

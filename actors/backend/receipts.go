@@ -179,6 +179,13 @@ func (b *Backend) skipExchange() {
 	}
 }
 
+// commitWithoutReceipt is called when the client does not take its rows, after which the receipt would come.
+func (b *Backend) commitWithoutReceipt() {
+	if b.readsForExchange() && b.receipts.isReading {
+		b.writeForExchange(b.receipts.exchange.StopWaiting())
+	}
+}
+
 func (b *Backend) writeForExchange(p []byte) {
 	if len(p) == 0 {
 		return

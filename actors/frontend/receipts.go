@@ -226,6 +226,8 @@ func (r *relayPass) followMessage(m request.Message) {
 		}
 	case wire.MsgExecute:
 		r.followExecute(m)
+	case wire.MsgFlush:
+		taker.Flush()
 	case wire.MsgSync:
 		r.followSync(m)
 	case wire.MsgCopyData, wire.MsgCopyDone, wire.MsgCopyFail:
@@ -301,7 +303,7 @@ func (r *relayPass) beginExchange(form outcome.Form, length int) {
 		return
 	}
 	end := r.position + length
-	holdsAnswers := r.journal.HasRoomFor(end) && !r.journal.AnswerHasBegun()
+	holdsAnswers := r.journal.HasRoomFor(end) && !r.journal.AnswerHasBegun() && !r.receipts.WantsEarlyAnswer()
 	r.beginEdit()
 	r.out = r.backend.BeginExchange(r.out, form, r.chunk[r.position:end], holdsAnswers)
 	r.leaveOut(length)

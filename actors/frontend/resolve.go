@@ -89,6 +89,8 @@ func (f *Frontend) commitAtStake() *lostCommit {
 	commit := &lostCommit{Case: outcome.Case{Transaction: l.receipts.Transaction()}}
 	commit.Server, _ = b.Server()
 	switch x := b.Exchange(); {
+	case x.HasStoppedWaiting():
+		return nil
 	case x.IsUnderWay() && x.Form().Commits():
 		commit.CommitWasSent = x.MayCommit()
 		commit.answer = b.UndeliveredAnswer()

@@ -26,7 +26,7 @@ type Exchange struct {
 	// withheld is what the server gets when the receipt has arrived.
 	withheld []byte
 
-	// answers go to the client next. While isHolding is set they wait for the end, so that the request can still run elsewhere.
+	// answers go to the client next. While isHolding is set they wait for the end, so that a loss finds the request unanswered.
 	answers   []byte
 	isHolding bool
 	// ending is the last CommandComplete, if any, and what has followed it. It always waits, because a client may take it for the commit.
@@ -52,7 +52,7 @@ const (
 
 // Options are the circumstances of an exchange.
 type Options struct {
-	// HoldsAnswers says that the client has no part of its answer yet.
+	// HoldsAnswers says that the client has no part of its answer yet, and has not asked for one.
 	HoldsAnswers bool
 	// IsPrepared says that the connection has had the Preparation, and that nothing can have deallocated its statement.
 	IsPrepared bool
@@ -64,7 +64,7 @@ type Options struct {
 // Execute of a COMMIT together with its Sync if it has one.
 func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byte {
 	*x = Exchange{form: form, step: running, withheld: x.withheld[:0], answers: x.answers[:0], ending: x.ending[:0]}
-	x.isHolding = o.HoldsAnswers && form.Commits()
+	x.isHolding = o.HoldsAnswers
 	x.asking = &unpreparedReceipt
 	if mustAddNoSync := o.MayBeSkipped && form.usesQuery(); o.IsPrepared && !mustAddNoSync {
 		x.asking = &preparedReceipt
@@ -119,6 +119,18 @@ func (x *Exchange) Skip() (toServer []byte) {
 	return toServer
 }
 
+// StopWaiting returns the withheld message, if it may be sent without waiting for the receipt. It is for a receipt that cannot be read
+// for now, while the transaction would keep its locks. If the connection is lost before that receipt, the outcome stays unknown.
+func (x *Exchange) StopWaiting() (toServer []byte) {
+	if x.step != running && x.step != receipting {
+		return nil
+	}
+	toServer = x.withheld
+	x.withheld = x.withheld[:0]
+	x.mayCommit = x.form.Commits()
+	return toServer
+}
+
 // Take reads the server's next message, and returns what the server must be sent now. Of a very long message m has only the beginning,
 // and Spill must follow.
 func (x *Exchange) Take(m wire.Message) (toServer []byte) {
@@ -153,7 +165,7 @@ func (x *Exchange) Take(m wire.Message) (toServer []byte) {
 // not for the client.
 func (x *Exchange) Spill(m wire.Message) bool {
 	x.isHolding = false
-	if m.Type == wire.MsgParameterStatus || x.step == finishing && !x.form.usesQuery() {
+	if m.Type == wire.MsgParameterStatus || x.step == finishing && x.form != AroundQuery {
 		x.closeEnding()
 	}
 	return len(x.answers) >= len(m.Whole) && slices.Equal(x.answers[len(x.answers)-len(m.Whole):], m.Whole)
@@ -170,6 +182,9 @@ func (x *Exchange) takeClientsAnswer(m wire.Message) {
 		x.changedRows = reportsChangedRows(m.Body)
 		x.ending = append(x.ending, m.Whole...)
 		x.tagLen = len(m.Whole)
+		if x.owed > 1 { // it is not the last answer of the batch
+			x.closeEnding()
+		}
 	default:
 		x.answers = append(x.answers, m.Whole...)
 	}
@@ -206,7 +221,7 @@ func (x *Exchange) takeReceipt(m wire.Message) (toServer []byte) {
 
 func (x *Exchange) release() (toServer []byte) {
 	x.step = finishing
-	x.mayCommit = x.form.Commits() && !x.hasFailed
+	x.mayCommit = x.mayCommit || x.form.Commits() && !x.hasFailed
 	return x.withheld
 }
 
@@ -309,6 +324,11 @@ func (x *Exchange) Receipt() (Receipt, bool) { return x.receipt, x.hasReceipt }
 
 // MayCommit reports whether the server was sent a message that can commit the transaction.
 func (x *Exchange) MayCommit() bool { return x.mayCommit }
+
+// HasStoppedWaiting reports whether the commit was sent while the receipt, and perhaps a part of the client's answer, is still to come.
+func (x *Exchange) HasStoppedWaiting() bool {
+	return x.mayCommit && (x.step == running || x.step == receipting)
+}
 
 // HasFailed reports whether the server has sent an error.
 func (x *Exchange) HasFailed() bool { return x.hasFailed }

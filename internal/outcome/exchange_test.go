@@ -21,7 +21,7 @@ type clientPlayer struct {
 }
 
 func playClient(command *script.Words, lines string) string {
-	p := clientPlayer{options: Options{HoldsAnswers: true, IsPrepared: command.Has("prepared"), MayBeSkipped: command.Has("prelude")}}
+	p := clientPlayer{options: Options{IsPrepared: command.Has("prepared"), MayBeSkipped: command.Has("prelude")}}
 	p.follower.BeginRequest(wire.TxIdle)
 	return new(script.Clock).Lines(command, lines, 0, p.play)
 }
@@ -39,6 +39,11 @@ func (p *clientPlayer) play(w *script.Words) []string {
 		return p.send(p.follower.Execute(nil), encode(&pgproto3.Execute{}))
 	case "sync":
 		return p.send(p.follower.Sync(), syncMessage)
+	case "flush":
+		p.follower.Flush()
+		return nil
+	case "slow-client":
+		return []string{"to server: " + spell(p.exchange.StopWaiting())}
 	case "ready":
 		p.rest(text[0])
 		return nil
@@ -56,6 +61,7 @@ func (p *clientPlayer) send(form Form, message []byte) []string {
 	if form == NoExchange {
 		return nil
 	}
+	p.options.HoldsAnswers = !p.follower.WantsEarlyAnswer()
 	out := p.exchange.Begin(nil, form, message, p.options)
 	p.exchange.Expect(p.unanswered)
 	return []string{"to server: " + spell(out)}
@@ -107,6 +113,17 @@ func spell(p []byte) string {
 		words = append(words, strings.TrimSuffix(string(m.Type)+":"+body, ":"))
 	}
 	return strings.Join(words, " ")
+}
+
+func TestLongNoticeAtCommitIsPassedOn(t *testing.T) {
+	var x Exchange
+	x.Begin(nil, HoldCommitQuery, commitQuery, Options{HoldsAnswers: true})
+	x.Take(serverMessage("Z:T"))
+	beginning := serverMessage("N:long")
+	x.Take(beginning)
+	if !x.Spill(beginning) || !bytes.Equal(x.Due(), beginning.Whole) {
+		t.Error("the beginning of the notice is not due")
+	}
 }
 
 func TestExchangeDoesNotAllocate(t *testing.T) {

@@ -24,6 +24,8 @@ type Follower struct {
 	hasOtherWork bool
 	// hasUtility is set if one of its statements may be a COPY.
 	hasUtility bool
+	// hasFlushed is set once a Flush has followed one of its statements, and wantsEarlyAnswer once another statement has followed that.
+	hasFlushed, wantsEarlyAnswer bool
 
 	// bound is the statement of the last Bind, while isBound says that its portal has not run.
 	bound   Statement
@@ -45,6 +47,8 @@ func (f *Follower) Reset() {
 // BeginRequest is called when the server has answered everything. status is that of its last ReadyForQuery.
 func (f *Follower) BeginRequest(status byte) {
 	f.endRequest()
+	f.hasFlushed = false
+	f.wantsEarlyAnswer = false
 	switch {
 	case status == wire.TxIdle:
 		f.endTransaction()
@@ -62,6 +66,7 @@ func (f *Follower) LoseTrack() { f.isCertain = false }
 func (f *Follower) MissReads() {
 	f.reads.hasGaps = true
 	f.hasOtherWork = true
+	f.hasRun = true
 }
 
 // InBlock reports whether the messages so far leave a transaction block open, if all of them succeed.
@@ -122,6 +127,7 @@ func (f *Follower) CommitWantsAnswers() bool {
 
 // Execute notes an Execute.
 func (f *Follower) Execute(portal []byte) (form Form) {
+	f.wantsEarlyAnswer = f.hasFlushed
 	s := f.bound
 	switch {
 	case f.isLastBound(portal):
@@ -140,6 +146,12 @@ func (f *Follower) Execute(portal []byte) (form Form) {
 	f.run(s, form)
 	return form
 }
+
+// Flush notes a Flush.
+func (f *Follower) Flush() { f.hasFlushed = f.hasRun }
+
+// WantsEarlyAnswer reports whether the client may be waiting for the result of one statement while the next one runs.
+func (f *Follower) WantsEarlyAnswer() bool { return f.wantsEarlyAnswer }
 
 // Sync notes a Sync.
 func (f *Follower) Sync() (form Form) {
