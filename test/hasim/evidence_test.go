@@ -179,7 +179,9 @@ func (o *oracle) taken(message any) {
 	if v.SystemID != o.last.SystemID && v.SystemID == otherCluster && o.ownServers() > 0 {
 		o.w.problem("the shard has chosen a server that belongs to another cluster than a host that has answered")
 	}
-	if v.SystemID != o.last.SystemID || o.chosenAmong == nil {
+	isNewChoice := v.SystemID != o.last.SystemID && v.SystemID != o.chosen // not one from the state file
+	if isNewChoice || o.chosenAmong == nil {
+		o.chosen = v.SystemID
 		o.chosenAmong = o.hosts
 	}
 	if v != o.last {

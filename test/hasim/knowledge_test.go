@@ -167,6 +167,8 @@ func (w *process) inherit(old *process) {
 	defer old.oracle.mu.Unlock()
 	maps.Copy(w.oracle.heard, old.oracle.heard)
 	w.oracle.copies.inherit(&old.oracle.copies)
+	w.oracle.chosen = old.oracle.chosen
+	w.oracle.chosenAmong = old.oracle.chosenAmong
 }
 
 // stands reports whether a process does not run, or has begun to a moment ago.

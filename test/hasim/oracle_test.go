@@ -48,6 +48,7 @@ type oracle struct {
 	last        *shard.View
 	hosts       []shard.HostSetting
 	chosenAmong []shard.HostSetting // the hosts when the shard got its system identifier
+	chosen      uint64              // that identifier
 	starts      int
 	elected     map[string]time.Time // when a host was elected last
 	forgets     bool                 // FORGET was asked for, and the view does not show it yet
