@@ -67,3 +67,13 @@ func shorten(ln *net.TCPListener, n int) error {
 	err = raw.Control(func(fd uintptr) { failed = unix.Listen(int(fd), n) })
 	return errors.Join(err, failed)
 }
+
+// closeListener refuses connections at once. Close alone would not while this process starts another, which has a copy of the socket
+// until its exec.
+func closeListener(ln *net.TCPListener) {
+	raw, err := ln.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) }) // only Linux can do that to a listener
+	}
+	ln.Close()
+}

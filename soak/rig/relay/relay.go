@@ -204,7 +204,7 @@ func (r *Relay) Close() {
 // shut closes the listener. The caller holds mu.
 func (r *Relay) shut() {
 	if r.ln != nil {
-		r.ln.Close()
+		closeListener(r.ln)
 		r.ln, r.accepted = nil, nil
 	}
 }

@@ -377,3 +377,20 @@ func stuck(t *testing.T, r *Relay) *net.TCPConn {
 	eventually(t, "the connection is there", func() bool { return r.Open() >= 2 })
 	return client
 }
+
+// A child process has a copy of every socket between its fork and its exec.
+func TestClosedRelayRefusesWhileTheSocketHasACopy(t *testing.T) {
+	r, s := start(t)
+	inherited, err := r.ln.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inherited.Close()
+	s.stop()
+	r.Close()
+	c, err := net.Dial("tcp", r.Addr())
+	if err == nil {
+		c.Close()
+		t.Error("the closed relay takes connections")
+	}
+}
