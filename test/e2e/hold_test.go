@@ -73,7 +73,7 @@ func TestMistakenPromotionIsHeld(t *testing.T) {
 	g.withShortWait(func() { g.noPrimary(primary.Addr(), copied.Addr(), "ACCEPT main", forgetHint) })
 	await(t, "explain says that nobody writes to the copy", func() bool {
 		_, ofCopy, _ := strings.Cut(g.explained(), copied.Addr()+" has written at least")
-		return strings.Contains(ofCopy, "No write transaction has ended")
+		return strings.Contains(ofCopy, "It has committed no write")
 	})
 	if held := g.metric("fencepost_shard_writes_held", `old_primary="`+primary.Addr()+`"`, `candidate="`+copied.Addr()+`"`); held != 1 {
 		t.Errorf("fencepost_shard_writes_held is %v", held)

@@ -198,7 +198,7 @@ func TestBothFleetKeysAreReplaced(t *testing.T) {
 	must(t, err)
 	joinFleet(t, l, "new", func(c *cluster.Config) { c.Keys = [][]byte{key('D'), key('C')} }).sees(2)
 	late := joinFleet(t, l, "outdated", func(c *cluster.Config) { c.Keys = [][]byte{key('B'), key('C')} })
-	shows(t, m, "no installed keys could decrypt the message")
+	shows(t, m, "messages with another secret_key were refused")
 	if alive := late.describe().Alive; alive != 1 {
 		t.Errorf("a member that sends with the key B sees %d members", alive)
 	}

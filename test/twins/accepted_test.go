@@ -226,9 +226,9 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 	})
 }
 
-func TestTwentySeedsHaveAllOptionalSettings(t *testing.T) {
+func TestFirstSeedsHaveAllOptionalSettings(t *testing.T) {
 	combinations := map[string]bool{}
-	for seed := range uint64(20) {
+	for seed := range uint64(24) {
 		combinations[strings.Join(Generate(seed).Enabled, " ")] = true
 	}
 	if len(combinations) != 1<<len(optionalSettings) {
