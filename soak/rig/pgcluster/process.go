@@ -101,6 +101,9 @@ func ReservePort() (port int, held *os.File, err error) {
 
 // isFree also tries UDP, because the members of a fleet use both protocols on one port.
 func isFree(port int) bool {
+	// A process that was started meanwhile would keep these sockets, and so the port, until its exec.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	tcp, err := net.Listen("tcp4", addr)
 	if err != nil {
