@@ -91,7 +91,7 @@ func TestTwoPrimariesAreCompared(t *testing.T) {
 			s.row.Held = election.Held{OldPrimary: s.row.Hosts[0].Host, Candidate: s.row.Hosts[1].Host, Objection: role.Contested}
 			s.row.View.Hint = "Run FORGET or ACCEPT."
 		})
-		has(t, fetch(p, "/", "text/html"), "without your choice", "an unknown amount", "!No write transaction", "!needs an operator",
+		has(t, fetch(p, "/", "text/html"), "without your choice", "an unknown amount", "!committed no write", "!needs an operator",
 			"<code>FORGET main;</code>", "<code>ACCEPT main;</code>", "<code>psql -h")
 		p.shards[0].set(func(s *fakeShard) {
 			old := &s.row.Hosts[0].Last
