@@ -493,13 +493,13 @@ func TestDependenciesAreDecided(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	record, err := os.ReadFile("docs/decisions/0001-dependencies.md")
+	record, err := os.ReadFile("docs/dev/decisions/0001-dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range regexp.MustCompile(`(?m)^(?:require )?\t?([a-z0-9.-]+\.[a-z]+/\S+) v\S+$`).FindAllStringSubmatch(string(mod), -1) {
 		if !strings.Contains(string(record), "`"+m[1]+"`") {
-			t.Errorf("%s is required but not in docs/decisions/0001-dependencies.md", m[1])
+			t.Errorf("%s is required but not in docs/dev/decisions/0001-dependencies.md", m[1])
 		}
 	}
 }

@@ -12,7 +12,7 @@ markdown_extensions:
   - toc: {permalink: true}
   - pymdownx.superfences
 validation: {omitted_files: warn, unrecognized_links: warn, anchors: warn}
-not_in_nav: decisions/0*
+not_in_nav: dev/decisions/0*
 nav:
   - Home: index.md
   - Start:
@@ -57,9 +57,9 @@ nav:
       - Resolving commits: resolve-commits.md
       - Cluster managers: managers.md
       - Cancels: cancel.md
-      - Decisions: decisions/index.md
+      - Decisions: dev/decisions/index.md
   - Evidence:
       - Benchmarks: benchmarks.md
-      - Soak runs: soak.md
-      - Tests: testing.md
-      - At each Go release: go-releases.md
+      - Soak runs: dev/soak.md
+      - Tests: dev/testing.md
+      - At each Go release: dev/go-releases.md

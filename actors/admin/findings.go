@@ -10,7 +10,7 @@ import (
 )
 
 // Finding is one thing that is wrong, and what to do about it. The status page, its plain text and SHOW EXPLANATIONS all begin
-// with the same findings. See docs/decisions/0077-findings-and-lost-commits.md.
+// with the same findings. See docs/dev/decisions/0077-findings-and-lost-commits.md.
 type Finding struct {
 	Urgency Urgency
 	// Shard is the shard's name, or "" if the finding is about the whole process.

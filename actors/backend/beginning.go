@@ -18,7 +18,7 @@ import (
 )
 
 // Beginning is how a session begins that wishes for nothing. What login triggers have set counts as the first settings of each client, so it
-// comes back behind every reset of ours (docs/decisions/0055-surroundings.md).
+// comes back behind every reset of ours (docs/dev/decisions/0055-surroundings.md).
 type Beginning struct {
 	Told
 	Triggered state.Settings // all that login triggers have set

@@ -10,7 +10,7 @@ import (
 
 // A cancel ends a commit's wait for a synchronous standby: the transaction becomes visible although no standby has it, and the server
 // reports success. This file decides whether Fencepost may cancel a request that can commit
-// (docs/decisions/0035-our-cancels-and-commits.md).
+// (docs/dev/decisions/0035-our-cancels-and-commits.md).
 
 const (
 	// checkLimit bounds one check, including its logins.

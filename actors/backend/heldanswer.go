@@ -11,7 +11,7 @@ import (
 // had it confirmed. Nothing of it is noted meanwhile, so the holder can still send the request to another server.
 //
 // A statement has taken its snapshot when its first row arrives. So one confirmation covers the rest of its result, however long that
-// is (docs/decisions/0073-answers-wait-for-the-primary.md).
+// is (docs/dev/decisions/0073-answers-wait-for-the-primary.md).
 
 // Confirmer is a Holder that may want to hold the answers of a standby that stands in for the primary.
 type Confirmer interface {

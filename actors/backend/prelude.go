@@ -12,7 +12,7 @@ import (
 
 // Prelude is a transaction of Fencepost's own that gives a connection a client's settings. It travels in front of the client's
 // request, in the same write, and so costs no round trip. It has no Sync, so a server that fails it skips the request too. It has
-// committed before the request begins (docs/decisions/0040-preludes.md). A Prelude is immutable.
+// committed before the request begins (docs/dev/decisions/0040-preludes.md). A Prelude is immutable.
 type Prelude struct {
 	messages   []byte
 	statements int

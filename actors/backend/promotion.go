@@ -12,7 +12,7 @@ import (
 // A standby that is promoted takes writes on the connections that it already has, perhaps before any monitor has seen that. It may
 // never be elected, and then those writes are lost. So its answer to a request that may write is left unread until the host is
 // elected. If that does not happen in time the connection is closed, and the holder treats the request as any other that has lost
-// its server (docs/decisions/0069-writes-on-a-promoted-standby.md).
+// its server (docs/dev/decisions/0069-writes-on-a-promoted-standby.md).
 
 // electionWait is how long an answer waits for the election of its host. A monitor that can reach the host needs a few milliseconds,
 // or half a second if it has to reconnect.

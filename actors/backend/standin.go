@@ -12,7 +12,7 @@ import (
 
 // A standby may stand in for the primary, and serve a read of a client that has not asked for a standby. That client must not notice.
 // So this file hides the reports that would tell it, and catches the errors that the primary would not have given
-// (docs/decisions/0060-detours.md).
+// (docs/dev/decisions/0060-detours.md).
 
 // standIn is the state of such a holding.
 type standIn struct {

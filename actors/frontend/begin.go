@@ -13,7 +13,7 @@ import (
 
 // With defer_begin, Fencepost answers a plain BEGIN itself. The client is then inside a transaction without a server connection
 // (Frontend.deferredBegin), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK, no
-// server ever hears of the transaction (docs/decisions/0066-deferred-begin.md).
+// server ever hears of the transaction (docs/dev/decisions/0066-deferred-begin.md).
 
 // usesDeferredBegin reports whether defer_begin is on, or was on when the client's open transaction began.
 func (f *Frontend) usesDeferredBegin() bool {

@@ -14,7 +14,7 @@ import (
 
 // Under synchronous replication a standby shows a commit before the primary does. So the backend holds a standby's answer to a fresh
 // read, and this file has the barrier confirm that the primary shows the same commits
-// (docs/decisions/0073-answers-wait-for-the-primary.md).
+// (docs/dev/decisions/0073-answers-wait-for-the-primary.md).
 
 const (
 	// confirmRound is how long the barrier keeps an answer that the primary cannot take over. The session then sends it there again, so

@@ -10,7 +10,7 @@ import (
 	"fencepost/internal/wire"
 )
 
-// A pooled connection may have logged in long ago. This file keeps clients from noticing (docs/decisions/0055-surroundings.md):
+// A pooled connection may have logged in long ago. This file keeps clients from noticing (docs/dev/decisions/0055-surroundings.md):
 //
 //   - A session begins as a login to the server would begin now, also after ALTER ROLE … SET or with a new login trigger.
 //   - A new client is not served if the server would refuse its login now, as after REVOKE CONNECT.

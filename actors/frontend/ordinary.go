@@ -10,7 +10,7 @@ import (
 
 // Most messages need none of the rules in relayPass.editMessage. This file is a short way for them: for a harmless Query, and for the
 // messages that run harmless SQL as the unnamed statement. It notes them exactly as the long way would, and leaves everything from the
-// first other message on to the long way (docs/decisions/0029-cost-of-a-client.md). The Bind of a named statement takes the long way,
+// first other message on to the long way (docs/dev/decisions/0029-cost-of-a-client.md). The Bind of a named statement takes the long way,
 // and the messages that run its portal take the short way again.
 
 const (

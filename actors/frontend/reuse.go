@@ -16,7 +16,7 @@ import (
 // parsed the same text a moment ago, the client's Parse is left out, which saves the server that work.
 //
 // Should the server then refuse the Bind, nothing has run and nothing is lost. The client hears nothing of the error, and its request is
-// sent again with a Parse (docs/decisions/0067-unnamed-statements-are-reused.md).
+// sent again with a Parse (docs/dev/decisions/0067-unnamed-statements-are-reused.md).
 
 const parseComplete = "1\x00\x00\x00\x04"
 

@@ -13,7 +13,7 @@ import (
 )
 
 // currval() and lastval() answer from the server connection, and nothing can take their values to another. Two rules follow
-// (docs/decisions/0041-sequences.md):
+// (docs/dev/decisions/0041-sequences.md):
 //
 //   - No statement that may call them runs on a connection that has another client's values, or older ones of this client.
 //   - A client that has called nextval() keeps its connection for a moment after its transaction (lastval_wait), in case its next

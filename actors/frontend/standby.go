@@ -16,7 +16,7 @@ import (
 	"fencepost/internal/wire"
 )
 
-// With the setting reads, a standby may serve a read of a client that has asked for the primary (docs/decisions/0060-detours.md). For
+// With the setting reads, a standby may serve a read of a client that has asked for the primary (docs/dev/decisions/0060-detours.md). For
 // reads = "fresh", the barrier is the actor that waits until a standby has every commit that the client could know of.
 //
 //	request --survey--> barrier --Released--> lane --Granted--> standby --> answer

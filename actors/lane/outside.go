@@ -7,7 +7,7 @@ import (
 	"fencepost/actors/lane/pool"
 )
 
-// A client can leave a request behind that must not be cancelled (docs/decisions/0035-our-cancels-and-commits.md). Its connection goes
+// A client can leave a request behind that must not be cancelled (docs/dev/decisions/0035-our-cancels-and-commits.md). Its connection goes
 // outside the pool: the machine forgets it and may open another one. The lane keeps track of it until the backend reports Lost.
 // It goes on counting against max_db_connections, max_user_connections and max_server_connections, which protect the server.
 

@@ -12,7 +12,7 @@ import (
 )
 
 // siblings are the host pools that one pool has for one host, one on each event loop. They hand idle connections to each other
-// (handover.go). docs/decisions/0030-loops-share-their-pool.md has the rules.
+// (handover.go). docs/dev/decisions/0030-loops-share-their-pool.md has the rules.
 type siblings struct {
 	all                  atomic.Pointer[[]*sibling] // replaced under Budgets.mu
 	base                 time.Time                  // of sibling.since

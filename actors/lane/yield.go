@@ -8,7 +8,7 @@ import (
 )
 
 // A read that Fencepost has moved to a standby must not hold up that standby's replay, since commits and promotions wait for it. While a
-// lane has such reads, it has their standbys watched, and ends those that are in the way (docs/decisions/0076-reads-yield-to-replay.md).
+// lane has such reads, it has their standbys watched, and ends those that are in the way (docs/dev/decisions/0076-reads-yield-to-replay.md).
 
 const (
 	// checkReadsEvery is how often a lane goes through these reads.

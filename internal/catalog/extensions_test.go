@@ -86,7 +86,7 @@ func (s *server) leavesReadsAlone(texts ...string) {
 	}
 }
 
-// TestOtherExtensions needs a server of its own: docs/testing.md.
+// TestOtherExtensions needs a server of its own: docs/dev/testing.md.
 func TestOtherExtensions(t *testing.T) {
 	if *outside == "" {
 		t.Skip("needs -server")

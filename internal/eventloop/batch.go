@@ -10,7 +10,7 @@ const (
 )
 
 // batch handles events that are ready at the same time in three passes: all reads, all handlers, all writes. The kernel's code and ours
-// then evict each other from the processor's caches twice per batch instead of twice per event (docs/decisions/0032-batches.md).
+// then evict each other from the processor's caches twice per batch instead of twice per event (docs/dev/decisions/0032-batches.md).
 //
 // To a handler its two buffers are part of the kernel's: bytes read ahead are still in the socket, and deferred bytes are written.
 // A single event is handled directly, and so are the streams of a Portable loop.

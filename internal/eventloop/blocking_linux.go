@@ -27,7 +27,7 @@ func goyield()
 // stop-the-world that begins while a thread enters such a call overlooks it: entersyscall looks for a stop before it
 // declares itself in a system call, and the stop looks through the system calls once. Then the thread that would repair
 // it, sysmon, sleeps because the world is to be stopped, and everything stands still until the call returns or a Go timer is
-// due, at most 60 s (docs/decisions/0009-stop-the-world.md). A processor that is given away first cannot be overlooked:
+// due, at most 60 s (docs/dev/decisions/0009-stop-the-world.md). A processor that is given away first cannot be overlooked:
 // the scheduler's lock is held for it.
 //
 //go:noinline

@@ -10,7 +10,7 @@ import (
 // A tls.Conn keeps the buffers that it reads records and handshake messages into for its life: up to 34 KiB for a client that has
 // sent one long statement. They are private to it, so they are found by name, and only where they are what they were when this was
 // written; elsewhere everything works as well, with more memory (TestCryptoTLSInside fails then). What is done with them keeps to what
-// crypto/tls itself relies on: a bytes.Buffer with the same unread bytes is the same buffer. See docs/decisions on TLS.
+// crypto/tls itself relies on: a bytes.Buffer with the same unread bytes is the same buffer. See docs/dev/decisions on TLS.
 
 var (
 	rawInputAt = fieldOf("rawInput")

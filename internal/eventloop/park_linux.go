@@ -19,7 +19,7 @@ const answerWait = 2 * time.Millisecond
 const maxParked = 1024
 
 // parking lets a calm loop wait in Go's network poller. The thread that wakes there runs the loop and leaves sysmon asleep, whereas each return
-// from waitBlocked wakes it several times (docs/decisions/0064-a-calm-loop-parks.md). Times are the loop's clock.
+// from waitBlocked wakes it several times (docs/dev/decisions/0064-a-calm-loop-parks.md). Times are the loop's clock.
 type parking struct {
 	p *epoll
 

@@ -1,5 +1,5 @@
 // Package outcome finds out whether a transaction has committed although its server connection was lost before the answer. It is the
-// pure part of the setting resolve_commits (docs/decisions/0024-resolving-unanswered-commits.md).
+// pure part of the setting resolve_commits (docs/dev/decisions/0024-resolving-unanswered-commits.md).
 //
 // Before a writing transaction may commit, Fencepost takes a receipt: the transaction's ID and the server's position in the WAL. After
 // a loss it shows that receipt to the present primary.

@@ -1,5 +1,5 @@
 // Package queries counts statements by shape (sqltext.Shape), with what only a pooler sees of them: the wait for a server connection, and the
-// time for which a transaction holds one afterwards (docs/decisions/0045-holders-and-queries.md).
+// time for which a transaction holds one afterwards (docs/dev/decisions/0045-holders-and-queries.md).
 //
 // It is pure. Each event loop has a Table, and each server connection a Lease, which follows the messages of its present holder and books
 // what it sees in the table. Merge joins the rows of several tables. Nothing allocates but a shape or an application that is new.

@@ -10,7 +10,7 @@ import (
 )
 
 // Applications send the same few texts again and again, often with other numbers or with another comment at the end. This file
-// remembers what such texts do, so that each is analysed once (docs/decisions/0044-sql-is-read-once.md).
+// remembers what such texts do, so that each is analysed once (docs/dev/decisions/0044-sql-is-read-once.md).
 
 const (
 	// maxKeyBytes is the length of the longest text that is remembered.

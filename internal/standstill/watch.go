@@ -3,7 +3,7 @@
 //
 // A Watch beats at an interval and compares the time that passed with the time it asked for. It is a goroutine on a Go
 // timer, which is part of the purpose: an armed timer bounds the stop-the-world that can otherwise last 60 s
-// (docs/decisions/0009-stop-the-world.md).
+// (docs/dev/decisions/0009-stop-the-world.md).
 //
 // After a freeze the watch is not the first to run: what must not be done on old knowledge is guarded where it is done
 // (shard.Current for grants of writes).

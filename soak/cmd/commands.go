@@ -39,7 +39,7 @@ func loadCommand() *cobra.Command {
 		Long: `Start PostgreSQL and Fencepost, put them under a mixed load of clients that work,
 fail, cancel and vanish while server backends are terminated, PostgreSQL is
 restarted and the console is used, and check every answer. The exit code is 1 if
-anything was seen that may not be; docs/soak.md says what that is.`,
+anything was seen that may not be; docs/dev/soak.md says what that is.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.Out = c.OutOrStdout()

@@ -18,7 +18,7 @@ what the clients notice. The exit code is 1 if the old primary acknowledged a
 write after the fleet had seen its successor, if a cancel was lost or hit another's
 statement, if a client saw an error in a switchover or lost a transaction in a
 rolling restart, if members did not find together again, or if the control, which
-has no fleet, was not caught. docs/soak.md says what is measured.`,
+has no fleet, was not caught. docs/dev/soak.md says what is measured.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.Out = c.OutOrStdout()

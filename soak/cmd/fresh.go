@@ -19,7 +19,7 @@ replay is delayed or paused, commits are asynchronous, and the primary is
 replaced. Then measure what the standbys take off the primary. The exit code is
 1 if a read was stale, if a write vanished under synchronous replication,
 if the control with reads = "lagging" had no stale read,
-or if a figure misses its aim. docs/soak.md says what is counted and how.`,
+or if a figure misses its aim. docs/dev/soak.md says what is counted and how.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.Out = c.OutOrStdout()

@@ -19,7 +19,7 @@ func matrixCommand() *cobra.Command {
 same clients fare with Fencepost and with others in front. The exit code is 1 if a
 client of Fencepost's was bound to a wrong server, lost a write or was left behind,
 or if the control, which has to be caught, was not. What is done is kept: a run that
-was interrupted goes on. docs/soak.md defines every figure.
+was interrupted goes on. docs/dev/soak.md defines every figure.
 
 Events: %s
 Arms:   %s`, strings.Join(matrix.Events(), ", "), strings.Join(arm.Names, ", ")),

@@ -2,7 +2,7 @@
 // connections are terminated and its server restarted, and checks every answer.
 //
 // It uses nothing of Fencepost's but its program: it starts a real PostgreSQL and the real binary with a settings file,
-// and talks to both by the public protocol. docs/soak.md says what is done and what is checked.
+// and talks to both by the public protocol. docs/dev/soak.md says what is done and what is checked.
 //
 //	soak.go       a run from its start (start.go) to its end
 //	worker.go     a client: sessions (acts*.go, partings.go), sessions with pgx (pgx.go, acts_pgx.go), visitors (visitors.go)

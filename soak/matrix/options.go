@@ -1,5 +1,5 @@
 // Package matrix compares how clients fare in failovers: real PostgreSQL clusters, events of every kind, and one arm after
-// the other in front of them, with the same clients. docs/soak.md defines what it prints.
+// the other in front of them, with the same clients. docs/dev/soak.md defines what it prints.
 //
 //	for each kind of event, for each arm:
 //	    a world (package world), the arm (package arm)

@@ -32,19 +32,21 @@ func TestPages(t *testing.T) {
 	must(t, err)
 	pages, err := filepath.Glob("../../docs/*.md")
 	must(t, err)
-	decisions, err := filepath.Glob("../../docs/decisions/*.md")
+	decisions, err := filepath.Glob("../../docs/dev/decisions/*.md")
 	must(t, err)
 	for _, path := range decisions {
-		if name := filepath.Base(path); name != "index.md" && !strings.Contains(file(t, "../../docs/decisions/index.md"), "("+name+")") {
-			t.Errorf("docs/decisions/index.md lacks %s", name)
+		if name := filepath.Base(path); name != "index.md" && !strings.Contains(file(t, "../../docs/dev/decisions/index.md"), "("+name+")") {
+			t.Errorf("docs/dev/decisions/index.md lacks %s", name)
 		}
 	}
-	pages = append(pages, decisions...)
+	forContributors, err := filepath.Glob("../../docs/dev/*.md")
+	must(t, err)
+	pages = slices.Concat(pages, forContributors, decisions)
 	makefile, named := file(t, "../../Makefile"), 0
 	for _, path := range append(pages, "../../README.md", "../../ARCHITECTURE.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
 		page := file(t, path)
 		if name := testName.FindString(page); name != "" && !slices.Contains([]string{"testing.md", "CONTRIBUTING.md"}, filepath.Base(path)) {
-			t.Errorf("%s names %s: names of tests belong to docs/testing.md", path, name)
+			t.Errorf("%s names %s: names of tests belong to docs/dev/testing.md", path, name)
 		}
 		for _, m := range testName.FindAllStringSubmatch(page, -1) {
 			named++
@@ -70,14 +72,14 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// docs/failover.md names every setting of a shard, and docs/testing.md the tests of what it says.
+// docs/failover.md names every setting of a shard, and docs/dev/testing.md the tests of what it says.
 func TestFailoverPage(t *testing.T) {
 	t.Parallel()
 	page := file(t, "../../docs/failover.md")
-	_, tests, _ := strings.Cut(file(t, "../../docs/testing.md"), "\n### Failover\n")
+	_, tests, _ := strings.Cut(file(t, "../../docs/dev/testing.md"), "\n### Failover\n")
 	tests, _, _ = strings.Cut(tests, "\n#")
 	if n := len(testName.FindAllString(tests, -1)); n < 20 {
-		t.Errorf("docs/testing.md names %d tests for it", n)
+		t.Errorf("docs/dev/testing.md names %d tests for it", n)
 	}
 	_, shards, _ := strings.Cut(file(t, "../../docs/fencepost.toml"), "\n[shards.main]\n")
 	shards, _, _ = strings.Cut(shards, "\n[databases.app]\n")

@@ -142,7 +142,7 @@ func (e *ear) objects(n int, all []notification) string {
 		return "is of a channel that it does not listen to"
 	case e.from != nil && e.from != all[n].from:
 		return "is from another server than the last one, and the session went on"
-	case !listens: // until LISTEN is answered its channel may overtake the others (docs/decisions/0012-listen-without-a-pin.md)
+	case !listens: // until LISTEN is answered its channel may overtake the others (docs/dev/decisions/0012-listen-without-a-pin.md)
 		return ""
 	}
 	for m := range n {

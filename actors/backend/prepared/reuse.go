@@ -12,7 +12,7 @@ import (
 )
 
 // With prepare_unnamed a client's unnamed statement runs under a name of ours, and a recent Parse of its text stands for the client's own.
-// Such statements have keys of their own, and never serve a client's named one (docs/decisions/0067-unnamed-statements-are-reused.md).
+// Such statements have keys of their own, and never serve a client's named one (docs/dev/decisions/0067-unnamed-statements-are-reused.md).
 
 // MaxAge is how long a Parse stands for later ones.
 const MaxAge = time.Second

@@ -1,5 +1,5 @@
 // Package visible decides when the primary shows every commit that a read on a standby can have seen
-// (docs/decisions/0073-answers-wait-for-the-primary.md). It is pure.
+// (docs/dev/decisions/0073-answers-wait-for-the-primary.md). It is pure.
 //
 //		Arrived --> unbounded --Checked--> bounded --Checked, Shown--> confirmed
 //		                |                     |

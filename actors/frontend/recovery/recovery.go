@@ -10,7 +10,7 @@
 //
 // The connection stays the session's all the time, because only the session knows the client's names for prepared statements. So the
 // Recovery asks the session for each round trip (Run, Repeat). It owns no socket. If it fails, its supervisor stops it, and the session
-// tells the client of the loss (docs/decisions/0071-one-request-one-lease.md).
+// tells the client of the loss (docs/dev/decisions/0071-one-request-one-lease.md).
 package recovery
 
 import (

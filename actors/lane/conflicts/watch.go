@@ -1,5 +1,5 @@
 // Package conflicts finds the reads that keep a standby from replaying WAL, and those that wait in vain for a lock which it has replayed
-// (docs/decisions/0076-reads-yield-to-replay.md). It ends nothing itself. Lanes apply its Verdict to the reads that Fencepost has moved.
+// (docs/dev/decisions/0076-reads-yield-to-replay.md). It ends nothing itself. Lanes apply its Verdict to the reads that Fencepost has moved.
 //
 //	watch.go    what lanes call
 //	watches.go  the parent actor

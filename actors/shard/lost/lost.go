@@ -1,6 +1,6 @@
 // Package lost lists the failovers of a shard that may have lost commits, and whether an operator has acknowledged each.
 // The members of a fleet merge their lists in any order and come to the same result. No election depends on them.
-// See docs/decisions/0077-findings-and-lost-commits.md.
+// See docs/dev/decisions/0077-findings-and-lost-commits.md.
 package lost
 
 import (

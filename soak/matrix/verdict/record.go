@@ -1,5 +1,5 @@
 // Package verdict says what a run of the failover matrix has shown: from what the clients wrote down, what the observer
-// saw and what the ledger holds in the end. It is pure; docs/soak.md has each figure's definition.
+// saw and what the ledger holds in the end. It is pure; docs/dev/soak.md has each figure's definition.
 //
 // All times are since the beginning of the run.
 package verdict
