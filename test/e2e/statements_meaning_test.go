@@ -211,7 +211,8 @@ var meanings = map[string]func(*cast){
 			name string
 		}{
 			{script(bind("", "two", "1"), bind("", "one"), once("two", "1")), "one"},
-			{script(run("SELECT public.forget()"), once("two", "1")), "two"},
+			// The first Bind prepares the statement on whichever connection this request gets, so that the function has it to drop.
+			{script(bind("", "two", "1"), run("SELECT public.forget()"), once("two", "1")), "two"},
 		} {
 			r := c.client("new")
 			must(c.t, r.send(x.send...))
