@@ -56,10 +56,9 @@ func TestMinimal(t *testing.T) {
 // TestDefaults: the defaults that others rely on, as numbers.
 func TestDefaults(t *testing.T) {
 	f := Default()
-	f.EventLoop = LoopEpoll
 	want := Fencepost{
 		ListenAddr: "127.0.0.1", ListenPort: 6432, ListenBacklog: 4096, ProxyProtocolNetworks: []string{}, UnixSocketDir: "/tmp", UnixSocketMode: 0o777,
-		EventLoops: 1, EventLoop: LoopEpoll, PoolMode: PoolTransaction, DefaultPoolSize: 20, MaxClientConn: 1000,
+		EventLoops: 1, EventLoop: LoopAuto, PoolMode: PoolTransaction, DefaultPoolSize: 20, MaxClientConn: 1000,
 		FailoverEnabled: true, FailoverMaxReconnect: 10 * time.Second, FailoverMaxRequest: 16384,
 		QueryWaitTimeout: 120 * time.Second, ServerConnectTimeout: 15 * time.Second, ServerLoginRetry: 15 * time.Second,
 		ServerIdleTimeout: 600 * time.Second, ServerLifetime: 3600 * time.Second, ServerResetQuery: "DISCARD ALL", MaxPreparedStatements: 200, MaxPreparedBytes: 256 << 20,

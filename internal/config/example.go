@@ -32,7 +32,6 @@ func Example() string {
 	b.WriteString(exampleHead)
 	b.WriteString("\n[fencepost]\n")
 	def := Default()
-	def.EventLoop = LoopEpoll // the same text on every system, and commented out because the default is not
 	values := reflect.ValueOf(&def).Elem()
 	for _, s := range fencepostSettings {
 		if s.group != "" {
@@ -41,7 +40,7 @@ func Example() string {
 		if !s.hasDefault {
 			setText(values.Field(s.index), s, s.example)
 		}
-		exampleKey(&b, "fencepost", s, values.Field(s.index), s.key == "event_loop" || !s.hasDefault)
+		exampleKey(&b, "fencepost", s, values.Field(s.index), !s.hasDefault)
 	}
 
 	paragraph(&b, "\n", "A shard is a primary and its standbys, or one PostgreSQL server. Fencepost finds out which host is the primary and follows it. A shard may hold any number of databases. "+

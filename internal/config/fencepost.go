@@ -35,10 +35,11 @@ type Fencepost struct {
 	// Event loops, one thread each. "auto" is one for each core that the process may use, at most 8. The loops share each
 	// pool's connections. Raise it when the process keeps one core busy.
 	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart"`
-	// Implementation of the event loops: epoll (Linux only); io_uring (epoll with fewer system calls under load; where
-	// the kernel or a seccomp profile forbids it, Fencepost warns and uses epoll); or portable (goroutines; slower, runs
-	// anywhere). Where there is no epoll the default is portable.
-	EventLoop EventLoopKind `key:"event_loop" default:"epoll" reload:"restart"`
+	// How the event loops read and write sockets. "auto" uses io_uring where the system allows it, epoll on other Linux
+	// systems, and "portable" elsewhere. "io_uring" needs the least CPU under load; if the kernel or a seccomp profile
+	// forbids it, Fencepost warns and uses epoll. Choose "epoll" if your security policy rules out io_uring. "portable" is
+	// slower and runs on every system. SHOW LOOPS shows which one is in use.
+	EventLoop EventLoopKind `key:"event_loop" default:"auto" reload:"restart"`
 
 	// When a server connection goes back to its pool: session (when the client leaves), transaction (at the end of each
 	// transaction) or statement (after each statement; transaction blocks are refused).

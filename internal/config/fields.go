@@ -47,9 +47,6 @@ var (
 func Default() Fencepost {
 	var f Fencepost
 	setDefaults(&f, fencepostSettings)
-	if !hasEpoll {
-		f.EventLoop = LoopPortable
-	}
 	return f
 }
 

@@ -38,8 +38,9 @@ func (r *reader) validateProcess(f *Fencepost) {
 	if f.ListenAddr == "" && f.UnixSocketDir == "" {
 		r.problem("must not be empty together with unix_socket_dir: clients could not connect", "", "fencepost", "listen_addr")
 	}
-	if f.EventLoop != LoopPortable && !hasEpoll {
-		r.problem(`must be "portable": this system has no epoll`, string(f.EventLoop), "fencepost", "event_loop")
+	needsEpoll := f.EventLoop == LoopEpoll || f.EventLoop == LoopIOUring
+	if needsEpoll && !hasEpoll {
+		r.problem(`must be "auto" or "portable": this system has no epoll`, string(f.EventLoop), "fencepost", "event_loop")
 	}
 	if f.MinPoolSize > f.DefaultPoolSize && r.sound("fencepost", "default_pool_size") && r.sound("fencepost", "min_pool_size") {
 		r.strict(fmt.Sprintf("must not be more than default_pool_size (%d)", f.DefaultPoolSize), f.MinPoolSize,

@@ -117,6 +117,9 @@ func (u *bundler) send() {
 
 // bundleAll gives each loop a ring, or none of them.
 func bundleAll(loops []*loop) (err error) {
+	if err := checkSeccomp(); err != nil {
+		return err
+	}
 	for i, l := range loops {
 		if l.batch.bundler, err = newBundler(); err != nil {
 			for _, l := range loops[:i] {

@@ -10,12 +10,16 @@ import (
 
 // There are no Epoll loops here; nothing below is reached by a Portable loop.
 
-const defaultKind = Portable
+const (
+	defaultKind = Portable
+	fastestKind = Portable
+)
 
 var errNoEpoll = errors.New("eventloop: epoll loops exist on Linux only")
 
 type ring struct{}
 
+func checkSeccomp() error     { return nil }
 func newRing() (*ring, error) { return nil, errNoEpoll }
 func (*ring) run([]transfer)  {}
 func (*ring) close()          {}

@@ -180,6 +180,7 @@ type Kind string
 
 // The implementations.
 const (
+	Auto     Kind = "auto"     // the first of IOUring, Epoll and Portable that works here
 	Epoll    Kind = "epoll"    // Linux only
 	IOUring  Kind = "io_uring" // Epoll with the reads and writes of a batch in one system call each; see Group.Fallback
 	Portable Kind = "portable" // goroutines; slower, runs anywhere and inside a synctest bubble

@@ -52,6 +52,10 @@ func NewGroup(opt Options) (*Group, error) {
 			opt.Kind = Portable
 		}
 	}
+	isAuto := opt.Kind == Auto
+	if isAuto {
+		opt.Kind = fastestKind
+	}
 	opt.Loops = max(opt.Loops, 1)
 	switch {
 	case opt.Kind != Epoll && opt.Kind != IOUring && opt.Kind != Portable:
@@ -77,8 +81,12 @@ func NewGroup(opt Options) (*Group, error) {
 		g.loops = append(g.loops, l)
 	}
 	if opt.Kind == IOUring {
-		if g.fallback = bundleAll(g.loops); g.fallback != nil {
+		err := bundleAll(g.loops)
+		if err != nil {
 			g.opt.Kind = Epoll
+		}
+		if !isAuto {
+			g.fallback = err
 		}
 	}
 	loops := opt.Loops

@@ -84,7 +84,7 @@ func TestNothingLeaks(t *testing.T) {
 	if full {
 		clients = 10000
 	}
-	kind := cmp.Or(os.Getenv(product.LoopVariable), "epoll")
+	kind := cmp.Or(os.Getenv(product.LoopVariable), "auto")
 	for _, loops := range []struct {
 		kind  string
 		loops int

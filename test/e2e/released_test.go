@@ -32,6 +32,11 @@ const (
 	exampleFile = "testdata/released/example.toml"
 )
 
+// changedDefaults are the released defaults that docs/upgrading.md announces as changed, each with what took its place.
+var changedDefaults = map[string]string{
+	`default fencepost.event_loop "epoll"`: `default fencepost.event_loop "auto"`,
+}
+
 // offer is what users and their scripts can rely on in one version, a line for each thing.
 type offer map[string]bool
 
@@ -57,7 +62,7 @@ func TestReleasedOffer(t *testing.T) {
 		t.Fatalf("%s has only %d lines", offeredFile, len(recorded))
 	}
 	for _, line := range recorded {
-		if !today[line] {
+		if !today[line] && !today[changedDefaults[line]] {
 			t.Errorf("%s offered this, and it is gone or changed: %s", lastRelease, line)
 		}
 	}

@@ -19,18 +19,18 @@ import (
 
 const onRing = `event_loop = "io_uring"`
 
-// forbidFlag, a system call's number, an errno and a command line make this program run that command under a seccomp filter.
+// forbidFlag, a system call's number, the filter's action for it and a command line make this program run that command under a seccomp filter.
 const forbidFlag = "-forbid-system-call"
 
 func init() {
 	if len(os.Args) < 5 || os.Args[1] != forbidFlag {
 		return
 	}
-	call, errno := try.Get(strconv.Atoi(os.Args[2])), try.Get(strconv.Atoi(os.Args[3]))
+	call, action := try.Get(strconv.Atoi(os.Args[2])), try.Get(strconv.Atoi(os.Args[3]))
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(call), Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(errno)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: uint32(action)},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	}
 	runtime.LockOSThread() // the filter is this thread's, and exec keeps it
@@ -41,6 +41,15 @@ func init() {
 	}
 	try.To(unix.Exec(os.Args[4], os.Args[4:], os.Environ()))
 }
+
+// underFilter runs a command under a seccomp filter that takes the action for one system call.
+func underFilter(call int, action uint32) func(argv ...string) []string {
+	return func(argv ...string) []string {
+		return append([]string{try.Get(os.Executable()), forbidFlag, fmt.Sprint(call), fmt.Sprint(action)}, argv...)
+	}
+}
+
+func refusesWith(errno unix.Errno) uint32 { return unix.SECCOMP_RET_ERRNO | uint32(errno) }
 
 func needsRing(t *testing.T) {
 	t.Helper()
@@ -80,13 +89,14 @@ func TestIOUringIsForbidden(t *testing.T) {
 	t.Parallel()
 	n, db := newDatabase(t, "18")
 	for _, c := range []struct {
-		call  int
-		errno unix.Errno
-		why   string
+		call   int
+		action uint32
+		why    string
 	}{
-		{unix.SYS_IO_URING_SETUP, unix.EPERM, "io_uring_setup: operation not permitted"},
-		{unix.SYS_IO_URING_SETUP, unix.ENOSYS, "io_uring_setup: function not implemented"},
-		{unix.SYS_IO_URING_ENTER, unix.EPERM, "io_uring_enter: operation not permitted"},
+		{unix.SYS_IO_URING_SETUP, refusesWith(unix.EPERM), "io_uring_setup: operation not permitted"},
+		{unix.SYS_IO_URING_SETUP, refusesWith(unix.ENOSYS), "io_uring_setup: function not implemented"},
+		{unix.SYS_IO_URING_ENTER, refusesWith(unix.EPERM), "io_uring_enter: operation not permitted"},
+		{unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_PROCESS, "kills a process that calls io_uring_setup"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			if c.call == unix.SYS_IO_URING_ENTER {
@@ -94,9 +104,7 @@ func TestIOUringIsForbidden(t *testing.T) {
 			}
 			config := product.Config{Program: try.Get(program()), Dir: t.TempDir(),
 				Settings: settings{host: n.Addr(), dbname: db, lines: []string{onRing, "event_loops = 2"}}.data(t),
-				Run: func(argv ...string) []string {
-					return append([]string{try.Get(os.Executable()), forbidFlag, fmt.Sprint(c.call), fmt.Sprint(int(c.errno))}, argv...)
-				}}
+				Run:      underFilter(c.call, c.action)}
 			if f, err := product.Start(t.Context(), config); !errors.Is(err, product.ErrNoRing) {
 				t.Fatalf("a start that needs io_uring: %v", errors.Join(err, f.Kill()))
 			}
@@ -112,6 +120,44 @@ func TestIOUringIsForbidden(t *testing.T) {
 			}
 			should(t, f.Stop())
 			if said := f.Lines(time.Time{}, "io_uring is not available"); len(said) != 1 || !strings.Contains(said[0].Text, c.why) || !strings.Contains(said[0].Text, `"warn"`) {
+				t.Errorf("the log says %v", said)
+			}
+		})
+	}
+}
+
+// With "auto", Fencepost serves under every kind of filter, takes io_uring if the filter allows it, and warns of nothing.
+func TestEventLoopAuto(t *testing.T) {
+	t.Parallel()
+	node, db := newDatabase(t, "18")
+	for _, c := range []struct {
+		name string
+		run  func(argv ...string) []string
+		kind string
+	}{
+		{"no filter", nil, "io_uring"},
+		{"another call kills", underFilter(unix.SYS_SWAPON, unix.SECCOMP_RET_KILL_PROCESS), "io_uring"},
+		{"setup is refused", underFilter(unix.SYS_IO_URING_SETUP, refusesWith(unix.EPERM)), "epoll"},
+		{"setup kills the process", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+		{"setup kills the thread", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_KILL_THREAD), "epoll"},
+		{"setup raises SIGSYS", underFilter(unix.SYS_IO_URING_SETUP, unix.SECCOMP_RET_TRAP), "epoll"},
+		{"enter kills", underFilter(unix.SYS_IO_URING_ENTER, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+		{"socketpair kills", underFilter(unix.SYS_SOCKETPAIR, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+		{"wait4 kills", underFilter(unix.SYS_WAIT4, unix.SECCOMP_RET_KILL_PROCESS), "epoll"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if c.kind == "io_uring" {
+				needsRing(t)
+			}
+			auto := settings{host: node.Addr(), dbname: db, lines: []string{`event_loop = "auto"`}}
+			f, err := product.Start(t.Context(), product.Config{Program: try.Get(program()), Dir: t.TempDir(), Settings: auto.data(t), Run: c.run})
+			must(t, err)
+			l := &lab{t: t, node: node, db: db, pooler: &pooler{f, f.Addr}}
+			defer l.pooler.end(t)
+			l.clients(l.transaction(), 1, func(_ int, client *raw) error { return echoes(client, "served") })
+			same(t, "kind", l.rows("SHOW LOOPS")[0]["kind"], c.kind)
+			should(t, f.Stop())
+			if said := f.Lines(time.Time{}, "io_uring"); len(said) > 0 {
 				t.Errorf("the log says %v", said)
 			}
 		})
