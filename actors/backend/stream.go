@@ -166,8 +166,11 @@ func (b *Backend) scan(p []byte, seen *Seen) (n int, err error) {
 		if f.First && f.Len > maxShortMessage && !mayBeLong(f.Type) {
 			return n, fmt.Errorf("%w: %d bytes of type %q", errDesync, f.Len, f.Type)
 		}
-		if f.Type == wire.MsgDataRow && b.phase == held { // the commonest case by far
+		if wire.IsRow(f.Type) && b.phase == held { // the commonest case by far
 			seen.Rows = true
+			if !expectsEdits {
+				n += wire.RowsLen(p[n:]) // a row that has not ended leaves nothing of p
+			}
 			continue
 		}
 		endsPart, err := b.noteFragment(&f, seen, expectsEdits)

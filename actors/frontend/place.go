@@ -16,9 +16,7 @@ type place struct {
 	sessions *Sessions
 	root     *actor.RootContext
 
-	origin    time.Time // of moments
-	turn      time.Time
-	moment    moment      // of turn
+	origin    time.Time   // of moments
 	checkouts []*checkout // spare ones
 	whos      map[who]*who
 	greetings map[greeted]*greeting
@@ -61,13 +59,14 @@ type moment time.Duration
 
 func (m moment) Sub(earlier moment) time.Duration { return time.Duration(m - earlier) }
 
-// now is asked for several times in each turn of the loop, whose time stands still meanwhile.
-func (p *place) now() moment {
-	if t := p.loop.Now(); t != p.turn {
-		p.turn, p.moment = t, p.momentOf(t)
-	}
-	return p.moment
-}
+// loopStart is the moment at which the loop started. It is not 0, so that no real time is taken for none.
+const loopStart = time.Hour
+
+// originOf is the time from which the moments of a loop count.
+func originOf(loop eventloop.Loop) time.Time { return loop.Now().Add(-loop.Uptime() - loopStart) }
+
+// now is the loop's time, which stands still during a turn.
+func (p *place) now() moment { return moment(loopStart + p.loop.Uptime()) }
 
 func (p *place) momentOf(t time.Time) moment { return moment(t.Sub(p.origin)) }
 

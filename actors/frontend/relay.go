@@ -121,7 +121,7 @@ func (r *relayPass) run() *pgerr.Error {
 			r.continueLongParse(&fragment)
 		}
 		if r.isCounted {
-			r.countFragment(&fragment)
+			r.countFragment(&fragment, r.position-n)
 		}
 		if fragment.Type == wire.MsgBind && fragment.Last {
 			r.takeMessagesAfterBind()

@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/internal/queries"
+	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
@@ -60,9 +61,16 @@ func (l *lease) countRequest() {
 	}
 }
 
-// countFragment takes a piece of a message that is being sent.
-func (l *lease) countFragment(fragment *wire.Fragment) {
-	l.usage.Sent(fragment, time.Duration(l.now()), knownStatements(l.client, l.session))
+// countFragment takes a piece of a message that is being sent, which began at the given position of the chunk.
+func (r *relayPass) countFragment(fragment *wire.Fragment, position int) {
+	now := time.Duration(r.now())
+	known := knownStatements(r.client, r.session)
+	m := request.Message{Type: fragment.Type, Size: int32(fragment.Len), Body: fragment.Body}
+	if m.HasText() && m.IsWhole() && r.textPosition == position { // the hint spares a second pass over the text
+		r.usage.SentWhole(m, now, known, r.text.Hint())
+		return
+	}
+	r.usage.Sent(fragment, now, known)
 }
 
 // countAnswer takes bytes of the server that the tracker has already noted.

@@ -35,6 +35,8 @@ type Loop interface {
 	Index() int
 	// Now is the loop's cached time, taken once per wake-up.
 	Now() time.Time
+	// Uptime is Now as the time since the loop was made, which is cheaper to compute with.
+	Uptime() time.Duration
 	// Post queues fn behind everything queued before (any goroutine). It reports false once the loop has stopped: fn
 	// will then never run.
 	Post(fn func()) bool

@@ -137,6 +137,9 @@ func (l *loop) Index() int { return l.index }
 // Now is the cached time.
 func (l *loop) Now() time.Time { return l.now }
 
+// Uptime is the cached time since the loop was made.
+func (l *loop) Uptime() time.Duration { return time.Duration(l.clock.Load()) }
+
 // readClock sets the cached time.
 func readClock(l *loop) {
 	since := time.Since(l.base)

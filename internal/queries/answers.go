@@ -76,8 +76,15 @@ func (l *Lease) scan(p []byte) (typ byte) {
 		}
 		body := at
 		at += max(int(binary.BigEndian.Uint32(header[1:]))-4, 0)
-		if typ = header[0]; typ != wire.MsgDataRow && l.head < len(l.open) {
-			l.answer(typ, p[body:min(at, len(p))])
+		typ = header[0]
+		switch typ {
+		case wire.MsgDataRow, wire.MsgCopyData:
+			at += wire.RowsLen(p[min(at, len(p)):])
+		case wire.MsgBindComplete, wire.MsgRowDescription, wire.MsgNoData: // they end no step
+		default:
+			if l.head < len(l.open) {
+				l.answer(typ, p[body:min(at, len(p))])
+			}
 		}
 	}
 	l.skip = at - len(p)

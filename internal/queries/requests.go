@@ -143,6 +143,10 @@ func (l *Lease) message(m request.Message, now time.Duration, known Statements, 
 	case wire.MsgParse:
 		l.parse(m, known, hint)
 	case wire.MsgBind:
+		if m.BindsUnnamed() && l.unnamed != nil {
+			l.portal = step{l.unnamed, execute}
+			return
+		}
 		bind, _ := m.Bind()
 		bound := step{l.statement(request.Significant(bind.Statement), known), execute}
 		if len(bind.Portal) == 0 {

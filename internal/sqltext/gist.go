@@ -3,12 +3,7 @@ package sqltext
 import "bytes"
 
 // turning are the bytes at which AppendGist has something to decide.
-var turning = func() (all [256]bool) {
-	for _, c := range []byte(`0123456789"'$-/`) {
-		all[c] = true
-	}
-	return all
-}()
+var turning = setOf(`0123456789"'$-/`)
 
 // AppendGist appends a text with a 0 for each whole number that stands alone, as far as that is certainly outside of quotes. Texts with one gist
 // have the same tokens but for those numbers, so it is a key under which what was read can be remembered, at a small part of the cost. A 1
@@ -17,9 +12,7 @@ func AppendGist(dst, text []byte) []byte {
 	from := 0
 scan:
 	for at := 0; ; at++ {
-		for uint(at) < uint(len(text)) && !turning[text[at]] {
-			at++
-		}
+		at = turning.next(text, at)
 		if at >= len(text) {
 			break
 		}
@@ -44,12 +37,7 @@ scan:
 }
 
 // breaking are the bytes with which a comment may be none.
-var breaking = func() (all [256]bool) {
-	for _, c := range []byte("*\"$\\\n\r") {
-		all[c] = true
-	}
-	return all
-}()
+var breaking = setOf("*\"$\\\n\r")
 
 // Uncommented is a text without its zero byte and without the comment at its end, where frameworks put a trace id that makes each text a new one.
 // It does not read the text, yet leaves out nothing else of one that a server takes: nothing in that comment could end a line, a quoted
@@ -65,10 +53,7 @@ func Uncommented(text []byte) []byte {
 	if end < len("x/**/") || text[end-1] != '/' || text[end-2] != '*' {
 		return text
 	}
-	at := end - 3
-	for at > 1 && !breaking[text[at]] {
-		at--
-	}
+	at := breaking.last(text[:end-2])
 	body := text[at+1 : end-2]
 	if at < 2 || text[at] != '*' || text[at-1] != '/' || text[at-2] == '*' || bytes.Count(body, []byte("'"))%2 != 0 || bytes.Contains(body, []byte("--")) {
 		return text

@@ -121,7 +121,10 @@ func (c *Cache) Rested() {
 
 // done notes that the oldest op has happened.
 func (c *Cache) done() {
-	o := c.pop()
+	if len(c.open()) == 0 {
+		return
+	}
+	o := &c.ops[c.head]
 	if o.unnamed {
 		o.names.pending--
 		o.names.store.recycle(&o.prior)
@@ -130,7 +133,7 @@ func (c *Cache) done() {
 		c.asked--
 		o.described.state = known
 	}
-	c.releaseOp(&o)
+	c.dropOldestOp()
 }
 
 // failed notes that the n oldest ops have not happened: the first because it failed, if first, the others because the
@@ -142,8 +145,7 @@ func (c *Cache) failed(n int, first bool) {
 		c.undo(&open[i], first && i == 0, open[i+1:])
 	}
 	for range n {
-		o := c.pop()
-		c.releaseOp(&o)
+		c.dropOldestOp()
 	}
 }
 
@@ -175,11 +177,9 @@ func (o *op) undoForClient(failed bool, later []op) {
 	}
 }
 
-func (c *Cache) pop() op {
-	if len(c.open()) == 0 {
-		return op{}
-	}
-	o := c.ops[c.head]
+// dropOldestOp releases and removes the oldest open op. There must be one.
+func (c *Cache) dropOldestOp() {
+	c.releaseOp(&c.ops[c.head])
 	c.ops[c.head] = op{}
 	c.head++
 	if c.head == len(c.ops) {
@@ -188,7 +188,6 @@ func (c *Cache) pop() op {
 			c.ops = nil
 		}
 	}
-	return o
 }
 
 // releaseOp releases the references of an op.

@@ -139,8 +139,9 @@ func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Fa
 	}
 	st.refs++
 	defer s.release(st)
-	prior := n.replace(text, facts, false)
-	out, e = c.parse(out, &owned{st: st, shape: nameless.shape}, e, at.Limit, n.aboutUnnamed(c, op{prior: prior}))
+	change := op{prior: n.replace(text, facts, false)}
+	n.aboutUnnamed(c, &change)
+	out, e = c.parse(out, &owned{st: st, shape: nameless.shape}, e, at.Limit, change)
 	e.parsed, e.ddls, c.missed = at.Now, at.DDLs, e
 	e.bindsLeft = at.maxBinds(text) - 1
 	c.use(e, &nameless)

@@ -59,7 +59,7 @@ func (n *Names) charge() {
 
 // ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
 func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
-	n.sentUnnamed(c, session.ClientParse, op{prior: n.replace(text, facts, true)})
+	n.sentUnnamed(c, session.ClientParse, &op{prior: n.replace(text, facts, true)})
 }
 
 // replace gives the client another unnamed statement. here: the server connection gets it, too.
@@ -114,19 +114,21 @@ func (s *Store) recycle(u *unnamed) {
 	}
 }
 
-func (n *Names) sentUnnamed(c *Cache, mark byte, o op) { c.sent(mark, n.aboutUnnamed(c, o)) }
+func (n *Names) sentUnnamed(c *Cache, mark byte, o *op) {
+	n.aboutUnnamed(c, o)
+	c.sent(mark, *o)
+}
 
 // aboutUnnamed makes o, which is sent next, the change of the unnamed statement.
-func (n *Names) aboutUnnamed(c *Cache, o op) op {
+func (n *Names) aboutUnnamed(c *Cache, o *op) {
 	n.pending++
 	n.change++
 	n.batch = c.Tracker.Batch()
 	o.names, o.unnamed, o.change = n, true, n.change
 	n.charge()
 	if cap(o.prior.text) > maxSpareText {
-		n.chargePrior(&o)
+		n.chargePrior(o)
 	}
-	return o
 }
 
 // chargePrior counts the text that o has replaced, or lets go of it if there is no room. A batch can have any number of such texts, and
@@ -191,7 +193,7 @@ func (n *Names) MayHoldUnnamed() bool { return n.here && n.pending == 0 }
 func (n *Names) CloseUnnamed(c *Cache) {
 	prior := n.prior()
 	n.exists, n.kept, n.here = false, false, false
-	n.sentUnnamed(c, session.ClientClose, op{prior: prior})
+	n.sentUnnamed(c, session.ClientClose, &op{prior: prior})
 }
 
 // NeedUnnamed appends what must be sent to c before a Bind or Describe of the unnamed statement. Unowned: the client has none that
