@@ -32,7 +32,7 @@ HISTORIES ?= 10000
 SCRIPTS ?= 10000
 FIRST ?= 0
 
-# EVENT_LOOP=io_uring: every Fencepost that a test, the twins or a soak starts runs on it, and one that falls back to epoll is a failure.
+# EVENT_LOOP=epoll or io_uring: every Fencepost that a test, the twins or a soak starts runs on it. One that cannot is a failure.
 ifdef EVENT_LOOP
 export FENCEPOST_E2E_LOOP := $(EVENT_LOOP)
 endif
@@ -90,6 +90,15 @@ test: ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none 
 		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 1 -run '^$(TIMED)' $(TIMED_PACKAGES) || status=$$?; \
 		exit $$status
 	@out/test/pgversions
+
+# Pipelines, large messages, TLS, cancels, clients and servers that vanish, several loops, and a failover.
+ON_EPOLL := Conversations ConversationsTogether MixedProtocolsUnderLoad DeepPipeline Copy HugeMessages ClientsSpeakTLS ServersSpeakTLS \
+	CancelHitsItsOwn ClientsThatVanish NobodyGetsAnothersAnswer ReplayDeaths LoopsShareAConnection FailoverWithSessionState
+
+.PHONY: test-epoll
+test-epoll: test-tools ## a part of the end-to-end tests on epoll; make test uses io_uring where the system allows it
+	GOFLAGS="$$($(GO) env GOFLAGS) -gcflags=fencepost/...=-dwarf=false" FENCEPOST_E2E_LOOP=epoll \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -short -run '^Test($(subst $() ,|,$(ON_EPOLL)))$$' ./test/e2e
 
 .PHONY: test-random
 test-random: test-tools ## the tests with generated inputs, at several times the length that make test gives them

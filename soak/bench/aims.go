@@ -21,28 +21,28 @@ const (
 	peerDoorman = "pg_doorman"
 )
 
-// aims is the one table of what fails a run. docs/benchmarks.md has it in words.
+// aims is the one table of what fails a run. docs/dev/benchmark.md has it in words.
 var aims = []aim{
-	// One client has no aim of CPU time: that figure says more about the machine's wake-ups than about the pooler.
-	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncer},
-	{loads: `\w+ c=(64|500)`, figure: cpu, bound: 0.9, over: armPgBouncer},
-	{loads: logins + "|scram-login|orm|pipeline|pools", figure: cpu, bound: 1.0, over: armPgBouncer},
-	{loads: selects + "|" + logins + "|unix|copy-in|copy-out|bursts|skew", figure: throughput, bound: 1 / 1.1, over: armPgBouncer},
+	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 0.85, over: armPgBouncer},
+	{loads: `\w+ c=64`, figure: cpu, bound: 0.6, over: armPgBouncer},
+	{loads: `\w+ c=500`, figure: cpu, bound: 0.9, over: armPgBouncer},
+	{loads: `\w+ c=1`, figure: cpu, bound: 1.1, over: armPgBouncer},
+	{loads: "function|rpc|orm", figure: cpu, bound: 0.95, over: armPgBouncer},
+	{loads: logins + "|scram-login|pipeline|pools", figure: cpu, bound: 1.0, over: armPgBouncer},
+	{loads: "copy-out", figure: throughput, bound: 1.0, over: armPgBouncer},
+	{loads: selects + "|" + logins + "|unix|copy-in|bursts|skew", figure: throughput, bound: 1 / 1.1, over: armPgBouncer},
 	{loads: selects + "|" + logins + "|unix|copy-in|copy-out|bursts|skew", figure: p99, bound: 1.1, over: armPgBouncer},
 	{loads: selects + "|block|unnamed|" + reads, figure: allocations, bound: noAllocation},
-	{loads: `\d+ idle`, figure: idleClient, bound: 1.25},
+	{loads: `\d+ idle`, figure: idleClient, bound: 1},
 	{loads: `\d+ idle with TLS`, figure: idleClient, bound: 8},
 	{loads: `\d+ connections`, figure: leftBehind, bound: 0},
 
-	// Ahead on the loads that applications make. A bare relay on epoll has 0.89, so the first two are for io_uring.
-	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 0.85, over: armPgBouncer, arm: armUring},
-	{loads: `\w+ c=64`, figure: cpu, bound: 0.7, over: armPgBouncer, arm: armUring},
-	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncerCore, arm: armCore},
-	{loads: `\w+ c=16|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncerCore, arm: armUringCore},
+	// Ahead on the loads that applications make.
+	{loads: `\w+ c=(16|64)|block|read-write`, figure: cpu, bound: 1.0, over: armPgBouncerCore, arm: armCore},
 	{loads: `\w+ c=1`, figure: p50, bound: 1.05, over: armPgBouncer},
 	{loads: "application-names|search-paths", figure: cpu, bound: 0.75, over: armPgBouncer},
 	{loads: "application-names|search-paths", figure: throughput, bound: 1.3, over: armPgBouncer},
-	{loads: "trickle", figure: cpu, bound: 1.5, over: armPgBouncer},
+	{loads: "trickle", figure: cpu, bound: 1.3, over: armPgBouncer},
 	{loads: "rate-400", figure: cpu, bound: 1.15, over: armPgBouncer},
 	{loads: "idle-shards", figure: core, bound: 5},
 	{loads: "idle-shards", figure: serverCore, bound: 10},
@@ -50,10 +50,10 @@ var aims = []aim{
 	{loads: "unnamed", figure: throughput, bound: 1.4, over: armPgBouncer, arm: armUnnamed}, // the least that pg_doorman has reached
 	{loads: "block", figure: throughput, bound: 1.0, over: armFencepost, arm: armDefer},
 	{loads: "block", figure: roundTrips, bound: oneTrip * 2 / 3, arm: armDefer},
-	{loads: selects + "|block|unnamed", figure: allocations, bound: noAllocation, arm: armUring},
+	{loads: selects + "|block|unnamed", figure: allocations, bound: noAllocation, arm: armEpoll},
 	{loads: "unnamed", figure: allocations, bound: noAllocation, arm: armUnnamed},
 	{loads: "block", figure: allocations, bound: noAllocation, arm: armDefer},
-	{loads: `\d+ idle`, figure: idleClient, bound: 1.25, arm: armUring},
+	{loads: `\d+ idle`, figure: idleClient, bound: 1, arm: armEpoll},
 
 	// Fresh reads. Without their share the cost would be met by reading on the primary.
 	{loads: reads, figure: cpu, bound: 1.3, over: armFencepost, arm: armFresh},

@@ -37,9 +37,10 @@ var groups = map[string]string{
 	"sessions":  "function extension rpc application-names search-paths trigger beside-trigger",
 	"applications": "select-16 read-write block select-64 select-1 application-names search-paths orm pipeline trickle rate-400 " +
 		"pools scram-login idle-shards unnamed named",
-	"reads":   "reads-16 reads-64 reads-mixed",
-	"commits": "select-16 block read-write read-write-prepared insert insert-prepared",
-	"all":     "transport sessions applications reads commits",
+	"defaults": "select-16 select-64 read-write block function rpc orm pipeline select-1 trickle scram-login copy-out",
+	"reads":    "reads-16 reads-64 reads-mixed",
+	"commits":  "select-16 block read-write read-write-prepared insert insert-prepared",
+	"all":      "transport sessions applications reads commits",
 }
 
 var parts = []part{

@@ -5,7 +5,7 @@
 // What it decides by is the CPU time of the pooler's process per transaction, as a ratio to PgBouncer within the
 // same round: on a machine where the load generator, the pooler and PostgreSQL share the cores, throughput and
 // latency mostly tell how the scheduler shared them out. How to read the result, and what can mislead, is in
-// docs/benchmarks.md.
+// docs/dev/benchmark.md.
 package main
 
 import (

@@ -66,6 +66,7 @@ const (
 	armPgBouncerCore = "pgbouncer-core"   // with a core of its own
 	armCore          = "fencepost-core"
 	armSet           = "fencepost-set" // with the settings of -set
+	armEpoll         = "fencepost-epoll"
 	armUring         = "fencepost-uring"
 	armUringCore     = "fencepost-uring-core"
 	armUnnamed       = "fencepost-unnamed" // with prepare_unnamed
@@ -77,7 +78,7 @@ const (
 )
 
 var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways,
-	armPgBouncerCore, armCore, armSet, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armOther, armDirect}
+	armPgBouncerCore, armCore, armSet, armEpoll, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armOther, armDirect}
 
 func parseOptions(args []string, getenv func(string) string) (options, error) {
 	var o options
@@ -114,7 +115,7 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 		o.set = append(o.set, line)
 		return product.Settings{}.Add("[fencepost]\n" + line)
 	})
-	peers := fs.String("peers", getenv("PEERS"), "other poolers, as in \"name=path name=path\"; see docs/benchmarks.md (environment PEERS)")
+	peers := fs.String("peers", getenv("PEERS"), "other poolers, as in \"name=path name=path\"; see docs/dev/benchmark.md (environment PEERS)")
 	fs.StringVar(&o.auth, "auth", "trust", "how clients log in: trust, md5, scram-sha-256")
 	fs.IntVar(&o.threads, "threads", 1, "threads of pgbench")
 	fs.IntVar(&o.pool, "pool", 16, "server connections of each pooler")

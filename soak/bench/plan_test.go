@@ -83,8 +83,8 @@ func TestArmsComeWithTheirLoads(t *testing.T) {
 	o, err := parseOptions([]string{"-only", "block,unnamed,reads-64,unix"}, env())
 	try.Must(t, err)
 	for load, want := range map[string]string{
-		"block":    "pgbouncer fencepost fencepost-aa pgbouncer-core fencepost-core fencepost-uring fencepost-uring-core fencepost-defer fencepost-resolve",
-		"unnamed":  "pgbouncer fencepost fencepost-aa fencepost-uring fencepost-unnamed",
+		"block":    "pgbouncer fencepost fencepost-aa pgbouncer-core fencepost-core fencepost-epoll fencepost-defer fencepost-resolve",
+		"unnamed":  "pgbouncer fencepost fencepost-aa fencepost-epoll fencepost-unnamed",
 		"reads-64": "fencepost fencepost-aa fencepost-fresh",
 		"unix":     "pgbouncer fencepost fencepost-aa",
 	} {

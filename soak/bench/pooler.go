@@ -143,7 +143,7 @@ func (l *lab) startPeer(p *pooler) (err error) {
 	}
 	env := append(slices.Clone(l.env), fmt.Sprint("PORT=", port), fmt.Sprint("SERVER_PORT=", netip.MustParseAddrPort(p.server).Port()),
 		"SERVER_DATABASE="+p.world.database(), "AUTH_TYPE="+p.world.auth,
-		fmt.Sprint("POOL_SIZE=", l.opts.pool), fmt.Sprint("MAX_CLIENTS=", l.maxClientConn()))
+		fmt.Sprint("POOL_SIZE=", l.opts.pool), fmt.Sprint("MAX_CLIENTS=", l.maxClientConn()), "TLS_CERT="+l.pair.Cert, "TLS_KEY="+l.pair.Key)
 	p.proc, err = program.Start(program.Command{Name: p.arm, Argv: []string{path}, Env: env, Dir: p.dir, Log: filepath.Join(p.dir, "log"), As: l.account})
 	return err
 }
@@ -164,8 +164,9 @@ const uring = `event_loop = "io_uring"`
 var variants = map[string]variant{
 	armFencepost: {loops: 1}, armFencepostAA: {loops: 1}, armLoops2: {loops: 2}, armLoops4: {loops: 4}, armCore: {loops: 1}, armSet: {loops: 1},
 	armAuto: {loops: 1, role: "auto"}, armAlways: {loops: 1, role: "auto", fence: "always"},
-	armUring:     {loops: 1, line: uring, loads: "applications"},
-	armUringCore: {loops: 1, line: uring, loads: "select-16 select-64 block read-write"},
+	armEpoll:     {loops: 1, line: `event_loop = "epoll"`, loads: "applications defaults"},
+	armUring:     {loops: 1, line: uring},
+	armUringCore: {loops: 1, line: uring},
 	armUnnamed:   {loops: 1, line: "prepare_unnamed = true", loads: "unnamed orm pipeline"},
 	armDefer:     {loops: 1, line: "defer_begin = true", loads: "block read-write"},
 	armFresh:     {loops: 1, line: `reads = "fresh"`, loads: "reads"},

@@ -23,6 +23,9 @@ func (l *lab) runWorld(ctx context.Context, rep *report, w world) (err error) {
 			defer poolers[arm].stop()
 		}
 	}
+	if p := poolers[armFencepost]; p != nil {
+		rep.Versions["fencepost uses io_uring"] = fmt.Sprint(hasRing(p.proc.PID()))
+	}
 	for _, n := range l.opts.counts() {
 		if n.part().world == w {
 			try.To(l.runCount(ctx, rep, poolers[n.Arm], n))

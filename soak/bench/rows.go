@@ -118,7 +118,7 @@ func pairs(samples []sample, o options) []pair {
 	var out []pair
 	compared := [][2]string{{armFencepostAA, armFencepost}, {armPgBouncerAA, armPgBouncer}, {armFencepost, armOther}, {armLoops2, armFencepost},
 		{armLoops4, armFencepost}, {armAuto, armFencepost}, {armAlways, armFencepost}, {armSet, armFencepost},
-		{armUring, armFencepost}, {armUringCore, armCore}, {armUnnamed, armFencepost}, {armDefer, armFencepost}, {armFresh, armFencepost},
+		{armEpoll, armFencepost}, {armUring, armFencepost}, {armUringCore, armCore}, {armUnnamed, armFencepost}, {armDefer, armFencepost}, {armFresh, armFencepost},
 		{armResolve, armFencepost}}
 	for _, peer := range slices.Sorted(maps.Keys(o.peers)) {
 		compared = append(compared, [2]string{armFencepost, peer}, [2]string{armSet, peer}, [2]string{armUring, peer}, [2]string{armUnnamed, peer})

@@ -136,7 +136,7 @@ func (l *lab) runAll(ctx context.Context, rep *report) (err error) {
 func (l *lab) runMemory(ctx context.Context, rep *report) (err error) {
 	defer try.Catch(&err)
 	for _, arm := range l.opts.arms {
-		if l.opts.idle == 0 || !l.opts.isProgram(arm) && arm != armFencepostAA && arm != armUring {
+		if l.opts.idle == 0 || !l.opts.isProgram(arm) && arm != armFencepostAA && arm != armEpoll {
 			continue
 		}
 		progress("%d idle clients on %s", l.opts.idle, arm)

@@ -97,19 +97,19 @@ func TestWhatFailsARun(t *testing.T) {
 		change func(*sample)
 		want   string // in the error; "": none
 	}{
-		{"select-16", func(*sample) {}, ""},
-		{"select-16", func(s *sample) { s.CPU = 105 }, "simple c=16, CPU over pgbouncer: missed"},
-		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 105, armFencepostAA: 113}[s.Arm] }, ""},
+		{"select-16", func(s *sample) { s.CPU = 85 }, ""},
+		{"select-16", func(s *sample) { s.CPU = 89 }, "simple c=16, CPU over pgbouncer: missed"},
+		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 89, armFencepostAA: 96}[s.Arm] }, ""},
 		{"select-16", func(s *sample) { s.CPU = map[string]float64{armFencepost: 125, armFencepostAA: 133}[s.Arm] }, "CPU over pgbouncer: missed"},
 		{"select-64", func(*sample) {}, "simple c=64, CPU over pgbouncer: missed"},
-		{"select-1", func(s *sample) { s.CPU = 900 }, ""},
+		{"select-1", func(s *sample) { s.CPU = 111 }, "simple c=1, CPU over pgbouncer: missed"},
 		{"select-1", func(s *sample) { s.P50 = 106 }, "p50 over pgbouncer: missed"},
-		{"trickle", func(s *sample) { s.CPU = 150 }, ""},
-		{"trickle", func(s *sample) { s.CPU = 151 }, "trickle, CPU over pgbouncer: missed"},
+		{"trickle", func(s *sample) { s.CPU = 130 }, ""},
+		{"trickle", func(s *sample) { s.CPU = 131 }, "trickle, CPU over pgbouncer: missed"},
 		{"idle-shards", func(s *sample) { s.TPS, s.CPU, s.ServerCPU = 1, 40e3, 110e3 }, "% of a core on the servers: missed"},
 		{"select-1", func(s *sample) { s.TPS = 90 }, "tps over pgbouncer: missed"},
 		{"unix", func(s *sample) { s.P99 = 111 }, "p99 over pgbouncer: missed"},
-		{"function,rpc", func(s *sample) { s.TPS = 85 }, ""},
+		{"function,rpc", func(s *sample) { s.TPS, s.CPU = 85, 95 }, ""},
 		{"extension", func(s *sample) { s.TPS = 85 }, "extension, tps over pgbouncer: missed"},
 		{"trigger", func(s *sample) { s.ServerCPU = map[string]float64{"trigger": 490, "beside-trigger": 100}[s.Part] }, ""},
 		{"trigger", func(s *sample) { s.ServerCPU = map[string]float64{"trigger": 510, "beside-trigger": 100}[s.Part] }, "point SELECTs over pgbouncer: missed"},
@@ -129,7 +129,7 @@ func TestEveryAimMeetsALoad(t *testing.T) {
 	for _, a := range aims {
 		o, err := parseOptions([]string{"-parts", "all", "-fencepost", "old", "-peers", peerDoorman + "=script"}, env())
 		try.Must(t, err)
-		r := &report{opts: o, Counts: o.counts(), Memory: []memoryResult{{Arm: armFencepost}, {Arm: armUring}}, Leaks: []leakResult{{Arm: armFencepost}}}
+		r := &report{opts: o, Counts: o.counts(), Memory: []memoryResult{{Arm: armFencepost}, {Arm: armEpoll}}, Leaks: []leakResult{{Arm: armFencepost}}}
 		for _, a.loads = range regexp.MustCompile(`(?:\([^)]*\)|[^|])+`).FindAllString(a.loads, -1) {
 			if r.opts.tls = strings.Contains(a.loads, "TLS"); len(r.judge([]aim{a})) == 0 {
 				t.Errorf("%s of %s is never judged", a.figure.name, a.loads)
