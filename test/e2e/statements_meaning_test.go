@@ -211,7 +211,7 @@ var meanings = map[string]func(*cast){
 			name string
 		}{
 			{script(bind("", "two", "1"), bind("", "one"), once("two", "1")), "one"},
-			// The first Bind prepares the statement on whichever connection this request gets, so that the function has it to drop.
+			// Without a current catalog, the error above has the statement parsed again at its next Bind. That must come before the function.
 			{script(bind("", "two", "1"), run("SELECT public.forget()"), once("two", "1")), "two"},
 		} {
 			r := c.client("new")
