@@ -3,7 +3,7 @@
 set -euo pipefail
 if [ $# = 0 ]; then
 	scripts/install.sh python3-venv
-	for page in $(grep -lE '^```(sh|psql|sql|toml|ini)$' README.md docs/*.md | grep -v install.md); do "$0" "$page"; done
+	for page in $(grep -lE '^```(sh|psql|sql|toml|ini|output)$' README.md docs/*.md | grep -v install.md); do "$0" "$page"; done
 	echo "== passed. make test-package runs install.md. Blocks of commands that were not run here:"
 	grep -c '^```bash$' docs/*.md | grep -v ':0$'
 	exit
@@ -15,10 +15,14 @@ mkdir $repo && mount --bind . $repo
 mount -t tmpfs tmp /tmp # the default place of the Unix socket
 mkdir $lab/work && cd $lab/work
 exec 3>&2 &>$lab/output
-trap '[ $? = 0 ] || tail -30 $lab/output >&3' EXIT
+# The transcript has only what the page's blocks print. The shell's trace must stay out of it, or a command could pass for its own output.
+transcript=$lab/transcript
+touch $transcript
+trap '[ $? = 0 ] || tail -n 30 $lab/output $transcript >&3' EXIT
+marked_blocks() { python3 "$repo/scripts/check-outputs.py" script "$page" "$1"; }
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout ../any.key -out ../any.crt
 python3 "$repo/scripts/check-settings.py" "$page" $lab
-grep -qE '^```(sh|psql|sql)$' "$page" || exit 0
+grep -qE '^```(sh|psql|sql|output)$' "$page" || exit 0
 
 servers
 printf '[databases]\napp = host=10.0.0.1\n[pgbouncer]\nauth_type = trust\n' >pgbouncer.ini
@@ -27,10 +31,13 @@ if ! grep -qE 'fencepost (serve|pgbouncer)' <(blocks "$page"); then # the page t
 	fencepost serve ../running.toml 2>../log &
 	export PGHOST=127.0.0.1 PGPORT=6432 PGUSER=app PGPASSWORD=$APP_PASSWORD
 	eventually psql -Xc 'SELECT 1'
-	blocks "$page" sql | psql -Xv ON_ERROR_STOP=1
-	blocks "$page" psql | PGPASSWORD=$OPS_PASSWORD psql -Xv ON_ERROR_STOP=1 -U ops fencepost
+	marked_blocks sql | psql -Xv ON_ERROR_STOP=1 &>>$transcript
+	marked_blocks psql | PGPASSWORD=$OPS_PASSWORD psql -Xv ON_ERROR_STOP=1 -U ops fencepost &>>$transcript
 fi
 psql() { command psql -Xv ON_ERROR_STOP=1 "$@"; }
 export -f psql
-timeout 120 bash -exo pipefail -c "$(blocks "$page")" </dev/null
-[ -z "${VERBOSE:-}" ] || cat $lab/output >&3
+commands=$(marked_blocks sh)
+timeout 120 bash -eo pipefail -c "BASH_XTRACEFD=4; set -x; $commands" </dev/null 4>&1 &>>$transcript
+[ -z "${VERBOSE:-}" ] || cat $lab/output $transcript >&3
+trap - EXIT
+python3 "$repo/scripts/check-outputs.py" compare "$page" $transcript 2>&3
