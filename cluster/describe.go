@@ -169,9 +169,9 @@ func (f *fleet) families() []metrics.Family {
 	return []metrics.Family{
 		members,
 		one("fleet_size", "Members the fleet should have (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
-		one("fleet_ready", "Whether this member has heard the others or waited long enough to grant writes.", metrics.Gauge, ready),
+		one("fleet_ready", "Whether this member has contacted the others, or waited long enough, to allow writes.", metrics.Gauge, ready),
 		one("fleet_health_score", "Memberlist's health score of this member: 0 is healthy, more means that its own probes are late.", metrics.Gauge, float64(health)),
-		one("fleet_records", "Records of evidence that are kept.", metrics.Gauge, float64(records)),
+		one("fleet_records", "Stored records of what members have observed about hosts.", metrics.Gauge, float64(records)),
 		one("fleet_queued_records", "Records still to be sent to other members.", metrics.Gauge, float64(queued)),
 		one("fleet_problems", "Distinct problems shown by SHOW FLEET.", metrics.Gauge, float64(len(f.journal.rows()))),
 		many("fleet_received_total", "Messages and records received from other members, by kind.", "what", map[string]uint64{

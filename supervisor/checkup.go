@@ -157,7 +157,7 @@ func (v *visit) knock(ctx context.Context) {
 		v.err = authquery.Try(ctx, v.target, login, v.query)
 	}
 	if login.Proof == nil {
-		v.said = "logged in; it does not say what it is"
+		v.said = "logged in; it does not report its role"
 		return
 	}
 	v.identity = login.Proof.Identity

@@ -100,11 +100,11 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 func (x *execution) acceptElsewhere(name, host string) {
 	answers, err := x.everywhere(memberLimit, acceptVerb, name, host)
 	if err != nil {
-		x.notice("the other members were not told, and will follow when they hear this one: " + inOneLine(asError(err)))
+		x.notice("the other members were not told, and will follow when they are in contact with this one: " + inOneLine(asError(err)))
 	}
 	for _, a := range answers {
 		if a.Err != "" {
-			x.notice(fmt.Sprintf("member %s will follow when it hears this one and reaches %s: %s", a.Member, host, a.Err))
+			x.notice(fmt.Sprintf("member %s will follow when it is in contact with this one and reaches %s: %s", a.Member, host, a.Err))
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"fencepost/actors/channels"
 )
 
-var errSilentChannels = errors.New("no answer in time from what listens to channels")
+var errSilentChannels = errors.New("no answer in time from the listener for notifications")
 
 // ChannelRows is the answer of the actor that listens.
 type ChannelRows <-chan []channels.Row

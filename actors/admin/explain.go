@@ -92,7 +92,7 @@ func withoutJargon(reason string) string {
 func explain(d Described, cfg *config.Config, queued map[string]queue, now time.Time) []prose.Topic {
 	e := &explanation{Row: d.Row, now: now}
 	if e.topic("Primary"); d.Row == nil {
-		e.say("The shard's actor did not answer in time. Read the log.")
+		e.say("The part of Fencepost that tracks this shard did not answer in time. Read the log.")
 		return e.topics
 	}
 	e.withheld = withheldPrimary(d.Row)
@@ -101,7 +101,7 @@ func explain(d Described, cfg *config.Config, queued map[string]queue, now time.
 	e.change(cmp.Or(cfg.Shards[d.Name], &config.Shard{}))
 	for i := range e.Sources {
 		if s := &e.Sources[i]; s.State == "followed" {
-			e.say("The shard also follows the source %s, which can keep writes from a host. SHOW SOURCES has its notice.", s.Name)
+			e.say("The shard also follows the source %s, which can block writes to a host. SHOW SOURCES has its last report.", s.Name)
 		}
 	}
 	e.topic("Waiting")
@@ -189,7 +189,7 @@ func (e *explanation) change(settings *config.Shard) {
 	e.topic(prose.TopicOfChange)
 	switch v := &e.View; {
 	case e.Static || v.Static || ReplicasOnly(e.Row):
-		e.say("Only other hosts or roles in the settings, and RELOAD.")
+		e.say("The primary changes only if you edit the hosts or their roles in the settings and run RELOAD.")
 	case e.withheld != "":
 		e.say("Writes resume when that reason ends.")
 	case e.Held.Objection == role.Contested, e.Held.Objection == role.ContestedAndStale:

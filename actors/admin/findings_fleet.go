@@ -54,7 +54,7 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 	case unheard >= d.Alive:
 		f.Urgency = CutOff
 		f.Headline = fmt.Sprintf("This Fencepost process, %s, is cut off from the others, or they are down", self)
-		f.fact("Each Fencepost process is a member of the fleet. This one hears %d of %s. "+
+		f.fact("Each Fencepost process is a member of the fleet. This one is in contact with %d of %s. "+
 			"It may miss a failover, and what it then writes to the old primary is lost.", d.Alive-1, prose.Count(size-1, "other member"))
 		f.step("Run fencepost explain on another member. Do not promote a server or run FORGET because of what this member sees.")
 		f.step("If the others work, take this member out of the load balancer. Stop it too, because its connected clients go on writing. If they are down, start them.")

@@ -33,7 +33,7 @@ type shardDiagnosis struct {
 func (all *findings) checkShard(described Described, now time.Time) {
 	if described.Row == nil {
 		f := all.add(Outage, AboutShards, described.Name, "Shard "+described.Name+" does not answer")
-		f.fact("The shard's actor did not answer in time, so its state is unknown.")
+		f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
 		f.step("Read Fencepost's log.")
 		return
 	}

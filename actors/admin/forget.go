@@ -49,7 +49,7 @@ func (x *execution) forget(ref ShardRef) error {
 		return x.silence(ref)
 	case row.Static:
 		return pgerr.ConsoleError("shard " + ref.Name + " has no roles").
-			WithDetail("Its only host has the role any: Fencepost keeps no floor or system identifier for it.")
+			WithDetail("Its only host has the role any: Fencepost keeps no timeline or system identifier for it.")
 	}
 	reply := make(chan uint64, 1)
 	x.ops.System().Root.Send(ref.PID, &shard.Forget{Reply: reply})
@@ -57,7 +57,7 @@ func (x *execution) forget(ref ShardRef) error {
 	if !ok {
 		return x.silence(ref)
 	}
-	x.notice(fmt.Sprintf("shard %s forgot its system identifier and its floor; its generation is %d", ref.Name, generation))
+	x.notice(fmt.Sprintf("shard %s forgot its system identifier and its highest timeline; its generation is %d", ref.Name, generation))
 	return x.done("FORGET")
 }
 

@@ -129,7 +129,7 @@ func (r *roll) complete(without []string) error {
 		why += "; this member does not know the others by name"
 	}
 	return pgerr.ConsoleError(why).
-		WithHint("A member that is not heard may go on writing. If those that are missing are stopped, name them: … WITHOUT \"member\", \"member\".")
+		WithHint("An unreachable member may still be writing. If the missing members are stopped, name them: … WITHOUT \"member\", \"member\".")
 }
 
 // unasked names a member that is alive and is not among those that were asked; "" if there is none.
@@ -152,7 +152,7 @@ func (x *execution) stillWhole(answers []cluster.Answer, without []string) error
 		return err
 	}
 	if name := r.unasked(answers); name != "" {
-		return pgerr.ConsoleError("member " + name + " has come meanwhile and has not carried it out")
+		return pgerr.ConsoleError("member " + name + " has joined meanwhile and has not carried it out")
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func TestMemberFallsSilent(t *testing.T) {
 		}
 		f.fall(true)
 		time.Sleep(heartbeat)
-		if got, want := o.last(), "ERROR 08P01 SWITCHOVER of shard main was given up, writes resume\n  2 of 3 members are heard; not heard: c\n  A member that"; !strings.HasPrefix(got, want) {
+		if got, want := o.last(), "ERROR 08P01 SWITCHOVER of shard main was given up, writes resume\n  2 of 3 members are heard; not heard: c\n  An unreachable member"; !strings.HasPrefix(got, want) {
 			t.Error(got)
 		}
 		if p.shards[0].held() || b.shards[0].held() {
@@ -124,7 +124,7 @@ func TestMemberFallsSilentDuringPause(t *testing.T) {
 		want   string
 	}{
 		"silent": {func(f *fakeFleet, _ *fakeMember) { f.fall(true) }, "ERROR 08P01 2 of 3 members are heard; not heard: c\n  It was undone"},
-		"comes":  {func(f *fakeFleet, _ *fakeMember) {}, "ERROR 08P01 member c has come meanwhile and has not carried it out\n  It was undone"},
+		"comes":  {func(f *fakeFleet, _ *fakeMember) {}, "ERROR 08P01 member c has joined meanwhile and has not carried it out\n  It was undone"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fleetTest(t, func(t *testing.T, p, b *process, f *fakeFleet, m *fakeMember) {

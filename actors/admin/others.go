@@ -33,5 +33,5 @@ func alone(x *execution) *pgerr.Error {
 		return nil
 	}
 	return pgerr.ConsoleError("the clients of " + strings.Join(names, " and ") + " on the same port would go on writing").
-		WithHint("After a restart the old process lingers. Wait for its end, or send it SIGTERM to begin its drain; then connect to the console again.")
+		WithHint("After a restart, the old process still serves its clients. Wait for it to exit, or send it SIGTERM. Then connect to the console again.")
 }

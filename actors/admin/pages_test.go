@@ -69,7 +69,7 @@ func TestPagesWithBadInput(t *testing.T) {
 		p.lanes[0].set(func(l *fakeLanes) { l.rows[0].Pool.Database = evil })
 		p.lanes[1].set(func(l *fakeLanes) { l.mute = true })
 		link := "/failovers/" + book.Stories()[0].ID
-		for path, want := range map[string]string{"/": "actor did not answer in time", "/pools": "pools are incomplete", "/events": "\n\ndata: ",
+		for path, want := range map[string]string{"/": "this shard did not answer in time", "/pools": "pools are incomplete", "/events": "\n\ndata: ",
 			link: "Writes moved", link + ".svg": "Writes moved", link + "0": "no such failover", "/assets/page.html": "not found"} {
 			body := fetch(p, path, "text/html")
 			if !strings.Contains(body, want) || strings.Contains(body, "<evil") || path == "/events" && strings.Contains(body, "\r") {

@@ -70,14 +70,14 @@ func (e explainer) hint(rows []election.HostRow) string {
 		return fmt.Sprintf("Another member sees timeline %d at a host that this member does not list. Add %s to hosts and RELOAD. "+
 			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard)
 	case behind && v.Floor.Timeline > v.Own:
-		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's way to %s. "+
+		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %s. "+
 			"If that server is gone for good or was withdrawn, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard)
 	case behind && slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.NoTimelines && !r.Foreign && r.Objection != "" }):
 		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
 	case behind:
-		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps by hand while a cluster manager " +
+		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps manually while a cluster manager " +
 			"was paused?), or it belongs to a different cluster. " +
 			"If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case servesReadOnly(rows):

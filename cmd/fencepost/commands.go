@@ -31,8 +31,8 @@ ordinary driver, as if it were the server.
   fencepost check fencepost.toml    look for mistakes in it
   fencepost serve fencepost.toml    run
 
-Messages cite guides as docs/NAME.md. They are in share/doc/fencepost beside the
-program's bin: /usr/share/doc/fencepost/docs for the packages.`,
+Messages cite guides as docs/NAME.md. The packages install them in
+/usr/share/doc/fencepost/docs. After make install, see PREFIX/share/doc/fencepost.`,
 		Version:      version,
 		SilenceUsage: true,
 	}
@@ -74,7 +74,7 @@ Signals:
 		RunE: func(*cobra.Command, []string) error { return serve(o) },
 	}
 	c.Flags().BoolVarP(&o.reboot, "reboot", "R", false, rebootUsage)
-	c.Flags().DurationVar(&o.linger, "linger", 0, "when a successor has the sockets, serve the remaining clients this long before the drain")
+	c.Flags().DurationVar(&o.linger, "linger", 0, "keep serving existing clients this long after a new process takes over the sockets")
 	configFlag(c, &o.path)
 	return c
 }
@@ -114,7 +114,7 @@ func checkCommand() *cobra.Command {
 		},
 	}
 	configFlag(c, &path)
-	c.Flags().BoolVar(&connect, "connect", false, "log in to every host as well, and ask what it is")
+	c.Flags().BoolVar(&connect, "connect", false, "also log in to every host and print its role")
 	return c
 }
 
@@ -130,11 +130,11 @@ func exampleCommand() *cobra.Command {
 func importCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "import pgbouncer.ini",
-		Short: "Print the settings that do what a pgbouncer.ini does",
-		Long: `Print the settings that do what a pgbouncer.ini does.
+		Short: "Convert a pgbouncer.ini to Fencepost's settings",
+		Long: `Convert a pgbouncer.ini to Fencepost's settings.
 
-Standard error names each setting that Fencepost does not have, and what is wrong
-with the result; then the exit status is 1.
+Standard error names each setting that Fencepost does not have, and any error in
+the result. If the result has an error, the exit status is 1.
 
   umask 077; fencepost import /etc/pgbouncer/pgbouncer.ini > fencepost.toml`,
 		Args: cobra.ExactArgs(1),
@@ -158,9 +158,9 @@ func verifierCommand() *cobra.Command {
 		Use:   "verifier [OLD VERIFIER]",
 		Short: "Print the SCRAM verifier of a password",
 		Long: `Read a password from standard input, to the end of the line, and print the SCRAM
-verifier that PostgreSQL and Fencepost take in its place. With the verifier of the
-password before, it has the same salt, and both can be valid while the password is
-being changed.`,
+verifier that PostgreSQL and Fencepost accept instead of the password. To change a
+password, pass the old verifier as the argument. The new one then has the same salt,
+so that both can be valid during the change.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			line, err := bufio.NewReader(c.InOrStdin()).ReadBytes('\n')

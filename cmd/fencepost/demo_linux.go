@@ -26,7 +26,7 @@ func demoCommand() *cobra.Command {
 	var o demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Show it at work: a primary, two standbys, a fleet of three, and a failover",
+		Short: "Run a local demo: a primary, two standbys, a fleet of three, and a failover",
 		Long: `Start a PostgreSQL primary with two streaming standbys, a fleet of three Fenceposts
 in front, and clients of each of them, all on 127.0.0.1 and in a folder of their own.
 The demo prints commands to try and shows the load once a second. After a while it

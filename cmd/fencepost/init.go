@@ -38,7 +38,7 @@ func initCommand() *cobra.Command {
 		Long: `Write a first settings file, by default fencepost.toml. It asks for the servers,
 the user and the password unless flags give them. It never overwrites a file.
 
-A password is the text itself, env:NAME or file:PATH. Relative paths begin at the
+A password is the text itself, env:NAME or file:PATH. Paths are relative to the
 settings file. With --fleet it writes a file for each member: fencepost-1.toml, ...`,
 		Example: "  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD",
 		Args:    cobra.MaximumNArgs(1),
@@ -63,10 +63,10 @@ settings file. With --fleet it writes a file for each member: fencepost-1.toml, 
 	f.StringVar(&a.admin, "admin", "ops", "user of the console")
 	f.StringVar(&a.adminPassword, "admin-password", "", "that user's password (default: a random one)")
 	f.StringVar(&a.listen, "listen", "", "address for clients (default: 127.0.0.1, or the member's)")
-	f.IntVar(&a.port, "port", 6432, "port for clients; HTTP gets the next one")
-	f.StringVar(&a.cert, "tls-cert", "", "require TLS of clients, with this certificate")
+	f.IntVar(&a.port, "port", 6432, "port for clients; HTTP uses this port + 1")
+	f.StringVar(&a.cert, "tls-cert", "", "require TLS from clients; Fencepost's certificate")
 	f.StringVar(&a.key, "tls-key", "", "the key of that certificate")
-	f.StringVar(&a.serverCA, "server-ca", "", "require TLS of servers, signed by this authority")
+	f.StringVar(&a.serverCA, "server-ca", "", "require TLS to servers, and verify them with this CA")
 	f.StringSliceVar(&a.fleet, "fleet", nil, "the members of a fleet: ip[:7946],...")
 	f.BoolVar(&a.service, "service", false, "use the directories of the systemd unit")
 	f.BoolVar(&a.resolveCommits, "resolve-commits", false, "find out if a commit survived a failover")
@@ -223,7 +223,7 @@ func (a *answers) write(path string, out io.Writer) error {
 		}
 		fmt.Fprintf(out, "Wrote %s: clients connect to %s, port %d.\n", d.path, d.listen, d.port)
 	}
-	fmt.Fprintf(out, `The console's password is there, under [users.%[1]s]. Next:
+	fmt.Fprintf(out, `The console's password is in the file, under [users.%[1]s]. Next:
 
   fencepost check --connect %[2]s
   %[3]s

@@ -21,8 +21,8 @@ func pgbouncerCommand() *cobra.Command {
 	var showVersion bool
 	c := &cobra.Command{
 		Use:   "pgbouncer [flags] pgbouncer.ini",
-		Short: "Run in the place of PgBouncer, with its file and its command line",
-		Long: `Run in the place of PgBouncer, with its file and its command line. PgBouncer's
+		Short: "Replace PgBouncer, using its settings file and its flags",
+		Long: `Replace PgBouncer, using its settings file and its flags. PgBouncer's
 defaults apply, such as session pooling and port 6432. The log names each setting that
 Fencepost does not have. The program does the same under the name pgbouncer:
 
@@ -49,7 +49,7 @@ Fencepost does not have. The program does the same under the name pgbouncer:
 	return c
 }
 
-const rebootUsage = "take the listening sockets of the running process over, which then ends as on SIGTERM"
+const rebootUsage = "take over the listening sockets of the running process, which then shuts down as on SIGTERM"
 
 // become makes the process that of another user, for good. Only root can.
 func become(name string) error {

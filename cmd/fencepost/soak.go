@@ -46,12 +46,12 @@ which is read back and removed at the end. The user needs CREATE on the database
       postgres://app@10.0.0.1:6432/app postgres://app@10.0.0.2:6432/app
 
 It checks that acknowledged writes are there exactly once and refused ones absent,
-that no write met a standby, that reads see what was acknowledged before them, and
-that no answer, setting or cancel is another client's. A URL may as well name
+that no write reached a standby, that reads see what was acknowledged before them, and
+that no answer, setting or cancel is another client's. A URL may also name
 PgBouncer or a server; PGPASSWORD and ~/.pgpass apply. Ctrl-C ends the load early.
-A second one gives the verdict up.
+A second Ctrl-C exits without a verdict.
 
-Exit status: 0, the promises held; 1, one was broken; 2, it could not run, or could
+Exit status: 0 if all checks passed, 1 if one failed, 2 if it could not run or could
 not read the ledger back.`,
 		RunE: func(c *cobra.Command, urls []string) error {
 			if err := errors.Join(writable("--json", jsonFile), writable("--html", htmlFile)); err != nil {
@@ -76,10 +76,10 @@ not read the ledger back.`,
 	})
 	f := c.Flags()
 	f.DurationVar(&o.For, "for", 10*time.Minute, "how long the clients work; 0s: until Ctrl-C")
-	f.IntVar(&o.Clients, "clients", 20, "connections, dealt out to the URLs in turn")
+	f.IntVar(&o.Clients, "clients", 20, "number of connections, spread evenly over the URLs")
 	f.Float64Var(&o.Rate, "rate", 200, "transactions a second, of all clients together; 0: no limit")
 	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "how long a client waits for a login or an answer")
-	f.DurationVar(&o.Settle, "settle", time.Minute, "how long the end waits for a primary and for running writes")
+	f.DurationVar(&o.Settle, "settle", time.Minute, "how long to wait after the load for a primary and for running writes")
 	f.StringVar(&jsonFile, "json", "", "write the report as JSON to this `file`; -: to standard output")
 	f.StringVar(&htmlFile, "html", "", "write the report with a time line to this `file`")
 	return c

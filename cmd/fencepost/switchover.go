@@ -53,7 +53,7 @@ Patroni's user comes from PATRONI_RESTAPI_PASSWORD.
 	})
 	c.Flags().StringVar(&s.manager, "manager", "", "Patroni's REST API: patroni+http(s)://[user@]host:port,…")
 	c.Flags().StringVar(&s.candidate, "candidate", "", "Patroni's name of the member to promote (default: its choice)")
-	c.Flags().StringVar(&s.ca, "ca-file", "", "authority of the manager's certificate")
+	c.Flags().StringVar(&s.ca, "ca-file", "", "CA that signed the manager's certificate")
 	c.Flags().StringVar(&s.cert, "cert-file", "", "client certificate for the manager")
 	c.Flags().StringVar(&s.key, "key-file", "", "key of the client certificate")
 	c.Flags().DurationVar(&s.limit, "timeout", 30*time.Second, "how long writes wait at most")

@@ -35,10 +35,10 @@ func topCommand() *cobra.Command {
 		Short: "Watch pools, clients, servers, shards and the fleet",
 		Long: `Watch pools, clients, servers, shards and the fleet of a running process.
 
-  1-6, Tab  choose a table     arrows  move             /      filter
+  1-8, Tab  choose a table     arrows  move             /      filter
   s, S      sort by a column   r       reverse          space  freeze the screen
-  p         pause or resume a database, after a question
-  k         end a client, or all clients of a database, after a question
+  p         pause or resume a database (asks first)
+  k         end a client, or all clients of a database (asks first)
   q         quit` + consoleHelp,
 		Args: cobra.NoArgs,
 	}, func(c *cobra.Command, console *top.Console, _ []string) error {
@@ -56,9 +56,9 @@ func topCommand() *cobra.Command {
 func explainCommand() *cobra.Command {
 	return consoleCommand(&cobra.Command{
 		Use:   "explain [SHARD]",
-		Short: "Say why a shard has the primary it has, and what to do",
-		Long: `Say why a shard has the primary it has, what would change that, what waits,
-and what to do. Without a name it explains every shard.` + consoleHelp,
+		Short: "Explain a shard's state and its choice of primary, and what to do",
+		Long: `Explain how a shard's primary was chosen, when it would change, how many clients
+are waiting, and what to do. Without a name it explains every shard.` + consoleHelp,
 		Args: cobra.MaximumNArgs(1),
 	}, func(c *cobra.Command, console *top.Console, args []string) error {
 		return console.Explain(c.Context(), c.OutOrStdout(), strings.Join(args, ""))
@@ -89,7 +89,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 			}
 			ways = consoleLogins(cfg)
 		}
-		failures := []error{errors.New("cannot log in to the console; it takes a user of admin_users or stats_users (see --help)")}
+		failures := []error{errors.New("cannot log in to the console; it needs a user from admin_users or stats_users (see --help)")}
 		for _, way := range ways {
 			login, err := pgconn.ParseConfig(way)
 			if err != nil {

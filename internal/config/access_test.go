@@ -101,7 +101,7 @@ func TestLookups(t *testing.T) {
 		`f.toml:2: fencepost.auth_dbname = "ap": must be the name of a [databases.NAME] section, did you mean app?`,
 		`f.toml:3: fencepost.auth_query = "SELECT": must have $1, which stands for the user's name`,
 		`f.toml:6: databases.app.auth_user: must be set, here or in [fencepost]: it runs auth_query`)
-	check(t, "[fencepost]\nauth_type = \"any\"\n"+unasked+databases, `f.toml:5: databases.app.user: must be set: with auth_type "any" the client's name says nothing`)
+	check(t, "[fencepost]\nauth_type = \"any\"\n"+unasked+databases, `f.toml:5: databases.app.user: must be set: with auth_type "any" the client's user name is ignored`)
 }
 
 // FuzzUserlist: a line gives a name or says what is wrong.

@@ -28,9 +28,9 @@ func readBalancers(r *reader, written []string) (networks []netip.Prefix) {
 		case err != nil:
 			r.problem(fmt.Sprintf(`must list addresses or networks, such as "10.0.0.5" or "10.0.1.0/24", which %q is not`, text), written, at...)
 		case p != p.Masked(): // taking the network would trust far more than the address
-			r.problem(fmt.Sprintf("must not have bits behind a network's length: write %q or %q for %q", p.Addr(), p.Masked(), text), written, at...)
+			r.problem(fmt.Sprintf("must not have bits set after the prefix length: write %q or %q for %q", p.Addr(), p.Masked(), text), written, at...)
 		case p.Bits() == 0:
-			r.warn("lets everybody who reaches the port claim any address: list the load balancers alone", written, at...)
+			r.warn("lets everybody who reaches the port claim any address: list only the load balancers", written, at...)
 		}
 		networks = append(networks, p)
 	}

@@ -7,220 +7,253 @@ import (
 
 // Fencepost is the section [fencepost]: the process, its pools and its defaults for databases and users.
 type Fencepost struct {
-	// Addresses to accept TCP connections on, separated by commas. "*" is every address, "" none (the Unix socket only).
+	// Addresses to accept TCP connections on, separated by commas. "*" means all addresses. With "", clients can use only the
+	// Unix socket.
 	ListenAddr string `group:"Listening and process" key:"listen_addr" default:"127.0.0.1" reload:"restart"`
 	// Port of the TCP listeners; also part of the Unix socket's name.
 	ListenPort int `key:"listen_port" default:"6432" min:"1" max:"65535" reload:"restart"`
-	// Connections the kernel keeps for a listener until they are accepted; the kernel caps it at net.core.somaxconn.
+	// Length of the kernel's queue of connections that have not been accepted yet. Raise it if many clients connect at the same
+	// moment. The kernel caps it at net.core.somaxconn.
 	ListenBacklog int `key:"listen_backlog" default:"4096" min:"1" max:"65535" unit:"connections" reload:"restart"`
-	// Addresses or networks of load balancers, such as "10.0.1.0/28". Their connections must begin with a PROXY header, version 1
-	// or 2, whose address is then the client's. Whoever connects from there can claim any address. A header from elsewhere is refused.
-	// On admin_http the header is optional, and its address is not used.
+	// Addresses or networks of load balancers that use the PROXY protocol, such as "10.0.1.0/28". Set it to see clients' real
+	// addresses. Connections from there must begin with a PROXY header (version 1 or 2), and a header from anywhere else is
+	// refused. List only load balancers, because a listed machine can claim any client address. On admin_http the header is
+	// optional and ignored.
 	ProxyProtocolNetworks []string `key:"proxy_protocol_networks" default:"" reload:"yes"`
-	// Directory of the Unix socket .s.PGSQL.<listen_port>. "" is none; a name that starts with @ is in Linux's abstract
-	// namespace.
+	// Directory of the Unix socket .s.PGSQL.<listen_port>. "" disables the socket. A name that starts with @ is in Linux's
+	// abstract namespace.
 	UnixSocketDir string `key:"unix_socket_dir" default:"/tmp" reload:"restart"`
 	// Permissions of the Unix socket, in octal. Not used in the abstract namespace.
 	UnixSocketMode fs.FileMode `key:"unix_socket_mode" default:"0777" max:"0777" reload:"restart"`
-	// Let several processes listen on the same port, so that a new one can take over while the old one drains. Covers
-	// admin_http too.
+	// Let several processes listen on the same port, so that a new process can accept clients while the old one shuts down. It
+	// also applies to admin_http.
 	SoReuseport bool `key:"so_reuseport" default:"false" reload:"restart"`
-	// File to write the process id to. "" is none.
+	// File to write the process ID to. "" writes no file.
 	Pidfile string `key:"pidfile" default:"" reload:"restart"`
-	// User to run as, if the program is started as root. "" keeps the user that starts it.
+	// System user to switch to when Fencepost is started as root. With "", the user does not change.
 	User string `key:"user" default:"" reload:"restart"`
-	// Number of this process in its fleet, written into the cancel keys it issues so that other members can pass a cancel
-	// on. 0 is none.
+	// Number that identifies this process among several behind one load balancer. It is part of each cancel key, so that the
+	// other processes can forward a cancel request to this one. 0 means that there are no peers.
 	PeerID int `key:"peer_id" default:"0" min:"0" max:"16383" reload:"restart"`
-	// Event loops, one thread each. "auto" is one for each core that the process may use, at most 8. The loops share each
-	// pool's connections. Raise it when the process keeps one core busy.
+	// Number of event loops, the threads that serve connections. Raise it when the process keeps one core busy. "auto" starts
+	// one for each available core, at most 8. All loops share each pool's connections.
 	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart"`
 	// Implementation of the event loops: epoll (Linux only); io_uring (epoll with fewer system calls under load; where
 	// the kernel or a seccomp profile forbids it, Fencepost warns and uses epoll); or portable (goroutines; slower, runs
 	// anywhere). Where there is no epoll the default is portable.
 	EventLoop EventLoopKind `key:"event_loop" default:"epoll" reload:"restart"`
 
-	// When a server connection goes back to its pool: session (when the client leaves), transaction (at the end of each
-	// transaction) or statement (after each statement; transaction blocks are refused).
+	// When a server connection returns to its pool: "session" (when the client disconnects), "transaction" (after each
+	// transaction) or "statement" (after each statement; transaction blocks are refused). See docs/pool-modes.md.
 	PoolMode PoolMode `group:"Pools" key:"pool_mode" default:"transaction" reload:"yes"`
-	// Most server connections of a pool. A pool is one database and one server user.
+	// Maximum number of server connections in a pool. There is one pool for each pair of database and server user. Raise it if
+	// clients wait although the server has spare capacity. See docs/sizing.md.
 	DefaultPoolSize int `key:"default_pool_size" default:"20" min:"1" max:"100000" unit:"connections" reload:"yes"`
-	// Server connections to keep open in each pool that has been used, even while idle.
+	// Number of server connections that a pool keeps open once it has been used. Set it so that the first clients after a quiet
+	// period need not wait for server logins.
 	MinPoolSize int `key:"min_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
-	// Most clients connected at the same time; more are refused. Each takes a file descriptor, as does each server
-	// connection: where the limit of open files (ulimit -n) is too low for both, the log says so at the start and how many
-	// clients are served.
+	// Maximum number of client connections. Further clients are refused. Each client and each server connection needs a file
+	// descriptor. If the limit on open files (ulimit -n) is too low, Fencepost logs at startup how many clients it can serve.
 	MaxClientConn int `key:"max_client_conn" default:"1000" min:"1" max:"1000000" unit:"connections" reload:"yes"`
-	// Most server connections of all pools of one database together. 0 is no limit.
+	// Maximum number of connections from all pools of one database to one server. It limits a database with many users, each of
+	// whom has a pool. 0 is no limit.
 	MaxDBConnections int `key:"max_db_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
-	// Most clients of one database at the same time; more are refused. 0 is no limit.
+	// Maximum number of client connections to one database. It keeps one database's clients from using up max_client_conn. 0 is
+	// no limit.
 	MaxDBClientConnections int `key:"max_db_client_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
-	// Most clients that are logged in as one user at the same time; more are refused. 0 is no limit.
+	// Maximum number of client connections of one user. 0 is no limit.
 	MaxUserClientConnections int `key:"max_user_client_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
-	// Take the idle server connection that has waited longest, which spreads the load, instead of the one used last, which
-	// lets unneeded ones time out.
+	// Reuse the server connection that has been idle longest. This spreads the load if one address leads to several servers. By
+	// default Fencepost reuses the most recently used connection, so that surplus ones can time out.
 	ServerRoundRobin bool `key:"server_round_robin" default:"false" reload:"yes"`
 
-	// Hide the loss of a server connection where that is provably right: a proved read runs once more on another one, and a session
-	// outlives a failed write or transaction. With false every client that loses its server connection loses its session.
+	// Keep a client's session when its server connection is lost, if that is safe. A read that is proved to have no side effects
+	// is replayed on another connection. A write or an open transaction gets an error. With false, the client is always
+	// disconnected. Fencepost follows a new primary with either value. See docs/replay.md.
 	FailoverEnabled bool `group:"Lost server connections" key:"failover_enabled" default:"true" reload:"yes"`
-	// Longest wait of a replay for another server connection. query_wait_timeout and query_timeout hold as well.
+	// How long a request that has lost its server connection waits for another one. Raise it if your failovers last longer.
+	// query_wait_timeout and query_timeout also apply.
 	FailoverMaxReconnect time.Duration `key:"failover_max_reconnect" default:"10s" min:"1ms" max:"8760h" reload:"yes"`
-	// Longest request, or transaction, that is kept for a replay. Each server connection keeps one.
+	// Maximum size of a request or transaction that can be replayed. Each server connection keeps a copy of up to this size.
+	// Raise it if SHOW FAILOVERS reports the reason too_long.
 	FailoverMaxRequest int `key:"failover_max_request" default:"16384" min:"0" max:"1048576" unit:"bytes" reload:"yes"`
-	// Functions that a replayed read may call although nothing proves them free of effects, as schema.name. They may run twice.
+	// Functions that you declare safe to run twice, as schema.name. A read that calls one of your own SQL or PL/pgSQL functions,
+	// or a volatile function, is replayed only if the function is listed here.
 	FailoverReplayFunctions []string `key:"failover_replay_functions" example:"pg_catalog.random,public.price_of" reload:"yes"`
-	// Follow settings and prepared statements in session mode as in transaction mode, so that a session can move to another server
-	// connection. It holds for clients that log in afterwards.
+	// Track settings and prepared statements in session mode too, so that a session can continue on another server connection. A
+	// change applies to clients that log in afterwards.
 	FailoverReplaySessionState bool `key:"failover_replay_session_state" default:"false" reload:"yes"`
-	// Repeat a READ COMMITTED transaction of proved reads on another server connection. It goes on if all results are the same, and
-	// fails with 40001 otherwise. Fencepost then computes a hash of every answer.
+	// Replay an open READ COMMITTED transaction on another server connection if it is proved to have only read. The transaction
+	// continues if all results are the same as before, and fails with 40001 otherwise. This costs CPU time, because Fencepost
+	// hashes every result.
 	FailoverReplayTransactions bool `key:"failover_replay_transactions" default:"false" reload:"yes"`
-	// When a server connection is lost during a commit, find out whether the transaction has committed. The client then gets its success
-	// or an error that is safe to repeat, instead of 08007. This costs one small query for each writing transaction, and one more round
-	// trip for a write outside a transaction. The wait for the new primary is failover_max_reconnect.
+	// When a server connection is lost during a commit, find out whether the transaction committed. The client then gets success
+	// or an error that is safe to retry, instead of 08007. This costs one small query for each writing transaction, and an extra
+	// round trip for a write outside a transaction. failover_max_reconnect limits the wait for the new primary. See
+	// docs/resolve-commits.md.
 	ResolveCommits bool `key:"resolve_commits" default:"false" reload:"yes"`
 
-	// Longest wait of a client for a server connection; then its query is refused. "0s" is no limit.
+	// How long a client may wait for a server connection before its query fails. It also limits the wait for a new primary, so
+	// keep it longer than a failover lasts. "0s" is no limit.
 	QueryWaitTimeout time.Duration `group:"Time limits and server connections" key:"query_wait_timeout" default:"2m" min:"0s" max:"8760h" reload:"yes"`
-	// Tell a client that has waited this long for a server connection, by a notice. "0s" is never.
+	// Send a NOTICE to a client that has waited this long for a server connection. "0s" disables the notice.
 	QueryWaitNotify time.Duration `key:"query_wait_notify" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// Longest time to connect and log in to a server.
+	// Time limit for connecting and logging in to a server.
 	ServerConnectTimeout time.Duration `key:"server_connect_timeout" default:"15s" min:"1ms" max:"8760h" reload:"yes"`
-	// Upper bound of the pause between attempts to connect to a server that failed. The pause starts at 100 ms and grows
-	// while the attempts fail; an attempt that succeeds ends it.
+	// Maximum delay between failed attempts to connect to a server. The delay starts at 100 ms, grows with each failure, and is
+	// reset by a success.
 	ServerLoginRetry time.Duration `key:"server_login_retry" default:"15s" min:"100ms" max:"8760h" reload:"yes"`
-	// Close a server connection that was idle for this long, down to min_pool_size. "0s" is never.
+	// Close a server connection that has been idle this long, unless the pool would shrink below min_pool_size. "0s" is no
+	// limit.
 	ServerIdleTimeout time.Duration `key:"server_idle_timeout" default:"10m" min:"0s" max:"8760h" reload:"yes"`
-	// Close a server connection this long after it was opened, as soon as no client holds it. "0s" closes it after its
-	// first use.
+	// Close a server connection of this age as soon as no client is using it. Lower it if server processes accumulate memory.
+	// "0s" closes each connection after its first use.
 	ServerLifetime time.Duration `key:"server_lifetime" default:"1h" min:"0s" max:"8760h" reload:"yes"`
-	// Sent to a server connection when a client in session mode leaves, before the next one gets it. "" sends nothing.
+	// SQL that cleans up a server connection after a client in session mode disconnects. "" runs nothing.
 	ServerResetQuery string `key:"server_reset_query" default:"DISCARD ALL" reload:"yes"`
-	// Prepared statements that a server connection keeps for clients in transaction and statement mode, by text: the one used
-	// longest ago goes first. 0 keeps none: a client's named statement lasts until its transaction ends.
+	// Maximum number of prepared statements on each server connection, in transaction and statement mode. The least recently
+	// used one is closed to make room. Raise it if the application regularly uses more distinct statements. With 0, a named
+	// statement lasts only until its transaction ends.
 	MaxPreparedStatements int `key:"max_prepared_statements" default:"200" min:"0" max:"100000" unit:"statements" reload:"yes"`
-	// Memory for the prepared statements of all clients together: names, and each text once. A Parse beyond it gets 54000. 0 is no limit.
+	// Memory limit for the prepared statements of all clients together. Identical SQL is stored once. A Parse message that would
+	// exceed the limit fails with 54000. 0 is no limit.
 	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
-	// Run a SELECT that comes again and again as the unnamed statement, outside a block, as a prepared statement that clients share. It is
-	// parsed anew every second and after DDL. The server saves most of the parsing, and the planning of a statement without parameters.
+	// Automatically prepare a SELECT that clients often send as an unnamed statement outside a transaction. This saves the
+	// server most of the parsing, and also the planning if there are no parameters. The statement is parsed again every second
+	// and after DDL. See docs/fewer-trips.md.
 	PrepareUnnamed bool `key:"prepare_unnamed" default:"false" reload:"yes"`
-	// In transaction mode, answer a BEGIN without modes at once and send it with the block's first statement. That saves a round trip, and
-	// holds the server connection for less time. now() is the time of that statement.
+	// In transaction mode, acknowledge a plain BEGIN at once, and send it to the server with the transaction's first statement.
+	// This saves a round trip and occupies the server connection for less time. now() then returns the time of that first
+	// statement.
 	DeferBegin bool `key:"defer_begin" default:"false" reload:"yes"`
-	// How state that triggers, functions and other code in the database leave in a session is kept from the next client, in transaction and
-	// statement mode. auto: the session is checked and reset unless the database's catalog shows that the statements can leave nothing.
-	// always: after every transaction. text: only where the client's own text changes the session. The catalog is then never read, and what
-	// triggers and functions leave reaches the next client, as with PgBouncer.
+	// When Fencepost checks and resets a server session, so that state from triggers and functions does not reach the next
+	// client. It applies in transaction and statement mode. "auto" skips the check when the catalog shows that the statements
+	// cannot change the session. "always" checks after every transaction. "text" checks only when the client's own SQL changes
+	// the session, and never reads the catalog. With "text", state from triggers and functions reaches the next client, as in
+	// PgBouncer. See docs/session-state.md.
 	SessionIsolation SessionIsolation `key:"session_isolation" default:"auto" reload:"yes"`
-	// How long DDL that has not passed this process may stay unnoticed. It is stretched where reading a database's catalog would take
-	// more than 1 % of a server's core; SHOW CATALOG has the value in force.
+	// How often Fencepost checks a database's catalog for DDL that did not pass through this process. It lengthens the interval
+	// if the checks would use more than 1% of a server core. SHOW CATALOG has the actual interval.
 	CatalogInterval time.Duration `key:"catalog_interval" default:"10s" min:"100ms" max:"1h" reload:"yes"`
-	// Memory for the catalogs of all databases together. A database whose catalog does not fit is served without it, and its sessions are
-	// checked and reset after every transaction. 0 is no limit.
+	// Memory limit for the cached catalogs of all databases together. A database whose catalog does not fit still works, but its
+	// sessions are checked and reset after every transaction. 0 is no limit.
 	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
-	// How long a client in transaction or statement mode keeps its server connection after it has drawn from a sequence, in case its next
-	// statement calls lastval or currval. That stops for tables where nobody does. "0s": never.
+	// How long a client keeps its server connection after a call of nextval(), in case it calls lastval() or currval() next. It
+	// applies in transaction and statement mode. Fencepost stops waiting for tables whose clients never make such calls. "0s"
+	// disables the wait.
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
-	// Where the reads of clients with the target read-write run, in transaction and statement mode. primary: there, like everything else. fresh: on a
-	// standby that has every commit which was acknowledged before the read arrived. lagging: on any standby within max_lag_time and
-	// max_lag_bytes, which may lack commits. A client chooses for itself by the startup option -c fencepost.reads=….
+	// Where to run the reads of ordinary clients (target "read-write"), in transaction and statement mode. "primary" runs
+	// everything on the primary. "fresh" uses a standby that has every commit acknowledged before the read arrived. "lagging"
+	// uses any standby within max_lag_time and max_lag_bytes, so a read may miss recent commits. A client can override it with
+	// the startup option -c fencepost.reads=…. See docs/reads.md.
 	Reads Reads `key:"reads" default:"primary" reload:"yes"`
-	// How long a fresh read waits for a standby to catch up. Then the primary serves it.
+	// With reads = "fresh", how long a read waits for a standby to catch up before it runs on the primary. A higher value moves
+	// more reads to standbys, but can delay them longer.
 	ReadsWait time.Duration `key:"reads_wait" default:"20ms" min:"1ms" max:"1m" reload:"yes"`
-	// Longest time for a client to log in. "0s" is no limit.
+	// Disconnect a client that has not logged in within this time. "0s" is no limit.
 	ClientLoginTimeout time.Duration `key:"client_login_timeout" default:"1m" min:"0s" max:"8760h" reload:"yes"`
-	// Longest time from a client's request to its answer, the wait for a server connection included. Then what runs is cancelled, and
-	// the client gets the server's error (57014); a server that does not take the cancel for 5 seconds costs the client its session, and so
-	// does a request that may have committed (08007). This and the following three are kept to within a quarter of a second. "0s" is no limit.
+	// Cancel a request that lasts longer than this, including its wait for a server connection. The client gets error 57014. It
+	// is disconnected instead if the server does not act on the cancel within 5 seconds, or if the request may have committed
+	// (08007). This timeout and the next three are accurate to 250 ms. "0s" is no limit.
 	QueryTimeout time.Duration `key:"query_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// Longest time a client may send nothing inside a transaction. Then its session ends and the transaction is rolled back. "0s" is no limit.
+	// Disconnect a client that is idle in a transaction for this long, and roll the transaction back. Set it so that forgotten
+	// transactions cannot fill the pool. "0s" is no limit.
 	IdleTransactionTimeout time.Duration `key:"idle_transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// Longest time of a transaction. Then the client's session ends. "0s" is no limit.
+	// Disconnect a client whose transaction lasts longer than this. "0s" is no limit.
 	TransactionTimeout time.Duration `key:"transaction_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// Longest time a client may ask for nothing. Then its session ends. A client that holds a server connection, as in session mode, may
-	// be idle for longer. "0s" is no limit.
+	// Disconnect a client that has been idle this long. It does not apply while the client has a server connection, as in
+	// session mode. "0s" is no limit.
 	ClientIdleTimeout time.Duration `key:"client_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// Cancel what a client is running when it disconnects, instead of letting it run to its end. What it sent before a Terminate is carried
-	// out. On a server with synchronous standbys, a request that may commit a write is not cancelled.
+	// Cancel a client's running statement when the client disconnects, which frees the server connection sooner. Requests sent
+	// before an orderly Terminate message still finish. On a server with synchronous standbys, a request that may commit a write
+	// is not cancelled.
 	CancelOnDisconnect bool `key:"cancel_on_disconnect" default:"true" reload:"yes"`
-	// Longest wait for PostgreSQL to take a cancel request; then the server connection it was meant for is closed
-	// instead of reused.
+	// How long to wait for PostgreSQL to acknowledge a cancel request. After that the server connection is closed, so that a
+	// late cancel cannot hit another client's query.
 	CancelAckTimeout time.Duration `key:"cancel_ack_timeout" default:"5s" min:"1ms" max:"8760h" reload:"yes"`
 
-	// Startup parameters of clients to drop. All others go along from one server connection to the next, or are refused with the server's
-	// error. "options" drops what is inside of options, but for parameters that are tracked.
+	// Startup parameters to ignore. Fencepost applies all others on each server connection that the client uses, so list those
+	// that the server rejects. "options" ignores everything inside the options parameter, except tracked parameters (see
+	// track_extra_parameters).
 	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes"`
-	// Parameters whose changes clients are told (ParameterStatus) besides client_encoding, DateStyle, TimeZone,
-	// standard_conforming_strings and application_name, as far as the server reports them.
+	// Additional parameters whose changes are reported to clients in ParameterStatus messages, if the server reports them.
+	// client_encoding, DateStyle, TimeZone, standard_conforming_strings and application_name are always tracked.
 	TrackExtraParameters []string `key:"track_extra_parameters" default:"IntervalStyle" reload:"restart"`
 
-	// How clients prove who they are: scram-sha-256, md5 (which does SCRAM for users whose secret is a SCRAM verifier),
-	// password or plain (in clear text), trust (not at all; users need not be listed), any (as trust, and the name does not
-	// matter: each database needs a user of its own), cert (by a certificate of client_tls_ca_file whose common name is the user's, who must be listed), ldap (by
-	// the password that a directory knows; auth_ldap_options), pam (by the PAM service pgbouncer, in a program built
-	// with PAM) or hba (as auth_hba_file says).
+	// How clients authenticate. "scram-sha-256" and "md5" work as in PostgreSQL. "password" or "plain" asks for the password in
+	// clear text. "trust" admits any user, listed or not. "any" also ignores the user name, so each database must set user.
+	// "cert" requires a certificate signed by a CA in client_tls_ca_file, whose common name is that of a listed user. "ldap"
+	// uses auth_ldap_options. "pam" uses the PAM service pgbouncer, and needs a build with PAM. "hba" chooses the method by the
+	// rules in auth_hba_file. See docs/logins.md.
 	AuthType AuthType `group:"Access, console and metrics" key:"auth_type" default:"scram-sha-256" reload:"yes"`
-	// File of users beside [users], one a line as in PgBouncer's userlist.txt: "name" "secret", and behind
-	// it the old secret while it is being changed. This file and the following two
-	// are read again when they change; a file with a mistake is not taken over. Relative paths begin at the settings file.
+	// File of additional users, in the format of PgBouncer's userlist.txt: "name" "secret" on each line. During a password
+	// change, add the old secret as a third field. Fencepost reloads this file, auth_hba_file and auth_ident_file when they
+	// change, unless they contain an error. Paths are relative to the settings file.
 	AuthFile string `key:"auth_file" default:"" reload:"yes"`
-	// Rules in the form of PostgreSQL's pg_hba.conf: who may log in from where, and how. For auth_type "hba".
+	// File in the format of pg_hba.conf that says who may log in, from where and by which method. It is used with auth_type
+	// "hba".
 	AuthHBAFile string `key:"auth_hba_file" default:"" reload:"yes"`
-	// Maps of names in the form of PostgreSQL's pg_ident.conf, for rules with map=.
+	// File of user name maps in the format of pg_ident.conf, for rules with map=.
 	AuthIdentFile string `key:"auth_ident_file" default:"" reload:"yes"`
-	// Where the directory is that knows the passwords, and how users are found in it, for auth_type "ldap": options as in pg_hba.conf.
+	// LDAP server and search options for auth_type "ldap", written as in pg_hba.conf.
 	AuthLDAPOptions string `key:"auth_ldap_options" default:"" reload:"yes"`
-	// Server user who looks up the users that are not listed here, by auth_query. Its password is that in [users]. "" looks no user
-	// up.
+	// PostgreSQL user that runs auth_query to look up unlisted users. Set it to avoid copying every password into Fencepost. Its
+	// own password is read from [users]. "" disables lookups.
 	AuthUser string `key:"auth_user" default:"" reload:"yes"`
-	// Query for the secret of the user $1: one row of name and secret, as in pg_authid, or none.
+	// Query that looks up the user named in $1. It must return one row with the name and the secret, as in pg_authid, or no row.
+	// Change it to call a SECURITY DEFINER function if auth_user may not read pg_authid.
 	AuthQuery string `key:"auth_query" default:"SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin" reload:"yes"`
-	// Database (a [databases.NAME] section) in which auth_query runs. "" is the one that the client asks for.
+	// Database (a [databases.NAME] section) in which auth_query runs. With "", it runs in the database that the client connects
+	// to.
 	AuthDBName string `key:"auth_dbname" default:"" reload:"yes"`
-	// Rounds of hashing that SCRAM asks of clients whose password is listed in plain text; a verifier has its own count. With auth_query set
-	// it as on the server: unknown users are shown this count until the first user was found.
+	// SCRAM iteration count for users whose password is listed in plain text. A verifier contains its own count. With
+	// auth_query, use the server's value: until the first successful lookup, a different count would reveal that a user does not
+	// exist.
 	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
 	AdminUsers []string `key:"admin_users" default:"" reload:"yes"`
 	// Users who may use the console's SHOW commands.
 	StatsUsers []string `key:"stats_users" default:"" reload:"yes"`
-	// Address of the HTTP server for the status page, metrics and health, host:port. Where clients have TLS, it speaks HTTPS as well,
-	// with the same certificate. "" is none.
+	// Address (host:port) of the HTTP server for the status page, metrics and health checks. If TLS is enabled for clients, it
+	// also accepts HTTPS, with the same certificate. "" disables the server.
 	AdminHTTP string `key:"admin_http" default:"127.0.0.1:6433" reload:"restart"`
-	// Interval the averages of SHOW STATS are taken over.
+	// Period over which SHOW STATS computes its averages.
 	StatsPeriod time.Duration `key:"stats_period" default:"1m" min:"1s" max:"8760h" reload:"yes"`
 
-	// Password that admin_http asks for, with any user name, on all paths but /healthz, /readyz and the webhook. Without it and admin_http_cert every
-	// request is served.
+	// Password for admin_http, accepted with any user name. /healthz, /readyz and the webhook do not ask for it. If neither this
+	// nor admin_http_cert is set, anyone who can reach the address can read the pages and metrics.
 	AdminHTTPPassword Secret `group:"Monitoring" key:"admin_http_password" example:"file:/etc/fencepost/http" reload:"yes"`
-	// Let admin_http ask for a client certificate of client_tls_ca_file whose common name is in admin_users or stats_users. With
-	// admin_http_password as well, either is enough.
+	// Require a client certificate on admin_http. It must be signed by a CA in client_tls_ca_file, and its common name must be
+	// in admin_users or stats_users. If admin_http_password is also set, either one is enough.
 	AdminHTTPCert bool `key:"admin_http_cert" default:"false" reload:"yes"`
-	// Most pools with metrics and charts of their own; /metrics sums up the others. 0 is no limit.
+	// Maximum number of pools that get their own metrics and charts, which limits the number of time series. /metrics reports
+	// the remaining pools as one sum. 0 is no limit.
 	MetricsMaxPools int `key:"metrics_max_pools" default:"200" min:"0" max:"1000000" unit:"pools" reload:"yes"`
-	// Count statements by shape, for SHOW QUERIES, the status page and the metrics. SHOW HOLDERS works without it.
+	// Collect statement statistics for SHOW QUERIES, the status page and the metrics. Statements that differ only in constants
+	// and comments are counted together. SHOW HOLDERS works without it.
 	TrackQueries bool `key:"track_queries" default:"true" reload:"yes"`
-	// URL that takes traces by OTLP over HTTP, such as "http://localhost:4318/v1/traces". "" is no tracing.
+	// URL to send OpenTelemetry traces to (OTLP over HTTP), such as "http://localhost:4318/v1/traces". "" disables tracing.
 	TraceEndpoint string `key:"trace_endpoint" default:"" reload:"restart"`
-	// A request that waits this long for a server connection gets a span.
+	// Record a trace span for a request that waits at least this long for a server connection.
 	TraceWait time.Duration `key:"trace_wait" default:"100ms" min:"1ms" max:"1h" reload:"restart"`
 
-	// What SIGTERM does; a second one stops at once. drain ends each session at its next transaction boundary
-	// (SQLSTATE 57P01), wait_for_clients waits until the clients leave. Both refuse new clients once drain_grace is over.
-	Sigterm SigtermAction `group:"Ending" key:"sigterm" default:"drain" reload:"yes"`
-	// Time between the order to drain and the closing of the listeners. Meanwhile clients are served as before, but
-	// /readyz already answers 503, so that load balancers turn away. A second order ends it.
+	// How Fencepost shuts down on SIGTERM. "drain" disconnects each client as soon as it is between transactions (57P01).
+	// "wait_for_clients" waits until the clients disconnect. Both refuse new clients after drain_grace. A second SIGTERM stops
+	// the process at once.
+	Sigterm SigtermAction `group:"Shutdown" key:"sigterm" default:"drain" reload:"yes"`
+	// How long Fencepost keeps accepting and serving clients after a shutdown request, while /readyz already returns 503. Set it
+	// to the time that your load balancer needs to notice. A second shutdown request cuts it short.
 	DrainGrace time.Duration `key:"drain_grace" default:"0s" min:"0s" max:"1h" reload:"yes"`
-	// Longest time SIGTERM waits, after drain_grace, before the remaining sessions are ended. "0s" is no limit: then a
-	// session that never finishes is ended by a second signal or by the service manager.
+	// How long a graceful shutdown waits, after drain_grace, before it disconnects the remaining clients. "0s" is no limit: a
+	// transaction that never ends then delays the shutdown until a second signal.
 	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 
-	// Least level that is logged: debug, info, warn or error. debug follows each session, with three lines for a transaction.
+	// Lowest level that is logged: "debug", "info", "warn" or "error". "debug" writes three lines for every transaction.
 	LogLevel LogLevel `group:"Logging" key:"log_level" default:"info" reload:"yes"`
-	// File to append the log to; it is opened anew on SIGHUP. "" is standard error.
+	// File to append the log to. SIGHUP reopens it, for log rotation. With "", Fencepost logs to standard error.
 	Logfile string `key:"logfile" default:"" reload:"restart"`
-	// json (one object per line), console (for people), pgbouncer (for tools that read PgBouncer's log) or auto: console on a terminal, else json.
+	// Format of the log: "json" (one object per line), "console" (for people) or "pgbouncer" (for tools that read PgBouncer's
+	// log). "auto" uses "console" on a terminal and "json" otherwise.
 	LogFormat LogFormat `key:"log_format" default:"auto" reload:"restart"`
 	// Log each client's successful login.
 	LogConnections bool `key:"log_connections" default:"true" reload:"yes"`
@@ -229,105 +262,118 @@ type Fencepost struct {
 	// Log the errors Fencepost itself sends to clients.
 	LogPoolerErrors bool `key:"log_pooler_errors" default:"true" reload:"yes"`
 
-	// Have the kernel probe idle TCP connections, to clients and to servers. This and the following four apply to new
-	// connections.
+	// Send TCP keepalive probes on idle client and server connections, to detect dead peers. Changes to the settings in this
+	// group apply only to new connections.
 	TCPKeepalive bool `group:"TCP" key:"tcp_keepalive" default:"true" reload:"yes"`
-	// Idle time before the first probe, in whole seconds. "0s" is the system's.
+	// Idle time before the first keepalive probe, in whole seconds. Lower it if a firewall drops idle connections. "0s" uses the
+	// system default.
 	TCPKeepIdle time.Duration `key:"tcp_keepidle" default:"0s" min:"0s" max:"9h" reload:"yes"`
-	// Time between probes, in whole seconds. "0s" is the system's.
+	// Time between keepalive probes, in whole seconds. "0s" uses the system default.
 	TCPKeepIntvl time.Duration `key:"tcp_keepintvl" default:"0s" min:"0s" max:"9h" reload:"yes"`
-	// Unanswered probes after which a connection is dead. 0 is the system's.
+	// Number of unanswered keepalive probes after which a connection is closed. 0 uses the system default.
 	TCPKeepCnt int `key:"tcp_keepcnt" default:"0" min:"0" max:"127" unit:"probes" reload:"yes"`
-	// Longest time data we sent may stay unacknowledged before the connection is dead, in whole milliseconds (Linux).
-	// "0s" is the system's.
+	// How long sent data may remain unacknowledged before the connection is closed, in whole milliseconds (Linux). Set it to
+	// detect a broken network sooner. "0s" uses the system default.
 	TCPUserTimeout time.Duration `key:"tcp_user_timeout" default:"0s" min:"0s" max:"24h" reload:"yes"`
 
-	// Whether clients speak TLS: disable (never), allow or prefer (if they ask for it), require (always), verify-ca or verify-full
-	// (always, and each shows a certificate of an authority in client_tls_ca_file). The Unix socket is always plain.
+	// Whether clients use TLS: "disable" (never), "allow" or "prefer" (if the client asks), or "require" (always). "verify-ca"
+	// and "verify-full" also require a client certificate signed by a CA in client_tls_ca_file. The Unix socket never uses TLS.
+	// See docs/tls.md.
 	ClientTLSMode SSLMode `group:"TLS with clients" key:"client_tls_sslmode" default:"disable" reload:"yes"`
-	// File with the private key of client_tls_cert_file, PEM. This and the other files are read again when they change; relative paths
-	// begin at the settings file.
+	// PEM file with the private key for client_tls_cert_file. Fencepost reloads all TLS files when they change. Paths are
+	// relative to the settings file.
 	ClientTLSKeyFile string `key:"client_tls_key_file" default:"" reload:"yes"`
-	// File with the certificate that clients see, and those of authorities between it and the root, PEM.
+	// PEM file with the certificate that Fencepost presents to clients, followed by any intermediate certificates.
 	ClientTLSCertFile string `key:"client_tls_cert_file" default:"" reload:"yes"`
-	// More certificates, PEM: a client that asks for a host by name (SNI) sees the first one that is for it, others see client_tls_cert_file. The
-	// key is in the same file, or beside it in one that ends in .key instead.
+	// PEM files with certificates for additional host names. A client gets the first one that matches the name it requests
+	// (SNI), or else client_tls_cert_file. Put each key in the same file, or in a file of the same name with the extension .key.
 	ClientTLSMoreCerts []string `key:"client_tls_more_certs" default:"" reload:"yes"`
-	// File with the authorities whose certificates clients may show, PEM. Below verify-ca a client need not show one.
+	// PEM file with the CAs that sign client certificates. A client certificate is optional unless client_tls_sslmode or the
+	// authentication method requires one.
 	ClientTLSCAFile string `key:"client_tls_ca_file" default:"" reload:"yes"`
-	// File with the lists of certificates that these authorities have revoked (CRL), PEM, one for each authority. A certificate of an authority
-	// without a list, or with one that has run out, is refused.
+	// PEM file with a certificate revocation list (CRL) for each CA in client_tls_ca_file. If it is set, a certificate is also
+	// refused when its CA's list is missing or has expired.
 	ClientTLSCRLFile string `key:"client_tls_crl_file" default:"" reload:"yes"`
-	// Versions of TLS that clients may speak: secure (tlsv1.2,tlsv1.3), all, or a list.
+	// TLS versions that clients may use: "secure" (the same as "tlsv1.2,tlsv1.3"), "all", or a list separated by commas.
 	ClientTLSProtocols string `key:"client_tls_protocols" default:"secure" reload:"yes"`
-	// Ciphers for TLS 1.2 and below, OpenSSL's names with colons between them. default leaves the choice to Go's TLS, which in TLS 1.3
-	// has it always.
+	// Ciphers for TLS 1.2 and older, as OpenSSL names separated by colons. "default" uses the defaults of Go's TLS library. The
+	// ciphers of TLS 1.3 cannot be configured.
 	ClientTLSCiphers string `key:"client_tls_ciphers" default:"default" reload:"yes"`
-	// Curve for the exchange of keys: auto, X25519, prime256v1, secp384r1 or secp521r1.
+	// Curve for the key exchange: "auto", "X25519", "prime256v1", "secp384r1" or "secp521r1".
 	ClientTLSCurve string `key:"client_tls_ecdhcurve" default:"auto" reload:"yes"`
 
-	// Whether server connections speak TLS: disable (never), allow (if the server refuses plain text), prefer (if the server can), require,
-	// verify-ca (its certificate is of an authority in server_tls_ca_file) or verify-full (and for the host's name in the settings).
-	// Monitors and cancels do the same. When it changes connections are made anew.
+	// Whether connections to servers use TLS: "disable" (never), "allow" (if the server refuses plain text), "prefer" (if the
+	// server supports it) or "require" (always). "verify-ca" also checks the certificate against server_tls_ca_file, and
+	// "verify-full" checks the host name too. It also applies to monitors and cancel requests. A change replaces the existing
+	// connections.
 	ServerTLSMode SSLMode `group:"TLS with servers" key:"server_tls_sslmode" default:"prefer" reload:"yes"`
-	// File with the authorities whose certificates servers show, PEM.
+	// PEM file with the CAs that sign the servers' certificates.
 	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
-	// client_tls_crl_file for the certificates of servers. For verify-ca and verify-full.
+	// Like client_tls_crl_file, for the servers' certificates. It is used with "verify-ca" and "verify-full".
 	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes"`
-	// File with the private key of server_tls_cert_file, PEM.
+	// PEM file with the private key for server_tls_cert_file.
 	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes"`
-	// File with the certificate shown to servers that ask for one, PEM.
+	// PEM file with the client certificate that Fencepost presents to servers that ask for one.
 	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes"`
-	// Whether SCRAM logins to servers over TLS are bound to their certificate: prefer (where the server can), require (any other
-	// login is refused) or disable, which a proxy needs that
-	// ends TLS before the server.
+	// Whether SCRAM logins to servers use TLS channel binding: "prefer" (if the server supports it), "require" (refuse any other
+	// login) or "disable". Disable it if a proxy in front of the server terminates TLS.
 	ServerChannelBinding ChannelBinding `key:"server_channel_binding" default:"prefer" reload:"yes"`
-	// client_tls_protocols for servers.
+	// Like client_tls_protocols, for connections to servers.
 	ServerTLSProtocols string `key:"server_tls_protocols" default:"secure" reload:"yes"`
-	// client_tls_ciphers for servers.
+	// Like client_tls_ciphers, for connections to servers.
 	ServerTLSCiphers string `key:"server_tls_ciphers" default:"default" reload:"yes"`
 
-	// Server connections that a pool may open beyond its size when a client has waited for reserve_pool_timeout.
+	// Number of extra server connections that a full pool may open once a client has waited for reserve_pool_timeout. Use it to
+	// absorb bursts.
 	ReservePoolSize int `group:"Reserves and further limits" key:"reserve_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
-	// Wait of a client after which its pool uses the reserve. "0s" turns the reserve off.
+	// How long a client must wait before its pool uses the reserve. "0s" disables the reserve.
 	ReservePoolTimeout time.Duration `key:"reserve_pool_timeout" default:"5s" min:"0s" max:"8760h" reload:"yes"`
-	// Most connections of one server user to one server, over all databases. 0 is no limit.
+	// Maximum number of connections of one server user to one server, across all databases. Use it to stay below a role's
+	// CONNECTION LIMIT. 0 is no limit.
 	MaxUserConnections int `key:"max_user_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
-	// Most connections of all pools to one server. 0 is no limit.
+	// Maximum number of connections from all pools to one server. Use it to stay below max_connections, with room for the
+	// connections outside the pools (docs/sizing.md). 0 is no limit.
 	MaxServerConnections int `key:"max_server_connections" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
-	// Longest message of a client; a longer one ends the session. 0 is no limit.
+	// Maximum size of a protocol message from a client. A client that sends a larger one is disconnected. 0 is no limit.
 	MaxPacketSize int `key:"max_packet_size" default:"2147483647" min:"0" max:"2147483647" unit:"bytes" reload:"yes"`
-	// Forget a pool of [databases."*"], with its statistics, that has had no client for this long and has no server connection. "0s" is never.
+	// Remove a pool of [databases."*"], and its statistics, when it has had no client for this long and has no server
+	// connection. "0s" keeps such pools.
 	AutodbIdleTimeout time.Duration `key:"autodb_idle_timeout" default:"1h" min:"0s" max:"8760h" reload:"yes"`
-	// autodb_idle_timeout for every pool without a min_pool_size. "0s" is never.
+	// Like autodb_idle_timeout, for every pool without a min_pool_size. Set it if there are many short-lived users. "0s" keeps
+	// the pools.
 	PoolIdleTimeout time.Duration `key:"pool_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 
-	// Query that a server connection must answer before a client gets it, if it was idle for server_check_delay. "<empty>" is the
-	// empty query, "" no check.
-	ServerCheckQuery string `group:"Care of server connections" key:"server_check_query" default:"" reload:"yes"`
-	// Idle time after which server_check_query runs. "0s" is before every use.
+	// Query that tests a server connection before reuse, if it has been idle for server_check_delay. Set it if the network
+	// silently drops idle connections. "<empty>" sends an empty query, and "" disables the test.
+	ServerCheckQuery string `group:"Server connection checks" key:"server_check_query" default:"" reload:"yes"`
+	// How long a server connection may be idle before it needs server_check_query. "0s" tests it before every use.
 	ServerCheckDelay time.Duration `key:"server_check_delay" default:"30s" min:"0s" max:"8760h" reload:"yes"`
-	// Run server_reset_query after each transaction in transaction and statement mode, too. Clients keep their settings all the same.
+	// Also run server_reset_query after each transaction in transaction and statement mode. Clients still keep their settings,
+	// because Fencepost restores them.
 	ServerResetQueryAlways bool `key:"server_reset_query_always" default:"false" reload:"yes"`
-	// In session mode, end a session at its next transaction boundary when RECONNECT, a reload or a new address has made its
-	// server connection obsolete.
+	// In session mode, disconnect a client between transactions once RECONNECT, a reload or a DNS change has made its server
+	// connection obsolete. With false, the client keeps that connection until it disconnects.
 	ServerFastClose bool `key:"server_fast_close" default:"false" reload:"yes"`
-	// Interval at which the names of hosts with the role any are looked up, a second at least. Connections to an address that a
-	// name has lost are replaced. Each new connection looks its name up anyway.
+	// How often to resolve the names of hosts with the role "any", at most once a second. Connections to an address that is gone
+	// from DNS are replaced. A new connection always resolves the name again.
 	DNSMaxTTL time.Duration `key:"dns_max_ttl" default:"15s" min:"0s" max:"8760h" reload:"yes"`
 
-	// Give clients and scripts PgBouncer's answers where Fencepost has its own: see docs/compatibility.md. A pgbouncer.ini sets it.
-	LikePgBouncer bool `group:"In the place of PgBouncer" key:"like_pgbouncer" default:"false" reload:"yes"`
-	// The method trust admits only users that the settings or auth_query know. A pgbouncer.ini sets it.
+	// Imitate PgBouncer's error codes, messages and console output, for clients and scripts that depend on them. It is on when
+	// Fencepost runs a pgbouncer.ini. See docs/compatibility.md.
+	LikePgBouncer bool `group:"PgBouncer compatibility" key:"like_pgbouncer" default:"false" reload:"yes"`
+	// With trust authentication, admit only users that are listed or that auth_query finds. It is on when Fencepost runs a
+	// pgbouncer.ini.
 	TrustListedOnly bool `key:"trust_listed_only" default:"false" reload:"yes"`
-	// Append the client's address and port to the application_name that it logs in with.
+	// Append the client's address and port to its application_name at login, so that pg_stat_activity shows where a query came
+	// from.
 	ApplicationNameAddHost bool `key:"application_name_add_host" default:"false" reload:"yes"`
-	// End a session that uses the simple query protocol, which allows several statements in one text.
+	// Disconnect a client that uses the simple query protocol. That protocol allows several statements in one query, which some
+	// SQL injection attacks rely on.
 	DisablePQExec bool `key:"disable_pqexec" default:"false" reload:"yes"`
-	// Notice that each client gets at the end of its login. "" is none.
+	// Text of a NOTICE that each client receives after logging in. "" sends none.
 	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes"`
-	// Let an event loop wait until its line is in the log, 50 ms at most and for 1 % of the time, so that a script finds the line when its
-	// client has the error. A pgbouncer.ini sets it.
+	// Wait for a log line to be written before continuing, so that a script finds the line as soon as its client gets the error.
+	// An event loop waits at most 50 ms for a line, and at most 1% of its time. It is on when Fencepost runs a pgbouncer.ini.
 	LogWait bool `key:"log_wait" default:"false" reload:"restart"`
 	// Log the averages of SHOW TOTALS every stats_period.
 	LogStats bool `key:"log_stats" default:"false" reload:"yes"`
@@ -339,8 +385,8 @@ type Fencepost struct {
 	SyslogFacility Facility `key:"syslog_facility" default:"daemon" reload:"restart"`
 	// Group of the Unix socket, a name or a number. "" is the group of the process.
 	UnixSocketGroup string `key:"unix_socket_group" default:"" reload:"restart"`
-	// Accept a TCP connection only when its first bytes have come (Linux).
+	// Accept a TCP connection only once the client has sent data (Linux).
 	TCPDeferAccept bool `key:"tcp_defer_accept" default:"false" reload:"restart"`
-	// Size of the kernel's buffers of each TCP connection, to send and to receive (Linux). 0 lets the kernel choose.
+	// Size of the kernel's send and receive buffers for each TCP connection (Linux). 0 lets the kernel choose.
 	TCPSocketBuffer int `key:"tcp_socket_buffer" default:"0" min:"0" max:"1073741824" unit:"bytes" reload:"restart"`
 }

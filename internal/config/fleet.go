@@ -15,34 +15,35 @@ import (
 type Fleet struct {
 	// Name of the fleet, the same for all its members.
 	Name string `key:"name" example:"prod" reload:"restart"`
-	// Name of this member; each has its own. Absent: the machine's name. This key, bind and advertise may be "env:NAME".
+	// Unique name of this member. If unset, it is the machine's host name. member, bind and advertise accept "env:NAME", so that
+	// all members can share one settings file.
 	Member string `key:"member" example:"proxy-1" reload:"restart"`
-	// Number of this member, other than that of any other; it goes into the cancel keys this process issues, so that the
-	// others can pass a cancel on. The same as peer_id of [fencepost], which may be left out then. "ordinal" is the number
-	// at the end of member, plus one.
+	// Unique number of this member, which the others use to forward cancel requests to it. peer_id in [fencepost] must be the
+	// same or unset. "ordinal" uses the number at the end of member plus one, which suits a Kubernetes StatefulSet.
 	PeerID int `key:"peer_id" min:"1" max:"16383" example:"1" reload:"restart"`
 	// Address to listen on for the other members, TCP and UDP: "ip:port".
 	Bind string `key:"bind" example:"10.0.0.9:7946" reload:"restart"`
-	// Address the others reach this member at, where it is not bind: "ip:port".
+	// Address ("ip:port") at which the other members reach this one. Set it if that differs from bind, as with NAT.
 	Advertise string `key:"advertise" example:"192.0.2.9:7946" reload:"restart"`
-	// Members to join by, "host:port" each; names are resolved anew at every attempt. A few suffice. Empty: the others
-	// join this one.
+	// Members to contact in order to join the fleet, each as "host:port". A few are enough. Names are resolved again at every
+	// attempt. If the list is empty, the others must contact this member.
 	Join []string `key:"join" example:"fencepost.internal:7946" reload:"yes"`
-	// Key that encrypts what members say to each other: 16, 24 or 32 bytes in base64. Several, one a line, in a file: the
-	// first one encrypts, all decrypt, so that a key can be replaced one member after another. Needed unless bind is a
-	// loopback address.
+	// Key that encrypts the traffic between members: 16, 24 or 32 bytes in base64. It is required unless bind is a loopback
+	// address. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of them decrypt.
 	SecretKey Secret `key:"secret_key" example:"file:/etc/fencepost/fleet.key" reload:"yes"`
-	// How long a member that starts waits for the others before it grants writes on its own evidence. Has no effect where
-	// join is empty, fleet_size is 1 and no state_file names others.
+	// How long a starting member delays writes while it waits for the others, which may know of a failover that it missed. After
+	// that it relies on its own checks. It does not wait if join is empty, fleet_size is 1 and no state_file names other
+	// members.
 	JoinWait time.Duration `key:"fleet_join_wait" default:"2s" min:"0s" max:"5m" reload:"yes"`
-	// How many members the fleet has; each gets an equal share of fleet_max_db_connections. Above 1 a member waits for others
-	// when it starts.
+	// Number of members that the fleet should have. Each gets an equal share of fleet_max_db_connections. If it is above 1, a
+	// starting member waits for the others (fleet_join_wait).
 	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes"`
-	// Behaviour of a member that hears no other one, or fewer than half of fleet_size: serve, or fence, that is, grant no new writes while some
-	// other server of the shard does not answer it either. With fence the loss of members and of a standby together stops writes.
+	// What a member does when it is in contact with no other member, or with fewer than half of fleet_size. With "serve", it
+	// continues as usual. With "fence", it stops new writes if it also cannot reach one of the shard's other servers, which may
+	// have been promoted. The drawback of "fence" is that writes stop when members and a standby fail together.
 	Isolated Isolation `key:"isolated" default:"serve" reload:"yes"`
-	// Server connections of one database that the whole fleet may have to a host. Each member takes its share,
-	// fleet_max_db_connections / fleet_size, at least one, or its max_db_connections if that is less. 0 is no limit.
+	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
+	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.
 	MaxDBConnections int `key:"fleet_max_db_connections" default:"0" min:"0" max:"1000000" unit:"connections" reload:"yes"`
 }
 
@@ -50,13 +51,13 @@ type Fleet struct {
 type Peer struct {
 	// ID is the peer_id of the other process.
 	ID int
-	// Address it listens on for clients, "host:port".
+	// Address at which the peer accepts clients, as "host:port".
 	Addr string `key:"addr" example:"10.0.0.8:6432" reload:"yes"`
-	// server_tls_sslmode for cancels to this peer. Absent: prefer, whatever [fencepost] says of the servers.
+	// TLS mode for cancel requests to this peer. If unset, it is "prefer": it is not inherited from [fencepost].
 	TLSMode SSLMode `key:"server_tls_sslmode" example:"require" reload:"yes"`
-	// server_tls_ca_file for this peer's certificate.
+	// Like server_tls_ca_file in [fencepost], for this peer's certificate.
 	TLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
-	// server_tls_crl_file for this peer's certificate.
+	// Like server_tls_crl_file in [fencepost], for this peer's certificate.
 	TLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes"`
 }
 
@@ -120,7 +121,7 @@ func (r *reader) readFleet(c *Config) {
 		c.Peers[id] = p
 	}
 	if len(c.Peers) > 0 && c.Fencepost.PeerID == 0 {
-		r.problem("must be set where [peers] is: cancel keys carry it", nil, "fencepost", "peer_id")
+		r.problem("must be set when [peers] is used: it is part of each cancel key", nil, "fencepost", "peer_id")
 	}
 }
 
@@ -155,8 +156,8 @@ func hostAndPort(addr string) bool {
 
 func (r *reader) validateFleet(c *Config) {
 	f := c.Fleet
-	need := map[string]string{"name": "must be set: every member has the same", "peer_id": "must be set: a number that no other member has",
-		"bind": `must be set: the address other members are heard on, such as "10.0.0.9:7946"`}
+	need := map[string]string{"name": "must be set: all members use the same name", "peer_id": "must be set: a number that no other member has",
+		"bind": `must be set: the address to listen on for other members, such as "10.0.0.9:7946"`}
 	for _, key := range sortedKeys(need) {
 		if !r.has("fleet", key) {
 			r.problem(need[key], nil, "fleet", key)
@@ -180,7 +181,7 @@ func (r *reader) validateFleet(c *Config) {
 	case rule != "" && r.sound("fleet", "secret_key"):
 		r.problem(rule, nil, "fleet", "secret_key")
 	case len(keys) == 0 && bind.IsValid() && !bind.Addr().IsLoopback() && r.sound("fleet", "secret_key"):
-		r.problem("must be set unless bind is a loopback address: what members say is to be encrypted", nil, "fleet", "secret_key")
+		r.problem("must be set unless bind is a loopback address: it encrypts the traffic between members", nil, "fleet", "secret_key")
 	}
 	own := &c.Fencepost.PeerID
 	switch {

@@ -64,7 +64,7 @@ func TestFleetProblems(t *testing.T) {
 		"[fencepost]\npeer_id = 2\n[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\n": "must be the peer_id of [fencepost], 2",
 		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\njoin = [\"a\"]\n":           "fleet.join = \"a\": must be addresses",
 		"[fleet]\nname = \"x\"\npeer_id = 16384\nbind = \"127.0.0.1:7946\"\n":                       "from 1 to 16383",
-		"[peers.2]\naddr = \"a:1\"\n":                                                                 "peer_id: must be set where [peers] is",
+		"[peers.2]\naddr = \"a:1\"\n":                                                                 "peer_id: must be set when [peers] is used",
 		"[fencepost]\npeer_id = 2\n[peers.2]\naddr = \"a:1\"\n":                                       "must be another process",
 		"[fencepost]\npeer_id = 2\n[peers.x]\naddr = \"a:1\"\n":                                       "must be named by the peer_id",
 		"[fencepost]\npeer_id = 2\n[peers.3]\n":                                                       "peers.3.addr: must be set",

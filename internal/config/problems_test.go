@@ -174,8 +174,8 @@ func TestSections(t *testing.T) {
 			`f.toml:2: shards.main.hosts: must have nothing but addr, role and a shard's server_tls keys in a host, not "port"`}},
 		"hosts as tables": {"[[shards.main.hosts]]\naddr = \"a\"\n" + databases + users, nil},
 		"console's names": {rest + "[databases.fencepost]\nshard = \"main\"\n[databases.pgbouncer]\nshard = \"main\"\n", []string{
-			`f.toml:7: databases.fencepost: must have another name: this one is the console's`,
-			`f.toml:9: databases.pgbouncer: must have another name: this one is the console's`}},
+			`f.toml:7: databases.fencepost: must have another name: this one is reserved for the console`,
+			`f.toml:9: databases.pgbouncer: must have another name: this one is reserved for the console`}},
 		"long database name": {rest + "[databases." + strings.Repeat("n", 64) + "]\nshard = \"main\"\n", []string{
 			`f.toml:7: databases.` + strings.Repeat("n", 64) + `: must be a name of 1 to 63 bytes without control characters; PostgreSQL keeps no more of it`}},
 		"database nowhere": {shards + "[databases.app]\n" + users, []string{
@@ -201,7 +201,7 @@ func TestSections(t *testing.T) {
 		"database min above size": {shards + databases + "min_pool_size = 21\n" + users, []string{
 			`f.toml:3: databases.app: must not have a min_pool_size (21) above its pool_size (20), of which one may come from [fencepost]`}},
 		"database password alone": {shards + databases + "password = \"p\"\n" + users, []string{
-			`f.toml:5: databases.app.password: must come with user: it is the password of that user on the server`}},
+			`f.toml:5: databases.app.password: must be set together with user: it is the password of that user on the server`}},
 		"database verifier": {shards + databases + "user = \"u\"\npassword = \"SCRAM-SHA-256$4096:c2FsdA==$" + strings.Repeat("A", 43) + "=:" + strings.Repeat("A", 43) + "=\"\n" + users, []string{
 			`f.toml:6: databases.app.password: must be the password itself: a verifier is not enough to log in to a server`}},
 		"md5 for md5":                  {"[fencepost]\nauth_type = \"md5\"\n" + unasked + databases + "[users.app]\npassword = \"md5" + strings.Repeat("a", 32) + "\"\n", nil},

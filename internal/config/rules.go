@@ -69,7 +69,7 @@ func (r *reader) validateDatabase(c *Config, db *Database) {
 	section := []string{"databases", db.Name}
 	at := func(key string) []string { return append(slices.Clone(section), key) }
 	if slices.Contains(ConsoleDatabases, db.Name) {
-		r.problem("must have another name: this one is the console's", nil, section...)
+		r.problem("must have another name: this one is reserved for the console", nil, section...)
 	} else if rule := nameRule(db.Name); rule != "" {
 		r.problem(rule, nil, section...)
 	}
@@ -90,7 +90,7 @@ func (r *reader) validateDatabase(c *Config, db *Database) {
 			db.Password = Secret{}
 		}
 		if !r.has(at("user")...) {
-			r.problem("must come with user: it is the password of that user on the server", nil, at("password")...)
+			r.problem("must be set together with user: it is the password of that user on the server", nil, at("password")...)
 		}
 	}
 	size, least := db.PoolSize.Or(c.Fencepost.DefaultPoolSize), db.MinPoolSize.Or(c.Fencepost.MinPoolSize)
@@ -108,7 +108,7 @@ func (r *reader) validatePlace(c *Config, db *Database, at func(string) []string
 	case shard && hosts:
 		r.problem("must not be set together with shard", nil, at("hosts")...)
 	case slices.ContainsFunc(db.Hosts, Host.hasTLS):
-		r.problem("must stand in a [shards.NAME] section to have settings of TLS", nil, at("hosts")...)
+		r.problem("must be in a [shards.NAME] section to have TLS settings", nil, at("hosts")...)
 	case hosts:
 		db.Shard = hostList(db.Hosts)
 		if c.Shards[db.Shard] == nil && len(db.Hosts) > 0 {
@@ -139,7 +139,7 @@ func (r *reader) validateUsers(c *Config) {
 	case auth == AuthAny:
 		for _, name := range sortedKeys(c.Databases) {
 			if c.Databases[name].User == "" {
-				r.tolerate(`must be set: with auth_type "any" the client's name says nothing`, "logins to this database are refused", nil, "databases", name, "user")
+				r.tolerate(`must be set: with auth_type "any" the client's user name is ignored`, "logins to this database are refused", nil, "databases", name, "user")
 			}
 		}
 	case len(c.Users) == 0 && !c.looksUp():

@@ -22,7 +22,7 @@ func (c *Config) Set(key, text string) (*Config, error) {
 		return refuse(unknownSetting("fencepost", key, fencepostSettings))
 	}
 	if !fencepostSettings[i].reloadable {
-		return refuse("only a new process applies a change")
+		return refuse("a change needs a restart")
 	}
 	if key == "admin_http_password" {
 		return refuse("is a secret: change it in the file and RELOAD")

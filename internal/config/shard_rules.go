@@ -16,14 +16,14 @@ func (r *reader) validateShard(c *Config, s *Shard) {
 	if !r.has(at("hosts")...) && !s.listsHosts() {
 		r.problem(`must be set: the shard's hosts, such as ["127.0.0.1:5432"]`, nil, at("hosts")...)
 	}
-	r.notBefore("evidence_ttl", s.EvidenceTTL, s, "otherwise the shard would be in doubt between any two answers")
-	r.notBefore("unhealthy_after", s.UnhealthyAfter, s, "otherwise the shard would be unhealthy between any two answers")
+	r.notBefore("evidence_ttl", s.EvidenceTTL, s, "otherwise each check of the primary would expire before the next")
+	r.notBefore("unhealthy_after", s.UnhealthyAfter, s, "otherwise the shard would become unhealthy between two checks")
 	if s.MonitorPassword.IsSet() && r.sound(at("monitor_password")...) {
 		if !s.MonitorPassword.Plaintext() {
 			r.problem("must be the password itself: a verifier is not enough to log in to a server", nil, at("monitor_password")...)
 		}
 		if !r.has(at("monitor_user")...) {
-			r.problem("must come with monitor_user: it is the password of that user", nil, at("monitor_password")...)
+			r.problem("must be set together with monitor_user: it is the password of that user", nil, at("monitor_password")...)
 		}
 	}
 	if s.StateFile != "" && r.sound(at("state_file")...) {
@@ -52,7 +52,7 @@ func (r *reader) validateStateFile(c *Config, s *Shard, at []string) {
 		s.StateFile = filepath.Join(filepath.Dir(r.path), s.StateFile)
 	}
 	if s.StateFile == filepath.Clean(r.path) {
-		r.problem("must not be the settings file, it is written to", written, at...)
+		r.problem("must not be the settings file, because Fencepost overwrites it", written, at...)
 	}
 	for _, name := range sortedKeys(c.Shards) {
 		if name < s.Name && c.Shards[name].StateFile == s.StateFile { // the paths of those before it begin there already

@@ -14,87 +14,94 @@ import (
 type Shard struct {
 	// Name of the section, or one made of the hosts when they are written in a database.
 	Name string
-	// PostgreSQL servers of the shard: "host:port", "host" (port 5432), "[::1]:5432", "/directory" or
-	// "/directory:port" for a Unix socket; or { addr = "…", role = "…" }. The roles: auto (the default: monitored;
-	// serves writes while it is the primary, else reads), primary (as auto, but where a host has this role only such
-	// hosts get writes), replica (monitored; serves reads only, even when it is promoted) and any (serves everything,
-	// without a monitor: then all hosts of the shard must have it, and take turns). A shard of nothing but replicas serves only reads.
-	// Absent: the members that the sources list.
+	// The shard's PostgreSQL servers. Each is "host:port", "host" (port 5432), "[::1]:5432", or "/directory" or
+	// "/directory:port" for a Unix socket. Fencepost finds out which one is the primary. To restrict a host, write { addr = "…",
+	// role = "…" } with the role "primary", "replica" or "any" instead of the default, "auto". docs/settings.md explains the
+	// roles. If unset, the cluster managers in sources supply the list.
 	Hosts []Host `group:"Hosts and monitors" key:"hosts" example:"127.0.0.1:5432" reload:"yes"`
-	// User the monitors log in as, to ask each host what it is; it needs no privilege, and must not have a
-	// default_transaction_read_only of its own. Absent: the first, by name, of the shard's databases that has a user
-	// with a plaintext password, else of [users]; with auth_type trust and no such password, the same without one. Users of
-	// the console come last, with a warning.
+	// User for the monitors, the connections that check whether each host is a primary or a standby. It needs no privileges, and
+	// must not have its own default_transaction_read_only. If unset, Fencepost picks a user whose plaintext password it knows,
+	// as docs/settings.md describes.
 	MonitorUser string `key:"monitor_user" example:"fencepost" reload:"yes"`
-	// Password for monitor_user. Absent: that user's plaintext password in [users].
+	// Password of monitor_user. If unset, that user's plaintext password in [users] is used.
 	MonitorPassword Secret `key:"monitor_password" example:"file:/etc/fencepost/monitor" reload:"yes"`
-	// Database monitor_user logs in to. Where a server refuses it "postgres", it takes one of the shard's databases.
+	// Database that the monitors connect to. If a server refuses access to "postgres", its monitor uses one of the shard's
+	// databases.
 	MonitorDBName string `key:"monitor_dbname" default:"postgres" reload:"yes"`
-	// Interval at which each host is asked; more often while something is in doubt.
+	// How often the monitors check each host. They check more often when the primary may have changed, and usually check the
+	// standbys of a busy shard more often too.
 	RoleCheckInterval time.Duration `key:"role_check_interval" default:"1s" min:"10ms" max:"1h" reload:"yes"`
-	// File that keeps the cluster's identity and its highest timeline over a restart, so that a server left behind by
-	// an earlier failover gets no writes from the start. Relative to the settings file's directory; each shard has its
-	// own. "" is none.
+	// File in which Fencepost saves the cluster's system identifier and highest timeline. Set it in production: it keeps a
+	// restarted Fencepost from writing to the old primary of an earlier failover. Each shard needs its own file. The path is
+	// relative to the settings file. "" saves nothing.
 	StateFile string `key:"state_file" default:"" reload:"yes"`
 
-	// How long an answer of a host is proof that it is the primary; at least twice role_check_interval. Without proof
-	// every server connection must prove it for itself before a client writes to it.
+	// How long a successful check of the primary remains valid. Without a newer one, Fencepost checks each server connection
+	// before a client writes to it. It must be at least twice role_check_interval.
 	EvidenceTTL time.Duration `group:"Choosing the primary" key:"evidence_ttl" default:"3s" min:"20ms" max:"1h" reload:"yes"`
-	// Identifier of the cluster (system_identifier of pg_control_system()); a host of another one is never used.
-	// Digits, in quotes or without. Absent: learnt from the hosts.
+	// The cluster's system identifier, from pg_control_system(), with or without quotes. Set it so that a server of another
+	// cluster is never used, even at the first start. If unset, Fencepost learns it from the hosts.
 	SystemIdentifier uint64 `key:"system_identifier" example:"7300000000000000001" reload:"yes"`
-	// What happens when two servers can be written to on one timeline: sitting (the one that is the primary stays) or
-	// refuse (there is no primary until it is settled).
+	// What happens when two servers are writable on the same timeline. "sitting" keeps the current primary. "refuse" stops
+	// writes until only one server is writable.
 	OnTwoWriters TwoWriters `key:"on_two_writers" default:"sitting" reload:"yes"`
-	// What happens when a standby is promoted while the old primary still takes writes. With follow, writes go to the
-	// promoted server at once, and are lost if the promotion was a mistake. With hold, writes wait until the old primary
-	// stops, a cluster manager names the promoted server, or an operator runs ACCEPT or FORGET. hold is recommended.
+	// What happens when a standby is promoted while the old primary is still writable. With "follow", writes move to the
+	// promoted server at once, and are lost if the promotion was a mistake. With "hold", writes wait until the old primary
+	// stops, a cluster manager names the promoted server, or an operator runs ACCEPT or FORGET. "hold" is recommended. See
+	// docs/two-primaries.md.
 	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes"`
 
-	// Silence of the primary after which the shard is unhealthy: connections stay, but each must prove that it can
-	// write; at least twice role_check_interval. A primary silent for this long also yields to another one on its
-	// timeline; what a standby silent for this long has not answered is ended.
+	// How long a server may be unresponsive. For the primary, the shard then becomes unhealthy: connections stay open, but each
+	// is checked before a write. Another writable server on the same timeline may then replace the primary. For a standby, its
+	// unanswered requests are ended. It must be at least twice role_check_interval.
 	UnhealthyAfter time.Duration `group:"Failover" key:"unhealthy_after" default:"10s" min:"20ms" max:"8760h" reload:"yes"`
-	// Share of the connections to the primary, counted when the shard became unhealthy, that must be lost before the
-	// state becomes failover. A new primary and a confirmed shutdown take effect at once.
+	// Fraction of the connections to an unreachable primary that must be lost before Fencepost enters the state failover and
+	// closes the rest. It refers to the number that were open when the shard became unhealthy. It does not delay the reaction to
+	// a new primary or a confirmed shutdown.
 	FailoverDisconnectRatio float64 `key:"failover_disconnect_ratio" default:"0.6" min:"0" max:"1" reload:"yes"`
-	// Shortest time unhealthy before lost connections make the state failover.
+	// How long a shard must be unhealthy before failover_disconnect_ratio applies. Raise it to keep connections through longer
+	// network outages.
 	FailoverMinTime time.Duration `key:"failover_min_time" default:"30s" min:"0s" max:"8760h" reload:"yes"`
-	// What happens to work for the primary while there is none: hold (it waits, up to query_wait_timeout) or refuse
-	// (at once, SQLSTATE 57P03).
+	// What happens to requests for the primary while there is none. With "hold", they wait for up to query_wait_timeout. With
+	// "refuse", they fail at once with 57P03.
 	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes"`
-	// Idle server connections that each pool keeps, on each event loop, to the standby with the most WAL while the
-	// shard is not healthy, so that a failover need not begin with logins. A session pool with clients keeps that many
-	// connections open to every standby and to the primary, all the time.
+	// Number of connections to open in advance to the standby with the most WAL while the shard is not healthy, per pool and
+	// event loop. Set it so that clients need not wait for server logins after a promotion. In session mode, a pool with clients
+	// always keeps this many connections open to every standby and to the primary.
 	FailoverWarm int `key:"failover_warm" default:"0" min:"0" max:"10000" unit:"connections" reload:"yes"`
-	// Server logins that each pool may have under way at a time, per host and event loop.
+	// Maximum number of simultaneous server logins per pool, host and event loop. A higher value refills pools faster after a
+	// failover, but puts more load on the new primary.
 	ConnectConcurrency int `key:"connect_concurrency" default:"8" min:"1" max:"10000" unit:"logins" reload:"yes"`
 
-	// Cluster managers that announce a change of the primary: Patroni, CloudNativePG, Stolon, pg_auto_failover, repmgr, RDS or a
-	// webhook. Each is a URL, or { url = "…", secret = "file:…" }; docs/managers.md has the forms.
+	// Cluster managers that report a change of primary to Fencepost: Patroni, CloudNativePG, Stolon, pg_auto_failover, repmgr,
+	// RDS or a webhook. Each is a URL, or { url = "…", secret = "file:…" }. See docs/managers.md.
 	Sources []Source `group:"Cluster managers" key:"sources" example:"patroni+etcd3://10.0.0.1:2379/service/main" reload:"yes"`
-	// What a notice of a source does: obey (it takes writes from a host at once; the next one must still prove itself) or hint
-	// (it causes doubt and probes only).
+	// What happens when a cluster manager reports another primary. With "obey", Fencepost stops writing to the old primary at
+	// once, and writes to the new one after checking it. With "hint", the report only makes Fencepost check the servers again.
 	SourcePolicy SourcePolicy `key:"source_policy" default:"obey" reload:"yes"`
-	// How long the last notice of a silent source stands, and how long notices may keep writes from a writable server.
+	// How long the last report of an unreachable cluster manager remains valid. It also limits how long reports can block writes
+	// to a writable server.
 	SourceTTL time.Duration `key:"source_ttl" default:"30s" min:"2s" max:"1h" reload:"yes"`
 
-	// How reads are spread over the standbys: least_waiting (where fewest clients wait), round_robin or random.
+	// How reads are spread over the standbys: "least_waiting" (the one with the fewest waiting clients), "round_robin" or
+	// "random".
 	StandbyBalance Balance `group:"Standbys" key:"standby_balance" default:"least_waiting" reload:"yes"`
-	// A standby gets no reads while it lacks WAL that the primary has had for longer. "0s" is no limit.
+	// Send no reads to a standby whose replay lags behind the primary by more than this time. Set it to limit how stale a result
+	// can be. "0s" is no limit.
 	MaxLagTime time.Duration `key:"max_lag_time" default:"0s" min:"0s" max:"8760h" reload:"yes"`
-	// A standby gets no reads while its replay is further than this behind the end of the primary's WAL. 0 is no limit.
+	// Send no reads to a standby whose replay lags behind the primary by more than this amount of WAL. 0 is no limit.
 	MaxLagBytes int64 `key:"max_lag_bytes" default:"0" min:"0" max:"1000000000000000" unit:"bytes" reload:"yes"`
 
-	// server_tls_sslmode for this shard's hosts. A single host takes this key and the next four beside its addr.
+	// Overrides server_tls_sslmode for this shard's hosts. To set this key or the next four for a single host, write it next to
+	// that host's addr.
 	ServerTLSMode SSLMode `group:"TLS" key:"server_tls_sslmode" example:"require" reload:"yes"`
-	// server_tls_ca_file for this shard's hosts.
+	// Overrides server_tls_ca_file for this shard's hosts.
 	ServerTLSCAFile string `key:"server_tls_ca_file" default:"" reload:"yes"`
-	// server_tls_crl_file for this shard's hosts.
+	// Overrides server_tls_crl_file for this shard's hosts.
 	ServerTLSCRLFile string `key:"server_tls_crl_file" default:"" reload:"yes"`
-	// server_tls_cert_file for this shard's hosts.
+	// Overrides server_tls_cert_file for this shard's hosts.
 	ServerTLSCertFile string `key:"server_tls_cert_file" default:"" reload:"yes"`
-	// server_tls_key_file for this shard's hosts.
+	// Overrides server_tls_key_file for this shard's hosts.
 	ServerTLSKeyFile string `key:"server_tls_key_file" default:"" reload:"yes"`
 }
 

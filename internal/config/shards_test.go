@@ -80,7 +80,7 @@ func TestEveryShardSetting(t *testing.T) {
 func TestShardValues(t *testing.T) {
 	const number = "must be a number from 0 to 1, such as 0.5"
 	const digits = "must be decimal digits, from 1 to 18446744073709551615, in quotes or without; leave it out for none"
-	const doubt = "otherwise the shard would be in doubt between any two answers"
+	const doubt = "otherwise each check of the primary would expire before the next"
 	for _, test := range []struct{ line, want string }{
 		{`failover_disconnect_ratio = 1.1`, " = 1.1: " + number},
 		{`failover_disconnect_ratio = -1`, " = -1: " + number},
@@ -107,12 +107,12 @@ func TestShardValues(t *testing.T) {
 		{`role_check_interval = "9ms"`, ` = "9ms": must be a duration from 10ms to 1h`},
 		{`evidence_ttl = "1999ms"`, ` = "1.999s": must be at least twice role_check_interval (1s): ` + doubt},
 		{`evidence_ttl = "2s"`, ""},
-		{`unhealthy_after = "1s"`, ` = "1s": must be at least twice role_check_interval (1s): otherwise the shard would be unhealthy between any two answers`},
+		{`unhealthy_after = "1s"`, ` = "1s": must be at least twice role_check_interval (1s): otherwise the shard would become unhealthy between two checks`},
 		{`monitor_user = ""`, ` = "": must be a name of 1 to 63 bytes without control characters`},
 		{`monitor_dbname = ""`, ` = "": must be a name of 1 to 63 bytes without control characters`},
-		{`monitor_password = "p"`, `: must come with monitor_user: it is the password of that user`},
+		{`monitor_password = "p"`, `: must be set together with monitor_user: it is the password of that user`},
 		{`monitor_password = "env:NONE"`, `: the environment variable "NONE" is not set`},
-		{`state_file = "./f.toml"`, ` = "./f.toml": must not be the settings file, it is written to`},
+		{`state_file = "./f.toml"`, ` = "./f.toml": must not be the settings file, because Fencepost overwrites it`},
 		{`state_file = 1`, ` = 1: must be a string`},
 		{`query_wait_timeout = "1s"`, `: unknown key here, it belongs to [fencepost]`},
 		{`evidence_til = "1s"`, `: unknown key, did you mean evidence_ttl?`},
@@ -211,7 +211,7 @@ func TestNoMonitorLogin(t *testing.T) {
 	check(t, "[fencepost]\nauth_type = \"trust\"\n"+shards+databases, "f.toml:3: "+section)
 	check(t, "[databases.app]\nhosts = [\"h\"]\n[databases.b]\nhosts = [\"h\"]\n"+verifier, "f.toml:2: "+inline)
 	check(t, shards+"evidence_ttl = \"1s\"\n"+databases+verifier, "f.toml:1: "+section,
-		"f.toml:3: shards.main.evidence_ttl = \"1s\": must be at least twice role_check_interval (1s): otherwise the shard would be in doubt between any two answers")
+		"f.toml:3: shards.main.evidence_ttl = \"1s\": must be at least twice role_check_interval (1s): otherwise each check of the primary would expire before the next")
 	const console = "[fencepost]\nadmin_users = [\"a\"]\nstats_users = [\"b\"]\n"
 	admins := "[users.a]\npassword = \"x\"\n[users.b]\npassword = \"x\"\n"
 	for _, text := range []string{console + shards + databases, console + "[databases.app]\nhosts = [\"h\"]\n"} {
@@ -242,8 +242,8 @@ func TestShardSections(t *testing.T) {
 		want []string
 	}{
 		"interval above the defaults": {shards + "role_check_interval = \"6s\"\n" + databases + users, []string{
-			`f.toml:1: shards.main.evidence_ttl: must be at least twice role_check_interval (6s): otherwise the shard would be in doubt between any two answers; its default is 3s`,
-			`f.toml:1: shards.main.unhealthy_after: must be at least twice role_check_interval (6s): otherwise the shard would be unhealthy between any two answers; its default is 10s`}},
+			`f.toml:1: shards.main.evidence_ttl: must be at least twice role_check_interval (6s): otherwise each check of the primary would expire before the next; its default is 3s`,
+			`f.toml:1: shards.main.unhealthy_after: must be at least twice role_check_interval (6s): otherwise the shard would become unhealthy between two checks; its default is 10s`}},
 		"wrong interval, no consequences": {shards + "role_check_interval = \"2h\"\nevidence_ttl = \"1s\"\n" + databases + users, []string{
 			`f.toml:3: shards.main.role_check_interval = "2h": must be a duration from 10ms to 1h`}},
 		"monitor's verifier": {shards + "monitor_user = \"m\"\nmonitor_password = \"md5" + strings.Repeat("0", 32) + "\"\n" + databases + users, []string{

@@ -257,7 +257,7 @@ func (r sourceReader) check(c *Config, s *Shard, at []string) {
 	}
 	for _, source := range s.Sources {
 		if source.Manager == Webhook && c.Fencepost.AdminHTTP == "" {
-			r.problem("must come with admin_http, where the webhook listens", nil, at...)
+			r.problem("must be set together with admin_http, where the webhook listens", nil, at...)
 		}
 		if 2*source.Interval > s.SourceTTL {
 			r.problem("must have an interval of at most half of source_ttl", nil, at...)

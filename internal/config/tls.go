@@ -92,7 +92,7 @@ func (r *reader) validateTLS(c *Config) {
 		if i := slices.IndexFunc(systemAuthorities, func(path string) bool { return stamp(path) != "" }); i >= 0 {
 			f.ServerTLSCAFile = systemAuthorities[i]
 			if tlsconf.Mode(f.ServerTLSMode) == tlsconf.VerifyCA {
-				r.warn("accepts any public authority's certificate for any name: set server_tls_ca_file, or use verify-full", string(f.ServerTLSMode), "fencepost", "server_tls_sslmode")
+				r.warn("accepts any public CA's certificate for any name: set server_tls_ca_file, or use verify-full", string(f.ServerTLSMode), "fencepost", "server_tls_sslmode")
 			}
 		}
 	}
@@ -143,14 +143,14 @@ func (r *reader) validateCertificates(c *Config) {
 		return
 	}
 	if f.AuthType == AuthCert {
-		r.problem(why+`auth_type "cert" goes by the certificates of clients`, nil, "fencepost", key)
+		r.problem(why+`auth_type "cert" needs client certificates`, nil, "fencepost", key)
 	}
 	if c.Rules == nil {
 		return
 	}
 	for _, rule := range c.Rules.All() {
 		if rule.ClientCert != "" {
-			r.warn(why+rule.At+" goes by the certificates of clients, and admits no client", nil, "fencepost", key)
+			r.warn(why+rule.At+" needs client certificates, and admits no client", nil, "fencepost", key)
 			return
 		}
 	}
@@ -184,7 +184,7 @@ func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf
 		r.warn(text, s.CRLFile, at("crl_file")...)
 	}
 	if section[0] == "fencepost" && prefix == "server_tls_" && s.CAFile != "" && !s.Mode.Verifies() {
-		r.warn(`has no effect with server_tls_sslmode "`+string(s.Mode)+`": the certificates of servers are looked at with verify-ca and verify-full`,
+		r.warn(`has no effect with server_tls_sslmode "`+string(s.Mode)+`": server certificates are checked only with verify-ca and verify-full`,
 			s.CAFile, at("ca_file")...)
 	}
 }

@@ -12,18 +12,18 @@ var pgbouncerOnly = map[string]map[string]string{
 		"cancel_wait_timeout":   "use cancel_ack_timeout",
 		"verbose":               "use log_level",
 		"conffile":              "use the command line to name the file",
-		"job_name":              "remove it: it names a service of Windows",
-		"service_name":          "remove it: it names a service of Windows",
+		"job_name":              "remove it: it names a Windows service",
+		"service_name":          "remove it: it names a Windows service",
 		"stats_users_prefix":    "use stats_users: only Zalando's build of PgBouncer takes a prefix",
 		"pkt_buf":               "remove it: the connections of an event loop share one buffer",
-		"sbuf_loopcnt":          "remove it: an event loop bounds each connection's turn by itself",
+		"sbuf_loopcnt":          "remove it: the event loop already limits how long it serves one connection",
 		"suspend_timeout":       "remove it: SUSPEND returns at once and drops no client",
 		"dns_nxdomain_ttl":      "remove it: the next attempt to connect repeats a failed lookup",
-		"dns_zone_check_period": "use dns_max_ttl: Fencepost watches names, and no serial numbers of zones",
+		"dns_zone_check_period": "use dns_max_ttl: Fencepost resolves host names, and does not check zone serial numbers",
 		"resolv_conf":           "use the system's resolv.conf: Go's resolver reads no other",
 		"client_tls13_ciphers":  noTLS13Ciphers,
 		"server_tls13_ciphers":  noTLS13Ciphers,
-		"client_tls_dheparams":  "use client_tls_ecdhcurve: Go's TLS exchanges keys on curves alone",
+		"client_tls_dheparams":  "use client_tls_ecdhcurve: Go's TLS does not support DHE key exchange",
 	},
 	"databases": {
 		"host":         `use hosts = ["HOST:PORT"]`,
@@ -32,7 +32,7 @@ var pgbouncerOnly = map[string]map[string]string{
 	},
 }
 
-const noTLS13Ciphers = "remove it: Go's TLS chooses among the ciphers of TLS 1.3 by itself, all of which are sound"
+const noTLS13Ciphers = "remove it: the TLS 1.3 ciphers of Go cannot be configured, and all are secure"
 
 // InsteadOf says what takes the place of a key of [pgbouncer] that Fencepost lacks; "" for any other key.
 func InsteadOf(key string) string { return pgbouncerOnly["fencepost"][key] }

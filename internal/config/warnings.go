@@ -22,7 +22,7 @@ func (c *Config) Mistakes() error {
 func (r *reader) warnOfFleet(c *Config) {
 	if f := c.Fleet; f != nil && len(f.Join) == 0 && f.Size <= 1 && !c.anyStateFile() {
 		r.warn("is empty, fleet_size is 1 and no shard has a state_file: after a restart this member does not know that it has a fleet, "+
-			"and grants writes before it has heard what the others know. Set fleet_size, and a state_file for each shard", nil, "fleet", "join")
+			"and allows writes before the others can tell it of a failover. Set fleet_size, and a state_file for each shard", nil, "fleet", "join")
 	}
 }
 
@@ -47,7 +47,7 @@ func (r *reader) warnOfLogins(c *Config) {
 		case !r.has("users", name, "password"):
 			r.warn(fmt.Sprintf("is not set: this user's logins are refused (auth_type %q)", auth), nil, "users", name, "password")
 		case auth == AuthSCRAM && isMD5(c.Users[name].Password.Reveal()):
-			r.warn(`is an md5 hash: this user's logins are refused, for auth_type "scram-sha-256" needs a password or a SCRAM verifier`, nil,
+			r.warn(`is an md5 hash: this user's logins are refused, because auth_type "scram-sha-256" needs a password or a SCRAM verifier`, nil,
 				"users", name, "password")
 		}
 	}

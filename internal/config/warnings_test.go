@@ -20,7 +20,7 @@ func TestWarningsOfLogins(t *testing.T) {
 		"no password, whatever the method": {"[fencepost]\nauth_type = \"md5\"\n" + rest + "[users.b]\n", []string{
 			`9 users.b.password: is not set: this user's logins are refused (auth_type "md5")`}},
 		"md5 under scram": {rest + "[users.b]\npassword = \"" + hash + "\"\n", []string{
-			`8 users.b.password: is an md5 hash: this user's logins are refused, for auth_type "scram-sha-256" needs a password or a SCRAM verifier`}},
+			`8 users.b.password: is an md5 hash: this user's logins are refused, because auth_type "scram-sha-256" needs a password or a SCRAM verifier`}},
 		"md5 under md5": {"[fencepost]\nauth_type = \"md5\"\n" + rest + "[users.b]\npassword = \"" + hash + "\"\n", nil},
 		"admins and observers": {"[fencepost]\nadmin_users = [\"ops\"]\nstats_users = [\"grafana\"]\n" + rest, []string{
 			`2 fencepost.admin_users = ["ops"]: names "ops", whose logins are refused: there is no section [users.NAME] for it (auth_type "scram-sha-256")`,

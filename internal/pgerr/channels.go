@@ -7,7 +7,7 @@ import "fmt"
 func NotificationsMissed(why error) *Error {
 	return (&Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "terminating connection: notifications may have been missed",
 		Detail: "The server connection that listens to the client's channels is gone: " + why.Error() + ".",
-		Hint:   "Reconnect, LISTEN again, and then look at what has changed meanwhile."}).WithCause(why)
+		Hint:   "Reconnect, LISTEN again, and then check what has changed in the meantime."}).WithCause(why)
 }
 
 // NotificationsUnread ends a session that listens to channels and does not take what is sent to them.
@@ -20,5 +20,5 @@ func NotificationsUnread(limit int) *Error {
 // NotificationUntranslatable ends a session whose notification or channel cannot be had in another encoding, as PostgreSQL does.
 func NotificationUntranslatable(why error) *Error {
 	return &Error{Severity: SeverityFatal, Code: UntranslatableCharacter, Message: "terminating connection: a notification or its channel cannot be converted",
-		Detail: "The cause: " + why.Error() + ".", Hint: "Let sessions that LISTEN have the database's encoding as client_encoding."}
+		Detail: "The cause: " + why.Error() + ".", Hint: "In sessions that use LISTEN, set client_encoding to the database's encoding."}
 }

@@ -61,7 +61,7 @@ func UnsupportedStartupParameter(name string) *Error {
 func MalformedOptions(argument string) *Error {
 	return &Error{Severity: SeverityFatal, Code: FeatureUnsupported,
 		Message: "unsupported options startup parameter: only '-c config=val' and '--config=val' are allowed",
-		Detail:  fmt.Sprintf("%q does not fit.", argument),
+		Detail:  fmt.Sprintf("%q has neither form.", argument),
 		Hint:    "A space inside a value is written with a backslash before it."}
 }
 
@@ -102,7 +102,7 @@ func NoSuchDatabase(name string) *Error {
 func NoDatabaseUser(name string) *Error {
 	return &Error{bounced: true, theirs: "bouncer config error", Severity: SeverityFatal, Code: InvalidAuthorization,
 		Message: fmt.Sprintf("database %q has no user to log in to the server with", name),
-		Detail:  "With auth_type any the client's name says nothing.", Hint: "Set user for the database."}
+		Detail:  "With auth_type any, the client's user name is ignored.", Hint: "Set user for the database."}
 }
 
 // DatabaseDisabled is for a new client of a database that DISABLE closed. PgBouncer's text.
@@ -115,7 +115,7 @@ func DatabaseDisabled(name string) *Error {
 func NoServerPassword(user string) *Error {
 	return &Error{bounced: true, theirs: "server login failed: wrong password type", Severity: SeverityFatal, Code: InvalidAuthorization,
 		Message: fmt.Sprintf("the server asks for a password of user %q, and none is configured", user),
-		Detail: "An md5 hash logs in to servers that ask for md5. A SCRAM verifier does to servers that have the same one, once a client " +
+		Detail: "An md5 hash works only if the server asks for md5. A SCRAM verifier works only if the server has the same one, and a client " +
 			"has logged in as this user with scram-sha-256.",
 		Hint: "Set password in the database's section, or a plaintext password in the user's section of [users]."}
 }
@@ -136,14 +136,14 @@ func (e *Error) IsUnsupportedServerMethod() bool { return e != nil && e.unsuppor
 // NoCredentials is for a login to a server that could not begin, for password_command failed.
 func NoCredentials(user string, cause error) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: fmt.Sprintf("there is no password to log in to the server with as user %q", user),
-		Detail: cause.Error(), Hint: "Run the user's password_command by hand, as the user that Fencepost runs as. SHOW TOKENS has its state."}
+		Detail: cause.Error(), Hint: "Run the user's password_command in a shell, as the user that Fencepost runs as. SHOW TOKENS has its state."}
 }
 
 // OtherVerifier is for a login to a server whose SCRAM verifier of the user is none that clients have proved to know.
 func OtherVerifier(user string) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization,
 		Message: fmt.Sprintf("the server has another SCRAM verifier of user %q than the one that clients log in with", user),
-		Detail:  "The same password has a new verifier each time it is set.",
+		Detail:  "PostgreSQL makes a new verifier each time a password is set, even if the password is the same.",
 		Hint:    "Copy the user's verifier from pg_authid.rolpassword of that server again, and have a client log in."}
 }
 
@@ -174,7 +174,7 @@ func ServerUnbound() *Error {
 // PAMFailed is for a client that PAM refuses, or could not check. PostgreSQL's text.
 func PAMFailed(user string) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: fmt.Sprintf("PAM authentication failed for user %q", user),
-		Hint: "The log of the pooler has the reason."}
+		Hint: "Fencepost's log has the reason."}
 }
 
 // CertificateFailed is for a client whose certificate is not that of the user, or missing.
@@ -211,14 +211,14 @@ func PeerFailed(user string) *Error {
 // LDAPFailed is for a client whose password the directory does not take, or that could not be asked. PostgreSQL's text.
 func LDAPFailed(user string) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: fmt.Sprintf("LDAP authentication failed for user %q", user),
-		Hint: "The log of the pooler has the reason."}
+		Hint: "Fencepost's log has the reason."}
 }
 
 // LookupFailed is for a login whose user could not be looked up (auth_query). The client is not told why: that is for the log.
 func LookupFailed(cause error) *Error {
 	e := &Error{bounced: true, theirs: "bouncer config error",
 		Severity: SeverityFatal, Code: CannotConnectNow, Message: "the user could not be looked up",
-		Detail: "auth_query failed, or no server answered it in time.", Hint: "The log of the pooler has the reason."}
+		Detail: "auth_query failed, or no server answered it in time.", Hint: "Fencepost's log has the reason."}
 	return e.WithCause(cause)
 }
 

@@ -1,17 +1,17 @@
 package pgerr
 
-const onThePrimary = "Begin the block with /* fencepost: primary */ BEGIN READ ONLY, or connect with options='-c fencepost.reads=primary'."
+const onThePrimary = "Start the transaction with /* fencepost: primary */ BEGIN READ ONLY, or connect with options='-c fencepost.reads=primary'."
 
 // NotOnStandby is for a statement in a READ ONLY block on a standby that would lock or keep something there. It is not carried out.
 func NotOnStandby() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
-		Message: "advisory locks, exported snapshots and session state cannot be had in a READ ONLY block that runs on a standby", Hint: onThePrimary}
+		Message: "advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", Hint: onThePrimary}
 }
 
 // BehindReadOnlyBlock is for a request that ends a READ ONLY block on a standby and goes on. What lies behind the end is not carried out.
 func BehindReadOnlyBlock() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
-		Message: "a request cannot go on behind the end of a READ ONLY block that runs on a standby",
+		Message: "a request cannot continue after the end of a READ ONLY transaction that runs on a standby",
 		Hint:    "Send COMMIT or ROLLBACK by itself. " + onThePrimary}
 }
 

@@ -10,7 +10,7 @@ import (
 // ("" for nothing but wait).
 func NoPrimary(shard string, since time.Duration, state, explanation, hint string) *Error {
 	if hint == "" {
-		hint = "SHOW REPLICATION shows what each host says."
+		hint = "SHOW REPLICATION shows the state of each host."
 	}
 	return &Error{Severity: SeverityError, Code: CannotConnectNow, Routine: RoutineFailover,
 		Message: fmt.Sprintf("no primary has been known for shard %q for %s (%s)", shard, since.Round(time.Millisecond), state),
@@ -24,26 +24,26 @@ func NoStandby(shard, explanation string) *Error {
 	return &Error{Severity: SeverityError, Code: CannotConnectNow,
 		Message: fmt.Sprintf("no standby of shard %q serves reads", shard),
 		Detail:  explanation,
-		Hint: "Nothing was sent, so it is safe to retry. Target prefer-standby takes the primary when there is no standby; " +
-			"SHOW REPLICATION shows what each host says."}
+		Hint: "Nothing was sent, so it is safe to retry. The target prefer-standby uses the primary when there is no standby; " +
+			"SHOW REPLICATION shows the state of each host."}
 }
 
 // PrimarySilent is for a request that waited for a connection to a primary that answers nobody, so that a larger pool would not help.
 // silent is how long ago it was heard last.
 func PrimarySilent(host string, silent, waited time.Duration) *Error {
 	return &Error{Severity: SeverityError, Code: CannotConnectNow, Message: "the primary does not answer",
-		Detail: fmt.Sprintf("%s was heard last %s ago. The request waited %s for a connection to it.",
+		Detail: fmt.Sprintf("%s last answered %s ago. The request waited %s for a connection to it.",
 			host, silent.Round(time.Millisecond), waited.Round(time.Millisecond)),
-		Hint: "Nothing was sent, so it is safe to retry. SHOW REPLICATION shows what each host says."}
+		Hint: "Nothing was sent, so it is safe to retry. SHOW REPLICATION shows the state of each host."}
 }
 
 // FenceUnanswered is for a request whose server, asked whether it still is the primary, did not answer for waited.
 func FenceUnanswered(waited time.Duration) *Error {
 	return &Error{Severity: SeverityError, Code: ConnectionFailure,
 		Message: "the server did not confirm that it is the primary",
-		Detail: fmt.Sprintf("It was asked before the request was to be sent, and did not answer within %s.",
+		Detail: fmt.Sprintf("Fencepost checked the server before sending the request, and it did not answer within %s.",
 			waited.Round(time.Millisecond)),
-		Hint: "The request was not sent, so it is safe to retry. SHOW REPLICATION shows what each host says."}
+		Hint: "The request was not sent, so it is safe to retry. SHOW REPLICATION shows the state of each host."}
 }
 
 // superseded is the message of the errors that end a session whose server lost its role.
@@ -72,5 +72,5 @@ func ServerClosing(host string) *Error {
 // StandbySilent ends a session whose standby has said nothing for long, on any connection. why names it.
 func StandbySilent(why error) *Error {
 	return &Error{Severity: SeverityFatal, Code: ConnectionFailure, Message: "terminating connection: its standby does not answer", Detail: why.Error(),
-		Hint: "Reconnect. A standby takes no writes: what was not answered is safe to repeat."}
+		Hint: "Reconnect. A standby accepts no writes, so unanswered requests are safe to repeat."}
 }

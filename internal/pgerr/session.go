@@ -108,14 +108,14 @@ func PinRefused(reason string) *Error {
 func StatementPins() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
 		Message: "a statement that needs a server connection of its own is refused for this database",
-		Hint:    "Use what ends with the transaction (ON COMMIT DROP, pg_advisory_xact_lock), or pool_mode = \"session\" or pin = \"allow\" for this database."}
+		Hint:    "Use state that ends with the transaction (ON COMMIT DROP, pg_advisory_xact_lock), or pool_mode = \"session\" or pin = \"allow\" for this database."}
 }
 
 // NumbersNotKept is for a statement that calls currval or lastval on a server connection that has another client's numbers. It is not carried out.
 func NumbersNotKept() *Error {
 	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
 		Message: "currval and lastval are not defined on this shared server connection",
-		Hint:    "Retry the transaction: from now on they are kept for the clients of this database."}
+		Hint:    "Retry the transaction. From now on, Fencepost keeps sequence values for the clients of this database."}
 }
 
 // Shutdown ends a session because the pooler stops.
@@ -190,7 +190,7 @@ func CommitWaits() *Error {
 // CancelledTooLate takes the place of a success that followed the cancel for query_timeout.
 func CancelledTooLate() *Error {
 	return &Error{Severity: SeverityFatal, Code: TransactionOutcomeUnknown, Message: "query timeout",
-		Detail: "The request was cancelled and finished all the same. If it has committed, a synchronous standby may lack it.",
+		Detail: "The request was cancelled but finished anyway. If it has committed, a synchronous standby may lack it.",
 		Hint:   checkFirst}
 }
 

@@ -72,7 +72,7 @@ func (r revocations) checkOne(c, issuer *x509.Certificate, now time.Time) error 
 			}
 		}
 		if !list.NextUpdate.IsZero() && now.After(list.NextUpdate) {
-			fault.Reason = fmt.Sprintf("the list of the certificates that %q has revoked ran out on %s", issuer.Subject, list.NextUpdate.Format(day))
+			fault.Reason = fmt.Sprintf("the revocation list (CRL) of %q expired on %s", issuer.Subject, list.NextUpdate.Format(day))
 			continue
 		}
 		current = true
@@ -97,9 +97,9 @@ func ListExpiry(f Files, now time.Time) string {
 		switch {
 		case list.NextUpdate.IsZero():
 		case now.After(list.NextUpdate):
-			return fmt.Sprintf("holds a list of %q that ran out on %s: none of its certificates is taken", list.Issuer, list.NextUpdate.Format(day))
+			return fmt.Sprintf("holds a list of %q that expired on %s: all certificates of that CA are refused", list.Issuer, list.NextUpdate.Format(day))
 		case now.Add(time.Hour).After(list.NextUpdate):
-			return fmt.Sprintf("holds a list of %q that runs out on %s", list.Issuer, list.NextUpdate.Format(day))
+			return fmt.Sprintf("holds a list of %q that expires on %s", list.Issuer, list.NextUpdate.Format(day))
 		}
 	}
 	return ""

@@ -23,7 +23,7 @@ func (s Settings) ForServers(f Files) (*tls.Config, error) {
 	case err != nil || s.Mode == Disable:
 		return nil, err
 	case s.Mode.Verifies() && authorities == nil:
-		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks servers for a certificate of an authority listed there", s.Mode)}
+		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks servers for a certificate signed by a CA listed there", s.Mode)}
 	}
 	revoked, err := parseRevocations(f.CRL)
 	if err != nil {

@@ -143,7 +143,7 @@ func (s Settings) base(f Files) (*tls.Config, *x509.CertPool, error) {
 	}
 	if f.CA == "" {
 		if f.CRL != "" {
-			return nil, nil, &Fault{"crl_file", errors.New("must come with ca_file: it is about the certificates of those authorities")}
+			return nil, nil, &Fault{"crl_file", errors.New("must be set together with ca_file: it lists certificates that those CAs have revoked")}
 		}
 		return c, nil, nil
 	}
@@ -182,7 +182,7 @@ func (s Settings) ForClients(f Files) (*tls.Config, error) {
 	case len(c.Certificates) == 0:
 		return nil, &Fault{"cert_file", fmt.Errorf("must be set, with key_file: TLS (sslmode %q) needs a certificate", s.Mode)}
 	case s.Mode.Verifies() && authorities == nil:
-		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks clients for a certificate of an authority listed there", s.Mode)}
+		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks clients for a certificate signed by a CA listed there", s.Mode)}
 	}
 	revoked, err := parseRevocations(f.CRL)
 	if err != nil {

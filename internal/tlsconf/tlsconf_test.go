@@ -124,7 +124,7 @@ func TestMoreFiles(t *testing.T) {
 		"more_certs: " + alone.Cert + " holds no key":               func(s *Settings) { s.More = Join([]string{pair.Cert, alone.Cert}) },
 		"more_certs: number 1: failed to find certificate PEM data": func(s *Settings) { s.More = pair.Key },
 		"crl_file: holds no list of revoked certificates":           func(s *Settings) { s.CRLFile = a.CA },
-		"crl_file: must come with ca_file":                          func(s *Settings) { s.CRLFile, s.CAFile = a.Revoke(time.Now()), "" },
+		"crl_file: must be set together with ca_file":               func(s *Settings) { s.CRLFile, s.CAFile = a.Revoke(time.Now()), "" },
 	} {
 		wrong := s
 		change(&wrong)

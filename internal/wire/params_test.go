@@ -72,7 +72,7 @@ func TestParseOptionsRefuses(t *testing.T) {
 		if !strings.Contains(e.Message, "only '-c config=val' and '--config=val' are allowed") || e.Disposition() != pgerr.End {
 			t.Errorf("%q: %v", in, e)
 		}
-		if e.Detail != shown+" does not fit." {
+		if e.Detail != shown+" has neither form." {
 			t.Errorf("%q: detail %q, want %s", in, e.Detail, shown)
 		}
 	}

@@ -37,7 +37,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} servers of shard {{ $labels.shard }} take writes"
+          summary: "{{ $value }} servers of shard {{ $labels.shard }} are writable"
           description: "Fencepost writes to at most one; other clients can write to any. Stop the wrong one, and save its data before you rewind it. Run: fencepost explain {{ $labels.shard }}"
 
       - alert: FencepostCommitsLost
@@ -68,8 +68,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has doubted the primary of {{ $labels.shard }} for a minute"
-          description: "The primary is slow or silent, or it rejects the monitor. Run: fencepost explain {{ $labels.shard }}"
+          summary: "{{ $labels.instance }} has been unable to confirm the primary of {{ $labels.shard }} for a minute"
+          description: "The primary is slow or unreachable, or it rejects the monitor's login. Run: fencepost explain {{ $labels.shard }}"
 
       - alert: FencepostClientsWait
         expr: fencepost_pool_max_wait_seconds > 1
@@ -77,7 +77,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A client of {{ $labels.database }}/{{ $labels.user }} has waited {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          description: The pool is full or paused, or its server is away. Run fencepost top.
+          description: The pool is full or paused, or its server is unreachable. Run fencepost top.
 
       - alert: FencepostPoolSaturated
         expr: >-
@@ -102,7 +102,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears only {{ $value }} of its fleet's members"
+          summary: "{{ $labels.instance }} is in contact with only {{ $value }} of its fleet's members"
           description: A member that is cut off can miss a promotion. SHOW FLEET names the missing members.
 
       - alert: FencepostCertificateExpires

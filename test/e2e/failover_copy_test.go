@@ -103,7 +103,7 @@ func (g *group) forget(generation string) {
 	g.t.Helper()
 	c := g.console()
 	defer c.close()
-	c.says(g.t, "N[shard main forgot its system identifier and its floor; its generation is "+generation+"] C[FORGET] Z[I]", query(forgetHint))
+	c.says(g.t, "N[shard main forgot its system identifier and its highest timeline; its generation is "+generation+"] C[FORGET] Z[I]", query(forgetHint))
 }
 
 // Two standbys that were both promoted are two writers on one timeline: on_two_writers says whether the one that sits

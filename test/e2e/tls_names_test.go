@@ -69,5 +69,5 @@ func TestRevokedCertificates(t *testing.T) {
 	}
 	a.Revoke(time.Now().Add(-time.Minute))
 	await(t, "the list to run out", func() bool { return with(good) != "100000" })
-	await(t, "the reason in the log", func() bool { return len(l.pooler.Lines(time.Time{}, "handshake", "ran out on")) > 0 })
+	await(t, "the reason in the log", func() bool { return len(l.pooler.Lines(time.Time{}, "handshake", "revocation list (CRL)")) > 0 })
 }

@@ -27,7 +27,7 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		f = append(f, catalogFamilies(ops.Catalogs())...)
 		sent, dropped := tracer.Counts()
 		f = append(f, metrics.Family{Name: "trace_spans_total", Type: metrics.Counter, Labels: []string{"outcome"},
-			Samples: append(single(float64(sent), "sent"), single(float64(dropped), "dropped")...), Help: "Spans that trace_endpoint took (sent), and the others (dropped)."})
+			Samples: append(single(float64(sent), "sent"), single(float64(dropped), "dropped")...), Help: "Trace spans, by result: sent to trace_endpoint, or dropped."})
 		shards, fleet, listening := admin.AskShards(ops, ops.Shards()...), askFleet(ops), admin.AskChannels(ops)
 		rows, err := admin.BriefLanes(ctx, ops)
 		f = append(f, metrics.Family{Name: "loops_answered", Type: metrics.Gauge, Samples: single(truth(err == nil)),
@@ -35,7 +35,7 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		pools := bound.fold(admin.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil)
 		f = append(f, poolFamilies(pools)...)
 		f = append(f, metrics.Family{Name: "pools_summed", Type: metrics.Gauge, Samples: single(float64(len(bound.summed))),
-			Help: "Pools beyond metrics_max_pools; the database (other) has their sum."})
+			Help: "Pools beyond metrics_max_pools. Their sum is reported under the database name (other)."})
 		described := shards.Answers(ctx)
 		f = append(f, shardFamilies(described)...)
 		f = append(f, readFamilies(pools, described)...)
@@ -57,19 +57,19 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 	standstills, standstill := ops.Standstills()
 	return []metrics.Family{
 		{Name: "build_info", Type: metrics.Gauge, Labels: []string{"version", "goversion"},
-			Samples: single(1, ops.Version(), runtime.Version()), Help: "Always 1; the labels say what runs."},
-		{Name: "actors", Type: metrics.Gauge, Samples: single(float64(ops.Actors())), Help: "Live actors."},
+			Samples: single(1, ops.Version(), runtime.Version()), Help: "Always 1. The labels identify the build."},
+		{Name: "actors", Type: metrics.Gauge, Samples: single(float64(ops.Actors())), Help: "Running actors (Fencepost's internal tasks)."},
 		{Name: "clients", Type: metrics.Gauge, Samples: single(float64(ops.Clients())),
 			Help: "Client connections, including those still logging in and console sessions."},
 		{Name: "max_client_conn", Type: metrics.Gauge, Samples: single(float64(ops.Config().Fencepost.MaxClientConn)),
-			Help: "Most client connections allowed (max_client_conn)."},
+			Help: "Maximum number of client connections (max_client_conn)."},
 		{Name: "prepared_bytes", Type: metrics.Gauge, Samples: single(float64(ops.StatementBytes())),
 			Help: "Memory that the prepared statements of all clients take (max_prepared_bytes)."},
 		{Name: "standstills_total", Type: metrics.Counter, Samples: single(float64(standstills)),
 			Help: "Times the process did not run for more than a second: frozen, without a CPU, asleep with its machine, or held up in Go's runtime."},
-		{Name: "standstill_seconds_total", Type: metrics.Counter, Samples: single(standstill.Seconds()), Help: "How long all of these were."},
+		{Name: "standstill_seconds_total", Type: metrics.Counter, Samples: single(standstill.Seconds()), Help: "Total duration of the pauses that fencepost_standstills_total counts."},
 		{Name: "draining", Type: metrics.Gauge, Samples: single(truth(ops.Draining())),
-			Help: "1 once the process was ordered to end; it refuses new clients when drain_grace is over."},
+			Help: "1 once a shutdown has begun. New clients are refused after drain_grace."},
 	}
 }
 
@@ -78,7 +78,7 @@ func loginFamilies(l admin.Logins) []metrics.Family {
 	done := metrics.Family{Name: "tls_handshakes_total", Type: metrics.Counter, Labels: []string{"with", "shard"},
 		Help: "TLS handshakes that succeeded, with clients and with the servers of each shard."}
 	failed := metrics.Family{Name: "tls_handshake_failures_total", Type: metrics.Counter, Labels: []string{"with", "shard", "reason"},
-		Help: "TLS handshakes that failed: timeout, closed (the peer left), revoked, certificate (the peer's), alert (the peer refused, perhaps our certificate) or protocol."}
+		Help: "TLS handshakes that failed: timeout, closed (the peer disconnected), revoked, certificate (the peer's), alert (the peer refused, perhaps Fencepost's certificate) or protocol."}
 	add := func(with, shard string, c tlsconf.Counts) {
 		for reason, n := range c {
 			if r := tlsconf.Reason(reason); r == tlsconf.None {
@@ -98,7 +98,7 @@ func loginFamilies(l admin.Logins) []metrics.Family {
 		failures.Samples = append(failures.Samples, metrics.Sample{Value: float64(t.Failures), Labels: []string{t.User, t.Host}})
 	}
 	expiry := metrics.Family{Name: "certificate_expiry_timestamp_seconds", Type: metrics.Gauge, Labels: []string{"with", "shard"},
-		Help: "When the first of the certificates that Fencepost shows to clients, or to the servers of a shard, expires."}
+		Help: "Earliest expiry time of the certificates that Fencepost presents to clients, or to the servers of a shard."}
 	for shard, at := range l.Expires {
 		with := "servers"
 		if shard == "" {
@@ -119,9 +119,9 @@ func loopFamilies(loops []eventloop.Loop) []metrics.Family {
 	}
 	columns := []column{
 		{"turns_total", "Events handled.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Turns) }},
-		{"waits_total", "Waits in the kernel.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Waits) }},
+		{"waits_total", "Times the event loop waited in the kernel for events.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Waits) }},
 		{"wakeups_total", "Wake-ups from other threads.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Wakeups) }},
-		{"posted_total", "Functions and mailbox runs queued.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Posted) }},
+		{"posted_total", "Internal tasks queued for the event loop.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Posted) }},
 		{"reads_total", "Reads from sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Reads) }},
 		{"writes_total", "Writes to sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Writes) }},
 		{"short_writes_total", "Writes that had to be queued.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.ShortWrites) }},
@@ -133,7 +133,7 @@ func loopFamilies(loops []eventloop.Loop) []metrics.Family {
 		{"connections", "Open sockets.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.Conns) }},
 		{"tls_connections", "Open sockets with TLS, clients' and servers'.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.Sealed) }},
 		{"timers", "Armed timers.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.Timers) }},
-		{"queued_bytes", "Bytes the kernel has not taken yet.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.QueuedBytes) }},
+		{"queued_bytes", "Bytes waiting to be written to sockets.", metrics.Gauge, func(s *eventloop.Stats) float64 { return float64(s.QueuedBytes) }},
 		{"heartbeat_age_seconds", "Time since the loop was last seen alive.", metrics.Gauge, func(s *eventloop.Stats) float64 {
 			return max(time.Since(s.Heartbeat), 0).Seconds()
 		}},

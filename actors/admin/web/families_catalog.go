@@ -10,7 +10,7 @@ import (
 // catalogFamilies have no label for the database, of which there may be thousands: SHOW CATALOG has those.
 func catalogFamilies(r *watch.Registry) []metrics.Family {
 	looks := metrics.Family{Name: "catalog_looks_total", Type: metrics.Counter, Labels: []string{"outcome"},
-		Help: "Looks at the catalogs of databases: unchanged, changed, or failed, which includes those that ended with their connection."}
+		Help: "Checks of database catalogs, by result: unchanged, changed or failed. A lost connection counts as failed."}
 	looks.Samples = append(append(single(float64(r.Unchanged.Load()), "unchanged"), single(float64(r.Changed.Load()), "changed")...),
 		single(float64(r.Failed.Load()), "failed")...)
 	suspects := 0
@@ -20,5 +20,5 @@ func catalogFamilies(r *watch.Registry) []metrics.Family {
 		}
 	}
 	return []metrics.Family{looks, {Name: "catalog_costly_functions", Type: metrics.Gauge, Samples: single(float64(suspects)),
-		Help: "Functions, defaults, views and the like in all databases that can touch a session, without those of extensions. SHOW CATALOG names them."}}
+		Help: "Functions, defaults, views and the like in all databases that can change session state, except those of extensions. SHOW CATALOG names them."}}
 }

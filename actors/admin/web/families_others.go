@@ -23,7 +23,7 @@ func failoverFamilies(f frontend.Failovers) []metrics.Family {
 		{Name: "failovers_survived_total", Type: metrics.Counter, Labels: []string{"kind"}, Samples: samples(f.Survived),
 			Help: "Lost server connections that their clients did not notice, by the kind of request."},
 		{Name: "failovers_failed_total", Type: metrics.Counter, Labels: []string{"reason"}, Samples: samples(f.Failed),
-			Help: "Lost server connections that their clients were told of, by reason."},
+			Help: "Lost server connections that caused an error for the client, by reason."},
 		{Name: "outcomes_unknown_total", Type: metrics.Counter, Samples: single(float64(f.Unknown)),
 			Help: "Requests that lost their server connection and may or may not have taken effect."},
 		{Name: "commits_resolved_total", Type: metrics.Counter, Labels: []string{"outcome"}, Samples: samples(f.Outcomes),
@@ -41,9 +41,9 @@ func channelFamilies(rows []channels.Row) []metrics.Family {
 	}
 	return []metrics.Family{
 		family("channels", metrics.Gauge, "Channels that clients of the pool listen to, in transaction and statement mode.", func(r *channels.Row) float64 { return float64(r.Channels) }),
-		family("channel_clients", metrics.Gauge, "Clients that listen to them.", func(r *channels.Row) float64 { return float64(r.Clients) }),
-		family("channel_notifications_total", metrics.Counter, "Notifications that came for them, since the channel last had no listener.", func(r *channels.Row) float64 { return float64(r.Notifications) }),
-		family("channel_deliveries_total", metrics.Counter, "Notifications handed to clients: one that goes to three counts thrice.", func(r *channels.Row) float64 { return float64(r.Delivered) }),
+		family("channel_clients", metrics.Gauge, "Clients of the pool that listen to a channel.", func(r *channels.Row) float64 { return float64(r.Clients) }),
+		family("channel_notifications_total", metrics.Counter, "Notifications received on the pool's channels since its first client began to listen.", func(r *channels.Row) float64 { return float64(r.Notifications) }),
+		family("channel_deliveries_total", metrics.Counter, "Notifications delivered, counted once for each receiving client.", func(r *channels.Row) float64 { return float64(r.Delivered) }),
 	}
 }
 
@@ -65,5 +65,5 @@ func fleetFamilies(ctx context.Context, reply chan []metrics.Family) []metrics.F
 	}
 	families, ok := admin.Await(ctx, reply)
 	return append(families, metrics.Family{Name: "fleet_answered", Type: metrics.Gauge, Samples: single(truth(ok)),
-		Help: "1 if the fleet's actor answered this scrape in time; 0 if the fleet is missing from it."})
+		Help: "1 if the fleet metrics were collected in time; 0 if they are missing from this scrape."})
 }

@@ -20,7 +20,7 @@ type poolColumn struct {
 var poolColumns = []poolColumn{
 	{name: "clients", typ: metrics.Gauge, help: "Clients that are logged in or wait for their login.", value: func(p *admin.PoolRow) float64 { return float64(p.Clients) }},
 	{name: "clients_waiting", typ: metrics.Gauge, help: "Clients that wait for a server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Waiting) }},
-	{name: "max_wait_seconds", typ: metrics.Gauge, help: "Wait so far of the client that has waited longest.", value: func(p *admin.PoolRow) float64 { return p.Oldest.Seconds() }},
+	{name: "max_wait_seconds", typ: metrics.Gauge, help: "How long the oldest waiting client has waited.", value: func(p *admin.PoolRow) float64 { return p.Oldest.Seconds() }},
 	{name: "paused", typ: metrics.Gauge, help: "Whether the pool is paused.", value: func(p *admin.PoolRow) float64 { return truth(p.Paused) }},
 	{name: "failing", typ: metrics.Gauge, help: "Whether no server connection is open and the last attempt failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
 	{name: "cancels_in_flight", typ: metrics.Gauge, help: "Cancel requests on their way to a server.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
@@ -47,20 +47,20 @@ var poolColumns = []poolColumn{
 	{name: "statement_cache_hits_total", typ: metrics.Counter, help: "Messages that found their named statement on the server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Hits) }},
 	{name: "statement_cache_misses_total", typ: metrics.Counter, help: "Named statements that a server connection had to parse.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Misses) }},
 	{name: "statement_cache_evictions_total", typ: metrics.Counter, help: "Statements closed on a server connection to make room.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Evictions) }},
-	{name: "statements_examined_total", typ: metrics.Counter, help: "Statements whose text showed that they may change the session.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Examined) }},
-	{name: "session_inspections_total", typ: metrics.Counter, help: "Questions to a server about what a transaction left in the session.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Inspections) }},
-	{name: "settings_carried_total", typ: metrics.Counter, help: "Requests that gave a server connection the settings of its next client.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Carried) }},
-	{name: "refused_total", typ: metrics.Counter, help: "Requests refused because query_wait_timeout was over.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Refused) }},
+	{name: "statements_examined_total", typ: metrics.Counter, help: "Statements whose SQL showed that they may change session state.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Examined) }},
+	{name: "session_inspections_total", typ: metrics.Counter, help: "Queries that Fencepost ran to check session state after a transaction.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Inspections) }},
+	{name: "settings_carried_total", typ: metrics.Counter, help: "Times Fencepost applied a client's settings to a server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Carried) }},
+	{name: "refused_total", typ: metrics.Counter, help: "Requests refused because query_wait_timeout expired.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Refused) }},
 	{name: "server_dials_total", typ: metrics.Counter, help: "Attempts to open a server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Dials) }},
 	{name: "server_moves_total", typ: metrics.Counter, help: "Server connections that one event loop handed to another.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Moves) }},
 	{name: "server_dial_failures_total", typ: metrics.Counter, help: "Attempts to open a server connection that failed.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.DialFailures) }},
 	{name: "server_losses_total", typ: metrics.Counter, help: "Server connections lost unexpectedly.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Losses) }},
 
-	{name: "wait_seconds", typ: metrics.Distribution, help: "Wait of clients for a server connection.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Wait }},
+	{name: "wait_seconds", typ: metrics.Distribution, help: "Duration of waits for a server connection.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Wait }},
 	{name: "query_seconds", typ: metrics.Distribution, help: "Duration of queries.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Query }},
-	{name: "cancel_lease_seconds", typ: metrics.Distribution, help: "How long cancels kept a server connection from the next client.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.CancelLease }},
-	{name: "fence_seconds", typ: metrics.Distribution, help: "Time from a fence's question to its answer.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.FenceTime }},
-	{name: "primary_wait_seconds", typ: metrics.Distribution, help: "Wait of writes that found no primary.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.PrimaryWait }},
+	{name: "cancel_lease_seconds", typ: metrics.Distribution, help: "How long pending cancel requests delayed the reuse of a server connection.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.CancelLease }},
+	{name: "fence_seconds", typ: metrics.Distribution, help: "Duration of fences, the checks that a server connection is writable.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.FenceTime }},
+	{name: "primary_wait_seconds", typ: metrics.Distribution, help: "How long writes waited while there was no primary.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.PrimaryWait }},
 	{name: "transaction_seconds", typ: metrics.Distribution, help: "Duration of transactions.", histogram: func(p *admin.PoolRow) *metrics.Histogram { return &p.Stats.Transaction }},
 }
 
@@ -95,7 +95,7 @@ func poolFamilies(all []*admin.PoolRow) []metrics.Family {
 // pinFamily counts clients that keep a server connection, by reason; one may have several.
 func pinFamily(all []*admin.PoolRow) metrics.Family {
 	f := metrics.Family{Name: "pool_pinned", Type: metrics.Gauge, Labels: []string{"database", "user", "reason"},
-		Help: "Server connections that a client of transaction or statement mode keeps between transactions, by what it has left there."}
+		Help: "Server connections that pinned clients keep between transactions, by the kind of session state."}
 	for _, p := range all {
 		for i, n := range p.Pinned {
 			if state.Pins(1)<<i == state.Channels { // LISTEN keeps none
@@ -127,7 +127,7 @@ func cancelFamily(all []*admin.PoolRow) metrics.Family {
 // fenceFamily counts fences by what the server said.
 func fenceFamily(all []*admin.PoolRow) metrics.Family {
 	f := metrics.Family{Name: "pool_fences_total", Type: metrics.Counter, Labels: []string{"database", "user", "verdict"},
-		Help: "Fences by verdict: ok, no (it cannot take writes), failed, or slow (no answer before the client's time was over)."}
+		Help: "Checks that a server connection is writable, by verdict: ok, no (not writable), failed, or slow (the client timed out first)."}
 	for _, p := range all {
 		for v, n := range p.Stats.Fences {
 			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, lane.FenceVerdict(v).String()}, Value: float64(n)})

@@ -15,21 +15,21 @@ var shardColumns = []struct {
 	typ        metrics.Type
 	value      func(*shard.Row) float64
 }{
-	{"epoch", "Number of the present view; it moves when the primary, its demotion or the floor changes.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.View.Epoch) }},
+	{"epoch", "A number that increases when the primary changes or is demoted, or the lowest timeline that may get writes changes.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.View.Epoch) }},
 	{"floor_timeline", "Lowest timeline that may get writes; 0 before one was seen.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Timeline) }},
 	{"generation", "Number of FORGETs carried out; kept over a restart with a state_file.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
-	{"doubt", "1 while every write needs a fence because evidence speaks against the primary.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.Doubt != "") }},
-	{"primary_missing", "1 while no host gets writes; always 0 for a shard of replicas alone.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !admin.ReplicasOnly(r)) }},
-	{"writable_servers", "Servers of the shard's cluster that take writes by their last answer, elected or not.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(admin.Writers(r))) }},
+	{"doubt", "1 while the primary may have changed, so that server connections are checked before writes.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.Doubt != "") }},
+	{"primary_missing", "1 while no host gets writes; always 0 for a shard that has only replicas.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !admin.ReplicasOnly(r)) }},
+	{"writable_servers", "Servers of the shard's cluster that were writable at their last check, including the primary.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(admin.Writers(r))) }},
 	{"primary_connections", "Open connections to the primary, or the last one.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Connections) }},
 	{"elections_total", "Changes of the primary, including to none.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Elections) }},
-	{"demotions_total", "Times a host that took writes showed that it no longer does.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Demotions) }},
-	{"doubts_total", "Times the primary came into doubt.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Doubts) }},
+	{"demotions_total", "Times a writable host was found to have stopped accepting writes.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Demotions) }},
+	{"doubts_total", "Times Fencepost saw a sign that the primary may have changed.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Doubts) }},
 	{"forgets_total", "FORGETs carried out since the start.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Forgets) }},
 	{"lost_tails_total", "Failovers after which acknowledged commits may be missing.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostTails) }},
-	{"lost_wal_bytes_total", "WAL that did not arrive at the new primary in those failovers, at least.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostBytes) }},
-	{"lost_since_timestamp_seconds", "Since when acknowledged commits may be missing after the last of them; 0 if there was none.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
-	{"restarts_total", "Restarts of the shard's actor after a failure.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Restarts) }},
+	{"lost_wal_bytes_total", "Lower bound of the WAL that new primaries lacked, in failovers that may have lost commits.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostBytes) }},
+	{"lost_since_timestamp_seconds", "Time from which commits may be missing, for the last failover that may have lost some; 0 if there was none.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
+	{"restarts_total", "Restarts of the part of Fencepost that tracks the shard, after an internal error.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Restarts) }},
 }
 
 // shardStates are all states a shard can be in.
@@ -97,13 +97,13 @@ var hostColumns = []struct {
 }{
 	{"reads", "Whether the host serves reads of clients that ask for a standby.", func(h *shard.HostRow) (float64, bool) { return truth(h.Reads), true }},
 	{"monitor_up", "Whether the host answered its last probe.", func(h *shard.HostRow) (float64, bool) { return truth(h.Monitor == monitor.Up), true }},
-	{"evidence_age_seconds", "Time since the host was asked for the last answer it gave.", func(h *shard.HostRow) (float64, bool) {
+	{"evidence_age_seconds", "Time since the start of the last check that the host answered.", func(h *shard.HostRow) (float64, bool) {
 		return h.Age.Seconds(), !h.Last.Asked.IsZero()
 	}},
-	{"lag_seconds", "For how long the primary has had WAL that a standby has not replayed, by its last answer.", func(h *shard.HostRow) (float64, bool) {
+	{"lag_seconds", "For how long the primary has had WAL that a standby has not replayed, as of its last check.", func(h *shard.HostRow) (float64, bool) {
 		return h.Lag.Time.Seconds(), h.Lag.TimeKnown
 	}},
-	{"lag_bytes", "How much of the primary's WAL a standby has not replayed, by its last answer.", func(h *shard.HostRow) (float64, bool) {
+	{"lag_bytes", "How much of the primary's WAL a standby has not replayed, as of its last check.", func(h *shard.HostRow) (float64, bool) {
 		return float64(h.Lag.Bytes), h.Lag.BytesKnown
 	}},
 	{"left_behind", "1 while a standby gets no reads because it does not follow the primary's timeline.", func(h *shard.HostRow) (float64, bool) { return truth(admin.LeftBehind(*h)), true }},
@@ -113,7 +113,7 @@ func hostFamilies(rows []*shard.Row) []metrics.Family {
 	elected := metrics.Family{Name: "shard_elected", Type: metrics.Gauge, Labels: []string{"shard", "host"},
 		Help: "1 for the host that gets the writes, 0 for the others."}
 	roles := metrics.Family{Name: "host_role", Type: metrics.Gauge, Labels: []string{"shard", "host", "role"},
-		Help: "1 for what the host is: primary (elected), standby, read-only, writable (and not elected), foreign or unknown."}
+		Help: "1 for the host's current role: primary (elected), standby, read-only, writable (and not elected), foreign or unknown."}
 	families := make([]metrics.Family, 0, len(hostColumns)+2)
 	for _, c := range hostColumns {
 		families = append(families, metrics.Family{Name: "host_" + c.name, Help: c.help, Type: metrics.Gauge, Labels: []string{"shard", "host"}})
@@ -148,10 +148,10 @@ var sourceColumns = []struct {
 	typ        metrics.Type
 	value      func(election.SourceRow) float64
 }{
-	{"source_up", "0 while the source gives no usable answer.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.State != "silent") }},
-	{"source_ignored", "1 while servers or other sources contradict the source's notice.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.Ignored != "") }},
-	{"source_notices_total", "Notices that said something new.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Changes) }},
-	{"source_failures_total", "Failed attempts to ask the source, and rejected notices.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Failures) }},
+	{"source_up", "1 while the cluster manager gives usable reports, else 0.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.State != "silent") }},
+	{"source_ignored", "1 while servers or other sources contradict the cluster manager's report.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.Ignored != "") }},
+	{"source_notices_total", "Reports of the cluster manager that contained a change.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Changes) }},
+	{"source_failures_total", "Failed attempts to query the cluster manager, and rejected reports.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Failures) }},
 }
 
 // sourceFamilies are the metrics of sources.

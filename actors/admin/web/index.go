@@ -17,7 +17,7 @@ const routesText = `
 /queries   in a browser, the statements by shape
 /metrics   for Prometheus
 /healthz   200 while every event loop runs
-/readyz    200 while clients are taken, and not about to be refused
+/readyz    200 while clients are accepted and no shutdown has begun
 `
 
 // indexLimit is how long actors have to answer for the first page.

@@ -120,7 +120,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 		return f
 	}
 	texts := metrics.Family{Name: shapeTexts, Type: metrics.Gauge, Labels: []string{"query_id", "query"},
-		Help: "Always 1; the beginning of such a shape's text. Only behind admin_http_password or admin_http_cert, or on a loopback address."}
+		Help: "Always 1. A label has the start of the shape's SQL. Exported only with admin_http_password or admin_http_cert, or on a loopback address."}
 	named := map[uint64]bool{}
 	for _, r := range top {
 		if text := []rune(r.Query); !named[r.ID] {
@@ -129,10 +129,10 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 	}
 	return []metrics.Family{
 		counter("calls", "Statements that succeeded, for the 20 shapes that have held server connections longest.", func(r *queries.Row) float64 { return float64(r.Calls) }),
-		counter("errors", "Statements of such a shape that failed, were refused or were cut off.", func(r *queries.Row) float64 { return float64(r.Errors) }),
-		counter("wait_seconds", "Time they waited for a server connection.", func(r *queries.Row) float64 { return r.Waited.Seconds() }),
-		counter("server_seconds", "Time from their request to the end of their answer.", func(r *queries.Row) float64 { return r.Server.Seconds() }),
-		counter("idle_in_transaction_seconds", "Time their clients were idle in a transaction after them.", func(r *queries.Row) float64 { return r.Idle.Seconds() }),
+		counter("errors", "Statements of this shape that failed, were refused or were cut off.", func(r *queries.Row) float64 { return float64(r.Errors) }),
+		counter("wait_seconds", "Time that statements of this shape waited for a server connection.", func(r *queries.Row) float64 { return r.Waited.Seconds() }),
+		counter("server_seconds", "Time from the request to the end of the result, for statements of this shape.", func(r *queries.Row) float64 { return r.Server.Seconds() }),
+		counter("idle_in_transaction_seconds", "Time that clients were idle in a transaction after statements of this shape.", func(r *queries.Row) float64 { return r.Idle.Seconds() }),
 		texts,
 	}
 }

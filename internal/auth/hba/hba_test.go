@@ -91,12 +91,12 @@ func TestMistakes(t *testing.T) {
 		"local all all":                         "before its method",
 		"host all all all":                      "before its method",
 		"host all all":                          "before its address",
-		"host all all trust":                    `"trust" is no address`,
-		"host all all example.com trust":        "names of hosts",
-		"host all all 10.0.0.0/33 trust":        "no address with the length",
-		"host all all 10.0.0.0 255.0.255.0 md5": "no mask",
-		"host all all 10.0.0.0 trust":           "no mask",
-		"host all all ::1 255.0.0.0 trust":      "no mask",
+		"host all all trust":                    `"trust" is not an address`,
+		"host all all example.com trust":        "host names",
+		"host all all 10.0.0.0/33 trust":        "not an address with a prefix length",
+		"host all all 10.0.0.0 255.0.255.0 md5": "not a mask",
+		"host all all 10.0.0.0 trust":           "not a mask",
+		"host all all ::1 255.0.0.0 trust":      "not a mask",
 		"host all,all all a,b trust":            "only one address",
 		"local all all trusted":                 `no method "trusted"`,
 		"local all all md5 pamservice=x":        "no option",
@@ -111,14 +111,14 @@ func TestMistakes(t *testing.T) {
 		"local all all ldap ldapurl=https://x/y":                                                "must be as ldap://",
 		"local all all ldap ldapurl=ldap://x/y?uid?all":                                         "base, one or sub",
 		"local all all ldap ldaptls=1 ldapurl=ldaps://x/y":                                      "TLS already",
-		"local all all ldap map=x ldapurl=ldaps://x/y":                                          "map goes with",
+		"local all all ldap map=x ldapurl=ldaps://x/y":                                          "map works with",
 		"local all all md5 ldapserver=a":                                                        "no option",
-		"local all all cert":                                                                    "hostssl connections alone",
-		"local samerole all trust":                                                              "known to the server alone",
-		"local all +staff trust":                                                                "known to the server alone",
+		"local all all cert":                                                                    "only for hostssl connections",
+		"local samerole all trust":                                                              "only the server knows",
+		"local all +staff trust":                                                                "only the server knows",
 		"local /( all trust":                                                                    "regular expression",
 		"local all all trust map":                                                               "name=value",
-		"local all all trust map=x":                                                             "map goes with",
+		"local all all trust map=x":                                                             "map works with",
 		"local all all md5 clientcert=verify-ca":                                                "hostssl",
 		"hostssl all all all cert clientcert=verify-ca":                                         "clientcert must be",
 		"hostssl all all all cert clientname=X":                                                 "CN or DN",
@@ -143,7 +143,7 @@ func TestMistakes(t *testing.T) {
 
 // A method that cannot be offered rejects the clients of its line: none of them goes on to the next.
 func TestMethodsOfServers(t *testing.T) {
-	for method, want := range map[string]string{"gss include_realm=0": "no GSSAPI", "peer": "local connections alone", "ident map=m": "local connections alone"} {
+	for method, want := range map[string]string{"gss include_realm=0": "no GSSAPI", "peer": "only for local connections", "ident map=m": "only for local connections"} {
 		rules, problems := Parse("h", disk{"h": "host all all all " + method + "\nhost all all all trust"}, nil)
 		if r := rules.Find(Client{Addr: netip.IPv6Loopback()}); problems != nil || r.Method != Reject || !strings.Contains(r.Instead, want) {
 			t.Errorf("%s: %v, %v", method, r, problems)
@@ -192,7 +192,7 @@ cert "CN=a b" ab
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
-	for line, want := range map[string]string{"os root": "three words", "os a,b c": "three words", "os x +y": "server alone", `os /x \1`: "no parentheses", "os /( x": "regular expression"} {
+	for line, want := range map[string]string{"os root": "three words", "os a,b c": "three words", "os x +y": "only the server knows", `os /x \1`: "no parentheses", "os /( x": "regular expression"} {
 		if _, problems := ParseMaps("ident", disk{"ident": line}); len(problems) != 1 || !strings.Contains(problems[0].Error(), want) {
 			t.Errorf("%s: %v", line, problems)
 		}

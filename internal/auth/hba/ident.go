@@ -22,12 +22,12 @@ func ParseMaps(path string, files Files) (*Maps, []error) {
 	m := &Maps{}
 	for _, rec := range r.records(path, path, 0) {
 		if len(rec.fields) != 3 || slices.ContainsFunc(rec.fields, func(f []token) bool { return len(f) != 1 }) {
-			r.problem(rec.at, "a line must have three words: the map, the name outside, the user")
+			r.problem(rec.at, "a line must have three words: the map, the system user name, the database user name")
 			continue
 		}
 		user := rec.fields[2][0]
 		if !user.quoted && strings.HasPrefix(user.text, "+") {
-			r.problem(rec.at, "%s cannot be used: who is a member of which role is known to the server alone", user.text)
+			r.problem(rec.at, "%s cannot be used: only the server knows role memberships", user.text)
 			continue
 		}
 		line := mapping{of: rec.fields[0][0].text, system: r.names(rec.at, rec.fields[1])[0]}

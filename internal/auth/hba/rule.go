@@ -46,7 +46,7 @@ func (p *ruleParser) list(what string) ([]name, bool) {
 	p.fields = p.fields[1:]
 	for _, t := range field {
 		if t.is("samerole") || t.is("samegroup") || !t.quoted && strings.HasPrefix(t.text, "+") {
-			p.problem(p.at, "%s cannot be used: who is a member of which role is known to the server alone", t.text)
+			p.problem(p.at, "%s cannot be used: only the server knows role memberships", t.text)
 			return nil, false
 		}
 	}
@@ -112,7 +112,7 @@ func (p *ruleParser) address(r *Rule) bool {
 	if strings.Contains(t.text, "/") {
 		prefix, err := netip.ParsePrefix(t.text)
 		if err != nil {
-			p.problem(p.at, "%q is no address with the length of a network, such as 10.0.0.0/8", t.text)
+			p.problem(p.at, "%q is not an address with a prefix length, such as 10.0.0.0/8", t.text)
 			return false
 		}
 		r.from = []netip.Prefix{prefix.Masked()}
@@ -120,7 +120,7 @@ func (p *ruleParser) address(r *Rule) bool {
 	}
 	addr, err := netip.ParseAddr(t.text)
 	if err != nil {
-		p.problem(p.at, "%q is no address: names of hosts cannot be used, write the network, such as 10.0.0.0/8", t.text)
+		p.problem(p.at, "%q is not an address: host names cannot be used, write the network, such as 10.0.0.0/8", t.text)
 		return false
 	}
 	mask, ok := p.single("mask")
@@ -129,7 +129,7 @@ func (p *ruleParser) address(r *Rule) bool {
 	}
 	bits, ok := maskLength(mask.text, addr)
 	if !ok {
-		p.problem(p.at, "%q is no mask for %s: write %s/%d for that address alone", mask.text, addr, addr, addr.BitLen())
+		p.problem(p.at, "%q is not a mask for %s: write %s/%d for that address alone", mask.text, addr, addr, addr.BitLen())
 		return false
 	}
 	r.from = []netip.Prefix{netip.PrefixFrom(addr, bits).Masked()}
@@ -168,13 +168,13 @@ func (p *ruleParser) method(r *Rule, method string) bool {
 		return true
 	case "ident", Peer:
 		if r.kind != "local" {
-			r.Instead = "the method " + method + " can be used for local connections alone"
+			r.Instead = "the method " + method + " can be used only for local connections"
 		}
 		r.Method = Peer
 		return true
 	case Cert:
 		if r.kind != "hostssl" {
-			p.problem(p.at, "the method cert can be used for hostssl connections alone")
+			p.problem(p.at, "the method cert can be used only for hostssl connections")
 			return false
 		}
 		r.ClientCert = "verify-full"
@@ -188,16 +188,16 @@ func (p *ruleParser) option(r *Rule, text string) {
 	key, value, ok := strings.Cut(text, "=")
 	switch {
 	case !ok:
-		p.problem(p.at, "%q is no option: they are written name=value", text)
+		p.problem(p.at, "%q is not an option: options are written name=value", text)
 	case r.LDAP != nil && p.ldapOption(r.LDAP, key, value):
 	case key == "pamservice" && r.Method == PAM && value != "":
 		r.Service = value
 	case key == "map" && (r.Method == Peer || r.Method == Cert):
 		r.Map = value
 	case key == "map":
-		p.problem(p.at, "map goes with the methods peer and cert, not with %s", r.Method)
+		p.problem(p.at, "map works with the methods peer and cert, not with %s", r.Method)
 	case key == "clientcert" && r.kind != "hostssl":
-		p.problem(p.at, "clientcert goes with hostssl connections alone")
+		p.problem(p.at, "clientcert works only with hostssl connections")
 	case key == "clientcert" && (value == "verify-full" || value == "verify-ca" && r.Method != Cert):
 		r.ClientCert = value
 	case key == "clientcert":
@@ -205,7 +205,7 @@ func (p *ruleParser) option(r *Rule, text string) {
 	case key == "clientname" && r.kind == "hostssl" && (value == "CN" || value == "DN"):
 		r.DN = value == "DN"
 	case key == "clientname":
-		p.problem(p.at, "clientname must be CN or DN, and goes with hostssl connections alone")
+		p.problem(p.at, "clientname must be CN or DN, and works only with hostssl connections")
 	default:
 		p.problem(p.at, "there is no option %q for the method %s", key, r.Method)
 	}

@@ -53,7 +53,7 @@ func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
 	for _, at := range strays {
 		im.note(entry{at: at}, textfile.StrayRule)
 	}
-	im.line("# Made of %s. Look for mistakes with: fencepost check -c FILE", path)
+	im.line("# Converted from %s. Check it with: fencepost check -c FILE", path)
 	for _, write := range []func([]entry) error{im.process, im.databases, im.users, im.peers} {
 		im.at = im.file
 		if err := write(entries); err != nil {
@@ -114,7 +114,7 @@ func (im *importer) process(entries []entry) error {
 			continue
 		}
 		if first, _, _ := strings.Cut(e.value, ":"); strings.HasSuffix(e.key, "_tls_ciphers") && slices.Contains([]string{"HIGH", "DEFAULT", "ALL"}, first) {
-			im.note(e, "Go's default ciphers take the place of OpenSSL's groups; name single ciphers to narrow them")
+			im.note(e, "Go's default ciphers replace OpenSSL's groups; list individual ciphers to restrict them")
 			e.value = "default"
 		}
 		e = respelled(e)
@@ -122,7 +122,7 @@ func (im *importer) process(entries []entry) error {
 		written[e.key] = true
 	}
 	im.at = im.file
-	im.line("# PgBouncer's defaults where Fencepost has others:")
+	im.line("# PgBouncer's defaults, where Fencepost's differ:")
 	for _, d := range defaults {
 		if !written[d.key] {
 			im.line("%s = %s", d.key, d.value)
@@ -161,7 +161,7 @@ func (im *importer) databases(entries []entry) error {
 			case p.key == "password" && !slices.ContainsFunc(all, func(o entry) bool { return o.key == "user" }):
 				im.note(p, "has no effect without user")
 			case p.key == "password" && (strings.HasPrefix(p.value, "file:") || strings.HasPrefix(p.value, "env:")):
-				im.note(p, "names a file or a variable here; a password that begins like this belongs into auth_file")
+				im.note(p, "names a file or a variable here; a password that begins like this belongs in auth_file")
 				rest = append(rest, p)
 			case inherits(p):
 			default:

@@ -138,7 +138,7 @@ func pairs(e entry) (all []entry, err error) {
 	for s := strings.TrimSpace(e.value); s != ""; s = strings.TrimSpace(s) {
 		key, rest, ok := strings.Cut(s, "=")
 		if key = strings.TrimSpace(key); !ok || key == "" || strings.ContainsAny(key, " \t'") {
-			return nil, fmt.Errorf("%s: %s is no list of key=value", e.at, e.key) // the text may hold a password
+			return nil, fmt.Errorf("%s: %s is not a list of key=value", e.at, e.key) // the text may hold a password
 		}
 		empty := key == "host" && nextPair.MatchString(rest)
 		rest = strings.TrimLeft(rest, " \t")

@@ -53,7 +53,7 @@ func (im *importer) unknown(e entry) bool {
 func (im *importer) outside(entries []entry) {
 	for _, e := range entries {
 		if e.section == "" {
-			im.mistake(e, "has no effect; it stands before the first section")
+			im.mistake(e, "has no effect; it is before the first section")
 		} else if !slices.Contains(sections, e.section) {
 			im.mistake(e, "there is no section ["+e.section+"]"+config.DidYouMean(e.section, sections))
 		}
@@ -74,6 +74,6 @@ func urlError(at, written string) error {
 	if len(slices.Compact(slices.Clone(ports))) == 1 {
 		ports = ports[:1]
 	}
-	return fmt.Errorf("%s: a URL cannot stand here: write host=%s port=%s, and the rest as dbname=, user= and password=",
+	return fmt.Errorf("%s: a URL is not allowed here: write host=%s port=%s, and the rest as dbname=, user= and password=",
 		at, strings.Join(hosts, ","), strings.Join(ports, ","))
 }

@@ -11,11 +11,11 @@ tlsSecret: ""
 # The primary and its standbys: one name for each server, or a headless Service that lists them all.
 hosts: [postgres-0.postgres, postgres-1.postgres, postgres-2.postgres]
 
-# What happens when a standby is promoted while the old primary still takes writes. With hold, writes wait until it is clear
+# What happens when a standby is promoted while the old primary is still writable. With hold, writes wait until it is clear
 # which server is the right one. With follow, they go to the promoted server at once, and are lost if the promotion was a mistake.
 onPromotion: hold
 
-# An operator that lists the servers and announces failovers. With a kind, hosts is not used.
+# An operator that lists the servers and announces failovers. If kind is set, hosts is ignored.
 source:
   kind: "" # cloudnativepg, zalando, crunchy or patroni
   cluster: "" # the name of the Cluster, postgresql or PostgresCluster; for patroni the scope
@@ -50,7 +50,7 @@ sections: |
   password = "file:/secrets/ops-password"
 
 drain:
-  graceSeconds: 10 # an ending pod accepts clients this long, while the Service drops it
+  graceSeconds: 10 # a terminating pod accepts clients this long, while it is removed from the Service
   timeoutSeconds: 60 # then transactions have this long to end
 
 # Keeps the highest timeline when all pods are replaced at once.
