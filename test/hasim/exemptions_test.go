@@ -48,10 +48,10 @@ var exemptions = []struct {
 	says   string
 	covers func(incident) bool
 }{
-	{seesPromotions, "A living old primary gets writes until Fencepost has seen the new one.", func(i incident) bool {
+	{seesPromotions, "An old primary that is still running receives writes until Fencepost has seen the new one.", func(i incident) bool {
 		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.born.After(i.since)
 	}},
-	{asksAfterStandstill, "A promoted server that gives no valid answer in that second stays unknown until it does.", func(i incident) bool {
+	{asksAfterStandstill, "If a promoted server gives no valid answer in that second, Fencepost misses the promotion", func(i incident) bool {
 		then := i.on.truthAt(i.thawed.Add(bound))
 		if !then.up { // it has crashed before it could mend its answers
 			then = i.on.truthAt(i.thawed)
@@ -61,53 +61,53 @@ var exemptions = []struct {
 		i.since = i.thawed
 		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},
-	{looks | trusts, "Only a new connection reveals a move, so prefer the servers' own addresses.", incident.readdressed},
-	{looks | trusts | agrees, "Fencepost looks names up every 5 s and before a monitor connects.", func(i incident) bool {
+	{looks | trusts, "Fencepost notices such a move only when it opens a new connection", incident.readdressed},
+	{looks | trusts | agrees, "Fencepost resolves names every 5 s, and before a monitor connects.", func(i incident) bool {
 		return i.plan.named() && i.moved.After(i.since.Add(-10*time.Second))
 	}},
-	{looks | trusts | agrees, "Taking the primary out of the list is a failover without a new primary.", func(i incident) bool {
+	{looks | trusts | agrees, "Removing the primary from `hosts` acts like a failover with no new primary.", func(i incident) bool {
 		return i.complete.IsZero() || i.complete.After(i.since) || i.on != nil && !i.plan.lists(i.on)
 	}},
-	{refusesReadOnly, "A shard's only server that stays read-only for `unhealthy_after` is [served as it is]", func(i incident) bool {
+	{refusesReadOnly, "If a shard's only server stays read-only for `unhealthy_after`, Fencepost [sends clients to it anyway]", func(i incident) bool {
 		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name
 		return shortened && slices.ContainsFunc(i.on.truth, func(t truth) bool {
 			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
 		})
 	}},
-	{heedsItsFleet, "A member that does not hear the others knows only what it sees itself.", func(i incident) bool {
+	{heedsItsFleet, "A member that is cut off from its fleet knows only what it sees itself.", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
 	}},
-	{leavesTheDeposed, "Connections to a frozen *standby* end after `unhealthy_after`, if a new connection gets no answer either", func(i incident) bool {
+	{leavesTheDeposed, "Fencepost closes its connections to an unresponsive standby after `unhealthy_after`", func(i incident) bool {
 		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
 	}},
-	{trusts, "The highest timeline seen out of recovery is the *floor*: servers below it get no writes.", func(i incident) bool {
+	{trusts, "Fencepost remembers the highest timeline of any primary, and sends no writes to a server on a lower one.", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
 			i.rivalled(func(t truth, until time.Time) bool { return t.id.Timeline > i.on.id.Timeline && until.After(i.since) })
 	}},
-	{trusts, "With `\"refuse\"` there is none until one is gone.", func(i incident) bool {
+	{trusts, "With `on_two_writers = \"refuse\"`, there is no primary until only one is left.", func(i incident) bool {
 		return i.plan.base.Election.TwoWriters == election.Refuse && i.rivalled(func(t truth, until time.Time) bool {
 			return t.id.Timeline == i.on.id.Timeline && !until.Before(i.began)
 		})
 	}},
-	{trusts | seesPromotions, "`FORGET main` on the console clears the shard's floor and its system identifier", func(i incident) bool {
+	{trusts | seesPromotions, "`FORGET main` on the console makes Fencepost learn the shard's timeline and system identifier again", func(i incident) bool {
 		return later(i.forgot, i.obeyed).After(i.since)
 	}},
-	{grants, "When none is left, a server that refuses connections cannot be told from one that is down.", func(i incident) bool {
+	{grants, "Once the last connection is closed, Fencepost cannot tell such a server from one that is down.", func(i incident) bool {
 		return i.refused() && i.lockedOut.After(i.since)
 	}},
 	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},
-	{trusts, "A cluster manager that is wrong can take the role from a healthy primary, for `source_ttl` at most.", func(i incident) bool {
+	{trusts, "A wrong report from a cluster manager can stop writes to a healthy primary, for `source_ttl` at most.", func(i incident) bool {
 		return i.manager.misleads() // see manager.bounded
 	}},
-	{keepsItsPrimary | sparesWork, "Of two writable servers on one timeline, the one that the manager names gets the writes.", func(i incident) bool {
+	{keepsItsPrimary | sparesWork, "If the cluster manager names one of the two, that server gets the writes.", func(i incident) bool {
 		return i.manager.namesRivalOf(i.on)
 	}},
-	{sparesWork | letsCommitsWait, "`KILL`, a shutdown and the time limits end work on a healthy primary, too.", func(i incident) bool {
+	{sparesWork | letsCommitsWait, "`KILL`, a shutdown of Fencepost and timeouts also interrupt work on a healthy primary.", func(i incident) bool {
 		l, took := i.plan.limits, time.Since(i.began)
 		return i.ended.After(i.since) || !i.began.IsZero() && (l.Query > 0 && took >= l.Query || l.Transaction > 0 && took >= l.Transaction)
 	}},
-	{trusts | seesPromotions | letsCommitsWait, "After an internal error Fencepost ends the sessions concerned, and asks the hosts anew.", func(i incident) bool {
+	{trusts | seesPromotions | letsCommitsWait, "After an internal error, Fencepost ends the affected sessions and probes the hosts again.", func(i incident) bool {
 		return later(i.panicked, i.restarted).After(i.since)
 	}},
 }
