@@ -178,6 +178,11 @@ test-deploy: build ## lint chart, manifests and compose file, and run a fleet wi
 docs: ## the documentation site in out/site; a broken link is an error
 	@PATH=$$(scripts/tools.sh mkdocs); mkdocs build --strict
 
+.PHONY: pictures
+pictures: build ## the pictures of a failover, the status page and top in docs/pictures, from a running fleet (as root)
+	@scripts/install.sh chromium
+	@scripts/pictures.sh
+
 .PHONY: test-docs
 test-docs: build ## run the commands and check the settings of the site's pages (as root)
 	@scripts/test-docs.sh
