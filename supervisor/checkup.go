@@ -39,6 +39,7 @@ type visit struct {
 	monitors   *config.Shard // whose monitor's login this is; nil: another one
 	otherwise  []string      // databases to try if the target's is refused
 	unchecked  bool          // the host has the role any, and need not say what it is
+	isGuess    bool          // nothing needs this login: the shard has no monitors, and only a console user has a usable password
 	identity   role.Identity
 	reads      readSettings
 	said       string
@@ -122,7 +123,9 @@ func visitsOf(cfg *config.Config) (all []*visit) {
 		s := cfg.Shards[name]
 		if user, password, dbname, ok := cfg.MonitorLogin(s); ok {
 			add("shard "+name, "", dbname, user, password, s)
+			isConsoleUser := slices.Contains(cfg.Fencepost.AdminUsers, user) || slices.Contains(cfg.Fencepost.StatsUsers, user)
 			for _, v := range all[len(all)-len(s.Hosts):] {
+				v.isGuess = isConsoleUser && s.MonitorUser == "" && !s.HasRoles()
 				v.monitors, v.otherwise = s, cfg.MonitorDatabases(s, shard.MaxOtherwise)
 			}
 		}
@@ -146,6 +149,10 @@ func (v *visit) knock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, v.target.Timeout)
 	defer cancel()
 	login, err := v.logIn(ctx)
+	if v.isGuess && refusesUser(err) {
+		v.said = "the server answers, and refuses this console user; there is no other plaintext password to test"
+		return
+	}
 	if err != nil {
 		if v.err = err; errors.Is(err, context.DeadlineExceeded) {
 			v.err = fmt.Errorf("no answer within %s", v.target.Timeout)
@@ -165,6 +172,11 @@ func (v *visit) knock(ctx context.Context) {
 	if v.monitors != nil {
 		authquery.ReadFlags(ctx, v.target, login, readSettingsQuery, v.reads.columns())
 	}
+}
+
+func refusesUser(err error) bool {
+	refusal, isRefusal := errors.AsType[*pgconn.PgError](err)
+	return isRefusal && (refusal.Code == pgerr.InvalidPassword || refusal.Code == pgerr.InvalidAuthorization)
 }
 
 // logIn falls back as the running process does: to other databases, and for the role any to a login without a question.

@@ -205,6 +205,9 @@ func (e *explanation) change(settings *config.Shard) {
 		if !v.NoTimelines {
 			e.say("A promotion: a host of this cluster that is writable on a timeline above %d takes over.", v.Floor)
 		}
+		if !v.NoTimelines && settings.OnPromotion == config.PromotionHold {
+			e.say(`If %s still accepts writes then, writes wait until one server is stopped or you choose one (on_promotion = "hold").`, v.Elected)
+		}
 		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. "+
 			"If its last answer is older than %s (evidence_ttl), writes go on, but each first waits for a check that it is still the primary.",
 			v.Elected, prose.Duration(settings.EvidenceTTL))

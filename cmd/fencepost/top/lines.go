@@ -126,11 +126,18 @@ func (m *model) table(room int) []line {
 		}
 	}
 	for i, r := range rows {
-		if number(r["cl_waiting"]) > 0 || r["paused"] == "1" || r["state"] == "waiting" || r["state"] == "dead" || r["role"] == "writable" ||
-			r["held_ms"] != "" && r["state"] != "active" {
+		if i > 0 && needsAttention(r) { // the first row is the heading
 			lines[i].style = plain.Foreground(color.Olive)
 		}
 		lines[i].style = lines[i].style.Bold(i == 0).Reverse(i == cursor-m.top+1)
 	}
 	return lines
+}
+
+// needsAttention reports whether a row is shown in the colour of a warning.
+func needsAttention(r row) bool {
+	waits := number(r["cl_waiting"]) > 0 || r["paused"] == "1" || r["state"] == "waiting"
+	isInTrouble := r["state"] == "dead" || r["role"] == "writable"
+	holdsIdly := r["held_ms"] != "" && r["state"] != "active"
+	return waits || isInTrouble || holdsIdly
 }

@@ -150,7 +150,7 @@ func (c *canvas) figures(now time.Time) {
 func (c *canvas) bands(heading string, members bool) {
 	c.text(margin, c.y+16, "strong", heading)
 	if members && slices.ContainsFunc(c.s.Bands, func(b story.Band) bool { return b.Member && b.Name != "" }) {
-		c.text(right, c.y+16, "label soft end", "other members: as reported, without their doubts and pauses")
+		c.text(right, c.y+16, "label soft end", "other members: as reported")
 	}
 	c.y += bar
 	for _, b := range slices.SortedFunc(slices.Values(c.s.Bands), func(a, b story.Band) int { return cmp.Compare(a.Name, b.Name) }) {
