@@ -389,9 +389,10 @@ func TestNothingBuiltIsInTheTree(t *testing.T) {
 			return nil
 		}
 		b, err := os.ReadFile(name)
+		isPicture := filepath.Dir(name) == "docs/pictures" && filepath.Ext(name) == ".png"
 		if len(b) > 1<<20 {
 			t.Errorf("%s has %d bytes, more than a MiB", name, len(b))
-		} else if bytes.IndexByte(b, 0) >= 0 {
+		} else if bytes.IndexByte(b, 0) >= 0 && !isPicture {
 			t.Errorf("%s is no text", name)
 		}
 		return err
