@@ -2,9 +2,11 @@
 
     check-outputs.py script PAGE KIND         prints the blocks of one kind, each after a command that prints a marker
     check-outputs.py compare PAGE TRANSCRIPT  splits the transcript at those markers, and checks each output block
+    check-outputs.py edit PAGE LINE           makes the changes that the diff block at that line asks of the reader
 """
 
 import re
+import shlex
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,6 +35,8 @@ def read_blocks(page: Path) -> list[Block]:
 
 def print_script(page: Path, kind: str) -> None:
     for block in read_blocks(page):
+        if kind == "sh" and block.kind == "diff":
+            print(shlex.join([sys.executable, __file__, "edit", str(page), str(block.line)]))
         if block.kind != kind:
             continue
         print(f"{ECHO_BY_KIND[kind]} '{MARKER} {block.line}'")
@@ -40,6 +44,22 @@ def print_script(page: Path, kind: str) -> None:
         if kind != "sh":
             # Without a semicolon, psql would send the block's last statement only after the next marker.
             print(";")
+
+
+def edit(page: Path, block_line: int) -> None:
+    """Applies a diff without line numbers. Its first line is "--- FILE", and empty lines separate its changes."""
+    block = next(block for block in read_blocks(page) if block.line == block_line)
+    header, changes = block.text.split("\n", 1)
+    file = Path(header.removeprefix("--- "))
+    text = file.read_text()
+    for change in changes.split("\n\n"):
+        lines = change.splitlines()
+        old = "".join(f"{line[1:]}\n" for line in lines if not line.startswith("+"))
+        new = "".join(f"{line[1:]}\n" for line in lines if not line.startswith("-"))
+        if text.count(old) != 1:
+            sys.exit(f"{page.name}:{block_line}: {file} must contain this exactly once:\n{old}")
+        text = text.replace(old, new)
+    file.write_text(text)
 
 
 def read_transcript(transcript: Path) -> dict[int, str]:
@@ -100,6 +120,8 @@ def main() -> None:
             print_script(Path(page), kind)
         case ["compare", page, transcript]:
             sys.exit(compare(Path(page), Path(transcript)))
+        case ["edit", page, line]:
+            edit(Path(page), int(line))
         case _:
             sys.exit(__doc__)
 
