@@ -129,7 +129,7 @@ func TestOtherExtensions(t *testing.T) {
 	}
 }
 
-// TestCostOfLooks prints the figures of docs/benchmarks.md.
+// TestCostOfLooks prints the figures of docs/dev/benchmark.md.
 func TestCostOfLooks(t *testing.T) {
 	if *howMany == 0 {
 		t.Skip("needs -functions")

@@ -1,5 +1,5 @@
 // Command benchcatalog measures what Fencepost's reading of the catalog costs on large generated schemas. It runs each scenario through
-// Fencepost and PgBouncer on the same server, prints every figure with its aim, and fails if an aim is missed. docs/benchmarks.md
+// Fencepost and PgBouncer on the same server, prints every figure with its aim, and fails if an aim is missed. docs/dev/benchmark.md
 // describes the method.
 package main
 

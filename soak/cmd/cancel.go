@@ -16,7 +16,7 @@ cancel their statements at random moments while 40 others loop short ones. The
 exit code is 1 if a cancel hit a statement it was not meant for, had no effect
 on one that was running, or something else was seen that may not be. With
 -control a Fencepost without cancel leases takes its place, and the exit code
-is 1 if it was not caught. docs/cancel.md says what is counted and how.`,
+is 1 if it was not caught. docs/dev/soak.md says what is counted and how.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.Out = c.OutOrStdout()
