@@ -20,20 +20,23 @@ nav:
       - Install: install.md
       - A fleet of three with TLS: first-fleet.md
       - Coming from another pooler: migrate.md
+      - Settings for production: production.md
+      - Compared with other poolers: comparison.md
   - Guides:
+      - Pool modes: pool-modes.md
       - Failover: failover.md
-      - When two servers take writes: two-primaries.md
+      - When two servers accept writes: two-primaries.md
       - Managed services and proxies: managed.md
       - Fleet: fleet.md
       - Logins: logins.md
       - TLS: tls.md
       - Drivers: drivers.md
-      - State that the database leaves: session-state.md
+      - Session state from triggers and functions: session-state.md
       - Reads on standbys: reads.md
       - Which statements go to a standby: read-statements.md
       - Saving parses and round trips: fewer-trips.md
       - Containers and Kubernetes: containers.md
-      - Soak your fleet: soak-your-fleet.md
+      - Testing failovers under load: soak-your-fleet.md
       - Monitoring: monitoring.md
       - Diagnosing a full pool: holders.md
       - Logs: logs.md
@@ -49,17 +52,25 @@ nav:
       - Console: console.md
       - Metrics: metrics.md
       - Errors: errors.md
-      - PgBouncer, key by key: compatibility.md
+      - PgBouncer compatibility: compatibility.md
       - Glossary: glossary.md
   - How it works:
       - Overview: how-it-works.md
       - Lost connections: replay.md
       - Resolving commits: resolve-commits.md
       - Cluster managers: managers.md
-      - Cancels: cancel.md
-      - Decisions: dev/decisions/index.md
-  - Evidence:
+      - Cancelling queries: cancel.md
       - Benchmarks: benchmarks.md
-      - Soak runs: dev/soak.md
+  - For contributors:
       - Tests: dev/testing.md
+      - Driver tests: dev/driver-tests.md
+      - Soak runs: dev/soak.md
+      - Running the benchmark: dev/benchmark.md
+      - Counting the cost of a transaction: dev/counting.md
       - At each Go release: dev/go-releases.md
+      - Failover internals: dev/failover-internals.md
+      - Internals of reads on standbys: dev/reads-internals.md
+      - Catalog reads: dev/catalog-reads.md
+      - Cancel keys and leases: dev/cancel-protocol.md
+      - Memory for long statements: dev/long-statements.md
+      - Decisions: dev/decisions/index.md

@@ -52,7 +52,7 @@ func aboutConflicts(cfg *config.Config, s *config.Shard, visits []*visit) (warni
 		warnIf(v.reads.neverWaits, "has max_standby_streaming_delay = 0: it cancels even short reads that conflict with replay. Set it to 1s or more")
 		warnIf(v.reads.waitsForever, "has max_standby_streaming_delay = -1: a read that Fencepost has not moved there can stop its replay and its promotion for ever")
 		warnIf(v.reads.cannotSeeLocks, fmt.Sprintf("does not let %q read pg_locks and pg_stat_get_activity(): every long read there will be ended", v.target.User))
-		warnIf(v.reads.isBlind, fmt.Sprintf("does not show %q what replay waits for: slow replay can end reads that are not in its way. Grant it pg_monitor", v.target.User))
+		warnIf(v.reads.isBlind, fmt.Sprintf("does not let the user %q see what replay waits for, so Fencepost may cancel reads needlessly when replay is slow. Grant that user pg_monitor", v.target.User))
 	}
 	return warnings
 }

@@ -223,7 +223,13 @@ func (a *answers) write(path string, out io.Writer) error {
 		}
 		fmt.Fprintf(out, "Wrote %s: clients connect to %s, port %d.\n", d.path, d.listen, d.port)
 	}
-	fmt.Fprintf(out, `The console's password is in the file, under [users.%[1]s]. Next:
+	if len(all) > 1 {
+		fmt.Fprintln(out, "Each member needs its own file. Repeat the steps below for each.")
+	}
+	if a.service && all[0].path != defaultConfig {
+		fmt.Fprintf(out, "Before you start the service, copy its file to %s and let the group fencepost read it.\n", defaultConfig)
+	}
+	fmt.Fprintf(out, `The section [users.%[1]s] sets the console's password. Next:
 
   fencepost check --connect %[2]s
   %[3]s
