@@ -249,8 +249,17 @@ fuzz: ## every fuzz target for FUZZTIME (10s)
 
 .PHONY: bench
 bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: under five minutes; ONLY=loads; PGBOUNCER=path; PEERS)
+	$(MAKE) --no-print-directory bench-cost FENCEPOST= ONLY= SET= UPDATE=
 	$(call servers,18)
 	$(GO) run ./soak/bench $(if $(QUICK),-quick) -parts "$(PARTS)" $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+
+COUNT = $(GO) run ./soak/count -fencepost '$(FENCEPOST)' -only '$(ONLY)' $(if $(SET),-set '$(SET)')
+
+.PHONY: bench-cost
+bench-cost: ## instructions per transaction; 2 % above the baseline fails (UPDATE=1: a new baseline; ONLY=loads; FENCEPOST=path; SET=setting)
+	$(call servers,18)
+	@scripts/install.sh valgrind
+	$(COUNT) $(if $(UPDATE),-update) cost
 
 .PHONY: bench-catalog
 bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a missed aim fails (SCALE=1: full size, not a tenth; ONLY=scenarios)

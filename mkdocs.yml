@@ -62,4 +62,5 @@ nav:
       - Benchmarks: benchmarks.md
       - Soak runs: dev/soak.md
       - Tests: dev/testing.md
+      - Counting the cost: dev/counting.md
       - At each Go release: dev/go-releases.md

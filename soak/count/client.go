@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/soak/raw"
+	"fencepost/soak/rig/try"
+)
+
+// client sends each request in one write, and waits for the answer before it sends the next. Its methods end the run by package try.
+type client struct {
+	*raw.Conn
+	transactions int
+}
+
+func connect(ctx context.Context, addr string) *client {
+	login := raw.Login{Addr: addr, User: role, Database: database}
+	return &client{Conn: try.Get(raw.Open(ctx, login, new(raw.Meter)))}
+}
+
+// prepare must be called once before a load is run.
+func (c *client) prepare(l load) {
+	if l.prepared != nil {
+		c.send(request{l.prepared, &pgproto3.Sync{}})
+	}
+}
+
+// run gives each transaction another account, because pgbench hardly ever repeats a text either. All accounts have the same length.
+func (c *client) run(ctx context.Context, l load, transactions int) {
+	for range transactions {
+		try.To(ctx.Err())
+		account := fmt.Sprint(firstAccount + c.transactions%accounts)
+		c.transactions++
+		for _, r := range l.transaction(account) {
+			c.send(r)
+		}
+	}
+}
+
+func (c *client) send(r request) {
+	reply := try.Get(c.Ask(waitLimit, r...))
+	if failures := reply.Segments[0].Errors; len(failures) > 0 {
+		try.To(&failures[0])
+	}
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+
+	"fencepost/soak/rig/figures"
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/try"
+)
+
+const (
+	windows            = 12
+	windowTransactions = 100
+	// An instruction that runs less often than this in a window belongs to a timer, a probe or the request that ends the window.
+	minExecutions = windowTransactions / 20
+	// markerFunction runs once for each HTTP request, before the answer. A request therefore ends a window at an exact point.
+	markerFunction = "net/http.serverHandler.ServeHTTP"
+)
+
+// callgrind is a Fencepost whose instructions are counted.
+type callgrind struct {
+	*product.Fencepost
+	symbols symbols
+	file    string // the dumps have this name and a number
+	dumps   int
+}
+
+func (l *lab) countInstructions(ctx context.Context) {
+	g := &callgrind{symbols: readSymbols(l.program), file: filepath.Join(l.dir, "dump")}
+	config := underValgrind(l.config("fencepost", l.server.Addr(), ""), "--tool=callgrind", "--callgrind-out-file="+g.file,
+		"--dump-before="+markerFunction, "--dump-instr=yes", "--dump-line=no", "--compress-pos=no")
+	g.Fencepost = try.Get(product.Start(ctx, config))
+	defer g.Kill() //nolint:errcheck // How it ends is not measured.
+
+	measured := newCounts(l.program)
+	for _, load := range l.loads {
+		fmt.Fprintln(os.Stderr, "counting", load.name)
+		p := g.measure(ctx, load)
+		measured.Instructions[load.name] = figures.Total(p) / windowTransactions
+		try.To(figures.Save(l.dir, load.name+".callgrind", p.format(g.symbols)))
+	}
+	try.To(l.judge(measured))
+}
+
+// measure returns the profile of one undisturbed window.
+func (g *callgrind) measure(ctx context.Context, l load) profile {
+	c := connect(ctx, g.Addr)
+	defer c.Terminate()
+	awaitCatalog(ctx, g.Fencepost, c)
+	c.prepare(l)
+	c.run(ctx, l, windowTransactions)
+	g.dump(ctx)
+	// The dumps are read afterwards, because the event loop changes its way of waiting after a pause.
+	var files []string
+	for range windows {
+		c.run(ctx, l, windowTransactions)
+		files = append(files, g.dump(ctx))
+	}
+	var profiles []profile
+	for _, file := range files {
+		profiles = append(profiles, g.read(file))
+	}
+	return cheapestByFunction(profiles, g.symbols.function)
+}
+
+// dump ends a window and returns the name of its file.
+func (g *callgrind) dump(ctx context.Context) string {
+	try.Get(g.Get(ctx, "/healthz"))
+	g.dumps++
+	return fmt.Sprint(g.file, ".", g.dumps)
+}
+
+// read returns the part of a dump that is due to transactions.
+func (g *callgrind) read(file string) profile {
+	p := try.Get(parseProfile(string(try.Get(os.ReadFile(file)))))
+	maps.DeleteFunc(p, func(address uint64, count int) bool {
+		return count < minExecutions || g.symbols.isIncidental(address)
+	})
+	if len(p) == 0 {
+		try.To(fmt.Errorf("%s has no instruction of the program", file))
+	}
+	return p
+}
