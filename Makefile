@@ -261,6 +261,17 @@ bench-cost: ## instructions per transaction; 2 % above the baseline fails (UPDAT
 	@scripts/install.sh valgrind
 	$(COUNT) $(if $(UPDATE),-update) cost
 
+.PHONY: bench-loops
+bench-loops: ## CPU per transaction with one and two event loops, on an idle machine (FENCEPOST=path; SET=setting)
+	$(call servers,18)
+	$(COUNT) loops
+
+.PHONY: bench-sharing
+bench-sharing: ## fails if two event loops share a cache line that each transaction writes; several minutes (ONLY=loads; FENCEPOST=path)
+	$(call servers,18)
+	@scripts/install.sh valgrind
+	$(COUNT) sharing
+
 .PHONY: bench-catalog
 bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a missed aim fails (SCALE=1: full size, not a tenth; ONLY=scenarios)
 	$(call servers,18)

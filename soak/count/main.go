@@ -1,5 +1,6 @@
 // Command count measures the data path by counting its work, which shows differences that are too small to time. "count cost" compares
-// the instructions of a transaction with a baseline. docs/dev/counting.md describes the methods.
+// the instructions of a transaction with a baseline, "count loops" times one and two event loops, and "count sharing" looks for memory that
+// two loops share. docs/dev/counting.md describes the methods.
 package main
 
 import (
@@ -14,7 +15,9 @@ import (
 )
 
 var measurements = map[string]func(*lab, context.Context){
-	"cost": (*lab).countInstructions,
+	"cost":    (*lab).countInstructions,
+	"loops":   (*lab).compareLoops,
+	"sharing": (*lab).findSharing,
 }
 
 type options struct {
@@ -35,7 +38,7 @@ func main() {
 	})
 	flag.Parse()
 	if flag.NArg() != 1 || measurements[flag.Arg(0)] == nil {
-		fmt.Fprintln(os.Stderr, "usage: count [flags] cost")
+		fmt.Fprintln(os.Stderr, "usage: count [flags] cost|loops|sharing")
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
