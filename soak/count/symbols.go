@@ -33,7 +33,7 @@ func (s symbols) function(address uint64) string { return s.PCToFunc(address).Na
 // These match the code that runs by the clock or by chance, and not because of a transaction.
 var (
 	incidentalFiles = regexp.MustCompile(`(^|/)runtime/(` +
-		`proc|runtime[12]|lock|netpoll|time\.|os_|sys_|trace|histogram|mgc|mstats|preempt` + // the scheduler and the garbage collector
+		`proc|runtime[12]|lock|netpoll|time\.|os_|sys_|trace|histogram|mgc|mstats|preempt|list_manual` + // the scheduler and the garbage collector
 		`|stack|stkframe|symtab` + // the growth of a new goroutine's stack
 		`)[^/]*$`)
 	incidentalFunctions = regexp.MustCompile(`^(` +
