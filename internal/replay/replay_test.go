@@ -35,7 +35,7 @@ func encode(text string) (p []byte) {
 func row(t *testing.T, line string) string {
 	facts, text, _ := strings.Cut(line, ": ")
 	w, p := script.Parse(t, facts), encode(text)
-	l := Loss{Status: map[string]byte{"autocommit": wire.TxIdle, "block": wire.TxOpen, "failed-block": wire.TxFailed}[w.Verb],
+	l := Loss{Status: map[string]byte{"autocommit": wire.TxIdle, "transaction": wire.TxOpen, "failed-transaction": wire.TxFailed}[w.Verb],
 		Forwarded: w.Has("half-answered"), TooLong: w.Has("too-long"), Stateful: w.Has("session-state"), Ending: w.Has("draining"), Disabled: w.Has("disabled"),
 		Cancelled: w.Has("cancelled"), Again: w.Has("replayed"), Uncommitted: w.Has("no-commit-sent")}
 	w.Done()
@@ -45,7 +45,7 @@ func row(t *testing.T, line string) string {
 		l.Kind = Client{Reader: request.NewReader(maphash.MakeSeed())}.Classify(p, len(p)).Kind
 	}
 	d := Decide(l)
-	told := [...]string{End: "FATAL #", FailBlock: "failed block, #", FailStatement: "ERROR #", Prove: "replayed if proved, else ERROR #",
+	told := [...]string{End: "FATAL #", FailBlock: "lost transaction, #", FailStatement: "ERROR #", Prove: "replayed if proved, else ERROR #",
 		Resend: "sent again; without a server ERROR #", Move: "notices nothing"}[d.Action]
 	return fmt.Sprintf("| %s | `%s` | %s | %s |\n", facts, text, strings.Replace(told, "#", d.Outcome.Tell("").Code, 1), d.Reason)
 }
