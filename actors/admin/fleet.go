@@ -135,7 +135,7 @@ func memberLine(a cluster.Answer, text string) string {
 // What a PAUSE FLEET that failed leaves.
 const (
 	wasUndone   = "It was undone: the members have resumed what this command paused; what was paused before stays paused."
-	stillPaused = "It could not be undone at every member: check SHOW STATE on each, and give RESUME."
+	stillPaused = "It could not be undone at every member: check SHOW STATE on each, and run RESUME."
 )
 
 // leaves says in the detail of an error what is the case now.

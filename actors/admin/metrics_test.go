@@ -142,7 +142,7 @@ func TestPaths(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		h := WebHandler(p, false)
 		if status, body := get(h, "/"); status != http.StatusOK || !strings.Contains(body, "Fencepost 0.1.0") ||
-			!strings.Contains(body, "\nShards\n  main: healthy, primary 10.0.0.1:5433\n") || !strings.Contains(body, "1. pg8.example:5433 does not let the monitor in (password authentication failed)") ||
+			!strings.Contains(body, "\nShards\n  main: healthy, primary 10.0.0.1:5433\n") || !strings.Contains(body, "1. pg8.example:5433 refuses the login for monitoring (password authentication failed)") ||
 			!strings.Contains(body, "\n  reports: healthy, one host /run/postgresql:5432\n") {
 			t.Errorf("%d %s", status, body)
 		}

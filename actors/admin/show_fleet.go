@@ -81,7 +81,7 @@ func fleetProblems(d *cluster.Description) (problems []string) {
 		problems = append(problems, "it is not listening on its fleet address")
 	}
 	if !d.Ready {
-		problems = append(problems, "it waits for the others before it grants writes")
+		problems = append(problems, "it waits for the other members before it allows writes")
 	}
 	if d.Alive != d.Size {
 		alive := fmt.Sprintf("%d members are alive", d.Alive)

@@ -174,10 +174,10 @@ func Hint(r *shard.Row) string {
 	}
 	for _, h := range r.Hosts {
 		if h.Monitor == monitor.Rejected && strings.Contains(h.MonitorErr, pgerr.NotSupportedByFencepost) {
-			return fmt.Sprintf("%s does not let the monitor in (%s): give it another method in the server's pg_hba.conf.", h.Host, h.MonitorErr)
+			return fmt.Sprintf("%s refuses the login for monitoring (%s): give it another method in the server's pg_hba.conf.", h.Host, h.MonitorErr)
 		}
 		if h.Monitor == monitor.Rejected || h.Monitor == monitor.Up && h.MonitorCode != "" {
-			return fmt.Sprintf("%s does not let the monitor in (%s): set monitor_user and monitor_password of the shard.", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
+			return fmt.Sprintf("%s refuses the login for monitoring (%s): set monitor_user and monitor_password of the shard.", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
 		}
 	}
 	return cmp.Or(sourceHint(r), standbyHint(r))

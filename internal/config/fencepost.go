@@ -39,7 +39,7 @@ type Fencepost struct {
 	// one for each available core, at most 8. All loops share each pool's connections.
 	EventLoops int `key:"event_loops" default:"1" min:"1" max:"256" reload:"restart"`
 	// How the event loops read and write sockets. "auto" uses io_uring where the system allows it, epoll on other Linux
-	// systems, and "portable" elsewhere. "io_uring" needs the least CPU under load; if the kernel or a seccomp profile
+	// systems, and "portable" elsewhere. "io_uring" saves system calls under load; if the kernel or a seccomp profile
 	// forbids it, Fencepost warns and uses epoll. Choose "epoll" if your security policy rules out io_uring. "portable" is
 	// slower and runs on every system. SHOW LOOPS shows which one is in use.
 	EventLoop EventLoopKind `key:"event_loop" default:"auto" reload:"restart"`

@@ -215,7 +215,7 @@ func (m *Machine) settle() {
 	if m.state != Healthy && m.elected && m.wellHeard(h) {
 		if h.monitor == MonitorUp {
 			m.total, m.lost = 0, 0
-			m.enter(Healthy, "it was proven by an answer requested after the last loss")
+			m.enter(Healthy, "a new check has confirmed that it is the primary")
 		} else if m.state == Failover {
 			m.total, m.lost = h.conns, 0
 			m.enter(Unhealthy, "a client's connection has proven it, and its monitor cannot ask it")
