@@ -27,8 +27,6 @@ import (
 //
 // Who has it is its lease, which ends before the connection or with it.
 type entry struct {
-	_ cacheLinePad
-
 	hp    *hostPool
 	shard *shard.Shard // it was opened for
 	slot  *pool.Slot   // the machine's record
@@ -45,8 +43,6 @@ type entry struct {
 	counted time.Time // when the shard was told of it
 	arrived bool      // from another loop, and no checkout has had its turn since
 	outside bool      // it is in hostPool.outside, and the machine has forgotten its slot
-
-	_ cacheLinePad
 }
 
 // entryState is what has become of the connection of an entry, as far as the shard was told.

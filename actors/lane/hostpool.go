@@ -13,8 +13,6 @@ import (
 // is first wanted, and dropped when it is not and nothing is left. The lane's pool "unplaced" has no host: a checkout for
 // a primary or standby that is not known waits there.
 type hostPool struct {
-	_ cacheLinePad
-
 	lane    *Lane
 	host    string
 	machine *pool.Machine
@@ -37,8 +35,6 @@ type hostPool struct {
 
 	diversions diversions
 	outside    []*entry // connections that have left the pool and are still open (outside.go)
-
-	_ cacheLinePad
 }
 
 func newHostPool(l *Lane, host string) *hostPool {

@@ -211,7 +211,3 @@ func (s *sibling) outwaited(co *Checkout) *sibling {
 	s.debt = 0
 	return o
 }
-
-// cacheLinePad surrounds fields that every transaction writes. Without it they can share a cache line with a neighbour on the heap that
-// another loop reads for every transaction.
-type cacheLinePad [64]byte

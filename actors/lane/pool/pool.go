@@ -137,8 +137,12 @@ func New(cfg Config) *Machine {
 	if cfg.Concurrency < 1 {
 		cfg.Concurrency = 1
 	}
-	return &Machine{cfg: cfg}
+	return &Machine{cfg: cfg, idle: make([]*Slot, 0, PointersPerCacheLine)}
 }
+
+// PointersPerCacheLine is the first capacity of a list that every transaction writes. A smaller list could share its cache line with
+// the memory of another event loop.
+const PointersPerCacheLine = 8
 
 // Count is the number of backends in a state.
 func (m *Machine) Count(s State) int { return m.counts[s] }
