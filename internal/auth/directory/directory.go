@@ -36,6 +36,8 @@ var (
 	errSeveral = errors.New("the search for the user finds more than one entry")
 )
 
+var errSlowStartTLS = fmt.Errorf("StartTLS did not finish within %s", connecting)
+
 // Check returns nil if the directory takes the user's password. It blocks until that is known, for 10 seconds at most.
 func Check(o *hba.LDAP, user, password string) error {
 	if password == "" {
@@ -127,12 +129,23 @@ func open(ctx context.Context, o *hba.LDAP, server *net.SRV) (*ldap.Conn, error)
 	c.Start()
 	c.SetTimeout(limit)
 	if o.StartTLS {
-		if err := c.StartTLS(secure); err != nil {
+		if err := startTLS(soon, c, socket, secure); err != nil {
 			c.Close()
 			return nil, err
 		}
 	}
 	return c, nil
+}
+
+// startTLS gives up when ctx ends, so that a frozen server leaves time for the next one.
+func startTLS(ctx context.Context, c *ldap.Conn, socket net.Conn, secure *tls.Config) error {
+	stopWatching := context.AfterFunc(ctx, func() { socket.Close() })
+	err := c.StartTLS(secure)
+	wasInTime := stopWatching()
+	if !wasInTime {
+		return errSlowStartTLS
+	}
+	return err
 }
 
 // security trusts the system's authorities, and those in the file that LDAPTLS_CACERT names, as OpenLDAP's library does.

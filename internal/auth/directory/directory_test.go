@@ -72,3 +72,15 @@ func TestBindWithoutPassword(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A frozen server still accepts connections. The check must give up on it while there is time for the next server.
+func TestFrozenServerLeavesTimeForTheNext(t *testing.T) {
+	t.Parallel()
+	ln := try.Get(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	server := &net.SRV{Target: "127.0.0.1", Port: uint16(ln.Addr().(*net.TCPAddr).Port)}
+	_, err := open(t.Context(), &hba.LDAP{StartTLS: true}, server)
+	if !errors.Is(err, errSlowStartTLS) {
+		t.Errorf("got %v, want %v", err, errSlowStartTLS)
+	}
+}
