@@ -51,6 +51,9 @@ type Names struct {
 
 	clearing, clearingPortal bool // a Query, or a Bind, was sent that may drop all statements
 	gone                     bool // the client is gone: nothing is undone any more
+
+	// This fills the last cache line. Otherwise the next object, which may belong to another event loop, would share it.
+	_ [24]byte
 }
 
 // NewNames are those of a client that has none. Statements are shared with all that use store.
