@@ -136,7 +136,8 @@ func (l *lab) runAll(ctx context.Context, rep *report) (err error) {
 func (l *lab) runMemory(ctx context.Context, rep *report) (err error) {
 	defer try.Catch(&err)
 	for _, arm := range l.opts.arms {
-		if l.opts.idle == 0 || !l.opts.isProgram(arm) && arm != armFencepostAA && arm != armEpoll {
+		hasOwnMemoryRow := l.opts.isProgram(arm) || arm == armFencepostAA || arm == armEpoll
+		if l.opts.idle == 0 || !hasOwnMemoryRow {
 			continue
 		}
 		progress("%d idle clients on %s", l.opts.idle, arm)
