@@ -12,7 +12,7 @@ import (
 // pure packages decide and do nothing else: no clock, goroutine, random, I/O or log.
 var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
-	"internal/request", "internal/outcome", "internal/safetext",
+	"internal/request", "internal/outcome", "internal/safetext", "internal/cacheline",
 	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
@@ -21,7 +21,7 @@ var pure = []string{
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
-	{"internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
+	{"internal/cacheline", "internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
 	{"internal/sqltext", "internal/ownquery"},
 	{"internal/state", "internal/tlsconf"},

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"fencepost/internal/cacheline"
 )
 
 const (
@@ -122,6 +124,8 @@ func newLoop(g *Group, index int) *loop {
 	now := time.Now()
 	return &loop{
 		index: index, group: g, opt: &g.opt, base: now, now: now, buf: make([]byte, bufferSize), ended: make(chan struct{}),
+		in: cacheline.NewList[task](), queue: cacheline.NewList[task](),
+		batch: batch{events: cacheline.NewList[readiness](), writes: cacheline.NewList[deferredWrite]()},
 	}
 }
 

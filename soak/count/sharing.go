@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"fencepost/soak/rig/figures"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/product"
@@ -19,7 +21,7 @@ import (
 
 const (
 	cacheLineBytes     = 64
-	tracedTransactions = 6
+	tracedTransactions = 8
 )
 
 // footprint has the cache lines that were used, each with the address of one instruction that used it.
@@ -74,8 +76,9 @@ func steadyFootprint(ctx context.Context, c *client, l load, trace string, s sym
 	c.run(ctx, l, tracedTransactions)
 	for i := range tracedTransactions {
 		try.To(os.Truncate(trace, 0))
-		// A transaction's work goes on after its answer has left, so it takes two to be sure of a whole one.
-		c.run(ctx, l, 2)
+		c.run(ctx, l, 1)
+		// A transaction's work goes on after its answer has left. It is over when the loop has answered another request.
+		c.send(request{&pgproto3.Sync{}})
 		next := parseTrace(string(try.Get(os.ReadFile(trace))), s)
 		if i == 0 {
 			common = next

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"fencepost/internal/cacheline"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -25,6 +26,9 @@ func (c *Cache) use(e *entry, o *owned) {
 	if c.newest != e {
 		c.unlink(e)
 		c.link(e)
+	}
+	if c.uses == nil {
+		c.uses = cacheline.NewList[use]()
 	}
 	if len(c.uses) == cap(c.uses) { // a pipeline may never come to rest
 		c.uses = slices.Grow(slices.Delete(c.uses, 0, max(c.answering(), 0)), len(c.uses)/2)

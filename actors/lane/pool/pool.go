@@ -16,7 +16,11 @@
 // MaxOvertaken later ones may go first, whose Settings the backend has.
 package pool
 
-import "time"
+import (
+	"time"
+
+	"fencepost/internal/cacheline"
+)
 
 // Waiter is one checkout in the queue. Its memory belongs to the caller, who must not touch it between Checkout and the
 // Grant, Refuse or Abandon that ends it.
@@ -137,12 +141,8 @@ func New(cfg Config) *Machine {
 	if cfg.Concurrency < 1 {
 		cfg.Concurrency = 1
 	}
-	return &Machine{cfg: cfg, idle: make([]*Slot, 0, PointersPerCacheLine)}
+	return &Machine{cfg: cfg, idle: cacheline.NewList[*Slot](), effects: cacheline.NewList[Effect]()}
 }
-
-// PointersPerCacheLine is the first capacity of a list that every transaction writes. A smaller list could share its cache line with
-// the memory of another event loop.
-const PointersPerCacheLine = 8
 
 // Count is the number of backends in a state.
 func (m *Machine) Count(s State) int { return m.counts[s] }
