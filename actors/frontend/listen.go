@@ -88,6 +88,11 @@ func (l *listening) answered(held *lease, seen *backend.Seen) *listening {
 		if l.carried == len(l.said) { // else some were not carried out, and nobody knows which
 			l.leaving = append(l.leaving, l.said...)
 		}
+		// The command tags do not show which UNLISTEN has survived, but a connection that listens to all the channels does.
+		isUncertain := l.undone || l.carried > 0 && l.carried != len(l.said)
+		if isUncertain && l.lent {
+			l.changed = true
+		}
 		l.said, l.carried = nil, 0
 	}
 	return l
