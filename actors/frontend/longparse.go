@@ -22,10 +22,17 @@ const maxUnnamedHold = 10 * time.Second
 
 // unnamedHold is the state of that wait.
 type unnamedHold struct {
-	// awaitsBind is set from a long Parse of the unnamed statement until the next Bind of the unnamed statement.
+	// awaitsBind is set from a long or uncopied Parse of the unnamed statement until the next Bind of the unnamed statement.
 	awaitsBind bool
 	// until is when the hold ends. It is 0 before the hold has begun.
 	until moment
+}
+
+// awaitBindIfNotCopied follows a Parse of the unnamed statement that was read whole. There may have been no room for that text either.
+func (l *lease) awaitBindIfNotCopied() {
+	if l.session.names.UnnamedShouldStay() {
+		l.longUnnamed = unnamedHold{awaitsBind: true}
+	}
 }
 
 // beginLongParse takes the beginning of a long Parse, whose name has arrived.

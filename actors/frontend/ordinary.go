@@ -154,6 +154,7 @@ func (r *relayPass) takeOrdinaryParse(m request.Message) bool {
 	mayReuse := r.route.PrepareUnnamed && r.position == 0
 	if !mayReuse || !r.reuseParse(m, parse) {
 		r.session.names.ParseUnnamed(r.backend.Statements(), parse.Text, facts)
+		r.awaitBindIfNotCopied()
 	}
 	r.stats.Parses++
 	return true

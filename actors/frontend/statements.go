@@ -72,6 +72,7 @@ func (r *relayPass) editParse(m request.Message) *pgerr.Error {
 		r.beginLongParse(m, parse)
 	case isUnnamed:
 		names.ParseUnnamed(r.backend.Statements(), parse.Text, r.text.Facts)
+		r.awaitBindIfNotCopied()
 		if r.route.PrepareUnnamed {
 			r.logIfReuseIsOff()
 		}
