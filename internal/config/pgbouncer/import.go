@@ -17,7 +17,7 @@ import (
 func Load(path string) (*config.Config, error) { return load(path, true) }
 
 func load(path string, mayBeEmpty bool) (*config.Config, error) {
-	t, err := translate(path, mayBeEmpty)
+	t, err := translate(path, options{mayBeEmpty: mayBeEmpty})
 	if err != nil {
 		return nil, err
 	}
@@ -26,21 +26,31 @@ func load(path string, mayBeEmpty bool) (*config.Config, error) {
 
 // Import returns the settings that do what a pgbouncer.ini does, with PgBouncer's defaults where Fencepost's are others, and a
 // note for each setting that Fencepost does not have; those are comments in the text. An error is one of reading the files.
-func Import(path string) (*config.Translation, error) { return translate(path, true) }
+func Import(path string) (*config.Translation, error) {
+	return translate(path, options{mayBeEmpty: true, isSaved: true})
+}
 
-// translate is Import. A start takes a [pgbouncer] without keys. A reload refuses one that has lost them all: an editor may be writing it.
-func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
+// options are what differs between an import, a start and a reload.
+type options struct {
+	// mayBeEmpty accepts a [pgbouncer] without keys. A reload refuses one that has lost them all: an editor may be writing it.
+	mayBeEmpty bool
+	// isSaved says that the result may be used in another working directory, so logfile and pidfile must be absolute. A process that
+	// runs from the ini leaves them relative, because its user may have no access to the directories above.
+	isSaved bool
+}
+
+func translate(path string, o options) (*config.Translation, error) {
 	entries, strays, err := readINI(path)
 	if err != nil {
 		return nil, err
 	}
 	empty := !slices.ContainsFunc(entries, func(e entry) bool { return e.section == "pgbouncer" })
 	if empty {
-		if text, err := textfile.Read(path); err != nil || !mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
+		if text, err := textfile.Read(path); err != nil || !o.mayBeEmpty || !slices.Contains(strings.Fields(string(text)), "[pgbouncer]") {
 			return nil, fmt.Errorf("%s: the section [pgbouncer] is missing or empty", path)
 		}
 	}
-	im := importer{socketDir: "/tmp", file: filepath.Base(path), at: filepath.Base(path)}
+	im := importer{options: o, socketDir: "/tmp", file: filepath.Base(path), at: filepath.Base(path)}
 	im.made.Load = func(path string) (*config.Config, error) { return load(path, empty) }
 	for _, e := range entries {
 		if e.section == "pgbouncer" && e.key == "unix_socket_dir" && e.value != "" {
@@ -66,6 +76,7 @@ func translate(path string, mayBeEmpty bool) (*config.Translation, error) {
 }
 
 type importer struct {
+	options
 	made      config.Translation
 	out       strings.Builder
 	file, at  string // the file, and the line of it that is being written anew
@@ -118,6 +129,9 @@ func (im *importer) process(entries []entry) error {
 			e.value = "default"
 		}
 		e = respelled(e)
+		if im.isSaved && (e.key == "logfile" || e.key == "pidfile") {
+			e.value = absolute(e.value)
+		}
 		im.setting(e, reflect.TypeFor[config.Fencepost]())
 		written[e.key] = true
 	}

@@ -103,12 +103,19 @@ func respelled(e entry) entry {
 		if slices.Contains(all, "*") || slices.Contains(all, "0.0.0.0") && slices.Contains(all, "::") {
 			e.value = "*"
 		}
-	case strings.HasSuffix(e.key, "_file"), e.key == "unix_socket_dir" && e.value[0] != '@': // relative paths begin where it was started
-		if abs, err := filepath.Abs(e.value); err == nil {
-			e.value = abs
-		}
+	case strings.HasSuffix(e.key, "_file"), e.key == "unix_socket_dir" && e.value[0] != '@':
+		e.value = absolute(e.value)
 	}
 	return e
+}
+
+// absolute resolves a path against the working directory, as PgBouncer does. An empty path names no file, and stays empty.
+func absolute(path string) string {
+	abs, err := filepath.Abs(path)
+	if err != nil || path == "" {
+		return path
+	}
+	return abs
 }
 
 // inherits reports whether PgBouncer reads a value of a database or user as "take the global one".
