@@ -47,6 +47,8 @@ type lockRoot struct {
 	kind       rootKind
 	member     string // of a membersClient
 	forStandby bool   // its commit waits for a synchronous standby
+	// checked is when the state and the durations were read.
+	checked time.Time
 }
 
 // serverWaits reads from a graph what the active holders of one server wait for. It blocks for answerLimit at most.
@@ -91,7 +93,7 @@ func (r *lockRoot) isLasting(victim *locks.Process, leastAge time.Duration) bool
 
 // newLockRoot describes a root by what the server says of it.
 func newLockRoot(p *locks.Process, host string) *lockRoot {
-	r := &lockRoot{forStandby: p.WaitsForStandby()}
+	r := &lockRoot{forStandby: p.WaitsForStandby(), checked: time.Now()}
 	r.HolderRow = frontend.HolderRow{Pool: lane.PoolKey{Database: p.Database, ServerUser: p.User}, User: p.User, Application: p.Application,
 		State: cmp.Or(frontend.HolderState(p.State), stateUnknown), Host: host, ServerPID: p.PID,
 		Held: max(p.InTransaction, p.InState), InState: p.InState, InTransaction: p.InTransaction}

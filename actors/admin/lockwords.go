@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"time"
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
@@ -35,8 +36,20 @@ func killOnMember(member string, client uint64) string {
 	return fmt.Sprintf("on member %s: KILL_CLIENT %d", member, client)
 }
 
-// describe says who the root is and what it does, in whole sentences.
+// noticeableAge is the age from which the durations of a check visibly lag behind the clients' waits, which are always current.
+const noticeableAge = 100 * time.Millisecond
+
+// describe says who the root is and what it does, in whole sentences. It states the age of the check instead of adding it to the
+// durations, because the root may have run other statements since.
 func (r *lockRoot) describe() string {
+	age := time.Since(r.checked)
+	if age < noticeableAge {
+		return r.describeAsChecked()
+	}
+	return fmt.Sprintf("%s That was its state at the last check, %s ago.", r.describeAsChecked(), prose.Duration(age))
+}
+
+func (r *lockRoot) describeAsChecked() string {
 	var who string
 	switch {
 	case r.kind == preparedTransaction:
