@@ -144,11 +144,21 @@ the result. If the result has an error, the exit status is 1.
 				return err
 			}
 			fmt.Fprint(c.OutOrStdout(), made.Text)
+			isReported := map[string]bool{}
 			for _, n := range made.Notes {
 				fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", n.At, n)
+				isReported[n.String()] = true
 			}
-			_, err = made.Parse(args[0])
-			return err
+			cfg, err := made.Parse(args[0])
+			if err != nil {
+				return err
+			}
+			for _, w := range cfg.Warnings() {
+				if !isReported[w.String()] {
+					fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s\n", w.Place(args[0]), w)
+				}
+			}
+			return nil
 		},
 	}
 }
