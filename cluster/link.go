@@ -79,7 +79,7 @@ func open(cfg *Config, s *store, keys *memberlist.Keyring, logs io.Writer, send 
 	m.Delegate, m.Events, m.Ping, m.Conflict = (*callbacks)(l), (*callbacks)(l), (*callbacks)(l), (*callbacks)(l)
 	if l.list, err = memberlist.Create(m); err != nil {
 		_ = transport.Shutdown()
-		return nil, fmt.Errorf("begin the fleet on %s: %w", cfg.Bind, err)
+		return nil, fmt.Errorf("start the fleet on %s: %w", cfg.Bind, err)
 	}
 	l.self = nodeOf(l.list.LocalNode()).addr
 	l.life, l.end = context.WithCancel(context.Background())

@@ -257,7 +257,7 @@ func (f *fleet) ownRecord(now time.Time, r evidence.Record) {
 	if r.Seq < own.Seq || known && r.CopyOf(own) {
 		return
 	}
-	f.journal.note(zerolog.ErrorLevel, "another process sent evidence in this member's name", r.String())
+	f.journal.note(zerolog.ErrorLevel, "another process sent host checks under this member's name", r.String())
 	f.counts.forged++
 	f.store.seq = max(f.store.seq, r.Seq)
 	if known {

@@ -29,7 +29,7 @@ var sender = regexp.MustCompile(`\bfrom=([0-9a-fA-F:.\[\]]+)`)
 
 // inPlainWords returns the sentence for a line of memberlist's log, and the sender if that helps to find the cause.
 func inPlainWords(line string) (sentence, detail string) {
-	sentence = `the exchange with other members had an error, which the log has as "fleet: problem"`
+	sentence = `the exchange with other members had an error, which is logged as "fleet: problem"`
 	lower := strings.ToLower(line)
 	for _, s := range sentences {
 		if s.pattern.MatchString(lower) {

@@ -80,7 +80,7 @@ func TakeOver(f *config.Fencepost) (in Inherited, err error) {
 
 func receiveSockets(c *net.UnixConn) (all []net.Listener, err error) {
 	if !sameUser(c) {
-		return nil, errors.New("the running process is another user's")
+		return nil, errors.New("the running process belongs to another user")
 	}
 	_ = c.SetReadDeadline(time.Now().Add(handoverLimit)) // the read reports a closed socket
 	oob := make([]byte, unix.CmsgSpace(4*maxHanded))

@@ -132,7 +132,7 @@ func followNotice(s *Fencepost, q question) string {
 	case section == nil || pid == nil:
 		return ""
 	case !section.HasRoles():
-		return "its shard has no roles"
+		return "its shard does not track a primary"
 	}
 	reply := make(chan source.Receipt, 1)
 	s.system.Root.Send(pid, &source.Named{Source: config.Webhook, Notice: q.Notice.Open(time.Now()).Notice, Reply: reply})
@@ -155,7 +155,7 @@ func (o *others) Others(ctx context.Context, name string, notice *shard.KeptNoti
 	}
 	for _, l := range o.lingering() {
 		if !slices.ContainsFunc(all, func(o admin.Other) bool { return o.PID == l.PID }) {
-			all = append(all, admin.Other{PID: l.PID, Refusal: "its version cannot be told"})
+			all = append(all, admin.Other{PID: l.PID, Refusal: "its version cannot receive forwarded reports"})
 		}
 	}
 	return all
@@ -184,7 +184,7 @@ func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
 	}
 	names, err := socketsLike(o.prefix)
 	if err != nil {
-		return []*answer{{Refusal: "it cannot be looked for: " + err.Error()}}
+		return []*answer{{Refusal: "the search for it failed: " + err.Error()}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, othersLimit)
 	defer cancel()

@@ -89,7 +89,7 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 	case answer.Elected != "":
 		return err.WithDetail(answer.Elected + " is its primary.")
 	case host != "":
-		return err.WithDetail(host + " is not a writable server on the shard's latest timeline, as far as this member sees.").
+		return err.WithDetail(host + " is not a writable server on the shard's latest timeline, as far as this member knows.").
 			WithHint(fmt.Sprintf("SHOW REPLICATION shows each host's address and role. To keep an old primary, run FORGET %s.", name))
 	}
 	return err.WithDetail("This member sees no writable server on the shard's latest timeline.").WithHint("SHOW SHARDS says what to do.")
@@ -100,7 +100,7 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 func (x *execution) acceptElsewhere(name, host string) {
 	answers, err := x.everywhere(memberLimit, acceptVerb, name, host)
 	if err != nil {
-		x.notice("the other members were not told, and will follow when they are in contact with this one: " + inOneLine(asError(err)))
+		x.notice("the other members were not notified, and will follow when they are in contact with this one: " + inOneLine(asError(err)))
 	}
 	for _, a := range answers {
 		if a.Err != "" {

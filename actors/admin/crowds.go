@@ -28,12 +28,12 @@ var (
 	unsynced = &cause{"idle without sync", "idle clients that have sent no Sync after a statement, as asyncpg does after prepare()",
 		"Have them run what they prepare at once; idle_transaction_timeout ends such clients."}
 	pinning = &cause{"pinned", "pinned clients, which keep them between transactions",
-		"Have them drop what the column pinned of SHOW HOLDERS names, or give them a pool of their own."}
+		"Have them drop the session state that pins them (see pinned in SHOW HOLDERS), or give them a pool of their own."}
 	sessions  = &cause{"session mode", "clients in session mode, which keep them until they disconnect", "Raise pool_size, or use transaction mode if the application can work with it."}
 	unread    = &cause{"sending to client", "clients that do not read their results fast enough (sending to client)", "Check these clients and their network. Set query_timeout to limit them."}
 	unsent    = &cause{"receiving from client", "clients that are slow to send a message or the data of a COPY (receiving from client)", "Check these clients and their network."}
 	streams   = &cause{"replication", "replication clients", "Give them a database entry of their own."}
-	abandoned = &cause{"cleaning", "what clients have left running (cleaning)", "Look for these statements in pg_stat_activity, and see cancel_on_disconnect."}
+	abandoned = &cause{"cleaning", "statements of clients that have disconnected (cleaning)", "Look for these statements in pg_stat_activity, and see cancel_on_disconnect."}
 
 	locked = &cause{"lock", "statements that wait for a lock",
 		"Have the application hold its locks for a shorter time, or spread its writes over more rows. A bigger pool does not help."}

@@ -47,7 +47,7 @@ func (c *Crowd) Cause() string {
 	pool := fmt.Sprintf("The pool of database %s and user %q", c.Pool.Database, c.Pool.ServerUser)
 	inUse := prose.Count(len(c.holders), "server connection")
 	if c.cause == tooSmall {
-		return fmt.Sprintf("%s is too small for its load: %s in use, and they change hands quickly.", pool, inUse)
+		return fmt.Sprintf("%s is too small for its load: %s in use, and no client holds one for long.", pool, inUse)
 	}
 	count := fmt.Sprint(len(c.culprits))
 	if c.hasUncounted {
@@ -64,7 +64,7 @@ func (c *Crowd) Cause() string {
 	case c.root != nil:
 		return text + ". " + c.root.describe()
 	case c.cause == locked:
-		return text + ". No single transaction was found to keep it for long."
+		return text + ". No single transaction was found that holds the lock for long."
 	}
 	oldest := &c.culprits[0]
 	text += "; the oldest for " + prose.Duration(oldest.Held)

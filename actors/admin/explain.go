@@ -147,7 +147,7 @@ func (e *explanation) primary() {
 			e.say("%s has been the primary for %s. Reason: %s.", v.Elected, age, v.Why)
 		}
 		if e.Doubt != "" {
-			e.say("It has been in doubt for %s: %s.", prose.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
+			e.say("Its role has been unconfirmed for %s: %s.", prose.Duration(e.now.Sub(e.DoubtSince)), e.Doubt)
 		}
 		if e.State != health.Healthy {
 			e.say("The shard's state is %s: %s.", e.State, e.StateReason)
@@ -162,7 +162,7 @@ func (e *explanation) hosts() {
 	for i := range e.Hosts {
 		h, said := &e.Hosts[i], "has never answered"
 		if !h.Last.Asked.IsZero() {
-			if said = fmt.Sprintf("said %s ago that it is %s", prose.Duration(max(h.Age, time.Microsecond)), h.Last.Verdict); h.Last.Timeline != 0 {
+			if said = fmt.Sprintf("reported %s ago that it is %s", prose.Duration(max(h.Age, time.Microsecond)), h.Last.Verdict); h.Last.Timeline != 0 {
 				said += fmt.Sprintf(" on timeline %d", h.Last.Timeline)
 			}
 		}
@@ -173,13 +173,13 @@ func (e *explanation) hosts() {
 		case h.Failure.At.After(h.Last.Asked):
 			said += "; then " + h.Failure.Why
 		case h.Reads:
-			said += "; it serves reads"
+			said += "; it is available for reads"
 		case h.Objection != "":
 			said += "; " + h.Objection
 		case h.Last.Verdict != role.InRecovery:
 			said = strings.TrimSuffix(said+"; "+h.Why, "; ")
 		default:
-			said += "; it serves no reads: " + h.ReadsWhy
+			said += "; it is not available for reads: " + h.ReadsWhy
 		}
 		e.say("%s %s.", h.Host, said)
 	}
@@ -191,7 +191,7 @@ func (e *explanation) change(settings *config.Shard) {
 	case e.Static || v.Static || ReplicasOnly(e.Row):
 		e.say("The primary changes only if you edit the hosts or their roles in the settings and run RELOAD.")
 	case e.withheld != "":
-		e.say("Writes resume when that reason ends.")
+		e.say("Writes resume when that reason no longer applies.")
 	case e.Held.Objection == role.Contested, e.Held.Objection == role.ContestedAndStale:
 		e.say("%s is elected when the old primary stops, turns read-only or is silent for %s (unhealthy_after), when a cluster manager names it, or by ACCEPT.",
 			e.Held.Candidate, prose.Duration(settings.UnhealthyAfter))

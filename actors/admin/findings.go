@@ -88,7 +88,7 @@ func (all *findings) checkProcess(isDraining bool, loopsErr, fleetErr error) {
 		f.step("Read SHOW LOOPS and Fencepost's log, and check the load of this machine.")
 	}
 	if fleetErr != nil {
-		all.add(Degraded, AboutFleet, "", "The fleet's actor does not answer").step("Read Fencepost's log.")
+		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
 	}
 	if isDraining {
 		all.add(Degraded, AboutHolders, "", "This process is draining").step("Wait for it to end. SHOW HOLDERS lists the transactions that are still open.")

@@ -32,7 +32,7 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 		case runsAgain:
 		case m.State == cluster.Dead:
 			silent = append(silent, m.Member)
-			facts = append(facts, fmt.Sprintf("%s (%s) was last heard %s ago.", m.Member, m.Address, prose.Duration(now.Sub(m.LastHeard))))
+			facts = append(facts, fmt.Sprintf("%s (%s) was last in contact %s ago.", m.Member, m.Address, prose.Duration(now.Sub(m.LastHeard))))
 		default:
 			left++
 			facts = append(facts, fmt.Sprintf("%s was shut down %s ago.", m.Member, prose.Duration(now.Sub(m.Since))))

@@ -71,14 +71,14 @@ func (d shardDiagnosis) primary() {
 	switch {
 	case ReplicasOnly(d.Row):
 		if len(d.View.Standbys) == 0 {
-			d.add(Outage, "has no standby that serves reads").step("Read each host's note in SHOW REPLICATION.")
+			d.add(Outage, "has no standby that is available for reads").step("Read each host's note in SHOW REPLICATION.")
 		}
 	case d.Held.Contested():
 		d.twoPrimaries()
 	case d.Held.Candidate != "":
 		d.barredCopy()
 	case withheldPrimary(d.Row) != "":
-		f := d.add(Outage, "keeps writes from its primary")
+		f := d.add(Outage, "has stopped writes to its primary")
 		f.fact("%s gets no writes: %s.", withheldPrimary(d.Row), d.View.Explanation.Tell(d.now))
 		f.step("%s", cmp.Or(Hint(d.Row), "Finish the switchover if one is under way; else look for missing members in SHOW FLEET."))
 	case d.View.Elected == "":
@@ -91,7 +91,7 @@ func (d shardDiagnosis) primary() {
 
 func (d shardDiagnosis) noPrimary() {
 	f := d.add(Outage, "has no primary")
-	f.fact("No server has had the writes for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
+	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
 	switch {
 	case d.isCutOff:
 		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
@@ -194,7 +194,7 @@ func (d shardDiagnosis) farBehind(h *shard.HostRow) {
 	}
 	f.step("Do not switch over to it until it has caught up. If the primary fails, promote the standby that has received the most WAL.")
 	if h.Reads {
-		f.fact("It still serves reads, so clients can get old data.")
+		f.fact("It is still available for reads, so clients that read from it can get old data.")
 		f.step(`To stop these reads, give the shard a limit in Fencepost's settings, such as max_lag_time = "10s", and run RELOAD;`)
 	} else {
 		f.fact("It gets no reads.")
@@ -212,7 +212,7 @@ func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 	if !serves(d.Row) || !IsSilent(h) || hasLostCommits {
 		return
 	}
-	f := d.add(Degraded, fmt.Sprintf("serves, but the host %s does not answer", h.Host))
+	f := d.add(Degraded, fmt.Sprintf("is working, but the host %s does not answer", h.Host))
 	if why := cmp.Or(h.MonitorErr, h.Failure.Why); why != "" {
 		f.fact("Its last error: %s.", why)
 	}

@@ -135,7 +135,7 @@ func TestCalmPage(t *testing.T) {
 		p.calm()
 		page := fetch(p, "/", "text/html")
 		top, _, _ := strings.Cut(page, "<details>")
-		has(t, top, "All shards are healthy", "serves reads", "!epoch", "!floor", "!Strength", "!Evidence")
+		has(t, top, "All shards are healthy", "available for reads", "!epoch", "!floor", "!Strength", "!Evidence")
 		has(t, page, "!demoted", "!, ms")
 		if strings.Index(page, `id="failovers"`) < strings.Index(page, `id="pools"`) {
 			t.Error("the empty section of failovers comes before the pools")

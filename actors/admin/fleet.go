@@ -88,7 +88,7 @@ func (x *execution) fleetWide(s statement) error {
 	if verb == "PAUSE" && err == nil && failed == 0 {
 		err = x.stillWhole(answers, without)
 	}
-	left := "Members that answered ok have carried it out."
+	left := "The command took effect on the members that answered ok."
 	if verb == "PAUSE" && (err != nil || failed > 0) {
 		if left = wasUndone; !x.undo(order) {
 			left = stillPaused
@@ -157,7 +157,7 @@ func (x *execution) undo(order string) bool {
 	return true
 }
 
-var errSilentFleet = pgerr.ConsoleError("no answer in time from the fleet's actor")
+var errSilentFleet = pgerr.ConsoleError("no answer in time from the part of Fencepost that tracks the fleet")
 
 // everywhere has every member do something, or this process where there is no fleet. Without an error each has answered
 // or is said not to have.
@@ -186,7 +186,7 @@ func operate(ctx context.Context, ops Operations, limit time.Duration, verb stri
 	case !ok:
 		return nil, context.Cause(ctx)
 	case len(result.Answers) == 0:
-		return nil, pgerr.ConsoleError("no live member of the fleet can carry it out")
+		return nil, pgerr.ConsoleError("no live member of the fleet can run the command")
 	}
 	return result.Answers, nil
 }

@@ -238,7 +238,7 @@ func TestWithoutAFleet(t *testing.T) {
 		for query, want := range map[string]string{
 			"PAUSE FLEET": "NOTICE 00000 no fleet is configured: PAUSE applies to this process only\nmember text, address text, result text\nNULL|NULL|ok\n= PAUSE\n",
 			"RESUME nosuch FLEET": "NOTICE 00000 no fleet is configured: RESUME applies to this process only\nERROR 08P01 RESUME failed on 1 of 1 members\n" +
-				"  database nosuch is not paused\n  Members that answered ok have carried it out.\n",
+				"  database nosuch is not paused\n  The command took effect on the members that answered ok.\n",
 		} {
 			if got := s.query(query); got != want {
 				t.Errorf("%s: %s", query, got)

@@ -48,7 +48,7 @@ func (x *execution) forget(ref ShardRef) error {
 	case !ok:
 		return x.silence(ref)
 	case row.Static:
-		return pgerr.ConsoleError("shard " + ref.Name + " has no roles").
+		return pgerr.ConsoleError("shard " + ref.Name + " does not track a primary").
 			WithDetail("Its only host has the role any: Fencepost keeps no timeline or system identifier for it.")
 	}
 	reply := make(chan uint64, 1)

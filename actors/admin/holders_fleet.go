@@ -64,7 +64,7 @@ func packedQueries(ctx context.Context, ops Operations, byApplication bool) ([][
 		all = queries.Merge(all, most)
 		rows = packed(all)
 	}
-	return append(rows, []string{"", fmt.Sprintf("all but its %d heaviest shapes count as other", most)}), err
+	return append(rows, []string{"", fmt.Sprintf("only its %d heaviest shapes are listed; the rest are counted as other", most)}), err
 }
 
 // fromMembers asks every member and passes each value to take. gaps name those that gave none, or not all.
@@ -97,7 +97,7 @@ func fromMembers[T any](ctx context.Context, ops Operations, take func(member st
 	for i := range d.Members {
 		m := &d.Members[i]
 		if m.State == cluster.Dead && !slices.ContainsFunc(answers, func(a cluster.Answer) bool { return a.Member == m.Member }) {
-			gaps = append(gaps, fmt.Sprintf("member %s is left out: it is not heard", m.Member))
+			gaps = append(gaps, fmt.Sprintf("member %s is left out: it is unreachable", m.Member))
 		}
 	}
 	return slices.Compact(gaps), nil

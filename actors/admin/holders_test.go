@@ -71,7 +71,7 @@ func TestHoldersAndQueriesOfAFleet(t *testing.T) {
 		for _, r := range all {
 			calls += r.Calls
 		}
-		has(t, fmt.Sprint(calls, gaps, err), "2014 [member b: all but its 1", "<nil>")
+		has(t, fmt.Sprint(calls, gaps, err), "2014 [member b: only its 1", "<nil>")
 
 		has(t, s.query("RESET QUERIES; SHOW QUERIES"), "ERROR")
 		has(t, s.query("RESET ALL; SHOW QUERIES"), "= RESET", "stock")

@@ -75,7 +75,7 @@ func (r *roll) checkNames(without []string) error {
 		case !known:
 			strange = name // it may have been gone before this member came
 		case state == cluster.Alive:
-			return pgerr.ConsoleError("member " + name + " is alive: it takes part")
+			return pgerr.ConsoleError("member " + name + " is alive, so it cannot be left out")
 		default:
 			gone++
 		}
@@ -122,9 +122,9 @@ func (r *roll) complete(without []string) error {
 	case r.size <= 1:
 		absent = silent
 	}
-	why := fmt.Sprintf("%d of %d members are heard", r.heard(), max(r.size, r.heard()+len(silent)))
+	why := fmt.Sprintf("%d of %d members are reachable", r.heard(), max(r.size, r.heard()+len(silent)))
 	if len(absent) > 0 {
-		why += "; not heard: " + strings.Join(absent, ", ")
+		why += "; unreachable: " + strings.Join(absent, ", ")
 	} else {
 		why += "; this member does not know the others by name"
 	}
@@ -152,7 +152,7 @@ func (x *execution) stillWhole(answers []cluster.Answer, without []string) error
 		return err
 	}
 	if name := r.unasked(answers); name != "" {
-		return pgerr.ConsoleError("member " + name + " has joined meanwhile and has not carried it out")
+		return pgerr.ConsoleError("member " + name + " joined in the meantime and has not run the command")
 	}
 	return nil
 }

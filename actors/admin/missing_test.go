@@ -28,25 +28,25 @@ func TestWhoIsMissing(t *testing.T) {
 		{"whole", 3, whole, "", ""},
 		{"whole, fleet_size unknown", 1, whole, "", ""},
 		{"alone", 1, whole[:1], "", ""},
-		{"one is dead", 3, torn, "", "2 of 3 members are heard; not heard: c"},
-		{"one is dead, fleet_size unknown", 1, torn, "", "2 of 3 members are heard; not heard: c"},
+		{"one is dead", 3, torn, "", "2 of 3 members are reachable; unreachable: c"},
+		{"one is dead, fleet_size unknown", 1, torn, "", "2 of 3 members are reachable; unreachable: c"},
 		{"the dead one is named", 3, torn, "c", ""},
 		{"the dead one is named, fleet_size unknown", 1, torn, "c", ""},
-		{"another one is named", 3, torn, "d", "2 of 3 members are heard; not heard: c"},
+		{"another one is named", 3, torn, "d", "2 of 3 members are reachable; unreachable: c"},
 		{"another one is named, fleet_size unknown", 1, torn, "d", "no such member: d"},
-		{"one that is alive is named", 3, torn, "b", "member b is alive: it takes part"},
-		{"two are missing, one is named", 4, torn, "c", "2 of 4 members are heard; this member does not know the others by name"},
+		{"one that is alive is named", 3, torn, "b", "member b is alive, so it cannot be left out"},
+		{"two are missing, one is named", 4, torn, "c", "2 of 4 members are reachable; this member does not know the others by name"},
 		{"two are missing and named", 4, torn, "c d", ""},
-		{"one was never heard", 3, whole[:2], "", "2 of 3 members are heard; this member does not know the others by name"},
+		{"one was never heard", 3, whole[:2], "", "2 of 3 members are reachable; this member does not know the others by name"},
 		{"one was never heard and is named", 3, whole[:2], "c", ""},
 		{"nobody is missing", 3, whole, "d", "no such member: d"},
-		{"one has left", 3, []run{{"a", alive}, {"b", alive}, {"c", left}}, "", "2 of 3 members are heard; not heard: c (left)"},
+		{"one has left", 3, []run{{"a", alive}, {"b", alive}, {"c", left}}, "", "2 of 3 members are reachable; unreachable: c (left)"},
 		{"one has left, fleet_size unknown", 1, []run{{"a", alive}, {"b", alive}, {"c", left}}, "", ""},
 		{"one has left and is named", 3, []run{{"a", alive}, {"b", alive}, {"c", left}}, "c", ""},
 		{"one has another in its place", 3, append([]run{{"z", dead}}, whole...), "", ""},
 		{"one runs again", 1, append([]run{{"c", dead}}, whole...), "", ""},
-		{"two runs of one are no two members", 3, []run{{"a", alive}, {"b", alive}, {"b", alive}}, "", "2 of 3 members are heard"},
-		{"one left once and is dead now", 1, []run{{"a", alive}, {"b", left}, {"b", dead}}, "", "1 of 2 members are heard; not heard: b"},
+		{"two runs of one are no two members", 3, []run{{"a", alive}, {"b", alive}, {"b", alive}}, "", "2 of 3 members are reachable"},
+		{"one left once and is dead now", 1, []run{{"a", alive}, {"b", left}, {"b", dead}}, "", "1 of 2 members are reachable; unreachable: b"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			fleetTest(t, func(t *testing.T, p, _ *process, f *fakeFleet, _ *fakeMember) {
@@ -95,7 +95,7 @@ func TestMemberFallsSilent(t *testing.T) {
 		}
 		f.fall(true)
 		time.Sleep(heartbeat)
-		if got, want := o.last(), "ERROR 08P01 SWITCHOVER of shard main was given up, writes resume\n  2 of 3 members are heard; not heard: c\n  An unreachable member"; !strings.HasPrefix(got, want) {
+		if got, want := o.last(), "ERROR 08P01 SWITCHOVER of shard main was aborted, writes resume\n  2 of 3 members are reachable; unreachable: c\n  An unreachable member"; !strings.HasPrefix(got, want) {
 			t.Error(got)
 		}
 		if p.shards[0].held() || b.shards[0].held() {
@@ -123,8 +123,8 @@ func TestMemberFallsSilentDuringPause(t *testing.T) {
 		change func(f *fakeFleet, m *fakeMember)
 		want   string
 	}{
-		"silent": {func(f *fakeFleet, _ *fakeMember) { f.fall(true) }, "ERROR 08P01 2 of 3 members are heard; not heard: c\n  It was undone"},
-		"comes":  {func(f *fakeFleet, _ *fakeMember) {}, "ERROR 08P01 member c has joined meanwhile and has not carried it out\n  It was undone"},
+		"silent": {func(f *fakeFleet, _ *fakeMember) { f.fall(true) }, "ERROR 08P01 2 of 3 members are reachable; unreachable: c\n  It was undone"},
+		"comes":  {func(f *fakeFleet, _ *fakeMember) {}, "ERROR 08P01 member c joined in the meantime and has not run the command\n  It was undone"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fleetTest(t, func(t *testing.T, p, b *process, f *fakeFleet, m *fakeMember) {

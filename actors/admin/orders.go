@@ -19,7 +19,7 @@ import (
 // made writes wait here.
 const maxOrders = 64
 
-var errWithdrawn = pgerr.ConsoleError("it was undone before it began")
+var errWithdrawn = pgerr.ConsoleError("the command was cancelled before it began")
 
 // withdrawn reports whether an order was withdrawn; c.mu is held.
 func (c *Console) withdrawn(order string) bool { return order != "" && slices.Contains(c.over, order) }

@@ -67,7 +67,9 @@ func (q ShardQuestion) Answers(ctx context.Context) []Described {
 // silentShard is the error of a shard whose actor did not answer in time.
 type silentShard struct{ name string }
 
-func (s *silentShard) Error() string { return "no answer in time from the actor of shard " + s.name }
+func (s *silentShard) Error() string {
+	return "no answer in time from the part of Fencepost that tracks shard " + s.name
+}
 
 // electedHosts finds the host that each shard sends its writes to, "" if there is none. What the settings and the lanes
 // tell saves the question; a shard that is not in the result did not answer in time.

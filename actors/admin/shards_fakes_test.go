@@ -172,7 +172,7 @@ func hostRows(now time.Time) []shard.HostRow {
 	standby.Strength, standby.Cause, standby.Why, standby.Objection = role.Demoted, role.CauseInRecovery, "it is in recovery", "it is in recovery"
 	standby.Lag, standby.Reads = trail.Lag{Time: 120 * time.Millisecond, TimeKnown: true, Bytes: 4096, BytesKnown: true}, true
 	bare := row("pg3.example:5433", "10.0.0.3:5433", role.Observation{Verdict: role.InRecovery, Asked: now, Source: role.Login})
-	bare.Role, bare.Strength, bare.ReadsWhy, bare.BannedUntil = election.Replica, role.Demoted, "it is banned", now.Add(30*time.Second)
+	bare.Role, bare.Strength, bare.ReadsWhy, bare.BannedUntil = election.Replica, role.Demoted, "it is temporarily banned after connection failures", now.Add(30*time.Second)
 	readOnly := row("", "10.0.0.4:5433", seen(role.ReadOnly, time.Second))
 	readOnly.Strength, readOnly.Why, readOnly.ReadsWhy = role.Demoted, "it is read-only", "it is read-only"
 	old := row("pg5.example:5433", "10.0.0.5:5433", seen(role.Writable, time.Second))

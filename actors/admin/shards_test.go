@@ -38,7 +38,7 @@ func TestShardThatDoesNotAnswer(t *testing.T) {
 		"SHOW SHARDS":      "main|NULL|NULL|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL|" + NoAnswer + "|NULL|NULL|NULL|NULL\nreports|healthy|",
 		"SHOW REPLICATION": "main|" + strings.Repeat("NULL|", 15) + NoAnswer + "\nreports|/run/postgresql:5432|",
 		"SHOW ELECTIONS":   "NULL|main|NULL|NULL|NULL|NULL|NULL|" + NoAnswer + "\n1999-12-31 22:00:00.000 UTC|reports|",
-		"FORGET main":      "ERROR 08P01 no answer in time from the actor of shard main\n",
+		"FORGET main":      "ERROR 08P01 no answer in time from the part of Fencepost that tracks shard main\n",
 	} {
 		t.Run(query, func(t *testing.T) {
 			inProcess(t, "", func(t *testing.T, p *process) {
@@ -59,7 +59,7 @@ func TestShardThatDoesNotAnswer(t *testing.T) {
 func TestForgetThatIsNotAnswered(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		p.shards[0].set(func(s *fakeShard) { s.deaf = true })
-		if got := p.session("ops").query("FORGET main"); !strings.HasPrefix(got, "ERROR 08P01 no answer in time from the actor of shard main\n") {
+		if got := p.session("ops").query("FORGET main"); !strings.HasPrefix(got, "ERROR 08P01 no answer in time from the part of Fencepost that tracks shard main\n") {
 			t.Error(got)
 		}
 	})

@@ -15,7 +15,7 @@ import (
 )
 
 // NoAnswer stands in the row of a shard whose actor did not answer in time, under reason or note; all else is NULL.
-const NoAnswer = "no answer in time from the shard's actor"
+const NoAnswer = "no answer in time from the part of Fencepost that tracks the shard"
 
 // What a host is now, in SHOW REPLICATION and metrics.
 const (

@@ -23,7 +23,7 @@ func standbyHint(r *shard.Row) string {
 			"primary_conninfo. If it is the real primary, add it to hosts and RELOAD. If not, save its data before you rebuild the standby.", h.Host, r.View.Elected)
 	}
 	if h := r.Hosts[i]; h.Lag.Forked && h.Last.Timeline == r.Floor.Timeline {
-		return fmt.Sprintf("The standby %s has another history than %s. Save its data first, because it may have commits that the primary lacks. "+
+		return fmt.Sprintf("The standby %s has a WAL history that differs from that of %s. Save its data first, because it may have commits that the primary lacks. "+
 			"Rebuild it from a new base backup: pg_rewind may find nothing to do, "+
 			"because both have the same timeline number. It gets reads again once it replays the primary's WAL.", h.Host, r.View.Elected)
 	}
@@ -62,10 +62,10 @@ func furthestAhead(r *shard.Row) string {
 		}
 	}
 	if level != nil {
-		text += " Equally far: " + strings.Join(level, ", ") + "."
+		text += " Equally far ahead: " + strings.Join(level, ", ") + "."
 	}
 	if !best.Lag.Measured && len(all) > 1+len(level) {
-		text += " This process has seen no primary: one that an earlier failover left behind may only seem to be ahead." +
+		text += " This process has seen no primary. A standby that an earlier failover left behind may only seem to be ahead." +
 			" Before you promote, check in the standbys' logs that they last streamed the same timeline."
 	}
 	if unreplayed := best.Last.LagBytes; best.Lag.Measured && best.Lag.Bytes > unreplayed {

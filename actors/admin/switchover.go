@@ -160,7 +160,7 @@ func (w *switching) read(answers []cluster.Answer) (quiet, moved bool, err error
 			w.from = h.from
 		}
 		if h.from != w.from {
-			return false, false, w.doubt(a, fmt.Sprintf("its primary is %s, that of others %s", h.from, w.from))
+			return false, false, w.doubt(a, fmt.Sprintf("its primary is %s, but other members use %s", h.from, w.from))
 		}
 		if !h.held && !h.moved() {
 			return false, false, w.doubt(a, "its writes were no longer paused")
@@ -218,7 +218,7 @@ func (w *switching) abort(err error) error {
 	}
 	e := asError(err)
 	w.x.c.log.Warn().Str("shard", w.shard).Str("from", w.from).Str("reason", inOneLine(e)).Msg("switchover: given up, writes resume")
-	given := pgerr.ConsoleError("SWITCHOVER of shard " + w.shard + " was given up, writes resume")
+	given := pgerr.ConsoleError("SWITCHOVER of shard " + w.shard + " was aborted, writes resume")
 	if e.Code != given.Code { // a cancel, the end of the process
 		return e.WithDetail(given.Message)
 	}

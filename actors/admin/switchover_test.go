@@ -171,17 +171,17 @@ func TestSwitchoverIsGivenUp(t *testing.T) {
 			"member c: no answer in time", beatLimit + holdFor},
 		"a member answers something else": {func(_, _ *process, _ *fakeMember, row *[]string) { *row = []string{"yes"} }, "member c: its answer is unreadable", 0},
 		"a shard's actor does not answer": {func(_, b *process, _ *fakeMember, _ *[]string) { b.shards[0].set(func(s *fakeShard) { s.mute = true }) },
-			"member b: no answer in time from the actor of shard main", beatLimit - beatLimit/4},
+			"member b: no answer in time from the part of Fencepost that tracks shard main", beatLimit - beatLimit/4},
 		"a loop does not answer": {func(_, b *process, _ *fakeMember, _ *[]string) { b.lanes[0].set(func(l *fakeLanes) { l.mute = true }) },
 			"member b: no answer in time from event loop 0", beatLimit - beatLimit/4},
 		"there is no primary": {func(p, _ *process, _ *fakeMember, _ *[]string) { p.shards[0].elect("") }, "member a: no primary is known", 0},
 		"members have different primaries": {func(_, b *process, _ *fakeMember, _ *[]string) { b.shards[0].elect("10.0.0.9:5433") },
-			"member b: its primary is 10.0.0.9:5433, that of others 10.0.0.1:5433", 0},
+			"member b: its primary is 10.0.0.9:5433, but other members use 10.0.0.1:5433", 0},
 		"a member's writes go on": {func(_, _ *process, _ *fakeMember, row *[]string) { (*row)[0] = "no" }, "member c: its writes were no longer paused", 0},
 		"a shard without roles": {func(_, b *process, _ *fakeMember, _ *[]string) {
 			b.shards[0].set(func(s *fakeShard) { s.row.Static = true })
 		},
-			"member b: shard main has no roles: Its only host has the role any: there is no second host to switch to.", 0},
+			"member b: shard main does not track a primary: Its only host has the role any: there is no second host to switch to.", 0},
 		"another switchover": {func(_, b *process, _ *fakeMember, _ *[]string) {
 			order1(b, time.Minute, holdVerb, "main", "other", "1000", "")
 		},
@@ -213,7 +213,7 @@ func TestSwitchoverIsGivenUp(t *testing.T) {
 					}
 				}
 				took := time.Since(began)
-				if got := o.last(); !strings.HasPrefix(got, "ERROR 08P01 SWITCHOVER of shard main was given up, writes resume\n  "+c.want) {
+				if got := o.last(); !strings.HasPrefix(got, "ERROR 08P01 SWITCHOVER of shard main was aborted, writes resume\n  "+c.want) {
 					t.Error(got)
 				}
 				if took > c.after+20*time.Millisecond || took < c.after-heartbeat {
@@ -241,10 +241,10 @@ func TestSwitchoverEndsWithItsSession(t *testing.T) {
 		want string
 	}{
 		"cancel": {func(p *process, o *operator) { p.system.Root.Send(p.console, &frontend.Interrupt{From: o.pid}) },
-			goNow + "ERROR 57014 canceling statement due to user request\n  SWITCHOVER of shard main was given up, writes resume\n"},
+			goNow + "ERROR 57014 canceling statement due to user request\n  SWITCHOVER of shard main was aborted, writes resume\n"},
 		"leaving": {func(p *process, o *operator) { p.stop(o.pid) }, goNow},
 		"the end of the process": {func(p *process, o *operator) { p.stop(p.console) },
-			goNow + "FATAL 57P01 server shutting down\n  SWITCHOVER of shard main was given up, writes resume\n  Reconnect.\n"},
+			goNow + "FATAL 57P01 server shutting down\n  SWITCHOVER of shard main was aborted, writes resume\n  Reconnect.\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fleetTest(t, func(t *testing.T, p, b *process, f *fakeFleet, m *fakeMember) {

@@ -56,7 +56,7 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 	case hidesCatalog && MajorVersion(c.ParameterStatus("server_version")) >= 17, found.origin.Triggers:
 		found.triggered, err = askTriggered(ctx, c, t, found.origin.Identity.DefaultRole)
 		if err != nil {
-			return found, fmt.Errorf("what login triggers have left: %w", err)
+			return found, fmt.Errorf("check the session state from login triggers: %w", err)
 		}
 	}
 	if t.SamplesFunctions && found.origin.Known() {

@@ -43,7 +43,7 @@ const (
 	resetting
 )
 
-var errNotAtRest = errors.New("the server did not come to rest in time after its client had left")
+var errNotAtRest = errors.New("the server connection did not become idle in time after its client disconnected")
 
 func (b *Backend) startCleaning(m *Clean) {
 	if b.phase != idle && b.phase != left {
@@ -168,7 +168,7 @@ func (b *Backend) cleanNext() {
 		// The rest of a message is still to come.
 	case b.clean.discard:
 		b.mayTerminate = true
-		b.end(true, errors.New("the request that its client had left has ended"))
+		b.end(true, errors.New("the request of its disconnected client has ended"))
 	case b.leases.Spoiled():
 		b.end(true, errors.New("a cancel may still arrive for it"))
 	case b.leases.InFlight() > 0:
@@ -180,7 +180,7 @@ func (b *Backend) cleanNext() {
 		b.end(true, errors.New("the transaction could not be ended"))
 	case b.clean.reset != "" && b.clean.reset != unlisten && b.login.Triggered.Fragile:
 		b.mayTerminate = true
-		b.end(true, errors.New("a reset would remove what login triggers have left"))
+		b.end(true, errors.New("a reset would remove the session state from login triggers"))
 	case b.clean.reset != "" && b.clean.step != resetting:
 		b.clean.step = resetting
 		b.request(b.clean.reset)

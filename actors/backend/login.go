@@ -207,7 +207,7 @@ func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tl
 	}
 	if n := h.Frontend.ReadBufferLen(); n != 0 || h.TxStatus != wire.TxIdle {
 		h.Conn.Close()
-		return nil, fmt.Errorf("server is not at rest after login (%d bytes unread, status %c)", n, h.TxStatus)
+		return nil, fmt.Errorf("server is not idle after login (%d bytes unread, status %c)", n, h.TxStatus)
 	}
 	if err := h.Conn.SetDeadline(time.Time{}); err != nil {
 		h.Conn.Close()

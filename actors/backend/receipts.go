@@ -150,7 +150,7 @@ func (b *Backend) feedMessage(p []byte) (n int) {
 	}
 	b.writeForExchange(r.exchange.Take(m))
 	if !fragment.Last && !r.exchange.Spill(m) {
-		b.endGarbled(fmt.Errorf("%w: a very long answer to the query for a receipt", errDesync))
+		b.endGarbled(fmt.Errorf("%w: a very long answer to the query for the transaction ID", errDesync))
 	}
 	return n
 }

@@ -22,7 +22,7 @@ import (
 //   - The screen keeps the news of a commit from a client whose request Fencepost has cancelled (screen.go).
 
 var (
-	errDesync  = errors.New("the server's answers do not match what was asked")
+	errDesync  = errors.New("the server's responses do not match the requests")
 	errGoodbye = errors.New("the server ended an idle connection")
 )
 

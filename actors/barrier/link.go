@@ -35,7 +35,7 @@ var (
 	terminate          = wire.AppendTerminate(nil)
 
 	errUnanswered = fmt.Errorf("no answer for %v", unanswered)
-	errPooled     = errors.New("another pooler is in between, behind which the server may change unnoticed")
+	errPooled     = errors.New("another pooler is in between and could switch servers unnoticed")
 	errSense      = errors.New("its answer is not one row")
 )
 
@@ -129,7 +129,7 @@ func (l *link) dial(now time.Time) {
 
 // logIn returns the first login that the server takes, or the first refusal.
 func logIn(ctx context.Context, d backend.Dialer, spec *Spec, host, application string) (_ *backend.Login, borrowed bool, first error) {
-	first = errors.New("there is nobody to log in as")
+	first = errors.New("there is no user to log in as")
 	for i, as := range spec.Logins {
 		login, err := d.Dial(ctx, backend.Target{Host: host, Name: spec.Shard.NameOf(host), User: as.User, Database: as.Database, Source: as.Source, Identify: true,
 			Dedicated: true, Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": application}})

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	errStopped  = errors.New("what listened for this client has ended")
+	errStopped  = errors.New("the listener for this client's notifications has stopped")
 	errSilent   = errors.New("the server does not answer")
 	errLong     = errors.New("the server does not speak the protocol")
 	errUnmarked = errors.New("the server does not notify the connection that listens (is there another pooler in between?)")

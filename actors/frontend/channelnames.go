@@ -77,7 +77,7 @@ func (l *listening) readChannels(answers []byte) (map[string]bool, error) {
 			row, ok := channels.DecodeRow(m.Body, 1)
 			switch {
 			case !ok:
-				return nil, errors.New("the server does not say what it listens to")
+				return nil, errors.New("the server did not report the channels that the session listens to")
 			case query == 0:
 				listed[string(row[0])] = true
 			default:

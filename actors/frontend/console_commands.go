@@ -69,7 +69,7 @@ func (c *console) command(body []byte) {
 	}
 	text, ok := wire.QueryText(body)
 	if !ok {
-		c.fail(pgerr.ProtocolViolation("query without end"))
+		c.fail(pgerr.ProtocolViolation("query string is not terminated"))
 		return
 	}
 	c.ask(Command{Text: string(text)})

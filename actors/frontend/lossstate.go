@@ -86,7 +86,7 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 	e := l.outcome.Tell(why)
 	switch {
 	case l.commit != nil:
-		detail = cmp.Or(detail, l.obstacle, "the wait for it was ended")
+		detail = cmp.Or(detail, l.obstacle, "the wait for the outcome was interrupted")
 		if l.commit.result == outcome.NotCommitted {
 			detail = ""
 		}

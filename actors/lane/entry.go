@@ -301,7 +301,7 @@ func (l *Lane) terminated(who *actor.PID) {
 	e.gone()
 }
 
-var errBackendFailed = errors.New("internal error: the connection's actor failed")
+var errBackendFailed = errors.New("internal error: the handler of the connection failed")
 
 // dialFailed has a backend that could not be opened.
 func (e *entry) dialFailed(m *backend.DialFailed) {

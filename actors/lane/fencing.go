@@ -96,7 +96,7 @@ func (l *Lane) fenced(m *backend.Fenced) {
 	if m.Err != nil {
 		l.stats.Fences[FenceFailed]++
 		l.deps.Log.Warn().Err(m.Err).Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Msg("fence failed")
-		e.closeUnfit(f.co, "its fence failed: "+m.Err.Error())
+		e.closeUnfit(f.co, "its primary check failed: "+m.Err.Error())
 		return
 	}
 	l.stats.FenceTime.Observe(m.Answered.Sub(m.Asked))
@@ -116,7 +116,7 @@ func (l *Lane) fenced(m *backend.Fenced) {
 	switch next {
 	case grant.Close:
 		l.stats.Fences[FenceNo]++
-		e.closeUnfit(f.co, "its fence said no")
+		e.closeUnfit(f.co, "its primary check showed that it must not get writes")
 		l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Stringer("reason", why).Msg("fence said no")
 	case grant.AskAgain: // not counted: the checkout has had no answer yet
 		f.brief = false
@@ -211,7 +211,7 @@ func (l *Lane) tickFences() {
 			e.endFence()
 			l.stats.Fences[FenceSlow]++
 			l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Dur("after", now.Sub(f.began)).Msg("fence unanswered")
-			e.closeUnfit(nil, "it did not answer its fence")
+			e.closeUnfit(nil, "it did not answer its primary check")
 			if co != nil {
 				l.refuseWith(co, pgerr.FenceUnanswered(now.Sub(f.began)))
 			}

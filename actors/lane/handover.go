@@ -203,6 +203,6 @@ func (s *sibling) discard(p *parcel) {
 	s.hp.returnPermit()
 	l.reportTo(e.shard, &shard.HostLost{Host: s.hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: time.Now()})
 	if e.hp = s.hp; l.spec.LogCloses {
-		e.log(l.deps.Log.Info()).Str("reason", "outdated between two event loops").Bool("expected", true).Dur("age", time.Since(e.b.OpenedAt())).Msg("server connection closed")
+		e.log(l.deps.Log.Info()).Str("reason", "it became obsolete while moving to another event loop").Bool("expected", true).Dur("age", time.Since(e.b.OpenedAt())).Msg("server connection closed")
 	}
 }

@@ -117,7 +117,7 @@ func (w *worker) borrow(own *failure, limit time.Duration) *failure {
 		f := w.open(cfg, time.Until(end))
 		if f == nil {
 			go w.tryOwn(w.beside, limit)
-			return &failure{kind: own.kind, code: own.code, err: fmt.Errorf("%w; it asks as %q in database %q instead", own.err, o.User, o.Database)}
+			return &failure{kind: own.kind, code: own.code, err: fmt.Errorf("%w; the monitor logs in as %q in database %q instead", own.err, o.User, o.Database)}
 		}
 		if !f.concernsLogin() {
 			break

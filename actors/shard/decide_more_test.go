@@ -188,7 +188,7 @@ func TestShardBans(t *testing.T) {
 		if p.probes(hostB) == 0 {
 			t.Error("its monitor was not asked for a probe")
 		}
-		if h := p.host(hostB); h.BannedUntil.IsZero() || h.ReadsWhy != "it is banned" || h.Reads {
+		if h := p.host(hostB); h.BannedUntil.IsZero() || h.ReadsWhy != "it is temporarily banned after connection failures" || h.Reads {
 			t.Errorf("row: %+v", h)
 		}
 		p.probed(late) // asked for before

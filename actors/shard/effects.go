@@ -43,7 +43,7 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 		a.mem.history.counts.Doubts++
 		a.logTransition(now, zerolog.InfoLevel, "doubt", e.Host, e.Why)
 	case election.DoubtOver:
-		a.logTransition(now, zerolog.InfoLevel, "doubt over", e.Host, "it was proven by an answer requested after the last doubt")
+		a.logTransition(now, zerolog.InfoLevel, "doubt over", e.Host, "a check after the last sign of trouble confirmed that it is the primary")
 	case election.Demoted:
 		a.mem.history.counts.Demotions++
 		a.logTransition(now, zerolog.WarnLevel, "demoted", e.Host, e.Why)
@@ -68,7 +68,7 @@ func (a *decider) electionEffect(now, at time.Time, e election.Effect) {
 	case election.Disagreement:
 		a.logTransition(now, zerolog.WarnLevel, "disagreement", "", "the hosts belong to different clusters: "+e.Which)
 	case election.Outrun:
-		a.logTransition(now, zerolog.WarnLevel, "outrun", e.Host, fmt.Sprintf("a newer connection to this address leads to another server (%s, timeline %d) than its monitor's: the monitor connects anew", e.Newer.Verdict, e.Newer.Timeline))
+		a.logTransition(now, zerolog.WarnLevel, "outrun", e.Host, fmt.Sprintf("a newer connection to this address leads to another server (%s, timeline %d) than the monitor's connection, so the monitor reconnects", e.Newer.Verdict, e.Newer.Timeline))
 		a.monitors.reconnect(a.ctx, e.Host, e.Newer.Dialled)
 	case election.SourceChanged, election.Deposed, election.Noticed:
 		a.sources.effect(now, e)
@@ -123,7 +123,7 @@ func (a *decider) finish(now time.Time) {
 	// may raise the floor, which unseats; only of whoever is elected after that may health hear a proof; pace and view come
 	// from what all of them have made of the message.
 	if elected := a.election.View().Elected; a.mem.addresses.dropGone(elected) {
-		a.replaceHosts(now, "an address is gone from its name")
+		a.replaceHosts(now, "a host name no longer resolves to one of its addresses")
 	}
 	a.endPause(now, a.mem.pause.over(now, a.election.View()))
 	a.rest.look(now, a.cfg.Shard, &a.monitors)

@@ -55,7 +55,7 @@ func (e explainer) hint(rows []election.HostRow) string {
 		return fmt.Sprintf("Member %s writes to %s, which belongs to another cluster than this member's servers. Give all members the same hosts "+
 			"and system_identifier, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", seat.Member, seat.Host, e.shard)
 	case e.election.MissedCutover():
-		return fmt.Sprintf("This member was away when its fleet moved to another cluster. Give it the hosts and system_identifier of the other "+
+		return fmt.Sprintf("This member was absent when its fleet moved to another cluster. Give it the hosts and system_identifier of the other "+
 			"members, and RELOAD. If writes still wait then, run FORGET %s on the admin console.", e.shard)
 	case e.election.Outnumbered():
 		return "Hosts of the shard belong to different clusters. Set system_identifier to that of the right cluster, and RELOAD. " +
@@ -71,7 +71,7 @@ func (e explainer) hint(rows []election.HostRow) string {
 			"If that server is gone for good, run FORGET %s on the admin console."+forgetWarning, v.Floor.Timeline, v.Claim.Host, e.shard)
 	case behind && v.Floor.Timeline > v.Own:
 		return fmt.Sprintf("Another member sees or saw a primary on a later timeline: check this member's network connection to %s. "+
-			"If that server is gone for good or was withdrawn, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard)
+			"If that server is gone for good or was promoted by mistake, run FORGET %s on the admin console."+forgetWarning, v.Claim.Host, e.shard)
 	case behind && slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.NoTimelines && !r.Foreign && r.Objection != "" }):
 		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case behind && foreign && e.fixedID:
@@ -81,7 +81,7 @@ func (e explainer) hint(rows []election.HostRow) string {
 			"was paused?), or it belongs to a different cluster. " +
 			"If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case servesReadOnly(rows):
-		return "The shard's only server is read-only by its own settings, and is served as it is. Providers do that when the disk is nearly full."
+		return "The shard's only server is read-only by its own settings, and clients are still sent to it. Providers do that when the disk is nearly full."
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Only && r.Last.Verdict == role.InRecovery }):
 		return "The shard's only server is a standby. " + StandbyAdvice
 	case e.monitors.unsupported() != "":
@@ -99,7 +99,7 @@ const forgetWarning = " That gives up whatever was written to the newer primary,
 const (
 	StandbyAdvice   = `To read from it, give the host role = "replica" or the database target = "any". To write, add its primary to hosts.`
 	NoRoleAdvice    = `For a server without PostgreSQL's WAL functions, give the host role = "any": it is then served without a check.`
-	NoControlAdvice = `The server does not tell its system identifier: GRANT EXECUTE ON FUNCTION pg_control_system() TO the monitor's user, or give the host role = "any".`
+	NoControlAdvice = `The server does not report its system identifier: GRANT EXECUTE ON FUNCTION pg_control_system() TO the monitor's user, or give the host role = "any".`
 )
 
 // missing reports whether the floor is that of a host which only other members list, and no listed host was writable on it.

@@ -217,7 +217,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.mem.peers.stale = true
 			a.elect(now, now, election.FloorClaim(e))
 		case evidence.Doubt:
-			a.elect(now, now, election.Hint{Host: e.Host, Why: "reported by a peer: " + e.Why})
+			a.elect(now, now, election.Hint{Host: e.Host, Why: "reported by another member: " + e.Why})
 			a.monitors.probeAfterLoss(a.ctx, e.Host, a.election.View().Elected)
 		case evidence.Probe:
 			a.monitors.probe(a.ctx, e.Host)
@@ -242,7 +242,7 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			}
 			a.mem.trail.ForgetWriters()
 			clear(a.mem.peers.claimed) // what the others were told before the order may be void for them: tell it again
-			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: system identifier and floor were cleared, except for what was seen since it was given")
+			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: the system identifier and highest timeline were cleared; what was observed after the command is kept")
 			a.elect(now, now, election.Forget{Generation: e.Generation, At: e.At, Relayed: !e.At.Equal(a.mem.peers.ownOrderAt)})
 		case evidence.Refused:
 			a.log.Warn().Str("host", string(e.Host)).Str("member", e.Member).Str("reason", e.Why).Msg("shard: a peer's claim was rejected")
@@ -262,7 +262,7 @@ func (p *peers) hear(m *cluster.Members, ttl time.Duration) evidence.MembersHear
 func (p *peers) isolate(e evidence.Isolated) (level zerolog.Level, why string) {
 	p.isolated = e.Why
 	if e.Why == "" {
-		return zerolog.InfoLevel, "writes are granted again"
+		return zerolog.InfoLevel, "writes are allowed again"
 	}
 	return zerolog.WarnLevel, e.Why
 }
@@ -273,9 +273,9 @@ func (a *decider) ready(now time.Time, m *cluster.Ready) {
 		return
 	}
 	a.mem.peers.ready, a.stale = true, true
-	why := "no other member was heard: this member grants writes on its own evidence"
+	why := "no other member answered, so this member allows writes based on its own checks"
 	if m.Joined {
-		why = "received the fleet's evidence"
+		why = "received the other members' checks of the hosts"
 	}
 	a.logTransition(now, zerolog.InfoLevel, "fleet", "", why)
 	a.elect(now, now, election.FleetHeard{})

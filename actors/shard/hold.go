@@ -58,10 +58,10 @@ func (e explainer) holdHint(held election.Held) string {
 			"and give up whatever was written to %[1]s. To switch to %[1]s, stop the old primary or %[4]s; its last commits may be missing there.",
 			held.Candidate, old, forget, accept)
 	case e.election.BehindFloor():
-		return fmt.Sprintf("%[1]s was withdrawn, but another member has reported its timeline. To keep %[2]s, %[3]s. "+
+		return fmt.Sprintf("%[1]s was rejected with FORGET, but another member has reported its timeline. To keep %[2]s, %[3]s. "+
 			"To switch to %[1]s and give up what was written since, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Withdrawn:
-		return fmt.Sprintf("%[1]s is writable, but FORGET has withdrawn its promotion, so it may lack commits of %[2]s. Bring that server back, or "+
+		return fmt.Sprintf("%[1]s is writable, but an operator rejected its promotion with FORGET, so it may lack commits of %[2]s. Bring that server back, or "+
 			"promote one of its standbys. To switch to %[1]s and give up those commits, %[3]s. Do the same if it was rebuilt and promoted since.",
 			held.Candidate, old, accept)
 	}

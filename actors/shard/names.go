@@ -222,7 +222,7 @@ func (a *decider) resolved(now time.Time, m *monitor.Resolved) {
 	for _, e := range a.mem.addresses.resolve(settings, m, a.election.View().Elected) {
 		a.elect(now, now, e)
 	}
-	a.replaceHosts(now, m.Name+" has other addresses")
+	a.replaceHosts(now, m.Name+" resolves to different addresses")
 	a.namesakes.compare(a, now)
 	a.stale = true
 }

@@ -80,7 +80,7 @@ func readNotice(path string) (*KeptNotice, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if n.Generation == 0 || n.Posted.IsZero() { // an empty object must not pass for "there is no primary"
-		return nil, fmt.Errorf("%s: a notice without its generation or its time", path)
+		return nil, fmt.Errorf("%s: the report lacks its generation or its time", path)
 	}
 	return &n, nil
 }
@@ -186,6 +186,6 @@ func (s *sources) recall(now time.Time, m *Recall) {
 	a.elect(now, now, election.Tick{})
 	a.stale = true
 	if kept, ok := a.mem.notices.rules.Kept(a.election, config.Webhook); ok && !kept.Spent {
-		a.logTransition(now, zerolog.InfoLevel, "source", "", fmt.Sprintf("source webhook %s (generation %d, told to an earlier process)", kept.Notice, kept.Generation))
+		a.logTransition(now, zerolog.InfoLevel, "source", "", fmt.Sprintf("source webhook %s (generation %d, received by an earlier process)", kept.Notice, kept.Generation))
 	}
 }

@@ -81,7 +81,7 @@ func (p *pause) over(now time.Time, v election.View) string {
 	case elected != "" && elected != p.from:
 		return "another host is the primary: writes resume"
 	case !now.Before(p.until):
-		return "given up: writes resume"
+		return "aborted: writes resume"
 	}
 	return ""
 }

@@ -65,11 +65,11 @@ func (s reads) objection(now time.Time, row election.HostRow) string {
 	case w.kind.Down(), w.kind == monitor.Starting, w.kind == monitor.Silent:
 		return "its monitor: " + w.kind.String()
 	case w.silent(now, row, s.settings.Election.UnhealthyAfter):
-		return fmt.Sprintf("nothing was heard from it for %v", s.settings.Election.UnhealthyAfter)
+		return fmt.Sprintf("it has not responded for %v", s.settings.Election.UnhealthyAfter)
 	case s.sources.noReads(row) != "":
 		return s.sources.noReads(row)
 	case w.banned(now):
-		return "it is banned"
+		return "it is temporarily banned after connection failures"
 	case row.Pending && slices.Contains(s.before, string(row.Host)):
 		return "" // what was known of it was dropped, and it has not been asked again yet
 	case last.Asked.IsZero():
@@ -90,7 +90,7 @@ func (s reads) lagObjection(lag trail.Lag) string {
 	case s.settings.MaxLagTime > 0 && lag.TimeKnown && lag.Time > s.settings.MaxLagTime:
 		return fmt.Sprintf("it lags %v (max_lag_time)", lag.Time.Round(time.Millisecond))
 	case s.settings.MaxLagTime > 0 && lag.Unbounded:
-		return "it has lagged since before this process first asked the primary (max_lag_time)"
+		return "it has lagged since before this process first checked the primary (max_lag_time)"
 	case s.settings.MaxLagBytes > 0 && lag.Bytes > s.settings.MaxLagBytes:
 		return fmt.Sprintf("it lags %d bytes (max_lag_bytes)", lag.Bytes)
 	}

@@ -137,7 +137,7 @@ func (s *sources) discover(now time.Time) {
 	if !slices.Equal(hosts, set.Hosts) {
 		set.Hosts = hosts
 		a.watchNames()
-		a.replaceHosts(now, "a source lists other members")
+		a.replaceHosts(now, "a cluster manager's list of servers has changed")
 	}
 }
 

@@ -73,7 +73,7 @@ func (j *Judge) adopt(c *claim) {
 	case c.adopted:
 	case slices.Contains(j.replicas, r.Host):
 		if r.Floor.Timeline > j.floor.Timeline {
-			j.refuse(c, fmt.Sprintf("it is on timeline %d, and has the role replica at this member: make the settings alike", r.Floor.Timeline))
+			j.refuse(c, fmt.Sprintf("it is on timeline %d, and has the role replica at this member: give all members the same settings", r.Floor.Timeline))
 		}
 	default:
 		c.adopted = true

@@ -110,13 +110,13 @@ func (j *Judge) whyYield(c *choice) string {
 	missed, otherMissed := j.standing == role.MissedForget, c.standing == role.MissedForget
 	switch {
 	case missed && !otherMissed:
-		return "this member was away when FORGET was given, so its hosts may be those from before a cutover"
+		return "this member was absent when FORGET was run, so its hosts may be those from before a cutover"
 	case otherMissed && !missed:
 		return ""
 	case j.servers(c.seen.SystemID) > j.servers(j.floor.SystemID):
 		return "more of this member's hosts belong to that cluster than to its own"
 	case c.standing < j.standing:
-		return "only one server has shown this member's cluster"
+		return "only one server has reported this member's system identifier"
 	case c.standing > j.standing:
 		return ""
 	}

@@ -57,7 +57,7 @@ func (j *Judge) alone() string {
 	}
 	for _, h := range j.hosts {
 		if h.addr != j.elected && !j.now.Before(h.last.Asked.Add(i.members.TTL)) {
-			return fmt.Sprintf("this member hears too few others of its fleet, and %s does not answer it: another server may have been promoted "+
+			return fmt.Sprintf("this member is in contact with too few other members, and %s does not answer: another server may have been promoted "+
 				"(isolated = fence)", h.name)
 		}
 	}

@@ -15,9 +15,9 @@ type Notice struct {
 
 func (n Notice) String() string {
 	if n.Deposed {
-		return fmt.Sprintf("deposed in generation %d", n.Generation)
+		return fmt.Sprintf("as no longer the primary, in generation %d", n.Generation)
 	}
-	return fmt.Sprintf("named in generation %d", n.Generation)
+	return fmt.Sprintf("as the primary, in generation %d", n.Generation)
 }
 
 // NewNoticed makes a Record of a notice; false if it cannot be told to others.
@@ -39,7 +39,7 @@ func (j *Judge) peerNoticed(e PeerObserved, h *host) {
 	if j.now.Sub(r.At) > noticeAge || r.Notice.Deposed != (r.Host == j.elected) {
 		return
 	}
-	why := fmt.Sprintf("a source of member %s has %s %s", e.Member, h.name, r.Notice)
+	why := fmt.Sprintf("a cluster manager of member %s reports %s %s", e.Member, h.name, r.Notice)
 	j.probe(h, why)
 	if sitting := j.find(j.elected); sitting != nil {
 		j.doubt(sitting, why)

@@ -25,12 +25,12 @@ var sentences = map[string][]string{
 		"primary of $shard is now $elected (timeline $timeline), after $without_primary_seconds s without one",
 		"primary of $shard is now $elected (timeline $timeline)", "primary of $shard is now $elected", "$shard has no primary: $reason"},
 	"shard: state":          {"$shard is in state $state: $reason"},
-	"shard: doubt":          {"primary $host of $shard is in doubt: $reason"},
+	"shard: doubt":          {"primary $host of $shard needs to be checked again: $reason"},
 	"shard: doubt over":     {"$host is confirmed as the primary of $shard"},
 	"shard: demoted":        {"$host no longer takes writes for $shard: $reason"},
 	"shard: conflict":       {"$shard has several writable servers: $reason"},
 	"shard: conflict over":  {"$shard no longer has several writable servers"},
-	"shard: outranked":      {"$shard leaves $host for the fleet's primary: $reason"},
+	"shard: outranked":      {"$shard switches from $host to the fleet's primary: $reason"},
 	"shard: hold":           {"$shard does not elect $host; $reason"},
 	"shard: hold over":      {"$shard no longer holds writes because of $host"},
 	"shard: barred":         {"$host will not be elected for $shard: $reason"},
@@ -49,15 +49,15 @@ var sentences = map[string][]string{
 	"monitor is up":                     {"connected to $host to watch its role"},
 	"host shows its role":               {"$host reports: $verdict, timeline $timeline", "$host reports: $verdict"},
 	"monitor lost its connection":       {"lost the monitor's connection to $host: $error"},
-	"monitor cannot see its host":       {"cannot ask $host for its role: $error"},
-	"monitor still cannot see its host": {"still cannot ask $host for its role ($count attempts): $error"},
+	"monitor cannot see its host":       {"cannot check the role of $host: $error"},
+	"monitor still cannot see its host": {"still cannot check the role of $host ($count attempts): $error"},
 	"probe is late":                     {"$host is slow to answer its monitor"},
 
 	"fleet: member joined":              {"member $member at $addr has joined the fleet"},
 	"fleet: member gone":                {"member $member at $addr is gone ($state)"},
 	"fleet: ready":                      {"the wait for the fleet is over; members alive: $members"},
 	"fleet: problem":                    {"$problem: $detail", "$problem"},
-	"fleet: a member's settings differ": {"member $member has other settings: $settings"},
+	"fleet: a member's settings differ": {"member $member has different settings: $settings"},
 }
 
 // anyTransition words the other transitions of a shard.

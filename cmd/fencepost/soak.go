@@ -38,14 +38,14 @@ func soakCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "soak URL...",
 		Short: "Put load on your own fleet while you stage failovers, and check every answer",
-		Long: `Work against the members as an application would, while you stage failovers and
+		Long: `Use the members as an application would, while you stage failovers and
 restarts. The clients write a ledger in a schema of their own, fencepost_soak_…,
 which is read back and removed at the end. The user needs CREATE on the database.
 
   fencepost soak --for 10m --html soak.html \
       postgres://app@10.0.0.1:6432/app postgres://app@10.0.0.2:6432/app
 
-It checks that acknowledged writes are there exactly once and refused ones absent,
+It checks that acknowledged writes are there exactly once and refused ones are absent,
 that no write reached a standby, that reads see what was acknowledged before them, and
 that no answer, setting or cancel is another client's. A URL may also name
 PgBouncer or a server; PGPASSWORD and ~/.pgpass apply. Ctrl-C ends the load early.

@@ -151,4 +151,4 @@ func (c *Credentials) answerMD5(salt []byte) (string, error) {
 	return "", pgerr.NoServerPassword(c.user)
 }
 
-var errGarbled = errors.New("the server's authentication request makes no sense")
+var errGarbled = errors.New("the server's authentication request is invalid")

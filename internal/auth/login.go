@@ -195,7 +195,7 @@ func (l *login) scram(mechanisms []byte) error {
 	}
 	want := "v=" + base64.StdEncoding.EncodeToString(hmacSHA256(keys.server, exchange))
 	if subtle.ConstantTimeCompare(signature, []byte(want)) != 1 {
-		return errors.New("the server does not know the user's SCRAM verifier: it is not the one that it pretends to be")
+		return errors.New("the server does not know the user's SCRAM verifier: it may be impersonating the real server")
 	}
 	l.mustBind = false
 	return nil

@@ -127,7 +127,7 @@ func TestPassThrough(t *testing.T) {
 			t.Errorf("%v: %v", m, err)
 		}
 		var other *pgerr.Error
-		if err := driver(t, c, server(renewed)); !errors.As(err, &other) || !strings.Contains(other.Message, "another SCRAM verifier") {
+		if err := driver(t, c, server(renewed)); !errors.As(err, &other) || !strings.Contains(other.Message, "a different SCRAM verifier") {
 			t.Errorf("%v: at a server with another verifier: %v", m, err)
 		}
 		e = NewExchange(m, "u", mustParse(t, "u", renewed))

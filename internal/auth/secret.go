@@ -112,7 +112,7 @@ func ParseSecret(user, s string) (*Secret, error) {
 // Errors of ParseChange.
 var (
 	errKinds = errors.New("the new and the old secret must both be passwords, both md5 hashes or both SCRAM verifiers")
-	errSalts = errors.New("the new and the old SCRAM verifier must have the same salt and iterations, which a client is told before it proves anything: " +
+	errSalts = errors.New("the new and the old SCRAM verifier must have the same salt and iterations, because a client receives them before it authenticates: " +
 		"make the new one with fencepost verifier")
 )
 

@@ -25,7 +25,7 @@ var (
 	// ErrTooLarge says that a catalog does not fit into Options.MaxBytes.
 	ErrTooLarge = errors.New("the catalog does not fit into max_catalog_bytes")
 	// ErrLook is in the error of a Read whose query has failed, or has returned something else than was asked for.
-	ErrLook = errors.New("look at the catalog")
+	ErrLook = errors.New("read the catalog")
 )
 
 // Read returns the catalog of a database. last is the result of the previous Read, or nil, and is itself returned if nothing has changed.

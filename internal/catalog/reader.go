@@ -133,7 +133,7 @@ func (r *reader) run() {
 	}
 	r.finishPurity()
 	if r.l.Unsure {
-		r.does(Opaque, "a text whose reading depends on settings")
+		r.does(Opaque, "SQL whose parsing depends on settings")
 		r.loosely()
 	}
 }
@@ -356,7 +356,7 @@ const maxNesting = 4
 // inner reads a text that this one runs.
 func (r *reader) inner(text []byte, pl, dynamic bool) {
 	if r.nesting >= maxNesting {
-		r.does(Opaque, "texts within texts")
+		r.does(Opaque, "deeply nested dynamic SQL")
 		return
 	}
 	in := reader{c: r.c, code: r.code, source: source{l: sqltext.Lex(text)}, pl: pl, dynamic: dynamic || r.dynamic, nesting: r.nesting + 1}

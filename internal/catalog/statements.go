@@ -15,7 +15,7 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 	case r.pl && (next.Sign == ':' || next.Sign == '=' || next.Sign == '[' || next.Sign == '.'):
 		return // a variable gets a value
 	case n.hash == anyName:
-		r.does(Opaque, "a command that is computed")
+		r.does(Opaque, "a command that is built at run time")
 	}
 	switch text {
 	case "set", "reset":
@@ -118,7 +118,7 @@ func (r *reader) create(t sqltext.Token) {
 	case temporary && l.Is(t, "function", "procedure"): // no look will see it: its maker answers for it from now on
 		parts, _ := r.split(first.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
 		if parts == nil {
-			r.does(Sticks, "a text that takes too long to read")
+			r.does(Sticks, "SQL that takes too long to analyze")
 			return
 		}
 		l = r.within(parts[0])

@@ -86,7 +86,7 @@ func formRule(key, text string, value any) string {
 func nameRule(name string) string {
 	rule := labelRule(name, maxName)
 	if rule != "" && len(name) > maxName {
-		rule += "; PostgreSQL keeps no more of it"
+		rule += "; PostgreSQL truncates longer names"
 	}
 	return rule
 }

@@ -71,7 +71,7 @@ func parseHost(raw any) (Host, string) {
 	case string:
 		addr, ok := parseAddr(written)
 		if !ok {
-			return Host{}, cmp.Or(urlRule(raw), `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; without a port 5432`)
+			return Host{}, cmp.Or(urlRule(raw), `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; the default port is 5432`)
 		}
 		return Host{Addr: addr, Role: RoleAuto}, ""
 	case map[string]any:
@@ -101,9 +101,9 @@ func parseOwnTLS(written map[string]any) (own OwnTLS, rule string) {
 		switch {
 		case key == "addr" || key == "role":
 		case fields[key] == nil:
-			return own, fmt.Sprintf("must have nothing but addr, role and a shard's server_tls keys in a host, not %q", key)
+			return own, fmt.Sprintf("must have only addr, role and a shard's server_tls keys in a host, not %q", key)
 		case key == "server_tls_sslmode" && !slices.Contains(own.Mode.words(), text):
-			return own, "must have a server_tls_sslmode out of " + quotedList(own.Mode.words())
+			return own, "must have a server_tls_sslmode that is one of " + quotedList(own.Mode.words())
 		case text == "":
 			return own, "must have a path as " + key
 		default:
@@ -118,5 +118,5 @@ func parseRole(raw any) (Role, string) {
 	if slices.Contains(RoleAuto.words(), word) {
 		return Role(word), ""
 	}
-	return RoleAuto, "must have a role out of " + quotedList(RoleAuto.words())
+	return RoleAuto, "must have a role that is one of " + quotedList(RoleAuto.words())
 }

@@ -126,7 +126,7 @@ func TestValues(t *testing.T) {
 
 // TestSections: what whole sections refuse.
 func TestSections(t *testing.T) {
-	const address = `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; without a port 5432`
+	const address = `must be addresses: "host:port", "[ipv6]:port" or "/directory" of a Unix socket; the default port is 5432`
 	for name, test := range map[string]struct {
 		text string
 		want []string
@@ -167,17 +167,17 @@ func TestSections(t *testing.T) {
 		"number as host": {"[shards.main]\nhosts = [5432]\n" + databases + users, []string{
 			`f.toml:2: shards.main.hosts: must be addresses such as "127.0.0.1:5432", or tables such as { addr = "127.0.0.1:5432" }`}},
 		"role unknown": {"[shards.main]\nhosts = [{ addr = \"a\", role = \"standby\" }]\n" + databases + users, []string{
-			`f.toml:2: shards.main.hosts: must have a role out of "auto", "primary", "replica", "any"`}},
+			`f.toml:2: shards.main.hosts: must have a role that is one of "auto", "primary", "replica", "any"`}},
 		"host without addr": {"[shards.main]\nhosts = [{ role = \"any\" }]\n" + databases + users, []string{
 			`f.toml:2: shards.main.hosts: must have an addr that is a string in each host`}},
 		"host with more": {"[shards.main]\nhosts = [{ addr = \"a\", port = 5432 }]\n" + databases + users, []string{
-			`f.toml:2: shards.main.hosts: must have nothing but addr, role and a shard's server_tls keys in a host, not "port"`}},
+			`f.toml:2: shards.main.hosts: must have only addr, role and a shard's server_tls keys in a host, not "port"`}},
 		"hosts as tables": {"[[shards.main.hosts]]\naddr = \"a\"\n" + databases + users, nil},
 		"console's names": {rest + "[databases.fencepost]\nshard = \"main\"\n[databases.pgbouncer]\nshard = \"main\"\n", []string{
 			`f.toml:7: databases.fencepost: must have another name: this one is reserved for the console`,
 			`f.toml:9: databases.pgbouncer: must have another name: this one is reserved for the console`}},
 		"long database name": {rest + "[databases." + strings.Repeat("n", 64) + "]\nshard = \"main\"\n", []string{
-			`f.toml:7: databases.` + strings.Repeat("n", 64) + `: must be a name of 1 to 63 bytes without control characters; PostgreSQL keeps no more of it`}},
+			`f.toml:7: databases.` + strings.Repeat("n", 64) + `: must be a name of 1 to 63 bytes without control characters; PostgreSQL truncates longer names`}},
 		"database nowhere": {shards + "[databases.app]\n" + users, []string{
 			`f.toml:3: databases.app.shard: must be set: the name of a [shards.NAME] section; or use hosts instead`}},
 		"database twice": {shards + databases + "hosts = [\"h\"]\n" + users, []string{
@@ -195,7 +195,7 @@ func TestSections(t *testing.T) {
 			`f.toml:8: databases.app.pool_sise: unknown key, did you mean pool_size?`}},
 		"database values": {shards + databases + "dbname = \"\"\nuser = \"" + strings.Repeat("u", 64) + "\"\npool_size = 0\nserver_lifetime = 60\n" + users, []string{
 			`f.toml:5: databases.app.dbname = "": must be a name of 1 to 63 bytes without control characters`,
-			`f.toml:6: databases.app.user = "` + strings.Repeat("u", 64) + `": must be a name of 1 to 63 bytes without control characters; PostgreSQL keeps no more of it`,
+			`f.toml:6: databases.app.user = "` + strings.Repeat("u", 64) + `": must be a name of 1 to 63 bytes without control characters; PostgreSQL truncates longer names`,
 			`f.toml:7: databases.app.pool_size = 0: must be a whole number from 1 to 100000`,
 			`f.toml:8: databases.app.server_lifetime = 60: must be a string with a unit, such as "60s": a number does not say whether it means seconds`}},
 		"database min above size": {shards + databases + "min_pool_size = 21\n" + users, []string{

@@ -56,7 +56,7 @@ func (r *reader) validateStateFile(c *Config, s *Shard, at []string) {
 	}
 	for _, name := range sortedKeys(c.Shards) {
 		if name < s.Name && c.Shards[name].StateFile == s.StateFile { // the paths of those before it begin there already
-			r.problem("must be a file of the shard's own, not that of "+name, written, at...)
+			r.problem("must be a separate file for each shard, but is also used by "+name, written, at...)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func (r *reader) validateAsking(c *Config, db *Database, at func(string) []strin
 	if shard == nil || len(shard.Hosts) == 0 || shard.HasRoles() {
 		return
 	}
-	const why = `: the host of its shard has the role "any", it has no monitor`
+	const why = `: the host of its shard has the role "any", so its role is not checked`
 	if slices.Contains([]Target{TargetStandby, TargetPreferStandby}, db.Target) {
 		r.problem("must not be set"+why, string(db.Target), at("target")...)
 	}

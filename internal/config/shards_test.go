@@ -236,7 +236,7 @@ func TestNoMonitorLogin(t *testing.T) {
 
 // TestShardSections: what whole sections of shards refuse.
 func TestShardSections(t *testing.T) {
-	const nobody = `: the host of its shard has the role "any", it has no monitor`
+	const nobody = `: the host of its shard has the role "any", so its role is not checked`
 	for name, test := range map[string]struct {
 		text string
 		want []string
@@ -249,7 +249,7 @@ func TestShardSections(t *testing.T) {
 		"monitor's verifier": {shards + "monitor_user = \"m\"\nmonitor_password = \"md5" + strings.Repeat("0", 32) + "\"\n" + databases + users, []string{
 			`f.toml:4: shards.main.monitor_password: must be the password itself: a verifier is not enough to log in to a server`}},
 		"one state file": {shards + "state_file = \"s\"\n[shards.x]\nhosts = [\"h\"]\nstate_file = \"./a/../s\"\n[shards.y]\nhosts = [\"i\"]\nstate_file = \"t\"\n" + databases + users, []string{
-			`f.toml:6: shards.x.state_file = "./a/../s": must be a file of the shard's own, not that of main`}},
+			`f.toml:6: shards.x.state_file = "./a/../s": must be a separate file for each shard, but is also used by main`}},
 		"shard's key in a database": {shards + databases + "monitor_user = \"m\"\n" + users, []string{
 			`f.toml:5: databases.app.monitor_user: unknown key here, it belongs to [shards.NAME]`}},
 		"asking for a standby of a host that is not asked": {unasked + databases + "target = \"standby\"\nfence = \"always\"\n" + users, []string{

@@ -220,7 +220,7 @@ func (r sourceReader) sourceKey(s *Source, key string, raw any) (rule string) {
 	form, _ := s.form()
 	switch known := strings.Fields(form.keys); {
 	case !slices.Contains(known, key):
-		return fmt.Sprintf("must have nothing but url, %s in a source of %s, not %q", strings.Join(known, ", "), s.Manager, key)
+		return fmt.Sprintf("must have only url, %s in a source of %s, not %q", strings.Join(known, ", "), s.Manager, key)
 	case key == "secret":
 		s.Secret, rule = resolveSecrets(raw, r.secrets)
 		return rule

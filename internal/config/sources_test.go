@@ -34,7 +34,7 @@ func TestSources(t *testing.T) {
 		`"repmgr://a?interval=20s"`:                                "half of source_ttl",
 		`"repmgr://a,"`:                                            "must have addresses",
 		`"repmgr://a", "repmgr://a"`:                               "each source once",
-		`{ url = "repmgr://a", ca_file = "x" }`:                    "must have nothing but url, secret",
+		`{ url = "repmgr://a", ca_file = "x" }`:                    "must have only url, secret",
 		`{ url = "webhook", secret = "hush" }`:                     "16 characters",
 		`{ url = "webhook", secret = "hushhushhushhush" }`:         "hosts: must be set",
 		`"zookeeper://a", 7`:                                       "must be URLs",

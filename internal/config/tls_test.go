@@ -33,7 +33,7 @@ func TestTLSWithClients(t *testing.T) {
 			`fencepost.client_tls_ca_file: must be set: auth_type "cert" needs client certificates`, ""},
 		"cert, no TLS":       {"auth_type = \"cert\"\n", `fencepost.client_tls_sslmode: must not be "disable"`, ""},
 		"one more, expired":  {"client_tls_sslmode = \"allow\"\n" + files(good.Cert, good.Key) + fmt.Sprintf("client_tls_more_certs = [%q]\n", old.Cert), "", "number 1 holds a certificate that expired"},
-		"a host's mode":      {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'on'}]\n", "server_tls_sslmode out of", ""},
+		"a host's mode":      {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'on'}]\n", "server_tls_sslmode that is one of", ""},
 		"a host's authority": {"[shards.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'verify-ca'}]\n", "h:5432: server_tls_ca_file: must be set", ""},
 		"a database's host":  {"[databases.x]\nhosts = [{addr = 'h', server_tls_sslmode = 'require'}]\n", "must be in a [shards.NAME]", ""},
 		"a peer's authority": {"peer_id = 1\n[peers.2]\naddr = 'h:1'\nserver_tls_sslmode = 'verify-ca'\n", "peers.2.server_tls_ca_file: must be set", ""},

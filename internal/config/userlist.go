@@ -22,7 +22,7 @@ func (r *reader) readUserlist(c *Config) {
 	path := c.Fencepost.AuthFile
 	text, err := accessFiles{r, "auth_file"}.Read(path)
 	if c.awaited = errors.Is(err, fs.ErrNotExist); c.awaited {
-		r.tolerate(noSuchFile, "its users can log in when it is there", path, "fencepost", "auth_file")
+		r.tolerate(noSuchFile, "its users can log in once the file exists", path, "fencepost", "auth_file")
 		return
 	}
 	if err != nil {

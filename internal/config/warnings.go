@@ -73,7 +73,7 @@ func (r *reader) warnOfVerifiers(c *Config) {
 	}
 	for _, name := range sortedKeys(c.Databases) {
 		if db := c.Databases[name]; db.User != "" && !db.Password.IsSet() && verifier(db.User) {
-			r.warn("is a user of whom only a SCRAM verifier is known: other clients get no server connection before that user has logged in here. "+
+			r.warn("is a user for whom only a SCRAM verifier is known: other clients get no server connection before that user has logged in here. "+
 				"Set password too", db.User, "databases", name, "user")
 		}
 	}

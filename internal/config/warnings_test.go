@@ -27,7 +27,7 @@ func TestWarningsOfLogins(t *testing.T) {
 			`3 fencepost.stats_users = ["grafana"]: names "grafana", whose logins are refused: there is no section [users.NAME] for it (auth_type "scram-sha-256")`}},
 		"a verifier": {rest + verifier, nil},
 		"a verifier for all": {rest + verifier + "[databases.x]\nshard = \"main\"\nuser = \"v\"\n", []string{
-			`11 databases.x.user = "v": is a user of whom only a SCRAM verifier is known: other clients get no server connection before that user has logged in here. Set password too`}},
+			`11 databases.x.user = "v": is a user for whom only a SCRAM verifier is known: other clients get no server connection before that user has logged in here. Set password too`}},
 		"a verifier and no proof": {"[fencepost]\nauth_type = \"trust\"\n" + rest + verifier, []string{
 			`10 users.v.password: is a SCRAM verifier, which logs in to a server only together with the client's proof, and auth_type "trust" asks for none: ` +
 				`use the password itself, or another auth_type`}},

@@ -108,7 +108,7 @@ func (c *Case) EndOrphan(pid uint32, age time.Duration) []byte {
 
 // ReadFindings takes the answers to an Inquiry. If they have no findings, the problem says why.
 func ReadFindings(answers []byte) (findings Findings, problem string) {
-	problem = "the server that was asked is not a primary"
+	problem = "the server that was queried is not a primary"
 	for m := range wire.Messages(answers) {
 		if m.Type == wire.MsgErrorResponse {
 			return Findings{}, "the query about the transaction failed with SQLSTATE " + wire.ParseError(m.Body).Code

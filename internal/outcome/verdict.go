@@ -65,7 +65,7 @@ func decideLocally(c Case, f Findings, t Testimony) Verdict {
 	case t.IsPending:
 		return Verdict{Result: AskAgain, Why: "the monitor of the new primary has not seen its promotion"}
 	}
-	return unknown("Fencepost has not seen the promotion of the new primary, or that has restarted since")
+	return unknown("Fencepost has not seen the promotion of the new primary, or that server has restarted since")
 }
 
 // NoID is the reason for a transaction about which no server can be asked.

@@ -25,7 +25,7 @@ func UnsupportedProtocol(major, minor uint16) *Error {
 // log, and the connection is closed.
 func DirectTLS() *Error {
 	return &Error{Severity: SeverityFatal, Code: FeatureUnsupported,
-		Message: "TLS is not in use here",
+		Message: "TLS is not enabled for this connection",
 		Hint:    "Connect with sslmode=disable or prefer."}
 }
 
@@ -142,7 +142,7 @@ func NoCredentials(user string, cause error) *Error {
 // OtherVerifier is for a login to a server whose SCRAM verifier of the user is none that clients have proved to know.
 func OtherVerifier(user string) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization,
-		Message: fmt.Sprintf("the server has another SCRAM verifier of user %q than the one that clients log in with", user),
+		Message: fmt.Sprintf("the server has a different SCRAM verifier for user %q from the one that clients log in with", user),
 		Detail:  "PostgreSQL makes a new verifier each time a password is set, even if the password is the same.",
 		Hint:    "Copy the user's verifier from pg_authid.rolpassword of that server again, and have a client log in."}
 }
@@ -196,7 +196,7 @@ func NoRule(user, database string, addr netip.Addr, tls, rejected bool) *Error {
 		how = "SSL encryption"
 	}
 	e := &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: fmt.Sprintf("no rule for host %q, user %q, database %q, %s", from, user, database, how),
-		Hint: "The rules are in the file of auth_hba_file."}
+		Hint: "The rules are in auth_hba_file."}
 	if rejected {
 		e.Message = "the rules reject" + strings.TrimPrefix(e.Message, "no rule for")
 	}

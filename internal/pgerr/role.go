@@ -22,7 +22,7 @@ func NoPrimary(shard string, since time.Duration, state, explanation, hint strin
 // said.
 func NoStandby(shard, explanation string) *Error {
 	return &Error{Severity: SeverityError, Code: CannotConnectNow,
-		Message: fmt.Sprintf("no standby of shard %q serves reads", shard),
+		Message: fmt.Sprintf("no standby of shard %q is available for reads", shard),
 		Detail:  explanation,
 		Hint: "Nothing was sent, so it is safe to retry. The target prefer-standby uses the primary when there is no standby; " +
 			"SHOW REPLICATION shows the state of each host."}

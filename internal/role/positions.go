@@ -103,7 +103,7 @@ func senseless(row *[PositionColumns][]byte) error {
 	for _, value := range row {
 		text = append(append(text, ' '), clip(value)...)
 	}
-	return fmt.Errorf("position: the row %q makes no sense", text[1:])
+	return fmt.Errorf("position: the row %q is invalid", text[1:])
 }
 
 // positionReader reads values of which NULL is 0.

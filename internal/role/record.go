@@ -76,7 +76,7 @@ func (r *Record) Observe(now time.Time, ttl time.Duration, o Observation) {
 	case InRecovery:
 		r.Demote(known, CauseInRecovery, "it is in recovery")
 	default:
-		r.Fail(known, "its answer made no sense")
+		r.Fail(known, "its answer was invalid")
 	}
 }
 

@@ -58,7 +58,7 @@ func TestStrength(t *testing.T) {
 		{"an answer known before the proof was asked for does not demote", 50, func(r *Record) { look(r, writable(30, 40)); look(r, saw(InRecovery, 10, 20)) }, "proven: "},
 		{"one that overlaps with it does, whichever came first", 50, func(r *Record) { look(r, writable(30, 40)); look(r, saw(InRecovery, 10, 31)) }, "demoted: it is in recovery"},
 		{"doubt does not end a demotion, nor hide it", 50, func(r *Record) { look(r, saw(InRecovery, 10, 20)); r.Doubt(at(30), "x") }, "demoted: it is in recovery"},
-		{"an answer without sense is doubt", 50, func(r *Record) { look(r, writable(10, 20)); look(r, saw(Unknown, 30, 40)) }, "doubted: its answer made no sense"},
+		{"an answer without sense is doubt", 50, func(r *Record) { look(r, writable(10, 20)); look(r, saw(Unknown, 30, 40)) }, "doubted: its answer was invalid"},
 		{"an answer that cannot be checked is none", 50, func(r *Record) {
 			look(r, Observation{Host: "a", Verdict: Writable, Timeline: 1, Asked: at(10), Answered: at(20)})
 		}, "none: its answer lacks its system identifier"},

@@ -50,7 +50,7 @@ func (s *Snapshot) Parse(text []byte) error {
 		s.Running = append(s.Running, r.number(id))
 	}
 	if r.failed || !isWhole || s.Xmax == 0 {
-		return fmt.Errorf("snapshot: %q makes no sense", clip(text))
+		return fmt.Errorf("snapshot: %q is invalid", clip(text))
 	}
 	slices.Sort(s.Running)
 	return nil

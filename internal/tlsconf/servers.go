@@ -135,7 +135,7 @@ func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode
 	}
 	cfg := k.Config()
 	if cfg == nil {
-		return nil, errors.New("the settings of TLS for this host have changed meanwhile")
+		return nil, errors.New("the TLS settings for this host changed while connecting")
 	}
 	cfg = cfg.Clone()
 	if chain := cfg.VerifyConnection; cfg.ServerName == nameInSecure {

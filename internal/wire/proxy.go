@@ -95,11 +95,11 @@ func parseProxyLine(b []byte) (client netip.AddrPort, n int, err error) {
 func proxyEndpoint(protocol, host, digits string) (netip.AddrPort, error) {
 	addr, err := netip.ParseAddr(host)
 	if err != nil || addr.Is4() != (protocol == "TCP4") || addr.Zone() != "" {
-		return netip.AddrPort{}, errors.New("an address is none of " + protocol)
+		return netip.AddrPort{}, errors.New("an address is not valid for " + protocol)
 	}
 	port, err := strconv.ParseUint(digits, 10, 16)
 	if err != nil || len(digits) > 1 && digits[0] == '0' {
-		return netip.AddrPort{}, errors.New("a port is no number from 0 to 65535 without leading zeros")
+		return netip.AddrPort{}, errors.New("a port is not a number from 0 to 65535 without leading zeros")
 	}
 	return netip.AddrPortFrom(addr, uint16(port)), nil
 }
@@ -120,7 +120,7 @@ func parseProxyBlock(b []byte) (client netip.AddrPort, n int, err error) {
 	case command == commandLocal: // its family and block must be ignored
 		return client, n, nil
 	case family > familyUnix || transport > transportStream:
-		return client, 0, errors.New("its family is unknown, or its transport no stream")
+		return client, 0, errors.New("its family is unknown, or its transport is not a stream")
 	case family == 0 || transport == 0:
 		return client, n, nil
 	}

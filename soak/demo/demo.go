@@ -145,5 +145,5 @@ The members' logs: %[7]s`, m[0].port, s.options.writers(), s.options.readers(), 
 	}
 	s.say("Ctrl-C ends the demo and removes everything it made.\n")
 	s.say("The status line shows the last second: the transactions that succeeded, the port of the server that took the writes, the share of the reads on standbys, and the time within which 99 %% ended (p99). " +
-		"A client rests 50 ms between transactions, so these figures are no benchmark.\n")
+		"A client waits 50 ms between transactions, so these figures are no benchmark.\n")
 }

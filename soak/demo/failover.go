@@ -98,7 +98,7 @@ func (s *stage) failover(ctx context.Context) (err error) {
 	old := c.Primary()
 	s.tally.forget()
 	began := time.Now()
-	s.say("\n*** %s  kill -9 %s, the primary. In %s a standby will be promoted. Fencepost gets no notice of either.", began.Format("15:04:05.000"), old.Addr(), Detection)
+	s.say("\n*** %s  kill -9 %s, the primary. In %s a standby will be promoted. Fencepost is not told of either.", began.Format("15:04:05.000"), old.Addr(), Detection)
 	try.To(old.Kill())
 	try.To(poll.For(ctx, Detection))
 	next := try.Get(mostWAL(ctx, c.Standbys()))

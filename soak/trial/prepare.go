@@ -58,7 +58,7 @@ func (r *run) examine(ctx context.Context, m *member, conn *pgconn.PgConn) error
 	if _, _, err := onPrimary(ctx, conn, ""); errors.Is(err, errStandby) {
 		return fmt.Errorf("%s leads to a standby. Name a database that takes writes; for bare servers, list them all in one URL with target_session_attrs=read-write", m.name)
 	} else if err != nil {
-		return m.failed("ask for the primary", err)
+		return m.failed("find the primary", err)
 	}
 	// Either question may cost the session.
 	refuses := func(sql string, codes ...string) (refused bool, _ error) {

@@ -66,7 +66,7 @@ func (r *run) reach(ctx context.Context) (primaries []primary, absent []error) {
 // read compares the book with the ledger of every primary, until that has succeeded for all that are there at one time. A standby is
 // never read: it may be behind.
 func (r *run) read(hurry context.Context, rep *report.Report) {
-	r.say("Reading the ledger back; this waits up to %s for a primary. Ctrl-C twice gives the verdict up.", r.Settle)
+	r.say("Reading the ledger back; this waits up to %s for a primary. Press Ctrl-C twice to exit without a verdict.", r.Settle)
 	patience, cancel := context.WithTimeout(hurry, r.Settle)
 	defer cancel()
 	var why error

@@ -74,7 +74,7 @@ func onPrimary(ctx context.Context, conn *pgconn.PgConn, sql string) (server, []
 	case ok:
 		return s, results[1:], err
 	case err == nil:
-		err = errors.New("the answer does not belong to the question")
+		err = errors.New("the result does not belong to the query")
 	}
 	return server{}, nil, err
 }

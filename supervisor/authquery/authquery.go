@@ -71,7 +71,7 @@ var (
 	errRows    = errors.New("auth_query returned more than one row")
 	errColumns = errors.New("auth_query must return two columns, the name and the secret")
 	errName    = errors.New("auth_query returned another user's row")
-	errBusy    = errors.New("no turn to run auth_query in time")
+	errBusy    = errors.New("too many lookups at once: auth_query could not start in time")
 	errNobody  = errors.New("no server to run auth_query on")
 	errLost    = errors.New("the connection ended during auth_query")
 )

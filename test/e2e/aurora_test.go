@@ -85,7 +85,7 @@ func TestAuroraStrangers(t *testing.T) {
 	g.pooler.rewrite(t, func(s string) string { return replaceLine(s, "hosts", hosts(writer, clone, stranger.node)) })
 	g.command("RELOAD")
 	g.notes(stranger.node.Addr(), "note=another cluster")
-	g.notes(clone.Addr(), "note=not one of the last primary's cluster")
+	g.notes(clone.Addr(), "note=not in the last primary's cluster")
 	must(t, writer.Stop(t.Context(), pgcluster.Fast))
 	g.elects(nil, "unhealthy failover")
 	g.withShortWait(func() { g.noPrimary("FORGET") })

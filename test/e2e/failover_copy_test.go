@@ -88,7 +88,7 @@ func TestStandbyFollowsAnotherServer(t *testing.T) {
 	promoted(t, other)
 	g.elects(nil, "unhealthy")
 	g.withShortWait(func() {
-		g.noPrimary(forgetHint, standby.Addr()+", a standby, went over to timeline 2: a server was promoted to that")
+		g.noPrimary(forgetHint, standby.Addr()+", a standby, switched to timeline 2, so a server was promoted")
 	})
 	g.forget("1")
 	g.elects(primary, "healthy")

@@ -101,7 +101,7 @@ func TestTimedFrozenStandby(t *testing.T) {
 				t.Errorf("errors %v", codes)
 			}
 			g.logs("shard: silent", frozen.Addr())
-			g.notes(frozen.Addr(), "reads=no", "note=nothing was heard from it")
+			g.notes(frozen.Addr(), "reads=no", "note=it has not responded")
 			g.reads("prefer-standby", well)
 			if standbys == 2 {
 				g.reads("standby", well)

@@ -44,7 +44,7 @@ func TestMemberMissedACutover(t *testing.T) {
 			t.Fatalf("a login at the member that missed the cutover: %v", err)
 		}
 		shardShows(t, missed, "hint", "Member "+stayed.Name+" writes to "+green.Addr())
-		if rows, err := missed.Console(ctx, "SHOW EXPLANATIONS"); !strings.Contains(fmt.Sprint(rows), "was away when FORGET was given") {
+		if rows, err := missed.Console(ctx, "SHOW EXPLANATIONS"); !strings.Contains(fmt.Sprint(rows), "was absent when FORGET was run") {
 			t.Errorf("the member does not say why: %v, %v", rows, err)
 		}
 		row, err := stayed.Shard(ctx)

@@ -186,7 +186,7 @@ func (p *planned) givenUp(m *fleet.Member, sql string) {
 	o := p.give(m, sql)
 	p.await(sql+" has been given up", o.ended)
 	p.t.Logf("%s: %s", sql, detail(o.err))
-	if o.err == nil || !strings.Contains(o.err.Error(), "given up") {
+	if o.err == nil || !strings.Contains(o.err.Error(), "was aborted") {
 		p.t.Errorf("%s: %v", sql, o.err)
 	}
 }

@@ -87,7 +87,7 @@ func starterFrozenForAMoment(t *testing.T) {
 	p.resumed(p.writers[1:]...)
 	o := p.give(others[0], "SWITCHOVER main 60")
 	hasPausedAgain := func() bool { return len(others[0].Lines(time.Time{}, "writes wait for another primary")) >= 2 }
-	await(t, "the second SWITCHOVER begins or is refused", func() bool { return hasPausedAgain() || o.refused("not heard: "+first.Name) })
+	await(t, "the second SWITCHOVER begins or is refused", func() bool { return hasPausedAgain() || o.refused("unreachable: "+first.Name) })
 	if !hasPausedAgain() {
 		t.Log("the machine is slow: the frozen member is missed already")
 	} else {

@@ -89,7 +89,7 @@ func TestMistakenPromotionIsHeld(t *testing.T) {
 	g.forget("1")
 	g.elects(primary, "healthy")
 	g.writes(primary)
-	g.notes(copied.Addr(), "role=writable", "note=withdrawn")
+	g.notes(copied.Addr(), "role=writable", "note=rejected that promotion")
 	same(t, "writes at the copy", g.written(copied), "1")
 }
 

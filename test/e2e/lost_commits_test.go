@@ -69,7 +69,7 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 	page = leadsWith(t, g.pooler.Fencepost, headline)
 	same(t, "the command that is left", acknowledgeCommand.FindString(page), commands[1])
 	g.command(commands[1])
-	page = leadsWith(t, g.pooler.Fencepost, "Shard main serves, but the host "+second.Addr())
+	page = leadsWith(t, g.pooler.Fencepost, "Shard main is working, but the host "+second.Addr())
 	mentions(t, "the status", page, "1. If it was the primary, copy its data directory first")
 }
 
@@ -114,6 +114,6 @@ func TestLostCommitsInAFleet(t *testing.T) {
 	must(t, err)
 	must(t, witness.Start(ctx))
 	for _, m := range l.Members {
-		leadsWith(t, m.Fencepost, "Shard main serves, but the host")
+		leadsWith(t, m.Fencepost, "Shard main is working, but the host")
 	}
 }

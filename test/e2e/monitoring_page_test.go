@@ -106,7 +106,7 @@ func TestMonitoringPage(t *testing.T) {
 	must(t, b.Promote(ctx))
 	step("live to " + b.Front)
 	must(t, c.Rebuild(ctx, b.Node))
-	step("live on timeline 2; it serves reads")
+	step("live on timeline 2; it is available for reads")
 	must(t, b.Kill())
 	must(t, c.Promote(ctx))
 	step("live to " + c.Front)

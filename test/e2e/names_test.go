@@ -36,7 +36,7 @@ func TestNameMovesFromAWriter(t *testing.T) {
 			g.pooler = startPooler(t, g.settings)
 			g.writes(g.node)
 			z.lead("db.test", next)
-			g.logs("has left the name")
+			g.logs("no longer resolves to it, but")
 			if kind != "Aurora" {
 				g.elects(nil, "unhealthy failover")
 				await(t, "the hint", func() bool { return strings.Contains(g.shard()["hint"], "FORGET") })

@@ -162,7 +162,7 @@ func TestPassThroughLogins(t *testing.T) {
 			a.change("another", false)
 			l.command("RECONNECT")
 			refusal := a.at(l.transaction(), old)
-			if !strings.Contains(refusal, "another SCRAM verifier") {
+			if !strings.Contains(refusal, "a different SCRAM verifier") {
 				t.Errorf("with the old verifier: %s", refusal)
 			}
 			l.setSecret(a.name, a.stored())

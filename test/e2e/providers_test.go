@@ -40,7 +40,7 @@ func TestOnlyServerIsReadOnly(t *testing.T) {
 	g := newGroup(t, front{shard: []string{`unhealthy_after = "2s"`}, lines: []string{"default_pool_size = 1"}}) // full: no server login corrects anything
 	g.writes(g.node)
 	must(t, g.node.Configure(map[string]string{"default_transaction_read_only": "on"}))
-	g.hints("served as it is")
+	g.hints("clients are still sent to it")
 	g.elects(g.node, "healthy")
 	for _, at := range []place{g.transaction(), g.session()} {
 		c := mustLogin(t, at)

@@ -64,7 +64,7 @@ func TestReleasedMemberInTheFleet(t *testing.T) {
 	calm := func() {
 		t.Helper()
 		for _, m := range l.Members {
-			for _, alarm := range []string{"in this member's name", "another version", "cannot be used"} {
+			for _, alarm := range []string{"this member's name", "another version", "cannot be used"} {
 				if lines := m.Lines(time.Time{}, alarm); len(lines) > 0 {
 					t.Fatalf("%s: %s", m.Name, lines[0].Text)
 				}

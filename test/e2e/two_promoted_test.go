@@ -122,7 +122,7 @@ func TestTwoPromotedAtOnce(t *testing.T) {
 			said := false
 			for i, m := range l.Members {
 				for _, line := range m.Lines(healed, "outranked") {
-					said = said || strings.Contains(line.Text, "has acknowledged since") && strings.Contains(line.Text, "is not on")
+					said = said || strings.Contains(line.Text, "has acknowledged since") && strings.Contains(line.Text, "are not on")
 					t.Log(line.Text)
 				}
 				if !cut && !strings.Contains(rows[i], "Stop or demote all but one") {

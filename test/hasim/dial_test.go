@@ -62,7 +62,7 @@ func login(c net.Conn, t backend.Target) (*backend.Login, error) {
 		return nil, err
 	}
 	if f.ReadBufferLen() != 0 {
-		return nil, errors.New("the server is not at rest after login")
+		return nil, errors.New("the server is not idle after login")
 	}
 	l.Proof = &backend.Proof{Identity: id, Asked: asked, Answered: time.Now()}
 	return l, nil

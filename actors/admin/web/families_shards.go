@@ -80,7 +80,7 @@ func stateFamilies(rows []*shard.Row) []metrics.Family {
 // heldFamily has a sample for each shard that holds its writes, so that an alert can name both servers.
 func heldFamily(rows []*shard.Row) metrics.Family {
 	held := metrics.Family{Name: "shard_writes_held", Type: metrics.Gauge, Labels: []string{"shard", "old_primary", "candidate"},
-		Help: "1 while writes wait although the candidate is writable: it was promoted beside the old primary, or it is a copy. Absent otherwise."}
+		Help: "1 while writes wait although the candidate is writable: it was promoted while the old primary still runs, or it is an outdated copy. Absent otherwise."}
 	for _, r := range rows {
 		if r.Held.Candidate != "" {
 			labels := []string{r.Name, string(r.Held.OldPrimary), string(r.Held.Candidate)}
@@ -95,7 +95,7 @@ var hostColumns = []struct {
 	name, help string
 	value      func(*shard.HostRow) (v float64, ok bool)
 }{
-	{"reads", "Whether the host serves reads of clients that ask for a standby.", func(h *shard.HostRow) (float64, bool) { return truth(h.Reads), true }},
+	{"reads", "Whether the host is available for the reads of clients that ask for a standby.", func(h *shard.HostRow) (float64, bool) { return truth(h.Reads), true }},
 	{"monitor_up", "Whether the host answered its last probe.", func(h *shard.HostRow) (float64, bool) { return truth(h.Monitor == monitor.Up), true }},
 	{"evidence_age_seconds", "Time since the start of the last check that the host answered.", func(h *shard.HostRow) (float64, bool) {
 		return h.Age.Seconds(), !h.Last.Asked.IsZero()

@@ -57,11 +57,11 @@ func hostState(r *shard.Row, h *shard.HostRow) (string, story.Tone) {
 	case admin.LeftBehind(*h):
 		return "left behind", story.Doubted
 	case admin.FarBehind(h) && h.Reads:
-		return "far behind, still serves reads", story.Doubted
+		return "far behind, still available for reads", story.Doubted
 	case admin.FarBehind(h):
 		return "far behind", story.Doubted
 	case h.Reads:
-		return "serves reads", ""
+		return "available for reads", ""
 	}
 	return "gets no reads", story.Doubted
 }

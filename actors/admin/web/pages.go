@@ -82,7 +82,7 @@ func (s *Server) failover(w http.ResponseWriter, r *http.Request) {
 	st := s.gather(r, 0)
 	switch i := slices.IndexFunc(st.Stories, func(s story.Story) bool { return s.ID == id }); {
 	case i < 0:
-		plain(w, http.StatusNotFound, "This process has no such failover. Each member keeps its own last 20 of a shard until it ends.\n")
+		plain(w, http.StatusNotFound, "This process has no such failover. Each member keeps the last 20 failovers of each shard until it exits.\n")
 	case picture:
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 		w.Header().Set("Content-Type", "image/svg+xml")

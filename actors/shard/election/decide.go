@@ -21,7 +21,7 @@ func unfit(m *Machine, h *host) string {
 	o := h.rec.Evidence()
 	switch s := h.rec.Strength(m.now, m.cfg.TTL); {
 	case !m.hosts.electable(h):
-		return "its role does not allow it"
+		return "its configured role does not allow it to be the primary"
 	case s == role.Demoted, s == role.None:
 		return h.rec.Why(m.now, m.cfg.TTL)
 	case o.SystemID != 0 && m.floor.SystemID == 0:
@@ -31,7 +31,7 @@ func unfit(m *Machine, h *host) string {
 	case m.outnumberedBy() != 0:
 		return m.whyOutnumbered()
 	case m.MissedCutover():
-		return fmt.Sprintf("this member was away when FORGET was given, and its fleet has since served another cluster, with system identifier %d",
+		return fmt.Sprintf("this member was absent when FORGET was run, and its fleet has since served another cluster, with system identifier %d",
 			m.standing.fleetCluster)
 	case m.losers.withdrew(o):
 		return whyWithdrawn
@@ -52,7 +52,7 @@ func (m *Machine) decide() {
 		}
 	}
 	if m.elected != nil && m.seats.outrank(m.now, m.cfg.SeatTTL(), m.elected) {
-		why := fmt.Sprintf("%s; what %s has acknowledged since %s is not on %s", m.seats.why(), m.elected.Host,
+		why := fmt.Sprintf("%s; commits that %s has acknowledged since %s are not on %s", m.seats.why(), m.elected.Host,
 			m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
@@ -177,7 +177,7 @@ func (m *Machine) yield(rivals []*host) {
 	if m.elected.gone {
 		m.unseat("its address is gone, and another host is writable")
 	} else {
-		m.unseat(fmt.Sprintf("nothing was heard from it for %v, and another host is writable", m.cfg.UnhealthyAfter))
+		m.unseat(fmt.Sprintf("it has not responded for %v, and another host is writable", m.cfg.UnhealthyAfter))
 	}
 	m.seat(rivals[0])
 	m.settleConflict(nil)

@@ -61,7 +61,7 @@ func (m *Machine) promotedToFloor() role.Host {
 // promotion says what an observation shows that raises the floor.
 func promotion(o role.Observation) string {
 	if o.Verdict == role.InRecovery {
-		return fmt.Sprintf("%s, a standby, went over to timeline %d: a server was promoted to that", o.Host, o.Timeline)
+		return fmt.Sprintf("%s, a standby, switched to timeline %d, so a server was promoted", o.Host, o.Timeline)
 	}
 	return fmt.Sprintf("%s was seen out of recovery on timeline %d", o.Host, o.Timeline)
 }
@@ -114,7 +114,7 @@ func (m *Machine) forget(e Forget) {
 	if m.seen.After(e.At) && !endsHold {
 		m.claim = FloorClaim{}
 		m.floor.Generation = generation
-		m.reason("%s; what was seen since it was given stays", why)
+		m.reason("%s; what was observed after the command is kept", why)
 		return
 	}
 	m.notePromotedBeforeForget()
@@ -131,7 +131,7 @@ func (m *Machine) takeOver(generation uint64) {
 		m.floor.Generation = generation
 		m.fellBehind() // unless the order itself follows in time
 		m.standbysSinceWithdrawal = nil
-		m.reason("generation %d of another member is taken over; the floor stays", generation)
+		m.reason("generation %d was adopted from another member; the highest known timeline is kept", generation)
 	}
 }
 

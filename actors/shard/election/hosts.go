@@ -163,7 +163,7 @@ func (m *Machine) replace(list []HostConfig) {
 		}
 	}
 	if m.elected != nil && !slices.Contains(hosts, m.elected) {
-		m.elect(nil, fmt.Sprintf("%s is no longer a host of the shard, or not without a check", m.elected.Host))
+		m.elect(nil, fmt.Sprintf("%s is no longer a host of the shard, or its role has to be checked first", m.elected.Host))
 	}
 }
 

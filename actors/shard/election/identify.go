@@ -26,10 +26,10 @@ func (m *Machine) identify() {
 	switch writer := m.witness(); {
 	case id == 0:
 	case servers > 1:
-		m.learn(id, "learnt from the agreement of the hosts")
+		m.learn(id, "learnt from the hosts, which agree")
 	case len(m.hosts.members()) == 1:
 		m.standing.learnFromOneServer(m.hosts)
-		m.learn(id, "learnt from the agreement of the hosts")
+		m.learn(id, "learnt from the hosts, which agree")
 	case writer != nil:
 		m.standing.learnFromOneServer(m.hosts)
 		m.learn(id, fmt.Sprintf("learnt from %s, which is writable", writer.Host))

@@ -99,7 +99,7 @@ func (m *Machine) barReplacedPrimary(elected Copy) {
 	m.replacement = replacement{}
 	onSameTimeline := primary.SystemID == elected.SystemID && primary.Timeline == elected.Timeline
 	if elected == pardoned && onSameTimeline {
-		m.adoptLoser(Loser{Copy: primary, Why: fmt.Sprintf("it was given up for the copy %s, and lacks what was written there", elected.Host)})
+		m.adoptLoser(Loser{Copy: primary, Why: fmt.Sprintf("it was replaced by the copy %s, and lacks what was written there", elected.Host)})
 	}
 }
 
@@ -137,7 +137,7 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 	case m.sources.names(h):
 		return "a cluster manager names it as the primary"
 	case m.nameMovedTo(h):
-		return "the primary's name has moved to it"
+		return "the primary's DNS name has moved to it"
 	}
 	return ""
 }
@@ -163,7 +163,7 @@ func (m *Machine) noteLosers() {
 		if h == winner || m.objection(h) != "" || !writableTogether(h, winner) {
 			continue
 		}
-		m.barCopy(h, h.rec.Evidence(), fmt.Sprintf("it was writable beside the primary %s, and lacks what was written there", winner.Host))
+		m.barCopy(h, h.rec.Evidence(), fmt.Sprintf("it was writable at the same time as the primary %s, and lacks what was written there", winner.Host))
 	}
 }
 
@@ -247,7 +247,7 @@ func (m *Machine) peerObjects(e PeerObjects) {
 		m.contest.peer = e
 		m.contest.markStale(e.Timeline)
 	case role.LostConflict:
-		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s knows it as a copy that lacks the primary's commits", e.Member)})
+		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s reports that it is a copy that lacks the primary's commits", e.Member)})
 	case role.Withdrawn:
 		if h == nil || !m.wasStandbySinceWithdrawal(h.named) {
 			m.adoptLoser(Loser{Copy: e.Copy, Withdrawn: true, Why: whyWithdrawn})

@@ -54,7 +54,7 @@ func (n Notice) String() string {
 	case Vacant:
 		return "says that there is no primary"
 	}
-	return "has no opinion: " + n.Why
+	return "cannot name a primary: " + n.Why
 }
 
 func (n Notice) same(o Notice) bool {
@@ -121,7 +121,7 @@ func (r *report) rejects(m *Machine, ttl time.Duration, n Notice) string {
 	case n.Generation < r.Generation && (r.Pushes || r.live(m.now, ttl) || !harmless):
 		return fmt.Sprintf("the generation is older than %d", r.Generation)
 	case r.Pushes && !r.heard.IsZero() && n.Generation == r.Generation && !n.same(r.Notice):
-		return fmt.Sprintf("generation %d was used for another notice", r.Generation)
+		return fmt.Sprintf("generation %d was already used for a different report", r.Generation)
 	}
 	return otherCluster(m, n)
 }

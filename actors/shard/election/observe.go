@@ -139,7 +139,7 @@ func (m *Machine) askAnew(why string) {
 
 func (m *Machine) stoodStill(d time.Duration) {
 	named := m.Named(nil)
-	m.askAnew(fmt.Sprintf("this process stood still for %v: the hosts are asked again", d.Round(time.Millisecond)))
+	m.askAnew(fmt.Sprintf("this process was stalled for %v, so the hosts are checked again", d.Round(time.Millisecond)))
 	m.Recall(named)
 	// The standstill itself makes probes time out, and a refusal may have lain in its socket since: such a failure must not hide a server that was promoted meanwhile.
 	m.retryUntil = m.waitUntil

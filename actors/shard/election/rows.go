@@ -97,10 +97,10 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 		facts = append(facts, role.Fact{Why: m.seats.why()})
 	}
 	if m.elected == nil && m.readsBacklog() {
-		facts = append(facts, role.Fact{Why: "this member stood still, and first reads what the others have sent meanwhile"})
+		facts = append(facts, role.Fact{Why: "this member was stalled, and must first read the messages that the others sent in the meantime"})
 	}
 	if m.elected == nil && m.standing.listensToFleet(now) {
-		facts = append(facts, role.Fact{Why: "this member was away when FORGET was given, and waits to hear which cluster the others serve"})
+		facts = append(facts, role.Fact{Why: "this member was absent when FORGET was run, and waits to learn which cluster the others serve"})
 	}
 	if m.dissent != "" {
 		facts = append(facts, role.Fact{Why: "the hosts belong to different clusters: " + m.dissent})

@@ -134,14 +134,14 @@ func (s *Sources) rule(m *Machine) {
 	for _, r := range s.reports {
 		live := r.live(m.now, s.cfg.TTL)
 		if s.dispute.overruled && live && r.Stance != Abstains && r.ignored == "" {
-			r.ignored = fmt.Sprintf("notices have kept writes from a writable server for source_ttl (%v)", s.cfg.TTL)
+			r.ignored = fmt.Sprintf("reports of cluster managers have blocked writes to a writable server for source_ttl (%v)", s.cfg.TTL)
 		}
 		if r.ignored != r.logged && r.ignored != "" {
 			m.emit(SourceChanged{Why: r.says() + ", and is not followed: " + r.ignored, Warn: true})
 		}
 		if r.logged = r.ignored; !live && !r.heard.IsZero() && !r.expired {
 			r.expired = true
-			m.emit(SourceChanged{Why: fmt.Sprintf("the last notice of source %s has expired", r.Name), Warn: !r.Pushes})
+			m.emit(SourceChanged{Why: fmt.Sprintf("the last report of source %s has expired", r.Name), Warn: !r.Pushes})
 		}
 	}
 	s.last = cmp.Or(m.last, s.last)
@@ -190,7 +190,7 @@ func (s *Sources) bound(m *Machine) {
 	blocks := r != nil && s.blocks(m)
 	if !d.since.IsZero() && (confirmed || !blocks && !m.now.Before(d.last.Add(s.cfg.TTL))) {
 		if d.overruled {
-			m.emit(SourceChanged{Why: "sources and servers agree: notices are followed again"})
+			m.emit(SourceChanged{Why: "cluster managers and servers agree, so the managers' reports are followed again"})
 		}
 		*d = dispute{}
 	}

@@ -36,14 +36,14 @@ type overtaking struct {
 func succeeded(m *Machine, h *host) string {
 	for _, left := range h.left {
 		if heir := m.hosts.heir(m.now, m.cfg.TTL, h, left); heir != nil {
-			return fmt.Sprintf("its address has left the name %s, which leads to another writable server, %s", left.name, heir.Host)
+			return fmt.Sprintf("the name %s no longer resolves to it, but to another writable server, %s", left.name, heir.Host)
 		}
 	}
 	switch {
 	case h.overtaken(m.now):
 		return fmt.Sprintf("%s was promoted after it", h.overtaking.by)
 	case m.lineage.cloned(h):
-		return fmt.Sprintf("its instance %q is not one of the last primary's cluster", h.rec.Evidence().Roster.Self)
+		return fmt.Sprintf("its instance %q is not in the last primary's cluster", h.rec.Evidence().Roster.Self)
 	}
 	return ""
 }

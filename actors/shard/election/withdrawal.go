@@ -9,7 +9,7 @@ import (
 // FORGET lowers the floor. The servers that were on the old floor may boot again, and must not take the writes then. Whether the
 // operator has withdrawn them shows at the next election: they are withdrawn if it goes to an earlier timeline.
 
-const whyWithdrawn = "it was promoted, and FORGET has withdrawn that promotion"
+const whyWithdrawn = "it was promoted, and an operator rejected that promotion with FORGET"
 
 // notePromotedBeforeForget keeps which servers the floor rests on, before FORGET clears it.
 func (m *Machine) notePromotedBeforeForget() {

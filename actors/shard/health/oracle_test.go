@@ -219,7 +219,7 @@ func (o *oracle) entered(e Entered, ev Event, host role.Host) error {
 		if e.From != Healthy || !o.lossIs(ev) && !o.silent() && !o.unwatched() {
 			return fmt.Errorf("%v without a loss by %v", e, ev)
 		}
-		if strings.Contains(e.Reason, "nothing was heard") {
+		if strings.Contains(e.Reason, "has not responded") {
 			o.bar(o.now)
 		} else {
 			o.bar(lossTime(ev, o.now))

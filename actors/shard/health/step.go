@@ -104,7 +104,7 @@ func (m *Machine) connectFailed(e ConnectFailed) {
 		h.heard = later(h.heard, m.at(e.At))
 		return
 	}
-	m.loss(h, e.Host, m.at(e.At), 0, "a connect to it failed")
+	m.loss(h, e.Host, m.at(e.At), 0, "an attempt to connect to it failed")
 }
 
 // suspect makes a healthy shard Unhealthy, and in any other lets only what is asked for from now on end that.
@@ -207,10 +207,10 @@ func (m *Machine) settle() {
 		m.fail(m.notice.confirmed)
 	}
 	if m.state == Healthy && m.silent(h) {
-		m.suspect("nothing was heard from it for " + m.cfg.UnhealthyAfter.String())
+		m.suspect("it has not responded for " + m.cfg.UnhealthyAfter.String())
 	}
 	if m.state == Healthy && h.monitor == MonitorLogin {
-		m.suspect("its monitor cannot ask it")
+		m.suspect("its monitor cannot query it")
 	}
 	if m.state != Healthy && m.elected && m.wellHeard(h) {
 		if h.monitor == MonitorUp {
@@ -218,7 +218,7 @@ func (m *Machine) settle() {
 			m.enter(Healthy, "a new check has confirmed that it is the primary")
 		} else if m.state == Failover {
 			m.total, m.lost = h.conns, 0
-			m.enter(Unhealthy, "a client's connection has proven it, and its monitor cannot ask it")
+			m.enter(Unhealthy, "a check on a client's connection confirmed that it is the primary, but its monitor cannot query it")
 		}
 		return
 	}

@@ -72,7 +72,7 @@ func pollAll(ctx context.Context, endpoints []string, every time.Duration, ask a
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-silence.C:
-			return cmp.Or(failure, errors.New("every node that answers is behind"))
+			return cmp.Or(failure, errors.New("every node that answers has outdated information"))
 		case r := <-results:
 			if r.panicked != nil {
 				panic(r.panicked)

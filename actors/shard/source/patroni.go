@@ -82,7 +82,7 @@ func (p patroni) answer(s *patroniState, clock time.Time) (a Answer) {
 	case s.leader == "" && s.paused:
 		a.Why = "it is paused and has no leader"
 	case s.leader == "" && s.failsafe && !s.handedOver(clock):
-		a.Why = "nobody holds the lock, and with failsafe_mode the primary may stay without it"
+		a.Why = "no node holds the leader lock, but with failsafe_mode the primary may keep running"
 	case s.leader == "":
 		a.Stance = election.Vacant
 	case i < 0:
@@ -142,7 +142,7 @@ func (p patroni) watchStore(ctx context.Context, attempt int, report Report) err
 func (p patroni) fromKeys(s snapshot) (a Answer, err error) {
 	id, err := strconv.ParseUint(string(s.keys["initialize"]), 10, 64)
 	if err != nil { // a wrong scope must not look like a cluster without a leader
-		return a, errors.New("no initialized Patroni cluster is there")
+		return a, errors.New("no initialized Patroni cluster was found")
 	}
 	read := func(key string, into any) {
 		if text := s.keys[key]; len(text) > 0 && json.Unmarshal(text, into) != nil {

@@ -115,7 +115,7 @@ func readCluster(ctx context.Context, w *web) (_ *patroniState, clock time.Time,
 	for _, m := range c.Members {
 		switch {
 		case m.Name == "", m.Role == "", m.Role == "leader" && s.leader != "":
-			return nil, clock, fmt.Errorf("%s lists members that make no sense", w.base)
+			return nil, clock, fmt.Errorf("%s lists invalid members", w.base)
 		case m.Role == "leader":
 			s.leader = m.Name
 		case m.Role == "standby_leader":

@@ -47,11 +47,11 @@ func TestPatroniKeys(t *testing.T) {
 		`failover={"leader":"a"}`:       "switchover from a",
 		`failover={"member":"b"}`:       "switchover from a",
 
-		`leader= config={"failsafe_mode":true}`:                                                               "no opinion: nobody holds the lock",
-		`leader= config={"failsafe_mode":"on"} failover={"member":"b"}`:                                       "no opinion",
-		`leader= config={"failsafe_mode":true} failover={"leader":"c"}`:                                       "no opinion",
+		`leader= config={"failsafe_mode":true}`:                                                               "cannot name a primary: no node holds the leader lock",
+		`leader= config={"failsafe_mode":"on"} failover={"member":"b"}`:                                       "cannot name a primary",
+		`leader= config={"failsafe_mode":true} failover={"leader":"c"}`:                                       "cannot name a primary",
 		`leader= config={"failsafe_mode":true} failover={"leader":"a"}`:                                       "no primary",
-		`leader= config={"failsafe_mode":true} failover={"leader":"a","scheduled_at":"1971-01-01T00:00:00Z"}`: "no opinion",
+		`leader= config={"failsafe_mode":true} failover={"leader":"a","scheduled_at":"1971-01-01T00:00:00Z"}`: "cannot name a primary",
 		`leader=b config={"failsafe_mode":true}`:                                                              "names b",
 		`leader=b failover={"leader":"a","member":"b"}`:                                                       "names b",
 		`config={"standby_cluster":{"host":"x"}}`:                                                             "standby cluster",
@@ -76,7 +76,7 @@ func TestOtherDocuments(t *testing.T) {
 		expect(t, text, want, said(stolonAnswer(snapshot{keys: map[string][]byte{"": []byte(text)}})))
 	}
 	for goals, want := range map[[3]string]string{{"primary", "1", "secondary"}: "names a", {"draining", "1", "prepare_promotion"}: "switchover from a",
-		{"draining", "0", "report_lsn"}: "no primary", {"demote_timeout", "0", "stop_replication"}: "names b", {"new state", "1", "secondary"}: "no opinion",
+		{"draining", "0", "report_lsn"}: "no primary", {"demote_timeout", "0", "stop_replication"}: "names b", {"new state", "1", "secondary"}: "cannot name a primary",
 		{"draining", "-1", "report_lsn"}: "switchover from a", {"dropped", "1", "report_lsn"}: "no primary"} {
 		expect(t, goals, want, autoFailoverAnswer([][]string{{"a", "1", goals[0], goals[1], "7", "1"}, {"b", "1", goals[2], "1", "7", "1"}}))
 	}
@@ -150,7 +150,7 @@ func TestBadAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range [][2]string{
 			{"garbage\r\n\r\n", "malformed"}, {"", "deadline"}, {"HTTP/1.1 200 OK\r\n\r\n{", "deadline"},
-			{answered("200 OK", `{"members":[{"na`), "unexpected end"}, {answered("200 OK", `{}`), "no members"}, {answered("200 OK", `{"members":[{}]}`), "no sense"},
+			{answered("200 OK", `{"members":[{"na`), "unexpected end"}, {answered("200 OK", `{}`), "no members"}, {answered("200 OK", `{"members":[{}]}`), "invalid members"},
 			{answered("200 OK", strings.Repeat(" ", maxDocument+1)), "longer than"}, {answered("307 Moved\r\nLocation: http://other/", ""), "status 307"},
 			{answered("200 OK\r\nDate: Sat, 01 Jan 2000 01:00:00 GMT", `{"members":[{"name":"a","role":"leader"}]}`), "01:00:00.5"}, // its clock counts
 		} {
@@ -178,8 +178,8 @@ func TestBadAnswers(t *testing.T) {
 func TestFailsafeByREST(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][3]string{
-		{`{"failsafe_mode":true}`, ``, "no opinion: nobody holds the lock"}, {`{"ttl":30}`, ``, "no primary"},
-		{``, `,"failsafe_mode_is_active":true`, "no opinion"}, {``, ``, "no primary"},
+		{`{"failsafe_mode":true}`, ``, "cannot name a primary: no node holds the leader lock"}, {`{"ttl":30}`, ``, "no primary"},
+		{``, `,"failsafe_mode_is_active":true`, "cannot name a primary"}, {``, ``, "no primary"},
 	} {
 		pages := map[string]string{"/cluster": `{"members":[{"name":"b","role":"replica","host":"127.0.0.1"}]}`, "/history": "[]", "/config": c[0],
 			"/patroni": `{"database_system_identifier":"7"` + c[1] + `}`}

@@ -100,7 +100,7 @@ func stolonAnswer(s snapshot) (a Answer, err error) {
 		}
 	}
 	if err := json.Unmarshal(s.keys[""], &data); err != nil || data.FormatVersion != 1 || data.Proxy == nil {
-		return a, errors.New("no cluster data of Stolon's format 1 is there")
+		return a, errors.New("no cluster data in Stolon's format 1 was found")
 	}
 	a.Generation, a.Asked = data.Proxy.Generation, s.asked
 	a.SystemID, _ = strconv.ParseUint(data.DBs[data.Cluster.Status.Master].Status.SystemID, 10, 64)

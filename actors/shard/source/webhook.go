@@ -22,10 +22,10 @@ func ReadWebhook(ctx context.Context, body io.Reader) (election.Notice, error) {
 	d := json.NewDecoder(body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(&posted); err != nil {
-		return election.Notice{}, fmt.Errorf("read the notice: %w", err)
+		return election.Notice{}, fmt.Errorf("read the report: %w", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) || posted.Primary == nil || posted.Generation <= 0 {
-		return election.Notice{}, errors.New(`the notice must be one object with "primary" ("host:port", or "" for none) and a "generation" above 0`)
+		return election.Notice{}, errors.New(`the report must be one object with "primary" ("host:port", or "" for none) and a "generation" above 0`)
 	}
 	a := Answer{Notice: election.Notice{Stance: election.Names, Leader: election.Server{Name: *posted.Primary},
 		Generation: uint64(posted.Generation), SystemID: posted.SystemID, Asked: time.Now()}}

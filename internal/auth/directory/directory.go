@@ -47,7 +47,7 @@ func Check(o *hba.LDAP, user, password string) error {
 	case turns <- struct{}{}:
 		defer func() { <-turns }()
 	case <-ctx.Done():
-		return fmt.Errorf("no turn to ask the LDAP server within %s", limit)
+		return fmt.Errorf("too many LDAP logins at once: this one could not start within %s", limit)
 	}
 	c, err := connect(ctx, o)
 	if err != nil {

@@ -108,7 +108,7 @@ func TestMistakes(t *testing.T) {
 		"local all all ldap ldapserver=a ldapbasedn=y ldapsearchattribute=a ldapsearchfilter=b": "cannot be used together",
 		"local all all ldap ldapserver=a ldapbasedn=y ldapport=x":                               "must be a port",
 		"local all all ldap ldapserver=a ldapbasedn=y ldapscheme=https":                         "ldap or ldaps",
-		"local all all ldap ldapurl=https://x/y":                                                "must be as ldap://",
+		"local all all ldap ldapurl=https://x/y":                                                "must have the form ldap://",
 		"local all all ldap ldapurl=ldap://x/y?uid?all":                                         "base, one or sub",
 		"local all all ldap ldaptls=1 ldapurl=ldaps://x/y":                                      "TLS already",
 		"local all all ldap map=x ldapurl=ldaps://x/y":                                          "map works with",
@@ -143,7 +143,7 @@ func TestMistakes(t *testing.T) {
 
 // A method that cannot be offered rejects the clients of its line: none of them goes on to the next.
 func TestMethodsOfServers(t *testing.T) {
-	for method, want := range map[string]string{"gss include_realm=0": "no GSSAPI", "peer": "only for local connections", "ident map=m": "only for local connections"} {
+	for method, want := range map[string]string{"gss include_realm=0": "not support GSSAPI", "peer": "only for local connections", "ident map=m": "only for local connections"} {
 		rules, problems := Parse("h", disk{"h": "host all all all " + method + "\nhost all all all trust"}, nil)
 		if r := rules.Find(Client{Addr: netip.IPv6Loopback()}); problems != nil || r.Method != Reject || !strings.Contains(r.Instead, want) {
 			t.Errorf("%s: %v, %v", method, r, problems)

@@ -76,7 +76,7 @@ func (p *ruleParser) ldapOption(l *LDAP, key, value string) bool {
 func (p *ruleParser) ldapURL(l *LDAP, value string) {
 	u, err := url.Parse(value)
 	if err != nil || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Opaque != "" {
-		p.problem(p.at, "ldapurl must be as ldap://host/basedn?attribute?scope?filter, not %q", value)
+		p.problem(p.at, "ldapurl must have the form ldap://host/basedn?attribute?scope?filter, not %q", value)
 		return
 	}
 	l.Secure, l.BaseDN = u.Scheme == "ldaps", cmp.Or(strings.TrimPrefix(u.Path, "/"), l.BaseDN)
@@ -89,7 +89,7 @@ func (p *ruleParser) ldapURL(l *LDAP, value string) {
 	parts := append(strings.Split(u.RawQuery, "?"), "", "")[:3]
 	for i := range parts {
 		if parts[i], err = url.PathUnescape(parts[i]); err != nil {
-			p.problem(p.at, "ldapurl has a %% that stands for nothing: %q", value)
+			p.problem(p.at, "ldapurl has an invalid %% escape: %q", value)
 		}
 	}
 	first, _, _ := strings.Cut(parts[0], ",")

@@ -18,8 +18,8 @@ var kinds = []string{"local", "host", "hostssl", "hostnossl", "hostgssenc", "hos
 
 // elsewhere are PostgreSQL's methods that cannot be offered here, and why.
 var elsewhere = map[string]string{
-	"gss": "there is no GSSAPI here", "sspi": "there is no SSPI here", "bsd": "there is no BSD authentication here", "radius": "there is no RADIUS here",
-	"oauth": "there is no OAuth here",
+	"gss": "Fencepost does not support GSSAPI", "sspi": "Fencepost does not support SSPI", "bsd": "Fencepost does not support BSD authentication", "radius": "Fencepost does not support RADIUS",
+	"oauth": "Fencepost does not support OAuth",
 }
 
 // single takes the next field, which must be one word.

@@ -108,7 +108,7 @@ func (r *reader) include(rec record, path string, depth int) (all []record, is b
 		return nil, false
 	}
 	if len(rec.fields) != 2 || len(rec.fields[1]) != 1 {
-		r.problem(rec.at, "%s wants one name", word.text)
+		r.problem(rec.at, "%s needs exactly one name", word.text)
 		return nil, true
 	}
 	if depth >= maxDepth {

@@ -32,7 +32,7 @@ func Check(service, user, password string, from netip.Addr) error {
 	select {
 	case turns <- struct{}{}:
 	case <-end.C:
-		return fmt.Errorf("no turn to ask PAM within %s", limit)
+		return fmt.Errorf("too many PAM logins at once: this one could not start within %s", limit)
 	}
 	answer := make(chan error, 1)
 	go func() { // a module cannot be interrupted: it keeps its turn until it returns

@@ -50,7 +50,7 @@ func Output(setting string, args []string, env ...string) (string, error) {
 	err := cmd.Run()
 	switch {
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("%s failed: no end within %s%s", setting, limit, complaints.lastLine())
+		return "", fmt.Errorf("%s failed: it did not finish within %s%s", setting, limit, complaints.lastLine())
 	case err != nil:
 		return "", fmt.Errorf("%s failed: %w%s", setting, err, complaints.lastLine())
 	}

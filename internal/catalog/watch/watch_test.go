@@ -182,7 +182,7 @@ func TestLog(t *testing.T) {
 	done(take(t, w, 20), nil, 0, catalog.ErrLook)
 	done(take(t, w, 30), nil, 0, catalog.ErrLook)
 	want := `{"level":"info","shard":"main","database":"app","count":1,"functions":["public.f"],"message":"functions touch the session"}
-{"level":"warn","error":"look at the catalog","shard":"main","database":"app","count":1,"message":"catalog cannot be read"}
+{"level":"warn","error":"read the catalog","shard":"main","database":"app","count":1,"message":"catalog cannot be read"}
 `
 	if log.String() != want {
 		t.Errorf("got\n%swant\n%s", &log, want)

@@ -35,7 +35,7 @@ const [url, folder] = process.argv.slice(2);
       assert(await page.locator("details[open] summary:focus").count());
     },
     async story() {
-      await page.getByText("Read the whole story").press("Enter");
+      await page.getByText("See all events").press("Enter");
       await page.waitForURL(/failovers/);
       while (await page.getByText("is not over").count()) await page.waitForTimeout(1000).then(() => page.reload());
       for (const kind of ["svg", "png"]) {
