@@ -135,7 +135,7 @@ func (w *process) acknowledged(text, target string) {
 	for _, c := range wrote {
 		standby := w.oracle.lastAnswer(c.on.addr).Verdict == role.InRecovery
 		w.mu.Lock()
-		if outranked && strings.Contains(v.Why, "what "+c.on.addr+" has acknowledged since") && w.routes[c.on.addr] == c.on {
+		if outranked && strings.Contains(v.Why, "commits that "+c.on.addr+" has acknowledged since") && w.routes[c.on.addr] == c.on {
 			problem = text + " was acknowledged although " + v.Why
 		}
 		if by := w.overslept(c); by != "" {

@@ -26,7 +26,7 @@ type Loser struct {
 	Copy
 	// Withdrawn is set if FORGET has withdrawn the server's promotion. Such a server does not raise the floor either.
 	Withdrawn bool
-	// Why completes a sentence about the host, as in "it was writable beside the primary".
+	// Why completes a sentence about the host, as in "it was writable at the same time as the primary".
 	Why string
 }
 
