@@ -116,8 +116,8 @@ type Fencepost struct {
 	// used one is closed to make room. Raise it if the application regularly uses more distinct statements. With 0, a named
 	// statement lasts only until its transaction ends.
 	MaxPreparedStatements int `key:"max_prepared_statements" default:"200" min:"0" max:"100000" unit:"statements" reload:"yes"`
-	// Memory limit for the prepared statements of all clients together. Identical SQL is stored once. A Parse message that would
-	// exceed the limit fails with 54000. 0 is no limit.
+	// Memory limit for the prepared statements of all clients together. Identical SQL is stored once. Preparing a named statement
+	// fails with 54000 if it would exceed the limit. Unnamed statements still run. 0 is no limit.
 	MaxPreparedBytes int64 `key:"max_prepared_bytes" default:"268435456" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
 	// Automatically prepare a SELECT that clients often send as an unnamed statement outside a transaction. This saves the
 	// server most of the parsing, and also the planning if there are no parameters. The statement is parsed again every second

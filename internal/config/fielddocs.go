@@ -100,7 +100,7 @@ var fieldDocs = map[string]string{
 	"fencepost.max_db_client_connections":     "Maximum number of client connections to one database. It keeps one database's clients from using up max_client_conn. 0 is no limit.",
 	"fencepost.max_db_connections":            "Maximum number of connections from all pools of one database to one server. It limits a database with many users, each of whom has a pool. 0 is no limit.",
 	"fencepost.max_packet_size":               "Maximum size of a protocol message from a client. A client that sends a larger one is disconnected. 0 is no limit.",
-	"fencepost.max_prepared_bytes":            "Memory limit for the prepared statements of all clients together. Identical SQL is stored once. A Parse message that would exceed the limit fails with 54000. 0 is no limit.",
+	"fencepost.max_prepared_bytes":            "Memory limit for the prepared statements of all clients together. Identical SQL is stored once. Preparing a named statement fails with 54000 if it would exceed the limit. Unnamed statements still run. 0 is no limit.",
 	"fencepost.max_prepared_statements":       "Maximum number of prepared statements on each server connection, in transaction and statement mode. The least recently used one is closed to make room. Raise it if the application regularly uses more distinct statements. With 0, a named statement lasts only until its transaction ends.",
 	"fencepost.max_server_connections":        "Maximum number of connections from all pools to one server. Use it to stay below max_connections, with room for the connections outside the pools (docs/sizing.md). 0 is no limit.",
 	"fencepost.max_user_client_connections":   "Maximum number of client connections of one user. 0 is no limit.",
