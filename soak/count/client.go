@@ -28,16 +28,20 @@ func (c *client) prepare(l load) {
 	}
 }
 
-// run gives each transaction another account, because pgbench hardly ever repeats a text either. All accounts have the same length.
 func (c *client) run(ctx context.Context, l load, transactions int) {
 	for range transactions {
 		try.To(ctx.Err())
-		account := fmt.Sprint(firstAccount + c.transactions%accounts)
-		c.transactions++
-		for _, r := range l.transaction(account) {
+		for _, r := range c.nextTransaction(l) {
 			c.send(r)
 		}
 	}
+}
+
+// nextTransaction uses another account each time, because pgbench hardly ever repeats a text either. All accounts have the same length.
+func (c *client) nextTransaction(l load) []request {
+	account := fmt.Sprint(firstAccount + c.transactions%accounts)
+	c.transactions++
+	return l.transaction(account)
 }
 
 func (c *client) send(r request) {

@@ -21,7 +21,7 @@ import (
 
 const (
 	cacheLineBytes     = 64
-	tracedTransactions = 8
+	tracedTransactions = 12
 )
 
 // footprint has the cache lines that were used, each with the address of one instruction that used it.
@@ -70,23 +70,42 @@ func (l *lab) startTraced() (*product.Fencepost, *program.Process) {
 	return f, try.Get(program.Start(program.Command{Name: f.Name, Argv: argv, Env: append(config.Env, "GOGC=off"), Log: f.LogFile()}))
 }
 
-// steadyFootprint returns what all traced transactions have in common.
-func steadyFootprint(ctx context.Context, c *client, l load, trace string, s symbols) (common footprint) {
+// steadyFootprint returns what all traced transactions have in common. It samples each request separately, because a whole transaction
+// can take so long that every sample would contain the same timers.
+func steadyFootprint(ctx context.Context, c *client, l load, trace string, s symbols) footprint {
 	c.prepare(l)
 	c.run(ctx, l, tracedTransactions)
-	for i := range tracedTransactions {
-		try.To(os.Truncate(trace, 0))
-		c.run(ctx, l, 1)
-		// A transaction's work goes on after its answer has left. It is over when the loop has answered another request.
-		c.send(request{&pgproto3.Sync{}})
-		next := parseTrace(string(try.Get(os.ReadFile(trace))), s)
-		if i == 0 {
-			common = next
+	var byRequest []footprint
+	for range tracedTransactions {
+		try.To(ctx.Err())
+		for i, r := range c.nextTransaction(l) {
+			sample := traceRequest(c, r, trace, s)
+			if i == len(byRequest) {
+				byRequest = append(byRequest, sample)
+			}
+			byRequest[i].intersect(sample)
 		}
-		maps.DeleteFunc(common.touched, func(line, _ uint64) bool { return next.touched[line] == 0 })
-		maps.DeleteFunc(common.written, func(line, _ uint64) bool { return next.written[line] == 0 })
 	}
-	return common
+	all := byRequest[0]
+	for _, f := range byRequest[1:] {
+		maps.Copy(all.touched, f.touched)
+		maps.Copy(all.written, f.written)
+	}
+	return all
+}
+
+func traceRequest(c *client, r request, trace string, s symbols) footprint {
+	try.To(os.Truncate(trace, 0))
+	c.send(r)
+	// A request's work goes on after its answer has left. It is over when the loop has answered another request.
+	c.send(request{&pgproto3.Sync{}})
+	return parseTrace(string(try.Get(os.ReadFile(trace))), s)
+}
+
+// intersect removes the lines that other has not used in the same way.
+func (f footprint) intersect(other footprint) {
+	maps.DeleteFunc(f.touched, func(line, _ uint64) bool { return other.touched[line] == 0 })
+	maps.DeleteFunc(f.written, func(line, _ uint64) bool { return other.written[line] == 0 })
 }
 
 // parseTrace reads lackey's lines. "I  address,size" is an instruction, and " L", " S" and " M" are what it loads, stores and modifies.
