@@ -4,6 +4,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/cacheline"
 	"fencepost/internal/replay"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -77,11 +78,12 @@ type lease struct {
 
 // newLease allocates a lease in one piece with the parts that are used again, because every answer touches all three.
 func newLease() *lease {
-	memory := new(struct {
+	type leaseMemory struct {
 		journal replay.Journal
 		lease   lease
 		usage   leaseUsage
-	})
+	}
+	memory := cacheline.New(leaseMemory{})
 	memory.lease.journal = &memory.journal
 	memory.lease.usage = &memory.usage
 	return &memory.lease

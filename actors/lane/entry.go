@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/cacheline"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -164,7 +165,7 @@ func (e *entry) hostState() backend.HostState {
 // dial spawns a backend, which logs in to the host.
 func (hp *hostPool) dial(s *pool.Slot) {
 	l := hp.lane
-	e := &entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now()}
+	e := cacheline.New(entry{hp: hp, shard: l.spec.Shard, slot: s, dialled: l.loop.Now()})
 	id := l.deps.NextID()
 	l.stats.Dials++
 	s.Owner, s.ID = e, id

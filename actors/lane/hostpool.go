@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/cacheline"
 	"fencepost/internal/pgerr"
 )
 
@@ -77,7 +78,7 @@ func (l *Lane) hostPool(host string) *hostPool {
 	hp := newHostPool(l, host)
 	l.hostPools = append(l.hostPools, hp) // first, so that the lane can end it if a later step panics
 	if l.shares {
-		hp.sibling = &sibling{hp: hp, lane: l.self}
+		hp.sibling = cacheline.New(sibling{hp: hp, lane: l.self})
 	}
 	hp.budgets = l.deps.Budgets.join(l.key, host, l.spec, l.self, hp.sibling)
 	eachSibling(l, (*sibling).look)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"fencepost/internal/cacheline"
 )
 
 // Lease follows what the holder of a server connection sends (requests.go) and is answered (answers.go). All times are since one origin,
@@ -55,6 +57,9 @@ const maxOpen, keptOpen = 1 << 17, 64
 func (l *Lease) Begin(p Pool, now, waited time.Duration) {
 	if l.pool != p {
 		l.pool, l.seeded = p, nil
+	}
+	if l.open == nil {
+		l.open = cacheline.NewList[step]()
 	}
 	l.Began, l.mark, l.waited = now, now, waited
 }

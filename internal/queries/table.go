@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/internal/cacheline"
 	"fencepost/internal/sqltext"
 )
 
@@ -129,7 +130,7 @@ func (t *Table) find(p Pool, poolKey uint64, r *reader) *shape {
 	if s := t.byKey[poolKey^id]; s != nil {
 		return s
 	}
-	s := &shape{pool: p, key: poolKey ^ id, id: id, text: again.ShapeText(r.cut, MaxText)}
+	s := cacheline.New(shape{pool: p, key: poolKey ^ id, id: id, text: again.ShapeText(r.cut, MaxText)})
 	verb, _, _ := strings.Cut(s.text, " ")
 	s.framing = slices.Contains(framingVerbs, verb)
 	return t.list(s)
@@ -156,7 +157,7 @@ func (t *Table) other(p Pool) *shape {
 	if s := t.byKey[key]; s != nil {
 		return s
 	}
-	s := &shape{pool: p, key: key, text: Other}
+	s := cacheline.New(shape{pool: p, key: key, text: Other})
 	t.index(s)
 	t.others = append(t.others, s)
 	return s

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"hash/maphash"
 
+	"fencepost/internal/cacheline"
 	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
@@ -101,7 +102,7 @@ func (c *textCache) readWhole(text []byte, isQuery, mayRemember bool) Text {
 	if !mayRemember || !c.admits(hash) {
 		return Text{Facts: facts}
 	}
-	cached := &cachedText{key: bytes.Clone(key), hash: hash, facts: facts, credit: maxCredit}
+	cached := cacheline.New(cachedText{key: bytes.Clone(key), hash: hash, facts: facts, credit: maxCredit})
 	c.remember(cached)
 	return Text{Facts: facts, cached: cached}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"fencepost/actors/backend/session"
+	"fencepost/internal/cacheline"
 	"fencepost/internal/pgerr"
 )
 
@@ -156,7 +157,7 @@ func (c *Cache) addEntry(out []byte, o *owned, replaced *entry, limit int, own o
 		out = c.close(out, c.oldest)
 	}
 	c.counts.Misses++
-	e := &entry{st: o.st, shape: new(shape), reading: c.readingOf(o.st), since: c.since, serial: c.store.Clock.Add(1), held: c.held}
+	e := cacheline.New(entry{st: o.st, shape: new(shape), reading: c.readingOf(o.st), since: c.since, serial: c.store.Clock.Add(1), held: c.held})
 	if replaced != nil {
 		e.name = replaced.name
 	} else {

@@ -141,7 +141,7 @@ func New(cfg Config) *Machine {
 	if cfg.Concurrency < 1 {
 		cfg.Concurrency = 1
 	}
-	return &Machine{cfg: cfg, idle: cacheline.NewList[*Slot](), effects: cacheline.NewList[Effect]()}
+	return cacheline.New(Machine{cfg: cfg, idle: cacheline.NewList[*Slot](), effects: cacheline.NewList[Effect]()})
 }
 
 // Count is the number of backends in a state.
