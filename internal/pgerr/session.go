@@ -115,7 +115,8 @@ func StatementPins() *Error {
 func NumbersNotKept() *Error {
 	return &Error{Severity: SeverityError, Code: ObjectNotInPrerequisite,
 		Message: "currval and lastval are not defined on this shared server connection",
-		Hint:    "Retry the transaction. From now on, Fencepost keeps sequence values for the clients of this database."}
+		Hint: "Retry the transaction, but do not repeat an INSERT that has already committed. " +
+			"From now on, Fencepost keeps sequence values for the clients of this database."}
 }
 
 // Shutdown ends a session because the pooler stops.
