@@ -40,7 +40,8 @@ type Fleet struct {
 	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes"`
 	// What a member does when it is in contact with no other member, or with fewer than half of fleet_size. With "serve", it
 	// continues as usual. With "fence", it stops new writes if it also cannot reach one of the shard's other servers, which may
-	// have been promoted. The drawback of "fence" is that writes stop when members and a standby fail together.
+	// have been promoted. The drawback of "fence" is that writes stop when members and a standby fail together. It needs a
+	// fleet_size of at least 2.
 	Isolated Isolation `key:"isolated" default:"serve" reload:"yes"`
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.

@@ -18,11 +18,14 @@ func (c *Config) Mistakes() error {
 	return &Problems{Path: c.Path, List: list}
 }
 
-// warnOfFleet says that a member with nobody to join by does not know that there are others.
+// warnOfFleet names the safeguards that cannot work because a member does not know that there are others.
 func (r *reader) warnOfFleet(c *Config) {
 	if f := c.Fleet; f != nil && len(f.Join) == 0 && f.Size <= 1 && !c.anyStateFile() {
 		r.warn("is empty, fleet_size is 1 and no shard has a state_file: after a restart this member does not know that it has a fleet, "+
 			"and allows writes before the others can tell it of a failover. Set fleet_size, and a state_file for each shard", nil, "fleet", "join")
+	}
+	if c.Fleet != nil && c.Fleet.Isolated == IsolatedFence && c.Fleet.Size <= 1 {
+		r.warn("has no effect while fleet_size is 1. Set fleet_size to the number of members", nil, "fleet", "isolated")
 	}
 }
 
