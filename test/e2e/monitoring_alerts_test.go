@@ -126,7 +126,14 @@ func TestMonitoringAlerts(t *testing.T) {
 		must(t, cmp.Or(l.Net.Cut("m3", "m1"), l.Net.Cut("m3", "m2")))
 	})
 	stage("LongDoubt|Down", func() { must(t, cmp.Or(l.Servers[0].Freeze(), l.Members[2].Kill())) })
-	stage("TwoWriters|WritesHeld", func() { must(t, cmp.Or(l.Servers[0].Thaw(), l.Servers[1].Promote(ctx))) })
+	stage("TwoWriters|WritesHeld", func() {
+		must(t, l.Servers[0].Thaw())
+		// While the primary still counts as silent, a promotion is an ordinary failover and is not held.
+		await(t, "the members have heard from the primary again", func() bool {
+			return len(series(`ALERTS{alertname="FencepostLongDoubt"}`)) == 0
+		})
+		must(t, l.Servers[1].Promote(ctx))
+	})
 	stage("CommitsLost|StandbyLeftBehind", func() {
 		_, err := l.Members[1].Console(ctx, "ACCEPT main")
 		must(t, err)
