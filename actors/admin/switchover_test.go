@@ -126,6 +126,7 @@ func TestSwitchoverIsOvertaken(t *testing.T) {
 		atRest(p)
 		o := p.switchOver("SWITCHOVER main")
 		time.Sleep(time.Second)
+		synctest.Wait() // A round of HOLDs begins at this instant, and must not see only one of the next two changes.
 		p.shards[0].elect(newPrimary)
 		atRest(b)
 		time.Sleep(time.Second)
@@ -297,6 +298,7 @@ func TestMemberThatComesLate(t *testing.T) {
 		f.set(func(f *fakeFleet) { late, f.members = f.members[1], append(f.members[:1:1], f.members[2]) })
 		o := p.switchOver("SWITCHOVER main")
 		time.Sleep(time.Second)
+		synctest.Wait() // A round of HOLDs may begin at this instant.
 		b.shards[0].elect(newPrimary)
 		f.set(func(f *fakeFleet) { f.members = append(f.members[:1:1], late, f.members[1]) })
 		time.Sleep(time.Second)
