@@ -2,9 +2,11 @@ package admin
 
 import (
 	"encoding/binary"
+	"fmt"
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"fencepost/actors/frontend"
 	"fencepost/internal/pgerr"
@@ -62,7 +64,7 @@ func reshape(simple []byte, cmd *frontend.Command) (out []byte, err error) {
 	return columns.Encode(nil)
 }
 
-// appendRow appends a row of texts in the formats of its columns. All numbers of the console are whole, and numerics are counters.
+// appendRow appends a row of texts in the formats of its columns.
 func appendRow(out, body []byte, columns []pgproto3.FieldDescription) ([]byte, error) {
 	var row pgproto3.DataRow
 	if err := row.Decode(body); err != nil {
@@ -72,20 +74,28 @@ func appendRow(out, body []byte, columns []pgproto3.FieldDescription) ([]byte, e
 		if c.Format == pgproto3.TextFormat || c.DataTypeOID == wire.OIDText || row.Values[i] == nil {
 			continue
 		}
-		n, err := strconv.ParseInt(string(row.Values[i]), 10, 64)
+		value, err := binaryNumber(string(row.Values[i]), c)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("column %s: %w", c.Name, err)
 		}
-		if c.DataTypeOID != wire.OIDNumeric {
-			row.Values[i] = binary.BigEndian.AppendUint64(nil, uint64(n))[8-c.DataTypeSize:]
-			continue
-		}
-		var digits []byte // to the base of 10,000
-		for ; n > 0; n /= 10000 {
-			digits = append(binary.BigEndian.AppendUint16(nil, uint16(n%10000)), digits...)
-		}
-		count := byte(len(digits) / 2)
-		row.Values[i] = append([]byte{0, count, 0, max(count, 1) - 1, 0, 0, 0, 0}, digits...) // count, weight, sign, scale
+		row.Values[i] = value
 	}
 	return row.Encode(out)
+}
+
+// binaryNumber converts a value of an int4, int8 or numeric column to PostgreSQL's binary format.
+func binaryNumber(text string, column pgproto3.FieldDescription) ([]byte, error) {
+	if column.DataTypeOID == wire.OIDNumeric {
+		var number pgtype.Numeric
+		if err := number.Scan(text); err != nil {
+			return nil, err
+		}
+		plan := pgtype.NumericCodec{}.PlanEncode(nil, wire.OIDNumeric, pgtype.BinaryFormatCode, number)
+		return plan.Encode(number, nil)
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return nil, err
+	}
+	return binary.BigEndian.AppendUint64(nil, uint64(n))[8-column.DataTypeSize:], nil
 }

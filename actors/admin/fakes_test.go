@@ -360,6 +360,7 @@ func (s *session) answer() string {
 		if a.Req != s.req {
 			s.p.t.Fatalf("answer to request %d, not %d", a.Req, s.req)
 		}
+		checkBinaryFormat(s.p.t, a.Bytes)
 		return inWords(s.p.t, a.Bytes)
 	case <-time.After(time.Hour):
 		s.p.t.Fatal("no answer within an hour")
