@@ -167,6 +167,8 @@ func description(now time.Time) cluster.Description {
 				Claim: role.Floor{SystemID: thisCluster, Generation: 2, Timeline: 7}, ClaimAge: time.Hour},
 			{Shard: "main", Host: "10.0.0.2:5433", Member: "b", Boot: boot(2), Observation: at("10.0.0.2:5433", role.InRecovery, 0), Age: time.Second},
 			{Shard: "main", Host: "10.0.0.3:5433", Member: "b", Boot: boot(2), Claim: role.Floor{Timeline: 6}, ClaimAge: time.Minute},
+			{Shard: "main", Host: "10.0.0.1:5433", Member: "c", Notice: &evidence.Notice{Generation: 9}, NoticeAge: time.Second},
+			{Shard: "main", Host: "10.0.0.3:5433", Member: "c", Notice: &evidence.Notice{Generation: 9, Deposed: true}, NoticeAge: time.Second},
 		},
 		Problems: []cluster.ProblemRow{{What: "two members have peer_id 3", Detail: "from c", Count: 5, First: now, Last: now}},
 	}

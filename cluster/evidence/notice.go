@@ -13,7 +13,16 @@ type Notice struct {
 	Generation uint64 // the source's own
 }
 
+// String is a value of the column kind in SHOW EVIDENCE, which scripts may match.
 func (n Notice) String() string {
+	if n.Deposed {
+		return fmt.Sprintf("deposed in generation %d", n.Generation)
+	}
+	return fmt.Sprintf("named in generation %d", n.Generation)
+}
+
+// inPlainWords completes the sentence "a cluster manager reports the host".
+func (n Notice) inPlainWords() string {
 	if n.Deposed {
 		return fmt.Sprintf("as no longer the primary, in generation %d", n.Generation)
 	}
@@ -39,7 +48,7 @@ func (j *Judge) peerNoticed(e PeerObserved, h *host) {
 	if j.now.Sub(r.At) > noticeAge || r.Notice.Deposed != (r.Host == j.elected) {
 		return
 	}
-	why := fmt.Sprintf("a cluster manager of member %s reports %s %s", e.Member, h.name, r.Notice)
+	why := fmt.Sprintf("a cluster manager of member %s reports %s %s", e.Member, h.name, r.Notice.inPlainWords())
 	j.probe(h, why)
 	if sitting := j.find(j.elected); sitting != nil {
 		j.doubt(sitting, why)

@@ -95,7 +95,7 @@ func TestGossip(t *testing.T) {
 	request.Header.Set("Authorization", "Bearer "+key)
 	get(http.DefaultClient.Do(request)).Body.Close()
 	r.until("doubt and evidence", func() bool {
-		return strings.Contains(other.Log(), "a cluster manager of member m1") && strings.Contains(fmt.Sprint(other.Console(t.Context(), "SHOW EVIDENCE")), "as no longer the primary, in generation 7")
+		return strings.Contains(other.Log(), "a cluster manager of member m1") && strings.Contains(fmt.Sprint(other.Console(t.Context(), "SHOW EVIDENCE")), "deposed in generation 7")
 	})
 	r.arms = r.arms[1:]
 	r.serves("")
