@@ -38,7 +38,7 @@ func initCommand() *cobra.Command {
 		Long: `Write a first settings file, by default fencepost.toml. It asks for the servers,
 the user and the password unless flags give them. It never overwrites a file.
 
-A password is the text itself, env:NAME or file:PATH. Paths are relative to the
+Give a password literally, or as env:NAME or file:PATH. Paths are relative to the
 settings file. With --fleet it writes a file for each member: fencepost-1.toml, ...`,
 		Example: "  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD",
 		Args:    cobra.MaximumNArgs(1),

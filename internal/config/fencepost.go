@@ -69,8 +69,8 @@ type Fencepost struct {
 	ServerRoundRobin bool `key:"server_round_robin" default:"false" reload:"yes"`
 
 	// Keep a client's session when its server connection is lost, if that is safe. A read that is proved to have no side effects
-	// is replayed on another connection. A write or an open transaction gets an error. With false, the client is always
-	// disconnected. Fencepost follows a new primary with either value. See docs/replay.md.
+	// is replayed on another connection. A write or an open transaction gets an error. With false, a client that loses
+	// a request or a transaction is always disconnected. Fencepost follows a new primary with either value. See docs/replay.md.
 	FailoverEnabled bool `group:"Lost server connections" key:"failover_enabled" default:"true" reload:"yes"`
 	// How long a request that has lost its server connection waits for another one. Raise it if your failovers last longer.
 	// query_wait_timeout and query_timeout also apply.

@@ -19,7 +19,8 @@ type Fleet struct {
 	// all members can share one settings file.
 	Member string `key:"member" example:"proxy-1" reload:"restart"`
 	// Unique number of this member, which the others use to forward cancel requests to it. peer_id in [fencepost] must be the
-	// same or unset. "ordinal" uses the number at the end of member plus one, which suits a Kubernetes StatefulSet.
+	// same or unset. "ordinal" suits a Kubernetes StatefulSet: it adds one to the number after the last hyphen in member, so
+	// "fencepost-0" gets 1.
 	PeerID int `key:"peer_id" min:"1" max:"16383" example:"1" reload:"restart"`
 	// Address to listen on for the other members, TCP and UDP: "ip:port".
 	Bind string `key:"bind" example:"10.0.0.9:7946" reload:"restart"`
@@ -140,7 +141,7 @@ func (r *reader) ownValues(fleet map[string]any) {
 		member, _ := fleet["member"].(string)
 		n, err := strconv.ParseUint(member[strings.LastIndexByte(member, '-')+1:], 10, 16)
 		if err != nil {
-			r.problem(`needs a member that ends in a number, such as "fencepost-0"`, "ordinal", "fleet", "peer_id")
+			r.problem(`needs member to be set to a name that ends in a hyphen and a number, such as "fencepost-0"`, "ordinal", "fleet", "peer_id")
 		}
 		fleet["peer_id"] = int64(n) + 1
 	}

@@ -46,7 +46,7 @@ func row(t *testing.T, line string) string {
 	}
 	d := Decide(l)
 	told := [...]string{End: "FATAL #", FailBlock: "lost transaction, #", FailStatement: "ERROR #", Prove: "replayed if proved, else ERROR #",
-		Resend: "sent again; without a server ERROR #", Move: "notices nothing"}[d.Action]
+		Resend: "sent again; ERROR # if no server is available in time", Move: "notices nothing"}[d.Action]
 	return fmt.Sprintf("| %s | `%s` | %s | %s |\n", facts, text, strings.Replace(told, "#", d.Outcome.Tell("").Code, 1), d.Reason)
 }
 
