@@ -170,20 +170,20 @@ func (f *fleet) families() []metrics.Family {
 		members,
 		one("fleet_size", "Members the fleet should have (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
 		one("fleet_ready", "Whether this member has contacted the others, or waited long enough, to allow writes.", metrics.Gauge, ready),
-		one("fleet_health_score", "Memberlist's health score of this member: 0 is healthy, more means that its own probes are late.", metrics.Gauge, float64(health)),
+		one("fleet_health_score", "0 if this member is healthy, and higher if its checks of the other members are late. The score comes from memberlist, the library that tracks which members are up.", metrics.Gauge, float64(health)),
 		one("fleet_records", "Stored records of what members have observed about hosts.", metrics.Gauge, float64(records)),
-		one("fleet_queued_records", "Records still to be sent to other members.", metrics.Gauge, float64(queued)),
+		one("fleet_queued_records", "Records, such as the result of a check of a host, that are waiting to be sent to other members.", metrics.Gauge, float64(queued)),
 		one("fleet_problems", "Distinct problems shown by SHOW FLEET.", metrics.Gauge, float64(len(f.journal.rows()))),
-		many("fleet_received_total", "Messages and records received from other members, by kind.", "what", map[string]uint64{
+		many("fleet_received_total", "Messages and records (such as the result of a check of a host) received from other members, by kind.", "what", map[string]uint64{
 			"packet": c.packets, "message": c.messages, "state": c.states, "record": c.records, "news": c.news}),
-		many("fleet_dropped_total", "Messages and records dropped, by reason.", "why", map[string]uint64{
+		many("fleet_dropped_total", "Messages between members, and records in them, that were dropped, by reason. For records, see fencepost_fleet_records.", "why", map[string]uint64{
 			"unreadable": c.skipped, "rejected": c.rejected, "bug": c.failed, "forged": c.forged, "replayed": c.replayed,
 			"misdirected": c.misdirected, "flood": f.store.dropped.Load(), "send_queue_full": c.dropped, "unreachable": c.undelivered,
 			"not_an_address": c.untold, "late_answer": c.late}),
-		many("fleet_cancels_total", "Cancels between members.", "what", map[string]uint64{
+		many("fleet_cancels_total", "Cancel requests forwarded between members: sent, received, refused (two members have the same peer_id) or unknown (usually, no member has the request's peer_id).", "what", map[string]uint64{
 			"sent": c.cancelsSent, "received": c.cancelsReceived, "refused": c.cancelsRefused, "unknown": c.cancelsUnknown}),
-		one("fleet_direct_messages_total", "Messages sent to a member directly because they were urgent.", metrics.Counter, float64(c.direct)),
-		one("fleet_requests_total", "Operations that other members asked for.", metrics.Counter, float64(c.requests)),
-		many("fleet_joins_total", "Attempts to join a member.", "outcome", map[string]uint64{"reached": c.joined, "failed": c.joins - c.joined}),
+		one("fleet_direct_messages_total", "Messages sent straight to a member, without waiting for them to spread from member to member. This happens if they are urgent, or if that member seems to be down.", metrics.Counter, float64(c.direct)),
+		one("fleet_requests_total", "Requests received from other members, for example to run a console command that applies to the whole fleet.", metrics.Counter, float64(c.requests)),
+		many("fleet_joins_total", "Attempts to contact another member in order to join the fleet: reached or failed.", "outcome", map[string]uint64{"reached": c.joined, "failed": c.joins - c.joined}),
 	}
 }

@@ -54,8 +54,8 @@ func Example() string {
 	exampleSection(&b, "databases", databaseSettings, reflect.TypeFor[Database](), "shard")
 
 	paragraph(&b, "\n", "A user who may log in. A user's pool settings override the database's, which override [fencepost]. "+
-		"If the database sets user, that user's pool settings apply instead of the client's. "+
-		`A password is written here, or as "file:PATH" (relative to this file) or "env:NAME".`)
+		"If a [databases.NAME] section sets user, all its clients get the pool settings of that server user. "+
+		`Give a password literally, as "file:PATH" (relative to the settings file) or as "env:NAME".`)
 	b.WriteString("[users.app]\n")
 	exampleSection(&b, "users", userSettings, reflect.TypeFor[User](), "password")
 

@@ -69,8 +69,9 @@ type Fencepost struct {
 	ServerRoundRobin bool `key:"server_round_robin" default:"false" reload:"yes"`
 
 	// Keep a client's session when its server connection is lost, if that is safe. A read that is proved to have no side effects
-	// is replayed on another connection. A write or an open transaction gets an error. With false, a client that loses
-	// a request or a transaction is always disconnected. Fencepost follows a new primary with either value. See docs/replay.md.
+	// is replayed on another connection. A write or an open transaction gets an error. With false, a client is always
+	// disconnected if its server connection is lost during a request or a transaction. Fencepost follows a new primary with
+	// either value. See docs/replay.md.
 	FailoverEnabled bool `group:"Lost server connections" key:"failover_enabled" default:"true" reload:"yes"`
 	// How long a request that has lost its server connection waits for another one. Raise it if your failovers last longer.
 	// query_wait_timeout and query_timeout also apply.
@@ -140,13 +141,15 @@ type Fencepost struct {
 	// sessions are checked and reset after every transaction. 0 is no limit.
 	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
 	// How long a client keeps its server connection after a call of nextval(), in case it calls lastval() or currval() next. It
-	// applies in transaction and statement mode. Fencepost stops waiting for tables whose clients never make such calls. "0s"
-	// disables the wait.
+	// applies in transaction and statement mode. If clients write to a table without calling either function afterwards, and the
+	// connections that they keep delay other clients, Fencepost skips the wait after writes to that table. "0s" disables the
+	// wait.
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
-	// Where to run the reads of ordinary clients (target "read-write"), in transaction and statement mode. "primary" runs
-	// everything on the primary. "fresh" uses a standby that has every commit acknowledged before the read arrived. "lagging"
-	// uses any standby within max_lag_time and max_lag_bytes, so a read may miss recent commits. A client can override it with
-	// the startup option -c fencepost.reads=…. See docs/reads.md.
+	// Where reads run in transaction and statement mode. "primary" runs everything on the primary. "fresh" uses a standby that
+	// has every commit acknowledged before the read arrived. "lagging" uses any standby within max_lag_time and max_lag_bytes,
+	// so a read may miss recent commits. The setting applies to clients that ask for the primary, as they normally do (target =
+	// "read-write" in [databases.NAME]). A client can override it with the startup option -c fencepost.reads=…. See
+	// docs/reads.md.
 	Reads Reads `key:"reads" default:"primary" reload:"yes"`
 	// With reads = "fresh", how long a read waits for a standby to catch up before it runs on the primary. A higher value moves
 	// more reads to standbys, but can delay them longer.
@@ -182,10 +185,10 @@ type Fencepost struct {
 	TrackExtraParameters []string `key:"track_extra_parameters" default:"IntervalStyle" reload:"restart"`
 
 	// How clients authenticate. "scram-sha-256" and "md5" work as in PostgreSQL. "password" or "plain" asks for the password in
-	// clear text. "trust" admits any user, listed or not. "any" also ignores the user name, so each database must set user.
-	// "cert" requires a certificate signed by a CA in client_tls_ca_file, whose common name is that of a listed user. "ldap"
-	// uses auth_ldap_options. "pam" uses the PAM service pgbouncer, and needs a build with PAM. "hba" chooses the method by the
-	// rules in auth_hba_file. See docs/logins.md.
+	// clear text. "trust" admits any user, even one who is not listed in [users] or auth_file. "any" also ignores the user name,
+	// so each database must set user. "cert" requires a certificate signed by a CA in client_tls_ca_file. The certificate's
+	// common name must be the name of a listed user. "ldap" uses auth_ldap_options. "pam" uses the PAM service pgbouncer, and
+	// needs a build with PAM. "hba" chooses the method by the rules in auth_hba_file. See docs/logins.md.
 	AuthType AuthType `group:"Access, console and metrics" key:"auth_type" default:"scram-sha-256" reload:"yes"`
 	// File of additional users, in the format of PgBouncer's userlist.txt: "name" "secret" on each line. During a password
 	// change, add the old secret as a third field. Fencepost reloads this file, auth_hba_file and auth_ident_file when they
@@ -208,8 +211,9 @@ type Fencepost struct {
 	// to.
 	AuthDBName string `key:"auth_dbname" default:"" reload:"yes"`
 	// SCRAM iteration count for users whose password is listed in plain text. A verifier contains its own count. With
-	// auth_query, use the server's value: until the first successful lookup, a different count would reveal that a user does not
-	// exist.
+	// auth_query, set it to the server's value. SCRAM shows the count to a client before it has authenticated, and Fencepost
+	// sends this count for unknown users until auth_query has found a real one. If real users had a different count, a client
+	// could tell which users exist.
 	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
 	AdminUsers []string `key:"admin_users" default:"" reload:"yes"`
@@ -221,8 +225,9 @@ type Fencepost struct {
 	// Period over which SHOW STATS computes its averages.
 	StatsPeriod time.Duration `key:"stats_period" default:"1m" min:"1s" max:"8760h" reload:"yes"`
 
-	// Password for admin_http, accepted with any user name. /healthz, /readyz and the webhook do not ask for it. If neither this
-	// nor admin_http_cert is set, anyone who can reach the address can read the pages and metrics.
+	// Password for admin_http, accepted with any user name. /healthz, /readyz and the webhook for cluster managers
+	// (docs/managers.md) do not ask for it. If neither this nor admin_http_cert is set, anyone who can reach the address can
+	// read the pages and metrics.
 	AdminHTTPPassword Secret `group:"Monitoring" key:"admin_http_password" example:"file:/etc/fencepost/http" reload:"yes"`
 	// Require a client certificate on admin_http. It must be signed by a CA in client_tls_ca_file, and its common name must be
 	// in admin_users or stats_users. If admin_http_password is also set, either one is enough.
@@ -355,8 +360,9 @@ type Fencepost struct {
 	// In session mode, disconnect a client between transactions once RECONNECT, a reload or a DNS change has made its server
 	// connection obsolete. With false, the client keeps that connection until it disconnects.
 	ServerFastClose bool `key:"server_fast_close" default:"false" reload:"yes"`
-	// How often to resolve the names of hosts with the role "any", at most once a second. Connections to an address that is gone
-	// from DNS are replaced. A new connection always resolves the name again.
+	// How often to resolve host names again. It applies only to hosts that Fencepost does not monitor (those with role = "any"
+	// in hosts). A value below "1s" means once a second. Connections to an address that is gone from DNS are replaced. A new
+	// connection always resolves the name again.
 	DNSMaxTTL time.Duration `key:"dns_max_ttl" default:"15s" min:"0s" max:"8760h" reload:"yes"`
 
 	// Imitate PgBouncer's error codes, messages and console output, for clients and scripts that depend on them. It is on when
@@ -373,8 +379,9 @@ type Fencepost struct {
 	DisablePQExec bool `key:"disable_pqexec" default:"false" reload:"yes"`
 	// Text of a NOTICE that each client receives after logging in. "" sends none.
 	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes"`
-	// Wait for a log line to be written before continuing, so that a script finds the line as soon as its client gets the error.
-	// An event loop waits at most 50 ms for a line, and at most 1% of its time. It is on when Fencepost runs a pgbouncer.ini.
+	// Wait for a log line to be written before continuing. Set it if a script, such as a test, searches the log for an error
+	// immediately after a query has failed with it. An event loop waits at most 50 ms for a line, and at most 1% of its time. It
+	// is on when Fencepost runs a pgbouncer.ini.
 	LogWait bool `key:"log_wait" default:"false" reload:"restart"`
 	// Log the averages of SHOW TOTALS every stats_period.
 	LogStats bool `key:"log_stats" default:"false" reload:"yes"`

@@ -33,16 +33,16 @@ type Fleet struct {
 	// address. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of them decrypt.
 	SecretKey Secret `key:"secret_key" example:"file:/etc/fencepost/fleet.key" reload:"yes"`
 	// How long a starting member delays writes while it waits for the others, which may know of a failover that it missed. After
-	// that it relies on its own checks. It does not wait if join is empty, fleet_size is 1 and no state_file names other
-	// members.
+	// that it relies on its own checks. A member that knows of no others does not wait. That is the case if join is empty,
+	// fleet_size is 1, and no other members were saved in a shard's state_file before the restart.
 	JoinWait time.Duration `key:"fleet_join_wait" default:"2s" min:"0s" max:"5m" reload:"yes"`
 	// Number of members that the fleet should have. Each gets an equal share of fleet_max_db_connections. If it is above 1, a
 	// starting member waits for the others (fleet_join_wait).
 	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes"`
 	// What a member does when it is in contact with no other member, or with fewer than half of fleet_size. With "serve", it
-	// continues as usual. With "fence", it stops new writes if it also cannot reach one of the shard's other servers, which may
-	// have been promoted. The drawback of "fence" is that writes stop when members and a standby fail together. It needs a
-	// fleet_size of at least 2.
+	// continues as usual. With "fence", it starts no new writes while any of the shard's standbys is also unreachable, because
+	// that standby may have been promoted. The drawback is that writes to a healthy primary can stop, for example if two of
+	// three members and a standby fail together. "fence" needs a fleet_size of at least 2.
 	Isolated Isolation `key:"isolated" default:"serve" reload:"yes"`
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.

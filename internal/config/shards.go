@@ -15,9 +15,10 @@ type Shard struct {
 	// Name of the section, or one made of the hosts when they are written in a database.
 	Name string
 	// The shard's PostgreSQL servers. Each is "host:port", "host" (port 5432), "[::1]:5432", or "/directory" or
-	// "/directory:port" for a Unix socket. Fencepost finds out which one is the primary. To restrict a host, write { addr = "…",
-	// role = "…" } with the role "primary", "replica" or "any" instead of the default, "auto". docs/settings.md explains the
-	// roles. If unset, the cluster managers in sources supply the list.
+	// "/directory:port" for a Unix socket. Fencepost finds out which one is the primary. Each host has a role, "auto" by
+	// default. Write { addr = "…", role = "…" } to choose "primary", "replica" or "any" instead. For example, a "replica" gets
+	// no writes even after a promotion, and an "any" host is used without checks, as in PgBouncer. docs/settings.md explains the
+	// roles. If hosts is unset, Fencepost gets the list from the cluster managers (see the setting sources).
 	Hosts []Host `group:"Hosts and monitors" key:"hosts" example:"127.0.0.1:5432" reload:"yes"`
 	// User for the monitors, the connections that check whether each host is a primary or a standby. It needs no privileges, and
 	// must not have its own default_transaction_read_only. If unset, Fencepost picks a user whose plaintext password it knows,
@@ -28,8 +29,8 @@ type Shard struct {
 	// Database that the monitors connect to. If a server refuses access to "postgres", its monitor uses one of the shard's
 	// databases.
 	MonitorDBName string `key:"monitor_dbname" default:"postgres" reload:"yes"`
-	// How often the monitors check each host. They check more often when the primary may have changed, and usually check the
-	// standbys of a busy shard more often too.
+	// How often the monitors check each host. They check more often when the primary may have changed. While clients are active,
+	// they usually check standbys every 80 ms, so that a promotion is noticed quickly.
 	RoleCheckInterval time.Duration `key:"role_check_interval" default:"1s" min:"10ms" max:"1h" reload:"yes"`
 	// File in which Fencepost saves the cluster's system identifier and highest timeline. Set it in production: it keeps a
 	// restarted Fencepost from writing to the old primary of an earlier failover. Each shard needs its own file. The path is
@@ -47,17 +48,19 @@ type Shard struct {
 	OnTwoWriters TwoWriters `key:"on_two_writers" default:"sitting" reload:"yes"`
 	// What happens when a standby is promoted while the old primary is still writable. With "follow", writes move to the
 	// promoted server at once, and are lost if the promotion was a mistake. With "hold", writes wait until the old primary
-	// stops, a cluster manager names the promoted server, or an operator runs ACCEPT or FORGET. "hold" is recommended. See
-	// docs/two-primaries.md.
+	// stops, a cluster manager names the promoted server, or an operator decides on the console: ACCEPT chooses the promoted
+	// server, and FORGET keeps the old primary. "hold" is recommended. See docs/two-primaries.md.
 	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes"`
 
-	// How long a server may be unresponsive. For the primary, the shard then becomes unhealthy: connections stay open, but each
-	// is checked before a write. Another writable server on the same timeline may then replace the primary. For a standby, its
-	// unanswered requests are ended. It must be at least twice role_check_interval.
+	// How long Fencepost waits for a server that has stopped responding. If the primary is silent for this long, the shard's
+	// state becomes "unhealthy": connections stay open, but each is checked before a write. Another writable server on the same
+	// timeline may then replace the primary. If a standby is silent for this long, and does not answer a new connection either,
+	// Fencepost closes its connections to that standby. The value must be at least twice role_check_interval.
 	UnhealthyAfter time.Duration `group:"Failover" key:"unhealthy_after" default:"10s" min:"20ms" max:"8760h" reload:"yes"`
-	// Fraction of the connections to an unreachable primary that must be lost before Fencepost enters the state failover and
-	// closes the rest. It refers to the number that were open when the shard became unhealthy. It does not delay the reaction to
-	// a new primary or a confirmed shutdown.
+	// Fraction of the connections to an unreachable primary that must be lost before Fencepost gives up on that server. It then
+	// closes the rest, and the shard's state becomes "failover". For example, if 100 connections were open when the shard became
+	// unhealthy, 0.6 means that 60 must be lost. This setting does not delay the reaction to a new primary or a confirmed
+	// shutdown.
 	FailoverDisconnectRatio float64 `key:"failover_disconnect_ratio" default:"0.6" min:"0" max:"1" reload:"yes"`
 	// How long a shard must be unhealthy before failover_disconnect_ratio applies. Raise it to keep connections through longer
 	// network outages.
@@ -65,9 +68,10 @@ type Shard struct {
 	// What happens to requests for the primary while there is none. With "hold", they wait for up to query_wait_timeout. With
 	// "refuse", they fail at once with 57P03.
 	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes"`
-	// Number of connections to open in advance to the standby with the most WAL while the shard is not healthy, per pool and
-	// event loop. Set it so that clients need not wait for server logins after a promotion. In session mode, a pool with clients
-	// always keeps this many connections open to every standby and to the primary.
+	// Number of connections to open to a standby in advance, so that clients need not wait for server logins after a promotion.
+	// The number is per pool and event loop. Fencepost opens them while the shard's state is "unhealthy" or "failover", and
+	// chooses the standby with the most WAL. In session mode, a pool with clients always keeps this many connections open to
+	// every standby and to the primary.
 	FailoverWarm int `key:"failover_warm" default:"0" min:"0" max:"10000" unit:"connections" reload:"yes"`
 	// Maximum number of simultaneous server logins per pool, host and event loop. A higher value refills pools faster after a
 	// failover, but puts more load on the new primary.
@@ -79,8 +83,9 @@ type Shard struct {
 	// What happens when a cluster manager reports another primary. With "obey", Fencepost stops writing to the old primary at
 	// once, and writes to the new one after checking it. With "hint", the report only makes Fencepost check the servers again.
 	SourcePolicy SourcePolicy `key:"source_policy" default:"obey" reload:"yes"`
-	// How long the last report of an unreachable cluster manager remains valid. It also limits how long reports can block writes
-	// to a writable server.
+	// How long the last report of an unreachable cluster manager remains valid. It also limits the outage that a wrong report
+	// can cause. If a server is writable, but the manager's reports have kept Fencepost from writing to it for this long,
+	// Fencepost overrules the manager and uses that server.
 	SourceTTL time.Duration `key:"source_ttl" default:"30s" min:"2s" max:"1h" reload:"yes"`
 
 	// How reads are spread over the standbys: "least_waiting" (the one with the fewest waiting clients), "round_robin" or

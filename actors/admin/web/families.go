@@ -66,7 +66,7 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 		{Name: "prepared_bytes", Type: metrics.Gauge, Samples: single(float64(ops.StatementBytes())),
 			Help: "Memory that the prepared statements of all clients take (max_prepared_bytes)."},
 		{Name: "standstills_total", Type: metrics.Counter, Samples: single(float64(standstills)),
-			Help: "Times the process did not run for more than a second: frozen, without a CPU, asleep with its machine, or held up in Go's runtime."},
+			Help: "Times the process paused for more than a second, because it was frozen, it got no CPU time, its machine was suspended, or Go's runtime stalled."},
 		{Name: "standstill_seconds_total", Type: metrics.Counter, Samples: single(standstill.Seconds()), Help: "Total duration of the pauses that fencepost_standstills_total counts."},
 		{Name: "draining", Type: metrics.Gauge, Samples: single(truth(ops.Draining())),
 			Help: "1 once a shutdown has begun. New clients are refused after drain_grace."},
@@ -78,7 +78,7 @@ func loginFamilies(l admin.Logins) []metrics.Family {
 	done := metrics.Family{Name: "tls_handshakes_total", Type: metrics.Counter, Labels: []string{"with", "shard"},
 		Help: "TLS handshakes that succeeded, with clients and with the servers of each shard."}
 	failed := metrics.Family{Name: "tls_handshake_failures_total", Type: metrics.Counter, Labels: []string{"with", "shard", "reason"},
-		Help: "TLS handshakes that failed: timeout, closed (the peer disconnected), revoked, certificate (the peer's), alert (the peer refused, perhaps Fencepost's certificate) or protocol."}
+		Help: "TLS handshakes that failed, by reason: timeout, closed (the other side disconnected), revoked, certificate (Fencepost rejected the other side's certificate), alert (the other side refused the handshake, perhaps because of Fencepost's certificate) or protocol."}
 	add := func(with, shard string, c tlsconf.Counts) {
 		for reason, n := range c {
 			if r := tlsconf.Reason(reason); r == tlsconf.None {
@@ -124,7 +124,7 @@ func loopFamilies(loops []eventloop.Loop) []metrics.Family {
 		{"posted_total", "Internal tasks queued for the event loop.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Posted) }},
 		{"reads_total", "Reads from sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Reads) }},
 		{"writes_total", "Writes to sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Writes) }},
-		{"short_writes_total", "Writes that had to be queued.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.ShortWrites) }},
+		{"short_writes_total", "Writes to a socket that did not accept all the data at once, so that the rest was queued.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.ShortWrites) }},
 		{"read_bytes_total", "Bytes read from sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.BytesRead) }},
 		{"written_bytes_total", "Bytes written to sockets.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.BytesWritten) }},
 		{"panics_total", "Panics recovered.", metrics.Counter, func(s *eventloop.Stats) float64 { return float64(s.Panics) }},

@@ -20,5 +20,5 @@ func catalogFamilies(r *watch.Registry) []metrics.Family {
 		}
 	}
 	return []metrics.Family{looks, {Name: "catalog_costly_functions", Type: metrics.Gauge, Samples: single(float64(suspects)),
-		Help: "Functions, defaults, views and the like in all databases that can change session state, except those of extensions. SHOW CATALOG names them."}}
+		Help: "Number of objects that can change session state, such as functions, column defaults and views, summed over all databases. Objects of extensions are not counted. SHOW CATALOG names the objects."}}
 }

@@ -24,7 +24,7 @@ var poolColumns = []poolColumn{
 	{name: "paused", typ: metrics.Gauge, help: "Whether the pool is paused.", value: func(p *admin.PoolRow) float64 { return truth(p.Paused) }},
 	{name: "failing", typ: metrics.Gauge, help: "Whether no server connection is open and the last attempt failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
 	{name: "cancels_in_flight", typ: metrics.Gauge, help: "Cancel requests on their way to a server.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
-	{name: "cancels", typ: metrics.Gauge, help: "The same as cancels_in_flight. Not in OpenMetrics, where the counter cancels_total has this name.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
+	{name: "cancels", typ: metrics.Gauge, help: "The same as fencepost_pool_cancels_in_flight. It is left out of scrapes in the OpenMetrics format, where its name would clash with fencepost_pool_cancels_total.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
 	{name: "size", typ: metrics.Gauge, help: "Server connections the pool may open.", value: func(p *admin.PoolRow) float64 {
 		if p.Spec == nil {
 			return 0
@@ -43,8 +43,8 @@ var poolColumns = []poolColumn{
 	{name: "client_logins_total", typ: metrics.Counter, help: "Logins of clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Logins) }},
 	{name: "parses_total", typ: metrics.Counter, help: "Parse messages.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Parses) }},
 	{name: "binds_total", typ: metrics.Counter, help: "Bind messages.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Binds) }},
-	{name: "unowned_statements_total", typ: metrics.Counter, help: "Messages about prepared statements that their client did not have (SQLSTATE 26000).", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.UnownedStatements) }},
-	{name: "statement_cache_hits_total", typ: metrics.Counter, help: "Messages that found their named statement on the server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Hits) }},
+	{name: "unowned_statements_total", typ: metrics.Counter, help: "Times a client referred to a prepared statement that did not exist in its session (SQLSTATE 26000).", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.UnownedStatements) }},
+	{name: "statement_cache_hits_total", typ: metrics.Counter, help: "Times a client's protocol message used a named statement that was already prepared on the server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Hits) }},
 	{name: "statement_cache_misses_total", typ: metrics.Counter, help: "Named statements that a server connection had to parse.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Misses) }},
 	{name: "statement_cache_evictions_total", typ: metrics.Counter, help: "Statements closed on a server connection to make room.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Statements.Evictions) }},
 	{name: "statements_examined_total", typ: metrics.Counter, help: "Statements whose SQL showed that they may change session state.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Examined) }},
@@ -95,7 +95,7 @@ func poolFamilies(all []*admin.PoolRow) []metrics.Family {
 // pinFamily counts clients that keep a server connection, by reason; one may have several.
 func pinFamily(all []*admin.PoolRow) metrics.Family {
 	f := metrics.Family{Name: "pool_pinned", Type: metrics.Gauge, Labels: []string{"database", "user", "reason"},
-		Help: "Server connections that pinned clients keep between transactions, by the kind of session state."}
+		Help: "Server connections that clients keep between transactions because of session state, such as a temporary table, by the kind of state."}
 	for _, p := range all {
 		for i, n := range p.Pinned {
 			if state.Pins(1)<<i == state.Channels { // LISTEN keeps none
@@ -110,7 +110,7 @@ func pinFamily(all []*admin.PoolRow) metrics.Family {
 // cancelFamily counts cancels by what became of them. Those of outcome timed_out ran into cancel_ack_timeout.
 func cancelFamily(all []*admin.PoolRow) metrics.Family {
 	f := metrics.Family{Name: "pool_cancels_total", Type: metrics.Counter, Labels: []string{"database", "user", "outcome"},
-		Help: "Cancels by outcome: sent to a server (delivered, not_sent, uncertain, timed_out), dropped because the client had left, or of a client in the queue or idle."}
+		Help: "Cancel requests, by outcome: delivered, not_sent (could not be sent), uncertain (the connection failed after sending began), timed_out (cancel_ack_timeout expired), dropped (the client had left, or had too many cancels in flight), queue (the client was waiting for a server connection) or idle (it was running nothing)."}
 	for _, p := range all {
 		add := func(outcome string, n uint64) {
 			f.Samples = append(f.Samples, metrics.Sample{Labels: []string{p.Key.Database, p.Key.ServerUser, outcome}, Value: float64(n)})

@@ -10,9 +10,9 @@ func readFamilies(pools []*admin.PoolRow, shards []admin.Described) []metrics.Fa
 	standby := metrics.Family{Name: "pool_standby_reads_total", Type: metrics.Counter, Labels: []string{"database", "user"},
 		Help: "Reads of clients with reads = fresh or lagging that a standby has served."}
 	primary := metrics.Family{Name: "pool_primary_reads_total", Type: metrics.Counter, Labels: []string{"database", "user", "reason"},
-		Help: "Reads of clients with reads = fresh or lagging that ran on the primary, by the reasons of SHOW READS."}
+		Help: "Reads that ran on the primary although the setting reads is fresh or lagging. The reasons are the same as in SHOW READS."}
 	wait := metrics.Family{Name: "pool_read_wait_seconds", Type: metrics.Distribution, Labels: []string{"database", "user"},
-		Help: "How long fresh reads waited for a standby to catch up, wherever they then ran."}
+		Help: "With reads = fresh, how long reads waited for a standby to catch up. It includes reads that then ran on the primary."}
 	for _, p := range pools {
 		if p.Reads() == 0 {
 			continue
@@ -25,7 +25,7 @@ func readFamilies(pools []*admin.PoolRow, shards []admin.Described) []metrics.Fa
 		}
 	}
 	questions := metrics.Family{Name: "shard_read_questions_total", Type: metrics.Counter, Labels: []string{"shard", "server"},
-		Help: "Queries for the WAL position of the primary or a standby, run for fresh reads. Reads that wait together share one."}
+		Help: "Queries that Fencepost ran to get the WAL position of the primary or a standby, with reads = fresh. Reads that wait at the same time share one query."}
 	for _, d := range shards {
 		if r := d.Row; r != nil && r.Questions.Primary > 0 {
 			questions.Samples = append(questions.Samples, single(float64(r.Questions.Primary), r.Name, "primary")...)

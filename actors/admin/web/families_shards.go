@@ -15,20 +15,20 @@ var shardColumns = []struct {
 	typ        metrics.Type
 	value      func(*shard.Row) float64
 }{
-	{"epoch", "A number that increases when the primary changes or is demoted, or the lowest timeline that may get writes changes.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.View.Epoch) }},
-	{"floor_timeline", "Lowest timeline that may get writes; 0 before one was seen.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Timeline) }},
-	{"generation", "Number of FORGETs carried out; kept over a restart with a state_file.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
+	{"epoch", "A number that increases when the primary changes or is demoted. It also increases when fencepost_shard_floor_timeline changes.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.View.Epoch) }},
+	{"floor_timeline", "A server on a timeline below this one gets no writes. A promotion raises the value. It is 0 until Fencepost has seen a timeline.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Timeline) }},
+	{"generation", "Times the console command FORGET has run for the shard. Unlike fencepost_shard_forgets_total, it survives a restart if state_file is set.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Floor.Generation) }},
 	{"doubt", "1 while the primary may have changed, so that server connections are checked before writes.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.Doubt != "") }},
 	{"primary_missing", "1 while no host gets writes; always 0 for a shard that has only replicas.", metrics.Gauge, func(r *shard.Row) float64 { return truth(r.View.Elected == "" && !admin.ReplicasOnly(r)) }},
 	{"writable_servers", "Servers of the shard's cluster that were writable at their last check, including the primary.", metrics.Gauge, func(r *shard.Row) float64 { return float64(len(admin.Writers(r))) }},
-	{"primary_connections", "Open connections to the primary, or the last one.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Connections) }},
+	{"primary_connections", "Open connections to the primary. While there is no primary, it counts those to the previous primary.", metrics.Gauge, func(r *shard.Row) float64 { return float64(r.Connections) }},
 	{"elections_total", "Changes of the primary, including to none.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Elections) }},
 	{"demotions_total", "Times a writable host was found to have stopped accepting writes.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Demotions) }},
 	{"doubts_total", "Times Fencepost saw a sign that the primary may have changed.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Doubts) }},
-	{"forgets_total", "FORGETs carried out since the start.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Forgets) }},
+	{"forgets_total", "Times the console command FORGET was applied since this process started. FORGET makes Fencepost learn the shard's timeline and system identifier again.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Forgets) }},
 	{"lost_tails_total", "Failovers after which acknowledged commits may be missing.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostTails) }},
-	{"lost_wal_bytes_total", "Lower bound of the WAL that new primaries lacked, in failovers that may have lost commits.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostBytes) }},
-	{"lost_since_timestamp_seconds", "Time from which commits may be missing, for the last failover that may have lost some; 0 if there was none.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
+	{"lost_wal_bytes_total", "Bytes of the old primary's WAL that the new primary lacked, summed over failovers that may have lost commits. The real amount can be higher.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostBytes) }},
+	{"lost_since_timestamp_seconds", "Transactions that the old primary committed after this time may be missing. It refers to the last failover that may have lost commits, and is 0 if there was none.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
 	{"restarts_total", "Restarts of the part of Fencepost that tracks the shard, after an internal error.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Restarts) }},
 }
 
@@ -80,7 +80,7 @@ func stateFamilies(rows []*shard.Row) []metrics.Family {
 // heldFamily has a sample for each shard that holds its writes, so that an alert can name both servers.
 func heldFamily(rows []*shard.Row) metrics.Family {
 	held := metrics.Family{Name: "shard_writes_held", Type: metrics.Gauge, Labels: []string{"shard", "old_primary", "candidate"},
-		Help: "1 while writes wait although the candidate is writable: it was promoted while the old primary still runs, or it is an outdated copy. Absent otherwise."}
+		Help: "1 while writes wait because Fencepost refuses to use a writable server (the label candidate). Either that server was promoted while the old primary was still running, or it is a copy that lacks the primary's commits, such as an old snapshot. The metric is absent otherwise."}
 	for _, r := range rows {
 		if r.Held.Candidate != "" {
 			labels := []string{r.Name, string(r.Held.OldPrimary), string(r.Held.Candidate)}
@@ -113,7 +113,7 @@ func hostFamilies(rows []*shard.Row) []metrics.Family {
 	elected := metrics.Family{Name: "shard_elected", Type: metrics.Gauge, Labels: []string{"shard", "host"},
 		Help: "1 for the host that gets the writes, 0 for the others."}
 	roles := metrics.Family{Name: "host_role", Type: metrics.Gauge, Labels: []string{"shard", "host", "role"},
-		Help: "1 for the host's current role: primary (elected), standby, read-only, writable (and not elected), foreign or unknown."}
+		Help: "1 for the host's current role: primary (elected), standby, read-only, writable (and not elected), foreign (a server of another cluster) or unknown."}
 	families := make([]metrics.Family, 0, len(hostColumns)+2)
 	for _, c := range hostColumns {
 		families = append(families, metrics.Family{Name: "host_" + c.name, Help: c.help, Type: metrics.Gauge, Labels: []string{"shard", "host"}})
@@ -149,7 +149,7 @@ var sourceColumns = []struct {
 	value      func(election.SourceRow) float64
 }{
 	{"source_up", "1 while the cluster manager gives usable reports, else 0.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.State != "silent") }},
-	{"source_ignored", "1 while servers or other sources contradict the cluster manager's report.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.Ignored != "") }},
+	{"source_ignored", "1 while the cluster manager's report is contradicted by the servers, or by another entry in the setting sources.", metrics.Gauge, func(s election.SourceRow) float64 { return truth(s.Ignored != "") }},
 	{"source_notices_total", "Reports of the cluster manager that contained a change.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Changes) }},
 	{"source_failures_total", "Failed attempts to query the cluster manager, and rejected reports.", metrics.Counter, func(s election.SourceRow) float64 { return float64(s.Failures) }},
 }

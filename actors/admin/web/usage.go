@@ -129,7 +129,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 	}
 	return []metrics.Family{
 		counter("calls", "Statements that succeeded, for the 20 shapes that have held server connections longest.", func(r *queries.Row) float64 { return float64(r.Calls) }),
-		counter("errors", "Statements of this shape that failed, were refused or were cut off.", func(r *queries.Row) float64 { return float64(r.Errors) }),
+		counter("errors", "Statements of this shape that failed, got no server connection, or lost it.", func(r *queries.Row) float64 { return float64(r.Errors) }),
 		counter("wait_seconds", "Time that statements of this shape waited for a server connection.", func(r *queries.Row) float64 { return r.Waited.Seconds() }),
 		counter("server_seconds", "Time from the request to the end of the result, for statements of this shape.", func(r *queries.Row) float64 { return r.Server.Seconds() }),
 		counter("idle_in_transaction_seconds", "Time that clients were idle in a transaction after statements of this shape.", func(r *queries.Row) float64 { return r.Idle.Seconds() }),
