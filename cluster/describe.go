@@ -176,13 +176,13 @@ func (f *fleet) families() []metrics.Family {
 		one("fleet_problems", "Distinct problems shown by SHOW FLEET.", metrics.Gauge, float64(len(f.journal.rows()))),
 		many("fleet_received_total", "Messages and records (such as the result of a check of a host) received from other members, by kind.", "what", map[string]uint64{
 			"packet": c.packets, "message": c.messages, "state": c.states, "record": c.records, "news": c.news}),
-		many("fleet_dropped_total", "Messages between members, and records in them, that were dropped, by reason. For records, see fencepost_fleet_records.", "why", map[string]uint64{
+		many("fleet_dropped_total", "Dropped messages between members and dropped records, by reason. A record is one item in a message, such as the result of a check of a host.", "why", map[string]uint64{
 			"unreadable": c.skipped, "rejected": c.rejected, "bug": c.failed, "forged": c.forged, "replayed": c.replayed,
 			"misdirected": c.misdirected, "flood": f.store.dropped.Load(), "send_queue_full": c.dropped, "unreachable": c.undelivered,
 			"not_an_address": c.untold, "late_answer": c.late}),
 		many("fleet_cancels_total", "Cancel requests forwarded between members: sent, received, refused (two members have the same peer_id) or unknown (usually, no member has the request's peer_id).", "what", map[string]uint64{
 			"sent": c.cancelsSent, "received": c.cancelsReceived, "refused": c.cancelsRefused, "unknown": c.cancelsUnknown}),
-		one("fleet_direct_messages_total", "Messages sent straight to a member, without waiting for them to spread from member to member. This happens if they are urgent, or if that member seems to be down.", metrics.Counter, float64(c.direct)),
+		one("fleet_direct_messages_total", "Messages sent directly to a member, because they were urgent or that member seemed to be down. Normally, messages are passed on from member to member.", metrics.Counter, float64(c.direct)),
 		one("fleet_requests_total", "Requests received from other members, for example to run a console command that applies to the whole fleet.", metrics.Counter, float64(c.requests)),
 		many("fleet_joins_total", "Attempts to contact another member in order to join the fleet: reached or failed.", "outcome", map[string]uint64{"reached": c.joined, "failed": c.joins - c.joined}),
 	}

@@ -141,15 +141,15 @@ type Fencepost struct {
 	// sessions are checked and reset after every transaction. 0 is no limit.
 	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
 	// How long a client keeps its server connection after a call of nextval(), in case it calls lastval() or currval() next. It
-	// applies in transaction and statement mode. If clients write to a table without calling either function afterwards, and the
-	// connections that they keep delay other clients, Fencepost skips the wait after writes to that table. "0s" disables the
-	// wait.
+	// applies in transaction and statement mode. An INSERT that fills a serial column calls nextval() too. Fencepost turns the
+	// wait off for a table if it delays other clients for nothing, because that table's writers call neither lastval() nor
+	// currval(). "0s" disables the wait.
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
 	// Where reads run in transaction and statement mode. "primary" runs everything on the primary. "fresh" uses a standby that
 	// has every commit acknowledged before the read arrived. "lagging" uses any standby within max_lag_time and max_lag_bytes,
-	// so a read may miss recent commits. The setting applies to clients that ask for the primary, as they normally do (target =
-	// "read-write" in [databases.NAME]). A client can override it with the startup option -c fencepost.reads=…. See
-	// docs/reads.md.
+	// so a read may miss recent commits. This setting does not affect clients that request a standby themselves: it applies only
+	// with the default target, "read-write" (see target in [databases.NAME]). A client can override reads with the startup
+	// option -c fencepost.reads=…. See docs/reads.md.
 	Reads Reads `key:"reads" default:"primary" reload:"yes"`
 	// With reads = "fresh", how long a read waits for a standby to catch up before it runs on the primary. A higher value moves
 	// more reads to standbys, but can delay them longer.
@@ -176,9 +176,9 @@ type Fencepost struct {
 	// late cancel cannot hit another client's query.
 	CancelAckTimeout time.Duration `key:"cancel_ack_timeout" default:"5s" min:"1ms" max:"8760h" reload:"yes"`
 
-	// Startup parameters to ignore. Fencepost applies all others on each server connection that the client uses, so list those
-	// that the server rejects. "options" ignores everything inside the options parameter, except tracked parameters (see
-	// track_extra_parameters).
+	// Startup parameters to ignore. Fencepost normally sets a client's startup parameters on each server connection that the
+	// client uses. List a parameter here if the server rejects it. If the list contains "options", Fencepost ignores everything
+	// inside the options parameter, except tracked parameters (see track_extra_parameters).
 	IgnoreStartupParameters []string `group:"Startup parameters" key:"ignore_startup_parameters" default:"" reload:"yes"`
 	// Additional parameters whose changes are reported to clients in ParameterStatus messages, if the server reports them.
 	// client_encoding, DateStyle, TimeZone, standard_conforming_strings and application_name are always tracked.
@@ -211,9 +211,9 @@ type Fencepost struct {
 	// to.
 	AuthDBName string `key:"auth_dbname" default:"" reload:"yes"`
 	// SCRAM iteration count for users whose password is listed in plain text. A verifier contains its own count. With
-	// auth_query, set it to the server's value. SCRAM shows the count to a client before it has authenticated, and Fencepost
-	// sends this count for unknown users until auth_query has found a real one. If real users had a different count, a client
-	// could tell which users exist.
+	// auth_query, use the same value as the server, or a client could tell which users exist. The reason is that SCRAM shows a
+	// user's count before the client has authenticated. For a user that does not exist, Fencepost shows this setting's value
+	// until it has looked up a real user whose count it can imitate.
 	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
 	AdminUsers []string `key:"admin_users" default:"" reload:"yes"`
@@ -360,9 +360,9 @@ type Fencepost struct {
 	// In session mode, disconnect a client between transactions once RECONNECT, a reload or a DNS change has made its server
 	// connection obsolete. With false, the client keeps that connection until it disconnects.
 	ServerFastClose bool `key:"server_fast_close" default:"false" reload:"yes"`
-	// How often to resolve host names again. It applies only to hosts that Fencepost does not monitor (those with role = "any"
-	// in hosts). A value below "1s" means once a second. Connections to an address that is gone from DNS are replaced. A new
-	// connection always resolves the name again.
+	// How often Fencepost checks DNS for changed server addresses. It replaces open connections to an address that is gone from
+	// DNS. New connections do not depend on this setting, because each one resolves the host name itself. The setting applies
+	// only to hosts that Fencepost does not monitor (those with role = "any" in hosts). A value below "1s" means once a second.
 	DNSMaxTTL time.Duration `key:"dns_max_ttl" default:"15s" min:"0s" max:"8760h" reload:"yes"`
 
 	// Imitate PgBouncer's error codes, messages and console output, for clients and scripts that depend on them. It is on when

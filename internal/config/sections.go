@@ -18,8 +18,8 @@ type Database struct {
 	Hosts []Host `key:"hosts" example:"10.0.0.1:5432,10.0.0.2:5432" reload:"yes"`
 	// Name of the database on the server. If unset, it is the name that the client connects to.
 	DBName string `key:"dbname" example:"app" reload:"yes"`
-	// Log in to the server as this user for all clients, so that they share one pool. Together with password, this also works
-	// for clients whose own password Fencepost does not know. If unset, each client's own user name is used.
+	// Log in to the server as this user for all clients, so that they share one pool. If you also set password in this section,
+	// Fencepost does not need a client's own password to log in to the server. If unset, each client's own user name is used.
 	User string `key:"user" example:"app_owner" reload:"yes"`
 	// Password of the database's user. If unset, it is read from [users].
 	Password Secret `key:"password" example:"file:/etc/fencepost/app_owner" reload:"yes"`
@@ -97,7 +97,8 @@ type User struct {
 	Name string
 	// The user's password in plain text, an md5 hash ("md5…") or a SCRAM verifier ("SCRAM-SHA-256$…"). An md5 hash does not work
 	// with auth_type "scram-sha-256". During a password change, write ["new", "old"]: clients may use either, and Fencepost logs
-	// in with the one that the server accepts. A database's password and monitor_password accept such a pair too.
+	// in with the one that the server accepts. Such a pair also works for password in [databases.NAME] and for monitor_password
+	// in [shards.NAME].
 	Password Secret `key:"password" example:"change-me" reload:"yes"`
 	// Program, with its arguments, that prints the password for server logins, such as a cloud provider's token. It runs without
 	// a shell. {user}, {host} and {port} are replaced by the values of the login. A second line of output may say when the

@@ -53,9 +53,10 @@ type Shard struct {
 	OnPromotion Promotion `key:"on_promotion" default:"follow" reload:"yes"`
 
 	// How long Fencepost waits for a server that has stopped responding. If the primary is silent for this long, the shard's
-	// state becomes "unhealthy": connections stay open, but each is checked before a write. Another writable server on the same
-	// timeline may then replace the primary. If a standby is silent for this long, and does not answer a new connection either,
-	// Fencepost closes its connections to that standby. The value must be at least twice role_check_interval.
+	// state becomes "unhealthy": connections stay open, but each is checked before a write. In the rare case that a second
+	// server is writable on the primary's own timeline (see on_two_writers), Fencepost may then switch to that server. If a
+	// standby is silent for this long, and does not answer a new connection either, Fencepost closes its connections to that
+	// standby. The value must be at least twice role_check_interval.
 	UnhealthyAfter time.Duration `group:"Failover" key:"unhealthy_after" default:"10s" min:"20ms" max:"8760h" reload:"yes"`
 	// Fraction of the connections to an unreachable primary that must be lost before Fencepost gives up on that server. It then
 	// closes the rest, and the shard's state becomes "failover". For example, if 100 connections were open when the shard became
@@ -70,8 +71,8 @@ type Shard struct {
 	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes"`
 	// Number of connections to open to a standby in advance, so that clients need not wait for server logins after a promotion.
 	// The number is per pool and event loop. Fencepost opens them while the shard's state is "unhealthy" or "failover", and
-	// chooses the standby with the most WAL. In session mode, a pool with clients always keeps this many connections open to
-	// every standby and to the primary.
+	// chooses the standby with the most WAL. Session mode is an exception: even while the shard is healthy, a pool that has
+	// clients keeps this many connections open to every standby and to the primary.
 	FailoverWarm int `key:"failover_warm" default:"0" min:"0" max:"10000" unit:"connections" reload:"yes"`
 	// Maximum number of simultaneous server logins per pool, host and event loop. A higher value refills pools faster after a
 	// failover, but puts more load on the new primary.

@@ -24,7 +24,7 @@ var verdicts = map[string]string{
 	"track_extra_parameters":    "better | other settings follow their client, too",
 	"ignore_startup_parameters": "better | a parameter that is not listed is applied, where PgBouncer refuses the login",
 	"load_balance_hosts":        "better | a failed attempt continues with the next host",
-	"connect_query":             "better | settings made by the query survive `DISCARD ALL`; if it makes any, a new pool runs the query one extra time",
+	"connect_query":             "better | settings made by the query survive `DISCARD ALL`. If the query changes a setting, a pool's first connection logs in twice, and runs it both times",
 	"server_reset_query_always": "differs | clients keep their settings",
 	"max_user_connections":      "differs | counted for each server",
 	"max_db_connections":        "differs | counted for each server",

@@ -76,7 +76,7 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 // loginFamilies are TLS handshakes by outcome, and programs that print passwords.
 func loginFamilies(l admin.Logins) []metrics.Family {
 	done := metrics.Family{Name: "tls_handshakes_total", Type: metrics.Counter, Labels: []string{"with", "shard"},
-		Help: "TLS handshakes that succeeded, with clients and with the servers of each shard."}
+		Help: "TLS handshakes that succeeded, with clients (label with=clients) and with the servers of each shard (with=servers)."}
 	failed := metrics.Family{Name: "tls_handshake_failures_total", Type: metrics.Counter, Labels: []string{"with", "shard", "reason"},
 		Help: "TLS handshakes that failed, by reason: timeout, closed (the other side disconnected), revoked, certificate (Fencepost rejected the other side's certificate), alert (the other side refused the handshake, perhaps because of Fencepost's certificate) or protocol."}
 	add := func(with, shard string, c tlsconf.Counts) {
@@ -98,7 +98,7 @@ func loginFamilies(l admin.Logins) []metrics.Family {
 		failures.Samples = append(failures.Samples, metrics.Sample{Value: float64(t.Failures), Labels: []string{t.User, t.Host}})
 	}
 	expiry := metrics.Family{Name: "certificate_expiry_timestamp_seconds", Type: metrics.Gauge, Labels: []string{"with", "shard"},
-		Help: "Earliest expiry time of the certificates that Fencepost presents to clients, or to the servers of a shard."}
+		Help: "Earliest expiry time of the certificates that Fencepost presents to clients (label with=clients), or to the servers of a shard (with=servers)."}
 	for shard, at := range l.Expires {
 		with := "servers"
 		if shard == "" {

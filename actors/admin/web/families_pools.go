@@ -22,7 +22,7 @@ var poolColumns = []poolColumn{
 	{name: "clients_waiting", typ: metrics.Gauge, help: "Clients that wait for a server connection.", value: func(p *admin.PoolRow) float64 { return float64(p.Waiting) }},
 	{name: "max_wait_seconds", typ: metrics.Gauge, help: "How long the oldest waiting client has waited.", value: func(p *admin.PoolRow) float64 { return p.Oldest.Seconds() }},
 	{name: "paused", typ: metrics.Gauge, help: "Whether the pool is paused.", value: func(p *admin.PoolRow) float64 { return truth(p.Paused) }},
-	{name: "failing", typ: metrics.Gauge, help: "Whether no server connection is open and the last attempt failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
+	{name: "failing", typ: metrics.Gauge, help: "1 if the pool has no server connection and its last attempt to open one failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
 	{name: "cancels_in_flight", typ: metrics.Gauge, help: "Cancel requests on their way to a server.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
 	{name: "cancels", typ: metrics.Gauge, help: "The same as fencepost_pool_cancels_in_flight. It is left out of scrapes in the OpenMetrics format, where its name would clash with fencepost_pool_cancels_total.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
 	{name: "size", typ: metrics.Gauge, help: "Server connections the pool may open.", value: func(p *admin.PoolRow) float64 {

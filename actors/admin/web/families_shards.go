@@ -28,7 +28,7 @@ var shardColumns = []struct {
 	{"forgets_total", "Times the console command FORGET was applied since this process started. FORGET makes Fencepost learn the shard's timeline and system identifier again.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Forgets) }},
 	{"lost_tails_total", "Failovers after which acknowledged commits may be missing.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostTails) }},
 	{"lost_wal_bytes_total", "Bytes of the old primary's WAL that the new primary lacked, summed over failovers that may have lost commits. The real amount can be higher.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostBytes) }},
-	{"lost_since_timestamp_seconds", "Transactions that the old primary committed after this time may be missing. It refers to the last failover that may have lost commits, and is 0 if there was none.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
+	{"lost_since_timestamp_seconds", "Start of the period in which the old primary's commits may have been lost, for the most recent failover with such a risk. 0 if there has been no such failover.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
 	{"restarts_total", "Restarts of the part of Fencepost that tracks the shard, after an internal error.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Restarts) }},
 }
 
@@ -100,7 +100,7 @@ var hostColumns = []struct {
 	{"evidence_age_seconds", "Time since the start of the last check that the host answered.", func(h *shard.HostRow) (float64, bool) {
 		return h.Age.Seconds(), !h.Last.Asked.IsZero()
 	}},
-	{"lag_seconds", "For how long the primary has had WAL that a standby has not replayed, as of its last check.", func(h *shard.HostRow) (float64, bool) {
+	{"lag_seconds", "Age of the oldest WAL on the primary that a standby has not replayed, as of the standby's last check.", func(h *shard.HostRow) (float64, bool) {
 		return h.Lag.Time.Seconds(), h.Lag.TimeKnown
 	}},
 	{"lag_bytes", "How much of the primary's WAL a standby has not replayed, as of its last check.", func(h *shard.HostRow) (float64, bool) {

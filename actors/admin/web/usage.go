@@ -120,7 +120,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 		return f
 	}
 	texts := metrics.Family{Name: shapeTexts, Type: metrics.Gauge, Labels: []string{"query_id", "query"},
-		Help: "Always 1. A label has the start of the shape's SQL. Exported only with admin_http_password or admin_http_cert, or on a loopback address."}
+		Help: "Always 1. For each query_id, the label query contains the beginning of the SQL. This metric is exported only if admin_http is protected by admin_http_password or admin_http_cert, or if it listens on a loopback address and is scraped directly at that address."}
 	named := map[uint64]bool{}
 	for _, r := range top {
 		if text := []rune(r.Query); !named[r.ID] {
