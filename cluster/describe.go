@@ -170,7 +170,7 @@ func (f *fleet) families() []metrics.Family {
 		members,
 		one("fleet_size", "Members the fleet should have (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
 		one("fleet_ready", "Whether this member has contacted the others, or waited long enough, to allow writes.", metrics.Gauge, ready),
-		one("fleet_health_score", "0 if this member is healthy, and higher if its checks of the other members are late. The score comes from memberlist, the library that tracks which members are up.", metrics.Gauge, float64(health)),
+		one("fleet_health_score", "0 if this member communicates normally with the others. The score rises when its pings to them get no answer in time, or when they suspect that it is down. The score comes from memberlist, the library that tracks which members are up.", metrics.Gauge, float64(health)),
 		one("fleet_records", "Stored records of what members have observed about hosts.", metrics.Gauge, float64(records)),
 		one("fleet_queued_records", "Records, such as the result of a check of a host, that are waiting to be sent to other members.", metrics.Gauge, float64(queued)),
 		one("fleet_problems", "Distinct problems shown by SHOW FLEET.", metrics.Gauge, float64(len(f.journal.rows()))),
@@ -182,7 +182,7 @@ func (f *fleet) families() []metrics.Family {
 			"not_an_address": c.untold, "late_answer": c.late}),
 		many("fleet_cancels_total", "Cancel requests forwarded between members: sent, received, refused (two members have the same peer_id) or unknown (usually, no member has the request's peer_id).", "what", map[string]uint64{
 			"sent": c.cancelsSent, "received": c.cancelsReceived, "refused": c.cancelsRefused, "unknown": c.cancelsUnknown}),
-		one("fleet_direct_messages_total", "Messages sent directly to a member, because they were urgent or that member seemed to be down. Normally, messages are passed on from member to member.", metrics.Counter, float64(c.direct)),
+		one("fleet_direct_messages_total", "Messages sent directly to a member, rather than passed on from member to member. Urgent messages are sent this way. So are messages to a member that seems to be down, because the network may be broken in one direction only.", metrics.Counter, float64(c.direct)),
 		one("fleet_requests_total", "Requests received from other members, for example to run a console command that applies to the whole fleet.", metrics.Counter, float64(c.requests)),
 		many("fleet_joins_total", "Attempts to contact another member in order to join the fleet: reached or failed.", "outcome", map[string]uint64{"reached": c.joined, "failed": c.joins - c.joined}),
 	}

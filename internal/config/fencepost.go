@@ -141,15 +141,16 @@ type Fencepost struct {
 	// sessions are checked and reset after every transaction. 0 is no limit.
 	MaxCatalogBytes int64 `key:"max_catalog_bytes" default:"67108864" min:"0" max:"1000000000000" unit:"bytes" reload:"yes"`
 	// How long a client keeps its server connection after a call of nextval(), in case it calls lastval() or currval() next. It
-	// applies in transaction and statement mode. An INSERT that fills a serial column calls nextval() too. Fencepost turns the
-	// wait off for a table if it delays other clients for nothing, because that table's writers call neither lastval() nor
-	// currval(). "0s" disables the wait.
+	// applies in transaction and statement mode. An INSERT that fills a serial column calls nextval() too. Suppose that clients
+	// insert into a table, and never call lastval() or currval() afterwards. If the connections that they keep delay other
+	// clients, Fencepost stops waiting after writes to that table. "0s" disables the wait.
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
 	// Where reads run in transaction and statement mode. "primary" runs everything on the primary. "fresh" uses a standby that
-	// has every commit acknowledged before the read arrived. "lagging" uses any standby within max_lag_time and max_lag_bytes,
-	// so a read may miss recent commits. This setting does not affect clients that request a standby themselves: it applies only
-	// with the default target, "read-write" (see target in [databases.NAME]). A client can override reads with the startup
-	// option -c fencepost.reads=…. See docs/reads.md.
+	// has every commit acknowledged before the read arrived. "lagging" uses any standby within max_lag_time and max_lag_bytes, so
+	// a read may miss recent commits. A client can override this setting with the startup option -c fencepost.reads=…. A separate
+	// setting, target in [databases.NAME], chooses which servers a client uses. The setting reads applies only to clients with
+	// the default target, "read-write". For example, a client with the target "standby" uses a standby even with reads =
+	// "primary". See docs/reads.md.
 	Reads Reads `key:"reads" default:"primary" reload:"yes"`
 	// With reads = "fresh", how long a read waits for a standby to catch up before it runs on the primary. A higher value moves
 	// more reads to standbys, but can delay them longer.
@@ -210,10 +211,10 @@ type Fencepost struct {
 	// Database (a [databases.NAME] section) in which auth_query runs. With "", it runs in the database that the client connects
 	// to.
 	AuthDBName string `key:"auth_dbname" default:"" reload:"yes"`
-	// SCRAM iteration count for users whose password is listed in plain text. A verifier contains its own count. With
-	// auth_query, use the same value as the server, or a client could tell which users exist. The reason is that SCRAM shows a
-	// user's count before the client has authenticated. For a user that does not exist, Fencepost shows this setting's value
-	// until it has looked up a real user whose count it can imitate.
+	// SCRAM iteration count for users whose password is listed in plain text. A verifier contains its own count. With auth_query,
+	// set this to the server's value, so that clients cannot tell which users exist. SCRAM sends the count to the client before
+	// authentication. For an unknown user, Fencepost sends the count of a real user, or this setting if it has not looked up any
+	// user yet. A count that differs from the server's would reveal that the user does not exist.
 	SCRAMIterations int `key:"scram_iterations" default:"4096" min:"1" max:"10000000" unit:"iterations" reload:"yes"`
 	// Users who may use every command of the console (databases fencepost and pgbouncer).
 	AdminUsers []string `key:"admin_users" default:"" reload:"yes"`
@@ -380,8 +381,8 @@ type Fencepost struct {
 	// Text of a NOTICE that each client receives after logging in. "" sends none.
 	LoginNotifyMessage string `key:"login_notify_message" default:"" reload:"yes"`
 	// Wait for a log line to be written before continuing. Set it if a script, such as a test, searches the log for an error
-	// immediately after a query has failed with it. An event loop waits at most 50 ms for a line, and at most 1% of its time. It
-	// is on when Fencepost runs a pgbouncer.ini.
+	// immediately after a query has failed with it. Each wait lasts at most 50 ms. In total, an event loop spends at most 1% of
+	// its time waiting for the log. This setting is on when Fencepost runs a pgbouncer.ini.
 	LogWait bool `key:"log_wait" default:"false" reload:"restart"`
 	// Log the averages of SHOW TOTALS every stats_period.
 	LogStats bool `key:"log_stats" default:"false" reload:"yes"`

@@ -39,11 +39,11 @@ type Fleet struct {
 	// Number of members that the fleet should have. Each gets an equal share of fleet_max_db_connections. If it is above 1, a
 	// starting member waits for the others (fleet_join_wait).
 	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes"`
-	// What a member does when it is isolated: in contact with no other member, or with fewer than half of fleet_size. With
-	// "serve", it continues as usual. With "fence", an isolated member that cannot reach one of a shard's standbys starts no new
-	// writes on that shard, because it cannot tell whether that standby was promoted. The drawback is that writes to a healthy
-	// primary can stop, for example if two of three members and a standby fail together. "fence" needs a fleet_size of at least
-	// 2.
+	// What a member does when it is isolated. A member is isolated if it is in contact with no other member, or with fewer than
+	// half of fleet_size. If it cannot reach one of a shard's standbys either, it cannot tell whether that standby was promoted.
+	// With "serve", the member continues as usual. With "fence", it starts no new writes on that shard. The drawback of "fence"
+	// is that writes to a healthy primary can stop. For example, if two of three members and a standby fail together, the
+	// remaining member stops writing. "fence" needs a fleet_size of at least 2.
 	Isolated Isolation `key:"isolated" default:"serve" reload:"yes"`
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.

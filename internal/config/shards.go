@@ -70,9 +70,11 @@ type Shard struct {
 	// "refuse", they fail at once with 57P03.
 	FailoverPolicy FailoverPolicy `key:"failover_policy" default:"hold" reload:"yes"`
 	// Number of connections to open to a standby in advance, so that clients need not wait for server logins after a promotion.
-	// The number is per pool and event loop. Fencepost opens them while the shard's state is "unhealthy" or "failover", and
-	// chooses the standby with the most WAL. Session mode is an exception: even while the shard is healthy, a pool that has
-	// clients keeps this many connections open to every standby and to the primary.
+	// The number is per pool and event loop. In transaction and statement mode, Fencepost opens them only while the shard's state
+	// is "unhealthy" or "failover", and chooses the standby with the most WAL. In session mode, every client needs its own server
+	// login after a failover, so the connections are opened even while the shard is healthy. A session pool that has clients
+	// keeps this many connections open to each standby. It also keeps at least this many open to the primary, so that
+	// server_idle_timeout does not close them just after a promotion.
 	FailoverWarm int `key:"failover_warm" default:"0" min:"0" max:"10000" unit:"connections" reload:"yes"`
 	// Maximum number of simultaneous server logins per pool, host and event loop. A higher value refills pools faster after a
 	// failover, but puts more load on the new primary.

@@ -28,7 +28,7 @@ var shardColumns = []struct {
 	{"forgets_total", "Times the console command FORGET was applied since this process started. FORGET makes Fencepost learn the shard's timeline and system identifier again.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Forgets) }},
 	{"lost_tails_total", "Failovers after which acknowledged commits may be missing.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostTails) }},
 	{"lost_wal_bytes_total", "Bytes of the old primary's WAL that the new primary lacked, summed over failovers that may have lost commits. The real amount can be higher.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.LostBytes) }},
-	{"lost_since_timestamp_seconds", "Start of the period in which the old primary's commits may have been lost, for the most recent failover with such a risk. 0 if there has been no such failover.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
+	{"lost_since_timestamp_seconds", "Commits that the old primary acknowledged after this time may be missing on the new primary. If Fencepost could not tell when the loss began, earlier commits may be missing too. The value refers to the last failover that may have lost commits, and is 0 if there was none.", metrics.Gauge, func(r *shard.Row) float64 { return float64(max(r.Counts.LostSince.Unix(), 0)) }},
 	{"restarts_total", "Restarts of the part of Fencepost that tracks the shard, after an internal error.", metrics.Counter, func(r *shard.Row) float64 { return float64(r.Counts.Restarts) }},
 }
 

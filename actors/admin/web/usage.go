@@ -120,7 +120,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 		return f
 	}
 	texts := metrics.Family{Name: shapeTexts, Type: metrics.Gauge, Labels: []string{"query_id", "query"},
-		Help: "Always 1. For each query_id, the label query contains the beginning of the SQL. This metric is exported only if admin_http is protected by admin_http_password or admin_http_cert, or if it listens on a loopback address and is scraped directly at that address."}
+		Help: "Always 1. For each query_id, the label query contains the beginning of the SQL. Only authenticated scrapes (admin_http_password or admin_http_cert) and local scrapes get this metric. A scrape is local if admin_http is a loopback address and the scraper connects to it directly, not through a proxy."}
 	named := map[uint64]bool{}
 	for _, r := range top {
 		if text := []rune(r.Query); !named[r.ID] {
@@ -128,7 +128,7 @@ func shapeFamilies(all []queries.Row) []metrics.Family {
 		}
 	}
 	return []metrics.Family{
-		counter("calls", "Statements that succeeded, for the 20 shapes that have held server connections longest.", func(r *queries.Row) float64 { return float64(r.Calls) }),
+		counter("calls", "Statements of this shape that succeeded. This and the other per-shape metrics cover only the 20 shapes that have occupied server connections for the most time in total.", func(r *queries.Row) float64 { return float64(r.Calls) }),
 		counter("errors", "Statements of this shape that failed, got no server connection, or lost it.", func(r *queries.Row) float64 { return float64(r.Errors) }),
 		counter("wait_seconds", "Time that statements of this shape waited for a server connection.", func(r *queries.Row) float64 { return r.Waited.Seconds() }),
 		counter("server_seconds", "Time from the request to the end of the result, for statements of this shape.", func(r *queries.Row) float64 { return r.Server.Seconds() }),
