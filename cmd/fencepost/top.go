@@ -82,14 +82,16 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 	c.RunE = func(c *cobra.Command, args []string) error {
 		config.RestoreLibpqVariables() // a client of the console honours PGPASSWORD and the like
 		ways := []string{dsn}
+		origin := "the connection string"
 		if dsn == "" {
 			cfg, err := options{path: path}.load()
 			if err != nil {
 				return fmt.Errorf("%w\nWith -d, a connection string of a member, no settings file is needed", err)
 			}
 			ways = consoleLogins(cfg)
+			origin = cfg.Path
 		}
-		failures := []error{errors.New("cannot log in to the console; it needs a user from admin_users or stats_users (see --help)")}
+		var failures, lastFailure error
 		for _, way := range ways {
 			login, err := pgconn.ParseConfig(way)
 			if err != nil {
@@ -99,9 +101,10 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 			if err == nil {
 				return run(c, console, args)
 			}
-			failures = append(failures, err)
+			failures = errors.Join(failures, err)
+			lastFailure = err
 		}
-		return errors.Join(failures...)
+		return errors.Join(adviseOnLogin(origin, lastFailure), failures)
 	}
 	acceptFileArgument(c)
 	return c
