@@ -200,7 +200,7 @@ func (e *explanation) change(settings *config.Shard) {
 	case v.Elected == "" && v.Floor == 0:
 		e.say("A host is elected when it answers as the only writable server of the cluster.")
 	case v.Elected == "":
-		e.say("A host of this cluster that answers as writable on timeline %d or later is elected, unless another one does so on the same timeline.", v.Floor)
+		e.say("Fencepost will use a server of this cluster that is writable on timeline %d or later. If two share that timeline, it uses neither.", v.Floor)
 	default:
 		if !v.NoTimelines {
 			e.say("A promotion: a host of this cluster that is writable on a timeline above %d takes over.", v.Floor)
@@ -208,7 +208,7 @@ func (e *explanation) change(settings *config.Shard) {
 		if !v.NoTimelines && settings.OnPromotion == config.PromotionHold {
 			e.say(`If %s still accepts writes then, writes wait until one server is stopped or you choose one (on_promotion = "hold").`, v.Elected)
 		}
-		e.say("Writes stop if %s answers as a standby or as read-only, or refuses a connection after it lost one. "+
+		e.say("Writes stop if %s answers as a standby or as read-only, or if a connection to it breaks and it refuses a new one. "+
 			"If its last answer is older than %s (evidence_ttl), writes go on, but each first waits for a check that it is still the primary.",
 			v.Elected, prose.Duration(settings.EvidenceTTL))
 	}

@@ -108,7 +108,7 @@ func (r *lockRoot) advice() string {
 	case r.kind == membersClient:
 		command = fmt.Sprintf("KILL_CLIENT %d; on the console of member %s", r.Client, r.member)
 	}
-	end := fmt.Sprintf("To disconnect the blocker, run %s. Its transaction is rolled back.", command)
+	end := fmt.Sprintf("To disconnect the blocker, run %s. That releases its locks, and rolls back any open transaction.", command)
 	switch r.State {
 	case stateUnknown:
 		return inspect + " Disconnect it only if it is idle and its owner cannot finish it. " + end

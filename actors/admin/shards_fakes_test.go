@@ -181,7 +181,7 @@ func hostRows(now time.Time) []shard.HostRow {
 	foreign.Last.SystemID, foreign.Foreign, foreign.Strength, foreign.AddressGone = otherCluster, true, role.Demoted, true
 	down := row("pg7.example:5433", "10.0.0.7:5433", seen(role.InRecovery, time.Minute))
 	down.Lag.BytesKnown = true
-	down.BannedUntil, down.ReadsWhy = now.Add(-time.Second), "its monitor: closed" // the ban is over
+	down.BannedUntil, down.ReadsWhy = now.Add(-time.Second), "its health check failed: closed" // the ban is over
 	down.Failure, down.Strength, down.Why = role.Fact{At: now.Add(-time.Second), Why: "refused"}, role.Doubted, "it refused a connection"
 	down.Monitor, down.MonitorErr = monitor.Closed, "connect: connection refused"
 	never := row("pg8.example:5433", "pg8.example:5433", role.Observation{})

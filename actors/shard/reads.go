@@ -63,7 +63,7 @@ func (s reads) objection(now time.Time, row election.HostRow) string {
 	case w == nil || w.pid == nil:
 		return "it has no monitor"
 	case w.kind.Down(), w.kind == monitor.Starting, w.kind == monitor.Silent:
-		return "its monitor: " + w.kind.String()
+		return "its health check failed: " + w.kind.String()
 	case w.silent(now, row, s.settings.Election.UnhealthyAfter):
 		return fmt.Sprintf("it has not responded for %v", s.settings.Election.UnhealthyAfter)
 	case s.sources.noReads(row) != "":

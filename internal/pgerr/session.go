@@ -10,8 +10,8 @@ import (
 func QueryWaitTimeout(waited time.Duration) *Error {
 	return &Error{bounced: true, full: true, Severity: SeverityError, Code: TooManyConnections, Message: "query_wait_timeout",
 		Detail: fmt.Sprintf("No server connection became free within %s.", waited.Round(time.Millisecond)),
-		Hint: "Nothing was sent, so it is safe to retry. Shorten transactions, or raise default_pool_size or " +
-			"query_wait_timeout; SHOW POOLS shows the queues."}
+		Hint: "Nothing was sent, so it is safe to retry. Shorten transactions, or raise the pool's size (pool_size or default_pool_size) " +
+			"or query_wait_timeout. SHOW HOLDERS shows who is using the pool."}
 }
 
 // PoolFull reports whether e is a QueryWaitTimeout.

@@ -102,5 +102,5 @@ func TestTracesAndExplain(t *testing.T) {
 		}
 		return false
 	})
-	explains("1 request waited and got the primary", "-c", g.pooler.File, "main")
+	explains("1 request waited and then ran on the primary", "-c", g.pooler.File, "main")
 }

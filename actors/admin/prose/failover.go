@@ -23,7 +23,7 @@ func Title(s story.Story) string {
 // Summary says what a failover meant for clients.
 func Summary(s story.Story) string {
 	c := &s.Clients
-	text := fmt.Sprintf("%s waited and got the primary; %d refused.", Count(c.Served, "request"), c.Refused)
+	text := fmt.Sprintf("%s waited and then ran on the primary; %d refused.", Count(c.Served, "request"), c.Refused)
 	if s.Elected.IsZero() {
 		text = fmt.Sprintf("%s waiting now; %d refused so far.", Count(c.Waiting, "request"), c.Refused)
 	}

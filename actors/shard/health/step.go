@@ -160,13 +160,13 @@ func (m *Machine) monitor(e MonitorState) {
 		h.heard = m.now
 	}
 	if e.Kind.Down() || e.Kind == MonitorStarting {
-		m.loss(h, e.Host, m.now, 0, "its monitor: "+e.Kind.String())
+		m.loss(h, e.Host, m.now, 0, "its health check failed: "+e.Kind.String())
 	}
 	// A session that an operator ends hears the same as all do at a shutdown, and so does the monitor's if all that are idle
 	// are ended: its loss confirms nothing. What a reconnect finds does, if it began when the shutdown was announced already.
 	if n := m.notice; e.Host == m.last && !n.at.IsZero() && e.Asked.After(n.at) &&
 		(e.Kind == MonitorRefused || e.Kind == MonitorReset || e.Kind == MonitorStarting) {
-		m.notice.confirmed = "its shutdown was announced (" + n.code + "), and its monitor: " + e.Kind.String()
+		m.notice.confirmed = "its shutdown was announced (" + n.code + "), and its health check failed: " + e.Kind.String()
 	}
 }
 
@@ -223,7 +223,7 @@ func (m *Machine) settle() {
 		return
 	}
 	if m.state == Unhealthy && m.last != "" && m.given(h) {
-		m.fail("most of its connections are lost, and its monitor: " + h.monitor.String())
+		m.fail("most of its connections are lost, and its health check failed: " + h.monitor.String())
 	}
 }
 

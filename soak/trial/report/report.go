@@ -30,7 +30,7 @@ const (
 var promises = []Result{
 	{Promise: Once, Text: "acknowledged writes are there exactly once"},
 	{Promise: Absent, Text: "refused writes are absent"},
-	{Promise: Primary, Text: "no write met a standby"},
+	{Promise: Primary, Text: "no write reached a standby"},
 	{Promise: Answers, Text: "no answer is another client's"},
 	{Promise: Settings, Text: "no setting is another client's"},
 	{Promise: Cancels, Text: "no cancel is another client's"},
