@@ -60,12 +60,15 @@ func (l *lookups) of(database string, method auth.Method) func(context.Context, 
 		if err != nil && (exists && !l.madeUp(how.Database) || !authquery.NoDatabase(err)) {
 			return nil, err
 		}
-		if found && exists {
+		iterations := l.r.cfg.Fencepost.SCRAMIterations
+		if !exists || authquery.NoDatabase(err) {
+			return l.looks[how.Database.Shard].ForMissingDatabase(method, user, iterations), nil
+		}
+		if found {
 			if secret, err = auth.ParseSecret(user, text); err != nil {
 				return nil, err
 			}
 		}
-		iterations := l.r.cfg.Fencepost.SCRAMIterations
 		secret.SetIterations(iterations)
 		return l.looks[how.Database.Shard].OrMock(method, user, secret, iterations), nil
 	}

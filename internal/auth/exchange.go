@@ -51,6 +51,7 @@ type Exchange struct {
 // Causes of a LoginFailed, for logs and errors.Is. The client learns none of them.
 var (
 	ErrUnknownUser   = errors.New("no such user")
+	ErrNoDatabase    = errors.New("no such database")
 	ErrNoPassword    = errors.New("user has no password")
 	ErrWrongSecret   = errors.New("an md5 secret cannot be used with scram-sha-256")
 	ErrEmptyPassword = errors.New("empty password")

@@ -132,6 +132,16 @@ func (l *Looks) OrMock(m Method, user string, found *Secret, iterations int) *Se
 	return found
 }
 
+// ForMissingDatabase is OrMock for a login to a database that does not exist. The client is treated like an unknown user, and only the
+// log gets the true cause.
+func (l *Looks) ForMissingDatabase(m Method, user string, iterations int) *Secret {
+	mock := l.OrMock(m, user, nil, iterations)
+	if mock != nil {
+		mock.cause = ErrNoDatabase
+	}
+	return mock
+}
+
 // placeOf is a number in [0, 1) that clients cannot predict and that stays the same for a user.
 func placeOf(user string) float64 {
 	return float64(binary.BigEndian.Uint32(processMAC("look\x00"+user))) / (1 << 32) // the NUL: no user's salt shows it

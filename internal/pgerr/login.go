@@ -231,7 +231,7 @@ func AuthorizationIdentity() *Error {
 func LoginFailed(user string) *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidPassword,
 		Message: fmt.Sprintf("password authentication failed for user %q", user),
-		Hint:    "Check the user and the password; Fencepost's log has the reason."}
+		Hint:    "Check the user, the password and the database name; Fencepost's log has the reason."}
 }
 
 // NotAllowed is for a console login by a user in neither admin_users nor stats_users.

@@ -24,7 +24,7 @@ func (e *Error) AtLoginTimeout() *Error {
 // SASLFailed is LoginFailed in PgBouncer's words, for SCRAM.
 func SASLFailed() *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidPassword, Message: "SASL authentication failed",
-		Hint: "Check the user and the password; Fencepost's log has the reason."}
+		Hint: "Check the user, the password and the database name; Fencepost's log has the reason."}
 }
 
 // NotListed refuses an unknown user under trust_listed_only. lookedUp: auth_query was asked, too.

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -63,6 +64,26 @@ func TestLookupsTellNothing(t *testing.T) {
 	if out, _ := exec.Command(path, "check", "--connect", "-c", l.pooler.File).CombinedOutput(); !strings.Contains(string(out), "permission denied for table pg_authid") {
 		t.Errorf("check --connect with an auth_user that may not run auth_query:\n%s", out)
 	}
+}
+
+// The client must not learn that its database is missing, but the operator must.
+func TestLogNamesAMissingDatabase(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "18", `auth_type = "scram-sha-256"`, `auth_user = "`+pgcluster.Superuser+`"`, `log_level = "info"`)
+	existing := l.account(scramUsers, appPassword).name
+	isRefused := func(user, database, reason string) {
+		t.Helper()
+		same(t, database, whoAndWhere(t, l.transaction(), user, database), "refused with 28P01")
+		await(t, reason, func() bool { return len(l.pooler.Lines(time.Time{}, "login refused", database, reason)) > 0 })
+	}
+	l.pooler.rewrite(t, func(s string) string { return s + "\n[databases.\"*\"]\nshard = \"main\"\n" })
+	l.reload()
+	isRefused(existing, "not_on_the_server", "no such database")
+	isRefused("nobody", l.db, "no such user")
+
+	l.pooler.rewrite(t, func(s string) string { return strings.Replace(s, `[databases."*"]`, "[databases.other]", 1) })
+	l.set(`auth_dbname = "session"`)
+	isRefused(existing, "not_in_the_settings", "no such database")
 }
 
 // A login whose auth_query loses its connection, or hangs on a primary that is replaced, is answered by another server. The election has to come within
