@@ -27,7 +27,7 @@ var (
 	idling   = &cause{"idle in transaction", "clients that are idle in transaction", "Have the application commit before it does other work; idle_transaction_timeout ends such clients and rolls their transactions back."}
 	unsynced = &cause{"idle without sync", "idle clients that have sent no Sync after a statement, as asyncpg does after prepare()",
 		"Have them run what they prepare at once; idle_transaction_timeout ends such clients."}
-	pinning = &cause{"pinned", "pinned clients, which keep them between transactions",
+	pinning = &cause{"pinned", "pinned clients, which keep their connections between transactions",
 		"Have them drop the session state that pins them (see pinned in SHOW HOLDERS), or give them a pool of their own."}
 	sessions  = &cause{"session mode", "clients in session mode, which keep them until they disconnect", "Raise pool_size, or use transaction mode if the application can work with it."}
 	unread    = &cause{"sending to client", "clients that do not read their results fast enough (sending to client)", "Check these clients and their network. Set query_timeout to limit them."}

@@ -58,7 +58,7 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 			"It may miss a failover, and what it then writes to the old primary is lost.", d.Alive-1, prose.Count(size-1, "other member"))
 		f.step("Run fencepost explain on another member. Do not promote a server or run FORGET because of what this member sees.")
 		f.step("If the others work, take this member out of the load balancer. Stop it too, because its connected clients go on writing. If they are down, start them.")
-		f.step("If they name another primary, save the data of this member's primary before anything rewinds it.")
+		f.step("If the other members use a different primary, save the data of this member's primary before anything rewinds it.")
 		f.step("Check the network between the members, for TCP and UDP on port %s. This member rejoins by itself.", strings.Join(ports, ", "))
 	case len(silent) > 0:
 		f.Headline += ": no answer from " + strings.Join(silent[:min(len(silent), maxProblems)], ", ")

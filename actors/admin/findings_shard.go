@@ -224,7 +224,7 @@ func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 		f.step("It was a standby. Check that it runs, and that this machine can reach it.")
 	} else {
 		// The absence of a warning proves nothing, since commits after the last probe are unknown.
-		f.step("If it was the primary, copy its data directory first: it may have commits that no other server has.")
+		f.step("If it was the primary, copy its data directory before you rewind or rebuild it: it may have commits that no other server has.")
 		f.step("If it is down, bring it back as a standby, not as a primary. If it runs, check the network to it, and whether it was promoted.")
 	}
 	f.step("If it is gone for good, remove it from Fencepost's hosts setting.")

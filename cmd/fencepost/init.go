@@ -228,6 +228,7 @@ func (a *answers) write(path string, out io.Writer) error {
 	}
 	if a.service && all[0].path != defaultConfig {
 		fmt.Fprintf(out, "Before you start the service, copy its file to %s and let the group fencepost read it.\n", defaultConfig)
+		fmt.Fprintln(out, "Also copy any certificate, key or password file that it names with a relative path to that directory.")
 	}
 	fmt.Fprintf(out, `The section [users.%[1]s] sets the console's password. Next:
 

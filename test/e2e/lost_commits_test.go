@@ -70,7 +70,7 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 	same(t, "the command that is left", acknowledgeCommand.FindString(page), commands[1])
 	g.command(commands[1])
 	page = leadsWith(t, g.pooler.Fencepost, "Shard main is working, but the host "+second.Addr())
-	mentions(t, "the status", page, "1. If it was the primary, copy its data directory first")
+	mentions(t, "the status", page, "1. If it was the primary, copy its data directory before")
 }
 
 // A member that was down during the failover learns of the loss, and one that was down during ACKNOWLEDGE learns of that.
