@@ -41,10 +41,10 @@ func TestTargets(t *testing.T) {
 	g.reads("prefer-standby", primary)
 	g.reads("any", primary)
 	c := mustLogin(t, g.mode("reads"))
-	g.notes(two.Addr(), "reads=no", "note=its monitor")
+	g.notes(two.Addr(), "reads=no", "note=its health check failed")
 	g.withShortWait(func() {
 		e, err := refused(c, "SELECT 1")
-		if err != nil || field(e, wire.FieldCode) != "57P03" || !strings.Contains(field(e, wire.FieldMessage), `no standby of shard "main"`) || !strings.Contains(field(e, wire.FieldDetail), two.Addr()+": its monitor") {
+		if err != nil || field(e, wire.FieldCode) != "57P03" || !strings.Contains(field(e, wire.FieldMessage), `no standby of shard "main"`) || !strings.Contains(field(e, wire.FieldDetail), two.Addr()+": its health check failed") {
 			t.Errorf("a read without a standby: %q, %v", e, err)
 		}
 	})
