@@ -20,7 +20,7 @@ QUICKLY := '-gcflags=fencepost/test/e2e=-l -dwarf=false'
 # What waits longest for servers and clocks begins first, and everything else runs beside it.
 LONG := /test/(e2e|hasim|twins)$$|/cmd/fencepost$$|/soak/(load|fleet|matrix|cancelrace|trial|rig/pgcluster)|/cluster$$|/internal/(catalog|eventloop)$$
 
-# Tests whose names begin like this put an upper bound on a duration. They run after all others, with nothing beside them.
+# Tests whose names begin like this put an upper bound on a duration. They need a quiet machine, so they have their own target.
 TIMED := TestTimed
 TIMED_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=out '^func $(TIMED)' .)))
 
@@ -79,17 +79,20 @@ build-elsewhere: ## that the program builds for Linux on arm64, macOS and FreeBS
 # A fifth of the compiler's time goes into debugging information that no test reads. Other modules keep their flags, and so their place in the cache.
 .PHONY: test
 test: export GOGC ?= 400
-test: ## vet and all tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none of them may be missing)
+test: ## vet and the tests, with real PostgreSQL 12 to 18 (ALL_VERSIONS=1: none of them may be missing)
 	@scripts/install.sh ca-certificates
 	@export GOFLAGS="$$($(GO) env GOFLAGS) -gcflags=fencepost/...=-dwarf=false"; \
 		$(MAKE) --no-print-directory -j2 test-tools test-program; \
 		export FENCEPOST_E2E_PROGRAM=$${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost}; \
-		all=$$($(GO) list ./...); status=0; \
-		$(GO) test $(TESTFLAGS) $(QUICKLY) -short -p 4 -skip '^$(TIMED)' $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all") || status=$$?; \
-		echo '== the tests that judge by a clock, one at a time'; \
-		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 1 -run '^$(TIMED)' $(TIMED_PACKAGES) || status=$$?; \
-		exit $$status
+		all=$$($(GO) list ./...); \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -short -p 4 -skip '^$(TIMED)' $$(grep -E '$(LONG)' <<<"$$all") $$(grep -vE '$(LONG)' <<<"$$all")
 	@out/test/pgversions
+
+.PHONY: test-timed
+test-timed: export GOGC ?= 400
+test-timed: test-tools build ## the tests that put an upper bound on a duration, one at a time; run nothing beside them
+	GOFLAGS="$$($(GO) env GOFLAGS) -gcflags=fencepost/...=-dwarf=false" FENCEPOST_E2E_PROGRAM=$${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/bin/fencepost} \
+		$(GO) test $(TESTFLAGS) $(QUICKLY) -p 1 -run '^$(TIMED)' $(TIMED_PACKAGES)
 
 # Pipelines, large messages, TLS, cancels, clients and servers that vanish, several loops, and a failover.
 ON_EPOLL := Conversations ConversationsTogether MixedProtocolsUnderLoad DeepPipeline Copy HugeMessages ClientsSpeakTLS ServersSpeakTLS \
