@@ -8,7 +8,7 @@ import (
 )
 
 // A busy machine can make anything slow, so only a test whose name begins with TestTimed may put an upper bound on a duration.
-// make test runs those tests one at a time, after all others. They do not call t.Parallel, except in subtests.
+// make test-timed runs those tests one at a time. They do not call t.Parallel, except in subtests.
 const timedPrefix = "TestTimed"
 
 // soon is how late something may be that is due at once.
