@@ -62,6 +62,7 @@ linters:
         - name: blank-imports
         - name: context-as-argument
         - name: dot-imports
+          arguments: [{allowedPackages: [fencepost/test/e2e]}]
         - name: error-naming
         - name: error-return
         - name: exported
@@ -75,6 +76,7 @@ linters:
         - name: unexported-return
         - name: unreachable-code
     staticcheck:
+      dot-import-whitelist: [fencepost/test/e2e]
       checks:
         - all
         - "-ST1000" # package docs: arch_test.go asks for more

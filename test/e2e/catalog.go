@@ -1,0 +1,31 @@
+package e2e
+
+import (
+	"slices"
+
+	"fencepost/actors/catalogs"
+	"fencepost/soak/rig/product"
+)
+
+// IsNoReader is a condition on pg_stat_activity. It leaves out the short connections on which Fencepost reads a catalog.
+const IsNoReader = "application_name <> '" + catalogs.ApplicationName + "'"
+
+// CatalogIs reports whether the catalog of the lab's database on the primary has that state in SHOW CATALOG.
+func (l *Lab) CatalogIs(state string) bool { return l.CatalogOnServerIs("primary", state) }
+
+// CatalogOnServerIs is CatalogIs for the catalog of any server.
+func (l *Lab) CatalogOnServerIs(server, state string) bool {
+	return slices.ContainsFunc(l.Rows("SHOW CATALOG"), func(row product.Row) bool {
+		return row["database"] == l.DB && row["server"] == server && row["state"] == state
+	})
+}
+
+// KnowsCatalog has a client run statements until the catalog is current, because Fencepost reads it in the background. A test that
+// needs it to stay current must set a long catalog_interval.
+func (l *Lab) KnowsCatalog(c *Raw) {
+	l.T.Helper()
+	Await(l.T, "the catalog is known", func() bool {
+		c.Does(l.T, "SELECT 1")
+		return l.CatalogIs("known")
+	})
+}

@@ -1,0 +1,30 @@
+package dropin
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	. "fencepost/test/e2e"
+)
+
+// A misspelt key fails check, and the start logs an error. With auth_type any a database without a user lets nobody in.
+func TestMistakesInINI(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI+"auth_type = any\nclient_tls_sslmod = require\n[databases]\napp = $PG user="+AnyUser)
+	const hint = "client_tls_sslmod: has no effect; the key is unknown, did you mean client_tls_sslmode?"
+	out, err := exec.Command(b.Program, "check", b.Dir+"/pgbouncer.ini").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), hint) || strings.Contains(string(out), "no problems") {
+		t.Errorf("check: %v\n%s", err, out)
+	}
+	b.Start(nil)
+	b.Logs(`\] ERROR settings: mistake at=pgbouncer.ini:\d+ .*did you mean client_tls_sslmode`)
+	b.File("stderr", "") // the error is expected
+	b.Client("user", "anybody").Terminate()
+	c := MustDial(t, b.Place.Addr)
+	defer c.Terminate()
+	if got, err := c.Startup(Version30, "user", AnyUser, "database", "other"); err != nil || !strings.HasPrefix(got, "E[08P01]") {
+		t.Errorf("a database without a user: %s, %v", got, err)
+	}
+	b.Logs("closing because: bouncer config error")
+}

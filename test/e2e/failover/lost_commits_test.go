@@ -1,0 +1,109 @@
+package failover
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/soak/fleet"
+	. "fencepost/test/e2e"
+)
+
+var acknowledgeCommand = regexp.MustCompile(`ACKNOWLEDGE main '[0-9A-F/]+'`)
+
+// Two failovers in a row lose commits. Each stays the headline, also after a restart, until it is acknowledged by itself.
+func TestLostCommitsAreTheHeadline(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
+	first, second := g.Nodes[0], g.Nodes[1]
+	g.Detach(second)
+	g.Fill("lost", 1000)
+	g.Seen(first)
+	Must(t, first.Kill())
+	g.Promote(second)
+	g.Elects(second, "healthy")
+	const headline = "Shard main may have lost commits in a failover"
+	page := LeadsWith(t, g.Pooler.Fencepost, headline)
+	Mentions(t, "the status", page, "1. Save the old primary's data: first pause the cluster manager")
+	Mentions(t, "the status", page, "stop PostgreSQL on "+first.Addr())
+	Same(t, "it advises to bring the old primary back", strings.Contains(page, "back as a standby"), false)
+	Same(t, "explain begins with it", strings.HasPrefix(explained(g), headline), true)
+	Await(t, "the page's headline", func() bool { return strings.Contains(statusPage(g), "<title>"+headline) })
+	Await(t, "the process is ready", func() bool {
+		text, _ := g.Pooler.Get(t.Context(), "/readyz")
+		return text == "ok\n"
+	})
+	if testing.Short() {
+		g.Command(acknowledgeCommand.FindString(page))
+		Same(t, "warnings left", g.Shard()["lost_tails"], "0")
+		return
+	}
+
+	Must(t, first.Rebuild(t.Context(), second))
+	g.Node = second
+	g.Detach(first)
+	g.Fill("lost", 1000)
+	g.Seen(second)
+	Must(t, second.Kill())
+	g.Promote(first)
+	g.Node = first
+	g.Elects(first, "healthy")
+	page = LeadsWith(t, g.Pooler.Fencepost, "Shard main may have lost commits in 2 failovers")
+	Same(t, "it advises to stop the present primary", strings.Contains(page, "stop PostgreSQL on "+first.Addr()), false)
+	commands := acknowledgeCommand.FindAllString(page, -1)
+	g.Command(commands[0])
+	Await(t, "the acknowledgement is stored", func() bool { return strings.Contains(string(stateText(g, ".lost")), "acknowledged") })
+	restartPooler(g, "timeline")
+	page = LeadsWith(t, g.Pooler.Fencepost, headline)
+	Same(t, "the command that is left", acknowledgeCommand.FindString(page), commands[1])
+	g.Command(commands[1])
+	page = LeadsWith(t, g.Pooler.Fencepost, "Shard main is working, but the host "+second.Addr())
+	Mentions(t, "the status", page, "1. If it was the primary, copy its data directory before")
+}
+
+// A member that was down during the failover learns of the loss, and one that was down during ACKNOWLEDGE learns of that.
+func TestLostCommitsInAFleet(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for members to repeat their lists")
+	}
+	t.Parallel()
+	l := StartFleet(t, fleet.Config{Members: 2, State: true})
+	ctx := t.Context()
+	witness, absent := l.Members[0], l.Members[1]
+	old, heir := l.Servers[0], l.Servers[1]
+	Must(t, absent.Stop())
+	Must(t, heir.Configure(map[string]string{"primary_conninfo": ""}))
+	Await(t, "the standby receives nothing", func() bool {
+		var receivers int
+		return heir.QueryRow(ctx, "SELECT count(*) FROM pg_stat_wal_receiver", &receivers) == nil && receivers == 0
+	})
+	Must(t, old.Exec(ctx, "CREATE TABLE lost AS SELECT generate_series(1, 1000)"))
+	committed := time.Now()
+	Await(t, "the primary is probed again", func() bool {
+		passed := time.Since(committed)
+		rows, err := witness.Console(ctx, "SHOW REPLICATION")
+		Must(t, err)
+		age, err := time.ParseDuration(rows[0]["evidence_age_ms"] + "ms")
+		return err == nil && age+time.Millisecond < passed
+	})
+	Must(t, old.Kill())
+	Must(t, heir.Promote(ctx))
+	const headline = "Shard main may have lost commits in a failover"
+	LeadsWith(t, witness.Fencepost, headline)
+	Must(t, absent.Start(ctx))
+	page := LeadsWith(t, absent.Fencepost, headline)
+
+	Await(t, "the loss is stored", func() bool {
+		_, err := os.Stat(l.StateFile(witness.Name) + ".lost")
+		return err == nil
+	})
+	Must(t, witness.Stop())
+	_, err := absent.Console(ctx, acknowledgeCommand.FindString(page))
+	Must(t, err)
+	Must(t, witness.Start(ctx))
+	for _, m := range l.Members {
+		LeadsWith(t, m.Fencepost, "Shard main is working, but the host")
+	}
+}

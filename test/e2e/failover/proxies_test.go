@@ -1,0 +1,90 @@
+//go:build proxies
+
+package failover
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/debian"
+	"fencepost/soak/rig/pgbouncer"
+	process "fencepost/soak/rig/program"
+	. "fencepost/test/e2e"
+)
+
+// Proxies that refuse protocol 3.2 instead of negotiating stand between Fencepost and the servers: those of Debian 12.
+func TestBehindOldProxies(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"pgbouncer session", "pgbouncer transaction", "pgpool"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			g := StartGroup(t, Front{Standbys: 1})
+			Must(t, g.Cluster.CatchUp(t.Context()))
+			addr := startProxy(t, g, kind)
+			for _, role := range []string{"any", "auto"} {
+				g.Settings.Shard = fmt.Sprintf("hosts = [{addr = %q, role = %q}]\nmonitor_user = %q", addr, role, AnyUser)
+				g.Pooler = StartPooler(t, g.Settings)
+				g.Checkup(true, "primary")
+				for range 10 { // pgpool chooses a server for the reads of each session
+					for _, at := range []Place{g.Transaction(), g.Session()} {
+						g.By("a write, role "+role, g.Node)(Served(at, true))
+					}
+					g.Command("RECONNECT")
+				}
+				c := MustLogin(t, g.Transaction())
+				Must(t, c.Send(Query("INSERT INTO written SELECT 'slow', 1 FROM pg_sleep(60)")))
+				g.Eventually(1, "state = 'active' AND query LIKE '%pg_sleep(60)%'")
+				Must(t, c.Cancel(g.Pooler.Addr))
+				g.Eventually(0, "state = 'active' AND query LIKE '%pg_sleep(60)%'")
+				if lines := g.Pooler.Lines(time.Time{}, "demoted"); len(lines) > 0 {
+					t.Errorf("role %s: %v", role, lines)
+				}
+				g.Pooler.Finish(t)
+			}
+		})
+	}
+}
+
+// startProxy returns the address of a proxy before a group. PgBouncer knows the group's database alone, and not postgres.
+func startProxy(t *testing.T, g *Group, kind string) string {
+	as, err := process.ServerAccount()
+	Must(t, err)
+	dir, err := process.Folder("", "fencepost-proxy", as)
+	Must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	name, mode, _ := strings.Cut(kind, " ")
+	wanted := map[string]debian.Program{"pgbouncer": debian.PgBouncer, "pgpool": {Name: "pgpool2", Path: "usr/sbin/pgpool", Version: "-v"}}[name]
+	argv, err := debian.From(t.Context(), dir, wanted, "bookworm")
+	Must(t, err)
+	addr := FreeAddr(t)
+	var p *process.Process
+	if name == "pgbouncer" {
+		p, err = pgbouncer.Start(pgbouncer.Config{Name: name, Argv: argv, Dir: dir, Addr: addr, Server: g.Node.Addr(), Database: g.DB, User: AnyUser,
+			More: "pool_mode = " + mode, As: as})
+	} else {
+		_, port, _ := net.SplitHostPort(addr)
+		conf := fmt.Sprintf("backend_clustering_mode = 'streaming_replication'\nlisten_addresses = '127.0.0.1'\nport = %s\npcp_listen_addresses = ''\n"+
+			"socket_dir = '%s'\npcp_socket_dir = '%[2]s'\nlogdir = '%[2]s'\npid_file_name = '%[2]s/pid'\npool_passwd = ''\nnum_init_children = 16\n"+
+			"load_balance_mode = on\nsr_check_user = '%s'\nsr_check_database = 'postgres'\n", port, dir, AnyUser)
+		for i, n := range g.Nodes {
+			conf += fmt.Sprintf("backend_hostname%d = '127.0.0.1'\nbackend_port%[1]d = %d\nbackend_weight%[1]d = 1\n", i, n.Port)
+		}
+		file := filepath.Join(dir, "pgpool.conf")
+		Must(t, os.WriteFile(file, []byte(conf), 0o644))
+		p, err = process.Start(process.Command{Name: name, Argv: append(argv, "-n", "-f", file), Dir: dir, Log: filepath.Join(dir, "log"), As: as})
+	}
+	Must(t, err)
+	t.Cleanup(func() {
+		if _ = p.Stop(syscall.SIGQUIT, Patience); t.Failed() {
+			t.Log(process.Tail(process.ReadLog(p.Log()), 20))
+		}
+	})
+	Must(t, p.Listening(t.Context(), Patience, addr))
+	return addr
+}

@@ -1,0 +1,61 @@
+package fleets
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"fencepost/soak/fleet"
+	. "fencepost/test/e2e"
+)
+
+// A member is down during a blue/green cutover, and returns with its old hosts: first with its state file, then without.
+func TestMemberMissedACutover(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	l := StartFleet(t, fleet.Config{Members: 2, State: true, Lines: ShortWait})
+	green := StartFleet(t, fleet.Config{Members: 1, Alone: true}).Servers[0]
+	stayed, missed := l.Members[0], l.Members[1]
+	console := func(m *fleet.Member, commands ...string) {
+		t.Helper()
+		for _, command := range commands {
+			_, err := m.Console(ctx, command)
+			Must(t, err)
+		}
+	}
+	listGreen := func(m *fleet.Member) {
+		text, err := os.ReadFile(m.File)
+		Must(t, err)
+		Must(t, m.Rewrite(ReplaceLine(string(text), "hosts", fmt.Sprintf("hosts = [%q]", green.Addr()))))
+	}
+	Must(t, missed.Stop())
+	listGreen(stayed)
+	console(stayed, "RELOAD FLEET", "FORGET main FLEET")
+	ShardShows(t, stayed, "elected", green.Addr())
+
+	for _, keepsState := range []bool{true, false} {
+		if !keepsState {
+			Must(t, missed.Stop())
+			Must(t, os.Remove(l.StateFile(missed.Name)))
+		}
+		Must(t, missed.Start(ctx))
+		_, err := missed.Connect(ctx, "transaction")
+		if err == nil || !strings.Contains(err.Error(), "57P03") {
+			t.Fatalf("a login at the member that missed the cutover: %v", err)
+		}
+		ShardShows(t, missed, "hint", "Member "+stayed.Name+" writes to "+green.Addr())
+		if rows, err := missed.Console(ctx, "SHOW EXPLANATIONS"); !strings.Contains(fmt.Sprint(rows), "was absent when FORGET was run") {
+			t.Errorf("the member does not say why: %v, %v", rows, err)
+		}
+		row, err := stayed.Shard(ctx)
+		Must(t, err)
+		Same(t, "the primary of the fleet", row["elected"], green.Addr())
+	}
+
+	listGreen(missed)
+	console(missed, "RELOAD", "FORGET main")
+	for _, m := range l.Members {
+		ShardShows(t, m, "elected", green.Addr())
+	}
+}

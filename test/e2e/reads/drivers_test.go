@@ -1,0 +1,80 @@
+package reads
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	. "fencepost/test/e2e"
+)
+
+// Applications that know nothing of standbys get the same results with fresh reads, and a standby serves them.
+func TestDriverReads(t *testing.T) {
+	if !Full {
+		t.Skip("needs Django and Java: make test-drivers")
+	}
+	t.Parallel()
+	t.Run("Django", func(t *testing.T) {
+		t.Parallel()
+		readsOnStandby(t, 20*12, "/usr/bin/python3", "testdata/drivers/reads/django_reads.py")
+	})
+	t.Run("HikariCP", func(t *testing.T) {
+		t.Parallel()
+		driver, err := JDBC()
+		Must(t, err)
+		pool, err := Archive("com.zaxxer", "HikariCP", "6.3.0", "07c6344059af30a135144209c7c8bd666b8823124422ec859864d209d4ab7ca1")
+		Must(t, err)
+		logger, err := Archive("org.slf4j", "slf4j-api", "2.0.17", "7b751d952061954d5abfed7181c1f645d336091b679891591d63329c622eb832")
+		Must(t, err)
+		// Of its 30 READ ONLY transactions, 7 are REPEATABLE READ. The others move for the current_timestamp in their second read.
+		readsOnStandby(t, 30*3+23, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", strings.Join([]string{driver, pool, logger}, ":"),
+			"testdata/drivers/reads/HikariReads.java")
+	})
+}
+
+// shopReads finds the executions of an application's reads in a server's log; not the further fetches from a portal.
+var shopReads = regexp.MustCompile(`(?im)LOG:  (statement|execute \S+): select .* from "?shop_`)
+
+// readsOnStandby runs a program directly and through Fencepost. It has so many reads that a standby may serve.
+func readsOnStandby(t *testing.T, reads int, command ...string) {
+	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`, `reads_wait = "5s"`, `catalog_interval = "10m"`}})
+	g.SQL("ALTER DATABASE e2e SET log_statement = 'all'")
+	want, err := g.Direct().Command(t, nil, command[0], command[1:]...)
+	Must(t, err, Short(want))
+	got, err := g.Transaction().Command(t, nil, command[0], command[1:]...)
+	Must(t, err, Short(got))
+	if got != want || len(want) < 1000 {
+		t.Errorf("of %d bytes:\n%s", len(want), Difference(want, got))
+	}
+	served := len(shopReads.FindAllString(g.Nodes[1].Log(), -1))
+	rows, err := g.Pooler.Console(t.Context(), "SHOW READS")
+	Must(t, err)
+	t.Logf("the standby has run %d of %d reads: %v", served, reads, rows)
+	if len(rows) != 1 || served > reads || served < reads/2 || !onlyAtFirst.MatchString(rows[0]["why_primary"]) {
+		t.Error("reads have stayed on the primary")
+	}
+}
+
+// onlyAtFirst are the reasons of the first reads behind DDL, and of those that find no connection to the standby open. How many these are
+// depends on the machine. The last two reasons are those of transactions that must run on the primary.
+var onlyAtFirst = regexp.MustCompile(`^((no_catalog|catalog_due|no_connection|repeatable_read|transaction_time)=\d+(, )?)*$`)
+
+func TestDuckDBScansInParallel(t *testing.T) {
+	python := os.Getenv("FENCEPOST_DUCKDB_PYTHON")
+	if python == "" {
+		t.Skip("set FENCEPOST_DUCKDB_PYTHON to the python of an environment with duckdb and duckdb-extension-postgres-scanner")
+	}
+	t.Parallel()
+	g := newReaders(t, Front{Standbys: 1}, func(g *Group) {
+		g.SQL("CREATE TABLE scanned AS SELECT id, repeat('x', 100) FROM generate_series(1, 120000) AS id", "ANALYZE scanned",
+			"GRANT SELECT ON scanned TO PUBLIC", "ALTER DATABASE e2e SET log_statement = 'all'")
+	})
+	g.warm(t, g.Transaction())
+	got, err := g.Transaction().Command(t, nil, python, "testdata/drivers/reads/duckdb_scan.py")
+	Must(t, err, Short(got))
+	Same(t, "right answers", strings.Count(got, "120000 7200060000"), 5)
+	if !strings.Contains(g.Node.Log(), "SET TRANSACTION SNAPSHOT") {
+		t.Error("the scan has used only one connection")
+	}
+}

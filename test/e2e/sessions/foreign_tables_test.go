@@ -1,0 +1,55 @@
+package sessions
+
+import (
+	"fmt"
+	"testing"
+
+	. "fencepost/test/e2e"
+)
+
+func TestRemoteSessionsAreNotShared(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name, version, setting, sql string
+		keepsConnection             bool
+	}{
+		{name: "known catalog", version: "18", keepsConnection: true},
+		{name: "unknown catalog", version: "15", setting: neverKnown, keepsConnection: true},
+		{name: "no privilege", version: "15", sql: `REVOKE ALL ON SCHEMA "Odd one" FROM PUBLIC`},
+		{name: "old server", version: "12"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			lines := []string{"default_pool_size = 1", `catalog_interval = "1h"`}
+			if test.setting != "" {
+				lines = append(lines, test.setting)
+			}
+			l := NewLab(t, test.version, lines...)
+			createForeignTables(l)
+			l.SQL(test.sql)
+			a, b := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+			if test.setting == "" {
+				l.KnowsCatalog(a)
+			}
+			pid, err := a.Query("SELECT pg_backend_pid()")
+			Must(t, err)
+			a.Does(t, "TABLE sets")
+			a.Asks(t, "TABLE shows", "1.")
+			b.Asks(t, "TABLE shows", ".")
+			b.Asks(t, "SELECT (pg_backend_pid() = "+pid+")::text", fmt.Sprint(test.keepsConnection))
+		})
+	}
+}
+
+// createForeignTables makes the views sets and shows, which set and show app.tenant in a remote session on the lab's own database.
+// They belong to a superuser, who needs no password for that.
+func createForeignTables(l *Lab) {
+	server := l.Direct()
+	l.SQL(`CREATE SCHEMA "Odd one"`, `GRANT USAGE ON SCHEMA "Odd one" TO PUBLIC`, `CREATE EXTENSION postgres_fdw SCHEMA "Odd one"`,
+		fmt.Sprintf("CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%d', dbname '%s')", server.Host(), server.Port(), l.DB),
+		"CREATE USER MAPPING FOR CURRENT_USER SERVER far")
+	for name, query := range map[string]string{"sets": "SELECT set_config('app.tenant', '1', false)", "shows": ShowTenant} {
+		l.SQL(fmt.Sprintf(`CREATE VIEW remote_%[1]s (v) AS %[2]s;
+			CREATE FOREIGN TABLE foreign_%[1]s (v text) SERVER far OPTIONS (table_name 'remote_%[1]s');
+			CREATE VIEW %[1]s AS TABLE foreign_%[1]s; GRANT SELECT ON %[1]s TO PUBLIC`, name, query))
+	}
+}
