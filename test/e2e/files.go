@@ -17,7 +17,7 @@ func Exists(path string) bool {
 
 // cacheFolder names a folder, which may not be there, in the user's cache folder or in FENCEPOST_E2E_CACHE, and keeps other
 // processes from it until unlock.
-func cacheFolder(name string) (dir string, unlock func() error, err error) {
+func cacheFolder(name string) (dir string, unlock func(), err error) {
 	cache := os.Getenv("FENCEPOST_E2E_CACHE")
 	if cache == "" {
 		dir, err := os.UserCacheDir()
@@ -34,7 +34,8 @@ func cacheFolder(name string) (dir string, unlock func() error, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	return dir, lock.Close, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	unlock = func() { lock.Close() }
+	return dir, unlock, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
 }
 
 // Cached returns such a folder that fill has filled once.
@@ -43,7 +44,7 @@ func Cached(name string, fill func(dir string) error) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer unlock() //nolint:errcheck // it ends with us
+	defer unlock()
 	if Exists(dir) {
 		return dir, nil
 	}

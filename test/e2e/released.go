@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -14,14 +12,12 @@ import (
 	process "fencepost/soak/rig/program"
 )
 
-// ReleasedProgram builds a release from the history. FENCEPOST_E2E_RELEASED names another commit. The result is kept in the cache
-// folder, because Go compiles a source tree anew in each temporary folder.
+// ReleasedProgram builds a release from the history. The result is kept in the cache folder.
 func ReleasedProgram(t *testing.T, release string) (path, source string) {
 	t.Helper()
-	name := cmp.Or(os.Getenv("FENCEPOST_E2E_RELEASED"), release)
-	out, err := exec.Command("git", "-C", "../..", "rev-parse", "--verify", name+"^{commit}").Output()
+	out, err := exec.Command("git", "-C", "../..", "rev-parse", "--verify", release+"^{commit}").Output()
 	if err != nil {
-		t.Skipf("the history with the commit %s is not here (git fetch --unshallow): %v", name, err)
+		t.Skipf("the history with the commit %s is not here (git fetch --unshallow): %v", release, err)
 	}
 	commit := strings.TrimSpace(string(out))
 	source, err = Cached("released-"+commit+"-"+runtime.Version(), func(dir string) error { return buildCommit(commit, dir) })
@@ -43,8 +39,5 @@ func buildCommit(commit, dir string) error {
 	return process.Run(exec.Command("go", "build", "-C", dir, "-buildvcs=false", "-ldflags=-w", "-o", "bin/", "./cmd/fencepost"))
 }
 
-// The commits whose promises docs/upgrading.md keeps. Each release offers all that the one before did.
-const (
-	FirstRelease = "bf8ab11"
-	LastRelease  = "80d5331"
-)
+// Releases are the commits whose promises docs/upgrading.md keeps, oldest first. Each offers all that the one before did.
+var Releases = []string{"bf8ab11", "80d5331", "57bb7daa"}

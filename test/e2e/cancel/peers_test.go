@@ -73,7 +73,7 @@ func TestTimedCancelsForNobody(t *testing.T) {
 	p.nobodys(t, Place{Name: "Fencepost", Addr: p.Pooler.Addr, Database: "transaction"}, Place{Name: "PgBouncer", Addr: p.bouncer, Database: "transaction"})
 }
 
-// startPeered starts both. The test is skipped if there is no PgBouncer.
+// startPeered starts both.
 func startPeered(t *testing.T) *peered {
 	t.Helper()
 	as, err := process.ServerAccount()
@@ -83,7 +83,7 @@ func startPeered(t *testing.T) *peered {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	argv, source, err := debian.Find(t.Context(), dir, debian.PgBouncer)
 	if err != nil {
-		t.Skipf("there is no PgBouncer from 1.21 on: %v", err)
+		t.Fatalf("get a PgBouncer from 1.21 on: %v", err)
 	}
 	t.Logf("PgBouncer is %s", source)
 	n, db := NewDatabase(t, "17")

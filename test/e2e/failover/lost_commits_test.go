@@ -35,11 +35,6 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 		text, _ := g.Pooler.Get(t.Context(), "/readyz")
 		return text == "ok\n"
 	})
-	if testing.Short() {
-		g.Command(acknowledgeCommand.FindString(page))
-		Same(t, "warnings left", g.Shard()["lost_tails"], "0")
-		return
-	}
 
 	Must(t, first.Rebuild(t.Context(), second))
 	g.Node = second
@@ -65,9 +60,6 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 
 // A member that was down during the failover learns of the loss, and one that was down during ACKNOWLEDGE learns of that.
 func TestLostCommitsInAFleet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for members to repeat their lists")
-	}
 	t.Parallel()
 	l := StartFleet(t, fleet.Config{Members: 2, State: true})
 	ctx := t.Context()

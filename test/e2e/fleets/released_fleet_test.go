@@ -13,12 +13,18 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// Members of the release and of today share a fleet: cancels cross between them, either one leads a SWITCHOVER, each is replaced by the other
+// Members of each release and of today share a fleet: cancels cross between them, either one leads a SWITCHOVER, each is replaced by the other
 // version and finds its floor, and nobody raises an alarm.
 func TestReleasedMemberInTheFleet(t *testing.T) {
 	t.Parallel()
+	for _, release := range Releases {
+		t.Run(release, func(t *testing.T) { sharesAFleet(t, release) })
+	}
+}
+
+func sharesAFleet(t *testing.T, release string) {
 	ctx := t.Context()
-	old, _ := ReleasedProgram(t, FirstRelease)
+	old, _ := ReleasedProgram(t, release)
 	today, err := Program()
 	Must(t, err)
 	today, err = filepath.Abs(today)
@@ -26,7 +32,7 @@ func TestReleasedMemberInTheFleet(t *testing.T) {
 	links := []string{t.TempDir() + "/fencepost", t.TempDir() + "/fencepost"}
 	Must(t, errors.Join(os.Symlink(today, links[0]), os.Symlink(old, links[1])))
 	l := StartFleet(t, fleet.Config{Programs: links, State: true,
-		Change: func(_ int, s product.Settings) { s["fencepost"]["event_loop"] = "epoll" }}) // the release has no io_uring
+		Change: func(_ int, s product.Settings) { s["fencepost"]["event_loop"] = "epoll" }}) // the first release has no io_uring
 	calm := func() {
 		t.Helper()
 		for _, m := range l.Members {

@@ -41,7 +41,7 @@ func (o offer) add(format string, args ...any) { o[fmt.Sprintf(format, args...)]
 func TestReleasedOffer(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("FENCEPOST_E2E_RECORD") != "" {
-		path, source := ReleasedProgram(t, LastRelease)
+		path, source := ReleasedProgram(t, Releases[len(Releases)-1])
 		all := offered(t, path, source, false)
 		for _, line := range linesOf(t, offeredFile) {
 			all[line] = true
@@ -58,7 +58,7 @@ func TestReleasedOffer(t *testing.T) {
 	}
 	for _, line := range recorded {
 		if !today[line] && !today[changedDefaults[line]] {
-			t.Errorf("%s offered this, and it is gone or changed: %s", LastRelease, line)
+			t.Errorf("a release offered this, and it is gone or changed: %s", line)
 		}
 	}
 	printed(t, path, "check", exampleFile)

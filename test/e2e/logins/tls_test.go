@@ -90,7 +90,7 @@ func TestClientsSpeakTLS(t *testing.T) {
 func renegotiates(t *testing.T, addr string) {
 	t.Helper()
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("there is no openssl")
+		t.Fatal("there is no openssl")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), Patience)
 	defer cancel()

@@ -102,18 +102,16 @@ func (l *lockLab) victimsGoOn() {
 func TestRootOfALockChain(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(*testing.T, *pgcluster.Node){
-		"same pool": rootInThePool, "prepared": rootIsPrepared, "other role": rootIsHidden,
+		"same pool":    rootInThePool,
+		"prepared":     rootIsPrepared,
+		"other role":   rootIsHidden,
+		"other pool":   rootIsSlowInAnotherPool,
+		"outside":      rootBypassesFencepost,
+		"monitor":      rootIsSeenByTheMonitor,
+		"other member": rootOfAnotherMember,
+		"no login":     rootCannotBeFound,
 	}
-	named := []string{"18"}
-	if !testing.Short() {
-		named = append(named, "12")
-		cases["other pool"] = rootIsSlowInAnotherPool
-		cases["outside"] = rootBypassesFencepost
-		cases["monitor"] = rootIsSeenByTheMonitor
-		cases["other member"] = rootOfAnotherMember
-		cases["no login"] = rootCannotBeFound
-	}
-	for _, version := range Versions(t, named...) {
+	for _, version := range Versions(t, "18", "12") {
 		options := ServerOptions(version)
 		options.Conf["max_prepared_transactions"] = "4"
 		cluster, err := pgcluster.Start(t.Context(), options)

@@ -181,7 +181,7 @@ func TestSoakOfPgBouncer(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	argv, _, err := debian.Find(t.Context(), dir, debian.PgBouncer)
 	if err != nil {
-		t.Skipf("there is no PgBouncer from 1.21 on: %v", err)
+		t.Fatalf("get a PgBouncer from 1.21 on: %v", err)
 	}
 	n, db := NewDatabase(t, "17")
 	Must(t, n.Exec(t.Context(), "GRANT CREATE ON DATABASE "+db+" TO "+AnyUser))

@@ -123,7 +123,7 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 		members = append(members, g.Pooler)
 		knowsTheFork()
 	}
-	if Full && version == "15" {
+	if version == "15" {
 		t.Run("a released member", func(t *testing.T) { releasedMemberBesideFork(t, g.asMember(2, binds), file, heir) })
 	}
 
@@ -137,9 +137,9 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 	}
 }
 
-// releasedMemberBesideFork lets a member of the last release join a fleet that tells of forks, with a state file that has some.
+// releasedMemberBesideFork lets a member of a release that knows no forks join a fleet that tells of forks, with a state file that has some.
 func releasedMemberBesideFork(t *testing.T, s Settings, stateFile string, primary *pgcluster.Node) {
-	path, _ := ReleasedProgram(t, LastRelease)
+	path, _ := ReleasedProgram(t, "80d5331")
 	text, err := os.ReadFile(stateFile)
 	Must(t, err)
 	Must(t, os.WriteFile(stateFile+".copy", text, 0o600))
@@ -158,9 +158,6 @@ func releasedMemberBesideFork(t *testing.T, s Settings, stateFile string, primar
 
 // A standby that serves reads follows a promoted server that is not listed. A monitor without privileges still sees timeline 1.
 func TestForkedStandbyOvertakes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the scripts of actors/barrier/catchup cover it in a short run")
-	}
 	t.Parallel()
 	g := newReaders(t, Front{Standbys: 2})
 	unlisted, standby := g.Nodes[1], g.Nodes[2]
@@ -188,9 +185,6 @@ func TestForkedStandbyOvertakes(t *testing.T) {
 
 // A process that has just started uses a standby, although the primary has flushed only a part of its last record.
 func TestFreshReadsBeginAtHalfARecord(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the scripts of actors/barrier/catchup cover it in a short run")
-	}
 	t.Parallel()
 	g := newReaders(t, Front{Standbys: 1})
 	open := MustLogin(t, g.Direct())

@@ -172,9 +172,6 @@ func hiddenAndCancelled(t *testing.T, g *readers) {
 }
 
 func hiddenAndTimedOut(t *testing.T, g *readers) {
-	if !Full {
-		t.Skip("waits for a time limit")
-	}
 	c := g.warm(t, g.Transaction())
 	g.Set(`query_timeout = "2s"`)
 	defer g.Set(`query_timeout = "0s"`)

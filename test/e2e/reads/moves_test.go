@@ -290,10 +290,7 @@ func readsInTwoWrites(t *testing.T, g *readers, _ *pgcluster.Node) {
 // mostlyOnStandby repeats a read of the counter until a standby has served it many times in a row.
 func (g *readers) mostlyOnStandby(t *testing.T, read func() (string, error)) {
 	t.Helper()
-	wanted := 100
-	if testing.Short() {
-		wanted = 5
-	}
+	const wanted = 100
 	Await(t, "a standby serves the reads", func() bool {
 		for range wanted {
 			got, err := read()
@@ -310,9 +307,6 @@ func (g *readers) mostlyOnStandby(t *testing.T, read func() (string, error)) {
 }
 
 func TestReadOnlyTransactionOutlivesTheStandbysIdleLimit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a time limit")
-	}
 	t.Parallel()
 	g := newReaders(t, Front{Standbys: 1}, func(g *Group) {
 		Must(t, g.Nodes[1].Configure(map[string]string{"idle_in_transaction_session_timeout": "1s"}))
@@ -324,9 +318,6 @@ func TestReadOnlyTransactionOutlivesTheStandbysIdleLimit(t *testing.T) {
 }
 
 func TestReadOnlyTransactionsOutliveAFailover(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs two servers of its own")
-	}
 	t.Parallel()
 	g := newPatientReaders(t, Front{Standbys: 1})
 	c, next := MustLogin(t, g.Transaction()), g.Nodes[1]

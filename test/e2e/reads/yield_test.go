@@ -89,10 +89,8 @@ func TestReadsYieldToReplay(t *testing.T) {
 		})
 		g.Checkup(true, "hot_standby_feedback = off", "max_standby_streaming_delay = -1", "what replay waits for")
 		t.Run("errors", func(t *testing.T) { readsThatFail(t, g) })
-		if !testing.Short() {
-			t.Run("without pg_monitor", func(t *testing.T) { readsYield(t, g, vacuumCounter...) })
-			t.Run("lock", func(t *testing.T) { readsYield(t, g, "BEGIN; LOCK counter; COMMIT") })
-		}
+		t.Run("without pg_monitor", func(t *testing.T) { readsYield(t, g, vacuumCounter...) })
+		t.Run("lock", func(t *testing.T) { readsYield(t, g, "BEGIN; LOCK counter; COMMIT") })
 		g.commitsAfter(t, "GRANT pg_monitor TO "+AnyUser+", "+AppUser)
 		t.Run("snapshot", func(t *testing.T) { readsYield(t, g, vacuumCounter...) })
 		t.Run("bystander", func(t *testing.T) { readsInNobodysWay(t, g) })
@@ -203,9 +201,6 @@ func readsThatFail(t *testing.T, g *readers) {
 
 // Replay is paused until the promotion, so that the conflict begins only when the primary is gone.
 func TestReadsYieldToPromotion(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs two servers of its own")
-	}
 	t.Parallel()
 	g := newPatientReaders(t, Front{Standbys: 1})
 	next := g.Nodes[1]
@@ -223,9 +218,6 @@ func TestReadsYieldToPromotion(t *testing.T) {
 }
 
 func TestReadsLeaveAReplayedLock(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs three servers of its own")
-	}
 	t.Parallel()
 	g := newPatientReaders(t, Front{Standbys: 2, Shard: []string{`standby_balance = "round_robin"`}})
 	next, orphan := g.Nodes[1], g.Nodes[2]

@@ -26,7 +26,7 @@ func TestResolveOnLivingPrimary(t *testing.T) {
 
 // These COMMITs reach the server, and still commit nothing.
 func TestResolveCommitOfNothing(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version)
 		const read = "SELECT count(*) FROM marks WHERE mark = '@'"
 		for _, work := range []Turn{
@@ -47,7 +47,7 @@ func TestResolveCommitOfNothing(t *testing.T) {
 
 // The second run of a statement is a transaction of its own.
 func TestResolveSecondLoss(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version)
 		for _, second := range []dropPoint{dropsWriteAnswer, dropsCommit, dropsCommitAnswer} {
 			release := l.relay.holdInquiries(t)
@@ -75,7 +75,7 @@ func TestResolveLosesNoStateSilently(t *testing.T) {
 		CREATE TRIGGER fire BEFORE INSERT ON tenants FOR EACH ROW EXECUTE FUNCTION fire()`
 	const tenant = "SELECT current_setting('app.tenant', true)"
 	const locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version, schema)
 		for _, test := range []struct{ statements, shows string }{
 			{"BEGIN|SET app.tenant = 1|" + insertMark + "|COMMIT", tenant},
@@ -110,7 +110,7 @@ func (c *committer) staysUnknown(t testing.TB) {
 
 // A server that has not noticed the loss keeps the transaction, whose locks would block a second run for hours.
 func TestResolveEndsTheOrphan(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version, "CREATE UNIQUE INDEX ON marks (mark) WHERE mark LIKE '<%>'")
 		for _, c := range []*committer{l.prepare(simpleWrite, dropsWriteAnswer), l.prepare(simpleWrite, dropsCommit), l.prepare(simpleCommit, dropsCommit)} {
 			l.commit(c)
@@ -167,7 +167,7 @@ func TestResolveOpenTransaction(t *testing.T) {
 // A commit counts only when its synchronous standby has it, although the end of its process makes it visible before that.
 func TestResolveAwaitsSynchronousStandby(t *testing.T) {
 	const waits = "wait_event = 'SyncRep'"
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		// The server reports a cancelled wait only by a warning, which this setting hides.
 		g := newResolveGroup(t, version, 1, "ALTER ROLE "+AnyUser+" SET client_min_messages = error")
 		for _, event := range []string{"disconnect", "terminate", "disconnect, then terminate"} {
@@ -255,7 +255,7 @@ func TestResolveRemoteWrites(t *testing.T) {
 		l.disconnect(clients...)
 		l.judge(clients...)
 	}
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		t.Run("known objects", func(t *testing.T) {
 			test(t, simpleWrite, func(schema string) *resolveLab { return newResolveLab(t, version, schema) })
 		})
@@ -279,7 +279,7 @@ func TestResolveEffectsWithoutID(t *testing.T) {
 		CREATE TABLE ruled (mark text); CREATE RULE ring AS ON DELETE TO ruled DO ALSO NOTIFY bell;
 		CREATE FUNCTION makes_slot(m text) RETURNS name LANGUAGE sql AS $$SELECT slot_name FROM pg_create_physical_replication_slot(md5(m))$$;
 		ALTER ROLE ` + AnyUser + " REPLICATION"
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		g := newResolveGroup(t, version, 0, schema)
 		listener := MustLogin(t, g.Direct())
 		listener.Does(t, "LISTEN bell")

@@ -187,10 +187,6 @@ func mayStayUnknown(cases []commitCase) []commitCase {
 	return cases
 }
 
-// commitCases leaves out the rare ones under -short.
 func commitCases() []commitCase {
-	if testing.Short() {
-		return slices.Concat(basicCommits, usualCommits)
-	}
 	return slices.Concat(basicCommits, usualCommits, rareAutocommits, rareBlocks, doubtfulCommits)
 }

@@ -126,7 +126,7 @@ func TestResolveAfterPromotion(t *testing.T) {
 
 // Near the end of its promotion a server shows the new timeline, and is still in recovery. recovery_end_command runs at that moment.
 func TestResolveAfterSlowPromotion(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		g := newResolveGroup(t, version, 1)
 		standby := g.nodes[1]
 		Must(t, standby.Configure(map[string]string{"recovery_end_command": "sleep 2"}))
@@ -152,7 +152,7 @@ func TestResolveAfterSecondEvent(t *testing.T) {
 			g.failOver(g.nodes[2])
 		},
 	}
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		for name, event := range events {
 			t.Run(name, func(t *testing.T) {
 				g := newResolveGroup(t, version, 2)
@@ -188,7 +188,7 @@ func (g *resolveGroup) crashOneProcess() {
 
 // A primary that crashes uses the same IDs and WAL positions again on the same timeline, and then sends them to its standby.
 func TestResolveAfterCrashInPlace(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		for _, event := range []string{"crash", "crash of one process", "crash and promotion"} {
 			t.Run(event, func(t *testing.T) {
 				g := newResolveGroup(t, version, 1)
@@ -246,7 +246,7 @@ func TestResolveWithoutWAL(t *testing.T) {
 		Says("INSERT INTO known VALUES (1)", "C[INSERT 0 1] Z[T]")}
 	firstWrites = slices.Insert(firstWrites, 0, temporary)
 
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		g := newResolveGroup(t, version, 1, unloggedSchema)
 		standby := g.nodes[1]
 		release := g.relays[standby].holdInquiries(t)

@@ -33,24 +33,12 @@ type resolveLab struct {
 	markCount int
 }
 
-// resolveVersions is the newest version under -short, and otherwise also the oldest.
+// resolveVersions runs a test on the oldest version and on the newest.
 func resolveVersions(t *testing.T, test func(t *testing.T, version string)) {
 	t.Parallel()
-	named := []string{"12", "18"}
-	if testing.Short() {
-		named = named[1:]
-	}
-	for _, version := range Versions(t, named...) {
+	for _, version := range Versions(t, "12", "18") {
 		t.Run(version, func(t *testing.T) { test(t, version) })
 	}
-}
-
-// longResolveVersions is for the tests that -short leaves out.
-func longResolveVersions(t *testing.T, test func(t *testing.T, version string)) {
-	if testing.Short() {
-		t.Skip("left out by -short")
-	}
-	resolveVersions(t, test)
 }
 
 func newResolveLab(t *testing.T, version string, moreSchema ...string) *resolveLab {

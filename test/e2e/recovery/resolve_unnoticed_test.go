@@ -113,7 +113,7 @@ func TestResolveChangesNoAnswer(t *testing.T) {
 
 // libpq sends a Sync before it knows that the statement is a COPY, and the server ignores that one.
 func TestResolveCopyAndCancel(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version)
 		l.Hold()
 		const waits = insertMark + " RETURNING pg_advisory_xact_lock_shared(1)"
@@ -175,7 +175,7 @@ func TestResolveAddsNothingToReads(t *testing.T) {
 
 // Without these functions an outcome may stay unknown, but writes must work.
 func TestResolveWithRevokedFunctions(t *testing.T) {
-	longResolveVersions(t, func(t *testing.T, version string) {
+	resolveVersions(t, func(t *testing.T, version string) {
 		for _, function := range []string{"txid_current_if_assigned", "pg_current_wal_insert_lsn", "txid_status"} {
 			t.Run(function, func(t *testing.T) {
 				l := newResolveLab(t, version, "REVOKE ALL ON FUNCTION "+function+" FROM PUBLIC")
@@ -208,9 +208,6 @@ func TestResolveWithPreparedReceipt(t *testing.T) {
 			awaitPreparation()
 			c.Does(t, sql)
 			Must(t, c.Hold(writes), sql)
-			if testing.Short() {
-				return
-			}
 		}
 		for _, test := range basicCommits {
 			awaitPreparation()

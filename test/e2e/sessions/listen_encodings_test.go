@@ -160,9 +160,6 @@ func TestListenersInOtherEncodings(t *testing.T) {
 
 // The server converts nothing until it has sent the whole burst, which is more than may wait for a client that does not read.
 func TestBurstOfConvertedNotifications(t *testing.T) {
-	if testing.Short() {
-		t.Skip("converts 8 MB")
-	}
 	t.Parallel()
 	l := newEncodedLab(t, "18", "UTF8")
 	direct, pooled := MustLogin(t, l.Direct(), "client_encoding", "LATIN1"), MustLogin(t, l.Transaction(), "client_encoding", "LATIN1")

@@ -70,13 +70,13 @@ func TestListenMany(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	storm := make(chan error, 1)
-	go func() { storm <- notifyStorm(l, ctx, "common") }()
+	go func() { storm <- notifyStorm(ctx, l, "common") }()
 	var ready sync.WaitGroup
 	ready.Add(clients)
 	done := make(chan error, 1)
 	go func() {
 		done <- Together(clients, func(i int) error {
-			own, err := listenMany(l, ctx, i, each, ready.Done)
+			own, err := listenMany(ctx, l, i, each, ready.Done)
 			if err == nil && own != 10*each {
 				err = fmt.Errorf("%d of its own notifications", own)
 			}
@@ -103,7 +103,7 @@ func TestListenMany(t *testing.T) {
 }
 
 // notifyStorm notifies a channel of 1, 2, 3 and so on.
-func notifyStorm(l *Lab, ctx context.Context, channel string) error {
+func notifyStorm(ctx context.Context, l *Lab, channel string) error {
 	conn, err := l.Node.Connect(ctx, l.DB)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func notifyStorm(l *Lab, ctx context.Context, channel string) error {
 }
 
 // listenMany is client i: it listens to common, then to each channels of its own, and counts what comes to these up to the end of common.
-func listenMany(l *Lab, ctx context.Context, i, each int, ready func()) (own int, err error) {
+func listenMany(ctx context.Context, l *Lab, i, each int, ready func()) (own int, err error) {
 	conn, err := l.Transaction().Pgx(ctx)
 	if err != nil {
 		return 0, err

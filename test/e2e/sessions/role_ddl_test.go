@@ -36,7 +36,6 @@ const (
 		`CREATE EVENT TRIGGER $role ON login EXECUTE FUNCTION $role()`
 )
 
-// roleCases begins with those that run under -short.
 var roleCases = []roleCase{
 	{name: "startup role revoked", options: "-c role=$role", ddl: revokeRole, olderEnds: "42501"},
 	{name: "SET ROLE replaced", set: "SET ROLE $role", ddl: replaceRole},
@@ -76,16 +75,12 @@ func TestRoleDDL(t *testing.T) {
 		{name: "never known", version: "15", setting: neverKnown},
 		{name: "on the server, hidden catalogs", version: "18", onServer: true, hidesCatalogs: true},
 	}
-	cases := roleCases
-	if testing.Short() {
-		all, cases = all[:2], cases[:6]
-	}
 	for _, in := range all {
 		for _, version := range Versions(t, in.version) {
 			t.Run(in.name+"/"+version, func(t *testing.T) {
 				t.Parallel()
 				l := in.newLab(t, version)
-				for i, c := range cases {
+				for i, c := range roleCases {
 					isInvisible := c.readsCatalogs && in.hidesCatalogs
 					if version >= c.minVersion && !isInvisible {
 						t.Run(c.name, func(t *testing.T) { c.run(t, l, in, roleNames(l, i)) })
