@@ -106,9 +106,7 @@ func (w *process) deposed(c written, limit time.Duration) string {
 		if knew := q.knew(c.timeline); !knew.IsZero() && now.Sub(later(knew, by.promoted)) > limit {
 			return fmt.Sprintf("%sknew of the later timeline of %s since %v", q.name, by.addr, knew.Sub(epoch))
 		}
-		// To see a withdrawn server tells a member nothing. It counts only because another member has elected it.
-		wasWithdrawn := by.withdrawn == by.id.Timeline
-		if since := now.Add(-settled - limit); !wasWithdrawn && by.promoted.Before(since) && !q.excused(seesPromotions, incident{on: by, since: since}) {
+		if since := now.Add(-settled - limit); by.promoted.Before(since) && !q.excused(seesPromotions, incident{on: by, since: since}) {
 			return fmt.Sprintf("%scould see the later timeline of %s since %v", q.name, by.addr, by.promoted.Sub(epoch))
 		}
 	}

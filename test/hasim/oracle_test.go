@@ -326,7 +326,7 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if by := o.w.asleep(written{on: s, timeline: p.Timeline, sent: time.Now()}); by != "" {
 		bad("it stood still while %s was promoted", by)
 	}
-	if p.SystemID != ourCluster && o.ownServers() > 1 && !o.hostsWereAdded() {
+	if p.SystemID != ourCluster && o.ownServers() > 1 && !o.w.exempt(refusesStrangers, incident{}) {
 		bad("it belongs to another cluster than several hosts that have answered")
 	}
 	if known := o.known[p.SystemID]; known > p.Timeline {

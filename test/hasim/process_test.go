@@ -359,15 +359,10 @@ func (l simLog) WriteLevel(level zerolog.Level, p []byte) (int, error) {
 		panic(actortest.ErrInjected)
 	}
 	w.trace("log", "%s", strings.ReplaceAll(strings.TrimSpace(string(p)), w.dir, ""))
-	if level >= zerolog.ErrorLevel && !bytes.Contains(p, []byte(actortest.ErrInjected.Error())) && !excused(p) {
+	if level >= zerolog.ErrorLevel && !bytes.Contains(p, []byte(actortest.ErrInjected.Error())) && !w.exempt(logsNoErrors, incident{logged: p}) {
 		w.problem("logged as an error: %s", bytes.TrimSpace(p))
 	}
 	return len(p), nil
-}
-
-// excused are errors of the log that the scenarios bring about.
-func excused(p []byte) bool {
-	return bytes.Contains(p, []byte("shard: monitor ended")) // it failed ten times in a row
 }
 
 // stop ends the tree as the supervisor does, and looks what is left.

@@ -61,11 +61,8 @@ func (o *oracle) given(v *shard.View) {
 	}
 	// The address may have moved to a server that was never elected, while open connections kept the primary at work.
 	_, id := s.state()
-	wasNotThePrimary := s.addr != host && o.last.ElectedStart.UnixMicro() != id.Started
-	if wasNotThePrimary {
-		return
-	}
-	if o.w.wrongs(keepsItsPrimary, incident{on: s, began: time.Now()}) {
+	mistaken := s.addr != host && o.last.ElectedStart.UnixMicro() != id.Started
+	if o.w.wrongs(keepsItsPrimary, incident{on: s, began: time.Now(), mistaken: mistaken}) {
 		o.w.problem("%s is sound and was given up: %s, elected %q: %s", s, v.State, v.Elected, v.Why+"; "+v.StateWhy)
 	}
 }
