@@ -79,7 +79,7 @@ linters:
       dot-import-whitelist: [fencepost/test/e2e]
       checks:
         - all
-        - "-ST1000" # package docs: arch_test.go asks for more
+        - "-ST1000" # package docs: test/arch asks for more
         - "-ST1003" # names of the wire protocol keep their spelling
         - "-QF*" # suggestions, a matter of reading
   exclusions:

@@ -11,6 +11,7 @@ have_gcc() { command -v gcc >/dev/null; }
 have_pam() { [ -e /usr/include/security/pam_appl.h ]; }
 have_pam-wrapper() { compgen -G '/usr/lib/*/pam_wrapper/pam_matrix.so' >/dev/null; }
 have_chromium() { command -v chromium >/dev/null; }
+have_java() { command -v javac >/dev/null && command -v mvn >/dev/null; }
 have_node() { command -v npm >/dev/null; }
 have_managers() { command -v patroni >/dev/null && command -v etcd >/dev/null && [ -x /usr/lib/postgresql/15/bin/repmgr ] && [ -e /usr/lib/postgresql/15/lib/pgautofailover.so ]; }
 have_git() { command -v git >/dev/null; }
@@ -32,6 +33,7 @@ have_ca-certificates() { [ -s /etc/ssl/certs/ca-certificates.crt ] || [ -n "${SS
 packages_of() {
 	case $1 in
 	postgresql) echo postgresql postgresql-client ;;
+	java) echo default-jdk-headless maven ;;
 	node) echo npm ;;
 	managers) echo patroni python3-etcd python3-consul etcd-server pg-auto-failover-cli postgresql-15-auto-failover postgresql-15-repmgr ;;
 	gcc) echo gcc libc6-dev ;;

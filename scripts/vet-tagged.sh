@@ -1,5 +1,5 @@
 #!/bin/bash
-# Compiles and vets the files that a build tag keeps out of make test. It finds the tags itself, and vets each alone, as
+# Compiles and vets the files that a build tag keeps out of other builds. It finds the tags itself, and vets each alone, as
 # the targets of make use them.
 set -euo pipefail
 cd "$(dirname "$0")/.."

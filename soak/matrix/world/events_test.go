@@ -205,7 +205,7 @@ func (s *scene) slow() {
 // The same without synchronous replication, and on the oldest and the newest version.
 func TestMoreWorlds(t *testing.T) {
 	if !full {
-		t.Skip("takes two minutes: make test-full")
+		t.Skip("takes two minutes: make test-long")
 	}
 	for name, c := range map[string]Config{
 		"asynchronous": {Standbys: 2}, "12": {Version: "12", Standbys: 2, Synchronous: true}, "14": {Version: "14", Standbys: 1},

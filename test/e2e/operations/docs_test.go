@@ -44,7 +44,7 @@ func TestPages(t *testing.T) {
 	forContributors, err := filepath.Glob("../../docs/dev/*.md")
 	Must(t, err)
 	pages = slices.Concat(pages, forContributors, decisions)
-	makefile, named := File(t, "../../Makefile"), 0
+	targets, named := makeTargets(t), 0
 	for _, path := range append(pages, "../../README.md", "../../ARCHITECTURE.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
 		page := File(t, path)
 		if name := testName.FindString(page); name != "" && !slices.Contains([]string{"testing.md", "CONTRIBUTING.md"}, filepath.Base(path)) {
@@ -58,7 +58,7 @@ func TestPages(t *testing.T) {
 		}
 		for _, m := range makeTarget.FindAllStringSubmatch(page, -1) {
 			named++
-			if !strings.Contains(makefile, "\n"+m[1]+": ") {
+			if !slices.Contains(targets, m[1]) {
 				t.Errorf("%s: there is no make %s", path, m[1])
 			}
 		}
@@ -72,6 +72,20 @@ func TestPages(t *testing.T) {
 	if named < 100 {
 		t.Errorf("they name %d things", named)
 	}
+}
+
+// makeTargets lists the targets of the Makefile and of the files that it includes.
+func makeTargets(t *testing.T) (targets []string) {
+	included, err := filepath.Glob("../../*/targets.mk")
+	Must(t, err)
+	for _, path := range append(included, "../../Makefile") {
+		for line := range strings.Lines(File(t, path)) {
+			if names, ok := strings.CutPrefix(line, ".PHONY:"); ok {
+				targets = append(targets, strings.Fields(names)...)
+			}
+		}
+	}
+	return targets
 }
 
 // docs/failover.md names every setting of a shard, and docs/dev/testing.md the tests of what it says.

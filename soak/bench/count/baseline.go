@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	baselineFile     = "soak/count/baseline.toml"
+	baselineFile     = "soak/bench/count/baseline.toml"
 	baselineHeader   = "# Instructions per transaction (docs/dev/counting.md). Written by: make bench-cost UPDATE=1\n"
 	maxGrowthPercent = 2
 )

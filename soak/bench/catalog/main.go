@@ -1,4 +1,4 @@
-// Command benchcatalog measures what Fencepost's reading of the catalog costs on large generated schemas. It runs each scenario through
+// Command catalog measures what Fencepost's reading of the catalog costs on large generated schemas. It runs each scenario through
 // Fencepost and PgBouncer on the same server, prints every figure with its aim, and fails if an aim is missed. docs/dev/benchmark.md
 // describes the method.
 package main
@@ -51,7 +51,7 @@ func main() {
 		stop()
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "benchcatalog:", err)
+		fmt.Fprintln(os.Stderr, "bench-catalog:", err)
 		os.Exit(1)
 	}
 }

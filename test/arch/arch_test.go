@@ -1,6 +1,6 @@
-// Package fencepost_test checks what a machine can check about the shape of the code: who imports whom, what the pure
+// Package arch checks what a machine can check about the shape of the code: who imports whom, what the pure
 // packages may not touch, and the few names that belong to one package alone.
-package fencepost_test
+package arch
 
 import (
 	"bytes"
@@ -27,6 +27,15 @@ const (
 	module     = "fencepost"
 	protoactor = "github.com/asynkron/protoactor-go/"
 )
+
+// The rules name files and packages from the module's root.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../.."); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	m.Run()
+}
 
 // source is one parsed file of the module.
 type source struct {

@@ -1,0 +1,42 @@
+#!/bin/bash
+# make test-all: runs each target below, also after one has failed. Then it checks that every test of the repository has passed
+# in one of them or is listed in test/left-out.txt.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+steps=(
+	test-long
+	test-timed
+	test-quiet
+	test-epoll
+	test-drivers
+	test-pam
+	test-proxies
+	test-haproxy
+	test-parser
+	'twins STANDBY=true SCRIPTS=200' # From 200 scripts on, the twins check the standby's share of the reads.
+	race-actors
+	vet
+	lint
+	build-elsewhere
+)
+
+make postgresql ALL_VERSIONS=1
+scripts/install.sh git iproute2 iptables
+record=$PWD/out/test/record.json
+rm -f "$record"
+
+failed=()
+for step in "${steps[@]}"; do
+	printf '== %4d s  make %s\n' $SECONDS "$step"
+	# shellcheck disable=SC2086 # A step may have arguments.
+	make $step RECORD="$record" || failed+=("make $step")
+done
+printf '== %4d s  tests that were left out\n' $SECONDS
+out/test/tally -audit test/left-out.txt <"$record" || failed+=('the check for tests that were left out')
+
+for step in "${failed[@]}"; do
+	echo "== failed: $step"
+done
+[ ${#failed[@]} -eq 0 ]
+echo '== all passed'

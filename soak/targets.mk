@@ -1,0 +1,69 @@
+# Soak runs and benchmarks (docs/dev/soak.md, docs/dev/benchmark.md). The Makefile includes this file, and make help-soak lists it.
+
+# For make bench: the loads beside pgbench's select-only transactions over TCP.
+PARTS ?= $(if $(QUICK),,all)
+
+COMMITS_MATRIX = matrix -short -in-flight -after 2s -clients 40
+COMMITS_EVENTS = -arms fencepost-resolve -events crash,freeze,partition,switchover -per-event 13
+
+.PHONY: soak-long
+soak-long: ## failovers of every kind with six arms, about 80 minutes; goes on where it was interrupted
+	$(call servers)
+	$(GO) run ./soak/cmd matrix $(SOAKFLAGS)
+
+.PHONY: soak-commits
+soak-commits: ## 104 failovers with resolve_commits, and a control that has to fail: about 20 minutes; goes on where it was interrupted
+	$(call servers)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) $(COMMITS_EVENTS) -out out/commits-sync $(SOAKFLAGS)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) $(COMMITS_EVENTS) -out out/commits-async -sync=false $(SOAKFLAGS)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms control-status -events crash -per-event-others 3 -sync=false -out out/commits-control $(SOAKFLAGS)
+
+.PHONY: soak-minute
+soak-minute: test-tools ## one minute of mixed load with clients and backends killed at random
+	$(GO) run ./soak/cmd load -duration 1m -restart 20s $(SOAKFLAGS)
+
+.PHONY: soak-load
+soak-load: test-tools ## twenty minutes of the same
+	$(GO) run ./soak/cmd load -duration 20m $(SOAKFLAGS)
+
+.PHONY: soak-cancel
+soak-cancel: ## 45 minutes of cancels at random moments, and the control that has to be caught
+	$(call servers,18)
+	$(GO) run ./soak/cmd cancel $(SOAKFLAGS)
+	$(GO) run ./soak/cmd cancel -control -late=false -per-cell 1000 -total 0 -cell-limit 4m $(SOAKFLAGS)
+
+.PHONY: soak-fleet
+soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, a partition, switchovers, restarts; about 20 minutes
+	$(call servers)
+	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the network is one of ports'
+	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
+
+.PHONY: soak-fresh
+soak-fresh: ## two million reads on standbys that lag and fail over, with a control; then what standbys save and cost
+	$(call servers)
+	$(GO) run ./soak/cmd fresh $(SOAKFLAGS)
+
+COUNT = $(GO) run ./soak/bench/count -fencepost '$(FENCEPOST)' -only '$(ONLY)' $(if $(SET),-set '$(SET)')
+
+.PHONY: bench-cost
+bench-cost: ## instructions per transaction; 2 % above the baseline fails (UPDATE=1: a new baseline; ONLY=loads; FENCEPOST=path; SET=setting)
+	$(call servers,18)
+	@scripts/install.sh valgrind
+	$(COUNT) $(if $(UPDATE),-update) cost
+
+.PHONY: bench-loops
+bench-loops: ## CPU per transaction with one and two event loops, on an idle machine (FENCEPOST=path; SET=setting)
+	$(call servers,18)
+	$(COUNT) loops
+
+.PHONY: bench-sharing
+bench-sharing: ## fails if two event loops share a cache line that each transaction writes; several minutes (ONLY=loads; FENCEPOST=path)
+	$(call servers,18)
+	@scripts/install.sh valgrind
+	$(COUNT) sharing
+
+.PHONY: bench-catalog
+bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a missed aim fails (SCALE=1: full size, not a tenth; ONLY=scenarios)
+	$(call servers,18)
+	$(GO) run ./soak/bench/catalog $(if $(SCALE),-scale $(SCALE)) $(if $(ONLY),-only $(ONLY)) \
+		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)

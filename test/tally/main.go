@@ -1,0 +1,26 @@
+// Command tally reads the output of go test -json. It prints a line for each package and the output of failed tests, and counts the tests
+// at the end. With -audit it checks instead that the runs in its input have left out no test of the repository.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+)
+
+func main() {
+	verbose := flag.Bool("v", false, "print the output of every test")
+	list := flag.String("audit", "", "fail if a test below this folder has not passed and is not in the named `list`")
+	flag.Parse()
+
+	var err error
+	if *list != "" {
+		err = audit(os.Stdin, os.Stdout, os.DirFS("."), *list)
+	} else {
+		err = report(os.Stdin, os.Stdout, *verbose)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}

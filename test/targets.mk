@@ -1,0 +1,194 @@
+# Tests and checks (docs/dev/testing.md). The Makefile includes this file, and make help-test lists it.
+
+FUZZTIME ?= 10s
+REGRESSION_SQL ?= out/regression-sql
+
+# For make sim and make twins: how many histories or scripts, and the seed of the first.
+HISTORIES ?= 10000
+SCRIPTS ?= 10000
+FIRST ?= 0
+
+# EVENT_LOOP=epoll or io_uring: every Fencepost that a test, the twins or a soak starts runs on it. One that cannot is a failure.
+ifdef EVENT_LOOP
+export FENCEPOST_E2E_LOOP := $(EVENT_LOOP)
+endif
+
+# With -trimpath, all clones share the build cache. The compiler spends a third of its time collecting garbage at GOGC=100, and a fifth
+# on debugging information that no test reads. The flags are in the environment, because some tests call go themselves.
+TEST_ENV = GOGC=$${GOGC:-400} GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -gcflags=fencepost/...=-dwarf=false"
+
+# The program under test. Go's cache of results does not see it, hence -count=1. The timeout is for a package that hangs.
+TESTED = $${FENCEPOST_E2E_PROGRAM:-$(CURDIR)/out/test/fencepost}
+TESTFLAGS ?= -count=1 -timeout 25m -vet=off
+
+# The end-to-end tests compile in half the time without inlining.
+NO_INLINING := '-gcflags=fencepost/test/e2e/...=-l -dwarf=false'
+
+# A run of tests is $(GO_TEST) … $(TALLY). VERBOSE=1 shows what each test logs.
+# The script test-all.sh names a RECORD, from which it learns at the end whether a test was left out.
+RECORD ?= /dev/null
+GO_TEST = $(TEST_ENV) FENCEPOST_E2E_PROGRAM=$(TESTED) $(GO) test -json $(TESTFLAGS) $(NO_INLINING)
+TALLY = | tee -a $(RECORD) | out/test/tally $(if $(VERBOSE),-v)
+
+# $(call only,A B) selects TestA and TestB, and the packages that have them. A name may be a regular expression.
+alternatives = Test($(subst $() ,|,$(strip $(1))))
+packages_with = $(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir=out '^func $(call alternatives,$(1))\b' .)))
+only = -run '^$(call alternatives,$(1))$$' $(call packages_with,$(1))
+
+# The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
+NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
+servers = @scripts/install.sh ca-certificates postgresql $(if $(strip $(1) $(NAMED)),&& $(GO) run ./test/kit/pgversions $(1) $(NAMED))
+
+.PHONY: postgresql
+postgresql: pgversions ## PostgreSQL 12 to 18: the system's, and the others from conda-forge by micromamba (ALL_VERSIONS=1: none may be missing)
+	@out/test/pgversions $(if $(ALL_VERSIONS),-all)
+
+.PHONY: postgresql-system
+postgresql-system:
+	@scripts/install.sh ca-certificates postgresql
+
+.PHONY: pgversions
+pgversions: postgresql-system
+	@$(TEST_ENV) $(GO) build -o out/test/ ./test/kit/pgversions
+
+.PHONY: test-program
+test-program: postgresql-system
+	@$(TEST_ENV) $(GO) build -v -buildvcs=false -ldflags=-w -o out/test/ ./cmd/fencepost ./test/tally 2>&1 | scripts/build-progress.sh
+
+.PHONY: test-tools
+test-tools: postgresql
+	@scripts/install.sh psycopg openssl
+	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
+
+# Tests whose names begin like this put an upper bound on a duration. They need a quiet machine, so they have their own target.
+TIMED := TestTimed
+
+.PHONY: test-long
+test-long: test-tools test-program ## the tests of all packages, on every version of PostgreSQL that is installed
+	@FENCEPOST_WORLD_FULL=1 $(GO_TEST) -p 3 -skip '^$(TIMED)' ./soak/... ./test/... ./... $(TALLY)
+
+.PHONY: test-timed
+test-timed: test-tools test-program ## the tests that put an upper bound on a duration, one at a time; run nothing beside them
+	@$(GO_TEST) -p 1 $(call only,Timed.*) $(TALLY)
+
+# Pipelines, large messages, TLS, cancels, clients and servers that vanish, several loops, and a failover.
+ON_EPOLL := Conversations ConversationsTogether MixedProtocolsUnderLoad DeepPipeline Copy HugeMessages ClientsSpeakTLS ServersSpeakTLS \
+	CancelHitsItsOwn ClientsThatVanish NobodyGetsAnothersAnswer ReplayDeaths LoopsShareAConnection FailoverWithSessionState
+
+.PHONY: test-epoll
+test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll; the others use io_uring where the system allows it
+	@FENCEPOST_E2E_LOOP=epoll $(GO_TEST) $(call only,$(ON_EPOLL)) $(TALLY)
+
+.PHONY: test-drivers
+test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO and Django too, against every version
+	@scripts/install.sh java node php django
+	@FENCEPOST_E2E_FULL=1 $(GO_TEST) -p 1 $(call only,.*Driver.*) $(TALLY)
+
+# One at a time: they judge by a clock, or lose a race against a test beside them.
+QUIET := LookupsSurviveFailovers RefusalsAreTheSame CancelFreesACommit EverythingRotates FailoverTransactionMode FleetMembersGo
+
+.PHONY: test-quiet
+test-quiet: test-tools test-program ## the tests that need a machine that does nothing else (FENCEPOST_E2E_FOR=10m: secrets rotate that long)
+	@export FENCEPOST_E2E_FULL=1 FENCEPOST_E2E_FOR=$${FENCEPOST_E2E_FOR:-30s}; \
+		{ $(foreach name,$(QUIET),$(GO_TEST) -timeout 2h $(call only,$(name));) } $(TALLY)
+
+.PHONY: test-random
+test-random: test-tools test-program ## only the tests with generated inputs: simulated histories, twin scripts and random runs of the pool
+	@$(GO_TEST) $(call only,Histories SameSeedSameHistory Twins LanesInRandomWorlds RandomSequences ImpossibleEvents) $(TALLY)
+
+.PHONY: test-full
+test-full: test-tools test-program ## test-long with the random and repeated tests at length, and each test on every version
+	@scripts/install.sh java node php django
+	@FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO_TEST) -timeout 1h -p 1 -skip '^$(call alternatives,$(QUIET))$$' ./... $(TALLY)
+
+.PHONY: test-parser
+test-parser: test-program ## the readers of SQL against PostgreSQL's parser, on its regression suite and on generated texts (REGRESSION_SQL=folder)
+	@scripts/install.sh gcc
+	@[ -d '$(REGRESSION_SQL)' ] || scripts/regression-sql.sh '$(REGRESSION_SQL)'
+	@(cd test/parser && $(GO_TEST) . -suite '$(abspath $(REGRESSION_SQL))') $(TALLY)
+
+.PHONY: test-pam
+test-pam: build-pam test-program ## logins by PAM, with the system's library
+	@scripts/install.sh pam-wrapper
+	@export FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost CGO_ENABLED=1; $(GO_TEST) -tags pam $(call only,PAMLogins) $(TALLY)
+
+.PHONY: test-proxies
+test-proxies: test-program ## behind PgBouncer 1.18 and pgpool-II 4.3, which are fetched from Debian 12
+	@$(GO_TEST) -tags proxies $(call only,BehindOldProxies) $(TALLY)
+
+.PHONY: test-haproxy
+test-haproxy: test-program ## three members behind Debian 12's HAProxy, with the settings of docs/fleet.md
+	@$(GO_TEST) -tags proxies $(call only,BehindHAProxy) $(TALLY)
+
+.PHONY: test-asyncpg
+test-asyncpg: build ## asyncpg's own tests, directly and in both modes (PG=version, RUN=its tests); about five minutes
+	$(call servers)
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost scripts/test-asyncpg.sh -pg '$(PG)' -only '$(RUN)'
+
+.PHONY: test-monitoring
+test-monitoring: ## the status page in Chromium, its cost, and the alerts in Prometheus (FENCEPOST_E2E_FOR=1h: that long a calm)
+	@command -v prometheus promtool >/dev/null || { echo '== install Prometheus first (Debian: prometheus; the package starts a service)'; exit 1; }
+	@scripts/install.sh postgresql node chromium
+	npm install --prefix out/browser --ignore-scripts --no-audit --no-fund playwright-core@1.66.1 axe-core@4.14.1
+	NODE_PATH=$(CURDIR)/out/browser/node_modules $(GO) test -count=1 -timeout 2h -v -tags monitoring -run '^TestMonitoring' ./test/e2e/operations
+
+.PHONY: test-managers
+test-managers: build ## sources against real Patroni, etcd, pg_auto_failover and repmgr (RUN=tests; docs/managers.md); about 15 minutes
+	@scripts/install.sh postgresql managers
+	FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost $(GO) test -count=1 -timeout 40m -v -tags managers -run '$(or $(RUN),PatroniEtcd|EtcdLogin|AutoFailover|Repmgr|Liars|StaleRDS|Gossip)' ./test/managers
+
+.PHONY: test-kubernetes
+test-kubernetes: build ## sources and the chart's Role on a real Kubernetes API server, with real Patroni (as root; RUN=a part); under 10 minutes
+	@scripts/install.sh postgresql managers
+	PATH=$$(scripts/tools.sh helm kube-apiserver); FENCEPOST_E2E_PROGRAM=$(CURDIR)/bin/fencepost \
+		$(GO) test -count=1 -timeout 30m -v -tags managers -run 'TestKubernetes/$(RUN)' ./test/managers
+
+.PHONY: sim
+sim: ## 10000 simulated histories of a cluster (HISTORIES=n, FIRST=seed, LOOPS=n); a failure prints its seed
+	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestHistories -histories $(HISTORIES) -first $(FIRST) $(if $(LOOPS),-loops $(LOOPS)) -progress
+
+.PHONY: sim-rules
+sim-rules: ## the simulation with each rule switched off in turn: within how many histories (HISTORIES=n) it is missed
+	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
+
+.PHONY: twins
+twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version, ON=settings, STANDBY=true); a failure prints its seed
+	$(call servers)
+	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby=$(or $(STANDBY),false)
+
+.PHONY: fuzz
+fuzz: ## every fuzz target for FUZZTIME (10s)
+	@for pkg in $$($(GO) list ./...); do \
+		list=$$($(GO) test -list '^Fuzz' $$pkg); \
+		for f in $$(grep '^Fuzz' <<<"$$list" || true); do \
+			echo "== $$pkg $$f"; \
+			$(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) $$pkg; \
+		done; \
+	done
+
+.PHONY: arch
+arch: ## the rules a machine can check: imports, purity, package docs, SQLSTATEs
+	@$(TEST_ENV) $(GO) test -count=1 ./test/arch
+
+.PHONY: vet
+vet: vet-tagged ## go vet on all packages, and vet-tagged
+	@$(TEST_ENV) $(GO) vet ./...
+
+.PHONY: vet-tagged
+vet-tagged: ## compile and vet the files that need a build tag
+	@scripts/install.sh gcc pam
+	@$(TEST_ENV) scripts/vet-tagged.sh
+
+.PHONY: race
+race: test-tools ## all tests under the race detector (cgo, so gcc)
+	@scripts/install.sh gcc
+	CGO_ENABLED=1 $(GO) test -race -timeout 20m -p 1 ./...
+
+.PHONY: race-actors
+race-actors: ## the actors, the event loops and the supervisor under the race detector
+	$(call servers)
+	@scripts/install.sh gcc
+	$(TEST_ENV) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 2 ./actors/... ./internal/eventloop/... ./supervisor/...
+
+.PHONY: check
+check: arch vet-tagged lint race ## arch, vet-tagged, lint, race
