@@ -60,7 +60,7 @@ test-all: ## all that CI checks besides make test, on PostgreSQL 12 to 18 (as ro
 
 .PHONY: lint
 lint: ## golangci-lint, with gofmt and vet, on what is new since bf8ab11, tests too (built from its module on first use: minutes)
-	$(GO) run $(LINT) run ./...
+	@$(TEST_ENV) $(GO) run $(LINT) run ./...
 
 .PHONY: bench
 bench: ## Fencepost beside PgBouncer in one run; a missed aim fails (QUICK=1: under five minutes; ONLY=loads; PGBOUNCER=path; PEERS)

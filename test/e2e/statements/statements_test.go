@@ -250,7 +250,7 @@ func TestRandomPipelines(t *testing.T) {
 	if n, err := strconv.Atoi(os.Getenv("FENCEPOST_PIPELINES")); err == nil {
 		end, most = time.Now().Add(time.Hour), n
 	}
-	seed := uint64(1) // make test gives the same result each time, and the longer runs look for new cases
+	seed := uint64(1) // CI gives the same result each time, and the longer runs look for new cases
 	if Full || os.Getenv("FENCEPOST_PIPELINES") != "" {
 		seed = uint64(time.Now().UnixNano())
 	}
