@@ -111,6 +111,8 @@ func (l *lease) inspectionMessages() (out []byte) {
 	if !query.Things {
 		return wire.AppendQuery(nil, ownsql.ReadCommitted+";"+query.SQL)
 	}
+	// The Close goes first. pgpool-II answers it itself if it does not know the statement, ahead of the answers that are still due.
+	out, things := l.thingsMessages(state.ThingsQuery(query.Privileges))
 	out = appendUnnamed(out, ownsql.ReadCommitted)
 	if query.SQL != "" {
 		out = appendUnnamed(out, query.SQL)
@@ -120,16 +122,17 @@ func (l *lease) inspectionMessages() (out []byte) {
 	if query.Locks {
 		out = appendUnnamed(out, state.LocksQuery)
 	}
-	return wire.AppendSync(l.appendThingsQuery(out, state.ThingsQuery(query.Privileges)))
+	return wire.AppendSync(append(out, things...))
 }
 
 func appendUnnamed(out []byte, sql string) []byte {
 	return appendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
 }
 
-// appendThingsQuery appends the part that looks for objects. As a prepared statement it is quicker, but shows in pg_prepared_statements.
-// So it is prepared only while it runs often, and not for a client such as psql that makes its objects and statements with SQL.
-func (l *lease) appendThingsQuery(out []byte, sql string) []byte {
+// thingsMessages returns the part that looks for objects, and the Close of its statement if one is needed. As a prepared statement it is
+// quicker, but shows in pg_prepared_statements. So it is prepared only while it runs often, and not for a client such as psql that makes
+// its objects and statements with SQL.
+func (l *lease) thingsMessages(sql string) (closing, things []byte) {
 	const name = state.ThingsName
 	session, statements := l.session, l.backend.Statements()
 	runsOften := l.backend.CountInspection() >= prepareFromRate
@@ -137,15 +140,15 @@ func (l *lease) appendThingsQuery(out []byte, sql string) []byte {
 	wasPrepared, isPrepared := statements.HasInspection(), runsOften && !looksLikeAScript
 	statements.NoteInspection(isPrepared)
 	if !wasPrepared || !isPrepared {
-		out = appendMessages(out, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
+		closing = appendMessages(nil, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
 	}
 	if !isPrepared {
-		return appendUnnamed(out, sql)
+		return closing, appendUnnamed(nil, sql)
 	}
 	if !wasPrepared {
-		out = appendMessages(out, &pgproto3.Parse{Name: name, Query: sql})
+		things = appendMessages(things, &pgproto3.Parse{Name: name, Query: sql})
 	}
-	return appendMessages(out, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{})
+	return closing, appendMessages(things, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{})
 }
 
 // inspected takes the server's answers.
