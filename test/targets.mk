@@ -103,7 +103,6 @@ test-full: test-tools test-program ## test-long with the random and repeated tes
 
 .PHONY: test-parser
 test-parser: test-program ## the readers of SQL against PostgreSQL's parser, on its regression suite and on generated texts (REGRESSION_SQL=folder)
-	@scripts/install.sh gcc
 	@[ -d '$(REGRESSION_SQL)' ] || scripts/regression-sql.sh '$(REGRESSION_SQL)'
 	@(cd test/parser && $(GO_TEST) . -suite '$(abspath $(REGRESSION_SQL))') $(TALLY)
 

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 
+	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
@@ -77,9 +78,7 @@ func (p Program) get(ctx context.Context, dir, cached string, suites ...string) 
 	defer try.Catch(&err)
 	cache := try.Get(os.UserCacheDir())
 	cache = filepath.Join(cache, "fencepost-bench", cached)
-	if p.runs(cache) != nil {
-		try.To(p.fetch(ctx, cache, suites))
-	}
+	try.To(pgcluster.Once(ctx, cache, func(tmp string) error { return p.fetch(ctx, tmp, suites) }))
 	// The server account cannot read the home folder of root, hence the copy.
 	to := filepath.Join(dir, p.Name+"-debian")
 	try.To(os.CopyFS(to, os.DirFS(cache)))
