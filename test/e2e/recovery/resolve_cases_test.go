@@ -3,7 +3,6 @@ package recovery
 import (
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
