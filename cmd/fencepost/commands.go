@@ -71,7 +71,7 @@ Signals:
   SIGUSR1          as PAUSE on the console: wait until no server connection is in use.
   SIGUSR2          as RESUME.`,
 		Args: fileArgument,
-		RunE: func(*cobra.Command, []string) error { return serve(o) },
+		RunE: func(c *cobra.Command, _ []string) error { return serve(c, o) },
 	}
 	c.Flags().BoolVarP(&o.reboot, "reboot", "R", false, rebootUsage)
 	c.Flags().DurationVar(&o.linger, "linger", 0, "keep serving existing clients this long after a new process takes over the sockets")

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"sync"
+	"syscall"
 
 	"golang.org/x/term"
 )
@@ -24,8 +26,12 @@ func openLog(path string) (*logFile, error) {
 	return &logFile{path: path, file: f}, err
 }
 
+// appendTo does not wait for the reader of a named pipe.
 func appendTo(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o640)
+	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY|syscall.O_NONBLOCK, 0o640)
+	if errors.Is(err, syscall.ENXIO) { // The pipe has no reader yet. Opened for reading too, it keeps the lines until one comes.
+		f, err = os.OpenFile(path, os.O_RDWR, 0)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("logfile: %w", err)
 	}
@@ -38,7 +44,7 @@ func (l *logFile) Write(p []byte) (int, error) {
 	return l.file.Write(p)
 }
 
-// reopen goes on in a file of the same name. Where none can be opened the old one stays.
+// reopen goes on in a file of the same name. Where none can be opened the old one stays. It blocks while a write does.
 func (l *logFile) reopen() error {
 	if l.path == "" {
 		return nil

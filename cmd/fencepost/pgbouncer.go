@@ -37,7 +37,7 @@ Fencepost does not have. The program does the same under the name pgbouncer:
 				return errors.New("a settings file is needed: fencepost pgbouncer /etc/pgbouncer/pgbouncer.ini")
 			}
 			o.path, o.ini = args[0], true
-			return serve(o)
+			return serve(c, o)
 		},
 	}
 	c.Flags().BoolVarP(&o.daemon, "daemon", "d", false, "run in the background; needs logfile or syslog")

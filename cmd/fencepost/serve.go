@@ -14,6 +14,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"fencepost/actors/admin"
@@ -49,7 +50,9 @@ func (o options) load() (*config.Config, error) {
 var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, because the running process keeps its fleet address. " +
 	`Stop that member and start it again while the others serve: see "Restarting one member after another" in docs/fleet.md`)
 
-func serve(o options) error {
+func serve(c *cobra.Command, o options) error {
+	surviveBrokenPipes()
+	c.Root().SetErr(impatientWriter{c.ErrOrStderr()}) // The error that ends the process is printed there.
 	cfg, err := o.load()
 	if err != nil {
 		return err
@@ -71,7 +74,7 @@ func serve(o options) error {
 		return err
 	}
 	log, flush := newLogger(f, file, o)
-	defer flush()
+	defer waitForLog(flush)
 	inherited, err := inherit(f, o.reboot, log)
 	if err != nil && o.reboot && cfg.Fleet != nil {
 		return errors.Join(err, errRebootOfMember)
@@ -146,7 +149,7 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 			continue
 		case syscall.SIGHUP:
 			notifySystemd(log, daemon.SdNotifyReloading+"\n"+daemon.SdNotifyMonotonicUsec())
-			reopen()
+			waitForLog(reopen)
 			_ = s.Reload() // logged
 			notifySystemd(log, daemon.SdNotifyReady)
 			continue
