@@ -11,8 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin/web"
 	"fencepost/cluster"
@@ -26,6 +27,7 @@ var ErrFleetBind = errors.New("fleet.bind")
 // server and no other member has heard of. What connects meanwhile waits in the kernel's queue.
 type sockets struct {
 	tcp      []net.Listener
+	named    []string // the entries of listen_addr that have a socket in tcp
 	unix     []net.Listener
 	path     string      // of the Unix socket's file; "": it has none
 	inode    os.FileInfo // of that file: a successor may have put its own there by the end
@@ -48,7 +50,7 @@ type sockets struct {
 // bind opens what the settings name. It reports each address that cannot be had, and leaves nothing open then.
 func bind(s *Fencepost, cfg *config.Config) (*sockets, error) {
 	b := &sockets{}
-	err := errors.Join(b.listen(&cfg.Fencepost, &s.parts.Inherited), b.listenHTTP(s, &cfg.Fencepost), b.listenFleet(s, cfg))
+	err := errors.Join(b.listen(&cfg.Fencepost, &s.parts.Inherited, s.log), b.listenHTTP(s, &cfg.Fencepost), b.listenFleet(s, cfg))
 	if err != nil {
 		return nil, errors.Join(err, b.close())
 	}
@@ -58,25 +60,15 @@ func bind(s *Fencepost, cfg *config.Config) (*sockets, error) {
 	return b, nil
 }
 
-// listen opens the sockets for clients. It blocks for no longer than bind and listen do.
-func (b *sockets) listen(f *config.Fencepost, from *Inherited) error {
+// listen opens the sockets for clients. It blocks while names are resolved.
+func (b *sockets) listen(f *config.Fencepost, from *Inherited, log zerolog.Logger) error {
 	b.shared.Store(f.SoReuseport || from.Activated)
 	if from.Activated {
 		b.foreign.Store(true)
 		return b.adopt(from.Listeners, f)
 	}
-	lc := net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error { return control(c, f) }}
-	lc.SetMultipathTCP(false) // Go's default kind of listener refuses socket filters
-	for _, addr := range f.ListenAddresses() {
-		if ln := from.take("tcp", addr); ln != nil {
-			b.tcp = append(b.tcp, ln)
-			continue
-		}
-		ln, err := lc.Listen(context.Background(), "tcp", addr)
-		if err != nil {
-			return fmt.Errorf("listen_addr %s: %w", addr, err)
-		}
-		b.tcp = append(b.tcp, ln)
+	if err := b.listenTCP(f, from, log); err != nil {
+		return err
 	}
 	if path := f.UnixSocket(); path != "" {
 		if ln := from.take("unix", path); ln != nil {

@@ -104,7 +104,7 @@ func serve(c *cobra.Command, o options) error {
 			log.Warn().Err(err).Msg("the terminal is still in use")
 		}
 	}
-	logStart(log, cfg, inherited)
+	logStart(log, cfg, s.ListenAddresses(), inherited)
 	notifySystemd(log, daemon.SdNotifyReady)
 	go watchdog(s, log)
 	go obey(s, signals, func() {
@@ -116,8 +116,7 @@ func serve(c *cobra.Command, o options) error {
 }
 
 // logStart writes the line that says what runs, and where.
-func logStart(log zerolog.Logger, cfg *config.Config, in supervisor.Inherited) {
-	listeners := cfg.Fencepost.ListenAddresses()
+func logStart(log zerolog.Logger, cfg *config.Config, listeners []string, in supervisor.Inherited) {
 	if path := cfg.Fencepost.UnixSocket(); path != "" {
 		listeners = append(listeners, path)
 	}

@@ -7,8 +7,10 @@ import (
 
 // Fencepost is the section [fencepost]: the process, its pools and its defaults for databases and users.
 type Fencepost struct {
-	// Addresses to accept TCP connections on, separated by commas. "*" means all addresses. With "", clients can use only the
-	// Unix socket.
+	// Addresses to accept TCP connections on, separated by commas. "*" means all addresses, and "0.0.0.0" all IPv4 addresses. A host
+	// name stands for all of its addresses. With "", clients can use only the Unix socket. An address that cannot be used at the
+	// start is skipped with a warning, if another one works. To listen on a virtual IP that the machine gets later, use "*" or set
+	// the sysctl net.ipv4.ip_nonlocal_bind.
 	ListenAddr string `group:"Listening and process" key:"listen_addr" default:"127.0.0.1" reload:"restart"`
 	// Port of the TCP listeners; also part of the Unix socket's name.
 	ListenPort int `key:"listen_port" default:"6432" min:"1" max:"65535" reload:"restart"`

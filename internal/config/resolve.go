@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -186,18 +187,25 @@ func (c *Config) monitorLogin(shard *Shard, ofConsole bool) (user string, passwo
 	return first, Secret{}, dbname, true
 }
 
-// ListenAddresses returns the TCP addresses to listen on, for net.Listen: ":port" for all, none without TCP.
+// ListenAddresses returns the entries of listen_addr as host:port: ":port" for all addresses of both families, none without TCP.
 func (f *Fencepost) ListenAddresses() []string {
-	port := strconv.Itoa(f.ListenPort)
-	switch f.ListenAddr {
-	case "":
+	if f.ListenAddr == "" {
 		return nil
-	case "*":
-		return []string{":" + port}
 	}
+	port := strconv.Itoa(f.ListenPort)
 	var addrs []string
+	var hasAllIPv4, hasAllIPv6 bool
 	for word := range strings.SplitSeq(f.ListenAddr, ",") {
-		addrs = append(addrs, net.JoinHostPort(strings.TrimSpace(word), port))
+		host := strings.TrimSpace(word)
+		ip, _ := netip.ParseAddr(host) // It is zero for a name.
+		hasAllIPv4 = hasAllIPv4 || ip == netip.IPv4Unspecified()
+		hasAllIPv6 = hasAllIPv6 || ip == netip.IPv6Unspecified()
+		addrs = append(addrs, net.JoinHostPort(host, port))
+	}
+	// Our own settings files have always admitted IPv4 clients with "::" alone. PgBouncer does not.
+	impliesIPv4 := len(addrs) == 1 && !f.LikePgBouncer
+	if f.ListenAddr == "*" || hasAllIPv6 && (hasAllIPv4 || impliesIPv4) {
+		return []string{":" + port}
 	}
 	return addrs
 }

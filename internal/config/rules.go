@@ -63,7 +63,8 @@ func (f *Fencepost) listensOn(addr string) bool {
 	if err != nil || port != fmt.Sprint(f.ListenPort) || f.ListenAddr == "" {
 		return false
 	}
-	return host == "" || f.ListenAddr == "*" || slices.Contains(f.ListenAddresses(), addr)
+	own := f.ListenAddresses()
+	return host == "" || slices.Contains(own, ":"+port) || slices.Contains(own, addr)
 }
 
 func (r *reader) validateDatabase(c *Config, db *Database) {

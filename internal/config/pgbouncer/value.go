@@ -94,15 +94,12 @@ func respelled(e entry) entry {
 	e.key = cmp.Or(renamed[e.key], e.key)
 	switch {
 	case e.value == "":
+	case e.key == "listen_addr":
+		e.value = listenList(e.value)
 	case e.value == "0":
 		e.value = cmp.Or(zeros[e.key], "0")
 	case e.key == "tcp_defer_accept" && strings.Trim(e.value, "0123456789") == "": // old files have seconds
 		e.value = "1"
-	case e.key == "listen_addr":
-		all := strings.Fields(strings.ReplaceAll(e.value, ",", " "))
-		if slices.Contains(all, "*") || slices.Contains(all, "0.0.0.0") && slices.Contains(all, "::") {
-			e.value = "*"
-		}
 	case strings.HasSuffix(e.key, "_file"), e.key == "unix_socket_dir" && e.value[0] != '@':
 		e.value = absolute(e.value)
 	}
