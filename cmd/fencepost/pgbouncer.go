@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/user"
-	"strconv"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -50,29 +48,6 @@ Fencepost does not have. The program does the same under the name pgbouncer:
 }
 
 const rebootUsage = "take over the listening sockets of the running process, which then shuts down as on SIGTERM"
-
-// become makes the process that of another user, for good. Only root can.
-func become(name string) error {
-	if name == "" {
-		return nil
-	}
-	u, err := user.Lookup(name)
-	if err != nil {
-		return fmt.Errorf("user: %w", err)
-	}
-	uid, err := strconv.Atoi(u.Uid)
-	if err != nil || uid == os.Getuid() {
-		return err
-	}
-	gid, err := strconv.Atoi(u.Gid)
-	if err != nil {
-		return fmt.Errorf("user %s: %w", name, err)
-	}
-	if err := errors.Join(syscall.Setgroups([]int{gid}), syscall.Setgid(gid), syscall.Setuid(uid)); err != nil {
-		return fmt.Errorf("run as user %s: %w; start as root, or as that user", name, err)
-	}
-	return nil
-}
 
 // readyPipe is the file by which a process in the background tells the one that started it that it serves.
 const readyPipe = 3

@@ -35,6 +35,9 @@ type options struct {
 	user    string // "": as the settings say
 }
 
+// startsBackground reports whether this process only starts the one that serves.
+func (o options) startsBackground() bool { return o.daemon && os.Getenv(inBackground) == "" }
+
 // load reads the settings file: a pgbouncer.ini if its name ends in .ini.
 func (o options) load() (*config.Config, error) {
 	if o.ini || strings.HasSuffix(o.path, ".ini") {
@@ -53,21 +56,16 @@ var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, becau
 func serve(c *cobra.Command, o options) error {
 	surviveBrokenPipes()
 	c.Root().SetErr(impatientWriter{c.ErrOrStderr()}) // The error that ends the process is printed there.
-	cfg, err := o.load()
+	cfg, err := loadAndBecome(o)
 	if err != nil {
 		return err
 	}
 	f := &cfg.Fencepost
-	if o.daemon {
-		switch {
-		case f.Logfile == "" && !f.Syslog:
+	if o.startsBackground() {
+		if f.Logfile == "" && !f.Syslog {
 			return errors.New("a process in the background needs a logfile in its settings")
-		case os.Getenv(inBackground) == "":
-			return background(os.Args[1:], inBackground)
 		}
-	}
-	if err := become(cmp.Or(o.user, f.User)); err != nil {
-		return err
+		return background(os.Args[1:], inBackground)
 	}
 	file, err := openLog(f.Logfile)
 	if err != nil {

@@ -32,7 +32,8 @@ type Fencepost struct {
 	SoReuseport bool `key:"so_reuseport" default:"false" reload:"restart"`
 	// File to write the process ID to. "" writes no file.
 	Pidfile string `key:"pidfile" default:"" reload:"restart"`
-	// System user to switch to when Fencepost is started as root. With "", the user does not change.
+	// System user to switch to when Fencepost is started as root. With "", the user does not change. Keys, certificates and
+	// password files are read first, so they may belong to root. A change to a file that this user cannot read needs a restart.
 	User string `key:"user" default:"" reload:"restart"`
 	// Number that identifies this process among several behind one load balancer. It is part of each cancel key, so that the
 	// other processes can forward a cancel request to this one. 0 means that there are no peers.

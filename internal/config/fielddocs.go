@@ -164,7 +164,7 @@ var fieldDocs = map[string]string{
 	"fencepost.unix_socket_dir":               "Directory of the Unix socket .s.PGSQL.<listen_port>. \"\" disables the socket. A name that starts with @ is in Linux's abstract namespace.",
 	"fencepost.unix_socket_group":             "Group of the Unix socket, a name or a number. \"\" is the group of the process.",
 	"fencepost.unix_socket_mode":              "Permissions of the Unix socket, in octal. Not used in the abstract namespace.",
-	"fencepost.user":                          "System user to switch to when Fencepost is started as root. With \"\", the user does not change.",
+	"fencepost.user":                          "System user to switch to when Fencepost is started as root. With \"\", the user does not change. Keys, certificates and password files are read first, so they may belong to root. A change to a file that this user cannot read needs a restart.",
 	"fleet.advertise":                         "Address (\"ip:port\") at which the other members reach this one. Set it if that differs from bind, as with NAT.",
 	"fleet.bind":                              "Address to listen on for the other members, TCP and UDP: \"ip:port\".",
 	"fleet.fleet_join_wait":                   "How long a starting member delays writes while it waits for the others, which may know of a failover that it missed. After that it relies on its own checks. A member that knows of no others does not wait. That is the case if join is empty, fleet_size is 1, and no other members were saved in a shard's state_file before the restart.",

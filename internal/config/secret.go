@@ -134,12 +134,15 @@ func (o osSecrets) text(path string) (string, error) {
 	return o.read(path, maxListFile, "64 MiB", textfile.Decode)
 }
 
-func (o osSecrets) list(path string) (names []string, err error) {
-	entries, err := os.ReadDir(o.path(path))
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, err
+func (o osSecrets) list(path string) ([]string, error) {
+	names, err := textfile.Fetch(o.path(path), func(dir string) (names []byte, err error) {
+		entries, err := os.ReadDir(dir)
+		for _, e := range entries {
+			names = append(names, e.Name()+"/"...)
+		}
+		return names, err
+	})
+	return strings.FieldsFunc(string(names), func(r rune) bool { return r == '/' }), err
 }
 
 func (o osSecrets) path(path string) string {
@@ -150,12 +153,14 @@ func (o osSecrets) path(path string) string {
 }
 
 func (o osSecrets) read(path string, most int64, named string, decode func([]byte) ([]byte, error)) (string, error) {
-	f, err := os.Open(o.path(path))
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = f.Close() }()
-	b, err := io.ReadAll(io.LimitReader(f, most+1))
+	b, err := textfile.Fetch(o.path(path), func(path string) ([]byte, error) {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = f.Close() }()
+		return io.ReadAll(io.LimitReader(f, most+1))
+	})
 	if err != nil {
 		return "", err
 	}

@@ -19,9 +19,14 @@ var (
 	errUTF32 = errors.New("the file is in UTF-32: save it as UTF-8")
 )
 
-// Read is os.ReadFile and Decode. Errors are *fs.PathError.
+// Read is os.ReadFile, by way of Fetch, and Decode. Errors are *fs.PathError.
 func Read(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	return ReadWith(path, func(path string) ([]byte, error) { return Fetch(path, os.ReadFile) })
+}
+
+// ReadWith is Read with another way to get the file's bytes.
+func ReadWith(path string, read func(path string) ([]byte, error)) ([]byte, error) {
+	data, err := read(path)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package pgbouncer
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -52,7 +53,7 @@ func (r *iniReader) file(path string, depth int) error {
 	if depth > maxIncludes {
 		return fmt.Errorf("%s: files include each other more than %d deep", path, maxIncludes)
 	}
-	data, err := textfile.Read(path)
+	data, err := textfile.ReadWith(path, os.ReadFile) // A reload must fail rather than apply a kept copy of the settings.
 	if err != nil {
 		return err
 	}
