@@ -56,8 +56,12 @@ type Console struct {
 	crowdLines map[lane.PoolKey]seldom.Line
 }
 
-// pause is one PAUSE, from the command to its RESUME. order is that of the PAUSE FLEET that began it, "" for none.
-type pause struct{ database, order string }
+// pause is one PAUSE or KILL, from the command to its RESUME.
+type pause struct {
+	database string
+	order    string // of the PAUSE FLEET that began it; "" for none
+	isKilled bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Console.mu
+}
 
 // NewConsole makes the console of a process. disabled are the databases that take no new clients, by name: DISABLE and ENABLE change them.
 func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console {

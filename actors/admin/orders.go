@@ -123,7 +123,7 @@ func (c *Console) undo(ctx context.Context, order string) error {
 	c.withdraw(order)
 	var replies []chan int
 	for name, p := range c.paused {
-		if p.order == order {
+		if p.order == order && !p.isKilled {
 			replies = append(replies, c.resume(name)...)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,12 +101,26 @@ func (c *Console) pause(database, order string) (*pause, []chan int, error) {
 	if c.withdrawn(order) {
 		return nil, nil, errWithdrawn
 	}
-	p := c.paused[database]
-	if p == nil {
-		p = &pause{database, order}
-		c.paused[database] = p
+	return c.pauseOf(database, order), c.control(lane.Pause, database), nil
+}
+
+// pauseOf returns the pause of a database, which it enters if there is none; c.mu is held.
+func (c *Console) pauseOf(database, order string) *pause {
+	if c.paused[database] == nil {
+		c.paused[database] = &pause{database: database, order: order}
 	}
-	return p, c.control(lane.Pause, database), nil
+	return c.paused[database]
+}
+
+// pauseForKill begins a pause that only its own RESUME ends, whatever else is paused.
+func (c *Console) pauseForKill(database string) ([]chan int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.suspended {
+		return nil, pgerr.ConsoleError("already suspended/paused")
+	}
+	c.pauseOf(database, "").isKilled = true
+	return c.control(lane.Pause, database), nil
 }
 
 func (c *Console) inForce(p *pause) bool {
@@ -120,26 +133,16 @@ func (c *Console) inForce(p *pause) bool {
 func (c *Console) unpause(p *pause) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.paused[p.database] == p {
+	if c.paused[p.database] == p && !p.isKilled {
 		c.resume(p.database) // who interrupts or fails does not wait for the lanes
 	}
 }
 
-// resume ends a pause; c.mu is held. Pauses of all and of one database are independent, as in PgBouncer: whichever is
-// left stays in force.
+// resume ends a pause; c.mu is held. Pauses of all and of one database are independent, as in PgBouncer: the lanes
+// keep whichever is left in force.
 func (c *Console) resume(database string) []chan int {
 	delete(c.paused, database)
-	if database != "" {
-		if c.paused[""] != nil {
-			return nil // its lanes stay paused; the RESUME of all will free them
-		}
-		return c.control(lane.Resume, database)
-	}
-	replies := c.control(lane.Resume, "")
-	for _, name := range slices.Sorted(maps.Keys(c.paused)) {
-		replies = append(replies, c.control(lane.Pause, name)...)
-	}
-	return replies
+	return c.control(lane.Resume, database)
 }
 
 func resume(x *execution, s statement) error {
@@ -315,15 +318,13 @@ func killAll(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	if x.c.isSuspended() {
-		return pgerr.ConsoleError("already suspended/paused")
+	replies, err := x.c.pauseForKill(db)
+	if err != nil {
+		return err
 	}
-	if _, replies, err := x.c.pause(db, ""); err == nil {
-		err = x.settled(replies)
-		if err != nil {
-			return err
-		}
-	} // else all are paused already
+	if err := x.settled(replies); err != nil {
+		return err
+	}
 	ctx, cancel := x.limited()
 	defer cancel()
 	if _, err := ask(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{Database: db, Reply: r} }); err != nil {
