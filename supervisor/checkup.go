@@ -41,14 +41,14 @@ type visit struct {
 	unchecked  bool          // the host has the role any, and need not say what it is
 	isGuess    bool          // nothing needs this login: the shard has no monitors, and only a console user has a usable password
 	identity   role.Identity
-	reads      readSettings
+	settings   serverSettings
 	said       string
 	err        error
 }
 
 // Checkup logs in to every host of the settings as the monitors do, asks what it is, and tries the users that databases log in with. It writes
-// a line for each, and returns an error if any failed. Nothing is changed anywhere.
-func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) error {
+// a line for each, and returns an error if any failed. fits says that every server has room for the pools. Nothing is changed anywhere.
+func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (fits bool, err error) {
 	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
 	var all sync.WaitGroup
@@ -75,10 +75,14 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) error {
 			say(out, "shard %s: warning: %s", name, warning)
 		}
 	}
-	if failed > 0 {
-		return fmt.Errorf("%d of %d logins failed", failed, len(visits))
+	tooSmall := aboutCapacity(cfg, visits)
+	for _, warning := range tooSmall {
+		say(out, "%s", warning)
 	}
-	return unfit
+	if failed > 0 {
+		unfit = fmt.Errorf("%d of %d logins failed", failed, len(visits))
+	}
+	return len(tooSmall) == 0, unfit
 }
 
 // askSources writes a line for each source. In the settings that it returns, a shard without hosts has the members as its hosts.
@@ -169,8 +173,8 @@ func (v *visit) knock(ctx context.Context) {
 	}
 	v.identity = login.Proof.Identity
 	v.said = describe(&v.identity)
-	if v.monitors != nil {
-		authquery.ReadFlags(ctx, v.target, login, readSettingsQuery, v.reads.columns())
+	if v.query == "" { // Try has closed the connection otherwise.
+		authquery.ReadRow(ctx, v.target, login, serverSettingsQuery, v.settings.scan)
 	}
 }
 

@@ -93,7 +93,12 @@ func checkCommand() *cobra.Command {
 				return err
 			}
 			mistakes := cfg.Mistakes()
-			if mistakes == nil {
+			var servers bytes.Buffer // It is printed last, and decides the first line.
+			fits := true
+			if connect && mistakes == nil {
+				fits, err = supervisor.Checkup(c.Context(), cfg, &servers)
+			}
+			if mistakes == nil && fits {
 				fmt.Fprintf(c.OutOrStdout(), "%s: no problems; %s, %s, %s\n", path, counted(len(cfg.Shards), "shard"), counted(len(cfg.Databases), "database"), counted(len(cfg.Users), "user"))
 			}
 			for _, w := range cfg.Warnings() {
@@ -104,13 +109,8 @@ func checkCommand() *cobra.Command {
 			for _, advice := range cfg.Advice() {
 				fmt.Fprintf(c.OutOrStdout(), "%s: advice: %s\n", advice.Place(path), advice)
 			}
-			if mistakes != nil {
-				return mistakes
-			}
-			if connect {
-				return supervisor.Checkup(c.Context(), cfg, c.OutOrStdout())
-			}
-			return nil
+			fmt.Fprint(c.OutOrStdout(), servers.String())
+			return errors.Join(mistakes, err)
 		},
 	}
 	configFlag(c, &path)

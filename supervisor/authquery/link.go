@@ -28,18 +28,14 @@ func Try(ctx context.Context, t backend.Target, login *backend.Login, query stri
 	return err
 }
 
-// ReadFlags runs a query that has one row of booleans, and closes the login's connection. If the query fails, the flags stay as they are.
-func ReadFlags(ctx context.Context, t backend.Target, login *backend.Login, query string, flags []*bool) {
+// ReadRow runs a query that has one row, and closes the login's connection. If the query fails, scan is not called.
+func ReadRow(ctx context.Context, t backend.Target, login *backend.Login, query string, scan func(values [][]byte)) {
 	l, err := newLink(t, login)
 	if err != nil {
 		return
 	}
 	defer l.close()
-	_ = ownquery.Run(ctx, l.conn, ownquery.Query{SQL: query, Settings: []string{ownsql.LoginRole, ownsql.CatalogOnly}}, func(values [][]byte) {
-		for i := range min(len(values), len(flags)) {
-			*flags[i] = string(values[i]) == "t"
-		}
-	})
+	_ = ownquery.Run(ctx, l.conn, ownquery.Query{SQL: query, Settings: []string{ownsql.LoginRole, ownsql.CatalogOnly}}, scan)
 }
 
 // newLink takes over the connection of a login.

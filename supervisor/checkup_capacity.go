@@ -1,0 +1,93 @@
+package supervisor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"fencepost/internal/config"
+)
+
+// ownConnections is how many connections a member opens to a server outside its pools: for monitoring, catalogs, cancels and locks
+// (docs/sizing.md).
+const ownConnections = 7
+
+// aboutCapacity returns a warning for each server that has room for fewer connections than the settings may open.
+func aboutCapacity(cfg *config.Config, visits []*visit) (warnings []string) {
+	members := 1
+	if cfg.Fleet != nil {
+		members = cfg.Fleet.Size
+	}
+	checked := map[string]bool{}
+	for _, v := range visits {
+		if v.settings.maxConnections == 0 || checked[v.host] {
+			continue
+		}
+		checked[v.host] = true
+		pooled := pooledConnections(cfg, v.host)
+		room := v.settings.maxConnections - v.settings.reservedConnections
+		if members*(pooled+ownConnections) <= room {
+			continue
+		}
+		who := "Fencepost"
+		if members > 1 {
+			who = fmt.Sprintf("each of %d members", members)
+		}
+		warnings = append(warnings, fmt.Sprintf("%s: warning: max_connections is %d, of which %d are reserved, but %s may open %d pooled connections and %d others. "+
+			"Lower the pool sizes, set max_server_connections, or raise max_connections (docs/sizing.md)",
+			v.host, v.settings.maxConnections, v.settings.reservedConnections, who, pooled, ownConnections))
+	}
+	return warnings
+}
+
+// pooledConnections is how many connections the pools of one member may open to a host. It counts the pools that the settings show: "*"
+// is one database, and users that only auth_query knows are not seen.
+func pooledConnections(cfg *config.Config, host string) int {
+	byDatabase := 0
+	ofUser, userLimit := map[string]int{}, map[string]int{}
+	for _, db := range cfg.Databases {
+		if !slices.Contains(cfg.Shards[db.Shard].Addrs(), host) {
+			continue
+		}
+		ofDatabase := 0
+		for _, user := range poolUsers(cfg, db) {
+			p := cfg.PoolSettings(db, user)
+			size := p.Size
+			if cfg.Fencepost.ReservePoolTimeout > 0 {
+				size += p.Reserve
+			}
+			ofDatabase = atMost(ofDatabase+size, p.MaxDBConnections)
+			ofUser[user] += size
+			userLimit[user] = p.MaxUserConnections
+		}
+		byDatabase += ofDatabase
+	}
+	byUser := 0
+	for user, n := range ofUser {
+		byUser += atMost(n, userLimit[user])
+	}
+	return atMost(min(byDatabase, byUser, cfg.Fencepost.MaxClientConn), cfg.Fencepost.MaxServerConnections)
+}
+
+// atMost applies a limit of the settings, where 0 means none.
+func atMost(n, limit int) int { return min(n, cmp.Or(limit, n)) }
+
+// poolUsers are the server users for which a database is likely to have a pool; "" stands for one that the settings do not list. Users of
+// the console, of monitors and of auth_query count only if they have a pool size of their own.
+func poolUsers(cfg *config.Config, db *config.Database) (users []string) {
+	if db.User != "" {
+		return []string{db.User}
+	}
+	f := &cfg.Fencepost
+	special := slices.Concat(f.AdminUsers, f.StatsUsers, []string{f.AuthUser, db.AuthUser, cfg.Shards[db.Shard].MonitorUser})
+	for name, u := range cfg.Users {
+		hasOwnSize := u.PoolSize.Or(0) > 0
+		if hasOwnSize || !slices.Contains(special, name) {
+			users = append(users, name)
+		}
+	}
+	if users == nil {
+		return []string{""}
+	}
+	return users
+}

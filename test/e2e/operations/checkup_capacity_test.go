@@ -1,0 +1,46 @@
+package operations
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"fencepost/soak/rig/product"
+	"fencepost/soak/rig/try"
+	. "fencepost/test/e2e"
+)
+
+func TestCheckComparesPoolsWithMaxConnections(t *testing.T) {
+	t.Parallel()
+	l := BareLab(t)
+	const second = "[databases.second]\nshard = 'main'\ndbname = 'postgres'\n"
+	for name, c := range map[string]struct{ settings, want string }{
+		"a small pool":           {"[fencepost]\ndefault_pool_size = 5", ""},
+		"a large pool":           {"", "Fencepost may open 50000 pooled"},
+		"with a reserve":         {"[fencepost]\nreserve_pool_size = 3", "open 50003 pooled"},
+		"two databases":          {second, "open 100000 pooled"},
+		"two users":              {"[users.second]\npassword = 'x'\npool_size = 9", "open 50009 pooled"},
+		"max_db_connections":     {second + "[fencepost]\nmax_db_connections = 5", ""},
+		"max_user_connections":   {second + "[fencepost]\nmax_user_connections = 5", ""},
+		"max_server_connections": {second + "[fencepost]\nmax_server_connections = 5", ""},
+		"a fleet": {"[fencepost]\ndefault_pool_size = 5\n[fleet]\nname = 'f'\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\nfleet_size = 1000",
+			"each of 1000 members may open 5 pooled"},
+	} {
+		all := product.Settings{
+			"fencepost": {"admin_users": []string{"ops"}, "default_pool_size": 50000, "max_client_conn": 1000000},
+			"shards":    {"main": product.Section{"hosts": []string{l.Node.Addr()}}},
+			"databases": {l.DB: product.Section{"shard": "main"}},
+			"users":     {AppUser: product.Section{"password": AppPassword}, "ops": product.Section{"password": "ops"}},
+		}
+		Must(t, all.Add(c.settings))
+		f, err := product.Lay(product.Config{Dir: t.TempDir(), Settings: all})
+		Must(t, err)
+		out, err := exec.Command(try.Get(Program()), "check", "--connect", "-c", f.File).CombinedOutput()
+		what := fmt.Sprintf("%s: %s", name, out)
+		Must(t, err, what)
+		Same(t, what+"warns", strings.Contains(string(out), "warning: max_connections is"), c.want != "")
+		Same(t, what+"finds no problems", strings.Contains(string(out), "no problems"), c.want == "")
+		Mentions(t, name, string(out), c.want)
+	}
+}
