@@ -15,6 +15,28 @@ inside() { nsenter -a -t "$(pgrep -xo systemd)" "$@"; }
 main() { inside systemctl show --value -p MainPID fencepost; }
 files() { (cd $root && find etc usr var/lib -path var/lib/dpkg -prune -o ! -name '*-' -print | sort && cat etc/passwd etc/group); }
 query() { [ "$(psql -XAtc 'SELECT pg_is_in_recovery()')" = f ]; }
+is() { [ "$(inside systemctl show --value -p "$1" fencepost)" = "$2" ]; }
+is_main() { is MainPID "$1" && is ActiveState active && is NRestarts 0 || fail "process $1 has not stayed the active service"; }
+is_replaced() { ! is MainPID "$1" && is ActiveState active; }
+has_client() { [ "$(psql -h 10.0.0.1 -p 5432 -XAtc "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction'")" = "$1" ]; }
+# upgrade_and_end_the_old follows docs/install.md, while a client keeps the old process from ending by itself.
+upgrade_and_end_the_old() {
+	local old new client
+	old=$(main)
+	exec {client}> >(psql -Xq &>/dev/null)
+	echo 'BEGIN; SELECT 1;' >&$client
+	eventually has_client 1
+	inside dpkg -i next.deb >/dev/null {client}>&-
+	new=$(main)
+	[ "$new" != "$old" ] || fail "the old process is still the main one"
+	inside bash -c "kill -TERM $old"
+	echo 'COMMIT;' >&$client
+	eventually inside test ! -e "/proc/$old"
+	exec {client}>&-
+	is_main "$new"
+	query
+}
+watchdog=8 # seconds
 export PGHOST=127.0.0.1 PGPORT=6432 PGUSER=app PGPASSWORD=$APP_PASSWORD
 trap '[ $? = 0 ] || { tail $lab/{boot,*.load}; inside journalctl -u fencepost | grep -v "\"client " | tail -30; }' EXIT
 
@@ -64,14 +86,39 @@ grep -H 'actually processed' $lab/*.load
 [ "$(cat $lab/*.load | grep -c 'failed transactions: 0 ')" = 2 ]
 eventually inside test ! -e "/proc/$old"
 
-step "upgrade without clients; a reload keeps the process; systemd replaces a killed one"
+step "with a watchdog, SIGTERM to the old process of an upgrade leaves the new one running"
+mkdir $root/etc/systemd/system/fencepost.service.d
+for access in '' NotifyAccess=all; do # as the package has it, and as a copy of an earlier unit does
+	printf '[Service]\nWatchdogSec=%s\n%s\n' $watchdog "$access" >$root/etc/systemd/system/fencepost.service.d/test.conf
+	inside systemctl daemon-reload
+	inside systemctl restart fencepost
+	upgrade_and_end_the_old
+	upgrade_and_end_the_old # of a process that was a successor itself
+	new=$(main)
+	sleep $((watchdog + 2))
+	is_main "$new"
+done
+rm -r $root/etc/systemd/system/fencepost.service.d
+inside systemctl daemon-reload
+inside systemctl restart fencepost
+
+step "upgrade without clients; a reload keeps the process; systemd replaces one that dies, however often"
 inside dpkg -i next.deb >/dev/null
 old=$(main)
 inside systemctl reload fencepost
 query
-[ "$(main) $(inside systemctl show --value -p NRestarts fencepost)" = "$old 0" ]
-inside bash -c "kill -9 $old"
-eventually query
+is_main "$old"
+for _ in 1 2 3 4 5 6; do # systemd's default limit is five starts in ten seconds
+	inside bash -c "kill -9 $old"
+	eventually is_replaced "$old"
+	old=$(main)
+done
+query
+
+step "after an orderly shutdown the service stays down"
+inside bash -c "kill -TERM $old"
+eventually is ActiveState inactive
+inside systemctl start fencepost
 
 step "a member as in docs/first-fleet.md runs in the sandbox, and an upgrade leaves it running"
 blocks docs/first-fleet.md | sed -n '/^openssl/,/addext/p; /init prod/,$p' | (cd $root && PATH=$PATH:$root/usr/bin bash -e >/dev/null)

@@ -28,12 +28,19 @@ const (
 	loginsLimit   = 5 * time.Second        // for logins under way
 )
 
+// A successor confirms with one of these bytes.
+const (
+	tookSockets byte = 1
+	tookService byte = 2 // It is also the service's main process.
+)
+
 // Inherited are listening sockets of another process. The zero value has none.
 type Inherited struct {
 	Listeners []net.Listener
 	// Activated: they are the service manager's, and take the place of the addresses for clients in the settings.
 	Activated bool
-	// Serving is called when this process serves, before its predecessor is told to end. It may be nil.
+	// Serving is called when this process serves, before its predecessor is told to end. It makes this process the main one of their
+	// service. It is nil if they share no service.
 	Serving     func()
 	predecessor *net.UnixConn
 }
@@ -108,11 +115,13 @@ func offerSockets(s *Fencepost) {
 		for _, ln := range in.Listeners { // the settings name them no longer
 			_ = ln.Close()
 		}
+		took := tookSockets
 		if in.Serving != nil {
 			in.Serving()
+			took = tookService
 		}
 		_ = in.predecessor.SetDeadline(time.Now().Add(handoverLimit))
-		_, _ = in.predecessor.Write([]byte{1}) // it may have ended by itself
+		_, _ = in.predecessor.Write([]byte{took}) // it may have ended by itself
 		name := make([]byte, maxPassedBack)
 		if n, _ := in.predecessor.Read(name); n > 0 { // it has let go of offerPath
 			b.predecessor.pid = peerPID(in.predecessor)
@@ -158,14 +167,18 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 			_, _, err = c.WriteMsgUnix([]byte{1}, unix.UnixRights(fds...), nil)
 		})
 	}
+	took := make([]byte, 1)
 	if err == nil {
-		_, err = c.Read(make([]byte, 1))
+		_, err = c.Read(took)
 	}
 	if err != nil {
 		b.foreign.Store(false)
 		b.shared.Store(shared)
 		s.log.Warn().Err(err).Msg("a successor did not start; this process goes on")
 		return
+	}
+	if took[0] == tookService && s.parts.Superseded != nil {
+		s.parts.Superseded()
 	}
 	s.log.Info().Msg("a successor has taken the sockets over")
 	b.replaced.Store(true)

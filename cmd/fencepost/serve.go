@@ -65,7 +65,7 @@ func serve(c *cobra.Command, o options) error {
 		if f.Logfile == "" && !f.Syslog {
 			return errors.New("a process in the background needs a logfile in its settings")
 		}
-		return background(os.Args[1:], inBackground)
+		return background(os.Args[1:], []string{inBackground + "=1"}, func(int) {})
 	}
 	file, err := openLog(f.Logfile)
 	if err != nil {
@@ -87,7 +87,7 @@ func serve(c *cobra.Command, o options) error {
 	defer removePidfile(f.Pidfile)
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
-	s, err := supervisor.StartWith(cfg, version, log, supervisor.Parts{Inherited: inherited, Linger: o.linger})
+	s, err := supervisor.StartWith(cfg, version, log, supervisor.Parts{Inherited: inherited, Linger: o.linger, Superseded: leaveSystemd})
 	if err != nil {
 		if o.reboot && errors.Is(err, supervisor.ErrFleetBind) {
 			err = errors.Join(err, errRebootOfMember)
@@ -98,7 +98,7 @@ func serve(c *cobra.Command, o options) error {
 		return err
 	}
 	if o.daemon {
-		if err := detached(); err != nil {
+		if err := detach(); err != nil {
 			log.Warn().Err(err).Msg("the terminal is still in use")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 )
 
@@ -58,19 +59,44 @@ func reloadCommand() *cobra.Command {
 			}
 			running, err1 := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
 			installed, err2 := os.Stat("/proc/self/exe")
-			line, err3 := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-			switch err := errors.Join(err1, err2, err3); {
+			switch err := errors.Join(err1, err2); {
 			case err != nil:
 				return err
 			case os.SameFile(running, installed):
 			case cfg.Fleet != nil || cfg.Fencepost.UnixSocketDir == "":
 				fmt.Fprintln(c.ErrOrStderr(), "the old program keeps running: a member of a fleet, or a process without unix_socket_dir, needs a restart")
 			default:
-				return background(strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:], asSuccessor)
+				return startSuccessor(pid, c.ErrOrStderr())
 			}
 			return syscall.Kill(pid, syscall.SIGHUP)
 		},
 	}
 	configFlag(c, &o.path)
 	return c
+}
+
+// startSuccessor starts the installed program with the arguments of the service's main process, and makes it the main process. systemd
+// must know the new one before the old one ends, or it stops the service.
+func startSuccessor(pid int, stderr io.Writer) error {
+	args, err1 := procList(pid, "cmdline")
+	environ, err2 := procList(pid, "environ")
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	// systemd gives the watchdog's interval to the first main process only, and not to ExecReload.
+	env := []string{asSuccessor + "=1", "WATCHDOG_PID="}
+	for _, variable := range environ {
+		if strings.HasPrefix(variable, "WATCHDOG_USEC=") {
+			env = append(env, variable)
+		}
+	}
+	return background(args[1:], env, func(successor int) {
+		notifySystemd(zerolog.New(stderr), fmt.Sprint("MAINPID=", successor))
+	})
+}
+
+// procList reads a file of /proc/PID that is a list of strings.
+func procList(pid int, name string) ([]string, error) {
+	list, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
+	return strings.Split(strings.TrimSuffix(string(list), "\x00"), "\x00"), err
 }

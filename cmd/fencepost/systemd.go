@@ -22,13 +22,18 @@ func notifySystemd(log zerolog.Logger, state string) {
 	}
 }
 
+// leaveSystemd ends all reports, because another process is the service's main process now. Under NotifyAccess=all, STOPPING=1 from this
+// one would stop the whole service, and WATCHDOG=1 would hide that the other one hangs.
+func leaveSystemd() { os.Unsetenv("NOTIFY_SOCKET") }
+
 // watchdog tells systemd, if its unit has WatchdogSec, that the process is alive: as long as every event loop is.
 func watchdog(s *supervisor.Fencepost, log zerolog.Logger) {
 	limit, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || limit == 0 {
 		return
 	}
-	for range time.Tick(limit / 3) {
+	// The first report is due at once: the interval of a successor began with its predecessor's last report.
+	for tick := time.Tick(limit / 3); ; <-tick {
 		alive := true
 		for _, l := range s.Loops() {
 			alive = alive && time.Since(l.Stats().Heartbeat) < limit/3
@@ -54,18 +59,13 @@ func inherit(f *config.Fencepost, reboot bool, log zerolog.Logger) (in superviso
 	return in, err
 }
 
-// succeed takes the place of a service's main process. systemd must know the new one before the old one ends, or it stops the service.
+// succeed takes the place of a service's main process. See startSuccessor.
 func succeed(f *config.Fencepost, log zerolog.Logger) (supervisor.Inherited, error) {
-	syscall.CloseOnExec(readyPipe)
+	syscall.CloseOnExec(starterSocket)
 	in, err := supervisor.TakeOver(f)
 	if err == nil && len(in.Listeners) == 0 {
 		err = errors.New("the running process offers no sockets for this unix_socket_dir and listen_port: restart the service")
 	}
-	in.Serving = func() {
-		notifySystemd(log, fmt.Sprint("MAINPID=", os.Getpid()))
-		ready := os.NewFile(readyPipe, "ready")
-		defer ready.Close()
-		_, _ = ready.Write([]byte{1}) // the reload may have timed out
-	}
+	in.Serving = reportServing
 	return in, err
 }
