@@ -18,15 +18,15 @@ query() { [ "$(psql -XAtc 'SELECT pg_is_in_recovery()')" = f ]; }
 is() { [ "$(inside systemctl show --value -p "$1" fencepost)" = "$2" ]; }
 is_main() { is MainPID "$1" && is ActiveState active && is NRestarts 0 || fail "process $1 has not stayed the active service"; }
 is_replaced() { ! is MainPID "$1" && is ActiveState active; }
-has_client() { [ "$(psql -h 10.0.0.1 -p 5432 -XAtc "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction'")" = "$1" ]; }
+has_open_transaction() { psql -h 10.0.0.1 -p 5432 -Xc "SELECT 1 / count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND query ~ 'stays'"; }
 # upgrade_and_end_the_old follows docs/install.md, while a client keeps the old process from ending by itself.
 upgrade_and_end_the_old() {
 	local old new client
 	old=$(main)
 	exec {client}> >(psql -Xq &>/dev/null)
-	echo 'BEGIN; SELECT 1;' >&$client
-	eventually has_client 1
-	inside dpkg -i next.deb >/dev/null {client}>&-
+	echo 'BEGIN; SELECT 1 AS stays;' >&$client
+	eventually has_open_transaction
+	inside dpkg -i next.deb >/dev/null
 	new=$(main)
 	[ "$new" != "$old" ] || fail "the old process is still the main one"
 	inside bash -c "kill -TERM $old"
@@ -64,7 +64,7 @@ eventually test -s $root/var/lib/fencepost/main.state
 
 step "upgrade under load: with broken settings, then with good ones"
 pgbench -iq 2>/dev/null
-load() { pgbench -nN -c 4 -j 4 -R 100 -T 30 "${@:2}" &>"$lab/$1.load"; }
+load() { exec pgbench -nN -c 4 -j 4 -R 100 -T 600 "${@:2}" &>"$lab/$1.load"; }
 load staying -M prepared & staying=$!
 load reconnecting -C & reconnecting=$!
 eventually psql -Xc 'SELECT 1 / (count(*) / 100) FROM pgbench_history'
@@ -79,7 +79,9 @@ done
 cat $lab/good >$settings
 inside dpkg -i next.deb
 [ "$(main)" != "$old" ] || fail "the old process is still the main one"
-kill -0 $staying || fail "the load ended before the upgrade"
+written=$(psql -XAtc 'SELECT count(*) FROM pgbench_history')
+eventually psql -Xc "SELECT 1 / ((count(*) - $written) / 500) FROM pgbench_history"
+kill -ALRM $staying $reconnecting || fail "the load ended before the upgrade" # pgbench takes this signal for the end of its time
 wait $staying
 wait $reconnecting
 grep -H 'actually processed' $lab/*.load

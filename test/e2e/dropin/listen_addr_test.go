@@ -67,7 +67,7 @@ func TestSpellingsOfListenAddr(t *testing.T) {
 	} {
 		t.Run(c.file+" "+c.value, func(t *testing.T) {
 			t.Parallel()
-			b := LayBouncer(t, l, strings.Replace(PlainINI, "127.0.0.1", c.value, 1))
+			b := LayBouncer(t, l, strings.NewReplacer("127.0.0.1", c.value, "$DIR/log", "").Replace(PlainINI))
 			b.File(toml, fmt.Sprintf("[fencepost]\nlisten_addr = %q\nunix_socket_dir = ''\nadmin_http = ''\nauth_type = 'trust'\n"+
 				"[databases.app]\nhosts = [{addr = '127.0.0.1:5432', role = 'any'}]\n", c.value))
 			p := inOwnNetwork(b, c.file)

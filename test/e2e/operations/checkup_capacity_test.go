@@ -24,7 +24,7 @@ func TestCheckComparesPoolsWithMaxConnections(t *testing.T) {
 		"max_db_connections":     {second + "[fencepost]\nmax_db_connections = 5", ""},
 		"max_user_connections":   {second + "[fencepost]\nmax_user_connections = 5", ""},
 		"max_server_connections": {second + "[fencepost]\nmax_server_connections = 5", ""},
-		"a fleet": {"[fencepost]\ndefault_pool_size = 5\n[fleet]\nname = 'f'\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\nfleet_size = 1000",
+		"a fleet": {"[fencepost]\ndefault_pool_size = 5\n[fleet]\nname = 'f'\npeer_id = 1\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\nfleet_size = 1000",
 			"each of 1000 members may open 5 pooled"},
 	} {
 		all := product.Settings{
