@@ -52,14 +52,14 @@ func (s notifySocket) next(key string) (value string, pid int) {
 // scripts/test-package.sh does the same under systemd itself.
 func TestOnlyTheSuccessorReportsToSystemd(t *testing.T) {
 	t.Parallel()
-	b := LayBouncer(t, BareLab(t), PlainINI)
+	b := LayBouncer(t, BareLab(t), strings.Replace(PlainINI, "$DIR/log", "", 1))
 	systemd := listenLikeSystemd(t, filepath.Join(b.Dir, "notify"))
 	stderr := stderrFile(b)
 	inService := func(c *exec.Cmd) *exec.Cmd {
 		c.Dir, c.Stderr, c.Env = b.Dir, stderr, append(os.Environ(), "NOTIFY_SOCKET="+systemd.LocalAddr().String())
 		return c
 	}
-	const asMainProcess = `WATCHDOG_PID=$$ WATCHDOG_USEC=3000000 exec "$0" pgbouncer.ini`
+	const asMainProcess = `WATCHDOG_PID=$$ WATCHDOG_USEC=3000000 exec "$0" serve --linger 15m pgbouncer.ini`
 	old := inService(exec.CommandContext(t.Context(), "sh", "-c", asMainProcess, b.Program))
 	Must(t, old.Start())
 	systemd.next("READY")
