@@ -22,11 +22,12 @@ func loadAndBecome(o options) (*config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.startsBackground() { // The process in the background must begin as root too.
+	name := cmp.Or(o.user, cfg.Fencepost.User)
+	if name == "" || o.startsBackground() { // The process in the background must begin as root too.
 		return cfg, nil
 	}
 	readSourceFiles(cfg)
-	return cfg, become(cmp.Or(o.user, cfg.Fencepost.User))
+	return cfg, become(name)
 }
 
 // readSourceFiles reads the files of cluster managers' URLs, which loading the settings does not.
@@ -42,9 +43,6 @@ func readSourceFiles(cfg *config.Config) {
 
 // become makes the process that of another user, for good. Only root can.
 func become(name string) error {
-	if name == "" {
-		return nil
-	}
 	u, err := user.Lookup(name)
 	if err != nil {
 		return fmt.Errorf("user: %w", err)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 )
 
 // A process that starts as root and changes its user reads its files again and again: at each reload, and to see whether a certificate
@@ -39,7 +40,7 @@ func StopKeeping() {
 	defer kept.Unlock()
 	kept.isKeeping = false
 	maps.DeleteFunc(kept.files, func(path string, _ keptFile) bool {
-		f, err := os.Open(path)
+		f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // A secret may have come from a named pipe.
 		if err == nil {
 			f.Close()
 		}
