@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
 	"fencepost/internal/config"
@@ -15,7 +16,7 @@ func TestSocketOptions(t *testing.T) {
 	t.Parallel()
 	b := &sockets{}
 	if err := b.listen(&config.Fencepost{ListenAddr: "127.0.0.1", TCPKeepalive: true, TCPKeepIdle: 11 * time.Second, TCPKeepIntvl: 12 * time.Second,
-		TCPKeepCnt: 13, TCPUserTimeout: 14 * time.Second, TCPSocketBuffer: 15000, TCPDeferAccept: true}, &Inherited{}); err != nil {
+		TCPKeepCnt: 13, TCPUserTimeout: 14 * time.Second, TCPSocketBuffer: 15000, TCPDeferAccept: true}, &Inherited{}, zerolog.Nop()); err != nil {
 		t.Fatal(err)
 	}
 	defer b.close()
