@@ -178,12 +178,17 @@ const peekAfter = 5 * time.Millisecond
 
 // Usable reports whether an idle backend may be granted: it is alive, and no cancel can hit its next holder. If it was idle for
 // peekAfter the socket is peeked at, which costs a system call, because the server may have closed it or said that it will.
-func (b *Backend) Usable() bool {
+// idleFor is the time since IdleSince.
+func (b *Backend) Usable() (idleFor time.Duration, ok bool) {
 	if b.phase != idle || !b.leases.MayBeHandedOn() || !b.scanner.AtBoundary() {
-		return false
+		return 0, false
 	}
-	return b.loop.Now().Sub(b.idleSince) < peekAfter || b.conn.Quiet()
+	idleFor = b.loop.Now().Sub(b.idleSince)
+	return idleFor, idleFor < peekAfter || b.conn.Quiet()
 }
+
+// IdleSince is when an idle backend was opened, came back from its holder, or answered a query of Fencepost's.
+func (b *Backend) IdleSince() time.Time { return b.idleSince }
 
 // becomeIdle ends the last holding for good, so that the connection can be granted again.
 func (b *Backend) becomeIdle() {

@@ -18,7 +18,7 @@ func TestOpen(t *testing.T) {
 	bubble(t, func(r *rig) {
 		r.open()
 		r.on(func() {
-			if !r.b.Usable() || !r.b.Resting() {
+			if !isUsable(r.b) || !r.b.Resting() {
 				t.Error("not usable after the login")
 			}
 			if r.b.Login().PID == 0 || r.deps.Names.Value(r.b.Params(), "TimeZone") != "Etc/UTC" {
@@ -84,8 +84,8 @@ func TestIdleServerTalks(t *testing.T) {
 		l.say(server(&pgproto3.ParameterStatus{Name: "TimeZone", Value: "Europe/Vienna"}))
 		r.silent(time.Second)
 		r.on(func() {
-			if got := r.deps.Names.Value(r.b.Params(), "TimeZone"); got != "Europe/Vienna" || !r.b.Usable() {
-				t.Errorf("TimeZone is %q, usable: %v", got, r.b.Usable())
+			if got := r.deps.Names.Value(r.b.Params(), "TimeZone"); got != "Europe/Vienna" || !isUsable(r.b) {
+				t.Errorf("TimeZone is %q, usable: %v", got, isUsable(r.b))
 			}
 		})
 		l.say(server(&pgproto3.ErrorResponse{Severity: "FATAL", SeverityUnlocalized: "FATAL", Code: "57P05", Message: "idle too long"}))
@@ -156,7 +156,7 @@ func TestLastWords(t *testing.T) {
 			r.sleep(time.Second)
 			h.release()
 			r.on(func() {
-				if r.b.Usable() || r.b.Resting() {
+				if isUsable(r.b) || r.b.Resting() {
 					t.Error("usable after the server's last word")
 				}
 			})
@@ -181,7 +181,7 @@ func TestLastWords(t *testing.T) {
 			ready(h)
 			h.release()
 			r.on(func() {
-				if r.b.LastCode() != "" || !r.b.Usable() || !r.b.Resting() {
+				if r.b.LastCode() != "" || !isUsable(r.b) || !r.b.Resting() {
 					t.Errorf("not usable after an answer; last code %q", r.b.LastCode())
 				}
 			})
@@ -209,7 +209,7 @@ func TestIdleServerTalksNonsense(t *testing.T) {
 					t.Errorf("%+v", m)
 				}
 				r.on(func() {
-					if r.b.Usable() || r.b.Resting() {
+					if isUsable(r.b) || r.b.Resting() {
 						t.Error("still usable")
 					}
 				})
@@ -228,14 +228,14 @@ func TestHalfAMessageWhileIdle(t *testing.T) {
 		l.say(notice[:len(notice)/2])
 		r.sleep(time.Second)
 		r.on(func() {
-			if r.b.Usable() || r.b.Resting() {
+			if isUsable(r.b) || r.b.Resting() {
 				t.Error("usable in the middle of a message")
 			}
 		})
 		l.say(notice[len(notice)/2:])
 		r.sleep(time.Second)
 		r.on(func() {
-			if !r.b.Usable() || !r.b.Resting() {
+			if !isUsable(r.b) || !r.b.Resting() {
 				t.Error("not usable after the message")
 			}
 		})
@@ -252,7 +252,7 @@ func TestIdleServerCloses(t *testing.T) {
 		r.on(func() {
 			l.conn.Close()
 			for range 1000 { // the stream's reader hears of it in its own time
-				if !r.b.Usable() {
+				if !isUsable(r.b) {
 					return
 				}
 				r.sleep(1)
@@ -393,13 +393,13 @@ func TestCancelOnItsWay(t *testing.T) {
 		ready(h)
 		h.release()
 		r.on(func() {
-			if r.b.Usable() || r.b.Cancelling() != 1 {
+			if isUsable(r.b) || r.b.Cancelling() != 1 {
 				t.Error("usable with a cancel on its way")
 			}
 		})
 		<-r.ended
 		r.on(func() {
-			if !r.b.Usable() || r.b.Cancelling() != 0 {
+			if !isUsable(r.b) || r.b.Cancelling() != 0 {
 				t.Error("not usable after the cancel")
 			}
 		})
@@ -420,7 +420,7 @@ func TestCancelUncertain(t *testing.T) {
 		}
 		h.release()
 		r.on(func() {
-			if r.b.Usable() || !r.b.Spoiled() {
+			if isUsable(r.b) || !r.b.Spoiled() {
 				t.Error("usable after a cancel of unknown fate")
 			}
 		})

@@ -33,7 +33,7 @@ func (r *rig) proof() (p *backend.Proof, shadowed bool) {
 // usable reports whether the backend may be granted.
 func (r *rig) usable() (yes bool) {
 	r.on(func() {
-		yes = r.b.Usable()
+		yes = isUsable(r.b)
 		if yes != r.b.Resting() {
 			r.t.Errorf("usable: %t, resting: %t", yes, !yes)
 		}

@@ -61,7 +61,9 @@ func (p *Parcel) Open(h Home) (err error) {
 	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
 	b.bindTimers()
 	b.target.HostState = h.Target.HostState
-	b.idleSince = time.Time{} // no loop has watched the socket, so Usable peeks
+	if earlier := h.Loop.Now().Add(-peekAfter); b.idleSince.After(earlier) {
+		b.idleSince = earlier // no loop has watched the socket, so Usable peeks
+	}
 	b.conn, err = h.Loop.Adopt(p.socket, b, h.Mailbox)
 	return err
 }

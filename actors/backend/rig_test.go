@@ -205,7 +205,7 @@ func (r *rig) hold() *holder {
 	theirs, ours := memconn.Pipe(1 << 20)
 	h := &holder{r: r, pipe: ours, theirs: theirs, f: pgproto3.NewFrontend(theirs, theirs)}
 	r.on(func() {
-		if !r.b.Usable() || !r.b.Resting() {
+		if !isUsable(r.b) || !r.b.Resting() {
 			r.t.Error("the backend is not fit to be held")
 		}
 		r.b.Serve(h, nil)
@@ -308,4 +308,9 @@ func (l *lines) said(r *rig) []byte {
 		r.t.Error(err)
 	}
 	return b
+}
+
+func isUsable(b *backend.Backend) bool {
+	_, ok := b.Usable()
+	return ok
 }

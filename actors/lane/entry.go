@@ -38,7 +38,6 @@ type entry struct {
 	fence *fence         // under way
 	proof *backend.Proof // see known
 	clean backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
-	heard time.Time      // when it was opened or came back from a client; kept only for server_check_query
 
 	dialled time.Time // when its login began
 	counted time.Time // when the shard was told of it
@@ -197,7 +196,6 @@ func (e *entry) opened() {
 	e.counted = connected.At
 	e.state = fresh // nothing between this and the report may fail: stop relies on it
 	l.reportTo(e.shard, connected)
-	e.heard = l.loop.Now()
 	hp.refusal, hp.rejected = nil, false
 	if l.shares {
 		hp.sibling.of.logins.Add(1)

@@ -67,21 +67,6 @@ func (e *entry) sendFence(f *fence) {
 	l.root.Send(e.pid, m)
 }
 
-// checked goes on with a backend that has answered server_check_query.
-func (e *entry) checked(co *Checkout, err error) {
-	l := e.hp.lane
-	e.heard = l.loop.Now()
-	switch {
-	case err != nil:
-		e.log(l.deps.Log.Warn()).Err(err).Msg("server_check_query failed")
-		e.closeUnfit(co, "server_check_query failed: "+err.Error())
-	case co == nil || l.paused || e.slot.Retiring() || !l.place.Serves(e.hp.host, co.Target):
-		e.putBack(co)
-	default:
-		e.offer(co)
-	}
-}
-
 // fenced takes a fence's answer. The shard is told first: a no demotes the host, and the checkout keeps its turn and deadline.
 func (l *Lane) fenced(m *backend.Fenced) {
 	e := l.entryOf(m.Backend)
@@ -212,10 +197,17 @@ func (l *Lane) tickFences() {
 			l.stats.Fences[FenceSlow]++
 			l.deps.Log.Info().Str("pool", l.name()).Uint64("backend", e.b.ID()).Str("host", e.hp.host).Dur("after", now.Sub(f.began)).Msg("fence unanswered")
 			e.closeUnfit(nil, "it did not answer its primary check")
-			if co != nil {
+			switch {
+			case co == nil:
+			case f.check != nil: // The limit of a check may be over before that of its checkout.
+				l.requeue(co)
+			default:
 				l.refuseWith(co, pgerr.FenceUnanswered(now.Sub(f.began)))
 			}
 		case grant.Release:
+			if f.check != nil {
+				e.hp.checkWasLate = now
+			}
 			f.co = nil
 			l.requeue(co)
 		case grant.Refuse:

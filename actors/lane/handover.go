@@ -70,7 +70,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 		return false
 	}
 	p := &parcel{Parcel: packed, slot: *e.slot, view: l.view, spec: l.spec, writers: hp.writers,
-		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), heard: e.heard, counted: e.counted, arrived: true}}
+		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, arrived: true}}
 	s.own(-1)
 	effects := hp.machine.Step(now, pool.Left{Slot: e.slot})
 	e.slot.Owner = nil

@@ -34,8 +34,9 @@ type hostPool struct {
 	effects  []pool.Effect
 	running  bool
 
-	diversions diversions
-	outside    []*entry // connections that have left the pool and are still open (outside.go)
+	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
+	diversions   diversions
+	outside      []*entry // connections that have left the pool and are still open (outside.go)
 }
 
 func newHostPool(l *Lane, host string) *hostPool {
