@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
+	"fencepost/internal/dns"
 )
 
 // Config says who this member is and how it finds the others.
@@ -81,7 +82,7 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Lookup == nil {
 		c.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+			return dns.Default.LookupNetIP(ctx, "ip", host)
 		}
 	}
 	if c.Transport == nil {

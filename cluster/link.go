@@ -213,7 +213,7 @@ func (l *link) outdated() bool { return !bytes.Equal(l.began, *l.store.meta.Load
 // join looks the names up and talks to every address that is not known to be alive; it answers with joined.
 func (l *link) join(cfg *Config, names []string, known []netip.AddrPort, dead []netip.AddrPort) {
 	l.work.Go(func() {
-		ctx, cancel := context.WithTimeout(l.life, 5*time.Second)
+		ctx, cancel := context.WithTimeout(l.life, 5*time.Second) // A slower lookup goes on in dns.Default, for the next round.
 		defer cancel()
 		addrs := slices.Clone(dead)
 		for _, name := range names {

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 	"unicode"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -27,9 +26,6 @@ import (
 	"fencepost/internal/tlsconf"
 	"fencepost/supervisor/authquery"
 )
-
-// checkupLimit bounds each login of a Checkup.
-const checkupLimit = 5 * time.Second
 
 // visit is one login of a Checkup, and what came of it.
 type visit struct {
@@ -92,7 +88,7 @@ func askSources(ctx context.Context, cfg *config.Config, out io.Writer) (_ *conf
 	for _, name := range slices.Sorted(maps.Keys(cfg.Shards)) {
 		s := *cfg.Shards[name]
 		found.Shards[name] = &s
-		for _, c := range s.Sources {
+		for _, c := range cfg.SourcesOf(&s) {
 			if c.Manager == config.Webhook {
 				continue
 			}
@@ -119,7 +115,7 @@ func visitsOf(cfg *config.Config) (all []*visit) {
 		for _, h := range on.Hosts {
 			name, _ := h.HostPort()
 			all = append(all, &visit{what: what, query: query, host: h.Addr, err: wrong, unchecked: h.Role == config.RoleAny, target: backend.Target{Host: h.Addr, Database: database, User: user,
-				Source: sourceOf(user, password, zerolog.Nop()), Timeout: min(checkupLimit, cfg.Fencepost.ServerConnectTimeout), Identify: true, Tune: tune(&cfg.Fencepost),
+				Source: sourceOf(user, password, zerolog.Nop()), Timeout: cfg.Fencepost.ServerConnectTimeout, Identify: true, Tune: tune(&cfg.Fencepost),
 				TLS: secured, Name: name}})
 		}
 	}

@@ -2,31 +2,30 @@ package supervisor
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"fencepost/actors/admin"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
+	"fencepost/internal/dns"
 )
-
-// lookupLimit bounds one lookup of a name.
-const lookupLimit = 5 * time.Second
 
 // watchNames looks the names of hosts without a monitor up every dns_max_ttl, until the process ends.
 func watchNames(s *Fencepost) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() { <-s.stopped; cancel() }()
 	for tick := time.Tick(time.Second); ; {
+		dns.Default.SetMaxTTL(s.Config().Fencepost.DNSMaxTTL)
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		}
-		names, changes := resolveNames(ctx, s.Config(), s.Names(), net.DefaultResolver.LookupNetIP)
+		names, changes := resolveNames(ctx, s.Config(), s.Names(), dns.Default.Refresh)
 		s.names.Store(names)
 		for _, m := range changes {
 			for _, p := range s.tree.lanes {
@@ -36,9 +35,9 @@ func watchNames(s *Fencepost) {
 	}
 }
 
-// resolveNames repeats the lookups that are due. A failed one changes nothing: open connections outlive a resolver's outage.
+// resolveNames repeats the lookups that are due, all at once. A failed one changes nothing: open connections outlive a resolver's outage.
 func resolveNames(ctx context.Context, cfg *config.Config, old map[string]admin.Name,
-	lookup func(ctx context.Context, network, name string) ([]netip.Addr, error)) (names map[string]admin.Name, changes []*lane.Resolved) {
+	lookup func(ctx context.Context, name string) ([]netip.Addr, error)) (names map[string]admin.Name, changes []*lane.Resolved) {
 	names = map[string]admin.Name{}
 	for _, s := range cfg.Shards {
 		for _, h := range s.Hosts {
@@ -48,21 +47,33 @@ func resolveNames(ctx context.Context, cfg *config.Config, old map[string]admin.
 			}
 		}
 	}
+	type answer struct {
+		name  string
+		addrs []netip.Addr
+		err   error
+	}
+	var answers []*answer
+	var lookups sync.WaitGroup
 	for name, n := range names {
-		if time.Now().Before(n.Until) {
-			continue
+		if !time.Now().Before(n.Until) {
+			a := &answer{name: name}
+			answers = append(answers, a)
+			lookups.Go(func() { a.addrs, a.err = lookup(ctx, name) })
 		}
-		limited, cancel := context.WithTimeout(ctx, lookupLimit)
-		addrs, err := lookup(limited, "ip", name)
-		cancel()
-		for i := range addrs {
-			addrs[i] = addrs[i].Unmap()
+	}
+	lookups.Wait()
+	for _, a := range answers {
+		for i := range a.addrs {
+			a.addrs[i] = a.addrs[i].Unmap()
 		}
-		if slices.SortFunc(addrs, netip.Addr.Compare); err == nil && !slices.Equal(addrs, n.Addrs) {
-			n.Addrs, changes = addrs, append(changes, &lane.Resolved{Name: name, Addrs: addrs})
+		slices.SortFunc(a.addrs, netip.Addr.Compare)
+		n := names[a.name]
+		if a.err == nil && !slices.Equal(a.addrs, n.Addrs) {
+			n.Addrs = a.addrs
+			changes = append(changes, &lane.Resolved{Name: a.name, Addrs: a.addrs})
 		}
 		n.Until = time.Now().Add(cfg.Fencepost.DNSMaxTTL)
-		names[name] = n
+		names[a.name] = n
 	}
 	return names, changes
 }

@@ -23,7 +23,7 @@ func TestResolveNames(t *testing.T) {
 			cfg.Fencepost.DNSMaxTTL = time.Hour // the next answer is not asked for
 		}
 		var changes []*lane.Resolved
-		names, changes = resolveNames(t.Context(), cfg, names, func(context.Context, string, string) ([]netip.Addr, error) {
+		names, changes = resolveNames(t.Context(), cfg, names, func(context.Context, string) ([]netip.Addr, error) {
 			addr, err := netip.ParseAddr(answer)
 			return []netip.Addr{addr}, err
 		})

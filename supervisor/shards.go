@@ -52,10 +52,10 @@ func shardSettings(s *Fencepost, cfg *config.Config, c *config.Shard) shard.Sett
 	}
 	h.UnhealthyAfter, h.DisconnectRatio, h.MinTime = c.UnhealthyAfter, c.FailoverDisconnectRatio, c.FailoverMinTime
 	st := shard.Settings{User: user, Source: s.keys.source(c.Name, user, password), Database: dbname, Otherwise: cfg.MonitorDatabases(c, shard.MaxOtherwise),
-		Interval: c.RoleCheckInterval, Election: e, Health: h,
+		Interval: c.RoleCheckInterval, LoginLimit: cfg.Fencepost.ServerConnectTimeout, Election: e, Health: h,
 		Refuse: c.FailoverPolicy == config.FailoverRefuse, Warm: c.FailoverWarm, Balance: balances[c.StandbyBalance],
 		MaxLagTime: c.MaxLagTime, MaxLagBytes: uint64(c.MaxLagBytes), StateFile: c.StateFile, TLS: s.serverTLS.of(c.Name),
-		Sources: c.Sources, SourceTTL: c.SourceTTL, SourceHint: c.SourcePolicy == config.SourceHint}
+		Sources: cfg.SourcesOf(c), SourceTTL: c.SourceTTL, SourceHint: c.SourcePolicy == config.SourceHint}
 	for _, host := range c.Hosts {
 		st.Hosts = append(st.Hosts, shard.HostSetting{Addr: host.Addr, Role: roles[host.Role]})
 	}

@@ -19,7 +19,7 @@ const (
 	// lockCheckPause is the least time between two checks of a server, and lockRetryPause the one after a failure.
 	lockCheckPause = 2 * time.Second
 	lockRetryPause = 10 * time.Second
-	// lockCheckLimit bounds the logins and queries of a check.
+	// lockCheckLimit bounds the queries of a check. Each login adds server_connect_timeout.
 	lockCheckLimit = 5 * time.Second
 	// lockCheckKept is how long a result can stand in for a check that is still under way.
 	lockCheckKept = 15 * time.Second
@@ -156,7 +156,7 @@ func (c *LockChecks) lastReport(address serverAddress) *lockReport {
 	return nil
 }
 
-// check runs on a goroutine of its own, which outlives an impatient caller. It ends within lockCheckLimit and answerLimit.
+// check runs on a goroutine of its own, which outlives an impatient caller. It ends within its time limit and answerLimit.
 func (c *LockChecks) check(ops Operations, server *checkedServer, active []Holder) {
 	report := &lockReport{}
 	defer func() {
@@ -170,14 +170,15 @@ func (c *LockChecks) check(ops Operations, server *checkedServer, active []Holde
 		server.running = nil
 		server.last = report
 	}()
-	ctx, cancel := context.WithTimeout(context.Background(), lockCheckLimit)
+	logins := c.logins(&active[0])
+	ctx, cancel := context.WithTimeout(context.Background(), lockCheckLimit+time.Duration(len(logins))*logins[0].Timeout)
 	defer cancel()
 	pids := make([]uint32, len(active))
 	for i := range active {
 		pids[i] = active[i].ServerPID
 	}
 	asked := time.Now()
-	graph, err := locks.Read(ctx, c.Dialer, c.logins(&active[0]), pids)
+	graph, err := locks.Read(ctx, c.Dialer, logins, pids)
 	if err != nil {
 		report.err = err
 		return

@@ -79,6 +79,9 @@ func (b *Backend) hurry() {
 	if b.drainsRequest() {
 		b.clean.cancels = true
 		b.clean.hurried = true
+		if b.clean.spared {
+			b.dropCheck() // It may wait for a login for long.
+		}
 		b.loop.SetTimer(&b.nextCancel, firstCancelRetry)
 	}
 }

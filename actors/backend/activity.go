@@ -198,7 +198,7 @@ func (s *ServerCommits) join(t Target) (*checkedHost, *sharedQuery) {
 	return host, query
 }
 
-// serve runs one query after the other for a login, each within checkLimit. It ends when nobody waits for another.
+// serve runs one query after the other for a login, each within the time for a login and checkLimit. It ends when nobody waits for another.
 func (s *ServerCommits) serve(host *checkedHost, login checkLogin, t Target) {
 	for {
 		s.runQuery(host, login, t)
@@ -229,7 +229,7 @@ func (s *ServerCommits) take(login checkLogin) *sharedQuery {
 }
 
 func (s *ServerCommits) runQuery(host *checkedHost, login checkLogin, t Target) {
-	ctx, stop := context.WithTimeout(context.Background(), checkLimit)
+	ctx, stop := context.WithTimeout(context.Background(), t.Timeout+checkLimit)
 	defer stop()
 	select {
 	case host.connections <- struct{}{}:
@@ -245,7 +245,7 @@ func (s *ServerCommits) runQuery(host *checkedHost, login checkLogin, t Target) 
 		return
 	}
 	defer server.discard()
-	defer context.AfterFunc(ctx, server.discard)()
+	defer time.AfterFunc(checkLimit, server.discard).Stop()
 
 	activity, err := queryActivity(server.Conn)
 	if err == nil {

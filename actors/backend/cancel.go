@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend/cancellease"
+	"fencepost/internal/dns"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
 	"fencepost/internal/wire"
@@ -27,13 +28,13 @@ func (ServerDialer) Cancel(to CancelTarget, key wire.CancelKey, limit time.Durat
 // connection: then it has been dealt with. It blocks for at most limit.
 func SendCancel(to CancelTarget, key wire.CancelKey, limit time.Duration) CancelResult {
 	end := time.Now().Add(limit)
-	raw, err := net.DialTimeout(to.Addr.Network(), to.Addr.String(), limit)
+	ctx, stop := context.WithDeadline(context.Background(), end)
+	defer stop()
+	raw, err := dns.Dial(ctx, to.Addr.Network(), to.Addr.String())
 	if err != nil {
 		return CancelResult{Err: err}
 	}
 	defer raw.Close()
-	ctx, stop := context.WithDeadline(context.Background(), end)
-	defer stop()
 	c, err := to.TLS.Secure(ctx, raw, to.Name, cmp.Or(to.Mode, tlsconf.Require))
 	if err != nil {
 		return CancelResult{Err: err}

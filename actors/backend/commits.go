@@ -13,7 +13,7 @@ import (
 // (docs/dev/decisions/0035-our-cancels-and-commits.md).
 
 const (
-	// checkLimit bounds one check, including its logins.
+	// checkLimit bounds one check, including its logins, while somebody waits for the verdict.
 	checkLimit = 2 * time.Second
 	// standbyPatience is how long a commit may wait for its standby before the standby counts as stalled.
 	standbyPatience = 250 * time.Millisecond
@@ -129,7 +129,7 @@ func pause(ctx context.Context, d time.Duration) error {
 type runningCheck struct{ stop context.CancelFunc }
 
 // checkBeforeCancel finds out, after a pause, whether the running request may be cancelled. The work is done by a goroutine that ends
-// with the verdict or after checkLimit. then is called once, on the loop.
+// with the verdict or at its time limit. then is called once, on the loop.
 func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, then func(cancelVerdict)) {
 	if b.deps.Commits == nil || b.login == nil {
 		then(cancelVerdict{allowed: true})
@@ -144,7 +144,12 @@ func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, 
 		standbysNamed: b.standbysNamed(),
 	}
 	b.dropCheck()
-	ctx, stop := context.WithTimeout(context.Background(), after+checkLimit)
+	limit := after + checkLimit
+	// Nobody waits for a request that has left the pool, and only a check that outlasts a slow login can still get it cancelled.
+	if b.clean.spared && !b.clean.hurried {
+		limit += b.target.Timeout
+	}
+	ctx, stop := context.WithTimeout(context.Background(), limit)
 	running := &runningCheck{stop}
 	b.check = running
 	b.deps.Cancels.Add(1)

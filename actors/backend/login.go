@@ -19,6 +19,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
+	"fencepost/internal/dns"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -141,30 +142,72 @@ func (d ServerDialer) Dial(ctx context.Context, t Target) (*Login, error) {
 }
 
 func dialHost(ctx context.Context, t Target) (*Login, error) {
+	t.TLS = t.TLS.For(t.Name, t.Host)
+	c, err := connect(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return prepare(ctx, c, t)
+}
+
+// loginHeadStart is how long a login runs alone before the next address of its host's name is tried beside it. A busy server can
+// need a second, and should not get twice the logins for that.
+const loginHeadStart = 2 * time.Second
+
+// connect logs in at one of the addresses of t's host.
+func connect(ctx context.Context, t Target) (*pgconn.PgConn, error) {
+	address := cmp.Or(t.Addr, t.Host)
+	if strings.HasPrefix(address, "/") {
+		return authenticate(ctx, t, address)
+	}
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	if t.Timeout > 0 { // The caller's limit may be meant for more than the login.
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, t.Timeout)
+		defer stop()
+	}
+	connector := dns.Connector[*pgconn.PgConn]{
+		Open: func(ctx context.Context, address string) (*pgconn.PgConn, error) {
+			return authenticate(ctx, t, address)
+		},
+		Close:     func(c *pgconn.PgConn) { c.Conn().Close() },
+		HeadStart: loginHeadStart,
+		Denies:    isDeniedEverywhere,
+	}
+	return connector.Connect(ctx, dns.Default, host, port)
+}
+
+// isDeniedEverywhere reports whether a login would fail at the other addresses of its host too. The rules of pg_hba.conf can differ
+// between IPv4 and IPv6.
+func isDeniedEverywhere(err error) bool {
+	e, _ := loginError(err)
+	return pgerr.LoginDenied(e.Code) && e.Code != pgerr.InvalidAuthorization
+}
+
+// authenticate logs in at an IP address or a unix socket, with each password and each TLS mode that is worth a try.
+func authenticate(ctx context.Context, t Target, address string) (c *pgconn.PgConn, err error) {
 	host, port, err := SplitHost(t.Host)
 	if err != nil {
 		return nil, err
 	}
-	t.TLS = t.TLS.For(t.Name, t.Host)
-	var l *Login
+	t.Addr = address
 	err = t.Source.LogIn(ctx, auth.Server{Host: cmp.Or(t.Name, host), Port: port}, func(credentials *auth.Credentials) error {
-		return t.TLS.Login(func(mode tlsconf.Mode) (err error) {
-			l, err = login(ctx, t, credentials, mode)
+		return t.TLS.Login(func(mode tlsconf.Mode) error {
+			cfg, err := pgconnConfig(t, credentials, mode)
+			if err == nil {
+				c, err = pgconn.ConnectConfig(ctx, cfg)
+			}
 			return err
 		})
 	})
-	return l, err
+	return c, err
 }
 
-func login(ctx context.Context, t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*Login, error) {
-	cfg, err := pgconnConfig(t, credentials, mode)
-	if err != nil {
-		return nil, err
-	}
-	c, err := pgconn.ConnectConfig(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
+// prepare runs the queries that follow a login, and takes the connection from the driver. It closes the connection if it fails.
+func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 	c.Frontend().SetMaxBodyLen(0) // the server speaks our protocol, and the rows of the next queries may be long
 	inspected := false
 	defer func() {
@@ -224,7 +267,7 @@ const maxLoginMessage = 1 << 20
 // pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may
 // leak into a server login.
 func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*pgconn.Config, error) {
-	host, portText, err := SplitHost(cmp.Or(t.Addr, t.Host))
+	host, portText, err := SplitHost(t.Addr)
 	if err != nil {
 		return nil, err
 	}

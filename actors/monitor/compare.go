@@ -22,11 +22,12 @@ func Compare(ctx context.Context, first, second Config) (apart, sure bool) {
 
 // look asks a host once, with whatever login a monitor would use; zero if that fails.
 func look(ctx context.Context, c Config) role.Observation {
-	w := &worker{cfg: c.withDefaults(), life: ctx, report: func(any) {}}
-	defer w.close()
-	if w.do(job{}); w.link == nil {
+	a := newAttempt(ctx)
+	defer a.end()
+	a.run(*c.withDefaults(), "")
+	if a.link == nil {
 		return role.Observation{}
 	}
-	id, _, _ := w.link.ask()
+	id, _, _ := a.link.ask()
 	return id.Observation(c.Host, role.Probe, time.Time{}, time.Time{})
 }

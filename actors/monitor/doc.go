@@ -16,8 +16,9 @@
 //
 // The actor runs a machine (machine.go) and one goroutine, the worker, which connects, listens and asks, one thing at a
 // time, and answers each by message. The worker ends when the actor stops or restarts, whatever it was doing: its context
-// ends, and with it the connection. Everything it waits for has a limit: 3 s to connect, 10 s to log in, 10 s for the answer
-// to a probe (then Lost, and a cancel for what may hang in the server, on a goroutine that lives for a second at most).
+// ends, and with it the connection. An attempt (attempt.go) that needs more than 3 s to connect or 10 s to log in is reported as Failed, and
+// the next one begins. One such attempt goes on beside the others until Config.Limit, and its connection is used if it comes first.
+// A probe has 10 s for its answer (then Lost, and a cancel for what may hang in the server, on a goroutine of its own).
 //
 // # What a monitor's user may see
 //

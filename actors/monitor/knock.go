@@ -24,7 +24,7 @@ func (w *worker) knock(ctx context.Context, cfg Config, phase uint32) {
 		if w.unused.Load() && n%unusedKnocks != 0 {
 			continue
 		}
-		switch l, f := connect(ctx, &cfg, cfg.Connect); {
+		switch l, f := connect(ctx, &cfg, new(lateness)); {
 		case f == nil:
 			l.close()
 		case f.kind == Starting:

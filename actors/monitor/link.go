@@ -44,11 +44,26 @@ type link struct {
 	release func() bool // stops the watch over the owner's life
 }
 
-// connect dials and logs in. It blocks until that is done or has failed, at the latest for limit; the end of life
+// connect dials and logs in. It blocks until that is done or has failed, at the latest for Config.Limit and one query. The end of life
 // ends it, and later closes the link.
-func connect(life context.Context, cfg *Config, limit time.Duration) (*link, *failure) {
-	ctx, cancel := context.WithTimeout(life, limit)
+func connect(life context.Context, cfg *Config, lateness *lateness) (*link, *failure) {
+	l, f := authenticate(life, cfg, lateness)
+	if f != nil || cfg.knocking {
+		return l, f
+	}
+	if f := l.choose(); f != nil {
+		l.close()
+		return nil, f
+	}
+	return l, nil
+}
+
+// authenticate logs in with each password and each TLS mode that is worth a try.
+func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link, *failure) {
+	ctx, cancel := context.WithTimeout(life, cfg.Limit)
 	defer cancel()
+	lateness.wouldBe(Local) // The password may come from a program.
+	defer lateness.after(cfg.Login).Stop()
 	host, port, err := splitHost(cfg.Host)
 	if err != nil {
 		return nil, &failure{kind: Local, err: err}
@@ -62,7 +77,7 @@ func connect(life context.Context, cfg *Config, limit time.Duration) (*link, *fa
 			return err
 		}
 		return cfg.TLS.Login(func(mode tlsconf.Mode) error {
-			if l, f = login(ctx, life, cfg, pc, mode); f != nil {
+			if l, f = login(ctx, life, cfg, pc, mode, lateness); f != nil {
 				return f.err
 			}
 			return nil
@@ -75,16 +90,17 @@ func connect(life context.Context, cfg *Config, limit time.Duration) (*link, *fa
 }
 
 // login connects once, plain or with TLS.
-func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsconf.Mode) (*link, *failure) {
+func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsconf.Mode, lateness *lateness) (*link, *failure) {
 	var conn *heardConn
 	var dialError error
 	pc.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, cfg.Connect)
-		defer cancel()
+		lateness.wouldBe(Unreachable)
+		defer lateness.after(cfg.Connect).Stop()
 		raw, err := cfg.Dial(ctx, network, address)
 		if dialError = err; err != nil {
 			return nil, err
 		}
+		lateness.wouldBe(Silent)
 		conn = &heardConn{Conn: raw}
 		secured, err := cfg.TLS.Secure(ctx, conn, cfg.ServerName, mode)
 		if err != nil {
@@ -108,13 +124,6 @@ func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsco
 	}
 	l := &link{conn: h.Conn, fe: h.Frontend, pid: h.PID, secret: h.SecretKey, limit: cfg.Unanswered}
 	l.release = context.AfterFunc(life, func() { l.conn.Close() })
-	if cfg.knocking {
-		return l, nil
-	}
-	if f := l.choose(); f != nil {
-		l.close()
-		return nil, f
-	}
 	return l, nil
 }
 
@@ -179,9 +188,9 @@ func (l *link) close() {
 	l.conn.Close()
 }
 
-// cancel asks the server to give up a query that was not answered, as far as that is possible within limit: so that
+// cancel asks the server to give up a query that was not answered, as far as that is possible within Config.Limit: so that
 // backends that hang (on a locked catalog, for one) do not pile up with every new connection of the monitor.
-func (l *link) cancel(ctx context.Context, cfg *Config, limit time.Duration) {
+func (l *link) cancel(ctx context.Context, cfg *Config) {
 	if l.pid == 0 {
 		return
 	}
@@ -189,7 +198,7 @@ func (l *link) cancel(ctx context.Context, cfg *Config, limit time.Duration) {
 	if err != nil {
 		return
 	}
-	ctx, stop := context.WithTimeout(ctx, limit)
+	ctx, stop := context.WithTimeout(ctx, cfg.Limit)
 	defer stop()
 	number, _ := strconv.ParseUint(port, 10, 16)
 	network, address := pgconn.NetworkAddress(host, uint16(number))

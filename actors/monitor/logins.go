@@ -79,12 +79,10 @@ func (f *failure) concernsDatabase() bool {
 	return f.kind == Rejected && errors.As(f.err, &said) && f.code != pgerr.InvalidPassword && !pgerr.OutOfResources(f.code)
 }
 
-// asItself tries the monitor's own login in one database after the other, within limit for all. It returns the one that let it in, or
-// the first failure.
-func asItself(cfg Config, limit time.Duration, try func(Config, time.Duration) *failure) (database string, first *failure) {
-	end := time.Now().Add(limit)
+// asItself tries the monitor's own login in one database after the other. It returns the one that let it in, or the first failure.
+func asItself(cfg Config, try func(Config) *failure) (database string, first *failure) {
 	for _, cfg.Database = range append([]string{cfg.Database}, cfg.Otherwise...) {
-		f := try(cfg, time.Until(end))
+		f := try(cfg)
 		if f == nil {
 			return cfg.Database, nil
 		}
@@ -95,42 +93,35 @@ func asItself(cfg Config, limit time.Duration, try func(Config, time.Duration) *
 	return "", first
 }
 
-// logIn connects with the monitor's own login. The database that worked last comes first: servers log each refusal.
-func (w *worker) logIn(limit time.Duration) *failure {
-	cfg := *w.cfg
-	if i := slices.Index(cfg.Otherwise, w.database); i >= 0 {
-		cfg.Otherwise = slices.Clone(cfg.Otherwise)
-		cfg.Database, cfg.Otherwise[i] = w.database, cfg.Database
+// preferring returns the Config with one of its databases in the first place. It is for the one that worked last: servers log each refusal.
+func (c Config) preferring(database string) Config {
+	if i := slices.Index(c.Otherwise, database); i >= 0 {
+		c.Otherwise = slices.Clone(c.Otherwise)
+		c.Database, c.Otherwise[i] = database, c.Database
 	}
-	database, f := asItself(cfg, limit, w.open)
-	w.database = cmp.Or(database, w.database)
-	return f
+	return c
 }
 
-// borrow connects with a pool's login after the monitor's own has failed, within limit for all attempts. It returns what is to be said
-// of the link, or own if there is none.
-func (w *worker) borrow(own *failure, limit time.Duration) *failure {
-	end := time.Now().Add(limit)
-	for _, o := range w.cfg.Borrow.instead(w.cfg) {
-		cfg := *w.cfg
+// borrow connects with a pool's login after the monitor's own has failed. If that succeeds, the failure says so.
+func (a *attempt) borrow(cfg Config) {
+	for _, o := range cfg.Borrow.instead(&cfg) {
 		cfg.User, cfg.Database, cfg.Source = o.User, o.Database, o.Source
-		f := w.open(cfg, time.Until(end))
+		f := a.open(cfg)
 		if f == nil {
-			go w.tryOwn(w.beside, limit)
-			return &failure{kind: own.kind, code: own.code, err: fmt.Errorf("%w; the monitor logs in as %q in database %q instead", own.err, o.User, o.Database)}
+			a.failed.err = fmt.Errorf("%w; the monitor logs in as %q in database %q instead", a.failed.err, o.User, o.Database)
+			return
 		}
 		if !f.concernsLogin() {
-			break
+			return
 		}
 	}
-	return own
 }
 
 // tryOwn reports when the monitor's own login works again. It runs beside the probes, which must not wait for a login, and ends with
 // ctx at the latest.
-func (w *worker) tryOwn(ctx context.Context, limit time.Duration) {
-	try := func(cfg Config, limit time.Duration) *failure {
-		l, f := connect(ctx, &cfg, limit)
+func (w *worker) tryOwn(ctx context.Context) {
+	try := func(cfg Config) *failure {
+		l, f := connect(ctx, &cfg, new(lateness))
 		if f == nil {
 			l.close()
 		}
@@ -142,7 +133,7 @@ func (w *worker) tryOwn(ctx context.Context, limit time.Duration) {
 			return
 		case <-time.After(ownAgain):
 		}
-		if _, f := asItself(*w.cfg, limit, try); f == nil {
+		if _, f := asItself(*w.cfg, try); f == nil {
 			w.report(letGo{w, errAdmitted})
 			return
 		}

@@ -65,7 +65,7 @@ type (
 		Err       error
 	}
 	// Failed says that an attempt to connect or to probe failed in any other way. On the first attempt it means that
-	// nothing is known of the host yet. A probe that the server answered with an error or with nonsense leaves the
+	// nothing is known of the host yet. An attempt that was only late may still succeed. A probe that the server answered with an error or with nonsense leaves the
 	// connection open and is asked again at the next interval.
 	Failed struct {
 		Host      role.Host
@@ -118,6 +118,7 @@ type (
 	// dialed: logged in, or not.
 	dialed struct {
 		by       *worker
+		began    time.Time // of the attempt that has succeeded, which may be one that was reported as late before
 		failed   *failure
 		borrowed *failure // what became of the monitor's own login, if a pool's got in
 	}
@@ -139,9 +140,13 @@ type (
 	}
 )
 
-// Messages of Names to itself. A look that is not the name's present one is stale.
+// Messages of Names to itself. A look that is neither the name's present one nor its overdue one is stale.
 type (
 	lookDue struct {
+		name string
+		look uint64
+	}
+	lookLate struct {
 		name string
 		look uint64
 	}
@@ -150,17 +155,19 @@ type (
 		look  uint64
 		hosts []role.Host
 		err   error
+		took  time.Duration
 	}
 )
 
 // IgnoreDeadLetterLogging: what arrives while the actor ends is not wanted any more.
-func (tick) IgnoreDeadLetterLogging()    {}
-func (dialed) IgnoreDeadLetterLogging()  {}
-func (letGo) IgnoreDeadLetterLogging()   {}
-func (probed) IgnoreDeadLetterLogging()  {}
-func (dropped) IgnoreDeadLetterLogging() {}
-func (lookDue) IgnoreDeadLetterLogging() {}
-func (looked) IgnoreDeadLetterLogging()  {}
+func (tick) IgnoreDeadLetterLogging()     {}
+func (dialed) IgnoreDeadLetterLogging()   {}
+func (letGo) IgnoreDeadLetterLogging()    {}
+func (probed) IgnoreDeadLetterLogging()   {}
+func (dropped) IgnoreDeadLetterLogging()  {}
+func (lookDue) IgnoreDeadLetterLogging()  {}
+func (lookLate) IgnoreDeadLetterLogging() {}
+func (looked) IgnoreDeadLetterLogging()   {}
 
 // Kind is how a host is reached or not.
 type Kind uint8

@@ -43,8 +43,9 @@ type Config struct {
 	// How long things may take; 0: the default.
 	Late       time.Duration // a probe before Late is reported: 1 s
 	Unanswered time.Duration // a probe before the connection is given up: 10 s
-	Connect    time.Duration // until connected: 3 s
-	Login      time.Duration // until logged in, the time to connect included: 10 s; after a rejection at most Unanswered + Late
+	Connect    time.Duration // an attempt before it is late, if it is not connected: 3 s
+	Login      time.Duration // the same if it is not logged in: 10 s; after a rejection at most Unanswered + Late
+	Limit      time.Duration // a login before it is given up (server_connect_timeout); at least Login
 	Knock      time.Duration // between looks whether the server still takes connections: 5 s
 
 	Log zerolog.Logger
@@ -70,6 +71,7 @@ func (c Config) withDefaults() *Config {
 			*d = def
 		}
 	}
+	c.Limit = max(c.Limit, c.Login)
 	return &c
 }
 
@@ -152,15 +154,17 @@ func (m *monitor) startWorker(ctx actor.Context) {
 }
 
 func (m *monitor) dialed(ctx actor.Context, now time.Time, msg dialed) {
-	switch {
-	case msg.by != m.worker:
-	case msg.failed != nil:
-		m.execute(ctx, now, m.machine.refused(now, msg.failed))
-	default:
-		m.listen()
-		m.machine.borrowed = msg.borrowed
-		m.execute(ctx, now, m.machine.connected(now))
+	if msg.by != m.worker {
+		return
 	}
+	if msg.failed != nil {
+		m.execute(ctx, now, m.machine.refused(now, msg.failed))
+		return
+	}
+	m.listen()
+	m.machine.borrowed = msg.borrowed
+	m.machine.dialedAt = msg.began
+	m.execute(ctx, now, m.machine.connected(now))
 }
 
 func (m *monitor) probed(ctx actor.Context, now time.Time, msg probed) {

@@ -13,18 +13,14 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/internal/dns"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
 )
 
-// Resolver finds the addresses of a name. net.Resolver is one. It returns when ctx ends.
-type Resolver interface {
-	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
-}
-
 // Resolve gives the hosts behind a name of the settings: every address of "host:port", sorted and each once. An IP address
 // or a unix socket ("/directory:port") stands for itself. It blocks on the resolver, until ctx ends.
-func Resolve(ctx context.Context, r Resolver, name string) ([]role.Host, error) {
+func Resolve(ctx context.Context, r dns.Resolver, name string) ([]role.Host, error) {
 	if strings.HasPrefix(name, "/") {
 		return []role.Host{role.Host(name)}, nil
 	}
@@ -65,12 +61,12 @@ func fixed(name string) bool {
 
 // NamesConfig says how names are followed. It is not changed after the actor was started.
 type NamesConfig struct {
-	Resolver Resolver   // nil: net.DefaultResolver
-	To       *actor.PID // gets the messages; nil: the parent
+	Resolver dns.Resolver // nil: dns.System
+	To       *actor.PID   // gets the messages; nil: the parent
 	// 0: the default. The system's resolver does not tell how long an answer is good for.
 	Every time.Duration // between an answer and the next look: 5 s
 	Retry time.Duration // between a failure and the next look: 1 s
-	Limit time.Duration // for one look: 2 s
+	Late  time.Duration // a look before it counts as failed: 2 s
 
 	Log zerolog.Logger
 
@@ -78,12 +74,13 @@ type NamesConfig struct {
 }
 
 // NamesProps spawns the actor that follows the addresses of a shard's host names; one actor per Props. It begins with
-// Watch. Every look at a name runs on a goroutine of its own, at most one per name. After a restart it reports anew.
+// Watch. Every look at a name runs on a goroutine of its own. One late look per name goes on beside the next ones, and its
+// answer counts unless one of those is answered first. After a restart it reports anew.
 func NamesProps(c NamesConfig) *actor.Props {
 	if c.Resolver == nil {
-		c.Resolver = net.DefaultResolver
+		c.Resolver = dns.System{}
 	}
-	for d, def := range map[*time.Duration]time.Duration{&c.Every: 5 * time.Second, &c.Retry: time.Second, &c.Limit: 2 * time.Second} {
+	for d, def := range map[*time.Duration]time.Duration{&c.Every: 5 * time.Second, &c.Retry: time.Second, &c.Late: 2 * time.Second} {
 		if *d == 0 {
 			*d = def
 		}
@@ -105,17 +102,21 @@ type names struct {
 
 // name is what is known of one.
 type name struct {
-	text    string
-	hosts   []role.Host
-	failing bool
-	slow    bool
-	told    bool
-	look    uint64 // id of the look under way or, with a timer, of the next one
-	looking bool
-	since   time.Time // when the last look began
-	again   bool
-	timer   *time.Timer
-	failed  seldom.Line
+	text       string
+	hosts      []role.Host
+	failing    bool
+	slow       bool
+	told       bool
+	look       uint64 // id of the look under way or, with a timer, of the next one
+	looking    bool
+	since      time.Time // when the last look began
+	again      bool
+	endLook    context.CancelFunc // of the look under way
+	overdue    uint64             // id of a late look that goes on; 0: none
+	endOverdue context.CancelFunc
+	took       time.Duration // how long the last answer needed
+	timer      *time.Timer
+	failed     seldom.Line
 }
 
 // Receive implements actor.Actor.
@@ -136,8 +137,12 @@ func (a *names) Receive(ctx actor.Context) {
 			a.lookAt(ctx, n)
 		}
 	case looked:
-		if n := a.known[msg.name]; n != nil && n.look == msg.look {
-			a.looked(ctx, n, msg)
+		if n := a.known[msg.name]; n != nil {
+			a.ended(ctx, n, msg)
+		}
+	case lookLate:
+		if n := a.known[msg.name]; n != nil && n.look == msg.look && n.looking {
+			a.late(ctx, n)
 		}
 	case *actor.Stopping, *actor.Restarting:
 		a.stop()
@@ -151,6 +156,7 @@ func (a *names) watch(ctx actor.Context, texts []string) {
 	for text, n := range a.known {
 		if !slices.Contains(texts, text) {
 			n.rest()
+			n.endLooks()
 			delete(a.known, text)
 		}
 	}
@@ -197,16 +203,58 @@ func (a *names) lookAt(ctx actor.Context, n *name) {
 	a.next++
 	n.look, n.looking, n.again, n.since = a.next, true, false, time.Now()
 	root, self, look, text := ctx.ActorSystem().Root, ctx.Self(), n.look, n.text
-	limited, cancel := context.WithTimeout(a.life, a.cfg.Limit)
+	limited, cancel := context.WithTimeout(a.life, dns.LookupLimit)
+	n.endLook = cancel
+	// With a silent first name server every answer is slow, and that is no news.
+	patience := max(a.cfg.Late, n.took+a.cfg.Late/2)
+	n.timer = time.AfterFunc(patience, func() { root.Send(self, lookLate{text, look}) })
 	go func() {
 		defer cancel()
+		began := time.Now()
 		hosts, err := Resolve(limited, a.cfg.Resolver, text)
-		root.Send(self, looked{text, look, hosts, err})
+		root.Send(self, looked{text, look, hosts, err, time.Since(began)})
 	}()
 }
 
+// late counts the look under way as failed. It goes on, unless an earlier one does.
+func (a *names) late(ctx actor.Context, n *name) {
+	if n.overdue == 0 {
+		n.overdue, n.endOverdue = n.look, n.endLook
+	} else {
+		n.endLook()
+	}
+	a.looked(ctx, n, looked{err: fmt.Errorf("lookup %s: %w", n.text, errSilent)})
+}
+
+// ended takes the result of the look under way, or the answer of the overdue one.
+func (a *names) ended(ctx actor.Context, n *name, l looked) {
+	isOverdue := l.look == n.overdue
+	isUnderWay := l.look == n.look && n.looking
+	switch {
+	case isOverdue && l.err != nil: // It was reported when it became late.
+		n.overdue = 0
+	case l.err != nil && isUnderWay:
+		a.looked(ctx, n, l)
+	case isOverdue, isUnderWay:
+		n.endLooks()
+		n.took = l.took
+		a.looked(ctx, n, l)
+	}
+}
+
+// endLooks ends the lookups that still run.
+func (n *name) endLooks() {
+	n.endLook()
+	if n.overdue != 0 {
+		n.endOverdue()
+		n.overdue = 0
+	}
+}
+
+// looked tells the shard what is new, and plans the next look.
 func (a *names) looked(ctx actor.Context, n *name, l looked) {
 	n.looking = false
+	n.rest()
 	to := a.cfg.To
 	if to == nil {
 		to = ctx.Parent()
@@ -263,7 +311,7 @@ func (a *names) repeat(n *name, err error) {
 	}
 }
 
-// rest stops the timer to the next look.
+// rest stops the timer, which is for the next look or for the lateness of the one under way.
 func (n *name) rest() {
 	if n.timer != nil {
 		n.timer.Stop()

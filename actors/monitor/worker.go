@@ -1,15 +1,12 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime/debug"
 	"sync/atomic"
-	"time"
 )
-
-// cancelLimit bounds the attempt to cancel a query that was not answered.
-const cancelLimit = time.Second
 
 // worker is the goroutine that owns a monitor's connection and does all that blocks. It is started by the monitor's actor
 // and ends with life. It has one job at a time, and answers each with one report.
@@ -22,10 +19,10 @@ type worker struct {
 	link   *link
 	unused atomic.Bool // Mode.Unused: the actor sets it, knock reads it
 
-	rejected  bool               // the last login was
-	database  string             // in which the monitor's own login succeeded last
-	beside    context.Context    // of the goroutines that run beside the link: knock and tryOwn
-	endBeside context.CancelFunc // nil: there is no link
+	rejected bool               // the last login was
+	database string             // in which the monitor's own login succeeded last
+	overdue  *attempt           // was reported as late, and goes on; nil: none
+	endLink  context.CancelFunc // also ends the goroutines that run beside the link, knock and tryOwn
 }
 
 // job is an order to the worker.
@@ -63,8 +60,7 @@ func (w *worker) run() {
 func (w *worker) do(j job) (r any) {
 	defer func() {
 		if p := recover(); p != nil {
-			w.cfg.Log.Error().Str("host", string(w.cfg.Host)).Interface("reason", p).Bytes("stack", debug.Stack()).Msg("monitor's worker failed")
-			f := &failure{kind: Local, expected: true, err: fmt.Errorf("worker failed: %v", p)}
+			f := panicked(w.cfg, p)
 			if r = (dropped{w, f}); j.hold == nil {
 				r = dialed{by: w, failed: f}
 			}
@@ -72,18 +68,7 @@ func (w *worker) do(j job) (r any) {
 	}()
 	if j.hold == nil {
 		w.close()
-		limit := w.cfg.Login
-		if w.rejected { // logins take the place of probes, and get the time of an unanswered one and of its reconnect
-			limit = min(limit, w.cfg.Unanswered+w.cfg.Late)
-		}
-		f := w.logIn(limit)
-		w.rejected = f != nil && f.kind == Rejected
-		if f != nil && f.concernsLogin() {
-			if f = w.borrow(f, limit); w.link != nil {
-				return dialed{by: w, borrowed: f}
-			}
-		}
-		return dialed{by: w, failed: f}
+		return w.dial()
 	}
 	if f := w.link.watch(j.hold); f != nil {
 		return dropped{w, f}
@@ -95,31 +80,83 @@ func (w *worker) do(j job) (r any) {
 	return probed{w, id, senseless}
 }
 
-// open makes the worker's link.
-func (w *worker) open(cfg Config, limit time.Duration) (f *failure) {
-	if w.link, f = connect(w.life, &cfg, limit); f == nil {
-		w.beside, w.endBeside = context.WithCancel(w.life)
-		go w.knock(w.beside, cfg, w.link.pid)
+// panicked logs a panic, and returns it as a failure.
+func panicked(cfg *Config, reason any) *failure {
+	cfg.Log.Error().Str("host", string(cfg.Host)).Interface("reason", reason).Bytes("stack", debug.Stack()).Msg("monitor's worker failed")
+	return &failure{kind: Local, expected: true, err: fmt.Errorf("worker failed: %v", reason)}
+}
+
+// dial begins an attempt, and returns when that is done or late, or when the overdue one has heard from the server. Only one attempt
+// stays overdue, so a dead host costs two sockets at most.
+func (w *worker) dial() dialed {
+	cfg := *w.cfg
+	if w.rejected { // logins take the place of probes, and get the time of an unanswered one and of its reconnect
+		cfg.Login = min(cfg.Login, cfg.Unanswered+cfg.Late)
 	}
-	return f
+	w.rejected = false
+	a := newAttempt(w.life)
+	go a.run(cfg, w.database)
+	for {
+		var overdueDone chan struct{}
+		if w.overdue != nil {
+			overdueDone = w.overdue.done
+		}
+		select {
+		case <-a.done:
+			return w.conclude(a)
+		case f := <-a.lateness.late:
+			if w.overdue == nil {
+				w.overdue = a
+			} else {
+				a.end()
+			}
+			return dialed{by: w, failed: f}
+		case <-overdueDone:
+			earlier := w.overdue
+			if earlier.wasAnswered() {
+				w.overdue = a
+				return w.conclude(earlier)
+			}
+			earlier.end()
+			w.overdue = nil
+		}
+	}
+}
+
+// conclude takes over the link of an attempt that is done, if it has one.
+func (w *worker) conclude(a *attempt) dialed {
+	w.rejected = a.failed != nil && a.failed.kind == Rejected
+	if a.link == nil {
+		a.end()
+		return dialed{by: w, failed: a.failed}
+	}
+	if w.overdue != nil {
+		w.overdue.end()
+		w.overdue = nil
+	}
+	w.link = a.link
+	w.endLink = a.end
+	w.database = cmp.Or(a.database, w.database)
+	go w.knock(a.life, a.as, a.link.pid)
+	if a.failed != nil {
+		go w.tryOwn(a.life)
+	}
+	return dialed{by: w, began: a.began, borrowed: a.failed}
 }
 
 // discard closes a connection that was lost. A query that was not answered may still hang in the server: it is cancelled
-// beside whatever comes next, on a goroutine that ends with cancelLimit or life.
+// beside whatever comes next, on a goroutine that ends with Config.Limit or life.
 func (w *worker) discard(cause *failure) {
 	if l := w.link; l != nil && cause.kind == Silent {
-		go l.cancel(w.life, w.cfg, cancelLimit)
+		go l.cancel(w.life, w.cfg)
 	}
 	w.close()
 }
 
 func (w *worker) close() {
-	if w.endBeside != nil {
-		w.endBeside()
-		w.endBeside = nil
-	}
 	if w.link != nil {
 		w.link.close()
+		w.endLink()
 		w.link = nil
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"fencepost/internal/wire"
 )
 
-// LookupNetIP implements monitor.Resolver.
+// LookupNetIP implements dns.Resolver.
 func (z *zone) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()

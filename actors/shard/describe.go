@@ -22,6 +22,8 @@ type Settings struct {
 	User, Database string
 	Otherwise      []string    // databases for a host that refuses Database; MaxOtherwise at most
 	Source         auth.Source // another one: the monitors log in anew
+	// LoginLimit is server_connect_timeout.
+	LoginLimit time.Duration
 	// Interval is role_check_interval.
 	Interval time.Duration
 	Election election.Config

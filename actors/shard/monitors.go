@@ -48,6 +48,7 @@ type monitorLogin struct {
 	tls            *tlsconf.Keeper
 	stamp          uint64        // what tls held when the settings were applied
 	unanswered     time.Duration // 0: the monitor's own
+	limit          time.Duration // Settings.LoginLimit
 }
 
 // leastUnanswered is the least time after which a monitor gives up a connection on which it has no answer: a busy server is slow.
@@ -56,7 +57,7 @@ const leastUnanswered = 2 * time.Second
 // A monitor gives up a silent connection when its host counts as silent, if that is sooner than it would by itself: whether it is the host
 // or the connection shows the next one.
 func (s *Settings) login() monitorLogin {
-	l := monitorLogin{user: s.User, database: s.Database, source: s.Source, tls: s.TLS, stamp: s.TLS.Stamp()}
+	l := monitorLogin{user: s.User, database: s.Database, source: s.Source, tls: s.TLS, stamp: s.TLS.Stamp(), limit: s.LoginLimit}
 	copy(l.otherwise[:], s.Otherwise)
 	if after := s.Election.UnhealthyAfter; after > 0 && after < monitor.DefaultUnanswered {
 		l.unanswered = max(after, leastUnanswered)
@@ -138,6 +139,7 @@ func (m *monitors) measured(limited bool) bool {
 func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Config {
 	return monitor.Config{
 		Host: h.Host, User: login.user, Database: login.database, Dial: m.cfg.Dial, Mode: m.mode, Log: m.log, Unanswered: login.unanswered, TLS: login.tls.For(hostOf(h.Name), string(h.Host)), ServerName: hostOf(h.Name),
+		Limit:  login.limit,
 		Source: login.source, Borrow: &m.cfg.Shard.logins, Otherwise: slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
 	}
 }

@@ -56,6 +56,17 @@ type Source struct {
 	CAFile, CertFile, KeyFile string
 	Kubeconfig                string
 	Command                   Command // prints credentials for RDS
+
+	LoginLimit time.Duration // server_connect_timeout; only Config.SourcesOf sets it
+}
+
+// SourcesOf returns a shard's sources, with the settings of the process that apply to them.
+func (c *Config) SourcesOf(s *Shard) []Source {
+	sources := slices.Clone(s.Sources)
+	for i := range sources {
+		sources[i].LoginLimit = c.Fencepost.ServerConnectTimeout
+	}
+	return sources
 }
 
 // sourceForm is what a kind of URL takes.

@@ -126,7 +126,7 @@ func (w *world) problem(format string, args ...any) {
 	}
 }
 
-// LookupNetIP implements monitor.Resolver.
+// LookupNetIP implements dns.Resolver.
 func (w *world) LookupNetIP(ctx context.Context, _, host string) (list []netip.Addr, err error) {
 	r := rand.New(rand.NewPCG(w.seed, 1<<33+uint64(crc32.ChecksumIEEE([]byte(host)))))
 	if !travel(ctx.Done(), r, latency) {

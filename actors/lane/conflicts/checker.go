@@ -56,7 +56,8 @@ func (c *checker) run(ctx context.Context) {
 // check queries the standby and publishes the verdict. It returns the time until the next check.
 func (c *checker) check(ctx context.Context, spec *barrier.Spec) time.Duration {
 	w := c.watch
-	s, err := c.standby.sample(ctx, spec, w.host)
+	fail := func() { w.verdict.Store(w.judge.failed(time.Now(), !spec.Shard.View().LacksPrimary())) }
+	s, err := c.standby.sample(ctx, spec, w.host, fail)
 	if ctx.Err() != nil {
 		return 0
 	}
@@ -67,7 +68,7 @@ func (c *checker) check(ctx context.Context, spec *barrier.Spec) time.Duration {
 			w.watches.Log.Warn().Err(err).Str("shard", spec.Shard.Name).Str("host", w.host).Int("count", count).
 				Msg("cannot check whether reads hold up a standby's replay")
 		}
-		w.verdict.Store(w.judge.failed(time.Now(), hasPrimary))
+		fail()
 		return retryEvery
 	}
 	ofPrimary := &sample{asked: s.asked} // Without a primary, nobody holds a lock.
@@ -99,7 +100,7 @@ func (p *primaryCheck) latest(ctx context.Context, spec *barrier.Spec, host stri
 	answer := make(chan *sample, 1)
 	p.answer = answer
 	go func() { // It ends within the link's time limits.
-		s, err := p.link.sample(ctx, spec, host)
+		s, err := p.link.sample(ctx, spec, host, func() {})
 		if err != nil {
 			s = &sample{asked: time.Now()}
 		}

@@ -16,7 +16,7 @@ import (
 	"fencepost/internal/wire"
 )
 
-// answerLimit bounds a login, and each query.
+// answerLimit bounds each query. A login that needs longer counts as a failure, but goes on.
 const answerLimit = 5 * time.Second
 
 // query needs no privilege, but shows the startup process only to members of pg_read_all_stats. On a standby, no other process can ask
@@ -76,19 +76,16 @@ type link struct {
 	answers *pgproto3.Frontend
 }
 
-// sample queries a host. It blocks for twice answerLimit at most.
-func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string) (*sample, error) {
+// sample queries a host. It blocks for the time limit of a login and answerLimit at most. It calls onLate each time that the login
+// has needed another answerLimit.
+func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string, onLate func()) (*sample, error) {
 	if l.host != host || l.stamp != spec.Stamp {
 		l.close()
 	}
 	if l.conn == nil {
-		limited, stop := context.WithTimeout(ctx, answerLimit)
-		defer stop()
-		login, err := spec.LogIn(limited, l.dialer, host, "fencepost conflicts")
-		if err != nil {
+		if err := l.open(ctx, spec, host, onLate); err != nil {
 			return nil, err
 		}
-		*l = link{dialer: l.dialer, host: host, stamp: spec.Stamp, conn: login.Conn, answers: pgproto3.NewFrontend(login.Conn, login.Conn)}
 	}
 	conn := l.conn
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -98,6 +95,28 @@ func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string) (*sa
 		return nil, fmt.Errorf("query locks and replay: %w", err)
 	}
 	return s, nil
+}
+
+func (l *link) open(ctx context.Context, spec *barrier.Spec, host string, onLate func()) (err error) {
+	ctx, stop := context.WithTimeout(ctx, max(answerLimit, spec.Timeout))
+	defer stop()
+	var login *backend.Login
+	done := make(chan struct{})
+	go func() { // It ends with ctx.
+		defer close(done)
+		login, err = spec.LogIn(ctx, l.dialer, host, "fencepost conflicts")
+	}()
+	for late := time.Tick(answerLimit); ; {
+		select {
+		case <-late:
+			onLate()
+		case <-done:
+			if err == nil {
+				*l = link{dialer: l.dialer, host: host, stamp: spec.Stamp, conn: login.Conn, answers: pgproto3.NewFrontend(login.Conn, login.Conn)}
+			}
+			return err
+		}
+	}
 }
 
 func (l *link) runQuery() (*sample, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,16 +68,22 @@ func pollAll(ctx context.Context, endpoints []string, every time.Duration, ask a
 	silence := time.NewTimer(p.patience + every + longestPause)
 	defer silence.Stop()
 	var failure error
+	tried := map[string]bool{} // the endpoints that have answered or failed
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-silence.C:
+			if slices.ContainsFunc(endpoints, func(e string) bool { return !tried[e] }) { // Its login has a time limit of its own.
+				silence.Reset(every)
+				continue
+			}
 			return cmp.Or(failure, errors.New("every node that answers has outdated information"))
 		case r := <-results:
 			if r.panicked != nil {
 				panic(r.panicked)
 			}
+			tried[r.endpoint] = true
 			if before := p; r.err == nil && p.admits(time.Now(), r.endpoint, r.answer.Notice) {
 				if _, r.err = report(r.answer); r.err != nil {
 					p = before // a node of another cluster must not silence the others
@@ -102,7 +109,7 @@ func pollOne(ctx context.Context, endpoint string, every time.Duration, ask aske
 		}
 	}()
 	for ctx.Err() == nil {
-		pass(polled{err: ask(ctx, endpoint, func(a Answer) error {
+		pass(polled{endpoint: endpoint, err: ask(ctx, endpoint, func(a Answer) error {
 			pass(polled{endpoint: endpoint, answer: a})
 			return pause(ctx, max(leastGap, every-time.Since(a.Asked)))
 		})})

@@ -25,6 +25,7 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/internal/config"
+	"fencepost/internal/dns"
 	"fencepost/internal/role"
 	"fencepost/internal/safetext"
 )
@@ -67,7 +68,12 @@ func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watch, answered := NewWatcher(c, true), false
-	for attempt := range max(1, len(c.Endpoints)) {
+	end := time.Now().Add(c.LoginLimit)
+	// A lookup that was too slow for one attempt serves a later one.
+	mayBeSlow := func() bool {
+		return errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && time.Now().Before(end)
+	}
+	for attempt := 0; attempt < max(1, len(c.Endpoints)) || mayBeSlow(); attempt++ {
 		err = watch(ctx, attempt, func(a Answer) (Receipt, error) {
 			if err := new(book).locate(ctx, &a); err != nil {
 				return Receipt{}, err
@@ -94,7 +100,7 @@ func Spec(c config.Source) election.SourceSpec {
 type Config struct {
 	Name     string
 	Watcher  Watcher
-	Resolver monitor.Resolver // nil: net.DefaultResolver
+	Resolver dns.Resolver // nil: dns.Default
 	Log      zerolog.Logger
 }
 
@@ -217,7 +223,7 @@ func printable(text string) string {
 
 // book keeps the addresses of the names in the last answer.
 type book struct {
-	resolver monitor.Resolver
+	resolver dns.Resolver
 	entries  map[string]*entry
 }
 
@@ -228,7 +234,8 @@ type entry struct {
 
 const (
 	lookupEvery = 5 * time.Second
-	// lookupLimit is short because the notice waits for it. A name without addresses still matches a host of that name.
+	// lookupLimit is short because the notice waits for it. The lookup goes on in dns.Default.
+	// A name without addresses still matches a host of that name.
 	lookupLimit = 100 * time.Millisecond
 )
 
@@ -274,7 +281,7 @@ func (b *book) locate(ctx context.Context, a *Answer) error {
 
 func (b *book) refresh(ctx context.Context, servers []*election.Server) {
 	if b.resolver == nil {
-		b.resolver = net.DefaultResolver
+		b.resolver = dns.Default
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()

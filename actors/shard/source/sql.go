@@ -51,7 +51,9 @@ func connect(ctx context.Context, c config.Source, endpoint, user, database stri
 	}
 	s := &session{}
 	cfg.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) { s.notified = true }
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	cfg.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+	cfg.DialFunc = dialWithin(answerLimit)
+	ctx, cancel := context.WithTimeout(ctx, max(answerLimit, c.LoginLimit))
 	defer cancel()
 	if s.conn, err = pgconn.ConnectConfig(ctx, cfg); err != nil {
 		return nil, err

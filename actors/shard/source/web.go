@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"fencepost/internal/config"
+	"fencepost/internal/dns"
 	"fencepost/internal/textfile"
 )
 
@@ -63,7 +64,16 @@ func newWeb(c config.Source, endpoint string) (*web, error) {
 
 func webAt(base string, secure *tls.Config, limit time.Duration) *web {
 	return &web{base: base, header: http.Header{}, limit: limit, transport: &http.Transport{TLSClientConfig: secure,
-		DialContext: (&net.Dialer{Timeout: limit}).DialContext, TLSHandshakeTimeout: limit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
+		DialContext: dialWithin(limit), TLSHandshakeTimeout: limit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
+}
+
+// dialWithin returns a function that makes a TCP connection, or fails after limit. A slow lookup goes on, and serves the next call.
+func dialWithin(limit time.Duration) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return dns.Dial(ctx, network, address)
+	}
 }
 
 func (w *web) close() { w.transport.CloseIdleConnections() }

@@ -17,11 +17,12 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"fencepost/internal/auth/hba"
+	"fencepost/internal/dns"
 	"fencepost/internal/textfile"
 )
 
 const (
-	// limit bounds a whole check, the wait for a turn included; connecting bounds that to one server.
+	// limit bounds a whole check, the wait for a turn included; connecting bounds the connect to a server that is not the last.
 	limit, connecting = 10 * time.Second, 3 * time.Second
 	// atOnce is how many checks there may be at a time.
 	atOnce = 32
@@ -36,7 +37,7 @@ var (
 	errSeveral = errors.New("the search for the user finds more than one entry")
 )
 
-var errSlowStartTLS = fmt.Errorf("StartTLS did not finish within %s", connecting)
+var errSlowStartTLS = errors.New("StartTLS did not finish in time")
 
 // Check returns nil if the directory takes the user's password. It blocks until that is known, for 10 seconds at most.
 func Check(o *hba.LDAP, user, password string) error {
@@ -79,8 +80,12 @@ func name(o *hba.LDAP, user string) string {
 // connect tries the servers one after the other.
 func connect(ctx context.Context, o *hba.LDAP) (c *ldap.Conn, err error) {
 	all, err := servers(ctx, o, net.DefaultResolver)
-	for _, server := range all {
-		if c, err = open(ctx, o, server); err == nil {
+	for i, server := range all {
+		patience := connecting
+		if i == len(all)-1 {
+			patience = limit
+		}
+		if c, err = open(ctx, o, server, patience); err == nil {
 			return c, nil
 		}
 	}
@@ -93,12 +98,12 @@ type resolver interface {
 }
 
 // servers are those of the options, or else the SRV records of the base's domain. It fails if there are none.
-func servers(ctx context.Context, o *hba.LDAP, dns resolver) (all []*net.SRV, err error) {
+func servers(ctx context.Context, o *hba.LDAP, r resolver) (all []*net.SRV, err error) {
 	for _, host := range o.Servers {
 		all = append(all, &net.SRV{Target: host, Port: uint16(o.Port)})
 	}
 	if len(all) == 0 {
-		_, all, err = dns.LookupSRV(ctx, "ldap", "tcp", o.Domain()+".")
+		_, all, err = r.LookupSRV(ctx, "ldap", "tcp", o.Domain()+".")
 	}
 	if len(all) == 0 {
 		return nil, cmp.Or(err, errors.New("DNS lists none: set ldapserver"))
@@ -107,24 +112,27 @@ func servers(ctx context.Context, o *hba.LDAP, dns resolver) (all []*net.SRV, er
 }
 
 // open connects to one server. The socket closes when ctx ends: the library's own time limit does not cover a TLS handshake.
-func open(ctx context.Context, o *hba.LDAP, server *net.SRV) (*ldap.Conn, error) {
+func open(ctx context.Context, o *hba.LDAP, server *net.SRV, patience time.Duration) (*ldap.Conn, error) {
 	secure, err := security(server.Target)
 	if err != nil {
 		return nil, err
 	}
-	soon, cancel := context.WithTimeout(ctx, connecting)
+	soon, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	var dialer interface {
-		DialContext(ctx context.Context, network, addr string) (net.Conn, error)
-	} = &net.Dialer{}
-	if o.Secure {
-		dialer = &tls.Dialer{Config: secure}
-	}
-	socket, err := dialer.DialContext(soon, "tcp", net.JoinHostPort(server.Target, strconv.Itoa(int(server.Port))))
+	raw, err := dns.Dial(soon, "tcp", net.JoinHostPort(server.Target, strconv.Itoa(int(server.Port))))
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { socket.Close() })
+	context.AfterFunc(ctx, func() { raw.Close() })
+	socket := raw
+	if o.Secure {
+		secured := tls.Client(raw, secure)
+		if err := secured.HandshakeContext(soon); err != nil {
+			raw.Close()
+			return nil, err
+		}
+		socket = secured
+	}
 	c := ldap.NewConn(socket, o.Secure)
 	c.Start()
 	c.SetTimeout(limit)

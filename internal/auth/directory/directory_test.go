@@ -79,7 +79,7 @@ func TestFrozenServerLeavesTimeForTheNext(t *testing.T) {
 	ln := try.Get(net.Listen("tcp", "127.0.0.1:0"))
 	defer ln.Close()
 	server := &net.SRV{Target: "127.0.0.1", Port: uint16(ln.Addr().(*net.TCPAddr).Port)}
-	_, err := open(t.Context(), &hba.LDAP{StartTLS: true}, server)
+	_, err := open(t.Context(), &hba.LDAP{StartTLS: true}, server, connecting)
 	if !errors.Is(err, errSlowStartTLS) {
 		t.Errorf("got %v, want %v", err, errSlowStartTLS)
 	}
