@@ -31,7 +31,7 @@ func careForServers(spec *lane.PoolSpec, f *config.Fencepost, db *config.Databas
 	if db.ConnectQuery != "" {
 		spec.Connect = &backend.ConnectQuery{SQL: db.ConnectQuery}
 	}
-	if f.ServerCheckQuery != "" || !f.LikePgBouncer { // Our default is "", with which PgBouncer does not check.
+	if f.ServerCheckQuery != "" || f.ServerCheckIdle {
 		spec.Check, spec.CheckAfter = &backend.Fence{Check: true, Query: strings.TrimPrefix(f.ServerCheckQuery, "<empty>")}, f.ServerCheckDelay
 	}
 	if !sessions && f.ServerResetQueryAlways && f.ServerResetQuery != "" {

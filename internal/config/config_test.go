@@ -70,7 +70,7 @@ func TestDefaults(t *testing.T) {
 		LogConnections: true, LogDisconnections: true, LogPoolerErrors: true, TCPKeepalive: true,
 		ClientTLSMode: "disable", ClientTLSMoreCerts: []string{}, ClientTLSProtocols: "secure", ClientTLSCiphers: "default", ClientTLSCurve: "auto",
 		ServerTLSMode: "prefer", ServerChannelBinding: BindingPrefer, ServerTLSProtocols: "secure", ServerTLSCiphers: "default",
-		ReservePoolTimeout: 5 * time.Second, MaxPacketSize: 1<<31 - 1, AutodbIdleTimeout: time.Hour, ServerCheckDelay: 30 * time.Second, DNSMaxTTL: 15 * time.Second,
+		ReservePoolTimeout: 5 * time.Second, MaxPacketSize: 1<<31 - 1, AutodbIdleTimeout: time.Hour, ServerCheckIdle: true, ServerCheckDelay: 30 * time.Second, DNSMaxTTL: 15 * time.Second,
 		SyslogIdent: "fencepost", SyslogFacility: "daemon",
 	}
 	if !reflect.DeepEqual(f, want) {
@@ -115,7 +115,7 @@ func TestEverySetting(t *testing.T) {
 		"server_tls_sslmode": `"verify-ca"`, "server_tls_ca_file": strconv.Quote(ca.CA), "server_tls_key_file": strconv.Quote(pair.Key),
 		"server_tls_cert_file": strconv.Quote(pair.Cert), "server_channel_binding": `"disable"`, "server_tls_protocols": `"tlsv1.2"`, "server_tls_ciphers": `"secure"`,
 		"reserve_pool_size": "41", "reserve_pool_timeout": `"42ns"`, "max_user_connections": "43", "max_server_connections": "44", "max_packet_size": "45",
-		"autodb_idle_timeout": `"46ns"`, "pool_idle_timeout": `"47ns"`, "server_check_query": `"c"`, "server_check_delay": `"48ns"`, "server_reset_query_always": "true",
+		"autodb_idle_timeout": `"46ns"`, "pool_idle_timeout": `"47ns"`, "server_check_query": `"c"`, "server_check_idle": "false", "server_check_delay": `"48ns"`, "server_reset_query_always": "true",
 		"server_fast_close": "true", "dns_max_ttl": `"49ns"`, "like_pgbouncer": "true", "trust_listed_only": "true", "application_name_add_host": "true",
 		"disable_pqexec": "true", "login_notify_message": `"hi"`, "log_stats": "true", "syslog": "true", "syslog_ident": `"i"`, "syslog_facility": `"local3"`,
 		"unix_socket_group": `"g"`, "tcp_defer_accept": "true", "tcp_socket_buffer": "50",
@@ -139,7 +139,7 @@ func TestEverySetting(t *testing.T) {
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
 		13 * time.Millisecond, "verify-ca", pair.Key, pair.Cert, []string{another.Cert}, ca.CA, crl, "tlsv1.3", "ECDHE-RSA-AES128-GCM-SHA256", "X25519",
 		"verify-ca", ca.CA, crl, pair.Key, pair.Cert, BindingDisable, "tlsv1.2", "secure",
-		41, 42, 43, 44, 45, 46, 47, "c", 48, true, true, 49, true, true, true, true, "hi", true, true, true, "i", "local3", "g", true, 50,
+		41, 42, 43, 44, 45, 46, 47, "c", false, 48, true, true, 49, true, true, true, true, "hi", true, true, true, "i", "local3", "g", true, 50,
 	}
 	if !reflect.DeepEqual(c.Fencepost, wantFencepost) {
 		t.Errorf("got  %+v\nwant %+v", c.Fencepost, wantFencepost)

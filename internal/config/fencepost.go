@@ -353,10 +353,15 @@ type Fencepost struct {
 	// the pools.
 	PoolIdleTimeout time.Duration `key:"pool_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 
-	// Query that tests a server connection before reuse, if it has been idle for server_check_delay. Set it if the network
-	// silently drops idle connections. "<empty>" sends an empty query, and "" disables the test.
+	// Query that tests a server connection before reuse, if it has been idle for server_check_delay. "<empty>" sends an empty
+	// query. With "", server_check_idle decides whether there is a test.
 	ServerCheckQuery string `group:"Server connection checks" key:"server_check_query" default:"" reload:"yes"`
-	// How long a server connection may be idle before it needs server_check_query. "0s" tests it before every use.
+	// Test an idle server connection with an empty query if server_check_query is "". A connection that a NAT or a firewall has
+	// forgotten is then replaced before a client's request is sent on it. In a file that sets server_check_query = "" and omits
+	// this setting, it is false.
+	ServerCheckIdle bool `key:"server_check_idle" default:"true" reload:"yes"`
+	// How long a server connection may be idle before it is tested. The test costs one round trip. Keep the delay below the idle
+	// timeout of any NAT or firewall on the way to the server. "0s" tests a connection before every use.
 	ServerCheckDelay time.Duration `key:"server_check_delay" default:"30s" min:"0s" max:"8760h" reload:"yes"`
 	// Also run server_reset_query after each transaction in transaction and statement mode. Clients still keep their settings,
 	// because Fencepost restores them.
@@ -365,8 +370,9 @@ type Fencepost struct {
 	// connection obsolete. With false, the client keeps that connection until it disconnects.
 	ServerFastClose bool `key:"server_fast_close" default:"false" reload:"yes"`
 	// How often Fencepost checks DNS for changed server addresses. It replaces open connections to an address that is gone from
-	// DNS. New connections do not depend on this setting, because each one resolves the host name itself. The setting applies
-	// only to hosts that Fencepost does not monitor (those with role = "any" in hosts). A value below "1s" means once a second.
+	// DNS. Each new connection resolves the host name itself, and uses the last answer if DNS is slow or fails. If DNS says that
+	// the name does not exist, that answer is used only until it is this old. The setting applies only to hosts that Fencepost
+	// does not monitor (those with role = "any" in hosts). A value below "1s" means a check once a second.
 	DNSMaxTTL time.Duration `key:"dns_max_ttl" default:"15s" min:"0s" max:"8760h" reload:"yes"`
 
 	// Imitate PgBouncer's error codes, messages and console output, for clients and scripts that depend on them. It is on when

@@ -35,6 +35,11 @@ func (r *reader) sound(path ...string) bool {
 }
 
 func (r *reader) validateProcess(f *Fencepost) {
+	// Writing server_check_query = "" is how PgBouncer, and files older than server_check_idle, switch the check off.
+	writesEmptyCheck := f.ServerCheckQuery == "" && r.has("fencepost", "server_check_query")
+	if writesEmptyCheck && !r.has("fencepost", "server_check_idle") {
+		f.ServerCheckIdle = false
+	}
 	if f.ListenAddr == "" && f.UnixSocketDir == "" {
 		r.problem("must not be empty together with unix_socket_dir: clients could not connect", "", "fencepost", "listen_addr")
 	}
