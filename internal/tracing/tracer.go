@@ -15,6 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/internal/dns"
 	"fencepost/internal/seldom"
 )
 
@@ -32,7 +33,7 @@ type Config struct {
 	Wait      time.Duration // trace_wait
 	Resource  Attributes    // of the process
 	Log       zerolog.Logger
-	Transport http.RoundTripper // nil: net/http's default
+	Transport http.RoundTripper // nil: net/http's default, with the lookups of package dns
 }
 
 // Tracer queues spans and sends each at most once. Only Stop blocks. Safe for any goroutine.
@@ -49,6 +50,11 @@ type Tracer struct {
 func Start(c Config) *Tracer {
 	if c.Endpoint == "" {
 		return nil
+	}
+	if c.Transport == nil {
+		transport := http.DefaultTransport.(*http.Transport).Clone()
+		transport.DialContext = dns.Dial // A lookup may need longer than postLimit.
+		c.Transport = transport
 	}
 	ctx, abort := context.WithCancel(context.Background())
 	t := &Tracer{config: c, queue: make(chan *Span, queued), stop: make(chan struct{}), stopped: make(chan struct{}), abort: abort}

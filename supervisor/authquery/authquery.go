@@ -24,7 +24,7 @@ const (
 	maxLosses = 3
 	// unused is when an idle connection is closed.
 	unused = time.Minute
-	// patience bounds each login to a server, and each answer.
+	// patience bounds each answer. A login has server_connect_timeout.
 	patience = 5 * time.Second
 	// pause is the time between attempts while no server answers.
 	pause = 100 * time.Millisecond
@@ -127,7 +127,7 @@ func (a *Asker) hosts() (all []string) {
 
 // askHost asks one host. again: it could not be reached, ended the connection, or another host was elected meanwhile.
 func (a *Asker) askHost(ctx context.Context, at place, user string) (secret string, found, again bool, err error) {
-	// A client that leaves does not interrupt the query, which would cost the connection; patience bounds it.
+	// A client that leaves interrupts neither the login nor the query, which would cost the connection. Each has its own time limit.
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	go a.watchElection(ctx, at.host, a.shard.View().Elected, stop)
@@ -144,12 +144,12 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 		case !l.conn.IsClosed():
 			a.put(l)
 			return secret, found, err != nil && ctx.Err() != nil, err
-		case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
+		case ctx.Err() != nil, fresh && errors.Is(err, context.DeadlineExceeded):
 			return "", false, ctx.Err() != nil, err
 		case fresh:
 			return "", false, true, fmt.Errorf("%w: %w", errLost, err)
 		}
-		l = nil // it had ended while it was idle
+		l = nil // It had ended while it was idle, or a NAT had forgotten it.
 	}
 }
 
@@ -271,7 +271,7 @@ func (l *link) close() {
 
 func (a *Asker) open(ctx context.Context, at place) (*link, error) {
 	t := a.target
-	t.Host, t.Database, t.Name, t.Timeout = at.host, at.database, a.shard.NameOf(at.host), min(t.Timeout, patience)
+	t.Host, t.Database, t.Name = at.host, at.database, a.shard.NameOf(at.host)
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	began := time.Now()
