@@ -39,6 +39,8 @@ type entry struct {
 	proof *backend.Proof // see known
 	clean backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
 
+	resolvedMeanwhile []*Resolved // changes in DNS during its login, when its address was not known yet
+
 	dialled time.Time // when its login began
 	counted time.Time // when the shard was told of it
 	arrived bool      // from another loop, and no checkout has had its turn since
@@ -224,6 +226,9 @@ func (e *entry) opened() {
 		l.params.doubted.Store(false)
 	}
 	l.logins.answerAll()
+	if slices.ContainsFunc(e.resolvedMeanwhile, e.hasLostAddress) {
+		hp.step(pool.Retire{Slot: e.slot})
+	}
 	if hp.step(pool.Opened{Slot: e.slot}); hp.asked {
 		hp.shed()
 	}

@@ -114,10 +114,10 @@ func (hp *hostPool) closeFast() {
 func (hp *hostPool) resolved(m *Resolved) {
 	var stale []*pool.Slot
 	hp.entries(func(e *entry) {
-		if !e.state.open() || !hp.lane.view.Static {
-			return
-		}
-		if remote, _ := e.b.Addrs(); m.drops(e.b.Host(), remote) {
+		switch {
+		case e.State() == pool.Dialling:
+			e.resolvedMeanwhile = append(e.resolvedMeanwhile, m)
+		case e.state.open() && e.hasLostAddress(m):
 			stale = append(stale, e.slot)
 		}
 	})
@@ -125,6 +125,12 @@ func (hp *hostPool) resolved(m *Resolved) {
 		hp.step(pool.Retire{Slot: s})
 	}
 	hp.closeFast()
+}
+
+// hasLostAddress reports whether an open connection leads to an address that is gone from DNS.
+func (e *entry) hasLostAddress(m *Resolved) bool {
+	remote, _ := e.b.Addrs()
+	return e.hp.lane.view.Static && m.drops(e.b.Host(), remote)
 }
 
 // drops reports whether the name of host has lost the address remote.

@@ -150,6 +150,11 @@ func (m *machine) reconnect(now, before time.Time, why error) []effect {
 	return append(m.enter(effects, Connecting, nil), m.dial(now)...)
 }
 
+// hasRepaidLogin reports whether the connection has been up for twice as long as its login took.
+func (m *machine) hasRepaidLogin(now time.Time) bool {
+	return now.Sub(m.upSince) >= 2*m.upSince.Sub(m.dialedAt)
+}
+
 func (m *machine) dial(now time.Time) []effect {
 	m.phase, m.dialedAt = dialing, now
 	return []effect{dial{}}

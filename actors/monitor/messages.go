@@ -23,7 +23,12 @@ type (
 	}
 	// Reconnect has a monitor whose connection was dialled before Before give it up and connect anew, at once: a newer connection
 	// to the same address leads to another server.
-	Reconnect struct{ Before time.Time }
+	Reconnect struct {
+		Before time.Time
+		// Routine says that only the connection's age speaks against it. It is then kept for twice as long as its login took, so
+		// that a host with slow logins is still watched most of the time.
+		Routine bool
+	}
 	// Close ends the monitor: it closes its connection and stops. Its parent gets Terminated.
 	Close struct{}
 )

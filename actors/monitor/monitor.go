@@ -107,7 +107,9 @@ func (m *monitor) Receive(ctx actor.Context) {
 		m.worker.unused.Store(msg.Unused)
 		m.execute(ctx, now, m.machine.setMode(now, *msg))
 	case *Reconnect:
-		m.execute(ctx, now, m.machine.reconnect(now, msg.Before, errOutrun))
+		if !msg.Routine || m.machine.hasRepaidLogin(now) {
+			m.execute(ctx, now, m.machine.reconnect(now, msg.Before, errOutrun))
+		}
 	case *Close:
 		ctx.Stop(ctx.Self())
 	case tick:

@@ -94,9 +94,9 @@ func (m *monitors) probeAll(ctx actor.Context) {
 }
 
 // reconnect has the host's monitor connect anew if its connection was dialled before a time.
-func (m *monitors) reconnect(ctx actor.Context, h role.Host, before time.Time) {
+func (m *monitors) reconnect(ctx actor.Context, h role.Host, order *monitor.Reconnect) {
 	if w := m.hosts[h]; w != nil && w.pid != nil {
-		ctx.Send(w.pid, &monitor.Reconnect{Before: before})
+		ctx.Send(w.pid, order)
 	}
 }
 

@@ -21,9 +21,10 @@ type namesake struct{ name, other string }
 
 // namesakes runs the comparisons of one incarnation of the shard's actor.
 type namesakes struct {
-	begun map[namesake]time.Time // the last one of each; zero: it gave a sure answer
-	life  context.Context
-	end   context.CancelFunc // nil: none was begun
+	begun   map[namesake]time.Time // the last one of each; zero: it gave a sure answer
+	running map[namesake]bool      // Each login of a comparison may need server_connect_timeout.
+	life    context.Context
+	end     context.CancelFunc // nil: none was begun
 }
 
 // shared finds the names that have an address in common with a host that comes first, or that is given as that address.
@@ -55,14 +56,18 @@ func (c *namesakes) compare(a *decider, now time.Time) {
 	pairs := a.mem.addresses.shared(set.Hosts)
 	maps.DeleteFunc(c.begun, func(pair namesake, _ time.Time) bool { return pairs[pair] == "" })
 	for pair, h := range pairs {
-		if last, known := c.begun[pair]; known && (last.IsZero() || now.Sub(last) < compareEvery) {
+		last, known := c.begun[pair]
+		isDue := !known || !last.IsZero() && now.Sub(last) >= compareEvery
+		if !isDue || c.running[pair] {
 			continue
 		}
 		if c.end == nil {
 			c.begun = map[namesake]time.Time{}
+			c.running = map[namesake]bool{}
 			c.life, c.end = context.WithCancel(context.Background())
 		}
 		c.begun[pair] = now
+		c.running[pair] = true
 		first := a.monitors.config(election.HostConfig{Host: h, Name: pair.other}, set.login())
 		second := a.monitors.config(election.HostConfig{Host: h, Name: pair.name}, set.login())
 		root, self, life := a.ctx.ActorSystem().Root, a.ctx.Self(), c.life
@@ -75,6 +80,7 @@ func (c *namesakes) compare(a *decider, now time.Time) {
 
 // compared takes a result in. Only a sure one brings a name back to its addresses.
 func (c *namesakes) compared(a *decider, now time.Time, m compared) {
+	delete(c.running, m.namesake)
 	if _, wanted := c.begun[m.namesake]; !wanted {
 		return
 	}

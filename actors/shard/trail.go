@@ -5,6 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard/trail"
 )
 
@@ -17,7 +18,7 @@ func tellTrail(a *decider, now time.Time) {
 			a.logTransition(now, zerolog.WarnLevel, "left behind", e.Host, e.Why)
 			if e.LaterTimeline {
 				// The primary's address may have moved to the promoted server, which only a new connection can show.
-				a.monitors.reconnect(a.ctx, a.election.View().Elected, now)
+				a.monitors.reconnect(a.ctx, a.election.View().Elected, &monitor.Reconnect{Before: now})
 			}
 		case trail.Follows:
 			a.logTransition(now, zerolog.InfoLevel, "follows", e.Host, "it replays the primary's WAL again")
