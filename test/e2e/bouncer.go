@@ -18,6 +18,7 @@ type Bouncer struct {
 	Place
 	Dir, Program string
 	Words        *strings.Replacer
+	Zone         *Zone // the names that it can resolve; nil: the machine's
 }
 
 // PlainINI is followed by more lines of [pgbouncer], and other sections.
@@ -67,7 +68,11 @@ func (b *Bouncer) File(name, text string) {
 // Start starts a process, with a socket as systemd passes it unless that is nil, and waits until the process itself listens.
 func (b *Bouncer) Start(socket *os.File, flags ...string) *exec.Cmd {
 	b.T.Helper()
-	c := exec.Command("sh", slices.Concat([]string{"-c", `LISTEN_PID=$$ exec "$@" pgbouncer.ini 2>>stderr`, "sh", b.Program}, flags)...)
+	argv := slices.Concat([]string{"sh", "-c", `LISTEN_PID=$$ exec "$@" pgbouncer.ini 2>>stderr`, "sh", b.Program}, flags)
+	if b.Zone != nil {
+		argv = b.Zone.run(argv...)
+	}
+	c := exec.Command(argv[0], argv[1:]...)
 	if c.Dir = b.Dir; socket != nil {
 		c.ExtraFiles, c.Env = []*os.File{socket}, append(os.Environ(), "LISTEN_FDS=1")
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Zone is all the names that a Fencepost can resolve: it runs in a mount namespace with an /etc/hosts of its own, and asks no name
-// server. Each server has a loopback address, all with one port.
+// server but those of NameServers. Each server has a loopback address, all with one port.
 type Zone struct {
 	t         testing.TB
 	dir, Port string
@@ -39,7 +39,8 @@ func NewZone(t testing.TB) *Zone {
 }
 
 func (z *Zone) run(argv ...string) []string {
-	const script = `mount --bind "$0/hosts" /etc/hosts && mount --bind "$0/nsswitch.conf" /etc/nsswitch.conf && exec "$@"`
+	const script = `mount --bind "$0/hosts" /etc/hosts && mount --bind "$0/nsswitch.conf" /etc/nsswitch.conf &&
+		{ [ ! -e "$0/resolv.conf" ] || mount --bind "$0/resolv.conf" /etc/resolv.conf; } && exec "$@"`
 	return append([]string{"unshare", "--map-root-user", "--mount", "sh", "-c", script, z.dir}, argv...)
 }
 

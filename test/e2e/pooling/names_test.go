@@ -1,0 +1,107 @@
+package pooling
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/relay"
+	. "fencepost/test/e2e"
+)
+
+const firstIP, secondIP = "127.0.1.1", "127.0.1.2"
+
+// named is a pooler that runs from a pgbouncer.ini, whose server has a name and two addresses.
+type named struct {
+	*Bouncer
+	dns           *NameServer
+	first, second *relay.Relay
+}
+
+// layNamed does not start the pooler. The name leads to both addresses.
+func layNamed(t *testing.T, lines string) *named {
+	z := NewZone(t)
+	n := &named{dns: z.NameServers(1)[0]}
+	n.dns.Answers(firstIP, secondIP)
+	ini := strings.ReplaceAll(PlainINI, "$PG", fmt.Sprintf("host=db.test port=%s dbname=$DB", z.Port))
+	n.Bouncer = LayBouncer(t, BareLab(t), ini+lines)
+	n.Zone = z
+	n.first = relay.At(z.Addr(firstIP), n.Node.Addr())
+	t.Cleanup(n.first.Close)
+	n.second = relay.At(z.Addr(secondIP), n.Node.Addr())
+	t.Cleanup(n.second.Close)
+	Await(t, "the relays listen", func() bool { return n.first.Listens() && n.second.Listens() })
+	return n
+}
+
+func TestAddressesOfANameTakeTurns(t *testing.T) {
+	t.Parallel()
+	n := layNamed(t, "")
+	n.Start(nil)
+	for range 6 {
+		n.Holder()
+	}
+	if first, second := n.first.Open(), n.second.Open(); first == 0 || second == 0 {
+		t.Errorf("the addresses have %d and %d connections", first, second)
+	}
+}
+
+// Nobody waits for server_connect_timeout while another address of the name works.
+func TestAddressOfANameDropsPackets(t *testing.T) {
+	t.Parallel()
+	n := layNamed(t, "server_connect_timeout = 3600\n")
+	Must(t, n.first.Cut())
+	n.Start(nil)
+	for range 4 {
+		n.Holder()
+	}
+}
+
+// New server connections go to the last known addresses while DNS fails.
+func TestPoolGrowsWhileDNSFails(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*NameServer){
+		"silence":      (*NameServer).FallsSilent,
+		"SERVFAIL":     func(s *NameServer) { s.Fails(ServerFailure) },
+		"no such name": func(s *NameServer) { s.Fails(NoSuchName) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := layNamed(t, "dns_max_ttl = 3600\n")
+			n.Start(nil)
+			n.Holder()
+			fail(n.dns)
+			n.Holder()
+			n.Holder()
+		})
+	}
+}
+
+// A connection whose login was under way when its address left DNS is replaced like the open ones.
+func TestNameMovesDuringALogin(t *testing.T) {
+	t.Parallel()
+	n := layNamed(t, "dns_max_ttl = 1\nserver_connect_timeout = 3600\n")
+	n.dns.Answers(firstIP)
+	late := relay.Late{Min: 3 * time.Second, Max: 3 * time.Second}
+	n.first.SetLate(late, relay.Late{})
+	n.Start(nil)
+	served := make(chan error, 1)
+	go func() {
+		served <- n.With(func(c *Raw) error {
+			_, err := c.Query("SELECT 1")
+			return err
+		})
+	}()
+	Await(t, "the login has begun", func() bool { return n.first.Open() > 0 })
+	n.dns.Answers(secondIP)
+	console := n.Client("user", "ops", "database", "pgbouncer")
+	Await(t, "the new address is known", func() bool {
+		answer, err := console.Exchange(1, Query("SHOW DNS_HOSTS"))
+		Must(t, err)
+		return strings.Contains(answer, secondIP)
+	})
+	n.first.SetLate(relay.Late{}, relay.Late{})
+	Must(t, <-served)
+	Await(t, "the old address has no connection", func() bool { return n.first.Open() == 0 })
+}
