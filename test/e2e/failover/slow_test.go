@@ -52,3 +52,21 @@ func TestServerWithSlowLogins(t *testing.T) {
 		Should(t, c.Close(t.Context()))
 	})
 }
+
+// A promoted standby is elected although its monitor has to log in again, which takes seconds.
+func TestFailoverWithSlowLogins(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	old, next := g.Nodes[0], g.Nodes[1]
+	g.Writes(old)
+	admin, err := next.Connect(t.Context(), "postgres")
+	Must(t, err)
+	defer admin.Close(t.Context())
+	Must(t, next.Configure(map[string]string{"pre_auth_delay": "4"}))
+	Must(t, old.Kill())
+	_, err = admin.Exec(t.Context(), `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+		WHERE backend_type = 'client backend' AND pid <> pg_backend_pid(); SELECT pg_promote()`)
+	Must(t, err)
+	g.Node = next
+	g.Writes(next)
+}
