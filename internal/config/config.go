@@ -56,7 +56,7 @@ type Config struct {
 	origin    origin
 	source    Secret            // the file's text: it may hold secrets
 	files     map[string]string // read besides, with their stamps
-	awaited   bool              // auth_file is not there yet
+	awaited   string            // why auth_file is not whole yet; "" if it is
 }
 
 // Load reads and validates the file at path and resolves its secrets. The error is a *Problems that lists everything

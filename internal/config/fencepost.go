@@ -198,6 +198,9 @@ type Fencepost struct {
 	// change, add the old secret as a third field. Fencepost reloads this file, auth_hba_file and auth_ident_file when they
 	// change, unless they contain an error. Paths are relative to the settings file.
 	AuthFile string `key:"auth_file" default:"" reload:"yes"`
+	// Accept a third field in plain text in auth_file as the user's old password. It is off when Fencepost runs a pgbouncer.ini,
+	// because PgBouncer ignores that field, so it may be a remark. An md5 hash or a SCRAM verifier there is always accepted.
+	AuthFileOldPasswords bool `key:"auth_file_old_passwords" default:"true" reload:"yes"`
 	// File in the format of pg_hba.conf that says who may log in, from where and by which method. It is used with auth_type
 	// "hba".
 	AuthHBAFile string `key:"auth_hba_file" default:"" reload:"yes"`

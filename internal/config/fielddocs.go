@@ -44,6 +44,7 @@ var fieldDocs = map[string]string{
 	"fencepost.application_name_add_host":     "Append the client's address and port to its application_name at login, so that pg_stat_activity shows where a query came from.",
 	"fencepost.auth_dbname":                   "Database (a [databases.NAME] section) in which auth_query runs. With \"\", it runs in the database that the client connects to.",
 	"fencepost.auth_file":                     "File of additional users, in the format of PgBouncer's userlist.txt: \"name\" \"secret\" on each line. During a password change, add the old secret as a third field. Fencepost reloads this file, auth_hba_file and auth_ident_file when they change, unless they contain an error. Paths are relative to the settings file.",
+	"fencepost.auth_file_old_passwords":       "Accept a third field in plain text in auth_file as the user's old password. It is off when Fencepost runs a pgbouncer.ini, because PgBouncer ignores that field, so it may be a remark. An md5 hash or a SCRAM verifier there is always accepted.",
 	"fencepost.auth_hba_file":                 "File in the format of pg_hba.conf that says who may log in, from where and by which method. It is used with auth_type \"hba\".",
 	"fencepost.auth_ident_file":               "File of user name maps in the format of pg_ident.conf, for rules with map=.",
 	"fencepost.auth_ldap_options":             "LDAP server and search options for auth_type \"ldap\", written as in pg_hba.conf.",

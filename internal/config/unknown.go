@@ -75,7 +75,7 @@ func nearest(name string, known []string) (string, bool) {
 	name = strings.ToLower(name)
 	best, least := "", len(name)/3+2
 	for _, word := range known {
-		if d := distance(name, word); d < least {
+		if d := Distance(name, word); d < least {
 			best, least = word, d
 		}
 	}
@@ -87,8 +87,8 @@ func nearest(name string, known []string) (string, bool) {
 	return best, best != ""
 }
 
-// distance is Levenshtein's, in bytes.
-func distance(a, b string) int {
+// Distance is the number of bytes to insert, delete or replace to make b of a (Levenshtein).
+func Distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -5,14 +5,16 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"unicode"
 )
 
 const noSuchFile = "there is no such file"
 
-// keepUsers refuses settings that are to follow c if they have lost its auth_file: a file that is being replaced must not lock everybody out.
+// keepUsers refuses settings that are to follow c if their auth_file has vanished or is cut off. A file that is being replaced must not
+// lock users out.
 func (c *Config) keepUsers(next *Config, err error) (*Config, error) {
-	if err == nil && next.awaited && c.Fencepost.AuthFile != "" && !c.awaited {
-		return nil, &Problems{Path: c.Path, List: []Problem{newProblem(noSuchFile, next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})}}
+	if err == nil && next.awaited != "" && c.Fencepost.AuthFile != "" && c.awaited == "" {
+		return nil, &Problems{Path: c.Path, List: []Problem{newProblem(next.awaited, next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})}}
 	}
 	return next, err
 }
@@ -21,7 +23,8 @@ func (c *Config) keepUsers(next *Config, err error) (*Config, error) {
 func (r *reader) readUserlist(c *Config) {
 	path := c.Fencepost.AuthFile
 	text, err := accessFiles{r, "auth_file"}.Read(path)
-	if c.awaited = errors.Is(err, fs.ErrNotExist); c.awaited {
+	if errors.Is(err, fs.ErrNotExist) {
+		c.awaited = noSuchFile
 		r.tolerate(noSuchFile, "its users can log in once the file exists", path, "fencepost", "auth_file")
 		return
 	}
@@ -30,38 +33,68 @@ func (r *reader) readUserlist(c *Config) {
 		return
 	}
 	n := 0
+	var remarks []string // the places of third fields that are ignored
 	for line := range strings.Lines(string(text)) {
 		n++
+		at := fmt.Sprintf("%s:%d: ", path, n)
 		name, written, rule := userlistLine(strings.TrimRight(line, "\r\n"))
-		if name == "" && rule == "" {
-			continue
+		switch {
+		case rule != "" && !strings.Contains(line, `"`): // It was not meant as a user: psql's "(1 row)", for example.
+			r.warn(at+rule+"; "+lineSkipped, nil, "fencepost", "auth_file")
+		case rule != "":
+			r.tolerate(at+rule, lineSkipped, nil, "fencepost", "auth_file")
+			if !strings.HasSuffix(line, "\n") {
+				c.awaited = at + rule
+			}
+		case name != "":
+			if NewSecret(written[1]).Plaintext() && !c.Fencepost.AuthFileOldPasswords {
+				remarks = append(remarks, at)
+				written[1] = ""
+			}
+			r.listUser(c, at, name, written)
 		}
-		if rule == "" {
-			rule = nameRule(name)
-		}
-		var secret Secret
-		if rule == "" {
-			secret, rule = listedSecret(written)
-		}
-		if rule != "" {
-			r.problem(fmt.Sprintf("%s:%d: %s", path, n, rule), nil, "fencepost", "auth_file")
-			continue
-		}
-		u := c.Users[name]
-		if u == nil {
-			u = &User{Name: name}
-			c.Users[name] = u
-		}
-		if !r.has("users", name, "password") {
-			u.Password, u.listed = secret, true // the last line counts, as in PgBouncer
-		}
+	}
+	if len(remarks) > 0 {
+		r.warn(fmt.Sprintf("%sa third field in plain text is ignored, as in PgBouncer (lines with one: %d); "+
+			"if these fields are old passwords, turn on auth_file_old_passwords", remarks[0], len(remarks)), nil, "fencepost", "auth_file")
 	}
 }
 
-// userlistLine reads a line "name" "secret" of a userlist.txt, or "name" "secret" "old secret", of which PgBouncer ignores the third word; so
-// is what is behind it. The name is "" where there is nothing. rule says what is wrong, without the secrets.
+const lineSkipped = "the line is skipped"
+
+// listUser adds the user of one line, with its secret and its old secret. at is the place of the line, as a message begins with it.
+func (r *reader) listUser(c *Config, at, name string, written [2]string) {
+	rule := nameRule(name)
+	if rule == "" && written[0] != "" {
+		rule = secretRule(written[0])
+	}
+	if rule != "" {
+		r.tolerate(at+rule, lineSkipped, nil, "fencepost", "auth_file")
+		return
+	}
+	secret := NewSecret(written[0])
+	if secret.IsSet() && written[1] != "" {
+		if rule = secretRule(written[1]); rule == "" {
+			secret, rule = secret.changing(NewSecret(written[1]))
+		}
+		if rule != "" {
+			r.tolerate(at+rule, "the third field is ignored", nil, "fencepost", "auth_file")
+		}
+	}
+	u := c.Users[name]
+	if u == nil {
+		u = &User{Name: name}
+		c.Users[name] = u
+	}
+	if !r.has("users", name, "password") {
+		u.Password, u.listed = secret, true // the last line counts, as in PgBouncer
+	}
+}
+
+// userlistLine reads a line "name" "secret" of a userlist.txt, or "name" "secret" "old secret", and ignores the rest of it. The name is ""
+// for an empty line or a comment. rule says what is wrong, without the secrets.
 func userlistLine(line string) (name string, secrets [2]string, rule string) {
-	line = strings.TrimLeft(line, " \t")
+	line = strings.TrimSpace(line)
 	if line == "" || line[0] == ';' || line[0] == '#' {
 		return "", secrets, ""
 	}
@@ -69,7 +102,9 @@ func userlistLine(line string) (name string, secrets [2]string, rule string) {
 	if !ok {
 		return "", secrets, `a line must begin with a name in double quotes`
 	}
-	if secrets[0], line, ok = quotedWord(strings.TrimLeft(line, " \t")); !ok {
+	// PgBouncer skips any text before the secret. A word is not skipped here: it may be a secret without quotes, followed by a remark.
+	separates := func(r rune) bool { return r != '"' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	if secrets[0], line, ok = quotedWord(strings.TrimLeftFunc(line, separates)); !ok {
 		return "", secrets, "the name must be followed by a secret in double quotes"
 	}
 	if name == "" {
@@ -77,20 +112,6 @@ func userlistLine(line string) (name string, secrets [2]string, rule string) {
 	}
 	secrets[1], _, _ = quotedWord(strings.TrimLeft(line, " \t"))
 	return name, secrets, ""
-}
-
-// listedSecret is what a line of a userlist.txt has of its user.
-func listedSecret(written [2]string) (s Secret, rule string) {
-	for _, text := range written {
-		if text != "" && rule == "" {
-			rule = secretRule(text)
-		}
-	}
-	s = NewSecret(written[0])
-	if rule != "" || written[0] == "" || written[1] == "" {
-		return s, rule
-	}
-	return s.changing(NewSecret(written[1]))
 }
 
 // quotedWord reads "…", in which "" stands for one quote.

@@ -71,6 +71,9 @@ func translate(path string, o options) (*config.Translation, error) {
 		}
 	}
 	im.outside(entries)
+	if len(im.refusals) > 0 {
+		return nil, &config.Problems{Path: path, List: im.refusals}
+	}
 	im.made.Text = im.out.String()
 	return &im.made, nil
 }
@@ -82,6 +85,7 @@ type importer struct {
 	file, at  string // the file, and the line of it that is being written anew
 	socketDir string
 	peerID    string
+	refusals  []config.Problem // the mistakes that stop a start
 }
 
 func (im *importer) line(format string, args ...any) {
@@ -101,7 +105,7 @@ var defaults = []struct{ key, value string }{
 	{"listen_addr", `""`}, {"listen_backlog", "128"}, {"pool_mode", `"session"`}, {"max_client_conn", "100"},
 	{"ignore_startup_parameters", "[]"}, {"auth_type", `"md5"`}, {"sigterm", `"wait_for_clients"`}, {"admin_http", `""`}, {"query_wait_notify", `"5s"`},
 	{"like_pgbouncer", "true"}, {"trust_listed_only", "true"}, {"log_format", `"pgbouncer"`}, {"log_wait", "true"}, {"log_stats", "true"}, {"syslog_ident", `"pgbouncer"`},
-	{"server_check_query", `"<empty>"`}, {"tcp_defer_accept", "true"}, {"cancel_ack_timeout", `"10s"`},
+	{"server_check_query", `"<empty>"`}, {"tcp_defer_accept", "true"}, {"cancel_ack_timeout", `"10s"`}, {"auth_file_old_passwords", "false"},
 }
 
 // renamed are settings with another name here.

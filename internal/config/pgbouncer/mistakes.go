@@ -29,6 +29,17 @@ func keysOf[Section any](more ...string) (all []string) {
 	return append(all, more...)
 }
 
+// refuse stops the start if a key that has no effect was meant as one of TLS or authentication, and reports whether it was.
+func (im *importer) refuse(e entry) bool {
+	meant := securityKeyMeant(e)
+	if meant == "" {
+		return false
+	}
+	rule := "the key is unknown here, did you mean " + meant + "? A mistake in a key of TLS or authentication is not skipped"
+	im.refusals = append(im.refusals, config.Problem{At: e.at, Key: e.key, Rule: rule})
+	return true
+}
+
 // mistake notes what PgBouncer would refuse the file for.
 func (im *importer) mistake(e entry, what string) {
 	im.made.Notes = append(im.made.Notes, config.Problem{At: e.at, Key: e.key, Rule: what, Mistake: true})
@@ -38,6 +49,9 @@ func (im *importer) mistake(e entry, what string) {
 func (im *importer) unknown(e entry) bool {
 	if slices.Contains(keys[e.section], e.key) {
 		return false
+	}
+	if im.refuse(e) {
+		return true
 	}
 	others := slices.DeleteFunc(slices.Clone(keys[e.section]), func(key string) bool { return key == "hosts" }) // it is made of host and port
 	hint := config.DidYouMean(e.key, others)
@@ -52,9 +66,12 @@ func (im *importer) unknown(e entry) bool {
 // outside notes the entries that stand in none of the sections.
 func (im *importer) outside(entries []entry) {
 	for _, e := range entries {
-		if e.section == "" {
+		switch {
+		case slices.Contains(sections, e.section):
+		case im.refuse(e):
+		case e.section == "":
 			im.mistake(e, "has no effect; it is before the first section")
-		} else if !slices.Contains(sections, e.section) {
+		default:
 			im.mistake(e, "there is no section ["+e.section+"]"+config.DidYouMean(e.section, sections))
 		}
 	}

@@ -50,7 +50,8 @@ func TestINIAsSaved(t *testing.T) {
 // What PgBouncer refuses starts, as a mistake.
 func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ database, more, want string }{
-		{"host=a", "client_tls_sslmod = require", "p.ini:4: client_tls_sslmod: has no effect; the key is unknown, did you mean client_tls_sslmode?"},
+		{"host=a", "pool_mod = session", "p.ini:4: pool_mod: has no effect; the key is unknown, did you mean pool_mode?"},
+		{"host=a", "max_user_conns = 1", "the key is unknown"},
 		{"host=a", "pkt_buff = 1", "did you mean pkt_buf?"},
 		{"hots=a", "listen_port = 1", "p.ini:2: hots: has no effect; the key is unknown, did you mean host?"},
 		{"max_db_conections=0", "listen_port = 1", "did you mean max_db_connections?"},

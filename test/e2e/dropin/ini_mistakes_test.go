@@ -11,14 +11,14 @@ import (
 // A misspelt key fails check, and the start logs an error. With auth_type any a database without a user lets nobody in.
 func TestMistakesInINI(t *testing.T) {
 	t.Parallel()
-	b := LayBouncer(t, BareLab(t), PlainINI+"auth_type = any\nclient_tls_sslmod = require\n[databases]\napp = $PG user="+AnyUser)
-	const hint = "client_tls_sslmod: has no effect; the key is unknown, did you mean client_tls_sslmode?"
+	b := LayBouncer(t, BareLab(t), PlainINI+"auth_type = any\npool_mod = session\n[databases]\napp = $PG user="+AnyUser)
+	const hint = "pool_mod: has no effect; the key is unknown, did you mean pool_mode?"
 	out, err := exec.Command(b.Program, "check", b.Dir+"/pgbouncer.ini").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), hint) || strings.Contains(string(out), "no problems") {
 		t.Errorf("check: %v\n%s", err, out)
 	}
 	b.Start(nil)
-	b.Logs(`\] ERROR settings: mistake at=pgbouncer.ini:\d+ .*did you mean client_tls_sslmode`)
+	b.Logs(`\] ERROR settings: mistake at=pgbouncer.ini:\d+ .*did you mean pool_mode`)
 	b.File("stderr", "") // the error is expected
 	b.Client("user", "anybody").Terminate()
 	c := MustDial(t, b.Place.Addr)
