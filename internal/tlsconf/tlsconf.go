@@ -52,7 +52,10 @@ type Settings struct {
 }
 
 // Files is what Settings name, as read.
-type Files struct{ Key, Cert, CA, CRL, More string }
+type Files struct {
+	Key, Cert, CRL, More string
+	CA                   *x509.CertPool // shared, and the same while the contents are; nil for none
+}
 
 // Fault is something wrong with one of the settings: Key is its name without the side's prefix, such as "cert_file".
 type Fault struct {
@@ -74,7 +77,7 @@ func (s Settings) Read() (f Files, err error) {
 	for _, file := range []struct {
 		key, path string
 		to        *string
-	}{{"key_file", s.KeyFile, &f.Key}, {"cert_file", s.CertFile, &f.Cert}, {"ca_file", s.CAFile, &f.CA}, {"crl_file", s.CRLFile, &f.CRL}} {
+	}{{"key_file", s.KeyFile, &f.Key}, {"cert_file", s.CertFile, &f.Cert}, {"crl_file", s.CRLFile, &f.CRL}} {
 		if file.path == "" {
 			continue
 		}
@@ -83,6 +86,11 @@ func (s Settings) Read() (f Files, err error) {
 			return Files{}, &Fault{file.key, err}
 		}
 		*file.to = string(b)
+	}
+	if s.CAFile != "" {
+		if f.CA, err = readBundle(s.CAFile); err != nil {
+			return Files{}, &Fault{"ca_file", err}
+		}
 	}
 	if f.More, err = readMore(s.More); err != nil {
 		return Files{}, &Fault{"more_certs", err}
@@ -141,17 +149,10 @@ func (s Settings) base(f Files) (*tls.Config, *x509.CertPool, error) {
 		}
 		c.Certificates = []tls.Certificate{*pair}
 	}
-	if f.CA == "" {
-		if f.CRL != "" {
-			return nil, nil, &Fault{"crl_file", errors.New("must be set together with ca_file: it lists certificates that those CAs have revoked")}
-		}
-		return c, nil, nil
+	if f.CA == nil && f.CRL != "" {
+		return nil, nil, &Fault{"crl_file", errors.New("must be set together with ca_file: it lists certificates that those CAs have revoked")}
 	}
-	authorities := x509.NewCertPool()
-	if !authorities.AppendCertsFromPEM([]byte(f.CA)) {
-		return nil, nil, &Fault{"ca_file", errors.New("holds no certificate in PEM form")}
-	}
-	return c, authorities, nil
+	return c, f.CA, nil
 }
 
 // certificate is a chain with its key. Errors are *Fault.
