@@ -2,6 +2,9 @@ module fencepost
 
 go 1.26.0
 
+// libpq accepts a certificate with a negative serial number, which Go refuses by default.
+godebug x509negativeserial=1
+
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/asynkron/protoactor-go v0.0.0-20240822202345-3c0e61ca19c9
