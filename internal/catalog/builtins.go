@@ -7,8 +7,8 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// builtinNames are the functions of PostgreSQL 12 to 18 that SQL can call, those with a form that is not immutable behind an empty line.
-// One that a newer server adds is unknown, and so Opaque. TestBuiltins writes the file.
+// builtinNames are the functions of PostgreSQL 12 to 19 that SQL can call, those with a form that is not immutable behind an empty line.
+// One that a newer server adds is unknown, and so Opaque. TestBuiltins adds those of one version to the file.
 //
 //go:embed builtins.txt
 var builtinNames string

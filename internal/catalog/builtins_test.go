@@ -12,7 +12,7 @@ import (
 	"fencepost/soak/rig/pgcluster"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write builtins.txt from all versions of PostgreSQL")
+var rewrite = flag.Bool("rewrite", false, "add to builtins.txt the functions of the version of PostgreSQL that FENCEPOST_PG names")
 
 // callableBuiltins are those that SQL can call, and whether each has a form that is not immutable.
 func callableBuiltins(t *testing.T, node *pgcluster.Node, into map[string]bool) {
@@ -50,9 +50,14 @@ func TestBuiltins(t *testing.T) {
 		t.Skip("writes builtins.txt with -rewrite; TestOnPostgreSQL checks it")
 	}
 	all := map[string]bool{}
-	for _, version := range pgcluster.Versions() {
-		callableBuiltins(t, pgcluster.New(t, pgcluster.Options{Version: version}).Primary(), all)
+	immutable, others, _ := strings.Cut(builtinNames, "\n\n")
+	for name := range strings.FieldsSeq(immutable) {
+		all[name] = false
 	}
+	for name := range strings.FieldsSeq(others) {
+		all[name] = true
+	}
+	callableBuiltins(t, pgcluster.New(t, pgcluster.Options{}).Primary(), all)
 	var parts [2]string
 	for i := range parts {
 		line := ""
