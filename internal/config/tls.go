@@ -23,7 +23,7 @@ func (c *Config) ServerTLS(shard *Shard) tlsconf.Settings {
 	f := &c.Fencepost
 	return shard.ownTLS().over(tlsconf.Settings{Mode: tlsconf.Mode(f.ServerTLSMode), CAFile: f.ServerTLSCAFile, CRLFile: f.ServerTLSCRLFile,
 		KeyFile: f.ServerTLSKeyFile, CertFile: f.ServerTLSCertFile, Binding: tlsconf.Mode(f.ServerChannelBinding),
-		Protocols: f.ServerTLSProtocols, Ciphers: f.ServerTLSCiphers, CommonName: f.LikePgBouncer})
+		Protocols: f.ServerTLSProtocols, Ciphers: f.ServerTLSCiphers})
 }
 
 // HostTLS is ServerTLS for each host of a shard; nil where no host has settings of its own.

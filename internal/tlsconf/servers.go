@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
 	"fencepost/internal/pgerr"
@@ -29,15 +28,9 @@ func (s Settings) ForServers(f Files) (*tls.Config, error) {
 	if err != nil {
 		return nil, &Fault{"crl_file", err}
 	}
-	if s.Mode == VerifyFull {
-		revoked.refuse(c)
-	}
 	c.RootCAs = authorities
 	c.InsecureSkipVerify = s.Mode != VerifyFull
-	if s.Mode == VerifyFull && s.CommonName {
-		c.ServerName = nameInSecure
-	}
-	if s.Mode == VerifyCA || c.ServerName == nameInSecure {
+	if s.Mode.Verifies() {
 		c.VerifyConnection = func(st tls.ConnectionState) error {
 			opts := x509.VerifyOptions{Roots: authorities, Intermediates: x509.NewCertPool()}
 			for _, between := range st.PeerCertificates[1:] {
@@ -138,11 +131,8 @@ func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode
 		return nil, errors.New("the TLS settings for this host changed while connecting")
 	}
 	cfg = cfg.Clone()
-	if chain := cfg.VerifyConnection; cfg.ServerName == nameInSecure {
-		cfg.InsecureSkipVerify = true // chain and verifyName take the place of crypto/tls's check
-		cfg.VerifyConnection = func(st tls.ConnectionState) error {
-			return errors.Join(chain(st), verifyName(st.PeerCertificates[0], host))
-		}
+	if !cfg.InsecureSkipVerify {
+		verifyAsLibpq(cfg, host)
 	}
 	cfg.ServerName = host
 	interrupted := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
@@ -169,14 +159,4 @@ func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode
 		return nil, handshakeError{fmt.Errorf("TLS handshake: %w", err)}
 	}
 	return tc, nil
-}
-
-// nameInSecure is the ServerName of a configuration with Settings.CommonName. No certificate has it, so any use but Secure's fails.
-const nameInSecure = "(checked by Secure)"
-
-func verifyName(c *x509.Certificate, host string) error {
-	if len(c.DNSNames)+len(c.IPAddresses) == 0 && host != "" && strings.EqualFold(c.Subject.CommonName, host) {
-		return nil
-	}
-	return c.VerifyHostname(host)
 }

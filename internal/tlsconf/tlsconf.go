@@ -47,8 +47,6 @@ type Settings struct {
 	More                      string // other certificates for clients to see, as Join makes it
 	Binding                   Mode   // of logins to the server's certificate: Disable, Require, or else where the server can
 	Protocols, Ciphers, Curve string // as Protocols, Ciphers and Curves take them
-	// CommonName: verify-full takes the common name of a server's certificate that has no alternative names, as libpq does.
-	CommonName bool
 }
 
 // Files is what Settings name, as read.

@@ -48,10 +48,14 @@ type Authority struct {
 type Pair struct{ Cert, Key string }
 
 // New makes an authority whose files are in the owner's folder.
-func New(t Owner) *Authority {
+func New(t Owner) *Authority { return NewConstrained(t) }
+
+// NewConstrained makes an authority that may certify only host names in these domains, or any name if there is no domain.
+func NewConstrained(t Owner, domains ...string) *Authority {
 	a := &Authority{t: t, dir: t.TempDir(), Pool: x509.NewCertPool()}
 	a.must(os.Chmod(a.dir, 0o755)) // a server runs as another user
 	about := &x509.Certificate{Subject: pkix.Name{CommonName: "test authority"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
+	about.PermittedDNSDomains = domains
 	pair := a.issue("ca", about)
 	a.CA = pair.Cert
 	a.Pool.AddCert(a.cert)

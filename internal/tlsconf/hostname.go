@@ -1,0 +1,61 @@
+package tlsconf
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"net"
+	"slices"
+)
+
+// verifyAsLibpq replaces the check that crypto/tls makes for verify-full, which knows fewer places for a host's name than libpq does.
+// cfg.VerifyConnection must check the chain.
+func verifyAsLibpq(cfg *tls.Config, host string) {
+	verifyChain := cfg.VerifyConnection
+	cfg.InsecureSkipVerify = true
+	cfg.VerifyConnection = func(st tls.ConnectionState) error {
+		shown := st.PeerCertificates
+		leaf := shown[0]
+		if namesHostElsewhere(leaf, host) {
+			leaf = withAlternativeName(leaf, host)
+		}
+		st.PeerCertificates = append([]*x509.Certificate{leaf}, shown[1:]...)
+		if err := verifyChain(st); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: shown, Err: err}
+		}
+		if err := leaf.VerifyHostname(host); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: shown, Err: err}
+		}
+		return nil
+	}
+}
+
+// namesHostElsewhere reports whether a certificate names a host in a place that only libpq reads. The common name counts if there is no
+// alternative name of the host's kind. An address may also be listed as a DNS name (PostgreSQL's manual, "SSL Support").
+func namesHostElsewhere(c *x509.Certificate, host string) bool {
+	if address := net.ParseIP(host); address != nil {
+		isHost := func(name string) bool { return address.Equal(net.ParseIP(name)) }
+		return slices.ContainsFunc(c.DNSNames, isHost) || len(c.IPAddresses) == 0 && isHost(c.Subject.CommonName)
+	}
+	byCommonName := x509.Certificate{DNSNames: []string{c.Subject.CommonName}}
+	return len(c.DNSNames) == 0 && byCommonName.VerifyHostname(host) == nil
+}
+
+var alternativeNamesOID = asn1.ObjectIdentifier{2, 5, 29, 17}
+
+// withAlternativeName returns a copy of a certificate that lists host. The name constraints of its CAs then apply to that host.
+func withAlternativeName(c *x509.Certificate, host string) *x509.Certificate {
+	listed := *c
+	if address := net.ParseIP(host); address != nil {
+		if short := address.To4(); short != nil { // A constraint matches only addresses of its own length.
+			address = short
+		}
+		listed.IPAddresses = append(slices.Clone(c.IPAddresses), address)
+	} else {
+		listed.DNSNames = []string{host}
+	}
+	// Package x509 checks no constraints on a certificate without this extension.
+	listed.Extensions = append(slices.Clone(c.Extensions), pkix.Extension{Id: alternativeNamesOID})
+	return &listed
+}
