@@ -43,7 +43,8 @@ func (r *reader) readUserlist(c *Config) {
 			r.warn(at+rule+"; "+lineSkipped, nil, "fencepost", "auth_file")
 		case rule != "":
 			r.tolerate(at+rule, lineSkipped, nil, "fencepost", "auth_file")
-			if !strings.HasSuffix(line, "\n") {
+			isCutOff := strings.HasPrefix(strings.TrimSpace(line), `"`) && !strings.HasSuffix(line, "\n")
+			if isCutOff {
 				c.awaited = at + rule
 			}
 		case name != "":

@@ -12,6 +12,10 @@ func TestStrayLinesInUserlist(t *testing.T) {
 		if len(c.Users) != 2 || c.Users["ann"].Password.Reveal() != "1" || c.Users["eve"].Password.Reveal() != "2" {
 			t.Errorf("%s: %v", stray, c.Users)
 		}
+		plain.Write(t, path, `"ann" "1"`+"\n"+`-- see "the wiki"`)
+		if _, err := c.Again(); err != nil {
+			t.Errorf("a stray last line stops a reload: %v", err)
+		}
 		plain.Write(t, path, `"ann" "1`)
 		if _, err := c.Again(); err == nil {
 			t.Error("a file that is cut off takes users away")
