@@ -43,7 +43,7 @@ type inspection struct {
 
 // inspectLogin asks a new connection what has decided its beginning, and what login triggers have left.
 func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspection, err error) {
-	if t.Catalog == nil {
+	if t.Catalog == nil || isConsole(c) {
 		return found, nil
 	}
 	found.origin, err = readOrigin(ctx, c)
@@ -63,6 +63,13 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 		sampleFunctions(ctx, c, t.Catalog)
 	}
 	return found, nil
+}
+
+// isConsole reports whether a connection leads to the console of PgBouncer or Fencepost. That has no catalog, and would take the SET
+// of a query for a change of the pooler's settings.
+func isConsole(c *pgconn.PgConn) bool {
+	version := c.ParameterStatus("server_version")
+	return strings.HasSuffix(version, "/bouncer") || strings.Contains(version, "(Fencepost ")
 }
 
 // sampleFunctions finds names of custom settings for the statements that run before the catalog is known. It does so once for each database.
