@@ -139,7 +139,7 @@ func (e event) words(message string) string {
 func connectFailure(text string) string {
 	kind := "connect failed"
 	switch {
-	case strings.Contains(text, "hostname resolving error"):
+	case strings.Contains(text, "lookup "): // the beginning of every net.DNSError
 		kind = "server DNS lookup failed"
 	case strings.Contains(text, "x509: "):
 		kind = "certificate verify failed"
