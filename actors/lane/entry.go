@@ -44,6 +44,7 @@ type entry struct {
 	dialled time.Time // when its login began
 	counted time.Time // when the shard was told of it
 	arrived bool      // from another loop, and no checkout has had its turn since
+	served  bool      // a client has had it for more than its login
 	outside bool      // it is in hostPool.outside, and the machine has forgotten its slot
 }
 
