@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend"
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/seldom"
 	"fencepost/supervisor/authquery"
 )
 
@@ -20,6 +22,8 @@ type lookups struct {
 	mu     sync.Mutex             // guards askers and closed
 	askers map[asked]*authquery.Asker
 	closed bool
+
+	failures seldom.Shared
 }
 
 // newLookups takes over what the lookups of the last settings, which may be nil, have seen of the users.
@@ -58,6 +62,7 @@ func (l *lookups) of(database string, method auth.Method) func(context.Context, 
 		text, found, err := l.asker(how).Ask(ctx, how.Database.DBName, user)
 		// A database that does not exist, here or on the server, looks like a wrong password.
 		if err != nil && (exists && !l.madeUp(how.Database) || !authquery.NoDatabase(err)) {
+			l.logFailure(database, err)
 			return nil, err
 		}
 		iterations := l.r.cfg.Fencepost.SCRAMIterations
@@ -71,6 +76,13 @@ func (l *lookups) of(database string, method auth.Method) func(context.Context, 
 		}
 		secret.SetIterations(iterations)
 		return l.looks[how.Database.Shard].OrMock(method, user, secret, iterations), nil
+	}
+}
+
+// logFailure gives the reason that the client is not told. The session cannot log it, because it may have ended at client_login_timeout.
+func (l *lookups) logFailure(database string, err error) {
+	if count, due := l.failures.Due(time.Now()); due {
+		l.r.s.log.Warn().Str("database", database).Int("count", count).Err(err).Msg("auth_query failed")
 	}
 }
 
@@ -92,7 +104,7 @@ func (l *lookups) asker(how config.Lookup) *authquery.Asker {
 		return a
 	}
 	f := &l.r.cfg.Fencepost
-	a := authquery.New(l.r.shards[db.Shard], backend.ServerDialer{}, backend.Target{User: how.User, Hosts: l.r.rotation(db),
+	a := authquery.New(l.r.shards[db.Shard], backend.ServerDialer{}, l.r.s.room, backend.Target{User: how.User, Hosts: l.r.rotation(db),
 		Source: l.r.s.keys.source(db.Shard, how.User, how.Password), Timeout: f.ServerConnectTimeout, Tune: tune(f), TLS: l.r.s.serverTLS.of(db.Shard)}, how.Query, connections)
 	if l.closed { // a login that outlives its settings
 		a.Close()

@@ -67,6 +67,7 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 	t.stopShard(ctx, sh.Name)
 	cfg := t.s.config.Load()
 	c := shard.ActorConfig{Shard: sh, Observer: t.s.boot, Fleet: t.fleet, Log: t.s.log, Tracer: t.s.tracer, Lanes: func() []*actor.PID { return t.lanes }}
+	c.Room = t.s.room
 	if section := cfg.Shards[sh.Name]; section != nil && section.HasRoles() {
 		c.Settings = shardSettings(t.s, cfg, section)
 	}

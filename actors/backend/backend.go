@@ -221,7 +221,7 @@ func (b *Backend) end(expected bool, why error) {
 		holder.ServerLost(pgerr.ServerLost(hadWork).WithCause(why))
 	}
 	if wasDialling {
-		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: pgerr.CannotConnect(why), Aborted: expected})
+		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: pgerr.CannotConnect(why), Cause: why, Aborted: expected})
 		return
 	}
 	b.send(&Lost{Backend: b, Epoch: b.epoch, Expected: expected, Doubts: raisedDoubt, Code: b.lastCode, Err: why})

@@ -48,7 +48,7 @@ func (b *Backend) dialled(login *Login, err error) {
 	if err != nil {
 		e, rejected := loginError(err)
 		b.phase = gone
-		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: e, Rejected: rejected})
+		b.send(&DialFailed{Backend: b, Epoch: b.epoch, Err: e, Cause: err, Rejected: rejected})
 		return
 	}
 	b.phase = idle

@@ -90,6 +90,7 @@ type (
 		Backend  *Backend
 		Epoch    uint64
 		Err      *pgerr.Error
+		Cause    error // what Err was made of
 		Rejected bool
 		Aborted  bool // Close came before the login was over
 	}

@@ -59,7 +59,7 @@ func (st *startup) identify() *pgerr.Error {
 	if !demand.Peer && lookup == nil {
 		return st.prove(demand.Method, secret)
 	}
-	st.stepping = true
+	st.stepping, st.looksUp = true, !demand.Peer
 	root, self, user, until := st.root, st.self, st.user, st.deadline
 	uid, known := st.peer, st.peerKnown
 	if until.IsZero() {
@@ -98,9 +98,12 @@ func (st *startup) hasUIDOfThisProcess() bool { return st.peerKnown && st.peer =
 func (st *startup) heard(m any) *pgerr.Error {
 	switch m := m.(type) {
 	case loginTimeout:
+		if st.looksUp {
+			return pgerr.LookupTimeout()
+		}
 		return pgerr.LoginTimeout()
 	case *identified:
-		st.stepping = false
+		st.stepping, st.looksUp = false, false
 		if m.err != nil {
 			return st.failed(m.err)
 		}

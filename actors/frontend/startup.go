@@ -36,6 +36,7 @@ type startup struct {
 	deadline    time.Time // client_login_timeout; zero: none
 	proved      bool      // the client has shown who it is
 	stepping    bool      // a goroutine works on the login
+	looksUp     bool      // that goroutine waits for auth_query
 	stopLookup  func()    // nil: the user is not looked up
 	// peer is the user id of the process behind a Unix socket, if peerKnown.
 	peer       uint32

@@ -200,6 +200,7 @@ func (e *entry) opened() {
 	e.state = fresh // nothing between this and the report may fail: stop relies on it
 	l.reportTo(e.shard, connected)
 	hp.refusal, hp.rejected = nil, false
+	hp.noteLogin(nil)
 	if l.shares {
 		hp.sibling.of.logins.Add(1)
 	}
@@ -319,6 +320,7 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 		}
 		l.reportDialFailed(e, m)
 		hp.refusal, hp.rejected = m.Err, m.Rejected
+		hp.noteLogin(m.Cause)
 	}
 	hp.step(pool.DialFailed{Slot: e.slot, Answer: hp.answer(m)})
 	if hp.machine.Refuses(l.loop.Now()) {

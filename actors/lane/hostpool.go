@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/room"
 )
 
 // hostPool is a lane's part on one host: its backends there, and who waits for one of them. Host pools are made when a host
@@ -33,6 +34,8 @@ type hostPool struct {
 	warm     int           // backends wanted even without waiters
 	effects  []pool.Effect
 	running  bool
+
+	claims []*room.Claim // wait for a connection that comes to rest (room.go)
 
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
 	diversions   diversions

@@ -10,6 +10,7 @@ import (
 
 	"fencepost/internal/auth"
 	"fencepost/internal/role"
+	"fencepost/internal/room"
 	"fencepost/internal/tlsconf"
 )
 
@@ -32,6 +33,8 @@ type Config struct {
 	Source auth.Source
 	// Borrow has the logins for a host that refuses this one; nil: none.
 	Borrow *Logins
+	// Room hears how the monitor's own logins end, so that the pools make way at a full server. It may be nil.
+	Room *room.Room
 	// Dial connects, as net.Dialer.DialContext does; nil: that, without keep-alive.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 

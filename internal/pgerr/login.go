@@ -245,3 +245,11 @@ func LoginTimeout() *Error {
 	return &Error{Severity: SeverityFatal, Code: ProtocolViolated, Message: "client_login_timeout",
 		Hint: "The login took longer than client_login_timeout. Check the client and the network, or raise the setting."}
 }
+
+// LookupTimeout is LoginTimeout for a client that was still waiting for auth_query.
+func LookupTimeout() *Error {
+	e := LoginTimeout()
+	e.Detail = "No server answered auth_query in time."
+	e.Hint = "Fencepost's log has the reason."
+	return e
+}

@@ -50,6 +50,7 @@ func table() []row {
 		{"NoSuchDatabase", NoSuchDatabase("x"), f, "3D000", "no such database: x", false},
 		{"LoginFailed", LoginFailed("x"), f, "28P01", `password authentication failed for user "x"`, false},
 		{"NotAllowed", NotAllowed(), f, "28000", "not allowed", false},
+		{"LookupTimeout", LookupTimeout(), f, "08P01", "client_login_timeout", false},
 		{"LoginTimeout", LoginTimeout(), f, "08P01", "client_login_timeout", false},
 		{"QueryWaitTimeout", QueryWaitTimeout(time.Minute), e, "53300", "query_wait_timeout", false},
 		{"Queued", Queued(), "NOTICE", "00000", "No server connection available in postgres backend, client being queued", true},

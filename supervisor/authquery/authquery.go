@@ -1,6 +1,5 @@
 // Package authquery looks up users who are not in the settings: an Asker runs auth_query on a server, over connections of its own. They
-// take nothing from the pools of clients, and carry nothing that a client has asked for: neither its settings, nor its name other than as
-// a parameter of the query.
+// carry nothing that a client has asked for: neither its settings, nor its name other than as a parameter of the query.
 package authquery
 
 import (
@@ -17,6 +16,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/room"
 )
 
 const (
@@ -36,12 +36,14 @@ const (
 type Asker struct {
 	shard  *shard.Shard
 	dialer backend.Dialer
+	room   *room.Room
 	target backend.Target
 	query  string
 	turns  chan struct{}
 
 	mu      sync.Mutex // guards what follows
 	idle    []*link
+	busy    []*link // those that run the query now
 	closed  bool
 	tidies  bool      // a timer will call tidy
 	vacated time.Time // by Vacate, last
@@ -62,8 +64,8 @@ type link struct {
 
 // New makes an Asker. target is the login, without a database and a host: that is the shard's primary, or a standby while there is none.
 // connections is how many queries run at once; the other logins wait for their turn.
-func New(s *shard.Shard, d backend.Dialer, target backend.Target, query string, connections int) *Asker {
-	return &Asker{shard: s, dialer: d, target: target, query: query, turns: make(chan struct{}, connections)}
+func New(s *shard.Shard, d backend.Dialer, r *room.Room, target backend.Target, query string, connections int) *Asker {
+	return &Asker{shard: s, dialer: d, room: r, target: target, query: query, turns: make(chan struct{}, connections)}
 }
 
 // Errors of an answer that says nothing about the user.
@@ -139,7 +141,7 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 			}
 			fresh = true
 		}
-		secret, found, err = l.ask(ctx, a.query, user)
+		secret, found, err = a.askOn(ctx, l, user)
 		switch {
 		case !l.conn.IsClosed():
 			a.put(l)
@@ -150,6 +152,29 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 			return "", false, true, fmt.Errorf("%w: %w", errLost, err)
 		}
 		l = nil // It had ended while it was idle, or a NAT had forgotten it.
+	}
+}
+
+// askOn runs the query on a connection, which counts as busy meanwhile.
+func (a *Asker) askOn(ctx context.Context, l *link, user string) (secret string, found bool, err error) {
+	a.mu.Lock()
+	a.busy = append(a.busy, l)
+	a.mu.Unlock()
+	defer func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.busy = slices.DeleteFunc(a.busy, func(other *link) bool { return other == l })
+	}()
+	return l.ask(ctx, a.query, user)
+}
+
+// noteLogin has the pools make way at a full server, but only for the first connection to a place. The lookups can share that one.
+func (a *Asker) noteLogin(at place, err error) {
+	a.mu.Lock()
+	hasOne := slices.ContainsFunc(slices.Concat(a.idle, a.busy), func(l *link) bool { return l.place == at })
+	a.mu.Unlock()
+	if !hasOne {
+		a.room.Note(room.Login{Host: at.host, User: a.target.User, Database: at.database}, err)
 	}
 }
 
@@ -276,6 +301,7 @@ func (a *Asker) open(ctx context.Context, at place) (*link, error) {
 	defer cancel()
 	began := time.Now()
 	login, err := a.dialer.Dial(ctx, t)
+	a.noteLogin(at, err)
 	if err != nil {
 		return nil, err
 	}
