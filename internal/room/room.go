@@ -65,7 +65,7 @@ func (r *Room) Note(login Login, err error) {
 		if c := r.claim(limitOf(login, refusal), time.Now()); c != nil {
 			r.show(c)
 		}
-	case err == nil, refused:
+	case err == nil:
 		r.drop(func(c *Claim) bool { return c.Limit.Counts(login) })
 	}
 }

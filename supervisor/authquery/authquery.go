@@ -24,6 +24,8 @@ const (
 	maxLosses = 3
 	// unused is when an idle connection is closed.
 	unused = time.Minute
+	// surplus takes the place of unused for all but one connection to a place, because the server may have no other room for the pools.
+	surplus = time.Second
 	// patience bounds each answer. A login has server_connect_timeout.
 	patience = 5 * time.Second
 	// pause is the time between attempts while no server answers.
@@ -204,13 +206,14 @@ func passes(err error) bool {
 	return !errors.As(err, new(*pgerr.Error)) // auth_user lacks what the server asks for
 }
 
-// popIdle returns an idle connection to the place. Where there is none it returns nil, and closes the oldest other one to make room.
+// popIdle returns the idle connection to the place that was used last, so that the others can expire. Where there is none it returns
+// nil, and closes the oldest other one to make room.
 func (a *Asker) popIdle(at place) *link {
 	var oldest *link
 	defer func() { oldest.close() }()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for i, l := range a.idle {
+	for i, l := range slices.Backward(a.idle) {
 		if l.place == at {
 			a.idle = slices.Delete(a.idle, i, i+1)
 			return l
@@ -246,11 +249,29 @@ func (a *Asker) tidyLater() {
 // tidy closes what was idle for too long, or keeps its server from shutting down.
 func (a *Asker) tidy() {
 	closing := a.shard.View().Closing
-	a.end(func(l *link) bool { return time.Since(l.last) >= unused || slices.Contains(closing, l.host) })
+	kept := a.lastUsed()
+	a.end(func(l *link) bool {
+		limit := surplus
+		if kept[l.place] == l {
+			limit = unused
+		}
+		return time.Since(l.last) >= limit || slices.Contains(closing, l.host)
+	})
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.tidies = false
 	a.tidyLater()
+}
+
+// lastUsed returns for each place the idle connection that was given back last.
+func (a *Asker) lastUsed() map[place]*link {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	last := map[place]*link{}
+	for _, l := range a.idle {
+		last[l.place] = l
+	}
+	return last
 }
 
 // Close ends the idle connections at once, and the others when they are given back.

@@ -1,0 +1,73 @@
+package room
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/internal/pgerr"
+)
+
+var (
+	ours = Login{Host: "a", User: "monitor", Database: "app"}
+	pool = Login{Host: "a", User: "app", Database: "app"}
+	full = &pgconn.PgError{Code: pgerr.TooManyConnections}
+)
+
+// generous is a Room whose pools have so many idle connections. closed counts those that they have given up.
+func generous(connections int) (r *Room, closed *int) {
+	closed = new(int)
+	return New(func(c *Claim) {
+		c.Report(connections)
+		for range 2 { // as two event loops would
+			if c.Meet() {
+				*closed++
+			}
+		}
+	}), closed
+}
+
+func TestPlaceIsKeptForOurLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, closed := generous(5)
+		r.Note(ours, full)
+		r.Note(ours, full)
+		if *closed != 1 || !r.Reserved(pool) || r.Reserved(Login{Host: "b"}) {
+			t.Errorf("%d closed, reserved: %t", *closed, r.Reserved(pool))
+		}
+		r.Note(ours, nil)
+		if r.Reserved(pool) {
+			t.Error("the pools still wait after our login")
+		}
+		r.Note(ours, full)
+		time.Sleep(keepFor)
+		if r.Reserved(pool) {
+			t.Error("the pools still wait for a login that nobody repeats")
+		}
+	})
+}
+
+func TestOnlyConnectionIsKept(t *testing.T) {
+	r, closed := generous(1)
+	r.Note(ours, full)
+	if *closed != 0 || r.Reserved(pool) {
+		t.Errorf("%d closed, reserved: %t", *closed, r.Reserved(pool))
+	}
+}
+
+// Another program takes each freed place, or our login fails for another reason once it has a place.
+func TestPoolsAreNotDrainedInVain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, closed := generous(100)
+		for range 600 {
+			r.Note(ours, full)
+			r.Note(ours, &pgconn.PgError{Code: pgerr.InvalidPassword})
+			time.Sleep(time.Second)
+		}
+		if *closed != 5 {
+			t.Errorf("%d connections were closed in ten minutes, want 5", *closed)
+		}
+	})
+}
