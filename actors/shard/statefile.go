@@ -217,7 +217,8 @@ func writeSynced(path string, text []byte) error {
 
 // stateKeeper knows what the state file holds. One write is under way at a time.
 type stateKeeper struct {
-	known    bool   // it was read, or there was none
+	known    bool   // it was read, there was none, or the shard has begun without it
+	unread   bool   // the read is still under way, so the file must not be replaced
 	path     string // of the file that holds state
 	state    state  // in the file
 	busy     bool
@@ -267,7 +268,7 @@ func (k *stateKeeper) written(now time.Time, log zerolog.Logger, m stateWritten)
 // save writes what is known to the state file at path if that holds anything else. The goroutine ends with the write, which
 // sends stateWritten.
 func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *election.Machine, p *peers, committed trail.Progress, forks []trail.ForkedHost, lostCommits lost.List) {
-	if path == "" || k.busy || now.Before(k.retry) {
+	if path == "" || k.unread || k.busy || now.Before(k.retry) {
 		return
 	}
 	v := e.View()

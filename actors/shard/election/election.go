@@ -267,6 +267,8 @@ func (m *Machine) apply(ev Event) {
 		m.accept(e.Host)
 	case FloorKept:
 		m.seen = e.Seen
+	case FloorRead:
+		m.floorRead(e)
 	case FloorClaim:
 		m.claimed(e)
 	case Configure:

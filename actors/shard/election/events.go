@@ -80,6 +80,11 @@ type (
 	}
 	// FloorKept says when the floor that New was given was seen last.
 	FloorKept struct{ Seen time.Time }
+	// FloorRead is the floor of a state file that was read too late for New, and when it was seen last.
+	FloorRead struct {
+		Floor role.Floor
+		Seen  time.Time
+	}
 	// FloorClaim is what the floor has to be at least by the word of other members, who saw the host on a timeline. The host need not
 	// be in the list. Why says who saw what.
 	FloorClaim struct {
@@ -153,6 +158,7 @@ func (Hosts) event()        {}
 func (Forget) event()       {}
 func (TakeOver) event()     {}
 func (FloorKept) event()    {}
+func (FloorRead) event()    {}
 func (StoodStill) event()   {}
 func (FloorClaim) event()   {}
 func (Seat) event()         {}
@@ -184,6 +190,7 @@ func (e Forget) String() string      { return fmt.Sprintf("forget %d", e.Generat
 func (e TakeOver) String() string    { return fmt.Sprintf("take over %d", e.Generation) }
 func (e StoodStill) String() string  { return fmt.Sprintf("stood still for %v", e.For) }
 func (e FloorKept) String() string   { return "floor kept since " + e.Seen.UTC().Format(time.RFC3339) }
+func (e FloorRead) String() string   { return fmt.Sprintf("floor read: %s", e.Floor) }
 func (e FloorClaim) String() string  { return fmt.Sprintf("floor claim %s: %s", e.Host, e.Floor) }
 func (e Seat) String() string {
 	return fmt.Sprintf("seat %q on timeline %d since %d", e.Host, e.Timeline, e.Tag)

@@ -8,7 +8,7 @@ import (
 	"fencepost/internal/role"
 )
 
-// The floor has two parts: what was seen here, and what other members claim. Both only rise, in raise and claimed. They are kept apart
+// The floor has two parts: what was seen here, and what other members claim. Both only rise, in raise, floorRead and claimed. They are kept apart
 // because a member tells the others only what it saw itself.
 
 // bar is the timeline below which nobody is the primary.
@@ -24,6 +24,23 @@ func (m *Machine) claimed(e FloorClaim) {
 		m.reason("%s", e.Why)
 	}
 	m.claim = e
+}
+
+// floorRead gives a floor that comes late the effect that it would have had in New.
+func (m *Machine) floorRead(e FloorRead) {
+	why := fmt.Sprintf("the state file was read late, and has %s", e.Floor)
+	mayNameTheCluster := m.cfg.SystemID == 0 && e.Floor.SystemID != 0 && e.Floor.Generation >= m.floor.Generation
+	switch {
+	case e.Floor.SystemID != m.floor.SystemID && mayNameTheCluster:
+		m.restart(e.Floor, why)
+		m.seen = e.Seen
+	case e.Floor.SystemID == m.floor.SystemID && e.Floor.Timeline > m.floor.Timeline:
+		m.floor.Timeline = e.Floor.Timeline
+		m.floorHost = ""
+		m.seen = e.Seen
+		m.reason("%s", why)
+	}
+	m.floor.Generation = max(m.floor.Generation, e.Floor.Generation)
 }
 
 // raise lifts the floor to the highest timeline to which a server was promoted, as far as anybody has seen.
