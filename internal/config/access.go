@@ -21,7 +21,17 @@ import (
 // Again reads anew what the settings refer to (secrets in files, auth_file, rules and maps); the settings themselves stay as they
 // were loaded, whatever their file says by now.
 func (c *Config) Again() (*Config, error) {
-	return c.keepUsers(c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
+	next, err := c.keepUsers(c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
+	if err != nil {
+		return nil, err
+	}
+	// A job that fails after the shell has opened its output leaves an empty file. PgBouncer does not notice it without a reload.
+	wasEmptied := next.emptyAuthFile && !c.emptyAuthFile && c.Fencepost.LikePgBouncer
+	if wasEmptied {
+		problem := newProblem("the file has become empty; to remove all its users, run RELOAD", next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})
+		return nil, &Problems{Path: c.Path, List: []Problem{problem}}
+	}
+	return next, nil
 }
 
 // Changed names the files besides the settings file that are not any more as they were read, with their present state; "" for none. It

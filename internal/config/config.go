@@ -50,6 +50,8 @@ type Config struct {
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 
+	emptyAuthFile bool // auth_file has no bytes
+
 	balancers []netip.Prefix // proxy_protocol_networks
 	warnings  []Problem
 	advice    []Problem

@@ -32,6 +32,7 @@ func (r *reader) readUserlist(c *Config) {
 		r.problem("cannot be read: "+reason(err), path, "fencepost", "auth_file")
 		return
 	}
+	c.emptyAuthFile = len(text) == 0
 	n := 0
 	var remarks []string // the places of third fields that are ignored
 	for line := range strings.Lines(string(text)) {

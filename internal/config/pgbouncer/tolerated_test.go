@@ -118,6 +118,24 @@ func TestAuthFileComesLater(t *testing.T) {
 	}
 }
 
+func TestEmptiedAuthFileNeedsAReload(t *testing.T) {
+	path := plain.Write(t, filepath.Join(t.TempDir(), "users"), `"bob" "x"`)
+	c, err := loadText(t, "host=a", "auth_file = "+path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain.Write(t, path, "")
+	if _, err := c.Again(); err == nil || !strings.Contains(err.Error(), "RELOAD") {
+		t.Errorf("without a reload: %v", err)
+	}
+	if c, err = c.Reload(); err != nil || c.Users["bob"] != nil {
+		t.Fatalf("the reload has not removed bob: %v", err)
+	}
+	if _, err := c.Again(); err != nil {
+		t.Errorf("after the reload: %v", err)
+	}
+}
+
 func TestURLInINI(t *testing.T) {
 	for _, database := range []string{"postgres://u:hunter2@db:7/x?sslmode=require", "host=postgres://u:hunter2@db:7/x"} {
 		if _, err := loadText(t, database, ""); err == nil || !strings.Contains(err.Error(), "write host=db port=7,") || strings.Contains(err.Error(), "hunter2") {
