@@ -80,12 +80,15 @@ func (r *run) servesWithPassword(password string) {
 // servesSoon is serves for a trouble that may cost some clients an error first.
 func (r *run) servesSoon() {
 	r.judged = true
-	var last error
-	err := poll.Within(r.t.Context(), poll.Patience, 250*time.Millisecond, func() (bool, error) {
-		last = r.visit(poll.Patience, "127.0.0.1", "secret")
-		return last == nil, nil
-	})
-	try.To(errors.Join(err, last))
+	end := time.Now().Add(poll.Patience)
+	for {
+		err := r.visit(time.Until(end), "127.0.0.1", "secret")
+		if err == nil || time.Until(end) < time.Second {
+			try.To(err)
+			return
+		}
+		r.pass(250 * time.Millisecond)
+	}
 }
 
 // session logs in a client that stays.
@@ -120,6 +123,15 @@ func (r *run) keepBusy(clients int) {
 			poll.Each(ctx, 50*time.Millisecond, func() { _ = c.Exec(ctx, "SELECT pg_sleep(0.2)").Close() })
 		})
 	}
+}
+
+// burst has clients visit at the same moment, and waits for them. Their errors do not count.
+func (r *run) burst(clients int) {
+	var running sync.WaitGroup
+	for range clients {
+		running.Go(func() { _ = r.visit(5*time.Second, "127.0.0.1", "secret") })
+	}
+	running.Wait()
 }
 
 // crowd opens connections that send greeting and nothing more. The function that it returns closes them.

@@ -3,10 +3,12 @@
 package troubles
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -40,6 +42,43 @@ func (r *run) hangDisk() {
 	r.must(err)
 	r.mountDisk("fuse", fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0,allow_other", device))
 	r.t.Cleanup(func() { unix.Close(device) }) // ends the waits
+	r.witnessHangingDisk()
+}
+
+// delayStateFile makes the first read of the state file wait. The file is a pipe, to which the test writes late.
+func (r *run) delayStateFile(delay time.Duration) {
+	var cluster string
+	r.must(r.server.QueryRow(r.t.Context(), "SELECT system_identifier::text FROM pg_control_system()", &cluster))
+	path := r.settings.stateFile
+	r.must(unix.Mkfifo(path, 0o644))
+	isWritten := false
+	r.t.Cleanup(poll.Start(delay, 50*time.Millisecond, func(context.Context) {
+		if isWritten {
+			return
+		}
+		pipe, err := os.OpenFile(path, os.O_WRONLY|unix.O_NONBLOCK, 0)
+		if err != nil {
+			return // nobody reads yet
+		}
+		defer pipe.Close()
+		isWritten = true
+		fmt.Fprintf(pipe, `{"system_identifier":%q,"timeline":1}`, cluster)
+	}))
+}
+
+// postdateFiles moves the times of the pooler's files, and those within the state files, a year ahead.
+func (r *run) postdateFiles() {
+	now := time.Now().UTC()
+	later := now.AddDate(1, 0, 0)
+	stateFiles, err := filepath.Glob(r.settings.stateFile + "*")
+	r.must(err)
+	for _, path := range append(stateFiles, r.path("userlist.txt")) {
+		text, err := os.ReadFile(path)
+		r.must(err)
+		text = bytes.ReplaceAll(text, []byte(now.Format(`"2006-`)), []byte(later.Format(`"2006-`)))
+		r.must(os.WriteFile(path, text, 0o644))
+		r.must(os.Chtimes(path, later, later))
+	}
 }
 
 // logToPipe sends the pooler's standard error to a pipe, and returns the reader's end. Nobody reads from it.

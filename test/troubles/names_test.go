@@ -66,11 +66,6 @@ func (r *run) nameServers(count byte) []*nameServer {
 	return all
 }
 
-func (r *run) witnessQueries(s *nameServer) {
-	r.t.Helper()
-	r.witness("the name server has got a query", func() bool { return s.queries.Load() > 0 })
-}
-
 // serve ends when the socket is closed.
 func (s *nameServer) serve(socket *net.UDPConn) {
 	query := make([]byte, 1500)

@@ -62,12 +62,6 @@ func (r *run) must(err error) {
 	}
 }
 
-// witness waits for the evidence that the trouble has taken effect.
-func (r *run) witness(what string, so func() bool) {
-	r.t.Helper()
-	poll.Await(r.t, "no evidence that "+what, so)
-}
-
 // pass lets a trouble last. A busy machine makes it last longer, which no row minds.
 func (r *run) pass(d time.Duration) { r.must(poll.For(r.t.Context(), d)) }
 

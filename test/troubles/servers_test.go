@@ -4,7 +4,6 @@ package troubles
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"fencepost/soak/rig/pgcluster"
@@ -67,9 +66,4 @@ func (r *run) endSessionsOf(role string) {
 	if ended == 0 {
 		r.t.Fatalf("%s has no session to end", role)
 	}
-}
-
-func (r *run) witnessInServerLog(text string) {
-	r.t.Helper()
-	r.witness("the server has logged "+text, func() bool { return strings.Contains(r.server.Log(), text) })
 }

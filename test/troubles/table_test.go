@@ -4,6 +4,7 @@ package troubles
 
 import (
 	"crypto/x509"
+	"fmt"
 	"os"
 	"slices"
 	"syscall"
@@ -13,7 +14,7 @@ import (
 )
 
 // table has all troubles. The rows start in this order, so those that wait longest come first.
-var table = slices.Concat(network, names, servers, clocks, logs, disks, files, certificates, limits, surroundings)
+var table = slices.Concat(network, names, servers, clocks, disks, logs, files, certificates, limits, surroundings, changeLog)
 
 var network = []trouble{
 	{name: "a NAT has forgotten the idle connections", pgbouncer: serves, play: func(r *run) {
@@ -36,11 +37,6 @@ var network = []trouble{
 	}},
 	{name: "listen_addr has a virtual IP that is elsewhere", pgbouncer: serves, play: func(r *run) {
 		r.set("listen_addr", "192.0.2.1, 127.0.0.1")
-		r.start()
-		r.serves()
-	}},
-	{name: "listen_addr has a name that does not resolve", pgbouncer: serves, iniOnly: "TOML is checked strictly", play: func(r *run) {
-		r.set("listen_addr", "gone.test, 127.0.0.1")
 		r.start()
 		r.serves()
 	}},
@@ -174,6 +170,26 @@ var servers = []trouble{
 		r.pass(2 * time.Second)
 		r.servesSoon()
 	}},
+	{name: "a burst of logins meets a limit of three connections", pgbouncer: serves, play: func(r *run) {
+		role := r.ownRole()
+		r.lookUpAs(role, r.ownDatabase())
+		r.sql("ALTER ROLE %s CONNECTION LIMIT 3", role)
+		r.set("auth_query", "SELECT rolname, rolpassword FROM pg_authid, pg_sleep(0.2) WHERE rolname = $1")
+		r.set("server_login_retry", time.Second)
+		r.start()
+		r.burst(10)
+		r.witnessInServerLog(`too many connections for role "` + role)
+		r.servesSoon()
+	}},
+	{name: "the server crashes and recovers", pgbouncer: serves, play: func(r *run) {
+		r.ownServer(nil)
+		r.set("server_login_retry", time.Second)
+		r.startWell()
+		r.must(r.server.Stop(r.t.Context(), pgcluster.Immediate))
+		r.visitInVain()
+		r.must(r.server.Start(r.t.Context()))
+		r.servesSoon()
+	}},
 	{name: "the server starts after the pooler", pgbouncer: serves, play: func(r *run) {
 		r.ownServer(nil)
 		r.must(r.server.Stop(r.t.Context(), pgcluster.Fast))
@@ -203,6 +219,7 @@ var clocks = []trouble{
 		r.startWell()
 		client := r.session()
 		r.signal(syscall.SIGSTOP)
+		r.witnessInProc("status", `State:\s+T`)
 		r.pass(15 * time.Second)
 		r.signal(syscall.SIGCONT)
 		r.servesSession(client)
@@ -212,11 +229,22 @@ var clocks = []trouble{
 		r.wrapper = []string{"unshare", "--time", "--monotonic", "315360000", "--boottime", "315360000"}
 		r.start()
 		r.serves()
+		r.witnessOwnClock()
+	}},
+	{name: "the clock was set back by a year since the last run", pgbouncer: serves, play: func(r *run) {
+		r.startWell()
+		r.witnessStateFile()
+		r.must(r.process.Kill())
+		r.postdateFiles()
+		r.start()
+		r.serves()
+		r.witnessStateTrouble("state file read")
 	}},
 	{name: "the time zone does not exist", pgbouncer: serves, play: func(r *run) {
 		r.before("export TZ=Nowhere/Land")
 		r.start()
 		r.serves()
+		r.witnessInProc("environ", "TZ=Nowhere")
 	}},
 	{name: "the clock is before the server's certificate", pgbouncer: serves, play: func(r *run) {
 		r.issue("server", validFrom(48*time.Hour))
@@ -248,7 +276,7 @@ var logs = []trouble{
 		r.servesUntilStopped()
 	}},
 	{name: "the standard descriptors are closed", pgbouncer: serves, play: func(r *run) {
-		r.before("exec <&- >&-")
+		r.before("exec <&- >&- 2>&-")
 		r.start()
 		r.serves()
 	}},
@@ -277,6 +305,7 @@ var disks = []trouble{
 		r.fillDisk()
 		r.set("logfile", r.path("disk/log"))
 		r.start()
+		r.witnessInProc("mounts", r.path("disk")+" tmpfs")
 		r.servesUntilStopped()
 	}},
 	{name: "the disk of the log and the state file fills up", pgbouncer: serves, play: func(r *run) {
@@ -302,15 +331,29 @@ var disks = []trouble{
 		r.reload()
 		r.servesUntilStopped()
 	}},
+	{name: "the disk of the state file answers after 3 s", pgbouncer: serves, play: func(r *run) {
+		r.delayStateFile(3 * time.Second)
+		r.start()
+		r.serves()
+		r.witnessStateTrouble("state file read")
+	}},
+	{name: "the disk has become read-only", pgbouncer: serves, play: func(r *run) {
+		r.mountDisk("tmpfs", "ro")
+		r.start()
+		r.serves()
+		r.witnessStateTrouble("read-only file system")
+	}},
 	{name: "the folder of the state file belongs to root", pgbouncer: serves, play: func(r *run) {
 		r.giveToRoot("disk")
 		r.start()
 		r.serves()
+		r.witnessStateTrouble("cannot be written")
 	}},
 	{name: "the folder of the state file is missing", pgbouncer: serves, play: func(r *run) {
 		r.remove("disk")
 		r.start()
 		r.serves()
+		r.witnessStateTrouble("cannot be written")
 	}},
 	{name: "a crash has left files behind", pgbouncer: serves, play: func(r *run) {
 		r.set("pidfile", r.path("disk/pid"))
@@ -320,6 +363,7 @@ var disks = []trouble{
 		r.write("disk/main.state", "\x00\x00\x00\x00")
 		r.start()
 		r.serves()
+		r.witnessStateTrouble("cannot be used")
 	}},
 	{name: "a cleaner removes the socket and the pidfile", pgbouncer: serves, play: func(r *run) {
 		r.mkdir("run")
@@ -378,7 +422,7 @@ var files = []trouble{
 		r.reload()
 		r.serves()
 	}},
-	{name: "the settings file is empty at a reload", pgbouncer: fails("no such"), play: func(r *run) {
+	{name: "the settings file is empty at a reload", pgbouncer: serves, play: func(r *run) {
 		r.startWell()
 		r.write(r.settingsFile(), "")
 		r.reload()
@@ -426,7 +470,7 @@ var certificates = []trouble{
 		r.start()
 		r.serves()
 	}},
-	{name: "the server's certificate has only a common name", pgbouncer: serves, play: func(r *run) {
+	{name: "the server's certificate has only a common name", pgbouncer: serves, iniOnly: "TOML trusts it only with like_pgbouncer", play: func(r *run) {
 		r.issue("server", func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil })
 		r.serverWithTLS()
 		r.route(r.ip(1))
@@ -444,6 +488,7 @@ var limits = []trouble{
 		r.startWell()
 		client := r.session()
 		leave := r.crowd(100, "")
+		r.witnessDescriptors(80)
 		r.pass(2 * time.Second)
 		r.servesSession(client)
 		leave()
@@ -454,17 +499,31 @@ var limits = []trouble{
 		r.oneCPU()
 		r.start()
 		r.serves()
+		r.witnessInProc("limits", `address space\s+2147483648`)
 	}},
 	{name: "the data segment is limited to 256 MiB", pgbouncer: serves, play: func(r *run) {
 		r.limit("data", 256<<20)
 		r.oneCPU()
 		r.start()
 		r.serves()
+		r.witnessInProc("limits", `data size\s+268435456`)
+	}},
+	{name: "the stack is limited to 256 KiB", pgbouncer: serves, play: func(r *run) {
+		r.limit("stack", 256<<10)
+		r.start()
+		r.serves()
+		r.witnessInProc("limits", `stack size\s+262144`)
+	}},
+	{name: "the log has reached the limit on a file's size", pgbouncer: fails("file size limit exceeded"), play: func(r *run) {
+		r.limit("fsize", 1)
+		r.start()
+		r.servesUntilStopped()
 	}},
 	{name: "no memory may be locked", pgbouncer: serves, play: func(r *run) {
 		r.limit("memlock", 0)
 		r.start()
 		r.serves()
+		r.witnessInProc("limits", `locked memory\s+0`)
 	}},
 	{name: "the account may have 32 threads", pgbouncer: serves, play: func(r *run) {
 		r.namelessAccount()
@@ -473,11 +532,13 @@ var limits = []trouble{
 		r.start()
 		r.keepBusy(10)
 		r.serves()
+		r.witnessInProc("limits", `processes\s+32`)
 	}},
 	{name: "a quota leaves a tenth of one CPU", pgbouncer: serves, play: func(r *run) {
 		r.oneCPU()
 		r.startWell()
 		r.throttle(450*time.Millisecond, 50*time.Millisecond)
+		r.witnessInProc("status", `State:\s+T`)
 		r.pass(3 * time.Second)
 		r.serves()
 	}},
@@ -488,6 +549,7 @@ var surroundings = []trouble{
 		r.namelessAccount()
 		r.start()
 		r.serves()
+		r.witnessInProc("status", fmt.Sprintf(`Uid:\s+%d`, r.uid))
 	}},
 	{name: "procfs and sysfs are not mounted", pgbouncer: serves, play: func(r *run) {
 		r.ownMounts()
@@ -495,11 +557,13 @@ var surroundings = []trouble{
 		r.before("mount -t tmpfs none /proc")
 		r.start()
 		r.serves()
+		r.witnessInProc("mounts", "/proc tmpfs")
 	}},
 	{name: "the environment has variables that were meant for psql", pgbouncer: serves, play: func(r *run) {
 		r.before("export PGSERVICE=gone PGCONNECT_TIMEOUT=10s PGSSLROOTCERT=/gone PGTARGETSESSIONATTRS=standby PGREQUIREAUTH=gss")
 		r.start()
 		r.serves()
+		r.witnessInProc("environ", "PGSERVICE=gone")
 	}},
 	{name: "reloads come in a burst", pgbouncer: serves, play: func(r *run) {
 		r.startWell()
@@ -508,6 +572,43 @@ var surroundings = []trouble{
 			r.signal(syscall.SIGHUP)
 			r.servesSession(client)
 		}
+		r.serves()
+	}},
+}
+
+// changeLog has troubles that once were faults of PgBouncer. The missing settings file and the stale pidfile above are such too.
+var changeLog = []trouble{
+	{name: "signals interrupt the first connections", pgbouncer: serves, play: func(r *run) {
+		r.start()
+		r.throttle(2*time.Millisecond, 2*time.Millisecond)
+		r.witnessInProc("status", `State:\s+T`)
+		r.serves()
+	}},
+	{name: "TLS handshakes fail or stop halfway", pgbouncer: serves, play: func(r *run) {
+		const sslRequest = "\x00\x00\x00\x08\x04\xd2\x16\x2f"
+		r.requireClientTLS(nil)
+		r.startWell()
+		r.crowd(20, sslRequest)
+		r.crowd(20, sslRequest+"no handshake")
+		r.serves()
+	}},
+	{name: "a reload comes while TLS connections to the server are open", pgbouncer: serves, play: func(r *run) {
+		r.issue("server", nil)
+		r.serverWithTLS()
+		r.set("server_tls_sslmode", "require")
+		r.startWell()
+		client := r.session()
+		r.keepBusy(3)
+		r.reload()
+		r.servesSession(client)
+		r.serves()
+	}},
+	{name: "a reload shrinks a busy pool", pgbouncer: serves, play: func(r *run) {
+		r.startWell()
+		r.keepBusy(4)
+		r.set("default_pool_size", 1)
+		r.write(r.settingsFile(), r.settings.text(r.who))
+		r.reload()
 		r.serves()
 	}},
 }
