@@ -32,10 +32,9 @@ type hostPool struct {
 	rejected bool          // … and that is what the server said
 	reported backend.Proof // what a fence showed that the shard was told of last
 	warm     int           // backends wanted even without waiters
+	claims   []*room.Claim // wait for a connection that comes to rest (room.go)
 	effects  []pool.Effect
 	running  bool
-
-	claims []*room.Claim // wait for a connection that comes to rest (room.go)
 
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
 	diversions   diversions

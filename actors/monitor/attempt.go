@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
-
-	"fencepost/internal/room"
 )
 
 // attempt is one try to get a link, with every login that a monitor may use. It runs on a goroutine of its own, so that the worker
@@ -40,13 +38,7 @@ func (a *attempt) run(cfg Config, lastDatabase string) {
 			a.failed = panicked(&cfg, p)
 		}
 	}()
-	own := cfg.preferring(lastDatabase)
-	a.database, a.failed = asItself(own, a.open)
-	var refusal error
-	if a.failed != nil {
-		refusal = a.failed.err
-	}
-	cfg.Room.Note(room.Login{Host: string(own.Host), User: own.User, Database: own.Database}, refusal)
+	a.database, a.failed = asItself(cfg.preferring(lastDatabase), a.open)
 	if a.failed != nil && a.failed.concernsLogin() {
 		a.borrow(cfg)
 	}

@@ -121,6 +121,7 @@ func (m *monitor) Receive(ctx actor.Context) {
 			m.execute(ctx, now, m.machine.tick(now))
 		}
 	case dialed:
+		m.noteLogin(msg.failed)
 		m.dialed(ctx, now, msg)
 	case probed:
 		m.probed(ctx, now, msg)

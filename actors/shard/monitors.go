@@ -140,13 +140,14 @@ func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Con
 	return monitor.Config{
 		Host: h.Host, User: login.user, Database: login.database, Dial: m.cfg.Dial, Mode: m.mode, Log: m.log, Unanswered: login.unanswered, TLS: login.tls.For(hostOf(h.Name), string(h.Host)), ServerName: hostOf(h.Name),
 		Limit:  login.limit,
-		Source: login.source, Borrow: &m.cfg.Shard.logins, Room: m.cfg.Room, Otherwise: slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
+		Source: login.source, Borrow: &m.cfg.Shard.logins, Otherwise: slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
 	}
 }
 
 // start spawns a host's monitor.
 func (m *monitors) start(ctx actor.Context, h election.HostConfig, login monitorLogin) *actor.PID {
 	c := m.config(h, login)
+	c.Room = m.cfg.Room
 	if named(HostSetting{Addr: h.Name, Role: h.Role}) {
 		c.Names, c.Name = m.names, h.Name
 	}

@@ -22,10 +22,10 @@ import (
 const (
 	// maxLosses is how many new connections may end during one Ask: the query itself may be what ends them.
 	maxLosses = 3
-	// unused is when an idle connection is closed.
-	unused = time.Minute
 	// surplus takes the place of unused for all but one connection to a place, because the server may have no other room for the pools.
 	surplus = time.Second
+	// unused is when an idle connection is closed.
+	unused = time.Minute
 	// patience bounds each answer. A login has server_connect_timeout.
 	patience = 5 * time.Second
 	// pause is the time between attempts while no server answers.

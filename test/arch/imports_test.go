@@ -22,9 +22,9 @@ var pure = []string{
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
 	{"internal/cacheline", "internal/dns", "internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
-	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam", "internal/room"},
+	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
 	{"internal/sqltext", "internal/ownquery"},
-	{"internal/state", "internal/tlsconf"},
+	{"internal/room", "internal/state", "internal/tlsconf"},
 	{"internal/catalog", "internal/config", "internal/metrics"},
 	{"internal/request", "internal/outcome"},
 	{"internal/queries", "internal/replay", "internal/tracing"},
