@@ -10,8 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"fencepost/soak/rig/poll"
-	"fencepost/soak/rig/product"
 )
 
 // witness waits for the evidence that the trouble has taken effect.
@@ -30,14 +31,6 @@ func (r *run) witnessInProc(file, pattern string) {
 	})
 }
 
-func (r *run) witnessDescriptors(least int) {
-	r.t.Helper()
-	r.witness("the pooler has used up its descriptors", func() bool {
-		open, err := product.Descriptors(r.process.PID())
-		return err == nil && open >= least
-	})
-}
-
 // witnessOwnClock makes sure that the pooler has entered the time namespace, which older kernels do only at a fork.
 func (r *run) witnessOwnClock() {
 	r.t.Helper()
@@ -49,11 +42,12 @@ func (r *run) witnessOwnClock() {
 	})
 }
 
+// witnessHangingDisk looks up no file. That would lock the folder, and a pooler that waits for this lock cannot even be killed.
 func (r *run) witnessHangingDisk() {
 	r.t.Helper()
 	var answered atomic.Bool
 	go func() { // ends when the disk is unmounted
-		_, _ = os.Stat(r.settings.stateFile)
+		_ = unix.Statfs(r.path("disk"), new(unix.Statfs_t))
 		answered.Store(true)
 	}()
 	if !poll.Stays(200*time.Millisecond, func() bool { return !answered.Load() }) {

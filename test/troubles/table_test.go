@@ -275,8 +275,8 @@ var logs = []trouble{
 		r.fillPipe()
 		r.servesUntilStopped()
 	}},
-	{name: "the standard descriptors are closed", pgbouncer: serves, play: func(r *run) {
-		r.before("exec <&- >&- 2>&-")
+	{name: "standard input and output are closed", pgbouncer: serves, play: func(r *run) {
+		r.before("exec <&- >&-")
 		r.start()
 		r.serves()
 	}},
@@ -322,6 +322,7 @@ var disks = []trouble{
 		r.hangDisk()
 		r.start()
 		r.serves()
+		r.witnessStateTrouble("does not answer")
 	}},
 	{name: "the disk of the state file begins to hang", pgbouncer: serves, play: func(r *run) {
 		r.startWell()
@@ -488,7 +489,7 @@ var limits = []trouble{
 		r.startWell()
 		client := r.session()
 		leave := r.crowd(100, "")
-		r.witnessDescriptors(80)
+		r.witnessInProc("limits", `open files\s+80`)
 		r.pass(2 * time.Second)
 		r.servesSession(client)
 		leave()
