@@ -70,8 +70,8 @@ type (
 		Err       error
 	}
 	// Failed says that an attempt to connect or to probe failed in any other way. On the first attempt it means that
-	// nothing is known of the host yet. An attempt that was only late may still succeed. A probe that the server answered with an error or with nonsense leaves the
-	// connection open and is asked again at the next interval.
+	// nothing is known of the host yet. An attempt that was only late may still succeed. A probe that the server answered
+	// with an error or with nonsense leaves the connection open and is asked again at the next interval.
 	Failed struct {
 		Host      role.Host
 		Kind      Kind

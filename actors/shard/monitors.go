@@ -138,9 +138,19 @@ func (m *monitors) measured(limited bool) bool {
 // config is how a host is asked.
 func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Config {
 	return monitor.Config{
-		Host: h.Host, User: login.user, Database: login.database, Dial: m.cfg.Dial, Mode: m.mode, Log: m.log, Unanswered: login.unanswered, TLS: login.tls.For(hostOf(h.Name), string(h.Host)), ServerName: hostOf(h.Name),
-		Limit:  login.limit,
-		Source: login.source, Borrow: &m.cfg.Shard.logins, Otherwise: slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
+		Host:       h.Host,
+		ServerName: hostOf(h.Name),
+		TLS:        login.tls.For(hostOf(h.Name), string(h.Host)),
+		Dial:       m.cfg.Dial,
+		User:       login.user,
+		Database:   login.database,
+		Otherwise:  slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
+		Source:     login.source,
+		Borrow:     &m.cfg.Shard.logins,
+		Mode:       m.mode,
+		Unanswered: login.unanswered,
+		Limit:      login.limit,
+		Log:        m.log,
 	}
 }
 
