@@ -48,7 +48,7 @@ func TestUserlistLogins(t *testing.T) {
 	Check(t, "listed", a.at(l.Transaction(), a.password), nil, a.name)
 	Check(t, "not listed", b.at(l.Transaction(), b.password), nil, wrong(b.name))
 	l.Pooler.Tolerate("reload failed")
-	writeFile(l, "userlist.txt", fmt.Sprintf("%q %q\nnonsense\n", b.name, b.stored()))
+	writeFile(l, "userlist.txt", fmt.Sprintf("%q %q\n\"a user without a secret\"\n", b.name, b.stored()))
 	began := time.Now().Add(-time.Second)
 	Must(t, poll.Eventually(func() (bool, error) { return len(l.Pooler.Lines(began, "reload failed", "userlist.txt:2")) > 0, nil }))
 	Check(t, "after a mistake", a.at(l.Transaction(), a.password), nil, a.name)
