@@ -70,7 +70,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 		return false
 	}
 	p := &parcel{Parcel: packed, slot: *e.slot, view: l.view, spec: l.spec, writers: hp.writers,
-		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, arrived: true}}
+		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, served: e.served, arrived: true}}
 	s.own(-1)
 	effects := hp.machine.Step(now, pool.Left{Slot: e.slot})
 	e.slot.Owner = nil
@@ -177,7 +177,7 @@ func (s *sibling) unpack(p *parcel, now time.Time) bool {
 		return e.b
 	})
 	if err == nil {
-		e.pid, err = home.Self, p.Open(home)
+		e.pid, err = home.Self, p.Open(home, now)
 	}
 	if err != nil {
 		e.log(l.deps.Log.Warn()).Err(err).Msg("cannot take a server connection over from another event loop")
