@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"log/syslog"
 	"net"
 	"strings"
@@ -20,7 +19,7 @@ func TestLogInPgBouncersForm(t *testing.T) {
 	}
 	defer daemon.Close()
 	var file strings.Builder
-	s := &sink{to: []io.Writer{&file}, format: (&bouncerLog{pid: 7, repeats: map[string]int{}}).format,
+	s := &sink{to: &file, format: (&bouncerLog{pid: 7, repeats: map[string]int{}}).format,
 		syslog: toSyslog(func() (*syslog.Writer, error) {
 			return syslog.Dial("udp", daemon.LocalAddr().String(), facility("local3"), "x")
 		})}

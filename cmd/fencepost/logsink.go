@@ -13,29 +13,38 @@ import (
 	"fencepost/internal/safetext"
 )
 
-// sink takes whole lines of JSON from the log's queue, on its goroutine, and writes them in log_format to each destination.
+// sink takes whole lines of JSON from a queue of the log, on its goroutine, and writes them in log_format to one destination.
 type sink struct {
-	to     []io.Writer
 	format func(line []byte) []byte
-	syslog func(line, formatted []byte) // nil: off
+	to     io.Writer                    // nil for syslog
+	syslog func(line, formatted []byte) // nil for a file
 	all    []byte                       // of the present Write
 }
 
-func newSink(f *config.Fencepost, out *logFile, o options) *sink {
-	s := &sink{format: func(line []byte) []byte { return worded(line, false) }}
+// newSinks returns a sink for each destination. Each needs a queue of its own, so that one that stalls does not hold up the others.
+func newSinks(f *config.Fencepost, out *logFile, o options) (all []*sink) {
 	if out.path != "" || !o.quiet {
-		s.to = append(s.to, out)
+		all = append(all, &sink{format: newFormat(f, out), to: out})
 	}
 	if out.path != "" && o.ini && !o.quiet && !o.daemon && !strings.HasPrefix(out.path, "/dev/std") { // PgBouncer writes to both
-		s.to = append(s.to, os.Stderr)
+		all = append(all, &sink{format: newFormat(f, out), to: os.Stderr})
 	}
+	if f.Syslog {
+		dial := func() (*syslog.Writer, error) { return syslog.New(facility(f.SyslogFacility), f.SyslogIdent) }
+		all = append(all, &sink{format: newFormat(f, out), syslog: toSyslog(dial)})
+	}
+	return all
+}
+
+// newFormat returns a function that puts a line into log_format. It has state, and serves one goroutine.
+func newFormat(f *config.Fencepost, out *logFile) func(line []byte) []byte {
 	switch {
 	case f.LogFormat == config.LogPgBouncer:
-		s.format = (&bouncerLog{pid: os.Getpid(), repeats: map[string]int{}}).format
+		return (&bouncerLog{pid: os.Getpid(), repeats: map[string]int{}}).format
 	case f.LogFormat == config.LogConsole, f.LogFormat == config.LogAuto && out.terminal() && !f.Syslog:
 		var text bytes.Buffer
 		w := zerolog.ConsoleWriter{Out: &text, TimeFormat: "15:04:05.000", NoColor: !out.terminal() || f.Syslog || os.Getenv("NO_COLOR") != ""}
-		s.format = func(line []byte) []byte {
+		return func(line []byte) []byte {
 			text.Reset()
 			if _, err := w.Write(worded(line, true)); err != nil {
 				return line
@@ -43,23 +52,23 @@ func newSink(f *config.Fencepost, out *logFile, o options) *sink {
 			return text.Bytes()
 		}
 	}
-	if f.Syslog {
-		s.syslog = toSyslog(func() (*syslog.Writer, error) { return syslog.New(facility(f.SyslogFacility), f.SyslogIdent) })
-	}
-	return s
+	return func(line []byte) []byte { return worded(line, false) }
 }
 
-// Write always reports success: a full disk must not keep lines from the other destinations.
+// Write always reports success, because there is nowhere to report a failure.
 func (s *sink) Write(lines []byte) (int, error) {
 	s.all = s.all[:0]
 	for line := range bytes.Lines(lines) {
 		text := s.format(safetext.Bytes(line)) // JSON escapes only the C0 controls.
-		if s.all = append(s.all, text...); s.syslog != nil && len(text) > 0 {
+		if s.to != nil {
+			s.all = append(s.all, text...)
+		}
+		if s.syslog != nil && len(text) > 0 {
 			s.syslog(line, text)
 		}
 	}
-	for _, w := range s.to {
-		_, _ = w.Write(s.all)
+	if s.to != nil {
+		_, _ = s.to.Write(s.all)
 	}
 	return len(lines), nil
 }

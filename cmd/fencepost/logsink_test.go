@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"strings"
 	"testing"
 
@@ -15,8 +14,7 @@ func TestNoFormatLogsControls(t *testing.T) {
 	const controls = "\x1b\x7f\u009b\u202e\u2067"
 	for _, format := range []config.LogFormat{config.LogJSON, config.LogConsole, config.LogPgBouncer} {
 		var file strings.Builder
-		s := newSink(&config.Fencepost{LogFormat: format}, &logFile{}, options{})
-		s.to = []io.Writer{&file}
+		s := &sink{format: newFormat(&config.Fencepost{LogFormat: format}, &logFile{}), to: &file}
 		log := zerolog.New(s)
 		log.Error().Str("function", "größe"+controls).Msg("a function is suspect")
 		if got := file.String(); strings.ContainsAny(got, controls) || !strings.Contains(got, "größe") {

@@ -5,8 +5,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
+
+	"fencepost/supervisor"
 )
 
 // The log's reader may end or stall at any time. That may cost log lines, but it must neither end the process nor keep it from ending.
@@ -40,4 +43,24 @@ func (w impatientWriter) Write(p []byte) (int, error) {
 	text := bytes.Clone(p)
 	waitForLog(func() { _, _ = w.to.Write(text) })
 	return len(p), nil
+}
+
+// logQueues has one queue for each destination of the log.
+type logQueues []*supervisor.LogQueue
+
+// Write always reports success, as each queue does.
+func (all logQueues) Write(line []byte) (int, error) {
+	for _, q := range all {
+		_, _ = q.Write(line)
+	}
+	return len(line), nil
+}
+
+// close returns when every destination has taken its last lines.
+func (all logQueues) close() {
+	var closing sync.WaitGroup
+	for _, q := range all {
+		closing.Go(func() { q.Close() })
+	}
+	closing.Wait()
 }

@@ -167,19 +167,21 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 
 // newLogger writes to out: colours only to a terminal, durations with their unit.
 func newLogger(f *config.Fencepost, out *logFile, o options) (zerolog.Logger, func()) {
-	sink := newSink(f, out, o)
 	newQueue := supervisor.NewLogQueue
 	if f.LogWait {
 		newQueue = supervisor.NewPromptLogQueue
 	}
-	queue := newQueue(sink)
+	var queues logQueues
+	for _, sink := range newSinks(f, out, o) {
+		queues = append(queues, newQueue(sink))
+	}
 	supervisor.SetLogLevel(f.LogLevel)
 	if o.verbose > 0 {
 		zerolog.SetGlobalLevel(zerolog.DebugLevel)
 	}
 	zerolog.DurationFieldFormat = zerolog.DurationFormatString
 	zerolog.TimeFieldFormat = logTimeLayout
-	return zerolog.New(queue).Hook(zerolog.HookFunc(stamp)), func() { queue.Close() }
+	return zerolog.New(queues).Hook(zerolog.HookFunc(stamp)), queues.close
 }
 
 func stamp(line *zerolog.Event, _ zerolog.Level, _ string) {

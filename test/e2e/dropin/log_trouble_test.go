@@ -146,3 +146,13 @@ func TestALateReaderOfANamedPipeGetsTheLog(t *testing.T) {
 	Must(t, err)
 	Mentions(t, "the log", string(text), "process up", "stopped")
 }
+
+func TestTheLogfileGoesOnWhileStandardErrorStalls(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI)
+	p := launch(b, stalledPipe(t))
+	p.awaitService(b)
+	Must(t, p.Process.Signal(syscall.SIGTERM))
+	Same(t, "exit status", p.exitStatus(t), 0)
+	Mentions(t, "the logfile", File(t, filepath.Join(b.Dir, "log")), "process up", "login attempt", "stopped")
+}
