@@ -43,7 +43,9 @@ type Report func(Answer) (Receipt, error)
 type Watcher func(ctx context.Context, attempt int, report Report) error
 
 // NewWatcher returns the adapter for a source other than a webhook. hint: the shard does not obey it.
-func NewWatcher(c config.Source, hint bool) Watcher {
+func NewWatcher(c config.Source, hint bool) Watcher { return withPatience(c, adapter(c, hint)) }
+
+func adapter(c config.Source, hint bool) Watcher {
 	switch {
 	case c.Manager == config.Stolon:
 		return newStolon(c, hint).watch
@@ -68,12 +70,8 @@ func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watch, answered := NewWatcher(c, true), false
-	end := time.Now().Add(c.LoginLimit)
-	// A lookup that was too slow for one attempt serves a later one.
-	mayBeSlow := func() bool {
-		return errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && time.Now().Before(end)
-	}
-	for attempt := 0; attempt < max(1, len(c.Endpoints)) || mayBeSlow(); attempt++ {
+	rounds := 1
+	for attempt := 0; attempt < rounds*endpointsOf(c); attempt++ {
 		err = watch(ctx, attempt, func(a Answer) (Receipt, error) {
 			if err := new(book).locate(ctx, &a); err != nil {
 				return Receipt{}, err
@@ -84,6 +82,9 @@ func Ask(ctx context.Context, c config.Source) (first Answer, err error) {
 		})
 		if answered {
 			return first, nil
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			rounds = 2 // The second round is patient.
 		}
 	}
 	return first, errors.New(printable(err.Error()))
@@ -149,7 +150,7 @@ const (
 	firstPause   = 50 * time.Millisecond
 	longestPause = time.Second
 	longestQuota = 20 * time.Second       // the pause of a manager that keeps throttling
-	answerLimit  = 2 * time.Second        // for one question to a manager
+	answerLimit  = 2 * time.Second        // for one request to a manager, unless it is known to be slow (patience.go)
 	heartbeat    = 500 * time.Millisecond // between two reads of a manager that also pushes
 	leastGap     = 10 * time.Millisecond  // … however much it pushes
 	maxMembers   = 64

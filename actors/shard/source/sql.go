@@ -73,7 +73,7 @@ func (s *session) close() {
 
 // rows runs a query that has so many columns, and a row for each member. NULL is "".
 func (s *session) rows(ctx context.Context, columns int, query string, args ...[]byte) (rows [][]string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, answerLimit))
 	defer cancel()
 	err = ownquery.Run(ctx, s.conn, ownquery.Query{SQL: query, Args: args, Settings: []string{ownsql.CatalogOnly}}, func(values [][]byte) {
 		if len(rows) > maxMembers {

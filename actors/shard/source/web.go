@@ -27,7 +27,11 @@ type web struct {
 	bearer    func() (string, error) // gives the token for each request; nil: there is none
 }
 
-const maxDocument = 4 << 20
+const (
+	maxDocument = 4 << 20
+	// handshakeLimit only ends a TLS handshake that has outlived its request, which has a limit of its own.
+	handshakeLimit = 2 * time.Minute
+)
 
 // newWeb reads the certificates, so that each attempt has the present ones. The caller closes it.
 func newWeb(c config.Source, endpoint string) (*web, error) {
@@ -64,13 +68,13 @@ func newWeb(c config.Source, endpoint string) (*web, error) {
 
 func webAt(base string, secure *tls.Config, limit time.Duration) *web {
 	return &web{base: base, header: http.Header{}, limit: limit, transport: &http.Transport{TLSClientConfig: secure,
-		DialContext: dialWithin(limit), TLSHandshakeTimeout: limit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
+		DialContext: dialWithin(limit), TLSHandshakeTimeout: handshakeLimit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
 }
 
-// dialWithin returns a function that makes a TCP connection, or fails after limit. A slow lookup goes on, and serves the next call.
+// dialWithin returns a function that makes a TCP connection, or fails at its time limit. A slow lookup goes on, and serves the next call.
 func dialWithin(limit time.Duration) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, limit)
+		ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, limit))
 		defer cancel()
 		return dns.Dial(ctx, network, address)
 	}
@@ -131,7 +135,7 @@ func (w *web) open(ctx context.Context, method, path string, body any) (_ *http.
 
 // call reads a whole answer within the limits. into is nil, *[]byte, or a pointer for JSON.
 func (w *web) call(ctx context.Context, method, path string, body, into any) (_ http.Header, err error) {
-	ctx, cancel := context.WithTimeout(ctx, w.limit)
+	ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, w.limit))
 	defer cancel()
 	defer func() {
 		if err != nil {
