@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/config"
+	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 )
 
@@ -47,7 +48,7 @@ func (s *serverTLS) apply(cfg *config.Config, log zerolog.Logger) {
 	for name, shard := range cfg.Shards {
 		k := s.of(name)
 		if k == nil {
-			k = &tlsconf.Keeper{Make: tlsconf.Settings.ForServers}
+			k = newServerKeeper(log.With().Str("shard", name).Logger())
 		}
 		if err := applyShardTLS(k, cfg, shard); err != nil { // the settings were right a moment ago: logins fail until it is taken
 			log.Error().Err(err).Str("shard", name).Msg("server_tls")
@@ -56,7 +57,7 @@ func (s *serverTLS) apply(cfg *config.Config, log zerolog.Logger) {
 	}
 	peers := map[int]*tlsconf.Keeper{}
 	for id, peer := range cfg.Peers {
-		peers[id] = cmp.Or(s.ofPeers()[id], &tlsconf.Keeper{Make: tlsconf.Settings.ForServers})
+		peers[id] = cmp.Or(s.ofPeers()[id], newServerKeeper(log.With().Int("peer_id", id).Logger()))
 		if err := peers[id].Apply(cfg.PeerTLS(peer)); err != nil {
 			log.Error().Err(err).Int("peer_id", id).Msg("server_tls")
 		}
@@ -64,6 +65,16 @@ func (s *serverTLS) apply(cfg *config.Config, log zerolog.Logger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.shards, s.peers = now, peers
+}
+
+// newServerKeeper makes a Keeper that warns when a failed handshake leads to a connection in plain text.
+func newServerKeeper(log zerolog.Logger) *tlsconf.Keeper {
+	var line seldom.Shared
+	return &tlsconf.Keeper{Make: tlsconf.Settings.ForServers, FellBack: func(err error) {
+		if count, due := line.Due(time.Now()); due {
+			log.Warn().Int("count", count).Err(err).Msg("TLS with a server failed, so the connection is not encrypted")
+		}
+	}}
 }
 
 func applyShardTLS(k *tlsconf.Keeper, cfg *config.Config, shard *config.Shard) error {

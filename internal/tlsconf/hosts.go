@@ -19,7 +19,7 @@ func (k *Keeper) ApplyHosts(all map[Host]Settings) (err error) {
 	before, now := k.Hosts(), map[Host]*Keeper{}
 	for host, s := range all {
 		if now[host] = before[host]; now[host] == nil {
-			now[host] = &Keeper{Make: k.Make, shard: k}
+			now[host] = &Keeper{Make: k.Make, FellBack: k.FellBack, shard: k}
 		}
 		err = errors.Join(err, now[host].Apply(s))
 	}

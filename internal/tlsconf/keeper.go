@@ -13,6 +13,8 @@ import (
 type Keeper struct {
 	// Make is what turns settings and files into a configuration: Settings.ForClients, for one.
 	Make func(Settings, Files) (*tls.Config, error)
+	// FellBack, if not nil, is told why a TLS handshake has failed when the login has then succeeded in plain text. It must not block.
+	FellBack func(error)
 
 	mu       sync.Mutex // guards what follows; nothing else is locked while it is held
 	settings Settings

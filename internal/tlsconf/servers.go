@@ -80,9 +80,14 @@ func (k *Keeper) Login(login func(Mode) error) error {
 	err := login(mode)
 	var answer interface{ SQLState() string }
 	// In TLS 1.3 a server refuses a missing certificate by an alert, after the handshake has ended here.
-	if errors.As(err, new(handshakeError)) || ReasonOf(err) == Alert || errors.As(err, &answer) && answer.SQLState() == pgerr.InvalidAuthorization {
+	handshakeFailed := errors.As(err, new(handshakeError)) || ReasonOf(err) == Alert
+	if handshakeFailed || errors.As(err, &answer) && answer.SQLState() == pgerr.InvalidAuthorization {
+		again := login(other)
+		if again == nil && handshakeFailed && k.FellBack != nil {
+			k.FellBack(err)
+		}
 		// A server that takes this kind of connection has the better reason: a wrong password, a missing database.
-		if again := login(other); again == nil || errors.As(again, &answer) && answer.SQLState() != pgerr.InvalidAuthorization {
+		if again == nil || errors.As(again, &answer) && answer.SQLState() != pgerr.InvalidAuthorization {
 			return again
 		}
 	}
