@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/room"
 )
 
 // A cancel ends a commit's wait for a synchronous standby: the transaction becomes visible although no standby has it, and the server
@@ -24,6 +25,7 @@ const (
 // cancelCheck has what is needed to decide about one cancel. It is a copy, so that a goroutine can use it.
 type cancelCheck struct {
 	commits Commits
+	room    *room.Room
 	target  Target
 	pid     uint32
 	access  catalog.Access
@@ -44,10 +46,14 @@ type cancelVerdict struct {
 // decide blocks until it knows, or until ctx ends. With an error the verdict rests on what was known before.
 func (c *cancelCheck) decide(ctx context.Context) (cancelVerdict, error) {
 	activity, err := c.commits.Activity(ctx, c.target)
+	replicated := c.standbysNamed || activity.StandbysNamed
+	isSafeUnchecked := !replicated || c.access == catalog.OnlyReads
+	if room.IsRefusal(err) && !isSafeUnchecked {
+		activity, err = c.insist(ctx)
+	}
 	if err != nil {
 		// A role whose connection limit equals its pool's size has no room for the check, and must not lose its cancels by that.
-		replicated := c.standbysNamed || activity.StandbysNamed
-		return cancelVerdict{allowed: !replicated || c.access == catalog.OnlyReads, replicated: replicated}, err
+		return cancelVerdict{allowed: isSafeUnchecked, replicated: replicated}, err
 	}
 	process := activity.process(c.pid)
 	verdict := cancelVerdict{replicated: activity.StandbysNamed || process.waitsForStandby()}
@@ -114,7 +120,16 @@ func (c *cancelCheck) activityAfter(ctx context.Context, d time.Duration) (Activ
 	if err := pause(ctx, d); err != nil {
 		return Activity{}, err
 	}
-	return c.commits.Activity(ctx, c.target)
+	return c.insist(ctx)
+}
+
+// insist gets the server's activity for a cancel that depends on it, even if a pool has to give up a connection.
+func (c *cancelCheck) insist(ctx context.Context) (activity Activity, _ error) {
+	failure := c.room.Insist(ctx, c.target.asLogin(), func() (err error) {
+		activity, err = c.commits.Activity(ctx, c.target)
+		return err
+	})
+	return activity, failure
 }
 
 func pause(ctx context.Context, d time.Duration) error {
@@ -137,6 +152,7 @@ func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, 
 	}
 	check := cancelCheck{
 		commits:       b.deps.Commits,
+		room:          b.deps.Room,
 		target:        b.SameServer("fencepost cancel"),
 		pid:           b.login.PID,
 		access:        access,

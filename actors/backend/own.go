@@ -15,6 +15,23 @@ type OwnDialer struct {
 // Dial implements Dialer.
 func (d OwnDialer) Dial(ctx context.Context, t Target) (*Login, error) {
 	login, err := d.Dialer.Dial(ctx, t)
-	d.Room.Note(room.Login{Host: t.Host, User: t.User, Database: t.Database}, err)
+	d.Room.Note(t.asLogin(), err)
 	return login, err
+}
+
+// InsistentDialer is OwnDialer for a check that is of use only now. It repeats a refused login by itself.
+type InsistentDialer OwnDialer
+
+// Dial implements Dialer.
+func (d InsistentDialer) Dial(ctx context.Context, t Target) (login *Login, _ error) {
+	failure := d.Room.Insist(ctx, t.asLogin(), func() (err error) {
+		login, err = d.Dialer.Dial(ctx, t)
+		return err
+	})
+	return login, failure
+}
+
+// asLogin is how a connection to t counts towards the server's limits.
+func (t Target) asLogin() room.Login {
+	return room.Login{Host: t.Host, User: t.User, Database: t.Database}
 }

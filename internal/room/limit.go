@@ -1,6 +1,12 @@
 package room
 
-import "github.com/jackc/pgx/v5/pgconn"
+import (
+	"errors"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/internal/pgerr"
+)
 
 // Login says where and as whom a connection logs in.
 type Login struct{ Host, User, Database string }
@@ -16,14 +22,24 @@ func (l Limit) Counts(login Login) bool {
 	return l.Host == login.Host && sameUser && sameDatabase
 }
 
-// limitOf returns the limit that a login has met. All limits have one SQLSTATE, and the message may be translated. The name of the
-// function that has raised the error tells them apart.
-func limitOf(login Login, refusal *pgconn.PgError) Limit {
+// limitOf returns the limit that a login has met, if err says so. All limits have one SQLSTATE, and the message may be translated. The
+// name of the function that has raised the error tells them apart.
+func limitOf(login Login, err error) (_ Limit, isFull bool) {
+	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	if !refused || refusal.Code != pgerr.TooManyConnections {
+		return Limit{}, false
+	}
 	switch refusal.Routine {
 	case "InitializeSessionUserId":
-		return Limit{Host: login.Host, User: login.User}
+		return Limit{Host: login.Host, User: login.User}, true
 	case "CheckMyDatabase":
-		return Limit{Host: login.Host, Database: login.Database}
+		return Limit{Host: login.Host, Database: login.Database}, true
 	}
-	return Limit{Host: login.Host}
+	return Limit{Host: login.Host}, true
+}
+
+// IsRefusal reports whether a login has failed because the server is full.
+func IsRefusal(err error) bool {
+	_, isFull := limitOf(Login{}, err)
+	return isFull
 }

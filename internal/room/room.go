@@ -6,15 +6,10 @@
 package room
 
 import (
-	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgconn"
-
-	"fencepost/internal/pgerr"
 )
 
 const (
@@ -59,10 +54,10 @@ func (r *Room) Note(login Login, err error) {
 	if r == nil {
 		return
 	}
-	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	limit, isFull := limitOf(login, err)
 	switch {
-	case refused && refusal.Code == pgerr.TooManyConnections:
-		if c := r.claim(limitOf(login, refusal), time.Now()); c != nil {
+	case isFull:
+		if c := r.claim(limit, time.Now()); c != nil {
 			r.show(c)
 		}
 	case err == nil:
