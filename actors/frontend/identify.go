@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -42,7 +41,10 @@ func (st *startup) identify() *pgerr.Error {
 	if refusal != nil {
 		return refusal
 	}
-	secret := cmp.Or(demand.Secret, access.Secret(st.user))
+	if demand.Outside != nil {
+		return st.prove(demand.Method, demand.Outside(st.outsideContext()))
+	}
+	secret := access.Secret(st.user)
 	var lookup func(context.Context, string) (*auth.Secret, error)
 	isMerelyTrusted := demand.Method == auth.Trust && !demand.Peer && !demand.Listed
 	unlisted := isMerelyTrusted && st.settings.Knows != nil && !st.settings.Knows(st.user)
@@ -60,12 +62,9 @@ func (st *startup) identify() *pgerr.Error {
 		return st.prove(demand.Method, secret)
 	}
 	st.stepping, st.looksUp = true, !demand.Peer
-	root, self, user, until := st.root, st.self, st.user, st.deadline
+	root, self, user := st.root, st.self, st.user
 	uid, known := st.peer, st.peerKnown
-	if until.IsZero() {
-		until = time.Now().Add(lookupLimit)
-	}
-	ctx, cancel := context.WithDeadline(context.Background(), until)
+	ctx, cancel := context.WithDeadline(context.Background(), st.lookupDeadline())
 	st.stopLookup = cancel
 	go func() {
 		defer cancel()
@@ -89,6 +88,23 @@ func (st *startup) identify() *pgerr.Error {
 		root.Send(self, m)
 	}()
 	return nil
+}
+
+// lookupDeadline is when the login stops waiting for auth_query or another service.
+func (st *startup) lookupDeadline() time.Time {
+	if st.deadline.IsZero() {
+		return time.Now().Add(lookupLimit)
+	}
+	return st.deadline
+}
+
+// outsideContext bounds a check by LDAP or PAM. It ends when the client leaves, or shortly before client_login_timeout, so that the
+// client and the log still learn which service has failed.
+func (st *startup) outsideContext() context.Context {
+	left := time.Until(st.lookupDeadline())
+	ctx, cancel := context.WithTimeout(context.Background(), left-min(time.Second, left/10))
+	st.stopLookup = cancel
+	return ctx
 }
 
 // hasUIDOfThisProcess reports whether the client has come by the Unix socket, and runs as the same user of the system as Fencepost.

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"crypto/x509"
 	"maps"
 	"os/user"
@@ -43,8 +44,8 @@ type Demand struct {
 	DN          bool
 	// Listed: the user must be known, though nothing is asked of it.
 	Listed bool
-	// Secret is the client's where it is not one of the settings; nil: it is.
-	Secret *Secret
+	// Outside makes the secret of a client whose password another service checks, which it may do until ctx ends. It is nil for others.
+	Outside func(ctx context.Context) *Secret
 }
 
 // Demand returns what a client has to show, or why it is not let in whatever it shows.
@@ -67,10 +68,14 @@ func (a *Access) Demand(c hba.Client) (Demand, *pgerr.Error) {
 	case hba.Cert:
 	case hba.Directory:
 		d.Method = Password
-		d.Secret = askOutside(c.User, pgerr.LDAPFailed, func(password string) error { return directory.Check(r.LDAP, c.User, password) })
+		d.Outside = func(ctx context.Context) *Secret {
+			return askOutside(c.User, pgerr.LDAPFailed, func(password string) error { return directory.Check(ctx, r.LDAP, c.User, password) })
+		}
 	case hba.PAM:
 		d.Method = Password
-		d.Secret = askOutside(c.User, pgerr.PAMFailed, func(password string) error { return pam.Check(r.Service, c.User, password, c.Addr) })
+		d.Outside = func(ctx context.Context) *Secret {
+			return askOutside(c.User, pgerr.PAMFailed, func(password string) error { return pam.Check(ctx, r.Service, c.User, password, c.Addr) })
+		}
 	default:
 		var err error
 		if d.Method, err = ParseMethod(string(r.Method)); err != nil {

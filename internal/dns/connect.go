@@ -50,11 +50,22 @@ func (k Connector[C]) Connect(ctx context.Context, c *Cache, host, port string) 
 	if len(addrs) == 0 {
 		return none, &net.DNSError{Err: "no addresses", Name: host}
 	}
-	return k.race(ctx, c.order(host, addrs, uint16(number)), func(a netip.AddrPort) { c.ban(host, a) })
+	order := c.order(host, addrs, uint16(number))
+	addresses := make([]string, len(order))
+	for i, a := range order {
+		addresses[i] = a.String()
+	}
+	return k.race(ctx, addresses, func(index int) { c.ban(host, order[index]) })
+}
+
+// First returns the first connection that succeeds to one of several servers, which it tries in order. Open gets the addresses as they
+// are. The list must not be empty. First blocks until ctx ends at most.
+func (k Connector[C]) First(ctx context.Context, addresses []string) (C, error) {
+	return k.race(ctx, addresses, func(int) {})
 }
 
 // race tries addresses in order. An attempt that is late goes on, because its server may only be slow.
-func (k Connector[C]) race(ctx context.Context, addrs []netip.AddrPort, ban func(netip.AddrPort)) (none C, _ error) {
+func (k Connector[C]) race(ctx context.Context, addrs []string, ban func(index int)) (none C, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if end, ok := ctx.Deadline(); ok {
@@ -80,7 +91,7 @@ func (k Connector[C]) race(ctx context.Context, addrs []netip.AddrPort, ban func
 		select {
 		case <-inHeadStart:
 			inHeadStart = nil
-			ban(addrs[begun-1])
+			ban(begun - 1)
 		case a := <-ended:
 			isDenied := a.err != nil && k.Denies != nil && k.Denies(a.err)
 			if a.err == nil || isDenied || errors.Is(ctx.Err(), context.Canceled) {
@@ -88,7 +99,7 @@ func (k Connector[C]) race(ctx context.Context, addrs []netip.AddrPort, ban func
 			}
 			running--
 			failures = errors.Join(failures, a.err)
-			ban(addrs[a.index])
+			ban(a.index)
 			if a.index == begun-1 {
 				inHeadStart = nil
 			}
@@ -97,8 +108,8 @@ func (k Connector[C]) race(ctx context.Context, addrs []netip.AddrPort, ban func
 }
 
 // try is the goroutine of one attempt. It ends with ctx.
-func (k Connector[C]) try(ctx context.Context, index int, addr netip.AddrPort, ended chan<- attempt[C], returned <-chan struct{}) {
-	conn, err := k.Open(ctx, addr.String())
+func (k Connector[C]) try(ctx context.Context, index int, addr string, ended chan<- attempt[C], returned <-chan struct{}) {
+	conn, err := k.Open(ctx, addr)
 	select {
 	case ended <- attempt[C]{index, conn, err}:
 	case <-returned:

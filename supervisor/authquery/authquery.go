@@ -26,8 +26,10 @@ const (
 	surplus = time.Second
 	// unused is when an idle connection is closed.
 	unused = time.Minute
-	// patience bounds each answer. A login has server_connect_timeout.
+	// patience bounds an answer on a connection that was idle, which a NAT may have forgotten. The query is then repeated on a new one.
 	patience = 5 * time.Second
+	// margin is how long before the end of a client's login its query is given up, so that the client hears of the failed lookup.
+	margin = time.Second
 	// pause is the time between attempts while no server answers.
 	pause = 100 * time.Millisecond
 	// glance is how often a query that waits looks for a new primary.
@@ -59,7 +61,8 @@ type link struct {
 	place
 	conn   *pgconn.PgConn
 	last   time.Time
-	opened time.Time // when the login began
+	opened time.Time     // when the login began
+	took   time.Duration // by the last query
 	// asLogin says that the query needs the privileges of auth_user itself, which its default role lacks.
 	asLogin bool
 }
@@ -131,6 +134,7 @@ func (a *Asker) hosts() (all []string) {
 
 // askHost asks one host. again: it could not be reached, ended the connection, or another host was elected meanwhile.
 func (a *Asker) askHost(ctx context.Context, at place, user string) (secret string, found, again bool, err error) {
+	deadline, _ := ctx.Deadline() // Without one, patience applies.
 	// A client that leaves interrupts neither the login nor the query, which would cost the connection. Each has its own time limit.
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -143,7 +147,11 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 			}
 			fresh = true
 		}
-		secret, found, err = a.askOn(ctx, l, user)
+		limit := max(patience, 2*l.took)
+		if fresh {
+			limit = max(patience, time.Until(deadline.Add(-margin)))
+		}
+		secret, found, err = a.askOn(ctx, l, user, limit)
 		switch {
 		case !l.conn.IsClosed():
 			a.put(l)
@@ -158,7 +166,7 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 }
 
 // askOn runs the query on a connection, which counts as busy meanwhile.
-func (a *Asker) askOn(ctx context.Context, l *link, user string) (secret string, found bool, err error) {
+func (a *Asker) askOn(ctx context.Context, l *link, user string, limit time.Duration) (secret string, found bool, err error) {
 	a.mu.Lock()
 	a.busy = append(a.busy, l)
 	a.mu.Unlock()
@@ -167,6 +175,8 @@ func (a *Asker) askOn(ctx context.Context, l *link, user string) (secret string,
 		defer a.mu.Unlock()
 		a.busy = slices.DeleteFunc(a.busy, func(other *link) bool { return other == l })
 	}()
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	return l.ask(ctx, a.query, user)
 }
 

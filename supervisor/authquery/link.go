@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -68,7 +69,7 @@ func newLink(t backend.Target, login *backend.Login) (*link, error) {
 	return &link{place: place{t.Host, t.Database}, conn: conn}, nil
 }
 
-// ask runs the query. The connection is closed if the answer did not come in time.
+// ask runs the query. The connection is closed if ctx ends before the answer.
 //
 // The query is the operator's, so it keeps the search_path and the default role of auth_user: it may need them. If that role lacks a
 // privilege, the query is tried with those of auth_user itself.
@@ -88,8 +89,7 @@ func (l *link) ask(ctx context.Context, query, user string) (secret string, foun
 const unconverted = "SET LOCAL client_encoding = 'SQL_ASCII'"
 
 func (l *link) askOnce(ctx context.Context, query, user string) (secret string, found bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+	began := time.Now()
 	q := ownquery.Query{SQL: query, Args: [][]byte{[]byte(user)}, Settings: []string{unconverted}}
 	if l.asLogin {
 		q.Settings = append(q.Settings, ownsql.LoginRole)
@@ -110,9 +110,10 @@ func (l *link) askOnce(ctx context.Context, query, user string) (secret string, 
 			secret, found = string(v[1]), true
 		}
 	})
+	l.took = time.Since(began)
 	if err != nil {
 		if ctx.Err() != nil {
-			return "", false, fmt.Errorf("no answer to auth_query within %s: %w", patience, context.DeadlineExceeded)
+			return "", false, fmt.Errorf("no answer to auth_query within %s: %w", l.took.Round(time.Second), context.DeadlineExceeded)
 		}
 		return "", false, err
 	}

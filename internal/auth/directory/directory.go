@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// limit bounds a whole check, the wait for a turn included; connecting bounds the connect to a server that is not the last.
-	limit, connecting = 10 * time.Second, 3 * time.Second
+	// headStart is how long a server is tried alone. After that, the next one is tried beside it.
+	headStart = 3 * time.Second
 	// atOnce is how many checks there may be at a time.
 	atOnce = 32
 )
@@ -37,26 +37,39 @@ var (
 	errSeveral = errors.New("the search for the user finds more than one entry")
 )
 
-var errSlowStartTLS = errors.New("StartTLS did not finish in time")
+var (
+	errBusy         = errors.New("too many LDAP logins at once: this one could not start in time")
+	errSilent       = errors.New("the LDAP server did not answer in time")
+	errSlowStartTLS = errors.New("StartTLS did not finish in time")
+)
 
-// Check returns nil if the directory takes the user's password. It blocks until that is known, for 10 seconds at most.
-func Check(o *hba.LDAP, user, password string) error {
+// Check returns nil if the directory takes the user's password. It blocks until that is known, or ctx ends.
+func Check(ctx context.Context, o *hba.LDAP, user, password string) error {
 	if password == "" {
 		return ErrEmpty
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	select {
 	case turns <- struct{}{}:
 		defer func() { <-turns }()
 	case <-ctx.Done():
-		return fmt.Errorf("too many LDAP logins at once: this one could not start within %s", limit)
+		return errBusy
 	}
 	c, err := connect(ctx, o)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	err = bind(c, o, user, password)
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", errSilent, err)
+	}
+	return err
+}
+
+// bind logs in as the user.
+func bind(c *ldap.Conn, o *hba.LDAP, user, password string) (err error) {
 	dn := o.Prefix + name(o, user) + o.Suffix
 	if o.BaseDN != "" {
 		if dn, err = find(c, o, user); err != nil {
@@ -77,19 +90,23 @@ func name(o *hba.LDAP, user string) string {
 	return user
 }
 
-// connect tries the servers one after the other.
+// connect tries the servers in order. The connection closes when ctx ends.
 func connect(ctx context.Context, o *hba.LDAP) (c *ldap.Conn, err error) {
 	all, err := servers(ctx, o, net.DefaultResolver)
-	for i, server := range all {
-		patience := connecting
-		if i == len(all)-1 {
-			patience = limit
+	if err == nil {
+		connector := dns.Connector[*ldap.Conn]{
+			Open: func(attempt context.Context, address string) (*ldap.Conn, error) {
+				return open(ctx, attempt, o, address)
+			},
+			Close:     func(c *ldap.Conn) { c.Close() },
+			HeadStart: headStart,
 		}
-		if c, err = open(ctx, o, server, patience); err == nil {
-			return c, nil
-		}
+		c, err = connector.First(ctx, all)
 	}
-	return nil, fmt.Errorf("connect to the LDAP server: %w", err)
+	if err != nil {
+		return nil, fmt.Errorf("connect to the LDAP server: %w", err)
+	}
+	return c, nil
 }
 
 // resolver looks up SRV records.
@@ -97,29 +114,32 @@ type resolver interface {
 	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
 }
 
-// servers are those of the options, or else the SRV records of the base's domain. It fails if there are none.
-func servers(ctx context.Context, o *hba.LDAP, r resolver) (all []*net.SRV, err error) {
+// servers returns "host:port" for those of the options, or else for the SRV records of the base's domain. It fails if there are none.
+func servers(ctx context.Context, o *hba.LDAP, r resolver) (all []string, _ error) {
 	for _, host := range o.Servers {
-		all = append(all, &net.SRV{Target: host, Port: uint16(o.Port)})
+		all = append(all, net.JoinHostPort(host, strconv.Itoa(o.Port)))
 	}
-	if len(all) == 0 {
-		_, all, err = r.LookupSRV(ctx, "ldap", "tcp", o.Domain()+".")
+	if len(all) > 0 {
+		return all, nil
 	}
-	if len(all) == 0 {
+	_, records, err := r.LookupSRV(ctx, "ldap", "tcp", o.Domain()+".")
+	if len(records) == 0 {
 		return nil, cmp.Or(err, errors.New("DNS lists none: set ldapserver"))
+	}
+	for _, record := range records {
+		all = append(all, net.JoinHostPort(record.Target, strconv.Itoa(int(record.Port))))
 	}
 	return all, nil
 }
 
-// open connects to one server. The socket closes when ctx ends: the library's own time limit does not cover a TLS handshake.
-func open(ctx context.Context, o *hba.LDAP, server *net.SRV, patience time.Duration) (*ldap.Conn, error) {
-	secure, err := security(server.Target)
+// open connects to one server, until attempt ends. The socket closes when ctx ends, which also ends any request.
+func open(ctx, attempt context.Context, o *hba.LDAP, address string) (*ldap.Conn, error) {
+	host, _, _ := net.SplitHostPort(address) // servers has joined them.
+	secure, err := security(host)
 	if err != nil {
 		return nil, err
 	}
-	soon, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	raw, err := dns.Dial(soon, "tcp", net.JoinHostPort(server.Target, strconv.Itoa(int(server.Port))))
+	raw, err := dns.Dial(attempt, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +147,7 @@ func open(ctx context.Context, o *hba.LDAP, server *net.SRV, patience time.Durat
 	socket := raw
 	if o.Secure {
 		secured := tls.Client(raw, secure)
-		if err := secured.HandshakeContext(soon); err != nil {
+		if err := secured.HandshakeContext(attempt); err != nil {
 			raw.Close()
 			return nil, err
 		}
@@ -135,9 +155,8 @@ func open(ctx context.Context, o *hba.LDAP, server *net.SRV, patience time.Durat
 	}
 	c := ldap.NewConn(socket, o.Secure)
 	c.Start()
-	c.SetTimeout(limit)
 	if o.StartTLS {
-		if err := startTLS(soon, c, socket, secure); err != nil {
+		if err := startTLS(attempt, c, socket, secure); err != nil {
 			c.Close()
 			return nil, err
 		}
@@ -145,7 +164,7 @@ func open(ctx context.Context, o *hba.LDAP, server *net.SRV, patience time.Durat
 	return c, nil
 }
 
-// startTLS gives up when ctx ends, so that a frozen server leaves time for the next one.
+// startTLS gives up when ctx ends.
 func startTLS(ctx context.Context, c *ldap.Conn, socket net.Conn, secure *tls.Config) error {
 	stopWatching := context.AfterFunc(ctx, func() { socket.Close() })
 	err := c.StartTLS(secure)
@@ -187,7 +206,7 @@ func find(c *ldap.Conn, o *hba.LDAP, user string) (dn string, err error) {
 		}
 	}
 	filter := strings.ReplaceAll(o.Filter, "$username", ldap.EscapeFilter(user))
-	found, err := c.Search(ldap.NewSearchRequest(o.BaseDN, scopes[o.Scope], ldap.NeverDerefAliases, 2, int(limit/time.Second), false, filter, []string{"1.1"}, nil))
+	found, err := c.Search(ldap.NewSearchRequest(o.BaseDN, scopes[o.Scope], ldap.NeverDerefAliases, 2, 0, false, filter, []string{"1.1"}, nil))
 	switch {
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded):
 		return "", errSeveral

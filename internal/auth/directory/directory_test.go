@@ -3,6 +3,7 @@ package directory
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"testing"
@@ -12,6 +13,8 @@ import (
 	"fencepost/internal/auth/hba"
 	"fencepost/soak/rig/try"
 )
+
+const startTLSAccepted = "\x30\x0c\x02\x01\x01\x78\x07\x0a\x01\x00\x04\x00\x04\x00"
 
 // A server that agrees to StartTLS and then falls silent holds a check only until its time is over.
 func TestSilenceAfterStartTLS(t *testing.T) {
@@ -27,8 +30,8 @@ func TestSilenceAfterStartTLS(t *testing.T) {
 		}
 		defer c.Close()
 		_, _ = c.Read(make([]byte, 100))
-		_, _ = c.Write([]byte("\x30\x0c\x02\x01\x01\x78\x07\x0a\x01\x00\x04\x00\x04\x00")) // success
-		_, _ = c.Read(make([]byte, 1))                                                     // of the ClientHello
+		_, _ = c.Write([]byte(startTLSAccepted))
+		_, _ = c.Read(make([]byte, 1)) // of the ClientHello
 		over()
 		_, _ = io.Copy(io.Discard, c)
 	}()
@@ -47,7 +50,7 @@ func (z zone) LookupSRV(_ context.Context, service, proto, name string) (string,
 func TestServersFromDNS(t *testing.T) {
 	t.Parallel()
 	dns := zone{"_ldap._tcp.example.org.": {{Target: "a.", Port: 3268}}}
-	if all, err := servers(t.Context(), &hba.LDAP{BaseDN: "dc=x,ou=people, DC=example, dc=org", Port: 389}, dns); err != nil || *all[0] != (net.SRV{Target: "a.", Port: 3268}) {
+	if all, err := servers(t.Context(), &hba.LDAP{BaseDN: "dc=x,ou=people, DC=example, dc=org", Port: 389}, dns); err != nil || all[0] != "a.:3268" {
 		t.Error(all, err)
 	}
 	if all, err := servers(t.Context(), &hba.LDAP{BaseDN: "dc=other"}, dns); err == nil {
@@ -73,14 +76,31 @@ func TestBindWithoutPassword(t *testing.T) {
 	}
 }
 
-// A frozen server still accepts connections. The check must give up on it while there is time for the next server.
-func TestFrozenServerLeavesTimeForTheNext(t *testing.T) {
+// A frozen server still accepts connections. The next server is tried beside it, and it may still answer later.
+func TestLateServerGoesOnBesideTheNext(t *testing.T) {
 	t.Parallel()
-	ln := try.Get(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
-	server := &net.SRV{Target: "127.0.0.1", Port: uint16(ln.Addr().(*net.TCPAddr).Port)}
-	_, err := open(t.Context(), &hba.LDAP{StartTLS: true}, server, connecting)
-	if !errors.Is(err, errSlowStartTLS) {
-		t.Errorf("got %v, want %v", err, errSlowStartTLS)
+	first := try.Get(net.Listen("tcp", "127.0.0.1:0"))
+	defer first.Close()
+	port := first.Addr().(*net.TCPAddr).Port
+	second := try.Get(net.Listen("tcp", fmt.Sprint("127.0.0.2:", port)))
+	defer second.Close()
+	ctx, over := context.WithCancel(t.Context())
+	failure := make(chan error)
+	go func() {
+		_, err := connect(ctx, &hba.LDAP{Servers: []string{"127.0.0.1", "127.0.0.2"}, Port: port, StartTLS: true})
+		failure <- err
+	}()
+	late := try.Get(first.Accept())
+	defer late.Close()
+	next := try.Get(second.Accept())
+	defer next.Close()
+	try.Get(late.Read(make([]byte, 100)))
+	try.Get(late.Write([]byte(startTLSAccepted)))
+	if _, err := late.Read(make([]byte, 1)); err != nil {
+		t.Errorf("the late server gets no ClientHello: %v", err)
+	}
+	over()
+	if <-failure == nil {
+		t.Error("connected")
 	}
 }

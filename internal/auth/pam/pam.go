@@ -3,18 +3,13 @@
 package pam
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"time"
 )
 
-const (
-	// limit bounds a whole check, the wait for a turn included.
-	limit = 30 * time.Second
-	// atOnce bounds the threads in modules. Several are needed: pam_unix sleeps for two seconds after a wrong password.
-	atOnce = 32
-)
+// atOnce bounds the threads in modules. Several are needed: pam_unix sleeps for two seconds after a wrong password.
+const atOnce = 32
 
 var turns = make(chan struct{}, atOnce)
 
@@ -22,17 +17,15 @@ var turns = make(chan struct{}, atOnce)
 var ErrNotBuilt = errors.New("this program was built without PAM: build it with cgo and -tags pam (make build-pam)")
 
 // Check returns nil if the service takes the user's password and account. from is the client's address, the zero Addr for the Unix
-// socket. It blocks for 30 seconds at most.
-func Check(service, user, password string, from netip.Addr) error {
+// socket. It blocks until ctx ends at most.
+func Check(ctx context.Context, service, user, password string, from netip.Addr) error {
 	if password == "" {
 		return errors.New("empty password")
 	}
-	end := time.NewTimer(limit)
-	defer end.Stop()
 	select {
 	case turns <- struct{}{}:
-	case <-end.C:
-		return fmt.Errorf("too many PAM logins at once: this one could not start within %s", limit)
+	case <-ctx.Done():
+		return errors.New("too many PAM logins at once: this one could not start in time")
 	}
 	answer := make(chan error, 1)
 	go func() { // a module cannot be interrupted: it keeps its turn until it returns
@@ -42,7 +35,7 @@ func Check(service, user, password string, from netip.Addr) error {
 	select {
 	case err := <-answer:
 		return err
-	case <-end.C:
-		return fmt.Errorf("no answer from PAM within %s", limit)
+	case <-ctx.Done():
+		return errors.New("no answer from PAM in time")
 	}
 }

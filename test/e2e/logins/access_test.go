@@ -91,7 +91,7 @@ func TestRulesOfLogins(t *testing.T) {
 func TestAuthQuery(t *testing.T) {
 	t.Parallel()
 	l := NewLab(t, "18", `auth_type = "scram-sha-256"`, `auth_user = "`+AnyUser+`"`, `auth_query = "SELECT * FROM user_lookup($1)"`, `default_pool_size = 1`,
-		`track_extra_parameters = ["search_path"]`)
+		`track_extra_parameters = ["search_path"]`, `client_login_timeout = "15s"`)
 	const lookup = `CREATE OR REPLACE FUNCTION %s(who text) RETURNS TABLE (name text, secret text) LANGUAGE sql SECURITY DEFINER AS $$ %s $$`
 	normal := `SELECT rolname::text, CASE WHEN rolvaliduntil < now() THEN NULL ELSE rolpassword END FROM pg_catalog.pg_authid WHERE rolname = who`
 	l.SQL(fmt.Sprintf(lookup, "user_lookup", normal))
