@@ -169,6 +169,8 @@ func (p *process) Catalogs() *watch.Registry {
 	return r
 }
 
+func (p *process) ListenAddresses() []string { return p.Config().Fencepost.ListenAddresses() }
+
 func (p *process) Standstills() (uint64, time.Duration) {
 	return 3, 7500 * time.Millisecond
 }

@@ -96,14 +96,14 @@ func (all *findings) checkProcess(isDraining bool, loopsErr, fleetErr error) {
 }
 
 // howToReachConsole gives the psql command. It names none of admin_users, because the status page may need no password.
-func howToReachConsole(f *config.Fencepost) string {
+func howToReachConsole(f *config.Fencepost, listening []string) string {
 	const opening = "To open the admin console, run this on Fencepost's machine"
 	if f.UnixSocketDir != "" {
 		return fmt.Sprintf("%s, as the system user that runs Fencepost: psql -h %s -p %d -U fencepost fencepost", opening, f.UnixSocketDir, f.ListenPort)
 	}
 	var host string
-	if addrs := f.ListenAddresses(); len(addrs) > 0 {
-		host, _, _ = net.SplitHostPort(addrs[0]) // ListenAddresses has joined them.
+	if len(listening) > 0 {
+		host, _, _ = net.SplitHostPort(listening[0]) // ListenAddresses has joined them.
 	}
 	return fmt.Sprintf("%s, with a USER from admin_users: psql -h %s -p %d -U USER fencepost", opening, cmp.Or(host, "localhost"), f.ListenPort)
 }

@@ -20,6 +20,8 @@ import (
 type Operations interface {
 	// Config is the present settings; not to be changed.
 	Config() *config.Config
+	// ListenAddresses are the entries of listen_addr that the process listens on, as host:port.
+	ListenAddresses() []string
 	// Reload reads the settings file again, as SIGHUP does. On an error everything stays as it was.
 	Reload() error
 	// Set changes a setting of [fencepost] until the next Reload.

@@ -36,7 +36,7 @@ type SurveyedShard struct {
 
 // TakeSurvey asks all actors, and waits until ctx ends at most. One that is silent costs its part.
 func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
-	s := &Survey{Console: howToReachConsole(&ops.Config().Fencepost)}
+	s := &Survey{Console: howToReachConsole(&ops.Config().Fencepost, ops.ListenAddresses())}
 	question := AskShards(ops, ops.Shards()...)
 	var fleet *cluster.Description
 	var fleetErr error

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,10 +119,8 @@ func consoleLogins(cfg *config.Config) (ways []string) {
 	if socket, err := os.Stat(f.UnixSocket()); err == nil && int(socket.Sys().(*syscall.Stat_t).Uid) == os.Getuid() {
 		ways = append(ways, at(host)+"user=fencepost")
 	}
-	if addrs := f.ListenAddresses(); len(addrs) > 0 {
-		if host, _, _ = net.SplitHostPort(addrs[0]); host == "" {
-			host = "localhost"
-		}
+	if hosts := ownHosts(f.ListenAddresses()); len(hosts) > 0 {
+		host = strings.Join(hosts, ",")
 	}
 	if users := slices.Concat(f.AdminUsers, f.StatsUsers); len(users) > 0 {
 		way := at(host) + "user='" + quote(users[0]) + "'"
@@ -131,4 +130,23 @@ func consoleLogins(cfg *config.Config) (ways []string) {
 		ways = append(ways, way)
 	}
 	return ways
+}
+
+// ownHosts returns the hosts of listen_addr that this machine holds, or all if it holds none. A virtual IP that is elsewhere would lead
+// to the console of another process.
+func ownHosts(addresses []string) []string {
+	var all, held []string
+	for _, address := range addresses {
+		host, _, _ := net.SplitHostPort(address) // ListenAddresses has joined them.
+		host = cmp.Or(host, "localhost")
+		all = append(all, host)
+		if socket, err := net.ListenPacket("udp", net.JoinHostPort(host, "0")); err == nil {
+			socket.Close()
+			held = append(held, host)
+		}
+	}
+	if held == nil {
+		return all
+	}
+	return held
 }

@@ -89,3 +89,23 @@ func TestSpellingsOfListenAddr(t *testing.T) {
 		Mentions(t, "the error", b.Log(), "listen_addr 192.0.2.1", "listen_addr 192.0.2.2")
 	})
 }
+
+// The commands and their hints use an address that the process listens on.
+func TestConsoleBesideASkippedAddress(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("a network namespace needs root")
+	}
+	b := LayBouncer(t, BareLab(t), "")
+	b.File("fencepost.toml", "[fencepost]\nlisten_addr = '192.0.2.1, 127.0.0.2'\nunix_socket_dir = ''\nadmin_http = ''\n"+
+		"auth_type = 'trust'\nadmin_users = ['ops']\n[databases.app]\nhosts = ['127.0.0.1:5432']\nuser = 'app'\npassword = 'x'\n")
+	p := inOwnNetwork(b, "fencepost.toml")
+	Must(t, p.Start())
+	t.Cleanup(func() { _ = p.Wait() }) // The end of the test has killed it.
+	b.Logs("process up")
+	Await(t, "the hint for a shard without a primary names the address", func() bool {
+		out, err := exec.Command("nsenter", "--net", "--target", fmt.Sprint(p.Process.Pid), b.Program, "explain", "-c", b.Dir+"/fencepost.toml").CombinedOutput()
+		Must(t, err, string(out))
+		return strings.Contains(string(out), "psql -h 127.0.0.2 ")
+	})
+}
