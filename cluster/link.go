@@ -210,34 +210,50 @@ func (l *link) announce() {
 // outdated reports whether the metadata changed after the link began to open.
 func (l *link) outdated() bool { return !bytes.Equal(l.began, *l.store.meta.Load()) }
 
-// join looks the names up and talks to every address that is not known to be alive; it answers with joined.
+// lookupPatience is how long a round waits for a lookup, unless JoinWait is longer. A slower one goes on in dns.Default, for the next round.
+const lookupPatience = 5 * time.Second
+
+// join looks the names up and talks to every address that is not known to be alive; it answers with joined. No address waits for the
+// lookup of another name.
 func (l *link) join(cfg *Config, names []string, known []netip.AddrPort, dead []netip.AddrPort) {
 	l.work.Go(func() {
-		ctx, cancel := context.WithTimeout(l.life, 5*time.Second) // A slower lookup goes on in dns.Default, for the next round.
+		ctx, cancel := context.WithTimeout(l.life, max(lookupPatience, cfg.JoinWait))
 		defer cancel()
-		addrs := slices.Clone(dead)
+		found := make(chan []netip.AddrPort, len(names)+1)
+		found <- dead
 		for _, name := range names {
-			addrs = append(addrs, lookup(ctx, cfg, name)...)
+			l.work.Go(func() { found <- lookup(ctx, cfg, name) })
 		}
-		slices.SortFunc(addrs, netip.AddrPort.Compare)
-		addrs = slices.DeleteFunc(slices.Compact(addrs), func(a netip.AddrPort) bool { return a == l.self || slices.Contains(known, a) })
-		missing := make([]netip.AddrPort, len(addrs)) // not valid: it was reached
+		var tried []netip.AddrPort
+		var reached sync.Map
 		var round sync.WaitGroup
 		atOnce := make(chan struct{}, 8)
-		for i, a := range addrs {
-			atOnce <- struct{}{}
-			round.Go(func() {
-				defer func() { <-atOnce }()
-				if l.life.Err() != nil {
-					return
+		for range cap(found) {
+			for _, a := range slices.SortedFunc(slices.Values(<-found), netip.AddrPort.Compare) {
+				if a == l.self || slices.Contains(known, a) || slices.Contains(tried, a) {
+					continue
 				}
-				if n, _ := l.list.Join([]string{a.String()}); n == 0 {
-					missing[i] = a
-				}
-			})
+				tried = append(tried, a)
+				atOnce <- struct{}{}
+				round.Go(func() {
+					defer func() { <-atOnce }()
+					if l.life.Err() != nil {
+						return
+					}
+					if n, _ := l.list.Join([]string{a.String()}); n > 0 {
+						reached.Store(a, true)
+					}
+				})
+			}
 		}
 		round.Wait()
-		l.send(&joined{len(addrs), slices.DeleteFunc(missing, func(a netip.AddrPort) bool { return !a.IsValid() })})
+		result := &joined{tried: len(tried)}
+		for _, a := range tried {
+			if _, ok := reached.Load(a); !ok {
+				result.missing = append(result.missing, a)
+			}
+		}
+		l.send(result)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -172,5 +173,29 @@ func TestCheck(t *testing.T) {
 	loop.Bind, loop.Keys = netip.MustParseAddrPort("127.0.0.1:0"), nil
 	if err := loop.Check(); err != nil {
 		t.Error(err)
+	}
+}
+
+// A seed is contacted while the lookup of another seed's name still waits for a silent name server.
+func TestSeedsDoNotWaitForEachOthersLookups(t *testing.T) {
+	var hasGivenUp atomic.Bool
+	proxies := realFleet(t, 2, func(i int, cfg *Config) {
+		if i == 0 {
+			return
+		}
+		quick := cfg.Lookup
+		cfg.JoinWait = time.Hour
+		cfg.Join = append([]string{"silent.test:7946"}, cfg.Join...)
+		cfg.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
+			if host == "silent.test" {
+				<-ctx.Done()
+				hasGivenUp.Store(true)
+			}
+			return quick(ctx, host)
+		}
+	})
+	poll.Await(t, "all see all", func() bool { return whole(proxies) })
+	if hasGivenUp.Load() {
+		t.Error("the members have met only after the slow lookup")
 	}
 }
