@@ -146,8 +146,6 @@ func (v *visit) knock(ctx context.Context) {
 	if v.err != nil { // a TLS file has changed since the settings were read
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, v.target.Timeout)
-	defer cancel()
 	login, err := v.logIn(ctx)
 	if v.isGuess && refusesUser(err) {
 		v.said = "the server answers, and refuses this console user; there is no other plaintext password to test"
@@ -160,6 +158,8 @@ func (v *visit) knock(ctx context.Context) {
 		return
 	}
 	defer login.Conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, v.target.Timeout)
+	defer cancel()
 	if v.query != "" {
 		v.err = authquery.Try(ctx, v.target, login, v.query)
 	}
@@ -183,7 +183,7 @@ func refusesUser(err error) bool {
 func (v *visit) logIn(ctx context.Context) (_ *backend.Login, first error) {
 	t := v.target
 	for _, t.Database = range append([]string{t.Database}, v.otherwise...) {
-		login, err := backend.ServerDialer{}.Dial(ctx, t)
+		login, err := dialInTime(ctx, t)
 		var unanswered *backend.IdentityError
 		var said *pgconn.PgError
 		switch refused := errors.As(err, &said); {
@@ -191,7 +191,7 @@ func (v *visit) logIn(ctx context.Context) (_ *backend.Login, first error) {
 			return login, nil
 		case errors.As(err, &unanswered) && v.unchecked:
 			t.Identify = false
-			return backend.ServerDialer{}.Dial(ctx, t)
+			return dialInTime(ctx, t)
 		case unanswered != nil && refused && pgerr.Unsupported(said.Code):
 			return nil, fmt.Errorf("%w. %s", err, shard.NoRoleAdvice)
 		case !refused, said.Code == pgerr.InvalidPassword:
@@ -200,6 +200,13 @@ func (v *visit) logIn(ctx context.Context) (_ *backend.Login, first error) {
 		first = cmp.Or(first, err)
 	}
 	return nil, first
+}
+
+// dialInTime gives one login its own server_connect_timeout, as the running process does.
+func dialInTime(ctx context.Context, t backend.Target) (*backend.Login, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	return backend.ServerDialer{}.Dial(ctx, t)
 }
 
 // unserved says why the answers of a shard's hosts leave its clients without a primary for good; "" if they do not.

@@ -70,3 +70,13 @@ func TestFailoverWithSlowLogins(t *testing.T) {
 	g.Node = next
 	g.Writes(next)
 }
+
+// Each login of check --connect has its own server_connect_timeout, also after a database has refused the monitor.
+func TestCheckWithSeveralSlowLogins(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Lines: []string{`server_connect_timeout = "11s"`}})
+	g.SQL("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
+	Must(t, g.Node.Configure(map[string]string{"pre_auth_delay": "6"}))
+	g.Pooler = StartPooler(t, g.Settings)
+	g.Checkup(true)
+}
