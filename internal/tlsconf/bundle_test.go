@@ -1,9 +1,13 @@
 package tlsconf
 
 import (
+	"bytes"
+	"os"
+	"runtime"
 	"testing"
 
 	"fencepost/soak/rig/testcert"
+	"fencepost/soak/rig/try"
 )
 
 func TestHostsShareOneBundle(t *testing.T) {
@@ -22,4 +26,16 @@ func TestHostsShareOneBundle(t *testing.T) {
 	if hosts[a].Config().RootCAs.Equal(hosts[c].Config().RootCAs) {
 		t.Error("different bundles are taken for one")
 	}
+}
+
+// The files of every host are read again every few seconds. A bundle that is known must not be decoded for each.
+func TestKnownBundleIsNotDecodedAgain(t *testing.T) {
+	const certificates = 500
+	s := Settings{Mode: VerifyCA, CAFile: testcert.New(t).CA}
+	try.To(os.WriteFile(s.CAFile, bytes.Repeat(try.Get(os.ReadFile(s.CAFile)), certificates), 0o600))
+	inUse := try.Get(s.Read())
+	if n := testing.AllocsPerRun(3, func() { try.Get(s.Read()) }); n >= certificates {
+		t.Errorf("%v allocations", n)
+	}
+	runtime.KeepAlive(inUse)
 }

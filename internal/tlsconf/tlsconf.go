@@ -96,15 +96,28 @@ func (s Settings) Read() (f Files, err error) {
 	return f, nil
 }
 
-// readPEM reads a file and refuses one that is empty or ends inside of a block, as a file does while it is written. The standard library
-// skips such a block: a chain would lose a link and a bundle an authority, and an empty list would revoke nothing.
+// readPEM reads a file that checkPEM accepts.
 func readPEM(path string) ([]byte, error) {
+	text, err := readText(path)
+	if err != nil {
+		return nil, err
+	}
+	return text, checkPEM(text)
+}
+
+func readText(path string) ([]byte, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", cause(err))
 	}
+	return text, nil
+}
+
+// checkPEM refuses a file that is empty or ends inside of a block, as a file does while it is written. The standard library skips such a
+// block: a chain would lose a link and a bundle an authority, and an empty list would revoke nothing.
+func checkPEM(text []byte) error {
 	if len(bytes.TrimSpace(text)) == 0 {
-		return nil, errors.New("is empty")
+		return errors.New("is empty")
 	}
 	const begin = "-----BEGIN "
 	whole := 0
@@ -113,9 +126,9 @@ func readPEM(path string) ([]byte, error) {
 	}
 	last := string(text[bytes.LastIndexByte(text, '\n')+1:])
 	if whole != strings.Count("\n"+string(text), "\n"+begin) || last != "" && strings.HasPrefix(begin, last) {
-		return nil, errors.New("holds a PEM block that is cut off or damaged")
+		return errors.New("holds a PEM block that is cut off or damaged")
 	}
-	return text, nil
+	return nil
 }
 
 // cause is an error without the path, which stands in the message already.
