@@ -23,8 +23,11 @@ func aboutCapacity(cfg *config.Config, visits []*visit) (warnings []string) {
 		if v.settings.maxConnections == 0 || checked[v.host] {
 			continue
 		}
-		checked[v.host] = true
-		pooled := pooledConnections(cfg, v.host)
+		hosts := v.hostsOfServer(visits)
+		for _, host := range hosts {
+			checked[host] = true
+		}
+		pooled := pooledConnections(cfg, hosts)
 		room := v.settings.maxConnections - v.settings.reservedConnections
 		if members*(pooled+ownConnections) <= room {
 			continue
@@ -40,13 +43,27 @@ func aboutCapacity(cfg *config.Config, visits []*visit) (warnings []string) {
 	return warnings
 }
 
-// pooledConnections is how many connections the pools of one member may open to a host. It counts the pools that the settings show: "*"
+// hostsOfServer returns the hosts of the settings that lead to the server of this visit, such as a name and an address.
+func (v *visit) hostsOfServer(visits []*visit) []string {
+	hosts := []string{v.host}
+	for _, other := range visits {
+		isSameStart := !v.identity.Started.IsZero() && v.identity.Started.Equal(other.identity.Started)
+		isSameServer := isSameStart && v.identity.SystemID == other.identity.SystemID
+		if isSameServer && !slices.Contains(hosts, other.host) {
+			hosts = append(hosts, other.host)
+		}
+	}
+	return hosts
+}
+
+// pooledConnections is how many connections the pools of one member may open to a server. It counts the pools that the settings show: "*"
 // is one database, and users that only auth_query knows are not seen.
-func pooledConnections(cfg *config.Config, host string) int {
+func pooledConnections(cfg *config.Config, hosts []string) int {
+	isServer := func(host string) bool { return slices.Contains(hosts, host) }
 	byDatabase := 0
 	ofUser, userLimit := map[string]int{}, map[string]int{}
 	for _, db := range cfg.Databases {
-		if !slices.Contains(cfg.Shards[db.Shard].Addrs(), host) {
+		if !slices.ContainsFunc(cfg.Shards[db.Shard].Addrs(), isServer) {
 			continue
 		}
 		ofDatabase := 0
@@ -66,7 +83,7 @@ func pooledConnections(cfg *config.Config, host string) int {
 	for user, n := range ofUser {
 		byUser += atMost(n, userLimit[user])
 	}
-	return atMost(min(byDatabase, byUser, cfg.Fencepost.MaxClientConn), cfg.Fencepost.MaxServerConnections)
+	return atMost(min(byDatabase, byUser, cfg.Fencepost.MaxClientConn), len(hosts)*cfg.Fencepost.MaxServerConnections)
 }
 
 // atMost applies a limit of the settings, where 0 means none.

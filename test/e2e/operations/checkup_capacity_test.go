@@ -44,3 +44,14 @@ func TestCheckComparesPoolsWithMaxConnections(t *testing.T) {
 		Mentions(t, name, string(out), c.want)
 	}
 }
+
+func TestCheckAddsUpThePoolsOfOneServerUnderTwoNames(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI+"default_pool_size = 50000\nmax_client_conn = 1000000\n"+
+		"[databases]\nby_name = host=localhost port=$PGPORT dbname=$DB\n")
+	b.File("users", fmt.Sprintf("%q %q\n", AppUser, AppPassword))
+	out, err := exec.Command(b.Program, "check", "--connect", b.Dir+"/pgbouncer.ini").CombinedOutput()
+	Must(t, err, string(out))
+	Mentions(t, "the warning", string(out), "may open 150000 pooled")
+	Same(t, "warnings", strings.Count(string(out), "warning: max_connections is"), 1)
+}
