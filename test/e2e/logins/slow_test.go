@@ -2,10 +2,10 @@ package logins
 
 import (
 	"fmt"
-	"net"
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/relay"
 	"fencepost/soak/rig/testcert"
 	. "fencepost/test/e2e"
 )
@@ -16,16 +16,9 @@ func TestSlowDirectory(t *testing.T) {
 	l := BareLab(t)
 	user := newAccount(l, SCRAMUsers, "in the tree")
 	d := plant(t, testcert.New(t), map[string]string{user.name: user.password})
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
-	defer ln.Close()
-	go func() {
-		if c, err := ln.Accept(); err == nil {
-			time.Sleep(11 * time.Second) // The delay is the input.
-			d.serve(c, nil)
-		}
-	}()
-	options := fmt.Sprintf(`ldapprefix="uid=" ldapsuffix=%q ldapserver=127.0.0.1 ldapport=%d`, people, ln.Addr().(*net.TCPAddr).Port)
+	way := StartRelay(t, "127.0.0.1:"+d.plain)
+	way.SetLate(relay.Late{}, relay.Late{Min: 11 * time.Second, Max: 11 * time.Second})
+	options := fmt.Sprintf(`ldapprefix="uid=" ldapsuffix=%q ldapserver=127.0.0.1 ldapport=%d`, people, Place{Addr: way.Addr()}.Port())
 	lines := []string{`auth_type = "ldap"`, fmt.Sprintf("auth_ldap_options = %q", options)}
 	l.Pooler = StartPooler(t, Settings{Host: l.Node.Addr(), DBName: l.DB, Lines: lines})
 	Check(t, "a slow directory", user.at(l.Transaction(), user.password), nil, user.name)
