@@ -24,7 +24,7 @@ func notifySystemd(log zerolog.Logger, state string) {
 
 // leaveSystemd ends all reports, because another process is the service's main process now. Under NotifyAccess=all, STOPPING=1 from this
 // one would stop the whole service, and WATCHDOG=1 would hide that the other one hangs.
-func leaveSystemd() { os.Unsetenv("NOTIFY_SOCKET") }
+func leaveSystemd() { _ = os.Unsetenv("NOTIFY_SOCKET") }
 
 // watchdog tells systemd, if its unit has WatchdogSec, that the process is alive: as long as every event loop is.
 func watchdog(s *supervisor.Fencepost, log zerolog.Logger) {

@@ -26,7 +26,9 @@ func listenLikeSystemd(t *testing.T, path string) notifySocket {
 	t.Cleanup(func() { Should(t, c.Close()) })
 	raw, err := c.SyscallConn()
 	Must(t, err)
-	Must(t, raw.Control(func(fd uintptr) { Should(t, syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_PASSCRED, 1)) }))
+	Must(t, raw.Control(func(fd uintptr) {
+		Should(t, syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_PASSCRED, 1))
+	}))
 	return notifySocket{t, c}
 }
 
