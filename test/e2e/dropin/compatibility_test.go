@@ -30,6 +30,7 @@ var verdicts = map[string]string{
 	"max_user_connections":      "differs | counted for each server",
 	"max_db_connections":        "differs | counted for each server",
 	"max_packet_size":           "differs | limits only messages from clients",
+	"KILL":                      "differs | without a database, it is undone by a plain `RESUME`, and not by `RESUME db`",
 	"auth_hba_file":             "differs | a file with an invalid line is refused",
 	"client_tls_ciphers":        "differs | OpenSSL's cipher groups are replaced by Go's defaults",
 	"server_tls_ciphers":        "differs | OpenSSL's cipher groups are replaced by Go's defaults",
