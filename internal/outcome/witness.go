@@ -19,8 +19,11 @@ type watchedHost struct {
 	// last is the monitor's last answer, and lastAsPrimary its last one out of recovery.
 	last, lastAsPrimary role.Observation
 	// receiver is the process of the last WAL receiver, and stream is what that has brought.
-	receiver  uint32
-	stream    Stream
+	receiver uint32
+	stream   Stream
+	// earlier is the last stream before that which has brought WAL, if the standby had replayed all of it. From PostgreSQL 19 on, a
+	// receiver shows while it only tries to connect, as it does after its primary's death.
+	earlier   Stream
 	hasForked bool
 	// isPromoting is set while a server in recovery shows a later timeline that no receiver has brought.
 	isPromoting bool
@@ -34,6 +37,8 @@ type Stream struct {
 	Since    time.Time
 	From, To uint64
 }
+
+func (s Stream) hasBroughtWAL() bool { return s.To > s.From }
 
 // Testimony is what the monitors can say about the present primary.
 type Testimony struct {
@@ -77,6 +82,12 @@ func (w *Witness) Probed(o role.Observation, hasForked bool) {
 	}
 	switch {
 	case !wasStandby, o.Receiver != 0 && o.Receiver != h.receiver:
+		if h.stream.hasBroughtWAL() {
+			h.earlier = h.stream
+		}
+		if !wasStandby || o.LagBytes > 0 || o.LSN != h.earlier.To {
+			h.earlier = Stream{}
+		}
 		h.receiver = o.Receiver
 		h.stream = Stream{Since: o.Answered, From: o.LSN, To: o.LSN}
 	case o.Receiver != 0, hasJustEnded:
@@ -107,6 +118,9 @@ func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
 			t.SawPromotion = true
 			t.HasForked = t.HasForked || h.hasForked
 			t.Stream = h.stream
+			if !h.stream.hasBroughtWAL() {
+				t.Stream = h.earlier
+			}
 		}
 		if h.last.Verdict == role.InRecovery && h.last.Started.UnixMicro() == present.StartedMicros {
 			t.IsPending = true
