@@ -54,7 +54,7 @@ func runTests(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	WorkDir = dir
 	defer stopServers()
-	os.Unsetenv("GOGC") // make sets it for this process; Fencepost chooses its own
+	_ = os.Unsetenv("GOGC") // make sets it for this process; Fencepost chooses its own
 	// Debian's /usr/bin/psql and pgbench are a Perl script that looks for these.
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pgbench"); len(found) > 0 {
 		os.Setenv("PATH", filepath.Dir(found[len(found)-1])+":"+os.Getenv("PATH"))
