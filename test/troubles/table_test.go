@@ -51,12 +51,11 @@ var network = []trouble{
 		r.serves()
 		r.servesAt("::1")
 	}},
-	{name: "listen_addr has only the wildcard of IPv4", pgbouncer: refuses("connection refused", "connection refused"),
-		iniOnly: "TOML has always opened both families", play: func(r *run) {
-			r.set("listen_addr", "0.0.0.0")
-			r.startWell()
-			r.servesAt("::1")
-		}},
+	{name: "listen_addr has only the wildcard of IPv4", pgbouncer: refuses("connection refused", "connection refused"), play: func(r *run) {
+		r.set("listen_addr", "0.0.0.0")
+		r.startWell()
+		r.servesAt("::1")
+	}},
 	{name: "scanners and health checks speak other protocols", pgbouncer: serves, play: func(r *run) {
 		r.startWell()
 		r.crowd(10, "GET / HTTP/1.1\r\n\r\n")
@@ -471,7 +470,7 @@ var certificates = []trouble{
 		r.start()
 		r.serves()
 	}},
-	{name: "the server's certificate has only a common name", pgbouncer: serves, iniOnly: "TOML trusts it only with like_pgbouncer", play: func(r *run) {
+	{name: "the server's certificate has only a common name", pgbouncer: serves, play: func(r *run) {
 		r.issue("server", func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil })
 		r.serverWithTLS()
 		r.route(r.ip(1))
