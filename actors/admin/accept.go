@@ -90,7 +90,7 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 		return err.WithDetail(answer.Elected + " is its primary.")
 	case host != "":
 		return err.WithDetail(host + " is not a writable server on the shard's latest timeline, as far as this member knows.").
-			WithHint(fmt.Sprintf("SHOW REPLICATION shows each host's address and role. To keep an old primary, run FORGET %s.", name))
+			WithHint("SHOW REPLICATION shows each host's address and role, and SHOW SHARDS says what to do.")
 	}
 	return err.WithDetail("This member sees no writable server on the shard's latest timeline.").WithHint("SHOW SHARDS says what to do.")
 }

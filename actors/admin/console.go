@@ -199,8 +199,10 @@ func (x *execution) flush() {
 }
 
 // notice adds one to the answer.
-func (x *execution) notice(text string) {
-	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.Lines(text)})
+func (x *execution) notice(text string) { x.noticeWithDetail(text, "") }
+
+func (x *execution) noticeWithDetail(text, detail string) {
+	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.Lines(text), Detail: safetext.Lines(detail)})
 }
 
 // gone reports whether the session that asked has ended.
@@ -250,10 +252,13 @@ func (x *execution) statement(s statement) error {
 	case do.admin:
 		x.c.log.Info().Str("user", x.cmd.User).Str("command", s.text).Msg("console command")
 	}
-	if do.fleet && s.forFleet() {
-		return x.fleetWide(s)
+	switch {
+	case !do.fleet || !s.forFleet():
+		return do.run(x, s)
+	case s.verb() == "forget":
+		return x.forgetFleet(s)
 	}
-	return do.run(x, s)
+	return x.fleetWide(s)
 }
 
 // asError is what a client is told of err.

@@ -2,11 +2,9 @@ package admin
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"fencepost/actors/admin/prose"
-	"fencepost/actors/shard"
 	"fencepost/internal/role"
 )
 
@@ -31,16 +29,28 @@ func (d shardDiagnosis) twoPrimaries() {
 	}
 	f := d.add(Outage, "has two primaries, so writes are paused")
 	f.fact("%s was promoted, and %s is still writable by direct connections.", promoted, old)
+	if d.Held.Objection == role.ContestedAndStale {
+		d.stalePromotion(f, old)
+		return
+	}
 	f.fact("The promoted server takes over without your choice if the old primary stops, turns read-only or is silent for too long (unhealthy_after). " +
 		"It also does if a cluster manager reports it, most standbys follow it, or the primary's DNS name moves to it.")
-	if d.Held.Objection == role.ContestedAndStale {
-		f.fact("%s lacks commits from well before its promotion.", promoted)
-	}
 	d.compareWrites(f)
 	f.step("Find out who promoted %s, and pause your cluster manager. For now, do not stop or restart the old primary, cut it off or make it read-only.", promoted)
 	f.step("Take one of the next two steps. Commits that only the stopped server has will be missing. Save its data before you rewind or rebuild it.")
 	f.step("Keep %s: stop %s, then run FORGET %s; on the admin console.", old, promoted, d.Name)
 	f.step("Or switch to %[1]s: stop %[2]s, or run ACCEPT %[3]s; and then stop %[2]s.", promoted, old, d.Name)
+}
+
+// stalePromotion is the rest of twoPrimaries for a promoted server that the old primary's stop does not elect.
+func (d shardDiagnosis) stalePromotion(f *Finding, old string) {
+	promoted := d.Held.Candidate
+	f.fact("%s lacks commits from well before its promotion.", promoted)
+	f.fact("It takes over without your choice only if a cluster manager reports it, most standbys follow it, or the primary's DNS name moves to it.")
+	d.compareWrites(f)
+	f.step("Find out who promoted %s, and pause your cluster manager. Save the data of the server that you give up before you rewind or rebuild it.", promoted)
+	f.step("Keep %s: run FORGET %s; on the admin console.", old, d.Name)
+	f.step("Or switch to %s and give up those commits: run ACCEPT %s; and then stop %s.", promoted, d.Name, old)
 }
 
 func (d shardDiagnosis) knowsOldPrimary() bool {
@@ -57,11 +67,11 @@ func (d shardDiagnosis) hint() string {
 
 // compareWrites says what each server has written that the other one lacks.
 func (d shardDiagnosis) compareWrites(f *Finding) {
-	promoted := d.lastAnswer(d.Held.Candidate)
+	promoted := hostRow(*d.Row, d.Held.Candidate).Last
 	// A crash recovery since the promotion makes this position too late, so the sizes are lower bounds.
 	fork := max(promoted.Recovered, d.HoldStart.Candidate.Recovered)
 	if d.knowsOldPrimary() {
-		old := d.lastAnswer(d.Held.OldPrimary)
+		old := hostRow(*d.Row, d.Held.OldPrimary).Last
 		first := d.HoldStart.OldPrimary
 		// The promoted server's count includes all that it has replayed, so it reveals the old primary's commits just before the hold.
 		replayed := d.HoldStart.Candidate.Ended
@@ -71,14 +81,6 @@ func (d shardDiagnosis) compareWrites(f *Finding) {
 		f.fact("The old primary %s %s. %s", d.Held.OldPrimary, walSince(fork, old), transactionsSince(first, old))
 	}
 	f.fact("The promoted server %s %s. %s", d.Held.Candidate, walSince(fork, promoted), transactionsSince(d.HoldStart.Candidate, promoted))
-}
-
-func (d shardDiagnosis) lastAnswer(host role.Host) role.Observation {
-	i := slices.IndexFunc(d.Hosts, func(h shard.HostRow) bool { return h.Host == host })
-	if i < 0 {
-		return role.Observation{}
-	}
-	return d.Hosts[i].Last
 }
 
 func walSince(fork uint64, last role.Observation) string {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,8 +58,29 @@ func (x *execution) forget(ref ShardRef) error {
 	if !ok {
 		return x.silence(ref)
 	}
-	x.notice(fmt.Sprintf("shard %s forgot its system identifier and its highest timeline; its generation is %d", ref.Name, generation))
+	outcome := x.awaitForgetOutcome(ref, row)
+	x.noticeWithDetail(fmt.Sprintf("shard %s forgot its system identifier and its highest timeline; its generation is %d", ref.Name, generation), outcome.text)
+	if outcome.warning != "" {
+		x.notice(outcome.warning)
+	}
 	return x.done("FORGET")
+}
+
+// forgetFleet is FORGET shard FLEET. The members' rows say only "ok", so this member adds what has come of it.
+func (x *execution) forgetFleet(s statement) error {
+	ref, isKnown := x.c.shardRef(s.args()[0].text)
+	if !isKnown {
+		return x.fleetWide(s)
+	}
+	ctx, cancel := x.limited()
+	defer cancel()
+	before, _ := Await(ctx, AskShards(x.ops, ref).replies[0]) // fleetWide reports a shard that is silent
+	if err := x.fleetWide(s); err != nil {
+		return err
+	}
+	outcome := x.awaitForgetOutcome(ref, before)
+	x.noticeWithDetail(cmp.Or(outcome.warning, "shard "+ref.Name+" has obeyed FORGET at every member"), outcome.text)
+	return nil
 }
 
 // silence is why a shard's answer is not there: its actor is silent, or the session that asked has ended.

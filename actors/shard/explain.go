@@ -93,7 +93,8 @@ func (e explainer) hint(rows []election.HostRow) string {
 }
 
 // forgetWarning follows each hint whose FORGET sends the writes back to a server that has been replaced.
-const forgetWarning = " That gives up whatever was written to the newer primary, so stop that server and save its data first."
+const forgetWarning = " That gives up whatever was written to the newer primary, so stop that server and save its data first. " +
+	"If it is only restarting or unreachable, wait for it instead."
 
 // What to set for servers that are never elected, in hints and for check --connect.
 const (

@@ -48,16 +48,20 @@ func (e explainer) holdHint(held election.Held) string {
 	}
 	forget := fmt.Sprintf("run FORGET %s on the admin console", e.shard)
 	accept := fmt.Sprintf("run ACCEPT %s on the admin console", e.shard)
+	raisedTheFloor := e.election.Last(held.Candidate).Timeline == e.election.View().Floor.Timeline
 	switch {
+	case held.OldPrimaryAway:
+		return fmt.Sprintf("%[1]s was promoted without recent commits of %[2]s, which does not answer as a primary now. Bring that server back, or "+
+			"promote one of its standbys. To switch to %[1]s and give up those commits, %[3]s.", held.Candidate, old, accept)
 	case held.Objection == role.ContestedAndStale:
-		return fmt.Sprintf("%[1]s was promoted without recent commits, and %[2]s is still writable by direct connections. To keep %[2]s, %[3]s, and do not stop it. "+
+		return fmt.Sprintf("%[1]s was promoted without recent commits, and %[2]s is still writable by direct connections. To keep %[2]s, %[3]s. "+
 			"To switch to %[1]s and give up those commits, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Contested:
 		return fmt.Sprintf("%[1]s was promoted, and %[2]s is still writable by direct connections. "+
 			"If the promotion was a mistake, %[3]s to keep %[2]s "+
 			"and give up whatever was written to %[1]s. To switch to %[1]s, stop the old primary or %[4]s; its last commits may be missing there.",
 			held.Candidate, old, forget, accept)
-	case e.election.BehindFloor():
+	case held.Objection == role.Withdrawn && raisedTheFloor && e.election.BehindFloor():
 		return fmt.Sprintf("%[1]s was rejected with FORGET, but another member has reported its timeline. To keep %[2]s, %[3]s. "+
 			"To switch to %[1]s and give up what was written since, %[4]s.", held.Candidate, old, forget, accept)
 	case held.Objection == role.Withdrawn:

@@ -55,7 +55,7 @@ const committedEvery = 2 * time.Second
 
 // same reports whether a state file with s need not be written anew for t.
 func (s *state) same(t *state) bool {
-	if !sameForksButForPositions(s.forks, t.forks) || !slices.Equal(s.lost, t.lost) {
+	if !sameForksButForPositions(s.forks, t.forks) || !slices.Equal(s.lost, t.lost) || s.committed.StartedMicros != t.committed.StartedMicros {
 		return false
 	}
 	positionsMoved := s.committed != t.committed || !slices.Equal(s.forks, t.forks)
@@ -142,7 +142,8 @@ func readState(path, shard string) (s state, err error) {
 		s.primaryErr = err
 	}
 	s.learnt.Primary = primary.copy()
-	s.committed = trail.Progress{Position: primary.Committed, Ended: primary.Ended}
+	s.committed = trail.Progress{Position: primary.Committed, Ended: primary.Ended, StartedMicros: primary.StartedMicros}
+	s.learnt.Cascaded = primary.Cascaded
 	for _, c := range r.Claims {
 		observer, err := evidence.ParseBoot(c.Observer)
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,

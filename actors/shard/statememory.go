@@ -28,6 +28,7 @@ type promotionRecord struct {
 	Served     uint32    `json:"old_timeline"`
 	OldPrimary role.Host `json:"old_primary,omitempty"`
 	Stale      bool      `json:"lacks_commits,omitempty"`
+	Contested  bool      `json:"contested,omitempty"`
 }
 
 // copyRecord is an election.Copy or an election.Loser as JSON.
@@ -37,6 +38,8 @@ type copyRecord struct {
 	Timeline  uint32    `json:"timeline"`
 	Withdrawn bool      `json:"withdrawn,omitempty"`
 	Why       string    `json:"reason,omitempty"`
+	// StartedMicros is the server's start time in microseconds since 1970, or 0.
+	StartedMicros int64 `json:"started,string,omitempty"`
 }
 
 func newMemoryRecord(m election.Memory) memoryRecord {
@@ -46,7 +49,7 @@ func newMemoryRecord(m election.Memory) memoryRecord {
 		r.Promotion = &promotion
 	}
 	for _, l := range m.Losers {
-		r.Barred = append(r.Barred, copyRecord{l.Host, l.SystemID, l.Timeline, l.Withdrawn, l.Why})
+		r.Barred = append(r.Barred, copyRecord{l.Host, l.SystemID, l.Timeline, l.Withdrawn, l.Why, l.StartedMicros})
 	}
 	for _, c := range m.Forgotten {
 		r.Forgotten = append(r.Forgotten, newCopyRecord(c))
@@ -64,7 +67,7 @@ func (r memoryRecord) memory(floorHost role.Host) election.Memory {
 		if c.Why == "" { // the election takes a loser without a reason for none
 			c.Why = "it is listed as barred in the state file"
 		}
-		m.Losers = append(m.Losers, election.Loser{Copy: c.copy(), Withdrawn: c.Withdrawn, Why: c.Why})
+		m.Losers = append(m.Losers, election.Loser{Copy: c.copy(), Withdrawn: c.Withdrawn, Why: c.Why, StartedMicros: c.StartedMicros})
 	}
 	for _, c := range r.Forgotten {
 		m.Forgotten = append(m.Forgotten, c.copy())
@@ -88,7 +91,11 @@ func (a *decider) primaryProgress() trail.Progress {
 		inFile = file.committed
 	}
 	seen := a.mem.trail.Progress(primary.Host, primary.Timeline)
-	return trail.Progress{Position: cmp.Or(seen.Position, inFile.Position), Ended: cmp.Or(seen.Ended, inFile.Ended)}
+	return trail.Progress{
+		Position:      cmp.Or(seen.Position, inFile.Position),
+		Ended:         cmp.Or(seen.Ended, inFile.Ended),
+		StartedMicros: cmp.Or(seen.StartedMicros, inFile.StartedMicros),
+	}
 }
 
 // earlierProgress is how far the primary had come before this process started, by the state file.
@@ -96,6 +103,20 @@ type earlierProgress struct {
 	trail.Progress
 	primary election.Copy
 	seen    time.Time
+}
+
+// isPrimary reports whether an answer is that primary's own, at its old address or, without a restart, at another one.
+func (e *earlierProgress) isPrimary(o role.Observation) bool {
+	switch {
+	case o.SystemID != e.primary.SystemID || o.Timeline != e.primary.Timeline:
+		return false
+	case o.Host == e.primary.Host:
+		return true
+	case e.StartedMicros != 0:
+		return o.Started.UnixMicro() == e.StartedMicros
+	}
+	// Older versions kept no start time. The primary was running then, and has come at least as far.
+	return o.Started.Before(e.seen) && o.Flushed >= e.Position && o.Ended >= e.Ended
 }
 
 // lacksOldCommits reports whether an answer is that of a copy without the last primary's commits, and about since when it lacks
@@ -109,6 +130,5 @@ func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bo
 		return time.Time{}, false
 	}
 	sameHistory := o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
-	isPrimary := o.Host == primary.Host && o.Timeline == primary.Timeline
-	return earlier.seen, sameHistory && !isPrimary && earlier.NotReachedBy(o)
+	return earlier.seen, sameHistory && !earlier.isPrimary(o) && earlier.NotReachedBy(o)
 }

@@ -21,6 +21,7 @@ type primaryRecord struct {
 	copyRecord
 	Committed uint64 `json:"position,string"`
 	Ended     uint64 `json:"transactions,string"`
+	Cascaded  int    `json:"cascaded_standbys,omitempty"`
 	// Generation and Seen are those of the state file that was written next.
 	Generation uint64    `json:"generation"`
 	Seen       time.Time `json:"seen"`
@@ -35,7 +36,9 @@ func writePrimary(path string, s *state) error {
 		}
 		return nil
 	}
-	text, err := json.Marshal(primaryRecord{newCopyRecord(s.learnt.Primary), s.committed.Position, s.committed.Ended, s.floor.Generation, stamp(s.seen)})
+	server := newCopyRecord(s.learnt.Primary)
+	server.StartedMicros = s.committed.StartedMicros
+	text, err := json.Marshal(primaryRecord{server, s.committed.Position, s.committed.Ended, s.learnt.Cascaded, s.floor.Generation, stamp(s.seen)})
 	if err != nil {
 		return err
 	}

@@ -27,8 +27,8 @@ groups:
           summary: "Writes to shard {{ $labels.shard }} wait for a choice between {{ $labels.old_primary }} and {{ $labels.candidate }}"
           description: >-
             To keep {{ $labels.candidate }}, run ACCEPT {{ $labels.shard }} on the console.
-            To keep the old primary {{ $labels.old_primary }}, bring it back if it is down,
-            and run FORGET {{ $labels.shard }} if {{ $labels.candidate }} was promoted by mistake.
+            To keep the old primary {{ $labels.old_primary }}, first bring it back if it is down.
+            Once it is writable, run FORGET {{ $labels.shard }} if {{ $labels.candidate }} was promoted by mistake.
             Either choice gives up what only the other server has, so save its data.
             SHOW SHARDS at {{ $labels.instance }} has the exact hint.
 

@@ -50,6 +50,8 @@ type host struct {
 	refusedAt     time.Time // when it last refused a connection because it is down, starting or stopping
 	unansweredAt  time.Time // when a probe or a connect last got no answer
 	writableSince time.Time // the first of its writable answers without a restart or a demotion in between
+	// recent are its last answers while a promotion is unsettled, the oldest first.
+	recent []role.Observation
 	past
 }
 
@@ -63,12 +65,12 @@ type past struct {
 	promoted   bool      // … or has been writable since
 	overtaking overtaking
 
-	standbyAt  time.Time // when it was last asked and found in recovery; zero: never
-	switchedAt time.Time // when it last went over to a later timeline as a standby
-	cascaded   int       // the most standbys that replicated from it while it was a standby itself
-	// streamingAnswers counts its last answers in a row, on one timeline, that showed a WAL receiver.
-	streamingAnswers int
-	sharedName       bool // a name has led to it and to the primary at the same time
+	standbyAt time.Time // when it was last asked and found in recovery; zero: never
+	staleAt   time.Time // when it was last found to be a promoted server that lacks old commits
+	// cascaded is how many standbys may have replicated from it when it was last a standby itself.
+	cascaded         int
+	sendersChangedAt time.Time // when the number of its WAL senders last changed, as a standby
+	sharedName       bool      // a name has led to it and to the primary at the same time
 }
 
 // out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked

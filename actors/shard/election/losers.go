@@ -28,6 +28,13 @@ type Loser struct {
 	Withdrawn bool
 	// Why completes a sentence about the host, as in "it was writable at the same time as the primary".
 	Why string
+	// StartedMicros is the start time that the server last showed, or 0. The running server is recognised by it at another address.
+	StartedMicros int64
+}
+
+// isRunning reports whether an answer is that of the barred server, at whatever address, and without a restart since it was last seen.
+func (l Loser) isRunning(o role.Observation) bool {
+	return l.StartedMicros != 0 && l.StartedMicros == o.Started.UnixMicro() && l.SystemID == o.SystemID && l.Timeline == o.Timeline
 }
 
 // Objection is the kind of the bar.
@@ -55,16 +62,41 @@ func (l losers) find(o role.Observation) *Loser {
 }
 
 // withdrew reports whether the answer is that of a promoted server which FORGET has withdrawn.
-func (l losers) withdrew(o role.Observation) bool {
-	loser := l.find(o)
-	return loser != nil && loser.Withdrawn
+func (l losers) withdrew(o role.Observation) bool { return l.withdrewCopy(copyOf(o)) }
+
+func (l losers) withdrewCopy(server Copy) bool {
+	return slices.ContainsFunc(l, func(loser Loser) bool { return loser.Copy == server && loser.Withdrawn })
+}
+
+// recogniseLoser keeps the start time of a barred server, and extends its bar to another address at which it answers.
+func (m *Machine) recogniseLoser(o role.Observation) {
+	if !o.Verdict.OutOfRecovery() || o.Started.IsZero() {
+		return
+	}
+	if known := m.losers.find(o); known != nil {
+		if !known.isRunning(o) {
+			m.losers = slices.Clone(m.losers)
+			m.losers.find(o).StartedMicros = o.Started.UnixMicro()
+		}
+		return
+	}
+	i := slices.IndexFunc(m.losers, func(l Loser) bool { return l.isRunning(o) })
+	if i >= 0 && o.Host != m.last {
+		loser := m.losers[i]
+		loser.Host = o.Host
+		m.addLoser(loser)
+	}
 }
 
 // addLoser remembers a server that has lost.
 func (m *Machine) addLoser(loser Loser) {
+	h := m.find(loser.Host)
+	if h != nil && copyOf(h.named) == loser.Copy && !h.named.Started.IsZero() {
+		loser.StartedMicros = h.named.Started.UnixMicro()
+	}
 	others := slices.DeleteFunc(slices.Clone(m.losers), func(l Loser) bool { return l.Copy == loser.Copy })
 	m.losers = append(others[max(0, len(others)-maxLosers+1):], loser)
-	if h := m.find(loser.Host); h != nil && loser.Withdrawn {
+	if h != nil && loser.Withdrawn {
 		h.outs = slices.DeleteFunc(h.outs, func(o role.Observation) bool { return copyOf(o) == loser.Copy })
 	}
 	m.emit(Barred{loser.Host, loser.Why})
@@ -74,7 +106,7 @@ func (m *Machine) addLoser(loser Loser) {
 // A server of another cluster that has the address for a while changes nothing.
 func (m *Machine) pardon(h *host, why string) {
 	last := h.named
-	isServer := func(l Loser) bool { return l.Host == h.Host && l.SystemID == last.SystemID }
+	isServer := func(l Loser) bool { return l.Host == h.Host && l.SystemID == last.SystemID || l.isRunning(last) }
 	if !slices.ContainsFunc(m.losers, isServer) {
 		return
 	}
@@ -197,12 +229,13 @@ func (m *Machine) noteWritable(h *host, o role.Observation) {
 func (m *Machine) lacksCommits(e LacksCommits) {
 	o := e.Observation
 	h := m.find(o.Host)
-	if h == nil || h == m.elected || o.SystemID != m.floor.SystemID || m.losers.withdrew(o) {
+	isForeign := m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID // FORGET clears the identifier until the hosts have answered
+	if h == nil || h == m.elected || isForeign || m.losers.withdrew(o) {
 		return
 	}
 	switch {
 	case o.Timeline > m.contest.served && o.Timeline >= m.bar():
-		m.contest.markStale(o.Timeline)
+		m.promotedLacksCommits(h, o)
 	case o.Timeline == m.contest.served && o.Timeline == m.bar():
 		m.barCopy(h, o, "it is a copy that lacks the primary's commits since "+e.Since.UTC().Format(time.DateTime)+" UTC")
 	}
@@ -237,15 +270,8 @@ func (m *Machine) peerObjects(e PeerObjects) {
 		return
 	}
 	switch e.Objection {
-	case role.NoObjection:
-		if reported := m.contest.peer; reported.Member == e.Member && reported.Host == e.Host {
-			m.contest.peer = PeerObjects{}
-		}
-	case role.Contested:
-		m.contest.peer = e
-	case role.ContestedAndStale:
-		m.contest.peer = e
-		m.contest.markStale(e.Timeline)
+	case role.NoObjection, role.Contested, role.ContestedAndStale:
+		m.notePeerHold(e)
 	case role.LostConflict:
 		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s reports that it is a copy that lacks the primary's commits", e.Member)})
 	case role.Withdrawn:

@@ -24,6 +24,8 @@ type Memory struct {
 	MissedForget bool
 	// FleetCluster is the system identifier of the cluster to which this member gave way after it had missed a FORGET, or 0.
 	FleetCluster uint64
+	// Cascaded is how many standbys may follow a promoted server by themselves, because they replicated from it before.
+	Cascaded int
 }
 
 // UnsettledPromotion is what Memory keeps of a contest.
@@ -34,22 +36,25 @@ type UnsettledPromotion struct {
 	OldPrimary role.Host
 	// Stale is set if the promoted server lacks commits from well before its promotion.
 	Stale bool
+	// Contested is set if any member has seen the old primary take writes since that stale server was promoted.
+	Contested bool
 }
 
 // Equal reports whether both hold the same.
 func (a Memory) Equal(b Memory) bool {
 	sameStanding := a.Unconfirmed == b.Unconfirmed && a.MissedForget == b.MissedForget && a.FleetCluster == b.FleetCluster
 	sameServers := a.FloorHost == b.FloorHost && slices.Equal(a.Losers, b.Losers) && slices.Equal(a.Forgotten, b.Forgotten)
-	return a.Primary == b.Primary && a.Unsettled == b.Unsettled && sameStanding && sameServers
+	return a.Primary == b.Primary && a.Unsettled == b.Unsettled && a.Cascaded == b.Cascaded && sameStanding && sameServers
 }
 
 // Memory returns what a later Machine needs to be given with Remember.
 func (m *Machine) Memory() Memory {
 	memory := Memory{Primary: m.primary, Losers: m.losers, Forgotten: m.forgotten, FloorHost: m.floorHost,
-		MissedForget: m.standing.missedForget, FleetCluster: m.standing.fleetCluster}
+		MissedForget: m.standing.missedForget, FleetCluster: m.standing.fleetCluster, Cascaded: m.largestCascade()}
 	memory.Unconfirmed = m.standing.unconfirmed && len(m.hosts) > 1
 	if c := m.contest; c.timeline > 1 { // nobody is promoted to the first timeline
-		memory.Unsettled = UnsettledPromotion{c.timeline, c.served, c.oldPrimary, m.promotionIsStale()}
+		stale := c.staleOn(c.timeline)
+		memory.Unsettled = UnsettledPromotion{c.timeline, c.served, c.oldPrimary, stale != nil, stale != nil && stale.contested}
 	}
 	return memory
 }
@@ -78,7 +83,8 @@ func (m *Machine) Remember(memory Memory) {
 	if p := memory.Unsettled; p.Timeline != 0 && m.floor.SystemID != 0 {
 		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary}
 		if p.Stale {
-			m.contest.markStale(p.Timeline)
+			m.markStale(Copy{Timeline: p.Timeline}, m.now, p.Contested || p.OldPrimary != "") // older versions kept only the latter
 		}
 	}
+	m.contest.cascaded = memory.Cascaded
 }

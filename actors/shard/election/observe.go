@@ -27,6 +27,7 @@ func (m *Machine) observed(o role.Observation) {
 			return
 		}
 		h.answered = true
+		m.recogniseLoser(o)
 		believed, newer := h.flows.believes(o)
 		if !newer.Dialled.IsZero() {
 			m.emit(Outrun{h.Host, newer})
@@ -41,10 +42,13 @@ func (m *Machine) observed(o role.Observation) {
 		}
 		isLatest := o.SystemID != 0 && !o.Asked.Before(h.named.Asked)
 		if isLatest && o.Verdict == role.InRecovery {
-			h.noteStandby(m.now, o)
+			m.noteStandby(h, o)
 		}
 		if isLatest && h.name(o) || m.raisesFloor(o) {
 			h.keepOut(o)
+		}
+		if isLatest {
+			m.notePosition(h)
 		}
 		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID {
 			m.refuseForeign(h, o)

@@ -31,9 +31,6 @@ func (p OnPromotion) String() string {
 // probeTimeout is how long the old primary has to answer after a promotion was seen. A monitor calls a probe late after the same time.
 const probeTimeout = time.Second
 
-// answersThatShowStreaming is more than one, because a WAL receiver that its server turns away lives for a few milliseconds.
-const answersThatShowStreaming = 2
-
 // contest is what is known about a promotion whose server has not been elected yet.
 type contest struct {
 	// served is the timeline of the last primary. A higher floor means that a promotion is not settled.
@@ -44,10 +41,14 @@ type contest struct {
 	since time.Time
 	// oldPrimary has answered as writable to a probe sent after since. It is "" until a host has.
 	oldPrimary role.Host
-	// staleTimelines are those whose promoted servers lack commits from well before their promotion.
-	staleTimelines []uint32
-	// peer is the last report of another member that sees the old primary take writes.
-	peer PeerObjects
+	// stale are the promotions of servers that lack commits from well before (stale.go).
+	stale []stalePromotion
+	// peers are the last reports of other members that hold the writes, one for each member and host.
+	peers []PeerObjects
+	// cascaded is Memory.Cascaded of the process before this one.
+	cascaded int
+	// overtakers had more WAL than the promoted server after its promotion, so they did not replicate from it.
+	overtakers []role.Host
 }
 
 // watchPromotion opens a contest when the floor has risen, and notes an old primary that answers after that.
@@ -63,15 +64,27 @@ func (m *Machine) watchPromotion() {
 	if c.timeline != m.bar() {
 		c.timeline = m.bar()
 		c.since = m.now
-	}
-	if m.contestedBy() != nil {
-		return
+		c.overtakers = nil
+		if m.contestedBy() == nil {
+			c.oldPrimary = ""
+		}
 	}
 	for _, h := range m.hosts {
-		if m.wasPrimary(h) && h.rec.Evidence().Asked.After(c.since) && !m.hasStopped(h) {
+		answeredSince := m.wasPrimary(h) && h.rec.Evidence().Asked.After(c.since) && !m.hasStopped(h)
+		if answeredSince && m.contestedBy() == nil {
 			c.oldPrimary = h.Host
 		}
 	}
+	if stale := c.staleOn(c.timeline); stale != nil && !stale.contested {
+		stale.contested = m.contestedBy() != nil || slices.ContainsFunc(c.peers, m.isCurrent)
+	}
+}
+
+// wasContested reports whether any member has seen the old primary take writes since a promotion that is not settled yet.
+func (c *contest) wasContested() bool {
+	stale := c.staleOn(c.timeline)
+	byPeer := slices.ContainsFunc(c.peers, func(report PeerObjects) bool { return report.Timeline == c.timeline })
+	return c.timeline != 0 && (c.oldPrimary != "" || byPeer || stale != nil && stale.contested)
 }
 
 // settlePromotion ends the contest in favour of a timeline, because its server was elected or an operator accepted it.
@@ -98,6 +111,11 @@ func (m *Machine) wasPrimary(h *host) bool {
 // hasStopped reports whether the host has shown that it takes no writes: it is a standby or read-only, or it refuses connections.
 func (m *Machine) hasStopped(h *host) bool {
 	return h.rec.Strength(m.now, m.cfg.TTL) == role.Demoted || h.refusedAt.After(h.rec.Evidence().Asked)
+}
+
+// isResponsive reports whether the host's next writable answer can be expected.
+func (m *Machine) isResponsive(h *host) bool {
+	return !m.hasStopped(h) && !h.unansweredAt.After(h.rec.Evidence().Answered)
 }
 
 // contestedBy returns the old primary if it has answered since the promotion and still counts as taking writes, and nil otherwise.
@@ -130,110 +148,76 @@ func (m *Machine) awaitedOldPrimary() *host {
 		return nil
 	}
 	for _, h := range m.hosts {
-		unanswered := h.unansweredAt.After(h.rec.Evidence().Answered)
-		if m.wasPrimary(h) && !m.hasStopped(h) && !unanswered {
+		if m.wasPrimary(h) && m.isResponsive(h) {
 			return h
 		}
 	}
 	return nil
 }
 
-// promotionIsStale reports whether the server that was promoted to the floor lacks commits from well before its promotion.
-func (m *Machine) promotionIsStale() bool {
-	return slices.Contains(m.contest.staleTimelines, m.bar())
-}
-
-// markStale notes that the server which was promoted to a timeline lacks commits from well before its promotion.
-func (c *contest) markStale(timeline uint32) {
-	if !slices.Contains(c.staleTimelines, timeline) {
-		c.staleTimelines = append(c.staleTimelines, timeline)
-	}
-}
-
-// needsOldPrimaryGone reports whether the host may be elected only once the old primary has stopped taking writes.
-func (m *Machine) needsOldPrimaryGone(h *host) bool {
+// mayBeMistake reports whether the host's promotion is one to hold, and neither a cluster manager nor a name speaks for it.
+func (m *Machine) mayBeMistake(h *host) bool {
 	unsettled := m.contest.timeline != 0 && h.rec.Evidence().Timeline == m.contest.timeline
-	if !unsettled || m.cfg.OnPromotion == Follow && !m.promotionIsStale() {
+	if !unsettled || m.cfg.OnPromotion == Follow && !m.isStale(h) {
 		return false
 	}
-	return !m.sources.names(h) && !m.nameMovedTo(h) && !m.standbysWentOverTo(h)
+	return !m.sources.names(h) && !m.nameMovedTo(h)
 }
 
-// peerContests reports whether another member has lately seen the old primary take writes.
-func (m *Machine) peerContests() bool {
-	report := m.contest.peer
+// notePeerHold keeps another member's report about a promoted server, in place of its last one.
+func (m *Machine) notePeerHold(e PeerObjects) {
+	c := &m.contest
+	c.peers = slices.DeleteFunc(c.peers, func(report PeerObjects) bool { return report.Member == e.Member && report.Host == e.Host })
+	if e.Objection == role.NoObjection || m.losers.withdrewCopy(e.Copy) {
+		return
+	}
+	c.peers = append(c.peers, e)
+	if e.Objection == role.ContestedAndStale {
+		m.markStale(e.Copy, e.At, true)
+	}
+}
+
+// isCurrent reports whether another member's report is a recent one about the promotion to the floor.
+func (m *Machine) isCurrent(report PeerObjects) bool {
 	return report.Timeline == m.bar() && m.now.Before(report.At.Add(minSeatTTL))
+}
+
+// peerThatHolds names another member that keeps the writes from the host, and is "" if none does.
+func (m *Machine) peerThatHolds(h *host) string {
+	for _, report := range m.contest.peers {
+		if m.isCurrent(report) && (report.Objection == role.Contested || m.isStale(h)) {
+			return report.Member
+		}
+	}
+	return ""
 }
 
 // whyHeld says why a promoted server is not elected yet, and is "" if it may be.
 func (m *Machine) whyHeld(h *host) string {
-	if !m.needsOldPrimaryGone(h) {
+	if !m.mayBeMistake(h) {
+		return ""
+	}
+	peer := m.peerThatHolds(h)
+	// A member that has seen the server as a standby knows better which of the standbys merely cascade from it.
+	peerMayKnowCascade := peer != "" && h.standbyAt.IsZero()
+	if m.standbysWentOverTo(h) && !peerMayKnowCascade {
 		return ""
 	}
 	promoted := "it was promoted"
-	if m.promotionIsStale() {
+	if m.isStale(h) {
 		promoted = "it lacks commits from well before its promotion"
 	}
 	if old := m.contestedBy(); old != nil {
 		return fmt.Sprintf("%s, and the old primary %s is still writable by direct connections", promoted, old.Host)
 	}
-	if m.peerContests() {
-		return fmt.Sprintf("%s, and member %s sees that the old primary is still writable by direct connections", promoted, m.contest.peer.Member)
+	if m.isStaleAndContested(h) {
+		return promoted + ", and the old primary may only be restarting"
+	}
+	if peer != "" {
+		return fmt.Sprintf("%s, and member %s sees that the old primary is still writable by direct connections", promoted, peer)
 	}
 	if old := m.awaitedOldPrimary(); old != nil {
 		return fmt.Sprintf("%s, and the old primary %s is being checked", promoted, old.Host)
 	}
 	return ""
-}
-
-// standbysWentOverTo reports whether most of the old primary's own standbys have moved to the promoted server. Somebody has then
-// reconfigured them, which nobody does by accident. Standbys that replicate from another standby follow it by themselves, so
-// they are not counted. The rule needs to have seen the promoted server as a standby, or its cascade would be unknown.
-//
-// A standby can also pick up the new timeline from a WAL archive. It then cannot stream from the old primary any more, so only
-// one that streams has moved.
-func (m *Machine) standbysWentOverTo(promoted *host) bool {
-	if promoted.standbyAt.IsZero() {
-		return false
-	}
-	own := -promoted.cascaded
-	moved := -promoted.cascaded
-	for _, s := range m.hosts.standbys(m.floor.SystemID) {
-		own += 1 - s.cascaded
-		switched := s.named.Timeline == m.contest.timeline && !s.switchedAt.Before(m.contest.since)
-		if switched && s.streamingAnswers >= answersThatShowStreaming {
-			moved += 1 - s.cascaded
-		}
-	}
-	return moved > 0 && 2*moved > own
-}
-
-// standbys are the servers of a cluster that were in recovery at their last answer. A server with several addresses is listed once.
-func (l hosts) standbys(cluster uint64) (standbys []*host) {
-	for _, h := range l.members() {
-		listed := slices.ContainsFunc(standbys, func(s *host) bool { return s.named.SameServer(h.named) })
-		if h.named.Verdict == role.InRecovery && h.named.SystemID == cluster && !listed {
-			standbys = append(standbys, h)
-		}
-	}
-	return standbys
-}
-
-// noteStandby keeps what a host has shown while it was in recovery. It is called before the answer becomes the host's last one.
-func (h *host) noteStandby(now time.Time, o role.Observation) {
-	before := h.named
-	if before.Verdict.OutOfRecovery() {
-		h.cascaded = 0
-	}
-	if before.Verdict == role.InRecovery && o.Timeline > before.Timeline {
-		h.switchedAt = now
-		h.streamingAnswers = 0
-	}
-	if o.HasWALReceiver() {
-		h.streamingAnswers++
-	} else {
-		h.streamingAnswers = 0
-	}
-	h.standbyAt = o.Asked
-	h.cascaded = max(h.cascaded, o.Senders)
 }

@@ -105,6 +105,7 @@ func (m *Machine) wasStandbySinceWithdrawal(o role.Observation) bool {
 }
 
 // pardonOnlyWriter lets FORGET speak for a loser that is the only writable server. The operator can mean no other one.
+// But a FORGET that is repeated before any election does not undo the first one: FORGET FLEET gives one order for each member.
 func (m *Machine) pardonOnlyWriter() {
 	if m.elected != nil || m.Waiting() {
 		return
@@ -114,6 +115,9 @@ func (m *Machine) pardonOnlyWriter() {
 		return
 	}
 	for _, h := range writers {
-		m.pardon(h, "an operator ran FORGET while it was the only writable server")
+		isRepetition := m.primary == Copy{} && m.losers.withdrew(h.rec.Evidence())
+		if !isRepetition {
+			m.pardon(h, "an operator ran FORGET while it was the only writable server")
+		}
 	}
 }

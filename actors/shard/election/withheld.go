@@ -21,16 +21,19 @@ type Held struct {
 	// Objection is the kind of reason, and Why the reason as a sentence about Candidate that begins with "it".
 	Objection role.Objection
 	Why       string
+	// OldPrimaryAway is set if a stale server stays held although the old primary does not answer this member as writable.
+	OldPrimaryAway bool
 }
 
 // Contested reports whether the reason is an old primary that still takes writes.
 func (h Held) Contested() bool {
-	return h.Objection == role.Contested || h.Objection == role.ContestedAndStale
+	return h.Objection == role.Contested || h.Objection == role.ContestedAndStale && !h.OldPrimaryAway
 }
 
-// holdsPromotion reports whether writes are held because of a server that has raised the floor above the old primary.
+// holdsPromotion reports whether a server that has raised the floor above the old primary is kept from the writes. Neither of the two
+// needs to answer at this moment.
 func (m *Machine) holdsPromotion() bool {
-	return m.held.Candidate != "" && m.contest.timeline != 0 && m.held.Objection != role.LostConflict
+	return m.contest.wasContested() || m.contest.timeline != 0 && m.held.Objection == role.Withdrawn
 }
 
 // withheld says why a host that has no objection is not elected all the same, and is "" if it may be.
@@ -55,24 +58,21 @@ func (m *Machine) answersAsCandidate(h *host) bool {
 	return last.Timeline != 0 && last.Timeline >= m.bar() && m.now.Before(last.Asked.Add(m.cfg.TTL))
 }
 
-// ownObjection is what this member has against a host from its own knowledge. It leaves out what merely repeats another member's hold,
+// ownObjection is what this member has against a host. It leaves out what merely repeats another member's sight of the old primary,
 // since two members could otherwise keep each other holding for ever.
 func (m *Machine) ownObjection(h *host) role.Objection {
 	loser := m.losers.find(h.rec.Evidence())
 	switch {
 	case loser != nil:
 		return loser.Objection()
-	case !m.needsOldPrimaryGone(h) || m.contestedBy() == nil:
+	case !m.mayBeMistake(h) || m.standbysWentOverTo(h):
 		return role.NoObjection
-	}
-	return m.contestKind()
-}
-
-func (m *Machine) contestKind() role.Objection {
-	if m.promotionIsStale() {
+	case m.isStaleAndContested(h):
 		return role.ContestedAndStale
+	case m.contestedBy() != nil:
+		return role.Contested
 	}
-	return role.Contested
+	return role.NoObjection
 }
 
 // Opinion is what the other members are told together with an observation. An objection is about one server, and the address may
@@ -102,15 +102,19 @@ func (m *Machine) findHeld() (found Held) {
 			continue
 		}
 		held := Held{Candidate: h.Host, OldPrimary: cmp.Or(m.lineage.host, m.primary.Host), Objection: m.ownObjection(h), Why: m.withheld(h)}
+		old := m.contestedBy()
 		switch {
 		case held.Why == "":
 		case m.losers.find(h.rec.Evidence()) != nil:
 			found = held
-		case m.contestedBy() != nil:
-			held.OldPrimary = m.contest.oldPrimary
+		case m.isStaleAndContested(h):
+			held.OldPrimary = cmp.Or(m.contest.oldPrimary, held.OldPrimary)
+			held.Objection = role.ContestedAndStale
+			held.OldPrimaryAway = old == nil || !m.isResponsive(old)
 			return held
-		case m.peerContests():
-			held.Objection = m.contestKind()
+		case old != nil || m.peerThatHolds(h) != "":
+			held.OldPrimary = cmp.Or(m.contest.oldPrimary, held.OldPrimary)
+			held.Objection = role.Contested
 			return held
 		}
 	}
@@ -174,9 +178,11 @@ func (m *Machine) nextForHold(add func(time.Time)) {
 	if m.elected != nil {
 		return
 	}
-	if m.cfg.OnPromotion == Hold || m.promotionIsStale() {
+	if m.cfg.OnPromotion == Hold || m.contest.staleOn(m.bar()) != nil {
 		add(m.contest.since.Add(probeTimeout))
-		add(m.contest.peer.At.Add(minSeatTTL))
+		for _, report := range m.contest.peers {
+			add(report.At.Add(minSeatTTL))
+		}
 	}
 	if old := m.find(m.contest.oldPrimary); old != nil {
 		add(m.silentAt(old))

@@ -97,8 +97,8 @@ func (t *Trail) HeardOfFork(reported ForkedHost, at time.Time) {
 }
 
 // RecallPrimary takes the last primary of an earlier process. It is a fork if this process begins with another one on its timeline.
-func (t *Trail) RecallPrimary(h role.Host, systemID uint64, timeline uint32, position uint64) {
-	t.earlier = ForkedHost{h, systemID, role.Fork{Position: max(position, 1), Timeline: timeline, StillWrites: true}}
+func (t *Trail) RecallPrimary(h role.Host, systemID uint64, timeline uint32, p Progress) {
+	t.earlier = ForkedHost{h, systemID, role.Fork{Position: max(p.Position, 1), Timeline: timeline, StartedMicros: p.StartedMicros, StillWrites: true}}
 }
 
 // ForgetWriters takes the operator's word that no other server still writes on the primary's timeline. Their data stays forked.
@@ -190,7 +190,8 @@ func (t *Trail) reviewForks(old, next role.Observation) {
 	t.forks = slices.DeleteFunc(t.forks, func(f *fork) bool { return f.Host == next.Host || f.SystemID != next.SystemID })
 	if old.Host == "" {
 		sharesTimeline := t.earlier.SystemID == next.SystemID && t.earlier.Timeline == next.Timeline
-		if sharesTimeline && t.earlier.Host != next.Host {
+		isSameServer := t.earlier.Host == next.Host || t.earlier.StartedMicros == next.Started.UnixMicro()
+		if sharesTimeline && !isSameServer {
 			t.SawFork(t.earlier, time.Time{})
 		}
 		return

@@ -71,6 +71,8 @@ type Progress struct {
 	Position uint64
 	// Ended is a count of transactions (role.Writing.Ended) that such a server must have reached.
 	Ended uint64
+	// StartedMicros is the primary's start time in microseconds since 1970. It tells the running primary from a copy at any address.
+	StartedMicros int64
 }
 
 // Progress is that of the last primary, if that is the given host on the given timeline.
@@ -79,7 +81,11 @@ func (t *Trail) Progress(host role.Host, timeline uint32) Progress {
 	if !isPrimary || len(t.line.commits) == 0 || len(t.whole) == 0 {
 		return Progress{}
 	}
-	return Progress{Position: min(t.whole.last().lsn, t.line.commits.last().lsn), Ended: t.line.ended.settled.count}
+	progress := Progress{Position: min(t.whole.last().lsn, t.line.commits.last().lsn), Ended: t.line.ended.settled.count}
+	if started := t.line.last.Started; !started.IsZero() {
+		progress.StartedMicros = started.UnixMicro()
+	}
+	return progress
 }
 
 // NotReachedBy reports whether a server is out of recovery and lacks some of the commits.

@@ -1,0 +1,92 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"fencepost/actors/shard"
+	"fencepost/internal/role"
+)
+
+// FORGET can send the writes to a server that lacks commits, and must, after a restore. This file tells the operator whether it has.
+
+const (
+	// electionLimit outlasts the second for which an election waits for a host that hangs.
+	electionLimit = 1500 * time.Millisecond
+	electionPoll  = 20 * time.Millisecond
+)
+
+// forgetOutcome is what has come of a FORGET.
+type forgetOutcome struct {
+	// text says which server gets the writes now, and what it lacks.
+	text string
+	// warning is set if that server was barred until the command.
+	warning string
+}
+
+// awaitForgetOutcome waits for the election that follows a FORGET. before is the shard's row from before the command.
+func (x *execution) awaitForgetOutcome(ref ShardRef, before shard.Row) forgetOutcome {
+	ctx, cancel := context.WithTimeout(x.ctx, electionLimit)
+	defer cancel()
+	for {
+		after, ok := Await(ctx, AskShards(x.ops, ref).replies[0])
+		isPending := slices.ContainsFunc(after.Hosts, func(h shard.HostRow) bool { return h.Pending })
+		switch {
+		case !ok:
+		case after.View.Elected != "":
+			return electedAfterForget(before, after)
+		case after.Held.Candidate != "" && !isPending:
+			return forgetOutcome{text: "No server gets the writes. " + after.View.Hint}
+		}
+		select {
+		case <-ctx.Done():
+			return forgetOutcome{text: "No server gets the writes yet. SHOW SHARDS says why."}
+		case <-time.After(electionPoll):
+		}
+	}
+}
+
+func electedAfterForget(before, after shard.Row) forgetOutcome {
+	elected := role.Host(after.View.Elected)
+	was, is := hostRow(before, elected), hostRow(after, elected).Last
+	text := fmt.Sprintf("%s now gets the writes.", elected)
+	switch {
+	case before.Floor.SystemID != 0 && is.SystemID != before.Floor.SystemID:
+		text += " It belongs to another cluster than the last primary, and lacks whatever was not copied there."
+	case is.Timeline < before.Floor.Timeline:
+		text += fmt.Sprintf(" It lacks whatever was written to %s on timeline %d.", serverOnFloor(before), before.Floor.Timeline)
+	case was.Withheld:
+		old := "the last primary"
+		if primary := before.Held.OldPrimary; primary != "" && primary != elected {
+			old += " " + string(primary)
+		}
+		return forgetOutcome{
+			text: fmt.Sprintf("%s It was barred, because %s.", text, was.Objection),
+			warning: fmt.Sprintf("%s now gets the writes, and lacks what was written to %s since the two diverged. "+
+				"If you did not want that, stop %[1]s at once.", elected, old),
+		}
+	}
+	return forgetOutcome{text: text}
+}
+
+// serverOnFloor names a server that was the primary of the shard's highest timeline.
+func serverOnFloor(r shard.Row) string {
+	for _, h := range r.Hosts {
+		if h.Evidence.SystemID == r.Floor.SystemID && h.Evidence.Timeline == r.Floor.Timeline {
+			return string(h.Host)
+		}
+	}
+	return "the primary"
+}
+
+// hostRow returns the zero row for a host that the shard does not list.
+func hostRow(r shard.Row, host role.Host) shard.HostRow {
+	for _, h := range r.Hosts {
+		if h.Host == host {
+			return h
+		}
+	}
+	return shard.HostRow{}
+}
