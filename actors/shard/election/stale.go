@@ -38,7 +38,7 @@ func (m *Machine) markStale(server Copy, at time.Time, contested bool) {
 	if contested {
 		c.staleOn(server.Timeline).contested = true
 	}
-	if h := m.find(server.Host); h != nil {
+	if h := m.find(server.Host); h != nil && at.After(h.staleAt) {
 		h.staleAt = at
 	}
 }
@@ -54,7 +54,7 @@ func (m *Machine) promotedLacksCommits(h *host, o role.Observation) {
 	mayBeWithdrawn := h.standbyAt.IsZero() && slices.ContainsFunc(m.losers, func(l Loser) bool {
 		return l.Withdrawn && l.SystemID == o.SystemID && l.Timeline == o.Timeline
 	})
-	m.markStale(copyOf(o), o.Asked, mayBeWithdrawn)
+	m.markStale(copyOf(o), m.now, mayBeWithdrawn)
 }
 
 // isStale reports whether the host's last writable answer is that of a stale server.
