@@ -1,0 +1,55 @@
+package fleets
+
+import (
+	"testing"
+	"time"
+
+	"fencepost/soak/fleet"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/poll"
+	. "fencepost/test/e2e"
+)
+
+// A standby that was cut off is promoted beside the primary, which then stops. A member that restarts without a state file learns from
+// the other one that the copy must wait, even if it is of the last release. Its FORGET then keeps the primary for both.
+func TestStaleCopyWaitsAtEveryMember(t *testing.T) {
+	t.Parallel()
+	released, _ := ReleasedProgram(t, Releases[len(Releases)-1])
+	for name, programs := range map[string][]string{"today": nil, "released": {released}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := t.Context()
+			l := StartFleet(t, fleet.Config{Members: 2, Programs: programs, Lines: LoginWait})
+			primary, copied, restarted := l.Servers[0], l.Servers[1], l.Members[0]
+			allShow := func(column, part string) {
+				t.Helper()
+				for _, m := range l.Members {
+					ShardShows(t, m, column, part)
+				}
+			}
+			Must(t, copied.Configure(map[string]string{"primary_conninfo": ""}))
+			Must(t, poll.Eventually(func() (ended bool, err error) {
+				err = copied.QueryRow(ctx, "SELECT NOT EXISTS (SELECT FROM pg_stat_wal_receiver)", &ended)
+				return ended, err
+			}))
+			writers := WriteAll(t, l, 1, primary)
+			began := time.Now()
+			Await(t, "the missing commits are old", func() bool { return time.Since(began) > 4*time.Second })
+			writers.End()
+			Promoted(t, copied.Node)
+			allShow("hint", "without recent commits")
+
+			Must(t, primary.Stop(ctx, pgcluster.Fast))
+			ShardShows(t, l.Members[1], "hint", "Bring that server back")
+			Must(t, restarted.Stop())
+			Must(t, restarted.Start(ctx))
+			allShow("hint", "without recent commits")
+
+			Must(t, primary.Start(ctx))
+			ShardShows(t, l.Members[1], "hint", "FORGET main")
+			_, err := restarted.Console(ctx, "FORGET main")
+			Must(t, err)
+			allShow("elected", primary.Front)
+		})
+	}
+}
