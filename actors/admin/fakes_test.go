@@ -419,7 +419,10 @@ func inWords(t *testing.T, b []byte) string {
 				}
 			}
 		case *pgproto3.NoticeResponse:
-			fmt.Fprintf(&out, "%s %s %s%s\n", m.Severity, m.Code, m.Message, strings.ReplaceAll(m.Detail, "\n\t", "\n  "))
+			fmt.Fprintf(&out, "%s %s %s\n", m.Severity, m.Code, m.Message)
+			if m.Detail != "" {
+				out.WriteString("  " + strings.ReplaceAll(strings.TrimPrefix(m.Detail, "\n\t"), "\n\t", "\n  ") + "\n")
+			}
 		case *pgproto3.EmptyQueryResponse:
 			out.WriteString("(empty)\n")
 		default:

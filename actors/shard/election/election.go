@@ -8,7 +8,7 @@
 //	elected --two servers proven on one timeline, on_two_writers = refuse--> nobody
 //	elected --another member of the fleet has had another server on its timeline for longer--> nobody, or that one
 //	elected --another cluster has the better claim, by this member's hosts or by its fleet (standing.go)--> nobody
-//	nobody  --a promoted server while the old primary takes writes (promotion.go), or a copy that has lost (losers.go)--> nobody: held
+//	nobody  --a promoted server while the old primary takes writes (promotion.go), or a copy (stale.go, losers.go)--> nobody: held
 //	elected --doubted, its address gone or silent for unhealthy_after, and one other server proven--> elected (that one)
 //	elected: proven --evidence expires, late, lost, failed, hint--> in doubt --proof asked for after that--> proven
 //

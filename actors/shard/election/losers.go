@@ -81,7 +81,7 @@ func (m *Machine) recogniseLoser(o role.Observation) {
 		return
 	}
 	i := slices.IndexFunc(m.losers, func(l Loser) bool { return l.isRunning(o) })
-	if i >= 0 && o.Host != m.last {
+	if i >= 0 && copyOf(o) != m.primary {
 		loser := m.losers[i]
 		loser.Host = o.Host
 		m.addLoser(loser)

@@ -2,6 +2,7 @@ package election
 
 import (
 	"slices"
+	"time"
 
 	"fencepost/internal/role"
 )
@@ -57,6 +58,12 @@ func (m *Machine) Memory() Memory {
 		memory.Unsettled = UnsettledPromotion{c.timeline, c.served, c.oldPrimary, stale != nil, stale != nil && stale.contested}
 	}
 	return memory
+}
+
+// RecallPrimaryStart gives a new process the start time of Memory.Primary. That server is then never taken for a barred one, not
+// even at a barred one's address. Call it after Remember.
+func (m *Machine) RecallPrimaryStart(started time.Time) {
+	m.route.last = role.Observation{SystemID: m.primary.SystemID, Started: started}
 }
 
 // Remember gives a new Machine the Memory of an earlier one, together with which its floor was kept. Call it before the first Step.
