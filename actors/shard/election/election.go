@@ -218,6 +218,7 @@ func (m *Machine) apply(ev Event) {
 	case Late:
 		m.on(e.Host, "late probe", func(h *host) {
 			h.unansweredAt = m.now
+			h.noteAway(m.now)
 			m.lately = h.rec.Late(m.now, m.cfg.TTL) && h == m.elected
 		})
 	case Lost:
@@ -230,6 +231,7 @@ func (m *Machine) apply(ev Event) {
 		m.on(e.Host, "failure", func(h *host) {
 			h.answered = h.answered || !m.now.Before(m.retryUntil)
 			h.unansweredAt = m.at(e.At)
+			h.noteAway(m.at(e.At))
 			h.rec.Fail(m.at(e.At), e.Why)
 		})
 	case Heard:

@@ -49,6 +49,7 @@ type host struct {
 
 	refusedAt     time.Time // when it last refused a connection because it is down, starting or stopping
 	unansweredAt  time.Time // when a probe or a connect last got no answer
+	awaySince     time.Time // the first of those refusals and failures since its last answer; zero: none
 	writableSince time.Time // the first of its writable answers without a restart or a demotion in between
 	// recent are its last answers while a promotion is unsettled, the oldest first.
 	recent []role.Observation
@@ -94,6 +95,13 @@ func (h *host) keepOut(o role.Observation) {
 		h.outs = append(h.outs[max(0, len(h.outs)-maxOuts+1):len(h.outs):len(h.outs)], o)
 	case o.Timeline >= h.outs[i].Timeline:
 		h.outs[i] = o
+	}
+}
+
+// noteAway keeps since when this member has not got through to the host.
+func (h *host) noteAway(at time.Time) {
+	if h.awaySince.IsZero() {
+		h.awaySince = at
 	}
 }
 

@@ -48,6 +48,7 @@ func (m *Machine) observed(o role.Observation) {
 			h.keepOut(o)
 		}
 		if isLatest {
+			h.awaySince = time.Time{}
 			m.notePosition(h)
 		}
 		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID {
@@ -106,6 +107,7 @@ func (m *Machine) refuseForeign(h *host, o role.Observation) {
 // such as too many connections or a wrong password, is alive: that is no more than a failure.
 func (m *Machine) refused(h *host, e Refused) {
 	h.answered = h.answered || !m.now.Before(m.retryUntil)
+	h.noteAway(m.at(e.At))
 	switch {
 	case e.Code != "" && e.Code != pgerr.CannotConnectNow:
 		h.rec.Hear(m.at(e.At))

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -155,10 +156,29 @@ func (m *Machine) awaitedOldPrimary() *host {
 	return nil
 }
 
+// awaitedPeer names a member that has reached the old primary since this one lost it, and still has time to contest the promotion.
+// It is "" if there is none. A member that is cut off from the old primary would otherwise elect the promoted server for the whole fleet.
+func (m *Machine) awaitedPeer() string {
+	c, seat := &m.contest, m.seats.last
+	old := cmp.Or(m.find(seat.Host), m.find(m.primary.Host))
+	if old == nil || old.awaySince.IsZero() || !m.now.Before(c.since.Add(probeTimeout)) {
+		return ""
+	}
+	isOldPrimary := seat.Cluster == 0 && seat.Timeline >= c.served && seat.Timeline < c.timeline
+	if isOldPrimary && seat.At.After(old.awaySince) && c.since.Sub(seat.At) < minSeatTTL {
+		return seat.Member
+	}
+	return ""
+}
+
 // mayBeMistake reports whether the host's promotion is one to hold, and neither a cluster manager nor a name speaks for it.
 func (m *Machine) mayBeMistake(h *host) bool {
 	unsettled := m.contest.timeline != 0 && h.rec.Evidence().Timeline == m.contest.timeline
-	if !unsettled || m.cfg.OnPromotion == Follow && !m.isStale(h) {
+	if !unsettled {
+		return false
+	}
+	mayBeStale := m.isStale(h) || m.awaitedPeer() != ""
+	if m.cfg.OnPromotion == Follow && !mayBeStale {
 		return false
 	}
 	return !m.sources.names(h) && !m.nameMovedTo(h)
@@ -218,6 +238,9 @@ func (m *Machine) whyHeld(h *host) string {
 	}
 	if old := m.awaitedOldPrimary(); old != nil {
 		return fmt.Sprintf("%s, and the old primary %s is being checked", promoted, old.Host)
+	}
+	if member := m.awaitedPeer(); member != "" {
+		return fmt.Sprintf("%s, and member %s is checking the old primary", promoted, member)
 	}
 	return ""
 }

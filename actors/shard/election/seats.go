@@ -19,6 +19,7 @@ func (c Config) SeatTTL() time.Duration { return max(c.UnhealthyAfter, minSeatTT
 type seats struct {
 	own   uint64 // of the elected host; 0: nobody is
 	fleet Seat   // the first one of the others; Host "": none has one
+	last  Seat   // fleet, when the others last had one
 }
 
 // rules reports whether the others' seat is fresh: one that nobody has seen for so long holds nobody up.
@@ -54,6 +55,9 @@ func (s *seats) take(now time.Time, ttl time.Duration, h *host) {
 // learn replaces the others' seat. Who has the same host has it since the first of them did.
 func (s *seats) learn(f Seat, elected *host) {
 	s.fleet = f
+	if f.Host != "" {
+		s.last = f
+	}
 	if elected != nil && f.Host == elected.Host && f.Tag < s.own {
 		s.own = f.Tag
 	}

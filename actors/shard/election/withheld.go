@@ -178,7 +178,7 @@ func (m *Machine) nextForHold(add func(time.Time)) {
 	if m.elected != nil {
 		return
 	}
-	if m.cfg.OnPromotion == Hold || m.contest.staleOn(m.bar()) != nil {
+	if m.cfg.OnPromotion == Hold || m.contest.staleOn(m.bar()) != nil || m.awaitedPeer() != "" {
 		add(m.contest.since.Add(probeTimeout))
 		for _, report := range m.contest.peers {
 			add(report.At.Add(minSeatTTL))

@@ -10,6 +10,36 @@ import (
 	. "fencepost/test/e2e"
 )
 
+// outdate cuts a standby off, and returns when the first commits that it lacks are old.
+func outdate(t *testing.T, l *fleet.Lab, standby *fleet.Server) {
+	t.Helper()
+	Must(t, standby.Configure(map[string]string{"primary_conninfo": ""}))
+	Must(t, poll.Eventually(func() (ended bool, err error) {
+		err = standby.QueryRow(t.Context(), "SELECT NOT EXISTS (SELECT FROM pg_stat_wal_receiver)", &ended)
+		return ended, err
+	}))
+	writers := l.WriteAll(1)
+	defer writers.End()
+	Must(t, writers.Await(t.Context(), l.Servers[0].Port, time.Now()))
+	began := time.Now()
+	Await(t, "the missing commits are old", func() bool { return time.Since(began) > 4*time.Second })
+}
+
+// One member is cut off from the primary when a stale standby is promoted. It has a second to hear that the other one holds the writes.
+func TestTimedStaleCopyAtAMemberThatIsCutOff(t *testing.T) {
+	l := StartFleet(t, fleet.Config{Members: 2, Lines: LoginWait})
+	primary, copied, cutOff := l.Servers[0], l.Servers[1], l.Members[0]
+	outdate(t, l, copied)
+	Must(t, l.Net.Cut(cutOff.Name, l.ServerName(primary)))
+	ShardShows(t, cutOff, "doubt", "it")
+	began := time.Now()
+	Await(t, "the other member has reported its primary again", func() bool { return time.Since(began) > 3500*time.Millisecond })
+	Promoted(t, copied.Node)
+	for _, m := range l.Members {
+		ShardShows(t, m, "hint", "without recent commits")
+	}
+}
+
 // A standby that was cut off is promoted beside the primary, which then stops. A member that restarts without a state file learns from
 // the other one that the copy must wait, even if it is of the last release. Its FORGET then keeps the primary for both.
 func TestStaleCopyWaitsAtEveryMember(t *testing.T) {
@@ -27,15 +57,7 @@ func TestStaleCopyWaitsAtEveryMember(t *testing.T) {
 					ShardShows(t, m, column, part)
 				}
 			}
-			Must(t, copied.Configure(map[string]string{"primary_conninfo": ""}))
-			Must(t, poll.Eventually(func() (ended bool, err error) {
-				err = copied.QueryRow(ctx, "SELECT NOT EXISTS (SELECT FROM pg_stat_wal_receiver)", &ended)
-				return ended, err
-			}))
-			writers := WriteAll(t, l, 1, primary)
-			began := time.Now()
-			Await(t, "the missing commits are old", func() bool { return time.Since(began) > 4*time.Second })
-			writers.End()
+			outdate(t, l, copied)
 			Promoted(t, copied.Node)
 			allShow("hint", "without recent commits")
 
