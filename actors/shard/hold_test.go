@@ -66,6 +66,8 @@ func TestWhomAStandbyFollows(t *testing.T) {
 	}{
 		"the idle promoted server":                 {progress{fork, 0}, progress{fork + 200, 0}, progress{fork + 200, 0}, 0, hostB},
 		"the promoted server, while both are busy": {progress{fork, 900}, progress{fork + 200, 300}, progress{fork + 100, 300}, 0, hostB},
+		"the busy promoted server, a second late":  {progress{fork, 0}, progress{fork + 6200, 300}, progress{fork + 200, 300}, 0, hostB},
+		"the busy old primary, a second late":      {progress{fork + 6200, 300}, progress{fork + 200, 100}, progress{fork + 200, 300}, 0, ""},
 		"the idle old primary":                     {progress{fork, 0}, progress{fork + 200, 0}, progress{fork, 0}, 0, ""},
 		"the old primary, at the same pace":        {progress{fork + 200, 300}, progress{fork + 200, 300}, progress{fork + 200, 300}, 0, ""},
 		"nobody, and the promoted server passes":   {progress{fork, 900}, progress{fork + 200, 100}, progress{fork + 1500, 0}, 0, ""},

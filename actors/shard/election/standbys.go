@@ -12,12 +12,14 @@ import (
 // file goes by WAL positions: a standby that streams is where its upstream server has just been.
 
 const (
-	// receiveLag is how far a standby may be behind a server and still count as being where that server is.
-	receiveLag = 250 * time.Millisecond
+	// shortLag is how far a healthy standby is behind its upstream server. Within it, even two busy servers are seldom at one position.
+	shortLag = 250 * time.Millisecond
+	// longLag is the same for a standby on a slow link. Such a standby counts only while it advances.
+	longLag = 4 * time.Second
 	// followsFor is how long the positions must agree. A busy server passes the position of any standby that is stuck, but only once.
 	followsFor = time.Second
-	// answersKeptFor covers followsFor and receiveLag at the slowest pace of the probes.
-	answersKeptFor = 5 * time.Second
+	// answersKeptFor leaves room for the slowest pace of the probes.
+	answersKeptFor = longLag + followsFor + 2*time.Second
 )
 
 // standbysWentOverTo reports whether most of the old primary's own standbys follow the promoted server. Standbys that replicate from
@@ -26,7 +28,7 @@ func (m *Machine) standbysWentOverTo(promoted *host) bool {
 	var followers, others hosts
 	mayBeCascaded := 0
 	for _, s := range m.hosts.standbys(m.floor.SystemID) {
-		if !m.follows(s, promoted) {
+		if !m.follows(s, promoted, shortLag) && !m.follows(s, promoted, longLag) {
 			others = append(others, s)
 			continue
 		}
@@ -82,8 +84,8 @@ func (m *Machine) largestCascade() int {
 
 // follows reports whether a standby streams from the promoted server. One answer never shows that: a standby can get the new timeline
 // from a WAL archive, and a WAL receiver that the old primary then turns away lives for a few milliseconds.
-func (m *Machine) follows(s, promoted *host) bool {
-	var newest time.Time
+func (m *Machine) follows(s, promoted *host, lag time.Duration) bool {
+	var newest role.Observation
 	for _, o := range slices.Backward(s.recent) {
 		if !streams(o) {
 			return false
@@ -91,12 +93,15 @@ func (m *Machine) follows(s, promoted *host) bool {
 		if m.awaitsPositions(o, promoted) {
 			continue
 		}
-		switch {
-		case !m.isOnlySource(promoted, o):
+		if !m.isOnlySource(promoted, o, lag) {
 			return false
-		case newest.IsZero():
-			newest = o.Asked
-		case o.Timeline == promoted.named.Timeline, newest.Sub(o.Asked) >= followsFor:
+		}
+		if newest.Asked.IsZero() {
+			newest = o
+			continue
+		}
+		isLongEnough := o.Timeline == promoted.named.Timeline || newest.Asked.Sub(o.Asked) >= followsFor
+		if isLongEnough && (lag == shortLag || newest.LSN > o.LSN) {
 			return true
 		}
 	}
@@ -119,21 +124,21 @@ func (m *Machine) awaitsPositions(standby role.Observation, promoted *host) bool
 }
 
 // isOnlySource reports whether the promoted server, and no other primary, was at the position of a standby's answer.
-func (m *Machine) isOnlySource(promoted *host, standby role.Observation) bool {
-	isSource := func(h *host) bool { return h.mayFeed(standby) && h.wasAt(standby) }
+func (m *Machine) isOnlySource(promoted *host, standby role.Observation, lag time.Duration) bool {
+	isSource := func(h *host) bool { return h.mayFeed(standby) && h.wasAt(standby, lag) }
 	isOtherSource := func(h *host) bool { return h != promoted && !h.named.SameServer(promoted.named) && isSource(h) }
 	return isSource(promoted) && !slices.ContainsFunc(m.hosts, isOtherSource)
 }
 
-// wasAt reports whether a primary had flushed up to a standby's position at about the time of that answer, or does not say.
-func (h *host) wasAt(standby role.Observation) bool {
+// wasAt reports whether a primary had flushed up to a standby's position at most lag before that answer, or does not say.
+func (h *host) wasAt(standby role.Observation, lag time.Duration) bool {
 	before, after := h.named.Flushed, h.named.Flushed
 	for _, o := range slices.Backward(h.recent) {
 		if !o.Asked.Before(standby.Answered) {
 			after = o.Flushed
 		}
 		before = o.Flushed
-		if standby.Asked.Sub(o.Answered) >= receiveLag {
+		if standby.Asked.Sub(o.Answered) >= lag {
 			break
 		}
 	}
