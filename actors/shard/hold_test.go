@@ -87,6 +87,20 @@ func TestWhomAStandbyFollows(t *testing.T) {
 	}
 }
 
+// Both servers are written to at the same pace, so positions say nothing. But nobody replicates from the old primary any more.
+func TestOldPrimaryWithoutSendersFeedsNoStandby(t *testing.T) {
+	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
+		p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 0), streaming(hostC, fork, 0)) })
+		p.beats(2*time.Second, func(round uint64) []role.Observation {
+			position := progress{fork + 200, 300}.in(round)
+			old := writing(hostA, 1, position, 50)
+			old.NoSenders = true
+			return []role.Observation{old, promoted(hostB, position, 50), streaming(hostC, position, 0)}
+		})
+		p.wantElected(hostB)
+	})
+}
+
 // A backup is running at the promotion, and looks like a cascade. But the standby has been ahead of the promoted server since.
 func TestStandbyThatWasAheadIsNoCascade(t *testing.T) {
 	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {

@@ -65,7 +65,8 @@ const (
 		` CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.=) '' THEN 'f'` +
 		` WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local}') THEN 'on request' ELSE 't' END`
 
-	identityTail = ` END,` +
+	// Out of recovery, the column of the received timeline has the number of WAL senders instead.
+	identityTail = ` ELSE (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders()) END,` +
 		` CASE WHEN self.in_recovery THEN wal.received ELSE pg_catalog.pg_current_wal_insert_lsn() END,` +
 		` CASE WHEN NOT self.in_recovery THEN 0` +
 		` WHEN wal.received OPERATOR(pg_catalog.>) wal.replayed THEN (extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) pg_catalog.pg_last_xact_replay_timestamp()) OPERATOR(pg_catalog.*) 1000000)::bigint` +
@@ -110,6 +111,7 @@ const (
 	colInstance, colInstances = colWALFile, colReceivedTimeline // on Aurora
 	colSenders                = colEnded                        // in recovery
 	colReceiver               = colFlushed                      // likewise
+	colPrimarySenders         = colReceivedTimeline             // out of recovery
 )
 
 // Identity is what a server said of itself in answer to an identity query.
@@ -157,6 +159,8 @@ type Writing struct {
 	Synchronous bool
 	// SynchronousOnRequest: synchronous_standby_names is set, but commits wait only in sessions that raise their synchronous_commit.
 	SynchronousOnRequest bool
+	// NoSenders is set if the server has said that no standby or backup tool replicates from it.
+	NoSenders bool
 }
 
 // Proof is what a server said of itself on a connection in answer to an identity query. It holds for the life of the
@@ -218,6 +222,7 @@ func (p *identityParser) wal(id *Identity) {
 		return
 	}
 	id.Flushed = p.lsn(colFlushed, false)
+	id.NoSenders = p.text(colPrimarySenders, false) == "0"
 	id.Ended = p.number(colEnded, 10, 64, false)
 	id.SynchronousOnRequest = p.text(colSynchronous, true) == "on request"
 	id.Synchronous = !id.SynchronousOnRequest && p.word(colSynchronous, "f", "t")

@@ -123,9 +123,9 @@ func (m *Machine) awaitsPositions(standby role.Observation, promoted *host) bool
 	})
 }
 
-// isOnlySource reports whether the promoted server, and no other primary, was at the position of a standby's answer.
+// isOnlySource reports whether the promoted server, and no other primary, has WAL senders and was at the position of a standby's answer.
 func (m *Machine) isOnlySource(promoted *host, standby role.Observation, lag time.Duration) bool {
-	isSource := func(h *host) bool { return h.mayFeed(standby) && h.wasAt(standby, lag) }
+	isSource := func(h *host) bool { return h.mayFeed(standby) && !h.named.NoSenders && h.wasAt(standby, lag) }
 	isOtherSource := func(h *host) bool { return h != promoted && !h.named.SameServer(promoted.named) && isSource(h) }
 	return isSource(promoted) && !slices.ContainsFunc(m.hosts, isOtherSource)
 }

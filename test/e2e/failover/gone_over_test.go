@@ -25,6 +25,22 @@ func walSender(g *Group, n *pgcluster.Node) *pgconn.PgConn {
 	return c
 }
 
+// writeDirectly has a client commit on a server, past Fencepost, until the test ends.
+func writeDirectly(g *Group, n *pgcluster.Node) {
+	g.T.Helper()
+	c, err := n.Connect(g.T.Context(), g.DB)
+	Must(g.T, err)
+	ended := make(chan struct{})
+	go func() { // ends with the test's context
+		defer close(ended)
+		defer pgcluster.HangUp(c)
+		for err == nil {
+			_, err = c.Exec(g.T.Context(), "SELECT pg_sleep(0.005), pg_logical_emit_message(true, 'test', 'direct')")
+		}
+	}()
+	g.T.Cleanup(func() { <-ended })
+}
+
 // The old primary goes on running, as when its Patroni hangs, and its other standby is made to follow the promoted server.
 func TestHoldEndsWhenTheStandbysGoOver(t *testing.T) {
 	t.Parallel()
@@ -33,6 +49,10 @@ func TestHoldEndsWhenTheStandbysGoOver(t *testing.T) {
 	for name, s := range map[string]steps{
 		"without privileges": {nothing, nothing},
 		"after a restart":    {nothing, func(g *Group) { restartPooler(g, "old_primary") }},
+		"with direct writes to both": {nothing, func(g *Group) {
+			writeDirectly(g, g.Nodes[0])
+			writeDirectly(g, g.Nodes[1])
+		}},
 		"after a base backup": {func(g *Group) {
 			Must(g.T, walSender(g, g.Nodes[1]).Close(g.T.Context()))
 			g.Until(g.Nodes[1], "SELECT NOT EXISTS (SELECT FROM pg_stat_replication)")
