@@ -76,6 +76,10 @@ func (e explainer) hint(rows []election.HostRow) string {
 		return "A writable server was refused: another one was promoted after it, or it is a clone. If it is the right server, run FORGET " + e.shard + " on the admin console." + forgetWarning
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
+	case behind && absentPrimary(v, rows) != "":
+		return fmt.Sprintf("The newer primary %[1]s does not answer. Bring it back, or promote one of its standbys. Another server is writable, "+
+			"but its timeline is older or it belongs to a different cluster. Only if you have given up %[1]s for good, run FORGET %[2]s on the admin console."+
+			forgetWarning, absentPrimary(v, rows), e.shard)
 	case behind:
 		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps manually while a cluster manager " +
 			"was paused?), or it belongs to a different cluster. " +
@@ -92,9 +96,19 @@ func (e explainer) hint(rows []election.HostRow) string {
 	return ""
 }
 
+// absentPrimary is a host that was writable on the floor and is no standby since, or "". It may only be restarting.
+func absentPrimary(v election.View, rows []election.HostRow) role.Host {
+	for _, r := range rows {
+		wasOnFloor := r.Evidence.SystemID == v.Floor.SystemID && r.Evidence.Timeline == v.Floor.Timeline
+		if wasOnFloor && r.Last.Verdict == role.Writable && !r.Foreign && r.Strength != role.Proven {
+			return r.Host
+		}
+	}
+	return ""
+}
+
 // forgetWarning follows each hint whose FORGET sends the writes back to a server that has been replaced.
-const forgetWarning = " That gives up whatever was written to the newer primary, so stop that server and save its data first. " +
-	"If it is only restarting or unreachable, wait for it instead."
+const forgetWarning = " That gives up whatever was written to the newer primary, so stop that server and save its data first."
 
 // What to set for servers that are never elected, in hints and for check --connect.
 const (

@@ -206,6 +206,18 @@ func TestNoForgetIsAdvisedBesideAClone(t *testing.T) {
 	})
 }
 
+// Beside such a server alone, the primary may have been given up. The hint says to wait for it before it names FORGET.
+func TestHintBeginsWithTheAbsentPrimary(t *testing.T) {
+	inPlace(t, settings(hostA, hostB), func(p *place) {
+		p.run(2*time.Second, func() { p.probed(primary(hostA, 2), primary(hostB, 1)) })
+		p.crashed(hostA)
+		p.run(time.Second, func() { p.probed(primary(hostB, 1)) })
+		if hint := p.shard.View().Hint; !strings.HasPrefix(hint, "The newer primary "+hostA+" does not answer. Bring it back") {
+			t.Errorf("the hint is %q", hint)
+		}
+	})
+}
+
 // The primary was promoted long ago, so its recovery ended before its last commits, just as a clone's did.
 func TestPrimaryIsRecognisedAtAnotherAddress(t *testing.T) {
 	truePrimary := func() role.Observation { return promoted(hostA, 9000, 90) }

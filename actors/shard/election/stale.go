@@ -47,7 +47,7 @@ func (m *Machine) markStale(server Copy, at time.Time, contested bool) {
 func (m *Machine) promotedLacksCommits(h *host, o role.Observation) {
 	// After a restart of either side, the old primary's commits from the time of the hold look old too.
 	wasJudged := m.contest.oldPrimary != "" && h.Host == m.floorHost && o.Timeline == m.floor.Timeline
-	if wasJudged && !h.standbyAt.After(m.contest.since) {
+	if !h.votes() || wasJudged && !h.standbyAt.After(m.contest.since) {
 		return
 	}
 	// A withdrawn server may boot at a new address, as a pod does.
