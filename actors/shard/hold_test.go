@@ -101,7 +101,23 @@ func TestOldPrimaryWithoutSendersFeedsNoStandby(t *testing.T) {
 	})
 }
 
-// A backup is running at the promotion, and looks like a cascade. But the standby has been ahead of the promoted server since.
+// A backup begins while the other standby keeps its connection, so that one does not cascade. The state file keeps that.
+func TestRunningBackupIsNoCascade(t *testing.T) {
+	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
+		for _, senders := range []int{0, 2} {
+			p.run(2*time.Second, func() {
+				p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, senders), streaming(hostC, fork, 0))
+			})
+		}
+		p.reopen()
+		p.run(3*time.Second, func() {
+			p.probed(writing(hostA, 1, fork, 50), promoted(hostB, fork+200, 50), streaming(hostC, fork+200, 0))
+		})
+		p.wantElected(hostB)
+	})
+}
+
+// A backup has been running since before this process started, and looks like a cascade. But the standby has been ahead of the promoted server since.
 func TestStandbyThatWasAheadIsNoCascade(t *testing.T) {
 	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
 		p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 2), streaming(hostC, fork, 0)) })

@@ -66,12 +66,11 @@ type past struct {
 	promoted   bool      // … or has been writable since
 	overtaking overtaking
 
-	standbyAt time.Time // when it was last asked and found in recovery; zero: never
-	staleAt   time.Time // when it was last found to be a promoted server that lacks old commits
-	// cascaded is how many standbys may have replicated from it when it was last a standby itself.
-	cascaded         int
-	sendersChangedAt time.Time // when the number of its WAL senders last changed, as a standby
-	sharedName       bool      // a name has led to it and to the primary at the same time
+	standbyAt     time.Time // when it was last asked and found in recovery; zero: never
+	staleAt       time.Time // when it was last found to be a promoted server that lacks old commits
+	cascade       cascade   // from when it was last a standby itself
+	receiverSince time.Time // when it first showed its present WAL receiver
+	sharedName    bool      // a name has led to it and to the primary at the same time
 }
 
 // out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked

@@ -56,7 +56,7 @@ func (l hosts) standbys(cluster uint64) (standbys hosts) {
 func (l hosts) branches() int {
 	n := len(l)
 	for _, s := range l {
-		n -= s.cascaded
+		n -= s.cascade.size
 	}
 	return max(n, min(len(l), 1))
 }
@@ -66,7 +66,7 @@ func (m *Machine) cascadeOf(promoted *host) int {
 	if promoted.standbyAt.IsZero() {
 		return m.contest.cascaded
 	}
-	return promoted.cascaded
+	return promoted.cascade.size
 }
 
 // largestCascade is the cascade that a later process must assume for a server that it finds promoted.
@@ -76,7 +76,7 @@ func (m *Machine) largestCascade() int {
 		isPromoted := h.named.Verdict.OutOfRecovery() && h.named.Timeline == m.contest.timeline
 		mayBePromoted := h.named.Verdict == role.InRecovery && m.contest.timeline == 0
 		if isPromoted || mayBePromoted {
-			largest = max(largest, h.cascaded)
+			largest = max(largest, h.cascade.size)
 		}
 	}
 	return largest
@@ -171,22 +171,51 @@ func (m *Machine) noteOvertakers(promoted role.Observation) {
 	}
 }
 
-// noteStandby counts the standbys that replicate from a host in recovery. It is called before the answer becomes the host's last one.
-// A WAL sender that has ended was a backup's, unless a listed standby has not been seen to stream since: that one may come back.
+// noteStandby takes an answer in recovery, before that becomes the host's last one.
 func (m *Machine) noteStandby(h *host, o role.Observation) {
 	if h.named.Verdict.OutOfRecovery() {
-		h.cascaded = 0
+		h.cascade = cascade{}
+	}
+	if o.Receiver != h.named.Receiver || !o.Started.Equal(h.named.Started) {
+		h.receiverSince = o.Answered
 	}
 	if o.Senders != h.named.Senders {
-		h.sendersChangedAt = o.Answered
+		h.cascade.changedAt = o.Answered
+		h.cascade.onlyBackups = false
 	}
-	disconnected := 0
-	for _, s := range m.hosts.standbys(o.SystemID) {
-		streamsSince := streams(s.named) && s.named.Asked.After(h.sendersChangedAt)
-		if s != h && !s.named.SameServer(o) && !streamsSince {
-			disconnected++
+	if o.Senders == 0 {
+		h.cascade.emptyAt = o.Asked
+	}
+	others := slices.DeleteFunc(m.hosts.standbys(o.SystemID), func(s *host) bool { return s == h || s.named.SameServer(o) })
+	h.cascade.count(o.Senders, others)
+	h.standbyAt = o.Asked
+}
+
+// cascade is what is known of the WAL senders of a standby. A backup has them too, and no role without privileges can tell whose they are.
+type cascade struct {
+	size      int       // how many of the listed standbys may replicate from it
+	changedAt time.Time // when the number of its senders last changed
+	emptyAt   time.Time // when it last had none
+	// onlyBackups is set if the present senders are newer than the connections of all listed standbys.
+	onlyBackups bool
+}
+
+// count sets the size from the present number of senders, and from what the other listed standbys have shown.
+func (c *cascade) count(senders int, others hosts) {
+	disconnected, elsewhere := 0, 0
+	for _, s := range others {
+		switch {
+		case !streams(s.named) || !s.named.Asked.After(c.changedAt):
+			disconnected++ // a sender that has ended may have been this one's, and it may come back
+		case s.named.Receiver != 0 && s.receiverSince.Before(c.emptyAt):
+			elsewhere++
 		}
 	}
-	h.cascaded = max(o.Senders, min(h.cascaded, o.Senders+disconnected))
-	h.standbyAt = o.Asked
+	if elsewhere > 0 && elsewhere == len(others) {
+		c.onlyBackups = true
+	}
+	c.size = max(senders, min(c.size, senders+disconnected))
+	if c.onlyBackups {
+		c.size = 0
+	}
 }

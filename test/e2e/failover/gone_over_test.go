@@ -53,6 +53,12 @@ func TestHoldEndsWhenTheStandbysGoOver(t *testing.T) {
 			writeDirectly(g, g.Nodes[0])
 			writeDirectly(g, g.Nodes[1])
 		}},
+		"during a base backup": {func(g *Group) {
+			g.Seen(g.Nodes[1])
+			walSender(g, g.Nodes[1])
+			g.Seen(g.Nodes[2])
+			g.Seen(g.Nodes[1])
+		}, nothing},
 		"after a base backup": {func(g *Group) {
 			Must(g.T, walSender(g, g.Nodes[1]).Close(g.T.Context()))
 			g.Until(g.Nodes[1], "SELECT NOT EXISTS (SELECT FROM pg_stat_replication)")
