@@ -73,10 +73,11 @@ func (m *Machine) cascadeOf(promoted *host) int {
 func (m *Machine) largestCascade() int {
 	largest := m.contest.cascaded
 	for _, h := range m.hosts {
-		isPromoted := h.named.Verdict.OutOfRecovery() && h.named.Timeline == m.contest.timeline
-		mayBePromoted := h.named.Verdict == role.InRecovery && m.contest.timeline == 0
-		if isPromoted || mayBePromoted {
+		switch {
+		case h.named.Verdict.OutOfRecovery() && h.named.Timeline == m.contest.timeline:
 			largest = max(largest, h.cascade.size)
+		case h.named.Verdict == role.InRecovery && m.contest.timeline == 0:
+			largest = max(largest, h.cascade.seen) // its size rises for a moment with each backup
 		}
 	}
 	return largest
@@ -181,12 +182,13 @@ func (m *Machine) noteStandby(h *host, o role.Observation) {
 	}
 	if o.Senders != h.named.Senders {
 		h.cascade.changedAt = o.Answered
-		h.cascade.onlyBackups = false
 	}
 	if o.Senders == 0 {
 		h.cascade.emptyAt = o.Asked
 	}
-	others := slices.DeleteFunc(m.hosts.standbys(o.SystemID), func(s *host) bool { return s == h || s.named.SameServer(o) })
+	others := slices.DeleteFunc(m.hosts.members(), func(s *host) bool {
+		return s == h || s.named.SameServer(o) || s.named.Verdict.OutOfRecovery()
+	})
 	h.cascade.count(o.Senders, others)
 	h.standbyAt = o.Asked
 }
@@ -194,28 +196,29 @@ func (m *Machine) noteStandby(h *host, o role.Observation) {
 // cascade is what is known of the WAL senders of a standby. A backup has them too, and no role without privileges can tell whose they are.
 type cascade struct {
 	size      int       // how many of the listed standbys may replicate from it
+	seen      int       // of these, how many were seen to stream while it had a sender for them
 	changedAt time.Time // when the number of its senders last changed
 	emptyAt   time.Time // when it last had none
-	// onlyBackups is set if the present senders are newer than the connections of all listed standbys.
-	onlyBackups bool
 }
 
-// count sets the size from the present number of senders, and from what the other listed standbys have shown.
+// count sets the size from the present number of senders, and from what the other listed standbys have shown since that changed.
 func (c *cascade) count(senders int, others hosts) {
-	disconnected, elsewhere := 0, 0
+	var mayBeAttached, mayReturn, unknown int
 	for _, s := range others {
+		isOlderThanSenders := s.named.Receiver != 0 && s.receiverSince.Before(c.emptyAt)
 		switch {
-		case !streams(s.named) || !s.named.Asked.After(c.changedAt):
-			disconnected++ // a sender that has ended may have been this one's, and it may come back
-		case s.named.Receiver != 0 && s.receiverSince.Before(c.emptyAt):
-			elsewhere++
+		case s.named.Asked.IsZero():
+			unknown++
+		case !s.named.Asked.After(c.changedAt):
+			unknown++
+			mayReturn++
+		case !streams(s.named):
+			mayReturn++
+		case !isOlderThanSenders:
+			mayBeAttached++
 		}
 	}
-	if elsewhere > 0 && elsewhere == len(others) {
-		c.onlyBackups = true
-	}
-	c.size = max(senders, min(c.size, senders+disconnected))
-	if c.onlyBackups {
-		c.size = 0
-	}
+	attached := min(senders, mayBeAttached)
+	c.seen = max(attached, min(c.seen, attached+mayReturn))
+	c.size = max(c.seen, min(senders, mayBeAttached+unknown))
 }
