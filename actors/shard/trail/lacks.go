@@ -34,6 +34,9 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 		if s.last.LSN > fork && !midRecord(s.last.LSN) && s.last.Timeline == primary.Timeline {
 			return since, true // it had received more, and was told to stop its recovery before that
 		}
+		if s.wasCutOffForLong() {
+			return since, true // it was not a healthy standby, however new the commits are
+		}
 		if s.last.Started.Equal(o.Started) {
 			promotedAt = s.last.Asked // it may have been promoted at any time since, unseen
 		}
@@ -41,6 +44,23 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 	// What the primary already had when this process first asked it may be of any age.
 	olderThanTrail := t.line.fork == 0 && fork < t.line.first.lsn && promotedAt.After(t.line.first.at.Add(wellBefore/4))
 	return since, olderThanTrail || promotedAt.Sub(since) >= wellBefore
+}
+
+// noteReceiver keeps since when the standby has been cut off. Call it after each answer.
+func (s *standby) noteReceiver() {
+	getsWAL := s.last.Receiver != 0 || s.last.HasWALReceiver() || s.last.LagBytes != 0
+	switch {
+	case getsWAL:
+		s.cutOffSince = time.Time{}
+	case s.cutOffSince.IsZero():
+		s.cutOffSince = s.last.Answered
+	}
+}
+
+// wasCutOffForLong reports whether the standby had been cut off well before its last answer. Every promotion ends the WAL receiver
+// a moment before the recovery, so a short time shows nothing.
+func (s *standby) wasCutOffForLong() bool {
+	return !s.cutOffSince.IsZero() && s.last.Asked.Sub(s.cutOffSince) >= wellBefore
 }
 
 // firstCommitBeyond returns a time at which the primary had flushed a commit that may lie beyond a position. WAL in which no

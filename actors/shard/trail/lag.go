@@ -53,6 +53,7 @@ type standby struct {
 	others       uint64           // what other standbys had received of the line while this one was still in recovery
 	astray       time.Time        // since when; zero: it is not
 	told         bool
+	cutOffSince  time.Time // since when it has had no WAL receiver and nothing to replay; zero: it has either
 }
 
 func replayed(o role.Observation) uint64 { return o.LSN - min(o.LagBytes, o.LSN) }
@@ -98,6 +99,7 @@ func (t *Trail) heardStandby(o role.Observation) {
 		*s = standby{astray: s.astray, told: s.told}
 	}
 	s.before, s.last = s.last, o
+	s.noteReceiver()
 	t.checkStandby(s, o)
 	for _, other := range t.standbys {
 		if seen := other.answeredBy(o.Asked); other != s && seen.LSN > s.others {

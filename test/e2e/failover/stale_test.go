@@ -107,6 +107,24 @@ func TestStaleCopyWaitsWhileThePrimaryRestarts(t *testing.T) {
 	Same(t, "rows that clients see", rowsSeen(g), "200")
 }
 
+// The standby was cut off while nobody wrote, so the rows that it lacks are new when it is promoted.
+func TestCopyThatWasCutOffLongBeforeItsMissingRows(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+	primary, copied := g.Nodes[0], g.Nodes[1]
+	g.Detach(copied)
+	g.Seen(copied)
+	seen := time.Now()
+	Await(t, "the standby has been cut off for long", func() bool { return time.Since(seen) > wellBefore })
+	g.Seen(copied)
+	acknowledge(g)
+	g.Seen(primary)
+	Promoted(t, copied)
+	hints(g, "is still writable by direct connections")
+	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
+	waitsForAbsentPrimary(g)
+}
+
 func TestStaleCopyWaitsWhileAProxyRestarts(t *testing.T) {
 	t.Parallel()
 	g := StartGroup(t, Front{Standbys: 1, Shard: []string{`unhealthy_after = "3s"`}})
