@@ -35,7 +35,8 @@ func (d shardDiagnosis) lostCommits() {
 		dumps = append(dumps, fmt.Sprintf("pg_waldump -p pg_wal -t %d -s %s", l.Timeline, l.Position()))
 		commands = append(commands, acknowledgeCommand(d.Name, l))
 	}
-	f.step("To find the missing rows, run %s in the saved directory: it lists the commits and the changed blocks. "+
+	f.step("To check what is missing, run %s in the saved directory: it lists the commits and the changed blocks. "+
+		"If it lists no COMMIT, nothing was lost. "+
 		"To read the rows, start a copy of that directory with archive_mode = off and copies of its tablespaces, where no client can reach it.", strings.Join(dumps, " or "))
 	f.step("When the data is saved, resume the cluster manager, and end this warning on the admin console: %s;", strings.Join(commands, "; "))
 }

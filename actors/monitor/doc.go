@@ -1,7 +1,7 @@
 // Package monitor has the actor that watches the role of one PostgreSQL server, and Names, the one that follows the
 // addresses of a shard's host names.
 //
-// A monitor keeps one connection, logged in as the monitor's own user, and asks one query per probe (role.IdentityQuery, prepared where it can be).
+// A monitor keeps one connection, logged in as the monitor's own user, and asks one query per probe (role.ProbeQuery, prepared where it can be).
 // It tells its shard what it saw (Observed), that an answer is late (Late), that the connection is gone (Lost), and how an
 // attempt to connect failed (Refused, Failed); State says how the host can be reached whenever that changes. It decides
 // nothing about the host. Between probes it listens, so that the end of the connection is heard at once. A server that takes no new

@@ -349,7 +349,7 @@ func TestDenied(t *testing.T) {
 					return
 				case role.AuroraCheck:
 					c.row("f")
-				case role.IdentityQuery:
+				case role.ProbeQuery, role.IdentityQuery:
 					queries = append(queries, "full")
 					c.fail("ERROR", "42501")
 					c.send(&pgproto3.ReadyForQuery{TxStatus: wire.TxIdle})
@@ -367,7 +367,7 @@ func TestDenied(t *testing.T) {
 		if got := s.drop(); kinds(got) != "Observed writable, State up, Observed writable" || got[0].(*Observed).SystemID != 0 {
 			t.Error(kinds(got))
 		}
-		if fmt.Sprint(queries) != "[full reduced reduced]" {
+		if fmt.Sprint(queries) != "[full full reduced reduced]" {
 			t.Error(queries)
 		}
 	})

@@ -63,8 +63,10 @@ func TestRolesAndPromotion(t *testing.T) {
 			if o.Flushed == 0 || o.Ended == 0 || o.Recovered != 0 || o.Synchronous {
 				t.Errorf("the primary's WAL: %+v", o)
 			}
+			ofPrimary := o.Outcomes
 			s := watch(t, config(second))
 			defer s.stop()
+			find(t, s, "a standby that has all commits", func(o *Observed) bool { return o.Outcomes.HasAllCommitsOf(ofPrimary) })
 			o = find[*Observed](t, s, "observation", nil)
 			if o.Verdict != role.InRecovery || fmt.Sprint(o.SystemID) != id || o.Timeline != 1 || o.LSN == 0 || !o.LagKnown || o.Lag != 0 {
 				t.Errorf("standby: %+v", o)
@@ -421,9 +423,22 @@ func TestWithoutControl(t *testing.T) {
 		}
 		o := find[*Observed](t, s, "observation", nil)
 		s.stop()
-		if o.SystemID != 0 || strings.Count(c.Primary().Log(), "permission denied") != 1 {
+		const refusals = 2 // at the first probe, of ProbeQuery and of IdentityQuery
+		if o.SystemID != 0 || strings.Count(c.Primary().Log(), "permission denied") != refusals {
 			t.Errorf("%s: %+v, log:\n%s", version, o, c.Primary().Log())
 		}
+	}
+}
+
+// Where txid_status() is closed to the public only the outcomes stay unknown.
+func TestWithoutOutcomes(t *testing.T) {
+	t.Parallel()
+	c := cluster(t, pgcluster.Options{})
+	must(t, c.Primary().Exec(t.Context(), "REVOKE EXECUTE ON FUNCTION txid_status(bigint) FROM PUBLIC"))
+	s := watch(t, config(c.Primary()))
+	defer s.stop()
+	if o := find[*Observed](t, s, "observation", nil); o.Verdict != role.Writable || o.SystemID == 0 || o.Outcomes.Known() {
+		t.Errorf("%+v", o)
 	}
 }
 

@@ -36,7 +36,7 @@ func (l *link) choose() *failure {
 	case len(row) == 1 && string(row[0]) == "t":
 		l.query = role.AuroraQuery
 	default:
-		l.query = role.IdentityQuery
+		l.query = role.ProbeQuery
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 		l.query, l.better = l.better, ""
 	}
 	row, sqlError, f := l.probe()
-	if f == nil && sqlError != nil && role.Fallback(l.query, sqlError.Code) != "" {
+	for f == nil && sqlError != nil && role.Fallback(l.query, sqlError.Code) != "" {
 		l.query, l.better, l.refused = role.Fallback(l.query, sqlError.Code), l.query, time.Now()
 		row, sqlError, f = l.exec(l.query)
 	}
@@ -58,7 +58,7 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 	case sqlError != nil:
 		return id, &failure{kind: Senseless, code: sqlError.Code, err: sqlError}, nil
 	}
-	id, err := role.ParseIdentity(row)
+	id, err := role.ParseProbe(row)
 	if err != nil {
 		return id, &failure{kind: Senseless, err: err}, nil
 	}

@@ -78,9 +78,11 @@ const (
 )
 
 // Fallback is the query to ask a server that refused one with a SQLSTATE; "" for none. It does without pg_control_system(), which
-// may have been revoked, and which Aurora's manual does not promise.
+// may have been revoked, and which Aurora's manual does not promise. It also does without the outcomes, on which no role depends.
 func Fallback(query, code string) string {
 	switch {
+	case query == ProbeQuery && (pgerr.Unsupported(code) || isFileError(code)):
+		return IdentityQuery
 	case query == IdentityQuery && code == pgerr.InsufficientPrivilege:
 		return IdentityQueryNoControl
 	case query == AuroraQuery && pgerr.Unsupported(code):
@@ -144,6 +146,7 @@ type Identity struct {
 	// NoTimelines: Aurora. Timeline and LSN are 0.
 	NoTimelines bool
 	Roster      Roster
+	Outcomes    Outcomes // only from ProbeQuery
 	BackendPID  uint32 // of the session that was asked
 	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server.
 	Started time.Time

@@ -80,6 +80,8 @@ type Observation struct {
 	// Recovered is Identity.Replayed of a server out of recovery. Members of a fleet tell each other neither this nor Writing.
 	Recovered uint64
 	Writing
+	// Outcomes is known only from a monitor's probe. Members do not tell it to each other.
+	Outcomes Outcomes
 	// NoTimelines: the server has no WAL functions (Aurora), so neither timeline nor floor mean anything.
 	NoTimelines bool
 	Roster      Roster
@@ -147,7 +149,7 @@ func (id Identity) Observation(h Host, source Source, asked, answered time.Time)
 	o := Observation{
 		Host: h, Verdict: Writable, SystemID: id.SystemID, Timeline: id.Timeline, LSN: id.LSN, Lag: id.Lag, LagKnown: id.LagKnown,
 		NoTimelines: id.NoTimelines, Roster: id.Roster, Started: id.Started, Source: source, Asked: asked, Answered: answered, Writing: id.Writing,
-		Senders: id.Senders, Receiver: id.Receiver,
+		Senders: id.Senders, Receiver: id.Receiver, Outcomes: id.Outcomes,
 	}
 	switch {
 	case id.InRecovery:

@@ -51,6 +51,7 @@ type standby struct {
 	rejoined     bool             // it was remembered as forked, and has replayed the primary's WAL since
 	beyond       uint64           // the last position that it had received and the primary did not have
 	others       uint64           // what other standbys had received of the line while this one was still in recovery
+	outcomes     role.Outcomes    // at its last answer as a follower of the line
 	astray       time.Time        // since when; zero: it is not
 	told         bool
 	cutOffSince  time.Time // since when it has had no WAL receiver and nothing to replay; zero: it has either
@@ -101,6 +102,7 @@ func (t *Trail) heardStandby(o role.Observation) {
 	s.before, s.last = s.last, o
 	s.noteReceiver()
 	t.checkStandby(s, o)
+	t.noteOutcomes(s, o)
 	for _, other := range t.standbys {
 		if seen := other.answeredBy(o.Asked); other != s && seen.LSN > s.others {
 			if l := t.Lag(seen); l.Measured && l.Astray == "" {
@@ -119,6 +121,16 @@ func (t *Trail) heardStandby(o role.Observation) {
 	case !s.told && t.line.last.Asked.Sub(s.astray) >= grace:
 		s.told = true
 		t.news = append(t.news, LeftBehind{Host: o.Host, Why: why, LaterTimeline: o.Timeline > t.line.last.Timeline})
+	}
+}
+
+// noteOutcomes keeps which of the line's transactions a standby has. In another history the same IDs mean other transactions.
+func (t *Trail) noteOutcomes(s *standby, o role.Observation) {
+	switch lag := t.Lag(o); {
+	case t.hasOtherWAL(o):
+		s.outcomes = role.Outcomes{}
+	case o.Outcomes.Known() && lag.Measured && lag.Astray == "":
+		s.outcomes = o.Outcomes
 	}
 }
 

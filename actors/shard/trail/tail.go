@@ -30,13 +30,14 @@ func (Tail) effect() {}
 func (t Tail) String() string {
 	text := fmt.Sprintf("at least %d bytes of WAL of %s, from %X/%X on, did not arrive at %s: ", t.Bytes, t.From, t.Fork>>32, uint32(t.Fork), t.To)
 	since := t.Since.UTC().Format("2006-01-02 15:04:05.000 UTC")
-	switch {
-	case !t.Lost:
+	if !t.Lost {
 		return text + "replication was synchronous, so only commits that did not wait for a listed standby can be missing"
-	case t.Earlier:
-		return text + "commits acknowledged since " + since + " may be missing, and earlier ones too"
 	}
-	return text + "commits acknowledged since " + since + " may be missing"
+	text += "commits acknowledged since " + since + " may be missing"
+	if t.Earlier {
+		text += ", and earlier ones too"
+	}
+	return text + "; to check, look for COMMIT records in that WAL with pg_waldump"
 }
 
 // settle is how long after an election the former primary may still finish what clients had sent it.
@@ -53,6 +54,8 @@ type former struct {
 	own      uint64 // what it holds of the line as a standby
 	others   uint64 // what any other host has received of the line
 	received uint64 // by the successor
+	// inherited are the transactions that the successor had replayed at its last answer as a standby.
+	inherited role.Outcomes
 	// witnesses are the standbys' positions since it was replaced.
 	witnesses map[role.Host]uint64
 	// dismissed are the hosts that have no more to say of the line.
@@ -64,9 +67,22 @@ func (t *Trail) replace(old line, heir role.Observation, strangers map[role.Host
 	tail := Tail{From: old.last.Host, To: heir.Host, SystemID: old.last.SystemID, Timeline: old.last.Timeline, Fork: t.line.fork}
 	t.former = &former{line: old, tail: tail, replaced: heir.Answered,
 		witnesses: map[role.Host]uint64{}, dismissed: strangers}
-	if s := t.standby(heir.Host); s != nil {
-		t.former.others, t.former.received = s.others, s.last.LSN
+	s := t.standby(heir.Host)
+	if s == nil {
+		return
 	}
+	t.former.others, t.former.received = s.others, s.last.LSN
+	// A restart can take WAL away, and on a timeline in between the same IDs mean other transactions.
+	if s.last.SameServer(heir) && heir.Timeline == old.last.Timeline+1 {
+		t.former.inherited = s.outcomes
+	}
+}
+
+// allCommitsArrived reports whether the successor has every commit that the former primary had at its last answer. Positions cannot show
+// that once a rollback has followed. A commit that waits for a synchronous standby is in the WAL long before its outcome shows it, so
+// there only positions count.
+func (f *former) allCommitsArrived() bool {
+	return !f.last.Synchronous && f.inherited.HasAllCommitsOf(f.outcomes)
 }
 
 // heardFormer takes an answer out of recovery that is not the primary's.
@@ -100,11 +116,12 @@ func (t *Trail) tell(final bool) {
 		return
 	}
 	// A commit is acknowledged once a standby has it, or without one once the primary has. WAL that no probe saw may hold commits.
-	acknowledged := func(lsn uint64) bool { return missing(lsn) && (bound > tail.Fork || lsn > f.last.LSN) }
+	mayBeMissing := func(commits uint64) bool { return commits > tail.Fork && !f.allCommitsArrived() }
+	acknowledged := func(lsn uint64) bool { return missing(lsn) && (mayBeMissing(bound) || lsn > f.last.LSN) }
 	tail.Bytes = end - tail.Fork
-	tail.Lost = f.tail.Lost || f.unguarded > tail.Fork || acknowledged(f.others) || !f.last.Synchronous && acknowledged(f.own)
+	tail.Lost = f.tail.Lost || mayBeMissing(f.unguarded) || acknowledged(f.others) || !f.last.Synchronous && acknowledged(f.own)
 	switch {
-	case !tail.Lost && (!f.last.Synchronous || f.tail.Bytes != 0): // checkpoints and the like, or told
+	case !tail.Lost && (!f.last.Synchronous || f.tail.Bytes != 0): // checkpoints, rollbacks and the like, or told
 		return
 	case f.tail.Lost && (!final || tail.Bytes <= f.tail.Bytes):
 		return

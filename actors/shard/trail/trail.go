@@ -113,6 +113,7 @@ func (t *Trail) succeed(o role.Observation) {
 	}
 	for _, s := range t.standbys {
 		s.ahead, s.beyond, s.others = false, 0, 0
+		s.outcomes = role.Outcomes{}
 	}
 	t.reviewForks(old.last, o)
 	t.advance(o)
@@ -128,6 +129,8 @@ type line struct {
 	// unguarded is such a bound for the commits that did not have to wait for a standby.
 	unguarded uint64
 	ended     endedCounts
+	// outcomes cover every transaction that had ended at the last answer, or are not known.
+	outcomes role.Outcomes
 }
 
 // wrote reports whether an answer is of the line's server, perhaps after a restart or under another address.
@@ -140,6 +143,9 @@ func (l *line) goesOn(o role.Observation) bool { return l.wrote(o) && o.Flushed 
 
 func (l *line) add(o role.Observation) {
 	l.ended.add(o)
+	if o.Outcomes.Known() || o.Ended != l.last.Ended {
+		l.outcomes = o.Outcomes
+	}
 	if len(l.commits) == 0 {
 		l.commits.add(mark{o.LSN, o.Asked})
 	} else if o.Ended > l.last.Ended {

@@ -43,6 +43,12 @@ func received(lsn uint64) change {
 	return func(o *role.Observation) { o.LSN, o.LagBytes = lsn, lsn-o.LSN }
 }
 
+// outcomes gives the statuses of the transactions from ID 1 on.
+func outcomes(statuses string) change {
+	next := uint64(1 + len(statuses))
+	return func(o *role.Observation) { o.Outcomes = role.Outcomes{Xmin: next, Xmax: next, Statuses: statuses} }
+}
+
 func (w *world) writable(h role.Host, timeline uint32, flushed, ended uint64, changes ...change) role.Observation {
 	return w.answer(role.Observation{Host: h, Verdict: role.Writable, Timeline: timeline, LSN: flushed, Writing: role.Writing{Flushed: flushed, Ended: ended}}, changes)
 }
@@ -202,6 +208,34 @@ func TestTail(t *testing.T) {
 			w.primary("a", 1, 400, 1)
 			w.primary("b", 2, 150, 1, recovered(100))
 			w.tells(0, false)
+		},
+		"a commit that arrived and a rollback between two answers": func(w *world) {
+			w.standby("b", 1, 200, outcomes("c"))
+			w.primary("a", 1, 400, 3, outcomes("ca"))
+			w.primary("a", 1, 400, 3) // a fence
+			w.primary("b", 2, 250, 2, recovered(200))
+			w.tells(0, false)
+			w.writable("a", 1, 500, 4, outcomes("cac"))
+			w.tells(300, true)
+		},
+		"a rollback, and an end that only a fence has seen": func(w *world) {
+			w.standby("b", 1, 200, outcomes("c"))
+			w.primary("a", 1, 300, 3, outcomes("ca"))
+			w.primary("a", 1, 400, 4)
+			w.primary("b", 2, 250, 2, recovered(200))
+			w.tells(200, true)
+		},
+		"the heir had the commit, and was restored to an earlier time": func(w *world) {
+			w.primary("a", 1, 400, 2, outcomes("c"))
+			w.standby("b", 1, 400, outcomes("c"))
+			w.primary("b", 2, 150, 1, recovered(100), restarted)
+			w.tells(300, true)
+		},
+		"the heir has followed another promotion": func(w *world) {
+			w.primary("a", 1, 400, 2, outcomes("c"))
+			w.standby("b", 1, 200, outcomes("c"))
+			w.primary("b", 3, 250, 2, recovered(200))
+			w.tells(200, true)
 		},
 		"half a record": func(w *world) {
 			w.primary("a", 1, pageSize, 2, inserted(9000))

@@ -1,0 +1,94 @@
+package role
+
+import (
+	"strings"
+
+	"fencepost/internal/pgerr"
+)
+
+// ProbeQuery is what a monitor asks: IdentityQuery, followed by the three columns of Outcomes. It needs no privilege either.
+// A primary lists its last 500 transactions. A standby lists only those since its oldest running one, which are usually few.
+// Fences do without these columns, because a client waits for each fence.
+const ProbeQuery = `SELECT server.*, ids.xmin, ids.xmax,` +
+	` (SELECT pg_catalog.string_agg(pg_catalog.left(coalesce(pg_catalog.txid_status(id), '?'), 1), '' ORDER BY id)` +
+	` FROM pg_catalog.generate_series(greatest(3, ids.xmax OPERATOR(pg_catalog.-) 500, CASE WHEN server.in_recovery THEN ids.xmin END),` +
+	` ids.xmax OPERATOR(pg_catalog.-) 1) AS id)` +
+	` FROM (` + IdentityQuery + `) AS server,` +
+	` (SELECT pg_catalog.txid_snapshot_xmin(s) AS xmin, pg_catalog.txid_snapshot_xmax(s) AS xmax FROM pg_catalog.txid_current_snapshot() AS s) AS ids`
+
+// isFileError reports whether txid_status may have found a file of pg_xact missing or too short, as after pg_resetwal.
+func isFileError(code string) bool {
+	return strings.HasPrefix(code, pgerr.SystemError[:2]) || code == pgerr.InternalError
+}
+
+// The columns that ProbeQuery adds.
+const (
+	colXmin = columns + iota
+	colXmax
+	colStatuses
+	probeColumns
+)
+
+// The first letters of what txid_status returns.
+const (
+	statusCommitted  = 'c'
+	statusAborted    = 'a'
+	statusInProgress = 'i'
+)
+
+// Outcomes says which of a server's latest transactions have committed. The zero value says nothing.
+type Outcomes struct {
+	// All transactions below Xmin have ended, and none from Xmax on.
+	Xmin, Xmax uint64
+	// Statuses has a letter for each of the last transactions below Xmax.
+	Statuses string
+}
+
+// Known reports whether the server was asked for its outcomes.
+func (o Outcomes) Known() bool { return o.Xmax != 0 }
+
+// status returns 0 for a transaction that is not listed.
+func (o Outcomes) status(id uint64) byte {
+	listed := uint64(len(o.Statuses))
+	if id >= o.Xmax || o.Xmax-id > listed {
+		return 0
+	}
+	return o.Statuses[listed-(o.Xmax-id)]
+}
+
+// HasAllCommitsOf reports whether a standby is known to have replayed every commit of its primary. The receiver must be an
+// answer from recovery, because a promoted server uses the IDs of the transactions that it lacks again.
+func (o Outcomes) HasAllCommitsOf(primary Outcomes) bool {
+	if !o.Known() || !primary.Known() {
+		return false
+	}
+	for id := o.Xmin; id < primary.Xmax; id++ {
+		status := primary.status(id)
+		mayHaveCommitted := status != statusAborted && status != statusInProgress
+		if mayHaveCommitted && o.status(id) != statusCommitted {
+			return false
+		}
+	}
+	return true
+}
+
+// ParseProbe is ParseIdentity for the row of ProbeQuery, or of any identity query.
+func ParseProbe(row [][]byte) (Identity, error) {
+	if len(row) != probeColumns {
+		return ParseIdentity(row)
+	}
+	id, err := ParseIdentity(row[:columns])
+	if err != nil {
+		return Identity{}, err
+	}
+	p := identityParser{row: row}
+	id.Outcomes = Outcomes{
+		Xmin:     p.number(colXmin, 10, 64, true),
+		Xmax:     p.number(colXmax, 10, 64, true),
+		Statuses: p.text(colStatuses, false),
+	}
+	if p.err != nil {
+		return Identity{}, p.err
+	}
+	return id, nil
+}
