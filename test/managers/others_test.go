@@ -98,7 +98,7 @@ func (r *rig) stolon(backend, scheme, store string) {
 	}
 	primary := r.whole()
 	a := r.arm("source", url("stolon+%s://%s/main", scheme, store))
-	r.followingArm()
+	r.arm("none")
 	r.play(event{name: "kill keeper", do: func() { keepers[primary].Signal(syscall.SIGKILL) }})
 	elected := get(a.Shard(r.Context()))["elected"]
 	r.names(a, elected)

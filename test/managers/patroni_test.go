@@ -88,7 +88,7 @@ func TestPatroniEtcd(t *testing.T) {
 	nodes, rest := r.patroni("main", `etcd3: {hosts: "%s", use_proxies: true}`, stores...)
 	r.arm("etcd", url("patroni+etcd3://%s/main", strings.Join(stores, ",")))
 	byREST := r.arm("rest", url("%s", rest))
-	r.followingArm()
+	r.arm("none")
 	noticed := r.deletions(stores[0])
 	var p, next *node
 	wait := func(d time.Duration) { poll.For(r.Context(), d) }
@@ -115,12 +115,16 @@ func TestPatroniEtcd(t *testing.T) {
 		{name: "switchover", clean: "etcd", do: func() { switchover("") }},
 		{name: "scheduled", clean: "etcd rest", do: func() { switchover(`, "scheduled_at": "` + time.Now().Add(5*time.Second).Format(time.RFC3339) + `"`) }},
 		{name: "command", clean: "etcd rest", do: func() {
-			r.run("%s switchover main -d postgres://admin@%s --manager %s --candidate %s", r.program, byREST.Addr, rest, next.name)
+			r.run("%s switchover main -d postgres://admin:secret@%s --manager %s --candidate %s", r.program, byREST.Addr, rest, next.name)
 			t.Logf("\n%s", get(os.ReadFile(r.dir+"/command.log")))
 		}},
 		{name: "kill server", stays: true, do: func() { signal(p.data, syscall.SIGKILL); wait(2 * time.Second) }},
 		{name: "kill node", do: both(syscall.SIGKILL), heal: relaunch},
 		{name: "kill Patroni", do: func() { p.agent.Signal(syscall.SIGKILL) }, heal: relaunch},
+		{name: "frozen Patroni", heal: thaw, do: func() { // its server stays writable, and no manager tells the arm without a source
+			p.agent.Signal(syscall.SIGSTOP)
+			r.resumesOnceFollowed(p.relays[0].Addr())
+		}},
 		{name: "freeze", do: both(syscall.SIGSTOP), heal: thaw}, // the backends live
 		{name: "partition", do: func() { cut(p.relays...) }},
 		{name: "standbys unseen", heal: relaunch, do: func() {

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -32,6 +33,7 @@ const (
 	pgBin   = "/usr/lib/postgresql/15/bin"
 	clients = 60
 	bound   = 200 * time.Millisecond // from a notice to the old primary's last acknowledgement
+	resumes = 5 * time.Second // from the moment at which the standbys follow a promoted server to its first write
 )
 
 // rig is one managed cluster with several Fenceposts side by side, each under the same load.
@@ -153,7 +155,7 @@ func (r *rig) whole() (primary int) {
 	r.Helper()
 	r.until("a whole cluster", func() bool {
 		primary = (primary + 1) % len(r.hosts)
-		return r.sql(r.hosts[primary], "postgres", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND replay_lsn IS NOT NULL; CREATE TABLE IF NOT EXISTS t (n int)") == strconv.Itoa(len(r.hosts)-1)
+		return r.sql(r.hosts[primary], "postgres", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND replay_lsn IS NOT NULL; "+schema) == strconv.Itoa(len(r.hosts)-1)
 	})
 	return primary
 }
@@ -180,21 +182,11 @@ func (r *rig) consul() string {
 
 // arm starts a Fencepost with its clients. One with a source has no hosts in its settings.
 func (r *rig) arm(name string, sources ...product.Section) *arm {
-	shard := product.Section{"hosts": r.hosts}
-	if len(sources) > 0 {
-		shard = product.Section{"sources": sources}
-	}
-	shard["on_promotion"] = "hold"
-	settings := product.Settings{
-		"fencepost": {"pool_mode": "transaction", "auth_type": "trust", "default_pool_size": 8, "admin_users": []string{"admin"}},
-		"shards":    {"main": shard}, "databases": {"postgres": product.Section{"shard": "main"}},
-		"users": {"postgres": product.Section{"password": "secret"}, "admin": product.Section{"password": "secret"}}}
-	must(settings.Add(r.more))
-	a := &arm{Fencepost: get(product.Start(r.Context(), product.Config{Name: name, Program: r.program, Dir: get(program.Folder(r.dir, name, nil)), Settings: settings, Run: r.within}))}
+	a := &arm{Fencepost: get(product.Start(r.Context(), r.configure(name, sources)))}
 	for i := range clients {
 		a.writers.Start(writer.Client{
 			Name:                 strconv.Itoa(i),
-			Connect:              writer.To("postgres://postgres@" + a.Addr + "/postgres?sslmode=disable"),
+			Connect:              writer.To("postgres://" + appLogin + "@" + a.Addr + "/postgres?sslmode=disable"),
 			Transaction:          slowInsert,
 			Pause:                func(time.Duration) time.Duration { return rand.N(time.Second) },
 			ReconnectsAfterError: true,
@@ -208,15 +200,6 @@ func (r *rig) arm(name string, sources ...product.Section) *arm {
 	})
 	r.arms = append(r.arms, a)
 	return a
-}
-
-// followingArm starts the arm without a source for a test in which an old primary goes on taking writes after its failover.
-// No manager names the promoted server to this arm, so with on_promotion = "hold" it would rightly wait for an operator.
-func (r *rig) followingArm() {
-	before := r.more
-	r.more = "[shards.main]\non_promotion = 'follow'"
-	r.arm("none")
-	r.more = before
 }
 
 // slowInsert writes in every transaction, so each wrong bind is an error 25006.
@@ -249,6 +232,28 @@ func (r *rig) serves(not string) (at string) {
 		})
 	}
 	return at
+}
+
+// resumesOnceFollowed waits until all standbys stream from another server than the old primary, which may still be writable.
+// From then on no arm may hold its writes.
+func (r *rig) resumesOnceFollowed(old string) {
+	r.Helper()
+	const followers = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND NOT pg_is_in_recovery()"
+	heir := -1
+	r.until("standbys that follow a promoted server", func() bool {
+		heir = slices.IndexFunc(r.hosts, func(host string) bool {
+			return host != old && r.sql(host, "postgres", followers) == strconv.Itoa(len(r.hosts)-2)
+		})
+		return heir >= 0
+	})
+	deadline := time.Now().Add(resumes)
+	heirPort := get(strconv.Atoi(r.sql(r.hosts[heir], "postgres", "SHOW port")))
+	poll.At(deadline, nil)
+	for _, a := range r.arms {
+		if acks := a.writers.Acks(); acks[len(acks)-1].Port != heirPort {
+			r.Errorf("%s does not write to %s, which the standbys have followed for %v: %v", a.Name, r.hosts[heir], resumes, get(a.Shard(r.Context())))
+		}
+	}
 }
 
 // event is something that happens to the cluster.

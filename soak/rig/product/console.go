@@ -75,13 +75,22 @@ func (c *Console) Close() {
 // OpenConsole is a session as the first of admin_users.
 func (f *Fencepost) OpenConsole() *Console {
 	c := &Console{Addr: f.Addr}
-	if admins, _ := f.config.Settings["fencepost"]["admin_users"].([]string); len(admins) > 0 {
-		c.User = admins[0]
-		if u, _ := f.config.Settings["users"][c.User].(Section); u != nil {
-			c.Password, _ = u["password"].(string)
-		}
+	c.User = firstName(f.config.Settings["fencepost"]["admin_users"])
+	if u, _ := f.config.Settings["users"][c.User].(Section); u != nil {
+		c.Password, _ = u["password"].(string)
 	}
 	return c
+}
+
+// firstName returns the first entry of a list that was written in Go or read from TOML, and "" if there is none.
+func firstName(list any) (name string) {
+	if names, _ := list.([]string); len(names) > 0 {
+		return names[0]
+	}
+	if values, _ := list.([]any); len(values) > 0 {
+		name, _ = values[0].(string)
+	}
+	return name
 }
 
 // Console runs one command in a session of its own.
