@@ -147,7 +147,7 @@ type Identity struct {
 	NoTimelines bool
 	Roster      Roster
 	Outcomes    Outcomes // only from ProbeQuery
-	BackendPID  uint32 // of the session that was asked
+	BackendPID  uint32   // of the session that was asked
 	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server.
 	Started time.Time
 }

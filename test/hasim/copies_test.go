@@ -170,6 +170,7 @@ func (o *oracle) forgetting() {
 	o.copies.primary = role.Observation{}
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
+	o.w.forgetStaleness()
 	for _, s := range o.w.servers {
 		mayBeMeant := s.id.Timeline >= max(lowest, 2) && s.id.Timeline <= o.last.Floor
 		if !s.id.InRecovery && mayBeMeant {
@@ -211,6 +212,7 @@ func (o *oracle) elects(v *shard.View) {
 	if lost := c.lost[v.Elected]; lost.Timeline == answer.Timeline && !o.w.somebodySaidSo(s, lost.Answered) {
 		o.w.problem("%s is elected, a copy that has lost since %v: %s", v.Elected, lost.Answered.Sub(epoch), v.Why)
 	}
+	o.w.electsStale(s, v)
 	if old := o.w.answerer(c.primary); old != nil && o.w.plan.holds && o.w.followsMistake(old, c.primary.Timeline, s) {
 		o.w.problem("%s is elected while the old primary %s takes writes: %s", v.Elected, old.addr, v.Why)
 	}
@@ -237,15 +239,20 @@ func (w *world) answerer(o role.Observation) *server {
 	return nil
 }
 
-// somebodySaidSo reports whether an operator, a cluster manager, a name or another member has spoken for a server since some time. With world.mu held.
+// somebodySaidSo reports whether somebody has chosen a server since some time, or has run a FORGET that may mean it. With world.mu held.
 func (w *process) somebodySaidSo(s *server, since time.Time) bool {
+	return w.somebodyChose(s, since) || w.obeyed.After(since)
+}
+
+// somebodyChose reports whether ACCEPT, a cluster manager, a name or another member has spoken for a server since some time. With world.mu held.
+func (w *process) somebodyChose(s *server, since time.Time) bool {
 	for member := range s.chosen {
 		if member != w {
 			return true
 		}
 	}
 	namesChanged := w.moved.After(since.Add(-10*time.Second)) || w.complete.IsZero() || w.complete.After(later(since, w.born))
-	return s.accepted.After(since) || w.obeyed.After(since) || w.manager != nil || namesChanged
+	return s.accepted.After(since) || w.manager != nil || namesChanged
 }
 
 // followsMistake reports whether electing a promoted server is wrong under on_promotion = "hold", because the last primary has
@@ -278,6 +285,9 @@ func (o *oracle) holdsForTheDead(v *shard.View) {
 
 // acceptable is a member whose clients are told to ACCEPT the primary that there is now; nil if there is none.
 func (w *world) acceptable(p *server, since time.Time) *process {
+	w.mu.Lock()
+	mayHaveLost := p.mayHaveLost()
+	w.mu.Unlock()
 	for _, c := range w.clients {
 		c.mu.Lock()
 		hint, q := c.hint, c.p
@@ -285,7 +295,7 @@ func (w *world) acceptable(p *server, since time.Time) *process {
 		c.mu.Unlock()
 		candidate, _, _ := strings.Cut(hint[max(0, strings.LastIndex(hint, "To switch to ")):], " and give up")
 		named := w.at(strings.TrimPrefix(candidate, "To switch to ")) == p
-		if told && named && !q.dead.Load() && q.shard.View().Elected == "" && p.mayHaveLost() {
+		if told && named && !q.dead.Load() && q.shard.View().Elected == "" && mayHaveLost {
 			return q
 		}
 	}
@@ -293,9 +303,8 @@ func (w *world) acceptable(p *server, since time.Time) *process {
 }
 
 // mayHaveLost reports whether the server was withdrawn, or has had a rival on its timeline. Only then may it need an operator's word.
+// With world.mu held.
 func (s *server) mayHaveLost() bool {
-	s.w.mu.Lock()
-	defer s.w.mu.Unlock()
 	rival := func(other *server) bool {
 		return other != s && slices.ContainsFunc(other.truth, func(t truth) bool { return !t.id.InRecovery && t.id.Timeline == s.id.Timeline })
 	}

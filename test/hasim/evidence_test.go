@@ -228,6 +228,7 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 		o.against[host] = later(o.against[host], m.Answered)
 	}
 	o.copies.observe(m, v)
+	o.w.noteStaleness(m, v)
 	raisesFloor := promotion && !o.awaits && !o.w.showsWithdrawn(m)
 	if raisesFloor && m.SystemID == v.SystemID {
 		o.known[m.SystemID] = max(o.known[m.SystemID], m.Timeline)

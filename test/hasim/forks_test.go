@@ -99,7 +99,7 @@ func (w *process) followUnlistedClone() {
 // positions all the time. With setup.withForks they differ in their transaction IDs there: docs/reads.md says that histories which
 // agree in both cannot be told apart. With world.mu held.
 func (w *world) nextRecord(by *reign, prev *record, text string) *record {
-	r := &record{prev: prev, lsn: prev.lsn + fakepg.WALStep, timeline: by.timeline, text: text, extraXIDs: prev.extraXIDs, lastXID: prev.lastXID}
+	r := &record{prev: prev, lsn: prev.lsn + fakepg.WALStep, timeline: by.timeline, text: text, extraXIDs: prev.extraXIDs, lastXID: prev.lastXID, commits: prev.commits}
 	if w.withForks && by.sharesTimeline {
 		r.extraXIDs += 1 + w.chance.Uint64N(1000)
 	}

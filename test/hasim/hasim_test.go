@@ -228,8 +228,9 @@ type setup struct {
 	withForks bool   // with the scenarios of forks; needs fresh
 	without   *rule  // that is switched off; nil: none
 
-	resolves bool          // resolve_commits is on, and transactions have IDs
-	judge    outcome.Judge // nil: the product's
+	withHolds bool          // with the scenarios of holds, and perhaps monitors without privileges; needs resolves
+	resolves  bool          // resolve_commits is on, and transactions have IDs
+	judge     outcome.Judge // nil: the product's
 }
 
 // hasWAL reports whether the servers have histories of WAL records.
@@ -240,7 +241,7 @@ func flagged(seed uint64) setup {
 	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
 	resolves := *resolveFlag == "on" || *resolveFlag == "" && resolvesByDefault(seed)
 	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag,
-		withForks: fresh && !*noForksFlag, resolves: resolves}
+		withForks: fresh && !*noForksFlag, resolves: resolves, withHolds: resolves && !*noHoldsFlag}
 }
 
 // flags are those that play the history again.
@@ -266,6 +267,9 @@ func (s setup) flags() string {
 	}
 	if s.fresh && !s.withForks {
 		flags += " -no-forks"
+	}
+	if s.resolves && !s.withHolds {
+		flags += " -no-holds"
 	}
 	if s.listeners {
 		flags += " -listeners"

@@ -160,6 +160,7 @@ func (w *process) inherit(old *process) {
 			w.lessons = append(w.lessons, lesson{l.timeline, time.Now().Add(contact)}) // the file has to be read, and the hosts asked
 		}
 	}
+	w.stale.inherit(&old.stale)
 	w.mu.Unlock()
 	old.oracle.mu.Lock()
 	defer old.oracle.mu.Unlock()

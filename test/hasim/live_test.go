@@ -282,9 +282,10 @@ func (w *process) describe() shard.Row {
 
 // behind reports whether the shard has been on a later timeline than the primary that there is now, or believes in another
 // cluster: then nobody but a person can say what is right.
-func (w *process) behind(p *server) bool {
-	v := w.shard.View()
-	return v.Floor > p.timeline() || v.SystemID != 0 && v.SystemID != ourCluster
+func (w *process) behind(p *server) bool { return floorExcludes(w.shard.View(), p.timeline()) }
+
+func floorExcludes(v *shard.View, timeline uint32) bool {
+	return v.Floor > timeline || v.SystemID != 0 && v.SystemID != ourCluster
 }
 
 // forgettable is a member where the floor is in the way and clients are told what to do about it; nil if there is none.

@@ -25,6 +25,8 @@ import (
 //	a loss or hint         has raised doubt when it is told, and the doubt lasts until the view says what follows from it
 //	another cluster        is not chosen when a host of the shard's own has answered, and gets no write once two have
 //	a copy                 is not elected beside its old primary under on_promotion = "hold", or after it has lost (copies_test.go)
+//	a stale copy           is not elected unless an operator or a manager has chosen it (stale_test.go)
+//	a followed server      is elected without an operator (followed_test.go)
 //	the floor              is never below what was taken in, and falls by FORGET alone
 //	a write lease          of a server that is not the primary any more ends
 type oracle struct {
@@ -57,6 +59,10 @@ type oracle struct {
 	served      []*ask // in the present step
 	closing     bool   // in the present step a backend was closed: perhaps one that somebody was to get
 	counts      counts
+
+	// unelected is the server that all standbys have followed since unelectedSince, without its election.
+	unelected      *server
+	unelectedSince time.Time
 }
 
 // hostOf is a host as a server of one cluster.
@@ -349,6 +355,7 @@ func (o *oracle) inspect() {
 		return
 	}
 	o.holdsForTheDead(v)
+	o.awaitsOperator(v)
 	for id, a := range o.asks {
 		if !a.told && !a.deadline.IsZero() && now.After(a.deadline.Add(slack)) {
 			a.told = true

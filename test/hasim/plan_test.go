@@ -39,6 +39,9 @@ type plan struct {
 
 	reconnect        time.Duration // failover_max_reconnect
 	hasUnloggedTable bool
+
+	// monitorLacksPrivileges makes standbys show the timeline of their control file, and not the one that they receive.
+	monitorLacksPrivileges bool
 }
 
 // watcher is the monitors' user.
@@ -133,7 +136,7 @@ func (p *plan) spec(sh *shard.Shard) *lane.PoolSpec {
 }
 
 func (p *plan) String() string {
-	return fmt.Sprintf("%d members, state files %t, %d loops, %d servers, %d clients, mode %d, fence %d, pool of %d (min %d), wait %v, dial %v, hosts %v, ttl %v, unhealthy after %v, two writers %v, identifier %d, min time %v, interval %v, refuse %t, warm %d, synchronous %t, limits %+v, on promotion %v",
+	return fmt.Sprintf("%d members, state files %t, %d loops, %d servers, %d clients, mode %d, fence %d, pool of %d (min %d), wait %v, dial %v, hosts %v, ttl %v, unhealthy after %v, two writers %v, identifier %d, min time %v, interval %v, refuse %t, warm %d, synchronous %t, limits %+v, on promotion %v, monitors lack privileges %t",
 		p.members, p.files, p.loops, p.servers, p.clients, p.mode, p.fence, p.size, p.min, p.wait, p.dial, p.full, p.base.Election.TTL, p.base.Election.UnhealthyAfter, p.base.Election.TwoWriters,
-		p.base.Election.SystemID, p.base.Health.MinTime, p.base.Interval, p.base.Refuse, p.base.Warm, p.synchronous, p.limits, p.base.Election.OnPromotion)
+		p.base.Election.SystemID, p.base.Health.MinTime, p.base.Interval, p.base.Refuse, p.base.Warm, p.synchronous, p.limits, p.base.Election.OnPromotion, p.monitorLacksPrivileges)
 }

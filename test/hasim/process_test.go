@@ -78,6 +78,7 @@ type process struct {
 	stood     time.Duration // until thawed
 	thawed    time.Time
 	lessons   []lesson
+	stale     staleness
 	served    written         // the last write that it has acknowledged
 	first     time.Time       // when it acknowledged one first
 	ended     time.Time       // when an operator ended sessions last
@@ -94,7 +95,7 @@ type process struct {
 func (w *world) newProcess(place int) *process {
 	w.births++
 	p := &process{world: w, birth: w.births, place: place, born: time.Now(), complete: time.Now(), rand: rand.New(rand.NewPCG(w.seed, 1<<40+uint64(w.births))), shard: shard.NewShard("main"),
-		budgets: lane.NewBudgets(), buried: make(chan struct{})}
+		budgets: lane.NewBudgets(), buried: make(chan struct{}), stale: newStaleness()}
 	if w.plan.members > 1 {
 		p.name = string(rune('a'+place)) + " "
 	}

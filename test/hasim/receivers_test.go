@@ -26,7 +26,9 @@ func (w *world) trackReceivers() {
 	}
 	for _, s := range w.servers {
 		s.trackReceiver()
-		s.pg.SetIdentity(s.id)
+	}
+	for _, s := range w.servers {
+		s.show()
 	}
 }
 
@@ -37,6 +39,9 @@ func (s *server) trackReceiver() {
 	}
 	last := &s.wal.receiver
 	wanted := s.wal.reign.upstream()
+	if s.wal.reign == s.wal.detachedFrom && !s.w.repaired {
+		wanted = upstream{}
+	}
 	if s.id.Receiver != 0 && wanted != last.upstream {
 		s.id.Receiver = 0
 		last.lostUpstream = time.Now()

@@ -56,7 +56,7 @@ func (w *world) vacuum() {
 	}
 	w.mu.Lock()
 	p.log("a vacuum")
-	p.pg.SetIdentity(p.id)
+	p.show()
 	w.mu.Unlock()
 	p.ship()
 }

@@ -64,6 +64,9 @@ func (w *world) draw(r *rand.Rand) scenario {
 		if w.resolves {
 			all = slices.Concat(all, commitScenarios)
 		}
+		if w.withHolds {
+			all = slices.Concat(all, holdScenarios)
+		}
 		if w.withForks {
 			all = slices.Concat(all, forkScenarios)
 		}
@@ -75,6 +78,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case w.withHolds && w.errs.IntN(3) == 0:
+		return pick(w.errs, holdScenarios...)
 	case w.resolves && w.errs.IntN(2) == 0:
 		return pick(w.errs, commitScenarios...)
 	case w.withForks && w.errs.IntN(12) == 0:

@@ -98,7 +98,7 @@ func (s *server) note() {
 		s.track()
 	}
 	s.truth = append(s.truth, truth{time.Now(), s.id.Started, s.life == alive, s.id})
-	s.pg.SetIdentity(s.id)
+	s.show()
 }
 
 // change changes what is true of s.

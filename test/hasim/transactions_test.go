@@ -64,6 +64,7 @@ func (s *server) commitPastFencepost() *record {
 
 func (r *record) markCommit(xid uint64) {
 	r.committedXID = xid
+	r.commits++
 	r.lastXID = max(r.lastXID, xid)
 }
 

@@ -20,7 +20,8 @@ type record struct {
 
 	// With resolve_commits, lastXID is the highest transaction ID in the WAL so far. committedXID is 0 unless the record is a commit.
 	lastXID, committedXID uint64
-	isCopied              bool // to a standby
+	commits               uint64 // in the history so far
+	isCopied              bool   // to a standby
 }
 
 // has reports whether a record is part of the history that ends with r.
@@ -54,6 +55,11 @@ type wal struct {
 	run                *run
 	shutdownCheckpoint *record
 	receiver           receiver
+
+	// controlTimeline is the one on which it started. Its control file shows that until a restartpoint, which no history lasts to see.
+	controlTimeline uint32
+	detachedFrom    *reign // it gets no WAL of that reign; nil: of all
+	sendsBackup     bool
 }
 
 // writes reports whether the server's reign is its own, and lasts.
@@ -73,6 +79,10 @@ func (s *server) track() {
 	}
 	before := l.head
 	restarted := l.started != s.id.Started
+	if restarted {
+		l.controlTimeline = s.id.Timeline
+		l.detachedFrom = nil
+	}
 	switch l.started = s.id.Started; {
 	case !s.id.InRecovery && (!s.writes() || l.reign.timeline != s.id.Timeline):
 		l.reign = &reign{of: s, timeline: s.id.Timeline, sharesTimeline: w.reigning(s.id.Timeline) != nil}
@@ -176,7 +186,7 @@ func (s *server) replay(from *reign, head *record) {
 		}
 	}
 	s.id.Received = head.lsn
-	s.pg.SetIdentity(s.id)
+	s.show()
 }
 
 // churn changes how far standbys are behind, and has somebody write past Fencepost. A step.
@@ -184,11 +194,12 @@ func (w *world) churn() {
 	w.mu.Lock()
 	if s := pick(w.chance, w.servers...); w.chance.IntN(8) == 0 {
 		s.wal.delay = pick(w.chance, 0, 0, time.Millisecond, 5*time.Millisecond, 15*time.Millisecond, 50*time.Millisecond, 500*time.Millisecond, 3*time.Second)
+		w.trace("server "+s.addr, "replays with a delay of %v", s.wal.delay)
 	}
 	primaries := slices.DeleteFunc(slices.Clone(w.servers), func(s *server) bool { return s.life != alive || !s.writes() || w.chance.IntN(3) > 0 })
 	for _, s := range primaries {
 		s.commitPastFencepost().acked = time.Now()
-		s.pg.SetIdentity(s.id)
+		s.show()
 	}
 	w.mu.Unlock()
 	for _, s := range primaries {

@@ -164,6 +164,10 @@ func newWorld(s setup) *world {
 		w.byXID = map[uint64][]*transaction{}
 		w.plan.drawCommits(w.chance)
 	}
+	if s.withHolds {
+		w.plan.monitorLacksPrivileges = w.errs.IntN(2) == 0
+		w.plan.files = w.plan.files || w.errs.IntN(2) == 0
+	}
 	if s.listeners || s.fresh {
 		w.plan.mode = frontend.Transaction
 	}
@@ -319,6 +323,6 @@ func (w *world) committed(s *server, pid uint32, texts []string) {
 	case w.fresh && s.writes():
 		w.records[texts[0]] = s.log(texts[0])
 	}
-	s.pg.SetIdentity(s.id)
+	s.show()
 	w.trace("server "+s.addr, "commits %v on timeline %d", texts, s.id.Timeline)
 }

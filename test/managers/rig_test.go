@@ -33,7 +33,7 @@ const (
 	pgBin   = "/usr/lib/postgresql/15/bin"
 	clients = 60
 	bound   = 200 * time.Millisecond // from a notice to the old primary's last acknowledgement
-	resumes = 5 * time.Second // from the moment at which the standbys follow a promoted server to its first write
+	resumes = 5 * time.Second        // from the moment at which the standbys follow a promoted server to its first write
 )
 
 // rig is one managed cluster with several Fenceposts side by side, each under the same load.

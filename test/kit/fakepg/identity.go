@@ -20,6 +20,12 @@ type Identity struct {
 	Received uint64
 	// Receiver is the process of a standby's WAL receiver, or 0 if it has no connection to its upstream server.
 	Receiver uint32
+	// Disconnected makes a standby leave its lag unknown, as one without a WAL receiver does.
+	Disconnected bool
+	// Senders is how many standbys and backups read its WAL.
+	Senders int
+	// Ended counts a primary's finished transactions. If it is 0, a primary tells neither this nor Senders.
+	Ended uint64
 	// RecoveryEnd is where a primary's promotion or crash recovery ended, or 0 after a clean start.
 	RecoveryEnd uint64
 	// ExtraXIDs is how many transaction IDs were used besides one for each WALStep.
@@ -60,10 +66,20 @@ func (id Identity) Row(pid uint32) [][]byte {
 		if id.Receiver != 0 {
 			row[12] = fmt.Append(nil, id.Receiver)
 		}
+		if id.Disconnected {
+			row[8] = nil
+		}
+		if id.Senders != 0 {
+			row[13] = fmt.Append(nil, id.Senders)
+		}
 	} else {
 		row[5] = fmt.Appendf(nil, "%08X%016X", id.Timeline, 1)
 		if id.RecoveryEnd != 0 {
 			row[9] = lsnText(id.RecoveryEnd)
+		}
+		if id.Ended != 0 {
+			row[6] = fmt.Append(nil, id.Senders)
+			row[13] = fmt.Append(nil, id.Ended)
 		}
 	}
 	if id.Flushes && !id.InRecovery {
