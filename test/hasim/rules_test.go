@@ -29,6 +29,7 @@ type rule struct {
 	seed   uint64
 	fresh  bool
 	copies bool
+	holds  bool
 	shows  string
 }
 
@@ -93,6 +94,10 @@ var rules = []rule{
 			o.Verdict = role.InRecovery
 		}
 	})},
+	{name: "a stale server stays held while the primary is away", only: "a standby is promoted behind", seed: 18, copies: true, holds: true, shows: "that it lacks the commit",
+		told: observing(func(_ *process, o *role.Observation) { o.Ended = 0 })}, // no commit is seen, so none is missed
+	{name: "a hold ends when the standbys have gone over", only: "the standbys go over", seed: 1, copies: true, holds: true, shows: "all standbys follow",
+		told: observing(func(_ *process, o *role.Observation) { o.Receiver, o.LagKnown = 0, false })}, // no standby is seen to stream
 	{name: noBarrier, only: "reset", seed: 1, fresh: true, shows: "a stale read"},
 	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
 	{name: noExpiry, only: "frozen process", seed: 65, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
@@ -138,6 +143,7 @@ func TestRules(t *testing.T) {
 			if *withinFlag > 0 {
 				s, tries = setup{seed: *firstFlag, fresh: rule.fresh, without: rule}, *withinFlag
 			}
+			s.resolves, s.withHolds = rule.holds, rule.holds
 			for n := range tries {
 				problems := play(t, s, false).problems
 				if i := slices.IndexFunc(problems, func(p string) bool { return strings.Contains(p, rule.shows) }); i >= 0 {
