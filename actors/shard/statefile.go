@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -144,6 +145,10 @@ func readState(path, shard string) (s state, err error) {
 	s.learnt.Primary = primary.copy()
 	s.committed = trail.Progress{Position: primary.Committed, Ended: primary.Ended, StartedMicros: primary.StartedMicros}
 	s.learnt.Cascaded = primary.Cascaded
+	// A version that kept no start time kept no cascade either, so any standby may follow the held server by itself.
+	if s.learnt.Unsettled.Timeline != 0 && primary.StartedMicros == 0 {
+		s.learnt.Cascaded = math.MaxInt16
+	}
 	for _, c := range r.Claims {
 		observer, err := evidence.ParseBoot(c.Observer)
 		record, ok := evidence.NewClaimed(evidence.ShardOf(shard), observer, c.Seq, c.Host,

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -36,7 +37,8 @@ type Settings struct {
 	Sections string
 	Files    int // limit of open files; 0 for ours
 	Env      []string
-	Zone     *Zone // the names that it can resolve; nil: the machine's
+	Zone     *Zone  // the names that it can resolve; nil: the machine's
+	Program  string // the path of another build; "": the one under test
 }
 
 // Data is the whole settings file.
@@ -69,7 +71,7 @@ func StartPooler(t testing.TB, s Settings) *Pooler {
 	Must(t, err)
 	dir, err := os.MkdirTemp(WorkDir, "pooler-")
 	Must(t, err)
-	c := product.Config{Program: path, Dir: dir, Settings: s.Data(t), Session: true}
+	c := product.Config{Program: cmp.Or(s.Program, path), Dir: dir, Settings: s.Data(t), Session: true}
 	if s.Files > 0 {
 		c.Run = func(argv ...string) []string {
 			return append([]string{"prlimit", fmt.Sprintf("--nofile=%d", s.Files)}, argv...)
