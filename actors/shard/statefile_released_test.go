@@ -62,10 +62,10 @@ func TestStateFileKeepsWhatTheElectionRemembers(t *testing.T) {
 		Unsettled: election.UnsettledPromotion{Timeline: 3, Served: 2, OldPrimary: "10.0.0.1:5432", Stale: true},
 		Losers:    []election.Loser{{Copy: copied, Withdrawn: true, Why: "it was withdrawn"}},
 		Forgotten: []election.Copy{copied},
-		FloorHost: s.host, Unconfirmed: true, MissedForget: true, FleetCluster: 9,
+		FloorHost: s.host, Unconfirmed: true, MissedForget: true, FleetCluster: 9, Cascaded: 2,
 		Primary: election.Copy{Host: s.host, SystemID: s.floor.SystemID, Timeline: 2},
 	}
-	s.committed = trail.Progress{Position: 1 << 60, Ended: 1 << 59}
+	s.committed = trail.Progress{Position: 1 << 60, Ended: 1 << 59, StartedMicros: 1 << 58}
 	try.Must(t, writeState(path, &s))
 	again, err := readState(path, "main")
 	if err != nil || !again.learnt.Equal(s.learnt) || again.committed != s.committed {

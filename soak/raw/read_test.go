@@ -26,6 +26,7 @@ func TestReadContinuesAfterATimeout(t *testing.T) {
 			server.Write(stream[:8])
 			time.Sleep(time.Minute)
 			server.Write(append(stream[8:], 'D', 0))
+			time.Sleep(time.Minute) // A pipe, unlike a socket, refuses a new deadline once its other end is closed.
 		}()
 		c := Wrap(client)
 		if _, err := c.Next(time.Now().Add(time.Second)); !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -82,7 +82,8 @@ func TestHiddenCommits(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			g := newReaders(t, Front{Version: version, Standbys: 1})
 			g.warm(t, g.Transaction())
-			if !g.Holds(g.Nodes[1], "NOT EXISTS (SELECT FROM pg_stat_activity WHERE query LIKE '%txid_status%' AND pid <> pg_backend_pid())") {
+			const isCheck = "query LIKE '%THEN pg_catalog.txid_status(%'" // A monitor's probe calls that function too.
+			if !g.Holds(g.Nodes[1], "NOT EXISTS (SELECT FROM pg_stat_activity WHERE "+isCheck+" AND pid <> pg_backend_pid())") {
 				t.Error("an answer was checked under asynchronous replication")
 			}
 			g.nameAbsentStandby(t)

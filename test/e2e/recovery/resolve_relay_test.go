@@ -99,7 +99,7 @@ func (r *commitRelay) carryRequests(c *relayedConn) {
 	startup, _ := readPacket(c.client, 4)
 	c.server.Write(startup)
 	carryMessages(c.client, c.server, func(message []byte) bool {
-		isInquiry := bytes.Contains(message, []byte("txid_status("))
+		isInquiry := bytes.Contains(message, []byte("THEN txid_status(")) // A monitor's probe calls that function too.
 		if isInquiry {
 			r.inquiries.RLock()
 			defer r.inquiries.RUnlock()
