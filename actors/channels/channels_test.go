@@ -174,11 +174,18 @@ func TestFailure(t *testing.T) {
 func TestManyChannels(t *testing.T) {
 	bubble(t, func(r *rig) {
 		a := r.newProbe()
+		a.listen("c0")
+		a.hears("listening 1")
+		// The server stands still meanwhile, or the scheduler would decide how many requests share a question.
+		thaw := make(chan struct{})
+		r.server.only(t).frozen = thaw
 		var want []string
-		for i := range 2500 {
+		for i := 1; i < 2500; i++ {
 			a.listen(fmt.Sprint("c", i))
 			want = append(want, fmt.Sprint("listening ", i+1))
 		}
+		synctest.Wait()
+		close(thaw)
 		a.hears(want...)
 		if c := r.server.only(t); len(c.channels) != 2501 || len(r.server.queries) > 10 {
 			t.Errorf("%d channels, %d queries", len(c.channels), len(r.server.queries))
