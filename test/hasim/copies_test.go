@@ -1,6 +1,7 @@
 package hasim
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -110,6 +111,8 @@ func (w *process) accept(s *server) {
 type copies struct {
 	// primary is the last primary that the process has elected, as it answered then. Asked is zero if there was none.
 	primary role.Observation
+	// recalled is the floor of the state file, which stands for that primary until the first election or FORGET.
+	recalled uint32
 	// beside holds since when an address has answered as writable on that primary's timeline.
 	beside map[string]role.Observation
 	// lost holds the answers of servers that have lost against the primary or were withdrawn, with Answered as the time of that.
@@ -164,10 +167,11 @@ func (c *copies) inherit(old *copies) {
 // also withdraw those that were promoted since the last primary was. With oracle.mu held.
 func (o *oracle) forgetting() {
 	lowest := o.last.Floor
-	if served := o.copies.primary.Timeline; served != 0 && o.last.Elected == "" {
+	if served := cmp.Or(o.copies.primary.Timeline, o.copies.recalled); served != 0 && o.last.Elected == "" {
 		lowest = min(lowest, served+1)
 	}
 	o.copies.primary = role.Observation{}
+	o.copies.recalled = 0
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	o.w.forgetStaleness()
@@ -202,6 +206,7 @@ func (w *world) showsWithdrawn(m role.Observation) bool {
 // elects judges a view that has another primary than the one before. With oracle.mu held.
 func (o *oracle) elects(v *shard.View) {
 	c, answer := &o.copies, o.shown[v.Elected]
+	c.recalled = 0
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	s := o.w.answerer(answer)

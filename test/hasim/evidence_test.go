@@ -194,6 +194,9 @@ func (o *oracle) taken(message any) {
 		o.counts.elections++
 		o.elects(v)
 	}
+	if o.last.Epoch == 0 {
+		o.copies.recalled = v.Floor
+	}
 	o.last = v
 	o.elected[v.Elected] = time.Now()
 }
