@@ -123,6 +123,10 @@ func (w *process) forgetStaleness() {
 func (w *process) electsStale(s *server, v *shard.View) {
 	promoted := s.wal.reign
 	defer delete(w.stale.copies, promoted)
+	if promoted != w.stale.primary { // It may hang before its next answer.
+		w.stale.primary = promoted
+		w.stale.positions = nil
+	}
 	for _, q := range w.members {
 		c := q.stale.copies[promoted]
 		knew := c.knownFor(0)
