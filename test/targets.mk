@@ -63,9 +63,13 @@ test-tools: postgresql
 # Tests whose names begin like this put an upper bound on a duration. They need a quiet machine, so they have their own target.
 TIMED := TestTimed
 
+# Members give each other a second to answer, which they do not always get beside two more packages. So the fleets' tests run alone.
+ALL_BUT_FLEETS = $$($(GO) list ./soak/... ./test/... ./... | grep -vx fencepost/test/e2e/fleets)
+
 .PHONY: test-long
 test-long: test-tools test-program ## the tests of all packages, on every version of PostgreSQL that is installed
-	@FENCEPOST_WORLD_FULL=1 $(GO_TEST) -p 3 -skip '^$(TIMED)' ./soak/... ./test/... ./... $(TALLY)
+	@FENCEPOST_WORLD_FULL=1 $(GO_TEST) -p 3 -skip '^$(TIMED)' $(ALL_BUT_FLEETS) $(TALLY)
+	@$(GO_TEST) -skip '^$(TIMED)' ./test/e2e/fleets $(TALLY)
 
 .PHONY: test-timed
 test-timed: test-tools test-program ## the tests that put an upper bound on a duration, one at a time; run nothing beside them
