@@ -127,6 +127,7 @@ func (t *Trail) heardStandby(o role.Observation) {
 // noteOutcomes keeps which of the line's transactions a standby has. In another history the same IDs mean other transactions.
 func (t *Trail) noteOutcomes(s *standby, o role.Observation) {
 	switch lag := t.Lag(o); {
+	case o.Timeline > t.line.last.Timeline && !s.ahead: // Its promotion is under way, which takes away nothing that it has replayed.
 	case t.hasOtherWAL(o):
 		s.outcomes = role.Outcomes{}
 	case o.Outcomes.Known() && lag.Measured && lag.Astray == "":

@@ -218,6 +218,13 @@ func TestTail(t *testing.T) {
 			w.writable("a", 1, 500, 4, outcomes("cac"))
 			w.tells(300, true)
 		},
+		"a rollback, and the heir answers in the middle of its promotion": func(w *world) {
+			w.standby("b", 1, 200, outcomes("c"))
+			w.primary("a", 1, 400, 3, outcomes("ca"))
+			w.standby("b", 2, 200, outcomes("c"))
+			w.primary("b", 2, 250, 2, recovered(200))
+			w.tells(0, false)
+		},
 		"a rollback, and an end that only a fence has seen": func(w *world) {
 			w.standby("b", 1, 200, outcomes("c"))
 			w.primary("a", 1, 300, 3, outcomes("ca"))
