@@ -35,7 +35,8 @@ func aboutFresh(cfg *config.Config, s *config.Shard, visits []*visit) string {
 		case v.identity.NoTimelines:
 			return `on Aurora, reads = "fresh" uses the primary: its instances have no WAL positions to compare. reads = "lagging" uses the readers`
 		case v.identity.InRecovery && !v.unchecked:
-			if standbys = true; v.settings.isBlind {
+			standbys = true
+			if v.settings.isBlind {
 				blind = v.target.User
 			}
 		}

@@ -86,7 +86,8 @@ func (s Settings) Read() (f Files, err error) {
 		*file.to = string(b)
 	}
 	if s.CAFile != "" {
-		if f.CA, err = readBundle(s.CAFile); err != nil {
+		f.CA, err = readBundle(s.CAFile)
+		if err != nil {
 			return Files{}, &Fault{"ca_file", err}
 		}
 	}
