@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/prometheus/procfs"
 
 	"fencepost/soak/rig/program"
 )
@@ -41,20 +41,27 @@ func (f *Fencepost) awaitRing(ctx context.Context, p *program.Process) error {
 	}
 	var refused error
 	err = p.Await(ctx, startLimit, func(context.Context) error {
-		proc, err := procfs.NewProc(p.PID())
-		if err != nil {
-			return err
-		}
-		files, err := proc.FileDescriptorTargets()
 		for line := range strings.Lines(f.Log()) {
 			if strings.Contains(line, "io_uring is not available") {
 				refused = fmt.Errorf("%s: %w: %s", f.Name, ErrNoRing, strings.TrimSpace(line))
 			}
 		}
-		if refused != nil || slices.Contains(files, "anon_inode:[io_uring]") {
+		if refused != nil || hasUsedRing(p.PID()) {
 			return nil //nolint:nilerr // the wait is over; refused is returned below
 		}
-		return errors.Join(err, ErrNoRing)
+		return ErrNoRing
 	})
 	return errors.Join(err, refused)
+}
+
+// takenSubmissions matches what the kernel says about a ring from which it has taken a submission.
+var takenSubmissions = regexp.MustCompile(`(?m)^SqHead:\s+[1-9]`)
+
+// hasUsedRing asks for more than an open ring, because a process that may not use its ring has one for a moment too.
+func hasUsedRing(pid int) bool {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fdinfo/*", pid))
+	return slices.ContainsFunc(files, func(file string) bool {
+		text, _ := os.ReadFile(file) // The process may have closed the file since.
+		return takenSubmissions.Match(text)
+	})
 }
