@@ -132,15 +132,22 @@ func TestStandbyThatWasAheadIsNoCascade(t *testing.T) {
 
 // A cascading standby that is down at the promotion follows by itself when it comes back.
 func TestCascadeThatWasDownEndsNoHold(t *testing.T) {
-	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
-		p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 1), streaming(hostC, fork, 0)) })
-		p.crashed(hostC)
-		p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 0)) })
-		p.run(5*time.Second, func() {
-			p.probed(writing(hostA, 1, fork, 50), promoted(hostB, fork+200, 50), streaming(hostC, fork+200, 0))
+	for restarts := range 3 {
+		inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
+			p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 1), streaming(hostC, fork, 0)) })
+			p.crashed(hostC)
+			withoutCascade := func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 0)) }
+			p.run(3*time.Second, withoutCascade)
+			for range restarts {
+				p.reopen()
+				p.run(5*time.Second, withoutCascade)
+			}
+			p.run(5*time.Second, func() {
+				p.probed(writing(hostA, 1, fork, 50), promoted(hostB, fork+200, 50), streaming(hostC, fork+200, 0))
+			})
+			p.wantElected("")
 		})
-		p.wantElected("")
-	})
+	}
 }
 
 // A member that has just started cannot tell a cascade from standbys that have gone over. One that still holds can.

@@ -122,7 +122,7 @@ func (e *earlierProgress) isPrimary(o role.Observation) bool {
 // lacksOldCommits reports whether an answer is that of a copy without the last primary's commits, and about since when it lacks
 // them. Until this process has followed the primary for a while, it also judges by what the state file said at the start.
 func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bool) {
-	if since, lacks := a.mem.trail.LacksOldCommits(o); lacks {
+	if since, lacks := a.mem.trail.LacksOldCommits(o, a.ageOfOldCommits(o)); lacks {
 		return since, true
 	}
 	earlier, primary := a.mem.earlier, a.mem.learnt.Primary
@@ -131,4 +131,14 @@ func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bo
 	}
 	sameHistory := o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
 	return earlier.seen, sameHistory && !earlier.isPrimary(o) && earlier.NotReachedBy(o)
+}
+
+// ageOfOldCommits is the age from which a commit counts that a server lacks. Where every contested promotion is held anyway, the short
+// limit delays nothing but a takeover that would lose those commits.
+func (a *decider) ageOfOldCommits(o role.Observation) time.Duration {
+	isPromoted := o.Timeline > a.mem.learnt.Primary.Timeline
+	if isPromoted && a.mem.settings.Election.OnPromotion == election.Hold {
+		return trail.ShortlyBefore
+	}
+	return trail.WellBefore
 }

@@ -11,9 +11,14 @@ import (
 // The oracle's rule that no server which a member knew to lack acknowledged commits is elected without an operator or a manager.
 // What a member knew follows from the answers that it was given, and not from what it made of them.
 
-// oldCommit is the age from which a missing commit shows that a standby was out of date: the two seconds of docs/two-primaries.md,
+// oldCommit is the age from which a missing commit shows that a standby was out of date: the limit of docs/two-primaries.md,
 // and the time that an answer takes.
-const oldCommit = 2*time.Second + 100*time.Millisecond
+func (w *process) oldCommit() time.Duration {
+	if w.plan.holds {
+		return 600 * time.Millisecond
+	}
+	return 2100 * time.Millisecond
+}
 
 // staleness is what a process has been shown of the commits that promoted servers lack. It is guarded by world.mu.
 type staleness struct {
@@ -78,12 +83,12 @@ func (w *process) noteStaleness(m role.Observation, v *shard.View) {
 		}
 	}
 	if k.primary != nil && reign.timeline > k.primary.timeline && k.copies[reign] == nil {
-		k.judge(s, m)
+		k.judge(s, m, w.oldCommit())
 	}
 }
 
 // judge compares a promoted server with what the primary had shown well before that server was last seen as a standby.
-func (k *staleness) judge(s *server, m role.Observation) {
+func (k *staleness) judge(s *server, m role.Observation, oldCommit time.Duration) {
 	asStandby := k.standbys[s]
 	if !asStandby.SameServer(m) {
 		return // It has restarted, and no longer says where its recovery ended.

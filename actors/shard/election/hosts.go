@@ -67,6 +67,7 @@ type past struct {
 	overtaking overtaking
 
 	standbyAt     time.Time // when it was last asked and found in recovery; zero: never
+	standbyRun    time.Time // the start time of the server that gave that answer
 	staleAt       time.Time // when it was last found to be a promoted server that lacks old commits
 	cascade       cascade   // from when it was last a standby itself
 	receiverSince time.Time // when it first showed its present WAL receiver

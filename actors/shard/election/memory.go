@@ -88,10 +88,13 @@ func (m *Machine) Remember(memory Memory) {
 		m.standing.unconfirmed = true
 	}
 	if p := memory.Unsettled; p.Timeline != 0 && m.floor.SystemID != 0 {
-		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary}
+		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary, isRemembered: true}
 		if p.Stale {
 			m.markStale(Copy{Timeline: p.Timeline}, m.now, p.Contested || p.OldPrimary != "") // older versions kept only the latter
 		}
 	}
 	m.contest.cascaded = memory.Cascaded
+	for _, h := range m.hosts { // Memory does not say whose cascade it is. The answers of the standbys will.
+		h.cascade.seen = memory.Cascaded
+	}
 }

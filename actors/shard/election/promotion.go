@@ -46,6 +46,8 @@ type contest struct {
 	stale []stalePromotion
 	// peers are the last reports of other members that hold the writes, one for each member and host.
 	peers []PeerObjects
+	// isRemembered is set if the process before this one has seen the promotion.
+	isRemembered bool
 	// cascaded is Memory.Cascaded of the process before this one.
 	cascaded int
 	// overtakers had more WAL than the promoted server after its promotion, so they did not replicate from it.
@@ -76,6 +78,7 @@ func (m *Machine) watchPromotion() {
 			c.oldPrimary = h.Host
 		}
 	}
+	m.judgeUnseenPromotion()
 	if stale := c.staleOn(c.timeline); stale != nil && !stale.contested {
 		stale.contested = m.contestedBy() != nil || slices.ContainsFunc(c.peers, m.isCurrent)
 	}

@@ -47,7 +47,8 @@ func (m *Machine) markStale(server Copy, at time.Time, contested bool) {
 func (m *Machine) promotedLacksCommits(h *host, o role.Observation) {
 	// After a restart of either side, the old primary's commits from the time of the hold look old too.
 	wasJudged := m.contest.oldPrimary != "" && h.Host == m.floorHost && o.Timeline == m.floor.Timeline
-	if !h.votes() || wasJudged && !h.standbyAt.After(m.contest.since) {
+	sawPromotion := h.standbyAt.After(m.contest.since) || !h.standbyAt.IsZero() && h.standbyRun.Equal(o.Started)
+	if !h.votes() || wasJudged && !sawPromotion {
 		return
 	}
 	// A withdrawn server may boot at a new address, as a pod does.
@@ -55,6 +56,20 @@ func (m *Machine) promotedLacksCommits(h *host, o role.Observation) {
 		return l.Withdrawn && l.SystemID == o.SystemID && l.Timeline == o.Timeline
 	})
 	m.markStale(copyOf(o), m.now, mayBeWithdrawn)
+}
+
+// judgeUnseenPromotion is for a server that was promoted before this process started. Nothing shows how old the commits are that it
+// lacks, so any of them makes it stale.
+func (m *Machine) judgeUnseenPromotion() {
+	old, promoted := m.contestedBy(), m.find(m.floorHost)
+	if m.cfg.OnPromotion != Hold || m.contest.isRemembered || old == nil || promoted == nil {
+		return
+	}
+	answer := promoted.named
+	isUnseen := promoted.standbyAt.IsZero() && answer.Timeline == m.contest.timeline
+	if isUnseen && answer.Ended != 0 && answer.Ended < old.named.Ended {
+		m.markStale(copyOf(answer), m.now, true)
+	}
 }
 
 // isStale reports whether the host's last writable answer is that of a stale server.

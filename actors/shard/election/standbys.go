@@ -191,6 +191,7 @@ func (m *Machine) noteStandby(h *host, o role.Observation) {
 	})
 	h.cascade.count(o.Senders, others)
 	h.standbyAt = o.Asked
+	h.standbyRun = o.Started
 }
 
 // cascade is what is known of the WAL senders of a standby. A backup has them too, and no role without privileges can tell whose they are.
@@ -207,9 +208,7 @@ func (c *cascade) count(senders int, others hosts) {
 	for _, s := range others {
 		isOlderThanSenders := s.named.Receiver != 0 && s.receiverSince.Before(c.emptyAt)
 		switch {
-		case s.named.Asked.IsZero():
-			unknown++
-		case !s.named.Asked.After(c.changedAt):
+		case s.named.Asked.IsZero(), !s.named.Asked.After(c.changedAt):
 			unknown++
 			mayReturn++
 		case !streams(s.named):

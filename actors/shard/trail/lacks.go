@@ -7,14 +7,17 @@ import (
 	"fencepost/internal/role"
 )
 
-// wellBefore is how old a missing commit must be at a promotion to show that the server was not a healthy standby. A healthy
-// asynchronous standby lacks a few milliseconds.
-const wellBefore = 2 * time.Second
+// A healthy asynchronous standby lacks the commits from the time that its promotion takes. That is a tenth of a second as a rule, and up
+// to two seconds with a WAL archive to consult. A missing commit must be older than one of these limits to count.
+const (
+	WellBefore    = 2 * time.Second
+	ShortlyBefore = 500 * time.Millisecond
+)
 
 // LacksOldCommits reports whether a server that is out of recovery, and is not the last primary, lacks commits that the last primary made
-// well before. That is true of a delayed standby, a point-in-time recovery and a clone. since is about when the first of them was made.
-// Call it before the answer is given to Heard.
-func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool) {
+// at least age before. That is true of a delayed standby, a point-in-time recovery and a clone. since is about when the first of them was
+// made. Call it before the answer is given to Heard.
+func (t *Trail) LacksOldCommits(o role.Observation, age time.Duration) (since time.Time, lacks bool) {
 	primary := t.line.last
 	sameHistory := positioned(o) && o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
 	if !sameHistory || len(t.flushed) == 0 || t.line.wrote(o) {
@@ -34,16 +37,20 @@ func (t *Trail) LacksOldCommits(o role.Observation) (since time.Time, lacks bool
 		if s.last.LSN > fork && !midRecord(s.last.LSN) && s.last.Timeline == primary.Timeline {
 			return since, true // it had received more, and was told to stop its recovery before that
 		}
-		if s.wasCutOffForLong() {
+		isSameRun := s.last.Started.Equal(o.Started)
+		if isSameRun && s.outcomes.HasAllCommitsOf(t.line.outcomes) {
+			return time.Time{}, false // it lacks only rollbacks
+		}
+		if s.wasCutOffFor(age) {
 			return since, true // it was not a healthy standby, however new the commits are
 		}
-		if s.last.Started.Equal(o.Started) {
+		if isSameRun {
 			promotedAt = s.last.Asked // it may have been promoted at any time since, unseen
 		}
 	}
 	// What the primary already had when this process first asked it may be of any age.
-	olderThanTrail := t.line.fork == 0 && fork < t.line.first.lsn && promotedAt.After(t.line.first.at.Add(wellBefore/4))
-	return since, olderThanTrail || promotedAt.Sub(since) >= wellBefore
+	olderThanTrail := t.line.fork == 0 && fork < t.line.first.lsn && promotedAt.After(t.line.first.at.Add(ShortlyBefore))
+	return since, olderThanTrail || promotedAt.Sub(since) >= age
 }
 
 // noteReceiver keeps since when the standby has been cut off. Call it after each answer.
@@ -57,10 +64,10 @@ func (s *standby) noteReceiver() {
 	}
 }
 
-// wasCutOffForLong reports whether the standby had been cut off well before its last answer. Every promotion ends the WAL receiver
+// wasCutOffFor reports whether the standby had been cut off for a time at its last answer. Every promotion ends the WAL receiver
 // a moment before the recovery, so a short time shows nothing.
-func (s *standby) wasCutOffForLong() bool {
-	return !s.cutOffSince.IsZero() && s.last.Asked.Sub(s.cutOffSince) >= wellBefore
+func (s *standby) wasCutOffFor(d time.Duration) bool {
+	return !s.cutOffSince.IsZero() && s.last.Asked.Sub(s.cutOffSince) >= d
 }
 
 // firstCommitBeyond returns a time at which the primary had flushed a commit that may lie beyond a position. WAL in which no
@@ -116,7 +123,7 @@ func (p Progress) NotReachedBy(o role.Observation) bool {
 // endedCounts follows how many transactions have ended on a primary. That shows what a clone lacks when its WAL position cannot,
 // because the clone has written WAL of its own and has been restarted since.
 type endedCounts struct {
-	// settled is at least wellBefore older than recent. Even asynchronous commits from before it are on the primary's disk, so that disk
+	// settled is at least WellBefore older than recent. Even asynchronous commits from before it are on the primary's disk, so that disk
 	// is not taken for a clone when it comes back at another address after a crash.
 	settled, recent endedCount
 }
@@ -127,7 +134,7 @@ type endedCount struct {
 }
 
 func (e *endedCounts) add(o role.Observation) {
-	if o.Asked.Sub(e.recent.at) >= wellBefore {
+	if o.Asked.Sub(e.recent.at) >= WellBefore {
 		e.settled = e.recent
 		e.recent = endedCount{o.Ended, o.Asked}
 	}

@@ -14,7 +14,7 @@ func (w *world) lacks(h role.Host, timeline uint32, fork uint64, changes ...chan
 	for _, c := range changes {
 		c(&o)
 	}
-	_, lacks := w.LacksOldCommits(o)
+	_, lacks := w.LacksOldCommits(o, WellBefore)
 	return lacks
 }
 
@@ -23,7 +23,7 @@ func TestLacksOldCommits(t *testing.T) {
 	commit := func(w *world) { w.primary("a", 1, 900, 2) }
 	commitSlowly := func(w *world) {
 		for _, count := range []uint64{10, 20, 30} {
-			w.pass(wellBefore)
+			w.pass(WellBefore)
 			w.primary("a", 1, 900+count, count)
 		}
 	}
@@ -53,6 +53,18 @@ func TestLacksOldCommits(t *testing.T) {
 			w.primary("a", 1, 900, 1)
 			w.pass(3 * time.Second)
 			w.standby("b", 1, 100)
+			return w.lacks("b", 2, 100)
+		}},
+		"the same, while the primary made only a rollback": {want: false, history: func(w *world) bool {
+			w.primary("a", 1, 900, 2, outcomes("ca"))
+			w.pass(3 * time.Second)
+			w.standby("b", 1, 100, outcomes("c"))
+			return w.lacks("b", 2, 100)
+		}},
+		"the same, while it made a rollback and a commit": {want: true, history: func(w *world) bool {
+			w.primary("a", 1, 900, 3, outcomes("cac"))
+			w.pass(3 * time.Second)
+			w.standby("b", 1, 100, outcomes("c"))
 			return w.lacks("b", 2, 100)
 		}},
 		"a standby that may have been promoted unseen, before the commits": {want: false, history: func(w *world) bool {

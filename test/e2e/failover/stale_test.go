@@ -118,9 +118,23 @@ func TestCopyThatWasCutOffLongBeforeItsMissingRows(t *testing.T) {
 	Await(t, "the standby has been cut off for long", func() bool { return time.Since(seen) > wellBefore })
 	g.Seen(copied)
 	acknowledge(g)
-	g.Seen(primary)
 	Promoted(t, copied)
-	hints(g, "is still writable by direct connections")
+	hints(g, copied.Addr()+" was promoted without recent commits, and")
+	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
+	waitsForAbsentPrimary(g)
+}
+
+// The standby is cut off and promoted while Fencepost is down, and there is no state file.
+func TestCopyThatWasPromotedUnseen(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+	primary, copied := g.Nodes[0], g.Nodes[1]
+	g.Detach(copied)
+	acknowledge(g)
+	g.Pooler.Finish(t)
+	Promoted(t, copied)
+	g.Pooler = StartPooler(t, g.Settings)
+	hints(g, copied.Addr()+" was promoted without recent commits, and")
 	Must(t, primary.Stop(t.Context(), pgcluster.Fast))
 	waitsForAbsentPrimary(g)
 }
