@@ -294,6 +294,7 @@ func (l *Lane) refuseWrites() {
 // whyLate is why a checkout or login waited in vain in a host pool.
 func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Error {
 	v := l.view
+	wasMostlySilent := !v.Unanswered.IsZero() && l.loop.Now().Sub(v.Unanswered) >= waited/2
 	switch m := hp.machine; {
 	case l.paused:
 		return pgerr.Paused(l.key.Database, waited)
@@ -309,7 +310,7 @@ func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Erro
 		return pgerr.FenceUnanswered(waited)
 	case t == ReadWrite && hp.unfit != "" && hp.busy() == 0:
 		return pgerr.CannotConnect(errors.New(hp.host + ": " + hp.unfit))
-	case hp == l.write && !v.Unanswered.IsZero():
+	case hp == l.write && wasMostlySilent:
 		return pgerr.PrimarySilent(hp.host, l.loop.Now().Sub(v.Unanswered), waited)
 	case hp == l.write && !v.Static && l.loop.Now().Sub(v.Since) < waited: // the election took a part of the wait
 		return pgerr.CannotConnect(errLateElection)
