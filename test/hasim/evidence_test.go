@@ -78,14 +78,29 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 
 // noteLockedOut notes the time if the process has no connection left to a host that refuses new ones. With oracle.mu held.
 func (o *oracle) noteLockedOut(host string) {
+	s := o.w.at(host)
+	if s == nil || !(incident{on: s, since: time.Now().Add(-time.Second)}).refused() {
+		return
+	}
 	for b := range o.open {
-		if b.Host() == host {
+		// The backends of a lane that has panicked end without a message, so the network is asked too.
+		if b.Host() == host && s.link.carriesBackendOf(o.w) {
 			return
 		}
 	}
-	if s := o.w.at(host); s != nil && (incident{on: s, since: time.Now().Add(-time.Second)}).refused() {
-		o.w.mark(&o.w.lockedOut, 0)
+	o.w.mark(&o.w.lockedOut, 0)
+}
+
+// carriesBackendOf reports whether a process has a connection over the link, other than its monitor's.
+func (l *link) carriesBackendOf(w *process) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for end := range l.open {
+		if end.from == w && !end.near.monitors.Load() && !end.near.closed.Load() {
+			return true
+		}
 	}
+	return false
 }
 
 // tellShard gives the shard's actor a message, as it is without the rule that is switched off.
