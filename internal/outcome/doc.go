@@ -10,5 +10,6 @@
 //	exchange.go   takes one receipt among the client's messages, and hides that from the client (forms.go has the messages)
 //	witness.go    remembers what the monitors have seen of promotions
 //	inquiry.go    the queries to the present primary
+//	level.go      what synchronous_commit demands, and the query that waits for it
 //	verdict.go    the decision
 package outcome

@@ -95,7 +95,7 @@ func serverMessage(word string) wire.Message {
 	whole := append([]byte{word[0], 0, 0, 0, byte(4 + len(body))}, body...)
 	switch {
 	case word == "receipt":
-		whole = wire.AppendDataRow(nil, []string{"700", "1/A0", "0"})
+		whole = wire.AppendDataRow(nil, []string{"700", "1/A0", "0", "on"})
 	case word[0] == wire.MsgCommandComplete:
 		whole = wire.AppendCommandComplete(nil, strings.ReplaceAll(body, "_", " "))
 	}
@@ -142,7 +142,7 @@ func TestExchangeDoesNotAllocate(t *testing.T) {
 		x.Due()
 	})
 	receipt, _ := x.Receipt()
-	if want := (Receipt{ID: 700, Position: 1<<32 | 0xA0, FollowsChange: true}); receipt != want || allocations != 0 {
+	if want := (Receipt{ID: 700, Position: 1<<32 | 0xA0, Level: LevelOn, FollowsChange: true}); receipt != want || allocations != 0 {
 		t.Errorf("%+v with %v allocations", receipt, allocations)
 	}
 }

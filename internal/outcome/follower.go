@@ -237,6 +237,7 @@ func (f *Follower) Exchanged(x *Exchange) {
 		t.Asked = f.asked
 		t.IsComplete = true
 		t.hasNewWrite = false
+		t.Risks &^= MaySetLevel
 		if receipt.FollowsChange && receipt.ID == 0 { // the rows were not on this server
 			t.Risks |= MayActOutside | MayWorkAtCommit
 		}

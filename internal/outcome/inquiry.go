@@ -45,6 +45,8 @@ type Findings struct {
 	HasForeignTables, HasUntrustedCode bool
 	// HasRules says that a rule may add statements, such as NOTIFY, to a write.
 	HasRules bool
+	// LevelOfCode is the highest level that a function of the database may set.
+	LevelOfCode Level
 }
 
 // InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID, the name of ChangedTable and externalCalls.
@@ -63,22 +65,18 @@ SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names
   EXISTS (SELECT FROM pg_proc AS p JOIN pg_language AS l ON l.oid = p.prolang WHERE p.oid >= 16384 AND p.provolatile <> 'i'
     AND (p.prosrc ~* calls OR NOT l.lanpltrusted
       AND coalesce(p.probin, '') !~ '/(plpgsql|pg_stat_statements|pgcrypto|uuid-ossp|pg_trgm|citext|hstore|unaccent)$')),
-  EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1')
+  EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1'),
+  (SELECT coalesce(max(CASE WHEN prosrc ~* 'remote_apply' THEN 'remote_apply' ELSE 'on' END), 'off') FROM pg_proc
+    WHERE oid >= 16384 AND prosrc ~* 'synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))')
 FROM facts`
 
-const inquiryColumnCount = serverColumnCount + 7
+const inquiryColumnCount = serverColumnCount + 8
 
 // externalCalls is a pattern for the source of a function that acts outside its transaction.
 var externalCalls = strings.Join(strings.Fields(catalog.ExternalBuiltins), "|") + "|copy[^;]+(to|program)[[:space:]]"
 
 // PauseQuery goes in front of an inquiry that is repeated. It returns no row.
 const PauseQuery = `SELECT WHERE pg_sleep(0.05) IS NULL`
-
-// ConfirmationQuery returns when the synchronous standbys have all that was committed before it. An ordinary role cannot see their
-// positions, and a commit waits for them only if it has written WAL. Making and removing a large object writes WAL, needs no privilege,
-// leaves nothing behind and is not replicated logically.
-var ConfirmationQuery = "SET transaction_read_only = off;" + ownsql.Prologue + ownsql.CatalogOnly +
-	";SET LOCAL synchronous_commit = remote_apply;SELECT lo_unlink(lo_create(0))"
 
 // Inquiry returns the Query whose answers ReadFindings takes.
 func (c *Case) Inquiry(afterPause bool) []byte {
@@ -139,17 +137,6 @@ func findingsOf(server Server, row [][]byte) Findings {
 		HasForeignTables:  string(row[4]) == "t",
 		HasUntrustedCode:  string(row[5]) == "t",
 		HasRules:          string(row[6]) == "t",
+		LevelOfCode:       parseLevel(row[7]),
 	}
-}
-
-// IsConfirmed takes the answers to ConfirmationQuery. A server whose wait was cancelled reports success after a warning.
-func IsConfirmed(answers []byte) bool {
-	hasRow := false
-	for m := range wire.Messages(answers) {
-		if m.Type == wire.MsgErrorResponse || m.Type == wire.MsgNoticeResponse {
-			return false
-		}
-		hasRow = hasRow || m.Type == wire.MsgDataRow
-	}
-	return hasRow
 }

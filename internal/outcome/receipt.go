@@ -9,7 +9,8 @@ import (
 )
 
 // ReceiptQuery runs inside the client's transaction. It uses the txid function because PostgreSQL 12 has no other.
-const ReceiptQuery = `SELECT pg_catalog.txid_current_if_assigned(), pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.pg_my_temp_schema()`
+const ReceiptQuery = `SELECT pg_catalog.txid_current_if_assigned(), pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.pg_my_temp_schema()` +
+	`, pg_catalog.current_setting('synchronous_commit')`
 
 // Receipt is what a server has said about an open transaction.
 type Receipt struct {
@@ -19,6 +20,8 @@ type Receipt struct {
 	Position uint64
 	// HasTemporarySchema says that the session has, or once had, temporary objects.
 	HasTemporarySchema bool
+	// Level is that of the session at this moment.
+	Level Level
 	// FollowsChange says that the statement just before the receipt has reported changed rows.
 	FollowsChange bool
 }
@@ -30,7 +33,7 @@ func (r Receipt) PositionText() string {
 
 // parseReceipt reads the body of the DataRow that answers ReceiptQuery. It does not allocate.
 func parseReceipt(body []byte) (receipt Receipt, ok bool) {
-	var columns [3][]byte
+	var columns [4][]byte
 	if !wire.ColumnsInto(columns[:], body) {
 		return Receipt{}, false
 	}
@@ -43,6 +46,7 @@ func parseReceipt(body []byte) (receipt Receipt, ok bool) {
 	low, lowErr := strconv.ParseUint(string(lowText), 16, 32)
 	receipt.Position = high<<32 | low
 	receipt.HasTemporarySchema = string(columns[2]) != "0"
+	receipt.Level = parseLevel(columns[3])
 	return receipt, idErr == nil && highErr == nil && lowErr == nil
 }
 

@@ -45,8 +45,10 @@ const (
 	MayActOutside
 	// ActsOutside says that it reaches a function which is known to have such effects.
 	ActsOutside
+	// MaySetLevel says that it may change synchronous_commit. In a Transaction it lasts only until the next receipt.
+	MaySetLevel
 
-	allRisks = MayWrite | MayWorkAtCommit | MayTakeID | MayActOutside
+	allRisks = MayWrite | MayWorkAtCommit | MayTakeID | MayActOutside | MaySetLevel
 )
 
 // Statement is what is known of the text of a Query or Parse. The zero value is a statement of which nothing is known.
@@ -72,7 +74,7 @@ func Describe(text sqltext.Changes, facts sqltext.Facts, code Code) Statement {
 	case sqltext.Opaque:
 		return Statement{}
 	case sqltext.Begin:
-		return Statement{Class: Begin, MaySet: facts.Statements > 1}
+		return Statement{Class: Begin, Risks: levelRisk(text, facts), MaySet: facts.Statements > 1}
 	case sqltext.Commit:
 		return Statement{Class: Commit}
 	case sqltext.Rollback:
@@ -81,7 +83,7 @@ func Describe(text sqltext.Changes, facts sqltext.Facts, code Code) Statement {
 		if facts.May(sqltext.Clears) { // DISCARD ALL commits at once
 			return Statement{Class: Utility}
 		}
-		return Statement{Class: Harmless, MaySet: facts.Kind == sqltext.Set}
+		return Statement{Class: Harmless, Risks: levelRisk(text, facts), MaySet: facts.Kind == sqltext.Set}
 	}
 	s := Statement{Risks: risksOf(text, facts, code)}
 	mayWrite := s.Risks&MayWrite != 0
@@ -126,5 +128,13 @@ func risksOf(text sqltext.Changes, facts sqltext.Facts, code Code) (risks Risks)
 	if text.NamesTransactionID {
 		risks |= MayTakeID
 	}
-	return risks
+	return risks | levelRisk(text, facts)
+}
+
+// levelRisk also counts RESET ALL, and ROLLBACK TO, which undoes a SET.
+func levelRisk(text sqltext.Changes, facts sqltext.Facts) Risks {
+	if text.MayNameCommitLevel || facts.Is(sqltext.Restores|sqltext.Rewinds) {
+		return MaySetLevel
+	}
+	return 0
 }

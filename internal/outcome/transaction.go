@@ -28,11 +28,16 @@ type Transaction struct {
 // isSettled reports whether a later receipt would add nothing, provided that ChangedTable is a logged table.
 func (t *Transaction) isSettled() bool { return !t.ChangedTable.IsEmpty() }
 
-func (t *Transaction) needsReceipt() bool { return t.hasNewWrite && !t.isSettled() }
+func (t *Transaction) needsReceipt() bool {
+	return t.hasNewWrite && (!t.isSettled() || t.mayHaveNewLevel())
+}
+
+func (t *Transaction) mayHaveNewLevel() bool { return t.Risks&MaySetLevel != 0 }
 
 // needsLastReceipt is needsReceipt before the COMMIT, where a statement that only seemed to read counts too.
 func (t *Transaction) needsLastReceipt() bool {
-	return t.Risks&MayWrite != 0 && !t.IsComplete && !t.isSettled()
+	mayLackWrite := !t.IsComplete && !t.isSettled()
+	return t.Risks&MayWrite != 0 && (mayLackWrite || t.mayHaveNewLevel())
 }
 
 // readLog keeps the texts of a transaction that seems to only read. Such a transaction has no receipt. If its COMMIT is lost, the next

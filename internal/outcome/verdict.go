@@ -10,7 +10,7 @@ const (
 	NotCommitted
 	// AskAgain says that a later inquiry may tell.
 	AskAgain
-	// CommittedLocally becomes Committed when ConfirmationQuery succeeds.
+	// CommittedLocally becomes Committed when the ConfirmationQuery of the verdict's Level succeeds.
 	CommittedLocally
 )
 
@@ -26,6 +26,8 @@ type Verdict struct {
 	Why string
 	// MayRunAgain says that a transaction which is NotCommitted has had no other effects either.
 	MayRunAgain bool
+	// Level is for CommittedLocally.
+	Level Level
 }
 
 // Judge is the type of Decide.
@@ -38,6 +40,9 @@ func Decide(c Case, f Findings, t Testimony) Verdict {
 		f.HasUntrustedCode = false
 	}
 	verdict := decideLocally(c, f, t)
+	if verdict.Result == Committed {
+		return awaitStandbys(c, f)
+	}
 	if verdict.Result != NotCommitted {
 		return verdict
 	}
@@ -46,6 +51,19 @@ func Decide(c Case, f Findings, t Testimony) Verdict {
 	}
 	verdict.MayRunAgain = !f.HasForeignTables && !f.HasUntrustedCode && c.Risks&ActsOutside == 0
 	return verdict
+}
+
+// awaitStandbys is for a commit that the present primary has. Its standbys may lack it, because a process that is terminated stops
+// waiting for them, and a server that has recovered or was promoted shows all commits in its WAL at once.
+func awaitStandbys(c Case, f Findings) Verdict {
+	level := c.Receipt.Level
+	if c.Risks&MayWorkAtCommit != 0 { // A function may have run after the receipt, at the latest as a deferred trigger.
+		level = max(level, f.LevelOfCode)
+	}
+	if !f.NamesStandbys || level == LevelLocal {
+		return Verdict{Result: Committed}
+	}
+	return Verdict{Result: CommittedLocally, Level: level, Why: "it has committed on the primary, but no synchronous standby has confirmed that"}
 }
 
 func decideLocally(c Case, f Findings, t Testimony) Verdict {
@@ -91,8 +109,6 @@ func decideOnSameServer(f Findings) Verdict {
 		return Verdict{Result: NotCommitted}
 	case f.Status != StatusCommitted:
 		return Verdict{Result: AskAgain, Why: "the transaction is still open on the server, or waits for its synchronous standby"}
-	case f.NamesStandbys: // a process that is terminated stops waiting for its standby
-		return Verdict{Result: CommittedLocally, Why: "it has committed on the primary, but no synchronous standby has confirmed that"}
 	}
 	return Verdict{Result: Committed}
 }

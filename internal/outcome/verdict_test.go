@@ -84,7 +84,7 @@ func (p *failoverPlayer) writes(w *script.Words, o role.Observation, timeline ui
 
 func (p *failoverPlayer) takeReceipt(w *script.Words) {
 	p.lost = Case{Server: Server{StartedMicros: 1, Timeline: 1}, CommitWasSent: !w.Has("held-back"), MayUseTemporaryTables: w.Has("temporary")}
-	p.lost.Receipt = Receipt{ID: number(w, "id", 700), Position: number(w, "at", 100)}
+	p.lost.Receipt = Receipt{ID: number(w, "id", 700), Position: number(w, "at", 100), Level: parseLevel([]byte(w.Text("level", "on")))}
 	p.lost.Asked = p.clock.Now
 	p.lost.IsComplete = w.Has("complete")
 	if w.Has("takes-id") {
@@ -112,11 +112,15 @@ func (p *failoverPlayer) ask(w *script.Words) []string {
 		HasForeignTables:  w.Has("has-foreign"),
 		HasUntrustedCode:  w.Has("has-dblink"),
 		HasRules:          w.Has("has-rules"),
+		LevelOfCode:       parseLevel([]byte(w.Text("code-sets", "off"))),
 	}
 	verdict := Decide(p.lost, findings, p.witness.Testify(p.present, p.lost.Server, p.lost.Asked))
 	text := verdict.Result.String()
 	if verdict.MayRunAgain {
 		text += ", may run again"
+	}
+	if verdict.Result == CommittedLocally {
+		text += ", awaits " + verdict.Level.String()
 	}
 	if verdict.Why != "" {
 		text += ": " + verdict.Why

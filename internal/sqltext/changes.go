@@ -1,5 +1,7 @@
 package sqltext
 
+import "bytes"
+
 // Changes is what a text shows of the changes that it makes. The zero value is for a text that was not read.
 type Changes struct {
 	IsRead bool
@@ -9,6 +11,8 @@ type Changes struct {
 	IsTransactional bool
 	// NamesNotify and NamesTransactionID say that it may have NOTIFY, or txid_current() and its like, also inside a string.
 	NamesNotify, NamesTransactionID bool
+	// MayNameCommitLevel says that it may have synchronous_commit, or a set_config whose argument is that name.
+	MayNameCommitLevel bool
 	// Table is the target of a single INSERT, UPDATE, DELETE or MERGE.
 	Table TableName
 }
@@ -24,12 +28,27 @@ func ReadChanges(text []byte, facts Facts) Changes {
 		IsTransactional:    facts.Is(Plain) || isTransactional(text),
 		NamesNotify:        contains(text, "tify"),
 		NamesTransactionID: contains(text, "txid") || contains(text, "xact"),
+		MayNameCommitLevel: contains(text, "hron") || namesSetConfig(text),
 	}
 	c.MayWrite = c.ShowsWrite || facts.Session != nil && MayWrite(text, facts)
 	if facts.Is(Plain) {
 		c.Table = changedTable(text)
 	}
 	return c
+}
+
+// namesSetConfig also looks into strings.
+func namesSetConfig(text []byte) bool {
+	const name = "set_config"
+	if !contains(text, "nfig") {
+		return false
+	}
+	for at := 0; at+len(name) <= len(text); at++ {
+		if fold(text[at]) == name[0] && bytes.EqualFold(text[at:at+len(name)], []byte(name)) {
+			return true
+		}
+	}
+	return false
 }
 
 // TableName is the name of a table without its schema. It has only letters, digits and underscores of ASCII, so it is the same in every

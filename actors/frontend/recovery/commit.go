@@ -50,7 +50,7 @@ func (r *Recovery) continueInquiry(m *Answered) any {
 	case outcome.AskAgain:
 		next = r.run(inquiring, commit.Inquiry(true))
 	case outcome.CommittedLocally:
-		next = r.run(confirming, wire.AppendQuery(nil, outcome.ConfirmationQuery))
+		next = r.run(confirming, wire.AppendQuery(nil, verdict.Level.ConfirmationQuery()))
 	default:
 		return r.resolve(verdict)
 	}

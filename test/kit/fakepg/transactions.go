@@ -51,7 +51,7 @@ func parseResolverQuery(sql string) (s statement, ok bool) {
 		return statement{kind: receipt}, true
 	case outcome.ServerQuery:
 		return statement{kind: serverRun}, true
-	case outcome.ConfirmationQuery:
+	case outcome.LevelOn.ConfirmationQuery():
 		return statement{kind: confirmation}, true
 	}
 	orphan := orphanPattern.FindStringSubmatch(sql)
@@ -132,7 +132,7 @@ func (e *Engine) endOrphan(s *statement) *Error {
 }
 
 func receiptRow(xid, position uint64) [][]byte {
-	row := [][]byte{nil, lsnText(position), []byte("0")}
+	row := [][]byte{nil, lsnText(position), []byte("0"), []byte("on")}
 	if xid != 0 {
 		row[0] = fmt.Append(nil, xid)
 	}
@@ -144,7 +144,7 @@ func (e *Engine) findings(s *statement) [][]byte {
 	id, pid := e.Identity()
 	status := e.transactions.Status(pid, s.xid)
 	return append(id.runColumns(), []byte(status), boolText(id.Synchronous), boolText(s.name == loggedTable),
-		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false))
+		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false), []byte("off"))
 }
 
 // runColumns are those of an outcome.Server.
