@@ -104,11 +104,12 @@ func (r *relayPass) nextRequestWantsRest() bool {
 
 func (l *lease) codeOf(reach catalog.Reach) outcome.Code {
 	if l.mode == Session {
-		return outcome.Code{}
+		return outcome.Code{Does: reach.Does}
 	}
 	known := l.knowledge()
 	isKnown := known.Catalog != catalog.None && known.Catalog != catalog.TextOnly
 	code := outcome.Code{Does: reach.Does, IsKnown: isKnown, IsCurrent: isKnown && known.isTrusted}
+	code.HasUnknownExtension = code.IsCurrent && known.Catalog.HasUnknownExtension()
 	if taker := l.receipts; code.IsCurrent && taker.catalog != known.Catalog {
 		taker.hadOtherCatalogs = taker.catalog != nil
 		taker.catalog = known.Catalog
@@ -118,6 +119,9 @@ func (l *lease) codeOf(reach catalog.Reach) outcome.Code {
 
 // describeText is for the Query or Parse that was read last.
 func (r *relayPass) describeText(m request.Message, reach catalog.Reach) outcome.Statement {
+	if r.mode == Session { // There is no catalog, but the text itself may show that it acts outside its transaction.
+		reach = catalog.TextOnly.Reach(m.Text())
+	}
 	return outcome.Describe(r.text.Changes(m.Text()), r.text.Facts, r.codeOf(reach))
 }
 

@@ -23,7 +23,7 @@ import (
 // lostCommit is the part of a loss that is there if the outcome is being resolved.
 type lostCommit struct {
 	outcome.Case
-	// result is NotCommitted from the start if no commit was sent. Otherwise it is Unknown until a server has told.
+	// result is NotCommitted from the start if the case SeemsRolledBack. Otherwise it is Unknown until a server has told.
 	result outcome.Result
 	// answer is what the client gets if the transaction has committed. It stands for the first requestLen bytes of the stash.
 	answer     []byte
@@ -61,10 +61,10 @@ func (f *Frontend) resolveLoss(why string) bool {
 		f.loss.survived()
 	}
 	lost := &loss{client: &f.client, why: why, request: unanswered, commit: commit}
-	if !commit.CommitWasSent {
+	if commit.SeemsRolledBack() {
 		commit.result = outcome.NotCommitted
 	}
-	if !commit.CommitWasSent && !commit.mayRunAgain {
+	if commit.SeemsRolledBack() && !commit.mayRunAgain {
 		f.giveBack(pool.Broken)
 		f.loss = nil
 		f.refuse(lost.failed(replay.NotCommitted, ""))
@@ -188,7 +188,9 @@ func (f *Frontend) commitResolved(verdict outcome.Verdict) {
 	switch {
 	case verdict.Result == outcome.Committed:
 		f.answerLostCommit()
-	case commit.mayRunAgain && verdict.MayRunAgain && !hasLeft:
+	case verdict.Result == outcome.Unknown:
+		f.giveUpReplay(replay.NotProved, verdict.Why)
+	case commit.mayRunAgain && !hasLeft:
 		f.loss.survived() // the second run is a transaction of its own, of which this verdict says nothing
 		f.loss.commit = nil
 		f.lease.replay = replayProgress{}

@@ -120,6 +120,9 @@ func (b *builder) linkObjects(l link) {
 	if l.of.known() {
 		direct.does &^= depends | Opaque
 	}
+	if l.of.isLocal() {
+		direct.does &^= external
+	}
 	for _, f := range l.refs {
 		switch {
 		case f.class == aFunction && f.oid < firstUserOID:
@@ -158,7 +161,7 @@ func (b *builder) builtin(to *code, name string, f ref) {
 		r.changes(f.first, f.third == yes)
 		to.does |= depends
 	case strings.Contains(slotMakers, name) && f.third == no:
-		to.does |= depends
+		to.does |= depends | external
 	default:
 		to.note(ofStableCall(name, f), name)
 	}

@@ -35,14 +35,12 @@ var stateful = []struct {
 	{Sticks, "setseed pg_backup_start pg_start_backup pg_replication_origin_session_setup " + slotMakers},
 	{Draws, "nextval setval"},
 	{ReadsSequences, "currval lastval"},
-	{Opaque, `query_to_xml query_to_xml_and_xmlschema query_to_xmlschema table_to_xml table_to_xml_and_xmlschema schema_to_xml
-		schema_to_xml_and_xmlschema database_to_xml database_to_xml_and_xmlschema ts_stat ts_rewrite`},
+	{Opaque, sqlRunners},
 }
 
-// ExternalBuiltins are the built-in functions whose effects no rollback undoes, other than on sequences and the session.
-const ExternalBuiltins = slotMakers + ` pg_drop_replication_slot pg_replication_slot_advance pg_logical_slot_get_changes
-	pg_logical_slot_get_binary_changes pg_logical_emit_message pg_replication_origin_advance pg_terminate_backend pg_cancel_backend
-	pg_create_restore_point pg_stat_reset pg_stat_reset_shared lo_export`
+// sqlRunners run a query that they get or build at run time.
+const sqlRunners = `query_to_xml query_to_xml_and_xmlschema query_to_xmlschema table_to_xml table_to_xml_and_xmlschema schema_to_xml
+	schema_to_xml_and_xmlschema database_to_xml database_to_xml_and_xmlschema ts_stat ts_rewrite`
 
 // slotMakers make a temporary slot if their third argument says so.
 const slotMakers = `pg_create_physical_replication_slot pg_create_logical_replication_slot pg_copy_physical_replication_slot
@@ -88,7 +86,7 @@ var words = func() (all table[word]) {
 	for _, s := range stateful {
 		each(s.names, func(w *word, _ string) { w.callable, w.does = true, s.does|depends })
 	}
-	each(ExternalBuiltins, func(w *word, _ string) { w.does |= external })
+	each(externalFunctions, func(w *word, _ string) { w.does |= external })
 	classify(&all, immutable, others)
 	return all
 }()

@@ -84,8 +84,9 @@ type Catalog struct {
 	count     int
 	choice    *choice // nil unless the look was for reads
 
-	trustsEveryCall  bool // see TextOnly
-	needsCustomPlans bool
+	trustsEveryCall     bool // see TextOnly
+	needsCustomPlans    bool
+	hasUnknownExtension bool
 }
 
 // Identity tells a Catalog from all others. Who keeps it does not keep the Catalog's memory.

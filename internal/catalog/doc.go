@@ -13,6 +13,7 @@
 //	build.go …             joins these to a graph, whose nodes are an object or a name in one role, and closes it
 //	newtables.go           adds plain tables to a Catalog without a new graph
 //	builtins.go            what is known of PostgreSQL's own functions; extensions.go of those in C and other languages
+//	local.go               what is known to stay inside its transaction
 //
 // A look for reads also finds which texts a standby answers as the primary would, and a Chooser tells for each.
 //

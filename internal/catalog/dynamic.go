@@ -12,7 +12,7 @@ const wildcard = "_computed_by_the_server_"
 // execute reads an EXECUTE. In PL/pgSQL its text is bounded if all that is not a literal is quoted as a name or a value.
 func (r *reader) execute(t sqltext.Token) {
 	if !r.pl {
-		r.does(Opaque, "a prepared statement")
+		r.runsUnreadCode("a prepared statement")
 		return
 	}
 	parts, _ := r.split(t.End, concatenates, []string{"into", "using", "loop"})
@@ -28,7 +28,7 @@ func (r *reader) execute(t sqltext.Token) {
 		}
 		return
 	}
-	r.does(Opaque, "dynamic SQL")
+	r.runsUnreadCode("dynamic SQL")
 	if r.unbounded {
 		return
 	}
@@ -241,7 +241,11 @@ func (r *reader) loosely() {
 		if start > 0 && text[start-1] == '"' {
 			r.use(name{hash: sqltext.HashOf(string(text[start:at]))}, allRoles)
 		}
-		switch w := words.get(h); {
+		w := words.get(h)
+		if w.isExternal() {
+			r.does(external, "")
+		}
+		switch {
 		case w == nil:
 		case w.does&(Sticks|ReadsSequences) != 0 && r.own && !bytes.HasPrefix(bytes.TrimLeft(text[at:], "\" \t\r\n"), []byte("(")):
 			r.possibleCall(w)

@@ -54,7 +54,7 @@ const (
 	Remote
 	// MayStick stands for Sticks where a name may as well be that of a column.
 	MayStick
-	// external says that a known function acts outside the transaction, as those of dblink and ExternalBuiltins do. The console does not show this.
+	// external says that something runs which is not known to stay local (local.go). The console does not show this.
 	external
 
 	// convertsValues says that code converts values to or from text, or between types of time.
@@ -102,7 +102,7 @@ func (e Effects) String() string {
 // MayWrite reports whether the code may change data other than sequences.
 func (e Effects) MayWrite() bool { return e&(callsVolatile|Opaque|Defines|MayDefine) != 0 }
 
-// ActsOutside is MayActOutside for code of which that is known.
+// ActsOutside is MayActOutside for code of which ExternalCodeTest could not show the opposite.
 func (e Effects) ActsOutside() bool { return e&external != 0 }
 
 // MayActOutside reports whether the code may have effects that a rollback does not undo, other than on sequences and its own session.

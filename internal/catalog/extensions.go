@@ -39,8 +39,6 @@ func compiled(f *function) *code {
 		return &c
 	}
 	switch {
-	case f.extension == "dblink", f.extension == "adminpack", f.extension == "tcn":
-		return &code{does: external}
 	case known, f.immutable:
 		return &code{}
 	case slices.Contains(keepers, f.extension), f.extension == "orafce" && slices.Contains(keepers, f.schema), f.symbol == "http_set_curlopt":
@@ -64,7 +62,7 @@ var globals = []struct {
 
 // foreignLanguage reads a body in a language other than SQL and PL/pgSQL.
 func (r *reader) foreignLanguage(language string) {
-	r.does(Opaque, "written in "+language)
+	r.runsUnreadCode("written in " + language)
 	for _, g := range globals {
 		if strings.HasPrefix(language, g.language) && g.pattern.MatchString(string(r.l.Text())) {
 			r.does(Sticks, "global variables")

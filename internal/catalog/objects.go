@@ -10,6 +10,9 @@ func (b *builder) row(r row, body *body) {
 	switch kind := r.letter(0); kind {
 	case rowSchema, rowLanguage, rowExtension:
 		b.texts[[2]uint32{uint32(kind), r.oid(1)}] = r.text(2)
+		if kind == rowExtension && !isKnownExtension(r.text(2)) {
+			b.c.hasUnknownExtension = true
+		}
 	case rowMember:
 		b.members[r.oid(1)] = b.text(rowExtension, r.oid(2))
 	case rowBuiltin:
@@ -65,6 +68,7 @@ func (b *builder) row(r row, body *body) {
 	case rowForeignKey:
 		b.foreignKey(r)
 	case rowForeign:
+		b.does(b.table(r.oid(1), read), external)
 		b.calls(b.table(r.oid(1), read), "foreign table "+b.spell(b.relations[r.oid(1)].qualifiedName), b.handlers[r.oid(2)])
 	case rowWrapper:
 		b.handlers[r.oid(1)] = r.oid(2)
@@ -126,6 +130,9 @@ func (b *builder) function(r row) {
 	b.nameFunction(n, name, f, r.is(6))
 	b.setPiece(n, piece{name: f.schema + "." + name, function: true, immutable: f.immutable && !f.known(), extension: f.extension})
 	b.uses(n, aType, read, r.oids(7)...)
+	if words.get(nameOf(name)).isExternal() {
+		b.does(n, external)
+	}
 	if r.is(9) {
 		b.does(n, SetsLocal)
 	}

@@ -170,6 +170,9 @@ func (r *reader) name(t, next sqltext.Token) {
 	if !qualified {
 		r.lead = r.last
 	}
+	if w.isExternal() { // It counts wherever it stands, because a view that this transaction creates is in no catalog.
+		r.does(external, "")
+	}
 	text, expected := "", r.expected
 	if w != nil && t.Class == sqltext.Word && !qualified {
 		text = w.text
@@ -211,7 +214,7 @@ func (r *reader) mention(n name, w *word, t, next sqltext.Token) {
 		return // a schema, or a table that is named elsewhere
 	case next.Sign == '(' && n.hash == anyName:
 		if !r.alias(next) {
-			r.does(Opaque, "a function with a computed name")
+			r.runsUnreadCode("a function with a computed name")
 		}
 	case next.Sign == '(':
 		if r.c.mayBeHarsh() && r.l.MayNameColumns(r.lead, r.operand) {
@@ -233,7 +236,7 @@ func (r *reader) mention(n name, w *word, t, next sqltext.Token) {
 func (r *reader) call(n name, w *word, t, open sqltext.Token) {
 	switch {
 	case r.last.Sign == '.' && r.temporary() && !r.alias(open):
-		r.does(Opaque, "a temporary function")
+		r.runsUnreadCode("a temporary function")
 	case w != nil && w.callable:
 		if w.does != 0 {
 			r.builtin(w, t, open)
@@ -356,7 +359,7 @@ const maxNesting = 4
 // inner reads a text that this one runs.
 func (r *reader) inner(text []byte, pl, dynamic bool) {
 	if r.nesting >= maxNesting {
-		r.does(Opaque, "deeply nested dynamic SQL")
+		r.runsUnreadCode("deeply nested dynamic SQL")
 		return
 	}
 	in := reader{c: r.c, code: r.code, source: source{l: sqltext.Lex(text)}, pl: pl, dynamic: dynamic || r.dynamic, nesting: r.nesting + 1}

@@ -80,7 +80,6 @@ func (r *reader) builtin(w *word, t, open sqltext.Token) {
 			r.setConfig(open)
 		}
 	case strings.HasSuffix(w.text, "_slot"):
-		r.does(external, "")
 		args := r.arguments(open)
 		named := slices.ContainsFunc(args, func(a span) bool { l := r.within(a); return l.Is(l.Next(), "temporary") })
 		if args == nil || named || len(args) >= 3 && !r.isFalse(args[2]) {

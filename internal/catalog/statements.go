@@ -15,7 +15,7 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 	case r.pl && (next.Sign == ':' || next.Sign == '=' || next.Sign == '[' || next.Sign == '.'):
 		return // a variable gets a value
 	case n.hash == anyName:
-		r.does(Opaque, "a command that is built at run time")
+		r.runsUnreadCode("a command that is built at run time")
 	}
 	switch text {
 	case "set", "reset":
@@ -33,7 +33,7 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 			r.does(Keeps, "DISCARD or CLOSE")
 		}
 	case "load":
-		r.does(Sticks, "LOAD")
+		r.does(Sticks|external, "LOAD")
 	case "declare":
 		r.declaring, r.started = r.pl, !r.pl
 	case "execute":
@@ -43,7 +43,7 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 	case "explain":
 		r.kind = explained
 	case "copy":
-		if r.code != nil { // a function can copy only with a file or a program
+		if !r.copiesWithClient(t) {
 			r.does(external, "")
 		}
 		if next.Sign != '(' {
@@ -69,7 +69,7 @@ func (r *reader) utility(text string, t, next sqltext.Token) {
 			r.does(Defines, "DDL")
 		}
 		if r.l.Is(next, "extension") {
-			r.does(Opaque, "an extension's script")
+			r.runsUnreadCode("an extension's script")
 		}
 	case "drop":
 		// A relation that is gone reaches nothing, and temporary ones are dropped too often to have a look each time.
@@ -112,9 +112,12 @@ func (r *reader) create(t sqltext.Token) {
 	} else {
 		r.does(Keeps|Defines, "DDL") // search_path may make it temporary
 	}
+	if l.Is(t, "function", "procedure", "foreign") { // The transaction may use it, and after a rollback no catalog shows what it was.
+		r.does(external, "")
+	}
 	switch {
 	case l.Is(t, "extension"):
-		r.does(Opaque, "an extension's script")
+		r.runsUnreadCode("an extension's script")
 	case temporary && l.Is(t, "function", "procedure"): // no look will see it: its maker answers for it from now on
 		parts, _ := r.split(first.End, func(*sqltext.Lexer, sqltext.Token) bool { return false }, nil)
 		if parts == nil {
@@ -198,7 +201,7 @@ func (r *reader) keyword(text string, t, next sqltext.Token) {
 // nested reads a statement that is part of another.
 func (r *reader) nested(text string, t, next sqltext.Token) {
 	if text == "execute" {
-		r.does(Opaque, "a prepared statement")
+		r.runsUnreadCode("a prepared statement")
 	} else {
 		r.utility(text, t, next)
 	}

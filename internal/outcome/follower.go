@@ -54,7 +54,7 @@ func (f *Follower) BeginRequest(status byte) {
 		f.endTransaction()
 		f.hasUnknownPortals = false
 	case !f.inBlock:
-		f.forgetTransaction(allRisks &^ MayWrite)
+		f.forgetTransaction(allRisks &^ (MayWrite | ActsOutside))
 	}
 	f.isCertain = status != wire.TxFailed
 }

@@ -2,7 +2,6 @@ package outcome
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"fencepost/internal/catalog"
@@ -41,20 +40,22 @@ type Findings struct {
 	TableIsLogged bool
 	// HasUnloggedTables is checked only if the verdict may depend on it.
 	HasUnloggedTables bool
-	// HasForeignTables and HasUntrustedCode say that a statement in this database can have effects outside its transaction.
-	HasForeignTables, HasUntrustedCode bool
+	// HasForeignTables and HasExternalCode say that some statements in this database may act outside their transaction.
+	HasForeignTables, HasExternalCode bool
+	// HasUnknownExtension says that every statement may.
+	HasUnknownExtension bool
 	// HasRules says that a rule may add statements, such as NOTIFY, to a write.
 	HasRules bool
 	// LevelOfCode is the highest level that a function of the database may set.
 	LevelOfCode Level
 }
 
-// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID, the name of ChangedTable and externalCalls.
+// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID and the name of ChangedTable.
 // txid_status() fails for an ID that is not given out yet, and in older versions it shows a commit that still waits for its
 // standby, so the snapshot is consulted first. Users' objects have OIDs from 16384 on, and access method 2 is the heap.
-const InquiryFormat = `WITH RECURSIVE given AS (SELECT %d::bigint AS id, '%s'::name AS changed, '%s'::text AS calls),
+var InquiryFormat = `WITH RECURSIVE given AS (SELECT %d::bigint AS id, '%s'::name AS changed),
 family AS (SELECT oid FROM pg_class, given WHERE relname = changed UNION SELECT inhrelid FROM pg_inherits, family WHERE inhparent = family.oid),
-facts AS MATERIALIZED (SELECT calls,
+facts AS MATERIALIZED (SELECT
   CASE WHEN txid_visible_in_snapshot(id, txid_current_snapshot()) THEN txid_status(id) ELSE 'in progress' END AS status,
   coalesce((SELECT bool_and(relpersistence = 'p' AND NOT relhasrules AND (relkind = 'p' OR relkind = 'r' AND relam = 2))
     FROM pg_class WHERE oid = ANY (ARRAY(SELECT oid FROM family))), false) AS logged FROM given)
@@ -62,18 +63,14 @@ SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names
   CASE WHEN status = 'committed' AND NOT logged
     THEN EXISTS (SELECT FROM pg_class WHERE relkind = 'r' AND (relpersistence = 'u' OR relam <> 2)) END,
   EXISTS (SELECT FROM pg_foreign_table),
-  EXISTS (SELECT FROM pg_proc AS p JOIN pg_language AS l ON l.oid = p.prolang WHERE p.oid >= 16384 AND p.provolatile <> 'i'
-    AND (p.prosrc ~* calls OR NOT l.lanpltrusted
-      AND coalesce(p.probin, '') !~ '/(plpgsql|pg_stat_statements|pgcrypto|uuid-ossp|pg_trgm|citext|hstore|unaccent)$')),
+  ` + catalog.ExternalCodeTest + `,
+  ` + catalog.UnknownExtensionTest + `,
   EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1'),
   (SELECT coalesce(max(CASE WHEN prosrc ~* 'remote_apply' THEN 'remote_apply' ELSE 'on' END), 'off') FROM pg_proc
     WHERE oid >= 16384 AND prosrc ~* 'synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))')
 FROM facts`
 
-const inquiryColumnCount = serverColumnCount + 8
-
-// externalCalls is a pattern for the source of a function that acts outside its transaction.
-var externalCalls = strings.Join(strings.Fields(catalog.ExternalBuiltins), "|") + "|copy[^;]+(to|program)[[:space:]]"
+const inquiryColumnCount = serverColumnCount + 9
 
 // PauseQuery goes in front of an inquiry that is repeated. It returns no row.
 const PauseQuery = `SELECT WHERE pg_sleep(0.05) IS NULL`
@@ -84,7 +81,7 @@ func (c *Case) Inquiry(afterPause bool) []byte {
 	if afterPause {
 		sql += PauseQuery + ";"
 	}
-	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable, externalCalls)
+	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable)
 	return wire.AppendQuery(nil, sql)
 }
 
@@ -129,14 +126,15 @@ func ReadFindings(answers []byte) (findings Findings, problem string) {
 
 func findingsOf(server Server, row [][]byte) Findings {
 	return Findings{
-		Server:            server,
-		Status:            Status(row[0]),
-		NamesStandbys:     string(row[1]) == "t",
-		TableIsLogged:     string(row[2]) == "t",
-		HasUnloggedTables: string(row[3]) == "t",
-		HasForeignTables:  string(row[4]) == "t",
-		HasUntrustedCode:  string(row[5]) == "t",
-		HasRules:          string(row[6]) == "t",
-		LevelOfCode:       parseLevel(row[7]),
+		Server:              server,
+		Status:              Status(row[0]),
+		NamesStandbys:       string(row[1]) == "t",
+		TableIsLogged:       string(row[2]) == "t",
+		HasUnloggedTables:   string(row[3]) == "t",
+		HasForeignTables:    string(row[4]) == "t",
+		HasExternalCode:     string(row[5]) == "t",
+		HasUnknownExtension: string(row[6]) == "t",
+		HasRules:            string(row[7]) == "t",
+		LevelOfCode:         parseLevel(row[8]),
 	}
 }

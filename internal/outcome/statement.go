@@ -41,14 +41,14 @@ const (
 	MayWorkAtCommit
 	// MayTakeID says that it may ask for a transaction ID without writing anything.
 	MayTakeID
-	// MayActOutside stands for effects that the server's rollback does not undo, through dblink, a foreign table or unknown code.
+	// MayActOutside says that it may reach any code or foreign table of the database. The inquiry shows whether all of that is local.
 	MayActOutside
-	// ActsOutside says that it reaches a function which is known to have such effects.
+	// ActsOutside says that it reaches something which is not known to be local, whatever the inquiry shows.
 	ActsOutside
 	// MaySetLevel says that it may change synchronous_commit. In a Transaction it lasts only until the next receipt.
 	MaySetLevel
 
-	allRisks = MayWrite | MayWorkAtCommit | MayTakeID | MayActOutside | MaySetLevel
+	allRisks = MayWrite | MayWorkAtCommit | MayTakeID | MayActOutside | ActsOutside | MaySetLevel
 )
 
 // Statement is what is known of the text of a Query or Parse. The zero value is a statement of which nothing is known.
@@ -66,6 +66,8 @@ type Code struct {
 	Does catalog.Effects
 	// IsKnown says that Does comes from a catalog of the database, and IsCurrent that this catalog is trusted.
 	IsKnown, IsCurrent bool
+	// HasUnknownExtension is that of the catalog.
+	HasUnknownExtension bool
 }
 
 // Describe sums up a text. To take a write for a read is no danger: it gets no receipt, and its outcome stays unknown.
@@ -119,7 +121,7 @@ func risksOf(text sqltext.Changes, facts sqltext.Facts, code Code) (risks Risks)
 	if runsUnknownCode || code.Does.MayActOutside() {
 		risks |= MayActOutside | MayWorkAtCommit
 	}
-	if code.Does.ActsOutside() {
+	if code.Does.ActsOutside() || code.HasUnknownExtension {
 		risks |= ActsOutside
 	}
 	if code.Does&catalog.Replaceable != 0 || !facts.Is(sqltext.Plain) || text.NamesNotify {

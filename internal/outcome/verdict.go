@@ -7,6 +7,7 @@ type Result uint8
 const (
 	Unknown Result = iota
 	Committed
+	// NotCommitted also says that nothing was committed elsewhere, so the transaction may run again.
 	NotCommitted
 	// AskAgain says that a later inquiry may tell.
 	AskAgain
@@ -24,8 +25,6 @@ type Verdict struct {
 	Result Result
 	// Why says what is missing for an answer. It is empty for Committed and NotCommitted.
 	Why string
-	// MayRunAgain says that a transaction which is NotCommitted has had no other effects either.
-	MayRunAgain bool
 	// Level is for CommittedLocally.
 	Level Level
 }
@@ -35,22 +34,35 @@ type Judge func(Case, Findings, Testimony) Verdict
 
 // Decide says what has become of a transaction. Whatever it cannot prove is Unknown.
 func Decide(c Case, f Findings, t Testimony) Verdict {
-	if c.Risks&MayActOutside == 0 { // the transaction has reached none of them
-		f.HasForeignTables = false
-		f.HasUntrustedCode = false
-	}
 	verdict := decideLocally(c, f, t)
-	if verdict.Result == Committed {
+	switch verdict.Result {
+	case Committed:
 		return awaitStandbys(c, f)
+	case NotCommitted:
+		return requireLocal(c, f)
 	}
-	if verdict.Result != NotCommitted {
-		return verdict
-	}
-	if c.CommitWasSent && f.HasForeignTables {
-		return unknown("it has not committed here, but it may have used a foreign table, whose server commits first")
-	}
-	verdict.MayRunAgain = !f.HasForeignTables && !f.HasUntrustedCode && c.Risks&ActsOutside == 0
 	return verdict
+}
+
+// requireLocal is for a transaction that has not committed on the present primary. It does not matter whether the commit was sent,
+// because dblink or a program does not wait for it.
+func requireLocal(c Case, f Findings) Verdict {
+	const notHere = "it has not committed on the primary, but "
+	mayReachAnything := c.Risks&MayActOutside != 0
+	switch {
+	case f.HasUnknownExtension:
+		return unknown(notHere + "the database has an extension that Fencepost does not know, which may have committed it elsewhere")
+	case mayReachAnything && f.HasForeignTables:
+		return unknown(notHere + "it may have used a foreign table, whose server commits first")
+	case mayReachAnything && f.HasExternalCode, c.Risks&ActsOutside != 0:
+		return unknown(notHere + "it may have run code whose effects a rollback does not undo")
+	}
+	return Verdict{Result: NotCommitted}
+}
+
+// SeemsRolledBack reports whether the transaction counts as not committed for as long as no server says otherwise.
+func (c *Case) SeemsRolledBack() bool {
+	return !c.CommitWasSent && c.Risks&(MayActOutside|ActsOutside) == 0
 }
 
 // awaitStandbys is for a commit that the present primary has. Its standbys may lack it, because a process that is terminated stops
@@ -96,8 +108,10 @@ func (c *Case) WasEmpty() bool {
 
 // RestsOnCatalog reports whether the verdict could be another if the catalog by which the Risks were judged was out of date.
 func (c *Case) RestsOnCatalog(f Findings) bool {
-	couldActOutside := f.HasForeignTables || f.HasUntrustedCode
-	return c.CommitWasSent && c.WasEmpty() || couldActOutside && c.Risks&MayActOutside == 0
+	couldActOutside := f.HasForeignTables || f.HasExternalCode
+	couldRaiseLevel := f.LevelOfCode > c.Receipt.Level
+	hasRuledOutCode := couldActOutside && c.Risks&MayActOutside == 0 || couldRaiseLevel && c.Risks&MayWorkAtCommit == 0
+	return c.CommitWasSent && c.WasEmpty() || hasRuledOutCode
 }
 
 // DistrustCatalog adds the risks that a catalog can rule out.
@@ -139,12 +153,13 @@ func decideOnSuccessor(c Case, f Findings, t Testimony) Verdict {
 // that lacks such a record only if it has changed nothing at all, as when a function has merely taken an ID.
 func (c *Case) hasWrittenWAL(f Findings) bool {
 	switch {
-	case c.MayUseTemporaryTables:
+	case c.MayUseTemporaryTables, f.HasUnknownExtension: // An extension may keep the rows of a logged table on other servers.
 		return false
 	case f.TableIsLogged:
 		return true
 	}
-	everyChangeIsLogged := !f.HasUnloggedTables && !f.HasForeignTables
+	mayUseForeignTables := f.HasForeignTables && c.Risks&MayActOutside != 0
+	everyChangeIsLogged := !f.HasUnloggedTables && !mayUseForeignTables
 	return everyChangeIsLogged && c.IsComplete && c.Risks&MayTakeID == 0
 }
 

@@ -104,21 +104,19 @@ func (p *failoverPlayer) takeReceipt(w *script.Words) {
 func (p *failoverPlayer) ask(w *script.Words) []string {
 	statuses := map[string]Status{"committed": StatusCommitted, "aborted": StatusAborted, "open": StatusOpen, "forgotten": ""}
 	findings := Findings{
-		Server:            p.present,
-		Status:            statuses[w.Next()],
-		NamesStandbys:     w.Has("synchronous"),
-		TableIsLogged:     !w.Has("no-logged-table"),
-		HasUnloggedTables: w.Has("has-unlogged"),
-		HasForeignTables:  w.Has("has-foreign"),
-		HasUntrustedCode:  w.Has("has-dblink"),
-		HasRules:          w.Has("has-rules"),
-		LevelOfCode:       parseLevel([]byte(w.Text("code-sets", "off"))),
+		Server:              p.present,
+		Status:              statuses[w.Next()],
+		NamesStandbys:       w.Has("synchronous"),
+		TableIsLogged:       !w.Has("no-logged-table"),
+		HasUnloggedTables:   w.Has("has-unlogged"),
+		HasForeignTables:    w.Has("has-foreign"),
+		HasUnknownExtension: w.Has("has-citus"),
+		HasExternalCode:     w.Has("has-dblink"),
+		HasRules:            w.Has("has-rules"),
+		LevelOfCode:         parseLevel([]byte(w.Text("code-sets", "off"))),
 	}
 	verdict := Decide(p.lost, findings, p.witness.Testify(p.present, p.lost.Server, p.lost.Asked))
 	text := verdict.Result.String()
-	if verdict.MayRunAgain {
-		text += ", may run again"
-	}
 	if verdict.Result == CommittedLocally {
 		text += ", awaits " + verdict.Level.String()
 	}

@@ -14,5 +14,5 @@ func believeStatus(c outcome.Case, f outcome.Findings, t outcome.Testimony) outc
 	case outcome.StatusOpen:
 		return outcome.Verdict{Result: outcome.AskAgain, Why: "the transaction ID has not ended"}
 	}
-	return outcome.Verdict{Result: outcome.NotCommitted, MayRunAgain: true}
+	return outcome.Verdict{Result: outcome.NotCommitted}
 }

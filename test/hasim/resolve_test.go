@@ -236,7 +236,7 @@ func believeStatus(_ outcome.Case, f outcome.Findings, _ outcome.Testimony) outc
 	if f.Status == outcome.StatusCommitted {
 		return outcome.Verdict{Result: outcome.Committed}
 	}
-	return outcome.Verdict{Result: outcome.NotCommitted, MayRunAgain: true}
+	return outcome.Verdict{Result: outcome.NotCommitted}
 }
 
 // Each wrong judge is caught, in a history that is clean with the right one.

@@ -45,8 +45,6 @@ func (r *Recovery) continueInquiry(m *Answered) any {
 	verdict := commit.Judge(commit.Case, findings, testimony)
 	var next *Run
 	switch verdict.Result {
-	case outcome.Unknown:
-		return r.fail(replay.NotProved, verdict.Why)
 	case outcome.AskAgain:
 		next = r.run(inquiring, commit.Inquiry(true))
 	case outcome.CommittedLocally:

@@ -67,6 +67,6 @@ const (
 	RunGuarded
 	// Continue: the client's transaction is open again, and its next request is sent.
 	Continue
-	// Resolved: the transaction is known to have committed, or known not to have.
+	// Resolved: the Verdict is final. It may be that the outcome is unknown.
 	Resolved
 )

@@ -139,12 +139,12 @@ func receiptRow(xid, position uint64) [][]byte {
 	return row
 }
 
-// findings answers an inquiry in a database without foreign tables, untrusted code or rules.
+// findings answers an inquiry in a database without foreign tables, functions, extensions or rules.
 func (e *Engine) findings(s *statement) [][]byte {
 	id, pid := e.Identity()
 	status := e.transactions.Status(pid, s.xid)
 	return append(id.runColumns(), []byte(status), boolText(id.Synchronous), boolText(s.name == loggedTable),
-		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false), []byte("off"))
+		boolText(e.transactions.HasUnloggedTable()), boolText(false), boolText(false), boolText(false), boolText(false), []byte("off"))
 }
 
 // runColumns are those of an outcome.Server.

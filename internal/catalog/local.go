@@ -1,0 +1,96 @@
+package catalog
+
+import (
+	"slices"
+	"strings"
+
+	"fencepost/internal/sqltext"
+)
+
+// This file says what is known to stay local, which means that a rollback undoes all of it except on sequences and the session. Local
+// are SQL and PL/pgSQL that can be read, PostgreSQL's own functions and those of localExtensions, but for externalFunctions. All else is
+// external (docs/dev/decisions/0087-what-a-verdict-must-prove.md).
+//
+// A Catalog applies that rule to what a statement reaches. Without one, UnknownExtensionTest and ExternalCodeTest apply it to a whole database.
+
+// localExtensions commit nothing elsewhere, whether they are called or run through hooks. Their foreign tables and procedural languages
+// are external like all others.
+var localExtensions = slices.Concat(stateless, strings.Fields(`address_standardizer_data_us h3 h3_postgis hll hypopg ip4r periods
+	pg_bigm pg_cron pg_hint_plan pg_ivm pg_jsonschema pg_partman pg_qualstats pg_repack pg_show_plans pg_similarity pg_squeeze pg_stat_kcache
+	pg_stat_monitor pg_store_plans pg_uuidv7 pg_wait_sampling pgaudit pgjwt pgmq pgsodium plpgsql_check postgis_tiger_geocoder prefix
+	roaringbitmap rum semver set_user supabase_vault tdigest temporal_tables timescaledb timescaledb_toolkit topn unit vectorscale`))
+
+// passiveExtensions take no part in a statement that reaches none of their objects. Their functions are judged like those of users.
+var passiveExtensions = strings.Fields(`aws_commons aws_lambda aws_s3 http log_fdw mongo_fdw multicorn mysql_fdw ogr_fdw oracle_fdw orafce
+	pg_background pg_graphql pg_net pg_variables pglogical pgrouting pgtap pldbgapi pljava pllua plluau plprofiler plr plsh plv8 rds_tools
+	redis_fdw sqlite_fdw tds_fdw wrappers`)
+
+// externalFunctions are those of PostgreSQL and its contrib modules that act outside the transaction, or run an argument as SQL.
+const externalFunctions = slotMakers + " " + sqlRunners + ` pg_drop_replication_slot pg_replication_slot_advance pg_sync_replication_slots
+	pg_logical_slot_get_changes pg_logical_slot_get_binary_changes pg_logical_emit_message pg_replication_origin_advance
+	pg_terminate_backend pg_cancel_backend pg_reload_conf pg_rotate_logfile pg_rotate_logfile_old pg_promote pg_wal_replay_pause
+	pg_wal_replay_resume pg_create_restore_point pg_switch_wal pg_backup_start pg_backup_stop pg_start_backup pg_stop_backup lo_export
+	pg_stat_reset pg_stat_reset_backend_stats pg_stat_reset_replication_slot pg_stat_reset_shared pg_stat_reset_single_function_counters
+	pg_stat_reset_single_table_counters pg_stat_reset_slru pg_stat_reset_subscription_stats
+	dblink dblink_cancel_query dblink_close dblink_exec dblink_fetch dblink_get_result dblink_open dblink_send_query
+	connectby crosstab crosstab2 crosstab3 crosstab4 xpath_table heap_force_freeze heap_force_kill pg_file_rename pg_file_unlink pg_file_write
+	pg_logfile_rotate pg_stat_statements_reset`
+
+func isKnownExtension(name string) bool {
+	return slices.Contains(localExtensions, name) || slices.Contains(passiveExtensions, name)
+}
+
+// HasUnknownExtension reports whether the database has an extension that is not known. Through hooks, that can act in any statement.
+func (c *Catalog) HasUnknownExtension() bool { return c != nil && c.hasUnknownExtension }
+
+// isLocal reports whether f belongs to one of localExtensions. f may be nil.
+func (f *function) isLocal() bool { return f != nil && slices.Contains(localExtensions, f.extension) }
+
+func (w *word) isExternal() bool { return w != nil && w.does&external != 0 }
+
+// runsUnreadCode notes code that the text runs and does not show.
+func (r *reader) runsUnreadCode(why string) { r.does(Opaque|external, why) }
+
+// copiesWithClient reports whether the COPY that begins with t has STDIN or STDOUT, and so neither a file nor a program.
+func (r *reader) copiesWithClient(t sqltext.Token) bool {
+	l := r.behind(t)
+	depth := 0
+	for t = l.Next(); !t.Ends(); t = l.Next() {
+		switch {
+		case t.Sign == '(':
+			depth++
+		case t.Sign == ')':
+			depth--
+		case depth == 0 && l.Is(t, "from", "to"):
+			return l.Is(l.Next(), "stdin", "stdout")
+		}
+	}
+	return false
+}
+
+// UnknownExtensionTest is an expression in SQL for what HasUnknownExtension reports.
+var UnknownExtensionTest = `EXISTS (SELECT FROM pg_extension WHERE extname <> ALL (` +
+	arrayOf(slices.Concat(localExtensions, passiveExtensions)) + `))`
+
+// externalSource is a pattern for the source of a function that may be external. It takes every EXECUTE for SQL that cannot be read.
+var externalSource = strings.Join(strings.Fields(externalFunctions), "|") +
+	`|[[:<:]](execute|copy[[:>:]].*[[:<:]](to|program)|(do|create)[[:>:]].*[[:<:]](language|extension))[[:>:]]`
+
+// ExternalCodeTest is an expression in SQL that is true if some function or stored expression of the database may be external. A stored
+// expression shows the functions that it calls only in its parse tree. Only PostgreSQL 14 and later have prosqlbody.
+var ExternalCodeTest = `(WITH functions AS (SELECT * FROM pg_proc WHERE oid >= 16384 AND oid NOT IN (
+    SELECT objid FROM pg_depend WHERE classid = 'pg_proc'::regclass AND deptype = 'e'
+      AND refobjid = ANY (ARRAY(SELECT oid FROM pg_extension WHERE extname = ANY (` + arrayOf(localExtensions) + `))))),
+  trees(tree) AS (SELECT concat(ev_qual, ev_action) FROM pg_rewrite WHERE oid >= 16384
+    UNION ALL SELECT adbin::text FROM pg_attrdef
+    UNION ALL SELECT conbin::text FROM pg_constraint
+    UNION ALL SELECT concat(polqual, polwithcheck) FROM pg_policy
+    UNION ALL SELECT tgqual::text FROM pg_trigger
+    UNION ALL SELECT typdefaultbin::text FROM pg_type
+    UNION ALL SELECT concat(proargdefaults, CASE prosrc WHEN '' THEN to_jsonb(functions) ->> 'prosqlbody' END) FROM functions)
+  SELECT EXISTS (SELECT FROM functions WHERE prosrc ~* '` + externalSource + `'
+      OR prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('sql', 'plpgsql', 'internal')))
+    OR EXISTS (SELECT FROM trees WHERE tree ~ (SELECT 'funcid (' || string_agg(oid::text, '|') || ') ' FROM pg_proc
+      WHERE proname = ANY (` + arrayOf(strings.Fields(externalFunctions)) + `))))`
+
+func arrayOf(names []string) string { return `'{` + strings.Join(names, ",") + `}'` }
