@@ -88,14 +88,12 @@ func decideLocally(c Case, f Findings, t Testimony) Verdict {
 		return unknown("the server no longer knows the transaction ID")
 	case f.Server == c.Server:
 		return decideOnSameServer(f)
-	case f.Server.Timeline <= c.Server.Timeline:
-		return unknown("the server has restarted, and may have given out the transaction ID again")
-	case t.SawPromotion:
-		return decideOnSuccessor(c, f, t)
 	case t.IsPending:
-		return Verdict{Result: AskAgain, Why: "the monitor of the new primary has not seen its promotion"}
+		return Verdict{Result: AskAgain, Why: "the monitor of the present primary has not seen its promotion or restart"}
+	case !t.IsSameCluster && !t.SawPromotion, f.Server.Timeline < c.Server.Timeline:
+		return unknown("the present primary is not known to continue the WAL of the lost one")
 	}
-	return unknown("Fencepost has not seen the promotion of the new primary, or that server has restarted since")
+	return decideAfterRecovery(c, f, t)
 }
 
 // NoID is the reason for a transaction about which no server can be asked.
@@ -127,26 +125,47 @@ func decideOnSameServer(f Findings) Verdict {
 	return Verdict{Result: Committed}
 }
 
-// decideOnSuccessor is for a promoted standby. That gives out again all IDs that never reached it, so "committed" may be about another
-// transaction. Any other status is safe to believe: had the commit arrived, the ID would show it for ever.
-func decideOnSuccessor(c Case, f Findings, t Testimony) Verdict {
+// decideAfterRecovery is for a primary that has restarted or was promoted. It gives out again all IDs that are not in its WAL, so
+// "committed" may be about another transaction. Any other status is safe to believe: had the commit arrived, the ID would show it for ever.
+func decideAfterRecovery(c Case, f Findings, t Testimony) Verdict {
+	// A further recovery can only end later, so this holds however many there were.
+	endedBeforeCommit := f.Server.RecoveryEnd != 0 && f.Server.RecoveryEnd <= c.Receipt.Position
+	if f.Status != StatusCommitted || endedBeforeCommit {
+		return Verdict{Result: NotCommitted}
+	}
+	if doubt := c.doubtAboutWAL(f, t); doubt != "" {
+		return unknown(doubt)
+	}
+	if !c.hasWrittenWAL(f) {
+		return unknown("the transaction may have written no WAL before its commit, so the new primary may have given out its ID again")
+	}
+	return Verdict{Result: Committed}
+}
+
+// doubtAboutWAL is empty if the present primary's WAL is that of the lost server up to the receipt's position.
+func (c *Case) doubtAboutWAL(f Findings, t Testimony) string {
 	position := c.Receipt.Position
+	if f.Server.Timeline == c.Server.Timeline {
+		// RecoveryEnd proves nothing here. A first crash may have cut the WAL off, and nothing shows whether this was the second.
+		if t.Kept < position {
+			return "the server has restarted, and may have given out the transaction ID again"
+		}
+		return ""
+	}
 	// A standby that was connected before the receipt, and stayed so until it had passed the position, has that WAL from the lost server.
 	stream := t.Stream
 	wasStreamed := !stream.Since.After(c.Asked) && stream.From <= position && position < stream.To
 	switch {
+	case !t.SawPromotion:
+		return "Fencepost has not seen the promotion of the new primary, or that server has restarted since"
 	case f.Server.RecoveryEnd == 0:
-		return unknown("the new primary does not show where its recovery ended")
-	case f.Server.RecoveryEnd <= position, f.Status != StatusCommitted:
-		return Verdict{Result: NotCommitted}
+		return "the new primary does not show where its recovery ended"
 	case f.Server.Timeline != c.Server.Timeline+1:
-		return unknown("there was more than one promotion")
+		return "there was more than one promotion"
 	case t.HasForked, t.SawRival, !wasStreamed:
-		return unknown("the new primary was not seen to receive this part of the WAL from the lost one")
-	case !c.hasWrittenWAL(f):
-		return unknown("the transaction may have written no WAL before its commit, so the new primary may have given out its ID again")
+		return "the new primary was not seen to receive this part of the WAL from the lost one"
 	}
-	return Verdict{Result: Committed}
+	return ""
 }
 
 // hasWrittenWAL reports whether a WAL record with the transaction's ID lies before the receipt's position. It also accepts a transaction

@@ -76,6 +76,8 @@ func (p *failoverPlayer) writes(w *script.Words, o role.Observation, timeline ui
 	o.Verdict = role.Writable
 	o.Timeline = uint32(number(w, "timeline", timeline))
 	o.Recovered = number(w, "end", 0)
+	o.Flushed = number(w, "flushed", 0)
+	o.SystemID = number(w, "cluster", 0)
 	p.present = serverOf(o)
 	if !w.Has("unseen") {
 		p.witness.Probed(o, false)

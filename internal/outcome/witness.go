@@ -13,7 +13,10 @@ import (
 const maxUnwatched = 2 * time.Second
 
 // Witness remembers what the monitors of a shard have seen of its hosts. The zero value has seen nothing.
-type Witness struct{ hosts map[role.Host]*watchedHost }
+type Witness struct {
+	hosts map[role.Host]*watchedHost
+	runs  runs
+}
 
 type watchedHost struct {
 	// last is the monitor's last answer, and lastAsPrimary its last one out of recovery.
@@ -42,9 +45,13 @@ func (s Stream) hasBroughtWAL() bool { return s.To > s.From }
 
 // Testimony is what the monitors can say about the present primary.
 type Testimony struct {
-	// IsPending says that its monitor has last seen it in recovery. The next probe will tell more.
+	// IsPending says that the shard has monitors, and none has seen it as the primary yet. The next probe will tell more.
 	IsPending bool
-	// SawPromotion says that its RecoveryEnd is the position of its promotion. The other fields count only then.
+	// IsSameCluster says that it has the system identifier of the lost server. The IDs of another cluster prove nothing.
+	IsSameCluster bool
+	// Kept is how far the lost server's WAL is known to have been on disk, if the present primary is that server after a restart.
+	Kept uint64
+	// SawPromotion says that its RecoveryEnd is the position of its promotion. The fields below count only then.
 	SawPromotion bool
 	Stream       Stream
 	// HasForked says that it had WAL of another history than its primary's.
@@ -65,6 +72,7 @@ func (w *Witness) Probed(o role.Observation, hasForked bool) {
 
 	if o.Verdict.OutOfRecovery() {
 		h.lastAsPrimary = o
+		w.runs.note(o)
 		if sameConnection {
 			h.promotedTo = serverOf(o)
 		}
@@ -93,6 +101,9 @@ func (w *Witness) Probed(o role.Observation, hasForked bool) {
 	case o.Receiver != 0, hasJustEnded:
 		h.stream.To = o.LSN
 	}
+	if hasJustEnded && o.Receiver == 0 && !h.hasForked {
+		w.runs.noteEnded(h.stream)
+	}
 }
 
 func (w *Witness) host(name role.Host) *watchedHost {
@@ -112,6 +123,13 @@ func (w *Witness) Keep(isListed func(role.Host) bool) {
 
 // Testify says what was seen of the present primary, for a receipt that the lost server was asked for at the given time.
 func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
+	presentRun, sawPresent := w.runs.find(present)
+	lostRun, sawLost := w.runs.find(lost)
+	t.IsPending = len(w.hosts) > 0 && !sawPresent
+	t.IsSameCluster = sawPresent && sawLost && presentRun.systemID == lostRun.systemID
+	if t.IsSameCluster && presentRun.host == lostRun.host {
+		t.Kept = lostRun.flushed
+	}
 	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
 		h := w.hosts[name]
 		if h.promotedTo == present {
@@ -121,9 +139,6 @@ func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
 			if !h.stream.hasBroughtWAL() {
 				t.Stream = h.earlier
 			}
-		}
-		if h.last.Verdict == role.InRecovery && h.last.Started.UnixMicro() == present.StartedMicros {
-			t.IsPending = true
 		}
 		writer := serverOf(h.lastAsPrimary)
 		if writer.Timeline == lost.Timeline && writer != lost && !h.lastAsPrimary.Answered.Before(asked) {

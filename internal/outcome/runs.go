@@ -1,0 +1,52 @@
+package outcome
+
+import (
+	"slices"
+	"time"
+
+	"fencepost/internal/role"
+)
+
+// maxRuns bounds the runs that a Witness remembers. A client waits for its outcome through only a few of them.
+const maxRuns = 16
+
+// run is what the monitors have seen of one Server.
+type run struct {
+	server   Server
+	host     role.Host
+	systemID uint64
+	// lastAsked is when the last probe that it has answered was sent.
+	lastAsked time.Time
+	// flushed is how far its WAL is known to have been on disk.
+	flushed uint64
+}
+
+// runs are those of a shard. The one that has answered last is at the end.
+type runs []run
+
+// note takes an answer of a server out of recovery.
+func (all *runs) note(o role.Observation) {
+	seen := run{server: serverOf(o), host: o.Host, systemID: o.SystemID, lastAsked: o.Asked, flushed: o.Flushed}
+	others := slices.DeleteFunc(*all, func(r run) bool { return r.server == seen.server })
+	if len(others) == maxRuns {
+		others = slices.Delete(others, 0, 1)
+	}
+	*all = append(others, seen)
+}
+
+func (all runs) find(server Server) (found run, ok bool) {
+	index := slices.IndexFunc(all, func(r run) bool { return r.server == server })
+	if index < 0 {
+		return run{}, false
+	}
+	return all[index], true
+}
+
+// noteEnded takes a stream that has just ended. A primary sends only WAL that it has flushed. The stream came from the last run if
+// that one, and no other, has answered since the stream began.
+func (all runs) noteEnded(s Stream) {
+	first := slices.IndexFunc(all, func(r run) bool { return !r.lastAsked.Before(s.Since) })
+	if first >= 0 && first == len(all)-1 && s.hasBroughtWAL() {
+		all[first].flushed = max(all[first].flushed, s.To)
+	}
+}
