@@ -239,8 +239,8 @@ func TestResolveRemoteWrites(t *testing.T) {
 		l.disconnect(clients...)
 		for _, c := range clients {
 			got := c.answer(t)
-			if !strings.HasPrefix(got, "E[40001]") && !strings.HasPrefix(got, "E[08007]") {
-				t.Errorf("%s: %s, want an error", c, got)
+			if !strings.HasPrefix(got, "E[08007]") {
+				t.Errorf("%s: %s, want 08007", c, got)
 			}
 		}
 		Same(t, "rows that were written twice", l.Value("SELECT (count(*) - count(DISTINCT mark))::text FROM marks"), "0")

@@ -105,7 +105,7 @@ func (g *resolveGroup) strandUnflushed() []*committer {
 	g.T.Helper()
 	g.signal("walwriter", syscall.SIGSTOP)
 	g.signal("background writer", syscall.SIGSTOP)
-	return g.strand(mayStayUnknown(basicCommits), dropsCommit)
+	return g.strand(basicCommits, dropsCommit)
 }
 
 func TestResolveAfterPromotion(t *testing.T) {
@@ -189,14 +189,16 @@ func (g *resolveGroup) crashOneProcess() {
 // A primary that crashes uses the same IDs and WAL positions again on the same timeline, and then sends them to its standby.
 func TestResolveAfterCrashInPlace(t *testing.T) {
 	resolveVersions(t, func(t *testing.T, version string) {
-		for _, event := range []string{"crash", "crash of one process", "crash and promotion"} {
+		for _, event := range []string{"crash", "crash of one process", "two crashes", "crash and promotion"} {
 			t.Run(event, func(t *testing.T) {
 				g := newResolveGroup(t, version, 1)
 				standby := g.nodes[1]
 				releasePrimary := g.relay.holdInquiries(t)
 				releaseStandby := g.relays[standby].holdInquiries(t)
-				clients := g.strand(mayStayUnknown(basicCommits), dropsCommitAnswer)
-				clients = append(clients, g.strandUnflushed()...)
+				flushed := g.strand(basicCommits, dropsCommit)
+				committed := g.strand(basicCommits, dropsCommitAnswer)
+				g.group.SeenHost(g.relay.addr)
+				unflushed := g.strandUnflushed()
 				last := g.lastID()
 				if event == "crash of one process" {
 					g.crashOneProcess()
@@ -205,13 +207,22 @@ func TestResolveAfterCrashInPlace(t *testing.T) {
 					Must(t, g.Node.Start(t.Context()))
 				}
 				g.reuseIDs(last)
-				if event == "crash and promotion" {
+				var unproved []*committer
+				switch event {
+				case "two crashes":
+					g.crashOneProcess()
+					unproved = unflushed
+				case "crash and promotion":
 					g.replicateTo(standby)
 					g.failOver(standby)
+					unproved = slices.Concat(committed, unflushed)
+				}
+				for _, c := range unproved {
+					c.mayStayUnknown = true
 				}
 				releasePrimary()
 				releaseStandby()
-				g.judge(clients...)
+				g.judge(slices.Concat(flushed, committed, unflushed)...)
 			})
 		}
 	})
