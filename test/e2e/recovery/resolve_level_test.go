@@ -86,7 +86,7 @@ func (l *resolveLab) expectWaiting(clients []*committer) {
 	l.Eventually(len(clients), awaitsStandby)
 	for _, c := range clients {
 		Must(l.T, c.Cancel(l.Pooler.Addr))
-		c.staysUnknown(l.T)
+		Mentions(l.T, c.String(), c.answer(l.T), "E[08007]")
 	}
 }
 
