@@ -90,7 +90,7 @@ func decideLocally(c Case, f Findings, t Testimony) Verdict {
 		return decideOnSameServer(f)
 	case t.IsPending:
 		return Verdict{Result: AskAgain, Why: "the monitor of the present primary has not seen its promotion or restart"}
-	case !t.IsSameCluster && !t.SawPromotion, f.Server.Timeline < c.Server.Timeline:
+	case !t.continues(c.Server, f.Server):
 		return unknown("the present primary is not known to continue the WAL of the lost one")
 	}
 	return decideAfterRecovery(c, f, t)

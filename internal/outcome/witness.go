@@ -49,8 +49,9 @@ type Testimony struct {
 	IsPending bool
 	// IsSameCluster says that it has the system identifier of the lost server. The IDs of another cluster prove nothing.
 	IsSameCluster bool
-	// Kept is how far the lost server's WAL is known to have been on disk, if the present primary is that server after a restart.
-	Kept uint64
+	// IsSameHost says that it also has the lost server's address. Kept is how far the lost server's WAL is known to have been on disk.
+	IsSameHost bool
+	Kept       uint64
 	// SawPromotion says that its RecoveryEnd is the position of its promotion. The fields below count only then.
 	SawPromotion bool
 	Stream       Stream
@@ -127,9 +128,8 @@ func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
 	lostRun, sawLost := w.runs.find(lost)
 	t.IsPending = len(w.hosts) > 0 && !sawPresent
 	t.IsSameCluster = sawPresent && sawLost && presentRun.systemID == lostRun.systemID
-	if t.IsSameCluster && presentRun.host == lostRun.host {
-		t.Kept = lostRun.flushed
-	}
+	t.IsSameHost = t.IsSameCluster && presentRun.host == lostRun.host
+	t.Kept = lostRun.flushed
 	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
 		h := w.hosts[name]
 		if h.promotedTo == present {
@@ -150,4 +150,13 @@ func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
 
 func serverOf(o role.Observation) Server {
 	return Server{StartedMicros: o.Started.UnixMicro(), Timeline: o.Timeline, RecoveryEnd: o.Recovered}
+}
+
+// continues reports whether the present primary is the lost one after a restart, or a successor. Another host on the same timeline is
+// neither: it has a rival history, and the lost server may come back as the primary.
+func (t Testimony) continues(lost, present Server) bool {
+	if present.Timeline == lost.Timeline {
+		return t.IsSameHost
+	}
+	return present.Timeline > lost.Timeline && (t.IsSameCluster || t.SawPromotion)
 }
