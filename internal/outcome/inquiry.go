@@ -46,11 +46,12 @@ type Findings struct {
 	HasUnknownExtension bool
 	// HasRules says that a rule may add statements, such as NOTIFY, to a write.
 	HasRules bool
-	// LevelOfCode is the highest level that a function of the database may set.
+	// LevelOfCode is the highest level that a function of the database may set. It is checked only if the verdict may depend on it.
 	LevelOfCode Level
 }
 
-// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID and the name of ChangedTable.
+// InquiryFormat is the SQL of an inquiry. Its arguments are the transaction ID, the name of ChangedTable, and whether to search
+// the database's code. That search is expensive, so a transaction that a catalog has judged gets a check of the catalog instead.
 // txid_status() fails for an ID that is not given out yet, and in older versions it shows a commit that still waits for its
 // standby, so the snapshot is consulted first. Users' objects have OIDs from 16384 on, and access method 2 is the heap.
 var InquiryFormat = `WITH RECURSIVE given AS (SELECT %d::bigint AS id, '%s'::name AS changed),
@@ -63,11 +64,12 @@ SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names
   CASE WHEN status = 'committed' AND NOT logged
     THEN EXISTS (SELECT FROM pg_class WHERE relkind = 'r' AND (relpersistence = 'u' OR relam <> 2)) END,
   EXISTS (SELECT FROM pg_foreign_table),
-  ` + catalog.ExternalCodeTest + `,
+  CASE WHEN %t THEN ` + catalog.ExternalCodeTest + ` ELSE true END,
   ` + catalog.UnknownExtensionTest + `,
   EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1'),
   (SELECT coalesce(max(CASE WHEN prosrc ~* 'remote_apply' THEN 'remote_apply' ELSE 'on' END), 'off') FROM pg_proc
-    WHERE oid >= 16384 AND prosrc ~* 'synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))')
+    WHERE status = 'committed' AND current_setting('synchronous_standby_names') <> ''
+      AND oid >= 16384 AND prosrc ~* 'synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))')
 FROM facts`
 
 const inquiryColumnCount = serverColumnCount + 9
@@ -81,7 +83,7 @@ func (c *Case) Inquiry(afterPause bool) []byte {
 	if afterPause {
 		sql += PauseQuery + ";"
 	}
-	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable)
+	sql += fmt.Sprintf(InquiryFormat, c.Receipt.ID, c.ChangedTable, c.Risks&MayActOutside != 0)
 	return wire.AppendQuery(nil, sql)
 }
 
