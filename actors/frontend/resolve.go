@@ -8,7 +8,6 @@ import (
 	"fencepost/actors/backend/session"
 	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/lane"
-	"fencepost/actors/lane/pool"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
@@ -63,12 +62,6 @@ func (f *Frontend) resolveLoss(why string) bool {
 	lost := &loss{client: &f.client, why: why, request: unanswered, commit: commit}
 	if commit.SeemsRolledBack() {
 		commit.result = outcome.NotCommitted
-	}
-	if commit.SeemsRolledBack() && !commit.mayRunAgain {
-		f.giveBack(pool.Broken)
-		f.loss = nil
-		f.refuse(lost.failed(replay.NotCommitted, ""))
-		return true
 	}
 	l.beforeCheckin()
 	f.session.pins = 0                 // what they stood for is gone, and endsSession says so

@@ -53,7 +53,11 @@ func TestResolveWithUnknownExtension(t *testing.T) {
 				l = newResolveLab(t, version)
 				l.SQL(schema)
 			}
+			// This request is too long to run again, so the error is all that is at stake.
+			long := commitCase{name: "long parameter",
+				last: Turn{Script(Run("INSERT INTO marks VALUES (rtrim($1))", "@"+strings.Repeat(" ", 90000)), Sync), "Z[I]"}}
 			l.expectUnknown(inBothModes(write, "C[SELECT 0]"), dropsWriteAnswer, dropsCommit, dropsCommitAnswer)
+			l.expectUnknown([]commitCase{long}, dropsWriteAnswer)
 			Same(t, "rows that were written twice", l.Value("SELECT (count(*) - count(DISTINCT mark))::text FROM marks"), "0")
 		}
 	})
