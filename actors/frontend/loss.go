@@ -145,6 +145,10 @@ func (f *Frontend) decideAboutLoss(why string) {
 	f.loss = nil // this may be the loss of a request that was resent
 	lost := &loss{client: &f.client, why: why, request: unanswered, outcome: decision.Outcome}
 	lost.isRecoveryConflict = l.endedForReplay()
+	if f.mustCheckNames(lost, facts, decision) {
+		f.checkNames(lost, decision)
+		return
+	}
 	if decision.Action != replay.End {
 		sent, _ := l.journal.Request()
 		f.rewind(sent)
@@ -213,6 +217,7 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 		unanswered = replay.Request{Kind: replay.Prepare}
 		kept = false
 	}
+	unanswered.Builtins = f.builtinsOfTransaction()
 	hasState := f.mode == Session || session.pins != 0 || journal.SessionChanged()
 	// Statement mode ends a session whose request leaves a transaction open.
 	wouldBeRefused := f.mode == Statement && unanswered.Kind == replay.Opens

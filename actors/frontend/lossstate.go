@@ -29,6 +29,9 @@ type loss struct {
 	commit   *lostCommit
 	obstacle string
 
+	// postponed is carried out once a server has checked the names of the request's Builtins. It is nil unless that is under way.
+	postponed *replay.Decision
+
 	// recovery is the child actor, in the state recovering.
 	recovery *actor.PID
 
@@ -76,6 +79,7 @@ func (l *loss) survived() { l.record("", "", nil) }
 
 // failed records a loss that the client is told of, and returns the error for it. detail, which may be empty, explains the reason.
 func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
+	l.ruleOutWrites(reason)
 	why := l.why
 	if detail != "" {
 		why += " It was not replayed: " + detail + "."
@@ -97,6 +101,9 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 		e = pgerr.ReplayDiffers(why)
 	case reason == replay.Cancelled && l.outcome == replay.NoEffect: // otherwise 57014 would deny a write that may have happened
 		e = pgerr.Canceled()
+	}
+	if l.postponed != nil && l.postponed.Action == replay.End {
+		e = e.Fatal()
 	}
 	l.record(reason, detail, e)
 	return e

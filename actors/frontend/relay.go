@@ -194,6 +194,7 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 	case r.mode == Session: // nothing is edited; in the other modes the two edit functions announce these changes
 		if m.HasText() {
 			r.announceLoginChanges(r.text.Facts)
+			r.session.builtinStatements.Note(m, r.text.Facts)
 		}
 	case m.Type == wire.MsgQuery:
 		return r.editQuery(m)

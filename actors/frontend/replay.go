@@ -148,6 +148,8 @@ func (f *Frontend) recovered(m *recovery.Finished) {
 	case recovery.Resend:
 		f.loss.moveTo(resent)
 		f.activate()
+	case recovery.OnlyBuiltins:
+		f.namesChecked()
 	case recovery.Resolved:
 		f.commitResolved(m.Verdict)
 	case recovery.RunGuarded:

@@ -4,6 +4,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/replay"
 	"fencepost/internal/request"
 	"fencepost/internal/state"
 )
@@ -20,6 +21,8 @@ type sessionState struct {
 	settings state.Settings
 	// names are the client's prepared statements. It is nil until the first message about one.
 	names *prepared.Names
+	// builtinStatements stands in for names in session mode, as far as builtins.go needs it.
+	builtinStatements replay.BuiltinStatements
 	// changes is what the statements since the last inspection may have changed. It is nil while all were harmless.
 	changes *state.Changes
 

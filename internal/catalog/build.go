@@ -63,7 +63,7 @@ type link struct {
 // build fails with ErrTooLarge, and in no other way. latest is the response that has the common rows.
 func build(s *snapshot, latest *response, expectedRelations int, o Options) (*Catalog, error) {
 	c := &Catalog{LoginSettings: latest.login, identity: new(byte), snapshot: s, reaches: []Reach{{}}, functions: map[uint32]int32{},
-		builtins: map[uint32]Effects{}, types: map[uint32]int32{}, settable: map[string]bool{}}
+		builtins: map[uint32]Effects{}, types: map[uint32]int32{}, settable: map[string]bool{}, operatorNames: map[string]bool{}}
 	b := &builder{graph: newGraph(), c: c, options: o,
 		texts: map[[2]uint32]string{}, members: map[uint32]string{}, builtins: map[uint32]string{}, symbols: map[string]string{},
 		functions: map[uint32]*function{}, relations: make(map[uint32]relation, expectedRelations), types: map[uint32]qualifiedName{},

@@ -38,6 +38,7 @@ func checkBuiltins(t *testing.T, node *pgcluster.Node) {
 			delete(all, name)
 		}
 	}
+	checkVolatileBuiltins(t, node)
 	for name, mutable := range all {
 		if w := words.get(sqltext.HashOf(name)); w == nil || !w.callable || mutable && w.does&depends == 0 {
 			t.Errorf("%s is not in builtins.txt as it is in the server: see what it does to a session, then run TestBuiltins with -rewrite", name)

@@ -69,6 +69,8 @@ type Catalog struct {
 	relationCount int       // lets the next build make its maps at their full size
 	bytes         int64
 
+	operatorNames map[string]bool // of those that are not built in
+
 	names     table[entry]
 	reaches   []Reach // entry.at points here; the first is nothing
 	used      roles   // in which any name reaches anything

@@ -56,13 +56,23 @@ var unlike = []struct {
 func builtinReason(name string) (stays Reason, found bool) {
 	for _, u := range unlike {
 		for _, pattern := range u.names {
-			if name == pattern || pattern[0] == '*' && strings.HasSuffix(name, pattern[1:]) ||
-				pattern[len(pattern)-1] == '*' && strings.HasPrefix(name, pattern[:len(pattern)-1]) {
+			if matches(name, pattern) {
 				return u.stays, true
 			}
 		}
 	}
 	return Unknown, false
+}
+
+// matches takes a pattern that may have a * for any beginning or end.
+func matches(name, pattern string) bool {
+	if end, hasAnyBeginning := strings.CutPrefix(pattern, "*"); hasAnyBeginning {
+		return strings.HasSuffix(name, end)
+	}
+	if beginning, hasAnyEnd := strings.CutSuffix(pattern, "*"); hasAnyEnd {
+		return strings.HasPrefix(name, beginning)
+	}
+	return name == pattern
 }
 
 // aboutServer reports whether an immutable function may yet answer about the server, as pg_walfile_name does. readsContents has the same rule.

@@ -35,6 +35,7 @@ func (b *builder) row(r row, body *body) {
 		o := object{anOperator, r.oid(1)}
 		n := b.of(o, read)
 		b.nameOperator(n, r.text(2))
+		b.c.operatorNames[r.text(2)] = true
 		if f := b.functions[r.oid(3)]; f == nil || f.language != "c" || f.volatile { // else one || of an extension's would make all pay
 			b.calls(n, "operator "+r.text(2), r.oid(3))
 		}

@@ -1,6 +1,7 @@
 -- A function in SQL or a procedural language can call one that writes, whatever it is declared to be.
 SELECT CASE WHEN p.oid IS NULL THEN 'dropped function'
             WHEN p.oid < 16384 AND p.provolatile <> 'v' OR p.provolatile = 'i' AND l.lanname IN ('c', 'internal') THEN 'harmless'
+            WHEN p.oid < 16384 THEN 'volatile built-in'
             ELSE 'opaque' END, n.nspname::text || '.' || p.proname::text
   FROM unnest($function) f LEFT JOIN pg_proc p ON p.oid = f LEFT JOIN pg_namespace n ON n.oid = p.pronamespace LEFT JOIN pg_language l ON l.oid = p.prolang
 UNION ALL SELECT 'function', unnest(ARRAY[aggtransfn, aggfinalfn, aggcombinefn, aggserialfn, aggdeserialfn, aggmtransfn, aggminvtransfn, aggmfinalfn]::oid[])::text

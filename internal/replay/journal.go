@@ -30,6 +30,8 @@ type Journal struct {
 	// hasRequest and hasHistory are false once these have exceeded the limit.
 	hasRequest, hasHistory bool
 	answers                digest // of the transaction, while hasHistory is set
+	// hasTransaction is set while sent has all requests of the transaction. A short one is kept even without a history.
+	hasTransaction bool
 
 	answerHasBegun    bool
 	cancelled         bool
@@ -59,17 +61,24 @@ func (j *Journal) Begin(p *Policy, inTransaction, sessionChanged bool) {
 	if !inTransaction {
 		j.sessionChanged = false
 		j.parameterReported = false
+		j.hasTransaction = true
 		j.hasHistory = p.Transactions
 		if j.hasHistory {
 			j.answers.reset()
 		}
 	}
 	j.sessionChanged = j.sessionChanged || sessionChanged
-	if !inTransaction || !j.hasHistory {
+	if !j.hasHistory && inTransaction && len(j.sent) > maxShortTransaction {
+		j.hasTransaction = false
+	}
+	if !inTransaction || !j.hasTransaction {
 		j.sent = j.sent[:0]
 	}
 	j.requestStart = len(j.sent)
 }
+
+// maxShortTransaction is room for the BEGIN and the query of a health check, in bytes.
+const maxShortTransaction = 512
 
 // BeginDeferred starts a transaction whose BEGIN was answered without a server.
 func (j *Journal) BeginDeferred(p *Policy) {
@@ -135,10 +144,14 @@ func (j *Journal) DropHistory() {
 	}
 	j.requestStart = 0
 	j.hasHistory = false
+	j.hasTransaction = false
 }
 
 // Request is the present request, valid until the next change. kept is false if it was too long.
 func (j *Journal) Request() (sent []byte, kept bool) { return j.sent[j.requestStart:], j.hasRequest }
+
+// Transaction is all that was sent since the server was last outside a transaction, if that is kept. It is valid until the next change.
+func (j *Journal) Transaction() (sent []byte, kept bool) { return j.sent, j.hasTransaction }
 
 // Digest sums up the results of the transaction so far. It is nil without a history.
 func (j *Journal) Digest() []byte {

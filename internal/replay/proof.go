@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
@@ -152,16 +153,22 @@ func (p *Proof) row(kind, value string) {
 	case "tree":
 		p.tree(value)
 	case "harmless", "opaque":
-		p.Trusted = p.Trusted || kind == "opaque"
-		if never.MatchString(value) || kind == "opaque" && !slices.Contains(p.Functions, value) {
-			p.against = "function " + value
-		}
+		p.function(value, kind == "harmless")
+	case "volatile built-in":
+		p.function(value, catalog.CannotWrite(strings.TrimPrefix(value, "pg_catalog.")))
 	case "isolation":
 		if p.Block && value != "read committed" {
 			p.against = "isolation level " + value
 		}
 	default:
 		p.against = kind + " " + value
+	}
+}
+
+func (p *Proof) function(name string, isHarmless bool) {
+	p.Trusted = p.Trusted || !isHarmless
+	if never.MatchString(name) || !isHarmless && !slices.Contains(p.Functions, name) {
+		p.against = "function " + name
 	}
 }
 

@@ -51,6 +51,8 @@ type Request struct {
 	Len int
 	// Text is that of its last statement, as a Parse would have it: the SQL, a zero byte and the parameter types.
 	Text []byte
+	// Builtins is there if the request's whole transaction has used only built-in functions that cannot write.
+	Builtins *Builtins
 }
 
 // Client reads the requests of one client.

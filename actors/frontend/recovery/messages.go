@@ -63,6 +63,8 @@ const (
 	Failed Result = iota
 	// Resend: the lost request is sent again as it is.
 	Resend
+	// OnlyBuiltins: the Names can only mean built-in objects, so the client may be told that its request has had no effect.
+	OnlyBuiltins
 	// RunGuarded: the lost read is sent again, inside the READ ONLY transaction that is now open. The session rolls that back afterwards.
 	RunGuarded
 	// Continue: the client's transaction is open again, and its next request is sent.

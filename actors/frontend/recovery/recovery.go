@@ -6,6 +6,7 @@
 //	a request that runs nothing   Connected -> Finished(Resend)
 //	a read                        Connected -> prove -> BEGIN READ ONLY -> Finished(RunGuarded)
 //	a transaction of reads        Connected -> prove -> repeat each request -> compare the results -> Finished(Continue)
+//	a call of built-in functions  Connected -> look for objects with the same names -> Finished(OnlyBuiltins)
 //	an unanswered commit          Connected -> inquire, perhaps again -> perhaps await the standbys -> Finished(Resolved)
 //
 // The connection stays the session's all the time, because only the session knows the client's names for prepared statements. So the
@@ -27,15 +28,17 @@ import (
 // MaxAnswers bounds the answers to one Run or Repeat. Those of a proof contain parse trees.
 const MaxAnswers = 4 << 20
 
-// Plan says what must happen before the client's request can be sent. At most one of Read, History and Commit is set. With none, the
-// request can be sent as it is.
+// Plan says what must happen before the client's request can be sent. At most one of Read, History, Names and Commit is set. With
+// none, the request can be sent as it is.
 type Plan struct {
 	// Read is the text of a lost statement that may be sent again if it only reads. TrustedFunctions count as reading.
 	Read             []byte
 	TrustedFunctions []string
 	// History is a lost transaction that may be repeated if it has only read, and gives the same results again.
 	History *replay.History
-	Commit  *Commit
+	// Names are those of replay.Builtins, for a request that is not sent again.
+	Names  []string
+	Commit *Commit
 }
 
 // step is what a Recovery waits for the answers to.
@@ -45,6 +48,7 @@ const (
 	proving step = iota + 1
 	guarding
 	repeating
+	checkingNames
 	inquiring
 	endingOrphan
 	checkingCatalog
@@ -98,6 +102,9 @@ func (r *Recovery) connected(m *Connected) any {
 	if r.proof != nil {
 		return r.run(proving, r.proof.Start())
 	}
+	if r.plan.Names != nil {
+		return r.run(checkingNames, replay.NamesQuery(r.plan.Names))
+	}
 	if r.plan.Commit != nil {
 		return r.inquire()
 	}
@@ -112,6 +119,8 @@ func (r *Recovery) answered(m *Answered) any {
 		return r.continueProof(m)
 	case r.step == repeating:
 		return r.continueRepetition(m)
+	case r.step == checkingNames:
+		return r.namesChecked(m)
 	case r.step == inquiring:
 		return r.continueInquiry(m)
 	case r.step == endingOrphan:
@@ -144,6 +153,13 @@ func (r *Recovery) continueProof(m *Answered) any {
 	guard := r.run(guarding, wire.AppendQuery(nil, replay.Guard))
 	guard.ReadHadNoEffect = !r.proof.Trusted // a function that is merely trusted may have had an effect after all
 	return guard
+}
+
+func (r *Recovery) namesChecked(m *Answered) any {
+	if objection := replay.ObjectionToNames(m.Answers); objection != "" {
+		return r.fail(replay.NotProved, objection)
+	}
+	return r.finish(OnlyBuiltins)
 }
 
 func (r *Recovery) continueRepetition(m *Answered) any {

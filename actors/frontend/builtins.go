@@ -1,0 +1,83 @@
+package frontend
+
+import (
+	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/lane"
+	"fencepost/internal/outcome"
+	"fencepost/internal/replay"
+)
+
+// A health check such as SELECT pg_is_in_recovery() must not be told that it may have committed, even where it cannot be replayed: in
+// session mode, for example, or if no new primary comes. Its text shows that it cannot write, unless the database has a function of its
+// own with the same name. A server is asked about that. If none answers, Fencepost's copy of the catalog decides.
+
+// builtinsOfTransaction returns nil unless the client's present transaction has used only built-in functions that cannot write.
+func (f *Frontend) builtinsOfTransaction() *replay.Builtins {
+	l := f.lease
+	sent, isKept := l.journal.Transaction()
+	if !isKept || l.backend.Tracker().Pinned() {
+		return nil
+	}
+	builtins := replay.FindBuiltins(sent, f.preparedText)
+	if builtins == nil {
+		return nil
+	}
+	if l.inTransaction() {
+		builtins.Outcome = replay.RolledBack
+	}
+	if known := l.catalogWatch().Known(f.timeOf(f.txBegan)); known != nil {
+		builtins.AreUnique = !known.HasAnyOf(builtins.Names)
+	}
+	return builtins
+}
+
+func (f *Frontend) preparedText(name []byte) []byte {
+	switch {
+	case f.mode == Session:
+		return f.session.builtinStatements.Text(name)
+	case f.session.names == nil:
+		return nil
+	}
+	return f.session.names.AppendText(nil, name)
+}
+
+// mustCheckNames reports whether the client's error waits for a server's word about the names in its request.
+func (f *Frontend) mustCheckNames(lost *loss, facts replay.Loss, decision replay.Decision) bool {
+	builtins := lost.request.Builtins
+	dependsOnNames := decision.Outcome == replay.Unknown && builtins != nil && len(builtins.Names) > 0
+	canWait := !facts.Ending && !f.midAnswer && f.scanner.AtBoundary() && !f.replicates()
+	return dependsOnNames && canWait && decision.Action != replay.Prove // a proof checks more than the names
+}
+
+// checkNames ends the lease, and waits for a connection on which to check the names. Whatever comes of that, the request fails.
+func (f *Frontend) checkNames(lost *loss, decision replay.Decision) {
+	l := f.lease
+	sent, _ := l.journal.Request()
+	f.rewind(sent)
+	l.beforeCheckin()
+	lost.postponed = &decision
+	f.session.pins = 0           // what they stood for is gone, and the decision ends the session
+	f.checkout.Target = lane.Any // a standby knows the names too, so the client need not wait for a failover
+	f.replayRequest(lost, recovery.Plan{Names: lost.request.Builtins.Names})
+}
+
+// namesChecked hears that the names can only mean built-in objects.
+func (f *Frontend) namesChecked() {
+	f.loss.request.Builtins.AreUnique = true
+	f.giveUpReplay(f.loss.postponed.Reason, "")
+}
+
+// ruleOutWrites corrects the outcome of a request that fails for this reason, if it has used only built-in functions.
+func (l *loss) ruleOutWrites(reason replay.Reason) {
+	builtins := l.request.Builtins
+	if builtins == nil || !builtins.AreUnique || l.outcome != replay.Unknown {
+		return
+	}
+	if reason == replay.NotProved && len(builtins.Names) > 0 { // the server knows better than the copy of the catalog
+		return
+	}
+	l.outcome = builtins.Outcome
+	if l.commit != nil {
+		l.commit.result = outcome.NotCommitted
+	}
+}
