@@ -57,8 +57,11 @@ func (d *database) renew(setup []string) error {
 }
 
 // contents is every table with its rows.
-func (d *database) contents() ([]string, error) {
-	a, err := d.outside.command("SELECT public.contents()")
+func (d *database) contents() ([]string, error) { return d.rows("SELECT public.contents()") }
+
+// rows returns the lines of the rows of a query with one column.
+func (d *database) rows(sql string) ([]string, error) {
+	a, err := d.outside.command(sql)
 	if err != nil {
 		return nil, err
 	}

@@ -8,12 +8,14 @@
 //	roles.go      roles that are renamed, replaced and revoked
 //	differing.go  subjects that bring about a documented difference
 //	generate.go   a seed's script; batches.go: batches with all Parses in front
+//	parcels.go    writes that raise notices or change settings, and pipelines whose client reads slowly
 //	options.go    the settings of Fencepost that a seed turns on
 //	readonly.go   READ ONLY transactions that have to leave the standby
 //	standby.go    scripts and subjects for reads = "fresh"
 //	rig.go        the server, Fencepost, and the two databases (database.go), which serve many scripts
 //	session.go    a client on top of soak/raw; ledger.go: what it has prepared, and what may have changed since
 //	through.go    the run through Fencepost, which is recorded
+//	locks.go      a client that watches that run for locks which no direct connection would hold
 //	direct.go     the run on connections of their own, which is held against the record
 //	compare.go    the search for a direct run that equals the record
 //	accepted.go   the list of what may differ, which reading.go, reused.go, events.go and answers.go carry out

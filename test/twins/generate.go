@@ -15,7 +15,11 @@ func Generate(seed uint64) Script {
 	} else if seed%seedsPerRoleScript == 0 {
 		g.subjects = []*subject{&roleDDL}
 	}
-	return g.generate(seed)
+	g.generate(seed)
+	if seed%seedsPerParcelScript == 1 {
+		g.addParcels()
+	}
+	return g.script
 }
 
 func (g *generator) generate(seed uint64) Script {

@@ -63,7 +63,7 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 	settings := product.Settings{
 		// In turns, so that a client's next transaction meets another connection; with room for few statements, so that some go.
 		"fencepost": {"auth_type": "trust", "admin_users": []string{"ops"}, "log_level": "warn", "server_round_robin": true, "max_prepared_statements": 6,
-			"lastval_wait": shortLastvalWait},
+			"lastval_wait": shortLastvalWait, "tcp_socket_buffer": socketBuffer},
 		"shards":    {"main": product.Section{"hosts": product.AnyRole(fmt.Sprint(r.cluster.Primary().SocketDir, ":", r.cluster.Primary().Port))}},
 		"databases": {},
 		"users":     {user: product.Section{"password": "any"}, "ops": product.Section{"password": "any"}},

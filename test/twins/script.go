@@ -32,6 +32,8 @@ type Step struct {
 	// Contested is for two Queries. The second is sent when the first is answered, within lastval_wait, and other clients
 	// ask for every server connection between the two.
 	Contested bool
+	// Slow makes the client read nothing until its requests have stalled. None of them could stall with a lock on a direct connection.
+	Slow bool
 	// Unreplayed is for a commit of the client outside. The standby replays it only after the next step, if that step
 	// reads the table.
 	Unreplayed bool
@@ -114,9 +116,16 @@ func (m Message) String() string {
 // endsBatch reports whether the server answers the message with ReadyForQuery.
 func (m Message) endsBatch() bool { return m.Kind == query || m.Kind == syncs }
 
+// shownOfPipeline is how many messages of a Slow step are printed.
+const shownOfPipeline = 16
+
 func (s Step) String() string {
 	var parts []string
-	for _, m := range s.Messages {
+	for i, m := range s.Messages {
+		if s.Slow && i == shownOfPipeline {
+			parts = append(parts, fmt.Sprintf("and so on, %d messages in all", len(s.Messages)))
+			break
+		}
 		parts = append(parts, m.String())
 	}
 	if s.Leave != stays {
@@ -131,6 +140,9 @@ func (s Step) String() string {
 	}
 	if s.Contested {
 		who += ", one by one within lastval_wait"
+	}
+	if s.Slow {
+		who += ", which reads slowly"
 	}
 	if s.Unreplayed {
 		who += ", while the standby's replay is paused"

@@ -64,6 +64,9 @@ func (s *shrinker) details(ctx context.Context) (shorter bool) {
 		if step.Client != outside && s.best.Script.Logins[step.Client] != 0 {
 			try(func(c *Script) { c.Logins[step.Client] = 0 })
 		}
+		if step.Slow { // It takes all of its messages to fill the buffers.
+			continue
+		}
 		for _, n := range []int{3, 1} { // Parse, Bind and Execute go together
 			for m := len(step.Messages) - 1 - n; m >= 0; m-- { // the last one stays: it ends the batch
 				if steps := s.best.Script.Steps; i < len(steps) && m+n < len(steps[i].Messages) {

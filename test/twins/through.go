@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -122,6 +123,9 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 	if step.Leave != stays || r.Pool > 1 && step.Client != outside && !c.holds() && c.touched&^stores != 0 {
 		try.To(r.rest(ctx))
 	}
+	if step.Client != outside && c.touched&(stores|alters) != 0 {
+		try.To(r.watchLocks(ctx))
+	}
 	if listens(step) {
 		r.seen[len(r.seen)-1] = try.Get(transcript(r.through, c, answers))
 	}
@@ -155,6 +159,12 @@ func (r *recorder) converse(ctx context.Context, c *client, step Step) ([]answer
 	}
 	if !listens(step) {
 		return nil, nil
+	}
+	if step.Slow && !c.holds() {
+		if err := r.watchLocksOfSlowReader(ctx); err != nil {
+			return nil, err
+		}
+		c.deadline = time.Now().Add(c.patience)
 	}
 	answers, err := c.read(step.Messages)
 	if err == nil {
