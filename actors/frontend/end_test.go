@@ -17,6 +17,8 @@ func TestEndBehindAnUnknownOutcome(t *testing.T) {
 		})
 		l.slow(fakepg.Faults{Slow: 1000, SlowBy: time.Second})
 		l.begin()
+		l.write(query("INSERT INTO w VALUES ('x')"))
+		l.c.read(1)
 		l.write(query("COMMIT"))
 		l.when("COMMIT is unanswered", func(f *Frontend) bool { return f.lease != nil && f.heldBackend().Tracker().Outstanding() > 0 }, func() {
 			l.f.loseConnection(whyLost)

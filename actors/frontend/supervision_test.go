@@ -41,7 +41,7 @@ func TestRecoveryThatFails(t *testing.T) {
 				l.f.route.Failover = replay.Policy{Enabled: true, MaxReconnect: 10 * time.Second, MaxBytes: 1 << 10}
 			})
 			l.slow(fakepg.Faults{Slow: 1000, SlowBy: time.Second / 10, LoginDelay: time.Second / 10})
-			l.write(query(sel(l.c.tag())))
+			l.write(query("SELECT n FROM t"))
 			isUnanswered := func(f *Frontend) bool { return f.phase == phase.Active && f.lease.backend.Tracker().Running() }
 			l.when("the read is unanswered", isUnanswered, func() {
 				l.f.loseConnection(whyLost)

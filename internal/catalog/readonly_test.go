@@ -10,7 +10,7 @@ import (
 
 // acting are the volatile built-in functions that change something, take a lock, use the session's state or run a text.
 var acting = strings.Fields(`brin_* gin_clean_pending_list *_to_xml *_to_xmlschema *_to_xml_and_xmlschema ts_rewrite ts_stat
-	currval lastval nextval setval set_config setseed pg_notify pg_advisory_* pg_try_advisory_* bernoulli system
+	currval lastval nextval setval set_config setseed pg_notify pg_advisory_* pg_try_advisory_* bernoulli system plpgsql_validator
 	lo_close lo_creat* lo_export lo_from_bytea lo_import lo_lseek* lo_open lo_put lo_tell* lo_truncate* lo_unlink loread lowrite
 	pg_backup_start pg_backup_stop pg_start_backup pg_stop_backup pg_cancel_backend pg_terminate_backend pg_clear_* pg_restore_*
 	pg_copy_* pg_create_* pg_drop_replication_slot pg_replication_slot_advance pg_sync_replication_slots pg_logical_* pg_log_*

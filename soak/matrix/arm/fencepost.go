@@ -35,9 +35,7 @@ func (r *Running) launchFencepost(ctx context.Context, s *Setup, binary string, 
 	maps.Copy(shard, product.Section{"hosts": hosts, "monitor_user": s.User, "failover_warm": s.Warm})
 	settings := product.Settings{
 		"fencepost": {"auth_type": "trust", "admin_users": []string{admin}, "pool_mode": s.Mode, "default_pool_size": s.Pool,
-			"log_connections": false, "log_disconnections": false,
-			// The readers ask where they are by two volatile functions.
-			"failover_replay_functions": []string{"pg_catalog.pg_is_in_recovery", "pg_catalog.pg_current_wal_insert_lsn"}},
+			"log_connections": false, "log_disconnections": false},
 		"shards":    {"main": shard},
 		"databases": {s.Database: database},
 	}

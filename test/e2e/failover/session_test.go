@@ -28,7 +28,9 @@ var superseded = []struct {
 		asks: "COMMIT", want: "57P01", text: "not committed"},
 	{name: "in a statement of a transaction", talk: Conversation{{Script(Query("BEGIN; INSERT INTO written VALUES ('in', 1)")), "C[BEGIN] C[INSERT 0 1] Z[T]"},
 		{Script(Query("SELECT pg_sleep(60)")), ""}}, want: "57P01", text: "not committed", count: true},
-	{name: "in a statement", talk: Conversation{{Script(Query("SELECT pg_sleep(60)")), ""}}, want: "08007", text: "may or may not have taken effect", count: true},
+	{name: "in a statement", talk: Conversation{{Script(Query("SELECT pg_sleep(60), pg_notify('a', '')")), ""}}, want: "08007",
+		text: "may or may not have taken effect", count: true},
+	{name: "in a health check", talk: Conversation{{Script(Query("SELECT pg_sleep(60), pg_is_in_recovery()")), ""}}, want: "08006", count: true},
 	{name: "in a commit", talk: Conversation{{Script(Query("BEGIN; INSERT INTO written VALUES ('commit', 1)")), "C[BEGIN] C[INSERT 0 1] Z[T]"},
 		{Script(Query("COMMIT")), ""}}, want: "08007", text: "may or may not have taken effect", count: true},
 }

@@ -98,7 +98,7 @@ func TestTimedFrozenStandby(t *testing.T) {
 			}
 			t.Logf("the last of %d clients had its answer or its error after %s; errors %v", clients, last.Round(time.Millisecond), codes)
 			AtMost(t, "the last answer or error", last, Soon)
-			if codes["08007"] == 0 || codes["08007"]+codes[""] != clients {
+			if codes["08006"] == 0 || codes["08006"]+codes[""] != clients {
 				t.Errorf("errors %v", codes)
 			}
 			g.Logs("shard: silent", frozen.Addr())

@@ -34,7 +34,7 @@ func TestReplayDeaths(t *testing.T) {
 		{"a read", "transaction", Conversation{set, Says("SELECT gate()", "")}, Conversation{{nil, "T " + row}, show}},
 		{"a prepared read", "transaction", Conversation{{Script(Parse("s", "SELECT gate()"), Bind("", "s"), Execute("", 0), Sync), ""}}, Conversation{{nil, "1 2 " + row}}},
 		{"a write", "transaction", Conversation{Says("INSERT INTO w SELECT gate()", "")}, Conversation{{nil, unknown}, set}},
-		{"between messages", "transaction", Conversation{{Script(Run("SELECT 1"), Flush), "1 2 D[1] C[SELECT 1]"}}, Conversation{{nil, "E[08007] EOF"}}},
+		{"between messages", "transaction", Conversation{{Script(Run("SELECT 1 FROM pg_am LIMIT 1"), Flush), "1 2 D[1] C[SELECT 1]"}}, Conversation{{nil, "E[08007] EOF"}}},
 		{"a pipeline", "transaction", Conversation{{Script(Query("SELECT gate()"), Query("SELECT 1")), ""}}, Conversation{{nil, "E[08007] EOF"}}},
 		{"COPY in", "transaction", Conversation{begin, Says("COPY w FROM STDIN", "G")}, Conversation{{nil, "E[57P01] EOF"}}},
 		{"COPY out", "transaction", Conversation{Says("COPY (SELECT gate()) TO STDOUT", "")}, Conversation{{nil, unknown}}},

@@ -45,7 +45,7 @@ func TestReplayProof(t *testing.T) {
 			Check(t, sql, got, err, want)
 			Same(t, sql+": snares left", len(s.Set()), 0)
 		}
-		for _, sql := range append([]string{"SELECT pg_notify('a', '')", "SELECT pg_advisory_xact_lock(1)", "SELECT set_config('a.b', 'c', true)", "SELECT random()",
+		for _, sql := range append([]string{"SELECT pg_notify('a', '')", "SELECT pg_advisory_xact_lock(1)", "SELECT set_config('a.b', 'c', true)", "SELECT pg_export_snapshot()",
 			"SELECT * FROM (TABLE t FOR SHARE) x", "SELECT 1 INTO made", "TABLE parent"}, hiddenWrites...) {
 			s.Set(sql)
 			got, err := c.Exchange(1, Query(sql))
@@ -131,7 +131,7 @@ func TestReplayConversations(t *testing.T) {
 				Says("DO 'BEGIN NOTIFY a; COMMIT; PERFORM pg_sleep(0.1); END'", unknown+" A[a|]")}},
 			{"a listed function writes", "transaction", "trusted", "write", Conversation{Says("SELECT trusted(true)", "T "+unknown)}},
 			{"a write", "transaction", "DELETE", "write", Conversation{{Script(Parse("s", "DELETE FROM w"), use("s")), unknown}, prepare}},
-			{"COMMIT", "transaction", "\x0bCOMMIT", "write", Conversation{begin, Says("COMMIT", unknown)}},
+			{"COMMIT", "transaction", "\x0bCOMMIT", "write", Conversation{begin, read, Says("COMMIT", unknown)}},
 			{"ROLLBACK", "transaction", "ROLLBACK", "in_transaction", Conversation{begin, rollback}},
 			{"a block", "transaction", "here", "in_transaction", Conversation{prepare, begin, {use("s", "here"), lost}, Says("INSERT INTO w VALUES (1)", "E[25P02] Z[E]"),
 				Says("ROLLBACK TO a", lost), {Script(CloseStatement("s"), Sync), "3 Z[E]"}, Says("COMMIT", "C[ROLLBACK] Z[I]"), prepare}},

@@ -23,11 +23,11 @@ func TestTerminatedWhileHeld(t *testing.T) {
 		talk                 Conversation
 		session, transaction string
 	}{
-		{"in a query", Conversation{{Script(Query("SELECT pg_sleep(60)")), ""}}, unknown, "E[08007] Z[I]"},
+		{"in a query", Conversation{{Script(Query("SELECT pg_sleep(60), pg_notify('a', '')")), ""}}, unknown, "E[08007] Z[I]"},
 		{"in a query of a transaction", Conversation{{Script(Query("BEGIN")), "C[BEGIN] Z[T]"}, {Script(Query("SELECT pg_sleep(60)")), ""}}, Administrator, failed},
 		{"idle in a transaction", Conversation{{Script(Query("BEGIN")), "C[BEGIN] Z[T]"}}, Administrator, failed},
 		{"idle in a failed transaction", Conversation{{Script(Query("BEGIN; SELECT 1/(random() * 0)::int")), "C[BEGIN] T E[22012] Z[E]"}}, Administrator, failed},
-		{"in a pipeline", Conversation{{Script(Run("SELECT 1"), Flush), "1 2 D[1] C[SELECT 1]"}}, unknown, unknown},
+		{"in a pipeline", Conversation{{Script(Run("DELETE FROM copied"), Flush), "1 2 C[DELETE 0]"}}, unknown, unknown},
 		{"in COPY in", Conversation{{Script(Query("COPY copied FROM STDIN")), "G"}, {Script(CopyData("1\ta\n")), ""}}, unknown, unknown},
 		{"in COPY in, extended", Conversation{{Script(Run("COPY copied FROM STDIN"), Sync), "1 2 G"}}, unknown, unknown},
 	}
