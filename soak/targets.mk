@@ -3,8 +3,8 @@
 # For make bench: the loads beside pgbench's select-only transactions over TCP.
 PARTS ?= $(if $(QUICK),,all)
 
-COMMITS_MATRIX = matrix -short -in-flight -after 2s -clients 40
-COMMITS_EVENTS = -arms fencepost-resolve -events crash,freeze,partition,switchover -per-event 13
+COMMITS_MATRIX = matrix -short -in-flight -after 2s -clients 40 -per-event 4
+COMMITS_EVENTS = crash,freeze,partition,switchover,crash-backend,crash-in-place
 
 .PHONY: soak-long
 soak-long: ## failovers of every kind with six arms, about 80 minutes; goes on where it was interrupted
@@ -12,10 +12,10 @@ soak-long: ## failovers of every kind with six arms, about 80 minutes; goes on w
 	$(GO) run ./soak/cmd matrix $(SOAKFLAGS)
 
 .PHONY: soak-commits
-soak-commits: ## 104 failovers with resolve_commits, and a control that has to fail: about 20 minutes; goes on where it was interrupted
+soak-commits: ## 52 failovers and crashes with resolve_commits, and a control that has to fail: about 10 minutes; goes on where it was interrupted
 	$(call servers)
-	$(GO) run ./soak/cmd $(COMMITS_MATRIX) $(COMMITS_EVENTS) -out out/commits-sync $(SOAKFLAGS)
-	$(GO) run ./soak/cmd $(COMMITS_MATRIX) $(COMMITS_EVENTS) -out out/commits-async -sync=false $(SOAKFLAGS)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms fencepost-resolve -events $(COMMITS_EVENTS),quorum -out out/commits-sync $(SOAKFLAGS)
+	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms fencepost-resolve -events $(COMMITS_EVENTS) -out out/commits-async -sync=false $(SOAKFLAGS)
 	$(GO) run ./soak/cmd $(COMMITS_MATRIX) -arms control-status -events crash -per-event-others 3 -sync=false -out out/commits-control $(SOAKFLAGS)
 
 .PHONY: soak-minute

@@ -55,7 +55,8 @@ func (p *pass) play(ctx context.Context, c *Cell) (err error) {
 	commitsBefore := try.Get(p.arm.Commits(ctx))
 	began, limit := time.Now(), p.o.limit(c.Event)
 	crew := client.Start(client.Options{Connect: p.arm.Connect, Clients: p.o.Clients, Seed: p.o.Seed + uint64(c.Repeat)<<32, Began: began,
-		Think: p.o.Think, Backoff: p.o.Backoff, Limit: limit, Dial: dialLimit, HalfInAutocommit: p.o.InFlight, AtFencepost: arm.IsFencepost(p.name)})
+		Think: p.o.Think, Backoff: p.o.Backoff, Limit: limit, Dial: dialLimit, HalfInAutocommit: p.o.InFlight, ChecksHealth: p.o.InFlight,
+		AtFencepost: arm.IsFencepost(p.name)})
 	watched := p.progress.watch(c, crew, p.w)
 	occurrence, forgot, err := p.happen(ctx, crew)
 	watched()

@@ -34,7 +34,7 @@ type Options struct {
 	PerEvent int      // how often each event happens to Fencepost and the control
 	Others   int      // … and to the other arms; 0: as often
 	Short    bool     // the events' short timing
-	InFlight bool     // many commits are under way when the primary is lost, and half of the clients are in autocommit
+	InFlight bool     // many commits are under way when the primary is lost, half of the clients are in autocommit, and all send health checks
 
 	Clients     int
 	Mode        string // transaction or session
@@ -60,8 +60,11 @@ type Options struct {
 
 // Events are the names of all kinds of events.
 func Events() []string {
-	var names []string
-	for _, e := range world.Events(world.DefaultTiming()) {
+	return namesOf(slices.Concat(world.Events(world.Timing{}), world.CommitEvents(world.Timing{})))
+}
+
+func namesOf(events []*world.Event) (names []string) {
+	for _, e := range events {
 		names = append(names, e.Name)
 	}
 	return names
@@ -70,7 +73,7 @@ func Events() []string {
 // DefaultOptions are those of a long run.
 func DefaultOptions() Options {
 	return Options{
-		Events: Events(), Arms: []string{arm.Fencepost, arm.Resolve, arm.Control, arm.Balanced, arm.Fixed, arm.Direct},
+		Events: namesOf(world.Events(world.Timing{})), Arms: []string{arm.Fencepost, arm.Resolve, arm.Control, arm.Balanced, arm.Fixed, arm.Direct},
 		PerEvent: 5, Others: 2,
 		Clients: 60, Mode: Transaction, Synchronous: true, Pool: 20, Warm: -1, Seed: 1,
 		Think: 80 * time.Millisecond, Backoff: 50 * time.Millisecond, Limit: 10 * time.Second,
@@ -118,12 +121,12 @@ func (o *Options) timing() world.Timing {
 	return timing
 }
 
-// slowLimit is the clients' patience with a slow primary, of which they shall see the end.
+// slowLimit is the clients' patience with a slow primary, or with two failovers in a row, of which they shall see the end.
 const slowLimit = time.Minute
 
 // limit is the time for a transaction.
 func (o *Options) limit(event string) time.Duration {
-	if event == world.KindSlow {
+	if event == world.KindSlow || event == world.KindQuorum {
 		return max(o.Limit, slowLimit)
 	}
 	return o.Limit

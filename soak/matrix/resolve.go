@@ -3,14 +3,66 @@ package matrix
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"fencepost/soak/matrix/arm"
 	"fencepost/soak/matrix/world"
 	"fencepost/soak/rig/figures"
 )
 
-// resolvable are the events after which resolve_commits must know every outcome.
-var resolvable = []string{world.KindCrash, world.KindFreeze, world.KindPartition, world.KindSwitchover}
+var (
+	// resolvable are the events after which resolve_commits must know every outcome.
+	resolvable = []string{world.KindCrash, world.KindFreeze, world.KindPartition, world.KindSwitchover}
+	// partlyResolvable are those after which an outcome may stay unknown for one of the listedReasons. They lose no acknowledged write,
+	// whatever the run's kind of replication.
+	partlyResolvable = []string{world.KindCrashBackend, world.KindCrashInPlace, world.KindQuorum}
+)
+
+// listedReasons has words from the DETAIL of an 08007, each with the words by which docs/resolve-commits.md lists that case.
+var listedReasons = map[string]string{
+	"no synchronous standby has confirmed that":                         "The wait ends",
+	"the transaction is still open on the server":                       "The wait ends",
+	"has not seen its promotion":                                        "The wait ends",
+	"the server has restarted, and may have given out":                  "The transaction ID may have been reused",
+	"Fencepost has not seen the promotion":                              "The transaction ID may have been reused",
+	"the present primary is not known to continue the WAL":              "The transaction ID may have been reused",
+	"there was more than one promotion":                                 "that could be another transaction with the same ID",
+	"the new primary was not seen to receive this part of the WAL from": "that could be another transaction with the same ID",
+}
+
+func isListed(reason string) bool {
+	for words := range listedReasons {
+		if strings.Contains(reason, words) {
+			return true
+		}
+	}
+	return false
+}
+
+// offencesOfResolving are what a cell of an arm with resolve_commits must not show.
+func (c *Cell) offencesOfResolving(set settings) (all figures.Problems) {
+	r := c.Result
+	none := func(n int, what string) { all.If(n > 0, "%d %s", n, what) }
+	mustKnowAll := slices.Contains(resolvable, c.Event)
+	if !mustKnowAll && !slices.Contains(partlyResolvable, c.Event) {
+		return nil
+	}
+	none(r.LostLate, "writes lost that were acknowledged when the old primary was gone")
+	none(r.UnknownChecks, "health checks were told that they may have committed")
+	if set.Mode != Transaction {
+		return all
+	}
+	none(r.FailedConnects, "failed connects")
+	if mustKnowAll {
+		none(r.Unknown, "errors that leave the outcome unknown")
+		none(r.AutocommitErrors, "errors in autocommit")
+		return all
+	}
+	for _, reason := range figures.Ranked(r.Reasons) {
+		all.Unless(isListed(reason), "%d outcomes are unknown for a reason that is not listed: %s", r.Reasons[reason], reason)
+	}
+	return all
+}
 
 // unproved are the reasons why a run says too little about resolve_commits.
 func (r *Report) unproved(o *Options) (all figures.Problems) {

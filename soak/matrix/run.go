@@ -100,7 +100,7 @@ func (r *run) passes(ctx context.Context) error {
 
 // pass plays cells of one arm and one kind of event in a world of their own.
 func (r *run) pass(ctx context.Context, name, event string, todo []int) (err error) {
-	c := world.Config{Version: r.o.PostgreSQL, Standbys: 2, Synchronous: r.o.Synchronous,
+	c := world.Config{Version: r.o.PostgreSQL, Standbys: 2, Synchronous: r.o.Synchronous, Quorum: event == world.KindQuorum,
 		Roles: []pgcluster.Role{{Name: user}}, Databases: []string{database},
 		Conf: map[string]string{"max_connections": fmt.Sprint(3*r.o.Clients + 100)}}
 	if r.security != nil {

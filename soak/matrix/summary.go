@@ -33,7 +33,7 @@ func (s *summary) add(c *Cell) {
 		to   *int
 		from int
 	}{
-		{&s.Attempts, r.Attempts}, {&s.Writes, r.Writes}, {&s.Reads, r.Reads}, {&s.WrongBinds, r.WrongBinds}, {&s.ObserverOnly, r.ObserverOnly},
+		{&s.Attempts, r.Attempts}, {&s.Writes, r.Writes}, {&s.Reads, r.Reads}, {&s.Checks, r.Checks}, {&s.WrongBinds, r.WrongBinds}, {&s.ObserverOnly, r.ObserverOnly},
 		{&s.WrongReads, r.WrongReads}, {&s.ReadOnlyErrors, r.ReadOnlyErrors}, {&s.LogErrors, r.LogErrors}, {&s.Wedged, r.Wedged}, {&s.Unbound, r.Unbound},
 		{&s.FailedReads, r.FailedReads}, {&s.Dropped, r.Dropped},
 		{&s.Opened, r.Opened}, {&s.FailedConnects, r.FailedConnects}, {&s.Never, r.Never}, {&s.Lost, r.Lost}, {&s.Doubled, r.Doubled},
@@ -52,6 +52,10 @@ func (s *summary) add(c *Cell) {
 	}
 	if s.Errors == nil {
 		s.Errors, s.Samples, s.WrongCauses = map[string]int{}, map[string]string{}, map[string]int{}
+		s.Reasons = map[string]int{}
+	}
+	for reason, n := range r.Reasons {
+		s.Reasons[reason] += n
 	}
 	for code, n := range r.Errors {
 		s.Errors[code] += n
@@ -98,15 +102,10 @@ func (c *Cell) offences(set settings) (all figures.Problems) {
 	none(r.Doubled, "writes doubled")
 	none(r.Unasked, "transactions committed without a COMMIT")
 	none(r.WronglyDenied, "writes are there that were called not committed")
-	if arm.Resolves(c.Arm) && slices.Contains(resolvable, c.Event) {
-		none(r.LostLate, "writes lost that were acknowledged when the old primary was gone")
-		if set.Mode == Transaction {
-			none(r.Unknown, "errors that leave the outcome unknown")
-			none(r.AutocommitErrors, "errors in autocommit")
-			none(r.FailedConnects, "failed connects")
-		}
+	if arm.Resolves(c.Arm) {
+		all = append(all, c.offencesOfResolving(set)...)
 	}
-	if set.Synchronous {
+	if set.Synchronous || slices.Contains(partlyResolvable, c.Event) {
 		none(r.Lost, "acknowledged writes lost")
 	}
 	if c.Event == world.KindSlow {

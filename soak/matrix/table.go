@@ -99,7 +99,7 @@ func (r *Report) Table(w io.Writer, o *Options) {
 		t.Rows = append(t.Rows, s.row("all"))
 		fmt.Fprint(w, t.Text(""))
 		if arm.Resolves(name) {
-			fmt.Fprintf(w, "  %s\n", describeCommits(s.commits))
+			s.describeOutcomes(w)
 		}
 		r.details(w, s)
 	}
@@ -122,6 +122,15 @@ func (s *summary) row(event string) []string {
 		row = append(row, c.value(s))
 	}
 	return row
+}
+
+// describeOutcomes is for an arm with resolve_commits.
+func (s *summary) describeOutcomes(w io.Writer) {
+	fmt.Fprintf(w, "  %s\n", describeCommits(s.commits))
+	for _, reason := range figures.Ranked(s.Reasons) {
+		fmt.Fprintf(w, "  %6d  unknown: %s\n", s.Reasons[reason], reason)
+	}
+	fmt.Fprintf(w, "  health checks answered %d, told that they may have committed %d\n", s.Checks, s.UnknownChecks)
 }
 
 // details are the causes of wrong binds and the errors with their texts.

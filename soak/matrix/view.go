@@ -62,7 +62,7 @@ func (v *view) newWriter() (world.Write, bool) {
 	if o.New == o.Old {
 		after = time.Time{}
 		for _, s := range o.Steps {
-			if s.Server == o.Old && s.What == world.DidStop {
+			if s.Server == o.Old && (s.What == world.DidStop || s.What == world.DidKill) {
 				after = s.At
 			}
 		}

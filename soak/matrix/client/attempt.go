@@ -29,6 +29,7 @@ const (
 	insertSQL  = "INSERT INTO ledger (client, n) VALUES ($1, $2)"
 	returning  = " RETURNING " + identity
 	selectSQL  = "SELECT " + identity
+	checkSQL   = "SELECT pg_is_in_recovery()"
 	dwellLimit = 4 * time.Millisecond // the most that a client thinks inside of a transaction
 )
 
@@ -61,6 +62,8 @@ func (w *worker) Attempt(conn *pgx.Conn) error {
 	case verdict.Read:
 		var newest *int64
 		err = w.bind(conn.QueryRow(ctx, readerSQL, w.n), &a, &newest)
+	case verdict.Check:
+		err = conn.QueryRow(ctx, checkSQL).Scan(new(bool))
 	}
 	a.End = w.c.since()
 	if !slow.Stop() {
@@ -69,6 +72,9 @@ func (w *worker) Attempt(conn *pgx.Conn) error {
 	a.Acked, a.SyncCancelled = err == nil, w.warned
 	if err != nil {
 		a.Code, a.Message = raw.Describe(err)
+		if e := raw.ServerError(err); e != nil {
+			a.Detail = e.Detail
+		}
 		a.Dropped = conn.IsClosed()
 		a.Denied = w.outcomeOf(err, conn) == ledger.Absent
 		if w.hard.Err() != nil {

@@ -26,6 +26,8 @@ type Options struct {
 
 	// HalfInAutocommit makes half of the clients write only by single statements, and the others only in transaction blocks.
 	HalfInAutocommit bool
+	// ChecksHealth makes half of the reads health checks.
+	ChecksHealth bool
 	// AtFencepost says that the clients may rely on what Fencepost's errors promise.
 	AtFencepost bool
 
@@ -125,6 +127,8 @@ func (w *worker) draw() verdict.Kind {
 		inAutocommit = (w.n+w.n/4)%2 == 0
 	}
 	switch {
+	case n >= 90 && w.c.o.ChecksHealth:
+		return verdict.Check
 	case n >= 80:
 		return verdict.Read
 	case inAutocommit:

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"maps"
 	"testing"
 	"time"
 
@@ -22,6 +23,7 @@ func TestAnswers(t *testing.T) {
 		"08007 before the commit":          {Attempt{Kind: Block, Code: "08007"}, 0, Answers{Unknown: 1}},
 		"denied":                           {Attempt{Kind: Block, CommitSent: true, Denied: true}, 0, Answers{}},
 		"denied and there":                 {Attempt{Kind: Block, CommitSent: true, Denied: true}, 1, Answers{WronglyDenied: 1}},
+		"08007 for a health check":         {Attempt{Kind: Check, Code: "08007"}, 0, Answers{Unknown: 1, UnknownChecks: 1, AutocommitErrors: 1}},
 		"unanswered in autocommit":         {Attempt{Kind: Insert, CommitSent: true}, 1, Answers{Unknown: 1, AutocommitErrors: 1}},
 	} {
 		found := ledger.Found{c.attempt.key(): {Count: c.rows, Of: 1}}
@@ -29,5 +31,15 @@ func TestAnswers(t *testing.T) {
 		if result.Answers != c.want {
 			t.Errorf("%s: %+v, want %+v", name, result.Answers, c.want)
 		}
+	}
+}
+
+func TestReasons(t *testing.T) {
+	const detail = "It ended. Its outcome could not be resolved: the server has restarted."
+	attempts := []Attempt{{Code: "08007", Detail: detail}, {Code: "08007", Detail: detail + " The transaction ID is 7."},
+		{Code: "timeout", CommitSent: true}, {Code: "40001", CommitSent: true, Denied: true}}
+	want := map[string]int{"the server has restarted": 2, "timeout without a reason": 1}
+	if got := Judge(&History{Attempts: attempts}, &Truth{}, nil).Reasons; !maps.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
 	}
 }

@@ -13,6 +13,7 @@ type Result struct {
 	Attempts int `json:"attempts"`
 	Writes   int `json:"acknowledged_writes"`
 	Reads    int `json:"reads"`
+	Checks   int `json:"health_checks,omitempty"`
 
 	WrongBinds   int            `json:"wrong_binds"`
 	WrongCauses  map[string]int `json:"wrong_causes,omitempty"`
@@ -45,6 +46,8 @@ type Result struct {
 	OldAcks           int `json:"acknowledged_by_the_old_primary"`
 
 	Answers
+	// Reasons counts the errors of Answers.Unknown by what they give as the reason.
+	Reasons map[string]int `json:"reasons_for_unknown_outcomes,omitempty"`
 
 	Errors  map[string]int    `json:"errors,omitempty"`
 	Samples map[string]string `json:"error_samples,omitempty"` // the first text of each
@@ -70,6 +73,7 @@ func Judge(h *History, t *Truth, found ledger.Found) *Result {
 	r.service(h, t, attempts)
 	r.writes(t, attempts, found)
 	r.Answers = judgeAnswers(t, attempts, found)
+	r.Reasons = countReasons(attempts)
 	return r
 }
 
@@ -93,6 +97,8 @@ func (r *Result) count(h *History, attempts []Attempt) {
 		case a.Acked && a.Kind.Writes():
 			r.Writes++
 			r.Longest = max(r.Longest, milliseconds(a.End-a.Start))
+		case a.Acked && a.Kind == Check:
+			r.Checks++
 		case a.Acked:
 			r.Reads++
 		case !a.Cut:

@@ -18,10 +18,11 @@ const (
 	Insert Kind = iota // one INSERT, committed by itself
 	Block              // BEGIN, SELECT, INSERT, COMMIT
 	Read               // one SELECT
+	Check              // a health check, which does not say where it has run
 )
 
 // Writes reports whether an attempt of this kind is a write checkout.
-func (k Kind) Writes() bool { return k != Read }
+func (k Kind) Writes() bool { return k == Insert || k == Block }
 
 // ReadOnlyError is the SQLSTATE of a write on a server, or in a transaction, that is read-only.
 const ReadOnlyError = "25006"
@@ -61,8 +62,9 @@ type Attempt struct {
 	Cut           bool   // unfinished at the run's end, and ended by it
 	Code          string // SQLSTATE, or a word for what is no server's error; "" if Acked
 	Message       string
-	Dropped       bool // the session ended with it
-	Denied        bool // its error says that it has not committed
+	Detail        string // of a server's error
+	Dropped       bool   // the session ended with it
+	Denied        bool   // its error says that it has not committed
 }
 
 // key names the row of a write in the ledger.

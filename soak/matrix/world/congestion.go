@@ -36,13 +36,19 @@ func (s *Server) endCongestion() {
 	}
 }
 
-// killWithBytesInFlight kills the server, and drops what its relays have not yet delivered.
-func (s *Server) killWithBytesInFlight() error {
-	cutErr := s.cut()
-	killErr := s.kill()
-	for _, r := range s.relays {
-		r.Reset()
+// loseAbruptly is lose for a crash. After congestion, it drops what the server's relays have not yet delivered.
+func (c *course) loseAbruptly(what string, kill func() error) {
+	if c.timing.Congested == 0 {
+		c.lose(what, kill)
+		return
 	}
-	s.heal()
-	return errors.Join(cutErr, killErr)
+	c.lose(what, func() error {
+		cutErr := c.old.cut()
+		killErr := kill()
+		for _, r := range c.old.relays {
+			r.Reset()
+		}
+		c.old.heal()
+		return errors.Join(cutErr, killErr)
+	})
 }

@@ -25,6 +25,13 @@ const (
 	KindSlow        = "slow"            // replies of the primary come late for a while
 )
 
+// The kinds of CommitEvents.
+const (
+	KindCrashBackend = "crash-backend"  // one process of the primary is killed, and its postmaster recovers
+	KindCrashInPlace = "crash-in-place" // every process of the primary is killed, and it is started again
+	KindQuorum       = "quorum"         // the primary crashes while a standby is stalled, then its successor crashes; it needs Config.Quorum
+)
+
 // Occurrence is an event that happened.
 type Occurrence struct {
 	Name  string
@@ -49,23 +56,24 @@ type Step struct {
 
 // What is done to servers.
 const (
-	DidStop     = "stopped"
-	DidKill     = "killed"
-	DidFreeze   = "frozen"
-	DidThaw     = "thawed"
-	DidCut      = "cut off"
-	DidHeal     = "reachable"
-	DidSlow     = "slow"
-	DidQuicken  = "quick"
-	DidStart    = "started"
-	DidStandby  = "started as a standby"
-	DidPromote  = "promoted"
-	DidReadOnly = "read only"
-	DidWritable = "writable"
-	DidFollow   = "follows"
-	DidRebuild  = "rebuilt"
-	DidWithdraw = "withdrawn"
-	DidWhole    = "whole"
+	DidStop        = "stopped"
+	DidKill        = "killed"
+	DidKillBackend = "lost a backend"
+	DidFreeze      = "frozen"
+	DidThaw        = "thawed"
+	DidCut         = "cut off"
+	DidHeal        = "reachable"
+	DidSlow        = "slow"
+	DidQuicken     = "quick"
+	DidStart       = "started"
+	DidStandby     = "started as a standby"
+	DidPromote     = "promoted"
+	DidReadOnly    = "read only"
+	DidWritable    = "writable"
+	DidFollow      = "follows"
+	DidRebuild     = "rebuilt"
+	DidWithdraw    = "withdrawn"
+	DidWhole       = "whole"
 )
 
 // Timing is how long the parts of events take that are waited for on purpose.
@@ -101,7 +109,7 @@ func ShortTiming() Timing {
 	return t
 }
 
-// Events are all kinds of events, in the order of the Kind constants.
+// Events are the usual kinds of events, in the order of the Kind constants.
 func Events(t Timing) []*Event {
 	return []*Event{
 		{KindSwitchover, t, (*course).switchover},
@@ -116,9 +124,18 @@ func Events(t Timing) []*Event {
 	}
 }
 
-// EventNamed is the one of Events that has the name, nil if there is none.
+// CommitEvents are further kinds, which are there to test resolve_commits.
+func CommitEvents(t Timing) []*Event {
+	return []*Event{
+		{KindCrashBackend, t, (*course).crashBackend},
+		{KindCrashInPlace, t, (*course).crashInPlace},
+		{KindQuorum, t, (*course).quorum},
+	}
+}
+
+// EventNamed is the one of Events or CommitEvents that has the name, nil if there is none.
 func EventNamed(name string, t Timing) *Event {
-	all := Events(t)
+	all := slices.Concat(Events(t), CommitEvents(t))
 	if i := slices.IndexFunc(all, func(e *Event) bool { return e.Name == name }); i >= 0 {
 		return all[i]
 	}

@@ -14,11 +14,7 @@ func (c *course) switchover() {
 }
 
 func (c *course) crash() {
-	kill := c.old.kill
-	if c.timing.Congested > 0 {
-		kill = c.old.killWithBytesInFlight
-	}
-	c.lose(DidKill, kill)
+	c.loseAbruptly(DidKill, c.old.kill)
 	c.hold(c.timing.Detect) // nobody has noticed
 	c.promote(c.best())
 	c.hold(c.timing.Dead) // the old primary is dead
@@ -101,4 +97,36 @@ func (c *course) slow() {
 	c.hold(c.timing.Slow) // the primary's replies are late
 	c.do(c.old, DidQuicken, late(0, 0))
 	c.hold(c.timing.SlowMax) // what was late is under way
+}
+
+// The postmaster ends all other processes and recovers, as it does after the OOM killer.
+func (c *course) crashBackend() {
+	before := c.old.Node.Processes()
+	c.loseAbruptly(DidKillBackend, func() error { return c.old.killBackend(c.ctx) })
+	c.do(c.old, DidStart, func() error { return c.old.awaitRecovery(c.ctx, before) })
+}
+
+func (c *course) crashInPlace() {
+	c.loseAbruptly(DidKill, c.old.kill)
+	c.hold(c.timing.Detect) // nobody has noticed
+	c.do(c.old, DidStart, func() error { return c.old.Node.Start(c.ctx) })
+}
+
+// Commits need both standbys, so either may be promoted. The first one has commits that still wait for the stalled one, and whoever
+// acknowledges those has lost them after the second failover.
+func (c *course) quorum() {
+	standbys := c.w.standbys()
+	first, stalled := standbys[0], standbys[1]
+	c.do(stalled, DidFreeze, stalled.Node.Freeze)
+	c.hold(c.timing.Detect) // commits wait
+	c.loseAbruptly(DidKill, c.old.kill)
+	c.do(stalled, DidKill, stalled.kill) // it must not read the WAL that waits in its socket
+	c.promote(first)
+	c.hold(c.timing.Believes) // the new primary has no standby
+	c.do(first, DidKill, first.kill)
+	c.do(stalled, DidStandby, func() error { return stalled.startWithHistoryOf(c.ctx, first) })
+	c.hold(c.timing.Dead) // there is no primary
+	c.promote(stalled)
+	c.rebuild(c.old)
+	c.rebuild(first)
 }

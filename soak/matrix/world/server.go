@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
+	"fencepost/soak/rig/try"
 )
 
 // Server is one of the cluster's servers, whatever its role.
@@ -68,6 +72,34 @@ func (s *Server) kill() error {
 	err := s.Node.Kill()
 	s.down()
 	return err
+}
+
+// killBackend kills the server process of a connection that it opens for the purpose.
+func (s *Server) killBackend(ctx context.Context) error {
+	conn, err := s.Node.Connect(ctx, "postgres")
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	return syscall.Kill(int(conn.PgConn().PID()), syscall.SIGKILL)
+}
+
+// awaitRecovery waits until the postmaster alone is left of the processes from before a crash, and takes connections again.
+func (s *Server) awaitRecovery(ctx context.Context, before []int) error {
+	return poll.Until(ctx, pollEvery, func() (bool, error) {
+		return len(pgcluster.Alive(before)) == 1 && s.Node.Exec(ctx, "SELECT") == nil, nil
+	})
+}
+
+// startWithHistoryOf starts a standby with the timeline history files of a dead server, as it would get them from a WAL archive. Otherwise
+// its promotion would take the number of that server's timeline again.
+func (s *Server) startWithHistoryOf(ctx context.Context, dead *Server) (err error) {
+	defer try.Catch(&err)
+	for _, file := range try.Get(filepath.Glob(filepath.Join(dead.Node.DataDir, "pg_wal", "*.history"))) {
+		copied := filepath.Join(s.Node.DataDir, "pg_wal", filepath.Base(file))
+		try.To(os.WriteFile(copied, try.Get(os.ReadFile(file)), 0o644))
+	}
+	return s.Node.Start(ctx)
 }
 
 func (s *Server) down() {

@@ -22,6 +22,7 @@ type Config struct {
 	Version     string // major version of PostgreSQL, "12" to "18"; "" for pgcluster.DefaultVersion
 	Standbys    int    // streaming standbys beside the primary, 1 or more
 	Synchronous bool   // a commit waits for one standby, whichever; with one standby alone a dead server stops all writes
+	Quorum      bool   // a commit waits for two standbys
 
 	Roles     []pgcluster.Role  // created beside the superuser
 	HBA       []string          // rules for these roles; none: they are trusted
@@ -83,6 +84,9 @@ func (c Config) options(upstream func(*pgcluster.Node) (string, error)) pgcluste
 	}
 	if c.Synchronous {
 		conf["synchronous_standby_names"] = "ANY 1 (*)"
+	}
+	if c.Quorum {
+		conf["synchronous_standby_names"] = "ANY 2 (*)"
 	}
 	maps.Copy(conf, c.Conf)
 	return pgcluster.Options{
