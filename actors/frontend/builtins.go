@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"time"
+
 	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/lane"
 	"fencepost/internal/outcome"
@@ -59,6 +61,31 @@ func (f *Frontend) checkNames(lost *loss, decision replay.Decision) {
 	f.session.pins = 0           // what they stood for is gone, and the decision ends the session
 	f.checkout.Target = lane.Any // a standby knows the names too, so the client need not wait for a failover
 	f.replayRequest(lost, recovery.Plan{Names: lost.request.Builtins.Names})
+}
+
+// mayYetCheckNames reports whether the client would get 08007 only because its replay has found no server, and there is no catalog.
+func (l *loss) mayYetCheckNames() bool {
+	if !l.is(recovering) || l.postponed != nil || l.outcome != replay.Unknown {
+		return false
+	}
+	return l.request.Builtins != nil && !l.request.Builtins.AreUnique
+}
+
+// lastChance is how long a request that has waited in vain for a primary waits for any other server.
+const lastChance = time.Second
+
+// checkNamesWithoutPrimary sends the refused checkout again, for a standby.
+func (f *Frontend) checkNamesWithoutPrimary() {
+	lost, c := f.loss, f.checkout
+	lost.stopRecovery()
+	lost.postponed = &replay.Decision{Action: replay.FailStatement, Reason: replay.NoServer}
+	f.req++
+	c.Req = f.req
+	c.Target = lane.Any
+	c.Enqueued = f.loop.Now()
+	c.Deadline = c.Enqueued.Add(lastChance)
+	f.root.Send(f.lane, &c.Checkout)
+	f.spawnRecovery(recovery.Plan{Names: lost.request.Builtins.Names})
 }
 
 // namesChecked hears that the names can only mean built-in objects.

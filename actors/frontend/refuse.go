@@ -27,6 +27,10 @@ func (f *Frontend) refused(m *lane.Refused) {
 	}
 	e := m.Err
 	f.traceWait(f.requested, nil, e)
+	if f.loss.mayYetCheckNames() {
+		f.checkNamesWithoutPrimary()
+		return
+	}
 	if f.deps.Settings.Load().LikePgBouncer && pgerr.LoginDenied(e.Code) {
 		e = e.Fatal()
 	}

@@ -140,3 +140,25 @@ func TestLostBuiltinsWithoutServer(t *testing.T) {
 		Should(t, c.Expect(want))
 	}
 }
+
+// No new primary comes, and there is no copy of the catalog, so a standby checks the names.
+func TestLostBuiltinsWithoutPrimary(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	g.Set(`session_isolation = "text"`)
+	clients := map[*Raw]string{MustLogin(t, g.Transaction()): "E[08006] Z[I]", MustLogin(t, g.Session()): "E[08006] EOF"}
+	for _, at := range []Place{g.Transaction(), g.Session()} { // The wait for a standby is short, so each pool has a connection ready.
+		reader := MustLogin(t, at, "options", "-c fencepost.target=standby")
+		reader.Asks(t, healthCheck, "t")
+		reader.Terminate()
+	}
+	for c := range clients {
+		Must(t, c.Send(Query(healthCheck+", pg_sleep(600)")))
+	}
+	g.Eventually(len(clients), "wait_event = 'PgSleep'")
+	g.Set(`failover_max_reconnect = "2s"`)
+	Must(t, g.Nodes[0].Kill())
+	for c, want := range clients {
+		Should(t, c.Expect(want))
+	}
+}
