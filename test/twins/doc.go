@@ -14,6 +14,7 @@
 //	standby.go    scripts and subjects for reads = "fresh"
 //	rig.go        the server, Fencepost, and the two databases (database.go), which serve many scripts
 //	session.go    a client on top of soak/raw; ledger.go: what it has prepared, and what may have changed since
+//	reports.go    what is compared of its ParameterStatus messages
 //	through.go    the run through Fencepost, which is recorded
 //	locks.go      a client that watches that run for locks which no direct connection would hold
 //	direct.go     the run on connections of their own, which is held against the record

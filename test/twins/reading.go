@@ -125,7 +125,7 @@ func (r *replay) prepareFor(step int) (err error) {
 		}
 		synced := !c.midBatch
 		c.midBatch = true
-		own, reports := try.Get(settingsOf(c)), c.reports
+		own := try.Get(settingsOf(c))
 		if !reading.anew {
 			try.To(setLocally(c, r.settings[at]))
 		}
@@ -134,7 +134,6 @@ func (r *replay) prepareFor(step int) (err error) {
 			return errNoReading
 		}
 		try.To(setLocally(c, own))
-		c.reports = reports // Before PostgreSQL 14, the server has reported both changes.
 		if synced {
 			try.Get(c.exchange(Message{Kind: syncs}))
 			c.midBatch = false

@@ -22,10 +22,7 @@ type client struct {
 	patience time.Duration // for the answers to one write
 	deadline time.Time     // for the answers to the last write
 	skipping bool          // after an error the server answers nothing before a Sync
-
-	// heard has the last ParameterStatus of each setting. reports are those since the last ReadyForQuery that have changed a value.
-	heard   map[string]string
-	reports []pgproto3.ParameterStatus
+	reports  *reports
 }
 
 // answer is what the server said to one message.
@@ -46,7 +43,7 @@ func login(addr, database string, startup map[string]string, patience time.Durat
 	if err != nil {
 		return nil, fmt.Errorf("login to %s: %w", database, err)
 	}
-	return &client{ledger: newLedger(), conn: conn, patience: patience, heard: maps.Clone(conn.Params)}, nil
+	return &client{ledger: newLedger(), conn: conn, patience: patience, reports: newReports(conn.Params)}, nil
 }
 
 // write sends messages, and more after them, in one piece.
@@ -137,7 +134,7 @@ func (c *client) readOne(m Message) (a answer, err error) {
 		if err != nil {
 			return a, err
 		}
-		a.lines = append(a.lines, c.followReports(reply)...)
+		a.lines = append(a.lines, c.reports.follow(reply)...)
 		if last := a.take(reply); a.status != 0 || last && !m.endsBatch() {
 			c.skipping = !a.ok && a.status == 0
 			return a, nil
@@ -145,32 +142,11 @@ func (c *client) readOne(m Message) (a answer, err error) {
 	}
 }
 
-// followReports returns, for a ReadyForQuery, a line for each ParameterStatus of its request. A server may report a setting anywhere in
-// the request, and may repeat a value, so only the changes of each setting and their order are compared.
-func (c *client) followReports(reply pgproto3.BackendMessage) (lines []string) {
-	switch r := reply.(type) {
-	case *pgproto3.ParameterStatus:
-		// The spelling of this list may differ. isRespelledList checks it in the values at the end of the step.
-		value := strings.Replace(r.Value, spacedList, compactList, 1)
-		if value != strings.Replace(c.heard[r.Name], spacedList, compactList, 1) {
-			c.reports = append(c.reports, pgproto3.ParameterStatus{Name: r.Name, Value: value})
-		}
-		c.heard[r.Name] = r.Value
-	case *pgproto3.ReadyForQuery:
-		slices.SortStableFunc(c.reports, func(a, b pgproto3.ParameterStatus) int { return strings.Compare(a.Name, b.Name) })
-		for _, report := range c.reports {
-			lines = append(lines, "changed "+report.Name+" to "+report.Value)
-		}
-		c.reports = nil
-	}
-	return lines
-}
-
 // take adds a reply to an answer, and reports whether it is of a kind that ends the answer to an extended message.
 func (a *answer) take(reply pgproto3.BackendMessage) (last bool) {
 	say := func(format string, args ...any) { a.lines = append(a.lines, fmt.Sprintf(format, args...)) }
 	switch r := reply.(type) {
-	case *pgproto3.ParameterStatus: // followReports has it
+	case *pgproto3.ParameterStatus: // client.reports has it
 	case *pgproto3.NoticeResponse:
 		say("%s %s %s (detail %q, hint %q)", r.Severity, r.Code, r.Message, r.Detail, r.Hint)
 	case *pgproto3.DataRow:
