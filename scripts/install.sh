@@ -14,6 +14,7 @@ have_chromium() { command -v chromium >/dev/null; }
 have_java() { command -v javac >/dev/null && command -v mvn >/dev/null; }
 have_node() { command -v npm >/dev/null; }
 have_managers() { command -v patroni >/dev/null && command -v etcd >/dev/null && [ -x /usr/lib/postgresql/15/bin/repmgr ] && [ -e /usr/lib/postgresql/15/lib/pgautofailover.so ]; }
+have_set-user() { [ -e /usr/lib/postgresql/15/lib/set_user.so ]; }
 have_git() { command -v git >/dev/null; }
 have_psycopg() { /usr/bin/python3 -c 'import psycopg' 2>/dev/null; }
 have_django() { /usr/bin/python3 -c 'import django, psycopg2' 2>/dev/null; }
@@ -36,6 +37,7 @@ packages_of() {
 	java) echo default-jdk-headless maven ;;
 	node) echo npm ;;
 	managers) echo patroni python3-etcd python3-consul etcd-server pg-auto-failover-cli postgresql-15-auto-failover postgresql-15-repmgr ;;
+	set-user) echo postgresql-15-set-user ;;
 	gcc) echo gcc libc6-dev ;;
 	pam) echo libpam0g-dev ;;
 	pam-wrapper) echo libpam-wrapper ;;

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"fencepost/actors/backend/session"
 	"fencepost/internal/outcome"
@@ -19,6 +20,7 @@ import (
 type receipts struct {
 	// server is the zero value if the connection can give no receipts.
 	server   outcome.Server
+	limits   outcome.Limits
 	exchange outcome.Exchange
 	// isReading is set once the exchange has been given a message. Answers to a prelude, and the rest of an earlier message, come first.
 	isReading bool
@@ -27,10 +29,42 @@ type receipts struct {
 	// isPrepared is set while the server has the receipt's statement. unprepared counts the receipts that were taken without it.
 	isPrepared bool
 	unprepared int
+	// failedAt is when a receipt has last failed for another reason than the client's cancel.
+	failedAt time.Time
+	// problem is that of the last exchange, until TakeReceiptProblem.
+	problem outcome.Problem
+}
+
+// pauseAfterFailure is how long a connection takes no receipts after one has failed. The cause, such as a very short statement_timeout,
+// would otherwise fail the next write too.
+const pauseAfterFailure = time.Minute
+
+// AvoidsReceipts reports whether requests must now run as the client sends them.
+func (b *Backend) AvoidsReceipts() bool {
+	return b.loop.Now().Before(b.receipts.failedAt.Add(pauseAfterFailure))
+}
+
+// TakeReceiptProblem returns, once, why the last exchange has brought no receipt.
+func (b *Backend) TakeReceiptProblem() outcome.Problem {
+	problem := b.receipts.problem
+	b.receipts.problem = outcome.NoProblem
+	return problem
+}
+
+func (b *Backend) noteReceiptProblem(problem outcome.Problem) {
+	if problem == outcome.ReceiptFailed {
+		if b.holding.wantsCancel {
+			return
+		}
+		b.receipts.failedAt = b.loop.Now()
+	}
+	b.receipts.problem = problem
 }
 
 // NoteServer keeps the result of outcome.ServerQuery for the life of the connection.
-func (b *Backend) NoteServer(server outcome.Server) { b.receipts = &receipts{server: server} }
+func (b *Backend) NoteServer(server outcome.Server, limits outcome.Limits) {
+	b.receipts = &receipts{server: server, limits: limits}
+}
 
 // Server returns what NoteServer was given, if it was called.
 func (b *Backend) Server() (server outcome.Server, isNoted bool) {
@@ -47,7 +81,7 @@ func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, h
 	if form != outcome.PlainCommit && !b.receipts.isPrepared {
 		b.receipts.unprepared++
 	}
-	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude()}
+	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude(), Limits: b.receipts.limits}
 	return b.receipts.exchange.Begin(out, form, message, options)
 }
 
@@ -56,6 +90,9 @@ const prepareReceiptAfter = 100
 
 // WantsPreparedReceipt reports whether outcome.Preparation is due.
 func (b *Backend) WantsPreparedReceipt() bool { return b.receipts.unprepared >= prepareReceiptAfter }
+
+// ReceiptPreparation is the outcome.Preparation for this connection.
+func (b *Backend) ReceiptPreparation() []byte { return outcome.Preparation(b.receipts.limits) }
 
 // NotePreparation takes the result of outcome.Preparation.
 func (b *Backend) NotePreparation(hasSucceeded bool) {
@@ -148,7 +185,11 @@ func (b *Backend) feedMessage(p []byte) (n int) {
 		r.isReading = true
 		r.exchange.Expect(b.tracker.Outstanding())
 	}
+	hadProblem := r.exchange.Problem() != outcome.NoProblem
 	b.writeForExchange(r.exchange.Take(m))
+	if !hadProblem && r.exchange.Problem() != outcome.NoProblem {
+		b.noteReceiptProblem(r.exchange.Problem())
+	}
 	if !fragment.Last && !r.exchange.Spill(m) {
 		b.endGarbled(fmt.Errorf("%w: a very long answer to the query for the transaction ID", errDesync))
 	}
@@ -179,9 +220,14 @@ func (b *Backend) skipExchange() {
 	}
 }
 
+// exchangeNeedsReading reports whether a pause would delay a commit that is held back, while reading on would not add to the client's queue.
+func (b *Backend) exchangeNeedsReading() bool {
+	return b.readsForExchange() && (b.InPrelude() || b.receipts.exchange.NeedsReading())
+}
+
 // commitWithoutReceipt is called when the client does not take its rows, after which the receipt would come.
 func (b *Backend) commitWithoutReceipt() {
-	if b.readsForExchange() && b.receipts.isReading {
+	if b.readsForExchange() && !b.InPrelude() {
 		b.writeForExchange(b.receipts.exchange.StopWaiting())
 	}
 }

@@ -135,8 +135,8 @@ func (l *lease) noteSessionAnswers(seen *backend.Seen) {
 	if session.changes != nil {
 		session.changes.Answered(seen.Set, l.backend.Tracker().AtRest())
 	}
-	if seen.Failed && l.receipts != nil {
-		l.receipts.statements.Failed()
+	if l.receipts != nil {
+		l.noteAnswersForReceipts(seen)
 	}
 	if seen.ParamsChanged {
 		session.Params = l.backend.Params()
@@ -176,6 +176,7 @@ func (f *Frontend) requestsAnswered(n int) {
 	case status == wire.TxIdle && l.timesTransaction:
 		f.countTransaction(now.Sub(f.txBegan))
 		f.txBegan = now
+		l.waited = 0
 		l.timesTransaction = l.outlastsTransaction()
 	case status != wire.TxIdle && f.mode == Statement && !f.loss.is(guarded):
 		f.fail(pgerr.StatementMode())

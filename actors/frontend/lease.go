@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"time"
+
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane/pool"
@@ -71,6 +73,8 @@ type lease struct {
 
 	// number tells this lease from all others on its loop. Messages that may arrive after its end carry it.
 	number uint64
+	// waited is how long the present transaction has waited for the connection.
+	waited time.Duration
 	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.
 	unsentAfterPrelude int
 	replay             replayProgress // replay.go
@@ -236,7 +240,7 @@ func (l *lease) inTransaction() bool { return l.backend.Tracker().Status() != wi
 func (l *lease) blocksClient(atBoundary bool) bool {
 	b := l.backend
 	switch {
-	case l.awaitsAnswers, l.timeout.cancelIsUnderWay:
+	case l.awaitsAnswers, l.awaitsReader(), l.timeout.cancelIsUnderWay:
 		return true
 	case b.Queued() > 0, b.InPrelude():
 		return true

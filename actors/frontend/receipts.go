@@ -25,6 +25,8 @@ type receiptTaker struct {
 	syncIsTaken bool
 	// isInRequest is set from a request's first message until its last.
 	isInRequest bool
+	// awaitsReader is set from the moment when a write waits for the client to read its earlier answers until the next pass.
+	awaitsReader bool
 	// isSecondRun is set while the present request is one that has lost a connection before.
 	isSecondRun bool
 }
@@ -47,10 +49,14 @@ func (f *Frontend) followRequest() {
 	l := f.lease
 	tracker := l.backend.Tracker()
 	l.noteExchange()
+	l.receipts.awaitsReader = false
 	if tracker.AtRest() {
 		l.receipts.BeginRequest(tracker.Status())
 		l.receipts.isInRequest = false
 		l.receipts.isSecondRun = f.loss != nil
+		if l.backend.AvoidsReceipts() {
+			l.receipts.LoseTrack()
+		}
 		return
 	}
 	// asyncpg has a statement described before it binds it in the same batch. What follows can run elsewhere like a request of its own.
@@ -75,11 +81,26 @@ func (r *relayPass) waitForReceipts(m request.Message) {
 		r.waits = true
 	case !taker.isInRequest && tracker.OwesReady() && r.nextRequestWantsRest():
 		r.waitForAnswers()
+	case !taker.isInRequest && r.firstWriteMustWait() && r.nextRequestWantsRest():
+		r.waits = true
+		taker.awaitsReader = true
 	case m.Type == wire.MsgExecute && taker.IsCommit(m.Portal()):
 		if taker.CommitWantsAnswers() && tracker.Open(wire.MsgExecute) {
 			r.flushAndWait()
 		}
 	}
+}
+
+// firstWriteMustWait reports whether a transaction must not begin to write, because the client has not read its earlier answers. The rest
+// of the transaction would wait for that with the write's locks. A server that cannot send does not begin the next request either.
+func (l *lease) firstWriteMustWait() bool {
+	isFirstOfLease := l.backend.HasPrelude() || l.receipts.isSecondRun
+	return l.conn.Queued() > 0 && !l.receipts.MayHaveWritten() && !isFirstOfLease
+}
+
+// awaitsReader reports whether the client's next request is such a write.
+func (l *lease) awaitsReader() bool {
+	return l.receipts != nil && l.receipts.awaitsReader && l.conn.Queued() > 0
 }
 
 // nextRequestWantsRest reads ahead in a pipeline.

@@ -1,11 +1,13 @@
 package frontend
 
 import (
+	"fencepost/actors/backend"
 	"fencepost/internal/outcome"
 	"fencepost/internal/wire"
 )
 
-// This file makes a server connection ready for the receipts of resolve_commits, at the beginning of a lease.
+// This file makes a server connection ready for the receipts of resolve_commits, at the beginning of a lease. It also warns
+// of a connection that gives none.
 
 // prepareReceipts is a step between the grant and the client's first request. It goes on with verifyLoginThenCarry.
 func (f *Frontend) prepareReceipts() {
@@ -19,7 +21,7 @@ func (f *Frontend) prepareReceipts() {
 		f.ask(ownSQL(beforeRequest, outcome.ServerQuery, (*Frontend).serverDescribed))
 		return
 	case b.WantsPreparedReceipt() && f.mayPrepareReceipt():
-		f.ask(&ownQuery{purpose: beforeRequest, messages: outcome.Preparation, limit: maxAnswers, then: (*Frontend).receiptPrepared})
+		f.ask(&ownQuery{purpose: beforeRequest, messages: b.ReceiptPreparation(), limit: maxAnswers, then: (*Frontend).receiptPrepared})
 		return
 	case server != outcome.Server{}:
 		l.receipts = f.leases.receiptTaker()
@@ -42,15 +44,34 @@ func (f *Frontend) receiptPrepared(answers []byte) {
 
 func (f *Frontend) serverDescribed(answers []byte) {
 	b := f.lease.backend
-	server, obstacle := outcome.ReadServer(wire.Rows(answers), b.Login().PID)
+	server, limits, obstacle := outcome.ReadServer(wire.Rows(answers), b.Login().PID)
 	if obstacle != "" {
-		if count, isDue := f.sessions.noReceipts.Due(f.loop.Now()); isDue {
-			f.about(f.deps.Log.Warn()).Str("host", b.Host()).Str("reason", obstacle).Int("connections", count).
-				Msg("resolve_commits has no effect on this server connection")
-		}
+		f.lease.warnOfNoReceipts(obstacle)
 	}
-	b.NoteServer(server)
+	b.NoteServer(server, limits)
 	f.prepareReceipts()
+}
+
+// noteAnswersForReceipts notes what a chunk of answers means for later receipts.
+func (l *lease) noteAnswersForReceipts(seen *backend.Seen) {
+	if seen.Failed {
+		l.receipts.statements.Failed()
+	}
+	switch l.backend.TakeReceiptProblem() {
+	case outcome.ReceiptRefused:
+		l.warnOfNoReceipts("the role may not call txid_current_if_assigned(), pg_current_wal_insert_lsn() or pg_my_temp_schema()")
+	case outcome.ReceiptFailed:
+		l.warnOfNoReceipts("the query for the transaction ID has failed, and is left out for a minute")
+	}
+}
+
+func (l *lease) warnOfNoReceipts(reason string) {
+	count, isDue := l.sessions.noReceipts.Due(l.loop.Now())
+	if !isDue {
+		return
+	}
+	l.about(l.deps.Log.Warn()).Str("host", l.backend.Host()).Str("reason", reason).Int("connections", count).
+		Str("effect", "the outcome of a lost commit stays unknown").Msg("resolve_commits has no effect on this server connection")
 }
 
 // receiptTaker returns one that has seen nothing.

@@ -39,13 +39,9 @@ func (l *lease) InOwnTransaction() bool { return l.replay.inOwnTransaction }
 
 // replayRequest ends the lease, and waits for another connection for the request, which must be back in the stash.
 func (f *Frontend) replayRequest(lost *loss, plan recovery.Plan) {
-	var waitedBefore time.Duration
-	if !f.session.inSessionMode {
-		waitedBefore = f.timeOf(f.txBegan).Sub(f.checkout.Enqueued)
-	}
 	f.loss = lost
 	f.checkout.Enqueued = f.loop.Now()
-	f.checkout.Deadline = f.replayDeadline(waitedBefore)
+	f.checkout.Deadline = f.replayDeadline(f.lease.waited)
 	f.waitAgain()
 	f.spawnRecovery(plan)
 }

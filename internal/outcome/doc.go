@@ -8,8 +8,10 @@
 //	statement.go  what a statement means for a commit
 //	follower.go   follows a client's statements, and says when a receipt is due
 //	exchange.go   takes one receipt among the client's messages, and hides that from the client (forms.go has the messages)
+//	limits.go     the settings that end a held commit's locks if our machine vanishes
 //	witness.go    remembers what the monitors have seen of promotions, and runs.go of restarts
 //	inquiry.go    the queries to the present primary
 //	level.go      what synchronous_commit demands, and the query that waits for it
+//	orphan.go     the query that ends the process of a lost connection
 //	verdict.go    the decision
 package outcome

@@ -3,6 +3,7 @@ package outcome
 import (
 	"slices"
 
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -21,7 +22,7 @@ type Exchange struct {
 	asking *receiptMessages
 	// endsWithReady is false for the Execute of a COMMIT that no Sync has followed yet.
 	endsWithReady bool
-	// owed counts the messages of a batch that the server must answer before the next step.
+	// owed counts the messages of a batch, or the statements of the beginning, that the server must answer before the next step.
 	owed int
 	// withheld is what the server gets when the receipt has arrived.
 	withheld []byte
@@ -32,13 +33,29 @@ type Exchange struct {
 	// ending is the last CommandComplete, if any, and what has followed it. It always waits, because a client may take it for the commit.
 	ending []byte
 	tagLen int
+	// description is a RowDescription that waits for the first row or the tag, if describesLate is set.
+	description   []byte
+	describesLate bool
 
 	receipt     Receipt
 	hasReceipt  bool
 	changedRows bool
 	mayCommit   bool
 	hasFailed   bool
+	problem     Problem
 }
+
+// Problem says why the server has given no receipt for statements that have succeeded.
+type Problem uint8
+
+// The problems.
+const (
+	NoProblem Problem = iota
+	// ReceiptRefused says that the role may not call the receipt's functions. The transaction is unharmed.
+	ReceiptRefused
+	// ReceiptFailed says that one of our queries has failed, and with it the transaction.
+	ReceiptFailed
+)
 
 type step uint8
 
@@ -58,17 +75,17 @@ type Options struct {
 	IsPrepared bool
 	// MayBeSkipped says that messages without a Sync come first. If they fail, the server must meet no Sync that the client has not sent.
 	MayBeSkipped bool
+	// Limits are those that ReadServer has returned for the connection.
+	Limits Limits
 }
 
 // Begin starts an exchange, and appends to out what the server gets in place of the client's message. That is a Query, a Sync, or the
 // Execute of a COMMIT together with its Sync if it has one.
 func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byte {
-	*x = Exchange{form: form, step: running, withheld: x.withheld[:0], answers: x.answers[:0], ending: x.ending[:0]}
+	*x = Exchange{form: form, step: running, withheld: x.withheld[:0], answers: x.answers[:0], ending: x.ending[:0], description: x.description[:0]}
 	x.isHolding = o.HoldsAnswers
-	x.asking = &unpreparedReceipt
-	if mustAddNoSync := o.MayBeSkipped && form.usesQuery(); o.IsPrepared && !mustAddNoSync {
-		x.asking = &preparedReceipt
-	}
+	mustAddNoSync := o.MayBeSkipped && form.usesQuery()
+	x.asking = receiptFor(form, o.Limits, o.IsPrepared && !mustAddNoSync)
 	for m := range wire.Messages(message) {
 		x.endsWithReady = m.Type != wire.MsgExecute
 	}
@@ -77,8 +94,15 @@ func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byt
 		return append(append(out, message...), x.asking.request...)
 	case BeforeSync:
 		return append(append(out, x.asking.batch...), message...)
+	case QueryAsBatch:
+		x.owed = batchOfQueryCount
+		x.describesLate = !sqltext.StreamsRows(message[wire.HeaderSize : len(message)-1])
+		x.withheld = append(x.withheld, syncMessage...)
+		out = appendAsBatch(out, message)
+		return append(append(out, x.asking.batch...), flushMessage...)
 	case AroundQuery:
 		x.step = beginning
+		x.owed = beginningCount
 		x.withheld = append(x.withheld, commitQuery...)
 		out = append(out, beginWithoutSync...)
 		return append(append(out, message...), x.asking.request...)
@@ -99,7 +123,7 @@ func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byt
 
 // Expect must be called before the first Take. unanswered counts the client's open messages, including those that Begin was given.
 func (x *Exchange) Expect(unanswered int) {
-	if x.form.usesQuery() || x.step != running {
+	if x.form.answersQuery() || x.step != running {
 		return
 	}
 	x.owed = unanswered - 1
@@ -111,7 +135,7 @@ func (x *Exchange) Expect(unanswered int) {
 
 // Skip ends an exchange whose messages the server skips because of an earlier error. It returns what the server must still get.
 func (x *Exchange) Skip() (toServer []byte) {
-	if x.step == running && !x.form.usesQuery() {
+	if x.step == running && !x.form.answersQuery() {
 		toServer = x.withheld
 	}
 	x.step = over
@@ -142,9 +166,7 @@ func (x *Exchange) Take(m wire.Message) (toServer []byte) {
 	case m.Type == wire.MsgParameterStatus, m.Type == wire.MsgNotificationResponse:
 		x.ending = append(x.ending, m.Whole...)
 	case x.step == beginning:
-		if m.Type == wire.MsgCommandComplete {
-			x.step = running
-		}
+		x.takeBeginning(m)
 	case x.step == running:
 		x.takeClientsAnswer(m)
 	case x.step == receipting:
@@ -165,18 +187,49 @@ func (x *Exchange) Take(m wire.Message) (toServer []byte) {
 // not for the client.
 func (x *Exchange) Spill(m wire.Message) bool {
 	x.isHolding = false
-	if m.Type == wire.MsgParameterStatus || x.step == finishing && x.form != AroundQuery {
+	if m.Type == wire.MsgParameterStatus || x.step == finishing && !x.form.isAutocommitQuery() {
 		x.closeEnding()
 	}
 	return len(x.answers) >= len(m.Whole) && slices.Equal(x.answers[len(x.answers)-len(m.Whole):], m.Whole)
 }
 
-func (x *Exchange) takeClientsAnswer(m wire.Message) {
-	if m.Type == wire.MsgReadyForQuery {
-		x.step = receipting
-		return
+func (x *Exchange) takeBeginning(m wire.Message) {
+	if m.Type == wire.MsgCommandComplete {
+		x.owed--
 	}
+	if x.owed == 0 {
+		x.step = running
+	}
+}
+
+func (x *Exchange) takeClientsAnswer(m wire.Message) {
+	switch {
+	case m.Type == wire.MsgReadyForQuery:
+		x.step = receipting
+	case m.Type == wire.MsgRowDescription && x.describesLate:
+		x.description = append(x.description, m.Whole...)
+	case x.form == QueryAsBatch && answersOnlyBatches(m.Type):
+	default:
+		x.keepAnswer(m)
+	}
+	if !x.form.usesQuery() && EndsAnswer(m.Type) {
+		x.owed--
+		x.awaitReceiptIfNext()
+	}
+}
+
+func answersOnlyBatches(messageType byte) bool {
+	switch messageType {
+	case wire.MsgParseComplete, wire.MsgBindComplete, wire.MsgCloseComplete, wire.MsgNoData:
+		return true
+	}
+	return false
+}
+
+func (x *Exchange) keepAnswer(m wire.Message) {
 	x.closeEnding()
+	x.answers = append(x.answers, x.description...)
+	x.description = x.description[:0]
 	switch m.Type {
 	case wire.MsgCommandComplete, wire.MsgPortalSuspended, wire.MsgEmptyQueryResponse:
 		x.changedRows = reportsChangedRows(m.Body)
@@ -187,10 +240,6 @@ func (x *Exchange) takeClientsAnswer(m wire.Message) {
 		}
 	default:
 		x.answers = append(x.answers, m.Whole...)
-	}
-	if !x.form.usesQuery() && EndsAnswer(m.Type) {
-		x.owed--
-		x.awaitReceiptIfNext()
 	}
 }
 
@@ -206,17 +255,26 @@ func (x *Exchange) takeReceipt(m wire.Message) (toServer []byte) {
 	case m.Type == wire.MsgDataRow:
 		x.receipt, x.hasReceipt = parseReceipt(m.Body)
 		x.receipt.FollowsChange = x.changedRows
-	case m.Type == wire.MsgReadyForQuery && x.form == AfterQuery:
-		x.finish(m)
 	case m.Type == wire.MsgReadyForQuery:
-		return x.release() // after an error the server takes the COMMIT for a ROLLBACK
+		return x.endReceipt(m)
 	case !x.form.usesQuery():
 		x.owed--
 		if x.owed == 0 {
-			return x.release()
+			return x.endReceipt(m)
 		}
 	}
 	return nil
+}
+
+func (x *Exchange) endReceipt(last wire.Message) (toServer []byte) {
+	if !x.hasReceipt && !x.hasFailed {
+		x.problem = ReceiptRefused
+	}
+	if x.form == AfterQuery {
+		x.finish(last)
+		return nil
+	}
+	return x.release() // after an error the server takes a COMMIT for a ROLLBACK
 }
 
 func (x *Exchange) release() (toServer []byte) {
@@ -247,7 +305,7 @@ func (x *Exchange) takeNotice(m wire.Message) {
 		x.closeEnding()
 		x.answers = append(x.answers, m.Whole...)
 		x.isHolding = false
-	case x.form == AroundQuery: // a Query runs its deferred triggers before it sends its last tag
+	case x.form.isAutocommitQuery(): // a Query runs its deferred triggers before it sends its last tag
 		x.answers = append(x.answers, m.Whole...)
 	default:
 		x.ending = append(x.ending, m.Whole...)
@@ -260,7 +318,10 @@ func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
 		return nil
 	}
 	x.hasFailed = true
-	if x.form.usesQuery() && x.step != running { // a statement of a Query has either a tag or an error
+	if x.step == receipting {
+		x.problem = ReceiptFailed
+	}
+	if x.form.answersQuery() && x.step != running { // a statement of a Query has either a tag or an error
 		x.ending = slices.Delete(x.ending, 0, x.tagLen)
 		x.tagLen = 0
 	} else {
@@ -270,7 +331,7 @@ func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
 	switch {
 	case x.step == beginning:
 		x.step = finishing
-		if x.asking == &preparedReceipt { // that ends with a Sync
+		if x.asking == preparedLimitsAndReceipt { // that ends with a Sync
 			return nil
 		}
 		return syncMessage
@@ -329,6 +390,15 @@ func (x *Exchange) MayCommit() bool { return x.mayCommit }
 func (x *Exchange) HasStoppedWaiting() bool {
 	return x.mayCommit && (x.step == running || x.step == receipting)
 }
+
+// NeedsReading reports whether the server must be read although the client takes nothing. What it sends then is bounded by MaxHeld.
+func (x *Exchange) NeedsReading() bool {
+	holdsCommit := len(x.withheld) > 0 && (x.step == running || x.step == receipting)
+	return x.step == beginning || holdsCommit && x.isHolding
+}
+
+// Problem returns why there is no receipt, if the client's statements are not the reason.
+func (x *Exchange) Problem() Problem { return x.problem }
 
 // HasFailed reports whether the server has sent an error.
 func (x *Exchange) HasFailed() bool { return x.hasFailed }

@@ -32,7 +32,7 @@ func (p *clientPlayer) play(w *script.Words) []string {
 	statement := describe(text)
 	switch w.Verb {
 	case "query":
-		return p.send(p.follower.Query(statement, text), wire.AppendQuery(nil, string(text)))
+		return p.send(p.follower.Query(statement, append(text, 0)), wire.AppendQuery(nil, string(text)))
 	case "execute":
 		p.follower.Bind(nil, statement, text)
 		p.unanswered++
@@ -103,9 +103,13 @@ func serverMessage(word string) wire.Message {
 }
 
 func spell(p []byte) string {
+	p = bytes.ReplaceAll(p, limitsAndReceipt[AllLimits].request, wire.AppendQuery(nil, "limits;receipt"))
+	p = bytes.ReplaceAll(p, runOnce(limitsName, AllLimits.Query()), encode(&pgproto3.Execute{Portal: "limits"}))
+	p = bytes.ReplaceAll(p, runPrepared(limitsName), encode(&pgproto3.Execute{Portal: "limits"}))
 	p = bytes.ReplaceAll(p, unpreparedReceipt.request, wire.AppendQuery(nil, "receipt"))
 	p = bytes.ReplaceAll(p, unpreparedReceipt.batch, encode(&pgproto3.Execute{Portal: "receipt"}))
 	p = bytes.ReplaceAll(p, runReceipt, encode(&pgproto3.Execute{Portal: "prepared"}))
+	p = bytes.ReplaceAll(p, afterParseOfQuery, encode(&pgproto3.Execute{}))
 	p = bytes.ReplaceAll(p, beginWithoutSync, encode(&pgproto3.Execute{Portal: "BEGIN"}))
 	var words []string
 	for m := range wire.Messages(p) {
@@ -128,14 +132,14 @@ func TestLongNoticeAtCommitIsPassedOn(t *testing.T) {
 
 func TestExchangeDoesNotAllocate(t *testing.T) {
 	var answers []wire.Message
-	for word := range strings.FieldsSeq("1 2 C:BEGIN C:INSERT_0_1 Z:T T receipt C:SELECT_1 Z:T C:COMMIT Z:I") {
+	for word := range strings.FieldsSeq("1 2 3 T D:row C:INSERT_0_1 2 C:SELECT_0 3 2 receipt C:SELECT_1 3 Z:I") {
 		answers = append(answers, serverMessage(word))
 	}
-	query := wire.AppendQuery(nil, "insert into t values (1)")
+	query := wire.AppendQuery(nil, "insert into t values (1) returning a")
 	var x Exchange
 	var out []byte
 	allocations := testing.AllocsPerRun(100, func() {
-		out = x.Begin(out[:0], AroundQuery, query, Options{HoldsAnswers: true})
+		out = x.Begin(out[:0], QueryAsBatch, query, Options{HoldsAnswers: true, IsPrepared: true})
 		for _, m := range answers {
 			x.Take(m)
 		}

@@ -72,10 +72,13 @@ func (f *Follower) MissReads() {
 // InBlock reports whether the messages so far leave a transaction block open, if all of them succeed.
 func (f *Follower) InBlock() bool { return f.inBlock }
 
+// MayHaveWritten reports whether the open transaction may have written.
+func (f *Follower) MayHaveWritten() bool { return f.transaction.Risks&MayWrite != 0 }
+
 // WantsRest reports whether a request with this statement should wait until the server has answered all earlier requests.
 func (f *Follower) WantsRest(s Statement) bool {
 	if s.Class == Commit {
-		return f.transaction.Risks&MayWrite != 0
+		return f.MayHaveWritten()
 	}
 	return s.Risks&MayWrite != 0 && !f.transaction.isSettled()
 }
@@ -87,6 +90,8 @@ func (f *Follower) Query(s Statement, text []byte) (form Form) {
 	case !f.isCertain:
 	case s.Class == Commit:
 		form = f.commitForm(HoldCommitQuery)
+	case s.Class == Write && !f.inBlock && sqltext.FitsParse(text):
+		form = QueryAsBatch
 	case s.Class == Write && !f.inBlock:
 		form = AroundQuery
 	case s.Class == Write && f.transaction.needsReceipt():
@@ -122,7 +127,7 @@ func (f *Follower) IsCommit(portal []byte) bool {
 
 // CommitWantsAnswers reports whether the Execute of that COMMIT should wait until the server has answered all before it.
 func (f *Follower) CommitWantsAnswers() bool {
-	return f.hasUtility && f.transaction.Risks&MayWrite != 0
+	return f.hasUtility && f.MayHaveWritten()
 }
 
 // Execute notes an Execute.
@@ -173,7 +178,7 @@ func (f *Follower) commitForm(holding Form) Form {
 		return NoExchange
 	case !f.transaction.needsLastReceipt() && !f.hasOtherWork:
 		return PlainCommit
-	case f.transaction.Risks&MayWrite != 0:
+	case f.MayHaveWritten():
 		return holding
 	}
 	return NoExchange
@@ -209,6 +214,11 @@ func (f *Follower) run(s Statement, form Form) {
 		if form == NoExchange { // otherwise Exchanged does this, when the outcome is known
 			f.endTransaction()
 			f.isCertain = false
+		}
+	case Write:
+		// Outside a transaction block an extension may commit a command at once, as TimescaleDB does for a continuous aggregate.
+		if s.IsCommand && !f.inBlock && form != AroundQuery {
+			f.transaction.Risks |= MayActOutside | ActsOutside
 		}
 	case Utility, OtherWrite:
 		f.hasUtility = true

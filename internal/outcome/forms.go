@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -21,10 +22,14 @@ const (
 	AfterQuery
 	// BeforeSync is the same in the extended protocol: the receipt, the client's Sync.
 	BeforeSync
-	// AroundQuery is for a write outside a transaction: BEGIN, the client's Query, the receipt | COMMIT.
-	AroundQuery
-	// HoldSync is the same in the extended protocol: the receipt, Flush | the client's Sync.
+	// HoldSync is for a batch that writes outside a transaction: the receipt, Flush | the client's Sync.
 	HoldSync
+	// QueryAsBatch is for a single statement in a Query: its Parse, Bind, Describe and Execute, the receipt, Flush | Sync. The statement
+	// stays outside a transaction block, which some extensions insist on.
+	QueryAsBatch
+	// AroundQuery is for a Query that no Parse can stand for: BEGIN, the client's Query, the receipt | COMMIT. The server runs several
+	// statements in a transaction block anyway.
+	AroundQuery
 	// HoldCommitQuery is for a COMMIT that has no receipt yet: the receipt | the client's Query.
 	HoldCommitQuery
 	// HoldCommitExecute is the same in the extended protocol: the receipt, Flush | the client's Execute.
@@ -34,16 +39,24 @@ const (
 )
 
 // Commits reports whether an exchange of this form ends the transaction.
-func (f Form) Commits() bool { return f >= AroundQuery }
+func (f Form) Commits() bool { return f >= HoldSync }
 
 // IsAutocommit reports whether the client's statements run outside a transaction block.
-func (f Form) IsAutocommit() bool { return f == AroundQuery || f == HoldSync }
+func (f Form) IsAutocommit() bool { return f == HoldSync || f.isAutocommitQuery() }
 
-// usesQuery reports whether the client has sent a Query, so that the receipt is a request of its own. Otherwise it is a part of the client's batch.
+func (f Form) isAutocommitQuery() bool { return f == QueryAsBatch || f == AroundQuery }
+
+// answersQuery reports whether the client has sent a Query.
+func (f Form) answersQuery() bool { return f.usesQuery() || f == QueryAsBatch }
+
+// usesQuery reports whether the server gets the client's Query, so that the receipt is a request of its own. Otherwise it is a part of a batch.
 func (f Form) usesQuery() bool { return f == AfterQuery || f == AroundQuery || f == HoldCommitQuery }
 
-// receiptName is that of the receipt's statement and portal, because the unnamed ones belong to the client.
-const receiptName = state.OwnPrefix + "receipt"
+// These name our statements and their portals, because the unnamed ones belong to the client.
+const (
+	receiptName = state.OwnPrefix + "receipt"
+	limitsName  = state.OwnPrefix + "limits"
+)
 
 // receiptMessages are a way to ask for a receipt: as a request of its own, or inside a batch. batchCount is the number of messages in batch.
 type receiptMessages struct {
@@ -51,24 +64,97 @@ type receiptMessages struct {
 	batchCount     int
 }
 
+func newReceiptMessages(request, batch []byte) *receiptMessages {
+	r := &receiptMessages{request: request, batch: batch}
+	for range wire.Messages(batch) {
+		r.batchCount++
+	}
+	return r
+}
+
+// receiptFor returns the messages for a form. A receipt that holds back a commit comes after the limits.
+func receiptFor(form Form, limits Limits, isPrepared bool) *receiptMessages {
+	switch {
+	case form.Commits() && isPrepared:
+		return preparedLimitsAndReceipt
+	case form.Commits():
+		return limitsAndReceipt[limits]
+	case isPrepared:
+		return preparedReceipt
+	}
+	return unpreparedReceipt
+}
+
+func (l Limits) beforeReceipt() *receiptMessages {
+	request := wire.AppendQuery(nil, l.Query()+";"+ReceiptQuery)
+	return newReceiptMessages(request, slices.Concat(runOnce(limitsName, l.Query()), runOnce(receiptName, ReceiptQuery)))
+}
+
+// Preparation is a request of its own that leaves our two queries prepared, which saves the server most of their cost.
+func Preparation(limits Limits) []byte {
+	return slices.Concat(runUnnamed(ownsql.ReadCommitted), parseAnew(limitsName, limits.Query()), parseAnew(receiptName, ReceiptQuery), syncMessage)
+}
+
+func closeStatement(name string) []byte {
+	return encode(&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
+}
+
+// parseAnew begins with a Close, in case a cancelled receipt has left its statement.
+func parseAnew(name, sql string) []byte {
+	return slices.Concat(closeStatement(name), encode(&pgproto3.Parse{Name: name, Query: sql}))
+}
+
+func runPrepared(name string) []byte {
+	return encode(
+		&pgproto3.Bind{DestinationPortal: name, PreparedStatement: name},
+		&pgproto3.Execute{Portal: name},
+		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: name})
+}
+
+func runOnce(name, sql string) []byte {
+	return slices.Concat(parseAnew(name, sql), runPrepared(name), closeStatement(name))
+}
+
+func runUnnamed(sql string) []byte {
+	return encode(&pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
+}
+
+// appendAsBatch appends the batchOfQueryCount messages that run the single statement of a Query.
+func appendAsBatch(out, query []byte) []byte {
+	text := query[wire.HeaderSize:]
+	const otherFields = 4 + 1 + 2 // the length, the empty name and the number of parameter types
+	out = append(out, wire.MsgParse)
+	out = binary.BigEndian.AppendUint32(out, uint32(len(text)+otherFields))
+	out = append(out, 0)
+	out = append(out, text...)
+	out = append(out, 0, 0)
+	return append(out, afterParseOfQuery...)
+}
+
+const batchOfQueryCount = 5
+
+// NoIdleLimit follows our BEGIN, because a client that has begun no transaction must not be ended for being idle in one.
+const NoIdleLimit = "SET LOCAL idle_in_transaction_session_timeout = 0"
+
+// beginningCount is the number of statements in beginWithoutSync.
+const beginningCount = 2
+
 var (
-	closeReceipt = encode(&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: receiptName})
-	// parseReceiptAnew begins with a Close, in case a cancelled receipt has left its statement.
-	parseReceiptAnew = slices.Concat(closeReceipt, encode(&pgproto3.Parse{Name: receiptName, Query: ReceiptQuery}))
-	runReceipt       = encode(
-		&pgproto3.Bind{DestinationPortal: receiptName, PreparedStatement: receiptName},
-		&pgproto3.Execute{Portal: receiptName},
-		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: receiptName})
+	runReceipt          = runPrepared(receiptName)
+	runLimitsAndReceipt = slices.Concat(runPrepared(limitsName), runReceipt)
 
-	unpreparedReceipt = receiptMessages{wire.AppendQuery(nil, ReceiptQuery), slices.Concat(parseReceiptAnew, runReceipt, closeReceipt), 6}
-	preparedReceipt   = receiptMessages{slices.Concat(runReceipt, syncMessage), runReceipt, 3}
+	unpreparedReceipt = newReceiptMessages(wire.AppendQuery(nil, ReceiptQuery), runOnce(receiptName, ReceiptQuery))
+	preparedReceipt   = newReceiptMessages(slices.Concat(runReceipt, syncMessage), runReceipt)
 
-	// Preparation is a request of its own that leaves ReceiptQuery prepared, which saves the server most of its cost.
-	Preparation = slices.Concat(
-		encode(&pgproto3.Parse{Query: ownsql.ReadCommitted}, &pgproto3.Bind{}, &pgproto3.Execute{}), parseReceiptAnew, syncMessage)
+	limitsAndReceipt         = [...]*receiptMessages{AllLimits: AllLimits.beforeReceipt(), OnlyKeepalives: OnlyKeepalives.beforeReceipt()}
+	preparedLimitsAndReceipt = newReceiptMessages(slices.Concat(runLimitsAndReceipt, syncMessage), runLimitsAndReceipt)
+
+	// afterParseOfQuery closes the unnamed statement, because a Query leaves none.
+	afterParseOfQuery = slices.Concat(
+		encode(&pgproto3.Bind{}), closeStatement(""), encode(&pgproto3.Describe{ObjectType: wire.ObjectPortal}, &pgproto3.Execute{}))
 
 	// beginWithoutSync makes the server skip the client's Query if the BEGIN fails. That Query would otherwise commit by itself.
-	beginWithoutSync = encode(&pgproto3.Parse{Query: "BEGIN"}, &pgproto3.Bind{}, &pgproto3.Execute{})
+	beginWithoutSync = slices.Concat(runUnnamed("BEGIN"), runUnnamed(NoIdleLimit))
 
 	commitQuery   = wire.AppendQuery(nil, "COMMIT")
 	rollbackQuery = wire.AppendQuery(nil, "ROLLBACK")

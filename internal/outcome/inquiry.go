@@ -2,7 +2,6 @@ package outcome
 
 import (
 	"fmt"
-	"time"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/ownsql"
@@ -87,20 +86,9 @@ func (c *Case) Inquiry(afterPause bool) []byte {
 	return wire.AppendQuery(nil, sql)
 }
 
-// EndOrphanFormat is the SQL of EndOrphan. Its arguments are the process, a number of seconds for which that has run at least, and
-// whether it may be committing.
-const EndOrphanFormat = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = %d AND usename = session_user` +
-	` AND backend_start <= clock_timestamp() - make_interval(secs => %f) AND (NOT %t OR wait_event = 'ClientRead')`
-
 // MayHaveOrphan reports whether the lost connection's process may still hold the transaction and its locks.
 func (c *Case) MayHaveOrphan(f Findings) bool {
 	return f.Server == c.Server && (!c.CommitWasSent || f.Status == StatusOpen)
-}
-
-// EndOrphan returns a Query that ends that process, whose server may not notice the loss for hours. It spares a process that is
-// committing, and a younger one that has got the same number.
-func (c *Case) EndOrphan(pid uint32, age time.Duration) []byte {
-	return wire.AppendQuery(nil, ownsql.Prologue+ownsql.CatalogOnly+";"+fmt.Sprintf(EndOrphanFormat, pid, age.Seconds(), c.CommitWasSent))
 }
 
 // ReadFindings takes the answers to an Inquiry. If they have no findings, the problem says why.

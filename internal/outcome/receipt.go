@@ -9,8 +9,19 @@ import (
 )
 
 // ReceiptQuery runs inside the client's transaction. It uses the txid function because PostgreSQL 12 has no other.
-const ReceiptQuery = `SELECT pg_catalog.txid_current_if_assigned(), pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.pg_my_temp_schema()` +
-	`, pg_catalog.current_setting('synchronous_commit')`
+//
+// An error would fail that transaction, so the query returns no row if the present role may not call one of its functions. PostgreSQL
+// checks that privilege when it sets up an expression, even in a branch of CASE that is not taken. But it sets up the rows of a VALUES
+// list only when it reads them, provided that there are several.
+var ReceiptQuery = `SELECT * FROM (VALUES` +
+	` (pg_catalog.txid_current_if_assigned(), pg_catalog.pg_current_wal_insert_lsn(), pg_catalog.pg_my_temp_schema(),` +
+	` pg_catalog.current_setting('synchronous_commit')), (NULL, NULL, NULL, NULL)) AS receipt` +
+	` WHERE ` + mayCall("txid_current_if_assigned") + ` AND ` + mayCall("pg_current_wal_insert_lsn") + ` AND ` + mayCall("pg_my_temp_schema") +
+	` LIMIT 1`
+
+func mayCall(function string) string {
+	return `pg_catalog.has_function_privilege('pg_catalog.` + function + `'::pg_catalog.regproc, 'execute')`
+}
 
 // Receipt is what a server has said about an open transaction.
 type Receipt struct {

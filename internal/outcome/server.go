@@ -19,35 +19,40 @@ type Server struct {
 
 // serverColumns are read by parseServer. The first one is NULL on a standby.
 const serverColumns = `CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) END,` +
-	` (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, coalesce(pg_last_wal_replay_lsn(), '0/0')`
+	` ` + startedMicros + `, coalesce(pg_last_wal_replay_lsn(), '0/0')`
+
+const startedMicros = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint`
 
 const serverColumnCount = 3
 
-// ServerQuery is sent once on a connection, before its first receipt. A receipt that fails would fail the client's transaction, and it
-// runs under whichever role the client has taken. So every role must be allowed to call its functions.
-var ServerQuery = ownsql.Prologue + ownsql.CatalogOnly + `;SELECT ` + serverColumns + `, pg_backend_pid(),` +
+// ServerQuery is sent once on a connection, before its first receipt. It tries the Limits where an error does no harm, which also fills
+// the server's caches while no statement_timeout applies. A receipt runs under whichever role the client has taken, so every role must
+// be allowed what the receipt needs to check its own privileges.
+var ServerQuery = ownsql.Prologue + ownsql.CatalogOnly + `;` + AllLimits.Query() + `;SELECT ` + serverColumns + `, pg_backend_pid(),` +
 	` has_schema_privilege('public', 'pg_catalog', 'usage')` +
-	` AND has_function_privilege('public', 'txid_current_if_assigned()', 'execute')` +
-	` AND has_function_privilege('public', 'pg_current_wal_insert_lsn()', 'execute')` +
-	` AND has_function_privilege('public', 'pg_my_temp_schema()', 'execute')`
+	` AND has_function_privilege('public', 'has_function_privilege(oid, text)', 'execute')` +
+	` AND has_function_privilege('public', 'current_setting(text)', 'execute'), current_setting('tcp_user_timeout')`
 
 // ReadServer takes the rows of ServerQuery. pid is the process that the server named at login. If the connection can give no receipts,
 // the obstacle says why.
-func ReadServer(rows [][][]byte, pid uint32) (server Server, obstacle string) {
-	if len(rows) != 1 || len(rows[0]) != serverColumnCount+2 {
-		return Server{}, "the server does not show its position in the WAL"
+func ReadServer(rows [][][]byte, pid uint32) (server Server, limits Limits, obstacle string) {
+	if len(rows) != 1 || len(rows[0]) != serverColumnCount+3 {
+		return Server{}, 0, "the server does not show its position in the WAL"
 	}
 	server, isPrimary := parseServer(rows[0])
-	process, mayCall := string(rows[0][serverColumnCount]), string(rows[0][serverColumnCount+1])
+	process, isAllowed := string(rows[0][serverColumnCount]), string(rows[0][serverColumnCount+1])
 	switch {
 	case !isPrimary:
-		return Server{}, "the server was not a primary when the connection was first used"
+		return Server{}, 0, "the server was not a primary when the connection was first used"
 	case process != strconv.FormatUint(uint64(pid), 10):
-		return Server{}, "another pooler is between Fencepost and the server"
-	case mayCall != "t":
-		return Server{}, "PUBLIC may not call txid_current_if_assigned(), pg_current_wal_insert_lsn() or pg_my_temp_schema()"
+		return Server{}, 0, "another pooler is between Fencepost and the server"
+	case isAllowed != "t":
+		return Server{}, 0, "PUBLIC may not call has_function_privilege() or current_setting()"
 	}
-	return server, ""
+	if string(rows[0][serverColumnCount+2]) == "0" {
+		return server, OnlyKeepalives, ""
+	}
+	return server, AllLimits, ""
 }
 
 func parseServer(row [][]byte) (server Server, ok bool) {

@@ -59,6 +59,8 @@ type Statement struct {
 	Table sqltext.TableName
 	// MaySet says that it may change a setting such as search_path, and with it the meaning of later texts.
 	MaySet bool
+	// IsCommand says that a Write is no plain SELECT, INSERT or the like.
+	IsCommand bool
 }
 
 // Code is what is known of the functions and triggers that a statement may run.
@@ -99,6 +101,7 @@ func Describe(text sqltext.Changes, facts sqltext.Facts, code Code) Statement {
 	case facts.Is(sqltext.Plain), text.IsTransactional:
 		s.Class = Write
 		s.Table = text.Table
+		s.IsCommand = !facts.Is(sqltext.Plain)
 	default:
 		s.Class = OtherWrite
 	}

@@ -34,10 +34,15 @@ const (
 	inquiryPause = 50 * time.Millisecond
 )
 
+var (
+	limitsQuery      = outcome.AllLimits.Query()
+	limitsAndReceipt = limitsQuery + ";" + outcome.ReceiptQuery
+)
+
 // inquiryPattern captures the transaction ID and the table of an inquiry.
 var inquiryPattern = patternOf(outcome.InquiryFormat)
 
-// orphanPattern captures the process that is to end, and whether it may be committing.
+// orphanPattern captures whether the process that is to end may be committing, and that process.
 var orphanPattern = patternOf(outcome.EndOrphanFormat)
 
 func patternOf(format string) *regexp.Regexp {
@@ -49,6 +54,12 @@ func parseResolverQuery(sql string) (s statement, ok bool) {
 	switch sql {
 	case outcome.ReceiptQuery:
 		return statement{kind: receipt}, true
+	case limitsQuery:
+		return statement{kind: nothing, text: "SELECT 0"}, true
+	case outcome.NoIdleLimit:
+		return statement{kind: nothing, text: "SET"}, true
+	case limitsAndReceipt:
+		return statement{kind: receipt}, true
 	case outcome.ServerQuery:
 		return statement{kind: serverRun}, true
 	case outcome.LevelOn.ConfirmationQuery():
@@ -56,8 +67,8 @@ func parseResolverQuery(sql string) (s statement, ok bool) {
 	}
 	orphan := orphanPattern.FindStringSubmatch(sql)
 	if orphan != nil {
-		pid, err := strconv.ParseUint(orphan[1], 10, 32)
-		return statement{kind: endOrphan, pid: uint32(pid), sparesBusy: orphan[2] == "true"}, err == nil
+		pid, err := strconv.ParseUint(orphan[2], 10, 32)
+		return statement{kind: endOrphan, pid: uint32(pid), sparesBusy: orphan[1] == "true"}, err == nil
 	}
 	match := inquiryPattern.FindStringSubmatch(sql)
 	if match == nil {
@@ -100,7 +111,7 @@ func (e *Engine) answerResolver(s *statement) *Error {
 	var row [][]byte
 	switch {
 	case s.kind == serverRun:
-		row = append(id.runColumns(), fmt.Append(nil, pid), boolText(true))
+		row = append(id.runColumns(), fmt.Append(nil, pid), boolText(true), []byte("20000"))
 	case s.kind == inquiry:
 		row = e.findings(s)
 	case id.InRecovery:
