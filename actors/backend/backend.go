@@ -207,6 +207,9 @@ func (b *Backend) end(expected bool, why error) {
 	if !wasDialling && !expected && b.target.Lost != nil {
 		raisedDoubt = b.target.Lost(time.Now())
 	}
+	if !expected {
+		b.endOrphan()
+	}
 	holder := b.holding.holder
 	hadWork := b.tracker.Outstanding() > 0 || b.tracker.NeedsSync()
 	if _, standsIn := b.StandsInSince(); standsIn && expected { // Nobody would watch a read that runs on.

@@ -1,0 +1,136 @@
+package backend
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/internal/outcome"
+	"fencepost/internal/wire"
+)
+
+// With resolve_commits, a connection that is lost at work has its server process terminated. The backend begins that, and not the
+// client's session, because the session may be answered at once, give up, or have ended already.
+
+const (
+	// orphanPatience is how long Fencepost tries to end a process, and orphanPause the time between two tries.
+	orphanPatience = 30 * time.Second
+	orphanPause    = 500 * time.Millisecond
+)
+
+// Orphans terminates the processes of lost connections. It uses short connections of the pool's own login, which may signal its own
+// processes. All orphans of a login share one, so a server that has died is not met by a crowd of logins.
+type Orphans struct {
+	Dialer Dialer
+
+	mu sync.Mutex // guards waiting; nothing blocks while it is held
+	// waiting has a key for as long as a goroutine serves that login.
+	waiting map[checkLogin][]orphan
+}
+
+type orphan struct {
+	outcome.Orphan
+	// The process has run since aliveAt or longer.
+	aliveAt  time.Time
+	deadline time.Time
+}
+
+// endOrphan is called when the connection has ended unexpectedly.
+func (b *Backend) endOrphan() {
+	server, _ := b.Server()
+	takesReceipts := server != outcome.Server{}
+	if b.deps.Orphans == nil || !takesReceipts || b.phase == idle || b.saidFatal {
+		return
+	}
+	holdsCommitBack := b.IsExchanging() && b.Exchange().Form().Commits() && !b.Exchange().MayCommit()
+	process := outcome.Orphan{Server: server, PID: b.login.PID, MayCommit: !holdsCommitBack}
+	b.deps.Orphans.add(b.SameServer("fencepost terminate"), orphan{process, b.opened, time.Now().Add(orphanPatience)})
+}
+
+// add does not block.
+func (s *Orphans) add(t Target, o orphan) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting == nil {
+		s.waiting = map[checkLogin][]orphan{}
+	}
+	login := checkLogin{t.Host, t.Addr, t.Database, t.User}
+	others, isServed := s.waiting[login]
+	s.waiting[login] = append(others, o)
+	if !isServed {
+		go s.serve(login, t)
+	}
+}
+
+// serve ends when each orphan of a login is gone or past its deadline.
+func (s *Orphans) serve(login checkLogin, t Target) {
+	orphans := s.next(login, nil)
+	for len(orphans) > 0 {
+		remaining := s.terminate(t, orphans)
+		if len(remaining) > 0 {
+			time.Sleep(orphanPause)
+		}
+		orphans = s.next(login, remaining)
+	}
+}
+
+// next returns the orphans for another try. If there are none, it forgets the login.
+func (s *Orphans) next(login checkLogin, remaining []orphan) (orphans []orphan) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range remaining {
+		if time.Now().Before(o.deadline) {
+			orphans = append(orphans, o)
+		}
+	}
+	orphans = append(orphans, s.waiting[login]...)
+	s.waiting[login] = nil
+	if len(orphans) == 0 {
+		delete(s.waiting, login)
+	}
+	return orphans
+}
+
+// terminate returns the orphans that need another try.
+func (s *Orphans) terminate(t Target, orphans []orphan) (remaining []orphan) {
+	ctx, stop := context.WithTimeout(context.Background(), t.Timeout+checkLimit)
+	defer stop()
+	server, err := s.Dialer.Dial(ctx, t)
+	if err != nil {
+		return orphans
+	}
+	defer server.discard()
+	defer context.AfterFunc(ctx, server.discard)()
+	for _, o := range orphans {
+		wasSpared, err := queryEnd(server.Conn, o)
+		if wasSpared || err != nil {
+			remaining = append(remaining, o)
+		}
+	}
+	_, _ = server.Conn.Write(terminate) // a courtesy
+	return remaining
+}
+
+// queryEnd runs Orphan.End on an idle connection. An error of the server is none here, because another try would meet it again.
+func queryEnd(c net.Conn, o orphan) (wasSpared bool, err error) {
+	_, err = c.Write(wire.AppendQuery(nil, o.End(time.Since(o.aliveAt))))
+	if err != nil {
+		return false, err
+	}
+	answers := pgproto3.NewFrontend(c, c)
+	for {
+		m, err := answers.Receive()
+		if err != nil {
+			return false, err
+		}
+		switch m := m.(type) {
+		case *pgproto3.DataRow:
+			wasSpared = len(m.Values) == 1 && m.Values[0] == nil
+		case *pgproto3.ReadyForQuery:
+			return wasSpared, nil
+		}
+	}
+}
