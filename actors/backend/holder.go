@@ -179,12 +179,10 @@ func (b *Backend) Proceed() {
 }
 
 // ControlFlow pauses or resumes reading from the server, depending on whether the holder can take more bytes. The server also stays
-// paused while its answer waits for an election or a confirmation. It is not paused while a Yield waits for the end of a message,
-// or a commit for its receipt.
+// paused while its answer waits for an election or a confirmation. It is not paused while a Yield waits for the end of a message.
 func (b *Backend) ControlFlow(canTakeMore bool) {
 	answerWaits := b.promotion.timer.Armed() || b.holding.answer.isHeld
-	mustRead := b.Yielded() != 0 || b.exchangeNeedsReading()
-	if (canTakeMore || mustRead) && !answerWaits {
+	if (canTakeMore || b.Yielded() != 0) && !answerWaits {
 		b.conn.Resume()
 	} else {
 		b.commitWithoutReceipt()

@@ -220,11 +220,6 @@ func (b *Backend) skipExchange() {
 	}
 }
 
-// exchangeNeedsReading reports whether a pause would delay a commit that is held back, while reading on would not add to the client's queue.
-func (b *Backend) exchangeNeedsReading() bool {
-	return b.readsForExchange() && (b.InPrelude() || b.receipts.exchange.NeedsReading())
-}
-
 // commitWithoutReceipt is called when the client does not take its rows, after which the receipt would come.
 func (b *Backend) commitWithoutReceipt() {
 	if b.readsForExchange() && !b.InPrelude() {

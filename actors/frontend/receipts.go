@@ -98,6 +98,15 @@ func (l *lease) firstWriteMustWait() bool {
 	return l.conn.Queued() > 0 && !l.receipts.MayHaveWritten() && !isFirstOfLease
 }
 
+// maxQueuedForCommit bounds the answers that wait for a slow client while the server is still read.
+const maxQueuedForCommit = 256 << 10
+
+// readsOnForCommit reports whether the server is read although the client has not taken its last answers. The commit of a write waits for
+// the server's answers, so a pause would leave that write uncommitted.
+func (l *lease) readsOnForCommit() bool {
+	return l.receipts != nil && l.receipts.MayHaveWritten() && l.conn.Queued() < maxQueuedForCommit
+}
+
 // awaitsReader reports whether the client's next request is such a write.
 func (l *lease) awaitsReader() bool {
 	return l.receipts != nil && l.receipts.awaitsReader && l.conn.Queued() > 0

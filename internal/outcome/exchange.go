@@ -391,12 +391,6 @@ func (x *Exchange) HasStoppedWaiting() bool {
 	return x.mayCommit && (x.step == running || x.step == receipting)
 }
 
-// NeedsReading reports whether the server must be read although the client takes nothing. What it sends then is bounded by MaxHeld.
-func (x *Exchange) NeedsReading() bool {
-	holdsCommit := len(x.withheld) > 0 && (x.step == running || x.step == receipting)
-	return x.step == beginning || holdsCommit && x.isHolding
-}
-
 // Problem returns why there is no receipt, if the client's statements are not the reason.
 func (x *Exchange) Problem() Problem { return x.problem }
 

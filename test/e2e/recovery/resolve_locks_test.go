@@ -180,9 +180,8 @@ func TestResolveEndsTheOrphanOnEveryWayOut(t *testing.T) {
 	})
 }
 
-// Each answer fits into the server's own buffer, so on a direct connection each write commits before the server waits for the client.
+// The answer to each write fits into the server's own buffer, so on a direct connection each write commits before the server waits for the client.
 func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
-	const count = 900
 	const write = insertMark + " RETURNING repeat('x', 7000)"
 	resolveVersions(t, func(t *testing.T, version string) {
 		l := newResolveLab(t, version)
@@ -193,9 +192,19 @@ func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
 			Must(t, admin.QueryRow(t.Context(), sql).Scan(&committed, &open))
 			return committed, open
 		}
-		for at, request := range map[Place][]pgproto3.FrontendMessage{l.Session(): Script(Query(write)), l.Transaction(): Script(Run(write), Sync)} {
-			c := MustLogin(t, at)
-			Must(t, c.Send(slices.Repeat(request, count)...))
+		for _, test := range []struct {
+			at       Place
+			requests []pgproto3.FrontendMessage
+			count    int
+			// answers is the number of ReadyForQuery messages for the requests.
+			answers int
+		}{
+			{l.Session(), Script(Query(write)), 900, 1},
+			{l.Transaction(), Script(Run(write), Sync), 900, 1},
+			{l.Session(), Script(Query("BEGIN"), Query(insertMark), Query("COMMIT"), Query("SELECT repeat('x', 50000)")), 130, 4},
+		} {
+			c := MustLogin(t, test.at)
+			Must(t, c.Send(slices.Repeat(test.requests, test.count)...))
 			Await(t, "the pipeline stands still without an open write", func() bool {
 				before, _ := progress()
 				return before > 0 && poll.Stays(300*time.Millisecond, func() bool {
@@ -203,9 +212,9 @@ func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
 					return committed == before && open == 0
 				})
 			})
-			_, err := c.Answers(count)
+			_, err := c.Answers(test.count * test.answers)
 			Must(t, err)
-			c.Says(t, fmt.Sprintf("C[DELETE %d] Z[I]", count), Query("DELETE FROM marks"))
+			c.Says(t, fmt.Sprintf("C[DELETE %d] Z[I]", test.count), Query("DELETE FROM marks"))
 		}
 	})
 }
