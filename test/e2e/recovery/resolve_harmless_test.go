@@ -113,6 +113,22 @@ func TestResolveStatementsThatRefuseABlock(t *testing.T) {
 		"CREATE MATERIALIZED VIEW v AS SELECT talks()", "DROP MATERIALIZED VIEW v", "SELECT alone(); SELECT 1")
 }
 
+// These statements commit before their receipt is taken, so "no receipt, no commit" does not hold for them.
+func TestResolveStatementsThatCommitAtOnce(t *testing.T) {
+	const effects = "SELECT count(*)::text FROM (SELECT mark FROM marks UNION ALL SELECT relname FROM pg_class) AS effects WHERE mark = "
+	t.Parallel()
+	l := newAloneLab(t)
+	for _, sql := range []string{"INSERT INTO marks VALUES ('@', alone())", `CREATE MATERIALIZED VIEW "@" AS SELECT 1`} {
+		clients := l.strand([]commitCase{{name: sql, last: Says(sql, "Z[I]")}, {name: sql, last: runsExtended(sql, "Z[I]")}},
+			dropsWriteAnswer, dropsCommit, dropsCommitAnswer)
+		l.disconnect(clients...)
+		for _, c := range clients {
+			Mentions(t, c.String(), c.answer(t), "E[08007]")
+			Same(t, "effects of "+c.String(), l.Value(effects+"'"+c.mark+"'"), "1")
+		}
+	}
+}
+
 // The commit of a write follows a round trip later, and the server must not count that time as idle.
 func TestResolveIsNotIdleInTransaction(t *testing.T) {
 	resolveVersions(t, func(t *testing.T, version string) {
