@@ -49,6 +49,9 @@ func (f *Frontend) replayRequest(lost *loss, plan recovery.Plan) {
 // replayDeadline is until when a replay waits for a connection. Together with its first wait, a request stays within query_wait_timeout.
 func (f *Frontend) replayDeadline(waitedBefore time.Duration) time.Time {
 	left := f.route.Failover.MaxReconnect
+	if f.loss.postponed != nil && !f.route.Failover.Enabled { // The operator wants such a client to fail at once.
+		left = min(left, lastChance)
+	}
 	if limit := f.route.Spec.WaitLimit; limit > 0 {
 		left = min(left, max(limit-waitedBefore, 0))
 	}

@@ -162,3 +162,16 @@ func TestLostBuiltinsWithoutPrimary(t *testing.T) {
 		Should(t, c.Expect(want))
 	}
 }
+
+// With failover_enabled = false, the check of the names does not wait for a failover.
+func TestLostBuiltinsFailSoonWithoutFailover(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{})
+	g.Set("failover_enabled = false")
+	g.Set(`failover_max_reconnect = "1h"`)
+	c := MustLogin(t, g.Session())
+	Must(t, c.Send(Query(healthCheck+", pg_sleep(600)")))
+	g.Eventually(1, "wait_event = 'PgSleep'")
+	Must(t, g.Nodes[0].Kill())
+	Should(t, c.Expect("E[08007] EOF"))
+}
