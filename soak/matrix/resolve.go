@@ -23,9 +23,9 @@ var listedReasons = map[string]string{
 	"no synchronous standby has confirmed that":                         "The wait ends",
 	"the transaction is still open on the server":                       "The wait ends",
 	"has not seen its promotion":                                        "The wait ends",
-	"the server has restarted, and may have given out":                  "The transaction ID may have been reused",
-	"Fencepost has not seen the promotion":                              "The transaction ID may have been reused",
-	"the present primary is not known to continue the WAL":              "The transaction ID may have been reused",
+	"the server has restarted, and may have given out":                  "The primary restarted in place",
+	"Fencepost has not seen the promotion":                              "Fencepost did not see the promotion",
+	"the present primary is not known to continue the WAL":              "a second server also acted as the primary",
 	"there was more than one promotion":                                 "that could be another transaction with the same ID",
 	"the new primary was not seen to receive this part of the WAL from": "that could be another transaction with the same ID",
 }
