@@ -37,7 +37,7 @@ func checkVolatileBuiltins(t *testing.T, node *pgcluster.Node) {
 }
 
 func TestStatefulBuiltinsMayWrite(t *testing.T) {
-	names := ExternalBuiltins + " unheard_of pg_is_unheard_of domain_in pg_input_is_valid exists"
+	names := externalFunctions + " unheard_of pg_is_unheard_of domain_in pg_input_is_valid exists"
 	for _, s := range stateful {
 		names += " " + s.names
 	}
