@@ -20,7 +20,7 @@ import (
 type receipts struct {
 	// server is the zero value if the connection can give no receipts.
 	server   outcome.Server
-	limits   outcome.Limits
+	traits   outcome.Traits
 	exchange outcome.Exchange
 	// isReading is set once the exchange has been given a message. Answers to a prelude, and the rest of an earlier message, come first.
 	isReading bool
@@ -62,8 +62,8 @@ func (b *Backend) noteReceiptProblem(problem outcome.Problem) {
 }
 
 // NoteServer keeps the result of outcome.ServerQuery for the life of the connection.
-func (b *Backend) NoteServer(server outcome.Server, limits outcome.Limits) {
-	b.receipts = &receipts{server: server, limits: limits}
+func (b *Backend) NoteServer(server outcome.Server, traits outcome.Traits) {
+	b.receipts = &receipts{server: server, traits: traits}
 }
 
 // Server returns what NoteServer was given, if it was called.
@@ -74,6 +74,9 @@ func (b *Backend) Server() (server outcome.Server, isNoted bool) {
 	return b.receipts.server, true
 }
 
+// Traits returns what NoteServer was given. That must have been called.
+func (b *Backend) Traits() outcome.Traits { return b.receipts.traits }
+
 // BeginExchange is outcome.Exchange.Begin. The holder must note the client's message in the tracker as usual, and must send nothing but
 // Flush while the backend IsExchanging.
 func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, holdsAnswers bool) []byte {
@@ -81,7 +84,7 @@ func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, h
 	if form != outcome.PlainCommit && !b.receipts.isPrepared {
 		b.receipts.unprepared++
 	}
-	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude(), Limits: b.receipts.limits}
+	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude(), Limits: b.Traits().Limits}
 	return b.receipts.exchange.Begin(out, form, message, options)
 }
 
@@ -92,7 +95,7 @@ const prepareReceiptAfter = 100
 func (b *Backend) WantsPreparedReceipt() bool { return b.receipts.unprepared >= prepareReceiptAfter }
 
 // ReceiptPreparation is the outcome.Preparation for this connection.
-func (b *Backend) ReceiptPreparation() []byte { return outcome.Preparation(b.receipts.limits) }
+func (b *Backend) ReceiptPreparation() []byte { return outcome.Preparation(b.Traits().Limits) }
 
 // NotePreparation takes the result of outcome.Preparation.
 func (b *Backend) NotePreparation(hasSucceeded bool) {

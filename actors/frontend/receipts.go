@@ -221,6 +221,7 @@ func (r *relayPass) followQuery(m request.Message) {
 		taker.LoseTrack()
 	}
 	statement := r.describeText(m, r.reach)
+	statement.MayFireSelectRule = r.backend.Traits().HasSelectRules && sqltext.MayFireRule(m.Text())
 	r.beginExchange(taker.Query(statement, m.Body), m.Len())
 }
 

@@ -44,11 +44,11 @@ func (f *Frontend) receiptPrepared(answers []byte) {
 
 func (f *Frontend) serverDescribed(answers []byte) {
 	b := f.lease.backend
-	server, limits, obstacle := outcome.ReadServer(wire.Rows(answers), b.Login().PID)
+	server, traits, obstacle := outcome.ReadServer(wire.Rows(answers), b.Login().PID)
 	if obstacle != "" {
 		f.lease.warnOfNoReceipts(obstacle)
 	}
-	b.NoteServer(server, limits)
+	b.NoteServer(server, traits)
 	f.prepareReceipts()
 }
 

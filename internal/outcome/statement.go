@@ -61,6 +61,8 @@ type Statement struct {
 	MaySet bool
 	// IsCommand says that a Write is no plain SELECT, INSERT or the like.
 	IsCommand bool
+	// MayFireSelectRule says that a rule may add a SELECT to it. The server sends those rows only in answer to a Query.
+	MayFireSelectRule bool
 }
 
 // Code is what is known of the functions and triggers that a statement may run.

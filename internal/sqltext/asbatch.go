@@ -28,6 +28,16 @@ func FitsParse(body []byte) bool {
 	return !l.Unsure
 }
 
+// MayFireRule reports whether a statement may be an INSERT, UPDATE or DELETE, to which a rule can add further statements.
+func MayFireRule(text []byte) bool {
+	l := Lex(text)
+	head := l.Next()
+	for head.Sign == ';' {
+		head = l.Next()
+	}
+	return l.Is(head, "insert", "update", "delete", "with", "execute")
+}
+
 // StreamsRows reports whether a statement is a query that changes no table itself. In a Query the server describes the rows of such a
 // statement before it runs. It runs any other statement to its end first.
 func StreamsRows(text []byte) bool {

@@ -57,6 +57,17 @@ func TestResolveKeepsTheAnswersOfAQuery(t *testing.T) {
 	})
 }
 
+// The extended protocol discards the rows of a SELECT that a rule adds to a write.
+func TestResolveKeepsTheRowsOfARule(t *testing.T) {
+	resolveVersions(t, func(t *testing.T, version string) {
+		l := newResolveLab(t, version, "CREATE TABLE ruled (n int)", "GRANT ALL ON ruled TO PUBLIC",
+			"CREATE RULE also AS ON INSERT TO ruled DO ALSO SELECT new.n",
+			"CREATE RULE instead AS ON DELETE TO ruled DO INSTEAD SELECT 2")
+		l.sameAsDirect("INSERT INTO ruled VALUES (1)", "; DELETE FROM ruled WHERE false", "WITH w AS (SELECT) DELETE FROM ruled WHERE false",
+			"PREPARE p AS INSERT INTO ruled VALUES (3)", "EXECUTE p", "DEALLOCATE p")
+	})
+}
+
 // set_user refuses a transaction block, and from then on refuses set_config().
 func TestResolveWithSetUser(t *testing.T) {
 	t.Parallel()
