@@ -125,7 +125,7 @@ func (r *relayPass) takeOrdinaryQuery(m request.Message) bool {
 		return false
 	}
 	if r.takesReceipts() {
-		if r.position > 0 { // it may have to wait for earlier answers
+		if r.position > 0 || r.firstWriteMustWait() { // it may have to wait for earlier answers, or until the client has read them
 			return false
 		}
 		r.followQuery(m)
