@@ -45,8 +45,8 @@ func (b *Backend) endOrphan() {
 	if b.deps.Orphans == nil || !takesReceipts || b.phase == idle || b.saidFatal {
 		return
 	}
-	holdsCommitBack := b.IsExchanging() && b.Exchange().Form().Commits() && !b.Exchange().MayCommit()
-	process := outcome.Orphan{Server: server, PID: b.login.PID, MayCommit: !holdsCommitBack}
+	cannotCommit := b.IsExchanging() && !b.Exchange().MayCommit()
+	process := outcome.Orphan{Server: server, PID: b.login.PID, MayCommit: !cannotCommit}
 	b.deps.Orphans.add(b.SameServer("fencepost terminate"), orphan{process, b.opened, time.Now().Add(orphanPatience)})
 }
 

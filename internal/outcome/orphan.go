@@ -18,7 +18,7 @@ type Orphan struct {
 
 // EndOrphanFormat is the SQL of Orphan.End. Its arguments are whether the process may be committing, the process, a number of seconds
 // for which that has run at least, and the start of its server.
-const EndOrphanFormat = `SELECT CASE WHEN NOT %t OR wait_event = 'ClientRead' THEN pg_terminate_backend(pid) END FROM pg_stat_activity` +
+const EndOrphanFormat = `SELECT CASE WHEN NOT %t OR wait_event IN ('ClientRead', 'ClientWrite') THEN pg_terminate_backend(pid) END FROM pg_stat_activity` +
 	` WHERE pid = %d AND usename = session_user AND backend_start <= clock_timestamp() - make_interval(secs => %f)` +
 	` AND ` + startedMicros + ` = %d`
 

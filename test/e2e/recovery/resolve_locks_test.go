@@ -180,6 +180,27 @@ func TestResolveEndsTheOrphanOnEveryWayOut(t *testing.T) {
 	})
 }
 
+// These processes would not come to read from their lost connection for a long time.
+func TestResolveEndsAnOrphanThatIsBusy(t *testing.T) {
+	resolveVersions(t, func(t *testing.T, version string) {
+		l := newResolveLab(t, version)
+		for waitEvent, sql := range map[string]string{
+			"PgSleep":     insertMark + " RETURNING pg_sleep(3600)",
+			"ClientWrite": "SELECT repeat('x', 1000), generate_series(1, 1000000)",
+		} {
+			before := Conversation{BeginTurn, Says("WITH w AS ("+insertMark+") SELECT 1", "T D[1] C[SELECT 1] Z[T]")}
+			c := l.prepare(commitCase{before: before}, dropsCommit)
+			Must(t, c.Send(Query(sql)))
+			l.Eventually(1, "wait_event = '"+waitEvent+"'")
+			server := l.relay.disconnectHalf(c.mark)
+			_, err := c.Answers(1)
+			Must(t, err)
+			l.Eventually(0, hasWritten)
+			server.Close()
+		}
+	})
+}
+
 // The answer to each write fits into the server's own buffer, so on a direct connection each write commits before the server waits for the client.
 func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
 	const write = insertMark + " RETURNING repeat('x', 7000)"
@@ -200,6 +221,7 @@ func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
 			answers int
 		}{
 			{l.Session(), Script(Query(write)), 900, 1},
+			{l.Session(), Script(Query("SELECT 1;" + write)), 900, 1},
 			{l.Transaction(), Script(Run(write), Sync), 900, 1},
 			{l.Session(), Script(Query("BEGIN"), Query(insertMark), Query("COMMIT"), Query("SELECT repeat('x', 50000)")), 130, 4},
 		} {
