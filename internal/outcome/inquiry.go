@@ -68,8 +68,13 @@ SELECT ` + serverColumns + `, status, current_setting('synchronous_standby_names
   EXISTS (SELECT FROM pg_rewrite WHERE oid >= 16384 AND ev_type <> '1'),
   (SELECT coalesce(max(CASE WHEN prosrc ~* 'remote_apply' THEN 'remote_apply' ELSE 'on' END), 'off') FROM pg_proc
     WHERE status = 'committed' AND current_setting('synchronous_standby_names') <> ''
-      AND oid >= 16384 AND prosrc ~* 'synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))')
+      AND oid >= 16384 AND prosrc ~* '` + raisesLevel + `')
 FROM facts`
+
+// raisesLevel is a pattern for the source of a function that may raise synchronous_commit. The setting's name may also be computed,
+// for set_config() or for EXECUTE.
+const raisesLevel = `synchronous_commit(?![^a-z]*(to[^a-z]+)?(off|local))` +
+	`|set_config(?![[:space:](]*''[a-z0-9_.]*''[[:space:]]*,)|[[:<:]]execute[[:>:]]`
 
 const inquiryColumnCount = serverColumnCount + 9
 

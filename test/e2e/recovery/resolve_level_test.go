@@ -43,6 +43,8 @@ func levelCases(level string) []commitCase {
 		{name: "SET LOCAL " + level, before: Conversation{BeginTurn, setLocal, markTurn}, last: commitTurn},
 		{name: "SET LOCAL " + level + " after the write", before: Conversation{BeginTurn, markTurn, setLocal}, last: commitTurn},
 		{name: "set_config " + level + " after the write", before: Conversation{BeginTurn, markTurn, setConfig}, last: commitTurn},
+		{name: "escapes and " + level, last: commitTurn,
+			before: Conversation{BeginTurn, markTurn, Says(`SET LOCAL U&"sync\0068ronous_commit" = `+level, "C[SET] Z[T]")}},
 		{name: "back to " + level, last: commitTurn, before: Conversation{BeginTurn, setLocal, markTurn,
 			Says("SAVEPOINT a", "C[SAVEPOINT] Z[T]"), setOff, markTurn, Says("ROLLBACK TO a", "C[ROLLBACK] Z[T]")}},
 	}
@@ -78,6 +80,23 @@ func TestResolveAtTheSessionsLevel(t *testing.T) {
 		g.disconnect(applied...)
 		g.expectWaiting(applied)
 	})
+}
+
+// The name of the setting is neither in the statement nor in the function.
+func TestResolveAtALevelThatIsComputed(t *testing.T) {
+	test := commitCase{last: commitTurn, before: Conversation{BeginTurn, markTurn, Says("SELECT sets(name) FROM wanted", "T D[1] C[SELECT 1] Z[T]")}}
+	t.Parallel()
+	g := newResolveGroup(t, pgcluster.ForTest(t, "18"), 0, "ALTER ROLE "+AnyUser+" SET synchronous_commit = local",
+		"CREATE TABLE wanted AS SELECT 'synchronous_commit'::text AS name", "GRANT ALL ON wanted TO PUBLIC")
+	for _, statement := range []string{"PERFORM set_config(name, 'on', true)", "EXECUTE format('SET LOCAL %I = on', name)"} {
+		g.AwaitStandby("")
+		g.SQL("CREATE OR REPLACE FUNCTION sets(name text) RETURNS int LANGUAGE plpgsql AS $$BEGIN " + statement + "; RETURN 1; END$$")
+		clients := g.strand([]commitCase{test}, dropsCommitAnswer)
+		g.AwaitStandby("absent")
+		g.disconnect(clients...)
+		g.expectWaiting(clients)
+		g.Eventually(0, awaitsStandby)
+	}
 }
 
 // expectWaiting checks that these clients, and no others, wait for a standby until they cancel.
