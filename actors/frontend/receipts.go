@@ -221,8 +221,16 @@ func (r *relayPass) followQuery(m request.Message) {
 		taker.LoseTrack()
 	}
 	statement := r.describeText(m, r.reach)
-	statement.MayFireSelectRule = r.backend.Traits().HasSelectRules && sqltext.MayFireRule(m.Text())
+	r.noteNewRule(statement)
+	mayHaveRules := r.backend.Traits().HasSelectRules || r.route.Spec.Shard.MayHaveNewRules.Load()
+	statement.MayFireSelectRule = mayHaveRules && sqltext.MayFireRule(m.Text())
 	r.beginExchange(taker.Query(statement, m.Body), m.Len())
+}
+
+func (r *relayPass) noteNewRule(statement outcome.Statement) {
+	if statement.MayCreateRule {
+		r.route.Spec.Shard.MayHaveNewRules.Store(true)
+	}
 }
 
 func (r *relayPass) followParse(m request.Message) {
@@ -246,6 +254,7 @@ func (r *relayPass) followBind(m request.Message) {
 		known := r.sessions.reader.ReadPrepared(text)
 		statement = outcome.Describe(known.Changes(text), names.Facts(bind.Statement), r.codeOf(r.reach))
 	}
+	r.noteNewRule(statement)
 	r.receipts.Bind(request.Significant(bind.Portal), statement, text)
 }
 

@@ -63,6 +63,7 @@ type Statement struct {
 	IsCommand bool
 	// MayFireSelectRule says that a rule may add a SELECT to it. The server sends those rows only in answer to a Query.
 	MayFireSelectRule bool
+	MayCreateRule     bool
 }
 
 // Code is what is known of the functions and triggers that a statement may run.
@@ -91,7 +92,7 @@ func Describe(text sqltext.Changes, facts sqltext.Facts, code Code) Statement {
 		}
 		return Statement{Class: Harmless, Risks: levelRisk(text, facts), MaySet: facts.Kind == sqltext.Set}
 	}
-	s := Statement{Risks: risksOf(text, facts, code)}
+	s := Statement{Risks: risksOf(text, facts, code), MayCreateRule: text.MayCreateRule}
 	mayWrite := s.Risks&MayWrite != 0
 	switch {
 	case facts.Kind == sqltext.Opens:

@@ -68,6 +68,14 @@ func TestResolveKeepsTheRowsOfARule(t *testing.T) {
 	})
 }
 
+// The rule is younger than the server connection.
+func TestResolveKeepsTheRowsOfANewRule(t *testing.T) {
+	t.Parallel()
+	l := newResolveLab(t, "18", "GRANT CREATE ON SCHEMA public TO PUBLIC")
+	l.sameAsDirect("CREATE TABLE ruled (n int)", "CREATE RULE also AS ON INSERT TO ruled DO ALSO SELECT new.n",
+		"INSERT INTO ruled VALUES (1)", "DROP TABLE ruled")
+}
+
 // set_user refuses a transaction block, and from then on refuses set_config().
 func TestResolveWithSetUser(t *testing.T) {
 	t.Parallel()
