@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"bytes"
 	"slices"
 
 	"fencepost/internal/sqltext"
@@ -163,6 +164,8 @@ func (x *Exchange) Take(m wire.Message) (toServer []byte) {
 		toServer = x.takeError(m)
 	case m.Type == wire.MsgNoticeResponse:
 		x.takeNotice(m)
+	case m.Type == wire.MsgParameterStatus && x.form == AroundQuery:
+		x.replaceReport(m)
 	case m.Type == wire.MsgParameterStatus, m.Type == wire.MsgNotificationResponse:
 		x.ending = append(x.ending, m.Whole...)
 	case x.step == beginning:
@@ -191,6 +194,21 @@ func (x *Exchange) Spill(m wire.Message) bool {
 		x.closeEnding()
 	}
 	return len(x.answers) >= len(m.Whole) && slices.Equal(x.answers[len(x.answers)-len(m.Whole):], m.Whole)
+}
+
+// replaceReport keeps a ParameterStatus in place of an earlier one of the same setting. Our BEGIN makes the server report the values
+// that last only until the end of the transaction, which the client would not see otherwise.
+func (x *Exchange) replaceReport(report wire.Message) {
+	name := report.Body[:bytes.IndexByte(report.Body, 0)+1]
+	start := 0
+	for m := range wire.Messages(x.ending) {
+		if m.Type == wire.MsgParameterStatus && bytes.HasPrefix(m.Body, name) {
+			x.ending = slices.Delete(x.ending, start, start+len(m.Whole))
+			break
+		}
+		start += len(m.Whole)
+	}
+	x.ending = append(x.ending, report.Whole...)
 }
 
 func (x *Exchange) takeBeginning(m wire.Message) {

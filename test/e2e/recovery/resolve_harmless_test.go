@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/internal/wire"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/relay"
 	. "fencepost/test/e2e"
@@ -210,4 +211,23 @@ func TestResolveStepsAsideAfterAFailedReceipt(t *testing.T) {
 		c.Says(t, "E[57014] Z[I]", Query(insertMark))
 		Must(t, c.Hold(everyForm))
 	})
+}
+
+// A server reports no value that lasts only until the end of a Query. Some drivers would close the connection for this one.
+func TestResolveReportsNoLocalSetting(t *testing.T) {
+	t.Parallel()
+	l := newResolveLab(t, "18")
+	c := MustLogin(t, l.Session())
+	Must(t, c.Send(Query(insertMark+"; SELECT set_config('DateStyle', 'German', true)")))
+	for {
+		m, err := c.Next()
+		Must(t, err)
+		isWrong := m.Type == wire.MsgErrorResponse || m.Type == wire.MsgParameterStatus && strings.Contains(string(m.Body), "German")
+		if isWrong {
+			t.Errorf("the client got %c %q", m.Type, m.Body)
+		}
+		if m.Type == wire.MsgReadyForQuery {
+			return
+		}
+	}
 }
