@@ -57,6 +57,7 @@ func (w *world) standingCommits(text string) (standing []written) {
 	for _, c := range w.wrote[text] {
 		t := c.transaction
 		switch {
+		case t != nil && t.wasErasedFrom(c.on):
 		case t == nil, !t.hasMetSuccessor():
 			standing = append(standing, c)
 		case t.isIn(t.inquiry.of.head):
@@ -68,6 +69,12 @@ func (w *world) standingCommits(text string) (standing []written) {
 
 func (t *transaction) hasMetSuccessor() bool {
 	return t.inquiry != nil && t.commit != nil && t.inquiry.of.timeline > t.commit.timeline
+}
+
+// wasErasedFrom reports whether the server that made the commit no longer had it when it was queried. It was rebuilt as a standby since,
+// and its next promotion may have got the same timeline number.
+func (t *transaction) wasErasedFrom(s *server) bool {
+	return t.inquiry != nil && t.commit != nil && t.inquiry.of.of == s && !t.isIn(t.inquiry.of.head)
 }
 
 func (t *transaction) isIn(history *record) bool { return t.commit != nil && history.has(t.commit) }
