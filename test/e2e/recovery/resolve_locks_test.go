@@ -228,9 +228,12 @@ func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
 			c := MustLogin(t, test.at)
 			Must(t, c.Send(slices.Repeat(test.requests, test.count)...))
 			// On a busy machine the first writes take long, so the time limit begins only when they have stopped.
-			for before, committed := -1, 0; committed > before; committed, _ = progress() {
-				before = committed
-				time.Sleep(time.Second / 2)
+			for hasStopped := false; !hasStopped; {
+				before, _ := progress()
+				hasStopped = poll.Stays(500*time.Millisecond, func() bool {
+					committed, _ := progress()
+					return committed == before
+				})
 			}
 			Await(t, "the pipeline stands still without an open write", func() bool {
 				before, _ := progress()
