@@ -68,8 +68,10 @@ ALL_BUT_FLEETS = $$($(GO) list ./soak/... ./test/... ./... | grep -vx fencepost/
 
 .PHONY: test-long
 test-long: test-tools test-program ## the tests of all packages, on every version of PostgreSQL that is installed
-	@FENCEPOST_WORLD_FULL=1 $(GO_TEST) -p 3 -skip '^$(TIMED)' $(ALL_BUT_FLEETS) $(TALLY)
-	@$(GO_TEST) -skip '^$(TIMED)' ./test/e2e/fleets $(TALLY)
+	@status=0; \
+		FENCEPOST_WORLD_FULL=1 $(GO_TEST) -p 3 -skip '^$(TIMED)' $(ALL_BUT_FLEETS) $(TALLY) || status=$$?; \
+		$(GO_TEST) -skip '^$(TIMED)' ./test/e2e/fleets $(TALLY); \
+		exit $$status
 
 .PHONY: test-timed
 test-timed: test-tools test-program ## the tests that put an upper bound on a duration, one at a time; run nothing beside them
