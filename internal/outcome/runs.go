@@ -15,8 +15,8 @@ type run struct {
 	server   Server
 	host     role.Host
 	systemID uint64
-	// lastAsked is when the last probe that it has answered was sent.
-	lastAsked time.Time
+	// firstAnswered is when its first answer came, and lastAsked when the last probe that it has answered was sent.
+	firstAnswered, lastAsked time.Time
 	// flushed is how far its WAL is known to have been on disk.
 	flushed uint64
 }
@@ -26,7 +26,10 @@ type runs []run
 
 // note takes an answer of a server out of recovery.
 func (all *runs) note(o role.Observation) {
-	seen := run{server: serverOf(o), host: o.Host, systemID: o.SystemID, lastAsked: o.Asked, flushed: o.Flushed}
+	seen := run{server: serverOf(o), host: o.Host, systemID: o.SystemID, firstAnswered: o.Answered, lastAsked: o.Asked, flushed: o.Flushed}
+	if earlier, ok := all.find(seen.server); ok {
+		seen.firstAnswered = earlier.firstAnswered
+	}
 	others := slices.DeleteFunc(*all, func(r run) bool { return r.server == seen.server })
 	if len(others) == maxRuns {
 		others = slices.Delete(others, 0, 1)

@@ -128,7 +128,8 @@ func (w *Witness) Testify(present, lost Server, asked time.Time) (t Testimony) {
 	lostRun, sawLost := w.runs.find(lost)
 	t.IsPending = len(w.hosts) > 0 && !sawPresent
 	t.IsSameCluster = sawPresent && sawLost && presentRun.systemID == lostRun.systemID
-	t.IsSameHost = t.IsSameCluster && presentRun.host == lostRun.host
+	ranSideBySide := presentRun.firstAnswered.Before(lostRun.lastAsked) // An address may have moved from one to the other.
+	t.IsSameHost = t.IsSameCluster && presentRun.host == lostRun.host && !ranSideBySide
 	t.Kept = lostRun.flushed
 	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
 		h := w.hosts[name]
