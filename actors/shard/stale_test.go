@@ -66,3 +66,21 @@ func TestUnseenPromotionThatLacksNothingTakesOver(t *testing.T) {
 		p.wantElected(hostB)
 	})
 }
+
+// Patroni points the other standby at the chosen one a moment before that has left recovery.
+func TestStandbyThatComesDuringThePromotionIsNoCascade(t *testing.T) {
+	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
+		p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 0), streaming(hostC, fork, 0)) })
+		p.beats(200*time.Millisecond, func(uint64) []role.Observation {
+			moved := streaming(hostC, fork, 0)
+			moved.Receiver++
+			chosen := streaming(hostB, fork, 1)
+			chosen.Receiver, chosen.LagKnown = 0, false
+			return []role.Observation{writing(hostA, 1, fork, 50), chosen, moved}
+		})
+		p.run(4*time.Second, func() {
+			p.probed(writing(hostA, 1, fork, 50), promoted(hostB, fork+200, 50), streaming(hostC, fork+200, 0))
+		})
+		p.wantElected(hostB)
+	})
+}

@@ -18,6 +18,9 @@ const (
 	longLag = 4 * time.Second
 	// followsFor is how long the positions must agree. A busy server passes the position of any standby that is stuck, but only once.
 	followsFor = time.Second
+	// youngestCascade is how long a standby without a WAL receiver must have had WAL senders before they count. A cluster manager may
+	// point the other standbys at it just before its promotion is over.
+	youngestCascade = time.Second
 	// answersKeptFor leaves room for the slowest pace of the probes.
 	answersKeptFor = longLag + followsFor + 2*time.Second
 )
@@ -189,7 +192,11 @@ func (m *Machine) noteStandby(h *host, o role.Observation) {
 	others := slices.DeleteFunc(m.hosts.members(), func(s *host) bool {
 		return s == h || s.named.SameServer(o) || s.named.Verdict.OutOfRecovery()
 	})
-	h.cascade.count(o.Senders, others)
+	areSendersNew := o.Senders > 0 && o.Asked.Sub(h.cascade.emptyAt) < youngestCascade
+	mayBePromoting := !streams(o)
+	if !areSendersNew || !mayBePromoting {
+		h.cascade.count(o.Senders, others)
+	}
 	h.standbyAt = o.Asked
 	h.standbyRun = o.Started
 }
