@@ -84,3 +84,16 @@ func TestStandbyThatComesDuringThePromotionIsNoCascade(t *testing.T) {
 		p.wantElected(hostB)
 	})
 }
+
+// The process before this one has found the promotion at its start, and so has never had a primary.
+func TestHoldEndsAfterARestartWithoutAPrimary(t *testing.T) {
+	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
+		for _, position := range []uint64{fork, fork + 200} {
+			p.reopen()
+			p.run(5*time.Second, func() {
+				p.probed(promoted(hostB, fork+200, 50), writing(hostA, 1, fork, 50), streaming(hostC, position, 0))
+			})
+		}
+		p.wantElected(hostB)
+	})
+}

@@ -146,7 +146,8 @@ func readState(path, shard string) (s state, err error) {
 	s.committed = trail.Progress{Position: primary.Committed, Ended: primary.Ended, StartedMicros: primary.StartedMicros}
 	s.learnt.Cascaded = primary.Cascaded
 	// A version that kept no start time kept no cascade either, so any standby may follow the held server by itself.
-	if s.learnt.Unsettled.Timeline != 0 && primary.StartedMicros == 0 {
+	// A process that never had a primary has kept no start time in any version.
+	if s.learnt.Unsettled.Served != 0 && primary.StartedMicros == 0 {
 		s.learnt.Cascaded = math.MaxInt16
 	}
 	for _, c := range r.Claims {
