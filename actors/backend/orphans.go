@@ -42,7 +42,8 @@ type orphan struct {
 func (b *Backend) endOrphan() {
 	server, _ := b.Server()
 	takesReceipts := server != outcome.Server{}
-	if b.deps.Orphans == nil || !takesReceipts || b.phase == idle || b.saidFatal {
+	mayBeAtWork := b.phase != idle && !b.saidFatal
+	if b.deps.Orphans == nil || !takesReceipts || !mayBeAtWork {
 		return
 	}
 	cannotCommit := b.IsExchanging() && !b.Exchange().MayCommit()

@@ -108,8 +108,10 @@ func (c *Case) WasEmpty() bool {
 func (c *Case) RestsOnCatalog(f Findings) bool {
 	couldActOutside := f.HasForeignTables || f.HasExternalCode
 	couldRaiseLevel := f.LevelOfCode > c.Receipt.Level
-	hasRuledOutCode := couldActOutside && c.Risks&MayActOutside == 0 || couldRaiseLevel && c.Risks&MayWorkAtCommit == 0
-	return c.CommitWasSent && c.WasEmpty() || hasRuledOutCode
+	hasRuledOutEffects := couldActOutside && c.Risks&MayActOutside == 0
+	hasRuledOutLevel := couldRaiseLevel && c.Risks&MayWorkAtCommit == 0
+	hasRuledOutWork := c.CommitWasSent && c.WasEmpty()
+	return hasRuledOutEffects || hasRuledOutLevel || hasRuledOutWork
 }
 
 // DistrustCatalog adds the risks that a catalog can rule out.
