@@ -216,11 +216,7 @@ func (m *Machine) choose() {
 func (m *Machine) favourite(proven, rivals []*host) *host {
 	proven = m.notWithheld(proven)
 	if m.seats.rules(m.now, m.cfg.SeatTTL()) {
-		if h := find(proven, m.seats.fleet.Host); h != nil && m.seats.fleet.Cluster == 0 {
-			return h
-		}
-		// The other member may reach its primary at another address.
-		proven = slices.DeleteFunc(proven, func(h *host) bool { return m.seats.bars(m.now, m.cfg.SeatTTL(), h) })
+		proven = slices.DeleteFunc(proven, func(h *host) bool { return !m.isFleetPrimary(h.rec.Evidence()) })
 		rivals = proven
 	}
 	if last := m.lastPrimary(); slices.Contains(proven, last) {

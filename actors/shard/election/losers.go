@@ -151,17 +151,13 @@ func (m *Machine) pardonLosers() (pardoned bool) {
 
 // whyPardoned says what speaks for the server that gave an answer at the host, and is "" if nothing does.
 func (m *Machine) whyPardoned(h *host, o role.Observation) string {
-	// The seat of another member counts only where it binds this one. Else that member is about to give way.
-	seat := m.seats.fleet
-	isSeat := seat.Host == h.Host || !seat.Started.IsZero() && seat.Started.Equal(o.Started)
-	chosenByFleet := m.elected == nil && m.fleetHasPrimaryOnFloor() && isSeat
 	switch {
 	case copyOf(o) == m.accepted: // each of its answers shows again what it lacks, and the operator knew that
 		return whyAccepted
 	case o.SameServer(m.route.last):
 		return "it is another address of the primary"
-	case chosenByFleet && o.Timeline == seat.Timeline:
-		return fmt.Sprintf("member %s has elected it", seat.Member)
+	case m.elected == nil && m.isFleetPrimary(o): // If this member still has a primary, the other one is about to give way.
+		return fmt.Sprintf("member %s has elected it", m.seats.fleet.Member)
 	case m.electedSinceWithdrawal(o):
 		return "it was this member's primary after the last FORGET"
 	case m.losers.withdrew(o) && m.wasStandbySinceWithdrawal(o):

@@ -3,6 +3,8 @@ package election
 import (
 	"fmt"
 	"time"
+
+	"fencepost/internal/role"
 )
 
 // Two standbys may be promoted at once: both are writable, on one timeline, and the members of a fleet may have chosen different
@@ -32,6 +34,19 @@ func (s *seats) bars(now time.Time, ttl time.Duration, h *host) bool {
 	o, f := h.rec.Evidence(), s.fleet
 	rival := f.Host != h.Host && f.Timeline == o.Timeline && (f.Started.IsZero() || !f.Started.Equal(o.Started))
 	return s.rules(now, ttl) && (rival || f.Cluster != 0)
+}
+
+// isFleetPrimary reports whether an answer is that of the server which another member has elected. The start time decides where both
+// members know it, because one address can lead them to different servers, and two addresses to the same one.
+func (m *Machine) isFleetPrimary(o role.Observation) bool {
+	seat := m.seats.fleet
+	if !m.fleetHasPrimaryOnFloor() || o.Timeline != seat.Timeline {
+		return false
+	}
+	if seat.Started.IsZero() || o.Started.IsZero() {
+		return seat.Host == o.Host
+	}
+	return seat.Started.Equal(o.Started)
 }
 
 // outrank reports whether they have had it since before the elected host was elected here. The number is compared, and for what has the
