@@ -100,6 +100,9 @@ func (w *process) acceptPromoted() {
 func (w *process) accept(s *server) {
 	w.trace("event", "ACCEPT %s", s)
 	w.mark(&s.accepted, 0)
+	if there := w.at(s.addr); there != nil { // The command names an address, which may lead to another server by now.
+		w.mark(&there.accepted, 0)
+	}
 	host := s.addr
 	if s == w.heir {
 		host = "" // it is listed under the address that it has taken over
@@ -218,7 +221,7 @@ func (o *oracle) elects(v *shard.View) {
 		o.w.problem("%s is elected, a copy that has lost since %v: %s", v.Elected, lost.Answered.Sub(epoch), v.Why)
 	}
 	o.w.electsStale(s, v)
-	if old := o.w.answerer(c.primary); old != nil && o.w.plan.holds && o.w.followsMistake(old, c.primary.Timeline, s) {
+	if old := o.w.answerer(c.primary); old != nil && o.w.plan.holds && o.w.followsMistake(old, c.primary, s) {
 		o.w.problem("%s is elected while the old primary %s takes writes: %s", v.Elected, old.addr, v.Why)
 	}
 	for _, promoted := range c.forgotten {
@@ -262,7 +265,8 @@ func (w *process) somebodyChose(s *server, since time.Time) bool {
 
 // followsMistake reports whether electing a promoted server is wrong under on_promotion = "hold", because the last primary has
 // been healthy and within reach all the time. With world.mu held.
-func (w *process) followsMistake(old *server, timeline uint32, promoted *server) bool {
+func (w *process) followsMistake(old *server, elected role.Observation, promoted *server) bool {
+	timeline := elected.Timeline
 	i := incident{process: w, on: old, since: promoted.promoted.Add(-settled)}
 	if old == promoted || old.id.Timeline != timeline || promoted.id.Timeline <= timeline || !old.well(i.since) {
 		return false
@@ -271,7 +275,20 @@ func (w *process) followsMistake(old *server, timeline uint32, promoted *server)
 	standbyMoved := slices.ContainsFunc(w.servers, func(s *server) bool {
 		return s != promoted && slices.ContainsFunc(s.truth, func(t truth) bool { return t.id.InRecovery && t.id.Timeline == promoted.id.Timeline })
 	})
-	return !unasked && !standbyMoved && !w.somebodySaidSo(promoted, i.since)
+	return !unasked && !standbyMoved && !w.fleetReplaced(elected) && !w.somebodySaidSo(promoted, i.since)
+}
+
+// fleetReplaced reports whether another member has elected a server on a later timeline since this one elected its last primary. That
+// ended the hold for the whole fleet, so a further promotion replaces that server. With world.mu held.
+func (w *process) fleetReplaced(last role.Observation) bool {
+	for _, s := range w.servers {
+		for member, at := range s.chosen {
+			if member != w && at.After(last.Answered) && s.truthAt(at).id.Timeline > last.Timeline {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // holdsForTheDead complains of writes that wait for an old primary which is down, as the process can see. With oracle.mu held.

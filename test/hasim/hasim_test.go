@@ -143,6 +143,20 @@ func TestPastHistoriesWithCopies(t *testing.T) {
 	r.report(t)
 }
 
+// Histories with every kind of scenario that once showed a fault.
+func TestPastHistoriesWithHolds(t *testing.T) {
+	for _, seed := range []uint64{
+		73000660, // another member had ended a hold, and the oracle wanted the next promotion held for the first primary
+		73000812, // another member elected the primary at a copy's address, and that lifted the bar of the copy
+		73003093, // ACCEPT named an address that had moved, and the oracle took it for the server that had been there
+	} {
+		resolves := resolvesByDefault(seed)
+		fresh := seed%2 == 1
+		r := play(t, setup{seed: seed, fresh: fresh, withForks: fresh, resolves: resolves, withHolds: resolves}, false)
+		r.report(t)
+	}
+}
+
 // The same seed gives the same history, to the nanosecond: what failed once can be looked at.
 func TestSameSeedSameHistory(t *testing.T) {
 	seeds := uint64(12)
