@@ -20,9 +20,11 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/safetext"
+	"fencepost/internal/side"
 	"fencepost/internal/tlsconf"
 	"fencepost/supervisor/authquery"
 )
@@ -157,11 +159,16 @@ func (v *visit) knock(ctx context.Context) {
 		}
 		return
 	}
-	defer login.Conn.Close()
+	conn, err := login.Side()
+	if err != nil {
+		v.err = err
+		return
+	}
+	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, v.target.Timeout)
 	defer cancel()
 	if v.query != "" {
-		v.err = authquery.Try(ctx, v.target, login, v.query)
+		v.err = authquery.Try(ctx, conn, v.query, v.target.User)
 	}
 	if login.Proof == nil {
 		v.said = "logged in; it does not report its role"
@@ -169,8 +176,9 @@ func (v *visit) knock(ctx context.Context) {
 	}
 	v.identity = login.Proof.Identity
 	v.said = describe(&v.identity)
-	if v.query == "" { // Try has closed the connection otherwise.
-		authquery.ReadRow(ctx, v.target, login, serverSettingsQuery, v.settings.scan)
+	if v.query == "" {
+		settings := side.Statement{SQL: serverSettingsQuery, Settings: []string{ownsql.LoginRole, ownsql.CatalogOnly}}
+		_ = conn.Run(ctx, settings, v.settings.scan) // Without an answer, there are no warnings about settings.
 	}
 }
 

@@ -29,11 +29,11 @@ const serverSettingsQuery = `SELECT current_setting('max_connections'),
   current_setting('synchronous_commit') = 'remote_apply' AND current_setting('synchronous_standby_names') <> ''`
 
 // scan takes the row of serverSettingsQuery.
-func (s *serverSettings) scan(values [][]byte) {
+func (s *serverSettings) scan(values [][]byte) error {
 	numbers := []*int{&s.maxConnections, &s.reservedConnections}
 	flags := []*bool{&s.isBlind, &s.cannotSeeLocks, &s.lacksFeedback, &s.waitsForever, &s.neverWaits, &s.commitsWaitApply}
 	if len(values) != len(numbers)+len(flags) {
-		return
+		return nil
 	}
 	for i, number := range numbers {
 		*number, _ = strconv.Atoi(string(values[i])) // 0 gives no cause for a note.
@@ -41,4 +41,5 @@ func (s *serverSettings) scan(values [][]byte) {
 	for i, flag := range flags {
 		*flag = string(values[len(numbers)+i]) == "t"
 	}
+	return nil
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,10 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/internal/ownsql"
-	"fencepost/internal/wire"
+	"fencepost/internal/side"
 )
 
 // Commits finds out how near a server's processes are to a wait for a synchronous standby. It is called on goroutines.
@@ -238,25 +234,21 @@ func (s *ServerCommits) runQuery(host *checkedHost, login checkLogin, t Target) 
 		s.take(login).finish(Activity{}, ctx.Err())
 		return
 	}
-	server, err := s.Dialer.Dial(ctx, t)
+	server, err := OpenSide(ctx, s.Dialer, t)
 	query := s.take(login)
 	if err != nil {
 		query.finish(Activity{}, err)
 		return
 	}
-	defer server.discard()
-	defer time.AfterFunc(checkLimit, server.discard).Stop()
+	ctx, stopQuery := context.WithTimeout(context.Background(), checkLimit)
+	defer stopQuery()
+	defer server.CloseAndWait(ctx) // The next query may need its place on the server.
 
-	activity, err := queryActivity(server.Conn)
+	activity, err := queryActivity(ctx, server)
 	if err == nil {
 		host.standbysNamed.Store(activity.StandbysNamed)
 	}
 	query.finish(activity, err)
-
-	// The process counts against a connection limit until the server closes the socket, and the next query may need its place.
-	if _, err := server.Conn.Write(terminate); err == nil {
-		_, _ = io.Copy(io.Discard, server.Conn)
-	}
 }
 
 func (q *sharedQuery) finish(activity Activity, err error) {
@@ -264,32 +256,15 @@ func (q *sharedQuery) finish(activity Activity, err error) {
 	close(q.done)
 }
 
-// queryActivity runs ActivityQuery on an idle connection.
-func queryActivity(c net.Conn) (Activity, error) {
+func queryActivity(ctx context.Context, server *side.Conn) (Activity, error) {
 	activity := Activity{Asked: time.Now()}
-	if _, err := c.Write(wire.AppendQuery(nil, ActivityQuery)); err != nil {
+	if err := server.Query(ctx, ActivityQuery, activity.addRow); err != nil {
 		return Activity{}, err
 	}
-	answers := pgproto3.NewFrontend(c, c)
-	for {
-		m, err := answers.Receive()
-		if err != nil {
-			return Activity{}, err
-		}
-		switch m := m.(type) {
-		case *pgproto3.DataRow:
-			if err := activity.addRow(m.Values); err != nil {
-				return Activity{}, err
-			}
-		case *pgproto3.ErrorResponse:
-			return Activity{}, errors.New(m.Message)
-		case *pgproto3.ReadyForQuery:
-			if len(activity.Processes) == 0 {
-				return Activity{}, errors.New("activity: the server lists no process")
-			}
-			return activity, nil
-		}
+	if len(activity.Processes) == 0 {
+		return Activity{}, errors.New("activity: the server lists no process")
 	}
+	return activity, nil
 }
 
 func (a *Activity) addRow(row [][]byte) error {

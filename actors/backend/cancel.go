@@ -30,15 +30,11 @@ func SendCancel(to CancelTarget, key wire.CancelKey, limit time.Duration) Cancel
 	end := time.Now().Add(limit)
 	ctx, stop := context.WithDeadline(context.Background(), end)
 	defer stop()
-	raw, err := dns.Dial(ctx, to.Addr.Network(), to.Addr.String())
+	c, err := to.dial(ctx)
 	if err != nil {
 		return CancelResult{Err: err}
 	}
-	defer raw.Close()
-	c, err := to.TLS.Secure(ctx, raw, to.Name, cmp.Or(to.Mode, tlsconf.Require))
-	if err != nil {
-		return CancelResult{Err: err}
-	}
+	defer c.Close()
 	if err := c.SetDeadline(end); err != nil {
 		return CancelResult{Err: err}
 	}
@@ -60,6 +56,19 @@ func SendCancel(to CancelTarget, key wire.CancelKey, limit time.Duration) Cancel
 	default:
 		return CancelResult{Sent: true, Err: err}
 	}
+}
+
+// dial opens a connection for a CancelRequest.
+func (to CancelTarget) dial(ctx context.Context) (net.Conn, error) {
+	raw, err := dns.Dial(ctx, to.Addr.Network(), to.Addr.String())
+	if err != nil {
+		return nil, err
+	}
+	secured, err := to.TLS.Secure(ctx, raw, to.Name, cmp.Or(to.Mode, tlsconf.Require))
+	if err != nil {
+		raw.Close()
+	}
+	return secured, err
 }
 
 func isTimeout(err error) bool {

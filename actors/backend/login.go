@@ -5,16 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
@@ -23,6 +20,7 @@ import (
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
+	"fencepost/internal/side"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -92,6 +90,11 @@ type Login struct {
 
 	// Serializable says that the session's transactions were SERIALIZABLE by default at login, which a standby refuses.
 	Serializable bool
+
+	// These are the Target's TLS, Name and Timeout for the host that has accepted the login. Side needs them.
+	keeper     *tlsconf.Keeper
+	serverName string
+	timeout    time.Duration
 }
 
 // discard closes the connection of a login that no backend has adopted; l may be nil.
@@ -189,19 +192,17 @@ func isDeniedEverywhere(err error) bool {
 
 // authenticate logs in at an IP address or a unix socket, with each password and each TLS mode that is worth a try.
 func authenticate(ctx context.Context, t Target, address string) (c *pgconn.PgConn, err error) {
-	host, port, err := SplitHost(t.Host)
+	host, port, err := side.SplitHost(t.Host)
 	if err != nil {
 		return nil, err
 	}
-	t.Addr = address
-	err = t.Source.LogIn(ctx, auth.Server{Host: cmp.Or(t.Name, host), Port: port}, func(credentials *auth.Credentials) error {
-		return t.TLS.Login(func(mode tlsconf.Mode) error {
-			cfg, err := pgconnConfig(t, credentials, mode)
-			if err == nil {
-				c, err = pgconn.ConnectConfig(ctx, cfg)
-			}
-			return err
-		})
+	login := side.Login{Address: address, Server: auth.Server{Host: cmp.Or(t.Name, host), Port: port},
+		User: t.User, Database: t.Database, Params: t.Params, Source: t.Source, TLS: t.TLS}
+	err = login.Try(ctx, func(cfg *pgconn.Config, mode tlsconf.Mode) (err error) {
+		cfg.ConnectTimeout = t.Timeout
+		cfg.DialFunc = t.dialFunc(mode)
+		c, err = pgconn.ConnectConfig(ctx, cfg)
+		return err
 	})
 	return c, err
 }
@@ -257,45 +258,19 @@ func prepare(ctx context.Context, c *pgconn.PgConn, t Target) (*Login, error) {
 		return nil, err
 	}
 	return &Login{Conn: h.Conn, Params: h.ParameterStatuses, PID: h.PID, Secret: h.SecretKey, Proof: proof, Query: query, Warning: warning, left: left,
-		Origin: found.origin, Triggered: found.triggered, Serializable: found.origin.Serializable}, nil
+		Origin: found.origin, Triggered: found.triggered, Serializable: found.origin.Serializable,
+		keeper: t.TLS, serverName: t.Name, timeout: t.Timeout}, nil
 }
 
-// maxLoginMessage bounds a server's messages until the login has succeeded, in bytes. The driver allocates the announced length at
-// once, and the greeting of another protocol reads as a length of hundreds of megabytes.
-const maxLoginMessage = 1 << 20
-
-// pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may
-// leak into a server login.
-func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*pgconn.Config, error) {
-	host, portText, err := SplitHost(t.Addr)
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := pgconn.ParseConfig("host=localhost port=5432 user=x dbname=x password=x sslmode=disable")
-	if err != nil {
-		return nil, err
-	}
-	port, err := strconv.ParseUint(portText, 10, 16)
-	if err != nil {
-		return nil, fmt.Errorf("port of %s: %w", t.Host, err)
-	}
-	cfg.Host, cfg.Port, cfg.User, cfg.Database, cfg.Password = host, uint16(port), t.User, t.Database, ""
-	cfg.RuntimeParams = map[string]string{}
-	maps.Copy(cfg.RuntimeParams, t.Params)
-	cfg.Fallbacks, cfg.TLSConfig = nil, nil
-	cfg.MaxProtocolVersion = "3.0" // as libpq: proxies refuse a later version instead of negotiating
-	cfg.ConnectTimeout = t.Timeout
-	cfg.MaxProtocolMessageBodyLen = maxLoginMessage
-	cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		return pgproto3.NewFrontend(credentials.Login(r, t.TLS.Answers(w)), w)
-	}
+// dialFunc connects with t's socket options, and agrees on TLS.
+func (t Target) dialFunc(mode tlsconf.Mode) pgconn.DialFunc {
 	dial := (&net.Dialer{Control: func(network, _ string, raw syscall.RawConn) error {
 		if t.Tune != nil && network != "unix" { // a buffer that shrinks behind the handshake stalls the connection
 			t.Tune(raw)
 		}
 		return nil
 	}}).DialContext
-	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
@@ -314,19 +289,6 @@ func pgconnConfig(t Target, credentials *auth.Credentials, mode tlsconf.Mode) (*
 		}
 		return secured, err
 	}
-	return cfg, nil
-}
-
-// SplitHost splits a host of the settings into its name (or socket directory) and port.
-func SplitHost(addr string) (host, port string, err error) {
-	if strings.HasPrefix(addr, "/") {
-		i := strings.LastIndexByte(addr, ':')
-		if i < 0 {
-			return addr, "5432", nil
-		}
-		return addr[:i], addr[i+1:], nil
-	}
-	return net.SplitHostPort(addr)
 }
 
 // loginError turns a failed Dial into what a client is told, and says whether the server itself answered.

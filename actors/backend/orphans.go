@@ -2,14 +2,10 @@ package backend
 
 import (
 	"context"
-	"net"
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"fencepost/internal/outcome"
-	"fencepost/internal/wire"
 )
 
 // With resolve_commits, a connection that is lost at work has its server process terminated. The backend begins that, and not the
@@ -99,39 +95,22 @@ func (s *Orphans) next(login checkLogin, remaining []orphan) (orphans []orphan) 
 func (s *Orphans) terminate(t Target, orphans []orphan) (remaining []orphan) {
 	ctx, stop := context.WithTimeout(context.Background(), t.Timeout+checkLimit)
 	defer stop()
-	server, err := s.Dialer.Dial(ctx, t)
+	server, err := OpenSide(ctx, s.Dialer, t)
 	if err != nil {
 		return orphans
 	}
-	defer server.discard()
-	defer context.AfterFunc(ctx, server.discard)()
+	defer server.Close()
 	for _, o := range orphans {
-		wasSpared, err := queryEnd(server.Conn, o)
-		if wasSpared || err != nil {
+		wasSpared := false
+		err := server.Query(ctx, o.End(time.Since(o.aliveAt)), func(columns [][]byte) error {
+			wasSpared = len(columns) == 1 && columns[0] == nil
+			return nil
+		})
+		// Another try would meet an error of the server again.
+		wasNotAnswered := err != nil && (server.IsClosed() || ctx.Err() != nil)
+		if wasSpared || wasNotAnswered {
 			remaining = append(remaining, o)
 		}
 	}
-	_, _ = server.Conn.Write(terminate) // a courtesy
 	return remaining
-}
-
-// queryEnd runs Orphan.End on an idle connection. An error of the server is none here, because another try would meet it again.
-func queryEnd(c net.Conn, o orphan) (wasSpared bool, err error) {
-	_, err = c.Write(wire.AppendQuery(nil, o.End(time.Since(o.aliveAt))))
-	if err != nil {
-		return false, err
-	}
-	answers := pgproto3.NewFrontend(c, c)
-	for {
-		m, err := answers.Receive()
-		if err != nil {
-			return false, err
-		}
-		switch m := m.(type) {
-		case *pgproto3.DataRow:
-			wasSpared = len(m.Values) == 1 && m.Values[0] == nil
-		case *pgproto3.ReadyForQuery:
-			return wasSpared, nil
-		}
-	}
 }

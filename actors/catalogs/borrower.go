@@ -1,8 +1,6 @@
 package catalogs
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"time"
 
@@ -12,6 +10,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/side"
 	"fencepost/internal/wire"
 )
 
@@ -28,7 +27,7 @@ const (
 var errNoAnswer = errors.New("the pool has not answered")
 
 // borrow returns a connection of the pool. It goes back when the reader stops.
-func (r *reader) borrow(self actor.Context) (*borrowed, error) {
+func (r *reader) borrow(self actor.Context) (*side.Conn, error) {
 	deliveries := make(chan delivery, 1)
 	produce := func() actor.Actor { return &borrower{pool: r.Pool, deliveries: deliveries} }
 	newMailbox := func() actor.Mailbox { return r.Pool.Loop.NewMailbox() }
@@ -36,42 +35,14 @@ func (r *reader) borrow(self actor.Context) (*borrowed, error) {
 	// The end of r.ctx must not end this wait, because nobody would give back a connection that is granted later.
 	select {
 	case d := <-deliveries:
-		return &borrowed{ctx: r.ctx, send: func(m any) { self.Send(pid, m) }, deliveries: deliveries}, d.err
+		if d.err != nil {
+			return nil, d.err
+		}
+		return newBorrowed(r.ctx, func(m any) { self.Send(pid, m) }, deliveries)
 	case <-time.After(2 * checkoutLimit): // the pool is gone
 	case <-r.shutdown:
 	}
 	return nil, errNoAnswer
-}
-
-// borrowed is the reader's end of the connection. Each Write must be one Query.
-type borrowed struct {
-	ctx        context.Context
-	send       func(message any)
-	deliveries <-chan delivery
-	unread     []byte
-}
-
-func (c *borrowed) Write(query []byte) (int, error) {
-	c.send(sendQuery(bytes.Clone(query)))
-	return len(query), nil
-}
-
-func (c *borrowed) Read(p []byte) (int, error) {
-	if len(c.unread) == 0 {
-		c.send(wantBytes{})
-		select {
-		case d := <-c.deliveries:
-			if d.err != nil {
-				return 0, d.err
-			}
-			c.unread = d.bytes
-		case <-c.ctx.Done():
-			return 0, c.ctx.Err()
-		}
-	}
-	n := copy(p, c.unread)
-	c.unread = c.unread[n:]
-	return n, nil
 }
 
 // borrower is the actor on the pool's event loop.

@@ -4,18 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/side"
 )
 
 const (
@@ -23,8 +21,6 @@ const (
 	loginCost = 15 * time.Millisecond
 	// maxFailureCost bounds what a failed read is charged. Its duration may have been a wait for a server that was gone.
 	maxFailureCost = time.Second
-	// maxRowBytes bounds one message of the server. The longest ones have the source of a function.
-	maxRowBytes = 64 << 20
 )
 
 var errAnalysisFailed = errors.New("internal error in the analysis of the catalog")
@@ -68,7 +64,7 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 	if r.MustBorrow {
 		return r.borrowAndRead(self)
 	}
-	login, err := r.dialer.Dial(r.ctx, r.Server)
+	conn, err := backend.OpenSide(r.ctx, r.dialer, r.Server)
 	refusal, wasRefused := errors.AsType[*pgconn.PgError](err)
 	if wasRefused && refusal.Code != pgerr.InvalidCatalogName { // a limit on connections, or a password that has changed
 		return r.borrowAndRead(self)
@@ -76,63 +72,36 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 	if err != nil {
 		return nil, loginCost, fmt.Errorf("connect: %w", err)
 	}
-	defer hangUp(login.Conn)
-	defer context.AfterFunc(r.ctx, func() { login.Conn.Close() })()
-	found, cost, err := r.readFrom(login.Conn)
+	found, cost, err := r.readFrom(conn)
 	return found, loginCost + cost, err
 }
 
 func (r *reader) borrowAndRead(self actor.Context) (*catalog.Catalog, time.Duration, error) {
-	connection, err := r.borrow(self)
+	conn, err := r.borrow(self)
 	if err != nil {
 		return nil, 0, fmt.Errorf("get a connection of the pool: %w", err)
 	}
-	return r.readFrom(connection)
+	return r.readFrom(conn)
 }
 
-func (r *reader) readFrom(connection io.ReadWriter) (*catalog.Catalog, time.Duration, error) {
-	s := &server{protocol: pgproto3.NewFrontend(connection, connection)}
-	s.protocol.SetMaxBodyLen(maxRowBytes)
+// readFrom reads the catalog and closes conn.
+func (r *reader) readFrom(conn *side.Conn) (*catalog.Catalog, time.Duration, error) {
+	defer conn.Close()
 	began := time.Now()
-	found, cost, err := catalog.Read(s, r.Ticket.Watch().Last(), r.Ticket.Options())
+	found, cost, err := catalog.Read(server{r.ctx, conn}, r.Ticket.Watch().Last(), r.Ticket.Options())
 	if err != nil { // the server has not said how long it has worked
 		cost = max(cost, min(time.Since(began), maxFailureCost))
 	}
-	if s.lost != nil { // Unlike the errors of package catalog, this one is not logged.
-		err = fmt.Errorf("the connection has ended: %w", s.lost)
+	if lost := conn.Lost(); lost != nil { // Unlike the errors of package catalog, this one is not logged.
+		err = fmt.Errorf("the connection has ended: %w", lost)
 	}
 	return found, cost, err
 }
 
-func hangUp(c net.Conn) {
-	if goodbye, err := (&pgproto3.Terminate{}).Encode(nil); err == nil && c.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = c.Write(goodbye) // The server would otherwise log the end of the connection as a fault.
-	}
-	c.Close()
-}
-
 // server implements catalog.Connection.
 type server struct {
-	protocol *pgproto3.Frontend
-	lost     error
+	ctx  context.Context
+	conn *side.Conn
 }
 
-func (s *server) Query(sql string, row func([][]byte) error) (refusal error) {
-	s.protocol.SendQuery(&pgproto3.Query{String: sql})
-	s.lost = s.protocol.Flush()
-	for s.lost == nil {
-		var m pgproto3.BackendMessage
-		m, s.lost = s.protocol.Receive()
-		switch m := m.(type) {
-		case *pgproto3.DataRow:
-			if err := row(m.Values); err != nil {
-				return err
-			}
-		case *pgproto3.ErrorResponse:
-			refusal = pgconn.ErrorResponseToPgError(m)
-		case *pgproto3.ReadyForQuery:
-			return refusal
-		}
-	}
-	return s.lost
-}
+func (s server) Query(sql string, row side.RowFunc) error { return s.conn.Query(s.ctx, sql, row) }

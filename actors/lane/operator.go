@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/side"
 )
 
 // What an operator does to a lane: PAUSE and its kin, a reload, the end.
@@ -135,7 +136,7 @@ func (e *entry) hasLostAddress(m *Resolved) bool {
 
 // drops reports whether the name of host has lost the address remote.
 func (m *Resolved) drops(host string, remote netip.AddrPort) bool {
-	name, _, _ := backend.SplitHost(host)
+	name, _, _ := side.SplitHost(host)
 	return name == m.Name && remote.IsValid() && !slices.Contains(m.Addrs, remote.Addr().Unmap())
 }
 

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"fmt"
-	"io"
 	"net"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -16,18 +13,18 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/auth"
-	"fencepost/internal/role"
+	"fencepost/internal/side"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
-
-// maxMessage bounds the body of one message of a server, in bytes.
-const maxMessage = 1 << 20
 
 // past is a deadline that interrupts a Read at once.
 var past = time.Unix(1, 0)
 
 // link is a connection that is logged in. It belongs to one goroutine; only closing conn is allowed to others.
+//
+// It is no side.Conn, because each message and each way in which the connection ends is evidence about the host, also between two
+// queries. pgconn would skip a message that makes no sense, and would not read a server's last words after a failed write.
 type link struct {
 	conn    net.Conn
 	fe      *pgproto3.Frontend
@@ -64,24 +61,19 @@ func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link,
 	defer cancel()
 	lateness.wouldBe(Local) // The password may come from a program.
 	defer lateness.after(cfg.Login).Stop()
-	host, port, err := splitHost(cfg.Host)
+	host, port, err := side.SplitHost(string(cfg.Host))
 	if err != nil {
 		return nil, &failure{kind: Local, err: err}
 	}
 	var l *link
 	var f *failure
-	err = cfg.Source.LogIn(ctx, auth.Server{Host: cmp.Or(cfg.ServerName, host), Port: port}, func(credentials *auth.Credentials) error {
-		pc, err := pgconnConfig(cfg, credentials)
-		if err != nil {
-			f = &failure{kind: Local, err: err}
-			return err
+	as := side.Login{Address: string(cfg.Host), Server: auth.Server{Host: cmp.Or(cfg.ServerName, host), Port: port},
+		User: cfg.User, Database: cfg.Database, Params: map[string]string{"application_name": "fencepost monitor"}, Source: cfg.Source, TLS: cfg.TLS}
+	err = as.Try(ctx, func(pc *pgconn.Config, mode tlsconf.Mode) error {
+		if l, f = login(ctx, life, cfg, pc, mode, lateness); f != nil {
+			return f.err
 		}
-		return cfg.TLS.Login(func(mode tlsconf.Mode) error {
-			if l, f = login(ctx, life, cfg, pc, mode, lateness); f != nil {
-				return f.err
-			}
-			return nil
-		})
+		return nil
 	})
 	if l == nil && f == nil { // there was nothing to log in with
 		return nil, &failure{kind: Local, err: err}
@@ -127,46 +119,6 @@ func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsco
 	return l, nil
 }
 
-// pgconnConfig builds the configuration field by field: nothing of the process's environment or of password files may
-// leak into a login.
-func pgconnConfig(cfg *Config, credentials *auth.Credentials) (*pgconn.Config, error) {
-	host, portText, err := splitHost(cfg.Host)
-	if err != nil {
-		return nil, err
-	}
-	port, err := strconv.ParseUint(portText, 10, 16)
-	if err != nil {
-		return nil, fmt.Errorf("port of %s: %w", cfg.Host, err)
-	}
-	pc, err := pgconn.ParseConfig("host=localhost port=5432 user=x dbname=x password=x sslmode=disable")
-	if err != nil {
-		return nil, err
-	}
-	pc.Host, pc.Port, pc.User, pc.Database, pc.Password = host, uint16(port), cfg.User, cfg.Database, ""
-	pc.RuntimeParams = map[string]string{"application_name": "fencepost monitor"}
-	pc.Fallbacks, pc.TLSConfig, pc.ValidateConnect = nil, nil, nil
-	pc.MaxProtocolVersion = "3.0" // as libpq: proxies refuse a later version instead of negotiating
-	pc.MaxProtocolMessageBodyLen = maxMessage
-	pc.ConnectTimeout = 0 // the context bounds it
-	pc.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		return pgproto3.NewFrontend(credentials.Login(r, cfg.TLS.Answers(w)), w)
-	}
-	pc.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
-	return pc, nil
-}
-
-// splitHost splits a host into its address (or socket directory) and port.
-func splitHost(h role.Host) (host, port string, err error) {
-	if addr := string(h); strings.HasPrefix(addr, "/") {
-		i := strings.LastIndexByte(addr, ':')
-		if i < 0 {
-			return addr, "5432", nil
-		}
-		return addr[:i], addr[i+1:], nil
-	}
-	return net.SplitHostPort(string(h))
-}
-
 // heardConn remembers whether the peer has sent anything. Atomic, since pgconn drains what it gives up on a goroutine.
 type heardConn struct {
 	net.Conn
@@ -194,7 +146,7 @@ func (l *link) cancel(ctx context.Context, cfg *Config) {
 	if l.pid == 0 {
 		return
 	}
-	host, port, err := splitHost(cfg.Host)
+	host, port, err := side.SplitHost(string(cfg.Host))
 	if err != nil {
 		return
 	}

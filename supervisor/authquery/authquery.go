@@ -17,6 +17,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/room"
+	"fencepost/internal/side"
 )
 
 const (
@@ -59,7 +60,7 @@ type place struct{ host, database string }
 // link is a connection to a place. It belongs to the Asker's idle ones or to one Ask.
 type link struct {
 	place
-	conn   *pgconn.PgConn
+	conn   *side.Conn
 	last   time.Time
 	opened time.Time     // when the login began
 	took   time.Duration // by the last query
@@ -317,12 +318,9 @@ func (a *Asker) end(which func(*link) bool) {
 }
 
 func (l *link) close() {
-	if l == nil {
-		return
+	if l != nil {
+		l.conn.Close()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = l.conn.Close(ctx) // it is gone either way
 }
 
 func (a *Asker) open(ctx context.Context, at place) (*link, error) {
@@ -331,14 +329,10 @@ func (a *Asker) open(ctx context.Context, at place) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	began := time.Now()
-	login, err := a.dialer.Dial(ctx, t)
+	conn, err := backend.OpenSide(ctx, a.dialer, t)
 	a.noteLogin(at, err)
 	if err != nil {
 		return nil, err
 	}
-	l, err := newLink(t, login)
-	if err == nil {
-		l.opened = began
-	}
-	return l, err
+	return &link{place: at, conn: conn, opened: began}, nil
 }

@@ -1,72 +1,23 @@
 package authquery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"fencepost/actors/backend"
-	"fencepost/internal/ownquery"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/tlsconf"
-	"fencepost/internal/wire"
+	"fencepost/internal/side"
 )
 
-// Try runs the query once, for auth_user itself, on a connection that it then closes: for check --connect.
-func Try(ctx context.Context, t backend.Target, login *backend.Login, query string) error {
-	l, err := newLink(t, login)
-	if err != nil {
-		return err
-	}
-	defer l.close()
-	_, _, err = l.ask(ctx, query, t.User)
+// Try runs the query once for a user, for check --connect.
+func Try(ctx context.Context, conn *side.Conn, query, user string) error {
+	l := link{conn: conn}
+	_, _, err := l.ask(ctx, query, user)
 	return err
-}
-
-// ReadRow runs a query that has one row, and closes the login's connection. If the query fails, scan is not called.
-func ReadRow(ctx context.Context, t backend.Target, login *backend.Login, query string, scan func(values [][]byte)) {
-	l, err := newLink(t, login)
-	if err != nil {
-		return
-	}
-	defer l.close()
-	_ = ownquery.Run(ctx, l.conn, ownquery.Query{SQL: query, Settings: []string{ownsql.LoginRole, ownsql.CatalogOnly}}, scan)
-}
-
-// newLink takes over the connection of a login.
-func newLink(t backend.Target, login *backend.Login) (*link, error) {
-	cfg, err := pgconn.ParseConfig("host=localhost port=5432 user=x dbname=x password=x sslmode=disable") // nothing of the environment
-	if err != nil {
-		login.Conn.Close()
-		return nil, err
-	}
-	if dial := cfg.DialFunc; tlsconf.Secured(login.Conn) { // pgconn dials to cancel a query that takes too long
-		cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			name := cmp.Or(login.Name, t.Name)
-			secured, err := t.TLS.For(name, cmp.Or(login.Host, t.Host)).Secure(ctx, c, name, tlsconf.Require)
-			if err != nil {
-				c.Close()
-			}
-			return secured, err
-		}
-	}
-	conn, err := pgconn.Construct(&pgconn.HijackedConn{Conn: login.Conn, PID: login.PID, SecretKey: login.Secret, ParameterStatuses: login.Params,
-		TxStatus: wire.TxIdle, Config: cfg})
-	if err != nil {
-		login.Conn.Close()
-		return nil, err
-	}
-	return &link{place: place{t.Host, t.Database}, conn: conn}, nil
 }
 
 // ask runs the query. The connection is closed if ctx ends before the answer.
@@ -90,13 +41,13 @@ const unconverted = "SET LOCAL client_encoding = 'SQL_ASCII'"
 
 func (l *link) askOnce(ctx context.Context, query, user string) (secret string, found bool, err error) {
 	began := time.Now()
-	q := ownquery.Query{SQL: query, Args: [][]byte{[]byte(user)}, Settings: []string{unconverted}}
+	q := side.Statement{SQL: query, Args: [][]byte{[]byte(user)}, Settings: []string{unconverted}}
 	if l.asLogin {
 		q.Settings = append(q.Settings, ownsql.LoginRole)
 	}
 	n := 0
 	var fault error
-	err = ownquery.Run(ctx, l.conn, q, func(v [][]byte) {
+	err = l.conn.Run(ctx, q, func(v [][]byte) error {
 		n++
 		switch {
 		case n > 1:
@@ -109,6 +60,7 @@ func (l *link) askOnce(ctx context.Context, query, user string) (secret string, 
 		default:
 			secret, found = string(v[1]), true
 		}
+		return nil // A fault does not cost the connection.
 	})
 	l.took = time.Since(began)
 	if err != nil {

@@ -23,14 +23,14 @@ var pure = []string{
 var order = [][]string{
 	{"internal/cacheline", "internal/dns", "internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
-	{"internal/sqltext", "internal/ownquery"},
+	{"internal/sqltext"},
 	{"internal/room", "internal/state", "internal/tlsconf"},
 	{"internal/catalog", "internal/config", "internal/metrics"},
 	{"internal/request", "internal/outcome"},
 	{"internal/queries", "internal/replay", "internal/tracing"},
 	{"internal/reads", "internal/eventloop", "internal/catalog/watch", "internal/standstill", "internal/config/pgbouncer", "internal/auth/directory"},
 	{"internal/auth"},
-	{"internal/auth/tokens"},
+	{"internal/auth/tokens", "internal/side"},
 
 	{"actors/strategy", "actors/backend/session", "actors/backend/cancellease", "cluster/evidence"},
 	{"actors/backend/prepared"},

@@ -6,16 +6,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/actors/backend"
 	"fencepost/internal/ownsql"
-	"fencepost/internal/wire"
+	"fencepost/internal/side"
 )
 
 const (
@@ -78,37 +77,28 @@ func Read(ctx context.Context, dialer backend.Dialer, logins []backend.Target, p
 func readAs(ctx context.Context, dialer backend.Dialer, target backend.Target, pids []uint32) (*Graph, error) {
 	// With SQL_ASCII the server converts nothing, so no character in somebody's statement can fail the query.
 	target.Params = map[string]string{"application_name": "fencepost locks", "client_encoding": "SQL_ASCII"}
-	login, err := dialer.Dial(ctx, target)
+	conn, err := backend.OpenSide(ctx, dialer, target)
 	if err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, func() { login.Conn.Close() })()
-	s := &session{conn: login.Conn, pid: login.PID, answers: pgproto3.NewFrontend(login.Conn, login.Conn)}
-	defer s.close()
-	s.answers.SetMaxBodyLen(maxRowBytes)
+	defer conn.Close()
+	conn.LimitMessages(maxRowBytes)
 
 	graph := &Graph{Processes: map[uint32]*Process{}, prepared: map[uint32]*Process{}}
-	if err := s.followChains(graph, pids); err != nil {
+	if err := followChains(ctx, conn, graph, pids); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
-	if err := s.findPrepared(graph); err != nil {
+	if err := findPrepared(ctx, conn, graph); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	return graph, nil
 }
 
-// session is the connection of one Read.
-type session struct {
-	conn    net.Conn
-	pid     uint32
-	answers *pgproto3.Frontend
-}
-
 // followChains adds the processes to the graph, then their blockers, and so on.
-func (s *session) followChains(graph *Graph, pids []uint32) error {
+func followChains(ctx context.Context, conn *side.Conn, graph *Graph, pids []uint32) error {
 	asked := slices.Clone(pids)
 	for round := 0; round < maxRounds && len(pids) > 0; round++ {
-		found, err := s.query(fmt.Sprintf(processesQuery, sqlList(pids), s.pid))
+		found, err := queryProcesses(ctx, conn, fmt.Sprintf(processesQuery, sqlList(pids), conn.PID()))
 		if err != nil {
 			return err
 		}
@@ -129,7 +119,7 @@ func (s *session) followChains(graph *Graph, pids []uint32) error {
 	return nil
 }
 
-func (s *session) findPrepared(graph *Graph) error {
+func findPrepared(ctx context.Context, conn *side.Conn, graph *Graph) error {
 	var waiting []uint32
 	for pid, p := range graph.Processes {
 		if slices.Contains(p.Blockers, 0) {
@@ -139,7 +129,7 @@ func (s *session) findPrepared(graph *Graph) error {
 	if waiting == nil {
 		return nil
 	}
-	found, err := s.query(fmt.Sprintf(preparedQuery, sqlList(waiting)))
+	found, err := queryProcesses(ctx, conn, fmt.Sprintf(preparedQuery, sqlList(waiting)))
 	byName := map[string]*Process{}
 	for _, p := range found {
 		if byName[p.GID] == nil {
@@ -150,35 +140,20 @@ func (s *session) findPrepared(graph *Graph) error {
 	return err
 }
 
-// query runs a statement whose rows are processes in JSON.
-func (s *session) query(sql string) ([]*Process, error) {
-	if _, err := s.conn.Write(wire.AppendQuery(nil, prologue+sql)); err != nil {
-		return nil, err
-	}
-	var found []*Process
-	for {
-		m, err := s.answers.Receive()
-		if err != nil {
-			return nil, err
+// queryProcesses runs a statement whose rows are processes in JSON.
+func queryProcesses(ctx context.Context, conn *side.Conn, sql string) (found []*Process, _ error) {
+	err := conn.Query(ctx, prologue+sql, func(columns [][]byte) error {
+		p := &Process{}
+		if len(columns) != 1 || len(found) == maxProcesses || json.Unmarshal(columns[0], p) != nil {
+			return errors.New("the server has sent an unexpected row")
 		}
-		switch m := m.(type) {
-		case *pgproto3.DataRow:
-			p := &Process{}
-			if len(m.Values) != 1 || len(found) == maxProcesses || json.Unmarshal(m.Values[0], p) != nil {
-				return nil, errors.New("the server has sent an unexpected row")
-			}
-			found = append(found, p)
-		case *pgproto3.ErrorResponse:
-			return nil, errors.New(m.Message)
-		case *pgproto3.ReadyForQuery:
-			return found, nil
-		}
+		found = append(found, p)
+		return nil
+	})
+	if refusal, isRefusal := errors.AsType[*pgconn.PgError](err); isRefusal {
+		return nil, errors.New(refusal.Message) // It becomes part of a sentence for the operator.
 	}
-}
-
-func (s *session) close() {
-	_, _ = s.conn.Write(wire.AppendTerminate(nil)) // It only spares the server a line in its log.
-	s.conn.Close()
+	return found, err
 }
 
 func sqlList(pids []uint32) string {

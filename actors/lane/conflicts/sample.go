@@ -5,15 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier"
 	"fencepost/internal/ownsql"
-	"fencepost/internal/wire"
+	"fencepost/internal/side"
 )
 
 // answerLimit bounds each query. A login that needs longer counts as a failure, but goes on.
@@ -69,11 +66,10 @@ type lockWait struct {
 
 // link is a connection that is opened when it is needed.
 type link struct {
-	dialer  backend.Dialer
-	host    string
-	stamp   uint64   // of the TLS settings
-	conn    net.Conn // nil: there is none
-	answers *pgproto3.Frontend
+	dialer backend.Dialer
+	host   string
+	stamp  uint64     // of the TLS settings
+	conn   *side.Conn // nil: there is none
 }
 
 // sample queries a host. It blocks for the time limit of a login and answerLimit at most. It calls onLate each time that the login
@@ -87,9 +83,7 @@ func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string, onLa
 			return nil, err
 		}
 	}
-	conn := l.conn
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	s, err := l.runQuery()
+	s, err := l.runQuery(ctx)
 	if err != nil {
 		l.close()
 		return nil, fmt.Errorf("query locks and replay: %w", err)
@@ -100,59 +94,44 @@ func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string, onLa
 func (l *link) open(ctx context.Context, spec *barrier.Spec, host string, onLate func()) (err error) {
 	ctx, stop := context.WithTimeout(ctx, max(answerLimit, spec.Timeout))
 	defer stop()
-	var login *backend.Login
+	l.host, l.stamp = host, spec.Stamp
 	done := make(chan struct{})
 	go func() { // It ends with ctx.
 		defer close(done)
-		login, err = spec.LogIn(ctx, l.dialer, host, "fencepost conflicts")
+		l.conn, err = spec.OpenSide(ctx, l.dialer, host, "fencepost conflicts")
 	}()
 	for late := time.Tick(answerLimit); ; {
 		select {
 		case <-late:
 			onLate()
 		case <-done:
-			if err == nil {
-				*l = link{dialer: l.dialer, host: host, stamp: spec.Stamp, conn: login.Conn, answers: pgproto3.NewFrontend(login.Conn, login.Conn)}
-			}
 			return err
 		}
 	}
 }
 
-func (l *link) runQuery() (*sample, error) {
+func (l *link) runQuery(ctx context.Context) (*sample, error) {
+	ctx, stop := context.WithTimeout(ctx, answerLimit)
+	defer stop()
 	s := &sample{asked: time.Now()}
-	if err := l.conn.SetDeadline(s.asked.Add(answerLimit)); err != nil {
+	if err := l.conn.Query(ctx, query, s.read); err != nil {
 		return nil, err
 	}
-	if _, err := l.conn.Write(wire.AppendQuery(nil, query)); err != nil {
-		return nil, err
+	if s.PageBytes == 0 {
+		return nil, errors.New("the answer has no row")
 	}
-	for {
-		m, err := l.answers.Receive()
-		if err != nil {
-			return nil, err
-		}
-		switch m := m.(type) {
-		case *pgproto3.DataRow:
-			for _, value := range m.Values {
-				if err := json.Unmarshal(value, s); err != nil {
-					return nil, err
-				}
-			}
-		case *pgproto3.ErrorResponse:
-			return nil, errors.New(m.Message)
-		case *pgproto3.ReadyForQuery:
-			if s.PageBytes == 0 {
-				return nil, errors.New("the answer has no row")
-			}
-			return s, nil
-		}
+	return s, nil
+}
+
+func (s *sample) read(columns [][]byte) error {
+	if len(columns) != 1 {
+		return fmt.Errorf("%d columns instead of one", len(columns))
 	}
+	return json.Unmarshal(columns[0], s)
 }
 
 func (l *link) close() {
 	if l.conn != nil {
-		_, _ = l.conn.Write(wire.AppendTerminate(nil)) // It only spares the server a line in its log.
 		l.conn.Close()
 		l.conn = nil
 	}

@@ -17,15 +17,9 @@ import (
 
 	"fencepost/actors/shard/election"
 	"fencepost/internal/config"
-	"fencepost/internal/ownquery"
 	"fencepost/internal/ownsql"
+	"fencepost/internal/side"
 )
-
-// session is a connection to a database in which a manager keeps its state.
-type session struct {
-	conn     *pgconn.PgConn
-	notified bool
-}
 
 // login takes the manager's usual user and database where the URL has none.
 func login(c config.Source, endpoint, user, database string) (*pgconn.Config, error) {
@@ -44,61 +38,31 @@ func login(c config.Source, endpoint, user, database string) (*pgconn.Config, er
 	return cfg, nil
 }
 
-func connect(ctx context.Context, c config.Source, endpoint, user, database string) (*session, error) {
+func connect(ctx context.Context, c config.Source, endpoint, user, database string) (*side.Conn, error) {
 	cfg, err := login(c, endpoint, user, database)
 	if err != nil {
 		return nil, err
 	}
-	s := &session{}
-	cfg.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) { s.notified = true }
-	cfg.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	cfg.DialFunc = dialWithin(answerLimit)
-	ctx, cancel := context.WithTimeout(ctx, max(answerLimit, c.LoginLimit))
-	defer cancel()
-	if s.conn, err = pgconn.ConnectConfig(ctx, cfg); err != nil {
-		return nil, err
-	}
-	if err := s.conn.Exec(ctx, ownsql.Prologue+ownsql.SessionSettings(s.conn.PID())).Close(); err != nil {
-		s.close()
-		return nil, err
-	}
-	return s, nil
+	return side.Connect(ctx, cfg, max(answerLimit, c.LoginLimit))
 }
 
-func (s *session) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
-	defer cancel()
-	_ = s.conn.Close(ctx)
-}
-
-// rows runs a query that has so many columns, and a row for each member. NULL is "".
-func (s *session) rows(ctx context.Context, columns int, query string, args ...[]byte) (rows [][]string, err error) {
+// queryRows runs a query that has so many columns, and a row for each member. NULL is "".
+func queryRows(ctx context.Context, conn *side.Conn, columns int, query string, args ...[]byte) (rows [][]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, limitOf(ctx, answerLimit))
 	defer cancel()
-	err = ownquery.Run(ctx, s.conn, ownquery.Query{SQL: query, Args: args, Settings: []string{ownsql.CatalogOnly}}, func(values [][]byte) {
+	err = conn.Run(ctx, side.Statement{SQL: query, Args: args, Settings: []string{ownsql.CatalogOnly}}, func(values [][]byte) error {
 		if len(rows) > maxMembers {
-			return
+			return nil
 		}
 		row := make([]string, columns)
 		for i, value := range values[:min(columns, len(values))] {
 			row[i] = string(value)
 		}
 		rows = append(rows, row)
+		return nil
 	})
 	return rows, err
-}
-
-// await returns at a notification, which may have come during the last query, or after a time.
-func (s *session) await(ctx context.Context, limit time.Duration) (err error) {
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	if !s.notified {
-		err = s.conn.WaitForNotification(limited)
-	}
-	if s.notified = false; limited.Err() != nil {
-		return ctx.Err()
-	}
-	return err
 }
 
 // autoFailover listens to the monitor of pg_auto_failover.
@@ -108,14 +72,14 @@ const autoFailoverQuery = `SELECT nodehost, nodeport, goalstate, health, sysiden
  FROM pgautofailover.node WHERE formationid = $1 AND groupid = $2 ORDER BY nodeid`
 
 func (p autoFailover) watch(ctx context.Context, attempt int, report Report) error {
-	s, err := connect(ctx, p.Source, p.Endpoints[attempt%len(p.Endpoints)], "autoctl_node", "pg_auto_failover")
+	conn, err := connect(ctx, p.Source, p.Endpoints[attempt%len(p.Endpoints)], "autoctl_node", "pg_auto_failover")
 	if err != nil {
 		return err
 	}
-	defer s.close()
-	for _, err = s.rows(ctx, 0, "LISTEN state"); err == nil; err = s.await(ctx, cmp.Or(p.Interval, heartbeat)) {
+	defer conn.Close()
+	for _, err = queryRows(ctx, conn, 0, "LISTEN state"); err == nil; err = conn.AwaitNotification(ctx, cmp.Or(p.Interval, heartbeat)) {
 		asked := time.Now()
-		rows, err := s.rows(ctx, 6, autoFailoverQuery, []byte(cmp.Or(p.Options.Get("formation"), "default")), []byte(cmp.Or(p.Options.Get("group"), "0")))
+		rows, err := queryRows(ctx, conn, 6, autoFailoverQuery, []byte(cmp.Or(p.Options.Get("formation"), "default")), []byte(cmp.Or(p.Options.Get("group"), "0")))
 		if err != nil {
 			return err
 		}
@@ -179,14 +143,14 @@ func (p repmgr) watch(ctx context.Context, _ int, report Report) error {
 }
 
 func (p repmgr) ask(ctx context.Context, endpoint string, each func(Answer) error) error {
-	s, err := connect(ctx, p.Source, endpoint, "repmgr", "repmgr")
+	conn, err := connect(ctx, p.Source, endpoint, "repmgr", "repmgr")
 	if err != nil {
 		return err
 	}
-	defer s.close()
+	defer conn.Close()
 	for {
 		asked := time.Now()
-		rows, err := s.rows(ctx, 5, repmgrQuery)
+		rows, err := queryRows(ctx, conn, 5, repmgrQuery)
 		if err != nil {
 			return fmt.Errorf("%s: %w", endpoint, err)
 		}
