@@ -1,10 +1,11 @@
 package supervisor
 
 import (
-	"context"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
+	"weak"
 
 	"github.com/rs/zerolog"
 
@@ -20,7 +21,8 @@ type keyring struct {
 	log zerolog.Logger
 	mu  sync.Mutex // guards what follows
 	// pools whose server password is not in the settings, with what clients' proofs have shown of it: clients that are there do not log in again.
-	pools map[lane.PoolKey]*auth.Credentials
+	// The specs of pools and routes keep an entry alive. With "*", clients can make up any number of pools.
+	pools map[lane.PoolKey]weak.Pointer[auth.Credentials]
 	// known are the sources of the present settings that somebody has asked for, before those of the settings before.
 	known, before map[login]auth.Source
 	// The present shards, for whose hosts passwords are renewed.
@@ -109,34 +111,26 @@ func (r *keyring) source(shard, user string, password config.Secret) auth.Source
 	return s
 }
 
-// learn notes the keys of a client that has logged in, and returns how many the pool has had.
-func (r *keyring) learn(pool lane.PoolKey, k *auth.Keys) int {
+// proven returns what a pool without a password logs in with. Its clients' logins add keys to it.
+func (r *keyring) proven(pool lane.PoolKey) *auth.Credentials {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := r.pools[pool]
-	if c == nil {
-		c = auth.NewCredentials(pool.ServerUser, "")
-		if r.pools == nil {
-			r.pools = map[lane.PoolKey]*auth.Credentials{}
-		}
-		r.pools[pool] = c
+	if known := r.pools[pool].Value(); known != nil {
+		return known
 	}
-	return c.Learn(k)
+	if r.pools == nil {
+		r.pools = map[lane.PoolKey]weak.Pointer[auth.Credentials]{}
+	}
+	c := auth.NewCredentials(pool.ServerUser, "")
+	r.pools[pool] = weak.Make(c)
+	runtime.AddCleanup(c, r.forgetUnused, pool)
+	return c
 }
 
-// proven is the auth.Source of such a pool.
-type proven struct {
-	ring *keyring
-	pool lane.PoolKey
-}
-
-// LogIn implements auth.Source.
-func (p proven) LogIn(ctx context.Context, to auth.Server, login func(*auth.Credentials) error) error {
-	p.ring.mu.Lock()
-	c := p.ring.pools[p.pool]
-	p.ring.mu.Unlock()
-	if c == nil {
-		c = auth.NewCredentials(p.pool.ServerUser, "")
+func (r *keyring) forgetUnused(pool lane.PoolKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.pools[pool].Value() == nil {
+		delete(r.pools, pool)
 	}
-	return c.LogIn(ctx, to, login)
 }

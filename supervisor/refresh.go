@@ -11,13 +11,15 @@ import (
 const refreshEvery = time.Second
 
 // refresh takes over changes of passwords, users and rules in files of their own, without a reload, until the process ends. The settings
-// file is not read again: it may be in the middle of an edit. It also returns memory after a crowd.
+// file is not read again: it may be in the middle of an edit. It also returns memory after a crowd, and after
+// large clients.
 func (s *Fencepost) refresh() {
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
 	tried := "" // once: what is wrong is logged, and looked at again when it has changed
 	seen := ""  // at the last look: a file is read when it has stopped changing, since half of a list is a valid list too
 	var crowds crowds
+	var departures departures
 	gc := collector{percent: calmPercent}
 	for {
 		select {
@@ -25,9 +27,13 @@ func (s *Fencepost) refresh() {
 			return
 		case <-tick.C:
 		}
-		gc.look(int64(s.ids.Load()) - s.clients.Load())
-		if crowds.passed(2*int64(s.ids.Load()) - s.clients.Load()) {
+		arrived, clients := int64(s.ids.Load()), s.clients.Load()
+		departed := arrived - clients
+		gc.look(departed)
+		largeClientsLeft := departures.settled(departed) && departures.mayFreeMuch(clients, heldByHeap())
+		if crowds.passed(arrived+departed) || largeClientsLeft {
 			debug.FreeOSMemory()
+			departures.returned(clients, heldByHeap())
 		}
 		if now := s.config.Load().Changed(); now != seen {
 			seen = now

@@ -32,6 +32,9 @@ func NewPrelude(statements []string, settings state.Settings, removes Residue) *
 	return p
 }
 
+// Bytes is the memory that the prelude's messages take.
+func (p *Prelude) Bytes() int { return cap(p.messages) }
+
 // MaxPreceded bounds a request that travels after a Prelude.
 const MaxPreceded = 32 << 10
 

@@ -83,12 +83,14 @@ func (c change) asQueries(tracked backend.Names) (out []byte) {
 	return out
 }
 
+type preludeCache = sizedCache[change, *backend.Prelude]
+
 // preludeFor returns the change as a prelude, or nil if it takes no statement.
 func (p *place) preludeFor(c change) *backend.Prelude {
 	if c.isEmpty() {
 		return nil
 	}
-	if known, found := p.preludes[c]; found {
+	if known, found := p.preludes.entries[c]; found {
 		return known
 	}
 	sql := c.statements(p.deps.Names)
@@ -99,10 +101,12 @@ func (p *place) preludeFor(c change) *backend.Prelude {
 		sql = append(sql, strings.Split(c.listens, "\x00")...)
 	}
 	var prelude *backend.Prelude
+	bytes := len(c.listens) + internedBytes(c.have.Key(), c.initial.Key(), c.want.Key(), c.from.Key(), c.to.Key())
 	if len(sql) > 0 {
 		prelude = backend.NewPrelude(sql, c.to, c.removes)
+		bytes += prelude.Bytes()
 	}
-	return remember(&p.preludes, c, prelude)
+	return p.preludes.put(c, prelude, bytes)
 }
 
 // carry makes the connection the client's, and goes on with activate.

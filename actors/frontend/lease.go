@@ -130,7 +130,7 @@ func (s *spareLeases) begin(c *client, session *sessionState, b *backend.Backend
 
 // keep takes a lease that has ended, unless there are enough.
 func (s *spareLeases) keep(l *lease) {
-	if l.receipts != nil && len(s.takers) < maxSpareLeases {
+	if l.receipts != nil && l.receipts.Memory() <= maxSpareBytes && len(s.takers) < maxSpareLeases {
 		l.receipts.catalog = nil // it would stay in memory after it was replaced
 		s.takers = append(s.takers, l.receipts)
 	}

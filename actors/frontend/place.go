@@ -5,7 +5,6 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/backend"
 	"fencepost/internal/eventloop"
 )
 
@@ -19,8 +18,8 @@ type place struct {
 	origin    time.Time   // of moments
 	checkouts []*checkout // spare ones
 	whos      map[who]*who
-	greetings map[greeted]*greeting
-	preludes  map[change]*backend.Prelude
+	greetings sizedCache[greeted, *greeting]
+	preludes  preludeCache
 	wasted    map[sequenceSource]time.Duration // see maxWaste
 	// manyLocksUntil says, by host, until when a server counts as having too many locks to list them on a guess.
 	manyLocksUntil map[string]moment
@@ -28,19 +27,8 @@ type place struct {
 	leases         spareLeases
 }
 
-// Bounds on what a place keeps. Clients can make up names, so a full map begins anew.
-const (
-	maxSpareCheckouts = 1024
-	maxRemembered     = 256
-)
-
-func remember[K comparable, V any](m *map[K]V, k K, v V) V {
-	if _, known := (*m)[k]; *m == nil || !known && len(*m) >= maxRemembered {
-		*m = map[K]V{}
-	}
-	(*m)[k] = v
-	return v
-}
+// maxSpareCheckouts bounds the checkouts that a place keeps for later.
+const maxSpareCheckouts = 1024
 
 // who is a client's names; immutable.
 type who struct{ user, database string }
@@ -89,7 +77,12 @@ func (p *place) newCheckout() *checkout {
 
 // spareCheckout takes the checkout, if any, of a session whose lease is over: the lane has answered it and keeps no pointer.
 func (p *place) spareCheckout(co *checkout) {
-	if co != nil && len(p.checkouts) < maxSpareCheckouts {
+	if co != nil && co.isSmall() && len(p.checkouts) < maxSpareCheckouts {
 		p.checkouts = append(p.checkouts, co)
 	}
+}
+
+func (c *checkout) isSmall() bool {
+	hasLongSetup := c.standby != nil && cap(c.standby.transaction.setup) > maxSpareBytes
+	return !hasLongSetup && c.refusedText == nil
 }

@@ -39,6 +39,15 @@ func (g *grantedWishes) equals(other *grantedWishes) bool {
 	return hasSameSettings && g.kind == other.kind && slices.Equal(g.reported, other.reported)
 }
 
+// bytes is about the memory that g keeps.
+func (g *grantedWishes) bytes() int {
+	bytes := internedBytes(g.params.Key(), g.settings.Key(), g.home.Key())
+	for _, report := range g.reported {
+		bytes += len(report[0]) + len(report[1])
+	}
+	return bytes
+}
+
 const applicationName = "application_name"
 
 // none is what a client without settings of its own has.
@@ -79,7 +88,7 @@ func (st *startup) granted() (g *grantedWishes, known bool) {
 	}
 	cleanNames(st.wishes, st.pool.Parameters)
 	st.sql = wishQuery(st.wishes)
-	g = st.sessions.wishes[wished{st.route.Pool, st.pool.Began, st.sql}]
+	g = st.sessions.wishes.entries[wished{st.route.Pool, st.pool.Began, st.sql}]
 	return g, g != nil && g.kind == ordinaryWishes
 }
 
@@ -152,10 +161,10 @@ func (st *startup) learn(b *backend.Backend, answers []byte) *grantedWishes {
 		return g
 	}
 	key := wished{st.route.Pool, st.pool.Began, st.sql}
-	if last := st.sessions.wishes[key]; last != nil && last.equals(g) {
+	if last := st.sessions.wishes.entries[key]; last != nil && last.equals(g) {
 		return last // Its clients share one greeting.
 	}
-	return remember(&st.sessions.wishes, key, g)
+	return st.sessions.wishes.put(key, g, len(key.sql)+g.bytes())
 }
 
 // greeted is all that a greeting depends on.
@@ -183,10 +192,11 @@ func (st *startup) greeting(g *grantedWishes) *greeting {
 			key.tracked |= 1 << i
 		}
 	}
-	if hello := st.greetings[key]; hello != nil {
+	if hello := st.greetings.entries[key]; hello != nil {
 		return hello
 	}
-	return remember(&st.greetings, key, key.greet(st.deps.Names))
+	hello := key.greet(st.deps.Names)
+	return st.greetings.put(key, hello, hello.bytes()+len(hello.messages)+internedBytes(hello.reports.Key()))
 }
 
 func (k greeted) greet(names backend.Names) *greeting {

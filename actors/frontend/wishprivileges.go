@@ -43,7 +43,7 @@ func (st *startup) classifyWishes() (sql string) {
 		return ""
 	}
 	sql = ownsql.Prologue + state.PrivilegedQuery(names)
-	st.kind = st.sessions.wishKinds[wished{st.route.Pool, st.pool.Began, sql}]
+	st.kind = st.sessions.wishKinds.entries[wished{st.route.Pool, st.pool.Began, sql}]
 	if st.kind != 0 {
 		return ""
 	}
@@ -59,7 +59,7 @@ func (f *Frontend) askAboutPrivileges(sql string) {
 			st.kind = ordinaryWishes
 		}
 		if e == nil || e.Code == pgerr.InsufficientPrivilege { // Any other error may pass.
-			remember(&st.sessions.wishKinds, wished{st.route.Pool, st.pool.Began, sql}, st.kind)
+			st.sessions.wishKinds.put(wished{st.route.Pool, st.pool.Began, sql}, st.kind, len(sql))
 		}
 		f.wish()
 	}))

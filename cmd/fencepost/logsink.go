@@ -55,6 +55,9 @@ func newFormat(f *config.Fencepost, out *logFile) func(line []byte) []byte {
 	return func(line []byte) []byte { return worded(line, false) }
 }
 
+// maxKeptLogBytes bounds the buffer that a sink keeps after a burst of lines.
+const maxKeptLogBytes = 256 << 10
+
 // Write always reports success, because there is nowhere to report a failure.
 func (s *sink) Write(lines []byte) (int, error) {
 	s.all = s.all[:0]
@@ -69,6 +72,9 @@ func (s *sink) Write(lines []byte) (int, error) {
 	}
 	if s.to != nil {
 		_, _ = s.to.Write(s.all)
+	}
+	if cap(s.all) > maxKeptLogBytes {
+		s.all = nil
 	}
 	return len(lines), nil
 }

@@ -50,6 +50,17 @@ func (p *bufferPool) append(b, more []byte) []byte {
 	return append(b, more...)
 }
 
+// maxKeptOutput bounds a buffer that is kept for the next write. It has room for a full read buffer with what TLS adds.
+const maxKeptOutput = 2 * bufferSize
+
+// keptOutput returns b emptied, or nil if a large write has made it grow.
+func keptOutput(b []byte) []byte {
+	if cap(b) > maxKeptOutput {
+		return nil
+	}
+	return b[:0]
+}
+
 // outgoing is a connection's write queue: buf[sent:] is still to be sent.
 type outgoing struct {
 	buf  []byte

@@ -149,7 +149,7 @@ func (s *stream) write() {
 		s.mu.Unlock()
 		_, err := s.nc.Write(b)
 		s.mu.Lock()
-		s.spare, s.writing = b[:0], 0
+		s.spare, s.writing = keptOutput(b), 0
 		if err != nil {
 			s.writeErr, s.out = err, nil
 			s.nc.SetReadDeadline(time.Now().Add(streamRest)) // the reader ends soon, with what the peer sent before

@@ -207,7 +207,7 @@ func (s *sealed) send(b []byte) bool {
 		if !s.c.has(failed) {
 			s.c.rawWrite(l.out)
 		}
-		l.out = l.out[:0]
+		l.out = keptOutput(l.out)
 	}
 	if err != nil && !s.c.has(failed) {
 		s.c.fail(err)

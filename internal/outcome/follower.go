@@ -44,6 +44,9 @@ func (f *Follower) Reset() {
 	*f = Follower{reads: readLog{texts: f.reads.texts[:0]}, portal: f.portal[:0]}
 }
 
+// Memory is the number of bytes that Reset keeps.
+func (f *Follower) Memory() int { return cap(f.reads.texts) + cap(f.portal) }
+
 // BeginRequest is called when the server has answered everything. status is that of its last ReadyForQuery.
 func (f *Follower) BeginRequest(status byte) {
 	f.endRequest()

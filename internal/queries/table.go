@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unique"
 
 	"fencepost/internal/cacheline"
 	"fencepost/internal/sqltext"
@@ -257,6 +258,7 @@ func (s *shape) book(name string, c *Counts) {
 			return
 		}
 	}
+	name = unique.Make(name).Value() // The caller's string is a part of all its parameters, which would stay in memory.
 	if len(s.applications) < maxApplications {
 		s.applications = append(s.applications, application{name, *c})
 		return

@@ -70,6 +70,9 @@ func (r *Reader) Read(p []byte, prepared Prepared, firstText *Text) *Request {
 	return request
 }
 
+// Forget drops the last request, which points to its client's buffer and prepared statements.
+func (r *Reader) Forget() { r.request = Request{} }
+
 // StatementText returns the text of a statement of the last request that was read. It is empty if the text is not known. The result
 // is valid until the next call.
 func (r *Reader) StatementText(s *Statement) []byte {

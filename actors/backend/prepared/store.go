@@ -3,6 +3,7 @@ package prepared
 import (
 	"encoding/binary"
 	"hash/maphash"
+	"maps"
 
 	"fencepost/internal/catalog"
 	"fencepost/internal/request"
@@ -88,6 +89,7 @@ type Store struct {
 	Seed   maphash.Seed
 
 	byKey map[string]*Statement
+	most  int // the largest length that byKey has had
 	key   []byte
 	spare [][]byte             // memory for the unnamed texts of pipelines
 	seen  *[sightings]sighting // from the first ReuseUnnamed on
@@ -121,6 +123,16 @@ func (s *Store) add(st *Statement) {
 		s.byKey = map[string]*Statement{}
 	}
 	s.byKey[st.key] = st
+	s.most = max(s.most, len(s.byKey))
+}
+
+// Shrink releases spare memory. A map keeps the memory of its largest length, so one that is mostly empty is made anew.
+func (s *Store) Shrink() {
+	s.spare = nil
+	if len(s.byKey) < s.most/4 {
+		s.byKey = maps.Collect(maps.All(s.byKey))
+		s.most = len(s.byKey)
+	}
 }
 
 func (s *Store) release(st *Statement) {

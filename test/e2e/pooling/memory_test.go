@@ -1,0 +1,104 @@
+package pooling
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/soak/rig/testcert"
+	. "fencepost/test/e2e"
+)
+
+// heapKiB is what the process holds after a garbage collection.
+func heapKiB(t *testing.T, p *Pooler) int {
+	t.Helper()
+	profile, err := p.Get(t.Context(), "/debug/pprof/heap?gc=1&debug=1")
+	Must(t, err)
+	_, rest, _ := strings.Cut(profile, "\n# HeapAlloc = ")
+	digits, _, _ := strings.Cut(rest, "\n")
+	bytes, err := strconv.Atoi(digits)
+	Must(t, err)
+	return bytes >> 10
+}
+
+// holdsAtMost checks that the heap comes back to within maxKiB of its size before the load.
+func holdsAtMost(t *testing.T, l *Lab, maxKiB int, load func()) {
+	t.Helper()
+	warm := MustLogin(t, l.Transaction())
+	warm.Asks(t, "SELECT 1", "1")
+	before := heapKiB(t, l.Pooler)
+	load()
+	grown := 0
+	defer func() { t.Logf("the heap has grown by %d KiB", grown) }()
+	Await(t, "the memory is released", func() bool {
+		grown = heapKiB(t, l.Pooler) - before
+		return grown <= maxKiB
+	})
+}
+
+func filler(i, bytes int) string { return strconv.Itoa(i) + strings.Repeat("x", bytes) }
+
+func TestMemoryOfLargeSettingsIsReleased(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1")
+	holdsAtMost(t, l, 1536, func() {
+		var clients []*Raw
+		for i := range 60 {
+			c := MustLogin(t, l.Transaction())
+			_, err := c.Query("SET app.large = '" + filler(i, 60_000) + "'")
+			Must(t, err)
+			clients = append(clients, c)
+		}
+		for i, c := range clients {
+			c.Asks(t, "SELECT rtrim(current_setting('app.large'), 'x')", strconv.Itoa(i))
+			c.Socket.Close()
+		}
+	})
+}
+
+func TestMemoryOfLargeStartupPacketsIsBounded(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1")
+	holdsAtMost(t, l, 3072, func() {
+		for i := range 250 {
+			MustLogin(t, l.Transaction(), "app.large", filler(i, 9000)).Socket.Close()
+		}
+	})
+}
+
+// The counts of a query name its applications, and must not keep the other parameters of these clients.
+func TestMemoryOfQueryCountsHasNoParameters(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 1", `track_extra_parameters = ["search_path"]`)
+	holdsAtMost(t, l, 1536, func() {
+		for i := range 100 {
+			c := MustLogin(t, l.Transaction(), "application_name", "app")
+			_, err := c.Query("SET search_path = " + strings.Repeat(strings.Repeat("s", 60)+", ", 700) + "s" + strconv.Itoa(i))
+			Must(t, err)
+			c.Asks(t, fmt.Sprintf("SELECT 1 AS column_%d_", i), "1")
+			c.Socket.Close()
+		}
+	})
+}
+
+func TestMemoryOfALargeTLSWriteIsReleased(t *testing.T) {
+	t.Parallel()
+	ca := testcert.New(t)
+	g := StartGroup(t, Front{Lines: []string{`server_tls_sslmode = "require"`}})
+	OfferTLS(t, g.Node, ca, ca.Issue("localhost", nil))
+	g.Pooler = StartPooler(t, g.Settings)
+	l := g.Lab
+	holdsAtMost(t, l, 2048, func() {
+		c := MustLogin(t, l.Transaction())
+		_, err := c.Exchange(1, &pgproto3.Parse{Name: "long", Query: "SELECT 1 -- " + filler(0, 6<<20)}, &pgproto3.Sync{})
+		Must(t, err)
+		l.Command("RECONNECT") // The next connection gets the statement in one write.
+		_, err = c.Exchange(1, &pgproto3.Bind{PreparedStatement: "long"}, &pgproto3.Execute{}, &pgproto3.Sync{})
+		Must(t, err)
+		c.Socket.Close()
+		l.Command("RECONNECT")
+	})
+}
