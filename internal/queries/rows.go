@@ -35,7 +35,7 @@ func (t *Table) Rows(byApplication bool) []Row {
 			continue
 		}
 		for _, a := range s.applications {
-			add(a.name, a.Counts)
+			add(a.name(), a.Counts)
 		}
 		add(Other, s.unnamed)
 	}

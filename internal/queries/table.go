@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unique"
 
 	"fencepost/internal/cacheline"
 	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
 )
 
 // The bounds of a table.
@@ -66,10 +66,20 @@ type shape struct {
 	applications   []application
 }
 
+// application has its name in place. The caller's string is a part of all of a client's parameters, and would keep them in memory.
 type application struct {
-	name string
+	nameBytes [wire.MaxName]byte
+	nameLen   uint8
 	Counts
 }
+
+func newApplication(name string, c *Counts) application {
+	a := application{Counts: *c}
+	a.nameLen = uint8(copy(a.nameBytes[:], name))
+	return a
+}
+
+func (a *application) name() string { return string(a.nameBytes[:a.nameLen]) }
 
 // Table has the shapes of one event loop. Seed must be set before the first use.
 type Table struct {
@@ -193,7 +203,7 @@ func (t *Table) makeRoom() {
 	for _, s := range t.shapes[keptShapes:] {
 		other := t.other(s.pool)
 		for i := range s.applications {
-			other.book(s.applications[i].name, &s.applications[i].Counts)
+			other.book(s.applications[i].name(), &s.applications[i].Counts)
 		}
 		other.total.add(&s.unnamed)
 		other.unnamed.add(&s.unnamed)
@@ -252,15 +262,15 @@ func (t *Table) Reset() {
 // book adds to a listed shape. An application too many takes the place of the lightest.
 func (s *shape) book(name string, c *Counts) {
 	s.total.add(c)
+	name = name[:min(len(name), wire.MaxName)]
 	for i := range s.applications {
-		if a := &s.applications[i]; a.name == name {
+		if a := &s.applications[i]; string(a.nameBytes[:a.nameLen]) == name {
 			a.add(c)
 			return
 		}
 	}
-	name = unique.Make(name).Value() // The caller's string is a part of all its parameters, which would stay in memory.
 	if len(s.applications) < maxApplications {
-		s.applications = append(s.applications, application{name, *c})
+		s.applications = append(s.applications, newApplication(name, c))
 		return
 	}
 	lightest := &s.applications[0]
@@ -270,5 +280,5 @@ func (s *shape) book(name string, c *Counts) {
 		}
 	}
 	s.unnamed.add(&lightest.Counts)
-	*lightest = application{name, *c}
+	*lightest = newApplication(name, c)
 }
