@@ -69,14 +69,35 @@ func TestMemoryOfLargeStartupPacketsIsBounded(t *testing.T) {
 	})
 }
 
+// Clients that hold server connections at the same time leave as many spare leases, each with a copy of its last request.
+func TestMemoryOfSpareLeasesIsReleased(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "default_pool_size = 12")
+	holdsAtMost(t, l, 1024, func() {
+		var clients []*Raw
+		for i := range 12 {
+			c := MustLogin(t, l.Transaction())
+			_, err := c.Query("BEGIN")
+			Must(t, err)
+			c.Asks(t, "SELECT 1 -- "+filler(i, 200_000), "1")
+			clients = append(clients, c)
+		}
+		for _, c := range clients {
+			_, err := c.Query("COMMIT")
+			Must(t, err)
+			c.Socket.Close()
+		}
+	})
+}
+
 // The counts of a query name its applications, and must not keep the other parameters of these clients.
 func TestMemoryOfQueryCountsHasNoParameters(t *testing.T) {
 	t.Parallel()
 	l := NewLab(t, "18", "default_pool_size = 1", `track_extra_parameters = ["search_path"]`)
-	holdsAtMost(t, l, 1536, func() {
-		for i := range 100 {
+	holdsAtMost(t, l, 2560, func() {
+		for i := range 600 {
 			c := MustLogin(t, l.Transaction(), "application_name", "app")
-			_, err := c.Query("SET search_path = " + strings.Repeat(strings.Repeat("s", 60)+", ", 700) + "s" + strconv.Itoa(i))
+			_, err := c.Query("SET search_path = " + strings.Repeat(strings.Repeat("s", 60)+", ", 120) + "s" + strconv.Itoa(i))
 			Must(t, err)
 			c.Asks(t, fmt.Sprintf("SELECT 1 AS column_%d_", i), "1")
 			c.Socket.Close()
