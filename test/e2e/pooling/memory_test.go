@@ -72,7 +72,7 @@ func TestMemoryOfLargeStartupPacketsIsBounded(t *testing.T) {
 // Clients that hold server connections at the same time leave as many spare leases, each with a copy of its last request.
 func TestMemoryOfSpareLeasesIsReleased(t *testing.T) {
 	t.Parallel()
-	l := NewLab(t, "18", "default_pool_size = 12")
+	l := NewLab(t, "18", "default_pool_size = 12", "failover_max_request = 262144")
 	holdsAtMost(t, l, 1024, func() {
 		var clients []*Raw
 		for i := range 12 {
