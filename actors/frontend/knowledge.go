@@ -18,6 +18,8 @@ type knowledge struct {
 	// isTrusted says that the database has no code that the catalog lacks. A catalog that is not trusted can still show that a statement
 	// changes the session, but not that it is harmless.
 	isTrusted bool
+	// isOutdated says that the catalog is missing, or may lack some code. It is not trusted then.
+	isOutdated bool
 }
 
 func (l *lease) knowledge() knowledge {
@@ -27,12 +29,12 @@ func (l *lease) knowledge() knowledge {
 	catalogWatch := l.catalogWatch()
 	current := catalogWatch.Known(l.loop.Now())
 	if current == nil {
-		return knowledge{Catalog: cmp.Or(catalogWatch.Last(), catalog.None)}
+		return knowledge{Catalog: cmp.Or(catalogWatch.Last(), catalog.None), isOutdated: true}
 	}
 	// A transaction that has run DDL sees code that is in no catalog yet. A call of a function that merely has DDL in its body does
 	// not end the trust, because most calls of such a function do not run that DDL.
 	seesOwnDDL := l.ddl.certainty == certainDDL
-	return knowledge{Catalog: current, isTrusted: !seesOwnDDL && l.route.Isolation != IsolateAlways}
+	return knowledge{Catalog: current, isTrusted: !seesOwnDDL && l.route.Isolation != IsolateAlways, isOutdated: seesOwnDDL}
 }
 
 // possibleReach returns all that a statement may do through code, given the reach that the catalog has found for it.
@@ -58,8 +60,8 @@ func mayInsert(found catalog.Reach, facts sqltext.Facts) bool {
 	if found.Does&catalog.ReadsSequences != 0 {
 		return false
 	}
-	writesRows := facts.Kind == sqltext.Write && facts.Is(sqltext.Plain)
-	return writesRows || found.Does&catalog.Draws != 0
+	runsCode := facts.May(sqltext.Calls | sqltext.Hidden)
+	return facts.Is(sqltext.WritesRows) || runsCode || found.Does&catalog.Draws != 0
 }
 
 // assumesNextval reports whether every write must count as a call of nextval(), because no catalog says which tables have sequences.
@@ -67,7 +69,7 @@ func (l *lease) assumesNextval(known knowledge) bool {
 	if known.Catalog == catalog.TextOnly {
 		return l.route.Catalog.NumbersAsked.Load()
 	}
-	return !known.isTrusted && l.catalogWatch().Known(l.loop.Now()) == nil
+	return known.isOutdated
 }
 
 // unjudgedCode is what a lease knows about statements that no trusted catalog has judged. Most of them leave nothing. So they are kept

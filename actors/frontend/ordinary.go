@@ -181,7 +181,7 @@ func (r *relayPass) reachesNothing(text []byte, hasTypes bool) bool {
 		return true
 	}
 	known := r.knowledge()
-	if r.text.Facts.Kind == sqltext.Write && r.assumesNextval(known) {
+	if r.text.Facts.Is(sqltext.WritesRows) && r.assumesNextval(known) {
 		return false
 	}
 	return known.isTrusted && r.text.Reach(known.Catalog, text, hasTypes).Does == 0

@@ -29,7 +29,7 @@ type sequenceHold struct {
 	singleRequest bool
 	// wasAskedFor is set if a hold has ended because the client has asked for its value.
 	wasAskedFor bool
-	// unreadRequests counts up to maxUnreadRequests.
+	// unreadRequests counts up to lease.maxUnreadRequests.
 	unreadRequests uint8
 }
 
@@ -79,8 +79,12 @@ func (c *client) isWorthHolding(name uint32) bool {
 // noteSequenceUse notes a statement that is being sent and may call nextval(), currval() or lastval().
 func (l *lease) noteSequenceUse(facts sqltext.Facts, reach catalog.Reach) {
 	readsValue := reach.Does&catalog.ReadsSequences != 0
-	if readsValue && l.route.Catalog != nil {
+	definesReader := facts.Is(sqltext.Defines) && facts.May(sqltext.Sequences)
+	if (readsValue || definesReader) && l.route.Catalog != nil {
 		l.route.Catalog.NumbersAsked.Store(true)
+	}
+	if definesReader { // The catalog will lack that reader for a moment, so earlier waits in vain must not count against it.
+		remember(&l.wasted, sequenceSource{l.route.Catalog, unknownSequence}, 0)
 	}
 	session := l.session
 	asksForEarlierValue := facts.May(sqltext.Sequences) || readsValue && reach.Sequence == 0
@@ -130,8 +134,7 @@ func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) 
 		return false
 	}
 	// The discard wastes the numbers that a sequence with CACHE has reserved. So where there is one, it waits until somebody needs it.
-	anybodyAsks := l.route.Catalog.NumbersAsked.Load() || known.All().Does&catalog.ReadsSequences != 0
-	if known.CachedSequences() && !anybodyAsks {
+	if known.CachedSequences() && !l.anybodyAsksForValues(known) {
 		return !next.HasUnreadText()
 	}
 	// Otherwise the values stay only for one statement whose code is all known, and after which the lease ends.
@@ -139,6 +142,11 @@ func (l *lease) leavesSequenceValues(next *request.Request, inTransaction bool) 
 	isKnown := reach.Does&catalog.Opaque == 0
 	l.sequence.singleRequest = isAlone && isKnown && !l.isWorthHolding(reach.Sequence)
 	return l.sequence.singleRequest
+}
+
+// anybodyAsksForValues reports whether a client or the catalog has shown a call of currval() or lastval().
+func (l *lease) anybodyAsksForValues(known knowledge) bool {
+	return l.route.Catalog != nil && l.route.Catalog.NumbersAsked.Load() || known.All().Does&catalog.ReadsSequences != 0
 }
 
 // holdsForSequence is called after a transaction. It reports whether the client keeps its connection for now.
@@ -164,14 +172,19 @@ func (l *lease) isHeldForSequence() bool {
 
 // maxUnreadRequests is how many requests of one lease may use a hold although it is not known whether they ask for the value. Each of
 // them can begin a new hold, so without a bound a busy client could keep the connection for good.
-const maxUnreadRequests = 8
+func (l *lease) maxUnreadRequests(known knowledge) uint8 {
+	if known.isOutdated && l.anybodyAsksForValues(known) { // Many rows may refer to one, each by a default that calls currval().
+		return 64
+	}
+	return 8
+}
 
 // stashUnlessHoldServes decides on the request that p begins with, during a hold. It reports false if the request is to run on the
 // held connection. A request that does not ask for the value takes its turn in the queue.
 func (f *Frontend) stashUnlessHoldServes(p []byte) bool {
 	l := f.lease
-	next := l.readRequest(p)
-	if next.RunsNothing() || next.ReadsSequences(l.knowledge().Catalog) {
+	next, known := l.readRequest(p), l.knowledge()
+	if next.RunsNothing() || next.ReadsSequences(known.Catalog) {
 		return false
 	}
 	hasUnreadText, willGrow := next.HasUnreadText(), request.ExpectsNoAnswerYet(p)
@@ -180,8 +193,9 @@ func (f *Frontend) stashUnlessHoldServes(p []byte) bool {
 		return true
 	}
 	isPipeline := next.Len < len(p) // one of its later requests may ask
-	mayAsk := hasUnreadText || willGrow || isPipeline || next.ShowsNoStatementYet()
-	if mayAsk && l.sequence.unreadRequests < maxUnreadRequests {
+	isUnread := hasUnreadText || willGrow || isPipeline || next.ShowsNoStatementYet()
+	mayAsk := isUnread || known.isOutdated // A default, view or function that the catalog lacks may ask.
+	if mayAsk && l.sequence.unreadRequests < l.maxUnreadRequests(known) {
 		l.sequence.unreadRequests++
 		return false
 	}

@@ -75,7 +75,9 @@ func (r *reader) calls(head, last Token) {
 		}
 		switch word := r.Bytes(t); word[0] | 0x20 {
 		case 'i':
-			if is(word, "into") && !r.Is(last, "insert", "merge") {
+			if is(word, "into") && r.Is(last, "insert", "merge") {
+				r.traits |= WritesRows
+			} else if is(word, "into") {
 				r.Does |= Keeps | Reinterprets
 				r.traits |= Defines
 			}

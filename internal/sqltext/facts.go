@@ -108,6 +108,8 @@ const (
 	Vacates
 	// ChangesLogins: DDL of a role or a database, after which a login may fail or get other settings. A DO block that may have some has no Subjects.
 	ChangesLogins
+	// WritesRows: it has an INSERT or MERGE anywhere, or a statement that begins with UPDATE, DELETE or COPY.
+	WritesRows
 )
 
 // TargetOption is the startup option by which a client asks for another kind of server than its database's. RoleOption is PgDog's

@@ -148,7 +148,9 @@ func classify(l Lexer, head Token) Facts {
 	case "select", "values", "table", "with":
 		f.Kind, f.Traits = Select, Plain
 	case "insert", "update", "delete", "merge":
-		f.Traits = Plain
+		f.Traits = Plain | WritesRows
+	case "copy":
+		f.Traits = WritesRows
 	case "show":
 		f.Kind = Show
 	case "set", "reset", "discard":
