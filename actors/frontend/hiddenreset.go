@@ -25,9 +25,11 @@ func (s *sessionState) mayResetStartupSetting(reach catalog.Reach) bool {
 
 // awaitsHiddenReset reports whether a whole request is unanswered that may commit such a change.
 func (l *lease) awaitsHiddenReset() bool {
-	if !l.mayHaveHiddenReset || !l.commits.MayCommit() {
-		return false
-	}
+	return l.mayHaveHiddenReset && l.commits.MayCommit() && l.owesWholeRequest()
+}
+
+// owesWholeRequest reports whether the last request that was sent is complete, and its answer will come without a further message.
+func (l *lease) owesWholeRequest() bool {
 	tracker := l.backend.Tracker()
 	answerWillCome := tracker.OwesReady() && !tracker.Pinned() && !tracker.CopyingIn()
 	return answerWillCome && !tracker.NeedsSync()

@@ -180,7 +180,8 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 			return e
 		}
 	}
-	if r.awaitsHiddenReset() && (m.Type == wire.MsgQuery || m.NamesStatement()) {
+	awaitsLastRequest := r.awaitsHiddenReset() || r.listening.servesOneRequest() && r.owesWholeRequest()
+	if awaitsLastRequest && (m.Type == wire.MsgQuery || m.NamesStatement()) {
 		r.waitForAnswers()
 		return nil
 	}

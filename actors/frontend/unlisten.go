@@ -44,6 +44,10 @@ func (l *listening) lend(held *lease) string {
 	return strings.Join(sql, "\x00")
 }
 
+// servesOneRequest reports whether the lease was found to need no LISTEN statements. That holds only for the request that was read then.
+// So a later one waits for its answer, and gets a lease of its own. l may be nil.
+func (l *listening) servesOneRequest() bool { return l != nil && !l.lent }
+
 // leaseMayUnlistenUnseen reports whether the stashed request has such a statement, or the lease may go on with requests that are not
 // known yet.
 func (l *lease) leaseMayUnlistenUnseen() bool {
@@ -56,7 +60,8 @@ func (l *lease) leaseMayUnlistenUnseen() bool {
 	mayPin := reach.Does&(catalog.Keeps|catalog.Sticks) != 0
 	return mayPin || slices.ContainsFunc(next.Statements, func(s request.Statement) bool {
 		mayExtendLease := s.MayOpenTransaction() || s.Facts.May(sqltext.Keeps|sqltext.Sticks)
-		return mayExtendLease || mayUnlistenUnseen(s.Facts.Session, reach)
+		mayCommitBeforeAnError := s.Facts.May(sqltext.Listens) && len(next.Statements) > 1
+		return mayExtendLease || mayCommitBeforeAnError || mayUnlistenUnseen(s.Facts.Session, reach)
 	})
 }
 
