@@ -103,24 +103,32 @@ func (f *Frontend) inspect() {
 	if f.lease.inspectsOnAGuess {
 		stake = nothingAtStake
 	}
-	f.ask(&ownQuery{purpose: stake, messages: f.lease.inspectionMessages(), limit: maxAnswers, then: (*Frontend).inspected})
+	sparesUnnamed := f.session.names.UnnamedIsOnlyHere()
+	messages := f.lease.inspectionMessages(sparesUnnamed)
+	f.ask(&ownQuery{purpose: stake, messages: messages, sparesUnnamed: sparesUnnamed, limit: maxAnswers, then: (*Frontend).inspected})
 }
 
-func (l *lease) inspectionMessages() (out []byte) {
+func (l *lease) inspectionMessages(sparesUnnamed bool) (out []byte) {
 	query := l.session.changes.Asked
-	if !query.Things {
+	appendRun := appendUnnamed
+	if sparesUnnamed {
+		appendRun = appendNamed
+	} else if !query.Things {
 		return wire.AppendQuery(nil, ownsql.ReadCommitted+";"+query.SQL)
 	}
-	// The Close goes first. pgpool-II answers it itself if it does not know the statement, ahead of the answers that are still due.
-	out, things := l.thingsMessages(state.ThingsQuery(query.Privileges))
-	out = appendUnnamed(out, ownsql.ReadCommitted)
+	var things []byte
+	if query.Things {
+		// The Close goes first. pgpool-II answers it itself if it does not know the statement, ahead of the answers that are still due.
+		out, things = l.thingsMessages(state.ThingsQuery(query.Privileges), appendRun)
+	}
+	out = appendRun(out, ownsql.ReadCommitted)
 	if query.SQL != "" {
-		out = appendUnnamed(out, query.SQL)
+		out = appendRun(out, query.SQL)
 	}
 	// The time limits are lifted only after query.SQL, which would otherwise take our values for the client's.
-	out = appendUnnamed(out, ownsql.LimitsInBatch)
+	out = appendRun(out, ownsql.LimitsInBatch)
 	if query.Locks {
-		out = appendUnnamed(out, state.LocksQuery)
+		out = appendRun(out, state.LocksQuery)
 	}
 	return wire.AppendSync(append(out, things...))
 }
@@ -129,10 +137,17 @@ func appendUnnamed(out []byte, sql string) []byte {
 	return appendMessages(out, &pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{})
 }
 
+// appendNamed is appendUnnamed without the unnamed statement. The first Close removes what an earlier error may have left.
+func appendNamed(out []byte, sql string) []byte {
+	const name = state.OwnPrefix + "step"
+	closing := &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name}
+	return appendMessages(out, closing, &pgproto3.Parse{Name: name, Query: sql}, &pgproto3.Bind{PreparedStatement: name}, &pgproto3.Execute{}, closing)
+}
+
 // thingsMessages returns the part that looks for objects, and the Close of its statement if one is needed. As a prepared statement it is
 // quicker, but shows in pg_prepared_statements. So it is prepared only while it runs often, and not for a client such as psql that makes
 // its objects and statements with SQL.
-func (l *lease) thingsMessages(sql string) (closing, things []byte) {
+func (l *lease) thingsMessages(sql string, appendRun func([]byte, string) []byte) (closing, things []byte) {
 	const name = state.ThingsName
 	session, statements := l.session, l.backend.Statements()
 	runsOften := l.backend.CountInspection() >= prepareFromRate
@@ -143,7 +158,7 @@ func (l *lease) thingsMessages(sql string) (closing, things []byte) {
 		closing = appendMessages(nil, &pgproto3.Close{ObjectType: wire.ObjectStatement, Name: name})
 	}
 	if !isPrepared {
-		return closing, appendUnnamed(nil, sql)
+		return closing, appendRun(nil, sql)
 	}
 	if !wasPrepared {
 		things = appendMessages(things, &pgproto3.Parse{Name: name, Query: sql})

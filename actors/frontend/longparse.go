@@ -5,6 +5,7 @@ import (
 	"time"
 	"weak"
 
+	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
@@ -15,17 +16,28 @@ import (
 //
 // A named statement without room for its text is refused. The unnamed statement works without the copy, but only on the connection
 // that has it. Drivers such as lib/pq end their request after the Parse and bind the statement in the next one, so such a client keeps
-// its connection until that Bind. So does a client whose text is kept but very long, because to send it again takes two more copies.
+// its connection until that Bind, and after it for another. A client whose text is kept but very long keeps it until the first Bind,
+// because to send the text again takes two more copies.
 
-// maxUnnamedHold is how long a client keeps its connection for the Bind of an unnamed statement whose text is not kept.
-const maxUnnamedHold = 10 * time.Second
+const (
+	// maxUnnamedHold is how long a client keeps its connection for a Bind of the unnamed statement.
+	maxUnnamedHold = 10 * time.Second
+	// maxRepeatHold takes its place after the first Bind if other clients wait, because most drivers never send a second one.
+	maxRepeatHold = 2 * time.Second
+)
 
 // unnamedHold is the state of that wait.
 type unnamedHold struct {
-	// awaitsBind is set from a long or uncopied Parse of the unnamed statement until the next Bind of the unnamed statement.
+	// awaitsBind is set from a long or uncopied Parse of the unnamed statement for as long as a Bind would need this connection.
 	awaitsBind bool
-	// until is when the hold ends. It is 0 before the hold has begun.
-	until moment
+	wasBound   bool
+	// since is when the hold began. It is 0 before that.
+	since moment
+}
+
+// noteBindOfUnnamed begins the wait anew, or ends it.
+func (l *lease) noteBindOfUnnamed() {
+	l.longUnnamed = unnamedHold{awaitsBind: l.longUnnamed.awaitsBind && l.session.names.UnnamedIsOnlyHere(), wasBound: true}
 }
 
 // awaitBindIfNotCopied follows a Parse of the unnamed statement that was read whole. There may have been no room for that text either.
@@ -85,7 +97,7 @@ func (l *lease) nothingRanBeforeLongParse() bool {
 	return l.onlyAwaitsRestOfLongParse() && !mayHaveAnswered
 }
 
-// awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it has not used yet, and should use on this connection.
+// awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it should use on this connection.
 func (l *lease) awaitsBindOfLongUnnamed() bool {
 	return l.longUnnamed.awaitsBind && l.session.names.UnnamedShouldStay()
 }
@@ -101,13 +113,15 @@ func (l *lease) continueUnnamedHold() bool {
 		return false
 	}
 	hold, now := &l.longUnnamed, l.now()
-	if hold.until == 0 {
-		hold.until = now + moment(maxUnnamedHold)
+	if hold.since == 0 {
+		hold.since = now
 	}
-	if now >= hold.until {
+	held := now.Sub(hold.since)
+	givesWay := hold.wasBound && held >= maxRepeatHold && lane.Wanted(l.backend)
+	if givesWay || held >= maxUnnamedHold {
 		return false
 	}
-	l.backend.WakeHolderAfter(hold.until.Sub(now))
+	l.backend.WakeHolderAfter(min(maxRepeatHold, maxUnnamedHold-held))
 	return true
 }
 

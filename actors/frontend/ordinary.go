@@ -162,7 +162,9 @@ func (r *relayPass) takeOrdinaryParse(m request.Message) bool {
 
 func (r *relayPass) takeOrdinaryBind() {
 	r.stats.Binds++
-	r.longUnnamed = unnamedHold{}
+	if r.longUnnamed.awaitsBind {
+		r.noteBindOfUnnamed()
+	}
 	if !r.text.Facts.Is(sqltext.Plain) {
 		r.backend.Statements().NotePossibleRollback()
 	}

@@ -15,6 +15,8 @@ import (
 type ownQuery struct {
 	purpose  purpose
 	messages []byte
+	// sparesUnnamed says that the messages leave the server's unnamed statement as it is.
+	sparesUnnamed bool
 	// limit bounds the answers. Longer ones are replaced by answersTooLong.
 	limit int
 	// then gets the answers when the server has sent them all. It is nil from then on.
@@ -71,7 +73,9 @@ func (f *Frontend) ask(q *ownQuery) {
 	for m := range wire.Messages(q.messages) {
 		b.Tracker().Sent(m.Type)
 	}
-	f.session.names.Granted() // the messages replace the server's unnamed statement
+	if !q.sparesUnnamed {
+		f.session.names.Granted()
+	}
 	b.Write(q.messages)
 }
 

@@ -57,10 +57,10 @@ func (f *Frontend) finishTransaction() {
 	if c := f.checkout; c != nil && c.refusedText != nil {
 		l.rememberRefusal(c)
 	}
-	// An unnamed statement that was too long to copy exists only on this connection, and any of the queries below would replace it
+	// An unnamed statement that was too long to copy exists only on this connection, and most of the queries below would replace it
 	// before the client has bound it. Still, changes must be inspected, and a read's connection to a standby is never kept.
-	mayPutOffQueries := session.changes == nil && !l.standby.isActive
-	if mayPutOffQueries && l.holdsForLongUnnamedStatement() {
+	mayPutOffQueries := !l.longUnnamed.wasBound && session.changes == nil && !l.standby.isActive
+	if l.longUnnamed.awaitsBind && mayPutOffQueries && l.continueUnnamedHold() {
 		return
 	}
 	if l.needsInspection() {

@@ -131,7 +131,7 @@ func (r *relayPass) bindUnnamed(m request.Message, bind *request.Bind) *pgerr.Er
 	if e := r.provideUnnamed(); e != nil || r.waits || r.isTracked {
 		return e
 	}
-	r.longUnnamed = unnamedHold{}
+	r.noteBindOfUnnamed()
 	r.noteBind(m, bind, r.session.names.Facts(nil))
 	return nil
 }

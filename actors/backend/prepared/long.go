@@ -158,6 +158,9 @@ func (p *LongParse) Abandon() {
 	p.collected = nil
 }
 
+// UnnamedIsOnlyHere reports whether the client has an unnamed statement whose text is not kept. It is lost with the server connection.
+func (n *Names) UnnamedIsOnlyHere() bool { return n != nil && n.exists && n.here && !n.kept }
+
 // UnnamedShouldStay reports whether the client has an unnamed statement that no other server connection could be given, because its
 // text is not kept, or one so long that sending it again would take much memory.
 func (n *Names) UnnamedShouldStay() bool {
