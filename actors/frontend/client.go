@@ -24,9 +24,10 @@ type client struct {
 	mode   Mode
 	target lane.Target
 	aimed  bool // the client chose the target itself
-	// reading is the setting reads, as the route has it unless the client chose.
-	reading reads.Mode
-	chose   bool
+	// defaultReads is the setting reads, as the route has it unless the client chose in its startup packet. reading is the same, unless
+	// the client hasSetReads.
+	reading, defaultReads reads.Mode
+	chose, hasSetReads    bool
 }
 
 // setRoute makes r the session's route. A target that the client chose outlives its database's.
@@ -36,7 +37,10 @@ func (c *client) setRoute(r *Route) {
 		c.target = r.Target
 	}
 	if !c.chose {
-		c.reading = r.Reads
+		c.defaultReads = r.Reads
+	}
+	if !c.hasSetReads {
+		c.reading = c.defaultReads
 	}
 }
 

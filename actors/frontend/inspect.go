@@ -251,6 +251,7 @@ func (l *lease) learn(answer *state.Answer) {
 	session.changes = nil
 	session.pins = kept.Pins
 	session.settings = kept.Settings.Beside(session.startupSettings, isReported) // a function may have reset those
+	l.followReadsOption(session.settings)
 	// With a Fixed pin, the session may have values that are not in kept, and that must not be overwritten.
 	l.lacksStartupSettings = session.settings != kept.Settings && kept.Pins&state.Fixed == 0
 }

@@ -173,7 +173,7 @@ func (r *relayPass) takeOrdinaryBind() {
 
 // textLeavesSessionAlone reports whether the text that was read last shows nothing that could change the session.
 func (r *relayPass) textLeavesSessionAlone() bool {
-	return r.text.Facts.Session == nil && !r.text.Facts.Is(sqltext.SetsTarget|sqltext.Restores)
+	return r.text.Facts.Session == nil && !r.text.Facts.Is(sqltext.SetsTarget|sqltext.NamesReads|sqltext.Restores)
 }
 
 // reachesNothing reports whether that text is known to reach no function, trigger or sequence. hasTypes says that it is the text of a

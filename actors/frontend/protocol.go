@@ -58,8 +58,8 @@ func (r *Route) forbids(m request.Message, facts sqltext.Facts) *pgerr.Error {
 	case m.Type == wire.MsgQuery && r.NoSimple:
 		return pgerr.SimpleQueryDisabled()
 	case m.HasText() && facts.Is(sqltext.SetsTarget):
-		return pgerr.FeatureNotSupported("the reads and the target of a session cannot be changed").
-			WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby' or options='-c " + sqltext.ReadsOption + "=fresh'.")
+		return pgerr.FeatureNotSupported("the target of a session cannot be changed").
+			WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby', or use SET " + sqltext.ReadsOption + ".")
 	}
 	return nil
 }

@@ -115,6 +115,8 @@ func (r *relayPass) noteStandbyStatement(m request.Message) *pgerr.Error {
 		return pgerr.BehindReadOnlyBlock()
 	case course.Locks || course.Shares || facts.May(pinning):
 		return pgerr.NotOnStandby()
+	case facts.Is(sqltext.NeedsPrimary):
+		return pgerr.TooLateForPrimary()
 	case course.Ends && m.Type == wire.MsgBind:
 		standby.ending = endIsBound
 	}

@@ -6,6 +6,7 @@ import (
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -90,7 +91,8 @@ type relayPass struct {
 	isTracked bool
 
 	// The pass stops at the present message if that must wait, if it is Terminate, or if replacement takes the place of it and of
-	// all that follows it. A replacement comes from reset.go, which turns a RESET into a SET of the client's startup value.
+	// all that follows it. A replacement comes from reset.go, which turns a RESET into a SET of the client's startup value,
+	// or from readsoption.go.
 	waits         bool
 	saidTerminate bool
 	replacement   []byte
@@ -184,6 +186,12 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 	if awaitsLastRequest && (m.Type == wire.MsgQuery || m.NamesStatement()) {
 		r.waitForAnswers()
 		return nil
+	}
+	if r.text.Facts.Is(sqltext.NamesReads) && m.HasText() {
+		r.replaceReadsOption(m)
+		if r.hasStopped() {
+			return nil
+		}
 	}
 	if r.mayConcernReset(m) { // RESET must return to the client's startup values, not to those of the server connection
 		r.redirectReset(m)

@@ -150,7 +150,7 @@ type Fencepost struct {
 	LastvalWait time.Duration `key:"lastval_wait" default:"200ms" min:"0s" max:"10s" reload:"yes"`
 	// Where reads run in transaction and statement mode. "primary" runs everything on the primary. "fresh" uses a standby that
 	// has every commit acknowledged before the read arrived. "lagging" uses any standby within max_lag_time and max_lag_bytes, so
-	// a read may miss recent commits. A client can override this setting with the startup option -c fencepost.reads=…. A separate
+	// a read may miss recent commits. A client can override this setting with SET or the startup option -c fencepost.reads=…. A separate
 	// setting, target in [databases.NAME], chooses which servers a client uses. The setting reads applies only to clients with
 	// the default target, "read-write". For example, a client with the target "standby" uses a standby even with reads =
 	// "primary". See docs/reads.md.

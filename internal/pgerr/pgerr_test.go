@@ -88,6 +88,7 @@ func table() []row {
 		{"Canceled", Canceled(), e, "57014", "canceling statement due to user request", true},
 		{"StatementMode", StatementMode(), f, "0A000", "transaction blocks not allowed in statement pooling mode", false},
 		{"StatementPins", StatementPins(), e, "0A000", "a statement that needs a server connection of its own is refused for this database", false},
+		{"TooLateForPrimary", TooLateForPrimary(), e, "0A000", "the statement needs the primary, but its READ ONLY transaction has already run on a standby", false},
 		{"NotOnStandby", NotOnStandby(), e, "0A000", "advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", false},
 		{"BehindReadOnlyBlock", BehindReadOnlyBlock(), e, "0A000", "a request cannot continue after the end of a READ ONLY transaction that runs on a standby", false},
 		{"ReadNotConfirmed", ReadNotConfirmed(), e, "40001", "could not confirm that the primary shows the commits which this read has seen on a standby", false},

@@ -8,6 +8,12 @@ func NotOnStandby() *Error {
 		Message: "advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", Hint: onThePrimary}
 }
 
+// TooLateForPrimary is for a statement that asks for the primary in a READ ONLY transaction which cannot leave its standby any more.
+func TooLateForPrimary() *Error {
+	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
+		Message: "the statement needs the primary, but its READ ONLY transaction has already run on a standby", Hint: onThePrimary}
+}
+
 // BehindReadOnlyBlock is for a request that ends a READ ONLY block on a standby and goes on. What lies behind the end is not carried out.
 func BehindReadOnlyBlock() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,

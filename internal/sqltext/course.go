@@ -13,7 +13,7 @@ type Course struct {
 	Locks bool
 	// Shares: it exports a snapshot or imports one, which works only within one server.
 	Shares bool
-	// Primary: a comment asks for the primary.
+	// Primary: a comment asks for the primary, or the text NeedsPrimary.
 	Primary bool
 	// Standby: a comment asks for a standby.
 	Standby bool
@@ -22,6 +22,7 @@ type Course struct {
 // ReadCourse reads a text of which f are the facts. A zero byte ends it if it has one. It allocates nothing.
 func ReadCourse(text []byte, f Facts) (c Course) {
 	l := Lex(text)
+	c.Primary = f.Is(NeedsPrimary)
 	if f.Is(Plain) && !contains(l.text, "dvis") && !contains(l.text, "epos") && !contains(l.text, "apsh") {
 		return c
 	}

@@ -100,7 +100,7 @@ const (
 	Rewinds
 	// Restores: a statement of it leads settings back to those of the login, if only until the transaction ends.
 	Restores
-	// SetsTarget: it sets TargetOption, RoleOption or ReadsOption, which a server would take without any effect.
+	// SetsTarget: it sets TargetOption or RoleOption, which a server would take without any effect.
 	SetsTarget
 	// Defines: it may change the catalog by itself. What functions do does not count.
 	Defines
@@ -110,6 +110,10 @@ const (
 	ChangesLogins
 	// WritesRows: it has an INSERT or MERGE anywhere, or a statement that begins with UPDATE, DELETE or COPY.
 	WritesRows
+	// NamesReads: it sets or shows ReadsOption.
+	NamesReads
+	// NeedsPrimary: the rest of its transaction must not run on a standby that may lag, as after SET LOCAL fencepost.reads = 'primary'.
+	NeedsPrimary
 )
 
 // TargetOption is the startup option by which a client asks for another kind of server than its database's. RoleOption is PgDog's
@@ -119,7 +123,7 @@ const (
 	RoleOption   = "pgdog.role"
 )
 
-// ReadsOption is the startup option by which a client chooses the setting reads for itself.
+// ReadsOption is the name under which a client chooses the setting reads for itself, in its startup packet or with SET.
 const ReadsOption = "fencepost.reads"
 
 // Mention is a name, keyword or operator in a text.

@@ -180,14 +180,44 @@ func (r *reader) set(head Token) {
 
 // assigns notes an assignment that has a name.
 func (r *reader) assigns(a Assignment) {
-	if (string(a.Name) == TargetOption || string(a.Name) == RoleOption || string(a.Name) == ReadsOption) && !r.Unsure && r.Peek().Class != End {
-		r.traits |= SetsTarget
+	if !r.Unsure && r.Peek().Class != End {
+		r.assignsOwnOption(a)
 	}
 	if !a.Local {
 		r.changes(a.Name, a.Back)
 	} else if interprets(a.Name) {
 		r.Does |= Reinterprets
 	}
+}
+
+// assignsOwnOption notes an assignment if it is meant for Fencepost. The reader is in front of the value of a SET.
+func (r *reader) assignsOwnOption(a Assignment) {
+	switch string(a.Name) {
+	case TargetOption, RoleOption:
+		r.traits |= SetsTarget
+	case ReadsOption:
+		r.traits |= NamesReads
+		if !a.Back && r.SettingValue(r.Peek()) != "lagging" {
+			r.traits |= NeedsPrimary
+		}
+	}
+}
+
+// SettingValue returns the value that a token stands for in a SET, in lower case.
+func (l *Lexer) SettingValue(t Token) string {
+	if t.IsName() {
+		return strings.ToLower(l.Identifier(t))
+	}
+	if t.Class == String {
+		return string(Lower(l.AppendValue(nil, t)))
+	}
+	return string(l.Bytes(t))
+}
+
+// NamesReads reports whether ReadsOption follows head, a SET or SHOW. It reads up to the value, as Assignment does.
+func (l *Lexer) NamesReads(head Token) bool {
+	var b NameBuffer
+	return string(l.Assignment(head, b[:0]).Name) == ReadsOption
 }
 
 func (r *reader) changes(name []byte, back bool) {

@@ -13,6 +13,9 @@ func (r *reader) statement(head Token, defines bool) {
 		r.Does |= Reinterprets // a name in a later text may stand for something else
 		r.surroundings(head)
 	}
+	if ahead := r.Lexer; r.Is(head, "show") && ahead.NamesReads(head) {
+		r.traits |= NamesReads
+	}
 	switch {
 	case head.Sign == '(', r.among(head, lookedInto):
 		r.calls(head, head)

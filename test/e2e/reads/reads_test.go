@@ -153,6 +153,7 @@ func TestFreshReads(t *testing.T) {
 		{"statements that move", statementsThatMove}, {"now", timeOfATransaction}, {"settings that move", settingsThatMove},
 		{"fresh statements", freshStatements}, {"lost transactions", transactionsThatLoseTheirStandby},
 		{"after a reset", readsAfterAReset}, {"two writes", readsInTwoWrites}, {"one snapshot", transactionsWithOneSnapshot},
+		{"SET", readsChosenBySet}, {"SET LOCAL", readsChosenBySetLocal},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}
@@ -215,7 +216,7 @@ func readsThatStay(t *testing.T, g *readers, _ *pgcluster.Node) {
 	if _, err := g.Transaction().Login("options", "-c fencepost.reads=stale"); err == nil || !strings.Contains(err.Error(), "22023") {
 		t.Errorf("a login with an unknown value: %v", err)
 	}
-	c.Says(t, "E[0A000] EOF", Query("SET fencepost.reads = 'primary'"))
+	c.Says(t, "E[0A000] EOF", Query("SET fencepost.target = 'any'"))
 }
 
 func readsWithSettings(t *testing.T, g *readers, _ *pgcluster.Node) {
