@@ -26,6 +26,7 @@ func (r *relayPass) noteStatement(facts sqltext.Facts) {
 		r.unjudged.plainReads++
 	}
 	r.announceLoginChanges(facts)
+	r.suspectLoginChanges(facts, r.reach.Does)
 	r.noteEffects(facts.Session, r.reach)
 	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.session.mayResetStartupSetting(r.reach)
 	r.noteConversions(facts, r.reach.Does)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
@@ -29,7 +30,7 @@ func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 	if !facts.Is(sqltext.Vacates|sqltext.ChangesLogins) || facts.Session == nil || l.deps.Renew == nil {
 		return
 	}
-	if len(facts.Session.Subjects) == 0 { // This is a DO block, whose command tag does not show what it has done.
+	if facts.May(sqltext.Hidden) { // This may be a DO block, whose command tag does not show what it has done.
 		l.logins.isCarriedOut = true
 	}
 	for _, subject := range facts.Session.Subjects {
@@ -40,6 +41,15 @@ func (l *lease) announceLoginChanges(facts sqltext.Facts) {
 		case !slices.Contains(l.logins.subjects, subject):
 			l.logins.subjects = append(l.logins.subjects, subject)
 		}
+	}
+}
+
+// suspectLoginChanges notes code that may change how logins begin, which no command tag would show. A function that the catalog lacks and
+// a text that was not read count too. After them, a new client's first connection is checked once.
+func (l *lease) suspectLoginChanges(facts sqltext.Facts, effects catalog.Effects) {
+	callsUnknownFunction := facts.May(sqltext.Calls) && effects&catalog.Unjudged != 0
+	if effects&catalog.AltersLogins != 0 || callsUnknownFunction || facts.May(sqltext.TooLong) {
+		l.logins.isCarriedOut = true
 	}
 }
 

@@ -184,6 +184,9 @@ func readSource(c *code, body []byte, language string) {
 	if c.does&Opaque != 0 {
 		r.guess()
 	}
+	if c.does&(Opaque|MayDefine) != 0 && sqltext.MayChangeLogins(body) {
+		c.does |= AltersLogins
+	}
 }
 
 // compact makes code fit for keeping.

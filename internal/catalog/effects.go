@@ -54,6 +54,8 @@ const (
 	Remote
 	// MayStick stands for Sticks where a name may as well be that of a column.
 	MayStick
+	// AltersLogins says that a function may alter a role or a database, so that new logins may get other settings. The console does not show this.
+	AltersLogins
 	// external says that something runs which is not known to stay local (local.go). The console does not show this.
 	external
 

@@ -106,7 +106,7 @@ const (
 	Defines
 	// Vacates: it fails while one of Report.Subjects has other sessions. DROP DATABASE, CREATE DATABASE, and ALTER DATABASE with RENAME or SET TABLESPACE.
 	Vacates
-	// ChangesLogins: DDL of a role or a database, after which a login may fail or get other settings. A DO block that may have some has no Subjects.
+	// ChangesLogins: DDL of a role or a database, after which a login may fail or get other settings. The Subjects of a DO block are only its databases.
 	ChangesLogins
 	// WritesRows: it has an INSERT or MERGE anywhere, or a statement that begins with UPDATE, DELETE or COPY.
 	WritesRows

@@ -1,6 +1,7 @@
 package sqltext
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -125,16 +126,28 @@ func nameList(l *Lexer) (names []string) {
 	return names
 }
 
-// ofBlock reads what follows DO. Its DDL may be dynamic SQL, so the beginning of a keyword counts wherever it stands.
+// alteredDatabase finds ALTER DATABASE in code and in its strings. Its group is empty unless the name is written there without quotes.
+var alteredDatabase = regexp.MustCompile(`(?i)\balter\s+database\b(?:\s+(\w+)\s)?`)
+
+// ofBlock reads what follows DO.
 func (r *reader) ofBlock(l Lexer) {
 	for t := l.Next(); !t.Ends(); t = l.Next() {
-		code := l.Text()[t.Start:t.End]
-		has := func(word string) bool { return contains(code, word) }
-		altersRole := (has("alte") || has("drop")) && slices.ContainsFunc([]string{"role", "user", "grou"}, has)
-		if altersRole || has("gran") || has("revo") {
-			r.traits |= ChangesLogins
+		if !MayChangeLogins(l.Bytes(t)) {
+			continue
+		}
+		r.traits |= ChangesLogins
+		for _, found := range alteredDatabase.FindAllSubmatch(l.Bytes(t), MaxNamed) {
+			r.concerns(Subject{Database: string(Lower(slices.Clone(found[1])))}, ChangesLogins)
 		}
 	}
+}
+
+// MayChangeLogins reports whether procedural code may have a statement that ChangesLogins. That may be dynamic SQL, so a part of a keyword
+// counts wherever it stands.
+func MayChangeLogins(code []byte) bool {
+	has := func(letters string) bool { return contains(code, letters) }
+	namesRoleOrDatabase := slices.ContainsFunc([]string{"role", "user", "grou", "taba"}, has)
+	return (has("alte") || has("drop")) && namesRoleOrDatabase || has("gran") || has("revo")
 }
 
 // template is the database that a CREATE DATABASE copies. l is behind the name of the new one.
