@@ -46,6 +46,8 @@ type lease struct {
 	mayUnlisten bool
 	// awaitsAnswers is set while the client's next message must wait for an answer that says what that message means.
 	awaitsAnswers bool
+	// isInLongQuery is set while the rest of a Query that is too long to be read is yet to be sent.
+	isInLongQuery bool
 	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	timesTransaction bool
 	// isRedirected is set if a standby serves a checkout that was meant for the primary. With onlyPrepares, it must run nothing (outage.go).

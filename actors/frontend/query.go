@@ -89,13 +89,27 @@ func (r *relayPass) rewriteDeallocate(m request.Message) {
 }
 
 // noteQuery notes a Query that the server will run.
-func (r *relayPass) noteQuery() {
+func (r *relayPass) noteQuery(m request.Message) {
 	r.backend.Statements().NotePossibleRollback()
-	r.noteStatement(r.text.Facts)
+	if r.text.Facts.May(sqltext.TooLong) {
+		r.noteLongQuery(m)
+	} else {
+		r.noteStatement(r.text.Facts)
+	}
 	if r.text.Facts.May(sqltext.Clears) {
 		r.session.statements(r.place).MayClear() // the client's first Parse may follow at once
 	}
 	r.session.dropUnnamed()
+}
+
+// noteLongQuery notes the beginning of a Query that is not read. Its facts judge only the first statement, so a search takes their place.
+func (r *relayPass) noteLongQuery(m request.Message) {
+	facts := r.text.Facts
+	facts.Session = sqltext.Unread().Session
+	r.noteStatement(facts)
+	r.session.changes.BeginLongQuery()
+	r.session.changes.AddToLongQuery(m.Body)
+	r.isInLongQuery = !m.IsWhole()
 }
 
 // noteFunctionCall notes a FunctionCall. An error ends the session.

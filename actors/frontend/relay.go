@@ -122,6 +122,10 @@ func (r *relayPass) run() *pgerr.Error {
 		if r.longParse != nil {
 			r.continueLongParse(&fragment)
 		}
+		if !fragment.First && r.isInLongQuery {
+			r.session.changes.AddToLongQuery(fragment.Body)
+			r.isInLongQuery = !fragment.Last
+		}
 		if r.isCounted {
 			r.countFragment(&fragment, r.position-n)
 		}
@@ -225,7 +229,7 @@ func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
 	switch m.Type {
 	case wire.MsgQuery:
 		if r.mode != Session && !r.isTracked && !tracker.Skipping() {
-			r.noteQuery()
+			r.noteQuery(m)
 		}
 	case wire.MsgFunctionCall:
 		if e := r.noteFunctionCall(m); e != nil {

@@ -36,10 +36,11 @@ func ReadPrepared(text []byte, names Mentions) Facts {
 	return f
 }
 
-// ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget. Its cost is bounded.
+// ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget and SetsUnread. Its cost is bounded.
 func ReadBeginning(text []byte) Facts {
-	f := Unread()
-	f.Traits |= glance(Lex(text[:min(len(text), 4<<10)])).Traits & SetsTarget
+	f, seen := Unread(), glance(Lex(text[:min(len(text), 4<<10)]))
+	f.Session = seen.Session
+	f.Traits |= seen.Traits & SetsTarget
 	return f
 }
 
@@ -115,10 +116,16 @@ func glance(l Lexer) Facts {
 	r := reader{Lexer: l}
 	head := r.Next()
 	f := classify(r.Lexer, head)
+	f.Session = unread
+	isCutOff := r.Peek().Class == End
+	isSet := r.Is(head, "set") && !r.Is(r.Peek(), transientSets...)
+	if isCutOff || isSet || head.Sign == ';' || r.Is(head, "load") {
+		f.Session = unreadSet
+	}
 	if r.Is(head, "set") {
 		r.set(head)
 	}
-	f.Session, f.Traits = unread, f.Traits|r.traits
+	f.Traits |= r.traits
 	return doubted(f, l.text)
 }
 

@@ -25,6 +25,7 @@ const (
 	Clears                        // drops all prepared statements
 	Calls                         // Report.Functions, or a procedure: the catalog says what they do
 	Prepares                      // SQL's PREPARE
+	SetsUnread                    // is TooLong, and may be a LOAD or a SET for the session
 )
 
 // Report is what a text may do to its session. It is not changed any more.
@@ -56,7 +57,10 @@ const MaxRead = 256 << 10
 // anything is what a text may do that cannot be read for certain.
 const anything = Hidden | Keeps | Reinterprets | Clears
 
-var unread = &Report{Does: anything | TooLong}
+var (
+	unread    = &Report{Does: anything | TooLong}
+	unreadSet = &Report{Does: anything | TooLong | SetsUnread}
+)
 
 // Unread are the facts of what is too long, or not there as a whole.
 func Unread() Facts { return Facts{Session: unread, Traits: Defines} }

@@ -56,6 +56,8 @@ type Changes struct {
 	functions []string // called, whose sources may have others
 	guesses   []string // what may be names of custom settings
 	mayLock   bool     // code has run that takes an advisory lock
+
+	longQuery sqltext.SetSearch // of the last Query that was too long to be read
 }
 
 // maxCarried is the size in bytes of all settings of a client beyond which it stays on its server connection.
@@ -114,13 +116,24 @@ func (c *Changes) SuspectLocks() { c.mayLock = true }
 // May reports whether a statement was sent that may do any of d. c may be nil.
 func (c *Changes) May(d sqltext.Does) bool { return c != nil && c.does&d != 0 }
 
-// Answered notes answers of the server. set: one was the tag of a SET, whose name is unknown if its text was too long. all: no more are owed.
+// BeginLongQuery notes that the next pieces are those of another Query that is too long to be read.
+func (c *Changes) BeginLongQuery() { c.longQuery = sqltext.SetSearch{} }
+
+// AddToLongQuery takes such a piece before it is sent.
+func (c *Changes) AddToLongQuery(piece []byte) {
+	c.longQuery.Add(piece)
+	if c.longQuery.Found {
+		c.does |= sqltext.SetsUnread
+	}
+}
+
+// Answered notes answers of the server. set: one was the tag of a SET, which may be one whose name is unknown. all: no more are owed.
 func (c *Changes) Answered(set, all bool) {
-	if set && c.May(sqltext.TooLong) {
+	if set && c.May(sqltext.SetsUnread) {
 		c.does |= sqltext.Sticks
 	}
 	if all {
-		c.does &^= sqltext.TooLong
+		c.does &^= sqltext.TooLong | sqltext.SetsUnread
 	}
 }
 

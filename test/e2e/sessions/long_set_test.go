@@ -1,0 +1,39 @@
+package sessions
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	. "fencepost/test/e2e"
+)
+
+// Only a SET for the session that is itself part of a long text pins the client, because the name of its setting is unknown.
+func TestSetBesideALongText(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "", "default_pool_size = 1")
+	const local, lasting = "SET LOCAL app.tenant = 3", "SET app.tenant = 2"
+	do := "DO $$BEGIN /*" + strings.Repeat("x", 300<<10) + "*/ NULL; END$$"
+	for name, c := range map[string]struct {
+		messages []pgproto3.FrontendMessage
+		requests int
+		tenant   string
+		pins     bool
+	}{
+		"one batch":              {Script(Run(local), Run(do), Run(local), Sync), 1, ".", false},
+		"a pipeline":             {Script(Query("BEGIN"), Query(do), Query(local), Query("COMMIT")), 4, ".", false},
+		"one Query":              {Script(Query(local + ";" + do + ";" + local)), 1, ".", false},
+		"a short SET":            {Script(Run(do), Run(lasting), Sync), 1, "2.", false},
+		"a SET in a long Query":  {Script(Query(do + ";" + lasting)), 1, "2.", true},
+		"a SET in a long Parse":  {Script(Run(tooLongToRead(lasting)), Sync), 1, "2.", true},
+		"a long SET LOCAL alone": {Script(Run(tooLongToRead(local)), Sync), 1, ".", false},
+	} {
+		client := MustLogin(t, l.Transaction())
+		_, err := client.Exchange(c.requests, c.messages...)
+		Must(t, err)
+		client.Asks(t, ShowTenant, c.tenant)
+		Same(t, name+" pins", isPinned(l, client, "session"), c.pins)
+		client.Terminate()
+	}
+}
