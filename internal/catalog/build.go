@@ -26,6 +26,8 @@ type builder struct {
 	links     []link
 	anywhere  node
 	atLogin   node
+	anyDomain node // runs the checks of all domains
+	planners  []node
 
 	// plainRowTypes are those of relations whose columns all have built-in types. They run nothing, and neither do their arrays.
 	plainRowTypes   map[uint32]bool
@@ -90,6 +92,8 @@ func build(s *snapshot, latest *response, expectedRelations int, o Options) (*Ca
 func (b *builder) findReaches(chunks []*chunk) {
 	b.anywhere = b.add(plainVertex, 0)
 	b.atLogin = b.add(plainVertex, 0)
+	b.anyDomain = b.add(plainVertex, 0)
+	b.nameIndirectCallers()
 	for _, c := range chunks {
 		for r, body := range c.rows {
 			b.row(r, body)
@@ -127,6 +131,7 @@ func (b *builder) linkObjects(l link) {
 		switch {
 		case f.class == aFunction && f.oid < firstUserOID:
 			b.builtin(&direct, b.builtins[f.oid], f)
+			b.linkIndirectCaller(l.node, b.builtins[f.oid])
 		case f.class == aRelation:
 			direct.does |= depends
 			fallthrough
@@ -255,6 +260,7 @@ func (b *builder) finish() {
 	always := place(b.anywhere)
 	c.always = c.reaches[always]
 	c.login = reach(b.atLogin)
+	c.plannerRunsCode = b.plannerRunsCode()
 	if c.always.Does&Draws != 0 {
 		c.always.Sequence = 1
 	}

@@ -27,6 +27,7 @@ const (
 	arrive      // insert without defaults: triggers and policies
 	columnTypes // the checks of domains in a row
 	identities  // the identity columns of a table, as part of defaults
+	planned     // what the planner evaluates of checks, indexes and statistics, as part of read
 	roleCount
 )
 
@@ -89,6 +90,8 @@ type Catalog struct {
 	trustsEveryCall     bool // see TextOnly
 	needsCustomPlans    bool
 	hasUnknownExtension bool
+	hasIndirectCaller   bool // an expression calls a function for which isIndirectCaller holds
+	plannerRunsCode     bool // some table reaches something in the role planned
 }
 
 // Identity tells a Catalog from all others. Who keeps it does not keep the Catalog's memory.

@@ -39,8 +39,11 @@ func (b *builder) code(r row, c *code) {
 		return
 	case codeDefault:
 		as = defaultRoles(r.letter(5))
+	case codeCheck, codeIndex, codeStatistics:
+		b.linkPlanner(owner, c)
 	case codeDomainCheck:
 		o.class, as = aType, read.set()
+		b.runs(b.anyDomain, b.of(o, read))
 	case codeTypeDefault:
 		o.class, as = aType, defaults.set()
 	case codePartitionKey:
@@ -74,7 +77,7 @@ func (b *builder) share(c *code) sharedCode {
 		return shared
 	}
 	mayBeCostly := func(f ref) bool {
-		return f.class != aFunction || f.oid >= firstUserOID || builtin(b.builtins[f.oid])&costly != 0
+		return f.class != aFunction || f.oid >= firstUserOID || isIndirectCaller(b.builtins[f.oid]) || builtin(b.builtins[f.oid])&costly != 0
 	}
 	shared.node = b.add(sharedVertex, b.pieces.add(piece{}))
 	shared.isPlain = c.does&costly == 0 && !slices.ContainsFunc(c.refs, mayBeCostly)

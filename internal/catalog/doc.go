@@ -11,6 +11,7 @@
 //	purity.go              whether an IMMUTABLE function depends on the session; literals.go does the same for literals
 //	trees.go               the same for what the server keeps parsed: defaults, checks, views, policies, rules, BEGIN ATOMIC
 //	build.go …             joins these to a graph, whose nodes are an object or a name in one role, and closes it
+//	indirect.go            adds what the planner evaluates, and what functions such as pg_input_is_valid run
 //	newtables.go           adds plain tables to a Catalog without a new graph
 //	builtins.go            what is known of PostgreSQL's own functions; extensions.go of those in C and other languages
 //	local.go               what is known to stay inside its transaction

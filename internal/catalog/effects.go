@@ -74,6 +74,8 @@ const (
 	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens
 	// costly make a database pay.
 	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque | Remote | MayStick
+	// leavesState are the costly effects that concern more than a plan, with Draws.
+	leavesState = costly&^Folds | Draws
 	// unknown is what anything may do while there is no catalog.
 	unknown = Opaque | Replaceable | Folds | Draws | TakesLocks
 )

@@ -38,6 +38,7 @@ const (
 	pieceVertex                 // detail is in graph.pieces
 	sharedVertex                // the code of equal expressions; detail is in graph.pieces
 	expressionVertex            // detail is in builder.expressions
+	plannerVertex               // what the planner may evaluate of an expression
 )
 
 // edge says that a caller, in each of some roles, runs a vertex in each of some roles.
@@ -131,6 +132,7 @@ var includedIn = [roleCount]roles{
 	arrive:      insert.set(),
 	columnTypes: read.set(),
 	identities:  defaults.set(),
+	planned:     read.set(),
 }
 
 // appendCallers appends the nodes that run n. It looks at no more than maxEdges edges.
@@ -238,9 +240,13 @@ func (g *graph) extend(n node, reachID int32) {
 	v.grown |= n.role().set()
 }
 
-// reachForCallers is reachID, except for a name after a dot. That may be a column, so it must pin nobody.
+// reachForCallers is reachID, with two exceptions. A name after a dot may be a column, so it must pin nobody. And the planner seldom
+// evaluates anything, so only code that leaves state makes every read of its table more expensive.
 func (g *graph) reachForCallers(n node) int32 {
 	reach := g.reach(n)
+	if g.vertex(n).kind == plannerVertex && reach.Does&leavesState == 0 {
+		return 0
+	}
 	if n.role() != attribute || reach.Does&harsh == 0 {
 		return g.reachID(n)
 	}

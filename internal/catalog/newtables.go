@@ -13,7 +13,7 @@ import (
 // withNewTables returns the catalog for a later snapshot. It returns nil if that differs by more than such tables. latest has the
 // common rows.
 func (c *Catalog) withNewTables(next *snapshot, latest *response) *Catalog {
-	if c.forReads() || next.source != c.snapshot.source {
+	if c.forReads() || c.plannerRunsCode || next.source != c.snapshot.source {
 		return nil
 	}
 	added, isAll := next.rowsAddedTo(c.snapshot)
@@ -22,7 +22,7 @@ func (c *Catalog) withNewTables(next *snapshot, latest *response) *Catalog {
 	}
 	// The new tables depend on nothing else, so a catalog of them alone says what they do.
 	tables, err := build(&snapshot{source: next.source, chunks: []*chunk{added}}, latest.onlyBuiltins(), 0, Options{})
-	if err != nil || !tables.drawsAtMostInDefaults() {
+	if err != nil || !tables.drawsAtMostInDefaults() || tables.hasIndirectCaller {
 		return nil
 	}
 

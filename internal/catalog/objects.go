@@ -209,7 +209,7 @@ func (b *builder) child(child, parent uint32) {
 		return
 	}
 	above, below := b.table(parent, read), b.table(child, read)
-	b.connect(above, sameRole, below, read.set()|insert.set()|update.set()|remove.set()|truncate.set()|maintain.set())
+	b.connect(above, sameRole, below, read.set()|insert.set()|update.set()|remove.set()|truncate.set()|maintain.set()|planned.set())
 	if b.relations[parent].kind != 'p' {
 		return
 	}
@@ -226,6 +226,9 @@ func (b *builder) child(child, parent uint32) {
 func (b *builder) foreignKey(r row) {
 	table, referenced := r.oid(2), r.oid(3)
 	b.runs(b.table(referenced, truncate), b.table(table, truncate))
+	// The server checks a foreign key with a query of the other table.
+	b.connect(b.table(table, read), arrive.set()|update.set(), b.table(referenced, read), planned.set())
+	b.connect(b.table(referenced, read), update.set()|remove.set(), b.table(table, read), planned.set())
 	for i, as := range []role{update, remove} {
 		switch action := r.letter(4 + i); action {
 		case 'c':
