@@ -5,6 +5,7 @@ import (
 	"time"
 	"weak"
 
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
 	"fencepost/internal/request"
@@ -125,16 +126,45 @@ func (l *lease) continueUnnamedHold() bool {
 	return true
 }
 
-// reachOfUnkeptUnnamed is the reach of the unnamed statement if its text is not kept.
-func (l *lease) reachOfUnkeptUnnamed(known knowledge) catalog.Reach {
-	reach := known.reachOfTooLongText() // This also covers changes of the catalog since the text was analysed.
-	if found := l.session.names.ReachOfDroppedText(); found != nil {
-		reach.Add(*found)
+// reachOfLongStatement is the reach of a statement that the present catalog has not judged. found is what an earlier one has shown.
+func (l *lease) reachOfLongStatement(known knowledge, found catalog.Reach, name []byte) catalog.Reach {
+	if len(name) == 0 && l.valueSearch.hasFound() && found.Does == 0 {
+		found.Does = catalog.ReadsSequences
+	}
+	reach := known.reachOfTooLongText()
+	reach.Add(found)
+	if found.Sequence != 0 || found.Does&catalog.ReadsSequences != 0 {
 		reach.Sequence = found.Sequence
-	} else if l.valueSearch.hasFound() {
-		reach.Does |= catalog.ReadsSequences
 	}
 	return reach
+}
+
+// analyse runs a job, which may be nil, beside the event loop. Its goroutine ends by itself.
+func (c *client) analyse(job *prepared.Job) {
+	if job == nil {
+		return
+	}
+	root, self := c.root, c.self
+	go func() {
+		job.Run()
+		root.Send(self, &analysed{job})
+	}()
+}
+
+// analysed takes the result of such a job.
+func (f *Frontend) analysed(m *analysed) {
+	m.job.Apply()
+	if l := f.lease; l != nil && l.longParse != nil {
+		l.awaitsAnswers = false
+		f.stashPending = true
+	}
+}
+
+// awaitsAnalysis is called before each further piece of a long Parse. It reports whether that piece is the last, and must wait until the
+// text has been analysed.
+func (r *relayPass) awaitsAnalysis() bool {
+	r.analyse(r.longParse.Analyse(r.chunk[r.position:], r.knowledge().Catalog))
+	return r.longParse.IsBeingAnalysed()
 }
 
 // borrowedMemory is what all event loops have borrowed for long texts that are analysed and then dropped.

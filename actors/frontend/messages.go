@@ -5,6 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane"
 	"fencepost/internal/auth"
 	"fencepost/internal/eventloop"
@@ -34,6 +35,8 @@ type (
 	// CancelQuery asks to cancel what the client runs. Done is called on the frontend's loop, at least once, when nothing
 	// more will be sent on its behalf.
 	CancelQuery struct{ Done func() }
+	// analysed says that the analysis of a long text has run. It comes from the goroutine that the frontend has started for that.
+	analysed struct{ job *prepared.Job }
 	// loginTimeout says that client_login_timeout is over.
 	loginTimeout struct{}
 	// turnedOut says that too many connections are logging in, most of them from this client's address.

@@ -109,6 +109,9 @@ func (r *relayPass) run() *pgerr.Error {
 			if e := r.beginMessage(); e != nil || r.hasStopped() {
 				return e
 			}
+		} else if r.longParse != nil && r.awaitsAnalysis() {
+			r.waitForAnswers() // Frontend.analysed ends that too
+			return nil
 		} else if r.valueSearch != nil {
 			if e := r.continueValueSearch(); e != nil {
 				return e

@@ -96,10 +96,11 @@ func (r *relayPass) editBind(m request.Message) *pgerr.Error {
 	}
 	names := r.session.names
 	known := r.knowledge()
-	if reach, hasText := names.Reach(known.Catalog, bind.Statement); hasText {
+	if reach, isKnown := names.Reach(known.Catalog, bind.Statement); isKnown {
 		r.reach = r.possibleReach(known, reach, names.Facts(bind.Statement))
 	} else {
-		r.reach = r.reachOfUnkeptUnnamed(known)
+		r.reach = r.reachOfLongStatement(known, reach, bind.Statement)
+		r.analyse(names.AnalyseAgain(known.Catalog, bind.Statement))
 	}
 	switch {
 	case r.mayReadForeignSequenceValue():

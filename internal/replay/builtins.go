@@ -74,7 +74,7 @@ func (f *builtinFinder) allowsBind(name []byte) bool {
 	}
 	f.lookedUp[string(name)] = true
 	text := f.preparedText(name)
-	return len(text) > 0 && f.allowsPrepared(text)
+	return len(text) > 0 && len(text) <= sqltext.MaxRead && f.allowsPrepared(text)
 }
 
 func (f *builtinFinder) allowsPrepared(text []byte) bool {

@@ -72,8 +72,13 @@ func (c *textCache) read(m Message, mayRemember bool) Text {
 	return c.readWhole(text, m.Type == wire.MsgQuery, mayRemember)
 }
 
-// ReadPrepared is ReadText for the text of a statement that is being bound.
-func (r *Reader) ReadPrepared(text []byte) Text { return r.texts.readWhole(text, false, true) }
+// ReadPrepared is ReadText for the text of a statement that is being bound. A long one is not read again.
+func (r *Reader) ReadPrepared(text []byte) Text {
+	if len(text) > sqltext.MaxRead {
+		return Text{Facts: sqltext.Unread()}
+	}
+	return r.texts.readWhole(text, false, true)
+}
 
 func (c *textCache) readWhole(text []byte, isQuery, mayRemember bool) Text {
 	if len(text) > maxKeyBytes {

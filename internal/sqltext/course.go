@@ -21,8 +21,11 @@ type Course struct {
 
 // ReadCourse reads a text of which f are the facts. A zero byte ends it if it has one. It allocates nothing.
 func ReadCourse(text []byte, f Facts) (c Course) {
-	l := Lex(text)
 	c.Primary = f.Is(NeedsPrimary)
+	if f.Is(HasPlainCourse) {
+		return c
+	}
+	l := Lex(text)
 	if f.Is(Plain) && !contains(l.text, "dvis") && !contains(l.text, "epos") && !contains(l.text, "apsh") {
 		return c
 	}

@@ -114,6 +114,8 @@ const (
 	NamesReads
 	// NeedsPrimary: the rest of its transaction must not run on a standby that may lag, as after SET LOCAL fencepost.reads = 'primary'.
 	NeedsPrimary
+	// HasPlainCourse: ReadLong has found that its Course says no more than NeedsPrimary does.
+	HasPlainCourse
 )
 
 // TargetOption is the startup option by which a client asks for another kind of server than its database's. RoleOption is PgDog's

@@ -36,6 +36,19 @@ func ReadPrepared(text []byte, names Mentions) Facts {
 	return f
 }
 
+// ReadLong is ReadPrepared for a text above MaxRead. It takes long, and spares ReadCourse another pass over the text.
+func ReadLong(text []byte) Facts {
+	f := ReadPrepared(text, nil)
+	course := ReadCourse(text, f)
+	if course.Locks || course.Shares || course.Primary {
+		f.Traits |= NeedsPrimary
+	}
+	if !course.Begins && !course.Ends && !course.Outlives {
+		f.Traits |= HasPlainCourse
+	}
+	return f
+}
+
 // ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget and SetsUnread. Its cost is bounded.
 func ReadBeginning(text []byte) Facts {
 	f, seen := Unread(), glance(Lex(text[:min(len(text), 4<<10)]))

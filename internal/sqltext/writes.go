@@ -15,9 +15,13 @@ var (
 )
 
 // MayWrite reports whether a text may change data, as far as the text shows: it does not see a function that a view or an operator
-// calls. A call of a function that is not built in counts as a write. facts are those of the text, which a zero byte ends if it has
+// calls. A call of a function that is not built in counts as a write, and so does a text above MaxRead.
+// facts are those of the text, which a zero byte ends if it has
 // one. It does not allocate.
 func MayWrite(text []byte, facts Facts) bool {
+	if len(text) > MaxRead {
+		return true
+	}
 	l := Lex(text)
 	if facts.May(Hidden|TooLong) || facts.May(Calls) && !onlyCopiesQuery(l, facts) {
 		return true

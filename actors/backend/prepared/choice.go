@@ -16,7 +16,7 @@ func Choose(n *Names, ch *catalog.Chooser, c *catalog.Catalog, name []byte) cata
 	switch {
 	case len(name) == 0 && n.kept:
 		return ch.Choose(c, n.text)
-	case o == nil:
+	case o == nil, o.st.isLong():
 		return catalog.Unreadable
 	}
 	if k := &o.st.choice; k.by != c.Identity() || k.chooser != ch || k.refusals != ch.Refusals() {

@@ -3,14 +3,14 @@ package prepared
 import (
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
-	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 )
 
 // LongParse is a Parse that is too long to wait for. Its text goes on to the server piece by piece, as it arrives. A copy is collected
 // on the way only if the Budget has room for it, and it counts there from the first byte on.
 //
-// The caller gives every piece of the text to Add, and then calls Finish. If the lease ends before that, it calls Abandon.
+// The caller gives every piece of the text to Add, after it has shown that piece to Analyse, and then calls Finish.
+// If the lease ends before that, it calls Abandon.
 type LongParse struct {
 	names *Names
 	// collected holds the text so far, after prefixLen bytes that make it a key of the Store. It is nil if no copy is made.
@@ -18,6 +18,11 @@ type LongParse struct {
 	prefixLen int
 	isUnnamed bool
 	isRefused bool
+	// missing counts the bytes of the text that are yet to be added.
+	missing int
+	// hasJob is set once Analyse has returned one, and found once that has been applied.
+	hasJob bool
+	found  *analysis
 
 	// For the unnamed statement: its Names.change, and the bytes that were added to the Budget for it.
 	change   uint32
@@ -37,7 +42,7 @@ func (n *Names) BeginLongUnnamed(c *Cache, textLen int, facts sqltext.Facts) *Lo
 		n.kept = false
 	}
 	n.ParseUnnamed(c, nil, facts)
-	long := &LongParse{names: n, isUnnamed: true, change: n.change}
+	long := &LongParse{names: n, isUnnamed: true, change: n.change, missing: textLen}
 	switch {
 	case textLen > MaxClientBytes:
 	case n.store.Budget.SparesLong(textLen):
@@ -53,7 +58,7 @@ func (n *Names) BeginLongUnnamed(c *Cache, textLen int, facts sqltext.Facts) *Lo
 
 // BeginLongNamed is Names.Parse for a statement whose text is yet to come. It appends what takes the place of the Parse's header and name.
 func (n *Names) BeginLongNamed(out []byte, c *Cache, name []byte, textLen int, env string, limit int) ([]byte, *LongParse) {
-	long := &LongParse{names: n}
+	long := &LongParse{names: n, missing: textLen}
 	if n.Has(name) {
 		return appendParseHead(beginDuplicate(out, c, name), taken, textLen), long
 	}
@@ -86,7 +91,8 @@ func (p *LongParse) Add(piece []byte) {
 	if p.wasUndone() {
 		p.Abandon()
 	}
-	if p.collected != nil {
+	p.missing -= len(piece)
+	if p.collected != nil && !p.hasJob {
 		p.collected = append(p.collected, piece...)
 	}
 }
@@ -99,35 +105,35 @@ func (p *LongParse) wasUndone() bool {
 	return p.names.change != p.change
 }
 
-// Finish is called after the last piece. It appends what must follow the Parse. A text that cannot be kept is analysed with
-// the catalog code, which may be nil.
+// Finish is called after the last piece. It appends what must follow the Parse. code is as for Analyse.
 func (p *LongParse) Finish(out []byte, c *Cache, code *catalog.Catalog) []byte {
-	if p.isBorrowed {
-		p.names.facts = sqltext.Read(p.collected, nil)
-		p.names.reach = new(request.ReachOf(code, p.collected))
-		p.Abandon()
-		return out
+	if job := p.Analyse(nil, code); job != nil { // The text has come in one piece, so it is no longer than a buffer.
+		job.Run()
+		job.Apply()
 	}
 	collected := p.collected
 	p.Abandon()
 	switch {
-	case collected == nil:
+	case p.found == nil || p.wasUndone():
 		return out
 	case p.owned != nil:
-		return p.finishNamed(out, c, collected)
+		return p.finishNamed(out, c)
 	}
 	n := p.names
-	n.text = collected
-	n.kept = true
-	n.facts = sqltext.Read(collected, nil)
-	n.charge()
+	n.facts = p.found.facts
+	n.reach = new(p.found.reach)
+	if collected != nil {
+		n.text = collected
+		n.kept = true
+		n.charge()
+	}
 	return out
 }
 
 // finishNamed gives the name its real statement, which other clients may have already.
-func (p *LongParse) finishNamed(out []byte, c *Cache, key []byte) []byte {
+func (p *LongParse) finishNamed(out []byte, c *Cache) []byte {
 	n, o, e := p.names, p.owned, p.entry
-	statement := n.store.internKey(key, p.prefixLen)
+	statement := n.store.internAnalysed(p.found, p.prefixLen)
 	defer n.store.release(statement)
 
 	n.remove(o.name)

@@ -32,7 +32,7 @@ type Budget interface {
 	// SparesLong is Spares for the unnamed texts of a LongParse, which leave seven eighths of the room.
 	SparesLong(bytes int) bool
 	// Borrow returns empty memory for a text that is dropped as soon as it has been analysed, or nil if there is no room. Such texts have a
-	// share of their own, which idle clients cannot fill. Return gives the memory back.
+	// share of their own, which idle clients cannot fill. Return gives the memory back, on any goroutine.
 	Borrow(bytes int) []byte
 	Return(memory []byte)
 	// Add counts bytes, or gives them back if negative.
@@ -59,14 +59,17 @@ type Statement struct {
 	owners  int // of refs: names of clients. It counts against the Budget while there are any
 	closing int // of refs: unanswered Closes, which give the name back if the server skips them
 	facts   sqltext.Facts
-	reach   catalog.Reach
-	reachBy catalog.Identity // of the catalog that reach comes from, or nil if reach is not known yet
+	reach   foundReach
 	choice  choice
+	// lastJobBy is the catalog of the last Names.AnalyseAgain.
+	lastJobBy catalog.Identity
 	// textHash is 0 until Names.TextHash has needed it.
 	textHash uint64
 	// arrivingBytes is the length of a text that is not there yet (LongParse) or any more (dropOversizedText). Such a statement has no key.
 	arrivingBytes int
 }
+
+func (s *Statement) isLong() bool { return len(s.text) > sqltext.MaxRead }
 
 // size is what the statement counts for in bounds on bytes.
 func (s *Statement) size() int { return len(s.text) + s.arrivingBytes }
@@ -115,6 +118,19 @@ func (s *Store) internKey(key []byte, textStart int) *Statement {
 	kept := string(key)
 	st := &Statement{key: kept, text: kept[textStart:], refs: 1, facts: sqltext.ReadPrepared(key[textStart:], nil)}
 	s.add(st)
+	return st
+}
+
+// internAnalysed is internKey for a long text.
+func (s *Store) internAnalysed(found *analysis, textStart int) *Statement {
+	st := s.byKey[found.key]
+	if st == nil {
+		st = &Statement{key: found.key, text: found.key[textStart:], facts: found.facts}
+		s.add(st)
+	}
+	st.refs++
+	st.reach = found.reach
+	st.lastJobBy = nil
 	return st
 }
 

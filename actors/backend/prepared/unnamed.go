@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"fencepost/actors/backend/session"
-	"fencepost/internal/catalog"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -17,8 +16,8 @@ type unnamed struct {
 	loose        bool // in an op: nobody else has the memory of text
 	columns      uint64
 	facts        sqltext.Facts
-	// reach is set for a long text that was analysed when it arrived, and then not kept.
-	reach *catalog.Reach
+	// reach is set for a long text that was analysed when it arrived.
+	reach *foundReach
 }
 
 // Granted notes that another server connection is held: its unnamed statement is another client's. n may be nil.
