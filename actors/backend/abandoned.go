@@ -21,7 +21,7 @@ var errMayCommit = errors.New("its commit may wait for a synchronous standby")
 
 // HasUnansweredCommit reports whether the last holder has left a request behind that the server is working on, and that may commit.
 func (b *Backend) HasUnansweredCommit() bool {
-	return b.phase == left && b.holding.abandoned.MayCommit && b.tracker.Outstanding() > 0
+	return b.phase == left && b.holding.abandoned.MayCommit && b.conversation.Outstanding() > 0
 }
 
 // beginCancels sends the first cancel, or begins the check before it.
@@ -88,7 +88,7 @@ func (b *Backend) hurry() {
 
 // drainsRequest reports whether a cleaning waits for a request of the last holder.
 func (b *Backend) drainsRequest() bool {
-	return b.phase == cleaning && b.clean.step == draining && b.tracker.Outstanding() > 0
+	return b.phase == cleaning && b.clean.step == draining && b.conversation.Outstanding() > 0
 }
 
 func (b *Backend) checkAbandoned(after time.Duration) {

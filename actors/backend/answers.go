@@ -5,83 +5,143 @@ import (
 	"fmt"
 	"time"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
-// This file reads the server's messages whose bodies say something about the connection itself.
+// This file notes one answer after the other. It reads those that say something about the connection itself, and finds out what the
+// holder gets for each.
 
-// maxReadBody bounds the body of a message that is read. Longer ones are passed on unread.
-const maxReadBody = 64 << 10
+var deallocated = conversation.Whole(wire.AppendCommandComplete(nil, "DEALLOCATE"))
 
-// partialMessage collects the body of a message that comes in pieces.
-type partialMessage struct {
-	body []byte
-	fits bool // the message is no longer than maxReadBody
-}
-
-// add takes a piece. With the last one it returns the whole body, or nil if that is too long.
-func (m *partialMessage) add(f *wire.Fragment) (body []byte, isLast bool) {
-	if f.First {
-		*m = partialMessage{fits: f.Len <= maxReadBody}
+// note takes the next answer, and may replace it by the one that a client would have got on a connection of its own.
+func (b *Backend) note(a *conversation.Answer, seen *Seen) (isForHolder bool, err error) {
+	b.conversation.Passed(a)
+	next := b.conversation.Next()
+	switch {
+	case wire.IsRow(a.Type):
+		seen.Rows = true
+		return next.Owner != conversation.Prelude, b.noteRows(a)
+	case a.Continues:
+		return true, nil
+	case a.IsUnfinished && next.Owner != conversation.Holder && next.Owner != conversation.Followed:
+		return false, fmt.Errorf("%w: a very long answer to a message of Fencepost's own", errDesync)
 	}
-	if m.fits {
-		m.body = append(m.body, f.Body...)
-	}
-	if !f.Last {
-		return nil, false
-	}
-	body = m.body
-	*m = partialMessage{}
-	return body, true
-}
-
-// readBody takes a piece of a message whose body matters, and reads the message once it is whole.
-func (b *Backend) readBody(f *wire.Fragment, seen *Seen) error {
-	body := f.Body
-	if !f.First || !f.Last {
-		var isLast bool
-		body, isLast = b.partial.add(f)
-		if !isLast {
-			return nil
-		}
-	}
-	switch f.Type {
+	switch a.Type {
 	case wire.MsgReadyForQuery:
-		return b.readyForQuery(body, seen)
+		return true, b.readyForQuery(a.Body(), seen)
 	case wire.MsgParameterStatus:
-		b.parameterStatus(body, seen)
-	case wire.MsgErrorResponse:
-		return b.errorResponse(body, seen)
+		b.parameterStatus(a.Body(), seen)
+		return !b.prelude.mutesReports && !b.revealsStandby(a.Body()), nil
 	case wire.MsgNoticeResponse:
-		return b.notice(body)
-	case wire.MsgCommandComplete:
-		tag := bytes.TrimSuffix(body, []byte{0})
-		seen.noteTag(tag)
-		if b.statements.Completed(tag) {
-			seen.StatementsDropped = true
-			b.DoubtPreparedReceipt()
+		return next.Owner != conversation.Prelude, b.notice(a.Body())
+	case wire.MsgNotificationResponse:
+		if b.isOwnNotification(a) {
+			seen.noteChannels(Notified)
 		}
-	case wire.MsgDataRow:
-		b.fenceRow(body)
+		return true, nil
+	case wire.MsgErrorResponse:
+		return b.noteError(a, next.Owner, seen)
+	}
+	return !next.Owner.IsHidden(), b.noteSuccess(a, next, seen)
+}
+
+// isOwnNotification reports whether an answer is a notification that the holder gets in a call of its own. See NoteListening.
+func (b *Backend) isOwnNotification(a *conversation.Answer) bool {
+	return a.Type == wire.MsgNotificationResponse && b.listens && b.phase == held
+}
+
+// noteRows takes rows or COPY data. Without a client's request, only a fence can have asked for a row.
+func (b *Backend) noteRows(a *conversation.Answer) error {
+	switch {
+	case b.phase == fencing && a.Is(wire.MsgDataRow):
+		b.fenceRows(a)
+	case b.phase == fencing, b.phase == idle:
+		return fmt.Errorf("%w: rows without a query", errDesync)
 	}
 	return nil
 }
 
+// noteSuccess takes an answer to the message next that is not an error.
+func (b *Backend) noteSuccess(a *conversation.Answer, next conversation.Message, seen *Seen) error {
+	if next.Type == wire.MsgDescribe && next.Owner.IsAboutStatements() {
+		b.statements.Described(a.Type, a.Body())
+	}
+	isPossible := b.phase != fencing || answersFence(a.Type)
+	if b.phase == idle || !isPossible || !b.statements.Answered(a.Type) {
+		return fmt.Errorf("%w: unexpected %q", errDesync, a.Type)
+	}
+	switch next.Owner {
+	case conversation.Prelude:
+		if !b.InPrelude() {
+			b.NoteSettings(b.prelude.settings, b.prelude.removes)
+			seen.endsPart = true // The gate has yet to see the client's own answers.
+		}
+	case conversation.Statements:
+		seen.Described = seen.Described || next.Type == wire.MsgDescribe && !b.statements.Asked()
+	case conversation.Deallocation:
+		*a = deallocated
+	default:
+		if a.Type == wire.MsgCommandComplete {
+			b.commandComplete(a.Body(), seen)
+		}
+	}
+	return nil
+}
+
+func (b *Backend) commandComplete(body []byte, seen *Seen) {
+	// The tag COMMIT matters only in a transaction with DDL.
+	followsDDL := func() bool {
+		return seen.Defined || seen.Dropped || b.holding.client != nil && b.holding.client.MayChangeCatalog()
+	}
+	if !mayBeNotableTag(body) && !(string(body) == "COMMIT\x00" && followsDDL()) {
+		return
+	}
+	tag := bytes.TrimSuffix(body, []byte{0})
+	seen.noteTag(tag)
+	if b.statements.Completed(tag) {
+		seen.StatementsDropped = true
+		seen.endsPart = true
+		b.DoubtPreparedReceipt()
+	}
+}
+
+// noteError takes an error that answers a message of this owner.
+func (b *Backend) noteError(a *conversation.Answer, owner conversation.Owner, seen *Seen) (isForHolder bool, err error) {
+	body, fields := a.Body(), a.ErrorFields()
+	switch {
+	case string(fields.Severity) != pgerr.SeverityError:
+	case owner == conversation.Prelude:
+		b.preludeFailed(seen)
+		return false, nil
+	case owner == conversation.Refusal:
+		// To refuse a message in its proper turn, Fencepost sends the server one that must fail. Its own error replaces the server's here.
+		if e := b.statements.Refusal(string(fields.Code)); e != nil {
+			*a = conversation.Whole(wire.AppendError(nil, e))
+		}
+	case !a.IsUnfinished && b.statements.Misnames(body):
+		*a = conversation.Whole(b.statements.Renamed(body))
+	}
+	return true, b.errorResponse(body, seen)
+}
+
 func (b *Backend) readyForQuery(body []byte, seen *Seen) error {
-	if len(body) != 1 || b.phase == idle || !b.tracker.Ready(body[0]) {
+	if len(body) != 1 || b.phase == idle || !b.conversation.Ready(body[0]) {
 		return fmt.Errorf("%w: unexpected ReadyForQuery", errDesync)
 	}
 	if b.phase == fencing && body[0] != wire.TxIdle {
 		return fmt.Errorf("%w: a transaction that no client began", errDesync)
 	}
-	if b.tracker.AtRest() {
+	if b.conversation.AtRest() {
 		b.statements.Rested()
 		b.holding.wantsCancel = false
 	}
 	b.dropCheck()
 	b.lastCode = "" // a server that ends is not ready for anything, so an earlier warning was a client's own RAISE
 	seen.Ready++
+	// The holder may give an idle connection back. What follows, such as the error of a server that shuts down, is then not for its client.
+	seen.endsPart = b.conversation.Idle()
 	return nil
 }
 
@@ -102,20 +162,19 @@ func (b *Backend) parameterStatus(body []byte, seen *Seen) {
 	}
 	before := b.told.Params
 	b.told = b.reported.after(b.deps.Names, b.told, body)
-	seen.ParamsChanged = seen.ParamsChanged || b.told.Params != before
+	seen.ParamsChanged = seen.ParamsChanged || b.told.Params != before && !b.prelude.mutesReports
 }
 
 func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	seen.Failed = true
 	e := wire.ParseError(body)
 	seen.SyntaxError = seen.SyntaxError || e.Code == pgerr.SyntaxError
-	isFatal := e.Severity == pgerr.SeverityFatal || e.Severity == "PANIC"
-	if isFatal {
+	if isFatal(e.Severity) {
 		b.lastCode = e.Code
 		b.saidFatal = true
 	}
 	// The socket may stay open for a while after such an error, and the lane must stop granting the connection at once.
-	if b.phase == idle || isFatal && b.phase != held {
+	if b.phase == idle || isFatal(e.Severity) && b.phase != held {
 		return fmt.Errorf("%w: %s", errGoodbye, e.Code)
 	}
 	if e.Code == pgerr.ReadOnlyTransaction && !b.inOwnTransaction() {
@@ -135,11 +194,13 @@ func (b *Backend) errorResponse(body []byte, seen *Seen) error {
 	return nil
 }
 
+func isFatal(severity string) bool { return severity == pgerr.SeverityFatal || severity == "PANIC" }
+
 func (b *Backend) inOwnTransaction() bool {
-	if b.holding.lease == nil {
+	if b.holding.client == nil {
 		return b.holding.ownTransactionIsOpen
 	}
-	return b.holding.lease.InOwnTransaction()
+	return b.holding.client.InOwnTransaction()
 }
 
 // notice looks for a server that announces its end. An immediate shutdown and a crash send a warning, and then close the connection.

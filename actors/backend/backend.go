@@ -11,8 +11,8 @@
 // What the server says of itself is the backend's Proof. It is asked for at login (Target.Identify) and by each Fence, and it becomes
 // void when the server reports that it was promoted or has become read-only.
 //
-// While a holder (a frontend on the same event loop) has the backend, bytes do not pass through actor messages. OnData scans what the
-// server sends, notes it in the tracker and hands it to the holder. The holder writes to the server with Write. Both run on the loop's
+// While a holder (a frontend on the same event loop) has the backend, bytes do not pass through actor messages. OnData notes what the
+// server sends in the conversation, and hands it to the holder. The holder writes to the server with Write. Both run on the loop's
 // thread, one at a time.
 //
 // A backend keeps only what outlasts a client (serversession.go). What belongs to one client's use of the connection is in that
@@ -28,7 +28,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -83,10 +83,9 @@ type Backend struct {
 	statements prepared.Cache // prepared on the server under names of ours
 
 	// These follow the server's bytes (stream.go).
-	tracker session.Tracker // the answers that the server owes
-	scanner wire.Scanner
-	partial partialMessage
-	prelude runningPrelude
+	conversation conversation.Conversation
+	spareAnswers conversation.Answers
+	prelude      runningPrelude
 	// receipts is nil until NoteServer.
 	receipts *receipts
 	// lastCode and saidFatal are what the server has said about its own end. See LastCode and Farewell.
@@ -180,7 +179,7 @@ const peekAfter = 5 * time.Millisecond
 // peekAfter the socket is peeked at, which costs a system call, because the server may have closed it or said that it will.
 // idleFor is the time since IdleSince.
 func (b *Backend) Usable() (idleFor time.Duration, ok bool) {
-	if b.phase != idle || !b.leases.MayBeHandedOn() || !b.scanner.AtBoundary() {
+	if !b.Resting() || !b.leases.MayBeHandedOn() {
 		return 0, false
 	}
 	idleFor = b.loop.Now().Sub(b.idleSince)
@@ -211,7 +210,7 @@ func (b *Backend) end(expected bool, why error) {
 		b.endOrphan()
 	}
 	holder := b.holding.holder
-	hadWork := b.tracker.Outstanding() > 0 || b.tracker.NeedsSync()
+	hadWork := b.conversation.Outstanding() > 0 || b.conversation.NeedsSync()
 	if _, standsIn := b.StandsInSince(); standsIn && expected { // Nobody would watch a read that runs on.
 		b.cancelForGood()
 	}
@@ -235,8 +234,7 @@ var terminate = wire.AppendTerminate(nil)
 // shut releases everything that the backend owns. It may be called more than once.
 func (b *Backend) shut() {
 	b.phase = gone
-	b.holding.holder = nil
-	b.holding.lease = nil
+	b.holding.forgetHolder()
 	if b.stopDial != nil {
 		b.stopDial()
 	}
@@ -252,7 +250,6 @@ func (b *Backend) shut() {
 		}
 		b.conn.Close()
 	}
-	b.partial = partialMessage{}
 	b.fence = nil
 	b.statements.Drop()
 }

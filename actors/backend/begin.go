@@ -22,27 +22,26 @@ var (
 	portalBegin = slices.Concat(encode(&pgproto3.Parse{Query: "BEGIN"}), encode(&pgproto3.Bind{}), encode(&pgproto3.Execute{}))
 
 	// begins use the extended protocol and have no Sync. So a server that fails one skips what follows, which would otherwise commit
-	// by itself. answers counts their command tags and CloseCompletes.
-	begins = [...]struct {
-		messages []byte
-		answers  int
-	}{
-		QueryBegin:  {slices.Concat(portalBegin, encode(&pgproto3.Close{ObjectType: wire.ObjectPortal})), 2},
-		PortalBegin: {portalBegin, 1},
+	// by itself.
+	begins = [...]Prelude{
+		QueryBegin:  preludeOf(slices.Concat(portalBegin, encode(&pgproto3.Close{ObjectType: wire.ObjectPortal}))),
+		PortalBegin: preludeOf(portalBegin),
 	}
 )
+
+func preludeOf(messages []byte) Prelude { return Prelude{messages: messages, types: typesOf(messages)} }
 
 // AsRequest returns the BEGIN as a request of its own.
 func (g Begin) AsRequest() []byte { return wire.AppendSync(slices.Clone(begins[g].messages)) }
 
 // PrecedeWithBegin has a BEGIN sent in front of the request, by the rules of Precede and after a Prelude that was given to it. From here
-// on the tracker is inside the transaction.
+// on the conversation is inside the transaction.
 func (b *Backend) PrecedeWithBegin(begin Begin, request []byte, clientKnows Told) {
 	if !b.prelude.isUnsent {
 		b.Precede(&Prelude{settings: b.settings}, request, clientKnows)
 	}
 	b.prelude.begin = begin
-	b.tracker.Opened()
+	b.conversation.AssumeTransaction()
 }
 
 // PrecedingBegin is the BEGIN that has travelled with the PrecededRequest.
@@ -51,5 +50,5 @@ func (b *Backend) PrecedingBegin() Begin { return b.prelude.begin }
 // BeginIsUnanswered reports whether such a BEGIN was sent, and the server has not shown that it got beyond it. A server keeps its
 // answers back until the request ends or the server does. So the request has certainly not run only if there is a LastCode as well.
 func (b *Backend) BeginIsUnanswered() bool {
-	return b.InPrelude() && b.prelude.begin != NoBegin && !b.prelude.answersWithheld
+	return b.InPrelude() && b.prelude.begin != NoBegin
 }

@@ -174,10 +174,10 @@ func (b *Backend) traceCancel() func(CancelResult) {
 
 // traceParent is the trace that a comment in the unanswered request names.
 func (b *Backend) traceParent() tracing.Context {
-	if b.holding.lease == nil {
+	if b.holding.client == nil {
 		return b.holding.trace
 	}
-	return tracing.Parent(b.holding.lease.UnansweredRequest())
+	return tracing.Parent(b.holding.client.UnansweredRequest())
 }
 
 func (b *Backend) cancelEnded(id uint64, r CancelResult) {

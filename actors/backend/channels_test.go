@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/conversation"
 	"fencepost/internal/wire"
 )
 
@@ -17,7 +18,9 @@ type chunks struct {
 	all [][]byte
 }
 
-func (c *chunks) ServerData(p []byte, _ backend.Seen) { c.all = append(c.all, slices.Clone(p)) }
+func (c *chunks) ServerData(answers conversation.Answers, _ backend.Seen) {
+	c.all = append(c.all, answers.AppendTo(nil))
+}
 
 // The holder of a backend that listens may withhold the ReadyForQuery, so it must get it in one piece.
 func TestListeningHolderGetsReadyWhole(t *testing.T) {

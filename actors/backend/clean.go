@@ -63,7 +63,7 @@ func (b *Backend) startCleaning(m *Clean) {
 	mayFinish := m.Patient && !b.holding.wantsCancel
 	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && !mayFinish
 	switch {
-	case b.tracker.Outstanding() == 0, b.holding.standIn.isStopped:
+	case b.conversation.Outstanding() == 0, b.holding.standIn.isStopped:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)
 	case b.clean.cancels:
 		b.beginCancels()
@@ -100,17 +100,17 @@ func (b *Backend) endRequests() {
 		return
 	}
 	var out []byte
-	if b.tracker.CopyingIn() {
+	if b.conversation.CopyingIn() {
 		out = wire.AppendCopyFail(out, "the client has disconnected")
-		b.tracker.Sent(wire.MsgCopyFail)
+		b.conversation.Sent(wire.MsgCopyFail)
 	}
-	if b.tracker.NeedsSync() {
-		if !b.tracker.Skipping() {
+	if b.conversation.NeedsSync() {
+		if !b.conversation.Skipping() {
 			out = append(out, failing...)
-			b.tracker.Sent(wire.MsgParse)
+			b.conversation.Sent(wire.MsgParse)
 		}
 		out = wire.AppendSync(out)
-		b.tracker.Sent(wire.MsgSync)
+		b.conversation.Sent(wire.MsgSync)
 	}
 	if len(out) > 0 {
 		b.conn.Write(out)
@@ -152,11 +152,11 @@ func (b *Backend) cleanProgress(seen Seen) {
 }
 
 func (b *Backend) cleanNext() {
-	if b.tracker.Pinned() {
+	if b.conversation.HasLostTrack() {
 		b.end(true, errors.New("the server's outstanding answers are unknown"))
 		return
 	}
-	if !b.tracker.AtRest() {
+	if !b.conversation.AtRest() {
 		return
 	}
 	b.loop.StopTimer(&b.nextCancel)
@@ -164,7 +164,7 @@ func (b *Backend) cleanNext() {
 		b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
 	}
 	switch {
-	case !b.scanner.AtBoundary():
+	case !b.conversation.AtBoundary():
 		// The rest of a message is still to come.
 	case b.clean.discard:
 		b.mayTerminate = true
@@ -173,10 +173,10 @@ func (b *Backend) cleanNext() {
 		b.end(true, errors.New("a cancel may still arrive for it"))
 	case b.leases.InFlight() > 0:
 		// A cancel on its way must hit neither the next holder nor the statements below: cancelEnded goes on.
-	case b.tracker.Status() != wire.TxIdle && b.clean.step == draining:
+	case b.conversation.Status() != wire.TxIdle && b.clean.step == draining:
 		b.clean.step = rollingBack
 		b.request("ROLLBACK")
-	case b.tracker.Status() != wire.TxIdle:
+	case b.conversation.Status() != wire.TxIdle:
 		b.end(true, errors.New("the transaction could not be ended"))
 	case b.clean.reset != "" && b.clean.reset != unlisten && b.login.Triggered.Fragile:
 		b.mayTerminate = true
@@ -200,7 +200,7 @@ func (b *Backend) cleanNext() {
 func (b *Backend) request(sql string) {
 	b.prepareDiscard(sql)
 	b.loop.SetTimer(&b.cleanLimit, b.clean.limit)
-	b.tracker.Sent(wire.MsgQuery)
+	b.conversation.Sent(wire.MsgQuery)
 	b.conn.Write(wire.AppendQuery(nil, sql))
 }
 

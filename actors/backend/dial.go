@@ -81,7 +81,7 @@ func (b *Backend) adopt(login *Login) error {
 		b.promotion.outOfRecovery = true
 	}
 	b.beginSession()
-	b.tracker.Reset()
-	b.statements.Tracker = &b.tracker
+	b.conversation.Reset()
+	b.statements.Conversation = &b.conversation
 	return nil
 }

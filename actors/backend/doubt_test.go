@@ -64,7 +64,7 @@ func TestHints(t *testing.T) {
 		"crash":              {notice("WARNING", pgerr.CrashShutdown, strings.Repeat("x", 10_000)), pgerr.CrashShutdown},
 		"another notice":     {notice("WARNING", pgerr.SuccessfulCompletion, "hello"), ""},
 		"a client's own":     {notice("NOTICE", pgerr.AdminShutdown, "RAISE NOTICE"), ""},
-		"too long":           {notice("WARNING", pgerr.AdminShutdown, strings.Repeat("x", 200_000)), ""},
+		"very long":          {notice("WARNING", pgerr.AdminShutdown, strings.Repeat("x", 600_000)), pgerr.AdminShutdown},
 	} {
 		for _, piece := range []int{1 << 20, 13} {
 			for _, watched := range []bool{true, false} {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 )
 
 // ID names the connection in the log and the console.
@@ -14,8 +14,8 @@ func (b *Backend) ID() uint64 { return b.id }
 // Owner is the lane's record of the backend.
 func (b *Backend) Owner() any { return b.owner }
 
-// Tracker knows which answers the server owes. The holder tells it of every message that it sends.
-func (b *Backend) Tracker() *session.Tracker { return &b.tracker }
+// Conversation knows which answers the server owes. The holder tells it of every message that it sends.
+func (b *Backend) Conversation() *conversation.Conversation { return &b.conversation }
 
 // Statements are those that are prepared on the server under Fencepost's names. The holder tells them of every message about one.
 func (b *Backend) Statements() *prepared.Cache { return &b.statements }
@@ -26,7 +26,7 @@ func (b *Backend) AllowWrites(allowed bool) { b.writes = allowed }
 // Writes returns what AllowWrites was given.
 func (b *Backend) Writes() bool { return b.writes }
 
-// Garbled reports whether the connection has ended with a protocol violation or a panic, so that its tracker cannot be trusted.
+// Garbled reports whether the connection has ended with a protocol violation or a panic, so that its conversation cannot be trusted.
 func (b *Backend) Garbled() bool { return b.garbled }
 
 // Silent reports whether the connection was closed because its server, a standby, has stopped answering.
@@ -74,11 +74,13 @@ func (b *Backend) Addrs() (remote, local netip.AddrPort) {
 	return b.conn.RemoteAddr(), b.conn.LocalAddr()
 }
 
-// Resting reports whether the backend is idle and has had no holder since it came to rest.
-func (b *Backend) Resting() bool { return b.phase == idle && b.scanner.AtBoundary() }
+// Resting reports whether the backend is idle, and its server has not begun to say anything.
+func (b *Backend) Resting() bool {
+	return b.phase == idle && b.AtBoundary() && len(b.conn.Stashed()) == 0
+}
 
-// AtBoundary reports whether the server's last message is complete.
-func (b *Backend) AtBoundary() bool { return b.scanner.AtBoundary() }
+// AtBoundary reports whether the last answer that has passed ends a message.
+func (b *Backend) AtBoundary() bool { return b.conversation.AtBoundary() }
 
 // Queued is the number of bytes written and not taken by the kernel.
 func (b *Backend) Queued() int {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/role"
 	"fencepost/internal/wire"
@@ -37,8 +38,8 @@ func (b *Backend) startFence(m *Fence) {
 	}
 	b.phase = fencing
 	b.fence = &fence{id: m.ID, check: m.Check, brief: m.Brief && b.proof != nil, asked: b.loop.Now()}
-	b.tracker.Reset()
-	b.tracker.Sent(wire.MsgQuery)
+	b.conversation.Reset()
+	b.conversation.Sent(wire.MsgQuery)
 	sql := ownsql.Prologue + cmp.Or(b.login.Query, role.IdentityQuery)
 	if m.Check {
 		sql = m.Query
@@ -52,20 +53,21 @@ func (b *Backend) startFence(m *Fence) {
 // answersFence reports whether a message of type typ may come between a fence's query and its ReadyForQuery.
 func answersFence(typ byte) bool {
 	switch typ {
-	case wire.MsgRowDescription, wire.MsgCommandComplete, wire.MsgEmptyQueryResponse, wire.MsgNoticeResponse, wire.MsgNotificationResponse:
+	case wire.MsgRowDescription, wire.MsgCommandComplete, wire.MsgEmptyQueryResponse:
 		return true
 	}
 	return false
 }
 
-// fenceRow takes a row of the answer, nil if it is too long to be one.
-func (b *Backend) fenceRow(body []byte) {
+// fenceRows takes rows of the answer.
+func (b *Backend) fenceRows(a *conversation.Answer) {
 	f := b.fence
 	if f.check {
 		return
 	}
 	f.rows++
-	if f.rows > 1 {
+	body := a.Body()
+	if f.rows > 1 || a.IsUnfinished || wire.HeaderSize+len(body) < len(a.Bytes) {
 		f.fail(errNotOneRow)
 		return
 	}

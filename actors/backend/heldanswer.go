@@ -3,6 +3,7 @@ package backend
 import (
 	"bytes"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -13,19 +14,11 @@ import (
 // A statement has taken its snapshot when its first row arrives. So one confirmation covers the rest of its result, however long that
 // is (docs/dev/decisions/0073-answers-wait-for-the-primary.md).
 
-// Confirmer is a Holder that may want to hold the answers of a standby that stands in for the primary.
-type Confirmer interface {
-	// ConfirmsAnswers reports whether it wants that for the bytes that have just arrived.
-	ConfirmsAnswers() bool
-	// AnswerHeld says that the server is not read any more until PassAnswer or Release is called.
-	AnswerHeld()
-}
-
 // heldAnswer is the state of that in one holding.
 type heldAnswer struct {
 	isHeld bool
-	// examined is the number of stashed bytes that have been examined. The next chunk begins with them.
-	examined int
+	// examinedUpTo is the position in the server's bytes up to which answers need no further confirmation.
+	examinedUpTo uint64
 	// inResult is set from a statement's first row to its end.
 	inResult bool
 	// hasHadRow and hasHadSelect say that a row, and the tag of a SELECT, have arrived.
@@ -41,77 +34,54 @@ func (b *Backend) HasTakenSnapshot(mayHaveRunShow bool) bool {
 // PassAnswer ends the hold. The answer is delivered after the next ControlFlow.
 func (b *Backend) PassAnswer() { b.holding.answer.isHeld = false }
 
-// receiveOrHold takes a chunk from a standby that stands in for the primary.
-func (b *Backend) receiveOrHold(p []byte) {
-	answer := &b.holding.answer
-	confirmer, canConfirm := b.holding.holder.(Confirmer)
-	if !canConfirm || !confirmer.ConfirmsAnswers() {
+// passUntilUnconfirmed is the confirmationRule.
+func (b *Backend) passUntilUnconfirmed(answers conversation.Answers) int {
+	answer, client := &b.holding.answer, b.holding.standIn.client
+	if !client.ConfirmsAnswers() {
 		*answer = heldAnswer{}
-		b.receiveUnheld(p)
-		return
+		return len(answers)
 	}
-	firstNew, showsData := answer.examine(b.scanner, p, b.prelude.answersOwed)
-	if !showsData {
-		b.receiveUnheld(p)
-		answer.examined = len(b.conn.Stashed())
-		return
-	}
-	if firstNew > 0 && !b.scanner.AtBoundary() { // the client could not read an error in the middle of a message
-		b.deliver(p[:firstNew])
-		p = p[firstNew:]
-	}
-	if b.phase != held {
-		b.deliver(p)
-		return
+	if !answer.examine(answers, b.conversation.BytesPassed()) {
+		return len(answers)
 	}
 	answer.isHeld = true
-	answer.examined = len(p)
-	b.conn.Stash(p)
 	b.conn.Pause()
-	confirmer.AnswerHeld()
+	client.AnswerHeld()
+	return 0
 }
 
-// examine reads a chunk with a copy of the connection's scanner. firstNew is where the first message begins that was not examined before.
-// preludeAnswers is the number of answers that are not for the client.
-func (a *heldAnswer) examine(scanner wire.Scanner, p []byte, preludeAnswers int) (firstNew int, showsData bool) {
-	for at := 0; at < len(p); {
-		begins := scanner.AtBoundary()
-		m, n, err := scanner.Next(p[at:])
-		if err != nil {
-			break // the real scanner finds the same error
-		}
-		if !begins || at < a.examined {
-			firstNew = at + n
-		} else if preludeAnswers == 0 && a.needsConfirmation(p[at], &m) {
+// examine reports whether any new one of the answers, which begin at this position, needs a confirmation.
+func (h *heldAnswer) examine(answers conversation.Answers, position uint64) (showsData bool) {
+	for i := range answers {
+		isNew := position >= h.examinedUpTo
+		if isNew && h.needsConfirmation(&answers[i]) {
 			showsData = true
 		}
-		if preludeAnswers > 0 && (m.Type == wire.MsgCommandComplete || m.Type == wire.MsgCloseComplete) {
-			preludeAnswers--
-		}
-		at += n
+		position += uint64(len(answers[i].Bytes))
 	}
-	return firstNew, showsData
+	h.examinedUpTo = position
+	return showsData
 }
 
-// needsConfirmation notes the beginning of a message, and reports whether it may show data from a new snapshot.
-func (a *heldAnswer) needsConfirmation(messageType byte, m *wire.Fragment) bool {
-	isCovered := a.inResult
-	switch messageType {
+// needsConfirmation notes an answer, and reports whether it may show data from a new snapshot.
+func (h *heldAnswer) needsConfirmation(a *conversation.Answer) bool {
+	isCovered := h.inResult
+	switch a.Type {
 	case wire.MsgParseComplete, wire.MsgBindComplete, wire.MsgCloseComplete, wire.MsgNoData, wire.MsgEmptyQueryResponse,
 		wire.MsgParameterStatus, wire.MsgReadyForQuery:
 		return false
 	case wire.MsgDataRow, wire.MsgCopyData:
-		a.inResult = true
-		a.hasHadRow = true
+		h.inResult = true
+		h.hasHadRow = true
 	case wire.MsgPortalSuspended:
-		a.inResult = false
+		h.inResult = false
 	case wire.MsgCommandComplete:
-		a.inResult = false
-		a.hasHadSelect = a.hasHadSelect || m.Last && bytes.HasPrefix(m.Body, []byte("SELECT "))
-		isCovered = isCovered || m.Last && tagShowsNoData(m.Body)
+		h.inResult = false
+		h.hasHadSelect = h.hasHadSelect || bytes.HasPrefix(a.Body(), []byte("SELECT "))
+		isCovered = isCovered || tagShowsNoData(a.Body())
 	case wire.MsgErrorResponse:
-		a.inResult = false
-		isCovered = isCovered || m.Last && errorShowsNoData(m.Body)
+		h.inResult = false
+		isCovered = isCovered || errorShowsNoData(a.Body())
 	}
 	return !isCovered
 }

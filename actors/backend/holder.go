@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 	"fencepost/internal/tracing"
@@ -14,8 +15,8 @@ import (
 
 // Holder is who holds a backend, on the same loop. Its methods are called from the callbacks of the backend's socket.
 type Holder interface {
-	// ServerData delivers bytes that the server has sent. They are already noted in the tracker. p is valid until it returns.
-	ServerData(p []byte, seen Seen)
+	// ServerData delivers answers that the conversation has already noted. They are valid until it returns, and it may change the slice.
+	ServerData(answers conversation.Answers, seen Seen)
 	// ServerDrained says that Write will take more after it has reported false.
 	ServerDrained()
 	// ServerLost says that the connection is gone, and err says how. The backend is no longer held.
@@ -25,9 +26,9 @@ type Holder interface {
 // Sleeper is a Holder that calls WakeHolderAfter.
 type Sleeper interface{ Woken() }
 
-// Lease answers the backend's questions about the client that it serves. Some of the server's answers must be dealt with before they
+// Client answers the backend's questions about the client that it serves. Some of the server's answers must be dealt with before they
 // are noted and delivered, and what to do with them depends on what the client has sent and heard.
-type Lease interface {
+type Client interface {
 	// AnswerHasBegun reports whether the client has got a part of the present answer.
 	AnswerHasBegun() bool
 	// UnansweredRequest returns the client's present request, or nil if that is not kept.
@@ -39,35 +40,33 @@ type Lease interface {
 	InOwnTransaction() bool
 	// MayHaveWritten reports whether an unanswered request may write. It is asked only while the backend is Unelected.
 	MayHaveWritten() bool
-
-	// The methods below are called only while a standby serves a read in place of the primary (StandIn).
-
-	// MayMoveToPrimary reports whether the primary could still take the request over without the client noticing.
-	MayMoveToPrimary() bool
-	// RetriesWithParse reports whether the holder sends the request again if the server finds its prepared statement out of date.
-	RetriesWithParse() bool
-	// HasSetParameter reports whether the client has sent a SET or RESET during this lease.
-	HasSetParameter() bool
 }
 
 // holding is what the backend itself notes about one holder. Serve begins it anew, and it stays until the cleaning after that holder is over.
 type holding struct {
 	holder Holder // nil unless the phase is held
-	lease  Lease  // likewise; also nil for a holder that serves no client
+	client Client // likewise; also nil for a holder that serves no client
 
 	pins    state.Pins // see NotePins
 	standIn standIn
 	answer  heldAnswer
 	// wantsCancel is set if the client has asked to cancel requests that are still unanswered.
 	wantsCancel bool
-	// screen is there from a cancel of our own until the server has answered everything.
-	screen *screen
+	// rules are those of the gate that are in force. screen counts while the screenRule is among them.
+	rules  rules
+	screen screen
 
 	// abandoned and trace describe what the holder has left unanswered.
 	abandoned Unanswered
 	trace     tracing.Context
-	// ownTransactionIsOpen is what the lease's InOwnTransaction said at its end.
+	// ownTransactionIsOpen is what the client's InOwnTransaction said at its end.
 	ownTransactionIsOpen bool
+}
+
+func (h *holding) forgetHolder() {
+	h.holder = nil
+	h.client = nil
+	h.standIn.client = nil
 }
 
 // Leftovers is what a holder leaves behind on a connection. The zero value is nothing.
@@ -90,12 +89,15 @@ type Unanswered struct {
 	Deadline time.Time
 }
 
-// Serve makes h the holder. Only the one to whom the lane has granted the backend may call it. lease is nil if h serves no client.
-func (b *Backend) Serve(h Holder, lease Lease) {
+// Serve makes h the holder. Only the one to whom the lane has granted the backend may call it. client is nil if h serves no client.
+func (b *Backend) Serve(h Holder, client Client) {
 	b.phase = held
-	b.holding = holding{holder: h, lease: lease}
+	b.holding = holding{holder: h, client: client}
+	if b.Unelected() {
+		b.holding.rules = electionRule
+	}
 	b.holdings++
-	b.tracker.Reset()
+	b.conversation.Reset()
 	// The lane grants no backend with a cancel in flight (see Usable), so this can only report a bug.
 	if noCancelInFlight := b.leases.Hold(b.holdings); !noCancelInFlight {
 		b.deps.Log.Error().Uint64("backend", b.id).Msg("lease: handed on with a cancel in flight")
@@ -107,12 +109,11 @@ func (b *Backend) Release(leftovers Leftovers) {
 	b.ownResidue |= leftovers.Residue
 	b.needsReset = b.needsReset || leftovers.NeedsReset
 	b.holding.abandoned = leftovers.Unanswered
-	if b.deps.Tracer != nil && b.tracker.Outstanding() > 0 {
+	if b.deps.Tracer != nil && b.conversation.Outstanding() > 0 {
 		b.holding.trace = b.traceParent()
 	}
-	b.holding.ownTransactionIsOpen = !b.tracker.Idle() && b.inOwnTransaction()
-	b.holding.holder = nil
-	b.holding.lease = nil
+	b.holding.ownTransactionIsOpen = !b.conversation.Idle() && b.inOwnTransaction()
+	b.holding.forgetHolder()
 	b.holding.pins = 0
 	b.prelude.abandon()
 	if b.alarm.Armed() || b.promotion.timer.Armed() {
@@ -121,7 +122,7 @@ func (b *Backend) Release(leftovers Leftovers) {
 	}
 	if b.phase == held {
 		b.phase = left // it needs a cleaning, unless nothing is under way and the server has not announced its end
-		if b.tracker.Idle() && b.scanner.AtBoundary() && b.lastCode == "" {
+		if b.conversation.Idle() && b.conversation.AtBoundary() && b.lastCode == "" {
 			b.becomeIdle()
 		}
 		b.idleSince = b.loop.Now()
@@ -145,7 +146,7 @@ func (b *Backend) Write(p []byte) bool {
 		b.writeIsHeldBack = b.writeIsHeldBack || nothingElseUnderWay
 	}
 	if b.prelude.isUnsent {
-		p = b.prelude.putInFrontOf(p)
+		p = b.putPreludeInFrontOf(p)
 	}
 	return b.conn.Write(p)
 }

@@ -7,7 +7,7 @@ func (b *Backend) interrupt(m *Interrupt) {
 		b.system.Root.Send(m.ReplyTo, &Interrupted{Lease: m.Lease, Spared: spared})
 	}
 	cancel := canceller{holder: m.Holder, isOurs: true, done: func() { reply(false) }}
-	isStillRunning := func() bool { return b.holding.holder == m.Holder && !b.tracker.Answered() }
+	isStillRunning := func() bool { return b.holding.holder == m.Holder && !b.conversation.Answered() }
 
 	if !m.MayCommit {
 		b.startCancel(cancel)

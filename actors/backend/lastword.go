@@ -1,9 +1,10 @@
 package backend
 
 import (
-	"encoding/binary"
 	"fmt"
+	"slices"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -14,81 +15,50 @@ import (
 
 // lastWord is the message with which a server announces its end.
 type lastWord struct {
-	code string
-	// position is where the message begins in its chunk.
-	position int
+	code  string
+	index int
 	// isCertain is set for an error. A warning, which is what a crash sends, may also be a client's own RAISE.
 	isCertain bool
-	// followsReady is set if a ReadyForQuery comes before it in the chunk.
-	followsReady bool
 }
 
-// findLastWord looks ahead in a chunk, with a copy of the connection's scanner. A warning counts only if it is the first one and ends
-// the chunk. A FATAL error also counts if isStandbysOwn reports true for its SQLSTATE.
-func findLastWord(scanner wire.Scanner, p []byte, isStandbysOwn func(code string) bool) (lastWord, bool) {
-	followsReady := false
-	sawShutdownCode := false
-	for position := 0; position < len(p); {
-		beginsHere := scanner.AtBoundary()
-		m, n, err := scanner.Next(p[position:])
-		if err != nil {
-			break // the real scanner finds the same error
-		}
-		followsReady = followsReady || m.Type == wire.MsgReadyForQuery
-		hasFields := m.Type == wire.MsgErrorResponse || m.Type == wire.MsgNoticeResponse
-		if hasFields && beginsHere && m.Last {
-			fields, _ := wire.ErrorFields(m.Body)
-			code, severity := string(fields.Code), string(fields.Severity)
-			isShutdown := announcesShutdown(code)
-			concernsServer := isShutdown || isStandbysOwn(code) // and not the client's own session
-			isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && concernsServer
-			isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode
-			if isCertain || isFirstWarning && position+n == len(p) {
-				return lastWord{code: code, position: position, isCertain: isCertain, followsReady: followsReady}, code != ""
-			}
-			sawShutdownCode = sawShutdownCode || isShutdown
-		}
-		position += n
+// passUntilLastWord is the lastWordRule.
+func (b *Backend) passUntilLastWord(answers conversation.Answers) int {
+	word, found := b.findLastWord(answers)
+	if !found {
+		return len(answers)
 	}
-	return lastWord{}, false
-}
-
-// withholdLastWord delivers a chunk without its last word. It also withholds the beginning of an answer that the client has nothing of yet.
-func (b *Backend) withholdLastWord(p []byte, word lastWord) {
-	if word.position > 0 {
-		b.prelude.answersWithheld = true
+	followsReady := slices.ContainsFunc(answers[:word.index], func(a conversation.Answer) bool { return a.Type == wire.MsgReadyForQuery })
+	earlierOnesCount := followsReady || b.holding.client.AnswerHasBegun() || b.IsExchanging()
+	if word.index > 0 && earlierOnesCount {
+		return word.index
 	}
-	if word.followsReady || b.holding.lease.AnswerHasBegun() {
-		b.deliver(p[:word.position])
-		p = p[word.position:]
-	}
-	if b.phase != held { // the holder has its answer and has left
-		b.deliver(p)
-		return
-	}
-	b.noteLastWord(p, word)
-}
-
-// noteLastWord takes the bytes that are withheld, which include the last word.
-func (b *Backend) noteLastWord(p []byte, word lastWord) {
 	b.lastCode = word.code
 	if word.isCertain {
 		b.end(false, fmt.Errorf("the server ended the connection: %s", word.code))
-		return
+	} else {
+		b.hint(word.code) // Either the end of the connection follows, or more answers, with which these then pass.
 	}
-	// Either the end of the connection follows, or more bytes, with which these are then delivered.
-	b.hint(word.code)
-	b.conn.Stash(p)
+	return 0
 }
 
-// awaitsRestOfError reports whether p begins with an incomplete ErrorResponse that may turn out to be the last word.
-func (b *Backend) awaitsRestOfError(p []byte) bool {
-	if p[0] != wire.MsgErrorResponse || b.holding.lease == nil {
-		return false
+// findLastWord takes a warning for one only if it is the first of its kind, and nothing follows it.
+func (b *Backend) findLastWord(answers conversation.Answers) (lastWord, bool) {
+	sawShutdownCode := false
+	for i := range answers {
+		a := &answers[i]
+		if !a.Is(wire.MsgErrorResponse) && !a.Is(wire.MsgNoticeResponse) {
+			continue
+		}
+		fields := a.ErrorFields()
+		code, severity := string(fields.Code), string(fields.Severity)
+		isShutdown := announcesShutdown(code)
+		concernsServer := isShutdown || b.isStandbysOwn(code)
+		isCertain := severity == "PANIC" || severity == pgerr.SeverityFatal && concernsServer
+		isFirstWarning := isShutdown && severity == "WARNING" && !sawShutdownCode && !a.IsUnfinished
+		if isCertain || isFirstWarning && i == len(answers)-1 {
+			return lastWord{code: code, index: i, isCertain: isCertain}, code != ""
+		}
+		sawShutdownCode = sawShutdownCode || isShutdown
 	}
-	if len(p) < wire.HeaderSize {
-		return true
-	}
-	size := binary.BigEndian.Uint32(p[1:])
-	return size <= maxReadBody && len(p) <= int(size)
+	return lastWord{}, false
 }

@@ -32,7 +32,7 @@ func (b *Backend) Pack() *Parcel {
 	b.endUse()
 	b.statements.Pack()
 	next := new(*b)
-	next.statements.Tracker, next.leases, next.conn = &next.tracker, b.deps.Leases(), nil
+	next.statements.Conversation, next.leases, next.conn = &next.conversation, b.deps.Leases(), nil
 	b.phase, b.conn, b.statements = gone, nil, prepared.Cache{}
 	return &Parcel{next, socket}
 }

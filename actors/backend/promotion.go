@@ -3,8 +3,10 @@ package backend
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/wire"
 )
@@ -49,98 +51,56 @@ func (b *Backend) Unelected() bool { return !b.writes && b.target.HostState != n
 // PromotedInVain reports whether b was closed because its server answered a possible write and was not elected.
 func (b *Backend) PromotedInVain() bool { return b.promotion.notElected }
 
-// guardsWrite reports whether the server's next bytes may acknowledge a write that must not be acknowledged.
-func (b *Backend) guardsWrite() bool {
-	return b.Unelected() && b.holding.lease != nil && b.holding.lease.MayHaveWritten()
+// passUntilUnelectedWrite is the electionRule.
+func (b *Backend) passUntilUnelectedWrite(answers conversation.Answers) int {
+	if !b.Unelected() || !b.holding.client.MayHaveWritten() {
+		return len(answers)
+	}
+	if b.needsElection(answers) {
+		b.awaitElection()
+		return 0
+	}
+	// PostgreSQL reports in_hot_standby only just before ReadyForQuery, so that report may still follow the last command tag.
+	last := len(answers) - 1
+	for last > 0 && answers[last].Type == wire.MsgParameterStatus {
+		last--
+	}
+	isUndecided := answers[last].Type == wire.MsgCommandComplete && (last > 0 || b.conversation.ReadyMayFollow())
+	if isUndecided && answers[last:].Size() <= maxLookahead {
+		return last
+	}
+	return len(answers)
 }
 
-// receiveGuarded takes a chunk of the answer to a request that may write.
-func (b *Backend) receiveGuarded(p []byte) {
-	answer := previewAnswer(b.scanner, p)
-	mustWait := b.needsElection(answer)
-	passing := answer.undecidedAt
-	if mustWait {
-		passing = answer.firstBoundary // the client could not read an error in the middle of a message
-	}
-	if passing == len(p) {
-		b.receive(p)
-		return
-	}
-	b.deliver(p[:passing])
-	rest := p[passing:]
-	reportMayFollow := len(rest) <= maxReadBody && (answer.incomplete || b.tracker.ReadyMayFollow())
-	switch {
-	case b.phase == gone:
-	case mustWait && b.guardsWrite():
-		b.awaitElection(rest)
-	case reportMayFollow && b.guardsWrite():
-		b.conn.Stash(rest)
-	default:
-		b.receive(rest)
-	}
-}
-
-// needsElection reports whether an answer comes from a server that takes writes. If that is news, it tells the lane, so that the
+// needsElection reports whether answers come from a server that takes writes. If that is news, it tells the lane, so that the
 // monitors check the hosts at once.
-func (b *Backend) needsElection(answer answerPreview) bool {
-	showsPromotion := answer.showsWrite || answer.reportsPromotion
+func (b *Backend) needsElection(answers conversation.Answers) bool {
+	hasWritten := slices.ContainsFunc(answers, showsWrite)
+	showsPromotion := hasWritten || slices.ContainsFunc(answers, reportsPromotion)
 	if showsPromotion && !b.promotion.outOfRecovery {
 		b.promotion.outOfRecovery = true
 		b.send(&Promoted{Backend: b, At: time.Now()})
 	}
 	switch b.target.HostState() {
 	case ReadOnlyPrimary: // it refuses writes like a standby, unless the client overrides its setting
-		return answer.showsWrite
+		return hasWritten
 	case SeenPromoted:
 		return true
 	}
 	return b.promotion.outOfRecovery
 }
 
-// answerPreview describes a chunk that has not been noted yet.
-type answerPreview struct {
-	// showsWrite says that the chunk has the answer to a statement that a standby would have refused.
-	showsWrite bool
-	// reportsPromotion says that it has the report in_hot_standby = off.
-	reportsPromotion bool
-	// firstBoundary is where the message ends that an earlier chunk has begun; 0 if there is none.
-	firstBoundary int
-	// undecidedAt is where a CommandComplete begins that ends the chunk, apart from reports of parameters. PostgreSQL reports
-	// in_hot_standby only just before ReadyForQuery, so that report may still follow. It is the chunk's length if there is none.
-	undecidedAt int
-	// incomplete says that the chunk ends inside a message that has to be seen whole, at or after undecidedAt.
-	incomplete bool
+// showsWrite reports whether an answer is to a statement that a standby would have refused.
+func showsWrite(a conversation.Answer) bool {
+	return a.Is(wire.MsgCopyInResponse) || a.Is(wire.MsgCommandComplete) && tagShowsWrite(a.Body())
 }
 
-// previewAnswer reads p with a copy of the connection's scanner.
-func previewAnswer(scanner wire.Scanner, p []byte) answerPreview {
-	preview := answerPreview{undecidedAt: len(p)}
-	for at := 0; at < len(p); {
-		begins := scanner.AtBoundary()
-		m, n, err := scanner.Next(p[at:])
-		if err != nil {
-			break // the real scanner finds the same error
-		}
-		switch {
-		case !begins:
-			preview.firstBoundary = at + n
-		case p[at] == wire.MsgCommandComplete:
-			preview.undecidedAt = at
-			preview.incomplete = !m.Last
-			preview.showsWrite = preview.showsWrite || m.Last && tagShowsWrite(m.Body)
-		case p[at] == wire.MsgParameterStatus && m.Last:
-			name, value, _ := wire.ParameterStatus(m.Body)
-			preview.reportsPromotion = preview.reportsPromotion || string(name) == hotStandby && string(value) == "off"
-		case p[at] == wire.MsgParameterStatus:
-			preview.undecidedAt = min(preview.undecidedAt, at)
-			preview.incomplete = true
-		default:
-			preview.undecidedAt = len(p)
-			preview.showsWrite = preview.showsWrite || p[at] == wire.MsgCopyInResponse
-		}
-		at += n
+func reportsPromotion(a conversation.Answer) bool {
+	if !a.Is(wire.MsgParameterStatus) {
+		return false
 	}
-	return preview
+	name, value, _ := wire.ParameterStatus(a.Body())
+	return string(name) == hotStandby && string(value) == "off"
 }
 
 // hotStandby is the parameter by which PostgreSQL 14 and newer reports whether it is in recovery.
@@ -162,9 +122,8 @@ func tagShowsWrite(body []byte) bool {
 	return string(tag) == "PREPARE TRANSACTION" || string(tag) == "COMMIT PREPARED"
 }
 
-// awaitElection leaves p and all that follows unread until the host is elected, the holder leaves, or electionWait is over.
-func (b *Backend) awaitElection(p []byte) {
-	b.conn.Stash(p)
+// awaitElection leaves the server unread until the host is elected, the holder leaves, or electionWait is over.
+func (b *Backend) awaitElection() {
 	b.conn.Pause()
 	b.promotion.timer.Fire = func() {
 		b.mb.Run(func() {

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -21,17 +22,19 @@ type collector struct {
 	lost bool
 }
 
-func (c *collector) ServerData(p []byte, _ backend.Seen) { c.got = append(c.got, p...) }
-func (c *collector) ServerDrained()                      {}
-func (c *collector) ServerLost(*pgerr.Error)             { c.lost = true }
+func (c *collector) ServerData(answers conversation.Answers, _ backend.Seen) {
+	c.got = answers.AppendTo(c.got)
+}
+func (c *collector) ServerDrained()          {}
+func (c *collector) ServerLost(*pgerr.Error) { c.lost = true }
 
 // writingLease is that of a client whose requests all may write.
 type writingLease struct {
-	backend.Lease // the other questions are asked only for a read on a standby
-	backend       *backend.Backend
+	backend.Client
+	backend *backend.Backend
 }
 
-func (l writingLease) MayHaveWritten() bool { return !l.backend.Tracker().AtRest() }
+func (l writingLease) MayHaveWritten() bool { return !l.backend.Conversation().AtRest() }
 func (writingLease) AnswerHasBegun() bool   { return false }
 func (writingLease) MayChangeCatalog() bool { return false }
 func (writingLease) InOwnTransaction() bool { return false }
@@ -51,7 +54,7 @@ func writeOnStandby(r *rig, state backend.HostState, request ...byte) standbySce
 	r.on(func() {
 		r.b.Serve(s.holder, writingLease{backend: r.b})
 		for _, typ := range request {
-			r.b.Tracker().Sent(typ)
+			r.b.Conversation().Sent(typ)
 		}
 	})
 	return s
@@ -153,7 +156,7 @@ func TestPromotionIsRememberedForLaterHolders(t *testing.T) {
 		s.answers(server(reportsPromotion))
 		r.on(func() {
 			r.b.Serve(s.holder, writingLease{backend: r.b})
-			r.b.Tracker().Sent(wire.MsgQuery)
+			r.b.Conversation().Sent(wire.MsgQuery)
 		})
 		s.answers(encoded(completed, atRest))
 		r.sleep(time.Minute)

@@ -1,27 +1,26 @@
 package backend
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
 
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/outcome"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
-// With resolve_commits, the server's messages go through an outcome.Exchange while that takes a transaction's receipt. The tracker knows
+// With resolve_commits, the server's messages go through an outcome.Exchange while that takes a transaction's receipt. The conversation knows
 // only the client's messages, and hears of an answer only when the exchange passes it on. The backend runs the exchange, and not its
 // holder, because a write must still commit if its client says Terminate without waiting for the answer.
 
 // receipts is there once the connection has served a client with resolve_commits.
 type receipts struct {
 	// server is the zero value if the connection can give no receipts.
-	server   outcome.Server
-	traits   outcome.Traits
-	exchange outcome.Exchange
+	server       outcome.Server
+	traits       outcome.Traits
+	exchange     outcome.Exchange
+	spareAnswers conversation.Answers
 	// isReading is set once the exchange has been given a message. Answers to a prelude, and the rest of an earlier message, come first.
 	isReading bool
 	// isAbandoned is set when the exchange must send nothing more.
@@ -77,7 +76,7 @@ func (b *Backend) Server() (server outcome.Server, isNoted bool) {
 // Traits returns what NoteServer was given. That must have been called.
 func (b *Backend) Traits() outcome.Traits { return b.receipts.traits }
 
-// BeginExchange is outcome.Exchange.Begin. The holder must note the client's message in the tracker as usual, and must send nothing but
+// BeginExchange is outcome.Exchange.Begin. The holder must note the client's message in the conversation as usual, and must send nothing but
 // Flush while the backend IsExchanging.
 func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, holdsAnswers bool) []byte {
 	b.receipts.isReading = false
@@ -123,97 +122,72 @@ func (b *Backend) AbandonExchange() {
 	}
 }
 
-// receiveInExchange is receive while the backend IsExchanging.
-func (b *Backend) receiveInExchange(p []byte) {
-	end := len(p)
-	word, isDying := findLastWord(b.scanner, p, b.isStandbysOwn)
-	if isDying {
-		end = word.position
-	}
-	rest := p[b.feedExchange(p[:end]):]
-	switch {
-	case len(rest) == 0, b.phase == gone, b.receipts.isAbandoned:
-	case !b.IsExchanging():
-		b.receive(rest)
-	case isDying:
-		b.noteLastWord(rest, word)
-	default:
-		b.conn.Stash(rest)
-	}
+func (b *Backend) hasAbandonedExchange() bool { return b.receipts != nil && b.receipts.isAbandoned }
+
+// exchangeComesFirst reports whether an answer goes through the exchange. A prelude's do not, and neither does the rest of a message.
+func (b *Backend) exchangeComesFirst(a *conversation.Answer) bool {
+	return b.IsExchanging() && !b.InPrelude() && !a.Continues
 }
 
-// feedExchange returns how many bytes of p it has dealt with.
-func (b *Backend) feedExchange(p []byte) (n int) {
-	for n < len(p) && b.readsForExchange() {
-		taken := b.feedMessage(p[n:])
-		if taken == 0 {
-			break
+// feedExchange gives the exchange answers until it is over, and returns how many it has taken.
+func (b *Backend) feedExchange(answers conversation.Answers) (taken int) {
+	for taken < len(answers) && b.readsForExchange() {
+		a := &answers[taken]
+		if endsSession(a) {
+			b.receipts.exchange.Skip()
+			b.deliverDue()
+			return taken + b.deliver(answers[taken:], 1)
 		}
-		n += taken
+		b.feedAnswer(a)
+		taken++
 	}
-	if !b.receipts.isAbandoned {
-		b.deliver(b.receipts.exchange.Due())
-	}
-	return n
+	b.deliverDue()
+	return taken
 }
 
 func (b *Backend) readsForExchange() bool {
 	return b.IsExchanging() && !b.receipts.isAbandoned && b.phase != gone
 }
 
-// feedMessage deals with the message that p begins with, or with the rest of one. It returns 0 if more must arrive first.
-func (b *Backend) feedMessage(p []byte) (n int) {
+func (b *Backend) feedAnswer(a *conversation.Answer) {
 	r := b.receipts
-	scanner := b.scanner
-	fragment, n, err := scanner.Next(p)
-	m := wire.Message{Type: p[0], Body: fragment.Body, Whole: p[:n]}
-	switch {
-	case err != nil:
-		b.endGarbled(err)
-		return 0
-	case !b.scanner.AtBoundary():
-		b.deliver(p[:n])
-		return n
-	case !fragment.Last && !isTooLongToAwait(p):
-		return 0
-	case b.InPrelude():
-		b.deliver(p[:n])
-		return n
-	case endsSession(m):
-		r.exchange.Skip()
-		b.deliver(append(r.exchange.Due(), m.Whole...))
-		return n
-	}
 	if !r.isReading {
 		r.isReading = true
-		r.exchange.Expect(b.tracker.Outstanding())
+		r.exchange.Expect(b.conversation.Outstanding())
 	}
+	m := wire.Message{Type: a.Type, Body: a.Body(), Whole: a.Bytes}
 	hadProblem := r.exchange.Problem() != outcome.NoProblem
 	b.writeForExchange(r.exchange.Take(m))
 	if !hadProblem && r.exchange.Problem() != outcome.NoProblem {
 		b.noteReceiptProblem(r.exchange.Problem())
 	}
-	if !fragment.Last && !r.exchange.Spill(m) {
+	if a.IsUnfinished && !r.exchange.Spill(m) {
 		b.endGarbled(fmt.Errorf("%w: a very long answer to the query for the transaction ID", errDesync))
 	}
-	return n
 }
 
-// isTooLongToAwait reports whether the incomplete message in p is passed on in pieces.
-func isTooLongToAwait(p []byte) bool {
-	if len(p) < wire.HeaderSize {
-		return false
+// deliverDue passes on the answers that the exchange has made for the client's own messages.
+func (b *Backend) deliverDue() {
+	r := b.receipts
+	if r.isAbandoned {
+		return
 	}
-	size := binary.BigEndian.Uint32(p[1:])
-	return size > maxEdited || p[0] == wire.MsgDataRow && size > outcome.MaxHeld
+	due := r.exchange.Due()
+	all := conversation.Split(r.spareAnswers, due)
+	answers := all
+	for len(answers) > 0 && b.phase != gone {
+		noted := b.deliver(answers, b.gate(answers, screenRule))
+		if noted == 0 {
+			r.exchange.PutBack(due[len(due)-answers.Size():])
+			break
+		}
+		answers = answers[noted:]
+	}
+	r.spareAnswers = spare(all)
 }
 
-func endsSession(m wire.Message) bool {
-	if m.Type != wire.MsgErrorResponse {
-		return false
-	}
-	fields, _ := wire.ErrorFields(m.Body)
-	return string(fields.Severity) == pgerr.SeverityFatal
+func endsSession(a *conversation.Answer) bool {
+	return a.Type == wire.MsgErrorResponse && isFatal(string(a.ErrorFields().Severity))
 }
 
 // skipExchange is called for an error. One that has not come through the exchange makes the server skip its messages.
@@ -244,24 +218,26 @@ func (b *Backend) writeForExchange(p []byte) {
 // out the reports of parameters, which concern the lost session.
 func (b *Backend) UndeliveredAnswer() (answer []byte) {
 	x := b.Exchange()
-	open := b.tracker.OpenMessages()
+	open := b.conversation.OpenMessages()
 	hasTag := false
 	for m := range wire.Messages(x.Held()) {
 		isAsynchronous := m.Type == wire.MsgNoticeResponse || m.Type == wire.MsgNotificationResponse
-		answersOurs := len(open) > 0 && session.IsInjected(open[0])
+		answersOurs := len(open) > 0 && open[0].Owner.IsHidden()
 		if isAsynchronous || !answersOurs && m.Type != wire.MsgParameterStatus {
 			answer = append(answer, m.Whole...)
 		}
 		hasTag = hasTag || m.Type == wire.MsgCommandComplete
-		if outcome.EndsAnswer(m.Type) && len(open) > 0 && open[0] != wire.MsgQuery {
+		if outcome.EndsAnswer(m.Type) && len(open) > 0 && open[0].Type != wire.MsgQuery {
 			open = open[1:]
 		}
 	}
-	if slices.Contains(open, wire.MsgQuery) && !hasTag && !x.Form().IsAutocommit() {
+	if slices.Contains(open, conversation.Message{Type: wire.MsgQuery}) && !hasTag && !x.Form().IsAutocommit() {
 		answer = wire.AppendCommandComplete(answer, "COMMIT")
 	}
 	for _, message := range open {
-		answer = appendAnswerOfCommit(answer, message)
+		if message.Owner == conversation.Holder || message.Owner == conversation.Followed {
+			answer = appendAnswerOfCommit(answer, message.Type)
+		}
 	}
 	return answer
 }
@@ -269,11 +245,11 @@ func (b *Backend) UndeliveredAnswer() (answer []byte) {
 // appendAnswerOfCommit appends what every server says to one of the messages that run a COMMIT.
 func appendAnswerOfCommit(out []byte, message byte) []byte {
 	switch message {
-	case wire.MsgParse, session.ClientParse:
+	case wire.MsgParse:
 		return append(out, wire.MsgParseComplete, 0, 0, 0, 4)
 	case wire.MsgBind:
 		return append(out, wire.MsgBindComplete, 0, 0, 0, 4)
-	case wire.MsgClose, session.ClientClose:
+	case wire.MsgClose:
 		return append(out, wire.MsgCloseComplete, 0, 0, 0, 4)
 	case wire.MsgDescribe:
 		return append(out, wire.MsgNoData, 0, 0, 0, 4)

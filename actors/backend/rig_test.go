@@ -14,6 +14,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/cancellease"
+	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -190,8 +191,10 @@ type holder struct {
 	onLost func() // may be nil
 }
 
-func (h *holder) ServerData(b []byte, _ backend.Seen) { h.pipe.Write(b) }
-func (h *holder) ServerDrained()                      {}
+func (h *holder) ServerData(answers conversation.Answers, _ backend.Seen) {
+	h.pipe.Write(answers.AppendTo(nil))
+}
+func (h *holder) ServerDrained() {}
 func (h *holder) ServerLost(err *pgerr.Error) {
 	h.lost = err
 	h.pipe.CloseWrite()
@@ -221,7 +224,7 @@ func (h *holder) send(all ...pgproto3.FrontendMessage) {
 			if err != nil {
 				h.r.t.Error(err)
 			}
-			if !h.r.b.Tracker().Sent(b[0]) {
+			if !h.r.b.Conversation().Sent(b[0]) {
 				h.r.t.Errorf("%T is refused", m)
 			}
 			h.r.b.Write(b)

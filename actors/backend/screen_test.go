@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
+	"fencepost/test/kit/pieces"
 )
 
 // answerOf encodes messages: E an error, N a notice, I and T a ReadyForQuery, any other word a command tag.
@@ -26,32 +28,62 @@ func answerOf(words string) (p []byte) {
 	return p
 }
 
-// No success that may be a commit passes, in whatever pieces it comes.
+// screenedClient leaves when it hears that a success was withheld, as a session does.
+type screenedClient struct {
+	Holder
+	Client
+	backend *Backend
+	got     []byte
+}
+
+func (*screenedClient) MayChangeCatalog() bool { return false }
+func (*screenedClient) InOwnTransaction() bool { return false }
+
+func (c *screenedClient) ServerData(answers conversation.Answers, seen Seen) {
+	c.got = answers.AppendTo(c.got)
+	if seen.SuccessWithheld {
+		c.backend.phase = left
+		c.backend.holding.forgetHolder()
+	}
+}
+
+// No success that may be a commit passes, in whatever pieces it comes. sent has the types of the client's messages.
 func TestScreen(t *testing.T) {
 	for _, c := range []struct {
-		sent, passed string
-		untilError   bool
+		sent, answered, passed string
+		untilError             bool
 	}{
-		{"E I", "E I", false},
-		{"SELECT N E I", "SELECT N E I", false},
-		{"INSERT", "INSERT", false},
-		{"N INSERT N I", "N", false},
-		{"I", "", false},
-		{"INSERT COMMIT E I", "INSERT", false},
-		{"COMMIT", "", false},
-		{"CALL BEGIN T", "", false},
-		{"E I INSERT I", "E I", false},
-		{"E I INSERT I", "E I INSERT I", true},
-		{"INSERT I", "", true},
+		{"Q", "E I", "E I", false},
+		{"Q", "SELECT N E I", "SELECT N E I", false},
+		{"E", "INSERT", "INSERT", false},
+		{"Q", "N INSERT N I", "N", false},
+		{"ES", "INSERT I", "", false},
+		{"S", "I", "", false},
+		{"Q", "INSERT COMMIT E I", "INSERT", false},
+		{"E", "COMMIT", "", false},
+		{"Q", "CALL BEGIN T", "", false},
+		{"QQ", "E I INSERT I", "E I", false},
+		{"QQ", "E I INSERT I", "E I INSERT I", true},
+		{"Q", "INSERT I", "", true},
 	} {
-		all := answerOf(c.sent)
+		all := answerOf(c.answered)
 		for size := 1; size <= len(all); size++ {
-			s, got := screen{liftsAtError: c.untilError}, []byte(nil)
-			for at := 0; at < len(all); at += size {
-				got = append(got, s.pass(all[at:min(at+size, len(all))], at+size >= len(all))...)
+			b := &Backend{phase: held}
+			client := &screenedClient{backend: b}
+			b.holding = holding{holder: client, client: client}
+			b.conversation.Reset()
+			b.statements.Conversation = &b.conversation
+			for _, messageType := range []byte(c.sent) {
+				b.conversation.Sent(messageType)
 			}
-			if !bytes.Equal(got, answerOf(c.passed)) || s.isClosed != (c.sent != c.passed) {
-				t.Fatalf("%s in pieces of %d: %q, doubted: %v; want %s", c.sent, size, got, s.isClosed, c.passed)
+			b.raiseScreen(!c.untilError)
+			var waiting conversation.Answers
+			for answers := range pieces.Of(all, size) {
+				waiting = b.receive(append(waiting, answers...))
+			}
+			hasLeft := b.phase == left
+			if !bytes.Equal(client.got, answerOf(c.passed)) || hasLeft != (c.answered != c.passed) {
+				t.Fatalf("%s in pieces of %d: %q, withheld: %v; want %s", c.answered, size, client.got, hasLeft, c.passed)
 			}
 		}
 	}

@@ -2,19 +2,15 @@ package backend
 
 import (
 	"bytes"
-
-	"fencepost/internal/wire"
 )
 
-// Seen sums up one chunk of the server's bytes for the holder, who need not read the chunk again.
+// Seen sums up the answers of one call of Holder.ServerData, including those that the holder does not get.
 type Seen struct {
 	// Ready is the number of ReadyForQuery messages.
 	Ready int
-	// Boundary says that the chunk ends where a message ends.
-	Boundary bool
-	// Rows says that it has rows or COPY data.
+	// Rows says that there are rows or COPY data.
 	Rows bool
-	// Failed says that it has an ErrorResponse.
+	// Failed says that there is an ErrorResponse.
 	Failed bool
 	// SyntaxError says that the server could not parse a statement.
 	SyntaxError bool
@@ -24,14 +20,14 @@ type Seen struct {
 	Described bool
 	// Skipped says that the Prelude has failed, so that the server skips the client's request.
 	Skipped bool
-	// SuccessWithheld says that a statement has succeeded in spite of an Interrupt. Its answer is left out, with all that follows it.
+	// SuccessWithheld says that a statement has succeeded in spite of an Interrupt. The holder must leave without its answer.
 	SuccessWithheld bool
 
 	// The other fields come from command tags.
 
 	// RolledBack stands for ROLLBACK, also to a savepoint.
 	RolledBack bool
-	// Committed stands for COMMIT. It is reliable only after DDL (Lease.MayChangeCatalog), because it costs time to look for.
+	// Committed stands for COMMIT. It is reliable only after DDL (Client.MayChangeCatalog), because it costs time to look for.
 	Committed bool
 	// PreparedTransaction stands for PREPARE TRANSACTION, and CommittedPrepared for COMMIT PREPARED.
 	PreparedTransaction, CommittedPrepared bool
@@ -41,13 +37,16 @@ type Seen struct {
 	Defined, Dropped bool
 	// ChangedLogins stands for the statements that may be sqltext.ChangesLogins, or may change who can take a role.
 	ChangedLogins bool
-	// StatementsDropped stands for DEALLOCATE ALL and DISCARD ALL. The chunk ends with that tag.
+	// StatementsDropped stands for DEALLOCATE ALL and DISCARD ALL. That tag is the last answer.
 	StatementsDropped bool
-	// Channels is what the chunk says about LISTEN. The chunk ends with that message, so the holder learns of each in its order.
+	// Channels is what the last answer says about LISTEN. Nothing follows that answer in the same call, so the holder learns of each in its order.
 	Channels ChannelsSeen
+
+	// endsPart says that the holder must hear of these answers before another is noted.
+	endsPart bool
 }
 
-// ChannelsSeen is what a chunk says about LISTEN.
+// ChannelsSeen is what an answer says about LISTEN.
 type ChannelsSeen uint8
 
 // What it says; 0 is nothing.
@@ -55,8 +54,13 @@ const (
 	Listened   ChannelsSeen = iota + 1 // by LISTEN, if its transaction commits
 	Unlistened                         // by UNLISTEN, likewise
 	Discarded                          // by DISCARD ALL
-	Notified                           // the chunk is one NotificationResponse; see Backend.NoteListening
+	Notified                           // the only answer is a NotificationResponse; see Backend.NoteListening
 )
+
+func (s *Seen) noteChannels(said ChannelsSeen) {
+	s.Channels = said
+	s.endsPart = true
+}
 
 // noteTag notes a command tag, without its zero byte.
 func (s *Seen) noteTag(tag []byte) {
@@ -72,11 +76,11 @@ func (s *Seen) noteTag(tag []byte) {
 	case "SET", "LOAD":
 		s.Set = true
 	case "LISTEN":
-		s.Channels = Listened
+		s.noteChannels(Listened)
 	case "UNLISTEN":
-		s.Channels = Unlistened
+		s.noteChannels(Unlistened)
 	case "DISCARD ALL":
-		s.Channels = Discarded
+		s.noteChannels(Discarded)
 	case "CREATE DATABASE", "ALTER DATABASE", "DROP DATABASE", "ALTER ROLE", "DROP ROLE",
 		"CREATE ROLE", "GRANT ROLE", "REVOKE ROLE", "GRANT", "REVOKE", "DROP OWNED", "REASSIGN OWNED":
 		s.ChangedLogins = true
@@ -89,20 +93,17 @@ func (s *Seen) noteTag(tag []byte) {
 	}
 }
 
-// mayHaveNotableTag reports whether a CommandComplete may have a tag, other than COMMIT, that Seen has a field for. It runs for every
+// mayBeNotableTag reports whether a command tag may be one, other than COMMIT, that Seen has a field for. It runs for every
 // statement, so it compares only the first four bytes.
-func mayHaveNotableTag(f *wire.Fragment) bool {
-	if !f.First || !f.Last {
-		return true
+func mayBeNotableTag(body []byte) bool {
+	if len(body) < 4 {
+		return string(body) == "DO\x00"
 	}
-	if len(f.Body) < 4 {
-		return string(f.Body) == "DO\x00"
-	}
-	switch string(f.Body[:4]) {
+	switch string(body[:4]) {
 	case "DEAL", "DISC", "PREP", "ROLL", "LIST", "UNLI", "SET\x00", "LOAD", "CREA", "ALTE", "DROP", "GRAN", "REVO", "REAS":
 		return true
 	case "COMM":
-		return string(f.Body) == "COMMIT PREPARED\x00"
+		return string(body) == "COMMIT PREPARED\x00"
 	}
 	return false
 }

@@ -199,14 +199,14 @@ func (b *Backend) prepareDiscard(reset string) {
 		return
 	}
 	if b.KeepsEndedRole() {
-		b.tracker.Sent(wire.MsgQuery)
+		b.conversation.Sent(wire.MsgQuery)
 		b.conn.Write(wire.AppendQuery(nil, "RESET ROLE"))
 	}
 	proof := b.login.Proof // the server's answer to the query about its role at the login
 	reportedReadOnly := b.login.Params[hotStandby] == "on" || reportNames.Value(b.told.Reports, reportNames[ReadOnly]) == "on"
 	provedReadOnly := proof != nil && (proof.InRecovery || proof.ReadOnlySource != "")
 	if reportedReadOnly || provedReadOnly {
-		b.tracker.Sent(wire.MsgQuery)
+		b.conversation.Sent(wire.MsgQuery)
 		b.conn.Write(wire.AppendQuery(nil, "SET default_transaction_isolation = 'read committed'"))
 	}
 }

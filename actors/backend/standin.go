@@ -3,8 +3,10 @@ package backend
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"time"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/wire"
@@ -17,17 +19,29 @@ import (
 // standIn is the state of such a holding.
 type standIn struct {
 	isActive bool
-	since    time.Time
-	refusal  Refusal
+	// client is nil once the holder has left.
+	client  StandbyClient
+	since   time.Time
+	refusal Refusal
 	// isStopped says that the read needs no further cancel, because it has failed or cancelForGood was called.
 	isStopped bool
 	// These are set from a Yield on (yield.go).
-	yielded         YieldCause
-	bytesSinceYield int
+	yielded   YieldCause
+	yieldedAt uint64 // a position in the server's bytes
 }
 
-// StandbyHolder is a Holder that calls StandIn.
-type StandbyHolder interface {
+// StandbyClient answers the backend's questions about a read for which a standby stands in.
+type StandbyClient interface {
+	// MayMoveToPrimary reports whether the primary could still take the request over without the client noticing.
+	MayMoveToPrimary() bool
+	// RetriesWithParse reports whether the holder sends the request again if the server finds its prepared statement out of date.
+	RetriesWithParse() bool
+	// HasSetParameter reports whether the client has sent a SET or RESET during this lease.
+	HasSetParameter() bool
+	// ConfirmsAnswers reports whether the answers that have just arrived must wait for the primary (heldanswer.go).
+	ConfirmsAnswers() bool
+	// AnswerHeld says that they do. The server is not read any more until PassAnswer or Release is called.
+	AnswerHeld()
 	// TakeRefusal offers an error of which nothing is noted yet. It reports true if the holder has released the backend, in order to
 	// send its request to the primary.
 	TakeRefusal(Refusal) bool
@@ -56,8 +70,11 @@ func (r Refusal) BlamesServer() bool {
 	return false
 }
 
-// StandIn notes that the server stands in for the primary until the next Serve. The holder must be a StandbyHolder, and have given Serve a Lease.
-func (b *Backend) StandIn() { b.holding.standIn = standIn{isActive: true, since: b.loop.Now()} }
+// StandIn notes that the server stands in for the primary until the next Serve, which must have been given a Client.
+func (b *Backend) StandIn(client StandbyClient) {
+	b.holding.standIn = standIn{isActive: true, client: client, since: b.loop.Now()}
+	b.holding.rules |= confirmationRule | refusalRule
+}
 
 func (b *Backend) standsIn() bool { return b.holding.standIn.isActive }
 
@@ -70,49 +87,38 @@ func (b *Backend) isStandbysOwn(code string) bool {
 		return false
 	}
 	if code == pgerr.IdleInTransactionTimeout {
-		return b.holding.holder.(StandbyHolder).OutlivesIdleLimit()
+		return b.holding.standIn.client.OutlivesIdleLimit()
 	}
 	return code == pgerr.SerializationFailure
 }
 
-// interceptStandby looks in p for an error after which the primary should serve the read. No byte of p is noted before that, so the holder
-// sees a request without an answer, and can send it elsewhere. It reports whether p is dealt with.
-func (b *Backend) interceptStandby(p []byte) bool {
-	lease := b.holding.lease
-	if lease == nil || !lease.MayMoveToPrimary() || !b.scanner.AtBoundary() {
-		return false
+// passUnlessRefused is the refusalRule. It looks for an error after which the primary should serve the read.
+func (b *Backend) passUnlessRefused(answers conversation.Answers) int {
+	standIn := &b.holding.standIn
+	at := slices.IndexFunc(answers, func(a conversation.Answer) bool { return a.Is(wire.MsgErrorResponse) })
+	if at < 0 || !standIn.client.MayMoveToPrimary() {
+		return len(answers)
 	}
-	owedForPrelude := b.prelude.answersOwed
-	for m := range wire.Messages(p) {
-		if m.Type == wire.MsgCommandComplete || m.Type == wire.MsgCloseComplete {
-			owedForPrelude--
-		}
-		if m.Type != wire.MsgErrorResponse {
-			continue
-		}
-		if lease.RetriesWithParse() && isOutdatedPlan(m.Body) {
-			return false
-		}
-		fields, _ := wire.ErrorFields(m.Body)
-		code := string(fields.Code)
-		refusal := refusalOf(code, m.Body)
-		standIn := &b.holding.standIn
-		if string(fields.Severity) == pgerr.SeverityError {
-			// The connection stays in the pool. Its cleaning takes the rest of the answer.
-			isAboutRead := refusal.Reason != 0 && owedForPrelude <= 0
-			standIn.isStopped = isAboutRead && b.holding.holder.(StandbyHolder).TakeRefusal(refusal)
-			return false
-		}
-		isConflict := refusal.Reason == reads.Conflict
-		if isConflict {
-			standIn.refusal = refusal
-		}
-		standIn.isStopped = true
-		b.lastCode = code
-		b.end(isConflict, fmt.Errorf("the server ended the connection: %s", code))
-		return true
+	body, fields := answers[at].Body(), answers[at].ErrorFields()
+	if standIn.client.RetriesWithParse() && isOutdatedPlan(body) {
+		return len(answers)
 	}
-	return false
+	code := string(fields.Code)
+	refusal := refusalOf(code, body)
+	if string(fields.Severity) == pgerr.SeverityError {
+		// If the holder leaves, the connection stays in the pool. Its cleaning takes the rest of the answer.
+		isAboutRead := refusal.Reason != 0 && !b.InPrelude()
+		standIn.isStopped = isAboutRead && standIn.client.TakeRefusal(refusal)
+		return len(answers)
+	}
+	isConflict := refusal.Reason == reads.Conflict
+	if isConflict {
+		standIn.refusal = refusal
+	}
+	standIn.isStopped = true
+	b.lastCode = code
+	b.end(isConflict, fmt.Errorf("the server ended the connection: %s", code))
+	return 0
 }
 
 // isOutdatedPlan reports whether an ErrorResponse is about a prepared statement whose columns have changed. Its SQLSTATE has other
@@ -133,6 +139,9 @@ func refusalOf(code string, body []byte) Refusal {
 
 // revealsStandby reports whether a ParameterStatus would show the client that its server is a standby.
 func (b *Backend) revealsStandby(body []byte) bool {
+	if b.holding.standIn.client == nil {
+		return false
+	}
 	name, _, _ := wire.ParameterStatus(body)
 	return string(name) == hotStandby || string(name) == reportNames[ReadOnly] && b.hidesReadOnly()
 }
@@ -140,5 +149,6 @@ func (b *Backend) revealsStandby(body []byte) bool {
 // hidesReadOnly reports whether a change of default_transaction_read_only is kept from the client. One that the client may have made
 // itself is not.
 func (b *Backend) hidesReadOnly() bool {
-	return b.standsIn() && !b.holding.lease.HasSetParameter()
+	client := b.holding.standIn.client
+	return client != nil && !client.HasSetParameter()
 }

@@ -20,7 +20,7 @@ func (b *Backend) beginUse() bool {
 
 // checkUse runs when minUse is over.
 func (b *Backend) checkUse() {
-	if b.tracker.AtRest() && b.conn.Queued() == 0 {
+	if b.conversation.AtRest() && b.conn.Queued() == 0 {
 		b.target.Use(false)
 	} else {
 		b.loop.SetTimer(&b.inUse, minUse)

@@ -47,39 +47,38 @@ func (b *Backend) Yielded() YieldCause { return b.holding.standIn.yielded }
 func (b *Backend) yield(m *Yield) {
 	since, standsIn := b.StandsInSince()
 	isSameRead := standsIn && since.Equal(m.Began)
-	if !isSameRead || b.tracker.Idle() || b.Yielded() != 0 {
+	if !isSameRead || b.conversation.Idle() || b.Yielded() != 0 {
 		return
 	}
-	if b.phase == held && !b.holding.holder.(StandbyHolder).MayYield() {
+	if b.phase == held && !b.holding.standIn.client.MayYield() {
 		return
 	}
 	b.holding.standIn.yielded = m.Cause
 	b.holding.standIn.refusal = Refusal{Reason: reads.Conflict}
-	if b.phase != held || b.scanner.AtBoundary() {
+	if b.phase != held || b.conversation.AtBoundary() {
 		b.end(true, yieldErrors[m.Cause])
 		return
 	}
 	// The client has a part of a message, and could not read an error now. The cancel makes the server send the rest from its buffer.
+	b.holding.rules |= yieldRule
+	b.holding.standIn.yieldedAt = b.conversation.BytesPassed()
 	b.cancelForGood()
 	b.conn.Resume()
 }
 
-// finishMessage delivers what p has of the message that was incomplete at the Yield, and closes the connection after it.
-func (b *Backend) finishMessage(p []byte) {
-	n := previewAnswer(b.scanner, p).firstBoundary
-	b.deliver(p[:n])
-	standIn := &b.holding.standIn
-	standIn.bytesSinceYield += n
-	if n < len(p) || b.scanner.AtBoundary() || standIn.bytesSinceYield > maxYieldBytes {
-		b.end(true, yieldErrors[standIn.yielded])
+// hasFinishedYielding reports whether the message that was incomplete at a Yield has ended, or is too long to wait for.
+func (b *Backend) hasFinishedYielding() bool {
+	if b.Yielded() == 0 {
+		return false
 	}
+	return b.AtBoundary() || b.conversation.BytesPassed()-b.holding.standIn.yieldedAt > maxYieldBytes
 }
 
 // cancelForGood cancels the read on a connection that nobody will use again, so it needs no cancel lease. Its goroutine ends after
 // finalCancels, or at the first that fails.
 func (b *Backend) cancelForGood() {
 	standIn := &b.holding.standIn
-	mayRun := b.tracker.Outstanding() > 0 && !standIn.isStopped
+	mayRun := b.conversation.Outstanding() > 0 && !standIn.isStopped
 	if !mayRun || b.writes || len(b.login.Secret) == 0 { // On an elected server, a cancel could hit a commit.
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/side"
 	"fencepost/internal/wire"
@@ -74,7 +75,7 @@ func (b *borrower) Receive(ctx actor.Context) {
 		b.ServerLost(pgerr.Superseded(m.Why))
 	case sendQuery:
 		if b.backend != nil {
-			b.backend.Tracker().Sent(wire.MsgQuery)
+			b.backend.Conversation().Sent(wire.MsgQuery)
 			b.backend.Write(m)
 		}
 	case wantBytes:
@@ -133,8 +134,8 @@ func (b *borrower) giveBack() {
 }
 
 // ServerData implements backend.Holder.
-func (b *borrower) ServerData(p []byte, _ backend.Seen) {
-	b.next.bytes = append(b.next.bytes, p...)
+func (b *borrower) ServerData(answers conversation.Answers, _ backend.Seen) {
+	b.next.bytes = answers.AppendTo(b.next.bytes)
 	b.deliver()
 }
 

@@ -1,7 +1,6 @@
 package channels
 
 import (
-	"encoding/binary"
 	"slices"
 	"strconv"
 	"time"
@@ -10,15 +9,13 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/conversation"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
 // This file is what a listener does with its server connection, which it leases as a client in session mode would.
-
-// maxMessage bounds a message of the server: a notification has 8000 bytes at most, an error seldom more.
-const maxMessage = 1 << 20
 
 // connect asks for a connection to the primary.
 func (l *listener) connect() {
@@ -86,7 +83,7 @@ func settingsOf(b *backend.Backend) string {
 // ask sends SQL to the server.
 func (l *listener) ask(r request, sql string) {
 	l.requests = append(l.requests, r)
-	l.backend.Tracker().Sent(wire.MsgQuery)
+	l.backend.Conversation().Sent(wire.MsgQuery)
 	l.backend.Write(wire.AppendQuery(nil, sql))
 }
 
@@ -150,39 +147,29 @@ func (l *listener) ServerLost(e *pgerr.Error) {
 // ServerDrained implements backend.Holder.
 func (l *listener) ServerDrained() {}
 
-// ServerData implements backend.Holder: it takes the messages apart, and hands on what they notify of.
-func (l *listener) ServerData(p []byte, _ backend.Seen) {
+// ServerData implements backend.Holder.
+func (l *listener) ServerData(answers conversation.Answers, _ backend.Seen) {
 	l.silent = false
-	if len(l.carry) > 0 {
-		l.carry = append(l.carry, p...)
-		p = l.carry
-	}
-	for len(p) >= wire.HeaderSize && l.backend != nil {
-		n := 1 + int(binary.BigEndian.Uint32(p[1:]))
-		if n > maxMessage {
+	for i := 0; i < len(answers) && l.backend != nil; i++ {
+		if answers[i].IsUnfinished { // A notification has 8000 bytes at most, and an error seldom more.
 			l.cut(errLong)
 			return
 		}
-		if len(p) < n {
-			break
-		}
-		l.message(p[0], p[:n])
-		p = p[n:]
-	}
-	if l.backend != nil {
-		l.carry = append(l.carry[:0], p...)
+		l.answer(&answers[i])
 	}
 	l.deliver()
 }
 
-func (l *listener) message(typ byte, m []byte) {
-	switch typ {
+func (l *listener) answer(a *conversation.Answer) {
+	switch a.Type {
 	case wire.MsgNotificationResponse:
-		l.notified(m)
+		l.notified(a.Bytes)
 	case wire.MsgDataRow:
-		l.converter.takeRow(m[wire.HeaderSize:])
+		for row := range wire.Messages(a.Bytes) {
+			l.converter.takeRow(row.Body)
+		}
 	case wire.MsgErrorResponse:
-		l.failure = wire.ParseError(m[wire.HeaderSize:])
+		l.failure = wire.ParseError(a.Body())
 	case wire.MsgReadyForQuery:
 		done, failure := l.requests[0], l.failure
 		l.requests, l.failure = l.requests[1:], nil

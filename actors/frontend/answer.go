@@ -6,30 +6,31 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
-// This file takes the server's bytes to the client.
+// This file takes the server's answers to the client.
 
 // ServerData implements backend.Holder.
-func (f *Frontend) ServerData(p []byte, seen backend.Seen) {
+func (f *Frontend) ServerData(answers conversation.Answers, seen backend.Seen) {
 	l := f.lease
 	l.noteSeen(&seen)
 	switch {
 	case seen.Channels == backend.Notified:
-		f.notifiedOnOwnConnection(p)
+		f.notifiedOnOwnConnection(answers[0].Bytes)
 	case seen.Skipped:
 		f.preludeFailed(pool.Dirty)
 	case f.phase == phase.Asking:
-		f.ownAnswer(p)
+		f.ownAnswer(answers)
 	case l.reuse.isUndecided():
-		if forClient := f.answerToReusedParse(p, &seen); forClient != nil || seen.SuccessWithheld {
+		if forClient := f.answerToReusedParse(answers, &seen); forClient != nil || seen.SuccessWithheld {
 			f.answer(forClient, &seen)
 		}
 	default:
-		f.answer(p, &seen)
+		f.answer(answers, &seen)
 	}
 	f.endTurn()
 }
@@ -46,23 +47,23 @@ func (f *Frontend) ServerDrained() {
 func (l *lease) noteSeen(seen *backend.Seen) {
 	l.rolledBack = l.rolledBack || seen.Failed || seen.RolledBack
 	l.ddl.hasDropped = l.ddl.hasDropped || seen.Dropped
-	if seen.Ready > 0 && l.backend.Tracker().AtRest() {
+	if seen.Ready > 0 && l.backend.Conversation().AtRest() {
 		l.writes.isUnanswered = false
 	}
 }
 
 // answer passes on what the server says to the client's requests.
-func (f *Frontend) answer(p []byte, seen *backend.Seen) {
+func (f *Frontend) answer(answers conversation.Answers, seen *backend.Seen) {
 	l := f.lease
-	l.countAnswer(p)
+	l.countAnswer(answers)
 	if seen.SyntaxError {
 		l.usage.HideText()
 	}
 	if f.loss != nil {
-		p = f.answerToReplay(p)
+		f.answerToReplay(answers)
 	}
-	l.journal.Answered(p)
-	if l.standby.isActive && len(p) > 0 {
+	l.journal.Answered(answers)
+	if l.standby.isActive && len(answers) > 0 {
 		l.noteStandbyAnswer(seen)
 	}
 
@@ -79,15 +80,17 @@ func (f *Frontend) answer(p []byte, seen *backend.Seen) {
 		f.listening = f.listening.answered(l, seen)
 	}
 	if f.session.reset != nil {
-		p = f.session.reset.hideAddedAnswers(p)
+		answers = f.session.reset.hideAddedAnswers(answers)
 	}
-	f.stats.Sent += uint64(len(p))
-	f.midAnswer = !seen.Boundary
 	if f.listening != nil {
-		p = f.listening.withholdReady(p, l.backend.Tracker().Idle() && seen.Ready > 0)
+		answers = f.listening.withholdReady(answers, l.backend.Conversation().Idle() && seen.Ready > 0)
 	}
-	if len(p) > 0 {
-		f.conn.Write(p)
+	if len(answers) > 0 {
+		f.midAnswer = answers[len(answers)-1].IsUnfinished
+	}
+	for run := range answers.Runs() {
+		f.stats.Sent += uint64(len(run))
+		f.conn.Write(run)
 	}
 
 	l.noteSessionAnswers(seen)
@@ -107,7 +110,7 @@ func (f *Frontend) afterAnswer(seen *backend.Seen) {
 	case seen.Ready > 0:
 		f.requestsAnswered(seen.Ready)
 	}
-	if tracker := l.backend.Tracker(); tracker.NeedsSync() && tracker.Answered() { // the client is idle inside its batch
+	if tracker := l.backend.Conversation(); tracker.NeedsSync() && tracker.Answered() { // the client is idle inside its batch
 		f.requested = f.now()
 		l.timeout.hasCancelled = false
 	}
@@ -133,7 +136,7 @@ func (l *lease) noteSessionAnswers(seen *backend.Seen) {
 		session.names.Cleared()
 	}
 	if session.changes != nil {
-		session.changes.Answered(seen.Set, l.backend.Tracker().AtRest())
+		session.changes.Answered(seen.Set, l.backend.Conversation().AtRest())
 	}
 	if l.receipts != nil {
 		l.noteAnswersForReceipts(seen)
@@ -149,9 +152,9 @@ func (l *lease) stillAwaitsAnswers() bool {
 	if l.session.reset.holdsBack(l.backend) || l.awaitsHiddenReset() {
 		return true
 	}
-	names, statements, tracker := l.session.names, l.backend.Statements(), l.backend.Tracker()
+	names, statements, tracker := l.session.names, l.backend.Statements(), l.backend.Conversation()
 	// No answer would help if the tracker has lost track, and none will come while the server waits for COPY data.
-	if names == nil || tracker.Pinned() || tracker.CopyingIn() {
+	if names == nil || tracker.HasLostTrack() || tracker.CopyingIn() {
 		return false
 	}
 	return statements.Asked() || names.Unsure(statements) || names.UnnamedUnsure(statements)
@@ -168,11 +171,11 @@ func (f *Frontend) requestsAnswered(n int) {
 	f.session.inspectionFailed = false
 	l.timeout.hasCancelled = false
 	l.timeout.flushSent = false
-	if l.backend.Tracker().AtRest() {
+	if l.backend.Conversation().AtRest() {
 		l.forgetCommits()
 	}
 
-	switch status := l.backend.Tracker().Status(); {
+	switch status := l.backend.Conversation().Status(); {
 	case status == wire.TxIdle && l.timesTransaction:
 		f.countTransaction(now.Sub(f.txBegan))
 		f.txBegan = now

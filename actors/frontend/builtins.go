@@ -17,7 +17,7 @@ import (
 func (f *Frontend) builtinsOfTransaction() *replay.Builtins {
 	l := f.lease
 	sent, isKept := l.journal.Transaction()
-	if !isKept || l.backend.Tracker().Pinned() {
+	if !isKept || l.backend.Conversation().HasLostTrack() {
 		return nil
 	}
 	builtins := replay.FindBuiltins(sent, f.preparedText)

@@ -49,7 +49,7 @@ func (f *Frontend) cancelQuery(m *CancelQuery) {
 // false if the server has nothing to cancel.
 func (l *lease) noteCancel() bool {
 	l.journal.NoteCancel()
-	if l.backend.Tracker().Outstanding() == 0 {
+	if l.backend.Conversation().Outstanding() == 0 {
 		l.stats.IdleCancels++
 		return false
 	}
@@ -79,7 +79,7 @@ func (f *Frontend) interrupted(m *backend.Interrupted) {
 	l := f.lease
 	switch {
 	case l == nil || l.number != m.Lease: // the request has ended, and its lease too
-	case m.Spared && f.phase == phase.Active && !l.backend.Tracker().Answered():
+	case m.Spared && f.phase == phase.Active && !l.backend.Conversation().Answered():
 		// No cancel was sent, because the request may be waiting in its commit. The client must not wait beyond its time limit, and
 		// cannot be told that the request has failed. So its session ends with an error that says that the outcome is unknown.
 		f.kill(pgerr.CommitWaits())
@@ -97,7 +97,7 @@ func (f *Frontend) mayHaveCommitted() bool {
 	if f.phase != phase.Active || f.lease == nil {
 		return false
 	}
-	if f.lease.backend.Tracker().Answered() || f.loss.is(guarded) {
+	if f.lease.backend.Conversation().Answered() || f.loss.is(guarded) {
 		return false
 	}
 	facts, _ := f.factsOfLoss()

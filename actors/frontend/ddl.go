@@ -48,7 +48,7 @@ func (d *pendingDDL) countIn(counter *atomic.Int32) {
 	d.countedIn = counter
 }
 
-// MayChangeCatalog implements backend.Lease.
+// MayChangeCatalog implements backend.Client.
 func (l *lease) MayChangeCatalog() bool { return l.ddl.certainty != noDDL || l.ddl.hasDropped }
 
 // noteDDL notes what a statement that is being sent may do to the catalog.
@@ -103,7 +103,7 @@ func (l *lease) publishDDL() {
 	case l.ddl.certainty == possibleDDL && watch.Suspect(l.loop.Now()):
 		l.ddl.outdatingsSeen++
 	}
-	if l.backend.Tracker().Idle() { // otherwise the DDL may belong to a later transaction of the same pipeline
+	if l.backend.Conversation().Idle() { // otherwise the DDL may belong to a later transaction of the same pipeline
 		l.ddl.certainty = noDDL
 		l.ddl.hasDropped = false
 		l.ddl.countIn(nil)

@@ -24,7 +24,7 @@ func (f *Frontend) row() ClientRow {
 		if l := b.Login(); l != nil {
 			r.BackendPID = l.PID
 		}
-		if f.lease.outlastsTransaction() && b.Tracker().Idle() {
+		if f.lease.outlastsTransaction() && b.Conversation().Idle() {
 			r.State = "idle"
 		}
 	}

@@ -20,7 +20,7 @@ func TestEndBehindAnUnknownOutcome(t *testing.T) {
 		l.write(query("INSERT INTO w VALUES ('x')"))
 		l.c.read(1)
 		l.write(query("COMMIT"))
-		l.when("COMMIT is unanswered", func(f *Frontend) bool { return f.lease != nil && f.heldBackend().Tracker().Outstanding() > 0 }, func() {
+		l.when("COMMIT is unanswered", func(f *Frontend) bool { return f.lease != nil && f.heldBackend().Conversation().Outstanding() > 0 }, func() {
 			l.f.loseConnection(whyLost)
 			l.f.drain(pgerr.Shutdown(), true)
 		})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"fencepost/actors/frontend/phase"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/wire"
@@ -25,34 +26,22 @@ func (f *Frontend) runGuarded() {
 	f.relayReplayed()
 }
 
-// answerInGuard returns what the client gets for a part of the read's answer.
-func (f *Frontend) answerInGuard(p []byte) (out []byte) {
-	for len(p) > 0 {
-		m, n, err := f.lease.replay.scanner.Next(p)
-		if err != nil {
-			break // the backend has read it before and would have failed
-		}
-		piece := p[:n]
-		p = p[n:]
-		if isRefusedWrite(&m) {
-			f.loss.outcome = replay.Unknown // the first run had no guard, so it may have written
-			piece = wire.AppendError(nil, f.loss.failed(replay.MayWrite, "it tried to write"))
-		}
-		out = append(out, piece...)
-		if m.Type == wire.MsgReadyForQuery && m.Last {
-			out[len(out)-1] = wire.TxIdle // the transaction status, which would show the guard
+// hideGuard replaces those of the read's answers that would show the guard.
+func (f *Frontend) hideGuard(answers conversation.Answers) {
+	for i := range answers {
+		switch a := &answers[i]; {
+		case a.Type == wire.MsgReadyForQuery:
+			*a = conversation.Whole(readyIdle)
 			f.loss.survived()
+		case isRefusedWrite(a):
+			f.loss.outcome = replay.Unknown // the first run had no guard, so it may have written
+			*a = conversation.Whole(wire.AppendError(nil, f.loss.failed(replay.MayWrite, "it tried to write")))
 		}
 	}
-	return out
 }
 
-func isRefusedWrite(m *wire.Fragment) bool {
-	if m.Type != wire.MsgErrorResponse || !m.First || !m.Last {
-		return false
-	}
-	fields, _ := wire.ErrorFields(m.Body)
-	return string(fields.Code) == pgerr.ReadOnlyTransaction
+func isRefusedWrite(a *conversation.Answer) bool {
+	return a.Is(wire.MsgErrorResponse) && !a.IsUnfinished && string(a.ErrorFields().Code) == pgerr.ReadOnlyTransaction
 }
 
 // closeGuard rolls the guard back when the client has its answer.

@@ -44,7 +44,7 @@ func (l *lease) expectConfirmations(pass *catchup.Pass, spec *barrier.Spec) {
 	}
 }
 
-// ConfirmsAnswers implements backend.Confirmer.
+// ConfirmsAnswers implements backend.StandbyClient.
 func (f *Frontend) ConfirmsAnswers() bool {
 	c := &f.lease.standby.confirmation
 	if c.spec == nil || f.phase != phase.Active {
@@ -54,7 +54,7 @@ func (f *Frontend) ConfirmsAnswers() bool {
 	return c.isNeeded && !f.isBetweenRequests()
 }
 
-// AnswerHeld implements backend.Confirmer.
+// AnswerHeld implements backend.StandbyClient.
 func (f *Frontend) AnswerHeld() {
 	b := f.lease.backend
 	c := &f.lease.standby.confirmation

@@ -30,8 +30,8 @@ func (l *lease) awaitsHiddenReset() bool {
 
 // owesWholeRequest reports whether the last request that was sent is complete, and its answer will come without a further message.
 func (l *lease) owesWholeRequest() bool {
-	tracker := l.backend.Tracker()
-	answerWillCome := tracker.OwesReady() && !tracker.Pinned() && !tracker.CopyingIn()
+	tracker := l.backend.Conversation()
+	answerWillCome := tracker.OwesReady() && !tracker.HasLostTrack() && !tracker.CopyingIn()
 	return answerWillCome && !tracker.NeedsSync()
 }
 

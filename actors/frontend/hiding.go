@@ -1,6 +1,9 @@
 package frontend
 
-import "fencepost/internal/wire"
+import (
+	"fencepost/internal/conversation"
+	"fencepost/internal/wire"
+)
 
 // hiding takes the answers to what reset.go has added out of the stream to the client. It begins while the server owes nothing, so
 // it can tell those answers by counting. An error ends it, because the server then skips the rest.
@@ -9,56 +12,36 @@ type hiding struct {
 	now int
 	// behind says how many more are hidden after each of the next command tags SET, RESET and DISCARD ALL.
 	behind []int
-
-	scanner wire.Scanner
-	// isHidden and tag are about the message that the scanner is in.
-	isHidden bool
-	tag      []byte
 }
 
 func (h *hiding) hides() bool { return h.now > 0 || len(h.behind) > 0 }
 
-// filter returns what the client gets of p. It calls answered after each message that ends the server's work on one of the client's.
-func (h *hiding) filter(p []byte, answered func(failed bool)) (out []byte) {
-	for len(p) > 0 {
-		if h.scanner.AtBoundary() {
-			isResult := p[0] == wire.MsgRowDescription || p[0] == wire.MsgDataRow
-			h.isHidden = h.now > 0 && (isResult || isCompletion(p[0]))
-			h.tag = h.tag[:0]
+// filter returns the answers that the client gets. It calls answered after each that ends the server's work on one of the client's messages.
+func (h *hiding) filter(answers conversation.Answers, answered func(failed bool)) conversation.Answers {
+	kept := answers[:0]
+	for _, a := range answers {
+		isResult := a.Type == wire.MsgRowDescription || a.Type == wire.MsgDataRow
+		isHidden := h.now > 0 && (isResult || isCompletion(a.Type))
+		if !isHidden {
+			kept = append(kept, a)
 		}
-		m, n, err := h.scanner.Next(p)
-		if err != nil {
-			break // the backend has read it before and would have failed
-		}
-		if !h.isHidden {
-			out = append(out, p[:n]...)
-		}
-		p = p[n:]
-		if m.Type == wire.MsgCommandComplete {
-			h.tag = append(h.tag, m.Body...)
-		}
-		failed := m.Type == wire.MsgErrorResponse
-		if !m.Last || !failed && !isCompletion(m.Type) {
-			continue
-		}
-		h.count(failed)
-		answered(failed)
-		if !h.hides() {
-			break
+		if failed := a.Is(wire.MsgErrorResponse); failed || isCompletion(a.Type) {
+			h.count(&a)
+			answered(failed)
 		}
 	}
-	return append(out, p...)
+	return kept
 }
 
 // count notes a whole answer.
-func (h *hiding) count(failed bool) {
+func (h *hiding) count(a *conversation.Answer) {
 	switch {
-	case failed:
+	case a.Type == wire.MsgErrorResponse:
 		h.now = 0
 		h.behind = nil
-	case h.isHidden:
+	case h.now > 0:
 		h.now--
-	case len(h.behind) > 0 && isResetTag(string(h.tag)):
+	case len(h.behind) > 0 && isResetTag(string(a.Body())):
 		h.now = h.behind[0]
 		h.behind = h.behind[1:]
 	}

@@ -47,7 +47,7 @@ type HolderRow struct {
 
 // holderState is that of a session with a backend.
 func (*Sessions) holderState(f *Frontend) HolderState {
-	switch t := f.lease.backend.Tracker(); {
+	switch t := f.lease.backend.Conversation(); {
 	case f.route.Pool.Replication != nil:
 		return Replicating
 	case f.conn.Queued() > 0:
@@ -58,7 +58,7 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 		return Receiving
 	case f.lease.onlyAwaitsRestOfLongParse(), t.Idle() && f.lease.awaitsBindOfLongUnnamed():
 		return Receiving
-	case t.Pinned(): // nobody knows what the server owes
+	case t.HasLostTrack(): // nobody knows what the server owes
 		return Pinned
 	case !t.Answered():
 		return Active
@@ -87,7 +87,7 @@ func (s *Sessions) holders() (rows []HolderRow) {
 			Remote: f.conn.RemoteAddr(), State: s.holderState(f), Pins: f.session.pins.String(), Session: f.session.inSessionMode,
 			Held: now.Sub(moment(usage.Began)), Host: b.Host(), Query: usage.Query()}
 		r.InState = min(now.Sub(f.requested), r.Held)
-		if !b.Tracker().Idle() {
+		if !b.Conversation().Idle() {
 			r.InTransaction = min(now.Sub(f.txBegan), r.Held)
 		}
 		if l := b.Login(); l != nil {

@@ -189,7 +189,7 @@ func (l *lease) beforeFirstRequest() {
 // beforeCheckin notes what the end of the lease means for the session and the catalog.
 func (l *lease) beforeCheckin() {
 	b := l.backend
-	isIdle := b.Tracker().Idle()
+	isIdle := b.Conversation().Idle()
 	if isIdle && !b.HasPrelude() && l.session.Params == b.Params() {
 		l.session.Reports = b.Reports()
 	}
@@ -228,7 +228,7 @@ func (l *lease) conditionWithoutInspection() pool.Condition {
 		return pool.Dirty
 	}
 	needsCleaning := session.inSessionMode || b.Statements().SQLNames() || b.Listens()
-	isQuiet := b.Tracker().Idle() && b.AtBoundary() && b.Queued() == 0
+	isQuiet := b.Conversation().Idle() && b.AtBoundary() && b.Queued() == 0
 	if needsCleaning || !isQuiet {
 		return pool.Dirty
 	}
@@ -236,7 +236,7 @@ func (l *lease) conditionWithoutInspection() pool.Condition {
 }
 
 // inTransaction reports whether the server has last said that a transaction is open, or has failed.
-func (l *lease) inTransaction() bool { return l.backend.Tracker().Status() != wire.TxIdle }
+func (l *lease) inTransaction() bool { return l.backend.Conversation().Status() != wire.TxIdle }
 
 // blocksClient reports whether the client's next bytes must wait. atBoundary says that they begin a message.
 func (l *lease) blocksClient(atBoundary bool) bool {
@@ -246,7 +246,7 @@ func (l *lease) blocksClient(atBoundary bool) bool {
 		return true
 	case b.Queued() > 0, b.InPrelude():
 		return true
-	case l.sequence.singleRequest && b.Tracker().Running():
+	case l.sequence.singleRequest && b.Conversation().Running():
 		return true
 	}
 	return atBoundary && l.standbyIsBusy()
@@ -257,10 +257,10 @@ func (l *lease) readRequest(p []byte) *request.Request {
 	return l.sessions.reader.Read(p, l.session.prepared(), nil)
 }
 
-// AnswerHasBegun implements backend.Lease.
+// AnswerHasBegun implements backend.Client.
 func (l *lease) AnswerHasBegun() bool { return l.journal.AnswerHasBegun() }
 
-// UnansweredRequest implements backend.Lease.
+// UnansweredRequest implements backend.Client.
 func (l *lease) UnansweredRequest() []byte {
 	if sent, kept := l.journal.Request(); kept {
 		return sent

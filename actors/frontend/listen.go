@@ -1,11 +1,11 @@
 package frontend
 
 import (
-	"bytes"
 	"strconv"
 
 	"fencepost/actors/backend"
 	"fencepost/actors/channels"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -83,7 +83,7 @@ func (l *listening) answered(held *lease, seen *backend.Seen) *listening {
 		l.noteEncodings(b)
 		l.changed = l.changed || l.lent && held.mayUnlisten
 	}
-	if seen.Ready > 0 && b.Tracker().AtRest() {
+	if seen.Ready > 0 && b.Conversation().AtRest() {
 		held.mayUnlisten = false
 		if l.carried == len(l.said) { // else some were not carried out, and nobody knows which
 			l.leaving = append(l.leaving, l.said...)
@@ -104,12 +104,13 @@ var readyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
 // withholdReady returns an answer without its ReadyForQuery if that ends a transaction that may have added a channel to others.
 // Until the new channel is handed over, its notifications and those of the others come by two connections, in no common order.
 // So the client must not take the LISTEN for finished before.
-func (l *listening) withholdReady(p []byte, ends bool) []byte {
+func (l *listening) withholdReady(answers conversation.Answers, ends bool) conversation.Answers {
 	mayHaveAddedChannel := l.changed && len(l.channels) > 0
-	if ends && mayHaveAddedChannel {
-		p, l.withheld = bytes.CutSuffix(p, readyIdle)
+	if !ends || !mayHaveAddedChannel {
+		return answers
 	}
-	return p
+	l.withheld = true
+	return answers[:len(answers)-1]
 }
 
 // sendReady sends the ReadyForQuery that was withheld.
@@ -126,7 +127,7 @@ func (l *listening) noteUnlisten(m request.Message, facts sqltext.Facts, held *l
 	if len(l.channels) == 0 {
 		return
 	}
-	if !m.IsWhole() || held.backend.Tracker().Skipping() {
+	if !m.IsWhole() || held.backend.Conversation().Skipping() {
 		return
 	}
 	switch names := held.session.names; {

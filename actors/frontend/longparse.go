@@ -87,15 +87,13 @@ func (r *relayPass) continueLongParse(piece *wire.Fragment) {
 
 // onlyAwaitsRestOfLongParse reports whether the server runs nothing, and waits for the client to finish a long Parse.
 func (l *lease) onlyAwaitsRestOfLongParse() bool {
-	return l.longParse != nil && !l.backend.Tracker().Running()
+	return l.longParse != nil && !l.backend.Conversation().Running()
 }
 
 // nothingRanBeforeLongParse reports whether the server waits for the rest of a long Parse, and has certainly run no statement of the
-// present request. A statement that has run has an answer. That has gone to the client, unless the backend keeps it back after a cancel
-// for query_timeout, as it does with the answer to a COMMIT.
+// present request. A statement that has run has an answer, which has either gone to the client or still counts as unanswered.
 func (l *lease) nothingRanBeforeLongParse() bool {
-	mayHaveAnswered := l.journal.AnswerHasBegun() || l.backend.MayKeepAnswersBack()
-	return l.onlyAwaitsRestOfLongParse() && !mayHaveAnswered
+	return l.onlyAwaitsRestOfLongParse() && !l.journal.AnswerHasBegun()
 }
 
 // awaitsBindOfLongUnnamed reports whether the client has an unnamed statement that it should use on this connection.

@@ -25,7 +25,7 @@ func (f *Frontend) ServerLost(e *pgerr.Error) {
 	b := f.lease.backend
 	clientAwaitsOutcome := f.phase == phase.Active && !b.Farewell() || f.ownQuery.isFor(forReplay)
 	switch {
-	case f.terminated && b.Tracker().Pinned(): // the server has closed the connection for the client's Terminate
+	case f.terminated && b.Conversation().HasLostTrack(): // the server has closed the connection for the client's Terminate
 		f.giveBack(pool.Broken)
 		f.vanish(nil)
 	case b.Garbled() && clientAwaitsOutcome: // nobody can say what was answered, so nothing can be replayed
@@ -204,7 +204,7 @@ func (f *Frontend) replayClient() replay.Client {
 // factsOfLoss gathers what would be known if the connection were lost now.
 func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 	l, session := f.lease, &f.session
-	journal, tracker := l.journal, l.backend.Tracker()
+	journal, tracker := l.journal, l.backend.Conversation()
 	var unanswered replay.Request
 	if f.isBetweenRequests() {
 		journal.Begin(&f.route.Failover, l.inTransaction(), session.changes != nil) // its last request is over, and does not count
@@ -224,7 +224,7 @@ func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 	return replay.Loss{
 		Kind:        unanswered.Kind,
 		Status:      tracker.Status(),
-		Uncommitted: !l.commits.MayCommit() && !tracker.Pinned(), // a tracker that has lost track cannot say what is answered
+		Uncommitted: !l.commits.MayCommit() && !tracker.HasLostTrack(), // a tracker that has lost track cannot say what is answered
 		Forwarded:   journal.AnswerHasBegun() || f.midAnswer,
 		TooLong:     !kept,
 		Stateful:    hasState || session.reset.isBusy(),

@@ -27,7 +27,7 @@ type repeatedParameters struct {
 // loseTransaction ends the lease of a lost transaction. history is nil if that cannot be repeated, and reason then says why.
 func (f *Frontend) loseTransaction(lost *loss, history *replay.History, reason replay.Reason) {
 	l := f.lease
-	lost.transaction.Failed = l.backend.Tracker().Status() == wire.TxFailed
+	lost.transaction.Failed = l.backend.Conversation().Status() == wire.TxFailed
 	lost.parameters = repeatedParameters{heard: l.backend.Reports(), areInDoubt: l.journal.ParameterReported()}
 	if l.backend.HasPrelude() { // the reports of a request with a prelude are held back until its end
 		lost.parameters.heard = f.session.Reports

@@ -35,7 +35,7 @@ func (l *lease) transactionToMove() *movedTransaction {
 	t := l.standby.transaction
 	moved := &movedTransaction{
 		setup:       bytes.Clone(t.setup[:t.answered.setupLen]),
-		status:      l.backend.Tracker().Status(),
+		status:      l.backend.Conversation().Status(),
 		hasSettings: t.answered.hasSettings,
 		heard:       backend.Told{Params: l.session.Params, Reports: l.backend.Reports()},
 	}
@@ -80,7 +80,7 @@ func (f *Frontend) rebuildTransaction() {
 func (f *Frontend) transactionRebuilt(answers []byte) {
 	l := f.lease
 	b := l.backend
-	if b.Tracker().Status() != f.moved.status { // for example, its role has been dropped
+	if b.Conversation().Status() != f.moved.status { // for example, its role has been dropped
 		e := firstError(answers)
 		if e == nil {
 			e = pgerr.Internal(errFailed)

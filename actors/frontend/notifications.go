@@ -99,5 +99,5 @@ func (f *Frontend) isIdleOnConnection() bool {
 		return false
 	}
 	b := f.lease.backend
-	return b.Tracker().Idle() && b.AtBoundary() && f.scanner.AtBoundary()
+	return b.Conversation().Idle() && b.AtBoundary() && f.scanner.AtBoundary()
 }

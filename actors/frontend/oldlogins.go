@@ -68,7 +68,7 @@ func (l *lease) noteLoginChanges(seen *backend.Seen) {
 	for _, subject := range l.logins.subjects {
 		l.deps.Renew(subject)
 	}
-	if l.backend.Tracker().Idle() { // otherwise some may be of statements that are yet to run
+	if l.backend.Conversation().Idle() { // otherwise some may be of statements that are yet to run
 		l.logins = loginChanges{}
 	}
 }

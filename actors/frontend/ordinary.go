@@ -22,7 +22,7 @@ const (
 
 // takeOrdinaryMessages notes the ordinary messages at the front of the chunk.
 func (r *relayPass) takeOrdinaryMessages() {
-	tracker := r.backend.Tracker()
+	tracker := r.backend.Conversation()
 	if r.needsEveryRule() || !tracker.AtRest() {
 		return
 	}
@@ -94,7 +94,7 @@ func (r *relayPass) takeMessagesAfterBind() {
 		if !hasHeader || !namesNoStatement || !isWholeAndShort(m) {
 			return
 		}
-		r.backend.Tracker().Sent(m.Type)
+		r.backend.Conversation().Sent(m.Type)
 		if !r.commits.MayCommit() {
 			r.commits.Sent(m, sqltext.Nothing)
 		}
@@ -132,7 +132,7 @@ func (r *relayPass) takeOrdinaryQuery(m request.Message) bool {
 	}
 	r.session.dropUnnamed()
 	r.backend.Statements().NotePossibleRollback()
-	r.backend.Tracker().Sent(m.Type)
+	r.backend.Conversation().Sent(m.Type)
 	return true
 }
 
@@ -168,7 +168,7 @@ func (r *relayPass) takeOrdinaryBind() {
 	if !r.text.Facts.Is(sqltext.Plain) {
 		r.backend.Statements().NotePossibleRollback()
 	}
-	r.backend.Tracker().Sent(wire.MsgBind)
+	r.backend.Conversation().Sent(wire.MsgBind)
 }
 
 // textLeavesSessionAlone reports whether the text that was read last shows nothing that could change the session.

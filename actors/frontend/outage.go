@@ -129,7 +129,7 @@ func (f *Frontend) waitForPrimary() {
 // relayPreparing takes the client's bytes while a standby only prepares for it. Any other message needs a checkout of its own.
 func (f *Frontend) relayPreparing(p []byte) {
 	l := f.lease
-	tracker := l.backend.Tracker()
+	tracker := l.backend.Conversation()
 	if tracker.Skipping() { // The server runs nothing up to the Sync, which ends the lease.
 		f.conn.Stash(f.relay(p))
 		return

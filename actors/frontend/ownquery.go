@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/frontend/phase"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -71,7 +72,7 @@ func (f *Frontend) ask(q *ownQuery) {
 	}
 	b := f.lease.backend
 	for m := range wire.Messages(q.messages) {
-		b.Tracker().Sent(m.Type)
+		b.Conversation().Sent(m.Type)
 	}
 	if !q.sparesUnnamed {
 		f.session.names.Granted()
@@ -80,18 +81,18 @@ func (f *Frontend) ask(q *ownQuery) {
 }
 
 // ownAnswer takes what the server sends in phase Asking.
-func (f *Frontend) ownAnswer(p []byte) {
+func (f *Frontend) ownAnswer(answers conversation.Answers) {
 	l, q := f.lease, f.ownQuery
 	b := l.backend
 	if len(q.answers) <= q.limit {
-		q.answers = append(q.answers, p...)
+		q.answers = answers.AppendTo(q.answers)
 	}
 	if l.replay.isRepeating {
-		l.journal.Answered(p)
+		l.journal.Answered(answers)
 		f.relayReplayed()
 	}
 	isStillAsked := f.ownQuery == q && !q.isAnswered()
-	hasAllAnswers := b.Tracker().AtRest() && b.AtBoundary()
+	hasAllAnswers := b.Conversation().AtRest() && b.AtBoundary()
 	// A handover must not begin from a connection whose server has announced its end.
 	isDying := q.purpose == channelHandover && b.LastCode() != ""
 	if !isStillAsked || !hasAllAnswers || isDying {

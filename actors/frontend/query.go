@@ -31,7 +31,7 @@ func (r *relayPass) editQuery(m request.Message) *pgerr.Error {
 	}
 	if r.mayReadForeignSequenceValue() {
 		e := pgerr.NumbersNotKept()
-		if r.refuseQuery(m, e) || r.backend.Tracker().Skipping() {
+		if r.refuseQuery(m, e) || r.backend.Conversation().Skipping() {
 			return nil
 		}
 		return e
@@ -47,8 +47,8 @@ func (r *relayPass) refusesAsPinning() bool {
 
 // canReplaceQuery reports whether the server would run a Query now, and its answer could be told from others.
 func (r *relayPass) canReplaceQuery() bool {
-	tracker := r.backend.Tracker()
-	return !tracker.Skipping() && !tracker.CopyingIn() && !tracker.Pinned()
+	tracker := r.backend.Conversation()
+	return !tracker.Skipping() && !tracker.CopyingIn() && !tracker.HasLostTrack()
 }
 
 // refuseQuery is refuseMessage for a Query. A Sync follows the failing message, so that the client gets its ReadyForQuery. It reports
@@ -59,14 +59,14 @@ func (r *relayPass) refuseQuery(m request.Message, e *pgerr.Error) bool {
 	}
 	r.refuseMessage(m, e)
 	r.out = wire.AppendSync(r.out)
-	r.backend.Tracker().Sent(wire.MsgSync)
+	r.backend.Conversation().Sent(wire.MsgSync)
 	return true
 }
 
 // rewriteDeallocate deals with "DEALLOCATE name", which some drivers send to drop a statement that they have made with a Parse. The
 // server knows that statement under another name, and other clients may be using it.
 func (r *relayPass) rewriteDeallocate(m request.Message) {
-	names, tracker := r.session.names, r.backend.Tracker()
+	names, tracker := r.session.names, r.backend.Conversation()
 	name := r.text.Facts.Deallocates()
 	if name == "" || names == nil || names.Len() == 0 {
 		return
@@ -74,7 +74,7 @@ func (r *relayPass) rewriteDeallocate(m request.Message) {
 	if !r.canReplaceQuery() || r.nameIsUncertain() {
 		return
 	}
-	if tracker.Open(wire.MsgQuery) { // an earlier Query may make the transaction fail
+	if tracker.IsOpen(wire.MsgQuery) { // an earlier Query may make the transaction fail
 		r.waitForAnswers()
 		return
 	}

@@ -26,9 +26,9 @@ const (
 // the transaction. The next request then begins another lease.
 func (l *lease) standbyIsBusy() bool {
 	if !l.standby.isActive {
-		return l.standby.precedesRead && l.backend.Tracker().OwesReady()
+		return l.standby.precedesRead && l.backend.Conversation().OwesReady()
 	}
-	tracker := l.backend.Tracker()
+	tracker := l.backend.Conversation()
 	isOver := l.standby.progress != nothingSent && tracker.Idle()
 	return isOver || tracker.OwesReady() || l.standby.awaitsBarrier
 }
@@ -41,7 +41,7 @@ func (l *lease) whyLeaveStandby(p []byte) reads.Reason {
 	}
 	r := l.readRequest(p)
 	why := unfitForStandby(l.sessions.reader, r)
-	isOpen := l.backend.Tracker().Status() == wire.TxOpen
+	isOpen := l.backend.Conversation().Status() == wire.TxOpen
 	if why == 0 || l.standby.canMove && isOpen {
 		return why
 	}
@@ -58,7 +58,7 @@ func (l *lease) whyLeaveStandby(p []byte) reads.Reason {
 // guardStandby checks a message on its way to a standby. It reports whether it has dealt with the message, which then waits or is
 // refused. An error ends the session.
 func (r *relayPass) guardStandby(m request.Message) (isDealtWith bool, e *pgerr.Error) {
-	standby, tracker := &r.standby, r.backend.Tracker()
+	standby, tracker := &r.standby, r.backend.Conversation()
 	if r.standbyIsBusy() {
 		r.waits = true
 		return true, nil

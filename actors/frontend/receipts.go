@@ -47,7 +47,7 @@ func (l *lease) noteExchange() {
 // followRequest is called before a pass that begins with a message.
 func (f *Frontend) followRequest() {
 	l := f.lease
-	tracker := l.backend.Tracker()
+	tracker := l.backend.Conversation()
 	l.noteExchange()
 	l.receipts.awaitsReader = false
 	if tracker.AtRest() {
@@ -70,13 +70,13 @@ func (f *Frontend) followRequest() {
 
 // waitForReceipts makes the present message wait if an exchange is under way, or if it could not have one otherwise.
 func (r *relayPass) waitForReceipts(m request.Message) {
-	taker, tracker := r.receipts, r.backend.Tracker()
+	taker, tracker := r.receipts, r.backend.Conversation()
 	mustBeWhole := m.Type == wire.MsgExecute || r.mode == Session && m.HasText() && !m.IsLong()
 	switch {
 	case m.Type == wire.MsgTerminate, m.Type == wire.MsgFlush, taker.syncIsTaken:
 	case r.backend.IsExchanging():
 		r.waitForAnswers()
-	case tracker.Pinned(), tracker.CopyingIn(), isIgnoredWhenIdle(m.Type):
+	case tracker.HasLostTrack(), tracker.CopyingIn(), isIgnoredWhenIdle(m.Type):
 	case mustBeWhole && !m.IsWhole():
 		r.waits = true
 	case !taker.isInRequest && tracker.OwesReady() && r.nextRequestWantsRest():
@@ -85,7 +85,7 @@ func (r *relayPass) waitForReceipts(m request.Message) {
 		r.waits = true
 		taker.awaitsReader = true
 	case m.Type == wire.MsgExecute && taker.IsCommit(m.Portal()):
-		if taker.CommitWantsAnswers() && tracker.Open(wire.MsgExecute) {
+		if taker.CommitWantsAnswers() && tracker.IsOpen(wire.MsgExecute) {
 			r.flushAndWait()
 		}
 	}
@@ -174,9 +174,9 @@ func (r *relayPass) followOrdinary(m request.Message) {
 
 // followMessage shows the follower a message that is about to be noted in the tracker.
 func (r *relayPass) followMessage(m request.Message) {
-	taker, tracker := r.receipts, r.backend.Tracker()
+	taker, tracker := r.receipts, r.backend.Conversation()
 	isQueryInBatch := m.Type == wire.MsgQuery && tracker.NeedsSync()
-	mayNotRun := tracker.Skipping() || tracker.Pinned() || tracker.CopyingIn()
+	mayNotRun := tracker.Skipping() || tracker.HasLostTrack() || tracker.CopyingIn()
 	if isQueryInBatch || mayNotRun || r.session.reset.isBusy() {
 		taker.LoseTrack()
 	}

@@ -14,7 +14,7 @@ import (
 // A standby can fail a read that the primary would answer, for example because it lacks a library. So the primary runs a failed read
 // again. If it succeeds, reads of that shape stay on the primary for a while.
 
-// TakeRefusal implements backend.StandbyHolder.
+// TakeRefusal implements backend.StandbyClient.
 func (f *Frontend) TakeRefusal(refusal backend.Refusal) bool {
 	l := f.lease
 	if !f.canLeaveStandbyNow() || l.hasAskedFor(refusal.Code) {
@@ -34,7 +34,7 @@ func (f *Frontend) TakeRefusal(refusal backend.Refusal) bool {
 	return true
 }
 
-// OutlivesIdleLimit implements backend.StandbyHolder.
+// OutlivesIdleLimit implements backend.StandbyClient.
 func (f *Frontend) OutlivesIdleLimit() bool {
 	return f.canLeaveStandbyNow() && !f.lease.hasAskedFor(pgerr.IdleInTransactionTimeout)
 }

@@ -14,7 +14,7 @@ import (
 // for the caller to stash.
 func (f *Frontend) relay(p []byte) (unsent []byte) {
 	l := f.lease
-	tracker := l.backend.Tracker()
+	tracker := l.backend.Conversation()
 	if tracker.AtRest() && f.scanner.AtBoundary() {
 		if l.standby.isActive && !f.admitToStandby(p) {
 			return p
@@ -222,7 +222,7 @@ func (r *relayPass) editMessage(m request.Message) *pgerr.Error {
 
 // noteMessage notes a message that goes to the server.
 func (r *relayPass) noteMessage(m request.Message) *pgerr.Error {
-	tracker := r.backend.Tracker()
+	tracker := r.backend.Conversation()
 	if r.listening != nil {
 		r.listening.noteUnlisten(m, r.text.Facts, r.lease)
 	}
@@ -279,7 +279,7 @@ func (r *relayPass) waitForAnswers() {
 // flushAndWait is waitForAnswers for answers that the server would keep back until the next Sync or Flush.
 func (r *relayPass) flushAndWait() {
 	r.waitForAnswers()
-	if r.backend.Tracker().NeedsSync() {
+	if r.backend.Conversation().NeedsSync() {
 		r.beginEdit()
 		r.out = prepared.AppendFlush(r.out)
 	}

@@ -10,10 +10,10 @@ import (
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
-	"fencepost/internal/wire"
 )
 
 // This file is the session's side of a replay. The session gets another connection, and its child, a recovery.Recovery, decides what
@@ -29,12 +29,11 @@ type replayProgress struct {
 	// unsent is the part of a replayed request that the relay has not taken yet.
 	unsent []byte
 
-	// read is the request that runs in the state guarded, and scanner follows its answer.
-	read    []byte
-	scanner wire.Scanner
+	// read is the request that runs in the state guarded.
+	read []byte
 }
 
-// InOwnTransaction implements backend.Lease.
+// InOwnTransaction implements backend.Client.
 func (l *lease) InOwnTransaction() bool { return l.replay.inOwnTransaction }
 
 // replayRequest ends the lease, and waits for another connection for the request, which must be back in the stash.
@@ -133,7 +132,7 @@ func (f *Frontend) reportToRecovery(answers []byte) {
 		Lease:   l.number,
 		Answers: answers,
 		TooLong: bytes.Equal(answers, answersTooLong),
-		Status:  l.backend.Tracker().Status(),
+		Status:  l.backend.Conversation().Status(),
 		Digest:  l.journal.Digest(),
 	})
 }
@@ -164,16 +163,15 @@ func (f *Frontend) recovered(m *recovery.Finished) {
 	}
 }
 
-// answerToReplay returns what the client gets for a part of the answer to its replayed request.
-func (f *Frontend) answerToReplay(p []byte) []byte {
-	if f.loss.is(guarded) {
-		return f.answerInGuard(p)
-	}
-	if len(p) > 0 {
+// answerToReplay takes answers to the client's replayed request.
+func (f *Frontend) answerToReplay(answers conversation.Answers) {
+	switch {
+	case f.loss.is(guarded):
+		f.hideGuard(answers)
+	case len(answers) > 0:
 		f.loss.survived()
 		f.loss = nil
 	}
-	return p
 }
 
 // childStopped hears that a Recovery has ended. That is news only if the session has not stopped it, so that it has failed.

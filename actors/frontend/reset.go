@@ -8,6 +8,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
+	"fencepost/internal/conversation"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -56,7 +57,7 @@ func (r *relayPass) mayConcernReset(m request.Message) bool {
 
 // redirectReset looks at the present message. It may make the message wait, or set r.replacement.
 func (r *relayPass) redirectReset(m request.Message) {
-	tracker := r.backend.Tracker()
+	tracker := r.backend.Conversation()
 	if reset := r.session.reset; reset != nil {
 		isRewritten := reset.nextIsRewritten
 		reset.nextIsRewritten = false
@@ -205,7 +206,7 @@ func (r *relayPass) redefine(name string, back *state.Return) {
 	}
 	reset := r.session.reset
 	reset.undo = reset.statements
-	reset.undoBatch = r.backend.Tracker().Batch()
+	reset.undoBatch = r.backend.Conversation().Batch()
 	reset.statements = maps.Clone(reset.undo)
 	putReset(reset.statements, name, back)
 }
@@ -256,8 +257,8 @@ func (r *relayPass) waitsUntilQuiet() bool {
 
 // owesAnswers reports whether the server will send more without being sent anything.
 func owesAnswers(b *backend.Backend) bool {
-	tracker := b.Tracker()
-	if tracker.Pinned() || tracker.CopyingIn() {
+	tracker := b.Conversation()
+	if tracker.HasLostTrack() || tracker.CopyingIn() {
 		return false
 	}
 	return tracker.Outstanding() > 0 || !b.AtBoundary()
@@ -280,11 +281,11 @@ func (s *startupReset) isBusy() bool {
 func (s *startupReset) followsAnswers() bool { return s.undo != nil || s.hides() }
 
 // hideAddedAnswers returns what the client gets of the server's answers.
-func (s *startupReset) hideAddedAnswers(p []byte) []byte {
+func (s *startupReset) hideAddedAnswers(answers conversation.Answers) conversation.Answers {
 	if !s.followsAnswers() {
-		return p
+		return answers
 	}
-	return s.filter(p, func(failed bool) {
+	return s.filter(answers, func(failed bool) {
 		if failed && s.undo != nil {
 			s.statements = s.undo
 		}
@@ -295,7 +296,7 @@ func (s *startupReset) hideAddedAnswers(p []byte) []byte {
 // waitIfRespellingIsDue makes the present statement wait for the respelling inside a transaction. The respelling takes the
 // transaction's snapshot, so it must come no earlier than the first statement that takes one anyway.
 func (r *relayPass) waitIfRespellingIsDue() {
-	reset, tracker := r.session.reset, r.backend.Tracker()
+	reset, tracker := r.session.reset, r.backend.Conversation()
 	if reset == nil || !reset.misspeltInTransaction {
 		return
 	}

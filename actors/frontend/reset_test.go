@@ -13,7 +13,7 @@ import (
 // memory for that.
 func TestRedirectResetAllocatesNothing(t *testing.T) {
 	l := &lease{backend: new(backend.Backend), session: new(sessionState)}
-	l.backend.Tracker().Reset()
+	l.backend.Conversation().Reset()
 	l.session.startupSettings = state.MakeSettings([]state.Setting{{Name: applicationName, Value: "x"}})
 	p := wire.AppendQuery(nil, "SELECT abalance FROM pgbench_accounts WHERE aid = 1;")
 	m, _ := request.First(p)

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/backend/session"
 	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/lane"
+	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
@@ -75,7 +75,7 @@ func (f *Frontend) commitAtStake() *lostCommit {
 	l := f.lease
 	b := l.backend
 	isInsideMessage := f.midAnswer || !f.scanner.AtBoundary()
-	if isInsideMessage || f.terminated || b.MayKeepAnswersBack() {
+	if isInsideMessage || f.terminated {
 		return nil
 	}
 	l.noteExchange()
@@ -88,7 +88,7 @@ func (f *Frontend) commitAtStake() *lostCommit {
 		commit.CommitWasSent = x.MayCommit()
 		commit.answer = b.UndeliveredAnswer()
 		commit.mayRunAgain = x.Form().IsAutocommit()
-	case l.receipts.AwaitsSync() && !b.Tracker().Skipping():
+	case l.receipts.AwaitsSync() && !b.Conversation().Skipping():
 		commit.mayRunAgain = true
 	default:
 		return nil
@@ -140,7 +140,7 @@ var unnamedExecute = []byte{wire.MsgExecute, 0, 0, 0, 9, 0, 0, 0, 0, 0}
 // rewindCommit puts the request back into the stash.
 func (f *Frontend) rewindCommit(commit *lostCommit, facts replay.Loss) {
 	l := f.lease
-	tracker := l.backend.Tracker()
+	tracker := l.backend.Conversation()
 	sent := bytes.Clone(l.UnansweredRequest())
 	var areAllKept bool
 	commit.definitions, areAllKept = unansweredDefinitions(sent, tracker)
@@ -157,7 +157,7 @@ func (f *Frontend) rewindCommit(commit *lostCommit, facts replay.Loss) {
 }
 
 // unansweredDefinitions returns the messages whose changes to the client's prepared statements were undone with the loss.
-func unansweredDefinitions(sent []byte, tracker *session.Tracker) (definitions []request.Message, areAllKept bool) {
+func unansweredDefinitions(sent []byte, tracker *conversation.Conversation) (definitions []request.Message, areAllKept bool) {
 	for whole := range wire.Messages(sent) {
 		m, _ := request.First(whole.Whole)
 		object, _ := m.Object()
@@ -165,8 +165,12 @@ func unansweredDefinitions(sent []byte, tracker *session.Tracker) (definitions [
 			definitions = append(definitions, m)
 		}
 	}
-	open := tracker.OpenMessages()
-	count := bytes.Count(open, []byte{session.ClientParse}) + bytes.Count(open, []byte{session.ClientClose})
+	count := 0
+	for _, open := range tracker.OpenMessages() {
+		if open.Owner == conversation.Followed && open.Type != wire.MsgDescribe {
+			count++
+		}
+	}
 	if count > len(definitions) {
 		return nil, false
 	}

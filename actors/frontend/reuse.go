@@ -6,6 +6,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/backend/prepared"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -18,7 +19,7 @@ import (
 // Should the server then refuse the Bind, nothing has run and nothing is lost. The client hears nothing of the error, and its request is
 // sent again with a Parse (docs/dev/decisions/0067-unnamed-statements-are-reused.md).
 
-const parseComplete = "1\x00\x00\x00\x04"
+var parseComplete = []byte{wire.MsgParseComplete, 0, 0, 0, 4}
 
 // parseReuse is what has become of the Parse in the present request, until the server's first answers have shown whether that will do.
 type parseReuse struct {
@@ -29,7 +30,7 @@ type parseReuse struct {
 
 func (p *parseReuse) isUndecided() bool { return p.how != prepared.AsItIs }
 
-// RetriesWithParse implements backend.Lease.
+// RetriesWithParse implements backend.Client.
 func (l *lease) RetriesWithParse() bool { return l.reuse.how == prepared.Reused }
 
 // reuseParse is given the Parse of a harmless unnamed statement, at the beginning of the chunk. It reports whether it has noted that
@@ -86,30 +87,30 @@ func (r *relayPass) reuseOccasion() prepared.Occasion {
 
 // answerToReusedParse takes the first answers to such a request. It returns what the client gets for all of them so far, or nil if
 // they are held or dealt with.
-func (f *Frontend) answerToReusedParse(p []byte, seen *backend.Seen) []byte {
+func (f *Frontend) answerToReusedParse(answers conversation.Answers, seen *backend.Seen) conversation.Answers {
 	l := f.lease
 	switch {
-	case len(p) == 0:
+	case len(answers) == 0:
 		return nil
 	case l.reuse.how == prepared.Parsing:
 		l.reuse = parseReuse{}
-		if p[0] == wire.MsgNoticeResponse { // later clients would miss this notice
+		if answers[0].Type == wire.MsgNoticeResponse { // later clients would miss this notice
 			prepared.Unreliable(l.backend.Statements())
 		}
-		return p
-	case l.reuse.held == nil && p[0] == wire.MsgBindComplete:
-		return l.acceptReuse(p)
+		return answers
+	case l.reuse.held == nil && answers[0].Type == wire.MsgBindComplete:
+		return l.acceptReuse(answers)
 	}
-	l.reuse.held = append(l.reuse.held, p...)
+	l.reuse.held = answers.AppendTo(l.reuse.held)
 	held := l.reuse.held
 	isBound, e := outcomeOfBind(held)
 	switch {
 	case isBound:
-		return l.acceptReuse(held)
+		return l.acceptReuse(conversation.Split(nil, held))
 	case e != nil && endsWait(e):
 		l.reuse = parseReuse{}
 		f.session.dropUnnamed() // the client's Parse would have waited, and failed in the same way
-		return held
+		return conversation.Split(nil, held)
 	case e == nil || seen.Ready == 0:
 		return nil
 	}
@@ -118,7 +119,7 @@ func (f *Frontend) answerToReusedParse(p []byte, seen *backend.Seen) []byte {
 	if l.journal.Cancelled() {
 		f.session.dropUnnamed()
 		cancelled := append(wire.AppendError(nil, pgerr.Canceled()), asynchronousMessages(held)...)
-		return wire.AppendReadyForQuery(cancelled, wire.TxIdle)
+		return conversation.Split(nil, wire.AppendReadyForQuery(cancelled, wire.TxIdle))
 	}
 	f.conn.Write(asynchronousMessages(held))
 	l.noteSessionAnswers(seen)
@@ -127,13 +128,10 @@ func (f *Frontend) answerToReusedParse(p []byte, seen *backend.Seen) []byte {
 }
 
 // acceptReuse returns the answers to a Bind that has succeeded, after the answer to the Parse that was left out.
-func (l *lease) acceptReuse(answers []byte) []byte {
+func (l *lease) acceptReuse(answers conversation.Answers) conversation.Answers {
 	l.reuse = parseReuse{}
-	out := append(append(l.sessions.answers[:0], parseComplete...), answers...)
-	if cap(out) <= maxAnswers {
-		l.sessions.answers = out
-	}
-	return out
+	all := append(l.sessions.answers[:0], conversation.Whole(parseComplete))
+	return append(all, answers...)
 }
 
 // resendWithParse sends the request again as if for the first time. It keeps the time of the first attempt.

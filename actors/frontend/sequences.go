@@ -167,7 +167,7 @@ func (l *lease) holdsForSequence() bool {
 
 // isHeldForSequence reports whether the client has its connection only in case its next request asks for the value.
 func (l *lease) isHeldForSequence() bool {
-	return l.sequence.isWanted() && l.backend.Tracker().Idle()
+	return l.sequence.isWanted() && l.backend.Conversation().Idle()
 }
 
 // maxUnreadRequests is how many requests of one lease may use a hold although it is not known whether they ask for the value. Each of

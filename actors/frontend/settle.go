@@ -48,7 +48,7 @@ func (f *Frontend) nothingIsUnderWay() bool {
 
 // isBetweenRequests reports whether the server has answered all requests, and the client has not begun another.
 func (f *Frontend) isBetweenRequests() bool {
-	return f.lease.backend.Tracker().AtRest() && f.scanner.AtBoundary()
+	return f.lease.backend.Conversation().AtRest() && f.scanner.AtBoundary()
 }
 
 // finishTransaction takes the next step after a transaction on a shared connection.

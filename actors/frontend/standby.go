@@ -189,7 +189,7 @@ func (f *Frontend) standbyDeclined(m *lane.Declined) {
 }
 
 // beginStandbyRead notes that a standby serves the checkout's read. It returns a reason if this connection must not.
-func (l *lease) beginStandbyRead(c *checkout) reads.Reason {
+func (l *lease) beginStandbyRead(c *checkout, client backend.StandbyClient) reads.Reason {
 	b, read := l.backend, c.standby.read
 	l.standbyReads.readersBeside = c.Beside
 	l.standby = standbyRead{isActive: true, isTransaction: read.isTransaction, hasRunStatement: !read.isOnlyBegin}
@@ -197,7 +197,7 @@ func (l *lease) beginStandbyRead(c *checkout) reads.Reason {
 	l.standby.hasSentSet = read.tendsSession
 	l.journal.KeepAtLeast(maxStandbyRequest)
 	l.expectConfirmations(c.Pass, c.standby.Spec)
-	b.StandIn()
+	b.StandIn(client)
 	l.standby.transaction = &c.standby.transaction
 	l.standby.provedBytes = c.standby.arrivedBytes
 	// The settings that a new client begins with are for the primary to say, so the standby must agree with its greeting.
@@ -249,13 +249,13 @@ func (l *lease) noteStandbyAnswer(seen *backend.Seen) {
 	}
 }
 
-// MayMoveToPrimary implements backend.Lease.
+// MayMoveToPrimary implements backend.Client.
 func (l *lease) MayMoveToPrimary() bool {
 	_, kept := l.journal.Request()
 	return l.standby.canMove && kept && !l.journal.AnswerHasBegun()
 }
 
-// HasSetParameter implements backend.Lease.
+// HasSetParameter implements backend.Client.
 func (l *lease) HasSetParameter() bool { return l.standby.hasSentSet }
 
 // canFallBack reports whether the primary can take over from a lost standby without the client noticing.
@@ -318,7 +318,7 @@ func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {
 // hasOnlyPrepared reports whether the client has had the primary do nothing but prepare statements, has all answers, and would give
 // the connection back at a Sync.
 func (l *lease) hasOnlyPrepared() bool {
-	b, tracker := l.backend, l.backend.Tracker()
+	b, tracker := l.backend, l.backend.Conversation()
 	awaitsOnlySync := tracker.NeedsSync() && tracker.Answered() && !tracker.Skipping()
 	if !awaitsOnlySync || !b.AtBoundary() || l.inTransaction() {
 		return false
@@ -336,3 +336,12 @@ var syncAlone = wire.AppendSync(nil)
 func (f *Frontend) syncBeforeRead() {
 	f.ask(&ownQuery{purpose: nothingAtStake, messages: syncAlone, limit: maxAnswers, then: func(f *Frontend, _ []byte) { f.resume() }})
 }
+
+// MayMoveToPrimary implements backend.StandbyClient.
+func (f *Frontend) MayMoveToPrimary() bool { return f.lease.MayMoveToPrimary() }
+
+// HasSetParameter implements backend.StandbyClient.
+func (f *Frontend) HasSetParameter() bool { return f.lease.HasSetParameter() }
+
+// RetriesWithParse implements backend.StandbyClient.
+func (f *Frontend) RetriesWithParse() bool { return f.lease.RetriesWithParse() }

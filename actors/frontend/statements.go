@@ -20,7 +20,7 @@ import (
 
 // editStatementMessage deals with a message that can name a statement.
 func (r *relayPass) editStatementMessage(m request.Message) *pgerr.Error {
-	if tracker := r.backend.Tracker(); tracker.Skipping() || tracker.CopyingIn() {
+	if tracker := r.backend.Conversation(); tracker.Skipping() || tracker.CopyingIn() {
 		return nil // the server does not carry it out either
 	}
 	if !m.IsWhole() {
@@ -49,7 +49,7 @@ func (r *relayPass) editStatementMessage(m request.Message) *pgerr.Error {
 
 func (r *relayPass) editParse(m request.Message) *pgerr.Error {
 	names := r.session.names
-	lostTrack := r.backend.Tracker().Pinned()
+	lostTrack := r.backend.Conversation().HasLostTrack()
 	parse, wellFormed := m.Parse()
 	isUnnamed := m.IsUnnamedParse()
 	switch {
@@ -179,7 +179,7 @@ func (r *relayPass) editDescribe(m request.Message, name []byte) *pgerr.Error {
 		if e := r.provideUnnamed(); e != nil || r.waits || r.isTracked {
 			return e
 		}
-		if !r.backend.Tracker().Pinned() {
+		if !r.backend.Conversation().HasLostTrack() {
 			r.isTracked = r.session.names.DescribeUnnamed(r.backend.Statements())
 		}
 		return nil
@@ -199,7 +199,7 @@ func (r *relayPass) editClose(m request.Message, name []byte) *pgerr.Error {
 	names := r.session.names
 	switch {
 	case len(name) == 0:
-		if !r.backend.Tracker().Pinned() {
+		if !r.backend.Conversation().HasLostTrack() {
 			names.CloseUnnamed(r.backend.Statements())
 			r.isTracked = true
 		}
@@ -246,7 +246,7 @@ func (r *relayPass) provideStatement(m request.Message, name []byte) (serverName
 func (r *relayPass) provideUnnamed() *pgerr.Error {
 	names, statements := r.session.names, r.backend.Statements()
 	switch {
-	case r.backend.Tracker().Pinned():
+	case r.backend.Conversation().HasLostTrack():
 		if !names.MayHoldUnnamed() {
 			return pgerr.StatementsUncertain()
 		}
@@ -276,7 +276,7 @@ func (r *relayPass) follow(verdict prepared.Verdict) {
 // nameIsUncertain reports whether it is unknown what the client's names mean. As a rule an earlier Parse or Close is still unanswered,
 // and then it makes the message wait. The other cause is that of errorIfTrackIsLost.
 func (r *relayPass) nameIsUncertain() bool {
-	if r.backend.Tracker().Pinned() {
+	if r.backend.Conversation().HasLostTrack() {
 		return true
 	}
 	if r.session.names.Unsure(r.backend.Statements()) {
@@ -288,7 +288,7 @@ func (r *relayPass) nameIsUncertain() bool {
 
 // errorIfTrackIsLost returns an error if the tracker can no longer match answers with messages, so that waiting would not help.
 func (r *relayPass) errorIfTrackIsLost() *pgerr.Error {
-	if r.backend.Tracker().Pinned() {
+	if r.backend.Conversation().HasLostTrack() {
 		return pgerr.StatementsUncertain()
 	}
 	return nil
@@ -305,7 +305,7 @@ func (r *relayPass) refuseMessage(m request.Message, e *pgerr.Error) {
 
 // refuseBind is refuseMessage if that is possible. Otherwise it returns e, which then ends the session.
 func (r *relayPass) refuseBind(m request.Message, e *pgerr.Error) *pgerr.Error {
-	if !m.IsWhole() || r.backend.Tracker().Pinned() {
+	if !m.IsWhole() || r.backend.Conversation().HasLostTrack() {
 		return e
 	}
 	r.refuseMessage(m, e)

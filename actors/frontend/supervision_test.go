@@ -42,7 +42,7 @@ func TestRecoveryThatFails(t *testing.T) {
 			})
 			l.slow(fakepg.Faults{Slow: 1000, SlowBy: time.Second / 10, LoginDelay: time.Second / 10})
 			l.write(query("SELECT n FROM t"))
-			isUnanswered := func(f *Frontend) bool { return f.phase == phase.Active && f.lease.backend.Tracker().Running() }
+			isUnanswered := func(f *Frontend) bool { return f.phase == phase.Active && f.lease.backend.Conversation().Running() }
 			l.when("the read is unanswered", isUnanswered, func() {
 				l.f.loseConnection(whyLost)
 				l.f.endTurn()

@@ -19,7 +19,7 @@ func (f *Frontend) terminate() {
 		f.vanish(nil) // the cleaning lets its requests run to their end
 		return
 	}
-	if b := f.lease.backend; b.Tracker().Outstanding() > 0 {
+	if b := f.lease.backend; b.Conversation().Outstanding() > 0 {
 		b.Write(flush) // no Sync may follow
 	}
 	f.proceed()
@@ -29,8 +29,8 @@ func (f *Frontend) terminate() {
 // rolls back what the client has not confirmed.
 func (f *Frontend) endIfAnswered() {
 	b := f.lease.backend
-	switch tracker := b.Tracker(); {
-	case tracker.Pinned(): // only the server knows when it has answered everything, and closes the connection then
+	switch tracker := b.Conversation(); {
+	case tracker.HasLostTrack(): // only the server knows when it has answered everything, and closes the connection then
 		b.Terminate()
 	case b.AtBoundary() && (tracker.Answered() || tracker.CopyingIn()):
 		f.vanish(nil)

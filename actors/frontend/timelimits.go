@@ -105,7 +105,7 @@ func waitedInVain(r *Route) *pgerr.Error {
 // limitLease is for a session that has a server connection. One that keeps it between transactions is not idle in the sense of
 // client_idle_timeout, as with PgBouncer.
 func (f *Frontend) limitLease(took time.Duration) {
-	limits, tracker := &f.route.TimeLimits, f.lease.backend.Tracker()
+	limits, tracker := &f.route.TimeLimits, f.lease.backend.Conversation()
 	isActive := f.phase == phase.Active
 	// A client that stops in the middle of a long Parse is idle, although the server has a message that it has not answered.
 	stopsInParse := isActive && f.lease.onlyAwaitsRestOfLongParse()
@@ -150,5 +150,5 @@ func (f *Frontend) queryTimedOut(took time.Duration) {
 // serverMayKeepAnswersBack reports whether the server may have finished its work, and only waits for a Sync or a Flush to say so.
 func (f *Frontend) serverMayKeepAnswersBack() bool {
 	canSendFlush := f.phase == phase.Active && !f.terminated && f.scanner.AtBoundary()
-	return canSendFlush && f.lease.backend.Tracker().NeedsSync()
+	return canSendFlush && f.lease.backend.Conversation().NeedsSync()
 }

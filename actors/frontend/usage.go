@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/conversation"
 	"fencepost/internal/queries"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
@@ -73,10 +74,10 @@ func (r *relayPass) countFragment(fragment *wire.Fragment, position int) {
 	r.usage.Sent(fragment, now, known)
 }
 
-// countAnswer takes bytes of the server that the tracker has already noted.
-func (l *lease) countAnswer(p []byte) {
-	tracker := l.backend.Tracker()
-	l.usage.Answered(p, time.Duration(l.now()), queries.Server{AtRest: tracker.AtRest(), Idle: tracker.Idle()})
+// countAnswer takes answers that the conversation has already noted.
+func (l *lease) countAnswer(answers conversation.Answers) {
+	tracker := l.backend.Conversation()
+	l.usage.Answered(answers, time.Duration(l.now()), queries.Server{AtRest: tracker.AtRest(), Idle: tracker.Idle()})
 }
 
 func (l *lease) endUsage() { l.usage.End(time.Duration(l.now())) }
@@ -95,7 +96,8 @@ func (u *loopUsage) countAnsweredHere(c *client, session *sessionState, sent, an
 	}
 	now := c.now()
 	u.beginWithoutServer(c, session, now, sent)
-	u.withoutServer.Answered(answer, time.Duration(now), queries.Server{AtRest: true, Idle: true})
+	var memory [8]conversation.Answer
+	u.withoutServer.Answered(conversation.Split(memory[:0], answer), time.Duration(now), queries.Server{AtRest: true, Idle: true})
 	u.withoutServer.End(time.Duration(now))
 }
 

@@ -45,7 +45,7 @@ func (s *valueSearch) add(p []byte) {
 // beginValueSearch takes what has arrived of a long message.
 func (l *lease) beginValueSearch(m request.Message) {
 	l.valueSearch = nil
-	if l.hasForeignSequenceValues() && !l.backend.Tracker().Skipping() {
+	if l.hasForeignSequenceValues() && !l.backend.Conversation().Skipping() {
 		l.valueSearch = &valueSearch{isQuery: m.Type == wire.MsgQuery, remaining: int(m.Size)}
 		l.valueSearch.add(m.Body)
 	}

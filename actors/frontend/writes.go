@@ -28,7 +28,7 @@ const (
 	unnamedMayWrite
 )
 
-// MayHaveWritten implements backend.Lease. The READ ONLY transaction of a replay cannot write.
+// MayHaveWritten implements backend.Client. The READ ONLY transaction of a replay cannot write.
 func (l *lease) MayHaveWritten() bool { return l.writes.isUnanswered && !l.replay.inOwnTransaction }
 
 // noteWrite notes a message that is being sent to a backend that is Unelected.

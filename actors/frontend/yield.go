@@ -14,7 +14,7 @@ import (
 // cannot take over unnoticed, the client gets 40001 and keeps its session. That is always possible between two messages, because a read
 // has committed nothing, and the settings of its transaction end with a rollback.
 
-// MayYield implements backend.StandbyHolder. The short queries after a transaction must finish, or the session's state would be unknown.
+// MayYield implements backend.StandbyClient. The short queries after a transaction must finish, or the session's state would be unknown.
 func (f *Frontend) MayYield() bool {
 	return f.phase == phase.Active || f.ownQuery.isFor(beforeRequest) || f.ownQuery.isFor(nothingAtStake)
 }
@@ -55,7 +55,7 @@ func (f *Frontend) canRepeatTransaction() bool {
 // failStandbyRead ends the lease, and fails the client's present request with e. An idle transaction gets e for its next request.
 func (f *Frontend) failStandbyRead(e *pgerr.Error) {
 	l := f.lease
-	tracker := l.backend.Tracker()
+	tracker := l.backend.Conversation()
 	sent, kept := l.journal.Request()
 	isUnanswered := l.inTransaction() && kept && !l.journal.AnswerHasBegun()
 	isInsideRequest := !f.isBetweenRequests()

@@ -19,7 +19,7 @@ func TestHeldWriteGoesOnAfterAnUnseenStandstill(t *testing.T) {
 		r.publish(func(v *shard.View) { v.Elected = "" })
 		r.publishQuietly(func(v *shard.View) { v.StoodStill = true })
 		r.on(0, func() {
-			b.Tracker().Sent(wire.MsgQuery)
+			b.Conversation().Sent(wire.MsgQuery)
 			b.Write(wire.AppendQuery(nil, "SELECT 1"))
 			if b.Proceed(); b.Queued() == 0 { // as by a view that the shard's actor made before the standstill
 				t.Error("the write has left during the standstill")
@@ -52,7 +52,7 @@ func TestHeldWriteOfAClientThatLeft(t *testing.T) {
 			p, b := r.holding(ReadWrite)
 			r.publish(func(v *shard.View) { v.Elected, v.StoodStill = "", true })
 			r.on(0, func() {
-				b.Tracker().Sent(wire.MsgQuery)
+				b.Conversation().Sent(wire.MsgQuery)
 				b.Write(wire.AppendQuery(nil, insert))
 				b.Release(backend.Leftovers{})
 			})
@@ -84,7 +84,7 @@ func TestReadWaitsUntilTheHostsWereAsked(t *testing.T) {
 		_, b := r.holding(Standby)
 		r.publish(func(v *shard.View) { v.Elected, v.StoodStill, v.Asking = "", true, true })
 		r.on(0, func() {
-			b.Tracker().Sent(wire.MsgQuery)
+			b.Conversation().Sent(wire.MsgQuery)
 			if b.Write(wire.AppendQuery(nil, "SELECT 1")) {
 				t.Error("the request has left while the hosts are asked")
 			}

@@ -389,6 +389,9 @@ func (x *Exchange) Due() []byte {
 	return due
 }
 
+// PutBack makes the end of what Due has just returned due again.
+func (x *Exchange) PutBack(answers []byte) { x.answers = append(x.answers, answers...) }
+
 // maxSpareBytes bounds a buffer that is kept for the next transaction.
 const maxSpareBytes = 8 << 10
 

@@ -1,20 +1,12 @@
 package queries
 
 import (
-	"encoding/binary"
 	"time"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
-
-// answers is where a Lease stands in the server's bytes. It reads the headers alone, and in a loop of its own: a wire.Scanner would cost
-// each row of a result three times as much.
-type answers struct {
-	skip   int // bytes of a body that are still to come
-	header [wire.HeaderSize]byte
-	have   int // of header
-}
 
 // booking is a step that was answered.
 type booking struct {
@@ -28,8 +20,8 @@ type Server struct {
 	Idle   bool // at rest, and in no transaction
 }
 
-// Answered takes the server's bytes for the messages that Sent was given.
-func (l *Lease) Answered(p []byte, now time.Duration, server Server) {
+// Answered takes the server's answers to the messages that Sent was given.
+func (l *Lease) Answered(answers conversation.Answers, now time.Duration, server Server) {
 	if l.table == nil {
 		if server.Idle {
 			l.dropText()
@@ -38,8 +30,13 @@ func (l *Lease) Answered(p []byte, now time.Duration, server Server) {
 	}
 	t, from := l.table, l.head
 	t.answered = t.answered[:0]
-	if typ := l.scan(p); l.head != from {
-		l.share(t.answered, now, typ == wire.MsgReadyForQuery)
+	for i := range answers {
+		if a := &answers[i]; l.head < len(l.open) && !a.Continues {
+			l.answer(a)
+		}
+	}
+	if l.head != from {
+		l.share(t.answered, now, answers[len(answers)-1].Type == wire.MsgReadyForQuery)
 	}
 	for i := range t.answered { // for the usual single booking, this is quicker than clear
 		t.answered[i].shape = nil
@@ -60,40 +57,9 @@ func (l *Lease) HideText() {
 	}
 }
 
-// scan returns the type of the last message that begins in p.
-func (l *Lease) scan(p []byte) (typ byte) {
-	at := l.skip
-	for at < len(p) {
-		var header []byte
-		if l.have == 0 && len(p)-at >= wire.HeaderSize {
-			header, at = p[at:at+wire.HeaderSize], at+wire.HeaderSize
-		} else {
-			n := copy(l.header[l.have:], p[at:])
-			if at, l.have = at+n, l.have+n; l.have < wire.HeaderSize {
-				break
-			}
-			header, l.have = l.header[:], 0
-		}
-		body := at
-		at += max(int(binary.BigEndian.Uint32(header[1:]))-4, 0)
-		typ = header[0]
-		switch typ {
-		case wire.MsgDataRow, wire.MsgCopyData:
-			at += wire.RowsLen(p[min(at, len(p)):])
-		case wire.MsgBindComplete, wire.MsgRowDescription, wire.MsgNoData: // they end no step
-		default:
-			if l.head < len(l.open) {
-				l.answer(typ, p[body:min(at, len(p))])
-			}
-		}
-	}
-	l.skip = at - len(p)
-	return typ
-}
-
-// answer strikes out what a message answers; something is open. body is as much of it as has come.
-func (l *Lease) answer(typ byte, body []byte) {
-	switch first := l.open[l.head]; typ {
+// answer strikes out what a message answers. Something must be open.
+func (l *Lease) answer(a *conversation.Answer) {
+	switch first := l.open[l.head]; a.Type {
 	case wire.MsgParseComplete:
 		if first.kind != parse {
 			return
@@ -112,8 +78,7 @@ func (l *Lease) answer(typ byte, body []byte) {
 		case parse, queryEnd, batchEnd:
 		}
 	case wire.MsgErrorResponse:
-		fields, _ := wire.ErrorFields(body)
-		l.failed(first, string(fields.Code) == pgerr.SyntaxError)
+		l.failed(first, string(a.ErrorFields().Code) == pgerr.SyntaxError)
 	case wire.MsgReadyForQuery:
 		for l.head++; l.head < len(l.open) && l.open[l.head-1].kind < queryEnd; {
 			l.head++

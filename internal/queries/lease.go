@@ -30,7 +30,6 @@ type Lease struct {
 	deaf   bool          // the server skips to the next Sync, or too much is open
 
 	requests
-	answers
 }
 
 // step is something that the server is to answer.
@@ -68,7 +67,7 @@ func (l *Lease) Begin(p Pool, now, waited time.Duration) {
 func (l *Lease) Request(t *Table, now time.Duration) {
 	l.Settle(now)
 	if t != l.table {
-		l.table, l.last, l.answers = t, nil, answers{}
+		l.table, l.last = t, nil
 		l.requests.forget()
 	}
 	if t != nil && t != l.seeded {
@@ -97,7 +96,7 @@ func (l *Lease) End(now time.Duration) {
 	}
 	l.rest()
 	l.requests.forget()
-	l.table, l.last, l.idles, l.answers = nil, nil, false, answers{}
+	l.table, l.last, l.idles = nil, nil, false
 }
 
 // Settle books the time up to now, so that the table also shows what is not over.

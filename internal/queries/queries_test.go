@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/wire"
+	"fencepost/test/kit/pieces"
 )
 
 // talk is a lease with a clock, in milliseconds.
@@ -60,9 +62,10 @@ func (k *talk) send(after time.Duration, messages ...string) {
 // answer takes the server to be at rest behind a last ReadyForQuery.
 func (k *talk) answer(after time.Duration, messages ...string) {
 	k.now += after * time.Millisecond
-	last, pieces := messages[len(messages)-1], k.pieces(encode(messages...))
-	for i, p := range pieces {
-		end := i == len(pieces)-1
+	last, stream := messages[len(messages)-1], encode(messages...)
+	all := slices.Collect(pieces.Of(stream, len(k.pieces(stream)[0])))
+	for i, p := range all {
+		end := i == len(all)-1
 		k.Answered(p, k.now, Server{AtRest: end && last[0] == 'Z', Idle: end && last == "ZI"})
 	}
 }
@@ -242,13 +245,14 @@ func requestsOfPgbench(table *Table) map[string]func() {
 		for m := range wire.Messages(sent) {
 			all = append(all, wire.Fragment{Type: m.Type, First: true, Last: true, Body: m.Body})
 		}
+		answers := conversation.Split(nil, answer)
 		return func() {
 			l.Begin(Pool{"db", "u"}, 0, 1)
 			l.Request(table, 0)
 			for i := range all {
 				l.Sent(&all[i], 0, known)
 			}
-			l.Answered(answer, 5, Server{true, true})
+			l.Answered(answers, 5, Server{true, true})
 			l.End(5)
 		}
 	}
@@ -297,7 +301,7 @@ func FuzzLease(f *testing.F) {
 				p = p[n:]
 			}
 		}
-		for p := range slices.Chunk(answer, 1+piece&63) {
+		for p := range pieces.Of(answer, 1+piece&63) {
 			k.Answered(p, 2, Server{})
 		}
 		if k.End(3); k.Query() != "" {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"fencepost/test/kit/pieces"
+
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
@@ -19,7 +21,7 @@ func digestOf(t *testing.T, pieceSize int, answers []pgproto3.BackendMessage) []
 	}
 	var j Journal
 	j.Begin(&Policy{Transactions: true}, false, false)
-	for piece := range slices.Chunk(stream, pieceSize) {
+	for piece := range pieces.Of(stream, pieceSize) {
 		j.Answered(piece)
 	}
 	return j.Digest()

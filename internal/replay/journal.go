@@ -3,6 +3,7 @@ package replay
 import (
 	"time"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/wire"
 )
 
@@ -91,7 +92,7 @@ func (j *Journal) BeginDeferred(p *Policy) {
 
 var (
 	beginRequest = wire.AppendQuery(nil, "BEGIN")
-	beginAnswer  = wire.AppendReadyForQuery(wire.AppendCommandComplete(nil, "BEGIN"), wire.TxOpen)
+	beginAnswer  = conversation.Split(nil, wire.AppendReadyForQuery(wire.AppendCommandComplete(nil, "BEGIN"), wire.TxOpen))
 )
 
 // Sent adds bytes of the client. At the limit the history goes first, then the request.
@@ -110,11 +111,11 @@ func (j *Journal) HasRoomFor(n int) bool {
 	return j.hasRequest && len(j.sent)-j.requestStart+n <= j.limit
 }
 
-// Answered notes bytes that go to the client.
-func (j *Journal) Answered(p []byte) {
-	j.answerHasBegun = j.answerHasBegun || len(p) > 0
+// Answered notes answers that go to the client.
+func (j *Journal) Answered(answers conversation.Answers) {
+	j.answerHasBegun = j.answerHasBegun || len(answers) > 0
 	if j.hasHistory {
-		j.answers.add(p)
+		j.answers.add(answers)
 	}
 }
 

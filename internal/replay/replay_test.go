@@ -72,7 +72,7 @@ func TestMatrix(t *testing.T) {
 func TestJournalAllocatesNothing(t *testing.T) {
 	var j Journal
 	p, sent := Policy{MaxBytes: 100, Transactions: true}, encode("SELECT 1")
-	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.Begin(&p, false, false); j.Sent(sent); j.Answered(sent) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { j.Reset(); j.Begin(&p, false, false); j.Sent(sent); j.Answered(beginAnswer) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

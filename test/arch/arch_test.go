@@ -270,7 +270,7 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"frontend", "actors/frontend/x.go", "package frontend; func step(f *Frontend) {}"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.n, f.phase = 1, 2 }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.conn.Resume() }"},
-		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.backend.Tracker().Sent(0) }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.backend.Conversation().Sent(0) }"},
 		{"headers", "actors/backend/x.go", "package backend; func (b *Backend) x() { if b.n = 1; b.m {} }"},
 		{"headers", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { switch f.n++; {} }"},
 		{"backend fields", "actors/backend/x.go", "package backend; type Backend struct{ id, Flag int }"},

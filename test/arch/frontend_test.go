@@ -49,7 +49,7 @@ func checkFrontend(s source) (problems []string) {
 			if selects(n.X, "conn") && (n.Sel.Name == "Pause" || n.Sel.Name == "Resume") {
 				only(n, "pause or resume the client", "Frontend.flow")
 			}
-			if call, ok := n.X.(*ast.CallExpr); ok && selects(call.Fun, "Tracker") && n.Sel.Name == "Sent" && strings.HasPrefix(method, "Frontend.") {
+			if call, ok := n.X.(*ast.CallExpr); ok && selects(call.Fun, "Conversation") && n.Sel.Name == "Sent" && strings.HasPrefix(method, "Frontend.") {
 				only(n, "send requests of our own", "Frontend.ask")
 			}
 		}

@@ -13,7 +13,7 @@ import (
 var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
 	"internal/request", "internal/outcome", "internal/safetext", "internal/cacheline",
-	"actors/backend/session", "actors/backend/prepared", "actors/backend/cancellease",
+	"internal/conversation", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
@@ -23,7 +23,7 @@ var pure = []string{
 var order = [][]string{
 	{"internal/cacheline", "internal/dns", "internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam"},
-	{"internal/sqltext"},
+	{"internal/sqltext", "internal/conversation"},
 	{"internal/room", "internal/state", "internal/tlsconf"},
 	{"internal/catalog", "internal/config", "internal/metrics"},
 	{"internal/request", "internal/outcome"},
@@ -32,7 +32,7 @@ var order = [][]string{
 	{"internal/auth"},
 	{"internal/auth/tokens", "internal/side"},
 
-	{"actors/strategy", "actors/backend/session", "actors/backend/cancellease", "cluster/evidence"},
+	{"actors/strategy", "actors/backend/cancellease", "cluster/evidence"},
 	{"actors/backend/prepared"},
 	{"actors/monitor", "actors/backend", "cluster"},
 	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost", "actors/shard/story"},

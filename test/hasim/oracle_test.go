@@ -364,7 +364,7 @@ func (o *oracle) inspect() {
 	}
 	for b, h := range o.leases {
 		oneTransaction := o.w.plan.mode != frontend.Session && b.Pins() == 0 // such a lease ends by itself, and its session is not told
-		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Tracker().Idle() && !b.Tracker().Pinned() &&
+		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Conversation().Idle() && !b.Conversation().HasLostTrack() &&
 			(v.Elected == "" || v.Elected == h.host) // nobody finishes on a rival
 		switch {
 		case !misplaced(v, h), h.finishes:
@@ -402,7 +402,7 @@ func (o *oracle) rests() bool {
 
 func (o *oracle) cleaning() bool {
 	for b := range o.open {
-		if b.Tracker().Outstanding() > 0 {
+		if b.Conversation().Outstanding() > 0 {
 			return true
 		}
 	}

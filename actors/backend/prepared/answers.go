@@ -1,46 +1,40 @@
 package prepared
 
 import (
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/wire"
 )
 
-// Answered notes an answer other than ReadyForQuery in the tracker, and here what it says of ops. It reports false on a
-// desync.
-func (c *Cache) Answered(typ byte) bool {
-	t := c.Tracker
-	before := t.Marked()
+// These are the messages that the cache follows.
+var (
+	clientsParse    = conversation.Message{Type: wire.MsgParse, Owner: conversation.Followed}
+	clientsDescribe = conversation.Message{Type: wire.MsgDescribe, Owner: conversation.Followed}
+	clientsClose    = conversation.Message{Type: wire.MsgClose, Owner: conversation.Followed}
+	addedParse      = conversation.Message{Type: wire.MsgParse, Owner: conversation.Statements}
+	addedDescribe   = conversation.Message{Type: wire.MsgDescribe, Owner: conversation.Statements}
+	addedClose      = conversation.Message{Type: wire.MsgClose, Owner: conversation.Statements}
+	deallocation    = conversation.Message{Type: wire.MsgClose, Owner: conversation.Deallocation}
+	// refused is a Parse, a Bind or a Describe. They all fail in the same way.
+	refused = conversation.Message{Type: wire.MsgBind, Owner: conversation.Refusal}
+)
+
+// Answered notes an answer other than ReadyForQuery in the conversation, and here what it says of ops. It reports false if the server
+// cannot have meant it.
+func (c *Cache) Answered(answerType byte) bool {
+	before := c.Conversation.AboutStatements()
 	if before == 0 {
-		return t.Received(typ)
+		return c.Conversation.Received(answerType)
 	}
-	head := t.Head()
-	ok := t.Received(typ)
-	switch n := before - t.Marked(); {
+	answersOp := c.Conversation.Next().Owner.IsAboutStatements()
+	ok := c.Conversation.Received(answerType)
+	switch n := before - c.Conversation.AboutStatements(); {
 	case n == 0:
-	case typ == wire.MsgErrorResponse:
-		c.failed(n, session.IsMark(head))
+	case answerType == wire.MsgErrorResponse:
+		c.failed(n, answersOp)
 	default:
 		c.done()
 	}
 	return ok
-}
-
-// Edited reports whether an answer that begins with typ must not reach the client as it is.
-func (c *Cache) Edited(typ byte) bool {
-	if !c.Tracker.Edits() {
-		return false
-	}
-	switch head := c.Tracker.Head(); typ {
-	case wire.MsgParseComplete:
-		return head == session.InjectedParse
-	case wire.MsgCloseComplete:
-		return head == session.InjectedClose || head == session.Deallocate
-	case wire.MsgParameterDescription, wire.MsgRowDescription, wire.MsgNoData:
-		return head == session.InjectedDescribe
-	case wire.MsgErrorResponse:
-		return head == session.Refused
-	}
-	return false
 }
 
 // Completed notes a command tag. cleared: all prepared statements of the server are gone.
@@ -53,11 +47,4 @@ func (c *Cache) Completed(tag []byte) (cleared bool) {
 		return true
 	}
 	return false
-}
-
-// Skipped notes that a message in front of all that is open has failed.
-func (c *Cache) Skipped() {
-	before := c.Tracker.Marked()
-	c.Tracker.Skip()
-	c.failed(before-c.Tracker.Marked(), false)
 }

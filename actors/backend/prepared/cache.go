@@ -1,7 +1,7 @@
 package prepared
 
 import (
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 )
 
@@ -11,10 +11,10 @@ const MaxCacheBytes = 8 << 20
 // maxSpareOps is the room for ops that a connection keeps when none is open: a deep pipeline is rare.
 const maxSpareOps = 64
 
-// Cache is what one server connection has: its statements under names of ours, least recently used first out. Tracker must
+// Cache is what one server connection has: its statements under names of ours, least recently used first out. Conversation must
 // be set before the first use; it and the cache are told of the same messages.
 type Cache struct {
-	Tracker *session.Tracker
+	Conversation *conversation.Conversation
 	// counts is where the cache counts. SetContext sets it and reading.Values.
 	counts  *Counts
 	reading Reading
@@ -71,19 +71,21 @@ type op struct {
 // open are the ops that are not answered, oldest first.
 func (c *Cache) open() []op { return c.ops[c.head:] }
 
-func (c *Cache) sent(mark byte, o op) {
-	o.batch = c.Tracker.Batch()
+func (c *Cache) sent(message conversation.Message, o op) {
+	o.batch = c.Conversation.Batch()
 	if len(c.ops) == cap(c.ops) && c.head > len(c.ops)/2 { // no growth while at most half of it is in use
 		n := copy(c.ops, c.open())
 		clear(c.ops[n:])
 		c.ops, c.head = c.ops[:n], 0
 	}
 	c.ops = append(c.ops, o)
-	c.Tracker.SentMarked(mark)
+	c.Conversation.SentAboutStatement(message)
 }
 
 // Unsure reports whether something was sent in an earlier batch of which it is not known whether it has happened.
-func (c *Cache) Unsure() bool { return len(c.open()) > 0 && c.open()[0].batch != c.Tracker.Batch() }
+func (c *Cache) Unsure() bool {
+	return len(c.open()) > 0 && c.open()[0].batch != c.Conversation.Batch()
+}
 
 // SetContext must be called before a client's message is noted. It says where to count, and gives the present Reading.Values.
 func (c *Cache) SetContext(counts *Counts, readingValues string) {

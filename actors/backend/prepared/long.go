@@ -139,7 +139,7 @@ func (p *LongParse) finishNamed(out []byte, c *Cache) []byte {
 	n.remove(o.name)
 	o.st = statement
 	n.add(o)
-	if !e.present || c.Tracker.Pinned() { // the connection's accounts are void, so nothing more may be noted in them
+	if !e.present || c.Conversation.HasLostTrack() { // the connection's accounts are void, so nothing more may be noted in them
 		o.shape.state = lost
 		return out
 	}

@@ -18,8 +18,8 @@ func (b *smallBudget) SparesLong(n int) bool { return b.Spares(n) }
 
 func clientOnServer(b Budget) (*Names, *server) {
 	s := &server{has: map[string]string{}, parsed: map[string]int{}, time: new(int)}
-	s.tracker.Reset()
-	s.cache = Cache{Tracker: &s.tracker, counts: new(Counts)}
+	s.conversation.Reset()
+	s.cache = Cache{Conversation: &s.conversation, counts: new(Counts)}
 	n := NewNames(&Store{Budget: b, Clock: new(atomic.Uint64)})
 	n.store.Begin(&s.cache, n)
 	return n, s
@@ -63,7 +63,7 @@ func TestOversizedTextGoesWithItsLastOwner(t *testing.T) {
 	} {
 		n, s := clientOnServer(new(budget))
 		s.take(t, n.Parse(nil, &s.cache, request.Parse{Name: name, Text: text}, "", 4), false)
-		s.tracker.Sent(wire.MsgExecute)
+		s.conversation.Sent(wire.MsgExecute)
 		s.take(t, n.Close(nil, &s.cache, name), true)
 		if len(n.Text(name)) != len(text) {
 			t.Fatal("a Close that the server has skipped has dropped the text")

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -127,9 +127,9 @@ func (n *Names) MayClearLater() { n.clearingPortal = true }
 // Unsure reports whether it is not known what the client's names mean: something sent to c before has not been answered that
 // may change it.
 func (n *Names) Unsure(c *Cache) bool {
-	n.clearing = n.clearing && c.Tracker.Open(wire.MsgQuery)
-	n.clearingPortal = n.clearingPortal && !c.Tracker.Idle()
-	clearingPortalMayRun := n.clearingPortal && c.Tracker.Open(wire.MsgExecute)
+	n.clearing = n.clearing && c.Conversation.IsOpen(wire.MsgQuery)
+	n.clearingPortal = n.clearingPortal && !c.Conversation.Idle()
+	clearingPortalMayRun := n.clearingPortal && c.Conversation.IsOpen(wire.MsgExecute)
 	return n.clearing || clearingPortalMayRun || c.Unsure()
 }
 
@@ -161,14 +161,14 @@ func (n *Names) hasRoomFor(name []byte, textLen int) bool {
 // beginDuplicate is for a Parse of a name that the client has already. It appends messages after which the name taken exists, and the
 // client's text must follow under that name. The server then reports what is wrong with the text or, if nothing is, that the name is taken.
 func beginDuplicate(out []byte, c *Cache, name []byte) []byte {
-	c.sent(session.InjectedClose, op{})
-	c.sent(session.InjectedParse, op{})
-	c.sent(session.Refused, op{refusal: pgerr.DuplicateStatement(string(name)), code: pgerr.DuplicatePreparedStatement})
+	c.sent(addedClose, op{})
+	c.sent(addedParse, op{})
+	c.sent(refused, op{refusal: pgerr.DuplicateStatement(string(name)), code: pgerr.DuplicatePreparedStatement})
 	return appendParse(appendClose(out, taken), taken, emptyText)
 }
 
 func refuse(out []byte, c *Cache, e *pgerr.Error) []byte {
-	c.sent(session.Refused, op{refusal: e})
+	c.sent(refused, op{refusal: e})
 	return appendFailing(out)
 }
 
@@ -176,11 +176,11 @@ func refuse(out []byte, c *Cache, e *pgerr.Error) []byte {
 func (n *Names) Need(out []byte, c *Cache, name []byte, limit int) (_ []byte, server string, v Verdict) {
 	o := n.find(name)
 	if o == nil && bytes.HasPrefix(name, []byte(Prefix)) { // other clients need it
-		c.sent(session.Refused, op{refusal: pgerr.NoStatement(string(name)), code: pgerr.InvalidStatementName})
+		c.sent(refused, op{refusal: pgerr.NoStatement(string(name)), code: pgerr.InvalidStatementName})
 		return out, nothing, Changed
 	}
 	if o == nil {
-		c.sent(session.InjectedClose, op{})
+		c.sent(addedClose, op{})
 		return appendClose(out, name), "", Unowned
 	}
 	out, e, v := c.need(out, o, limit)
@@ -256,16 +256,16 @@ func (n *Names) TextHash(name []byte) (hash uint64, found bool) {
 
 // Close appends what a client's Close of a statement becomes: other clients may have the same, so the server's stays.
 func (n *Names) Close(out []byte, c *Cache, name []byte) []byte {
-	return n.close(out, c, name, session.ClientClose)
+	return n.close(out, c, name, clientsClose)
 }
 
 // Deallocate appends what a client's Query becomes that has nothing but DEALLOCATE of a statement of its own: a Close, and a
 // Sync, which is for the caller to note.
 func (n *Names) Deallocate(out []byte, c *Cache, name []byte) []byte {
-	c.sent(session.InjectedParse, op{}) // it takes a block's snapshot, as DEALLOCATE does
-	out = n.close(appendParse(out, "", "SELECT"+emptyText), c, name, session.Deallocate)
+	c.sent(addedParse, op{}) // it takes a block's snapshot, as DEALLOCATE does
+	out = n.close(appendParse(out, "", "SELECT"+emptyText), c, name, deallocation)
 	n.Queried()
-	c.sent(session.InjectedClose, op{}) // a Query drops the unnamed portal
+	c.sent(addedClose, op{}) // a Query drops the unnamed portal
 	out = append(appendMessage(out, wire.MsgClose, 2), wire.ObjectPortal, 0)
 	return wire.AppendSync(out)
 }
@@ -273,12 +273,12 @@ func (n *Names) Deallocate(out []byte, c *Cache, name []byte) []byte {
 // Deallocating appends what must be sent before a Bind of DEALLOCATE name, for a statement of the client's: a stand-in of that name, which
 // the server then drops. In a failed block the server refuses the stand-in as it would the Bind.
 func (n *Names) Deallocating(out []byte, c *Cache, name string) []byte {
-	c.sent(session.InjectedClose, op{})
-	n.close(nil, c, []byte(name), session.InjectedParse)
+	c.sent(addedClose, op{})
+	n.close(nil, c, []byte(name), addedParse)
 	return appendParse(appendClose(out, name), name, "SELECT"+emptyText)
 }
 
-func (n *Names) close(out []byte, c *Cache, name []byte, mark byte) []byte {
+func (n *Names) close(out []byte, c *Cache, name []byte, message conversation.Message) []byte {
 	o := op{}
 	if was := n.find(name); was != nil {
 		o = op{names: n, was: was}
@@ -286,6 +286,6 @@ func (n *Names) close(out []byte, c *Cache, name []byte, mark byte) []byte {
 		was.st.closing++
 		n.remove(was.name)
 	}
-	c.sent(mark, o)
+	c.sent(message, o)
 	return appendClose(out, nothing)
 }

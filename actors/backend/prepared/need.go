@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"fencepost/actors/backend/session"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/pgerr"
 )
@@ -133,7 +132,7 @@ func (c *Cache) need(out []byte, o *owned, limit int) ([]byte, *entry, Verdict) 
 
 // outOfDate notes a message that names no statement of the server's, and whose client hears that the columns have changed.
 func (c *Cache) outOfDate() {
-	c.sent(session.Refused, op{refusal: pgerr.ResultTypeChanged(), code: pgerr.InvalidStatementName})
+	c.sent(refused, op{refusal: pgerr.ResultTypeChanged(), code: pgerr.InvalidStatementName})
 }
 
 // parse appends a Parse of o in place of the statement replaced, which may be nil. It is the client's own if own has its names.
@@ -164,17 +163,17 @@ func (c *Cache) addEntry(out []byte, o *owned, replaced *entry, limit int, own o
 		e.name = Prefix + strconv.FormatUint(e.serial, 36)
 	}
 	c.add(e)
-	mark := session.InjectedParse
+	message := addedParse
 	if own.names != nil {
-		mark = session.ClientParse
+		message = clientsParse
 	}
 	own.parsed = e
-	c.sent(mark, own)
+	c.sent(message, own)
 	return out, e
 }
 
 func (c *Cache) close(out []byte, e *entry) []byte {
-	c.sent(session.InjectedClose, op{closed: e})
+	c.sent(addedClose, op{closed: e})
 	e.st.refs++ // the op's
 	c.remove(e, c.store)
 	return appendClose(out, e.name)

@@ -6,18 +6,18 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
 // server is a connection whose server knows statements by their names on it, and answers what is sent in order.
 type server struct {
-	cache   Cache
-	tracker session.Tracker
-	has     map[string]string // name: text
-	parsed  map[string]int    // name: when
-	time    *int              // of all servers
+	cache        Cache
+	conversation conversation.Conversation
+	has          map[string]string // name: text
+	parsed       map[string]int    // name: when
+	time         *int              // of all servers
 }
 
 type budget int
@@ -72,8 +72,8 @@ func (s *server) take(t *testing.T, out []byte, fail bool) {
 	if fail && !s.cache.Answered(wire.MsgErrorResponse) {
 		t.Fatal("the error is not understood")
 	}
-	s.tracker.Sent(wire.MsgSync)
-	if !s.tracker.Ready(wire.TxIdle) {
+	s.conversation.Sent(wire.MsgSync)
+	if !s.conversation.Ready(wire.TxIdle) {
 		t.Fatal("ReadyForQuery is not understood")
 	}
 }
@@ -90,8 +90,8 @@ func TestStatementsAreTheClients(t *testing.T) {
 	servers := make([]*server, 3)
 	for i := range servers {
 		servers[i] = &server{has: map[string]string{}, parsed: map[string]int{}, time: &now}
-		servers[i].tracker.Reset()
-		servers[i].cache = Cache{Tracker: &servers[i].tracker, counts: new(Counts)}
+		servers[i].conversation.Reset()
+		servers[i].cache = Cache{Conversation: &servers[i].conversation, counts: new(Counts)}
 	}
 	clients, texts := make([]*Names, 5), make([]map[string]string, 5)
 	for i := range clients {
@@ -108,7 +108,7 @@ func TestStatementsAreTheClients(t *testing.T) {
 		name := fmt.Sprint("s", r.IntN(3))
 		fail := r.IntN(5) == 0
 		if fail { // an Execute that fails, and all behind it is skipped
-			s.tracker.Sent(wire.MsgExecute)
+			s.conversation.Sent(wire.MsgExecute)
 		}
 		var out []byte
 		switch _, has := own[name]; {

@@ -36,7 +36,7 @@ func (c *Cache) readingOf(st *Statement) Reading {
 // NoteChangeOfMeaning notes a statement, such as SET DateStyle, that may change how the server interprets later SQL.
 func (c *Cache) NoteChangeOfMeaning() {
 	c.reading.Change = c.store.Clock.Add(1)
-	c.batch = c.Tracker.Batch()
+	c.batch = c.Conversation.Batch()
 }
 
 // NotePossibleRollback notes a statement that may undo such a change, by ending the transaction or going back to a savepoint.
@@ -46,12 +46,12 @@ func (c *Cache) NotePossibleRollback() {
 	}
 }
 
-// checkReading accounts for the Syncs since the last statement, which Tracker.Batch counts. Outside a transaction block each Sync ends
+// checkReading accounts for the Syncs since the last statement, which Conversation.Batch counts. Outside a transaction block each Sync ends
 // a transaction, and so may undo a change.
 func (c *Cache) checkReading() {
-	if c.reading.Change != 0 && c.batch != c.Tracker.Batch() {
-		c.batch = c.Tracker.Batch()
-		if !c.Tracker.InBlock() {
+	if c.reading.Change != 0 && c.batch != c.Conversation.Batch() {
+		c.batch = c.Conversation.Batch()
+		if !c.Conversation.InBlock() {
 			c.NoteChangeOfMeaning()
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"unique"
 
-	"fencepost/actors/backend/session"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -82,7 +81,7 @@ func hashColumns(body []byte) uint64 {
 // describe appends a Describe of a statement that a Parse before has made to be on the server, and whose shape is s.
 func (c *Cache) describe(out []byte, name string, s *shape) []byte {
 	c.asked++
-	c.sent(session.InjectedDescribe, op{described: s})
+	c.sent(addedDescribe, op{described: s})
 	return AppendDescribe(out, name)
 }
 
@@ -90,16 +89,6 @@ func (c *Cache) describe(out []byte, name string, s *shape) []byte {
 func AppendDescribe(out []byte, name string) []byte {
 	out = appendMessage(out, wire.MsgDescribe, 1+len(name)+1)
 	return append(append(append(out, wire.ObjectStatement), name...), 0)
-}
-
-// IsDescriptionToRead reports whether an answer that begins with typ must be given to Described as a whole.
-func (c *Cache) IsDescriptionToRead(typ byte) bool {
-	isDescription := typ == wire.MsgParameterDescription || typ == wire.MsgRowDescription || typ == wire.MsgNoData
-	if !isDescription || c.Tracker.Marked() == 0 {
-		return false
-	}
-	head := c.Tracker.Head()
-	return (head == session.InjectedDescribe || head == session.ClientDescribe) && !c.Tracker.Pinned()
 }
 
 // Described notes what the server says about a statement, before Answered is told of it.

@@ -3,7 +3,7 @@ package prepared
 import (
 	"bytes"
 
-	"fencepost/actors/backend/session"
+	"fencepost/internal/conversation"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -58,7 +58,7 @@ func (n *Names) charge() {
 
 // ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
 func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
-	n.sentUnnamed(c, session.ClientParse, &op{prior: n.replace(text, facts, true)})
+	n.sentUnnamed(c, clientsParse, &op{prior: n.replace(text, facts, true)})
 }
 
 // replace gives the client another unnamed statement. here: the server connection gets it, too.
@@ -113,16 +113,16 @@ func (s *Store) recycle(u *unnamed) {
 	}
 }
 
-func (n *Names) sentUnnamed(c *Cache, mark byte, o *op) {
+func (n *Names) sentUnnamed(c *Cache, message conversation.Message, o *op) {
 	n.aboutUnnamed(c, o)
-	c.sent(mark, *o)
+	c.sent(message, *o)
 }
 
 // aboutUnnamed makes o, which is sent next, the change of the unnamed statement.
 func (n *Names) aboutUnnamed(c *Cache, o *op) {
 	n.pending++
 	n.change++
-	n.batch = c.Tracker.Batch()
+	n.batch = c.Conversation.Batch()
 	o.names, o.unnamed, o.change = n, true, n.change
 	n.charge()
 	if cap(o.prior.text) > maxSpareText {
@@ -182,7 +182,9 @@ func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
 func (n *Names) UnnamedHere() bool { return n.here && !n.checking }
 
 // UnnamedUnsure reports whether it is not known if the unnamed statement is the one that was sent.
-func (n *Names) UnnamedUnsure(c *Cache) bool { return n.pending > 0 && n.batch != c.Tracker.Batch() }
+func (n *Names) UnnamedUnsure(c *Cache) bool {
+	return n.pending > 0 && n.batch != c.Conversation.Batch()
+}
 
 // MayHoldUnnamed reports whether a server connection of which nothing is certain but that it was not given away has the
 // client's own unnamed statement, or none.
@@ -192,7 +194,7 @@ func (n *Names) MayHoldUnnamed() bool { return n.here && n.pending == 0 }
 func (n *Names) CloseUnnamed(c *Cache) {
 	prior := n.prior()
 	n.exists, n.kept, n.here = false, false, false
-	n.sentUnnamed(c, session.ClientClose, &op{prior: prior})
+	n.sentUnnamed(c, clientsClose, &op{prior: prior})
 }
 
 // NeedUnnamed appends what must be sent to c before a Bind or Describe of the unnamed statement. Unowned: the client has none that
@@ -204,20 +206,20 @@ func (n *Names) NeedUnnamed(out []byte, c *Cache) ([]byte, Verdict) {
 		return out, Wait
 	case isBeingCompared && n.carried.state == known && n.carried.columns != n.columns:
 		n.Granted()
-		c.sent(session.InjectedClose, op{})
+		c.sent(addedClose, op{})
 		c.outOfDate()
 		return appendClose(out, ""), Changed
 	case n.here && !(n.checking && n.carried.state == lost):
 		n.checking = false
 		return out, Ready
 	case !n.exists || !n.kept:
-		c.sent(session.InjectedClose, op{})
+		c.sent(addedClose, op{})
 		return appendClose(out, ""), Unowned
 	}
 	n.here = true
 	n.pending++
-	n.batch = c.Tracker.Batch()
-	c.sent(session.InjectedParse, op{names: n, unnamed: true, carried: true})
+	n.batch = c.Conversation.Batch()
+	c.sent(addedParse, op{names: n, unnamed: true, carried: true})
 	out = appendParse(out, "", n.text)
 	// A client that was told nothing relies on nothing, and plain DML without columns cannot get any.
 	neverHasColumns := n.columns == noColumns && n.facts.Is(sqltext.Plain)
@@ -235,7 +237,7 @@ func (n *Names) DescribeUnnamed(c *Cache) bool {
 	if !n.kept || n.described {
 		return false
 	}
-	c.sent(session.ClientDescribe, op{names: n, told: true, change: n.change})
+	c.sent(clientsDescribe, op{names: n, told: true, change: n.change})
 	return true
 }
 

@@ -12,7 +12,7 @@ import (
 
 // use is a Bind or Describe that was sent under a name of ours. An error about it must speak of the client's.
 type use struct {
-	position uint32 // in the Tracker
+	position uint32 // in the Conversation
 	e        *entry
 	o        *owned
 }
@@ -33,13 +33,13 @@ func (c *Cache) use(e *entry, o *owned) {
 	if len(c.uses) == cap(c.uses) { // a pipeline may never come to rest
 		c.uses = slices.Grow(slices.Delete(c.uses, 0, max(c.answering(), 0)), len(c.uses)/2)
 	}
-	_, next := c.Tracker.Positions()
+	_, next := c.Conversation.Positions()
 	c.uses = append(c.uses, use{next, e, o})
 }
 
 // answering is the index of the last use that the server has come to, -1 if there is none.
 func (c *Cache) answering() int {
-	head, _ := c.Tracker.Positions()
+	head, _ := c.Conversation.Positions()
 	i := 0
 	for i < len(c.uses) && int32(c.uses[i].position-head) <= 0 {
 		i++

@@ -1,4 +1,4 @@
-package session
+package conversation_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/conversation"
 	"fencepost/internal/wire"
 	"fencepost/test/kit/fakepg"
 )
@@ -17,7 +18,7 @@ import (
 // line is a client, a server and the two directions between them, with a tracker where the relay is: it notes what the
 // client sends as it is put on the way to the server, and what the server sends as it arrives.
 type line struct {
-	tracker  Tracker
+	tracker  conversation.Conversation
 	engine   *fakepg.Engine
 	toServer []pgproto3.FrontendMessage
 	toClient []pgproto3.BackendMessage
@@ -121,14 +122,14 @@ func (l *line) check() error {
 	quiet := l.idleWay() && len(l.toClient) == 0 && l.engine.Listening() && !l.batch
 	idle := quiet && l.engine.AtRest()
 	t := &l.tracker
-	l.note("    %s", state(t))
+	l.note("    %s", conversation.State(t))
 	switch {
 	case t.Idle() && !idle:
 		return fmt.Errorf("idle is claimed early: %d messages to the server, %d to the client, server at rest: %v",
 			len(l.toServer), len(l.toClient), l.engine.AtRest())
 	case t.AtRest() && !quiet:
 		return fmt.Errorf("rest is claimed early: %d messages to the server, %d to the client", len(l.toServer), len(l.toClient))
-	case t.Pinned() || l.ended:
+	case t.HasLostTrack() || l.ended:
 		return nil
 	case idle && !t.Idle():
 		return fmt.Errorf("everything is at rest and the tracker is not idle")
@@ -206,7 +207,7 @@ func TestIdleExactlyWhenServerIs(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d:\n%s\n%v", seed, strings.Join(l.log, "\n"), err)
 		}
-		if l.tracker.Pinned() {
+		if l.tracker.HasLostTrack() {
 			pinned++
 		}
 		if l.ended {
@@ -235,7 +236,7 @@ func TestSensibleClientsAreNeverPinned(t *testing.T) {
 	for seed := first; seed < last; seed++ {
 		r := rand.New(rand.NewPCG(seed, 3))
 		l, err := converse(r, 1+r.IntN(6), func() [][]pgproto3.FrontendMessage { return sensible(r) })
-		if err == nil && l.tracker.Pinned() {
+		if err == nil && l.tracker.HasLostTrack() {
 			err = fmt.Errorf("pinned")
 		}
 		if err == nil && l.ended {

@@ -1,7 +1,8 @@
-package session
+package conversation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func TestScripts(t *testing.T) {
 			if d.Cmd != "run" {
 				return fmt.Sprintf("unknown command %q", d.Cmd)
 			}
-			var tr Tracker
+			var tr Conversation
 			tr.Reset()
 			var out strings.Builder
 			for _, tok := range strings.Fields(d.Input) {
@@ -42,12 +43,12 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-func state(t *Tracker) string {
+func state(t *Conversation) string {
 	s := fmt.Sprintf("open=%d status=%c", t.Outstanding(), t.Status())
 	for _, f := range []struct {
 		name string
 		on   bool
-	}{{"unsynced", t.unsynced}, {"skipping", t.skipping}, {"copying-in", t.CopyingIn()}, {"pinned", t.Pinned()}, {"idle", t.Idle()}} {
+	}{{"unsynced", t.unsynced}, {"skipping", t.skipping}, {"copying-in", t.CopyingIn()}, {"pinned", t.HasLostTrack()}, {"idle", t.Idle()}} {
 		if f.on {
 			s += " " + f.name
 		}
@@ -57,27 +58,30 @@ func state(t *Tracker) string {
 
 func TestQueueKeepsOrderAcrossSizes(t *testing.T) {
 	var q queue
-	next, want := 0, 0
-	for round := 0; round < 200; round++ {
-		for i := 0; i < round%37; i++ {
-			q.push(byte(next))
-			next++
-		}
-		for i := 0; i < round%41 && q.n > 0; i++ {
-			if got := q.first(); got != byte(want) {
-				t.Fatalf("round %d: got %d, want %d", round, got, byte(want))
+	var want []Message
+	for round := range 200 {
+		for i := range round % 37 {
+			m := Message{Type: byte(round + i)}
+			if i%5 == 0 {
+				q.pushFront(m)
+				want = slices.Insert(want, 0, m)
+			} else {
+				q.push(m)
+				want = append(want, m)
 			}
-			if q.last() != byte(next-1) {
-				t.Fatalf("round %d: last is %d, want %d", round, q.last(), byte(next-1))
+		}
+		for range min(round%31, len(want)) {
+			if q.len() != len(want) || q.at(0) != want[0] || q.last() != want[len(want)-1] {
+				t.Fatalf("round %d: %d messages from %v to %v, want %v", round, q.len(), q.at(0), q.last(), want)
 			}
 			q.pop()
-			want++
+			want = want[1:]
 		}
 	}
 }
 
 func BenchmarkSimpleQuery(b *testing.B) {
-	var t Tracker
+	var t Conversation
 	t.Reset()
 	b.ReportAllocs()
 	for b.Loop() {

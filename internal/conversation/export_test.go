@@ -1,0 +1,4 @@
+package conversation
+
+// State lets the external tests print a conversation.
+var State = state
