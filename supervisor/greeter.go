@@ -4,7 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/cancelkey"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/tlsconf"
@@ -17,7 +18,7 @@ type greeter struct {
 	l         *listener
 	conn      eventloop.Conn
 	timer     eventloop.Timer
-	guest     frontend.Guest
+	guest     shared.Guest
 	turnOut   func() // close
 	since     time.Time
 	limit     time.Duration
@@ -210,7 +211,7 @@ func (g *greeter) cancel(key wire.CancelKey) {
 	g.l.cancelling++
 	loop := g.l.loop
 	done := func() { loop.Post(g.close) }
-	g.l.s.system.Root.Send(g.l.s.tree.cancel, &frontend.CancelRequest{Key: key, Done: done})
+	g.l.s.system.Root.Send(g.l.s.tree.cancel, &cancelkey.CancelRequest{Key: key, Done: done})
 }
 
 func (g *greeter) admit(s wire.Startup, rest []byte) {
@@ -230,7 +231,7 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 	if database == "" {
 		database = s.User
 	}
-	if !frontend.Consoles[database] && g.l.spare() <= 0 {
+	if !shared.Consoles[database] && g.l.spare() <= 0 {
 		g.refuse(pgerr.TooManyFiles())
 		return
 	}
@@ -248,7 +249,7 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 		timeout = max(timeout-g.l.loop.Now().Sub(g.since), time.Millisecond)
 	}
 	g.l.s.tree.loads[at].admitted++
-	g.l.s.system.Root.Send(g.l.s.tree.sessions[at], &frontend.Admit{Socket: socket, Startup: s, Early: early, Since: g.since, Timeout: timeout})
+	g.l.s.system.Root.Send(g.l.s.tree.sessions[at], &shared.Admit{Socket: socket, Startup: s, Early: early, Since: g.since, Timeout: timeout})
 	// A connection that was passed on calls its old handler no more, so the next one can have this greeter.
 	*g = greeter{l: g.l, timer: eventloop.Timer{Fire: g.timer.Fire}, turnOut: g.turnOut}
 	g.l.unused = g
@@ -269,7 +270,7 @@ func (g *greeter) unsafe(user string) *pgerr.Error {
 
 // isAdmin reports whether an admin asks for the console on the Unix socket, who is served while the process drains.
 func (g *greeter) isAdmin(s wire.Startup) bool {
-	return frontend.Consoles[s.Database] && !g.conn.RemoteAddr().IsValid() && (g.l.s.settings.Load().Admins[s.User] || frontend.Consoles[s.User])
+	return shared.Consoles[s.Database] && !g.conn.RemoteAddr().IsValid() && (g.l.s.settings.Load().Admins[s.User] || shared.Consoles[s.User])
 }
 
 func (g *greeter) refuse(e *pgerr.Error) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
@@ -28,10 +28,10 @@ type listener struct {
 	seed       maphash.Seed
 	acceptLine seldom.Line
 	greeting   map[*greeter]struct{}
-	cancelling int            // of them: cancel requests being dealt with
-	unnamed    frontend.Lobby // of them: those whose PROXY header is awaited
-	silent     frontend.Lobby // of them: the others
-	unused     *greeter       // for the next connection; nil: none
+	cancelling int          // of them: cancel requests being dealt with
+	unnamed    shared.Lobby // of them: those whose PROXY header is awaited
+	silent     shared.Lobby // of them: the others
+	unused     *greeter     // for the next connection; nil: none
 
 	lastShake    time.Time // when a failed TLS handshake was logged
 	shakesFailed int       // since then

@@ -10,9 +10,9 @@ import (
 	cmap "github.com/orcaman/concurrent-map"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/frontend/cancelkey"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/config"
-
-	"fencepost/actors/frontend"
 )
 
 // The actor runtime keeps its names in 1024 maps, each of SHARD_COUNT maps of its own. With the default of 32 that is 32 768
@@ -69,11 +69,11 @@ func (d *deadLetters) subscribe(system *actor.ActorSystem, log zerolog.Logger) {
 			return
 		}
 		switch m := dl.Message.(type) {
-		case *frontend.Admit:
+		case *shared.Admit:
 			m.Socket.Close()
-		case *frontend.CancelQuery:
+		case *cancelkey.CancelQuery:
 			m.Done()
-		case *frontend.CancelRequest:
+		case *cancelkey.CancelRequest:
 			m.Done()
 		}
 		n := d.count.Add(1)

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/client"
 )
 
 // LogQueue is a writer for log lines that a stalled pipe or disk cannot hold up, so event loops may use it. Lines are
@@ -102,7 +102,7 @@ func (q *LogQueue) await() {
 }
 
 func routine(line []byte) bool {
-	return bytes.HasSuffix(line, []byte(frontend.LoggedIn+"\"}\n")) || bytes.HasSuffix(line, []byte(frontend.Gone+"\"}\n"))
+	return bytes.HasSuffix(line, []byte(client.LoggedIn+"\"}\n")) || bytes.HasSuffix(line, []byte(client.Gone+"\"}\n"))
 }
 
 // urge is called with mu held.

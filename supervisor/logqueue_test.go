@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
+	"fencepost/actors/frontend/client"
 
-	"fencepost/actors/frontend"
+	"github.com/rs/zerolog"
 )
 
 // slowWriter lets nothing through until it is opened.
@@ -114,13 +114,13 @@ func TestOnlyRoutineLinesWaitLong(t *testing.T) {
 			user, message string
 			want          time.Duration
 		}{
-			{"u", frontend.Gone, logRoutine},
+			{"u", client.Gone, logRoutine},
 			{"u", "stopped", logGather},
-			{"u", frontend.LoggedIn, logRoutine},
-			{strings.Repeat("u", logBatch), frontend.Gone, logGather},
+			{"u", client.LoggedIn, logRoutine},
+			{strings.Repeat("u", logBatch), client.Gone, logGather},
 		} {
 			began := time.Now()
-			log.Info().Msg(frontend.LoggedIn)
+			log.Info().Msg(client.LoggedIn)
 			synctest.Wait()
 			log.Info().Str("user", c.user).Msg(c.message)
 			if n := strings.Count(<-writes, "\n"); n != 2 || time.Since(began) != c.want {

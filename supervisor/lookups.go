@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
@@ -133,7 +133,7 @@ func (l *lookups) unusable(how config.Lookup) error {
 		return fmt.Errorf("authentication database %q is not configured", how.DBName)
 	}
 	if _, off := l.r.s.tree.frontendDeps.Disabled.Load(how.DBName); off {
-		return frontend.LookupRefusal{Err: pgerr.AuthDatabaseDisabled(how.DBName)}
+		return shared.LookupRefusal{Err: pgerr.AuthDatabaseDisabled(how.DBName)}
 	}
 	return nil
 }

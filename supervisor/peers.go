@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/cancelkey"
 	"fencepost/internal/config"
 	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
@@ -18,7 +18,7 @@ import (
 func (s *Fencepost) forwardCancel(peer uint16, key wire.CancelKey, done func()) {
 	cfg := s.config.Load()
 	p := cfg.Peers[int(peer)]
-	if p == nil && s.inFleet(peer, frontend.KeyBytes(key), done) {
+	if p == nil && s.inFleet(peer, cancelkey.Bytes(key), done) {
 		return
 	}
 	secured := s.serverTLS.ofPeers()[int(peer)] // nil for a moment during the reload that adds the peer

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/cancelkey"
 	"fencepost/cluster"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/wire"
@@ -57,7 +57,7 @@ func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func(
 		}
 		defer c.Close()
 		if sameUser(c) && c.SetDeadline(time.Now().Add(limit)) == nil {
-			_, _ = c.Write(frontend.KeyBytes(key))
+			_, _ = c.Write(cancelkey.Bytes(key))
 			_, _ = io.Copy(io.Discard, c)
 		}
 	})

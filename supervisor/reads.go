@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"fencepost/actors/barrier"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/config"
 	"fencepost/internal/reads"
 )
 
 // divert gives a route what its reads need. A client may ask for fresh ones whatever the settings say.
-func (r *routes) divert(route *frontend.Route, db *config.Database, user string) {
+func (r *routes) divert(route *shared.Route, db *config.Database, user string) {
 	mode, wait := r.cfg.Reads(db, user, route.Pool.ServerUser)
 	route.Reads = reads.Mode(max(0, slices.Index(reads.Words[:], string(mode))))
 	section, pool := r.cfg.Shards[db.Shard], route.Spec

@@ -3,16 +3,16 @@ package admin
 import (
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgproto3"
+	"fencepost/actors/frontend/console"
 
-	"fencepost/actors/frontend"
+	"github.com/jackc/pgx/v5/pgproto3"
 )
 
 // checkBinaryFormat fails if a driver that requests binary results could not get this answer. Every answer in this package's tests
 // passes through it, so a value that does not fit its column's type fails the test that shows it.
 func checkBinaryFormat(t *testing.T, answer []byte) {
 	t.Helper()
-	command := &frontend.Command{Step: frontend.Execute, Formats: []int16{pgproto3.BinaryFormat}}
+	command := &console.Command{Step: console.Execute, Formats: []int16{pgproto3.BinaryFormat}}
 	if _, err := reshape(answer, command); err != nil {
 		t.Errorf("the answer has no binary format: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
 	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
@@ -71,19 +72,19 @@ func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console
 // Receive implements actor.Actor.
 func (c *Console) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
-	case *frontend.Command:
+	case *console.Command:
 		go c.serve(c.ctx, m)
 	case *cluster.Operation:
 		go c.operation(c.ctx, m)
 	case *Order:
 		go c.order(c.ctx, m.Text)
-	case *frontend.ConsoleLogin:
+	case *console.ConsoleLogin:
 		c.mu.Lock()
 		c.own[loginCount]++
 		c.mu.Unlock()
 	case *frontend.Crowded:
 		c.crowded(m)
-	case *frontend.Interrupt:
+	case *console.Interrupt:
 		c.interrupt(m.From)
 	case tick:
 		if m.gen == c.gen {
@@ -157,12 +158,12 @@ func (c *Console) interrupt(from *actor.PID) {
 }
 
 // serve carries out a command and answers it.
-func (c *Console) serve(ctx context.Context, cmd *frontend.Command) {
+func (c *Console) serve(ctx context.Context, cmd *console.Command) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	c.mu.Lock()
 	c.running[cmd.From.Id] = cancel
-	if cmd.Step != frontend.Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
+	if cmd.Step != console.Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
 		c.own[xactCount]++
 		c.own[queryCount]++
 	}
@@ -174,7 +175,7 @@ func (c *Console) serve(ctx context.Context, cmd *frontend.Command) {
 	delete(c.running, cmd.From.Id)
 	c.own.command(time.Since(began), len(cmd.Text), x.sent+len(x.out))
 	c.mu.Unlock()
-	c.ops.System().Root.Send(cmd.From, &frontend.Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != frontend.Query && !x.succeeded})
+	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != console.Query && !x.succeeded})
 }
 
 // execution is one command on its way to its answer.
@@ -182,7 +183,7 @@ type execution struct {
 	c   *Console
 	ops Operations
 	ctx context.Context
-	cmd *frontend.Command
+	cmd *console.Command
 	out []byte
 	// sent is what of the answer went out early.
 	sent int
@@ -194,7 +195,7 @@ type execution struct {
 
 // flush sends what there is of the answer; the rest follows.
 func (x *execution) flush() {
-	x.ops.System().Root.Send(x.cmd.From, &frontend.Answer{Req: x.cmd.Req, Bytes: x.out, More: true})
+	x.ops.System().Root.Send(x.cmd.From, &console.Answer{Req: x.cmd.Req, Bytes: x.out, More: true})
 	x.sent, x.out = x.sent+len(x.out), nil
 }
 
@@ -227,7 +228,7 @@ func (x *execution) run() {
 		x.out = wire.AppendError(x.out, err)
 		return
 	}
-	if x.cmd.Step != frontend.Query {
+	if x.cmd.Step != console.Query {
 		x.extended(statements)
 		return
 	}

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/datadriven"
+	"fencepost/actors/frontend/console"
 
-	"fencepost/actors/frontend"
+	"github.com/cockroachdb/datadriven"
 )
 
 // The scripts hold every SHOW with its columns and types, and every other command with its answers and errors. A line of
@@ -131,7 +131,7 @@ func TestPauseEnds(t *testing.T) {
 	}{
 		"by RESUME": {func(p *process, _ *session) { p.session("ops").query("RESUME") }, "ERROR 08P01 PAUSE was ended by RESUME\n"},
 		"by a cancel": {func(p *process, s *session) {
-			p.system.Root.Send(p.console, &frontend.Interrupt{From: s.pid})
+			p.system.Root.Send(p.console, &console.Interrupt{From: s.pid})
 		}, "ERROR 57014 canceling statement due to user request\n"},
 		"with the process": {func(p *process, _ *session) { p.stop(p.console) }, "FATAL 57P01 server shutting down\n  Reconnect.\n"},
 	} {
@@ -375,7 +375,7 @@ func TestPauseSurvivesARestart(t *testing.T) {
 	inProcess(t, "", func(t *testing.T, p *process) {
 		s := p.session("ops")
 		s.query("PAUSE app")
-		p.system.Root.Send(p.console, &frontend.Interrupt{}) // no From: the actor fails
+		p.system.Root.Send(p.console, &console.Interrupt{}) // no From: the actor fails
 		synctest.Wait()
 		if got := s.query("RESUME app"); got != "= RESUME\n" {
 			t.Error(got)

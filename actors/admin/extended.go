@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -21,7 +21,7 @@ func (x *execution) extended(all []statement) {
 		err = pgerr.ConsoleError("cannot insert multiple commands into a prepared statement")
 	case len(all) == 0:
 		x.out = wire.AppendEmptyQueryResponse(x.out)
-	case x.cmd.Step == frontend.Execute || all[0].verb() == "show" || all[0].verb() == "select":
+	case x.cmd.Step == console.Execute || all[0].verb() == "show" || all[0].verb() == "select":
 		err = x.statement(all[0])
 	}
 	if err == nil {
@@ -33,30 +33,26 @@ func (x *execution) extended(all []statement) {
 }
 
 // reshape makes the answer to a step of the answer to a simple query.
-func reshape(simple []byte, cmd *frontend.Command) (out []byte, err error) {
+func reshape(simple []byte, cmd *console.Command) (out []byte, err error) {
 	var columns pgproto3.RowDescription
-	var sc wire.Scanner
-	for len(simple) > 0 && err == nil {
-		m, n, bad := sc.Next(simple)
-		switch {
-		case bad != nil:
-			err = bad
-		case m.Type == wire.MsgRowDescription:
+	for m := range wire.Messages(simple) {
+		switch m.Type {
+		case wire.MsgRowDescription:
 			err = columns.Decode(m.Body)
 			for i := 0; i < len(columns.Fields) && len(cmd.Formats) > 0; i++ {
 				columns.Fields[i].Format = cmd.Formats[min(i, len(cmd.Formats)-1)]
 			}
-		case m.Type == wire.MsgDataRow:
+		case wire.MsgDataRow:
 			out, err = appendRow(out, m.Body, columns.Fields)
 		default:
-			out = append(out, simple[:n]...)
+			out = append(out, m.Whole...)
 		}
-		simple = simple[n:]
+		if err != nil {
+			return nil, err
+		}
 	}
 	switch {
-	case err != nil:
-		return nil, err
-	case cmd.Step == frontend.Execute:
+	case cmd.Step == console.Execute:
 		return out, nil
 	case len(columns.Fields) == 0:
 		return (&pgproto3.NoData{}).Encode(nil)

@@ -20,6 +20,8 @@ import (
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
@@ -140,11 +142,11 @@ func (p *process) ServerConnections(string) int { return 4 }
 func (p *process) Draining() bool               { return p.draining.Load() }
 func (p *process) Actors() int                  { return 11 }
 func (p *process) Version() string              { return "0.1.0" }
-func (p *process) Failovers() frontend.Failovers {
-	var l frontend.FailoverLog
+func (p *process) Failovers() shared.Failovers {
+	var l shared.FailoverLog
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	l.AddFailover(frontend.Failover{At: at, Client: 7, User: "app", Database: "shop", Kind: "select"})
-	l.AddFailover(frontend.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f", Outcome: "unknown"})
+	l.AddFailover(shared.Failover{At: at, Client: 7, User: "app", Database: "shop", Kind: "select"})
+	l.AddFailover(shared.Failover{At: at, Client: 8, User: "app", Database: "shop", Kind: "select", Code: "08007", Reason: "not_proved", Detail: "function public.f", Outcome: "unknown"})
 	return l.Failovers()
 }
 func (p *process) Logins() Logins {
@@ -328,17 +330,17 @@ type session struct {
 	user    string
 	admin   bool
 	req     uint64
-	answers chan *frontend.Answer
+	answers chan *console.Answer
 }
 
 func (p *process) session(user string) *session {
-	s := &session{p: p, user: user, admin: user == "ops", answers: make(chan *frontend.Answer, 1)}
+	s := &session{p: p, user: user, admin: user == "ops", answers: make(chan *console.Answer, 1)}
 	s.pid = p.spawn(s)
 	return s
 }
 
 func (s *session) Receive(ctx actor.Context) {
-	if m, ok := ctx.Message().(*frontend.Answer); ok {
+	if m, ok := ctx.Message().(*console.Answer); ok {
 		s.answers <- m
 	}
 }
@@ -346,7 +348,7 @@ func (s *session) Receive(ctx actor.Context) {
 // send gives a command without waiting.
 func (s *session) send(text string) {
 	s.req++
-	s.p.system.Root.Send(s.p.console, &frontend.Command{Req: s.req, From: s.pid, Text: text, User: s.user, Admin: s.admin})
+	s.p.system.Root.Send(s.p.console, &console.Command{Req: s.req, From: s.pid, Text: text, User: s.user, Admin: s.admin})
 }
 
 // query gives a command and returns its answer in words.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
 	"fencepost/cluster"
 )
 
@@ -129,7 +129,7 @@ func TestPauseFleetIsInterrupted(t *testing.T) {
 		s := p.session("ops")
 		s.send("PAUSE FLEET")
 		time.Sleep(time.Second)
-		p.system.Root.Send(p.console, &frontend.Interrupt{From: s.pid})
+		p.system.Root.Send(p.console, &console.Interrupt{From: s.pid})
 		if got := s.answer(); got != "ERROR 57014 canceling statement due to user request\n  "+wasUndone+"\n" {
 			t.Error(got)
 		}

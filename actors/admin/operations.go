@@ -7,7 +7,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/shard"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog/watch"
@@ -57,7 +57,7 @@ type Operations interface {
 	// Logins is what there is to say of passwords and certificates; a copy.
 	Logins() Logins
 	// Failovers is what became of clients that lost their server connections; a copy.
-	Failovers() frontend.Failovers
+	Failovers() shared.Failovers
 	// Names are the host names that dns_max_ttl watches; not to be changed.
 	Names() map[string]Name
 	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
@@ -103,7 +103,7 @@ func (c *Console) statement(ctx context.Context, from, text, order string) error
 	if from == "" {
 		user = "this process"
 	}
-	x := &execution{c: c, ops: c.ops, ctx: ctx, cmd: &frontend.Command{Text: text, User: user, Admin: true}, order: order}
+	x := &execution{c: c, ops: c.ops, ctx: ctx, cmd: &console.Command{Text: text, User: user, Admin: true}, order: order}
 	return x.statement(all[0])
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
 )
@@ -74,7 +74,7 @@ func TestCancelWhileAShardIsSilent(t *testing.T) {
 			s := p.session("ops")
 			s.send(query)
 			time.Sleep(time.Second)
-			p.system.Root.Send(p.console, &frontend.Interrupt{From: s.pid})
+			p.system.Root.Send(p.console, &console.Interrupt{From: s.pid})
 			if got := s.answer(); !strings.HasSuffix(got, "ERROR 57014 canceling statement due to user request\n") || strings.Contains(got, NoAnswer) {
 				t.Errorf("%s: %s", query, got)
 			}

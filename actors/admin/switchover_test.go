@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/asynkron/protoactor-go/actor"
+	"fencepost/actors/frontend/console"
 
-	"fencepost/actors/frontend"
+	"github.com/asynkron/protoactor-go/actor"
 )
 
 const oldPrimary, newPrimary = "10.0.0.1:5433", "10.0.0.2:5433"
@@ -25,7 +25,7 @@ type operator struct {
 }
 
 func (o *operator) Receive(ctx actor.Context) {
-	if m, ok := ctx.Message().(*frontend.Answer); ok {
+	if m, ok := ctx.Message().(*console.Answer); ok {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.told = append(o.told, inWords(o.p.t, m.Bytes))
@@ -36,7 +36,7 @@ func (o *operator) Receive(ctx actor.Context) {
 func (p *process) switchOver(text string) *operator {
 	o := &operator{p: p}
 	o.pid = p.spawn(o)
-	p.system.Root.Send(p.console, &frontend.Command{Req: 1, From: o.pid, Text: text, User: "ops", Admin: true})
+	p.system.Root.Send(p.console, &console.Command{Req: 1, From: o.pid, Text: text, User: "ops", Admin: true})
 	return o
 }
 
@@ -241,7 +241,7 @@ func TestSwitchoverEndsWithItsSession(t *testing.T) {
 		end  func(p *process, o *operator)
 		want string
 	}{
-		"cancel": {func(p *process, o *operator) { p.system.Root.Send(p.console, &frontend.Interrupt{From: o.pid}) },
+		"cancel": {func(p *process, o *operator) { p.system.Root.Send(p.console, &console.Interrupt{From: o.pid}) },
 			goNow + "ERROR 57014 canceling statement due to user request\n  SWITCHOVER of shard main was aborted, writes resume\n"},
 		"leaving": {func(p *process, o *operator) { p.stop(o.pid) }, goNow},
 		"the end of the process": {func(p *process, o *operator) { p.stop(p.console) },

@@ -98,7 +98,7 @@ type Backend struct {
 	promotion promotion
 
 	// These are for cancels (cancel.go). holdings counts the holders that the connection has had.
-	leases   Leases
+	leases   CancelLeases
 	leaseID  uint64
 	holdings uint64
 	check    *runningCheck

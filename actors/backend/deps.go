@@ -22,16 +22,16 @@ type Deps struct {
 	CancelLimit func() time.Duration // cancel_ack_timeout
 	// CancelVanished says whether what a client that vanished was running is cancelled (cancel_on_disconnect).
 	CancelVanished func() bool
-	Commits        Commits         // nil: no server has a synchronous standby
-	Orphans        *Orphans        // nil: the processes of lost connections are left alone
-	Room           *room.Room      // nil: the pools make no way for the check before a cancel
-	Cancels        *atomic.Int64   // CancelRequests on their way, and the checks before them
-	Tracer         *tracing.Tracer // may be nil
-	Leases         func() Leases   // of one backend: new(cancellease.Machine)
+	Commits        Commits             // nil: no server has a synchronous standby
+	Orphans        *Orphans            // nil: the processes of lost connections are left alone
+	Room           *room.Room          // nil: the pools make no way for the check before a cancel
+	Cancels        *atomic.Int64       // CancelRequests on their way, and the checks before them
+	Tracer         *tracing.Tracer     // may be nil
+	Leases         func() CancelLeases // of one backend: new(cancellease.Machine)
 }
 
-// Leases say when a backend may be handed on although cancels were sent for it (package cancellease).
-type Leases interface {
+// CancelLeases say when a backend may be handed on although cancels were sent for it (package cancellease).
+type CancelLeases interface {
 	Step(now time.Time, ev cancellease.Event) []cancellease.Effect
 	Hold(holder uint64) bool
 	Leave()

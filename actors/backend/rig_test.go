@@ -72,7 +72,7 @@ func newRig(t *testing.T, kind eventloop.Kind) *rig {
 	r.system = actortest.NewSystem()
 	r.deps = &backend.Deps{Group: r.group, Names: backend.BaseNames, Log: zerolog.Nop(), Cancels: &atomic.Int64{},
 		CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return false },
-		Leases: func() backend.Leases { return &cancellease.Machine{} }}
+		Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}
 	r.lane = r.system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 		switch m := ctx.Message().(type) {
 		case *backend.CancelEnded:

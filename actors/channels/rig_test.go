@@ -66,7 +66,7 @@ func bubble(t *testing.T, f func(r *rig)) {
 		deps := &lane.Deps{Budgets: lane.NewBudgets(), Log: log, NextID: func() uint64 { return ids.Add(1) }, ShardOf: func(string) *actor.PID { return sink },
 			Backend: &backend.Deps{Group: r.group, Dialer: r.server, Names: backend.BaseNames, Log: log, Cancels: &atomic.Int64{},
 				CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return false },
-				Leases: func() backend.Leases { return &cancellease.Machine{} }}}
+				Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}}
 		r.lanes = r.system.Root.Spawn(lane.LanesProps(&lane.Lanes{Deps: deps, Loop: loop}))
 		r.actor = &Channels{Lanes: r.lanes, Loop: loop, Mark: "the mark", Log: log}
 		r.channels = r.system.Root.Spawn(Props(r.actor))

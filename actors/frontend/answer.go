@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
@@ -17,7 +18,7 @@ import (
 // ServerData implements backend.Holder.
 func (f *Frontend) ServerData(answers conversation.Answers, seen backend.Seen) {
 	l := f.lease
-	l.noteSeen(&seen)
+	l.NoteSeen(&seen)
 	switch {
 	case seen.Channels == backend.Notified:
 		f.notifiedOnOwnConnection(answers[0].Bytes)
@@ -25,10 +26,8 @@ func (f *Frontend) ServerData(answers conversation.Answers, seen backend.Seen) {
 		f.preludeFailed(pool.Dirty)
 	case f.phase == phase.Asking:
 		f.ownAnswer(answers)
-	case l.reuse.isUndecided():
-		if forClient := f.answerToReusedParse(answers, &seen); forClient != nil || seen.SuccessWithheld {
-			f.answer(forClient, &seen)
-		}
+	case l.reuse.IsUndecided():
+		f.answerToReusedParse(answers, &seen)
 	default:
 		f.answer(answers, &seen)
 	}
@@ -43,59 +42,36 @@ func (f *Frontend) ServerDrained() {
 	f.endTurn()
 }
 
-// noteSeen notes what matters in any answer, also in one to a query of Fencepost's own.
-func (l *lease) noteSeen(seen *backend.Seen) {
-	l.rolledBack = l.rolledBack || seen.Failed || seen.RolledBack
-	l.ddl.hasDropped = l.ddl.hasDropped || seen.Dropped
-	if seen.Ready > 0 && l.backend.Conversation().AtRest() {
-		l.writes.isUnanswered = false
-	}
-}
-
 // answer passes on what the server says to the client's requests.
 func (f *Frontend) answer(answers conversation.Answers, seen *backend.Seen) {
 	l := f.lease
-	l.countAnswer(answers)
-	if seen.SyntaxError {
-		l.usage.HideText()
-	}
+	l.CountAnswer(answers, seen)
 	if f.loss != nil {
 		f.answerToReplay(answers)
 	}
-	l.journal.Answered(answers)
-	if l.standby.isActive && len(answers) > 0 {
-		l.noteStandbyAnswer(seen)
+	if seen.Channels == backend.Listened && f.Mode != shared.Session {
+		f.noteListen()
 	}
-
-	// Other sessions must learn of a change before this client can hear of its commit and tell them.
-	if l.answerMayConcernDDL(seen) {
-		l.noteDDLAnswers(seen)
-	}
-	if seen.ChangedLogins || l.logins.isCarriedOut {
-		l.noteLoginChanges(seen)
-	}
-
-	hasChannels := seen.Channels != 0 || f.listening != nil
-	if hasChannels && f.mode != Session {
-		f.listening = f.listening.answered(l, seen)
-	}
-	if f.session.reset != nil {
-		answers = f.session.reset.hideAddedAnswers(answers)
-	}
-	if f.listening != nil {
-		answers = f.listening.withholdReady(answers, l.backend.Conversation().Idle() && seen.Ready > 0)
-	}
+	answers = l.PassAnswers(answers, seen)
 	if len(answers) > 0 {
 		f.midAnswer = answers[len(answers)-1].IsUnfinished
 	}
 	for run := range answers.Runs() {
-		f.stats.Sent += uint64(len(run))
-		f.conn.Write(run)
+		f.Stats.Sent += uint64(len(run))
+		f.Conn.Write(run)
 	}
 
-	l.noteSessionAnswers(seen)
-	l.awaitsAnswers = l.awaitsAnswers && l.stillAwaitsAnswers()
 	f.afterAnswer(seen)
+}
+
+func (f *Frontend) answerToReusedParse(answers conversation.Answers, seen *backend.Seen) {
+	answers, mustRetry := f.lease.reuse.Answer(answers, seen)
+	switch {
+	case mustRetry:
+		f.retry(outdatedParse, pool.Clean)
+	case answers != nil || seen.SuccessWithheld:
+		f.answer(answers, seen)
+	}
 }
 
 // afterAnswer goes on when the client has been sent a part of its answers.
@@ -110,8 +86,8 @@ func (f *Frontend) afterAnswer(seen *backend.Seen) {
 	case seen.Ready > 0:
 		f.requestsAnswered(seen.Ready)
 	}
-	if tracker := l.backend.Conversation(); tracker.NeedsSync() && tracker.Answered() { // the client is idle inside its batch
-		f.requested = f.now()
+	if server := l.Server; server.NeedsSync() && server.Answered() { // the client is idle inside its batch
+		f.requested = f.Now()
 		l.timeout.hasCancelled = false
 	}
 	if f.loss.is(guarded) {
@@ -126,73 +102,37 @@ func (f *Frontend) afterAnswer(seen *backend.Seen) {
 const unreadLimit = 2 * time.Second
 
 func (f *Frontend) hasNoReaderForRows() bool {
-	return eventloop.Spent(f.conn) && f.now().Sub(f.requested) > unreadLimit
-}
-
-// noteSessionAnswers notes what a chunk of answers says about the client's session.
-func (l *lease) noteSessionAnswers(seen *backend.Seen) {
-	session := l.session
-	if seen.StatementsDropped && session.names != nil {
-		session.names.Cleared()
-	}
-	if session.changes != nil {
-		session.changes.Answered(seen.Set, l.backend.Conversation().AtRest())
-	}
-	if l.receipts != nil {
-		l.noteAnswersForReceipts(seen)
-	}
-	if seen.ParamsChanged {
-		session.Params = l.backend.Params()
-		l.journal.NoteParameter()
-	}
-}
-
-// stillAwaitsAnswers reports whether a message that waits for answers must go on waiting.
-func (l *lease) stillAwaitsAnswers() bool {
-	if l.session.reset.holdsBack(l.backend) || l.awaitsHiddenReset() {
-		return true
-	}
-	names, statements, tracker := l.session.names, l.backend.Statements(), l.backend.Conversation()
-	// No answer would help if the tracker has lost track, and none will come while the server waits for COPY data.
-	if names == nil || tracker.HasLostTrack() || tracker.CopyingIn() {
-		return false
-	}
-	return statements.Asked() || names.Unsure(statements) || names.UnnamedUnsure(statements)
+	return eventloop.Spent(f.Conn) && f.Now().Sub(f.requested) > unreadLimit
 }
 
 // requestsAnswered is called for n ReadyForQuery messages. It counts the requests, and the transaction if that is over.
 func (f *Frontend) requestsAnswered(n int) {
-	l, now := f.lease, f.now()
+	l, now := f.lease, f.Now()
 	took := now.Sub(f.requested)
-	f.stats.Queries += uint64(n)
-	f.stats.QueryTime += took
-	f.stats.Query.Observe(took)
+	f.Stats.Queries += uint64(n)
+	f.Stats.QueryTime += took
+	f.Stats.Query.Observe(took)
 	f.requested = now
-	f.session.inspectionFailed = false
+	f.session.InspectionFailed = false
 	l.timeout.hasCancelled = false
 	l.timeout.flushSent = false
-	if l.backend.Conversation().AtRest() {
-		l.forgetCommits()
+	if l.Server.AtRest() {
+		l.ForgetCommits()
 	}
 
-	switch status := l.backend.Conversation().Status(); {
+	switch status := l.Server.Status(); {
 	case status == wire.TxIdle && l.timesTransaction:
 		f.countTransaction(now.Sub(f.txBegan))
 		f.txBegan = now
 		l.waited = 0
 		l.timesTransaction = l.outlastsTransaction()
-	case status != wire.TxIdle && f.mode == Statement && !f.loss.is(guarded):
+	case status != wire.TxIdle && f.Mode == shared.Statement && !f.loss.is(guarded):
 		f.fail(pgerr.StatementMode())
 	}
 }
 
-// outlastsTransaction reports whether the lease may go on when the present transaction is over.
-func (l *lease) outlastsTransaction() bool {
-	return l.session.keepsConnection() || l.sequence.isWanted() || l.awaitsBindOfLongUnnamed()
-}
-
-func (c *client) countTransaction(took time.Duration) {
-	c.stats.Transactions++
-	c.stats.TransactionTime += took
-	c.stats.Transaction.Observe(took)
+func (f *Frontend) countTransaction(took time.Duration) {
+	f.Stats.Transactions++
+	f.Stats.TransactionTime += took
+	f.Stats.Transaction.Observe(took)
 }

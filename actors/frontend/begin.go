@@ -2,8 +2,11 @@ package frontend
 
 import (
 	"fencepost/actors/backend"
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
+	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
-	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/internal/request"
@@ -12,64 +15,67 @@ import (
 )
 
 // With defer_begin, Fencepost answers a plain BEGIN itself. The client is then inside a transaction without a server connection
-// (Frontend.deferredBegin), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK, no
+// (Frontend.opening), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK, no
 // server ever hears of the transaction (docs/dev/decisions/0066-deferred-begin.md).
+
+// opening is what opens a client's transaction on its next connection, while no server has that transaction.
+type opening struct {
+	begin backend.Begin
+	// moved takes the place of the BEGIN for a READ ONLY transaction that has left its standby (move.go).
+	moved *standby.MovedTransaction
+}
+
+// deferredBegins are the openings of a plain BEGIN. There is none for backend.NoBegin.
+var deferredBegins = [...]*opening{backend.QueryBegin: {begin: backend.QueryBegin}, backend.PortalBegin: {begin: backend.PortalBegin}}
 
 // usesDeferredBegin reports whether defer_begin is on, or was on when the client's open transaction began.
 func (f *Frontend) usesDeferredBegin() bool {
-	return f.route.DeferBegin || f.deferredBegin != backend.NoBegin
+	return f.Route.DeferBegin || f.opening != nil
 }
 
 // answerWithoutServer answers an idle client's request p if that begins a transaction, or ends one in which nothing has run. It reports
 // whether it has.
 func (f *Frontend) answerWithoutServer(p []byte) bool {
-	// A client that listens must get no notifications inside a transaction, and a startupReset must see every message.
-	if f.mode != Transaction || f.listening != nil || f.session.reset != nil {
+	// A client that listens must get no notifications inside a transaction, and a Redirection must see every message.
+	if f.Mode != shared.Transaction || f.listening != nil || f.reset != nil {
 		return false
 	}
-	bare, isBare := f.sessions.reader.ReadBare(p, f.session.prepared())
-	if !isBare || !f.route.allowsBare(bare, len(p)) {
+	bare, isBare := f.Reader.ReadBare(p, f.session.Prepared())
+	if !isBare || !allowsBare(f.Route, bare, len(p)) {
 		return false
 	}
 	begins := bare.Kind == sqltext.Begin
-	inTransaction := f.deferredBegin != backend.NoBegin
+	inTransaction := f.opening != nil
 	if begins == inTransaction { // the server has a warning for those
 		return false
 	}
 
-	now := f.now()
+	now := f.Now()
 	switch {
 	case !begins:
-		if f.moved != nil && f.moved.status == wire.TxFailed {
+		if moved := f.opening.moved; moved != nil && moved.Status == wire.TxFailed {
 			bare.Tag = "ROLLBACK"
 		}
-		f.endMove(f.session.Told)
-		f.deferredBegin = backend.NoBegin
+		f.endOpening(f.session.Told)
 		f.countTransaction(now.Sub(f.txBegan))
 	case bare.IsExtended:
-		f.deferredBegin = backend.PortalBegin
+		f.opening = deferredBegins[backend.PortalBegin]
 	default:
-		f.deferredBegin = backend.QueryBegin
+		f.opening = deferredBegins[backend.QueryBegin]
 	}
 	f.txBegan = now
 	f.requested = now
-	f.sessions.scratch = appendBareAnswer(f.sessions.scratch[:0], bare)
-	f.noteBare(bare, p, f.sessions.scratch)
-	f.conn.Stash(nil)
-	f.conn.Write(f.sessions.scratch)
+	f.Scratch = appendBareAnswer(f.Scratch[:0], bare)
+	f.noteBare(bare, p, f.Scratch)
+	f.Conn.Stash(nil)
+	f.Conn.Write(f.Scratch)
 	return true
-}
-
-// allowsBare reports false for a request that the relay would refuse.
-func (r *Route) allowsBare(bare request.Bare, length int) bool {
-	isTooLong := r.MaxPacket > 0 && length > r.MaxPacket
-	return !isTooLong && (bare.IsExtended || !r.NoSimple)
 }
 
 // appendBareAnswer appends what a server says to such a request.
 func appendBareAnswer(out []byte, bare request.Bare) []byte {
 	if bare.ParsedText != nil {
-		out = append(out, parseComplete...)
+		out = append(out, client.ParseComplete...)
 	}
 	if bare.IsExtended {
 		out = append(out, wire.MsgBindComplete, 0, 0, 0, 4)
@@ -88,47 +94,47 @@ func appendBareAnswer(out []byte, bare request.Bare) []byte {
 func (f *Frontend) noteBare(bare request.Bare, sent, answer []byte) {
 	switch {
 	case bare.ParsedText != nil:
-		f.session.statements(f.place).DefineUnnamed(bare.ParsedText)
-		f.stats.Parses++
+		f.session.Statements(f.Place).DefineUnnamed(bare.ParsedText)
+		f.Stats.Parses++
 	case !bare.IsExtended:
-		f.session.dropUnnamed()
+		f.session.DropUnnamed()
 	}
 	if bare.IsExtended {
-		f.stats.Binds++
+		f.Stats.Binds++
 	}
-	f.stats.Queries++
-	f.stats.Query.Observe(0)
-	f.stats.Received += uint64(len(sent))
-	f.stats.Sent += uint64(len(answer))
-	f.sessions.usage.countAnsweredHere(&f.client, &f.session, sent, answer)
+	f.Stats.Queries++
+	f.Stats.Query.Observe(0)
+	f.Stats.Received += uint64(len(sent))
+	f.Stats.Sent += uint64(len(answer))
+	f.Counts.CountAnsweredHere(&f.Client, &f.session, sent, answer)
 }
 
 // sendDeferredBegin sees to it that the server is inside the transaction before it runs the client's request. It reports false if that
 // takes a round trip, after which activate is called again.
 func (f *Frontend) sendDeferredBegin() bool {
 	l := f.lease
-	b := l.backend
-	if !l.inTransaction() {
+	b := l.Backend
+	if !l.InTransaction() {
 		first := f.precedableRequest()
 		if first == nil {
-			f.ask(&ownQuery{purpose: beforeRequest, messages: f.deferredBegin.AsRequest(), limit: maxAnswers, then: (*Frontend).beginAnswered})
+			f.ask(relay.OwnMessages(relay.BeforeRequest, f.opening.begin.AsRequest()), (*Frontend).beginAnswered)
 			return false
 		}
-		if !b.HasPrelude() { // beforeFirstRequest would do the same, but will take the BEGIN for a prelude
+		if !b.HasPrelude() { // BeforeFirstRequest would do the same, but will take the BEGIN for a prelude
 			f.session.Reports = b.Reports()
 		}
-		b.PrecedeWithBegin(f.deferredBegin, first, f.session.Told)
+		b.PrecedeWithBegin(f.opening.begin, first, f.session.Told)
 	}
-	l.journal.BeginDeferred(&f.route.Failover)
+	l.Journal.BeginDeferred(&f.Route.Failover)
 	if l.receipts != nil {
-		l.receipts.Query(outcome.Statement{Class: outcome.Begin}, nil)
+		l.receipts.NoteDeferredBegin()
 	}
-	f.deferredBegin = backend.NoBegin
+	f.opening = nil
 	return true
 }
 
 func (f *Frontend) beginAnswered(answers []byte) {
-	if e := firstError(answers); e != nil {
+	if e := relay.FirstError(answers); e != nil {
 		f.giveBack(pool.Dirty)
 		f.refuse(e)
 		return
@@ -139,8 +145,13 @@ func (f *Frontend) beginAnswered(answers []byte) {
 // failDeferredTransaction is for a client whose first request in such a transaction gets no server. As after any error in a
 // transaction, the client must roll back.
 func (f *Frontend) failDeferredTransaction(e *pgerr.Error) {
-	f.endMove(f.session.Told)
-	f.deferredBegin = backend.NoBegin
-	f.loss = &loss{client: &f.client, outcome: replay.RolledBack, isRecorded: true} // no server was lost, so there is nothing to record
+	f.endOpening(f.session.Told)
+	f.loss = &loss{Client: &f.Client, outcome: replay.RolledBack, isRecorded: true} // no server was lost, so there is nothing to record
 	f.failTransaction(e)
+}
+
+// allowsBare reports false for a request that the relay would refuse.
+func allowsBare(r *shared.Route, bare request.Bare, length int) bool {
+	isTooLong := r.MaxPacket > 0 && length > r.MaxPacket
+	return !isTooLong && (bare.IsExtended || !r.NoSimple)
 }

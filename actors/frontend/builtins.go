@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/internal/outcome"
 	"fencepost/internal/replay"
@@ -16,18 +17,18 @@ import (
 // builtinsOfTransaction returns nil unless the client's present transaction has used only built-in functions that cannot write.
 func (f *Frontend) builtinsOfTransaction() *replay.Builtins {
 	l := f.lease
-	sent, isKept := l.journal.Transaction()
-	if !isKept || l.backend.Conversation().HasLostTrack() {
+	sent, isKept := l.Journal.Transaction()
+	if !isKept || l.Server.HasLostTrack() {
 		return nil
 	}
 	builtins := replay.FindBuiltins(sent, f.preparedText)
 	if builtins == nil {
 		return nil
 	}
-	if l.inTransaction() {
+	if l.InTransaction() {
 		builtins.Outcome = replay.RolledBack
 	}
-	if known := l.catalogWatch().Known(f.timeOf(f.txBegan)); known != nil {
+	if known := l.CatalogWatch().Known(f.TimeOf(f.txBegan)); known != nil {
 		builtins.AreUnique = !known.HasAnyOf(builtins.Names)
 	}
 	return builtins
@@ -35,31 +36,29 @@ func (f *Frontend) builtinsOfTransaction() *replay.Builtins {
 
 func (f *Frontend) preparedText(name []byte) []byte {
 	switch {
-	case f.mode == Session:
-		return f.session.builtinStatements.Text(name)
-	case f.session.names == nil:
+	case f.Mode == shared.Session:
+		return f.session.BuiltinStatements.Text(name)
+	case f.session.Names == nil:
 		return nil
 	}
-	return f.session.names.AppendText(nil, name)
+	return f.session.Names.AppendText(nil, name)
 }
 
 // mustCheckNames reports whether the client's error waits for a server's word about the names in its request.
 func (f *Frontend) mustCheckNames(lost *loss, facts replay.Loss, decision replay.Decision) bool {
 	builtins := lost.request.Builtins
 	dependsOnNames := decision.Outcome == replay.Unknown && builtins != nil && len(builtins.Names) > 0
-	canWait := !facts.Ending && !f.midAnswer && f.scanner.AtBoundary() && !f.replicates()
+	canWait := !facts.Ending && !f.midAnswer && f.scanner.AtBoundary() && !f.Replicates()
 	return dependsOnNames && canWait && decision.Action != replay.Prove // a proof checks more than the names
 }
 
 // checkNames ends the lease, and waits for a connection on which to check the names. Whatever comes of that, the request fails.
 func (f *Frontend) checkNames(lost *loss, decision replay.Decision) {
 	l := f.lease
-	sent, _ := l.journal.Request()
-	f.rewind(sent)
-	l.beforeCheckin()
+	l.BeforeCheckin()
 	lost.postponed = &decision
-	f.session.pins = 0           // what they stood for is gone, and the decision ends the session
-	f.checkout.Target = lane.Any // a standby knows the names too, so the client need not wait for a failover
+	f.session.Pins = 0          // what they stood for is gone, and the decision ends the session
+	f.attempt.Target = lane.Any // a standby knows the names too, so the client need not wait for a failover
 	f.replayRequest(lost, recovery.Plan{Names: lost.request.Builtins.Names})
 }
 
@@ -76,15 +75,15 @@ const lastChance = time.Second
 
 // checkNamesWithoutPrimary sends the refused checkout again, for a standby.
 func (f *Frontend) checkNamesWithoutPrimary() {
-	lost, c := f.loss, f.checkout
+	lost, c := f.loss, f.attempt
 	lost.stopRecovery()
 	lost.postponed = &replay.Decision{Action: replay.FailStatement, Reason: replay.NoServer}
 	f.req++
 	c.Req = f.req
 	c.Target = lane.Any
-	c.Enqueued = f.loop.Now()
+	c.Enqueued = f.Loop.Now()
 	c.Deadline = c.Enqueued.Add(lastChance)
-	f.root.Send(f.lane, &c.Checkout)
+	f.Root.Send(f.lane, &c.Checkout)
 	f.spawnRecovery(recovery.Plan{Names: lost.request.Builtins.Names})
 }
 
@@ -105,6 +104,6 @@ func (l *loss) ruleOutWrites(reason replay.Reason) {
 	}
 	l.outcome = builtins.Outcome
 	if l.commit != nil {
-		l.commit.result = outcome.NotCommitted
+		l.commit.Result = outcome.NotCommitted
 	}
 }

@@ -2,7 +2,9 @@ package frontend
 
 import (
 	"fencepost/actors/backend"
+	"fencepost/actors/frontend/cancelkey"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/catalog"
@@ -12,35 +14,35 @@ import (
 )
 
 // cancelQuery carries out a client's cancel request. It cancels what the client runs or waits for. An idle client has nothing to cancel.
-func (f *Frontend) cancelQuery(m *CancelQuery) {
+func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 	switch {
 	case f.awaitsBarrier():
-		f.stats.QueueCancels++
-		f.beginMove(f.lease.conditionWithoutInspection(), true)
+		f.Stats.QueueCancels++
+		f.beginMove(f.lease.ConditionWithoutInspection(), true)
 	case f.holdsAnswer():
 		f.cancelHeldAnswer()
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
-			f.root.Send(f.lane, &lane.CancelLease{Backend: f.lease.backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
+			f.Root.Send(f.lane, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
 			return // the backend calls Done
 		}
 	case f.phase == phase.Waiting: // the request is still in the pool's queue
-		f.traceWait(f.requested, nil, pgerr.Canceled())
-		f.stats.QueueCancels++
+		f.TraceWait(f.requested, nil, pgerr.Canceled())
+		f.Stats.QueueCancels++
 		f.takeBack(pgerr.Canceled())
-	case f.ownQuery.isFor(beforeRequest):
+	case f.ownQuery.isFor(relay.BeforeRequest):
 		// The request waits for a query of Fencepost's own, such as the one that applies the client's settings. Nobody will read that
 		// query's answers, so the state of the connection is unknown, and it must be reset before its next use.
-		f.stats.QueueCancels++
-		f.lease.leftovers.NeedsReset = true
+		f.Stats.QueueCancels++
+		f.lease.Leftovers.NeedsReset = true
 		f.giveBack(pool.Dirty)
 		f.refuse(pgerr.Canceled())
 	case f.loss.is(recovering): // the request's connection was lost, and it has not been repeated on another yet
 		f.refuse(pgerr.Canceled())
-	case f.ownQuery.isFor(forReplay):
+	case f.ownQuery.isFor(relay.ForReplay):
 		// A repeated read has run to its end, and only its transaction is being closed. The cancel comes too late, as it may on a server.
-	case f.stats != nil: // the client has logged in
-		f.stats.IdleCancels++
+	case f.Stats != nil: // the client has logged in
+		f.Stats.IdleCancels++
 	}
 	m.Done()
 }
@@ -48,9 +50,9 @@ func (f *Frontend) cancelQuery(m *CancelQuery) {
 // noteCancel notes that the present request is to be cancelled, so that it is not repeated if the connection is lost. It reports
 // false if the server has nothing to cancel.
 func (l *lease) noteCancel() bool {
-	l.journal.NoteCancel()
-	if l.backend.Conversation().Outstanding() == 0 {
-		l.stats.IdleCancels++
+	l.Journal.NoteCancel()
+	if l.Server.Outstanding() == 0 {
+		l.Stats.IdleCancels++
 		return false
 	}
 	return true
@@ -67,10 +69,10 @@ func (f *Frontend) interrupt() {
 		return
 	}
 	l := f.lease
-	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
+	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.Self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
 	if l.noteCancel() {
 		l.timeout.cancelIsUnderWay = true
-		f.root.Send(f.lane, &lane.InterruptLease{Backend: l.backend, Interrupt: interrupt})
+		f.Root.Send(f.lane, &lane.InterruptLease{Backend: l.Backend, Interrupt: interrupt})
 	}
 }
 
@@ -79,11 +81,11 @@ func (f *Frontend) interrupted(m *backend.Interrupted) {
 	l := f.lease
 	switch {
 	case l == nil || l.number != m.Lease: // the request has ended, and its lease too
-	case m.Spared && f.phase == phase.Active && !l.backend.Conversation().Answered():
+	case m.Spared && f.phase == phase.Active && !l.Server.Answered():
 		// No cancel was sent, because the request may be waiting in its commit. The client must not wait beyond its time limit, and
 		// cannot be told that the request has failed. So its session ends with an error that says that the outcome is unknown.
 		f.kill(pgerr.CommitWaits())
-	case l.backend.Spoiled(): // the cancel may yet arrive at any time, and hit another request
+	case l.Backend.Spoiled(): // the cancel may yet arrive at any time, and hit another request
 		f.kill(pgerr.QueryNotCanceled())
 	default:
 		l.timeout.cancelIsUnderWay = false
@@ -97,7 +99,7 @@ func (f *Frontend) mayHaveCommitted() bool {
 	if f.phase != phase.Active || f.lease == nil {
 		return false
 	}
-	if f.lease.backend.Conversation().Answered() || f.loss.is(guarded) {
+	if f.lease.Server.Answered() || f.loss.is(guarded) {
 		return false
 	}
 	facts, _ := f.factsOfLoss()
@@ -111,23 +113,23 @@ func (f *Frontend) unansweredAccess() catalog.Access {
 	l := f.lease
 	sent := l.UnansweredRequest()
 	// Inside a transaction, a request can commit earlier writes, or execute a portal whose text is no longer known.
-	if len(sent) == 0 || l.inTransaction() {
+	if len(sent) == 0 || l.InTransaction() {
 		return catalog.MayWrite
 	}
-	watch := l.catalogWatch()
-	isCurrent := watch.Known(f.timeOf(f.requested)) != nil
+	watch := l.CatalogWatch()
+	isCurrent := watch.Known(f.TimeOf(f.requested)) != nil
 	// After a Parse, a statement's name may stand for another text than it did when it was bound.
 	namesAreReliable := !request.HasParse(sent)
 
 	judge := watch.Last().JudgeAccess(isCurrent)
 	for len(sent) > 0 {
-		r := l.readRequest(sent)
+		r := l.ReadRequest(sent)
 		if !r.IsRegular() {
 			return catalog.MayWrite
 		}
 		for i := range r.Statements {
 			statement := &r.Statements[i]
-			text := f.sessions.reader.StatementText(statement)
+			text := f.Reader.StatementText(statement)
 			wasFoundByName := statement.Text == nil
 			if len(text) == 0 || (wasFoundByName && !namesAreReliable) {
 				return catalog.MayWrite

@@ -10,6 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/internal/eventloop"
@@ -53,7 +54,7 @@ type crowds struct {
 	watches bool
 
 	round    uint64 // of the census
-	began    moment
+	began    client.Moment
 	missing  int // loops that have not answered
 	counted  census
 	limit    eventloop.Timer
@@ -83,18 +84,18 @@ func (s *Sessions) beginWatchingWaits() {
 
 func (s *Sessions) reportWaits() {
 	s.crowds.watches = false
-	now, longest := s.place.now(), map[lane.PoolKey]time.Duration{}
+	now, longest := s.place.Now(), map[lane.PoolKey]time.Duration{}
 	for f := s.first; f != nil; f = f.next {
 		if f.phase != phase.Waiting {
 			continue
 		}
 		s.watchWaits()
-		if pool, waited := f.route.Pool.Shared(), now.Sub(f.requested); waited >= LongWait {
+		if pool, waited := f.Route.Pool.Shared(), now.Sub(f.requested); waited >= LongWait {
 			longest[pool] = max(longest[pool], waited)
 		}
 	}
 	if len(longest) > 0 {
-		s.place.root.Send(s.Deps.Admin, &Crowded{Longest: longest})
+		s.place.Root.Send(s.Deps.Admin, &Crowded{Longest: longest})
 	}
 }
 
@@ -103,8 +104,8 @@ func (s *Sessions) explain(f *Frontend, m *lane.Refused) bool {
 	if !m.Err.PoolFull() || s.Deps.Sessions == nil {
 		return false
 	}
-	c, now := &s.crowds, s.place.now()
-	c.refusals = append(c.refusals, delayed{f.self, f.route.Pool.Shared(), now.Sub(f.requested), *m})
+	c, now := &s.crowds, s.place.Now()
+	c.refusals = append(c.refusals, delayed{f.Self, f.Route.Pool.Shared(), now.Sub(f.requested), *m})
 	switch {
 	case c.missing > 0:
 	case now.Sub(c.began) < censusLimit:
@@ -114,7 +115,7 @@ func (s *Sessions) explain(f *Frontend, m *lane.Refused) bool {
 		c.began, c.missing, c.counted = now, len(s.Deps.Sessions), census{}
 		s.Loop.SetTimer(&c.limit, censusLimit)
 		for _, pid := range s.Deps.Sessions {
-			s.place.root.Send(pid, &countHolders{round: c.round, from: s.parent.Self()})
+			s.place.Root.Send(pid, &countHolders{round: c.round, from: s.parent.Self()})
 		}
 	}
 	return true
@@ -124,10 +125,10 @@ func (s *Sessions) countHolders(m *countHolders) {
 	counted := census{}
 	for f := s.first; f != nil; f = f.next {
 		if f.lease != nil {
-			counted.add(f.route.Pool.Shared(), s.holderState(f), 1)
+			counted.add(f.Route.Pool.Shared(), s.holderState(f), 1)
 		}
 	}
-	s.place.root.Send(m.from, &holdersCounted{round: m.round, counted: counted})
+	s.place.Root.Send(m.from, &holdersCounted{round: m.round, counted: counted})
 }
 
 func (s *Sessions) holdersCounted(m *holdersCounted) {
@@ -157,7 +158,7 @@ func (s *Sessions) endCensus() {
 	for _, d := range c.refusals {
 		longest[d.pool] = max(longest[d.pool], d.waited)
 	}
-	s.place.root.Send(s.Deps.Admin, &Crowded{Longest: longest})
+	s.place.Root.Send(s.Deps.Admin, &Crowded{Longest: longest})
 	s.refuseDelayed()
 }
 
@@ -167,7 +168,7 @@ func (s *Sessions) refuseDelayed() {
 		if states := c.counted[d.pool]; states != nil {
 			d.refusal.Err = d.refusal.Err.WithHolders(states.String(), states[Pinned] > 0, states[IdleWithoutSync] > 0)
 		}
-		s.place.root.Send(d.to, &explained{d.refusal})
+		s.place.Root.Send(d.to, &explained{d.refusal})
 	}
 	c.refusals = nil
 }

@@ -4,22 +4,23 @@ import (
 	"net/netip"
 	"time"
 
+	"fencepost/actors/frontend/console"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 )
 
 // row describes the session for SHOW CLIENTS.
 func (f *Frontend) row() ClientRow {
-	r := ClientRow{ID: f.id, User: f.user, Database: f.database, State: f.phase.State(), Connected: f.timeOf(f.connected), Requested: f.timeOf(f.requested), PID: f.key.pid}
-	if f.conn != nil && f.phase != phase.Ended {
-		r.Remote, r.Local = f.conn.RemoteAddr(), f.conn.LocalAddr()
-		r.TLS = f.conn.TLS().String()
+	r := ClientRow{ID: f.ID, User: f.User, Database: f.Database, State: f.phase.State(), Connected: f.TimeOf(f.connected), Requested: f.TimeOf(f.requested), PID: f.key.Pid}
+	if f.Conn != nil && f.phase != phase.Ended {
+		r.Remote, r.Local = f.Conn.RemoteAddr(), f.Conn.LocalAddr()
+		r.TLS = f.Conn.TLS().String()
 	}
 	if f.phase == phase.Waiting {
-		r.Wait = f.now().Sub(f.requested)
+		r.Wait = f.Now().Sub(f.requested)
 	}
 	if f.lease != nil {
-		b := f.lease.backend
+		b := f.lease.Backend
 		r.Backend = b.ID()
 		if l := b.Login(); l != nil {
 			r.BackendPID = l.PID
@@ -28,13 +29,13 @@ func (f *Frontend) row() ClientRow {
 			r.State = "idle"
 		}
 	}
-	r.Pinned = f.session.pins.String()
+	r.Pinned = f.session.Pins.String()
 	if f.session.Params.Known() {
-		r.ApplicationName = f.deps.Names.Value(f.session.Params, "application_name")
+		r.ApplicationName = f.Deps.Names.Value(f.session.Params, "application_name")
 	}
-	if f.route != nil {
-		r.ServerUser = f.route.Pool.ServerUser
-		r.Replication = f.route.Pool.Replication
+	if f.Route != nil {
+		r.ServerUser = f.Route.Pool.ServerUser
+		r.Replication = f.Route.Pool.Replication
 	}
 	return r
 }
@@ -57,4 +58,13 @@ type ClientRow struct {
 	TLS             string            // version and cipher; "" for none
 	Pinned          string            // why it keeps its server connection between transactions; "" if it does not, and in session mode
 	Replication     *lane.Replication // nil for an ordinary client
+}
+
+// consoleRow describes a session of the console for SHOW CLIENTS.
+func consoleRow(c *console.Session) ClientRow {
+	r := ClientRow{Console: true, ID: c.ID, User: c.User, Database: c.Database, State: "ended", Connected: c.TimeOf(c.Connected), Requested: c.TimeOf(c.Requested), PID: c.Key.Pid}
+	if !c.Ended {
+		r.State, r.Remote, r.Local, r.TLS = "idle", c.Conn.RemoteAddr(), c.Conn.LocalAddr(), c.Conn.TLS().String()
+	}
+	return r
 }

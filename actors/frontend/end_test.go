@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 	"fencepost/test/kit/fakepg"
@@ -11,9 +12,9 @@ import (
 
 // Drivers report the last error before ReadyForQuery: an end right behind a lost COMMIT must not say that it is safe to retry.
 func TestEndBehindAnUnknownOutcome(t *testing.T) {
-	play(t, "shutdown", 1, Transaction, func(l *lost) {
+	play(t, "shutdown", 1, shared.Transaction, func(l *lost) {
 		l.on(0, func() {
-			l.f.route.Failover = replay.Policy{Enabled: true, MaxReconnect: time.Second, MaxBytes: 1 << 10}
+			l.f.Route.Failover = replay.Policy{Enabled: true, MaxReconnect: time.Second, MaxBytes: 1 << 10}
 		})
 		l.slow(fakepg.Faults{Slow: 1000, SlowBy: time.Second})
 		l.begin()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -15,11 +16,11 @@ import (
 
 // runGuarded sends the read when the guard is open. Whatever the client has sent after the read stays in the stash, out of the guard.
 func (f *Frontend) runGuarded() {
-	progress := &f.lease.replay
-	stashed, length := f.conn.Stashed(), f.loss.request.Len
-	progress.read = bytes.Clone(stashed[:length])
-	progress.unsent = progress.read
-	f.conn.Stash(stashed[length:])
+	progress := &f.lease.Replay
+	stashed, length := f.Conn.Stashed(), f.loss.request.Len
+	progress.Read = bytes.Clone(stashed[:length])
+	progress.Unsent = progress.Read
+	f.Conn.Stash(stashed[length:])
 	f.loss.moveTo(guarded)
 	f.enter(phase.Active)
 	f.lease.timesTransaction = true
@@ -31,7 +32,7 @@ func (f *Frontend) hideGuard(answers conversation.Answers) {
 	for i := range answers {
 		switch a := &answers[i]; {
 		case a.Type == wire.MsgReadyForQuery:
-			*a = conversation.Whole(readyIdle)
+			*a = conversation.Whole(relay.ReadyIdle)
 			f.loss.survived()
 		case isRefusedWrite(a):
 			f.loss.outcome = replay.Unknown // the first run had no guard, so it may have written
@@ -47,15 +48,15 @@ func isRefusedWrite(a *conversation.Answer) bool {
 // closeGuard rolls the guard back when the client has its answer.
 func (f *Frontend) closeGuard() {
 	f.loss.moveTo(closingGuard)
-	f.ask(ownSQL(forReplay, "ROLLBACK", (*Frontend).guardClosed))
+	f.ask(relay.OwnSQL(relay.ForReplay, "ROLLBACK"), (*Frontend).guardClosed)
 }
 
 func (f *Frontend) guardClosed([]byte) {
-	if f.lease.inTransaction() { // a cancel that came too late for the read has hit the ROLLBACK
+	if f.lease.InTransaction() { // a cancel that came too late for the read has hit the ROLLBACK
 		f.dropConnection()
 		return
 	}
-	f.lease.replay = replayProgress{}
+	f.lease.Replay = relay.ReplayProgress{}
 	f.loss = nil
 	f.resume()
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/internal/wire"
@@ -47,16 +48,16 @@ type HolderRow struct {
 
 // holderState is that of a session with a backend.
 func (*Sessions) holderState(f *Frontend) HolderState {
-	switch t := f.lease.backend.Conversation(); {
-	case f.route.Pool.Replication != nil:
+	switch t := f.lease.Server; {
+	case f.Route.Pool.Replication != nil:
 		return Replicating
-	case f.conn.Queued() > 0:
+	case f.Conn.Queued() > 0:
 		return Sending
-	case f.phase != phase.Active, f.lease.backend.Queued() > 0:
+	case f.phase != phase.Active, f.lease.Backend.Queued() > 0:
 		return Active
-	case t.CopyingIn(), t.Answered() && (!f.scanner.AtBoundary() || len(f.conn.Stashed()) > 0):
+	case t.CopyingIn(), t.Answered() && (!f.scanner.AtBoundary() || len(f.Conn.Stashed()) > 0):
 		return Receiving
-	case f.lease.onlyAwaitsRestOfLongParse(), t.Idle() && f.lease.awaitsBindOfLongUnnamed():
+	case f.lease.OnlyAwaitsRestOfLongParse(), t.Idle() && f.lease.AwaitsBindOfLongUnnamed():
 		return Receiving
 	case t.HasLostTrack(): // nobody knows what the server owes
 		return Pinned
@@ -68,24 +69,24 @@ func (*Sessions) holderState(f *Frontend) HolderState {
 		return IdleInAborted
 	case t.NeedsSync():
 		return IdleWithoutSync
-	case f.lease.sequence.isWanted():
+	case f.lease.sequence.IsWanted():
 		return IdleAfterDraw
-	case f.session.inSessionMode:
+	case f.session.InSessionMode:
 		return IdleInSession
 	}
 	return Pinned
 }
 
 func (s *Sessions) holders() (rows []HolderRow) {
-	now := s.place.now()
+	now := s.place.Now()
 	for f := s.first; f != nil; f = f.next {
 		if f.lease == nil {
 			continue
 		}
-		b, usage := f.lease.backend, f.lease.usage
-		r := HolderRow{Pool: f.route.Pool.Shared(), Client: f.id, User: f.user, Application: s.Deps.Names.Value(f.session.Params, applicationName),
-			Remote: f.conn.RemoteAddr(), State: s.holderState(f), Pins: f.session.pins.String(), Session: f.session.inSessionMode,
-			Held: now.Sub(moment(usage.Began)), Host: b.Host(), Query: usage.Query()}
+		b, usage := f.lease.Backend, f.lease.Usage
+		r := HolderRow{Pool: f.Route.Pool.Shared(), Client: f.ID, User: f.User, Application: s.Deps.Names.Value(f.session.Params, client.ApplicationName),
+			Remote: f.Conn.RemoteAddr(), State: s.holderState(f), Pins: f.session.Pins.String(), Session: f.session.InSessionMode,
+			Held: now.Sub(client.Moment(usage.Began)), Host: b.Host(), Query: usage.Query()}
 		r.InState = min(now.Sub(f.requested), r.Held)
 		if !b.Conversation().Idle() {
 			r.InTransaction = min(now.Sub(f.txBegan), r.Held)
@@ -100,10 +101,10 @@ func (s *Sessions) holders() (rows []HolderRow) {
 
 // settleUsage books the time of the leases that are not over.
 func (s *Sessions) settleUsage() {
-	now := time.Duration(s.place.now())
+	now := time.Duration(s.place.Now())
 	for f := s.first; f != nil; f = f.next {
 		if f.lease != nil {
-			f.lease.usage.Settle(now)
+			f.lease.Usage.Settle(now)
 		}
 	}
 }

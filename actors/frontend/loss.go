@@ -7,12 +7,13 @@ import (
 
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/replay"
-	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
@@ -22,8 +23,8 @@ import (
 
 // ServerLost implements backend.Holder.
 func (f *Frontend) ServerLost(e *pgerr.Error) {
-	b := f.lease.backend
-	clientAwaitsOutcome := f.phase == phase.Active && !b.Farewell() || f.ownQuery.isFor(forReplay)
+	b := f.lease.Backend
+	clientAwaitsOutcome := f.phase == phase.Active && !b.Farewell() || f.ownQuery.isFor(relay.ForReplay)
 	switch {
 	case f.terminated && b.Conversation().HasLostTrack(): // the server has closed the connection for the client's Terminate
 		f.giveBack(pool.Broken)
@@ -47,10 +48,10 @@ func (f *Frontend) ServerLost(e *pgerr.Error) {
 // nothing more may pass in either direction. In the other cases the client may finish its transaction.
 func (f *Frontend) superseded(m *lane.Superseded) {
 	switch {
-	case f.lease == nil || f.lease.backend != m.Backend: // it was given back before the message arrived
+	case f.lease == nil || f.lease.Backend != m.Backend: // it was given back before the message arrived
 	case m.Obsolete:
 		f.drain(pgerr.DatabaseChanged(), false)
-	case f.reading == reads.Fresh && f.canLeaveStandbyNow(): // the client has not asked for this standby
+	case f.Reading == reads.Fresh && f.canLeaveStandbyNow(): // the client has not asked for this standby
 		f.fallBack(reads.Lost, pool.Broken)
 	case m.Closing && f.canMoveNow():
 		f.loseConnection("Its server, " + m.Why + ", is shutting down.")
@@ -67,21 +68,21 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 
 // canMoveNow reports whether this is an idle session of session mode that failover_replay_session_state lets move to another connection.
 func (f *Frontend) canMoveNow() bool {
-	isFollowed := f.session.inSessionMode && f.mode != Session
+	isFollowed := f.session.InSessionMode && f.Mode != shared.Session
 	isIdle := f.phase == phase.Active && f.isIdleOnConnection()
-	return isFollowed && isIdle && f.session.pins == 0
+	return isFollowed && isIdle && f.session.Pins == 0
 }
 
 // loseConnection ends the lease. why is a sentence for the client.
 func (f *Frontend) loseConnection(why string) {
 	l := f.lease
-	b := l.backend
+	b := l.Backend
 	b.AbandonExchange()
 	if l.endedForReplay() && f.yieldToReplay() {
 		return
 	}
 	switch {
-	case f.phase == phase.Asking && !f.ownQuery.isFor(forReplay):
+	case f.phase == phase.Asking && !f.ownQuery.isFor(relay.ForReplay):
 		f.lostDuringOwnQuery(why)
 	case f.canLeaveStandbyNow():
 		f.fallBack(cmp.Or(b.Refusal().Reason, reads.Lost), pool.Broken)
@@ -95,7 +96,7 @@ func (f *Frontend) loseConnection(why string) {
 			f.preludeFailed(pool.Broken)
 		case f.loss != nil && !f.loss.is(resent):
 			f.replacementLost()
-		case l.takesReceipts() && f.resolveLoss(why):
+		case f.resolveLoss(why):
 		default:
 			f.decideAboutLoss(why)
 		}
@@ -105,21 +106,21 @@ func (f *Frontend) loseConnection(why string) {
 // lostDuringOwnQuery is for a client that has no unanswered request at the server.
 func (f *Frontend) lostDuringOwnQuery(why string) {
 	l := f.lease
-	switch f.ownQuery.purpose {
-	case beforeRequest:
-		f.waitAgain()
-	case nothingAtStake:
+	switch f.ownQuery.Purpose {
+	case relay.BeforeRequest:
+		f.retry(unfitConnection, pool.Broken)
+	case relay.NothingAtStake:
 		f.dropConnection()
-	case channelHandover:
+	case relay.ChannelHandover:
 		f.giveBack(pool.Broken)
 		f.fail(pgerr.NotificationsMissed(errors.New(why)))
 	default:
-		if l.standby.leavesNoState() { // a read has left nothing that its client relies on
+		if l.standby.LeavesNoState() { // a read has left nothing that its client relies on
 			f.dropConnection()
 			return
 		}
-		lost := loss{client: &f.client, why: why, request: replay.Request{Kind: replay.Idle}, outcome: replay.NoWork}
-		if l.inTransaction() {
+		lost := loss{Client: &f.Client, why: why, request: replay.Request{Kind: replay.Idle}, outcome: replay.NoWork}
+		if l.InTransaction() {
 			lost.outcome = replay.RolledBack
 		}
 		f.giveBack(pool.Broken)
@@ -136,21 +137,22 @@ func (f *Frontend) decideAboutLoss(why string) {
 	if decision.Action == replay.FailBlock {
 		history = f.repeatableHistory(facts, unanswered)
 	}
-	if l.journal.ParameterReported() && history == nil {
+	if l.Journal.ParameterReported() && history == nil {
 		// No proof will show that the new value came from a reload, so it counts as state of the lost session.
 		facts.Stateful = true
 		decision = replay.Decide(facts)
 	}
 
 	f.loss = nil // this may be the loss of a request that was resent
-	lost := &loss{client: &f.client, why: why, request: unanswered, outcome: decision.Outcome}
+	lost := &loss{Client: &f.Client, why: why, request: unanswered, outcome: decision.Outcome}
 	lost.isRecoveryConflict = l.endedForReplay()
 	if f.mustCheckNames(lost, facts, decision) {
 		f.checkNames(lost, decision)
 		return
 	}
-	if decision.Action != replay.End {
-		sent, _ := l.journal.Request()
+	isSentAgain := decision.Action == replay.Prove || decision.Action == replay.Resend
+	if decision.Action != replay.End && !isSentAgain {
+		sent, _ := l.Journal.Request()
 		f.rewind(sent)
 	}
 	switch decision.Action {
@@ -168,7 +170,7 @@ func (f *Frontend) decideAboutLoss(why string) {
 	case replay.FailBlock:
 		f.loseTransaction(lost, history, decision.Reason)
 	case replay.Prove:
-		f.replayRequest(lost, recovery.Plan{Read: unanswered.Text, TrustedFunctions: f.route.Failover.Functions})
+		f.replayRequest(lost, recovery.Plan{Read: unanswered.Text, TrustedFunctions: f.Route.Failover.Functions})
 	case replay.Resend:
 		f.replayRequest(lost, recovery.Plan{})
 	}
@@ -189,62 +191,49 @@ func (f *Frontend) endForLoss(e *pgerr.Error, isIdleInTransaction bool) {
 func (f *Frontend) repeatableHistory(facts replay.Loss, unanswered replay.Request) *replay.History {
 	l := f.lease
 	switch {
-	case l.backend.BeginIsUnanswered(): // sent by itself, the BEGIN might have met the loss, and would have been sent again
-		return l.journal.HistoryOfDeferredBegin(unanswered)
-	case facts.Status == wire.TxOpen && f.route.Failover.Transactions:
-		return l.journal.History(unanswered, f.replayClient())
+	case l.Backend.BeginIsUnanswered(): // sent by itself, the BEGIN might have met the loss, and would have been sent again
+		return l.Journal.HistoryOfDeferredBegin(unanswered)
+	case facts.Status == wire.TxOpen && f.Route.Failover.Transactions:
+		return l.Journal.History(unanswered, f.replayClient())
 	}
 	return nil
 }
 
 func (f *Frontend) replayClient() replay.Client {
-	return replay.Client{Reader: f.sessions.reader, Prepared: f.session.prepared()}
+	return replay.Client{Reader: f.Reader, Prepared: f.session.Prepared()}
 }
 
 // factsOfLoss gathers what would be known if the connection were lost now.
 func (f *Frontend) factsOfLoss() (replay.Loss, replay.Request) {
 	l, session := f.lease, &f.session
-	journal, tracker := l.journal, l.backend.Conversation()
+	journal, server := l.Journal, l.Server
 	var unanswered replay.Request
 	if f.isBetweenRequests() {
-		journal.Begin(&f.route.Failover, l.inTransaction(), session.changes != nil) // its last request is over, and does not count
+		journal.Begin(&f.Route.Failover, l.InTransaction(), session.Changes != nil) // its last request is over, and does not count
 		unanswered.Kind = replay.Idle
 	} else if sent, kept := journal.Request(); kept && !journal.AnswerHasBegun() {
-		unanswered = f.replayClient().Classify(slices.Concat(sent, f.conn.Stashed()), len(sent))
+		unanswered = f.replayClient().Classify(slices.Concat(sent, f.Conn.Stashed()), len(sent))
 	}
 	_, kept := journal.Request()
-	if l.nothingRanBeforeLongParse() { // the request has had no effect, but it cannot be sent again
+	if l.NothingRanBeforeLongParse() { // the request has had no effect, but it cannot be sent again
 		unanswered = replay.Request{Kind: replay.Prepare}
 		kept = false
 	}
 	unanswered.Builtins = f.builtinsOfTransaction()
-	hasState := f.mode == Session || session.pins != 0 || journal.SessionChanged()
+	hasState := f.Mode == shared.Session || session.Pins != 0 || journal.SessionChanged()
 	// Statement mode ends a session whose request leaves a transaction open.
-	wouldBeRefused := f.mode == Statement && unanswered.Kind == replay.Opens
+	wouldBeRefused := f.Mode == shared.Statement && unanswered.Kind == replay.Opens
 	return replay.Loss{
 		Kind:        unanswered.Kind,
-		Status:      tracker.Status(),
-		Uncommitted: !l.commits.MayCommit() && !tracker.HasLostTrack(), // a tracker that has lost track cannot say what is answered
+		Status:      server.Status(),
+		Uncommitted: !l.Commits.MayCommit() && !server.HasLostTrack(), // a server that has lost track cannot say what is answered
 		Forwarded:   journal.AnswerHasBegun() || f.midAnswer,
 		TooLong:     !kept,
-		Stateful:    hasState || session.reset.isBusy(),
+		Stateful:    hasState || f.reset.IsBusy(),
 		Ending:      f.ending != nil || f.terminated || wouldBeRefused,
-		Disabled:    !f.route.Failover.Enabled,
+		Disabled:    !f.Route.Failover.Enabled,
 		Cancelled:   journal.Cancelled(),
 		Again:       f.loss != nil,
-		Unsent:      l.backend.Withheld() && f.loss == nil,
+		Unsent:      l.Backend.Withheld() && f.loss == nil,
 	}, unanswered
-}
-
-// forgetCommits is called when nothing that was sent so far can commit any more.
-func (l *lease) forgetCommits() { l.commits = request.CommitWatch{} }
-
-// rewind puts unanswered bytes back in front of the client's stash, and forgets what the session has noted about them.
-func (f *Frontend) rewind(sent []byte) {
-	f.conn.Stash(slices.Concat(sent, f.conn.Stashed()))
-	f.scanner.Reset()
-	f.session.changes = nil
-	if f.listening != nil {
-		f.listening.said = nil
-	}
 }

@@ -5,7 +5,10 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/receipts"
 	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -14,7 +17,7 @@ import (
 // loss is a session's way from the loss of a server connection back to ordinary work. Every loss is recorded exactly once, as survived
 // or as failed.
 type loss struct {
-	*client
+	*client.Client
 	state lossState
 	// why says how the connection was lost, as a sentence for the client.
 	why string
@@ -26,7 +29,7 @@ type loss struct {
 	isRecorded         bool
 
 	// commit is there if the request was to commit a transaction whose outcome can be resolved. obstacle is why that is not known yet.
-	commit   *lostCommit
+	commit   *receipts.LostCommit
 	obstacle string
 
 	// postponed is carried out once a server has checked the names of the request's Builtins. It is nil unless that is under way.
@@ -69,7 +72,7 @@ func (l *loss) moveTo(state lossState) {
 
 func (l *loss) stopRecovery() {
 	if l.recovery != nil {
-		l.root.Stop(l.recovery)
+		l.Root.Stop(l.recovery)
 		l.recovery = nil
 	}
 }
@@ -84,17 +87,17 @@ func (l *loss) failed(reason replay.Reason, detail string) *pgerr.Error {
 	if detail != "" {
 		why += " It was not replayed: " + detail + "."
 	}
-	if l.route.Failover.ResolvesCommits && l.outcome == replay.Unknown {
+	if l.Route.Failover.ResolvesCommits && l.outcome == replay.Unknown {
 		why += " Its outcome could not be resolved: " + outcome.NoID + "."
 	}
 	e := l.outcome.Tell(why)
 	switch {
 	case l.commit != nil:
 		detail = cmp.Or(detail, l.obstacle, "the wait for the outcome was interrupted")
-		if l.commit.result == outcome.NotCommitted {
+		if l.commit.Result == outcome.NotCommitted {
 			detail = ""
 		}
-		e = l.commit.tell(l.why, detail)
+		e = l.commit.Tell(l.why, detail)
 	case l.isRecoveryConflict:
 		e = pgerr.ConflictWithRecovery()
 	case reason == replay.Differs:
@@ -124,7 +127,7 @@ func (l *loss) record(reason replay.Reason, detail string, e *pgerr.Error) {
 		return
 	}
 	l.isRecorded = true
-	row := Failover{At: l.loop.Now(), Client: l.id, User: l.user, Database: l.database, Kind: l.request.Kind.String(), Reason: string(reason), Detail: detail}
+	row := shared.Failover{At: l.Loop.Now(), Client: l.ID, User: l.User, Database: l.Database, Kind: l.request.Kind.String(), Reason: string(reason), Detail: detail}
 	message := "failover survived"
 	switch {
 	case e != nil:
@@ -135,15 +138,15 @@ func (l *loss) record(reason replay.Reason, detail string, e *pgerr.Error) {
 	}
 	switch {
 	case l.commit != nil:
-		row.Outcome = l.commit.result.String()
-	case l.route.Failover.ResolvesCommits && row.Code == pgerr.TransactionOutcomeUnknown:
+		row.Outcome = l.commit.Result.String()
+	case l.Route.Failover.ResolvesCommits && row.Code == pgerr.TransactionOutcomeUnknown:
 		row.Outcome = outcome.Unknown.String()
 	}
-	l.deps.Failovers.AddFailover(row)
-	l.route.Spec.Shard.Stories.Loss(row.At, row.Code)
-	line := l.about(l.deps.Log.Info())
+	l.Deps.Failovers.AddFailover(row)
+	l.Route.Spec.Shard.Stories.Loss(row.At, row.Code)
+	line := l.About(l.Deps.Log.Info())
 	if row.Outcome != "" {
-		l.route.Spec.Shard.Stories.Commit(row.At, row.Outcome)
+		l.Route.Spec.Shard.Stories.Commit(row.At, row.Outcome)
 		line = line.Str("outcome", row.Outcome)
 	}
 	line.Str("kind", row.Kind).Str("reason", row.Reason).Str("detail", detail).Str("code", row.Code).Msg(message)

@@ -27,9 +27,9 @@ type repeatedParameters struct {
 // loseTransaction ends the lease of a lost transaction. history is nil if that cannot be repeated, and reason then says why.
 func (f *Frontend) loseTransaction(lost *loss, history *replay.History, reason replay.Reason) {
 	l := f.lease
-	lost.transaction.Failed = l.backend.Conversation().Status() == wire.TxFailed
-	lost.parameters = repeatedParameters{heard: l.backend.Reports(), areInDoubt: l.journal.ParameterReported()}
-	if l.backend.HasPrelude() { // the reports of a request with a prelude are held back until its end
+	lost.transaction.Failed = l.Server.Status() == wire.TxFailed
+	lost.parameters = repeatedParameters{heard: l.Backend.Reports(), areInDoubt: l.Journal.ParameterReported()}
+	if l.Backend.HasPrelude() { // the reports of a request with a prelude are held back until its end
 		lost.parameters.heard = f.session.Reports
 	}
 	f.giveBack(pool.Broken)
@@ -73,15 +73,15 @@ func (f *Frontend) answerInLostTransaction(m request.Message, p []byte) []byte {
 		lost.survived()
 	}
 
-	answer, e := lost.transaction.Answer(m, offlineStatements{&f.client, &f.session})
+	answer, e := lost.transaction.Answer(m, f.session.Offline(&f.Client))
 	if e != nil || answer == nil {
-		f.conn.Stash(p)
+		f.Conn.Stash(p)
 		if e != nil {
 			f.refuse(e)
 		}
 		return nil
 	}
-	f.conn.Write(answer)
+	f.Conn.Write(answer)
 	if lost.transaction.Over && m.Type != wire.MsgExecute { // after an Execute, its Sync is still to be answered
 		f.becomeIdle()
 	}
@@ -96,7 +96,7 @@ func (f *Frontend) repeatTransaction() {
 
 // reportParameters sends the client the reports of parameters among the answers to a repeated request. It gets nothing else of them.
 func (f *Frontend) reportParameters(answers []byte) {
-	b, parameters := f.lease.backend, &f.loss.parameters
+	b, parameters := f.lease.Backend, &f.loss.parameters
 	var reports []byte
 	for m := range wire.Messages(answers) {
 		if m.Type == wire.MsgParameterStatus {
@@ -105,9 +105,9 @@ func (f *Frontend) reportParameters(answers []byte) {
 	}
 	// A server reports only its own changes, and not where it differs from the lost one. A value that is sent twice does no harm.
 	heard := backend.Told{Params: f.session.Params, Reports: parameters.heard}
-	reports = append(reports, f.deps.Names.Tell(heard, b.Told())...)
+	reports = append(reports, f.Deps.Names.Tell(heard, b.Told())...)
 	if len(reports) > 0 {
-		f.conn.Write(reports)
+		f.Conn.Write(reports)
 	}
 	f.session.Params = b.Params()
 	parameters.heard = b.Reports()

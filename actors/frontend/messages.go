@@ -5,77 +5,12 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane"
-	"fencepost/internal/auth"
-	"fencepost/internal/eventloop"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/queries"
-	"fencepost/internal/wire"
-)
-
-// Messages to the sessions of a loop (Sessions).
-type (
-	// Admit hands over the socket of a client whose startup packet is complete; Early is what it sent behind that
-	// packet. The receiver owns the socket.
-	Admit struct {
-		Socket  eventloop.Socket
-		Startup wire.Startup
-		Early   []byte
-		Since   time.Time // when the connection was accepted
-		Timeout time.Duration
-	}
 )
 
 // Recheck tells the sessions of a loop that the settings were reloaded.
 type Recheck struct{}
-
-// Messages to a frontend.
-type (
-	// CancelQuery asks to cancel what the client runs. Done is called on the frontend's loop, at least once, when nothing
-	// more will be sent on its behalf.
-	CancelQuery struct{ Done func() }
-	// analysed says that the analysis of a long text has run. It comes from the goroutine that the frontend has started for that.
-	analysed struct{ job *prepared.Job }
-	// loginTimeout says that client_login_timeout is over.
-	loginTimeout struct{}
-	// turnedOut says that too many connections are logging in, most of them from this client's address.
-	turnedOut struct{}
-	// identified says who a client may be, where that took more than the settings: the secret to prove, nil for nobody.
-	identified struct {
-		method auth.Method
-		secret *auth.Secret
-		err    *pgerr.Error
-	}
-	// authenticated carries the result of a login step that was too slow for the loop.
-	authenticated struct {
-		out  []byte
-		done bool
-		err  error
-	}
-)
-
-// Messages to the cancel actor (KeyTable).
-type (
-	// Bind makes a frontend known under its cancel key.
-	Bind struct {
-		Key wire.CancelKey
-		PID *actor.PID
-	}
-	// Unbind ends it.
-	Unbind struct {
-		head keyHead
-		pid  *actor.PID
-	}
-	// CancelRequest is a client's request; Done is called when it has been dealt with, for whatever reason, from any
-	// goroutine.
-	CancelRequest struct {
-		Key  wire.CancelKey
-		Done func()
-		// Forwarded: another member passed it on. It is not passed on again.
-		Forwarded bool
-	}
-)
 
 // Messages to the sessions of an event loop (Sessions), from operators.
 type (
@@ -106,46 +41,6 @@ type (
 		Database string
 		Reply    chan<- bool
 	}
-)
-
-// Messages between sessions of the console and the admin actor.
-type (
-	// Command is a console statement, sent by a session. Answered once by Answer with the same Req.
-	Command struct {
-		Req     uint64
-		From    *actor.PID
-		Text    string
-		User    string
-		Admin   bool // may change things; else only SHOW
-		Step    Step
-		Formats []int16 // of the result, as in Bind
-
-		Application string // the session's application_name
-	}
-	// ConsoleLogin counts a login to the console. Nothing answers it.
-	ConsoleLogin struct{}
-	// Interrupt ends the statement a console session waits for, as a cancel request does; nothing answers it but the
-	// Answer to the Command, which is then an error. A PAUSE that still waits is undone.
-	Interrupt struct{ From *actor.PID }
-	// Answer is the console's answer: protocol messages ready to be sent, without the ReadyForQuery. More says that it is not
-	// all: another Answer follows, and ReadyForQuery only after the one without More.
-	Answer struct {
-		Req    uint64
-		Bytes  []byte
-		More   bool
-		Step   Step // of the Command
-		Failed bool
-	}
-)
-
-// Step is the message that a Command stands for.
-type Step uint8
-
-// The steps.
-const (
-	Query    Step = iota // columns and rows
-	Describe             // columns alone; nothing changes
-	Execute              // rows alone
 )
 
 // Messages about who holds the pools. Each Reply has room for the answer.

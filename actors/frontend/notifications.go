@@ -1,48 +1,34 @@
 package frontend
 
 import (
+	"fencepost/actors/frontend/listen"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
 )
 
-// This file connects a session with its channels. listen.go explains how they move between server connections.
+// This file connects a session with its channels. Package listen explains how they move between server connections.
 
-// maxChannelAnswers bounds the answers about a session's channels, which have two digits for each byte of a name.
-const maxChannelAnswers = 4 * maxAnswers
-
-// beginHandover asks the server which channels the session listens to.
-func (f *Frontend) beginHandover() {
-	f.ask(&ownQuery{purpose: channelHandover, messages: f.listening.channelsQueries(), limit: maxChannelAnswers, then: (*Frontend).channelsKnown})
+// noteListen notes that the client's server connection may listen to new channels.
+func (f *Frontend) noteListen() {
+	if f.listening == nil {
+		f.listening = listen.New(&f.lease.Lease)
+	}
+	f.listening.NoteListen()
 }
 
 // notifiedOnOwnConnection takes a notification that has come on the client's server connection.
 func (f *Frontend) notifiedOnOwnConnection(m []byte) {
-	f.listening.notifiedHere(m)
+	f.listening.NotifiedHere(m)
 	f.endIfTooManyWait()
-	f.resumeIfHandedOver()
+	f.resumeIfQueryIsOver()
 }
 
 func (f *Frontend) endIfTooManyWait() {
 	if f.listening == nil {
 		return
 	}
-	if e := f.listening.overflow(); e != nil {
+	if e := f.listening.Overflow(); e != nil {
 		f.drain(e, false)
-	}
-}
-
-// channelsKnown goes on when the server has said which channels the session listens to.
-func (f *Frontend) channelsKnown(answers []byte) {
-	if e := f.listening.handOver(answers); e != nil {
-		f.fail(e)
-		return
-	}
-	f.resumeIfHandedOver()
-}
-
-// resumeIfHandedOver goes on if the session has only waited for its channels to arrive at the connection that listens for all clients.
-func (f *Frontend) resumeIfHandedOver() {
-	if f.ownQuery.isFor(channelHandover) && f.ownQuery.isAnswered() && f.listening.handedOver() {
-		f.resume()
 	}
 }
 
@@ -51,13 +37,13 @@ func (f *Frontend) heardFromChannels(m any) {
 	if f.listening == nil || f.phase == phase.Ended {
 		return
 	}
-	if e := f.listening.heard(m); e != nil {
-		f.drain(e, f.ownQuery.isFor(channelHandover))
+	if e := f.listening.Heard(m); e != nil {
+		f.drain(e, f.ownQuery.isFor(relay.ChannelHandover))
 		return
 	}
 	f.deliverNotifications()
 	f.endIfTooManyWait()
-	f.resumeIfHandedOver()
+	f.resumeIfQueryIsOver()
 }
 
 // deliverNotifications sends the client the notifications that have waited for the end of its transaction, as PostgreSQL would.
@@ -65,39 +51,21 @@ func (f *Frontend) deliverNotifications() {
 	if f.phase == phase.Ended {
 		return
 	}
-	f.listening.makeReady()
+	f.listening.MakeReady()
 	if f.phase == phase.Asking {
 		return
 	}
-	f.listening.sendReady()
+	f.listening.SendReady()
 	hasNoTransaction := f.phase == phase.Idle || f.phase == phase.Waiting || f.isIdleOnConnection()
 	if !hasNoTransaction {
 		return
 	}
-	if f.hasNoNewChannel() {
-		f.listening.doubtful = nil // Channels delivers them all.
-	}
-	if e := f.listening.deliver(); e != nil {
+	f.listening.DropDoubtful(f.session.Changes != nil || f.lease != nil && f.lease.Unjudged.HasRun)
+	if e := f.listening.Deliver(); e != nil {
 		f.drain(e, false)
 		return
 	}
-	hasNothingLeft := len(f.listening.channels) == 0 && len(f.listening.queue) == 0
-	if hasNothingLeft && f.phase == phase.Idle {
+	if f.listening.IsOver() && f.phase == phase.Idle {
 		f.listening = nil
 	}
-}
-
-// hasNoNewChannel reports whether no LISTEN has run since the last handover, not even in a function that is still to be inspected.
-func (f *Frontend) hasNoNewChannel() bool {
-	ranUnjudgedCode := f.lease != nil && f.lease.unjudged.hasRun
-	return !f.listening.changed && f.session.changes == nil && !ranUnjudgedCode
-}
-
-// isIdleOnConnection reports whether the client has a server connection, and neither a transaction nor a message is under way on it.
-func (f *Frontend) isIdleOnConnection() bool {
-	if f.lease == nil {
-		return false
-	}
-	b := f.lease.backend
-	return b.Conversation().Idle() && b.AtBoundary() && f.scanner.AtBoundary()
 }

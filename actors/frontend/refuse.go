@@ -1,7 +1,7 @@
 package frontend
 
 import (
-	"fencepost/actors/backend"
+	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/internal/pgerr"
@@ -26,12 +26,12 @@ func (f *Frontend) refused(m *lane.Refused) {
 		return
 	}
 	e := m.Err
-	f.traceWait(f.requested, nil, e)
+	f.TraceWait(f.requested, nil, e)
 	if f.loss.mayYetCheckNames() {
 		f.checkNamesWithoutPrimary()
 		return
 	}
-	if f.deps.Settings.Load().LikePgBouncer && pgerr.LoginDenied(e.Code) {
+	if f.Deps.Settings.Load().LikePgBouncer && pgerr.LoginDenied(e.Code) {
 		e = e.Fatal()
 	}
 	f.refuse(e)
@@ -39,8 +39,8 @@ func (f *Frontend) refused(m *lane.Refused) {
 
 // takeBack ends the wait for a server connection with an error. A grant that crosses it is given back.
 func (f *Frontend) takeBack(e *pgerr.Error) {
-	f.root.Send(f.lane, &lane.Abandon{Checkout: &f.checkout.Checkout})
-	f.checkout = nil
+	f.Root.Send(f.lane, &lane.Abandon{Checkout: &f.attempt.Checkout})
+	f.attempt = nil
 	f.req++
 	f.refuse(e)
 }
@@ -52,18 +52,18 @@ func (f *Frontend) refuse(e *pgerr.Error) {
 		return
 	}
 	if f.phase == phase.Waiting && f.startup == nil {
-		f.sessions.usage.countRefused(&f.client, &f.session, f.requested)
+		f.Counts.CountRefused(&f.Client, &f.session, f.requested)
 	}
-	if f.deps.Settings.Load().LikePgBouncer {
+	if f.Deps.Settings.Load().LikePgBouncer {
 		e = e.LikePgBouncer()
 	}
 	endsSession := e.Disposition() == pgerr.End || f.startup != nil
 	switch {
 	case endsSession:
 		f.fail(e)
-	case f.deferredBegin != backend.NoBegin:
+	case f.opening != nil:
 		f.failDeferredTransaction(e)
-	case !f.loss.is(aborted) && f.replayClient().OpensPipeline(f.conn.Stashed(), f.conn.Quiet):
+	case !f.loss.is(aborted) && f.replayClient().OpensPipeline(f.Conn.Stashed(), f.Conn.Quiet):
 		f.fail(e)
 	default:
 		f.beginSkipping(e)
@@ -72,11 +72,11 @@ func (f *Frontend) refuse(e *pgerr.Error) {
 
 func (f *Frontend) beginSkipping(e *pgerr.Error) {
 	// A server drops the unnamed statement even if these fail. Otherwise the next Bind would run the previous unnamed statement.
-	if m, _ := request.First(f.conn.Stashed()); m.Type == wire.MsgQuery || m.IsUnnamedParse() {
-		f.session.dropUnnamed()
+	if m, _ := request.First(f.Conn.Stashed()); m.Type == wire.MsgQuery || m.IsUnnamedParse() {
+		f.session.DropUnnamed()
 	}
-	f.logError(e)
-	f.conn.Write(wire.AppendError(nil, e))
+	f.LogError(e)
+	f.Conn.Write(wire.AppendError(nil, e))
 	f.scanner.Reset()
 	f.enter(phase.Skipping)
 	f.skipping = skippedRequest{outcomeUnknown: e.Code == pgerr.TransactionOutcomeUnknown}
@@ -86,7 +86,7 @@ func (f *Frontend) beginSkipping(e *pgerr.Error) {
 // got ReadyForQuery in the middle of its own Query would be one answer ahead for ever.
 func (f *Frontend) skip(p []byte) {
 	for len(p) > 0 && f.phase == phase.Skipping {
-		fragment, n, e := scanDropped(&f.scanner, p)
+		fragment, n, e := client.ScanDropped(&f.scanner, p)
 		p = p[n:]
 		switch {
 		case e != nil:
@@ -95,7 +95,7 @@ func (f *Frontend) skip(p []byte) {
 			f.vanish(nil)
 		case fragment.Last && f.skipping.endsWith(fragment.Type):
 			f.endSkipping()
-			f.conn.Stash(p)
+			f.Conn.Stash(p)
 		}
 	}
 }
@@ -117,9 +117,9 @@ func (f *Frontend) endSkipping() {
 	if f.loss.is(aborted) && !f.loss.transaction.Over {
 		status = wire.TxFailed
 		f.enter(phase.Doomed)
-		f.requested = f.now()
+		f.requested = f.Now()
 	} else {
 		f.becomeIdle()
 	}
-	f.conn.Write(wire.AppendReadyForQuery(nil, status))
+	f.Conn.Write(wire.AppendReadyForQuery(nil, status))
 }

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/frontend/recovery"
+	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
@@ -20,47 +21,31 @@ import (
 // must happen there before the client's request can be sent again. The session sends what the Recovery asks for, and brings back the
 // answers. guard.go has what follows for a read.
 
-// replayProgress is what has happened for a replay on the present lease.
-type replayProgress struct {
-	// inOwnTransaction is set while the open READ ONLY transaction is Fencepost's own.
-	inOwnTransaction bool
-	// isRepeating is set from the first request of a lost transaction that is sent again, until the repetition is over.
-	isRepeating bool
-	// unsent is the part of a replayed request that the relay has not taken yet.
-	unsent []byte
-
-	// read is the request that runs in the state guarded.
-	read []byte
-}
-
-// InOwnTransaction implements backend.Client.
-func (l *lease) InOwnTransaction() bool { return l.replay.inOwnTransaction }
-
-// replayRequest ends the lease, and waits for another connection for the request, which must be back in the stash.
+// replayRequest ends the lease, and waits for another connection for the request.
 func (f *Frontend) replayRequest(lost *loss, plan recovery.Plan) {
 	f.loss = lost
-	f.checkout.Enqueued = f.loop.Now()
-	f.checkout.Deadline = f.replayDeadline(f.lease.waited)
-	f.waitAgain()
+	f.attempt.Enqueued = f.Loop.Now()
+	f.attempt.Deadline = f.replayDeadline(f.lease.waited)
+	f.retry(lostConnection, pool.Broken)
 	f.spawnRecovery(plan)
 }
 
 // replayDeadline is until when a replay waits for a connection. Together with its first wait, a request stays within query_wait_timeout.
 func (f *Frontend) replayDeadline(waitedBefore time.Duration) time.Time {
-	left := f.route.Failover.MaxReconnect
-	if f.loss.postponed != nil && !f.route.Failover.Enabled { // The operator wants such a client to fail at once.
+	left := f.Route.Failover.MaxReconnect
+	if f.loss.postponed != nil && !f.Route.Failover.Enabled { // The operator wants such a client to fail at once.
 		left = min(left, lastChance)
 	}
-	if limit := f.route.Spec.WaitLimit; limit > 0 {
+	if limit := f.Route.Spec.WaitLimit; limit > 0 {
 		left = min(left, max(limit-waitedBefore, 0))
 	}
-	return f.loop.Now().Add(left)
+	return f.Loop.Now().Add(left)
 }
 
 func (f *Frontend) spawnRecovery(plan recovery.Plan) {
 	f.sessions.recoveries++
 	name := "recovery-" + strconv.FormatUint(f.sessions.recoveries, 10)
-	produce := func(*eventloop.Mailbox) actor.Actor { return recovery.New(f.self, plan, f.deps.Log) }
+	produce := func(*eventloop.Mailbox) actor.Actor { return recovery.New(f.Self, plan, f.Deps.Log) }
 	pid, err := f.sessions.spawner.SpawnNamed(f.mailbox.Context(), name, produce)
 	if err != nil {
 		f.fail(pgerr.Internal(err))
@@ -73,15 +58,19 @@ func (f *Frontend) spawnRecovery(plan recovery.Plan) {
 // offerConnectionToRecovery is called when the new connection has the client's settings.
 func (f *Frontend) offerConnectionToRecovery() {
 	if f.loss.resolves() { // the server may have to be asked again and again, or may wait for a standby
-		f.lease.backend.WakeHolderAfter(max(f.checkout.Deadline.Sub(f.loop.Now()), minInquiryTime))
+		f.lease.Backend.WakeHolderAfter(max(f.attempt.Deadline.Sub(f.Loop.Now()), minInquiryTime))
 	}
 	f.tellRecovery(&recovery.Connected{Lease: f.lease.number})
 }
 
+func forRecovery(messages []byte) *relay.OwnQuery {
+	return &relay.OwnQuery{Purpose: relay.ForReplay, Messages: messages, Limit: recovery.MaxAnswers}
+}
+
 // tellRecovery sends the Recovery a message, and waits for its next one.
 func (f *Frontend) tellRecovery(m any) {
-	f.ask(&ownQuery{purpose: forReplay, limit: recovery.MaxAnswers})
-	f.root.Send(f.loss.recovery, m)
+	f.ask(forRecovery(nil), nil)
+	f.Root.Send(f.loss.recovery, m)
 }
 
 // obeyRecovery acts on a message from the Recovery, unless the session has lost that lease or given up meanwhile.
@@ -89,40 +78,40 @@ func (f *Frontend) obeyRecovery(leaseNumber uint64, act func()) {
 	if !f.loss.is(recovering) || f.lease == nil || f.lease.number != leaseNumber {
 		return
 	}
-	if f.lease.backend.AtBoundary() {
+	if f.lease.Backend.AtBoundary() {
 		act()
 		return
 	}
 	// The server has begun to send a notice meanwhile. Its rest must not be taken for an answer.
-	f.ownQuery.then = func(*Frontend, []byte) { act() }
+	f.ownQuery.next = func(*Frontend, []byte) { act() }
 }
 
 func (f *Frontend) runForRecovery(m *recovery.Run) {
-	f.lease.replay.inOwnTransaction = true
+	f.lease.Replay.InOwnTransaction = true
 	f.loss.obstacle = m.Obstacle
 	if m.ReadHadNoEffect {
 		f.loss.outcome = replay.NoEffect
 	}
-	f.ask(&ownQuery{purpose: forReplay, messages: m.Messages, limit: recovery.MaxAnswers, then: (*Frontend).reportToRecovery})
+	f.ask(forRecovery(m.Messages), (*Frontend).reportToRecovery)
 }
 
 func (f *Frontend) repeatRequest(m *recovery.Repeat) {
-	f.lease.replay = replayProgress{isRepeating: true, unsent: m.Request}
+	f.lease.Replay = relay.ReplayProgress{IsRepeating: true, Unsent: m.Request}
 	f.loss.parameters.areInDoubt = false // the proof has shown that no statement of the transaction can have set one
-	f.ask(&ownQuery{purpose: forReplay, limit: recovery.MaxAnswers, then: func(f *Frontend, answers []byte) {
+	f.ask(forRecovery(nil), func(f *Frontend, answers []byte) {
 		f.reportParameters(answers)
 		f.reportToRecovery(answers)
-	}})
+	})
 	f.relayReplayed()
 }
 
 // relayReplayed relays as much of a replayed request as the server can take.
 func (f *Frontend) relayReplayed() {
 	l := f.lease
-	mustWait := l.awaitsAnswers && l.stillAwaitsAnswers()
-	if len(l.replay.unsent) > 0 && !mustWait {
-		l.awaitsAnswers = false
-		l.replay.unsent = f.relay(l.replay.unsent)
+	mustWait := l.AwaitsAnswers && l.StillAwaitsAnswers()
+	if len(l.Replay.Unsent) > 0 && !mustWait {
+		l.AwaitsAnswers = false
+		l.Replay.Unsent = f.relay(l.Replay.Unsent)
 	}
 }
 
@@ -132,8 +121,8 @@ func (f *Frontend) reportToRecovery(answers []byte) {
 		Lease:   l.number,
 		Answers: answers,
 		TooLong: bytes.Equal(answers, answersTooLong),
-		Status:  l.backend.Conversation().Status(),
-		Digest:  l.journal.Digest(),
+		Status:  l.Server.Status(),
+		Digest:  l.Journal.Digest(),
 	})
 }
 
@@ -156,9 +145,9 @@ func (f *Frontend) recovered(m *recovery.Finished) {
 		f.loss.stopRecovery()
 		f.loss.survived()
 		f.loss = nil
-		l.journal.DropHistory() // a transaction is repeated at most once
-		l.replay = replayProgress{}
-		l.forgetCommits()
+		l.Journal.DropHistory() // a transaction is repeated at most once
+		l.Replay = relay.ReplayProgress{}
+		l.ForgetCommits()
 		f.activate()
 	}
 }
@@ -191,10 +180,10 @@ func (f *Frontend) childStopped(child *actor.PID) {
 func (f *Frontend) replacementLost() {
 	switch {
 	case f.loss.is(recovering) && f.mayTryAnotherConnection():
-		f.waitAgain()
+		f.retry(unfitConnection, pool.Broken)
 	case f.loss.is(closingGuard): // the client has its answer
 		f.dropConnection()
-	case f.loss.is(guarded) && f.lease.journal.AnswerHasBegun():
+	case f.loss.is(guarded) && f.lease.Journal.AnswerHasBegun():
 		f.giveBack(pool.Broken)
 		f.fail(f.loss.failed(replay.PartialAnswer, ""))
 	default:
@@ -207,8 +196,8 @@ func (f *Frontend) mayTryAnotherConnection() bool {
 	l := f.lease
 	// The proof waits for the read's locks, so whoever calls pg_terminate_backend() for it means the read. A connection that was dead
 	// before it was used has answered nothing.
-	wasTerminated := l.backend.LastCode() == pgerr.AdminShutdown && len(f.ownQuery.answers) > 0 && !f.loss.resolves()
-	return !l.replay.isRepeating && !wasTerminated && f.loop.Now().Before(f.checkout.Deadline)
+	wasTerminated := l.Backend.LastCode() == pgerr.AdminShutdown && len(f.ownQuery.answers) > 0 && !f.loss.resolves()
+	return !l.Replay.IsRepeating && !wasTerminated && f.Loop.Now().Before(f.attempt.Deadline)
 }
 
 // giveUpRefusedReplay ends a replay that has been refused, cancelled or timed out with e. The client does not get e itself, because that
@@ -242,16 +231,16 @@ func (f *Frontend) giveUpReplay(reason replay.Reason, detail string) {
 
 func (f *Frontend) giveBackReplacement(isLost bool) {
 	l := f.lease
-	if !isLost && !l.replay.isRepeating { // only queries of Fencepost's own have run there, and the cleaning ends them
-		l.leftovers.NeedsReset = l.leftovers.NeedsReset || f.ownQuery.isFor(beforeRequest)
+	if !isLost && !l.Replay.IsRepeating { // only queries of Fencepost's own have run there, and the cleaning ends them
+		l.Leftovers.NeedsReset = l.Leftovers.NeedsReset || f.ownQuery.isFor(relay.BeforeRequest)
 		f.checkin.Cancel = true
 		f.giveBack(pool.Dirty)
 		return
 	}
-	l.backend.Statements().Drop() // late answers must not change the client's statements
+	l.Backend.Statements().Drop() // late answers must not change the client's statements
+	f.rewind(l.Replay.Read)
 	f.giveBack(pool.Broken)
-	f.rewind(l.replay.read)
-	if l.replay.isRepeating {
-		f.session.dropUnnamed() // it may be one from the middle of the transaction
+	if l.Replay.IsRepeating {
+		f.session.DropUnnamed() // it may be one from the middle of the transaction
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/xdg-go/scram"
 
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/auth"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -65,7 +66,7 @@ func TestSessionsStopWithTheirParent(t *testing.T) {
 			defer w.loggedIn(0).close()
 			_, ours := memconn.Pipe(1 << 10)
 			w.on(0, func() { // the seed decides whether this one begins before the stop
-				w.sessions[0].admit(&Admit{Socket: try.Get(w.group.Socket(ours)), Startup: wire.Startup{Version: wire.Version30, User: "u"}})
+				w.sessions[0].admit(&shared.Admit{Socket: try.Get(w.group.Socket(ours)), Startup: wire.Startup{Version: wire.Version30, User: "u"}})
 				w.system.Root.Stop(w.parents[0])
 			})
 			time.Sleep(time.Second)
@@ -93,7 +94,7 @@ func TestSignatureLeavesWithTheNextMessage(t *testing.T) {
 				nc := try.Get(w.connect(0, 1<<12, wire.Startup{Version: wire.Version30, User: "u", Database: database}, nil))
 				return pgproto3.NewFrontend(nc, nc)
 			}
-			w.on(0, func() { w.sessions[0].welcome = make([]byte, 0, 1<<10) }) // as after an earlier login
+			w.on(0, func() { w.sessions[0].logins.Welcome = make([]byte, 0, 1<<10) }) // as after an earlier login
 			f, talk := connect(), try.Get(scram.SHA256.NewClient("", "secret", "")).NewConversation()
 			step := func(b []byte) []byte { return []byte(try.Get(talk.Step(string(b)))) }
 			try.Get(f.Receive())

@@ -2,7 +2,10 @@ package frontend
 
 import (
 	"fencepost/actors/backend"
+	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/ownsql"
@@ -23,72 +26,80 @@ import (
 func (f *Frontend) proceed() {
 	l := f.lease
 	switch {
-	case l.backend.LastCode() != "": // the server has sent a FATAL error, and ServerLost will follow
+	case l.Backend.LastCode() != "": // the server has sent a FATAL error, and ServerLost will follow
 	case f.terminated:
 		f.endIfAnswered()
 	case !f.nothingIsUnderWay(): // proceed is called again when more has arrived
 	case f.loss.is(guarded): // a read was repeated after a lost connection, in a read-only transaction that must now end
 		f.closeGuard()
-	case f.session.reset != nil && l.needsRespelling():
-		// The client has reset a list such as search_path. It has the right value again, but SHOW would print it with other quotes
-		// and spaces than the client's startup packet had. This query restores the client's spelling.
-		f.ask(ownSQL(afterAnswer, l.respellingSQL(), (*Frontend).resumeUnlessFailed))
-	case l.inTransaction(), f.mode == Session: // the client keeps the connection
+	case f.runsQueryOfFeature(relay.Feature.AtRest):
+	case l.InTransaction(), f.Mode == shared.Session: // the client keeps the connection
 	default:
 		f.finishTransaction()
 	}
 }
 
+// runsQueryOfFeature sends the first query that a feature has for this moment, and reports whether there was one.
+func (f *Frontend) runsQueryOfFeature(moment func(relay.Feature) *relay.OwnQuery) bool {
+	for _, feature := range f.lease.Features {
+		if q := moment(feature); q != nil {
+			f.askForFeature(q, (*Frontend).resume)
+			return true
+		}
+	}
+	return false
+}
+
 // nothingIsUnderWay reports whether the server has answered everything, both directions are between two messages, and all that was
 // written has left for the server.
 func (f *Frontend) nothingIsUnderWay() bool {
-	b := f.lease.backend
+	b := f.lease.Backend
 	return f.isBetweenRequests() && b.AtBoundary() && b.Queued() == 0
 }
 
 // isBetweenRequests reports whether the server has answered all requests, and the client has not begun another.
 func (f *Frontend) isBetweenRequests() bool {
-	return f.lease.backend.Conversation().AtRest() && f.scanner.AtBoundary()
+	return f.lease.Server.AtRest() && f.scanner.AtBoundary()
 }
 
 // finishTransaction takes the next step after a transaction on a shared connection.
 func (f *Frontend) finishTransaction() {
 	l, session := f.lease, &f.session
-	if c := f.checkout; c != nil && c.refusedText != nil {
-		l.rememberRefusal(c)
+	if a := f.attempt; a != nil && a.standby.RefusedText != nil {
+		if !l.RolledBack && l.standby == nil {
+			f.planner().RememberRefusal()
+		}
+		a.standby.RefusedText = nil
 	}
-	// An unnamed statement that was too long to copy exists only on this connection, and most of the queries below would replace it
-	// before the client has bound it. Still, changes must be inspected, and a read's connection to a standby is never kept.
-	mayPutOffQueries := !l.longUnnamed.wasBound && session.changes == nil && !l.standby.isActive
-	if l.longUnnamed.awaitsBind && mayPutOffQueries && l.continueUnnamedHold() {
+	if l.MayPutOffQueries() && l.standby == nil && l.HoldsForLongUnnamedStatement() { // a read's connection to a standby is never kept
 		return
 	}
-	if l.needsInspection() {
+	if l.NeedsInspection() {
 		f.inspect()
 		return
 	}
-	if l.lacksStartupSettings && (session.keepsConnection() || l.sequence.isWanted()) {
+	if l.LacksStartupSettings && (session.KeepsConnection() || l.sequence.IsWanted()) {
 		f.restoreStartupSettings()
 		return
 	}
-	if session.pins&state.Channels != 0 { // the inspection has found a LISTEN inside a function, which has no command tag
-		session.pins &^= state.Channels
-		f.listening = f.listening.noteListen(l)
+	if session.Pins&state.Channels != 0 { // the inspection has found a LISTEN inside a function, which has no command tag
+		session.Pins &^= state.Channels
+		f.noteListen()
 	}
-	if f.listening != nil && f.listening.needsHandover() {
-		// Fencepost's shared connection takes over the channels, so that the client need not keep this one.
-		f.beginHandover()
+	if f.runsQueryOfFeature(relay.Feature.AfterTransaction) {
 		return
 	}
-	if session.keepsConnection() && l.backend.ForeignResidue().Has(backend.SequenceValues) {
+	if session.KeepsConnection() && l.Backend.ForeignResidue().Has(backend.SequenceValues) {
 		// Other clients' values of currval() were left in place, because this client's request did not call that function. Now the
 		// client stays and may call it later, so DISCARD SEQUENCES removes them. PostgreSQL cannot remove only some: what this client
 		// got from nextval() in the same transaction goes too, and currval() then fails instead of showing another client's value.
-		l.backend.NoteRemoved(backend.SequenceValues)
-		f.ask(ownSQL(afterAnswer, ownsql.ReadCommitted+";"+state.DiscardNumbers, (*Frontend).resumeUnlessFailed))
+		l.Backend.NoteRemoved(backend.SequenceValues)
+		discard := relay.OwnSQL(relay.AfterAnswer, ownsql.ReadCommitted+";"+state.DiscardNumbers)
+		discard.Then = relay.FirstError
+		f.askForFeature(discard, (*Frontend).resume)
 		return
 	}
-	if l.ddl.wasPublished || session.keepsConnection() { // otherwise the next lease does this
+	if l.DDL.WasPublished || session.KeepsConnection() { // otherwise the next lease does this
 		f.requestCatalogIfDue()
 	}
 	f.settle()
@@ -100,42 +111,35 @@ func (f *Frontend) resume() {
 	f.proceed()
 }
 
-// resumeUnlessFailed is resume after a query without which the session cannot go on.
-func (f *Frontend) resumeUnlessFailed(answers []byte) {
-	if e := firstError(answers); e != nil {
-		f.fail(e)
-		return
-	}
-	f.lease.awaitsAnswers = false // the client's next message may have been kept back for this query
-	f.resume()
-}
-
 // settle is the last step, when it is known what the transaction has left. The client keeps its connection or gives it back.
 func (f *Frontend) settle() {
 	l, session := f.lease, &f.session
-	b := l.backend
-	if session.pins != 0 && !f.acceptPins() {
+	b := l.Backend
+	if session.Pins != 0 && !f.acceptPins() {
 		return
 	}
-	b.NotePins(session.pins)
-	if session.changes == nil {
+	b.NotePins(session.Pins)
+	if session.Changes == nil {
 		// No change of the session is left unchecked. The connection's prepared statements need to know that, because a statement
 		// is shared only between sessions whose settings, such as search_path, give it the same meaning. After a rollback they must
 		// also distrust what was parsed under a setting that the rollback has undone.
 		b.Statements().NoteSettingsAreKnown()
-		b.Statements().NoteTransactionsEnded(!l.rolledBack)
+		b.Statements().NoteTransactionsEnded(!l.RolledBack)
 	}
 	switch {
-	case session.keepsConnection():
-		l.sequence = sequenceHold{} // it needs no short hold for currval() any more
+	case session.KeepsConnection():
+		if l.sequence != nil {
+			l.sequence.Drop()
+		}
 		return
-	case l.standby.isActive:
-		l.endStandbyRead()
-	case l.holdsForSequence() || l.holdsForLongUnnamedStatement(): // the client keeps the connection for a short time, and Woken ends that
+	case l.standby != nil:
+		l.standby.TakeBackReloadedValues()
+	case l.sequence != nil && l.sequence.KeepsConnection(), l.HoldsForLongUnnamedStatement(): // Woken ends such a short hold.
+		l.timesTransaction = true
 		return
 	}
-	if session.names != nil && f.sessions.statementLimit() == 0 { // max_prepared_statements = 0: they do not follow their client
-		session.names.Cleared()
+	if session.Names != nil && f.StatementLimit() == 0 { // max_prepared_statements = 0: they do not follow their client
+		session.Names.Cleared()
 	}
 	f.giveBack(pool.Clean)
 	f.becomeIdle()
@@ -144,24 +148,24 @@ func (f *Frontend) settle() {
 // acceptPins deals with a client whose state ties it to its connection. It reports false if that has ended the lease.
 func (f *Frontend) acceptPins() bool {
 	l, session := f.lease, &f.session
-	b := l.backend
-	hasNewPins := session.pins&^b.Pins() != 0
+	b := l.Backend
+	hasNewPins := session.Pins&^b.Pins() != 0
 	switch {
-	case hasNewPins && f.route.RefusePins:
-		f.fail(pgerr.PinRefused(session.pins.String()))
+	case hasNewPins && f.Route.RefusePins:
+		f.fail(pgerr.PinRefused(session.Pins.String()))
 		return false
-	case session.pins == state.Unknown && l.standby.leavesNoState():
+	case session.Pins == state.Unknown && l.standby.LeavesNoState():
 		// The inspection has failed, but a read on a standby has left nothing that its client relies on.
-		session.pins = 0
-		session.inspectionFailed = false
+		session.Pins = 0
+		session.InspectionFailed = false
 		f.dropConnection()
 		return false
-	case l.standby.isActive:
-		f.fail(pgerr.PinnedToStandby(session.pins.String()))
+	case l.standby != nil:
+		f.fail(pgerr.PinnedToStandby(session.Pins.String()))
 		return false
 	case b.Pins() == 0:
-		f.root.Send(f.lane, &lane.Kept{Backend: b}) // the pool's actor must now tell this client when its session has to end
-		f.sessions.pins.report(&f.client, session.pins)
+		f.Root.Send(f.lane, &lane.Kept{Backend: b}) // the pool's actor must now tell this client when its session has to end
+		f.sessions.pins.report(&f.Client, session.Pins)
 	}
 	return true
 }
@@ -169,13 +173,15 @@ func (f *Frontend) acceptPins() bool {
 // dropConnection has the connection closed. The client must have its answer already, and have no state on that connection.
 func (f *Frontend) dropConnection() {
 	f.giveBack(pool.Broken)
-	f.session.changes = nil
+	f.session.Changes = nil
 	f.becomeIdle()
 }
 
 // Woken implements backend.Sleeper. The short hold after a transaction has expired, or the time to resolve a commit.
 func (f *Frontend) Woken() {
-	f.lease.endSequenceHold()
+	if hold := f.lease.sequence; hold != nil {
+		hold.EndInVain()
+	}
 	switch {
 	case f.loss.resolves():
 		f.giveUpReplay(replay.NotProved, "")
@@ -188,8 +194,17 @@ func (f *Frontend) Woken() {
 // pinLog says in the log that clients keep their connections, at most once a minute.
 type pinLog struct{ line seldom.Line }
 
-func (l *pinLog) report(c *client, pins state.Pins) {
-	if count, due := l.line.Due(c.loop.Now()); due {
-		c.about(c.deps.Log.Info()).Str("reason", pins.String()).Int("clients", count).Msg("clients keep their server connections between transactions")
+func (l *pinLog) report(c *client.Client, pins state.Pins) {
+	if count, due := l.line.Due(c.Loop.Now()); due {
+		c.About(c.Deps.Log.Info()).Str("reason", pins.String()).Int("clients", count).Msg("clients keep their server connections between transactions")
 	}
+}
+
+// isIdleOnConnection reports whether the client has a server connection, and neither a transaction nor a message is under way on it.
+func (f *Frontend) isIdleOnConnection() bool {
+	if f.lease == nil {
+		return false
+	}
+	b := f.lease.Backend
+	return f.lease.Server.Idle() && b.AtBoundary() && f.scanner.AtBoundary()
 }

@@ -15,11 +15,11 @@ var flush = prepared.AppendFlush(nil)
 // terminate takes the Terminate of a client that has a server connection.
 func (f *Frontend) terminate() {
 	f.terminated = true
-	if nobodyReads := eventloop.Spent(f.conn); nobodyReads || f.isStreamingWAL() {
+	if nobodyReads := eventloop.Spent(f.Conn); nobodyReads || f.isStreamingWAL() {
 		f.vanish(nil) // the cleaning lets its requests run to their end
 		return
 	}
-	if b := f.lease.backend; b.Conversation().Outstanding() > 0 {
+	if b := f.lease.Backend; b.Conversation().Outstanding() > 0 {
 		b.Write(flush) // no Sync may follow
 	}
 	f.proceed()
@@ -28,11 +28,11 @@ func (f *Frontend) terminate() {
 // endIfAnswered ends the session of a client that has said Terminate, once the server has nothing more to say by itself. The cleaning
 // rolls back what the client has not confirmed.
 func (f *Frontend) endIfAnswered() {
-	b := f.lease.backend
-	switch tracker := b.Conversation(); {
-	case tracker.HasLostTrack(): // only the server knows when it has answered everything, and closes the connection then
+	b := f.lease.Backend
+	switch server := b.Conversation(); {
+	case server.HasLostTrack(): // only the server knows when it has answered everything, and closes the connection then
 		b.Terminate()
-	case b.AtBoundary() && (tracker.Answered() || tracker.CopyingIn()):
+	case b.AtBoundary() && (server.Answered() || server.CopyingIn()):
 		f.vanish(nil)
 	}
 }

@@ -3,20 +3,12 @@ package frontend
 import (
 	"time"
 
-	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
-
-// TimeLimits are how long a client may take over what it does; 0 is no limit.
-type TimeLimits struct {
-	Query           time.Duration // query_timeout: from a request to its answer
-	IdleTransaction time.Duration // idle_transaction_timeout: between two statements of a transaction
-	Transaction     time.Duration // transaction_timeout
-	Idle            time.Duration // client_idle_timeout: between transactions, without a server connection
-	Notify          time.Duration // query_wait_notify: in the queue, before the client is told
-}
 
 const (
 	// limitsPeriod is how often the sessions of a loop are checked, if there are limits at all. No session has a timer of its own.
@@ -52,12 +44,12 @@ func exceeds(took, limit time.Duration) bool { return limit > 0 && took > limit 
 
 // enforceLimits ends what takes too long.
 func (f *Frontend) enforceLimits() {
-	if f.route == nil {
+	if f.Route == nil {
 		return
 	}
-	limits, now := &f.route.TimeLimits, f.now()
+	limits, now := &f.Route.TimeLimits, f.Now()
 	if f.startup != nil { // a login has limits of its own, but PgBouncer applies query_timeout to its wait too
-		if f.phase == phase.Attaching && exceeds(now.Sub(f.connected), limits.Query) && f.deps.Settings.Load().LikePgBouncer {
+		if f.phase == phase.Attaching && exceeds(now.Sub(f.connected), limits.Query) && f.Deps.Settings.Load().LikePgBouncer {
 			f.fail(pgerr.QueryTimeout())
 		}
 		return
@@ -66,7 +58,7 @@ func (f *Frontend) enforceLimits() {
 		return
 	}
 	took := now.Sub(f.requested)
-	inTransactionWithoutServer := f.phase == phase.Doomed || f.phase == phase.Idle && f.deferredBegin != backend.NoBegin
+	inTransactionWithoutServer := f.phase == phase.Doomed || f.phase == phase.Idle && f.opening != nil
 	switch {
 	case inTransactionWithoutServer && exceeds(took, limits.IdleTransaction):
 		f.fail(pgerr.IdleTransactionTimeout())
@@ -86,16 +78,16 @@ func (f *Frontend) enforceLimits() {
 
 func (f *Frontend) limitWait(took time.Duration) {
 	switch {
-	case exceeds(took, f.route.Query):
-		f.takeBack(waitedInVain(f.route))
-	case exceeds(took, f.route.Notify) && !f.toldOfWait:
+	case exceeds(took, f.Route.Query):
+		f.takeBack(waitedInVain(f.Route))
+	case exceeds(took, f.Route.Notify) && !f.toldOfWait:
 		f.toldOfWait = true
-		f.conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
+		f.Conn.Write(wire.AppendNotice(nil, pgerr.Queued()))
 	}
 }
 
 // waitedInVain is the error for query_timeout in the queue. Where only an operator can give the shard a primary, the hint says how.
-func waitedInVain(r *Route) *pgerr.Error {
+func waitedInVain(r *shared.Route) *pgerr.Error {
 	if v := r.Spec.Shard.View(); v.Elected == "" && v.Hint != "" {
 		return pgerr.QueryTimeout().WithHint("Nothing was sent, so it is safe to retry. " + v.Hint)
 	}
@@ -105,21 +97,21 @@ func waitedInVain(r *Route) *pgerr.Error {
 // limitLease is for a session that has a server connection. One that keeps it between transactions is not idle in the sense of
 // client_idle_timeout, as with PgBouncer.
 func (f *Frontend) limitLease(took time.Duration) {
-	limits, tracker := &f.route.TimeLimits, f.lease.backend.Conversation()
+	limits, server := &f.Route.TimeLimits, f.lease.Server
 	isActive := f.phase == phase.Active
 	// A client that stops in the middle of a long Parse is idle, although the server has a message that it has not answered.
-	stopsInParse := isActive && f.lease.onlyAwaitsRestOfLongParse()
+	stopsInParse := isActive && f.lease.OnlyAwaitsRestOfLongParse()
 	switch {
-	case isActive && tracker.Idle():
-	case isActive && exceeds(f.now().Sub(f.txBegan), limits.Transaction):
+	case isActive && server.Idle():
+	case isActive && exceeds(f.Now().Sub(f.txBegan), limits.Transaction):
 		f.kill(pgerr.TransactionTimeLimit())
-	case isActive && tracker.Answered():
+	case isActive && server.Answered():
 		if exceeds(took, limits.IdleTransaction) {
 			f.kill(pgerr.IdleTransactionTimeout())
 		}
 	case stopsInParse && exceeds(took, limits.IdleTransaction):
 		f.kill(pgerr.IdleTransactionTimeout())
-	case stopsInParse && !f.lease.inTransaction() && exceeds(took, limits.Idle):
+	case stopsInParse && !f.lease.InTransaction() && exceeds(took, limits.Idle):
 		f.kill(pgerr.ClientIdleTimeout())
 	case exceeds(took, limits.Query):
 		f.queryTimedOut(took)
@@ -131,18 +123,18 @@ func (f *Frontend) limitLease(took time.Duration) {
 func (f *Frontend) queryTimedOut(took time.Duration) {
 	timeout := &f.lease.timeout
 	switch {
-	case f.loss.is(recovering) && f.ownQuery.isFor(forReplay):
+	case f.loss.is(recovering) && f.ownQuery.isFor(relay.ForReplay):
 		f.refuse(pgerr.QueryTimeout())
 	case f.serverMayKeepAnswersBack() && !timeout.flushSent:
 		timeout.flushSent = true
-		f.lease.backend.Write(flush)
-	case f.deps.Settings.Load().LikePgBouncer:
+		f.lease.Backend.Write(flush)
+	case f.Deps.Settings.Load().LikePgBouncer:
 		f.kill(pgerr.QueryNotCanceled().WithHint("The request took longer than query_timeout and is being cancelled."))
-	case took > f.route.Query+cancelEffect:
+	case took > f.Route.Query+cancelEffect:
 		f.kill(pgerr.QueryNotCanceled())
 	case f.phase == phase.Active && !timeout.hasCancelled && !timeout.cancelIsUnderWay:
 		timeout.hasCancelled = true
-		f.about(f.deps.Log.Info()).Dur("query_timeout", f.route.Query).Msg("statement cancelled: it took longer than query_timeout")
+		f.About(f.Deps.Log.Info()).Dur("query_timeout", f.Route.Query).Msg("statement cancelled: it took longer than query_timeout")
 		f.interrupt()
 	}
 }
@@ -150,5 +142,5 @@ func (f *Frontend) queryTimedOut(took time.Duration) {
 // serverMayKeepAnswersBack reports whether the server may have finished its work, and only waits for a Sync or a Flush to say so.
 func (f *Frontend) serverMayKeepAnswersBack() bool {
 	canSendFlush := f.phase == phase.Active && !f.terminated && f.scanner.AtBoundary()
-	return canSendFlush && f.lease.backend.Conversation().NeedsSync()
+	return canSendFlush && f.lease.Server.NeedsSync()
 }

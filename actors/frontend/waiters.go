@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/internal/queries"
@@ -39,17 +40,17 @@ func (s *Sessions) waiters() WaiterRows {
 		}
 	}
 	slices.SortFunc(waiting, func(a, b *Frontend) int { return cmp.Compare(a.requested, b.requested) })
-	now := s.place.now()
+	now := s.place.Now()
 	rows := WaiterRows{Total: len(waiting)}
 	for _, f := range waiting[:min(len(waiting), MaxWaiterRows)] {
 		rows.Oldest = append(rows.Oldest, WaiterRow{
-			Pool:        f.route.Pool.Shared(),
-			Client:      f.id,
-			User:        f.user,
-			Application: s.Deps.Names.Value(f.session.Params, applicationName),
-			Remote:      f.conn.RemoteAddr(),
+			Pool:        f.Route.Pool.Shared(),
+			Client:      f.ID,
+			User:        f.User,
+			Application: s.Deps.Names.Value(f.session.Params, client.ApplicationName),
+			Remote:      f.Conn.RemoteAddr(),
 			Waited:      now.Sub(f.requested),
-			Query:       queries.Pending(f.conn.Stashed(), knownStatements(&f.client, &f.session)),
+			Query:       queries.Pending(f.Conn.Stashed(), client.KnownStatements(&f.Client, &f.session)),
 		})
 	}
 	return rows

@@ -3,6 +3,7 @@ package frontend
 import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
@@ -16,24 +17,24 @@ import (
 
 // MayYield implements backend.StandbyClient. The short queries after a transaction must finish, or the session's state would be unknown.
 func (f *Frontend) MayYield() bool {
-	return f.phase == phase.Active || f.ownQuery.isFor(beforeRequest) || f.ownQuery.isFor(nothingAtStake)
+	return f.phase == phase.Active || f.ownQuery.isFor(relay.BeforeRequest) || f.ownQuery.isFor(relay.NothingAtStake)
 }
 
 // endedForReplay reports whether the lease has lost its connection in that way.
 func (l *lease) endedForReplay() bool {
-	return l.standby.isActive && (l.backend.Yielded() != 0 || l.backend.LastCode() == pgerr.SerializationFailure)
+	return l.standby != nil && (l.Backend.Yielded() != 0 || l.Backend.LastCode() == pgerr.SerializationFailure)
 }
 
 // yieldToReplay deals with such a loss. It reports false if the general rules for a lost connection apply.
 func (f *Frontend) yieldToReplay() bool {
-	b := f.lease.backend
+	b := f.lease.Backend
 	canBeTold := !f.terminated && !f.midAnswer && !b.Farewell()
 	switch {
 	case f.phase != phase.Active || !canBeTold:
 		return false
 	case f.canFallBack():
 		// A stranded read would meet the same lock again.
-		f.checkout.OrStandby = f.reading == reads.Lagging && b.Yielded() != backend.Stranded
+		f.attempt.OrStandby = f.Reading == reads.Lagging && b.Yielded() != backend.Stranded
 		f.fallBack(reads.Conflict, pool.Broken)
 	case f.canRepeatTransaction():
 		return false
@@ -45,7 +46,7 @@ func (f *Frontend) yieldToReplay() bool {
 
 // canRepeatTransaction reports whether failover_replay_transactions may still spare the client the error.
 func (f *Frontend) canRepeatTransaction() bool {
-	if !f.route.Failover.Transactions || f.lease.journal.ParameterReported() {
+	if !f.Route.Failover.Transactions || f.lease.Journal.ParameterReported() {
 		return false
 	}
 	facts, _ := f.factsOfLoss()
@@ -55,21 +56,24 @@ func (f *Frontend) canRepeatTransaction() bool {
 // failStandbyRead ends the lease, and fails the client's present request with e. An idle transaction gets e for its next request.
 func (f *Frontend) failStandbyRead(e *pgerr.Error) {
 	l := f.lease
-	tracker := l.backend.Conversation()
-	sent, kept := l.journal.Request()
-	isUnanswered := l.inTransaction() && kept && !l.journal.AnswerHasBegun()
+	server := l.Server
+	sent, kept := l.Journal.Request()
+	isUnanswered := l.InTransaction() && kept && !l.Journal.AnswerHasBegun()
 	isInsideRequest := !f.isBetweenRequests()
 
-	l.backend.Statements().Drop()
+	l.Backend.Statements().Drop()
 	if isInsideRequest && isUnanswered { // It may be a COMMIT or ROLLBACK, which the failed transaction knows how to answer.
 		f.rewind(sent)
 		isInsideRequest = false
 	}
-	l.rollBackSession()
+	l.standby.RollBackSession()
+	if f.reset != nil {
+		f.reset.TakeBack()
+	}
 	f.giveBack(pool.Broken)
-	if l.standby.isTransaction {
-		f.loss = &loss{client: &f.client, outcome: replay.RolledBack, isRecoveryConflict: l.endedForReplay(), isRecorded: true}
-		if isInsideRequest || tracker.Status() == wire.TxFailed {
+	if l.standby.IsTransaction {
+		f.loss = &loss{Client: &f.Client, outcome: replay.RolledBack, isRecoveryConflict: l.endedForReplay(), isRecorded: true}
+		if isInsideRequest || server.Status() == wire.TxFailed {
 			f.loss.transaction.NoteTold()
 		}
 		f.failTransaction(e)
@@ -77,29 +81,16 @@ func (f *Frontend) failStandbyRead(e *pgerr.Error) {
 	switch {
 	case f.phase == phase.Ended:
 	case isInsideRequest:
-		if !tracker.Skipping() { // Otherwise the request has had its error.
-			f.logError(e)
-			f.conn.Write(wire.AppendError(nil, e))
+		if !server.Skipping() { // Otherwise the request has had its error.
+			f.LogError(e)
+			f.Conn.Write(wire.AppendError(nil, e))
 		}
 		f.enter(phase.Skipping)
-		f.skipping = skippedRequest{isBatch: tracker.NeedsSync()}
-		if tracker.OwesReady() && f.scanner.AtBoundary() { // The client has sent all of the request.
+		f.skipping = skippedRequest{isBatch: server.NeedsSync()}
+		if server.OwesReady() && f.scanner.AtBoundary() { // The client has sent all of the request.
 			f.endSkipping()
 		}
-	case !l.standby.isTransaction:
+	case !l.standby.IsTransaction:
 		f.becomeIdle()
 	}
-}
-
-// rollBackSession gives the session the settings that it had before the lease, and tells the client of those that it has heard otherwise.
-func (l *lease) rollBackSession() {
-	session := l.session
-	heard := backend.Told{Params: session.Params, Reports: l.backend.Reports()}
-	if !l.standby.hasSentSet {
-		heard.Reports = heard.Reports.As(session.Reports, backend.ReadOnly)
-	}
-	session.Params = l.standby.paramsBefore
-	session.changes = nil
-	session.reset = nil
-	l.conn.Write(l.deps.Names.Tell(heard, session.Told))
 }

@@ -40,13 +40,13 @@ func TestFailureOnALoginThatWasPosted(t *testing.T) {
 }
 
 // brokenLeases fails when a cancel has ended.
-type brokenLeases struct{ backend.Leases }
+type brokenLeases struct{ backend.CancelLeases }
 
 func (l brokenLeases) Step(now time.Time, ev cancellease.Event) []cancellease.Effect {
 	if _, ok := ev.(cancellease.Closed); ok {
 		panic("no lease")
 	}
-	return l.Leases.Step(now, ev)
+	return l.CancelLeases.Step(now, ev)
 }
 
 // A backend that fails on the end of a cancel it is brought fails as in Receive: the canceller gets its answer, the holder
@@ -54,7 +54,7 @@ func (l brokenLeases) Step(now time.Time, ev cancellease.Event) []cancellease.Ef
 func TestFailureOnTheEndOfACancelThatWasPosted(t *testing.T) {
 	inRoles(t, 1, func(r *roles) {
 		r.spec = r.newSpec(1)
-		r.deps.Backend.Leases = func() backend.Leases { return brokenLeases{&cancellease.Machine{}} }
+		r.deps.Backend.Leases = func() backend.CancelLeases { return brokenLeases{&cancellease.Machine{}} }
 		p := r.login(0)
 		p.ask()
 		b := p.take()

@@ -21,7 +21,7 @@ type Server struct {
 }
 
 // Answered takes the server's answers to the messages that Sent was given.
-func (l *Lease) Answered(answers conversation.Answers, now time.Duration, server Server) {
+func (l *Follower) Answered(answers conversation.Answers, now time.Duration, server Server) {
 	if l.table == nil {
 		if server.Idle {
 			l.dropText()
@@ -51,14 +51,14 @@ func (l *Lease) Answered(answers conversation.Answers, now time.Duration, server
 
 // HideText is told of a syntax error. Any word of that statement may be a secret that lacks its quotes, so Query must not show it.
 // With a table, Answered has seen to that.
-func (l *Lease) HideText() {
+func (l *Follower) HideText() {
 	if l.table == nil {
 		l.dropText()
 	}
 }
 
 // answer strikes out what a message answers. Something must be open.
-func (l *Lease) answer(a *conversation.Answer) {
+func (l *Follower) answer(a *conversation.Answer) {
 	switch first := l.open[l.head]; a.Type {
 	case wire.MsgParseComplete:
 		if first.kind != parse {
@@ -87,7 +87,7 @@ func (l *Lease) answer(a *conversation.Answer) {
 }
 
 // failed strikes out what the server skips after an error: the rest of a Query, or all up to the next Sync.
-func (l *Lease) failed(first step, syntax bool) {
+func (l *Follower) failed(first step, syntax bool) {
 	if first.kind >= queryEnd { // at the commit
 		if l.last != nil {
 			l.book(l.last, Counts{Errors: 1})
@@ -111,7 +111,7 @@ func (l *Lease) failed(first step, syntax bool) {
 	l.deaf = l.deaf || l.head == len(l.open)
 }
 
-func (l *Lease) note(s *shape, c Counts) {
+func (l *Follower) note(s *shape, c Counts) {
 	if s != nil {
 		l.table.answered = append(l.table.answered, booking{s, c})
 		l.last = s
@@ -120,7 +120,7 @@ func (l *Lease) note(s *shape, c Counts) {
 
 // share books statements whose answers came together. Nobody outside of the server knows which of them took the time, so they get equal
 // parts of it, and those that only frame the others none. ended: the server was done with a request.
-func (l *Lease) share(all []booking, now time.Duration, ended bool) {
+func (l *Follower) share(all []booking, now time.Duration, ended bool) {
 	weighty := 0
 	for i := range all {
 		if !all[i].shape.framing {

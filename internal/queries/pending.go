@@ -14,7 +14,7 @@ const maxPendingMessages = 12
 // Pending returns the shape of the first statement in messages that no server has got yet, or "" if that is not known. It passes over
 // BEGIN and the like if another statement follows. See uncheckedShape for what is left out. known may be nil.
 func Pending(messages []byte, known Statements) string {
-	var lease Lease
+	var lease Follower
 	var shape string
 	count := 0
 	for m := range wire.Messages(messages) {
@@ -63,7 +63,7 @@ func verbOf(shape string) string {
 
 // HideUnchecked is called before End for a request that no server will get. Its commands other than dataVerbs count as if they had
 // a syntax error.
-func (l *Lease) HideUnchecked() {
+func (l *Follower) HideUnchecked() {
 	for i := l.head; i < len(l.open); i++ {
 		s := l.open[i].shape
 		if s != nil && s.text != "begin" && !slices.Contains(dataVerbs, verbOf(s.text)) {

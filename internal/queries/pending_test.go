@@ -33,7 +33,7 @@ func TestPendingHidesWhatMayBeASecret(t *testing.T) {
 func TestRefusedCommandLeavesNoSecret(t *testing.T) {
 	table := Table{Seed: maphash.MakeSeed()}
 	for _, sql := range []string{"ALTER ROLE u WITH secret", "BEGIN; DELETE FROM orders"} {
-		var lease Lease
+		var lease Follower
 		lease.Begin(Pool{}, 0, 0)
 		lease.Request(&table, 0)
 		body := []byte(sql + "\x00")

@@ -16,7 +16,7 @@ import (
 
 // talk is a lease with a clock, in milliseconds.
 type talk struct {
-	Lease
+	Follower
 	counts *Table
 	now    time.Duration
 	piece  int // messages are cut into pieces of this size, unless it is 0
@@ -240,7 +240,7 @@ func requestsOfPgbench(table *Table) map[string]func() {
 	const sql = "SELECT abalance FROM pgbench_accounts WHERE aid = 12345;|"
 	var known Statements = named(strings.ReplaceAll(sql, "|", "\x00"))
 	lease := func(sent, answer []byte) func() {
-		var l Lease
+		var l Follower
 		var all []wire.Fragment
 		for m := range wire.Messages(sent) {
 			all = append(all, wire.Fragment{Type: m.Type, First: true, Last: true, Body: m.Body})

@@ -17,7 +17,7 @@ type Statements interface {
 	TextHash(name []byte) (hash uint64, found bool)
 }
 
-// requests is what a Lease knows of its holder's messages.
+// requests is what a Follower knows of its holder's messages.
 type requests struct {
 	// text gathers a message that comes in pieces. Without a table it is the beginning of the last statement, until its transaction
 	// is over: that is read only if somebody asks.
@@ -52,7 +52,7 @@ func (r *requests) dropText() {
 }
 
 // SentWhole is Sent for a message in one piece. hint is that of its text, if it has one; it may be nil.
-func (l *Lease) SentWhole(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
+func (l *Follower) SentWhole(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
 	switch {
 	case l.table == nil:
 		l.keep(m, known)
@@ -62,7 +62,7 @@ func (l *Lease) SentWhole(m request.Message, now time.Duration, known Statements
 }
 
 // hinted is the shape that a hint has for this lease, if any.
-func (l *Lease) hinted(h *request.Hint) *shape {
+func (l *Follower) hinted(h *request.Hint) *shape {
 	if h == nil || h.Key != l.poolKey {
 		return nil
 	}
@@ -72,14 +72,14 @@ func (l *Lease) hinted(h *request.Hint) *shape {
 	return nil
 }
 
-func (l *Lease) hint(h *request.Hint, s *shape) {
+func (l *Follower) hint(h *request.Hint, s *shape) {
 	if h != nil {
 		*h = request.Hint{Key: l.poolKey, Shape: s}
 	}
 }
 
 // Sent takes each piece of each message on its way to the server. known is nil if the client's statements end with the lease.
-func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
+func (l *Follower) Sent(m *wire.Fragment, now time.Duration, known Statements) {
 	beginning := request.Message{Type: m.Type, Size: int32(m.Len), Body: m.Body}
 	if l.table == nil {
 		if m.First {
@@ -108,7 +108,7 @@ func (l *Lease) Sent(m *wire.Fragment, now time.Duration, known Statements) {
 }
 
 // keep is Sent without a table, for the beginning of a message.
-func (l *Lease) keep(m request.Message, known Statements) {
+func (l *Follower) keep(m request.Message, known Statements) {
 	switch m.Type {
 	case wire.MsgQuery, wire.MsgParse:
 		text := m.Text()
@@ -126,7 +126,7 @@ func (l *Lease) keep(m request.Message, known Statements) {
 	}
 }
 
-func (l *Lease) message(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
+func (l *Follower) message(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
 	if l.head == len(l.open) {
 		l.Settle(now)
 	}
@@ -163,7 +163,7 @@ func (l *Lease) message(m request.Message, now time.Duration, known Statements, 
 	}
 }
 
-func (l *Lease) parse(m request.Message, known Statements, hint *request.Hint) {
+func (l *Follower) parse(m request.Message, known Statements, hint *request.Hint) {
 	s := l.hinted(hint)
 	if s == nil {
 		s = l.table.findAgain(l.pool, l.poolKey, m.Text())
@@ -179,7 +179,7 @@ func (l *Lease) parse(m request.Message, known Statements, hint *request.Hint) {
 }
 
 // query takes the statements of a Query. One that stands alone is remembered, for the next with other numbers.
-func (l *Lease) query(text []byte, hint *request.Hint) {
+func (l *Follower) query(text []byte, hint *request.Hint) {
 	if s := l.hinted(hint); s != nil {
 		l.push(step{s, part})
 	} else {
@@ -189,7 +189,7 @@ func (l *Lease) query(text []byte, hint *request.Hint) {
 }
 
 // readQuery takes the statements of a Query whose hint has no shape.
-func (l *Lease) readQuery(text []byte, hint *request.Hint) {
+func (l *Follower) readQuery(text []byte, hint *request.Hint) {
 	t, slot := l.table, &recalled{}
 	if len(text) <= maxGist {
 		t.text = sqltext.AppendGist(t.text[:0], text)
@@ -215,7 +215,7 @@ func (l *Lease) readQuery(text []byte, hint *request.Hint) {
 }
 
 // statement finds the shape that a Bind names.
-func (l *Lease) statement(name []byte, known Statements) (s *shape) {
+func (l *Follower) statement(name []byte, known Statements) (s *shape) {
 	t := l.table
 	switch {
 	case len(name) == 0 && l.unnamed != nil:
@@ -232,7 +232,7 @@ func (l *Lease) statement(name []byte, known Statements) (s *shape) {
 }
 
 // knownStatement finds the shape of a statement that the client has beyond this lease, or returns nil.
-func (l *Lease) knownStatement(name []byte, known Statements) *shape {
+func (l *Follower) knownStatement(name []byte, known Statements) *shape {
 	hash, hasHash := known.TextHash(name)
 	if !hasHash {
 		return l.readStatement(name, known)
@@ -246,7 +246,7 @@ func (l *Lease) knownStatement(name []byte, known Statements) *shape {
 }
 
 // readStatement is knownStatement by the statement's text.
-func (l *Lease) readStatement(name []byte, known Statements) *shape {
+func (l *Follower) readStatement(name []byte, known Statements) *shape {
 	t := l.table
 	text := known.AppendBeginning(t.text[:0], name, maxRead+maxHead)
 	s := t.findAgain(l.pool, l.poolKey, text)
@@ -258,7 +258,7 @@ func (l *Lease) readStatement(name []byte, known Statements) *shape {
 }
 
 // execute counts the first Execute of a portal as a call, as pg_stat_statements does.
-func (l *Lease) execute(name []byte) {
+func (l *Follower) execute(name []byte) {
 	s := l.portal
 	if len(name) == 0 {
 		l.portal.kind = fetch
@@ -271,7 +271,7 @@ func (l *Lease) execute(name []byte) {
 	l.push(s)
 }
 
-func (l *Lease) hash(name []byte) uint64 {
+func (l *Follower) hash(name []byte) uint64 {
 	return maphash.Bytes(l.table.Seed, request.Significant(name))
 }
 
@@ -283,7 +283,7 @@ func remember[V any](m *map[uint64]V, key uint64, v V) {
 	(*m)[key] = v
 }
 
-func (l *Lease) push(s step) {
+func (l *Follower) push(s step) {
 	if l.deaf = l.deaf || len(l.open)-l.head >= maxOpen; l.deaf {
 		return
 	}

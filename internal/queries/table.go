@@ -1,7 +1,7 @@
 // Package queries counts statements by shape (sqltext.Shape), with what only a pooler sees of them: the wait for a server connection, and the
 // time for which a transaction holds one afterwards (docs/dev/decisions/0045-holders-and-queries.md).
 //
-// It is pure. Each event loop has a Table, and each server connection a Lease, which follows the messages of its present holder and books
+// It is pure. Each event loop has a Table, and each server connection a Follower, which follows the messages of its present holder and books
 // what it sees in the table. Merge joins the rows of several tables. Nothing allocates but a shape or an application that is new.
 package queries
 
@@ -89,7 +89,7 @@ type Table struct {
 	shapes, others []*shape
 	// recent spares texts a second reading. It has their hashes, not the texts.
 	recent   [1024]recalled
-	answered []booking // memory for Lease.Answered
+	answered []booking // memory for Follower.Answered
 	text     []byte    // and for the text of a statement
 }
 

@@ -120,7 +120,7 @@ var parsed []source
 var rules = map[string]func(source) []string{
 	"imports": checkImports, "purity": checkPurity, "actors": checkActors, "sqlstates": checkSQLSTATEs,
 	"frontend": checkFrontend, "message types": checkMessageTypes,
-	"headers": checkHeaders, "backend fields": checkBackendFields, "one reader": checkOneReader,
+	"headers": checkHeaders, "backend fields": checkBackendFields, "one reader": checkOneReader, "one cut": checkOneCut,
 }
 
 func TestRules(t *testing.T) {
@@ -269,8 +269,13 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"frontend", "actors/frontend/x.go", "package frontend; type part struct{ f *Frontend }"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func step(f *Frontend) {}"},
 		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.n, f.phase = 1, 2 }"},
-		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.conn.Resume() }"},
-		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.backend.Conversation().Sent(0) }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.Conn.Resume() }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.lease.Server.Sent(0) }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.checkOut(t) }"},
+		{"frontend", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { send(&lane.Spoiled{}) }"},
+		{"one cut", "actors/backend/x.go", "package backend; var s wire.Scanner"},
+		{"one cut", "actors/frontend/reset/x.go", "package reset; var s wire.Scanner"},
+		{"one cut", "actors/backend/x.go", "package backend; func (b *Backend) x() { b.conversation.Cut(nil) }"},
 		{"headers", "actors/backend/x.go", "package backend; func (b *Backend) x() { if b.n = 1; b.m {} }"},
 		{"headers", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { switch f.n++; {} }"},
 		{"backend fields", "actors/backend/x.go", "package backend; type Backend struct{ id, Flag int }"},

@@ -90,3 +90,31 @@ func checkOneReader(s source) (problems []string) {
 	})
 	return problems
 }
+
+// readsClients matches the packages that follow the boundaries of a client's messages.
+var readsClients = regexp.MustCompile(`^(internal/(wire|request)|actors/frontend(/(client|login|console|relay))?|supervisor)$`)
+
+// checkOneCut finds code outside package conversation that could cut a server's bytes into messages, and a second caller of Cut. The
+// packages that read clients are given a server's bytes only as conversation.Answers.
+func checkOneCut(s source) (problems []string) {
+	if s.isTest() || s.support() || s.dir() == "internal/conversation" {
+		return nil
+	}
+	ast.Inspect(s.ast, func(n ast.Node) bool {
+		selector, ok := n.(*ast.SelectorExpr)
+		if !ok {
+			return true
+		}
+		owner, _ := selector.X.(*ast.Ident)
+		isFromWire := owner != nil && owner.Name == "wire"
+		isScanner := isFromWire && selector.Sel.Name == "Scanner" && !readsClients.MatchString(s.dir())
+		skipsRows := isFromWire && selector.Sel.Name == "RowsLen"
+		isOnConversation := selects(selector.X, "conversation") || selects(selector.X, "Server")
+		isSecondCut := isOnConversation && selector.Sel.Name == "Cut" && s.name != "actors/backend/stream.go"
+		if isScanner || skipsRows || isSecondCut {
+			problems = append(problems, fmt.Sprintf("%s: only Backend.OnData has a server's bytes cut into messages", s.at(selector)))
+		}
+		return true
+	})
+	return problems
+}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// checkFrontend holds the shape of a session: only the Frontend's own methods and its parent know it, and among these methods one writes the
-// phase, one pauses and resumes the client, and one sends requests of our own.
+// checkFrontend holds the shape of a session. Only the Frontend's own methods and its parent know it. Among these methods one writes the
+// phase, one pauses and resumes the client, one sends requests of our own, and one sends a client's request again.
 func checkFrontend(s source) (problems []string) {
 	if s.isTest() || s.dir() != "actors/frontend" {
 		return nil
@@ -21,9 +21,9 @@ func checkFrontend(s source) (problems []string) {
 		}
 	}
 	method := ""
-	only := func(n ast.Node, what, by string) {
-		if method != "" && method != by {
-			problems = append(problems, fmt.Sprintf("%s: only %s may %s", s.at(n), by, what))
+	only := func(n ast.Node, what string, by ...string) {
+		if !slices.Contains(by, method) {
+			problems = append(problems, fmt.Sprintf("%s: only %s may %s", s.at(n), strings.Join(by, ", "), what))
 		}
 	}
 	ast.Inspect(s.ast, func(n ast.Node) bool {
@@ -38,19 +38,27 @@ func checkFrontend(s source) (problems []string) {
 				owner = typeName(n.Recv.List[0].Type)
 			}
 			know(owner, n.Type.Params)
-			if method = owner + "." + n.Name.Name; owner == "console" { // an actor of its own
-				method = ""
-			}
+			method = owner + "." + n.Name.Name
 		case *ast.AssignStmt:
 			if slices.ContainsFunc(n.Lhs, func(e ast.Expr) bool { return selects(e, "phase") }) {
 				only(n, "assign the phase", "Frontend.enter")
 			}
 		case *ast.SelectorExpr:
-			if selects(n.X, "conn") && (n.Sel.Name == "Pause" || n.Sel.Name == "Resume") {
+			if selects(n.X, "Conn") && (n.Sel.Name == "Pause" || n.Sel.Name == "Resume") {
 				only(n, "pause or resume the client", "Frontend.flow")
 			}
-			if call, ok := n.X.(*ast.CallExpr); ok && selects(call.Fun, "Conversation") && n.Sel.Name == "Sent" && strings.HasPrefix(method, "Frontend.") {
-				only(n, "send requests of our own", "Frontend.ask")
+			if selects(n.X, "Server") && n.Sel.Name == "Sent" {
+				only(n, "send requests of our own", "Frontend.sendOwnQuery")
+			}
+			switch n.Sel.Name {
+			case "checkOut": // All but retry ask for the first attempt of a request.
+				only(n, "ask for a connection", "Frontend.retry", "Frontend.beginRequest", "Frontend.poolKnown", "Frontend.repeatTransaction")
+			case "Spoiled":
+				if name, isName := n.X.(*ast.Ident); isName && name.Name == "lane" {
+					only(n, "ask for another connection", "Frontend.retry", "Frontend.granted")
+				}
+			case "relayAgain", "takeBackFor":
+				only(n, "send a request again", "Frontend.retry")
 			}
 		}
 		return true

@@ -44,6 +44,15 @@ var order = [][]string{
 	{"actors/lane"},
 	{"actors/channels/registry"},
 	{"actors/catalogs", "actors/channels", "actors/frontend/phase", "actors/frontend/recovery"},
+	{"actors/frontend/shared", "actors/frontend/cancelkey"},
+	{"actors/frontend/client"},
+	{"actors/frontend/login", "actors/frontend/relay"},
+	{"actors/frontend/console", "actors/frontend/carry"},
+	// The features share a line, so none of them knows another.
+	{
+		"actors/frontend/listen", "actors/frontend/receipts", "actors/frontend/reset", "actors/frontend/reuse", "actors/frontend/sequences",
+		"actors/frontend/standby",
+	},
 	{"actors/frontend"},
 	{"actors/admin/locks", "actors/admin/prose"},
 	{"actors/admin"},

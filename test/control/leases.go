@@ -11,9 +11,9 @@ import (
 // what poolers without leases do. It must be caught.
 type noLeases struct{ holder uint64 }
 
-func newNoLeases() backend.Leases { return &noLeases{} }
+func newNoLeases() backend.CancelLeases { return &noLeases{} }
 
-// Step implements backend.Leases.
+// Step implements backend.CancelLeases.
 func (n *noLeases) Step(_ time.Time, ev cancellease.Event) []cancellease.Effect {
 	switch e := ev.(type) {
 	case cancellease.Take:
@@ -29,17 +29,17 @@ func (n *noLeases) Step(_ time.Time, ev cancellease.Event) []cancellease.Effect 
 	return nil
 }
 
-// Hold implements backend.Leases.
+// Hold implements backend.CancelLeases.
 func (n *noLeases) Hold(holder uint64) bool { n.holder = holder; return true }
 
-// Leave implements backend.Leases.
+// Leave implements backend.CancelLeases.
 func (n *noLeases) Leave() { n.holder = 0 }
 
-// InFlight implements backend.Leases: none that anybody waits for.
+// InFlight implements backend.CancelLeases: none that anybody waits for.
 func (n *noLeases) InFlight() int { return 0 }
 
-// Spoiled implements backend.Leases.
+// Spoiled implements backend.CancelLeases.
 func (n *noLeases) Spoiled() bool { return false }
 
-// MayBeHandedOn implements backend.Leases.
+// MayBeHandedOn implements backend.CancelLeases.
 func (n *noLeases) MayBeHandedOn() bool { return true }

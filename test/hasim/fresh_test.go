@@ -14,7 +14,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier"
 	"fencepost/actors/barrier/catchup"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/reads"
 )
@@ -22,7 +22,7 @@ import (
 // A read sees what was acknowledged before it.
 
 // diverted gives a route fresh reads, in a history that has them.
-func (w *process) diverted(r *frontend.Route) *frontend.Route {
+func (w *process) diverted(r *shared.Route) *shared.Route {
 	if w.fresh {
 		r.Reads = reads.Fresh
 		r.Barrier = &barrier.Spec{Shard: w.shard, Wait: 20 * time.Millisecond, Timeout: w.plan.dial,

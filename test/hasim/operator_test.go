@@ -9,7 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/admin"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/cluster"
 	"fencepost/internal/config"
@@ -43,7 +43,7 @@ func (w *process) switchoverByConsole() {
 	w.pausing.Store(true)
 	generation, over := w.generation, time.Now().Add(4400*time.Millisecond) // from then on it may give up
 	operator := w.system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
-		m, ok := ctx.Message().(*frontend.Answer)
+		m, ok := ctx.Message().(*console.Answer)
 		switch {
 		case !ok:
 		case m.More:
@@ -63,7 +63,7 @@ func (w *process) switchoverByConsole() {
 			ctx.Stop(ctx.Self())
 		}
 	}))
-	w.system.Root.Send(w.admin, &frontend.Command{Req: 1, From: operator, Text: "SWITCHOVER main 5", User: "ops", Admin: true})
+	w.system.Root.Send(w.admin, &console.Command{Req: 1, From: operator, Text: "SWITCHOVER main 5", User: "ops", Admin: true})
 }
 
 // promise notes until when nobody writes on a server, as the console of this process has said.

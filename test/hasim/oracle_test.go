@@ -8,7 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/internal/role"
@@ -363,7 +363,7 @@ func (o *oracle) inspect() {
 		}
 	}
 	for b, h := range o.leases {
-		oneTransaction := o.w.plan.mode != frontend.Session && b.Pins() == 0 // such a lease ends by itself, and its session is not told
+		oneTransaction := o.w.plan.mode != shared.Session && b.Pins() == 0 // such a lease ends by itself, and its session is not told
 		h.finishes = (h.finishes || oneTransaction) && h.target == lane.Standby && !b.Conversation().Idle() && !b.Conversation().HasLostTrack() &&
 			(v.Elected == "" || v.Elected == h.host) // nobody finishes on a rival
 		switch {

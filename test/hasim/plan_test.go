@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
@@ -23,7 +23,7 @@ type plan struct {
 	crowded                            bool          // many clients that write, few connections
 	silence                            time.Duration // that a monitor puts up with
 
-	mode  frontend.Mode
+	mode  shared.Mode
 	fence lane.FenceMode
 	base  shard.Settings
 	full  []shard.HostSetting // the whole list of hosts
@@ -35,7 +35,7 @@ type plan struct {
 
 	holds       bool // the oracle expects on_promotion = "hold"
 	synchronous bool // a commit waits for a standby
-	limits      frontend.TimeLimits
+	limits      shared.TimeLimits
 
 	reconnect        time.Duration // failover_max_reconnect
 	hasUnloggedTable bool
@@ -51,12 +51,12 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 func drawPlan(r *rand.Rand, loops int) plan {
 	p := plan{loops: 1 + r.IntN(2), servers: 2 + r.IntN(3), clients: 2 + r.IntN(4), scenarios: 1 + r.IntN(5)}
-	p.mode = pick(r, frontend.Transaction, frontend.Transaction, frontend.Session)
+	p.mode = pick(r, shared.Transaction, shared.Transaction, shared.Session)
 	p.fence = pick(r, lane.FenceAuto, lane.FenceAuto, lane.FenceAuto, lane.FenceAuto, lane.FenceAuto, lane.FenceAlways, lane.FenceOff)
 	p.size, p.wait, p.dial = 2+r.IntN(4), time.Duration(1+r.IntN(5))*time.Second, time.Duration(1+r.IntN(4))*time.Second
 	p.silence = pick(r, 2*time.Second, 10*time.Second)
 	if p.crowded = r.IntN(4) == 0; p.crowded {
-		p.loops, p.clients, p.size, p.scenarios, p.mode = 1, 6+r.IntN(5), 1+r.IntN(2), min(p.scenarios, 3), frontend.Transaction
+		p.loops, p.clients, p.size, p.scenarios, p.mode = 1, 6+r.IntN(5), 1+r.IntN(2), min(p.scenarios, 3), shared.Transaction
 	}
 	p.reconnect = 2 * time.Second
 	p.conc, p.min = 1+r.IntN(8), r.IntN(3)
@@ -101,7 +101,7 @@ func drawPlan(r *rand.Rand, loops int) plan {
 func (p *plan) drawStakes(r *rand.Rand) {
 	p.synchronous = r.IntN(4) == 0
 	if r.IntN(4) == 0 || p.synchronous && r.IntN(3) == 0 {
-		p.limits = frontend.TimeLimits{Query: pick(r, 0, 500*time.Millisecond, 2*time.Second), Transaction: pick(r, 0, 0, 400*time.Millisecond, 3*time.Second),
+		p.limits = shared.TimeLimits{Query: pick(r, 0, 500*time.Millisecond, 2*time.Second), Transaction: pick(r, 0, 0, 400*time.Millisecond, 3*time.Second),
 			IdleTransaction: pick(r, 0, 0, 200*time.Millisecond), Idle: pick(r, 0, 0, 140*time.Millisecond)}
 	}
 }
@@ -131,7 +131,7 @@ func (p *plan) lists(s *server) bool {
 func (p *plan) named() bool { return p.full[0].Addr[0] == 'd' }
 
 func (p *plan) spec(sh *shard.Shard) *lane.PoolSpec {
-	return &lane.PoolSpec{Shard: sh, Size: p.size, DBName: "db", Source: auth.NewCredentials("", ""), Dial: p.dial, WaitLimit: p.wait, Fence: p.fence, Mode: "simulated", Session: p.mode == frontend.Session,
+	return &lane.PoolSpec{Shard: sh, Size: p.size, DBName: "db", Source: auth.NewCredentials("", ""), Dial: p.dial, WaitLimit: p.wait, Fence: p.fence, Mode: "simulated", Session: p.mode == shared.Session,
 		Limits: pool.Config{MinSize: p.min, RetryMax: time.Second, Concurrency: p.conc, PoolSize: p.size, IdleTimeout: 5 * time.Second}}
 }
 

@@ -21,6 +21,8 @@ import (
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/cancelkey"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
@@ -51,8 +53,8 @@ type process struct {
 	group    *eventloop.Group
 	shard    *shard.Shard
 	laneDeps *lane.Deps
-	deps     *frontend.Deps
-	settings atomic.Pointer[frontend.Settings]
+	deps     *shared.Deps
+	settings atomic.Pointer[shared.Settings]
 	spec     atomic.Pointer[lane.PoolSpec]
 	budgets  *lane.Budgets
 	root     *actor.PID
@@ -222,20 +224,20 @@ func (w *process) start() {
 	w.laneDeps = &lane.Deps{Loops: w.plan.loops, Budgets: w.budgets, Log: log, NextID: next, ShardOf: func(string) *actor.PID { return w.shardPID },
 		Backend: &backend.Deps{Group: w.group, Dialer: dialer{w}, Commits: &backend.ServerCommits{Dialer: dialer{w}}, Names: backend.BaseNames, Log: log, Cancels: cancels,
 			CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return true },
-			Leases: func() backend.Leases { return &cancellease.Machine{} }}}
-	w.deps = &frontend.Deps{Settings: &w.settings, Names: backend.BaseNames, Clients: clients, Draining: &atomic.Bool{}, NextID: next, Version: "simulated", Log: log}
-	w.deps.Failovers = new(frontend.FailoverLog)
+			Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}}
+	w.deps = &shared.Deps{Settings: &w.settings, Names: backend.BaseNames, Clients: clients, Draining: &atomic.Bool{}, NextID: next, Version: "simulated", Log: log}
+	w.deps.Failovers = new(shared.FailoverLog)
 	w.deps.Judge = outcome.Decide
 	if w.judge != nil {
 		w.deps.Judge = w.judge
 	}
 	w.spec.Store(w.plan.spec(w.shard))
-	w.settings.Store(&frontend.Settings{
+	w.settings.Store(&shared.Settings{
 		MaxClients: 1000, Access: auth.NewAccess(auth.Trust, nil, nil, nil),
-		Route: func(database, user string) (*frontend.Route, *pgerr.Error) {
-			return w.diverted(&frontend.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}), nil
+		Route: func(database, user string) (*shared.Route, *pgerr.Error) {
+			return w.diverted(&shared.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}), nil
 		},
-		PeerID: 1, TimeLimits: w.plan.limits != frontend.TimeLimits{},
+		PeerID: 1, TimeLimits: w.plan.limits != shared.TimeLimits{},
 	})
 	w.root, err = actortest.Tree(w.system, strategy.ByChild(func(child *actor.PID) actor.SupervisorStrategy {
 		if child.Equal(w.shardPID) {
@@ -280,7 +282,7 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 	}
 	loops := w.group.Loops()
 	control := loops[w.plan.loops]
-	w.deps.Cancel = spawn("cancel", actor.PropsFromProducer(func() actor.Actor { return &frontend.KeyTable{Log: log, Keys: frontend.NewKeys()} }, on(loops[0])...))
+	w.deps.Cancel = spawn("cancel", actor.PropsFromProducer(func() actor.Actor { return &cancelkey.Table{Log: log, Keys: cancelkey.NewKeys()} }, on(loops[0])...))
 	for i, l := range loops[:w.plan.loops] {
 		w.lanes = append(w.lanes, spawn(fmt.Sprintf("lanes-%d", i), lane.LanesProps(&lane.Lanes{Deps: w.laneDeps, Loop: l}).Configure(actor.WithReceiverMiddleware(w.drops))))
 	}
@@ -337,7 +339,7 @@ func (w *process) admit(loop int, s wire.Startup) (*memconn.Conn, error) {
 	w.mu.Lock()
 	w.front = append(w.front, theirs)
 	w.mu.Unlock()
-	w.system.Root.Send(w.sessions[loop], &frontend.Admit{Socket: sock, Startup: s, Since: time.Now(), Timeout: 20 * time.Second})
+	w.system.Root.Send(w.sessions[loop], &shared.Admit{Socket: sock, Startup: s, Since: time.Now(), Timeout: 20 * time.Second})
 	return theirs, nil
 }
 

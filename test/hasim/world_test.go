@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"fencepost/actors/backend"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/actors/shard/election"
 	"fencepost/internal/eventloop"
 	"fencepost/test/kit/fakepg"
@@ -169,7 +169,7 @@ func newWorld(s setup) *world {
 		w.plan.files = w.plan.files || w.errs.IntN(2) == 0
 	}
 	if s.listeners || s.fresh {
-		w.plan.mode = frontend.Transaction
+		w.plan.mode = shared.Transaction
 	}
 	w.hireManager()
 	if s.without != nil && s.without.plan != nil {

@@ -7,12 +7,12 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/channels"
-	"fencepost/actors/frontend"
+	"fencepost/actors/frontend/shared"
 	"fencepost/cluster"
 	"fencepost/internal/metrics"
 )
 
-func failoverFamilies(f frontend.Failovers) []metrics.Family {
+func failoverFamilies(f shared.Failovers) []metrics.Family {
 	samples := func(counts map[string]uint64) (all []metrics.Sample) {
 		for _, label := range slices.Sorted(maps.Keys(counts)) {
 			all = append(all, single(float64(counts[label]), label)...)

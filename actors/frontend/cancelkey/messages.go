@@ -1,0 +1,33 @@
+package cancelkey
+
+import (
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/internal/wire"
+)
+
+// Messages to the cancel actor (Table).
+type (
+	// Bind makes a frontend known under its cancel key.
+	Bind struct {
+		Key wire.CancelKey
+		PID *actor.PID
+	}
+	// Unbind ends it.
+	Unbind struct {
+		Head Head
+		Pid  *actor.PID
+	}
+	// CancelRequest is a client's request; Done is called when it has been dealt with, for whatever reason, from any
+	// goroutine.
+	CancelRequest struct {
+		Key  wire.CancelKey
+		Done func()
+		// Forwarded: another member passed it on. It is not passed on again.
+		Forwarded bool
+	}
+)
+
+// CancelQuery asks a session to cancel what its client runs. Done is called on the session's loop, at least once, when nothing more will
+// be sent on its behalf.
+type CancelQuery struct{ Done func() }

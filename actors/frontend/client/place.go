@@ -1,0 +1,86 @@
+package client
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/actors/backend/prepared"
+	"fencepost/actors/frontend/shared"
+	"fencepost/internal/eventloop"
+	"fencepost/internal/request"
+)
+
+// Place is what all sessions of a loop have in common. Each pays one pointer for it.
+type Place struct {
+	Deps *shared.Deps
+	Loop eventloop.Loop
+	Root *actor.RootContext
+
+	Reader *request.Reader
+	// StatementStore has the prepared statements of the loop's clients and server connections.
+	StatementStore prepared.Store
+	Counts         Counts
+	// Scratch is memory for messages that are written at once.
+	Scratch []byte
+	// ManyLocksUntil says, by host, until when a server counts as having too many locks to list them on a guess.
+	ManyLocksUntil map[string]Moment
+
+	origin time.Time // of moments
+	whos   map[Who]*Who
+}
+
+// NewPlace must be called on the loop.
+func NewPlace(deps *shared.Deps, loop eventloop.Loop, root *actor.RootContext) *Place {
+	p := &Place{Deps: deps, Loop: loop, Root: root, origin: originOf(loop)}
+	p.Reader = request.NewReader(maphash.MakeSeed())
+	p.StatementStore = deps.NewStatementStore()
+	p.Counts.Table.Seed = maphash.MakeSeed()
+	return p
+}
+
+// Who is a client's names; immutable.
+type Who struct{ User, Database string }
+
+var Unnamed Who
+
+func (p *Place) Named(w Who) *Who {
+	if known := p.whos[w]; known != nil {
+		return known
+	}
+	return Remember(&p.whos, w, new(w))
+}
+
+// Moment is a time in a third of the bytes of a time.Time; 0 is none.
+type Moment time.Duration
+
+func (m Moment) Sub(earlier Moment) time.Duration { return time.Duration(m - earlier) }
+
+// loopStart is the moment at which the loop started. It is not 0, so that no real time is taken for none.
+const loopStart = time.Hour
+
+// originOf is the time from which the moments of a loop count.
+func originOf(loop eventloop.Loop) time.Time { return loop.Now().Add(-loop.Uptime() - loopStart) }
+
+// Now is the loop's time, which stands still during a turn.
+func (p *Place) Now() Moment { return Moment(loopStart + p.Loop.Uptime()) }
+
+func (p *Place) MomentOf(t time.Time) Moment { return Moment(t.Sub(p.origin)) }
+
+func (p *Place) TimeOf(m Moment) time.Time {
+	if m == 0 {
+		return time.Time{}
+	}
+	return p.origin.Add(time.Duration(m))
+}
+
+// StatementLimit is max_prepared_statements.
+func (p *Place) StatementLimit() int { return p.Deps.Settings.Load().MaxStatements }
+
+// KeepScratch keeps memory for the next chunk that is rewritten, unless a large one was.
+func (p *Place) KeepScratch(b []byte) {
+	if b != nil && cap(b) <= 128<<10 {
+		p.Scratch = b[:0]
+	}
+}

@@ -1,0 +1,65 @@
+package relay
+
+import (
+	"fencepost/actors/backend"
+	"fencepost/internal/conversation"
+	"fencepost/internal/wire"
+)
+
+// NoteSeen notes what matters in any answer, also in one to a query of Fencepost's own.
+func (l *Lease) NoteSeen(seen *backend.Seen) {
+	l.RolledBack = l.RolledBack || seen.Failed || seen.RolledBack
+	l.DDL.hasDropped = l.DDL.hasDropped || seen.Dropped
+	if seen.Ready > 0 && l.Server.AtRest() {
+		l.writes.isUnanswered = false
+	}
+}
+
+// NoteSessionAnswers notes what a chunk of answers says about the client's session.
+func (l *Lease) NoteSessionAnswers(seen *backend.Seen) {
+	session := l.Session
+	if seen.StatementsDropped && session.Names != nil {
+		session.Names.Cleared()
+	}
+	if session.Changes != nil {
+		session.Changes.Answered(seen.Set, l.Server.AtRest())
+	}
+	if seen.ParamsChanged {
+		session.Params = l.Backend.Params()
+		l.Journal.NoteParameter()
+	}
+	l.AwaitsAnswers = l.AwaitsAnswers && l.StillAwaitsAnswers()
+}
+
+// StillAwaitsAnswers reports whether a message that waits for answers must go on waiting.
+func (l *Lease) StillAwaitsAnswers() bool {
+	if l.awaitsHiddenReset() {
+		return true
+	}
+	names, statements, server := l.Session.Names, l.Backend.Statements(), l.Server
+	// No answer would help if the server has lost track, and none will come while the server waits for COPY data.
+	if names == nil || server.HasLostTrack() || server.CopyingIn() {
+		return false
+	}
+	return statements.Asked() || names.Unsure(statements) || names.UnnamedUnsure(statements)
+}
+
+// ReadyIdle is the ReadyForQuery that ends a transaction.
+var ReadyIdle = wire.AppendReadyForQuery(nil, wire.TxIdle)
+
+// PassAnswers notes the server's answers to the client's requests, and returns those that the client gets.
+func (l *Lease) PassAnswers(answers conversation.Answers, seen *backend.Seen) conversation.Answers {
+	l.Journal.Answered(answers)
+	// Other sessions must learn of a change before this client can hear of its commit and tell them.
+	if l.answerMayConcernDDL(seen) {
+		l.noteDDLAnswers(seen)
+	}
+	if seen.ChangedLogins || l.logins.isCarriedOut {
+		l.noteLoginChanges(seen)
+	}
+	for _, feature := range l.Features {
+		answers = feature.Answered(answers, *seen)
+	}
+	l.NoteSessionAnswers(seen)
+	return answers
+}

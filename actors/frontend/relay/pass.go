@@ -1,0 +1,309 @@
+package relay
+
+import (
+	"fencepost/actors/backend/prepared"
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/shared"
+	"fencepost/internal/catalog"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
+)
+
+// Pass is one pass over a chunk of the client's bytes, which may begin and end anywhere in a message. Every message takes the same way:
+//
+//	check   the limits of the protocol and the settings, then each feature
+//	edit    the client's names for statements become the connection's (statements.go, query.go)
+//	note    what the message may do to the session, then each feature, then the conversation
+//
+// Most chunks go to the server as they are, without a copy. If a message must be changed or something must be put in front of it, the
+// pass builds what the server gets in out: see BeginEdit.
+type Pass struct {
+	*Lease
+	scanner *wire.Scanner
+	// IsSecondRun says that the request has lost a connection before.
+	IsSecondRun bool
+
+	Chunk []byte
+	// Position is where the message, or the piece of one, begins that is being dealt with. All before it will be sent.
+	Position int
+	// Out takes the place of chunk[:editedUpTo].
+	Out        []byte
+	editedUpTo int
+
+	// Text is that of the last Query or Parse, which began at textPosition. It says nothing about a message of another type.
+	Text         request.Text
+	textPosition int
+	// unnamedText is the same text, if it is that of the client's unnamed statement. unnamedHasTypes says that it declares parameter types.
+	unnamedText     []byte
+	unnamedHasTypes bool
+	// Reach is what the next statement to run can do through the database's code. query.go and statements.go set it.
+	Reach catalog.Reach
+
+	// IsTracked is set if the present message, or what replaces it, has been noted in the conversation already. It needs no edit then.
+	IsTracked bool
+	// HasAdditions is set if messages of a feature are among those that count as the client's.
+	HasAdditions bool
+
+	// The pass stops at the present message if that must wait, if it is Terminate, or if replacement takes the place of it and of
+	// all that follows it. The caller then makes a pass over the replacement.
+	Waits         bool
+	SaidTerminate bool
+	Replacement   []byte
+}
+
+// Begin starts a pass in this memory. firstText is that of the chunk's first message, or nil if that has not been read.
+func (r *Pass) Begin(l *Lease, scanner *wire.Scanner, chunk []byte, firstText *request.Text) {
+	*r = Pass{}
+	r.Lease, r.scanner, r.Chunk = l, scanner, chunk
+	r.textPosition = -1
+	if firstText != nil {
+		r.Text = *firstText
+		r.textPosition = 0
+	}
+}
+
+// Run goes through the chunk until it ends or the pass stops, and sends what it has dealt with. An error ends the session.
+func (r *Pass) Run() (e *pgerr.Error) {
+	if r.scanner.AtBoundary() {
+		for _, feature := range r.Features {
+			feature.BeginPass(r)
+		}
+	}
+	for r.Position < len(r.Chunk) && e == nil && !r.hasStopped() {
+		if r.scanner.AtBoundary() {
+			e = r.takeMessage()
+		} else {
+			e = r.takeRestOfMessage()
+		}
+	}
+	r.send()
+	return e
+}
+
+func (r *Pass) hasStopped() bool { return r.Waits || r.SaidTerminate || r.Replacement != nil }
+
+// takeMessage deals with the message that begins at the present position.
+func (r *Pass) takeMessage() *pgerr.Error {
+	m, hasHeader := request.First(r.Chunk[r.Position:])
+	if !hasHeader { // it may turn out to be something that no server must get
+		r.Waits = true
+		return nil
+	}
+	r.IsTracked = false
+	if e := r.check(m); e != nil || r.hasStopped() {
+		return e
+	}
+	if !r.IsTracked {
+		if e := r.edit(m); e != nil || r.hasStopped() {
+			return e
+		}
+	}
+	if e := r.note(m); e != nil {
+		return e
+	}
+	if !m.IsWhole() || r.longParse != nil {
+		return r.takePiece()
+	}
+	if !r.Replay.IsRepeating { // otherwise the client has the answers already, and they are not counted again
+		r.countWhole(m)
+	}
+	r.Position += m.Len()
+	return nil
+}
+
+// check applies the rules that may refuse a message, replace it or make it wait.
+func (r *Pass) check(m request.Message) *pgerr.Error {
+	if m.HasText() {
+		r.readText(m)
+	}
+	if e := r.forbids(m); e != nil {
+		return e
+	}
+	if r.awaitsHiddenReset() && (m.Type == wire.MsgQuery || m.NamesStatement()) {
+		r.WaitForAnswers()
+		return nil
+	}
+	if m.HasText() && (r.Text.Facts.Is(sqltext.NamesReads|sqltext.Restores) || !m.IsWhole()) {
+		r.checkSettings(m)
+	}
+	for _, feature := range r.Features {
+		if r.hasStopped() || r.IsTracked {
+			break
+		}
+		if e := feature.Check(r, m); e != nil {
+			return e
+		}
+	}
+	return nil
+}
+
+// checkSettings is for a text that may speak of settings which a server does not know as the client does.
+func (r *Pass) checkSettings(m request.Message) {
+	if r.Text.Facts.Is(sqltext.NamesReads) {
+		r.replaceReadsOption(m)
+	}
+	if r.Session.StartupSettings != client.NoSettings {
+		r.recruiter.MayReset()
+	}
+}
+
+func (r *Pass) edit(m request.Message) *pgerr.Error {
+	switch {
+	case m.Type == wire.MsgTerminate: // that is the client's goodbye to Fencepost, not to the server
+		r.SaidTerminate = true
+	case r.Mode == shared.Session: // nothing is edited; in the other modes the two edit functions announce these changes
+		if m.HasText() {
+			r.announceLoginChanges(r.Text.Facts)
+			r.Session.BuiltinStatements.Note(m, r.Text.Facts)
+		}
+	case m.Type == wire.MsgQuery:
+		return r.editQuery(m)
+	case m.NamesStatement() && !m.DescribesPortal():
+		return r.editStatementMessage(m)
+	}
+	return nil
+}
+
+// note notes a message that goes to the server.
+func (r *Pass) note(m request.Message) *pgerr.Error {
+	if r.Backend.Unelected() {
+		r.noteWrite(m)
+	}
+	switch m.Type {
+	case wire.MsgQuery:
+		if r.Mode != shared.Session && !r.IsTracked && !r.Server.Skipping() {
+			r.noteQuery(m)
+		}
+	case wire.MsgFunctionCall:
+		if e := r.noteFunctionCall(m); e != nil {
+			return e
+		}
+	case wire.MsgParse:
+		r.Stats.Parses++
+	case wire.MsgBind:
+		r.Stats.Binds++
+	}
+	for _, feature := range r.Features {
+		feature.Sends(r, m)
+	}
+	if r.longParse == nil && !r.Commits.MayCommit() { // a long Parse is noted at its end, when its text is known
+		r.Commits.Sent(m, r.Text.Facts.Block)
+	}
+	if !r.IsTracked && !r.Server.Sent(m.Type) {
+		return client.Unexpected(m.Type)
+	}
+	return nil
+}
+
+// takeRestOfMessage deals with a further piece of a message that has not arrived whole.
+func (r *Pass) takeRestOfMessage() *pgerr.Error {
+	if r.longParse != nil && r.awaitsAnalysis() {
+		r.WaitForAnswers() // NoteAnalysed ends that too
+		return nil
+	}
+	if r.valueSearch != nil {
+		if e := r.continueValueSearch(); e != nil {
+			return e
+		}
+	}
+	return r.takePiece()
+}
+
+func (r *Pass) takePiece() *pgerr.Error {
+	piece, n, err := r.scanner.Next(r.Chunk[r.Position:])
+	if err != nil {
+		return pgerr.As(err)
+	}
+	r.Position += n
+	if r.longParse != nil {
+		r.continueLongParse(&piece)
+	}
+	if !piece.First && r.isInLongQuery {
+		r.Session.Changes.AddToLongQuery(piece.Body)
+		r.isInLongQuery = !piece.Last
+	}
+	if !r.Replay.IsRepeating {
+		r.countPiece(&piece)
+	}
+	return nil
+}
+
+// Rest returns the chunk from the present message on.
+func (r *Pass) Rest() []byte { return r.Chunk[r.Position:] }
+
+// Replace has other messages take the place of the present one, which must be whole. They are relayed as if the client had sent them.
+func (r *Pass) Replace(m request.Message, messages []byte) {
+	r.Replacement = append(messages, r.Rest()[m.Len():]...)
+}
+
+// readText reads the Query or Parse at the present position, unless that has been done.
+func (r *Pass) readText(m request.Message) {
+	if r.textPosition != r.Position {
+		r.Text = r.Reader.ReadText(m)
+		r.textPosition = r.Position
+		r.unnamedText = nil
+	}
+}
+
+// BeginEdit copies the chunk up to the present position to out. What is appended to out next goes in front of the present message.
+func (r *Pass) BeginEdit() {
+	if r.Out == nil {
+		r.Out = r.Scratch[:0]
+	}
+	r.Out = append(r.Out, r.Chunk[r.editedUpTo:r.Position]...)
+	r.editedUpTo = r.Position
+}
+
+// LeaveOut keeps the first n bytes of the present message from the server. BeginEdit must have been called.
+func (r *Pass) LeaveOut(n int) { r.editedUpTo = r.Position + n }
+
+// WaitForAnswers stops the pass until the server has answered more.
+func (r *Pass) WaitForAnswers() {
+	r.Waits = true
+	r.AwaitsAnswers = true
+}
+
+// FlushAndWait is WaitForAnswers for answers that the server would keep back until the next Sync or Flush.
+func (r *Pass) FlushAndWait() {
+	r.WaitForAnswers()
+	if r.Server.NeedsSync() {
+		r.BeginEdit()
+		r.Out = prepared.AppendFlush(r.Out)
+	}
+}
+
+// send writes what the pass has dealt with to the server.
+func (r *Pass) send() {
+	passed := r.Chunk[:r.Position]
+	r.Journal.Sent(passed)
+	r.BytesSent += len(passed)
+	out := passed
+	if r.editedUpTo > 0 || len(r.Out) > 0 {
+		r.Out = append(r.Out, passed[min(r.editedUpTo, len(passed)):]...)
+		out = r.Out
+	}
+	if len(out) > 0 {
+		r.Stats.Received += uint64(len(out)) // as in PgBouncer's SHOW STATS, this counts traffic from clients to servers
+		r.Backend.Write(out)
+	}
+	r.KeepScratch(r.Out)
+}
+
+// forbids returns the error for the present message if the settings do not allow it, or PostgreSQL would not accept its type or size.
+func (r *Pass) forbids(m request.Message) *pgerr.Error {
+	switch {
+	case r.Route.MaxPacket > 0 && m.Len() > r.Route.MaxPacket:
+		return pgerr.PacketTooLarge()
+	case m.Type == wire.MsgQuery && r.Route.NoSimple:
+		return pgerr.SimpleQueryDisabled()
+	case m.HasText() && r.Text.Facts.Is(sqltext.SetsTarget):
+		return pgerr.FeatureNotSupported("the target of a session cannot be changed").
+			WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby', or use SET " + sqltext.ReadsOption + ".")
+	case m.Type == 0 || !m.HasValidSize():
+		_, _, e := client.ScanDropped(new(wire.Scanner), r.Rest())
+		return e
+	}
+	return nil
+}

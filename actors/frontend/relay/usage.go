@@ -1,0 +1,56 @@
+package relay
+
+import (
+	"time"
+
+	"fencepost/actors/backend"
+	"fencepost/actors/frontend/client"
+	"fencepost/internal/conversation"
+	"fencepost/internal/queries"
+	"fencepost/internal/request"
+	"fencepost/internal/wire"
+)
+
+// This file tells package queries what clients send and are answered, for SHOW HOLDERS and SHOW QUERIES. That package matches answers
+// with statements by their order, so it must be shown the answers to exactly those messages that it was shown.
+
+// leaseUsage follows one lease. Its memory is used again for later ones.
+type leaseUsage struct {
+	queries.Follower
+	// params are those that Follower.Application was taken from.
+	params backend.Params
+}
+
+// BeginUsage starts the count of a lease that was asked for at the given moment.
+func (l *Lease) BeginUsage(asked client.Moment) {
+	now := l.Now()
+	l.Usage.Begin(client.PoolOf(l.Client), time.Duration(now), now.Sub(asked))
+}
+
+// CountRequest comes before the messages to a server that has answered everything.
+func (l *Lease) CountRequest() {
+	l.Usage.Request(l.Counts.TableFor(l.Client), time.Duration(l.Now()))
+	if l.Usage.params != l.Session.Params {
+		l.Usage.params = l.Session.Params
+		l.Usage.Application = l.Deps.Names.Value(l.Session.Params, client.ApplicationName)
+	}
+}
+
+// countWhole takes a message that is being sent in one piece. The hint spares a second pass over its text.
+func (r *Pass) countWhole(m request.Message) {
+	r.Usage.SentWhole(m, time.Duration(r.Now()), client.KnownStatements(r.Client, r.Session), r.Text.Hint())
+}
+
+func (r *Pass) countPiece(piece *wire.Fragment) {
+	r.Usage.Sent(piece, time.Duration(r.Now()), client.KnownStatements(r.Client, r.Session))
+}
+
+// CountAnswer takes answers that the conversation has already noted.
+func (l *Lease) CountAnswer(answers conversation.Answers, seen *backend.Seen) {
+	l.Usage.Answered(answers, time.Duration(l.Now()), queries.Server{AtRest: l.Server.AtRest(), Idle: l.Server.Idle()})
+	if seen.SyntaxError {
+		l.Usage.HideText()
+	}
+}
+
+func (l *Lease) endUsage() { l.Usage.End(time.Duration(l.Now())) }
