@@ -22,10 +22,33 @@ func (b *Backend) note(a *conversation.Answer, seen *Seen) (isForHolder bool, er
 	switch {
 	case wire.IsRow(a.Type):
 		seen.Rows = true
-		return next.Owner != conversation.Prelude, b.noteRows(a)
+		if b.phase != held {
+			err = b.noteRows(a)
+		}
+		return next.Owner != conversation.Prelude, err
 	case a.Continues:
 		return true, nil
-	case a.IsUnfinished && next.Owner != conversation.Holder && next.Owner != conversation.Followed:
+	case hasNews[a.Type]:
+		return b.noteNews(a, next.Owner, seen)
+	case next.Owner != conversation.Holder:
+		return !next.Owner.IsHidden(), b.noteOwnSuccess(a, next, seen)
+	case !b.conversation.Received(a.Type), b.phase == idle, b.phase == fencing && !answersFence(a.Type):
+		return false, unexpected(a)
+	case a.Type == wire.MsgCommandComplete:
+		b.commandComplete(a.Body(), seen)
+	}
+	return true, nil
+}
+
+// hasNews is set for the types of answers that are not simply the success of the next message.
+var hasNews = [256]bool{
+	wire.MsgReadyForQuery: true, wire.MsgParameterStatus: true, wire.MsgNoticeResponse: true, wire.MsgNotificationResponse: true,
+	wire.MsgErrorResponse: true,
+}
+
+// noteNews takes such an answer. owner is that of the next message.
+func (b *Backend) noteNews(a *conversation.Answer, owner conversation.Owner, seen *Seen) (isForHolder bool, err error) {
+	if a.IsUnfinished && owner != conversation.Holder && owner != conversation.Followed {
 		return false, fmt.Errorf("%w: a very long answer to a message of Fencepost's own", errDesync)
 	}
 	switch a.Type {
@@ -35,16 +58,20 @@ func (b *Backend) note(a *conversation.Answer, seen *Seen) (isForHolder bool, er
 		b.parameterStatus(a.Body(), seen)
 		return !b.prelude.mutesReports && !b.revealsStandby(a.Body()), nil
 	case wire.MsgNoticeResponse:
-		return next.Owner != conversation.Prelude, b.notice(a.Body())
+		return owner != conversation.Prelude, b.notice(a.Body())
 	case wire.MsgNotificationResponse:
 		if b.isOwnNotification(a) {
 			seen.noteChannels(Notified)
 		}
 		return true, nil
 	case wire.MsgErrorResponse:
-		return b.noteError(a, next.Owner, seen)
+		return b.noteError(a, owner, seen)
 	}
-	return !next.Owner.IsHidden(), b.noteSuccess(a, next, seen)
+	return false, unexpected(a)
+}
+
+func unexpected(a *conversation.Answer) error {
+	return fmt.Errorf("%w: unexpected %q", errDesync, a.Type)
 }
 
 // isOwnNotification reports whether an answer is a notification that the holder gets in a call of its own. See NoteListening.
@@ -63,14 +90,13 @@ func (b *Backend) noteRows(a *conversation.Answer) error {
 	return nil
 }
 
-// noteSuccess takes an answer to the message next that is not an error.
-func (b *Backend) noteSuccess(a *conversation.Answer, next conversation.Message, seen *Seen) error {
-	if next.Type == wire.MsgDescribe && next.Owner.IsAboutStatements() {
+// noteOwnSuccess takes the success of a message that Fencepost has added, or that its cache of statements follows.
+func (b *Backend) noteOwnSuccess(a *conversation.Answer, next conversation.Message, seen *Seen) error {
+	if next.Type == wire.MsgDescribe {
 		b.statements.Described(a.Type, a.Body())
 	}
-	isPossible := b.phase != fencing || answersFence(a.Type)
-	if b.phase == idle || !isPossible || !b.statements.Answered(a.Type) {
-		return fmt.Errorf("%w: unexpected %q", errDesync, a.Type)
+	if a.IsUnfinished || !b.statements.Answered(a.Type) {
+		return unexpected(a)
 	}
 	switch next.Owner {
 	case conversation.Prelude:
@@ -82,10 +108,6 @@ func (b *Backend) noteSuccess(a *conversation.Answer, next conversation.Message,
 		seen.Described = seen.Described || next.Type == wire.MsgDescribe && !b.statements.Asked()
 	case conversation.Deallocation:
 		*a = deallocated
-	default:
-		if a.Type == wire.MsgCommandComplete {
-			b.commandComplete(a.Body(), seen)
-		}
 	}
 	return nil
 }
@@ -141,7 +163,7 @@ func (b *Backend) readyForQuery(body []byte, seen *Seen) error {
 	b.lastCode = "" // a server that ends is not ready for anything, so an earlier warning was a client's own RAISE
 	seen.Ready++
 	// The holder may give an idle connection back. What follows, such as the error of a server that shuts down, is then not for its client.
-	seen.endsPart = b.conversation.Idle()
+	seen.endsPart = b.conversation.Idle() || b.prelude.mutesReports
 	return nil
 }
 

@@ -121,7 +121,7 @@ func (b *Backend) preludeFailed(seen *Seen) {
 	seen.endsPart = true
 }
 
-// endMutedReports is called before the request's ReadyForQuery. It appends the reports that the client needs.
+// endMutedReports takes answers that end with the request's ReadyForQuery, and puts the reports that the client needs in front of that.
 func (b *Backend) endMutedReports(answers conversation.Answers, seen *Seen) conversation.Answers {
 	b.prelude.mutesReports = false
 	known := b.prelude.clientKnows
@@ -132,6 +132,6 @@ func (b *Backend) endMutedReports(answers conversation.Answers, seen *Seen) conv
 		return answers
 	}
 	seen.ParamsChanged = true
-	// The answers that are yet to be noted follow these in the same memory.
-	return conversation.Split(slices.Clip(answers), b.deps.Names.Tell(known, b.told))
+	reports := conversation.Split(nil, b.deps.Names.Tell(known, b.told))
+	return slices.Insert(answers, len(answers)-1, reports...)
 }

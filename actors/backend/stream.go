@@ -6,7 +6,6 @@ import (
 
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
-	"fencepost/internal/wire"
 )
 
 // This file takes the server's bytes to their owners:
@@ -92,33 +91,37 @@ func (b *Backend) receive(answers conversation.Answers) (waiting conversation.An
 func (b *Backend) deliver(answers conversation.Answers, n int) (noted int) {
 	var seen Seen
 	wasInPrelude := b.InPrelude()
-	forHolder := answers[:0]
-	for noted < n && !seen.endsPart {
+	kept := 0
+	for ; noted < n && !seen.endsPart; noted++ {
 		a := &answers[noted]
-		if noted > 0 && b.isOwnNotification(a) {
+		if b.isOwnNotification(a) && noted > 0 {
 			break
 		}
-		noted++
 		isForHolder, err := b.note(a, &seen)
 		if err != nil {
 			b.endGarbled(err)
-			return noted
+			return 0
 		}
-		if a.Type == wire.MsgReadyForQuery && b.prelude.mutesReports {
-			forHolder = b.endMutedReports(forHolder, &seen)
+		if !isForHolder {
+			continue
 		}
-		if isForHolder {
-			forHolder = append(forHolder, *a)
+		if kept != noted {
+			answers[kept] = *a
 		}
+		kept++
 	}
 	switch {
 	case noted == 0:
 	case b.phase == held:
+		forHolder := answers[:kept:kept]
+		if seen.Ready > 0 && b.prelude.mutesReports {
+			forHolder = b.endMutedReports(forHolder, &seen)
+		}
 		b.liftScreenIfAnswered()
 		// The holder sends no second request during a prelude, so it must hear of its end even if no answer follows yet.
 		endsPrelude := wasInPrelude && !b.InPrelude() && noted == len(answers)
 		if len(forHolder) > 0 || seen.Described || seen.Skipped || endsPrelude {
-			b.holding.holder.ServerData(forHolder[:len(forHolder):len(forHolder)], seen)
+			b.holding.holder.ServerData(forHolder, seen)
 		}
 	case b.phase == cleaning:
 		b.cleanProgress(seen)

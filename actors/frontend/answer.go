@@ -53,14 +53,13 @@ func (f *Frontend) answer(answers conversation.Answers, seen *backend.Seen) {
 		f.noteListen()
 	}
 	answers = l.PassAnswers(answers, seen)
-	if len(answers) > 0 {
+	for len(answers) > 0 {
 		f.midAnswer = answers[len(answers)-1].IsUnfinished
-	}
-	for run := range answers.Runs() {
+		var run []byte
+		run, answers = answers.FirstRun()
 		f.Stats.Sent += uint64(len(run))
 		f.Conn.Write(run)
 	}
-
 	f.afterAnswer(seen)
 }
 

@@ -2,7 +2,6 @@ package conversation
 
 import (
 	"encoding/binary"
-	"iter"
 
 	"fencepost/internal/wire"
 )
@@ -55,22 +54,18 @@ func (answers Answers) AppendTo(out []byte) []byte {
 	return out
 }
 
-// Runs yields their bytes in as few slices as is possible without a copy. That is one slice unless an answer was left out or replaced.
-func (answers Answers) Runs() iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for i := 0; i < len(answers); {
-			run := answers[i].Bytes
-			for i++; i < len(answers) && followsInMemory(run, answers[i].Bytes); i++ {
-				run = run[:len(run)+len(answers[i].Bytes)]
-			}
-			if !yield(run) {
-				return
-			}
+// FirstRun returns the bytes of as many answers from the first on as lie side by side in memory, and the other answers. There are none
+// unless an answer was left out or replaced. So the answers can be written without a copy, and as a rule at once.
+func (answers Answers) FirstRun() (run []byte, others Answers) {
+	memory := answers[0].Bytes
+	size := len(memory)
+	memory = memory[:cap(memory)]
+	for i := 1; i < len(answers); i++ {
+		next := answers[i].Bytes
+		if size >= len(memory) || &memory[size] != &next[0] {
+			return memory[:size], answers[i:]
 		}
+		size += len(next)
 	}
-}
-
-func followsInMemory(earlier, later []byte) bool {
-	after := earlier[len(earlier):cap(earlier)]
-	return len(after) >= len(later) && &after[0] == &later[0]
+	return memory[:size], nil
 }

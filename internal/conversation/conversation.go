@@ -36,6 +36,8 @@ type Conversation struct {
 	skipping bool
 	// hasLostTrack is set for good once answers can no longer be matched with messages.
 	hasLostTrack bool
+	// hasEarlyCopy is set once earlyCopyData or earlyCopyEnd has been among the open messages.
+	hasEarlyCopy bool
 	// batch counts the Syncs that the server answers.
 	batch uint32
 	// aboutStatements counts the open messages whose owner IsAboutStatements.
@@ -81,12 +83,14 @@ func (c *Conversation) Sent(messageType byte) bool {
 		c.await(messageType)
 	case wire.MsgCopyData:
 		if c.copying != copyIn && c.open.len() > 0 && c.open.last() != earlyCopyData {
+			c.hasEarlyCopy = true
 			c.await(earlyCopyData.Type)
 		}
 	case wire.MsgCopyDone, wire.MsgCopyFail:
 		if c.copying == copyIn {
 			c.copying = copyInEnded
 		} else if c.open.len() > 0 {
+			c.hasEarlyCopy = true
 			c.await(earlyCopyEnd.Type)
 		}
 	case wire.MsgFlush:

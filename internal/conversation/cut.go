@@ -58,14 +58,10 @@ func cutMessages(answers Answers, chunk []byte, rows Rows) (_ Answers, rest []by
 	for len(chunk) >= wire.HeaderSize {
 		answerType, size := chunk[0], messageSize(chunk)
 		if !isPlausible(answerType, size) {
-			return answers, chunk, fmt.Errorf("invalid length %d of a message of type %q", size-1, answerType)
+			return answers, chunk, implausible(answerType, size)
 		}
 		if size > len(chunk) {
-			isLong := size > MaxWhole && len(chunk) >= minFirstPiece
-			if isLong || rows == RowsInPieces && wire.IsRow(answerType) {
-				return append(answers, Answer{Type: answerType, Bytes: chunk, IsUnfinished: true}), nil, nil
-			}
-			break
+			return cutIncomplete(answers, chunk, rows)
 		}
 		if wire.IsRow(answerType) {
 			size += wire.RowsLen(chunk[size:])
@@ -74,6 +70,20 @@ func cutMessages(answers Answers, chunk []byte, rows Rows) (_ Answers, rest []by
 		chunk = chunk[size:]
 	}
 	return answers, chunk, nil
+}
+
+// cutIncomplete takes the beginning of a message that ends the chunk.
+func cutIncomplete(answers Answers, beginning []byte, rows Rows) (_ Answers, rest []byte, _ error) {
+	answerType := beginning[0]
+	isLong := messageSize(beginning) > MaxWhole && len(beginning) >= minFirstPiece
+	if isLong || rows == RowsInPieces && wire.IsRow(answerType) {
+		return append(answers, Answer{Type: answerType, Bytes: beginning, IsUnfinished: true}), nil, nil
+	}
+	return answers, beginning, nil
+}
+
+func implausible(answerType byte, size int) error {
+	return fmt.Errorf("invalid length %d of a message of type %q", size-1, answerType)
 }
 
 func isPlausible(answerType byte, size int) bool {

@@ -42,13 +42,13 @@ func TestRowsAreOneAnswerAndNeighboursOneRun(t *testing.T) {
 	tag := wire.AppendCommandComplete(nil, "SELECT 3")
 	answers := conversation.Split(nil, slices.Concat(row, row, row, tag, tag))
 	if len(answers) != 3 || !bytes.Equal(answers[0].Body(), row[wire.HeaderSize:]) {
-		t.Fatalf("%q", answers)
+		t.Fatalf("%v", answers)
 	}
-	if runs := slices.Collect(answers.Runs()); len(runs) != 1 || len(runs[0]) != answers.Size() {
-		t.Errorf("all: %q", runs)
+	if run, others := answers.FirstRun(); len(run) != answers.Size() || others != nil {
+		t.Errorf("all: %q and %v", run, others)
 	}
-	if runs := slices.Collect(slices.Delete(answers, 1, 2).Runs()); len(runs) != 2 || !bytes.Equal(runs[1], tag) {
-		t.Errorf("without the second: %q", runs)
+	if run, others := slices.Delete(answers, 1, 2).FirstRun(); len(run) != 3*len(row) || !bytes.Equal(others.AppendTo(nil), tag) {
+		t.Errorf("without the second: %q and %v", run, others)
 	}
 }
 

@@ -1,7 +1,5 @@
 package conversation
 
-import "fencepost/internal/wire"
-
 // Message is one that was sent to the server and is not answered.
 type Message struct {
 	Type  byte
@@ -56,14 +54,10 @@ func (c *Conversation) AboutStatements() int { return int(c.aboutStatements) }
 // Next is the message that the server answers next. It is the zero value, which belongs to the Holder, if there is none or if that
 // is not known.
 func (c *Conversation) Next() Message {
-	for c.open.len() > 0 && !c.hasLostTrack {
-		m := c.open.at(0)
-		if m.Type != wire.MsgCopyData && m.Type != wire.MsgCopyDone {
-			return m
-		}
-		c.open.pop() // It has come too late to matter.
+	if c.open.len() == 0 || c.hasLostTrack {
+		return Message{}
 	}
-	return Message{}
+	return c.open.at(0)
 }
 
 // OpenMessages returns the unanswered messages, oldest first.

@@ -4,29 +4,43 @@ import "fencepost/internal/wire"
 
 // This file strikes out the messages that the server has answered.
 
+// ends has, for each type of answer that can end the server's work on a message of the extended protocol, the type of that message.
+var ends = [256]byte{
+	wire.MsgParseComplete:      wire.MsgParse,
+	wire.MsgBindComplete:       wire.MsgBind,
+	wire.MsgCloseComplete:      wire.MsgClose,
+	wire.MsgRowDescription:     wire.MsgDescribe,
+	wire.MsgNoData:             wire.MsgDescribe,
+	wire.MsgCommandComplete:    wire.MsgExecute,
+	wire.MsgEmptyQueryResponse: wire.MsgExecute,
+	wire.MsgPortalSuspended:    wire.MsgExecute,
+}
+
 // Received notes a server's message other than ReadyForQuery. It reports false if that answers nothing which is open.
 func (c *Conversation) Received(answerType byte) bool {
-	if c.hasLostTrack || answersNothing(answerType) {
+	next := c.Next()
+	if next.Type == 0 || ends[answerType] != next.Type || next.Owner == Refusal {
+		return c.receivedOther(answerType, next)
+	}
+	c.copying = noCopy
+	c.pop(next)
+	return true
+}
+
+// receivedOther is Received for an answer that is not the success of the next message.
+func (c *Conversation) receivedOther(answerType byte, next Message) bool {
+	if c.hasLostTrack {
 		return true
 	}
-	next := c.Next()
 	runsStatement := next.Type == wire.MsgQuery || next.Type == wire.MsgExecute
 	switch answerType {
-	case wire.MsgParseComplete:
-		return c.strike(next, wire.MsgParse)
-	case wire.MsgBindComplete:
-		return c.strike(next, wire.MsgBind)
-	case wire.MsgCloseComplete:
-		return c.strike(next, wire.MsgClose)
-	case wire.MsgNoData:
-		return c.strike(next, wire.MsgDescribe)
 	case wire.MsgRowDescription:
-		return next.Type == wire.MsgQuery || c.strike(next, wire.MsgDescribe)
+		return next.Type == wire.MsgQuery
 	case wire.MsgCommandComplete, wire.MsgEmptyQueryResponse:
 		c.copying = noCopy
-		return next.Type == wire.MsgQuery || c.strike(next, wire.MsgExecute)
-	case wire.MsgPortalSuspended:
-		return c.strike(next, wire.MsgExecute)
+		return next.Type == wire.MsgQuery
+	case wire.MsgDataRow, wire.MsgCopyData, wire.MsgCopyDone, wire.MsgParameterDescription:
+		return true
 	case wire.MsgFunctionCallResponse:
 		return next.Type == wire.MsgFunctionCall
 	case wire.MsgErrorResponse:
@@ -44,14 +58,6 @@ func (c *Conversation) Received(answerType byte) bool {
 		c.hasLostTrack = true
 		return runsStatement
 	}
-	return false
-}
-
-func answersNothing(answerType byte) bool {
-	switch answerType {
-	case wire.MsgDataRow, wire.MsgCopyData, wire.MsgCopyDone, wire.MsgParameterDescription:
-		return true
-	}
 	return IsAsynchronous(answerType)
 }
 
@@ -67,13 +73,13 @@ func (c *Conversation) Ready(status byte) bool {
 		return true
 	}
 	isStatus := status == wire.TxIdle || status == wire.TxOpen || status == wire.TxFailed
-	if !isStatus || !endsRequest(c.Next().Type) {
+	next := c.Next()
+	if !isStatus || !endsRequest(next.Type) {
 		return false
 	}
-	c.open.pop()
+	c.pop(next)
 	c.copying = noCopy
 	c.status = status
-	c.Next() // This drops the messages of a COPY that is over.
 	return true
 }
 
@@ -81,20 +87,22 @@ func endsRequest(messageType byte) bool {
 	return messageType == wire.MsgQuery || messageType == wire.MsgSync || messageType == wire.MsgFunctionCall
 }
 
-// strike takes the next message for answered, if it is of this type and may succeed.
-func (c *Conversation) strike(next Message, messageType byte) bool {
-	if next.Type != messageType || next.Owner == Refusal {
-		return false
-	}
-	c.pop(next)
-	return true
-}
-
+// pop strikes out the next message.
 func (c *Conversation) pop(next Message) {
 	if next.Owner.IsAboutStatements() {
 		c.aboutStatements--
 	}
 	c.open.pop()
+	if c.hasEarlyCopy {
+		c.dropLateCopy()
+	}
+}
+
+// dropLateCopy strikes out the messages for a COPY that is over, or has never begun.
+func (c *Conversation) dropLateCopy() {
+	for c.Next() == earlyCopyData || c.Next() == earlyCopyEnd {
+		c.open.pop()
+	}
 }
 
 // failed strikes out what the server skips after an error.

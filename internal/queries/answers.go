@@ -31,7 +31,7 @@ func (l *Follower) Answered(answers conversation.Answers, now time.Duration, ser
 	t, from := l.table, l.head
 	t.answered = t.answered[:0]
 	for i := range answers {
-		if a := &answers[i]; l.head < len(l.open) && !a.Continues {
+		if a := &answers[i]; endsStep[a.Type] && l.head < len(l.open) && !a.Continues {
 			l.answer(a)
 		}
 	}
@@ -55,6 +55,12 @@ func (l *Follower) HideText() {
 	if l.table == nil {
 		l.dropText()
 	}
+}
+
+// endsStep is set for the types of messages that answer needs to see.
+var endsStep = [256]bool{
+	wire.MsgParseComplete: true, wire.MsgCommandComplete: true, wire.MsgEmptyQueryResponse: true, wire.MsgPortalSuspended: true,
+	wire.MsgFunctionCallResponse: true, wire.MsgErrorResponse: true, wire.MsgReadyForQuery: true,
 }
 
 // answer strikes out what a message answers. Something must be open.

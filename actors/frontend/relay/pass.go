@@ -1,13 +1,12 @@
 package relay
 
 import (
+	"time"
+
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/client"
-	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
-	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -22,12 +21,15 @@ import (
 type Pass struct {
 	*Lease
 	scanner *wire.Scanner
+	began   time.Duration // by the loop's clock
 	// IsSecondRun says that the request has lost a connection before.
 	IsSecondRun bool
 
 	Chunk []byte
 	// Position is where the message, or the piece of one, begins that is being dealt with. All before it will be sent.
 	Position int
+	// message is the one that begins there.
+	message request.Message
 	// Out takes the place of chunk[:editedUpTo].
 	Out        []byte
 	editedUpTo int
@@ -35,9 +37,8 @@ type Pass struct {
 	// Text is that of the last Query or Parse, which began at textPosition. It says nothing about a message of another type.
 	Text         request.Text
 	textPosition int
-	// unnamedText is the same text, if it is that of the client's unnamed statement. unnamedHasTypes says that it declares parameter types.
-	unnamedText     []byte
-	unnamedHasTypes bool
+	// unnamed is zero unless that text is the one of the client's unnamed statement.
+	unnamed unnamedParse
 	// Reach is what the next statement to run can do through the database's code. query.go and statements.go set it.
 	Reach catalog.Reach
 
@@ -53,10 +54,19 @@ type Pass struct {
 	Replacement   []byte
 }
 
+// unnamedParse is a Parse of the unnamed statement that a pass has sent. A batch often has the same one many times.
+type unnamedParse struct {
+	body []byte
+	request.Parse
+	// reachesNothing is set once a Bind has found that.
+	reachesNothing bool
+}
+
 // Begin starts a pass in this memory. firstText is that of the chunk's first message, or nil if that has not been read.
 func (r *Pass) Begin(l *Lease, scanner *wire.Scanner, chunk []byte, firstText *request.Text) {
 	*r = Pass{}
 	r.Lease, r.scanner, r.Chunk = l, scanner, chunk
+	r.began = time.Duration(l.Now())
 	r.textPosition = -1
 	if firstText != nil {
 		r.Text = *firstText
@@ -83,119 +93,6 @@ func (r *Pass) Run() (e *pgerr.Error) {
 }
 
 func (r *Pass) hasStopped() bool { return r.Waits || r.SaidTerminate || r.Replacement != nil }
-
-// takeMessage deals with the message that begins at the present position.
-func (r *Pass) takeMessage() *pgerr.Error {
-	m, hasHeader := request.First(r.Chunk[r.Position:])
-	if !hasHeader { // it may turn out to be something that no server must get
-		r.Waits = true
-		return nil
-	}
-	r.IsTracked = false
-	if e := r.check(m); e != nil || r.hasStopped() {
-		return e
-	}
-	if !r.IsTracked {
-		if e := r.edit(m); e != nil || r.hasStopped() {
-			return e
-		}
-	}
-	if e := r.note(m); e != nil {
-		return e
-	}
-	if !m.IsWhole() || r.longParse != nil {
-		return r.takePiece()
-	}
-	if !r.Replay.IsRepeating { // otherwise the client has the answers already, and they are not counted again
-		r.countWhole(m)
-	}
-	r.Position += m.Len()
-	return nil
-}
-
-// check applies the rules that may refuse a message, replace it or make it wait.
-func (r *Pass) check(m request.Message) *pgerr.Error {
-	if m.HasText() {
-		r.readText(m)
-	}
-	if e := r.forbids(m); e != nil {
-		return e
-	}
-	if r.awaitsHiddenReset() && (m.Type == wire.MsgQuery || m.NamesStatement()) {
-		r.WaitForAnswers()
-		return nil
-	}
-	if m.HasText() && (r.Text.Facts.Is(sqltext.NamesReads|sqltext.Restores) || !m.IsWhole()) {
-		r.checkSettings(m)
-	}
-	for _, feature := range r.Features {
-		if r.hasStopped() || r.IsTracked {
-			break
-		}
-		if e := feature.Check(r, m); e != nil {
-			return e
-		}
-	}
-	return nil
-}
-
-// checkSettings is for a text that may speak of settings which a server does not know as the client does.
-func (r *Pass) checkSettings(m request.Message) {
-	if r.Text.Facts.Is(sqltext.NamesReads) {
-		r.replaceReadsOption(m)
-	}
-	if r.Session.StartupSettings != client.NoSettings {
-		r.recruiter.MayReset()
-	}
-}
-
-func (r *Pass) edit(m request.Message) *pgerr.Error {
-	switch {
-	case m.Type == wire.MsgTerminate: // that is the client's goodbye to Fencepost, not to the server
-		r.SaidTerminate = true
-	case r.Mode == shared.Session: // nothing is edited; in the other modes the two edit functions announce these changes
-		if m.HasText() {
-			r.announceLoginChanges(r.Text.Facts)
-			r.Session.BuiltinStatements.Note(m, r.Text.Facts)
-		}
-	case m.Type == wire.MsgQuery:
-		return r.editQuery(m)
-	case m.NamesStatement() && !m.DescribesPortal():
-		return r.editStatementMessage(m)
-	}
-	return nil
-}
-
-// note notes a message that goes to the server.
-func (r *Pass) note(m request.Message) *pgerr.Error {
-	if r.Backend.Unelected() {
-		r.noteWrite(m)
-	}
-	switch m.Type {
-	case wire.MsgQuery:
-		if r.Mode != shared.Session && !r.IsTracked && !r.Server.Skipping() {
-			r.noteQuery(m)
-		}
-	case wire.MsgFunctionCall:
-		if e := r.noteFunctionCall(m); e != nil {
-			return e
-		}
-	case wire.MsgParse:
-		r.Stats.Parses++
-	case wire.MsgBind:
-		r.Stats.Binds++
-	}
-	for _, feature := range r.Features {
-		feature.Sends(r, m)
-	}
-	if r.longParse == nil && !r.Commits.MayCommit() { // a long Parse is noted at its end, when its text is known
-		r.Commits.Sent(m, r.Text.Facts.Block)
-	}
-	if !r.IsTracked && !r.Server.Sent(m.Type) {
-		return client.Unexpected(m.Type)
-	}
-	return nil
-}
 
 // takeRestOfMessage deals with a further piece of a message that has not arrived whole.
 func (r *Pass) takeRestOfMessage() *pgerr.Error {
@@ -236,15 +133,6 @@ func (r *Pass) Rest() []byte { return r.Chunk[r.Position:] }
 // Replace has other messages take the place of the present one, which must be whole. They are relayed as if the client had sent them.
 func (r *Pass) Replace(m request.Message, messages []byte) {
 	r.Replacement = append(messages, r.Rest()[m.Len():]...)
-}
-
-// readText reads the Query or Parse at the present position, unless that has been done.
-func (r *Pass) readText(m request.Message) {
-	if r.textPosition != r.Position {
-		r.Text = r.Reader.ReadText(m)
-		r.textPosition = r.Position
-		r.unnamedText = nil
-	}
 }
 
 // BeginEdit copies the chunk up to the present position to out. What is appended to out next goes in front of the present message.
@@ -289,21 +177,4 @@ func (r *Pass) send() {
 		r.Backend.Write(out)
 	}
 	r.KeepScratch(r.Out)
-}
-
-// forbids returns the error for the present message if the settings do not allow it, or PostgreSQL would not accept its type or size.
-func (r *Pass) forbids(m request.Message) *pgerr.Error {
-	switch {
-	case r.Route.MaxPacket > 0 && m.Len() > r.Route.MaxPacket:
-		return pgerr.PacketTooLarge()
-	case m.Type == wire.MsgQuery && r.Route.NoSimple:
-		return pgerr.SimpleQueryDisabled()
-	case m.HasText() && r.Text.Facts.Is(sqltext.SetsTarget):
-		return pgerr.FeatureNotSupported("the target of a session cannot be changed").
-			WithHint("Connect with options='-c " + sqltext.TargetOption + "=standby', or use SET " + sqltext.ReadsOption + ".")
-	case m.Type == 0 || !m.HasValidSize():
-		_, _, e := client.ScanDropped(new(wire.Scanner), r.Rest())
-		return e
-	}
-	return nil
 }

@@ -20,7 +20,8 @@ import (
 // A function here that returns an error ends the session. To fail only the present request, it calls refuseMessage.
 
 // editStatementMessage deals with a message that can name a statement.
-func (r *Pass) editStatementMessage(m request.Message) *pgerr.Error {
+func (r *Pass) editStatementMessage() *pgerr.Error {
+	m := r.message
 	if server := r.Server; server.Skipping() || server.CopyingIn() {
 		return nil // the server does not carry it out either
 	}
@@ -31,7 +32,7 @@ func (r *Pass) editStatementMessage(m request.Message) *pgerr.Error {
 		}
 	}
 	r.Session.Statements(r.Place)
-	if isAboutNewUnnamed := m.IsUnnamedParse() || r.unnamedText != nil && m.BindsUnnamed(); !isAboutNewUnnamed {
+	if isAboutNewUnnamed := m.IsUnnamedParse() || r.unnamed.body != nil && m.BindsUnnamed(); !isAboutNewUnnamed {
 		r.Backend.Statements().SetContext(&r.Stats.Statements, r.Backend.Reading())
 	}
 	switch m.Type {
@@ -53,7 +54,10 @@ func (r *Pass) editStatementMessage(m request.Message) *pgerr.Error {
 func (r *Pass) editParse(m request.Message) *pgerr.Error {
 	names := r.Session.Names
 	lostTrack := r.Server.HasLostTrack()
-	parse, wellFormed := m.Parse()
+	parse, wellFormed := r.unnamed.Parse, true
+	if isRepeated := r.unnamed.body != nil; !isRepeated {
+		parse, wellFormed = m.Parse()
+	}
 	isUnnamed := m.IsUnnamedParse()
 	switch {
 	case m.IsWhole() && !wellFormed:
@@ -76,7 +80,7 @@ func (r *Pass) editParse(m request.Message) *pgerr.Error {
 	case isUnnamed:
 		names.ParseUnnamed(r.Backend.Statements(), parse.Text, r.Text.Facts)
 		r.awaitBindIfNotCopied()
-		r.unnamedText, r.unnamedHasTypes = parse.Text, parse.HasTypes
+		r.unnamed.body, r.unnamed.Parse = m.Body, parse
 	default:
 		r.BeginEdit()
 		r.Out = names.Parse(r.Out, r.Backend.Statements(), parse, r.parseEnvironment(), r.StatementLimit())
@@ -126,10 +130,11 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 // judgeBind sets r.reach for the client's statement of this name.
 func (r *Pass) judgeBind(name []byte) {
 	names := r.Session.Names
-	if len(name) == 0 && r.unnamedText != nil { // The reader remembers the reach of a text that it has just read.
-		r.JudgeText(r.unnamedText, r.unnamedHasTypes)
+	if len(name) == 0 && r.unnamed.body != nil {
+		r.judgeUnnamed()
 		return
 	}
+	r.unnamed.reachesNothing = false // This statement may be DDL.
 	known := r.Knowledge()
 	if reach, isKnown := names.Reach(known.Catalog, name); isKnown {
 		r.Reach = reach
@@ -138,6 +143,16 @@ func (r *Pass) judgeBind(name []byte) {
 		r.Reach = r.reachOfLongStatement(known, reach, name)
 		r.analyse(names.AnalyseAgain(known.Catalog, name))
 	}
+}
+
+// judgeUnnamed is judgeBind for the text that the pass has read last. The reader remembers its reach.
+func (r *Pass) judgeUnnamed() {
+	if r.unnamed.reachesNothing {
+		r.Reach = catalog.Reach{}
+		return
+	}
+	r.JudgeText(r.unnamed.Text, r.unnamed.HasTypes)
+	r.unnamed.reachesNothing = r.Reach.Does == 0 && r.Text.Facts.Session == nil
 }
 
 func (r *Pass) bindUnnamed(m request.Message, bind *request.Bind) *pgerr.Error {
@@ -211,7 +226,7 @@ func (r *Pass) editClose(m request.Message, name []byte) *pgerr.Error {
 	names := r.Session.Names
 	switch {
 	case len(name) == 0:
-		r.unnamedText = nil
+		r.unnamed = unnamedParse{}
 		if !r.Server.HasLostTrack() {
 			names.CloseUnnamed(r.Backend.Statements())
 			r.IsTracked = true

@@ -7,7 +7,6 @@ import (
 	"fencepost/actors/frontend/client"
 	"fencepost/internal/conversation"
 	"fencepost/internal/queries"
-	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
 
@@ -36,13 +35,10 @@ func (l *Lease) CountRequest() {
 	}
 }
 
-// countWhole takes a message that is being sent in one piece. The hint spares a second pass over its text.
-func (r *Pass) countWhole(m request.Message) {
-	r.Usage.SentWhole(m, time.Duration(r.Now()), client.KnownStatements(r.Client, r.Session), r.Text.Hint())
-}
+func (r *Pass) countPiece(piece *wire.Fragment) { r.Usage.Sent(piece, r.began, r.knownStatements()) }
 
-func (r *Pass) countPiece(piece *wire.Fragment) {
-	r.Usage.Sent(piece, time.Duration(r.Now()), client.KnownStatements(r.Client, r.Session))
+func (r *Pass) knownStatements() queries.Statements {
+	return client.KnownStatements(r.Client, r.Session)
 }
 
 // CountAnswer takes answers that the conversation has already noted.
