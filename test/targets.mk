@@ -157,9 +157,10 @@ sim-rules: ## the simulation with each rule switched off in turn: within how man
 	$(GO) test -count=1 -timeout 6h -v ./test/hasim -run TestRules -within $(HISTORIES) -first $(FIRST)
 
 .PHONY: twins
-twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version, ON=settings, STANDBY=true); a failure prints its seed
+twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version, ON=settings, STANDBY=true or false); a failure prints its seed and arm
 	$(call servers)
-	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby=$(or $(STANDBY),false)
+	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)' \
+		-avoid=$(or $(AVOID),false)
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (10s)

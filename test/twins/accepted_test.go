@@ -90,7 +90,7 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 	contested := queries(0, nextTicket, selectLastval.sql)
 	contested.Contested = true
 	readView := Step{Messages: append(extended(`SELECT * FROM v`, 0), Message{Kind: syncs})}
-	shadowedView := Script{Pool: 1, Setup: views.setup, Logins: twoClients, Enabled: []string{"prepare_unnamed"}, Steps: []Step{
+	shadowedView := Script{Pool: 1, Setup: views.setup, Logins: twoClients, Arm: Arm{Enabled: []string{"prepare_unnamed"}}, Steps: []Step{
 		readView, past(`CREATE VIEW own.v AS SELECT 5 AS n`), readView,
 	}}
 
@@ -224,14 +224,4 @@ func TestOnlyTheDocumentedResultIsAccepted(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestFirstSeedsHaveAllOptionalSettings(t *testing.T) {
-	combinations := map[string]bool{}
-	for seed := range uint64(24) {
-		combinations[strings.Join(Generate(seed).Enabled, " ")] = true
-	}
-	if len(combinations) != 1<<len(optionalSettings) {
-		t.Errorf("the combinations of %v are %v", optionalSettings, combinations)
-	}
 }

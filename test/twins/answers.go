@@ -174,7 +174,7 @@ func (r *replay) isListOfSharedStatements(d *Difference, in circumstances) bool 
 	for _, step := range r.Steps[:d.at.step+1] {
 		for _, m := range step.Messages {
 			if m.Kind == parse {
-				texts = slices.DeleteFunc(texts, func(text string) bool { return text == m.SQL })
+				texts = slices.DeleteFunc(texts, func(text string) bool { return text == m.text() })
 			}
 		}
 	}

@@ -23,7 +23,7 @@ func (r *Rig) setUpThrough(ctx context.Context, s Script) (err error) {
 	}
 	try.To(r.through.renew(nil))
 	try.To(r.crowd(s.Pool, 1, strings.Join(s.Setup, "; ")))
-	if !slices.Contains(r.alwaysEnabled, withoutCatalog) {
+	if !r.process.WithoutCatalog {
 		try.To(r.awaitCatalog(ctx, s.Pool))
 	}
 	return r.settle(ctx, s.Pool, 0, 0)

@@ -40,7 +40,8 @@ var triggers = subject{
 		{`CREATE CONSTRAINT TRIGGER late AFTER UPDATE ON common.g INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION common.note()`},
 		{`DROP TRIGGER note ON common.g`},
 	},
-	settings: []setting{tenancy, role},
+	settings:    []setting{tenancy, role},
+	copyTargets: []statement{touches("common.g"), touches("common.g"), touches("common.quiet")},
 }
 
 var policies = subject{

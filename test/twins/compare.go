@@ -48,6 +48,9 @@ func (d *Difference) closer(other *Difference) bool {
 	return d == nil || other.at.before(d.at) || d.at == other.at && size(d) < size(other)
 }
 
+// shownLines is how many of the lines that differ are printed.
+const shownLines = 20
+
 func (d *Difference) String() string {
 	where := "the final tables"
 	if steps := d.Script.Steps; d.at.step < len(steps) {
@@ -60,8 +63,15 @@ func (d *Difference) String() string {
 	if len(through)+len(direct) == 0 { // the order differs
 		through, direct = d.through, d.direct
 	}
+	shown := func(lines []string) string {
+		var short []string
+		for _, line := range lines[:min(len(lines), shownLines)] {
+			short = append(short, abridged(line))
+		}
+		return strings.Join(short, " | ")
+	}
 	return fmt.Sprintf("%sdifference in %s\n    through Fencepost: %s\n    directly:          %s",
-		d.Script, where, strings.Join(through, " | "), strings.Join(direct, " | "))
+		d.Script, where, shown(through), shown(direct))
 }
 
 // Outcome is how a script went.

@@ -221,6 +221,9 @@ func (r *replay) leave(who int) error {
 	c := r.clients[who]
 	delete(r.clients, who)
 	delete(r.serverProcesses, who)
+	if err := c.abandonCopy(); err != nil {
+		return err
+	}
 	if !r.Fresh {
 		return r.direct.keep(c, r.Logins[who])
 	}

@@ -9,7 +9,10 @@
 //	differing.go  subjects that bring about a documented difference
 //	generate.go   a seed's script; batches.go: batches with all Parses in front
 //	parcels.go    writes that raise notices or change settings, and pipelines whose client reads slowly
-//	options.go    the settings of Fencepost that a seed turns on
+//	copy.go       COPY in both directions
+//	long.go       requests and answers of lengths around Fencepost's thresholds
+//	cuts.go       requests that arrive in pieces; relay.go: answers that do
+//	arms.go       what a seed chooses around its script: Fencepost's settings, a catalog, a standby, cuts
 //	readonly.go   READ ONLY transactions that have to leave the standby
 //	standby.go    scripts and subjects for reads = "fresh"
 //	rig.go        the server, Fencepost, and the two databases (database.go), which serve many scripts

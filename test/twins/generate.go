@@ -19,13 +19,24 @@ func Generate(seed uint64) Script {
 	if seed%seedsPerParcelScript == 1 {
 		g.addParcels()
 	}
+	return g.finish()
+}
+
+// finish decides how the messages of a complete script are sent.
+func (g *generator) finish() Script {
+	if g.isLong {
+		g.pad()
+	}
+	if g.script.CutsRequests {
+		g.cut()
+	}
 	return g.script
 }
 
-func (g *generator) generate(seed uint64) Script {
+func (g *generator) generate(seed uint64) {
 	// A script in which settings change all the time has few statements that two clients share.
 	g.calm = g.oneIn(2)
-	g.script = Script{Pool: pick(g, []int{1, 2, 2, 3, maxPool}), Fresh: g.oneIn(20), Enabled: enabledFor(seed)}
+	g.script = Script{Pool: pick(g, []int{1, 2, 2, 3, maxPool}), Fresh: g.oneIn(20), Arm: armOf(seed), Seed: seed}
 	g.moves, g.logins = slices.Clone(usualMoves), usualLogins
 	chosen := []*subject{pick(g, g.subjects), pick(g, g.subjects)}
 	for _, s := range slices.Compact(chosen[:pick(g, []int{1, 1, 1, 2})]) {
@@ -34,7 +45,15 @@ func (g *generator) generate(seed uint64) Script {
 		g.changes = append(g.changes, s.changes...)
 		g.settings = append(g.settings, s.settings...)
 		g.reads = append(g.reads, s.statements...)
+		g.copyTargets = append(g.copyTargets, s.copyTargets...)
 		g.adopt(s)
+	}
+	if g.oneIn(4) {
+		g.addCopies()
+	}
+	g.isLong = g.oneIn(4)
+	if g.isLong {
+		g.addLongStatements()
 	}
 	// Statements that the connections of the pool have from before any change.
 	for range g.IntN(2*g.script.Pool) + 1 {
@@ -45,7 +64,6 @@ func (g *generator) generate(seed uint64) Script {
 			g.reread()
 		}
 	}
-	return g.script
 }
 
 // adopt chooses the statements that the script takes from a subject, and gives the subject what it needs.
@@ -80,6 +98,9 @@ type generator struct {
 	moves       []move
 	logins      []int // the indexes of startups that new clients choose from
 	showsAllDDL bool  // all DDL goes through Fencepost, in a text that shows it
+
+	isLong      bool        // some messages are long
+	copyTargets []statement // see subject
 
 	subjects   []*subject
 	beginnings []string    // of blocks, beside the usual ones
@@ -462,6 +483,9 @@ func (g *generator) leave(c *guess) {
 	// have sequences.
 	if last == nil || !g.script.Code {
 		ways = append(ways, closes, resets)
+	}
+	if slices.ContainsFunc(last, Message.hasFiller) { // The close could discard the end of a long write.
+		ways = []Leaving{awaitsTheClose}
 	}
 	step := g.send(c, last...)
 	step.Leave, step.Crowded = pick(g, ways), last != nil && g.oneIn(2)

@@ -54,7 +54,7 @@ func (l *ledger) effect(m Message) Effect {
 
 // note enters a message of a step and its answer.
 func (l *ledger) note(step int, m Message, a answer) {
-	l.midBatch = l.midBatch || m.Kind != flush
+	l.midBatch = l.midBatch || m.Kind != flush && !m.isOfCopy()
 	if a.lines == nil { // skipped
 		return
 	}

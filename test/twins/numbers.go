@@ -90,7 +90,7 @@ func (r *replay) numbersAreLostWithinStep(at place, c *client) bool {
 }
 
 // readsNumbers reports whether the script has the subject lastNumbers.
-func (r *record) readsNumbers() bool { return slices.Contains(r.Setup, lastNumbers.setup[0]) }
+func (s Script) readsNumbers() bool { return slices.Contains(s.Setup, lastNumbers.setup[0]) }
 
 // mayChangeConnection reports whether, between a client's previous step and step i, the client may have got another server
 // connection, or its server connection may have served another client.

@@ -120,7 +120,7 @@ func (r *replay) prepareFor(step int) (err error) {
 		}
 		who := r.Steps[at.step].Client
 		c := r.clients[who]
-		if _, altering := holders(r.clients, who); altering || c == nil || r.settings[at] == nil {
+		if _, altering := holders(r.clients, who); altering || c == nil || c.copyBegunBy != "" || r.settings[at] == nil {
 			return errNoReading
 		}
 		synced := !c.midBatch

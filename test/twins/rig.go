@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -34,12 +35,18 @@ type Rig struct {
 	spoiled         bool                   // a run was broken off, so Fencepost may still have some of it
 	replayer        *client                // straight to the standby
 	levelled        int                    // blocks that level has begun on the standby
+	earlierReads    Reads                  // of the Fenceposts before the present one
+
+	file    product.Settings // of Fencepost; settingsFile completes it
+	process Process          // of the present Fencepost
+	pacer   *pacer
+	relays  []*relay // to the primary, and to the standby if there is one
 }
 
 // Start starts a server of a major version and the Fencepost in the file path, which keeps its files in dir. With a standby
 // that has reads = "fresh". switches are settings to turn on for all scripts.
 func Start(ctx context.Context, version, path, dir string, standby bool, switches ...string) (*Rig, error) {
-	r := &Rig{Patience: 20 * time.Second, standby: standby, alwaysEnabled: switches}
+	r := &Rig{Patience: 20 * time.Second, standby: standby, alwaysEnabled: switches, pacer: new(pacer)}
 	if err := r.start(ctx, version, path, dir); err != nil {
 		return nil, errors.Join(err, r.Stop())
 	}
@@ -63,32 +70,58 @@ func (r *Rig) start(ctx context.Context, version, path, dir string) (err error) 
 	settings := product.Settings{
 		// In turns, so that a client's next transaction meets another connection; with room for few statements, so that some go.
 		"fencepost": {"auth_type": "trust", "admin_users": []string{"ops"}, "log_level": "warn", "server_round_robin": true, "max_prepared_statements": 6,
-			"lastval_wait": shortLastvalWait, "tcp_socket_buffer": socketBuffer},
-		"shards":    {"main": product.Section{"hosts": product.AnyRole(fmt.Sprint(r.cluster.Primary().SocketDir, ":", r.cluster.Primary().Port))}},
+			"lastval_wait": shortLastvalWait, "tcp_socket_buffer": socketBuffer,
+			"server_tls_sslmode": "disable"}, // The relay follows only messages, and the answer to an SSLRequest is none.
+		"shards":    {},
 		"databases": {},
 		"users":     {user: product.Section{"password": "any"}, "ops": product.Section{"password": "any"}},
 	}
-	for _, name := range r.alwaysEnabled {
-		if name == withoutCatalog {
-			settings["fencepost"]["max_catalog_bytes"] = 1
-		} else {
-			settings["fencepost"][name] = true
-		}
-	}
+	r.relays = []*relay{try.Get(startRelay(r.cluster.Primary().Addr(), r.pacer))}
 	if r.standby {
 		try.To(r.cluster.Primary().ExecIn(ctx, r.through.name, "GRANT EXECUTE ON FUNCTION pg_wal_replay_pause, pg_wal_replay_resume TO "+user))
 		try.To(r.cluster.CatchUp(ctx))
 		r.replayer = try.Get(login(r.cluster.Standbys()[0].Addr(), r.through.name, nil, time.Minute))
-		try.To(settings.Add(fmt.Sprintf("[fencepost]\nreads = \"fresh\"\nreads_wait = \"200ms\"\n[shards.main]\nhosts = [%q, %q]",
-			r.cluster.Primary().Addr(), r.cluster.Standbys()[0].Addr())))
+		r.relays = append(r.relays, try.Get(startRelay(r.cluster.Standbys()[0].Addr(), r.pacer)))
+		settings["fencepost"]["reads"] = "fresh"
+		settings["fencepost"]["reads_wait"] = "200ms"
 	}
 	for size := 1; size <= maxPool; size++ {
 		settings["databases"][poolName(size)] = product.Section{"shard": "main", "dbname": r.through.name, "pool_size": size}
 	}
 	// One thing happens at a time, so further threads would only spin.
 	r.fencepost = try.Get(product.Lay(product.Config{Program: path, Dir: dir, Settings: settings, Env: append(program.Environ("PG", "GOGC"), "GOMAXPROCS=1")}))
+	r.file = settings
 	r.console = r.fencepost.OpenConsole()
-	return r.restart(ctx)
+	r.pacer.console = r.fencepost.OpenConsole()
+	r.spoiled = true // There is no earlier Fencepost to ask for its reads.
+	return r.restart(ctx, Process{})
+}
+
+// settingsFile returns the settings for r.process.
+func (r *Rig) settingsFile() string {
+	var addrs []string
+	for _, relay := range r.relays {
+		if r.process.CutsAnswers {
+			addrs = append(addrs, relay.listener.Addr().String())
+		} else {
+			addrs = append(addrs, relay.server)
+		}
+	}
+	var hosts any
+	switch primary := r.cluster.Primary(); {
+	case r.standby:
+		hosts = addrs
+	case r.process.CutsAnswers:
+		hosts = product.AnyRole(addrs[0])
+	default:
+		hosts = product.AnyRole(fmt.Sprint(primary.SocketDir, ":", primary.Port))
+	}
+	r.file["shards"]["main"] = product.Section{"hosts": hosts}
+	delete(r.file["fencepost"], "max_catalog_bytes")
+	if r.process.WithoutCatalog {
+		r.file["fencepost"]["max_catalog_bytes"] = 1
+	}
+	return r.file.Text()
 }
 
 func poolName(size int) string { return fmt.Sprint("pool", size) }
@@ -102,10 +135,15 @@ func (r *Rig) furnish(ctx context.Context, name string) (_ *database, err error)
 }
 
 // restart gives the rig a Fencepost that has seen no script.
-func (r *Rig) restart(ctx context.Context) (err error) {
+func (r *Rig) restart(ctx context.Context, process Process) (err error) {
 	defer try.Catch(&err)
+	if r.standby && !r.spoiled {
+		r.earlierReads = try.Get(r.Reads(ctx))
+	}
 	r.disperse()
 	try.To(r.fencepost.Kill())
+	r.process = process
+	try.To(r.fencepost.Rewrite(r.settingsFile()))
 	try.To(r.fencepost.Start(ctx))
 	for size := 1; size <= maxPool; size++ {
 		// The first login with each startup packet takes a turn of the connections, which later ones do not.
@@ -117,12 +155,13 @@ func (r *Rig) restart(ctx context.Context) (err error) {
 		}
 	}
 	r.spoiled, r.levelled = false, 0
-	r.inForce = map[string]string{}
+	r.inForce = defaultSettings()
 	return nil
 }
 
 func (r *Rig) disperse() {
 	r.console.Close()
+	r.pacer.disconnect()
 	for size, crowd := range r.crowds {
 		for _, c := range crowd {
 			c.conn.Close()
@@ -136,8 +175,10 @@ func (r *Rig) disperse() {
 func (r *Rig) level(ctx context.Context, s Script) (err error) {
 	defer try.Catch(&err)
 	size := s.Pool
-	if r.spoiled {
-		try.To(r.restart(ctx))
+	process := s.Process
+	process.WithoutCatalog = s.WithoutCatalog || slices.Contains(r.alwaysEnabled, withoutCatalog)
+	if r.spoiled || process != r.process {
+		try.To(r.restart(ctx, process))
 	}
 	try.To(r.enable(ctx, s.Enabled))
 	if s.NewServerConnections {
@@ -152,6 +193,13 @@ func (r *Rig) level(ctx context.Context, s Script) (err error) {
 		}
 	}
 	return r.settle(ctx, size, 0, 0)
+}
+
+// cutAnswers gives the relays a seed, or 0 for no cuts.
+func (r *Rig) cutAnswers(seed uint64) {
+	for _, relay := range r.relays {
+		relay.seed.Store(seed)
+	}
 }
 
 // occupyingBegin takes a server connection at once. With defer_begin a plain BEGIN would not.
@@ -214,6 +262,9 @@ func (r *Rig) Stop() (err error) {
 	}
 	if r.cluster != nil {
 		err = errors.Join(err, r.cluster.Stop())
+	}
+	for _, relay := range r.relays {
+		relay.stop()
 	}
 	return err
 }

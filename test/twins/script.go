@@ -16,8 +16,9 @@ type Script struct {
 	Logins []int    // of each client, an index of startups
 	Steps  []Step
 
-	// Enabled are those of optionalSettings that Fencepost has turned on during the script.
-	Enabled []string
+	Arm
+	// Seed chooses where the relay cuts the servers' bytes.
+	Seed uint64
 	// NewServerConnections makes the pool begin with server processes that no earlier script has used.
 	NewServerConnections bool
 }
@@ -70,6 +71,9 @@ const (
 	closePortal    Kind = "ClosePortal"
 	flush          Kind = "Flush"
 	syncs          Kind = "Sync"
+	copyData       Kind = "CopyData"
+	copyDone       Kind = "CopyDone"
+	copyFail       Kind = "CopyFail"
 )
 
 // Effect is what running a text may do besides answering. A run needs it to keep clients from waiting for each other's
@@ -94,6 +98,15 @@ type Message struct {
 	Values []string // of a Bind, as text
 	Binary bool     // a Bind asks for binary results
 	Rows   uint32   // the most that an Execute asks for; 0: all
+	Data   string   // of a CopyData, or the reason of a CopyFail
+
+	// FailsCopy says that a COPY FROM STDIN fails at this message, and that the client waits for the error.
+	FailsCopy bool
+	// Padding is the length of a comment after SQL, or before it with PadsFront. In a Bind, so many spaces follow the first value.
+	Padding   int
+	PadsFront bool
+	// Cuts are the positions in the message's bytes at which the client waits until Fencepost has read what came before.
+	Cuts []int
 }
 
 func (m Message) String() string {
@@ -105,11 +118,16 @@ func (m Message) String() string {
 	}
 	add(m.Name != "" && m.Kind != query, "%s", m.Name)
 	add(m.Portal != "", "portal %s", m.Portal)
-	add(m.Kind == query || m.Kind == parse, "[%s]", m.SQL)
+	add(m.Kind == query || m.Kind == parse, "[%s]", abridged(m.SQL))
 	add(m.Types != nil, "types %v", m.Types)
 	add(m.Values != nil, "%q", m.Values)
 	add(m.Binary, "%s", "binary")
 	add(m.Rows > 0, "rows %d", m.Rows)
+	add(m.Data != "", "%q", m.Data)
+	add(m.FailsCopy, "%s", "which fails")
+	add(m.Padding > 0, "padded by %d", m.Padding)
+	add(m.Padding > 0 && m.PadsFront, "%s", "in front")
+	add(m.Cuts != nil, "cut at %v", m.Cuts)
 	return strings.Join(words, " ")
 }
 
@@ -152,7 +170,7 @@ func (s Step) String() string {
 
 func (s Script) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "pool of %d, search_path = %s, turned on: %v\n", s.Pool, defaultPath, s.Enabled)
+	fmt.Fprintf(&b, "pool of %d, search_path = %s, %s\n", s.Pool, defaultPath, s.Arm)
 	for _, sql := range s.Setup {
 		fmt.Fprintf(&b, "    %s\n", sql)
 	}

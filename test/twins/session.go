@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/soak/raw"
+	"fencepost/soak/rig/try"
 )
 
 // client is one session, with the server or with Fencepost. raw.Conn carries its messages. This type adds what the twins
@@ -23,6 +25,10 @@ type client struct {
 	deadline time.Time     // for the answers to the last write
 	skipping bool          // after an error the server answers nothing before a Sync
 	reports  *reports
+
+	copyBegunBy Kind       // query or execute during a COPY FROM STDIN, otherwise ""
+	pacer       *pacer     // nil: the client ignores the Cuts of its messages
+	writing     chan error // gets the result of a write that goes on in the background; nil if there is none
 }
 
 // answer is what the server said to one message.
@@ -46,26 +52,60 @@ func login(addr, database string, startup map[string]string, patience time.Durat
 	return &client{ledger: newLedger(), conn: conn, patience: patience, reports: newReports(conn.Params)}, nil
 }
 
-// write sends messages, and more after them, in one piece.
-func (c *client) write(messages []Message, more ...pgproto3.FrontendMessage) error {
-	var all []pgproto3.FrontendMessage
+// bufferedBytes is a write that the kernel surely takes while nobody reads.
+const bufferedBytes = 16 * kiB
+
+// write sends messages, and more after them. A long write goes on in the background, because the other side may not take the rest
+// before the client has read answers, or before a server connection is free.
+func (c *client) write(messages []Message, more ...pgproto3.FrontendMessage) (err error) {
+	defer try.Catch(&err)
+	try.To(c.finishWrite())
+	var bytes []byte
+	var cuts []int
 	for _, m := range messages {
-		all = append(all, m.encoded())
+		start := len(bytes)
+		bytes = try.Get(m.encoded().Encode(bytes))
+		for _, at := range m.Cuts {
+			if c.pacer != nil && start+at < len(bytes) { // A shortened script may have lost the padding.
+				cuts = append(cuts, start+at)
+			}
+		}
 	}
+	bytes = append(bytes, try.Get(raw.Encode(more...))...)
 	c.deadline = time.Now().Add(c.patience)
-	return c.conn.Send(c.deadline, append(all, more...)...)
+	try.To(c.conn.Socket.SetWriteDeadline(c.deadline))
+	if len(bytes) <= bufferedBytes {
+		return c.pacer.write(c.conn.Socket, bytes, cuts)
+	}
+	result := make(chan error, 1)
+	c.writing = result
+	go func() { result <- c.pacer.write(c.conn.Socket, bytes, cuts) }() // It ends with the deadline at the latest.
+	return nil
+}
+
+// finishWrite waits until the kernel has all that was written.
+func (c *client) finishWrite() error {
+	result := c.writing
+	if result == nil {
+		return nil
+	}
+	c.writing = nil
+	return <-result
 }
 
 func (m Message) encoded() pgproto3.FrontendMessage {
 	switch m.Kind {
 	case query:
-		return &pgproto3.Query{String: m.SQL}
+		return &pgproto3.Query{String: m.text()}
 	case parse:
-		return &pgproto3.Parse{Name: m.Name, Query: m.SQL, ParameterOIDs: m.Types}
+		return &pgproto3.Parse{Name: m.Name, Query: m.text(), ParameterOIDs: m.Types}
 	case bind:
 		b := &pgproto3.Bind{PreparedStatement: m.Name, DestinationPortal: m.Portal}
 		for _, v := range m.Values {
-			b.Parameters = append(b.Parameters, []byte(v))
+			b.Parameters = append(b.Parameters, []byte(filled(v)))
+		}
+		if m.Padding > 0 {
+			b.Parameters[0] = append(b.Parameters[0], strings.Repeat(" ", m.Padding)...)
 		}
 		if m.Binary {
 			b.ResultFormatCodes = []int16{pgproto3.BinaryFormat}
@@ -83,6 +123,12 @@ func (m Message) encoded() pgproto3.FrontendMessage {
 		return &pgproto3.Close{ObjectType: 'P', Name: m.Portal}
 	case flush:
 		return &pgproto3.Flush{}
+	case copyData:
+		return &pgproto3.CopyData{Data: []byte(filled(m.Data))}
+	case copyDone:
+		return &pgproto3.CopyDone{}
+	case copyFail:
+		return &pgproto3.CopyFail{Message: m.Data}
 	default:
 		return &pgproto3.Sync{}
 	}
@@ -90,7 +136,10 @@ func (m Message) encoded() pgproto3.FrontendMessage {
 
 // flushed is the Flush without which the server would keep the answers to messages, if they need one.
 func flushed(messages []Message) []pgproto3.FrontendMessage {
-	if n := len(messages); n == 0 || messages[n-1].endsBatch() || messages[n-1].Kind == flush {
+	if len(messages) == 0 {
+		return nil
+	}
+	if last := messages[len(messages)-1]; last.endsBatch() || last.Kind == flush || last.isOfCopy() {
 		return nil
 	}
 	return []pgproto3.FrontendMessage{&pgproto3.Flush{}}
@@ -121,13 +170,25 @@ func (c *client) read(messages []Message) (answers []answer, err error) {
 			return answers, err
 		}
 	}
-	return answers, nil
+	return answers, c.finishWrite()
+}
+
+// awaitsAnswer reports whether the client reads anything for a message.
+func (c *client) awaitsAnswer(m Message) bool {
+	if c.copyBegunBy != "" {
+		return m.Kind == copyDone || m.Kind == copyFail || m.FailsCopy
+	}
+	isSkipped := c.skipping && m.Kind != syncs
+	return m.Kind != flush && !m.isOfCopy() && !isSkipped
 }
 
 func (c *client) readOne(m Message) (a answer, err error) {
-	if m.Kind == flush || c.skipping && m.Kind != syncs {
+	if !c.awaitsAnswer(m) {
 		return a, nil
 	}
+	// The end of a COPY is answered with the rest of the answer to the message that began it.
+	request := cmp.Or(c.copyBegunBy, m.Kind)
+	c.copyBegunBy = ""
 	c.skipping, a.ok = false, true
 	for {
 		reply, err := c.conn.Receive(c.deadline)
@@ -135,7 +196,12 @@ func (c *client) readOne(m Message) (a answer, err error) {
 			return a, err
 		}
 		a.lines = append(a.lines, c.reports.follow(reply)...)
-		if last := a.take(reply); a.status != 0 || last && !m.endsBatch() {
+		last := a.take(reply)
+		if _, beginsCopy := reply.(*pgproto3.CopyInResponse); beginsCopy && !m.FailsCopy {
+			c.copyBegunBy = request
+			return a, nil
+		}
+		if a.status != 0 || last && request != query && request != syncs {
 			c.skipping = !a.ok && a.status == 0
 			return a, nil
 		}
@@ -151,6 +217,14 @@ func (a *answer) take(reply pgproto3.BackendMessage) (last bool) {
 		say("%s %s %s (detail %q, hint %q)", r.Severity, r.Code, r.Message, r.Detail, r.Hint)
 	case *pgproto3.DataRow:
 		say("row %s", row(r.Values))
+	case *pgproto3.CopyInResponse:
+		say("copy in, format %d %v", r.OverallFormat, r.ColumnFormatCodes)
+	case *pgproto3.CopyOutResponse:
+		say("copy out, format %d %v", r.OverallFormat, r.ColumnFormatCodes)
+	case *pgproto3.CopyData:
+		say("data %q", r.Data)
+	case *pgproto3.CopyDone:
+		say("CopyDone")
 	case *pgproto3.ParameterDescription:
 		a.types = slices.Clone(r.ParameterOIDs)
 		say("parameters %v", oids(a.types...))

@@ -3,6 +3,7 @@ package twins
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -53,7 +54,7 @@ func (s *shrinker) steps(ctx context.Context) (shorter bool) {
 	return shorter
 }
 
-// details leaves out messages, crowds, startup settings, Fencepost's optional settings and server connections.
+// details leaves out messages, crowds, startup settings, parts of the arm and server connections.
 func (s *shrinker) details(ctx context.Context) (shorter bool) {
 	try := func(change func(*Script)) { shorter = s.try(ctx, change) || shorter }
 	for i := 0; i < len(s.best.Script.Steps); i++ {
@@ -67,9 +68,10 @@ func (s *shrinker) details(ctx context.Context) (shorter bool) {
 		if step.Slow { // It takes all of its messages to fill the buffers.
 			continue
 		}
+		s.messages(i, try)
 		for _, n := range []int{3, 1} { // Parse, Bind and Execute go together
 			for m := len(step.Messages) - 1 - n; m >= 0; m-- { // the last one stays: it ends the batch
-				if steps := s.best.Script.Steps; i < len(steps) && m+n < len(steps[i].Messages) {
+				if steps := s.best.Script.Steps; i < len(steps) && m+n < len(steps[i].Messages) && !framesCopy(steps[i].Messages[m:m+n]) {
 					try(func(c *Script) { c.Steps[i].Messages = slices.Delete(slices.Clone(c.Steps[i].Messages), m, m+n) })
 				}
 			}
@@ -80,8 +82,42 @@ func (s *shrinker) details(ctx context.Context) (shorter bool) {
 			c.Enabled = slices.DeleteFunc(slices.Clone(c.Enabled), func(other string) bool { return other == name })
 		})
 	}
+	if s.best.Script.WithoutCatalog {
+		try(func(c *Script) { c.WithoutCatalog = false })
+	}
+	if s.best.Script.CutsAnswers {
+		try(func(c *Script) { c.CutsAnswers = false })
+	}
 	if s.best.Script.Pool > 1 {
 		try(func(c *Script) { c.Pool-- })
 	}
 	return shorter
+}
+
+// messages leaves out the cuts and the padding in step i.
+func (s *shrinker) messages(i int, try func(func(*Script))) {
+	for m := 0; i < len(s.best.Script.Steps) && m < len(s.best.Script.Steps[i].Messages); m++ {
+		edit := func(change func(*Message)) {
+			try(func(c *Script) {
+				if i < len(c.Steps) { // The previous change may have moved the difference to an earlier step.
+					c.Steps[i].Messages = slices.Clone(c.Steps[i].Messages)
+					change(&c.Steps[i].Messages[m])
+				}
+			})
+		}
+		message := s.best.Script.Steps[i].Messages[m]
+		if message.Cuts != nil {
+			edit(func(m *Message) { m.Cuts = nil })
+		}
+		if message.Padding > 0 {
+			edit(func(m *Message) { m.Padding = 0 })
+		}
+	}
+}
+
+// framesCopy reports whether some of the messages begin or end a COPY FROM STDIN. Without them, a script would break the protocol.
+func framesCopy(messages []Message) bool {
+	return slices.ContainsFunc(messages, func(m Message) bool {
+		return m.Kind == copyDone || m.Kind == copyFail || strings.Contains(m.SQL, fromStdin)
+	})
 }

@@ -30,7 +30,8 @@ func GenerateReads(seed uint64) Script {
 		}
 	}
 	g.rereads = true
-	return g.generate(seed)
+	g.generate(seed)
+	return g.finish()
 }
 
 // reread has another client, mostly, read behind a step that may have written.
@@ -113,15 +114,30 @@ func (r *Rig) catchUp(ctx context.Context) (err error) {
 	})
 }
 
-// Reads is what the present Fencepost says of the scripts' reads: how many there were, how many of them a standby has served, and why not the others.
-func (r *Rig) Reads(ctx context.Context) (all, onStandby int, why string, err error) {
-	rows, err := r.console.Run(ctx, "SHOW READS")
-	for _, row := range rows {
-		n, _ := strconv.Atoi(row["reads"])
-		served, _ := strconv.Atoi(row["on_standby"])
-		all, onStandby, why = all+n, onStandby+served, fmt.Sprintf("%s\n    %s: %s", why, row["database"], row["why_primary"])
+// Reads is what Fencepost says of the reads of scripts for which it had a catalog.
+type Reads struct {
+	All, OnStandby int
+	Why            string // the others stayed on the primary
+}
+
+// Reads returns those of all scripts so far.
+func (r *Rig) Reads(ctx context.Context) (Reads, error) {
+	sum := r.earlierReads
+	if r.process.WithoutCatalog {
+		return sum, nil
 	}
-	return all - r.levelled, onStandby - r.levelled, why, err
+	rows, err := r.console.Run(ctx, "SHOW READS")
+	sum.All -= r.levelled
+	sum.OnStandby -= r.levelled
+	sum.Why = ""
+	for _, row := range rows {
+		all, _ := strconv.Atoi(row["reads"])
+		served, _ := strconv.Atoi(row["on_standby"])
+		sum.All += all
+		sum.OnStandby += served
+		sum.Why += fmt.Sprintf("\n    %s: %s", row["database"], row["why_primary"])
+	}
+	return sum, err
 }
 
 // pauseReplay lets the standby catch up, and then keeps further commits from it until resumeReplay.

@@ -12,6 +12,8 @@ type subject struct {
 
 	// moves are steps that only make sense with this subject. A script has them in addition to the usual moves.
 	moves []move
+	// copyTargets are tables with an id and a text, each with the effect of a COPY into it.
+	copyTargets []statement
 	// logins are the indexes of startups that the clients choose from. nil stands for usualLogins.
 	logins []int
 	// needsNewSessions is set if the answers depend on what DISCARD ALL leaves in a server process.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -41,12 +42,14 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	run.hasStandby = r.standby
 	run.defersBegin = r.inForce["defer_begin"] == "true"
 	run.preparesUnnamed = r.inForce["prepare_unnamed"] == "true"
+	r.cutAnswers(s.Seed + 1)
 	for _, step := range s.Steps {
 		if run.broken == nil && run.admits(step) {
 			run.Steps, run.seen = append(run.Steps, step), append(run.seen, nil)
 			run.broken = run.step(ctx, step)
 		}
 	}
+	r.cutAnswers(0)
 	try.To(r.resumeReplay())
 	for _, c := range run.clients {
 		c.conn.Close()
@@ -89,7 +92,7 @@ func (r *recorder) admits(step Step) bool {
 	waitsForLocks := altering || others > 0 && effect&alters != 0
 	// After an error in a batch the server skips every Query, and these steps would wait for the answer to one.
 	waitsForSync := c != nil && c.skipping && (step.Contested || step.Leave == interrupts)
-	return getsConnection && !waitsForLocks && !waitsForSync
+	return getsConnection && !waitsForLocks && !waitsForSync && !breaksCopy(c, step)
 }
 
 func (r *recorder) step(ctx context.Context, step Step) (err error) {
@@ -99,6 +102,7 @@ func (r *recorder) step(ctx context.Context, step Step) (err error) {
 		c = r.through.outside
 	} else if c == nil {
 		c = try.Get(login(r.fencepost.Addr, poolName(r.Pool), startups[r.Logins[step.Client]], r.Patience))
+		c.pacer = r.pacer
 		r.clients[step.Client] = c
 	}
 	try.To(r.steerReplay(ctx, step))
@@ -174,7 +178,7 @@ func (r *recorder) converse(ctx context.Context, c *client, step Step) ([]answer
 	if isClosed(err) && answers[last].lines == nil && terminatesMidBatch(step) {
 		return answers[:last], nil
 	}
-	return nil, fmt.Errorf("%s: after %q: %w", step.Messages[last], answers[last].lines, err)
+	return nil, fmt.Errorf("%s: after %q: %w", step.Messages[last], abridged(strings.Join(answers[last].lines, " | ")), err)
 }
 
 // closeWhenAsleep closes a client's socket when longSleep has sent its notice, or the Query has failed before that.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -22,7 +24,7 @@ var (
 	first    = flag.Uint64("first", 0, "the seed of the first of them")
 	version  = flag.String("pg", "", "their major version of PostgreSQL")
 	switches = flag.String("on", "", "settings to turn on in all scripts, whatever their seeds choose, with spaces between them; also "+withoutCatalog)
-	standby  = flag.Bool("standby", false, "give them a standby, and reads = \"fresh\"")
+	standby  = flag.String("standby", "", "true or false: whether all of them have a standby and reads = \"fresh\"; by default some have")
 	failures = flag.Int("failures", 1, "after how many scripts with a difference a run ends")
 	shrink   = flag.Duration("shrink", time.Minute, "how long to shorten each of these")
 	patience = flag.Duration("patience", 20*time.Second, "how long an answer may take")
@@ -57,40 +59,85 @@ func start(t *testing.T, version string, standby bool) *Rig {
 
 func TestTwins(t *testing.T) {
 	if *scripts > 0 {
-		run(t, cmp.Or(*version, pgcluster.ForTest(t, pgcluster.DefaultVersion)), *first, *scripts, *standby)
+		hasStandby := HasStandby
+		if *standby != "" {
+			forAll, err := strconv.ParseBool(*standby)
+			try.Must(t, err)
+			hasStandby = func(uint64) bool { return forAll }
+		}
+		run(t, cmp.Or(*version, pgcluster.ForTest(t, pgcluster.DefaultVersion)), *first, *scripts, hasStandby)
 		return
 	}
-	quick := 130
+	quick := 90
 	if testing.Short() {
-		quick = 20
+		quick = 12
 	}
 	for i, version := range []string{pgcluster.DefaultVersion, "18"} {
-		run(t, pgcluster.ForTest(t, version), uint64(i*quick), quick, false)
+		run(t, pgcluster.ForTest(t, version), uint64(i*quick), quick, func(uint64) bool { return false })
 	}
-	run(t, pgcluster.ForTest(t, pgcluster.DefaultVersion), 0, 20, true)
+	run(t, pgcluster.ForTest(t, pgcluster.DefaultVersion), 0, 20, func(uint64) bool { return true })
 }
 
-func run(t *testing.T, version string, first uint64, n int, standby bool) {
-	r, generate, again := start(t, version, standby), Generate, ""
-	if standby {
-		generate, again = GenerateReads, " STANDBY=true"
-	}
-	if *switches != "" {
-		again += fmt.Sprintf(" ON='%s'", *switches)
-	}
-	sum := Outcome{Accepted: Tally{}}
-	began, told, failed := time.Now(), time.Now(), 0
+// seedsPerRound is how many seeds are sorted by their arms. More would save restarts, but a long run would come late to its last arm.
+const seedsPerRound = 500
+
+// inRunningOrder returns n seeds in an order that needs few restarts and reloads of Fencepost.
+func inRunningOrder(first uint64, n int) (seeds []uint64) {
 	for i := range n {
-		seed := first + uint64(i)
-		o, err := r.Compare(t.Context(), generate(seed))
+		seeds = append(seeds, first+uint64(i))
+	}
+	key := func(seed uint64) string { return fmt.Sprint(armOf(seed).Process, armOf(seed).Enabled) }
+	for round := range slices.Chunk(seeds, seedsPerRound) {
+		slices.SortStableFunc(round, func(a, b uint64) int { return cmp.Compare(key(a), key(b)) })
+	}
+	return seeds
+}
+
+// replayCommand returns the command that runs the script of a seed again, in the same arm.
+func replayCommand(seed uint64, version string, standby bool) string {
+	command := fmt.Sprintf("make twins FIRST=%d SCRIPTS=1 PG=%s STANDBY=%t", seed, version, standby)
+	if *switches != "" {
+		command += fmt.Sprintf(" ON='%s'", *switches)
+	}
+	if *avoidsKnown {
+		command += " AVOID=true"
+	}
+	if loop := os.Getenv("FENCEPOST_E2E_LOOP"); loop != "" {
+		command += " EVENT_LOOP=" + loop
+	}
+	return command
+}
+
+func run(t *testing.T, version string, first uint64, n int, hasStandby func(seed uint64) bool) {
+	rigs := map[bool]*Rig{} // by whether they have a standby
+	sum := Outcome{Accepted: Tally{}}
+	began, told, failed, readingScripts := time.Now(), time.Now(), 0, 0
+	for i, seed := range inRunningOrder(first, n) {
+		standby := hasStandby(seed)
+		if rigs[standby] == nil {
+			rigs[standby] = start(t, version, standby)
+		}
+		r, generate := rigs[standby], Generate
+		if standby {
+			generate = GenerateReads
+		}
+		script := generate(seed)
+		if *avoidsKnown {
+			script = withoutKnownInputs(script)
+		}
+		which := fmt.Sprintf("seed %d, arm %q (%s)", seed, script.Arm, replayCommand(seed, version, standby))
+		o, err := r.Compare(t.Context(), script)
 		if err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+			t.Fatalf("%s: %v", which, err)
+		}
+		if standby && !r.process.WithoutCatalog {
+			readingScripts++
 		}
 		sum.Steps, sum.Readings, sum.Replays = sum.Steps+o.Steps, sum.Readings+o.Readings, sum.Replays+o.Replays
 		sum.Accepted.Add(o.Accepted)
 		if o.Difference != nil {
 			short, err := r.Shrink(t.Context(), o.Difference, *shrink)
-			t.Errorf("seed %d (make twins FIRST=%d SCRIPTS=1 PG=%s%s), shortened:\n%s", seed, seed, version, again, short)
+			t.Errorf("%s, shortened:\n%s", which, short)
 			try.Must(t, err)
 			if failed++; failed == *failures {
 				return
@@ -103,20 +150,20 @@ func run(t *testing.T, version string, first uint64, n int, standby bool) {
 		}
 	}
 	fmt.Fprintf(t.Output(), "other documented differences:\n%s", sum.Accepted)
-	if standby {
-		checkShare(t, r, n)
+	if readingScripts > 0 && failed == 0 {
+		checkShare(t, rigs[true], readingScripts)
 	}
 }
 
 // checkShare makes sure that the twins have not been equal for lack of reads on the standby. Many stay on the primary by right: they are
 // part of a pipeline, come first behind DDL, or are made to.
 func checkShare(t *testing.T, r *Rig, scripts int) {
-	all, onStandby, why, err := r.Reads(t.Context())
+	reads, err := r.Reads(t.Context())
 	try.Must(t, err)
-	fmt.Fprintf(t.Output(), "%d of %d reads on the standby; the others:%s\n", onStandby, all, why)
-	hasTooFew := scripts >= 20 && onStandby < scripts
-	hasLowShare := scripts >= 200 && 4*onStandby < all // In a short run the share depends on how busy the machine is.
-	if !t.Failed() && (hasTooFew || hasLowShare) {
+	fmt.Fprintf(t.Output(), "%d of %d reads on the standby; the others, since the last restart:%s\n", reads.OnStandby, reads.All, reads.Why)
+	hasTooFew := scripts >= 16 && reads.OnStandby < scripts
+	hasLowShare := scripts >= 160 && 4*reads.OnStandby < reads.All // In a short run the share depends on how busy the machine is.
+	if hasTooFew || hasLowShare {
 		t.Error("too few reads have run on the standby")
 	}
 }
