@@ -159,8 +159,7 @@ sim-rules: ## the simulation with each rule switched off in turn: within how man
 .PHONY: twins
 twins: ## 10000 random scripts, directly and through Fencepost (SCRIPTS=n, FIRST=seed, PG=version, ON=settings, STANDBY=true or false); a failure prints its seed and arm
 	$(call servers)
-	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)' \
-		-avoid=$(or $(AVOID),false)
+	$(GO) test -count=1 -timeout 6h -v ./test/twins -run TestTwins -scripts $(SCRIPTS) -first $(FIRST) -pg '$(PG)' -on '$(ON)' -standby '$(STANDBY)'
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (10s)

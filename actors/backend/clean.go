@@ -152,7 +152,7 @@ func (b *Backend) cleanProgress(seen Seen) {
 }
 
 func (b *Backend) cleanNext() {
-	if b.conversation.HasLostTrack() {
+	if b.conversation.HasLostTrack() || b.conversation.AtRest() && b.conversation.MayOweReady() {
 		b.end(true, errors.New("the server's outstanding answers are unknown"))
 		return
 	}

@@ -183,7 +183,7 @@ func (b *Backend) deliverDue() {
 		}
 		answers = answers[noted:]
 	}
-	r.spareAnswers = spare(all)
+	r.spareAnswers = spare(all, due)
 }
 
 func endsSession(a *conversation.Answer) bool {

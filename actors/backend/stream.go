@@ -20,8 +20,12 @@ var (
 	errGoodbye = errors.New("the server ended an idle connection")
 )
 
-// maxSpareAnswers bounds the memory that a connection keeps for the answers of one chunk, at 32 bytes for each.
-const maxSpareAnswers = 512
+const (
+	// maxSpareAnswers bounds the memory that a connection keeps for the answers of one chunk, at 32 bytes for each.
+	maxSpareAnswers = 512
+	// maxSpareBytes is above the size of the event loop's own buffers, which stay in memory anyway.
+	maxSpareBytes = 128 << 10
+)
 
 // OnData implements eventloop.Handler.
 func (b *Backend) OnData(_ eventloop.Conn, chunk []byte) {
@@ -34,7 +38,7 @@ func (b *Backend) OnData(_ eventloop.Conn, chunk []byte) {
 	}
 	answers, incomplete, err := b.conversation.Cut(b.spareAnswers, chunk, rows)
 	unread := b.receive(answers).Size() + len(incomplete)
-	b.spareAnswers = spare(answers)
+	b.spareAnswers = spare(answers, chunk)
 	switch {
 	case b.phase == gone:
 	case err != nil:
@@ -46,12 +50,11 @@ func (b *Backend) OnData(_ eventloop.Conn, chunk []byte) {
 	}
 }
 
-// spare returns the memory of answers for the next chunk, without their pointers into this one.
-func spare(answers conversation.Answers) conversation.Answers {
-	if cap(answers) > maxSpareAnswers {
+// spare returns the memory of answers for the next chunk. They must not keep a large chunk in memory.
+func spare(answers conversation.Answers, chunk []byte) conversation.Answers {
+	if cap(answers) > maxSpareAnswers || cap(chunk) > maxSpareBytes {
 		return nil
 	}
-	clear(answers)
 	return answers[:0]
 }
 

@@ -66,6 +66,7 @@ func (f *Frontend) relay(p []byte) (unsent []byte) {
 	case pass.SaidTerminate:
 		f.terminate()
 		return nil
+	case l.BytesSent == 0 && len(unsent) > 0: // The lease has begun before its first message was whole, and must wait for the rest.
 	case l.Server.Outstanding() == 0 && f.phase == phase.Active: // a late CopyData may have been all that kept the lease
 		f.proceed()
 	}

@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
@@ -13,6 +15,7 @@ import (
 	"fencepost/internal/replay"
 	"fencepost/internal/seldom"
 	"fencepost/internal/state"
+	"fencepost/internal/wire"
 )
 
 // This file has the rule for giving a server connection back after the client's work is done. Between the client's last answer and the
@@ -30,13 +33,31 @@ func (f *Frontend) proceed() {
 	case f.terminated:
 		f.endIfAnswered()
 	case !f.nothingIsUnderWay(): // proceed is called again when more has arrived
+	case l.Server.MayOweReady():
+		f.ask(relay.OwnMessages(relay.AfterAnswer, harmlessRequest), (*Frontend).passSurplusReadies)
 	case f.loss.is(guarded): // a read was repeated after a lost connection, in a read-only transaction that must now end
 		f.closeGuard()
-	case f.runsQueryOfFeature(relay.Feature.AtRest):
+	case len(l.Features) > 0 && f.runsQueryOfFeature(relay.Feature.AtRest):
 	case l.InTransaction(), f.Mode == shared.Session: // the client keeps the connection
 	default:
 		f.finishTransaction()
 	}
+}
+
+// harmlessRequest changes nothing, and is allowed in a failed transaction.
+var harmlessRequest = client.AppendMessages(nil, &pgproto3.Close{ObjectType: wire.ObjectPortal, Name: state.OwnPrefix + "none"}, &pgproto3.Sync{})
+
+// passSurplusReadies gives the client what the server has still said to the Syncs of a failed COPY, before it came to the harmlessRequest.
+func (f *Frontend) passSurplusReadies(answers []byte) {
+	for m := range wire.Messages(answers) {
+		if m.Type == wire.MsgCloseComplete {
+			break
+		}
+		if m.Type == wire.MsgReadyForQuery {
+			f.Conn.Write(m.Whole)
+		}
+	}
+	f.resume()
 }
 
 // runsQueryOfFeature sends the first query that a feature has for this moment, and reports whether there was one.
@@ -86,7 +107,7 @@ func (f *Frontend) finishTransaction() {
 		session.Pins &^= state.Channels
 		f.noteListen()
 	}
-	if f.runsQueryOfFeature(relay.Feature.AfterTransaction) {
+	if len(l.Features) > 0 && f.runsQueryOfFeature(relay.Feature.AfterTransaction) {
 		return
 	}
 	if session.KeepsConnection() && l.Backend.ForeignResidue().Has(backend.SequenceValues) {

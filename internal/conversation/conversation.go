@@ -38,6 +38,8 @@ type Conversation struct {
 	hasLostTrack bool
 	// hasEarlyCopy is set once earlyCopyData or earlyCopyEnd has been among the open messages.
 	hasEarlyCopy bool
+	// syncsInCopy counts the Syncs that were sent into the present COPY. surplusReadies is the same after that COPY has failed: see MayOweReady.
+	syncsInCopy, surplusReadies int32
 	// batch counts the Syncs that the server answers.
 	batch uint32
 	// aboutStatements counts the open messages whose owner IsAboutStatements.
@@ -101,15 +103,17 @@ func (c *Conversation) Sent(messageType byte) bool {
 }
 
 func (c *Conversation) await(messageType byte) {
-	if !c.skipping {
+	switch {
+	case !c.skipping:
 		c.open.push(Message{Type: messageType})
+	case c.MayOweReady() && messageType != earlyCopyData.Type && messageType != earlyCopyEnd.Type:
+		c.hasLostTrack = true // The server may have stopped skipping already.
 	}
 }
 
 func (c *Conversation) sentSync() {
 	if c.copying == copyIn {
-		// The server ignores it unless the COPY has failed meanwhile. By the time that is known, the answers cannot be told apart.
-		c.hasLostTrack = true
+		c.syncsInCopy++
 		return
 	}
 	c.unsynced = false
@@ -124,8 +128,13 @@ func (c *Conversation) AssumeTransaction() { c.status = wire.TxOpen }
 // Status is the transaction status that the server has reported last: wire.TxIdle and so on.
 func (c *Conversation) Status() byte { return c.status }
 
-// Idle reports whether the server is AtRest and has no transaction.
-func (c *Conversation) Idle() bool { return c.status == wire.TxIdle && c.AtRest() }
+// Idle reports whether the server is AtRest, has no transaction, and will say nothing more.
+func (c *Conversation) Idle() bool { return c.status == wire.TxIdle && c.AtRest() && !c.MayOweReady() }
+
+// MayOweReady reports whether a ReadyForQuery may come that no open message accounts for. A server ignores the Syncs that it reads during
+// a COPY. If the COPY fails it answers those that it has not read yet, and nothing tells how many that is. The doubt ends with the first
+// answer to a later message other than a Sync.
+func (c *Conversation) MayOweReady() bool { return c.surplusReadies > 0 }
 
 // AtRest reports whether nothing is on its way in either direction.
 func (c *Conversation) AtRest() bool {
@@ -191,7 +200,7 @@ func (c *Conversation) NeedsSync() bool { return c.unsynced || c.skipping }
 // Skipping reports whether the server skips everything up to a Sync that has not been sent yet.
 func (c *Conversation) Skipping() bool { return c.skipping }
 
-// HasLostTrack reports whether answers can no longer be matched with messages, as after a Sync in the middle of a COPY, or on a
+// HasLostTrack reports whether answers can no longer be matched with messages, as after a Query in the middle of a COPY, or on a
 // replication stream. The server goes on serving its client, but the connection is never idle again.
 func (c *Conversation) HasLostTrack() bool { return c.hasLostTrack }
 

@@ -48,7 +48,7 @@ func state(t *Conversation) string {
 	for _, f := range []struct {
 		name string
 		on   bool
-	}{{"unsynced", t.unsynced}, {"skipping", t.skipping}, {"copying-in", t.CopyingIn()}, {"pinned", t.HasLostTrack()}, {"idle", t.Idle()}} {
+	}{{"unsynced", t.unsynced}, {"skipping", t.skipping}, {"copying-in", t.CopyingIn()}, {"lost-track", t.HasLostTrack()}, {"may-owe-ready", t.MayOweReady()}, {"idle", t.Idle()}} {
 		if f.on {
 			s += " " + f.name
 		}

@@ -18,18 +18,18 @@ import (
 // line is a client, a server and the two directions between them, with a tracker where the relay is: it notes what the
 // client sends as it is put on the way to the server, and what the server sends as it arrives.
 type line struct {
-	tracker  conversation.Conversation
-	engine   *fakepg.Engine
-	toServer []pgproto3.FrontendMessage
-	toClient []pgproto3.BackendMessage
-	batch    bool // the server has worked on extended messages since the last Sync
-	ended    bool // the server has ended the session
-	log      []string
+	conversation conversation.Conversation
+	engine       *fakepg.Engine
+	toServer     []pgproto3.FrontendMessage
+	toClient     []pgproto3.BackendMessage
+	batch        bool // the server has worked on extended messages since the last Sync
+	ended        bool // the server has ended the session
+	log          []string
 }
 
 func newLine() *line {
 	l := &line{}
-	l.tracker.Reset()
+	l.conversation.Reset()
 	l.engine = fakepg.NewEngine(func(m pgproto3.BackendMessage) {
 		b, _ := m.Encode(nil) // the engine may use its memory again
 		l.toClient = append(l.toClient, decodeAnswer(b))
@@ -37,7 +37,7 @@ func newLine() *line {
 	return l
 }
 
-// answer is a server's message as far as the tracker sees it.
+// answer is a server's message as far as the conversation sees it.
 type answer struct {
 	pgproto3.BackendMessage
 	typ    byte
@@ -60,7 +60,7 @@ func (l *line) send(m pgproto3.FrontendMessage) error {
 		return err
 	}
 	l.note(">%c %s", b[0], strings.Trim(fmt.Sprintf("%+v", m), "&{}"))
-	if !l.tracker.Sent(b[0]) {
+	if !l.conversation.Sent(b[0]) {
 		return fmt.Errorf("%c is refused", b[0])
 	}
 	l.toServer = append(l.toServer, m)
@@ -93,13 +93,13 @@ func (l *line) receive() error {
 	var ok bool
 	if a.typ == wire.MsgReadyForQuery {
 		l.note("<Z:%c", a.status)
-		ok = l.tracker.Ready(a.status)
+		ok = l.conversation.Ready(a.status)
 	} else {
 		l.note("<%c", a.typ)
-		ok = l.tracker.Received(a.typ)
+		ok = l.conversation.Received(a.typ)
 	}
 	if !ok {
-		return fmt.Errorf("the tracker does not understand %c", a.typ)
+		return fmt.Errorf("the conversation does not understand %c", a.typ)
 	}
 	return nil
 }
@@ -117,24 +117,26 @@ func (l *line) idleWay() bool {
 	return true
 }
 
-// check compares what the tracker says with the truth.
+// check compares what the conversation says with the truth.
 func (l *line) check() error {
 	quiet := l.idleWay() && len(l.toClient) == 0 && l.engine.Listening() && !l.batch
 	idle := quiet && l.engine.AtRest()
-	t := &l.tracker
+	t := &l.conversation
 	l.note("    %s", conversation.State(t))
 	switch {
 	case t.Idle() && !idle:
 		return fmt.Errorf("idle is claimed early: %d messages to the server, %d to the client, server at rest: %v",
 			len(l.toServer), len(l.toClient), l.engine.AtRest())
+	case t.MayOweReady(): // A session settles that with a request of its own, as converse does at the end.
+		return nil
 	case t.AtRest() && !quiet:
 		return fmt.Errorf("rest is claimed early: %d messages to the server, %d to the client", len(l.toServer), len(l.toClient))
 	case t.HasLostTrack() || l.ended:
 		return nil
 	case idle && !t.Idle():
-		return fmt.Errorf("everything is at rest and the tracker is not idle")
+		return fmt.Errorf("everything is at rest and the conversation is not idle")
 	case quiet && !t.AtRest():
-		return fmt.Errorf("nothing is under way and the tracker is not at rest")
+		return fmt.Errorf("nothing is under way and the conversation is not at rest")
 	case quiet && t.Status() != l.engine.Status():
 		return fmt.Errorf("status is %c, the server's %c", t.Status(), l.engine.Status())
 	}
@@ -170,6 +172,10 @@ func converse(r *rand.Rand, pieces int, next func() [][]pgproto3.FrontendMessage
 		if len(l.toClient) > 0 {
 			steps = append(steps, l.receive)
 		}
+		if len(steps) == 0 && l.conversation.AtRest() && l.conversation.MayOweReady() {
+			sending = [][]pgproto3.FrontendMessage{{&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: "none"}, &pgproto3.Sync{}}}
+			continue
+		}
 		if len(steps) == 0 {
 			break
 		}
@@ -195,27 +201,27 @@ func conversations(t *testing.T, n int) (first, last uint64) {
 	return 0, uint64(fakepg.Seeds(n))
 }
 
-// Whatever a client sends and however it is interleaved with the answers: the tracker is never idle, nor at rest, while
-// anything is under way or open; and unless it gave up its accounting (pinned) it is idle as soon as nothing is.
+// Whatever a client sends and however it is interleaved with the answers: the conversation is never idle, nor at rest, while
+// anything is under way or open; and unless it gave up its accounting it is idle as soon as nothing is.
 // SESSION_SEED plays one conversation.
 func TestIdleExactlyWhenServerIs(t *testing.T) {
 	first, last := conversations(t, 40000)
-	pinned, ended := 0, 0
+	lost, ended := 0, 0
 	for seed := first; seed < last; seed++ {
 		r := rand.New(rand.NewPCG(seed, 2))
 		l, err := converse(r, 1+r.IntN(8), func() [][]pgproto3.FrontendMessage { return cut(r, fakepg.Random(r, "x")) })
 		if err != nil {
 			t.Fatalf("seed %d:\n%s\n%v", seed, strings.Join(l.log, "\n"), err)
 		}
-		if l.tracker.HasLostTrack() {
-			pinned++
+		if l.conversation.HasLostTrack() {
+			lost++
 		}
 		if l.ended {
 			ended++
 		}
 	}
-	if n := int(last - first); n > 1 && (pinned+ended > n/2 || ended == 0 || pinned == 0) {
-		t.Errorf("of %d conversations %d were pinned and %d ended by the server: too many or too few to show much", n, pinned, ended)
+	if n := int(last - first); n > 1 && (lost+ended > n/2 || ended == 0 || lost == 0) {
+		t.Errorf("of %d conversations %d were lost track of and %d ended by the server: too many or too few to show much", n, lost, ended)
 	}
 }
 
@@ -229,20 +235,20 @@ func cut(r *rand.Rand, all []pgproto3.FrontendMessage) (pieces [][]pgproto3.Fron
 	return pieces
 }
 
-// What sensible clients do is never pinned: batches that end with a Sync, COPY as libpq does it (data and end after
+// What sensible clients do is always followed: batches that end with a Sync, COPY as libpq does it (data and end after
 // CopyInResponse or blindly, then a Sync), pipelines of such.
-func TestSensibleClientsAreNeverPinned(t *testing.T) {
+func TestSensibleClientsAreAlwaysFollowed(t *testing.T) {
 	first, last := conversations(t, 10000)
 	for seed := first; seed < last; seed++ {
 		r := rand.New(rand.NewPCG(seed, 3))
 		l, err := converse(r, 1+r.IntN(6), func() [][]pgproto3.FrontendMessage { return sensible(r) })
-		if err == nil && l.tracker.HasLostTrack() {
-			err = fmt.Errorf("pinned")
+		if err == nil && l.conversation.HasLostTrack() {
+			err = fmt.Errorf("lost-track")
 		}
 		if err == nil && l.ended {
 			err = fmt.Errorf("the server has ended the session: not so sensible")
 		}
-		if err == nil && !l.tracker.AtRest() {
+		if err == nil && !l.conversation.AtRest() {
 			err = fmt.Errorf("not at rest at the end")
 		}
 		if err != nil {

@@ -22,9 +22,15 @@ func (c *Conversation) Received(answerType byte) bool {
 	if next.Type == 0 || ends[answerType] != next.Type || next.Owner == Refusal {
 		return c.receivedOther(answerType, next)
 	}
-	c.copying = noCopy
+	c.endCopy()
 	c.pop(next)
 	return true
+}
+
+// endCopy is called for an answer which shows that the server has left any earlier COPY behind.
+func (c *Conversation) endCopy() {
+	c.copying = noCopy
+	c.syncsInCopy, c.surplusReadies = 0, 0
 }
 
 // receivedOther is Received for an answer that is not the success of the next message.
@@ -37,11 +43,12 @@ func (c *Conversation) receivedOther(answerType byte, next Message) bool {
 	case wire.MsgRowDescription:
 		return next.Type == wire.MsgQuery
 	case wire.MsgCommandComplete, wire.MsgEmptyQueryResponse:
-		c.copying = noCopy
+		c.endCopy()
 		return next.Type == wire.MsgQuery
 	case wire.MsgDataRow, wire.MsgCopyData, wire.MsgCopyDone, wire.MsgParameterDescription:
 		return true
 	case wire.MsgFunctionCallResponse:
+		c.endCopy()
 		return next.Type == wire.MsgFunctionCall
 	case wire.MsgErrorResponse:
 		c.failed(next)
@@ -74,10 +81,18 @@ func (c *Conversation) Ready(status byte) bool {
 	}
 	isStatus := status == wire.TxIdle || status == wire.TxOpen || status == wire.TxFailed
 	next := c.Next()
-	if !isStatus || !endsRequest(next.Type) {
+	switch {
+	case !isStatus:
+		return false
+	case c.MayOweReady() && next.Type != wire.MsgSync:
+		c.surplusReadies--
+		c.unsynced = c.unsynced && !c.skipping
+		c.skipping = false
+	case endsRequest(next.Type):
+		c.pop(next)
+	default:
 		return false
 	}
-	c.pop(next)
 	c.copying = noCopy
 	c.status = status
 	return true
@@ -107,15 +122,21 @@ func (c *Conversation) dropLateCopy() {
 
 // failed strikes out what the server skips after an error.
 func (c *Conversation) failed(next Message) {
-	c.copying = noCopy
+	unreadSyncs := c.syncsInCopy
+	c.endCopy()
 	if next.Type == 0 || endsRequest(next.Type) {
+		c.hasLostTrack = unreadSyncs > 0 // No driver sends a Sync into the COPY of a Query.
 		return
 	}
+	c.surplusReadies = unreadSyncs
 	for c.open.len() > 0 {
 		skipped := c.open.at(0)
 		if skipped.Type == wire.MsgSync {
 			return
 		}
+		// One of those Syncs may have ended the skipping before this message.
+		isCopy := skipped == next || skipped == earlyCopyData || skipped == earlyCopyEnd
+		c.hasLostTrack = c.hasLostTrack || unreadSyncs > 0 && !isCopy
 		c.pop(skipped)
 	}
 	c.skipping = true
@@ -124,9 +145,9 @@ func (c *Conversation) failed(next Message) {
 // beginCopyIn strikes out what the client has sent before it knew of the COPY. The server reads all that as the COPY's data, up to a
 // CopyDone or CopyFail. The statement itself stays open, because its CommandComplete comes at the end of the COPY.
 func (c *Conversation) beginCopyIn(statement Message) {
+	c.endCopy()
 	c.copying = copyIn
 	c.open.pop()
-	hasData := false
 	for c.open.len() > 0 && c.copying == copyIn {
 		m := c.open.at(0)
 		c.open.pop()
@@ -134,9 +155,8 @@ func (c *Conversation) beginCopyIn(statement Message) {
 		case earlyCopyEnd:
 			c.copying = copyInEnded
 		case earlyCopyData:
-			hasData = true
-		case Message{Type: wire.MsgSync}: // After the first CopyData the COPY may have failed, and then the Sync is answered.
-			c.hasLostTrack = c.hasLostTrack || hasData
+		case Message{Type: wire.MsgSync}:
+			c.syncsInCopy++
 		default: // PostgreSQL fails the COPY for it.
 			c.hasLostTrack = true
 		}

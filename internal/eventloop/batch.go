@@ -75,7 +75,8 @@ func (b *batch) gather(p poller) bool {
 		}
 		b.events = append(b.events, readiness{c: c, ev: ev})
 	}
-	if b.defers = len(b.events) > 1 && b.events[0].c.stream == nil; !b.defers {
+	b.defers = len(b.events) > 1 && b.events[0].c.stream == nil && !b.events[0].c.loop.IsShortOfMemory()
+	if !b.defers {
 		return len(b.events) > 0
 	}
 	if b.bundler != nil {

@@ -50,11 +50,12 @@ type conn struct {
 
 // rare are the fields that most connections never use.
 type rare struct {
-	limit  *Timer // of CloseFlushed
-	err    error
-	unread []byte         // read ahead by an earlier batch
-	remote netip.AddrPort // unless it is IPv4
-	spent  bool           // see ReadRest
+	limit        *Timer // of CloseFlushed
+	err          error
+	unread       []byte         // read ahead by an earlier batch
+	remote       netip.AddrPort // unless it is IPv4
+	stashedBytes int            // see countStash
+	spent        bool           // see ReadRest
 }
 
 func (c *conn) more() *rare {
@@ -178,6 +179,7 @@ func (c *conn) Stash(b []byte) {
 		kept := append(l.pool.get(len(b)), b...)
 		c.Unstash()
 		c.stash = kept
+		c.countStash()
 	}
 }
 
@@ -196,6 +198,7 @@ func (c *conn) Unstash() {
 		l.pool.put(c.stash)
 	}
 	c.stash = nil
+	c.countStash()
 }
 
 // settle ends a delivery: what is still stashed of the bytes in the shared buffer gets a buffer of the connection's own.
@@ -213,6 +216,8 @@ func (l *loop) settle(c *conn) {
 	default: // the next read of any connection overwrites the shared buffer
 		c.stash = append(l.pool.get(len(c.stash)), c.stash...)
 	}
+	l.isFlowing = c.stash == nil
+	c.countStash()
 }
 
 // Pause stops OnData.

@@ -60,6 +60,7 @@ func (c *conn) note(ev events) {
 // nothing is due, the handler paused, or the connection had its share of the turn.
 func (l *loop) pump(c *conn) {
 	l.active = c
+	l.isFlowing = false
 	left := turnBytes
 	for left > 0 && l.step(c, &left) {
 		if l.sim != nil {
@@ -151,8 +152,9 @@ func (l *loop) read(c *conn, left *int) bool {
 	if e := l.batch.ahead(c); e != nil && c.tls == nil && (e.empty || len(e.ahead) == len(l.buf)) { // else rawRecv fills the buffer up
 		b, n, short, e.ahead = e.ahead, len(e.ahead), e.empty, nil
 	} else if c.tls == nil {
-		n, err = c.rawRecv(l.buf)
-		short = n < len(l.buf)
+		b = b[:l.readLimit()]
+		n, err = c.rawRecv(b)
+		short = n < len(b)
 	} else if n, short, err = c.tls.recv(l.buf); err == errMore {
 		*left -= sealedChunk
 		return true

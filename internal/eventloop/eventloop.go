@@ -37,6 +37,9 @@ type Loop interface {
 	Now() time.Time
 	// Uptime is Now as the time since the loop was made, which is cheaper to compute with.
 	Uptime() time.Duration
+	// IsShortOfMemory reports whether stashes have reached their limit. A handler that has stashed SmallRead bytes should then not wait
+	// for more, if it can do without.
+	IsShortOfMemory() bool
 	// Post queues fn behind everything queued before (any goroutine). It reports false once the loop has stopped: fn
 	// will then never run.
 	Post(fn func()) bool

@@ -89,29 +89,32 @@ type loop struct {
 	stopped  bool
 
 	// Loop only from here.
-	now       time.Time // base and clock
-	queue     []task    // tasks taken from in; queue[at:] are still to run
-	at        int
-	taken     uint64 // posted at the last refill
-	asked     bool   // a server was written to since the last calm wait
-	running   *Mailbox
-	owner     owner
-	active    *conn  // whose event is being worked off
-	cur       []byte // what its running or last OnData was given
-	own       []byte // the buffer of the connection's own that cur lies in; nil if cur lies in buf
-	buf       []byte
-	batch     batch
-	waste     []byte   // for input nobody wants; made when first needed
-	sealing   *sealing // what TLS connections share; made with the first
-	pool      bufferPool
-	ready     []*conn // ready[readyAt:] have something to do that no event will announce
-	readyAt   int
-	masked    []*conn // have something to do, but their actor is suspended
-	conns     []*conn
-	acceptors []Acceptor
-	gen       uint32
-	timers    timerHeap
-	surplus   int // tasks run after the end was asked for
+	now     time.Time // base and clock
+	queue   []task    // tasks taken from in; queue[at:] are still to run
+	at      int
+	taken   uint64 // posted at the last refill
+	asked   bool   // a server was written to since the last calm wait
+	running *Mailbox
+	owner   owner
+	active  *conn  // whose event is being worked off
+	cur     []byte // what its running or last OnData was given
+	own     []byte // the buffer of the connection's own that cur lies in; nil if cur lies in buf
+	buf     []byte
+	batch   batch
+	waste   []byte   // for input nobody wants; made when first needed
+	sealing *sealing // what TLS connections share; made with the first
+	pool    bufferPool
+	// stashedBytes and isFlowing are explained in stashes.go.
+	stashedBytes int
+	isFlowing    bool
+	ready        []*conn // ready[readyAt:] have something to do that no event will announce
+	readyAt      int
+	masked       []*conn // have something to do, but their actor is suspended
+	conns        []*conn
+	acceptors    []Acceptor
+	gen          uint32
+	timers       timerHeap
+	surplus      int // tasks run after the end was asked for
 
 	count     Stats // the loop's own
 	statsMu   sync.Mutex

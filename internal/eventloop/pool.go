@@ -1,14 +1,14 @@
 package eventloop
 
-// bufferPool keeps buffers of three sizes for bytes that outlive their turn. It belongs to one loop.
+// bufferPool keeps buffers of a few sizes for bytes that outlive their turn. It belongs to one loop.
 type bufferPool struct {
 	free     [len(poolSizes)][][]byte
 	outgoing []*outgoing
 }
 
 var (
-	poolSizes = [...]int{512, 4 << 10, bufferSize}
-	poolKeeps = [...]int{1024, 256, 32} // buffers kept of each size: at most 3.5 MiB
+	poolSizes = [...]int{512, SmallRead, maxRecord + SmallRead, bufferSize}
+	poolKeeps = [...]int{1024, 256, 32, 22} // buffers kept of each size: at most 3.5 MiB
 )
 
 // get returns an empty slice with room for n bytes.

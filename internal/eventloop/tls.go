@@ -184,6 +184,7 @@ func (s *sealed) Read(b []byte) (int, error) {
 		l.full = true
 		return n, nil
 	}
+	b = b[:min(len(b), s.c.loop.readLimit())]
 	n, err := s.c.rawRecv(b)
 	switch {
 	case err == errAgain:

@@ -99,9 +99,6 @@ func replayCommand(seed uint64, version string, standby bool) string {
 	if *switches != "" {
 		command += fmt.Sprintf(" ON='%s'", *switches)
 	}
-	if *avoidsKnown {
-		command += " AVOID=true"
-	}
 	if loop := os.Getenv("FENCEPOST_E2E_LOOP"); loop != "" {
 		command += " EVENT_LOOP=" + loop
 	}
@@ -122,9 +119,6 @@ func run(t *testing.T, version string, first uint64, n int, hasStandby func(seed
 			generate = GenerateReads
 		}
 		script := generate(seed)
-		if *avoidsKnown {
-			script = withoutKnownInputs(script)
-		}
 		which := fmt.Sprintf("seed %d, arm %q (%s)", seed, script.Arm, replayCommand(seed, version, standby))
 		o, err := r.Compare(t.Context(), script)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -122,4 +123,29 @@ func TestMemoryOfALargeTLSWriteIsReleased(t *testing.T) {
 		c.Socket.Close()
 		l.Command("RECONNECT")
 	})
+}
+
+func TestWaitingClientsLeaveTheirRequestsInTheKernel(t *testing.T) {
+	t.Parallel()
+	const waiters, requestBytes = 250, 200_000
+	l := NewLab(t, "18", "default_pool_size = 1", "max_client_conn = 300")
+	holder := MustLogin(t, l.Transaction())
+	var clients []*Raw
+	for range waiters {
+		clients = append(clients, MustLogin(t, l.Transaction()))
+	}
+	_, err := holder.Query("BEGIN")
+	Must(t, err)
+	before := heapKiB(t, l.Pooler)
+	var asking sync.WaitGroup
+	for i, c := range clients {
+		asking.Go(func() { c.Asks(t, "SELECT rtrim('"+filler(i, requestBytes)+"', 'x')", strconv.Itoa(i)) })
+	}
+	l.Waiting(waiters)
+	if grown := heapKiB(t, l.Pooler) - before; grown > 12<<10 {
+		t.Errorf("%d clients that wait take %d KiB", waiters, grown)
+	}
+	_, err = holder.Query("COMMIT")
+	Must(t, err)
+	asking.Wait()
 }
