@@ -78,7 +78,7 @@ func (c *Console) Receive(ctx actor.Context) {
 		go c.operation(c.ctx, m)
 	case *Order:
 		go c.order(c.ctx, m.Text)
-	case *console.ConsoleLogin:
+	case *console.Login:
 		c.mu.Lock()
 		c.own[loginCount]++
 		c.mu.Unlock()

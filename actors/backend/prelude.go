@@ -99,10 +99,15 @@ func (b *Backend) putPreludeInFrontOf(p []byte) []byte {
 	r.mutesReports = true
 	b.conversation.SentPrelude(begin.types)
 	b.conversation.SentPrelude(r.types)
-	r.out = append(r.out[:0], r.messages...)
-	r.out = append(r.out, begin.messages...)
-	r.out = append(r.out, p...)
-	return r.out
+	out := append(r.out[:0], r.messages...)
+	out = append(out, begin.messages...)
+	out = append(out, p...)
+	// An idle connection must not keep the memory of a client that had large settings.
+	r.messages = nil
+	if len(out) <= MaxPreceded {
+		r.out = out
+	}
+	return out
 }
 
 // abandon is for a holder that leaves. The conversation still knows which answers are the prelude's.

@@ -85,7 +85,7 @@ func (f *Frontend) afterAnswer(seen *backend.Seen) {
 	case seen.Ready > 0:
 		f.requestsAnswered(seen.Ready)
 	}
-	if server := l.Server; server.NeedsSync() && server.Answered() { // the client is idle inside its batch
+	if isIdleInsideBatch := l.Server.NeedsSync() && l.Server.Answered(); isIdleInsideBatch {
 		f.requested = f.Now()
 		l.timeout.hasCancelled = false
 	}

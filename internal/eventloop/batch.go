@@ -43,6 +43,9 @@ type deferredWrite struct {
 
 // run handles the events of the last wait. After a panic the next call continues behind the step that caused it.
 func (b *batch) run(l *loop) {
+	if len(b.events) == 0 && b.handlesSingle(l) {
+		return
+	}
 	for {
 		if b.at == 0 && !b.gather(l.poll) {
 			return
@@ -50,11 +53,7 @@ func (b *batch) run(l *loop) {
 		for b.at < len(b.events) {
 			e := &b.events[b.at]
 			b.at++
-			if e.c.has(closed) {
-				l.count.StaleEvents++
-			} else {
-				l.event(e.c, e.ev)
-			}
+			b.handle(l, e.c, e.ev)
 		}
 		b.defers = false
 		b.flush()
@@ -63,6 +62,31 @@ func (b *batch) run(l *loop) {
 		}
 		clear(b.events)
 		b.events, b.at = b.events[:0], 0
+	}
+}
+
+// handlesSingle reports whether the last wait has brought at most one event, and handles that. Otherwise it begins a batch.
+func (b *batch) handlesSingle(l *loop) bool {
+	first, firstEvents := l.poll.next()
+	if first == nil {
+		return true
+	}
+	b.events = append(b.events, readiness{c: first, ev: firstEvents}) // The poller may run a callback that panics.
+	if second, secondEvents := l.poll.next(); second != nil {
+		b.events = append(b.events, readiness{c: second, ev: secondEvents})
+		return false
+	}
+	b.events[0].c = nil
+	b.events = b.events[:0]
+	b.handle(l, first, firstEvents)
+	return true
+}
+
+func (b *batch) handle(l *loop, c *conn, ev events) {
+	if c.has(closed) {
+		l.count.StaleEvents++
+	} else {
+		l.event(c, ev)
 	}
 }
 

@@ -24,8 +24,9 @@ func (l *loop) turn() (over bool) {
 	}
 	l.batch.run(l)
 	l.fireTimers()
-	l.runReady()
-	l.drain()
+	if l.readyAt < len(l.ready) {
+		l.runReady()
+	}
 	l.wait()
 	return false
 }
@@ -56,6 +57,12 @@ func (l *loop) isStopping() bool { return l.stopping.Load() }
 
 // drain runs tasks until none is left. In a seeded run each task is a step of its own and nothing happens here.
 func (l *loop) drain() {
+	if l.at < len(l.queue) || l.hasTasks() {
+		l.runTasks()
+	}
+}
+
+func (l *loop) runTasks() {
 	if l.sim != nil {
 		return
 	}

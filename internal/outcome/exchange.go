@@ -420,3 +420,14 @@ func (x *Exchange) HasFailed() bool { return x.hasFailed }
 
 // Held returns a copy of the answers that have arrived and that the client has not got.
 func (x *Exchange) Held() []byte { return slices.Concat(x.answers, x.ending) }
+
+// keptBytes is the most memory that one exchange leaves for the next.
+const keptBytes = 32 << 10
+
+// Trim lets go of the memory of a large exchange that is over.
+func (x *Exchange) Trim() {
+	isLarge := cap(x.withheld)+cap(x.answers)+cap(x.ending)+cap(x.description) > keptBytes
+	if isLarge && x.step == over {
+		x.withheld, x.answers, x.ending, x.description = nil, nil, nil, nil
+	}
+}

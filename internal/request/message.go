@@ -96,13 +96,19 @@ type Parse struct {
 }
 
 // Parse takes a Parse apart. It reports false if the message is incomplete or malformed, and then returns what it has found.
-func (m Message) Parse() (Parse, bool) {
+func (m Message) Parse() (Parse, bool) { return m.parse(0) }
+
+// ParseAfter is Parse for a message whose text has been read, so that the end of its SQL need not be sought again.
+func (m Message) ParseAfter(read *Text) (Parse, bool) { return m.parse(read.sqlLen) }
+
+// parse takes the length of a part of the SQL that is known to have no zero byte.
+func (m Message) parse(checked int) (Parse, bool) {
 	name, text, found := cutString(m.Body)
 	if !found {
 		return Parse{}, false
 	}
 	parse := Parse{Name: Significant(name), Text: text}
-	_, types, found := cutString(text)
+	_, types, found := cutString(text[checked:])
 	if !found || len(types) < 2 {
 		return parse, false
 	}

@@ -3,6 +3,7 @@ package request
 import (
 	"bytes"
 	"hash/maphash"
+	"unsafe"
 
 	"fencepost/internal/cacheline"
 	"fencepost/internal/catalog"
@@ -24,6 +25,8 @@ const (
 
 // Text is what is known of the SQL in a Query or Parse. It has no pointer into the message, so it stays valid when the message moves.
 type Text struct {
+	// sqlLen is the position of the zero byte that ends the SQL, or 0 if that is not known.
+	sqlLen int
 	Facts  sqltext.Facts
 	cached *cachedText // nil if the text is not remembered
 }
@@ -84,16 +87,18 @@ func (c *textCache) readWhole(text []byte, isQuery, mayRemember bool) Text {
 	if len(text) > maxKeyBytes {
 		return Text{Facts: sqltext.Read(text, nil)}
 	}
-	sql := sqltext.Uncommented(text)
+	sql, _, _ := cutString(text)
+	sqlLen := len(sql)
+	sql = sqltext.WithoutLastComment(sql)
 	key := sql
 	if isQuery { // a Query has its numbers in the text, and the gist leaves them out
 		c.gist = sqltext.AppendGist(c.gist[:0], sql)
 		key = c.gist
 	}
-	hash := maphash.Bytes(c.seed, key)
+	hash := hashOf(c.seed, key)
 	if cached := *c.slot(hash); cached != nil && cached.hash == hash && bytes.Equal(cached.key, key) {
 		cached.credit = maxCredit
-		return Text{Facts: cached.facts, cached: cached}
+		return Text{Facts: cached.facts, cached: cached, sqlLen: sqlLen}
 	}
 
 	facts := c.analyser.Read(sql)
@@ -189,4 +194,13 @@ func (t *Text) Hint() *Hint {
 		return nil
 	}
 	return &t.cached.hint
+}
+
+// hashOf hashes a text in one go. maphash.Bytes works in pieces, which doubles its cost for a long text.
+func hashOf(seed maphash.Seed, text []byte) uint64 {
+	const piece = 128
+	if len(text) <= piece {
+		return maphash.Bytes(seed, text)
+	}
+	return maphash.Comparable(seed, unsafe.String(unsafe.SliceData(text), len(text)))
 }

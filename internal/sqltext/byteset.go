@@ -1,6 +1,6 @@
 package sqltext
 
-// byteSet has a 1 for each of its bytes. Its searches run over every statement, so they test eight bytes with one branch.
+// byteSet has a 1 for each of its bytes. Its searches run over every statement, so they test four bytes with one branch.
 type byteSet [256]uint8
 
 func setOf(members string) (set byteSet) {
@@ -10,15 +10,15 @@ func setOf(members string) (set byteSet) {
 	return set
 }
 
-func (s *byteSet) hasNoneOf(p *[8]byte) bool {
-	return s[p[0]]|s[p[1]]|s[p[2]]|s[p[3]]|s[p[4]]|s[p[5]]|s[p[6]]|s[p[7]] == 0
+func (s *byteSet) hasNoneOf(four *[4]byte) bool {
+	return s[four[0]]|s[four[1]]|s[four[2]]|s[four[3]] == 0
 }
 
 // next returns the position of the first byte of the set in text[from:], or len(text) if there is none.
 func (s *byteSet) next(text []byte, from int) int {
 	rest := text[from:]
-	for len(rest) >= 8 && s.hasNoneOf((*[8]byte)(rest)) {
-		rest = rest[8:]
+	for len(rest) > 4 && s.hasNoneOf((*[4]byte)(rest)) {
+		rest = rest[4:]
 	}
 	for i, c := range rest {
 		if s[c] != 0 {
@@ -30,8 +30,8 @@ func (s *byteSet) next(text []byte, from int) int {
 
 // last returns the position of the last byte of the set in text, or -1 if there is none.
 func (s *byteSet) last(text []byte) int {
-	for len(text) >= 8 && s.hasNoneOf((*[8]byte)(text[len(text)-8:])) {
-		text = text[:len(text)-8]
+	for len(text) >= 4 && s.hasNoneOf((*[4]byte)(text[len(text)-4:])) {
+		text = text[:len(text)-4]
 	}
 	at := len(text) - 1
 	for at >= 0 && s[text[at]] == 0 {

@@ -46,6 +46,11 @@ func Uncommented(text []byte) []byte {
 	if n := bytes.IndexByte(text, 0); n >= 0 {
 		text = text[:n]
 	}
+	return WithoutLastComment(text)
+}
+
+// WithoutLastComment is Uncommented for a text that has no zero byte.
+func WithoutLastComment(text []byte) []byte {
 	end := len(text)
 	for end > 0 && (text[end-1] == ';' || traits[text[end-1]]&white != 0) {
 		end--

@@ -77,4 +77,5 @@ type Head struct {
 	secret [shortSecret]byte
 }
 
+// HeadOf returns the part of a key that a client of protocol 3.0 has too.
 func HeadOf(k wire.CancelKey) Head { return Head{k.PID, [shortSecret]byte(k.Secret)} }

@@ -70,6 +70,7 @@ func (c *Client) Line() *zerolog.Event {
 	return line
 }
 
+// LogError logs an error that the client is sent, if log_pooler_errors asks for that.
 func (c *Client) LogError(e *pgerr.Error) {
 	if e != nil && c.Deps.Settings.Load().LogErrors {
 		c.Line().Str("code", e.Code).Str("error", e.Message).Msg("error sent to client")

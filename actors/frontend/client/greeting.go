@@ -9,20 +9,22 @@ import (
 	"fencepost/internal/state"
 )
 
+// ApplicationName is the name of the parameter.
 const ApplicationName = "application_name"
 
 // NoSettings is what a client without settings of its own has.
 var NoSettings state.Settings
 
-// granted settings are a server's answer to wishes; immutable.
+// GrantedWishes is what a server has made of the settings in a startup packet. It is never changed.
 type GrantedWishes struct {
 	Params   backend.Params // of the session, without its application_name
-	Settings state.Settings // those that are not in params
+	Settings state.Settings // those that are not in Params
 	Home     state.Settings // what RESET leads back to, if that is not what the pool's servers have
 	Reported [][2]string    // ParameterStatus that the client is to be told in place of the pool's
 	Kind     WishKind
 }
 
+// Equals reports whether clients could not tell the two apart.
 func (g *GrantedWishes) Equals(other *GrantedWishes) bool {
 	hasSameSettings := g.Params == other.Params && g.Settings == other.Settings && g.Home == other.Home
 	return hasSameSettings && g.Kind == other.Kind && slices.Equal(g.Reported, other.Reported)
@@ -50,6 +52,7 @@ type Greeting struct {
 // WishKind says whether a startup packet takes a privilege. The zero value is not known.
 type WishKind uint8
 
+// These are the kinds of wishes.
 const (
 	OrdinaryWishes WishKind = iota + 1
 	PrivilegedWishes

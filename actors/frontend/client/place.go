@@ -43,8 +43,10 @@ func NewPlace(deps *shared.Deps, loop eventloop.Loop, root *actor.RootContext) *
 // Who is a client's names; immutable.
 type Who struct{ User, Database string }
 
+// Unnamed stands for a client whose startup packet has not been read.
 var Unnamed Who
 
+// Named returns the copy of w that the clients of the loop share.
 func (p *Place) Named(w Who) *Who {
 	if known := p.whos[w]; known != nil {
 		return known
@@ -55,6 +57,7 @@ func (p *Place) Named(w Who) *Who {
 // Moment is a time in a third of the bytes of a time.Time; 0 is none.
 type Moment time.Duration
 
+// Sub returns the time since an earlier moment.
 func (m Moment) Sub(earlier Moment) time.Duration { return time.Duration(m - earlier) }
 
 // loopStart is the moment at which the loop started. It is not 0, so that no real time is taken for none.
@@ -66,8 +69,10 @@ func originOf(loop eventloop.Loop) time.Time { return loop.Now().Add(-loop.Uptim
 // Now is the loop's time, which stands still during a turn.
 func (p *Place) Now() Moment { return Moment(loopStart + p.Loop.Uptime()) }
 
+// MomentOf converts a time.
 func (p *Place) MomentOf(t time.Time) Moment { return Moment(t.Sub(p.origin)) }
 
+// TimeOf converts a moment. The zero moment gives the zero time.
 func (p *Place) TimeOf(m Moment) time.Time {
 	if m == 0 {
 		return time.Time{}

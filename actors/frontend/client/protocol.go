@@ -70,10 +70,12 @@ func allowed(m *wire.Fragment) error {
 	return nil
 }
 
+// Unexpected is the error for a message that the protocol does not allow at this point.
 func Unexpected(messageType byte) *pgerr.Error {
 	return pgerr.ProtocolViolation("unexpected message type " + Printable(messageType))
 }
 
+// Printable returns the type of a message in a form that is safe in an error text.
 func Printable(messageType byte) string {
 	if messageType > ' ' && messageType < 0x7f {
 		return fmt.Sprintf("%q", messageType)
@@ -89,6 +91,7 @@ func AppendMessages(out []byte, messages ...pgproto3.FrontendMessage) []byte {
 	return out
 }
 
+// ParseComplete is that message.
 var ParseComplete = []byte{wire.MsgParseComplete, 0, 0, 0, 4}
 
 // DropUnanswered drops the messages at the front of p that an idle server would not answer: Flush, and those of a COPY that has failed.
@@ -117,6 +120,7 @@ func usuallyBeginsRequest(messageType byte) bool {
 	return messageType == wire.MsgQuery || messageType == wire.MsgParse || messageType == wire.MsgBind
 }
 
+// IsIgnoredWhenIdle reports whether an idle server drops such a message without an answer.
 func IsIgnoredWhenIdle(messageType byte) bool {
 	switch messageType {
 	case wire.MsgCopyData, wire.MsgCopyDone, wire.MsgCopyFail, wire.MsgFlush:

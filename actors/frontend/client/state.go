@@ -123,20 +123,24 @@ func (o OfflineStatements) Text(name []byte) []byte {
 	return o.session.Names.Known(name)
 }
 
+// Define takes a Parse that no server has seen.
 func (o OfflineStatements) Define(name, text []byte) *pgerr.Error {
 	return o.session.Statements(o.Place).Define(name, text, o.session.SearchPath(o.Deps.Names))
 }
 
+// Forget takes a Close that no server has seen.
 func (o OfflineStatements) Forget(name []byte) {
 	if o.session.Names != nil {
 		o.session.Names.Forget(name)
 	}
 }
 
+// Kept returns what the client keeps from one transaction to the next.
 func (s *State) Kept() state.Kept {
 	return state.Kept{Settings: s.Settings, Pins: s.Pins, Startup: s.StartupSettings}
 }
 
+// Formats returns the settings that decide how a server writes values for this client.
 func (s *State) Formats() backend.Formats {
 	return backend.Formats{Params: s.Params, Settings: s.Settings}
 }

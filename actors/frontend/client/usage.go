@@ -16,6 +16,7 @@ type Counts struct {
 	withoutServer queries.Follower
 }
 
+// PoolOf names the pool under which the client's queries are counted.
 func PoolOf(c *Client) queries.Pool {
 	return queries.Pool{Database: c.Route.Pool.Database, User: c.Route.Pool.ServerUser}
 }

@@ -79,7 +79,7 @@ func (c *Session) count(settings *shared.Settings) *pgerr.Error {
 }
 
 func (c *Session) greet(st *login.Login) {
-	c.Root.Send(c.Deps.Admin, &ConsoleLogin{})
+	c.Root.Send(c.Deps.Admin, &Login{})
 	out := wire.AppendParameterStatus(wire.AppendAuthenticationOk(nil), "server_version", "18.0 (Fencepost "+c.Deps.Version+")")
 	for _, p := range greetingParameters {
 		out = wire.AppendParameterStatus(out, p[0], p[1])
@@ -157,4 +157,5 @@ func (c *Session) close(e *pgerr.Error, why string) {
 	c.Stop()
 }
 
+// Stop ends the session's actor.
 func (c *Session) Stop() { c.Root.Stop(c.Self) }

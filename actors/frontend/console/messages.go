@@ -16,8 +16,8 @@ type (
 
 		Application string // the session's application_name
 	}
-	// ConsoleLogin counts a login to the console. Nothing answers it.
-	ConsoleLogin struct{}
+	// Login counts a login to the console. Nothing answers it.
+	Login struct{}
 	// Interrupt ends the statement a console session waits for, as a cancel request does; nothing answers it but the
 	// Answer to the Command, which is then an error. A PAUSE that still waits is undone.
 	Interrupt struct{ From *actor.PID }

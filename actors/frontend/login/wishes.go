@@ -148,6 +148,7 @@ type greeted struct {
 	tracked     uint64 // the Names that the startup packet has, by bit
 }
 
+// Greeting returns what the client is told at the end of its login. Clients with the same wishes share it.
 func (st *Login) Greeting(g *client.GrantedWishes) *client.Greeting {
 	key := greeted{pool: st.Pool, wishes: g, application: st.Application}
 	for _, w := range st.wishes {

@@ -159,6 +159,7 @@ func (l *Lease) MayInspectAgain(e *pgerr.Error) bool {
 	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.Backend.LowerInspectionPrivileges(e.Message)
 }
 
+// ReadInspection takes the server's answers to the query about the state of the session.
 func (l *Lease) ReadInspection(answers []byte) {
 	var answer state.Answer
 	for m := range wire.Messages(answers) {

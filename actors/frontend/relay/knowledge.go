@@ -24,6 +24,7 @@ type Knowledge struct {
 	IsOutdated bool
 }
 
+// Knowledge returns what is known now of the code in the connection's database.
 func (l *Lease) Knowledge() Knowledge {
 	if l.Route.Isolation == shared.IsolateText {
 		return Knowledge{Catalog: catalog.TextOnly, IsTrusted: true}
@@ -161,4 +162,5 @@ func (k Knowledge) reachOfTooLongText() catalog.Reach {
 	return reach
 }
 
+// CatalogWatch returns the watch of the database that the connection leads to.
 func (l *Lease) CatalogWatch() *watch.Watch { return l.Route.WatchFor(l.Backend) }

@@ -31,15 +31,15 @@ func OwnMessages(p Purpose, messages []byte) *OwnQuery {
 type Purpose uint8
 
 const (
-	// BeforeRequest: nothing of the client's request has been sent. It can be cancelled, or wait for another connection.
+	// BeforeRequest says that nothing of the client's request has been sent. It can be cancelled, or wait for another connection.
 	BeforeRequest Purpose = iota + 1
-	// afterAnswer: the client has its answer, and the state of its session is not known without this query.
+	// AfterAnswer says that the client has its answer, and the state of its session is not known without this query.
 	AfterAnswer
-	// ChannelHandover: the client has its answer, and its channels are on their way to the connection that listens for all.
+	// ChannelHandover says that the client has its answer, and its channels are on their way to the connection that listens for all.
 	ChannelHandover
-	// NothingAtStake: the client has its answer, and loses nothing with the connection.
+	// NothingAtStake says that the client has its answer, and loses nothing with the connection.
 	NothingAtStake
-	// ForReplay: the query is a step in the replay of a lost request.
+	// ForReplay says that the query is a step in the replay of a lost request.
 	ForReplay
 )
 

@@ -9,6 +9,7 @@ import (
 // currval() and lastval() answer from the server connection. So no statement that may call them runs on a connection that has another
 // client's values, or older ones of this client (docs/dev/decisions/0041-sequences.md).
 
+// HasForeignSequenceValues reports whether currval() or lastval() could return such a value.
 func (l *Lease) HasForeignSequenceValues() bool {
 	return l.Backend.ResidueForRequest().Has(backend.SequenceValues)
 }

@@ -56,7 +56,7 @@ func (r *Pass) editParse(m request.Message) *pgerr.Error {
 	lostTrack := r.Server.HasLostTrack()
 	parse, wellFormed := r.unnamed.Parse, true
 	if isRepeated := r.unnamed.body != nil; !isRepeated {
-		parse, wellFormed = m.Parse()
+		parse, wellFormed = m.ParseAfter(&r.Text)
 	}
 	isUnnamed := m.IsUnnamedParse()
 	switch {

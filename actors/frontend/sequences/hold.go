@@ -89,12 +89,7 @@ func (h *Hold) isWorthHolding(name uint32) bool {
 	if name == 0 || h.Route.LastvalWait == 0 {
 		return false
 	}
-	wasted := h.waste.bySource[h.wasteAccount(name)]
-	// It is only a guess that nextval() was called. Where nobody has ever asked for a value, one wait in vain ends such holds.
-	if name == relay.UnknownSequence && h.Route.Catalog != nil && !h.Route.Catalog.NumbersAsked.Load() {
-		return wasted == 0
-	}
-	return wasted < maxWaste
+	return h.waste.bySource[h.wasteAccount(name)] < maxWaste
 }
 
 // NoteUse notes a statement that is being sent.

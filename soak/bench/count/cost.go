@@ -51,6 +51,9 @@ func (g *callgrind) measure(ctx context.Context, l load) profile {
 	c := connect(ctx, g.Addr)
 	defer c.Terminate()
 	awaitCatalog(ctx, g.Fencepost, c)
+	// The connection may have sequence values of another client or of the catalog's reader. Single statements work around those, which
+	// costs more, and a transaction block has them discarded.
+	c.run(ctx, load{transaction: tpcbLike}, 1)
 	c.prepare(l)
 	c.run(ctx, l, windowTransactions)
 	g.dump(ctx)
