@@ -100,12 +100,14 @@ func (b *Backend) endRequests() {
 		return
 	}
 	var out []byte
+	hasFailed := b.conversation.Skipping()
 	if b.conversation.CopyingIn() {
+		hasFailed = true
 		out = wire.AppendCopyFail(out, "the client has disconnected")
 		b.conversation.Sent(wire.MsgCopyFail)
 	}
 	if b.conversation.NeedsSync() {
-		if !b.conversation.Skipping() {
+		if !hasFailed {
 			out = append(out, failing...)
 			b.conversation.Sent(wire.MsgParse)
 		}
@@ -152,7 +154,7 @@ func (b *Backend) cleanProgress(seen Seen) {
 }
 
 func (b *Backend) cleanNext() {
-	if b.conversation.HasLostTrack() || b.conversation.AtRest() && b.conversation.MayOweReady() {
+	if b.conversation.HasLostTrack() {
 		b.end(true, errors.New("the server's outstanding answers are unknown"))
 		return
 	}
@@ -173,6 +175,8 @@ func (b *Backend) cleanNext() {
 		b.end(true, errors.New("a cancel may still arrive for it"))
 	case b.leases.InFlight() > 0:
 		// A cancel on its way must hit neither the next holder nor the statements below: cancelEnded goes on.
+	case b.conversation.MayOweReady():
+		b.request("") // Its answer shows that the server has nothing more to say to the Syncs of a failed COPY.
 	case b.conversation.Status() != wire.TxIdle && b.clean.step == draining:
 		b.clean.step = rollingBack
 		b.request("ROLLBACK")

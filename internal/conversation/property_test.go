@@ -15,7 +15,7 @@ import (
 	"fencepost/test/kit/fakepg"
 )
 
-// line is a client, a server and the two directions between them, with a tracker where the relay is: it notes what the
+// line is a client, a server and the two directions between them, with a conversation where the relay is: it notes what the
 // client sends as it is put on the way to the server, and what the server sends as it arrives.
 type line struct {
 	conversation conversation.Conversation

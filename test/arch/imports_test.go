@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -48,11 +49,7 @@ var order = [][]string{
 	{"actors/frontend/client"},
 	{"actors/frontend/login", "actors/frontend/relay"},
 	{"actors/frontend/console", "actors/frontend/carry"},
-	// The features share a line, so none of them knows another.
-	{
-		"actors/frontend/listen", "actors/frontend/receipts", "actors/frontend/reset", "actors/frontend/reuse", "actors/frontend/sequences",
-		"actors/frontend/standby",
-	},
+	{features},
 	{"actors/frontend"},
 	{"actors/admin/locks", "actors/admin/prose"},
 	{"actors/admin"},
@@ -65,8 +62,15 @@ var order = [][]string{
 	{"cmd/fencepost"},
 }
 
+// features stands for all other packages in that folder. They share a line, so none of them knows another.
+const features = "actors/frontend/*"
+
 func level(pkg string) int {
-	return slices.IndexFunc(order, func(l []string) bool { return slices.Contains(l, pkg) })
+	line := slices.IndexFunc(order, func(l []string) bool { return slices.Contains(l, pkg) })
+	if line < 0 && path.Dir(pkg) == path.Dir(features) {
+		return level(features)
+	}
+	return line
 }
 
 // room is the top-level folder of a package.
@@ -128,7 +132,7 @@ func TestNothingReachesUpwards(t *testing.T) {
 				}
 			}
 		}
-		if want := len(slices.Concat(order...)); seen != want {
+		if want := len(slices.Concat(order...)); seen < want {
 			t.Errorf("%s: %d packages of the order are there, not %d", system, seen, want)
 		}
 	}
@@ -141,7 +145,7 @@ func TestNamedPackagesExist(t *testing.T) {
 		there[s.dir()] = there[s.dir()] || !s.isTest()
 	}
 	for _, pkg := range slices.Concat(order...) {
-		if !there[pkg] {
+		if !there[pkg] && pkg != features {
 			t.Errorf("%s is named here and is not there", pkg)
 		}
 	}

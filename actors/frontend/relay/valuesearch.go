@@ -13,7 +13,7 @@ import (
 
 // Other clients' sequence values are discarded before a lease that begins with a long text. If such a text comes later, for example
 // after a BEGIN, it is too late for that. The values are then still there only if no known code in the database reads them (see
-// leavesSequenceValues), so it is enough to search the text for the names currval and lastval while it passes.
+// sequences.Hold.LeavesValues), so it is enough to search the text for the names currval and lastval while it passes.
 
 // valueSearch is that search in one Query or unnamed Parse.
 type valueSearch struct {
