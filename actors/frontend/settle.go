@@ -22,7 +22,7 @@ import (
 // checkin there may be several steps, most of which ask the server something. proceed takes the first one that is due, and each comes
 // back to proceed when it is over.
 //
-// session.changes is what the client's statements may have changed in the session, and nil if that is nothing. An inspection is the
+// session.Changes is what the client's statements may have changed in the session, and nil if that is nothing. An inspection is the
 // query that finds out what they did change. A pin is state, such as a temporary table, that ties a client to its connection.
 
 // proceed is called in phase Active whenever the client's work may have come to an end.
@@ -115,7 +115,7 @@ func (f *Frontend) finishTransaction() {
 		// client stays and may call it later, so DISCARD SEQUENCES removes them. PostgreSQL cannot remove only some: what this client
 		// got from nextval() in the same transaction goes too, and currval() then fails instead of showing another client's value.
 		l.Backend.NoteRemoved(backend.SequenceValues)
-		discard := relay.OwnSQL(relay.AfterAnswer, ownsql.ReadCommitted+";"+state.DiscardNumbers)
+		discard := l.QueryAfterTransaction(ownsql.ReadCommitted, state.DiscardNumbers)
 		discard.Then = relay.FirstError
 		f.askForFeature(discard, (*Frontend).resume)
 		return

@@ -28,7 +28,8 @@ const (
 	protoactor = "github.com/asynkron/protoactor-go/"
 )
 
-// The rules name files and packages from the module's root.
+// The rules name files and packages from the module's root. Go's cache of results does not follow this change of folder, so run
+// these tests with -count=1, as make arch does.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../.."); err != nil {
 		fmt.Fprintln(os.Stderr, err)

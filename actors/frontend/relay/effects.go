@@ -19,7 +19,7 @@ const Pinning = sqltext.Leaves | sqltext.Sticks
 // hiddenCode is the report on code that runs without a text to read.
 var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 
-// noteStatement notes a statement that is being sent, by its facts and by r.reach.
+// noteStatement notes a statement that is being sent, by its facts and by r.Reach.
 func (r *Pass) noteStatement(facts sqltext.Facts) {
 	if facts.Session == nil && r.Reach.Does == 0 {
 		return

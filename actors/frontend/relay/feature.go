@@ -26,7 +26,8 @@ type Feature interface {
 	// the session runs that, and calls it again afterwards.
 	AtRest() *OwnQuery
 	// AfterTransaction is the same for the end of a transaction in transaction and statement mode, when the session's state is known.
-	// It may be called several times for one transaction, so a feature must remember that its query has run.
+	// It may be called several times for one transaction, and a lease may span many. So a feature notes in Answered that its query is
+	// due, and here that it has run. Lease.QueryAfterTransaction makes such a query.
 	AfterTransaction() *OwnQuery
 	// End is called when the lease ends.
 	End()

@@ -40,7 +40,7 @@ func (l *Lease) Knowledge() Knowledge {
 	return Knowledge{Catalog: current, IsTrusted: !seesOwnDDL && l.Route.Isolation != shared.IsolateAlways, IsOutdated: seesOwnDDL}
 }
 
-// JudgeText sets r.reach for the text that was read last. hasTypes says that it is that of a Parse which declares parameter types.
+// JudgeText sets r.Reach for the text that was read last. hasTypes says that it is that of a Parse which declares parameter types.
 func (r *Pass) JudgeText(text []byte, hasTypes bool) {
 	if runsNoCode(r.Text.Facts) {
 		r.Reach = catalog.Reach{}
@@ -61,7 +61,7 @@ func runsNoCode(facts sqltext.Facts) bool {
 	return false
 }
 
-// widenReach turns r.reach, which the catalog has found for a statement, into all that the statement may do through code.
+// widenReach turns r.Reach, which the catalog has found for a statement, into all that the statement may do through code.
 func (r *Pass) widenReach(known Knowledge, facts sqltext.Facts) {
 	if runsNoCode(facts) {
 		r.Reach = catalog.Reach{}
@@ -93,7 +93,7 @@ func (l *Lease) assumesNextval(known Knowledge) bool {
 }
 
 // unjudgedCode is what a lease knows about statements that no trusted catalog has judged. Most of them leave nothing. So they are kept
-// apart from State.changes until the transaction is over, and do not keep a session from moving to another connection.
+// apart from State.Changes until the transaction is over, and do not keep a session from moving to another connection.
 type unjudgedCode struct {
 	HasRun bool
 	// statements counts them. plainReads counts the SELECTs among them that reach no code by the last catalog.

@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"strings"
+
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -19,12 +21,31 @@ type OwnQuery struct {
 	IsOver func() bool
 }
 
-// OwnSQL returns an OwnQuery of one Query.
+// OwnSQL returns an OwnQuery of one Query, which drops the server's unnamed statement. See also Lease.QueryAfterTransaction.
 func OwnSQL(p Purpose, sql string) *OwnQuery { return OwnMessages(p, wire.AppendQuery(nil, sql)) }
 
 // OwnMessages returns an OwnQuery of messages that end with a Query or a Sync.
 func OwnMessages(p Purpose, messages []byte) *OwnQuery {
 	return &OwnQuery{Purpose: p, Messages: messages, Limit: MaxAnswers}
+}
+
+// QueryAfterTransaction returns an OwnQuery that runs some statements, one in each string, between two of the client's transactions.
+// It spares what the client still needs of the connection. If that is nothing, the client does not notice a loss of the connection.
+func (l *Lease) QueryAfterTransaction(statements ...string) *OwnQuery {
+	purpose := NothingAtStake
+	if l.Session.KeepsConnection() {
+		purpose = AfterAnswer
+	}
+	if !l.Session.Names.UnnamedIsOnlyHere() {
+		return OwnSQL(purpose, strings.Join(statements, ";"))
+	}
+	var messages []byte
+	for _, sql := range statements {
+		messages = appendNamed(messages, sql)
+	}
+	q := OwnMessages(purpose, wire.AppendSync(messages))
+	q.SparesUnnamed = true
+	return q
 }
 
 // Purpose says what the client has at stake during an OwnQuery, and so what a cancel or the loss of the connection means.

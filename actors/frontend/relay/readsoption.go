@@ -10,7 +10,7 @@ import (
 // A client can SET fencepost.reads. The server keeps the value like that of any custom setting, and the inspection brings it here
 // (docs/dev/decisions/0093-set-reads.md).
 
-// replaceReadsOption sets r.replacement if the present Query or Parse shows that setting, or gives it an invalid value.
+// replaceReadsOption sets r.Replacement if the present Query or Parse shows that setting, or gives it an invalid value.
 func (r *Pass) replaceReadsOption(m request.Message) {
 	if !m.IsWhole() || m.IsLong() {
 		return

@@ -127,7 +127,7 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 	return nil
 }
 
-// judgeBind sets r.reach for the client's statement of this name.
+// judgeBind sets r.Reach for the client's statement of this name.
 func (r *Pass) judgeBind(name []byte) {
 	names := r.Session.Names
 	if len(name) == 0 && r.unnamed.body != nil {

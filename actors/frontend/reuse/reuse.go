@@ -54,7 +54,7 @@ func (p *Parse) decide() {
 	p.held = nil
 }
 
-// IsUndecided reports whether the next answers must go through answer. p may be nil.
+// IsUndecided reports whether the next Answers must go through Answer. p may be nil.
 func (p *Parse) IsUndecided() bool { return p != nil && p.how != prepared.AsItIs }
 
 // Check implements Feature.

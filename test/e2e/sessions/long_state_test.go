@@ -103,3 +103,21 @@ func TestLongStatementIsAnalysedWithoutRoomToKeepIt(t *testing.T) {
 	c.Terminate()
 	idle.Asks(t, "SELECT pg_backend_pid() = "+seeded, "f")
 }
+
+// The values of other clients are discarded after the transaction that pins this one.
+func TestDiscardOfSequenceValuesSparesLongUnnamedStatement(t *testing.T) {
+	t.Parallel()
+	l := NewNumbersLab(t, 50, "default_pool_size = 1", CatalogStaysKnown, `lastval_wait = "0s"`, fmt.Sprint("max_prepared_bytes = ", MiB))
+	other, c := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+	l.KnowsCatalog(other)
+	other.Does(t, "INSERT INTO a DEFAULT VALUES")
+	c.Does(t, "BEGIN; SELECT pg_advisory_lock(1)")
+	_, err := c.Exchange(1, Script(Parse("end", "COMMIT"), Parse("", LongSelect(7, 3*MiB)), RunNamed(""), RunNamed("end"), Sync)...)
+	Must(t, err)
+	for range 2 {
+		got, err := c.Exchange(1, Script(RunNamed(""), Sync)...)
+		if err != nil || !strings.Contains(got, "D[7") {
+			t.Fatalf("got %q, %v; want the statement's row", got, err)
+		}
+	}
+}
