@@ -38,7 +38,7 @@ func (f *Frontend) inspected(answers []byte) {
 func (f *Frontend) restoreStartupSettings() {
 	b, wanted := f.lease.Backend, f.session.Settings
 	f.lease.LacksStartupSettings = false
-	f.ask(relay.OwnSQL(relay.AfterAnswer, ownsql.ReadCommitted+";"+state.Change(b.Settings(), wanted)), func(f *Frontend, answers []byte) {
+	f.ask(f.lease.QueryAfterAnswer(ownsql.ReadCommitted, state.Change(b.Settings(), wanted)), func(f *Frontend, answers []byte) {
 		if e := relay.FirstError(answers); e != nil {
 			f.fail(e)
 			return

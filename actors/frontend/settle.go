@@ -115,7 +115,7 @@ func (f *Frontend) finishTransaction() {
 		// client stays and may call it later, so DISCARD SEQUENCES removes them. PostgreSQL cannot remove only some: what this client
 		// got from nextval() in the same transaction goes too, and currval() then fails instead of showing another client's value.
 		l.Backend.NoteRemoved(backend.SequenceValues)
-		discard := l.QueryAfterTransaction(ownsql.ReadCommitted, state.DiscardNumbers)
+		discard := l.QueryAfterAnswer(ownsql.ReadCommitted, state.DiscardNumbers)
 		discard.Then = relay.FirstError
 		f.askForFeature(discard, (*Frontend).resume)
 		return

@@ -60,15 +60,15 @@ func misspelt(x Setting) bool {
 	return x.Value != strings.Join(list, ", ") || slices.ContainsFunc(list, quoted)
 }
 
-// Respell is the query that gives the lists in home the client's own spelling, where they read as SET has left them, and their names. It
-// takes a snapshot.
-func Respell(home Settings, local bool) (sql string, names []string) {
-	var b strings.Builder
+// Respell returns the statements that give the lists in home the client's own spelling, where they read as SET has left them, and the
+// names of those lists. The statements take a snapshot.
+func Respell(home Settings, local bool) (statements, names []string) {
 	for _, x := range home.List() {
 		if !misspelt(x) {
 			continue
 		}
 		names = append(names, x.Name)
+		var b strings.Builder
 		b.WriteString("SELECT ")
 		SetConfig(&b, x.Name, x.Value, local)
 		b.WriteString(" WHERE pg_catalog.current_setting('" + x.Name + "') OPERATOR(pg_catalog.=) pg_catalog.concat_ws(', '")
@@ -77,7 +77,8 @@ func Respell(home Settings, local bool) (sql string, names []string) {
 			quoteBytes(&b, item)
 			b.WriteByte(')')
 		}
-		b.WriteString(");")
+		b.WriteByte(')')
+		statements = append(statements, b.String())
 	}
-	return b.String(), names
+	return statements, names
 }

@@ -27,7 +27,7 @@ type Feature interface {
 	AtRest() *OwnQuery
 	// AfterTransaction is the same for the end of a transaction in transaction and statement mode, when the session's state is known.
 	// It may be called several times for one transaction, and a lease may span many. So a feature notes in Answered that its query is
-	// due, and here that it has run. Lease.QueryAfterTransaction makes such a query.
+	// due, and here that it has run. Lease.QueryAfterAnswer makes such a query.
 	AfterTransaction() *OwnQuery
 	// End is called when the lease ends.
 	End()

@@ -21,7 +21,7 @@ type OwnQuery struct {
 	IsOver func() bool
 }
 
-// OwnSQL returns an OwnQuery of one Query, which drops the server's unnamed statement. See also Lease.QueryAfterTransaction.
+// OwnSQL returns an OwnQuery of one Query, which drops the server's unnamed statement. See also Lease.QueryAfterAnswer.
 func OwnSQL(p Purpose, sql string) *OwnQuery { return OwnMessages(p, wire.AppendQuery(nil, sql)) }
 
 // OwnMessages returns an OwnQuery of messages that end with a Query or a Sync.
@@ -29,11 +29,12 @@ func OwnMessages(p Purpose, messages []byte) *OwnQuery {
 	return &OwnQuery{Purpose: p, Messages: messages, Limit: MaxAnswers}
 }
 
-// QueryAfterTransaction returns an OwnQuery that runs some statements, one in each string, between two of the client's transactions.
+// QueryAfterAnswer returns an OwnQuery that runs some statements, one in each string, between two of the client's requests.
 // It spares what the client still needs of the connection. If that is nothing, the client does not notice a loss of the connection.
-func (l *Lease) QueryAfterTransaction(statements ...string) *OwnQuery {
+func (l *Lease) QueryAfterAnswer(statements ...string) *OwnQuery {
 	purpose := NothingAtStake
-	if l.Session.KeepsConnection() {
+	hasStateOnServer := l.Session.KeepsConnection() || l.Session.Changes != nil || l.InTransaction()
+	if hasStateOnServer {
 		purpose = AfterAnswer
 	}
 	if !l.Session.Names.UnnamedIsOnlyHere() {

@@ -1,6 +1,8 @@
 package reset
 
 import (
+	"slices"
+
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
@@ -37,14 +39,14 @@ func (s *Redirection) AtRest() *relay.OwnQuery {
 	}
 	s.misspeltInTransaction = false
 	s.respellingIsDue = false
-	sql, names := state.Respell(l.Session.StartupSettings, l.InTransaction())
+	statements, names := state.Respell(l.Session.StartupSettings, l.InTransaction())
 	if !l.InTransaction() {
-		sql = ownsql.ReadCommitted + ";" + sql
+		statements = slices.Insert(statements, 0, ownsql.ReadCommitted)
 		if l.Mode != shared.Session {
 			l.NoteEffects(&sqltext.Report{Does: sqltext.Sets, Names: names}, catalog.Reach{})
 		}
 	}
-	q := relay.OwnSQL(relay.AfterAnswer, sql)
+	q := l.QueryAfterAnswer(statements...)
 	q.Then = relay.FirstError
 	return q
 }

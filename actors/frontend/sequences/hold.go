@@ -186,13 +186,19 @@ func (h *Hold) Serves(p []byte) bool {
 	}
 	isPipeline := next.Len < len(p) // one of its later requests may ask
 	isUnread := hasUnreadText || willGrow || isPipeline || next.ShowsNoStatementYet()
-	mayAsk := isUnread || known.IsOutdated // A default, view or function that the catalog lacks may ask.
+	mayAsk := isUnread || h.unknownCodeMayAsk(known)
 	if mayAsk && h.unreadRequests < h.maxUnreadRequests(known) {
 		h.unreadRequests++
 		return true
 	}
 	h.EndInVain()
 	return false
+}
+
+// unknownCodeMayAsk reports whether a request gets the held connection for the sake of a default, view or function that the catalog
+// lacks. Such a request skips the fence, so with fence = "always" there must be a sign that such code exists.
+func (h *Hold) unknownCodeMayAsk(known relay.Knowledge) bool {
+	return known.IsOutdated && (h.Route.Spec.Fence != lane.FenceAlways || h.anybodyAsksForValues(known))
 }
 
 // EndInVain ends a hold that was in vain. It does nothing unless one has begun.
