@@ -116,9 +116,6 @@ func (b *Backend) Release(leftovers Leftovers) {
 	b.holding.forgetHolder()
 	b.holding.pins = 0
 	b.prelude.abandon()
-	if b.receipts != nil {
-		b.receipts.exchange.Trim()
-	}
 	if b.alarm.Armed() || b.promotion.timer.Armed() {
 		b.loop.StopTimer(&b.alarm)
 		b.loop.StopTimer(&b.promotion.timer)

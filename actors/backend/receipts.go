@@ -124,11 +124,6 @@ func (b *Backend) AbandonExchange() {
 
 func (b *Backend) hasAbandonedExchange() bool { return b.receipts != nil && b.receipts.isAbandoned }
 
-// exchangeComesFirst reports whether an answer goes through the exchange. A prelude's do not, and neither does the rest of a message.
-func (b *Backend) exchangeComesFirst(a *conversation.Answer) bool {
-	return b.IsExchanging() && !b.InPrelude() && !a.Continues
-}
-
 // feedExchange gives the exchange answers until it is over, and returns how many it has taken.
 func (b *Backend) feedExchange(answers conversation.Answers) (taken int) {
 	for taken < len(answers) && b.readsForExchange() {

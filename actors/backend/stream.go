@@ -77,10 +77,13 @@ func (b *Backend) OnClosed(_ eventloop.Conn, err error) {
 func (b *Backend) receive(answers conversation.Answers) (waiting conversation.Answers) {
 	for len(answers) > 0 && b.phase != gone {
 		var taken int
-		if b.exchangeComesFirst(&answers[0]) {
-			taken = b.feedExchange(answers[:b.gate(answers, lastWordRule)])
-		} else {
+		switch {
+		case !b.IsExchanging() || b.InPrelude():
 			taken = b.deliver(answers, b.gate(answers, allRules))
+		case answers[0].Continues: // The exchange has passed on the beginning of this message, and must see what follows it.
+			taken = b.deliver(answers, 1)
+		default:
+			taken = b.feedExchange(answers[:b.gate(answers, lastWordRule)])
 		}
 		if taken == 0 {
 			break

@@ -383,8 +383,8 @@ func (x *Exchange) Due() []byte {
 	}
 	due := x.answers
 	x.answers = x.answers[:0]
-	if x.step == over && cap(due) > maxSpareBytes {
-		x.answers = nil
+	if x.step == over && cap(due)+cap(x.withheld)+cap(x.ending)+cap(x.description) > maxSpareBytes {
+		x.answers, x.withheld, x.ending, x.description = nil, nil, nil, nil
 	}
 	return due
 }
@@ -392,7 +392,7 @@ func (x *Exchange) Due() []byte {
 // PutBack makes the end of what Due has just returned due again.
 func (x *Exchange) PutBack(answers []byte) { x.answers = append(x.answers, answers...) }
 
-// maxSpareBytes bounds a buffer that is kept for the next transaction.
+// maxSpareBytes bounds the buffers that are kept for the next transaction.
 const maxSpareBytes = 8 << 10
 
 // IsUnderWay reports whether the server's messages must go through Take.
@@ -420,14 +420,3 @@ func (x *Exchange) HasFailed() bool { return x.hasFailed }
 
 // Held returns a copy of the answers that have arrived and that the client has not got.
 func (x *Exchange) Held() []byte { return slices.Concat(x.answers, x.ending) }
-
-// keptBytes is the most memory that one exchange leaves for the next.
-const keptBytes = 32 << 10
-
-// Trim lets go of the memory of a large exchange that is over.
-func (x *Exchange) Trim() {
-	isLarge := cap(x.withheld)+cap(x.answers)+cap(x.ending)+cap(x.description) > keptBytes
-	if isLarge && x.step == over {
-		x.withheld, x.answers, x.ending, x.description = nil, nil, nil, nil
-	}
-}
