@@ -132,6 +132,7 @@ func (b *Backend) commandComplete(body []byte, seen *Seen) {
 // noteError takes an error that answers a message of this owner.
 func (b *Backend) noteError(a *conversation.Answer, owner conversation.Owner, seen *Seen) (isForHolder bool, err error) {
 	body, fields := a.Body(), a.ErrorFields()
+	b.conversation.PreviewError(fields)
 	switch {
 	case string(fields.Severity) != pgerr.SeverityError:
 	case owner == conversation.Prelude:

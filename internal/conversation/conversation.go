@@ -40,6 +40,9 @@ type Conversation struct {
 	hasEarlyCopy bool
 	// syncsInCopy counts the Syncs that were sent into the present COPY. surplusReadies is the same after that COPY has failed: see MayOweReady.
 	syncsInCopy, surplusReadies int32
+	// syncsBeforeInput counts those of syncsInCopy that went before the COPY's data, as libpq's does. hasCopyInput is set from that data on.
+	syncsBeforeInput int32
+	hasCopyInput     bool
 	// batch counts the Syncs that the server answers.
 	batch uint32
 	// aboutStatements counts the open messages whose owner IsAboutStatements.
@@ -84,6 +87,7 @@ func (c *Conversation) Sent(messageType byte) bool {
 		c.unsynced = true
 		c.await(messageType)
 	case wire.MsgCopyData:
+		c.hasCopyInput = true
 		if c.copying != copyIn && c.open.len() > 0 && c.open.last() != earlyCopyData {
 			c.hasEarlyCopy = true
 			c.await(earlyCopyData.Type)
@@ -113,13 +117,20 @@ func (c *Conversation) await(messageType byte) {
 
 func (c *Conversation) sentSync() {
 	if c.copying == copyIn {
-		c.syncsInCopy++
+		c.sentSyncInCopy()
 		return
 	}
 	c.unsynced = false
 	c.skipping = false
 	c.batch++
 	c.open.push(Message{Type: wire.MsgSync})
+}
+
+func (c *Conversation) sentSyncInCopy() {
+	c.syncsInCopy++
+	if !c.hasCopyInput {
+		c.syncsBeforeInput++
+	}
 }
 
 // AssumeTransaction is for a BEGIN that travels in a prelude. What is sent next is either skipped or runs inside that transaction.

@@ -1,6 +1,10 @@
 package conversation
 
-import "fencepost/internal/wire"
+import (
+	"bytes"
+
+	"fencepost/internal/wire"
+)
 
 // This file strikes out the messages that the server has answered.
 
@@ -30,7 +34,29 @@ func (c *Conversation) Received(answerType byte) bool {
 // endCopy is called for an answer which shows that the server has left any earlier COPY behind.
 func (c *Conversation) endCopy() {
 	c.copying = noCopy
-	c.syncsInCopy, c.surplusReadies = 0, 0
+	c.syncsInCopy, c.syncsBeforeInput, c.surplusReadies = 0, 0, 0
+}
+
+// PreviewError is called before Received for an error. One that a COPY has met in its input shows that the server has read and
+// ignored the Syncs before that input.
+func (c *Conversation) PreviewError(e wire.Fields) {
+	if c.syncsBeforeInput > 0 && isAboutCopyInput(e) {
+		c.syncsInCopy -= c.syncsBeforeInput
+		c.syncsBeforeInput = 0
+	}
+}
+
+// isAboutCopyInput may miss such an error, for example in some languages. See CopyFrom in PostgreSQL's copyfrom.c.
+func isAboutCopyInput(e wire.Fields) bool {
+	const integrityViolation, queryCanceled = "23", "57014"
+	outermostContext := e.Where[bytes.LastIndexByte(e.Where, '\n')+1:]
+	switch {
+	case string(e.Code) == queryCanceled: // A cancel may hit before the first read, and a CopyFail cannot.
+		return string(e.Routine) == "CopyGetData"
+	case len(e.Where) == 0: // Foreign keys are checked after the last row.
+		return bytes.HasPrefix(e.Code, []byte(integrityViolation))
+	}
+	return bytes.HasPrefix(outermostContext, []byte("COPY "))
 }
 
 // receivedOther is Received for an answer that is not the success of the next message.
@@ -147,6 +173,7 @@ func (c *Conversation) failed(next Message) {
 func (c *Conversation) beginCopyIn(statement Message) {
 	c.endCopy()
 	c.copying = copyIn
+	c.hasCopyInput = false
 	c.open.pop()
 	for c.open.len() > 0 && c.copying == copyIn {
 		m := c.open.at(0)
@@ -155,8 +182,9 @@ func (c *Conversation) beginCopyIn(statement Message) {
 		case earlyCopyEnd:
 			c.copying = copyInEnded
 		case earlyCopyData:
+			c.hasCopyInput = true
 		case Message{Type: wire.MsgSync}:
-			c.syncsInCopy++
+			c.sentSyncInCopy()
 		default: // PostgreSQL fails the COPY for it.
 			c.hasLostTrack = true
 		}

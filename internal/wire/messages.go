@@ -71,6 +71,7 @@ const (
 	FieldDetail            byte = 'D'
 	FieldRoutine           byte = 'R'
 	FieldHint              byte = 'H'
+	FieldWhere             byte = 'W'
 )
 
 // EncryptionRefused is the single byte that answers an SSLRequest or GSSENCRequest: the connection goes on in clear text.

@@ -14,6 +14,8 @@ type Fields struct {
 	Message  []byte
 	Detail   []byte
 	Hint     []byte
+	Where    []byte // the context, innermost first
+	Routine  []byte
 }
 
 // ErrorFields reads the body of an ErrorResponse or NoticeResponse. ok is false when the body is not a list of fields
@@ -38,6 +40,10 @@ func ErrorFields(body []byte) (f Fields, ok bool) {
 			f.Detail = value
 		case FieldHint:
 			f.Hint = value
+		case FieldWhere:
+			f.Where = value
+		case FieldRoutine:
+			f.Routine = value
 		}
 		body = rest
 	}

@@ -126,6 +126,10 @@ func (g *generator) copyInVain(c *guess) {
 	for i, m := range begin {
 		begin[i].FailsCopy = m.Kind == query || m.Kind == execute
 	}
+	// No driver sends further statements before it knows whether the server has ignored that Sync. They pin the client (docs/drivers.md).
+	if table == "common.manifest" && begin[len(begin)-1].Kind == syncs {
+		after = []Message{{Kind: syncs}}
+	}
 	g.sendInParts(c, begin, slices.Concat(g.copyRows(c), []Message{{Kind: copyDone}}, after))
 	g.dropCopy(c, begin)
 }

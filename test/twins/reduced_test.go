@@ -29,6 +29,10 @@ func TestReducedScripts(t *testing.T) {
 			prepares("s", selectOne), sends(extended("COPY common.cargo"+fromStdin, stores)), sends(sync), endCopy,
 			runs("s"), queries(1, selectOne.sql),
 		}},
+		"statement follows a failed COPY in its batch": {Setup: copySetup, Steps: []Step{
+			sends(extended("COPY common.cargo"+fromStdin, stores), sync),
+			sends([]Message{{Kind: copyData, Data: badRow}, {Kind: copyDone}}, extended(selectOne.sql, 0), sync), queries(1, selectOne.sql),
+		}},
 		"tag of DEALLOCATE ALL is cut": {Arm: Arm{Process: Process{CutsAnswers: true}}, Seed: 374, Steps: []Step{
 			sends(extended("DEALLOCATE ALL", 0), prepares("s", selectOne).Messages), runs("s"),
 		}},
