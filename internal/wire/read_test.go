@@ -11,8 +11,8 @@ func TestErrorFields(t *testing.T) {
 		want Fields
 		ok   bool
 	}{
-		{"SERROR\x00VERROR\x00C42601\x00Mno\x00Dd\x00Hh\x00P1\x00\x00",
-			Fields{[]byte("ERROR"), []byte("42601"), []byte("no"), []byte("d"), []byte("h")}, true},
+		{"SERROR\x00VERROR\x00C42601\x00Mno\x00Dd\x00Hh\x00P1\x00Ww\x00Rr\x00\x00",
+			Fields{[]byte("ERROR"), []byte("42601"), []byte("no"), []byte("d"), []byte("h"), []byte("w"), []byte("r")}, true},
 		{"VFATAL\x00SFATAL in another language\x00C57P01\x00Mno\x00\x00",
 			Fields{Severity: []byte("FATAL"), Code: []byte("57P01"), Message: []byte("no")}, true},
 		{"SFATAL\x00Mno\x00\x00", Fields{Severity: []byte("FATAL"), Message: []byte("no")}, true}, // before 9.6, and without a code
