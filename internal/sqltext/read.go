@@ -51,8 +51,13 @@ func ReadLong(text []byte) Facts {
 
 // ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget and SetsUnread. Its cost is bounded.
 func ReadBeginning(text []byte) Facts {
-	f, seen := Unread(), glance(Lex(text[:min(len(text), 4<<10)]))
+	beginning := Lex(text[:min(len(text), 4<<10)])
+	f, seen := Unread(), glance(beginning)
 	f.Session = seen.Session
+	beginning.Next()
+	if isCutOff := beginning.Next().Class == End; isCutOff {
+		f.Session = unreadSet
+	}
 	f.Traits |= seen.Traits & SetsTarget
 	return f
 }
@@ -130,9 +135,8 @@ func glance(l Lexer) Facts {
 	head := r.Next()
 	f := classify(r.Lexer, head)
 	f.Session = unread
-	isCutOff := r.Peek().Class == End
 	isSet := r.Is(head, "set") && !r.Is(r.Peek(), transientSets...)
-	if isCutOff || isSet || head.Sign == ';' || r.Is(head, "load") {
+	if isSet || head.Sign == ';' || r.Is(head, "load") {
 		f.Session = unreadSet
 	}
 	if r.Is(head, "set") {

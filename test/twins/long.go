@@ -131,8 +131,13 @@ func (g *generator) runHuge(c *guess) {
 }
 
 // setInLongText changes a setting in SQL that Fencepost does not analyse. That pins the client, so it leaves in the same write.
+// A reset is left out, because it would show the server's default until its transaction ends (docs/drivers.md).
 func (g *generator) setInLongText(c *guess) {
-	messages := g.inEitherProtocol(sets, g.setting(c))
+	sql := g.setting(c)
+	for strings.HasPrefix(sql, "RESET") || strings.HasSuffix(sql, "DEFAULT") {
+		sql = g.setting(c)
+	}
+	messages := g.inEitherProtocol(sets, sql)
 	messages[0].Padding, messages[0].PadsFront = analysedBytes+g.IntN(kiB), g.oneIn(2)
 	g.send(c, append(messages, g.asQuery(c, session))...).Leave = awaitsTheClose
 	g.present = slices.DeleteFunc(g.present, func(other *guess) bool { return other == c })

@@ -93,7 +93,7 @@ func (r *replay) numbersAreLostWithinStep(at place, c *client) bool {
 func (s Script) readsNumbers() bool { return slices.Contains(s.Setup, lastNumbers.setup[0]) }
 
 // mayChangeConnection reports whether, between a client's previous step and step i, the client may have got another server
-// connection, or its server connection may have served another client.
+// connection, or its server connection may have been reset or have served another client.
 func (r *record) mayChangeConnection(i int) bool {
 	who := r.Steps[i].Client
 	previous := i - 1
@@ -103,7 +103,7 @@ func (r *record) mayChangeConnection(i int) bool {
 	if who == outside || previous < 0 {
 		return false
 	}
-	if r.Pool > 1 || r.hasStandby {
+	if r.Pool > 1 || r.hasStandby || r.resetsAlways {
 		return true
 	}
 	if r.Steps[previous].Contested { // its rivals have had the connection since

@@ -18,6 +18,8 @@ func TestReducedScripts(t *testing.T) {
 	copyToView[2].FailsCopy = true
 	longSelect := extended(`SELECT currval('common.unused')`, 0)
 	longSelect[0].Padding, longSelect[0].PadsFront = 2*analysedBytes, true
+	longComment := extended("", 0)
+	longComment[0].Padding = 2 * analysedBytes
 	lastInsertID := queries(0, `INSERT INTO common.invoice (id) VALUES (1)`, selectLastval.sql)
 	lastInsertID.Contested = true
 	selectOne := shows("SELECT 1")
@@ -32,6 +34,9 @@ func TestReducedScripts(t *testing.T) {
 		"statement follows a failed COPY in its batch": {Setup: copySetup, Steps: []Step{
 			sends(extended("COPY common.cargo"+fromStdin, stores), sync),
 			sends([]Message{{Kind: copyData, Data: badRow}, {Kind: copyDone}}, extended(selectOne.sql, 0), sync), queries(1, selectOne.sql),
+		}},
+		"short SET beside a long comment": {Steps: []Step{
+			sends(extended("SET work_mem = '1MB'", sets), longComment, sync), queries(1, selectOne.sql),
 		}},
 		"tag of DEALLOCATE ALL is cut": {Arm: Arm{Process: Process{CutsAnswers: true}}, Seed: 374, Steps: []Step{
 			sends(extended("DEALLOCATE ALL", 0), prepares("s", selectOne).Messages), runs("s"),

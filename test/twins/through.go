@@ -23,6 +23,7 @@ type record struct {
 	hasStandby      bool // Fencepost had reads = "fresh"
 	defersBegin     bool // Fencepost had defer_begin
 	preparesUnnamed bool // Fencepost had prepare_unnamed
+	resetsAlways    bool // Fencepost had server_reset_query_always
 }
 
 // recorder runs a script through Fencepost.
@@ -42,6 +43,7 @@ func (r *Rig) record(ctx context.Context, s Script) (_ *record, err error) {
 	run.hasStandby = r.standby
 	run.defersBegin = r.inForce["defer_begin"] == "true"
 	run.preparesUnnamed = r.inForce["prepare_unnamed"] == "true"
+	run.resetsAlways = r.inForce["server_reset_query_always"] == "true"
 	r.cutAnswers(s.Seed + 1)
 	for _, step := range s.Steps {
 		if run.broken == nil && run.admits(step) {
