@@ -154,7 +154,8 @@ func (g *generator) pad() {
 				continue
 			}
 			bytes := g.length()
-			if wouldPin := m.Effect&sets != 0 && bytes > analysedBytes-kiB; !wouldPin {
+			needsAnalysis := m.Effect&sets != 0 || m.Kind == query && m.Name != "" // The second is a DEALLOCATE.
+			if !needsAnalysis || bytes <= analysedBytes-kiB {
 				step.Messages[i].Padding, step.Messages[i].PadsFront = bytes, g.oneIn(2)
 			}
 		}

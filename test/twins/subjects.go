@@ -163,7 +163,8 @@ var domains = subject{
 		{`ALTER DOMAIN common.amount ADD CONSTRAINT positive CHECK (VALUE > 0) NOT VALID`},
 		{`ALTER DOMAIN common.amount DROP CONSTRAINT positive`},
 		{`ALTER DOMAIN common.amount SET DEFAULT 2`},
-		{`CREATE DOMAIN own.amount AS numeric(12,2)`},
+		// Its base type differs from all others, because a description shows only that, and PostgreSQL compares the domains.
+		{`CREATE DOMAIN own.amount AS numeric(14,3)`},
 		{`DROP DOMAIN own.amount`},
 		{`ALTER DOMAIN common.amount RENAME TO was`, `CREATE DOMAIN common.amount AS numeric(12,2)`, `ALTER TABLE common.a ALTER v TYPE common.amount`},
 	},
