@@ -96,6 +96,9 @@ func (b *Backend) isStandbysOwn(code string) bool {
 func (b *Backend) passUnlessRefused(answers conversation.Answers) int {
 	standIn := &b.holding.standIn
 	at := slices.IndexFunc(answers, func(a conversation.Answer) bool { return a.Is(wire.MsgErrorResponse) })
+	if at < 0 && b.mayPrecedeError(answers) && standIn.client.MayMoveToPrimary() {
+		return 0 // They come again with the server's next bytes.
+	}
 	if at < 0 || !standIn.client.MayMoveToPrimary() {
 		return len(answers)
 	}
@@ -119,6 +122,20 @@ func (b *Backend) passUnlessRefused(answers conversation.Answers) int {
 	b.lastCode = code
 	b.end(isConflict, fmt.Errorf("the server ended the connection: %s", code))
 	return 0
+}
+
+// mayPrecedeError reports whether the answers show no result yet, and more will follow by itself. A server sends such answers together
+// with an error, but the network may part them.
+func (b *Backend) mayPrecedeError(answers conversation.Answers) bool {
+	return !slices.ContainsFunc(answers, showsOutcome) && b.conversation.OwesReady() && !b.InPrelude()
+}
+
+func showsOutcome(a conversation.Answer) bool {
+	switch a.Type {
+	case wire.MsgParseComplete, wire.MsgBindComplete, wire.MsgCloseComplete, wire.MsgNoData, wire.MsgParameterDescription, wire.MsgRowDescription:
+		return a.IsUnfinished || a.Continues
+	}
+	return true
 }
 
 // isOutdatedPlan reports whether an ErrorResponse is about a prepared statement whose columns have changed. Its SQLSTATE has other
