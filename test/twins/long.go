@@ -134,13 +134,17 @@ func (g *generator) runHuge(c *guess) {
 // A reset is left out, because it would show the server's default until its transaction ends (docs/drivers.md).
 func (g *generator) setInLongText(c *guess) {
 	sql := g.setting(c)
-	for strings.HasPrefix(sql, "RESET") || strings.HasSuffix(sql, "DEFAULT") {
+	for countsAsReset(sql) {
 		sql = g.setting(c)
 	}
 	messages := g.inEitherProtocol(sets, sql)
 	messages[0].Padding, messages[0].PadsFront = analysedBytes+g.IntN(kiB), g.oneIn(2)
 	g.send(c, append(messages, g.asQuery(c, session))...).Leave = awaitsTheClose
 	g.present = slices.DeleteFunc(g.present, func(other *guess) bool { return other == c })
+}
+
+func countsAsReset(sql string) bool {
+	return strings.HasPrefix(sql, "RESET") || strings.HasSuffix(sql, "DEFAULT") || strings.Contains(sql, "role = none")
 }
 
 // pad makes some messages of a complete script long without changing what they mean, so that length meets all that scripts do.
