@@ -15,8 +15,8 @@ func (movableRead) MayMoveToPrimary() bool { return true }
 func TestStandbysFirstAnswersWaitForAResult(t *testing.T) {
 	const parseComplete, emptyQuery = "1\x00\x00\x00\x04", "I\x00\x00\x00\x04"
 	for name, tc := range map[string]struct {
-		last    byte
-		answers string
+		ending  byte
+		arrived string
 		passing int
 	}{
 		"an error may follow":         {wire.MsgSync, parseComplete, 0},
@@ -26,9 +26,9 @@ func TestStandbysFirstAnswersWaitForAResult(t *testing.T) {
 		b := &Backend{}
 		b.conversation.Reset()
 		b.conversation.Sent(wire.MsgParse)
-		b.conversation.Sent(tc.last)
+		b.conversation.Sent(tc.ending)
 		b.holding.standIn.client = movableRead{}
-		if got := b.passUnlessRefused(conversation.Split(nil, []byte(tc.answers))); got != tc.passing {
+		if got := b.passUnlessRefused(conversation.Split(nil, []byte(tc.arrived))); got != tc.passing {
 			t.Errorf("%s: %d answers pass, want %d", name, got, tc.passing)
 		}
 	}

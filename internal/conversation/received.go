@@ -3,6 +3,7 @@ package conversation
 import (
 	"bytes"
 
+	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
 
@@ -48,10 +49,10 @@ func (c *Conversation) PreviewError(e wire.Fields) {
 
 // isAboutCopyInput may miss such an error, for example in some languages. See CopyFrom in PostgreSQL's copyfrom.c.
 func isAboutCopyInput(e wire.Fields) bool {
-	const integrityViolation, queryCanceled = "23", "57014"
+	const integrityViolation = "23" // a class of SQLSTATEs
 	outermostContext := e.Where[bytes.LastIndexByte(e.Where, '\n')+1:]
 	switch {
-	case string(e.Code) == queryCanceled: // A cancel may hit before the first read, and a CopyFail cannot.
+	case string(e.Code) == pgerr.QueryCanceled: // A cancel may hit before the first read, and a CopyFail cannot.
 		return string(e.Routine) == "CopyGetData"
 	case len(e.Where) == 0: // Foreign keys are checked after the last row.
 		return bytes.HasPrefix(e.Code, []byte(integrityViolation))
