@@ -74,7 +74,8 @@ func Connect(ctx context.Context, cfg *pgconn.Config, timeout time.Duration) (*C
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	var err error
-	if c.pg, err = pgconn.ConnectConfig(ctx, cfg); err != nil {
+	c.pg, err = pgconn.ConnectConfig(ctx, cfg)
+	if err != nil {
 		return nil, err
 	}
 	if err := c.Query(ctx, ownsql.Prologue+ownsql.SessionSettings(c.PID()), nil); err != nil {

@@ -40,7 +40,8 @@ func newRig(t *testing.T, answers ...pgproto3.BackendMessage) *rig {
 		return nil, errors.ErrUnsupported
 	}
 	var err error
-	if r.Conn, err = Adopt(Session{Socket: near, DialForCancel: countCancel, Timeout: time.Second}); err != nil {
+	r.Conn, err = Adopt(Session{Socket: near, DialForCancel: countCancel, Timeout: time.Second})
+	if err != nil {
 		t.Fatal(err)
 	}
 	return r
