@@ -23,7 +23,8 @@ func TestDeferredBeginIsAnsweredAsByTheServer(t *testing.T) {
 	for _, version := range Versions(t, "12", "18") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			l := NewLab(t, version, "default_pool_size = 1", DeferBegin)
+			// Until the catalog is read, an INSERT would keep the connection for lastval(), and the next BEGIN would run on it.
+			l := NewLab(t, version, "default_pool_size = 1", DeferBegin, `lastval_wait = "0s"`)
 			l.SQL("CREATE TABLE w (n int)", "GRANT ALL ON w TO PUBLIC")
 			direct, through, other := MustLogin(t, l.Direct()), MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction(), "application_name", "other")
 			both := func(all ...[]pgproto3.FrontendMessage) {
