@@ -270,7 +270,8 @@ func (g *greeter) unsafe(user string) *pgerr.Error {
 
 // isAdmin reports whether an admin asks for the console on the Unix socket, who is served while the process drains.
 func (g *greeter) isAdmin(s wire.Startup) bool {
-	return shared.Consoles[s.Database] && !g.conn.RemoteAddr().IsValid() && (g.l.s.settings.Load().Admins[s.User] || shared.Consoles[s.User])
+	wantsConsoleOnSocket := shared.Consoles[s.Database] && !g.conn.RemoteAddr().IsValid()
+	return wantsConsoleOnSocket && (g.l.s.settings.Load().Admins[s.User] || shared.Consoles[s.User])
 }
 
 func (g *greeter) refuse(e *pgerr.Error) {

@@ -114,10 +114,8 @@ func (b *Backend) noteOwnSuccess(a *conversation.Answer, next conversation.Messa
 
 func (b *Backend) commandComplete(body []byte, seen *Seen) {
 	// The tag COMMIT matters only in a transaction with DDL.
-	followsDDL := func() bool {
-		return seen.Defined || seen.Dropped || b.holding.client != nil && b.holding.client.MayChangeCatalog()
-	}
-	if !mayBeNotableTag(body) && !(string(body) == "COMMIT\x00" && followsDDL()) {
+	mayCommitDDL := string(body) == "COMMIT\x00" && b.mayHaveRunDDL(seen)
+	if !mayCommitDDL && !mayBeNotableTag(body) {
 		return
 	}
 	tag := bytes.TrimSuffix(body, []byte{0})
@@ -127,6 +125,13 @@ func (b *Backend) commandComplete(body []byte, seen *Seen) {
 		seen.endsPart = true
 		b.DoubtPreparedReceipt()
 	}
+}
+
+func (b *Backend) mayHaveRunDDL(seen *Seen) bool {
+	if seen.Defined || seen.Dropped {
+		return true
+	}
+	return b.holding.client != nil && b.holding.client.MayChangeCatalog()
 }
 
 // noteError takes an error that answers a message of this owner.

@@ -57,7 +57,8 @@ func (b *Backend) passUntilCommit(answers conversation.Answers) int {
 		if mustSeeNext && isHarmlessTag(first) && answers.Size() <= maxLookahead {
 			return 0
 		}
-		mayTellOfCommit = mustSeeNext || !isHarmlessTag(first) || next != nil && s.endsInCommit(next)
+		commitFollows := next != nil && s.endsInCommit(next)
+		mayTellOfCommit = mustSeeNext || commitFollows || !isHarmlessTag(first)
 	}
 	if !mayTellOfCommit {
 		return 1

@@ -126,7 +126,8 @@ func (b *Backend) deliver(answers conversation.Answers, n int) (noted int) {
 		b.liftScreenIfAnswered()
 		// The holder sends no second request during a prelude, so it must hear of its end even if no answer follows yet.
 		endsPrelude := wasInPrelude && !b.InPrelude() && noted == len(answers)
-		if len(forHolder) > 0 || seen.Described || seen.Skipped || endsPrelude {
+		hasOtherNews := seen.Described || seen.Skipped || endsPrelude
+		if len(forHolder) > 0 || hasOtherNews {
 			b.holding.holder.ServerData(forHolder, seen)
 		}
 	case b.phase == cleaning:

@@ -179,9 +179,9 @@ func (g *gate) execute(now time.Time, effects []catchup.Effect) {
 		case catchup.Release:
 			m := e.Waiter.Owner.(*Await)
 			if e.Why == 0 {
-				e.Why = g.avoidFutileReads(now, &m.Pass)
+				e.Why = g.avoidFutileReads(now, &m.Clearance)
 			}
-			m.Answer(g.root, m.Pass, e.Why)
+			m.Answer(g.root, m.Clearance, e.Why)
 		case catchup.AskPrimary, catchup.AskStandby:
 			g.link(e.Host).ask(now, e.Kind == catchup.AskPrimary)
 		case catchup.Drop:

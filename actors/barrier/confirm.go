@@ -77,13 +77,13 @@ func (g *gate) isPrimary(server *role.Proof) bool {
 	return !server.InRecovery && server.Timeline == g.view.Floor && !isOfOtherCluster
 }
 
-// avoidFutileReads takes the standbys out of a pass whose answers would wait in vain. It returns a reason if none is left.
-func (g *gate) avoidFutileReads(now time.Time, pass *catchup.Pass) (why reads.Reason) {
-	pass.Standbys = slices.DeleteFunc(pass.Standbys, func(s catchup.Standby) bool {
+// avoidFutileReads takes the standbys out of a clearance whose answers would wait in vain. It returns a reason if none is left.
+func (g *gate) avoidFutileReads(now time.Time, clearance *catchup.Clearance) (why reads.Reason) {
+	clearance.Standbys = slices.DeleteFunc(clearance.Standbys, func(s catchup.Standby) bool {
 		why = g.confirmations.machine.Against(now, s.Host)
 		return why != 0
 	})
-	if len(pass.Standbys) > 0 {
+	if len(clearance.Standbys) > 0 {
 		return 0
 	}
 	return why

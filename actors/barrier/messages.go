@@ -42,15 +42,15 @@ type (
 	}
 )
 
-// Released answers Await: the read goes to the primary for the reason Why, and without one where the Await's Pass says.
+// Released answers Await: the read goes to the primary for the reason Why, and without one where the Await's Clearance says.
 type Released struct {
 	Req uint64
 	Why reads.Reason
 }
 
 // Answer releases the read.
-func (m *Await) Answer(ctx actor.SenderContext, pass catchup.Pass, why reads.Reason) {
-	m.Pass, m.answer = pass, Released{m.Req, why}
+func (m *Await) Answer(ctx actor.SenderContext, pass catchup.Clearance, why reads.Reason) {
+	m.Clearance, m.answer = pass, Released{m.Req, why}
 	ctx.Send(m.From, &m.answer)
 }
 

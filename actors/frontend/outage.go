@@ -33,7 +33,7 @@ func (f *Frontend) acceptRedirection() bool {
 // waitForPrimary takes a redirected checkout back. A read has been counted before.
 func (f *Frontend) waitForPrimary() {
 	c := f.attempt
-	c.Pass = nil
+	c.Clearance = nil
 	c.Target = f.Target
 	f.Root.Send(f.lane, &c.Checkout)
 }

@@ -55,7 +55,9 @@ func (f *Frontend) askForFeature(q *relay.OwnQuery, next func(*Frontend)) {
 
 // resumeIfQueryIsOver goes on after the query of a feature that has waited for more than its answers.
 func (f *Frontend) resumeIfQueryIsOver() {
-	if q := f.ownQuery; q != nil && q.isAnswered() && q.IsOver != nil && q.IsOver() {
+	q := f.ownQuery
+	awaitsMore := q != nil && q.isAnswered() && q.IsOver != nil
+	if awaitsMore && q.IsOver() {
 		f.resume()
 	}
 }

@@ -11,9 +11,10 @@ import (
 // activeData takes bytes of a client that has a server connection. As a rule they go there.
 func (f *Frontend) activeData(p []byte) {
 	l := f.lease
-	switch {
 	// The server can refuse a COPY while the client is in the middle of a message, whose rest is no new request.
-	case l.sequence != nil && l.sequence.IsHeld() && f.scanner.AtBoundary() && !l.sequence.Serves(p):
+	beginsRequestInHold := l.sequence != nil && l.sequence.IsHeld() && f.scanner.AtBoundary()
+	switch {
+	case beginsRequestInHold && !l.sequence.Serves(p):
 		f.Conn.Stash(p)
 		if !l.sequence.IsWanted() {
 			f.stashPending = true

@@ -27,7 +27,8 @@ func (l *loss) resolves() bool { return l.is(recovering) && l.commit != nil }
 func (f *Frontend) resolveLoss(why string) bool {
 	l := f.lease
 	isInsideMessage := f.midAnswer || !f.scanner.AtBoundary()
-	if l.receipts == nil || !l.CountsForClient() || isInsideMessage || f.terminated {
+	takesReceipts := l.receipts != nil && l.CountsForClient()
+	if !takesReceipts || isInsideMessage || f.terminated {
 		return false
 	}
 	commit := l.receipts.CommitAtStake()
@@ -50,7 +51,7 @@ func (f *Frontend) resolveLoss(why string) bool {
 		commit.Result = outcome.NotCommitted
 	}
 	l.BeforeCheckin()
-	f.session.Pins = 0                // what they stood for is gone, and endsSession says so
+	f.session.Pins = 0                // what they stood for is gone, and commit.CommitEndsSession says so
 	f.attempt.Target = lane.ReadWrite // only the primary can tell, whichever servers the client accepts
 	f.replayRequest(lost, recovery.Plan{Commit: plan})
 	return true

@@ -34,7 +34,7 @@ func (f *Frontend) tryStandby() bool {
 	case !f.planner().Choose(f.stashedRequest()):
 		return false
 	case f.Reading == reads.Lagging:
-		a.Pass = &catchup.Unproved
+		a.Clearance = &catchup.Unproved
 		a.Target = lane.Standby
 		f.Root.Send(f.lane, &a.Checkout)
 	default:
@@ -59,16 +59,16 @@ func (f *Frontend) standbyChosen(req uint64, why reads.Reason) {
 		f.waitForPrimary()
 		return
 	}
-	if comesFromBarrier := a.Pass == nil; comesFromBarrier {
+	if comesFromBarrier := a.Clearance == nil; comesFromBarrier {
 		f.planner().NoteBarrier(now.Sub(a.Enqueued), why)
 	}
 	if why == 0 {
-		a.Pass = &a.standby.Pass
+		a.Clearance = &a.standby.Clearance
 		a.Target = lane.Standby
 		a.Enqueued = now
 	} else {
 		f.Stats.Reads.Stays(why)
-		a.Pass = nil
+		a.Clearance = nil
 		a.Target = f.Target
 	}
 	f.Root.Send(f.lane, &a.Checkout)
@@ -91,7 +91,7 @@ func (f *Frontend) beginStandbyRead() bool {
 	l.standby = l.featureMemory.standby.Join(&l.Lease, f.planner(), &a.Checkout)
 	l.AdoptConnection(!l.standby.IsTransaction || l.standby.IsJudged())
 	l.Backend.StandIn(f)
-	if why := l.standby.WhyUnfit(a.Pass); why != 0 {
+	if why := l.standby.WhyUnfit(a.Clearance); why != 0 {
 		f.giveBack(pool.Clean)
 		f.standbyChosen(f.req, why)
 		return false

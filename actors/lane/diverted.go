@@ -12,7 +12,7 @@ import (
 	"fencepost/internal/reads"
 )
 
-// A checkout with a Pass is a read that a standby is to serve in the primary's place. It waits in a standby's queue while that moves. In
+// A checkout with a Clearance is a read that a standby is to serve in the primary's place. It waits in a standby's queue while that moves. In
 // every other case it is declined, and its frontend asks for the primary.
 
 const (
@@ -32,7 +32,7 @@ type diversions struct {
 	logins *barrier.Spec    // for the watch, from the last one
 }
 
-// divert is the host pool in which a checkout with a Pass waits; nil if it was declined.
+// divert is the host pool in which a checkout with a Clearance waits; nil if it was declined.
 func divert(l *Lane, co *Checkout) (best *hostPool) {
 	hosts, now := l.place.Standbys, l.loop.Now()
 	co.Beside, co.declined.Moved = 0, ""
@@ -45,7 +45,7 @@ func divert(l *Lane, co *Checkout) (best *hostPool) {
 	for i := range hosts {
 		host := hosts[(first+i)%len(hosts)]
 		hp := l.hostPool(host)
-		if co.Beside += hp.machine.Waiting() + hp.machine.Count(pool.Leased); !co.Pass.Unproved && co.Pass.At(host) == nil {
+		if co.Beside += hp.machine.Waiting() + hp.machine.Count(pool.Leased); !co.Clearance.Unproved && co.Clearance.At(host) == nil {
 			continue
 		}
 		if why = reads.NoConnection; takesReads(hp, now) && (best == nil || l.view.Balance == shard.LeastWaiting && hp.load() < best.load()) {
@@ -81,7 +81,7 @@ func decline(l *Lane, co *Checkout, why reads.Reason) {
 	l.root.Send(co.From, &co.declined)
 }
 
-// offerDiverted leases a connection that the Pass admits.
+// offerDiverted leases a connection that the Clearance admits.
 func offerDiverted(e *entry, co *Checkout) {
 	hp, l := e.hp, e.hp.lane
 	sh := l.spec.Shard
@@ -89,10 +89,10 @@ func offerDiverted(e *entry, co *Checkout) {
 	v := sh.Current()
 	admission := catchup.Unknown
 	if p := e.known(); p != nil && p.InRecovery && !e.b.Shadowed() && e.shard == sh && slices.Contains(v.Standbys, hp.host) {
-		admission = co.Pass.Admits(hp.host, e.b.Login().Proof)
+		admission = co.Clearance.Admits(hp.host, e.b.Login().Proof)
 	}
 	switch {
-	case !co.Pass.Holds(v.Elected, v.Epoch, doubted):
+	case !co.Clearance.Holds(v.Elected, v.Epoch, doubted):
 		e.putBack(nil)
 		decline(l, co, reads.NoPrimary)
 	case hp.diversions.watch.IsClosed(l.loop.Now()):
@@ -144,8 +144,8 @@ func tickDiverted(hp *hostPool) {
 	stuck := now.Sub(d.gave) >= stuckAfter
 	for _, w := range hp.machine.Withdraw(func(w *pool.Waiter) bool {
 		waited := now.Sub(w.Enqueued)
-		pass := w.Owner.(*Checkout).Pass
-		if pass == nil || pass.Unproved && isBestChance {
+		clearance := w.Owner.(*Checkout).Clearance
+		if clearance == nil || clearance.Unproved && isBestChance {
 			return false
 		}
 		return waited >= maxDiverted || stuck && waited >= stuckAfter

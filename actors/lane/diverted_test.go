@@ -12,30 +12,30 @@ import (
 )
 
 // askWith puts the probe in a standby's queue.
-func (p *probe) askWith(pass *catchup.Pass) {
+func (p *probe) askWith(clearance *catchup.Clearance) {
 	p.req++
-	p.checkout = &Checkout{From: p.pid, Target: Standby, Pass: pass}
+	p.checkout = &Checkout{From: p.pid, Target: Standby, Clearance: clearance}
 	p.checkout.Req, p.checkout.Enqueued = p.req, time.Now()
 	p.r.system.Root.Send(p.lane, p.checkout)
 }
 
-// A read with a pass gets a connection that the pass admits, or hears why not.
-func TestPassIsWeighedAtTheGrant(t *testing.T) {
+// A read with a clearance gets a connection that the clearance admits, or hears why not.
+func TestClearanceIsWeighedAtTheGrant(t *testing.T) {
 	for name, c := range map[string]struct {
-		meanwhile func(r *roles, pass *catchup.Pass)
+		meanwhile func(r *roles, clearance *catchup.Clearance)
 		why       reads.Reason
 		moved     string
 	}{
-		"nothing happens":        {meanwhile: func(*roles, *catchup.Pass) {}},
-		"the primary is deposed": {meanwhile: func(r *roles, _ *catchup.Pass) { r.promote(hostB) }, why: reads.NoPrimary},
-		"writes are paused":      {meanwhile: func(r *roles, _ *catchup.Pass) { r.elect("") }, why: reads.NoPrimary},
-		"the primary is doubted": {meanwhile: func(r *roles, _ *catchup.Pass) { r.shard.Doubted(true, time.Now()) }, why: reads.NoPrimary},
-		"the standby leaves": {meanwhile: func(r *roles, _ *catchup.Pass) { r.publish(func(v *shard.View) { v.Standbys = []string{hostB} }) },
+		"nothing happens":        {meanwhile: func(*roles, *catchup.Clearance) {}},
+		"the primary is deposed": {meanwhile: func(r *roles, _ *catchup.Clearance) { r.promote(hostB) }, why: reads.NoPrimary},
+		"writes are paused":      {meanwhile: func(r *roles, _ *catchup.Clearance) { r.elect("") }, why: reads.NoPrimary},
+		"the primary is doubted": {meanwhile: func(r *roles, _ *catchup.Clearance) { r.shard.Doubted(true, time.Now()) }, why: reads.NoPrimary},
+		"the standby leaves": {meanwhile: func(r *roles, _ *catchup.Clearance) { r.publish(func(v *shard.View) { v.Standbys = []string{hostB} }) },
 			why: reads.NoStandby},
-		"the connection is newer than the position": {meanwhile: func(r *roles, _ *catchup.Pass) { r.control(0, Reconnect) }, why: reads.NoPosition},
-		"the address leads to another server": {meanwhile: func(_ *roles, pass *catchup.Pass) { pass.Standbys[0].Server.Started = time.Unix(1, 0) },
+		"the connection is newer than the position": {meanwhile: func(r *roles, _ *catchup.Clearance) { r.control(0, Reconnect) }, why: reads.NoPosition},
+		"the address leads to another server": {meanwhile: func(_ *roles, clearance *catchup.Clearance) { clearance.Standbys[0].Server.Started = time.Unix(1, 0) },
 			why: reads.NoPosition, moved: hostC},
-		"the pool stands still": {meanwhile: func(r *roles, _ *catchup.Pass) {
+		"the pool stands still": {meanwhile: func(r *roles, _ *catchup.Clearance) {
 			r.publish(func(v *shard.View) { v.Standbys = []string{hostC} })
 			for range 4 {
 				r.holding(Standby)
@@ -49,11 +49,11 @@ func TestPassIsWeighedAtTheGrant(t *testing.T) {
 				server := &role.Proof{Identity: b.Login().Proof.Identity}
 				p.give(b, pool.Clean)
 				r.settle()
-				pass := &catchup.Pass{Primary: hostA, Epoch: r.view.Epoch, Asked: time.Now(), End: 1 << 60,
+				clearance := &catchup.Clearance{Primary: hostA, Epoch: r.view.Epoch, Asked: time.Now(), End: 1 << 60,
 					Standbys: []catchup.Standby{{Host: hostC, Server: server, Asked: time.Now()}}}
-				c.meanwhile(r, pass)
+				c.meanwhile(r, clearance)
 				r.settle()
-				p.askWith(pass)
+				p.askWith(clearance)
 				if c.why == 0 {
 					if got := p.take(); got != b {
 						t.Errorf("granted a connection to %s", got.Host())

@@ -83,7 +83,7 @@ type lease struct {
 	kind    leaseKind
 	standby bool    // the holder wants nothing but a standby, and was not told that it has one no longer
 	msg     Granted // the message of the present grant: one for all of a backend's
-	// freshFrom is the primary that has placed the last read with a Pass. It is empty if that read may lag.
+	// freshFrom is the primary that has placed the last read with a Clearance. It is empty if that read may lag.
 	freshFrom string
 }
 

@@ -20,20 +20,20 @@ func (l *Lane) standbysReplacePrimary() bool {
 
 func (co *Checkout) redirect() {
 	co.Redirected = true
-	co.Pass = &catchup.Unproved
+	co.Clearance = &catchup.Unproved
 	co.Target = Standby
 }
 
 // redirectNew is for a checkout that is in no queue yet. One that comes back from a standby waits for the next tick, so that it cannot spin.
 func (l *Lane) redirectNew(co *Checkout) {
-	if co.Pass == nil && !co.Redirected && l.standbysReplacePrimary() {
+	if co.Clearance == nil && !co.Redirected && l.standbysReplacePrimary() {
 		co.redirect()
 	}
 }
 
 // redirectWaiting is called at each tick.
 func (l *Lane) redirectWaiting() {
-	mayGo := func(co *Checkout) bool { return co.OrStandby && co.Pass == nil }
+	mayGo := func(co *Checkout) bool { return co.OrStandby && co.Clearance == nil }
 	if !l.view.LacksPrimary() || !slices.ContainsFunc(l.waiters.asked, mayGo) || !l.standbysReplacePrimary() {
 		return
 	}

@@ -71,7 +71,7 @@ func (l *Lane) checkout(co *Checkout) {
 
 // queueFor is the host pool a checkout waits in; nil if it was answered instead.
 func queueFor(l *Lane, co *Checkout) *hostPool {
-	if co.Pass != nil {
+	if co.Clearance != nil {
 		return divert(l, co)
 	}
 	return l.aim(co.Target)
@@ -112,7 +112,7 @@ func (l *Lane) aim(t Target) *hostPool {
 // turnAway is for a checkout whose server refuses logins: another that may serve it takes it, else it hears the server's error.
 func (hp *hostPool) turnAway(co *Checkout) {
 	l := hp.lane
-	if next := l.aim(co.Target); co.Pass == nil && next != hp && !next.machine.Refuses(l.loop.Now()) {
+	if next := l.aim(co.Target); co.Clearance == nil && next != hp && !next.machine.Refuses(l.loop.Now()) {
 		l.requeue(co)
 		return
 	}
@@ -265,7 +265,7 @@ func (l *Lane) refuse(hp *hostPool, co *Checkout) {
 }
 
 func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
-	if co.Pass != nil {
+	if co.Clearance != nil {
 		decline(l, co, reads.NoConnection)
 		return
 	}

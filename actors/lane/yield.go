@@ -19,9 +19,9 @@ const (
 	laggingGrace = 250 * time.Millisecond
 )
 
-// noteMovedRead is called before the connection is leased for a checkout with a Pass.
+// noteMovedRead is called before the connection is leased for a checkout with a Clearance.
 func (e *entry) noteMovedRead(co *Checkout) {
-	e.lease.freshFrom = co.Pass.Primary
+	e.lease.freshFrom = co.Clearance.Primary
 	e.hp.diversions.logins = co.Barrier
 	e.hp.lane.checkReadsSoon()
 }

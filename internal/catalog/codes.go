@@ -77,7 +77,11 @@ func (b *builder) share(c *code) sharedCode {
 		return shared
 	}
 	mayBeCostly := func(f ref) bool {
-		return f.class != aFunction || f.oid >= firstUserOID || isIndirectCaller(b.builtins[f.oid]) || builtin(b.builtins[f.oid])&costly != 0
+		if isBuiltin := f.class == aFunction && f.oid < firstUserOID; !isBuiltin {
+			return true
+		}
+		name := b.builtins[f.oid]
+		return isIndirectCaller(name) || builtin(name)&costly != 0
 	}
 	shared.node = b.add(sharedVertex, b.pieces.add(piece{}))
 	shared.isPlain = c.does&costly == 0 && !slices.ContainsFunc(c.refs, mayBeCostly)

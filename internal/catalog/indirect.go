@@ -13,7 +13,10 @@ func (b *builder) linkPlanner(table uint32, c *code) {
 	var planner node
 	for _, r := range c.refs {
 		f := b.functions[r.oid]
-		if r.class != aFunction || f == nil || !f.immutable && f.language != "sql" {
+		if r.class != aFunction || f == nil {
+			continue
+		}
+		if mayBeEvaluated := f.immutable || f.language == "sql"; !mayBeEvaluated {
 			continue
 		}
 		if planner == 0 {

@@ -14,12 +14,12 @@ const maxPendingMessages = 12
 // Pending returns the shape of the first statement in messages that no server has got yet, or "" if that is not known. It passes over
 // BEGIN and the like if another statement follows. See uncheckedShape for what is left out. known may be nil.
 func Pending(messages []byte, known Statements) string {
-	var lease Follower
+	var follower Follower
 	var shape string
 	count := 0
 	for m := range wire.Messages(messages) {
-		lease.keep(request.Message{Type: m.Type, Size: int32(len(m.Body)), Body: m.Body}, known)
-		if text := uncheckedShape(lease.text); text != "" {
+		follower.keep(request.Message{Type: m.Type, Size: int32(len(m.Body)), Body: m.Body}, known)
+		if text := uncheckedShape(follower.text); text != "" {
 			shape = text
 		}
 		verb, _, _ := strings.Cut(shape, " ")

@@ -57,6 +57,9 @@ func (m Message) NamesStatement() bool {
 	return false
 }
 
+// MayBeginStatement reports whether the message is a Query, or one of those that can name a prepared statement.
+func (m Message) MayBeginStatement() bool { return m.Type == wire.MsgQuery || m.NamesStatement() }
+
 // NeedsSync reports whether the message is part of a batch of the extended protocol, which only a Sync ends.
 func (m Message) NeedsSync() bool { return m.NamesStatement() || m.Type == wire.MsgExecute }
 

@@ -89,10 +89,10 @@ func tell(e Effect) string {
 		return fmt.Sprintf("%s goes to the primary: %v", e.Waiter.Owner, e.Why)
 	}
 	var hosts []string
-	for _, s := range e.Waiter.Pass.Standbys {
+	for _, s := range e.Waiter.Clearance.Standbys {
 		hosts = append(hosts, s.Host)
 	}
-	return fmt.Sprintf("%s passes %d at %s", e.Waiter.Owner, e.Waiter.Pass.End, strings.Join(hosts, ","))
+	return fmt.Sprintf("%s passes %d at %s", e.Waiter.Owner, e.Waiter.Clearance.End, strings.Join(hosts, ","))
 }
 
 func TestAdmits(t *testing.T) {
@@ -100,38 +100,38 @@ func TestAdmits(t *testing.T) {
 	login := func(started, when int, replayed uint64) *role.Proof {
 		return &role.Proof{Identity: role.Identity{InRecovery: true, SystemID: 7, Started: at(started), Replayed: replayed}, Asked: at(when), Answered: at(when)}
 	}
-	pass := Pass{Primary: "p", Epoch: 3, Asked: at(19), End: 100, Standbys: []Standby{{"a", login(0, 10, 0), at(20)}}}
+	clearance := Clearance{Primary: "p", Epoch: 3, Asked: at(19), End: 100, Standbys: []Standby{{"a", login(0, 10, 0), at(20)}}}
 	promoted, foreign := login(0, 5, 100), login(0, 15, 100)
 	promoted.InRecovery, foreign.SystemID = false, 8
 	for name, c := range map[string]struct {
-		pass  *Pass
-		host  string
-		login *role.Proof
-		want  Admission
+		clearance *Clearance
+		host      string
+		login     *role.Proof
+		want      Admission
 	}{
-		"open when the position was asked for": {&pass, "a", login(0, 19, 50), Admitted},
-		"opened in that moment":                {&pass, "a", login(0, 20, 50), Unknown},
-		"opened later, after a crash":          {&pass, "a", login(0, 21, 99), Unknown},
-		"opened later, at the position":        {&pass, "a", login(0, 21, 100), Admitted},
-		"to the address's former server":       {&pass, "a", login(-1, 5, 200), Outlived},
-		"to its next server":                   {&pass, "a", login(1, 15, 200), Moved},
-		"to another cluster":                   {&pass, "a", foreign, Moved},
-		"to a promoted server":                 {&pass, "a", promoted, Unknown},
-		"to another host":                      {&pass, "b", login(0, 5, 200), Unknown},
-		"never asked":                          {&pass, "a", nil, Unknown},
-		"no pass":                              {&Pass{}, "a", login(0, 5, 200), Unknown},
+		"open when the position was asked for": {&clearance, "a", login(0, 19, 50), Admitted},
+		"opened in that moment":                {&clearance, "a", login(0, 20, 50), Unknown},
+		"opened later, after a crash":          {&clearance, "a", login(0, 21, 99), Unknown},
+		"opened later, at the position":        {&clearance, "a", login(0, 21, 100), Admitted},
+		"to the address's former server":       {&clearance, "a", login(-1, 5, 200), Outlived},
+		"to its next server":                   {&clearance, "a", login(1, 15, 200), Moved},
+		"to another cluster":                   {&clearance, "a", foreign, Moved},
+		"to a promoted server":                 {&clearance, "a", promoted, Unknown},
+		"to another host":                      {&clearance, "b", login(0, 5, 200), Unknown},
+		"never asked":                          {&clearance, "a", nil, Unknown},
+		"no clearance":                         {&Clearance{}, "a", login(0, 5, 200), Unknown},
 		"lagging":                              {&Unproved, "b", login(0, 5, 0), Admitted},
 		"lagging, to a promoted server":        {&Unproved, "b", promoted, Unknown},
 	} {
-		if got := c.pass.Admits(c.host, c.login); got != c.want {
+		if got := c.clearance.Admits(c.host, c.login); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
-	if !pass.Holds("p", 3, time.Time{}) || !pass.Holds("p", 3, at(18)) || !Unproved.Holds("", 4, at(30)) {
-		t.Error("a pass does not hold")
+	if !clearance.Holds("p", 3, time.Time{}) || !clearance.Holds("p", 3, at(18)) || !Unproved.Holds("", 4, at(30)) {
+		t.Error("a clearance does not hold")
 	}
-	if pass.Holds("q", 3, time.Time{}) || pass.Holds("p", 4, time.Time{}) || pass.Holds("p", 3, at(19)) || new(Pass).Holds("", 0, time.Time{}) {
-		t.Error("the pass of a deposed or doubted primary holds")
+	if clearance.Holds("q", 3, time.Time{}) || clearance.Holds("p", 4, time.Time{}) || clearance.Holds("p", 3, at(19)) || new(Clearance).Holds("", 0, time.Time{}) {
+		t.Error("the clearance of a deposed or doubted primary holds")
 	}
 }
 
@@ -162,8 +162,8 @@ func TestRandomOrders(t *testing.T) {
 				case e.Kind != Release || !found || now.After(r.until):
 					t.Fatalf("seed %d: %+v at %v, of a read %+v", seed, e, now, r)
 				case e.Why == 0:
-					if passed++; len(e.Waiter.Pass.Standbys) == 0 || slices.ContainsFunc(e.Waiter.Pass.Standbys, func(s Standby) bool { return replayed[s.Host] < r.needs }) {
-						t.Fatalf("seed %d: a read that needs %d passes %+v, with %v", seed, r.needs, e.Waiter.Pass, replayed)
+					if passed++; len(e.Waiter.Clearance.Standbys) == 0 || slices.ContainsFunc(e.Waiter.Clearance.Standbys, func(s Standby) bool { return replayed[s.Host] < r.needs }) {
+						t.Fatalf("seed %d: a read that needs %d passes %+v, with %v", seed, r.needs, e.Waiter.Clearance, replayed)
 					}
 				}
 				delete(waiters, e.Waiter)
@@ -237,7 +237,7 @@ func TestAReadAllocatesNothing(t *testing.T) {
 		}
 	}
 	read()
-	if n := testing.AllocsPerRun(100, read); n != 0 || w.Pass.End != at {
-		t.Errorf("%v allocations, and a pass for %d instead of %d", n, w.Pass.End, at)
+	if n := testing.AllocsPerRun(100, read); n != 0 || w.Clearance.End != at {
+		t.Errorf("%v allocations, and a clearance for %d instead of %d", n, w.Clearance.End, at)
 	}
 }

@@ -26,8 +26,8 @@ type Waiter struct {
 	Beside int
 	// Host is the standby that has the read's transaction, or empty. Until Wait is over, no other standby releases the read.
 	Host string
-	// Pass is filled in for a Release without a reason.
-	Pass Pass
+	// Clearance is filled in for a Release without a reason.
+	Clearance Clearance
 }
 
 // Event is a value, so that a step allocates nothing. Kind says which fields count.
@@ -67,7 +67,7 @@ type EffectKind uint8
 
 // The effects.
 const (
-	Release    EffectKind = iota + 1 // Waiter goes to the primary for the reason Why, and without one where its Pass says
+	Release    EffectKind = iota + 1 // Waiter goes to the primary for the reason Why, and without one where its Clearance says
 	AskPrimary                       // Host; Positioned or Failed follows
 	AskStandby                       // Host; Replayed or Failed follows
 	Drop                             // the connection to Host leads to a server that is not what the view says. No Failed need follow

@@ -80,11 +80,11 @@ func (m *Machine) grant(now time.Time, r *read) {
 		m.missed, m.missedWait, m.hopeless, m.probePause = time.Time{}, 0, 0, 0
 	}
 	if w := r.waiter; w != nil {
-		w.Pass = Pass{Primary: m.view.Primary, Epoch: m.view.Epoch, Asked: r.asked, End: r.end, Standbys: w.Pass.Standbys[:0]}
-		w.Pass.RepeatableRead = m.position.RepeatableRead
+		w.Clearance = Clearance{Primary: m.view.Primary, Epoch: m.view.Epoch, Asked: r.asked, End: r.end, Standbys: w.Clearance.Standbys[:0]}
+		w.Clearance.RepeatableRead = m.position.RepeatableRead
 		for i := range m.standbys {
 			if s := &m.standbys[i]; m.mayServe(now, s, r) {
-				w.Pass.Standbys = append(w.Pass.Standbys, Standby{s.host, s.server, s.asked})
+				w.Clearance.Standbys = append(w.Clearance.Standbys, Standby{s.host, s.server, s.asked})
 			}
 		}
 	}

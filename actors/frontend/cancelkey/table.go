@@ -99,8 +99,9 @@ func (t *Table) cancel(ctx actor.Context, m *CancelRequest) {
 // that take each other for the one that has issued the key, or a balancer in front of several.
 func (t *Table) elsewhere(m *CancelRequest) {
 	peer := Peer(m.Key)
+	isOfAnotherPeer := t.PeerID != 0 && peer != 0 && peer != t.PeerID
 	switch left := hops(m.Key); {
-	case t.PeerID == 0 || peer == 0 || peer == t.PeerID || t.Forward == nil || m.Forwarded:
+	case !isOfAnotherPeer || t.Forward == nil || m.Forwarded:
 		t.unknown++
 		t.Log.Debug().Msg("cancel request with an unknown key")
 		if t.PassBack != nil {

@@ -18,7 +18,7 @@ import (
 type Change struct {
 	// have are the connection's reported parameters, initial what they would be after RESET ALL, and want the client's.
 	have, initial, want backend.Params
-	// From are the connection's other settings, and to the client's.
+	// From are the connection's other settings, and To the client's.
 	From, To state.Settings
 	Removes  backend.Residue
 	// listens has LISTEN statements, with zero bytes between them. They may begin with StopConverting.

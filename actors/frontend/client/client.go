@@ -18,7 +18,7 @@ import (
 )
 
 // Client is who a session's client is and where its work goes: all that the parts of a session know of it. It is set during the login. A
-// reload replaces route and, unless aimed, target.
+// reload replaces Route and, unless aimed, Target.
 type Client struct {
 	*Place
 	*Who
@@ -30,7 +30,7 @@ type Client struct {
 	Mode   shared.Mode
 	Target lane.Target
 	aimed  bool // the client chose the target itself
-	// DefaultReads is the setting reads, as the route has it unless the client chose in its startup packet. reading is the same, unless
+	// DefaultReads is the setting reads, as the route has it unless the client chose in its startup packet. Reading is the same, unless
 	// the client hasSetReads.
 	Reading, DefaultReads reads.Mode
 	chose, hasSetReads    bool

@@ -20,12 +20,12 @@ import (
 // server what they have changed. Package carry gives the settings to the client's next connection. State that cannot move, such as a
 // temporary table, pins the client to the connection that has it.
 type State struct {
-	// Told has the parameters that servers report, as the client has heard them. settings has the others.
+	// Told has the parameters that servers report, as the client has heard them. Settings has the others.
 	backend.Told
 	Settings state.Settings
 	// Names are the client's prepared statements. It is nil until the first message about one.
 	Names *prepared.Names
-	// BuiltinStatements stands in for names in session mode, as far as the check for health checks needs it.
+	// BuiltinStatements stands in for Names in session mode, as far as the check for health checks needs it.
 	BuiltinStatements replay.BuiltinStatements
 	// Changes is what the statements since the last inspection may have changed. It is nil while all were harmless.
 	Changes *state.Changes

@@ -10,7 +10,8 @@ import (
 func (c *Client) TraceWait(since Moment, b *backend.Backend, refusal *pgerr.Error) {
 	t, now := c.Deps.Tracer, c.Loop.Now()
 	cancelled := refusal != nil && refusal.Code == pgerr.QueryCanceled
-	if t == nil || !cancelled && !t.Slow(c.Now().Sub(since)) || !t.Admits() {
+	isNotable := t != nil && (cancelled || t.Slow(c.Now().Sub(since)))
+	if !isNotable || !t.Admits() {
 		return
 	}
 	request := c.Conn.Stashed()

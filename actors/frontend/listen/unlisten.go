@@ -12,7 +12,6 @@ import (
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
-	"fencepost/internal/wire"
 )
 
 // Lend returns the statements by which a server connection listens to the client's channels during a lease that may run such a statement:
@@ -41,7 +40,7 @@ func (l *Channels) Lend() string {
 // Check implements Feature. A lease that was found to need no LISTEN statements serves only the request that was read then. So a later
 // one waits for its answer, and gets a lease of its own.
 func (l *Channels) Check(r *relay.Pass, m request.Message) *pgerr.Error {
-	if !l.lent && r.OwesWholeRequest() && (m.Type == wire.MsgQuery || m.NamesStatement()) {
+	if !l.lent && r.OwesWholeRequest() && m.MayBeginStatement() {
 		r.WaitForAnswers()
 	}
 	return nil

@@ -41,7 +41,7 @@ func (r *Pass) check() *pgerr.Error {
 			return e
 		}
 	}
-	if r.mayHaveHiddenReset && r.awaitsHiddenReset() && (m.Type == wire.MsgQuery || m.NamesStatement()) {
+	if r.mayHaveHiddenReset && r.awaitsHiddenReset() && m.MayBeginStatement() {
 		r.WaitForAnswers()
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 //	note    what the message may do to the session, then each feature, then the conversation
 //
 // Most chunks go to the server as they are, without a copy. If a message must be changed or something must be put in front of it, the
-// pass builds what the server gets in out: see BeginEdit.
+// pass builds what the server gets in Out: see BeginEdit.
 type Pass struct {
 	*Lease
 	scanner *wire.Scanner
@@ -30,7 +30,7 @@ type Pass struct {
 	Position int
 	// message is the one that begins there.
 	message request.Message
-	// Out takes the place of chunk[:editedUpTo].
+	// Out takes the place of Chunk[:editedUpTo].
 	Out        []byte
 	editedUpTo int
 
@@ -47,7 +47,7 @@ type Pass struct {
 	// HasAdditions is set if messages of a feature are among those that count as the client's.
 	HasAdditions bool
 
-	// The pass stops at the present message if that must wait, if it is Terminate, or if replacement takes the place of it and of
+	// The pass stops at the present message if that must wait, if it is Terminate, or if Replacement takes the place of it and of
 	// all that follows it. The caller then makes a pass over the replacement.
 	Waits         bool
 	SaidTerminate bool
@@ -135,7 +135,7 @@ func (r *Pass) Replace(m request.Message, messages []byte) {
 	r.Replacement = append(messages, r.Rest()[m.Len():]...)
 }
 
-// BeginEdit copies the chunk up to the present position to out. What is appended to out next goes in front of the present message.
+// BeginEdit copies the chunk up to the present position to Out. What is appended to Out next goes in front of the present message.
 func (r *Pass) BeginEdit() {
 	if r.Out == nil {
 		r.Out = r.Scratch[:0]

@@ -17,7 +17,7 @@ import (
 	"fencepost/internal/state"
 )
 
-// Redirection is what a client needs for that. It lasts from the first such text for as long as it isNeeded.
+// Redirection is what a client needs for that. It lasts from the first such text for as long as it IsNeeded.
 type Redirection struct {
 	relay.NoFeature
 	lease *relay.Lease

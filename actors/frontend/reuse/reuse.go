@@ -115,7 +115,8 @@ func mayReuse(r *relay.Pass, m request.Message) bool {
 	isSingleRead := facts.Kind == sqltext.Select && facts.Is(sqltext.Plain) && facts.Session == nil && r.Server.Idle()
 	hasNoState := r.Session.Pins == 0 && r.Session.Changes == nil
 	fitsJournal := len(r.Chunk) <= r.Route.Failover.MaxBytes && isWholeAndShort(m)
-	if !isSingleRead || !hasNoState || !fitsJournal || r.Session.Names == nil || r.Route.MaxPacket > 0 {
+	canBeRepeated := isSingleRead && hasNoState && fitsJournal
+	if !canBeRepeated || r.Session.Names == nil || r.Route.MaxPacket > 0 {
 		return false
 	}
 	for _, feature := range r.Features {

@@ -118,7 +118,7 @@ func (h *Hold) NoteUse(use relay.SequenceUse) {
 }
 
 // LeavesValues decides whether other clients' values may stay on the connection for the next request, which saves a
-// DISCARD SEQUENCES. InTransaction says that a deferred BEGIN goes before that request.
+// DISCARD SEQUENCES. inTransaction says that a deferred BEGIN goes before that request.
 func (h *Hold) LeavesValues(next *request.Request, inTransaction bool) bool {
 	known := h.Knowledge()
 	if !known.IsTrusted || h.Mode == shared.Session {

@@ -68,25 +68,25 @@ func unless(why reads.Reason) (Admission, reads.Reason) {
 func (s *Read) Released(why reads.Reason) reads.Reason {
 	s.AwaitsBarrier = false
 	if why == 0 {
-		why = s.whyPassFails(&s.plan.Pass)
+		why = s.whyClearanceFails(&s.plan.Clearance)
 	}
 	if why == 0 {
-		s.expectConfirmations(&s.plan.Pass)
+		s.expectConfirmations(&s.plan.Clearance)
 	}
 	return why
 }
 
-// whyPassFails checks the lease's connection against a pass, as the lane does before it grants one.
-func (s *Read) whyPassFails(pass *catchup.Pass) reads.Reason {
+// whyClearanceFails checks the lease's connection against a clearance, as the lane does before it grants one.
+func (s *Read) whyClearanceFails(clearance *catchup.Clearance) reads.Reason {
 	shard, host := s.Route.Spec.Shard, s.Backend.Host()
 	doubted, _ := shard.InDoubt() // A doubt ends after the view that resolves it is published, so it must be read first.
 	view := shard.Current()
 	switch {
-	case !pass.Holds(view.Elected, view.Epoch, doubted):
+	case !clearance.Holds(view.Elected, view.Epoch, doubted):
 		return reads.NoPrimary
 	case !slices.Contains(view.Standbys, host):
 		return reads.NoStandby
-	case pass.Admits(host, s.Backend.Login().Proof) != catchup.Admitted:
+	case clearance.Admits(host, s.Backend.Login().Proof) != catchup.Admitted:
 		return reads.Behind
 	}
 	return 0

@@ -34,11 +34,11 @@ type confirmation struct {
 	pending *barrier.Confirm
 }
 
-// expectConfirmations is called when a pass has admitted a read to the lease's standby.
-func (s *Read) expectConfirmations(pass *catchup.Pass) {
+// expectConfirmations is called when a clearance has admitted a read to the lease's standby.
+func (s *Read) expectConfirmations(clearance *catchup.Clearance) {
 	spec := s.plan.Spec
-	if !pass.Unproved {
-		s.confirmation = confirmation{spec: spec, epoch: pass.Epoch, isNeeded: spec.Shard.MayHideCommits()}
+	if !clearance.Unproved {
+		s.confirmation = confirmation{spec: spec, epoch: clearance.Epoch, isNeeded: spec.Shard.MayHideCommits()}
 	}
 }
 

@@ -36,7 +36,7 @@ type Planner struct {
 	Session *client.State
 	Recent  *Recent
 	Plan    *Plan
-	// Listens says that the client has channels, and resets that package reset has something to do for it.
+	// Listens says that the client has channels, and Resets that package reset has something to do for it.
 	Listens, Resets bool
 }
 

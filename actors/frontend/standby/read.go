@@ -22,7 +22,7 @@ type Read struct {
 	// IsTransaction says that the lease is for a READ ONLY transaction, and not for one statement. transaction is then the plan's.
 	IsTransaction bool
 	transaction   *readOnlyTransaction
-	// isRedirected is set if the checkout was meant for the primary. With onlyPrepares the standby must run nothing, and with tendsSession
+	// isRedirected is set if the checkout was meant for the primary. With OnlyPrepares the standby must run nothing, and with tendsSession
 	// it runs a driver's ping or reset (outage.go).
 	isRedirected, OnlyPrepares, tendsSession bool
 
@@ -39,7 +39,7 @@ type Read struct {
 	mayHaveSentShow bool
 
 	// provedUpTo is the Lease.BytesSent up to which the client's bytes had arrived when the barrier was last asked, and so need no further
-	// proof. awaitsBarrier is set until the barrier has answered (admit.go).
+	// proof. AwaitsBarrier is set until the barrier has answered (admit.go).
 	provedUpTo    int
 	AwaitsBarrier bool
 }
@@ -53,13 +53,13 @@ func (s *Read) Join(l *relay.Lease, p *Planner, checkout *lane.Checkout) *Read {
 	s.tendsSession, s.HasSentSet = read.tendsSession, read.tendsSession
 	s.recent.readersBeside = checkout.Beside
 	s.Journal.KeepAtLeast(maxStandbyRequest)
-	s.expectConfirmations(checkout.Pass)
+	s.expectConfirmations(checkout.Clearance)
 	l.Join(s)
 	return s
 }
 
 // WhyUnfit says why the lease's connection must not serve the read, and is 0 if it may.
-func (s *Read) WhyUnfit(pass *catchup.Pass) reads.Reason {
+func (s *Read) WhyUnfit(clearance *catchup.Clearance) reads.Reason {
 	b := s.Backend
 	// The settings that a new client begins with are for the primary to say, so the standby must agree with its greeting.
 	if greeting := s.Session.Greeting; greeting != nil && !lagsWithoutPrimary(s.Client) {
@@ -72,7 +72,7 @@ func (s *Read) WhyUnfit(pass *catchup.Pass) reads.Reason {
 	if b.Login().Triggered.Pins {
 		return reads.Pinned
 	}
-	isRepeatableByDefault := pass.RepeatableRead || b.Login().Origin.RepeatableRead
+	isRepeatableByDefault := clearance.RepeatableRead || b.Login().Origin.RepeatableRead
 	if s.IsTransaction && isRepeatableByDefault && !s.transaction.acceptsRepeatableDefault() {
 		return reads.RepeatableRead
 	}
@@ -84,7 +84,11 @@ func (s *Read) IsJudged() bool { return s.IsTransaction && s.transaction.isJudge
 
 // LeavesNoState reports whether a standby has run only statements that the catalog has found to leave nothing in a session. s may be nil.
 func (s *Read) LeavesNoState() bool {
-	return s != nil && (!s.IsTransaction && !s.tendsSession || s.IsJudged())
+	if s == nil {
+		return false
+	}
+	isSingleRead := !s.IsTransaction && !s.tendsSession
+	return isSingleRead || s.IsJudged()
 }
 
 // Answered implements Feature.
@@ -150,7 +154,7 @@ func (s *Read) RollBackSession() {
 
 // MovedTransaction is such a transaction between the two servers.
 type MovedTransaction struct {
-	// Setup has the requests that rebuild it, and status is the transaction status that they must lead to.
+	// Setup has the requests that rebuild it, and Status is the transaction status that they must lead to.
 	Setup       []byte
 	Status      byte
 	HasSettings bool

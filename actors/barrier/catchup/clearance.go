@@ -6,8 +6,8 @@ import (
 	"fencepost/internal/role"
 )
 
-// Pass says which standbys may serve one read. The zero value admits none.
-type Pass struct {
+// Clearance says which standbys may serve one read. The zero value admits none.
+type Clearance struct {
 	// Unproved: any may, whatever it lacks. The other fields are empty.
 	Unproved bool
 	// Primary has placed the read, under a view of this Epoch, in answer to a question of that time.
@@ -21,8 +21,8 @@ type Pass struct {
 	RepeatableRead bool
 }
 
-// Unproved is the pass of a read that may lag.
-var Unproved = Pass{Unproved: true}
+// Unproved is the clearance of a read that may lag.
+var Unproved = Clearance{Unproved: true}
 
 // Standby is one that has reached a position.
 type Standby struct {
@@ -32,7 +32,7 @@ type Standby struct {
 }
 
 // At is the standby of a host; nil if that has not reached the position.
-func (p *Pass) At(host string) *Standby {
+func (p *Clearance) At(host string) *Standby {
 	for i := range p.Standbys {
 		if p.Standbys[i].Host == host {
 			return &p.Standbys[i]
@@ -56,7 +56,7 @@ const (
 //
 // A standby that restarts goes back in the WAL, also after the crash of one process, which leaves its start time as it was. But no connection
 // outlives that. So a position holds for the connections that were open when it was asked for, and a later one must have shown it itself.
-func (p *Pass) Admits(host string, login *role.Proof) Admission {
+func (p *Clearance) Admits(host string, login *role.Proof) Admission {
 	switch s := p.At(host); {
 	case login == nil || !login.InRecovery:
 		return Unknown
@@ -77,6 +77,6 @@ func (p *Pass) Admits(host string, login *role.Proof) Admission {
 
 // Holds reports whether the server that has placed the read is the primary still, by the rule for a write's proof. doubted is when the shard's
 // doubt rose; zero: it has none.
-func (p *Pass) Holds(primary string, epoch uint64, doubted time.Time) bool {
+func (p *Clearance) Holds(primary string, epoch uint64, doubted time.Time) bool {
 	return p.Unproved || primary != "" && primary == p.Primary && epoch == p.Epoch && p.Asked.After(doubted)
 }
