@@ -42,6 +42,7 @@ func (s *Redirection) redirect(r *relay.Pass, m request.Message) {
 		return
 	}
 	if m.IsLong() {
+		s.noteLong(r, m)
 		return
 	}
 	if !m.IsWhole() {
@@ -50,6 +51,16 @@ func (s *Redirection) redirect(r *relay.Pass, m request.Message) {
 	}
 	if rewritten := s.rewrite(r, m); rewritten != nil {
 		r.Replace(m, rewritten)
+	}
+}
+
+// noteLong takes a message that is too long to be read. It is not rewritten, but may take the place of the unnamed statement.
+func (s *Redirection) noteLong(r *relay.Pass, m request.Message) {
+	switch {
+	case m.Type == wire.MsgQuery:
+		delete(s.statements, "")
+	case m.IsUnnamedParse():
+		s.redefine(r, "", nil)
 	}
 }
 

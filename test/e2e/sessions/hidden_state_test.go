@@ -1,7 +1,10 @@
 package sessions
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	. "fencepost/test/e2e"
 )
@@ -107,4 +110,27 @@ func TestPlainIndexKeepsTheCatalog(t *testing.T) {
 	locker.Does(t, "BEGIN", "LOCK pg_foreign_data_wrapper") // A catalog that is outdated cannot be read again.
 	a.Does(t, "CREATE TEMP TABLE t (a int)", "CREATE INDEX ON t (a)", "ALTER TABLE t ADD PRIMARY KEY (a)", "DROP TABLE t")
 	Same(t, "the catalog is known", l.CatalogIs("known"), true)
+}
+
+// A statement that is too long to be read is no RESET, even if the unnamed statement before it was one.
+func TestLongStatementReplacesAReset(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18")
+	direct := MustLogin(t, l.Direct(), "options", "-c work_mem=2MB")
+	through := MustLogin(t, l.Transaction(), "options", "-c work_mem=2MB")
+	long := strings.Repeat(" ", 300<<10) + "SELECT current_setting('work_mem')"
+	for _, request := range [][]pgproto3.FrontendMessage{
+		Script(Query("SET work_mem = '3MB'")),
+		Script(Parse("", "RESET work_mem"), Sync),
+		Script(Run(long), Sync),
+		Script(Parse("", "RESET work_mem"), Run(long), Sync),
+		Script(Parse("", "RESET work_mem"), Sync),
+		Script(Query(long)),
+		Script(Bind("", ""), Execute("", 0), Sync),
+		Script(Query("SHOW work_mem")),
+	} {
+		want, err := direct.Exchange(1, request...)
+		Must(t, err)
+		through.Says(t, want, request...)
+	}
 }
