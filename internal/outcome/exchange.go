@@ -190,10 +190,15 @@ func (x *Exchange) Take(m wire.Message) (toServer []byte) {
 // not for the client.
 func (x *Exchange) Spill(m wire.Message) bool {
 	x.isHolding = false
-	if m.Type == wire.MsgParameterStatus || x.step == finishing && !x.form.isAutocommitQuery() {
+	if m.Type == wire.MsgParameterStatus || x.runsClientsEnding() {
 		x.closeEnding()
 	}
 	return len(x.answers) >= len(m.Whole) && slices.Equal(x.answers[len(x.answers)-len(m.Whole):], m.Whole)
+}
+
+// runsClientsEnding reports whether the server answers the client's own COMMIT or Sync. Those answers keep their order.
+func (x *Exchange) runsClientsEnding() bool {
+	return x.step == finishing && !x.form.isAutocommitQuery()
 }
 
 // replaceReport keeps a ParameterStatus in place of an earlier one of the same setting. Our BEGIN makes the server report the values
@@ -339,7 +344,7 @@ func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
 	if x.step == receipting {
 		x.problem = ReceiptFailed
 	}
-	if x.form.answersQuery() && x.step != running { // a statement of a Query has either a tag or an error
+	if x.form.answersQuery() && x.step != running && !x.runsClientsEnding() { // a statement of a Query has either a tag or an error
 		x.ending = slices.Delete(x.ending, 0, x.tagLen)
 		x.tagLen = 0
 	} else {
