@@ -143,7 +143,7 @@ func alternatives(rec *record, how explanation, found findings) (all []explanati
 	// A request that raced with its client's close may have run, and as if prepared later. Neither change helps alone.
 	for _, e := range found.events {
 		if e.kind == cancelledAtClose && !how.reversed[e] {
-			all = append(all, how.withLateRun(rec, e))
+			all = append(all, how.withLateRun(rec, e, reading{step: now}), how.withLateRun(rec, e, reading{step: now, anew: true}))
 		}
 	}
 	// An event may have happened at another step than the record suggests. Moving it takes two changes at once.
@@ -174,14 +174,14 @@ func (how explanation) withMovedRow(rec *record, found findings) (all []explanat
 	return all
 }
 
-// withLateRun is how, except that the request of an event was not cancelled, and its Binds ran as if just prepared.
-func (how explanation) withLateRun(rec *record, cancel event) explanation {
+// withLateRun is how, except that the request of an event was not cancelled, and its Binds had this reading.
+func (how explanation) withLateRun(rec *record, cancel event, late reading) explanation {
 	how.reversed = maps.Clone(how.reversed)
 	how.reversed[cancel] = true
 	how.readings = maps.Clone(how.readings)
 	for i, m := range rec.Steps[cancel.step].Messages {
 		if m.Kind == bind {
-			how.readings[place{step: cancel.step, message: i}] = reading{step: now}
+			how.readings[place{step: cancel.step, message: i}] = late
 		}
 	}
 	return how
