@@ -1,5 +1,7 @@
 package sqltext
 
+import "slices"
+
 // Read returns the facts of a text, which a zero byte ends if it has one. names may be nil. It allocates only for a Report.
 func Read(text []byte, names Mentions) Facts { return read(text, names, nil) }
 
@@ -39,6 +41,12 @@ func ReadPrepared(text []byte, names Mentions) Facts {
 // ReadLong is ReadPrepared for a text above MaxRead. It takes long, and spares ReadCourse another pass over the text.
 func ReadLong(text []byte) Facts {
 	f := ReadPrepared(text, nil)
+	var search SetSearch
+	if search.Add(text); len(search.Custom) > 0 && f.Session != nil {
+		report := *f.Session
+		report.Names = slices.Concat(report.Names, search.Custom)
+		f.Session = &report
+	}
 	course := ReadCourse(text, f)
 	if course.Locks || course.Shares || course.Primary {
 		f.Traits |= NeedsPrimary

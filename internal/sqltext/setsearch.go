@@ -10,12 +10,16 @@ var transientSets = []string{"local", "transaction", "constraints"}
 type SetSearch struct {
 	// Found is also set if it is not certain where a string ends.
 	Found bool
+	// Custom are the custom settings that calls of set_config name. No query could list them afterwards.
+	Custom []string
 
-	within   enclosure
-	position statementPosition
+	// followsSetConfig is set from that word to the end of the next word or string.
+	followsSetConfig bool
+	within           enclosure
+	position         statementPosition
 	// last is the byte before the present one, or 0 if that cannot begin a pair such as /*.
 	last byte
-	// word is the beginning of the present word in lower case, or the tag of a dollar quote.
+	// word is the beginning of the present word in lower case, the tag of a dollar quote, or the string that follows set_config.
 	word []byte
 	// depth is that of nested comments, and matched is how much of the closing tag has passed.
 	depth, matched int
@@ -96,6 +100,7 @@ func (s *SetSearch) endWord(next byte) {
 	position, word := s.position, s.word
 	s.position = inStatement
 	s.word = s.word[:0]
+	s.followsSetConfig = string(word) == "set_config"
 	switch {
 	case position == afterSet:
 		s.Found = next == '.' || !slices.Contains(transientSets, string(word))
@@ -110,6 +115,9 @@ func (s *SetSearch) endWord(next byte) {
 func (s *SetSearch) enclosed(last, c byte) {
 	switch s.within {
 	case inString:
+		if s.followsSetConfig {
+			s.settingName(c)
+		}
 		if c == '\'' {
 			s.within = inCode
 			s.Found = last == '\\' // Settings and the encoding say whether that escapes the quote.
@@ -129,6 +137,20 @@ func (s *SetSearch) enclosed(last, c byte) {
 	case inDollarQuote:
 		s.dollarQuote(c)
 	}
+}
+
+// settingName takes the next byte of set_config's first argument, or its closing quote.
+func (s *SetSearch) settingName(c byte) {
+	const longest = 4 * MaxName
+	if c != '\'' && len(s.word) < longest {
+		s.word = append(s.word, fold(c))
+		return
+	}
+	if c == '\'' && slices.Contains(s.word, '.') {
+		s.Custom = Note(s.Custom, string(s.word))
+	}
+	s.word = s.word[:0]
+	s.followsSetConfig = false
 }
 
 func (s *SetSearch) blockComment(last, c byte) {

@@ -1,6 +1,9 @@
 package sqltext
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestSetSearch(t *testing.T) {
 	for want, texts := range map[bool][]string{
@@ -20,5 +23,17 @@ func TestSetSearch(t *testing.T) {
 				t.Errorf("%q: found %t", sql, search.Found)
 			}
 		}
+	}
+}
+
+func TestSetSearchFindsCustomSettings(t *testing.T) {
+	const sql = `SELECT pg_catalog.set_config('App.A', 'x.y', false), set_config ( /* c */ 'work_mem', '1.5MB', false), set_config(n, 'v.w', true),
+		'set_config(''in.string'')'; SELECT SET_CONFIG('app.b', '', false)`
+	var search SetSearch
+	for _, c := range []byte(sql) {
+		search.Add([]byte{c})
+	}
+	if want := []string{"app.a", "app.b"}; !slices.Equal(search.Custom, want) {
+		t.Errorf("found %q, want %q", search.Custom, want)
 	}
 }

@@ -122,6 +122,8 @@ func (c *Changes) BeginLongQuery() { c.longQuery = sqltext.SetSearch{} }
 // AddToLongQuery takes such a piece before it is sent.
 func (c *Changes) AddToLongQuery(piece []byte) {
 	c.longQuery.Add(piece)
+	c.Add(&sqltext.Report{Names: c.longQuery.Custom}, func(string) bool { return false })
+	c.longQuery.Custom = nil
 	if c.longQuery.Found {
 		c.does |= sqltext.SetsUnread
 	}

@@ -37,3 +37,22 @@ func TestSetBesideALongText(t *testing.T) {
 		client.Terminate()
 	}
 }
+
+func TestSetConfigInALongText(t *testing.T) {
+	t.Parallel()
+	_, a, b := newSharedConnection(t, "")
+	setting := func(value string) string {
+		return strings.Repeat(" ", 300<<10) + "SELECT set_config('app.tenant', '" + value + "', false)"
+	}
+	for value, request := range map[string][]pgproto3.FrontendMessage{
+		"query":   Script(Query(setting("query"))),
+		"unnamed": Script(Run(setting("unnamed")), Sync),
+		"named":   Script(Parse("s", setting("named")), Bind("", "s"), Execute("", 0), Sync),
+	} {
+		a.Does(t, "RESET ALL")
+		_, err := a.Exchange(1, request...)
+		Must(t, err)
+		b.Asks(t, "SELECT coalesce(current_setting('app.tenant', true), '') = ''", "t")
+		a.Asks(t, "SHOW app.tenant", value)
+	}
+}
