@@ -115,7 +115,7 @@ func (g *choiceBuilder) operator(r row) {
 		}
 	}
 	g.uses(n, aFunction, r.oid(3))
-	g.uses(n, aFunction, g.b.scripted(slices.DeleteFunc(r.oids(5), func(oid uint32) bool { return oid < firstUserOID }))...)
+	g.uses(n, aFunction, g.b.estimators(r)...)
 	g.uses(n, anOperator, r.oids(4)...)
 }
 

@@ -39,7 +39,7 @@ func (b *builder) row(r row, body *body) {
 		if f := b.functions[r.oid(3)]; f == nil || f.language != "c" || f.volatile { // else one || of an extension's would make all pay
 			b.calls(n, "operator "+r.text(2), r.oid(3))
 		}
-		b.calls(n, "operator "+r.text(2), b.scripted(r.oids(5))...)
+		b.calls(n, "operator "+r.text(2), b.estimators(r)...)
 		b.operators[o.oid] = r.oid(3)
 		b.uses(n, anOperator, read, r.oids(4)...) // the planner may take the commutator or negator
 	case rowAggregate:
@@ -118,6 +118,12 @@ func (b *builder) calls(from node, name string, oids ...uint32) {
 // its volatility; to take that for Opaque would make every statement of the database pay.
 func (b *builder) scripted(oids []uint32) []uint32 {
 	return slices.DeleteFunc(oids, func(oid uint32) bool { f := b.functions[oid]; return f != nil && f.language == "c" || f.known() })
+}
+
+// estimators are the users' functions with which the planner estimates an operator's selectivity. The built-in ones are STABLE because
+// they read statistics, but give no value to a plan.
+func (b *builder) estimators(operator row) []uint32 {
+	return b.scripted(slices.DeleteFunc(operator.oids(5), func(oid uint32) bool { return oid < firstUserOID }))
 }
 
 func (b *builder) function(r row) {

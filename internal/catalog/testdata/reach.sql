@@ -305,3 +305,12 @@ SELECT k('') --> replaceable,sets_local,sets_computed
 -- from 18: a virtual column can have built-in functions alone, which are immutable
 CREATE TABLE t (a int, b int GENERATED ALWAYS AS (abs(a)) VIRTUAL);
 SELECT * FROM t -->
+
+-- The operators of an extension, and the words that imply them.
+CREATE EXTENSION hstore;
+CREATE FUNCTION sign_of(n int) RETURNS int IMMUTABLE LANGUAGE sql AS $$SELECT CASE WHEN n > 0 THEN 1 ELSE 0 END$$;
+CREATE FUNCTION sign_in(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN CASE n WHEN 0 THEN 0 ELSE 1 END; END$$;
+CREATE FUNCTION is_one(n int) RETURNS bool IMMUTABLE LANGUAGE sql AS $$SELECT n = 1 OR n IN (2, 3) OR nullif(n, 4) IS NULL$$;
+SELECT sign_of(1) --> replaceable
+SELECT sign_in(1) --> replaceable
+SELECT is_one(1) --> replaceable
