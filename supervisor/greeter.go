@@ -16,7 +16,7 @@ import (
 // (health checks, scanners, half-open sockets) ends here.
 type greeter struct {
 	l         *listener
-	conn      eventloop.Conn
+	conn      *eventloop.Conn
 	timer     eventloop.Timer
 	guest     shared.Guest
 	turnOut   func() // close
@@ -106,7 +106,7 @@ func (g *greeter) forget() {
 }
 
 // OnData implements eventloop.Handler.
-func (g *greeter) OnData(c eventloop.Conn, b []byte) {
+func (g *greeter) OnData(c *eventloop.Conn, b []byte) {
 	if g.cancelled {
 		return
 	}
@@ -281,7 +281,7 @@ func (g *greeter) refuse(e *pgerr.Error) {
 }
 
 // OnDrained implements eventloop.Handler.
-func (g *greeter) OnDrained(eventloop.Conn) {}
+func (g *greeter) OnDrained(*eventloop.Conn) {}
 
 // OnClosed implements eventloop.Handler. A canceller that closes at once has still asked.
-func (g *greeter) OnClosed(eventloop.Conn, error) { g.close() }
+func (g *greeter) OnClosed(*eventloop.Conn, error) { g.close() }

@@ -18,6 +18,9 @@ var deallocated = conversation.Whole(wire.AppendCommandComplete(nil, "DEALLOCATE
 // note takes the next answer, and may replace it by the one that a client would have got on a connection of its own.
 func (b *Backend) note(a *conversation.Answer, seen *Seen) (isForHolder bool, err error) {
 	b.conversation.Passed(a)
+	if a.Type == wire.MsgReadyForQuery { // Such a message is too short to come in pieces.
+		return true, b.readyForQuery(a.Bytes[wire.HeaderSize:], seen)
+	}
 	next := b.conversation.Next()
 	switch {
 	case wire.IsRow(a.Type):
@@ -42,8 +45,7 @@ func (b *Backend) note(a *conversation.Answer, seen *Seen) (isForHolder bool, er
 
 // hasNews is set for the types of answers that are not simply the success of the next message.
 var hasNews = [256]bool{
-	wire.MsgReadyForQuery: true, wire.MsgParameterStatus: true, wire.MsgNoticeResponse: true, wire.MsgNotificationResponse: true,
-	wire.MsgErrorResponse: true,
+	wire.MsgParameterStatus: true, wire.MsgNoticeResponse: true, wire.MsgNotificationResponse: true, wire.MsgErrorResponse: true,
 }
 
 // noteNews takes such an answer. owner is that of the next message.
@@ -52,8 +54,6 @@ func (b *Backend) noteNews(a *conversation.Answer, owner conversation.Owner, see
 		return false, fmt.Errorf("%w: a very long answer to a message of Fencepost's own", errDesync)
 	}
 	switch a.Type {
-	case wire.MsgReadyForQuery:
-		return true, b.readyForQuery(a.Body(), seen)
 	case wire.MsgParameterStatus:
 		b.parameterStatus(a.Body(), seen)
 		return !b.prelude.mutesReports && !b.revealsStandby(a.Body()), nil

@@ -30,6 +30,7 @@ import (
 	"fencepost/actors/backend/prepared"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -53,6 +54,7 @@ type Backend struct {
 	owner  any // the lane's record
 	deps   *Deps
 	loop   eventloop.Loop
+	clock  *eventloop.Clock
 	lane   *actor.PID
 	target Target
 	epoch  uint64
@@ -63,14 +65,14 @@ type Backend struct {
 	// dial sets stopDial and dialledAt. The others are there once the login has succeeded.
 	stopDial  context.CancelFunc
 	dialledAt time.Time
-	opened    time.Time
+	opened    mono.Time
 	login     *Login
 	addr      net.Addr // where cancels go
-	conn      eventloop.Conn
+	conn      *eventloop.Conn
 
 	// Every method that ends a phase sets the next one. gone is the last.
 	phase     phase
-	idleSince time.Time // set whenever the phase becomes idle
+	idleSince mono.Time // set whenever the phase becomes idle
 	fence     *fence    // nil unless fencing
 	clean     cleanup   // zero unless cleaning
 
@@ -121,8 +123,8 @@ type Backend struct {
 
 // New makes the actor. The lane spawns it on loop with mailbox mb. It begins to dial when it is started.
 func New(id uint64, deps *Deps, loop eventloop.Loop, mb *eventloop.Mailbox, lane *actor.PID, owner any, target Target, epoch uint64) *Backend {
-	b := &Backend{id: id, leases: deps.Leases(), owner: owner, deps: deps, loop: loop, mb: mb, lane: lane, target: target, epoch: epoch}
-	b.verifiedAt = loop.Now() // The server checks the login after this moment.
+	b := &Backend{id: id, leases: deps.Leases(), owner: owner, deps: deps, loop: loop, clock: loop.Clock(), mb: mb, lane: lane, target: target, epoch: epoch}
+	b.verifiedAt = loop.Clock().Now() // The server checks the login after this moment.
 	b.bindTimers()
 	return b
 }
@@ -182,12 +184,12 @@ func (b *Backend) Usable() (idleFor time.Duration, ok bool) {
 	if !b.Resting() || !b.leases.MayBeHandedOn() {
 		return 0, false
 	}
-	idleFor = b.loop.Now().Sub(b.idleSince)
+	idleFor = b.clock.Now().Sub(b.idleSince)
 	return idleFor, idleFor < peekAfter || b.conn.Quiet()
 }
 
 // IdleSince is when an idle backend was opened, came back from its holder, or answered a query of Fencepost's.
-func (b *Backend) IdleSince() time.Time { return b.idleSince }
+func (b *Backend) IdleSince() mono.Time { return b.idleSince }
 
 // becomeIdle ends the last holding for good, so that the connection can be granted again.
 func (b *Backend) becomeIdle() {

@@ -180,7 +180,7 @@ func (n Names) Renewed(t Told, to Beginning, keeps func(name string) bool) Told 
 
 // MayHaveRunStickyCode reports whether b's clients may have run code whose effect no reset removes, before the catalog showed that code.
 func (b *Backend) MayHaveRunStickyCode(w *watch.Watch) bool {
-	return b.lastClient != 0 && b.opened.Before(w.StickySince())
+	return b.lastClient != 0 && b.opened < w.StickySince()
 }
 
 // Outmoded reports whether a look at the catalog has shown that a login would begin in another way than b did.

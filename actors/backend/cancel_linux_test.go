@@ -43,9 +43,9 @@ func (w witness) Cancel(backend.CancelTarget, wire.CancelKey, time.Duration) bac
 
 type onData func()
 
-func (f onData) OnData(eventloop.Conn, []byte) { f() }
-func (onData) OnDrained(eventloop.Conn)        {}
-func (onData) OnClosed(eventloop.Conn, error)  {}
+func (f onData) OnData(*eventloop.Conn, []byte) { f() }
+func (onData) OnDrained(*eventloop.Conn)        {}
+func (onData) OnClosed(*eventloop.Conn, error)  {}
 
 // A query and its cancel arrive in one batch, which lasts until the cancel has reached the server.
 func TestCancelStaysBehindItsQuery(t *testing.T) {

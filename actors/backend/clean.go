@@ -196,7 +196,7 @@ func (b *Backend) cleanNext() {
 		b.noteReset(b.clean.reset)
 		b.clean, b.needsReset, b.listens = cleanup{}, false, false
 		b.becomeIdle()
-		b.idleSince = b.loop.Now()
+		b.idleSince = b.clock.Now()
 		b.send(&Cleaned{Backend: b})
 	}
 }

@@ -52,7 +52,7 @@ func (b *Backend) dialled(login *Login, err error) {
 		return
 	}
 	b.phase = idle
-	b.opened = b.loop.Now()
+	b.opened = b.clock.Now()
 	b.idleSince = b.opened
 	b.send(&Opened{Backend: b, Epoch: b.epoch})
 }

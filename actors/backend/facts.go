@@ -64,7 +64,7 @@ func (b *Backend) Shadowed() bool { return b.shadowed }
 func (b *Backend) Epoch() uint64 { return b.epoch }
 
 // OpenedAt is when the login finished.
-func (b *Backend) OpenedAt() time.Time { return b.opened }
+func (b *Backend) OpenedAt() time.Time { return b.opened.Time() }
 
 // Addrs are the server's and our address of the connection.
 func (b *Backend) Addrs() (remote, local netip.AddrPort) {

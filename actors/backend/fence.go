@@ -103,7 +103,7 @@ func (b *Backend) fenceDone() {
 	if f.rows == 0 && !f.check {
 		f.fail(errNotOneRow)
 	}
-	b.fence, b.phase, b.idleSince = nil, idle, b.loop.Now()
+	b.fence, b.phase, b.idleSince = nil, idle, b.clock.Now()
 	confirmsProof := f.proof != nil && b.proof != nil
 	if f.brief && f.err == nil && !confirmsProof {
 		b.startFence(&Fence{ID: f.id}) // something has changed: the whole query says what

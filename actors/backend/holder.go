@@ -92,7 +92,8 @@ type Unanswered struct {
 // Serve makes h the holder. Only the one to whom the lane has granted the backend may call it. client is nil if h serves no client.
 func (b *Backend) Serve(h Holder, client Client) {
 	b.phase = held
-	b.holding = holding{holder: h, client: client}
+	b.holding = holding{} // in place: a literal with fields would be built elsewhere and copied
+	b.holding.holder, b.holding.client = h, client
 	if b.Unelected() {
 		b.holding.rules = electionRule
 	}
@@ -125,7 +126,7 @@ func (b *Backend) Release(leftovers Leftovers) {
 		if b.conversation.Idle() && b.conversation.AtBoundary() && b.lastCode == "" {
 			b.becomeIdle()
 		}
-		b.idleSince = b.loop.Now()
+		b.idleSince = b.clock.Now()
 	}
 	if b.conn != nil {
 		b.conn.Resume()

@@ -3,12 +3,12 @@ package backend
 import (
 	"context"
 	"errors"
-	"time"
 	"unique"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 )
 
@@ -49,10 +49,10 @@ func readOrigin(ctx context.Context, c *pgconn.PgConn) (catalog.Login, error) {
 func (b *Backend) Identity() Identity { return b.began.Identity }
 
 // RoleCheckedAt is a time no later than the server's last check that the login user may take the session's role.
-func (b *Backend) RoleCheckedAt() time.Time { return b.roleCheckedAt }
+func (b *Backend) RoleCheckedAt() mono.Time { return b.roleCheckedAt }
 
 // DoubtRole has the session's role taken again before it serves a client.
 func (b *Backend) DoubtRole() {
 	b.settings = b.settings.WithDoubtedRole()
-	b.roleCheckedAt = b.loop.Now()
+	b.roleCheckedAt = b.clock.Now()
 }

@@ -44,7 +44,7 @@ func (b *Backend) endOrphan() {
 	}
 	cannotCommit := b.IsExchanging() && !b.Exchange().MayCommit()
 	process := outcome.Orphan{Server: server, PID: b.login.PID, MayCommit: !cannotCommit}
-	b.deps.Orphans.add(b.SameServer("fencepost terminate"), orphan{process, b.opened, time.Now().Add(orphanPatience)})
+	b.deps.Orphans.add(b.SameServer("fencepost terminate"), orphan{process, b.opened.Time(), time.Now().Add(orphanPatience)})
 }
 
 // add does not block.

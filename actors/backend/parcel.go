@@ -54,14 +54,15 @@ type Home struct {
 }
 
 // Open puts the connection on its new loop, where it may be granted at once. After an error it is closed.
-func (p *Parcel) Open(h Home, now time.Time) (err error) {
+func (p *Parcel) Open(h Home) (err error) {
 	b := p.Backend
 	b.system, b.loop, b.mb, b.lane, b.self, b.owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
+	b.clock = h.Loop.Clock()
 	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
 	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
 	b.bindTimers()
 	b.target.HostState = h.Target.HostState
-	if earlier := now.Add(-peekAfter); b.idleSince.After(earlier) {
+	if earlier := b.clock.Now().Add(-peekAfter); b.idleSince > earlier {
 		b.idleSince = earlier // no loop has watched the socket, so Usable peeks
 	}
 	b.conn, err = h.Loop.Adopt(p.socket, b, h.Mailbox)

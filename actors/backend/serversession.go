@@ -2,8 +2,8 @@ package backend
 
 import (
 	"strings"
-	"time"
 
+	"fencepost/internal/mono"
 	"fencepost/internal/state"
 	"fencepost/internal/wire"
 )
@@ -22,9 +22,9 @@ type serverSession struct {
 	// logins get, and this connection is then replaced, so that a new client sees what it would see on a connection of its own.
 	began Beginning
 	// verifiedAt is when a new login was last known to get the same settings.
-	verifiedAt time.Time
+	verifiedAt mono.Time
 	// roleCheckedAt is explained at RoleCheckedAt.
-	roleCheckedAt time.Time
+	roleCheckedAt mono.Time
 	// verifiedWith is the catalog's text of the role's and the database's settings that last agreed with began, or nil before that.
 	verifiedWith *string
 
@@ -101,10 +101,10 @@ func (b *Backend) NoteSettings(settings state.Settings, removed Residue) {
 func (b *Backend) NoteRemoved(removed Residue) { b.foreignResidue &^= removed }
 
 // VerifiedAt is when a new login was last known to begin as this session did.
-func (b *Backend) VerifiedAt() time.Time { return b.verifiedAt }
+func (b *Backend) VerifiedAt() mono.Time { return b.verifiedAt }
 
 // NoteVerified sets VerifiedAt to the time at which a successful check was sent.
-func (b *Backend) NoteVerified(sent time.Time) { b.verifiedAt = sent }
+func (b *Backend) NoteVerified(sent mono.Time) { b.verifiedAt = sent }
 
 // LastClient is the client that ChangeClient has named last.
 func (b *Backend) LastClient() uint64 { return b.lastClient }

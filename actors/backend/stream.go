@@ -28,7 +28,7 @@ const (
 )
 
 // OnData implements eventloop.Handler.
-func (b *Backend) OnData(_ eventloop.Conn, chunk []byte) {
+func (b *Backend) OnData(_ *eventloop.Conn, chunk []byte) {
 	if b.hasAbandonedExchange() {
 		return
 	}
@@ -59,14 +59,14 @@ func spare(answers conversation.Answers, chunk []byte) conversation.Answers {
 }
 
 // OnDrained implements eventloop.Handler.
-func (b *Backend) OnDrained(eventloop.Conn) {
+func (b *Backend) OnDrained(*eventloop.Conn) {
 	if b.phase == held {
 		b.holding.holder.ServerDrained()
 	}
 }
 
 // OnClosed implements eventloop.Handler.
-func (b *Backend) OnClosed(_ eventloop.Conn, err error) {
+func (b *Backend) OnClosed(_ *eventloop.Conn, err error) {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("server closed the connection")
 	}
@@ -99,6 +99,15 @@ func (b *Backend) deliver(answers conversation.Answers, n int) (noted int) {
 	wasInPrelude := b.InPrelude()
 	kept := 0
 	for ; noted < n && !seen.endsPart; noted++ {
+		if b.phase == held && kept == noted {
+			plain, hasRows := b.conversation.ReceivedPlain(answers[noted:n])
+			seen.Rows = seen.Rows || hasRows
+			noted += plain
+			kept += plain
+			if noted == n {
+				break
+			}
+		}
 		a := &answers[noted]
 		if b.isOwnNotification(a) && noted > 0 {
 			break

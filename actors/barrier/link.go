@@ -50,7 +50,7 @@ type link struct {
 	stopDial context.CancelFunc // nil unless a login is under way
 	dials    uint64
 
-	conn     eventloop.Conn // nil: there is none
+	conn     *eventloop.Conn // nil: there is none
 	login    *backend.Login
 	borrowed bool
 
@@ -176,7 +176,7 @@ func (l *link) adopt(login *backend.Login) error {
 }
 
 // OnData implements eventloop.Handler.
-func (l *link) OnData(c eventloop.Conn, p []byte) {
+func (l *link) OnData(c *eventloop.Conn, p []byte) {
 	for len(p) >= wire.HeaderSize && l.conn == c {
 		n := 1 + int(binary.BigEndian.Uint32(p[1:]))
 		if n < wire.HeaderSize || n > maxMessage {
@@ -241,10 +241,10 @@ func (l *link) take(typ byte, body []byte) (err error) {
 }
 
 // OnDrained implements eventloop.Handler.
-func (*link) OnDrained(eventloop.Conn) {}
+func (*link) OnDrained(*eventloop.Conn) {}
 
 // OnClosed implements eventloop.Handler.
-func (l *link) OnClosed(_ eventloop.Conn, err error) { l.lost(err) }
+func (l *link) OnClosed(_ *eventloop.Conn, err error) { l.lost(err) }
 
 // lost is fail outside of a step.
 func (l *link) lost(err error) {

@@ -61,7 +61,7 @@ func (c *Channels) Receive(ctx actor.Context) {
 		c.convert(m)
 	case *lane.Attached:
 		if l := c.answered(m.Req); l != nil {
-			l.lane = m.Lane
+			l.lane = m.Lane.PID
 			l.checkout()
 		}
 	case *lane.AttachRefused:

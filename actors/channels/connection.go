@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/conversation"
+	"fencepost/internal/mono"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -40,7 +41,7 @@ func (l *listener) deadline() time.Time {
 func (l *listener) checkout() {
 	c := l.channels
 	l.asked = &lane.Checkout{From: c.self, Target: lane.ReadWrite}
-	l.asked.Req, l.asked.Enqueued, l.asked.Deadline = c.next(l), c.Loop.Now(), l.deadline()
+	l.asked.Req, l.asked.Enqueued, l.asked.Deadline = c.next(l), c.Loop.Clock().Now(), mono.Of(l.deadline())
 	c.root.Send(l.lane, l.asked)
 }
 

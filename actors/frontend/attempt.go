@@ -94,13 +94,13 @@ func (f *Frontend) retry(why retryReason, condition pool.Condition) {
 	case keepTurn:
 		f.endLease()
 		f.enter(phase.Waiting)
-		f.Root.Send(f.lane, &lane.Spoiled{Backend: l.Backend, Checkout: &f.attempt.Checkout})
+		f.lane.Send(f.Root, &lane.Spoiled{Backend: l.Backend, Checkout: &f.attempt.Checkout})
 	case queueAgain:
 		f.giveBack(condition)
 		f.checkOut(f.attempt.Deadline)
 	case queueAnew:
 		f.giveBack(condition)
-		f.checkOut(f.Route.WaitUntil(f.Loop.Now()))
+		f.checkOut(f.Route.WaitUntil(f.Now()))
 	case moveTransaction:
 		f.beginMove(condition, wasCancelled)
 	case sameConnection:

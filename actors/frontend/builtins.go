@@ -28,7 +28,7 @@ func (f *Frontend) builtinsOfTransaction() *replay.Builtins {
 	if l.InTransaction() {
 		builtins.Outcome = replay.RolledBack
 	}
-	if known := l.CatalogWatch().Known(f.TimeOf(f.txBegan)); known != nil {
+	if known := l.CatalogWatch().Known(f.txBegan); known != nil {
 		builtins.AreUnique = !known.HasAnyOf(builtins.Names)
 	}
 	return builtins
@@ -81,9 +81,9 @@ func (f *Frontend) checkNamesWithoutPrimary() {
 	f.req++
 	c.Req = f.req
 	c.Target = lane.Any
-	c.Enqueued = f.Loop.Now()
+	c.Enqueued = f.Now()
 	c.Deadline = c.Enqueued.Add(lastChance)
-	f.Root.Send(f.lane, &c.Checkout)
+	f.lane.Send(f.Root, &c.Checkout)
 	f.spawnRecovery(recovery.Plan{Names: lost.request.Builtins.Names})
 }
 

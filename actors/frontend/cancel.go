@@ -23,7 +23,7 @@ func (f *Frontend) cancelQuery(m *cancelkey.CancelQuery) {
 		f.cancelHeldAnswer()
 	case f.phase == phase.Active:
 		if f.lease.noteCancel() {
-			f.Root.Send(f.lane, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
+			f.lane.Send(f.Root, &lane.CancelLease{Backend: f.lease.Backend, Cancel: &backend.Cancel{Holder: f, Done: m.Done}})
 			return // the backend calls Done
 		}
 	case f.phase == phase.Waiting: // the request is still in the pool's queue
@@ -72,7 +72,7 @@ func (f *Frontend) interrupt() {
 	interrupt := &backend.Interrupt{Holder: f, ReplyTo: f.Self, Lease: l.number, MayCommit: f.mayHaveCommitted(), Access: f.unansweredAccess()}
 	if l.noteCancel() {
 		l.timeout.cancelIsUnderWay = true
-		f.Root.Send(f.lane, &lane.InterruptLease{Backend: l.Backend, Interrupt: interrupt})
+		f.lane.Send(f.Root, &lane.InterruptLease{Backend: l.Backend, Interrupt: interrupt})
 	}
 }
 
@@ -117,7 +117,7 @@ func (f *Frontend) unansweredAccess() catalog.Access {
 		return catalog.MayWrite
 	}
 	watch := l.CatalogWatch()
-	isCurrent := watch.Known(f.TimeOf(f.requested)) != nil
+	isCurrent := watch.Known(f.requested) != nil
 	// After a Parse, a statement's name may stand for another text than it did when it was bound.
 	namesAreReliable := !request.HasParse(sent)
 

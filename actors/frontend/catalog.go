@@ -11,20 +11,20 @@ import (
 
 // requestCatalogIfDue has the catalog read on the lease's server.
 func (f *Frontend) requestCatalogIfDue() {
-	catalogWatch, now := f.lease.CatalogWatch(), f.Loop.Now()
+	catalogWatch, now := f.lease.CatalogWatch(), f.Now()
 	usesCatalog := f.Mode != shared.Session && f.Route.Isolation != shared.IsolateText
 	if !usesCatalog || !catalogWatch.Due(now) {
 		return
 	}
 	b, spec := f.lease.Backend, f.Route.Spec
-	ticket, isAllowed := catalogWatch.Take(now, b.Host())
+	ticket, isAllowed := catalogWatch.Take(now.Time(), b.Host())
 	if !isAllowed {
 		return
 	}
 	read := &catalogs.Read{
 		Ticket:     ticket,
 		Server:     b.SameServer(catalogs.ApplicationName),
-		Pool:       catalogs.Pool{Lane: f.lane, Loop: f.Loop, Target: lane.PreferStandby},
+		Pool:       catalogs.Pool{Lane: f.lane.PID, Loop: f.Loop, Target: lane.PreferStandby},
 		MustBorrow: spec.DBLimit > 0 || spec.UserLimit > 0 || spec.ServerLimit > 0,
 	}
 	// A further connection could take the place that the pool needs to grow.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 )
 
 // What a loop does about full pools. It tells the admin actor of long waits, for the log. And a client that has waited in vain hears
@@ -54,7 +54,7 @@ type crowds struct {
 	watches bool
 
 	round    uint64 // of the census
-	began    client.Moment
+	began    mono.Time
 	missing  int // loops that have not answered
 	counted  census
 	limit    eventloop.Timer

@@ -11,7 +11,7 @@ import (
 
 // row describes the session for SHOW CLIENTS.
 func (f *Frontend) row() ClientRow {
-	r := ClientRow{ID: f.ID, User: f.User, Database: f.Database, State: f.phase.State(), Connected: f.TimeOf(f.connected), Requested: f.TimeOf(f.requested), PID: f.key.Pid}
+	r := ClientRow{ID: f.ID, User: f.User, Database: f.Database, State: f.phase.State(), Connected: f.connected.Time(), Requested: f.requested.Time(), PID: f.key.Pid}
 	if f.Conn != nil && f.phase != phase.Ended {
 		r.Remote, r.Local = f.Conn.RemoteAddr(), f.Conn.LocalAddr()
 		r.TLS = f.Conn.TLS().String()
@@ -62,7 +62,7 @@ type ClientRow struct {
 
 // consoleRow describes a session of the console for SHOW CLIENTS.
 func consoleRow(c *console.Session) ClientRow {
-	r := ClientRow{Console: true, ID: c.ID, User: c.User, Database: c.Database, State: "ended", Connected: c.TimeOf(c.Connected), Requested: c.TimeOf(c.Requested), PID: c.Key.Pid}
+	r := ClientRow{Console: true, ID: c.ID, User: c.User, Database: c.Database, State: "ended", Connected: c.Connected.Time(), Requested: c.Requested.Time(), PID: c.Key.Pid}
 	if !c.Ended {
 		r.State, r.Remote, r.Local, r.TLS = "idle", c.Conn.RemoteAddr(), c.Conn.LocalAddr(), c.Conn.TLS().String()
 	}

@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/phase"
 	"fencepost/actors/lane"
+	"fencepost/internal/mono"
 	"fencepost/internal/wire"
 )
 
@@ -86,7 +87,7 @@ func (s *Sessions) holders() (rows []HolderRow) {
 		b, usage := f.lease.Backend, f.lease.Usage
 		r := HolderRow{Pool: f.Route.Pool.Shared(), Client: f.ID, User: f.User, Application: s.Deps.Names.Value(f.session.Params, client.ApplicationName),
 			Remote: f.Conn.RemoteAddr(), State: s.holderState(f), Pins: f.session.Pins.String(), Session: f.session.InSessionMode,
-			Held: now.Sub(client.Moment(usage.Began)), Host: b.Host(), Query: usage.Query()}
+			Held: now.Sub(mono.Time(usage.Began)), Host: b.Host(), Query: usage.Query()}
 		r.InState = min(now.Sub(f.requested), r.Held)
 		if !b.Conversation().Idle() {
 			r.InTransaction = min(now.Sub(f.txBegan), r.Held)

@@ -102,7 +102,7 @@ func (f *Frontend) giveBack(condition pool.Condition) {
 	f.checkin.Backend = b
 	f.checkin.Condition = condition
 	f.checkin.ForLogin = f.startup != nil
-	f.Root.Send(f.lane, &f.checkin)
+	f.lane.Send(f.Root, &f.checkin)
 }
 
 func (f *Frontend) endLease() {

@@ -35,7 +35,7 @@ func (f *Frontend) waitForPrimary() {
 	c := f.attempt
 	c.Clearance = nil
 	c.Target = f.Target
-	f.Root.Send(f.lane, &c.Checkout)
+	f.lane.Send(f.Root, &c.Checkout)
 }
 
 // relayPreparing takes the client's bytes while a standby only prepares for it. Any other message needs a checkout of its own.

@@ -39,7 +39,7 @@ func (f *Frontend) verifyLoginThenCarry() {
 		f.matchIdentityThenCarry()
 		return
 	}
-	sent := f.Loop.Now()
+	sent := f.Now()
 	f.ask(relay.OwnSQL(relay.BeforeRequest, b.Login().Origin.CheckQuery(b.Began().Settings.Role())), func(f *Frontend, answers []byte) {
 		if relay.FirstError(answers) != nil || !b.Login().Origin.StillHolds(wire.Rows(answers)) {
 			f.retry(unfitConnection, pool.Broken)
@@ -55,13 +55,13 @@ func (f *Frontend) verifyLoginThenCarry() {
 func (f *Frontend) loginNeedsCheck() bool {
 	l := f.lease
 	verifiedAt := l.Backend.VerifiedAt()
-	if f.MomentOf(verifiedAt) <= f.connected && l.RolesMayHaveChangedSince(verifiedAt) {
+	if verifiedAt <= f.connected && l.RolesMayHaveChangedSince(verifiedAt) {
 		return true
 	}
 	// If the roles differ, the check shows whether the connection or the client is out of date. A connection that was opened while the
 	// client waited needs none, and a check that always fails would otherwise have connections opened without end.
 	hasOtherRoles := f.startup == nil && !l.HasClientsIdentity() && l.BeganWithOtherRoles()
-	return hasOtherRoles && !verifiedAt.After(f.attempt.Enqueued)
+	return hasOtherRoles && verifiedAt <= f.attempt.Enqueued
 }
 
 // matchIdentityThenCarry keeps the client's roles on a connection that began with others, or ends the session if it cannot.
@@ -76,7 +76,7 @@ func (f *Frontend) matchIdentityThenCarry() {
 	case l.standby != nil: // The standby may not have replayed the change yet.
 		f.leaveStandby()
 		return
-	case l.WouldGetNamesake(f.TimeOf(f.connected)):
+	case l.WouldGetNamesake(f.connected):
 		f.giveBack(pool.Clean)
 		f.fail(pgerr.RoleReplaced())
 		return
@@ -109,7 +109,7 @@ func (f *Frontend) activate() {
 			return
 		}
 		// The transaction began before the checkout. The wait for the connection is no part of it.
-		transactionBegan -= f.MomentOf(f.attempt.Enqueued) - f.txBegan
+		transactionBegan -= f.attempt.Enqueued - f.txBegan
 	}
 	l.BeforeFirstRequest()
 	f.attempt.preludeFailed = false

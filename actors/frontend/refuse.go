@@ -39,7 +39,7 @@ func (f *Frontend) refused(m *lane.Refused) {
 
 // takeBack ends the wait for a server connection with an error. A grant that crosses it is given back.
 func (f *Frontend) takeBack(e *pgerr.Error) {
-	f.Root.Send(f.lane, &lane.Abandon{Checkout: &f.attempt.Checkout})
+	f.lane.Send(f.Root, &lane.Abandon{Checkout: &f.attempt.Checkout})
 	f.attempt = nil
 	f.req++
 	f.refuse(e)

@@ -13,6 +13,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
 )
@@ -24,14 +25,14 @@ import (
 // replayRequest ends the lease, and waits for another connection for the request.
 func (f *Frontend) replayRequest(lost *loss, plan recovery.Plan) {
 	f.loss = lost
-	f.attempt.Enqueued = f.Loop.Now()
+	f.attempt.Enqueued = f.Now()
 	f.attempt.Deadline = f.replayDeadline(f.lease.waited)
 	f.retry(lostConnection, pool.Broken)
 	f.spawnRecovery(plan)
 }
 
 // replayDeadline is until when a replay waits for a connection. Together with its first wait, a request stays within query_wait_timeout.
-func (f *Frontend) replayDeadline(waitedBefore time.Duration) time.Time {
+func (f *Frontend) replayDeadline(waitedBefore time.Duration) mono.Time {
 	left := f.Route.Failover.MaxReconnect
 	if f.loss.postponed != nil && !f.Route.Failover.Enabled { // The operator wants such a client to fail at once.
 		left = min(left, lastChance)
@@ -39,7 +40,7 @@ func (f *Frontend) replayDeadline(waitedBefore time.Duration) time.Time {
 	if limit := f.Route.Spec.WaitLimit; limit > 0 {
 		left = min(left, max(limit-waitedBefore, 0))
 	}
-	return f.Loop.Now().Add(left)
+	return f.Now().Add(left)
 }
 
 func (f *Frontend) spawnRecovery(plan recovery.Plan) {
@@ -58,7 +59,7 @@ func (f *Frontend) spawnRecovery(plan recovery.Plan) {
 // offerConnectionToRecovery is called when the new connection has the client's settings.
 func (f *Frontend) offerConnectionToRecovery() {
 	if f.loss.resolves() { // the server may have to be asked again and again, or may wait for a standby
-		f.lease.Backend.WakeHolderAfter(max(f.attempt.Deadline.Sub(f.Loop.Now()), minInquiryTime))
+		f.lease.Backend.WakeHolderAfter(max(f.attempt.Deadline.Sub(f.Now()), minInquiryTime))
 	}
 	f.tellRecovery(&recovery.Connected{Lease: f.lease.number})
 }
@@ -197,7 +198,7 @@ func (f *Frontend) mayTryAnotherConnection() bool {
 	// The proof waits for the read's locks, so whoever calls pg_terminate_backend() for it means the read. A connection that was dead
 	// before it was used has answered nothing.
 	wasTerminated := l.Backend.LastCode() == pgerr.AdminShutdown && len(f.ownQuery.answers) > 0 && !f.loss.resolves()
-	return !l.Replay.IsRepeating && !wasTerminated && f.Loop.Now().Before(f.attempt.Deadline)
+	return !l.Replay.IsRepeating && !wasTerminated && f.Now() < f.attempt.Deadline
 }
 
 // giveUpRefusedReplay ends a replay that has been refused, cancelled or timed out with e. The client does not get e itself, because that

@@ -185,7 +185,7 @@ func (f *Frontend) acceptPins() bool {
 		f.fail(pgerr.PinnedToStandby(session.Pins.String()))
 		return false
 	case b.Pins() == 0:
-		f.Root.Send(f.lane, &lane.Kept{Backend: b}) // the pool's actor must now tell this client when its session has to end
+		f.lane.Send(f.Root, &lane.Kept{Backend: b}) // the pool's actor must now tell this client when its session has to end
 		f.sessions.pins.report(&f.Client, session.Pins)
 	}
 	return true

@@ -36,7 +36,7 @@ func (f *Frontend) tryStandby() bool {
 	case f.Reading == reads.Lagging:
 		a.Clearance = &catchup.Unproved
 		a.Target = lane.Standby
-		f.Root.Send(f.lane, &a.Checkout)
+		f.lane.Send(f.Root, &a.Checkout)
 	default:
 		f.planner().AskBarrier(f.req, "")
 	}
@@ -53,7 +53,7 @@ func (f *Frontend) standbyChosen(req uint64, why reads.Reason) {
 	if f.phase != phase.Waiting || req != f.req {
 		return
 	}
-	a, now := f.attempt, f.Loop.Now()
+	a, now := f.attempt, f.Now()
 	if a.Redirected {
 		a.OrStandby = a.OrStandby && why != reads.Serializable
 		f.waitForPrimary()
@@ -71,7 +71,7 @@ func (f *Frontend) standbyChosen(req uint64, why reads.Reason) {
 		a.Clearance = nil
 		a.Target = f.Target
 	}
-	f.Root.Send(f.lane, &a.Checkout)
+	f.lane.Send(f.Root, &a.Checkout)
 }
 
 // standbyDeclined takes the lane's word that it has no fitting connection to a standby.

@@ -38,7 +38,7 @@ func (f *Frontend) endIfAnswered() {
 }
 
 // onlyGoodbye reports whether a Terminate is all that is left of a client that has closed its socket.
-func onlyGoodbye(c eventloop.Conn, scanner *wire.Scanner) bool {
+func onlyGoodbye(c *eventloop.Conn, scanner *wire.Scanner) bool {
 	if !eventloop.Spent(c) || !scanner.AtBoundary() {
 		return false
 	}
@@ -48,7 +48,7 @@ func onlyGoodbye(c eventloop.Conn, scanner *wire.Scanner) bool {
 
 // saysGoodbye reports whether there is a Terminate among the unread bytes of a client that has closed its socket. It takes a copy of
 // the session's scanner.
-func saysGoodbye(c eventloop.Conn, scanner wire.Scanner) bool {
+func saysGoodbye(c *eventloop.Conn, scanner wire.Scanner) bool {
 	eventloop.ReadRest(c)
 	for p := c.Stashed(); len(p) > 0; {
 		m, n, err := scanner.Next(p)

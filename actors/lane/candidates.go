@@ -48,7 +48,7 @@ func (l *Lane) refuseHopelessLogins() {
 	var refusal *pgerr.Error
 	for _, host := range v.Candidates {
 		hp := l.hostPool(host)
-		if !hp.machine.Refuses(l.loop.Now()) || !hp.refusal.IsUnsupportedServerMethod() {
+		if !hp.machine.Refuses(l.now()) || !hp.refusal.IsUnsupportedServerMethod() {
 			return
 		}
 		refusal = hp.refusal
@@ -78,12 +78,12 @@ func (l *Lane) oldestWrite() (since time.Time) {
 	}
 	hp.entries(func(e *entry) {
 		if e.fence != nil && e.fence.co != nil {
-			earlier(e.fence.co.Enqueued)
+			earlier(e.fence.co.Enqueued.Time())
 		}
 	})
 	for _, w := range hp.machine.Waiters() {
 		if w.Owner.(*Checkout).Target == ReadWrite {
-			earlier(w.Enqueued)
+			earlier(w.Enqueued.Time())
 		}
 	}
 	for _, a := range l.logins.pending {

@@ -143,7 +143,7 @@ func tickDiverted(hp *hostPool) {
 	isBestChance := l.view.LacksPrimary() && !hp.machine.Failing()
 	stuck := now.Sub(d.gave) >= stuckAfter
 	for _, w := range hp.machine.Withdraw(func(w *pool.Waiter) bool {
-		waited := now.Sub(w.Enqueued)
+		waited := l.now().Sub(w.Enqueued)
 		clearance := w.Owner.(*Checkout).Clearance
 		if clearance == nil || clearance.Unproved && isBestChance {
 			return false

@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/mono"
 	"fencepost/internal/reads"
 	"fencepost/internal/role"
 )
@@ -15,7 +16,7 @@ import (
 func (p *probe) askWith(clearance *catchup.Clearance) {
 	p.req++
 	p.checkout = &Checkout{From: p.pid, Target: Standby, Clearance: clearance}
-	p.checkout.Req, p.checkout.Enqueued = p.req, time.Now()
+	p.checkout.Req, p.checkout.Enqueued = p.req, mono.Now()
 	p.r.system.Root.Send(p.lane, p.checkout)
 }
 

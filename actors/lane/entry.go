@@ -28,16 +28,17 @@ import (
 //
 // Who has it is its lease, which ends before the connection or with it.
 type entry struct {
-	hp    *hostPool
-	shard *shard.Shard // it was opened for
-	slot  *pool.Slot   // the machine's record
-	b     *backend.Backend
-	pid   *actor.PID
-	state entryState
-	lease lease
-	fence *fence         // under way
-	proof *backend.Proof // see known
-	clean backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
+	hp     *hostPool
+	shard  *shard.Shard // it was opened for
+	slot   *pool.Slot   // the machine's record
+	b      *backend.Backend
+	pid    *actor.PID
+	state  entryState
+	lease  lease
+	fence  *fence         // under way
+	proof  *backend.Proof // see known
+	proven provenUnder    // see isStillProven
+	clean  backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
 
 	resolvedMeanwhile []*Resolved // changes in DNS during its login, when its address was not known yet
 
@@ -323,7 +324,7 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 		hp.noteLogin(m.Cause)
 	}
 	hp.step(pool.DialFailed{Slot: e.slot, Answer: hp.answer(m)})
-	if hp.machine.Refuses(l.loop.Now()) {
+	if hp.machine.Refuses(l.now()) {
 		if hp.missing() || l.params.doubted.Load() {
 			l.params.forget()
 		}

@@ -43,11 +43,37 @@ func (e *entry) weigh(a grant.Answer) (grant.Worth, grant.Reason) {
 	})
 }
 
+// provenUnder has all on which a verdict of grant.Weigh depends, apart from doubt and a standstill.
+type provenUnder struct {
+	view  *shard.View
+	spec  *PoolSpec
+	proof *backend.Proof
+}
+
+// weighEarlierProof remembers a grant that nothing in particular has spoken against.
+func (e *entry) weighEarlierProof() (grant.Worth, grant.Reason) {
+	l := e.hp.lane
+	worth, why := e.weigh(grant.Earlier)
+	if worth == grant.Grant && why == grant.Proven {
+		e.proven = provenUnder{l.view, l.spec, e.b.Proof()}
+	}
+	return worth, why
+}
+
+// isStillProven reports whether weighEarlierProof would grant the backend again. Like weigh, it reads the doubt before the view.
+func (e *entry) isStillProven() bool {
+	l := e.hp.lane
+	if e.proven != (provenUnder{l.view, l.spec, e.b.Proof()}) || e.b.Shadowed() {
+		return false
+	}
+	return !l.spec.Shard.HasDoubt() && l.spec.Shard.Current() == l.view
+}
+
 // ask fences a backend for the checkout that is to get it.
 func (e *entry) ask(co *Checkout, check *backend.Fence, brief bool) {
 	now := e.hp.lane.loop.Now()
-	f := &fence{began: now, deadline: co.Deadline, co: co, check: check, brief: brief}
-	if co.Deadline.IsZero() {
+	f := &fence{began: now, deadline: co.Deadline.Time(), co: co, check: check, brief: brief}
+	if co.Deadline == 0 {
 		f.deadline = now.Add(grant.Limit)
 	}
 	e.sendFence(f)
@@ -141,7 +167,7 @@ func verdict(p *backend.Proof) FenceVerdict {
 func (e *entry) putBack(co *Checkout) {
 	l := e.hp.lane
 	e.rests()
-	e.hp.run(e.hp.machine.Checkin(l.loop.Now(), e.slot, pool.Clean))
+	e.hp.run(e.hp.machine.Checkin(l.now(), e.slot, pool.Clean))
 	if co != nil {
 		l.requeue(co)
 	}

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 )
 
 // parcel is a connection on its way to a sibling, with one permit of each budget. The shard goes on counting it. It lies in an
@@ -35,7 +36,7 @@ type orders struct {
 func (s *sibling) giveIdle(to *sibling) bool {
 	var idle *entry
 	s.hp.entries(func(e *entry) {
-		if e.State() == pool.Idle && (idle == nil || e.slot.Since().After(idle.slot.Since())) && e.b.Resting() {
+		if e.State() == pool.Idle && (idle == nil || e.slot.Since() > idle.slot.Since()) && e.b.Resting() {
 			idle = e
 		}
 	})
@@ -72,7 +73,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 	p := &parcel{Parcel: packed, slot: *e.slot, view: l.view, spec: l.spec, writers: hp.writers,
 		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, served: e.served, arrived: true}}
 	s.own(-1)
-	effects := hp.machine.Step(now, pool.Left{Slot: e.slot})
+	effects := hp.machine.Step(mono.Of(now), pool.Left{Slot: e.slot})
 	e.slot.Owner = nil
 	l.ctx.Poison(e.pid) // Stop would overtake a late Cancel, whose sender waits for the answer
 	if to.put(p) {
@@ -177,7 +178,7 @@ func (s *sibling) unpack(p *parcel, now time.Time) bool {
 		return e.b
 	})
 	if err == nil {
-		e.pid, err = home.Self, p.Open(home, now)
+		e.pid, err = home.Self, p.Open(home)
 	}
 	if err != nil {
 		e.log(l.deps.Log.Warn()).Err(err).Msg("cannot take a server connection over from another event loop")
@@ -186,7 +187,7 @@ func (s *sibling) unpack(p *parcel, now time.Time) bool {
 	}
 	s.own(1)
 	hp.writers = hp.writers || p.writers
-	effects := hp.machine.Step(now, pool.Arrived{Slot: e.slot})
+	effects := hp.machine.Step(mono.Of(now), pool.Arrived{Slot: e.slot})
 	if !e.counted.After(l.orders.recount) {
 		e.counted = time.Now()
 		l.reportTo(e.shard, &shard.Connected{Host: hp.host, Backend: e.b.ID(), At: e.b.OpenedAt()})

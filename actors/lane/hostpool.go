@@ -106,7 +106,7 @@ func (hp *hostPool) entries(f func(*entry)) {
 	})
 }
 
-func (hp *hostPool) step(ev pool.Event) { hp.run(hp.machine.Step(hp.lane.loop.Now(), ev)) }
+func (hp *hostPool) step(ev pool.Event) { hp.run(hp.machine.Step(hp.lane.now(), ev)) }
 
 // run executes effects in order. Executing one may feed the machine again: the new effects queue up behind.
 func (hp *hostPool) run(effects []pool.Effect) {
@@ -115,9 +115,9 @@ func (hp *hostPool) run(effects []pool.Effect) {
 		return
 	}
 	hp.running = true
-	if len(effects) == 1 { // a grant, mostly
-		hp.execute(effects[0])
-	} else if len(effects) > 1 {
+	if len(effects) == 1 && effects[0].Kind == pool.Grant {
+		hp.lane.grant(effects[0].Slot, effects[0].Waiter)
+	} else if len(effects) > 0 {
 		hp.effects = append(hp.effects, effects...)
 	}
 	for i := 0; i < len(hp.effects); i++ {
@@ -135,7 +135,7 @@ func (hp *hostPool) execute(e pool.Effect) {
 	l := hp.lane
 	switch e.Kind {
 	case pool.Grant:
-		l.grant(e)
+		l.grant(e.Slot, e.Waiter)
 	case pool.Refuse:
 		if co := e.Waiter.Owner.(*Checkout); e.Why == pool.WhyRefused {
 			hp.turnAway(co)

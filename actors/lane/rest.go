@@ -18,17 +18,13 @@ func (e *entry) use(on bool) {
 	}
 }
 
-// park keeps a checkout back while the shard rests, and reports whether it did. A backend would hold its request back as well, but on
-// a server that may turn out to be deposed, at the cost of an error.
-func park(l *Lane, co *Checkout) bool {
-	if !l.view.Resting {
-		return false
-	}
+// park keeps a checkout back while the shard rests. A backend would hold its request back as well, but on a server that may turn out to
+// be deposed, at the cost of an error.
+func park(l *Lane, co *Checkout) {
 	if len(l.waiters.parked) == 0 {
 		l.report(wake)
 	}
 	l.waiters.parked = append(l.waiters.parked, co)
-	return true
 }
 
 // unpark places the parked checkouts, in their order. If the shard rests, still or again, it is woken anew.

@@ -9,13 +9,13 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/mono"
 )
 
 // siblings are the host pools that one pool has for one host, one on each event loop. They hand idle connections to each other
 // (handover.go). docs/dev/decisions/0030-loops-share-their-pool.md has the rules.
 type siblings struct {
 	all                  atomic.Pointer[[]*sibling] // replaced under Budgets.mu
-	base                 time.Time                  // of sibling.since
 	size, open, dialling atomic.Int64               // sums of sibling.counted; the first two include parcels
 	setbacks             atomic.Int64               // see hostPool.setback
 	logins               atomic.Int64               // that the server has accepted
@@ -55,8 +55,6 @@ func (g *siblings) join(s *sibling) {
 	all := []*sibling{s}
 	if old := g.all.Load(); old != nil {
 		all = append(all, *old...)
-	} else {
-		g.base = time.Now()
 	}
 	s.of, s.setbacks = g, g.setbacks.Load()
 	g.all.Store(&all)
@@ -101,11 +99,11 @@ func (s *sibling) nudge(o *sibling) {
 func (s *sibling) look() {
 	if n := s.of.setbacks.Load(); n != s.setbacks {
 		s.setbacks = n
-		s.hp.machine.Step(time.Now(), pool.Setback{}) // it has no effects
+		s.hp.machine.Step(mono.Now(), pool.Setback{}) // it has no effects
 	}
 	if n := s.of.logins.Load(); n != s.logins { // a lane that lives on hand-overs has no login of its own to end a refusal
 		s.logins = n
-		s.hp.machine.Step(time.Now(), pool.LoggedIn{}) // it has no effects
+		s.hp.machine.Step(mono.Now(), pool.LoggedIn{}) // it has no effects
 	}
 	s.hp.machine.Elsewhere = pool.Elsewhere{Size: int(s.of.size.Load()) - s.counted.size, Open: int(s.of.open.Load()) - s.counted.open}
 }
@@ -134,7 +132,7 @@ func (s *sibling) publish() {
 		waiting = 0
 	}
 	if waiting > 0 {
-		s.since.Store(int64(m.OldestWait().Sub(s.of.base)))
+		s.since.Store(int64(m.OldestWait()))
 	}
 	if s.waiting.Load() != waiting {
 		s.waiting.Store(waiting)
@@ -203,9 +201,9 @@ func (s *sibling) outwaited(co *Checkout) *sibling {
 	if o == nil {
 		return nil
 	}
-	lead := co.Enqueued.Sub(s.of.base) - time.Duration(o.since.Load())
+	lead := co.Enqueued.Sub(mono.Time(o.since.Load()))
 	s.debt = max(s.debt+lead, 0)
-	if lead <= 0 || s.debt < min(max(s.hp.lane.loop.Now().Sub(co.Enqueued), minDebt), maxDebt) && o.inUse() {
+	if lead <= 0 || s.debt < min(max(s.hp.lane.now().Sub(co.Enqueued), minDebt), maxDebt) && o.inUse() {
 		return nil
 	}
 	s.debt = 0

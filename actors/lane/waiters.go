@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 )
@@ -44,7 +45,8 @@ func (w *waiters) answered(co *Checkout) {
 
 // checkout places a new checkout.
 func (l *Lane) checkout(co *Checkout) {
-	if park(l, co) {
+	if l.view.Resting {
+		park(l, co)
 		return
 	}
 	co.Owner = co
@@ -62,7 +64,7 @@ func (l *Lane) checkout(co *Checkout) {
 		l.refuse(hp, co)
 		return
 	}
-	hp.run(hp.machine.Checkout(l.loop.Now(), &co.Waiter))
+	hp.run(hp.machine.Checkout(l.now(), &co.Waiter))
 	if co.unplaced {
 		l.reportWaiting()
 		l.probeCandidates()
@@ -99,7 +101,7 @@ func (l *Lane) aim(t Target) *hostPool {
 		return l.write
 	}
 	first := firstTried(l, n)
-	best, now := host(first), l.loop.Now()
+	best, now := host(first), l.now()
 	for i := 1; i < n; i++ { // one that refuses logins has an empty queue, and would look best
 		hp, refuses := host(first+i), best.machine.Refuses(now)
 		if refuses && !hp.machine.Refuses(now) || l.view.Balance == shard.LeastWaiting && !hp.machine.Refuses(now) && hp.load() < best.load() {
@@ -112,7 +114,7 @@ func (l *Lane) aim(t Target) *hostPool {
 // turnAway is for a checkout whose server refuses logins: another that may serve it takes it, else it hears the server's error.
 func (hp *hostPool) turnAway(co *Checkout) {
 	l := hp.lane
-	if next := l.aim(co.Target); co.Clearance == nil && next != hp && !next.machine.Refuses(l.loop.Now()) {
+	if next := l.aim(co.Target); co.Clearance == nil && next != hp && !next.machine.Refuses(l.now()) {
 		l.requeue(co)
 		return
 	}
@@ -159,6 +161,7 @@ func (l *Lane) sync(anew bool) {
 	v := l.spec.Shard.View()
 	old := l.view
 	l.view = v // also if lanes do the same under it: proofs are weighed against the published one (grant.Doubt)
+	l.viewSince = mono.Of(v.Since)
 	if !anew && v.ActsLike(old) {
 		if !v.Asking { // a standstill may have come and gone between the two views
 			l.all((*hostPool).proceed)
@@ -261,7 +264,7 @@ func (l *Lane) move(e placement.Effect) {
 
 // refuse answers a checkout with why it waited in vain: a pool that is busy, a server that cannot be reached, no primary.
 func (l *Lane) refuse(hp *hostPool, co *Checkout) {
-	l.refuseWith(co, l.whyLate(hp, co.Target, l.loop.Now().Sub(co.Enqueued)))
+	l.refuseWith(co, l.whyLate(hp, co.Target, l.now().Sub(co.Enqueued)))
 }
 
 func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
@@ -269,11 +272,11 @@ func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
 		decline(l, co, reads.NoConnection)
 		return
 	}
-	waited := l.loop.Now().Sub(co.Enqueued)
+	waited := l.now().Sub(co.Enqueued)
 	if co.Target == ReadWrite {
-		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued)
+		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued.Time())
 	}
-	if !co.Deadline.IsZero() && !l.loop.Now().Before(co.Deadline) {
+	if co.Deadline != 0 && l.now() >= co.Deadline {
 		l.timedOut = l.loop.Now()
 	}
 	l.stats.Refused++

@@ -2,6 +2,7 @@ package conversation
 
 import (
 	"encoding/binary"
+	"unsafe"
 
 	"fencepost/internal/wire"
 )
@@ -58,11 +59,11 @@ func (answers Answers) AppendTo(out []byte) []byte {
 // unless an answer was left out or replaced. So the answers can be written without a copy, and as a rule at once.
 func (answers Answers) FirstRun() (run []byte, others Answers) {
 	memory := answers[0].Bytes
-	size := len(memory)
 	memory = memory[:cap(memory)]
-	for i := 1; i < len(answers); i++ {
+	size := 0
+	for i := range answers {
 		next := answers[i].Bytes
-		if size >= len(memory) || &memory[size] != &next[0] {
+		if uint(size) >= uint(len(memory)) || &memory[size] != unsafe.SliceData(next) {
 			return memory[:size], answers[i:]
 		}
 		size += len(next)

@@ -22,11 +22,21 @@
 //	Idle()      no transaction is open either
 package conversation
 
-import "fencepost/internal/wire"
+import (
+	"slices"
+
+	"fencepost/internal/wire"
+)
 
 // Conversation is the state of one server connection. Reset must be called before its first use.
 type Conversation struct {
-	open queue
+	open   queue
+	stream stream
+	course
+}
+
+// course is what begins anew with each holder.
+type course struct {
 	// status is that of the last ReadyForQuery.
 	status  byte
 	copying copyState
@@ -47,8 +57,6 @@ type Conversation struct {
 	batch uint32
 	// aboutStatements counts the open messages whose owner IsAboutStatements.
 	aboutStatements int32
-
-	stream stream
 }
 
 type copyState uint8
@@ -69,7 +77,23 @@ var (
 // Reset begins anew on a connection that is idle.
 func (c *Conversation) Reset() {
 	c.open.reset()
-	*c = Conversation{status: wire.TxIdle, open: c.open, stream: c.stream}
+	c.course = course{}
+	c.status = wire.TxIdle
+}
+
+// kind tells the messages apart that always get an answer of their own.
+type kind uint8
+
+const (
+	other kind = iota
+	// inBatch is a message of the extended protocol, and alone one that needs no Sync.
+	inBatch
+	alone
+)
+
+var kinds = [256]kind{
+	wire.MsgQuery: alone, wire.MsgFunctionCall: alone,
+	wire.MsgParse: inBatch, wire.MsgBind: inBatch, wire.MsgDescribe: inBatch, wire.MsgClose: inBatch, wire.MsgExecute: inBatch,
 }
 
 // Sent notes a message of the connection's holder. It reports false if no client may send one of this type here.
@@ -77,25 +101,28 @@ func (c *Conversation) Sent(messageType byte) bool {
 	if c.hasLostTrack {
 		return messageType != wire.MsgTerminate && messageType != wire.MsgPasswordResponse && wire.ClientMessageLimit(messageType) > 0
 	}
+	if kind := kinds[messageType]; kind != other {
+		c.unsynced = kind == inBatch
+		if c.skipping {
+			c.await(messageType)
+		} else {
+			c.open.push(Message{Type: messageType})
+		}
+		return true
+	}
 	switch messageType {
-	case wire.MsgQuery, wire.MsgFunctionCall:
-		c.unsynced = false
-		c.await(messageType)
 	case wire.MsgSync:
 		c.sentSync()
-	case wire.MsgParse, wire.MsgBind, wire.MsgDescribe, wire.MsgClose, wire.MsgExecute:
-		c.unsynced = true
-		c.await(messageType)
 	case wire.MsgCopyData:
 		c.hasCopyInput = true
-		if c.copying != copyIn && c.open.len() > 0 && c.open.last() != earlyCopyData {
+		if c.copying != copyIn && !c.open.isEmpty() && c.open.last() != earlyCopyData {
 			c.hasEarlyCopy = true
 			c.await(earlyCopyData.Type)
 		}
 	case wire.MsgCopyDone, wire.MsgCopyFail:
 		if c.copying == copyIn {
 			c.copying = copyInEnded
-		} else if c.open.len() > 0 {
+		} else if !c.open.isEmpty() {
 			c.hasEarlyCopy = true
 			c.await(earlyCopyEnd.Type)
 		}
@@ -149,7 +176,7 @@ func (c *Conversation) MayOweReady() bool { return c.surplusReadies > 0 }
 
 // AtRest reports whether nothing is on its way in either direction.
 func (c *Conversation) AtRest() bool {
-	return c.open.len() == 0 && !c.unsynced && !c.skipping && c.copying == noCopy && !c.hasLostTrack
+	return c.open.isEmpty() && !c.unsynced && !c.skipping && c.copying == noCopy && !c.hasLostTrack
 }
 
 // Answered reports whether every message has its answer. A batch may still lack its Sync, as after a suspended portal.
@@ -158,7 +185,7 @@ func (c *Conversation) Answered() bool { return !c.hasLostTrack && c.Next().Type
 // Running reports whether something is unanswered that runs a statement or ends a transaction. A server keeps the answer to a mere
 // Parse or Bind until more comes.
 func (c *Conversation) Running() bool {
-	if c.open.len() == 0 {
+	if c.open.isEmpty() {
 		return c.hasLostTrack
 	}
 	return c.hasLostTrack || c.IsOpen(wire.MsgExecute) || c.OwesReady()
@@ -174,12 +201,7 @@ func (c *Conversation) Outstanding() int {
 
 // IsOpen reports whether one of the holder's messages of this type is unanswered.
 func (c *Conversation) IsOpen(messageType byte) bool {
-	for i := range c.open.len() {
-		if c.open.at(i) == (Message{Type: messageType}) {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(c.open.all(), Message{Type: messageType})
 }
 
 // OwesReady reports whether a message is unanswered that the server answers with ReadyForQuery.
@@ -219,4 +241,6 @@ func (c *Conversation) HasLostTrack() bool { return c.hasLostTrack }
 func (c *Conversation) Batch() uint32 { return c.batch }
 
 // Positions are those of the oldest open message and of the next one to be sent, among all since Reset. They wrap around.
-func (c *Conversation) Positions() (head, next uint32) { return c.open.head, c.open.tail }
+func (c *Conversation) Positions() (head, next uint32) {
+	return c.open.origin + uint32(c.open.head), c.open.origin + uint32(len(c.open.messages))
+}

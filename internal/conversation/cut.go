@@ -2,6 +2,7 @@ package conversation
 
 import (
 	"fmt"
+	"slices"
 
 	"fencepost/internal/wire"
 )
@@ -55,21 +56,41 @@ func Split(answers Answers, messages []byte) Answers {
 }
 
 func cutMessages(answers Answers, chunk []byte, rows Rows) (_ Answers, rest []byte, _ error) {
-	for len(chunk) >= wire.HeaderSize {
-		answerType, size := chunk[0], messageSize(chunk)
-		if !isPlausible(answerType, size) {
-			return answers, chunk, implausible(answerType, size)
+	for {
+		var n int
+		n, chunk = cutWhole(answers[len(answers):cap(answers)], chunk)
+		answers = answers[:len(answers)+n]
+		if len(chunk) < wire.HeaderSize {
+			return answers, chunk, nil
 		}
-		if size > len(chunk) {
+		answerType, size := chunk[0], messageSize(chunk)
+		switch {
+		case !isPlausible(answerType, size):
+			return answers, chunk, implausible(answerType, size)
+		case size > len(chunk):
 			return cutIncomplete(answers, chunk, rows)
+		}
+		answers = slices.Grow(answers, 1)
+	}
+}
+
+// cutWhole fills room with answers until that is full or a message is not whole and plausible. It calls nothing that is not inlined,
+// so its variables stay in registers.
+func cutWhole(room Answers, chunk []byte) (n int, rest []byte) {
+	for ; n < len(room) && len(chunk) >= wire.HeaderSize; n++ {
+		answerType, size := chunk[0], messageSize(chunk)
+		if size > len(chunk) || !isPlausible(answerType, size) {
+			break
 		}
 		if wire.IsRow(answerType) {
 			size += wire.RowsLen(chunk[size:])
 		}
-		answers = append(answers, Answer{Type: answerType, Bytes: chunk[:size]})
+		a := &room[n]
+		a.Bytes = chunk[:size]
+		a.Type, a.Continues, a.IsUnfinished = answerType, false, false
 		chunk = chunk[size:]
 	}
-	return answers, chunk, nil
+	return n, chunk
 }
 
 // cutIncomplete takes the beginning of a message that ends the chunk.

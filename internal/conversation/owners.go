@@ -1,5 +1,7 @@
 package conversation
 
+import "slices"
+
 // Message is one that was sent to the server and is not answered.
 type Message struct {
 	Type  byte
@@ -46,7 +48,7 @@ func (c *Conversation) SentPrelude(types []byte) {
 }
 
 // InPrelude reports whether a prelude is unanswered.
-func (c *Conversation) InPrelude() bool { return c.open.len() > 0 && c.open.at(0).Owner == Prelude }
+func (c *Conversation) InPrelude() bool { return !c.open.isEmpty() && c.open.at(0).Owner == Prelude }
 
 // AboutStatements is the number of open messages whose owner IsAboutStatements.
 func (c *Conversation) AboutStatements() int { return int(c.aboutStatements) }
@@ -54,17 +56,11 @@ func (c *Conversation) AboutStatements() int { return int(c.aboutStatements) }
 // Next is the message that the server answers next. It is the zero value, which belongs to the Holder, if there is none or if that
 // is not known.
 func (c *Conversation) Next() Message {
-	if c.open.len() == 0 || c.hasLostTrack {
+	if c.open.isEmpty() || c.hasLostTrack {
 		return Message{}
 	}
 	return c.open.at(0)
 }
 
 // OpenMessages returns the unanswered messages, oldest first.
-func (c *Conversation) OpenMessages() []Message {
-	open := make([]Message, c.open.len())
-	for i := range open {
-		open[i] = c.open.at(i)
-	}
-	return open
-}
+func (c *Conversation) OpenMessages() []Message { return slices.Clone(c.open.all()) }

@@ -1,55 +1,60 @@
 package conversation
 
-// queue holds messages in the order in which they were sent. It is a ring whose size is a power of two.
+import "slices"
+
+// queue holds messages in the order in which they were sent.
 type queue struct {
-	ring []Message
-	// head and tail count the messages that were taken out and put in. They wrap around.
-	head, tail uint32
+	// messages[head:] are in the queue.
+	messages []Message
+	head     int
+	// origin is the position of messages[0] among all since the last reset. It wraps around.
+	origin uint32
 }
 
-const (
-	smallestRing = 32
-	// largestSpareRing bounds the memory that a deep pipeline leaves to the connection's next client.
-	largestSpareRing = 1024
-)
+// maxSpareMessages bounds the memory that a deep pipeline leaves to the connection's next client.
+const maxSpareMessages = 1024
 
 func (q *queue) reset() {
-	q.head, q.tail = 0, 0
-	if len(q.ring) > largestSpareRing {
-		q.ring = nil
+	q.messages, q.head, q.origin = q.messages[:0], 0, 0
+	if cap(q.messages) > maxSpareMessages {
+		q.messages = nil
 	}
 }
 
-func (q *queue) len() int { return int(q.tail - q.head) }
+func (q *queue) len() int { return len(q.messages) - q.head }
 
-func (q *queue) slot(position uint32) *Message { return &q.ring[position&uint32(len(q.ring)-1)] }
+func (q *queue) isEmpty() bool { return q.head == len(q.messages) }
 
-func (q *queue) at(i int) Message { return *q.slot(q.head + uint32(i)) }
+func (q *queue) all() []Message { return q.messages[q.head:] }
 
-func (q *queue) last() Message { return *q.slot(q.tail - 1) }
+func (q *queue) at(i int) Message { return q.messages[q.head+i] }
+
+func (q *queue) last() Message { return q.messages[len(q.messages)-1] }
 
 func (q *queue) pop() { q.head++ }
 
 func (q *queue) push(m Message) {
-	if q.len() == len(q.ring) {
-		q.grow()
+	if len(q.messages) == cap(q.messages) {
+		q.makeRoom()
 	}
-	*q.slot(q.tail) = m
-	q.tail++
+	q.messages = append(q.messages, m)
+}
+
+// makeRoom moves the queue to the front of its memory, unless it takes more than half of that.
+func (q *queue) makeRoom() {
+	if q.head > len(q.messages)/2 {
+		q.origin += uint32(q.head)
+		q.messages = q.messages[:copy(q.messages, q.all())]
+		q.head = 0
+	}
 }
 
 func (q *queue) pushFront(m Message) {
-	if q.len() == len(q.ring) {
-		q.grow()
+	if q.head > 0 {
+		q.head--
+		q.messages[q.head] = m
+		return
 	}
-	q.head--
-	*q.slot(q.head) = m
-}
-
-func (q *queue) grow() {
-	old := *q
-	q.ring = make([]Message, max(smallestRing, 2*len(old.ring)))
-	for position := q.head; position != q.tail; position++ {
-		*q.slot(position) = *old.slot(position)
-	}
+	q.messages = slices.Insert(q.messages, 0, m)
+	q.origin--
 }

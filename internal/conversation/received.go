@@ -156,7 +156,7 @@ func (c *Conversation) failed(next Message) {
 		return
 	}
 	c.surplusReadies = unreadSyncs
-	for c.open.len() > 0 {
+	for !c.open.isEmpty() {
 		skipped := c.open.at(0)
 		if skipped.Type == wire.MsgSync {
 			return
@@ -176,7 +176,7 @@ func (c *Conversation) beginCopyIn(statement Message) {
 	c.copying = copyIn
 	c.hasCopyInput = false
 	c.open.pop()
-	for c.open.len() > 0 && c.copying == copyIn {
+	for !c.open.isEmpty() && c.copying == copyIn {
 		m := c.open.at(0)
 		c.open.pop()
 		switch m {

@@ -23,7 +23,7 @@ func listen(t testing.TB, l Loop, network, address string, failed func(error)) (
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &hooks{data: func(c Conn, b []byte) { c.Write(b) }}
+	h := &hooks{data: func(c *Conn, b []byte) { c.Write(b) }}
 	var a Acceptor
 	on(l, func() {
 		a, err = l.Listen(ln, func(s Socket) {

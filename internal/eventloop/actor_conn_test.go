@@ -11,7 +11,7 @@ import (
 // session is an actor with a socket, as far as these tests need one.
 type session struct {
 	hooks
-	conn     Conn
+	conn     *Conn
 	received chan string
 }
 
@@ -27,7 +27,7 @@ func (s *session) Receive(ctx actor.Context) {
 }
 
 // spawnSession spawns a session and gives it a socket.
-func spawnSession(r *rig, s *system, name string, a *session) (*Mailbox, *conn, *actor.PID, net.Conn) {
+func spawnSession(r *rig, s *system, name string, a *session) (*Mailbox, *Conn, *actor.PID, net.Conn) {
 	r.t.Helper()
 	var box *Mailbox
 	a.received = make(chan string, 100)
@@ -53,10 +53,10 @@ func TestPanicInACallbackStopsOnlyThatActor(t *testing.T) {
 				s := newSystem(t, r.l, actor.StopDirective)
 				defer s.stop()
 				bad, good := &session{}, &session{}
-				bad.data = func(Conn, []byte) { explode() }
-				bad.drained = func(Conn) { explode() }
-				bad.closed = func(Conn, error) { explode() }
-				good.data = func(c Conn, b []byte) { c.Write(b) }
+				bad.data = func(*Conn, []byte) { explode() }
+				bad.drained = func(*Conn) { explode() }
+				bad.closed = func(*Conn, error) { explode() }
+				good.data = func(c *Conn, b []byte) { c.Write(b) }
 				box, _, pid, far := spawnSession(r, s, "bad", bad)
 				_, _, _, farGood := spawnSession(r, s, "good", good)
 				switch where {
@@ -109,7 +109,7 @@ func TestPanicWithoutAnActor(t *testing.T) {
 				s.Root.Stop(pid)
 				get(t, s.exits)
 			}
-			_, far := r.connect(&hooks{data: func(Conn, []byte) { explode() }}, box)
+			_, far := r.connect(&hooks{data: func(*Conn, []byte) { explode() }}, box)
 			r.write(far, []byte("x"))
 			if reason := get(t, told); reason != "exploded" {
 				t.Fatalf("told of %v", reason)
@@ -132,9 +132,9 @@ func TestSuspendedActorGetsNoCallbacks(t *testing.T) {
 		defer s.stop()
 		events := make(chan string, 10)
 		a := &session{}
-		a.data = func(_ Conn, b []byte) { events <- string(b) }
-		a.drained = func(Conn) { events <- "drained" }
-		a.closed = func(_ Conn, err error) { events <- err.Error() }
+		a.data = func(_ *Conn, b []byte) { events <- string(b) }
+		a.drained = func(*Conn) { events <- "drained" }
+		a.closed = func(_ *Conn, err error) { events <- err.Error() }
 		box, c, pid, far := spawnSession(r, s, "a", a)
 		fired := false
 		timer := Timer{Fire: func() { fired = true; events <- "timer" }, Mailbox: box}
@@ -172,7 +172,7 @@ func TestDrainedIsNotSaidOfAFullQueue(t *testing.T) {
 		const size = 4 << 20
 		queued := make(chan int, 10)
 		a := &session{}
-		a.drained = func(c Conn) { queued <- c.Queued() }
+		a.drained = func(c *Conn) { queued <- c.Queued() }
 		box, c, _, far := spawnSession(r, s, "a", a)
 		r.on(func() { box.PostSystemMessage(&actor.SuspendMailbox{}); c.Write(make([]byte, size)) })
 		r.read(far, size)

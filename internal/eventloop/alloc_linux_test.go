@@ -14,9 +14,9 @@ func rally(r *rig, over chan<- struct{}) (play func()) {
 	half, left, messages := pattern(100), 0, 0
 	box, msg := r.l.NewMailbox(), any(&ball{})
 	box.RegisterHandlers(counter{&messages}, r.l)
-	var client Conn
+	var client *Conn
 	rest := Timer{Fire: func() { client.Write(half) }}
-	_, far := r.connect(&hooks{data: func(c Conn, b []byte) {
+	_, far := r.connect(&hooks{data: func(c *Conn, b []byte) {
 		if len(b) == 2*len(half) {
 			c.Write(b)
 			return
@@ -25,7 +25,7 @@ func rally(r *rig, over chan<- struct{}) (play func()) {
 		box.PostUserMessage(msg)
 		r.l.SetTimer(&rest, 0)
 	}}, nil)
-	client = r.adopt(r.l, far, &hooks{data: func(c Conn, _ []byte) {
+	client = r.adopt(r.l, far, &hooks{data: func(c *Conn, _ []byte) {
 		if left--; left > 0 {
 			c.Write(half)
 		} else {

@@ -63,24 +63,24 @@ func on(l Loop, f func()) {
 
 // hooks is a Handler of functions; a nil one does nothing.
 type hooks struct {
-	data    func(c Conn, b []byte)
-	drained func(c Conn)
-	closed  func(c Conn, err error)
+	data    func(c *Conn, b []byte)
+	drained func(c *Conn)
+	closed  func(c *Conn, err error)
 }
 
-func (h *hooks) OnData(c Conn, b []byte) {
+func (h *hooks) OnData(c *Conn, b []byte) {
 	if h.data != nil {
 		h.data(c, b)
 	}
 }
 
-func (h *hooks) OnDrained(c Conn) {
+func (h *hooks) OnDrained(c *Conn) {
 	if h.drained != nil {
 		h.drained(c)
 	}
 }
 
-func (h *hooks) OnClosed(c Conn, err error) {
+func (h *hooks) OnClosed(c *Conn, err error) {
 	if h.closed != nil {
 		h.closed(c, err)
 	}
@@ -117,8 +117,8 @@ func TestEcho(t *testing.T) {
 		}
 		closed := make(chan error, 1)
 		h := &hooks{
-			data:   func(c Conn, b []byte) { c.Write(b) },
-			closed: func(c Conn, err error) { closed <- err },
+			data:   func(c *Conn, b []byte) { c.Write(b) },
+			closed: func(c *Conn, err error) { closed <- err },
 		}
 		addr := ln.Addr().String()
 		on(l, func() {

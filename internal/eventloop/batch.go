@@ -28,7 +28,7 @@ type batch struct {
 }
 
 type readiness struct {
-	c     *conn
+	c     *Conn
 	ev    events
 	empty bool   // reading ahead has emptied the socket
 	ahead []byte // in batch.in
@@ -36,16 +36,13 @@ type readiness struct {
 
 // deferredWrite is batch.out[from:to].
 type deferredWrite struct {
-	c        *conn
+	c        *Conn
 	doubter  Doubter // its handler, or nil
 	from, to int
 }
 
 // run handles the events of the last wait. After a panic the next call continues behind the step that caused it.
 func (b *batch) run(l *loop) {
-	if len(b.events) == 0 && b.handlesSingle(l) {
-		return
-	}
 	for {
 		if b.at == 0 && !b.gather(l.poll) {
 			return
@@ -53,7 +50,11 @@ func (b *batch) run(l *loop) {
 		for b.at < len(b.events) {
 			e := &b.events[b.at]
 			b.at++
-			b.handle(l, e.c, e.ev)
+			if e.c.has(closed) {
+				l.count.StaleEvents++
+			} else {
+				l.event(e.c, e.ev)
+			}
 		}
 		b.defers = false
 		b.flush()
@@ -62,31 +63,6 @@ func (b *batch) run(l *loop) {
 		}
 		clear(b.events)
 		b.events, b.at = b.events[:0], 0
-	}
-}
-
-// handlesSingle reports whether the last wait has brought at most one event, and handles that. Otherwise it begins a batch.
-func (b *batch) handlesSingle(l *loop) bool {
-	first, firstEvents := l.poll.next()
-	if first == nil {
-		return true
-	}
-	b.events = append(b.events, readiness{c: first, ev: firstEvents}) // The poller may run a callback that panics.
-	if second, secondEvents := l.poll.next(); second != nil {
-		b.events = append(b.events, readiness{c: second, ev: secondEvents})
-		return false
-	}
-	b.events[0].c = nil
-	b.events = b.events[:0]
-	b.handle(l, first, firstEvents)
-	return true
-}
-
-func (b *batch) handle(l *loop, c *conn, ev events) {
-	if c.has(closed) {
-		l.count.StaleEvents++
-	} else {
-		l.event(c, ev)
 	}
 }
 
@@ -131,7 +107,7 @@ func (e *readiness) wantsRead() bool {
 }
 
 // ahead finds bytes that were read ahead for c in this batch; nil if there are none.
-func (b *batch) ahead(c *conn) *readiness {
+func (b *batch) ahead(c *Conn) *readiness {
 	if !b.defers {
 		return nil
 	}
@@ -157,7 +133,7 @@ func (e *readiness) keep() {
 }
 
 // deferWrite takes p for the end of the batch. If it reports false, earlier writes are done and p is the caller's to write.
-func (b *batch) deferWrite(c *conn, p []byte) bool {
+func (b *batch) deferWrite(c *Conn, p []byte) bool {
 	if !b.defers || len(p) > smallWrite || len(b.out)+len(p) > batchOutput || c.out != nil || c.has(held) {
 		b.flush()
 		return false

@@ -13,7 +13,7 @@ import (
 // pairInBatch is two connections whose bytes arrive in one batch. The handler of the first acts on the second.
 type pairInBatch struct {
 	*rig
-	c        *conn
+	c        *Conn
 	far      net.Conn
 	got      *collector
 	outdated bool
@@ -29,7 +29,7 @@ func (d doubter) Outdated() bool { return *d.outdated }
 // act runs f while "early" is read ahead for p.c, and returns after the batch.
 func (p *pairInBatch) act(f func()) {
 	done := make(chan bool, 1)
-	first, far := p.connect(&hooks{data: func(Conn, []byte) {
+	first, far := p.connect(&hooks{data: func(*Conn, []byte) {
 		done <- p.c.loop.batch.ahead(p.c) != nil
 		f()
 	}}, nil)
@@ -37,7 +37,7 @@ func (p *pairInBatch) act(f func()) {
 	p.on(func() {
 		for i, to := range []net.Conn{far, p.far} {
 			p.write(to, []byte("early"))
-			for fdQuiet([]*conn{first, p.c}[i].fd) {
+			for fdQuiet([]*Conn{first, p.c}[i].fd) {
 			}
 		}
 	})
@@ -63,7 +63,7 @@ func (p *pairInBatch) want(got []byte, want string) {
 
 // A handler cannot tell a batch's buffers from the kernel's.
 func TestBatch(t *testing.T) {
-	closes := func(end func(c *conn)) func(*pairInBatch) {
+	closes := func(end func(c *Conn)) func(*pairInBatch) {
 		return func(p *pairInBatch) {
 			p.act(func() { p.c.Write([]byte("bye")); end(p.c) })
 			all, _ := io.ReadAll(p.far)
@@ -101,8 +101,8 @@ func TestBatch(t *testing.T) {
 			p.want(get(p.t, p.got.full), "earlylate")
 			p.want(p.read(p.far, 4), "sent")
 		},
-		"closed":              closes((*conn).Close),
-		"closed when flushed": closes(func(c *conn) { c.CloseFlushed(time.Minute) }),
+		"closed":              closes((*Conn).Close),
+		"closed when flushed": closes(func(c *Conn) { c.CloseFlushed(time.Minute) }),
 		"standstill before the write": func(p *pairInBatch) {
 			p.act(func() { p.c.Write([]byte("commit")); p.outdated = true })
 			p.on(func() {

@@ -128,7 +128,7 @@ type echoClient struct {
 	msg  []byte
 }
 
-func (e *echoClient) OnData(c Conn, _ []byte) {
+func (e *echoClient) OnData(c *Conn, _ []byte) {
 	if *e.left > 0 {
 		*e.left--
 		c.Write(e.msg)
@@ -138,14 +138,14 @@ func (e *echoClient) OnData(c Conn, _ []byte) {
 		close(e.done)
 	}
 }
-func (e *echoClient) OnDrained(Conn)           {}
-func (e *echoClient) OnClosed(c Conn, _ error) { c.Close() }
+func (e *echoClient) OnDrained(*Conn)           {}
+func (e *echoClient) OnClosed(c *Conn, _ error) { c.Close() }
 
 type echoServer struct{}
 
-func (echoServer) OnData(c Conn, b []byte)    { c.Write(b) }
-func (echoServer) OnDrained(Conn)             {}
-func (echoServer) OnClosed(c Conn, err error) { c.Close() }
+func (echoServer) OnData(c *Conn, b []byte)    { c.Write(b) }
+func (echoServer) OnDrained(*Conn)             {}
+func (echoServer) OnClosed(c *Conn, err error) { c.Close() }
 
 // BenchmarkEcho is one round trip of 100 bytes over loopback TCP, with all connections busy: clients on one loop, the
 // server on another.
@@ -167,7 +167,7 @@ func BenchmarkEcho(b *testing.B) {
 				}
 				left, open := b.N-conns, conns
 				h := &echoClient{left: &left, open: &open, done: make(chan struct{}), msg: pattern(100)}
-				var all []Conn
+				var all []*Conn
 				for range conns {
 					nc, err := net.Dial("tcp", addr)
 					if err != nil {
@@ -216,7 +216,7 @@ func BenchmarkTimer(b *testing.B) {
 
 // An idle session's share of this package; there are tens of thousands of sessions.
 func TestSizes(t *testing.T) {
-	if n := unsafe.Sizeof(conn{}); n > 112 {
+	if n := unsafe.Sizeof(Conn{}); n > 112 {
 		t.Errorf("a connection takes %d bytes", n)
 	}
 	if n := unsafe.Sizeof(Mailbox{}); n > 80 {

@@ -82,7 +82,7 @@ func (u *bundler) readAhead(events []readiness) {
 }
 
 // makeRoom sends the bundle unless a write to c can join it.
-func (u *bundler) makeRoom(c *conn) {
+func (u *bundler) makeRoom(c *Conn) {
 	full := len(u.writes) == ringSize
 	for i := 0; i < len(u.writes) && !full; i++ {
 		full = u.writes[i].c == c

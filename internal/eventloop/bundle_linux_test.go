@@ -35,7 +35,7 @@ func bundles(t *testing.T, pair func(testing.TB) (a, b net.Conn), f func(r *rig)
 // inBatch runs f in a handler of a batch, and returns after that batch.
 func (r *rig) inBatch(f func()) {
 	done := make(chan bool, 1)
-	_, first := r.connect(&hooks{data: func(Conn, []byte) { f(); done <- r.loops[0].batch.defers }}, nil)
+	_, first := r.connect(&hooks{data: func(*Conn, []byte) { f(); done <- r.loops[0].batch.defers }}, nil)
 	_, second := r.connect(&hooks{}, nil)
 	r.on(func() { r.write(first, []byte("x")); r.write(second, []byte("x")) })
 	if !get(r.t, done) {
@@ -71,7 +71,7 @@ func TestBundledReads(t *testing.T) {
 
 func TestMoreWritesThanTheRingTakes(t *testing.T) {
 	bundles(t, unixPair, func(r *rig) {
-		var near [2*ringSize + 2]*conn
+		var near [2*ringSize + 2]*Conn
 		var far [len(near)]net.Conn
 		for i := range near {
 			near[i], far[i] = r.connect(&hooks{}, nil)
@@ -92,7 +92,7 @@ func TestMoreWritesThanTheRingTakes(t *testing.T) {
 // Sockets fill up in the middle of a bundle while further writes to them are deferred.
 func TestBundledWritesKeepTheirOrder(t *testing.T) {
 	bundles(t, unixPair, func(r *rig) {
-		var near [3]*conn
+		var near [3]*Conn
 		var far [len(near)]net.Conn
 		for i := range near {
 			near[i], far[i] = r.connect(&hooks{}, nil)
@@ -130,7 +130,7 @@ func TestEachWriteOfABundleHasItsOwnFate(t *testing.T) {
 		closing, farClosing := r.connect(&hooks{}, nil)
 		r.inBatch(func() {
 			try.To(unix.Shutdown(int(broken.fd), unix.SHUT_WR))
-			for _, c := range []*conn{broken, late, closing} {
+			for _, c := range []*Conn{broken, late, closing} {
 				c.Write([]byte("commit"))
 			}
 			outdated = true

@@ -97,7 +97,7 @@ func (s *system) accept(t *testing.T, ctx actor.Context, name string, sock Socke
 		sock.Close()
 		return
 	}
-	a.data = func(c Conn, b []byte) {
+	a.data = func(c *Conn, b []byte) {
 		switch b[0] {
 		case 0: // the client closes
 		case 1: // we close
@@ -113,7 +113,7 @@ func (s *system) accept(t *testing.T, ctx actor.Context, name string, sock Socke
 			c.Pause()
 		}
 	}
-	a.closed = func(Conn, error) { s.Root.Stop(pid) }
+	a.closed = func(*Conn, error) { s.Root.Stop(pid) }
 	if a.conn, err = s.l.Adopt(sock, a, box); err != nil {
 		t.Error(err)
 	}

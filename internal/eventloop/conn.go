@@ -29,9 +29,9 @@ const (
 	watchesOut // the poller reports when it can be written to
 )
 
-// conn is one connection of either kind. There is one per session, so its size counts; buffers belong to it only while
-// it holds bytes.
-type conn struct {
+// Conn is a non-blocking connection on a loop. All methods must be called on the loop. There is one per session, so its size counts;
+// buffers belong to it only while it holds bytes.
+type Conn struct {
 	loop   *loop
 	h      Handler
 	mb     *Mailbox
@@ -58,7 +58,7 @@ type rare struct {
 	spent        bool           // see ReadRest
 }
 
-func (c *conn) more() *rare {
+func (c *Conn) more() *rare {
 	if c.rare == nil {
 		c.rare = new(rare)
 	}
@@ -66,14 +66,12 @@ func (c *conn) more() *rare {
 }
 
 // err is why the connection failed, as far as that is known.
-func (c *conn) err() error {
+func (c *Conn) err() error {
 	if c.rare == nil {
 		return nil
 	}
 	return c.rare.err
 }
-
-var _ Conn = (*conn)(nil)
 
 var (
 	errStopped   = errors.New("eventloop: the loop has stopped")
@@ -83,7 +81,7 @@ var (
 )
 
 // Adopt registers a socket.
-func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error) {
+func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (*Conn, error) {
 	k, ok := s.(*socket)
 	if !ok {
 		s.Close()
@@ -108,7 +106,7 @@ func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error) {
 		return c, nil
 	}
 	l.gen++
-	c := &conn{
+	c := &Conn{
 		loop: l, h: h, mb: mb, stream: k.stream, fd: k.fd, gen: l.gen, pos: int32(len(l.conns)), tls: k.tls,
 	}
 	if k.unix {
@@ -137,18 +135,17 @@ func (l *loop) Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error) {
 
 // HandOver gives a connection to another actor of its loop, as it stands: with what is stashed and queued, and paused if it was. It may be
 // called from a callback of the connection.
-func HandOver(of Conn, h Handler, mb *Mailbox) {
-	c, _ := of.(*conn)
+func HandOver(c *Conn, h Handler, mb *Mailbox) {
 	c.h, c.mb = h, mb
 }
 
-func (c *conn) has(f flags) bool { return c.state&f != 0 }
+func (c *Conn) has(f flags) bool { return c.state&f != 0 }
 
-// Loop is the connection's loop.
-func (c *conn) Loop() Loop { return c.loop }
+// Loop is the loop the connection lives on.
+func (c *Conn) Loop() Loop { return c.loop }
 
 // RemoteAddr is the peer's address.
-func (c *conn) RemoteAddr() netip.AddrPort {
+func (c *Conn) RemoteAddr() netip.AddrPort {
 	switch {
 	case c.port != 0:
 		return netip.AddrPortFrom(netip.AddrFrom4(c.ip), c.port)
@@ -159,13 +156,14 @@ func (c *conn) RemoteAddr() netip.AddrPort {
 }
 
 // LocalAddr is our address, asked of the socket each time.
-func (c *conn) LocalAddr() netip.AddrPort { return localAddr(c.fd, c.stream) }
+func (c *Conn) LocalAddr() netip.AddrPort { return localAddr(c.fd, c.stream) }
 
 // IsUnix reports whether it is a unix-domain socket.
-func (c *conn) IsUnix() bool { return c.has(local) }
+func (c *Conn) IsUnix() bool { return c.has(local) }
 
-// Stash keeps the tail of what OnData was given. Outside of OnData it also accepts a tail of Stashed.
-func (c *conn) Stash(b []byte) {
+// Stash keeps b, which must be the tail of the slice handed to the running OnData. The next OnData starts with it.
+// Until the end of the turn, and at any time with a tail of Stashed, it shortens what is stashed. An empty b is Unstash.
+func (c *Conn) Stash(b []byte) {
 	l := c.loop
 	switch {
 	case len(b) == 0:
@@ -188,11 +186,11 @@ func tailOf(b, whole []byte) bool {
 	return len(b) <= len(whole) && &b[len(b)-1] == &whole[len(whole)-1]
 }
 
-// Stashed returns the bytes kept.
-func (c *conn) Stashed() []byte { return c.stash }
+// Stashed returns the bytes kept by Stash, nil if none. Valid until the next Stash, Unstash or Close on this connection.
+func (c *Conn) Stashed() []byte { return c.stash }
 
-// Unstash forgets them.
-func (c *conn) Unstash() {
+// Unstash forgets the stashed bytes: the caller has used them.
+func (c *Conn) Unstash() {
 	l := c.loop
 	if c.stash != nil && !(l.active == c && tailOf(c.stash, l.cur)) {
 		l.pool.put(c.stash)
@@ -202,9 +200,13 @@ func (c *conn) Unstash() {
 }
 
 // settle ends a delivery: what is still stashed of the bytes in the shared buffer gets a buffer of the connection's own.
-func (l *loop) settle(c *conn) {
+func (l *loop) settle(c *Conn) {
 	cur, own := l.cur, l.own
 	l.cur, l.own = nil, nil
+	l.isFlowing = c.stash == nil
+	if l.isFlowing && own == nil && c.rare == nil {
+		return
+	}
 	switch {
 	case cur == nil:
 	case c.stash == nil || !tailOf(c.stash, cur): // the handler kept none of these bytes
@@ -216,21 +218,25 @@ func (l *loop) settle(c *conn) {
 	default: // the next read of any connection overwrites the shared buffer
 		c.stash = append(l.pool.get(len(c.stash)), c.stash...)
 	}
-	l.isFlowing = c.stash == nil
 	c.countStash()
 }
 
-// Pause stops OnData.
-func (c *conn) Pause() { c.state |= paused }
+// Pause stops OnData until Resume; hang-ups are still reported. Idempotent.
+func (c *Conn) Pause() { c.state |= paused }
 
 // Paused reports whether reading is paused.
-func (c *conn) Paused() bool { return c.has(paused) }
+func (c *Conn) Paused() bool { return c.has(paused) }
 
-// Resume continues reading. Without a Pause before it does nothing.
-func (c *conn) Resume() {
-	if !c.has(paused) {
-		return
+// Resume continues reading. If bytes are stashed or waiting in the socket OnData is called later in the same turn or
+// in the next one, never from inside Resume. Without a Pause before it does nothing: stashed bytes are not delivered
+// again on their own.
+func (c *Conn) Resume() {
+	if c.has(paused) {
+		c.unpause()
 	}
+}
+
+func (c *Conn) unpause() {
 	c.state &^= paused
 	if c.stash != nil {
 		c.state |= again
@@ -240,8 +246,9 @@ func (c *conn) Resume() {
 	}
 }
 
-// Quiet asks the kernel for the socket's state.
-func (c *conn) Quiet() bool {
+// Quiet peeks at the socket: false when the peer has closed it, it failed, or something has come that was not delivered.
+// Costs one system call.
+func (c *Conn) Quiet() bool {
 	if c.has(closed|hungUp|ended|failed) || c.tls != nil && !c.tls.quiet() {
 		return false
 	}
@@ -251,8 +258,8 @@ func (c *conn) Quiet() bool {
 	return c.loop.batch.ahead(c) == nil && c.unread() == nil && fdQuiet(c.fd)
 }
 
-// Close ends the connection.
-func (c *conn) Close() {
+// Close discards what is queued, deregisters and closes the socket. No callback follows. Idempotent.
+func (c *Conn) Close() {
 	if c.has(closed) {
 		return
 	}
@@ -269,7 +276,7 @@ func (c *conn) Close() {
 }
 
 // leave takes the connection off its loop, without closing the socket.
-func (c *conn) leave() {
+func (c *Conn) leave() {
 	l := c.loop
 	c.state |= closed
 	c.Unstash()
@@ -296,8 +303,10 @@ func (c *conn) leave() {
 	l.poll.forget(c)
 }
 
-// CloseFlushed closes when everything is written.
-func (c *conn) CloseFlushed(limit time.Duration) {
+// CloseFlushed closes as soon as the write queue is empty, at the latest after limit. Input is discarded meanwhile
+// and no callback follows, not even OnDrained. What has come in is read before the close, since a close with unread
+// input would reset the connection and could take the last message away from the peer.
+func (c *Conn) CloseFlushed(limit time.Duration) {
 	if c.has(closed | flushing) {
 		return
 	}
@@ -320,7 +329,7 @@ func (c *conn) CloseFlushed(limit time.Duration) {
 
 // closeQuietly reads what has come in before it closes: a close with unread input makes the kernel send a reset, which
 // may take the last message out of the peer's hands.
-func (c *conn) closeQuietly() {
+func (c *Conn) closeQuietly() {
 	if !c.has(failed | ended) {
 		c.discard()
 	}
@@ -328,7 +337,7 @@ func (c *conn) closeQuietly() {
 }
 
 // discard reads and forgets input, up to a turn's worth; it reports the end of the stream.
-func (c *conn) discard() (end bool) {
+func (c *Conn) discard() (end bool) {
 	l := c.loop
 	if l.waste == nil {
 		l.waste = make([]byte, 16<<10)
@@ -347,11 +356,13 @@ func (c *conn) discard() (end bool) {
 	return false
 }
 
-// Detach takes the connection off its loop.
-func (c *conn) Detach() (Socket, error) { return c.Pass(nil) }
+// Detach takes an open connection off its loop so that another loop can Adopt it. It fails (and leaves the
+// connection as it is) when bytes are queued or stashed.
+func (c *Conn) Detach() (Socket, error) { return c.Pass(nil) }
 
-// Pass is Detach for a known loop.
-func (c *conn) Pass(to Loop) (Socket, error) {
+// Pass is Detach for a socket that the loop to will adopt. If that is the present loop, the socket stays registered, which saves two
+// system calls, and must be adopted or closed on that loop.
+func (c *Conn) Pass(to Loop) (Socket, error) {
 	c.loop.batch.flush()
 	switch {
 	case c.has(closed | flushing | passed):

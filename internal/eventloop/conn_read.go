@@ -9,7 +9,7 @@ import (
 var errAgain = errors.New("would block")
 
 // wantTurn puts c on the ready list: it has something to do that no event will announce.
-func (l *loop) wantTurn(c *conn) {
+func (l *loop) wantTurn(c *Conn) {
 	if c.state&(inReady|closed) == 0 {
 		c.state |= inReady
 		l.ready = append(l.ready, c)
@@ -34,13 +34,17 @@ func (l *loop) runReady() {
 }
 
 // event notes what the poller said and works it off.
-func (l *loop) event(c *conn, ev events) {
+func (l *loop) event(c *Conn, ev events) {
 	l.count.Turns++
-	c.note(ev)
+	if ev == evReadable {
+		c.state |= readable
+	} else {
+		c.note(ev)
+	}
 	l.pump(c)
 }
 
-func (c *conn) note(ev events) {
+func (c *Conn) note(ev events) {
 	if ev&(evReadable|evHangup) != 0 {
 		c.state |= readable
 	}
@@ -58,7 +62,7 @@ func (c *conn) note(ev events) {
 
 // pump works off what is due on a connection: one callback after the other, each followed by the run queue, until
 // nothing is due, the handler paused, or the connection had its share of the turn.
-func (l *loop) pump(c *conn) {
+func (l *loop) pump(c *Conn) {
 	l.active = c
 	l.isFlowing = false
 	left := turnBytes
@@ -74,7 +78,7 @@ func (l *loop) pump(c *conn) {
 }
 
 // due reports whether pump would find something to do.
-func (c *conn) due() bool {
+func (c *Conn) due() bool {
 	switch {
 	case c.has(closed | reported | passed):
 		return restDue(c)
@@ -85,13 +89,15 @@ func (c *conn) due() bool {
 }
 
 // step does the next thing that is due on c and reports whether there may be more.
-func (l *loop) step(c *conn, left *int) bool {
+func (l *loop) step(c *Conn, left *int) bool {
 	switch {
+	case c.state&^(local|watchesOut) == readable && !c.isSuspended(): // the usual case needs no other test
+		return l.read(c, left)
 	case c.has(closed | reported | passed):
 		return restDue(c) && stepRest(l, c, left)
 	case c.has(flushing):
 		return l.stepFlushing(c)
-	case c.mb != nil && c.mb.suspended:
+	case c.isSuspended():
 		l.mask(c)
 		return false
 	case c.has(drained):
@@ -120,7 +126,9 @@ func (l *loop) step(c *conn, left *int) bool {
 	return false
 }
 
-func deliverStash(l *loop, c *conn, left *int) {
+func (c *Conn) isSuspended() bool { return c.mb != nil && c.mb.suspended }
+
+func deliverStash(l *loop, c *Conn, left *int) {
 	c.state &^= again
 	if own := c.stash; own != nil {
 		c.stash = nil
@@ -130,7 +138,7 @@ func deliverStash(l *loop, c *conn, left *int) {
 }
 
 // stepFlushing keeps a closing connection's input from filling up, and its errors from being missed.
-func (l *loop) stepFlushing(c *conn) bool {
+func (l *loop) stepFlushing(c *Conn) bool {
 	switch {
 	case c.out == nil || c.has(failed):
 		c.closeQuietly()
@@ -144,36 +152,32 @@ func (l *loop) stepFlushing(c *conn) bool {
 
 // read reads once and delivers. A read that does not fill the buffer has emptied the socket, unless the peer has
 // closed: then no event will announce the end and it must be read.
-func (l *loop) read(c *conn, left *int) bool {
-	var n int
-	var err error
-	var short bool // nothing more is in the socket
-	b := l.buf
-	if e := l.batch.ahead(c); e != nil && c.tls == nil && (e.empty || len(e.ahead) == len(l.buf)) { // else rawRecv fills the buffer up
-		b, n, short, e.ahead = e.ahead, len(e.ahead), e.empty, nil
-	} else if c.tls == nil {
-		b = b[:l.readLimit()]
-		n, err = c.rawRecv(b)
-		short = n < len(b)
-	} else if n, short, err = c.tls.recv(l.buf); err == errMore {
-		*left -= sealedChunk
-		return true
-	}
-	if err != nil || n == 0 {
-		if err == errAgain && (!c.has(failed) || c.stream != nil) { // a stream's reader announces its end
-			c.state &^= readable | hungUp
-			return false
+func (l *loop) read(c *Conn, left *int) bool {
+	var b []byte
+	var isLast bool
+	if c.isDirect() && c.rare == nil && !l.IsShortOfMemory() {
+		l.count.Reads++
+		n, err := fdRecv(c.fd, l.buf)
+		if n == 0 {
+			return c.readNothing(err)
 		}
-		c.keepError(err)
-		c.state |= ended
-		return true
+		b, isLast = l.buf[:n], n < len(l.buf)
+	} else {
+		var err error
+		b, isLast, err = l.readIndirectly(c)
+		if err == errMore {
+			*left -= sealedChunk
+			return true
+		}
+		if err != nil || len(b) == 0 {
+			return c.readNothing(err)
+		}
 	}
-	*left -= n
-	l.count.BytesRead += uint64(n)
-	if short && !c.has(hungUp) {
+	*left -= len(b)
+	l.count.BytesRead += uint64(len(b))
+	if isLast && !c.has(hungUp) {
 		c.state &^= readable
 	}
-	b = b[:n]
 	var own []byte
 	if c.stash != nil {
 		own = l.pool.append(c.stash, b)
@@ -183,7 +187,36 @@ func (l *loop) read(c *conn, left *int) bool {
 	return c.has(readable | hungUp | ended | again | drained | flushing)
 }
 
-func (l *loop) deliver(c *conn, b, own []byte) {
+// isDirect reports whether a read or write is nothing but a system call on the descriptor.
+func (c *Conn) isDirect() bool { return c.tls == nil && c.stream == nil && !c.loop.batch.defers }
+
+// readIndirectly reads through a batch, TLS or a stream. isLast says that nothing more is in the socket.
+func (l *loop) readIndirectly(c *Conn) (b []byte, isLast bool, err error) {
+	if c.tls != nil {
+		n, isLast, err := c.tls.recv(l.buf)
+		return l.buf[:max(n, 0)], isLast, err
+	}
+	if e := l.batch.ahead(c); e != nil && (e.empty || len(e.ahead) == len(l.buf)) { // else rawRecv fills the buffer up
+		b, e.ahead = e.ahead, nil
+		return b, e.empty, nil
+	}
+	limit := l.readLimit()
+	n, err := c.rawRecv(l.buf[:limit])
+	return l.buf[:max(n, 0)], n < limit, err
+}
+
+// readNothing notes a read that has brought no bytes, and reports whether the connection has ended.
+func (c *Conn) readNothing(err error) bool {
+	if err == errAgain && (!c.has(failed) || c.stream != nil) { // a stream's reader announces its end
+		c.state &^= readable | hungUp
+		return false
+	}
+	c.keepError(err)
+	c.state |= ended
+	return true
+}
+
+func (l *loop) deliver(c *Conn, b, own []byte) {
 	l.cur, l.own = b, own
 	l.owner.c = c
 	c.h.OnData(c, b)
@@ -193,7 +226,7 @@ func (l *loop) deliver(c *conn, b, own []byte) {
 }
 
 // failure is the error that ended the connection, or otherwise.
-func (c *conn) failure(otherwise error) error {
+func (c *Conn) failure(otherwise error) error {
 	err := c.err()
 	switch {
 	case err != nil:
@@ -210,7 +243,7 @@ func (c *conn) failure(otherwise error) error {
 }
 
 // mask sets a connection aside until its actor's supervisor has decided.
-func (l *loop) mask(c *conn) {
+func (l *loop) mask(c *Conn) {
 	if !c.has(inMasked) {
 		c.state |= inMasked
 		l.masked = append(l.masked, c)
@@ -236,7 +269,7 @@ func (l *loop) unmask(mb *Mailbox) {
 }
 
 // rawRecv reads from the socket, beginning with bytes that a batch has read ahead; 0 and nil is the end.
-func (c *conn) rawRecv(b []byte) (int, error) {
+func (c *Conn) rawRecv(b []byte) (int, error) {
 	if c.stream != nil {
 		c.loop.count.Reads++
 		return c.stream.recv(b)
@@ -267,7 +300,7 @@ func (c *conn) rawRecv(b []byte) (int, error) {
 }
 
 // unread are bytes that an earlier batch has read ahead.
-func (c *conn) unread() []byte {
+func (c *Conn) unread() []byte {
 	if c.rare == nil {
 		return nil
 	}
@@ -275,7 +308,7 @@ func (c *conn) unread() []byte {
 }
 
 // keepError records the first error of a read, which the kernel reports only once.
-func (c *conn) keepError(err error) {
+func (c *Conn) keepError(err error) {
 	if err != nil && err != errAgain && c.err() == nil {
 		c.more().err = err
 	}

@@ -1,6 +1,6 @@
 package eventloop
 
-func (c *conn) rawSend(b []byte) (int, error) {
+func (c *Conn) rawSend(b []byte) (int, error) {
 	c.loop.count.Writes++
 	if c.stream != nil {
 		return c.stream.send(b)
@@ -8,21 +8,28 @@ func (c *conn) rawSend(b []byte) (int, error) {
 	return fdSend(c.fd, b)
 }
 
-// Write sends or queues b.
-func (c *conn) Write(b []byte) bool {
+// Write sends b or queues what the kernel does not take. It reports false when bytes stay queued: the caller must
+// then pause the source of these bytes until OnDrained, which bounds the queue. b is not kept. After Close, or once
+// the socket failed, it drops b and reports true (OnClosed tells).
+func (c *Conn) Write(b []byte) bool {
 	if c.has(closed | failed | flushing) {
 		return true
 	}
 	if !c.loop.asked { // stays set while the loop is busy
 		_, c.loop.asked = c.h.(Doubter)
 	}
-	if c.tls != nil {
+	switch {
+	case c.isDirect() && c.out == nil && !c.has(held) && len(b) > 0:
+		c.loop.count.Writes++
+		n, err := fdSend(c.fd, b)
+		return c.wrote(b, n, err)
+	case c.tls != nil:
 		return c.tls.send(b)
 	}
 	return c.rawWrite(b)
 }
 
-func (c *conn) rawWrite(b []byte) bool {
+func (c *Conn) rawWrite(b []byte) bool {
 	switch {
 	case len(b) == 0:
 		return c.out == nil
@@ -36,7 +43,7 @@ func (c *conn) rawWrite(b []byte) bool {
 }
 
 // wrote records the result of sending b and queues the rest. It reports false if bytes stay queued.
-func (c *conn) wrote(b []byte, n int, err error) bool {
+func (c *Conn) wrote(b []byte, n int, err error) bool {
 	if err != nil {
 		c.fail(err)
 		return true
@@ -50,7 +57,7 @@ func (c *conn) wrote(b []byte, n int, err error) bool {
 }
 
 // enqueue adds rest to the write queue and reports false, unless the connection has failed.
-func (c *conn) enqueue(rest []byte) bool {
+func (c *Conn) enqueue(rest []byte) bool {
 	if c.has(failed) {
 		return true
 	}
@@ -73,11 +80,12 @@ func (c *conn) enqueue(rest []byte) bool {
 	return false
 }
 
-// Push sends the deferred writes, those of other connections too: their order holds.
-func (c *conn) Push() { c.loop.batch.flush() }
+// Push sends now what Write has deferred to the end of the batch. Call it before anything that reaches the peer by another way.
+func (c *Conn) Push() { c.loop.batch.flush() }
 
-// Hold keeps bytes from being sent.
-func (c *conn) Hold(on bool) {
+// Hold keeps what is written from now on, and what is queued, from being sent; Hold(false) sends it. Write reports false
+// meanwhile.
+func (c *Conn) Hold(on bool) {
 	switch {
 	case on:
 		c.state |= held
@@ -90,8 +98,8 @@ func (c *conn) Hold(on bool) {
 	}
 }
 
-// Queued is what flush has still to send.
-func (c *conn) Queued() int {
+// Queued is the number of bytes accepted by Write that wait for room in the socket, or for Hold(false).
+func (c *Conn) Queued() int {
 	if c.out == nil {
 		return 0
 	}
@@ -99,7 +107,7 @@ func (c *conn) Queued() int {
 }
 
 // flush sends what is queued. OnDrained, or the close that waited for it, is left to pump.
-func (c *conn) flush() {
+func (c *Conn) flush() {
 	l := c.loop
 	n, err := c.rawSend(c.out.buf[c.out.sent:])
 	if err != nil {
@@ -120,7 +128,7 @@ func (c *conn) flush() {
 }
 
 // dropOut gives the write queue's buffer back.
-func (l *loop) dropOut(c *conn) {
+func (l *loop) dropOut(c *Conn) {
 	if c.out != nil {
 		l.count.QueuedBytes -= int64(c.Queued())
 		l.pool.putOutgoing(c.out)
@@ -129,7 +137,7 @@ func (l *loop) dropOut(c *conn) {
 }
 
 // fail notes a failed write. The handler is told later in the turn, after what the peer sent before.
-func (c *conn) fail(err error) {
+func (c *Conn) fail(err error) {
 	c.more().err = err
 	c.state |= failed | hungUp | readable
 	c.loop.dropOut(c)

@@ -11,7 +11,7 @@ func TestDetachAndAdopt(t *testing.T) {
 	rigs(t, Options{Loops: 2}, func(t *testing.T, r *rig) {
 		got := make(chan string, 10)
 		h := func(name string) *hooks {
-			return &hooks{data: func(c Conn, b []byte) { got <- name + string(b) }}
+			return &hooks{data: func(c *Conn, b []byte) { got <- name + string(b) }}
 		}
 		c, far := r.connect(h("first "), nil)
 		r.write(far, []byte("a"))
@@ -33,7 +33,7 @@ func TestDetachAndAdopt(t *testing.T) {
 			c.Close() // of a detached connection: nothing
 		})
 		second := r.Loop(1)
-		var moved Conn
+		var moved *Conn
 		on(second, func() {
 			if moved, err = second.Adopt(s, h("second "), nil); err != nil {
 				t.Error(err)
@@ -78,7 +78,7 @@ func TestDetachAndAdopt(t *testing.T) {
 func TestDetachRefused(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		holding := make(chan struct{})
-		c, far := r.connect(&hooks{data: func(c Conn, b []byte) { c.Stash(b); close(holding) }}, nil)
+		c, far := r.connect(&hooks{data: func(c *Conn, b []byte) { c.Stash(b); close(holding) }}, nil)
 		r.write(far, []byte("x"))
 		get(t, holding)
 		r.on(func() {
@@ -128,7 +128,7 @@ func TestAdoptRefused(t *testing.T) {
 func TestQuiet(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		end := make(chan error, 1)
-		c, far := r.connect(&hooks{closed: func(_ Conn, err error) { end <- err }}, nil)
+		c, far := r.connect(&hooks{closed: func(_ *Conn, err error) { end <- err }}, nil)
 		soonNot := func(what string) {
 			t.Helper()
 			for limit := time.Now().Add(20 * time.Second); time.Now().Before(limit); runtime.Gosched() {
@@ -158,7 +158,7 @@ func TestQuiet(t *testing.T) {
 				t.Error("quiet after OnClosed")
 			}
 		})
-		c, far = r.connect(&hooks{closed: func(_ Conn, err error) { end <- err }}, nil)
+		c, far = r.connect(&hooks{closed: func(_ *Conn, err error) { end <- err }}, nil)
 		r.on(func() {
 			far.Close()
 			soonNot("the peer has closed")
@@ -170,7 +170,7 @@ func TestQuiet(t *testing.T) {
 // Bytes and the end that arrive between two handlers on one loop reach the second.
 func TestPassOnTheSameLoop(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
-		c, far := r.connect(&hooks{data: func(Conn, []byte) { t.Error("the first handler was called") }}, nil)
+		c, far := r.connect(&hooks{data: func(*Conn, []byte) { t.Error("the first handler was called") }}, nil)
 		var s Socket
 		r.on(func() { s, _ = c.Pass(r.l) })
 		r.write(far, []byte("x"))

@@ -10,6 +10,8 @@ import (
 	"time"
 	"unsafe"
 
+	"fencepost/internal/mono"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -36,13 +38,13 @@ const (
 type epoll struct {
 	l     *loop
 	fd    int
-	table []*conn // by descriptor
+	table []*Conn // by descriptor
 	batch [batchSize]unix.EpollEvent
 	n, at int // batch[at:n] is still to be worked off
 
 	pace    pace
-	parking *parking      // nil in a group of several loops
-	yielded time.Duration // by the loop's clock
+	parking *parking // nil in a group of several loops
+	yielded mono.Time
 
 	// wakeMu guards wfd against a wake that comes when the loop has ended and the number may belong to somebody else.
 	wakeMu sync.Mutex
@@ -76,8 +78,6 @@ func (p *epoll) ctl(op, fd int, ev, gen uint32) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.fd, op, fd, &e))
 }
 
-func (p *epoll) pending() bool { return false }
-
 func (p *epoll) wake() {
 	p.wakeMu.Lock()
 	defer p.wakeMu.Unlock()
@@ -87,28 +87,47 @@ func (p *epoll) wake() {
 	}
 }
 
-func (p *epoll) wait(timeout time.Duration) {
-	now := time.Duration(p.l.clock.Load())
+func (p *epoll) wait(mayBlock bool) int {
+	now := p.l.clock.now
 	parks := p.parking != nil && p.parking.open
 	busy := p.pace.step(now, p.n > 0, parks)
 	p.n, p.at = 0, 0
-	if p.parking != nil && (parks || !busy) && p.parking.wait(now, timeout, busy) {
-		return
+	if (parks || !busy) && p.waitCalmly(mayBlock, busy) {
+		return p.n
 	}
-	if !busy && timeout != 0 {
-		if n, e := waitBlocked(p.fd, p.batch[:], millis(timeout)); e == 0 {
-			p.n = n
-		}
-		return
-	}
-	if now-p.yielded >= yieldEvery {
+	if now.Sub(p.yielded) >= yieldEvery {
 		p.yielded = now
+		p.l.publish() // The next wait ends after rawWait at the latest, so the counters are never much older than that.
 		goyield()
+	}
+	timeout := time.Duration(0)
+	if mayBlock {
+		timeout = p.l.untilTimer(now) // The length of the turn makes no difference that is worth a look at the clock.
 	}
 	if timeout < 0 || timeout > rawWait {
 		timeout = rawWait
 	}
 	p.waitRaw(timeout)
+	return p.n
+}
+
+// waitCalmly gives the processor away for the wait. It reports false if it has not waited.
+func (p *epoll) waitCalmly(mayBlock, busy bool) bool {
+	p.l.publish()
+	timeout := time.Duration(0)
+	if mayBlock {
+		timeout = p.l.untilTimer(mono.Now())
+	}
+	if p.parking != nil && p.parking.wait(p.l.clock.now, timeout, busy) {
+		return true
+	}
+	if busy || timeout == 0 {
+		return false
+	}
+	if n, e := waitBlocked(p.fd, p.batch[:], millis(timeout)); e == 0 {
+		p.n = n
+	}
+	return true
 }
 
 // waitRaw waits without telling the scheduler, and reports whether there are events.
@@ -127,7 +146,7 @@ func millis(d time.Duration) uintptr {
 	return uintptr(min((d+time.Millisecond-1)/time.Millisecond, 1<<30))
 }
 
-func (p *epoll) next() (*conn, events) {
+func (p *epoll) next() (*Conn, events) {
 	for p.at < p.n {
 		e := &p.batch[p.at]
 		p.at++
@@ -142,13 +161,7 @@ func (p *epoll) next() (*conn, events) {
 			p.l.count.StaleEvents++
 			continue
 		}
-		var ev events
-		if e.Events&unix.EPOLLIN != 0 {
-			ev |= evReadable
-		}
-		if e.Events&unix.EPOLLOUT != 0 {
-			ev |= evWritable
-		}
+		ev := events(e.Events) & (evReadable | evWritable)
 		if e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
 			ev |= evHangup
 		}
@@ -177,7 +190,7 @@ func (p *epoll) special(fd int) {
 	p.l.count.StaleEvents++
 }
 
-func (p *epoll) add(c *conn) error {
+func (p *epoll) add(c *Conn) error {
 	if c.stream != nil {
 		return errForeign
 	}
@@ -185,7 +198,7 @@ func (p *epoll) add(c *conn) error {
 		return errStopped
 	}
 	if grow := int(c.fd) + 1 - len(p.table); grow > 0 {
-		p.table = append(p.table, make([]*conn, grow+len(p.table)/4+64)...)
+		p.table = append(p.table, make([]*Conn, grow+len(p.table)/4+64)...)
 	}
 	if err := p.ctl(unix.EPOLL_CTL_ADD, int(c.fd), interest(c), c.gen); err != nil {
 		return err
@@ -194,20 +207,20 @@ func (p *epoll) add(c *conn) error {
 	return nil
 }
 
-func interest(c *conn) uint32 {
+func interest(c *Conn) uint32 {
 	if c.has(watchesOut) {
 		return watched | unix.EPOLLOUT
 	}
 	return watched
 }
 
-func (p *epoll) rewatch(c *conn) error {
+func (p *epoll) rewatch(c *Conn) error {
 	return p.ctl(unix.EPOLL_CTL_MOD, int(c.fd), interest(c), c.gen)
 }
 
-func (p *epoll) remove(c *conn) { p.ctl(unix.EPOLL_CTL_DEL, int(c.fd), 0, 0) }
+func (p *epoll) remove(c *Conn) { p.ctl(unix.EPOLL_CTL_DEL, int(c.fd), 0, 0) }
 
-func (p *epoll) forget(c *conn) { p.table[c.fd] = nil }
+func (p *epoll) forget(c *Conn) { p.table[c.fd] = nil }
 
 func (p *epoll) close() {
 	p.wakeMu.Lock()

@@ -16,21 +16,21 @@ func staleEvents(t *testing.T, kind Kind) {
 	r := newRig(t, Options{Kind: kind}, tcpConns)
 	g, l := r.Group, r.loops[0]
 	const n = 40
-	var conns [n]*conn
+	var conns [n]*Conn
 	var far [n]net.Conn
-	successors := make(chan *conn, n)
+	successors := make(chan *Conn, n)
 	spoiled := make(chan string, n)
 	// Whoever is called first closes all others and opens new connections, which get the numbers that became free.
 	first := true
 	for i := range n {
-		conns[i], far[i] = r.connect(&hooks{data: func(c Conn, _ []byte) {
+		conns[i], far[i] = r.connect(&hooks{data: func(c *Conn, _ []byte) {
 			if !first {
 				spoiled <- "an event reached a closed connection"
 				return
 			}
 			first = false
 			for _, other := range conns {
-				if Conn(other) != c {
+				if other != c {
 					other.Close()
 				}
 			}
@@ -42,15 +42,15 @@ func staleEvents(t *testing.T, kind Kind) {
 					return
 				}
 				c, err := l.Adopt(s, &hooks{
-					data:   func(_ Conn, b []byte) { spoiled <- "data from nowhere" },
-					closed: func(_ Conn, err error) { spoiled <- "closed for another" },
+					data:   func(_ *Conn, b []byte) { spoiled <- "data from nowhere" },
+					closed: func(_ *Conn, err error) { spoiled <- "closed for another" },
 				}, nil)
 				if err != nil {
 					t.Error(err)
 					return
 				}
 				c.Pause() // a hang-up of its predecessor would be reported at once
-				successors <- c.(*conn)
+				successors <- c
 			}
 		}}, nil)
 	}
@@ -93,7 +93,7 @@ func staleEvents(t *testing.T, kind Kind) {
 }
 
 // awaitArrival waits until a socket has data or an error. A busy kernel delivers a packet after the write has returned, also on loopback.
-func awaitArrival(t *testing.T, c *conn) {
+func awaitArrival(t *testing.T, c *Conn) {
 	t.Helper()
 	const limitMillis = 30_000
 	for {
@@ -122,7 +122,7 @@ func turnIsBounded(t *testing.T, kind Kind) {
 			var farBig net.Conn
 			total, whole, atSmall := 0, 0, -1
 			done := make(chan struct{})
-			big, farBig := r.connect(&hooks{data: func(_ Conn, b []byte) {
+			big, farBig := r.connect(&hooks{data: func(_ *Conn, b []byte) {
 				if len(b) == bufferSize {
 					whole++ // the loop cannot know from this read that the socket is empty
 				}
@@ -132,7 +132,7 @@ func turnIsBounded(t *testing.T, kind Kind) {
 					close(done)
 				}
 			}}, nil)
-			small, farSmall := r.connect(&hooks{data: func(Conn, []byte) { atSmall = total }}, nil)
+			small, farSmall := r.connect(&hooks{data: func(*Conn, []byte) { atSmall = total }}, nil)
 			r.on(func() { big.Pause(); small.Pause() })
 			r.write(farBig, pattern(inFlight))
 			r.write(farSmall, []byte("x"))
@@ -157,7 +157,7 @@ func TestWriteErrorWithoutAnEvent(t *testing.T) {
 		g := newGroup(t, Options{Kind: Epoll})
 		r := &rig{Group: g, t: t, l: g.Loop(0), kind: Epoll, pair: unixPair}
 		end := make(chan error, 2)
-		c, _ := r.connect(&hooks{closed: func(_ Conn, err error) { end <- err }}, nil)
+		c, _ := r.connect(&hooks{closed: func(_ *Conn, err error) { end <- err }}, nil)
 		r.on(func() {
 			if pause {
 				c.Pause()

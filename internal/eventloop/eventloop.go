@@ -16,10 +16,11 @@
 package eventloop
 
 import (
-	"crypto/tls"
 	"net"
 	"net/netip"
 	"time"
+
+	"fencepost/internal/mono"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -33,10 +34,10 @@ type Loop interface {
 
 	// Index is the loop's position in its Group, from 0.
 	Index() int
-	// Now is the loop's cached time, taken once per wake-up.
+	// Clock has the loop's time, which is taken once per wake-up.
+	Clock() *Clock
+	// Now is that time as a time.Time, which costs more.
 	Now() time.Time
-	// Uptime is Now as the time since the loop was made, which is cheaper to compute with.
-	Uptime() time.Duration
 	// IsShortOfMemory reports whether stashes have reached their limit. A handler that has stashed SmallRead bytes should then not wait
 	// for more, if it can do without.
 	IsShortOfMemory() bool
@@ -47,7 +48,7 @@ type Loop interface {
 	// h's callbacks begin after the current turn. mb is the mailbox of the actor the socket belongs to: while that
 	// actor is suspended its callbacks are withheld, and a panic in a callback is escalated to its supervisor. mb may be
 	// nil for sockets without an actor: a panic then closes the socket.
-	Adopt(s Socket, h Handler, mb *Mailbox) (Conn, error)
+	Adopt(s Socket, h Handler, mb *Mailbox) (*Conn, error)
 	// Listen accepts connections from l on this loop; the loop owns l, also when it returns an error, and removes a unix
 	// socket's file at the end unless another file took its place. accept runs on the loop for each connection and
 	// owns the socket. A failure to accept for want of descriptors or memory pauses accepting for AcceptPause and is
@@ -60,10 +61,15 @@ type Loop interface {
 	StopTimer(t *Timer)
 	// NewMailbox makes a mailbox whose runs happen on this loop. It allocates nothing per message in steady state.
 	NewMailbox() *Mailbox
-	// Stats returns the loop's counters (any goroutine): Posted and Heartbeat as of now, the others as of the loop's
-	// last wait.
+	// Stats returns the loop's counters (any goroutine): Posted and Heartbeat as of now, the others as of a moment ago.
 	Stats() Stats
 }
+
+// Clock is the time of a loop, which stands still during a turn. It may be read only on that loop.
+type Clock struct{ now mono.Time }
+
+// Now is the time of the last wake-up.
+func (c *Clock) Now() mono.Time { return c.now }
 
 // AcceptPause is how long a listener rests after accept failed for want of descriptors or memory.
 const AcceptPause = time.Second
@@ -84,78 +90,20 @@ type Socket interface {
 type Handler interface {
 	// OnData delivers bytes: those kept by an earlier Stash first, then what arrived now. b is valid until OnData
 	// returns; what must outlive the call is given to Conn.Stash.
-	OnData(c Conn, b []byte)
+	OnData(c *Conn, b []byte)
 	// OnDrained says that the queue is empty again. It may also follow a Write that reported true, if the socket
 	// turned out to be full at the end of the batch.
-	OnDrained(c Conn)
+	OnDrained(c *Conn)
 	// OnClosed says that the peer closed (io.EOF) or the socket failed. Called at most once, never after Close, also
 	// while the connection is paused. Bytes that arrived before the end are delivered first unless the connection is
 	// paused; see ReadRest for those. The handler must call Close.
-	OnClosed(c Conn, err error)
+	OnClosed(c *Conn, err error)
 }
 
 // Doubter is a Handler that may not want bytes sent that were queued a while ago. It is asked before each attempt.
 type Doubter interface {
 	// Outdated reports whether they are to wait for Hold(false).
 	Outdated() bool
-}
-
-// Conn is a non-blocking connection on a loop. All methods must be called on the loop.
-type Conn interface {
-	// Write sends b or queues what the kernel does not take. It reports false when bytes stay queued: the caller must
-	// then pause the source of these bytes until OnDrained, which bounds the queue. b is not kept. After Close, or once
-	// the socket failed, it drops b and reports true (OnClosed tells).
-	Write(b []byte) bool
-	// Push sends now what Write has deferred to the end of the batch. Call it before anything that reaches the peer by another way.
-	Push()
-	// Hold keeps what is written from now on, and what is queued, from being sent; Hold(false) sends it. Write reports false
-	// meanwhile.
-	Hold(on bool)
-	// Queued is the number of bytes accepted by Write that wait for room in the socket, or for Hold(false).
-	Queued() int
-	// Stash keeps b, which must be the tail of the slice handed to the running OnData. The next OnData starts with it.
-	// Until the end of the turn, and at any time with a tail of Stashed, it shortens what is stashed. An empty b is Unstash.
-	Stash(b []byte)
-	// Stashed returns the bytes kept by Stash, nil if none. Valid until the next Stash, Unstash or Close on this connection.
-	Stashed() []byte
-	// Unstash forgets the stashed bytes: the caller has used them.
-	Unstash()
-	// Pause stops OnData until Resume; hang-ups are still reported. Idempotent.
-	Pause()
-	// Resume continues reading. If bytes are stashed or waiting in the socket OnData is called later in the same turn or
-	// in the next one, never from inside Resume. Without a Pause before it does nothing: stashed bytes are not delivered
-	// again on their own.
-	Resume()
-	// Paused reports whether reading is paused.
-	Paused() bool
-	// Quiet peeks at the socket: false when the peer has closed it, it failed, or something has come that was not delivered.
-	// Costs one system call.
-	Quiet() bool
-	// Close discards what is queued, deregisters and closes the socket. No callback follows. Idempotent.
-	Close()
-	// CloseFlushed closes as soon as the write queue is empty, at the latest after limit. Input is discarded meanwhile
-	// and no callback follows, not even OnDrained. What has come in is read before the close, since a close with unread
-	// input would reset the connection and could take the last message away from the peer.
-	CloseFlushed(limit time.Duration)
-	// StartTLS makes the connection speak TLS from the next byte on, as the server of cfg: what was written goes out before it.
-	// ahead is what the running OnData was given of the client's handshake, usually nothing. The handshake computes on a
-	// goroutine; done is called on the loop at its end, and not if the connection is closed before. Until then no callback
-	// comes and nothing may be written. With an error the connection must be closed. It has no time limit of its own.
-	StartTLS(cfg *tls.Config, ahead []byte, done func(error))
-	// TLS is what was agreed on with the peer; nil: the connection is plain.
-	TLS() *Security
-	// Detach takes an open connection off its loop so that another loop can Adopt it. It fails (and leaves the
-	// connection as it is) when bytes are queued or stashed.
-	Detach() (Socket, error)
-	// Pass is Detach for a socket that the loop to will adopt. If that is the present loop, the socket stays registered, which saves two
-	// system calls, and must be adopted or closed on that loop.
-	Pass(to Loop) (Socket, error)
-	// RemoteAddr and LocalAddr are as on Socket.
-	RemoteAddr() netip.AddrPort
-	LocalAddr() netip.AddrPort
-	IsUnix() bool
-	// Loop is the loop the connection lives on.
-	Loop() Loop
 }
 
 // Acceptor is a listening socket on a loop.
@@ -172,9 +120,9 @@ type Timer struct {
 	// panic in Fire is escalated to its supervisor. With nil a panic is told to Options.Panicked only.
 	Mailbox *Mailbox
 
-	when time.Duration // since the loop's start
-	slot int32         // 1 + position in the loop's heap, -1 while withheld, 0 when not armed
-	seq  uint32        // order of arming, for timers of the same instant
+	when mono.Time
+	slot int32  // 1 + position in the loop's heap, -1 while withheld, 0 when not armed
+	seq  uint32 // order of arming, for timers of the same instant
 }
 
 // Armed reports whether the timer is waiting.

@@ -15,7 +15,7 @@ const maxAhead = sealedChunk
 // fall silent keep nobody waiting. It ends with the handshake, or soon after the connection's.
 type handshake struct {
 	loop   *loop
-	c      *conn
+	c      *Conn
 	hungUp bool // the client did while the socket was not read; the loop's
 
 	// mu guards what follows; nothing else is locked while it is held.
@@ -25,8 +25,11 @@ type handshake struct {
 	end  error
 }
 
-// StartTLS implements Conn.
-func (c *conn) StartTLS(cfg *tls.Config, ahead []byte, done func(error)) {
+// StartTLS makes the connection speak TLS from the next byte on, as the server of cfg: what was written goes out before it.
+// ahead is what the running OnData was given of the client's handshake, usually nothing. The handshake computes on a
+// goroutine; done is called on the loop at its end, and not if the connection is closed before. Until then no callback
+// comes and nothing may be written. With an error the connection must be closed. It has no time limit of its own.
+func (c *Conn) StartTLS(cfg *tls.Config, ahead []byte, done func(error)) {
 	l := c.loop
 	h := &handshake{loop: l, c: c, in: append([]byte(nil), ahead...)}
 	h.come.L = &h.mu
@@ -50,7 +53,7 @@ func (c *conn) StartTLS(cfg *tls.Config, ahead []byte, done func(error)) {
 }
 
 // secured ends the handshake on the loop.
-func (c *conn) secured(err error, done func(error)) {
+func (c *Conn) secured(err error, done func(error)) {
 	if c.has(closed) {
 		return
 	}
@@ -67,7 +70,7 @@ func (c *conn) secured(err error, done func(error)) {
 }
 
 // feed hands the goroutine what is in the socket, and its end, of which the connection's handler hears by the handshake's.
-func (h *handshake) feed(c *conn) {
+func (h *handshake) feed(c *Conn) {
 	h.mu.Lock()
 	room := maxAhead - len(h.in)
 	h.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"fencepost/internal/cacheline"
+	"fencepost/internal/mono"
 )
 
 const (
@@ -26,22 +27,21 @@ type task struct {
 
 // poller is what differs between the implementations: where events come from.
 type poller interface {
-	// wait waits for events, for ever if timeout < 0.
-	wait(timeout time.Duration)
+	// wait collects events. If it mayBlock, it waits for one until the earliest timer is due. It publishes the loop's counters first.
+	// It returns the number of events, of which next may leave some out.
+	wait(mayBlock bool) int
 	// next takes the next event of the last wait; c is nil when there are no more.
-	next() (c *conn, ev events)
-	// pending reports whether events are there that need no wait. Called after the loop declared to sleep.
-	pending() bool
+	next() (c *Conn, ev events)
 	// wake ends the wait (any goroutine).
 	wake()
 	// add begins to watch a socket, which is ready at once if it has something to say.
-	add(c *conn) error
+	add(c *Conn) error
 	// rewatch is told when watchesOut has changed.
-	rewatch(c *conn) error
+	rewatch(c *Conn) error
 	// remove ends it; called before a socket is handed on, not when it is closed.
-	remove(c *conn)
+	remove(c *Conn)
 	// forget is told of each connection that leaves the loop.
-	forget(c *conn)
+	forget(c *Conn)
 	// listen begins to accept.
 	listen(nl net.Listener, accept func(Socket), failed func(error)) (Acceptor, error)
 	// close is called last, on the loop's goroutine.
@@ -51,17 +51,20 @@ type poller interface {
 // events are what a poller says of a connection.
 type events uint8
 
+// The first two have the values of EPOLLIN and EPOLLOUT.
 const (
-	evReadable events = 1 << iota
-	evWritable
-	evHangup // the peer closed or the socket failed: read to the end
+	evReadable events = 1
+	evWritable events = 4
+	evHangup   events = 2 // the peer closed or the socket failed: read to the end
 )
 
 // owner says whose code is running, for the case that it panics.
 type owner struct {
-	c    *conn
+	c    *Conn
 	mb   *Mailbox
 	sock *socket
+	// message is the one that the actor of mb is handling, if any.
+	message any
 }
 
 // loop is both implementations of Loop; they differ in their poller, in what a conn reads from and, when seeded, in
@@ -73,11 +76,10 @@ type loop struct {
 	poll  poller
 	sim   *simulation // nil unless Options.Seed is set
 
-	base     time.Time
-	clock    atomic.Int64 // cached time since base
+	awoke    atomic.Int64 // the clock's time, for other goroutines
 	sleeping atomic.Bool  // set by the loop before it waits, cleared by whoever wakes it
 	waiting  atomic.Bool  // set and cleared by the loop
-	woken    atomic.Int64 // when it was last woken by a task, since base
+	woken    atomic.Int64 // when it was last woken by a task, as a mono.Time
 	mailbox  atomic.Uint32
 	ended    chan struct{}
 
@@ -89,14 +91,16 @@ type loop struct {
 	stopped  bool
 
 	// Loop only from here.
-	now     time.Time // base and clock
-	queue   []task    // tasks taken from in; queue[at:] are still to run
+	clock   Clock
+	arrived int // how many events the last wait has brought
+	handoff handoff
+	queue   []task // tasks taken from in; queue[at:] are still to run
 	at      int
 	taken   uint64 // posted at the last refill
 	asked   bool   // a server was written to since the last calm wait
 	running *Mailbox
 	owner   owner
-	active  *conn  // whose event is being worked off
+	active  *Conn  // whose event is being worked off
 	cur     []byte // what its running or last OnData was given
 	own     []byte // the buffer of the connection's own that cur lies in; nil if cur lies in buf
 	buf     []byte
@@ -107,10 +111,10 @@ type loop struct {
 	// stashedBytes and isFlowing are explained in stashes.go.
 	stashedBytes int
 	isFlowing    bool
-	ready        []*conn // ready[readyAt:] have something to do that no event will announce
+	ready        []*Conn // ready[readyAt:] have something to do that no event will announce
 	readyAt      int
-	masked       []*conn // have something to do, but their actor is suspended
-	conns        []*conn
+	masked       []*Conn // have something to do, but their actor is suspended
+	conns        []*Conn
 	acceptors    []Acceptor
 	gen          uint32
 	timers       timerHeap
@@ -124,12 +128,13 @@ type loop struct {
 var _ Loop = (*loop)(nil)
 
 func newLoop(g *Group, index int) *loop {
-	now := time.Now()
-	return &loop{
-		index: index, group: g, opt: &g.opt, base: now, now: now, buf: make([]byte, bufferSize), ended: make(chan struct{}),
+	l := &loop{
+		index: index, group: g, opt: &g.opt, buf: make([]byte, bufferSize), ended: make(chan struct{}),
 		in: cacheline.NewList[task](), queue: cacheline.NewList[task](),
 		batch: batch{events: cacheline.NewList[readiness](), writes: cacheline.NewList[deferredWrite]()},
 	}
+	l.readClock()
+	return l
 }
 
 // Schedule queues a mailbox run.
@@ -141,17 +146,15 @@ func (l *loop) Throughput() int { return math.MaxInt32 }
 // Index is the loop's position in its group.
 func (l *loop) Index() int { return l.index }
 
-// Now is the cached time.
-func (l *loop) Now() time.Time { return l.now }
+// Clock implements Loop.
+func (l *loop) Clock() *Clock { return &l.clock }
 
-// Uptime is the cached time since the loop was made.
-func (l *loop) Uptime() time.Duration { return time.Duration(l.clock.Load()) }
+// Now implements Loop.
+func (l *loop) Now() time.Time { return l.clock.now.Time() }
 
-// readClock sets the cached time.
-func readClock(l *loop) {
-	since := time.Since(l.base)
-	l.clock.Store(int64(since))
-	l.now = l.base.Add(since)
+func (l *loop) readClock() {
+	l.clock.now = mono.Now()
+	l.awoke.Store(int64(l.clock.now))
 }
 
 // Post queues fn.
@@ -177,7 +180,7 @@ func (l *loop) enqueue(t task) bool {
 // and looks at the queue second, so one of the two sees the other.
 func (l *loop) rouse() {
 	if l.sleeping.Load() && l.sleeping.CompareAndSwap(true, false) {
-		l.woken.Store(int64(time.Since(l.base)))
+		l.woken.Store(int64(mono.Now()))
 		l.poll.wake()
 	}
 }
@@ -231,7 +234,7 @@ func (l *loop) publish() {
 	l.statsMu.Unlock()
 }
 
-// Stats returns the counters as of the loop's last wait.
+// Stats implements Loop.
 func (l *loop) Stats() Stats {
 	l.statsMu.Lock()
 	s := l.published
@@ -244,12 +247,12 @@ func (l *loop) Stats() Stats {
 
 // heartbeat is now while the loop waits and nothing wants it awake: an idle loop need not wake up to be alive.
 func (l *loop) heartbeat() time.Time {
-	seen := l.clock.Load()
+	seen := l.awoke.Load()
 	if l.waiting.Load() {
 		if l.sleeping.Load() {
 			return time.Now()
 		}
 		seen = max(seen, l.woken.Load())
 	}
-	return l.base.Add(time.Duration(seen))
+	return mono.Time(seen).Time()
 }

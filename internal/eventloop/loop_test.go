@@ -52,9 +52,13 @@ type lateWork struct {
 	forever bool
 }
 
-func (p *lateWork) pending() bool              { p.l.Post(func() {}); return false }
-func (p *lateWork) wake()                      { p.woken = true }
-func (p *lateWork) wait(timeout time.Duration) { p.forever = timeout < 0 }
+func (p *lateWork) wake() { p.woken = true }
+
+func (p *lateWork) wait(mayBlock bool) int {
+	p.l.Post(func() {})
+	p.forever = mayBlock
+	return 0
+}
 
 // The loop declares to sleep before it looks for work the last time; in the other order a post in between is lost.
 func TestPostWhileGoingToSleepWakes(t *testing.T) {
@@ -158,7 +162,7 @@ func TestNoPostIsAcceptedAndForgotten(t *testing.T) {
 
 func TestStopClosesEverything(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
-		_, far := r.connect(&hooks{closed: func(Conn, error) { t.Error("a callback after the stop") }}, nil)
+		_, far := r.connect(&hooks{closed: func(*Conn, error) { t.Error("a callback after the stop") }}, nil)
 		r.on(func() { r.l.(*loop).Stats() })
 		r.Stop()
 		if n, err := far.Read(make([]byte, 1)); n != 0 || err == nil {
@@ -245,7 +249,7 @@ func TestPortableOverNetPipeInABubble(t *testing.T) {
 				}
 			})
 		}
-		adopt(near, &hooks{data: func(c Conn, b []byte) { c.Write(b) }, closed: func(_ Conn, err error) { end <- err }})
+		adopt(near, &hooks{data: func(c *Conn, b []byte) { c.Write(b) }, closed: func(_ *Conn, err error) { end <- err }})
 		adopt(deaf, &hooks{})
 		go far.Write([]byte("hello"))
 		b := make([]byte, 5)

@@ -3,6 +3,7 @@ package eventloop
 import (
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -20,11 +21,12 @@ type Mailbox struct {
 
 	// Loop only.
 	suspended bool
+	isEnding  bool // the actor has been told to stop
 
 	// mu guards what follows. Nothing but the loop's own queue lock is taken while it is held, and no message handled.
 	mu         sync.Mutex
-	queued     bool // on the loop's run queue, or running
-	onlySystem bool // the kind of only
+	queued     atomic.Bool // on the loop's run queue, or running; may be read without mu
+	onlySystem bool        // the kind of only
 	invoker    actor.MessageInvoker
 	// Most sessions never have two messages at a time, and never get a backlog.
 	only    any // the one message that waits; nil: none, or all are in the backlog
@@ -86,9 +88,9 @@ func (m *Mailbox) PostSystemMessage(message any) {
 // schedule puts the mailbox on the loop's queue if it is not there. It is called with mu held and releases it. A
 // message may come before RegisterHandlers, as the name is public already: it waits for that call.
 func (m *Mailbox) schedule() {
-	start := !m.queued && m.invoker != nil
+	start := !m.queued.Load() && m.invoker != nil
 	if start {
-		m.queued = true
+		m.queued.Store(true)
 	}
 	m.mu.Unlock()
 	if start {
@@ -213,6 +215,9 @@ func (m *Mailbox) work(left int) (rest int) {
 		case *actor.ResumeMailbox:
 			m.suspended = false
 			m.loop.unmask(m)
+		case *actor.Stop:
+			m.isEnding = true
+			m.invoker.InvokeSystemMessage(message)
 		default:
 			m.invoker.InvokeSystemMessage(message)
 		}
@@ -228,13 +233,13 @@ func (m *Mailbox) pop() (message any, system, ok bool) {
 	case m.only != nil && (m.onlySystem || !m.suspended):
 		message, system, ok, m.only = m.only, m.onlySystem, true, nil
 	case m.backlog == nil:
-		m.queued = false
+		m.queued.Store(false)
 	case m.backlog.system.len() > 0:
 		message, system, ok = m.backlog.system.pop(), true, true
 	case !m.suspended && m.backlog.user.len() > 0:
 		message, ok = m.backlog.user.pop(), true
 	default:
-		m.queued = false
+		m.queued.Store(false)
 	}
 	m.mu.Unlock()
 	return message, system, ok
@@ -243,7 +248,7 @@ func (m *Mailbox) pop() (message any, system, ok bool) {
 // requeue goes to the end of the loop's queue if something is left to handle.
 func (m *Mailbox) requeue() {
 	m.mu.Lock()
-	m.queued = false
+	m.queued.Store(false)
 	if m.waiting(true) == 0 && (m.suspended || m.waiting(false) == 0) {
 		m.mu.Unlock()
 		return

@@ -1,6 +1,10 @@
 package eventloop
 
-import "time"
+import (
+	"time"
+
+	"fencepost/internal/mono"
+)
 
 const (
 	wakeCredit = 10 * time.Millisecond // of raw waiting, which costs about as much as one blocking wait
@@ -11,21 +15,21 @@ const (
 
 // pace chooses how an Epoll loop waits. A busy loop keeps its processor and wakes every rawWait; a calm one gives it away for each wait.
 // Each change from calm to busy makes Go's sysmon wake some 60 times, so changes are rare: a loop is busy from about 100 wake-ups a second
-// on (250 if it parks), and calm again at most maxCredit after the last (docs/dev/decisions/0033-waiting-at-low-rates.md). Times are the loop's clock.
+// on (250 if it parks), and calm again at most maxCredit after the last (docs/dev/decisions/0033-waiting-at-low-rates.md).
 type pace struct {
-	until time.Duration // when the credit is used up
+	until mono.Time // when the credit is used up
 	busy  bool
 }
 
 // step accounts for the last wait, and reports whether the next one is raw.
-func (p *pace) step(now time.Duration, hadEvents, parks bool) (busy bool) {
-	credit := max(p.until-now, 0)
+func (p *pace) step(now mono.Time, hadEvents, parks bool) (busy bool) {
+	credit := max(p.until.Sub(now), 0)
 	p.busy = credit >= busyCredit || p.busy && credit > 0
 	switch {
 	case hadEvents && parks:
-		p.until = now + min(credit+parkCredit, maxCredit)
+		p.until = now.Add(min(credit+parkCredit, maxCredit))
 	case hadEvents:
-		p.until = now + min(credit+wakeCredit, maxCredit)
+		p.until = now.Add(min(credit+wakeCredit, maxCredit))
 	}
 	return p.busy
 }

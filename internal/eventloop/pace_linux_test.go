@@ -3,12 +3,14 @@ package eventloop
 import (
 	"testing"
 	"time"
+
+	"fencepost/internal/mono"
 )
 
 func TestPace(t *testing.T) {
 	const ms = time.Millisecond
 	var p pace
-	var now time.Duration
+	var now mono.Time
 	for _, c := range []struct {
 		what    string
 		waits   int
@@ -28,7 +30,7 @@ func TestPace(t *testing.T) {
 	} {
 		changes := 0
 		for range c.waits {
-			now += c.each
+			now = now.Add(c.each)
 			if was := p.busy; p.step(now, c.events, c.parks) != was {
 				changes++
 			}

@@ -7,6 +7,8 @@ import (
 	"time"
 	"unsafe"
 
+	"fencepost/internal/mono"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -19,7 +21,7 @@ const answerWait = 2 * time.Millisecond
 const maxParked = 1024
 
 // parking lets a calm loop wait in Go's network poller. The thread that wakes there runs the loop and leaves sysmon asleep, whereas each return
-// from waitBlocked wakes it several times (docs/dev/decisions/0064-a-calm-loop-parks.md). Times are the loop's clock.
+// from waitBlocked wakes it several times (docs/dev/decisions/0064-a-calm-loop-parks.md).
 type parking struct {
 	p *epoll
 
@@ -34,10 +36,10 @@ type parking struct {
 
 	// alarm is a timerfd among the loop's descriptors. A deadline on gate would be a Go timer, which wakes two more threads.
 	alarm   int
-	alarmAt time.Duration
+	alarmAt mono.Time
 
 	alone bool // perhaps no thread has watched the network since woke
-	woke  time.Duration
+	woke  mono.Time
 }
 
 func newParking(p *epoll) (*parking, error) {
@@ -61,17 +63,17 @@ func newParking(p *epoll) (*parking, error) {
 }
 
 // wait reports false if it has not waited.
-func (k *parking) wait(now, timeout time.Duration, busy bool) bool {
+func (k *parking) wait(now mono.Time, timeout time.Duration, busy bool) bool {
 	// Another loop of the process would have nobody to wake it while this one is alone.
 	calm := !busy && epollLoops.n.Load() == 1 && (k.open || len(k.p.l.conns) <= maxParked)
-	long := k.alone && now-k.woke >= answerWait
+	long := k.alone && now.Sub(k.woke) >= answerWait
 	waits := k.setGate(calm) && calm && timeout != 0 && k.setAlarm(now, timeout)
 	if waits {
 		asked := k.p.l.asked
 		k.p.l.asked = false
 		answered := asked && k.alone && !long && k.p.waitRaw(answerWait)
 		if !answered && k.park() {
-			k.alone, k.woke, long = true, time.Since(k.p.l.base), false
+			k.alone, k.woke, long = true, mono.Now(), false
 		}
 		if k.p.n == 1 && int(k.p.batch[0].Fd) == k.alarm {
 			k.p.n = 0 // timers make no loop busy
@@ -105,15 +107,16 @@ func (k *parking) setGate(open bool) bool {
 
 // setAlarm reports whether the alarm will end the wait in time. One that is early only costs a turn, so it stays.
 // Like epoll's timeout it is up to a millisecond late, in which other timers become due.
-func (k *parking) setAlarm(now, timeout time.Duration) bool {
+func (k *parking) setAlarm(now mono.Time, timeout time.Duration) bool {
 	if timeout < 0 {
 		return true
 	}
-	at := (k.p.l.timers.heap[0].when + time.Millisecond).Truncate(time.Millisecond)
+	const step = mono.Time(time.Millisecond)
+	at := (k.p.l.timers.heap[0].when/step + 1) * step
 	if now < k.alarmAt && k.alarmAt <= at {
 		return true
 	}
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(at-time.Since(k.p.l.base), 1)))}
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(at.Sub(mono.Now()), 1)))}
 	// Not unix.TimerfdSettime: the scheduler's bookkeeping would wake sysmon.
 	if _, _, e := syscall.RawSyscall6(unix.SYS_TIMERFD_SETTIME, uintptr(k.alarm), 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0); e != 0 {
 		return false

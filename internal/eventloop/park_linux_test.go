@@ -23,7 +23,7 @@ func afterParking(r *rig, f func()) {
 // and when that is over it parks again.
 func TestParkedLoopWakes(t *testing.T) {
 	r := newRig(t, Options{Kind: Epoll}, tcpConns)
-	_, far := r.connect(&hooks{data: func(c Conn, b []byte) { c.Write(b) }}, nil)
+	_, far := r.connect(&hooks{data: func(c *Conn, b []byte) { c.Write(b) }}, nil)
 	r.on(func() { r.l.SetTimer(&Timer{Fire: func() {}}, time.Hour) })
 	parked := make(chan bool, 1)
 	afterParking(r, func() { parked <- true })
@@ -31,8 +31,8 @@ func TestParkedLoopWakes(t *testing.T) {
 	l := r.loops[0]
 	p := l.poll.(*epoll)
 	r.on(func() {
-		p.pace.until = time.Duration(l.clock.Load()) + maxCredit
-		if p.wait(0); !p.pace.busy || p.parking.open || p.parking.alone {
+		p.pace.until = l.clock.now.Add(maxCredit)
+		if p.wait(false); !p.pace.busy || p.parking.open || p.parking.alone {
 			t.Errorf("a busy loop: %+v", p.parking)
 		}
 		p.pace = pace{}

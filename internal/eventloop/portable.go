@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"fencepost/internal/mono"
 )
 
 // portable is the poller of a Portable loop: it waits on a channel, and its events come from streams.
@@ -37,15 +39,20 @@ func (p *portable) announce(s *stream) {
 	p.l.rouse()
 }
 
+// pending reports whether events are there that need no wait. It must be called after the loop has declared to sleep.
 func (p *portable) pending() bool {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	return len(p.list) > 0
 }
 
-func (p *portable) wait(timeout time.Duration) {
-	p.sleep(timeout)
+func (p *portable) wait(mayBlock bool) int {
+	p.l.publish()
+	if mayBlock && !p.pending() {
+		p.sleep(p.l.untilTimer(mono.Now()))
+	}
 	p.collect()
+	return len(p.batch)
 }
 
 func (p *portable) sleep(timeout time.Duration) {
@@ -76,7 +83,7 @@ func (p *portable) collect() {
 	p.batch, p.list, p.at = p.list, p.batch[:0], 0
 }
 
-func (p *portable) next() (*conn, events) {
+func (p *portable) next() (*Conn, events) {
 	for p.at < len(p.batch) {
 		s := p.batch[p.at]
 		p.at++
@@ -88,18 +95,18 @@ func (p *portable) next() (*conn, events) {
 	return nil, 0
 }
 
-func (p *portable) add(c *conn) error {
+func (p *portable) add(c *Conn) error {
 	if c.stream == nil {
 		return errForeign
 	}
 	return c.stream.bind(c)
 }
 
-func (p *portable) rewatch(*conn) error { return nil }
+func (p *portable) rewatch(*Conn) error { return nil }
 
-func (p *portable) remove(c *conn) { c.stream.bind(nil) }
+func (p *portable) remove(c *Conn) { c.stream.bind(nil) }
 
-func (p *portable) forget(*conn) {}
+func (p *portable) forget(*Conn) {}
 
 func (p *portable) close() {
 	if p.timer != nil {

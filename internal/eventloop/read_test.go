@@ -77,8 +77,8 @@ func TestPausedInFrontOfTheEnd(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		end := make(chan error, 1)
 		_, far := r.connect(&hooks{
-			data:   func(c Conn, _ []byte) { c.Pause() },
-			closed: func(_ Conn, err error) { end <- err },
+			data:   func(c *Conn, _ []byte) { c.Pause() },
+			closed: func(_ *Conn, err error) { end <- err },
 		}, nil)
 		r.on(func() { far.Write([]byte("x")); closeWrite(far) })
 		if err := get(t, end); err != io.EOF {
@@ -121,7 +121,7 @@ func TestStash(t *testing.T) {
 		type call struct{ a, b string }
 		got := make(chan call, 10)
 		keep := 3
-		_, far := r.connect(&hooks{data: func(c Conn, b []byte) {
+		_, far := r.connect(&hooks{data: func(c *Conn, b []byte) {
 			n := min(keep, len(b))
 			got <- call{string(b[:len(b)-n]), string(b[len(b)-n:])}
 			c.Stash(b[len(b)-n:])
@@ -151,7 +151,7 @@ func TestHeldAcrossAGrant(t *testing.T) {
 			shared bool
 		}
 		got := make(chan look, 10)
-		see := func(c *conn) {
+		see := func(c *Conn) {
 			b := c.Stashed()
 			if string(b) == "" {
 				got <- look{}
@@ -161,14 +161,14 @@ func TestHeldAcrossAGrant(t *testing.T) {
 			shared := &b[0] == &buf[0]
 			got <- look{string(b), shared}
 		}
-		_, far := r.connect(&hooks{data: func(c Conn, b []byte) {
+		_, far := r.connect(&hooks{data: func(c *Conn, b []byte) {
 			c.Stash(b)
 			c.Pause()
-			r.l.Post(func() { see(c.(*conn)) }) // within the turn: the run queue is drained before bytes are copied
+			r.l.Post(func() { see(c) }) // within the turn: the run queue is drained before bytes are copied
 			r.l.SetTimer(&Timer{Fire: func() {
-				see(c.(*conn))
+				see(c)
 				c.Unstash()
-				see(c.(*conn))
+				see(c)
 				c.Resume()
 			}}, time.Millisecond)
 		}}, nil)
@@ -186,7 +186,7 @@ func TestResumeDeliversHeldBytes(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		got := make(chan string, 10)
 		first := true
-		c, far := r.connect(&hooks{data: func(c Conn, b []byte) {
+		c, far := r.connect(&hooks{data: func(c *Conn, b []byte) {
 			got <- string(b)
 			if first {
 				first = false
@@ -215,7 +215,7 @@ func TestHoldLargeAndSmall(t *testing.T) {
 		var got bytes.Buffer
 		done := make(chan struct{})
 		calls := 0
-		c, far := r.connect(&hooks{data: func(c Conn, b []byte) {
+		c, far := r.connect(&hooks{data: func(c *Conn, b []byte) {
 			calls++
 			keep := min(len(b), []int{0, 1, 511, 5000, 70_000, 200_000}[calls%6])
 			if got.Len()+len(b) == len(all) {
@@ -246,13 +246,13 @@ func TestFairness(t *testing.T) {
 		order := make(chan string, 10_000)
 		total := 0
 		const size = 8 << 20
-		var big *conn
-		big, farBig := r.connect(&hooks{data: func(_ Conn, b []byte) {
+		var big *Conn
+		big, farBig := r.connect(&hooks{data: func(_ *Conn, b []byte) {
 			if total += len(b); total == size {
 				order <- "big"
 			}
 		}}, nil)
-		small, farSmall := r.connect(&hooks{data: func(Conn, []byte) { order <- "small" }}, nil)
+		small, farSmall := r.connect(&hooks{data: func(*Conn, []byte) { order <- "small" }}, nil)
 		r.on(func() { big.Pause(); small.Pause() })
 		go farBig.Write(pattern(size))
 		r.write(farSmall, []byte("x"))

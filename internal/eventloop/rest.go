@@ -3,8 +3,7 @@ package eventloop
 // ReadRest is for OnClosed: it stashes what the peer sent and OnData was not given; the socket's buffer bounds that. If the stash
 // is not empty then, the connection is Spent until Close: the stash is delivered as Pause and Resume say, and what is queued or written
 // is dropped.
-func ReadRest(of Conn) {
-	c, _ := of.(*conn)
+func ReadRest(c *Conn) {
 	l := c.loop
 	for {
 		var n int
@@ -35,18 +34,15 @@ func ReadRest(of Conn) {
 	}
 }
 
-// Spent reports whether ReadRest has left something to deliver.
-func Spent(of Conn) bool {
-	c, ok := of.(*conn)
-	return ok && c.has(reported) && c.rare != nil && c.rare.spent
-}
+// Spent reports whether ReadRest has left something to deliver. c may be nil.
+func Spent(c *Conn) bool { return c != nil && c.has(reported) && c.rare != nil && c.rare.spent }
 
 // restDue reports whether the stash of a spent connection is to be delivered.
-func restDue(c *conn) bool { return c.state&(closed|passed|paused|again) == again && Spent(c) }
+func restDue(c *Conn) bool { return c.state&(closed|passed|paused|again) == again && Spent(c) }
 
 // stepRest is step behind OnClosed.
-func stepRest(l *loop, c *conn, left *int) bool {
-	if c.mb != nil && c.mb.suspended {
+func stepRest(l *loop, c *Conn, left *int) bool {
+	if c.isSuspended() {
 		l.mask(c)
 		return false
 	}

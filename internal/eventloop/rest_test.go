@@ -8,7 +8,7 @@ import (
 // lingering leaves its connection open at OnClosed.
 type lingering struct{ *hooks }
 
-func (h lingering) OnClosed(c Conn, err error) { h.closed(c, err) }
+func (h lingering) OnClosed(c *Conn, err error) { h.closed(c, err) }
 
 // What a paused connection had not read when its peer closed is delivered behind the stash, as Pause and Resume say.
 func TestReadRest(t *testing.T) {
@@ -16,12 +16,12 @@ func TestReadRest(t *testing.T) {
 		all := pattern(30_000)
 		delivered, ends := make(chan []byte, 4), make(chan bool, 2)
 		c, far := r.connect(lingering{&hooks{
-			data: func(c Conn, b []byte) {
+			data: func(c *Conn, b []byte) {
 				delivered <- bytes.Clone(b)
 				c.Stash(b[1:])
 				c.Pause()
 			},
-			closed: func(c Conn, _ error) {
+			closed: func(c *Conn, _ error) {
 				ReadRest(c)
 				ends <- Spent(c) && c.Write([]byte("dropped")) && c.Queued() == 0
 			},

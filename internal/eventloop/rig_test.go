@@ -84,28 +84,28 @@ func unixPair(t testing.TB) (a, b net.Conn) {
 }
 
 // connect adopts one end of a new pair on the first loop and returns both.
-func (r *rig) connect(h Handler, mb *Mailbox) (*conn, net.Conn) {
+func (r *rig) connect(h Handler, mb *Mailbox) (*Conn, net.Conn) {
 	return r.connectOn(r.l, h, mb)
 }
 
-func (r *rig) connectOn(l Loop, h Handler, mb *Mailbox) (*conn, net.Conn) {
+func (r *rig) connectOn(l Loop, h Handler, mb *Mailbox) (*Conn, net.Conn) {
 	r.t.Helper()
 	near, far := r.pair(r.t)
 	return r.adopt(l, near, h, mb), far
 }
 
-func (r *rig) adopt(l Loop, nc net.Conn, h Handler, mb *Mailbox) *conn {
+func (r *rig) adopt(l Loop, nc net.Conn, h Handler, mb *Mailbox) *Conn {
 	r.t.Helper()
 	s, err := r.Socket(nc)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	var c Conn
+	var c *Conn
 	on(l, func() { c, err = l.Adopt(s, h, mb) })
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return c.(*conn)
+	return c
 }
 
 func (r *rig) on(f func()) { on(r.l, f) }
@@ -177,13 +177,13 @@ type collector struct {
 
 func newCollector(want int) *collector {
 	k := &collector{want: want, full: make(chan []byte, 1), end: make(chan error, 1)}
-	k.hooks.data = func(_ Conn, b []byte) {
+	k.hooks.data = func(_ *Conn, b []byte) {
 		k.all.Write(b)
 		if k.want > 0 && k.all.Len() >= k.want {
 			k.want = 0
 			k.full <- k.all.Bytes()
 		}
 	}
-	k.hooks.closed = func(_ Conn, err error) { k.end <- err }
+	k.hooks.closed = func(_ *Conn, err error) { k.end <- err }
 	return k
 }

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"fencepost/internal/mono"
 )
 
 // simulation runs the loops of a seeded group on one goroutine, one step at a time, each picked by a generator among
@@ -78,7 +80,7 @@ func (s *simulation) gather() (stopping bool) {
 	clear(s.steps)
 	s.steps = s.steps[:0]
 	for _, l := range s.group.loops {
-		readClock(l)
+		l.readClock()
 		l.collectTasks()
 		s.steps = append(s.steps, l.taskSteps()...)
 		if l.isStopping() {
@@ -94,13 +96,13 @@ func (s *simulation) gather() (stopping bool) {
 func (s *simulation) wait() {
 	first := time.Duration(-1)
 	for _, l := range s.group.loops {
-		if d := l.untilTimer(); d >= 0 && (first < 0 || d < first) {
+		if d := l.untilTimer(mono.Now()); d >= 0 && (first < 0 || d < first) {
 			first = d
 		}
 		l.publish()
 		l.waiting.Store(true)
 		l.sleeping.Store(true)
-		if l.hasTasks() || l.poll.pending() {
+		if l.hasTasks() || l.poll.(*portable).pending() {
 			first = 0
 		}
 	}
@@ -154,16 +156,16 @@ func (l *loop) eventSteps() (steps []step) {
 		c.note(ev)
 		l.wantTurn(c)
 	}
-	if len(l.timers.heap) > 0 && l.timers.heap[0].when <= time.Duration(l.clock.Load()) {
+	if l.hasDueTimer() {
 		steps = append(steps, step{l, stepTimer, 0, func() {
-			if t := l.timers.due(time.Duration(l.clock.Load()), l.timers.seq); t != nil {
+			if t := l.timers.due(l.clock.now, l.timers.seq); t != nil {
 				l.fire(t)
 			}
 		}})
 	}
 	for _, c := range l.ready {
 		steps = append(steps, step{l, stepConn, c.gen, func() {
-			l.ready = slices.DeleteFunc(l.ready, func(r *conn) bool { return r == c })
+			l.ready = slices.DeleteFunc(l.ready, func(r *Conn) bool { return r == c })
 			c.state &^= inReady
 			l.count.Turns++
 			l.pump(c)

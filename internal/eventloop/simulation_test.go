@@ -57,7 +57,7 @@ type simSession struct {
 	s     *simulated
 	loop  Loop
 	mb    *Mailbox
-	conn  Conn
+	conn  *Conn
 	pid   *actor.PID
 	work  Timer
 	turns int
@@ -83,7 +83,7 @@ func (a *simSession) finish() {
 	a.s.sys.Root.Send(a.s.lane, &checkin{})
 }
 
-func (a *simSession) OnData(c Conn, b []byte) {
+func (a *simSession) OnData(c *Conn, b []byte) {
 	a.turns++
 	if a.bad && a.turns == 3 {
 		panic("the session is lost")
@@ -92,8 +92,8 @@ func (a *simSession) OnData(c Conn, b []byte) {
 	c.Pause()
 	a.s.sys.Root.Send(a.s.lane, &checkout{from: a.pid})
 }
-func (a *simSession) OnDrained(Conn) {}
-func (a *simSession) OnClosed(_ Conn, err error) {
+func (a *simSession) OnDrained(*Conn) {}
+func (a *simSession) OnClosed(_ *Conn, err error) {
 	a.s.log("%s lost its client: %v", a.pid.Id, err)
 	a.s.sys.Root.Stop(a.pid)
 }
@@ -104,7 +104,7 @@ type simClient struct {
 	left int
 }
 
-func (a *simClient) OnData(c Conn, b []byte) {
+func (a *simClient) OnData(c *Conn, b []byte) {
 	a.s.log("%s received %q", a.name, b)
 	if a.left--; a.left == 0 {
 		c.Close()
@@ -113,8 +113,8 @@ func (a *simClient) OnData(c Conn, b []byte) {
 	}
 	fmt.Fprintf(connWriter{c}, "%s/%d", a.name, a.left)
 }
-func (a *simClient) OnDrained(Conn) {}
-func (a *simClient) OnClosed(c Conn, err error) {
+func (a *simClient) OnDrained(*Conn) {}
+func (a *simClient) OnClosed(c *Conn, err error) {
 	a.s.log("%s lost: %v", a.name, err)
 	c.Close()
 	a.finished()
@@ -126,7 +126,7 @@ func (a *simClient) finished() {
 	}
 }
 
-type connWriter struct{ c Conn }
+type connWriter struct{ c *Conn }
 
 func (w connWriter) Write(b []byte) (int, error) { w.c.Write(b); return len(b), nil }
 

@@ -9,7 +9,7 @@ import (
 type socket struct {
 	stream *stream // of a Portable loop; nil: fd
 	tls    *sealed // nil: plain
-	passed *conn   // see Conn.Pass; nil: no loop knows it
+	passed *Conn   // see Conn.Pass; nil: no loop knows it
 	unread []byte  // read ahead by its last loop
 	fd     int32
 	taken  bool // adopted or closed

@@ -23,13 +23,13 @@ func (l *loop) readLimit() int {
 }
 
 // countStash is called when the stash has got another buffer, or none.
-func (c *conn) countStash() {
+func (c *Conn) countStash() {
 	if cap(c.stash) > SmallRead || c.rare != nil {
 		c.countLargeStash()
 	}
 }
 
-func (c *conn) countLargeStash() {
+func (c *Conn) countLargeStash() {
 	size := 0
 	if cap(c.stash) > SmallRead {
 		size = cap(c.stash)

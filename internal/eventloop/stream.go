@@ -26,7 +26,7 @@ type stream struct {
 	mu        sync.Mutex
 	room      sync.Cond // the reader waits for room in the buffer
 	data      sync.Cond // the writer waits for bytes to write
-	sink      *conn     // told of events; nil while the stream is between loops
+	sink      *Conn     // told of events; nil while the stream is between loops
 	pending   events    // not taken by the sink's loop yet
 	queued    bool      // on the list of the sink's loop
 	running   bool
@@ -48,7 +48,7 @@ func newStream(g *Group, nc net.Conn) *stream {
 }
 
 // bind makes c the one that is told of events; nil takes the stream off its loop.
-func (s *stream) bind(c *conn) error {
+func (s *stream) bind(c *Conn) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sink, s.pending = c, 0
@@ -86,7 +86,7 @@ func (s *stream) notify(ev events) {
 }
 
 // take is called by the loop of c, on whose list the stream was; c is nil if it moved on meanwhile.
-func (s *stream) take(l *loop) (c *conn, ev events) {
+func (s *stream) take(l *loop) (c *Conn, ev events) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queued = false

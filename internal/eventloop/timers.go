@@ -1,6 +1,10 @@
 package eventloop
 
-import "time"
+import (
+	"time"
+
+	"fencepost/internal/mono"
+)
 
 // timerHeap is a binary heap of armed timers, the earliest first; timers of the same instant in the order of arming.
 type timerHeap struct {
@@ -13,7 +17,7 @@ func before(a, b *Timer) bool {
 	return a.when < b.when || a.when == b.when && int32(a.seq-b.seq) < 0
 }
 
-func (h *timerHeap) arm(t *Timer, when time.Duration) {
+func (h *timerHeap) arm(t *Timer, when mono.Time) {
 	if t.slot != 0 {
 		h.disarm(t)
 	}
@@ -86,7 +90,7 @@ func (h *timerHeap) down(i int) {
 
 // due takes the earliest timer if its time has come and it was armed before the arming numbered limit, which keeps a
 // timer that re-arms itself with no delay from going round for ever. Timers of suspended actors are set aside.
-func (h *timerHeap) due(now time.Duration, limit uint32) *Timer {
+func (h *timerHeap) due(now mono.Time, limit uint32) *Timer {
 	for len(h.heap) > 0 {
 		t := h.heap[0]
 		if t.when > now || int32(t.seq-limit) >= 0 {
@@ -103,7 +107,7 @@ func (h *timerHeap) due(now time.Duration, limit uint32) *Timer {
 }
 
 // release arms the timers that were withheld for the actor of mb again, to fire at once.
-func (h *timerHeap) release(mb *Mailbox, now time.Duration) {
+func (h *timerHeap) release(mb *Mailbox, now mono.Time) {
 	for i := 0; i < len(h.withheld); {
 		if t := h.withheld[i]; t.Mailbox == mb {
 			h.arm(t, now) // also takes it off the list
@@ -115,7 +119,7 @@ func (h *timerHeap) release(mb *Mailbox, now time.Duration) {
 
 // SetTimer arms t.
 func (l *loop) SetTimer(t *Timer, d time.Duration) {
-	l.timers.arm(t, time.Duration(l.clock.Load())+max(d, 0))
+	l.timers.arm(t, l.clock.now.Add(max(d, 0)))
 }
 
 // StopTimer disarms t.
@@ -125,11 +129,15 @@ func (l *loop) StopTimer(t *Timer) {
 	}
 }
 
+func (l *loop) hasDueTimer() bool {
+	return len(l.timers.heap) > 0 && l.timers.heap[0].when <= l.clock.now
+}
+
 // fireTimers runs the timers that are due.
 func (l *loop) fireTimers() {
 	limit := l.timers.seq
 	for {
-		t := l.timers.due(time.Duration(l.clock.Load()), limit)
+		t := l.timers.due(l.clock.now, limit)
 		if t == nil {
 			return
 		}
@@ -145,10 +153,10 @@ func (l *loop) fire(t *Timer) {
 	l.owner = owner{}
 }
 
-// untilTimer is the time until the earliest timer is due, negative without one.
-func (l *loop) untilTimer() time.Duration {
+// untilTimer is the time from now until the earliest timer is due, negative without one.
+func (l *loop) untilTimer(now mono.Time) time.Duration {
 	if len(l.timers.heap) == 0 {
 		return -1
 	}
-	return max(l.timers.heap[0].when-time.Since(l.base), 0)
+	return max(l.timers.heap[0].when.Sub(now), 0)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"fencepost/internal/mono"
 )
 
 func TestTimers(t *testing.T) {
@@ -66,7 +68,7 @@ func TestTimerWithoutDelayDoesNotSpin(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := make(chan string, 1)
-		on(l, func() { _, err = l.Adopt(s, &hooks{data: func(_ Conn, b []byte) { got <- string(b) }}, nil) })
+		on(l, func() { _, err = l.Adopt(s, &hooks{data: func(_ *Conn, b []byte) { got <- string(b) }}, nil) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,13 +90,13 @@ func TestTimerHeap(t *testing.T) {
 	var h timerHeap
 	timers := make([]Timer, 5000)
 	for i := range timers {
-		h.arm(&timers[i], time.Duration(i*7919%100))
+		h.arm(&timers[i], mono.Time(i*7919%100))
 	}
 	for i := 0; i < len(timers); i += 3 {
 		h.disarm(&timers[i])
 	}
 	for i := 1; i < len(timers); i += 3 {
-		h.arm(&timers[i], time.Duration(i*31%50))
+		h.arm(&timers[i], mono.Time(i*31%50))
 	}
 	var last *Timer
 	n := 0

@@ -16,7 +16,7 @@ import (
 // kernel does not take. No goroutine belongs to it once the handshake is over, and a buffer only while part of a record is there.
 type sealed struct {
 	tc     *tls.Conn
-	c      *conn      // nil while the socket belongs to no loop
+	c      *Conn      // nil while the socket belongs to no loop
 	nc     net.Conn   // a Carrier's, until Group.Socket has taken it over
 	shake  *handshake // nil once it is over
 	fresh  bool       // crypto/tls or ahead may hold whole records, which no event will announce
@@ -86,8 +86,8 @@ func (s *Security) String() string {
 // Shows notes which certificate crypto/tls shows, where it has a choice. It is called during the handshake.
 func (s *sealed) Shows(c *x509.Certificate) { s.own = c }
 
-// TLS implements Conn.
-func (c *conn) TLS() *Security {
+// TLS is what was agreed on with the peer; nil: the connection is plain.
+func (c *Conn) TLS() *Security {
 	if c.tls == nil || c.tls.shake != nil {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (c *conn) TLS() *Security {
 }
 
 // moved makes c the connection of s.
-func (s *sealed) moved(c *conn) {
+func (s *sealed) moved(c *Conn) {
 	s.c = c
 	if c.loop.sealing == nil {
 		c.loop.sealing = &sealing{in: make([]byte, sealedChunk)}

@@ -90,7 +90,7 @@ func FuzzClientHello(f *testing.F) {
 		far.Close()
 	}
 	f.Fuzz(func(t *testing.T, hello []byte, record, write uint8) {
-		far, ended := shake(g, &hooks{data: func(Conn, []byte) { t.Error("data without a handshake") }})
+		far, ended := shake(g, &hooks{data: func(*Conn, []byte) { t.Error("data without a handshake") }})
 		if record > 0 {
 			hello = records(hello, int(record))
 		}

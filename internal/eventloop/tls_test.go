@@ -89,8 +89,8 @@ func TestStartTLS(t *testing.T) {
 				t.Fatal(err)
 			}
 			k := newCollector(50_000)
-			moved := make(chan Conn, 1)
-			hand := func(c Conn) { // as a session is handed to its loop
+			moved := make(chan *Conn, 1)
+			hand := func(c *Conn) { // as a session is handed to its loop
 				if own := c.TLS().Own; c.TLS().Version != version || own == nil {
 					t.Errorf("agreed on %x, with %v", c.TLS().Version, own)
 				}
@@ -103,7 +103,7 @@ func TestStartTLS(t *testing.T) {
 					moved <- c
 				})
 			}
-			greeter := &hooks{data: func(c Conn, b []byte) {
+			greeter := &hooks{data: func(c *Conn, b []byte) {
 				c.StartTLS(serverTLS(), b, func(err error) {
 					if err != nil {
 						t.Error(err)
@@ -135,13 +135,13 @@ func TestHandshakesThatEndEarly(t *testing.T) {
 	kinds(t, func(t *testing.T, kind Kind) {
 		g := newGroup(t, Options{Kind: kind})
 		ended := make(chan error, 100)
-		begin := func() (Conn, net.Conn) {
+		begin := func() (*Conn, net.Conn) {
 			near, far := tcpPair(t)
 			s, err := g.Socket(near)
 			if err != nil {
 				t.Fatal(err)
 			}
-			var c Conn
+			var c *Conn
 			on(g.Loop(0), func() {
 				c, _ = g.Loop(0).Adopt(s, &hooks{}, nil)
 				c.StartTLS(serverTLS(), nil, func(err error) { ended <- err })

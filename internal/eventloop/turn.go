@@ -2,52 +2,61 @@ package eventloop
 
 import (
 	"runtime/debug"
-	"time"
 )
 
 // run is the loop's goroutine, owned by the group and ended by Group.Stop.
 func (l *loop) run() {
 	defer close(l.ended)
-	for !l.turn() {
+	for !l.takeTurns() {
 	}
 	for !l.finish() {
 	}
 }
 
-// turn is one round: wait, then events, timers, ready connections. When something panics the round is taken up again
-// where it was left: each step removes itself from its list before it runs. It reports whether the loop is to end.
-func (l *loop) turn() (over bool) {
+// takeTurns goes round until the loop is to end, and then reports true. A turn is: events, timers, ready connections, wait. When
+// something panics, the next call takes the turn up where it was left, because each step removes itself from its list before it runs.
+func (l *loop) takeTurns() (over bool) {
 	defer l.recovered()
-	l.drain()
-	if l.isStopping() {
-		return true
+	for {
+		if l.hasWork() {
+			l.runTasks()
+		}
+		if l.isStopping() {
+			return true
+		}
+		l.handleEvents()
+		if l.hasDueTimer() {
+			l.fireTimers()
+		}
+		if l.readyAt < len(l.ready) {
+			l.runReady()
+		}
+		l.wait()
 	}
-	l.batch.run(l)
-	l.fireTimers()
-	if l.readyAt < len(l.ready) {
-		l.runReady()
+}
+
+// handleEvents handles the events of the last wait. A single one needs no batch.
+func (l *loop) handleEvents() {
+	if l.arrived > 1 {
+		l.batch.run(l)
+		return
 	}
-	l.wait()
-	return false
+	if c, ev := l.poll.next(); c != nil {
+		l.event(c, ev)
+	}
 }
 
 func (l *loop) wait() {
-	timeout := time.Duration(0)
-	if l.readyAt == len(l.ready) && l.at == len(l.queue) {
-		timeout = l.untilTimer()
-	}
-	l.publish()
-	if timeout != 0 {
+	mayBlock := l.readyAt == len(l.ready) && l.at == len(l.queue) && l.handoff.to == nil
+	if mayBlock {
 		l.waiting.Store(true)
 		l.sleeping.Store(true)
-		if l.hasTasks() || l.isStopping() || l.poll.pending() {
-			timeout = 0
-		}
+		mayBlock = !l.hasTasks() && !l.isStopping()
 	}
 	l.count.Waits++
-	l.poll.wait(timeout)
+	l.arrived = l.poll.wait(mayBlock)
 	l.sleeping.Store(false)
-	readClock(l)
+	l.readClock()
 	l.waiting.Store(false)
 }
 
@@ -57,16 +66,22 @@ func (l *loop) isStopping() bool { return l.stopping.Load() }
 
 // drain runs tasks until none is left. In a seeded run each task is a step of its own and nothing happens here.
 func (l *loop) drain() {
-	if l.at < len(l.queue) || l.hasTasks() {
+	if l.hasWork() {
 		l.runTasks()
 	}
 }
+
+func (l *loop) hasWork() bool { return l.handoff.to != nil || l.at < len(l.queue) || l.hasTasks() }
 
 func (l *loop) runTasks() {
 	if l.sim != nil {
 		return
 	}
 	for range drainLimit {
+		if l.handoff.to != nil {
+			l.deliverHandoff()
+			continue
+		}
 		if l.at == len(l.queue) && !(l.hasTasks() && l.refill()) {
 			return
 		}
@@ -114,7 +129,7 @@ func (l *loop) recovered() {
 	if o.c != nil {
 		o.mb = o.c.mb
 	}
-	if o.mb == nil || !o.mb.fail(reason, nil, stack) {
+	if o.mb == nil || !o.mb.fail(reason, o.message, stack) {
 		if o.c != nil {
 			o.c.Close()
 		}
@@ -142,7 +157,11 @@ func (l *loop) panicked(reason any, stack []byte) {
 // because something panicked.
 func (l *loop) finish() (done bool) {
 	defer l.recovered()
-	for l.at < len(l.queue) || l.refill() || !l.seal() {
+	for l.handoff.to != nil || l.at < len(l.queue) || l.refill() || !l.seal() {
+		if l.handoff.to != nil {
+			l.deliverHandoff()
+			continue
+		}
 		if l.at == len(l.queue) {
 			continue // posted while we looked
 		}

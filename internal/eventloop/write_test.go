@@ -16,7 +16,7 @@ import (
 func TestPartialWritesKeepOrder(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		drained := make(chan int, 10)
-		c, far := r.connect(&hooks{drained: func(c Conn) { drained <- c.Queued() }}, nil)
+		c, far := r.connect(&hooks{drained: func(c *Conn) { drained <- c.Queued() }}, nil)
 		all := pattern(8 << 20)
 		start := make([]byte, 48<<10)
 		refused := 0
@@ -75,7 +75,7 @@ func (s *stale) Outdated() bool { return s.is }
 func TestHold(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		drained := make(chan int, 10)
-		h := &stale{hooks: &hooks{drained: func(c Conn) { drained <- c.Queued() }}}
+		h := &stale{hooks: &hooks{drained: func(c *Conn) { drained <- c.Queued() }}}
 		c, far := r.connect(h, nil)
 		r.on(func() {
 			c.Hold(true)
@@ -118,20 +118,20 @@ func TestHold(t *testing.T) {
 
 // proxy forwards between two connections as a session does, pausing the source of what was not taken.
 type proxy struct {
-	peer    map[Conn]Conn
+	peer    map[*Conn]*Conn
 	maxHeld int
 	ended   chan error
 }
 
-func (p *proxy) OnData(c Conn, b []byte) {
+func (p *proxy) OnData(c *Conn, b []byte) {
 	to := p.peer[c]
 	if !to.Write(b) {
 		c.Pause()
 	}
 	p.maxHeld = max(p.maxHeld, to.Queued())
 }
-func (p *proxy) OnDrained(c Conn) { p.peer[c].Resume() }
-func (p *proxy) OnClosed(c Conn, err error) {
+func (p *proxy) OnDrained(c *Conn) { p.peer[c].Resume() }
+func (p *proxy) OnClosed(c *Conn, err error) {
 	c.Close()
 	p.peer[c].CloseFlushed(time.Minute)
 	if p.ended != nil {
@@ -143,7 +143,7 @@ func (p *proxy) OnClosed(c Conn, err error) {
 // no more than the read that overfilled it.
 func TestPauseOnlyTheSource(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
-		p := &proxy{peer: map[Conn]Conn{}}
+		p := &proxy{peer: map[*Conn]*Conn{}}
 		a, farA := r.connect(p, nil)
 		b, farB := r.connect(p, nil)
 		r.on(func() { p.peer[a], p.peer[b] = b, a })
@@ -180,7 +180,7 @@ func TestWriteErrorReportedLater(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		ended := make(chan error, 2)
 		inside := false
-		h := &hooks{closed: func(_ Conn, err error) {
+		h := &hooks{closed: func(_ *Conn, err error) {
 			if inside {
 				t.Error("OnClosed from inside Write")
 			}
@@ -252,9 +252,9 @@ func TestCloseFlushed(t *testing.T) {
 	rigs(t, Options{}, func(t *testing.T, r *rig) {
 		called := make(chan string, 10)
 		h := &hooks{
-			data:    func(Conn, []byte) { called <- "data" },
-			drained: func(Conn) { called <- "drained" },
-			closed:  func(Conn, error) { called <- "closed" },
+			data:    func(*Conn, []byte) { called <- "data" },
+			drained: func(*Conn) { called <- "drained" },
+			closed:  func(*Conn, error) { called <- "closed" },
 		}
 		c, far := r.connect(h, nil)
 		all := pattern(8 << 20)

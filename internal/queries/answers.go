@@ -8,14 +8,15 @@ import (
 	"fencepost/internal/wire"
 )
 
-// booking is a step that was answered.
+// booking stands for steps of one shape that were answered one after the other.
 type booking struct {
-	shape *shape
-	Counts
+	shape                *shape
+	steps, calls, errors uint32
 }
 
 // Server is where a server stands after an answer.
 type Server struct {
+	Failed bool // the answers have an error
 	AtRest bool // it owes nothing, and waits for no Sync
 	Idle   bool // at rest, and in no transaction
 }
@@ -30,16 +31,19 @@ func (l *Follower) Answered(answers conversation.Answers, now time.Duration, ser
 	}
 	t, from := l.table, l.head
 	t.answered = t.answered[:0]
-	for i := range answers {
-		if a := &answers[i]; endsStep[a.Type] && l.head < len(l.open) && !a.Continues {
+	hasEnded := len(answers) > 0 && answers[len(answers)-1].Type == wire.MsgReadyForQuery
+	if hasEnded && server.AtRest && !server.Failed && !l.deaf { // Whatever was open has succeeded, so the answers need not be read.
+		for l.head < len(l.open) {
+			l.succeeded()
+		}
+	}
+	for i := 0; i < len(answers) && l.head < len(l.open); i++ {
+		if a := &answers[i]; endsStep[a.Type] && !a.Continues {
 			l.answer(a)
 		}
 	}
 	if l.head != from {
-		l.share(t.answered, now, answers[len(answers)-1].Type == wire.MsgReadyForQuery)
-	}
-	for i := range t.answered { // for the usual single booking, this is quicker than clear
-		t.answered[i].shape = nil
+		l.share(t.answered, now, hasEnded)
 	}
 	if cap(t.answered) > 1024 {
 		t.answered = nil
@@ -67,21 +71,12 @@ var endsStep = [256]bool{
 func (l *Follower) answer(a *conversation.Answer) {
 	switch first := l.open[l.head]; a.Type {
 	case wire.MsgParseComplete:
-		if first.kind != parse {
-			return
-		}
-		if l.head++; l.head == len(l.open) || l.open[l.head].shape != first.shape {
-			l.note(first.shape, Counts{})
+		if first.kind == parse {
+			l.succeeded()
 		}
 	case wire.MsgCommandComplete, wire.MsgEmptyQueryResponse, wire.MsgPortalSuspended, wire.MsgFunctionCallResponse:
-		switch first.kind {
-		case execute, part:
-			l.head++
-			l.note(first.shape, Counts{Calls: 1})
-		case fetch:
-			l.head++
-			l.note(first.shape, Counts{})
-		case parse, queryEnd, batchEnd:
+		if first.kind != parse && first.kind < queryEnd {
+			l.succeeded()
 		}
 	case wire.MsgErrorResponse:
 		l.failed(first, string(a.ErrorFields().Code) == pgerr.SyntaxError)
@@ -89,6 +84,23 @@ func (l *Follower) answer(a *conversation.Answer) {
 		for l.head++; l.head < len(l.open) && l.open[l.head-1].kind < queryEnd; {
 			l.head++
 		}
+	}
+}
+
+// succeeded strikes out the first step.
+func (l *Follower) succeeded() {
+	first := l.open[l.head]
+	l.head++
+	switch first.kind {
+	case parse:
+		if l.head == len(l.open) || l.open[l.head].shape != first.shape {
+			l.note(first.shape, 0, 0)
+		}
+	case execute, part:
+		l.note(first.shape, 1, 0)
+	case fetch:
+		l.note(first.shape, 0, 0)
+	case queryEnd, batchEnd:
 	}
 }
 
@@ -103,7 +115,7 @@ func (l *Follower) failed(first step, syntax bool) {
 	if syntax {
 		first.shape = l.table.disown(first.shape)
 	}
-	l.note(first.shape, Counts{Errors: 1})
+	l.note(first.shape, 0, 1)
 	end := batchEnd
 	if first.kind == part {
 		end = queryEnd
@@ -117,37 +129,51 @@ func (l *Follower) failed(first step, syntax bool) {
 	l.deaf = l.deaf || l.head == len(l.open)
 }
 
-func (l *Follower) note(s *shape, c Counts) {
-	if s != nil {
-		l.table.answered = append(l.table.answered, booking{s, c})
-		l.last = s
+func (l *Follower) note(s *shape, calls, errors uint32) {
+	if s == nil {
+		return
 	}
+	l.last = s
+	t := l.table
+	if n := len(t.answered); n > 0 && t.answered[n-1].shape == s {
+		b := &t.answered[n-1]
+		b.steps++
+		b.calls += calls
+		b.errors += errors
+		return
+	}
+	t.answered = append(t.answered, booking{s, 1, calls, errors})
 }
 
 // share books statements whose answers came together. Nobody outside of the server knows which of them took the time, so they get equal
 // parts of it, and those that only frame the others none. ended: the server was done with a request.
 func (l *Follower) share(all []booking, now time.Duration, ended bool) {
-	weighty := 0
+	var weighty time.Duration
 	for i := range all {
 		if !all[i].shape.framing {
-			weighty++
+			weighty += time.Duration(all[i].steps)
 		}
 	}
 	took := now - l.mark
 	switch {
-	case weighty == 0 && !ended && l.running() != nil: // the time is that of the statement which has begun to answer
-	case weighty == 0 && len(all) > 0:
-		all[len(all)-1].Server, l.mark = took, now
-	case weighty == 0 && l.last != nil:
+	case weighty > 1:
+		took /= weighty
+	case weighty == 1:
+	case !ended && l.running() != nil: // the time is that of the statement which has begun to answer
+		now, took = l.mark, 0
+	case len(all) == 0 && l.last != nil:
 		l.book(l.last, Counts{Server: took})
-		fallthrough
-	default:
-		l.mark = now
 	}
+	l.mark = now
 	for i := range all {
-		if !all[i].shape.framing {
-			all[i].Server = took / time.Duration(weighty)
+		b := &all[i]
+		c := Counts{Calls: uint64(b.calls), Errors: uint64(b.errors)}
+		switch {
+		case !b.shape.framing:
+			c.Server = took * time.Duration(b.steps)
+		case weighty == 0 && i == len(all)-1:
+			c.Server = took
 		}
-		l.book(all[i].shape, all[i].Counts)
+		l.book(b.shape, c)
 	}
 }

@@ -52,23 +52,33 @@ const (
 // maxOpen bounds the steps of a pipeline; keptOpen is the memory for them that stays.
 const maxOpen, keptOpen = 1 << 17, 64
 
-// Begin starts a lease for which its holder has waited so long.
-func (l *Follower) Begin(p Pool, now, waited time.Duration) {
+// SetPool names the pool of the next leases.
+func (l *Follower) SetPool(p Pool) {
 	if l.pool != p {
 		l.pool, l.seeded = p, nil
 	}
 	if l.open == nil {
 		l.open = cacheline.NewList[step]()
 	}
+}
+
+// Begin starts a lease for which its holder has waited so long.
+func (l *Follower) Begin(now, waited time.Duration) {
 	l.Began, l.mark, l.waited = now, now, waited
+}
+
+// BeginSending is told before each series of calls of Sent and SentWhole.
+func (l *Follower) BeginSending(now time.Duration) {
+	if l.head == len(l.open) {
+		l.Settle(now)
+	}
 }
 
 // Request is told before the messages to a server at rest. They are counted in t, if that is not nil.
 func (l *Follower) Request(t *Table, now time.Duration) {
 	l.Settle(now)
 	if t != l.table {
-		l.table, l.last = t, nil
-		l.requests.forget()
+		l.changeTable(t)
 	}
 	if t != nil && t != l.seeded {
 		l.seeded, l.poolKey = t, t.keyOf(l.pool)
@@ -76,10 +86,13 @@ func (l *Follower) Request(t *Table, now time.Duration) {
 	l.rest()
 }
 
+func (l *Follower) changeTable(t *Table) {
+	l.table, l.last = t, nil
+	l.requests.forget()
+}
+
+// rest forgets the open steps. Their memory keeps no more than keptOpen shapes from being freed.
 func (l *Follower) rest() {
-	for i := range l.open { // for the usual two or three steps, this is quicker than clear
-		l.open[i].shape = nil
-	}
 	if cap(l.open) > keptOpen {
 		l.open = nil
 	}
@@ -89,14 +102,20 @@ func (l *Follower) rest() {
 // End ends the lease. A statement that is not answered by then counts as an error.
 func (l *Follower) End(now time.Duration) {
 	l.Settle(now)
+	if len(l.open) > 0 || l.waited > 0 {
+		l.bookLeftovers()
+	}
+	l.rest()
+	l.requests.forget()
+	l.last, l.idles = nil, false
+}
+
+func (l *Follower) bookLeftovers() {
 	if s := l.running(); s != nil {
 		l.book(s, Counts{Errors: 1, Waited: l.takeWait()})
 	} else if l.last != nil && l.waited > 0 {
 		l.book(l.last, Counts{Waited: l.takeWait()})
 	}
-	l.rest()
-	l.requests.forget()
-	l.table, l.last, l.idles = nil, nil, false
 }
 
 // Settle books the time up to now, so that the table also shows what is not over.

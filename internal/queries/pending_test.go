@@ -34,10 +34,10 @@ func TestRefusedCommandLeavesNoSecret(t *testing.T) {
 	table := Table{Seed: maphash.MakeSeed()}
 	for _, sql := range []string{"ALTER ROLE u WITH secret", "BEGIN; DELETE FROM orders"} {
 		var lease Follower
-		lease.Begin(Pool{}, 0, 0)
+		lease.Begin(0, 0)
 		lease.Request(&table, 0)
 		body := []byte(sql + "\x00")
-		lease.Sent(&wire.Fragment{Type: wire.MsgQuery, First: true, Last: true, Len: len(body), Body: body}, 0, nil)
+		lease.Sent(&wire.Fragment{Type: wire.MsgQuery, First: true, Last: true, Len: len(body), Body: body}, nil)
 		lease.HideUnchecked()
 		lease.End(0)
 	}

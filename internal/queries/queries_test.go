@@ -24,7 +24,8 @@ type talk struct {
 
 func begin(t *Table, waited time.Duration) *talk {
 	k := &talk{counts: t}
-	k.Begin(Pool{"db", "u"}, 0, waited*time.Millisecond)
+	k.SetPool(Pool{"db", "u"})
+	k.Begin(0, waited*time.Millisecond)
 	k.Request(t, 0)
 	return k
 }
@@ -53,7 +54,8 @@ func (k *talk) send(after time.Duration, messages ...string) {
 	for _, p := range k.pieces(encode(messages...)) {
 		for len(p) > 0 {
 			m, n, _ := sc.Next(p)
-			k.Sent(&m, k.now, nil)
+			k.BeginSending(k.now)
+			k.Sent(&m, nil)
 			p = p[n:]
 		}
 	}
@@ -66,7 +68,8 @@ func (k *talk) answer(after time.Duration, messages ...string) {
 	all := slices.Collect(pieces.Of(stream, len(k.pieces(stream)[0])))
 	for i, p := range all {
 		end := i == len(all)-1
-		k.Answered(p, k.now, Server{AtRest: end && last[0] == 'Z', Idle: end && last == "ZI"})
+		failed := slices.ContainsFunc(p, func(a conversation.Answer) bool { return a.Is(wire.MsgErrorResponse) })
+		k.Answered(p, k.now, Server{Failed: failed, AtRest: end && last[0] == 'Z', Idle: end && last == "ZI"})
 	}
 }
 
@@ -247,12 +250,13 @@ func requestsOfPgbench(table *Table) map[string]func() {
 		}
 		answers := conversation.Split(nil, answer)
 		return func() {
-			l.Begin(Pool{"db", "u"}, 0, 1)
+			l.SetPool(Pool{"db", "u"})
+			l.Begin(0, 1)
 			l.Request(table, 0)
 			for i := range all {
-				l.Sent(&all[i], 0, known)
+				l.Sent(&all[i], known)
 			}
-			l.Answered(answers, 5, Server{true, true})
+			l.Answered(answers, 5, Server{AtRest: true, Idle: true})
 			l.End(5)
 		}
 	}
@@ -297,7 +301,8 @@ func FuzzLease(f *testing.F) {
 				if err != nil {
 					return
 				}
-				k.Sent(&m, 1, nil)
+				k.BeginSending(1)
+				k.Sent(&m, nil)
 				p = p[n:]
 			}
 		}

@@ -2,7 +2,6 @@ package queries
 
 import (
 	"hash/maphash"
-	"time"
 
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -37,7 +36,9 @@ const (
 )
 
 func (r *requests) forget() {
-	r.dropText()
+	if len(r.text) > 0 {
+		r.dropText()
+	}
 	r.unnamed, r.portal, r.statements = nil, step{}, nil
 	if len(r.portals) > 0 {
 		clear(r.portals)
@@ -49,16 +50,6 @@ func (r *requests) dropText() {
 		r.text = nil
 	}
 	r.text = r.text[:0]
-}
-
-// SentWhole is Sent for a message in one piece. hint is that of its text, if it has one; it may be nil.
-func (l *Follower) SentWhole(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
-	switch {
-	case l.table == nil:
-		l.keep(m, known)
-	case m.Type != wire.MsgDescribe:
-		l.message(m, now, known, hint)
-	}
 }
 
 // hinted is the shape that a hint has for this lease, if any.
@@ -79,7 +70,7 @@ func (l *Follower) hint(h *request.Hint, s *shape) {
 }
 
 // Sent takes each piece of each message on its way to the server. known is nil if the client's statements end with the lease.
-func (l *Follower) Sent(m *wire.Fragment, now time.Duration, known Statements) {
+func (l *Follower) Sent(m *wire.Fragment, known Statements) {
 	beginning := request.Message{Type: m.Type, Size: int32(m.Len), Body: m.Body}
 	if l.table == nil {
 		if m.First {
@@ -96,13 +87,13 @@ func (l *Follower) Sent(m *wire.Fragment, now time.Duration, known Statements) {
 		return
 	}
 	if m.First && m.Last {
-		l.message(beginning, now, known, nil)
+		l.SentWhole(&beginning, known, nil)
 		return
 	}
 	l.text = append(l.text, m.Body[:min(len(m.Body), limit-len(l.text))]...)
 	if m.Last {
 		beginning.Body = l.text
-		l.message(beginning, now, known, nil)
+		l.SentWhole(&beginning, known, nil)
 		l.dropText()
 	}
 }
@@ -126,11 +117,13 @@ func (l *Follower) keep(m request.Message, known Statements) {
 	}
 }
 
-func (l *Follower) message(m request.Message, now time.Duration, known Statements, hint *request.Hint) {
-	if l.head == len(l.open) {
-		l.Settle(now)
-	}
+// SentWhole is Sent for a message in one piece. hint is that of its text, if it has one; it may be nil.
+func (l *Follower) SentWhole(m *request.Message, known Statements, hint *request.Hint) {
 	t := l.table
+	if t == nil {
+		l.keep(*m, known)
+		return
+	}
 	switch m.Type {
 	case wire.MsgQuery:
 		l.query(m.Body, hint)
@@ -141,7 +134,7 @@ func (l *Follower) message(m request.Message, now time.Duration, known Statement
 		l.deaf = l.deaf && len(l.open)-l.head >= maxOpen
 		l.push(step{kind: batchEnd})
 	case wire.MsgParse:
-		l.parse(m, known, hint)
+		l.parse(*m, known, hint)
 	case wire.MsgBind:
 		if m.BindsUnnamed() && l.unnamed != nil {
 			l.portal = step{l.unnamed, execute}
@@ -160,6 +153,14 @@ func (l *Follower) message(m request.Message, now time.Duration, known Statement
 		if object, _ := m.Object(); object.IsStatement() {
 			delete(l.statements, l.hash(object.Name))
 		}
+	}
+}
+
+// RepeatUnnamed stands for SentWhole with a Parse of the present unnamed statement, a Bind and an Execute.
+func (l *Follower) RepeatUnnamed() {
+	if l.table != nil && l.unnamed != nil {
+		l.portal = step{l.unnamed, fetch}
+		l.push(step{l.unnamed, execute})
 	}
 }
 
@@ -268,6 +269,10 @@ func (l *Follower) execute(name []byte) {
 	if s.shape == nil { // a cursor of SQL's, or none
 		s = step{l.table.other(l.pool), fetch}
 	}
+	if last := len(l.open) - 1; last >= l.head && l.open[last] == (step{s.shape, parse}) && !l.deaf {
+		l.open[last] = s // An error of the Parse, and its time, count for the same shape.
+		return
+	}
 	l.push(s)
 }
 
@@ -284,13 +289,22 @@ func remember[V any](m *map[uint64]V, key uint64, v V) {
 }
 
 func (l *Follower) push(s step) {
-	if l.deaf = l.deaf || len(l.open)-l.head >= maxOpen; l.deaf {
-		return
+	if len(l.open) == cap(l.open) {
+		l.makeRoom()
 	}
-	if len(l.open) == cap(l.open) && l.head > len(l.open)/2 { // a pipeline that never rests
+	if !l.deaf {
+		l.open = append(l.open, s)
+	}
+}
+
+// makeRoom is for a deep pipeline, and for one that never rests.
+func (l *Follower) makeRoom() {
+	switch {
+	case len(l.open)-l.head >= maxOpen:
+		l.deaf = true
+	case l.head > len(l.open)/2:
 		n := copy(l.open, l.open[l.head:])
 		clear(l.open[n:])
 		l.open, l.head = l.open[:n], 0
 	}
-	l.open = append(l.open, s)
 }

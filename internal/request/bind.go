@@ -15,10 +15,11 @@ type Bind struct {
 }
 
 // Bind takes a Bind apart. It reports false if its two names have not arrived completely.
-func (m Message) Bind() (Bind, bool) {
-	portal, rest, _ := cutString(m.Body)
-	statement, afterNames, found := cutString(rest)
-	return Bind{Portal: portal, Statement: statement, afterNames: afterNames}, found
+func (m Message) Bind() (bind Bind, hasNames bool) {
+	var rest []byte
+	bind.Portal, rest, _ = cutString(m.Body)
+	bind.Statement, bind.afterNames, hasNames = cutString(rest)
+	return bind, hasNames
 }
 
 // Parameter returns the bytes of $n, in whichever format the client has sent them. It returns nil if that is NULL, does not exist or has not arrived.

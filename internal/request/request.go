@@ -168,7 +168,9 @@ func (r *Request) statementReach(c *catalog.Catalog, s *Statement) catalog.Reach
 	switch {
 	case s.Text != nil:
 		text := Text{cached: s.cached}
-		return text.Reach(c, s.Text, s.hasTypes)
+		var reach catalog.Reach
+		text.FindReach(&reach, c, s.Text, s.hasTypes)
+		return reach
 	case s.isPrepared:
 		reach, _ := r.prepared.Reach(c, s.Name)
 		return reach

@@ -67,17 +67,44 @@ func HasParse(p []byte) bool {
 // ExecutesPortalOnce reports whether p is an Execute of the unnamed portal and a Sync, and nothing more. A Describe of that portal
 // may come first, and described says whether it does.
 func ExecutesPortalOnce(p []byte) (described, ok bool) {
+	const sync = "S\x00\x00\x00\x04"
+	length, described := executesPortal(p)
+	return described, length > 0 && string(p[length:]) == sync
+}
+
+// executesPortal returns the length of such an Execute and Describe at the beginning of p, or 0.
+func executesPortal(p []byte) (length int, described bool) {
 	const (
 		describe    = "D\x00\x00\x00\x06P\x00"
 		execute     = "E\x00\x00\x00\x09\x00"
 		rowLimitLen = 4 // the end of the Execute, which may have any value
-		sync        = "S\x00\x00\x00\x04"
 	)
-	p, described = bytes.CutPrefix(p, []byte(describe))
-	if len(p) != len(execute)+rowLimitLen+len(sync) {
-		return described, false
+	if described = len(p) >= len(describe) && string(p[:len(describe)]) == describe; described {
+		length = len(describe)
 	}
-	return described, bytes.HasPrefix(p, []byte(execute)) && bytes.HasSuffix(p, []byte(sync))
+	end := length + len(execute) + rowLimitLen
+	if len(p) < end || string(p[length:length+len(execute)]) != execute {
+		return 0, described
+	}
+	return end, described
+}
+
+// RunsUnnamed returns the length of a Parse with this body, a Bind of the unnamed statement to the unnamed portal, and an Execute of
+// that portal, if p begins with these. Otherwise it returns 0. described is as for ExecutesPortalOnce.
+func RunsUnnamed(p, parseBody []byte) (length int, described bool) {
+	parse, _ := First(p)
+	if parse.Type != wire.MsgParse || !parse.IsWhole() || !bytes.Equal(parse.Body, parseBody) {
+		return 0, false
+	}
+	bind, _ := First(p[parse.Len():])
+	if !bind.BindsUnnamed() || !bind.IsWhole() {
+		return 0, false
+	}
+	bound := parse.Len() + bind.Len()
+	if length, described = executesPortal(p[bound:]); length == 0 {
+		return 0, false
+	}
+	return bound + length, described
 }
 
 // Bare is a request that has a BEGIN, COMMIT or ROLLBACK without any options, and nothing else. Every server answers it in the same way.

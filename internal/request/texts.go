@@ -156,25 +156,22 @@ func OnlyControlsTransaction(facts sqltext.Facts) bool {
 	return false
 }
 
-// Reach is ReachOf for the text that t was read from. hasTypes says that it is the text of a Parse that declares parameter types.
-func (t *Text) Reach(c *catalog.Catalog, text []byte, hasTypes bool) catalog.Reach {
-	reach := t.reachOfSQL(c, text)
-	if hasTypes {
-		addParameterTypes(&reach, c, text)
-	}
-	return reach
-}
-
-func (t *Text) reachOfSQL(c *catalog.Catalog, text []byte) catalog.Reach {
+// FindReach sets reach to ReachOf the text that t was read from. hasTypes says that it is the text of a Parse that declares parameter types.
+func (t *Text) FindReach(reach *catalog.Reach, c *catalog.Catalog, text []byte, hasTypes bool) {
 	identity := c.Identity()
-	if t.cached == nil || identity == nil {
-		return c.Reach(sqltext.Uncommented(text))
+	switch cached := t.cached; {
+	case cached == nil || identity == nil:
+		*reach = c.Reach(sqltext.Uncommented(text))
+	case cached.reachBy == identity:
+		*reach = cached.reach
+	default:
+		cached.reach = c.Reach(sqltext.Uncommented(text))
+		cached.reachBy = identity
+		*reach = cached.reach
 	}
-	if t.cached.reachBy != identity {
-		t.cached.reach = c.Reach(sqltext.Uncommented(text))
-		t.cached.reachBy = identity
+	if hasTypes {
+		addParameterTypes(reach, c, text)
 	}
-	return t.cached.reach
 }
 
 // Changes is sqltext.ReadChanges for the text that t was read from.

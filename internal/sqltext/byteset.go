@@ -1,6 +1,6 @@
 package sqltext
 
-// byteSet has a 1 for each of its bytes. Its searches run over every statement, so they test four bytes with one branch.
+// byteSet has a 1 for each of its bytes. Its search runs over every comment, so it tests four bytes with one branch.
 type byteSet [256]uint8
 
 func setOf(members string) (set byteSet) {
@@ -12,20 +12,6 @@ func setOf(members string) (set byteSet) {
 
 func (s *byteSet) hasNoneOf(four *[4]byte) bool {
 	return s[four[0]]|s[four[1]]|s[four[2]]|s[four[3]] == 0
-}
-
-// next returns the position of the first byte of the set in text[from:], or len(text) if there is none.
-func (s *byteSet) next(text []byte, from int) int {
-	rest := text[from:]
-	for len(rest) > 4 && s.hasNoneOf((*[4]byte)(rest)) {
-		rest = rest[4:]
-	}
-	for i, c := range rest {
-		if s[c] != 0 {
-			return len(text) - len(rest) + i
-		}
-	}
-	return len(text)
 }
 
 // last returns the position of the last byte of the set in text, or -1 if there is none.

@@ -19,9 +19,25 @@ func TestByteSet(t *testing.T) {
 			}
 			for from := range length + 1 {
 				before, _, _ := bytes.Cut(text[from:], []byte("'"))
-				if got, want := set.next(text, from), from+len(before); got != want {
-					t.Fatalf("next(%q, %d) = %d, want %d", text, from, got, want)
+				if got, want := nextTurning(text, from), from+len(before); got != want {
+					t.Fatalf("nextTurning(%q, %d) = %d, want %d", text, from, got, want)
 				}
+			}
+		}
+	}
+}
+
+func TestNextTurningKnowsEveryByte(t *testing.T) {
+	for c := range 256 {
+		for at := range 17 {
+			text := []byte("(,.*xxxx(,.*xxxxx")
+			text[at] = byte(c)
+			want := len(text)
+			if turning[c] != 0 {
+				want = at
+			}
+			if got := nextTurning(text, 0); got != want {
+				t.Fatalf("nextTurning(%q) = %d, want %d", text, got, want)
 			}
 		}
 	}

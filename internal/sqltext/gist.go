@@ -1,9 +1,33 @@
 package sqltext
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+)
 
 // turning are the bytes at which AppendGist has something to decide.
 var turning = setOf(`0123456789"'$-/`)
+
+// nextTurning returns the position of the first such byte in text[at:], or len(text) if there is none. It
+// tests eight bytes at once for the range from '"' to '9', which has all of that set and few others.
+func nextTurning(text []byte, at int) int {
+	const ones, tops = 0x0101010101010101, 0x8080808080808080
+	for ; at+8 <= len(text); at += 8 {
+		word := binary.LittleEndian.Uint64(text[at : at+8])
+		low := word &^ tops
+		inRange := (low + (0x80-'"')*ones) &^ (low + (0x7f-'9')*ones) & tops
+		for ; inRange != 0; inRange &= inRange - 1 {
+			if shift := bits.TrailingZeros64(inRange) &^ 7; turning[byte(word>>shift)] != 0 {
+				return at + shift>>3
+			}
+		}
+	}
+	for at < len(text) && turning[text[at]] == 0 {
+		at++
+	}
+	return at
+}
 
 // AppendGist appends a text with a 0 for each whole number that stands alone, as far as that is certainly outside of quotes. Texts with one gist
 // have the same tokens but for those numbers, so it is a key under which what was read can be remembered, at a small part of the cost. A 1
@@ -12,7 +36,7 @@ func AppendGist(dst, text []byte) []byte {
 	from := 0
 scan:
 	for at := 0; ; at++ {
-		at = turning.next(text, at)
+		at = nextTurning(text, at)
 		if at >= len(text) {
 			break
 		}

@@ -158,8 +158,9 @@ func checkPurity(s source) (problems []string) {
 		case *ast.GoStmt, *ast.SelectStmt, *ast.SendStmt, *ast.ChanType:
 			problems = append(problems, fmt.Sprintf("%s: goroutine or channel in a pure package", s.at(n)))
 		case *ast.SelectorExpr:
-			if isPackage(n.X, imports["time"]) && slices.Contains(clock, n.Sel.Name) {
-				problems = append(problems, fmt.Sprintf("%s: a pure package asks the clock (time.%s)", s.at(n), n.Sel.Name))
+			hasClock := isPackage(n.X, imports["time"]) || isPackage(n.X, imports[module+"/internal/mono"])
+			if hasClock && slices.Contains(clock, n.Sel.Name) {
+				problems = append(problems, fmt.Sprintf("%s: a pure package asks the clock (%s.%s)", s.at(n), n.X, n.Sel.Name))
 			}
 		}
 		return true

@@ -115,7 +115,7 @@ func (o *oracle) sent(to *actor.PID, message any) {
 	defer o.mu.Unlock()
 	switch m := message.(type) {
 	case *lane.Checkout:
-		o.asks[askID{m.From.Id, m.Req}] = &ask{co: m, lane: to.Id, target: m.Target, enqueued: m.Enqueued, deadline: m.Deadline}
+		o.asks[askID{m.From.Id, m.Req}] = &ask{co: m, lane: to.Id, target: m.Target, enqueued: m.Enqueued.Time(), deadline: m.Deadline.Time()}
 	case *lane.Abandon:
 		id := askID{m.Checkout.From.Id, m.Checkout.Req}
 		delete(o.asks, id)
@@ -134,9 +134,9 @@ func (o *oracle) sent(to *actor.PID, message any) {
 	case *lane.Spoiled:
 		delete(o.leases, m.Backend)
 		co := m.Checkout
-		a := &ask{co: co, lane: to.Id, target: co.Target, enqueued: co.Enqueued}
-		if !co.Deadline.IsZero() { // a checkout that comes back overdue is due now
-			a.deadline = later(co.Deadline, time.Now())
+		a := &ask{co: co, lane: to.Id, target: co.Target, enqueued: co.Enqueued.Time()}
+		if co.Deadline != 0 { // a checkout that comes back overdue is due now
+			a.deadline = later(co.Deadline.Time(), time.Now())
 		}
 		o.asks[askID{co.From.Id, co.Req}] = a
 	case *lane.Superseded:

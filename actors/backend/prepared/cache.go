@@ -1,6 +1,8 @@
 package prepared
 
 import (
+	"slices"
+
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 )
@@ -72,14 +74,23 @@ type op struct {
 func (c *Cache) open() []op { return c.ops[c.head:] }
 
 func (c *Cache) sent(message conversation.Message, o op) {
-	o.batch = c.Conversation.Batch()
+	next := c.beginOp(message)
+	o.batch = next.batch
+	*next = o
+}
+
+// beginOp notes that a message is sent, and returns its op for the caller to fill in. An op is large, so that saves copies.
+func (c *Cache) beginOp(message conversation.Message) *op {
 	if len(c.ops) == cap(c.ops) && c.head > len(c.ops)/2 { // no growth while at most half of it is in use
 		n := copy(c.ops, c.open())
 		clear(c.ops[n:])
 		c.ops, c.head = c.ops[:n], 0
 	}
-	c.ops = append(c.ops, o)
+	c.ops = slices.Grow(c.ops, 1)[:len(c.ops)+1] // Ops are cleared when they are dropped.
+	o := &c.ops[len(c.ops)-1]
+	o.batch = c.Conversation.Batch()
 	c.Conversation.SentAboutStatement(message)
+	return o
 }
 
 // Unsure reports whether something was sent in an earlier batch of which it is not known whether it has happened.

@@ -139,7 +139,8 @@ func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Fa
 	}
 	st.refs++
 	defer s.release(st)
-	change := op{prior: n.replace(text, facts, false)}
+	var change op
+	n.replace(&change.prior, text, facts, false)
 	n.aboutUnnamed(c, &change)
 	out, e = c.parse(out, &owned{st: st, shape: nameless.shape}, e, at.Limit, change)
 	e.parsed, e.ddls, c.missed = at.Now, at.DDLs, e

@@ -3,7 +3,6 @@ package prepared
 import (
 	"bytes"
 
-	"fencepost/internal/conversation"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -58,12 +57,14 @@ func (n *Names) charge() {
 
 // ParseUnnamed notes that a Parse of the unnamed statement is sent to c as it is. text nil: it is too long to be kept.
 func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
-	n.sentUnnamed(c, clientsParse, &op{prior: n.replace(text, facts, true)})
+	o := c.beginOp(clientsParse)
+	n.replace(&o.prior, text, facts, true)
+	n.aboutUnnamed(c, o)
 }
 
-// replace gives the client another unnamed statement. here: the server connection gets it, too.
-func (n *Names) replace(text []byte, facts sqltext.Facts, here bool) (prior unnamed) {
-	prior = n.prior()
+// replace gives the client another unnamed statement. The old one goes to prior. here: the server connection gets it, too.
+func (n *Names) replace(prior *unnamed, text []byte, facts sqltext.Facts, here bool) {
+	n.saveUnnamed(prior)
 	n.facts = facts
 	n.reach = nil
 	if len(text) > maxShortText && !n.store.Budget.Spares(len(text)-n.charged) {
@@ -71,28 +72,26 @@ func (n *Names) replace(text []byte, facts sqltext.Facts, here bool) (prior unna
 	}
 	n.text = append(n.text[:0], text...)
 	n.exists, n.kept, n.here, n.described, n.checking = true, text != nil, here, false, false
-	return prior
 }
 
 // DefineUnnamed is ParseUnnamed without a server. No op may be open.
 func (n *Names) DefineUnnamed(text []byte) { n.define(text, sqltext.Read(text, nil)) }
 
 func (n *Names) define(text []byte, facts sqltext.Facts) {
-	n.replace(text, facts, false)
+	n.replace(new(unnamed), text, facts, false)
 	n.change++
 	n.charge()
 }
 
-// prior is the unnamed statement, to go back to. Its memory is the op's until that is answered.
-func (n *Names) prior() unnamed {
-	p := n.unnamed
-	p.loose = n.pending > 0
-	if p.loose {
+// saveUnnamed copies the unnamed statement, to go back to. Its memory is the op's until that is answered.
+func (n *Names) saveUnnamed(prior *unnamed) {
+	*prior = n.unnamed
+	prior.loose = n.pending > 0
+	if prior.loose {
 		n.text = n.store.spareText()
 	} else {
 		n.text, n.before = n.before, n.text
 	}
-	return p
 }
 
 // maxSpareTexts bounds what a Store keeps of them, each up to maxSpareText.
@@ -113,12 +112,7 @@ func (s *Store) recycle(u *unnamed) {
 	}
 }
 
-func (n *Names) sentUnnamed(c *Cache, message conversation.Message, o *op) {
-	n.aboutUnnamed(c, o)
-	c.sent(message, *o)
-}
-
-// aboutUnnamed makes o, which is sent next, the change of the unnamed statement.
+// aboutUnnamed makes o the change of the unnamed statement.
 func (n *Names) aboutUnnamed(c *Cache, o *op) {
 	n.pending++
 	n.change++
@@ -192,9 +186,10 @@ func (n *Names) MayHoldUnnamed() bool { return n.here && n.pending == 0 }
 
 // CloseUnnamed notes that a Close of the unnamed statement is sent as it is.
 func (n *Names) CloseUnnamed(c *Cache) {
-	prior := n.prior()
+	o := c.beginOp(clientsClose)
+	n.saveUnnamed(&o.prior)
 	n.exists, n.kept, n.here = false, false, false
-	n.sentUnnamed(c, clientsClose, &op{prior: prior})
+	n.aboutUnnamed(c, o)
 }
 
 // NeedUnnamed appends what must be sent to c before a Bind or Describe of the unnamed statement. Unowned: the client has none that

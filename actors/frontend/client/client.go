@@ -24,7 +24,7 @@ type Client struct {
 	*Who
 	ID     uint64
 	Self   *actor.PID
-	Conn   eventloop.Conn
+	Conn   *eventloop.Conn
 	Route  *shared.Route
 	Stats  *lane.Stats
 	Mode   shared.Mode

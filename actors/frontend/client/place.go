@@ -2,13 +2,13 @@ package client
 
 import (
 	"hash/maphash"
-	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 	"fencepost/internal/request"
 )
 
@@ -25,15 +25,15 @@ type Place struct {
 	// Scratch is memory for messages that are written at once.
 	Scratch []byte
 	// ManyLocksUntil says, by host, until when a server counts as having too many locks to list them on a guess.
-	ManyLocksUntil map[string]Moment
+	ManyLocksUntil map[string]mono.Time
 
-	origin time.Time // of moments
-	whos   map[Who]*Who
+	clock *eventloop.Clock
+	whos  map[Who]*Who
 }
 
 // NewPlace must be called on the loop.
 func NewPlace(deps *shared.Deps, loop eventloop.Loop, root *actor.RootContext) *Place {
-	p := &Place{Deps: deps, Loop: loop, Root: root, origin: originOf(loop)}
+	p := &Place{Deps: deps, Loop: loop, Root: root, clock: loop.Clock()}
 	p.Reader = request.NewReader(maphash.MakeSeed())
 	p.StatementStore = deps.NewStatementStore()
 	p.Counts.Table.Seed = maphash.MakeSeed()
@@ -54,31 +54,8 @@ func (p *Place) Named(w Who) *Who {
 	return Remember(&p.whos, w, new(w))
 }
 
-// Moment is a time in a third of the bytes of a time.Time; 0 is none.
-type Moment time.Duration
-
-// Sub returns the time since an earlier moment.
-func (m Moment) Sub(earlier Moment) time.Duration { return time.Duration(m - earlier) }
-
-// loopStart is the moment at which the loop started. It is not 0, so that no real time is taken for none.
-const loopStart = time.Hour
-
-// originOf is the time from which the moments of a loop count.
-func originOf(loop eventloop.Loop) time.Time { return loop.Now().Add(-loop.Uptime() - loopStart) }
-
 // Now is the loop's time, which stands still during a turn.
-func (p *Place) Now() Moment { return Moment(loopStart + p.Loop.Uptime()) }
-
-// MomentOf converts a time.
-func (p *Place) MomentOf(t time.Time) Moment { return Moment(t.Sub(p.origin)) }
-
-// TimeOf converts a moment. The zero moment gives the zero time.
-func (p *Place) TimeOf(m Moment) time.Time {
-	if m == 0 {
-		return time.Time{}
-	}
-	return p.origin.Add(time.Duration(m))
-}
+func (p *Place) Now() mono.Time { return p.clock.Now() }
 
 // StatementLimit is max_prepared_statements.
 func (p *Place) StatementLimit() int { return p.Deps.Settings.Load().MaxStatements }

@@ -2,12 +2,13 @@ package client
 
 import (
 	"fencepost/actors/backend"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/tracing"
 )
 
 // TraceWait sends a span for a checkout that was slow or that its client cancelled. refusal is nil after a grant.
-func (c *Client) TraceWait(since Moment, b *backend.Backend, refusal *pgerr.Error) {
+func (c *Client) TraceWait(since mono.Time, b *backend.Backend, refusal *pgerr.Error) {
 	t, now := c.Deps.Tracer, c.Loop.Now()
 	cancelled := refusal != nil && refusal.Code == pgerr.QueryCanceled
 	isNotable := t != nil && (cancelled || t.Slow(c.Now().Sub(since)))
@@ -15,7 +16,7 @@ func (c *Client) TraceWait(since Moment, b *backend.Backend, refusal *pgerr.Erro
 		return
 	}
 	request := c.Conn.Stashed()
-	s := tracing.Span{Parent: tracing.Parent(request), Name: "checkout", Start: c.TimeOf(since), End: now, Attributes: tracing.Attributes{
+	s := tracing.Span{Parent: tracing.Parent(request), Name: "checkout", Start: since.Time(), End: now, Attributes: tracing.Attributes{
 		"db.namespace": c.Database, "user.name": c.User, "fencepost.shard": c.Route.Spec.Shard.Name, "fencepost.client": int(c.ID)}}
 	if refusal != nil {
 		s.Error, s.Attributes["db.response.status_code"] = refusal.Message, refusal.Code

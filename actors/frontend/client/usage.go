@@ -5,6 +5,7 @@ import (
 
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/conversation"
+	"fencepost/internal/mono"
 	"fencepost/internal/queries"
 	"fencepost/internal/wire"
 )
@@ -38,7 +39,7 @@ func KnownStatements(c *Client, session *State) queries.Statements {
 }
 
 // CountRefused counts the stashed request as an error. It has waited in vain since the given moment.
-func (u *Counts) CountRefused(c *Client, session *State, asked Moment) {
+func (u *Counts) CountRefused(c *Client, session *State, asked mono.Time) {
 	u.beginWithoutServer(c, session, asked, c.Conn.Stashed())
 	u.withoutServer.HideUnchecked()
 	u.withoutServer.End(time.Duration(c.Now()))
@@ -56,13 +57,14 @@ func (u *Counts) CountAnsweredHere(c *Client, session *State, sent, answer []byt
 	u.withoutServer.End(time.Duration(now))
 }
 
-func (u *Counts) beginWithoutServer(c *Client, session *State, asked Moment, sent []byte) {
+func (u *Counts) beginWithoutServer(c *Client, session *State, asked mono.Time, sent []byte) {
 	usage, now := &u.withoutServer, c.Now()
-	usage.Begin(PoolOf(c), time.Duration(now), now.Sub(asked))
+	usage.SetPool(PoolOf(c))
+	usage.Begin(time.Duration(now), now.Sub(asked))
 	usage.Request(u.TableFor(c), time.Duration(now))
 	usage.Application = c.Deps.Names.Value(session.Params, ApplicationName)
 	for m := range wire.Messages(sent) {
 		whole := wire.Fragment{Type: m.Type, First: true, Last: true, Len: len(m.Body), Body: m.Body}
-		usage.Sent(&whole, time.Duration(now), KnownStatements(c, session))
+		usage.Sent(&whole, KnownStatements(c, session))
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // OnData implements eventloop.Handler. After an error in an extended batch it skips to the Sync.
-func (c *Session) OnData(_ eventloop.Conn, p []byte) {
+func (c *Session) OnData(_ *eventloop.Conn, p []byte) {
 	if c.busy || c.Conn.Queued() > 0 { // until the answer, or OnDrained: answers must not pile up for a client that never reads
 		c.Conn.Stash(p)
 		c.Conn.Pause()

@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/frontend/login"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -27,7 +28,7 @@ type Session struct {
 	application string
 	owner       bool // of this process
 
-	Connected, Requested client.Moment
+	Connected, Requested mono.Time
 	statements, portals  map[string]Command // by name
 
 	req      uint64 // numbers the commands: an answer with another number is stale
@@ -45,7 +46,7 @@ var greetingParameters = [][2]string{
 type Spawn func(actor.Actor) (*actor.PID, *eventloop.Mailbox, error)
 
 // Open ends a login to the console's database. Unless it returns an error, the new actor has the socket, and has greeted the client.
-func Open(st *login.Login, connected client.Moment, spawn Spawn, stopped func(*Session)) (*Session, *pgerr.Error) {
+func Open(st *login.Login, connected mono.Time, spawn Spawn, stopped func(*Session)) (*Session, *pgerr.Error) {
 	c := &Session{Client: *st.Client, stopped: stopped, application: st.Application, owner: st.Owner, Connected: connected}
 	c.statements, c.portals = map[string]Command{}, map[string]Command{}
 	if e := c.count(st.Settings); e != nil {
@@ -110,10 +111,10 @@ func (c *Session) Receive(ctx actor.Context) {
 }
 
 // OnDrained implements eventloop.Handler.
-func (c *Session) OnDrained(eventloop.Conn) { c.Conn.Resume() }
+func (c *Session) OnDrained(*eventloop.Conn) { c.Conn.Resume() }
 
 // OnClosed implements eventloop.Handler.
-func (c *Session) OnClosed(_ eventloop.Conn, err error) {
+func (c *Session) OnClosed(_ *eventloop.Conn, err error) {
 	c.vanish(err)
 	c.Conn.Close() // nobody is there to read what may be queued
 }

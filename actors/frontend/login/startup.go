@@ -94,7 +94,7 @@ func (st *Login) Enter() (*shared.Route, *pgerr.Error) {
 // AttachBy is until when the lane may take to say what its servers report: a client that logs in waits for a server no
 // longer than one that has a query.
 func (st *Login) AttachBy() time.Time {
-	if by := st.Route.WaitUntil(st.Loop.Now()); !by.IsZero() && (st.deadline.IsZero() || by.Before(st.deadline)) {
+	if by := st.Route.WaitUntil(st.Now()).Time(); !by.IsZero() && (st.deadline.IsZero() || by.Before(st.deadline)) {
 		return by
 	}
 	return st.deadline

@@ -1,4 +1,4 @@
-// Package phase says where a client's session can stand, where it can go from there, and when the client is read. It is pure.
+// Package phase says where a client's session can stand, and where it can go from there. It is pure.
 //
 //	Login --> Attaching --> Idle --> Waiting --> Active --> Idle
 //	                                  ^  |  \     ^  |
@@ -80,37 +80,18 @@ var next = [Ended][Ended]bool{
 	},
 }
 
-// Leads reports whether a session may go from p to another phase.
-func (p Phase) Leads(to Phase) bool { return p != Ended && (to == Ended || next[p][to]) }
-
-// Holds are reasons not to read a client.
-type Holds uint8
-
-// The reasons.
-const (
-	Stepping  Holds = 1 << iota // a goroutine works on its login
-	Suspended                   // by SUSPEND
-	Unread                      // it has not taken what it was sent
-	Blocked                     // its next message cannot go to the server yet
-	Gone                        // it has said Terminate
-)
-
-// Reads reports whether a client is read in phase p. Each phase in which it is read at all heeds some of the reasons. What Fencepost
-// answers by itself must not pile up for a client that never reads; what a server answers does not, because that server is not read, and
-// so the two directions stay apart.
-func (p Phase) Reads(h Holds) bool {
-	switch p {
-	case Login:
-		return h&(Stepping|Gone) == 0
-	case Idle:
-		return h&(Suspended|Unread|Gone) == 0
-	case Active:
-		return h&(Suspended|Blocked|Gone) == 0
-	case Skipping:
-		return h&Gone == 0
-	case Doomed:
-		return h&(Unread|Gone) == 0
-	default:
-		return false
+// leads is next with a bit for each phase, which is quicker to test.
+var leads = func() (all [16]uint16) {
+	for from := range Ended {
+		all[from] = 1 << Ended
+		for to, isAllowed := range next[from] {
+			if isAllowed {
+				all[from] |= 1 << to
+			}
+		}
 	}
-}
+	return all
+}()
+
+// Leads reports whether a session may go from p to another phase.
+func (p Phase) Leads(to Phase) bool { return leads[p%16]>>(to%16)&1 != 0 }

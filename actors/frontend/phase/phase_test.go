@@ -30,7 +30,7 @@ func TestScripts(t *testing.T) {
 			for name := range strings.SplitSeq(lines, "\n") {
 				if to := Phase(slices.Index(names[:], name)); now.Leads(to) {
 					now = to
-					fmt.Fprintf(&out, "%s: %s\n", now, reading(now))
+					fmt.Fprintln(&out, now)
 				} else {
 					fmt.Fprintf(&out, "%s: REFUSED in %s\n", to, now)
 				}
@@ -38,17 +38,4 @@ func TestScripts(t *testing.T) {
 			return out.String()
 		}
 	})
-}
-
-func reading(p Phase) string {
-	if !p.Reads(0) {
-		return "not read"
-	}
-	text := "read unless"
-	for i, name := range []string{"stepping", "suspended", "unread", "blocked", "gone"} {
-		if !p.Reads(1 << i) {
-			text += " " + name
-		}
-	}
-	return text
 }

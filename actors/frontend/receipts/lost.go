@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/recovery"
 	"fencepost/internal/conversation"
+	"fencepost/internal/mono"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/replay"
@@ -54,14 +54,14 @@ func (t *Taker) CommitAtStake() *LostCommit {
 }
 
 // PlanResolution returns nil if no server could tell the outcome.
-func (t *Taker) PlanResolution(lost outcome.Case, facts replay.Loss, requested client.Moment) *recovery.Commit {
+func (t *Taker) PlanResolution(lost outcome.Case, facts replay.Loss, requested mono.Time) *recovery.Commit {
 	plan := &recovery.Commit{
 		Case:    lost,
 		Judge:   t.Deps.Judge,
 		Witness: &t.Route.Spec.Shard.Witness,
 		Catalog: t.catalog,
 		Process: t.Backend.Login().PID,
-		AliveAt: t.TimeOf(max(requested, t.MomentOf(t.Backend.OpenedAt()))),
+		AliveAt: max(requested, mono.Of(t.Backend.OpenedAt())).Time(),
 	}
 	plan.MayUseTemporaryTables = lost.Receipt.HasTemporarySchema && facts.Stateful
 	if t.hadOtherCatalogs {

@@ -68,7 +68,7 @@ func (l *Lease) serverHasManyLocks() bool {
 	if l.Now() < until {
 		return true
 	}
-	l.ManyLocksUntil[host] = l.Now() + client.Moment(manyLocksPause)
+	l.ManyLocksUntil[host] = l.Now().Add(manyLocksPause)
 	return false
 }
 
@@ -171,7 +171,7 @@ func (l *Lease) ReadInspection(answers []byte) {
 		}
 	}
 	if answer.AllLocks >= manyLocks {
-		client.Remember(&l.ManyLocksUntil, l.Backend.Host(), l.Now()+client.Moment(manyLocksPause))
+		client.Remember(&l.ManyLocksUntil, l.Backend.Host(), l.Now().Add(manyLocksPause))
 	} else if l.Session.Changes.Asked.Locks {
 		delete(l.ManyLocksUntil, l.Backend.Host())
 	}

@@ -30,7 +30,7 @@ func (l *Lease) Knowledge() Knowledge {
 		return Knowledge{Catalog: catalog.TextOnly, IsTrusted: true}
 	}
 	catalogWatch := l.CatalogWatch()
-	current := catalogWatch.Known(l.Loop.Now())
+	current := catalogWatch.Known(l.Now())
 	if current == nil {
 		return Knowledge{Catalog: cmp.Or(catalogWatch.Last(), catalog.None), IsOutdated: true}
 	}
@@ -47,8 +47,10 @@ func (r *Pass) JudgeText(text []byte, hasTypes bool) {
 		return
 	}
 	known := r.Knowledge()
-	r.Reach = r.Text.Reach(known.Catalog, text, hasTypes)
-	r.widenReach(known, r.Text.Facts)
+	r.Text.FindReach(&r.Reach, known.Catalog, text, hasTypes)
+	if !known.IsTrusted || known.Catalog == catalog.TextOnly {
+		r.widenReach(known, r.Text.Facts)
+	}
 }
 
 // runsNoCode reports whether a statement runs no code of the database. What a SET itself does is in its text, and the deferred triggers

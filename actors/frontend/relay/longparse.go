@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"fencepost/actors/backend/prepared"
-	"fencepost/actors/frontend/client"
 	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
 )
@@ -34,7 +34,7 @@ type unnamedHold struct {
 	awaitsBind bool
 	wasBound   bool
 	// since is when the hold began. It is 0 before that.
-	since client.Moment
+	since mono.Time
 }
 
 // noteBindOfUnnamed begins the wait anew, or ends it.

@@ -22,15 +22,23 @@ func (r *Pass) takeMessage() *pgerr.Error {
 		return nil
 	}
 	r.IsTracked = false
-	if e := r.check(); e != nil || r.hasStopped() {
-		return e
+	m := &r.message
+	if r.mustSeeEachMessage() || m.HasText() || m.Type == 0 || !m.HasValidSize() {
+		if e := r.check(); e != nil || r.Waits {
+			return e
+		}
 	}
-	if needsEdit[r.message.Type] && !r.IsTracked {
-		if e := r.edit(); e != nil || r.hasStopped() {
+	if needsEdit[m.Type] && !r.IsTracked && !m.DescribesPortal() {
+		if e := r.edit(); e != nil || r.Waits {
 			return e
 		}
 	}
 	return r.note()
+}
+
+// mustSeeEachMessage reports whether a feature or a setting may object to a message that has no SQL.
+func (l *Lease) mustSeeEachMessage() bool {
+	return len(l.Features) > 0 || l.mayHaveHiddenReset || l.Route.MaxPacket > 0
 }
 
 // check applies the rules that may refuse a message, replace it or make it wait.
@@ -50,7 +58,7 @@ func (r *Pass) check() *pgerr.Error {
 			return e
 		}
 	}
-	for i := 0; i < len(r.Features) && !r.hasStopped() && !r.IsTracked; i++ {
+	for i := 0; i < len(r.Features) && !r.Waits && !r.IsTracked; i++ {
 		if e := r.Features[i].Check(r, *m); e != nil {
 			return e
 		}
@@ -108,6 +116,7 @@ func (r *Pass) edit() *pgerr.Error {
 	switch m := &r.message; {
 	case m.Type == wire.MsgTerminate: // that is the client's goodbye to Fencepost, not to the server
 		r.SaidTerminate = true
+		r.Waits = true
 	case r.Mode == shared.Session: // nothing is edited; in the other modes the two edit functions announce these changes
 		if m.HasText() {
 			r.announceLoginChanges(r.Text.Facts)
@@ -115,7 +124,7 @@ func (r *Pass) edit() *pgerr.Error {
 		}
 	case m.Type == wire.MsgQuery:
 		return r.editQuery(*m)
-	case !m.DescribesPortal():
+	default:
 		return r.editStatementMessage()
 	}
 	return nil
@@ -153,9 +162,9 @@ func (r *Pass) note() *pgerr.Error {
 	if !m.IsWhole() || r.longParse != nil {
 		return r.takePiece()
 	}
-	if m.Type != wire.MsgDescribe && !r.Replay.IsRepeating { // The answers to a repeated request are not counted again.
-		r.Usage.SentWhole(*m, r.began, r.knownStatements(), r.Text.Hint())
-	}
 	r.Position += m.Len()
+	if m.Type != wire.MsgDescribe && !r.Replay.IsRepeating { // The answers to a repeated request are not counted again.
+		r.Usage.SentWhole(m, r.knownStatements(), r.Text.Hint())
+	}
 	return nil
 }

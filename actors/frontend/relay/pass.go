@@ -21,7 +21,6 @@ import (
 type Pass struct {
 	*Lease
 	scanner *wire.Scanner
-	began   time.Duration // by the loop's clock
 	// IsSecondRun says that the request has lost a connection before.
 	IsSecondRun bool
 
@@ -47,7 +46,7 @@ type Pass struct {
 	// HasAdditions is set if messages of a feature are among those that count as the client's.
 	HasAdditions bool
 
-	// The pass stops at the present message if that must wait, if it is Terminate, or if Replacement takes the place of it and of
+	// Waits stops the pass at the present message. It is also set if that is Terminate, or if Replacement takes the place of it and of
 	// all that follows it. The caller then makes a pass over the replacement.
 	Waits         bool
 	SaidTerminate bool
@@ -58,15 +57,16 @@ type Pass struct {
 type unnamedParse struct {
 	body []byte
 	request.Parse
-	// reachesNothing is set once a Bind has found that.
-	reachesNothing bool
+	// batch is the conversation's when the Parse was sent.
+	batch uint32
+	// isHarmless is set once a Bind has found that the statement is plain and reaches no code. Any other statement clears it.
+	isHarmless bool
 }
 
 // Begin starts a pass in this memory. firstText is that of the chunk's first message, or nil if that has not been read.
 func (r *Pass) Begin(l *Lease, scanner *wire.Scanner, chunk []byte, firstText *request.Text) {
 	*r = Pass{}
 	r.Lease, r.scanner, r.Chunk = l, scanner, chunk
-	r.began = time.Duration(l.Now())
 	r.textPosition = -1
 	if firstText != nil {
 		r.Text = *firstText
@@ -76,23 +76,24 @@ func (r *Pass) Begin(l *Lease, scanner *wire.Scanner, chunk []byte, firstText *r
 
 // Run goes through the chunk until it ends or the pass stops, and sends what it has dealt with. An error ends the session.
 func (r *Pass) Run() (e *pgerr.Error) {
+	r.Usage.BeginSending(time.Duration(r.Now()))
 	if r.scanner.AtBoundary() {
 		for _, feature := range r.Features {
 			feature.BeginPass(r)
 		}
 	}
-	for r.Position < len(r.Chunk) && e == nil && !r.hasStopped() {
-		if r.scanner.AtBoundary() {
-			e = r.takeMessage()
-		} else {
+	for r.Position < len(r.Chunk) && e == nil && !r.Waits {
+		switch {
+		case !r.scanner.AtBoundary():
 			e = r.takeRestOfMessage()
+		case r.unnamed.isHarmless && r.takeRepetition():
+		default:
+			e = r.takeMessage()
 		}
 	}
 	r.send()
 	return e
 }
-
-func (r *Pass) hasStopped() bool { return r.Waits || r.SaidTerminate || r.Replacement != nil }
 
 // takeRestOfMessage deals with a further piece of a message that has not arrived whole.
 func (r *Pass) takeRestOfMessage() *pgerr.Error {
@@ -133,6 +134,7 @@ func (r *Pass) Rest() []byte { return r.Chunk[r.Position:] }
 // Replace has other messages take the place of the present one, which must be whole. They are relayed as if the client had sent them.
 func (r *Pass) Replace(m request.Message, messages []byte) {
 	r.Replacement = append(messages, r.Rest()[m.Len():]...)
+	r.Waits = true
 }
 
 // BeginEdit copies the chunk up to the present position to Out. What is appended to Out next goes in front of the present message.

@@ -118,7 +118,7 @@ func (r *Pass) noteFunctionCall(m request.Message) *pgerr.Error {
 	if r.Mode == shared.Session {
 		return nil
 	}
-	r.unnamed.reachesNothing = false // The function may run DDL.
+	r.unnamed.isHarmless = false // The function may run DDL.
 	known := r.Knowledge()
 	function, hasArrived := m.Function()
 	r.Reach = known.reachOfTooLongText()

@@ -1,9 +1,8 @@
 package relay
 
 import (
-	"time"
-
 	"fencepost/actors/frontend/client"
+	"fencepost/internal/mono"
 	"fencepost/internal/state"
 )
 
@@ -12,11 +11,11 @@ import (
 // and the default role belong to the connection, so each lease compares them with those of the client's last connection.
 
 // RolesMayHaveChangedSince reports whether what a server said about roles at that time must be checked again.
-func (l *Lease) RolesMayHaveChangedSince(t time.Time) bool {
+func (l *Lease) RolesMayHaveChangedSince(t mono.Time) bool {
 	if l.Deps.RoleDDL.HasPassedSince(t) {
 		return true
 	}
-	return l.Route.Catalog != nil && l.Loop.Now().Sub(t) >= l.Route.Catalog.Interval()
+	return l.Route.Catalog != nil && l.Now().Sub(t) >= l.Route.Catalog.Interval()
 }
 
 // doubtInheritedRole is called when a connection changes its client. If both have equal settings, nothing would be sent, and the server
@@ -49,7 +48,7 @@ func (l *Lease) triggerHasSetNamesake() bool {
 }
 
 // WouldGetNamesake reports whether the connection would make the client another role of the same name.
-func (l *Lease) WouldGetNamesake(connected time.Time) bool {
+func (l *Lease) WouldGetNamesake(connected mono.Time) bool {
 	ours, theirs := l.Session.Identity.Value(), l.Backend.Identity().Value()
 	isOtherUser := ours.UserOID != theirs.UserOID
 	if l.Session.Greeting == nil {

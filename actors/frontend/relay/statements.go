@@ -81,6 +81,7 @@ func (r *Pass) editParse(m request.Message) *pgerr.Error {
 		names.ParseUnnamed(r.Backend.Statements(), parse.Text, r.Text.Facts)
 		r.awaitBindIfNotCopied()
 		r.unnamed.body, r.unnamed.Parse = m.Body, parse
+		r.unnamed.batch = r.Server.Batch()
 	default:
 		r.BeginEdit()
 		r.Out = names.Parse(r.Out, r.Backend.Statements(), parse, r.parseEnvironment(), r.StatementLimit())
@@ -131,10 +132,11 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 func (r *Pass) judgeBind(name []byte) {
 	names := r.Session.Names
 	if len(name) == 0 && r.unnamed.body != nil {
-		r.judgeUnnamed()
+		r.JudgeText(r.unnamed.Text, r.unnamed.HasTypes)
+		r.unnamed.isHarmless = r.Reach.Does == 0 && r.Text.Facts.Session == nil && r.Text.Facts.Is(sqltext.Plain)
 		return
 	}
-	r.unnamed.reachesNothing = false // This statement may be DDL.
+	r.unnamed.isHarmless = false // This statement may be DDL.
 	known := r.Knowledge()
 	if reach, isKnown := names.Reach(known.Catalog, name); isKnown {
 		r.Reach = reach
@@ -143,16 +145,6 @@ func (r *Pass) judgeBind(name []byte) {
 		r.Reach = r.reachOfLongStatement(known, reach, name)
 		r.analyse(names.AnalyseAgain(known.Catalog, name))
 	}
-}
-
-// judgeUnnamed is judgeBind for the text that the pass has read last. The reader remembers its reach.
-func (r *Pass) judgeUnnamed() {
-	if r.unnamed.reachesNothing {
-		r.Reach = catalog.Reach{}
-		return
-	}
-	r.JudgeText(r.unnamed.Text, r.unnamed.HasTypes)
-	r.unnamed.reachesNothing = r.Reach.Does == 0 && r.Text.Facts.Session == nil
 }
 
 func (r *Pass) bindUnnamed(m request.Message, bind *request.Bind) *pgerr.Error {

@@ -5,7 +5,9 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/shared"
 	"fencepost/internal/conversation"
+	"fencepost/internal/mono"
 	"fencepost/internal/queries"
 	"fencepost/internal/wire"
 )
@@ -16,14 +18,19 @@ import (
 // leaseUsage follows one lease. Its memory is used again for later ones.
 type leaseUsage struct {
 	queries.Follower
-	// params are those that Follower.Application was taken from.
+	// route and params are those that the follower's pool and application were taken from.
+	route  *shared.Route
 	params backend.Params
 }
 
 // BeginUsage starts the count of a lease that was asked for at the given moment.
-func (l *Lease) BeginUsage(asked client.Moment) {
+func (l *Lease) BeginUsage(asked mono.Time) {
 	now := l.Now()
-	l.Usage.Begin(client.PoolOf(l.Client), time.Duration(now), now.Sub(asked))
+	if l.Usage.route != l.Route {
+		l.Usage.route = l.Route
+		l.Usage.SetPool(client.PoolOf(l.Client))
+	}
+	l.Usage.Begin(time.Duration(now), now.Sub(asked))
 }
 
 // CountRequest comes before the messages to a server that has answered everything.
@@ -35,7 +42,7 @@ func (l *Lease) CountRequest() {
 	}
 }
 
-func (r *Pass) countPiece(piece *wire.Fragment) { r.Usage.Sent(piece, r.began, r.knownStatements()) }
+func (r *Pass) countPiece(piece *wire.Fragment) { r.Usage.Sent(piece, r.knownStatements()) }
 
 func (r *Pass) knownStatements() queries.Statements {
 	return client.KnownStatements(r.Client, r.Session)
@@ -43,7 +50,7 @@ func (r *Pass) knownStatements() queries.Statements {
 
 // CountAnswer takes answers that the conversation has already noted.
 func (l *Lease) CountAnswer(answers conversation.Answers, seen *backend.Seen) {
-	l.Usage.Answered(answers, time.Duration(l.Now()), queries.Server{AtRest: l.Server.AtRest(), Idle: l.Server.Idle()})
+	l.Usage.Answered(answers, time.Duration(l.Now()), queries.Server{Failed: seen.Failed, AtRest: l.Server.AtRest(), Idle: l.Server.Idle()})
 	if seen.SyntaxError {
 		l.Usage.HideText()
 	}

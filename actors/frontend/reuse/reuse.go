@@ -175,6 +175,7 @@ func (p *Parse) Answer(answers conversation.Answers, seen *backend.Seen) (_ conv
 	p.decide()
 	if l.Journal.Cancelled() {
 		l.Session.DropUnnamed()
+		seen.Failed = true // The error may have come with an earlier call.
 		cancelled := append(wire.AppendError(nil, pgerr.Canceled()), relay.AsynchronousMessages(held)...)
 		return conversation.Split(nil, append(cancelled, relay.ReadyIdle...)), false
 	}

@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
+	"fencepost/internal/mono"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
@@ -25,7 +26,7 @@ type Hold struct {
 
 	state holdState
 	// since is when the state became holding.
-	since client.Moment
+	since mono.Time
 	// singleRequest is set for a lease on a connection where other clients' values were left in place. The client's second request
 	// waits for the answer to the first, and so gets a lease of its own.
 	singleRequest bool

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog/watch"
+	"fencepost/internal/mono"
 	"fencepost/internal/reads"
 	"fencepost/internal/replay"
 )
@@ -73,7 +74,7 @@ type TimeLimits struct {
 }
 
 // WaitUntil is the deadline of a checkout that begins now. It is zero if there is none.
-func (r *Route) WaitUntil(now time.Time) (deadline time.Time) {
+func (r *Route) WaitUntil(now mono.Time) (deadline mono.Time) {
 	if r.Spec.WaitLimit > 0 {
 		deadline = now.Add(r.Spec.WaitLimit)
 	}

@@ -217,11 +217,11 @@ func (j *requestJudge) read(use *request.Use, text []byte) reads.Reason {
 	if j.isReport() {
 		return 0
 	}
-	watch, now := j.Route.Catalog, j.Loop.Now()
+	watch, now := j.Route.Catalog, j.Now()
 	if j.Route.Isolation == shared.IsolateText {
 		return reads.ByText(catalog.NoCatalog)
 	}
-	j.recent.chooser.Advance(now)
+	j.recent.chooser.Advance(now.Time())
 	verdict := j.recent.chooser.ChooseInTransaction(watch.ForReads(now), text)
 	switch {
 	case verdict != catalog.Anywhere:

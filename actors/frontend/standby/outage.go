@@ -69,13 +69,13 @@ func PreparingLen(reader *request.Reader, p []byte) (n int) {
 // awaitsStandbyCatalog reports whether a verdict may change once the standby's catalog has been read.
 func (pl *Planner) awaitsStandbyCatalog(why reads.Reason) bool {
 	lacksKnowledge := why == reads.ByText(catalog.NoCatalog) || why == reads.ByText(catalog.Unknown)
-	return lacksKnowledge && pl.Route.Isolation != shared.IsolateText && pl.Route.Catalog.Standby().Known(pl.Loop.Now()) == nil
+	return lacksKnowledge && pl.Route.Isolation != shared.IsolateText && pl.Route.Catalog.Standby().Known(pl.Now()) == nil
 }
 
 // catalogWithoutPrimary returns the best catalog for a time in which the primary's cannot be read, or nil.
 func (pl *Planner) catalogWithoutPrimary() *catalog.Catalog {
 	if pl.Reading == reads.Lagging {
-		if known := pl.Route.Catalog.Standby().ForReads(pl.Loop.Now()); known != nil {
+		if known := pl.Route.Catalog.Standby().ForReads(pl.Now()); known != nil {
 			return known
 		}
 	}

@@ -179,7 +179,7 @@ func (pl *Planner) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads
 		return reads.ByText(catalog.NoCatalog)
 	}
 	watch, chooser, now := pl.Route.Catalog, &pl.Recent.chooser, pl.Loop.Now()
-	known := watch.ForReads(now)
+	known := watch.ForReads(pl.Now())
 	if known == nil && !hasPrimary { // then nobody can change the catalog either
 		known = pl.catalogWithoutPrimary()
 	}
@@ -191,7 +191,7 @@ func (pl *Planner) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads
 		verdict = prepared.Choose(pl.Session.Names, chooser, known, s.Name)
 	}
 	// Only a lease of the primary has its catalog read. So when that is due, this read goes there.
-	if verdict == catalog.Anywhere && hasPrimary && watch.Due(now) {
+	if verdict == catalog.Anywhere && hasPrimary && watch.Due(pl.Now()) {
 		return reads.Looking
 	}
 	return reads.ByText(verdict)

@@ -1,6 +1,10 @@
 package pool
 
-import "time"
+import (
+	"time"
+
+	"fencepost/internal/mono"
+)
 
 // Answer is what a server said to a login that failed.
 type Answer uint8
@@ -27,19 +31,19 @@ const (
 
 // attempts is what came of the last connects, and when the next may be.
 type attempts struct {
-	next     time.Time // none before this
+	next     mono.Time // none before this
 	failures int       // failed in a row; those that failed together count once
 	refused  int       // … to which the server answered with an error: from busyEnough on, waiters are refused
 	denied   bool      // … that waiting does not change
 	setbacks int       // backends that were of no use after they had been opened, since one was
 }
 
-func (a *attempts) due(now time.Time) bool { return !now.Before(a.next) }
+func (a *attempts) due(now mono.Time) bool { return now >= a.next }
 
 // doubtful reports whether what is opened next may be of no use.
 func (a *attempts) doubtful() bool { return a.failures+a.setbacks > 0 }
 
-func (a *attempts) failed(now time.Time, retryMax time.Duration, said Answer) {
+func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
 	first := a.due(now)
 	if first {
 		a.next = now.Add(backOff(a.failures, retryMax))
@@ -60,11 +64,11 @@ func (a *attempts) failed(now time.Time, retryMax time.Duration, said Answer) {
 
 func (a *attempts) succeeded() {
 	if a.failures, a.refused = 0, 0; a.setbacks == 0 {
-		a.next = time.Time{}
+		a.next = 0
 	}
 }
 
-func (a *attempts) setback(now time.Time, retryMax time.Duration) {
+func (a *attempts) setback(now mono.Time, retryMax time.Duration) {
 	if a.due(now) {
 		a.next = now.Add(min(backOff(a.setbacks, retryMax), setbackMax))
 		a.setbacks++
@@ -81,12 +85,12 @@ func backOff(before int, most time.Duration) time.Duration {
 
 // Refuses reports whether the server has turned the last logins away and no connection is open that may become free: until
 // the next attempt no client needs to wait.
-func (m *Machine) Refuses(now time.Time) bool {
+func (m *Machine) Refuses(now mono.Time) bool {
 	return m.attempts.refused >= busyEnough && !m.attempts.due(now) && !m.paused && m.Failing()
 }
 
 // turnAway refuses who waits for a server that refuses.
-func (m *Machine) turnAway(now time.Time) {
+func (m *Machine) turnAway(now mono.Time) {
 	if m.attempts.refused < busyEnough || m.waiters.n == 0 {
 		return
 	}

@@ -2,11 +2,12 @@ package pool
 
 import (
 	"fmt"
-	"time"
+
+	"fencepost/internal/mono"
 )
 
 // Check says which of the machine's invariants does not hold; nil if all do.
-func (m *Machine) Check(now time.Time) error {
+func (m *Machine) Check(now mono.Time) error {
 	if err := m.checkSlots(); err != nil {
 		return err
 	}
@@ -52,7 +53,7 @@ func (m *Machine) checkSlots() error {
 			return fmt.Errorf("a %s slot is on the idle list", s.state)
 		case idle[s]:
 			return fmt.Errorf("a slot is on the idle list twice")
-		case i > 0 && s.since.Before(m.idle[i-1].since):
+		case i > 0 && s.since < m.idle[i-1].since:
 			return fmt.Errorf("the idle list is out of order")
 		}
 		idle[s] = true
@@ -63,7 +64,7 @@ func (m *Machine) checkSlots() error {
 	return nil
 }
 
-func (m *Machine) checkWaiters(now time.Time) error {
+func (m *Machine) checkWaiters(now mono.Time) error {
 	n := 0
 	var prev *Waiter
 	for w := m.waiters.first; w != nil; w = w.next {

@@ -1,9 +1,13 @@
 package pool
 
-import "time"
+import (
+	"time"
+
+	"fencepost/internal/mono"
+)
 
 // wanted is how many backends should be opened now.
-func (m *Machine) wanted(now time.Time) int {
+func (m *Machine) wanted(now mono.Time) int {
 	if m.paused || m.cfg.NoHost || !m.attempts.due(now) {
 		return 0
 	}
@@ -29,7 +33,7 @@ func (m *Machine) wanted(now time.Time) int {
 }
 
 // dial opens backends as far as permits go, asks for the permits that are missing, and returns those it cannot use.
-func (m *Machine) dial(now time.Time) {
+func (m *Machine) dial(now mono.Time) {
 	n := m.wanted(now)
 	spare := m.permits - len(m.slots)
 	for ; n > 0 && spare > 0; n, spare = n-1, spare-1 {
@@ -48,7 +52,7 @@ func (m *Machine) dial(now time.Time) {
 	}
 }
 
-func (m *Machine) dialFailed(now time.Time, s *Slot, a Answer) {
+func (m *Machine) dialFailed(now mono.Time, s *Slot, a Answer) {
 	if !m.mine(s) {
 		return
 	}
@@ -68,10 +72,10 @@ func (m *Machine) dialFailed(now time.Time, s *Slot, a Answer) {
 }
 
 // tick refuses waiters whose time is over, closes backends that were idle or alive too long, and retries connects.
-func (m *Machine) tick(now time.Time) {
+func (m *Machine) tick(now mono.Time) {
 	for w := m.waiters.first; w != nil; {
 		next := w.next
-		if !w.Deadline.IsZero() && !now.Before(w.Deadline) {
+		if w.Deadline != 0 && now >= w.Deadline {
 			m.waiters.remove(w)
 			m.emit(Effect{Kind: Refuse, Waiter: w})
 		}
@@ -94,9 +98,15 @@ func (m *Machine) tick(now time.Time) {
 	m.turnAway(now)
 }
 
-// tooOld applies the lifetime. Closes for age are at least Lifetime/PoolSize apart, as PgBouncer spaces them, so that
-// backends opened in one burst do not all end in one.
-func (m *Machine) tooOld(now time.Time, s *Slot) bool {
+// tooOld applies the lifetime.
+func (m *Machine) tooOld(now mono.Time, s *Slot) bool {
+	isYoung := now.Sub(s.opened) < m.cfg.Lifetime>>1 // whatever its jitter
+	return !isYoung && m.isDueForClose(now, s)
+}
+
+// isDueForClose keeps closes for age at least Lifetime/PoolSize apart, as PgBouncer does, so that backends opened in one burst do not
+// all end in one.
+func (m *Machine) isDueForClose(now mono.Time, s *Slot) bool {
 	if m.cfg.Lifetime <= 0 || now.Sub(s.opened) < jitter(m.cfg.Lifetime, s.lifeShare) {
 		return false
 	}
@@ -108,7 +118,7 @@ func jitter(d time.Duration, share int64) time.Duration {
 	return d - d/2000*time.Duration(share+100)
 }
 
-func (m *Machine) configure(now time.Time, cfg Config) {
+func (m *Machine) configure(now mono.Time, cfg Config) {
 	if cfg.Concurrency < 1 {
 		cfg.Concurrency = 1
 	}

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
+
+	"fencepost/internal/mono"
+	"fencepost/test/kit/script"
 )
 
 // An event that cannot happen changes nothing and grants nothing, wherever in a sequence it comes, and is reported. So
@@ -91,7 +93,7 @@ func (w *world) picture() string {
 
 // foreignSlots makes a slot in every state of another machine.
 func foreignSlots() (all []*Slot) {
-	now := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
+	now := mono.Of(script.Start)
 	m := New(Config{Concurrency: 8})
 	for range 5 {
 		m.Checkout(now, &Waiter{})

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"fencepost/internal/cacheline"
+	"fencepost/internal/mono"
 )
 
 // Waiter is one checkout in the queue. Its memory belongs to the caller, who must not touch it between Checkout and the
@@ -27,8 +28,8 @@ import (
 type Waiter struct {
 	Owner    any       // whatever the lane needs to answer
 	Req      uint64    // the holder's request id
-	Enqueued time.Time // when the client's message came
-	Deadline time.Time // zero: none
+	Enqueued mono.Time // when the client's message came
+	Deadline mono.Time // zero: none
 	// Turn is its place in the order of the lane: a returning waiter stands before all with a higher one.
 	Turn uint64
 	// Prefers is the ID of the backend that it gets if that is idle; 0: none.
@@ -66,8 +67,8 @@ type Slot struct {
 	ID    uint64 // set by the lane, for Waiter.Prefers
 
 	state     State
-	opened    time.Time // login finished
-	since     time.Time // entered the present state
+	opened    mono.Time // login finished
+	since     mono.Time // entered the present state
 	retire    Why       // to be closed instead of becoming idle again; 0: not
 	lifeShare int64     // -100..100: where in the jitter of lifetime and idle timeout this backend stands
 	index     int       // in Machine.slots
@@ -78,7 +79,7 @@ type Slot struct {
 func (s *Slot) State() State { return s.state }
 
 // Since is when the backend entered its state.
-func (s *Slot) Since() time.Time { return s.since }
+func (s *Slot) Since() mono.Time { return s.since }
 
 // Retiring reports whether the backend will be closed instead of being granted again.
 func (s *Slot) Retiring() bool { return s.retire != 0 }
@@ -130,7 +131,7 @@ type Machine struct {
 	paused   bool
 	draining bool
 	attempts attempts
-	lastLife time.Time // last close for age
+	lastLife mono.Time // last close for age
 	seq      int64
 	effects  []Effect
 	bugs     int
@@ -154,9 +155,9 @@ func (m *Machine) Size() int { return len(m.slots) }
 func (m *Machine) Waiting() int { return m.waiters.n }
 
 // OldestWait is when the first waiter came; zero for an empty queue.
-func (m *Machine) OldestWait() time.Time {
+func (m *Machine) OldestWait() mono.Time {
 	if m.waiters.first == nil {
-		return time.Time{}
+		return 0
 	}
 	return m.waiters.first.Enqueued
 }
@@ -233,7 +234,7 @@ func (m *Machine) Shut() []*Waiter {
 	return all
 }
 
-func (m *Machine) enter(s *Slot, st State, now time.Time) {
+func (m *Machine) enter(s *Slot, st State, now mono.Time) {
 	m.counts[s.state]--
 	m.counts[st]++
 	s.state, s.since = st, now

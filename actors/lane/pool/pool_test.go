@@ -4,11 +4,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"fencepost/internal/mono"
+	"fencepost/test/kit/script"
 )
 
-func opened(t *testing.T, cfg Config, n int) (*Machine, []*Slot, time.Time) {
+func opened(t *testing.T, cfg Config, n int) (*Machine, []*Slot, mono.Time) {
 	t.Helper()
-	now := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
+	now := mono.Of(script.Start)
 	m := New(cfg)
 	m.Step(now, Warm{n})
 	var slots []*Slot
@@ -61,8 +64,8 @@ func TestCheckoutAllocatesNothing(t *testing.T) {
 
 func TestOldestWait(t *testing.T) {
 	m := New(Config{})
-	now := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
-	if !m.OldestWait().IsZero() {
+	now := mono.Of(script.Start)
+	if m.OldestWait() != 0 {
 		t.Error("nobody waits, and somebody has for a while")
 	}
 	a, b := &Waiter{Enqueued: now}, &Waiter{Enqueued: now.Add(time.Second)}
@@ -80,7 +83,7 @@ func TestOldestWait(t *testing.T) {
 // A lane that ends answers everybody who waits, in order.
 func TestShut(t *testing.T) {
 	m := New(Config{})
-	now := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
+	now := mono.Of(script.Start)
 	want := []*Waiter{{}, {}, {}}
 	for _, w := range want {
 		m.Checkout(now, w)
@@ -95,7 +98,7 @@ func TestShut(t *testing.T) {
 
 // Failing says that nothing is open and the last connect failed: what a waiter at its deadline is told.
 func TestFailing(t *testing.T) {
-	now := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
+	now := mono.Of(script.Start)
 	m := New(Config{Concurrency: 8})
 	m.Checkout(now, &Waiter{})
 	m.Checkout(now, &Waiter{})

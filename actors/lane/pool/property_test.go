@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"fencepost/internal/mono"
+	"fencepost/test/kit/script"
 )
 
 // world is what stands around a machine: the holders, the servers and the coordinator of the permits. It feeds random
@@ -15,7 +18,7 @@ import (
 type world struct {
 	m    *Machine
 	rand *rand.Rand
-	now  time.Time
+	now  mono.Time
 	log  []string
 
 	queue   []*Waiter // who waits, in the order in which they must be served
@@ -42,7 +45,7 @@ type world struct {
 }
 
 func newWorld(seed uint64) *world {
-	w := &world{rand: rand.New(rand.NewPCG(seed, 7)), now: time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC),
+	w := &world{rand: rand.New(rand.NewPCG(seed, 7)), now: mono.Of(script.Start),
 		slots: map[*Slot]State{}, holders: map[*Slot]*Waiter{}, names: map[*Slot]int{}}
 	w.limit = 1 + w.rand.IntN(8)
 	w.m = New(w.config())
@@ -191,7 +194,7 @@ func (w *world) refuse(x *Waiter, why Why) {
 				w.fail("waiter %v was turned away: the server said %d last, a backend is %s", x.Owner, w.said, st)
 			}
 		}
-	case x.Deadline.IsZero() || w.now.Before(x.Deadline):
+	case x.Deadline == 0 || w.now < x.Deadline:
 		w.fail("waiter %v was refused before its time", x.Owner)
 	}
 	w.queue = slices.Delete(w.queue, i, i+1)
@@ -278,7 +281,7 @@ func (w *world) checkout() {
 	i := w.rand.IntN(len(w.rested))
 	x := w.rested[i]
 	w.rested = slices.Delete(w.rested, i, i+1)
-	x.Enqueued, x.Deadline = w.now, time.Time{}
+	x.Enqueued, x.Deadline = w.now, 0
 	if w.rand.IntN(3) == 0 {
 		x.Deadline = w.now.Add(time.Duration(w.rand.IntN(2000)) * time.Millisecond)
 	}
@@ -416,7 +419,7 @@ func (w *world) settle() {
 	if len(w.queue) != w.m.Waiting() {
 		w.fail("%d wait, the machine says %d", len(w.queue), w.m.Waiting())
 	}
-	backoff := w.m.attempts.doubtful() || !w.m.attempts.next.IsZero() // the next tick goes on
+	backoff := w.m.attempts.doubtful() || w.m.attempts.next != 0 // the next tick goes on
 	limit := min(len(w.queue), w.m.cfg.Concurrency)
 	if dialling := w.m.Count(Dialling); !w.paused && !backoff && dialling < limit && w.used < w.limit {
 		w.fail("%d wait, %d connects are under way of %d at a time, and %d permits are spare",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/internal/mono"
 	"fencepost/test/kit/script"
 )
 
@@ -80,7 +81,7 @@ func (s *scene) line(t *testing.T, line string) string {
 		effects = []string{"-"}
 	}
 	text := strings.Join(effects, ", ")
-	if err := s.m.Check(s.Now); err != nil {
+	if err := s.m.Check(mono.Of(s.Now)); err != nil {
 		text += "\nINVARIANT: " + err.Error()
 	}
 	return text
@@ -105,13 +106,13 @@ func (s *scene) step(w *script.Words) []Effect {
 			s.waiters[name] = x
 		}
 		s.turn++
-		x.Enqueued, x.Turn = s.Now, s.turn
+		x.Enqueued, x.Turn = mono.Of(s.Now), s.turn
 		if limit := w.NextDuration(); limit > 0 {
-			x.Deadline = s.Now.Add(limit)
+			x.Deadline = mono.Of(s.Now).Add(limit)
 		}
-		return s.m.Checkout(s.Now, x)
+		return s.m.Checkout(mono.Of(s.Now), x)
 	case "checkin":
-		return s.m.Checkin(s.Now, slot(), map[string]Condition{"clean": Clean, "dirty": Dirty, "broken": Broken}[w.Next()])
+		return s.m.Checkin(mono.Of(s.Now), slot(), map[string]Condition{"clean": Clean, "dirty": Dirty, "broken": Broken}[w.Next()])
 	case "withdraw":
 		names := w.All()
 		s.m.Withdraw(func(x *Waiter) bool { return slices.Contains(names, x.Owner.(string)) })
@@ -144,7 +145,7 @@ func (s *scene) step(w *script.Words) []Effect {
 	default:
 		ev = map[string]Event{"tick": Tick{}, "pause": Pause{}, "resume": Resume{}, "reconnect": Reconnect{}, "drain": Drain{}, "kick": Kick{}, "abort": Abort{}, "setback": Setback{}}[w.Verb]
 	}
-	return s.m.Step(s.Now, ev)
+	return s.m.Step(mono.Of(s.Now), ev)
 }
 
 func (s *scene) effect(e Effect) string {

@@ -1,23 +1,23 @@
 package pool
 
-import "time"
+import "fencepost/internal/mono"
 
 // Checkout is Step(Checkout{w}) without the allocation of the event: it runs once a transaction.
-func (m *Machine) Checkout(now time.Time, w *Waiter) []Effect {
+func (m *Machine) Checkout(now mono.Time, w *Waiter) []Effect {
 	m.effects = m.effects[:0]
 	m.checkout(now, w)
 	return m.effects
 }
 
 // Checkin is Step(Checkin{s, c}) without the allocation of the event: it runs once a transaction.
-func (m *Machine) Checkin(now time.Time, s *Slot, c Condition) []Effect {
+func (m *Machine) Checkin(now mono.Time, s *Slot, c Condition) []Effect {
 	m.effects = m.effects[:0]
 	m.checkin(now, s, c)
 	return m.effects
 }
 
 // Step feeds one event to the machine and returns what is to be done, in order. The slice is valid until the next Step.
-func (m *Machine) Step(now time.Time, ev Event) []Effect {
+func (m *Machine) Step(now mono.Time, ev Event) []Effect {
 	m.effects = m.effects[:0]
 	switch e := ev.(type) {
 	case Checkout:
@@ -92,27 +92,38 @@ func (m *Machine) bug() {
 	m.emit(Effect{Kind: Bug})
 }
 
-func (m *Machine) checkout(now time.Time, w *Waiter) {
+func (m *Machine) checkout(now mono.Time, w *Waiter) {
 	if w.queued {
 		m.bug()
 		return
 	}
 	w.overtaken = 0
-	m.waiters.push(w)
-	m.serve(now)
+	if len(m.idle) == 0 || m.waiters.n > 0 || m.paused {
+		m.waiters.push(w)
+		m.serve(now)
+		return
+	}
+	m.grant(now, m.popIdle(w.Prefers), w)
+	if !m.isSettled() {
+		m.serve(now)
+	}
 }
 
 // serve grants idle backends to waiters in order and opens what is missing.
-func (m *Machine) serve(now time.Time) {
+func (m *Machine) serve(now mono.Time) {
 	for m.waiters.n > 0 && len(m.idle) > 0 && !m.paused {
 		w := m.waiters.pop()
 		m.grant(now, m.popIdle(w.Prefers), w)
 	}
-	if m.waiters.n == 0 && m.permits == len(m.slots) && len(m.slots)-m.counts[Closing] >= max(m.warm, m.cfg.MinSize) {
-		return // the usual case, twice a transaction
+	if !m.isSettled() {
+		m.dial(now)
+		m.turnAway(now)
 	}
-	m.dial(now)
-	m.turnAway(now)
+}
+
+// isSettled reports whether nobody waits, and there is neither a backend to open nor a permit to return.
+func (m *Machine) isSettled() bool {
+	return m.waiters.n == 0 && m.permits == len(m.slots) && len(m.slots)-m.counts[Closing] >= max(m.warm, m.cfg.MinSize)
 }
 
 func (m *Machine) popIdle(preferred uint64) *Slot {
@@ -132,13 +143,13 @@ func (m *Machine) popIdle(preferred uint64) *Slot {
 	return s
 }
 
-func (m *Machine) grant(now time.Time, s *Slot, w *Waiter) {
+func (m *Machine) grant(now mono.Time, s *Slot, w *Waiter) {
 	s.settings = w.Settings
 	m.enter(s, Leased, now)
 	m.emit(Effect{Kind: Grant, Slot: s, Waiter: w})
 }
 
-func (m *Machine) checkin(now time.Time, s *Slot, c Condition) {
+func (m *Machine) checkin(now mono.Time, s *Slot, c Condition) {
 	if !m.mine(s) || s.state == Closing {
 		return
 	}
@@ -161,7 +172,7 @@ func (m *Machine) checkin(now time.Time, s *Slot, c Condition) {
 	}
 }
 
-func (m *Machine) spoiled(now time.Time, s *Slot, w *Waiter) {
+func (m *Machine) spoiled(now mono.Time, s *Slot, w *Waiter) {
 	if w.queued {
 		m.bug()
 		return
@@ -173,7 +184,7 @@ func (m *Machine) spoiled(now time.Time, s *Slot, w *Waiter) {
 	m.serve(now)
 }
 
-func (m *Machine) rejoin(now time.Time, w *Waiter) {
+func (m *Machine) rejoin(now mono.Time, w *Waiter) {
 	if w.queued {
 		m.bug()
 		return
@@ -182,7 +193,7 @@ func (m *Machine) rejoin(now time.Time, w *Waiter) {
 	m.serve(now)
 }
 
-func (m *Machine) abort(now time.Time) {
+func (m *Machine) abort(now mono.Time) {
 	for _, s := range m.slots {
 		if s.state == Dialling {
 			m.close(now, s, WhyRetired)
@@ -192,7 +203,7 @@ func (m *Machine) abort(now time.Time) {
 }
 
 // rest takes back a clean backend: to the next waiter, to the idle ones, or closed if it is due.
-func (m *Machine) rest(now time.Time, s *Slot) {
+func (m *Machine) rest(now mono.Time, s *Slot) {
 	switch {
 	case s.retire != 0:
 		m.close(now, s, s.retire)
@@ -209,11 +220,13 @@ func (m *Machine) rest(now time.Time, s *Slot) {
 	default:
 		m.enter(s, Idle, now)
 		m.idle = append(m.idle, s)
-		m.serve(now)
+		if !m.isSettled() {
+			m.serve(now)
+		}
 	}
 }
 
-func (m *Machine) opened(now time.Time, s *Slot) {
+func (m *Machine) opened(now mono.Time, s *Slot) {
 	if !m.mine(s) || s.state == Closing {
 		return
 	}
@@ -229,7 +242,7 @@ func (m *Machine) opened(now time.Time, s *Slot) {
 	}
 }
 
-func (m *Machine) cleaned(now time.Time, s *Slot) {
+func (m *Machine) cleaned(now mono.Time, s *Slot) {
 	switch {
 	case !m.mine(s) || s.state == Closing:
 	case s.state != Cleaning:
@@ -240,7 +253,7 @@ func (m *Machine) cleaned(now time.Time, s *Slot) {
 }
 
 // close asks for a backend's end; the slot is kept, and counted, until Lost says that it is gone.
-func (m *Machine) close(now time.Time, s *Slot, why Why) {
+func (m *Machine) close(now mono.Time, s *Slot, why Why) {
 	if s.state == Idle {
 		m.dropIdle(s)
 	}
@@ -248,7 +261,7 @@ func (m *Machine) close(now time.Time, s *Slot, why Why) {
 	m.emit(Effect{Kind: Close, Slot: s, Why: why})
 }
 
-func (m *Machine) lost(now time.Time, s *Slot) {
+func (m *Machine) lost(now mono.Time, s *Slot) {
 	if !m.mine(s) {
 		return
 	}
@@ -268,7 +281,7 @@ func left(m *Machine, s *Slot) {
 	m.remove(s)
 }
 
-func arrived(m *Machine, now time.Time, s *Slot) {
+func arrived(m *Machine, now mono.Time, s *Slot) {
 	if m.mine(s) {
 		m.bug()
 		return
@@ -309,14 +322,14 @@ func (m *Machine) dropIdle(s *Slot) {
 	}
 }
 
-func (m *Machine) closeIdle(now time.Time, why Why) {
+func (m *Machine) closeIdle(now mono.Time, why Why) {
 	for len(m.idle) > 0 {
 		m.close(now, m.idle[0], why)
 	}
 }
 
 // reconnect retires every backend: idle ones are closed now, the others when they come to rest.
-func (m *Machine) reconnect(now time.Time) {
+func (m *Machine) reconnect(now mono.Time) {
 	m.closeIdle(now, WhyRetired)
 	for _, s := range m.slots {
 		if s.state != Closing {
@@ -327,7 +340,7 @@ func (m *Machine) reconnect(now time.Time) {
 }
 
 // retire is reconnect for one backend.
-func (m *Machine) retire(now time.Time, s *Slot, why Why) {
+func (m *Machine) retire(now mono.Time, s *Slot, why Why) {
 	switch {
 	case !m.mine(s) || s.state == Closing:
 	case s.state == Idle:
@@ -346,7 +359,7 @@ func markRetiring(m *Machine, s *Slot, why Why) {
 }
 
 // freePermit closes the backend idle longest.
-func (m *Machine) freePermit(now time.Time) {
+func (m *Machine) freePermit(now mono.Time) {
 	if len(m.idle) > 0 && m.waiters.n == 0 {
 		m.close(now, m.idle[0], WhyYielded)
 	}

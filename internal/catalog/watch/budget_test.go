@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/internal/mono"
+
 	"github.com/rs/zerolog"
 )
 
@@ -21,7 +23,7 @@ func TestDatabasesShareTheBudgetOfTheirServer(t *testing.T) {
 	}
 	var spent time.Duration
 	transaction := func(w *Watch, now time.Time) (wasInspected bool) {
-		wasInspected = w.Known(now) == nil
+		wasInspected = w.Known(mono.Of(now)) == nil
 		if ticket, ok := w.Take(now, host); ok {
 			ticket.Done(now, c, cost, nil)
 			if w.reads > 1 {

@@ -1,10 +1,12 @@
 package watch
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
 )
 
 // All catalogs together stay within max_catalog_bytes. Those of idle databases make room for others.
@@ -14,7 +16,7 @@ const idleAfter = time.Minute
 
 func (w *Watch) isIdle(now time.Time) bool {
 	v := w.load()
-	return now.Sub(later(v.began, v.until)) > idleAfter
+	return now.Sub(max(v.began, v.until, mono.Time(w.unchangedUntil.Load())).Time()) > idleAfter
 }
 
 // roomFor returns how many bytes the next catalog of w may have. It returns 0 if there is no limit.
@@ -47,7 +49,7 @@ func (r *Registry) makeRoom(w *Watch, c *catalog.Catalog, now time.Time) bool {
 
 // keepNewest drops those catalogs of some watches for which there is no room.
 func keepNewest(watches []*Watch, room int64) {
-	slices.SortFunc(watches, func(a, b *Watch) int { return b.load().began.Compare(a.load().began) })
+	slices.SortFunc(watches, func(a, b *Watch) int { return cmp.Compare(b.load().began, a.load().began) })
 	for _, w := range watches {
 		if size := w.Last().Bytes(); size <= room {
 			room -= size

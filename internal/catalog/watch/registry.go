@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
 )
 
 // Key names a Watch.
@@ -119,7 +120,7 @@ func (r *Registry) Statuses(now time.Time) (all []Status) {
 	for _, w := range r.all() {
 		w.mu.Lock()
 		if w.last != nil || w.err != nil {
-			all = append(all, Status{w.key, w.last, w.Known(now) != nil, now.Sub(w.began), w.interval(), w.cost, w.reads, w.err})
+			all = append(all, Status{w.key, w.last, w.Known(mono.Of(now)) != nil, now.Sub(w.began), w.interval(), w.cost, w.reads, w.err})
 		}
 		w.mu.Unlock()
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
 )
 
 const (
@@ -32,12 +33,12 @@ type Ticket struct {
 
 // Take returns a ticket if a read is due, and the budget of the server at host allows it.
 func (w *Watch) Take(now time.Time, host string) (t Ticket, ok bool) {
-	if !w.Due(now) {
+	if !w.Due(mono.Of(now)) {
 		return Ticket{}, false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.Due(now) {
+	if !w.Due(mono.Of(now)) {
 		return Ticket{}, false
 	}
 	if now.Sub(w.countedSince) >= w.Interval() {
@@ -79,7 +80,7 @@ func (w *Watch) MaySkipInspection(now time.Time, host string) bool {
 
 // hasExpired reports whether nothing but its age speaks against the last catalog.
 func (w *Watch) hasExpired(now time.Time) bool {
-	return w.last != nil && !w.isOutdated && w.Known(now) == nil
+	return w.last != nil && !w.isOutdated && w.Known(mono.Of(now)) == nil
 }
 
 func (w *Watch) restartCount(now time.Time) {

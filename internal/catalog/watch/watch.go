@@ -3,6 +3,7 @@
 //
 //	watch.go      what sessions ask and tell a Watch
 //	tickets.go    the beginning and the end of a read
+//	quiet.go      a catalog does not age while its server writes nothing
 //	budget.go     how much of a server's time the reads may take
 //	memory.go     how much memory the catalogs may take
 //	guesses.go    the names of custom settings, for the time without a current catalog
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
 )
 
 // Watch belongs to one database on the primary of a shard, or on its standbys. A nil *Watch never knows anything, and has no read due.
@@ -37,6 +39,9 @@ type Watch struct {
 	standby  *Watch
 	view     atomic.Pointer[view]
 	forReads atomic.Bool
+	// quiet and unchangedUntil are explained in quiet.go.
+	quiet          atomic.Pointer[Quiet]
+	unchangedUntil atomic.Int64
 	// inspections counts the calls of NoteInspection since countedSince.
 	inspections atomic.Int64
 
@@ -66,9 +71,9 @@ type Watch struct {
 // view is what sessions read without the mutex.
 type view struct {
 	last                *catalog.Catalog
-	began, until, due   time.Time
+	began, until, due   mono.Time
 	ignoresSuspectUntil time.Time
-	stickySince         time.Time
+	stickySince         mono.Time
 	outdatings          uint64
 	guesses             []string
 }
@@ -91,15 +96,15 @@ func (w *Watch) Standby() *Watch {
 }
 
 // Known returns the catalog if it is current. It returns nil if there is none, if DDL has passed since it was read, or if it is too old.
-func (w *Watch) Known(now time.Time) *catalog.Catalog {
-	if v := w.load(); now.Before(v.until) {
+func (w *Watch) Known(now mono.Time) *catalog.Catalog {
+	if v := w.load(); now < v.until || now < v.until.Add(w.timeUnchanged(v)) {
 		return v.last
 	}
 	return nil
 }
 
 // ForReads is Known for a catalog.Chooser. Its first call makes a read due, and from then on the catalogs have what a Chooser needs.
-func (w *Watch) ForReads(now time.Time) *catalog.Catalog {
+func (w *Watch) ForReads(now mono.Time) *catalog.Catalog {
 	if w != nil && !w.forReads.Load() && !w.forReads.Swap(true) {
 		w.Outdate()
 	}
@@ -120,21 +125,27 @@ func (w *Watch) IsOutdated() bool {
 }
 
 // Since is Last if its read began no earlier than t, and otherwise nil.
-func (w *Watch) Since(t time.Time) *catalog.Catalog {
-	if v := w.load(); !v.began.Before(t) {
+func (w *Watch) Since(t mono.Time) *catalog.Catalog {
+	if v := w.load(); v.began >= t {
 		return v.last
 	}
 	return nil
 }
 
 // StickySince is when a read has last found new code that leaves what no reset removes. Older connections may have run it unnoticed.
-func (w *Watch) StickySince() time.Time { return w.load().stickySince }
+func (w *Watch) StickySince() mono.Time { return w.load().stickySince }
 
 // Interval is catalog_interval. w must not be nil.
 func (w *Watch) Interval() time.Duration { return time.Duration(w.registry.interval.Load()) }
 
 // Due reports whether a read is wanted, which it is from half the interval on, and after DDL.
-func (w *Watch) Due(now time.Time) bool { return w != nil && !now.Before(w.view.Load().due) }
+func (w *Watch) Due(now mono.Time) bool {
+	if w == nil {
+		return false
+	}
+	v := w.view.Load()
+	return now >= v.due && now >= v.due.Add(w.timeUnchanged(v))
+}
 
 // NoteInspection notes that a session had to be inspected only because the catalog was not current.
 func (w *Watch) NoteInspection() {
@@ -177,20 +188,20 @@ func (w *Watch) interval() time.Duration {
 func (w *Watch) publish() {
 	v := &view{
 		last:                w.last,
-		began:               w.began,
+		began:               mono.Of(w.began),
 		ignoresSuspectUntil: w.inVain.paidAt,
-		stickySince:         w.stickySince,
+		stickySince:         mono.Of(w.stickySince),
 		outdatings:          w.outdatings,
 		guesses:             w.guesses,
 	}
 	if w.last != nil && !w.isOutdated {
-		v.until = w.began.Add(w.interval())
-		v.due = w.began.Add(w.interval() / 2)
+		v.until = v.began.Add(w.interval())
+		v.due = v.began.Add(w.interval() / 2)
 	}
 	if !w.reading.IsZero() {
-		v.due = w.reading.Add(overdueAfter)
+		v.due = mono.Of(w.reading).Add(overdueAfter)
 	}
-	v.due = later(v.due, w.notBefore)
+	v.due = max(v.due, mono.Of(w.notBefore))
 	w.view.Store(v)
 }
 

@@ -12,6 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/mono"
+	"fencepost/internal/role"
 	"fencepost/test/kit/fakecatalog"
 )
 
@@ -49,7 +51,7 @@ func take(t *testing.T, w *Watch, seconds float64) Ticket {
 func is(t *testing.T, w *Watch, seconds float64, want string) {
 	t.Helper()
 	var got []string
-	for i, so := range []bool{w.Known(at(seconds)) != nil, w.Due(at(seconds))} {
+	for i, so := range []bool{w.Known(mono.Of(at(seconds))) != nil, w.Due(mono.Of(at(seconds)))} {
 		if so {
 			got = append(got, []string{"known", "due"}[i])
 		}
@@ -120,7 +122,7 @@ func spend(w *Watch, c *catalog.Catalog, cost time.Duration, ddl bool) (share fl
 			done(ticket, c, cost, nil)
 			spent += cost
 		}
-		if w.Known(now) == nil {
+		if w.Known(mono.Of(now)) == nil {
 			unknown += step
 		}
 	}
@@ -163,7 +165,7 @@ func TestSuspicionInVainIsPaced(t *testing.T) {
 			done(ticket, c, cost, nil)
 			spent += cost
 		}
-		if w.Known(now) == nil {
+		if w.Known(mono.Of(now)) == nil {
 			t.Fatalf("not known after %s", now.Sub(start))
 		}
 	}
@@ -208,14 +210,60 @@ func TestLooksAreForReadsOnceAsked(t *testing.T) {
 	if ticket.Options().ForReads {
 		t.Error("a look is for reads that nobody has asked for")
 	}
-	w.ForReads(at(0))
+	w.ForReads(mono.Of(at(0)))
 	done(ticket, c, 0, nil) // it began before
 	is(t, w, 1, "due")
 	ticket = take(t, w, 1)
 	if !ticket.Options().ForReads {
 		t.Error("the next look is not a whole one for reads")
 	}
-	if done(ticket, c, 0, nil); w.ForReads(at(2)) != c {
+	if done(ticket, c, 0, nil); w.ForReads(mono.Of(at(2))) != c {
 		t.Error("asking again has outdated the catalog")
 	}
+}
+
+func TestACatalogDoesNotAgeWhileNothingIsWritten(t *testing.T) {
+	var quiet Quiet
+	w := newWatch()
+	w.Follow(&quiet)
+	probe := func(seconds float64, count uint64, change ...func(*role.Observation)) {
+		o := role.Observation{Host: host, Asked: at(seconds), Answered: at(seconds + 0.1)}
+		o.Ended = count
+		for _, apply := range change {
+			apply(&o)
+		}
+		quiet.Note(o)
+	}
+	read := func(seconds float64) {
+		w.Outdate()
+		done(take(t, w, seconds), with(t, "SELECT 1"), time.Millisecond, nil)
+	}
+
+	probe(1, 7)
+	read(1.05) // The probe may have been answered after a commit that this read has missed.
+	probe(20, 7)
+	is(t, w, 20, "due")
+
+	read(21)
+	probe(100, 7)
+	is(t, w, 104, "known")
+	is(t, w.Standby(), 104, "due")
+	probe(101, 8)
+	probe(109, 8)
+	is(t, w, 109, "known due")
+	is(t, w, 110, "due")
+
+	read(111)
+	probe(200, 8, func(o *role.Observation) { o.Started = at(150) })
+	is(t, w, 200, "due")
+	read(201)
+	probe(300, 8, func(o *role.Observation) { o.Started, o.Host = at(150), "db2:5432" })
+	is(t, w, 300, "due")
+
+	probe(301, 9)
+	read(302)
+	probe(400, 9)
+	is(t, w, 400, "known")
+	w.Outdate()
+	is(t, w, 400, "due")
 }
