@@ -42,6 +42,9 @@ func (l *lab) runLoad(ctx context.Context, ld load) (res loadResult, err error) 
 	if ld.Mode != "" {
 		return l.runPgbench(ctx, ld)
 	}
+	if ld.part().saturates {
+		return l.saturator.run(ld)
+	}
 	length := time.Duration(ld.seconds) * time.Second
 	if ld.Clients == 0 {
 		return rest(ctx, (length + knockPeriod - 1).Truncate(knockPeriod))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,7 +36,18 @@ func (c cores) command(arm string, argv ...string) []string {
 }
 
 func hasCore(arm string) bool {
-	return arm == armCore || arm == armUringCore || arm == armPgBouncerCore
+	return arm == armCore || arm == armUringCore || arm == armPgBouncerCore || arm == armLimitCore
+}
+
+// listOfOthers is others as taskset takes them.
+func (c cores) listOfOthers() string {
+	var list []string
+	for cpu := 0; len(list) < c.others.Count(); cpu++ {
+		if c.others.IsSet(cpu) {
+			list = append(list, strconv.Itoa(cpu))
+		}
+	}
+	return strings.Join(list, ",")
 }
 
 // keepTo puts this process, and so pgbench, and the server's processes on these CPUs.

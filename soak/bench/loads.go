@@ -26,6 +26,7 @@ type world struct {
 	pools      int    // further databases of the poolers, all on the same one of the server
 	shards     int    // further shards, of three servers each
 	standby    bool   // the server has a standby, and both are watched
+	saturates  bool   // the clients and the server are those of test/bare
 	searchPath bool   // PgBouncer is told to track it
 }
 
@@ -37,10 +38,11 @@ var groups = map[string]string{
 	"sessions":  "function extension rpc application-names search-paths trigger beside-trigger",
 	"applications": "select-16 read-write block select-64 select-1 application-names search-paths orm pipeline trickle rate-400 " +
 		"pools scram-login idle-shards unnamed named",
-	"defaults": "select-16 select-64 read-write block function rpc orm pipeline select-1 trickle scram-login copy-out",
-	"reads":    "reads-16 reads-64 reads-mixed",
-	"commits":  "select-16 block read-write read-write-prepared insert insert-prepared",
-	"all":      "transport sessions applications reads commits",
+	"defaults":  "select-16 select-64 read-write block function rpc orm pipeline select-1 trickle scram-login copy-out",
+	"reads":     "reads-16 reads-64 reads-mixed",
+	"commits":   "select-16 block read-write read-write-prepared insert insert-prepared",
+	"saturated": "saturated-40 saturated-400",
+	"all":       "transport sessions applications reads commits saturated",
 }
 
 var parts = []part{
@@ -54,6 +56,9 @@ var parts = []part{
 	named("copy-out", "", 1, part{}),
 	named("bursts", "", 96, part{}),
 	named("skew", "", 56, part{}),
+
+	named("saturated-40", "", 40, part{core: true, world: world{saturates: true}}),
+	named("saturated-400", "", 400, part{core: true, world: world{saturates: true}}),
 
 	named("block", "simple", 16, part{core: true, requests: 3, script: anyAccount + "BEGIN;\n" + pointSelect + "COMMIT;\n"}),
 	named("read-write", "simple", 16, part{core: true, requests: 7, world: world{schema: "written"}, args: []string{"--builtin=tpcb-like"}}),

@@ -73,12 +73,14 @@ const (
 	armDefer         = "fencepost-defer"   // with defer_begin
 	armFresh         = "fencepost-fresh"
 	armResolve       = "fencepost-resolve" // with resolve_commits
+	armLimit         = "limit"             // a pooler that does nothing but pool
+	armLimitCore     = "limit-core"
 	armOther         = "other"
 	armDirect        = "direct"
 )
 
 var knownArms = []string{armPgBouncer, armPgBouncerAA, armFencepost, armFencepostAA, armLoops2, armLoops4, armAuto, armAlways,
-	armPgBouncerCore, armCore, armSet, armEpoll, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armOther, armDirect}
+	armPgBouncerCore, armCore, armSet, armEpoll, armUring, armUringCore, armUnnamed, armDefer, armFresh, armResolve, armLimit, armLimitCore, armOther, armDirect}
 
 func parseOptions(args []string, getenv func(string) string) (options, error) {
 	var o options
@@ -148,7 +150,7 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 			o.arms = append(o.arms, armPgBouncerCore, armCore)
 		}
 		for _, arm := range knownArms {
-			if slices.ContainsFunc(o.parts, variants[arm].isFor) {
+			if slices.ContainsFunc(o.parts, variants[arm].isFor) && (!isLimit(arm) || o.isPlain()) {
 				o.arms = append(o.arms, arm)
 			}
 		}
@@ -178,6 +180,9 @@ func parseOptions(args []string, getenv func(string) string) (options, error) {
 	}
 	return o, o.validate()
 }
+
+// isPlain reports whether clients log in without TLS and without a password, which is all that test/bare can do.
+func (o options) isPlain() bool { return !o.tls && o.auth == "trust" }
 
 func (o options) validate() error {
 	var bad figures.Problems

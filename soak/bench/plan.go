@@ -62,6 +62,10 @@ func (o options) measures(arm string, c cell) bool {
 	switch {
 	case !slices.Contains(o.arms, arm):
 		return false
+	case p.saturates:
+		return hasCore(arm) && o.isPlain()
+	case isLimit(arm):
+		return variants[armLimit].isFor(p.name) && o.isPlain() && (arm == armLimit || o.chosen)
 	case variants[arm].loads != "":
 		return variants[arm].isFor(p.name) || o.chosen && !p.watched()
 	case p.watched(): // only Fencepost watches servers
@@ -95,7 +99,7 @@ func (o options) counts() (all []countResult) {
 		for _, arm := range o.arms {
 			// Of the arms with one more setting only defer_begin and resolve_commits change the round trips.
 			changesTrips := arm == armDefer || arm == armResolve
-			counted := o.isProgram(arm) || changesTrips || !relayed && variants[arm].loads != "" && !hasCore(arm)
+			counted := o.isProgram(arm) || changesTrips || !relayed && variants[arm].line != "" && variants[arm].loads != "" && !hasCore(arm)
 			if o.counters > 0 && o.rounds > 0 && counted && o.measures(arm, c) {
 				all = append(all, countResult{cell: c, Arm: arm, Relayed: relayed, Syscalls: -1, Allocations: -1, RoundTrips: -1})
 			}

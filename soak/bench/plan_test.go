@@ -83,7 +83,7 @@ func TestArmsComeWithTheirLoads(t *testing.T) {
 	o, err := parseOptions([]string{"-only", "block,unnamed,reads-64,unix"}, env())
 	try.Must(t, err)
 	for load, want := range map[string]string{
-		"block":    "pgbouncer fencepost fencepost-aa pgbouncer-core fencepost-core fencepost-epoll fencepost-defer fencepost-resolve",
+		"block":    "pgbouncer fencepost fencepost-aa pgbouncer-core fencepost-core fencepost-epoll fencepost-defer fencepost-resolve limit",
 		"unnamed":  "pgbouncer fencepost fencepost-aa fencepost-epoll fencepost-unnamed",
 		"reads-64": "fencepost fencepost-aa fencepost-fresh",
 		"unix":     "pgbouncer fencepost fencepost-aa",

@@ -54,8 +54,10 @@ type lab struct {
 	pair      testcert.Pair      // of the poolers; empty without -tls
 	watched   *pgcluster.Cluster // see startWatched
 	cores     cores
-	pgbouncer []string // its command line
-	fencepost string   // binary of this tree
+	pgbouncer []string   // its command line
+	fencepost string     // binary of this tree
+	bare      string     // the program test/bare, if the run needs it
+	saturator *saturator // while a world needs it
 	env       []string
 }
 
@@ -66,6 +68,9 @@ func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter
 	if arm == armDirect {
 		return &pooler{arm: arm, world: w, database: w.database(), addr: server}, nil
 	}
+	if w.saturates {
+		server = l.saturator.addr
+	}
 	if trips != nil {
 		server = trips.Addr().String()
 	}
@@ -74,6 +79,8 @@ func (l *lab) start(ctx context.Context, arm string, w world, trips *tripCounter
 	switch {
 	case isPgBouncer(arm):
 		try.To(l.startPgBouncer(p, p.dir))
+	case isLimit(arm):
+		try.To(l.startLimit(p))
 	case arm == armOther:
 		try.To(l.startFencepost(ctx, p, p.dir, l.opts.other, variants[armFencepost]))
 	case ofThisTree(arm):
@@ -148,7 +155,7 @@ func (l *lab) startPeer(p *pooler) (err error) {
 	return err
 }
 
-// variant is what arms of Fencepost differ in.
+// variant is what arms of Fencepost differ in. Other arms have at most loads.
 type variant struct {
 	loops int
 	role  string // of the host, "": as the options say
@@ -171,6 +178,8 @@ var variants = map[string]variant{
 	armDefer:     {loops: 1, line: "defer_begin = true", loads: "block read-write"},
 	armFresh:     {loops: 1, line: `reads = "fresh"`, loads: "reads"},
 	armResolve:   {loops: 1, line: "resolve_commits = true", loads: "commits"},
+	armLimit:     {loads: "select-1 select-16 select-64 read-write block"},
+	armLimitCore: {loads: "saturated"},
 }
 
 func isPgBouncer(arm string) bool {

@@ -15,6 +15,10 @@ func (l *lab) runWorld(ctx context.Context, rep *report, w world) (err error) {
 		try.To(l.startWatched(ctx, w))
 		defer l.watched.Stop() //nolint:errcheck // how they end is not measured
 	}
+	if w.saturates {
+		l.saturator = try.Get(l.startSaturator(ctx))
+		defer l.saturator.stop()
+	}
 	poolers := map[string]*pooler{}
 	for _, arm := range l.opts.arms {
 		// Monitors work all the time, so measureArm starts such an arm when it is its turn.

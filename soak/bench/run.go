@@ -81,6 +81,9 @@ func (l *lab) prepare(ctx context.Context, rep *report) (err error) {
 		l.fencepost = try.Get(product.Build(ctx, "", l.dir))
 		rep.Versions["fencepost"] = program.Version(l.fencepost, "version")
 	}
+	if l.opts.needsBare() {
+		l.bare = try.Get(program.Binary(ctx, "", l.dir, "fencepost/test/bare"))
+	}
 	if l.uses(armOther) {
 		rep.Versions[armOther] = program.Version(l.opts.other, "version") + " (" + filepath.Base(l.opts.other) + ")"
 	}
