@@ -98,3 +98,20 @@ func TestReadWaitsUntilTheHostsWereAsked(t *testing.T) {
 		})
 	})
 }
+
+// The shard's view can be withdrawn in the middle of the lane's turn, after the lane has looked for a new one.
+func TestProofEndsWithTheViewThatAcceptedIt(t *testing.T) {
+	inRoles(t, 1, func(r *roles) {
+		_, b := r.holding(ReadWrite)
+		r.on(0, func() {
+			e := b.Owner().(*entry)
+			if !e.isStillProven() {
+				t.Error("the grant's proof is not remembered")
+			}
+			r.publishQuietly(func(v *shard.View) { v.Elected, v.StoodStill = "", true })
+			if e.isStillProven() {
+				t.Error("the proof outlasts its view")
+			}
+		})
+	})
+}
