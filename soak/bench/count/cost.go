@@ -37,12 +37,15 @@ func (l *lab) countInstructions(ctx context.Context) {
 	defer g.Kill() //nolint:errcheck // How it ends is not measured.
 
 	measured := newCounts(l.program)
+	byLayer := newLayersTable()
 	for _, load := range l.loads {
 		fmt.Fprintln(os.Stderr, "counting", load.name)
 		p := g.measure(ctx, load)
 		measured.Instructions[load.name] = figures.Total(p) / windowTransactions
+		byLayer.Add(append([]any{load.name}, p.byLayer(g.symbols.function)...)...)
 		try.To(figures.Save(l.dir, load.name+".callgrind", p.format(g.symbols)))
 	}
+	fmt.Println(byLayer.Text(""))
 	try.To(l.judge(measured))
 }
 

@@ -21,3 +21,11 @@ func TestOnlyGrowthAboveTheLimitFails(t *testing.T) {
 		t.Errorf("grown: %v", grown)
 	}
 }
+
+func TestEachInstructionCountsForOneLayer(t *testing.T) {
+	functions := []string{"syscall.RawSyscall6", "fencepost/actors/frontend/relay.(*Pass).Run", "fencepost/actors/frontend.(*Frontend).relay", "memeqbody"}
+	got := profile{0: 100, 1: 200, 2: 300, 3: 400}.byLayer(func(address uint64) string { return functions[address] })
+	if want := []any{1, 2, 3, 0, 0, 0, 4}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
