@@ -37,9 +37,13 @@ func (l *Follower) Answered(answers conversation.Answers, now time.Duration, ser
 			l.succeeded()
 		}
 	}
-	for i := 0; i < len(answers) && l.head < len(l.open); i++ {
-		if a := &answers[i]; endsStep[a.Type] && !a.Continues {
+	for i := 0; i < len(answers) && (l.head < len(l.open) || server.Failed); i++ {
+		switch a := &answers[i]; {
+		case !endsStep[a.Type] || a.Continues:
+		case l.head < len(l.open):
 			l.answer(a)
+		case a.Type == wire.MsgErrorResponse:
+			l.failedBetweenSteps()
 		}
 	}
 	if l.head != from {
@@ -127,6 +131,18 @@ func (l *Follower) failed(first step, syntax bool) {
 		l.head++
 	}
 	l.deaf = l.deaf || l.head == len(l.open)
+}
+
+// failedBetweenSteps takes the error of a Bind or Describe whose Execute has not been sent yet. The server skips all up to the next Sync.
+func (l *Follower) failedBetweenSteps() {
+	l.deaf = true
+	failed := l.last
+	if l.portal.kind == execute {
+		failed = l.portal.shape
+	}
+	if failed != nil {
+		l.book(failed, Counts{Errors: 1})
+	}
 }
 
 func (l *Follower) note(s *shape, calls, errors uint32) {

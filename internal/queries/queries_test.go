@@ -132,6 +132,12 @@ func TestWhatIsBooked(t *testing.T) {
 			k.send(0, "P|INSERT INTO t VALUES (1)|", "B||", "E|", "S")
 			k.answer(4, "1", "2", "C", "E", "ZI")
 		}, []string{"insert into t values (?): 1 1 7 4 0"}, true},
+		"a Bind fails before its Execute is sent": {func(k *talk) {
+			k.send(0, "P|SELECT a|", "B||", "H")
+			k.answer(0, "1", "E")
+			k.send(0, "E|", "P|SELECT skipped|", "B||", "E|", "S")
+			k.answer(0, "ZI")
+		}, []string{"select a: 0 1 7 0 0"}, true},
 		"cut off": {func(k *talk) {
 			k.send(0, "QBEGIN; SELECT a|")
 			k.now += 30 * time.Millisecond
