@@ -62,6 +62,7 @@ type op struct {
 	now, was *owned
 	unnamed  bool
 	change   uint32
+	follows  uint32 // the change that has made prior
 	prior    unnamed
 	carried  bool // … sent by us, of what the client parsed on another server connection
 	told     bool // the client's Describe of the unnamed statement of that change
@@ -155,7 +156,7 @@ func (c *Cache) failed(n int, first bool) {
 	open := c.open()
 	n = min(n, len(open))
 	for i := n - 1; i >= 0; i-- {
-		c.undo(&open[i], first && i == 0, open[i+1:])
+		c.undo(&open[i], first && i == 0, open[n:])
 	}
 	for range n {
 		c.dropOldestOp()

@@ -7,7 +7,7 @@ import "slices"
 func (c *Cache) Disown() {
 	open := c.open()
 	for i := range slices.Backward(open) {
-		open[i].undoForClient(false, open[i+1:])
+		open[i].undoForClient(false, nil)
 	}
 	for i := range open {
 		o := &open[i]

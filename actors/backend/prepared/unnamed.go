@@ -115,6 +115,7 @@ func (s *Store) recycle(u *unnamed) {
 // aboutUnnamed makes o the change of the unnamed statement.
 func (n *Names) aboutUnnamed(c *Cache, o *op) {
 	n.pending++
+	o.follows = n.change
 	n.change++
 	n.batch = c.Conversation.Batch()
 	o.names, o.unnamed, o.change = n, true, n.change
@@ -151,7 +152,7 @@ func (n *Names) chargePrior(o *op) {
 
 // unnamedUndone notes that an op about the unnamed statement has not happened: the previous statement is back, if
 // nothing later has changed it, or is what the next op has replaced. A Parse that failed has dropped what was there before,
-// one that was skipped has not.
+// one that was skipped has not. later are the ops that stay open.
 func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
 	n.pending--
 	if failed {
@@ -159,13 +160,13 @@ func (n *Names) unnamedUndone(o *op, failed bool, later []op) {
 	}
 	if o.change == n.change {
 		n.unnamed, n.here, n.before = o.prior, false, nil // o.prior's text may be what before was
-		n.change = o.change - 1
+		n.change = o.follows
 		n.charge()
 		return
 	}
 	for i := range later {
-		if l := &later[i]; l.names == n && l.unnamed && !l.carried {
-			l.prior = o.prior
+		if l := &later[i]; l.names == n && l.follows == o.change {
+			l.prior, l.follows = o.prior, o.follows
 			l.priorBytes, o.priorBytes = o.priorBytes, l.priorBytes
 			return
 		}
