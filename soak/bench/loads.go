@@ -15,6 +15,7 @@ type part struct {
 	rate     int      // transactions a second; 0: as many as there can be
 	requests int      // that a client waits for in one transaction; 0 is 1
 	core     bool     // also measured with a core for the pooler alone
+	isSparse bool     // it has so few transactions that a read of the catalog counts, so each measurement includes one
 	needs    string   // another load that an aim for this one is counted in
 	oldest   int      // major version of PostgreSQL
 }
@@ -50,7 +51,7 @@ var parts = []part{
 	{name: "select-16", cell: cell{Mode: "simple", Clients: 16}, core: true},
 	{name: "select-64", cell: cell{Mode: "simple", Clients: 64}, core: true},
 	named("unix", "simple", 1, part{}),
-	named("trickle", "simple", 1, part{rate: 40}),
+	named("trickle", "simple", 1, part{rate: 40, isSparse: true}),
 	named("rate-400", "simple", 4, part{rate: 400}),
 	named("copy-in", "", 1, part{}),
 	named("copy-out", "", 1, part{}),

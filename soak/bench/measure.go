@@ -35,7 +35,7 @@ type sample struct {
 // measure runs one load against p.
 func (l *lab) measure(ctx context.Context, p *pooler, c cell) (sample, error) {
 	s := sample{cell: c, Arm: p.arm}
-	ld := load{cell: c, addr: p.addr, dir: p.dir, database: p.database, seconds: l.opts.seconds, threads: l.opts.threads, sampling: l.opts.sampling}
+	ld := load{cell: c, addr: p.addr, dir: p.dir, database: p.database, seconds: l.opts.secondsOf(c.part()), threads: l.opts.threads, sampling: l.opts.sampling}
 	servers := l.cluster
 	if p.world.watched() {
 		servers = l.watched

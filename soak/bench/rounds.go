@@ -63,6 +63,9 @@ func (l *lab) measureArm(ctx context.Context, p *pooler, arm string, c cell) (s 
 		defer p.stop()
 		try.To(l.awaitMonitors(ctx, p.world))
 	}
+	if p.fencepost != nil && !c.part().isSparse {
+		try.To(p.renewCatalog(ctx))
+	}
 	if hasCore(arm) {
 		defer l.keepTo(&l.cores.all) //nolint:errcheck // what could be narrowed can be widened
 		try.To(l.keepTo(&l.cores.others))
