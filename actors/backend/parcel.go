@@ -47,6 +47,7 @@ func (p *Parcel) Remote() netip.AddrPort { return p.socket.RemoteAddr() }
 type Home struct {
 	System     *actor.ActorSystem
 	Loop       eventloop.Loop
+	Clock      *eventloop.Clock // of Loop
 	Mailbox    *eventloop.Mailbox
 	Lane, Self *actor.PID
 	Owner      any
@@ -57,7 +58,7 @@ type Home struct {
 func (p *Parcel) Open(h Home) (err error) {
 	b := p.Backend
 	b.system, b.loop, b.mb, b.lane, b.self, b.owner = h.System, h.Loop, h.Mailbox, h.Lane, h.Self, h.Owner
-	b.clock = h.Loop.Clock()
+	b.clock = h.Clock
 	b.target.Lost, b.target.Doubt, b.target.StoodStill = h.Target.Lost, h.Target.Doubt, h.Target.StoodStill
 	b.target.Synchronous, b.target.Use = h.Target.Synchronous, h.Target.Use
 	b.bindTimers()

@@ -127,9 +127,10 @@ func (s *sibling) underWay() (n int) {
 // receive answers a nudge.
 func (s *sibling) receive() {
 	s.nudged.Store(false)
-	now, dials := s.hp.lane.loop.Now(), s.throttled.Swap(false)
+	clock := s.hp.lane.loop.Clock()
+	dials := s.throttled.Swap(false)
 	for p := s.next(); p != nil; p = s.next() {
-		if !s.accepts(p) || !s.unpack(p, now) {
+		if !s.accepts(p) || !s.unpack(p, clock) {
 			if p.entry.state == fresh && !p.spec.opensLike(s.hp.lane.spec) {
 				s.of.setbacks.Add(1) // a lane that has missed a reload must not keep its sibling dialling
 				s.setbacks++
@@ -166,11 +167,11 @@ func (s *sibling) accepts(p *parcel) bool {
 }
 
 // unpack gives a parcel's connection an actor and a slot.
-func (s *sibling) unpack(p *parcel, now time.Time) bool {
+func (s *sibling) unpack(p *parcel, clock *eventloop.Clock) bool {
 	hp, l, e := s.hp, s.hp.lane, new(p.entry)
 	e.hp, e.slot, e.lease.msg.Backend = hp, new(p.slot), e.b
 	e.slot.Owner = e
-	home := backend.Home{System: l.ctx.ActorSystem(), Loop: l.loop, Lane: l.self, Owner: e, Target: e.target()}
+	home := backend.Home{System: l.ctx.ActorSystem(), Loop: l.loop, Clock: clock, Lane: l.self, Owner: e, Target: e.target()}
 	l.arrivals++ // the connection's last actor here may still be ending
 	var err error
 	home.Self, err = l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID(), 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
@@ -187,7 +188,7 @@ func (s *sibling) unpack(p *parcel, now time.Time) bool {
 	}
 	s.own(1)
 	hp.writers = hp.writers || p.writers
-	effects := hp.machine.Step(mono.Of(now), pool.Arrived{Slot: e.slot})
+	effects := hp.machine.Step(clock.Now(), pool.Arrived{Slot: e.slot})
 	if !e.counted.After(l.orders.recount) {
 		e.counted = time.Now()
 		l.reportTo(e.shard, &shard.Connected{Host: hp.host, Backend: e.b.ID(), At: e.b.OpenedAt()})
