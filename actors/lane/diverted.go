@@ -45,7 +45,8 @@ func divert(l *Lane, co *Checkout) (best *hostPool) {
 	for i := range hosts {
 		host := hosts[(first+i)%len(hosts)]
 		hp := l.hostPool(host)
-		if co.Beside += hp.machine.Waiting() + hp.machine.Count(pool.Leased); !co.Clearance.Unproved && co.Clearance.At(host) == nil {
+		co.Beside += hp.machine.Waiting() + hp.machine.Count(pool.Leased)
+		if !co.Clearance.Unproved && co.Clearance.At(host) == nil {
 			continue
 		}
 		if why = reads.NoConnection; takesReads(hp, now) && (best == nil || l.view.Balance == shard.LeastWaiting && hp.load() < best.load()) {

@@ -32,7 +32,8 @@ func (l *Follower) Answered(answers conversation.Answers, now time.Duration, ser
 	t, from := l.table, l.head
 	t.answered = t.answered[:0]
 	hasEnded := len(answers) > 0 && answers[len(answers)-1].Type == wire.MsgReadyForQuery
-	if hasEnded && server.AtRest && !server.Failed && !l.deaf { // Whatever was open has succeeded, so the answers need not be read.
+	allSucceeded := hasEnded && server.AtRest && !server.Failed && !l.deaf
+	if allSucceeded { // The answers need not be read then.
 		for l.head < len(l.open) {
 			l.succeeded()
 		}

@@ -79,7 +79,8 @@ func executesPortal(p []byte) (length int, described bool) {
 		execute     = "E\x00\x00\x00\x09\x00"
 		rowLimitLen = 4 // the end of the Execute, which may have any value
 	)
-	if described = len(p) >= len(describe) && string(p[:len(describe)]) == describe; described {
+	described = len(p) >= len(describe) && string(p[:len(describe)]) == describe
+	if described {
 		length = len(describe)
 	}
 	end := length + len(execute) + rowLimitLen

@@ -34,7 +34,8 @@ func (o options) needsBare() bool {
 
 // startLimit starts the pooler that does nothing but pool.
 func (l *lab) startLimit(p *pooler) (err error) {
-	if p.addr, _, err = pgcluster.FreeAddr(); err != nil {
+	p.addr, _, err = pgcluster.FreeAddr()
+	if err != nil {
 		return err
 	}
 	server := fmt.Sprintf("postgres://%s@%s/%s", role, p.server, p.world.database())

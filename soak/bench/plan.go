@@ -99,7 +99,8 @@ func (o options) counts() (all []countResult) {
 		for _, arm := range o.arms {
 			// Of the arms with one more setting only defer_begin and resolve_commits change the round trips.
 			changesTrips := arm == armDefer || arm == armResolve
-			counted := o.isProgram(arm) || changesTrips || !relayed && variants[arm].line != "" && variants[arm].loads != "" && !hasCore(arm)
+			hasOneMoreSetting := variants[arm].line != "" && variants[arm].loads != "" && !hasCore(arm)
+			counted := o.isProgram(arm) || changesTrips || !relayed && hasOneMoreSetting
 			if o.counters > 0 && o.rounds > 0 && counted && o.measures(arm, c) {
 				all = append(all, countResult{cell: c, Arm: arm, Relayed: relayed, Syscalls: -1, Allocations: -1, RoundTrips: -1})
 			}
