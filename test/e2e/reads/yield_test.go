@@ -77,7 +77,16 @@ func (g *readers) commitsAfter(t *testing.T, statements ...string) {
 	c.Terminate()
 }
 
-var vacuumCounter = []string{"UPDATE counter SET n = n", "VACUUM (TRUNCATE false) counter"}
+// awaitOlderSnapshots is needed because VACUUM keeps a row that a query on the primary can still see, even a probe of Fencepost.
+const awaitOlderSnapshots = `DO $$ BEGIN
+	WHILE EXISTS (SELECT FROM pg_stat_activity, counter
+		WHERE pid <> pg_backend_pid() AND greatest(age(backend_xmin), age(backend_xid)) >= age(counter.xmin))
+	LOOP
+		PERFORM pg_sleep(0.005), pg_stat_clear_snapshot();
+	END LOOP;
+END $$`
+
+var vacuumCounter = []string{"UPDATE counter SET n = n", awaitOlderSnapshots, "VACUUM (TRUNCATE false) counter"}
 
 func TestReadsYieldToReplay(t *testing.T) {
 	t.Parallel()
