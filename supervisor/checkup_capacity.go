@@ -69,7 +69,7 @@ func pooledConnections(cfg *config.Config, hosts []string) int {
 		ofDatabase := 0
 		for _, user := range poolUsers(cfg, db) {
 			p := cfg.PoolSettings(db, user)
-			size := p.Size
+			size := p.Size + p.Quick
 			if cfg.Fencepost.ReservePoolTimeout > 0 {
 				size += p.Reserve
 			}

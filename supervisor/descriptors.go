@@ -65,7 +65,7 @@ func serversOf(cfg *config.Config, db *config.Database) int {
 	n, most := 0, 0
 	for _, user := range users {
 		p := cfg.PoolSettings(db, user)
-		n, most = n+p.Size+p.Reserve, p.MaxDBConnections
+		n, most = n+p.Size+p.Reserve+p.Quick, p.MaxDBConnections
 	}
 	if most > 0 {
 		n = min(n, most)

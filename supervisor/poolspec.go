@@ -13,6 +13,7 @@ import (
 // limitPool sets the limits of a pool beside its size.
 func limitPool(spec *lane.PoolSpec, f *config.Fencepost, p config.PoolSettings) {
 	spec.UserLimit, spec.ServerLimit = p.MaxUserConnections, f.MaxServerConnections
+	spec.Quick = p.Quick
 	if f.ReservePoolTimeout > 0 {
 		spec.Reserve, spec.ReserveAfter = p.Reserve, f.ReservePoolTimeout
 	}

@@ -105,6 +105,14 @@ func (b *Backend) Serve(h Holder, client Client) {
 	}
 }
 
+// Holder returns the present one, or nil.
+func (b *Backend) Holder() Holder {
+	if b.phase != held {
+		return nil
+	}
+	return b.holding.holder
+}
+
 // Release ends the holding. The holder must hand the backend back to the lane (lane.Checkin) in the same turn of the loop.
 func (b *Backend) Release(leftovers Leftovers) {
 	b.ownResidue |= leftovers.Residue

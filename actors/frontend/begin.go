@@ -14,9 +14,9 @@ import (
 	"fencepost/internal/wire"
 )
 
-// With defer_begin, Fencepost answers a plain BEGIN itself. The client is then inside a transaction without a server connection
-// (Frontend.opening), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK, no
-// server ever hears of the transaction (docs/dev/decisions/0066-deferred-begin.md).
+// With defer_begin, or in a congested pool, Fencepost answers a plain BEGIN itself. The client is then inside a transaction without a
+// server connection (Frontend.opening), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK,
+// no server ever hears of the transaction (docs/dev/decisions/0040-preludes.md).
 
 // opening is what opens a client's transaction on its next connection, while no server has that transaction.
 type opening struct {
@@ -28,31 +28,34 @@ type opening struct {
 // deferredBegins are the openings of a plain BEGIN. There is none for backend.NoBegin.
 var deferredBegins = [...]*opening{backend.QueryBegin: {begin: backend.QueryBegin}, backend.PortalBegin: {begin: backend.PortalBegin}}
 
-// usesDeferredBegin reports whether defer_begin is on, or was on when the client's open transaction began.
+// usesDeferredBegin reports whether a BEGIN is deferred now, or was when the client's open transaction began.
 func (f *Frontend) usesDeferredBegin() bool {
-	return f.Route.DeferBegin || f.opening != nil
+	return f.Route.DeferBegin || f.opening != nil || f.Stats.Congested > 0
 }
 
-// answerWithoutServer answers an idle client's request p if that begins a transaction, or ends one in which nothing has run. It reports
-// whether it has.
-func (f *Frontend) answerWithoutServer(p []byte) bool {
+// readBare reports whether the request p begins a transaction, or ends one in which nothing has run, and needs no server for that.
+func (f *Frontend) readBare(p []byte) (request.Bare, bool) {
 	// A client that listens must get no notifications inside a transaction, and a Redirection must see every message.
 	if f.Mode != shared.Transaction || f.listening != nil || f.reset != nil {
-		return false
+		return request.Bare{}, false
 	}
 	bare, isBare := f.Reader.ReadBare(p, f.session.Prepared())
-	if !isBare || !allowsBare(f.Route, bare, len(p)) {
-		return false
-	}
 	begins := bare.Kind == sqltext.Begin
 	inTransaction := f.opening != nil
-	if begins == inTransaction { // the server has a warning for those
+	getsWarning := begins == inTransaction // which only the server can give
+	return bare, isBare && !getsWarning && allowsBare(f.Route, bare, len(p))
+}
+
+// answerWithoutServer answers an idle client's request p if readBare allows that, and reports whether it has.
+func (f *Frontend) answerWithoutServer(p []byte) bool {
+	bare, isBare := f.readBare(p)
+	if !isBare {
 		return false
 	}
 
 	now := f.Now()
 	switch {
-	case !begins:
+	case bare.Kind != sqltext.Begin:
 		if moved := f.opening.moved; moved != nil && moved.Status == wire.TxFailed {
 			bare.Tag = "ROLLBACK"
 		}

@@ -24,6 +24,7 @@ type WaiterRow struct {
 	Remote      netip.AddrPort // not valid for unix sockets
 	Waited      time.Duration
 	Query       string // the shape of the statement that it has sent; empty if that is not known
+	IsQuick     bool   // it may overtake in a congested pool
 }
 
 // WaiterRows are the clients of an event loop that have waited longest, and the number of all that wait.
@@ -51,6 +52,7 @@ func (s *Sessions) waiters() WaiterRows {
 			Remote:      f.Conn.RemoteAddr(),
 			Waited:      now.Sub(f.requested),
 			Query:       queries.Pending(f.Conn.Stashed(), client.KnownStatements(&f.Client, &f.session)),
+			IsQuick:     f.attempt != nil && lane.IsQuick(&f.attempt.Checkout),
 		})
 	}
 	return rows

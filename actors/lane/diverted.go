@@ -66,7 +66,7 @@ func takesReads(hp *hostPool, now time.Time) bool {
 	switch m := hp.machine; {
 	case hp.diversions.watch.IsClosed(now):
 		return false
-	case m.Count(pool.Idle) > 0:
+	case m.Free() > 0:
 		return true
 	case m.Failing():
 		hp.diversions.wanted = now.Add(2 * idleTick) // no read waits to find out whether they work again

@@ -11,9 +11,11 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/lane/quick"
 	"fencepost/actors/shard"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
@@ -39,6 +41,9 @@ type entry struct {
 	proof  *backend.Proof // see known
 	proven provenUnder    // see isStillProven
 	clean  backend.Clean  // sent when the machine has it cleaned, as its last holder wanted it
+
+	run       *quick.Run // its present use, while the pool is congested
+	lentUntil mono.Time  // until when it serves quick clients first
 
 	resolvedMeanwhile []*Resolved // changes in DNS during its login, when its address was not known yet
 
@@ -271,6 +276,7 @@ func (e *entry) gone() {
 		co = e.endFence().co
 		l.stats.Fences[FenceFailed]++
 	}
+	e.endRun(false)
 	e.hp.step(pool.Lost{Slot: e.slot})
 	if co != nil {
 		l.requeue(co)
@@ -320,8 +326,11 @@ func (e *entry) dialFailed(m *backend.DialFailed) {
 			e.log(l.deps.Log.Info()).Str("reason", m.Err.Message).Msg("server connection closed")
 		}
 		l.reportDialFailed(e, m)
-		hp.refusal, hp.rejected = m.Err, m.Rejected
+		if !e.slot.IsExtra() {
+			hp.refusal, hp.rejected = m.Err, m.Rejected
+		}
 		hp.noteLogin(m.Cause)
+		hp.quickPool().extras.noteFailedLogin(l.now(), !e.slot.IsExtra() && pgerr.OutOfResources(m.Err.Code))
 	}
 	hp.step(pool.DialFailed{Slot: e.slot, Answer: hp.answer(m)})
 	if hp.machine.Refuses(l.now()) {

@@ -166,6 +166,7 @@ func verdict(p *backend.Proof) FenceVerdict {
 // putBack takes a backend back that was fenced for a checkout that has left, or that has to wait on.
 func (e *entry) putBack(co *Checkout) {
 	l := e.hp.lane
+	e.endRun(false)
 	e.rests()
 	e.hp.run(e.hp.machine.Checkin(l.now(), e.slot, pool.Clean))
 	if co != nil {

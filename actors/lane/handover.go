@@ -36,7 +36,8 @@ type orders struct {
 func (s *sibling) giveIdle(to *sibling) bool {
 	var idle *entry
 	s.hp.entries(func(e *entry) {
-		if e.State() == pool.Idle && (idle == nil || e.slot.Since() > idle.slot.Since()) && e.b.Resting() {
+		isFree := e.State() == pool.Idle && !e.slot.IsExtra()
+		if isFree && (idle == nil || e.slot.Since() > idle.slot.Since()) && e.b.Resting() {
 			idle = e
 		}
 	})
@@ -46,7 +47,7 @@ func (s *sibling) giveIdle(to *sibling) bool {
 // yields hands over a connection that the machine has granted to co, if that is another loop's turn; co keeps its own. A connection
 // serves one client between two moves.
 func (s *sibling) yields(e *entry, co *Checkout) bool {
-	if e.arrived || s.hp.machine.Count(pool.Idle) > 0 {
+	if e.arrived || s.hp.machine.Free() > 0 {
 		e.arrived = false
 		return false
 	}
@@ -72,7 +73,7 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 	}
 	p := &parcel{Parcel: packed, slot: *e.slot, view: l.view, spec: l.spec, writers: hp.writers,
 		entry: entry{shard: e.shard, b: packed.Backend, state: e.state, proof: e.known(), counted: e.counted, served: e.served, arrived: true}}
-	s.own(-1)
+	s.own(p, -1)
 	effects := hp.machine.Step(mono.Of(now), pool.Left{Slot: e.slot})
 	e.slot.Owner = nil
 	l.ctx.Poison(e.pid) // Stop would overtake a late Cancel, whose sender waits for the answer
@@ -85,9 +86,13 @@ func (s *sibling) give(e *entry, to *sibling) bool {
 	return true
 }
 
-// own books n connections from parcels to the host pool.
-func (s *sibling) own(n int) {
-	s.hp.permits += n
+// own books a parcel's connection to the host pool if n is 1, and away from it if n is -1.
+func (s *sibling) own(p *parcel, n int) {
+	if p.slot.IsExtra() {
+		s.hp.extraPermits += n
+	} else {
+		s.hp.permits += n
+	}
 	s.counted.size += n
 	s.counted.open += n
 	s.look()
@@ -186,7 +191,7 @@ func (s *sibling) unpack(p *parcel, clock *eventloop.Clock) bool {
 		e.stopActor()
 		return false
 	}
-	s.own(1)
+	s.own(p, 1)
 	hp.writers = hp.writers || p.writers
 	effects := hp.machine.Step(clock.Now(), pool.Arrived{Slot: e.slot})
 	if !e.counted.After(l.orders.recount) {
@@ -201,8 +206,12 @@ func (s *sibling) unpack(p *parcel, clock *eventloop.Clock) bool {
 func (s *sibling) discard(p *parcel) {
 	l, e := s.hp.lane, &p.entry
 	p.Close(l.loop)
-	s.own(1)
-	s.hp.returnPermit()
+	s.own(p, 1)
+	if p.slot.IsExtra() {
+		s.hp.returnExtra()
+	} else {
+		s.hp.returnPermit()
+	}
 	l.reportTo(e.shard, &shard.HostLost{Host: s.hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: time.Now()})
 	if e.hp = s.hp; l.spec.LogCloses {
 		e.log(l.deps.Log.Info()).Str("reason", "it became obsolete while moving to another event loop").Bool("expected", true).Dur("age", time.Since(e.b.OpenedAt())).Msg("server connection closed")

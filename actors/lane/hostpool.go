@@ -36,6 +36,9 @@ type hostPool struct {
 	effects  []pool.Effect
 	running  bool
 
+	overtaking   *overtaking // nil unless the pool is congested
+	extraPermits int         // see extras.go
+
 	checkWasLate time.Time // when a checkout last stopped waiting for server_check_query
 	diversions   diversions
 	outside      []*entry // connections that have left the pool and are still open (outside.go)
@@ -154,6 +157,8 @@ func (hp *hostPool) execute(e pool.Effect) {
 		hp.wantPermits(e.N)
 	case pool.ReturnPermit:
 		hp.returnPermit()
+	case pool.ReturnExtra:
+		hp.returnExtra()
 	case pool.Bug:
 		l.deps.Log.Error().Str("pool", l.name()).Str("host", hp.host).Msg("internal error: the pool was told of an impossible event")
 	}
@@ -259,6 +264,7 @@ func (l *Lane) dropHostPools() {
 // drop ends a host pool that has nothing left.
 func (hp *hostPool) drop() {
 	l := hp.lane
+	hp.leaveCongestion()
 	if l.shares {
 		hp.sibling.leave()
 	}

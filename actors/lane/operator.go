@@ -24,6 +24,7 @@ func (l *Lane) control(v Verb) {
 		l.paused, ev = true, pool.Pause{}
 	case Resume:
 		l.paused, ev = false, pool.Resume{}
+		l.resumed = l.now()
 	case Reconnect:
 		l.replaced, ev = time.Now(), pool.Reconnect{}
 	case Drain:
@@ -183,6 +184,9 @@ func (l *Lane) stop() {
 	for _, hp := range l.hostPools {
 		for hp.permits > 0 {
 			hp.returnPermit()
+		}
+		for hp.extraPermits > 0 {
+			hp.returnExtra()
 		}
 		for len(hp.outside) > 0 {
 			hp.forgetOutside(hp.outside[0])

@@ -16,6 +16,7 @@ func (e *entry) leavePool() {
 	if e.State() != pool.Cleaning {
 		return // it is being closed
 	}
+	e.endRun(false)
 	e.outside = true
 	e.hp.outside = append(e.hp.outside, e)
 	for _, budget := range e.hp.serverBudgets() {

@@ -34,6 +34,9 @@ type sibling struct {
 	throttled atomic.Bool  // by connect_concurrency
 	logsIn    atomic.Bool  // a login waits, and needs a new connection
 
+	quickSince   atomic.Int64 // see wantExtra
+	hasIdleExtra atomic.Bool
+
 	mu    sync.Mutex // guards inbox and ended; nothing else is locked while it is held
 	inbox []*parcel
 	ended bool
@@ -95,6 +98,18 @@ func (s *sibling) nudge(o *sibling) {
 	}
 }
 
+// nudgeAll has the other loops look at what they share. s may be nil.
+func (s *sibling) nudgeAll() {
+	if s == nil {
+		return
+	}
+	for _, o := range *s.of.all.Load() {
+		if o != s {
+			s.nudge(o)
+		}
+	}
+}
+
 // look tells the machine of the other loops. It runs before every message.
 func (s *sibling) look() {
 	if n := s.of.setbacks.Load(); n != s.setbacks {
@@ -137,7 +152,7 @@ func (s *sibling) publish() {
 	if s.waiting.Load() != waiting {
 		s.waiting.Store(waiting)
 	}
-	s.idle.Store(m.Count(pool.Idle) > 0)
+	s.idle.Store(m.Free() > 0)
 	s.busy.Store(s.hp.busy() > 0)
 	if logsIn := len(s.hp.lane.logins.pending) > 0; s.logsIn.Load() != logsIn {
 		s.logsIn.Store(logsIn)

@@ -52,6 +52,7 @@ func (l *Lane) checkout(co *Checkout) {
 	co.Owner = co
 	l.waiters.turn++
 	co.Turn = l.waiters.turn
+	co.hasKind = false
 	if co.OrStandby {
 		l.redirectNew(co)
 	}
@@ -65,6 +66,9 @@ func (l *Lane) checkout(co *Checkout) {
 		return
 	}
 	hp.run(hp.machine.Checkout(l.now(), &co.Waiter))
+	if hp.overtaking != nil {
+		hp.overtaking.consider(co)
+	}
 	if co.unplaced {
 		l.reportWaiting()
 		l.probeCandidates()
@@ -140,6 +144,9 @@ func (l *Lane) abandon(co *Checkout) {
 	l.waiters.answered(co)
 	l.waiters.leaveParked(co)
 	if co.Queued() {
+		if o := co.at.overtaking; o != nil {
+			o.gaveUpWaiting(co)
+		}
 		co.at.step(pool.Abandon{Waiter: &co.Waiter})
 		return
 	}

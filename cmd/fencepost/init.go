@@ -150,7 +150,7 @@ func keys(pairs ...any) (text string) {
 
 func (a *answers) text(d draft) []byte {
 	own := keys("listen_addr", d.listen, "listen_port", d.port, "admin_http", fmt.Sprint("127.0.0.1:", d.port+1), "admin_users", []string{a.admin},
-		"pool_mode", "transaction", "default_pool_size", 20)
+		"pool_mode", "transaction", "default_pool_size", 20, "quick_pool_size", 2)
 	state := strings.TrimSuffix(filepath.Base(d.path), ".toml") + ".state"
 	if a.service {
 		own, state = own+keys("unix_socket_dir", "/run/fencepost"), "/var/lib/fencepost/main.state"

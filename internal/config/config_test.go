@@ -114,7 +114,7 @@ func TestEverySetting(t *testing.T) {
 		"client_tls_ciphers": `"ECDHE-RSA-AES128-GCM-SHA256"`, "client_tls_ecdhcurve": `"X25519"`,
 		"server_tls_sslmode": `"verify-ca"`, "server_tls_ca_file": strconv.Quote(ca.CA), "server_tls_key_file": strconv.Quote(pair.Key),
 		"server_tls_cert_file": strconv.Quote(pair.Cert), "server_channel_binding": `"disable"`, "server_tls_protocols": `"tlsv1.2"`, "server_tls_ciphers": `"secure"`,
-		"reserve_pool_size": "41", "reserve_pool_timeout": `"42ns"`, "max_user_connections": "43", "max_server_connections": "44", "max_packet_size": "45",
+		"quick_pool_size": "40", "reserve_pool_size": "41", "reserve_pool_timeout": `"42ns"`, "max_user_connections": "43", "max_server_connections": "44", "max_packet_size": "45",
 		"autodb_idle_timeout": `"46ns"`, "pool_idle_timeout": `"47ns"`, "server_check_query": `"c"`, "server_check_idle": "false", "server_check_delay": `"48ns"`, "server_reset_query_always": "true",
 		"server_fast_close": "true", "dns_max_ttl": `"49ns"`, "like_pgbouncer": "true", "trust_listed_only": "true", "application_name_add_host": "true",
 		"disable_pqexec": "true", "login_notify_message": `"hi"`, "log_stats": "true", "syslog": "true", "syslog_ident": `"i"`, "syslog_facility": `"local3"`,
@@ -124,10 +124,10 @@ func TestEverySetting(t *testing.T) {
 		"shard": `"main"`, "hosts": `["h"]`, "dbname": `"d"`, "user": `"u"`, "password": `"p"`, "auth_user": `"a"`, "auth_query": `"$1"`, "auth_dbname": `"h"`, "target": `"standby"`, "fence": `"off"`, "pin": `"refuse"`, "session_isolation": `"auto"`, "reads": `"lagging"`, "reads_wait": `"62ms"`, "pool_mode": `"statement"`, "pool_size": "4",
 		"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true", "resolve_commits": "true",
 		"min_pool_size": "1", "max_db_connections": "0", "max_db_client_connections": "33", "query_wait_timeout": `"0s"`, "server_lifetime": `"14s"`,
-		"reserve_pool_size": "51", "load_balance_hosts": `"disable"`, "connect_query": `"q"`, "client_encoding": `"e"`, "datestyle": `"d"`, "timezone": `"z"`, "application_name": `"n"`,
+		"quick_pool_size": "50", "reserve_pool_size": "51", "load_balance_hosts": `"disable"`, "connect_query": `"q"`, "client_encoding": `"e"`, "datestyle": `"d"`, "timezone": `"z"`, "application_name": `"n"`,
 	}
 	user := map[string]string{"failover_enabled": "false", "failover_max_reconnect": `"41s"`, "failover_replay_session_state": "true", "failover_replay_transactions": "true", "resolve_commits": "true",
-		"password": `"p"`, "password_command": `["t", "x", "x"]`, "reads": `"primary"`, "reads_wait": `"63ms"`, "pool_mode": `"session"`, "pool_size": "3", "max_user_client_connections": "34", "query_wait_timeout": `"15s"`, "query_timeout": `"31s"`, "idle_transaction_timeout": `"32s"`, "transaction_timeout": `"33s"`, "client_idle_timeout": `"34s"`, "reserve_pool_size": "52", "max_user_connections": "53"}
+		"password": `"p"`, "password_command": `["t", "x", "x"]`, "reads": `"primary"`, "reads_wait": `"63ms"`, "pool_mode": `"session"`, "pool_size": "3", "max_user_client_connections": "34", "query_wait_timeout": `"15s"`, "query_timeout": `"31s"`, "idle_transaction_timeout": `"32s"`, "transaction_timeout": `"33s"`, "client_idle_timeout": `"34s"`, "quick_pool_size": "54", "reserve_pool_size": "52", "max_user_connections": "53"}
 	other := slices.DeleteFunc(slices.Clone(databaseSettings), func(s setting) bool { return s.key == "hosts" })
 	c := load(t, "[fencepost]\n"+text(fencepostSettings, fencepost)+shards+
 		"[databases.app]\n"+text(other, database)+"[databases.h]\nhosts = ["+`"h"`+"]\n[users.app]\n"+text(userSettings, user))
@@ -139,17 +139,17 @@ func TestEverySetting(t *testing.T) {
 		SigtermWaitForClients, 16 * time.Second, 9 * time.Second, LogDebug, "/l", LogConsole, false, false, false, false, 10 * time.Second, 11 * time.Second, 12,
 		13 * time.Millisecond, "verify-ca", pair.Key, pair.Cert, []string{another.Cert}, ca.CA, crl, "tlsv1.3", "ECDHE-RSA-AES128-GCM-SHA256", "X25519",
 		"verify-ca", ca.CA, crl, pair.Key, pair.Cert, BindingDisable, "tlsv1.2", "secure",
-		41, 42, 43, 44, 45, 46, 47, "c", false, 48, true, true, 49, true, true, true, true, "hi", true, true, true, "i", "local3", "g", true, 50,
+		40, 41, 42, 43, 44, 45, 46, 47, "c", false, 48, true, true, 49, true, true, true, true, "hi", true, true, true, "i", "local3", "g", true, 50,
 	}
 	if !reflect.DeepEqual(c.Fencepost, wantFencepost) {
 		t.Errorf("got  %+v\nwant %+v", c.Fencepost, wantFencepost)
 	}
 	wantDatabase := Database{"app", "main", nil, "d", "u", NewSecret("p"), "a", "$1", "h", TargetStandby, FenceOff, PoolStatement, PinRefuse, IsolateAuto, ReadsLagging, Some(62 * time.Millisecond), Some(4), Some(1), Some(0), Some(33),
-		Some(time.Duration(0)), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(true), Some(14 * time.Second), Some(51), HostsSticky, "q", "e", "d", "z", "n"}
+		Some(time.Duration(0)), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(true), Some(14 * time.Second), Some(50), Some(51), HostsSticky, "q", "e", "d", "z", "n"}
 	if !reflect.DeepEqual(*c.Databases["app"], wantDatabase) {
 		t.Errorf("got  %+v\nwant %+v", *c.Databases["app"], wantDatabase)
 	}
-	wantUser := User{"app", NewSecret("p"), Command{"t", "x", "x"}, PoolSession, ReadsPrimary, Some(63 * time.Millisecond), Some(3), Some(34), Some(15 * time.Second), Some(31 * time.Second), Some(32 * time.Second), Some(33 * time.Second), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(true), Some(34 * time.Second), Some(52), Some(53), false}
+	wantUser := User{"app", NewSecret("p"), Command{"t", "x", "x"}, PoolSession, ReadsPrimary, Some(63 * time.Millisecond), Some(3), Some(34), Some(15 * time.Second), Some(31 * time.Second), Some(32 * time.Second), Some(33 * time.Second), Some(false), Some(41 * time.Second), Some(true), Some(true), Some(true), Some(34 * time.Second), Some(54), Some(52), Some(53), false}
 	if !reflect.DeepEqual(*c.Users["app"], wantUser) {
 		t.Errorf("got  %+v\nwant %+v", *c.Users["app"], wantUser)
 	}
@@ -169,6 +169,7 @@ default_pool_size = 20
 min_pool_size = 3
 max_db_connections = 50
 query_wait_timeout = "100s"
+quick_pool_size = 2
 [shards.main]
 hosts = ["h"]
 [databases.plain]
@@ -177,6 +178,7 @@ shard = "main"
 shard = "main"
 pool_mode = "session"
 pool_size = 10
+quick_pool_size = 3
 min_pool_size = 8
 max_db_connections = 0
 query_wait_timeout = "0s"
@@ -193,11 +195,11 @@ query_wait_timeout = "7s"
 		db, user string
 		want     PoolSettings
 	}{
-		{"plain", "plain", PoolSettings{PoolTransaction, 20, 3, 50, 100 * time.Second, time.Hour, FenceAuto, 0, 0}},
-		{"plain", "unlisted", PoolSettings{PoolTransaction, 20, 3, 50, 100 * time.Second, time.Hour, FenceAuto, 0, 0}},
-		{"own", "plain", PoolSettings{PoolSession, 10, 8, 0, 0, 0, FenceAlways, 0, 0}},
-		{"plain", "own", PoolSettings{PoolStatement, 5, 3, 50, 7 * time.Second, time.Hour, FenceAuto, 0, 0}},
-		{"own", "own", PoolSettings{PoolStatement, 5, 5, 0, 7 * time.Second, 0, FenceAuto, 0, 0}}, // MinSize is never more than Size
+		{"plain", "plain", PoolSettings{PoolTransaction, 20, 3, 50, 100 * time.Second, time.Hour, FenceAuto, 0, 2, 0}},
+		{"plain", "unlisted", PoolSettings{PoolTransaction, 20, 3, 50, 100 * time.Second, time.Hour, FenceAuto, 0, 2, 0}},
+		{"own", "plain", PoolSettings{PoolSession, 10, 8, 0, 0, 0, FenceAlways, 0, 0, 0}}, // session mode has no quick_pool_size
+		{"plain", "own", PoolSettings{PoolStatement, 5, 3, 50, 7 * time.Second, time.Hour, FenceAuto, 0, 2, 0}},
+		{"own", "own", PoolSettings{PoolStatement, 5, 5, 0, 7 * time.Second, 0, FenceAuto, 0, 3, 0}}, // MinSize is never more than Size
 	} {
 		db, _ := c.Database(test.db)
 		if got := c.PoolSettings(db, test.user); got != test.want {

@@ -336,9 +336,12 @@ type Fencepost struct {
 	// Like client_tls_ciphers, for connections to servers.
 	ServerTLSCiphers string `key:"server_tls_ciphers" default:"default" reload:"yes"`
 
+	// Number of extra server connections for quick transactions, while slow ones fill a pool. Above 0, quick transactions may also
+	// overtake in its queue (docs/holders.md). With 0, clients are served in order of arrival. Session mode ignores it.
+	QuickPoolSize int `group:"Reserves and further limits" key:"quick_pool_size" default:"0" min:"0" max:"1000" unit:"connections" reload:"yes"`
 	// Number of extra server connections that a full pool may open once a client has waited for reserve_pool_timeout. Use it to
 	// absorb bursts.
-	ReservePoolSize int `group:"Reserves and further limits" key:"reserve_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
+	ReservePoolSize int `key:"reserve_pool_size" default:"0" min:"0" max:"100000" unit:"connections" reload:"yes"`
 	// How long a client must wait before its pool uses the reserve. "0s" disables the reserve.
 	ReservePoolTimeout time.Duration `key:"reserve_pool_timeout" default:"5s" min:"0s" max:"8760h" reload:"yes"`
 	// Maximum number of connections of one server user to one server, across all databases. Use it to stay below a role's

@@ -20,6 +20,7 @@ type PoolSettings struct {
 	ServerLifetime     time.Duration // 0 = one use
 	Fence              Fence         // never empty
 	Reserve            int           // server connections beyond Size for clients that wait long
+	Quick              int           // server connections beyond Size for quick transactions; 0 in session mode
 	MaxUserConnections int           // of all pools of the user; 0 = no limit
 }
 
@@ -35,6 +36,7 @@ func (c *Config) PoolSettings(db *Database, user string) PoolSettings {
 		QueryWaitTimeout:   db.QueryWaitTimeout.Or(f.QueryWaitTimeout),
 		ServerLifetime:     db.ServerLifetime.Or(f.ServerLifetime),
 		Reserve:            db.ReservePoolSize.Or(f.ReservePoolSize),
+		Quick:              db.QuickPoolSize.Or(f.QuickPoolSize),
 		MaxUserConnections: f.MaxUserConnections,
 	}
 	if db.PoolMode != "" {
@@ -47,6 +49,10 @@ func (c *Config) PoolSettings(db *Database, user string) PoolSettings {
 		s.Size = u.PoolSize.Or(s.Size)
 		s.Reserve, s.MaxUserConnections = u.ReservePoolSize.Or(s.Reserve), u.MaxUserConnections.Or(s.MaxUserConnections)
 		s.QueryWaitTimeout = u.QueryWaitTimeout.Or(s.QueryWaitTimeout)
+		s.Quick = u.QuickPoolSize.Or(s.Quick)
+	}
+	if s.Mode == PoolSession {
+		s.Quick = 0
 	}
 	s.MinSize = min(s.MinSize, s.Size)
 	s.Fence = db.Fence

@@ -73,6 +73,8 @@ type Database struct {
 	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes"`
 	// Overrides server_lifetime for this database.
 	ServerLifetime Optional[time.Duration] `key:"server_lifetime" example:"30m" min:"0s" max:"8760h" reload:"yes"`
+	// Overrides quick_pool_size for this database.
+	QuickPoolSize Optional[int] `key:"quick_pool_size" example:"4" min:"0" max:"1000" unit:"connections" reload:"yes"`
 	// Overrides reserve_pool_size for this database.
 	ReservePoolSize Optional[int] `key:"reserve_pool_size" example:"5" min:"0" max:"100000" unit:"connections" reload:"yes"`
 	// How a new connection chooses among several hosts with the role "any": "round-robin" (each in turn) or "disable" (the same
@@ -134,6 +136,8 @@ type User struct {
 	FailoverReplayTransactions Optional[bool] `key:"failover_replay_transactions" example:"true" reload:"yes"`
 	// Overrides client_idle_timeout for this user.
 	ClientIdleTimeout Optional[time.Duration] `key:"client_idle_timeout" example:"1h" min:"0s" max:"8760h" reload:"yes"`
+	// Overrides quick_pool_size for the pools of this user.
+	QuickPoolSize Optional[int] `key:"quick_pool_size" example:"1" min:"0" max:"1000" unit:"connections" reload:"yes"`
 	// Overrides reserve_pool_size for the pools of this user.
 	ReservePoolSize Optional[int] `key:"reserve_pool_size" example:"2" min:"0" max:"100000" unit:"connections" reload:"yes"`
 	// Overrides max_user_connections for this user. 0 is no limit.

@@ -82,6 +82,7 @@ unix_socket_dir = ""
 admin_http = %q
 admin_users = [%q]
 default_pool_size = %d
+quick_pool_size = 2
 log_connections = false
 log_disconnections = false
 drain_timeout = "3s"

@@ -15,7 +15,7 @@ var pure = []string{
 	"internal/wire", "internal/role", "internal/ownsql", "internal/sqltext", "internal/queries", "internal/state", "internal/replay", "internal/catalog", "internal/auth/hba",
 	"internal/request", "internal/outcome", "internal/safetext", "internal/cacheline",
 	"internal/conversation", "actors/backend/prepared", "actors/backend/cancellease",
-	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement",
+	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
 	"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
 }
@@ -40,7 +40,7 @@ var order = [][]string{
 	{"actors/shard/source"},
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/visible"},
-	{"actors/barrier", "actors/lane/pool", "actors/lane/grant"},
+	{"actors/barrier", "actors/lane/pool", "actors/lane/grant", "actors/lane/quick"},
 	{"actors/lane/placement", "actors/lane/conflicts"},
 	{"actors/lane"},
 	{"actors/channels/registry"},

@@ -1,6 +1,10 @@
 package pool
 
-import "unique"
+import (
+	"unique"
+
+	"fencepost/internal/mono"
+)
 
 // Settings stand for those of a session. They are only compared.
 type Settings [2]unique.Handle[string]
@@ -10,7 +14,13 @@ const MaxOvertaken = 16
 
 // nextFor takes the waiter for a backend that has come back: the first whose settings it has, or else the first of all. To give a backend
 // other settings costs its server more than a short query does.
-func nextFor(m *Machine, s *Slot) *Waiter {
+func nextFor(m *Machine, now mono.Time, s *Slot) *Waiter {
+	if m.Order != nil {
+		if w := m.Order.Next(now, s); w != nil {
+			m.waiters.remove(w)
+			return w
+		}
+	}
 	first := m.waiters.first
 	if first.Settings == s.settings || m.cfg.Sessions {
 		return m.waiters.pop()

@@ -58,7 +58,19 @@ func (m *Machine) checkSlots() error {
 		}
 		idle[s] = true
 	}
-	if len(idle) != counts[Idle] {
+	extras, idleExtras := 0, 0
+	for _, s := range m.slots {
+		if s.isExtra {
+			extras++
+		}
+		if s.isExtra && s.state == Idle {
+			idleExtras++
+		}
+	}
+	if extras != m.extras {
+		return fmt.Errorf("%d extra slots, counted %d", m.extras, extras)
+	}
+	if len(idle)+idleExtras != counts[Idle] {
 		return fmt.Errorf("%d slots are idle, %d on the list", counts[Idle], len(idle))
 	}
 	return nil

@@ -37,11 +37,7 @@ func (m *Machine) dial(now mono.Time) {
 	n := m.wanted(now)
 	spare := m.permits - len(m.slots)
 	for ; n > 0 && spare > 0; n, spare = n-1, spare-1 {
-		m.seq++
-		s := &Slot{state: Dialling, since: now, index: len(m.slots), lifeShare: m.seq*61%201 - 100}
-		m.slots = append(m.slots, s)
-		m.counts[Dialling]++
-		m.emit(Effect{Kind: Dial, Slot: s})
+		m.openSlot(now)
 	}
 	for ; spare > 0; spare-- {
 		m.permits--
@@ -50,6 +46,15 @@ func (m *Machine) dial(now mono.Time) {
 	if n > 0 {
 		m.emit(Effect{Kind: WantPermits, N: n})
 	}
+}
+
+func (m *Machine) openSlot(now mono.Time) *Slot {
+	m.seq++
+	s := &Slot{state: Dialling, since: now, index: len(m.slots), lifeShare: m.seq*61%201 - 100}
+	m.slots = append(m.slots, s)
+	m.counts[Dialling]++
+	m.emit(Effect{Kind: Dial, Slot: s})
+	return s
 }
 
 func (m *Machine) dialFailed(now mono.Time, s *Slot, a Answer) {
@@ -65,7 +70,9 @@ func (m *Machine) dialFailed(now mono.Time, s *Slot, a Answer) {
 		m.bug()
 		return
 	}
-	m.attempts.failed(now, m.cfg.RetryMax, a)
+	if !s.isExtra { // No client may get an error for a connection that it did not need.
+		m.attempts.failed(now, m.cfg.RetryMax, a)
+	}
 	m.forget(s)
 	m.dial(now)
 	m.turnAway(now)
@@ -94,6 +101,7 @@ func (m *Machine) tick(now mono.Time) {
 			i++
 		}
 	}
+	m.expireExtras(now)
 	m.dial(now)
 	m.turnAway(now)
 }

@@ -69,6 +69,13 @@ type (
 	Left struct{ Slot *Slot }
 	// Arrived brings such a backend and its permit. Slot is a copy of the one that left, with a new Owner.
 	Arrived struct{ Slot *Slot }
+	// OpenExtra has an extra backend dialled, and brings its permit.
+	OpenExtra struct{}
+	// GrantExtra leases an idle extra backend to a waiter.
+	GrantExtra struct {
+		Slot   *Slot
+		Waiter *Waiter
+	}
 )
 
 func (Checkout) event()   {}
@@ -96,6 +103,8 @@ func (Setback) event()    {}
 func (LoggedIn) event()   {}
 func (Left) event()       {}
 func (Arrived) event()    {}
+func (OpenExtra) event()  {}
+func (GrantExtra) event() {}
 
 // Kind says what an Effect asks for.
 type Kind uint8
@@ -109,10 +118,11 @@ const (
 	Close                        // close Slot; answered by Lost, or by DialFailed if it was not open yet
 	WantPermits                  // N more permits are needed; answered by Permits, at once or later
 	ReturnPermit                 // one permit is given back
+	ReturnExtra                  // the permit of an extra backend is given back
 	Bug                          // an event came that cannot happen here
 )
 
-var kindNames = [...]string{"", "grant", "refuse", "dial", "scrub", "close", "want-permits", "return-permit", "bug"}
+var kindNames = [...]string{"", "grant", "refuse", "dial", "scrub", "close", "want-permits", "return-permit", "return-extra", "bug"}
 
 func (k Kind) String() string { return kindNames[k] }
 

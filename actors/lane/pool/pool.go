@@ -13,7 +13,7 @@
 // Invariants, checked by Check: a backend has one holder; idle + leased + cleaning + dialling + closing are all the slots
 // there are and never more than the permits held; the queue is empty while a backend is idle and the pool is not paused; each
 // Waiter gets exactly one Grant or Refuse unless it was abandoned; waiters are served in the order they came, but that up to
-// MaxOvertaken later ones may go first, whose Settings the backend has.
+// MaxOvertaken later ones may go first, whose Settings the backend has. An Order and extra backends (extras.go) are the exceptions.
 package pool
 
 import (
@@ -73,6 +73,7 @@ type Slot struct {
 	lifeShare int64     // -100..100: where in the jitter of lifetime and idle timeout this backend stands
 	index     int       // in Machine.slots
 	settings  Settings  // of its last waiter
+	isExtra   bool
 }
 
 // State of the backend.
@@ -118,7 +119,11 @@ type Machine struct {
 	// Elsewhere is set by the caller before a step.
 	Elsewhere Elsewhere
 
+	// Order is nil unless the pool is congested.
+	Order Order
+
 	retiring int // slots that are marked so
+	extras   int // likewise
 
 	cfg     Config
 	waiters list
@@ -167,12 +172,12 @@ func (m *Machine) Failing() bool {
 	return m.attempts.failures > 0 && m.Elsewhere.Open <= 0 && Lasting(m) == 0
 }
 
-// Lasting counts the open backends that will be granted again.
+// Lasting counts the open backends that will be granted again, to any waiter.
 func Lasting(m *Machine) int {
 	n := len(m.slots) - m.counts[Dialling] - m.counts[Closing]
-	if m.retiring > 0 {
+	if m.retiring > 0 || m.extras > 0 {
 		for _, s := range m.slots {
-			if s.retire != 0 && s.state != Dialling && s.state != Closing {
+			if (s.retire != 0 || s.isExtra) && s.state != Dialling && s.state != Closing {
 				n--
 			}
 		}

@@ -20,6 +20,7 @@ import (
 //	  checkin SLOT clean|dirty|broken             opened SLOT    failed SLOT [busy|denied]    cleaned SLOT    lost SLOT
 //	  permits N   tick   warm N   pause   resume   reconnect   drain   give-up   configure key=value...
 //	  withdraw NAME...         rejoin NAME        kick   abort   setback              retire SLOT
+//	  open-extra               grant-extra SLOT NAME
 //	state                      waiters and backends
 //
 // After every event the invariants are checked.
@@ -136,6 +137,10 @@ func (s *scene) step(w *script.Words) []Effect {
 		ev = Lost{slot()}
 	case "permits":
 		ev = Permits{script.NextNumber[int](w)}
+	case "open-extra":
+		ev = OpenExtra{}
+	case "grant-extra":
+		ev = GrantExtra{slot(), waiter()}
 	case "give-up":
 		ev = GiveUp{}
 	case "retire":

@@ -74,6 +74,10 @@ func (m *Machine) Step(now mono.Time, ev Event) []Effect {
 		left(m, e.Slot)
 	case Arrived:
 		arrived(m, now, e.Slot)
+	case OpenExtra:
+		m.openExtra(now)
+	case GrantExtra:
+		m.grantExtra(now, e.Slot, e.Waiter)
 	case LoggedIn:
 		m.attempts.refused = 0
 	case Setback:
@@ -215,8 +219,10 @@ func (m *Machine) rest(now mono.Time, s *Slot) {
 		m.lastLife = now
 		m.close(now, s, WhyLifetime)
 		m.dial(now)
+	case s.isExtra:
+		m.restExtra(now, s)
 	case m.waiters.n > 0 && len(m.idle) == 0:
-		m.grant(now, s, nextFor(m, s))
+		m.grant(now, s, nextFor(m, now, s))
 	default:
 		m.enter(s, Idle, now)
 		m.idle = append(m.idle, s)
@@ -290,18 +296,28 @@ func arrived(m *Machine, now mono.Time, s *Slot) {
 	m.slots = append(m.slots, s)
 	m.counts[Leased]++
 	m.permits++
+	if s.isExtra {
+		m.extras++
+	}
 	m.rest(now, s)
 }
 
 // forget removes the slot and gives its permit back.
 func (m *Machine) forget(s *Slot) {
 	m.remove(s)
+	if s.isExtra {
+		m.emit(Effect{Kind: ReturnExtra})
+		return
+	}
 	m.emit(Effect{Kind: ReturnPermit})
 }
 
 func (m *Machine) remove(s *Slot) {
 	if s.retire != 0 {
 		m.retiring--
+	}
+	if s.isExtra {
+		m.extras--
 	}
 	m.counts[s.state]--
 	s.state = 0
@@ -325,6 +341,9 @@ func (m *Machine) dropIdle(s *Slot) {
 func (m *Machine) closeIdle(now mono.Time, why Why) {
 	for len(m.idle) > 0 {
 		m.close(now, m.idle[0], why)
+	}
+	for s := m.IdleExtra(); s != nil; s = m.IdleExtra() {
+		m.close(now, s, why)
 	}
 }
 

@@ -1,0 +1,56 @@
+package frontend
+
+import (
+	"hash/maphash"
+
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/phase"
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/quick"
+	"fencepost/internal/queries"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+)
+
+// This file has what a congested pool asks of its clients (quick_pool_size). None of it runs at other times.
+
+var _ lane.Client = (*Frontend)(nil)
+
+// applicationSeed is the same for all event loops, because they compare their kinds.
+var applicationSeed = maphash.MakeSeed()
+
+// Kind implements lane.Client.
+func (f *Frontend) Kind() quick.Kind {
+	application := f.Deps.Names.Value(f.session.Params, client.ApplicationName)
+	kind := quick.Kind{Application: maphash.String(applicationSeed, application)}
+	switch {
+	case f.lease != nil:
+		kind.Statement = f.lease.Usage.Subject()
+	case f.phase == phase.Waiting:
+		kind.Statement = queries.PendingSubject(f.Conn.Stashed(), client.KnownStatements(&f.Client, &f.session))
+		kind.OnlyPrepares = request.OnlyPrepares(f.Conn.Stashed())
+	}
+	return kind
+}
+
+// WaitsWithBareBegin implements lane.Client.
+func (f *Frontend) WaitsWithBareBegin() bool {
+	isFirstTry := f.phase == phase.Waiting && f.attempt != nil && !f.attempt.isRetry
+	if !isFirstTry || !f.isAtOrdinaryWork() {
+		return false
+	}
+	bare, isBare := f.readBare(f.Conn.Stashed())
+	return isBare && bare.Kind == sqltext.Begin
+}
+
+// postponed answers the BEGIN for which the client was waiting.
+func (f *Frontend) postponed(m *lane.Postponed) {
+	if f.phase != phase.Waiting || m.Req != f.req {
+		return
+	}
+	deadline := f.attempt.Deadline
+	f.becomeIdle()
+	if !f.answerWithoutServer(f.Conn.Stashed()) {
+		f.checkOut(deadline)
+	}
+}
