@@ -62,6 +62,12 @@ bench-sharing: ## fails if two event loops share a cache line that each transact
 	@scripts/install.sh valgrind
 	$(COUNT) sharing
 
+.PHONY: bench-overload
+bench-overload: ## what clients see when slow work fills the pool, beside PgBouncer; a missed aim fails (ONLY=scenes); five minutes
+	$(call servers,18)
+	$(GO) run ./soak/bench/overload $(if $(ONLY),-only $(ONLY)) \
+		$(if $(FENCEPOST),-fencepost $(FENCEPOST)) $(if $(PGBOUNCER),-pgbouncer $(PGBOUNCER)) $(BENCHFLAGS)
+
 .PHONY: bench-catalog
 bench-catalog: ## what the catalog costs on large schemas, beside PgBouncer; a missed aim fails (SCALE=1: full size, not a tenth; ONLY=scenarios)
 	$(call servers,18)
