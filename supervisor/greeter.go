@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/senterrors"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -23,6 +25,7 @@ type greeter struct {
 	since     time.Time
 	limit     time.Duration
 	header    proxyHeader
+	who       senterrors.Recipient // empty until the startup packet is complete
 	askedTLS  bool
 	askedGSS  bool
 	cancelled bool // a CancelRequest is being dealt with
@@ -124,6 +127,9 @@ func (g *greeter) OnData(c *eventloop.Conn, b []byte) {
 		if s.Kind == wire.DirectTLS && g.secure(b, true) {
 			return
 		}
+		if s.Kind == wire.DirectTLS {
+			g.NoteError(pgerr.As(err))
+		}
 		if s.Kind == wire.DirectTLS || s.Kind == wire.CancelRequest { // neither reads an answer
 			g.close()
 			return
@@ -187,6 +193,9 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 			if g.header != headerNoClient { // a health check hangs up when it has seen enough
 				g.l.handshakeFailed(g.conn.RemoteAddr(), err)
 			}
+			if reason := tlsconf.ReasonOf(err); reason != tlsconf.Closed && reason != tlsconf.Timeout {
+				g.NoteError(pgerr.HandshakeFailed(err.Error()))
+			}
 			g.close()
 			return
 		}
@@ -215,6 +224,7 @@ func (g *greeter) cancel(key wire.CancelKey) {
 }
 
 func (g *greeter) admit(s wire.Startup, rest []byte) {
+	g.who = senterrors.Recipient{User: s.User, Database: cmp.Or(s.Database, s.User)}
 	if g.header == headerMissing {
 		g.refuse(g.headerRefused(faultMissing, pgerr.ProxyHeaderMissing()))
 		return
@@ -227,17 +237,13 @@ func (g *greeter) admit(s wire.Startup, rest []byte) {
 		g.refuse(pgerr.ShutdownLogin())
 		return
 	}
-	database := s.Database
-	if database == "" {
-		database = s.User
-	}
-	if !shared.Consoles[database] && g.l.spare() <= 0 {
+	if !shared.Consoles[g.who.Database] && g.l.spare() <= 0 {
 		g.refuse(pgerr.TooManyFiles())
 		return
 	}
 	early := append([]byte(nil), rest...)
 	g.conn.Unstash()
-	at := g.l.place(database, s.User)
+	at := g.l.place(g.who.Database, s.User)
 	socket, err := g.conn.Pass(g.l.s.group.Loop(at))
 	if err != nil {
 		g.close()
@@ -274,8 +280,12 @@ func (g *greeter) isAdmin(s wire.Startup) bool {
 	return wantsConsoleOnSocket && (g.l.s.settings.Load().Admins[s.User] || shared.Consoles[s.User])
 }
 
+// NoteError counts a refusal for the status page.
+func (g *greeter) NoteError(e *pgerr.Error) { g.l.s.sentErrors.Add(g.who, e) }
+
 func (g *greeter) refuse(e *pgerr.Error) {
 	g.forget()
+	g.NoteError(e)
 	g.conn.Write(wire.AppendError(nil, e))
 	g.conn.CloseFlushed(errorFlush)
 }

@@ -139,8 +139,8 @@ func (c *Crowd) findRoot() {
 func crowds(ctx context.Context, ops Operations, all []*PoolRow) (found []*Crowd) {
 	waits := map[lane.PoolKey]time.Duration{}
 	for _, p := range all {
-		if p.Oldest >= frontend.LongWait {
-			waits[p.Key] = p.Oldest
+		if p.Stall.Longest >= frontend.LongWait {
+			waits[p.Key] = p.Stall.Longest
 		}
 	}
 	return explainWaits(ctx, ops, all, waits)
@@ -161,7 +161,7 @@ func explainWaits(ctx context.Context, ops Operations, all []*PoolRow, waits map
 		return slices.ContainsFunc(all, func(p *PoolRow) bool { return p.Key.Database == h.Pool.Database })
 	})
 	for _, p := range all {
-		if c := crowd(p.Key, waits[p.Key], held); c != nil {
+		if c := crowd(p.Key, waits[p.Key], held); c != nil && p.waitsForHolders(c) {
 			c.waiters = slices.DeleteFunc(slices.Clone(waiters), func(w frontend.WaiterRow) bool { return w.Pool != p.Key })
 			found = append(found, c)
 		}

@@ -17,6 +17,8 @@ func (c *Crowd) Headline() string {
 	switch {
 	case c.cause == tooSmall:
 		return clients + " wait because their pool is too small"
+	case c.cause == unconfirmed:
+		return "Commits in database " + c.Pool.Database + " wait for a synchronous standby"
 	case c.root == nil:
 		return clients + " wait: the pool is held by " + c.holdersInWords()
 	case c.root.forStandby:

@@ -31,6 +31,7 @@ import (
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/queries"
+	"fencepost/internal/senterrors"
 	"fencepost/test/kit/actortest"
 	"fencepost/test/kit/fakecatalog"
 )
@@ -88,6 +89,8 @@ type process struct {
 	console  *actor.PID
 	fleet    *actor.PID
 	log      strings.Builder
+
+	sentErrors senterrors.Log
 
 	reload   func() error
 	draining atomic.Bool
@@ -241,6 +244,8 @@ type fakeSessions struct {
 	mute bool
 	kill []uint64
 
+	isSuspended bool
+
 	holders []frontend.HolderRow
 	queries []queries.Row
 }
@@ -263,7 +268,10 @@ func (s *fakeSessions) Receive(ctx actor.Context) {
 	case *frontend.ResetQueries:
 		s.queries = nil
 		m.Reply <- struct{}{}
+	case *frontend.DescribeSuspension:
+		m.Reply <- s.isSuspended
 	case *frontend.Suspend:
+		s.isSuspended = m.On
 		m.Reply <- len(s.rows)
 	case *frontend.Kill:
 		found := slices.ContainsFunc(s.rows, func(r frontend.ClientRow) bool { return r.ID == m.ID })
@@ -441,6 +449,7 @@ func laneRows(i int, now time.Time) []lane.Row {
 	main.Publish(&shard.View{Elected: "10.0.0.1:5433"})
 	spec := &lane.PoolSpec{Shard: main, Mode: "transaction", Size: 7}
 	row := lane.Row{Loop: i, Pool: app, Spec: spec, Clients: 3 + i, Waiting: 1 - i, OldestWait: time.Duration(1-i) * 2500 * time.Millisecond}
+	row.Stall = lane.Stall{Clients: row.Waiting, Longest: row.OldestWait}
 	row.Stats = lane.Stats{Assignments: 100, Transactions: 90, Queries: 200, Received: 1000, Sent: 5000, TransactionTime: 3 * time.Second,
 		QueryTime: 2 * time.Second, WaitTime: time.Second, Logins: 5, Parses: 7, Binds: 8, Refused: 1, Dials: 4, DialFailures: 1, Losses: 1, QueueCancels: 2}
 	row.Stats.Cancels[cancellease.Delivered], row.Stats.Cancels[cancellease.TimedOut] = 3, 1

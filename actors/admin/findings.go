@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 
+	"fencepost/actors/lane"
 	"fencepost/internal/config"
 )
 
@@ -20,10 +21,16 @@ type Finding struct {
 	Headline string
 	// Facts are what Fencepost has seen.
 	Facts []string
-	// Statements are further facts, which contain clients' statements. The status page shows them only to those who may see these.
+	// Statements are further facts, which contain clients' statements or addresses. The status page shows them only to those who may see these.
 	Statements []string
 	// Steps are in the order in which to take them. A step that can destroy data comes after the one that saves it.
 	Steps []string
+
+	// clients counts those that wait for this reason, and their recent errors. It orders the findings of one urgency.
+	clients int
+	// stopsShard is set if this is why all clients of the shard wait, and queue if it is why those of one pool do.
+	stopsShard bool
+	queue      lane.PoolKey
 }
 
 // Urgency orders findings. The lowest value comes first.
@@ -31,11 +38,13 @@ type Urgency int
 
 // The urgencies.
 const (
-	DataAtRisk  Urgency = iota // the usual repair would destroy the last copy of commits
-	CutOff                     // this member's other findings may only be its own view
-	Outage                     // writes fail, or can go to the wrong server
-	ClientsWait                // a pool does not serve its clients in time
-	Degraded                   // clients are served
+	DataAtRisk     Urgency = iota // the usual repair would destroy the last copy of commits
+	CutOff                        // this member's other findings may only be its own view
+	Outage                        // writes fail, or can go to the wrong server
+	ClientsWait                   // clients wait, or are refused
+	RepeatedErrors                // clients keep getting an error that may be their own fault
+	Degraded                      // clients are served
+	Past                          // clients were refused a moment ago
 )
 
 // Subject is the part of the status page that has the figures for a finding.
@@ -68,7 +77,7 @@ func (all *findings) add(urgency Urgency, subject Subject, shard, headline strin
 }
 
 func (all *findings) sort() {
-	slices.SortStableFunc(*all, func(a, b *Finding) int { return cmp.Compare(a.Urgency, b.Urgency) })
+	slices.SortStableFunc(*all, func(a, b *Finding) int { return cmp.Or(cmp.Compare(a.Urgency, b.Urgency), b.clients-a.clients) })
 }
 
 // rank is the place of a shard's first finding. A shard without findings comes last.
@@ -81,7 +90,7 @@ func (all *findings) rank(shard string) int {
 }
 
 // checkProcess adds what is wrong with this process itself. The errors are those of the event loops and of the fleet's actor.
-func (all *findings) checkProcess(isDraining bool, loopsErr, fleetErr error) {
+func (all *findings) checkProcess(isDraining, isSuspended bool, loopsErr, fleetErr error) {
 	if loopsErr != nil {
 		f := all.add(ClientsWait, AboutPools, "", "An event loop is stuck or overloaded")
 		f.fact("The pools are incomplete: %v.", loopsErr)
@@ -91,7 +100,11 @@ func (all *findings) checkProcess(isDraining bool, loopsErr, fleetErr error) {
 		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
 	}
 	if isDraining {
-		all.add(Degraded, AboutHolders, "", "This process is draining").step("Wait for it to end. SHOW HOLDERS lists the transactions that are still open.")
+		all.add(ClientsWait, AboutHolders, "", "This process is draining").step("Wait for it to end. SHOW HOLDERS lists the transactions that are still open.")
+	}
+	if isSuspended {
+		f := all.add(ClientsWait, AboutPools, "", "This process is suspended, so all its clients wait")
+		f.step("Find out who ran SUSPEND, because maintenance may be under way. When it is over, RESUME lets the clients go on.")
 	}
 }
 

@@ -1,73 +1,124 @@
 package admin
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/pgerr"
 )
+
+// This file reports what clients wait for.
 
 const (
 	// maxPoolFindings is how many pools of a shard are explained.
 	maxPoolFindings = 5
-	// timeoutLasts is how long a client's timeout is reported.
-	timeoutLasts = time.Minute
+	// slowLogin is the age from which a login to a server is blamed for a wait, although most of the pool is open.
+	slowLogin = 100 * time.Millisecond
 )
 
-// checkPools adds the findings of a shard's pools, beginning with the full ones.
-func (all *findings) checkPools(d Described, pools []*PoolRow, crowds []*Crowd, now time.Time) {
-	var full, others findings
+// checkPools adds the findings of a shard's pools, beginning with those that concern the most clients. It runs after checkShard.
+func (all *findings) checkPools(shardName string, pools []*PoolRow, crowds []*Crowd, blocked map[lane.PoolKey]*Crowd) {
+	stop := slices.IndexFunc(*all, func(f *Finding) bool { return f.Shard == shardName && f.stopsShard })
+	var found findings
 	for _, p := range pools {
-		if p.Spec == nil || p.Spec.Shard == nil || p.Spec.Shard.Name != d.Name {
+		if p.Spec == nil || p.Spec.Shard == nil || p.Spec.Shard.Name != shardName {
 			continue
+		}
+		if stop >= 0 {
+			(*all)[stop].clients += p.Stall.Clients + p.Servers[pool.Leased]
 		}
 		i := slices.IndexFunc(crowds, func(c *Crowd) bool { return c.Pool == p.Key })
 		switch {
 		case i >= 0:
-			full.addFullPool(p, crowds[i], now)
+			found.addFullPool(p, crowds[i])
+			continue
 		case p.Paused:
-			f := others.addPool(p, "Database "+p.Key.Database+" is paused", now)
+			f := found.addQueue(p, "Database "+p.Key.Database+" is paused")
 			f.step("Find out who ran PAUSE or KILL, because maintenance may be under way. When it is over, RESUME lets the clients go on.")
-		case d.Row == nil || !serves(d.Row): // The shard's own finding says why clients wait.
-		case p.Failing:
-			f := others.addPool(p, "Database "+p.Key.Database+" cannot open server connections", now)
-			f.step("Read the server's error in Fencepost's log, or in the errors that clients get.")
-		case p.Oldest >= frontend.LongWait:
-			f := others.addPool(p, "Clients of database "+p.Key.Database+" wait for a server connection", now)
-			f.step("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
-		case now.Sub(p.TimedOut) < timeoutLasts:
-			f := others.addPool(p, "Clients of database "+p.Key.Database+" got no server connection in time", now)
-			f.Urgency = Degraded
-			f.step("Read the cause in Fencepost's log, or in the clients' errors. Their requests were not sent, so they are safe to retry.")
+		case stop >= 0: // The shard's own finding says why clients wait.
+		case p.Stall.Longest >= frontend.LongWait:
+			found.addStall(p)
+		}
+		if c := blocked[p.Key]; c != nil {
+			found.addBlocked(shardName, c)
 		}
 	}
-	found := slices.Concat(full, others)
 	found.sort()
 	*all = append(*all, found[:min(len(found), maxPoolFindings)]...)
 }
 
-// addPool adds a finding with the state of a pool's queue.
-func (all *findings) addPool(p *PoolRow, headline string, now time.Time) *Finding {
+// addQueue adds a finding with the state of a pool's queue.
+func (all *findings) addQueue(p *PoolRow, headline string) *Finding {
 	f := all.add(ClientsWait, AboutPools, p.Spec.Shard.Name, headline)
-	if p.Waiting > 0 {
-		f.fact("%s for a connection as user %q; the first has waited %s.", waiting(p.Waiting, "client"), p.Key.ServerUser, prose.Duration(p.Oldest))
-	}
-	if now.Sub(p.TimedOut) < timeoutLasts {
-		f.fact("A client timed out at %s.", prose.UTC(p.TimedOut))
+	f.queue = p.Key
+	f.clients = p.Stall.Clients
+	if f.clients > 0 {
+		f.fact("%s for a connection as user %q; the first has waited %s.", waiting(f.clients, "client"), p.Key.ServerUser, prose.Duration(p.Stall.Longest))
 	}
 	return f
 }
 
-func (all *findings) addFullPool(p *PoolRow, c *Crowd, now time.Time) {
-	f := all.addPool(p, c.Headline(), now)
+func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
+	f := all.addQueue(p, c.Headline())
 	f.Subject = AboutHolders
-	if p.Waiting > 0 { // The cause names the pool and its holders, so the queue is told in relation to them.
-		f.Facts[0] = waiting(p.Waiting, "more client") + " for a connection; the first has waited " + prose.Duration(p.Oldest) + "."
-	}
-	f.Facts = slices.Insert(f.Facts, 0, c.Cause())
+	// The cause names the pool and its holders, so the queue is told in relation to them.
+	f.Facts = []string{c.Cause()}
+	f.fact("%s for a connection; the first has waited %s.", waiting(f.clients, "more client"), prose.Duration(p.Stall.Longest))
 	f.Statements = c.Statements()
-	f.Steps = c.steps()
+	if c.cause == tooSmall && p.size() < p.Spec.Size {
+		f.step("The pool has only %d of its %d connections. Check first whether max_db_connections or max_user_connections limits it.", p.size(), p.Spec.Size)
+	}
+	f.Steps = append(f.Steps, c.steps()...)
+}
+
+// addStall is for clients whose wait is not the fault of those who hold the pool.
+func (all *findings) addStall(p *PoolRow) {
+	clientsWait := "Clients of database " + p.Key.Database + " wait"
+	e := cmp.Or(p.Stall.LoginError, p.Stall.Why)
+	switch {
+	case p.Stall.LoginError == nil && p.hasSlowLogins():
+		f := all.addQueue(p, clientsWait+" because logins to the server are slow")
+		f.fact("The pool has %d of %d connections open, and %s under way; the oldest began %s ago.",
+			p.open(), p.Spec.Size, prose.Count(p.Servers[pool.Dialling], "login"), prose.Duration(p.Stall.SlowestLogin))
+		f.step("If this lasts, check the server's load, the network to it, and what its logins depend on, such as DNS or LDAP. A bigger pool does not help.")
+		f.step("To have connections open before clients need them, set min_pool_size.")
+	case e == nil || e.PoolFull():
+		f := all.addQueue(p, clientsWait+" for a server connection")
+		f.step("See who holds the server connections: SHOW HOLDERS, or the tab Holders of fencepost top.")
+	default:
+		f := all.addQueue(p, clientsWait+" for a server connection: "+prose.Printable(e.Message))
+		f.fact("The pool has %d of %d connections open.", p.open(), p.Spec.Size)
+		if e.Code == pgerr.CannotConnectNow && e.Detail != "" { // Such a detail is about the servers, so anybody may see it.
+			f.fact("Reason: %s", prose.Printable(e.Detail))
+		}
+		f.step("%s", cmp.Or(e.Advice(), "Read the server's log."))
+	}
+}
+
+// open is the number of server connections that have logged in and are not being closed.
+func (p *PoolRow) open() int { return p.size() - p.Servers[pool.Dialling] - p.Servers[pool.Closing] }
+
+func (p *PoolRow) isHalfEmpty() bool { return p.Spec != nil && 2*p.open() <= p.Spec.Size }
+
+// hasSlowLogins reports whether the pool may grow and waits for the server to let it. A full pool also has a login now and then,
+// when it replaces a connection.
+func (p *PoolRow) hasSlowLogins() bool {
+	return p.Servers[pool.Dialling] > 0 && (p.isHalfEmpty() || p.Stall.SlowestLogin >= slowLogin)
+}
+
+// waitsForHolders reports whether the holders in c are why the pool's clients wait, rather than a server that is missing or lets
+// too few connections in.
+func (p *PoolRow) waitsForHolders(c *Crowd) bool {
+	if why := p.Stall.Why; why != nil && !why.PoolFull() {
+		return false
+	}
+	cannotGrow := p.Stall.LoginError != nil || p.hasSlowLogins()
+	return !cannotGrow || c.cause != tooSmall && !p.isHalfEmpty()
 }
 
 func waiting(n int, noun string) string {

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"fencepost/actors/admin/prose"
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/lost"
 	"fencepost/internal/role"
@@ -40,7 +42,12 @@ func (all *findings) checkShard(described Described, now time.Time) {
 	d := shardDiagnosis{Row: described.Row, found: all, now: now}
 	d.isCutOff = slices.ContainsFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
 	d.lostCommits()
+	before := len(*all)
 	d.primary()
+	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero()
+	if stopsClients && len(*all) > before {
+		(*all)[len(*all)-1].stopsShard = true
+	}
 	d.remainingHints()
 	for i := range d.Hosts {
 		d.farBehind(&d.Hosts[i])
@@ -84,20 +91,32 @@ func (d shardDiagnosis) primary() {
 	case d.View.Elected == "":
 		d.noPrimary()
 	default:
+		if d.View.ServesReadOnly {
+			d.readOnlyPrimary(d.View.Elected)
+		}
 		d.severalWriters()
 		d.doubt()
 	}
 }
 
+// noPrimary advises a promotion only if no server that may be the primary answers.
 func (d shardDiagnosis) noPrimary() {
+	if d.View.Reader != "" {
+		d.readOnlyPrimary(d.View.Reader)
+		return
+	}
 	f := d.add(Outage, "has no primary")
 	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
+	running := d.runningCandidate()
 	switch {
 	case d.isCutOff:
 		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
 		if hint := Hint(d.Row); hint != "" {
 			f.step("%s", hint)
 		}
+	case running != nil:
+		d.adviseOnRunningCandidate(f, running)
+		return
 	case Hint(d.Row) != "":
 		f.step("%s", Hint(d.Row))
 	case len(d.Sources) > 0:
@@ -108,6 +127,58 @@ func (d shardDiagnosis) noPrimary() {
 			"Fencepost follows the promotion by itself.")
 	}
 	d.nameBestStandby(f)
+}
+
+// runningCandidate returns a host that answers and may be the primary, or nil. One that refuses logins may have been promoted unseen.
+func (d shardDiagnosis) runningCandidate() *shard.HostRow {
+	for i := range d.Hosts {
+		h := &d.Hosts[i]
+		if h.Role == election.Replica || h.Foreign {
+			continue
+		}
+		wasPrimary := h.Last.Verdict.OutOfRecovery() && h.Last.Timeline >= d.Floor.Timeline
+		stillAnswers := !IsSilent(h) && !h.Late || h.Monitor == monitor.Starting
+		if h.Monitor == monitor.Rejected || wasPrimary && stillAnswers {
+			return h
+		}
+	}
+	return nil
+}
+
+func (d shardDiagnosis) adviseOnRunningCandidate(f *Finding, h *shard.HostRow) {
+	if h.Monitor == monitor.Rejected || h.Monitor == monitor.Starting {
+		f.Headline += fmt.Sprintf(", and %s refuses Fencepost's login: %s", h.Host, serverWords(h))
+	}
+	if hint := Hint(d.Row); hint != "" {
+		f.step("%s", hint)
+	}
+	f.step("Promote nothing until you have checked %s and read its log. It is running, and may be the primary.", h.Host)
+	if len(d.Sources) > 0 {
+		f.step("Check the cluster manager and SHOW SOURCES.")
+	}
+}
+
+// serverWords is the error of a host's monitor, without what the driver has put around the server's message.
+func serverWords(h *shard.HostRow) string {
+	words := h.MonitorErr
+	if _, message, found := strings.Cut(words, "FATAL: "); found {
+		words = message
+	}
+	words, _, _ = strings.Cut(words, " (SQLSTATE ")
+	return prose.Printable(words)
+}
+
+func (d shardDiagnosis) readOnlyPrimary(host string) {
+	f := d.add(Outage, "takes no writes, because its primary "+host+" is set to read-only")
+	f.fact("The server runs and is not a standby, but default_transaction_read_only is on.")
+	if d.View.Hint != "" {
+		f.step("%s", Hint(d.Row))
+	}
+	f.step("Find out who set it, and why. It may protect a disk that is nearly full, or be part of a switchover. " +
+		"The column sourcefile of pg_settings says where it is set.")
+	f.step("When writes are safe, turn it off there, for example with ALTER SYSTEM RESET default_transaction_read_only; and then SELECT pg_reload_conf(); " +
+		"Writes resume by themselves.")
+	f.step("Promote nothing: the primary is running.")
 }
 
 func (d shardDiagnosis) nameBestStandby(f *Finding) {
@@ -147,6 +218,11 @@ func (d shardDiagnosis) doubt() {
 	}
 	f := d.add(ClientsWait, "is not sure that its primary works")
 	f.fact("Each write waits for a check of %s. Reason: %s.", d.View.Elected, cmp.Or(d.Doubt, d.StateReason))
+	if h := hostRow(*d.Row, role.Host(d.View.Elected)); h.Monitor == monitor.Rejected {
+		f.Headline += ", because it refuses Fencepost's login: " + serverWords(&h)
+		f.step("%s", Hint(d.Row))
+		return
+	}
 	f.step("If this lasts, check the load of %s and the network to it. Do not promote a standby while it may still be running.", d.View.Elected)
 	if d.State != health.Healthy {
 		d.nameBestStandby(f)
@@ -209,10 +285,10 @@ func IsSilent(h *shard.HostRow) bool {
 
 func (d shardDiagnosis) silentHost(h *shard.HostRow) {
 	hasLostCommits := slices.ContainsFunc(d.LostCommits, func(l lost.Failover) bool { return l.From == h.Host })
-	if !serves(d.Row) || !IsSilent(h) || hasLostCommits {
+	if !serves(d.Row) || !IsSilent(h) || h.Monitor == monitor.Rejected || hasLostCommits {
 		return
 	}
-	f := d.add(Degraded, fmt.Sprintf("is working, but the host %s does not answer", h.Host))
+	f := d.add(Degraded, fmt.Sprintf("has a host that does not answer: %s", h.Host))
 	if why := cmp.Or(h.MonitorErr, h.Failure.Why); why != "" {
 		f.fact("Its last error: %s.", why)
 	}

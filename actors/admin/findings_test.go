@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/lane"
+	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/lost"
@@ -26,7 +28,7 @@ func (p *process) calm() {
 			for i := range l.rows {
 				l.rows[i].Waiting = 0
 				l.rows[i].OldestWait = 0
-				l.rows[i].Failing = false
+				l.rows[i].Stall = lane.Stall{}
 			}
 		})
 	}
@@ -35,6 +37,7 @@ func (p *process) calm() {
 func losePrimary(r *shard.Row) {
 	r.View.Elected = ""
 	r.Hosts[0].Elected = false
+	r.Hosts[0].Failure = role.Fact{At: time.Now(), Why: "refused"}
 }
 
 // leadsWith checks that the page, its plain text and SHOW EXPLANATIONS begin with a headline, and returns the plain text.
@@ -65,6 +68,11 @@ func TestFindingsOfAShard(t *testing.T) {
 				r.Held = election.Held{Candidate: r.Hosts[1].Host, Objection: role.Contested}
 			}},
 			{"has no primary", "1. Check from another machine", losePrimary},
+			{"has no primary, and 10.0.0.1:5433 refuses", "!promote a standby", func(r *shard.Row) {
+				losePrimary(r)
+				r.Hosts[0].Monitor = monitor.Starting
+				r.Hosts[0].MonitorErr = "FATAL: the database system is starting up (SQLSTATE 57P03)"
+			}},
 			{"has a standby that is far behind", "primary_conninfo", func(r *shard.Row) { r.Hosts[1].Lag = behind }},
 			{"has a standby that is far behind", "pg_is_wal_replay_paused", func(r *shard.Row) {
 				r.Hosts[1].Lag = behind
@@ -140,18 +148,6 @@ func TestCalmPage(t *testing.T) {
 		if strings.Index(page, `id="failovers"`) < strings.Index(page, `id="pools"`) {
 			t.Error("the empty section of failovers comes before the pools")
 		}
-	})
-}
-
-func TestOnlyATimeoutIsCalledOne(t *testing.T) {
-	t.Parallel()
-	inProcess(t, "", func(t *testing.T, p *process) {
-		has(t, fetch(p, "/", "text/html"), "has waited 2.5 s", "!no server connection in time", "!timed out")
-		p.calm()
-		p.lanes[0].set(func(l *fakeLanes) { l.rows[0].TimedOut = time.Now() })
-		p.leadsWith(t, "Clients of database app got no server connection in time")
-		p.lanes[0].set(func(l *fakeLanes) { l.rows[0].TimedOut = time.Now().Add(-timeoutLasts) })
-		has(t, fetch(p, "/", "text/html"), "All shards are healthy")
 	})
 }
 

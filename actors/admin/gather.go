@@ -130,7 +130,7 @@ type PoolRow struct {
 	BeingCanceled   int                   // no longer leased, a cancel is still on its way to them
 	Cancelling      int                   // cancel requests on their way
 	Paused, Failing bool
-	TimedOut        time.Time                // the latest of its lanes
+	Stall           lane.Stall
 	Pinned          [len(state.PinNames)]int // server connections that their clients keep, by reason
 	Stats           lane.Stats
 }
@@ -176,9 +176,7 @@ func (p *PoolRow) add(r *lane.Row) {
 	p.Cancelling += r.Cancelling
 	p.Paused = p.Paused || r.Paused
 	p.Failing = p.Failing && r.Failing
-	if r.TimedOut.After(p.TimedOut) {
-		p.TimedOut = r.TimedOut
-	}
+	p.Stall.Add(r.Stall)
 	for s, n := range r.Counts {
 		p.Servers[s] += n
 	}

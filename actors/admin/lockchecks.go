@@ -54,6 +54,7 @@ type lockReport struct {
 type serverWait struct {
 	query      string // the holder's at that time
 	forLock    bool
+	isAdvisory bool // the lock is an advisory one
 	forStandby bool
 	root       *lockRoot // nil if no lasting root was found
 }

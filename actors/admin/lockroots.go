@@ -68,6 +68,7 @@ func serverWaits(ops Operations, graph *locks.Graph, active []Holder, asked time
 			roots = append(roots, byProcess[root])
 		}
 		waits[p.PID] = &serverWait{query: h.Query, forLock: len(p.Blockers) > 0, forStandby: p.WaitsForStandby(), root: byProcess[root]}
+		waits[p.PID].isAdvisory = p.WaitEvent == "advisory"
 	}
 	// A client that got its connection after the check began is not the one that the server has named.
 	leastAge := max(lastingRoot, time.Since(asked))

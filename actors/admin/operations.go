@@ -13,6 +13,7 @@ import (
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/senterrors"
 	"fencepost/internal/tlsconf"
 )
 
@@ -58,6 +59,8 @@ type Operations interface {
 	Logins() Logins
 	// Failovers is what became of clients that lost their server connections; a copy.
 	Failovers() shared.Failovers
+	// SentErrors are the errors that clients have got lately; a copy.
+	SentErrors() senterrors.Recent
 	// Names are the host names that dns_max_ttl watches; not to be changed.
 	Names() map[string]Name
 	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have

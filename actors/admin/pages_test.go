@@ -88,7 +88,7 @@ func TestPagesWithBadInput(t *testing.T) {
 func TestExplanations(t *testing.T) {
 	t.Parallel()
 	inProcess(t, "", func(t *testing.T, p *process) {
-		lose := func(r *shard.Row) { r.View.Elected, r.Hosts[0].Elected = "", false }
+		lose := losePrimary
 		for want, change := range map[string]func(*shard.Row){
 			"Nothing.":           func(*shard.Row) {},
 			"promote a standby":  lose,

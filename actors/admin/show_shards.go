@@ -173,14 +173,24 @@ func Hint(r *shard.Row) string {
 		return strings.TrimSpace(r.View.Hint + " " + sourceHint(r))
 	}
 	for _, h := range r.Hosts {
-		if h.Monitor == monitor.Rejected && strings.Contains(h.MonitorErr, pgerr.NotSupportedByFencepost) {
-			return fmt.Sprintf("%s refuses the login for monitoring (%s): give it another method in the server's pg_hba.conf.", h.Host, h.MonitorErr)
-		}
 		if h.Monitor == monitor.Rejected || h.Monitor == monitor.Up && h.MonitorCode != "" {
-			return fmt.Sprintf("%s refuses the login for monitoring (%s): set monitor_user and monitor_password of the shard.", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
+			return monitorHint(&h)
 		}
 	}
 	return cmp.Or(sourceHint(r), standbyHint(r))
+}
+
+// monitorHint is what to do about a host that refuses the login of its monitor.
+func monitorHint(h *shard.HostRow) string {
+	refusal := fmt.Sprintf("%s refuses the login for monitoring (%s)", h.Host, cmp.Or(h.MonitorErr, h.MonitorCode))
+	isFaultOfServer := pgerr.IsAboutHBA(h.MonitorCode, h.MonitorErr) || h.MonitorCode == pgerr.TooManyConnections
+	switch {
+	case strings.Contains(h.MonitorErr, pgerr.NotSupportedByFencepost):
+		return refusal + ": give it another method in the server's pg_hba.conf."
+	case isFaultOfServer:
+		return refusal + ". " + pgerr.LoginAdvice(h.MonitorCode, h.MonitorErr)
+	}
+	return refusal + ": set monitor_user and monitor_password of the shard."
 }
 
 // maxTransitions bounds SHOW ELECTIONS.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"fencepost/actors/admin/prose"
+	"fencepost/actors/frontend"
+	"fencepost/actors/lane"
 	"fencepost/cluster"
 	"fencepost/internal/wire"
 )
@@ -49,22 +51,28 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	s.Pools = Pools(rows)
 	s.PoolsErr = err
 	var full []*Crowd
+	var blocked map[lane.PoolKey]*Crowd
+	var suspended []bool
 	if err == nil {
+		// A loop that does not answer is not known to be suspended.
+		suspended, _ = ask(ctx, ops.System(), ops.Sessions(), func(r chan<- bool) any { return &frontend.DescribeSuspension{Reply: r} })
 		full = crowds(ctx, ops, s.Pools)
+		blocked = blockedClients(ctx, ops, s.Pools)
 	}
 	asked.Wait()
 	s.Fleet = fleetTable(fleet).byName()
 
 	var found findings
-	found.checkProcess(ops.Draining(), err, fleetErr)
+	found.checkProcess(ops.Draining(), slices.Contains(suspended, true), err, fleetErr)
 	found.checkFleet(fleet, now)
 	for _, d := range question.Answers(ctx) {
 		found.checkShard(d, now)
-		found.checkPools(d, s.Pools, full, now)
+		found.checkPools(d.Name, s.Pools, full, blocked)
 		q := queued[d.Name]
 		s.Shards = append(s.Shards, SurveyedShard{d, shardsTable(queued, d).byName()[0], replicationTable(d).byName(),
 			explain(d, ops.Config(), queued, now), q.waiting, q.oldest})
 	}
+	found.checkErrors(ops.SentErrors(), s.Shards, now)
 	found.tellWritesIfCutOff(s.Shards)
 	found.sort()
 	s.Findings = found

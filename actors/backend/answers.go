@@ -147,6 +147,9 @@ func (b *Backend) noteError(a *conversation.Answer, owner conversation.Owner, se
 		// To refuse a message in its proper turn, Fencepost sends the server one that must fail. Its own error replaces the server's here.
 		if e := b.statements.Refusal(string(fields.Code)); e != nil {
 			*a = conversation.Whole(wire.AppendError(nil, e))
+			if b.holding.client != nil {
+				b.holding.client.NoteError(e)
+			}
 		}
 	case !a.IsUnfinished && b.statements.Misnames(body):
 		*a = conversation.Whole(b.statements.Renamed(body))

@@ -40,6 +40,8 @@ type Client interface {
 	InOwnTransaction() bool
 	// MayHaveWritten reports whether an unanswered request may write. It is asked only while the backend is Unelected.
 	MayHaveWritten() bool
+	// NoteError is told of an error of Fencepost's own that the client gets in place of the server's.
+	NoteError(e *pgerr.Error)
 }
 
 // holding is what the backend itself notes about one holder. Serve begins it anew, and it stays until the cleaning after that holder is over.

@@ -36,7 +36,9 @@ func (f *Frontend) hideGuard(answers conversation.Answers) {
 			f.loss.survived()
 		case isRefusedWrite(a):
 			f.loss.outcome = replay.Unknown // the first run had no guard, so it may have written
-			*a = conversation.Whole(wire.AppendError(nil, f.loss.failed(replay.MayWrite, "it tried to write")))
+			e := f.loss.failed(replay.MayWrite, "it tried to write")
+			f.NoteError(e)
+			*a = conversation.Whole(wire.AppendError(nil, e))
 		}
 	}
 }

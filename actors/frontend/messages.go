@@ -49,6 +49,8 @@ type (
 	DescribeHolders struct{ Reply chan<- []HolderRow }
 	// DescribeWaiters asks them for the clients that wait for one.
 	DescribeWaiters struct{ Reply chan<- WaiterRows }
+	// DescribeSuspension asks them whether a Suspend is in force.
+	DescribeSuspension struct{ Reply chan<- bool }
 	// DescribeQueries asks them for the loop's counts by shape, with the time of what is not over yet.
 	DescribeQueries struct {
 		ByApplication bool

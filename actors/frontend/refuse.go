@@ -76,6 +76,7 @@ func (f *Frontend) beginSkipping(e *pgerr.Error) {
 		f.session.DropUnnamed()
 	}
 	f.LogError(e)
+	f.NoteError(e)
 	f.Conn.Write(wire.AppendError(nil, e))
 	f.scanner.Reset()
 	f.enter(phase.Skipping)

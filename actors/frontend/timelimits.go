@@ -135,6 +135,7 @@ func (f *Frontend) queryTimedOut(took time.Duration) {
 	case f.phase == phase.Active && !timeout.hasCancelled && !timeout.cancelIsUnderWay:
 		timeout.hasCancelled = true
 		f.About(f.Deps.Log.Info()).Dur("query_timeout", f.Route.Query).Msg("statement cancelled: it took longer than query_timeout")
+		f.NoteError(pgerr.QueryNotCanceled().WithHint("Statements were cancelled because they took longer than query_timeout. SHOW QUERIES lists them."))
 		f.interrupt()
 	}
 }

@@ -83,6 +83,7 @@ func (f *Frontend) failStandbyRead(e *pgerr.Error) {
 	case isInsideRequest:
 		if !server.Skipping() { // Otherwise the request has had its error.
 			f.LogError(e)
+			f.NoteError(e)
 			f.Conn.Write(wire.AppendError(nil, e))
 		}
 		f.enter(phase.Skipping)

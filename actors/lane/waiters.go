@@ -276,9 +276,6 @@ func (l *Lane) refuseWith(co *Checkout, e *pgerr.Error) {
 	if co.Target == ReadWrite {
 		l.spec.Shard.Stories.Refused(l.loop.Now(), co.Enqueued.Time())
 	}
-	if co.Deadline != 0 && l.now() >= co.Deadline {
-		l.timedOut = l.loop.Now()
-	}
 	l.stats.Refused++
 	l.stats.WaitTime += waited
 	l.stats.Wait.Observe(waited)

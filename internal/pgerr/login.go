@@ -29,6 +29,12 @@ func DirectTLS() *Error {
 		Hint:    "Connect with sslmode=disable or prefer."}
 }
 
+// HandshakeFailed is for a client whose TLS handshake has failed. The client cannot read it: it is for the status page.
+func HandshakeFailed(reason string) *Error {
+	return &Error{Severity: SeverityFatal, Code: ProtocolViolated, Message: "TLS handshake failed: " + reason,
+		Hint: "Check that the certificates of Fencepost and of the client have not expired, and that each side trusts the other's CA."}
+}
+
 // TLSRequired is for a client in plain text where client_tls_sslmode asks for TLS. PgBouncer's text.
 func TLSRequired() *Error {
 	return &Error{Severity: SeverityFatal, Code: InvalidAuthorization, Message: "SSL required",

@@ -7,11 +7,20 @@ func (e *Error) LikePgBouncer() *Error {
 		return e
 	}
 	c := *e
+	c.native = e.Native()
 	c.Severity, c.Code = SeverityFatal, ProtocolViolated
 	if e.theirs != "" {
 		c.Message, c.Detail, c.theirs = e.theirs, e.Message+". "+e.Detail, ""
 	}
 	return &c
+}
+
+// Native is e as it was before LikePgBouncer, whose single SQLSTATE hides the cause.
+func (e *Error) Native() *Error {
+	if e.native != nil {
+		return e.native
+	}
+	return e
 }
 
 // AtLoginTimeout is e for a login that has waited for a server until client_login_timeout, for which LikePgBouncer has a text.

@@ -60,8 +60,11 @@ type Error struct {
 	// bounced: PgBouncer has this error, with the text theirs if that is set. See LikePgBouncer.
 	bounced bool
 	theirs  string
+	native  *Error // see Native
 
 	unsupportedMethod bool // see IsUnsupportedServerMethod
+	isRequested       bool // see IsRequested
+	isFromServer      bool // see FromServer
 }
 
 // Error returns severity, message, detail and SQLSTATE in one line, for logs.
@@ -133,7 +136,7 @@ func As(err error) *Error {
 // session, all else does not. A code that is missing or no SQLSTATE becomes InternalError, an empty message is
 // replaced, so that what we send is always whole.
 func FromServer(severity, code, message, detail, hint string) *Error {
-	e := &Error{Severity: SeverityError, Code: code, Message: message, Detail: detail, Hint: hint}
+	e := &Error{isFromServer: true, Severity: SeverityError, Code: code, Message: message, Detail: detail, Hint: hint}
 	if severity == SeverityFatal || severity == severityPanic {
 		e.Severity = SeverityFatal
 	}

@@ -86,7 +86,7 @@ func ServerLost(outstanding bool) *Error {
 
 // Canceled is for a request that was cancelled while it waited for a server connection.
 func Canceled() *Error {
-	return &Error{Severity: SeverityError, Code: QueryCanceled, Message: "canceling statement due to user request"}
+	return &Error{isRequested: true, Severity: SeverityError, Code: QueryCanceled, Message: "canceling statement due to user request"}
 }
 
 // StatementMode is for a transaction block in a pool of mode statement.

@@ -157,12 +157,12 @@ func TestZeroBytesDoNotShiftFields(t *testing.T) {
 func TestErrorRoundTrip(t *testing.T) {
 	for _, e := range []*pgerr.Error{pgerr.Canceled(), pgerr.ServerLost(true), failure, pgerr.MalformedOptions("x")} {
 		messages, _, _ := split(AppendError(nil, e))
-		sent := pgerr.Error{Severity: e.Severity, Code: e.Code, Message: e.Message, Detail: e.Detail, Hint: e.Hint, Routine: e.Routine}
-		if got := ParseError([]byte(messages[0].body)); *got != sent {
+		sent := pgerr.FromServer(e.Severity, e.Code, e.Message, e.Detail, e.Hint)
+		if got := ParseError([]byte(messages[0].body)); *got != *sent {
 			t.Errorf("got %+v, want %+v", got, e)
 		}
 	}
-	long := pgerr.ConsoleError(strings.Repeat("x", 100000))
+	long := pgerr.FromServer(pgerr.SeverityError, pgerr.ProtocolViolated, strings.Repeat("x", 100000), "", "")
 	messages, _, _ := split(AppendError(nil, long))
 	if got := ParseError([]byte(messages[0].body)); *got != *long {
 		t.Errorf("a long message: %d bytes", len(got.Message))

@@ -122,6 +122,7 @@ var rules = map[string]func(source) []string{
 	"imports": checkImports, "purity": checkPurity, "actors": checkActors, "sqlstates": checkSQLSTATEs,
 	"frontend": checkFrontend, "message types": checkMessageTypes,
 	"headers": checkHeaders, "backend fields": checkBackendFields, "one reader": checkOneReader, "one cut": checkOneCut,
+	"noted errors": checkNotedErrors,
 }
 
 func TestRules(t *testing.T) {
@@ -278,6 +279,7 @@ func TestRulesSeeOffences(t *testing.T) {
 		{"one cut", "actors/backend/x.go", "package backend; var s wire.Scanner"},
 		{"one cut", "actors/frontend/reset/x.go", "package reset; var s wire.Scanner"},
 		{"one cut", "actors/backend/x.go", "package backend; func (b *Backend) x() { b.conversation.Cut(nil) }"},
+		{"noted errors", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { f.Conn.Write(wire.AppendError(nil, e)) }"},
 		{"headers", "actors/backend/x.go", "package backend; func (b *Backend) x() { if b.n = 1; b.m {} }"},
 		{"headers", "actors/frontend/x.go", "package frontend; func (f *Frontend) x() { switch f.n++; {} }"},
 		{"backend fields", "actors/backend/x.go", "package backend; type Backend struct{ id, Flag int }"},

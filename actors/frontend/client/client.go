@@ -15,6 +15,7 @@ import (
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
+	"fencepost/internal/senterrors"
 )
 
 // Client is who a session's client is and where its work goes: all that the parts of a session know of it. It is set during the login. A
@@ -75,6 +76,16 @@ func (c *Client) LogError(e *pgerr.Error) {
 	if e != nil && c.Deps.Settings.Load().LogErrors {
 		c.Line().Str("code", e.Code).Str("error", e.Message).Msg("error sent to client")
 	}
+}
+
+// NoteError counts an error that the client is sent, for the status page.
+func (c *Client) NoteError(e *pgerr.Error) {
+	to := senterrors.Recipient{User: c.User, Database: c.Database}
+	if c.Route != nil {
+		to.Shard = c.Route.Spec.Shard.Name
+		to.ServerUser = c.Route.Pool.ServerUser
+	}
+	c.Deps.Errors.Add(to, e)
 }
 
 // LogStep follows the life of a session at level debug. It is small enough to be inlined.

@@ -14,6 +14,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/senterrors"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/tracing"
 )
@@ -85,6 +86,7 @@ type Deps struct {
 	// Consoles is how many of Clients are logged in to the console; they hold up no drain.
 	Consoles  atomic.Int64
 	Failovers *FailoverLog    // may be nil
+	Errors    *senterrors.Log // may be nil
 	Judge     outcome.Judge   // outcome.Decide
 	Tracer    *tracing.Tracer // may be nil
 	NextID    func() uint64

@@ -54,7 +54,7 @@ func TestLostCommitsAreTheHeadline(t *testing.T) {
 	page = LeadsWith(t, g.Pooler.Fencepost, headline)
 	Same(t, "the command that is left", acknowledgeCommand.FindString(page), commands[1])
 	g.Command(commands[1])
-	page = LeadsWith(t, g.Pooler.Fencepost, "Shard main is working, but the host "+second.Addr())
+	page = LeadsWith(t, g.Pooler.Fencepost, "Shard main has a host that does not answer: "+second.Addr())
 	Mentions(t, "the status", page, "1. If it was the primary, copy its data directory before")
 }
 
@@ -96,6 +96,6 @@ func TestLostCommitsInAFleet(t *testing.T) {
 	Must(t, err)
 	Must(t, witness.Start(ctx))
 	for _, m := range l.Members {
-		LeadsWith(t, m.Fencepost, "Shard main is working, but the host")
+		LeadsWith(t, m.Fencepost, "Shard main has a host that does not answer")
 	}
 }

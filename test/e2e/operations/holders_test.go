@@ -95,7 +95,7 @@ func TestIncidents(t *testing.T) {
 			if Field(m.Body, wire.FieldCode) != "53300" || hasCounts && !countsAreRight || showsAHolder {
 				t.Errorf("the error: %q", m.Body)
 			}
-			Await(t, "the page reports the timeout", func() bool { return strings.Contains(statusPage(l.Pooler, t), "A client timed out at") })
+			Await(t, "the page reports the timeout", func() bool { return strings.Contains(statusPage(l.Pooler, t), "It says: query_wait_timeout") })
 			line, page, shapes := names(l, c.cause, c.sentence), statusPage(l.Pooler, t), l.Rows("SHOW QUERIES")
 			if !strings.Contains(line, "culprit") || !strings.Contains(line, c.shape) || !strings.Contains(page, c.shape) {
 				t.Errorf("the log or the page lacks the holder: %s", line)

@@ -1,0 +1,119 @@
+package admin
+
+import (
+	"testing"
+	"time"
+
+	"fencepost/actors/lane"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/senterrors"
+)
+
+var aliceInApp = senterrors.Recipient{User: "alice", Database: "app", Shard: "main", ServerUser: "app_owner"}
+
+func (p *process) SentErrors() senterrors.Recent { return p.sentErrors.Recent() }
+
+func (p *process) sendErrors(n int, to senterrors.Recipient, e *pgerr.Error) {
+	for range n {
+		p.sentErrors.Add(to, e)
+	}
+}
+
+func (p *process) isGreen(t *testing.T) {
+	t.Helper()
+	has(t, fetch(p, "/", "text/html"), "All shards are healthy")
+}
+
+func TestFailureIsReportedAndClears(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.calm()
+		p.sendErrors(1, aliceInApp, pgerr.QueryWaitTimeout(time.Second))
+		has(t, "^"+fetch(p, "/", ""), `^Clients of database "app" (user "alice") get an error: query_wait_timeout`, "1 time in the last minute")
+		time.Sleep(errorLasts)
+		has(t, fetch(p, "/", ""), "got an error in the last minute: query_wait_timeout")
+		time.Sleep(senterrors.Window - errorLasts)
+		p.isGreen(t)
+	})
+}
+
+func TestRoutineErrorsMustRepeatAndRankBelowFailures(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.calm()
+		p.sendErrors(leastRoutineErrors-1, senterrors.Recipient{User: "bob"}, pgerr.LoginFailed("bob"))
+		p.isGreen(t)
+
+		scan := func() {
+			p.sendErrors(2*senterrors.Capacity, senterrors.Recipient{}, pgerr.UnsupportedStartupParameter("<evil>\n\x1b[2J"))
+		}
+		scan()
+		has(t, p.leadsWith(t, "New connections get an error: unsupported startup parameter"), "at least 1000 times", "<evil>  [2J")
+		has(t, fetch(p, "/", "text/html"), "!<evil>")
+		time.Sleep(errorLasts)
+		p.isGreen(t)
+
+		p.sendErrors(1, senterrors.Recipient{}, pgerr.TooManyFiles())
+		p.sendErrors(2, senterrors.Recipient{}, pgerr.TooManyLogins())
+		scan()
+		p.leadsWith(t, "New connections get an error: too many connections are logging in")
+	})
+}
+
+func TestErrorsOfAFailoverAdviseNoPromotionAfterIt(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.calm()
+		p.shards[0].set(func(s *fakeShard) { losePrimary(&s.row) })
+		p.sendErrors(50, aliceInApp, pgerr.NoPrimary("main", time.Second, "failover", "", "Bring it back, or promote one of its standbys."))
+		has(t, p.leadsWith(t, "Shard main has no primary"), "50 times", "!get an error")
+
+		time.Sleep(time.Second)
+		p.calm()
+		p.shards[0].set(func(s *fakeShard) { s.row.View.Since = time.Now() })
+		has(t, fetch(p, "/", ""), "got an error in the last minute", "has found the shard's primary since", "!promote")
+	})
+}
+
+func TestWaitIsBlamedOnItsCause(t *testing.T) {
+	t.Parallel()
+	full := pgerr.QueryWaitTimeout(time.Second)
+	serverIsFull := pgerr.FromServer("FATAL", pgerr.TooManyConnections, "sorry, too many clients already", "", "")
+	for _, c := range []struct {
+		headline, advice string
+		poolSize         int // Four connections are open, and one is logging in.
+		stall            lane.Stall
+	}{
+		{"wait: the pool is held by clients that are idle in transaction", "KILL_CLIENT", 5, lane.Stall{Why: full}},
+		{"wait because logins to the server are slow", "min_pool_size", 20, lane.Stall{Why: full}},
+		{"wait for a server connection: sorry, too many clients already", "max_connections", 20, lane.Stall{Why: full, LoginError: serverIsFull}},
+		{"wait for a server connection: no standby of shard", "prefer-standby", 5, lane.Stall{Why: pgerr.NoStandby("main", "it lags")}},
+	} {
+		inProcess(t, "", func(t *testing.T, p *process) {
+			p.calm()
+			busy(p, "web")
+			c.stall.Clients = 3
+			c.stall.Longest = 2 * time.Second
+			p.lanes[0].set(func(l *fakeLanes) {
+				l.rows[0].Stall = c.stall
+				l.rows[0].Spec.Size = c.poolSize
+			})
+			p.sendErrors(10, aliceInApp, full)
+			has(t, p.leadsWith(t, "Clients of database app "+c.headline), c.advice, "10 times", "!get an error")
+		})
+	}
+}
+
+func TestSuspensionIsReported(t *testing.T) {
+	t.Parallel()
+	inProcess(t, "", func(t *testing.T, p *process) {
+		p.calm()
+		ops := p.session("ops")
+		p.clients[0].rows = nil
+		p.clients[1].rows = nil
+		ops.query("SUSPEND")
+		p.leadsWith(t, "This process is suspended")
+		ops.query("RESUME")
+		p.isGreen(t)
+	})
+}

@@ -1,0 +1,58 @@
+package pgerr
+
+import (
+	"cmp"
+	"strings"
+)
+
+// This file says what an error means to an operator. It goes by SQLSTATE, so that it also covers the errors of servers, and new ones.
+
+// IsRequested reports whether the client has asked for e by a cancel request.
+func (e *Error) IsRequested() bool { return e.isRequested }
+
+// IsFailure reports whether a single such error shows that Fencepost or a server could not serve a client. The others also occur in a
+// healthy system. hasPool says that the client has logged in, so that an error about a login concerns Fencepost's own.
+func (e *Error) IsFailure(hasPool bool) bool {
+	code := e.Native().Code
+	switch code {
+	case InvalidAuthorization, InvalidPassword:
+		return hasPool
+	case CannotConnectNow, ConnectionFailure, TransactionOutcomeUnknown, SystemError, InternalError:
+		return true
+	}
+	return OutOfResources(code)
+}
+
+// Advice says what an operator can do about e. It is empty if nothing is known.
+func (e *Error) Advice() string {
+	if e.isFromServer {
+		return cmp.Or(LoginAdvice(e.Code, e.Message), e.Hint)
+	}
+	return e.Hint
+}
+
+// LoginAdvice says what to do about a server's refusal of a login, for which PostgreSQL gives no hint. It is empty for an unknown one.
+func LoginAdvice(code, message string) string {
+	switch {
+	case code == InvalidPassword:
+		return "The server refuses the password that Fencepost has for this user. Put the server's current password into Fencepost's settings " +
+			"or auth_file, and run RELOAD; on the admin console. Also check that the password has not expired (rolvaliduntil in pg_roles)."
+	case IsAboutHBA(code, message):
+		return "Add a line for Fencepost's address to that server's pg_hba.conf, above any line that rejects it. " +
+			"Then run SELECT pg_reload_conf(); there. Check the other servers' files too."
+	case code == InvalidAuthorization:
+		return "Check on the server that the role exists and may log in (rolcanlogin in pg_roles), and which method pg_hba.conf demands of it."
+	case code == InvalidCatalogName:
+		return "Check the name of the database in the client and in Fencepost's settings (dbname), and that the server has this database."
+	case code == TooManyConnections:
+		return "See in pg_stat_activity who uses the server's connections. Make the pools smaller, or raise the limit that the error names: " +
+			"max_connections, or the CONNECTION LIMIT of a role or database."
+	}
+	return ""
+}
+
+// IsAboutHBA reports whether a server's error blames its pg_hba.conf. The SQLSTATE has other causes too, and the file's name is in
+// every translation of the message.
+func IsAboutHBA(code, message string) bool {
+	return code == InvalidAuthorization && strings.Contains(message, "pg_hba.conf")
+}

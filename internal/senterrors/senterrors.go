@@ -1,0 +1,162 @@
+// Package senterrors keeps the errors that Fencepost has lately sent to clients, so that the status page can begin with them
+// (docs/dev/decisions/0096-findings-begin-with-the-clients.md).
+package senterrors
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"fencepost/internal/pgerr"
+	"fencepost/internal/safetext"
+)
+
+const (
+	// Window is how long an error is reported.
+	Window = time.Minute
+	// Capacity is the number of failures that a Log keeps, and also the number of routine errors.
+	Capacity = 1000
+	// maxTextBytes bounds each text, because clients and servers choose them.
+	maxTextBytes = 400
+)
+
+// Recipient is the client that got an error. Its fields are empty as far as its login had not come.
+type Recipient struct {
+	User, Database string
+	// Shard and ServerUser are set once the client has a pool.
+	Shard, ServerUser string
+}
+
+// Entry is one error. Its texts are short, and safe to print on one line.
+type Entry struct {
+	Recipient
+	At time.Time
+	// Code is the SQLSTATE that the client got.
+	Code string
+	// Kind is equal for errors that differ only in names and figures.
+	Kind string
+	// Message may be shown to anybody who sees the names of databases and users.
+	Message string
+	// FullText has the message with its quoted values and its detail, which may contain a client's address or a setting's value.
+	// It is empty if it would add nothing.
+	FullText string
+	// Advice says what to do. It may be empty.
+	Advice string
+}
+
+// Recent are the errors of the last Window, the oldest first. A list with Capacity entries may lack older ones.
+type Recent struct {
+	// Failures show that Fencepost or a server could not serve a client.
+	Failures []Entry
+	// Routine errors also occur in a healthy system, for example after a mistyped password.
+	Routine []Entry
+}
+
+// Log collects the errors of all event loops. The zero value is empty. It is safe for any goroutine.
+type Log struct {
+	mu sync.Mutex // guards both rings; nothing blocks while it is held
+	// The rings are separate so that a port scanner cannot displace the errors of an outage.
+	failures, routine ring
+}
+
+// Add notes that a client is sent e. A nil Log drops it.
+func (l *Log) Add(to Recipient, e *pgerr.Error) {
+	if l == nil || e.IsRequested() {
+		return
+	}
+	isFailure := e.IsFailure(to.Shard != "")
+	entry := newEntry(to, e, isFailure)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entry.At = time.Now()
+	if isFailure {
+		l.failures.add(entry)
+	} else {
+		l.routine.add(entry)
+	}
+}
+
+// Recent returns a copy.
+func (l *Log) Recent() Recent {
+	since := time.Now().Add(-Window)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return Recent{Failures: l.failures.after(since), Routine: l.routine.after(since)}
+}
+
+func newEntry(to Recipient, sent *pgerr.Error, isFailure bool) Entry {
+	e := sent.Native()
+	message := e.Message
+	fullText := strings.TrimSuffix(message+": "+e.Detail, ": ")
+	if !isFailure {
+		// These errors repeat what a client has sent. Their details are left out, since they can have any part of a connection string.
+		message = withoutValues(message, to)
+		fullText = e.Message
+	}
+	if fullText == message {
+		fullText = ""
+	}
+	return Entry{
+		Recipient: Recipient{User: short(to.User), Database: short(to.Database), Shard: to.Shard, ServerUser: short(to.ServerUser)},
+		Code:      sent.Code,
+		Kind:      short(e.Code + fixedPart(e.Message)),
+		Message:   short(message),
+		FullText:  short(fullText),
+		Advice:    short(e.Advice()),
+	}
+}
+
+// quotes are the quotation marks of PostgreSQL's messages, in all languages.
+const quotes = `"«»„“”`
+
+// fixedPart is the beginning of a message, up to the first place where a name or a figure can be.
+func fixedPart(message string) string {
+	if i := strings.IndexAny(message, quotes+":0123456789"); i >= 0 {
+		return message[:i]
+	}
+	return message
+}
+
+// withoutValues leaves out what a message has in quotes, unless that is the client's user or database. It takes everything from the
+// first quote to the last, because a value can contain quotes itself.
+func withoutValues(message string, to Recipient) string {
+	first := strings.IndexAny(message, quotes)
+	if first < 0 {
+		return message
+	}
+	last := strings.LastIndexAny(message, quotes)
+	name := strings.Trim(message[first:last], quotes)
+	if name == to.User || name == to.Database {
+		return message
+	}
+	return message[:first] + `"..."` + strings.TrimLeft(message[last:], quotes)
+}
+
+// short returns a copy, so that an entry does not keep the memory of a longer text.
+func short(text string) string {
+	if len(text) > maxTextBytes {
+		text = text[:maxTextBytes] + "..."
+	}
+	return strings.Clone(safetext.Line(strings.ToValidUTF8(text, "?")))
+}
+
+// ring has the last Capacity entries. Once it is full, the oldest one is at next.
+type ring struct {
+	entries []Entry
+	next    int
+}
+
+func (r *ring) add(e Entry) {
+	if len(r.entries) < Capacity {
+		r.entries = append(r.entries, e)
+		return
+	}
+	r.entries[r.next] = e
+	r.next = (r.next + 1) % Capacity
+}
+
+func (r *ring) after(since time.Time) []Entry {
+	all := slices.Concat(r.entries[r.next:], r.entries[:r.next])
+	return slices.DeleteFunc(all, func(e Entry) bool { return !e.At.After(since) })
+}

@@ -1,0 +1,142 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"fencepost/soak/rig/pgcluster"
+	. "fencepost/test/e2e"
+)
+
+// The first finding names the cause of an everyday incident, and a safe step. The incidents take turns on one cluster, each with a
+// Fencepost of its own.
+func TestFirstScreenOfEverydayIncidents(t *testing.T) {
+	t.Parallel()
+	servers := StartGroup(t, Front{Standbys: 1, Lines: []string{"event_loops = 2", "default_pool_size = 20", `server_connect_timeout = "2m"`}})
+	for _, incident := range []struct {
+		name  string
+		stage func(*testing.T, *Group)
+	}{
+		{"max_client_conn", tooManyClients},
+		{"changed password", changedPassword},
+		{"read-only primary", readOnlyPrimary},
+		{"synchronous standby", synchronousStandbyIsDown},
+		{"slow logins", slowLogins},
+		{"pg_hba.conf", promotedServerRefusesFencepost}, // It comes last, because it kills the primary.
+	} {
+		t.Run(incident.name, func(t *testing.T) {
+			g := *servers
+			g.Lab = &Lab{T: t, Node: servers.Node, DB: servers.DB, Pooler: StartPooler(t, servers.Settings)}
+			g.Elects(g.Node, "healthy")
+			incident.stage(t, &g)
+		})
+	}
+}
+
+// firstFinding waits until the page and explain begin with a headline, and checks what else the first finding says.
+func firstFinding(t *testing.T, g *Group, headline string, parts ...string) {
+	t.Helper()
+	page := LeadsWith(t, g.Pooler.Fencepost, headline)
+	finding, _, _ := strings.Cut(page, "\n\n")
+	Mentions(t, "the first finding", finding, parts...)
+	Await(t, "explain begins with it", func() bool { return strings.HasPrefix(g.Rows("SHOW EXPLANATIONS")[0]["text"], headline) })
+	for _, wrong := range []string{"promote a standby", "Raise pool_size", "is working"} {
+		if strings.Contains(page, wrong) {
+			t.Errorf("the page says %q:\n%s", wrong, page)
+		}
+	}
+}
+
+// configure changes a setting of the primary until the test ends.
+func configure(t *testing.T, g *Group, name, value, usual string) {
+	t.Helper()
+	primary := g.Node
+	Must(t, primary.Configure(map[string]string{name: value}))
+	t.Cleanup(func() { Should(t, primary.Configure(map[string]string{name: usual})) })
+}
+
+// keepRefused tries logins until the page begins with a headline, since that lasts only while clients are refused.
+func keepRefused(t *testing.T, g *Group, headline string, params ...string) {
+	t.Helper()
+	Await(t, "the status begins with "+headline, func() bool {
+		if c, err := g.Transaction().Login(params...); err == nil {
+			t.Cleanup(func() { c.Socket.Close() })
+		}
+		page, _ := g.Pooler.Get(t.Context(), "/")
+		return strings.HasPrefix(page, headline)
+	})
+}
+
+func tooManyClients(t *testing.T, g *Group) {
+	g.Set("max_client_conn = 2")
+	const headline = `Clients of database "transaction" (user "` + AnyUser + `") get an error: no more connections allowed (max_client_conn)`
+	keepRefused(t, g, headline)
+	firstFinding(t, g, headline, "53300", "1. Raise max_client_conn")
+}
+
+func changedPassword(t *testing.T, g *Group) {
+	g.SQL("ALTER ROLE " + AppUser + " PASSWORD 'changed'")
+	defer g.SQL("ALTER ROLE " + AppUser + " PASSWORD $$" + AppPassword + "$$")
+	const headline = `Clients of database "transaction" (user "` + AppUser + `") get an error: password authentication failed for user "` + AppUser + `"`
+	keepRefused(t, g, headline, "user", AppUser)
+	firstFinding(t, g, headline, "28P01", "1. The server refuses the password that Fencepost has")
+}
+
+func readOnlyPrimary(t *testing.T, g *Group) {
+	configure(t, g, "default_transaction_read_only", "on", "off")
+	firstFinding(t, g, "Shard main takes no writes, because its primary "+g.Node.Addr()+" is set to read-only",
+		"default_transaction_read_only", "1. Find out who set it", "Promote nothing")
+}
+
+func synchronousStandbyIsDown(t *testing.T, g *Group) {
+	standby := g.Nodes[1]
+	Must(t, standby.Stop(t.Context(), pgcluster.Fast))
+	defer func() { Should(t, standby.Start(t.Context())) }()
+	configure(t, g, "synchronous_standby_names", "*", "")
+	// A commit waits only once the checkpointer has read the setting, so the client commits until one does.
+	c := MustLogin(t, g.Transaction())
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for {
+			if _, err := c.Where(true); err != nil {
+				return
+			}
+		}
+	}()
+	defer func() {
+		c.Socket.Close()
+		<-stopped
+	}()
+	firstFinding(t, g, "Commits in database transaction wait for a synchronous standby",
+		"1 statement waits on "+g.Node.Addr(), "1. Bring the synchronous standby back", "Do not cancel")
+}
+
+func slowLogins(t *testing.T, g *Group) {
+	holders := []*Raw{MustLogin(t, g.Transaction()), MustLogin(t, g.Transaction())}
+	for _, c := range holders {
+		c.Says(t, "C[BEGIN] Z[T]", Query("BEGIN"))
+	}
+	configure(t, g, "pre_auth_delay", "60", "0")
+	Await(t, "the server delays logins", func() bool {
+		delay, err := holders[0].Query("SHOW pre_auth_delay")
+		Must(t, err)
+		return delay != "0"
+	})
+	for range 6 {
+		Must(t, MustLogin(t, g.Transaction()).Send(Query("BEGIN")))
+	}
+	firstFinding(t, g, "Clients of database transaction wait because logins to the server are slow", "of 20 connections open", "A bigger pool does not help")
+}
+
+func promotedServerRefusesFencepost(t *testing.T, g *Group) {
+	heir := g.Nodes[1]
+	Must(t, os.WriteFile(filepath.Join(heir.DataDir, "pg_hba.conf"), []byte("local all all trust\n"), 0o600))
+	Must(t, heir.Restart(t.Context()))
+	Must(t, g.Node.Kill())
+	g.Promote(heir)
+	firstFinding(t, g, "Shard main has no primary, and "+heir.Addr()+` refuses Fencepost's login: no pg_hba.conf entry for host "127.0.0.1", user "`,
+		"Add a line for Fencepost's address to that server's pg_hba.conf", "Promote nothing")
+}
