@@ -72,5 +72,5 @@ nav:
       - Internals of reads on standbys: dev/reads-internals.md
       - Catalog reads: dev/catalog-reads.md
       - Cancel keys and leases: dev/cancel-protocol.md
-      - Memory for long statements: dev/long-statements.md
+      - Long statements and protocol differences: dev/long-statements.md
       - Decisions: dev/decisions/index.md
