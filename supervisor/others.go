@@ -26,7 +26,7 @@ import (
 )
 
 // Processes that serve one port, such as a successor and a predecessor that lingers, find each other by a Unix socket that each has
-// beside the offer: ".s.FENCE.<port>.<pid>-<random>". A connection carries one question and its answer, as JSON. Decision 0037.
+// beside the offer: ".s.FENCE.<port>.<pid>-<random>". A connection carries one question and its answer, as JSON. Decision 0025.
 
 const (
 	othersLimit = 2 * time.Second // for another process to answer

@@ -13,7 +13,7 @@ import (
 	"fencepost/actors/frontend"
 )
 
-// This file decides when a server is queried for the locks that holders wait for (docs/dev/decisions/0078-the-root-of-a-lock-chain.md).
+// This file decides when a server is queried for the locks that holders wait for (docs/dev/decisions/0045-holders-and-queries.md).
 
 const (
 	// lockCheckPause is the least time between two checks of a server, and lockRetryPause the one after a failure.

@@ -8,7 +8,7 @@ import (
 	"fencepost/internal/wire"
 )
 
-// Begin is a BEGIN whose client has been answered, and which no server has got yet (docs/dev/decisions/0066-deferred-begin.md).
+// Begin is a BEGIN whose client has been answered, and which no server has got yet (docs/dev/decisions/0040-preludes.md).
 type Begin uint8
 
 // The ways in which the client sent it.

@@ -1,5 +1,5 @@
 // Package catalogs reads the catalogs of databases in the background, so that no client waits for a read and no client's end stops one
-// (docs/dev/decisions/0072-the-catalog-is-optional.md).
+// (docs/dev/decisions/0053-the-catalog.md).
 //
 // Catalogs is the parent. It starts a reader for each Read. A reader runs on a goroutine of its own, and blocks until it is done.
 // It analyses the source of users' functions, so a panic there ends only that reader.

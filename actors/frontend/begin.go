@@ -16,7 +16,7 @@ import (
 
 // With defer_begin, Fencepost answers a plain BEGIN itself. The client is then inside a transaction without a server connection
 // (Frontend.opening), and the BEGIN goes out in front of its next request. If that request is a plain COMMIT or ROLLBACK, no
-// server ever hears of the transaction (docs/dev/decisions/0066-deferred-begin.md).
+// server ever hears of the transaction (docs/dev/decisions/0040-preludes.md).
 
 // opening is what opens a client's transaction on its next connection, while no server has that transaction.
 type opening struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // This file bounds what an event loop keeps for its sessions, and releases what clients have left behind
-// (docs/dev/decisions/0092-side-connections-and-memory.md).
+// (docs/dev/decisions/0029-cost-of-a-client.md).
 
 const (
 	// maxSpareBytes bounds the buffers of an attempt or a feature that is kept for later.

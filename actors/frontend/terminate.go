@@ -8,7 +8,7 @@ import (
 
 // What a client sends before its Terminate is carried out, as a server would do, whether or not the client waits for the answers. A
 // client that closes its socket without a Terminate has given up its requests
-// (docs/dev/decisions/0005-abandoned-backends-are-brought-to-rest.md).
+// (docs/dev/decisions/0035-our-cancels-and-commits.md).
 
 var flush = prepared.AppendFlush(nil)
 

@@ -40,7 +40,7 @@ The exit status is 0 if the answer is 200. It is for images that have no curl.`,
 	}
 }
 
-// reloadCommand is the unit's ExecReload (decision 0028). It needs Linux's /proc.
+// reloadCommand is the unit's ExecReload (decision 0022). It needs Linux's /proc.
 func reloadCommand() *cobra.Command {
 	var o options
 	c := &cobra.Command{

@@ -9,7 +9,7 @@ import (
 
 // This file says what is known to stay local, which means that a rollback undoes all of it except on sequences and the session. Local
 // are SQL and PL/pgSQL that can be read, PostgreSQL's own functions and those of localExtensions, but for externalFunctions. All else is
-// external (docs/dev/decisions/0087-what-a-verdict-must-prove.md).
+// external (docs/dev/decisions/0024-resolving-unanswered-commits.md).
 //
 // A Catalog applies that rule to what a statement reaches. Without one, UnknownExtensionTest and ExternalCodeTest apply it to a whole database.
 

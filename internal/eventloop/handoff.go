@@ -4,7 +4,7 @@ import "github.com/asynkron/protoactor-go/actor"
 
 // Most messages of a transaction go from one actor of a loop to another that has nothing else to do. Such a message is handed off: it
 // waits in one slot of the loop, and is the next thing that runs. That takes no lock and no queue. The receiver notices no difference,
-// and the order of any two messages to it is kept (docs/dev/decisions/0094-handoffs.md).
+// and the order of any two messages to it is kept (docs/dev/decisions/0029-cost-of-a-client.md).
 
 // Address is that of an actor, for senders on the actor's own loop. Mailbox and Receiver may be nil, and then no message is handed off.
 type Address struct {

@@ -15,7 +15,7 @@ const (
 
 // pace chooses how an Epoll loop waits. A busy loop keeps its processor and wakes every rawWait; a calm one gives it away for each wait.
 // Each change from calm to busy makes Go's sysmon wake some 60 times, so changes are rare: a loop is busy from about 100 wake-ups a second
-// on (250 if it parks), and calm again at most maxCredit after the last (docs/dev/decisions/0033-waiting-at-low-rates.md).
+// on (250 if it parks), and calm again at most maxCredit after the last (docs/dev/decisions/0009-stop-the-world.md).
 type pace struct {
 	until mono.Time // when the credit is used up
 	busy  bool

@@ -21,7 +21,7 @@ const answerWait = 2 * time.Millisecond
 const maxParked = 1024
 
 // parking lets a calm loop wait in Go's network poller. The thread that wakes there runs the loop and leaves sysmon asleep, whereas each return
-// from waitBlocked wakes it several times (docs/dev/decisions/0064-a-calm-loop-parks.md).
+// from waitBlocked wakes it several times (docs/dev/decisions/0009-stop-the-world.md).
 type parking struct {
 	p *epoll
 

@@ -59,7 +59,7 @@ type completion struct {
 }
 
 // ring is an io_uring that makes several reads or writes in one system call. None of them can wait, and it is empty between two calls of
-// run: the kernel holds no buffer and no descriptor of ours while other code runs (docs/dev/decisions/0063-io-uring-only-bundles.md).
+// run: the kernel holds no buffer and no descriptor of ours while other code runs (docs/dev/decisions/0032-batches.md).
 type ring struct {
 	fd             int
 	mapped         [][]byte

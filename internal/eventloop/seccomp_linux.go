@@ -11,7 +11,7 @@ import (
 )
 
 // A seccomp filter may answer a system call by killing the caller, and a process cannot read its own filter. So a child process makes
-// the calls that a ring needs before this process does (docs/dev/decisions/0079-io-uring-by-default.md).
+// the calls that a ring needs before this process does (docs/dev/decisions/0032-batches.md).
 
 // trialCall is a system call that the child makes. All arguments after the first are zero.
 type trialCall struct {

@@ -2,7 +2,7 @@
 //
 // When such a server refuses one of our own logins, the Room makes a Claim and shows it to the pools. One pool closes a connection
 // that counts towards the same limit. No pool then opens a connection under that limit until our login has been repeated.
-// Decision 0084 has the reasons.
+// Decision 0070 has the reasons.
 package room
 
 import (

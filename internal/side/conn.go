@@ -1,5 +1,5 @@
 // Package side has the side connections: server connections on which a goroutine runs blocking queries of Fencepost's own, outside
-// the pools and the event loops (docs/dev/decisions/0092-side-connections-and-memory.md).
+// the pools and the event loops (docs/dev/decisions/0070-own-queries-ignore-defaults.md).
 //
 // The package has no time limit of its own. A query waits until its context ends. Then pgconn gives the connection up in the background:
 // it cancels the query, so that processes do not pile up on a server, and closes the socket.

@@ -12,7 +12,7 @@ import (
 )
 
 // A process that starts as root and changes its user reads its files again and again: at each reload, and to see whether a certificate
-// was renewed. So it keeps what root has read and the new user cannot. Decision 0081.
+// was renewed. So it keeps what root has read and the new user cannot. Decision 0057.
 
 // keptFile is a file as root saw it.
 type keptFile struct {

@@ -1,4 +1,4 @@
-// Package tracing sends OpenTelemetry spans for what is slow or rare, by OTLP over HTTP in its JSON form (decision 0027). A span is
+// Package tracing sends OpenTelemetry spans for what is slow or rare, by OTLP over HTTP in its JSON form (decision 0001). A span is
 // made when its subject is over, so the ordinary path carries no context.
 package tracing
 

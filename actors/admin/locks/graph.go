@@ -1,5 +1,5 @@
 // Package locks queries a server for who blocks whom, and finds the root of a chain of lock waits
-// (docs/dev/decisions/0078-the-root-of-a-lock-chain.md). It needs no privilege, and it ends nothing.
+// (docs/dev/decisions/0045-holders-and-queries.md). It needs no privilege, and it ends nothing.
 package locks
 
 import (

@@ -20,5 +20,5 @@
 //	sent      -> failed, or skipped by the server up to the Sync: it is undone
 //
 // A message whose meaning depends on an unanswered op of an earlier batch (before a Sync) waits for the answer: the op may
-// have been skipped although the message will not be. Decision records 0010 and 0034.
+// have been skipped although the message will not be. Decision record 0010.
 package prepared

@@ -8,7 +8,7 @@ import (
 )
 
 // A client can SET fencepost.reads. The server keeps the value like that of any custom setting, and the inspection brings it here
-// (docs/dev/decisions/0093-set-reads.md).
+// (docs/dev/decisions/0060-detours.md).
 
 // replaceReadsOption sets r.Replacement if the present Query or Parse shows that setting, or gives it an invalid value.
 func (r *Pass) replaceReadsOption(m request.Message) {

@@ -14,7 +14,7 @@ import (
 
 // With reads = "fresh", each request of a READ ONLY transaction is judged before a standby gets it. The standby may run only what it
 // answers as the primary would, and what leaves nothing that could not be rebuilt there. So the transaction can move at any time
-// (docs/dev/decisions/0075-read-only-transactions-move.md). admit.go proves each request fresh, and the session moves the transaction.
+// (docs/dev/decisions/0060-detours.md). admit.go proves each request fresh, and the session moves the transaction.
 
 // maxSetup bounds readOnlyTransaction.setup. It has room for the claims of a large JSON Web Token.
 const maxSetup = 32 << 10

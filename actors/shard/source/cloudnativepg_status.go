@@ -35,7 +35,7 @@ const (
 	failoverChange
 )
 
-// changeTracker tells from successive statuses of a Cluster whether its current primary is being replaced (decision 0050).
+// changeTracker tells from successive statuses of a Cluster whether its current primary is being replaced (decision 0025).
 //
 // Neither targetPrimary nor the phase can tell that alone. The operator sets targetPrimary back to the old primary whenever it names
 // no active pod, which up to version 1.30.0 includes "pending", and then goes on with the failover. The phase, in turn, stays for a

@@ -24,7 +24,7 @@ const (
 	watchFor  = 5 * time.Minute
 )
 
-// kube is Kubernetes' API, for one namespace (decision 0050).
+// kube is Kubernetes' API, for one namespace (decision 0025).
 type kube struct {
 	*web
 	namespace string

@@ -67,7 +67,7 @@ func folder(c config.Source, standard string) string {
 	return standard + "/" + c.Path + "/"
 }
 
-// etcd speaks the JSON form of etcd's v3 API, as Patroni does (decision 0026).
+// etcd speaks the JSON form of etcd's v3 API, as Patroni does (decision 0025).
 type etcd struct{ *web }
 
 // follow uses the watch as a bell and reads the keys anew. So a compacted or stalled watch loses nothing, and each snapshot proves a quorum.

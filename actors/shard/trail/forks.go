@@ -8,7 +8,7 @@ import (
 )
 
 // A server with WAL of another history gives itself away only while it is ahead of the primary, on a later timeline, or out of
-// recovery. Later it looks like a standby that lags. So it is remembered until it has replayed the primary's WAL (decision 0074).
+// recovery. Later it looks like a standby that lags. So it is remembered until it has replayed the primary's WAL (decision 0059).
 
 const (
 	// maxForks bounds how many servers are remembered.

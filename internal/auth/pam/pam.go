@@ -1,5 +1,5 @@
 // Package pam checks passwords with the system's authentication modules, as PostgreSQL's method pam does. PAM is a C library, so only a
-// program built with cgo and the tag pam has it (docs/dev/decisions on PAM).
+// program built with cgo and the tag pam has it (docs/dev/decisions/0001-dependencies.md).
 package pam
 
 import (
