@@ -74,6 +74,13 @@ func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 		f.step("The pool has only %d of its %d connections. Check first whether max_db_connections or max_user_connections limits it.", p.size(), p.Spec.Size)
 	}
 	f.Steps = append(f.Steps, c.steps()...)
+	switch {
+	case p.IsCongested():
+		f.fact("Quick transactions may overtake, and have %s (quick_pool_size).", prose.Count(p.Extras, "extra connection"))
+	case p.Spec.Quick == 0 && !p.Spec.Session:
+		f.step("To keep quick transactions running meanwhile, run SET quick_pool_size = 2; on the admin console. " +
+			"Each full pool may then open two more server connections.")
+	}
 }
 
 // addStall is for clients whose wait is not the fault of those who hold the pool.

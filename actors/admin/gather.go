@@ -130,10 +130,14 @@ type PoolRow struct {
 	BeingCanceled   int                   // no longer leased, a cancel is still on its way to them
 	Cancelling      int                   // cancel requests on their way
 	Paused, Failing bool
+	Quick, Extras   int // see lane.Row
 	Stall           lane.Stall
 	Pinned          [len(state.PinNames)]int // server connections that their clients keep, by reason
 	Stats           lane.Stats
 }
+
+// IsCongested reports whether quick clients may overtake in the pool now.
+func (p *PoolRow) IsCongested() bool { return p.Stats.Congested > 0 }
 
 // size is the number of server connections, whatever their state.
 func (p *PoolRow) size() int {
@@ -174,6 +178,8 @@ func (p *PoolRow) add(r *lane.Row) {
 	p.Waiting += r.Waiting
 	p.Oldest = max(p.Oldest, r.OldestWait)
 	p.Cancelling += r.Cancelling
+	p.Quick += r.Quick
+	p.Extras += r.Extras
 	p.Paused = p.Paused || r.Paused
 	p.Failing = p.Failing && r.Failing
 	p.Stall.Add(r.Stall)
@@ -207,10 +213,11 @@ func AddStats(to *lane.Stats, s *lane.Stats) {
 		{&to.Refused, s.Refused}, {&to.Dials, s.Dials}, {&to.DialFailures, s.DialFailures}, {&to.Losses, s.Losses}, {&to.Moves, s.Moves},
 		{&to.Statements.Hits, s.Statements.Hits}, {&to.Statements.Misses, s.Statements.Misses}, {&to.Statements.Evictions, s.Statements.Evictions},
 		{&to.Examined, s.Examined}, {&to.Inspections, s.Inspections}, {&to.Carried, s.Carried},
-		{&to.QueueCancels, s.QueueCancels}, {&to.IdleCancels, s.IdleCancels},
+		{&to.QueueCancels, s.QueueCancels}, {&to.IdleCancels, s.IdleCancels}, {&to.QuickGrants, s.QuickGrants},
 	} {
 		*c.to += c.n
 	}
+	to.Congested += s.Congested
 	for o, n := range s.Cancels {
 		to.Cancels[o] += n
 	}

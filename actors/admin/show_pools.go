@@ -23,9 +23,9 @@ func showPools(x *execution) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &table{columns: "ssiiiiiiiiiiiiiss", names: []string{"database", "user", "cl_active", "cl_waiting",
+	t := &table{columns: "ssiiiiiiiiiiiiissiii", names: []string{"database", "user", "cl_active", "cl_waiting",
 		"cl_active_cancel_req", "cl_waiting_cancel_req", "sv_active", "sv_active_cancel", "sv_being_canceled", "sv_idle",
-		"sv_used", "sv_tested", "sv_login", "maxwait", "maxwait_us", "pool_mode", "load_balance_hosts"}}
+		"sv_used", "sv_tested", "sv_login", "maxwait", "maxwait_us", "pool_mode", "load_balance_hosts", "congested", "cl_quick", "sv_quick"}}
 	for _, p := range Pools(rows) {
 		mode := ""
 		if p.Spec != nil {
@@ -34,11 +34,11 @@ func showPools(x *execution) (*table, error) {
 		t.row(p.Key.Database, p.Key.ServerUser, max(p.Clients-p.Waiting, 0), p.Waiting, p.Cancelling, 0,
 			p.Servers[pool.Leased], p.Cancelling, p.BeingCanceled, p.Servers[pool.Idle],
 			p.Servers[pool.Cleaning]+p.Servers[pool.Closing], 0, p.Servers[pool.Dialling],
-			whole(p.Oldest), micros(p.Oldest), mode, hostOrder(x.ops.Config(), p.Key.Database))
+			whole(p.Oldest), micros(p.Oldest), mode, hostOrder(x.ops.Config(), p.Key.Database), p.IsCongested(), p.Quick, p.Extras)
 	}
-	t.row(consoleDatabase, consoleDatabase, own, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, "statement", null{})
+	t.row(consoleDatabase, consoleDatabase, own, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, "statement", null{}, 0, 0, 0)
 	t.sort()
-	return t, nil
+	return x.ownColumns(t, slices.Index(t.names, "congested")), nil
 }
 
 // sort orders rows by their first two columns.

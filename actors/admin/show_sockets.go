@@ -54,12 +54,12 @@ func showClients(x *execution) (*table, error) {
 			timestamp(r.Connected), timestamp(requested), whole(r.Wait), micros(r.Wait), 0, pointer(r.ID), pointer(r.Backend), 0, r.TLS,
 			r.ApplicationName, 0, r.ID, r.Pinned)
 	}
-	return x.ownColumns(t), nil
+	return x.ownColumns(t, len(socketTable().names)), nil
 }
 
-// ownColumns drops the columns that PgBouncer lacks, under like_pgbouncer: some tools tell its version by their number.
-func (x *execution) ownColumns(t *table) *table {
-	if n := len(socketTable().names); x.ops.Config().Fencepost.LikePgBouncer {
+// ownColumns drops the columns after the first n, which PgBouncer lacks, under like_pgbouncer: some tools tell its version by their number.
+func (x *execution) ownColumns(t *table, n int) *table {
+	if x.ops.Config().Fencepost.LikePgBouncer {
 		t.columns, t.names = t.columns[:n], t.names[:n]
 		for i := range t.rows {
 			t.rows[i] = t.rows[i][:n]
@@ -126,7 +126,7 @@ func showServers(x *execution) (*table, error) {
 			timestamp(b.Opened), timestamp(b.Since), 0, 0, b.Retiring || b.State == pool.Closing, pointer(b.ID), pointer(holders[b.ID]),
 			uint64(b.PID), b.TLS, b.ApplicationName, 0, b.ID, orNull(b.Host))
 	}
-	return x.ownColumns(t), nil
+	return x.ownColumns(t, len(socketTable().names)), nil
 }
 
 // showSockets is SHOW SOCKETS and SHOW ACTIVE_SOCKETS: clients, then servers. PgBouncer's last columns tell of its packet buffers, which are

@@ -28,11 +28,11 @@ func showWaiters(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
 	rows, total, err := Waiters(ctx, x.ops)
-	t := &table{columns: "ssssiqqs", names: []string{"database", "user", "application_name", "addr", "port", "wait_ms", "client_id", "query"}}
+	t := &table{columns: "ssssiqqsi", names: []string{"database", "user", "application_name", "addr", "port", "wait_ms", "client_id", "query", "quick"}}
 	for i := range rows {
 		w := &rows[i]
 		addr, port := address(w.Remote, x.ops.Config().Fencepost.ListenPort)
-		t.row(w.Pool.Database, w.User, w.Application, addr, port, w.Waited.Milliseconds(), w.Client, orNull(w.Query))
+		t.row(w.Pool.Database, w.User, w.Application, addr, port, w.Waited.Milliseconds(), w.Client, orNull(w.Query), w.IsQuick)
 	}
 	if len(rows) < total {
 		x.notice(fmt.Sprintf("only %d of %d waiting clients are shown; SHOW CLIENTS has all", len(rows), total))

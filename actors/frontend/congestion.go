@@ -43,14 +43,9 @@ func (f *Frontend) WaitsWithBareBegin() bool {
 	return isBare && bare.Kind == sqltext.Begin
 }
 
-// postponed answers the BEGIN for which the client was waiting.
+// postponed has the stashed BEGIN read again, which now gets its answer without a server.
 func (f *Frontend) postponed(m *lane.Postponed) {
-	if f.phase != phase.Waiting || m.Req != f.req {
-		return
-	}
-	deadline := f.attempt.Deadline
-	f.becomeIdle()
-	if !f.answerWithoutServer(f.Conn.Stashed()) {
-		f.checkOut(deadline)
+	if f.phase == phase.Waiting && m.Req == f.req {
+		f.becomeIdle()
 	}
 }

@@ -37,6 +37,9 @@ var users = []string{"alice", "bob"}
 
 const opsUser = "ops"
 
+// quickPoolSizes gives one user that setting, so that a run has pools with and without it.
+var quickPoolSizes = map[string]int{"alice": 1}
+
 // databases are those of a run.
 func databases() []database {
 	all := []database{

@@ -37,7 +37,7 @@ func (r *run) settings(smallPool int) product.Settings {
 			"min_pool_size": d.minPoolSize, "max_db_connections": d.maxConns, "query_wait_timeout": d.wait}
 	}
 	for _, u := range append([]string{opsUser}, users...) {
-		logins[u] = product.Section{"password": password(u)}
+		logins[u] = product.Section{"password": password(u), "quick_pool_size": quickPoolSizes[u]}
 	}
 	return product.Settings{"fencepost": own, "databases": dbs, "users": logins,
 		"shards": {"main": product.Section{"hosts": product.AnyRole(r.node.Addr())}}}

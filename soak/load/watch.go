@@ -115,7 +115,7 @@ func (w *watcher) counts(s sample) {
 		label := fmt.Sprintf("database=%q", d.name)
 		for _, u := range users {
 			n := int(s.metrics.Sum("fencepost_pool_servers", label, fmt.Sprintf("user=%q", u)))
-			if size := d.mostBackends(); n > size {
+			if size := d.mostBackends(u); n > size {
 				w.r.violate(tooMany, "fencepost counts %d server connections of %s/%s, pool_size is %d", n, d.name, u, size)
 			}
 		}
@@ -125,12 +125,16 @@ func (w *watcher) counts(s sample) {
 	}
 }
 
-// mostBackends is the pool's size, the largest that a reload may set.
-func (d *database) mostBackends() int {
+// mostBackends is the pool's size, the largest that a reload may set, and its connections for quick transactions.
+func (d *database) mostBackends(user string) int {
+	size := d.poolSize
 	if d.scarce {
-		return smallPoolMax
+		size = smallPoolMax
 	}
-	return d.poolSize
+	if d.mode != "session" {
+		size += quickPoolSizes[user]
+	}
+	return size
 }
 
 // lasts notes a violation when the same has been seen for a time.
@@ -190,7 +194,7 @@ func (w *watcher) activity(ctx context.Context) {
 			limits[d.server] = d.maxConns
 		}
 		for _, u := range users {
-			limits[d.server+"/"+u] = d.mostBackends()
+			limits[d.server+"/"+u] = d.mostBackends(u)
 		}
 		for what, most := range limits {
 			if count[what] > most {

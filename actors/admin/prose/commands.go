@@ -11,6 +11,7 @@ var command = regexp.MustCompile(strings.Join([]string{
 	`(ACCEPT|FORGET) \S+;`,
 	`KILL_CLIENT \d+;?`,
 	`RELOAD;`,
+	`SET quick_pool_size = \d+;`,
 	`SHOW [A-Z]+\b`,
 	`SELECT pg_\w+\(\d*\);?`,
 	`ALTER SYSTEM RESET \w+;`,

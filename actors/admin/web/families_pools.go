@@ -23,6 +23,9 @@ var poolColumns = []poolColumn{
 	{name: "max_wait_seconds", typ: metrics.Gauge, help: "How long the oldest waiting client has waited.", value: func(p *admin.PoolRow) float64 { return p.Oldest.Seconds() }},
 	{name: "paused", typ: metrics.Gauge, help: "Whether the pool is paused.", value: func(p *admin.PoolRow) float64 { return truth(p.Paused) }},
 	{name: "failing", typ: metrics.Gauge, help: "1 if the pool has no server connection and its last attempt to open one failed.", value: func(p *admin.PoolRow) float64 { return truth(p.Failing) }},
+	{name: "congested", typ: metrics.Gauge, help: "1 while quick transactions may overtake in the pool (quick_pool_size).", value: func(p *admin.PoolRow) float64 { return truth(p.IsCongested()) }},
+	{name: "quick_clients_waiting", typ: metrics.Gauge, help: "Waiting clients that count as quick.", value: func(p *admin.PoolRow) float64 { return float64(p.Quick) }},
+	{name: "quick_servers", typ: metrics.Gauge, help: "Extra server connections for quick transactions. fencepost_pool_servers includes them.", value: func(p *admin.PoolRow) float64 { return float64(p.Extras) }},
 	{name: "cancels_in_flight", typ: metrics.Gauge, help: "Cancel requests on their way to a server.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
 	{name: "cancels", typ: metrics.Gauge, help: "The same as fencepost_pool_cancels_in_flight. It is left out of scrapes in the OpenMetrics format, where its name would clash with fencepost_pool_cancels_total.", value: func(p *admin.PoolRow) float64 { return float64(p.Cancelling) }},
 	{name: "size", typ: metrics.Gauge, help: "Server connections the pool may open.", value: func(p *admin.PoolRow) float64 {
@@ -33,6 +36,7 @@ var poolColumns = []poolColumn{
 	}},
 
 	{name: "assignments_total", typ: metrics.Counter, help: "Server connections given to clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Assignments) }},
+	{name: "quick_assignments_total", typ: metrics.Counter, help: "Server connections given to clients that counted as quick.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.QuickGrants) }},
 	{name: "transactions_total", typ: metrics.Counter, help: "Transactions.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Transactions) }},
 	{name: "queries_total", typ: metrics.Counter, help: "Queries.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Queries) }},
 	{name: "received_bytes_total", typ: metrics.Counter, help: "Bytes from clients.", value: func(p *admin.PoolRow) float64 { return float64(p.Stats.Received) }},

@@ -97,7 +97,7 @@ func (s *Server) listPools(st *page.Status, all []*admin.PoolRow, most int) {
 	}
 	for _, p := range all {
 		row := page.Pool{Database: p.Key.Database, User: p.Key.ServerUser, Paused: p.Paused, Active: max(p.Clients-p.Waiting, 0), Waiting: p.Waiting,
-			Leased: p.Servers[pool.Leased], Idle: p.Servers[pool.Idle], MaxWait: p.Oldest,
+			Leased: p.Servers[pool.Leased], Idle: p.Servers[pool.Idle], MaxWait: p.Oldest, IsCongested: p.IsCongested(), Extras: p.Extras,
 			P50: p.Stats.Query.Percentile(50), P99: p.Stats.Query.Percentile(99), Charts: s.charts.of(p.Key)}
 		if p.Spec != nil {
 			row.Size = p.Spec.Size

@@ -36,6 +36,7 @@ mounts: {}
 # TOML: further keys of [fencepost], [shards.main] and [fleet], then whole sections.
 fencepost: |
   admin_users = ["ops"]
+  quick_pool_size = 2
 shard: |
   monitor_user = "app"
 fleet: ""

@@ -84,6 +84,8 @@ type Pool struct {
 	Database, User                      string
 	Paused                              bool
 	Active, Waiting, Leased, Idle, Size int
+	IsCongested                         bool
+	Extras                              int // connections of quick_pool_size, which Leased and Idle include
 	MaxWait                             time.Duration
 	P50, P99                            time.Duration // of queries; 0: not known
 	Charts                              []template.HTML

@@ -1,0 +1,153 @@
+package pooling
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"fencepost/soak/rig/product"
+	. "fencepost/test/e2e"
+)
+
+const (
+	lockedUpdate = "UPDATE hot SET n = n + 1"
+	otherRead    = "SELECT n FROM calm"
+)
+
+// congested is a pool of two whose clients wait for a row lock inside their transactions. Two more have sent their BEGIN.
+type congested struct {
+	*Group
+	blocker          *Raw
+	holders, waiters []*Raw
+}
+
+func newCongested(t *testing.T, f Front, before ...string) *congested {
+	f.Lines = append(f.Lines, "default_pool_size = 2", "event_loops = 2")
+	g := &congested{Group: StartGroup(t, f)}
+	g.SQL("CREATE TABLE hot AS SELECT 0 AS n", "CREATE TABLE calm AS SELECT 7 AS n", "GRANT ALL ON hot, calm TO PUBLIC")
+	Must(t, g.Cluster.CatchUp(t.Context()))
+	g.Pooler = StartPooler(t, g.Settings)
+	g.blocker = MustLogin(t, g.Direct())
+	g.blocker.Does(t, "BEGIN", lockedUpdate)
+	for range 2 {
+		g.waiters = append(g.waiters, MustLogin(t, g.Transaction()))
+		c := MustLogin(t, g.Transaction())
+		g.holders = append(g.holders, c)
+	}
+	for _, c := range g.holders {
+		c.Does(t, append([]string{"BEGIN"}, before...)...)
+		Must(t, c.Send(Query(lockedUpdate)))
+	}
+	for _, c := range g.waiters {
+		Must(t, c.Send(Query("BEGIN")))
+	}
+	g.poolShows(t, "cl_waiting", "2")
+	return g
+}
+
+func (g *congested) poolShows(t *testing.T, column, value string) {
+	t.Helper()
+	Await(t, fmt.Sprintf("SHOW POOLS has %s = %s", column, value), func() bool {
+		return slices.ContainsFunc(g.Rows("SHOW POOLS"), func(row product.Row) bool { return row["database"] == "transaction" && row[column] == value })
+	})
+}
+
+// turnOn sets quick_pool_size in the middle of the incident. The waiting clients then send their first statement, which has to wait.
+func (g *congested) turnOn(t *testing.T, first string) {
+	t.Helper()
+	g.Set("quick_pool_size = 2")
+	for _, c := range g.waiters {
+		Must(t, c.Expect("C[BEGIN] Z[T]"))
+		Must(t, c.Send(Query(first)))
+	}
+	g.poolShows(t, "cl_waiting", "2")
+}
+
+func (g *congested) quickClientsPass(t *testing.T) {
+	t.Helper()
+	for range 2 { // They are on different event loops.
+		c := MustLogin(t, g.Transaction())
+		c.Says(t, "C[BEGIN] Z[T]", Query("BEGIN"))
+		c.Asks(t, otherRead, "7")
+		c.Says(t, "C[COMMIT] Z[I]", Query("COMMIT"))
+		c.Says(t, "1 Z[I]", Parse("s", otherRead+" LIMIT 1"), Sync)
+		c.Says(t, "2 D[7] C[SELECT 1] Z[I]", Bind("", "s"), Execute("", 0), Sync)
+	}
+}
+
+func TestQuickTransactionsPassALock(t *testing.T) {
+	t.Parallel()
+	const first = "SELECT count(*) FROM hot"
+	g := newCongested(t, Front{}, first)
+	Await(t, "the page suggests the setting", func() bool {
+		page, _ := g.Pooler.Get(t.Context(), "/")
+		return strings.Contains(page, "SET quick_pool_size = 2;")
+	})
+	g.turnOn(t, first)
+	g.quickClientsPass(t)
+
+	g.poolShows(t, "congested", "1")
+	for _, row := range g.Rows("SHOW WAITERS") {
+		Same(t, "a client of the blocked kind counts as quick", row["quick"], "0")
+	}
+	Same(t, "clients that still wait", len(g.Rows("SHOW WAITERS")), 2)
+	metrics, _ := g.Pooler.Get(t.Context(), "/metrics")
+	labels := fmt.Sprintf(`{database="transaction",user=%q} `, AnyUser)
+	Mentions(t, "the metrics", metrics, "fencepost_pool_congested"+labels+"1")
+	for _, name := range []string{"quick_servers", "quick_assignments_total"} {
+		if line := "fencepost_pool_" + name + labels; !strings.Contains(metrics, line) || strings.Contains(metrics, line+"0") {
+			t.Errorf("%s is missing or 0", line)
+		}
+	}
+
+	g.blocker.Does(t, "ROLLBACK")
+	for _, c := range g.waiters {
+		Must(t, c.Send(Query(lockedUpdate), Query("ROLLBACK")))
+	}
+	for _, c := range g.holders {
+		Must(t, c.Send(Query("COMMIT")))
+	}
+	for _, c := range g.holders {
+		Must(t, c.Expect("C[UPDATE 1] Z[T] C[COMMIT] Z[I]"))
+	}
+	for _, c := range g.waiters {
+		Must(t, c.Expect("T D[1] C[SELECT 1] Z[T] C[UPDATE 1] Z[T] C[ROLLBACK] Z[I]"))
+	}
+	g.blocker.Asks(t, "SELECT n FROM hot", "2")
+	g.poolShows(t, "congested", "0")
+}
+
+func TestQuickTransactionsWithoutTrackQueries(t *testing.T) {
+	t.Parallel()
+	g := newCongested(t, Front{Lines: []string{"track_queries = false"}})
+	g.turnOn(t, lockedUpdate)
+	g.quickClientsPass(t)
+	Same(t, "clients that still wait", len(g.Rows("SHOW WAITERS")), 2)
+}
+
+// The extra connections follow the primary like all others, and the clients that had no connection lose nothing.
+func TestQuickTransactionsThroughAFailover(t *testing.T) {
+	t.Parallel()
+	g := newCongested(t, Front{Standbys: 1})
+	g.turnOn(t, lockedUpdate)
+	g.quickClientsPass(t)
+	Must(t, g.Node.Kill())
+	g.Promote(g.Nodes[1])
+
+	for _, c := range g.waiters {
+		Must(t, c.Send(Query("SELECT pg_is_in_recovery()")))
+	}
+	g.Elects(g.Node, "healthy")
+	Await(t, "one waiter has the row, and the other waits for it", func() bool { return g.Backends("wait_event_type = 'Lock'") == 1 })
+	g.quickClientsPass(t)
+	for _, row := range g.Rows("SHOW SERVERS") {
+		Same(t, "a connection's server", row["addr"]+":"+row["port"], g.Node.Addr())
+	}
+	for _, c := range g.waiters {
+		Must(t, c.Send(Query("COMMIT")))
+	}
+	for _, c := range g.waiters {
+		Must(t, c.Expect("C[UPDATE 1] Z[T] T D[f] C[SELECT 1] Z[T] C[COMMIT] Z[I]"))
+	}
+}
