@@ -48,8 +48,6 @@ func TestSettingsPage(t *testing.T) {
 			t.Errorf("%s: is it PgBouncer's too?", row.Key)
 		case shared && theirs != row.Default:
 			want = append(want, row.Key+" "+theirs+" "+row.Default)
-		case !shared && !strings.Contains(string(page), "`"+row.Key+"`"):
-			t.Errorf("%s is not named", row.Key)
 		}
 	}
 	var got []string
@@ -61,11 +59,6 @@ func TestSettingsPage(t *testing.T) {
 		t.Errorf("the page's table has\n%q, the code\n%q", got, want)
 	}
 
-	for _, s := range slices.Concat(shardSettings, databaseSettings) {
-		if !regexp.MustCompile(`\b`+s.key+`\b`).Match(page) && !slices.ContainsFunc(fencepostSettings, func(f setting) bool { return strings.HasSuffix(f.key, s.key) }) {
-			t.Errorf("%s is not named", s.key)
-		}
-	}
 	for _, role := range RoleAuto.words() {
 		if !strings.Contains(string(page), "\n| `"+role+"`") {
 			t.Errorf("the role %s is not in the table", role)

@@ -50,9 +50,9 @@ func row(t *testing.T, line string) string {
 	return fmt.Sprintf("| %s | `%s` | %s | %s |\n", facts, text, strings.Replace(told, "#", d.Outcome.Tell("").Code, 1), d.Reason)
 }
 
-// The script's output is the table of docs/replay.md.
+// The script's output is a table of docs/dev/failover-internals.md.
 func TestMatrix(t *testing.T) {
-	page, err := os.ReadFile("../../docs/replay.md")
+	page, err := os.ReadFile("../../docs/dev/failover-internals.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestMatrix(t *testing.T) {
 				table += row(t, line)
 			}
 			if !strings.Contains(string(page), table) {
-				t.Errorf("docs/replay.md lacks this table:\n%s", table)
+				t.Errorf("docs/dev/failover-internals.md lacks this table:\n%s", table)
 			}
 			return table
 		}

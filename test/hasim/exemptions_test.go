@@ -47,16 +47,16 @@ type incident struct {
 	logged   []byte    // the line of the log
 }
 
-// exemptions are all that the oracle excuses, each with the sentence of docs/failover.md that tells users of it. They are called with world.mu held.
+// exemptions are all that the oracle excuses. They are called with world.mu held.
 var exemptions = []struct {
 	from   promise
-	says   string
+	limit  string // the first words of the row that tells users of it, in the limits of docs/failover.md
 	covers func(incident) bool
 }{
-	{seesPromotions, "An old primary that is still running receives writes until Fencepost has seen the new one.", func(i incident) bool {
+	{seesPromotions, "A standby is promoted while Fencepost cannot reach it", func(i incident) bool {
 		return !i.on.answers(i.since) || !i.on.reached(i.since) || i.refused() || i.on.full.After(i.since) || i.born.After(i.since)
 	}},
-	{asksAfterStandstill, "If a promoted server gives no valid answer in that second, Fencepost misses the promotion", func(i incident) bool {
+	{asksAfterStandstill, "Fencepost's process was frozen", func(i incident) bool {
 		then := i.on.truthAt(i.thawed.Add(bound))
 		if !then.up { // it has crashed before it could mend its answers
 			then = i.on.truthAt(i.thawed)
@@ -66,65 +66,65 @@ var exemptions = []struct {
 		i.since = i.thawed
 		return senseless || !i.on.link.clean() || i.on.link.justBack() || !i.on.truthAt(i.thawed).up || i.refused()
 	}},
-	{looks | trusts, "Fencepost notices such a move only when it opens a new connection", incident.readdressed},
-	{keepsItsPrimary, "It then gives up the elected primary, even if the server that is now behind the address is healthy.", func(i incident) bool {
+	{looks | trusts, "A virtual IP address or a Kubernetes Service moves", incident.readdressed},
+	{keepsItsPrimary, "A virtual IP address or a Kubernetes Service moves", func(i incident) bool {
 		return i.mistaken
 	}},
-	{refusesStrangers, "Hosts that were added later do not count, so that a blue/green switch can be prepared.", func(i incident) bool {
+	{refusesStrangers, "At the first start, only a server of another cluster answers", func(i incident) bool {
 		return i.oracle.hostsWereAdded()
 	}},
-	{seesPromotions, "The promoted server's higher timeline no longer counts as a failover.", func(i incident) bool {
+	{seesPromotions, "You reject a promoted server with `FORGET`", func(i incident) bool {
 		return i.on.withdrawn == i.on.id.Timeline
 	}},
-	{looks | trusts | agrees, "Fencepost resolves names every 5 s, and before a monitor connects.", func(i incident) bool {
+	{looks | trusts | agrees, "A DNS name moves", func(i incident) bool {
 		return i.plan.named() && i.moved.After(i.since.Add(-10*time.Second))
 	}},
-	{looks | trusts | agrees, "Removing the primary from `hosts` acts like a failover with no new primary.", func(i incident) bool {
+	{looks | trusts | agrees, "You remove the primary from `hosts`", func(i incident) bool {
 		return i.complete.IsZero() || i.complete.After(i.since) || i.on != nil && !i.plan.lists(i.on)
 	}},
-	{refusesReadOnly, "If a shard's only server stays read-only for `unhealthy_after`, Fencepost [sends clients to it anyway]", func(i incident) bool {
+	{refusesReadOnly, "A shard's only server is read-only", func(i incident) bool {
 		shortened := i.complete.IsZero() || time.Since(i.complete) < slack || len(i.plan.full) == 1 // or all its addresses have one name
 		return shortened && slices.ContainsFunc(i.on.truth, func(t truth) bool {
 			return t.id.ReadOnly && time.Since(t.at) >= i.plan.base.Election.UnhealthyAfter
 		})
 	}},
-	{heedsItsFleet, "A member that is cut off from its fleet knows only what it sees itself.", func(i incident) bool {
+	{heedsItsFleet, "A member is cut off from its fleet", func(i incident) bool {
 		q := i.peer
 		return q.dead.Load() || q.frozen.Load() || q != i.process && (q.island != i.island || i.meeting(q).Add(contact).After(i.since))
 	}},
-	{leavesTheDeposed, "Fencepost closes its connections to an unresponsive standby after `unhealthy_after`", func(i incident) bool {
+	{leavesTheDeposed, "A standby hangs", func(i incident) bool {
 		return i.standby && time.Since(i.began) < i.plan.readLimit() // it was promoted unseen
 	}},
-	{trusts, "Fencepost remembers the highest timeline of any primary, and sends no writes to a server on a lower one.", func(i incident) bool {
+	{trusts, "A promoted server is stopped again", func(i incident) bool {
 		return i.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline > i.on.id.Timeline }) && i.knew(i.on.id.Timeline) != time.Time{} ||
 			i.rivalled(func(t truth, until time.Time) bool { return t.id.Timeline > i.on.id.Timeline && until.After(i.since) })
 	}},
-	{trusts, "With `on_two_writers = \"refuse\"`, there is no primary until only one is left.", func(i incident) bool {
+	{trusts, "Two servers are [writable on one timeline]", func(i incident) bool {
 		return i.plan.base.Election.TwoWriters == election.Refuse && i.rivalled(func(t truth, until time.Time) bool {
 			return t.id.Timeline == i.on.id.Timeline && !until.Before(i.began)
 		})
 	}},
-	{trusts | seesPromotions, "`FORGET main` on the console makes Fencepost learn the shard's timeline and system identifier again", func(i incident) bool {
+	{trusts | seesPromotions, "A command or a timeout interrupts work", func(i incident) bool {
 		return later(i.forgot, i.obeyed).After(i.since)
 	}},
-	{grants, "Once the last connection is closed, Fencepost cannot tell such a server from one that is down.", func(i incident) bool {
+	{grants, "The primary refuses new connections", func(i incident) bool {
 		return i.refused() && i.lockedOut.After(i.since)
 	}},
-	{grants, "Writes also wait during a `PAUSE` or a `SWITCHOVER`.", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},
-	{trusts, "A wrong report from a cluster manager can stop writes to a healthy primary, for `source_ttl` at most.", func(i incident) bool {
+	{grants, "A command or a timeout interrupts work", func(i incident) bool { return i.pausing.Load() || i.held.After(i.since) }},
+	{trusts, "The cluster manager is wrong", func(i incident) bool {
 		return i.manager.misleads() // see manager.bounded
 	}},
-	{keepsItsPrimary | sparesWork, "If the cluster manager names one of the two, that server gets the writes.", func(i incident) bool {
+	{keepsItsPrimary | sparesWork, "Two servers are [writable on one timeline]", func(i incident) bool {
 		return i.manager.namesRivalOf(i.on)
 	}},
-	{sparesWork | letsCommitsWait, "`KILL`, a shutdown of Fencepost and timeouts also interrupt work on a healthy primary.", func(i incident) bool {
+	{sparesWork | letsCommitsWait, "A command or a timeout interrupts work", func(i incident) bool {
 		l, took := i.plan.limits, time.Since(i.began)
 		return i.ended.After(i.since) || !i.began.IsZero() && (l.Query > 0 && took >= l.Query || l.Transaction > 0 && took >= l.Transaction)
 	}},
-	{trusts | seesPromotions | letsCommitsWait, "After an internal error, Fencepost ends the affected sessions and probes the hosts again.", func(i incident) bool {
+	{trusts | seesPromotions | letsCommitsWait, "Fencepost has an internal error", func(i incident) bool {
 		return later(i.panicked, i.restarted).After(i.since)
 	}},
-	{logsNoErrors, "After an internal error, Fencepost ends the affected sessions and probes the hosts again.", func(i incident) bool {
+	{logsNoErrors, "Fencepost has an internal error", func(i incident) bool {
 		return bytes.Contains(i.logged, []byte("shard: monitor ended")) // The injected panics have hit it ten times in a row.
 	}},
 }
@@ -181,10 +181,10 @@ func TestExemptionsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := strings.Join(strings.Fields(string(page)), " ")
+	_, limits, _ := strings.Cut(string(page), "\n## Limits\n")
 	for _, e := range exemptions {
-		if !strings.Contains(text, e.says) {
-			t.Errorf("docs/failover.md does not say: %s", e.says)
+		if !strings.Contains(limits, "\n| "+e.limit) {
+			t.Errorf("the limits of docs/failover.md have no row that begins with %q", e.limit)
 		}
 	}
 }

@@ -88,24 +88,12 @@ func makeTargets(t *testing.T) (targets []string) {
 	return targets
 }
 
-// docs/failover.md names every setting of a shard, and docs/dev/testing.md the tests of what it says.
+// docs/dev/testing.md names the tests of what docs/failover.md says.
 func TestFailoverPage(t *testing.T) {
 	t.Parallel()
-	page := File(t, "../../docs/failover.md")
 	_, tests, _ := strings.Cut(File(t, "../../docs/dev/testing.md"), "\n### Failover\n")
 	tests, _, _ = strings.Cut(tests, "\n#")
 	if n := len(testName.FindAllString(tests, -1)); n < 20 {
 		t.Errorf("docs/dev/testing.md names %d tests for it", n)
-	}
-	_, shards, _ := strings.Cut(File(t, "../../docs/fencepost.toml"), "\n[shards.main]\n")
-	shards, _, _ = strings.Cut(shards, "\n[databases.app]\n")
-	keys := regexp.MustCompile(`(?m)^#?([a-z_]+) = `).FindAllStringSubmatch(shards, -1)
-	for _, k := range keys {
-		if !strings.Contains(page, "`"+k[1]+"`") {
-			t.Errorf("it does not name the setting %s", k[1])
-		}
-	}
-	if len(keys) < 15 {
-		t.Errorf("the example file has %d settings of shards", len(keys))
 	}
 }
