@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// reasons say why a test may fail through Fencepost alone, and with which words. docs/dev/driver-tests.md has them for users.
+// reasons say why a test may fail through Fencepost alone, and with which words.
 var reasons = []struct{ mode, tests, words, why string }{
 	{"", `test_listen_(01|02|notletters)$`, "First differing element 1",
 		"compares the driver's process number, which is Fencepost's, with that in a notification"},
