@@ -212,8 +212,11 @@ func TestLoansDriveNobodyIntoTheWaitLimit(t *testing.T) {
 
 func TestExtraConnectionsGiveWay(t *testing.T) {
 	for name, needsRoom := range map[string]func(r *rig, loser *probe, held *backend.Backend){
-		"another pool": func(r *rig, _ *probe, _ *backend.Backend) {
-			r.loginTo(0, PoolKey{Database: key.Database, ServerUser: "other"})
+		"other pools": func(r *rig, _ *probe, _ *backend.Backend) {
+			other := r.loginTo(0, PoolKey{Database: key.Database, ServerUser: "other"})
+			other.ask()
+			other.take()
+			r.loginTo(0, PoolKey{Database: key.Database, ServerUser: "third"})
 		},
 		"a full server": func(r *rig, loser *probe, held *backend.Backend) {
 			r.server.Refuse(&refusal)
@@ -221,7 +224,7 @@ func TestExtraConnectionsGiveWay(t *testing.T) {
 		},
 	} {
 		onLoops(t, func(r *rig) {
-			r.spec.DBLimit = 5
+			r.spec.DBLimit = 6
 			fast := r.ofKind(2, 1)[0]
 			holders, held, _ := r.jam(2)
 			fast.transact(time.Millisecond)
@@ -262,6 +265,25 @@ func TestAPauseIsNoCongestion(t *testing.T) {
 		r.sleep(quick.Slow - 2*time.Millisecond)
 		if after := r.total(congestedOf); during+after != 0 {
 			t.Errorf("congested during the pause: %d, and just after it: %d", during, after)
+		}
+	})
+}
+
+// An extra connection that is blocked cannot give way, so it must not have the last place under a limit.
+func TestExtraConnectionsLeaveRoomForAnotherPool(t *testing.T) {
+	onLoops(t, func(r *rig) {
+		r.spec.DBLimit = 6
+		stuck := r.ofKind(2, 3)
+		r.jam(2)
+		stuck[0].transact(time.Millisecond)
+		for _, p := range stuck {
+			p.ask()
+		}
+		r.sleep(time.Second)
+		other := r.newProbe(0, PoolKey{Database: key.Database, ServerUser: "other"})
+		other.attach()
+		if r.sleep(time.Second); len(other.attached) == 0 || r.total(extrasOf) != 1 {
+			r.t.Errorf("%d logins of another pool beside %d extra connections", len(other.attached), r.total(extrasOf))
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // The connections of quick_pool_size are extra: they take no permit of pool_size, but one of each other limit. They give way whenever an
-// ordinary connection needs their place.
+// ordinary connection needs their place. One that is blocked cannot do that, so they never take the last permit of a limit.
 
 const (
 	// extraRetry is how long no extra connection is opened after a login has failed.
@@ -106,7 +106,7 @@ func (hp *hostPool) acquireExtra() bool {
 		return false
 	}
 	for i, budget := range hp.serverBudgets() {
-		if isGranted, _ := budget.acquire(l.self, false); !isGranted {
+		if !budget.acquireUnlessLast() {
 			hp.releaseExtra(hp.serverBudgets()[:i])
 			return false
 		}
