@@ -194,7 +194,7 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 				g.l.handshakeFailed(g.conn.RemoteAddr(), err)
 			}
 			if reason := tlsconf.ReasonOf(err); reason != tlsconf.Closed && reason != tlsconf.Timeout {
-				g.NoteError(pgerr.HandshakeFailed(err.Error()))
+				g.noteFailedHandshake(err)
 			}
 			g.close()
 			return
@@ -282,6 +282,15 @@ func (g *greeter) isAdmin(s wire.Startup) bool {
 
 // NoteError counts a refusal for the status page.
 func (g *greeter) NoteError(e *pgerr.Error) { g.l.s.sentErrors.Add(g.who, e) }
+
+// noteFailedHandshake names an expired certificate, because the alert of a client that rejects it often cannot be read.
+func (g *greeter) noteFailedHandshake(err error) {
+	reason := err.Error()
+	if expiry := g.l.s.clientTLS.Expires(); !expiry.IsZero() && expiry.Before(time.Now()) {
+		reason = "Fencepost's certificate expired on " + expiry.UTC().Format(time.DateOnly)
+	}
+	g.NoteError(pgerr.HandshakeFailed(reason))
+}
 
 func (g *greeter) refuse(e *pgerr.Error) {
 	g.forget()

@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
+	"fencepost/actors/lane/quick"
 	"fencepost/internal/seldom"
 )
 
@@ -139,8 +140,8 @@ func (c *Crowd) findRoot() {
 func crowds(ctx context.Context, ops Operations, all []*PoolRow) (found []*Crowd) {
 	waits := map[lane.PoolKey]time.Duration{}
 	for _, p := range all {
-		if p.Stall.Longest >= frontend.LongWait {
-			waits[p.Key] = p.Stall.Longest
+		if p.stallsClients() {
+			waits[p.Key] = max(p.Stall.Longest, 2*quick.Slow) // A holder does not count as slow in less than half of this.
 		}
 	}
 	return explainWaits(ctx, ops, all, waits)

@@ -39,9 +39,10 @@ func (all *findings) checkPools(shardName string, pools []*PoolRow, crowds []*Cr
 			continue
 		case p.Paused:
 			f := found.addQueue(p, "Database "+p.Key.Database+" is paused")
-			f.step("Find out who ran PAUSE or KILL, because maintenance may be under way. When it is over, RESUME lets the clients go on.")
+			f.step("Find out who ran PAUSE or KILL, because maintenance may be under way. When it is over, run RESUME with this database's name, " +
+				"or without a name if all databases were paused.")
 		case stop >= 0: // The shard's own finding says why clients wait.
-		case p.Stall.Longest >= frontend.LongWait:
+		case p.stallsClients():
 			found.addStall(p)
 		}
 		if c := blocked[p.Key]; c != nil {
@@ -52,6 +53,14 @@ func (all *findings) checkPools(shardName string, pools []*PoolRow, crowds []*Cr
 	*all = append(*all, found[:min(len(found), maxPoolFindings)]...)
 }
 
+// stallsClients reports whether the pool's clients wait for long, or for longer than they are willing to.
+func (p *PoolRow) stallsClients() bool {
+	isFull := p.Stall.Clients > 0 || p.Spec != nil && p.Servers[pool.Leased] >= p.Spec.Size
+	return p.Stall.Longest >= frontend.LongWait || p.Stall.ClientsGiveUp && isFull
+}
+
+const clientsGiveUp = "Clients cancel their requests or disconnect before they have an answer."
+
 // addQueue adds a finding with the state of a pool's queue.
 func (all *findings) addQueue(p *PoolRow, headline string) *Finding {
 	f := all.add(ClientsWait, AboutPools, p.Spec.Shard.Name, headline)
@@ -59,6 +68,9 @@ func (all *findings) addQueue(p *PoolRow, headline string) *Finding {
 	f.clients = p.Stall.Clients
 	if f.clients > 0 {
 		f.fact("%s for a connection as user %q; the first has waited %s.", waiting(f.clients, "client"), p.Key.ServerUser, prose.Duration(p.Stall.Longest))
+	}
+	if p.Stall.ClientsGiveUp {
+		f.fact(clientsGiveUp)
 	}
 	return f
 }
@@ -68,7 +80,12 @@ func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 	f.Subject = AboutHolders
 	// The cause names the pool and its holders, so the queue is told in relation to them.
 	f.Facts = []string{c.Cause()}
-	f.fact("%s for a connection; the first has waited %s.", waiting(f.clients, "more client"), prose.Duration(p.Stall.Longest))
+	if f.clients > 0 {
+		f.fact("%s for a connection; the first has waited %s.", waiting(f.clients, "more client"), prose.Duration(p.Stall.Longest))
+	}
+	if p.Stall.ClientsGiveUp {
+		f.fact(clientsGiveUp)
+	}
 	f.Statements = c.Statements()
 	if c.cause == tooSmall && p.size() < p.Spec.Size {
 		f.step("The pool has only %d of its %d connections. Check first whether max_db_connections or max_user_connections limits it.", p.size(), p.Spec.Size)

@@ -138,6 +138,9 @@ func (b *Backend) mayHaveRunDDL(seen *Seen) bool {
 func (b *Backend) noteError(a *conversation.Answer, owner conversation.Owner, seen *Seen) (isForHolder bool, err error) {
 	body, fields := a.Body(), a.ErrorFields()
 	b.conversation.PreviewError(fields)
+	if e := pgerr.Ailment(fields.Code, fields.Message); e != nil && b.holding.client != nil {
+		b.holding.client.NoteError(e)
+	}
 	switch {
 	case string(fields.Severity) != pgerr.SeverityError:
 	case owner == conversation.Prelude:

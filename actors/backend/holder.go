@@ -40,7 +40,7 @@ type Client interface {
 	InOwnTransaction() bool
 	// MayHaveWritten reports whether an unanswered request may write. It is asked only while the backend is Unelected.
 	MayHaveWritten() bool
-	// NoteError is told of an error of Fencepost's own that the client gets in place of the server's.
+	// NoteError is told of an error of Fencepost's own that the client gets in place of the server's, and of a pgerr.Ailment.
 	NoteError(e *pgerr.Error)
 }
 

@@ -249,6 +249,9 @@ func (e *entry) endRun(isComplete bool) {
 
 // gaveUp notes that the holder of a backend has cancelled its request, or has left.
 func (e *entry) gaveUp() {
+	if l := e.hp.lane; e.lease.waited >= quick.Slow && !l.spec.Session {
+		l.giveUps.note(l.now())
+	}
 	if e.run == nil {
 		return
 	}
@@ -258,10 +261,18 @@ func (e *entry) gaveUp() {
 	o.known.GaveUpRunning(e.hp.lane.now(), e.run)
 }
 
-func (o *overtaking) gaveUpWaiting(co *Checkout) {
+// gaveUpWaiting notes that a client in the queue has cancelled its request, or has left.
+func (hp *hostPool) gaveUpWaiting(co *Checkout) {
+	l, o := hp.lane, hp.overtaking
+	if l.now().Sub(co.Enqueued) >= quick.Slow {
+		l.giveUps.note(l.now())
+	}
+	if o == nil {
+		return
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.known.GaveUpWaiting(o.hp.lane.now(), co.Enqueued)
+	o.known.GaveUpWaiting(l.now(), co.Enqueued)
 }
 
 // IsQuick reports whether a checkout waits in a congested pool, and counts as quick there. It must be called on the lane's loop.

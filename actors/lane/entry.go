@@ -87,8 +87,9 @@ func (s entryState) closed() entryState {
 type lease struct {
 	to      *actor.PID // nil: no holder
 	kind    leaseKind
-	standby bool    // the holder wants nothing but a standby, and was not told that it has one no longer
-	msg     Granted // the message of the present grant: one for all of a backend's
+	standby bool          // the holder wants nothing but a standby, and was not told that it has one no longer
+	waited  time.Duration // by the holder, in the queue
+	msg     Granted       // the message of the present grant: one for all of a backend's
 	// freshFrom is the primary that has placed the last read with a Clearance. It is empty if that read may lag.
 	freshFrom string
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 )
 
@@ -18,6 +19,25 @@ type Stall struct {
 	LoginError *pgerr.Error
 	// SlowestLogin is the age of the oldest login to a server that is under way.
 	SlowestLogin time.Duration
+	// ClientsGiveUp says that several have lately cancelled or left after a wait. With short timeouts, Longest would never show that.
+	ClientsGiveUp bool
+}
+
+// givingUpLasts is for how long a client that has given up is remembered.
+const givingUpLasts = 10 * time.Second
+
+// giveUps are the last moments at which clients gave up after a wait of quick.Slow, the newest first. One client may cancel and then leave.
+type giveUps [5]mono.Time
+
+func (g *giveUps) note(now mono.Time) {
+	copy(g[1:], g[:])
+	g[0] = now
+}
+
+// clientsGiveUp leaves out those that gave up during a failover or a PAUSE that is over.
+func (l *Lane) clientsGiveUp() bool {
+	oldest := l.giveUps[len(l.giveUps)-1]
+	return oldest > max(l.now().Add(-givingUpLasts), l.viewSince, l.resumed)
 }
 
 // Add merges the Stall of another lane of the same pool.
@@ -29,10 +49,11 @@ func (s *Stall) Add(other Stall) {
 	}
 	s.LoginError = cmp.Or(s.LoginError, other.LoginError)
 	s.SlowestLogin = max(s.SlowestLogin, other.SlowestLogin)
+	s.ClientsGiveUp = s.ClientsGiveUp || other.ClientsGiveUp
 }
 
 func (l *Lane) stall() Stall {
-	s := Stall{Clients: len(l.waiters.asked) + len(l.logins.pending)}
+	s := Stall{Clients: len(l.waiters.asked) + len(l.logins.pending), ClientsGiveUp: l.clientsGiveUp()}
 	now := l.loop.Now()
 	var at *hostPool
 	var target Target

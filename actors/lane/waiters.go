@@ -144,9 +144,7 @@ func (l *Lane) abandon(co *Checkout) {
 	l.waiters.answered(co)
 	l.waiters.leaveParked(co)
 	if co.Queued() {
-		if o := co.at.overtaking; o != nil {
-			o.gaveUpWaiting(co)
-		}
+		co.at.gaveUpWaiting(co)
 		co.at.step(pool.Abandon{Waiter: &co.Waiter})
 		return
 	}

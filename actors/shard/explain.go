@@ -77,7 +77,8 @@ func (e explainer) hint(rows []election.HostRow) string {
 	case behind && foreign && e.fixedID:
 		return "A writable server belongs to a different cluster. If it is the right server, change system_identifier in the settings and RELOAD."
 	case behind && absentPrimary(v, rows) != "":
-		return fmt.Sprintf("The newer primary %[1]s does not answer. Bring it back, or promote one of its standbys. Another server is writable, "+
+		return fmt.Sprintf("The newer primary %[1]s does not answer Fencepost. Bring it back. Promote one of its standbys only if it is down. "+
+			"Another server is writable, "+
 			"but its timeline is older or it belongs to a different cluster. Only if you have given up %[1]s for good, run FORGET %[2]s on the admin console."+
 			forgetWarning, absentPrimary(v, rows), e.shard)
 	case behind:

@@ -20,7 +20,7 @@ func (e *Error) IsFailure(hasPool bool) bool {
 	case CannotConnectNow, ConnectionFailure, TransactionOutcomeUnknown, SystemError, InternalError:
 		return true
 	}
-	return OutOfResources(code)
+	return OutOfResources(code) || serverAilments[code] != ""
 }
 
 // Advice says what an operator can do about e. It is empty if nothing is known.
@@ -29,6 +29,24 @@ func (e *Error) Advice() string {
 		return cmp.Or(LoginAdvice(e.Code, e.Message), e.Hint)
 	}
 	return e.Hint
+}
+
+// serverAilments are the errors of statements that show a fault of the server, and not of the statement. Each has its advice.
+var serverAilments = map[string]string{
+	"53100": "Free or add disk space on the server. Look for an inactive replication slot and for failing WAL archiving. Never delete files in pg_wal.",
+	"53200": "Read the server's log, which says what memory ran out. Check the server's free memory, work_mem and max_locks_per_transaction.",
+	"58030": "Check the server's storage, and read the logs of PostgreSQL and of the operating system.",
+	"XX001": "Data is damaged. Copy the server's files before you repair anything, and check its storage and your backups.",
+	"XX002": "An index is damaged. Check the server's storage, and then run REINDEX.",
+}
+
+// Ailment returns a server's error for a statement as one to report, or nil if it does not show that the server is ill.
+func Ailment(code, message []byte) *Error {
+	advice, isAilment := serverAilments[string(code)]
+	if !isAilment {
+		return nil
+	}
+	return FromServer(SeverityError, string(code), string(message), "", advice)
 }
 
 // LoginAdvice says what to do about a server's refusal of a login, for which PostgreSQL gives no hint. It is empty for an unknown one.
@@ -44,6 +62,8 @@ func LoginAdvice(code, message string) string {
 		return "Check on the server that the role exists and may log in (rolcanlogin in pg_roles), and which method pg_hba.conf demands of it."
 	case code == InvalidCatalogName:
 		return "Check the name of the database in the client and in Fencepost's settings (dbname), and that the server has this database."
+	case code == InsufficientPrivilege:
+		return "Check that the user may connect to this database. If it should, run GRANT CONNECT ON DATABASE on the server."
 	case code == TooManyConnections:
 		return "See in pg_stat_activity who uses the server's connections. Make the pools smaller, or raise the limit that the error names: " +
 			"max_connections, or the CONNECTION LIMIT of a role or database."

@@ -135,6 +135,7 @@ func table() []row {
 		{"ConsoleSyntax", ConsoleSyntax("no"), e, "08P01", "invalid command 'no', use SHOW HELP;", true},
 		{"ConsoleDenied", ConsoleDenied(), e, "08P01", "admin access needed", false},
 		{"ReloadFailed", ReloadFailed("a: b"), e, "F0000", "RELOAD failed, see logs for additional details", false},
+		{"Ailment", Ailment([]byte("53100"), []byte("No space left on device")), e, "53100", "No space left on device", false},
 		{"FromServer", FromServer("FATAL", "3D000", "gone", "", ""), f, "3D000", "gone", true},
 		{"As", As(NoUser()), f, "28000", "no username supplied", false},
 	}

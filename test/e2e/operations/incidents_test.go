@@ -23,6 +23,8 @@ func TestFirstScreenOfEverydayIncidents(t *testing.T) {
 		{"changed password", changedPassword},
 		{"read-only primary", readOnlyPrimary},
 		{"synchronous standby", synchronousStandbyIsDown},
+		{"full disk", fullDisk},
+		{"impatient clients", impatientClients},
 		{"slow logins", slowLogins},
 		{"pg_hba.conf", promotedServerRefusesFencepost}, // It comes last, because it kills the primary.
 	} {
@@ -82,6 +84,35 @@ func changedPassword(t *testing.T, g *Group) {
 	const headline = `Clients of database "transaction" (user "` + AppUser + `") get an error: password authentication failed for user "` + AppUser + `"`
 	keepRefused(t, g, headline, "user", AppUser)
 	firstFinding(t, g, headline, "28P01", "1. The server refuses the password that Fencepost has")
+}
+
+func fullDisk(t *testing.T, g *Group) {
+	c := MustLogin(t, g.Transaction())
+	c.Says(t, "E[42P01] Z[I]", Query("TABLE missing"))
+	c.Says(t, "E[53100] Z[I]", Query("DO $$ BEGIN RAISE 'No space left on device' USING ERRCODE = 'disk_full'; END $$"))
+	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: No space left on device`, "53100", "1. Free or add disk space")
+}
+
+// Each client leaves after a wait that is too short to be reported by itself, and nobody waits in between.
+func impatientClients(t *testing.T, g *Group) {
+	g.Set("default_pool_size = 1")
+	var clients []*Raw
+	for range 10 { // Each event loop needs five.
+		clients = append(clients, MustLogin(t, g.Transaction()))
+	}
+	MustLogin(t, g.Transaction()).Does(t, "BEGIN", "SELECT 1")
+	for _, c := range clients {
+		Must(t, c.Send(Query("SELECT 1")))
+	}
+	Await(t, "all have waited for a moment", func() bool {
+		waiters := g.Rows("SHOW WAITERS")
+		return len(waiters) == len(clients) && len(waiters[len(waiters)-1]["wait_ms"]) >= len("100")
+	})
+	for _, c := range clients {
+		c.Reset()
+	}
+	Await(t, "they have left", func() bool { return len(g.Rows("SHOW WAITERS")) == 0 })
+	firstFinding(t, g, "Clients of database transaction wait: the pool is held by clients that are idle in transaction", "Clients cancel their requests or disconnect")
 }
 
 func readOnlyPrimary(t *testing.T, g *Group) {
