@@ -45,8 +45,9 @@ type visit struct {
 }
 
 // Checkup logs in to every host of the settings as the monitors do, asks what it is, and tries the users that databases log in with. It writes
-// a line for each, and returns an error if any failed. fits says that every server has room for the pools. Nothing is changed anywhere.
-func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (fits bool, err error) {
+// a line for each, and returns an error if any failed. isSound is false after a warning about a shard's hosts, or about a server that has
+// no room for the pools. Nothing is changed anywhere.
+func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
 	var all sync.WaitGroup
@@ -62,7 +63,15 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (fits bool,
 		}
 		say(out, "%s, %s as %q: %s", v.what, v.host, v.target.User, v.said)
 	}
+	isSound = true
 	for _, name := range slices.Sorted(maps.Keys(cfg.Shards)) {
+		if replication := describeReplication(cfg.Shards[name], visits); replication != "" {
+			say(out, "shard %s: %s", name, replication)
+		}
+		if warning := aboutHosts(cfg.Shards[name], visits); warning != "" {
+			say(out, "shard %s: warning: %s", name, warning)
+			isSound = false
+		}
 		if why := unserved(cfg, cfg.Shards[name], visits); why != "" {
 			say(out, "shard %s: FAILED: %s", name, why)
 			unfit = fmt.Errorf("shard %s would get no primary", name)
@@ -80,7 +89,7 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (fits bool,
 	if failed > 0 {
 		unfit = fmt.Errorf("%d of %d logins failed", failed, len(visits))
 	}
-	return len(tooSmall) == 0, unfit
+	return isSound && len(tooSmall) == 0, unfit
 }
 
 // askSources writes a line for each source. In the settings that it returns, a shard without hosts has the members as its hosts.

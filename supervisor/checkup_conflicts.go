@@ -8,7 +8,7 @@ import (
 
 // aboutConflicts returns warnings of server settings that make conflicts between reads and replay likely or expensive.
 func aboutConflicts(cfg *config.Config, s *config.Shard, visits []*visit) (warnings []string) {
-	if !wantsReads(cfg, s, config.ReadsFresh) && !wantsReads(cfg, s, config.ReadsLagging) {
+	if !cfg.WantsReads(s, config.ReadsFresh) && !cfg.WantsReads(s, config.ReadsLagging) {
 		return nil
 	}
 	for _, v := range visits {

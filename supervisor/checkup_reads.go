@@ -2,26 +2,9 @@ package supervisor
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	"fencepost/internal/config"
 )
-
-// wantsReads reports whether the settings give any client of a shard that mode of reads.
-func wantsReads(cfg *config.Config, s *config.Shard, wanted config.Reads) bool {
-	users := append(slices.Collect(maps.Keys(cfg.Users)), "")
-	for _, db := range cfg.Databases {
-		if db.Shard == s.Name && db.Target == config.TargetReadWrite && slices.ContainsFunc(users, func(client string) bool {
-			user, _ := cfg.ServerLogin(db, client)
-			mode, _ := cfg.Reads(db, client, user)
-			return mode == wanted
-		}) {
-			return true
-		}
-	}
-	return false
-}
 
 // aboutFresh says what keeps fresh reads on a shard's primary; "" if nothing does. Aurora is named whatever the settings say, since a
 // client may ask for fresh reads itself.
@@ -42,7 +25,7 @@ func aboutFresh(cfg *config.Config, s *config.Shard, visits []*visit) string {
 		}
 	}
 	switch {
-	case !wantsReads(cfg, s, config.ReadsFresh):
+	case !cfg.WantsReads(s, config.ReadsFresh):
 	case blind != "":
 		return fmt.Sprintf(`after a failover, reads = "fresh" will use the primary for minutes: %q cannot see which timeline a standby receives. Grant it pg_monitor`, blind)
 	case !standbys && !unknown:

@@ -94,11 +94,11 @@ func checkCommand() *cobra.Command {
 			}
 			mistakes := cfg.Mistakes()
 			var servers bytes.Buffer // It is printed last, and decides the first line.
-			fits := true
+			isSound := true
 			if connect && mistakes == nil {
-				fits, err = supervisor.Checkup(c.Context(), cfg, &servers)
+				isSound, err = supervisor.Checkup(c.Context(), cfg, &servers)
 			}
-			if mistakes == nil && fits {
+			if mistakes == nil && isSound {
 				fmt.Fprintf(c.OutOrStdout(), "%s: no problems; %s, %s, %s\n", path, counted(len(cfg.Shards), "shard"), counted(len(cfg.Databases), "database"), counted(len(cfg.Users), "user"))
 			}
 			for _, w := range cfg.Warnings() {

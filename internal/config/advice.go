@@ -8,6 +8,47 @@ func (c *Config) Advice() []Problem { return slices.Clone(c.advice) }
 
 // advise returns the Advice for valid settings. A file that sets a key has made its choice, and gets no advice on that key.
 func (r *reader) advise(c *Config) []Problem {
+	advice := r.adviseOnPromotion(c)
+	recommend := func(rule string, key ...string) {
+		if !r.has(key...) {
+			advice = append(advice, newProblem(rule, nil, key))
+		}
+	}
+	for _, name := range sortedKeys(c.Shards) {
+		s := c.Shards[name]
+		if !r.has("shards", name) { // It has no section in which a key could be set.
+			continue
+		}
+		if s.canChangePrimary() {
+			recommend(`is not set, so Fencepost forgets failovers when it restarts, and may then write to an old primary. `+
+				`Set it to a file such as "/var/lib/fencepost/`+name+`.state"`, "shards", name, "state_file")
+		}
+		if c.allowsStaleReads(s) && !r.has("shards", name, "max_lag_bytes") {
+			recommend(`is not set, so a standby serves reads however far it lags. Set it to a limit such as "30s", or to "0s" for no limit`,
+				"shards", name, "max_lag_time")
+		}
+	}
+	if c.Fleet != nil && len(c.Fleet.Join) > 0 {
+		recommend("is not set, so limits on connections are calculated for one member. Set it to the number of members", "fleet", "fleet_size")
+	}
+	return advice
+}
+
+// allowsStaleReads reports whether the settings send any client of a shard to a standby that may lack commits.
+func (c *Config) allowsStaleReads(s *Shard) bool {
+	if !s.HasRoles() {
+		return false
+	}
+	for _, db := range c.Databases {
+		if db.Shard == s.Name && db.Target != TargetReadWrite {
+			return true
+		}
+	}
+	return c.WantsReads(s, ReadsLagging)
+}
+
+// adviseOnPromotion recommends on_promotion = "hold" for each shard that can have a failover.
+func (r *reader) adviseOnPromotion(c *Config) []Problem {
 	const why = `With the default, "follow", a standby that is promoted by mistake gets the writes while the primary still runs, ` +
 		`and they are lost when that standby is discarded (docs/two-primaries.md)`
 	var advice []Problem

@@ -7,7 +7,7 @@ import (
 
 func TestAdviceOnPromotion(t *testing.T) {
 	const (
-		shard    = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\n"
+		shard    = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\nstate_file = 'main.state'\n"
 		database = "[users.app]\npassword = 'p'\n[databases.app]\n"
 		advised  = "[shards.main.on_promotion]"
 		silent   = "[]"
@@ -24,13 +24,47 @@ func TestAdviceOnPromotion(t *testing.T) {
 		{shard + `hosts = [{ addr = "a", role = "primary" }, "b", "c"]`, silent},
 		{shard + `hosts = [{ addr = "a", role = "any" }, { addr = "b", role = "any" }]`, silent},
 	} {
-		cfg := load(t, c.text)
-		var keys []string
-		for _, advice := range cfg.Advice() {
-			keys = append(keys, advice.Key)
-		}
-		if got := fmt.Sprint(keys); got != c.want || len(cfg.Warnings()) > 0 {
-			t.Errorf("%s\nadvice on %s, want %s; warnings %v", c.text, got, c.want, cfg.Warnings())
-		}
+		checkAdvice(t, c.text, c.want)
+	}
+}
+
+func TestAdviceOnStateFile(t *testing.T) {
+	const shard = "[users.app]\npassword = 'p'\n[databases.app]\nshard = 'main'\n[shards.main]\non_promotion = 'hold'\n"
+	checkAdvice(t, shard+"hosts = ['a', 'b']", "[shards.main.state_file]")
+	checkAdvice(t, shard+"hosts = ['a', 'b']\nstate_file = ''", "[]")
+	checkAdvice(t, shard+"hosts = ['a']", "[]")
+}
+
+func TestAdviceOnLag(t *testing.T) {
+	const (
+		shard    = "[users.app]\npassword = 'p'\n[shards.main]\nhosts = ['a', { addr = 'b', role = 'replica' }]\n"
+		database = "[databases.app]\nshard = 'main'\n"
+		advised  = "[shards.main.max_lag_time]"
+	)
+	checkAdvice(t, shard+database+"target = 'standby'", advised)
+	checkAdvice(t, shard+database+"target = 'prefer-standby'", advised)
+	checkAdvice(t, shard+database+"reads = 'lagging'", advised)
+	checkAdvice(t, shard+database+"reads = 'fresh'", "[]")
+	checkAdvice(t, shard+database, "[]")
+	checkAdvice(t, shard+"max_lag_time = '0s'\n"+database+"target = 'standby'", "[]")
+	checkAdvice(t, shard+"max_lag_bytes = 1000000\n"+database+"target = 'standby'", "[]")
+}
+
+func TestAdviceOnFleetSize(t *testing.T) {
+	const fleet = minimal + "\n[fleet]\nname = 'f'\npeer_id = 1\nbind = '127.0.0.1:7946'\njoin = ['127.0.0.1:7947']\n"
+	checkAdvice(t, fleet, "[fleet.fleet_size]")
+	checkAdvice(t, fleet+"fleet_size = 2", "[]")
+}
+
+// checkAdvice compares the keys on which the settings get advice. They must get no warning.
+func checkAdvice(t *testing.T, text, want string) {
+	t.Helper()
+	cfg := load(t, text)
+	var keys []string
+	for _, advice := range cfg.Advice() {
+		keys = append(keys, advice.Key)
+	}
+	if got := fmt.Sprint(keys); got != want || len(cfg.Warnings()) > 0 {
+		t.Errorf("%s\nadvice on %s, want %s; warnings %v", text, got, want, cfg.Warnings())
 	}
 }

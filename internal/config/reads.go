@@ -28,3 +28,20 @@ func (c *Config) Reads(db *Database, client, serverUser string) (mode Reads, wai
 	}
 	return mode, wait
 }
+
+// WantsReads reports whether the settings give any client of a shard that mode of reads.
+func (c *Config) WantsReads(s *Shard, wanted Reads) bool {
+	clients := append(sortedKeys(c.Users), "")
+	for _, db := range c.Databases {
+		if db.Shard != s.Name || db.Target != TargetReadWrite {
+			continue
+		}
+		for _, client := range clients {
+			user, _ := c.ServerLogin(db, client)
+			if mode, _ := c.Reads(db, client, user); mode == wanted {
+				return true
+			}
+		}
+	}
+	return false
+}

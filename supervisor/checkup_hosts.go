@@ -1,0 +1,67 @@
+package supervisor
+
+import (
+	"fmt"
+	"slices"
+
+	"fencepost/internal/config"
+)
+
+// aboutHosts returns a warning if the hosts of a shard that have answered are not one primary and its standbys, and otherwise "".
+func aboutHosts(s *config.Shard, visits []*visit) string {
+	answered := answersOf(s, visits)
+	var identified, writable, readOnly *visit
+	for _, v := range answered {
+		if v.identity.SystemID == 0 {
+			continue
+		}
+		if identified != nil && identified.identity.SystemID != v.identity.SystemID {
+			return fmt.Sprintf("%s and %s belong to different clusters. Remove the wrong one from hosts, or give it a shard of its own", identified.host, v.host)
+		}
+		identified = v
+	}
+	for _, v := range answered {
+		switch {
+		case v.identity.InRecovery, v.isReplica():
+		case v.identity.ReadOnly:
+			readOnly = v
+		case writable == nil:
+			writable = v
+		case !slices.Contains(writable.hostsOfServer(visits), v.host):
+			return fmt.Sprintf("both %s and %s accept writes. Choose one, and stop the other (docs/two-primaries.md)", writable.host, v.host)
+		}
+	}
+	// A shard's only server gets clients even if it is read-only (docs/managed.md).
+	if writable == nil && readOnly != nil && len(s.Hosts) > 1 {
+		return fmt.Sprintf("%s is read-only, and no other host was found writable, so writes will wait. "+
+			"Turn default_transaction_read_only off on the primary, also for the user %q", readOnly.host, readOnly.target.User)
+	}
+	return ""
+}
+
+// describeReplication says whether a failover can lose commits. It returns "" unless a primary and a standby have answered.
+func describeReplication(s *config.Shard, visits []*visit) string {
+	answered := answersOf(s, visits)
+	hasStandby := slices.ContainsFunc(answered, func(v *visit) bool { return v.identity.InRecovery })
+	primary := slices.IndexFunc(answered, func(v *visit) bool { return !v.identity.InRecovery && !v.isReplica() })
+	switch {
+	case !hasStandby || primary < 0:
+		return ""
+	case answered[primary].identity.Synchronous:
+		return "replication is synchronous"
+	default:
+		return "replication is asynchronous, so a failover can lose the latest commits"
+	}
+}
+
+// answersOf returns the visits in which a host of the shard has reported its role. It leaves out Aurora, whose instances share their storage.
+func answersOf(s *config.Shard, visits []*visit) []*visit {
+	return slices.DeleteFunc(slices.Clone(visits), func(v *visit) bool {
+		return v.monitors != s || v.unchecked || v.err != nil || v.identity.NoTimelines
+	})
+}
+
+// isReplica reports whether the settings keep writes from the host of a monitor's visit.
+func (v *visit) isReplica() bool {
+	return slices.ContainsFunc(v.monitors.Hosts, func(h config.Host) bool { return h.Addr == v.host && h.Role == config.RoleReplica })
+}

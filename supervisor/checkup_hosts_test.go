@@ -1,0 +1,45 @@
+package supervisor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/internal/config"
+	"fencepost/internal/role"
+)
+
+func TestCheckupComparesTheHostsOfAShard(t *testing.T) {
+	t.Parallel()
+	var (
+		primary  = role.Identity{SystemID: 1, Started: time.Unix(1, 0)}
+		promoted = role.Identity{SystemID: 1, Started: time.Unix(2, 0)}
+		standby  = role.Identity{SystemID: 1, InRecovery: true}
+		foreign  = role.Identity{SystemID: 2, InRecovery: true}
+		readOnly = role.Identity{SystemID: 1, ReadOnly: true}
+	)
+	for name, c := range map[string]struct {
+		first, second role.Identity
+		secondRole    config.Role
+		want          string
+	}{
+		"a primary and a standby":      {primary, standby, config.RoleAuto, ""},
+		"one server under two names":   {primary, primary, config.RoleAuto, ""},
+		"a rehearsed promotion":        {primary, promoted, config.RoleReplica, ""},
+		"a standby that hides its ID":  {primary, role.Identity{InRecovery: true}, config.RoleAuto, ""},
+		"two primaries":                {primary, promoted, config.RoleAuto, "h0:5432 and h1:5432 accept writes"},
+		"a standby of another cluster": {primary, foreign, config.RoleAuto, "h0:5432 and h1:5432 belong to different clusters"},
+		"a read-only primary":          {readOnly, standby, config.RoleAuto, "h0:5432 is read-only"},
+	} {
+		s := &config.Shard{Name: "main", Hosts: []config.Host{{Addr: "h0:5432", Role: config.RoleAuto}, {Addr: "h1:5432", Role: c.secondRole}}}
+		var visits []*visit
+		for i, id := range []role.Identity{c.first, c.second} {
+			visits = append(visits, &visit{host: fmt.Sprintf("h%d:5432", i), monitors: s, identity: id})
+		}
+		got := aboutHosts(s, visits)
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
