@@ -126,7 +126,7 @@ func (s *stage) banner(dir string) {
 	m := s.members
 	s.say(`
 The members listen on 127.0.0.1, ports %[1]d, %[8]d and %[9]d. %[2]d clients write and %[3]d read. With reads = "fresh", standbys answer them and miss no commit. `+
-		`A member opens at most %[4]d connections to each server. Open http://%[6]s/ in a browser, or try in another terminal:
+		`The pool size is %[4]d. Open http://%[6]s/ in a browser, or try in another terminal:
 
   export PGHOST=127.0.0.1 PGPORT=%[1]d PGUSER=app PGPASSWORD=%[5]s
   psql app                                         # as the clients do
@@ -137,6 +137,8 @@ The members listen on 127.0.0.1, ports %[1]d, %[8]d and %[9]d. %[2]d clients wri
 
 The members' logs: %[7]s`, m[0].port, s.options.writers(), s.options.readers(), poolSize, password, m[0].http, filepath.Join(dir, "m*.log"),
 		m[1].port, m[2].port)
+	s.say("The demo turns on resolve_commits, which is off by default. Without it, a client whose commit is interrupted by a failover " +
+		"gets SQLSTATE 08007, and must check whether it committed.")
 	if d := s.options.Failover; d > 0 {
 		s.say("In %s the primary will be killed and a standby promoted.", d)
 	}

@@ -101,6 +101,7 @@ hosts = [%q, %q, %q]
 monitor_user = %q
 monitor_password = %q
 on_promotion = "hold"
+max_lag_time = "30s"
 
 [databases.app]
 shard = "main"
