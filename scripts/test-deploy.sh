@@ -15,10 +15,13 @@ helm lint --strict --quiet $chart
 render | diff $manifests -
 render --set tlsSecret=tls,ipv6=true,persistence.enabled=false >$lab/other.yaml
 render --set source=null,serviceAccount=null,podLabels=null,env=null,mounts=null,onPromotion=null >$lab/with-reused-values.yaml # those of the first release
-promotion() { render -s templates/settings.yaml "$@" | sed -n 's/^ *on_promotion = //p'; }
-[ "$(promotion)" = '"hold"' ]
-[ "$(promotion --set onPromotion=null)" = '' ]
-[ "$(promotion --set-string 'shard=on_promotion = "follow"')" = '"follow"' ]
+setting() { render -s templates/settings.yaml "${@:2}" | sed -n "s/^ *$1 = //p"; } # KEY HELM-ARGUMENTS
+[ "$(setting on_promotion)" = '"hold"' ]
+[ "$(setting on_promotion --set onPromotion=null)" = '' ]
+[ "$(setting on_promotion --set-string 'shard=on_promotion = "follow"')" = '"follow"' ]
+[ "$(setting max_lag_time --set-string 'shard=max_lag_time = "0s"')" = '"0s"' ]
+[ "$(setting tcp_keepcnt --set-string 'fencepost=tcp_keepcnt = 9')" = 9 ]
+[ "$(setting quick_pool_size --set-string 'fencepost=tcp_keepcnt = 9')" = 2 ]
 render --set 'source.kind=patroni,source.cluster=a,source.namespace=db,podLabels.a=b,env[0].name=A,env[0].value=b' >$lab/with-patroni.yaml
 awk -v to=$lab/values- '/^```/ { on = $0 == "```yaml"; n += on; next } on { print >(to n) }' docs/containers.md
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out $lab/any.crt 2>/dev/null

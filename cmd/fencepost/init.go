@@ -150,7 +150,7 @@ func keys(pairs ...any) (text string) {
 
 func (a *answers) text(d draft) []byte {
 	own := keys("listen_addr", d.listen, "listen_port", d.port, "admin_http", fmt.Sprint("127.0.0.1:", d.port+1), "admin_users", []string{a.admin},
-		"pool_mode", "transaction", "default_pool_size", 20, "quick_pool_size", 2)
+		"pool_mode", "transaction", "default_pool_size", 20)
 	state := strings.TrimSuffix(filepath.Base(d.path), ".toml") + ".state"
 	if a.service {
 		own, state = own+keys("unix_socket_dir", "/run/fencepost"), "/var/lib/fencepost/main.state"
@@ -161,7 +161,8 @@ func (a *answers) text(d draft) []byte {
 	if a.serverCA != "" {
 		own += keys("server_tls_sslmode", "verify-full", "server_tls_ca_file", a.serverCA)
 	}
-	own += a.resolveCommitsLines()
+	own += config.RecommendedProcessSettings + a.resolveCommitsLines()
+	shard := keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state) + config.RecommendedShardSettings
 	return fmt.Appendf(nil, `# "fencepost example" prints every setting with its meaning.
 [fencepost]
 %s
@@ -176,7 +177,7 @@ shard = "main"
 %s
 # The console's user. PostgreSQL need not know it.
 [%s]
-%s%s`, own, keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state, "on_promotion", config.PromotionHold),
+%s%s`, own, shard,
 		toml.Key{"users", a.user}, keys("password", a.password), toml.Key{"users", a.admin}, keys("password", a.adminPassword), d.fleet)
 }
 

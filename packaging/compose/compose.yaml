@@ -9,6 +9,7 @@ x-member: &member
   build: {context: ../../out/image, dockerfile: ../../packaging/Containerfile}
   read_only: true
   cap_drop: [ALL]
+  stop_grace_period: 70s # longer than drain_timeout
   volumes: ["./fencepost.toml:/etc/fencepost/fencepost.toml:ro", /var/lib/fencepost]
 
 x-standby: &standby

@@ -32,6 +32,10 @@ data:
     admin_http = "0.0.0.0:6433"
     drain_grace = "10s"
     drain_timeout = "60s"
+    quick_pool_size = 2
+    tcp_keepcnt = 3
+    tcp_keepidle = "30s"
+    tcp_keepintvl = "10s"
     admin_users = ["ops"]
     [fleet]
     name = "fencepost"
@@ -44,6 +48,7 @@ data:
     [shards.main]
     hosts = ["postgres-0.postgres","postgres-1.postgres","postgres-2.postgres"]
     state_file = "/var/lib/fencepost/main.state"
+    max_lag_time = "30s"
     on_promotion = "hold"
     monitor_user = "app"
     [databases."*"]
@@ -97,7 +102,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: a713da25e60512d622b14e4234fb122fd2285846841f01623ddd5630127ff6f9
+        checksum/settings: 969970dedfaae209bc741c41cb5797f0549def8554362c3a180e9d3c342468ae
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 80

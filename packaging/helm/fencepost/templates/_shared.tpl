@@ -35,6 +35,15 @@
 {{- toJson (dict "url" $url "rules" (list (dict "apiGroups" (list "") "resources" (list "pods") "verbs" $verbs) $store)) }}
 {{- end }}
 
+{{/* A line for each of the settings that the user's text lacks. TOML refuses a key that is written twice. */}}
+{{- define "fencepost.unlessSet" -}}
+{{- range $key, $value := .settings }}
+{{- if and $value (not (regexMatch (printf `(?m)^\s*["']?%s["']?\s*=` $key) ($.text | default ""))) }}
+{{ $key }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "fencepost.settings" -}}
 [fencepost]
 listen_addr = "*"
@@ -47,6 +56,8 @@ client_tls_sslmode = "require"
 client_tls_cert_file = "/tls/tls.crt"
 client_tls_key_file = "/tls/tls.key"
 {{- end }}
+{{- $recommended := dict "quick_pool_size" 2 "tcp_keepidle" "30s" "tcp_keepintvl" "10s" "tcp_keepcnt" 3 }}
+{{- include "fencepost.unlessSet" (dict "text" .Values.fencepost "settings" $recommended) }}
 {{ .Values.fencepost }}
 [fleet]
 name = {{ .Release.Name | quote }}
@@ -64,10 +75,7 @@ sources = [{{ (include "fencepost.source" . | fromJson).url | quote }}]
 hosts = {{ toJson .Values.hosts }}
 {{- end }}
 state_file = "/var/lib/fencepost/main.state"
-{{- /* TOML refuses a key that is written twice, and the text of the value shard may have this one. */}}
-{{- if and .Values.onPromotion (not (regexMatch `(?m)^\s*["']?on_promotion["']?\s*=` (.Values.shard | default ""))) }}
-on_promotion = {{ .Values.onPromotion | quote }}
-{{- end }}
+{{- include "fencepost.unlessSet" (dict "text" .Values.shard "settings" (dict "on_promotion" .Values.onPromotion "max_lag_time" "30s")) }}
 {{ .Values.shard }}
 {{ .Values.sections }}
 {{- end }}

@@ -1,0 +1,36 @@
+package config
+
+import "strings"
+
+// The settings that nearly everybody wants, and whose defaults stay as they were released. They are lines of TOML, which the command init
+// writes and the command example names.
+const (
+	// RecommendedProcessSettings belong in [fencepost].
+	RecommendedProcessSettings = `# Keep quick transactions running when slow ones fill a pool.
+quick_pool_size = 2
+# Detect a dead idle connection in a minute.
+tcp_keepidle = "30s"
+tcp_keepintvl = "10s"
+tcp_keepcnt = 3
+# At a shutdown, give open transactions this long to finish.
+drain_timeout = "60s"
+`
+
+	// RecommendedShardSettings belong in each [shards.NAME].
+	RecommendedShardSettings = `# Make writes wait if a standby is promoted while the primary is running.
+on_promotion = "hold"
+# Send no reads to a standby that lags more than this.
+max_lag_time = "30s"
+`
+)
+
+// recommendedAsComment lists the recommended settings in a TOML comment, without their explanations.
+func recommendedAsComment() string {
+	var comment strings.Builder
+	for line := range strings.Lines("[fencepost]\n" + RecommendedProcessSettings + "[shards.main]\n" + RecommendedShardSettings) {
+		if !strings.HasPrefix(line, "#") {
+			comment.WriteString("#   " + line)
+		}
+	}
+	return comment.String()
+}
