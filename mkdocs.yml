@@ -15,14 +15,15 @@ validation: {omitted_files: warn, unrecognized_links: warn, anchors: warn}
 not_in_nav: dev/decisions/0*
 nav:
   - Home: index.md
-  - Start:
-      - In five minutes: start.md
-      - Install: install.md
-      - A fleet of three with TLS: first-fleet.md
-      - Coming from another pooler: migrate.md
-      - Settings for production: production.md
-      - Compared with other poolers: comparison.md
+  - Read these first:
+      - 1. Start in five minutes: start.md
+      - 2. Install: install.md
+      - 3. A fleet of three with TLS: first-fleet.md
+      - 4. Going to production: production.md
+      - 5. How it works, and what to do on call: how-it-works.md
   - Guides:
+      - Compared with other poolers: comparison.md
+      - Coming from another pooler: migrate.md
       - Pool modes: pool-modes.md
       - Failover: failover.md
       - When two servers accept writes: two-primaries.md
@@ -54,8 +55,7 @@ nav:
       - Errors: errors.md
       - PgBouncer compatibility: compatibility.md
       - Glossary: glossary.md
-  - How it works:
-      - Overview: how-it-works.md
+  - In depth:
       - Lost connections: replay.md
       - Resolving commits: resolve-commits.md
       - Cluster managers: managers.md
