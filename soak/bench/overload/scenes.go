@@ -55,8 +55,8 @@ func transaction(steps ...step) []step {
 
 const fastRead = "SELECT pg_sleep(0.002) FROM calm"
 
-func fast(name string, steps []step, a aim) application {
-	return application{label: "fast", rate: 100, name: name, steps: steps, from: 2 * time.Second, aim: a}
+func fast(steps []step, a aim) application {
+	return application{label: "fast", rate: 100, name: "web", steps: steps, from: 2 * time.Second, aim: a}
 }
 
 func slow(name string, steps []step) application {
@@ -89,20 +89,20 @@ var (
 
 var scenes = []scene{
 	{name: "two-names", about: "100 statements a second of 2 ms, beside 100 clients with statements of 1 s", duration: long,
-		applications: []application{fast("web", statement(fastRead), staysFast), slow("batch", oneSecond)}},
+		applications: []application{fast(statement(fastRead), staysFast), slow("batch", oneSecond)}},
 	{name: "one-name", about: "the same under one application_name", duration: long,
-		applications: []application{fast("web", statement(fastRead), staysFast), slow("web", oneSecond)}},
+		applications: []application{fast(statement(fastRead), staysFast), slow("web", oneSecond)}},
 	{name: "row-lock", about: "50 transactions wait for one row, and others under the same name want another table", duration: short,
 		lock: "UPDATE hot SET n = 1",
 		applications: []application{
-			fast("web", transaction(step{sql: fastRead}), staysFast),
+			fast(transaction(step{sql: fastRead}), staysFast),
 			blocked(transaction(step{sql: "SELECT 1"}, step{sql: "UPDATE hot SET n = n + 1"}))}},
 	{name: "table-lock", about: "50 statements wait for a table, and others under the same name want another", duration: short,
 		lock:         "LOCK hot",
-		applications: []application{fast("web", statement(fastRead), staysFast), blocked(statement("SELECT n FROM hot"))}},
+		applications: []application{fast(statement(fastRead), staysFast), blocked(statement("SELECT n FROM hot"))}},
 	{name: "idle", about: "100 clients sit idle in each transaction for 1 s, under the same name as the fast ones", duration: long,
 		applications: []application{
-			fast("web", transaction(step{sql: fastRead}), staysFast),
+			fast(transaction(step{sql: fastRead}), staysFast),
 			slow("web", transaction(step{sql: "SELECT n FROM hot"}, step{pause: time.Second}))}},
 	{name: "storm", about: "twice the capacity of 25 a second, from clients that give up after 1 s and retry; then half of it", duration: 2 * long,
 		applications: []application{
@@ -116,17 +116,17 @@ var scenes = []scene{
 	{name: "only-slow", about: "40 clients with statements of 1 s on average, under 100 names", duration: long,
 		applications: []application{slow("batch", statement("SELECT pg_sleep(random() * 2)")).withClients(40).withNames(100)}},
 	{name: "many-names", about: "the fast statements come under 1,000 names", duration: long,
-		applications: []application{fast("web", statement(fastRead), onlyShown).withNames(1000), slow("batch", oneSecond).withClients(40)}},
+		applications: []application{fast(statement(fastRead), onlyShown).withNames(1000), slow("batch", oneSecond).withClients(40)}},
 	{name: "new-names", about: "each slow statement has a new name", duration: long,
-		applications: []application{fast("web", statement(fastRead), onlyShown), slow("batch", oneSecond).withClients(40).withNames(1 << 30)}},
+		applications: []application{fast(statement(fastRead), onlyShown), slow("batch", oneSecond).withClients(40).withNames(1 << 30)}},
 	{name: "two-connections", about: "nine clients need a second connection inside each transaction", duration: short,
 		applications: []application{
-			fast("web", statement(fastRead), onlyShown),
+			fast(statement(fastRead), onlyShown),
 			slow("batch", transaction(step{sql: "SELECT 1"}, step{sql: "SELECT pg_sleep(0.1)", onSecondConnection: true})).withClients(9)}},
 	{name: "full-server", about: "the server is at max_connections", duration: long, serverIsFull: true,
-		applications: []application{fast("web", statement(fastRead), onlyShown), slow("batch", oneSecond).withClients(40)}},
+		applications: []application{fast(statement(fastRead), onlyShown), slow("batch", oneSecond).withClients(40)}},
 	{name: "short-of-cpu", about: "the slow statements use all of the server's CPU", duration: short, needsCPU: true,
 		applications: []application{
-			fast("web", statement("SELECT n FROM calm"), onlyShown),
+			fast(statement("SELECT n FROM calm"), onlyShown),
 			slow("batch", statement("SELECT count(*) FROM (SELECT generate_series(1, 2000000)) AS s")).withClients(40)}},
 }
