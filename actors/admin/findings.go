@@ -31,6 +31,8 @@ type Finding struct {
 	// stopsShard is set if this is why all clients of the shard wait, and queue if it is why those of one pool do.
 	stopsShard bool
 	queue      lane.PoolKey
+	// blamesPoolSize is set if nothing was found against the holders of that pool.
+	blamesPoolSize bool
 }
 
 // Urgency orders findings. The lowest value comes first.

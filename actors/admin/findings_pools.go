@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/role"
 )
 
 // This file reports what clients wait for.
@@ -19,6 +20,10 @@ const (
 	maxPoolFindings = 5
 	// slowLogin is the age from which a login to a server is blamed for a wait, although most of the pool is open.
 	slowLogin = 100 * time.Millisecond
+	// slowProbe is the duration of a probe from which the server or the network is blamed too.
+	slowProbe = 200 * time.Millisecond
+	// reportedWait is the wait from which a queue is reported. Somebody is looking, so it is shorter than the one for the log.
+	reportedWait = frontend.LongWait / 2
 )
 
 // checkPools adds the findings of a shard's pools, beginning with those that concern the most clients. It runs after checkShard.
@@ -53,10 +58,32 @@ func (all *findings) checkPools(shardName string, pools []*PoolRow, crowds []*Cr
 	*all = append(*all, found[:min(len(found), maxPoolFindings)]...)
 }
 
+// blameSlowPrimary adds to the findings about a shard's queues that its primary answers slowly. Every holder looks slow then.
+func (all *findings) blameSlowPrimary(d Described) {
+	if d.Row == nil || d.Row.View.Elected == "" {
+		return
+	}
+	primary := hostRow(*d.Row, role.Host(d.Row.View.Elected))
+	took := primary.Last.Answered.Sub(primary.Last.Asked)
+	if took < slowProbe {
+		return
+	}
+	for _, f := range *all {
+		if f.Shard != d.Name || f.queue == (lane.PoolKey{}) {
+			continue
+		}
+		f.Facts = slices.Insert(f.Facts, 0, "The primary "+d.Row.View.Elected+" needed "+prose.Duration(took)+
+			" to answer a trivial query. Check the network to it and its load before you blame the application.")
+		if f.blamesPoolSize {
+			f.Headline = "Clients of database " + f.queue.Database + " wait because the primary answers slowly"
+		}
+	}
+}
+
 // stallsClients reports whether the pool's clients wait for long, or for longer than they are willing to.
 func (p *PoolRow) stallsClients() bool {
 	isFull := p.Stall.Clients > 0 || p.Spec != nil && p.Servers[pool.Leased] >= p.Spec.Size
-	return p.Stall.Longest >= frontend.LongWait || p.Stall.ClientsGiveUp && isFull
+	return p.Stall.Longest >= reportedWait || p.Stall.ClientsGiveUp && isFull
 }
 
 const clientsGiveUp = "Clients cancel their requests or disconnect before they have an answer."
@@ -78,6 +105,7 @@ func (all *findings) addQueue(p *PoolRow, headline string) *Finding {
 func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 	f := all.addQueue(p, c.Headline())
 	f.Subject = AboutHolders
+	f.blamesPoolSize = c.cause == tooSmall
 	// The cause names the pool and its holders, so the queue is told in relation to them.
 	f.Facts = []string{c.Cause()}
 	if f.clients > 0 {

@@ -68,6 +68,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	for _, d := range question.Answers(ctx) {
 		found.checkShard(d, now)
 		found.checkPools(d.Name, s.Pools, full, blocked)
+		found.blameSlowPrimary(d)
 		q := queued[d.Name]
 		s.Shards = append(s.Shards, SurveyedShard{d, shardsTable(queued, d).byName()[0], replicationTable(d).byName(),
 			explain(d, ops.Config(), queued, now), q.waiting, q.oldest})

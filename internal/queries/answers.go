@@ -84,7 +84,11 @@ func (l *Follower) answer(a *conversation.Answer) {
 			l.succeeded()
 		}
 	case wire.MsgErrorResponse:
-		l.failed(first, string(a.ErrorFields().Code) == pgerr.SyntaxError)
+		code := string(a.ErrorFields().Code)
+		l.failed(first, code == pgerr.SyntaxError)
+		if code != pgerr.SyntaxError && code != pgerr.InFailedTransaction {
+			l.noteFailure(first.shape, a)
+		}
 	case wire.MsgReadyForQuery:
 		for l.head++; l.head < len(l.open) && l.open[l.head-1].kind < queryEnd; {
 			l.head++
@@ -134,6 +138,30 @@ func (l *Follower) failed(first step, syntax bool) {
 	l.deaf = l.deaf || l.head == len(l.open)
 }
 
+// lastingFailure is after how many errors in a row a statement is taken to be broken. Fewer can be chance, as with serialization failures.
+const lastingFailure = 10
+
+// BrokenStatement is one that has failed many times in a row, with its last error.
+type BrokenStatement struct{ Shape, Code, Message string }
+
+func (l *Follower) noteFailure(s *shape, a *conversation.Answer) {
+	if s == nil || s.id == 0 {
+		return
+	}
+	s.failuresInARow++
+	if s.failuresInARow >= lastingFailure {
+		fields := a.ErrorFields()
+		l.broken = &BrokenStatement{Shape: s.text, Code: string(fields.Code), Message: string(fields.Message)}
+	}
+}
+
+// TakeBroken returns such a statement if Answered has just seen it fail, and otherwise nil.
+func (l *Follower) TakeBroken() *BrokenStatement {
+	broken := l.broken
+	l.broken = nil
+	return broken
+}
+
 // failedBetweenSteps takes the error of a Bind or Describe whose Execute has not been sent yet. The server skips all up to the next Sync.
 func (l *Follower) failedBetweenSteps() {
 	l.deaf = true
@@ -151,6 +179,9 @@ func (l *Follower) note(s *shape, calls, errors uint32) {
 		return
 	}
 	l.last = s
+	if calls > 0 {
+		s.failuresInARow = 0
+	}
 	t := l.table
 	if n := len(t.answered); n > 0 && t.answered[n-1].shape == s {
 		b := &t.answered[n-1]

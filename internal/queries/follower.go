@@ -23,12 +23,13 @@ type Follower struct {
 
 	open    []step // from head on: sent and not answered
 	head    int
-	last    *shape        // that was answered
-	mark    time.Duration // up to which time is booked
-	waited  time.Duration // for the server connection, and not booked yet
-	subject uint64        // see Subject; 0 until something is booked for it
-	idles   bool          // with nothing open, time counts as idle in a transaction
-	deaf    bool          // the server skips to the next Sync, or too much is open
+	last    *shape           // that was answered
+	mark    time.Duration    // up to which time is booked
+	waited  time.Duration    // for the server connection, and not booked yet
+	subject uint64           // see Subject; 0 until something is booked for it
+	idles   bool             // with nothing open, time counts as idle in a transaction
+	deaf    bool             // the server skips to the next Sync, or too much is open
+	broken  *BrokenStatement // see TakeBroken
 
 	requests
 }

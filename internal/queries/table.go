@@ -61,6 +61,8 @@ type shape struct {
 	text    string
 	framing bool // it begins or ends a transaction, or sets something: hardly the reason why a batch is slow
 	listed  bool
+	// failuresInARow counts the errors since its last success.
+	failuresInARow int
 
 	total, unnamed Counts // unnamed: of applications that were dropped
 	applications   []application

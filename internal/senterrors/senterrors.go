@@ -66,7 +66,23 @@ func (l *Log) Add(to Recipient, e *pgerr.Error) {
 		return
 	}
 	isFailure := e.IsFailure(to.Shard != "")
-	entry := newEntry(to, e, isFailure)
+	l.add(newEntry(to, e, isFailure), isFailure)
+}
+
+// AddBroken notes a server's error for a statement that keeps failing. It is a routine error, because it may be the application's fault.
+// The server's words can quote the statement's values, so they are only in FullText, and lack what they have in quotes.
+func (l *Log) AddBroken(to Recipient, shape, code, message string) {
+	if l == nil {
+		return
+	}
+	e := pgerr.FromServer(pgerr.SeverityError, code, "a statement keeps failing", "",
+		"Read the server's error, and find out what has changed: the application, the schema, privileges or the data. SHOW QUERIES counts the errors.")
+	entry := newEntry(to, e, false)
+	entry.FullText = short(withoutValues(message, to)) + " (in: " + short(shape) + ")"
+	l.add(entry, false)
+}
+
+func (l *Log) add(entry Entry, isFailure bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entry.At = time.Now()

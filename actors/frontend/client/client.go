@@ -79,13 +79,16 @@ func (c *Client) LogError(e *pgerr.Error) {
 }
 
 // NoteError counts an error that the client is sent, for the status page.
-func (c *Client) NoteError(e *pgerr.Error) {
+func (c *Client) NoteError(e *pgerr.Error) { c.Deps.Errors.Add(c.Recipient(), e) }
+
+// Recipient names the client among those that have got errors.
+func (c *Client) Recipient() senterrors.Recipient {
 	to := senterrors.Recipient{User: c.User, Database: c.Database}
 	if c.Route != nil {
 		to.Shard = c.Route.Spec.Shard.Name
 		to.ServerUser = c.Route.Pool.ServerUser
 	}
-	c.Deps.Errors.Add(to, e)
+	return to
 }
 
 // LogStep follows the life of a session at level debug. It is small enough to be inlined.

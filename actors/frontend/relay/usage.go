@@ -51,8 +51,14 @@ func (r *Pass) knownStatements() queries.Statements {
 // CountAnswer takes answers that the conversation has already noted.
 func (l *Lease) CountAnswer(answers conversation.Answers, seen *backend.Seen) {
 	l.Usage.Answered(answers, time.Duration(l.Now()), queries.Server{Failed: seen.Failed, AtRest: l.Server.AtRest(), Idle: l.Server.Idle()})
+	if !seen.Failed {
+		return
+	}
 	if seen.SyntaxError {
 		l.Usage.HideText()
+	}
+	if broken := l.Usage.TakeBroken(); broken != nil {
+		l.Deps.Errors.AddBroken(l.Recipient(), broken.Shape, broken.Code, broken.Message)
 	}
 }
 

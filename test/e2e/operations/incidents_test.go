@@ -24,6 +24,7 @@ func TestFirstScreenOfEverydayIncidents(t *testing.T) {
 		{"read-only primary", readOnlyPrimary},
 		{"synchronous standby", synchronousStandbyIsDown},
 		{"full disk", fullDisk},
+		{"broken statement", brokenStatement},
 		{"impatient clients", impatientClients},
 		{"slow logins", slowLogins},
 		{"pg_hba.conf", promotedServerRefusesFencepost}, // It comes last, because it kills the primary.
@@ -91,6 +92,25 @@ func fullDisk(t *testing.T, g *Group) {
 	c.Says(t, "E[42P01] Z[I]", Query("TABLE missing"))
 	c.Says(t, "E[53100] Z[I]", Query("DO $$ BEGIN RAISE 'No space left on device' USING ERRCODE = 'disk_full'; END $$"))
 	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: No space left on device`, "53100", "1. Free or add disk space")
+}
+
+func brokenStatement(t *testing.T, g *Group) {
+	c := MustLogin(t, g.Transaction())
+	const fails, works = "SELECT 'secret'::int", "SELECT '1'::int"
+	for range 3 {
+		for range 9 {
+			c.Says(t, "E[22P02] Z[I]", Query(fails))
+		}
+		c.Does(t, works)
+	}
+	if page, _ := g.Pooler.Get(t.Context(), "/"); strings.Contains(page, "keeps failing") {
+		t.Errorf("a statement that sometimes works is reported:\n%s", page)
+	}
+	for range 12 {
+		c.Says(t, "E[22P02] Z[I]", Query(fails))
+	}
+	firstFinding(t, g, `Clients of database "transaction" (user "`+AnyUser+`") get an error: a statement keeps failing`,
+		"22P02", `invalid input syntax for type integer: "..." (in: select ?::int)`)
 }
 
 // Each client leaves after a wait that is too short to be reported by itself, and nobody waits in between.
