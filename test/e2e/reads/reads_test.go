@@ -304,13 +304,41 @@ func readsInPipelines(t *testing.T, g *readers, standby *pgcluster.Node) {
 // blocked has c send a read that waits for a lock on the standby, and there alone, until release.
 func (g *readers) blocked(t testing.TB, c *Raw, standby *pgcluster.Node) (release func()) {
 	t.Helper()
-	g.diverted(t, c, oneRow, Query(readCounter))
 	locker := MustLogin(t, g.Direct())
-	locker.Does(t, "BEGIN", "LOCK counter")
-	g.SQL("INSERT INTO written SELECT 'lock', count(*) FROM written")
-	Must(t, c.Send(Query(readCounter)))
-	Await(t, "the read waits on the standby", func() bool { return g.Holds(standby, "EXISTS (SELECT FROM pg_locks WHERE NOT granted)") })
-	return func() { locker.Does(t, "COMMIT") }
+	release = func() { locker.Does(t, "COMMIT") }
+	Await(t, "the read waits on the standby", func() bool {
+		g.diverted(t, c, oneRow, Query(readCounter))
+		locker.Does(t, "BEGIN", "LOCK counter")
+		g.SQL("INSERT INTO written SELECT 'lock', count(*) FROM written")
+		if g.reachesStandby(t, c, standby, "EXISTS (SELECT FROM pg_locks WHERE NOT granted)", Query(readCounter)) {
+			return true
+		}
+		release()
+		Must(t, c.Expect(fmt.Sprintf(oneRow, g.row(atPrimary))))
+		return false
+	})
+	return release
+}
+
+// reachesStandby sends a read, and waits until a condition holds on the standby. It reports false if the read has gone to the primary,
+// as it does when the standby is slow for a moment.
+func (g *readers) reachesStandby(t testing.TB, c *Raw, standby *pgcluster.Node, condition string, read ...pgproto3.FrontendMessage) (isThere bool) {
+	t.Helper()
+	before := g.whyPrimary()
+	Must(t, c.Send(read...))
+	Await(t, "the read has a server", func() bool {
+		isThere = g.Holds(standby, condition)
+		return isThere || g.whyPrimary() != before
+	})
+	return isThere
+}
+
+// whyPrimary changes with each read that stays on the primary.
+func (g *readers) whyPrimary() (reasons string) {
+	for _, row := range g.Rows("SHOW READS") {
+		reasons += row["why_primary"]
+	}
+	return reasons
 }
 
 func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
@@ -328,10 +356,15 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 
 	// A read that is slow on the standby alone holds a lock which replay needs.
 	slow := readCounter + " WHERE (SELECT count(*) FROM (SELECT generate_series(1, CASE WHEN n < 0 OR 'S'::bytea::text = 'S' THEN 1e12 ELSE 1 END)) AS s) > 0"
-	g.diverted(t, c, oneRow, Query(readCounter))
-	Must(t, c.Send(Script(Parse("slow", slow), RunNamed("slow"), Sync)...))
+	const hasLock = "EXISTS (SELECT FROM pg_locks WHERE relation = (SELECT max(relation) FROM pg_locks WHERE database <> 0) AND relation > 16383 AND granted)"
 	Await(t, "it runs there", func() bool {
-		return g.Holds(standby, "EXISTS (SELECT FROM pg_locks WHERE relation = (SELECT max(relation) FROM pg_locks WHERE database <> 0) AND relation > 16383 AND granted)")
+		g.diverted(t, c, oneRow, Query(readCounter))
+		if g.reachesStandby(t, c, standby, hasLock, Script(Parse("slow", slow), RunNamed("slow"), Sync)...) {
+			return true
+		}
+		Must(t, c.Expect("1 2 "+g.row(atPrimary)+" C[SELECT 1] Z[I]"))
+		c.Says(t, "3 Z[I]", CloseStatement("slow"), Sync)
+		return false
 	})
 	g.SQL("BEGIN; LOCK counter; INSERT INTO written VALUES ('conflict', 1); COMMIT")
 	Must(t, c.Expect("1 2 "+g.row(atPrimary)+" C[SELECT 1] Z[I]"))

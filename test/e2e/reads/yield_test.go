@@ -32,16 +32,10 @@ func newPatientReaders(t *testing.T, f Front) *readers {
 func (g *readers) startsOnStandby(t *testing.T, c *Raw, sql, condition string) {
 	t.Helper()
 	g.diverted(t, c, oneRow, Query(readCounter))
-	onPrimary := func() (reasons string) {
-		for _, row := range g.Rows("SHOW READS") {
-			reasons += row["why_primary"]
-		}
-		return reasons
-	}
-	before := onPrimary()
+	before := g.whyPrimary()
 	Must(t, c.Send(Query(sql)))
 	Await(t, "the read runs on the standby", func() bool {
-		if now := onPrimary(); now != before {
+		if now := g.whyPrimary(); now != before {
 			before = now
 			_, err := c.Answers(1)
 			Must(t, err)
