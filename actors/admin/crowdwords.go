@@ -100,7 +100,10 @@ func (c *Crowd) steps() []string {
 		return []string{fmt.Sprintf("Run SELECT pg_blocking_pids(%d) on %s. If that names no blocker, look at the statements' plans.", oldest.ServerPID, oldest.Host)}
 	case c.cause == slow, c.cause == idling, c.cause == lengthy:
 		free := fmt.Sprintf("To free a connection, run KILL_CLIENT %d; on this process's admin console. "+
-			"That disconnects the oldest of these clients, and its transaction is rolled back.", c.culprits[0].Client)
+			"That disconnects the oldest of these clients, and rolls back what it has not committed.", c.culprits[0].Client)
+		if c.culprits[0].Held < frontend.LongWait { // It will soon end by itself.
+			return []string{c.cause.advice}
+		}
 		return []string{free, c.cause.advice}
 	}
 	return []string{c.cause.advice}

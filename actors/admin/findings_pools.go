@@ -49,6 +49,9 @@ func (all *findings) checkPools(shardName string, pools []*PoolRow, crowds []*Cr
 		case stop >= 0: // The shard's own finding says why clients wait.
 		case p.stallsClients():
 			found.addStall(p)
+		case p.Stall.ClientsGiveUp:
+			f := found.addQueue(p, "Clients of database "+p.Key.Database+" have given up after waiting for a server connection")
+			f.step("The pool has room at this moment. SHOW QUERIES says which statements have taken its time.")
 		}
 		if c := blocked[p.Key]; c != nil {
 			found.addBlocked(shardName, c)

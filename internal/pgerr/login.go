@@ -95,7 +95,7 @@ func TooManyClientsOf(setting string) *Error {
 func TooManyFiles() *Error {
 	return &Error{Severity: SeverityFatal, Code: TooManyConnections,
 		Message: "no more connections allowed (limit of open files)",
-		Hint:    "Raise the limit of open files of Fencepost (ulimit -n), or let clients keep fewer connections open."}
+		Hint:    "Restart Fencepost with a higher limit of open files (ulimit -n, or LimitNOFILE under systemd), or let clients keep fewer connections open."}
 }
 
 // NoSuchDatabase is for a database name that the settings do not have.

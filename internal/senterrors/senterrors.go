@@ -76,7 +76,7 @@ func (l *Log) AddBroken(to Recipient, shape, code, message string) {
 		return
 	}
 	e := pgerr.FromServer(pgerr.SeverityError, code, "a statement keeps failing", "",
-		"Read the server's error, and find out what has changed: the application, the schema, privileges or the data. SHOW QUERIES counts the errors.")
+		"The error comes from PostgreSQL, whose log has all of it. SHOW QUERIES counts the errors of each statement.")
 	entry := newEntry(to, e, false)
 	entry.FullText = short(withoutValues(message, to)) + " (in: " + short(shape) + ")"
 	l.add(entry, false)
