@@ -259,7 +259,7 @@ func TestAPauseIsNoCongestion(t *testing.T) {
 		for _, p := range clients {
 			p.ask()
 		}
-		r.sleep(time.Second)
+		r.sleep(time.Second + busyTick/2) // so that the lane looks at its queue soon after the RESUME
 		during := r.total(congestedOf)
 		r.control(0, Resume)
 		r.sleep(quick.Slow - 2*time.Millisecond)
