@@ -207,7 +207,7 @@ func hexDigit(c byte) rune {
 }
 
 // Hash stands for a name or an operator. It is the same in every process, so whoever wants to can find two names with one Hash: a
-// match may make a statement suspect, and must never clear it.
+// match may make a statement suspect, and must never clear it of touching the session.
 type Hash uint64
 
 // HashOf is the Hash of a name as the catalog spells it.
