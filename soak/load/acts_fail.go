@@ -19,11 +19,15 @@ func (s *session) begin(want string, last func(pgproto3.BackendMessage) bool, ms
 	if d := (*disturbed)(nil); !errors.As(err, &d) {
 		return err
 	}
+	ready := s.readyAfterRefusal()
 	switch msgs[len(msgs)-1].(type) {
 	case *pgproto3.Query, *pgproto3.Sync:
-		try.To(s.answer([]string{"Z[I]"}))
+		try.To(s.answer([]string{ready}))
 	default:
-		try.To(s.ask([]string{"Z[I]"}, syncMessage()))
+		try.To(s.ask([]string{ready}, syncMessage()))
+	}
+	if s.conn.Status == 'E' {
+		try.To(s.rollBack())
 	}
 	return err
 }

@@ -150,7 +150,22 @@ func (s *session) answer(want []string) error {
 		}
 		refused = cmp.Or(wrong, refused)
 	}
+	if err == nil && refused != nil && s.conn.Status == 'E' {
+		err = s.rollBack()
+	}
 	return cmp.Or(err, refused)
+}
+
+func (s *session) rollBack() error { return s.ask([]string{"C[ROLLBACK] Z[I]"}, query("ROLLBACK")) }
+
+// readyAfterRefusal is how a refusal of the present request must end. A congested pool answers a plain BEGIN itself, so the request
+// after it is the one that waits for a connection. Its refusal aborts the transaction.
+func (s *session) readyAfterRefusal() string {
+	followsBegin := s.asked >= 2 && s.history[(s.asked-2)%len(s.history)].got == "C[BEGIN] Z[T]"
+	if followsBegin && quickPoolSizes[s.user] > 0 {
+		return "Z[E]"
+	}
+	return "Z[I]"
 }
 
 // compare looks at one segment; cut says that the session ended inside of it. The error is errViolated or a *disturbed.
@@ -179,7 +194,7 @@ func (s *session) compare(got *raw.Segment, want string, cut bool) error {
 		return nil
 	}
 	// An answer that was read only up to its error has its ReadyForQuery still to come (see begin).
-	if len(got.Errors) == 1 && strings.TrimSuffix(got.Text, " Z[I]") == "E["+got.Errors[0].Code+"]" {
+	if len(got.Errors) == 1 && strings.TrimSuffix(got.Text, " "+s.readyAfterRefusal()) == "E["+got.Errors[0].Code+"]" {
 		if err := s.refused(got); err != nil {
 			return err
 		}
