@@ -227,21 +227,18 @@ func TestResolveHoldsNoLockForASlowReader(t *testing.T) {
 		} {
 			c := MustLogin(t, test.at)
 			Must(t, c.Send(slices.Repeat(test.requests, test.count)...))
-			// On a busy machine the first writes take long, so the time limit begins only when they have stopped.
-			for hasStopped := false; !hasStopped; {
+			// On a busy machine the writes take long, so the time limit begins anew with each that commits.
+			for standsStill := false; !standsStill; {
 				before, _ := progress()
-				hasStopped = poll.Stays(500*time.Millisecond, func() bool {
+				Await(t, "the pipeline moves, or stands still without an open write", func() bool {
+					standsStill = before > 0 && poll.Stays(300*time.Millisecond, func() bool {
+						committed, open := progress()
+						return committed == before && open == 0
+					})
 					committed, _ := progress()
-					return committed == before
+					return standsStill || committed != before
 				})
 			}
-			Await(t, "the pipeline stands still without an open write", func() bool {
-				before, _ := progress()
-				return before > 0 && poll.Stays(300*time.Millisecond, func() bool {
-					committed, open := progress()
-					return committed == before && open == 0
-				})
-			})
 			_, err := c.Answers(test.count * test.answers)
 			Must(t, err)
 			c.Says(t, fmt.Sprintf("C[DELETE %d] Z[I]", test.count), Query("DELETE FROM marks"))
