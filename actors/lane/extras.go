@@ -89,7 +89,8 @@ func (o *overtaking) serveExtras() {
 func (hp *hostPool) openExtra() bool {
 	l := hp.lane
 	isFull := hp.machine.Count(pool.Dialling) == 0 && hp.budgets[ofPool].Used() >= l.spec.Size
-	if !isFull || l.draining || l.deps.Room.Reserved(hp.login()) || !hp.acquireExtra() {
+	mayOpen := isFull && !l.draining && !l.deps.Room.Reserved(hp.login())
+	if !mayOpen || !hp.acquireExtra() {
 		return false
 	}
 	if l.shares && !hp.sibling.mayDial() {

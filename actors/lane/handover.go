@@ -37,7 +37,8 @@ func (s *sibling) giveIdle(to *sibling) bool {
 	var idle *entry
 	s.hp.entries(func(e *entry) {
 		isFree := e.State() == pool.Idle && !e.slot.IsExtra()
-		if isFree && (idle == nil || e.slot.Since() > idle.slot.Since()) && e.b.Resting() {
+		isLatest := idle == nil || e.slot.Since() > idle.slot.Since()
+		if isFree && isLatest && e.b.Resting() {
 			idle = e
 		}
 	})

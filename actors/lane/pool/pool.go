@@ -177,7 +177,8 @@ func Lasting(m *Machine) int {
 	n := len(m.slots) - m.counts[Dialling] - m.counts[Closing]
 	if m.retiring > 0 || m.extras > 0 {
 		for _, s := range m.slots {
-			if (s.retire != 0 || s.isExtra) && s.state != Dialling && s.state != Closing {
+			isOpen := s.state != Dialling && s.state != Closing
+			if isOpen && (s.retire != 0 || s.isExtra) {
 				n--
 			}
 		}
