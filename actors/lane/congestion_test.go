@@ -180,15 +180,15 @@ func TestWaitingBeginsArePostponed(t *testing.T) {
 
 // Where no extra connection can be opened, quick clients get loans, nobody gets an error, and slow clients keep half of their throughput.
 func TestLoansServeQuickClients(t *testing.T) {
-	for name, limit := range map[string]func(*rig){
-		"max_connections":    func(r *rig) { r.server.Refuse(&refusal) },
-		"max_db_connections": func(r *rig) { r.spec = new(*r.spec); r.spec.DBLimit = 4; r.reload(r.spec) },
-	} {
+	for name, dbLimit := range map[string]int{"max_connections": 0, "max_db_connections": 4} {
 		onLoops(t, func(r *rig) {
+			r.spec.DBLimit = dbLimit
 			slow, flood := r.ofKind(1, 24), r.ofKind(2, 12)
 			slowWaits := repeat(slow, 500*time.Millisecond, 0, 12*time.Second)
 			r.sleep(500 * time.Millisecond)
-			limit(r)
+			if dbLimit == 0 {
+				r.server.Refuse(&refusal)
+			}
 			floodWaits := repeat(flood, 20*time.Millisecond, 0, 11*time.Second)()
 			// First come, first served gives these 96 and 45 transactions, and those that are left in the queue.
 			if slowCount := len(slowWaits()); slowCount < 48+20 || len(floodWaits) < 500 || r.total(extrasOf) != 0 {
