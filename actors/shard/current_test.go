@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"unsafe"
 )
 
 // An actor that thaws in the middle of a message publishes what it knew before the standstill.
@@ -34,5 +35,34 @@ func TestReadsOutliveTheActor(t *testing.T) {
 	s.stop()
 	if v := s.Current(); v.Holds(false) || !v.Holds(true) {
 		t.Errorf("reads wait: %t, writes wait: %t", v.Holds(false), v.Holds(true))
+	}
+}
+
+// beforeSuspend returns a moment that was d ago by the wall clock, and is now by the monotonic clock. The package time cannot make one.
+func beforeSuspend(t *testing.T, d time.Duration) time.Time {
+	then := time.Now().Add(-d)
+	layout := (*struct {
+		_         uint64
+		monotonic time.Duration
+	})(unsafe.Pointer(&then))
+	layout.monotonic += d
+	if time.Since(then) >= d || time.Since(then.Round(0)) < d {
+		t.Fatal("the layout of time.Time has changed")
+	}
+	return then
+}
+
+func TestSuspendedMachineHoldsWrites(t *testing.T) {
+	s := NewShard("main")
+	s.Publish(&View{Elected: "a"})
+	s.beats(beforeSuspend(t, 24*time.Hour), time.Hour)
+	if v := s.Current(); v.Elected != "" || !v.Holds(true) {
+		t.Errorf("after a day of sleep, writes go to %q", v.Elected)
+	}
+
+	s.Publish(&View{Elected: "b"})
+	s.beats(time.Now(), time.Hour)
+	if v := s.Current(); v.Elected != "b" || v.Holds(true) {
+		t.Errorf("after the new election, writes go to %q", v.Elected)
 	}
 }
