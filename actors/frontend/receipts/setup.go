@@ -20,7 +20,10 @@ func SetUp(l *relay.Lease, warnings *seldom.Line) (next *relay.OwnQuery, givesRe
 	server, isNoted := b.Server()
 	isAurora := b.Proof() != nil && b.Proof().NoTimelines
 	switch {
-	case b.Unelected(), isAurora, l.Replicates():
+	case b.Unelected(), l.Replicates():
+	case !isNoted && isAurora:
+		warnOfNoReceipts(l, warnings, "the server is Aurora, which shows no WAL positions")
+		b.NoteServer(outcome.Server{}, outcome.Traits{})
 	case !isNoted:
 		return describeServer(l, warnings), false
 	case b.WantsPreparedReceipt() && mayPrepareReceipt(l):

@@ -90,3 +90,12 @@ func TestAuroraInstancesAreFound(t *testing.T) {
 	g.Promote(g.Nodes[1])
 	g.Writes(g.Nodes[1])
 }
+
+func TestAuroraWarnsOfResolveCommits(t *testing.T) {
+	t.Parallel()
+	g := StartGroup(t, Front{Lines: []string{"resolve_commits = true"}})
+	g.AsAurora("orders")
+	g.Pooler = StartPooler(t, g.Settings)
+	g.Writes(g.Node)
+	g.Logs("resolve_commits has no effect on this server connection", "Aurora")
+}
