@@ -66,6 +66,8 @@ func (p *stolon) watch(ctx context.Context, attempt int, report Report) error {
 	return err
 }
 
+// confirm also confirms a report that Fencepost has overruled. The sentinel orders the promotion before it waits for the proxies, so
+// to withhold the confirmation would save no write, and would only keep the other proxies from the new primary.
 func (p *stolon) confirm(ctx context.Context, s store, key string, generation uint64) error {
 	if !p.registers || generation == p.generation && time.Since(p.confirmed) < proxyEvery {
 		return nil
