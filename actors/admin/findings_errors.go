@@ -13,7 +13,7 @@ import (
 	"fencepost/internal/senterrors"
 )
 
-// This file reports the errors that clients have got (docs/dev/decisions/0096-findings-begin-with-the-clients.md).
+// This file reports the errors that clients have got (docs/dev/decisions/0077-findings-and-lost-commits.md).
 
 const (
 	// errorLasts is how long after an error its cause is taken to persist.

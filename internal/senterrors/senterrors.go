@@ -1,5 +1,5 @@
 // Package senterrors keeps the errors that Fencepost has lately sent to clients, so that the status page can begin with them
-// (docs/dev/decisions/0096-findings-begin-with-the-clients.md).
+// (docs/dev/decisions/0077-findings-and-lost-commits.md).
 package senterrors
 
 import (
