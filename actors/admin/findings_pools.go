@@ -124,7 +124,8 @@ func (all *findings) addFullPool(p *PoolRow, c *Crowd) {
 	f.Steps = append(f.Steps, c.steps()...)
 	switch {
 	case p.IsCongested():
-		f.fact("Quick transactions may overtake, and have %s (quick_pool_size).", prose.Count(p.Extras, "extra connection"))
+		f.fact("Quick transactions may overtake. They can get up to %s (quick_pool_size), and have %d now.",
+			prose.Count(p.Spec.Quick, "extra connection"), p.Extras)
 	case p.Spec.Quick == 0 && !p.Spec.Session:
 		f.step("To keep quick transactions running meanwhile, run SET quick_pool_size = 2; on the admin console. " +
 			"Each full pool may then open two more server connections.")
