@@ -33,6 +33,7 @@ const (
 	pgBin   = "/usr/lib/postgresql/15/bin"
 	clients = 60
 	bound   = 200 * time.Millisecond // from a notice to the old primary's last acknowledgement
+	polling = 150 * time.Millisecond // how much later a notice can arrive from Patroni's REST API, which cannot be watched
 	resumes = 5 * time.Second        // from the moment at which the standbys follow a promoted server to its first write
 )
 
@@ -279,6 +280,10 @@ func (r *rig) play(e event) {
 		acks, codes := a.writers.Acks(), a.writers.CodesSince(began)
 		var gap, lastOld, resumed time.Duration
 		late, elsewhere := 0, 0
+		limit := bound
+		if a.Name == "rest" {
+			limit += polling
+		}
 		for i, k := range acks[1:] {
 			if k.At.Before(began) {
 				continue
@@ -288,7 +293,7 @@ func (r *rig) play(e event) {
 				elsewhere++
 				resumed = cmp.Or(resumed, k.At.Sub(began))
 			} else if !noticed.IsZero() {
-				if lastOld = k.At.Sub(noticed); lastOld > bound {
+				if lastOld = k.At.Sub(noticed); lastOld > limit {
 					late++
 				}
 			}
