@@ -38,9 +38,13 @@ func topCommand() *cobra.Command {
 
   1-8, Tab  choose a table     arrows  move             /      filter
   s, S      sort by a column   r       reverse          space  freeze the screen
-  p         pause or resume a database (asks first)
-  k         end a client, or all clients of a database (asks first)
-  q         quit` + consoleHelp,
+  f         in Holders and Queries, show the whole fleet
+  a         in Queries, group by application
+  p         pause or resume a database
+  k         end a client, or all clients of a database, which then stays paused
+  q         quit
+
+p and k ask first, need a user in admin_users, and affect only this member.` + consoleHelp,
 		Args: cobra.NoArgs,
 	}, func(c *cobra.Command, console *top.Console, _ []string) error {
 		if every < 100*time.Millisecond {
