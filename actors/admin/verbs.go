@@ -284,6 +284,10 @@ func killClient(x *execution, s statement) error {
 	if err != nil {
 		return pgerr.ConsoleError("invalid client pointer supplied")
 	}
+	notFound := pgerr.ConsoleError("client not found")
+	if id == 0 { // No client has this ID, and in a Kill it means all clients.
+		return notFound
+	}
 	ctx, cancel := x.limited()
 	defer cancel()
 	found, err := ask(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{ID: id, Reply: r} })
@@ -293,7 +297,7 @@ func killClient(x *execution, s statement) error {
 	case err != nil:
 		return err
 	}
-	return pgerr.ConsoleError("client not found")
+	return notFound
 }
 
 // disable is DISABLE and ENABLE: whether new clients of a database are let in.
