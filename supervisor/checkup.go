@@ -45,8 +45,8 @@ type visit struct {
 }
 
 // Checkup logs in to every host of the settings as the monitors do, asks what it is, and tries the users that databases log in with. It writes
-// a line for each, and returns an error if any failed. isSound is false after a warning about a shard's hosts, or about a server that has
-// no room for the pools. Nothing is changed anywhere.
+// a line for each, and returns an error if any failed. isSound is false then, and after a warning about a shard's hosts or about a server
+// that has no room for the pools. Nothing is changed anywhere.
 func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
@@ -89,7 +89,7 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 	if failed > 0 {
 		unfit = fmt.Errorf("%d of %d logins failed", failed, len(visits))
 	}
-	return isSound && len(tooSmall) == 0, unfit
+	return isSound && len(tooSmall) == 0 && unfit == nil, unfit
 }
 
 // askSources writes a line for each source. In the settings that it returns, a shard without hosts has the members as its hosts.

@@ -49,6 +49,9 @@ func (l *Lab) Checkup(passes bool, want ...string) string {
 	if (err == nil) != passes {
 		l.T.Errorf("check --connect: %v\n%s", err, out)
 	}
+	if err != nil && strings.Contains(string(out), "no problems") {
+		l.T.Errorf("check --connect fails, but says that there are no problems:\n%s", out)
+	}
 	for _, w := range want {
 		if !strings.Contains(string(out), w) {
 			l.T.Errorf("check --connect does not say %q:\n%s", w, out)
