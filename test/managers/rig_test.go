@@ -1,6 +1,6 @@
 //go:build managers
 
-// Package managers tries Fencepost's sources against real cluster managers: make test-managers (docs/managers.md).
+// Package managers tries Fencepost's sources against real cluster managers: make test-managers (docs/dev/testing.md).
 package managers
 
 import (
