@@ -104,9 +104,6 @@ func (c *Crowd) steps() []string {
 		if c.culprits[0].Held < frontend.LongWait { // It will soon end by itself.
 			return []string{c.cause.advice}
 		}
-		if c.cause == slow {
-			free += " " + mayStillCommit
-		}
 		return []string{free, c.cause.advice}
 	}
 	return []string{c.cause.advice}

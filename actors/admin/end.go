@@ -27,6 +27,9 @@ func shutdown(x *execution, s statement) error {
 	}
 	switch strings.ToUpper(arg) {
 	case "":
+		if len(s.args()) > 0 { // A script's empty variable must not turn a graceful shutdown into an immediate one.
+			return pgerr.ConsoleSyntax(s.text)
+		}
 		x.ops.Shutdown(Immediate)
 		// No answer before the end, as in PgBouncer: a client that waits for one waits until the process is gone.
 		<-x.ctx.Done()

@@ -89,9 +89,6 @@ func (r *lockRoot) activity() string {
 	return fmt.Sprintf("It has been %s for %s.", r.State, prose.Duration(r.InState))
 }
 
-// mayStillCommit follows the advice to disconnect a client whose statement is running.
-const mayStillCommit = "A running write can still commit if it is about to finish, or if a synchronous standby is missing."
-
 // advice says how to free the lock, and what that costs.
 func (r *lockRoot) advice() string {
 	inspect := fmt.Sprintf("See what the blocker does, as a superuser on %s: SELECT * FROM pg_stat_activity WHERE pid = %d.", r.Host, r.ServerPID)
@@ -116,7 +113,7 @@ func (r *lockRoot) advice() string {
 	case stateUnknown:
 		return inspect + " Disconnect it only if it is idle and its owner cannot finish it. " + end
 	case frontend.Active:
-		return "Let the blocker finish if the clients can wait. " + end + " " + mayStillCommit
+		return "Let the blocker finish if the clients can wait. " + end
 	default:
 		return "Have the blocker's application finish its work if you can. " + end
 	}

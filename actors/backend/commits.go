@@ -29,7 +29,7 @@ type cancelCheck struct {
 	target  Target
 	pid     uint32
 	access  catalog.Access
-	// timedOut is true for query_timeout and KILL_CLIENT. A client that is still there hears 08007 if its request commits in spite of the cancel.
+	// timedOut is true for query_timeout. A client that is still there hears 08007 if its request commits in spite of the cancel.
 	timedOut bool
 	// standbysNamed is what was last known of synchronous_standby_names without this check.
 	standbysNamed bool

@@ -87,7 +87,7 @@ type Unanswered struct {
 	MayCommit bool
 	// Access says whether they can write.
 	Access catalog.Access
-	// Deadline is when they exceed query_timeout, or when KILL_CLIENT ended their client. It is zero if neither applies.
+	// Deadline is when they exceed query_timeout. It is zero if there is no such limit.
 	Deadline time.Time
 }
 
