@@ -28,3 +28,13 @@ func TestMistakesInINI(t *testing.T) {
 	}
 	b.Logs("closing because: bouncer config error")
 }
+
+// Without a password, check --connect reaches no server, and must not pass that off as a success.
+func TestCheckSaysThatItCouldNotConnect(t *testing.T) {
+	t.Parallel()
+	b := LayBouncer(t, BareLab(t), PlainINI+"auth_type = md5\nauth_file =\n")
+	out, err := exec.Command(b.Program, "check", "--connect", b.Dir+"/pgbouncer.ini").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "no server was tested") || strings.Contains(string(out), "no problems") {
+		t.Errorf("check: %v\n%s", err, out)
+	}
+}
