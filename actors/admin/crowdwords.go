@@ -104,9 +104,19 @@ func (c *Crowd) steps() []string {
 		if c.culprits[0].Held < frontend.LongWait { // It will soon end by itself.
 			return []string{c.cause.advice}
 		}
-		return []string{free, c.cause.advice}
+		return []string{free + killCaveat(&c.culprits[0].HolderRow), c.cause.advice}
 	}
 	return []string{c.cause.advice}
+}
+
+// killCaveat follows the advice to run KILL_CLIENT, and is empty unless a statement is running. Fencepost does not cancel a write that
+// could then commit without its standby (docs/dev/decisions/0035-our-cancels-and-commits.md).
+func killCaveat(h *frontend.HolderRow) string {
+	if h.State != frontend.Active {
+		return ""
+	}
+	return fmt.Sprintf(" But with synchronous replication, a write in autocommit mode runs on and commits. "+
+		"To stop such a write instead, run SELECT pg_cancel_backend(%d); on %s while it is still running.", h.ServerPID, h.Host)
 }
 
 // Statements returns a line each for the statement of the blocker, of the oldest culprit and of the first client in the queue, as far

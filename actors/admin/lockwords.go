@@ -109,6 +109,9 @@ func (r *lockRoot) advice() string {
 		command = fmt.Sprintf("KILL_CLIENT %d; on the console of member %s", r.Client, r.member)
 	}
 	end := fmt.Sprintf("To disconnect the blocker, run %s. That releases its locks, and rolls back any open transaction.", command)
+	if r.kind == ownClient || r.kind == membersClient {
+		end += killCaveat(&r.HolderRow)
+	}
 	switch r.State {
 	case stateUnknown:
 		return inspect + " Disconnect it only if it is idle and its owner cannot finish it. " + end

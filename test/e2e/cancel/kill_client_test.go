@@ -1,56 +1,41 @@
 package cancel
 
 import (
+	"fmt"
+	"regexp"
 	"testing"
 
 	"fencepost/internal/wire"
 	. "fencepost/test/e2e"
 )
 
-// killHolders runs KILL_CLIENT for every client that has a server connection.
-func killHolders(l *Lab) {
-	l.T.Helper()
-	for _, holder := range l.Rows("SHOW HOLDERS") {
-		l.Command("KILL_CLIENT " + holder["client_id"])
-	}
-}
-
-// The status page offers KILL_CLIENT against a runaway write, so that write must not run on and commit.
-func TestKillClientStopsAWrite(t *testing.T) {
+// With synchronous replication, KILL_CLIENT lets a write run on and commit. So the advice must offer a command that does stop it.
+func TestAdviceStopsARunawayWrite(t *testing.T) {
 	t.Parallel()
-	const write = "INSERT INTO written SELECT 'killed', pg_backend_pid() FROM pg_sleep(600)"
-	g := NewGroup(t, Front{Standbys: 1, Lines: []string{"cancel_on_disconnect = false", `query_timeout = "1h"`}})
-	g.AwaitStandby("*")
-	talks := []Conversation{
-		{Says(write, "")},
-		{{Script(Run(write), Sync), ""}},
-		{Says("BEGIN; "+write+"; COMMIT", "")},
-		{Says("SELECT setseed(0); "+write, "")}, // This connection is closed instead of reset.
+	const write = "INSERT INTO written SELECT 'runaway', pg_backend_pid() FROM pg_advisory_xact_lock(1), pg_sleep(600)"
+	cancelCommand := regexp.MustCompile(`SELECT pg_cancel_backend\(\d+\)`)
+	for name, poolSize := range map[string]int{"it fills the pool": 1, "it holds a lock": 3} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := NewGroup(t, Front{Standbys: 1, Lines: []string{fmt.Sprint("default_pool_size = ", poolSize), `query_wait_timeout = "1h"`}})
+			g.AwaitStandby("*")
+			writer := g.PatientLogin()
+			victims := []*Raw{g.PatientLogin(), g.PatientLogin(), g.PatientLogin()}
+			Must(t, writer.Send(Query(write)))
+			g.Eventually(1, "wait_event = 'PgSleep'")
+			for _, victim := range victims {
+				Must(t, victim.Send(Query("SELECT 1 FROM pg_advisory_xact_lock(1)")))
+			}
+			var command string
+			Await(t, "the advice offers a cancel", func() bool {
+				command = cancelCommand.FindString(fmt.Sprint(g.Rows("SHOW EXPLANATIONS")))
+				return command != ""
+			})
+			g.SQL(command)
+			Must(t, writer.Expect("E[57014] Z[I]"))
+			Same(t, "rows of the write", g.Value("SELECT count(*)::text FROM written"), "0")
+		})
 	}
-	places := []Place{g.Transaction(), g.Session()}
-	for _, at := range places {
-		for _, talk := range talks {
-			Must(t, MustLogin(t, at).Hold(talk))
-		}
-	}
-	g.Eventually(len(places)*len(talks), "wait_event = 'PgSleep'")
-	killHolders(g.Lab)
-	g.Eventually(0, "wait_event = 'PgSleep'")
-	Same(t, "rows of killed clients", g.Value("SELECT count(*)::text FROM written"), "0")
-}
-
-// A frozen standby still looks connected. KILL_CLIENT must not end the wait for it.
-func TestKillClientSparesAWaitingCommit(t *testing.T) {
-	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1})
-	g.SQL("CREATE TABLE said (n int)", "GRANT ALL ON said TO PUBLIC")
-	g.AwaitStandby("*")
-	Must(t, g.Nodes[1].Freeze())
-	clients := committers(g.Lab)
-	g.Eventually(len(clients), "wait_event = 'SyncRep'")
-	killHolders(g.Lab)
-	goOnWaiting(g.Lab, len(clients))
-	Must(t, g.Nodes[1].Thaw())
 }
 
 // SHOW HOLDERS has a 0 for a prepared transaction, which an operator may take for a client's number.
