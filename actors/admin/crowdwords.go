@@ -116,7 +116,8 @@ func killCaveat(h *frontend.HolderRow) string {
 		return ""
 	}
 	return fmt.Sprintf(" But with synchronous replication, a write in autocommit mode runs on and commits. "+
-		"To stop such a write instead, run SELECT pg_cancel_backend(%d); on %s while it is still running.", h.ServerPID, h.Host)
+		"To stop such a write instead, run SELECT pg_cancel_backend(%d); on %s while it is still running. "+
+		"Do that only if the synchronous standbys work, or it can expose a commit that they lack.", h.ServerPID, h.Host)
 }
 
 // Statements returns a line each for the statement of the blocker, of the oldest culprit and of the first client in the queue, as far
