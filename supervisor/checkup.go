@@ -32,6 +32,7 @@ import (
 // visit is one login of a Checkup, and what came of it.
 type visit struct {
 	what, host string
+	shard      *config.Shard
 	target     backend.Target
 	query      string        // auth_query, to be run; "": none
 	monitors   *config.Shard // whose monitor's login this is; nil: another one
@@ -125,9 +126,10 @@ func visitsOf(cfg *config.Config) (all []*visit) {
 		wrong := applyShardTLS(secured, cfg, on)
 		for _, h := range on.Hosts {
 			name, _ := h.HostPort()
-			all = append(all, &visit{what: what, query: query, host: h.Addr, err: wrong, unchecked: h.Role == config.RoleAny, target: backend.Target{Host: h.Addr, Database: database, User: user,
-				Source: sourceOf(user, password, zerolog.Nop()), Timeout: cfg.Fencepost.ServerConnectTimeout, Identify: true, Tune: tune(&cfg.Fencepost),
-				TLS: secured, Name: name}})
+			all = append(all, &visit{what: what, query: query, host: h.Addr, shard: on, err: wrong, unchecked: h.Role == config.RoleAny,
+				target: backend.Target{Host: h.Addr, Database: database, User: user,
+					Source: sourceOf(user, password, zerolog.Nop()), Timeout: cfg.Fencepost.ServerConnectTimeout, Identify: true, Tune: tune(&cfg.Fencepost),
+					TLS: secured, Name: name}})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(cfg.Shards)) {

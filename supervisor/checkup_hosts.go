@@ -10,7 +10,8 @@ import (
 // aboutHosts returns a warning if no host of a shard was tried, or if those that have answered are not one primary and its standbys.
 // Otherwise it returns "".
 func aboutHosts(s *config.Shard, visits []*visit) string {
-	if len(s.Hosts) > 0 && !wasVisited(s.Hosts[0], visits) {
+	wasVisited := slices.ContainsFunc(visits, func(v *visit) bool { return v.shard == s })
+	if len(s.Hosts) > 0 && !wasVisited {
 		return "no server was tested, because the settings have no plaintext password to log in with. Test it with a client"
 	}
 	answered := answersOf(s, visits)
@@ -41,11 +42,6 @@ func aboutHosts(s *config.Shard, visits []*visit) string {
 			"Turn default_transaction_read_only off on the primary, also for the user %q", readOnly.host, readOnly.target.User)
 	}
 	return ""
-}
-
-// wasVisited reports whether any login to the host was tried.
-func wasVisited(h config.Host, visits []*visit) bool {
-	return slices.ContainsFunc(visits, func(v *visit) bool { return v.host == h.Addr })
 }
 
 // describeReplication says whether a failover can lose commits. It returns "" unless a primary and a standby have answered.

@@ -35,11 +35,37 @@ func TestCheckupComparesTheHostsOfAShard(t *testing.T) {
 		s := &config.Shard{Name: "main", Hosts: []config.Host{{Addr: "h0:5432", Role: config.RoleAuto}, {Addr: "h1:5432", Role: c.secondRole}}}
 		var visits []*visit
 		for i, id := range []role.Identity{c.first, c.second} {
-			visits = append(visits, &visit{host: fmt.Sprintf("h%d:5432", i), monitors: s, identity: id})
+			visits = append(visits, &visit{host: fmt.Sprintf("h%d:5432", i), shard: s, monitors: s, identity: id})
 		}
 		got := aboutHosts(s, visits)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestCheckupWarnsOfAnUntestedShardThatSharesAHost(t *testing.T) {
+	t.Parallel()
+	cfg, err := config.Parse("fencepost.toml", []byte(`
+[users.app]
+password = "md5a3556571e93b0d20722ba62be61e8c2d"
+[shards.tested]
+hosts = [{ addr = "shared:5432", role = "any" }]
+[shards.untested]
+hosts = [{ addr = "shared:5432", role = "any" }, { addr = "other:5432", role = "any" }]
+[databases.app]
+shard = "tested"
+user = "app"
+password = "secret"
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	visits := visitsOf(cfg)
+	if got := aboutHosts(cfg.Shards["tested"], visits); got != "" {
+		t.Errorf("the shard with a password: got %q, want no warning", got)
+	}
+	if got := aboutHosts(cfg.Shards["untested"], visits); !strings.Contains(got, "no server was tested") {
+		t.Errorf("the shard without a password: got %q, want a warning", got)
 	}
 }
