@@ -137,6 +137,8 @@ func (n *Node) Kill() (err error) {
 		return nil
 	}
 	children := try.Get(n.halt())
+	// The processes die one after another. Unless all are stopped first, a client that loses one could still be served by the next.
+	try.To(kill(children, syscall.SIGSTOP))
 	try.To(kill(children, syscall.SIGKILL))
 	try.To(n.proc.Signal(syscall.SIGKILL))
 	<-n.proc.Done()

@@ -251,7 +251,6 @@ func hiddenWithLostPrimary(t *testing.T, g *readers) {
 	c := g.warm(t, g.Transaction())
 	g.hide(t, raiseCounter)
 	g.held(t, c, asQuery)
-	Must(t, g.Node.Freeze()) // Kill ends one process after another, and one that is left could still serve the read.
 	Must(t, g.Node.Kill())
 	Await(t, "the read waits for a primary", func() bool { return strings.Contains(fmt.Sprint(g.Rows("SHOW CLIENTS")), "state:waiting") })
 	Must(t, g.Nodes[1].Configure(map[string]string{"default_transaction_read_only": "off"}))
