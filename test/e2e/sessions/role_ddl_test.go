@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	. "fencepost/test/e2e"
@@ -140,7 +141,15 @@ func (c roleCase) begin(t *testing.T, at Place, named func(string) string) (*Raw
 	return client, outcomeOf(client, t, named(cmp.Or(c.probe, showRoles)))
 }
 
+// parameterGrants lets one test at a time change the privileges on a parameter. All databases of the shared server have them in one row,
+// and PostgreSQL fails concurrent changes of it.
+var parameterGrants sync.Mutex
+
 func (c roleCase) run(t *testing.T, l *Lab, in roleSurroundings, named func(string) string) {
+	if strings.Contains(c.ddl, "ON PARAMETER") {
+		parameterGrants.Lock()
+		defer parameterGrants.Unlock()
+	}
 	newcomer := func(at Place) string {
 		client, outcome := c.begin(t, at, named)
 		client.Terminate()
