@@ -230,8 +230,8 @@ func TestProxyHeaderAndCancels(t *testing.T) {
 }
 
 // When too many connections are silent, the busiest clients lose theirs: not the balancer, whose address they all share before their headers.
-func TestProxyHeaderAndFloods(t *testing.T) {
-	t.Parallel()
+// The test is timed because its silent connections must stay within the time limits for a header and for a login.
+func TestTimedProxyHeaderAndFloods(t *testing.T) {
 	p := NewLab(t, "15", balancerListed, "max_client_conn = 5").Pooler
 	oldest := balanced(t, p, headerOf("192.0.2.1:1"))
 	var flood, burst []*Raw
