@@ -39,9 +39,10 @@ type pooler struct {
 	fencepost *product.Fencepost // nil where it is another pooler, or none
 }
 
+// stop avoids SIGINT, at which pg_doorman starts a successor that would outlive the benchmark.
 func (p *pooler) stop() {
 	if p.proc != nil {
-		_ = p.proc.Stop(syscall.SIGINT, 2*time.Second) // how it ends is not measured
+		_ = p.proc.Stop(syscall.SIGTERM, 2*time.Second) // how it ends is not measured
 	}
 }
 
