@@ -42,7 +42,8 @@ func (v *view) truth() *verdict.Truth {
 	for _, f := range v.forgot {
 		t.Forgets = append(t.Forgets, v.since(f))
 	}
-	for _, i := range obs.NoWriterIntervals(v.began, v.ended) {
+	// Before the event, the clients' first logins can delay the observer, most of all where no pooler takes them.
+	for _, i := range obs.NoWriterIntervals(o.Began, o.Ended) {
 		t.NoWriter += i.Length()
 	}
 	t.Sightings = v.sightings()
