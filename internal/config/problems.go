@@ -151,7 +151,8 @@ func syntaxProblem(data []byte, err error) Problem {
 	line := failed.Position.Line
 	text := failed.LastKey
 	lines := strings.Split(string(data), "\n")
-	if key, twice := strings.CutSuffix(failed.Message, "' has already been defined."); twice && line > 0 && line <= len(lines) {
+	key, twice := strings.CutSuffix(failed.Message, "' has already been defined.")
+	if twice && line > 0 && line <= len(lines) {
 		if header := "[" + strings.TrimPrefix(key, "Key '") + "]"; strings.HasPrefix(strings.TrimSpace(lines[line-1]), "[") && strconv.CanBackquote(header) {
 			return Problem{Rule: "duplicate section " + header + ": move these keys to the first one", Line: line}
 		}
@@ -165,6 +166,9 @@ func syntaxProblem(data []byte, err error) Problem {
 		text += lines[i]
 	}
 	if looksSecret(text) {
+		if twice {
+			return Problem{Rule: "duplicate key: keep only one of its values", Line: line}
+		}
 		return Problem{Rule: "not valid TOML (details are left out, they might show a secret)", Line: line}
 	}
 	printable := strings.Map(func(r rune) rune { // a message may hold bytes of the file, line ends too

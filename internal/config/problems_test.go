@@ -217,6 +217,8 @@ func TestSections(t *testing.T) {
 			`f.toml:7: users."": must be a name of 1 to 63 bytes without control characters`}},
 		"section twice": {"[users.a]\npassword = \"p\"\n[users.a]\n", []string{`f.toml:3: duplicate section [users.a]: move these keys to the first one`}},
 		"not TOML":      {"[fencepost]\nlisten_port = \n", []string{`f.toml:2: not valid TOML: expected value but found '\n' instead`}},
+		"key twice near a secret": {"[users.a]\npassword = \"p\"\npassword = \"q\"\n", []string{
+			`f.toml:3: duplicate key: keep only one of its values`}},
 		"key twice": {rest + "[fencepost]\nlisten_port = 1\nlisten_port = 2\n", []string{
 			`f.toml:9: not valid TOML: Key 'fencepost.listen_port' has already been defined.`}},
 	} {
