@@ -17,7 +17,7 @@ imitate_package() {
 	mount --bind $lab/etc /etc
 	for directory in /run /var/lib /var/log; do mount -t tmpfs -o mode=755 lab $directory; done
 	sh "$repo/packaging/linux/postinstall"
-	install -d -o fencepost /run/fencepost /var/lib/fencepost
+	install -d -o fencepost /run/fencepost
 	install -D "$repo/scripts/lab-systemctl.sh" $lab/bin/systemctl
 	install "$repo/bin/fencepost" $lab/bin/
 	PATH=$lab/bin:$PATH

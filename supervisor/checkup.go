@@ -46,8 +46,8 @@ type visit struct {
 }
 
 // Checkup logs in to every host of the settings as the monitors do, asks what it is, and tries the users that databases log in with. It writes
-// a line for each, and returns an error if any failed. isSound is false then, and after a warning about a shard's hosts or about a server
-// that has no room for the pools. Nothing is changed anywhere.
+// a line for each, and returns an error if any failed. isSound is false then, and after a warning about a shard's hosts or state file,
+// or about a server that has no room for the pools. Nothing is changed anywhere.
 func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
@@ -71,6 +71,11 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 		}
 		if warning := aboutHosts(cfg.Shards[name], visits); warning != "" {
 			say(out, "shard %s: warning: %s", name, warning)
+			isSound = false
+		}
+		if err := checkStateFile(cfg.Shards[name].StateFile); err != nil {
+			say(out, "shard %s: warning: this user cannot use state_file (%v). Without it, a restart forgets failovers. "+
+				"Name a file that Fencepost's user can read, in a directory that it can write to", name, err)
 			isSound = false
 		}
 		if why := unserved(cfg, cfg.Shards[name], visits); why != "" {
