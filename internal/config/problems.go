@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/BurntSushi/toml"
+
+	"fencepost/internal/safetext"
 )
 
 // Problem is one thing wrong with a settings file.
@@ -152,12 +153,15 @@ func syntaxProblem(data []byte, err error) Problem {
 	text := failed.LastKey
 	lines := strings.Split(string(data), "\n")
 	key, twice := strings.CutSuffix(failed.Message, "' has already been defined.")
-	if twice && line > 0 && line <= len(lines) {
-		if header := "[" + strings.TrimPrefix(key, "Key '") + "]"; strings.HasPrefix(strings.TrimSpace(lines[line-1]), "[") && strconv.CanBackquote(header) {
-			return Problem{Rule: "duplicate section " + header + ": move these keys to the first one", Line: line}
+	key = strings.TrimPrefix(key, "Key '")
+	isInFile := line > 0 && line <= len(lines)
+	if twice && isInFile && !strings.ContainsFunc(key, safetext.IsUnsafe) {
+		if strings.HasPrefix(strings.TrimSpace(lines[line-1]), "[") {
+			return Problem{Rule: "duplicate section [" + key + "]: move these keys to the first one", Line: line}
 		}
+		return Problem{Rule: "duplicate key " + key + ": keep only one of its values", Line: line}
 	}
-	if line > 0 && line <= len(lines) {
+	if isInFile {
 		if rule := bareRule(lines[line-1]); rule != "" {
 			return Problem{Rule: rule, Line: line}
 		}
@@ -166,9 +170,6 @@ func syntaxProblem(data []byte, err error) Problem {
 		text += lines[i]
 	}
 	if looksSecret(text) {
-		if twice {
-			return Problem{Rule: "duplicate key: keep only one of its values", Line: line}
-		}
 		return Problem{Rule: "not valid TOML (details are left out, they might show a secret)", Line: line}
 	}
 	printable := strings.Map(func(r rune) rune { // a message may hold bytes of the file, line ends too

@@ -218,9 +218,9 @@ func TestSections(t *testing.T) {
 		"section twice": {"[users.a]\npassword = \"p\"\n[users.a]\n", []string{`f.toml:3: duplicate section [users.a]: move these keys to the first one`}},
 		"not TOML":      {"[fencepost]\nlisten_port = \n", []string{`f.toml:2: not valid TOML: expected value but found '\n' instead`}},
 		"key twice near a secret": {"[users.a]\npassword = \"p\"\npassword = \"q\"\n", []string{
-			`f.toml:3: duplicate key: keep only one of its values`}},
+			`f.toml:3: duplicate key users.a.password: keep only one of its values`}},
 		"key twice": {rest + "[fencepost]\nlisten_port = 1\nlisten_port = 2\n", []string{
-			`f.toml:9: not valid TOML: Key 'fencepost.listen_port' has already been defined.`}},
+			`f.toml:9: duplicate key fencepost.listen_port: keep only one of its values`}},
 	} {
 		t.Run(name, func(t *testing.T) { check(t, test.text, test.want...) })
 	}
