@@ -33,13 +33,28 @@ func aboutHosts(s *config.Shard, visits []*visit) string {
 		case writable == nil:
 			writable = v
 		case !slices.Contains(writable.hostsOfServer(visits), v.host):
-			return fmt.Sprintf("both %s and %s accept writes. Choose one, and stop the other (docs/two-primaries.md)", writable.host, v.host)
+			return fmt.Sprintf("both %s and %s accept writes. Run fencepost explain before you stop either (docs/two-primaries.md)", writable.host, v.host)
 		}
 	}
 	// A shard's only server gets clients even if it is read-only (docs/managed.md).
 	if writable == nil && readOnly != nil && len(s.Hosts) > 1 {
 		return fmt.Sprintf("%s is read-only, and no other host was found writable, so writes will wait. "+
 			"Turn default_transaction_read_only off on the primary, also for the user %q", readOnly.host, readOnly.target.User)
+	}
+	if writable == nil {
+		return ""
+	}
+	return aboutTimelines(writable, answered)
+}
+
+// aboutTimelines returns a warning if a standby reports another timeline than the primary's, or else "".
+func aboutTimelines(primary *visit, answered []*visit) string {
+	for _, v := range answered {
+		areKnown := v.identity.Timeline != 0 && primary.identity.Timeline != 0
+		if v.identity.InRecovery && areKnown && v.identity.Timeline != primary.identity.Timeline {
+			return fmt.Sprintf("the standby %s is on timeline %d, and the primary on %d. Unless it catches up, repair it (docs/troubleshooting.md)",
+				v.host, v.identity.Timeline, primary.identity.Timeline)
+		}
 	}
 	return ""
 }

@@ -30,6 +30,8 @@ func TestCheckupComparesTheHostsOfAShard(t *testing.T) {
 		"a standby that hides its ID":  {primary, role.Identity{InRecovery: true}, config.RoleAuto, ""},
 		"two primaries":                {primary, promoted, config.RoleAuto, "h0:5432 and h1:5432 accept writes"},
 		"a standby of another cluster": {primary, foreign, config.RoleAuto, "h0:5432 and h1:5432 belong to different clusters"},
+		"a standby left behind":        {role.Identity{Timeline: 2}, role.Identity{Timeline: 1, InRecovery: true}, config.RoleAuto, "h1:5432 is on timeline 1"},
+		"a hidden timeline":            {role.Identity{Timeline: 2}, standby, config.RoleAuto, ""},
 		"a read-only primary":          {readOnly, standby, config.RoleAuto, "h0:5432 is read-only"},
 	} {
 		s := &config.Shard{Name: "main", Hosts: []config.Host{{Addr: "h0:5432", Role: config.RoleAuto}, {Addr: "h1:5432", Role: c.secondRole}}}
