@@ -73,9 +73,9 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 			say(out, "shard %s: warning: %s", name, warning)
 			isSound = false
 		}
-		if err := checkStateFile(cfg.Shards[name].StateFile); err != nil {
-			say(out, "shard %s: warning: this user cannot use state_file (%v). Without it, a restart forgets failovers. "+
-				"Name a file that Fencepost's user can read, in a directory that it can write to", name, err)
+		if err := shard.CheckStateFile(cfg.Shards[name].StateFile, name); err != nil {
+			say(out, "shard %s: warning: state_file cannot be used (%v). Without it, a restart forgets failovers. "+
+				"Check the path, and that Fencepost's user can read the file and write to its directory", name, err)
 			isSound = false
 		}
 		if why := unserved(cfg, cfg.Shards[name], visits); why != "" {

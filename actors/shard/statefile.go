@@ -107,15 +107,10 @@ const (
 // readState reads a state file of a shard. One that is not there is an empty one. Keys and claims that this version does not understand
 // are skipped: they are a later one's, and a rollback must not cost the floor.
 func readState(path, shard string) (s state, err error) {
-	f, err := os.Open(path)
+	text, err := readStateBytes(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
-	if err != nil {
-		return s, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxState))
 	if err != nil {
 		return s, err
 	}
@@ -163,6 +158,15 @@ func readState(path, shard string) (s state, err error) {
 	return s, nil
 }
 
+func readStateBytes(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, maxState))
+}
+
 // past is a time of a file by the clock of this process. One that has not come yet, because the clock was set back, is now.
 func past(now, t time.Time) time.Time {
 	if t.IsZero() {
@@ -173,6 +177,9 @@ func past(now, t time.Time) time.Time {
 
 // writeState replaces a state file: after a crash there is the old one or the new one, whole.
 func writeState(path string, s *state) error {
+	if err := checkReplaceable(path); err != nil {
+		return err
+	}
 	primaryErr := writePrimary(path, s) // the floor is written even if this fails
 	r := stateRecord{SystemID: s.floor.SystemID, Generation: s.floor.Generation, Timeline: s.floor.Timeline, Host: s.host,
 		Seen: stamp(s.seen), Forgotten: stamp(s.ordered), Members: s.members, Forked: s.forks, memoryRecord: newMemoryRecord(s.learnt)}

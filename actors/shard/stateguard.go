@@ -1,0 +1,71 @@
+package shard
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"fencepost/internal/textfile"
+)
+
+// CheckStateFile returns an error if the current user could not read or replace a shard's state file. The file need not exist yet.
+func CheckStateFile(path, shard string) error {
+	if path == "" {
+		return nil
+	}
+	if err := checkReplaceable(path); err != nil {
+		return err
+	}
+	if _, err := readState(path, shard); err != nil {
+		return err
+	}
+	// The file is replaced by a rename, so only its directory has to be writable.
+	dir := filepath.Dir(path)
+	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
+		return fmt.Errorf("write to %s: %w", dir, err)
+	}
+	return nil
+}
+
+// checkReplaceable keeps a mistake in state_file from destroying another file, such as a key.
+func checkReplaceable(path string) error {
+	// Its companion shows that the path is a state file's, which the next write repairs however it is damaged.
+	if _, err := os.Stat(path + primarySuffix); err == nil {
+		return nil
+	}
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if info.Mode().IsRegular() {
+		content, err := readStateBytes(path)
+		if err != nil {
+			return err
+		}
+		if looksLikeState(content) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s is not a state file and will not be replaced, so give state_file another path", path)
+}
+
+// looksLikeState accepts an empty file, and JSON with the key that every version writes.
+func looksLikeState(content []byte) bool {
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return false
+	}
+	text = bytes.TrimSpace(text)
+	if len(text) == 0 {
+		return true
+	}
+	return text[0] == '{' && bytes.Contains(text, []byte(`"system_identifier"`))
+}
