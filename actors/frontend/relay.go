@@ -26,6 +26,9 @@ func (f *Frontend) activeData(p []byte) {
 		f.Conn.Stash(p)
 		f.syncBeforeRead()
 	default:
+		if l.awaitsNextStatement {
+			f.countPinnedRead(p)
+		}
 		f.Conn.Stash(f.relay(p))
 	}
 }

@@ -86,6 +86,7 @@ func (f *Frontend) isBetweenRequests() bool {
 // finishTransaction takes the next step after a transaction on a shared connection.
 func (f *Frontend) finishTransaction() {
 	l, session := f.lease, &f.session
+	l.awaitsNextStatement = true
 	if a := f.attempt; a != nil && a.standby.RefusedText != nil {
 		if !l.RolledBack && l.standby == nil {
 			f.planner().RememberRefusal()

@@ -152,6 +152,22 @@ func (f *Frontend) fallBack(why reads.Reason, condition pool.Condition) {
 	f.retry(leftStandby, condition)
 }
 
+// countPinnedRead counts the read that p may begin with, for a client that has kept its connection to the primary since its last
+// transaction. Such a read has no checkout, which is where the others are counted.
+func (f *Frontend) countPinnedRead(p []byte) {
+	l := f.lease
+	keepsPrimary := l.standby == nil && l.outlastsTransaction()
+	mayBeginRead := !l.InTransaction() && f.scanner.AtBoundary()
+	if !f.readsMayUseStandbys() || !keepsPrimary || !mayBeginRead {
+		return
+	}
+	r := l.ReadRequest(p)
+	l.awaitsNextStatement = len(r.Statements) == 0 // Some drivers bind a statement only when its Parse has been answered.
+	if standby.IsRead(f.Reader, r) {
+		f.Stats.Reads.Stays(reads.Pinned)
+	}
+}
+
 // readFollowsUnsyncedParse reports whether p is a read that could go to a standby, although the client holds a connection to the
 // primary. That happens with drivers that send Parse and Flush, and bind the statement when they have the answer.
 func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {

@@ -153,7 +153,7 @@ func TestFreshReads(t *testing.T) {
 		{"statements that move", statementsThatMove}, {"now", timeOfATransaction}, {"settings that move", settingsThatMove},
 		{"fresh statements", freshStatements}, {"lost transactions", transactionsThatLoseTheirStandby},
 		{"after a reset", readsAfterAReset}, {"two writes", readsInTwoWrites}, {"one snapshot", transactionsWithOneSnapshot},
-		{"SET", readsChosenBySet}, {"SET LOCAL", readsChosenBySetLocal},
+		{"SET", readsChosenBySet}, {"SET LOCAL", readsChosenBySetLocal}, {"pinned", countedReadsOfAPinnedClient},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}
