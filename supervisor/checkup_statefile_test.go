@@ -1,12 +1,16 @@
 package supervisor
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"fencepost/internal/config"
+	"fencepost/soak/rig/try"
 )
 
 func TestCheckupWarnsOfAnUnusableStateFile(t *testing.T) {
@@ -39,5 +43,25 @@ func TestCheckupWarnsOfAnUnusableStateFile(t *testing.T) {
 		if isSound != (c.want == "") || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s: sound is %t with %q, want the warning %q", name, isSound, out.String(), c.want)
 		}
+	}
+}
+
+func TestCheckupLeavesAStateFileThatHangs(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "main.state")
+	try.Must(t, os.WriteFile(path+".primary", nil, 0o600)) // It marks the pipe as a state file.
+	try.Must(t, syscall.Mkfifo(path, 0o600))
+	silentWriter, err := os.OpenFile(path, os.O_RDWR, 0)
+	try.Must(t, err)
+	defer silentWriter.Close()
+
+	cfg := &config.Config{Shards: map[string]*config.Shard{"main": {Name: "main", StateFile: path}}}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	var out strings.Builder
+	isSound, err := Checkup(ctx, cfg, &out)
+	try.Must(t, err)
+	if isSound || !strings.Contains(out.String(), "does not respond") {
+		t.Errorf("sound is %t with %q, want a warning about the disk", isSound, out.String())
 	}
 }

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,10 +15,24 @@ import (
 )
 
 // CheckStateFile returns an error if the current user could not read or replace a shard's state file. The file need not exist yet.
-func CheckStateFile(path, shard string) error {
+func CheckStateFile(ctx context.Context, path, shard string) error {
 	if path == "" {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, statePatience)
+	defer cancel()
+	// A call to a disk that hangs cannot be interrupted, so this goroutine may last as long as the process.
+	result := make(chan error, 1)
+	go func() { result <- checkUsable(path, shard) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("the disk with %s does not respond", path)
+	}
+}
+
+func checkUsable(path, shard string) error {
 	if err := checkReplaceable(path); err != nil {
 		return err
 	}
