@@ -22,10 +22,14 @@ func standbyHint(r *shard.Row) string {
 		return fmt.Sprintf("The standby %s is on a later timeline than %s, so another server was promoted. Find that server in the standby's "+
 			"primary_conninfo. If it is the real primary, add it to hosts and RELOAD. If not, save its data before you rebuild the standby.", h.Host, r.View.Elected)
 	}
-	if h := r.Hosts[i]; h.Lag.Forked && h.Last.Timeline == r.Floor.Timeline {
+	if h := r.Hosts[i]; h.Lag.HasOtherWAL && h.Last.Timeline == r.Floor.Timeline {
 		return fmt.Sprintf("The standby %s has a WAL history that differs from that of %s. Save its data first, because it may have commits that the primary lacks. "+
 			"Rebuild it from a new base backup: pg_rewind may find nothing to do, "+
 			"because both have the same timeline number. It gets reads again once it replays the primary's WAL.", h.Host, r.View.Elected)
+	}
+	if h := r.Hosts[i]; h.Lag.HasOtherWAL {
+		return fmt.Sprintf("The standby %s has WAL that %s lacks. Save its data first, because it may be the last copy of some commits. "+
+			"Then run pg_rewind or rebuild it.", h.Host, r.View.Elected)
 	}
 	return fmt.Sprintf("The standby %s does not follow %s. Point its primary_conninfo there. If it has WAL that the primary lacks, "+
 		"that may be the last copy of some commits: save its data before you run pg_rewind or rebuild it.",

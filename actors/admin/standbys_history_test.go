@@ -23,3 +23,17 @@ func TestFurthestAheadWithoutAHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAStandbyThatCanFollowIsToldTo(t *testing.T) {
+	for hasOtherWAL, want := range map[bool]string{false: "Point its primary_conninfo", true: "Save its data first"} {
+		r := shard.Row{View: shard.View{Elected: "a"}, Floor: role.Floor{Timeline: 2}, Hosts: make([]shard.HostRow, 1)}
+		h := &r.Hosts[0]
+		h.Last.Timeline = 1
+		h.Lag.HasOtherWAL = hasOtherWAL
+		h.Lag.Astray = "it is left behind"
+		h.ReadsWhy = h.Lag.Astray
+		if hint := standbyHint(&r); !strings.Contains(hint, want) {
+			t.Errorf("the hint %q lacks %q", hint, want)
+		}
+	}
+}

@@ -22,8 +22,8 @@ type Lag struct {
 	Measured bool
 	// Astray says, as "it ...", that the standby does not replay the WAL of the primary or of the last one; "" if it may.
 	Astray string
-	// Forked is set if the standby was seen with WAL of another history, and has not replayed the primary's WAL since.
-	Forked bool
+	// HasOtherWAL is set if the standby is known to have WAL that the primary lacks.
+	HasOtherWAL bool
 }
 
 // LeftBehind says that a standby has been astray for longer than it takes to follow a promotion.
@@ -145,7 +145,7 @@ func (t *Trail) Lag(o role.Observation) Lag {
 		return own
 	}
 	l, primary := Lag{Measured: true, Astray: t.astray(o)}, &t.line.last
-	l.Forked = t.ForkOf(o.Host, o.SystemID).Position != 0
+	l.HasOtherWAL = t.hasOtherWAL(o)
 	has, received := replayed(o), o.LSN
 	if o.Timeline > primary.Timeline || t.hasOtherWAL(o) {
 		if t.line.fork == 0 || o.Timeline >= primary.Timeline {
