@@ -22,13 +22,9 @@ func (f *Frontend) activeData(p []byte) {
 		}
 	case l.standby != nil && l.standby.OnlyPrepares:
 		f.relayPreparing(p)
-	case f.readFollowsUnsyncedParse(p):
-		f.Conn.Stash(p)
-		f.syncBeforeRead()
+	case f.mayStillChooseStandby():
+		f.chooseAfterFlush(p)
 	default:
-		if l.awaitsNextStatement {
-			f.countPinnedRead(p)
-		}
 		f.Conn.Stash(f.relay(p))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
 	"fencepost/internal/replay"
 	"fencepost/internal/seldom"
 	"fencepost/internal/state"
@@ -86,7 +87,7 @@ func (f *Frontend) isBetweenRequests() bool {
 // finishTransaction takes the next step after a transaction on a shared connection.
 func (f *Frontend) finishTransaction() {
 	l, session := f.lease, &f.session
-	l.awaitsNextStatement = true
+	l.WhyUnplanned = reads.Pinned // This matters only if the client keeps its connection.
 	if a := f.attempt; a != nil && a.standby.RefusedText != nil {
 		if !l.RolledBack && l.standby == nil {
 			f.planner().RememberRefusal()

@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/reads"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -152,33 +153,39 @@ func (f *Frontend) fallBack(why reads.Reason, condition pool.Condition) {
 	f.retry(leftStandby, condition)
 }
 
-// countPinnedRead counts the read that p may begin with, for a client that has kept its connection to the primary since its last
-// transaction. Such a read has no checkout, which is where the others are counted.
-func (f *Frontend) countPinnedRead(p []byte) {
+// SendsUnplanned implements Recruiter.
+func (f *Frontend) SendsUnplanned(m request.Message, facts sqltext.Facts) {
 	l := f.lease
-	keepsPrimary := l.standby == nil && l.outlastsTransaction()
-	mayBeginRead := !l.InTransaction() && f.scanner.AtBoundary()
-	if !f.readsMayUseStandbys() || !keepsPrimary || !mayBeginRead {
-		return
+	if l.standby == nil {
+		standby.CountUnplanned(&l.Lease, m, facts)
 	}
-	r := l.ReadRequest(p)
-	l.awaitsNextStatement = len(r.Statements) == 0 // Some drivers bind a statement only when its Parse has been answered.
-	if standby.IsRead(f.Reader, r) {
-		f.Stats.Reads.Stays(reads.Pinned)
-	}
+	l.WhyUnplanned = 0
 }
 
-// readFollowsUnsyncedParse reports whether p is a read that could go to a standby, although the client holds a connection to the
-// primary. That happens with drivers that send Parse and Flush, and bind the statement when they have the answer.
-func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {
+// mayStillChooseStandby reports whether a read could go to a standby, although the client holds a connection to the primary. That
+// happens with drivers that send Parse and Flush, and bind the statement when they have the answer.
+func (f *Frontend) mayStillChooseStandby() bool {
 	if !f.readsMayUseStandbys() || f.loss != nil || !f.scanner.AtBoundary() {
 		return false
 	}
 	// A Bind may wait for a Parse of Fencepost's own. If a standby has failed it, it would go back and forth for ever.
-	if !f.lease.hasOnlyPrepared() || f.attempt.isRetry {
-		return false
+	return f.lease.hasOnlyPrepared() && !f.attempt.isRetry
+}
+
+// chooseAfterFlush takes the next bytes of such a client.
+func (f *Frontend) chooseAfterFlush(p []byte) {
+	l := f.lease
+	// Without its statement cache, asyncpg repeats the Parse in a write of its own.
+	isIncomplete := request.IsStillArriving(p) || request.IsLoneParse(p)
+	switch {
+	case isIncomplete && f.mayAwaitMore(p) && l.ReadRequest(p).MayBecomeRead():
+		f.Conn.Stash(p)
+	case f.planner().WouldSeekStandby(&l.Lease, p):
+		f.Conn.Stash(p)
+		f.syncBeforeRead()
+	default:
+		f.Conn.Stash(f.relay(p))
 	}
-	return f.planner().WouldSeekStandby(p)
 }
 
 // hasOnlyPrepared reports whether the client has had the primary do nothing but prepare statements, has all answers, and would give

@@ -54,6 +54,12 @@ func OnlyPrepares(p []byte) bool {
 	return true
 }
 
+// IsLoneParse reports whether p is one whole Parse and nothing more.
+func IsLoneParse(p []byte) bool {
+	m, _ := First(p)
+	return m.Type == wire.MsgParse && m.Len() == len(p)
+}
+
 // HasParse reports whether the whole messages in p include a Parse.
 func HasParse(p []byte) bool {
 	for m := range wire.Messages(p) {

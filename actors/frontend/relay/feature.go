@@ -5,6 +5,7 @@ import (
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
 )
 
 // Feature is a part of a session that only some leases need. It takes part from its Join to the end of the lease, and a lease without
@@ -42,6 +43,8 @@ type Recruiter interface {
 	MayReset()
 	// UsesSequence is called for each statement that may use a sequence.
 	UsesSequence(use SequenceUse)
+	// SendsUnplanned is called for a Query or Bind while Lease.WhyUnplanned is set.
+	SendsUnplanned(m request.Message, facts sqltext.Facts)
 }
 
 // NoFeature is a Feature that does nothing.

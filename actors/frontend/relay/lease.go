@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/conversation"
+	"fencepost/internal/reads"
 	"fencepost/internal/replay"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
@@ -59,6 +60,8 @@ type leaseState struct {
 	isInLongQuery bool
 	// MayChangeSettings is set once the client has sent anything that may change a setting for the session.
 	MayChangeSettings bool
+	// WhyUnplanned says why the next statement has had no choice of a server, for SHOW READS. It is 0 if there is nothing to count.
+	WhyUnplanned reads.Reason
 
 	writes      standbyWrites // writes.go
 	DDL         pendingDDL    // ddl.go

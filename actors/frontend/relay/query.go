@@ -91,6 +91,9 @@ func (r *Pass) rewriteDeallocate(m request.Message) {
 
 // noteQuery notes a Query that the server will run.
 func (r *Pass) noteQuery(m request.Message) {
+	if r.WhyUnplanned != 0 {
+		r.recruiter.SendsUnplanned(m, r.Text.Facts)
+	}
 	r.Backend.Statements().NotePossibleRollback()
 	if r.Text.Facts.May(sqltext.TooLong) {
 		r.noteLongQuery(m)

@@ -173,6 +173,9 @@ func (r *Pass) noteBind(m request.Message, bind *request.Bind, facts sqltext.Fac
 	if r.Waits {
 		return
 	}
+	if r.WhyUnplanned != 0 {
+		r.recruiter.SendsUnplanned(m, facts)
+	}
 	if !facts.Is(sqltext.Plain) {
 		statements.NotePossibleRollback()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"fencepost/actors/barrier"
 	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/relay"
 	"fencepost/internal/catalog"
 	"fencepost/internal/reads"
 	"fencepost/internal/request"
@@ -23,6 +24,8 @@ type Plan struct {
 	arrivedBytes int
 	// PrecedesRead is the result of readFollowsReset, for a request that goes to the primary.
 	PrecedesRead bool
+	// WhyUnplanned is for the lease. It is set if the request has shown no statement yet.
+	WhyUnplanned reads.Reason
 	// RefusedText is the statement that a standby has failed, while the primary tries it (refusals.go).
 	RefusedText []byte
 }
@@ -42,6 +45,9 @@ type Planner struct {
 
 // Choose reports whether the stashed request r should go to a standby.
 func (pl *Planner) Choose(r *request.Request) bool {
+	if len(r.Statements) == 0 {
+		pl.Plan.WhyUnplanned = reads.Pipeline
+	}
 	stashed := pl.Conn.Stashed()
 	read := survey(pl.Reader, r, len(stashed))
 	if !pl.seeksStandby(stashed, r, read) || pl.retriesOnPrimary(r) {
@@ -53,9 +59,12 @@ func (pl *Planner) Choose(r *request.Request) bool {
 	return true
 }
 
-// WouldSeekStandby reports whether the request that some bytes begin with would go to a standby, if the client had no connection.
-func (pl *Planner) WouldSeekStandby(bytes []byte) bool {
-	r := pl.Reader.Read(bytes, pl.Session.Prepared(), nil)
+// WouldSeekStandby reports whether the request that some bytes begin with would go to a standby, if the client did not have the lease l.
+func (pl *Planner) WouldSeekStandby(l *relay.Lease, bytes []byte) bool {
+	r := l.ReadRequest(bytes)
+	if len(r.Statements) > 0 {
+		l.WhyUnplanned = 0
+	}
 	return pl.seeksStandby(bytes, r, survey(pl.Reader, r, len(bytes)))
 }
 

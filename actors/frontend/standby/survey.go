@@ -68,11 +68,6 @@ func survey(reader *request.Reader, r *request.Request, received int) (read surv
 	return read
 }
 
-// IsRead reports whether a request outside a transaction counts as a read, wherever it runs.
-func IsRead(reader *request.Reader, r *request.Request) bool {
-	return survey(reader, r, r.Len).isRead
-}
-
 // AwaitsRestOfRead reports whether p may be the first part of a read. Its server is chosen when the rest has arrived.
 func AwaitsRestOfRead(c *client.Client, session *client.State, p []byte) bool {
 	return request.IsStillArriving(p) && c.Reader.Read(p, session.Prepared(), nil).MayBecomeRead()
