@@ -75,7 +75,7 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 		}
 		if err := shard.CheckStateFile(ctx, cfg.Shards[name].StateFile, name); err != nil {
 			say(out, "shard %s: warning: state_file cannot be used (%v). Without it, a restart forgets failovers. "+
-				"Check the path, and that Fencepost's user can read the file and write to its directory", name, err)
+				"Check the path and its disk, and that Fencepost's user can read the file and write to its directory", name, err)
 			isSound = false
 		}
 		if why := unserved(cfg, cfg.Shards[name], visits); why != "" {

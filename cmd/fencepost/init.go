@@ -206,7 +206,7 @@ func (a *answers) write(path string, out io.Writer) error {
 			return fmt.Errorf("the settings would not work, so no file was written:\n%w", err)
 		}
 	}
-	mode, start := os.FileMode(0o600), "fencepost serve -c "+all[0].path
+	mode, start := os.FileMode(0o600), "fencepost serve "+all[0].path
 	if a.service {
 		start = "systemctl enable --now fencepost    # it reads " + defaultConfig
 	}

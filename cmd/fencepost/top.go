@@ -91,7 +91,7 @@ func loginCommand[S any](c *cobra.Command, connect func(context.Context, *pgconn
 		if dsn == "" {
 			cfg, err := options{path: path}.load()
 			if err != nil {
-				return fmt.Errorf("%w\nWithout a settings file, give a member's address and a console user: -d %q", err, "host=10.0.0.9 port=6432 user=ops")
+				return fmt.Errorf("%w\nTo connect without a settings file, give a member's address and a console user: -d %q", err, "host=10.0.0.9 port=6432 user=ops")
 			}
 			ways = consoleLogins(cfg)
 			origin = cfg.Path
