@@ -47,13 +47,22 @@ func aboutHosts(s *config.Shard, visits []*visit) string {
 	return aboutTimelines(writable, answered)
 }
 
-// aboutTimelines returns a warning if a standby reports another timeline than the primary's, or else "".
+// aboutTimelines returns a warning if a standby does not seem to follow the primary's timeline, or else "". Without a WAL receiver
+// or the privilege to see it, the timeline comes from the standby's control file, which can be minutes old.
 func aboutTimelines(primary *visit, answered []*visit) string {
+	current := primary.identity.Timeline
 	for _, v := range answered {
-		areKnown := v.identity.Timeline != 0 && primary.identity.Timeline != 0
-		if v.identity.InRecovery && areKnown && v.identity.Timeline != primary.identity.Timeline {
-			return fmt.Sprintf("the standby %s is on timeline %d, and the primary on %d. Unless it catches up, repair it (docs/troubleshooting.md)",
-				v.host, v.identity.Timeline, primary.identity.Timeline)
+		switch id := v.identity; {
+		case !id.InRecovery, id.Timeline == 0, current == 0:
+		case id.Timeline > current:
+			return fmt.Sprintf("the standby %s is on timeline %d, and the primary on %d, so another server was promoted. "+
+				"Run fencepost explain before you change either", v.host, id.Timeline, current)
+		case id.Timeline < current && id.Receiver == 0:
+			return fmt.Sprintf("the standby %s is not streaming, and may not have reached the primary's timeline %d. "+
+				"Check its primary_conninfo and its log (docs/troubleshooting.md)", v.host, current)
+		case id.Timeline < current && !v.settings.isBlind:
+			return fmt.Sprintf("the standby %s streams timeline %d, and the primary is on %d. Unless it catches up, repair it (docs/troubleshooting.md)",
+				v.host, id.Timeline, current)
 		}
 	}
 	return ""

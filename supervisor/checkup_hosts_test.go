@@ -30,7 +30,8 @@ func TestCheckupComparesTheHostsOfAShard(t *testing.T) {
 		"a standby that hides its ID":  {primary, role.Identity{InRecovery: true}, config.RoleAuto, ""},
 		"two primaries":                {primary, promoted, config.RoleAuto, "h0:5432 and h1:5432 accept writes"},
 		"a standby of another cluster": {primary, foreign, config.RoleAuto, "h0:5432 and h1:5432 belong to different clusters"},
-		"a standby left behind":        {role.Identity{Timeline: 2}, role.Identity{Timeline: 1, InRecovery: true}, config.RoleAuto, "h1:5432 is on timeline 1"},
+		"a standby left behind":        {role.Identity{Timeline: 2}, role.Identity{Timeline: 1, InRecovery: true}, config.RoleAuto, "h1:5432 is not streaming"},
+		"a later timeline":             {role.Identity{Timeline: 2}, role.Identity{Timeline: 3, InRecovery: true, Receiver: 9}, config.RoleAuto, "h1:5432 is on timeline 3"},
 		"a hidden timeline":            {role.Identity{Timeline: 2}, standby, config.RoleAuto, ""},
 		"a read-only primary":          {readOnly, standby, config.RoleAuto, "h0:5432 is read-only"},
 	} {
@@ -42,6 +43,17 @@ func TestCheckupComparesTheHostsOfAShard(t *testing.T) {
 		got := aboutHosts(s, visits)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestCheckupDoesNotTrustTheControlFileOfAStreamingStandby(t *testing.T) {
+	t.Parallel()
+	primary := &visit{identity: role.Identity{Timeline: 2}}
+	for _, isBlind := range []bool{false, true} {
+		standby := &visit{identity: role.Identity{Timeline: 1, InRecovery: true, Receiver: 9}, settings: serverSettings{isBlind: isBlind}}
+		if warning := aboutTimelines(primary, []*visit{standby}); (warning == "") != isBlind {
+			t.Errorf("blind %t: got the warning %q", isBlind, warning)
 		}
 	}
 }

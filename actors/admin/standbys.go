@@ -75,5 +75,12 @@ func furthestAhead(r *shard.Row) string {
 	if unreplayed := best.Last.LagBytes; best.Lag.Measured && best.Lag.Bytes > unreplayed {
 		text += fmt.Sprintf(" It lacks at least %d bytes of the last primary's WAL.", best.Lag.Bytes-unreplayed)
 	}
+	for _, h := range all {
+		mayBeOnHistory := onHistory(h) == 0 && !h.Lag.HasOtherWAL
+		if mayBeOnHistory && h.Last.LSN > best.Last.LSN {
+			text += fmt.Sprintf(" %s has more WAL, but perhaps of an earlier timeline. Prefer it if its log says that it last streamed timeline %d.",
+				h.Host, r.Floor.Timeline)
+		}
+	}
 	return text
 }

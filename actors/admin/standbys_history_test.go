@@ -37,3 +37,19 @@ func TestOnlyAStandbyThatCanFollowIsToldTo(t *testing.T) {
 		}
 	}
 }
+
+func TestFurthestAheadNamesAStandbyOfUncertainHistory(t *testing.T) {
+	for _, hasOtherWAL := range []bool{false, true} {
+		r := shard.Row{Floor: role.Floor{Timeline: 2}, Hosts: make([]shard.HostRow, 2)}
+		for i, host := range []role.Host{"a", "b"} {
+			h := &r.Hosts[i]
+			h.Host, h.Lag.Measured = host, true
+			h.Last = role.Observation{Host: host, Verdict: role.InRecovery, Timeline: uint32(2 - i), LSN: uint64(100 + i), Asked: time.Now()}
+		}
+		r.Hosts[1].Lag.Astray = "it is left behind"
+		r.Hosts[1].Lag.HasOtherWAL = hasOtherWAL
+		if text := furthestAhead(&r); !strings.Contains(text, "is a,") || strings.Contains(text, "b has more WAL") == hasOtherWAL {
+			t.Errorf("with other WAL %t: %q", hasOtherWAL, text)
+		}
+	}
+}

@@ -47,6 +47,7 @@ const grace = 2 * time.Second
 // standby is a server in recovery, since it was started.
 type standby struct {
 	last, before role.Observation // two, because it may be asked at the same moments as the server that it is compared with
+	timeline     uint32           // the highest that it has shown
 	ahead        bool             // it has replayed WAL that the primary does not have
 	rejoined     bool             // it was remembered as forked, and has replayed the primary's WAL since
 	beyond       uint64           // the last position that it had received and the primary did not have
@@ -100,6 +101,7 @@ func (t *Trail) heardStandby(o role.Observation) {
 		*s = standby{astray: s.astray, told: s.told}
 	}
 	s.before, s.last = s.last, o
+	s.timeline = max(s.timeline, o.Timeline)
 	s.noteReceiver()
 	t.checkStandby(s, o)
 	t.noteOutcomes(s, o)
@@ -204,6 +206,8 @@ func (t *Trail) astray(o role.Observation) string {
 		return ""
 	case ahead:
 		return fmt.Sprintf("it is left behind on timeline %d, with WAL that the primary on %d does not have", o.Timeline, timeline)
+	case s != nil && s.timeline == timeline: // Its WAL receiver has stopped, so it shows its control file's timeline again.
+		return ""
 	}
 	i, foreign := t.flushed.after(o.LSN), s != nil && s.beyond == o.LSN
 	if o.LSN >= t.line.first.lsn && !foreign && (i == len(t.flushed) || t.waited(o, t.flushed[i].at) < grace) {

@@ -154,6 +154,17 @@ func TestOldTimeline(t *testing.T) {
 	}
 }
 
+func TestAStandbyKeepsTheTimelineThatItHasStreamed(t *testing.T) {
+	w := newWorld(t)
+	w.primary("a", 2, 150, 1)
+	w.standby("b", 2, 150)
+	w.primary("a", 2, 600, 2)
+	w.pass(grace)
+	w.primary("a", 2, 600, 2)
+	w.astray(w.standby("b", 1, 150), "")
+	w.astray(w.standby("b", 1, 150, restarted), "left behind") // It may have been restored from a backup.
+}
+
 func TestTail(t *testing.T) {
 	for name, story := range map[string]func(w *world){
 		"asynchronous": func(w *world) {
