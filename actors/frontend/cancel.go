@@ -119,7 +119,7 @@ func (f *Frontend) unansweredAccess() catalog.Access {
 	watch := l.CatalogWatch()
 	isCurrent := watch.Known(f.requested) != nil
 	// After a Parse, a statement's name may stand for another text than it did when it was bound.
-	namesAreReliable := !request.HasParse(sent)
+	namesAreReliable := request.CountParses(sent) == 0
 
 	judge := watch.Last().JudgeAccess(isCurrent)
 	for len(sent) > 0 {

@@ -20,10 +20,11 @@ func (f *Frontend) activeData(p []byte) {
 			f.stashPending = true
 			f.proceed()
 		}
-	case l.standby != nil && l.standby.OnlyPrepares:
+	case l.OnlyPrepares:
 		f.relayPreparing(p)
-	case f.mayStillChooseStandby():
-		f.chooseAfterFlush(p)
+	case f.readFollowsUnsyncedParse(p):
+		f.Conn.Stash(p)
+		f.syncBeforeRead()
 	default:
 		f.Conn.Stash(f.relay(p))
 	}
@@ -91,7 +92,7 @@ func (f *Frontend) relayStash() {
 	if l.Backend.HasPrelude() {
 		n = len(l.Backend.PrecededRequest())
 	}
-	if l.standby != nil && l.standby.OnlyPrepares {
+	if l.OnlyPrepares {
 		n = standby.PreparingLen(f.Reader, stashed[:n])
 	}
 	unsent := f.relay(stashed[:n])

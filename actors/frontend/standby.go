@@ -162,30 +162,23 @@ func (f *Frontend) SendsUnplanned(m request.Message, facts sqltext.Facts) {
 	l.WhyUnplanned = 0
 }
 
-// mayStillChooseStandby reports whether a read could go to a standby, although the client holds a connection to the primary. That
-// happens with drivers that send Parse and Flush, and bind the statement when they have the answer.
-func (f *Frontend) mayStillChooseStandby() bool {
+// readFollowsUnsyncedParse reports whether p is a read that could go to a standby, although the client holds a connection to the
+// primary. That happens with drivers that send Parse and Flush, and bind the statement when they have the answer.
+func (f *Frontend) readFollowsUnsyncedParse(p []byte) bool {
 	if !f.readsMayUseStandbys() || f.loss != nil || !f.scanner.AtBoundary() {
 		return false
 	}
 	// A Bind may wait for a Parse of Fencepost's own. If a standby has failed it, it would go back and forth for ever.
-	return f.lease.hasOnlyPrepared() && !f.attempt.isRetry
-}
-
-// chooseAfterFlush takes the next bytes of such a client.
-func (f *Frontend) chooseAfterFlush(p []byte) {
-	l := f.lease
-	// Without its statement cache, asyncpg repeats the Parse in a write of its own.
-	isIncomplete := request.IsStillArriving(p) || request.IsLoneParse(p)
-	switch {
-	case isIncomplete && f.mayAwaitMore(p) && l.ReadRequest(p).MayBecomeRead():
-		f.Conn.Stash(p)
-	case f.planner().WouldSeekStandby(&l.Lease, p):
-		f.Conn.Stash(p)
-		f.syncBeforeRead()
-	default:
-		f.Conn.Stash(f.relay(p))
+	if !f.lease.hasOnlyPrepared() || f.attempt.isRetry {
+		return false
 	}
+	// asyncpg without its cache parses a statement twice, and decodes the rows by the first description. Only the locks of this
+	// connection's open transaction keep that description true.
+	sent, _ := f.lease.Journal.Request()
+	if request.CountParses(sent)+request.CountParses(p) > 1 {
+		return false
+	}
+	return f.planner().WouldSeekStandby(&f.lease.Lease, p)
 }
 
 // hasOnlyPrepared reports whether the client has had the primary do nothing but prepare statements, has all answers, and would give

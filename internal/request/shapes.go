@@ -54,20 +54,14 @@ func OnlyPrepares(p []byte) bool {
 	return true
 }
 
-// IsLoneParse reports whether p is one whole Parse and nothing more.
-func IsLoneParse(p []byte) bool {
-	m, _ := First(p)
-	return m.Type == wire.MsgParse && m.Len() == len(p)
-}
-
-// HasParse reports whether the whole messages in p include a Parse.
-func HasParse(p []byte) bool {
+// CountParses counts the whole Parse messages in p.
+func CountParses(p []byte) (count int) {
 	for m := range wire.Messages(p) {
 		if m.Type == wire.MsgParse {
-			return true
+			count++
 		}
 	}
-	return false
+	return count
 }
 
 // ExecutesPortalOnce reports whether p is an Execute of the unnamed portal and a Sync, and nothing more. A Describe of that portal

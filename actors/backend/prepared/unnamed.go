@@ -62,6 +62,16 @@ func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
 	n.aboutUnnamed(c, o)
 }
 
+// ParseUnnamedForElsewhere is ParseUnnamed on a connection that will not run the statement. A client that repeats a Parse within a batch
+// may rely on the description that it got for the first, so that is kept for NeedUnnamed to compare.
+func (n *Names) ParseUnnamedForElsewhere(c *Cache, text []byte, facts sqltext.Facts) {
+	isDescribedInBatch := n.described && n.here && n.batch == c.Conversation.Batch()
+	sql := text[:bytes.IndexByte(text, 0)+1]
+	isRepeated := isDescribedInBatch && len(sql) > 0 && bytes.HasPrefix(n.text, sql)
+	n.ParseUnnamed(c, text, facts)
+	n.described = isRepeated
+}
+
 // replace gives the client another unnamed statement. The old one goes to prior. here: the server connection gets it, too.
 func (n *Names) replace(prior *unnamed, text []byte, facts sqltext.Facts, here bool) {
 	n.saveUnnamed(prior)

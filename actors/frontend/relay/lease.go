@@ -60,6 +60,8 @@ type leaseState struct {
 	isInLongQuery bool
 	// MayChangeSettings is set once the client has sent anything that may change a setting for the session.
 	MayChangeSettings bool
+	// OnlyPrepares is set for a standby that stands in for a missing primary, and must run nothing.
+	OnlyPrepares bool
 	// WhyUnplanned says why the next statement has had no choice of a server, for SHOW READS. It is 0 if there is nothing to count.
 	WhyUnplanned reads.Reason
 

@@ -78,7 +78,11 @@ func (r *Pass) editParse(m request.Message) *pgerr.Error {
 	case m.IsLong():
 		r.beginLongParse(m, parse)
 	case isUnnamed:
-		names.ParseUnnamed(r.Backend.Statements(), parse.Text, r.Text.Facts)
+		if r.OnlyPrepares {
+			names.ParseUnnamedForElsewhere(r.Backend.Statements(), parse.Text, r.Text.Facts)
+		} else {
+			names.ParseUnnamed(r.Backend.Statements(), parse.Text, r.Text.Facts)
+		}
 		r.awaitBindIfNotCopied()
 		r.unnamed.body, r.unnamed.Parse = m.Body, parse
 		r.unnamed.batch = r.Server.Batch()

@@ -63,7 +63,7 @@ func (pl *Planner) Choose(r *request.Request) bool {
 func (pl *Planner) WouldSeekStandby(l *relay.Lease, bytes []byte) bool {
 	r := l.ReadRequest(bytes)
 	if len(r.Statements) > 0 {
-		l.WhyUnplanned = 0
+		l.WhyUnplanned = 0 // seeksStandby counts it.
 	}
 	return pl.seeksStandby(bytes, r, survey(pl.Reader, r, len(bytes)))
 }

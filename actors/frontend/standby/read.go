@@ -22,9 +22,9 @@ type Read struct {
 	// IsTransaction says that the lease is for a READ ONLY transaction, and not for one statement. transaction is then the plan's.
 	IsTransaction bool
 	transaction   *readOnlyTransaction
-	// isRedirected is set if the checkout was meant for the primary. With OnlyPrepares the standby must run nothing, and with tendsSession
-	// it runs a driver's ping or reset (outage.go).
-	isRedirected, OnlyPrepares, tendsSession bool
+	// isRedirected is set if the checkout was meant for the primary. With tendsSession the standby runs a driver's ping or
+	// reset (outage.go).
+	isRedirected, tendsSession bool
 
 	// hasRunStatement is set once the standby has been sent more than a BEGIN, and HasAnswered once the client has had any answer of it.
 	hasRunStatement, HasAnswered bool

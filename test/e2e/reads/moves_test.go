@@ -287,19 +287,6 @@ func readsInTwoWrites(t *testing.T, g *readers, _ *pgcluster.Node) {
 	}
 }
 
-// Without its statement cache, asyncpg describes a statement, parses it again in one write, and binds it in another.
-func readsInTwoWritesAfterAFlush(t *testing.T, g *readers, _ *pgcluster.Node) {
-	c, other := g.warm(t, g.Transaction()), MustLogin(t, g.Transaction())
-	parse, err := Parse("", readCounter).Encode(nil)
-	Must(t, err)
-	g.mostlyOnStandby(t, func() (string, error) {
-		c.Says(t, "1 t T", Parse("", readCounter), DescribeStatement(""), Flush)
-		Must(t, c.Write(parse))
-		other.Does(t, "SELECT 1") // Meanwhile Fencepost reads the Parse.
-		return c.Exchange(1, Bind("", ""), Execute("", 0), Sync)
-	})
-}
-
 // mostlyOnStandby repeats a read of the counter until a standby has served it many times in a row.
 func (g *readers) mostlyOnStandby(t *testing.T, read func() (string, error)) {
 	t.Helper()

@@ -154,7 +154,7 @@ func TestFreshReads(t *testing.T) {
 		{"fresh statements", freshStatements}, {"lost transactions", transactionsThatLoseTheirStandby},
 		{"after a reset", readsAfterAReset}, {"two writes", readsInTwoWrites}, {"one snapshot", transactionsWithOneSnapshot},
 		{"SET", readsChosenBySet}, {"SET LOCAL", readsChosenBySetLocal}, {"pinned", countedReadsOfAPinnedClient},
-		{"late statements", countedReadsThatArriveLate}, {"two writes after a Flush", readsInTwoWritesAfterAFlush},
+		{"late statements", countedReadsThatArriveLate},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, g, standby) })
 	}
