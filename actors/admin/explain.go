@@ -165,6 +165,10 @@ func (e *explanation) hosts() {
 			if said = fmt.Sprintf("reported %s ago that it is %s", prose.Duration(max(h.Age, time.Microsecond)), h.Last.Verdict); h.Last.Timeline != 0 {
 				said += fmt.Sprintf(" on timeline %d", h.Last.Timeline)
 			}
+			// A standby may report its control file's timeline, which can be minutes old.
+			if h.Last.Verdict == role.InRecovery && h.Last.Timeline != 0 {
+				said += " or later"
+			}
 		}
 		if h.Role != election.Auto {
 			said += fmt.Sprintf("; the settings give it the role %q", h.Role)

@@ -36,7 +36,7 @@ func (d shardDiagnosis) lostCommits() {
 		commands = append(commands, acknowledgeCommand(d.Name, l))
 	}
 	f.step("To check what is missing, run %s in the saved directory: it lists the commits and the changed blocks. "+
-		"If it lists no COMMIT, nothing was lost. "+
+		"An error about an invalid record length marks the normal end of the WAL. If it lists no COMMIT, nothing was lost. "+
 		"To read the rows, start a copy of that directory with archive_mode = off and copies of its tablespaces, where no client can reach it.", strings.Join(dumps, " or "))
 	f.step("When the data is saved, resume the cluster manager, and end this warning on the admin console: %s;", strings.Join(commands, "; "))
 }
