@@ -149,7 +149,7 @@ func (t *Trail) Lag(o role.Observation) Lag {
 	l, primary := Lag{Measured: true, Astray: t.astray(o)}, &t.line.last
 	l.HasOtherWAL = t.hasOtherWAL(o)
 	has, received := replayed(o), o.LSN
-	if o.Timeline > primary.Timeline || t.hasOtherWAL(o) {
+	if o.Timeline > primary.Timeline || l.HasOtherWAL {
 		if t.line.fork == 0 || o.Timeline >= primary.Timeline {
 			return l // nobody knows where their histories part
 		}
