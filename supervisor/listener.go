@@ -109,7 +109,11 @@ func (l *listener) handshakeFailed(from netip.AddrPort, err error) {
 	l.s.clientTLS.Done(tlsconf.ReasonOf(err))
 	l.shakesFailed++
 	if now := l.loop.Now(); now.Sub(l.lastShake) >= time.Second && l.s.config.Load().Fencepost.LogPoolerErrors {
-		l.s.log.Info().Stringer("addr", from).Err(err).Int("failures", l.shakesFailed).Msg("TLS handshake with a client failed")
+		line := l.s.log.Info().Stringer("addr", from)
+		if subject := tlsconf.RefusedSubject(err); subject != "" {
+			line = line.Str("subject", subject)
+		}
+		line.Err(err).Int("failures", l.shakesFailed).Msg("TLS handshake with a client failed")
 		l.lastShake, l.shakesFailed = now, 0
 	}
 }

@@ -3,8 +3,6 @@ package tlsconf
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"net"
 	"slices"
 )
@@ -22,7 +20,7 @@ func verifyAsLibpq(cfg *tls.Config, host string) {
 		}
 		st.PeerCertificates = append([]*x509.Certificate{leaf}, shown[1:]...)
 		if err := verifyChain(st); err != nil {
-			return &tls.CertificateVerificationError{UnverifiedCertificates: shown, Err: err}
+			return err
 		}
 		if err := leaf.VerifyHostname(host); err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: shown, Err: err}
@@ -36,13 +34,11 @@ func verifyAsLibpq(cfg *tls.Config, host string) {
 func namesHostElsewhere(c *x509.Certificate, host string) bool {
 	if address := net.ParseIP(host); address != nil {
 		isHost := func(name string) bool { return address.Equal(net.ParseIP(name)) }
-		return slices.ContainsFunc(c.DNSNames, isHost) || len(c.IPAddresses) == 0 && isHost(c.Subject.CommonName)
+		return slices.ContainsFunc(c.DNSNames, isHost) || len(c.IPAddresses) == 0 && isHost(CommonName(c))
 	}
-	byCommonName := x509.Certificate{DNSNames: []string{c.Subject.CommonName}}
+	byCommonName := x509.Certificate{DNSNames: []string{CommonName(c)}}
 	return len(c.DNSNames) == 0 && byCommonName.VerifyHostname(host) == nil
 }
-
-var alternativeNamesOID = asn1.ObjectIdentifier{2, 5, 29, 17}
 
 // withAlternativeName returns a copy of a certificate that lists host. The name constraints of its CAs then apply to that host.
 func withAlternativeName(c *x509.Certificate, host string) *x509.Certificate {
@@ -53,9 +49,7 @@ func withAlternativeName(c *x509.Certificate, host string) *x509.Certificate {
 		}
 		listed.IPAddresses = append(slices.Clone(c.IPAddresses), address)
 	} else {
-		listed.DNSNames = []string{host}
+		listed.DNSNames = append(hostsInSubject(c), host)
 	}
-	// Package x509 checks no constraints on a certificate without this extension.
-	listed.Extensions = append(slices.Clone(c.Extensions), pkix.Extension{Id: alternativeNamesOID})
 	return &listed
 }

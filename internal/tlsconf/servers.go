@@ -3,7 +3,6 @@ package tlsconf
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -24,24 +23,14 @@ func (s Settings) ForServers(f Files) (*tls.Config, error) {
 	case s.Mode.Verifies() && authorities == nil:
 		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks servers for a certificate signed by a CA listed there", s.Mode)}
 	}
-	revoked, err := parseRevocations(f.CRL)
+	revoked, err := parseRevocations(f)
 	if err != nil {
 		return nil, &Fault{"crl_file", err}
 	}
-	c.RootCAs = authorities
 	c.InsecureSkipVerify = s.Mode != VerifyFull
 	if s.Mode.Verifies() {
-		c.VerifyConnection = func(st tls.ConnectionState) error {
-			opts := x509.VerifyOptions{Roots: authorities, Intermediates: x509.NewCertPool()}
-			for _, between := range st.PeerCertificates[1:] {
-				opts.Intermediates.AddCert(between)
-			}
-			chains, err := st.PeerCertificates[0].Verify(opts)
-			if err != nil {
-				return err
-			}
-			return revoked.check(chains, time.Now())
-		}
+		c.RootCAs = authorities.all
+		c.VerifyConnection = verifier{authorities, revoked, serverPurpose}.verifyPeer
 	}
 	return c, nil
 }

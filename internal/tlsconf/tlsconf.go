@@ -52,7 +52,7 @@ type Settings struct {
 // Files is what Settings name, as read.
 type Files struct {
 	Key, Cert, CRL, More string
-	CA                   *x509.CertPool // shared, and the same while the contents are; nil for none
+	CA                   *Bundle // shared, and the same while the contents are; nil for none
 }
 
 // Fault is something wrong with one of the settings: Key is its name without the side's prefix, such as "cert_file".
@@ -142,7 +142,7 @@ func cause(err error) error {
 }
 
 // base is what both sides have in common. Errors are *Fault.
-func (s Settings) base(f Files) (*tls.Config, *x509.CertPool, error) {
+func (s Settings) base(f Files) (*tls.Config, *Bundle, error) {
 	c := &tls.Config{NextProtos: []string{ALPN}, DynamicRecordSizingDisabled: true}
 	var err error
 	if c.MinVersion, c.MaxVersion, err = Protocols(s.Protocols); err != nil {
@@ -197,14 +197,14 @@ func (s Settings) ForClients(f Files) (*tls.Config, error) {
 	case s.Mode.Verifies() && authorities == nil:
 		return nil, &Fault{"ca_file", fmt.Errorf("must be set: sslmode %q asks clients for a certificate signed by a CA listed there", s.Mode)}
 	}
-	revoked, err := parseRevocations(f.CRL)
+	revoked, err := parseRevocations(f)
 	if err != nil {
 		return nil, &Fault{"crl_file", err}
 	}
-	revoked.refuse(c)
-	c.ClientCAs = authorities
 	if authorities != nil { // as PostgreSQL: it may not be wrong; a client that has to show one and does not is told so when it logs in
 		c.ClientAuth = tls.VerifyClientCertIfGiven
+		c.ClientCAs = authorities.all // crypto/tls checks first, because only it can send the alerts for an unknown CA and for expiry.
+		c.VerifyConnection = verifier{authorities, revoked, clientPurpose}.verifyClient
 	}
 	return c, byName(c, f.More)
 }

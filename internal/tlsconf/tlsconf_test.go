@@ -123,7 +123,7 @@ func TestMoreFiles(t *testing.T) {
 	for want, change := range map[string]func(*Settings){
 		"more_certs: " + alone.Cert + " holds no key":               func(s *Settings) { s.More = Join([]string{pair.Cert, alone.Cert}) },
 		"more_certs: number 1: failed to find certificate PEM data": func(s *Settings) { s.More = pair.Key },
-		"crl_file: holds no list of revoked certificates":           func(s *Settings) { s.CRLFile = a.CA },
+		"crl_file: holds no list of revoked certificates":           func(s *Settings) { s.CRLFile = pair.Key },
 		"crl_file: must be set together with ca_file":               func(s *Settings) { s.CRLFile, s.CAFile = a.Revoke(time.Now()), "" },
 	} {
 		wrong := s
@@ -142,7 +142,7 @@ func TestMoreFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lists, err := parseRevocations(string(text))
+	lists, err := parseRevocations(Files{CRL: string(text), CA: &Bundle{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestMoreFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := lists.check(chains, time.Now()); ReasonOf(err) != Revoked || !strings.Contains(err.Error(), "there is no list") {
+	if err := lists.check(chains[0][0], chains[0][1], time.Now()); ReasonOf(err) != Revoked || !strings.Contains(err.Error(), "there is no list") {
 		t.Error(err)
 	}
 }

@@ -73,7 +73,7 @@ func (s *Server) access(r *http.Request) int {
 			return http.StatusForbidden
 		}
 		for _, chain := range c.secure.ConnectionState().VerifiedChains {
-			if name := chain[0].Subject.CommonName; slices.Contains(f.AdminUsers, name) || slices.Contains(f.StatsUsers, name) {
+			if name := tlsconf.CommonName(chain[0]); slices.Contains(f.AdminUsers, name) || slices.Contains(f.StatsUsers, name) {
 				return http.StatusOK
 			}
 		}
