@@ -20,6 +20,9 @@ import (
 // lookupLimit bounds the search for a user where clients may take any time to log in.
 const lookupLimit = time.Minute
 
+// consoleAliases has the other name for each name of the console.
+var consoleAliases = map[string]string{"fencepost": "pgbouncer", "pgbouncer": "fencepost"}
+
 // identify finds out what the client has to show, and asks for it. What takes more than the settings runs on a goroutine that answers by
 // message.
 func (st *Login) identify() *pgerr.Error {
@@ -30,60 +33,41 @@ func (st *Login) identify() *pgerr.Error {
 	}
 	access := st.Settings.Access
 	secured := st.Conn.TLS()
-	demand, refusal := access.Demand(hba.Client{User: st.User, Database: st.Database, Addr: st.Conn.RemoteAddr().Addr(), TLS: secured != nil, Physical: st.physical()})
+	demand, refusal := access.Demand(hba.Client{
+		User: st.User, Database: st.Database, Alias: consoleAliases[st.Database],
+		Addr: st.Conn.RemoteAddr().Addr(), TLS: secured != nil, Physical: st.physical(),
+	})
 	if refusal == nil {
 		refusal = access.CheckCertificate(demand, secured.Verified(), st.User)
 	}
 	if refusal != nil {
 		return refusal
 	}
-	if demand.Outside != nil {
-		return st.prove(demand.Method, demand.Outside(st.outsideContext()))
+	search := st.searchFor(demand)
+	if !demand.Peer && search.lookup == nil {
+		return st.identified(search.conclude(search.listed))
 	}
-	secret := access.Secret(st.User)
-	var lookup func(context.Context, string) (*auth.Secret, error)
-	isMerelyTrusted := demand.Method == auth.Trust && !demand.Peer && !demand.Listed
-	unlisted := isMerelyTrusted && st.Settings.Knows != nil && !st.Settings.Knows(st.User)
-	missing := unlisted || demand.Method != auth.Trust && !secret.HasPassword() || demand.Listed && secret == nil
-	if missing && st.Settings.Lookup != nil {
-		lookup = st.Settings.Lookup(st.Database, demand.Method)
-	}
-	if demand.Listed && secret == nil && lookup == nil {
-		return pgerr.CertificateFailed(st.User, false)
-	}
-	if unlisted && lookup == nil {
-		return pgerr.NotListed(false)
-	}
-	if !demand.Peer && lookup == nil {
-		return st.prove(demand.Method, secret)
-	}
-	st.Stepping, st.looksUp = true, !demand.Peer
-	root, self, user := st.Root, st.Self, st.User
-	uid, known := st.peer, st.peerKnown
+	st.Stepping, st.looksUp = true, search.lookup != nil
 	ctx, cancel := context.WithDeadline(context.Background(), st.lookupDeadline())
 	st.stopLookup = cancel
-	go func() {
+	root, self := st.Root, st.Self
+	go func(search userSearch) {
 		defer cancel()
-		m := &identified{method: demand.Method, secret: secret}
-		if demand.Peer {
-			m.err = access.CheckPeer(demand, uid, known, user)
-		} else {
-			found, err := lookup(ctx, user)
-			m.secret = found
-			if err != nil {
-				m.err = pgerr.LookupFailed(err)
-				if r, ok := errors.AsType[shared.LookupRefusal](err); ok {
-					m.err = r.Err
-				}
-			} else if demand.Listed && found == nil {
-				m.err = pgerr.CertificateFailed(user, false)
-			} else if unlisted && found == nil {
-				m.err = pgerr.NotListed(true)
-			}
-		}
-		root.Send(self, m)
-	}()
+		result := search.run(ctx)
+		root.Send(self, &result)
+	}(search)
 	return nil
+}
+
+// identified goes on with the result of the search for the user.
+func (st *Login) identified(m identified) *pgerr.Error {
+	switch {
+	case m.err != nil:
+		return st.failed(m.err)
+	case m.demand.Outside != nil:
+		return st.prove(m.demand.Method, m.demand.Outside(st.outsideContext()))
+	}
+	return st.prove(m.demand.Method, m.secret)
 }
 
 // lookupDeadline is when the login stops waiting for auth_query or another service.
@@ -116,10 +100,7 @@ func (st *Login) Heard(m Event) *pgerr.Error {
 		return pgerr.LoginTimeout()
 	case *identified:
 		st.Stepping, st.looksUp = false, false
-		if m.err != nil {
-			return st.failed(m.err)
-		}
-		return st.prove(m.method, m.secret)
+		return st.identified(*m)
 	case *authenticated:
 		return st.stepped(m)
 	}

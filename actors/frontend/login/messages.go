@@ -20,7 +20,7 @@ type (
 	// identified says who a client may be, where that took more than the settings: the secret to prove, nil for nobody.
 	identified struct {
 		event
-		method auth.Method
+		demand auth.Demand
 		secret *auth.Secret
 		err    *pgerr.Error
 	}

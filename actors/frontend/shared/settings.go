@@ -48,8 +48,8 @@ type Settings struct {
 	LikePgBouncer bool
 	AddHost       bool   // application_name_add_host
 	Welcome       string // login_notify_message
-	// Knows reports whether trust admits a user without a lookup; nil: it admits all.
-	Knows func(user string) bool
+	// TrustListedOnly says that trust admits only users who are listed, or whom Lookup finds.
+	TrustListedOnly bool
 	// ConsoleLimits are the limits of a user of the console who is no admin; nil: none.
 	ConsoleLimits func(user string) ClientLimits
 }

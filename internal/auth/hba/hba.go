@@ -34,6 +34,7 @@ const (
 // Client is what rules are compared with.
 type Client struct {
 	User, Database string
+	Alias          string     // the database's other name, which only the console has
 	Addr           netip.Addr // the zero Addr: the Unix socket
 	TLS            bool
 	Physical       bool // a physical replication connection, which only the keyword replication matches
@@ -74,7 +75,7 @@ func (n name) matches(s string) bool {
 	if n.pattern != nil {
 		return n.pattern.MatchString(s)
 	}
-	return n.text == s
+	return n.text == s && !n.isEmptyFile
 }
 
 // Parse reads a file of rules. own are the addresses of this machine with their networks, for samehost and samenet. Every
@@ -88,9 +89,6 @@ func Parse(path string, files Files, own []netip.Prefix) (*Rules, []error) {
 			rules.list = append(rules.list, rule)
 		}
 	}
-	if len(rules.list) == 0 && len(r.problems) == 0 {
-		r.problem(path, "there is no rule: every login would fail")
-	}
 	return rules, r.problems
 }
 
@@ -102,6 +100,35 @@ func (r *Rules) Find(c Client) *Rule {
 		}
 	}
 	return nil
+}
+
+// Applicable returns the rules that a client must all satisfy. With none it is not let in.
+//
+// They are the first rule for the name that the client gave, and the first rule for Alias. The latter is left out if it matches both
+// names, as a final "all" does, because the former is then an exception to it. So Alias can only add a condition (decision 0020).
+func (r *Rules) Applicable(c Client) []*Rule {
+	own := r.Find(c)
+	if own == nil {
+		return nil
+	}
+	if c.Alias != "" {
+		aliased := c
+		aliased.Database = c.Alias
+		if other := r.Find(aliased); other != nil && !other.matches(c) {
+			return []*Rule{own, other}
+		}
+	}
+	return []*Rule{own}
+}
+
+// EmptyFiles returns the entries among the rule's databases and users that are an @file without a name in it.
+func (r *Rule) EmptyFiles() (entries []string) {
+	for _, n := range slices.Concat(r.databases, r.users) {
+		if n.isEmptyFile {
+			entries = append(entries, n.text)
+		}
+	}
+	return entries
 }
 
 // And returns the rules of both, r's first; either may be nil.

@@ -57,7 +57,7 @@ func (m *Maps) Allows(of, system, user string) bool {
 func (l mapping) allows(system, user string) bool {
 	want := l.user
 	if l.system.pattern == nil {
-		if l.system.text != system {
+		if !l.system.matches(system) {
 			return false
 		}
 	} else {

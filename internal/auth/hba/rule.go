@@ -99,6 +99,9 @@ func (p *ruleParser) address(r *Rule) bool {
 		return false
 	case t.is("all"):
 		return true
+	case t.isEmptyFile:
+		r.from = []netip.Prefix{}
+		return true
 	case t.is("samehost"), t.is("samenet"):
 		r.from = []netip.Prefix{}
 		for _, own := range p.own {

@@ -20,6 +20,8 @@ type Files interface {
 type token struct {
 	text   string
 	quoted bool
+	// isEmptyFile marks an @file without names. It matches nothing, and keeps the later fields of its line in their places.
+	isEmptyFile bool
 }
 
 func (t token) is(keyword string) bool { return !t.quoted && t.text == keyword }
@@ -107,7 +109,7 @@ func (r *reader) include(rec record, path string, depth int) (all []record, is b
 	if !word.is("include") && !word.is("include_if_exists") && !word.is("include_dir") {
 		return nil, false
 	}
-	if len(rec.fields) != 2 || len(rec.fields[1]) != 1 {
+	if len(rec.fields) != 2 || len(rec.fields[1]) != 1 || rec.fields[1][0].isEmptyFile {
 		r.problem(rec.at, "%s needs exactly one name", word.text)
 		return nil, true
 	}
@@ -162,7 +164,11 @@ func (r *reader) fields(line, path, at string, depth int) (fields [][]token) {
 			break
 		}
 		if !t.quoted && len(t.text) > 1 && t.text[0] == '@' {
-			field = append(field, r.list(beside(path, t.text[1:]), at, depth+1)...)
+			names := r.list(beside(path, t.text[1:]), at, depth+1)
+			if len(names) == 0 {
+				names = []token{{text: t.text, isEmptyFile: true}}
+			}
+			field = append(field, names...)
 		} else {
 			field = append(field, t)
 		}
@@ -173,7 +179,7 @@ func (r *reader) fields(line, path, at string, depth int) (fields [][]token) {
 	if len(field) > 0 {
 		fields = append(fields, field)
 	}
-	return slices.DeleteFunc(fields, func(f []token) bool { return len(f) == 0 }) // of an empty @file: see rule
+	return fields
 }
 
 // list is the contents of an @file: names, separated by anything.
@@ -191,10 +197,7 @@ func (r *reader) list(path, at string, depth int) (all []token) {
 			all = append(all, field...)
 		}
 	}
-	if len(all) == 0 {
-		r.problem(at, "%s contains no name", path)
-	}
-	return all
+	return slices.DeleteFunc(all, func(t token) bool { return t.isEmptyFile })
 }
 
 // next takes the first token off a line, as PostgreSQL's next_token does (src/backend/libpq/hba.c). comma: the field goes on.

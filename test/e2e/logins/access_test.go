@@ -68,6 +68,7 @@ func TestRulesOfLogins(t *testing.T) {
 		a.name, b.name, a.name, b.name))
 	writeFile(l, "ident", "os root "+b.name+"\n")
 	setSecret(l, a.name, a.stored())
+	setSecret(l, b.name, b.password)
 	l.Pooler.Edit(t, func(s string) string {
 		return strings.Replace(s, `auth_type = "trust"`, "auth_type = \"hba\"\nauth_hba_file = \"hba\"\nauth_ident_file = \"ident\"", 1)
 	})

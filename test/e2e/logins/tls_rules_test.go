@@ -25,7 +25,7 @@ host       all  ops      all  trust
 `))
 	writeFile(l, "ident", fmt.Sprintf("people /^(.*)@example$ %s\n", shown.name))
 	l.Pooler.Edit(t, func(s string) string {
-		return strings.Replace(s, `auth_type = "trust"`, "auth_type = \"hba\"\nauth_hba_file = \"hba\"\nauth_ident_file = \"ident\"", 1)
+		return strings.Replace(s, `auth_type = "trust"`, "auth_type = \"hba\"\nauth_hba_file = \"hba\"\nauth_ident_file = \"ident\"", 1) + "\n[users." + shown.name + "]\n"
 	})
 	reload(l)
 	with := func(name string) string {
@@ -53,7 +53,7 @@ host       all  ops      all  trust
 		{both, "password=secret" + with("ann@example"), refused}, {both, "password=secret sslmode=require", refused},
 	}...)
 	l.Pooler.Edit(t, func(s string) string {
-		return ReplaceLine(s, "auth_type", `auth_type = "cert"`) + "\n[users." + shown.name + "]\n"
+		return ReplaceLine(s, "auth_type", `auth_type = "cert"`)
 	})
 	reload(l)
 	try(login{plain, with(plain.name), refused}) // who is not listed
