@@ -13,6 +13,8 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
+
+	"fencepost/internal/config"
 )
 
 func healthcheckCommand() *cobra.Command {
@@ -54,6 +56,10 @@ func reloadCommand() *cobra.Command {
 				return fmt.Errorf("%q is not a process id", args[0])
 			}
 			cfg, err := o.load()
+			if config.MayReload(err) {
+				fmt.Fprintf(c.ErrOrStderr(), "%v\nFencepost cannot start with these settings. Its log says whether the running process has applied them.\n", err)
+				return syscall.Kill(pid, syscall.SIGHUP)
+			}
 			if err != nil {
 				return err
 			}

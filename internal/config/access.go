@@ -21,15 +21,16 @@ import (
 // Again reads anew what the settings refer to (secrets in files, auth_file, rules and maps); the settings themselves stay as they
 // were loaded, whatever their file says by now.
 func (c *Config) Again() (*Config, error) {
-	next, err := c.keepUsers(c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
+	next, err := c.successor(c.origin.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
 	if err != nil {
 		return nil, err
 	}
-	// A job that fails after the shell has opened its output leaves an empty file. PgBouncer does not notice it without a reload.
-	wasEmptied := next.emptyAuthFile && !c.emptyAuthFile && c.Fencepost.LikePgBouncer
-	if wasEmptied {
-		problem := newProblem("the file has become empty; to remove all its users, run RELOAD", next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})
-		return nil, &Problems{Path: c.Path, List: []Problem{problem}}
+	// A job that fails after the shell has opened its output leaves an empty file.
+	for _, empty := range next.emptyFiles {
+		wasEmpty := slices.ContainsFunc(c.emptyFiles, func(p Problem) bool { return p.String() == empty.String() })
+		if !wasEmpty {
+			return nil, &Problems{Path: c.Path, List: []Problem{empty}}
+		}
 	}
 	return next, nil
 }
@@ -122,17 +123,32 @@ func (r *reader) readAccess(c *Config) {
 	}
 	c.Rules, problems = hba.Parse(f.AuthHBAFile, accessFiles{r, "auth_hba_file"}, ownNetworks())
 	for _, rule := range c.Rules.All() {
-		if rule.Instead != "" {
-			r.warn(rule.At+": "+rule.Instead+"; the logins that this line matches are refused", nil, "fencepost", "auth_hba_file")
-		}
 		if rule.Method == hba.PAM && !pam.Built {
 			problems = append(problems, fmt.Errorf("%s: the method pam cannot be used: %w", rule.At, pam.ErrNotBuilt))
 		}
-		if rule.Map != "" && !c.Maps.Has(rule.Map) && r.sound("fencepost", "auth_ident_file") {
-			problems = append(problems, fmt.Errorf("%s: there is no map %q in auth_ident_file", rule.At, rule.Map))
-		}
 	}
 	r.accessProblems("auth_hba_file", problems)
+	r.warnOfRules(c)
+}
+
+// warnOfRules names the rules that admit nobody. They are no errors, because removing somebody's access can leave them so.
+func (r *reader) warnOfRules(c *Config) {
+	const refused = "; the logins that this line matches are refused"
+	warn := func(rule string) { r.warn(rule, nil, "fencepost", "auth_hba_file") }
+	if len(c.Rules.All()) == 0 {
+		warn(c.Fencepost.AuthHBAFile + ": there is no rule, so every login is refused")
+	}
+	for _, rule := range c.Rules.All() {
+		if rule.Instead != "" {
+			warn(rule.At + ": " + rule.Instead + refused)
+		}
+		if rule.Map != "" && !c.Maps.Has(rule.Map) {
+			warn(fmt.Sprintf("%s: there is no map %q in auth_ident_file%s", rule.At, rule.Map, refused))
+		}
+		for _, entry := range rule.EmptyFiles() {
+			warn(fmt.Sprintf("%s: %q contains no name, so it matches no login", rule.At, entry))
+		}
+	}
 }
 
 // readDirectory makes the rule of auth_type "ldap", for all clients.
@@ -225,14 +241,25 @@ func (r *reader) validateLookups(c *Config) {
 		at := func(key string) []string { return append(slices.Clone(path), key) }
 		if dbname != "" {
 			if _, ok := c.Database(dbname); !ok {
-				r.strict("must be the name of a [databases.NAME] section"+DidYouMean(dbname, sortedKeys(c.Databases)), dbname, at("auth_dbname")...)
+				existed := func(running *Config) bool {
+					_, ok := running.Database(dbname)
+					return ok
+				}
+				r.asRemoval(existed, func() {
+					r.strict("must be the name of a [databases.NAME] section"+DidYouMean(dbname, sortedKeys(c.Databases)), dbname, at("auth_dbname")...)
+				})
 			}
 		}
 		if query != "" && !strings.Contains(query, "$1") {
 			r.strict("must have $1, which stands for the user's name", query, at("auth_query")...)
 		}
 		if u := c.Users[user]; user != "" && u != nil && u.forServers().IsSet() && !u.forServers().logsIn() {
-			r.strict("must be a user whose password is known: a SCRAM verifier is not enough to log in to a server", user, at("auth_user")...)
+			lostSection := func(running *Config) bool {
+				return u.listed && running.Users[user] != nil && !running.Users[user].listed
+			}
+			r.asRemoval(lostSection, func() {
+				r.strict("must be a user whose password is known: a SCRAM verifier is not enough to log in to a server", user, at("auth_user")...)
+			})
 		}
 	}
 	f := &c.Fencepost
@@ -244,7 +271,9 @@ func (r *reader) validateLookups(c *Config) {
 		db := c.Databases[name]
 		check(db.AuthUser, db.AuthQuery, db.AuthDBName, "databases", name)
 		if (db.AuthQuery != "" || db.AuthDBName != "") && cmp.Or(db.AuthUser, f.AuthUser) == "" {
-			r.strict("must be set, here or in [fencepost]: it runs auth_query", nil, "databases", name, "auth_user")
+			r.asRemoval((*Config).looksUp, func() {
+				r.strict("must be set, here or in [fencepost]: it runs auth_query", nil, "databases", name, "auth_user")
+			})
 		}
 	}
 }

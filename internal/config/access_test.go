@@ -77,8 +77,8 @@ func TestRules(t *testing.T) {
 	if _, err := Load(folder(t, files)); err == nil || strings.Count(err.Error(), "\n") != 1 || !strings.Contains(err.Error(), "hba:2: ") || !strings.Contains(err.Error(), "ident:1: ") {
 		t.Errorf("%v", err)
 	}
-	files["ident"] = "m root app\n"
-	if _, err := Load(folder(t, files)); err == nil || !strings.Contains(err.Error(), `hba:1: there is no map "k"`) {
+	files["hba"], files["ident"] = "local all all peer map=k\n", "m root app\n"
+	if c, err := Load(folder(t, files)); err != nil || len(c.Warnings()) != 1 || !strings.Contains(c.Warnings()[0].Rule, `hba:1: there is no map "k"`) {
 		t.Errorf("%v", err)
 	}
 	check(t, head+unasked+databases+users, `f.toml:1: fencepost.auth_hba_file: must be set: auth_type is "hba"`)

@@ -34,7 +34,7 @@ type Config struct {
 	Shards map[string]*Shard
 	// Databases by name as clients ask for it; "*" applies to every name that is not listed. Use Config.Database.
 	Databases map[string]*Database
-	// Users by name. Empty is possible only with auth_type = "trust".
+	// Users by name.
 	Users map[string]*User
 	// Fleet is the section [fleet]; nil: none.
 	Fleet *Fleet
@@ -50,7 +50,8 @@ type Config struct {
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 
-	emptyAuthFile bool // auth_file has no bytes
+	emptyFiles []Problem            // the files of secrets that are empty, as Again reports them
+	keptLogins map[string]keptLogin // by shard
 
 	balancers []netip.Prefix // proxy_protocol_networks
 	warnings  []Problem
@@ -96,7 +97,7 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 	r := reader{path: path, data: data, secrets: seen, set: o.set}
 	c := r.read()
 	if len(r.problems) > 0 {
-		return nil, &Problems{Path: path, List: o.made.places(r.inOrder(r.problems))}
+		return nil, &Problems{Path: path, List: o.made.places(r.inOrder(slices.Concat(r.problems, r.removals)))}
 	}
 	c.warnings = o.made.places(r.inOrder(r.warnings))
 	if o.made != nil {
@@ -104,15 +105,19 @@ func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, 
 	}
 	c.advice = o.made.places(r.inOrder(r.advise(c)))
 	c.source, c.files, c.origin = NewSecret(string(data)), seen.files, o
+	c.emptyFiles = r.emptyFiles
+	if len(r.removals) > 0 {
+		return nil, &Problems{Path: path, List: o.made.places(r.inOrder(r.removals)), reduced: c}
+	}
 	return c, nil
 }
 
 // Reload reads the file again, in the form in which it was.
 func (c *Config) Reload() (*Config, error) {
 	if c.origin.made != nil {
-		return c.keepUsers(c.origin.made.Load(c.Path))
+		return c.successor(c.origin.made.Load(c.Path))
 	}
-	return c.keepUsers(Load(c.Path))
+	return c.successor(Load(c.Path))
 }
 
 // Translation is a settings file in this package's form that was made of one in another.

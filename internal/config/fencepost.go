@@ -212,7 +212,8 @@ type Fencepost struct {
 	// own password is read from [users]. "" disables lookups.
 	AuthUser string `key:"auth_user" default:"" reload:"yes"`
 	// Query that looks up the user named in $1. It must return one row with the name and the secret, as in pg_authid, or no row.
-	// Change it to call a SECURITY DEFINER function if auth_user may not read pg_authid.
+	// Change it to call a SECURITY DEFINER function if auth_user may not read pg_authid. Name the schema of every function, table,
+	// type and operator, or the owner of a database can change the result. See docs/logins.md.
 	AuthQuery string `key:"auth_query" default:"SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin" reload:"yes"`
 	// Database (a [databases.NAME] section) in which auth_query runs. With "", it runs in the database that the client connects
 	// to.

@@ -29,13 +29,16 @@ type Problem struct {
 	// check fails.
 	Mistake bool
 
-	path []string
+	path      []string
+	isRemoval removalTest // It is nil unless a removal can cause the problem.
 }
 
 // Problems is everything wrong with a settings file, in the order of its lines.
 type Problems struct {
 	Path string
 	List []Problem
+
+	reduced *Config // the settings, if removals can cause all the problems
 }
 
 // Error returns one line per problem: path:line: key = value: rule.

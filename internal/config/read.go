@@ -17,7 +17,10 @@ type reader struct {
 	set      map[string]any // keys of [fencepost] with other values than in the file
 	file     map[string]any
 	problems []Problem
+	removals []Problem // the problems that need not stop a reload
 	warnings []Problem
+
+	emptyFiles []Problem // for Config.emptyFiles
 }
 
 // problem notes that the value at path breaks rule. value is shown unless it is nil.
@@ -149,6 +152,11 @@ func (r *reader) value(field reflect.Value, s setting, raw any, at []string) {
 		if _, text := raw.(string); !text && s.key == "secret_key" {
 			r.problem("must be a string", nil, at...)
 			return
+		}
+		if at[0] == "users" {
+			if raw = r.withoutEmptyPasswords(raw, at); raw == nil {
+				return
+			}
 		}
 		secret, rule := resolveSecrets(raw, r.secrets)
 		if rule != "" {

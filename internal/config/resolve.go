@@ -151,6 +151,9 @@ func (c *Config) ServerLogin(db *Database, clientUser string) (user string, pass
 // stats_users name come last: they are the console's, and hardly the server's. It reports false if there is nobody, which a loaded Config
 // with roles in the shard excludes.
 func (c *Config) MonitorLogin(shard *Shard) (user string, password Secret, dbname string, ok bool) {
+	if kept, isKept := c.keptLogins[shard.Name]; isKept {
+		return kept.user, kept.password, shard.MonitorDBName, true
+	}
 	if user, password, dbname, ok = c.monitorLogin(shard, false); ok {
 		return user, password, dbname, true
 	}

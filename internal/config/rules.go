@@ -21,7 +21,10 @@ func (r *reader) validate(c *Config) {
 		r.validateDatabase(c, c.Databases[name])
 	}
 	if len(c.Databases) == 0 && r.sound("databases") {
-		r.strict(`must be set: at least one [databases.NAME], or [databases."*"] for any name`, nil, "databases")
+		hasContents := func(*Config) bool { return len(r.file) > 0 } // An editor may be writing an empty file.
+		r.asRemoval(hasContents, func() {
+			r.strict(`must be set: at least one [databases.NAME], or [databases."*"] for any name`, nil, "databases")
+		})
 	}
 	r.validateUsers(c)
 	r.validateMonitors(c)
@@ -137,6 +140,7 @@ func (r *reader) validateUsers(c *Config) {
 		}
 	}
 	r.validateLookups(c)
+	r.warnOfAuthQueries(c)
 	auth := c.Fencepost.AuthType
 	if r.sound("fencepost", "auth_type") && r.sound("users") {
 		r.warnOfVerifiers(c)
@@ -146,11 +150,16 @@ func (r *reader) validateUsers(c *Config) {
 	case auth == AuthAny:
 		for _, name := range sortedKeys(c.Databases) {
 			if c.Databases[name].User == "" {
-				r.tolerate(`must be set: with auth_type "any" the client's user name is ignored`, "logins to this database are refused", nil, "databases", name, "user")
+				wasAny := func(running *Config) bool { return running.Fencepost.AuthType == AuthAny }
+				r.asRemoval(wasAny, func() {
+					r.tolerate(`must be set: with auth_type "any" the client's user name is ignored`, "logins to this database are refused", nil, "databases", name, "user")
+				})
 			}
 		}
 	case len(c.Users) == 0 && !c.looksUp():
-		r.strict(fmt.Sprintf("must be set: with auth_type %q only users who are listed can log in: in [users.NAME] or auth_file", auth), nil, "users")
+		r.asRemoval(always, func() {
+			r.strict(fmt.Sprintf("must be set: with auth_type %q only users who are listed can log in: in [users.NAME] or auth_file", auth), nil, "users")
+		})
 	default:
 		r.warnOfLogins(c)
 	}

@@ -204,6 +204,8 @@ func resolveSecrets(raw any, from secretSource) (s Secret, rule string) {
 	return found[0].changing(found[1])
 }
 
+func withoutLineEnd(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r") }
+
 // resolveSecret turns what is written in the settings into a Secret. rule says what is wrong, without the secret.
 func resolveSecret(written string, from secretSource) (s Secret, rule string) {
 	value, origin := written, ""
@@ -213,7 +215,7 @@ func resolveSecret(written string, from secretSource) (s Secret, rule string) {
 		if err != nil {
 			return s, origin + " cannot be read: " + reason(err)
 		}
-		value = strings.TrimSuffix(strings.TrimSuffix(contents, "\n"), "\r")
+		value = withoutLineEnd(contents)
 	} else if name, ok := strings.CutPrefix(written, "env:"); ok {
 		if name == "" {
 			return s, "must name an environment variable after env:"

@@ -26,7 +26,7 @@ type Database struct {
 	// Overrides auth_user for this database.
 	AuthUser string `key:"auth_user" example:"pgbouncer" reload:"yes"`
 	// Overrides auth_query for this database.
-	AuthQuery string `key:"auth_query" example:"SELECT * FROM user_lookup($1)" reload:"yes"`
+	AuthQuery string `key:"auth_query" example:"SELECT * FROM fencepost_auth.user_lookup($1)" reload:"yes"`
 	// Overrides auth_dbname for this database.
 	AuthDBName string `key:"auth_dbname" example:"app" reload:"yes"`
 	// Which servers the database's clients use: "read-write" (the primary), "standby", "prefer-standby" (the primary if no
@@ -154,7 +154,7 @@ func (u *User) forServers() Secret {
 	return u.Password
 }
 
-// Knows reports whether a user counts as listed for trust_listed_only. In a pgbouncer.ini an entry of [users] gives limits and no access.
+// Knows reports whether a user counts as listed at a login. In a pgbouncer.ini an entry of [users] gives limits and no access.
 func (c *Config) Knows(user string) bool {
 	u := c.Users[user]
 	return u != nil && (u.listed || u.Password.IsSet() || !c.Fencepost.LikePgBouncer)

@@ -38,7 +38,7 @@ func (c *Config) Set(key, text string) (*Config, error) {
 	if half := c.Half[0]; half != "" && partner(half) == key {
 		set[half] = c.Half[1]
 	}
-	next, err := c.keepUsers(origin{set, c.origin.made}.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
+	next, err := c.successor(origin{set, c.origin.made}.parse(c.Path, []byte(c.source.Reveal()), osSecrets{dir: filepath.Dir(c.Path)}))
 	if all, ok := errors.AsType[*Problems](err); ok {
 		ofPair := len(all.List) == 1 && slices.Contains([]string{"fencepost." + key, "fencepost." + partner(key)}, all.List[0].Key)
 		if ofPair && partner(key) != key && c.Half[0] != partner(key) && stamp(text) != "" {

@@ -64,7 +64,8 @@ func (r *reader) validateStateFile(c *Config, s *Shard, at []string) {
 // validateMonitors checks that somebody can log in to the hosts of each shard with roles. It comes after everything else:
 // whose password is usable is known only then.
 func (r *reader) validateMonitors(c *Config) {
-	if !r.sound("users") || !r.sound("databases") || !r.sound("fencepost", "auth_type") {
+	hasEmptyPassword := slices.ContainsFunc(r.removals, func(p Problem) bool { return len(p.path) > 1 && p.path[0] == "users" })
+	if hasEmptyPassword || !r.sound("users") || !r.sound("databases") || !r.sound("fencepost", "auth_type") {
 		return
 	}
 	const login = "for the monitors to log in with, as no user has a plaintext password"
@@ -83,7 +84,9 @@ func (r *reader) validateMonitors(c *Config) {
 		if user, _, _, ok := c.MonitorLogin(s); ok {
 			r.warn(fmt.Sprintf("should %sfor the monitors: they log in to the servers as %q, a user of the console (admin_users, stats_users)", rule, user), nil, at...)
 		} else {
-			r.problem("must "+rule+login+`; or list one host alone, with the role "any"`, nil, at...)
+			r.asRemoval(always, func() {
+				r.problem("must "+rule+login+`; or list one host alone, with the role "any"`, nil, at...)
+			})
 		}
 	}
 }

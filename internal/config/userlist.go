@@ -12,11 +12,11 @@ const noSuchFile = "there is no such file"
 
 // keepUsers refuses settings that are to follow c if their auth_file has vanished or is cut off. A file that is being replaced must not
 // lock users out.
-func (c *Config) keepUsers(next *Config, err error) (*Config, error) {
-	if err == nil && next.awaited != "" && c.Fencepost.AuthFile != "" && c.awaited == "" {
+func (c *Config) keepUsers(next *Config) (*Config, error) {
+	if next.awaited != "" && c.Fencepost.AuthFile != "" && c.awaited == "" {
 		return nil, &Problems{Path: c.Path, List: []Problem{newProblem(next.awaited, next.Fencepost.AuthFile, []string{"fencepost", "auth_file"})}}
 	}
-	return next, err
+	return next, nil
 }
 
 // readUserlist adds the users of auth_file. What a section [users.NAME] says of one comes first.
@@ -32,7 +32,10 @@ func (r *reader) readUserlist(c *Config) {
 		r.problem("cannot be read: "+reason(err), path, "fencepost", "auth_file")
 		return
 	}
-	c.emptyAuthFile = len(text) == 0
+	if len(text) == 0 && c.Fencepost.LikePgBouncer { // PgBouncer does not notice it without a reload either.
+		const rule = "the file has become empty; to remove all its users, run RELOAD"
+		r.emptyFiles = append(r.emptyFiles, newProblem(rule, path, []string{"fencepost", "auth_file"}))
+	}
 	n := 0
 	var remarks []string // the places of third fields that are ignored
 	for line := range strings.Lines(string(text)) {
