@@ -7,7 +7,6 @@ package dns
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net"
 	"net/netip"
@@ -28,14 +27,6 @@ const (
 // Resolver finds the addresses of a name. net.Resolver is one. It returns when ctx ends.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
-}
-
-// System is the system's resolver. Unlike with net.DefaultResolver, a lookup never joins an earlier one, whose packet may be lost.
-type System struct{}
-
-// LookupNetIP implements Resolver.
-func (System) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	return new(net.Resolver).LookupNetIP(ctx, network, host)
 }
 
 // Default is the Cache of this process.
@@ -158,8 +149,6 @@ func (c *Cache) run(name string, r *record, l *lookup) {
 	for i, addr := range l.addrs {
 		l.addrs[i] = addr.Unmap()
 	}
-	failure, _ := errors.AsType[*net.DNSError](l.err)
-	isGone := failure != nil && failure.IsNotFound
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -169,7 +158,7 @@ func (c *Cache) run(name string, r *record, l *lookup) {
 	case l.err == nil:
 		r.addrs = l.addrs
 		r.answered = time.Now()
-	case isGone && time.Since(r.answered) >= c.maxTTL:
+	case isNotFound(l.err) && time.Since(r.answered) >= c.maxTTL:
 		r.addrs = nil // They may be another server's by now.
 	}
 }

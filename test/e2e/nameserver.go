@@ -8,10 +8,11 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 )
 
-// NameServer gives the same answer for every name.
+// NameServer gives the same answer for every name in the domain "test". Other names do not exist.
 type NameServer struct {
 	answer atomic.Pointer[dnsAnswer] // nil: it is silent
 }
@@ -25,6 +26,7 @@ type dnsAnswer struct {
 const (
 	ServerFailure = 2
 	NoSuchName    = 3
+	QueryRefused  = 5
 )
 
 // Answers makes every name lead to these IPv4 addresses.
@@ -38,13 +40,16 @@ func (s *NameServer) FallsSilent() { s.answer.Store(nil) }
 
 // NameServers starts name servers on loopback addresses, for the processes that start afterwards. They are silent at first, and each
 // silent one costs a lookup 3 s. Only root may listen at their port.
-func (z *Zone) NameServers(count int) (all []*NameServer) {
+func (z *Zone) NameServers(count int, search ...string) (all []*NameServer) {
 	z.t.Helper()
 	if os.Geteuid() != 0 {
 		z.t.Skip("a name server needs root")
 	}
 	port := Atoi(z.t, z.Port) // No other test has this port, so none has these addresses.
 	conf := "options timeout:3 attempts:1\n"
+	if len(search) > 0 {
+		conf += "search " + strings.Join(search, " ") + "\n"
+	}
 	for i := range count {
 		ip := fmt.Sprintf("127.%d.%d.%d", port>>8, port&0xff, 53+i)
 		socket, err := net.ListenPacket("udp", ip+":53")
@@ -67,7 +72,11 @@ func (s *NameServer) serve(socket net.PacketConn) {
 		if err != nil {
 			return
 		}
-		if answer := s.answer.Load(); answer != nil {
+		answer := s.answer.Load()
+		if !bytes.Contains(query[:n], []byte("\x04test\x00")) {
+			answer = &dnsAnswer{code: NoSuchName}
+		}
+		if answer != nil {
 			_, _ = socket.WriteTo(answer.to(query[:n]), from) // As on a network, it may get lost.
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/relay"
 	. "fencepost/test/e2e"
 )
@@ -20,11 +21,13 @@ type named struct {
 }
 
 // layNamed does not start the pooler. The name leads to both addresses.
-func layNamed(t *testing.T, lines string) *named {
+func layNamed(t *testing.T, lines string) *named { return layHost(t, "db.test", lines) }
+
+func layHost(t *testing.T, host, lines string, search ...string) *named {
 	z := NewZone(t)
-	n := &named{dns: z.NameServers(1)[0]}
+	n := &named{dns: z.NameServers(1, search...)[0]}
 	n.dns.Answers(firstIP, secondIP)
-	ini := strings.ReplaceAll(PlainINI, "$PG", fmt.Sprintf("host=db.test port=%s dbname=$DB", z.Port))
+	ini := strings.ReplaceAll(PlainINI, "$PG", fmt.Sprintf("host=%s port=%s dbname=$DB", host, z.Port))
 	n.Bouncer = LayBouncer(t, BareLab(t), ini+lines)
 	n.Zone = z
 	n.first = relay.At(z.Addr(firstIP), n.Node.Addr())
@@ -74,6 +77,37 @@ func TestPoolGrowsWhileDNSFails(t *testing.T) {
 			fail(n.dns)
 			n.Holder()
 			n.Holder()
+		})
+	}
+}
+
+// The bare form of a short name never exists. That counts only if the search domain says the same.
+func TestShortNameWhileItsDomainFails(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*NameServer){
+		"silence":  (*NameServer).FallsSilent,
+		"SERVFAIL": func(s *NameServer) { s.Fails(ServerFailure) },
+		"REFUSED":  func(s *NameServer) { s.Fails(QueryRefused) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := layHost(t, "db", "dns_max_ttl = 0\n", "elsewhere", "test")
+			n.Start(nil)
+			console := n.Client("user", "ops", "database", "pgbouncer")
+			client := n.Client()
+			fail(n.dns)
+			poll.Stays(4*time.Second, func() bool { // A silent lookup takes 3 s.
+				console.Does(t, "RECONNECT")
+				client.Does(t, "SELECT 1")
+				return true
+			})
+
+			n.dns.Fails(NoSuchName)
+			Await(t, "the last answer is dropped", func() bool {
+				console.Does(t, "RECONNECT")
+				Must(t, client.Send(Query("SELECT 1")))
+				return strings.Contains(n.Log(), "no such host")
+			})
 		})
 	}
 }
