@@ -137,11 +137,15 @@ func (st *Login) readParameters(s *wire.Startup) *pgerr.Error {
 			return e
 		}
 	}
-	if st.Settings.AddHost {
-		return st.wish(client.ApplicationName, withHost(cmp.Or(s.ApplicationName, st.Application, "app"), st.Conn.RemoteAddr()))
+	application := s.ApplicationName
+	if st.ignores(client.ApplicationName) {
+		application = ""
 	}
-	if s.ApplicationName != "" {
-		return st.take(wire.Param{Name: client.ApplicationName, Value: s.ApplicationName})
+	if st.Settings.AddHost {
+		return st.wish(client.ApplicationName, withHost(cmp.Or(application, st.Application, "app"), st.Conn.RemoteAddr()))
+	}
+	if application != "" {
+		return st.wish(client.ApplicationName, application)
 	}
 	return nil
 }
@@ -151,10 +155,15 @@ func (st *Login) take(p wire.Param) *pgerr.Error {
 	if taken, e := st.Aim(p.Name, p.Value); taken {
 		return e
 	}
-	if st.Settings.Ignore[strings.ToLower(p.Name)] && !st.Deps.Names.Tracks(p.Name) {
+	if st.ignores(p.Name) {
 		return nil
 	}
 	return st.wish(p.Name, p.Value)
+}
+
+// ignores reports whether ignore_startup_parameters applies. In a TOML file it does not apply to a tracked parameter.
+func (st *Login) ignores(name string) bool {
+	return st.Settings.Ignore[strings.ToLower(name)] && (st.Settings.LikePgBouncer || !st.Deps.Names.Tracks(name))
 }
 
 // withHost is the name of application_name_add_host. It is cut as a server would cut it, which saves each login a question.
