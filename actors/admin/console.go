@@ -243,6 +243,11 @@ func (x *execution) run() {
 	}
 }
 
+// logCommand records who has given a command that changes something.
+func (x *execution) logCommand(text string) {
+	x.c.log.Info().Str("user", x.cmd.User).Str("command", text).Msg("console command")
+}
+
 func (x *execution) statement(s statement) error {
 	do, ok := x.c.commands[s.verb()]
 	switch {
@@ -251,7 +256,7 @@ func (x *execution) statement(s statement) error {
 	case do.admin && !x.cmd.Admin:
 		return pgerr.ConsoleDenied()
 	case do.admin:
-		x.c.log.Info().Str("user", x.cmd.User).Str("command", s.text).Msg("console command")
+		x.logCommand(s.text)
 	}
 	switch {
 	case !do.fleet || !s.forFleet():

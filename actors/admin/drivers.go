@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 )
 
@@ -91,6 +92,7 @@ func set(x *execution, s statement) error {
 			value = "debug"
 		}
 	}
+	x.logCommand("SET " + key + " = " + config.ForLog(key, value)) // Afterwards, a new log_level could hide the line.
 	if err := x.ops.Set(key, value); err != nil {
 		return pgerr.ConsoleError("SET failed").WithDetail(err.Error())
 	}

@@ -109,7 +109,7 @@ func reset(x *execution, s statement) error {
 	case !x.cmd.Admin:
 		return pgerr.ConsoleDenied()
 	}
-	x.c.log.Info().Str("user", x.cmd.User).Str("command", s.text).Msg("console command")
+	x.logCommand(s.text)
 	ctx, cancel := x.limitedFor(sc)
 	defer cancel()
 	var gaps []string

@@ -33,12 +33,27 @@ func (c *Config) Rows() []Row {
 			Default:    format(s.key, defaults.Field(s.index).Interface()),
 			Changeable: s.reloadable,
 		})
-		if r := &rows[len(rows)-1]; s.key == "auth_ldap_options" && strings.Contains(r.Value, "ldapbindpasswd") { // stats_users read this too
+		if r := &rows[len(rows)-1]; hasBindPassword(s.key, r.Value) { // stats_users read this too
 			r.Value = NewSecret(r.Value).String()
 		}
 	}
 	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(a.Key, b.Key) })
 	return rows
+}
+
+func hasBindPassword(key, value string) bool {
+	return key == "auth_ldap_options" && strings.Contains(value, "ldapbindpasswd")
+}
+
+// ForLog returns a value that somebody gives a setting of [fencepost], or a placeholder if it may be a secret. An unknown key may be
+// the misspelt one of a password.
+func ForLog(key, value string) string {
+	i := slices.IndexFunc(fencepostSettings, func(s setting) bool { return s.key == key })
+	mayBeSecret := i < 0 || reflect.TypeFor[Fencepost]().Field(fencepostSettings[i].index).Type == reflect.TypeFor[Secret]()
+	if mayBeSecret || hasBindPassword(key, value) {
+		return NewSecret(value).String()
+	}
+	return value
 }
 
 // bareValue writes a value as a pgbouncer.ini has it.
