@@ -40,4 +40,4 @@ func buildCommit(commit, dir string) error {
 }
 
 // Releases are the commits whose promises docs/upgrading.md keeps, oldest first. Each offers all that the one before did.
-var Releases = []string{"bf8ab11", "80d5331", "57bb7daa"}
+var Releases = []string{"bf8ab11", "80d5331", "57bb7daa", "780a1d1c"}
