@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier"
 	"fencepost/actors/frontend"
+	"fencepost/internal/auth"
 )
 
 // This file decides when a server is queried for the locks that holders wait for (docs/dev/decisions/0045-holders-and-queries.md).
@@ -191,7 +192,8 @@ func (c *LockChecks) check(ops Operations, server *checkedServer, active []Holde
 func (c *LockChecks) logins(h *Holder) []backend.Target {
 	spec := h.spec
 	target := backend.Target{Host: h.Host, Addr: h.server.addr, Name: spec.Shard.NameOf(h.Host), Database: spec.DBName,
-		User: h.Pool.ServerUser, Source: spec.Source, Timeout: spec.Dial, Tune: spec.Tune, TLS: spec.TLS}
+		User: h.Pool.ServerUser, Source: spec.Source, Timeout: spec.Dial, Tune: spec.Tune, TLS: spec.TLS,
+		Refusals: &spec.Shard.Refusals, Need: auth.Optional}
 	logins := []backend.Target{target}
 	monitor, ok := c.MonitorLogin(spec.Shard.Name)
 	if ok && monitor.User != target.User {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
 	"fencepost/internal/room"
 )
@@ -210,6 +211,10 @@ func (b *Backend) dropCheck() {
 func (b *Backend) SameServer(applicationName string) Target {
 	t := b.target
 	t.Hosts, t.Connect, t.Catalog, t.Identify = nil, nil, nil, false
+	t.Need = auth.Optional
+	if t.PresentSource != nil {
+		t.Source = t.PresentSource()
+	}
 	t.Params = map[string]string{"application_name": applicationName, "statement_timeout": "0"}
 	if a, ok := b.addr.(*net.TCPAddr); ok {
 		t.Addr = a.String()

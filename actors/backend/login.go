@@ -32,6 +32,11 @@ type Target struct {
 	User     string
 	Source   auth.Source
 	Timeout  time.Duration // for connect and login together (server_connect_timeout)
+	// PresentSource, if not nil, returns the Source that the pool has now, which a reload may have changed. It is called on the loop.
+	PresentSource func() auth.Source
+	// Refusals are those of the shard, or nil. Need says whether a password that is among them is sent.
+	Refusals *auth.Refusals
+	Need     auth.Need
 	// Identify: after the login the server is asked who it is, before the backend is handed over (Backend.Proof). The host
 	// has a role.
 	Identify bool
@@ -187,7 +192,7 @@ func connect(ctx context.Context, t Target) (*pgconn.PgConn, error) {
 // between IPv4 and IPv6.
 func isDeniedEverywhere(err error) bool {
 	e, _ := loginError(err)
-	return pgerr.LoginDenied(e.Code) && e.Code != pgerr.InvalidAuthorization
+	return auth.IsPasswordRefused(err) || pgerr.LoginDenied(e.Code) && e.Code != pgerr.InvalidAuthorization
 }
 
 // authenticate logs in at an IP address or a unix socket, with each password and each TLS mode that is worth a try.
@@ -197,7 +202,7 @@ func authenticate(ctx context.Context, t Target, address string) (c *pgconn.PgCo
 		return nil, err
 	}
 	login := side.Login{Address: address, Server: auth.Server{Host: cmp.Or(t.Name, host), Port: port},
-		User: t.User, Database: t.Database, Params: t.Params, Source: t.Source, TLS: t.TLS}
+		User: t.User, Database: t.Database, Params: t.Params, Source: t.Source, TLS: t.TLS, Refusals: t.Refusals, Need: t.Need}
 	err = login.Try(ctx, func(cfg *pgconn.Config, mode tlsconf.Mode) (err error) {
 		cfg.ConnectTimeout = t.Timeout
 		cfg.DialFunc = t.dialFunc(mode)

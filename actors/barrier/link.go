@@ -132,7 +132,8 @@ func logIn(ctx context.Context, d backend.Dialer, spec *Spec, host, application 
 	first = errors.New("there is no user to log in as")
 	for i, as := range spec.Logins {
 		login, err := d.Dial(ctx, backend.Target{Host: host, Name: spec.Shard.NameOf(host), User: as.User, Database: as.Database, Source: as.Source, Identify: true,
-			Dedicated: true, Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": application}})
+			Dedicated: true, Timeout: spec.Timeout, Tune: spec.Tune, TLS: spec.TLS, Params: map[string]string{"application_name": application},
+			Refusals: &spec.Shard.Refusals, Need: auth.Optional})
 		if err == nil {
 			return login, as.Borrowed, nil
 		}

@@ -90,7 +90,7 @@ func (b *borrower) Receive(ctx actor.Context) {
 }
 
 func (b *borrower) checkOut(self *actor.PID) {
-	b.checkout = lane.Checkout{From: self, Target: b.pool.Target}
+	b.checkout = lane.Checkout{From: self, Target: b.pool.Target, IsOptional: true}
 	b.checkout.Enqueued = b.pool.Loop.Clock().Now()
 	b.checkout.Deadline = b.checkout.Enqueued.Add(checkoutLimit)
 	b.isWaiting = true

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/actors/backend"
+	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/pgerr"
@@ -65,8 +66,11 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 		return r.borrowAndRead(self)
 	}
 	conn, err := backend.OpenSide(r.ctx, r.dialer, r.Server)
+	if auth.IsPasswordRefused(err) { // To borrow a connection could make the pool open another, with the same password.
+		return nil, loginCost, fmt.Errorf("%w: %w", catalog.ErrLook, err)
+	}
 	refusal, wasRefused := errors.AsType[*pgconn.PgError](err)
-	if wasRefused && refusal.Code != pgerr.InvalidCatalogName { // a limit on connections, or a password that has changed
+	if wasRefused && refusal.Code != pgerr.InvalidCatalogName { // for example at a limit on connections
 		return r.borrowAndRead(self)
 	}
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/lane/quick"
 	"fencepost/actors/shard"
+	"fencepost/internal/auth"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/mono"
@@ -147,7 +148,8 @@ func (e *entry) target() backend.Target {
 	hp, l := e.hp, e.hp.lane
 	target := backend.Target{Host: hp.host, Database: l.spec.DBName, User: l.key.ServerUser, Source: l.spec.Source, Timeout: l.spec.Dial, Tune: l.spec.Tune,
 		TLS: l.spec.TLS, Name: l.spec.Shard.NameOf(hp.host), Hosts: l.spec.Hosts, Params: l.spec.Params, Connect: l.spec.Connect, Catalog: l.spec.Catalog,
-		SamplesFunctions: l.spec.SamplesFunctions}
+		SamplesFunctions: l.spec.SamplesFunctions, Refusals: &l.spec.Shard.Refusals, Need: hp.need(),
+		PresentSource: e.presentSource()}
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
@@ -320,6 +322,10 @@ var errBackendFailed = errors.New("internal error: the handler of the connection
 // dialFailed has a backend that could not be opened.
 func (e *entry) dialFailed(m *backend.DialFailed) {
 	l, hp := e.hp.lane, e.hp
+	if auth.IsPasswordWithheld(m.Cause) {
+		e.passwordWithheld()
+		return
+	}
 	if !m.Aborted {
 		l.stats.DialFailures++
 		e.log(l.deps.Log.Warn()).Str("pool", l.name()).Bool("rejected", m.Rejected).Err(m.Err).Msg("server login failed")

@@ -226,13 +226,19 @@ func (hp *hostPool) setWarm() {
 	if (hp.host != "" && hp.host == v.WarmHost() || l.spares.at(hp)) && l.vacated.IsZero() {
 		n = max(n, v.Warm)
 	}
-	if hp == l.write && l.place.Refuses(ReadWrite) || slices.Contains(v.Candidates, hp.host) && l.primaryWanted() || !hp.diversions.wanted.IsZero() {
+	if hp.looksForPrimary() || !hp.diversions.wanted.IsZero() {
 		n = max(n, 1)
 	}
 	if n != hp.warm {
 		hp.warm = n
 		hp.step(pool.Warm{N: n})
 	}
+}
+
+// looksForPrimary reports whether clients depend on a login to this host to find the primary.
+func (hp *hostPool) looksForPrimary() bool {
+	l := hp.lane
+	return hp == l.write && l.place.Refuses(ReadWrite) || slices.Contains(l.view.Candidates, hp.host) && l.primaryWanted()
 }
 
 // allFencing reports whether the pool has backends, and all of them are being fenced.

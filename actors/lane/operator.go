@@ -45,7 +45,7 @@ func (l *Lane) control(v Verb) {
 	l.all(func(hp *hostPool) {
 		hp.step(ev)
 		if v == Reconnect { // what kept us from logging in may have been mended: find out now
-			hp.step(pool.Kick{})
+			hp.retryLogins()
 			hp.closeFast()
 		}
 	})
@@ -63,7 +63,7 @@ func (l *Lane) reload(spec *PoolSpec) {
 			l.offerPermit(b.spare())
 		}
 		hp.step(pool.Configure{Config: l.limits(hp.host)})
-		hp.step(pool.Kick{}) // the credentials may be others
+		hp.retryLogins() // the credentials may be others
 		hp.shed()
 	}
 	if old.opensLike(spec) {

@@ -24,8 +24,7 @@ func renew(l *Lane, m *Renew) {
 	}
 	l.all(func(hp *hostPool) {
 		if hp.step(pool.Reconnect{}); !m.Subject.Vacates { // what kept us from logging in may have been mended
-			hp.refusal, hp.rejected = nil, false
-			hp.step(pool.Kick{})
+			hp.retryLogins()
 		}
 	})
 }

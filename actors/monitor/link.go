@@ -68,13 +68,20 @@ func authenticate(life context.Context, cfg *Config, lateness *lateness) (*link,
 	var l *link
 	var f *failure
 	as := side.Login{Address: string(cfg.Host), Server: auth.Server{Host: cmp.Or(cfg.ServerName, host), Port: port},
-		User: cfg.User, Database: cfg.Database, Params: map[string]string{"application_name": "fencepost monitor"}, Source: cfg.Source, TLS: cfg.TLS}
+		User: cfg.User, Database: cfg.Database, Params: map[string]string{"application_name": "fencepost monitor"}, Source: cfg.Source, TLS: cfg.TLS,
+		Refusals: cfg.Refusals, Need: auth.ForMonitor}
+	if cfg.isBorrowed {
+		as.Need = auth.Optional
+	}
 	err = as.Try(ctx, func(pc *pgconn.Config, mode tlsconf.Mode) error {
 		if l, f = login(ctx, life, cfg, pc, mode, lateness); f != nil {
 			return f.err
 		}
 		return nil
 	})
+	if auth.IsPasswordRefused(err) { // Unlike f, err says when the next try is.
+		return nil, loginFailure(err, true)
+	}
 	if l == nil && f == nil { // there was nothing to log in with
 		return nil, &failure{kind: Local, err: err}
 	}

@@ -104,6 +104,7 @@ func (c Config) preferring(database string) Config {
 
 // borrow connects with a pool's login after the monitor's own has failed. If that succeeds, the failure says so.
 func (a *attempt) borrow(cfg Config) {
+	cfg.isBorrowed = true
 	for _, o := range cfg.Borrow.instead(&cfg) {
 		cfg.User, cfg.Database, cfg.Source = o.User, o.Database, o.Source
 		f := a.open(cfg)

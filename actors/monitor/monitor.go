@@ -33,6 +33,8 @@ type Config struct {
 	Source auth.Source
 	// Borrow has the logins for a host that refuses this one; nil: none.
 	Borrow *Logins
+	// Refusals keep the monitor from locking an account with a wrong password. They may be nil.
+	Refusals *auth.Refusals
 	// Room hears how the monitor's own logins end, so that the pools make way at a full server. It may be nil.
 	Room *room.Room
 	// Dial connects, as net.Dialer.DialContext does; nil: that, without keep-alive.
@@ -53,7 +55,8 @@ type Config struct {
 
 	Log zerolog.Logger
 
-	knocking bool // the connection is to ask nothing
+	knocking   bool // the connection is to ask nothing
+	isBorrowed bool // the login is a pool's
 }
 
 // DefaultUnanswered is the default of Config.Unanswered.

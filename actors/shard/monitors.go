@@ -146,6 +146,7 @@ func (m *monitors) config(h election.HostConfig, login monitorLogin) monitor.Con
 		Database:   login.database,
 		Otherwise:  slices.DeleteFunc(login.otherwise[:], func(name string) bool { return name == "" }),
 		Source:     login.source,
+		Refusals:   &m.cfg.Shard.Refusals,
 		Borrow:     &m.cfg.Shard.logins,
 		Mode:       m.mode,
 		Unanswered: login.unanswered,

@@ -27,14 +27,14 @@ import (
 // Where answers is a *tls.Conn SCRAM is bound to it. Where it has a method RequiresBinding every other way to log in fails with
 // pgerr.ServerUnbound, also that of a server which asks for nothing.
 func (c *Credentials) Login(server io.Reader, answers io.Writer) io.Reader {
-	_, mustBind := answers.(interface{ RequiresBinding() })
-	return &login{credentials: c, server: server, answers: answers, mustBind: mustBind}
+	return new(Attempt).Login(c, server, answers)
 }
 
 // maxRequest bounds the messages of a login that are seen whole, in bytes.
 const maxRequest = 1 << 16
 
 type login struct {
+	attempt     *Attempt
 	credentials *Credentials
 	server      io.Reader
 	answers     io.Writer
@@ -79,18 +79,20 @@ func (l *login) next() error {
 	}
 	if ok {
 		switch request {
+		case wire.AuthOk:
+			l.attempt.accepted()
 		case wire.AuthCleartext:
 			password, ok := l.credentials.own().Plaintext()
 			if !ok {
 				return pgerr.NoServerPassword(l.credentials.user)
 			}
-			return l.answer(append([]byte(password), 0))
+			return l.prove(request, []byte(password), append([]byte(password), 0))
 		case wire.AuthMD5:
 			digits, err := l.credentials.answerMD5(data)
 			if err != nil {
 				return err
 			}
-			return l.answer(append([]byte(digits), 0))
+			return l.prove(request, l.credentials.own().md5[:], append([]byte(digits), 0))
 		case wire.AuthSASL:
 			return l.scram(data)
 		}
@@ -143,6 +145,14 @@ func authRequest(m []byte) (request uint32, data []byte, ok bool) {
 	return binary.BigEndian.Uint32(m[wire.HeaderSize:]), m[wire.HeaderSize+4:], true
 }
 
+// prove sends the answer that shows the knowledge of a secret, unless the attempt withholds that secret.
+func (l *login) prove(method uint32, secret, body []byte) error {
+	if err := l.attempt.offer(l.credentials.user, method, secret); err != nil {
+		return err
+	}
+	return l.answer(body)
+}
+
 func (l *login) answer(body []byte) error {
 	m := binary.BigEndian.AppendUint32([]byte{wire.MsgPasswordResponse}, uint32(len(body)+4))
 	_, err := l.answers.Write(append(m, body...))
@@ -182,7 +192,8 @@ func (l *login) scram(mechanisms []byte) error {
 	}
 	final := bound.proof() + ",r=" + nonce
 	exchange := first + "," + string(challenge) + "," + final
-	if err := l.answer([]byte(final + ",p=" + base64.StdEncoding.EncodeToString(keys.proof(keys.client, exchange)))); err != nil {
+	proof := base64.StdEncoding.EncodeToString(keys.proof(keys.client, exchange))
+	if err := l.prove(wire.AuthSASL, keys.client, []byte(final+",p="+proof)); err != nil {
 		return err
 	}
 	signature, err := l.expect(wire.AuthSASLFinal)

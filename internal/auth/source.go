@@ -104,11 +104,15 @@ func (s *Change) LogIn(ctx context.Context, _ Server, login func(*Credentials) e
 	if !Refuses(err) || !again {
 		return err
 	}
+	wasWithheld := IsPasswordWithheld(err)
 	for _, next := range []*Credentials{other, c} { // c again: the server may have changed its mind between the two
 		more := login(next)
 		s.learn(next, more)
 		if !Refuses(more) {
 			return more
+		}
+		if wasWithheld || IsPasswordWithheld(more) { // The server was not asked about both, so a client's login must still try both.
+			return err
 		}
 	}
 	s.mu.Lock()
@@ -141,6 +145,7 @@ func (s *Change) learn(c *Credentials, err error) (other *Credentials) {
 	switch {
 	case err == nil:
 		s.first, s.know = i, taken
+	case IsPasswordWithheld(err):
 	case Refuses(err) && i == s.first: // else another login has found that out already
 		if s.first = 1 - i; s.know == taken {
 			s.know = untried

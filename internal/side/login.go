@@ -28,21 +28,40 @@ type Login struct {
 	Params         map[string]string // for the startup packet
 	Source         auth.Source
 	TLS            *tlsconf.Keeper
+	Refusals       *auth.Refusals // may be nil
+	Need           auth.Need
 }
 
 // Try calls attempt with each password and each TLS mode that is worth a try, and returns the error that says most. attempt adds a
 // DialFunc, which also agrees on TLS, and connects.
 func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mode) error) error {
 	return l.Source.LogIn(ctx, l.Server, func(credentials *auth.Credentials) error {
-		cfg, err := l.config(credentials)
+		cfg, err := l.config()
 		if err != nil {
 			return err
 		}
-		return l.TLS.Login(func(mode tlsconf.Mode) error { return attempt(cfg.Copy(), mode) })
+		var last error
+		err = l.TLS.Login(func(mode tlsconf.Mode) error {
+			// LDAP and PAM refuse a password with the SQLSTATE of pg_hba.conf. The other TLS mode would be a second wrong attempt.
+			if auth.IsPasswordRefused(last) {
+				return last
+			}
+			exchange := &auth.Attempt{Refusals: l.Refusals, Need: l.Need, Address: l.Address}
+			own := cfg.Copy()
+			own.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
+				return pgproto3.NewFrontend(exchange.Login(credentials, r, l.TLS.Answers(w)), w)
+			}
+			last = exchange.End(attempt(own, mode))
+			return last
+		})
+		if auth.IsPasswordRefused(last) {
+			return last
+		}
+		return err
 	})
 }
 
-func (l Login) config(credentials *auth.Credentials) (*pgconn.Config, error) {
+func (l Login) config() (*pgconn.Config, error) {
 	host, portText, err := SplitHost(l.Address)
 	if err != nil {
 		return nil, err
@@ -59,9 +78,6 @@ func (l Login) config(credentials *auth.Credentials) (*pgconn.Config, error) {
 	cfg.User, cfg.Database = l.User, l.Database
 	maps.Copy(cfg.RuntimeParams, l.Params)
 	cfg.MaxProtocolMessageBodyLen = maxLoginMessageBytes
-	cfg.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		return pgproto3.NewFrontend(credentials.Login(r, l.TLS.Answers(w)), w)
-	}
 	return cfg, nil
 }
 

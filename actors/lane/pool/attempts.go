@@ -14,6 +14,7 @@ const (
 	NoAnswer Answer = iota // nothing, or that it is starting or stopping: it is worth waiting for
 	Busy                   // an error that may be over at the next attempt
 	Denied                 // an error that waiting does not change
+	NotAsked               // nothing, because no client needed the login and the password was withheld
 )
 
 const (
@@ -36,6 +37,8 @@ type attempts struct {
 	refused  int       // … to which the server answered with an error: from busyEnough on, waiters are refused
 	denied   bool      // … that waiting does not change
 	setbacks int       // backends that were of no use after they had been opened, since one was
+	// nextSpare is when backends may again be opened ahead of demand. A waiter does not wait for it.
+	nextSpare mono.Time
 }
 
 func (a *attempts) due(now mono.Time) bool { return now >= a.next }
@@ -44,6 +47,10 @@ func (a *attempts) due(now mono.Time) bool { return now >= a.next }
 func (a *attempts) doubtful() bool { return a.failures+a.setbacks > 0 }
 
 func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
+	if said == NotAsked {
+		a.nextSpare = now.Add(max(retryMax, setbackMax))
+		return
+	}
 	first := a.due(now)
 	if first {
 		a.next = now.Add(backOff(a.failures, retryMax))
@@ -63,6 +70,7 @@ func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
 }
 
 func (a *attempts) succeeded() {
+	a.nextSpare = 0
 	if a.failures, a.refused = 0, 0; a.setbacks == 0 {
 		a.next = 0
 	}

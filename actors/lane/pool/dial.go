@@ -19,7 +19,7 @@ func (m *Machine) wanted(now mono.Time) int {
 	if !m.draining {
 		keep = max(keep, m.cfg.MinSize-m.Elsewhere.Size)
 	}
-	if k := keep - (len(m.slots) - m.counts[Closing]); k > n {
+	if k := keep - (len(m.slots) - m.counts[Closing]); k > n && now >= m.attempts.nextSpare {
 		n = k
 	}
 	if room := m.cfg.Concurrency - m.counts[Dialling]; n > room {

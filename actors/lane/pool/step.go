@@ -26,6 +26,7 @@ func (m *Machine) Step(now mono.Time, ev Event) []Effect {
 		m.spoiled(now, e.Slot, e.Waiter)
 	case Warm:
 		m.warm = e.N
+		m.attempts.nextSpare = 0
 		m.dial(now)
 	case Rejoin:
 		m.rejoin(now, e.Waiter)

@@ -109,11 +109,13 @@ func pollOne(ctx context.Context, endpoint string, every time.Duration, ask aske
 			pass(polled{panicked: reason})
 		}
 	}()
+	var refused refusedLogins
 	for ctx.Err() == nil {
-		pass(polled{endpoint: endpoint, err: ask(ctx, endpoint, func(a Answer) error {
+		err := ask(ctx, endpoint, func(a Answer) error {
 			pass(polled{endpoint: endpoint, answer: a})
 			return pause(ctx, max(leastGap, every-time.Since(a.Asked)))
-		})})
-		_ = pause(ctx, max(every, heartbeat))
+		})
+		pass(polled{endpoint: endpoint, err: err})
+		_ = pause(ctx, max(every, heartbeat, refused.pauseAfter(err)))
 	}
 }

@@ -165,6 +165,7 @@ type worker struct {
 
 func (w *worker) run(ctx context.Context) {
 	quota := longestPause
+	var refused refusedLogins
 	for attempt, wait := 0, firstPause; ; attempt, wait = attempt+1, min(2*wait, longestPause) {
 		began := time.Now()
 		err := w.cfg.Watcher(ctx, attempt, func(a Answer) (Receipt, error) {
@@ -183,7 +184,7 @@ func (w *worker) run(ctx context.Context) {
 		} else if errors.Is(err, errThrottled) { // by chance, so that the members of a fleet do not return together
 			wait, quota = quota/2+rand.N(quota/2), min(2*quota, longestQuota)
 		}
-		if pause(ctx, wait) != nil {
+		if pause(ctx, max(wait, refused.pauseAfter(err))) != nil {
 			return
 		}
 	}

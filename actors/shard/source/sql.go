@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/actors/shard/election"
+	"fencepost/internal/auth"
 	"fencepost/internal/config"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/side"
@@ -45,6 +46,19 @@ func connect(ctx context.Context, c config.Source, endpoint, user, database stri
 	}
 	cfg.DialFunc = dialWithin(answerLimit)
 	return side.Connect(ctx, cfg, max(answerLimit, c.LoginLimit))
+}
+
+// refusedLogins makes a source back off as a monitor does, so that it does not lock the cluster manager's own account.
+type refusedLogins struct{ pause time.Duration }
+
+// pauseAfter is the least wait after a failure.
+func (r *refusedLogins) pauseAfter(err error) time.Duration {
+	if auth.Refuses(err) {
+		r.pause = auth.PauseAfter(r.pause)
+	} else {
+		r.pause = 0
+	}
+	return r.pause
 }
 
 // queryRows runs a query that has so many columns, and a row for each member. NULL is "".

@@ -1,0 +1,48 @@
+package lane
+
+import (
+	"fencepost/actors/lane/pool"
+	"fencepost/internal/auth"
+	"fencepost/internal/pgerr"
+)
+
+// need says whom the next login is for. One for min_pool_size or failover_warm does not repeat a password that was refused.
+func (hp *hostPool) need() auth.Need {
+	if hp.machine.Waiting() > 0 || hp.lane.logins.waitAt(hp) || hp.looksForPrimary() {
+		return auth.ForClient
+	}
+	return auth.Optional
+}
+
+// presentSource follows the reloads of the pool's password. A password for another shard must not go to this backend's server.
+func (e *entry) presentSource() func() auth.Source {
+	l, first := e.hp.lane, e.hp.lane.spec.Source
+	return func() auth.Source {
+		if l.spec.Shard != e.shard {
+			return first
+		}
+		return l.spec.Source
+	}
+}
+
+// passwordWithheld ends a backend whose login has shown nothing new, so no client gets an error for it.
+func (e *entry) passwordWithheld() {
+	hp := e.hp
+	hp.step(pool.DialFailed{Slot: e.slot, Answer: pool.NotAsked})
+	if hp.need() == auth.ForClient { // A client has come meanwhile.
+		hp.step(pool.Kick{})
+	}
+	e.stopActor()
+	hp.lane.retireIfUnused()
+}
+
+// areCredentialsRefused reports whether the server has refused the pool's user at the last login.
+func (hp *hostPool) areCredentialsRefused() bool {
+	return hp.rejected && (hp.refusal.Code == pgerr.InvalidPassword || hp.refusal.Code == pgerr.InvalidAuthorization)
+}
+
+// retryLogins forgets the failed logins, because their cause may have been mended.
+func (hp *hostPool) retryLogins() {
+	hp.refusal, hp.rejected = nil, false
+	hp.step(pool.Kick{})
+}

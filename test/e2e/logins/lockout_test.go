@@ -1,0 +1,146 @@
+package logins
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/soak/rig/poll"
+	"fencepost/soak/rig/testcert"
+	. "fencepost/test/e2e"
+)
+
+// lockout is a server that counts the wrong passwords of the user shop, as a directory that locks accounts would.
+type lockout struct {
+	*Group
+	t   *testing.T
+	hba string
+}
+
+func newLockout(t *testing.T, f Front) *lockout {
+	f.Sections += "[users.shop]\npassword = \"old\"\n"
+	l := &lockout{Group: StartGroup(t, f), t: t}
+	l.hba = File(t, filepath.Join(l.Node.DataDir, "pg_hba.conf"))
+	l.SQL("CREATE ROLE shop LOGIN PASSWORD 'old'")
+	a := testcert.New(t)
+	OfferTLS(t, l.Node, a, a.Issue("server", nil))
+	return l
+}
+
+// rules puts lines in front of pg_hba.conf, and waits until the server has read them.
+func (l *lockout) rules(lines string) {
+	loaded := func() (at time.Time) {
+		Must(l.t, l.Node.QueryRow(l.t.Context(), "SELECT pg_conf_load_time()", &at))
+		return at
+	}
+	before := loaded()
+	Must(l.t, os.WriteFile(filepath.Join(l.Node.DataDir, "pg_hba.conf"), []byte(lines+"\n"+l.hba), 0o600))
+	l.SQL("SELECT pg_reload_conf()")
+	Await(l.t, "the server has reloaded", func() bool { return loaded().After(before) })
+}
+
+// byLDAP is the method of a rule whose directory takes this password.
+func (l *lockout) byLDAP(password string) string {
+	d := plant(l.t, testcert.New(l.t), map[string]string{"shop": password})
+	return fmt.Sprintf(`ldap ldapserver=127.0.0.1 ldapport=%s ldapprefix="uid=" ldapsuffix="%s"`, d.plain, people)
+}
+
+func (l *lockout) setPassword(method, password string) {
+	switch method {
+	case "ldap":
+		l.rules("host all shop all " + l.byLDAP(password))
+	default:
+		l.SQL(fmt.Sprintf("SET password_encryption = '%s'; ALTER ROLE shop PASSWORD '%s'", method, password))
+		l.rules("host all shop all " + method)
+	}
+}
+
+func (l *lockout) failures() int {
+	return strings.Count(File(l.t, l.Node.LogFile()), `authentication failed for user "shop"`)
+}
+
+// failsAtMost runs work for a while, in which the server must see no more wrong passwords than most.
+func (l *lockout) failsAtMost(most int, work func()) {
+	l.t.Helper()
+	isWithin := poll.Stays(3*time.Second, func() bool {
+		work()
+		return l.failures() <= most
+	})
+	if !isWithin {
+		l.t.Fatalf("the server has refused %d passwords, want at most %d", l.failures(), most)
+	}
+}
+
+var otherMonitor = []string{`monitor_user = "` + AppUser + `"`}
+
+func TestCatalogReadsLockNoAccount(t *testing.T) {
+	t.Parallel()
+	for _, method := range []string{"scram-sha-256", "md5", "ldap"} {
+		t.Run(method, func(t *testing.T) {
+			t.Parallel()
+			l := newLockout(t, Front{Shard: otherMonitor, Lines: []string{`catalog_interval = "100ms"`, "default_pool_size = 1"}})
+			l.setPassword(method, "old")
+			l.Pooler = StartPooler(t, l.Settings)
+			c := MustLogin(t, l.Transaction(), "user", "shop")
+			l.KnowsCatalog(c)
+
+			l.setPassword(method, "new")
+			work := func() { c.Does(t, "CREATE TEMPORARY TABLE scratch () ON COMMIT DROP") }
+			Await(t, "a read of the catalog", func() bool {
+				work()
+				return l.failures() > 0
+			})
+			l.failsAtMost(1, work)
+			l.Logs(`"level":"warn"`, "to avoid locking the account")
+
+			l.Pooler.Edit(t, func(s string) string { return strings.NewReplacer(`"old"`, `"new"`, "'old'", "'new'").Replace(s) })
+			l.Command("RELOAD")
+			l.KnowsCatalog(c)
+			Same(t, "wrong passwords", l.failures(), 1)
+		})
+	}
+}
+
+func TestSpareConnectionsLockNoAccount(t *testing.T) {
+	t.Parallel()
+	l := newLockout(t, Front{Shard: otherMonitor, Lines: []string{`server_login_retry = "100ms"`},
+		Sections: "[databases.shop]\nshard = \"main\"\ndbname = \"postgres\"\nuser = \"shop\"\nmin_pool_size = 1\n"})
+	l.setPassword("ldap", "new")
+	l.Pooler = StartPooler(t, l.Settings)
+	Await(t, "a login for min_pool_size", func() bool { return l.failures() > 0 })
+	l.failsAtMost(1, func() {})
+
+	// A client is worth a try, and needs no reload.
+	l.setPassword("ldap", "old")
+	MustLogin(t, l.Transaction(), "database", "shop").Asks(t, "SELECT current_user", "shop")
+}
+
+func TestMonitorBacksOffFromAWrongPassword(t *testing.T) {
+	t.Parallel()
+	l := newLockout(t, Front{Shard: []string{`monitor_user = "shop"`}})
+	l.setPassword("ldap", "new")
+	began := time.Now()
+	l.Pooler = StartPooler(t, l.Settings)
+	Await(t, "three tries", func() bool { return l.failures() >= 3 })
+	NotBefore(t, "the third try", began, 10*time.Second)
+	l.Notes(l.Node.Addr(), "monitor=rejected", "note=backs off")
+	l.Logs(`"level":"warn"`, "backs off")
+
+	l.setPassword("ldap", "old")
+	l.Command("RELOAD")
+	l.Elects(l.Node, "healthy")
+}
+
+// A password that one rule of pg_hba.conf refuses can be right for another.
+func TestMonitorBorrowsAPasswordOfAnotherMethod(t *testing.T) {
+	t.Parallel()
+	l := newLockout(t, Front{Shard: []string{`monitor_user = "shop"`, `monitor_dbname = "template1"`}})
+	l.SQL("ALTER ROLE shop PASSWORD NULL")
+	l.rules("host template1 shop all scram-sha-256\nhost all shop all " + l.byLDAP("old"))
+	l.Pooler = StartPooler(t, l.Settings)
+	MustLogin(t, l.Transaction(), "user", "shop").Does(t, "SELECT 1")
+	l.Notes(l.Node.Addr(), "monitor=up")
+}
