@@ -180,7 +180,7 @@ func (r *reader) tryTLS(s tlsconf.Settings, build func(tlsconf.Settings, tlsconf
 	if text := tlsconf.MoreExpiry(files, time.Now()); text != "" {
 		r.warn(text, nil, at("more_certs")...)
 	}
-	if text := tlsconf.CAWarning(files); text != "" && r.has(at("ca_file")...) {
+	if text := tlsconf.CAWarning(files); text != "" && prefix == "client_tls_" {
 		r.warn(text, s.CAFile, at("ca_file")...)
 	}
 	if text := tlsconf.ListWarning(files, time.Now()); text != "" && r.has(at("crl_file")...) {

@@ -68,7 +68,7 @@ func (b *Bundle) preferredCopy(c, issuer *x509.Certificate, now time.Time) *x509
 	return outdated
 }
 
-// CAWarning says why a CA file verifies no certificate; "" if it can.
+// CAWarning says why a CA file verifies no client's certificate; "" if it can.
 func CAWarning(f Files) string {
 	if f.CA == nil || slices.ContainsFunc(f.CA.certificates, isRoot) {
 		return ""

@@ -50,16 +50,23 @@ func (r *revocations) check(c, issuer *x509.Certificate, now time.Time) error {
 	if r == nil {
 		return nil
 	}
-	lists := r.of(issuer)
+	if err := r.checkListed(c, issuer); err != nil {
+		return err
+	}
+	covering := slices.DeleteFunc(r.of(issuer), func(l *crl) bool { return !l.scope.covers(c) })
+	if err := checkCurrent(covering, issuer, now); err != nil {
+		return &RevokedError{fmt.Sprintf("cannot check %q for revocation: %v", c.Subject, err)}
+	}
+	return nil
+}
+
+// checkListed refuses a certificate that is on a list of its issuer.
+func (r *revocations) checkListed(c, issuer *x509.Certificate) error {
 	// OpenSSL reads only one list. That would miss a revocation in a delta CRL, or in a second list with the same date.
-	for _, list := range lists {
+	for _, list := range r.of(issuer) {
 		if when, listed := list.revoked[c.SerialNumber.String()]; listed && list.checkSignature(issuer) == nil {
 			return &RevokedError{fmt.Sprintf("the certificate of %q, serial number %x, was revoked on %s", c.Subject, c.SerialNumber, when.Format(day))}
 		}
-	}
-	covering := slices.DeleteFunc(lists, func(l *crl) bool { return !l.scope.covers(c) })
-	if err := checkCurrent(covering, issuer, now); err != nil {
-		return &RevokedError{fmt.Sprintf("cannot check %q for revocation: %v", c.Subject, err)}
 	}
 	return nil
 }

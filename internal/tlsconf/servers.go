@@ -30,7 +30,7 @@ func (s Settings) ForServers(f Files) (*tls.Config, error) {
 	c.InsecureSkipVerify = s.Mode != VerifyFull
 	if s.Mode.Verifies() {
 		c.RootCAs = authorities.all
-		c.VerifyConnection = verifier{authorities, revoked, serverPurpose}.verifyPeer
+		c.VerifyConnection = verifier{authorities, revoked}.verifyServer
 	}
 	return c, nil
 }

@@ -204,7 +204,7 @@ func (s Settings) ForClients(f Files) (*tls.Config, error) {
 	if authorities != nil { // as PostgreSQL: it may not be wrong; a client that has to show one and does not is told so when it logs in
 		c.ClientAuth = tls.VerifyClientCertIfGiven
 		c.ClientCAs = authorities.all // crypto/tls checks first, because only it can send the alerts for an unknown CA and for expiry.
-		c.VerifyConnection = verifier{authorities, revoked, clientPurpose}.verifyClient
+		c.VerifyConnection = verifier{authorities, revoked}.verifyClient
 	}
 	return c, byName(c, f.More)
 }

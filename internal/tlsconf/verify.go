@@ -1,24 +1,25 @@
 package tlsconf
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
 
-// verifier judges a peer's certificate as OpenSSL does for PostgreSQL and libpq. Package x509 alone accepts more: it trusts an
-// intermediate CA without its root, and ignores key usage, key sizes and revocation.
+// verifier judges a peer's certificate. Its two verify methods are for VerifyConnection of crypto/tls, which also runs for a resumed session.
 type verifier struct {
-	cas     *Bundle
-	lists   *revocations // nil without a CRL file
-	purpose purpose
+	cas   *Bundle
+	lists *revocations // nil without a CRL file
 }
 
-// verifyClient is a VerifyConnection of crypto/tls, which also runs for a resumed session.
+// verifyClient judges as OpenSSL does for PostgreSQL. Package x509 alone accepts more: it trusts an intermediate CA without its root,
+// and ignores key usage, key sizes and revocation.
 func (v verifier) verifyClient(st tls.ConnectionState) error {
 	if len(st.PeerCertificates) == 0 {
 		return nil // The login decides whether this client needs a certificate.
@@ -26,15 +27,31 @@ func (v verifier) verifyClient(st tls.ConnectionState) error {
 	if strings.ContainsRune(CommonName(st.PeerCertificates[0]), 0) {
 		return refusal(st, errors.New("the common name contains a zero byte: issue the certificate again with a name in UTF-8"))
 	}
-	return v.verifyPeer(st)
+	chains, err := v.cas.chains(st.PeerCertificates[0], st.PeerCertificates[1:])
+	if err != nil {
+		return refusal(st, err)
+	}
+	return checkAny(st, chains, v.checkClientChain)
 }
 
-// verifyPeer is a VerifyConnection of crypto/tls for a peer that has shown a certificate.
-func (v verifier) verifyPeer(st tls.ConnectionState) error {
-	now := time.Now()
-	chains, err := v.cas.chains(st.PeerCertificates[0], st.PeerCertificates[1:])
+// verifyServer trusts every certificate of the CA file, with or without its root, unless it was revoked. The stricter rules of libpq
+// would cut installations that work off from their servers.
+func (v verifier) verifyServer(st tls.ConnectionState) error {
+	opts := x509.VerifyOptions{Roots: v.cas.all, Intermediates: x509.NewCertPool()}
+	for _, between := range st.PeerCertificates[1:] {
+		opts.Intermediates.AddCert(between)
+	}
+	chains, err := withSubjectNames(st.PeerCertificates[0], nil).Verify(opts)
+	if err != nil {
+		return refusal(st, err)
+	}
+	return checkAny(st, chains, v.checkServerChain)
+}
+
+// checkAny accepts a peer if one of its chains passes.
+func checkAny(st tls.ConnectionState, chains [][]*x509.Certificate, check func([]*x509.Certificate, time.Time) error) (err error) {
 	for _, chain := range chains {
-		fault := v.checkChain(chain, now)
+		fault := check(chain, time.Now())
 		if fault == nil {
 			return nil
 		}
@@ -47,12 +64,12 @@ func refusal(st tls.ConnectionState, why error) error {
 	return &tls.CertificateVerificationError{UnverifiedCertificates: st.PeerCertificates, Err: why}
 }
 
-// checkChain checks every certificate from the peer's to the root, which is its own issuer and may have revoked itself.
-func (v verifier) checkChain(chain []*x509.Certificate, now time.Time) error {
+// checkClientChain checks every certificate from the peer's to the root, which is its own issuer and may have revoked itself.
+func (v verifier) checkClientChain(chain []*x509.Certificate, now time.Time) error {
 	for i, c := range chain {
 		issuer := chain[min(i+1, len(chain)-1)]
 		isCA := i > 0
-		err := cmp.Or(v.purpose.check(c, isCA), checkKeySize(c), v.cas.checkIssuer(c, issuer, now), checkSubjects(c, chain[:i]))
+		err := cmp.Or(checkPurpose(c, isCA), checkKeySize(c), v.cas.checkIssuer(c, issuer, now), checkSubjects(c, chain[:i]))
 		if err != nil {
 			return fmt.Errorf("the certificate of %q %w", c.Subject, err)
 		}
@@ -61,6 +78,27 @@ func (v verifier) checkChain(chain []*x509.Certificate, now time.Time) error {
 		}
 	}
 	return nil
+}
+
+func (v verifier) checkServerChain(chain []*x509.Certificate, now time.Time) error {
+	for i, issuer := range chain[1:] {
+		if err := v.lists.check(chain[i], issuer, now); err != nil {
+			return err
+		}
+	}
+	return v.checkTrusted(chain[len(chain)-1], v.cas.certificates)
+}
+
+// checkTrusted refuses a certificate of the CA file if it, or a CA above it among cas, is on a list.
+func (v verifier) checkTrusted(c *x509.Certificate, cas []*x509.Certificate) error {
+	i := slices.IndexFunc(cas, func(ca *x509.Certificate) bool {
+		return bytes.Equal(c.RawIssuer, ca.RawSubject) && fitsAuthorityKey(c.Extensions, ca)
+	})
+	if v.lists == nil || i < 0 {
+		return nil
+	}
+	others := slices.Concat(cas[:i], cas[i+1:]) // CAs may sign each other.
+	return cmp.Or(v.lists.checkListed(c, cas[i]), v.checkTrusted(cas[i], others))
 }
 
 // RefusedSubject returns the subject of the certificate for which a handshake failed, or "" if it failed for another reason.

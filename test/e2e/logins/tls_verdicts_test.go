@@ -18,7 +18,7 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// Fencepost judges a client's certificate as PostgreSQL does, and a server's as libpq does. It reloads every file that PostgreSQL
+// Fencepost judges a client's certificate as PostgreSQL does, and accepts the servers that libpq does. It reloads every file that PostgreSQL
 // reloads, and says why it refuses a certificate.
 func TestCertificateVerdicts(t *testing.T) {
 	t.Parallel()
@@ -54,11 +54,15 @@ const certificateRules = "hostssl all " + certifiedName + " all cert\n"
 // compareVerdicts takes reasons for a refusal, or admitted.
 func (p *pki) compareVerdicts(t *testing.T, want, theirs, ours string) {
 	t.Helper()
+	differs := p.differs
+	if want == tolerated {
+		want, differs = admitted, true
+	}
 	if (ours == admitted) != (want == admitted) || !strings.Contains(ours, want) {
 		t.Errorf("Fencepost: %s\nwant: %s", ours, want)
 	}
-	if agree := (theirs == admitted) == (ours == admitted); agree == p.differs && !p.varies {
-		t.Errorf("PostgreSQL: %s\nFencepost: %s\na difference is documented: %v", theirs, ours, p.differs)
+	if agree := (theirs == admitted) == (ours == admitted); agree == differs && !p.varies {
+		t.Errorf("PostgreSQL: %s\nFencepost: %s\na difference is documented: %v", theirs, ours, differs)
 	}
 }
 
