@@ -74,20 +74,17 @@ type keptLogin struct {
 	password Secret
 }
 
-// keepMonitorLogins lets the monitors go on with the login of a user who was removed. Without monitors, nobody could write.
+// keepMonitorLogins lets the monitors go on with the login of a user who was removed, if the settings offer no other.
 func (c *Config) keepMonitorLogins(next *Config) {
 	next.keptLogins = map[string]keptLogin{}
 	for _, name := range sortedKeys(next.Shards) {
 		if !c.monitors(name) || !next.Shards[name].HasRoles() {
 			continue
 		}
-		oldUser, oldPassword, _, _ := c.MonitorLogin(c.Shards[name])
-		user, password, _, hasLogin := next.MonitorLogin(next.Shards[name])
-		usedListedPassword := oldPassword.IsSet() && !c.Shards[name].MonitorPassword.IsSet()
-		lostPassword := usedListedPassword && user == oldUser && !password.IsSet()
-		if hasLogin && !lostPassword {
+		if _, _, _, hasLogin := next.MonitorLogin(next.Shards[name]); hasLogin {
 			continue
 		}
+		oldUser, oldPassword, _, _ := c.MonitorLogin(c.Shards[name])
 		next.keptLogins[name] = keptLogin{oldUser, oldPassword}
 		rule := fmt.Sprintf("the monitors' login as %q was removed; they keep it until Fencepost stops. Set monitor_user and monitor_password", oldUser)
 		next.warnings = append(next.warnings, newProblem(rule, nil, []string{"shards", name}))

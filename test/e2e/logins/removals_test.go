@@ -122,7 +122,7 @@ func TestRemovalsReloadWithTOML(t *testing.T) {
 // The removal is applied by the command that systemd runs. The other users can still write after the monitor has had to log in again.
 func TestMonitorOutlivesItsUser(t *testing.T) {
 	t.Parallel()
-	for name, shard := range map[string]string{"borrowed": "", "named": "monitor_user = 'NAME'\n"} {
+	for name, shard := range map[string]string{"implied": "", "named": "monitor_user = 'NAME'\n"} {
 		t.Run(name, func(t *testing.T) {
 			l := newRemovalLab(t)
 			leaves, stays := newAccount(l.Lab, SCRAMUsers, "first"), newAccount(l.Lab, SCRAMUsers, "second")
