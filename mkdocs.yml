@@ -31,6 +31,7 @@ nav:
       - Fleet: fleet.md
       - Logins: logins.md
       - TLS: tls.md
+      - Revoked privileges: privileges.md
       - Drivers: drivers.md
       - Session state from triggers and functions: session-state.md
       - Reads on standbys: reads.md

@@ -190,6 +190,11 @@ func (v *visit) knock(ctx context.Context) {
 		v.said = "logged in; it does not report its role"
 		return
 	}
+	mustElect := v.monitors != nil && !v.unchecked
+	if function := role.NeededForElection(login.Query); mustElect && function != "" {
+		v.err = fmt.Errorf("the monitor may not call %s(). %s", function, ownsql.GrantHint(function))
+		return
+	}
 	v.identity = login.Proof.Identity
 	v.said = describe(&v.identity)
 	if v.query == "" {

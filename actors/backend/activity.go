@@ -101,7 +101,8 @@ var ActivityQuery = ownsql.Prologue + ownsql.CatalogOnly + `;
 WITH setting AS (SELECT lower(current_setting('synchronous_standby_names')) AS names),
 listed AS (SELECT coalesce(m[1], m[2]) AS name FROM setting, regexp_matches(regexp_replace(names, '^[^"(]*[(]', ''), '"([^"]*)"|([^[:space:],()"]+)', 'g') AS m),
 standbys AS (SELECT names <> '' AND NOT pg_is_in_recovery() AS named,
-  (SELECT count(*) FROM pg_stat_replication r WHERE EXISTS (SELECT FROM listed WHERE name IN ('*', lower(r.application_name))))
+  (SELECT count(*) FROM pg_stat_get_wal_senders() w, pg_stat_get_activity(w.pid) r
+    WHERE EXISTS (SELECT FROM listed WHERE name IN ('*', lower(r.application_name))))
     >= coalesce(substring(names FROM '^[^"(0-9]*([0-9]+)[[:space:]]*[(]')::int, 1) AS connected FROM setting OFFSET 0)
 SELECT named, connected, a.pid, a.backend_xid IS NOT NULL, a.wait_event, a.query_start,
   CASE WHEN named AND a.wait_event_type = 'Lock' THEN array_to_string(pg_blocking_pids(a.pid), ' ') END

@@ -54,7 +54,7 @@ func inspectLogin(ctx context.Context, c *pgconn.PgConn, t Target) (found inspec
 	case err != nil && (!refused || c.IsClosed()):
 		return found, fmt.Errorf("settings of the login: %w", err)
 	case hidesCatalog && MajorVersion(c.ParameterStatus("server_version")) >= 17, found.origin.Triggers:
-		found.triggered, err = askTriggered(ctx, c, t, found.origin.Identity.DefaultRole)
+		found.triggered, err = askTriggered(ctx, c, t, found.origin)
 		if err != nil {
 			return found, fmt.Errorf("check the session state from login triggers: %w", err)
 		}
@@ -95,16 +95,17 @@ func MajorVersion(version string) (n int) {
 	return n
 }
 
-func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target, defaultRole state.Role) (Triggered, error) {
+func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target, origin catalog.Login) (Triggered, error) {
 	reach := reachOfLogin(ctx, c, t.Catalog) // no server lists undeclared settings: only the code has their names
 	untracked := func(string) bool { return false }
 	var changes state.Changes
 	changes.Add(&sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}, untracked)
 	changes.Suspect(reach.Settings, func(name string) bool { return name == "role" }) // it is asked for anyway, and none is no setting
 	changes.Guess(reach.Guesses)
-	rows, err := askQuestion(ctx, c, &changes, state.AllCatalogs)
-	if refusal, refused := errors.AsType[*pgconn.PgError](err); refused && refusal.Code == pgerr.InsufficientPrivilege {
-		rows, err = askQuestion(ctx, c, &changes, state.NoCatalogs)
+	rows, err := askQuestion(ctx, c, &changes)
+	if lacksPrivilege(err) { // Nothing shows what the triggers have left, so the connection serves only one client.
+		mayHaveState := origin.Triggers || reach.Does != 0 || len(reach.Settings) > 0
+		return Triggered{Pins: mayHaveState, Fragile: mayHaveState}, nil
 	}
 	var a state.Answer
 	for _, row := range rows {
@@ -115,17 +116,36 @@ func askTriggered(ctx context.Context, c *pgconn.PgConn, t Target, defaultRole s
 	kept := changes.After(state.Kept{}, changes.Asked, &a, untracked)
 	// Every reset leads back to the startup packet, and connect_query has the last word.
 	settings := slices.DeleteFunc(kept.Settings.List(), func(x state.Setting) bool {
-		isDefault := t.Params[x.Name] == x.Value && x.Value != "" || x == state.Setting{Name: "role", Value: string(defaultRole)}
+		isDefault := t.Params[x.Name] == x.Value && x.Value != "" || x == state.Setting{Name: "role", Value: string(origin.Identity.DefaultRole)}
 		return isDefault || t.Connect.names(x.Name)
 	})
+	if changes.Asked.HiddenLocks && reach.Does&catalog.TakesLocks != 0 {
+		kept.Pins |= state.Locks
+	}
 	left := Triggered{Settings: state.MakeSettings(settings), Pins: kept.Pins&^state.Fixed != 0 || reach.Does&catalog.Sticks != 0}
 	left.Fragile = left.Pins || kept.Pins != 0 || reach.Does&(catalog.SetsAny|catalog.SetsComputed|catalog.Opaque) != 0
 	return left, err
 }
 
-func askQuestion(ctx context.Context, c *pgconn.PgConn, changes *state.Changes, p state.Privileges) (rows [][][]byte, err error) {
-	q := changes.Question(state.Kept{}, state.Circumstances{Privileges: p})
-	return rowsOf(ctx, c, ownsql.ReadCommitted+";"+q.SQL+";"+ownsql.Limits+state.ThingsQuery(p)+";"+state.LocksQuery)
+// askQuestion leaves out what the server refuses, as far as it can.
+func askQuestion(ctx context.Context, c *pgconn.PgConn, changes *state.Changes) ([][][]byte, error) {
+	var access state.Access
+	for {
+		q := changes.Question(state.Kept{}, state.Circumstances{Access: access})
+		sql := ownsql.ReadCommitted + ";" + q.SQL + ";" + ownsql.Limits + state.ThingsQuery(access.Privileges)
+		if q.Locks {
+			sql += ";" + state.LocksQuery
+		}
+		rows, err := rowsOf(ctx, c, sql)
+		if !lacksPrivilege(err) || !access.Lower(err.Error()) {
+			return rows, err
+		}
+	}
+}
+
+func lacksPrivilege(err error) bool {
+	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	return refused && refusal.Code == pgerr.InsufficientPrivilege
 }
 
 // reachOfLogin is what the login triggers can do. A client may be waiting for this connection, so it reads only their own functions,

@@ -69,30 +69,40 @@ func (q *ConnectQuery) run(ctx context.Context, c *pgconn.PgConn, params map[str
 	if err := c.Exec(ctx, query).Close(); err != nil {
 		return nil, fmt.Errorf("connect_query: %w", err)
 	}
+	rows, err := rowsOf(ctx, c, q.settingsQuery(true))
+	if lacksPrivilege(err) {
+		rows, err = rowsOf(ctx, c, q.settingsQuery(false))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("settings of connect_query: %w", err)
+	}
+	left := map[string]string{}
+	for _, row := range rows {
+		if len(row) == 2 && row[1] != nil {
+			left[string(row[0])] = string(row[1])
+		}
+	}
+	return left, nil
+}
+
+// settingsQuery returns the name and the value of each setting that the query has left. Unless the role may list the server's settings,
+// these are the ones that its text names.
+func (q *ConnectQuery) settingsQuery(mayList bool) string {
 	var sql strings.Builder
 	sql.WriteString(ownsql.ReadCommitted + ";") // any other setting of ours would show up in the answer
-	sql.WriteString("SELECT n, pg_catalog.current_setting(n, true) FROM (SELECT name FROM pg_catalog.pg_settings WHERE source OPERATOR(pg_catalog.=) 'session'" +
-		" AND name OPERATOR(pg_catalog.<>) ALL ('{transaction_isolation,transaction_read_only,transaction_deferrable}')" +
-		" UNION SELECT 'role' WHERE current_user OPERATOR(pg_catalog.<>) session_user")
+	sql.WriteString("SELECT n, pg_catalog.current_setting(n, true) FROM (SELECT 'role' WHERE current_user OPERATOR(pg_catalog.<>) session_user")
+	if mayList {
+		sql.WriteString(" UNION SELECT name FROM pg_catalog.pg_show_all_settings() WHERE source OPERATOR(pg_catalog.=) 'session'")
+	}
 	if r := sqltext.Read([]byte(q.SQL), nil).Session; r != nil {
 		for _, name := range r.Names {
-			if strings.Contains(name, ".") { // pg_settings hides an application's own
+			isListed := mayList && !strings.Contains(name, ".") // the server does not list an application's own
+			if !isListed && name != "role" {
 				sql.WriteString(" UNION SELECT ")
 				state.Quote(&sql, name)
 			}
 		}
 	}
-	results, err := c.Exec(ctx, sql.String()+") s(n)").ReadAll()
-	if err != nil {
-		return nil, fmt.Errorf("settings of connect_query: %w", err)
-	}
-	left := map[string]string{}
-	for _, result := range results {
-		for _, row := range result.Rows {
-			if len(row) == 2 && row[1] != nil {
-				left[string(row[0])] = string(row[1])
-			}
-		}
-	}
-	return left, nil
+	sql.WriteString(") s(n) WHERE n OPERATOR(pg_catalog.<>) ALL ('{transaction_isolation,transaction_read_only,transaction_deferrable}')")
+	return sql.String()
 }

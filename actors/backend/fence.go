@@ -123,6 +123,7 @@ func (b *Backend) setProof(p *Proof) {
 	b.proof = p
 	if p != nil {
 		p.Dialled = b.dialledAt
+		p.Query = b.login.Query
 	}
 	b.shadowed = b.shadowed || p != nil && p.BackendPID != b.login.PID
 	if p != nil && !p.InRecovery {

@@ -149,6 +149,7 @@ func standbyIdentity() fakepg.Identity {
 // Whatever answers a fence, and in whatever pieces, the backend counts as neither usable nor at rest before the end of it.
 // Only one row that makes sense is a proof; after any other answer nothing is known.
 func TestFenceAnswers(t *testing.T) {
+	reduced := role.Fallback(role.IdentityQuery, pgerr.InsufficientPrivilege, "pg_control_system")
 	row := identityRow(fakepg.Ordinary())
 	denied := &pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: pgerr.InsufficientPrivilege, Message: "permission denied"}
 	for name, tc := range map[string]struct {
@@ -170,11 +171,11 @@ func TestFenceAnswers(t *testing.T) {
 		for _, piece := range []int{1 << 20, 1, 7} {
 			bubble(t, func(r *rig) {
 				r.watched()
-				l := &lines{proof: &backend.Proof{}, query: role.IdentityQueryNoControl}
+				l := &lines{proof: &backend.Proof{}, query: reduced}
 				r.deps.Dialer = l
 				r.open()
 				r.system.Root.Send(r.pid, &backend.Fence{ID: 9})
-				if q := l.asked(r); q != ownsql.Prologue+role.IdentityQueryNoControl {
+				if q := l.asked(r); q != ownsql.Prologue+reduced {
 					t.Errorf("%s: it asks %s", name, q)
 				}
 				var all []byte

@@ -10,6 +10,7 @@ import (
 
 	"fencepost/internal/ownsql"
 	"fencepost/internal/role"
+	"fencepost/internal/side"
 )
 
 // identify asks a server that has just been logged in to who it is, and returns which query it understood. The question
@@ -29,12 +30,20 @@ func identify(ctx context.Context, c *pgconn.PgConn, dedicated bool) (*Proof, st
 	if slices.ContainsFunc(results, isTrue) { // only AuroraCheck has a result of one boolean
 		ask(role.AuroraQuery)
 	}
-	if said := new(pgconn.PgError); errors.As(err, &said) && role.Fallback(query, said.Code) != "" {
-		ask(role.Fallback(query, said.Code))
+	var said *pgconn.PgError
+	if errors.As(err, &said) && role.DeniesAuroraCheck(said.Code, said.Message) {
+		ask(query)
+	}
+	for errors.As(err, &said) {
+		simpler := role.Fallback(query, said.Code, said.Message)
+		if simpler == "" {
+			break
+		}
+		ask(simpler)
 	}
 	answered := time.Now()
 	if err != nil {
-		return nil, "", &IdentityError{err}
+		return nil, "", &IdentityError{side.WithGrantHint(err, prologue+query)}
 	}
 	if len(results) == 0 || len(results[len(results)-1].Rows) != 1 {
 		return nil, "", &IdentityError{errNotOneRow}

@@ -29,10 +29,9 @@ const (
 
 // The session has all other settings from its login. Its default isolation level stays as it is, because PositionQuery reads it.
 var (
-	askPosition        = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.PositionQuery)
-	askReplay          = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.ReplayQuery)
-	askReplayNoControl = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.ReplayQueryNoControl)
-	terminate          = wire.AppendTerminate(nil)
+	askPosition = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.PositionQuery)
+	askReplay   = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.ReplayQuery)
+	terminate   = wire.AppendTerminate(nil)
 
 	errUnanswered = fmt.Errorf("no answer for %v", unanswered)
 	errPooled     = errors.New("another pooler is in between and could switch servers unnoticed")
@@ -90,8 +89,8 @@ func (l *link) send() {
 		counts.Primary.Add(1)
 		l.conn.Write(askPosition)
 		return
-	case l.login.Query == role.IdentityQueryNoControl:
-		question = askReplayNoControl
+	case l.login.Query != role.IdentityQuery:
+		question = wire.AppendQuery(nil, ownsql.ReadCommitted+";"+role.ReplayQueryFor(l.login.Query))
 	}
 	counts.Standbys.Add(1)
 	l.conn.Write(question)

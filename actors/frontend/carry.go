@@ -119,7 +119,7 @@ func (f *Frontend) carryFailed(c carry.Change, e *pgerr.Error) {
 	case e.Code == pgerr.QueryCanceled && (hadSettings || c.ResetsAll()):
 		f.retry(unfitConnection, pool.Broken)
 	case e.Code == pgerr.InsufficientPrivilege, e.Code == pgerr.InvalidParameterValue && c.To.Role() != "":
-		f.fail(pgerr.NotRestored(e, c.To.Role().Name()))
+		f.fail(relay.WithGrantHint(pgerr.NotRestored(e, c.To.Role().Name()), string(c.AsQueries(f.Deps.Names))))
 	default:
 		f.fail(e) // PostgreSQL too ends a session whose startup parameters it cannot take
 	}

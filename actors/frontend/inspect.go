@@ -28,6 +28,7 @@ func (f *Frontend) inspected(answers []byte) {
 		f.becomeIdle()
 		return
 	default: // It may have hit a time limit of the client's own. The client stays on the connection until an inspection succeeds.
+		l.WarnOfDeniedInspection(e, &f.sessions.deniedInspections)
 		session.InspectionFailed = true
 		session.Pins |= state.Unknown
 	}

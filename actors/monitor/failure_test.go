@@ -351,9 +351,9 @@ func TestDenied(t *testing.T) {
 					c.row("f")
 				case role.ProbeQuery, role.IdentityQuery:
 					queries = append(queries, "full")
-					c.fail("ERROR", "42501")
+					c.send(&pgproto3.ErrorResponse{Severity: "ERROR", Code: "42501", Message: "keine Berechtigung für Funktion pg_control_system"})
 					c.send(&pgproto3.ReadyForQuery{TxStatus: wire.TxIdle})
-				case role.IdentityQueryNoControl:
+				case role.Fallback(role.IdentityQuery, "42501", "pg_control_system"):
 					queries = append(queries, "reduced")
 					row := slices.Clone(writable)
 					row[4] = ""

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
+	"fencepost/internal/side"
 	"fencepost/internal/wire"
 )
 
@@ -28,11 +30,14 @@ func (l *link) choose() *failure {
 		ownsql.Setting{Name: "default_transaction_isolation", Value: "read committed"},
 		ownsql.Setting{Name: "role", Value: "none"})
 	row, sqlError, f := l.exec(settings + ";" + role.AuroraCheck)
+	if sqlError != nil && role.DeniesAuroraCheck(sqlError.Code, sqlError.Message) {
+		row, sqlError, f = l.exec(settings)
+	}
 	switch {
 	case f != nil:
 		return f
 	case sqlError != nil:
-		return &failure{kind: Senseless, code: sqlError.Code, err: sqlError}
+		return queryFailure(sqlError, settings)
 	case len(row) == 1 && string(row[0]) == "t":
 		l.query = role.AuroraQuery
 	default:
@@ -48,15 +53,21 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 		l.query, l.better = l.better, ""
 	}
 	row, sqlError, f := l.probe()
-	for f == nil && sqlError != nil && role.Fallback(l.query, sqlError.Code) != "" {
-		l.query, l.better, l.refused = role.Fallback(l.query, sqlError.Code), l.query, time.Now()
+	for f == nil && sqlError != nil {
+		simpler := role.Fallback(l.query, sqlError.Code, sqlError.Message)
+		if simpler == "" || role.NeededForElection(simpler) != "" {
+			break
+		}
+		l.better = cmp.Or(l.better, l.query)
+		l.refused = time.Now()
+		l.query = simpler
 		row, sqlError, f = l.exec(l.query)
 	}
 	switch {
 	case f != nil:
 		return id, nil, f
 	case sqlError != nil:
-		return id, &failure{kind: Senseless, code: sqlError.Code, err: sqlError}, nil
+		return id, queryFailure(sqlError, l.query), nil
 	}
 	id, err := role.ParseProbe(row)
 	if err != nil {
@@ -66,6 +77,11 @@ func (l *link) ask() (id role.Identity, senseless, lost *failure) {
 		l.proved = l.query
 	}
 	return id, nil, nil
+}
+
+// queryFailure is the failure for a query that the server has refused.
+func queryFailure(refusal *pgconn.PgError, query string) *failure {
+	return &failure{kind: Senseless, code: refusal.Code, err: side.WithGrantHint(refusal, ownsql.Prologue+query)}
 }
 
 // statement is the name of the prepared probe.

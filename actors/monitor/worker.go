@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"runtime/debug"
 	"sync/atomic"
+
+	"fencepost/internal/role"
 )
 
 // worker is the goroutine that owns a monitor's connection and does all that blocks. It is started by the monitor's actor
@@ -73,9 +75,14 @@ func (w *worker) do(j job) (r any) {
 	if f := w.link.watch(j.hold); f != nil {
 		return dropped{w, f}
 	}
+	lastQuery := w.link.query
 	id, senseless, lost := w.link.ask()
 	if lost != nil {
 		return dropped{w, lost}
+	}
+	if revoked := role.Omitted(w.link.query); len(revoked) > 0 && w.link.query != lastQuery {
+		w.cfg.Log.Warn().Str("host", string(w.cfg.Host)).Strs("functions", revoked).
+			Str("hint", "Grant EXECUTE on them to the monitor's user, in the monitor's database.").Msg("monitor may not call some functions")
 	}
 	return probed{w, id, senseless}
 }

@@ -8,6 +8,7 @@ import (
 
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
 
@@ -90,7 +91,11 @@ func (e explainer) hint(rows []election.HostRow) string {
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Only && r.Last.Verdict == role.InRecovery }):
 		return "The shard's only server is a standby. " + StandbyAdvice
 	case e.monitors.unsupported() != "":
-		return fmt.Sprintf("%s cannot answer the monitor's query. %s", e.monitors.unsupported(), NoRoleAdvice)
+		host := e.monitors.unsupported()
+		if w := e.monitors.hosts[host]; w.code == pgerr.InsufficientPrivilege { // The error names the GRANT.
+			return fmt.Sprintf("%s cannot answer the monitor's query: %s %s", host, w.err, NoRoleAdvice)
+		}
+		return fmt.Sprintf("%s cannot answer the monitor's query. %s", host, NoRoleAdvice)
 	case slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Last.Lacks() != "" }):
 		return NoControlAdvice
 	}

@@ -86,7 +86,7 @@ var commonQuery = `SELECT 'L', oid, ` + raw(`lanname`) + ` FROM pg_language;` +
 	`SELECT 'E', oid, ` + raw(`extname`) + ` FROM pg_extension;` +
 	`SELECT 'm' FROM pg_am WHERE oid >= '16384';` +
 	`SELECT 'B', oid, proname, CASE prolang WHEN 12 THEN prosrc END FROM pg_proc WHERE oid < 16384 AND provolatile <> 'i';` +
-	`SELECT 'G', ` + raw(`name`) + `, context = 'user' FROM pg_settings WHERE context = 'user' OR strpos(name, '.') > 0;` +
+	`SELECT 'G', ` + raw(`name`) + `, context = 'user' FROM pg_show_all_settings() WHERE context = 'user' OR strpos(name, '.') > 0;` +
 	`SELECT 'R', oid, relname, relnamespace, relkind, false FROM pg_class WHERE relname = 'pg_settings' AND relnamespace = 11;`
 
 // commonReadsQuery returns those that only a Chooser needs.

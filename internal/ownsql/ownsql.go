@@ -5,8 +5,9 @@
 // batch as the query, so they cost no round trip. Except for SessionSettings, their effect ends with the query's transaction, so a
 // client that gets the connection afterwards sees nothing of them. None of them returns a row.
 //
-// The queries themselves must name the schema of each function, operator and relation, or set search_path. They must not use
-// backslashes in plain literals, and must not return dates, intervals, floating-point numbers or bytea as text.
+// The queries themselves must name the schema of each function, operator, type, collation and relation, or set search_path. NULLIF, IN,
+// CASE x WHEN, IS DISTINCT FROM, BETWEEN, LIKE and USING look their operators up in search_path, so they need CatalogOnly. The queries must
+// not use backslashes in plain literals, and must not return dates, intervals, floating-point numbers or bytea as text.
 package ownsql
 
 import (

@@ -5,15 +5,13 @@ import (
 	"fmt"
 	"strconv"
 	"time"
-
-	"fencepost/internal/pgerr"
 )
 
-// The identity queries ask a server who it is and what it can do. Each is one statement for the simple query protocol,
+// IdentityQuery asks a server who it is and what it can do. Each identity query is one statement for the simple query protocol,
 // gives exactly one row that ParseIdentity reads, and writes nothing. Probes and fences use the same text.
 //
 // What they rest on was tried on PostgreSQL 12 to 18: every function here may be called by a role without any privilege,
-// and so may pg_settings and pg_stat_wal_receiver be read, but of the latter a role that is not a member of pg_read_all_stats
+// unless it was revoked (see Fallback). They read no view. A role that is not a member of pg_read_all_stats
 // (or pg_monitor) sees only that a receiver exists, so the received timeline is unknown to it. pg_walfile_name and
 // pg_current_wal_insert_lsn fail with 55000 in recovery, on all these versions: whether the server is in recovery is
 // therefore asked once, in front of everything else (a server may be promoted while the query runs), and CASE keeps the
@@ -24,21 +22,26 @@ import (
 //
 // The timeline of a server out of recovery is that of the file it writes to. The control file is not asked: after a
 // promotion it shows the old timeline until the first checkpoint has ended.
-const (
-	// IdentityQuery is for PostgreSQL 12 and newer.
-	IdentityQuery = identityHead + systemIDColumn + identityWAL + `, ` + controlTimeline + `)` + identityTail
-
-	// IdentityQueryNoControl is for a server where EXECUTE on pg_control_system() was revoked from PUBLIC (IdentityQuery
-	// fails there with 42501): the system identifier stays unknown.
-	IdentityQueryNoControl = identityHead + `NULL` + identityWAL + `)` + identityTail
-)
+const IdentityQuery = identityHead + systemIDColumn + identityWAL + identityTail
 
 const (
-	// default_transaction_read_only, and where its value comes from if it is on. pg_settings is read only then: it lists
+	// default_transaction_read_only, and where its value comes from if it is on. The source is read only then: that lists
 	// some 350 settings to find one.
 	readOnlyColumns = ` pg_catalog.current_setting('default_transaction_read_only'),` +
 		` CASE WHEN pg_catalog.current_setting('default_transaction_read_only') OPERATOR(pg_catalog.=) 'on'` +
-		` THEN (SELECT s.source FROM pg_catalog.pg_settings AS s WHERE s.name OPERATOR(pg_catalog.=) 'default_transaction_read_only') END,`
+		` THEN ` + readOnlySource + ` END,`
+	readOnlySource = `(SELECT s.source FROM pg_catalog.pg_show_all_settings() AS s WHERE s.name OPERATOR(pg_catalog.=) 'default_transaction_read_only')`
+
+	receiverPID      = `(pg_catalog.pg_stat_get_wal_receiver()).pid`
+	receivedTimeline = `(pg_catalog.pg_stat_get_wal_receiver()).received_tli`
+	senderCount      = `(SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders())`
+	senderCountIfAny = `(SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders() HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0)`
+
+	endedCount = `pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())` +
+		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot()))`
+
+	replayAge = `(extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) pg_catalog.pg_last_xact_replay_timestamp())` +
+		` OPERATOR(pg_catalog.*) 1000000)::bigint`
 
 	systemIDColumn = `(SELECT c.system_identifier FROM pg_catalog.pg_control_system() AS c)`
 
@@ -51,45 +54,29 @@ const (
 	// latter is at least the highest one on which the server was out of recovery since its data came from another server.
 	identityWAL = `,` +
 		` CASE WHEN NOT self.in_recovery THEN pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()) END,` +
-		` CASE WHEN self.in_recovery THEN greatest((SELECT w.received_tli FROM pg_catalog.pg_stat_wal_receiver AS w)`
+		` CASE WHEN self.in_recovery THEN greatest(` + receivedTimeline + `, ` + controlTimeline + `)`
 
 	controlTimeline = `greatest((pg_catalog.pg_control_checkpoint()).timeline_id, (pg_catalog.pg_control_recovery()).min_recovery_end_timeline)`
 
 	// What standbys and a successor are measured against. Of the transactions below a snapshot's xmax all have ended but those that it lists.
 	// In recovery these two columns have the process of the WAL receiver and the number of WAL senders instead, which need no privilege.
 	primaryColumns = `, CASE WHEN NOT self.in_recovery THEN pg_catalog.pg_current_wal_flush_lsn()::pg_catalog.text` +
-		` ELSE (pg_catalog.pg_stat_get_wal_receiver()).pid::pg_catalog.text END,` +
-		` CASE WHEN NOT self.in_recovery THEN pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())` +
-		` OPERATOR(pg_catalog.-) (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(pg_catalog.txid_current_snapshot()))` +
-		` ELSE (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders() HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0) END,` +
+		` ELSE ` + receiverPID + `::pg_catalog.text END,` +
+		` CASE WHEN NOT self.in_recovery THEN ` + endedCount + ` ELSE ` + senderCountIfAny + ` END,` +
 		` CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.=) '' THEN 'f'` +
 		` WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local}') THEN 'on request' ELSE 't' END`
 
 	// Out of recovery, the column of the received timeline has the number of WAL senders instead.
-	identityTail = ` ELSE (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_get_wal_senders()) END,` +
+	identityTail = ` ELSE ` + senderCount + ` END,` +
 		` CASE WHEN self.in_recovery THEN wal.received ELSE pg_catalog.pg_current_wal_insert_lsn() END,` +
 		` CASE WHEN NOT self.in_recovery THEN 0` +
-		` WHEN wal.received OPERATOR(pg_catalog.>) wal.replayed THEN (extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) pg_catalog.pg_last_xact_replay_timestamp()) OPERATOR(pg_catalog.*) 1000000)::bigint` +
-		` WHEN EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver) THEN 0 END,` +
+		` WHEN wal.received OPERATOR(pg_catalog.>) wal.replayed THEN ` + replayAge +
+		` WHEN ` + receiverPID + ` IS NOT NULL THEN 0 END,` +
 		` wal.replayed,` +
 		` pg_catalog.pg_backend_pid(),` + startColumn + primaryColumns +
 		` FROM self, (SELECT greatest(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()) AS received,` +
 		` pg_catalog.pg_last_wal_replay_lsn() AS replayed) AS wal`
 )
-
-// Fallback is the query to ask a server that refused one with a SQLSTATE; "" for none. It does without pg_control_system(), which
-// may have been revoked, and which Aurora's manual does not promise. It also does without the outcomes, on which no role depends.
-func Fallback(query, code string) string {
-	switch {
-	case query == ProbeQuery && (pgerr.Unsupported(code) || isFileError(code)):
-		return IdentityQuery
-	case query == IdentityQuery && code == pgerr.InsufficientPrivilege:
-		return IdentityQueryNoControl
-	case query == AuroraQuery && pgerr.Unsupported(code):
-		return AuroraQueryNoControl
-	}
-	return ""
-}
 
 // columns of the identity queries.
 const (
@@ -148,7 +135,7 @@ type Identity struct {
 	Roster      Roster
 	Outcomes    Outcomes // only from ProbeQuery
 	BackendPID  uint32   // of the session that was asked
-	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server.
+	// Started is when the server's postmaster started, by its own clock: equal for two addresses of one server. Zero: not known.
 	Started time.Time
 }
 
@@ -172,12 +159,19 @@ type Proof struct {
 	Identity
 	Asked, Answered time.Time
 	Dialled         time.Time // see Observation
+	Query           string    // the identity query that was answered
 }
 
 // Observation makes one of the proof, for a host.
 func (p *Proof) Observation(h Host, source Source) Observation {
 	o := p.Identity.Observation(h, source, p.Asked, p.Answered)
 	o.Dialled = p.Dialled
+	o.IsPartial = len(Omitted(p.Query)) > 0
+	if NeededForElection(p.Query) != "" || p.ReadOnlySource == hidden {
+		// Without an identifier, an answer can speak against a host but never for it.
+		o.SystemID = 0
+		o.Flushed = 0
+	}
 	return o
 }
 
@@ -192,7 +186,9 @@ func ParseIdentity(row [][]byte) (Identity, error) {
 		NoTimelines: p.word(colKind, "postgres", "aurora"),
 		InRecovery:  p.word(colInRecovery, "f", "t"),
 		BackendPID:  uint32(p.number(colBackendPID, 10, 32, true)),
-		Started:     time.UnixMicro(int64(p.number(colStarted, 10, 63, true))),
+	}
+	if p.text(colStarted, true) != hidden {
+		id.Started = time.UnixMicro(int64(p.number(colStarted, 10, 63, true)))
 	}
 	if p.word(colReadOnly, "off", "on") {
 		id.ReadOnlySource = p.text(colReadOnlySource, true)

@@ -20,16 +20,12 @@ const (
 	// of the new one under the number of the old.
 	ReplayQuery = replayHead + `greatest(` + receivedTimeline + `, ` + controlTimeline + `)`
 
-	// ReplayQueryNoControl is for a server that needs IdentityQueryNoControl.
-	ReplayQueryNoControl = replayHead + receivedTimeline
-
 	// PositionColumns is how many columns each of them has.
 	PositionColumns = 5
 
 	replayHead = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.pg_last_wal_replay_lsn(),` +
-		` CASE WHEN (pg_catalog.pg_stat_get_wal_receiver()).pid IS NOT NULL THEN pg_catalog.pg_last_wal_receive_lsn() END,` +
+		` CASE WHEN ` + receiverPID + ` IS NOT NULL THEN pg_catalog.pg_last_wal_receive_lsn() END,` +
 		` pg_catalog.txid_current_snapshot(), `
-	receivedTimeline = `(pg_catalog.pg_stat_get_wal_receiver()).received_tli`
 )
 
 // Position is a primary's answer to PositionQuery.

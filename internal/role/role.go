@@ -87,6 +87,8 @@ type Observation struct {
 	Roster      Roster
 	// Started is when the server was started, by its own clock; equal for two addresses of one server. Zero: not known.
 	Started time.Time
+	// IsPartial says that a pool's role may not call some function of the identity query. Members do not tell it to each other.
+	IsPartial bool
 
 	Source   Source
 	Observer string // who looked: the member's boot identifier
@@ -154,7 +156,7 @@ func (id Identity) Observation(h Host, source Source, asked, answered time.Time)
 	switch {
 	case id.InRecovery:
 		o.Verdict = InRecovery
-	case id.ReadOnly:
+	case id.ReadOnly, source == Probe && id.ReadOnlySource == hidden: // A monitor's role should have no such default of its own.
 		o.Verdict = ReadOnly
 	}
 	if !id.InRecovery {

@@ -78,9 +78,10 @@ func Connect(ctx context.Context, cfg *pgconn.Config, timeout time.Duration) (*C
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Query(ctx, ownsql.Prologue+ownsql.SessionSettings(c.PID()), nil); err != nil {
+	settings := ownsql.Prologue + ownsql.SessionSettings(c.PID())
+	if err := c.Query(ctx, settings, nil); err != nil {
 		c.Close()
-		return nil, err
+		return nil, WithGrantHint(err, settings)
 	}
 	return c, nil
 }

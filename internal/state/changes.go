@@ -152,12 +152,10 @@ type Question struct {
 // Circumstances are what a Question depends on besides the client.
 type Circumstances struct {
 	// Undone says that something has failed or was rolled back since the last Question.
-	Undone     bool
-	Privileges Privileges
+	Undone bool
 	// ManyLocks says that LocksQuery is expensive now. It is then not asked merely because unreadable code has run.
 	ManyLocks bool
-	// HiddenLocks says that the server refuses LocksQuery.
-	HiddenLocks bool
+	Access
 }
 
 // Question finds out what has become of the session of a client that had kept.
@@ -165,7 +163,8 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 	q.Circumstances = in
 	had := kept.Settings != Settings{}
 	// A value asked for by name may be the server's own, after a SET that was refused or reset: the role may be unable to set it elsewhere.
-	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || in.Undone && slices.ContainsFunc(c.names, declared)
+	mayBeRefused := in.Undone && slices.ContainsFunc(c.names, declared)
+	q.settings = c.May(sqltext.Hidden) || c.May(sqltext.Resets|sqltext.ResetsAll) && (had || len(c.names) > 0) || mayBeRefused
 	q.settings = q.settings || c.mayHaveReset(kept.Startup)
 	q.Things = c.does&(sqltext.Keeps|sqltext.Hidden) != 0 || kept.Pins&^Fixed != 0 && c.does&(sqltext.Frees|sqltext.Resets|sqltext.ResetsAll) != 0
 	expectsLocks := c.mayLock || q.Things && kept.Pins&Locks != 0
@@ -175,7 +174,11 @@ func (c *Changes) Question(kept Kept, in Circumstances) (q Question) {
 
 	var parts []string
 	names := slices.Concat(c.names, c.suspects)
-	if q.settings {
+	switch {
+	case q.settings && in.HiddenSettings && !mayBeRefused:
+		parts = append(parts, noSettingsQuery)
+		names = allNames(kept.Settings, names)
+	case q.settings:
 		parts = append(parts, settingsQuery(in.Privileges))
 		names = append(customNames(kept.Settings, names), role)
 	}
@@ -205,6 +208,16 @@ func (c *Changes) mayHaveReset(settings Settings) bool {
 
 // declared reports whether pg_settings is sure to have a setting, if it exists.
 func declared(name string) bool { return !strings.Contains(name, ".") }
+
+// allNames are those of the role, of the settings that a client had, and of those that it may have changed.
+func allNames(kept Settings, changed []string) []string {
+	names := append([]string{role}, changed...)
+	for _, x := range kept.List() {
+		names = append(names, x.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
 
 // customNames are those that pg_settings may not show: nobody has declared them.
 func customNames(kept Settings, changed []string) (names []string) {

@@ -10,18 +10,6 @@ import (
 // PostgreSQL's views, which is quicker to plan and works where SELECT on the views is revoked. None but LocksQuery takes longer on a
 // large or busy server.
 
-// Privileges say which system catalogs a Question may read. Some operators revoke SELECT on them.
-type Privileges uint8
-
-// The privileges, from most to fewest.
-const (
-	AllCatalogs Privileges = iota
-	// NoSources leaves out pg_proc.
-	NoSources
-	// NoCatalogs leaves out pg_roles and pg_depend too.
-	NoCatalogs
-)
-
 // hexOf and hexEnd stand around a value, which then comes in the server's encoding whatever the client's is.
 const (
 	hexOf  = "pg_catalog.encode(pg_catalog.convert_to("
@@ -42,6 +30,9 @@ func settingsQuery(p Privileges) string {
 		` WHEN ` + isSuperuser + ` THEN 's' ELSE 'v' END, s.name, ` + hexOf + `s.setting` + hexEnd + ` FROM declared AS s` +
 		` WHERE s.source OPERATOR(pg_catalog.=) 'session' OR pg_catalog.strpos(s.name, '.') OPERATOR(pg_catalog.>) 0`
 }
+
+// noSettingsQuery takes the place of settingsQuery on a server that refuses to list its settings. It returns no row.
+const noSettingsQuery = `WITH declared AS (SELECT NULL::pg_catalog.text AS name WHERE false) SELECT name, name, name FROM declared`
 
 // valueQuery has the row of one setting.
 func valueQuery(name string) string {
@@ -92,9 +83,6 @@ func sourcesQuery(functions []string) string {
 		` UNION ALL (SELECT 'f', ` + language + `, ` + hexOf + `f.source` + hexEnd + ` FROM f` +
 		` WHERE pg_catalog.octet_length(f.source) OPERATOR(pg_catalog.<) 16384 AND f.source OPERATOR(pg_catalog.~*) '` + mayStick + `' LIMIT 8))`
 }
-
-// LocksFunction is the function that LocksQuery calls. Some operators revoke EXECUTE on it.
-const LocksFunction = "pg_lock_status"
 
 // LocksQuery has a row with the number of all locks on the server, and that of the session's advisory locks. PostgreSQL has no way
 // to list only the latter, so this takes about a millisecond for each thousand locks of other sessions.

@@ -50,7 +50,7 @@ func WithReadsOption(sql []byte, values []string, byDefault string) (text []byte
 // showReads takes the place of SHOW. After a RESET, a custom setting is empty.
 func showReads(byDefault string) string {
 	const current = `pg_catalog.lower(pg_catalog.current_setting('` + sqltext.ReadsOption + `', true))`
-	return `SELECT coalesce(nullif(` + current + `, ''), '` + byDefault + `') AS "` + sqltext.ReadsOption + `"`
+	return `SELECT CASE WHEN ` + current + ` OPERATOR(pg_catalog.<>) '' THEN ` + current + ` ELSE '` + byDefault + `' END AS "` + sqltext.ReadsOption + `"`
 }
 
 // raise returns a statement that fails with e. Its texts are in ASCII, so that they mean the same in each encoding.

@@ -64,6 +64,8 @@ func (p *Clearance) Admits(host string, login *role.Proof) Admission {
 		return Admitted
 	case s == nil:
 		return Unknown
+	case login.Started.IsZero() != s.Server.Started.IsZero(): // One of the roles may not see which server it has reached.
+		return Unknown
 	case !login.Started.Equal(s.Server.Started) || login.SystemID != 0 && s.Server.SystemID != 0 && login.SystemID != s.Server.SystemID:
 		if login.Asked.Before(s.Server.Asked) {
 			return Outlived

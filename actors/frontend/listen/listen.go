@@ -2,6 +2,7 @@
 package listen
 
 import (
+	"errors"
 	"strconv"
 
 	"fencepost/actors/backend"
@@ -191,6 +192,9 @@ func (l *Channels) needsHandover() bool {
 // handOver asks Channels to listen to what is new in the answers.
 func (l *Channels) handOver(answers []byte) *pgerr.Error {
 	now, err := l.readChannels(answers)
+	if refusal, refused := errors.AsType[*pgerr.Error](err); refused && refusal.Code == pgerr.InsufficientPrivilege {
+		return pgerr.NotificationsMissed(err).WithHint(relay.WithGrantHint(refusal, listChannels).Hint)
+	}
 	if err != nil {
 		return pgerr.NotificationsMissed(err)
 	}

@@ -46,10 +46,9 @@ func (l *Lease) NeedsInspection() bool {
 		return false
 	}
 	query := session.Changes.Question(session.Kept(), state.Circumstances{
-		Undone:      l.RolledBack,
-		Privileges:  l.Backend.InspectionPrivileges(),
-		ManyLocks:   l.serverHasManyLocks(),
-		HiddenLocks: l.Backend.HidesLocks(),
+		Undone:    l.RolledBack,
+		ManyLocks: l.serverHasManyLocks(),
+		Access:    *l.Backend.InspectionAccess(),
 	})
 	if query.SQL == "" && !query.Things {
 		l.learn(&state.Answer{})
@@ -156,7 +155,7 @@ func (l *Lease) MayInspectAgain(e *pgerr.Error) bool {
 	statements := l.Backend.Statements()
 	wasDroppedByAFunction := statements.HasInspection() && e.Code == pgerr.InvalidStatementName
 	statements.NoteInspection(false)
-	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.Backend.LowerInspectionPrivileges(e.Message)
+	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.Backend.InspectionAccess().Lower(e.Message)
 }
 
 // ReadInspection takes the server's answers to the query about the state of the session.
@@ -179,6 +178,9 @@ func (l *Lease) ReadInspection(answers []byte) {
 	changes := l.Session.Changes
 	if changes.May(sqltext.Hidden) && !changes.Asked.Locks || changes.Asked.HiddenLocks {
 		l.Leftovers.Residue |= backend.UnseenLocks
+	}
+	if changes.Asked.HiddenSettings {
+		l.Leftovers.Residue |= backend.UnlistedSettings
 	}
 	if changes.Asked.Privileges == state.NoCatalogs && answer.TemporarySchema {
 		l.Leftovers.Residue |= backend.UnseenObjects

@@ -113,7 +113,8 @@ func TestBarrierAsksEveryVersion(t *testing.T) {
 	for _, version := range Versions(t, "12", "15", "18") {
 		conn, err := pgconn.Connect(t.Context(), Server(t, version).URL(AnyUser, "", "postgres"))
 		Must(t, err)
-		results, err := conn.Exec(t.Context(), role.PositionQuery+";"+role.ReplayQuery+";"+role.ReplayQueryNoControl).ReadAll()
+		withoutControl := role.ReplayQueryFor(role.Fallback(role.IdentityQuery, "42501", "pg_control_checkpoint"))
+		results, err := conn.Exec(t.Context(), role.PositionQuery+";"+role.ReplayQuery+";"+withoutControl).ReadAll()
 		Must(t, errors.Join(err, conn.Close(t.Context())), version)
 		row := func(i int) *[role.PositionColumns][]byte { return (*[role.PositionColumns][]byte)(results[i].Rows[0]) }
 		_, err = role.ParsePosition(row(0))

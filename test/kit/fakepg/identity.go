@@ -112,7 +112,7 @@ func (e *Engine) refuses(command string) *Error {
 
 // isIdentityQuery reports whether sql asks a server who it is.
 func isIdentityQuery(sql string) bool {
-	return sql == role.ProbeQuery || sql == role.IdentityQuery || sql == role.IdentityQueryNoControl
+	return sql == role.ProbeQuery || sql == role.IdentityQuery
 }
 
 // roleParameters are what PostgreSQL 14 and newer reports of a server's role.
