@@ -139,7 +139,7 @@ func (f *Frontend) recovered(m *recovery.Finished) {
 	case recovery.OnlyBuiltins:
 		f.namesChecked()
 	case recovery.Resolved:
-		f.commitResolved(m.Verdict)
+		f.commitResolved(m.Verdict, m.Primary)
 	case recovery.RunGuarded:
 		f.runGuarded()
 	case recovery.Continue:

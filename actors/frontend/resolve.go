@@ -58,9 +58,10 @@ func (f *Frontend) resolveLoss(why string) bool {
 }
 
 // commitResolved takes the Recovery's verdict.
-func (f *Frontend) commitResolved(verdict outcome.Verdict) {
+func (f *Frontend) commitResolved(verdict outcome.Verdict, primary outcome.Server) {
 	commit := f.loss.commit
 	commit.Result = verdict.Result
+	commit.NotePrimary(primary)
 	hasLeft := eventloop.Spent(f.Conn) // such a client may have looked for its write, and repeated it itself
 	switch {
 	case verdict.Result == outcome.Committed:

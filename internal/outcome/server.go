@@ -17,6 +17,11 @@ type Server struct {
 	RecoveryEnd uint64
 }
 
+// HasSamePostmaster reports whether no restart and no failover lies between two runs. The crash of one process may.
+func (s Server) HasSamePostmaster(other Server) bool {
+	return s.StartedMicros == other.StartedMicros && s.Timeline == other.Timeline
+}
+
 // serverColumns are read by parseServer. The first one is NULL on a standby.
 const serverColumns = `CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) END,` +
 	` ` + startedMicros + `, coalesce(pg_last_wal_replay_lsn(), '0/0')`

@@ -51,6 +51,13 @@ func CommitNotFound(why string) *Error {
 		Hint:   "It is safe to repeat the transaction from its beginning. As after any rollback, what it did through dblink is not undone."}
 }
 
+// WriteStopped is CommitNotFound for a transaction whose server process may have been terminated on purpose.
+func WriteStopped(why string) *Error {
+	return &Error{Severity: SeverityError, Code: AdminShutdown, Message: "the transaction was lost before it committed",
+		Detail: "The transaction was not committed: it is rolled back. " + why,
+		Hint:   "An administrator may have terminated its server process, so Fencepost has not repeated it. Repeat it if it is still wanted."}
+}
+
 // CommitNotResolved is LostUnanswered with resolve_commits. obstacle says why the outcome stays unknown. id is 0 without a receipt.
 func CommitNotResolved(why, obstacle string, id uint64, position string, timeline uint32) *Error {
 	e := LostUnanswered(why + " Its outcome could not be resolved: " + obstacle + ".")

@@ -83,6 +83,7 @@ func table() []row {
 		{"ServerClosing", ServerClosing("b"), f, "57P01", "terminating connection: its server is shutting down", false},
 		{"StandbyPromoted", StandbyPromoted("b is out of recovery"), f, "57P01", "terminating connection: its server is no longer a standby", false},
 		{"StandbySilent", StandbySilent(errors.New("b has answered nobody")), f, "08006", "terminating connection: its standby does not answer", false},
+		{"WriteStopped", WriteStopped("why"), e, "57P01", "the transaction was lost before it committed", false},
 		{"CommitNotFound", CommitNotFound("why"), e, "40001", "the transaction was lost before it committed", false},
 		{"CommitNotResolved", CommitNotResolved("why", "no proof", 7, "0/1", 1), e, "08007", "the server connection was lost before the answer", false},
 		{"LostUnanswered", LostUnanswered("why"), e, "08007", "the server connection was lost before the answer", false},

@@ -30,6 +30,12 @@ type LostCommit struct {
 	MayRunAgain bool
 	// endsSession says that the session cannot go on. CommitEndsSession says so for the case that the transaction has committed.
 	endsSession, CommitEndsSession bool
+
+	// lastCode is the SQLSTATE with which the server has ended the connection, if one has arrived.
+	lastCode     string
+	isAutocommit bool
+	// mayBeTerminated says that an administrator may have ended the process in order to stop this transaction.
+	mayBeTerminated bool
 }
 
 // CommitAtStake returns nil unless the server's unanswered work is one transaction that the client has asked to commit, or is about to.
@@ -38,19 +44,35 @@ func (t *Taker) CommitAtStake() *LostCommit {
 	t.noteExchange()
 	commit := &LostCommit{Case: outcome.Case{Transaction: t.follower.Transaction()}}
 	commit.Server, _ = b.Server()
+	commit.lastCode = b.LastCode()
+	commit.mayBeTerminated = commit.lastCode == pgerr.AdminShutdown
 	switch x := b.Exchange(); {
 	case x.HasStoppedWaiting():
 		return nil
 	case x.IsUnderWay() && x.Form().Commits():
 		commit.CommitWasSent = x.MayCommit()
 		commit.Answer = b.UndeliveredAnswer()
-		commit.MayRunAgain = x.Form().IsAutocommit()
+		commit.isAutocommit = x.Form().IsAutocommit()
 	case t.follower.AwaitsSync() && !t.Server.Skipping():
-		commit.MayRunAgain = true
+		commit.isAutocommit = true
 	default:
 		return nil
 	}
+	commit.MayRunAgain = commit.isAutocommit
 	return commit
+}
+
+// NotePrimary takes the server that has told the outcome. A write runs again only if its whole server has failed. The error of a
+// terminated process cannot decide that, because a shutdown sends the same one, and it may never arrive.
+func (c *LostCommit) NotePrimary(primary outcome.Server) {
+	serverHasFailed := !primary.HasSamePostmaster(c.Server) || c.lastCode == pgerr.CrashShutdown
+	switch {
+	case serverHasFailed:
+		c.mayBeTerminated = false
+	case c.isAutocommit:
+		c.mayBeTerminated = true
+		c.MayRunAgain = false
+	}
 }
 
 // PlanResolution returns nil if no server could tell the outcome.
@@ -137,6 +159,8 @@ func (c *LostCommit) Tell(why, obstacle string) *pgerr.Error {
 	switch {
 	case c.Result != outcome.NotCommitted:
 		e = pgerr.CommitNotResolved(why, obstacle, c.Receipt.ID, c.Receipt.PositionText(), c.Server.Timeline)
+	case c.mayBeTerminated: // Applications repeat a transaction on 40001 without asking anybody.
+		e = pgerr.WriteStopped(why)
 	case c.endsSession:
 		e = pgerr.LostTransaction(why)
 	default:

@@ -50,7 +50,9 @@ func (r *Recovery) continueInquiry(m *Answered) any {
 	case outcome.CommittedLocally:
 		next = r.run(confirming, wire.AppendQuery(nil, verdict.Level.ConfirmationQuery()))
 	default:
-		return r.resolve(verdict)
+		finished := r.resolve(verdict)
+		finished.Primary = findings.Server
+		return finished
 	}
 	next.Obstacle = verdict.Why
 	return next

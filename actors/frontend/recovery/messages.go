@@ -51,6 +51,8 @@ type (
 		Detail string
 		// Verdict is for the Result Resolved.
 		Verdict outcome.Verdict
+		// Primary is the server on whose findings the Verdict rests, or the zero value if it needed none.
+		Primary outcome.Server
 	}
 )
 

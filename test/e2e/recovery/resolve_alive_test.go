@@ -48,20 +48,23 @@ func TestResolveCommitOfNothing(t *testing.T) {
 // The second run of a statement is a transaction of its own.
 func TestResolveSecondLoss(t *testing.T) {
 	resolveVersions(t, func(t *testing.T, version string) {
-		l := newResolveLab(t, version)
-		for _, second := range []dropPoint{dropsWriteAnswer, dropsCommit, dropsCommitAnswer} {
-			release := l.relay.holdInquiries(t)
-			c := l.prepare(simpleWrite, dropsCommit)
-			l.commit(c)
-			l.disconnect(c)
-			l.relay.plan(c.mark, second)
-			release()
-			Await(t, "the statement runs again", func() bool { return l.relay.hasDropped(c.mark) })
-			l.disconnect(c)
+		g := newResolveGroup(t, version, 0)
+		release := g.relay.holdInquiries(t)
+		secondPoints := []dropPoint{dropsWriteAnswer, dropsCommit, dropsCommitAnswer}
+		clients := g.strand(slices.Repeat([]commitCase{simpleWrite}, len(secondPoints)), dropsWriteAnswer)
+		Must(t, g.Node.Kill())
+		Must(t, g.Node.Start(t.Context()))
+		for i, c := range clients {
+			g.relay.plan(c.mark, secondPoints[i])
 			c.refusal = safeToRepeat
-			c.hasArrived = second == dropsCommitAnswer
-			l.judge(c)
+			c.hasArrived = secondPoints[i] == dropsCommitAnswer
 		}
+		release()
+		for _, c := range clients {
+			Await(t, "the statement runs again", func() bool { return g.relay.hasDropped(c.mark) })
+		}
+		g.disconnect(clients...)
+		g.judge(clients...)
 	})
 }
 
@@ -115,7 +118,9 @@ func TestResolveEndsTheOrphan(t *testing.T) {
 		for _, c := range []*committer{l.prepare(simpleWrite, dropsWriteAnswer), l.prepare(simpleWrite, dropsCommit), l.prepare(simpleCommit, dropsCommit)} {
 			l.commit(c)
 			server := l.relay.disconnectHalf(c.mark)
+			c.serverLivesOn = true
 			l.judge(c)
+			l.SQL("INSERT INTO marks VALUES ('" + c.mark + "')")
 			server.Close()
 		}
 	})

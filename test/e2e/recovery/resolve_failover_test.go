@@ -202,6 +202,9 @@ func TestResolveAfterCrashInPlace(t *testing.T) {
 				last := g.lastID()
 				if event == "crash of one process" {
 					g.crashOneProcess()
+					for _, c := range slices.Concat(flushed, unflushed) {
+						c.serverLivesOn = true // The relay drops the warning that another process has crashed.
+					}
 				} else {
 					Must(t, g.Node.Kill())
 					Must(t, g.Node.Start(t.Context()))

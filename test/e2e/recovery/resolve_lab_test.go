@@ -87,6 +87,8 @@ type committer struct {
 	point dropPoint
 	// hasArrived says that the first run of the transaction has committed on the server that is the primary in the end.
 	hasArrived bool
+	// serverLivesOn says that only its connection or its process has ended, so that its write must not run again.
+	serverLivesOn bool
 	// detail is that of the last error.
 	detail string
 }
@@ -141,6 +143,7 @@ func (l *resolveLab) strand(cases []commitCase, points ...dropPoint) (clients []
 
 func (l *resolveLab) disconnect(clients ...*committer) {
 	for _, c := range clients {
+		c.serverLivesOn = true
 		l.relay.disconnect(c.mark)
 	}
 }
@@ -190,10 +193,14 @@ func (l *resolveLab) judge(clients ...*committer) {
 	for _, c := range clients {
 		got := c.answer(l.T)
 		c.checkRows(l.T, admin, got)
+		hasCommitted := c.hasArrived && !c.writesNothing
 		mustSucceed := c.hasArrived || c.refusal == ""
 		switch {
 		case c.mayStayUnknown:
 			l.T.Logf("%s: %s %s", c, Short(got), c.detail)
+		case c.serverLivesOn && !hasCommitted && c.refusal == "":
+			Mentions(l.T, c.String(), got, safeToRepeat)
+			c.checkSession(l.T, false)
 		case mustSucceed && got != c.last.Want:
 			l.T.Errorf("%s:\n got %s %s\nwant %s", c, Short(got), c.detail, Short(c.last.Want))
 		case !mustSucceed && !strings.HasSuffix(got, c.refusal):
