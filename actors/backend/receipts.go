@@ -18,7 +18,7 @@ import (
 type receipts struct {
 	// server is the zero value if the connection can give no receipts.
 	server       outcome.Server
-	traits       outcome.Traits
+	limits       outcome.Limits
 	exchange     outcome.Exchange
 	spareAnswers conversation.Answers
 	// isReading is set once the exchange has been given a message. Answers to a prelude, and the rest of an earlier message, come first.
@@ -61,8 +61,8 @@ func (b *Backend) noteReceiptProblem(problem outcome.Problem) {
 }
 
 // NoteServer keeps the result of outcome.ServerQuery for the life of the connection.
-func (b *Backend) NoteServer(server outcome.Server, traits outcome.Traits) {
-	b.receipts = &receipts{server: server, traits: traits}
+func (b *Backend) NoteServer(server outcome.Server, limits outcome.Limits) {
+	b.receipts = &receipts{server: server, limits: limits}
 }
 
 // Server returns what NoteServer was given, if it was called.
@@ -73,9 +73,6 @@ func (b *Backend) Server() (server outcome.Server, isNoted bool) {
 	return b.receipts.server, true
 }
 
-// Traits returns what NoteServer was given. That must have been called.
-func (b *Backend) Traits() outcome.Traits { return b.receipts.traits }
-
 // BeginExchange is outcome.Exchange.Begin. The holder must note the client's message in the conversation as usual, and must send nothing but
 // Flush while the backend IsExchanging.
 func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, holdsAnswers bool) []byte {
@@ -83,7 +80,7 @@ func (b *Backend) BeginExchange(out []byte, form outcome.Form, message []byte, h
 	if form != outcome.PlainCommit && !b.receipts.isPrepared {
 		b.receipts.unprepared++
 	}
-	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude(), Limits: b.Traits().Limits}
+	options := outcome.Options{HoldsAnswers: holdsAnswers, IsPrepared: b.receipts.isPrepared, MayBeSkipped: b.HasPrelude(), Limits: b.receipts.limits}
 	return b.receipts.exchange.Begin(out, form, message, options)
 }
 
@@ -94,7 +91,7 @@ const prepareReceiptAfter = 100
 func (b *Backend) WantsPreparedReceipt() bool { return b.receipts.unprepared >= prepareReceiptAfter }
 
 // ReceiptPreparation is the outcome.Preparation for this connection.
-func (b *Backend) ReceiptPreparation() []byte { return outcome.Preparation(b.Traits().Limits) }
+func (b *Backend) ReceiptPreparation() []byte { return outcome.Preparation(b.receipts.limits) }
 
 // NotePreparation takes the result of outcome.Preparation.
 func (b *Backend) NotePreparation(hasSucceeded bool) {

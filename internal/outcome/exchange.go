@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
@@ -27,6 +28,9 @@ type Exchange struct {
 	owed int
 	// withheld is what the server gets when the receipt has arrived.
 	withheld []byte
+	// query is the client's message in the form AroundQuery, until its first result. refusedBlock says that it must be sent again.
+	query        []byte
+	refusedBlock bool
 
 	// answers go to the client next. While isHolding is set they wait for the end, so that a loss finds the request unanswered.
 	answers   []byte
@@ -83,7 +87,10 @@ type Options struct {
 // Begin starts an exchange, and appends to out what the server gets in place of the client's message. That is a Query, a Sync, or the
 // Execute of a COMMIT together with its Sync if it has one.
 func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byte {
-	*x = Exchange{form: form, step: running, withheld: x.withheld[:0], answers: x.answers[:0], ending: x.ending[:0], description: x.description[:0]}
+	*x = Exchange{
+		form: form, step: running,
+		withheld: x.withheld[:0], query: x.query[:0], answers: x.answers[:0], ending: x.ending[:0], description: x.description[:0],
+	}
 	x.isHolding = o.HoldsAnswers
 	mustAddNoSync := o.MayBeSkipped && form.usesQuery()
 	x.asking = receiptFor(form, o.Limits, o.IsPrepared && !mustAddNoSync)
@@ -104,6 +111,7 @@ func (x *Exchange) Begin(out []byte, form Form, message []byte, o Options) []byt
 	case AroundQuery:
 		x.step = beginning
 		x.owed = beginningCount
+		x.query = append(x.query, message...)
 		x.withheld = append(x.withheld, commitQuery...)
 		out = append(out, beginWithoutSync...)
 		return append(append(out, message...), x.asking.request...)
@@ -250,6 +258,7 @@ func answersOnlyBatches(messageType byte) bool {
 }
 
 func (x *Exchange) keepAnswer(m wire.Message) {
+	x.query = x.query[:0]
 	x.closeEnding()
 	x.answers = append(x.answers, x.description...)
 	x.description = x.description[:0]
@@ -312,6 +321,10 @@ func (x *Exchange) takeLastAnswer(m wire.Message) (toServer []byte) {
 	switch {
 	case isReady && x.form == AroundQuery && !slices.Contains(m.Body, wire.TxIdle):
 		return rollbackQuery // a cancel has hit our BEGIN or COMMIT
+	case isReady && x.refusedBlock:
+		x.closeEnding()
+		x.step = over
+		return x.query
 	case isReady, isTag && !x.endsWithReady:
 		x.finish(m)
 	case isTag && (x.form == AroundQuery || x.hasFailed): // the client has its own tag, or an error
@@ -341,6 +354,10 @@ func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
 		return nil
 	}
 	x.hasFailed = true
+	if x.step == running && x.isRefusalOfOurBlock(m) {
+		x.refusedBlock = true
+		return nil
+	}
 	if x.step == receipting {
 		x.problem = ReceiptFailed
 	}
@@ -369,6 +386,13 @@ func (x *Exchange) takeError(m wire.Message) (toServer []byte) {
 	return toServer
 }
 
+// isRefusalOfOurBlock reports whether an error may be due to our BEGIN. Several statements would be in a transaction block anyway.
+func (x *Exchange) isRefusalOfOurBlock(m wire.Message) bool {
+	fields, isWhole := wire.ErrorFields(m.Body)
+	isRefusal := pgerr.RefusesTransactionBlock(fields.Code, fields.Message)
+	return isWhole && isRefusal && len(x.query) > 0 && sqltext.FitsParse(x.query[wire.HeaderSize:])
+}
+
 func (x *Exchange) closeEnding() {
 	x.answers = append(x.answers, x.ending...)
 	x.ending = x.ending[:0]
@@ -388,8 +412,8 @@ func (x *Exchange) Due() []byte {
 	}
 	due := x.answers
 	x.answers = x.answers[:0]
-	if x.step == over && cap(due)+cap(x.withheld)+cap(x.ending)+cap(x.description) > maxSpareBytes {
-		x.answers, x.withheld, x.ending, x.description = nil, nil, nil, nil
+	if x.step == over && cap(due)+cap(x.withheld)+cap(x.query)+cap(x.ending)+cap(x.description) > maxSpareBytes {
+		x.answers, x.withheld, x.query, x.ending, x.description = nil, nil, nil, nil, nil
 	}
 	return due
 }

@@ -93,7 +93,7 @@ func (f *Follower) Query(s Statement, text []byte) (form Form) {
 	case !f.isCertain:
 	case s.Class == Commit:
 		form = f.commitForm(HoldCommitQuery)
-	case s.Class == Write && !f.inBlock && !s.MayFireSelectRule && sqltext.FitsParse(text):
+	case s.Class == Write && !f.inBlock && !sqltext.MayFireRule(text) && sqltext.FitsParse(text):
 		form = QueryAsBatch
 	case s.Class == Write && !f.inBlock:
 		form = AroundQuery

@@ -27,8 +27,8 @@ const (
 	// QueryAsBatch is for a single statement in a Query: its Parse, Bind, Describe and Execute, the receipt, Flush | Sync. The statement
 	// stays outside a transaction block, which some extensions insist on.
 	QueryAsBatch
-	// AroundQuery is for a Query that no Parse can stand for: BEGIN, the client's Query, the receipt | COMMIT. The server runs several
-	// statements in a transaction block anyway.
+	// AroundQuery is for a Query that no Parse can stand for: BEGIN, the client's Query, the receipt | COMMIT. That is one with several
+	// statements, or a write to which a rule may add rows. A statement that refuses the transaction block is sent again by itself.
 	AroundQuery
 	// HoldCommitQuery is for a COMMIT that has no receipt yet: the receipt | the client's Query.
 	HoldCommitQuery

@@ -30,43 +30,34 @@ const startedMicros = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000
 
 const serverColumnCount = 3
 
-// Traits are what decides how the receipts of a connection are taken.
-type Traits struct {
-	Limits Limits
-	// HasSelectRules says that a rule of the database may add a SELECT to a write.
-	HasSelectRules bool
-}
-
 // ServerQuery is sent once on a connection, before its first receipt. It tries the Limits where an error does no harm, which also fills
 // the server's caches while no statement_timeout applies. A receipt runs under whichever role the client has taken, so every role must
 // be allowed what the receipt needs to check its own privileges.
 var ServerQuery = ownsql.Prologue + ownsql.CatalogOnly + `;` + AllLimits.Query() + `;SELECT ` + serverColumns + `, pg_backend_pid(),` +
 	` has_schema_privilege('public', 'pg_catalog', 'usage')` +
 	` AND has_function_privilege('public', 'has_function_privilege(oid, text)', 'execute')` +
-	` AND has_function_privilege('public', 'current_setting(text)', 'execute'), current_setting('tcp_user_timeout'),` +
-	` EXISTS (SELECT FROM pg_rewrite WHERE ev_type <> '1' AND oid >= 16384 AND strpos(ev_action::text, ':commandType 1 ') > 0)`
+	` AND has_function_privilege('public', 'current_setting(text)', 'execute'), current_setting('tcp_user_timeout')`
 
 // ReadServer takes the rows of ServerQuery. pid is the process that the server named at login. If the connection can give no receipts,
 // the obstacle says why.
-func ReadServer(rows [][][]byte, pid uint32) (server Server, traits Traits, obstacle string) {
-	if len(rows) != 1 || len(rows[0]) != serverColumnCount+4 {
-		return Server{}, Traits{}, "the server does not show its position in the WAL"
+func ReadServer(rows [][][]byte, pid uint32) (server Server, limits Limits, obstacle string) {
+	if len(rows) != 1 || len(rows[0]) != serverColumnCount+3 {
+		return Server{}, AllLimits, "the server does not show its position in the WAL"
 	}
 	server, isPrimary := parseServer(rows[0])
 	process, isAllowed := string(rows[0][serverColumnCount]), string(rows[0][serverColumnCount+1])
 	switch {
 	case !isPrimary:
-		return Server{}, Traits{}, "the server was not a primary when the connection was first used"
+		return Server{}, AllLimits, "the server was not a primary when the connection was first used"
 	case process != strconv.FormatUint(uint64(pid), 10):
-		return Server{}, Traits{}, "another pooler is between Fencepost and the server"
+		return Server{}, AllLimits, "another pooler is between Fencepost and the server"
 	case isAllowed != "t":
-		return Server{}, Traits{}, "PUBLIC may not call has_function_privilege() or current_setting()"
+		return Server{}, AllLimits, "PUBLIC may not call has_function_privilege() or current_setting()"
 	}
 	if string(rows[0][serverColumnCount+2]) == "0" {
-		traits.Limits = OnlyKeepalives
+		limits = OnlyKeepalives
 	}
-	traits.HasSelectRules = string(rows[0][serverColumnCount+3]) == "t"
-	return server, traits, ""
+	return server, limits, ""
 }
 
 func parseServer(row [][]byte) (server Server, ok bool) {

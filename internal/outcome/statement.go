@@ -61,9 +61,6 @@ type Statement struct {
 	MaySet bool
 	// IsCommand says that a Write is no plain SELECT, INSERT or the like.
 	IsCommand bool
-	// MayFireSelectRule says that a rule may add a SELECT to it. The server sends those rows only in answer to a Query.
-	MayFireSelectRule bool
-	MayCreateRule     bool
 }
 
 // Code is what is known of the functions and triggers that a statement may run.
@@ -92,7 +89,7 @@ func Describe(text sqltext.Changes, facts sqltext.Facts, code Code) Statement {
 		}
 		return Statement{Class: Harmless, Risks: levelRisk(text, facts), MaySet: facts.Kind == sqltext.Set}
 	}
-	s := Statement{Risks: risksOf(text, facts, code), MayCreateRule: text.MayCreateRule}
+	s := Statement{Risks: risksOf(text, facts, code)}
 	mayWrite := s.Risks&MayWrite != 0
 	switch {
 	case facts.Kind == sqltext.Opens:

@@ -28,14 +28,23 @@ func FitsParse(body []byte) bool {
 	return !l.Unsure
 }
 
-// MayFireRule reports whether a statement may be an INSERT, UPDATE or DELETE, to which a rule can add further statements.
+// MayFireRule reports whether a statement may be an INSERT, UPDATE or DELETE, to which a rule can add a SELECT. The server sends
+// those rows only in answer to a Query.
 func MayFireRule(text []byte) bool {
 	l := Lex(text)
 	head := l.Next()
 	for head.Sign == ';' {
 		head = l.Next()
 	}
-	return l.Is(head, "insert", "update", "delete", "with", "execute")
+	if !l.Is(head, "with") {
+		return l.Is(head, "insert", "update", "delete", "execute")
+	}
+	for t := l.Next(); !t.Ends(); t = l.Next() {
+		if l.Is(t, "insert", "update", "delete") {
+			return true
+		}
+	}
+	return false
 }
 
 // StreamsRows reports whether a statement is a query that changes no table itself. In a Query the server describes the rows of such a

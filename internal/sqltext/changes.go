@@ -11,8 +11,6 @@ type Changes struct {
 	IsTransactional bool
 	// NamesNotify and NamesTransactionID say that it may have NOTIFY, or txid_current() and its like, also inside a string.
 	NamesNotify, NamesTransactionID bool
-	// MayCreateRule says that it may have CREATE RULE.
-	MayCreateRule bool
 	// MayNameCommitLevel says that it may have synchronous_commit, also with Unicode escapes, or a set_config whose argument is that name.
 	MayNameCommitLevel bool
 	// Table is the target of a single INSERT, UPDATE, DELETE or MERGE.
@@ -30,7 +28,6 @@ func ReadChanges(text []byte, facts Facts) Changes {
 		IsTransactional:    facts.Is(Plain) || isTransactional(text),
 		NamesNotify:        contains(text, "tify"),
 		NamesTransactionID: contains(text, "txid") || contains(text, "xact"),
-		MayCreateRule:      !facts.Is(Plain) && contains(text, "rule") && contains(text, "crea"),
 		MayNameCommitLevel: contains(text, "hron") || namesSetConfig(text) || bytes.Contains(text, []byte(`&"`)),
 	}
 	c.MayWrite = c.ShowsWrite || facts.Session != nil && MayWrite(text, facts)

@@ -62,16 +62,7 @@ func (t *Taker) followQuery(r *relay.Pass, m request.Message) {
 		t.follower.LoseTrack()
 	}
 	statement := t.describeText(r, m, r.Reach)
-	t.noteNewRule(statement)
-	mayHaveRules := r.Backend.Traits().HasSelectRules || r.Route.Spec.Shard.MayHaveNewRules.Load()
-	statement.MayFireSelectRule = mayHaveRules && sqltext.MayFireRule(m.Text())
 	t.beginExchange(r, t.follower.Query(statement, m.Body), m.Len())
-}
-
-func (t *Taker) noteNewRule(statement outcome.Statement) {
-	if statement.MayCreateRule {
-		t.Route.Spec.Shard.MayHaveNewRules.Store(true)
-	}
 }
 
 func (t *Taker) followParse(r *relay.Pass, m request.Message) {
@@ -95,7 +86,6 @@ func (t *Taker) followBind(r *relay.Pass, m request.Message) {
 		known := r.Reader.ReadPrepared(text)
 		statement = outcome.Describe(known.Changes(text), names.Facts(bind.Statement), t.codeOf(r.Reach))
 	}
-	t.noteNewRule(statement)
 	t.follower.Bind(request.Significant(bind.Portal), statement, text)
 }
 

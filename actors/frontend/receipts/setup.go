@@ -23,7 +23,7 @@ func SetUp(l *relay.Lease, warnings *seldom.Line) (next *relay.OwnQuery, givesRe
 	case b.Unelected(), l.Replicates():
 	case !isNoted && isAurora:
 		warnOfNoReceipts(l, warnings, "the server is Aurora, which shows no WAL positions")
-		b.NoteServer(outcome.Server{}, outcome.Traits{})
+		b.NoteServer(outcome.Server{}, outcome.AllLimits)
 	case !isNoted:
 		return describeServer(l, warnings), false
 	case b.WantsPreparedReceipt() && mayPrepareReceipt(l):
@@ -54,11 +54,11 @@ func prepareReceipt(b *backend.Backend) *relay.OwnQuery {
 func describeServer(l *relay.Lease, warnings *seldom.Line) *relay.OwnQuery {
 	q := relay.OwnSQL(relay.BeforeRequest, outcome.ServerQuery)
 	q.Then = func(answers []byte) *pgerr.Error {
-		server, traits, obstacle := outcome.ReadServer(wire.Rows(answers), l.Backend.Login().PID)
+		server, limits, obstacle := outcome.ReadServer(wire.Rows(answers), l.Backend.Login().PID)
 		if obstacle != "" {
 			warnOfNoReceipts(l, warnings, obstacle)
 		}
-		l.Backend.NoteServer(server, traits)
+		l.Backend.NoteServer(server, limits)
 		return nil
 	}
 	return q

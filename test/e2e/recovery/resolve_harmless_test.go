@@ -77,6 +77,15 @@ func TestResolveKeepsTheRowsOfANewRule(t *testing.T) {
 		"INSERT INTO ruled VALUES (1)", "DROP TABLE ruled")
 }
 
+// Fencepost does not see this rule being created.
+func TestResolveKeepsTheRowsOfAnUnseenRule(t *testing.T) {
+	t.Parallel()
+	l := newResolveLab(t, "18")
+	l.sameAsDirect(insertMark)
+	l.SQL("CREATE RULE also AS ON INSERT TO marks DO ALSO SELECT 7", "CREATE RULE instead AS ON UPDATE TO marks DO INSTEAD SELECT 8")
+	l.sameAsDirect(insertMark, "INSERT INTO marks VALUES (talks())", "/**/ UPDATE marks SET n = 1", "WITH w AS (SELECT) UPDATE marks SET n = 1")
+}
+
 // set_user refuses a transaction block, and from then on refuses set_config().
 func TestResolveWithSetUser(t *testing.T) {
 	t.Parallel()
@@ -87,7 +96,8 @@ func TestResolveWithSetUser(t *testing.T) {
 	l.SQL(resolveSchema, "CREATE EXTENSION set_user", "GRANT EXECUTE ON FUNCTION set_user(text) TO PUBLIC")
 	l.start(Settings{Host: node.Addr()})
 	for _, style := range []string{"simple", "extended"} {
-		writes := requestsOf([]string{"SELECT set_user('" + AppUser + "')", insertMark + " RETURNING current_user", "SELECT reset_user()"}, style)
+		writes := requestsOf([]string{"SELECT set_user('" + AppUser + "')", insertMark + " RETURNING current_user", "SELECT reset_user()",
+			"INSERT INTO marks VALUES (set_user('" + AppUser + "'))", "SELECT reset_user()"}, style)
 		want := transcript(MustLogin(t, l.Direct()), t, writes)
 		Mentions(t, "the direct answers", want, "D["+AppUser+"]")
 		Check(t, style, transcript(MustLogin(t, l.Session()), t, writes), nil, want)
@@ -129,7 +139,8 @@ func newAloneLab(t *testing.T) *resolveLab {
 func TestResolveStatementsThatRefuseABlock(t *testing.T) {
 	t.Parallel()
 	l := newAloneLab(t)
-	l.sameAsDirect("SELECT talks(), alone()", "INSERT INTO marks VALUES (alone())",
+	l.sameAsDirect("SELECT talks(), alone()", "INSERT INTO marks VALUES (alone())", "WITH w AS (SELECT) SELECT talks(), alone()",
+		insertMark+" RETURNING alone()", "PREPARE p AS SELECT alone()", "EXECUTE p", "DEALLOCATE p",
 		"CREATE MATERIALIZED VIEW v AS SELECT talks()", "DROP MATERIALIZED VIEW v", "SELECT alone(); SELECT 1")
 }
 
@@ -138,8 +149,9 @@ func TestResolveStatementsThatCommitAtOnce(t *testing.T) {
 	const effects = "SELECT count(*)::text FROM (SELECT mark FROM marks UNION ALL SELECT relname FROM pg_class) AS effects WHERE mark = "
 	t.Parallel()
 	l := newAloneLab(t)
-	for _, sql := range []string{"INSERT INTO marks VALUES ('@', alone())", `CREATE MATERIALIZED VIEW "@" AS SELECT 1`} {
-		clients := l.strand([]commitCase{{name: sql, last: Says(sql, "Z[I]")}, {name: sql, last: runsExtended(sql, "Z[I]")}},
+	const view = `CREATE MATERIALIZED VIEW "@" AS SELECT 1`
+	for simple, extended := range map[string]string{"SELECT writes('@'), alone()": "INSERT INTO marks VALUES ('@', alone())", view: view} {
+		clients := l.strand([]commitCase{{name: simple, last: Says(simple, "Z[I]")}, {name: extended, last: runsExtended(extended, "Z[I]")}},
 			dropsWriteAnswer, dropsCommit, dropsCommitAnswer)
 		l.disconnect(clients...)
 		for _, c := range clients {

@@ -111,7 +111,7 @@ func (e *Engine) answerResolver(s *statement) *Error {
 	var row [][]byte
 	switch {
 	case s.kind == serverRun:
-		row = append(id.runColumns(), fmt.Append(nil, pid), boolText(true), []byte("20000"), boolText(false))
+		row = append(id.runColumns(), fmt.Append(nil, pid), boolText(true), []byte("20000"))
 	case s.kind == inquiry:
 		row = e.findings(s)
 	case id.InRecovery:

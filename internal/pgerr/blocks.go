@@ -1,0 +1,11 @@
+package pgerr
+
+import "bytes"
+
+// RefusesTransactionBlock reports whether a server's error says that its statement can only run outside a transaction block.
+func RefusesTransactionBlock(code, message []byte) bool {
+	const activeSQLTransaction = "25001"
+	// The extension set_user has no SQLSTATE for this, and does not translate its messages.
+	isFromSetUser := bytes.Contains(message, []byte("not allowed within transaction block"))
+	return string(code) == activeSQLTransaction || isFromSetUser
+}
