@@ -39,6 +39,10 @@ func (b *Backend) beginCancels() {
 
 // cancelDue cancels the request again, unless a cancel or a check is still under way.
 func (b *Backend) cancelDue() {
+	if !b.clean.cancels {
+		b.finishOutsidePool()
+		return
+	}
 	if b.clean.spared {
 		b.leavePool()
 	}
@@ -49,6 +53,14 @@ func (b *Backend) cancelDue() {
 		b.checkAbandoned(0)
 	default:
 		b.cancelAbandoned()
+	}
+}
+
+// finishOutsidePool is for a request that commits in steps. No time limit applies, because nobody would hear that it was left half done.
+func (b *Backend) finishOutsidePool() {
+	b.leavePool()
+	if !b.clean.outsidePool {
+		b.loop.SetTimer(&b.nextCancel, poolPatience)
 	}
 }
 
@@ -143,7 +155,11 @@ func (b *Backend) leavePool() {
 	}
 	b.clean.outsidePool = true
 	b.clean.discard = true
-	b.deps.Log.Info().Uint64("backend", b.id).Str("host", b.target.Host).Uint32("server_pid", b.login.PID).
-		Msg("request runs on outside the pool: its client has left, and a cancel could expose a commit that no standby has")
+	line := b.deps.Log.Info().Uint64("backend", b.id).Str("host", b.target.Host).Uint32("server_pid", b.login.PID)
+	if b.clean.spared {
+		line.Msg("request runs on outside the pool: its client has left, and a cancel could expose a commit that no standby has")
+	} else {
+		line.Msg("request runs on outside the pool: its client has left, and a cancel could leave it half done")
+	}
 	b.send(&LeftPool{Backend: b})
 }

@@ -61,12 +61,15 @@ func (b *Backend) startCleaning(m *Clean) {
 		}
 	}
 	mayFinish := m.Patient && !b.holding.wantsCancel
-	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && !mayFinish
+	mustFinish := b.holding.abandoned.CommitsInSteps && !b.holding.wantsCancel
+	b.clean.cancels = m.Cancel || b.deps.CancelVanished() && !mayFinish && !mustFinish
 	switch {
 	case b.conversation.Outstanding() == 0, b.holding.standIn.isStopped:
 		b.loop.SetTimer(&b.cleanLimit, m.Limit)
 	case b.clean.cancels:
 		b.beginCancels()
+	case mustFinish:
+		b.loop.SetTimer(&b.nextCancel, poolPatience)
 	}
 	b.endRequests()
 	b.cleanNext()

@@ -85,6 +85,8 @@ type Leftovers struct {
 type Unanswered struct {
 	// MayCommit says that they may commit something. The other fields count only then.
 	MayCommit bool
+	// CommitsInSteps says that a cancel could leave one of them half done, as it leaves an invalid index.
+	CommitsInSteps bool
 	// Access says whether they can write.
 	Access catalog.Access
 	// Deadline is when they exceed query_timeout. It is zero if there is no such limit.

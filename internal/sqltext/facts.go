@@ -116,6 +116,8 @@ const (
 	NeedsPrimary
 	// HasPlainCourse: ReadLong has found that its Course says no more than NeedsPrimary does.
 	HasPlainCourse
+	// CommitsInSteps: outside a transaction block it may commit a part of its work, so that a cancel leaves it half done.
+	CommitsInSteps
 )
 
 // TargetOption is the startup option by which a client asks for another kind of server than its database's. RoleOption is PgDog's

@@ -57,6 +57,11 @@ func TestTraits(t *testing.T) {
 		Restores: {[]string{"RESET ALL", "DISCARD ALL", "SET LOCAL a TO DEFAULT", "SET TIME ZONE LOCAL"}, []string{"SET synchronous_commit = local"}},
 		Defines: {[]string{"CREATE TABLE t ()", "SELECT 1; DROP VIEW v", "SELECT 1 INTO t", "DO ''", "GRANT a TO b", `SELECT '\'; DROP VIEW v --'`},
 			[]string{"INSERT INTO t VALUES (f())", "CALL p()", "TRUNCATE t", `SELECT f('\')`}},
+		CommitsInSteps: {
+			[]string{"; CREATE INDEX CONCURRENTLY ON t (a)", `REINDEX (VERBOSE, "concurrently") DATABASE d`, "DROP DATABASE d", "CALL p()",
+				"DO 'BEGIN CALL p(); END'", `DO LANGUAGE plpgsql E'BEGIN\nCommit; END'`, "DO $$plpy.commit()$$ LANGUAGE plpython3u", "COMMIT; TABLE t"},
+			[]string{"CREATE INDEX ON t (a) -- concurrently", "REFRESH MATERIALIZED VIEW CONCURRENTLY v", "REINDEX DATABASE d", "VACUUM",
+				"DO 'BEGIN DELETE FROM calls; END'", "BEGIN; DELETE FROM t; COMMIT;", "SELECT f()" + strings.Repeat(" ", MaxRead)}},
 		ChangesLogins: {[]string{"ALTER ROLE r SET a = 1", "ALTER DATABASE d RESET ALL", "DROP USER u", "DROP DATABASE d"}, []string{"CREATE DATABASE d", "ALTER TABLE role"}},
 	} {
 		for _, sql := range slices.Concat(c.has, c.lacks) {

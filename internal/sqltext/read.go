@@ -57,7 +57,7 @@ func ReadLong(text []byte) Facts {
 	return f
 }
 
-// ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget and SetsUnread. Its cost is bounded.
+// ReadBeginning is Read for a text whose rest is yet to come: Unread, but for SetsTarget, CommitsInSteps and SetsUnread. Its cost is bounded.
 func ReadBeginning(text []byte) Facts {
 	beginning := Lex(text[:min(len(text), 4<<10)])
 	f, seen := Unread(), glance(beginning)
@@ -66,7 +66,7 @@ func ReadBeginning(text []byte) Facts {
 	if isCutOff := beginning.Next().Class == End; isCutOff {
 		f.Session = unreadSet
 	}
-	f.Traits |= seen.Traits & SetsTarget
+	f.Traits |= seen.Traits & (SetsTarget | CommitsInSteps)
 	return f
 }
 
@@ -111,6 +111,9 @@ func (r *reader) read() Facts {
 		if f.Statements > 0 {
 			one.Traits &^= EndsFirst | Rewinds
 		}
+		if followsCommit := f.Block == MayCommit; followsCommit || !one.Is(Plain) && commitsInSteps(r.Lexer, head) {
+			one.Traits |= CommitsInSteps
+		}
 		f.Kind, f.Block, f.Traits = f.Kind.Then(one.Kind), f.Block.Then(one.Block), f.Traits|one.Traits
 		f.Statements++
 		r.statement(head, one.Is(Defines))
@@ -143,6 +146,9 @@ func glance(l Lexer) Facts {
 	head := r.Next()
 	f := classify(r.Lexer, head)
 	f.Session = unread
+	if isOrdinary := f.Kind == Select || f.Is(WritesRows); !isOrdinary {
+		f.Traits |= CommitsInSteps
+	}
 	isSet := r.Is(head, "set") && !r.Is(r.Peek(), transientSets...)
 	if isSet || head.Sign == ';' || r.Is(head, "load") {
 		f.Session = unreadSet

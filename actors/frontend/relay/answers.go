@@ -12,6 +12,7 @@ func (l *Lease) NoteSeen(seen *backend.Seen) {
 	l.DDL.hasDropped = l.DDL.hasDropped || seen.Dropped
 	if seen.Ready > 0 && l.Server.AtRest() {
 		l.writes.isUnanswered = false
+		l.stepwise.isUnanswered = false
 	}
 }
 

@@ -21,6 +21,7 @@ var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 
 // noteStatement notes a statement that is being sent, by its facts and by r.Reach.
 func (r *Pass) noteStatement(facts sqltext.Facts) {
+	r.stepwise.noteRun(facts)
 	if facts.Session == nil && r.Reach.Does == 0 {
 		return
 	}

@@ -72,6 +72,8 @@ type leaseState struct {
 	longUnnamed unnamedHold   // longparse.go
 	logins      loginChanges  // oldlogins.go
 
+	stepwise stepwiseStatements // stepwise.go
+
 	// explainedReports are the values of backend.Reports that the session's state accounts for. See explainReports.
 	explainedReports backend.Params
 	// longParse is there while a long Parse is on its way to the server.

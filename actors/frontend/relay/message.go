@@ -118,6 +118,7 @@ func (r *Pass) edit() *pgerr.Error {
 		r.SaidTerminate = true
 		r.Waits = true
 	case r.Mode == shared.Session: // nothing is edited; in the other modes the two edit functions announce these changes
+		r.stepwise.noteInSessionMode(m, r.Text.Facts)
 		if m.HasText() {
 			r.announceLoginChanges(r.Text.Facts)
 			r.Session.BuiltinStatements.Note(*m, r.Text.Facts)
