@@ -89,12 +89,18 @@ func (c Client) summary(r *request.Request) Request {
 	return summary
 }
 
-// OpensPipeline reports whether the first request in p begins a transaction and more follows it. If that request alone were refused,
+// OpensPipeline reports whether the first request in p may begin a transaction and more follows it. If that request alone were refused,
 // the transaction's statements would commit one by one. isQuiet reports whether the client has sent nothing after p.
 func (c Client) OpensPipeline(p []byte, isQuiet func() bool) bool {
 	r := c.Reader.Read(p, c.Prepared, nil)
-	if kind := r.Kind(); kind != sqltext.Begin && kind != sqltext.Opens {
-		return false
+	mayLeaveOpen := false
+	for i := range r.Statements {
+		switch r.Statements[i].Facts.Kind {
+		case sqltext.Begin, sqltext.Opens, sqltext.Opaque:
+			mayLeaveOpen = true
+		case sqltext.Commit, sqltext.Rollback:
+			mayLeaveOpen = false
+		}
 	}
-	return r.IsComplete() && (r.Len < len(p) || !isQuiet())
+	return mayLeaveOpen && r.IsComplete() && (r.Len < len(p) || !isQuiet())
 }
