@@ -174,7 +174,7 @@ type Fencepost struct {
 	ClientIdleTimeout time.Duration `key:"client_idle_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 	// Cancel a client's running statement when the client disconnects, which frees the server connection sooner. Requests sent
 	// before an orderly Terminate message still finish. On a server with synchronous standbys, a request that may commit a write
-	// is not cancelled.
+	// is not cancelled. A statement that commits in steps, such as CREATE INDEX CONCURRENTLY, finishes on any server.
 	CancelOnDisconnect bool `key:"cancel_on_disconnect" default:"true" reload:"yes"`
 	// How long to wait for PostgreSQL to acknowledge a cancel request. After that the server connection is closed, so that a
 	// late cancel cannot hit another client's query.
