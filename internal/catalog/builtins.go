@@ -31,6 +31,7 @@ var stateful = []struct {
 }{
 	{SetsComputed | SetsLocal, "set_config"},
 	{Keeps | TakesLocks, "pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared"},
+	{takesTransactionLocks, "pg_advisory_xact_lock pg_advisory_xact_lock_shared pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared"},
 	{Keeps, "pg_advisory_unlock pg_advisory_unlock_shared pg_advisory_unlock_all"},
 	{Sticks, "setseed pg_backup_start pg_start_backup pg_replication_origin_session_setup " + slotMakers},
 	{Draws, "nextval setval"},

@@ -46,6 +46,8 @@ const (
 
 	// TakesLocks: an advisory lock may be taken for the session. The console shows only the Keeps that comes with it.
 	TakesLocks
+	// takesTransactionLocks says that an advisory lock may be taken for the transaction. The console does not show this.
+	takesTransactionLocks
 	// Unjudged is never found by a Catalog. Sessions add it to the reach of a statement if they do not trust their catalog.
 	Unjudged
 	// Converts says that a plan may keep a value that depends on one of sqltext.Interpreting, such as a timestamptz literal.
@@ -71,7 +73,7 @@ const (
 	// depends are all the ways in which a result may differ between sessions. They are for ofImmutable, and never leave the package.
 	depends = readsSession | convertsValues | hasTimestamptz | hasFormattedType | hasOtherType
 	// shown are left to package state where they stand in the client's own text.
-	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens
+	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens | takesTransactionLocks
 	// costly make a database pay.
 	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque | Remote | MayStick
 	// leavesState are the costly effects that concern more than a plan, with Draws.
@@ -105,6 +107,12 @@ func (e Effects) String() string {
 
 // MayWrite reports whether the code may change data other than sequences.
 func (e Effects) MayWrite() bool { return e&(callsVolatile|Opaque|Defines|MayDefine) != 0 }
+
+// CallsAdvisoryLock reports whether the code has a call that takes an advisory lock. TakesLocks without Keeps is only a guess.
+func (e Effects) CallsAdvisoryLock() bool {
+	const sessionLock = Keeps | TakesLocks
+	return e&takesTransactionLocks != 0 || e&sessionLock == sessionLock
+}
 
 // ActsOutside is MayActOutside for code of which ExternalCodeTest could not show the opposite.
 func (e Effects) ActsOutside() bool { return e&external != 0 }

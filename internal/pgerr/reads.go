@@ -1,8 +1,11 @@
 package pgerr
 
+// InvalidTextRepresentation is the SQLSTATE of a text that cannot be cast to a type.
+const InvalidTextRepresentation = "22P02"
+
 const onThePrimary = "Start the transaction with /* fencepost: primary */ BEGIN READ ONLY, or connect with options='-c fencepost.reads=primary'."
 
-// NotOnStandby is for a statement in a READ ONLY block on a standby that would lock or keep something there. It is not carried out.
+// NotOnStandby is for a statement in a READ ONLY block on a standby that would lock or keep something there.
 func NotOnStandby() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
 		Message: "advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", Hint: onThePrimary}

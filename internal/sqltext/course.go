@@ -26,7 +26,7 @@ func ReadCourse(text []byte, f Facts) (c Course) {
 		return c
 	}
 	l := Lex(text)
-	if f.Is(Plain) && !contains(l.text, "dvis") && !contains(l.text, "epos") && !contains(l.text, "apsh") {
+	if f.Is(Plain) && !mayShowCourse(l.text) {
 		return c
 	}
 	first, atHead := true, true
@@ -52,12 +52,35 @@ func ReadCourse(text []byte, f Facts) (c Course) {
 			c.Ends = c.Ends || one.Is(EndsFirst)
 			first, atHead = false, false
 		case t.IsName():
-			c.Locks = c.Locks || locksAdvisory(bytes.Trim(l.Bytes(t), `"`))
+			var name NameBuffer
+			c.Locks = c.Locks || locksAdvisory(l.Name(&name, t))
 			c.Shares = c.Shares || l.Spells(t, "pg_export_snapshot")
 		}
 	}
 	c.Outlives = c.Outlives || l.Unsure && mayEndLater(l.text)
 	return c
+}
+
+// mayShowCourse reports whether a text may have the word advisory, fencepost or snapshot, perhaps in a name with escapes.
+func mayShowCourse(text []byte) bool {
+	return contains(text, "dvis") || contains(text, "epos") || contains(text, "apsh") || bytes.Contains(text, []byte(`&"`))
+}
+
+// MayRunQuery reports whether a text has a statement that may evaluate an expression, unlike SET, LOCK or SAVEPOINT.
+func MayRunQuery(text []byte) bool {
+	l := Lex(text)
+	atHead := true
+	for t := l.Next(); t.Class != End; t = l.Next() {
+		if atHead && t.Sign != ';' && !l.Is(t, commandsWithoutQuery...) {
+			return true
+		}
+		atHead = t.Sign == ';'
+	}
+	return l.Unsure
+}
+
+var commandsWithoutQuery = []string{
+	"abort", "begin", "close", "commit", "deallocate", "end", "lock", "release", "reset", "rollback", "savepoint", "set", "show", "start",
 }
 
 func locksAdvisory(name []byte) bool {

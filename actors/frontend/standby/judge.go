@@ -58,7 +58,7 @@ func (pl *Planner) judgeFirstRequest(p []byte, r *request.Request, read surveyed
 		t.setup = wire.AppendQuery(t.setup, readOnlyBegins[read.isolation])
 		t.sent.setupLen = len(t.setup)
 		t.sent.isUncountedRead = true
-		return 0
+		return whyCodeNeedsPrimary(pl.Client, r)
 	}
 	if pl.Route.Isolation == shared.IsolateText && !t.asksForStandby { // its first read would move it
 		return reads.ByText(catalog.NoCatalog)
@@ -104,6 +104,9 @@ func judgeRequest(c *client.Client, recent *Recent, t *readOnlyTransaction, p []
 	judge.state.needsProof = false
 	t.setup = t.setup[:t.answered.setupLen]
 	why := judge.request(p, r)
+	if why == 0 && judge.isReport() {
+		why = whyCodeNeedsPrimary(c, r)
+	}
 	judge.state.setupLen = len(t.setup)
 	return judge.state, why
 }

@@ -34,6 +34,8 @@ type Read struct {
 	// HasSentSet is set once the client has sent a SET or RESET.
 	HasSentSet bool
 
+	lockCheck lockCheck // locks.go
+
 	// These are for confirm.go.
 	confirmation    confirmation
 	mayHaveSentShow bool
@@ -109,6 +111,9 @@ func (s *Read) Answered(answers conversation.Answers, seen backend.Seen) convers
 	}
 	if seen.Failed {
 		s.noteLateRefusal()
+	}
+	if s.lockCheck.transactionMayLock && seen.Ready > 0 {
+		return s.holdReadyForLockCheck(answers)
 	}
 	return answers
 }

@@ -28,7 +28,7 @@ const (
 // begins another lease.
 func (s *Read) BlocksClient(atBoundary bool) bool {
 	isOver := s.BytesSent > 0 && s.Server.Idle()
-	return atBoundary && (isOver || s.Server.OwesReady() || s.AwaitsBarrier)
+	return atBoundary && (isOver || s.Server.OwesReady() || s.AwaitsBarrier || s.lockCheck.holdsReady)
 }
 
 // whyLeaveStandby is for a transaction that is not judged. It says why the primary should take the transaction over for the request
@@ -39,6 +39,9 @@ func (s *Read) whyLeaveStandby(p []byte) reads.Reason {
 	}
 	r := s.ReadRequest(p)
 	why := unfitForStandby(s.Reader, r)
+	if why == 0 && s.CanMove {
+		why = whyCodeNeedsPrimary(s.Client, r)
+	}
 	isOpen := s.Server.Status() == wire.TxOpen
 	if why == 0 || s.CanMove && isOpen {
 		return why
@@ -101,6 +104,7 @@ func (s *Read) noteStatementOf(r *relay.Pass, m request.Message) *pgerr.Error {
 		facts = r.Session.Names.Facts(bind.Statement)
 	}
 	course := sqltext.ReadCourse(text, facts)
+	takesLock := course.Locks || s.noteLocksOf(m, text, facts)
 
 	s.hasRunStatement = s.hasRunStatement || s.BytesSent > 0
 	s.HasSentSet = s.HasSentSet || facts.May(sqltext.Sets|sqltext.Resets|sqltext.ResetsAll)
@@ -109,7 +113,7 @@ func (s *Read) noteStatementOf(r *relay.Pass, m request.Message) *pgerr.Error {
 	switch {
 	case course.Outlives || followsEnd:
 		return pgerr.BehindReadOnlyBlock()
-	case course.Locks || course.Shares || facts.May(relay.Pinning):
+	case takesLock || course.Shares || facts.May(relay.Pinning):
 		return pgerr.NotOnStandby()
 	case facts.Is(sqltext.NeedsPrimary):
 		return pgerr.TooLateForPrimary()

@@ -53,12 +53,11 @@ func readOnlyBlocks(t *testing.T, g *readers, standby *pgcluster.Node) {
 	c.Says(t, "E[40001] Z[E]", Query(readCounter))
 	c.Says(t, "C[ROLLBACK] Z[I]", Query("ROLLBACK"))
 
-	// A lock that only the server knows of would tie the client to the standby.
-	c.Does(t, "CREATE FUNCTION hides() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_lock(1); END'")
+	// State that only the server knows of would tie the client to the standby.
+	c.Does(t, "CREATE FUNCTION hides() RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE 'PREPARE hidden AS SELECT 1'; END$$")
 	g.onStandbyAfter(t, c, beginReport)
 	c.Does(t, "SELECT hides()")
 	c.Says(t, "C[COMMIT] Z[I] E[0A000] EOF", Query("COMMIT"))
-	Await(t, "the lock is gone", func() bool { return g.Holds(standby, "NOT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory')") })
 }
 
 func blocksThatLeave(t *testing.T, g *readers, standby *pgcluster.Node) {

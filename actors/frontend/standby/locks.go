@@ -1,0 +1,159 @@
+package standby
+
+import (
+	"cmp"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/actors/frontend/client"
+	"fencepost/actors/frontend/relay"
+	"fencepost/internal/catalog"
+	"fencepost/internal/conversation"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
+	"fencepost/internal/request"
+	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
+	"fencepost/internal/wire"
+)
+
+// An advisory lock on a standby blocks nobody on the primary, so no request may succeed with one. Reports and lagging transactions run
+// any code there. If the catalog shows a lock in that code, the transaction moves or the statement is refused. If the catalog cannot
+// tell, the standby is queried before the client gets its ReadyForQuery (docs/dev/decisions/0060-detours.md).
+
+// codeOnStandbys returns the catalog that best shows what a standby would run.
+func codeOnStandbys(c *client.Client) *catalog.Catalog {
+	primary, standby := c.Route.Catalog, c.Route.Catalog.Standby()
+	return cmp.Or(standby.Known(c.Now()), primary.Known(c.Now()), standby.Last(), primary.Last(), catalog.None)
+}
+
+// whyCodeNeedsPrimary says why a request of a READ ONLY transaction should not run on a standby, because of the locks in its code.
+func whyCodeNeedsPrimary(c *client.Client, r *request.Request) reads.Reason {
+	does := r.Reach(codeOnStandbys(c)).Does
+	if does.CallsAdvisoryLock() {
+		return reads.ByText(catalog.Locks)
+	}
+	if does&catalog.Opaque == 0 {
+		return 0
+	}
+	for i := range r.Statements {
+		if courseOf(c.Reader, &r.Statements[i]).Ends { // The transaction's locks would be gone before the check.
+			return reads.ByText(catalog.Unknown)
+		}
+	}
+	return 0
+}
+
+// lockCheck is a lease's state for the query of its advisory locks.
+type lockCheck struct {
+	// transactionMayLock stays set after the statement that has set it, because a cursor or portal can run that code later.
+	transactionMayLock, requestMayLock bool
+	// holdsReady is set while the client's ReadyForQuery waits for the query.
+	holdsReady bool
+}
+
+// runsAnyCode reports whether the present request was admitted without a verdict on its reads.
+func (s *Read) runsAnyCode() bool {
+	sent := &s.transaction.sent
+	return !s.IsJudged() || sent.hasOneSnapshot() && sent.hasSnapshot
+}
+
+// noteLocksOf notes a message that runs a statement with this text. It reports whether its code is known to take an advisory lock.
+func (s *Read) noteLocksOf(m request.Message, text []byte, facts sqltext.Facts) (takesLock bool) {
+	if !s.runsAnyCode() {
+		return false
+	}
+	code := codeOnStandbys(s.Client)
+	var does catalog.Effects
+	switch {
+	case m.Type == wire.MsgFunctionCall:
+		function, _ := m.Function()
+		does = code.Function(function).Does
+	case len(text) == 0, len(text) > sqltext.MaxRead, facts.May(sqltext.TooLong):
+		does = catalog.Opaque
+	case !sqltext.MayRunQuery(text): // The check would take the transaction's snapshot too early.
+		return false
+	default:
+		does = request.ReachOf(code, text).Does
+		if s.mayUseUnknownObject(text) {
+			does |= catalog.Opaque
+		}
+	}
+	if does.MayWrite() { // That includes VOLATILE functions, which may have been replaced since the catalog was read.
+		s.lockCheck.transactionMayLock = true
+		s.lockCheck.requestMayLock = true
+	}
+	return does.CallsAdvisoryLock()
+}
+
+func (s *Read) mayUseUnknownObject(text []byte) bool {
+	current := s.CatalogWatch().ForReads(s.Now())
+	return current == nil || s.recent.chooser.Choose(current, text) == catalog.Unknown
+}
+
+// holdReadyForLockCheck returns the answers without their ReadyForQuery, if the request may have taken a lock.
+func (s *Read) holdReadyForLockCheck(answers conversation.Answers) conversation.Answers {
+	check := &s.lockCheck
+	for i := range answers {
+		if answers[i].Type != wire.MsgReadyForQuery {
+			continue
+		}
+		status := s.Server.Status()
+		check.holdsReady = status == wire.TxOpen || status == wire.TxIdle && check.requestMayLock
+		check.requestMayLock = false
+		if check.holdsReady {
+			return append(answers[:i], answers[i+1:]...)
+		}
+	}
+	return answers
+}
+
+// failIfLocked releases the session's advisory locks if it has any, and then fails with pgerr.InvalidTextRepresentation. That error
+// aborts the transaction, and its text explains it in the server's log.
+const failIfLocked = `SELECT pg_catalog.concat(pg_catalog.pg_advisory_unlock_all(), 'fencepost refuses an advisory lock on a standby')::pg_catalog.int4` +
+	` FROM pg_catalog.pg_lock_status() AS l` +
+	` WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory' AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()`
+
+// lockCheckName names the statement and the portal of the check, because the client may still need its unnamed ones.
+const lockCheckName = state.OwnPrefix + "standby locks"
+
+var lockCheckMessages = client.AppendMessages(nil,
+	&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: lockCheckName},
+	&pgproto3.Parse{Name: lockCheckName, Query: failIfLocked},
+	&pgproto3.Bind{DestinationPortal: lockCheckName, PreparedStatement: lockCheckName},
+	&pgproto3.Execute{Portal: lockCheckName},
+	&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: lockCheckName},
+	&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: lockCheckName},
+	&pgproto3.Sync{},
+)
+
+// AtRest implements Feature.
+func (s *Read) AtRest() *relay.OwnQuery {
+	if !s.lockCheck.holdsReady {
+		return nil
+	}
+	q := relay.OwnMessages(relay.AfterAnswer, lockCheckMessages)
+	q.SparesUnnamed = true
+	q.Then = s.finishLockCheck
+	return q
+}
+
+// finishLockCheck ends the client's request. Drivers expect an error at this point, because a failed commit has one there too.
+func (s *Read) finishLockCheck(answers []byte) *pgerr.Error {
+	s.lockCheck.holdsReady = false
+	if e := relay.FirstError(answers); e != nil && s.isForClient(e) {
+		if e.Code == pgerr.InvalidTextRepresentation {
+			e = pgerr.NotOnStandby()
+		}
+		s.NoteError(e)
+		s.Conn.Write(wire.AppendError(nil, e))
+	}
+	s.Conn.Write(wire.AppendReadyForQuery(nil, s.Server.Status()))
+	return nil
+}
+
+// isForClient reports whether an error of the check fails the client's request. After the end of the transaction, the check can fail
+// for the session's settings, such as a default of SERIALIZABLE. The inspection then looks for the session's locks.
+func (s *Read) isForClient(e *pgerr.Error) bool {
+	return s.InTransaction() || e.Code == pgerr.InvalidTextRepresentation
+}
