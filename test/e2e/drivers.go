@@ -134,6 +134,18 @@ func (p Place) Pgx(ctx context.Context) (*pgx.Conn, error) {
 	return pgx.ConnectConfig(ctx, cfg)
 }
 
+// PythonWithAsyncpg returns a Python that has psycopg2 and asyncpg, in a virtual environment that is made when it is not there yet.
+var PythonWithAsyncpg = sync.OnceValues(func() (string, error) {
+	const psycopg2, asyncpg = "2.9.10", "0.32.0"
+	dir, err := Cached("psycopg2-"+psycopg2+"-asyncpg-"+asyncpg, func(dir string) error {
+		if err := RunIn(dir, "python3", "-m", "venv", "env"); err != nil {
+			return err
+		}
+		return RunIn(dir, "env/bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "psycopg2-binary=="+psycopg2, "asyncpg=="+asyncpg)
+	})
+	return filepath.Join(dir, "env/bin/python"), err
+})
+
 // psycopgVersion is pinned: a newer one is for a person to look at.
 const psycopgVersion = "3.3.9"
 

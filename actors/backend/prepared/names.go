@@ -46,6 +46,8 @@ type Names struct {
 	carried  shape  // of the unnamed statement on the server connection, while checking
 	checking bool   // a message waits to have it compared with what the client was told
 
+	descriptions *descriptions // nil for most clients
+
 	// Runs are the facts of the statement that Need has found last.
 	Runs sqltext.Facts
 
@@ -53,7 +55,7 @@ type Names struct {
 	gone                     bool // the client is gone: nothing is undone any more
 
 	// This fills the last cache line. Otherwise the next object, which may belong to another event loop, would share it.
-	_ [24]byte
+	_ [16]byte
 }
 
 // NewNames are those of a client that has none. Statements are shared with all that use store.

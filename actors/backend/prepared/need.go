@@ -16,6 +16,8 @@ type owned struct {
 	shape   *shape // what the client's Parse resolved
 	holding *holding
 	serial  uint64 // of the client's Parse
+	// isShapeSettled says that no earlier description can replace shape any more (descriptions.go).
+	isShapeSettled bool
 }
 
 // holding is the time in which a client held the server connection on which it parsed. The Parse saw what the client's transaction

@@ -111,6 +111,9 @@ func (n *Names) ReuseUnnamed(out []byte, c *Cache, text []byte, facts sqltext.Fa
 	if settingsMayHaveChanged || at.Limit == 0 || len(settings) > maxSettingsBytes {
 		return out, "", AsItIs
 	}
+	if n.earlierShape(c, text) != nil { // Its Bind must go through RecallDescription.
+		return out, "", AsItIs
+	}
 	s := n.store
 	s.key = append(append(s.key[:0], 1), c.reading.Values...)
 	s.key = append(append(s.key, at.SearchPath...), 0)

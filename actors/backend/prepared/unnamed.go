@@ -62,16 +62,6 @@ func (n *Names) ParseUnnamed(c *Cache, text []byte, facts sqltext.Facts) {
 	n.aboutUnnamed(c, o)
 }
 
-// ParseUnnamedForElsewhere is ParseUnnamed on a connection that will not run the statement. A client that repeats a Parse within a batch
-// may rely on the description that it got for the first, so that is kept for NeedUnnamed to compare.
-func (n *Names) ParseUnnamedForElsewhere(c *Cache, text []byte, facts sqltext.Facts) {
-	isDescribedInBatch := n.described && n.here && n.batch == c.Conversation.Batch()
-	sql := text[:bytes.IndexByte(text, 0)+1]
-	isRepeated := isDescribedInBatch && len(sql) > 0 && bytes.HasPrefix(n.text, sql)
-	n.ParseUnnamed(c, text, facts)
-	n.described = isRepeated
-}
-
 // replace gives the client another unnamed statement. The old one goes to prior. here: the server connection gets it, too.
 func (n *Names) replace(prior *unnamed, text []byte, facts sqltext.Facts, here bool) {
 	n.saveUnnamed(prior)
@@ -250,9 +240,14 @@ func (n *Names) DescribeUnnamed(c *Cache) bool {
 // told notes an answer to that Describe.
 func (n *Names) told(typ byte, body []byte) {
 	if typ == wire.MsgParameterDescription {
-		n.text = append(n.text[:bytes.IndexByte(n.text, 0)+1], body...) // a Parse lists the types in the same way
-		n.charge()
+		n.resolveTypes(body)
 		return
 	}
 	n.described, n.columns = true, hashColumns(body)
+}
+
+// resolveTypes gives the unnamed statement the types of a ParameterDescription, which lists them as a Parse does.
+func (n *Names) resolveTypes(types []byte) {
+	n.text = append(n.text[:bytes.IndexByte(n.text, 0)+1], types...)
+	n.charge()
 }

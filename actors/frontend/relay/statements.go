@@ -78,11 +78,7 @@ func (r *Pass) editParse(m request.Message) *pgerr.Error {
 	case m.IsLong():
 		r.beginLongParse(m, parse)
 	case isUnnamed:
-		if r.OnlyPrepares {
-			names.ParseUnnamedForElsewhere(r.Backend.Statements(), parse.Text, r.Text.Facts)
-		} else {
-			names.ParseUnnamed(r.Backend.Statements(), parse.Text, r.Text.Facts)
-		}
+		names.ParseUnnamed(r.Backend.Statements(), parse.Text, r.Text.Facts)
 		r.awaitBindIfNotCopied()
 		r.unnamed.body, r.unnamed.Parse = m.Body, parse
 		r.unnamed.batch = r.Server.Batch()
@@ -106,6 +102,7 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 	}
 	names := r.Session.Names
 	r.judgeBind(bind.Statement)
+	r.recallDescription(m, bind.Statement)
 	switch {
 	case r.mayReadForeignSequenceValue():
 		return r.RefuseBind(m, pgerr.NumbersNotKept())
@@ -206,6 +203,7 @@ func (r *Pass) editDescribe(m request.Message, name []byte) *pgerr.Error {
 			return e
 		}
 		if !r.Server.HasLostTrack() {
+			r.rememberDescription(name)
 			r.IsTracked = r.Session.Names.DescribeUnnamed(r.Backend.Statements())
 		}
 		return nil
@@ -215,6 +213,7 @@ func (r *Pass) editDescribe(m request.Message, name []byte) *pgerr.Error {
 		return nil
 	}
 	if serverName, isReady := r.provideStatement(m, name); isReady {
+		r.rememberDescription(name)
 		r.Out = prepared.AppendDescribe(r.Out, serverName)
 		r.LeaveOut(m.Len())
 	}

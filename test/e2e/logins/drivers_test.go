@@ -5,23 +5,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	. "fencepost/test/e2e"
 )
-
-// morePython returns a Python that has psycopg2 and asyncpg, in a virtual environment that is made when it is not there yet.
-var morePython = sync.OnceValues(func() (string, error) {
-	const psycopg2, asyncpg = "2.9.10", "0.32.0"
-	dir, err := Cached("psycopg2-"+psycopg2+"-asyncpg-"+asyncpg, func(dir string) error {
-		if err := RunIn(dir, "python3", "-m", "venv", "env"); err != nil {
-			return err
-		}
-		return RunIn(dir, "env/bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "psycopg2-binary=="+psycopg2, "asyncpg=="+asyncpg)
-	})
-	return filepath.Join(dir, "env/bin/python"), err
-})
 
 // TestDriversLogIn is TestLoginsAreThoseOfPostgreSQL for other drivers: each of their logins has the outcome that it has at a server.
 // FENCEPOST_PSQL names a psql to try beside the system's.
@@ -34,7 +21,7 @@ func TestDriversLogIn(t *testing.T) {
 	Must(t, err)
 	psycopg, err := PythonWithPsycopg()
 	Must(t, err)
-	python, err := morePython()
+	python, err := PythonWithAsyncpg()
 	Must(t, err)
 	node, err := NodePostgres()
 	Must(t, err)
