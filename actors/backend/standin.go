@@ -99,6 +99,10 @@ func (b *Backend) passUnlessRefused(answers conversation.Answers) int {
 	if at < 0 && b.mayPrecedeError(answers) && standIn.client.MayMoveToPrimary() {
 		return 0 // They come again with the server's next bytes.
 	}
+	if at < 0 && b.reportsOtherFormats(answers) && standIn.client.MayMoveToPrimary() {
+		standIn.isStopped = standIn.client.TakeRefusal(Refusal{Reason: reads.Defaults})
+		return len(answers)
+	}
 	if at < 0 || !standIn.client.MayMoveToPrimary() {
 		return len(answers)
 	}
@@ -122,6 +126,26 @@ func (b *Backend) passUnlessRefused(answers conversation.Answers) int {
 	b.lastCode = code
 	b.end(isConflict, fmt.Errorf("the server ended the connection: %s", code))
 	return 0
+}
+
+// reportsOtherFormats reports whether the answers show that the server has used other formats for times than the client has. A server
+// applies a reloaded default when the next request arrives, and reports it only with the answers to that request.
+func (b *Backend) reportsOtherFormats(answers conversation.Answers) bool {
+	reported := b.told
+	for i := range answers {
+		if a := &answers[i]; a.Is(wire.MsgParameterStatus) && !a.IsUnfinished {
+			reported = b.reported.after(b.deps.Names, reported, a.Body())
+		}
+	}
+	if reported == b.told || b.InPrelude() {
+		return false
+	}
+	names, expected := b.deps.Names, b.told.Params
+	if b.HasPrelude() {
+		expected = b.prelude.clientKnows.Params
+	}
+	differs := func(name string) bool { return names.Value(reported.Params, name) != names.Value(expected, name) }
+	return differs("TimeZone") || differs("DateStyle") || differs("IntervalStyle")
 }
 
 // mayPrecedeError reports whether the answers show no result yet, and more will follow by itself. A server sends such answers together

@@ -6,6 +6,7 @@ import (
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
+	"fencepost/internal/reads"
 	"fencepost/internal/wire"
 )
 
@@ -51,11 +52,13 @@ func (f *Frontend) verifyLoginThenCarry() {
 }
 
 // loginNeedsCheck reports whether the server must be asked about the connection's login. A server checks a login only once. So a check
-// after the client has connected is enough for that client, and clients that stay connected cause no more queries.
+// after the client has connected is enough for that client, and clients that stay connected cause no more queries. The exception
+// are clients that read on standbys, because any server can reload its defaults, and these must stay comparable.
 func (f *Frontend) loginNeedsCheck() bool {
 	l := f.lease
 	verifiedAt := l.Backend.VerifiedAt()
-	if verifiedAt <= f.connected && l.RolesMayHaveChangedSince(verifiedAt) {
+	needsRecentCheck := verifiedAt <= f.connected || f.readsMayUseStandbys()
+	if needsRecentCheck && l.RolesMayHaveChangedSince(verifiedAt) {
 		return true
 	}
 	// If the roles differ, the check shows whether the connection or the client is out of date. A connection that was opened while the
@@ -68,13 +71,16 @@ func (f *Frontend) loginNeedsCheck() bool {
 func (f *Frontend) matchIdentityThenCarry() {
 	l, session := f.lease, &f.session
 	switch {
+	case f.standbyHasOtherDefaults():
+		f.leaveStandby(reads.Defaults)
+		return
 	case f.startup != nil || l.HasClientsIdentity():
 	case session.Identity.Value().Cluster != l.Backend.Identity().Value().Cluster:
 		l.CorrectGreeting() // It would bring back an OID.
 		f.forgetRoleOIDs()
 	case !l.BeganWithOtherRoles():
 	case l.standby != nil: // The standby may not have replayed the change yet.
-		f.leaveStandby()
+		f.leaveStandby(reads.Refused)
 		return
 	case l.WouldGetNamesake(f.connected):
 		f.giveBack(pool.Clean)

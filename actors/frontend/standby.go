@@ -203,12 +203,21 @@ func (f *Frontend) syncBeforeRead() {
 	f.ask(relay.OwnMessages(relay.NothingAtStake, syncAlone), func(f *Frontend, _ []byte) { f.resume() })
 }
 
+// standbyHasOtherDefaults reports whether the lease is of a standby whose configuration could give a read another result.
+func (f *Frontend) standbyHasOtherDefaults() bool {
+	if f.lease.standby == nil || f.startup != nil {
+		return false
+	}
+	ofPrimary, ofStandby := f.attempt.PrimaryDefaults, f.lease.Backend.Login().Origin.ReadDefaults
+	return ofPrimary != ofStandby && ofPrimary != "" && ofStandby != ""
+}
+
 // leaveStandby sends a read to the primary before anything of it has gone to the standby.
-func (f *Frontend) leaveStandby() {
+func (f *Frontend) leaveStandby(why reads.Reason) {
 	if f.phase == phase.Asking {
-		f.fallBack(reads.Refused, pool.Clean)
+		f.fallBack(why, pool.Clean)
 		return
 	}
 	f.giveBack(pool.Clean)
-	f.standbyChosen(f.req, reads.Refused)
+	f.standbyChosen(f.req, why)
 }

@@ -103,6 +103,7 @@ func offerDiverted(e *entry, co *Checkout) {
 		declineSerializable(e, co)
 	case admission == catchup.Admitted:
 		hp.diversions.gave, hp.diversions.stuck = l.loop.Now(), time.Time{}
+		co.PrimaryDefaults = primaryDefaults(l)
 		e.noteMovedRead(co)
 		e.give(co)
 	case admission == catchup.Outlived:
@@ -114,6 +115,13 @@ func offerDiverted(e *entry, co *Checkout) {
 		e.putBack(nil)
 		decline(l, co, reads.NoPosition)
 	}
+}
+
+func primaryDefaults(l *Lane) string {
+	if primary := l.params.primary.Load(); primary != nil {
+		return primary.ReadDefaults
+	}
+	return ""
 }
 
 // serializableFor is how long the default isolation level of a login is believed. Only a new login shows that it was changed.

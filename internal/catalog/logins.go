@@ -56,10 +56,12 @@ const (
 )
 
 // LoginQuery returns the rows for ReadLogin. It is one transaction.
-var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + defaultsPart
+var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + readDefaultsPart + defaultsPart
 
 // LoginQueryParts return the same rows, one each. They are for a server that refuses some, because privileges on its catalogs are revoked.
-var LoginQueryParts = []string{loginPrologue + sessionPart, loginPrologue + clusterPart, loginPrologue + userPart, loginPrologue + defaultsPart}
+var LoginQueryParts = []string{
+	loginPrologue + sessionPart, loginPrologue + clusterPart, loginPrologue + userPart, loginPrologue + readDefaultsPart, loginPrologue + defaultsPart,
+}
 
 // LoginIdentity says as whom a session begins. The zero value is not known.
 type LoginIdentity struct {
@@ -85,6 +87,8 @@ type Login struct {
 	RepeatableRead bool
 	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
 	HasConnectionLimit bool
+	// ReadDefaults is a hash of the defaults that can change the result of a read, such as search_path. It is "" if they are not known.
+	ReadDefaults string
 
 	settings, permittedDefaultRoles string
 	// seesUser and seesDefaults say that the server has answered userPart and defaultsPart.
@@ -106,6 +110,8 @@ func ReadLogin(rows [][][]byte) (l Login) {
 		case isLoginRow(row, "user", 3):
 			l.seesUser = true
 			l.HasConnectionLimit = string(row[2]) == "t"
+		case isLoginRow(row, "reads", 3):
+			l.ReadDefaults = string(row[2])
 		case isLoginRow(row, "defaults", 6):
 			l.HasConnectionLimit = l.HasConnectionLimit || string(row[5]) == "t"
 			l.seesDefaults = true
@@ -137,6 +143,9 @@ func (l *Login) CheckQuery(triggered state.Role) string {
 	if l.seesUser {
 		sql += userPart
 	}
+	if l.ReadDefaults != "" {
+		sql += readDefaultsPart
+	}
 	if l.seesDefaults {
 		sql += defaultsPart
 	}
@@ -148,7 +157,8 @@ func (l *Login) CheckQuery(triggered state.Role) string {
 func (l *Login) StillHolds(rows [][][]byte) bool {
 	fails := func(row [][]byte) bool { return len(row) < 2 || string(row[1]) != "t" }
 	now := ReadLogin(rows)
-	return !slices.ContainsFunc(rows, fails) && now.settings == l.settings && now.permittedDefaultRoles == l.permittedDefaultRoles
+	hasSameDefaults := now.settings == l.settings && now.ReadDefaults == l.ReadDefaults
+	return !slices.ContainsFunc(rows, fails) && hasSameDefaults && now.permittedDefaultRoles == l.permittedDefaultRoles
 }
 
 // Differs reports whether the role begins in another way under these Catalog.LoginSettings.

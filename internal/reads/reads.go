@@ -47,6 +47,7 @@ const (
 	Refused                            // the standby has refused it
 	Conflict                           // the standby has cancelled it for its recovery
 	Lost                               // the standby's connection has ended
+	Defaults                           // the standby has another default for a setting that can change a result
 	byText                             // and those of ByText
 	reasons          = byText + Reason(catalog.NotARead) - 1
 )
@@ -61,7 +62,7 @@ func ByText(r catalog.Reason) Reason {
 
 var names = [byText]string{"", "pinned", "pipeline", "serializable", "repeatable_read", "transaction_state",
 	"catalog_due", "no_standby", "no_primary", "no_position", "no_answer", "timeline", "behind",
-	"stalled", "hidden_commit", "no_connection", "refused", "conflict", "lost"}
+	"stalled", "hidden_commit", "no_connection", "refused", "conflict", "lost", "defaults"}
 
 func (r Reason) String() string {
 	if r >= byText {
