@@ -88,6 +88,7 @@ var words = func() (all table[word]) {
 		each(s.names, func(w *word, _ string) { w.callable, w.does = true, s.does|depends })
 	}
 	each(externalFunctions, func(w *word, _ string) { w.does |= external })
+	each("pg_listening_channels", func(w *word, _ string) { w.does |= ListsChannels })
 	classify(&all, immutable, others)
 	return all
 }()

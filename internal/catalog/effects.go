@@ -48,6 +48,8 @@ const (
 	TakesLocks
 	// takesTransactionLocks says that an advisory lock may be taken for the transaction. The console does not show this.
 	takesTransactionLocks
+	// ListsChannels says that pg_listening_channels() may be called. The console does not show this.
+	ListsChannels
 	// Unjudged is never found by a Catalog. Sessions add it to the reach of a statement if they do not trust their catalog.
 	Unjudged
 	// Converts says that a plan may keep a value that depends on one of sqltext.Interpreting, such as a timestamptz literal.

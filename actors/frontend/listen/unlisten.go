@@ -14,15 +14,15 @@ import (
 	"fencepost/internal/sqltext"
 )
 
-// Lend returns the statements by which a server connection listens to the client's channels during a lease that may run such a statement:
-// only there does an UNLISTEN leave a trace. They have zero bytes between them.
+// Lend returns the statements by which a server connection listens to the client's channels during a lease that needs them. Only there does
+// an UNLISTEN leave a trace, and pg_listening_channels() show them. The statements have zero bytes between them.
 func (l *Channels) Lend() string {
 	if l == nil {
 		return ""
 	}
 	held := l.lease
 	l.lent = len(l.channels) == 0
-	if l.lent || !held.Backend.Writes() || !leaseMayUnlistenUnseen(held) {
+	if l.lent || !held.Backend.Writes() || !leaseNeedsChannels(held) {
 		return ""
 	}
 	var sql []string
@@ -46,9 +46,9 @@ func (l *Channels) Check(r *relay.Pass, m request.Message) *pgerr.Error {
 	return nil
 }
 
-// leaseMayUnlistenUnseen reports whether the stashed request has such a statement, or the lease may go on with requests that are not
-// known yet.
-func leaseMayUnlistenUnseen(l *relay.Lease) bool {
+// leaseNeedsChannels reports whether the stashed request may list channels or leave them unseen, or the lease may go on with requests
+// that are not known yet.
+func leaseNeedsChannels(l *relay.Lease) bool {
 	stashed := l.Conn.Stashed()
 	next := l.ReadRequest(stashed)
 	if next.Len != len(stashed) || !l.Knowledge().IsTrusted {
@@ -56,7 +56,8 @@ func leaseMayUnlistenUnseen(l *relay.Lease) bool {
 	}
 	reach := next.Reach(l.Knowledge().Catalog)
 	mayPin := reach.Does&(catalog.Keeps|catalog.Sticks) != 0
-	return mayPin || slices.ContainsFunc(next.Statements, func(s request.Statement) bool {
+	mayList := reach.Does&catalog.ListsChannels != 0
+	return mayPin || mayList || slices.ContainsFunc(next.Statements, func(s request.Statement) bool {
 		mayExtendLease := s.MayOpenTransaction() || s.Facts.May(sqltext.Keeps|sqltext.Sticks)
 		mayCommitBeforeAnError := s.Facts.May(sqltext.Listens) && len(next.Statements) > 1
 		return mayExtendLease || mayCommitBeforeAnError || relay.MayUnlistenUnseen(s.Facts.Session, reach)
