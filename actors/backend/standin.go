@@ -131,13 +131,17 @@ func (b *Backend) passUnlessRefused(answers conversation.Answers) int {
 // reportsOtherFormats reports whether the answers show that the server has used other formats for times than the client has. A server
 // applies a reloaded default when the next request arrives, and reports it only with the answers to that request.
 func (b *Backend) reportsOtherFormats(answers conversation.Answers) bool {
+	hasAllReports := len(answers) > 0 && answers[len(answers)-1].Type == wire.MsgReadyForQuery
+	if !hasAllReports || b.InPrelude() {
+		return false
+	}
 	reported := b.told
 	for i := range answers {
 		if a := &answers[i]; a.Is(wire.MsgParameterStatus) && !a.IsUnfinished {
 			reported = b.reported.after(b.deps.Names, reported, a.Body())
 		}
 	}
-	if reported == b.told || b.InPrelude() {
+	if reported == b.told && !b.HasPrelude() { // Before version 14, the reports come among the answers to the prelude.
 		return false
 	}
 	names, expected := b.deps.Names, b.told.Params
@@ -145,7 +149,7 @@ func (b *Backend) reportsOtherFormats(answers conversation.Answers) bool {
 		expected = b.prelude.clientKnows.Params
 	}
 	differs := func(name string) bool { return names.Value(reported.Params, name) != names.Value(expected, name) }
-	return differs("TimeZone") || differs("DateStyle") || differs("IntervalStyle")
+	return reported.Params != expected && (differs("TimeZone") || differs("DateStyle") || differs("IntervalStyle"))
 }
 
 // mayPrecedeError reports whether the answers show no result yet, and more will follow by itself. A server sends such answers together

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"fencepost/actors/backend"
+	"fencepost/actors/lane/pool"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 )
@@ -24,7 +25,11 @@ func (f *Frontend) TakeRefusal(refusal backend.Refusal) bool {
 		return false
 	}
 	f.attempt.OrStandby = f.Reading == reads.Lagging && refusal.Reason == reads.Conflict
-	f.fallBack(refusal.Reason, l.ConditionWithoutInspection())
+	condition := l.ConditionWithoutInspection()
+	if refusal.Reason == reads.Defaults { // Each RESET ALL on this connection would bring the reloaded value back.
+		condition = pool.Broken
+	}
+	f.fallBack(refusal.Reason, condition)
 	f.endTurn()
 	return true
 }
