@@ -30,6 +30,8 @@ type Console struct {
 	// Renewed gets the arguments of a RenewVerb, and Killed the database of a KILL, "" for all. They are like Sampled, and may block.
 	Renewed func(args []string)
 	Killed  func(database string)
+	// HeardOfDDL is like Renewed for a DDLVerb.
+	HeardOfDDL func(args []string)
 
 	ops      Operations
 	log      zerolog.Logger

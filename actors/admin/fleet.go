@@ -23,6 +23,9 @@ const (
 // RenewVerb asks members to close the connections that a client's statement concerns. One that does not know it refuses.
 const RenewVerb = "RENEW"
 
+// DDLVerb tells members of DDL that another has relayed. One that does not know it refuses, which nobody logs.
+const DDLVerb = "DDL"
+
 // How long members have to answer: longer than a member waits for its own loops and shards.
 const (
 	memberLimit = answerLimit + 2*time.Second

@@ -67,6 +67,9 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 	case verb == RenewVerb && c.Renewed != nil:
 		c.Renewed(args)
 		return nil, nil
+	case verb == DDLVerb && c.HeardOfDDL != nil:
+		c.HeardOfDDL(args)
+		return nil, nil
 	case verb == undoVerb && len(args) == 1:
 		return nil, c.undo(ctx, args[0])
 	case verb == holdVerb && len(args) == 4:

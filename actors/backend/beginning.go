@@ -198,11 +198,6 @@ func (n Names) Renewed(t Told, to Beginning, keeps func(name string) bool) Told 
 	return Told{renew(n, t.Params, to.Params), renew(reportNames, t.Reports, to.Reports)}
 }
 
-// MayHaveRunStickyCode reports whether b's clients may have run code whose effect no reset removes, before the catalog showed that code.
-func (b *Backend) MayHaveRunStickyCode(w *watch.Watch) bool {
-	return b.lastClient != 0 && b.opened < w.StickySince()
-}
-
 // Outmoded reports whether a look at the catalog has shown that a login would begin in another way than b did.
 func (b *Backend) Outmoded(w *watch.Watch) bool {
 	c := w.Since(b.opened)

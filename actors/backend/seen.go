@@ -35,6 +35,8 @@ type Seen struct {
 	Set bool
 	// Defined stands for CREATE, ALTER and DO, and Dropped for DROP, GRANT and REVOKE.
 	Defined, Dropped bool
+	// DefinedCode is Defined without CREATE TABLE and CREATE INDEX, which applications run for temporary tables as a routine.
+	DefinedCode bool
 	// ChangedLogins stands for the statements that may be sqltext.ChangesLogins, or may change who can take a role.
 	ChangedLogins bool
 	// StatementsDropped stands for DEALLOCATE ALL and DISCARD ALL. That tag is the last answer.
@@ -88,6 +90,8 @@ func (s *Seen) noteTag(tag []byte) {
 	switch command, _, _ := bytes.Cut(tag, []byte(" ")); string(command) {
 	case "CREATE", "ALTER", "DO":
 		s.Defined = true
+		mayBeTemporary := bytes.HasPrefix(tag, []byte("CREATE TABLE")) || string(tag) == "CREATE INDEX"
+		s.DefinedCode = s.DefinedCode || !mayBeTemporary
 	case "DROP", "GRANT", "REVOKE":
 		s.Dropped = true
 	}

@@ -31,6 +31,7 @@ type serverSession struct {
 	// lastClient has left ownResidue, and the clients before it have left foreignResidue.
 	lastClient                 uint64
 	ownResidue, foreignResidue Residue
+	exposure                   exposure // newcode.go
 	// listens is set if the session may listen to channels. The next cleaning ends that. A cleaning is what the backend does by
 	// itself before it returns to the pool with state left on it, such as a ROLLBACK, an UNLISTEN or the reset query.
 	listens bool
@@ -94,11 +95,14 @@ func (b *Backend) Settings() state.Settings { return b.settings }
 // NoteSettings notes that the session has these settings now, and that some residue was removed on the way.
 func (b *Backend) NoteSettings(settings state.Settings, removed Residue) {
 	b.settings = settings
-	b.foreignResidue &^= removed
+	b.NoteRemoved(removed)
 }
 
 // NoteRemoved notes that other clients' residue of some kind is gone from the session.
-func (b *Backend) NoteRemoved(removed Residue) { b.foreignResidue &^= removed }
+func (b *Backend) NoteRemoved(removed Residue) {
+	b.foreignResidue &^= removed
+	b.exposure.noteRemoved(removed)
+}
 
 // VerifiedAt is when a new login was last known to begin as this session did.
 func (b *Backend) VerifiedAt() mono.Time { return b.verifiedAt }
@@ -114,6 +118,7 @@ func (b *Backend) ChangeClient(id uint64) {
 	b.lastClient = id
 	b.foreignResidue |= b.ownResidue
 	b.ownResidue = 0
+	b.exposure.changeClient()
 }
 
 // OwnResidue is what the LastClient has left in its earlier leases.
@@ -178,7 +183,7 @@ func (b *Backend) noteReset(sql string) {
 		removed = UnlistedSettings | SequenceValues | FoldedPlans | UnseenLocks | UnseenObjects
 	}
 	b.ownResidue &^= removed
-	b.foreignResidue &^= removed
+	b.NoteRemoved(removed)
 
 	mayResetSome := sql != "" && sql != unlisten
 	switch {

@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"fencepost/actors/catalogs"
-	"fencepost/actors/frontend/shared"
 	"fencepost/actors/lane"
 )
 
@@ -11,28 +10,18 @@ import (
 
 // requestCatalogIfDue has the catalog read on the lease's server.
 func (f *Frontend) requestCatalogIfDue() {
-	catalogWatch, now := f.lease.CatalogWatch(), f.Now()
-	usesCatalog := f.Mode != shared.Session && f.Route.Isolation != shared.IsolateText
-	if !usesCatalog || !catalogWatch.Due(now) {
-		return
+	l := f.lease
+	if catalogWatch := l.CatalogWatch(); l.UsesCatalog() && catalogWatch.Due(f.Now()) {
+		source := lane.CatalogSource{Watch: catalogWatch, Backend: l.Backend, Spec: f.Route.Spec, Lane: f.lane.PID, Loop: f.Loop}
+		catalogs.Request(f.Root, f.Deps.Catalogs, source)
 	}
-	b, spec := f.lease.Backend, f.Route.Spec
-	ticket, isAllowed := catalogWatch.Take(now.Time(), b.Host())
-	if !isAllowed {
-		return
+}
+
+// restoresInheritedSetting sends the next query that removes what new code has set for an earlier client, and reports whether there was one.
+func (f *Frontend) restoresInheritedSetting() bool {
+	q := f.lease.RestoreInheritedSetting()
+	if q != nil {
+		f.askForFeature(q, (*Frontend).resume)
 	}
-	read := &catalogs.Read{
-		Ticket:     ticket,
-		Server:     b.SameServer(catalogs.ApplicationName),
-		Pool:       catalogs.Pool{Lane: f.lane.PID, Loop: f.Loop, Target: lane.PreferStandby},
-		MustBorrow: spec.DBLimit > 0 || spec.UserLimit > 0 || spec.ServerLimit > 0,
-	}
-	// A further connection could take the place that the pool needs to grow.
-	if b.Login().Origin.HasConnectionLimit && spec.Size > 1 {
-		read.MustBorrow = true
-	}
-	if b.Writes() {
-		read.Pool.Target = lane.ReadWrite
-	}
-	f.Root.Send(f.Deps.Catalogs, read)
+	return q != nil
 }

@@ -97,8 +97,14 @@ func (f *Frontend) finishTransaction() {
 	if l.MayPutOffQueries() && l.standby == nil && l.HoldsForLongUnnamedStatement() { // a read's connection to a standby is never kept
 		return
 	}
+	if restoresFirst := l.ReviewNewCode(); restoresFirst && f.restoresInheritedSetting() {
+		return
+	}
 	if l.NeedsInspection() {
 		f.inspect()
+		return
+	}
+	if l.Backend.HasInheritedSettings() && f.restoresInheritedSetting() {
 		return
 	}
 	if l.LacksStartupSettings && (session.KeepsConnection() || l.sequence.IsWanted()) {
@@ -201,6 +207,7 @@ func (f *Frontend) dropConnection() {
 }
 
 // Woken implements backend.Sleeper. The short hold after a transaction has expired, or the time to resolve a commit.
+// The lane also wakes a pinned client when the catalog shows new code.
 func (f *Frontend) Woken() {
 	if hold := f.lease.sequence; hold != nil {
 		hold.EndInVain()

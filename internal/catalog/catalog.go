@@ -125,6 +125,9 @@ func (c *Catalog) Reach(sql []byte) Reach {
 		if sqltext.MayNameAdvisoryLock(sql) { // It may be an argument that becomes dynamic SQL.
 			r.Does |= TakesLocks
 		}
+		if sqltext.MayAskForSequenceValue(sql) {
+			r.Does |= ReadsSequences
+		}
 	}
 	if r.Does&(Opaque|Defines) != 0 {
 		r.guess()

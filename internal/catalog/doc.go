@@ -13,6 +13,7 @@
 //	build.go …             joins these to a graph, whose nodes are an object or a name in one role, and closes it
 //	indirect.go            adds what the planner evaluates, and what functions such as pg_input_is_valid run
 //	newtables.go           adds plain tables to a Catalog without a new graph
+//	newcode.go             what statements can leave by one Catalog, and could not by an earlier one
 //	builtins.go            what is known of PostgreSQL's own functions; extensions.go of those in C and other languages
 //	local.go               what is known to stay inside its transaction
 //

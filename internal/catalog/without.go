@@ -72,33 +72,3 @@ func ReachOfLoginCode(rows [][][]byte) (reach Reach) {
 	}
 	return reach
 }
-
-// HasNewStickyCode reports whether a table, view or type reaches code that Sticks, which it did not in an earlier catalog. before may
-// be nil. Calls do not count, because a client's text shows them.
-func (c *Catalog) HasNewStickyCode(before *Catalog) bool {
-	if c.all.Does&Sticks == 0 {
-		return false
-	}
-	if c.always.Does&^before.Everywhere().Does&Sticks != 0 {
-		return true
-	}
-	return slices.ContainsFunc(c.names.slots, func(s slot) bool {
-		return s.at != 0 && c.stickyRoles(s.name)&^before.stickyRoles(s.name) != 0
-	})
-}
-
-func (c *Catalog) stickyRoles(name sqltext.Hash) (sticky roles) {
-	if c == nil {
-		return 0
-	}
-	e := c.names.get(name)
-	if e == nil {
-		return 0
-	}
-	for as := range (e.reaches &^ (call.set() | attribute.set())).each {
-		if c.reaches[e.at[as]].Does&Sticks != 0 {
-			sticky |= as.set()
-		}
-	}
-	return sticky
-}

@@ -83,6 +83,13 @@ func (r *reader) calls(head, last Token) {
 			}
 		case 'u', 's':
 			updating = is(word, "update") || updating && !is(word, "set")
+			if is(word, "update") && r.Is(head, "with") && !r.Is(last, "for", "key") {
+				r.traits |= WritesRows
+			}
+		case 'd':
+			if is(word, "delete") && r.Is(head, "with") {
+				r.traits |= WritesRows
+			}
 		case 'h':
 			if is(word, "hold") && r.Is(last, "with") && r.Is(head, "declare") {
 				r.Does |= Keeps | Leaves
@@ -166,4 +173,20 @@ func (l Lexer) namesQuery() bool {
 		}
 	}
 	return l.Is(t, "select", "with", "table") || l.Is(t, "values") && next.Sign == '(' || l.Is(t, "insert", "merge", "delete") && l.Is(next, "into", "from")
+}
+
+// MayAskForSequenceValue reports whether a SELECT or CALL has a call of currval() or lastval() in the usual spelling, also inside of a
+// string. The strings of other statements are as a rule mere data.
+func MayAskForSequenceValue(text []byte) bool {
+	l := Lex(text)
+	if !contains(text, "val(") || !l.Is(l.Next(), "select", "call") {
+		return false
+	}
+	const nameLength = len("currval")
+	for at := nameLength; at < len(text); at++ {
+		if name := text[at-nameLength : at]; text[at] == '(' && (is(name, "currval") || is(name, "lastval")) {
+			return true
+		}
+	}
+	return false
 }

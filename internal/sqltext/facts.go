@@ -108,7 +108,7 @@ const (
 	Vacates
 	// ChangesLogins: DDL of a role or a database, after which a login may fail or get other settings. The Subjects of a DO block are only its databases.
 	ChangesLogins
-	// WritesRows: it has an INSERT or MERGE anywhere, or a statement that begins with UPDATE, DELETE or COPY.
+	// WritesRows: it has an INSERT or MERGE anywhere, an UPDATE or DELETE in a WITH, or a statement that begins with UPDATE, DELETE or COPY.
 	WritesRows
 	// NamesReads: it sets or shows ReadsOption.
 	NamesReads

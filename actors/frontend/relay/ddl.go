@@ -6,6 +6,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
+	catalogwatch "fencepost/internal/catalog/watch"
 	"fencepost/internal/sqltext"
 )
 
@@ -17,6 +18,8 @@ type pendingDDL struct {
 	certainty ddlCertainty
 	// hasDropped is set after a DROP, GRANT or REVOKE. These add no code, so the catalog stays good, but prepared statements may not.
 	hasDropped bool
+	// concernsFleet is set if certainDDL is known to be more than a temporary table. A command tag alone may not tell.
+	concernsFleet bool
 	// WasPublished is set once the lease has told the watch of some DDL.
 	WasPublished bool
 	// outdatingsSeen is the watch's count of outdatings that this lease's statements have taken into account.
@@ -74,14 +77,15 @@ func (l *Lease) answerMayConcernDDL(seen *backend.Seen) bool {
 func (l *Lease) noteDDLAnswers(seen *backend.Seen) {
 	if seen.Defined && (l.Mode == shared.Session || l.Session.Changes.May(sqltext.TooLong)) { // its text was not read, so only its tag tells
 		l.noteDDL(catalog.Defines)
+		l.DDL.concernsFleet = l.DDL.concernsFleet || seen.DefinedCode
 	}
 	if watch := l.Route.Catalog; watch != nil {
 		// No tag says which transaction a COMMIT PREPARED ends. So once one with DDL has been prepared, each is suspect.
 		if seen.PreparedTransaction && l.MayChangeCatalog() {
 			watch.PreparedDDL.Store(true)
 		}
-		if seen.CommittedPrepared && watch.PreparedDDL.Load() {
-			watch.Suspect(l.Loop.Now())
+		if seen.CommittedPrepared && watch.PreparedDDL.Load() && watch.Suspect(l.Loop.Now()) {
+			watch.Announce(catalogwatch.MayHaveDefined)
 		}
 	}
 	transactionIsOver := seen.Committed || seen.Ready > 0 && !l.InTransaction()
@@ -90,25 +94,42 @@ func (l *Lease) noteDDLAnswers(seen *backend.Seen) {
 	}
 }
 
-// publishDDL tells the watch of a transaction that is over and may have changed the catalog.
+// publishDDL tells the watch and the fleet of a transaction that is over and may have changed the catalog.
 func (l *Lease) publishDDL() {
 	watch := l.Route.Catalog
 	l.DDL.WasPublished = true
 	if l.DDL.hasDropped && watch != nil {
 		watch.Dropped.Add(1)
 	}
-	switch {
-	case l.DDL.certainty == certainDDL:
+	hasOutdated := l.DDL.certainty == possibleDDL && watch.Suspect(l.Loop.Now())
+	if l.DDL.certainty == certainDDL {
 		watch.Outdate()
-		l.DDL.outdatingsSeen++
-	case l.DDL.certainty == possibleDDL && watch.Suspect(l.Loop.Now()):
+		hasOutdated = true
+	}
+	if hasOutdated {
 		l.DDL.outdatingsSeen++
 	}
+	watch.Announce(l.ddlForFleet(hasOutdated))
 	if l.Server.Idle() { // otherwise the DDL may belong to a later transaction of the same pipeline
 		l.DDL.certainty = noDDL
 		l.DDL.hasDropped = false
+		l.DDL.concernsFleet = false
 		l.DDL.countIn(nil)
 	}
+}
+
+// ddlForFleet is what the other members need to know of that transaction.
+func (l *Lease) ddlForFleet(hasOutdated bool) (ddl catalogwatch.DDL) {
+	switch {
+	case l.DDL.concernsFleet:
+		ddl = catalogwatch.Defined
+	case hasOutdated:
+		ddl = catalogwatch.MayHaveDefined
+	}
+	if l.DDL.hasDropped && l.Route.PrepareUnnamed {
+		ddl |= catalogwatch.Dropped
+	}
+	return ddl
 }
 
 // overtakenByDDL reports, once, whether another client has committed DDL since this lease's statements were judged. A statement that

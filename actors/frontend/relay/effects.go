@@ -22,6 +22,7 @@ var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
 // noteStatement notes a statement that is being sent, by its facts and by r.Reach.
 func (r *Pass) noteStatement(facts sqltext.Facts) {
 	r.stepwise.noteRun(facts)
+	r.noteUsage(facts)
 	if facts.Session == nil && r.Reach.Does == 0 {
 		return
 	}
@@ -43,6 +44,7 @@ func (l *Lease) NoteEffects(shown *sqltext.Report, reach catalog.Reach) {
 	}
 	if reach.Does&catalog.Defines != 0 {
 		l.Route.Catalog.Hint(reach.Guesses)
+		l.DDL.concernsFleet = true
 	}
 	all := l.combine(shown, reach)
 	l.noteForPreparedStatements(&all, reach)

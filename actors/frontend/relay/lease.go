@@ -65,12 +65,13 @@ type leaseState struct {
 	// WhyUnplanned says why the next statement has had no choice of a server, for SHOW READS. It is 0 if there is nothing to count.
 	WhyUnplanned reads.Reason
 
-	writes      standbyWrites // writes.go
-	DDL         pendingDDL    // ddl.go
-	Unjudged    unjudgedCode  // knowledge.go
-	Conversions conversions   // conversions.go
-	longUnnamed unnamedHold   // longparse.go
-	logins      loginChanges  // oldlogins.go
+	writes      standbyWrites  // writes.go
+	DDL         pendingDDL     // ddl.go
+	Unjudged    unjudgedCode   // knowledge.go
+	Conversions conversions    // conversions.go
+	longUnnamed unnamedHold    // longparse.go
+	logins      loginChanges   // oldlogins.go
+	usages      backend.Usages // newcode.go
 
 	stepwise stepwiseStatements // stepwise.go
 
@@ -163,6 +164,7 @@ func (l *Lease) Release() {
 		feature.End()
 	}
 	l.endUsage()
+	l.passOnUsages()
 	l.DDL.countIn(nil)
 	if l.longParse != nil {
 		l.longParse.Abandon()

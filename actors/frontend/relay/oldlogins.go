@@ -75,11 +75,16 @@ func (l *Lease) noteLoginChanges(seen *backend.Seen) {
 // MustAvoid reports whether a connection must be closed instead of serving the client. That is so if a login would begin in another way
 // by now, if another client may have left what nothing removes,
 // or if giving it the client's settings takes a reset, which would remove what login triggers have left.
+// It first brings the connection's residue up to date with the catalog.
 func MustAvoid(c *client.Client, s *client.State, b *backend.Backend) bool {
 	catalogWatch := c.Route.WatchFor(b)
-	if b.Outmoded(catalogWatch) || b.MayHaveRunStickyCode(catalogWatch) && !s.ReturnsTo(c, b) {
+	if b.Outmoded(catalogWatch) {
 		return true
 	}
+	if catalogWatch != nil && catalogWatch.Known(c.Now()) == nil {
+		b.SuspectMissedCode(catalogWatch, s.ReturnsTo(c, b))
+	}
+	b.ReviewNewCode(catalogWatch) // This comes second, so that a catalog which arrives in between is not missed by both.
 	foreign := b.ForeignResidue()
 	if !s.ReturnsTo(c, b) {
 		foreign |= b.OwnResidue()

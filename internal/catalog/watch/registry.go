@@ -34,6 +34,8 @@ type Registry struct {
 	// Unchanged, Changed and Failed count looks.
 	Unchanged, Changed, Failed atomic.Uint64
 
+	announcer announcer
+
 	mu       sync.Mutex // guards what follows
 	watches  map[Key]weak.Pointer[Watch]
 	servers  map[string]*server

@@ -107,7 +107,10 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err 
 	w := t.watch
 	before := w.Last()
 	hasChanged := err == nil && c != before
-	hasNewStickyCode := hasChanged && c.HasNewStickyCode(before)
+	var newCode catalog.NewCode
+	if hasChanged {
+		newCode = c.NewCodeSince(before)
+	}
 	t.server.finish(t, cost, c != nil && c == before)
 
 	w.registry.growing.Lock()
@@ -127,8 +130,8 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err 
 	default:
 		w.noteCatalog(t, c, cost)
 	}
-	if hasNewStickyCode {
-		w.stickySince = now
+	if !newCode.IsEmpty() {
+		w.noteDiscovery(now, newCode)
 	}
 	w.publish()
 	w.mu.Unlock()

@@ -4,6 +4,8 @@
 //	watch.go      what sessions ask and tell a Watch
 //	tickets.go    the beginning and the end of a read
 //	quiet.go      a catalog does not age while its server writes nothing
+//	newcode.go    code that a read has found after statements may have run it
+//	fleet.go      DDL that other members have relayed
 //	budget.go     how much of a server's time the reads may take
 //	memory.go     how much memory the catalogs may take
 //	guesses.go    the names of custom settings, for the time without a current catalog
@@ -52,7 +54,7 @@ type Watch struct {
 	// isOutdated says that DDL has passed since then. isSuspected says that Suspect has reported some of it.
 	isOutdated, isSuspected bool
 	outdatings              uint64
-	stickySince             time.Time
+	discoveries             []Discovery
 	hints, guesses          []string
 
 	// reading is when the read that is under way began, and zero if there is none.
@@ -73,7 +75,7 @@ type view struct {
 	last                *catalog.Catalog
 	began, until, due   mono.Time
 	ignoresSuspectUntil time.Time
-	stickySince         mono.Time
+	discoveries         []Discovery
 	outdatings          uint64
 	guesses             []string
 }
@@ -132,8 +134,12 @@ func (w *Watch) Since(t mono.Time) *catalog.Catalog {
 	return nil
 }
 
-// StickySince is when a read has last found new code that leaves what no reset removes. Older connections may have run it unnoticed.
-func (w *Watch) StickySince() mono.Time { return w.load().stickySince }
+// HasFailed reports whether the last read has ended with an error.
+func (w *Watch) HasFailed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.err != nil
+}
 
 // Interval is catalog_interval. w must not be nil.
 func (w *Watch) Interval() time.Duration { return time.Duration(w.registry.interval.Load()) }
@@ -190,7 +196,7 @@ func (w *Watch) publish() {
 		last:                w.last,
 		began:               mono.Of(w.began),
 		ignoresSuspectUntil: w.inVain.paidAt,
-		stickySince:         mono.Of(w.stickySince),
+		discoveries:         w.discoveries,
 		outdatings:          w.outdatings,
 		guesses:             w.guesses,
 	}

@@ -56,3 +56,16 @@ func TestCurrvalWithoutACurrentCatalog(t *testing.T) {
 }
 
 func isWaiting(client product.Row) bool { return client["state"] == "waiting" }
+
+// With a CACHE, other clients' values stay on a connection until somebody asks for one. An argument that becomes dynamic SQL does so.
+func TestLastvalInAnArgument(t *testing.T) {
+	t.Parallel()
+	l := newTenantLab(t, "")
+	l.SQL("CREATE SEQUENCE s CACHE 10", "GRANT ALL ON s TO PUBLIC")
+	owner, other := MustLogin(t, l.Transaction()), MustLogin(t, l.Transaction())
+	l.KnowsCatalog(owner)
+	owner.Does(t, "SELECT nextval('s')")
+	answers, err := other.Exchange(1, Query("SELECT run('SELECT LastVal()')"))
+	Must(t, err)
+	Mentions(t, "the answer", answers, "55000")
+}
