@@ -145,6 +145,7 @@ func (s *Read) finishLockCheck(answers []byte) *pgerr.Error {
 		if e.Code == pgerr.InvalidTextRepresentation {
 			e = pgerr.NotOnStandby()
 		}
+		e = relay.WithGrantHint(e, failIfLocked)
 		s.NoteError(e)
 		s.Conn.Write(wire.AppendError(nil, e))
 	}

@@ -132,7 +132,7 @@ func (s *site) tourLogins() {
 	c := MustLogin(t, s.Mode("fenced"), "options", "-c lock_timeout=1h -c role=weak")
 	defer c.Terminate()
 	c.Asks(t, "SHOW work_mem", "7MB")
-	c.Asks(t, "SHOW fencepost.reads", "primary")
+	c.Says(t, "T D[primary] C[SELECT 1] Z[I]", Query("SHOW fencepost.reads"))
 	s.KnowsCatalog(c)
 	s.awaitSQL(catalog.LoginQuery, catalog.SampleQuery, LookMark, "NONE;"+role.IdentityQuery, "current_setting(n, true)")
 	if s.hasLoginTriggers() {
@@ -183,6 +183,11 @@ func (s *site) tourStandby() {
 	for _, sql := range []string{role.PositionQuery, role.ReplayQuery, role.UncommittedQuery} {
 		s.repeatUntil(sql, func() { c.Asks(s.T, "SELECT n FROM public.one", "1") })
 	}
+	report := MustLogin(s.T, s.Transaction(), "options", "-c fencepost.reads=lagging")
+	defer report.Terminate()
+	s.repeatUntil("advisory lock on a standby", func() {
+		report.Does(s.T, "BEGIN READ ONLY", "SELECT n FROM public.one", "SELECT public.run('SELECT 1')", "COMMIT")
+	})
 	s.repeatUntil("'LockBlockers'", func() { c.Does(s.T, "SELECT FROM public.many a, public.many b OFFSET 9000000") })
 }
 
