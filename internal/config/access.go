@@ -138,7 +138,7 @@ func (r *reader) warnOfRules(c *Config) {
 	if len(c.Rules.All()) == 0 {
 		warn(c.Fencepost.AuthHBAFile + ": there is no rule, so every login is refused")
 	}
-	for _, rule := range c.Rules.All() {
+	for i, rule := range c.Rules.All() {
 		if rule.Instead != "" {
 			warn(rule.At + ": " + rule.Instead + refused)
 		}
@@ -147,8 +147,18 @@ func (r *reader) warnOfRules(c *Config) {
 		}
 		for _, entry := range rule.EmptyFiles() {
 			warn(fmt.Sprintf("%s: %q contains no name, so it matches no login", rule.At, entry))
+			if guardsAgainst(rule, c.Rules.All()[i+1:]) {
+				const waits = "the file has become empty, which would let its users pass this rule; if you want that, run RELOAD"
+				r.emptyFiles = append(r.emptyFiles, newProblem(waits, entry, []string{"fencepost", "auth_hba_file"}))
+			}
 		}
 	}
+}
+
+// guardsAgainst reports whether the clients of a rule could get in more easily without it.
+func guardsAgainst(rule hba.Rule, later []hba.Rule) bool {
+	trusts := func(r hba.Rule) bool { return r.Method == hba.Trust }
+	return rule.Method == hba.Reject || !trusts(rule) && slices.ContainsFunc(later, trusts)
 }
 
 // readDirectory makes the rule of auth_type "ldap", for all clients.

@@ -50,7 +50,7 @@ type Config struct {
 	// Half is a key or certificate file that Set keeps until the next Set names the other of the pair: its key and value.
 	Half [2]string
 
-	emptyFiles []Problem            // the files of secrets that are empty, as Again reports them
+	emptyFiles []Problem            // the empty files that need a RELOAD, as Again reports them
 	keptLogins map[string]keptLogin // by shard
 
 	balancers []netip.Prefix // proxy_protocol_networks
