@@ -42,7 +42,7 @@ func (c *Config) Rows() []Row {
 }
 
 func hasBindPassword(key, value string) bool {
-	return key == "auth_ldap_options" && strings.Contains(value, "ldapbindpasswd")
+	return key == "auth_ldap_options" && strings.Contains(strings.ToLower(value), "passw")
 }
 
 // ForLog returns a value that somebody gives a setting of [fencepost], or a placeholder if it may be a secret. An unknown key may be
