@@ -28,7 +28,6 @@ func (s *Fencepost) handles(cfg *config.Config) map[string]*shard.Shard {
 		default:
 			now[name] = shard.NewStatic(name, staticHost(c))
 		}
-		now[name].Refusals.Forget() // A reload is how an operator says that an account is mended.
 	}
 	s.keys.follow(cfg.Shards, now)
 	return now

@@ -75,7 +75,7 @@ func (c *Catalogs) startReader(ctx actor.Context, m *Read) {
 		return
 	}
 	limited, cancel := context.WithTimeout(c.life, readerLimit)
-	r := &reader{Read: *m, dialer: c.Dialer, ctx: limited, shutdown: c.life.Done()}
+	r := &reader{Read: *m, dialer: c.Dialer, log: &c.Log, ctx: limited, shutdown: c.life.Done()}
 	pid := ctx.Spawn(actor.PropsFromProducer(func() actor.Actor { return r }, actor.WithSupervisor(strategy.Stop(c.Log))))
 	c.readers[pid.Id] = runningReader{database: m.Server.Database, cancel: cancel}
 }

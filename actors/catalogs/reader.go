@@ -8,6 +8,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
 	"fencepost/internal/auth"
@@ -30,6 +31,7 @@ var errAnalysisFailed = errors.New("internal error in the analysis of the catalo
 type reader struct {
 	Read
 	dialer backend.Dialer
+	log    *zerolog.Logger
 	// ctx ends when the read is to be given up, and shutdown when the process ends.
 	ctx      context.Context
 	shutdown <-chan struct{}
@@ -66,11 +68,12 @@ func (r *reader) connectAndRead(self actor.Context) (*catalog.Catalog, time.Dura
 		return r.borrowAndRead(self)
 	}
 	conn, err := backend.OpenSide(r.ctx, r.dialer, r.Server)
-	if auth.IsPasswordRefused(err) { // To borrow a connection could make the pool open another, with the same password.
-		return nil, loginCost, fmt.Errorf("%w: %w", catalog.ErrLook, err)
+	if auth.IsPasswordRefused(err) && !auth.IsPasswordWithheld(err) {
+		r.log.Warn().Str("database", r.Server.Database).Str("user", r.Server.User).Str("host", r.Server.Host).Err(err).
+			Msg("password was refused for a read of the catalog")
 	}
 	refusal, wasRefused := errors.AsType[*pgconn.PgError](err)
-	if wasRefused && refusal.Code != pgerr.InvalidCatalogName { // for example at a limit on connections
+	if wasRefused && refusal.Code != pgerr.InvalidCatalogName { // a limit on connections, or a password that has changed
 		return r.borrowAndRead(self)
 	}
 	if err != nil {

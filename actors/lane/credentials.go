@@ -3,15 +3,30 @@ package lane
 import (
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/auth"
-	"fencepost/internal/pgerr"
 )
 
 // need says whom the next login is for. One for min_pool_size or failover_warm does not repeat a password that was refused.
 func (hp *hostPool) need() auth.Need {
-	if hp.machine.Waiting() > 0 || hp.lane.logins.waitAt(hp) || hp.looksForPrimary() {
+	if hp.lacksForClients() || hp.lane.logins.waitAt(hp) || hp.looksForPrimary() {
 		return auth.ForClient
 	}
 	return auth.Optional
+}
+
+// lacksForClients reports whether more clients wait than will be served when the optional leases end.
+func (hp *hostPool) lacksForClients() bool {
+	lacking := 0
+	for _, co := range hp.lane.waiters.asked {
+		if co.at == hp && !co.IsOptional {
+			lacking++
+		}
+	}
+	hp.entries(func(e *entry) {
+		if e.held() && e.lease.isOptional {
+			lacking--
+		}
+	})
+	return lacking > 0
 }
 
 // presentSource follows the reloads of the pool's password. A password for another shard must not go to this backend's server.
@@ -34,11 +49,6 @@ func (e *entry) passwordWithheld() {
 	}
 	e.stopActor()
 	hp.lane.retireIfUnused()
-}
-
-// areCredentialsRefused reports whether the server has refused the pool's user at the last login.
-func (hp *hostPool) areCredentialsRefused() bool {
-	return hp.rejected && (hp.refusal.Code == pgerr.InvalidPassword || hp.refusal.Code == pgerr.InvalidAuthorization)
 }
 
 // retryLogins forgets the failed logins, because their cause may have been mended.

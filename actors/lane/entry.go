@@ -91,6 +91,8 @@ type lease struct {
 	standby bool          // the holder wants nothing but a standby, and was not told that it has one no longer
 	waited  time.Duration // by the holder, in the queue
 	msg     Granted       // the message of the present grant: one for all of a backend's
+	// isOptional is that of the Checkout.
+	isOptional bool
 	// freshFrom is the primary that has placed the last read with a Clearance. It is empty if that read may lag.
 	freshFrom string
 }

@@ -65,10 +65,6 @@ func (l *Lane) checkout(co *Checkout) {
 		l.refuse(hp, co)
 		return
 	}
-	if co.IsOptional && hp.areCredentialsRefused() {
-		l.refuseWith(co, hp.refusal)
-		return
-	}
 	hp.run(hp.machine.Checkout(l.now(), &co.Waiter))
 	if hp.overtaking != nil {
 		hp.overtaking.consider(co)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"io"
+	"time"
 )
 
 // Attempt is the login of one connection to a server. It withholds a password that Refusals speak against, and tells them the result.
@@ -14,9 +15,11 @@ type Attempt struct {
 	Refusals *Refusals // nil: no password is withheld
 	Need     Need
 	Address  string
+	Began    time.Time
 
 	unanswered *offer // the password that was sent and not yet accepted
 	withheld   *PasswordError
+	endTrial   func() // nil unless other logins may wait for this one
 }
 
 // Login is Credentials.Login for this attempt. End must follow.
@@ -27,6 +30,7 @@ func (a *Attempt) Login(c *Credentials, server io.Reader, answers io.Writer) io.
 
 // End takes the driver's result and returns it, as a *PasswordError if the server has refused the password.
 func (a *Attempt) End(err error) error {
+	defer a.release()
 	if a.withheld != nil {
 		return a.withheld
 	}
@@ -43,8 +47,10 @@ func (a *Attempt) End(err error) error {
 func (a *Attempt) offer(user string, method uint32, secret []byte) error {
 	o := offer{address: a.Address, user: user, method: method, digest: sha256.Sum256(secret)}
 	if a.Refusals != nil {
-		if answer := a.Refusals.against(o, a.Need); answer != nil {
-			a.withheld = &PasswordError{answer: answer, need: a.Need, wasWithheld: true}
+		a.release() // A server may ask twice.
+		a.endTrial = a.Refusals.join(o)
+		if answer := a.Refusals.against(o, a); answer != nil {
+			a.withheld = &PasswordError{answer: answer, need: a.Need, wasWithheld: a.Need != ForClient}
 			return a.withheld
 		}
 	}
@@ -58,6 +64,14 @@ func (a *Attempt) accepted() {
 		a.Refusals.noteAccepted(*a.unanswered)
 	}
 	a.unanswered = nil
+	a.release()
+}
+
+func (a *Attempt) release() {
+	if a.endTrial != nil {
+		a.endTrial()
+		a.endTrial = nil
+	}
 }
 
 // PasswordError is a server's refusal of a password, in this login or in an earlier one.
@@ -84,7 +98,7 @@ func (e *PasswordError) Unwrap() error { return e.answer }
 // IsPasswordRefused reports whether err is a *PasswordError.
 func IsPasswordRefused(err error) bool { return errors.As(err, new(*PasswordError)) }
 
-// IsPasswordWithheld reports whether err is a *PasswordError that only repeats an earlier answer.
+// IsPasswordWithheld reports whether err is a *PasswordError that says nothing new about the password.
 func IsPasswordWithheld(err error) bool {
 	e, ok := errors.AsType[*PasswordError](err)
 	return ok && e.wasWithheld

@@ -11,7 +11,7 @@ import (
 type Need uint8
 
 const (
-	// ForClient always sends the password, as the client itself would.
+	// ForClient sends the password unless the server has refused it since this login began.
 	ForClient Need = iota
 	// ForMonitor sends it again after a pause that grows.
 	ForMonitor
@@ -34,8 +34,10 @@ func PauseAfter(last time.Duration) time.Duration {
 // Refusals remembers the passwords that the servers of one shard have refused. All pools of a user share it, because they share the
 // account. It is safe for any goroutine. The zero value is ready.
 type Refusals struct {
-	mu  sync.Mutex // guards all and its values; nothing is called while it is held
+	mu  sync.Mutex // guards the maps and their values; nothing is called while it is held
 	all map[offer]*refusal
+	// trials are the passwords whose answer is awaited. Each channel is closed when the answer has been noted.
+	trials map[offer]chan struct{}
 }
 
 // offer is a password as one server gets it. The method counts, because pg_hba.conf can send a user to LDAP for one database only.
@@ -47,8 +49,9 @@ type offer struct {
 
 type refusal struct {
 	answer error // the server's
-	at     time.Time
-	pause  time.Duration
+	// at is when the pause began, and latest when the server last gave that answer.
+	at, latest time.Time
+	pause      time.Duration
 	// worksElsewhere says that another server has let the user in since. This one may only have been behind in its replay.
 	worksElsewhere bool
 }
@@ -62,15 +65,40 @@ func (r *Refusals) Forget() {
 	r.all = nil
 }
 
-// against returns the server's earlier answer if that keeps a password from being sent, and otherwise nil.
-func (r *Refusals) against(o offer, need Need) error {
+// join makes the logins of a burst send a password only once before they know the answer. The first one gets a function that it must call
+// after it has noted its result. The others wait for that, for patience at most.
+func (r *Refusals) join(o offer) (end func()) {
+	r.mu.Lock()
+	if trial := r.trials[o]; trial != nil {
+		r.mu.Unlock()
+		select {
+		case <-trial:
+		case <-time.After(patience):
+		}
+		return nil
+	}
+	defer r.mu.Unlock()
+	if r.trials == nil {
+		r.trials = map[offer]chan struct{}{}
+	}
+	r.trials[o] = make(chan struct{})
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		close(r.trials[o])
+		delete(r.trials, o)
+	}
+}
+
+// against returns the server's answer if that keeps an attempt from sending a password, and otherwise nil.
+func (r *Refusals) against(o offer, a *Attempt) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.all[o]
-	if last == nil || need == ForClient {
+	if last == nil || a.Need == ForClient && !last.latest.After(a.Began) {
 		return nil
 	}
-	triesAgain := need == ForMonitor || last.worksElsewhere
+	triesAgain := a.Need == ForMonitor || last.worksElsewhere
 	if triesAgain && !last.isPausing() {
 		return nil
 	}
@@ -89,6 +117,7 @@ func (r *Refusals) noteRefused(o offer, answer error) {
 	case !last.isPausing(): // A burst of logins counts once.
 		r.all[o] = &refusal{answer: answer, at: time.Now(), pause: PauseAfter(last.pause)}
 	}
+	r.all[o].latest = time.Now()
 }
 
 // noteAccepted ends the user's refusals at that server, whose count of failures begins anew. If the server has changed its mind about

@@ -3,6 +3,7 @@ package auth
 import (
 	"bytes"
 	"io"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,12 +17,14 @@ import (
 type counting struct {
 	refusals          *Refusals
 	address, password string
+	delay             time.Duration // of a connect, and of a refusal
 	wrong             int
 }
 
 func (s *counting) admits(t *testing.T, source Source, need Need) bool {
 	err := source.LogIn(t.Context(), Server{}, func(c *Credentials) error {
-		attempt := &Attempt{Refusals: s.refusals, Need: need, Address: s.address}
+		attempt := &Attempt{Refusals: s.refusals, Need: need, Address: s.address, Began: time.Now()}
+		time.Sleep(s.delay)
 		said := wire.AppendAuthCleartext(nil)
 		password, _ := c.own().Plaintext()
 		if password == s.password {
@@ -30,6 +33,7 @@ func (s *counting) admits(t *testing.T, source Source, need Need) bool {
 		var sent bytes.Buffer
 		_, err := io.ReadAll(attempt.Login(c, bytes.NewReader(said), &sent))
 		if sent.Len() > 0 && password != s.password {
+			time.Sleep(s.delay)
 			s.wrong++
 			err = &pgconn.PgError{Code: "28P01"}
 		}
@@ -77,15 +81,38 @@ func TestStandbyGetsThePasswordLate(t *testing.T) {
 }
 
 func TestWithheldPasswordsDoNotMisleadAChange(t *testing.T) {
-	for tries := range 4 {
-		refusals, change := new(Refusals), NewChange("u", "new", "old")
-		primary := &counting{refusals: refusals, address: "primary", password: "old"}
-		stranger := &counting{refusals: refusals, address: "stranger", password: "other"}
-		for range tries {
-			stranger.admits(t, change, Optional)
+	synctest.Test(t, func(t *testing.T) {
+		for tries := range 4 {
+			refusals, change := new(Refusals), NewChange("u", "new", "old")
+			primary := &counting{refusals: refusals, address: "primary", password: "old"}
+			stranger := &counting{refusals: refusals, address: "stranger", password: "other"}
+			for range tries {
+				stranger.admits(t, change, Optional)
+			}
+			if !primary.admits(t, change, ForClient) || stranger.wrong > 2 {
+				t.Errorf("after %d optional logins with %d wrong passwords, a client must get in", tries, stranger.wrong)
+			}
 		}
-		if !primary.admits(t, change, ForClient) || stranger.wrong > 2 {
-			t.Errorf("after %d optional logins with %d wrong passwords, a client must get in", tries, stranger.wrong)
+	})
+}
+
+func TestBurstSendsAWrongPasswordOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &counting{refusals: new(Refusals), password: "old", delay: 10 * time.Millisecond}
+		change := NewChange("u", "old", "new")
+		s.admits(t, change, ForClient)
+		s.password = "new"
+		var logins sync.WaitGroup
+		for range 20 {
+			logins.Go(func() {
+				if !s.admits(t, change, ForClient) {
+					t.Error("a login has failed")
+				}
+			})
 		}
-	}
+		logins.Wait()
+		if s.wrong != 1 {
+			t.Errorf("%d wrong passwords", s.wrong)
+		}
+	})
 }

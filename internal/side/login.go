@@ -8,6 +8,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -46,7 +47,7 @@ func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mod
 			if auth.IsPasswordRefused(last) {
 				return last
 			}
-			exchange := &auth.Attempt{Refusals: l.Refusals, Need: l.Need, Address: l.Address}
+			exchange := &auth.Attempt{Refusals: l.Refusals, Need: l.Need, Address: l.Address, Began: time.Now()}
 			own := cfg.Copy()
 			own.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 				return pgproto3.NewFrontend(exchange.Login(credentials, r, l.TLS.Answers(w)), w)

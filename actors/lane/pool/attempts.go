@@ -47,10 +47,6 @@ func (a *attempts) due(now mono.Time) bool { return now >= a.next }
 func (a *attempts) doubtful() bool { return a.failures+a.setbacks > 0 }
 
 func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
-	if said == NotAsked {
-		a.nextSpare = now.Add(max(retryMax, setbackMax))
-		return
-	}
 	first := a.due(now)
 	if first {
 		a.next = now.Add(backOff(a.failures, retryMax))
@@ -66,6 +62,14 @@ func (a *attempts) failed(now mono.Time, retryMax time.Duration, said Answer) {
 		a.refused, a.denied = busyEnough, true
 	case first:
 		a.refused++
+	}
+}
+
+// withheld notes a login that has not asked the server. Waiters would make the pool repeat it at once.
+func (a *attempts) withheld(now mono.Time, retryMax time.Duration, hasWaiters bool) {
+	a.nextSpare = now.Add(max(retryMax, setbackMax))
+	if hasWaiters {
+		a.next = max(a.next, now.Add(setbackMax))
 	}
 }
 

@@ -70,7 +70,10 @@ func (m *Machine) dialFailed(now mono.Time, s *Slot, a Answer) {
 		m.bug()
 		return
 	}
-	if !s.isExtra { // No client may get an error for a connection that it did not need.
+	switch {
+	case a == NotAsked:
+		m.attempts.withheld(now, m.cfg.RetryMax, m.waiters.n > 0)
+	case !s.isExtra: // No client may get an error for a connection that it did not need.
 		m.attempts.failed(now, m.cfg.RetryMax, a)
 	}
 	m.forget(s)

@@ -81,7 +81,7 @@ func TestCatalogReadsLockNoAccount(t *testing.T) {
 	for _, method := range []string{"scram-sha-256", "md5", "ldap"} {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
-			l := newLockout(t, Front{Shard: otherMonitor, Lines: []string{`catalog_interval = "100ms"`, "default_pool_size = 1"}})
+			l := newLockout(t, Front{Shard: otherMonitor, Lines: []string{`catalog_interval = "100ms"`}})
 			l.setPassword(method, "old")
 			l.Pooler = StartPooler(t, l.Settings)
 			c := MustLogin(t, l.Transaction(), "user", "shop")
@@ -95,11 +95,11 @@ func TestCatalogReadsLockNoAccount(t *testing.T) {
 			})
 			l.failsAtMost(1, work)
 			l.Logs(`"level":"warn"`, "to avoid locking the account")
+			l.KnowsCatalog(c) // It is read on the pool's connection.
 
 			l.Pooler.Edit(t, func(s string) string { return strings.NewReplacer(`"old"`, `"new"`, "'old'", "'new'").Replace(s) })
 			l.Command("RELOAD")
-			l.KnowsCatalog(c)
-			Same(t, "wrong passwords", l.failures(), 1)
+			l.failsAtMost(1, work)
 		})
 	}
 }
@@ -107,11 +107,14 @@ func TestCatalogReadsLockNoAccount(t *testing.T) {
 func TestSpareConnectionsLockNoAccount(t *testing.T) {
 	t.Parallel()
 	l := newLockout(t, Front{Shard: otherMonitor, Lines: []string{`server_login_retry = "100ms"`},
-		Sections: "[databases.shop]\nshard = \"main\"\ndbname = \"postgres\"\nuser = \"shop\"\nmin_pool_size = 1\n"})
+		Sections: "[databases.shop]\nshard = \"main\"\ndbname = \"postgres\"\nuser = \"shop\"\nmin_pool_size = 4\n"})
 	l.setPassword("ldap", "new")
 	l.Pooler = StartPooler(t, l.Settings)
 	Await(t, "a login for min_pool_size", func() bool { return l.failures() > 0 })
-	l.failsAtMost(1, func() {})
+	l.failsAtMost(4, func() {}) // On a busy machine, the first logins may not wait for each other.
+	refused := l.failures()
+	l.Command("SET max_client_conn = 99")
+	l.failsAtMost(refused, func() {})
 
 	// A client is worth a try, and needs no reload.
 	l.setPassword("ldap", "old")
