@@ -109,8 +109,14 @@ func (b *Backend) residueOfNewCode(does catalog.Effects) (residue Residue) {
 	if does&catalog.Opaque != 0 {
 		residue |= b.residueOfUnknownCode() | RandomSeed
 	}
-	// Keeps includes PREPARE, which cannot be undone without dropping the statements that clients share.
-	if does&(catalog.Keeps|catalog.TakesLocks|catalog.Sticks|catalog.MayStick|catalog.Remote) != 0 {
+	// PREPARE cannot be undone without dropping the statements that clients share.
+	irremovable := catalog.Prepares | catalog.TakesLocks | catalog.Sticks | catalog.MayStick | catalog.Remote
+	if b.target.Connect != nil { // A reset would drop the objects of connect_query.
+		irremovable |= catalog.Keeps
+	} else if does&catalog.Keeps != 0 {
+		residue |= UnseenObjects
+	}
+	if does&irremovable != 0 {
 		residue |= Irremovable
 	}
 	return residue

@@ -30,8 +30,8 @@ var stateful = []struct {
 	names string
 }{
 	{SetsComputed | SetsLocal, "set_config"},
-	{Keeps | TakesLocks, "pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared"},
-	{takesTransactionLocks, "pg_advisory_xact_lock pg_advisory_xact_lock_shared pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared"},
+	{Keeps | TakesLocks | callsLock, "pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared"},
+	{callsLock, "pg_advisory_xact_lock pg_advisory_xact_lock_shared pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared"},
 	{Keeps, "pg_advisory_unlock pg_advisory_unlock_shared pg_advisory_unlock_all"},
 	{Sticks, "setseed pg_backup_start pg_start_backup pg_replication_origin_session_setup " + slotMakers},
 	{Draws, "nextval setval"},

@@ -46,8 +46,13 @@ const (
 
 	// TakesLocks: an advisory lock may be taken for the session. The console shows only the Keeps that comes with it.
 	TakesLocks
-	// takesTransactionLocks says that an advisory lock may be taken for the transaction. The console does not show this.
-	takesTransactionLocks
+	// callsLock says that the code has a call which takes an advisory lock of either kind. The console does not show this.
+	callsLock
+	// Prepares says that SQL's prepared statements may come or go. The console shows only the Keeps that comes with it.
+	Prepares
+	// runsProcedure says that the client's text has a CALL or DO, and commits that procedural code has a COMMIT. The console shows neither.
+	runsProcedure
+	commits
 	// ListsChannels says that pg_listening_channels() may be called. The console does not show this.
 	ListsChannels
 	// Unjudged is never found by a Catalog. Sessions add it to the reach of a statement if they do not trust their catalog.
@@ -75,7 +80,7 @@ const (
 	// depends are all the ways in which a result may differ between sessions. They are for ofImmutable, and never leave the package.
 	depends = readsSession | convertsValues | hasTimestamptz | hasFormattedType | hasOtherType
 	// shown are left to package state where they stand in the client's own text.
-	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens | takesTransactionLocks
+	shown = Sets | SetsLocal | SetsAny | SetsComputed | Keeps | Unlistens | callsLock | Prepares
 	// costly make a database pay.
 	costly = Sets | SetsAny | SetsComputed | Keeps | Unlistens | Sticks | ReadsSequences | Folds | MayDefine | Opaque | Remote | MayStick
 	// leavesState are the costly effects that concern more than a plan, with Draws.
@@ -110,10 +115,12 @@ func (e Effects) String() string {
 // MayWrite reports whether the code may change data other than sequences.
 func (e Effects) MayWrite() bool { return e&(callsVolatile|Opaque|Defines|MayDefine) != 0 }
 
-// CallsAdvisoryLock reports whether the code has a call that takes an advisory lock. TakesLocks without Keeps is only a guess.
-func (e Effects) CallsAdvisoryLock() bool {
-	const sessionLock = Keeps | TakesLocks
-	return e&takesTransactionLocks != 0 || e&sessionLock == sessionLock
+// CallsAdvisoryLock reports whether the code has a call that takes an advisory lock. TakesLocks may be only a guess.
+func (e Effects) CallsAdvisoryLock() bool { return e&callsLock != 0 }
+
+// IsAtomicProcedure reports whether a single statement is a CALL or DO whose code is known, and has no COMMIT.
+func (e Effects) IsAtomicProcedure() bool {
+	return e&runsProcedure != 0 && e&(commits|Opaque|Unjudged) == 0
 }
 
 // ActsOutside is MayActOutside for code of which ExternalCodeTest could not show the opposite.

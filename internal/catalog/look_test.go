@@ -153,7 +153,7 @@ func checkOIDs(s *server) {
 			s.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
-	if got := c.Type(number([]byte(s.exec("SELECT 'd[]'::regtype::oid")))); got.Does != Keeps|TakesLocks || c.Function(1<<30).Does&Opaque == 0 {
+	if got := c.Type(number([]byte(s.exec("SELECT 'd[]'::regtype::oid")))); got.Does != Keeps|TakesLocks|callsLock || c.Function(1<<30).Does&Opaque == 0 {
 		s.Errorf("an array of a domain: %v; an unknown function: %v", got, c.Function(1<<30))
 	}
 	if got := c.All().String(); got != "replaceable,sets,sets_local,sets_any,keeps app.x" {

@@ -24,7 +24,7 @@ type NewCode [UsageCount]Reach
 
 // outlastsTransaction are the effects that a later client of the connection could notice. Draws is not among them, because every
 // connection counts as having sequence values once any client asks for such values.
-const outlastsTransaction = Sets | SetsAny | SetsComputed | Keeps | TakesLocks | Sticks | MayStick | Folds | Converts | Remote | Opaque
+const outlastsTransaction = Sets | SetsAny | SetsComputed | Keeps | Prepares | TakesLocks | Sticks | MayStick | Folds | Converts | Remote | Opaque
 
 // IsEmpty reports whether there is no new code that leaves anything.
 func (n *NewCode) IsEmpty() bool { return n[AnyUsage].Does|n[TrustedWrite].Does == 0 }
@@ -56,7 +56,7 @@ func (c *Catalog) NewCodeSince(before *Catalog) (found NewCode) {
 		}
 	}
 	if before != None { // A SELECT that the earlier catalog showed as harmless may have had only a reset, which leaves some of this.
-		found[AnyUsage].Does |= found[TrustedRead].Does & (Keeps | Remote)
+		found[AnyUsage].Does |= found[TrustedRead].Does & (Prepares | Remote)
 	}
 	return found
 }

@@ -11,7 +11,7 @@ import (
 // them from a column named f. So such a name counts as a call, but one that neither pins the client nor has its statement refused.
 
 // harsh are the effects for which a client is pinned without a check of its session, or for which a statement can be refused.
-const harsh = Sticks | SetsComputed | ReadsSequences
+const harsh = Sticks | SetsComputed | ReadsSequences | callsLock
 
 // ifCalled returns the effects of a name that may be no call at all. They protect the next client as well as those of the call do.
 func (e Effects) ifCalled() Effects {
@@ -20,6 +20,9 @@ func (e Effects) ifCalled() Effects {
 	}
 	if e&(SetsComputed|ReadsSequences) != 0 {
 		e |= Opaque
+	}
+	if e&callsLock != 0 { // A standby is then checked for locks after the statement.
+		e |= callsVolatile
 	}
 	return e &^ harsh
 }

@@ -16,6 +16,10 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 		return // a variable gets a value
 	case n.hash == anyName:
 		r.runsUnreadCode("a command that is built at run time")
+	case r.pl && r.l.Is(t, "commit"):
+		r.does(commits, "")
+	case r.own && r.l.Is(t, "call", "do"):
+		r.does(runsProcedure, "")
 	}
 	switch text {
 	case "set", "reset":
@@ -27,7 +31,7 @@ func (r *reader) head(text string, n name, t, next sqltext.Token) {
 	case "unlisten":
 		r.does(Unlistens|Keeps, "UNLISTEN")
 	case "prepare", "deallocate":
-		r.does(Keeps, "PREPARE or DEALLOCATE")
+		r.does(Keeps|Prepares, "PREPARE or DEALLOCATE")
 	case "discard", "close":
 		if text == "discard" || !r.pl {
 			r.does(Keeps, "DISCARD or CLOSE")

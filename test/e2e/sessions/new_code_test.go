@@ -99,6 +99,18 @@ func TestNewCodeWithEachState(t *testing.T) {
 	}
 }
 
+// Each new partition of a table with such a trigger is new code, and must not cost a login for each connection.
+func TestNewCodeWithATemporaryTableNeedsNoLogin(t *testing.T) {
+	t.Parallel()
+	l := startNewCodeLab(t, "CREATE TEMP TABLE mine ()")
+	l.SQL(addTrigger)
+	l.owner.Does(t, insertRow)
+	pid, err := l.other.Query("SELECT pg_backend_pid()")
+	Must(t, err)
+	l.readCatalog()
+	l.other.Asks(t, "SELECT concat(to_regclass('mine'), pg_backend_pid())", pid)
+}
+
 func TestNewCodeOnALeasedConnection(t *testing.T) {
 	t.Parallel()
 	start := func(t *testing.T) newCodeLab {
