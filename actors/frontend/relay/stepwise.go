@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"fencepost/internal/catalog"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
@@ -26,8 +27,11 @@ type stepwiseStatements struct {
 func (l *Lease) MayCommitInSteps() bool { return l.stepwise.isUnanswered }
 
 // noteRun notes a statement that the server will run.
-func (s *stepwiseStatements) noteRun(facts sqltext.Facts) {
-	s.isUnanswered = s.isUnanswered || facts.Is(sqltext.CommitsInSteps)
+func (s *stepwiseStatements) noteRun(facts sqltext.Facts, does catalog.Effects) {
+	if facts.Is(sqltext.CommitsInSteps) {
+		isAtomic := facts.Statements == 1 && does.IsAtomicProcedure()
+		s.isUnanswered = s.isUnanswered || !isAtomic
+	}
 }
 
 // noteInSessionMode notes a message. facts are those of its text, if it has one.
@@ -35,7 +39,7 @@ func (s *stepwiseStatements) noteInSessionMode(m *request.Message, facts sqltext
 	hasNames := len(s.names) > 0 || s.mayHaveOtherNames
 	switch {
 	case m.Type == wire.MsgQuery:
-		s.noteRun(facts)
+		s.noteRun(facts, catalog.Unjudged)
 	case m.Type == wire.MsgParse && (hasNames || facts.Is(sqltext.CommitsInSteps)):
 		s.noteParse(m, facts)
 	case m.Type == wire.MsgBind && hasNames:

@@ -127,6 +127,30 @@ func TestOtherStatementsAreStillCancelled(t *testing.T) {
 	}
 }
 
+// Abandoned calls would otherwise pile up behind a lock.
+func TestOnlyProceduresThatCommitRunOn(t *testing.T) {
+	t.Parallel()
+	l := newStepwiseLab(t, CatalogStaysKnown)
+	named := l.newTable()
+	l.owner.Does(t, named("CREATE PROCEDURE locks() LANGUAGE plpgsql AS 'BEGIN LOCK @; END'"),
+		named("CREATE PROCEDURE nested() LANGUAGE plpgsql AS 'BEGIN IF true THEN CALL @_fill(); END IF; END'"))
+	abandon := func(style, sql string) {
+		l.KnowsCatalog(MustLogin(t, l.Transaction()))
+		c := l.start("transaction", style, named(sql))
+		l.Eventually(1, waitsForTable)
+		c.Reset()
+	}
+	for style, sql := range map[string]string{"prepared": "CALL locks()", "simple": "DO 'BEGIN /* call Bob */ LOCK @; END'"} {
+		abandon(style, sql)
+		l.Eventually(0, waitsForTable)
+	}
+	abandon("simple", "CALL nested()")
+	Await(t, "the connection has left the pool", func() bool { return strings.Contains(l.Pooler.Log(), "request runs on outside the pool") })
+	l.blocker.Does(t, "COMMIT")
+	l.AtRest()
+	l.owner.Asks(t, named(isFilled), "t")
+}
+
 func TestKillStopsStatementsThatCommitInSteps(t *testing.T) {
 	t.Parallel()
 	l := newStepwiseLab(t)
