@@ -2,6 +2,7 @@ package standby
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -50,6 +51,8 @@ type lockCheck struct {
 	transactionMayLock, requestMayLock bool
 	// holdsReady is set while the client's ReadyForQuery waits for the query.
 	holdsReady bool
+	// isDenied is set once the role has lacked a privilege for the query. The transaction then goes on without it.
+	isDenied bool
 }
 
 // runsAnyCode reports whether the present request was admitted without a verdict on its reads.
@@ -99,7 +102,8 @@ func (s *Read) holdReadyForLockCheck(answers conversation.Answers) conversation.
 			continue
 		}
 		status := s.Server.Status()
-		check.holdsReady = status == wire.TxOpen || status == wire.TxIdle && check.requestMayLock
+		mayHoldLock := status == wire.TxOpen || status == wire.TxIdle && check.requestMayLock
+		check.holdsReady = mayHoldLock && !check.isDenied
 		check.requestMayLock = false
 		if check.holdsReady {
 			return append(answers[:i], answers[i+1:]...)
@@ -117,22 +121,44 @@ const failIfLocked = `SELECT pg_catalog.concat(pg_catalog.pg_advisory_unlock_all
 // lockCheckName names the statement and the portal of the check, because the client may still need its unnamed ones.
 const lockCheckName = state.OwnPrefix + "standby locks"
 
-var lockCheckMessages = client.AppendMessages(nil,
-	&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: lockCheckName},
-	&pgproto3.Parse{Name: lockCheckName, Query: failIfLocked},
-	&pgproto3.Bind{DestinationPortal: lockCheckName, PreparedStatement: lockCheckName},
-	&pgproto3.Execute{Portal: lockCheckName},
-	&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: lockCheckName},
-	&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: lockCheckName},
-	&pgproto3.Sync{},
+const lockSavepoint = `SAVEPOINT "` + lockCheckName + `"`
+
+var (
+	plainLockCheck       = lockCheckBatch(failIfLocked)
+	lockCheckInSavepoint = lockCheckBatch(lockSavepoint, failIfLocked, "RELEASE "+lockSavepoint)
+	undoLockCheck        = lockCheckBatch("ROLLBACK TO "+lockSavepoint, "RELEASE "+lockSavepoint)
 )
+
+func lockCheckBatch(statements ...string) []byte {
+	closeBoth := client.AppendMessages(nil,
+		&pgproto3.Close{ObjectType: wire.ObjectPortal, Name: lockCheckName},
+		&pgproto3.Close{ObjectType: wire.ObjectStatement, Name: lockCheckName},
+	)
+	out := slices.Clone(closeBoth) // An error may have left them.
+	for _, sql := range statements {
+		out = client.AppendMessages(out,
+			&pgproto3.Parse{Name: lockCheckName, Query: sql},
+			&pgproto3.Bind{DestinationPortal: lockCheckName, PreparedStatement: lockCheckName},
+			&pgproto3.Execute{Portal: lockCheckName},
+		)
+		out = append(out, closeBoth...)
+	}
+	return client.AppendMessages(out, &pgproto3.Sync{})
+}
 
 // AtRest implements Feature.
 func (s *Read) AtRest() *relay.OwnQuery {
 	if !s.lockCheck.holdsReady {
 		return nil
 	}
-	q := relay.OwnMessages(relay.AfterAnswer, lockCheckMessages)
+	messages := plainLockCheck
+	switch {
+	case s.lockCheck.isDenied:
+		messages = undoLockCheck
+	case s.InTransaction():
+		messages = lockCheckInSavepoint
+	}
+	q := relay.OwnMessages(relay.AfterAnswer, messages)
 	q.SparesUnnamed = true
 	q.Then = s.finishLockCheck
 	return q
@@ -140,12 +166,17 @@ func (s *Read) AtRest() *relay.OwnQuery {
 
 // finishLockCheck ends the client's request. Drivers expect an error at this point, because a failed commit has one there too.
 func (s *Read) finishLockCheck(answers []byte) *pgerr.Error {
+	e := relay.FirstError(answers)
+	isFirstDenial := e != nil && e.Code == pgerr.InsufficientPrivilege && !s.lockCheck.isDenied
+	if isFirstDenial && s.InTransaction() {
+		s.lockCheck.isDenied = true // AtRest is called again, and undoes the error.
+		return nil
+	}
 	s.lockCheck.holdsReady = false
-	if e := relay.FirstError(answers); e != nil && s.isForClient(e) {
+	if e != nil && s.isForClient(e) {
 		if e.Code == pgerr.InvalidTextRepresentation {
 			e = pgerr.NotOnStandby()
 		}
-		e = relay.WithGrantHint(e, failIfLocked)
 		s.NoteError(e)
 		s.Conn.Write(wire.AppendError(nil, e))
 	}

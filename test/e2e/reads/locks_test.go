@@ -36,6 +36,15 @@ func TestNoAdvisoryLockOnAStandby(t *testing.T) {
 	}
 }
 
+// Without the privilege to list locks, only those that the catalog shows are refused.
+func TestStandbyHidesItsLocks(t *testing.T) {
+	t.Parallel()
+	g := newReaders(t, Front{Standbys: 1}, createLockingCode, func(g *Group) { g.SQL("REVOKE EXECUTE ON FUNCTION pg_lock_status FROM PUBLIC") })
+	c := g.warm(t, g.Transaction(), "options", "-c fencepost.reads=lagging")
+	codeWithoutLocks(t, g, c, "BEGIN READ ONLY")
+	locksOfALaterStatement(t, g, c, "BEGIN READ ONLY")
+}
+
 var knownLocks = []string{
 	"SELECT for_transaction()", "SELECT for_session()", "SELECT nested(1)", "SELECT !!! 1", "TABLE locking", "SELECT EXISTS (TABLE guarded)",
 	"SELECT pg_try_advisory_lock(1)", `SELECT U&"pg_try_ad\0076isory_xact_lock"(1)`, "SELECT (1::int8).pg_try_advisory_xact_lock",
@@ -73,6 +82,7 @@ func locksThatNoCatalogShows(t *testing.T, g *readers, c *Raw, begin string) {
 	Must(t, g.Cluster.CatchUp(t.Context()))
 	for _, statements := range [][2]string{
 		{"SELECT 1", "SELECT run('TABLE locking')"}, {"SELECT 1", "SELECT run('SELECT for_session()')"}, {"SELECT 1", "TABLE newer"},
+		{"SELECT 1", "SELECT (n).nested FROM counter"},
 		{"DECLARE c CURSOR FOR SELECT run('TABLE locking')", "FETCH c"},
 	} {
 		g.onStandbyAfter(t, c, begin)
@@ -93,4 +103,8 @@ func codeWithoutLocks(t *testing.T, g *readers, c *Raw, begin string) {
 	c.Says(t, "1 2 D[t] s Z[T]", Parse("", "SELECT run('SELECT pg_is_in_recovery()') FROM generate_series(1, 2)"), Bind("", ""), Execute("", 1), Sync)
 	c.Says(t, "D[t] C[SELECT 1] Z[T]", Execute("", 0), Sync)
 	c.Says(t, "2 D[t] D[t] C[SELECT 2] Z[T] C[COMMIT] Z[I]", Script(RunNamed(""), Sync, Query("COMMIT"))...)
+
+	g.onStandbyAfter(t, c, begin)
+	c.Asks(t, "SELECT j.nested FROM (SELECT 7 AS nested) j", "7") // A column may have the name of a function that locks.
+	c.Does(t, "COMMIT")
 }
