@@ -32,7 +32,8 @@ func (r *reader) readUserlist(c *Config) {
 		r.problem("cannot be read: "+reason(err), path, "fencepost", "auth_file")
 		return
 	}
-	if len(text) == 0 && c.Fencepost.LikePgBouncer { // PgBouncer does not notice it without a reload either.
+	hasNoOtherUsers := len(c.Users) == 0 && !c.looksUp()
+	if len(text) == 0 && (c.Fencepost.LikePgBouncer || hasNoOtherUsers) { // PgBouncer does not notice it without a reload either.
 		const rule = "the file has become empty; to remove all its users, run RELOAD"
 		r.emptyFiles = append(r.emptyFiles, newProblem(rule, path, []string{"fencepost", "auth_file"}))
 	}
