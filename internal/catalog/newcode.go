@@ -9,6 +9,7 @@ import (
 // Usage is a kind of statement, as far as that decides what it can leave unnoticed in a session if the catalog lacks some code.
 type Usage uint8
 
+// The kinds of statements.
 const (
 	// AnyUsage includes the statements after which the session is inspected and reset. They can only leave what no reset removes.
 	AnyUsage Usage = iota

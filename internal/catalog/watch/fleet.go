@@ -13,6 +13,7 @@ import (
 // DDL is a set of things that finished transactions have done to a database. Members exchange the values, so these must not change.
 type DDL uint8
 
+// The members of the set.
 const (
 	// Defined stands for a call of Watch.Outdate, MayHaveDefined for one of Watch.Suspect, and Dropped for a step of Watch.Dropped.
 	Defined DDL = 1 << iota

@@ -98,8 +98,12 @@ func TestCatalogReadsLockNoAccount(t *testing.T) {
 			l.KnowsCatalog(c) // It is read on the pool's connection.
 
 			l.Pooler.Edit(t, func(s string) string { return strings.NewReplacer(`"old"`, `"new"`, "'old'", "'new'").Replace(s) })
+			Must(t, l.Node.Configure(map[string]string{"log_connections": "on"}))
 			l.Command("RELOAD")
-			l.failsAtMost(1, work)
+			Await(t, "a read of the catalog logs in with the new password", func() bool {
+				work()
+				return strings.Contains(l.Node.Log(), "application_name=fencepost catalog")
+			})
 		})
 	}
 }
