@@ -64,12 +64,15 @@ func (e *exposure) noteRemoved(removed Residue) {
 	}
 }
 
-// NoteUsages notes that a transaction of the LastClient with such statements has just ended.
-func (b *Backend) NoteUsages(usages Usages) {
-	for usage, hasRun := range usages {
-		if hasRun {
-			b.exposure.own[usage] = b.clock.Now()
-		}
+// NoteUsages notes that a transaction of the LastClient with such statements has just ended. The set must not be empty.
+func (b *Backend) NoteUsages(usages *Usages) {
+	own, now := &b.exposure.own, b.clock.Now()
+	own[catalog.AnyUsage] = now
+	if usages[catalog.TrustedRead] {
+		own[catalog.TrustedRead] = now
+	}
+	if usages[catalog.TrustedWrite] {
+		own[catalog.TrustedWrite] = now
 	}
 }
 
@@ -149,7 +152,7 @@ func (b *Backend) AwaitsCatalog(w *watch.Watch) bool {
 
 // NeedsReview reports whether ReviewNewCode has anything to do.
 func (b *Backend) NeedsReview(w *watch.Watch) bool {
-	return len(w.DiscoveriesAfter(b.exposure.reviewed)) > 0
+	return w.HasDiscoveryAfter(b.exposure.reviewed)
 }
 
 // MayHoldUnseenLocks reports whether new code may have taken advisory locks in the session.

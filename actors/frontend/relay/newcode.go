@@ -36,7 +36,9 @@ func (l *Lease) UsesCatalog() bool {
 func (l *Lease) ReviewNewCode() (restoresFirst bool) {
 	b, hasWritten := l.Backend, l.usages[catalog.TrustedWrite]
 	l.passOnUsages()
-	b.ReviewNewCode(l.CatalogWatch())
+	if w := l.CatalogWatch(); b.NeedsReview(w) {
+		b.ReviewNewCode(w)
+	}
 	if b.TakeUnseenOwnState() && l.UsesCatalog() {
 		l.noteUnjudged(nil)
 	}
@@ -45,7 +47,7 @@ func (l *Lease) ReviewNewCode() (restoresFirst bool) {
 
 func (l *Lease) passOnUsages() {
 	if l.usages[catalog.AnyUsage] {
-		l.Backend.NoteUsages(l.usages)
+		l.Backend.NoteUsages(&l.usages)
 		l.usages = backend.Usages{}
 	}
 }

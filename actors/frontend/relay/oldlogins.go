@@ -84,7 +84,9 @@ func MustAvoid(c *client.Client, s *client.State, b *backend.Backend) bool {
 	if catalogWatch != nil && catalogWatch.Known(c.Now()) == nil {
 		b.SuspectMissedCode(catalogWatch, s.ReturnsTo(c, b))
 	}
-	b.ReviewNewCode(catalogWatch) // This comes second, so that a catalog which arrives in between is not missed by both.
+	if b.NeedsReview(catalogWatch) { // This comes second, so that a catalog which arrives in between is not missed by both.
+		b.ReviewNewCode(catalogWatch)
+	}
 	foreign := b.ForeignResidue()
 	if !s.ReturnsTo(c, b) {
 		foreign |= b.OwnResidue()

@@ -18,6 +18,12 @@ type Discovery struct {
 // maxDiscoveries is how many a watch keeps apart. Older ones are merged, which can only cause a needless reset.
 const maxDiscoveries = 8
 
+// HasDiscoveryAfter reports whether DiscoveriesAfter would return any. It is cheap enough for each transaction.
+func (w *Watch) HasDiscoveryAfter(t mono.Time) bool {
+	all := w.load().discoveries
+	return len(all) > 0 && all[len(all)-1].FoundAt > t
+}
+
 // DiscoveriesAfter returns those with a later FoundAt, the oldest first. The caller must not change them.
 func (w *Watch) DiscoveriesAfter(t mono.Time) []Discovery {
 	all := w.load().discoveries
