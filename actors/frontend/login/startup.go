@@ -137,15 +137,11 @@ func (st *Login) readParameters(s *wire.Startup) *pgerr.Error {
 			return e
 		}
 	}
-	application := s.ApplicationName
-	if st.ignores(client.ApplicationName) {
-		application = ""
-	}
 	if st.Settings.AddHost {
-		return st.wish(client.ApplicationName, withHost(cmp.Or(application, st.Application, "app"), st.Conn.RemoteAddr()))
+		return st.wish(client.ApplicationName, withHost(cmp.Or(s.ApplicationName, st.Application, "app"), st.Conn.RemoteAddr()))
 	}
-	if application != "" {
-		return st.wish(client.ApplicationName, application)
+	if s.ApplicationName != "" { // PgBouncer does not ignore this one either.
+		return st.wish(client.ApplicationName, s.ApplicationName)
 	}
 	return nil
 }

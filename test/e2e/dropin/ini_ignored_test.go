@@ -9,9 +9,9 @@ import (
 func TestINIIgnoresTrackedParameters(t *testing.T) {
 	t.Parallel()
 	b := LayBouncer(t, BareLab(t), PlainINI+
-		"track_extra_parameters = search_path\nignore_startup_parameters = search_path, timezone, application_name, options\n")
+		"track_extra_parameters = search_path\nignore_startup_parameters = search_path, TimeZone, application_name, options\n")
 	b.Start(nil)
-	for name, value := range map[string]string{"search_path": "tenant", "TimeZone": "Asia/Tokyo", "application_name": "shop"} {
+	for name, value := range map[string]string{"search_path": "tenant", "TimeZone": "Asia/Tokyo"} {
 		usual, err := b.Client().Query("SHOW " + name)
 		Must(t, err)
 		b.Client(name, value).Asks(t, "SHOW "+name, usual)
@@ -20,5 +20,6 @@ func TestINIIgnoresTrackedParameters(t *testing.T) {
 		c.Does(t, "SET "+name+" = '"+value+"'")
 		c.Asks(t, "SHOW "+name, value)
 	}
+	b.Client("application_name", "shop").Asks(t, "SHOW application_name", "shop")
 	b.Client("options", "-c DateStyle=German").Asks(t, "SHOW DateStyle", "German, DMY")
 }
