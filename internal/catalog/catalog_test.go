@@ -80,6 +80,21 @@ func TestWithoutACatalog(t *testing.T) {
 	}
 }
 
+// A statement that reads sequences can be refused, so an alias or a comment must not count.
+func TestSequenceCallInAnArgument(t *testing.T) {
+	for text, want := range map[string]bool{
+		"SELECT run('SELECT LastVal()')":        true,
+		"CALL run($$SELECT currval('s')$$)":     true,
+		"SELECT * FROM (VALUES (1)) currval(a)": false,
+		"SELECT * FROM run('') AS currval(a)":   false,
+		"SELECT run('') -- lastval()":           false,
+	} {
+		if got := None.Reach([]byte(text)).Does&ReadsSequences != 0; got != want {
+			t.Errorf("%s: reads sequences: %t, want %t", text, got, want)
+		}
+	}
+}
+
 func TestSequenceIsTheName(t *testing.T) {
 	c := small(t, false)
 	sequence := func(sql string) uint32 { return c.Reach([]byte(sql)).Sequence }

@@ -175,13 +175,22 @@ func (l Lexer) namesQuery() bool {
 	return l.Is(t, "select", "with", "table") || l.Is(t, "values") && next.Sign == '(' || l.Is(t, "insert", "merge", "delete") && l.Is(next, "into", "from")
 }
 
-// MayAskForSequenceValue reports whether a SELECT or CALL has a call of currval() or lastval() in the usual spelling, also inside of a
-// string. The strings of other statements are as a rule mere data.
+// MayAskForSequenceValue reports whether a SELECT or CALL has a string with a call of currval() or lastval() in the usual spelling.
+// The strings of other statements are as a rule mere data. Outside of a string, the same spelling can be an alias with its columns.
 func MayAskForSequenceValue(text []byte) bool {
 	l := Lex(text)
 	if !contains(text, "val(") || !l.Is(l.Next(), "select", "call") {
 		return false
 	}
+	for t := l.Next(); t.Class != End; t = l.Next() {
+		if t.Class == String && spellsSequenceCall(l.Bytes(t)) {
+			return true
+		}
+	}
+	return l.Unsure && spellsSequenceCall(text)
+}
+
+func spellsSequenceCall(text []byte) bool {
 	const nameLength = len("currval")
 	for at := nameLength; at < len(text); at++ {
 		if name := text[at-nameLength : at]; text[at] == '(' && (is(name, "currval") || is(name, "lastval")) {
