@@ -199,20 +199,7 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 	}
 }
 
-// linger serves the clients that a successor could not take until they leave, Parts.Linger is over or another order comes. It returns
-// the last order.
-func linger(s *Fencepost, how admin.Shutdown) admin.Shutdown {
-	for end := time.Now().Add(s.parts.Linger); serving(s) > 0 && time.Now().Before(end); {
-		select {
-		case how = <-s.ending:
-			return how
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-	return how
-}
-
-// makeWay stops accepting on shared sockets, and lets the clients log in that have connected to this process.
+// makeWay stops accepting, and waits until the clients that have connected to this process are logged in or refused.
 func makeWay(s *Fencepost) {
 	b := s.sockets
 	if !b.foreign.Load() {

@@ -102,7 +102,7 @@ func (all *findings) checkProcess(isDraining, isSuspended bool, loopsErr, fleetE
 		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
 	}
 	if isDraining {
-		all.add(ClientsWait, AboutHolders, "", "This process is draining").step("Wait for it to end. SHOW HOLDERS lists the transactions that are still open.")
+		all.add(ClientsWait, AboutHolders, "", "This process is draining").step("Wait for it to end, which can take drain_linger and drain_timeout. SHOW CLIENTS lists who is still connected.")
 	}
 	if isSuspended {
 		f := all.add(ClientsWait, AboutPools, "", "This process is suspended, so all its clients wait")

@@ -113,6 +113,7 @@ func (f *Frontend) requestsAnswered(n int) {
 	f.Stats.Query.Observe(took)
 	f.requested = now
 	f.session.InspectionFailed = false
+	l.pinsAreChecked = false
 	l.timeout.hasCancelled = false
 	l.timeout.flushSent = false
 	if l.Server.AtRest() {

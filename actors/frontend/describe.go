@@ -30,14 +30,19 @@ func (f *Frontend) row() ClientRow {
 		}
 	}
 	r.Pinned = f.session.Pins.String()
-	if f.session.Params.Known() {
-		r.ApplicationName = f.Deps.Names.Value(f.session.Params, "application_name")
-	}
+	r.ApplicationName = f.applicationName()
 	if f.Route != nil {
 		r.ServerUser = f.Route.Pool.ServerUser
 		r.Replication = f.Route.Pool.Replication
 	}
 	return r
+}
+
+func (f *Frontend) applicationName() string {
+	if !f.session.Params.Known() {
+		return ""
+	}
+	return f.Deps.Names.Value(f.session.Params, "application_name")
 }
 
 // ClientRow describes a client; a copy.

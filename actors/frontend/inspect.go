@@ -35,6 +35,15 @@ func (f *Frontend) inspected(answers []byte) {
 	f.resume()
 }
 
+// checkPins finds out what a client in session mode would lose with its connection.
+func (f *Frontend) checkPins() {
+	f.ask(relay.PinsQuery(), func(f *Frontend, answers []byte) {
+		f.session.Pins = relay.ReadPins(answers)
+		f.lease.pinsAreChecked = true
+		f.resume()
+	})
+}
+
 // restoreStartupSettings is for a client that stays on its connection after such a reset.
 func (f *Frontend) restoreStartupSettings() {
 	b, wanted := f.lease.Backend, f.session.Settings

@@ -41,6 +41,8 @@ type sessionsPart struct {
 	timeout queryTimeout
 	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	timesTransaction bool
+	// pinsAreChecked is set from checkPins until the next request is answered.
+	pinsAreChecked bool
 	// waited is how long the present transaction has waited for the connection.
 	waited time.Duration
 	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.

@@ -21,14 +21,19 @@ type (
 		// An answer that holds others too is right as well: the asker looks at ClientRow.Console.
 		ConsoleOnly bool
 	}
-	// Drain ends every session with 57P01 at its next transaction boundary; those whose database matches ("" = all).
+	// Linger lets sessions end with 57P01 in answer to a ping, from now on.
+	Linger struct{ Pings *PingRefusals }
+	// Drain ends every session with 57P01 at its next transaction boundary.
 	// AtOnce ends them wherever they are. Console sessions stay unless AtOnce.
 	Drain struct {
-		Database string
-		AtOnce   bool
+		AtOnce bool
 		// KeepSessions spares the clients of session mode that hold a server connection.
 		KeepSessions bool
+		// KeepLockHolders spares a client for as long as it holds an advisory lock.
+		KeepLockHolders bool
 	}
+	// DescribeDrained asks how many sessions a Drain has ended. Reply has room for every loop's answer.
+	DescribeDrained struct{ Reply chan<- map[Application]int }
 	// Suspend keeps back what clients send, or lets it go on. Consoles and logins are served. Reply: the number of sessions.
 	Suspend struct {
 		On    bool
@@ -42,6 +47,9 @@ type (
 		Reply    chan<- bool
 	}
 )
+
+// Application tells the clients of one program from others, as far as their sessions show that.
+type Application struct{ Name, User, Database string }
 
 // Messages about who holds the pools. Each Reply has room for the answer.
 type (

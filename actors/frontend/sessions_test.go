@@ -20,6 +20,7 @@ import (
 
 // A client that was admitted and whose actor has not begun is told why it ends, like any other.
 func TestEndsBeforeItHasBegun(t *testing.T) {
+	codes := map[string]string{"drain": "57P03", "at once": "57P03", "kill": "57P01"}
 	for name, order := range map[string]any{
 		"drain": &Drain{}, "at once": &Drain{AtOnce: true}, "kill": &Kill{Reply: make(chan bool, 1)},
 	} {
@@ -41,7 +42,7 @@ func TestEndsBeforeItHasBegun(t *testing.T) {
 				})
 				if m, err := pgproto3.NewFrontend(nc, nc).Receive(); err != nil {
 					t.Errorf("%T, %v", m, err)
-				} else if e, ok := m.(*pgproto3.ErrorResponse); !ok || e.Code != "57P01" {
+				} else if e, ok := m.(*pgproto3.ErrorResponse); !ok || e.Code != codes[name] {
 					t.Errorf("%+v", m)
 				}
 				time.Sleep(time.Second)

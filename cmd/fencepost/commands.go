@@ -62,9 +62,10 @@ func serveCommand() *cobra.Command {
 		Long: `Run in the foreground until a signal or the console ends it.
 
 Signals:
-  SIGTERM          refuse new clients after drain_grace, then do as the setting sigterm
-                   says: drain (the default) ends each session at its transaction
-                   boundary; wait_for_clients waits for the clients to leave.
+  SIGTERM          refuse new clients after drain_grace, serve the others for
+                   drain_linger, then do as the setting sigterm says: drain (the
+                   default) ends each session at its transaction boundary;
+                   wait_for_clients waits for the clients to leave.
                    A second SIGTERM ends at once.
   SIGINT, SIGQUIT  SIGINT drains, a second one ends at once; SIGQUIT ends at once.
   SIGHUP           read the settings file again, and open a new logfile.

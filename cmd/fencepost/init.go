@@ -161,7 +161,11 @@ func (a *answers) text(d draft) []byte {
 	if a.serverCA != "" {
 		own += keys("server_tls_sslmode", "verify-full", "server_tls_ca_file", a.serverCA)
 	}
-	own += config.RecommendedProcessSettings + a.resolveCommitsLines()
+	own += config.RecommendedProcessSettings
+	if d.fleet != "" {
+		own += config.RecommendedMemberSettings
+	}
+	own += a.resolveCommitsLines()
 	shard := keys("hosts", a.hosts, "monitor_user", a.user, "state_file", state) + config.RecommendedShardSettings
 	return fmt.Appendf(nil, `# "fencepost example" prints every setting with its meaning.
 [fencepost]

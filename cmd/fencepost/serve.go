@@ -151,7 +151,7 @@ func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log 
 			notifySystemd(log, daemon.SdNotifyReady)
 			continue
 		}
-		notifySystemd(log, daemon.SdNotifyStopping)
+		notifySystemd(log, stoppingState(&s.Config().Fencepost))
 		switch {
 		case ending || sig == syscall.SIGQUIT:
 			s.Shutdown(admin.Immediate)

@@ -22,6 +22,14 @@ func notifySystemd(log zerolog.Logger, state string) {
 	}
 }
 
+// stoppingState asks systemd for as much time as the settings allow a shutdown, so that no unit has to repeat their sum. A longer
+// TimeoutStopSec stays in force.
+func stoppingState(f *config.Fencepost) string {
+	const timeToExit = 30 * time.Second
+	needed := f.DrainGrace + f.DrainLinger + f.DrainTimeout + timeToExit
+	return fmt.Sprintf("%s\nEXTEND_TIMEOUT_USEC=%d", daemon.SdNotifyStopping, needed.Microseconds())
+}
+
 // leaveSystemd ends all reports, because another process is the service's main process now. Under NotifyAccess=all, STOPPING=1 from this
 // one would stop the whole service, and WATCHDOG=1 would hide that the other one hangs.
 func leaveSystemd() { _ = os.Unsetenv("NOTIFY_SOCKET") }

@@ -252,15 +252,20 @@ type Fencepost struct {
 	// Record a trace span for a request that waits at least this long for a server connection.
 	TraceWait time.Duration `key:"trace_wait" default:"100ms" min:"1ms" max:"1h" reload:"restart"`
 
-	// How Fencepost shuts down on SIGTERM. "drain" disconnects each client as soon as it is between transactions (57P01).
+	// How Fencepost shuts down on SIGTERM. "drain" disconnects each client between transactions (57P01), after drain_linger.
 	// "wait_for_clients" waits until the clients disconnect. Both refuse new clients after drain_grace. A second SIGTERM stops
 	// the process at once.
 	Sigterm SigtermAction `group:"Shutdown" key:"sigterm" default:"drain" reload:"yes"`
 	// How long Fencepost keeps accepting and serving clients after a shutdown request, while /readyz already returns 503. Set it
 	// to the time that your load balancer needs to notice. A second shutdown request cuts it short.
 	DrainGrace time.Duration `key:"drain_grace" default:"0s" min:"0s" max:"1h" reload:"yes"`
-	// How long a graceful shutdown waits, after drain_grace, before it disconnects the remaining clients. "0s" is no limit: a
-	// transaction that never ends then delays the shutdown until a second signal.
+	// How long Fencepost keeps serving its connected clients after drain_grace, while it refuses new ones (57P03). Meanwhile it
+	// ends a session only in answer to a pool's connection check, so that pools move to other members without a failed request.
+	// The wait ends early when all clients have left, or if there is neither a successor nor another member that is ready.
+	DrainLinger time.Duration `key:"drain_linger" default:"0s" min:"0s" max:"24h" reload:"yes"`
+	// How long a graceful shutdown waits for open transactions and for holders of advisory locks, after drain_linger. "0s" is no
+	// limit for transactions, and no wait for advisory locks. A transaction that never ends then delays the shutdown until a
+	// second signal.
 	DrainTimeout time.Duration `key:"drain_timeout" default:"0s" min:"0s" max:"8760h" reload:"yes"`
 
 	// Lowest level that is logged: "debug", "info", "warn" or "error". "debug" writes three lines for every transaction.

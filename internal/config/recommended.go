@@ -12,8 +12,13 @@ quick_pool_size = 2
 tcp_keepidle = "30s"
 tcp_keepintvl = "10s"
 tcp_keepcnt = 3
-# At a shutdown, give open transactions this long to finish.
+# At a shutdown, give open transactions and holders of advisory locks this long to finish.
 drain_timeout = "60s"
+`
+
+	// RecommendedMemberSettings belong in [fencepost] of a fleet's member. The linger outlasts HikariCP's keepalive of two minutes.
+	RecommendedMemberSettings = `# Before that, give applications' pools this long to move to the other members.
+drain_linger = "150s"
 `
 
 	// RecommendedShardSettings belong in each [shards.NAME].

@@ -111,7 +111,7 @@ func table() []row {
 		{"NumbersNotKept", NumbersNotKept(), e, "55000", "currval and lastval are not defined on this shared server connection", false},
 		{"StatementsUncertain", StatementsUncertain(), f, "0A000", "named statements cannot be used after a COPY that was interrupted by other messages", false},
 		{"Shutdown", Shutdown(), f, "57P01", "server shutting down", false},
-		{"ShutdownLogin", ShutdownLogin(), f, "57P01", "pooler is shutting down", false},
+		{"ShutdownLogin", ShutdownLogin(), f, "57P03", "pooler is shutting down", false},
 		{"AdminDisconnect", AdminDisconnect(), f, "57P01", "admin forced disconnect", false},
 		{"DatabaseChanged", DatabaseChanged(), f, "57P01", "database configuration changed", false},
 		{"Internal", Internal(errors.New("x")), f, "58000", "internal error in the pooler", false},

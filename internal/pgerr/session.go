@@ -124,9 +124,9 @@ func Shutdown() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "server shutting down", Hint: "Reconnect."}
 }
 
-// ShutdownLogin refuses a login because the pooler stops.
+// ShutdownLogin refuses a login because the pooler stops. Its code is the only one after which libpq and asyncpg try their next host.
 func ShutdownLogin() *Error {
-	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "pooler is shutting down", Hint: "Reconnect."}
+	return &Error{Severity: SeverityFatal, Code: CannotConnectNow, Message: "pooler is shutting down", Hint: "Reconnect."}
 }
 
 // AdminDisconnect ends a session from the console.

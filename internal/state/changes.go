@@ -304,6 +304,9 @@ func (a *Answer) Row(kind, name, value []byte) {
 	}
 }
 
+// Pins are those that the rows have shown.
+func (a *Answer) Pins() Pins { return a.pins }
+
 // After is what a client has that had kept before.
 func (c *Changes) After(kept Kept, q Question, a *Answer, tracked func(name string) bool) Kept {
 	var list []Setting

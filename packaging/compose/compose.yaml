@@ -9,7 +9,7 @@ x-member: &member
   build: {context: ../../out/image, dockerfile: ../../packaging/Containerfile}
   read_only: true
   cap_drop: [ALL]
-  stop_grace_period: 70s # longer than drain_timeout
+  stop_grace_period: 220s # longer than drain_linger and drain_timeout together
   volumes: ["./fencepost.toml:/etc/fencepost/fencepost.toml:ro", /var/lib/fencepost]
 
 x-standby: &standby

@@ -31,6 +31,7 @@ data:
     unix_socket_dir = ""
     admin_http = "0.0.0.0:6433"
     drain_grace = "10s"
+    drain_linger = "150s"
     drain_timeout = "60s"
     quick_pool_size = 2
     tcp_keepcnt = 3
@@ -102,10 +103,10 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: 969970dedfaae209bc741c41cb5797f0549def8554362c3a180e9d3c342468ae
+        checksum/settings: 2282f35ea6c39b0e7b3497b09f261d6175768db0ff524a8f71b8522d64061bdb
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
-      terminationGracePeriodSeconds: 80
+      terminationGracePeriodSeconds: 230
       serviceAccountName: "fencepost"
       automountServiceAccountToken: false
       enableServiceLinks: false

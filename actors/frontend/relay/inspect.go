@@ -158,8 +158,7 @@ func (l *Lease) MayInspectAgain(e *pgerr.Error) bool {
 	return wasDroppedByAFunction || e.Code == pgerr.InsufficientPrivilege && l.Backend.InspectionAccess().Lower(e.Message)
 }
 
-// ReadInspection takes the server's answers to the query about the state of the session.
-func (l *Lease) ReadInspection(answers []byte) {
+func readAnswer(answers []byte) state.Answer {
 	var answer state.Answer
 	for m := range wire.Messages(answers) {
 		if m.Type != wire.MsgDataRow {
@@ -169,6 +168,12 @@ func (l *Lease) ReadInspection(answers []byte) {
 			answer.Row(row[0], row[1], row[2])
 		}
 	}
+	return answer
+}
+
+// ReadInspection takes the server's answers to the query about the state of the session.
+func (l *Lease) ReadInspection(answers []byte) {
+	answer := readAnswer(answers)
 	if answer.AllLocks >= manyLocks {
 		client.Remember(&l.ManyLocksUntil, l.Backend.Host(), l.Now().Add(manyLocksPause))
 	} else if l.Session.Changes.Asked.Locks {
@@ -234,4 +239,24 @@ func (l *Lease) Inspection() *OwnQuery {
 	q := OwnMessages(stake, l.inspectionMessages(sparesUnnamed))
 	q.SparesUnnamed = sparesUnnamed
 	return q
+}
+
+// PinsQuery is the part of an inspection that finds pins. It is for session mode, where nothing else is inspected.
+func PinsQuery() *OwnQuery {
+	var messages []byte
+	for _, sql := range []string{ownsql.ReadCommitted, ownsql.LimitsInBatch, state.LocksQuery, state.ThingsQuery(state.AllCatalogs)} {
+		messages = appendNamed(messages, sql)
+	}
+	q := OwnMessages(AfterAnswer, wire.AppendSync(messages))
+	q.SparesUnnamed = true
+	return q
+}
+
+// ReadPins takes the answers to PinsQuery.
+func ReadPins(answers []byte) state.Pins {
+	if FirstError(answers) != nil {
+		return state.Unknown
+	}
+	answer := readAnswer(answers)
+	return answer.Pins()
 }

@@ -52,7 +52,8 @@ sections: |
 
 drain:
   graceSeconds: 10 # a terminating pod accepts clients this long, while it is removed from the Service
-  timeoutSeconds: 60 # then transactions have this long to end
+  lingerSeconds: 150 # then applications' pools have this long to move to other pods
+  timeoutSeconds: 60 # then transactions and holders of advisory locks have this long to end
 
 # Keeps the highest timeline when all pods are replaced at once.
 persistence:

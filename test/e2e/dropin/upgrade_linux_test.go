@@ -54,7 +54,7 @@ func (s notifySocket) next(key string) (value string, pid int) {
 // scripts/test-package.sh does the same under systemd itself.
 func TestOnlyTheSuccessorReportsToSystemd(t *testing.T) {
 	t.Parallel()
-	b := LayBouncer(t, BareLab(t), strings.Replace(PlainINI, "$DIR/log", "", 1))
+	b := LayBouncer(t, BareLab(t), strings.Replace(PlainINI, "$DIR/log", "", 1)+"drain_linger = 150\ndrain_timeout = 60")
 	systemd := listenLikeSystemd(t, filepath.Join(b.Dir, "notify"))
 	stderr := stderrFile(b)
 	inService := func(c *exec.Cmd) *exec.Cmd {
@@ -82,7 +82,8 @@ func TestOnlyTheSuccessorReportsToSystemd(t *testing.T) {
 	Must(t, old.Wait())
 	holder := b.Holder() // It keeps the successor running after SIGTERM.
 	Must(t, successor.Signal(syscall.SIGTERM))
-	_, sender := systemd.next("STOPPING")
+	report, sender := systemd.next("STOPPING")
+	Same(t, "the report with the time for a stop", report, "1\nEXTEND_TIMEOUT_USEC=240000000")
 	Same(t, "the process that stops the service", sender, successor.Pid)
 	_, sender = systemd.next("WATCHDOG")
 	Same(t, "the process that feeds the watchdog", sender, successor.Pid)

@@ -37,7 +37,7 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 		c, err := Login(p.Addr, "transaction")
 		if err == nil {
 			c.Terminate()
-		} else if !strings.Contains(err.Error(), "E[57P01]") {
+		} else if !strings.Contains(err.Error(), "E[57P03]") {
 			return false, err
 		}
 		return err != nil, nil
@@ -45,13 +45,13 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 		t.Fatalf("clients are let in while it drains, or find nobody: %v", err)
 	}
 	for _, who := range [][2]string{{AnyUser, "transaction"}, {AnyUser, "fencepost"}} {
-		if _, got := unix(who[0], who[1]); !strings.HasPrefix(got, "E[57P01]") {
+		if _, got := unix(who[0], who[1]); !strings.HasPrefix(got, "E[57P03]") {
 			t.Errorf("%s of %s: %s", who[0], who[1], got)
 		}
 	}
 	if c, err := Dial(p.Addr); err != nil {
 		t.Error(err)
-	} else if got, _ := c.Startup(Version30, "user", "ops", "database", "fencepost"); !strings.HasPrefix(got, "E[57P01]") {
+	} else if got, _ := c.Startup(Version30, "user", "ops", "database", "fencepost"); !strings.HasPrefix(got, "E[57P03]") {
 		t.Errorf("an admin over TCP: %s", got)
 	}
 	console, got := unix("ops", "fencepost")
@@ -64,4 +64,77 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 	Must(t, running.Cancel(p.Addr))
 	Should(t, running.Expect("E[57014] Z[I] "+Administrator))
 	Await(t, "Fencepost ends", func() bool { return !p.Running() })
+}
+
+// beginDrain returns when the order has reached the sessions, which the end of an idle one shows. The lab must have one event loop.
+func beginDrain(t *testing.T, l *Lab) {
+	t.Helper()
+	witness := MustLogin(t, l.Transaction(), "application_name", "witness")
+	Must(t, l.Pooler.Signal(syscall.SIGTERM))
+	Must(t, witness.Expect(Administrator))
+}
+
+func TestDrainWaitsForAdvisoryLocks(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"transaction", "session"} {
+		l := NewLab(t, "18", "drain_timeout = '1h'", "event_loops = 1")
+		early, late, other := MustLogin(t, l.Mode(mode)), MustLogin(t, l.Mode(mode)), MustLogin(t, l.Mode(mode))
+		early.Does(t, "SELECT pg_advisory_lock(1)")
+		early.Says(t, "1 Z[I]", Parse("", "SELECT 7"), Sync)
+		late.Does(t, "BEGIN")
+		other.Does(t, "CREATE TEMP TABLE mine ()")
+		beginDrain(t, l)
+		Must(t, other.Expect(Administrator), mode)
+
+		early.Says(t, "2 D[7] C[SELECT 1] Z[I]", Bind("", ""), Execute("", 0), Sync)
+		late.Does(t, "SELECT pg_advisory_lock_shared(2)", "COMMIT")
+		Same(t, "a second worker gets a lock", l.Value("SELECT (pg_try_advisory_xact_lock(1) OR pg_try_advisory_xact_lock(2))::text"), "false")
+		for _, holder := range []*Raw{early, late} {
+			holder.Does(t, "SELECT 1", "BEGIN", "COMMIT", "SELECT pg_advisory_unlock_all()")
+			Must(t, holder.Expect(Administrator), mode)
+		}
+		Await(t, "Fencepost ends", func() bool { return !l.Pooler.Running() })
+	}
+}
+
+// A leader never releases its lock. The log then names it among those whose sessions had to be ended.
+func TestAdvisoryLocksDoNotOutlastTheDrain(t *testing.T) {
+	t.Parallel()
+	for _, timeout := range []time.Duration{0, time.Second} {
+		l := NewLab(t, "18", "drain_timeout = '"+timeout.String()+"'")
+		MustLogin(t, l.Session(), "application_name", "web")
+		MustLogin(t, l.Session(), "application_name", "web")
+		leader := MustLogin(t, l.Transaction(), "application_name", "leader")
+		leader.Does(t, "SELECT pg_advisory_lock(1)")
+		began := time.Now()
+		Must(t, l.Pooler.Signal(syscall.SIGTERM))
+		Must(t, leader.Expect(Administrator))
+		NotBefore(t, "the leader's end", began, timeout)
+		Await(t, "Fencepost ends", func() bool { return !l.Pooler.Running() })
+		Mentions(t, "the log", l.Pooler.Log(),
+			`"application_name":"web","user":"client","database":"session","sessions":2,"total":3`,
+			`"application_name":"leader","user":"client","database":"transaction","sessions":1,"total":3`)
+	}
+}
+
+// libpq takes an error that directly follows ReadyForQuery for a notice. So the error answers the next request, or comes after a pause.
+func TestDrainErrorDoesNotFollowAnAnswer(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"transaction", "session"} {
+		l := NewLab(t, "18", "drain_timeout = '1h'", "event_loops = 1")
+		l.SQL("CREATE TABLE late (); GRANT ALL ON late TO PUBLIC")
+		busy, silent := MustLogin(t, l.Mode(mode)), MustLogin(t, l.Mode(mode))
+		busy.Does(t, "BEGIN")
+		silent.Does(t, "BEGIN")
+		beginDrain(t, l)
+
+		busy.Does(t, "COMMIT")
+		busy.Says(t, Administrator, Query("INSERT INTO late DEFAULT VALUES"))
+		Same(t, "rows of the refused request", l.Value("SELECT count(*)::text FROM late"), "0")
+
+		began := time.Now()
+		silent.Does(t, "COMMIT")
+		Must(t, silent.Expect(Administrator))
+		NotBefore(t, "an error that answers nothing", began, 200*time.Millisecond)
+	}
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	. "fencepost/test/e2e"
 )
@@ -28,4 +31,64 @@ func TestLinger(t *testing.T) {
 		Must(t, old.Wait())
 		b.Logs("(?s)client connected.*client asks for.*client got a.*client returned its")
 	}
+}
+
+// lingeringProcess starts a process, and returns the function that replaces it and waits until it lingers.
+func lingeringProcess(t *testing.T, mode string) (b *Bouncer, replace func()) {
+	ini := strings.NewReplacer("$DIR/log", "", "pool_mode = transaction", "pool_mode = "+mode).Replace(PlainINI)
+	b = LayBouncer(t, BareLab(t), ini+"sigterm = drain\ndrain_linger = 3600")
+	b.Start(nil)
+	return b, func() {
+		b.Start(nil, "-R")
+		b.Logs("LOG lingering")
+	}
+}
+
+func TestLingerEndsSessionsOnlyAtPings(t *testing.T) {
+	t.Parallel()
+	pings := [][]pgproto3.FrontendMessage{
+		Script(Query("-- ping")), Script(Query("SELECT 1")), Script(Sync), Script(Run(""), Sync), Script(Bind("", "ping"), Execute("", 0), Sync),
+	}
+	for _, mode := range []string{"transaction", "session"} {
+		b, replace := lingeringProcess(t, mode)
+		var spared, pooled []*Raw
+		for _, sql := range []string{"BEGIN", "SELECT pg_advisory_lock(1)", "CREATE TEMP TABLE mine ()", "LISTEN news"} {
+			c := b.Client()
+			c.Does(t, sql)
+			spared = append(spared, c)
+		}
+		for range pings {
+			c := b.Client()
+			c.Says(t, "1 Z[I]", Parse("ping", "SELECT 1"), Sync)
+			pooled = append(pooled, c)
+		}
+		replace()
+
+		began := time.Now()
+		for i, c := range pooled {
+			Await(t, "a ping is refused", func() bool {
+				for _, other := range spared {
+					other.Asks(t, "SELECT 1", "1")
+				}
+				c.Asks(t, "SELECT 2", "2")
+				Must(t, c.Send(pings[i]...))
+				got, err := c.First("EZ")
+				Must(t, err)
+				return strings.HasSuffix(got, "E[57P01]")
+			})
+		}
+		NotBefore(t, "the last of five refusals", began, 900*time.Millisecond)
+
+		for _, c := range spared {
+			c.Terminate()
+		}
+		b.Logs("LOG stopped")
+		Same(t, "the log blames an application", strings.Contains(b.Log(), "sessions ended by the shutdown"), false)
+	}
+}
+
+func TestNoLingerWithoutAnotherProcess(t *testing.T) {
+	t.Parallel()
+	l := NewLab(t, "18", "drain_linger = '1h'")
+	beginDrain(t, l)
 }

@@ -50,6 +50,9 @@ listen_addr = "*"
 unix_socket_dir = ""
 admin_http = "{{ ternary "[::]" "0.0.0.0" .Values.ipv6 }}:6433"
 drain_grace = "{{ .Values.drain.graceSeconds }}s"
+{{- with .Values.drain.lingerSeconds }}
+drain_linger = "{{ . }}s"
+{{- end }}
 drain_timeout = "{{ .Values.drain.timeoutSeconds }}s"
 {{- if .Values.tlsSecret }}
 client_tls_sslmode = "require"

@@ -17,7 +17,7 @@ spec:
         checksum/settings: {{ include "fencepost.settings" . | sha256sum }}
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
-      terminationGracePeriodSeconds: {{ add .Values.drain.graceSeconds .Values.drain.timeoutSeconds 10 }}
+      terminationGracePeriodSeconds: {{ add .Values.drain.graceSeconds .Values.drain.lingerSeconds .Values.drain.timeoutSeconds 10 }}
       serviceAccountName: {{ include "fencepost.account" . }}
       automountServiceAccountToken: {{ not (empty (.Values.source).kind) }}
       enableServiceLinks: false

@@ -1,0 +1,104 @@
+package frontend
+
+import (
+	"time"
+
+	"fencepost/actors/frontend/phase"
+	"fencepost/actors/frontend/shared"
+	"fencepost/internal/pgerr"
+	"fencepost/internal/wire"
+)
+
+// This file finds the moment for a session that has to end between two transactions (Frontend.ending).
+
+// quietTime is how long a client must have been idle before it gets that error unasked. If libpq reads an error together with the
+// ReadyForQuery before it, it takes the error for a notice, and its application never sees the SQLSTATE. So a busy client gets the error as
+// the answer to its next request.
+const quietTime = 250 * time.Millisecond
+
+// drain ends the session with e at its next transaction boundary, which may be now. With atOnce it does not wait for one.
+func (f *Frontend) drain(e *pgerr.Error, atOnce bool) {
+	// A doomed session has lost its server inside a transaction. Either f.loss answers for that transaction, or f.ending is already set.
+	isDoomed := f.phase == phase.Doomed
+	switch {
+	case !isDoomed:
+		f.ending = e
+	case f.loss != nil: // the loss of its transaction says more than e
+		f.ending = f.loss.transaction.Lost
+	}
+	if hasStarted := f.Self != nil; hasStarted && (atOnce || isDoomed) {
+		f.fail(f.ending)
+	}
+	f.endTurn()
+}
+
+// endIfDue is called at the end of each turn of such a session.
+func (f *Frontend) endIfDue() {
+	switch {
+	case !f.atTransactionBoundary():
+	case f.mayStayForLocks() && f.mustCheckPins():
+		f.checkPins()
+	case f.staysForLocks():
+	case f.isIdle() && f.Now().Sub(max(f.requested, f.connected)) < quietTime:
+		f.sessions.awaitQuiet()
+	default:
+		f.fail(f.ending)
+	}
+}
+
+// endsInAnswerTo reports whether the bytes p of such a session begin a request that must not run any more.
+func (f *Frontend) endsInAnswerTo(p []byte) bool {
+	return f.isIdle() && !f.staysForLocks() && p[0] != wire.MsgTerminate
+}
+
+// awaitQuiet gives all sessions another turn within quietTime. No session has a timer of its own.
+func (s *Sessions) awaitQuiet() {
+	if !s.quiet.Armed() {
+		s.Loop.SetTimer(&s.quiet, quietTime)
+	}
+}
+
+// isIdle reports whether the client is between two transactions, and waits for no answer.
+func (f *Frontend) isIdle() bool {
+	switch f.phase {
+	case phase.Idle:
+		return f.opening == nil && f.scanner.AtBoundary()
+	case phase.Active:
+		return f.isIdleOnConnection() && !f.loss.resolves()
+	}
+	return false
+}
+
+// atTransactionBoundary reports whether a session that is to end may end now.
+func (f *Frontend) atTransactionBoundary() bool {
+	if f.loss.resolves() {
+		return false
+	}
+	switch f.phase {
+	case phase.Active:
+		return f.isIdleOnConnection() || f.isStreamingWAL() // a stream has no end to wait for
+	case phase.Doomed:
+		return f.loss != nil // otherwise the error waits for the client's next message
+	}
+	hasNoServer := f.phase <= phase.Waiting
+	return hasNoServer && f.opening == nil
+}
+
+// isStreamingWAL reports whether a replication client with a server connection has begun to stream.
+func (f *Frontend) isStreamingWAL() bool {
+	return f.Replicates() && f.lease.Server.HasLostTrack()
+}
+
+// recheck follows a reload. A session whose database or pool is not there any more ends at its next transaction boundary, and any other
+// takes the new limits. The pool mode stays that of the login.
+func (f *Frontend) recheck(settings *shared.Settings) {
+	if f.Route == nil || f.phase == phase.Ended || f.ending != nil {
+		return
+	}
+	route, err := settings.Route(f.Database, f.User)
+	if err != nil || route.Pool != f.Route.Pool.Shared() {
+		f.drain(pgerr.DatabaseChanged(), false)
+		return
+	}
+	f.SetRoute(route.ForReplication(f.Route.Pool.Replication))
+}

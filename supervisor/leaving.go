@@ -1,0 +1,182 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"fencepost/actors/admin"
+	"fencepost/actors/frontend"
+	"fencepost/cluster"
+)
+
+// A process parts from its clients in three steps: grace, linger and drain (docs/dev/decisions/0097-leaving.md). A further order to end
+// cuts the present step short.
+
+const (
+	// leavingPeriod is how often a step checks whether it is over, and progressPeriod how often it logs that it is not.
+	leavingPeriod  = 20 * time.Millisecond
+	progressPeriod = 10 * time.Second
+	// maxReportedApplications bounds the log of a shutdown, because clients choose their names.
+	maxReportedApplications = 50
+)
+
+var shutdownNames = map[admin.Shutdown]string{admin.Immediate: "immediate", admin.WaitForServers: "drain", admin.WaitForClients: "wait_for_clients"}
+
+// run waits for the order to end and carries it out.
+func (s *Fencepost) run() {
+	defer close(s.stopped)
+	how := <-s.ending
+	s.draining.Store(true)
+	s.log.Info().Str("how", shutdownNames[how]).Msg("shutting down")
+	if fleet := s.Fleet(); fleet != nil {
+		s.system.Root.Send(fleet, &cluster.SetDraining{Draining: true})
+	}
+	if how != admin.Immediate {
+		how = s.grace(how)
+	}
+	sharesPort := s.sockets.shared.Load()
+	if how != admin.Immediate && sharesPort {
+		makeWay(s)
+		s.log.Info().Msg("this process has left the shared port")
+	}
+	s.closed.Store(true)
+	if how != admin.Immediate {
+		how = s.linger(how)
+	}
+	if how != admin.Immediate {
+		how = s.drain(how)
+	}
+	if how != admin.Immediate && !sharesPort && s.clientsHaveAnotherWay() {
+		// The last clients reconnect just now. libpq tries the next member after a refusal, but not after a connection that breaks.
+		makeWay(s)
+	}
+	s.end()
+}
+
+// grace goes on as before for drain_grace, or until another order to end comes, and returns the last order: whoever sends
+// clients here has to see first that they should go elsewhere.
+func (s *Fencepost) grace(how admin.Shutdown) admin.Shutdown {
+	d := s.config.Load().Fencepost.DrainGrace
+	if d <= 0 {
+		return how
+	}
+	s.log.Info().Dur("drain_grace", d).Msg("draining: new clients are accepted until drain_grace is over")
+	over := time.NewTimer(d)
+	defer over.Stop()
+	select {
+	case <-over.C:
+	case how = <-s.ending:
+	}
+	return how
+}
+
+// linger serves the connected clients, so that their pools can replace the connections without an error. It returns the last order.
+func (s *Fencepost) linger(how admin.Shutdown) admin.Shutdown {
+	limit := s.Config().Fencepost.DrainLinger
+	if s.sockets.replaced.Load() {
+		limit = max(limit, s.parts.Linger)
+	}
+	if limit == 0 || serving(s) == 0 {
+		return how
+	}
+	if !s.clientsHaveAnotherWay() {
+		s.log.Info().Msg("drain_linger is skipped: no other member is ready")
+		return how
+	}
+	s.log.Info().Dur("drain_linger", limit).Int64("clients", serving(s)).Msg("lingering: connected clients are served until their pools replace them")
+	s.tree.toSessions(&frontend.Linger{Pings: frontend.NewPingRefusals(limit, serving(s))})
+	began := time.Now()
+	recheck := time.Tick(time.Second)
+	return s.awaitClients(how, func() bool {
+		select {
+		case <-recheck:
+			return !s.clientsHaveAnotherWay()
+		default:
+			return time.Since(began) >= limit
+		}
+	})
+}
+
+// clientsHaveAnotherWay reports whether a successor on this port, or another member that is ready, takes logins.
+func (s *Fencepost) clientsHaveAnotherWay() bool {
+	if s.sockets.replaced.Load() {
+		return true
+	}
+	if s.Fleet() == nil {
+		return s.sockets.shared.Load() && len(s.Others(context.Background(), "", nil)) > 0
+	}
+	reply := make(chan *cluster.Description, 1)
+	s.system.Root.Send(s.Fleet(), &cluster.Describe{Reply: reply})
+	isReady := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
+	select {
+	case fleet := <-reply:
+		return slices.ContainsFunc(fleet.Members, isReady)
+	case <-time.After(stopLimit):
+		return false
+	}
+}
+
+// drain waits for the remaining clients until drain_timeout is over, and returns the last order.
+func (s *Fencepost) drain(how admin.Shutdown) admin.Shutdown {
+	settings := &s.Config().Fencepost
+	isLimited := settings.DrainTimeout > 0
+	if how == admin.WaitForServers {
+		// Without a limit, a leader that holds its advisory lock for life would keep the process for ever.
+		s.tree.toSessions(&frontend.Drain{KeepSessions: settings.LikePgBouncer, KeepLockHolders: isLimited})
+	}
+	began := time.Now()
+	isOver := func() bool { return isLimited && time.Since(began) >= settings.DrainTimeout }
+	how = s.awaitClients(how, isOver)
+	if serving(s) > 0 && isOver() {
+		s.log.Warn().Int64("clients", serving(s)).Msg("drain_timeout is over: the remaining sessions are ended")
+	}
+	return how
+}
+
+// awaitClients waits until every client but those of the console is gone, the step is over, or another order to end comes. It returns
+// the last order. Cancel requests are served meanwhile, and so are admins on the Unix socket.
+func (s *Fencepost) awaitClients(how admin.Shutdown, isOver func() bool) admin.Shutdown {
+	progress := time.Tick(progressPeriod)
+	for serving(s) > 0 && !isOver() {
+		select {
+		case <-time.After(leavingPeriod):
+		case <-progress:
+			s.log.Info().Int64("clients", serving(s)).Msg("waiting for clients to leave")
+		case order := <-s.ending:
+			return order
+		}
+	}
+	return how
+}
+
+// serving is how many clients there are besides the console's.
+func serving(s *Fencepost) int64 { return s.clients.Load() - s.tree.frontendDeps.Consoles.Load() }
+
+// reportDrained logs whose sessions had to be ended, the most affected application first. Their pools are the ones to configure.
+func (s *Fencepost) reportDrained() {
+	replies := make(chan map[frontend.Application]int, len(s.tree.sessions))
+	s.tree.toSessions(&frontend.DescribeDrained{Reply: replies})
+	counts := map[frontend.Application]int{}
+	total := 0
+	for range s.tree.sessions {
+		select {
+		case ofLoop := <-replies:
+			for application, count := range ofLoop {
+				counts[application] += count
+				total += count
+			}
+		case <-time.After(stopLimit):
+			return
+		}
+	}
+	applications := slices.SortedFunc(maps.Keys(counts), func(a, b frontend.Application) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name, b.Name))
+	})
+	for _, a := range applications[:min(len(applications), maxReportedApplications)] {
+		s.log.Info().Str("application_name", a.Name).Str("user", a.User).Str("database", a.Database).Int("sessions", counts[a]).Int("total", total).
+			Msg("sessions ended by the shutdown")
+	}
+}
