@@ -54,13 +54,13 @@ func (l *resolveLab) terminateHeld(others string) {
 	l.Eventually(0, "pid IN ("+pids+")")
 }
 
+// expectStopped sends nothing. Fencepost may not have noticed the loss yet, and a further message could then ask for a commit.
 func (l *resolveLab) expectStopped(clients []*committer) {
 	l.T.Helper()
 	for _, c := range clients {
-		c.Send(Query("SELECT 1/0")) //nolint:errcheck // The session may have ended. Otherwise an error is certain to come.
 		got, err := c.First("E")
 		if err != nil || !strings.HasSuffix(got, "E[57P01]") {
-			l.T.Errorf("%s: %s (%v), want 57P01", c, got, err)
+			l.T.Fatalf("%s: %s (%v), want 57P01", c, got, err)
 		}
 		c.Terminate()
 	}
@@ -85,6 +85,19 @@ func TestTerminatedWriteIsNotRepeated(t *testing.T) {
 		release()
 		g.expectStopped(clients)
 	})
+}
+
+// A Query commits the batch before it without a receipt, so nobody can tell whether the write was stopped in time.
+func TestTerminatedWriteBeforeAQuery(t *testing.T) {
+	t.Parallel()
+	l := newResolveLab(t, "18", heldMarksSchema)
+	batch := Turn{Send: Script(Run(insertMark), Flush, Query("SELECT 1"))}
+	// The first statement sets the connection up. The Query would otherwise wait in Fencepost for that.
+	clients, release := l.holdWrites("", commitCase{database: "session", before: Conversation{Says("SELECT", "T D[] C[SELECT 1] Z[I]")}, last: batch})
+	l.terminateHeld("false")
+	release()
+	Must(t, clients[0].Expect("E[08007]"))
+	Same(t, "rows", l.Value("SELECT count(*)::text FROM marks"), "0")
 }
 
 func TestKilledWriteIsNotRepeated(t *testing.T) {
