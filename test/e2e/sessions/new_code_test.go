@@ -99,6 +99,29 @@ func TestNewCodeWithEachState(t *testing.T) {
 	}
 }
 
+// No query shows whose hidden state a connection has. Its last client keeps it only if no other client can have left any.
+func TestNewCodeWithHiddenState(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		isShared bool
+		want     string
+	}{"one client": {false, "acme."}, "two clients": {true, "."}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := startNewCodeLab(t, "PERFORM setseed(0), set_config('app.' || reverse('tnanet'), 'acme', false)", `session_isolation = "always"`)
+			l.SQL(addTrigger)
+			l.Command("RECONNECT")
+			if c.isShared {
+				l.other.Does(t, insertRow)
+			}
+			l.owner.Does(t, insertRow)
+			l.readCatalog()
+			l.owner.Asks(t, ShowTenant, c.want)
+			l.other.Asks(t, ShowTenant, ".")
+		})
+	}
+}
+
 // Each new partition of a table with such a trigger is new code, and must not cost a login for each connection.
 func TestNewCodeWithATemporaryTableNeedsNoLogin(t *testing.T) {
 	t.Parallel()

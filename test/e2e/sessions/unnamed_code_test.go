@@ -68,6 +68,7 @@ type leftover struct {
 	probe     string
 	own, none string // what that gives where the state is, and where not; or the SQLSTATE
 	travels   bool   // it pins nobody
+	isHidden  bool   // no check of the session finds it
 }
 
 // heard: the owner is not probed but notified, since another server connection may listen for it.
@@ -78,15 +79,16 @@ var leftovers = []leftover{
 	{name: "setting that both have", act: "PERFORM set_config('app.own', '2', false)", before: "SET app.own = 1", probe: "SHOW app.own", own: "2", none: "1", travels: true},
 	{name: "declared setting", act: "SET work_mem = '7MB'", probe: "SELECT current_setting('work_mem') = '7MB'", own: "t", none: "f", travels: true},
 	{name: "role", act: "SET ROLE WEAKER", probe: "SELECT current_user <> session_user", own: "t", none: "f", travels: true},
-	{name: "computed setting", act: "PERFORM set_config('app.' || lower('C'), '2', false)", probe: "SELECT concat(current_setting('app.c', true), '.')", own: "2.", none: "."},
+	{name: "computed setting", act: "PERFORM set_config('app.' || lower('C'), '2', false)", probe: "SELECT concat(current_setting('app.c', true), '.')", own: "2.", none: ".",
+		isHidden: true},
 	{name: "privileged setting", act: "PERFORM privileged()", probe: "SELECT current_setting('log_temp_files') = '7GB'", own: "t", none: "f"},
 	{name: "temporary table", act: "CREATE TEMP TABLE IF NOT EXISTS mine ()", probe: "SELECT to_regclass('mine') IS NOT NULL", own: "t", none: "f"},
 	{name: "advisory lock", act: "PERFORM pg_advisory_lock(1)", probe: "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()", own: "1", none: "0"},
 	{name: "held cursor", act: "EXECUTE 'DECLARE mine CURSOR WITH HOLD FOR SELECT 1'", probe: "SELECT count(*) FROM pg_cursors WHERE name = 'mine'", own: "1", none: "0"},
 	{name: "prepared statement", act: "EXECUTE 'PREPARE mine AS SELECT 1'", probe: "SELECT count(*) FROM pg_prepared_statements WHERE from_sql", own: "1", none: "0"},
 	{name: "channel", act: "LISTEN mine", probe: "SELECT count(*) FROM pg_listening_channels()", own: heard, none: "0"},
-	{name: "sequence", act: "PERFORM nextval('numbers')", probe: "SELECT lastval() > 0", own: "t", none: "55000"},
-	{name: "seed", act: "PERFORM setseed(0.5)", probe: "SELECT random() IN (SELECT * FROM seeded)", own: "t", none: "f"},
+	{name: "sequence", act: "PERFORM nextval('numbers')", probe: "SELECT lastval() > 0", own: "t", none: "55000", isHidden: true},
+	{name: "seed", act: "PERFORM setseed(0.5)", probe: "SELECT random() IN (SELECT * FROM seeded)", own: "t", none: "f", isHidden: true},
 }
 
 // cell is a way and a kind of state.
@@ -178,6 +180,11 @@ func runCells(t *testing.T, version, made string, joint, alone []cell) {
 			l.SQL(sql)
 		}
 		for _, c := range cells {
+			// A read of the catalog may find the new code at any moment. Hidden state outlasts that only on a connection that no
+			// earlier client has used, as TestNewCodeWithHiddenState shows.
+			if isNew := made == "through" || made == "past"; isNew && c.state.isHidden {
+				l.Command("RECONNECT")
+			}
 			if err := c.hold(l.Transaction()); err != nil {
 				t.Errorf("%s, %s: %v", c.name, c.state.name, err)
 				l.SQL(TerminateAll(db)) // the next cell is not to blame
