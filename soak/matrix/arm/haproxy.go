@@ -6,13 +6,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"fencepost/soak/rig/haproxy"
 	"fencepost/soak/rig/pgcluster"
 	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/program"
@@ -47,11 +46,8 @@ listen primary
     http-check expect status 200
     default-server inter 1s fall 2 rise 1 on-marked-down shutdown-sessions
 %s`, addr, servers.String())
-	file := filepath.Join(dir, "haproxy.cfg")
-	try.To(os.WriteFile(file, []byte(conf), 0o644))
-	argv := append(append([]string(nil), s.Programs.HAProxy...), "-db", "-f", file)
 	r.Version = "HAProxy " + number(s.Programs.HAProxy, "-v") + ", PgBouncer " + number(s.Programs.PgBouncer, "-V")
-	p := try.Get(program.Start(program.Command{Name: "haproxy", Argv: argv, Dir: dir, Log: filepath.Join(dir, "haproxy.log"), As: as}))
+	p := try.Get(haproxy.Start(s.Programs.HAProxy, dir, conf, as))
 	r.runs(p, syscall.SIGTERM)
 	try.To(p.Listening(ctx, startLimit, addr))
 	try.To(r.connectTo(s, "", addr))

@@ -37,7 +37,7 @@ func (p *Programs) Find(ctx context.Context, dir, fencepost string, arms []strin
 		try.To(err)
 	}
 	if needs(Balanced) {
-		p.HAProxy, _, err = debian.Find(ctx, dir, debian.Program{Name: "haproxy", Path: "usr/sbin/haproxy", Version: "-v", Oldest: [2]int{2, 4}})
+		p.HAProxy, _, err = debian.Find(ctx, dir, debian.HAProxy)
 	}
 	return err
 }

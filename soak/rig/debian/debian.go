@@ -27,6 +27,9 @@ var suites = []string{"unstable", "testing", "stable"}
 // PgBouncer is one that is worth comparing with: 1.21 brought prepared statements in transaction mode.
 var PgBouncer = Program{Name: "pgbouncer", Path: "usr/sbin/pgbouncer", Version: "-V", Oldest: [2]int{1, 21}}
 
+// HAProxy is the load balancer.
+var HAProxy = Program{Name: "haproxy", Path: "usr/sbin/haproxy", Version: "-v", Oldest: [2]int{2, 4}}
+
 // Program is a program of a package that is named like it.
 type Program struct {
 	Name    string // of the package and of the file

@@ -1,6 +1,7 @@
 package product
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ type Row = map[string]string
 // goroutine.
 type Console struct {
 	Addr, User, Password string
+	SSLMode              string // as in libpq; "": disable
 	conn                 *pgconn.PgConn
 }
 
@@ -55,7 +57,7 @@ func (c *Console) Run(ctx context.Context, command string) ([]Row, error) {
 // connect takes nothing from the environment.
 func (c *Console) connect(ctx context.Context) (err error) {
 	defer try.Catch(&err)
-	cfg := try.Get(pgconn.ParseConfig("postgres://x:x@" + c.Addr + "/fencepost?sslmode=disable"))
+	cfg := try.Get(pgconn.ParseConfig("postgres://x:x@" + c.Addr + "/fencepost?sslmode=" + cmp.Or(c.SSLMode, "disable")))
 	cfg.User, cfg.Password = c.User, c.Password
 	cfg.RuntimeParams, cfg.Fallbacks = map[string]string{}, nil
 	c.conn, err = pgconn.ConnectConfig(ctx, cfg)

@@ -21,6 +21,7 @@ type Command struct {
 	Argv []string            // the file and its arguments
 	Env  []string            // nil: ours
 	Dir  string              // where it runs; "": where we do
+	In   io.Reader           // its standard input; nil: none
 	Log  string              // file that what it prints is appended to
 	Line func(string)        // takes each line it prints, instead of Log; nil: the file does
 	As   *syscall.Credential // the account it runs as; nil: ours
@@ -55,6 +56,7 @@ func Start(c Command) (_ *Process, err error) {
 	defer log.Close()
 	p := &Process{name: c.Name, log: c.Log, cmd: exec.Command(c.Argv[0], c.Argv[1:]...), done: make(chan struct{})}
 	p.cmd.Env, p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = c.Env, c.Dir, log, log
+	p.cmd.Stdin = c.In
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !c.Session, Setsid: c.Session, Pdeathsig: syscall.SIGKILL, Credential: c.As}
 	if c.Outlives {
 		p.cmd.SysProcAttr.Pdeathsig = 0

@@ -54,6 +54,13 @@ func Run(cmd *exec.Cmd) error {
 	return nil
 }
 
+// RunIn is Run for a program in a folder.
+func RunIn(dir, name string, args ...string) error {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = dir
+	return Run(cmd)
+}
+
 // Tail is the last lines of a program's output.
 func Tail(output string, lines int) string {
 	all := strings.Split(strings.TrimSpace(output), "\n")

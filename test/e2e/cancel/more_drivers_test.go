@@ -2,9 +2,9 @@ package cancel
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 
+	"fencepost/soak/rig/fetch"
 	. "fencepost/test/e2e"
 )
 
@@ -40,7 +40,7 @@ func TestMoreDriversCancel(t *testing.T) {
 
 // cancelJDBC is Statement.cancel and setQueryTimeout.
 func cancelJDBC(t *testing.T, _ *Lab, at Place, protocol string) {
-	jar, err := JDBC()
+	jar, err := fetch.JDBC()
 	Must(t, err)
 	out, err := at.Command(t, nil, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/drivers/cancel/JdbcCancel.java", protocol)
 	if err != nil {
@@ -58,9 +58,9 @@ then answered
 // cancelJS is Client.cancel of node-postgres, which speaks protocol 3.0 only.
 func cancelJS(t *testing.T, at Place) {
 	t.Helper()
-	dir, err := NodePostgres()
+	modules, err := fetch.NodePostgres()
 	Must(t, err)
-	out, err := at.Command(t, nil, "node", filepath.Join(dir, "cancel.js"))
+	out, err := at.Command(t, []string{"NODE_PATH=" + modules}, "node", "testdata/drivers/node/cancel.js")
 	if err != nil {
 		t.Errorf("node-postgres: %v", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/soak/rig/fetch"
+	process "fencepost/soak/rig/program"
 	. "fencepost/test/e2e"
 )
 
@@ -17,16 +19,16 @@ func TestDriversLogIn(t *testing.T) {
 		t.Skip("needs Java, Maven and Node: make test-drivers")
 	}
 	t.Parallel()
-	jar, err := JDBC()
+	jar, err := fetch.JDBC()
 	Must(t, err)
 	psycopg, err := PythonWithPsycopg()
 	Must(t, err)
 	python, err := PythonWithAsyncpg()
 	Must(t, err)
-	node, err := NodePostgres()
+	modules, err := fetch.NodePostgres()
 	Must(t, err)
 	pq := filepath.Join(t.TempDir(), "pq")
-	Must(t, RunIn("testdata/drivers/pq", "go", "build", "-buildvcs=false", "-o", pq))
+	Must(t, process.RunIn("testdata/drivers/pq", "go", "build", "-buildvcs=false", "-o", pq))
 	const script = "testdata/drivers/logins.py"
 	drivers := map[string][]string{
 		"psycopg2":      {python, script, "psycopg2"},
@@ -35,7 +37,7 @@ func TestDriversLogIn(t *testing.T) {
 		"psql":          {python, script, "psql"},
 		"lib/pq":        {pq},
 		"JDBC":          {"java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/drivers/Logins.java"},
-		"node-postgres": {"node", filepath.Join(node, "logins.js")},
+		"node-postgres": {"env", "NODE_PATH=" + modules, "node", "testdata/drivers/node/logins.js"},
 	}
 	if psql := os.Getenv("FENCEPOST_PSQL"); psql != "" {
 		drivers[psql] = []string{python, script, psql}

@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"fencepost/soak/rig/debian"
+	"fencepost/soak/rig/haproxy"
 	"fencepost/soak/rig/product"
 	process "fencepost/soak/rig/program"
 	"fencepost/soak/rig/testcert"
@@ -80,7 +81,7 @@ func moved(t *testing.T, text string, pairs ...string) string {
 func startHAProxied(t *testing.T) *haproxied {
 	t.Helper()
 	dir, ca := t.TempDir(), testcert.New(t)
-	argv, err := debian.From(t.Context(), dir, debian.Program{Name: "haproxy", Path: "usr/sbin/haproxy", Version: "-v"}, "bookworm")
+	argv, err := debian.From(t.Context(), dir, debian.HAProxy, "bookworm")
 	Must(t, err)
 	n, db := NewDatabase(t, "15")
 	h := &haproxied{Lab: &Lab{T: t, Node: n, DB: db}, addr: FreeAddr(t), ca: ca.CA}
@@ -100,9 +101,7 @@ func startHAProxied(t *testing.T) *haproxied {
 		more := []string{"", " proxy-v2-options crc32c,unique-id", " no-send-proxy-v2 send-proxy"}[i]
 		conf = moved(t, conf, fmt.Sprintf("10.0.0.%d:6432", 9+i), m.Addr+" port "+port+more)
 	}
-	path := filepath.Join(dir, "haproxy.cfg")
-	Must(t, os.WriteFile(path, []byte(conf), 0o600))
-	p, err := process.Start(process.Command{Name: "haproxy", Argv: append(argv, "-db", "-f", path), Log: filepath.Join(dir, "log")})
+	p, err := haproxy.Start(argv, dir, conf, nil)
 	Must(t, err)
 	t.Cleanup(func() {
 		if _ = p.Stop(syscall.SIGTERM, Patience); t.Failed() {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/soak/rig/fetch"
 	. "fencepost/test/e2e"
 )
 
@@ -21,14 +22,10 @@ func TestDriverReads(t *testing.T) {
 	})
 	t.Run("HikariCP", func(t *testing.T) {
 		t.Parallel()
-		driver, err := JDBC()
-		Must(t, err)
-		pool, err := Archive("com.zaxxer", "HikariCP", "6.3.0", "07c6344059af30a135144209c7c8bd666b8823124422ec859864d209d4ab7ca1")
-		Must(t, err)
-		logger, err := Archive("org.slf4j", "slf4j-api", "2.0.17", "7b751d952061954d5abfed7181c1f645d336091b679891591d63329c622eb832")
+		classPath, err := fetch.HikariCP()
 		Must(t, err)
 		// Of its 30 READ ONLY transactions, 7 are REPEATABLE READ. The others move for the current_timestamp in their second read.
-		readsOnStandby(t, 30*3+23, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", strings.Join([]string{driver, pool, logger}, ":"),
+		readsOnStandby(t, 30*3+23, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", classPath,
 			"testdata/drivers/reads/HikariReads.java")
 	})
 }
