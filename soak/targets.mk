@@ -38,6 +38,12 @@ soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, 
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the network is one of ports'
 	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
+.PHONY: soak-routine
+soak-routine: ## six real pools on a fleet of three, through restarts, upgrades, reloads, rotations and migrations; about three minutes
+	$(call servers)
+	@scripts/install.sh git java node python3-venv
+	@$(TEST_ENV) $(GO) run ./soak/cmd routine $(SOAKFLAGS)
+
 .PHONY: soak-fresh
 soak-fresh: ## two million reads on standbys that lag and fail over, with a control; then what standbys save and cost
 	$(call servers)

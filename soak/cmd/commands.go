@@ -19,7 +19,7 @@ func root() *cobra.Command {
 		SilenceUsage: true,
 	}
 	c.CompletionOptions.DisableDefaultCmd = true // no shell has a command of this name
-	c.AddCommand(loadCommand(), cancelCommand(), matrixCommand(), fleetCommand(), freshCommand())
+	c.AddCommand(loadCommand(), cancelCommand(), matrixCommand(), fleetCommand(), freshCommand(), routineCommand())
 	// One dash is enough for the flags, as in the other programs of the Go world.
 	args := os.Args[1:]
 	for i, a := range args {

@@ -1,0 +1,64 @@
+package routine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"regexp"
+
+	"fencepost/soak/rig/debian"
+	"fencepost/soak/rig/haproxy"
+	"fencepost/soak/rig/try"
+)
+
+// balancerSource is the address from which HAProxy connects. Only that address may send PROXY headers.
+const balancerSource = "127.0.0.2"
+
+var (
+	haproxyBlock = regexp.MustCompile("(?s)```haproxy\n(.*?)```")
+	addressLines = regexp.MustCompile(`(?m)^\s*(bind|server) .*\n`)
+	httpLines    = regexp.MustCompile(`(?m)^\s*(option httpchk|http-check).*\n`)
+)
+
+// startBalancer starts HAProxy with the configuration in the manual, and this run's addresses.
+func (l *lab) startBalancer(ctx context.Context) {
+	block := haproxyBlock.FindSubmatch(try.Get(os.ReadFile("docs/fleet.md")))
+	if block == nil {
+		try.To(errors.New("docs/fleet.md has no configuration for HAProxy"))
+	}
+	l.balancer = l.reserveAddr()
+	conf := "global\nmaxconn 500\n" + addressLines.ReplaceAllString(string(block[1]), "")
+	conf += fmt.Sprintf("bind %s\nsource %s\n", l.balancer, balancerSource)
+	for _, m := range l.members {
+		conf += fmt.Sprintf("server %s %s port %d\n", m.Name, m.Addr, netip.MustParseAddrPort(m.HTTP).Port())
+	}
+	if l.options.PgBouncer { // It has no HTTP port, and accepts no PROXY header.
+		conf = httpLines.ReplaceAllString(conf, "")
+	}
+	for _, b := range l.bouncers {
+		conf += fmt.Sprintf("server %s %s port %d no-send-proxy-v2\n", b.Name, b.Addr, netip.MustParseAddrPort(b.Addr).Port())
+	}
+	argv := try.Get(debian.From(ctx, l.dir, debian.HAProxy, "bookworm"))
+	process := try.Get(haproxy.Start(argv, l.dir, conf, nil))
+	l.atClose(process.Kill)
+	try.To(process.Listening(ctx, patience, l.balancer))
+}
+
+// route is one of the two ways in which clients reach the poolers.
+type route struct {
+	name  string
+	addrs []string
+}
+
+func (l *lab) routes() []route {
+	var addrs []string
+	for _, m := range l.members {
+		addrs = append(addrs, m.Addr)
+	}
+	for _, b := range l.bouncers {
+		addrs = append(addrs, b.Addr)
+	}
+	return []route{{"HAProxy", []string{l.balancer}}, {"list", addrs}}
+}

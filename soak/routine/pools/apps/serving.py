@@ -1,0 +1,41 @@
+"""What the applications in Python share. The file external.go describes their input and output."""
+
+import os
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
+from typing import TypeVar
+
+CONFIGURED: bool = os.environ["CONFIGURED"] == "true"
+SELECT: str = "SELECT name FROM item WHERE id = %s"
+INSERT: str = "INSERT INTO ledger (client, n) VALUES (%s, %s)"
+
+Connection = TypeVar("Connection")
+
+
+def serve(
+    checkout: Callable[[], AbstractContextManager[Connection]],
+    run: Callable[[Connection, str, int, int], None],
+    sqlstate: Callable[[Exception], str | None],
+) -> None:
+    """Answer requests until the input ends."""
+
+    def answer(line: str) -> None:
+        action, client, n = line.split()
+        began = time.monotonic()
+        checkout_ms = 0
+        result = "ok"
+        try:
+            with checkout() as connection:
+                checkout_ms = round((time.monotonic() - began) * 1000)
+                run(connection, action, int(client), int(n))
+        except Exception as error:
+            result = f"failed [{sqlstate(error) or ''}] {error!r}"
+        # A single write keeps the lines of different threads apart.
+        os.write(sys.stdout.fileno(), f"{n} {checkout_ms} {result}\n".encode())
+
+    with ThreadPoolExecutor() as threads:
+        for line in sys.stdin:
+            threads.submit(answer, line)

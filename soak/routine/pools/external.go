@@ -1,0 +1,140 @@
+package pools
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"fencepost/soak/rig/fetch"
+	"fencepost/soak/rig/program"
+	"fencepost/soak/rig/try"
+)
+
+// This file runs the applications in other languages, a process for each pool. Each reads lines of the form "ACTION CLIENT N",
+// serves them concurrently, and prints one of these lines for each:
+//
+//	N CHECKOUT_MS ok
+//	N CHECKOUT_MS failed [SQLSTATE] MESSAGE
+//
+// The brackets are empty if the error has no SQLSTATE.
+var answerLine = regexp.MustCompile(`^(\d+) (\d+) (?:ok|failed \[(\w*)\] (.+))$`)
+
+//go:embed apps
+var sources embed.FS
+
+func openHikariCP(c Config) (Pool, error) {
+	classPath, err := fetch.HikariCP()
+	if err != nil {
+		return nil, err
+	}
+	java := []string{"java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-cp", classPath}
+	if c.Configured {
+		java = append(java, "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0")
+	}
+	return startExternal(c, java, "App.java", "JDBC_URL="+c.jdbcURL())
+}
+
+func openPython(library string) func(Config) (Pool, error) {
+	return func(c Config) (Pool, error) {
+		python, err := fetch.Python(fetch.Psycopg, "psycopg-pool==3.3.0", fetch.Psycopg2, "SQLAlchemy==2.0.44")
+		if err != nil {
+			return nil, err
+		}
+		return startExternal(c, []string{python}, "with_"+library+".py")
+	}
+}
+
+func openNodePostgres(c Config) (Pool, error) {
+	modules, err := fetch.NodePostgres()
+	if err != nil {
+		return nil, err
+	}
+	return startExternal(c, []string{"node"}, "app.js", "NODE_PATH="+modules, fmt.Sprint("LIFETIME_SECONDS=", c.Lifetime.Seconds()))
+}
+
+type external struct {
+	process  *program.Process
+	requests *os.File
+	waiting  sync.Map // from Request.N to chan answer
+}
+
+type answer struct {
+	checkout time.Duration
+	err      error
+}
+
+func startExternal(c Config, interpreter []string, source string, env ...string) (_ Pool, err error) {
+	defer try.Catch(&err)
+	dir := try.Get(os.MkdirTemp(c.Dir, "application-"))
+	try.To(os.CopyFS(dir, sources))
+	input, requests, err := os.Pipe()
+	try.To(err)
+	defer input.Close()
+	env = append(env, fmt.Sprint("CONFIGURED=", c.Configured))
+	e := &external{requests: requests}
+	e.process, err = program.Start(program.Command{
+		Name: c.Application,
+		Argv: append(interpreter, filepath.Join(dir, "apps", source)),
+		Env:  slices.Concat(program.Environ("PG"), c.environment(), env),
+		In:   input,
+		Line: e.deliver,
+	})
+	if err != nil {
+		requests.Close()
+		return nil, err
+	}
+	return e, nil
+}
+
+// deliver passes an answer to its request. Any other line is from the library's own log.
+func (e *external) deliver(line string) {
+	fields := answerLine.FindStringSubmatch(line)
+	if fields == nil {
+		return
+	}
+	n, _ := strconv.Atoi(fields[1])
+	milliseconds, _ := strconv.Atoi(fields[2])
+	sqlstate, message := fields[3], fields[4]
+	a := answer{checkout: time.Duration(milliseconds) * time.Millisecond}
+	switch {
+	case sqlstate != "":
+		a.err = &pgconn.PgError{Severity: "driver", Code: sqlstate, Message: message}
+	case message != "":
+		a.err = errors.New(message)
+	}
+	if request, ok := e.waiting.LoadAndDelete(n); ok {
+		request.(chan answer) <- a
+	}
+}
+
+func (e *external) Serve(ctx context.Context, r Request) (time.Duration, error) {
+	answered := make(chan answer, 1)
+	e.waiting.Store(r.N, answered)
+	defer e.waiting.Delete(r.N)
+	if _, err := fmt.Fprintln(e.requests, r.Action, r.Client, r.N); err != nil {
+		return 0, e.process.Failed(err)
+	}
+	select {
+	case a := <-answered:
+		return a.checkout, a.err
+	case <-e.process.Done():
+		return 0, e.process.Alive()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+func (e *external) Close() {
+	e.requests.Close()
+	_ = e.process.Kill() // The kernel ends it with this process anyway.
+}

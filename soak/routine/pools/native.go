@@ -1,0 +1,97 @@
+package pools
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"fencepost/soak/rig/try"
+)
+
+// This file has the two applications in Go, which run in this process.
+
+const (
+	selectItem = "SELECT name FROM item WHERE id = $1"
+	insertRow  = "INSERT INTO ledger (client, n) VALUES ($1, $2)"
+)
+
+type pgxPool struct{ *pgxpool.Pool }
+
+func openPgxpool(c Config) (Pool, error) {
+	config, err := pgxpool.ParseConfig(c.pgxURL())
+	if err != nil {
+		return nil, err
+	}
+	config.BeforeConnect = c.beforeConnect
+	if c.Configured {
+		config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return true }
+	}
+	pool, err := pgxpool.NewWithConfig(context.Background(), config)
+	return pgxPool{pool}, err
+}
+
+func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, err error) {
+	defer try.Catch(&err)
+	began := time.Now()
+	conn, err := p.Acquire(ctx)
+	checkout = time.Since(began)
+	try.To(err)
+	defer conn.Release()
+	var name string
+	switch r.Action {
+	case Read:
+		try.To(conn.QueryRow(ctx, selectItem, r.Client).Scan(&name))
+	case Write:
+		try.Get(conn.Exec(ctx, insertRow, r.Client, r.N))
+	case Transaction:
+		tx := try.Get(conn.Begin(ctx))
+		defer tx.Rollback(ctx) //nolint:errcheck // The first error is the one that counts.
+		try.To(tx.QueryRow(ctx, selectItem, r.Client).Scan(&name))
+		try.Get(tx.Exec(ctx, insertRow, r.Client, r.N))
+		try.To(tx.Commit(ctx))
+	}
+	return checkout, nil
+}
+
+type sqlPool struct{ db *sql.DB }
+
+func openDatabaseSQL(c Config) (Pool, error) {
+	config, err := pgx.ParseConfig(c.pgxURL())
+	if err != nil {
+		return nil, err
+	}
+	db := stdlib.OpenDB(*config, stdlib.OptionBeforeConnect(c.beforeConnect))
+	if c.Configured {
+		db.SetConnMaxLifetime(c.Lifetime)
+	}
+	return sqlPool{db}, nil
+}
+
+func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, err error) {
+	defer try.Catch(&err)
+	began := time.Now()
+	conn, err := p.db.Conn(ctx)
+	checkout = time.Since(began)
+	try.To(err)
+	defer conn.Close()
+	var name string
+	switch r.Action {
+	case Read:
+		try.To(conn.QueryRowContext(ctx, selectItem, r.Client).Scan(&name))
+	case Write:
+		try.Get(conn.ExecContext(ctx, insertRow, r.Client, r.N))
+	case Transaction:
+		tx := try.Get(conn.BeginTx(ctx, nil))
+		defer tx.Rollback() //nolint:errcheck // The first error is the one that counts.
+		try.To(tx.QueryRowContext(ctx, selectItem, r.Client).Scan(&name))
+		try.Get(tx.ExecContext(ctx, insertRow, r.Client, r.N))
+		try.To(tx.Commit())
+	}
+	return checkout, nil
+}
+
+func (p sqlPool) Close() { p.db.Close() }

@@ -1,0 +1,137 @@
+package routine
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"fencepost/soak/ledger"
+	"fencepost/soak/rig/figures"
+)
+
+// client is an application or a worker, and a row of the report.
+type client struct {
+	number     int // in the ledger
+	name       string
+	route      route
+	configured bool         // false for a pool with its defaults
+	turns      atomic.Int64 // grows as long as it does not hang
+}
+
+func (c *client) title() string {
+	if c.configured {
+		return c.name
+	}
+	return c.name + " (defaults)"
+}
+
+func (c *client) String() string { return c.title() + " by " + c.route.name }
+
+// tally is what one client saw in one stage.
+type tally struct {
+	requests        int
+	failures        []string
+	longestCheckout time.Duration
+}
+
+// stage is a step, or a part of one that has a promise of its own. A request counts for the stage in which it ends.
+type stage struct {
+	name          string
+	promise       promise
+	tallies       map[*client]tally
+	sharedLocks   int // how often a job got the lock while another was at work
+	serverLogins  int
+	pagesNotGreen []string
+}
+
+// subscription is one session of a listener. It must receive the notifications from firstDue to lastDue, and may receive more.
+type subscription struct {
+	client            *client
+	firstDue, lastDue int64
+	received          []int64
+}
+
+// record is all that the verdict and the report know of a run. They read it after the load has stopped.
+type record struct {
+	clients       []*client // only for the operator's goroutine
+	book          *ledger.Book
+	found         ledger.Found
+	subscriptions figures.List[subscription]
+	troubles      figures.List[error]
+
+	mu          sync.Mutex // guards the rest, and the contents of the stages
+	stages      []*stage
+	lockHolders int
+	logins      int // at the end of the last stage
+}
+
+func (r *record) addClient(name string, by route, configured bool) *client {
+	c := &client{number: len(r.clients) + 1, name: name, route: by, configured: configured}
+	r.clients = append(r.clients, c)
+	return c
+}
+
+// addTrouble records something that fails the run in any stage.
+func (r *record) addTrouble(err error) { r.troubles.Add(err) }
+
+func (r *record) begin(name string, p promise) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stages = append(r.stages, &stage{name: name, promise: p, tallies: map[*client]tally{}})
+}
+
+func (r *record) current() *stage { return r.stages[len(r.stages)-1] }
+
+// finish completes the current stage, and returns a line about it. The logins are those of the whole run so far.
+func (r *record) finish(pagesNotGreen []string, logins int) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.current()
+	s.pagesNotGreen = pagesNotGreen
+	s.serverLogins = logins - r.logins
+	r.logins = logins
+	return s.summary()
+}
+
+func (r *record) addRequest(c *client, checkout time.Duration, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current().addRequest(c, checkout, err)
+}
+
+func (s *stage) addRequest(c *client, checkout time.Duration, err error) {
+	t := s.tallies[c]
+	t.requests++
+	t.longestCheckout = max(t.longestCheckout, checkout)
+	if err != nil {
+		message := strings.Join(strings.Fields(err.Error()), " ")
+		t.failures = append(t.failures, fmt.Sprintf("%s %s", time.Now().UTC().Format("15:04:05.000"), message))
+	}
+	s.tallies[c] = t
+}
+
+// addDisconnect records that a worker's session has ended. That is a failure only in a stage that stops no process.
+func (r *record) addDisconnect(c *client, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.current().promise == sparesAll {
+		r.current().addRequest(c, 0, err)
+	}
+}
+
+func (r *record) lockTaken() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lockHolders++
+	if r.lockHolders > 1 {
+		r.current().sharedLocks++
+	}
+}
+
+func (r *record) lockReleased() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lockHolders--
+}

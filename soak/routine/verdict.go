@@ -1,0 +1,80 @@
+package routine
+
+import (
+	"fmt"
+	"time"
+
+	"fencepost/soak/rig/figures"
+)
+
+// promise says which clients must have no failed request and no slow checkout in a stage. All other checks apply to every stage.
+type promise int
+
+const (
+	sparesAll promise = iota
+	sparesConfigured
+	sparesNobody
+)
+
+func (p promise) covers(c *client) bool {
+	return p == sparesAll || p == sparesConfigured && c.configured
+}
+
+const (
+	maxCheckout = 2 * time.Second
+	// maxServerLogins allows each member four logins for each database in a stage, which is enough to start from nothing.
+	maxServerLogins = fleetSize * (1 + tenants) * 4
+)
+
+func (r *record) problems() (p figures.Problems) {
+	for _, err := range r.troubles.All() {
+		p = append(p, err.Error())
+	}
+	if faults, _ := r.book.Compare(r.found); len(faults) > 0 {
+		p = append(p, fmt.Sprintf("%d wrong writes, the first: %s", len(faults), faults[0]))
+	}
+	for _, s := range r.subscriptions.All() {
+		n, missed := s.firstMissed()
+		p.If(missed, "%s did not get notification %d in its turn, although it was connected", s.client, n)
+	}
+	for _, s := range r.stages {
+		for _, problem := range s.problems(r.clients) {
+			p = append(p, s.name+": "+problem)
+		}
+	}
+	return p
+}
+
+func (s *stage) problems(clients []*client) (p figures.Problems) {
+	p.If(s.sharedLocks > 0, "two jobs held one lock, %d times", s.sharedLocks)
+	p.If(s.serverLogins > maxServerLogins, "%d server logins, more than %d", s.serverLogins, maxServerLogins)
+	for _, headline := range s.pagesNotGreen {
+		p = append(p, "a status page is not green: "+headline)
+	}
+	for _, c := range clients {
+		if !s.promise.covers(c) {
+			continue
+		}
+		t := s.tallies[c]
+		if len(t.failures) > 0 {
+			p = append(p, fmt.Sprintf("%s had %d failed requests, the first at %s", c, len(t.failures), t.failures[0]))
+		}
+		p.If(t.longestCheckout > maxCheckout, "%s waited %v for a checkout", c, t.longestCheckout)
+	}
+	return p
+}
+
+// firstMissed returns the first notification that did not arrive, or in whose place another one came.
+func (s subscription) firstMissed() (n int64, missed bool) {
+	next := s.firstDue
+	if len(s.received) > 0 {
+		next = min(next, s.received[0])
+	}
+	for _, got := range s.received {
+		if got != next {
+			return next, true
+		}
+		next++
+	}
+	return next, next <= s.lastDue
+}

@@ -1,0 +1,104 @@
+package routine
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"fencepost/soak/ledger"
+)
+
+// sample is the record of a stage in which all went well.
+type sample struct {
+	*record
+	configured, defaults *client
+	write                ledger.Key
+}
+
+func newSample(p promise) sample {
+	s := sample{record: newLab(Options{}).record}
+	s.configured = s.addClient("pool", route{name: "list"}, true)
+	s.defaults = s.addClient("pool", route{name: "list"}, false)
+	s.begin("step", p)
+	s.addRequest(s.configured, 2*time.Second, nil)
+	s.write = s.book.Begin(0, s.configured.number, 1)
+	s.book.Set(s.write, ledger.Present)
+	s.found[s.write] = ledger.Rows{Count: 1, Of: 1}
+	s.lockTaken()
+	s.lockReleased()
+	s.lockTaken()
+	s.receive(2, 3, 4, 5, 6)
+	return s
+}
+
+func (s sample) receive(numbers ...int64) {
+	s.subscriptions.Add(subscription{client: s.configured, firstDue: 3, lastDue: 5, received: numbers})
+}
+
+func TestVerdictCatchesEachFault(t *testing.T) {
+	broken := errors.New("broken")
+	always := []promise{sparesAll, sparesConfigured, sparesNobody}
+	ifConfigured := []promise{sparesAll, sparesConfigured}
+	ifAll := []promise{sparesAll}
+	for _, c := range []struct {
+		name   string
+		fault  func(sample)
+		caught []promise
+		says   string
+	}{
+		{"none", func(sample) {}, nil, ""},
+		{"failed request", func(s sample) { s.addRequest(s.configured, 0, broken) }, ifConfigured, "pool by list had 1 failed"},
+		{"failed request with defaults", func(s sample) { s.addRequest(s.defaults, 0, broken) }, ifAll, "(defaults) by list had 1 failed"},
+		{"slow checkout", func(s sample) { s.addRequest(s.configured, 2001*time.Millisecond, nil) }, ifConfigured, "waited 2.001s"},
+		{"disconnected worker", func(s sample) { s.addDisconnect(s.configured, broken) }, ifAll, "broken"},
+		{"lost write", func(s sample) { delete(s.found, s.write) }, always, string(ledger.Lost)},
+		{"doubled write", func(s sample) { s.found[s.write] = ledger.Rows{Count: 2, Of: 1} }, always, string(ledger.Doubled)},
+		{"denied write", func(s sample) { s.book.Set(s.write, ledger.Absent) }, always, string(ledger.Revived)},
+		{"second holder", func(s sample) { s.lockTaken() }, always, "two jobs"},
+		{"first notification", func(s sample) { s.receive(4, 5) }, always, "notification 3"},
+		{"middle notification", func(s sample) { s.receive(3, 5) }, always, "notification 4"},
+		{"last notification", func(s sample) { s.receive(3, 4) }, always, "notification 5"},
+		{"doubled notification", func(s sample) { s.receive(3, 3, 4, 5) }, always, "notification 4"},
+		{"no notification", func(s sample) { s.receive() }, always, "notification 3"},
+		{"storm of logins", func(s sample) { s.finish(nil, maxServerLogins+1) }, always, "server logins"},
+		{"status page", func(s sample) { s.finish([]string{"The fleet has 2 of 3 members"}, 0) }, always, "not green"},
+		{"step that fails", func(s sample) { s.addTrouble(broken) }, always, "broken"},
+	} {
+		for _, p := range always {
+			s := newSample(p)
+			c.fault(s)
+			got := s.problems()
+			right := len(got) == 0
+			if slices.Contains(c.caught, p) {
+				right = len(got) == 1 && strings.Contains(got[0], c.says)
+			}
+			if !right {
+				t.Errorf("%s under promise %d: the problems are %q", c.name, p, got)
+			}
+		}
+	}
+}
+
+func TestPlanOfSteps(t *testing.T) {
+	planned := func(o Options, seed uint64) (names []string) {
+		for _, s := range plan(o, rand.New(rand.NewPCG(seed, 0))) {
+			names = append(names, s.name)
+		}
+		return names
+	}
+	first := planned(DefaultOptions(), 1)
+	if !slices.Equal(first, planned(DefaultOptions(), 1)) || slices.Equal(first, planned(DefaultOptions(), 2)) {
+		t.Error("the order does not follow from the seed")
+	}
+	slices.Sort(first)
+	if !slices.Equal(first, slices.Sorted(slices.Values(stepNames()))) {
+		t.Errorf("the default run has the steps %v", first)
+	}
+	restarts := planned(Options{Steps: []string{"restart"}, Count: 30}, 1)
+	if !slices.Equal(restarts, slices.Repeat([]string{"restart"}, 30)) {
+		t.Errorf("thirty restarts are %v", restarts)
+	}
+}
