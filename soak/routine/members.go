@@ -47,7 +47,7 @@ func (l *lab) startMembers(ctx context.Context, all []product.Settings) {
 }
 
 // lay prepares the member's next process.
-func (l *lab) lay(m *member, binary string, flags ...string) {
+func (l *lab) lay(m *member, binary string) {
 	var join []any // A takeover changes these addresses.
 	for _, other := range l.members {
 		join = append(join, other.settings["fleet"]["bind"])
@@ -57,7 +57,6 @@ func (l *lab) lay(m *member, binary string, flags ...string) {
 	m.Fencepost = try.Get(product.Lay(product.Config{
 		Name:      fmt.Sprint(m.settings["fleet"]["member"]),
 		Program:   binary,
-		Args:      append([]string{"serve", "--linger", l.linger.String()}, flags...),
 		Settings:  knownTo(binary, m.settings),
 		Dir:       l.dir,
 		SharesDir: true,

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 	adminPassword = "console-password"
 	// grace is the drain_grace that docs/fleet.md gives for a load balancer.
 	grace = 5 * time.Second
+	// portSharer is the index of the only member with so_reuseport. That setting changes how a process stops, so the others do without.
+	portSharer = fleetSize - 1
 )
 
 // runInit returns the settings of each member: what init writes (docs/first-fleet.md), with the operator's edits.
@@ -52,6 +55,9 @@ func (l *lab) runInit(ctx context.Context) (all []product.Settings) {
 			"unix_socket_dir": l.dir,
 		})
 	}
+	if slices.Contains(l.options.Steps, "takeover") {
+		all[portSharer]["fencepost"]["so_reuseport"] = true
+	}
 	return all
 }
 
@@ -61,9 +67,9 @@ func duration(settings product.Settings, key string) time.Duration {
 	return try.Get(time.ParseDuration(cmp.Or(text, "0s")))
 }
 
-// lifetime is for the pools whose one line limits the age of a connection. It is a minute for a linger of 150 s.
+// lifetime is for the pools whose one line limits the age of a connection. docs/fleet.md gives 120 s for a linger of 150 s.
 func (l *lab) lifetime() time.Duration {
-	return max(l.linger*2/5, time.Second).Round(time.Second)
+	return max(l.linger*4/5, time.Second).Truncate(time.Second)
 }
 
 // knownTo returns the settings without the keys of [fencepost] that an older program would refuse.

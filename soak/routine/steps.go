@@ -8,6 +8,7 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"fencepost/soak/rig/pgcluster"
@@ -77,14 +78,19 @@ func (l *lab) upgrade(ctx context.Context) {
 	l.restartMember(ctx, m, l.present)
 }
 
-// takeOver replaces a process in place, with -R. Both are members for a while, so the new one needs another identity
-// ("Restarting on the same port" in docs/fleet.md).
+// takeOver follows "Restarting on the same port" in docs/fleet.md.
 func (l *lab) takeOver(ctx context.Context) {
-	m := l.members[l.nextInTurn()]
+	m := l.members[portSharer]
 	old := m.Fencepost
 	m.settings["fleet"], m.otherIdentity = m.otherIdentity, m.settings["fleet"]
-	l.lay(m, l.present, "-R")
+	l.lay(m, l.present)
+	began := time.Now()
 	try.To(m.Start(ctx))
+	await(ctx, m.Name+" listens", func() bool {
+		try.To(m.Process().Alive())
+		return len(m.Lines(began, `"message":"listening"`)) > 0
+	})
+	try.To(old.Signal(syscall.SIGTERM))
 	l.awaitExit(ctx, old)
 	l.awaitFleet(ctx)
 }

@@ -32,13 +32,19 @@ var answerLine = regexp.MustCompile(`^(\d+) (\d+) (?:ok|failed \[(\w*)\] (.+))$`
 //go:embed apps
 var sources embed.FS
 
+// leastHikariLifetime is the shortest maxLifetime that HikariCP accepts.
+const leastHikariLifetime = 30 * time.Second
+
 func openHikariCP(c Config) (Pool, error) {
 	classPath, err := fetch.HikariCP()
 	if err != nil {
 		return nil, err
 	}
 	java := []string{"java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-cp", classPath}
-	if c.Configured {
+	switch {
+	case c.Configured && c.Lifetime >= leastHikariLifetime:
+		java = append(java, fmt.Sprint("-DmaxLifetime=", c.Lifetime.Milliseconds()))
+	case c.Configured: // It checks each checkout instead.
 		java = append(java, "-Dcom.zaxxer.hikari.aliveBypassWindowMs=0")
 	}
 	return startExternal(c, java, "App.java", "JDBC_URL="+c.jdbcURL())

@@ -28,7 +28,7 @@ func openPgxpool(c Config) (Pool, error) {
 	}
 	config.BeforeConnect = c.beforeConnect
 	if c.Configured {
-		config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return true }
+		config.MaxConnLifetime = c.Lifetime // pool_max_conn_lifetime in a connection string
 	}
 	pool, err := pgxpool.NewWithConfig(context.Background(), config)
 	return pgxPool{pool}, err

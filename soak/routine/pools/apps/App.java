@@ -14,6 +14,7 @@ public class App {
 
     public static void main(String[] args) {
         pool.setJdbcUrl(System.getenv("JDBC_URL"));
+        pool.setMaxLifetime(Long.getLong("maxLifetime", pool.getMaxLifetime()));
         ExecutorService threads = Executors.newCachedThreadPool();
         new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
             String[] words = line.split(" ");
