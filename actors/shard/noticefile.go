@@ -2,7 +2,6 @@ package shard
 
 import (
 	"bytes"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -103,7 +102,7 @@ func writeNotice(path string, n *KeptNotice) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(path, path+"."+rand.Text(), append(text, '\n'))
+	return replaceFile(path, append(text, '\n'))
 }
 
 // noticeKeeper writes the last notice to its file, one write at a time.

@@ -3,6 +3,7 @@ package shard
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -192,16 +193,18 @@ func writeState(path string, s *state) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(replaceFile(path, path+".new", append(text, '\n')), primaryErr, writeLost(path, s.lost))
+	return cmp.Or(replaceFile(path, append(text, '\n')), primaryErr, writeLost(path, s.lost))
 }
 
-// replaceFile writes text to fresh and gives it the name path.
-func replaceFile(path, fresh string, text []byte) error {
+// replaceFile writes text to a new file and gives it the name path. A process and its successor may do that at the same time.
+func replaceFile(path string, text []byte) error {
+	fresh := path + "." + rand.Text()
 	if err := writeSynced(fresh, text); err != nil {
 		os.Remove(fresh)
 		return err
 	}
 	if err := os.Rename(fresh, path); err != nil {
+		_ = os.Remove(fresh)
 		return err
 	}
 	dir, err := os.Open(filepath.Dir(path))

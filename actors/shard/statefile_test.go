@@ -2,6 +2,7 @@ package shard
 
 import (
 	"path/filepath"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,4 +41,21 @@ func TestStateFileKeepsTheOrderOfTimes(t *testing.T) {
 			t.Errorf("%+v, %v", s, err)
 		}
 	})
+}
+
+// During an upgrade, a process and its successor have the same state file.
+func TestStateFileWithTwoWriters(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state")
+	var writers sync.WaitGroup
+	for range 2 {
+		writers.Go(func() {
+			for range 30 {
+				if err := writeState(path, &state{floor: role.Floor{SystemID: 7, Generation: 1, Timeline: 3}, seen: time.Now()}); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	writers.Wait()
 }

@@ -57,5 +57,5 @@ func writeLost(path string, list lost.List) error {
 		return err
 	}
 	path += lostSuffix
-	return replaceFile(path, path+".new", append(text, '\n'))
+	return replaceFile(path, append(text, '\n'))
 }

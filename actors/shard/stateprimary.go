@@ -42,7 +42,7 @@ func writePrimary(path string, s *state) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(path, path+".new", append(text, '\n'))
+	return replaceFile(path, append(text, '\n'))
 }
 
 // readPrimary returns the record that belongs to a state file, or the zero record and the reason why there is none. An older
