@@ -329,7 +329,7 @@ func TestSecrets(t *testing.T) {
 		key := strings.Repeat("k", 43) + "="
 		return "SCRAM-SHA-256$4096:" + salt + "$" + key + ":" + key
 	}
-	for written, want := range map[string][2]string{`["new", "file:/x"]`: {"new", "from a file"}, `["same", "same"]`: {"same", ""}} {
+	for written, want := range map[string][2]string{`["new", "file:/x"]`: {"new", "from a file"}, `["same", "same"]`: {"same", ""}, `["new"]`: {"new", ""}} {
 		c := load(t, shards+databases+"[users.app]\npassword = "+written+"\n")
 		if p := c.Users["app"].Password; p.Reveal() != want[0] || p.Old() != want[1] {
 			t.Errorf("%s: %q, %q", written, p.Reveal(), p.Old())
@@ -351,7 +351,7 @@ func TestSecrets(t *testing.T) {
 		`"env:"`:        `must name an environment variable after env:`,
 		`""`:            `must not be empty; leave it out for none`,
 		`12345`:         `must be a string, or a list of two while it is being changed: the new one and the old one`,
-		`["hunter2"]`:   `must be a string, or a list of two while it is being changed: the new one and the old one`,
+		`[12345]`:       `must be a string, or a list of two while it is being changed: the new one and the old one`,
 		`["a", 1]`:      `must be a list of strings`,
 		`["a", ""]`:     `must not be empty; leave it out for none`,
 		`["a", "md50123456789abcdef0123456789abcdef"]`:     `must be two secrets of one kind: passwords, md5 hashes or SCRAM verifiers`,
@@ -388,7 +388,7 @@ func TestSecretsHidden(t *testing.T) {
 		printed = append(printed, fmt.Sprintf(verb, u), fmt.Sprintf(verb, db), fmt.Sprintf(verb, shard), fmt.Sprintf(verb, u.Password), fmt.Sprintf(verb, &u.Password), fmt.Sprintf(verb, *c))
 	}
 	for _, bad := range []string{
-		"[users]\napp = \"hunter2\"\n", "users = \"hunter2\"\n", "[users.app]\npasword = \"hunter2\"\n", "[users.app]\npassword = [\"hunter2\"]\n",
+		"[users]\napp = \"hunter2\"\n", "users = \"hunter2\"\n", "[users.app]\npasword = \"hunter2\"\n", "[users.app]\npassword = [\"hunter2\", 1]\n",
 		"[users.app]\npassword = { x = \"hunter2\" }\n", "[users.app]\npassword = hunter2\n", "[users.app]\npassword = \"hunter2\n",
 		"[users.app]\npassword = 'hunter2\n\n[x]", "[users.app]\npassword = \"hunter2\"x\n", "[users.app]\npassword =\nhunter2\n",
 		"[databases.app]\nshard = \"postgres://u:hunter2@h/d\"\n", "[databases.app]\nshard = \"host=h password=hunter2\"\n",

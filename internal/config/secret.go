@@ -184,11 +184,14 @@ func (o osSecrets) env(name string) (string, bool) { return lookupEnv(name) }
 
 // resolveSecrets is resolveSecret of one secret or of two: the new one and the old one.
 func resolveSecrets(raw any, from secretSource) (s Secret, rule string) {
+	list, _ := raw.([]any)
+	if len(list) == 1 { // This is what remains when the old one is removed.
+		raw = list[0]
+	}
 	if written, ok := raw.(string); ok {
 		return resolveSecret(written, from)
 	}
 	var found [2]Secret
-	list, _ := raw.([]any)
 	if len(list) != len(found) {
 		return s, "must be a string, or a list of two while it is being changed: the new one and the old one"
 	}
