@@ -2,8 +2,8 @@ package supervisor
 
 import (
 	"cmp"
-	"context"
 	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -75,15 +75,12 @@ func (s *Fencepost) grace(how admin.Shutdown) admin.Shutdown {
 
 // linger serves the connected clients, so that their pools can replace the connections without an error. It returns the last order.
 func (s *Fencepost) linger(how admin.Shutdown) admin.Shutdown {
-	limit := s.Config().Fencepost.DrainLinger
-	if s.sockets.replaced.Load() {
-		limit = max(limit, s.parts.Linger)
-	}
+	limit := s.lingerLimit()
 	if limit == 0 || serving(s) == 0 {
 		return how
 	}
 	if !s.clientsHaveAnotherWay() {
-		s.log.Info().Msg("drain_linger is skipped: no other member is ready")
+		s.log.Info().Msg("drain_linger is skipped: no successor or other member is ready")
 		return how
 	}
 	s.log.Info().Dur("drain_linger", limit).Int64("clients", serving(s)).Msg("lingering: connected clients are served until their pools replace them")
@@ -95,9 +92,17 @@ func (s *Fencepost) linger(how admin.Shutdown) admin.Shutdown {
 		case <-recheck:
 			return !s.clientsHaveAnotherWay()
 		default:
-			return time.Since(began) >= limit
+			return time.Since(began) >= s.lingerLimit() // A reload may have shortened it.
 		}
 	})
+}
+
+func (s *Fencepost) lingerLimit() time.Duration {
+	limit := s.Config().Fencepost.DrainLinger
+	if s.sockets.replaced.Load() {
+		return max(limit, s.parts.Linger)
+	}
+	return limit
 }
 
 // clientsHaveAnotherWay reports whether a successor on this port, or another member that is ready, takes logins.
@@ -106,7 +111,7 @@ func (s *Fencepost) clientsHaveAnotherWay() bool {
 		return true
 	}
 	if s.Fleet() == nil {
-		return s.sockets.shared.Load() && len(s.Others(context.Background(), "", nil)) > 0
+		return s.sockets.haveSuccessor()
 	}
 	reply := make(chan *cluster.Description, 1)
 	s.system.Root.Send(s.Fleet(), &cluster.Describe{Reply: reply})
@@ -117,6 +122,16 @@ func (s *Fencepost) clientsHaveAnotherWay() bool {
 	case <-time.After(stopLimit):
 		return false
 	}
+}
+
+// haveSuccessor reports whether another process listens on the port that this one has left under so_reuseport.
+func (b *sockets) haveSuccessor() bool {
+	hasLeftPort := b.shared.Load() && !b.foreign.Load() && len(b.tcp) > 0
+	if !hasLeftPort {
+		return false
+	}
+	c, err := net.DialTimeout("tcp", b.tcp[0].Addr().String(), stopLimit)
+	return err == nil && c.Close() == nil
 }
 
 // drain waits for the remaining clients until drain_timeout is over, and returns the last order.

@@ -34,6 +34,8 @@ func TestScripts(t *testing.T) {
 						return fmt.Sprintln(p.shards[0].forgotten())
 					case "draining":
 						p.draining.Store(true)
+					case "like-pgbouncer":
+						p.config.Fencepost.LikePgBouncer = true
 					case "bad-settings":
 						p.reload = func() error { return errBadFile }
 					default:

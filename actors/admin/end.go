@@ -43,3 +43,10 @@ func shutdown(x *execution, s statement) error {
 	}
 	return x.done("SHUTDOWN")
 }
+
+// RefusesResume reports whether the process imitates a stopping PgBouncer in that. Any other must resume, because it may go on serving
+// for minutes.
+func RefusesResume(ops Operations) bool {
+	settings := &ops.Config().Fencepost
+	return ops.Draining() && settings.LikePgBouncer && settings.DrainLinger == 0
+}

@@ -33,6 +33,8 @@ type Finding struct {
 	queue      lane.PoolKey
 	// blamesPoolSize is set if nothing was found against the holders of that pool.
 	blamesPoolSize bool
+	// isShutdown is set if this is why clients are told to connect elsewhere.
+	isShutdown bool
 }
 
 // Urgency orders findings. The lowest value comes first.
@@ -102,7 +104,9 @@ func (all *findings) checkProcess(isDraining, isSuspended bool, loopsErr, fleetE
 		all.add(Degraded, AboutFleet, "", "The part of Fencepost that tracks the fleet does not answer").step("Read Fencepost's log.")
 	}
 	if isDraining {
-		all.add(ClientsWait, AboutHolders, "", "This process is draining").step("Wait for it to end, which can take drain_linger and drain_timeout. SHOW CLIENTS lists who is still connected.")
+		f := all.add(ClientsWait, AboutHolders, "", "This process is draining")
+		f.isShutdown = true
+		f.step("Wait for it to end, which can take drain_linger and drain_timeout. On its Unix socket, SHOW CLIENTS lists who is still connected.")
 	}
 	if isSuspended {
 		f := all.add(ClientsWait, AboutPools, "", "This process is suspended, so all its clients wait")

@@ -10,6 +10,7 @@ import (
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/lane"
+	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
 )
 
@@ -66,11 +67,14 @@ func (all *findings) checkErrors(recent senterrors.Recent, shards []SurveyedShar
 	}
 }
 
-// findCause returns the finding that says why the recipient's shard or pool keeps its clients waiting, or nil.
+// findCause returns the finding that says why the recipient's shard or pool keeps its clients waiting, or that the process stops.
+// It returns nil if there is none.
 func (all *findings) findCause(e *senterrors.Entry) *Finding {
 	pool := lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
+	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
 	for _, f := range *all {
-		if e.Shard != "" && f.Shard == e.Shard && (f.stopsShard || f.queue == pool) {
+		keepsWaiting := e.Shard != "" && f.Shard == e.Shard && (f.stopsShard || f.queue == pool)
+		if keepsWaiting || f.isShutdown && tellsOfShutdown {
 			return f
 		}
 	}

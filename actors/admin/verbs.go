@@ -155,7 +155,7 @@ func resume(x *execution, s statement) error {
 			return x.done("RESUME")
 		}
 	}
-	if db == "" && x.ops.Draining() {
+	if db == "" && RefusesResume(x.ops) {
 		return pgerr.ConsoleError("pooler is shutting down")
 	}
 	x.c.mu.Lock()

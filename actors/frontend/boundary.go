@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"bytes"
 	"time"
 
 	"fencepost/actors/frontend/phase"
@@ -46,9 +47,29 @@ func (f *Frontend) endIfDue() {
 	}
 }
 
-// endsInAnswerTo reports whether the bytes p of such a session begin a request that must not run any more.
-func (f *Frontend) endsInAnswerTo(p []byte) bool {
+// beginsLateRequest reports whether the bytes p of such a session begin a request that must not run any more.
+func (f *Frontend) beginsLateRequest(p []byte) bool {
 	return f.isIdle() && !f.staysForLocks() && p[0] != wire.MsgTerminate
+}
+
+func (f *Frontend) answerLateRequest(p []byte) {
+	if !f.endsPipeline(p) {
+		f.fail(f.ending)
+		return
+	}
+	// This does not count as a request, so it cannot put off the end.
+	f.Conn.Write(wire.AppendReadyForQuery(nil, wire.TxIdle))
+	f.Conn.Stash(p[len(loneSync):])
+	f.stashPending = true
+}
+
+var loneSync = wire.AppendSync(nil)
+
+// endsPipeline reports whether an idle client's bytes begin with a Sync that belongs to the work before it. psycopg sends one when it
+// leaves a pipeline, and an error in answer would make a committed transaction look failed. Like all users of libpq, it describes each
+// portal. Drivers that ping with a lone Sync, such as sqlx, describe none.
+func (f *Frontend) endsPipeline(p []byte) bool {
+	return f.session.DescribesPortals && bytes.HasPrefix(p, loneSync)
 }
 
 // awaitQuiet gives all sessions another turn within quietTime. No session has a timer of its own.

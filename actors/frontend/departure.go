@@ -2,11 +2,9 @@ package frontend
 
 import (
 	"cmp"
-	"sync/atomic"
 	"time"
 
 	"fencepost/actors/frontend/shared"
-	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/state"
 )
@@ -25,45 +23,29 @@ type departure struct {
 	ended map[Application]int
 }
 
-// PingRefusals spreads the refusals of pings over time, for all loops. A pool that meets a failed check tries its next connection at
-// once, and some pools sleep for seconds if that fails too.
-type PingRefusals struct {
-	gap  time.Duration
-	next atomic.Int64 // a mono.Time
-}
-
-// maxRefusalGap is ample time for a pool to check its next connection.
-const maxRefusalGap = 250 * time.Millisecond
-
-// NewPingRefusals paces them so that all clients can have left after a third of the linger.
-func NewPingRefusals(linger time.Duration, clients int64) *PingRefusals {
-	return &PingRefusals{gap: min(maxRefusalGap, linger/3/time.Duration(max(clients, 1)))}
-}
-
-func (r *PingRefusals) isDue(now mono.Time) bool { return int64(now) >= r.next.Load() }
-
-// take reports whether a ping may be refused now, and if so puts off the next refusal.
-func (r *PingRefusals) take(now mono.Time) bool {
-	next := r.next.Load()
-	return int64(now) >= next && r.next.CompareAndSwap(next, int64(now.Add(r.gap)))
-}
+// minPooledAge spares a health check that connects, runs SELECT 1 and leaves. No pool would hide its failure.
+const minPooledAge = time.Second
 
 // interceptsPing takes the client's bytes p while the process lingers. It reports false if they are to be served as usual.
 func (f *Frontend) interceptsPing(p []byte) bool {
-	refusals := f.sessions.departure.pings
-	mayBeRefused := refusals.isDue(f.Now()) && f.isIdle() && f.listening == nil
-	if !mayBeRefused || !f.Reader.IsPing(p, f.preparedText) {
+	mayBePooled := f.isIdle() && f.listening == nil && f.Now().Sub(f.connected) >= minPooledAge
+	if !mayBePooled || f.endsPipeline(p) || !f.Reader.IsPing(p, f.preparedText) {
 		return false
 	}
-	if f.mustCheckPins() {
+	refusals := f.sessions.departure.pings
+	pool := clientPool{Application: f.application(), from: f.Conn.RemoteAddr().Addr()}
+	switch {
+	case refusals.letsPass(pool, f.Now()):
+		return false
+	case f.mustCheckPins():
 		f.Conn.Stash(p) // It comes here again after the check.
 		f.checkPins()
-		return true
-	}
-	if f.possiblePins() != 0 || !refusals.take(f.Now()) {
+	case f.possiblePins() != 0:
 		return false
+	default:
+		refusals.noteRefusal(pool, f.Now())
+		f.fail(pgerr.Shutdown())
 	}
-	f.fail(pgerr.Shutdown())
 	return true
 }
 
@@ -111,6 +93,6 @@ func (f *Frontend) mustCheckPins() bool {
 	return f.Mode == shared.Session && f.lease != nil && !f.lease.pinsAreChecked && !f.Replicates()
 }
 
-func (f *Frontend) countDrained() {
-	f.sessions.departure.ended[Application{Name: f.applicationName(), User: f.User, Database: f.Database}]++
+func (f *Frontend) application() Application {
+	return Application{Name: f.applicationName(), User: f.User, Database: f.Database}
 }

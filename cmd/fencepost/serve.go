@@ -133,7 +133,7 @@ func logStart(log zerolog.Logger, cfg *config.Config, listeners []string, in sup
 func obey(s *supervisor.Fencepost, signals <-chan os.Signal, reopen func(), log zerolog.Logger) {
 	ending := false
 	for sig := range signals {
-		if (sig == syscall.SIGUSR1 || sig == syscall.SIGUSR2) && s.Draining() {
+		if (sig == syscall.SIGUSR1 || sig == syscall.SIGUSR2) && admin.RefusesResume(s) {
 			log.Info().Msg("got " + unix.SignalName(sig.(syscall.Signal)) + " while shutting down, ignoring")
 			continue
 		}

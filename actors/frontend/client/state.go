@@ -50,6 +50,8 @@ type State struct {
 	InSessionMode bool
 	// InspectionFailed is set if the server has not answered the inspection. It is tried again after the next request.
 	InspectionFailed bool
+	// DescribesPortals is set once the client has sent a Describe of a portal.
+	DescribesPortals bool
 }
 
 // MaxPreferLast bounds PreferLastFor, so that connections which a pool does not need fall idle.

@@ -28,7 +28,9 @@ func (r *Pass) takeMessage() *pgerr.Error {
 			return e
 		}
 	}
-	if needsEdit[m.Type] && !r.IsTracked && !m.DescribesPortal() {
+	if m.DescribesPortal() {
+		r.Session.DescribesPortals = true
+	} else if needsEdit[m.Type] && !r.IsTracked {
 		if e := r.edit(); e != nil || r.Waits {
 			return e
 		}

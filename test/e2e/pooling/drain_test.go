@@ -61,6 +61,7 @@ func TestDrainServesCancelsAndAdmins(t *testing.T) {
 	if got, err := console.Query("SHOW VERSION"); err != nil || !strings.HasPrefix(got, "Fencepost") {
 		t.Errorf("the console says %q, %v", got, err)
 	}
+	Mentions(t, "the status", LeadsWith(t, p.Fencepost, "This process is draining"), "It says: pooler is shutting down")
 	Must(t, running.Cancel(p.Addr))
 	Should(t, running.Expect("E[57014] Z[I] "+Administrator))
 	Await(t, "Fencepost ends", func() bool { return !p.Running() })

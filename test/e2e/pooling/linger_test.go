@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/soak/rig/poll"
 	. "fencepost/test/e2e"
 )
 
@@ -91,4 +92,34 @@ func TestNoLingerWithoutAnotherProcess(t *testing.T) {
 	t.Parallel()
 	l := NewLab(t, "18", "drain_linger = '1h'")
 	beginDrain(t, l)
+}
+
+// psycopg leaves a pipeline with a Sync of its own, after the commit. An error there would make the application repeat its transaction.
+func TestSyncAfterAPipelineEndsNoSession(t *testing.T) {
+	t.Parallel()
+	b, replace := lingeringProcess(t, "transaction")
+	c := b.Client()
+	c.Says(t, "1 2 T D[2] C[SELECT 1] Z[I]", Parse("", "SELECT 2"), Bind("", ""), DescribePortal(""), Execute("", 0), Sync)
+	replace()
+	isServed := func() bool { return c.Hold(Conversation{{Script(Sync), "Z[I]"}}) == nil }
+	Same(t, "every Sync is served", poll.Stays(2*time.Second, isServed), true)
+}
+
+func TestLingerOnASharedPort(t *testing.T) {
+	t.Parallel()
+	ini := strings.NewReplacer("$DIR/log", "", "unix_socket_dir = $DIR", "unix_socket_dir =").Replace(PlainINI)
+	b := LayBouncer(t, BareLab(t), ini+"sigterm = drain\ndrain_linger = 3600\nso_reuseport = 1")
+	old := b.Start(nil)
+	c, console := b.Client(), b.Client("user", "ops", "database", "pgbouncer")
+	successor := b.Start(nil)
+	Must(t, old.Process.Signal(syscall.SIGTERM))
+	b.Logs("LOG lingering")
+	console.Does(t, "PAUSE", "RESUME")
+	c.Asks(t, "SELECT 2", "2")
+	console.Does(t, "SET drain_linger = 0")
+	Must(t, c.Expect(Administrator))
+
+	last := b.Client()
+	Must(t, successor.Process.Signal(syscall.SIGTERM))
+	Must(t, last.Expect(Administrator))
 }
