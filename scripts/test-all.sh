@@ -13,6 +13,7 @@ steps=(
 	test-pam
 	test-proxies
 	test-haproxy
+	soak-routine
 	test-parser
 	'twins STANDBY=true SCRIPTS=200' # From 200 scripts on, the twins check the standby's share of the reads.
 	race-actors

@@ -17,7 +17,7 @@ import (
 // An application usually sends one request in a turn, which keeps one connection busy. Now and then it sends a burst, which
 // opens more connections and leaves them idle.
 const (
-	meanPause     = 150 * time.Millisecond
+	meanPause     = 100 * time.Millisecond
 	turnsPerBurst = 25
 	burstSize     = 4
 	// settlingTurns is more than the size of any pool that hands out its connections in rotation.

@@ -40,9 +40,11 @@ type tally struct {
 type stage struct {
 	name          string
 	promise       promise
+	began         time.Time
+	lasted        time.Duration
 	tallies       map[*client]tally
 	sharedLocks   int // how often a job got the lock while another was at work
-	serverLogins  int
+	logins        logins
 	pagesNotGreen []string
 }
 
@@ -64,7 +66,7 @@ type record struct {
 	mu          sync.Mutex // guards the rest, and the contents of the stages
 	stages      []*stage
 	lockHolders int
-	logins      int // at the end of the last stage
+	logins      logins // at the end of the last stage
 }
 
 func (r *record) addClient(name string, by route, configured bool) *client {
@@ -79,19 +81,20 @@ func (r *record) addTrouble(err error) { r.troubles.Add(err) }
 func (r *record) begin(name string, p promise) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stages = append(r.stages, &stage{name: name, promise: p, tallies: map[*client]tally{}})
+	r.stages = append(r.stages, &stage{name: name, promise: p, began: time.Now(), tallies: map[*client]tally{}})
 }
 
 func (r *record) current() *stage { return r.stages[len(r.stages)-1] }
 
 // finish completes the current stage, and returns a line about it. The logins are those of the whole run so far.
-func (r *record) finish(pagesNotGreen []string, logins int) string {
+func (r *record) finish(pagesNotGreen []string, total logins) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.current()
 	s.pagesNotGreen = pagesNotGreen
-	s.serverLogins = logins - r.logins
-	r.logins = logins
+	s.lasted = time.Since(s.began)
+	s.logins = logins{catalog: total.catalog - r.logins.catalog, other: total.other - r.logins.other}
+	r.logins = total
 	return s.summary()
 }
 

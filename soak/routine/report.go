@@ -10,39 +10,37 @@ import (
 )
 
 func (s *stage) summary() string {
-	var requests, forbidden, allowed int
+	var requests, failed, forbidden int
 	for c, t := range s.tallies {
 		requests += t.requests
+		failed += len(t.failures)
 		if s.promise.covers(c) {
 			forbidden += len(t.failures)
-		} else {
-			allowed += len(t.failures)
 		}
 	}
-	return fmt.Sprintf("%s: %d requests, %d failed that must not, %d that may, %d server logins", s.name, requests, forbidden, allowed, s.serverLogins)
+	return fmt.Sprintf("%s: %d requests, %d failed, %d of them against the promise", s.name, requests, failed, forbidden)
 }
 
 // report has a table with a row for each client, and a column for each kind of stage.
 func (r *record) report() string {
 	var kinds []string
-	logins := map[string]int{}
+	catalogLogins := map[string]int{}
+	otherLogins := map[string]int{}
 	sharedLocks := 0
 	for _, s := range r.stages {
 		if !slices.Contains(kinds, s.name) {
 			kinds = append(kinds, s.name)
 		}
-		logins[s.name] += s.serverLogins
+		catalogLogins[s.name] += s.logins.catalog
+		otherLogins[s.name] += s.logins.other
 		sharedLocks += s.sharedLocks
 	}
 	table := figures.Table{Head: append([]string{"client", "by", "requests", "checkout ms"}, kinds...), FirstNumber: 2}
 	for _, c := range r.clients {
 		table.Add(r.row(c, kinds)...)
 	}
-	last := []any{"server logins", "", "", ""}
-	for _, kind := range kinds {
-		last = append(last, logins[kind])
-	}
-	table.Add(last...)
+	table.Add(countsRow("server logins: catalogs", catalogLogins, kinds)...)
+	table.Add(countsRow("server logins: other", otherLogins, kinds)...)
 	_, unknown, acknowledged := r.book.Count()
 	return "Failed requests by step. Those in parentheses do not fail the run.\n\n" + table.Text("") +
 		fmt.Sprintf("\nWrites: %d acknowledged, %d with an unknown outcome, %d lost, doubled or otherwise wrong. Two holders of one lock: %d times.",
@@ -68,6 +66,14 @@ func (r *record) row(c *client, kinds []string) []any {
 		} else {
 			row = append(row, fmt.Sprintf("(%d)", failed[kind]))
 		}
+	}
+	return row
+}
+
+func countsRow(title string, counts map[string]int, kinds []string) []any {
+	row := []any{title, "", "", ""}
+	for _, kind := range kinds {
+		row = append(row, counts[kind])
 	}
 	return row
 }

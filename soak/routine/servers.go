@@ -58,14 +58,22 @@ func (l *lab) anyStandby() *pgcluster.Node {
 	return standbys[l.random.IntN(len(standbys))]
 }
 
-// countLogins returns how often the poolers have logged in to a server so far, or have tried with a wrong password.
-func (l *lab) countLogins() (logins int) {
+// logins counts how often the poolers have logged in to a server, or have tried with a wrong password.
+type logins struct {
+	catalog int // to check or read a catalog, which members do at intervals
+	other   int
+}
+
+// countLogins returns those of the whole run so far.
+func (l *lab) countLogins() (count logins) {
 	for _, n := range l.cluster.Nodes {
 		log := n.Log()
-		logins += strings.Count(log, "connection authorized: user="+appUser)
-		logins += strings.Count(log, "password authentication failed")
+		catalog := strings.Count(log, "application_name=fencepost catalog")
+		count.catalog += catalog
+		count.other += strings.Count(log, "connection authorized: user="+appUser) - catalog
+		count.other += strings.Count(log, "password authentication failed")
 	}
-	return logins
+	return count
 }
 
 func (l *lab) readLedger(ctx context.Context) {

@@ -22,8 +22,11 @@ func (p promise) covers(c *client) bool {
 
 const (
 	maxCheckout = 2 * time.Second
-	// maxServerLogins allows each member four logins for each database in a stage, which is enough to start from nothing.
-	maxServerLogins = fleetSize * (1 + tenants) * 4
+	serverPools = fleetSize * (1 + tenants)
+	// maxLogins is for one stage. It is enough for all members to start from nothing.
+	maxLogins = 4 * serverPools
+	// catalogPeriod is how often a member logs in to check a catalog: twice in the default catalog_interval.
+	catalogPeriod = 5 * time.Second
 )
 
 func (r *record) problems() (p figures.Problems) {
@@ -47,7 +50,9 @@ func (r *record) problems() (p figures.Problems) {
 
 func (s *stage) problems(clients []*client) (p figures.Problems) {
 	p.If(s.sharedLocks > 0, "two jobs held one lock, %d times", s.sharedLocks)
-	p.If(s.serverLogins > maxServerLogins, "%d server logins, more than %d", s.serverLogins, maxServerLogins)
+	p.If(s.logins.other > maxLogins, "%d server logins, more than %d", s.logins.other, maxLogins)
+	maxCatalogLogins := maxLogins + serverPools*int(s.lasted/catalogPeriod)
+	p.If(s.logins.catalog > maxCatalogLogins, "%d logins for catalogs, more than %d", s.logins.catalog, maxCatalogLogins)
 	for _, headline := range s.pagesNotGreen {
 		p = append(p, "a status page is not green: "+headline)
 	}

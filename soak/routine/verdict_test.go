@@ -63,8 +63,9 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		{"last notification", func(s sample) { s.receive(3, 4) }, always, "notification 5"},
 		{"doubled notification", func(s sample) { s.receive(3, 3, 4, 5) }, always, "notification 4"},
 		{"no notification", func(s sample) { s.receive() }, always, "notification 3"},
-		{"storm of logins", func(s sample) { s.finish(nil, maxServerLogins+1) }, always, "server logins"},
-		{"status page", func(s sample) { s.finish([]string{"The fleet has 2 of 3 members"}, 0) }, always, "not green"},
+		{"storm of logins", func(s sample) { s.finish(nil, logins{other: maxLogins + 1}) }, always, "server logins"},
+		{"storm of catalog reads", func(s sample) { s.finish(nil, logins{catalog: 10 * maxLogins}) }, always, "logins for catalogs"},
+		{"status page", func(s sample) { s.finish([]string{"The fleet has 2 of 3 members"}, logins{}) }, always, "not green"},
 		{"step that fails", func(s sample) { s.addTrouble(broken) }, always, "broken"},
 	} {
 		for _, p := range always {

@@ -86,7 +86,7 @@ func startExternal(c Config, interpreter []string, source string, env ...string)
 	input, requests, err := os.Pipe()
 	try.To(err)
 	defer input.Close()
-	env = append(env, fmt.Sprint("CONFIGURED=", c.Configured))
+	env = append(env, fmt.Sprint("CONFIGURED=", c.Configured), fmt.Sprint("WORK_MS=", workTime.Milliseconds()))
 	e := &external{requests: requests}
 	e.process, err = program.Start(program.Command{
 		Name: c.Application,

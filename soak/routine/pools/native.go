@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"fencepost/soak/rig/poll"
 	"fencepost/soak/rig/try"
 )
 
@@ -41,6 +42,7 @@ func (p pgxPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 	checkout = time.Since(began)
 	try.To(err)
 	defer conn.Release()
+	try.To(poll.For(ctx, workTime))
 	var name string
 	switch r.Action {
 	case Read:
@@ -78,6 +80,7 @@ func (p sqlPool) Serve(ctx context.Context, r Request) (checkout time.Duration, 
 	checkout = time.Since(began)
 	try.To(err)
 	defer conn.Close()
+	try.To(poll.For(ctx, workTime))
 	var name string
 	switch r.Action {
 	case Read:

@@ -12,6 +12,10 @@ import (
 // Schema creates the table that the application reads. It writes to ledger.Table.
 const Schema = "CREATE TABLE item AS SELECT id, 'item ' || id AS name FROM generate_series(1, 100) id"
 
+// workTime is how long an application holds a connection before its first statement. Without it, connections would almost always be
+// in their pools, and a process that simply exits would seldom hit a request.
+const workTime = 50 * time.Millisecond
+
 // Action is what a request does.
 type Action string
 

@@ -10,6 +10,7 @@ import java.util.concurrent.Executors;
 
 /** The application on HikariCP. The file external.go describes its input and output. */
 public class App {
+    private static final long WORK_MS = Long.parseLong(System.getenv("WORK_MS"));
     private static final HikariDataSource pool = new HikariDataSource();
 
     public static void main(String[] args) {
@@ -28,9 +29,12 @@ public class App {
         String result = "ok";
         try (Connection connection = pool.getConnection()) {
             checkoutMs = (System.nanoTime() - began) / 1_000_000;
+            Thread.sleep(WORK_MS);
             run(connection, action, client, n);
         } catch (SQLException e) {
             result = "failed [" + Objects.toString(e.getSQLState(), "") + "] " + e.toString().replace('\n', ' ');
+        } catch (InterruptedException e) {
+            result = "failed [] " + e;
         }
         System.out.println(n + " " + checkoutMs + " " + result);
     }

@@ -1,6 +1,7 @@
 // The application on node-postgres. The file external.go describes its input and output.
 const fs = require('fs');
 const readline = require('readline');
+const timers = require('timers/promises');
 const { Pool } = require('pg');
 
 const SELECT = 'SELECT name FROM item WHERE id = $1';
@@ -51,6 +52,7 @@ async function serve(line) {
   try {
     connection = await pool.connect();
     checkoutMs = Math.round(performance.now() - began);
+    await timers.setTimeout(Number(process.env.WORK_MS));
     await run(connection, action, client, n);
     connection.release();
   } catch (error) {

@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager
 from typing import TypeVar
 
 CONFIGURED: bool = os.environ["CONFIGURED"] == "true"
+WORK_MS: int = int(os.environ["WORK_MS"])
 SELECT: str = "SELECT name FROM item WHERE id = %s"
 INSERT: str = "INSERT INTO ledger (client, n) VALUES (%s, %s)"
 
@@ -30,6 +31,7 @@ def serve(
         try:
             with checkout() as connection:
                 checkout_ms = round((time.monotonic() - began) * 1000)
+                time.sleep(WORK_MS / 1000)
                 run(connection, action, int(client), int(n))
         except Exception as error:
             result = f"failed [{sqlstate(error) or ''}] {error!r}"
