@@ -20,6 +20,7 @@ import (
 
 // Every kind of event, with synchronous replication: no acknowledged write is lost.
 func TestEvents(t *testing.T) {
+	leavesNoDescriptors(t)
 	s := setUp(t, Config{Standbys: 2, Synchronous: true, Databases: []string{"app"}, Conf: map[string]string{"work_mem": "5MB"}})
 	var workMem string
 	if err := s.Primary().Node.QueryRow(t.Context(), "SHOW work_mem", &workMem); err != nil || workMem != "5MB" {
@@ -205,13 +206,17 @@ func (s *scene) slow() {
 // The same without synchronous replication, and on the oldest and the newest version.
 func TestMoreWorlds(t *testing.T) {
 	if !full {
-		t.Skip("takes two minutes: make test-long")
+		t.Skip("takes a minute: make test-long")
 	}
+	leavesNoDescriptors(t)
 	for name, c := range map[string]Config{
 		"asynchronous": {Standbys: 2}, "12": {Version: "12", Standbys: 2, Synchronous: true}, "14": {Version: "14", Standbys: 1},
 		"18": {Version: "18", Standbys: 3, Synchronous: true},
 	} {
-		t.Run(name, func(t *testing.T) { setUp(t, c).every() })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			setUp(t, c).every()
+		})
 	}
 	t.Run("diverged", diverged)
 }
@@ -230,6 +235,7 @@ func diverged(t *testing.T) {
 
 // The standby that is promoted is the one that has the most.
 func TestBest(t *testing.T) {
+	leavesNoDescriptors(t)
 	s := setUp(t, Config{Standbys: 2, Synchronous: true})
 	c := &course{ctx: t.Context(), w: s.World, old: s.Primary()}
 	for i, lagging := range s.standbys() {
@@ -250,6 +256,7 @@ func TestBest(t *testing.T) {
 }
 
 func TestOneEventAtATime(t *testing.T) {
+	leavesNoDescriptors(t)
 	s := setUp(t, Config{Standbys: 1})
 	if EventNamed("nonsense", short()) != nil || len(Events(short())) != 9 {
 		t.Error("kinds of events")
@@ -274,14 +281,11 @@ func TestOneEventAtATime(t *testing.T) {
 }
 
 func TestFailedStart(t *testing.T) {
-	before := descriptors(t)
+	leavesNoDescriptors(t)
 	if w, err := Start(t.Context(), Config{}); err == nil {
 		t.Errorf("no standby: %v", w)
 	}
 	if w, err := Start(t.Context(), Config{Standbys: 1, Conf: map[string]string{"work_mem": "much"}}); err == nil || !strings.Contains(err.Error(), "work_mem") {
 		t.Errorf("a setting that is none: %v, %v", w, err)
-	}
-	if err := poll.Eventually(func() (bool, error) { return descriptors(t) <= before, nil }); err != nil {
-		t.Errorf("%d descriptors, %d before", descriptors(t), before)
 	}
 }

@@ -50,7 +50,6 @@ func setUp(t *testing.T, c Config) *scene {
 			s.at(line)
 		}
 	}
-	before := descriptors(t)
 	w, err := Start(t.Context(), c)
 	try.Must(t, err)
 	s.World = w
@@ -71,12 +70,19 @@ func setUp(t *testing.T, c Config) *scene {
 		if _, err := os.Stat(w.cluster.Dir); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the cluster's folder: %v", err)
 		}
+	})
+	return s
+}
+
+// leavesNoDescriptors counts those of the whole process, so it is for a test that has no other beside it.
+func leavesNoDescriptors(t *testing.T) {
+	before := descriptors(t)
+	t.Cleanup(func() {
 		// The runtime gives sockets up a moment after they were closed.
 		if err := poll.Eventually(func() (bool, error) { return descriptors(t) <= before, nil }); err != nil {
 			t.Errorf("%d descriptors, %d before", descriptors(t), before)
 		}
 	})
-	return s
 }
 
 func descriptors(t *testing.T) int {
