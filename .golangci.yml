@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  timeout: 20m
+  timeout: 1h # In make test-all it gets only the processor time that the tests leave.
   build-tags: [managers, monitoring]
 
 issues:

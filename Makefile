@@ -52,7 +52,7 @@ QUICK_PACKAGES := ./test/e2e/quick ./cluster/... ./actors/... ./cmd/... ./superv
 
 .PHONY: test
 test: test-program ## the product's quick tests, and end-to-end tests of the main features on one PostgreSQL; a few minutes
-	@$(GO_TEST) -short -p 4 -skip '^$(TIMED)' $(QUICK_PACKAGES) $(TALLY)
+	@$(call in_turn,-short,$(QUICK_PACKAGES))
 
 .PHONY: test-all
 test-all: ## all that CI checks besides make test, on PostgreSQL 12 to 18 (as root, with micromamba); under an hour

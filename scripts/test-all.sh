@@ -7,7 +7,6 @@ cd "$(dirname "$0")/.."
 steps=(
 	test-long
 	test-timed
-	test-quiet
 	test-epoll
 	test-drivers
 	test-pam
@@ -17,15 +16,21 @@ steps=(
 	test-parser
 	'twins STANDBY=true SCRIPTS=200' # From 200 scripts on, the twins check the standby's share of the reads.
 	race-actors
-	vet
-	lint
-	build-elsewhere
 )
+# These only compute. They run beside the steps, whenever a processor has nothing else to do.
+idle_steps=(race-compile vet lint build-elsewhere)
 
 make postgresql ALL_VERSIONS=1
-scripts/install.sh git iproute2 iptables
+scripts/install.sh git iproute2 iptables gcc pam # The idle steps must not run apt-get beside another step.
 record=$PWD/out/test/record.json
 rm -f "$record"
+
+# Linux may share the processors among sessions first (autogroups), and each process of PostgreSQL has a session of its own. So a low
+# priority takes effect only in a session that has a low priority too.
+idle_log=out/test/idle.log
+setsid chrt --idle 0 bash -c 'echo 19 >/proc/self/autogroup; exec make --keep-going "$@"' idle "${idle_steps[@]}" &>"$idle_log" &
+idle_session=$!
+trap 'kill -- -$idle_session' EXIT
 
 failed=()
 for step in "${steps[@]}"; do
@@ -33,6 +38,11 @@ for step in "${steps[@]}"; do
 	# shellcheck disable=SC2086 # A step may have arguments.
 	make $step RECORD="$record" || failed+=("make $step")
 done
+printf '== %4d s  make %s\n' $SECONDS "${idle_steps[*]}"
+wait $idle_session || failed+=("make ${idle_steps[*]}")
+trap - EXIT
+cat "$idle_log"
+
 printf '== %4d s  tests that were left out\n' $SECONDS
 out/test/tally -audit test/left-out.txt <"$record" || failed+=('the check for tests that were left out')
 

@@ -30,10 +30,10 @@ RECORD ?= /dev/null
 GO_TEST = $(TEST_ENV) FENCEPOST_E2E_PROGRAM=$(TESTED) $(GO) test -json $(TESTFLAGS) $(NO_INLINING)
 TALLY = | tee -a $(RECORD) | out/test/tally $(if $(VERBOSE),-v)
 
-# $(call only,A B) selects TestA and TestB, and the packages that have them. A name may be a regular expression.
+# $(call only,A B) selects TestA and TestB, and runs the packages that have them one at a time. A name may be a regular expression.
 alternatives = Test($(subst $() ,|,$(strip $(1))))
 packages_with = $(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir=out '^func $(call alternatives,$(1))\b' .)))
-only = -run '^$(call alternatives,$(1))$$' $(call packages_with,$(1))
+only = -p 1 -run '^$(call alternatives,$(1))$$' $(call packages_with,$(1))
 
 # The system's PostgreSQL, and the versions that the argument, PG, FENCEPOST_PG or a flag -pg names.
 NAMED = $(PG) $(FENCEPOST_PG) $(patsubst -pg=%,%,$(filter -pg=%,$(subst -pg ,-pg=,$(subst --pg,-pg,$(strip $(SOAKFLAGS) $(BENCHFLAGS))))))
@@ -63,19 +63,24 @@ test-tools: postgresql
 # Tests whose names begin like this put an upper bound on a duration. They need a quiet machine, so they have their own target.
 TIMED := TestTimed
 
-# Members give each other a second to answer, which they do not always get beside two more packages. So the fleets' tests run alone.
-ALL_BUT_FLEETS = $$($(GO) list ./soak/... ./test/... ./... | grep -vx fencepost/test/e2e/fleets)
+# $(call in_turn,flags,packages) runs all tests but the timed ones. A package whose tests can start PostgreSQL depends on real time, so it
+# runs alone. With -p 1, not even the compiler runs beside it. The other packages run first, side by side.
+in_turn = alone=$$($(GO) list -test -f '{{.ImportPath}} {{.Deps}}' $(2) | sed -n 's|\.test .*/rig/pgcluster.*||p'); \
+	together=$$($(GO) list $(2) | grep -vxF "$$alone"); \
+	{ \
+		status=0; \
+		$(GO_TEST) $(1) -skip '^$(TIMED)' $$together || status=$$?; \
+		$(GO_TEST) $(1) -skip '^$(TIMED)' -p 1 $$alone; \
+		exit $$status; \
+	} $(TALLY)
 
 .PHONY: test-long
 test-long: test-tools test-program ## the tests of all packages, on every version of PostgreSQL that is installed
-	@status=0; \
-		FENCEPOST_WORLD_FULL=1 $(GO_TEST) -p 3 -skip '^$(TIMED)' $(ALL_BUT_FLEETS) $(TALLY) || status=$$?; \
-		$(GO_TEST) -skip '^$(TIMED)' ./test/e2e/fleets $(TALLY); \
-		exit $$status
+	@export FENCEPOST_WORLD_FULL=1; $(call in_turn,,./...)
 
 .PHONY: test-timed
 test-timed: test-tools test-program ## the tests that put an upper bound on a duration, one at a time; run nothing beside them
-	@$(GO_TEST) -p 1 $(call only,Timed.*) $(TALLY)
+	@$(GO_TEST) $(call only,Timed.*) $(TALLY)
 
 # Pipelines, large messages, TLS, cancels, clients and servers that vanish, several loops, and a failover.
 ON_EPOLL := Conversations ConversationsTogether MixedProtocolsUnderLoad DeepPipeline Copy HugeMessages ClientsSpeakTLS ServersSpeakTLS \
@@ -88,15 +93,7 @@ test-epoll: test-tools test-program ## a part of the end-to-end tests on epoll; 
 .PHONY: test-drivers
 test-drivers: test-tools test-program ## every driver, JDBC, node-postgres, PDO and Django too, against every version
 	@scripts/install.sh java node php django
-	@FENCEPOST_E2E_FULL=1 $(GO_TEST) -p 1 $(call only,.*Driver.*) $(TALLY)
-
-# One at a time: they judge by a clock, or lose a race against a test beside them.
-QUIET := LookupsSurviveFailovers RefusalsAreTheSame CancelFreesACommit EverythingRotates FailoverTransactionMode FleetMembersGo
-
-.PHONY: test-quiet
-test-quiet: test-tools test-program ## the tests that need a machine that does nothing else (FENCEPOST_E2E_FOR=10m: secrets rotate that long)
-	@export FENCEPOST_E2E_FULL=1 FENCEPOST_E2E_FOR=$${FENCEPOST_E2E_FOR:-30s}; \
-		{ $(foreach name,$(QUIET),$(GO_TEST) -timeout 2h $(call only,$(name));) } $(TALLY)
+	@FENCEPOST_E2E_FULL=1 $(GO_TEST) $(call only,.*Driver.*) $(TALLY)
 
 .PHONY: test-random
 test-random: test-tools test-program ## only the tests with generated inputs: simulated histories, twin scripts and random runs of the pool
@@ -105,7 +102,7 @@ test-random: test-tools test-program ## only the tests with generated inputs: si
 .PHONY: test-full
 test-full: test-tools test-program ## test-long with the random and repeated tests at length, and each test on every version
 	@scripts/install.sh java node php django
-	@FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO_TEST) -timeout 1h -p 1 -skip '^$(call alternatives,$(QUIET))$$' ./... $(TALLY)
+	@FENCEPOST_E2E_FULL=1 FENCEPOST_WORLD_FULL=1 $(GO_TEST) -timeout 1h -p 1 ./... $(TALLY)
 
 .PHONY: test-parser
 test-parser: test-program ## the readers of SQL against PostgreSQL's parser, on its regression suite and on generated texts (REGRESSION_SQL=folder)
@@ -189,11 +186,18 @@ race: test-tools ## all tests under the race detector (cgo, so gcc)
 	@scripts/install.sh gcc
 	CGO_ENABLED=1 $(GO) test -race -timeout 20m -p 1 ./...
 
+RACE_PACKAGES := ./actors/... ./internal/eventloop/... ./supervisor/...
+
+# This only fills the build cache for race-actors.
+.PHONY: race-compile
+race-compile:
+	@$(TEST_ENV) CGO_ENABLED=1 $(GO) list -race -test -export $(RACE_PACKAGES) >/dev/null
+
 .PHONY: race-actors
 race-actors: ## the actors, the event loops and the supervisor under the race detector
 	$(call servers)
 	@scripts/install.sh gcc
-	$(TEST_ENV) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 2 ./actors/... ./internal/eventloop/... ./supervisor/...
+	$(TEST_ENV) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 12m -vet=off -p 1 $(RACE_PACKAGES)
 
 .PHONY: check
 check: arch vet-tagged lint race ## arch, vet-tagged, lint, race

@@ -59,8 +59,8 @@ func runTests(m *testing.M) int {
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pgbench"); len(found) > 0 {
 		os.Setenv("PATH", filepath.Dir(found[len(found)-1])+":"+os.Getenv("PATH"))
 	}
-	// Most tests wait for a server or a clock most of the time.
-	if err := flag.Set("test.parallel", strconv.Itoa(5*runtime.GOMAXPROCS(0))); err != nil { // the command line comes behind it
+	// Tests often wait for a server or a clock, so a few keep a processor busy. More of them would only slow each other down.
+	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil { // the command line comes behind it
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

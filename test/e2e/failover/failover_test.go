@@ -17,8 +17,7 @@ const lossCodes = "57P01 08006 08007 " + Unheard
 // Clients in transaction mode write through a switchover, a demotion in place, a crash and a restart: each new transaction
 // is on a server that takes writes, none fails for having been read-only, and every client goes on at the new primary. So it is
 // for those of a second Fencepost, with TLS on both sides.
-func TestFailoverTransactionMode(t *testing.T) {
-	t.Parallel()
+func TestTimedFailoverTransactionMode(t *testing.T) {
 	g := NewGroup(t, Front{Standbys: 1})
 	ctx := t.Context()
 	g.Elects(g.Nodes[0], "healthy")
@@ -28,7 +27,7 @@ func TestFailoverTransactionMode(t *testing.T) {
 		for i, w := range all {
 			first, last := w.All(what, since, g.Node)
 			t.Logf("%s%s: after the primary took writes the first client wrote after %s, the last after %s", what, []string{"", OverTLS}[i], first.Round(time.Millisecond), last.Round(time.Millisecond))
-			if Full && last > Soon { // make test-quiet runs this test alone
+			if last > Soon {
 				t.Errorf("%s%s: a client waited %s for a primary that took writes", what, []string{"", OverTLS}[i], last)
 			}
 		}

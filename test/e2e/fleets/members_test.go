@@ -21,7 +21,6 @@ type fleetStep struct {
 
 // fleetSteps has one fleet go through one thing after the other.
 func fleetSteps(t *testing.T, steps ...fleetStep) {
-	t.Parallel()
 	l := StartFleet(t, fleet.Config{})
 	for _, s := range steps {
 		if !t.Run(s.name, func(t *testing.T) { s.run(t, l) }) {
@@ -32,12 +31,13 @@ func fleetSteps(t *testing.T, steps ...fleetStep) {
 
 // What a fleet that is whole does for its clients.
 func TestFleet(t *testing.T) {
+	t.Parallel()
 	fleetSteps(t, fleetStep{"cancels", fleetCancels}, fleetStep{"forget", fleetForget}, fleetStep{"lies", fleetLies},
 		fleetStep{"switchover", fleetSwitchover}, fleetStep{"rolling", fleetRolling})
 }
 
 // Members that go, come back and cannot hear each other.
-func TestFleetMembersGo(t *testing.T) {
+func TestTimedFleetMembersGo(t *testing.T) {
 	fleetSteps(t, fleetStep{"restart", fleetRestart}, fleetStep{"crash", fleetCrash}, fleetStep{"partition", fleetPartition})
 }
 
@@ -174,9 +174,7 @@ func fleetPartition(t *testing.T, l *fleet.Lab) {
 	r, err := l.Partition(t.Context(), 6*time.Second)
 	t.Log(r)
 	Must(t, err)
-	if Full && r.Whole > 15*time.Second { // make test-quiet runs this test alone
-		t.Errorf("the fleet was whole again after %s", r.Whole)
-	}
+	AtMost(t, "the fleet is whole again", r.Whole, 15*time.Second)
 }
 
 func fleetRolling(t *testing.T, l *fleet.Lab) {

@@ -65,11 +65,7 @@ func TestLogNamesAMissingDatabase(t *testing.T) {
 
 // A login whose auth_query loses its connection, or hangs on a primary that is replaced, is answered by another server. The election has to come within
 // the query's five seconds, so this is for a full run.
-func TestLookupsSurviveFailovers(t *testing.T) {
-	if !Full {
-		t.Skip("needs a machine that does nothing else: make test-quiet")
-	}
-	t.Parallel()
+func TestTimedLookupsSurviveFailovers(t *testing.T) {
 	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`auth_type = "password"`, `auth_user = "` + AnyUser + `"`,
 		`auth_query = "SELECT $1::text, 'secret' FROM pg_advisory_xact_lock_shared(1)"`}})
 	g.Hold()

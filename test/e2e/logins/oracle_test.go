@@ -82,8 +82,7 @@ func TestServerBehindATLSProxy(t *testing.T) {
 
 // An unknown user, a wrong password and a wrong database look the same. In a full run (FENCEPOST_E2E_FULL=1) they also take the same: each the median
 // of many by turns, on a machine that does nothing else.
-func TestRefusalsAreTheSame(t *testing.T) {
-	t.Parallel()
+func TestTimedRefusalsAreTheSame(t *testing.T) {
 	for _, method := range []string{"scram-sha-256", "md5", "password"} {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
@@ -92,11 +91,7 @@ func TestRefusalsAreTheSame(t *testing.T) {
 			setSecret(l, a.name, a.password)
 			tries := map[string][2]string{"wrong password": {a.name, "transaction"}, "unknown user": {a.name[:len(a.name)-1] + "x", "transaction"}, "wrong database": {a.name, "transactiom"}}
 			took, said := map[string][]time.Duration{}, map[string]string{}
-			rounds := 2
-			if Full {
-				rounds = 300
-			}
-			for range rounds {
+			for range 300 {
 				for what, try := range tries {
 					began := time.Now()
 					_, err := pgconn.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s password=wrong sslmode=disable", l.Transaction().Host(), l.Transaction().Port(), try[0], try[1]))
@@ -113,9 +108,6 @@ func TestRefusalsAreTheSame(t *testing.T) {
 				Check(t, what, said[what], nil, said["wrong password"])
 			}
 			t.Run("time", func(t *testing.T) {
-				if !Full {
-					t.Skip("needs a machine that does nothing else: make test-quiet")
-				}
 				base := median("wrong password")
 				for what := range tries {
 					m := median(what)

@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,18 +27,14 @@ import (
 // lasting is how long a test goes on that could do so for ever: FENCEPOST_E2E_FOR=10m.
 func lasting(t testing.TB) time.Duration {
 	t.Helper()
-	d, err := time.ParseDuration(os.Getenv("FENCEPOST_E2E_FOR"))
+	d, err := time.ParseDuration(cmp.Or(os.Getenv("FENCEPOST_E2E_FOR"), "30s"))
 	Must(t, err)
 	return d
 }
 
 // Passwords, certificates of both sides and their authorities change every second, while clients with the old and with the new ones log in over new
 // server connections: no login fails.
-func TestEverythingRotates(t *testing.T) {
-	if os.Getenv("FENCEPOST_E2E_FOR") == "" {
-		t.Skip("runs for as long as FENCEPOST_E2E_FOR says: make test-quiet")
-	}
-	t.Parallel()
+func TestTimedEverythingRotates(t *testing.T) {
 	authorities := []*testcert.Authority{testcert.New(t), testcert.New(t)}
 	dir := t.TempDir()
 	// bundle has the authorities of the last, the present and the next turn.
