@@ -20,12 +20,29 @@ type Attempt struct {
 	unanswered *offer // the password that was sent and not yet accepted
 	withheld   *PasswordError
 	endTrial   func() // nil unless other logins may wait for this one
+	failed     error  // why the reader of Login has given up
 }
 
 // Login is Credentials.Login for this attempt. End must follow.
 func (a *Attempt) Login(c *Credentials, server io.Reader, answers io.Writer) io.Reader {
 	_, mustBind := answers.(interface{ RequiresBinding() })
 	return &login{attempt: a, credentials: c, server: server, answers: answers, mustBind: mustBind}
+}
+
+// ForDriver returns a writer to the server that sends nothing once the login has given up. pgconn may still say Terminate then, which a
+// server that waits for a password logs as a FATAL error.
+func (a *Attempt) ForDriver(server io.Writer) io.Writer { return driverWriter{a, server} }
+
+type driverWriter struct {
+	attempt *Attempt
+	server  io.Writer
+}
+
+func (w driverWriter) Write(p []byte) (int, error) {
+	if err := w.attempt.failed; err != nil {
+		return 0, err
+	}
+	return w.server.Write(p)
 }
 
 // End takes the driver's result and returns it, as a *PasswordError if the server has refused the password.

@@ -39,7 +39,6 @@ type login struct {
 	server      io.Reader
 	answers     io.Writer
 	rest        []byte // of a message, for the driver
-	failed      error
 	mustBind    bool // until the server has signed a bound exchange
 	over        bool // the driver reads the server itself: there is nothing left to answer
 }
@@ -47,14 +46,14 @@ type login struct {
 // Read implements io.Reader.
 func (l *login) Read(b []byte) (int, error) {
 	for len(l.rest) == 0 {
-		if l.failed != nil { // a driver that reads again must not get past the checks
-			return 0, l.failed
+		if l.attempt.failed != nil { // a driver that reads again must not get past the checks
+			return 0, l.attempt.failed
 		}
 		if l.over {
 			return l.server.Read(b)
 		}
 		if err := l.next(); err != nil {
-			l.failed = err
+			l.attempt.failed = err
 			return 0, err
 		}
 	}

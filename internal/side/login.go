@@ -50,7 +50,7 @@ func (l Login) Try(ctx context.Context, attempt func(*pgconn.Config, tlsconf.Mod
 			exchange := &auth.Attempt{Refusals: l.Refusals, Need: l.Need, Address: l.Address, Began: time.Now()}
 			own := cfg.Copy()
 			own.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-				return pgproto3.NewFrontend(exchange.Login(credentials, r, l.TLS.Answers(w)), w)
+				return pgproto3.NewFrontend(exchange.Login(credentials, r, l.TLS.Answers(w)), exchange.ForDriver(w))
 			}
 			last = exchange.End(attempt(own, mode))
 			return last
