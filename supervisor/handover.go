@@ -184,11 +184,7 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 	b.replaced.Store(true)
 	_ = b.offer.Close()
 	takeCancelsBack(s, c)
-	if b.http != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		_ = b.http.Stop(ctx) // probes must reach the successor
-	}
+	b.leaveHTTP()
 	if s.Draining() {
 		return // a second order would cut the drain short
 	}
@@ -197,6 +193,16 @@ func handOver(s *Fencepost, c *net.UnixConn) {
 	} else {
 		s.Shutdown(admin.WaitForServers)
 	}
+}
+
+// leaveHTTP closes admin_http, so that a load balancer's checks reach only the successor.
+func (b *sockets) leaveHTTP() {
+	if b.http == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = b.http.Stop(ctx) // Requests that are still running are cut off.
 }
 
 // makeWay stops accepting, and waits until the clients that have connected to this process are logged in or refused.

@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/frontend"
 	"fencepost/cluster"
+	"fencepost/internal/mono"
 )
 
 // A process parts from its clients in three steps: grace, linger and drain (docs/dev/decisions/0097-leaving.md). A further order to end
@@ -83,9 +84,12 @@ func (s *Fencepost) linger(how admin.Shutdown) admin.Shutdown {
 		s.log.Info().Msg("drain_linger is skipped: no successor or other member is ready")
 		return how
 	}
+	if s.sockets.haveSuccessor() {
+		s.sockets.leaveHTTP()
+	}
 	s.log.Info().Dur("drain_linger", limit).Int64("clients", serving(s)).Msg("lingering: connected clients are served until their pools replace them")
-	s.tree.toSessions(&frontend.Linger{Pings: frontend.NewPingRefusals(limit, serving(s))})
 	began := time.Now()
+	s.tree.toSessions(&frontend.Linger{Pings: frontend.NewPingRefusals(mono.Of(began), limit, serving(s))})
 	recheck := time.Tick(time.Second)
 	return s.awaitClients(how, func() bool {
 		select {

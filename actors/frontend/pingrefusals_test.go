@@ -9,7 +9,7 @@ import (
 
 func TestPingsAreNotRefusedTwiceInARow(t *testing.T) {
 	web, jobs := clientPool{Application: Application{Name: "web"}}, clientPool{Application: Application{Name: "jobs"}}
-	refusals := NewPingRefusals(150*time.Second, 500)
+	refusals := NewPingRefusals(0, 150*time.Second, 500)
 	for _, ping := range []struct {
 		pool   clientPool
 		at     time.Duration
@@ -21,6 +21,8 @@ func TestPingsAreNotRefusedTwiceInARow(t *testing.T) {
 		{web, time.Second, true},
 		{web, time.Second, false},
 		{jobs, time.Minute, false},
+		{jobs, 149 * time.Second, false},
+		{jobs, 149 * time.Second, false},
 	} {
 		now := mono.Time(ping.at)
 		if got := refusals.letsPass(ping.pool, now); got != ping.passes {

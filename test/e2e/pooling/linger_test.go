@@ -2,6 +2,7 @@ package pooling
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"syscall"
 	"testing"
@@ -108,12 +109,20 @@ func TestSyncAfterAPipelineEndsNoSession(t *testing.T) {
 func TestLingerOnASharedPort(t *testing.T) {
 	t.Parallel()
 	ini := strings.NewReplacer("$DIR/log", "", "unix_socket_dir = $DIR", "unix_socket_dir =").Replace(PlainINI)
-	b := LayBouncer(t, BareLab(t), ini+"sigterm = drain\ndrain_linger = 3600\nso_reuseport = 1")
+	web := FreeAddr(t)
+	b := LayBouncer(t, BareLab(t), ini+"sigterm = drain\ndrain_linger = 3600\nso_reuseport = 1\nadmin_http = "+web)
 	old := b.Start(nil)
 	c, console := b.Client(), b.Client("user", "ops", "database", "pgbouncer")
 	successor := b.Start(nil)
 	Must(t, old.Process.Signal(syscall.SIGTERM))
 	b.Logs("LOG lingering")
+	balancer := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for range 20 {
+		answer, err := balancer.Get("http://" + web + "/readyz")
+		Must(t, err)
+		Must(t, answer.Body.Close())
+		Same(t, "/readyz of the shared port", answer.StatusCode, http.StatusOK)
+	}
 	console.Does(t, "PAUSE", "RESUME")
 	c.Asks(t, "SELECT 2", "2")
 	console.Does(t, "SET drain_linger = 0")
