@@ -17,11 +17,11 @@ import (
 // An application usually sends one request in a turn, which keeps one connection busy. Now and then it sends a burst, which
 // opens more connections and leaves them idle.
 const (
-	meanPause     = 100 * time.Millisecond
-	turnsPerBurst = 25
+	meanPause     = 200 * time.Millisecond
+	turnsPerBurst = 20
 	burstSize     = 4
 	// settlingTurns is more than the size of any pool that hands out its connections in rotation.
-	settlingTurns = 12
+	settlingTurns = 8
 )
 
 // application sends requests to one pool for each of its databases.

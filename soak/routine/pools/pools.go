@@ -14,7 +14,7 @@ const Schema = "CREATE TABLE item AS SELECT id, 'item ' || id AS name FROM gener
 
 // workTime is how long an application holds a connection before its first statement. Without it, connections would almost always be
 // in their pools, and a process that simply exits would seldom hit a request.
-const workTime = 50 * time.Millisecond
+const workTime = 100 * time.Millisecond
 
 // Action is what a request does.
 type Action string
