@@ -56,7 +56,8 @@ func (l Login) url(query url.Values) string {
 	query.Set("user", l.User)
 	query.Set("sslmode", "verify-full")
 	query.Set("sslrootcert", l.CA)
-	return fmt.Sprintf("postgresql://%s/%s?%s", strings.Join(l.Addrs, ","), l.Database, query.Encode())
+	parameters := strings.ReplaceAll(query.Encode(), "+", "%20") // Like libpq, pgx takes a plus literally.
+	return fmt.Sprintf("postgresql://%s/%s?%s", strings.Join(l.Addrs, ","), l.Database, parameters)
 }
 
 // environment returns libpq's variables.
