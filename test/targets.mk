@@ -57,7 +57,7 @@ test-program: postgresql-system
 
 .PHONY: test-tools
 test-tools: postgresql
-	@scripts/install.sh psycopg openssl set-user gcc
+	@scripts/install.sh psycopg python3-venv openssl set-user gcc
 	@[ "$$(id -u)" -ne 0 ] || scripts/install.sh iproute2 iptables || echo '== without them the tests of network namespaces are skipped'
 
 # Tests whose names begin like this put an upper bound on a duration. They need a quiet machine, so they have their own target.
