@@ -122,6 +122,18 @@ inside bash -c "kill -TERM $old"
 eventually is ActiveState inactive
 inside systemctl start fencepost
 
+step "a stop gets drain_timeout, although systemd's own timeout is shorter"
+mkdir $root/etc/systemd/system/fencepost.service.d
+printf '[Service]\nTimeoutStopSec=2\n' >$root/etc/systemd/system/fencepost.service.d/test.conf
+inside systemctl daemon-reload
+psql -Xq -v ON_ERROR_STOP=1 -c 'BEGIN; SELECT 1 AS stays' -c '\! sleep 8' -c COMMIT >/dev/null &
+client=$!
+eventually has_open_transaction
+inside systemctl restart fencepost
+wait $client || fail "the stop has interrupted a transaction"
+rm -r $root/etc/systemd/system/fencepost.service.d
+inside systemctl daemon-reload
+
 step "a member as in docs/first-fleet.md runs in the sandbox, and an upgrade leaves it running"
 blocks docs/first-fleet.md | sed -n '/^openssl/,/addext/p; /init prod/,$p' | (cd $root && PATH=$PATH:$root/usr/bin bash -e >/dev/null)
 inside bash -ec "$(blocks docs/first-fleet.md bash)"
