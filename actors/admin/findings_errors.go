@@ -73,7 +73,8 @@ func (all *findings) findCause(e *senterrors.Entry) *Finding {
 	pool := lane.PoolKey{Database: e.Database, ServerUser: e.ServerUser}
 	tellsOfShutdown := e.Message == pgerr.Shutdown().Message || e.Message == pgerr.ShutdownLogin().Message
 	for _, f := range *all {
-		keepsWaiting := e.Shard != "" && f.Shard == e.Shard && (f.stopsShard || f.queue == pool)
+		isOfItsShard := e.Shard != "" && f.Shard == e.Shard
+		keepsWaiting := isOfItsShard && (f.stopsShard || f.queue == pool)
 		if keepsWaiting || f.isShutdown && tellsOfShutdown {
 			return f
 		}

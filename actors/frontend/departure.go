@@ -60,7 +60,7 @@ func (s *Sessions) drain(m *Drain) {
 		switch {
 		case f.startup != nil:
 			f.drain(pgerr.ShutdownLogin(), m.AtOnce)
-		case m.KeepSessions && f.Mode == shared.Session && f.lease != nil:
+		case m.KeepSessions && f.hasServerInSessionMode():
 		default: // An earlier reason to end stays, because it does not wait for advisory locks.
 			f.drain(cmp.Or(f.ending, s.departure.shutdown), m.AtOnce)
 		}
@@ -90,8 +90,10 @@ func (f *Frontend) possiblePins() state.Pins {
 // mustCheckPins is true for an idle client in session mode, whose state is not followed, until checkPins has run. A replication
 // connection does not take that query.
 func (f *Frontend) mustCheckPins() bool {
-	return f.Mode == shared.Session && f.lease != nil && !f.lease.pinsAreChecked && !f.Replicates()
+	return f.hasServerInSessionMode() && !f.lease.pinsAreChecked && !f.Replicates()
 }
+
+func (f *Frontend) hasServerInSessionMode() bool { return f.Mode == shared.Session && f.lease != nil }
 
 func (f *Frontend) application() Application {
 	return Application{Name: f.applicationName(), User: f.User, Database: f.Database}

@@ -39,8 +39,8 @@ type login struct {
 	server      io.Reader
 	answers     io.Writer
 	rest        []byte // of a message, for the driver
-	mustBind    bool // until the server has signed a bound exchange
-	over        bool // the driver reads the server itself: there is nothing left to answer
+	mustBind    bool   // until the server has signed a bound exchange
+	over        bool   // the driver reads the server itself: there is nothing left to answer
 }
 
 // Read implements io.Reader.

@@ -80,7 +80,7 @@ func TestServerBehindATLSProxy(t *testing.T) {
 	})
 }
 
-// An unknown user, a wrong password and a wrong database look the same. In a full run (FENCEPOST_E2E_FULL=1) they also take the same: each the median
+// An unknown user, a wrong password and a wrong database look the same. They also take the same time: each the median
 // of many by turns, on a machine that does nothing else.
 func TestTimedRefusalsAreTheSame(t *testing.T) {
 	for _, method := range []string{"scram-sha-256", "md5", "password"} {
