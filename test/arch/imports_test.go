@@ -22,7 +22,9 @@ var pure = []string{
 
 // order is who may import whom: a package may import those on earlier lines. Every package of the product has a place.
 var order = [][]string{
-	{"internal/cacheline", "internal/mono", "internal/dns", "internal/safetext", "internal/seldom", "internal/textfile", "internal/pgerr", "internal/ownsql"},
+	{"internal/seldom"},
+	{"internal/guard"},
+	{"internal/cacheline", "internal/mono", "internal/dns", "internal/safetext", "internal/textfile", "internal/pgerr", "internal/ownsql"},
 	{"internal/wire", "internal/role", "internal/auth/hba", "internal/auth/pam", "internal/senterrors"},
 	{"internal/sqltext", "internal/conversation"},
 	{"internal/room", "internal/state", "internal/tlsconf"},
