@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
+	"fencepost/actors/shard/trail"
 )
 
 // elect gives the election an event, and executes what it decides. at is when the event happened: from then on a
@@ -146,7 +147,8 @@ func (a *decider) finish(now time.Time) {
 	}
 	// Behind the view as well: a slow disk must not keep lanes from a new primary. What the file does not hold yet when the
 	// process dies is learnt anew from the hosts.
-	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, a.primaryProgress(), a.mem.trail.Forks(), a.mem.lost.list)
+	progress := a.mem.trail.Progress(trail.Primary(a.mem.learnt.Primary))
+	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, progress, a.mem.trail.Forks(), a.mem.lost.list)
 	a.arm(now)
 }
 

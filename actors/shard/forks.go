@@ -83,8 +83,8 @@ func newForkRecords(forks []trail.ForkedHost) (records []forkRecord) {
 
 // recallForks gives the trail the forks and the last primary of the state file.
 func (a *decider) recallForks() {
-	last := a.mem.earlier.primary
-	a.mem.trail.RecallPrimary(last.Host, last.SystemID, last.Timeline, a.mem.earlier.Progress)
+	file := &a.mem.file.state
+	a.mem.trail.RecallPrimary(trail.Primary(file.learnt.Primary), file.committed, file.seen)
 	for _, r := range a.mem.file.state.forks {
 		fork := role.Fork{Position: r.Position, Timeline: r.Timeline, StartedMicros: r.StartedMicros, StillWrites: r.StillWrites}
 		a.mem.trail.SawFork(trail.ForkedHost{Host: r.Host, SystemID: r.SystemID, Fork: fork}, time.Time{})

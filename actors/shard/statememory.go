@@ -1,11 +1,7 @@
 package shard
 
 import (
-	"cmp"
-	"time"
-
 	"fencepost/actors/shard/election"
-	"fencepost/actors/shard/trail"
 	"fencepost/internal/role"
 )
 
@@ -81,64 +77,4 @@ func newCopyRecord(c election.Copy) copyRecord {
 
 func (c copyRecord) copy() election.Copy {
 	return election.Copy{Host: c.Host, SystemID: c.SystemID, Timeline: c.Timeline}
-}
-
-// primaryProgress is how far the last primary has come with its commits, by this process or by the state file.
-func (a *decider) primaryProgress() trail.Progress {
-	primary := a.mem.learnt.Primary
-	var inFile trail.Progress
-	if file := &a.mem.file.state; file.learnt.Primary == primary {
-		inFile = file.committed
-	}
-	seen := a.mem.trail.Progress(primary.Host, primary.Timeline)
-	return trail.Progress{
-		Position:      cmp.Or(seen.Position, inFile.Position),
-		Ended:         cmp.Or(seen.Ended, inFile.Ended),
-		StartedMicros: cmp.Or(seen.StartedMicros, inFile.StartedMicros),
-	}
-}
-
-// earlierProgress is how far the primary had come before this process started, by the state file.
-type earlierProgress struct {
-	trail.Progress
-	primary election.Copy
-	seen    time.Time
-}
-
-// isPrimary reports whether an answer is that primary's own, at its old address or, without a restart, at another one.
-func (e *earlierProgress) isPrimary(o role.Observation) bool {
-	switch {
-	case o.SystemID != e.primary.SystemID || o.Timeline != e.primary.Timeline:
-		return false
-	case o.Host == e.primary.Host:
-		return true
-	case e.StartedMicros != 0:
-		return o.Started.UnixMicro() == e.StartedMicros
-	}
-	// Older versions kept no start time. The primary was running then, and has come at least as far.
-	return o.Started.Before(e.seen) && o.Flushed >= e.Position && o.Ended >= e.Ended
-}
-
-// lacksOldCommits reports whether an answer is that of a copy without the last primary's commits, and about since when it lacks
-// them. Until this process has followed the primary for a while, it also judges by what the state file said at the start.
-func (a *decider) lacksOldCommits(o role.Observation) (since time.Time, lacks bool) {
-	if since, lacks := a.mem.trail.LacksOldCommits(o, a.ageOfOldCommits(o)); lacks {
-		return since, true
-	}
-	earlier, primary := a.mem.earlier, a.mem.learnt.Primary
-	if a.mem.trail.KnowsPrimary() || earlier.primary != primary {
-		return time.Time{}, false
-	}
-	sameHistory := o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
-	return earlier.seen, sameHistory && !earlier.isPrimary(o) && earlier.NotReachedBy(o)
-}
-
-// ageOfOldCommits is the age from which a commit counts that a server lacks. Where every contested promotion is held anyway, the short
-// limit delays nothing but a takeover that would lose those commits.
-func (a *decider) ageOfOldCommits(o role.Observation) time.Duration {
-	isPromoted := o.Timeline > a.mem.learnt.Primary.Timeline
-	if isPromoted && a.mem.settings.Election.OnPromotion == election.Hold {
-		return trail.ShortlyBefore
-	}
-	return trail.WellBefore
 }

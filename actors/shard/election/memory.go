@@ -51,12 +51,9 @@ func (a Memory) Equal(b Memory) bool {
 // Memory returns what a later Machine needs to be given with Remember.
 func (m *Machine) Memory() Memory {
 	memory := Memory{Primary: m.primary, Losers: m.losers, Forgotten: m.forgotten, FloorHost: m.floorHost,
-		MissedForget: m.standing.missedForget, FleetCluster: m.standing.fleetCluster, Cascaded: m.largestCascade()}
+		MissedForget: m.standing.missedForget, FleetCluster: m.standing.fleetCluster}
 	memory.Unconfirmed = m.standing.unconfirmed && len(m.hosts) > 1
-	if c := m.contest; c.timeline > 1 { // nobody is promoted to the first timeline
-		stale := c.staleOn(c.timeline)
-		memory.Unsettled = UnsettledPromotion{c.timeline, c.served, c.oldPrimary, stale != nil, stale != nil && stale.contested}
-	}
+	memory.Unsettled, memory.Cascaded = m.unsettledPromotion()
 	return memory
 }
 
@@ -87,14 +84,5 @@ func (m *Machine) Remember(memory Memory) {
 	if len(m.hosts) == 1 && m.floor.SystemID != 0 && m.cfg.SystemID == 0 {
 		m.standing.unconfirmed = true
 	}
-	if p := memory.Unsettled; p.Timeline != 0 && m.floor.SystemID != 0 {
-		m.contest = contest{served: p.Served, oldPrimary: p.OldPrimary, isRemembered: true}
-		if p.Stale {
-			m.markStale(Copy{Timeline: p.Timeline}, m.now, p.Contested || p.OldPrimary != "") // older versions kept only the latter
-		}
-	}
-	m.contest.cascaded = memory.Cascaded
-	for _, h := range m.hosts { // Memory does not say whose cascade it is. The answers of the standbys will.
-		h.cascade.seen = memory.Cascaded
-	}
+	m.recallPromotion(memory.Unsettled, memory.Cascaded)
 }

@@ -36,6 +36,8 @@ const probeTimeout = time.Second
 type contest struct {
 	// served is the timeline of the last primary. A higher floor means that a promotion is not settled.
 	served uint32
+	// settled is the timeline whose server this process has seen chosen. Before that, served may be a mere guess from the floor.
+	settled uint32
 	// timeline is the floor that since belongs to, and 0 while every promotion is settled.
 	timeline uint32
 	// since is when this process learnt of the promotion.
@@ -59,6 +61,7 @@ func (m *Machine) watchPromotion() {
 	c := &m.contest
 	if m.fleetHasPrimaryOnFloor() {
 		c.served = m.bar()
+		c.settled = m.bar()
 	}
 	if m.bar() <= c.served {
 		c.timeline = 0 // the rest may be about a promotion that the floor has yet to show
@@ -93,7 +96,7 @@ func (c *contest) wasContested() bool {
 
 // settlePromotion ends the contest in favour of a timeline, because its server was elected or an operator accepted it.
 func (m *Machine) settlePromotion(timeline uint32) {
-	m.contest = contest{served: timeline}
+	m.contest = contest{served: timeline, settled: timeline}
 }
 
 // fleetHasPrimaryOnFloor reports whether another member sends writes to a server on the floor. Holding them here would save nothing.
@@ -246,4 +249,40 @@ func (m *Machine) whyHeld(h *host) string {
 		return fmt.Sprintf("%s, and member %s is checking the old primary", promoted, member)
 	}
 	return ""
+}
+
+// unsettledPromotion is what another process needs to know of the contest, and how many standbys may follow a promoted server by themselves.
+func (m *Machine) unsettledPromotion() (p UnsettledPromotion, cascaded int) {
+	if c := m.contest; c.timeline > 1 { // nobody is promoted to the first timeline
+		stale := c.staleOn(c.timeline)
+		p = UnsettledPromotion{Timeline: c.timeline, Served: c.served, OldPrimary: c.oldPrimary, Stale: stale != nil, Contested: stale != nil && stale.contested}
+	}
+	return p, m.largestCascade()
+}
+
+// recallPromotion takes what unsettledPromotion gave, at any time after the floor and the last primary that belong to it. It only adds
+// knowledge, and ignores a promotion that is settled.
+func (m *Machine) recallPromotion(p UnsettledPromotion, cascaded int) {
+	c := &m.contest
+	isOpen := m.floor.SystemID != 0 && p.Timeline > max(c.settled, m.primary.Timeline)
+	if isOpen {
+		if c.served >= p.Timeline {
+			c.served = c.settled
+		}
+		c.served = max(c.served, p.Served)
+		c.oldPrimary = cmp.Or(c.oldPrimary, p.OldPrimary)
+		c.isRemembered = c.isRemembered || c.timeline != p.Timeline
+		if p.Stale {
+			m.markStale(Copy{Timeline: p.Timeline}, m.now, p.Contested || p.OldPrimary != "") // older versions kept only the latter
+		}
+	}
+	if !isOpen && c.settled != 0 {
+		return
+	}
+	c.cascaded = max(c.cascaded, cascaded)
+	for _, h := range m.hosts { // Nothing says whose cascade it is. The answers of the standbys will.
+		if h.standbyAt.IsZero() {
+			h.cascade.seen = c.cascaded
+		}
+	}
 }

@@ -96,11 +96,6 @@ func (t *Trail) HeardOfFork(reported ForkedHost, at time.Time) {
 	t.SawFork(reported, at)
 }
 
-// RecallPrimary takes the last primary of an earlier process. It is a fork if this process begins with another one on its timeline.
-func (t *Trail) RecallPrimary(h role.Host, systemID uint64, timeline uint32, p Progress) {
-	t.earlier = ForkedHost{h, systemID, role.Fork{Position: max(p.Position, 1), Timeline: timeline, StartedMicros: p.StartedMicros, StillWrites: true}}
-}
-
 // ForgetWriters takes the operator's word that no other server still writes on the primary's timeline. Their data stays forked.
 func (t *Trail) ForgetWriters() {
 	t.earlier.StillWrites = false

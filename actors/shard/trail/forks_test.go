@@ -94,7 +94,7 @@ func TestForkOfAnUnlistedHostExpires(t *testing.T) {
 func TestAnotherPrimaryOnTheTimelineAfterARestart(t *testing.T) {
 	for timeline, isRival := range map[uint32]bool{2: true, 3: false} {
 		w := newWorld(t)
-		w.RecallPrimary("a", 7, 2, Progress{Position: 100})
+		w.RecallPrimary(Primary{"a", 7, 2}, Progress{Position: 100}, w.now)
 		w.primary("b", timeline, 100, 1)
 		if fork := w.ForkOf("a", 7); fork.StillWrites != isRival {
 			t.Errorf("beside a primary on timeline %d: %+v", timeline, fork)

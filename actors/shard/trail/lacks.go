@@ -14,10 +14,26 @@ const (
 	ShortlyBefore = 500 * time.Millisecond
 )
 
-// LacksOldCommits reports whether a server that is out of recovery, and is not the last primary, lacks commits that the last primary made
-// at least age before. That is true of a delayed standby, a point-in-time recovery and a clone. since is about when the first of them was
-// made. Call it before the answer is given to Heard.
-func (t *Trail) LacksOldCommits(o role.Observation, age time.Duration) (since time.Time, lacks bool) {
+// LacksOldCommits reports whether a server that is out of recovery, and is not the last primary, lacks old commits of that primary. That
+// is true of a delayed standby, a point-in-time recovery and a clone. since is about when the first of them was made. holdsAll says that
+// every contested promotion is held. Call it before the answer is given to Heard.
+func (t *Trail) LacksOldCommits(o role.Observation, last Primary, holdsAll bool) (since time.Time, lacks bool) {
+	age := WellBefore
+	if holdsAll && o.Timeline > last.Timeline {
+		age = ShortlyBefore // this delays nothing but a takeover that would lose those commits
+	}
+	if since, lacks := t.lacksCommitsOfLine(o, age); lacks {
+		return since, true
+	}
+	isLineLongEnough := !t.line.ended.settled.at.IsZero()
+	if isLineLongEnough || t.recalled.Primary != last {
+		return time.Time{}, false
+	}
+	return t.recalled.seen, t.recalled.isAheadOf(o)
+}
+
+// lacksCommitsOfLine judges by the commits that this process has seen, and that were made at least age before the promotion.
+func (t *Trail) lacksCommitsOfLine(o role.Observation, age time.Duration) (since time.Time, lacks bool) {
 	primary := t.line.last
 	sameHistory := positioned(o) && o.SystemID == primary.SystemID && o.Timeline >= primary.Timeline
 	if !sameHistory || len(t.flushed) == 0 || t.line.wrote(o) {
@@ -89,9 +105,6 @@ func (t *Trail) firstCommitBeyond(lsn uint64) (at time.Time, found bool) {
 // its recovery no longer says where that ended. It was not beyond its present position.
 func forkOf(o role.Observation) uint64 { return cmp.Or(o.Recovered, o.Flushed) }
 
-// KnowsPrimary reports whether the last primary has been followed for long enough to tell which of its commits are old.
-func (t *Trail) KnowsPrimary() bool { return !t.line.ended.settled.at.IsZero() }
-
 // Progress is how far a primary had come with its commits. A field is 0 if it is not known.
 type Progress struct {
 	// Position is a WAL position that a server must have reached to have those commits.
@@ -102,9 +115,9 @@ type Progress struct {
 	StartedMicros int64
 }
 
-// Progress is that of the last primary, if that is the given host on the given timeline.
-func (t *Trail) Progress(host role.Host, timeline uint32) Progress {
-	isPrimary := t.line.last.Host == host && t.line.last.Timeline == timeline
+// ownProgress is what this process has seen of the primary's progress.
+func (t *Trail) ownProgress(primary Primary) Progress {
+	isPrimary := t.line.last.Host == primary.Host && t.line.last.Timeline == primary.Timeline
 	if !isPrimary || len(t.line.commits) == 0 || len(t.whole) == 0 {
 		return Progress{}
 	}
@@ -113,11 +126,6 @@ func (t *Trail) Progress(host role.Host, timeline uint32) Progress {
 		progress.StartedMicros = started.UnixMicro()
 	}
 	return progress
-}
-
-// NotReachedBy reports whether a server is out of recovery and lacks some of the commits.
-func (p Progress) NotReachedBy(o role.Observation) bool {
-	return positioned(o) && (forkOf(o) < p.Position || hasEndedFewer(o, p.Ended))
 }
 
 // endedCounts follows how many transactions have ended on a primary. That shows what a clone lacks when its WAL position cannot,

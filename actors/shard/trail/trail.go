@@ -21,6 +21,7 @@ type Trail struct {
 	former   *former
 	standbys []*standby
 	forks    []*fork
+	recalled recalledPrimary
 	earlier  ForkedHost // see RecallPrimary
 	replaced time.Time  // when the line last took the place of another
 	news     []Effect
