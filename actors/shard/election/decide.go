@@ -120,7 +120,7 @@ func (m *Machine) seat(h *host) {
 	m.elect(h, why)
 	m.accepted = Copy{}
 	m.barReplacedPrimary(copyOf(o))
-	m.settlePromotion(o.Timeline)
+	m.contest.Settle(o.Timeline)
 	m.withdrawAbove(o.SystemID, o.Timeline)
 }
 

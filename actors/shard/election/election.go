@@ -8,7 +8,7 @@
 //	elected --two servers proven on one timeline, on_two_writers = refuse--> nobody
 //	elected --another member of the fleet has had another server on its timeline for longer--> nobody, or that one
 //	elected --another cluster has the better claim, by this member's hosts or by its fleet (standing.go)--> nobody
-//	nobody  --a promoted server while the old primary takes writes (promotion.go), or a copy (stale.go, losers.go)--> nobody: held
+//	nobody  --a promoted server while the old primary takes writes (package hold), or a copy (losers.go)--> nobody: held
 //	elected --doubted, its address gone or silent for unhealthy_after, and one other server proven--> elected (that one)
 //	elected: proven --evidence expires, late, lost, failed, hint--> in doubt --proof asked for after that--> proven
 //
@@ -37,6 +37,7 @@ import (
 	"fmt"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -120,7 +121,8 @@ type Machine struct {
 	lineage    lineage
 	sources    *Sources
 
-	contest   contest
+	contest   hold.Contest
+	described hold.Shard // see shard
 	losers    losers
 	forgotten []Copy    // see Memory
 	floorHost role.Host // see Memory
@@ -169,7 +171,7 @@ func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *
 	if m.view.Since.IsZero() {
 		m.view.Since = now
 	}
-	m.contest.served = m.floor.Timeline
+	m.contest.Served = m.floor.Timeline
 	m.replace(hosts)
 	if last != nil {
 		if last.Floor.SystemID == m.floor.SystemID {

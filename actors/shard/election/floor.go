@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -127,7 +128,7 @@ func (m *Machine) forget(e Forget) {
 	m.standbysSinceWithdrawal = nil // this FORGET may mean the promotion of one of them
 	generation := max(e.Generation, m.floor.Generation)
 	why := fmt.Sprintf("FORGET: generation %d begins", generation)
-	endsHold := m.holdsPromotion() && !m.contest.since.After(e.At)
+	endsHold := m.holdsPromotion() && !m.contest.Since().After(e.At)
 	if m.seen.After(e.At) && !endsHold {
 		m.claim = FloorClaim{}
 		m.floor.Generation = generation
@@ -159,7 +160,7 @@ func (m *Machine) restart(floor role.Floor, why string) {
 	m.floorHost = ""
 	m.primary = Copy{}
 	m.accepted = Copy{}
-	m.contest = contest{}
+	m.contest = hold.Contest{}
 	m.standing.unconfirmed = false
 	for _, h := range m.hosts {
 		h.overtaking = overtaking{}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -47,12 +48,11 @@ type host struct {
 	foreign  bool               // its last answer was another cluster's
 	outs     []role.Observation // the last ones that showed a promotion to the highest timeline, of each cluster
 
-	refusedAt     time.Time // when it last refused a connection because it is down, starting or stopping
-	unansweredAt  time.Time // when a probe or a connect last got no answer
-	awaySince     time.Time // the first of those refusals and failures since its last answer; zero: none
-	writableSince time.Time // the first of its writable answers without a restart or a demotion in between
-	// recent are its last answers while a promotion is unsettled, the oldest first.
-	recent []role.Observation
+	refusedAt     time.Time   // when it last refused a connection because it is down, starting or stopping
+	unansweredAt  time.Time   // when a probe or a connect last got no answer
+	awaySince     time.Time   // the first of those refusals and failures since its last answer; zero: none
+	writableSince time.Time   // the first of its writable answers without a restart or a demotion in between
+	described     hold.Server // see Machine.server
 	past
 }
 
@@ -66,12 +66,8 @@ type past struct {
 	promoted   bool      // … or has been writable since
 	overtaking overtaking
 
-	standbyAt     time.Time // when it was last asked and found in recovery; zero: never
-	standbyRun    time.Time // the start time of the server that gave that answer
-	staleAt       time.Time // when it was last found to be a promoted server that lacks old commits
-	cascade       cascade   // from when it was last a standby itself
-	receiverSince time.Time // when it first showed its present WAL receiver
-	sharedName    bool      // a name has led to it and to the primary at the same time
+	hold.History
+	sharedName bool // a name has led to it and to the primary at the same time
 }
 
 // out is when the host was last seen out of recovery on the highest timeline of a cluster, or, in recovery, going over to it; Asked

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -230,9 +231,10 @@ func (m *Machine) lacksCommits(e LacksCommits) {
 		return
 	}
 	switch {
-	case o.Timeline > m.contest.served && o.Timeline >= m.bar():
-		m.promotedLacksCommits(h, o)
-	case o.Timeline == m.contest.served && o.Timeline == m.bar():
+	case o.Timeline > m.contest.Served && o.Timeline >= m.bar():
+		isWithdrawn := func(l Loser) bool { return l.Withdrawn && l.SystemID == o.SystemID && l.Timeline == o.Timeline }
+		m.contest.LacksCommits(m.shard(), o, slices.ContainsFunc(m.losers, isWithdrawn))
+	case o.Timeline == m.contest.Served && o.Timeline == m.bar():
 		m.barCopy(h, o, "it is a copy that lacks the primary's commits since "+e.Since.UTC().Format(time.DateTime)+" UTC")
 	}
 }
@@ -258,16 +260,19 @@ func (m *Machine) SilentLosers() (silent []Loser) {
 // peerObjects takes in what another member has against a writable server. That member may know a history that this one has missed.
 func (m *Machine) peerObjects(e PeerObjects) {
 	h := m.find(e.Host)
-	outdated := h != nil && !e.At.After(h.standbyAt) // a host that is not listed may be once its name has been looked up
+	outdated := h != nil && !e.At.After(h.StandbyAt) // a host that is not listed may be once its name has been looked up
 	// The other member cannot know what has become of a server that does not answer there. Whatever was seen here counts more.
-	seenHere := h != nil && (h.named.SystemID != 0 || !h.standbyAt.IsZero())
+	seenHere := h != nil && (h.named.SystemID != 0 || !h.StandbyAt.IsZero())
 	knowsBetter := e.Remembered && (seenHere || e.Host == m.primary.Host)
 	if outdated || knowsBetter || e.Host == m.last {
 		return
 	}
 	switch e.Objection {
 	case role.NoObjection, role.Contested, role.ContestedAndStale:
-		m.notePeerHold(e)
+		if m.losers.withdrewCopy(e.Copy) {
+			e.Objection = role.NoObjection
+		}
+		m.contest.NoteReport(m.shard(), hold.Report{Member: e.Member, Host: e.Host, Timeline: e.Timeline, Objection: e.Objection, At: e.At})
 	case role.LostConflict:
 		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s reports that it is a copy that lacks the primary's commits", e.Member)})
 	case role.Withdrawn:

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -30,16 +31,7 @@ type Memory struct {
 }
 
 // UnsettledPromotion is what Memory keeps of a contest.
-type UnsettledPromotion struct {
-	// Timeline is the one that the server was promoted to, and Served that of the last primary.
-	Timeline, Served uint32
-	// OldPrimary has answered as writable since the promotion, or is "".
-	OldPrimary role.Host
-	// Stale is set if the promoted server lacks commits from well before its promotion.
-	Stale bool
-	// Contested is set if any member has seen the old primary take writes since that stale server was promoted.
-	Contested bool
-}
+type UnsettledPromotion = hold.UnsettledPromotion
 
 // Equal reports whether both hold the same.
 func (a Memory) Equal(b Memory) bool {
@@ -53,7 +45,7 @@ func (m *Machine) Memory() Memory {
 	memory := Memory{Primary: m.primary, Losers: m.losers, Forgotten: m.forgotten, FloorHost: m.floorHost,
 		MissedForget: m.standing.missedForget, FleetCluster: m.standing.fleetCluster}
 	memory.Unconfirmed = m.standing.unconfirmed && len(m.hosts) > 1
-	memory.Unsettled, memory.Cascaded = m.unsettledPromotion()
+	memory.Unsettled, memory.Cascaded = m.contest.Unsettled(m.shard())
 	return memory
 }
 
@@ -84,5 +76,5 @@ func (m *Machine) Remember(memory Memory) {
 	if len(m.hosts) == 1 && m.floor.SystemID != 0 && m.cfg.SystemID == 0 {
 		m.standing.unconfirmed = true
 	}
-	m.recallPromotion(memory.Unsettled, memory.Cascaded)
+	m.contest.Recall(m.shard(), memory.Unsettled, memory.Cascaded)
 }

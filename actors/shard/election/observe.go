@@ -42,14 +42,14 @@ func (m *Machine) observed(o role.Observation) {
 		}
 		isLatest := o.SystemID != 0 && !o.Asked.Before(h.named.Asked)
 		if isLatest && o.Verdict == role.InRecovery {
-			m.noteStandby(h, o)
+			m.shard().Servers.NoteStandby(m.server(h), o)
 		}
 		if isLatest && h.name(o) || m.raisesFloor(o) {
 			h.keepOut(o)
 		}
 		if isLatest {
 			h.awaySince = time.Time{}
-			m.notePosition(h)
+			m.contest.NotePosition(m.shard(), m.server(h))
 		}
 		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID {
 			m.refuseForeign(h, o)
@@ -137,6 +137,7 @@ func (m *Machine) askAnew(why string) {
 		heard := h.rec.Heard()
 		*h = host{HostConfig: h.HostConfig, gone: h.gone, past: h.past}
 		h.rec.Hear(heard)
+		h.DropAnswers()
 		if h.Role != Any {
 			m.wait(h)
 		}

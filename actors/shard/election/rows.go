@@ -42,11 +42,11 @@ func (m *Machine) Hosts(now time.Time) []HostRow {
 		row := HostRow{
 			Host: h.Host, Name: h.Name, Role: h.Role, Elected: h == m.elected, Strength: h.rec.Strength(now, m.cfg.TTL),
 			Last: last, Evidence: h.rec.Evidence(), Why: h.rec.Why(now, m.cfg.TTL),
-			Objection: cmp.Or(m.objection(h), m.withheld(h)), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
+			Objection: cmp.Or(m.objection(h), m.withheld(h).Why), Failure: h.rec.Failure(), Heard: h.rec.Heard(), Foreign: h.foreign, AddressGone: h.gone,
 			Pending: !h.answered, Outranked: h != m.elected && m.seats.bars(now, m.cfg.SeatTTL(), h),
 			Only: m.hosts.only(h), Tolerated: tolerated(m, h), Reader: reader(m, h),
 		}
-		row.Withheld = h != m.elected && m.ownObjection(h) != role.NoObjection
+		row.Withheld = h != m.elected && m.withheld(h).Told != role.NoObjection
 		if !last.Asked.IsZero() {
 			row.Age = now.Sub(last.Asked)
 		}
@@ -76,7 +76,7 @@ func (m *Machine) Explain(now time.Time) (facts role.Facts) {
 			continue
 		}
 		f := h.rec.Against(now, m.cfg.TTL)
-		switch objection := cmp.Or(m.objection(h), m.withheld(h)); {
+		switch objection := cmp.Or(m.objection(h), m.withheld(h).Why); {
 		case !m.hosts.electable(h):
 			f = role.Fact{Why: objection}
 		case objection != "" && objection != f.Why: // to what it said of itself

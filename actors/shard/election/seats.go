@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -11,11 +12,8 @@ import (
 // ones. All follow the member whose primary is the oldest; one that cannot do so has none. Nothing is elected by that: it
 // settles what a member's own evidence leaves open.
 
-// minSeatTTL outlasts the pause between two reports of an unchanged seat: a member repeats it with its first probe after 2 s.
-const minSeatTTL = 5 * time.Second
-
 // SeatTTL is how long another member's seat counts after that member's last look at the host.
-func (c Config) SeatTTL() time.Duration { return max(c.UnhealthyAfter, minSeatTTL) }
+func (c Config) SeatTTL() time.Duration { return max(c.UnhealthyAfter, hold.ReportTTL) }
 
 // seats are the primaries of this member and of the others.
 type seats struct {

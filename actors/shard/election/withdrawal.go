@@ -73,8 +73,8 @@ func (m *Machine) withdrawAbove(cluster uint64, timeline uint32) {
 // oldPrimaryTimeline is the highest timeline that FORGET keeps during a hold. Unless this member sees its own last primary take
 // writes, it does not know which server the operator means, so only the latest promotion is withdrawn.
 func (m *Machine) oldPrimaryTimeline() uint32 {
-	if old := m.contestedBy(); old != nil && m.contest.served != 0 && old.rec.Evidence().Timeline == m.contest.served {
-		return m.contest.served
+	if old := m.contest.WritableOldPrimary(m.shard()); old != nil && m.contest.Served != 0 && old.Writable.Timeline == m.contest.Served {
+		return m.contest.Served
 	}
 	return m.bar() - 1
 }

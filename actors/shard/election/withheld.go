@@ -6,11 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
 // This file joins the two reasons for which a writable server is kept from the writes although timelines allow it: its promotion is
-// contested (promotion.go), or it is a copy that has lost (losers.go).
+// contested (package hold), or it is a copy that has lost (losers.go).
 
 // Held describes a shard that has no primary because a writable server is kept from the writes. The zero value means that none is.
 type Held struct {
@@ -33,46 +34,32 @@ func (h Held) Contested() bool {
 // holdsPromotion reports whether a server that has raised the floor above the old primary is kept from the writes. Neither of the two
 // needs to answer at this moment.
 func (m *Machine) holdsPromotion() bool {
-	return m.contest.wasContested() || m.contest.timeline != 0 && m.held.Objection == role.Withdrawn
+	return m.contest.WasContested() || m.contest.IsOpen() && m.held.Objection == role.Withdrawn
 }
 
-// withheld says why a host that has no objection is not elected all the same, and is "" if it may be.
-func (m *Machine) withheld(h *host) string {
+// withheld says why a host that has no objection is not elected all the same, and is zero if it may be.
+func (m *Machine) withheld(h *host) hold.Verdict {
 	if loser := m.losers.find(h.rec.Evidence()); loser != nil {
-		return loser.Why
+		return hold.Verdict{Why: loser.Why, Shown: loser.Objection(), Told: loser.Objection()}
 	}
-	return m.whyHeld(h)
+	if !m.contest.IsOpen() {
+		return hold.Verdict{}
+	}
+	return hold.Judge(m.contest.Facts(m.shard(), m.server(h)))
 }
 
 // notWithheld returns those of the hosts that may be elected.
 func (m *Machine) notWithheld(hosts []*host) []*host {
-	return slices.DeleteFunc(slices.Clone(hosts), func(h *host) bool { return m.withheld(h) != "" })
+	return slices.DeleteFunc(slices.Clone(hosts), func(h *host) bool { return m.withheld(h).Why != "" })
 }
 
 // answersAsCandidate reports whether the host is writable now, and only a hold or a lost conflict could speak against it.
 func (m *Machine) answersAsCandidate(h *host) bool {
 	last := h.rec.Evidence()
-	if !m.hosts.electable(h) || m.hasStopped(h) || last.SystemID != m.floor.SystemID {
+	if !m.hosts.electable(h) || m.server(h).HasStopped || last.SystemID != m.floor.SystemID {
 		return false
 	}
 	return last.Timeline != 0 && last.Timeline >= m.bar() && m.now.Before(last.Asked.Add(m.cfg.TTL))
-}
-
-// ownObjection is what this member has against a host. It leaves out what merely repeats another member's sight of the old primary,
-// since two members could otherwise keep each other holding for ever.
-func (m *Machine) ownObjection(h *host) role.Objection {
-	loser := m.losers.find(h.rec.Evidence())
-	switch {
-	case loser != nil:
-		return loser.Objection()
-	case !m.mayBeMistake(h) || m.standbysWentOverTo(h):
-		return role.NoObjection
-	case m.isStaleAndContested(h):
-		return role.ContestedAndStale
-	case m.contestedBy() != nil:
-		return role.Contested
-	}
-	return role.NoObjection
 }
 
 // Opinion is what the other members are told together with an observation. An objection is about one server, and the address may
@@ -83,7 +70,7 @@ func (m *Machine) Opinion(o role.Observation) role.Opinion {
 		opinion.Standing = role.Stopped
 	}
 	if h := m.find(o.Host); h != nil && copyOf(o) == copyOf(h.rec.Evidence()) {
-		opinion.Objection = m.ownObjection(h)
+		opinion.Objection = m.withheld(h).Told
 	}
 	return opinion
 }
@@ -98,25 +85,18 @@ func (m *Machine) findHeld() (found Held) {
 		return Held{}
 	}
 	for _, h := range m.hosts {
-		if !m.answersAsCandidate(h) {
+		verdict := m.withheld(h)
+		if verdict.Shown == role.NoObjection || !m.answersAsCandidate(h) {
 			continue
 		}
-		held := Held{Candidate: h.Host, OldPrimary: cmp.Or(m.lineage.host, m.primary.Host), Objection: m.ownObjection(h), Why: m.withheld(h)}
-		old := m.contestedBy()
-		switch {
-		case held.Why == "":
-		case m.losers.find(h.rec.Evidence()) != nil:
-			found = held
-		case m.isStaleAndContested(h):
-			held.OldPrimary = cmp.Or(m.contest.oldPrimary, held.OldPrimary)
-			held.Objection = role.ContestedAndStale
-			held.OldPrimaryAway = old == nil || !m.isResponsive(old)
-			return held
-		case old != nil || m.peerThatHolds(h) != "":
-			held.OldPrimary = cmp.Or(m.contest.oldPrimary, held.OldPrimary)
-			held.Objection = role.Contested
-			return held
+		found = Held{Candidate: h.Host, OldPrimary: cmp.Or(m.lineage.host, m.primary.Host), Objection: verdict.Shown, Why: verdict.Why}
+		if m.server(h).IsBarred {
+			continue
 		}
+		old := m.contest.WritableOldPrimary(m.shard())
+		found.OldPrimary = cmp.Or(m.contest.OldPrimary(), found.OldPrimary)
+		found.OldPrimaryAway = verdict.Shown == role.ContestedAndStale && (old == nil || !old.IsResponsive)
+		break
 	}
 	return found
 }
@@ -168,7 +148,7 @@ func (m *Machine) accept(name role.Host) {
 			m.barCopy(other, other.rec.Evidence(), fmt.Sprintf("an operator accepted %s instead", name))
 		}
 	}
-	m.settlePromotion(h.rec.Evidence().Timeline)
+	m.contest.Settle(h.rec.Evidence().Timeline)
 	m.last = name // of two writers on one timeline, the last primary is the one that sits
 	m.reason("an operator accepted %s", name)
 }
@@ -178,15 +158,7 @@ func (m *Machine) nextForHold(add func(time.Time)) {
 	if m.elected != nil {
 		return
 	}
-	if m.cfg.OnPromotion == Hold || m.contest.staleOn(m.bar()) != nil || m.awaitedPeer() != "" {
-		add(m.contest.since.Add(probeTimeout))
-		for _, report := range m.contest.peers {
-			add(report.At.Add(minSeatTTL))
-		}
-	}
-	if old := m.find(m.contest.oldPrimary); old != nil {
-		add(m.silentAt(old))
-	}
+	m.contest.Deadlines(m.shard(), add)
 	if h := m.find(m.held.Candidate); h != nil {
 		add(h.rec.Evidence().Asked.Add(m.cfg.TTL))
 	}

@@ -1,4 +1,4 @@
-package election
+package hold
 
 import (
 	"slices"
@@ -25,30 +25,30 @@ const (
 	answersKeptFor = longLag + followsFor + 2*time.Second
 )
 
-// standbysWentOverTo reports whether most of the old primary's own standbys follow the promoted server. Standbys that replicate from
+// standbysFollow reports whether most of the old primary's own standbys follow the promoted server. Standbys that replicate from
 // another standby follow by themselves, so they are not counted.
-func (m *Machine) standbysWentOverTo(promoted *host) bool {
-	var followers, others hosts
+func (c *Contest) standbysFollow(sh *Shard, promoted *Server) bool {
+	var followers, others Servers
 	mayBeCascaded := 0
-	for _, s := range m.hosts.standbys(m.floor.SystemID) {
-		if !m.follows(s, promoted, shortLag) && !m.follows(s, promoted, longLag) {
+	for _, s := range sh.Servers.standbys(sh.SystemID) {
+		if !sh.Servers.follows(s, promoted) {
 			others = append(others, s)
 			continue
 		}
 		followers = append(followers, s)
-		if !slices.Contains(m.contest.overtakers, s.Host) {
+		if !slices.Contains(c.overtakers, s.Host) {
 			mayBeCascaded++
 		}
 	}
-	moved := followers.branches() - min(m.cascadeOf(promoted), mayBeCascaded)
+	moved := followers.branches() - min(c.cascadeOf(promoted), mayBeCascaded)
 	return moved > others.branches()
 }
 
 // standbys are the servers of a cluster that were in recovery at their last answer. A server with several addresses is listed once.
-func (l hosts) standbys(cluster uint64) (standbys hosts) {
-	for _, h := range l.members() {
-		listed := slices.ContainsFunc(standbys, func(s *host) bool { return s.named.SameServer(h.named) })
-		if h.named.Verdict == role.InRecovery && h.named.SystemID == cluster && !listed {
+func (l Servers) standbys(cluster uint64) (standbys Servers) {
+	for _, h := range l {
+		listed := slices.ContainsFunc(standbys, func(s *Server) bool { return s.Last.SameServer(h.Last) })
+		if h.Last.Verdict == role.InRecovery && h.Last.SystemID == cluster && !listed {
 			standbys = append(standbys, h)
 		}
 	}
@@ -56,7 +56,7 @@ func (l hosts) standbys(cluster uint64) (standbys hosts) {
 }
 
 // branches counts the standbys that do not replicate from another one of the list. At least one does not, whatever backups are running.
-func (l hosts) branches() int {
+func (l Servers) branches() int {
 	n := len(l)
 	for _, s := range l {
 		n -= s.cascade.size
@@ -65,21 +65,21 @@ func (l hosts) branches() int {
 }
 
 // cascadeOf is how many standbys may have replicated from a promoted server before its promotion.
-func (m *Machine) cascadeOf(promoted *host) int {
-	if promoted.standbyAt.IsZero() {
-		return m.contest.cascaded
+func (c *Contest) cascadeOf(promoted *Server) int {
+	if promoted.StandbyAt.IsZero() {
+		return c.cascaded
 	}
 	return promoted.cascade.size
 }
 
 // largestCascade is the cascade that a later process must assume for a server that it finds promoted.
-func (m *Machine) largestCascade() int {
-	largest := m.contest.cascaded
-	for _, h := range m.hosts {
+func (c *Contest) largestCascade(l Servers) int {
+	largest := c.cascaded
+	for _, h := range l {
 		switch {
-		case h.named.Verdict.OutOfRecovery() && h.named.Timeline == m.contest.timeline:
+		case h.Last.Verdict.OutOfRecovery() && h.Last.Timeline == c.timeline:
 			largest = max(largest, h.cascade.size)
-		case h.named.Verdict == role.InRecovery && m.contest.timeline == 0:
+		case h.Last.Verdict == role.InRecovery && c.timeline == 0:
 			largest = max(largest, h.cascade.seen) // its size rises for a moment with each backup
 		}
 	}
@@ -88,23 +88,27 @@ func (m *Machine) largestCascade() int {
 
 // follows reports whether a standby streams from the promoted server. One answer never shows that: a standby can get the new timeline
 // from a WAL archive, and a WAL receiver that the old primary then turns away lives for a few milliseconds.
-func (m *Machine) follows(s, promoted *host, lag time.Duration) bool {
+func (l Servers) follows(s, promoted *Server) bool {
+	return l.followsWithin(s, promoted, shortLag) || l.followsWithin(s, promoted, longLag)
+}
+
+func (l Servers) followsWithin(s, promoted *Server, lag time.Duration) bool {
 	var newest role.Observation
 	for _, o := range slices.Backward(s.recent) {
 		if !streams(o) {
 			return false
 		}
-		if m.awaitsPositions(o, promoted) {
+		if l.awaitsPositions(o, promoted) {
 			continue
 		}
-		if !m.isOnlySource(promoted, o, lag) {
+		if !l.isOnlySource(promoted, o, lag) {
 			return false
 		}
 		if newest.Asked.IsZero() {
 			newest = o
 			continue
 		}
-		isLongEnough := o.Timeline == promoted.named.Timeline || newest.Asked.Sub(o.Asked) >= followsFor
+		isLongEnough := o.Timeline == promoted.Last.Timeline || newest.Asked.Sub(o.Asked) >= followsFor
 		if isLongEnough && (lag == shortLag || newest.LSN > o.LSN) {
 			return true
 		}
@@ -115,28 +119,29 @@ func (m *Machine) follows(s, promoted *host, lag time.Duration) bool {
 func streams(o role.Observation) bool { return o.Receiver != 0 || o.HasWALReceiver() }
 
 // mayFeed reports whether the host is a primary whose WAL the standby of an answer could receive.
-func (h *host) mayFeed(standby role.Observation) bool {
-	return h.named.Verdict.OutOfRecovery() && h.named.SystemID == standby.SystemID && h.named.Timeline >= standby.Timeline
+func (h *Server) mayFeed(standby role.Observation) bool {
+	return h.Last.Verdict.OutOfRecovery() && h.Last.SystemID == standby.SystemID && h.Last.Timeline >= standby.Timeline
 }
 
 // awaitsPositions reports whether a standby's answer cannot be judged yet, because a primary has still to say where it was by then.
-func (m *Machine) awaitsPositions(standby role.Observation, promoted *host) bool {
-	return slices.ContainsFunc(m.hosts, func(h *host) bool {
-		willAnswer := h == promoted || m.isResponsive(h)
-		return h.mayFeed(standby) && willAnswer && h.named.Flushed != 0 && h.named.Asked.Before(standby.Answered)
+func (l Servers) awaitsPositions(standby role.Observation, promoted *Server) bool {
+	return slices.ContainsFunc(l, func(h *Server) bool {
+		willAnswer := h == promoted || h.IsResponsive
+		isEarlier := h.Last.Flushed != 0 && h.Last.Asked.Before(standby.Answered)
+		return h.mayFeed(standby) && willAnswer && isEarlier
 	})
 }
 
 // isOnlySource reports whether the promoted server, and no other primary, has WAL senders and was at the position of a standby's answer.
-func (m *Machine) isOnlySource(promoted *host, standby role.Observation, lag time.Duration) bool {
-	isSource := func(h *host) bool { return h.mayFeed(standby) && !h.named.NoSenders && h.wasAt(standby, lag) }
-	isOtherSource := func(h *host) bool { return h != promoted && !h.named.SameServer(promoted.named) && isSource(h) }
-	return isSource(promoted) && !slices.ContainsFunc(m.hosts, isOtherSource)
+func (l Servers) isOnlySource(promoted *Server, standby role.Observation, lag time.Duration) bool {
+	isSource := func(h *Server) bool { return h.mayFeed(standby) && !h.Last.NoSenders && h.wasAt(standby, lag) }
+	isOtherSource := func(h *Server) bool { return h != promoted && !h.Last.SameServer(promoted.Last) && isSource(h) }
+	return isSource(promoted) && !slices.ContainsFunc(l, isOtherSource)
 }
 
 // wasAt reports whether a primary had flushed up to a standby's position at most lag before that answer, or does not say.
-func (h *host) wasAt(standby role.Observation, lag time.Duration) bool {
-	before, after := h.named.Flushed, h.named.Flushed
+func (h *Server) wasAt(standby role.Observation, lag time.Duration) bool {
+	before, after := h.Last.Flushed, h.Last.Flushed
 	for _, o := range slices.Backward(h.recent) {
 		if !o.Asked.Before(standby.Answered) {
 			after = o.Flushed
@@ -149,55 +154,55 @@ func (h *host) wasAt(standby role.Observation, lag time.Duration) bool {
 	return after == 0 || before <= standby.LSN && standby.LSN <= after
 }
 
-// notePosition keeps the host's last answer while a promotion is unsettled.
-func (m *Machine) notePosition(h *host) {
-	if m.contest.timeline == 0 {
+// NotePosition keeps the host's last answer while a promotion is unsettled.
+func (c *Contest) NotePosition(sh *Shard, h *Server) {
+	if c.timeline == 0 {
 		h.recent = nil
 		return
 	}
-	last := h.named
+	last := h.Last
 	h.recent = slices.DeleteFunc(h.recent, func(o role.Observation) bool {
 		return o.Verdict != last.Verdict || !o.Started.Equal(last.Started) || last.Asked.Sub(o.Asked) > answersKeptFor
 	})
 	h.recent = append(h.recent, last)
-	if last.Verdict.OutOfRecovery() && last.Timeline == m.contest.timeline && h.Host == m.floorHost {
-		m.noteOvertakers(last)
+	if last.Verdict.OutOfRecovery() && last.Timeline == c.timeline && h.Host == sh.Promoted {
+		c.noteOvertakers(sh.Servers, last)
 	}
 }
 
 // noteOvertakers remembers the servers that had more WAL than the promoted one has in a later answer.
-func (m *Machine) noteOvertakers(promoted role.Observation) {
+func (c *Contest) noteOvertakers(l Servers, promoted role.Observation) {
 	hadMore := func(o role.Observation) bool { return !o.Answered.After(promoted.Asked) && o.LSN > promoted.LSN }
-	for _, h := range m.hosts {
-		if slices.ContainsFunc(h.recent, hadMore) && !slices.Contains(m.contest.overtakers, h.Host) {
-			m.contest.overtakers = append(m.contest.overtakers, h.Host)
+	for _, h := range l {
+		if slices.ContainsFunc(h.recent, hadMore) && !slices.Contains(c.overtakers, h.Host) {
+			c.overtakers = append(c.overtakers, h.Host)
 		}
 	}
 }
 
-// noteStandby takes an answer in recovery, before that becomes the host's last one.
-func (m *Machine) noteStandby(h *host, o role.Observation) {
-	if h.named.Verdict.OutOfRecovery() {
+// NoteStandby takes an answer in recovery, before that becomes the host's last one.
+func (l Servers) NoteStandby(h *Server, o role.Observation) {
+	if h.Last.Verdict.OutOfRecovery() {
 		h.cascade = cascade{}
 	}
-	if o.Receiver != h.named.Receiver || !o.Started.Equal(h.named.Started) {
+	if o.Receiver != h.Last.Receiver || !o.Started.Equal(h.Last.Started) {
 		h.receiverSince = o.Answered
 	}
-	if o.Senders != h.named.Senders {
+	if o.Senders != h.Last.Senders {
 		h.cascade.changedAt = o.Answered
 	}
 	if o.Senders == 0 {
 		h.cascade.emptyAt = o.Asked
 	}
-	others := slices.DeleteFunc(m.hosts.members(), func(s *host) bool {
-		return s == h || s.named.SameServer(o) || s.named.Verdict.OutOfRecovery()
+	others := slices.DeleteFunc(slices.Clone(l), func(s *Server) bool {
+		return s == h || s.Last.SameServer(o) || s.Last.Verdict.OutOfRecovery()
 	})
 	areSendersNew := o.Senders > 0 && o.Asked.Sub(h.cascade.emptyAt) < youngestCascade
 	mayBePromoting := !streams(o)
 	if !areSendersNew || !mayBePromoting {
 		h.cascade.count(o.Senders, others)
 	}
-	h.standbyAt = o.Asked
+	h.StandbyAt = o.Asked
 	h.standbyRun = o.Started
 }
 
@@ -210,15 +215,15 @@ type cascade struct {
 }
 
 // count sets the size from the present number of senders, and from what the other listed standbys have shown since that changed.
-func (c *cascade) count(senders int, others hosts) {
+func (c *cascade) count(senders int, others Servers) {
 	var mayBeAttached, mayReturn, unknown int
 	for _, s := range others {
-		isOlderThanSenders := s.named.Receiver != 0 && s.receiverSince.Before(c.emptyAt)
+		isOlderThanSenders := s.Last.Receiver != 0 && s.receiverSince.Before(c.emptyAt)
 		switch {
-		case s.named.Asked.IsZero(), !s.named.Asked.After(c.changedAt):
+		case s.Last.Asked.IsZero(), !s.Last.Asked.After(c.changedAt):
 			unknown++
 			mayReturn++
-		case !streams(s.named):
+		case !streams(s.Last):
 			mayReturn++
 		case !isOlderThanSenders:
 			mayBeAttached++
