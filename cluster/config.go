@@ -18,6 +18,7 @@ import (
 
 	"fencepost/cluster/evidence"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 )
 
 // Config says who this member is and how it finds the others.
@@ -161,7 +162,7 @@ func (h *held) Close() error {
 	}
 	over := make(chan struct{})
 	defer close(over)
-	go func() { // takes what has arrived, for which Shutdown would wait; ends with it
+	guard.Loop(over, func() { // takes what has arrived, for which Shutdown would wait; ends with it
 		for {
 			select {
 			case c := <-t.StreamCh():
@@ -171,7 +172,7 @@ func (h *held) Close() error {
 				return
 			}
 		}
-	}()
+	})
 	return t.Shutdown()
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
+	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
 	"fencepost/internal/role"
 )
@@ -158,10 +159,10 @@ func (f *fleet) families() []metrics.Family {
 		health = f.link.list.GetHealthScore()
 	}
 	var records, queued int
-	f.store.mu.Lock()
-	records, _ = f.store.table.Len()
-	queued = f.store.queue.len()
-	f.store.mu.Unlock()
+	guard.Locked(&f.store.mu, func() {
+		records, _ = f.store.table.Len()
+		queued = f.store.queue.len()
+	})
 	var ready float64
 	if f.ready {
 		ready = 1

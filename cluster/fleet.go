@@ -9,7 +9,9 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/strategy"
 	"fencepost/cluster/evidence"
+	"fencepost/internal/guard"
 )
 
 // Props spawns the fleet's actor, on the ordinary dispatcher; one actor per Props. The settings must pass Check.
@@ -21,7 +23,7 @@ func Props(c Config) *actor.Props {
 		journal: newJournal(cfg.Log), keys: keys, roster: newRoster(cfg.TwinAfter),
 	}
 	setKeys(keys, cfg.Keys)
-	return actor.PropsFromProducer(func() actor.Actor {
+	return strategy.Props(func() actor.Actor {
 		own := cfg
 		return &fleet{cfg: &own, durable: shared, requests: make(map[uint64]*request), served: make(map[uint64]*servedRequest)}
 	})
@@ -159,6 +161,30 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 	}
 }
 
+// WhileDown implements strategy.Responder.
+func (f *fleet) WhileDown(ctx actor.Context) (keep bool) {
+	switch msg := ctx.Message().(type) {
+	case *Describe, *Scrape, *SetLoad:
+		f.receiveOthers(ctx, time.Now())
+	case *CancelFor:
+		if msg.Done != nil {
+			msg.Done()
+		}
+	case *Close, *closed:
+		ctx.Stop(ctx.Self())
+	case *Publish, *pinged: // They are repeated.
+	case *Operate: // Its sender has a time limit, after which the operation must not begin.
+	default:
+		return true
+	}
+	return false
+}
+
+// ownerOf is strategy.Owner for the actor that send reaches. The actor is restarted with a new link.
+func ownerOf(send func(any)) guard.Owner {
+	return func(p *guard.Panic) { send(p) }
+}
+
 // answer never blocks: a caller without room for the answer gets none.
 func answer[T any](to chan<- T, v T) {
 	select {
@@ -234,7 +260,7 @@ func (f *fleet) arm(now time.Time) {
 	}
 	f.tickGeneration++
 	t, send := &tick{f.tickGeneration}, f.send
-	f.timer = time.AfterFunc(max(next.Sub(now), time.Millisecond), func() { send(t) })
+	f.timer = guard.AfterFunc(ownerOf(send), max(next.Sub(now), time.Millisecond), func() { send(t) })
 }
 
 func (f *durable) readyAt() time.Time {

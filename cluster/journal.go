@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 )
 
@@ -132,6 +133,11 @@ var (
 
 // Write takes a line of memberlist's log. Its errors are the network's, and others' mistakes: worth a warning.
 func (j *journal) Write(b []byte) (int, error) {
+	guard.Contain(func() { j.noteLine(b) })
+	return len(b), nil
+}
+
+func (j *journal) noteLine(b []byte) {
 	line := string(bytes.TrimSpace(b[:min(len(b), 4*maxDetail)]))
 	level := zerolog.WarnLevel
 	if m := lineLevel.FindStringSubmatch(line); m != nil {
@@ -142,10 +148,9 @@ func (j *journal) Write(b []byte) (int, error) {
 	}
 	if level == zerolog.DebugLevel {
 		j.log.Debug().Str("detail", line[:min(len(line), maxDetail)]).Msg("memberlist")
-		return len(b), nil
+		return
 	}
 	what := variable.ReplaceAllString(line, "…")
 	sentence, from := inPlainWords(line)
 	j.noteAs(level, what[:min(len(what), 120)], line, sentence, from)
-	return len(b), nil
 }

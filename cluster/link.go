@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"fencepost/internal/guard"
 )
 
 // node is where a member is reached.
@@ -83,9 +85,19 @@ func open(cfg *Config, s *store, keys *memberlist.Keyring, logs io.Writer, send 
 	}
 	l.self = nodeOf(l.list.LocalNode()).addr
 	l.life, l.end = context.WithCancel(context.Background())
-	l.work.Go(l.deliver)
-	l.work.Go(func() { transport.pass(l.joinSender) })
+	l.start(l.deliver)
+	// Even a link that has failed must pass packets on, because the transport's shutdown waits for that.
+	guard.Loop(transport.over, func() { transport.pass(l.joinSender) })
 	return l, nil
+}
+
+// start runs work on a goroutine that leave waits for.
+func (l *link) start(work func()) {
+	l.work.Add(1)
+	guard.Go(ownerOf(l.send), func() {
+		defer l.work.Done()
+		work()
+	})
 }
 
 // deliver sends packets until the link ends.
@@ -119,7 +131,7 @@ func (l *link) write(to *member, request uint64, message []byte) bool {
 		return false
 	}
 	boot, node, streams := to.Boot, to.node.memberlist(), to.streams
-	l.work.Go(func() {
+	l.start(func() {
 		defer l.waiting.Add(-1)
 		select {
 		case <-l.life.Done():
@@ -150,7 +162,7 @@ func (l *link) sendWithRetry(to *member, request uint64, message []byte, answere
 		return false
 	}
 	boot, node, streams := to.Boot, to.node.memberlist(), to.streams
-	l.work.Go(func() {
+	l.start(func() {
 		defer l.waiting.Add(-1)
 		ended := make(chan error, 1) // of the stream; one at a time
 		ended <- nil
@@ -174,7 +186,7 @@ func (l *link) sendWithRetry(to *member, request uint64, message []byte, answere
 						return
 					}
 					streamEnded = nil // the next one begins with the next datagram
-					l.work.Go(func() { ended <- l.sendOnStream(node, message, streams, answered) })
+					l.start(func() { ended <- l.sendOnStream(node, message, streams, answered) })
 				case <-again.C:
 					break waiting
 				}
@@ -200,7 +212,7 @@ func (l *link) sendOnStream(node *memberlist.Node, message []byte, streams chan 
 // announce broadcasts this member's current metadata. One at a time: of two at once, the one that read the older
 // metadata could come out as the later one.
 func (l *link) announce() {
-	l.work.Go(func() {
+	l.start(func() {
 		l.announcing.Lock()
 		defer l.announcing.Unlock()
 		_ = l.list.UpdateNode(time.Second)
@@ -216,17 +228,17 @@ const lookupPatience = 5 * time.Second
 // join looks the names up and talks to every address that is not known to be alive; it answers with joined. No address waits for the
 // lookup of another name.
 func (l *link) join(cfg *Config, names []string, known []netip.AddrPort, dead []netip.AddrPort) {
-	l.work.Go(func() {
+	l.start(func() {
 		ctx, cancel := context.WithTimeout(l.life, max(lookupPatience, cfg.JoinWait))
 		defer cancel()
 		found := make(chan []netip.AddrPort, len(names)+1)
 		found <- dead
 		for _, name := range names {
-			l.work.Go(func() { found <- lookup(ctx, cfg, name) })
+			guard.Go(func(*guard.Panic) { found <- nil }, func() { found <- lookup(ctx, cfg, name) })
 		}
 		var tried []netip.AddrPort
 		var reached sync.Map
-		var round sync.WaitGroup
+		var round guard.Group
 		atOnce := make(chan struct{}, 8)
 		for range cap(found) {
 			for _, a := range slices.SortedFunc(slices.Values(<-found), netip.AddrPort.Compare) {
@@ -284,18 +296,20 @@ func lookup(ctx context.Context, cfg *Config, name string) []netip.AddrPort {
 
 // leave says goodbye to the members given and ends the link. It blocks for at most three times leaveTimeout.
 func (l *link) leave(farewells map[node][]byte) error {
-	for to, message := range farewells {
-		_ = l.list.SendBestEffort(to.memberlist(), message)
-	}
-	err := l.list.Leave(leaveTimeout)
+	err := guard.Call(func() error { // The address must be freed in any case.
+		for to, message := range farewells {
+			_ = l.list.SendBestEffort(to.memberlist(), message)
+		}
+		return l.list.Leave(leaveTimeout)
+	})
 	l.end()
 	l.log.SetOutput(io.Discard) // gossip under way finds its socket closed
 	err = errors.Join(err, l.list.Shutdown())
 	idle := make(chan struct{})
-	go func() { // ends when the last stream has timed out
+	guard.Go(guard.LogOnly, func() { // ends when the last stream has timed out
 		l.work.Wait()
 		close(idle)
-	}()
+	})
 	select {
 	case <-idle:
 	case <-time.After(2 * leaveTimeout):

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"fencepost/internal/guard"
 )
 
 // opening is an attempt to open. The last of the two, the goroutine that opens or the actor that ends, closes what was opened.
@@ -18,7 +20,7 @@ func (f *fleet) open() {
 	o := &opening{}
 	f.opening = o
 	own, store, keys, logs, send := *f.cfg, f.store, f.keys, f.journal, f.send
-	go func() { // ends when the address is bound or not
+	guard.Go(ownerOf(send), func() { // ends when the address is bound or not
 		l, err := open(&own, store, keys, logs, send)
 		o.mu.Lock()
 		over := o.over
@@ -30,7 +32,7 @@ func (f *fleet) open() {
 		case l != nil:
 			_ = l.leave(nil)
 		}
-	}()
+	})
 }
 
 // claim is what was opened; nil if nothing was, or if it was claimed.
@@ -96,12 +98,12 @@ const leaveTimeout = time.Second
 // leave ends a link behind the actor's back, and says closed.
 func (f *fleet) leave(l *link, farewells map[node][]byte) {
 	send, log := f.send, f.cfg.Log
-	go func() { // ends within three times leaveTimeout
+	guard.Go(func(*guard.Panic) { send(&closed{}) }, func() { // ends within three times leaveTimeout
 		if err := l.leave(farewells); err != nil {
 			log.Warn().Err(err).Msg("fleet: left, some members were not notified")
 		}
 		send(&closed{})
-	}()
+	})
 }
 
 // end lets go of everything without waiting for it.
@@ -117,6 +119,6 @@ func (f *fleet) end() {
 	}
 	f.link, f.opening = nil, nil
 	if l != nil {
-		go func() { _ = l.leave(farewells) }() // ends within three times leaveTimeout
+		guard.Loop(nil, func() { _ = l.leave(farewells) }) // ends within three times leaveTimeout
 	}
 }

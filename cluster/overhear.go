@@ -58,7 +58,7 @@ const joinEvery = 250 * time.Millisecond
 func (l *link) joinSender(addr string) {
 	if now := time.Now(); l.list.NumMembers() <= 1 && now.Sub(l.asked) >= joinEvery {
 		l.asked = now
-		l.work.Go(func() { _, _ = l.list.Join([]string{addr}) }) // who is no member does not answer, or not with the fleet's key
+		l.start(func() { _, _ = l.list.Join([]string{addr}) }) // who is no member does not answer, or not with the fleet's key
 	}
 }
 

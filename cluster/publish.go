@@ -200,7 +200,7 @@ func (f *fleet) merge(now time.Time, r evidence.Record) evidence.Outcome {
 	out, failed := f.store.merge(now, r)
 	if failed != nil {
 		f.counts.failed++
-		f.journal.note(zerolog.ErrorLevel, "a record could not be merged: this is a bug", fmt.Sprint(failed))
+		f.journal.note(zerolog.ErrorLevel, "a record could not be merged: this is a bug", fmt.Sprint(failed.Reason))
 	}
 	return out
 }

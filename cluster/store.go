@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
+	"fencepost/internal/guard"
 )
 
 // store is what memberlist's callbacks read and the actor writes. It outlives a restart of the actor.
@@ -59,17 +60,17 @@ func (s *store) admit() bool {
 }
 
 // merge stores a record and queues it for gossip if it is new. A record that makes that fail is dropped.
-func (s *store) merge(now time.Time, r evidence.Record) (out evidence.Outcome, failed any) {
+func (s *store) merge(now time.Time, r evidence.Record) (out evidence.Outcome, failed *guard.Panic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer func() {
-		if failed = recover(); failed != nil {
-			out = evidence.Rejected
+	failed = guard.Run(func() {
+		out = s.table.Merge(now, r)
+		if out == evidence.News {
+			s.queue.add(r.Key)
 		}
-	}()
-	out = s.table.Merge(now, r)
-	if out == evidence.News {
-		s.queue.add(r.Key)
+	})
+	if failed != nil {
+		return evidence.Rejected, failed
 	}
 	return out, nil
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -20,6 +19,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -51,7 +51,7 @@ type visit struct {
 func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
-	var all sync.WaitGroup
+	var all guard.Group
 	for _, v := range visits {
 		all.Go(func() { v.knock(ctx) })
 	}

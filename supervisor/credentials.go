@@ -14,6 +14,7 @@ import (
 	"fencepost/internal/auth"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 )
 
 // keyring has what logs in to servers. It outlives reloads: keys are derived once, and which of two passwords a server takes is found out once.
@@ -123,7 +124,7 @@ func (r *keyring) proven(pool lane.PoolKey) *auth.Credentials {
 	}
 	c := auth.NewCredentials(pool.ServerUser, "")
 	r.pools[pool] = weak.Make(c)
-	runtime.AddCleanup(c, r.forgetUnused, pool)
+	runtime.AddCleanup(c, guard.Contain, func() { r.forgetUnused(pool) })
 	return c
 }
 

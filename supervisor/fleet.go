@@ -11,6 +11,7 @@ import (
 
 	"fencepost/cluster"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 )
 
 // fleetConfig is the section [fleet] as package cluster takes it.
@@ -43,7 +44,7 @@ func (t *tree) spawnFleet(ctx actor.Context, cfg *config.Config) error {
 		return fmt.Errorf("fleet: %w", err)
 	}
 	ctx.Send(t.fleet, &cluster.SetSettings{Settings: common(cfg)})
-	go t.s.tellLoad(t.fleet)
+	guard.Loop(t.s.stopped, func() { t.s.tellLoad(t.fleet) })
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 )
 
 // A successor (-R) connects to a Unix socket beside the clients' and gets copies of the listening sockets. Both processes accept until the
@@ -145,7 +146,7 @@ func offerSockets(s *Fencepost) {
 	offer.SetUnlinkOnClose(false)
 	b.offer = offer
 	b.offerInode, _ = os.Lstat(path)
-	go acceptEach(offer, func(c *net.UnixConn) { handOver(s, c) })
+	guard.Loop(s.stopped, func() { acceptEach(offer, func(c *net.UnixConn) { handOver(s, c) }) })
 }
 
 func handOver(s *Fencepost, c *net.UnixConn) {

@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/frontend"
 	"fencepost/cluster"
+	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 )
 
@@ -26,10 +27,17 @@ const (
 
 var shutdownNames = map[admin.Shutdown]string{admin.Immediate: "immediate", admin.WaitForServers: "drain", admin.WaitForClients: "wait_for_clients"}
 
-// run waits for the order to end and carries it out.
+// run waits for the order to end and carries it out. A panic cuts it short, but does not keep the process from ending.
 func (s *Fencepost) run() {
-	defer close(s.stopped)
 	how := <-s.ending
+	defer close(s.stopped)
+	guard.Contain(func() { s.partFromClients(how) })
+	if p := guard.Run(s.end); p != nil {
+		s.stopErr = p
+	}
+}
+
+func (s *Fencepost) partFromClients(how admin.Shutdown) {
 	s.draining.Store(true)
 	s.log.Info().Str("how", shutdownNames[how]).Msg("shutting down")
 	if fleet := s.Fleet(); fleet != nil {
@@ -54,7 +62,6 @@ func (s *Fencepost) run() {
 		// The last clients reconnect just now. libpq tries the next member after a refusal, but not after a connection that breaks.
 		makeWay(s)
 	}
-	s.end()
 }
 
 // grace goes on as before for drain_grace, or until another order to end comes, and returns the last order: whoever sends

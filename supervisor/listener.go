@@ -12,6 +12,7 @@ import (
 
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 )
@@ -46,7 +47,7 @@ func newListener(s *Fencepost, loop eventloop.Loop, listening chan error) *liste
 func (l *listener) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
-		l.listening <- l.listen()
+		l.listening <- guard.Call(l.listen)
 	case yield:
 		l.yield()
 		m.greeting <- len(l.greeting) - l.cancelling

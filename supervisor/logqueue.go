@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"fencepost/actors/frontend/client"
+	"fencepost/internal/guard"
 )
 
 // LogQueue is a writer for log lines that a stalled pipe or disk cannot hold up, so event loops may use it. Lines are
@@ -54,7 +55,7 @@ func NewPromptLogQueue(out io.Writer) *LogQueue { return newLogQueue(out, 0) }
 
 func newLogQueue(out io.Writer, gather time.Duration) *LogQueue {
 	q := &LogQueue{out: out, gather: gather, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{})}
-	go q.run()
+	guard.Loop(nil, q.run)
 	return q
 }
 
@@ -130,11 +131,11 @@ func (q *LogQueue) linger() {
 }
 
 func (q *LogQueue) run() {
-	defer close(q.done)
 	for range q.wake {
-		q.flush()
+		guard.Repeat(nil, q.flush) // Nobody wakes this goroutine again before a flush has ended.
 	}
-	q.flush()
+	guard.Contain(q.flush)
+	close(q.done)
 }
 
 // flush waits a moment for more lines and writes them all.

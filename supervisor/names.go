@@ -5,19 +5,26 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"fencepost/actors/admin"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 )
 
 // watchNames looks the names of hosts without a monitor up every dns_max_ttl, until the process ends.
 func watchNames(s *Fencepost) {
 	ctx, cancel := context.WithCancel(context.Background())
-	go func() { <-s.stopped; cancel() }()
+	defer cancel()
+	guard.Loop(ctx.Done(), func() {
+		select {
+		case <-s.stopped:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
 	for tick := time.Tick(time.Second); ; {
 		dns.Default.SetMaxTTL(s.Config().Fencepost.DNSMaxTTL)
 		select {
@@ -53,7 +60,7 @@ func resolveNames(ctx context.Context, cfg *config.Config, old map[string]admin.
 		err   error
 	}
 	var answers []*answer
-	var lookups sync.WaitGroup
+	var lookups guard.Group
 	for name, n := range names {
 		if !time.Now().Before(n.Until) {
 			a := &answer{name: name}

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 )
 
 // Processes that serve one port, such as a successor and a predecessor that lingers, find each other by a Unix socket that each has
@@ -188,7 +188,7 @@ func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, othersLimit)
 	defer cancel()
-	var talks sync.WaitGroup
+	var talks guard.Group
 	for _, name := range names {
 		number, _, _ := strings.Cut(strings.TrimPrefix(name, o.prefix), "-")
 		pid, err := strconv.Atoi(number)
@@ -209,7 +209,7 @@ func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
 			all = append(all, a)
 			talks.Go(func() {
 				defer c.Close()
-				defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+				defer guard.AfterDone(ctx, guard.LogOnly, func() { _ = c.Close() })()
 				if q != nil && exchange(c, q, a) != nil {
 					a.Refusal = "it does not answer"
 				}

@@ -8,6 +8,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
@@ -66,10 +67,10 @@ func (p *passing) start(limit int, done, pass func()) bool {
 		end()
 		return false
 	}
-	go func() {
+	guard.Go(guard.LogOnly, func() {
 		defer end()
 		pass()
-	}()
+	})
 	return true
 }
 

@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/frontend/cancelkey"
 	"fencepost/cluster"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/wire"
 )
 
@@ -71,8 +72,8 @@ func takeCancelsBack(s *Fencepost, successor io.Writer) {
 		return
 	}
 	_, _ = io.WriteString(successor, ln.Addr().String()) // it may have ended
-	go func() { <-s.stopped; _ = ln.Close() }()
-	go acceptEach(ln, func(c *net.UnixConn) {
+	guard.Go(guard.LogOnly, func() { <-s.stopped; _ = ln.Close() })
+	serve := func(c *net.UnixConn) {
 		key, n := make([]byte, maxPassedBack), 0
 		if sameUser(c) && c.SetDeadline(time.Now().Add(s.Config().Fencepost.CancelAckTimeout)) == nil {
 			n, _ = c.Read(key)
@@ -82,14 +83,17 @@ func takeCancelsBack(s *Fencepost, successor io.Writer) {
 			return
 		}
 		s.system.Root.Send(s.tree.cancel, &cluster.CancelFor{Key: key[:n], Done: func() { _ = c.Close() }})
-	})
+	}
+	guard.Loop(s.stopped, func() { acceptEach(ln, serve) })
 }
 
 // acceptEach serves one connection after the other until ln is closed.
 func acceptEach(ln *net.UnixListener, serve func(*net.UnixConn)) {
 	for {
 		if c, err := ln.AcceptUnix(); err == nil {
-			serve(c)
+			if guard.Run(func() { serve(c) }) != nil {
+				_ = c.Close()
+			}
 		} else if errors.Is(err, net.ErrClosed) {
 			return
 		} else {

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/catalogs"
 	"fencepost/actors/lane"
 	"fencepost/cluster"
+	"fencepost/internal/guard"
 	"fencepost/internal/sqltext"
 )
 
@@ -31,7 +32,7 @@ func (t *tree) renewed(args []string) {
 func (t *tree) renewHere(s sqltext.Subject) {
 	named := func(database string) bool { return s.Concerns(database, "") }
 	if s.Vacates {
-		go t.vacateLookups(named)
+		guard.Go(guard.LogOnly, func() { t.vacateLookups(named) })
 	} else if s.Database != "" { // it may be another database under the same name
 		t.s.catalogs.Outdate(named)
 	}

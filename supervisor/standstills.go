@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 	"fencepost/internal/standstill"
 )
@@ -19,7 +20,7 @@ const (
 
 // warnOfSlowStart logs a line unless the timer it returns is stopped in time.
 func (s *Fencepost) warnOfSlowStart() *time.Timer {
-	return time.AfterFunc(slowStart, func() { s.log.Warn().Dur("after", slowStart).Msg("the start is slow: clients are not served yet") })
+	return guard.AfterFunc(guard.LogOnly, slowStart, func() { s.log.Warn().Dur("after", slowStart).Msg("the start is slow: clients are not served yet") })
 }
 
 // watching is what the watch over the process does: log lines about standstills and about event loops.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -14,7 +13,9 @@ import (
 	"fencepost/actors/frontend"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/lane"
+	"fencepost/actors/strategy"
 	"fencepost/cluster"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/safetext"
 	"fencepost/internal/seldom"
@@ -57,6 +58,8 @@ type Console struct {
 	own       counters // the console's own row of SHOW STATS
 
 	crowdLines map[lane.PoolKey]seldom.Line
+
+	failures seldom.Shared // of commands and operations that have panicked
 }
 
 // pause is one PAUSE or KILL, from the command to its RESUME.
@@ -73,13 +76,14 @@ func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console
 
 // Receive implements actor.Actor.
 func (c *Console) Receive(ctx actor.Context) {
+	life := c.ctx
 	switch m := ctx.Message().(type) {
 	case *console.Command:
-		go c.serve(c.ctx, m)
+		guard.Go(func(p *guard.Panic) { c.fail(m, p) }, func() { c.serve(life, m) })
 	case *cluster.Operation:
-		go c.operation(c.ctx, m)
+		guard.Go(func(p *guard.Panic) { c.failOperation(m, p) }, func() { c.operation(life, m) })
 	case *Order:
-		go c.order(c.ctx, m.Text)
+		guard.Go(strategy.Owner(ctx), func() { c.order(life, m.Text) })
 	case *console.Login:
 		c.mu.Lock()
 		c.own[loginCount]++
@@ -90,7 +94,8 @@ func (c *Console) Receive(ctx actor.Context) {
 		c.interrupt(m.From)
 	case tick:
 		if m.gen == c.gen {
-			go c.takeSample(c.ctx, c.self, m.gen)
+			self := c.self
+			guard.Go(c.skipSample(), func() { c.takeSample(life, self, m.gen) })
 		}
 	case sampled:
 		if m.gen == c.gen {
@@ -110,9 +115,7 @@ func (c *Console) Receive(ctx actor.Context) {
 func (c *Console) start(ctx actor.Context) {
 	c.self = ctx.Self()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.mu.Lock()
-	c.stats.begin(time.Now())
-	c.mu.Unlock()
+	guard.Locked(&c.mu, func() { c.stats.begin(time.Now()) })
 	c.arm()
 }
 
@@ -130,7 +133,13 @@ func (c *Console) stop() {
 func (c *Console) arm() {
 	c.gen++
 	self, gen, root := c.self, c.gen, c.ops.System().Root
-	c.timer = time.AfterFunc(max(c.ops.Config().Fencepost.StatsPeriod, time.Second), func() { root.Send(self, tick{gen}) })
+	c.timer = guard.AfterFunc(c.skipSample(), max(c.ops.Config().Fencepost.StatsPeriod, time.Second), func() { root.Send(self, tick{gen}) })
+}
+
+// skipSample returns the owner of the work on the present sample. The next sample is ordered only when this one has ended.
+func (c *Console) skipSample() guard.Owner {
+	self, gen := c.self, c.gen
+	return func(*guard.Panic) { c.ops.System().Root.Send(self, sampled{gen: gen}) }
 }
 
 func (c *Console) keep(s *sample) {
@@ -163,20 +172,20 @@ func (c *Console) interrupt(from *actor.PID) {
 func (c *Console) serve(ctx context.Context, cmd *console.Command) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	c.mu.Lock()
-	c.running[cmd.From.Id] = cancel
-	if cmd.Step != console.Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
-		c.own[xactCount]++
-		c.own[queryCount]++
-	}
-	c.mu.Unlock()
+	guard.Locked(&c.mu, func() {
+		c.running[cmd.From.Id] = cancel
+		if cmd.Step != console.Describe { // at its start, as in PgBouncer: SHOW STATS counts itself
+			c.own[xactCount]++
+			c.own[queryCount]++
+		}
+	})
 	x := &execution{c: c, ops: c.ops, ctx: ctx, cmd: cmd}
 	began := time.Now()
 	x.run()
-	c.mu.Lock()
-	delete(c.running, cmd.From.Id)
-	c.own.command(time.Since(began), len(cmd.Text), x.sent+len(x.out))
-	c.mu.Unlock()
+	guard.Locked(&c.mu, func() {
+		delete(c.running, cmd.From.Id)
+		c.own.command(time.Since(began), len(cmd.Text), x.sent+len(x.out))
+	})
 	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: x.out, Step: cmd.Step, Failed: cmd.Step != console.Query && !x.succeeded})
 }
 
@@ -217,14 +226,18 @@ func (x *execution) gone() bool {
 	return !alive
 }
 
+// fail answers a command that has panicked.
+func (c *Console) fail(cmd *console.Command, p *guard.Panic) {
+	if count, due := c.failures.Due(time.Now()); due {
+		c.log.Error().Interface("reason", p.Reason).Bytes("stack", p.Stack).Int("count", count).Msg("console command failed")
+	}
+	guard.Locked(&c.mu, func() { delete(c.running, cmd.From.Id) })
+	refusal := wire.AppendError(nil, pgerr.Internal(fmt.Errorf("console: %v", p.Reason)))
+	c.ops.System().Root.Send(cmd.From, &console.Answer{Req: cmd.Req, Bytes: refusal, Step: cmd.Step, Failed: cmd.Step != console.Query})
+}
+
 // run carries out the statements of the command up to the first that fails.
 func (x *execution) run() {
-	defer func() {
-		if r := recover(); r != nil {
-			x.c.log.Error().Interface("reason", r).Bytes("stack", debug.Stack()).Msg("console command failed")
-			x.out = wire.AppendError(x.out, pgerr.Internal(fmt.Errorf("console: %v", r)))
-		}
-	}()
 	statements, err := parse(x.cmd.Text)
 	if err != nil {
 		x.out = wire.AppendError(x.out, err)

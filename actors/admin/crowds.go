@@ -13,6 +13,8 @@ import (
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/quick"
+	"fencepost/actors/strategy"
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 )
 
@@ -235,7 +237,8 @@ func (c *Console) crowded(m *frontend.Crowded) {
 		c.crowdLines[key] = line
 	}
 	if len(due) > 0 {
-		go c.logCrowds(c.ctx, due)
+		life := c.ctx
+		guard.Go(strategy.OwnerAt(c.ops.System().Root, c.self), func() { c.logCrowds(life, due) })
 	}
 }
 

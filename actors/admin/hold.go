@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
 
@@ -107,12 +108,13 @@ func (c *Console) holdShard(ctx context.Context, args []string) (*holding, error
 // holdNow gives the order to the shard's actor, unless it was withdrawn, and waits for the answer.
 func (c *Console) holdNow(ctx context.Context, ref ShardRef, order string, d time.Duration) (shard.PauseState, error) {
 	reply := make(chan shard.PauseState, 1)
-	c.mu.Lock()
-	withdrawn := c.withdrawn(order)
-	if !withdrawn {
-		c.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, For: d, Reply: reply})
-	}
-	c.mu.Unlock()
+	var withdrawn bool
+	guard.Locked(&c.mu, func() {
+		withdrawn = c.withdrawn(order)
+		if !withdrawn {
+			c.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, For: d, Reply: reply})
+		}
+	})
 	if withdrawn {
 		return shard.PauseState{}, errWithdrawn
 	}
@@ -123,9 +125,7 @@ func (c *Console) holdNow(ctx context.Context, ref ShardRef, order string, d tim
 	case state.Err != nil:
 		return state, pgerr.ConsoleError(state.Err.Error())
 	}
-	c.mu.Lock()
-	c.held = remember(c.held, order)
-	c.mu.Unlock()
+	guard.Locked(&c.mu, func() { c.held = remember(c.held, order) })
 	return state, nil
 }
 

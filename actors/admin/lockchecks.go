@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/barrier"
 	"fencepost/actors/frontend"
 	"fencepost/internal/auth"
+	"fencepost/internal/guard"
 )
 
 // This file decides when a server is queried for the locks that holders wait for (docs/dev/decisions/0045-holders-and-queries.md).
@@ -141,7 +142,8 @@ func (c *LockChecks) startIfDue(ops Operations, address serverAddress, active []
 	isDue := server.last == nil || time.Since(server.last.ended) >= pause
 	if isDue && server.running == nil {
 		server.running = make(chan struct{})
-		go c.check(ops, server, active)
+		fail := func(p *guard.Panic) { c.finish(server, &lockReport{err: fmt.Errorf("internal error: %v", p.Reason)}) }
+		guard.Go(fail, func() { c.finish(server, c.check(ops, active)) })
 	}
 	if hasFailed {
 		return nil
@@ -159,19 +161,7 @@ func (c *LockChecks) lastReport(address serverAddress) *lockReport {
 }
 
 // check runs on a goroutine of its own, which outlives an impatient caller. It ends within its time limit and answerLimit.
-func (c *LockChecks) check(ops Operations, server *checkedServer, active []Holder) {
-	report := &lockReport{}
-	defer func() {
-		if r := recover(); r != nil { // A diagnosis must not end the process.
-			report.err = fmt.Errorf("internal error: %v", r)
-		}
-		report.ended = time.Now()
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		close(server.running)
-		server.running = nil
-		server.last = report
-	}()
+func (c *LockChecks) check(ops Operations, active []Holder) *lockReport {
 	logins := c.logins(&active[0])
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckLimit+time.Duration(len(logins))*logins[0].Timeout)
 	defer cancel()
@@ -182,10 +172,19 @@ func (c *LockChecks) check(ops Operations, server *checkedServer, active []Holde
 	asked := time.Now()
 	graph, err := locks.Read(ctx, c.Dialer, logins, pids)
 	if err != nil {
-		report.err = err
-		return
+		return &lockReport{err: err}
 	}
-	report.waits, report.err = serverWaits(ops, graph, active, asked)
+	waits, err := serverWaits(ops, graph, active, asked)
+	return &lockReport{waits: waits, err: err}
+}
+
+func (c *LockChecks) finish(server *checkedServer, report *lockReport) {
+	report.ended = time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(server.running)
+	server.running = nil
+	server.last = report
 }
 
 // logins begin with the pool's, which sees what the sessions of its own role do. The monitor's may see those of all roles.

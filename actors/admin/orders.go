@@ -3,13 +3,13 @@ package admin
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"time"
 
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/cluster"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
 
@@ -53,14 +53,17 @@ func (c *Console) operation(ctx context.Context, op *cluster.Operation) {
 
 var errUnknownOperation = pgerr.ConsoleError("this version of Fencepost does not know that operation")
 
+// failOperation answers an operation that has panicked.
+func (c *Console) failOperation(op *cluster.Operation, p *guard.Panic) {
+	if count, due := c.failures.Due(time.Now()); due {
+		c.log.Error().Interface("reason", p.Reason).Bytes("stack", p.Stack).Int("count", count).Msg("fleet operation failed")
+	}
+	refusal := asError(fmt.Errorf("console: %v", p.Reason))
+	c.ops.System().Root.Send(op.Reply, &cluster.OperationDone{ID: op.ID, Err: inOneLine(refusal)})
+}
+
 // perform does here what everywhere asks for.
 func (c *Console) perform(ctx context.Context, from, verb string, args []string) (rows [][]string, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			c.log.Error().Interface("reason", r).Bytes("stack", debug.Stack()).Msg("fleet operation failed")
-			rows, err = nil, fmt.Errorf("console: %v", r)
-		}
-	}()
 	switch {
 	case verb == statementVerb && len(args) == 2:
 		return nil, c.statement(ctx, from, args[0], args[1])
@@ -122,15 +125,15 @@ func (c *Console) order(ctx context.Context, text string) {
 // undo ends what a PAUSE FLEET began here, and nothing else: a database that was paused before stays paused.
 func (c *Console) undo(ctx context.Context, order string) error {
 	x := &execution{c: c, ops: c.ops, ctx: ctx}
-	c.mu.Lock()
-	c.withdraw(order)
 	var replies []chan int
-	for name, p := range c.paused {
-		if p.order == order && !p.isKilled {
-			replies = append(replies, c.resume(name)...)
+	guard.Locked(&c.mu, func() {
+		c.withdraw(order)
+		for name, p := range c.paused {
+			if p.order == order && !p.isKilled {
+				replies = append(replies, c.resume(name)...)
+			}
 		}
-	}
-	c.mu.Unlock()
+	})
 	return x.settled(replies)
 }
 

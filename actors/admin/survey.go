@@ -3,13 +3,13 @@ package admin
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/cluster"
+	"fencepost/internal/guard"
 	"fencepost/internal/wire"
 )
 
@@ -42,7 +42,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	question := AskShards(ops, ops.Shards()...)
 	var fleet *cluster.Description
 	var fleetErr error
-	var asked sync.WaitGroup
+	var asked guard.Group
 	asked.Go(func() { // beside the loops, so that neither uses up the other's time
 		fleet, fleetErr = (&execution{ops: ops, ctx: ctx}).describeFleet()
 	})

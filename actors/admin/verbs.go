@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
 
@@ -158,16 +158,20 @@ func resume(x *execution, s statement) error {
 	if db == "" && RefusesResume(x.ops) {
 		return pgerr.ConsoleError("pooler is shutting down")
 	}
-	x.c.mu.Lock()
-	if x.c.paused[db] == nil {
-		x.c.mu.Unlock()
+	var wasPaused bool
+	var replies []chan int
+	guard.Locked(&x.c.mu, func() {
+		wasPaused = x.c.paused[db] != nil
+		if wasPaused {
+			replies = x.c.resume(db)
+		}
+	})
+	if !wasPaused {
 		if db == "" {
 			return pgerr.ConsoleError("pooler is not paused/suspended")
 		}
 		return pgerr.ConsoleError("database " + db + " is not paused")
 	}
-	replies := x.c.resume(db)
-	x.c.mu.Unlock()
 	if err := x.settled(replies); err != nil {
 		return err
 	}
@@ -179,9 +183,8 @@ func reconnect(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	x.c.mu.Lock()
-	replies := x.c.control(lane.Reconnect, db)
-	x.c.mu.Unlock()
+	var replies []chan int
+	guard.Locked(&x.c.mu, func() { replies = x.c.control(lane.Reconnect, db) })
 	if err := x.settled(replies); err != nil {
 		return err
 	}
@@ -251,18 +254,14 @@ func reload(x *execution, s statement) error {
 		return pgerr.ConsoleSyntax(s.text)
 	}
 	result := make(chan error, 1)
-	go func() { // ends when the reload does
-		defer func() {
-			if r := recover(); r != nil {
-				result <- fmt.Errorf("panic: %v", r)
-			}
-		}()
-		result <- x.ops.Reload()
-	}()
+	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- x.ops.Reload() })
 	ctx, cancel := x.limited()
 	defer cancel()
 	select {
 	case err := <-result:
+		if _, isInternal := errors.AsType[*guard.Panic](err); isInternal {
+			return pgerr.ReloadFailed(err.Error()).WithHint("This is an internal error. Run RELOAD again.")
+		}
 		if err != nil {
 			return pgerr.ReloadFailed(err.Error())
 		}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/side"
 )
@@ -190,18 +191,15 @@ func (s *ServerCommits) join(t Target) (*checkedHost, *sharedQuery) {
 		s.next[login] = query
 	}
 	if !served {
-		go s.serve(host, login, t)
+		guard.Loop(nil, func() { s.serve(host, login, t) })
 	}
 	return host, query
 }
 
 // serve runs one query after the other for a login, each within the time for a login and checkLimit. It ends when nobody waits for another.
 func (s *ServerCommits) serve(host *checkedHost, login checkLogin, t Target) {
-	for {
+	for !s.retire(login) {
 		s.runQuery(host, login, t)
-		if s.retire(login) {
-			return
-		}
 	}
 }
 
@@ -235,7 +233,7 @@ func (s *ServerCommits) runQuery(host *checkedHost, login checkLogin, t Target) 
 		s.take(login).finish(Activity{}, ctx.Err())
 		return
 	}
-	server, err := OpenSide(ctx, s.Dialer, t)
+	server, err := guard.Get(func() (*side.Conn, error) { return OpenSide(ctx, s.Dialer, t) })
 	query := s.take(login)
 	if err != nil {
 		query.finish(Activity{}, err)
@@ -245,7 +243,7 @@ func (s *ServerCommits) runQuery(host *checkedHost, login checkLogin, t Target) 
 	defer stopQuery()
 	defer server.CloseAndWait(ctx) // The next query may need its place on the server.
 
-	activity, err := queryActivity(ctx, server)
+	activity, err := guard.Get(func() (Activity, error) { return queryActivity(ctx, server) })
 	if err == nil {
 		host.standbysNamed.Store(activity.StandbysNamed)
 	}

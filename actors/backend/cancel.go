@@ -11,6 +11,7 @@ import (
 
 	"fencepost/actors/backend/cancellease"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
 	"fencepost/internal/wire"
@@ -132,10 +133,11 @@ func (b *Backend) sendCancel(id uint64, c canceller) {
 	if b.deps.Commits != nil && c.isOurs {
 		arrived = b.deps.Commits.Cancelling(b.target.Host, b.login.PID)
 	}
-	go func() {
-		r := b.deps.Dialer.Cancel(to, key, limit)
-		arrived()
-		traced(r)
+	ended := func(r CancelResult) {
+		guard.Contain(func() {
+			defer arrived()
+			traced(r)
+		})
 		b.deps.Cancels.Add(-1)
 		b.loop.Post(func() {
 			b.mb.Run(func() {
@@ -143,7 +145,10 @@ func (b *Backend) sendCancel(id uint64, c canceller) {
 				b.cancelEnded(id, r)
 			})
 		})
-	}()
+	}
+	// After a panic the cancel may be on its way, so the connection must not go to another client.
+	failed := func(p *guard.Panic) { ended(CancelResult{Sent: true, Err: p}) }
+	guard.Go(failed, func() { ended(b.deps.Dialer.Cancel(to, key, limit)) })
 }
 
 func (b *Backend) cancelTarget() CancelTarget {

@@ -7,6 +7,7 @@ import (
 
 	"fencepost/internal/auth"
 	"fencepost/internal/catalog"
+	"fencepost/internal/guard"
 	"fencepost/internal/room"
 )
 
@@ -170,12 +171,7 @@ func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, 
 	running := &runningCheck{stop}
 	b.check = running
 	b.deps.Cancels.Add(1)
-	go func() {
-		var verdict cancelVerdict
-		err := pause(ctx, after)
-		if err == nil {
-			verdict, err = check.decide(ctx)
-		}
+	ended := func(verdict cancelVerdict, err error) {
 		posted := b.loop.Post(func() {
 			// The count falls only after the cancel that may follow has raised it, so that a shutdown waits for both.
 			defer b.deps.Cancels.Add(-1)
@@ -185,7 +181,15 @@ func (b *Backend) checkBeforeCancel(access catalog.Access, after time.Duration, 
 			stop()
 			b.deps.Cancels.Add(-1)
 		}
-	}()
+	}
+	guard.Go(func(p *guard.Panic) { ended(cancelVerdict{}, p) }, func() {
+		var verdict cancelVerdict
+		err := pause(ctx, after)
+		if err == nil {
+			verdict, err = check.decide(ctx)
+		}
+		ended(verdict, err)
+	})
 }
 
 func (b *Backend) finishCheck(finished *runningCheck, verdict cancelVerdict, err error) cancelVerdict {

@@ -2,9 +2,10 @@ package backend
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"time"
+
+	"fencepost/actors/strategy"
+	"fencepost/internal/guard"
 )
 
 // dial logs in on a goroutine, which ends with the login, with its failure, or when the actor stops.
@@ -12,9 +13,8 @@ func (b *Backend) dial() {
 	ctx, stop := context.WithTimeout(context.Background(), b.target.Timeout)
 	b.stopDial = stop
 	b.dialledAt = time.Now()
-	go func() {
+	guard.Go(strategy.OwnerAt(b.system.Root, b.self), func() {
 		defer stop()
-		defer b.escalatePanic()
 		login, err := b.deps.Dialer.Dial(ctx, b.target)
 		posted := b.loop.Post(func() {
 			b.mb.Run(func() {
@@ -25,16 +25,7 @@ func (b *Backend) dial() {
 		if !posted {
 			login.discard()
 		}
-	}()
-}
-
-// escalatePanic makes a panic on the login's goroutine a failure of this actor, which its lane supervises. A login may analyse the
-// source of a database's functions, and nothing that a user writes there must be able to end the process. It must be deferred.
-func (b *Backend) escalatePanic() {
-	if reason := recover(); reason != nil {
-		failure := fmt.Errorf("login: %v\n%s", reason, debug.Stack())
-		b.loop.Post(func() { b.mb.Fail(failure) })
-	}
+	})
 }
 
 // dialled takes the result of the login, on the loop.

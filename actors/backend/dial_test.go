@@ -9,7 +9,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend"
+	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/test/kit/actortest"
 )
 
@@ -30,10 +32,11 @@ func (r *rig) dialSupervised() (parent *actor.PID) {
 	produce := func(mb *eventloop.Mailbox) actor.Actor {
 		return backend.New(1, r.deps, r.loop, mb, r.lane, nil, r.target, 7)
 	}
+	guarded := func(mb *eventloop.Mailbox) actor.Actor { return strategy.Guarded(produce(mb)) }
 	receive := func(ctx actor.Context) {
 		switch m := ctx.Message().(type) {
 		case *actor.Started:
-			if _, err := eventloop.NewSpawner(r.loop).SpawnNamed(ctx, "b1", produce); err != nil {
+			if _, err := eventloop.NewSpawner(r.loop).SpawnNamed(ctx, "b1", guarded); err != nil {
 				r.t.Error(err)
 			}
 		case *actor.Terminated:
@@ -52,7 +55,8 @@ func TestPanicInALoginGoesToTheSupervisor(t *testing.T) {
 		r.deps.Dialer = panickingDialer{}
 		r.pid = r.dialSupervised()
 
-		reason := hear[error](r).Error()
+		p := hear[*guard.Panic](r)
+		reason := p.Error() + string(p.Stack)
 		if !strings.Contains(reason, actortest.ErrInjected.Error()) {
 			r.t.Errorf("the reason lacks the value of the panic: %s", reason)
 		}

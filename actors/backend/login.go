@@ -18,6 +18,7 @@ import (
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/dns"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 	"fencepost/internal/side"
@@ -155,7 +156,12 @@ func dialHost(ctx context.Context, t Target) (*Login, error) {
 	if err != nil {
 		return nil, err
 	}
-	return prepare(ctx, c, t)
+	var login *Login
+	if p := guard.Run(func() { login, err = prepare(ctx, c, t) }); p != nil {
+		c.Conn().Close()
+		panic(p)
+	}
+	return login, err
 }
 
 // loginHeadStart is how long a login runs alone before the next address of its host's name is tried beside it. A busy server can

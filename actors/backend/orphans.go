@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/outcome"
 )
 
@@ -58,7 +59,7 @@ func (s *Orphans) add(t Target, o orphan) {
 	others, isServed := s.waiting[login]
 	s.waiting[login] = append(others, o)
 	if !isServed {
-		go s.serve(login, t)
+		guard.Loop(nil, func() { s.serve(login, t) })
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/reads"
 	"fencepost/internal/wire"
 )
@@ -87,7 +88,7 @@ func (b *Backend) cancelForGood() {
 	key := wire.CancelKey{PID: b.login.PID, Secret: b.login.Secret}
 	limit := deps.CancelLimit()
 	deps.Cancels.Add(1)
-	go func() {
+	guard.Go(guard.LogOnly, func() {
 		defer deps.Cancels.Add(-1)
 		for i := range finalCancels {
 			<-time.After(time.Duration(i) * firstCancelRetry)
@@ -95,5 +96,5 @@ func (b *Backend) cancelForGood() {
 				return
 			}
 		}
-	}()
+	})
 }

@@ -16,7 +16,9 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier/catchup"
 	"fencepost/actors/shard"
+	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/reads"
 	"fencepost/internal/seldom"
 )
@@ -39,7 +41,7 @@ type Config struct {
 // Props spawn the actor. It is to be restarted when it fails; the reads that wait then go to the primary.
 func Props(c Config) *actor.Props {
 	var mb *eventloop.Mailbox
-	return actor.PropsFromProducer(func() actor.Actor { return &barrier{Config: c, mailbox: func() *eventloop.Mailbox { return mb }} },
+	return strategy.Props(func() actor.Actor { return &barrier{Config: c, mailbox: func() *eventloop.Mailbox { return mb }} },
 		actor.WithDispatcher(c.Loop), actor.WithMailbox(func() actor.Mailbox {
 			mb = c.Loop.NewMailbox()
 			return mb
@@ -51,26 +53,56 @@ type barrier struct {
 	mailbox func() *eventloop.Mailbox // the runtime makes it after the actor
 	root    *actor.RootContext
 	gates   []*gate
+	// arriving is the Await or Confirm that is being handled, until it is answered. After a panic, no gate may know of it.
+	arriving any
 }
 
 // Receive implements actor.Actor.
 func (b *barrier) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *Await:
+		b.arriving = m
 		b.gate(m.Spec.Shard).await(m)
+		b.arriving = nil
 	case *Confirm:
+		b.arriving = m
 		b.gate(m.Spec.Shard).confirm(m)
+		b.arriving = nil
 	case *Moved:
 		b.gate(m.Shard).moved(m.Host)
 	case *actor.Started:
 		b.root = ctx.ActorSystem().Root
 	case *actor.Stopping, *actor.Restarting:
 		for len(b.gates) > 0 {
-			b.gates[0].end()
+			guard.Contain(b.gates[0].end)
 		}
+		refuse(ctx, b.arriving)
+		b.arriving = nil
 	case *actor.Stopped:
 	default:
 		b.Log.Error().Type("message_type", m).Msg("barrier: unhandled message")
+	}
+}
+
+// WhileDown implements strategy.Responder.
+func (b *barrier) WhileDown(ctx actor.Context) (keep bool) {
+	refuse(ctx, ctx.Message())
+	return false
+}
+
+// refuse sends a read to the primary.
+func refuse(ctx actor.Context, request any) {
+	switch m := request.(type) {
+	case *Await:
+		m.Answer(ctx, catchup.Clearance{}, reads.NoPosition)
+	case *Confirm:
+		ctx.Send(m.From, &Confirmed{Of: m, Why: reads.NoPosition})
+	}
+}
+
+func (b *barrier) noteAnswered(request any) {
+	if b.arriving == request {
+		b.arriving = nil
 	}
 }
 
@@ -181,6 +213,7 @@ func (g *gate) execute(now time.Time, effects []catchup.Effect) {
 			if e.Why == 0 {
 				e.Why = g.avoidFutileReads(now, &m.Clearance)
 			}
+			g.noteAnswered(m)
 			m.Answer(g.root, m.Clearance, e.Why)
 		case catchup.AskPrimary, catchup.AskStandby:
 			g.link(e.Host).ask(now, e.Kind == catchup.AskPrimary)

@@ -125,6 +125,7 @@ func (g *gate) executeConfirmations(now time.Time, effects []visible.Effect) {
 			if e.Why == reads.Lost { // our connection may lead to the host's former server
 				g.findLink(m.Host, true).fail(nil)
 			}
+			g.noteAnswered(m)
 			m.answer = Confirmed{Of: m, Why: e.Why}
 			g.root.Send(m.From, &m.answer)
 		case visible.AskPrimary, visible.AskStandby:

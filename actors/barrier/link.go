@@ -13,6 +13,7 @@ import (
 	"fencepost/actors/barrier/catchup"
 	"fencepost/internal/auth"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -103,7 +104,8 @@ func (l *link) dial(now time.Time) {
 	l.dials++
 	l.dialled, l.stopDial = now, stop
 	dial, mb := l.dials, g.mailbox()
-	go func() {
+	fail := func(p *guard.Panic) { g.Loop.Post(func() { mb.Fail(p) }) }
+	guard.Go(fail, func() {
 		defer stop()
 		login, borrowed, err := logIn(ctx, g.Dialer, spec, l.host, "fencepost barrier")
 		discard := func() {
@@ -123,7 +125,7 @@ func (l *link) dial(now time.Time) {
 		}) {
 			discard()
 		}
-	}()
+	})
 }
 
 // logIn returns the first login that the server takes, or the first refusal.

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/strategy"
 	"fencepost/internal/conversation"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/side"
@@ -32,7 +33,7 @@ func (r *reader) borrow(self actor.Context) (*side.Conn, error) {
 	deliveries := make(chan delivery, 1)
 	produce := func() actor.Actor { return &borrower{pool: r.Pool, deliveries: deliveries} }
 	newMailbox := func() actor.Mailbox { return r.Pool.Loop.NewMailbox() }
-	pid := self.Spawn(actor.PropsFromProducer(produce, actor.WithDispatcher(r.Pool.Loop), actor.WithMailbox(newMailbox)))
+	pid := self.Spawn(strategy.Props(produce, actor.WithDispatcher(r.Pool.Loop), actor.WithMailbox(newMailbox)))
 	// The end of r.ctx must not end this wait, because nobody would give back a connection that is granted later.
 	select {
 	case d := <-deliveries:

@@ -40,7 +40,7 @@ type runningReader struct {
 
 // Props are the props of the actor. It runs on no event loop.
 func Props(c *Catalogs) *actor.Props {
-	return actor.PropsFromProducer(func() actor.Actor { return c }, actor.WithSupervisor(strategy.Stop(c.Log)))
+	return strategy.Props(func() actor.Actor { return c }, actor.WithSupervisor(strategy.Stop(c.Log)))
 }
 
 // Receive implements actor.Actor.
@@ -76,6 +76,6 @@ func (c *Catalogs) startReader(ctx actor.Context, m *Read) {
 	}
 	limited, cancel := context.WithTimeout(c.life, readerLimit)
 	r := &reader{Read: *m, dialer: c.Dialer, log: &c.Log, ctx: limited, shutdown: c.life.Done()}
-	pid := ctx.Spawn(actor.PropsFromProducer(func() actor.Actor { return r }, actor.WithSupervisor(strategy.Stop(c.Log))))
+	pid := ctx.Spawn(strategy.Props(func() actor.Actor { return r }, actor.WithSupervisor(strategy.Stop(c.Log))))
 	c.readers[pid.Id] = runningReader{database: m.Server.Database, cancel: cancel}
 }

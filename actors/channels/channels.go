@@ -20,6 +20,7 @@ import (
 	"fencepost/actors/channels/registry"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/pgerr"
 )
@@ -44,7 +45,7 @@ type Channels struct {
 
 // Props are the props of a Channels actor.
 func Props(c *Channels) *actor.Props {
-	return actor.PropsFromProducer(func() actor.Actor { return c }, actor.WithDispatcher(c.Loop),
+	return strategy.Props(func() actor.Actor { return c }, actor.WithDispatcher(c.Loop),
 		actor.WithMailbox(func() actor.Mailbox { return c.Loop.NewMailbox() }))
 }
 
@@ -97,6 +98,19 @@ func (c *Channels) Receive(ctx actor.Context) {
 	default:
 		c.Log.Error().Type("message_type", m).Msg("channels: unhandled message")
 	}
+}
+
+// WhileDown implements strategy.Responder.
+func (c *Channels) WhileDown(ctx actor.Context) (keep bool) {
+	switch m := ctx.Message().(type) {
+	case *Listen:
+		ctx.Send(m.From, &Missed{Err: pgerr.NotificationsMissed(errStopped)})
+	case *Convert, *Unlisten, *Describe:
+		c.Receive(ctx) // They find no listener.
+	default:
+		return true
+	}
+	return false
 }
 
 func (c *Channels) start(ctx actor.Context) {

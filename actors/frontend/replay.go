@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/frontend/recovery"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane/pool"
+	"fencepost/actors/strategy"
 	"fencepost/internal/conversation"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/mono"
@@ -46,7 +47,7 @@ func (f *Frontend) replayDeadline(waitedBefore time.Duration) mono.Time {
 func (f *Frontend) spawnRecovery(plan recovery.Plan) {
 	f.sessions.recoveries++
 	name := "recovery-" + strconv.FormatUint(f.sessions.recoveries, 10)
-	produce := func(*eventloop.Mailbox) actor.Actor { return recovery.New(f.Self, plan, f.Deps.Log) }
+	produce := func(*eventloop.Mailbox) actor.Actor { return strategy.Guarded(recovery.New(f.Self, plan, f.Deps.Log)) }
 	pid, err := f.sessions.spawner.SpawnNamed(f.mailbox.Context(), name, produce)
 	if err != nil {
 		f.fail(pgerr.Internal(err))

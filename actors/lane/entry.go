@@ -13,6 +13,7 @@ import (
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/lane/quick"
 	"fencepost/actors/shard"
+	"fencepost/actors/strategy"
 	"fencepost/internal/auth"
 	"fencepost/internal/cacheline"
 	"fencepost/internal/eventloop"
@@ -185,7 +186,7 @@ func (hp *hostPool) dial(s *pool.Slot) {
 	pid, err := l.spawner.SpawnNamed(l.ctx, fmt.Sprintf("b%d", id), func(mb *eventloop.Mailbox) actor.Actor {
 		e.b = backend.New(id, l.deps.Backend, l.loop, mb, l.self, e, e.target(), l.view.Epoch)
 		e.lease.msg.Backend = e.b
-		return e.b
+		return strategy.Guarded(e.b)
 	})
 	if err != nil {
 		l.deps.Log.Error().Err(err).Str("pool", l.name()).Msg("cannot start the actor of a server connection")

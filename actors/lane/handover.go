@@ -10,6 +10,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/actors/strategy"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/mono"
 )
@@ -182,7 +183,7 @@ func (s *sibling) unpack(p *parcel, clock *eventloop.Clock) bool {
 	var err error
 	home.Self, err = l.spawner.SpawnNamed(l.ctx, "b"+strconv.FormatUint(e.b.ID(), 10)+"-"+strconv.FormatUint(l.arrivals, 10), func(mb *eventloop.Mailbox) actor.Actor {
 		home.Mailbox = mb
-		return e.b
+		return strategy.Guarded(e.b)
 	})
 	if err == nil {
 		e.pid, err = home.Self, p.Open(home)

@@ -196,13 +196,26 @@ func (l *Lane) stop() {
 	l.deps.Budgets.leaveParams(l.key)
 }
 
+// WhileDown implements strategy.Responder. Clients are refused, because nothing would end their wait.
+func (l *Lane) WhileDown(ctx actor.Context) (keep bool) {
+	switch m := ctx.Message().(type) {
+	case *Checkout, *Attach, *Detach, *CancelLease, *Spoiled, *Checkin, *Abandon, *backend.Lost, *backend.Hinted:
+		l.receiveStopping(m)
+		return false
+	}
+	return true
+}
+
 // receiveStopping answers what comes while the lane's children end.
 func (l *Lane) receiveStopping(m any) {
 	root := l.ctx.ActorSystem().Root
 	switch m := m.(type) {
 	case *Checkout:
 		root.Send(m.From, &Refused{Req: m.Req, Err: pgerr.Shutdown()})
+	case *Detach:
+		l.record(m)
 	case *Attach:
+		l.record(m)
 		root.Send(m.From, &AttachRefused{Req: m.Req, Err: pgerr.Shutdown()})
 	case *CancelLease:
 		m.Cancel.Done()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"fencepost/internal/guard"
 )
 
 // attempt is one try to get a link, with every login that a monitor may use. It runs on a goroutine of its own, so that the worker
@@ -30,18 +32,22 @@ func newAttempt(life context.Context) *attempt {
 	return a
 }
 
+// start runs the attempt on a goroutine. A panic there is a failed attempt.
+func (a *attempt) start(cfg Config, lastDatabase string) {
+	fail := func(p *guard.Panic) {
+		a.failed = panicked(&cfg, p)
+		close(a.done)
+	}
+	guard.Go(fail, func() { a.run(cfg, lastDatabase) })
+}
+
 // run blocks until a login has succeeded, or each has failed or has had Config.Limit. It begins in the database that worked last.
 func (a *attempt) run(cfg Config, lastDatabase string) {
-	defer close(a.done)
-	defer func() {
-		if p := recover(); p != nil {
-			a.failed = panicked(&cfg, p)
-		}
-	}()
 	a.database, a.failed = asItself(cfg.preferring(lastDatabase), a.open)
 	if a.failed != nil && a.failed.concernsLogin() {
 		a.borrow(cfg)
 	}
+	close(a.done)
 }
 
 func (a *attempt) open(as Config) (f *failure) {
@@ -63,7 +69,7 @@ func (l *lateness) wouldBe(k Kind) { l.kind.Store(uint32(k)) }
 
 // after reports the login as late unless the timer is stopped in time.
 func (l *lateness) after(d time.Duration) *time.Timer {
-	return time.AfterFunc(d, func() {
+	return guard.AfterFunc(guard.LogOnly, d, func() {
 		select {
 		case l.late <- &failure{kind: Kind(l.kind.Load()), err: errSilent}:
 		default:

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"fencepost/internal/auth"
+	"fencepost/internal/guard"
 	"fencepost/internal/side"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
@@ -122,7 +123,7 @@ func login(ctx, life context.Context, cfg *Config, pc *pgconn.Config, mode tlsco
 		return nil, &failure{kind: Local, err: err}
 	}
 	l := &link{conn: h.Conn, fe: h.Frontend, pid: h.PID, secret: h.SecretKey, limit: cfg.Unanswered}
-	l.release = context.AfterFunc(life, func() { l.conn.Close() })
+	l.release = guard.AfterDone(life, guard.LogOnly, func() { l.conn.Close() })
 	return l, nil
 }
 
@@ -166,7 +167,7 @@ func (l *link) cancel(ctx context.Context, cfg *Config) {
 		return
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	defer guard.AfterDone(ctx, guard.LogOnly, func() { conn.Close() })()
 	packet := wire.AppendCancelRequest(nil, wire.CancelKey{PID: l.pid, Secret: l.secret})
 	secured := conn
 	if _, ok := l.conn.(*tls.Conn); ok {

@@ -8,6 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/strategy"
 	"fencepost/internal/auth"
 	"fencepost/internal/role"
 	"fencepost/internal/room"
@@ -85,7 +86,7 @@ func (c Config) withDefaults() *Config {
 // else: it connects anew.
 func Props(c Config) *actor.Props {
 	cfg := c.withDefaults()
-	return actor.PropsFromProducer(func() actor.Actor { return &monitor{cfg: cfg} })
+	return strategy.Props(func() actor.Actor { return &monitor{cfg: cfg} })
 }
 
 // monitor is the actor: it carries out what its machine decides.
@@ -247,8 +248,7 @@ func (m *monitor) arm(ctx actor.Context) {
 	if next.IsZero() {
 		return
 	}
-	root, self, id := ctx.ActorSystem().Root, ctx.Self(), m.timerID
-	m.timer = time.AfterFunc(time.Until(next), func() { root.Send(self, tick{id}) })
+	m.timer = strategy.SendAfter(ctx, time.Until(next), tick{m.timerID})
 }
 
 // end gives up the connection and the goroutine. It may be called twice.

@@ -13,7 +13,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/strategy"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
 )
@@ -85,7 +87,7 @@ func NamesProps(c NamesConfig) *actor.Props {
 			*d = def
 		}
 	}
-	return actor.PropsFromProducer(func() actor.Actor { return &names{cfg: &c, known: map[string]*name{}} })
+	return strategy.Props(func() actor.Actor { return &names{cfg: &c, known: map[string]*name{}} })
 }
 
 // lookGap is the least time between two looks at a name when Refresh comes often.
@@ -193,8 +195,7 @@ func (a *names) lookIn(ctx actor.Context, n *name, pause time.Duration) {
 	n.rest()
 	a.next++
 	n.look = a.next
-	root, self, due := ctx.ActorSystem().Root, ctx.Self(), lookDue{n.text, n.look}
-	n.timer = time.AfterFunc(pause, func() { root.Send(self, due) })
+	n.timer = strategy.SendAfter(ctx, pause, lookDue{n.text, n.look})
 }
 
 // lookAt starts a look on a goroutine that ends with it; the end of the actor ends it too.
@@ -207,13 +208,13 @@ func (a *names) lookAt(ctx actor.Context, n *name) {
 	n.endLook = cancel
 	// With a silent first name server every answer is slow, and that is no news.
 	patience := max(a.cfg.Late, n.took+a.cfg.Late/2)
-	n.timer = time.AfterFunc(patience, func() { root.Send(self, lookLate{text, look}) })
-	go func() {
+	n.timer = strategy.SendAfter(ctx, patience, lookLate{text, look})
+	guard.Go(strategy.Owner(ctx), func() {
 		defer cancel()
 		began := time.Now()
 		hosts, err := Resolve(limited, a.cfg.Resolver, text)
 		root.Send(self, looked{text, look, hosts, err, time.Since(began)})
-	}()
+	})
 }
 
 // late counts the look under way as failed. It goes on, unless an earlier one does.

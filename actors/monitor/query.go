@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
@@ -195,7 +196,7 @@ func goesOn(m *pgproto3.ErrorResponse) bool {
 // watch reads what the server says unasked until hold is over (nil) or the link is lost.
 func (l *link) watch(hold context.Context) *failure {
 	interrupted := make(chan struct{})
-	stop := context.AfterFunc(hold, func() {
+	stop := guard.AfterDone(hold, guard.LogOnly, func() {
 		l.conn.SetReadDeadline(past) //nolint:errcheck // it fails on a closed connection, whose reads end anyway
 		close(interrupted)
 	})

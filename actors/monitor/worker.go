@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime/debug"
 	"sync/atomic"
+	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/role"
+	"fencepost/internal/seldom"
 )
 
 // worker is the goroutine that owns a monitor's connection and does all that blocks. It is started by the monitor's actor
@@ -36,9 +38,12 @@ type job struct {
 func startWorker(cfg *Config, report func(any)) *worker {
 	w := &worker{cfg: cfg, jobs: make(chan job, 1), report: report}
 	w.life, w.end = context.WithCancel(context.Background())
-	go w.run()
+	guard.Go(w.fail, w.run)
 	return w
 }
+
+// fail makes a panic a failure of the monitor, as strategy.Owner does.
+func (w *worker) fail(p *guard.Panic) { w.report(p) }
 
 // run ends with life, whose end also closes the connection under it.
 func (w *worker) run() {
@@ -58,16 +63,8 @@ func (w *worker) run() {
 	}
 }
 
-// do does a job. A panic on this goroutine would end the process; what made it is the connection's, which is given up.
-func (w *worker) do(j job) (r any) {
-	defer func() {
-		if p := recover(); p != nil {
-			f := panicked(w.cfg, p)
-			if r = (dropped{w, f}); j.hold == nil {
-				r = dialed{by: w, failed: f}
-			}
-		}
-	}()
+// do does a job, and returns the report on it.
+func (w *worker) do(j job) any {
 	if j.hold == nil {
 		w.close()
 		return w.dial()
@@ -87,10 +84,15 @@ func (w *worker) do(j job) (r any) {
 	return probed{w, id, senseless}
 }
 
+// panics keeps a login that panics each time from flooding the log.
+var panics seldom.Shared
+
 // panicked logs a panic, and returns it as a failure.
-func panicked(cfg *Config, reason any) *failure {
-	cfg.Log.Error().Str("host", string(cfg.Host)).Interface("reason", reason).Bytes("stack", debug.Stack()).Msg("monitor's worker failed")
-	return &failure{kind: Local, expected: true, err: fmt.Errorf("worker failed: %v", reason)}
+func panicked(cfg *Config, p *guard.Panic) *failure {
+	if count, due := panics.Due(time.Now()); due {
+		cfg.Log.Error().Str("host", string(cfg.Host)).Interface("reason", p.Reason).Bytes("stack", p.Stack).Int("count", count).Msg("monitor's worker failed")
+	}
+	return &failure{kind: Local, expected: true, err: fmt.Errorf("worker failed: %v", p.Reason)}
 }
 
 // dial begins an attempt, and returns when that is done or late, or when the overdue one has heard from the server. Only one attempt
@@ -102,7 +104,7 @@ func (w *worker) dial() dialed {
 	}
 	w.rejected = false
 	a := newAttempt(w.life)
-	go a.run(cfg, w.database)
+	a.start(cfg, w.database)
 	for {
 		var overdueDone chan struct{}
 		if w.overdue != nil {
@@ -144,9 +146,9 @@ func (w *worker) conclude(a *attempt) dialed {
 	w.link = a.link
 	w.endLink = a.end
 	w.database = cmp.Or(a.database, w.database)
-	go w.knock(a.life, a.as, a.link.pid)
+	guard.Go(w.fail, func() { w.knock(a.life, a.as, a.link.pid) })
 	if a.failed != nil {
-		go w.tryOwn(a.life)
+		guard.Go(w.fail, func() { w.tryOwn(a.life) })
 	}
 	return dialed{by: w, began: a.began, borrowed: a.failed}
 }
@@ -155,7 +157,7 @@ func (w *worker) conclude(a *attempt) dialed {
 // beside whatever comes next, on a goroutine that ends with Config.Limit or life.
 func (w *worker) discard(cause *failure) {
 	if l := w.link; l != nil && cause.kind == Silent {
-		go l.cancel(w.life, w.cfg)
+		guard.Go(guard.LogOnly, func() { l.cancel(w.life, w.cfg) })
 	}
 	w.close()
 }

@@ -1,6 +1,12 @@
 package shard
 
-import "time"
+import (
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/actors/strategy"
+)
 
 // alarm is the actor's one timer.
 type alarm struct {
@@ -9,15 +15,14 @@ type alarm struct {
 	at    time.Time // zero: not set
 }
 
-// set has the alarm fire at a time, unless it fires earlier anyway. send is called with its tick, on the timer's goroutine.
-func (t *alarm) set(now, at time.Time, send func(shardTick)) {
+// set has the alarm fire at a time, unless it fires earlier anyway. The actor then gets a shardTick.
+func (t *alarm) set(ctx actor.Context, now, at time.Time) {
 	if !t.at.IsZero() && !at.Before(t.at) {
 		return // also if that time has passed: the tick is on its way
 	}
 	t.stop()
 	t.at = at
-	tick := shardTick{t.id}
-	t.timer = time.AfterFunc(at.Sub(now), func() { send(tick) })
+	t.timer = strategy.SendAfter(ctx, at.Sub(now), shardTick{t.id})
 }
 
 // fired reports whether a tick is that of the present setting, which is then used up.

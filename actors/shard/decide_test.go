@@ -240,11 +240,19 @@ func TestShardDoubt(t *testing.T) {
 	})
 }
 
+// outlastBackoff lets the actor run for so long that its next restart is immediate. probe keeps its evidence fresh.
+func (p *place) outlastBackoff(probe func()) {
+	p.run(11*time.Second, probe)
+}
+
 // Doubt that was raised before its message has no gap: not for a moment, whatever the actor is doing.
 func TestShardDoubtHasNoGap(t *testing.T) {
 	inPlace(t, settings(hostA, hostB), func(p *place) {
 		p.healthy()
 		for i := range 1000 {
+			if i%10 <= 1 {
+				p.outlastBackoff(p.beat)
+			}
 			at := time.Now()
 			p.shard.RaiseDoubt(at)
 			var gap, stop atomic.Bool
@@ -381,6 +389,7 @@ func TestShardRestart(t *testing.T) {
 		p.beat()
 
 		// It fails on a message that a doubt was raised for: the doubt stays.
+		p.outlastBackoff(p.beat)
 		p.shard.RaiseDoubt(time.Now())
 		p.send(&shard.Hinted{Host: hostA, Code: pgerr.ReadOnlyTransaction, Doubts: true, At: time.Now()}, crash{})
 		p.wantDoubt(true)
@@ -388,6 +397,7 @@ func TestShardRestart(t *testing.T) {
 		p.wantDoubt(false)
 
 		// Another primary is found after a restart: that is a failover.
+		p.outlastBackoff(p.beat)
 		p.send(crash{})
 		p.probed(standby(hostA), primary(hostB, 2))
 		p.wantElected(hostB)
@@ -395,6 +405,7 @@ func TestShardRestart(t *testing.T) {
 			t.Errorf("counts: %+v", r.Counts)
 		}
 		// A restart without a primary.
+		p.outlastBackoff(func() { p.probed(standby(hostA), primary(hostB, 2)) })
 		p.crashed(hostB)
 		p.wantElected("")
 		p.send(crash{})
@@ -431,6 +442,7 @@ func TestShardCountsConnectionsOnce(t *testing.T) {
 		}
 		p.beat()
 		want(3)
+		p.outlastBackoff(p.beat)
 		p.conns[hostA] = []uint64{2, 3}
 		p.send(crash{})
 		p.send(lost(1)) // its lane failed before it was asked, and its word comes late
@@ -460,7 +472,7 @@ func recounts(p *place) (asked bool) {
 	return asked
 }
 
-// A monitor that fails for good is replaced.
+// A monitor that has ended is replaced.
 func TestShardMonitorEnds(t *testing.T) {
 	inPlace(t, settings(hostA, hostB), func(p *place) {
 		p.healthy()
@@ -469,13 +481,10 @@ func TestShardMonitorEnds(t *testing.T) {
 		n := len(p.monitors)
 		p.mu.Unlock()
 		p.send(&shard.Connected{Host: hostA, At: time.Now()})
-		pids := p.children()
-		for range 20 {
-			for _, pid := range pids {
-				p.system.Root.Send(pid, crash{})
-			}
-			p.settle()
+		for _, pid := range p.children() {
+			p.system.Root.Stop(pid)
 		}
+		p.settle()
 		p.run(2*time.Second, p.beat)
 		if !m.closed || len(p.monitors) != n+2 || len(p.watching(hostA)) != 1 {
 			t.Errorf("closed %t, %d monitors after %d", m.closed, len(p.monitors), n)

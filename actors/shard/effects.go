@@ -213,8 +213,7 @@ func (a *decider) arm(now time.Time) {
 	if least := now.Add(time.Millisecond); next.Before(least) {
 		next = least
 	}
-	root, self := a.ctx.ActorSystem().Root, a.ctx.Self()
-	a.alarm.set(now, next, func(tick shardTick) { root.Send(self, tick) })
+	a.alarm.set(a.ctx, now, next)
 }
 
 // end stops the alarm; children end with the actor, and what is known stays in memory.

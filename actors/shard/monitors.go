@@ -255,7 +255,7 @@ func (a *decider) stopMonitor(now time.Time, h role.Host, w *watched) {
 	w.pid, w.kind, w.code, w.err = nil, monitor.Connecting, "", ""
 }
 
-// terminated: a child has ended. A monitor that was not told to has failed too often in a row: the next tick gives the host
+// terminated: a child has ended. If that is a monitor which was not told to, the next tick gives the host
 // another one.
 func (a *decider) terminated(who *actor.PID) {
 	if a.ended || a.election == nil {

@@ -7,6 +7,8 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
+	"fencepost/actors/strategy"
+	"fencepost/internal/guard"
 	"fencepost/internal/role"
 )
 
@@ -71,10 +73,10 @@ func (c *namesakes) compare(a *decider, now time.Time) {
 		first := a.monitors.config(election.HostConfig{Host: h, Name: pair.other}, set.login())
 		second := a.monitors.config(election.HostConfig{Host: h, Name: pair.name}, set.login())
 		root, self, life := a.ctx.ActorSystem().Root, a.ctx.Self(), c.life
-		go func() {
+		guard.Go(strategy.Owner(a.ctx), func() {
 			apart, sure := monitor.Compare(life, first, second)
 			root.Send(self, compared{pair, apart, sure})
-		}()
+		})
 	}
 }
 

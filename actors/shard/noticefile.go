@@ -16,6 +16,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
 	"fencepost/internal/textfile"
@@ -130,7 +131,7 @@ func (k *noticeKeeper) keep(now time.Time, path string, n *KeptNotice, log zerol
 	k.path, k.notice, k.retry = path, n, time.Time{}
 	if !k.running {
 		k.running = true
-		go k.run(log)
+		guard.Loop(nil, func() { k.run(log) })
 	}
 	return k.keeping
 }
@@ -142,7 +143,7 @@ func (k *noticeKeeper) run(log zerolog.Logger) {
 		path, n, keeping := k.path, k.notice, k.keeping
 		k.taken = true
 		k.mu.Unlock()
-		keeping.Err = writeNotice(path, n)
+		keeping.Err = guard.Call(func() error { return writeNotice(path, n) })
 		close(keeping.Done)
 		k.mu.Lock()
 		if k.retry = (time.Time{}); keeping.Err == nil {

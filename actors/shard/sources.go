@@ -77,7 +77,7 @@ func (s *sources) reconcile() {
 	}
 }
 
-// terminated: a source that has failed too often in a row gets another actor at the next tick.
+// terminated: a source that has ended gets another actor at the next tick.
 func (s *sources) terminated(who *actor.PID) {
 	for url, r := range s.running {
 		if r.pid.Equal(who) {

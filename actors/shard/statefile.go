@@ -24,6 +24,7 @@ import (
 	"fencepost/actors/shard/lost"
 	"fencepost/actors/shard/trail"
 	"fencepost/cluster/evidence"
+	"fencepost/internal/guard"
 	"fencepost/internal/role"
 	"fencepost/internal/seldom"
 	"fencepost/internal/textfile"
@@ -303,5 +304,6 @@ func (k *stateKeeper) save(now time.Time, ctx actor.Context, path string, e *ele
 	}
 	k.busy = true
 	root, self := ctx.ActorSystem().Root, ctx.Self()
-	go func() { root.Send(self, stateWritten{path, &s, writeState(path, &s)}) }()
+	failed := func(p *guard.Panic) { root.Send(self, stateWritten{path, &s, p}) }
+	guard.Go(failed, func() { root.Send(self, stateWritten{path, &s, writeState(path, &s)}) })
 }

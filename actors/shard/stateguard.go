@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/textfile"
 )
 
@@ -23,7 +24,7 @@ func CheckStateFile(ctx context.Context, path, shard string) error {
 	defer cancel()
 	// A call to a disk that hangs cannot be interrupted, so this goroutine may last as long as the process.
 	result := make(chan error, 1)
-	go func() { result <- checkUsable(path, shard) }()
+	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- checkUsable(path, shard) })
 	select {
 	case err := <-result:
 		return err

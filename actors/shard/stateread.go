@@ -4,7 +4,9 @@ import (
 	"time"
 
 	"fencepost/actors/shard/election"
+	"fencepost/actors/strategy"
 	"fencepost/cluster/evidence"
+	"fencepost/internal/guard"
 )
 
 // statePatience is how long a new shard waits for its state file. Clients wait too, so a disk that hangs must not hold it for ever.
@@ -13,14 +15,14 @@ const statePatience = 10 * time.Second
 // readStateFiles sends the actor what the state file and its companions hold, and stateOverdue first if that takes too long.
 func (a *decider) readStateFiles(path string) {
 	root, self := a.ctx.ActorSystem().Root, a.ctx.Self()
-	overdue := time.AfterFunc(statePatience, func() { root.Send(self, stateOverdue{path}) })
-	go func() { // ends with the read
+	overdue := strategy.SendAfter(a.ctx, statePatience, stateOverdue{path})
+	guard.Go(strategy.Owner(a.ctx), func() { // ends with the read
 		defer overdue.Stop()
 		root.Send(self, recallNotice(path, a.log)) // first, so that it is among the early messages
 		root.Send(self, recallLost(path, a.log))
 		s, err := readState(path, a.cfg.Shard.Name)
 		root.Send(self, stateRead{path, s, err})
-	}()
+	})
 }
 
 // beginWithoutState treats a state file that does not answer like one that cannot be read, until the answer comes.

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"fencepost/internal/guard"
 	"fencepost/soak/demo"
 	"fencepost/soak/rig/program"
 )
@@ -63,11 +64,11 @@ clients too.`,
 // lines passes on that lines were entered. The goroutine ends with the input, at the latest with the process.
 func lines(in io.Reader) <-chan struct{} {
 	c := make(chan struct{})
-	go func() {
+	guard.Go(guard.LogOnly, func() {
 		defer close(c)
 		for s := bufio.NewScanner(in); s.Scan(); {
 			c <- struct{}{}
 		}
-	}()
+	})
 	return c
 }

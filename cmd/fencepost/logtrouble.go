@@ -5,10 +5,10 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"sync"
 	"syscall"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/supervisor"
 )
 
@@ -25,10 +25,10 @@ const logPatience = 2 * time.Second
 // until the destination takes it or the process ends.
 func waitForLog(operation func()) {
 	done := make(chan struct{})
-	go func() {
+	guard.Go(guard.LogOnly, func() {
 		defer close(done)
 		operation()
-	}()
+	})
 	select {
 	case <-done:
 	case <-time.After(logPatience):
@@ -58,7 +58,7 @@ func (all logQueues) Write(line []byte) (int, error) {
 
 // close returns when every destination has taken its last lines.
 func (all logQueues) close() {
-	var closing sync.WaitGroup
+	var closing guard.Group
 	for _, q := range all {
 		closing.Go(func() { q.Close() })
 	}

@@ -20,6 +20,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/internal/config"
 	"fencepost/internal/config/pgbouncer"
+	"fencepost/internal/guard"
 	"fencepost/supervisor"
 )
 
@@ -104,12 +105,13 @@ func serve(c *cobra.Command, o options) error {
 	}
 	logStart(log, cfg, s.ListenAddresses(), inherited)
 	notifySystemd(log, daemon.SdNotifyReady)
-	go watchdog(s, log)
-	go obey(s, signals, func() {
+	reopen := func() {
 		if err := file.reopen(); err != nil {
 			log.Error().Err(err).Msg("the log goes on in the old file")
 		}
-	}, log)
+	}
+	guard.Loop(nil, func() { watchdog(s, log) })
+	guard.Loop(nil, func() { obey(s, signals, reopen, log) })
 	return s.Wait()
 }
 

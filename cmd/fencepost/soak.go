@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 	"fencepost/soak/trial"
 	"fencepost/soak/trial/report"
 )
@@ -147,7 +148,7 @@ func interrupts(ctx context.Context) (load, hurry context.Context, stop func()) 
 	}
 	hurry, endHurry := context.WithCancel(ctx)
 	load, endLoad := context.WithCancel(hurry)
-	go func() { // until hurry ends
+	guard.Go(guard.LogOnly, func() { // until hurry ends
 		defer signal.Stop(signals)
 		var first time.Time
 		for {
@@ -163,6 +164,6 @@ func interrupts(ctx context.Context) (load, hurry context.Context, stop func()) 
 				endHurry()
 			}
 		}
-	}()
+	})
 	return load, hurry, func() { endLoad(); endHurry() }
 }

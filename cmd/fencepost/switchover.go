@@ -17,6 +17,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 	"fencepost/internal/safetext"
 )
 
@@ -84,17 +85,17 @@ func (s *switchover) run(ctx context.Context, conn *pgconn.PgConn) error {
 	s.say("waiting for the transactions of shard %s to end", s.shard)
 	var results []*pgconn.Result
 	done, refused := make(chan error, 1), make(chan error, 1)
-	go func() { // ends with the connection
+	guard.Go(func(p *guard.Panic) { done <- p }, func() { // ends with the connection
 		var err error
 		results, err = conn.Exec(ctx, fmt.Sprintf(`SWITCHOVER "%s" %d`, strings.ReplaceAll(s.shard, `"`, `""`), int(s.limit.Seconds()))).ReadAll()
 		done <- err
-	}()
+	})
 	for {
 		select {
 		case text := <-s.notices:
 			if s.say("%s", text); ask != nil {
 				s.say("asking Patroni to switch over")
-				go func() { refused <- ask(ctx) }() // ends with ctx
+				guard.Go(func(p *guard.Panic) { refused <- p }, func() { refused <- ask(ctx) }) // ends with ctx
 			}
 		case err := <-refused:
 			if err != nil {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"fencepost/internal/guard"
 )
 
 // banTime is how long the other addresses of a name go before one that failed or was late.
@@ -80,7 +82,7 @@ func (k Connector[C]) race(ctx context.Context, addrs []string, ban func(index i
 	for begun, running := 0, 0; ; {
 		hasTime := begun == 0 || ctx.Err() == nil
 		if inHeadStart == nil && begun < len(addrs) && hasTime {
-			go k.try(ctx, begun, addrs[begun], ended, returned)
+			k.try(ctx, begun, addrs[begun], ended, returned)
 			inHeadStart = time.After(k.HeadStart)
 			begun++
 			running++
@@ -107,16 +109,19 @@ func (k Connector[C]) race(ctx context.Context, addrs []string, ban func(index i
 	}
 }
 
-// try is the goroutine of one attempt. It ends with ctx.
+// try starts one attempt, on a goroutine that ends with ctx.
 func (k Connector[C]) try(ctx context.Context, index int, addr string, ended chan<- attempt[C], returned <-chan struct{}) {
-	conn, err := k.Open(ctx, addr)
-	select {
-	case ended <- attempt[C]{index, conn, err}:
-	case <-returned:
-		if err == nil {
-			k.Close(conn)
+	report := func(conn C, err error) {
+		select {
+		case ended <- attempt[C]{index, conn, err}:
+		case <-returned:
+			if err == nil {
+				k.Close(conn)
+			}
 		}
 	}
+	var none C
+	guard.Go(func(p *guard.Panic) { report(none, p) }, func() { report(k.Open(ctx, addr)) })
 }
 
 // order returns the addresses in the order for the next connection. Only those of the resolver's preferred family take turns, because
@@ -170,5 +175,6 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 		Close:     func(c net.Conn) { c.Close() },
 		HeadStart: dialHeadStart,
 	}
-	return connector.Connect(ctx, Default, host, port)
+	// Package http dials on goroutines of its own.
+	return guard.Get(func() (net.Conn, error) { return connector.Connect(ctx, Default, host, port) })
 }

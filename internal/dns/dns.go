@@ -13,6 +13,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"fencepost/internal/guard"
 )
 
 const (
@@ -132,8 +134,13 @@ func (c *Cache) join(name string) (_ *lookup, impatient <-chan time.Time) {
 	defer c.mu.Unlock()
 	r := c.record(name)
 	if r.last == nil || !r.last.isUnderWay() {
-		r.last = &lookup{began: time.Now(), done: make(chan struct{})}
-		go c.run(name, r, r.last)
+		l := &lookup{began: time.Now(), done: make(chan struct{})}
+		r.last = l
+		fail := func(p *guard.Panic) {
+			l.addrs, l.err = nil, p
+			close(l.done)
+		}
+		guard.Go(fail, func() { c.run(name, r, l) })
 	}
 	if r.wasSlow {
 		return r.last, time.After(0)
@@ -152,7 +159,6 @@ func (c *Cache) run(name string, r *record, l *lookup) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer close(l.done)
 	r.wasSlow = time.Since(l.began) > lookupPatience
 	switch {
 	case l.err == nil:
@@ -161,4 +167,5 @@ func (c *Cache) run(name string, r *record, l *lookup) {
 	case isNotFound(l.err) && time.Since(r.answered) >= c.maxTTL:
 		r.addrs = nil // They may be another server's by now.
 	}
+	close(l.done)
 }

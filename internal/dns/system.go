@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+
+	"fencepost/internal/guard"
 )
 
 // System is the system's resolver. Unlike with net.DefaultResolver, a lookup never joins an earlier one, whose packet may be lost.
@@ -44,10 +46,11 @@ type queries struct {
 	wasAnswered map[string]bool
 }
 
+// note runs on a goroutine of package net.
 func (q *queries) note(query string, wasAnswered bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.wasAnswered[query] = wasAnswered
+	guard.Contain(func() { q.wasAnswered[query] = wasAnswered })
 }
 
 func (q *queries) hasUnanswered() bool {

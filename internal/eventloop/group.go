@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+
+	"fencepost/internal/guard"
 )
 
 // Group is the event loops of a process.
@@ -96,11 +98,11 @@ func NewGroup(opt Options) (*Group, error) {
 	g.shakers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-loops)) // each loop keeps a processor
 	if opt.Seed != nil {
 		g.sim = newSimulation(g, *opt.Seed)
-		go g.sim.run()
+		guard.Go(guard.LogOnly, g.sim.run)
 		return g, nil
 	}
 	for _, l := range g.loops {
-		go l.run()
+		guard.Loop(nil, l.run)
 	}
 	return g, nil
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net"
 	"sync"
+
+	"fencepost/internal/guard"
 )
 
 // maxAhead is how much is read ahead of a handshake: certificates, and what the client sends behind them. More waits in the socket.
@@ -43,13 +45,13 @@ func (c *Conn) StartTLS(cfg *tls.Config, ahead []byte, done func(error)) {
 	if !l.group.begin() {
 		return // the loop is about to close the connection
 	}
-	go func() {
+	ended := func(err error) { l.Post(func() { c.secured(err, done) }) }
+	guard.Go(func(p *guard.Panic) { ended(p) }, func() {
 		defer l.group.running.Done()
 		l.group.shakers <- struct{}{}
-		err := s.tc.Handshake()
-		<-l.group.shakers
-		l.Post(func() { c.secured(err, done) })
-	}()
+		defer func() { <-l.group.shakers }()
+		ended(s.tc.Handshake())
+	})
 }
 
 // secured ends the handshake on the loop.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 )
 
@@ -135,12 +136,14 @@ func (p *portable) listen(nl net.Listener, accept func(Socket), failed func(erro
 	if !p.l.group.begin() {
 		return nil, errStopped
 	}
-	go a.run()
+	guard.Go(guard.LogOnly, func() {
+		defer p.l.group.running.Done()
+		guard.Repeat(a.closed, a.run)
+	})
 	return a, nil
 }
 
 func (a *netAcceptor) run() {
-	defer a.l.group.running.Done()
 	for {
 		nc, err := a.nl.Accept()
 		if errors.Is(err, net.ErrClosed) {

@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"fencepost/internal/guard"
 )
 
 const (
@@ -61,8 +63,8 @@ func (s *stream) bind(c *Conn) error {
 			return errStopped
 		}
 		s.running = true
-		go s.read()
-		go s.write()
+		guard.Go(s.fail, s.read)
+		guard.Go(s.fail, s.write)
 	}
 	var ev events
 	if len(s.in) > 0 {
@@ -220,6 +222,15 @@ func (s *stream) quiet() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.readErr == nil && s.writeErr == nil && len(s.in) == 0
+}
+
+// fail breaks the connection after a panic of its reader or writer.
+func (s *stream) fail(p *guard.Panic) {
+	defer s.nc.Close()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.readErr, s.writeErr = p, p
+	s.notify(evReadable | evWritable | evHangup)
 }
 
 // close ends the stream. What send has taken is still written, within streamLinger, as a kernel would.

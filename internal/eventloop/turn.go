@@ -1,16 +1,14 @@
 package eventloop
 
-import (
-	"runtime/debug"
-)
+import "runtime/debug"
 
 // run is the loop's goroutine, owned by the group and ended by Group.Stop.
 func (l *loop) run() {
-	defer close(l.ended)
 	for !l.takeTurns() {
 	}
 	for !l.finish() {
 	}
+	close(l.ended)
 }
 
 // takeTurns goes round until the loop is to end, and then reports true. A turn is: events, timers, ready connections, wait. When

@@ -17,6 +17,7 @@ type Backoff struct {
 
 // Next records a failure, and returns how long to wait before the restart.
 func (b *Backoff) Next(now time.Time) time.Duration {
+	restarts.Add(1)
 	if now.Sub(b.restarted) >= recoveredAfter {
 		b.pause = 0
 	} else {

@@ -4,7 +4,8 @@
 //
 //	Go, AfterFunc, AfterDone   to the Owner; for an actor's goroutine that is strategy.Owner
 //	Group                      to the goroutine that waits for the group
-//	Run, Call                  to the caller, as a value
+//	Run, Call, Get             to the caller, as a value
+//	Contain                    to nobody: the caller goes on
 //	Loop                       to nobody: the function runs again
 //
 // Guarded code must release its locks and sockets with defer.
@@ -25,22 +26,23 @@ func LogOnly(*Panic) {}
 
 // Go runs work on a new goroutine.
 func Go(owner Owner, work func()) {
-	go owner.run(work)
+	go owner.Run(work)
 }
 
 // AfterFunc is time.AfterFunc with an owner.
 func AfterFunc(owner Owner, d time.Duration, work func()) *time.Timer {
-	return time.AfterFunc(d, func() { owner.run(work) })
+	return time.AfterFunc(d, func() { owner.Run(work) })
 }
 
 // AfterDone is context.AfterFunc with an owner.
 func AfterDone(ctx context.Context, owner Owner, work func()) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { owner.run(work) })
+	return context.AfterFunc(ctx, func() { owner.Run(work) })
 }
 
-func (o Owner) run(work func()) {
+// Run runs work on the caller's goroutine, and hands a panic to the owner.
+func (o Owner) Run(work func()) {
 	if p := Run(work); p != nil {
-		_ = Run(func() { o(p) }) // A panic of the owner itself can only be logged.
+		Contain(func() { o(p) }) // A panic of the owner itself can only be logged.
 	}
 }
 
@@ -61,6 +63,24 @@ func Call(work func() error) (err error) {
 		return p
 	}
 	return err
+}
+
+// Get is Call for work with a result.
+func Get[T any](work func() (T, error)) (result T, err error) {
+	if p := Run(func() { result, err = work() }); p != nil {
+		return result, p
+	}
+	return result, err
+}
+
+// Contain is Run for a caller that goes on in the same way after a panic.
+func Contain(work func()) { _ = Run(work) }
+
+// Locked runs work with a lock held, which a panic does not leave locked.
+func Locked(mu *sync.Mutex, work func()) {
+	mu.Lock()
+	defer mu.Unlock()
+	work()
 }
 
 // Loop runs work on a new goroutine until it returns. After a panic it runs work again, with a Backoff, unless done is closed.

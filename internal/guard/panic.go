@@ -19,16 +19,22 @@ import (
 type Panic struct {
 	Reason any
 	Stack  []byte
-	Site   string // the function and line that panicked
 }
 
 // Error leaves out the stack, because the text may reach a client.
 func (p *Panic) Error() string { return fmt.Sprint("panic: ", p.Reason) }
 
+// Unwrap returns the reason if that is an error.
+func (p *Panic) Unwrap() error {
+	err, _ := p.Reason.(error)
+	return err
+}
+
 // The record of panics belongs to the process, as the crash would that it replaces.
 var (
-	logger atomic.Pointer[zerolog.Logger]
-	caught atomic.Uint64
+	logger   atomic.Pointer[zerolog.Logger]
+	caught   atomic.Uint64
+	restarts atomic.Uint64
 
 	sitesMu sync.Mutex // guards sites; nothing is logged while it is held
 	sites   = map[string]seldom.Line{}
@@ -40,15 +46,18 @@ func SetLog(log zerolog.Logger) { logger.Store(&log) }
 // Count returns the number of panics since the process started.
 func Count() uint64 { return caught.Load() }
 
+// Restarts returns the number of times that an actor or a loop was restarted after a panic.
+func Restarts() uint64 { return restarts.Load() }
+
 // Caught logs and counts what recover has returned. It must be called by the deferred function, while the stack still exists.
 // Only the event loops need it, because they cannot afford a closure for each call. Everything else uses Run.
 func Caught(reason any) *Panic {
 	if p, passedOn := reason.(*Panic); passedOn {
 		return p
 	}
-	p := &Panic{Reason: reason, Stack: debug.Stack(), Site: panicSite()}
+	p := &Panic{Reason: reason, Stack: debug.Stack()}
 	caught.Add(1)
-	if count, due := isDue(p.Site); due {
+	if count, due := isDue(panicSite()); due {
 		p.log(count)
 	}
 	return p

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"fencepost/internal/guard"
 )
 
 // Prefix begins the name of every metric of Fencepost's own.
@@ -93,6 +95,10 @@ func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 // Collect asks the source and sends constant metrics to ch. It blocks until
 // the source answers, at most for the timeout and a quarter of it.
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
+	guard.Contain(func() { c.collect(ch) }) // The registry calls it on a goroutine of its own.
+}
+
+func (c *Collector) collect(ch chan<- prometheus.Metric) {
 	start := time.Now()
 	families, err := c.ask()
 	problems := []error{err}
@@ -138,31 +144,21 @@ func (c *Collector) ask() ([]Family, error) {
 		err      error
 	}
 	answers := make(chan answer, 1)
-	go func() {
-		limited, cancel := context.WithTimeout(ctx, c.timeout)
-		defer cancel()
-		var a answer
-		a.families, a.err = c.call(limited)
+	ended := func(a answer) {
 		<-c.asking
 		answers <- a
-	}()
+	}
+	guard.Go(func(p *guard.Panic) { ended(answer{err: fmt.Errorf("collect metrics: %w", p)}) }, func() {
+		limited, cancel := context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+		ended(answer{families: c.source(limited)})
+	})
 	select {
 	case a := <-answers:
 		return a.families, a.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("collect metrics: no answer within %v", c.timeout)
 	}
-}
-
-// call turns a panic of the source into a failed scrape: the data plane does
-// not end because of its statistics.
-func (c *Collector) call(ctx context.Context) (families []Family, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			families, err = nil, fmt.Errorf("collect metrics: panic: %v", r)
-		}
-	}()
-	return c.source(ctx), nil
 }
 
 // collect sends f's samples; what cannot be sent is named in the error.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/wire"
 )
@@ -186,7 +187,7 @@ func (c *Conn) CloseAndWait(ctx context.Context) {
 		return
 	}
 	defer session.Conn.Close()
-	defer context.AfterFunc(ctx, func() { session.Conn.Close() })()
+	defer guard.AfterDone(ctx, guard.LogOnly, func() { session.Conn.Close() })()
 	if _, err := session.Conn.Write(wire.AppendTerminate(nil)); err == nil {
 		_, _ = io.Copy(io.Discard, session.Conn)
 	}

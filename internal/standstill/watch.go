@@ -12,6 +12,8 @@ package standstill
 import (
 	"sync/atomic"
 	"time"
+
+	"fencepost/internal/guard"
 )
 
 // Gap is one standstill.
@@ -44,9 +46,10 @@ const (
 
 // Watch is the watch over one process. All methods may be called from any goroutine.
 type Watch struct {
-	opt  Options
-	done chan struct{}
-	over chan struct{}
+	slept time.Duration // Options.Asleep at the last check; only run uses it
+	opt   Options
+	done  chan struct{}
+	over  chan struct{}
 
 	gaps   atomic.Uint64
 	length atomic.Int64 // of all gaps
@@ -64,25 +67,26 @@ func Start(opt Options) *Watch {
 		opt.Asleep = asleep
 	}
 	w := &Watch{opt: opt, done: make(chan struct{}), over: make(chan struct{})}
-	go w.run(opt.Asleep())
+	w.slept = opt.Asleep()
+	guard.Loop(nil, w.run)
 	return w
 }
 
 // run is the watch's goroutine, ended by Stop.
-func (w *Watch) run(slept time.Duration) {
-	defer close(w.over)
+func (w *Watch) run() {
 	t := time.NewTimer(w.opt.Interval)
 	defer t.Stop()
 	for last := time.Now(); ; {
 		select {
 		case <-w.done:
+			close(w.over)
 			return
 		case <-t.C:
 		}
 		now, nowSlept := time.Now(), w.opt.Asleep()
-		gap := Gap{Asleep: max(nowSlept-slept, 0)}
+		gap := Gap{Asleep: max(nowSlept-w.slept, 0)}
 		gap.Length = now.Sub(last) - w.opt.Interval + gap.Asleep
-		slept = nowSlept
+		w.slept = nowSlept
 		if gap.Length > w.opt.Limit {
 			w.gaps.Add(1)
 			w.length.Add(int64(gap.Length))

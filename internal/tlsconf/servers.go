@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -129,7 +130,7 @@ func (k *Keeper) Secure(ctx context.Context, nc net.Conn, host string, mode Mode
 		verifyAsLibpq(cfg, host)
 	}
 	cfg.ServerName = host
-	interrupted := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
+	interrupted := guard.AfterDone(ctx, guard.LogOnly, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	defer interrupted()
 	answer := [1]byte{}
 	if _, err := nc.Write(wire.AppendSSLRequest(nil)); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 )
 
@@ -58,7 +59,10 @@ func Start(c Config) *Tracer {
 	}
 	ctx, abort := context.WithCancel(context.Background())
 	t := &Tracer{config: c, queue: make(chan *Span, queued), stop: make(chan struct{}), stopped: make(chan struct{}), abort: abort}
-	go t.run(ctx)
+	guard.Go(guard.LogOnly, func() {
+		defer close(t.stopped)
+		guard.Repeat(t.stop, func() { t.run(ctx) })
+	})
 	return t
 }
 
@@ -103,12 +107,11 @@ func (t *Tracer) Stop() {
 		return
 	}
 	close(t.stop)
-	defer time.AfterFunc(stopLimit, t.abort).Stop()
+	defer guard.AfterFunc(guard.LogOnly, stopLimit, t.abort).Stop()
 	<-t.stopped
 }
 
 func (t *Tracer) run(ctx context.Context) {
-	defer close(t.stopped)
 	for last := false; !last; {
 		select {
 		case <-time.After(time.Second):

@@ -15,6 +15,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/shard"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/room"
 	"fencepost/internal/side"
@@ -139,7 +140,8 @@ func (a *Asker) askHost(ctx context.Context, at place, user string) (secret stri
 	// A client that leaves interrupts neither the login nor the query, which would cost the connection. Each has its own time limit.
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	go a.watchElection(ctx, at.host, a.shard.View().Elected, stop)
+	elected := a.shard.View().Elected
+	guard.Loop(ctx.Done(), func() { a.watchElection(ctx, at.host, elected, stop) })
 	l, fresh := a.popIdle(at), false
 	for {
 		if l == nil {
@@ -239,13 +241,13 @@ func (a *Asker) popIdle(at place) *link {
 // put gives a connection back, or closes it after Close and Vacate.
 func (a *Asker) put(l *link) {
 	l.last = time.Now()
-	a.mu.Lock()
-	if !a.closed && !l.opened.Before(a.vacated) {
-		a.idle = append(a.idle, l)
-		l = nil
-		a.tidyLater()
-	}
-	a.mu.Unlock()
+	guard.Locked(&a.mu, func() {
+		if !a.closed && !l.opened.Before(a.vacated) {
+			a.idle = append(a.idle, l)
+			l = nil
+			a.tidyLater()
+		}
+	})
 	l.close()
 }
 
@@ -253,7 +255,7 @@ func (a *Asker) put(l *link) {
 func (a *Asker) tidyLater() {
 	if !a.tidies && len(a.idle) > 0 {
 		a.tidies = true
-		time.AfterFunc(time.Second, a.tidy)
+		guard.AfterFunc(func(*guard.Panic) { a.tidyAgain() }, time.Second, a.tidy)
 	}
 }
 
@@ -268,6 +270,10 @@ func (a *Asker) tidy() {
 		}
 		return time.Since(l.last) >= limit || slices.Contains(closing, l.host)
 	})
+	a.tidyAgain()
+}
+
+func (a *Asker) tidyAgain() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.tidies = false
@@ -303,15 +309,15 @@ func (a *Asker) Vacate(which func(database string) bool) {
 
 func (a *Asker) end(which func(*link) bool) {
 	var over []*link
-	a.mu.Lock()
-	a.idle = slices.DeleteFunc(a.idle, func(l *link) bool {
-		if !which(l) {
-			return false
-		}
-		over = append(over, l)
-		return true
+	guard.Locked(&a.mu, func() {
+		a.idle = slices.DeleteFunc(a.idle, func(l *link) bool {
+			if !which(l) {
+				return false
+			}
+			over = append(over, l)
+			return true
+		})
 	})
-	a.mu.Unlock()
 	for _, l := range over {
 		l.close()
 	}

@@ -122,7 +122,7 @@ var rules = map[string]func(source) []string{
 	"imports": checkImports, "purity": checkPurity, "actors": checkActors, "sqlstates": checkSQLSTATEs,
 	"frontend": checkFrontend, "message types": checkMessageTypes,
 	"headers": checkHeaders, "backend fields": checkBackendFields, "one reader": checkOneReader, "one cut": checkOneCut,
-	"noted errors": checkNotedErrors,
+	"noted errors": checkNotedErrors, "goroutines": checkGoroutines,
 }
 
 func TestRules(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/internal/guard"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
@@ -97,13 +98,24 @@ type eitherListener struct {
 	server *Server
 }
 
+// Accept drops a connection that causes a panic, because package http would close the port.
 func (l eitherListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
+	for {
+		c, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		var either *eitherConn
+		if guard.Run(func() { either = l.wrap(c) }) == nil {
+			return either, nil
+		}
+		c.Close()
 	}
+}
+
+func (l eitherListener) wrap(c net.Conn) *eitherConn {
 	reader := bufio.NewReaderSize(c, wire.MaxProxyHeader)
-	return &eitherConn{peeked: peeked{c, reader}, server: l.server, config: l.server.TLS.Config()}, nil
+	return &eitherConn{peeked: peeked{c, reader}, server: l.server, config: l.server.TLS.Config()}
 }
 
 type peeked struct {

@@ -10,6 +10,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/tracing"
@@ -65,6 +66,10 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 			Help: "Maximum number of client connections (max_client_conn)."},
 		{Name: "prepared_bytes", Type: metrics.Gauge, Samples: single(float64(ops.StatementBytes())),
 			Help: "Memory that the prepared statements of all clients take (max_prepared_bytes)."},
+		{Name: "panics_total", Type: metrics.Counter, Samples: single(float64(guard.Count())),
+			Help: "Internal errors (panics) that the process has survived, in any of its parts. Each one is a bug."},
+		{Name: "internal_restarts_total", Type: metrics.Counter, Samples: single(float64(guard.Restarts())),
+			Help: "Times a part of the process, such as a pool or the tracking of a shard, was restarted after an internal error."},
 		{Name: "standstills_total", Type: metrics.Counter, Samples: single(float64(standstills)),
 			Help: "Times the process paused for more than a second, because it was frozen, it got no CPU time, its machine was suspended, or Go's runtime stalled."},
 		{Name: "standstill_seconds_total", Type: metrics.Counter, Samples: single(standstill.Seconds()), Help: "Total duration of the pauses that fencepost_standstills_total counts."},

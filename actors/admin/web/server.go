@@ -22,6 +22,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/prose"
+	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
 	"fencepost/internal/seldom"
 	"fencepost/internal/tlsconf"
@@ -94,22 +95,25 @@ func (s *Server) Serve() {
 		MaxHeaderBytes:    8 << 10,
 		ErrorLog:          stdlog.New(httpLog{s.log}, "", 0),
 		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
-		ConnState:         func(c net.Conn, state http.ConnState) { s.spare(c.(*eitherConn), state == http.StateNew) },
+		ConnState: func(c net.Conn, state http.ConnState) {
+			guard.Contain(func() { s.spare(c.(*eitherConn), state == http.StateNew) })
+		},
 	}
-	s.http.RegisterOnShutdown(func() {
+	closeSpared := func() {
 		s.stopping.Store(true)
 		for c := range s.spared.Range {
 			c.(net.Conn).Close()
 		}
-	})
+	}
+	s.http.RegisterOnShutdown(func() { guard.Contain(closeSpared) })
 	s.charts.add(time.Now(), nil, 0)
 	s.served = make(chan struct{})
-	go func() { // ended by Stop
-		defer close(s.served)
+	guard.Loop(nil, func() { // ended by Stop
 		if err := s.http.Serve(eitherListener{l, s}); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Error().Err(err).Msg("http server failed")
 		}
-	}()
+		close(s.served)
+	})
 	s.log.Info().Stringer("address", l.Addr()).Msg("http server started")
 }
 
@@ -195,7 +199,16 @@ func (s *Server) Handler(loopback bool) http.Handler {
 		mux.HandleFunc("GET /debug/pprof/symbol", unlessRelayed(pprof.Symbol))
 		mux.HandleFunc("GET /debug/pprof/trace", unlessRelayed(pprof.Trace))
 	}
-	return s.guard(mux)
+	return answerPanics(s.guard(mux))
+}
+
+// answerPanics turns a panic into status 500. Package http would only close the connection, and nothing would count it.
+func answerPanics(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if guard.Run(func() { next.ServeHTTP(w, r) }) != nil {
+			plain(w, http.StatusInternalServerError, "Fencepost had an internal error. Its log has the details.\n")
+		}
+	})
 }
 
 // plain answers with a text, which may end up in a terminal.

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"fencepost/actors/frontend/shared"
+	"fencepost/actors/strategy"
 	"fencepost/internal/auth"
 	"fencepost/internal/auth/hba"
 	"fencepost/internal/eventloop"
+	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
 )
@@ -47,16 +49,21 @@ func (st *Login) identify() *pgerr.Error {
 	if !demand.Peer && search.lookup == nil {
 		return st.identified(search.conclude(search.listed))
 	}
+	st.searchBeside(search)
+	return nil
+}
+
+// searchBeside runs a search on a goroutine, which ends at the deadline of the lookup.
+func (st *Login) searchBeside(search userSearch) {
 	st.Stepping, st.looksUp = true, search.lookup != nil
 	ctx, cancel := context.WithDeadline(context.Background(), st.lookupDeadline())
 	st.stopLookup = cancel
 	root, self := st.Root, st.Self
-	go func(search userSearch) {
+	guard.Go(strategy.OwnerAt(root, self), func() {
 		defer cancel()
 		result := search.run(ctx)
 		root.Send(self, &result)
-	}(search)
-	return nil
+	})
 }
 
 // identified goes on with the result of the search for the user.
@@ -159,10 +166,10 @@ func (st *Login) Step(body []byte) *pgerr.Error {
 	}
 	st.Stepping = true
 	root, self, kept := st.Root, st.Self, slices.Clone(body)
-	go func() {
+	guard.Go(strategy.OwnerAt(root, self), func() {
 		out, done, err := e.Step(nil, kept)
 		root.Send(self, &authenticated{out: out, done: done, err: err})
-	}()
+	})
 	return nil
 }
 

@@ -1,13 +1,13 @@
 package relay
 
 import (
-	"fmt"
-	"runtime/debug"
 	"time"
 
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/lane"
+	"fencepost/actors/strategy"
 	"fencepost/internal/catalog"
+	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 	"fencepost/internal/request"
 	"fencepost/internal/wire"
@@ -147,19 +147,10 @@ func (l *Lease) analyse(job *prepared.Job) {
 		return
 	}
 	root, self := l.Root, l.Self
-	go func() { root.Send(self, runJob(job)) }()
-}
-
-// runJob passes a panic on to the session, so that a text which the analysis cannot cope with ends only that, and not the process.
-func runJob(job *prepared.Job) (result *Analysed) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			stack := debug.Stack()
-			result = &Analysed{&prepared.Job{Apply: func() { panic(fmt.Sprintf("%v\n%s", reason, stack)) }}}
-		}
-	}()
-	job.Run()
-	return &Analysed{job}
+	guard.Go(strategy.OwnerAt(root, self), func() {
+		job.Run()
+		root.Send(self, &Analysed{job})
+	})
 }
 
 // NoteAnalysed lets a long Parse go on that may have waited for such a job.

@@ -1,19 +1,25 @@
 package relay
 
 import (
-	"fmt"
-	"strings"
 	"testing"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/backend/prepared"
+	"fencepost/actors/frontend/client"
+	"fencepost/internal/guard"
+	"fencepost/test/kit/actortest"
 )
 
 func TestPanicOfAnAnalysisGoesToItsSession(t *testing.T) {
-	result := runJob(&prepared.Job{Run: func() { panic("a bug") }})
-	defer func() {
-		if reason := fmt.Sprint(recover()); !strings.HasPrefix(reason, "a bug") {
-			t.Errorf("the session fails with %q", reason)
-		}
-	}()
-	result.Job.Apply()
+	system := actortest.NewSystem()
+	session := actor.NewFuture(system, time.Minute)
+	l := new(Lease)
+	l.Client = &client.Client{Self: session.PID(), Place: &client.Place{Root: system.Root}}
+	l.analyse(&prepared.Job{Run: func() { panic("a bug") }})
+	m, err := session.Result()
+	if p, ok := m.(*guard.Panic); !ok || p.Reason != "a bug" {
+		t.Errorf("the session gets %v, %v", m, err)
+	}
 }

@@ -37,7 +37,15 @@ func (l *Lobby) Enter(g *Guest, addr netip.Addr, most int, turnOut func()) {
 		bits = 64 // what one customer gets
 	}
 	from, _ := addr.Unmap().WithZone("").Prefix(bits) // the zero Prefix for the zero Addr
+	if turnOldestOut := l.add(g, from, most, turnOut); turnOldestOut != nil {
+		turnOldestOut()
+	}
+}
+
+// add returns the turnOut of the connection that had to make room, or nil.
+func (l *Lobby) add(g *Guest, from netip.Prefix, most int, turnOut func()) (turnOldestOut func()) {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.last++
 	*g = Guest{lobby: l, from: from, turn: l.last, turnOut: turnOut}
 	if l.from == nil {
@@ -51,17 +59,13 @@ func (l *Lobby) Enter(g *Guest, addr netip.Addr, most int, turnOut func()) {
 	g.prev, g.next = all.oldest.prev, all.oldest
 	g.prev.next, g.next.prev = g, g
 	l.from[from] = all
-	var turnOldestOut func()
 	l.n++
 	if l.n > most {
 		out := l.heaviest()
 		turnOldestOut = out.turnOut
 		l.remove(out)
 	}
-	l.mu.Unlock()
-	if turnOldestOut != nil {
-		turnOldestOut()
-	}
+	return turnOldestOut
 }
 
 // heaviest is the oldest connection of the address with the most, and of several such addresses the oldest of all.

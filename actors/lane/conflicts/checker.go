@@ -7,6 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/barrier"
+	"fencepost/internal/guard"
 )
 
 // checker is the actor that queries one standby. It blocks on a goroutine of its own, and ends keepFor after the last Want.
@@ -99,13 +100,14 @@ func (p *primaryCheck) latest(ctx context.Context, spec *barrier.Spec, host stri
 	}
 	answer := make(chan *sample, 1)
 	p.answer = answer
-	go func() { // It ends within the link's time limits.
+	unanswered := func(*guard.Panic) { answer <- &sample{asked: time.Now()} }
+	guard.Go(unanswered, func() { // It ends within the link's time limits.
 		s, err := p.link.sample(ctx, spec, host, func() {})
 		if err != nil {
 			s = &sample{asked: time.Now()}
 		}
 		answer <- s
-	}()
+	})
 	return p.last
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier"
+	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
 	"fencepost/internal/side"
 )
@@ -91,20 +92,21 @@ func (l *link) sample(ctx context.Context, spec *barrier.Spec, host string, onLa
 	return s, nil
 }
 
-func (l *link) open(ctx context.Context, spec *barrier.Spec, host string, onLate func()) (err error) {
+func (l *link) open(ctx context.Context, spec *barrier.Spec, host string, onLate func()) error {
 	ctx, stop := context.WithTimeout(ctx, max(answerLimit, spec.Timeout))
 	defer stop()
 	l.host, l.stamp = host, spec.Stamp
-	done := make(chan struct{})
-	go func() { // It ends with ctx.
-		defer close(done)
+	done := make(chan error, 1)
+	guard.Go(func(p *guard.Panic) { done <- p }, func() { // It ends with ctx.
+		var err error
 		l.conn, err = spec.OpenSide(ctx, l.dialer, host, "fencepost conflicts")
-	}()
+		done <- err
+	})
 	for late := time.Tick(answerLimit); ; {
 		select {
 		case <-late:
 			onLate()
-		case <-done:
+		case err := <-done:
 			return err
 		}
 	}

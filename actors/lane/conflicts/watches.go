@@ -27,7 +27,7 @@ type Watches struct {
 
 // Spawn starts the actor. It must be called before any Watch is used.
 func (ws *Watches) Spawn(parent actor.SpawnerContext) (*actor.PID, error) {
-	props := actor.PropsFromProducer(func() actor.Actor { return ws }, actor.WithSupervisor(strategy.Stop(ws.Log)))
+	props := strategy.Props(func() actor.Actor { return ws }, actor.WithSupervisor(strategy.Stop(ws.Log)))
 	self, err := parent.SpawnNamed(props, "conflicts")
 	if err != nil {
 		return nil, fmt.Errorf("start the checks of standbys: %w", err)
@@ -44,7 +44,7 @@ func (ws *Watches) Receive(ctx actor.Context) {
 		ws.life, ws.endLife = context.WithCancel(context.Background())
 	case startChecker:
 		if ws.life.Err() == nil {
-			ctx.Spawn(actor.PropsFromProducer(func() actor.Actor { return newChecker(m.watch) }))
+			ctx.Spawn(strategy.Props(func() actor.Actor { return newChecker(m.watch) }))
 		}
 	case *actor.Stopping:
 		ws.endLife()

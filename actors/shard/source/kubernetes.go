@@ -10,11 +10,11 @@ import (
 	"net/url"
 	"os"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 )
 
 const (
@@ -133,7 +133,7 @@ func (k kube) explain(verb string, s selection, err error) error {
 // ask to be called again by a certain time. As with etcd the watches only ring, and the state comes from lists.
 func (k kube) follow(ctx context.Context, lock, pods selection, each func(lock, pods *listing) (again time.Time, _ error)) error {
 	watching, stop := context.WithCancelCause(ctx)
-	var watches sync.WaitGroup
+	var watches guard.Group
 	defer watches.Wait()
 	defer stop(nil)
 	var podsChanged atomic.Bool
@@ -144,8 +144,17 @@ func (k kube) follow(ctx context.Context, lock, pods selection, each func(lock, 
 		default:
 		}
 	}
-	watches.Go(func() { stop(k.watch(watching, lock, ring)) })
-	watches.Go(func() { stop(k.watch(watching, pods, func() { podsChanged.Store(true); ring() })) })
+	watch := func(objects selection, changed func()) {
+		watches.Go(func() {
+			defer stop(nil) // After a panic, follow returns and Wait passes it on.
+			stop(k.watch(watching, objects, changed))
+		})
+	}
+	watch(lock, ring)
+	watch(pods, func() {
+		podsChanged.Store(true)
+		ring()
+	})
 	for members := new(listing); ; {
 		var err error
 		if podsChanged.Swap(false) || time.Since(members.asked) > podsEvery {

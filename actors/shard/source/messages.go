@@ -49,9 +49,6 @@ type Keeping struct {
 	Err  error         // to be read after that
 }
 
-// panicked carries the worker's panic to its actor, whose supervisor restarts both.
-type panicked struct{ reason any }
-
 // IgnoreDeadLetterLogging keeps what arrives while the shard ends out of the log.
 func (*Named) IgnoreDeadLetterLogging() {}
 

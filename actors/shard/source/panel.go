@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"fencepost/actors/shard/election"
+	"fencepost/internal/guard"
 )
 
 // panel merges the answers of several nodes that each have a copy of the manager's state. A node that is cut off goes on
@@ -48,18 +48,18 @@ type polled struct {
 	endpoint string
 	answer   Answer
 	err      error
-	panicked any
 }
 
 // pollAll asks all nodes side by side, so that one that hangs delays nothing. It fails when none has given a usable answer for a while.
 func pollAll(ctx context.Context, endpoints []string, every time.Duration, ask asker, report Report) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var nodes sync.WaitGroup
+	var nodes guard.Group
 	defer nodes.Wait()
 	defer cancel()
 	results := make(chan polled)
 	for i, endpoint := range endpoints {
 		nodes.Go(func() {
+			defer cancel() // After a panic, pollAll returns and Wait passes it on.
 			_ = pause(ctx, every*time.Duration(i)/time.Duration(len(endpoints)))
 			pollOne(ctx, endpoint, every, ask, results)
 		})
@@ -80,9 +80,6 @@ func pollAll(ctx context.Context, endpoints []string, every time.Duration, ask a
 			}
 			return cmp.Or(failure, errors.New("every node that answers has outdated information"))
 		case r := <-results:
-			if r.panicked != nil {
-				panic(r.panicked)
-			}
 			tried[r.endpoint] = true
 			if before := p; r.err == nil && p.admits(time.Now(), r.endpoint, r.answer.Notice) {
 				if _, r.err = report(r.answer); r.err != nil {
@@ -104,11 +101,6 @@ func pollOne(ctx context.Context, endpoint string, every time.Duration, ask aske
 		case <-ctx.Done():
 		}
 	}
-	defer func() {
-		if reason := recover(); reason != nil {
-			pass(polled{panicked: reason})
-		}
-	}()
 	var refused refusedLogins
 	for ctx.Err() == nil {
 		err := ask(ctx, endpoint, func(a Answer) error {

@@ -16,7 +16,6 @@ import (
 	"net/netip"
 	"regexp"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -24,10 +23,13 @@ import (
 
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
+	"fencepost/actors/strategy"
 	"fencepost/internal/config"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 	"fencepost/internal/role"
 	"fencepost/internal/safetext"
+	"fencepost/internal/seldom"
 )
 
 // Answer is what an adapter makes of a manager's document. Its servers have names, and no addresses yet.
@@ -107,12 +109,14 @@ type Config struct {
 
 // Props spawns the actor of a source, which reports to its parent.
 func Props(c Config) *actor.Props {
-	return actor.PropsFromProducer(func() actor.Actor { return &source{cfg: c} })
+	failures := new(seldom.Shared)
+	return strategy.Props(func() actor.Actor { return &source{cfg: c, failures: failures, end: func() {}} })
 }
 
 type source struct {
-	cfg Config
-	end context.CancelFunc
+	failures *seldom.Shared // of all instances
+	cfg      Config
+	end      context.CancelFunc
 }
 
 // Receive implements actor.Actor.
@@ -120,9 +124,6 @@ func (s *source) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
 		s.start(ctx)
-	case panicked:
-		s.cfg.Log.Error().Str("source", s.cfg.Name).Str("reason", fmt.Sprint(m.reason)).Msg("source: adapter failed")
-		panic(m.reason)
 	case *actor.Stopping, *actor.Restarting:
 		s.end()
 	case *actor.Stopped:
@@ -136,14 +137,13 @@ func (s *source) start(ctx actor.Context) {
 	s.end = end
 	root, self, parent := ctx.ActorSystem().Root, ctx.Self(), ctx.Parent()
 	w := &worker{cfg: s.cfg, send: func(m any) { root.Send(parent, m) }, book: book{resolver: s.cfg.Resolver}}
-	go func() { // ends with the actor
-		defer func() {
-			if reason := recover(); reason != nil && pause(life, longestPause) == nil { // the same document may come again
-				root.Send(self, panicked{reason})
-			}
-		}()
-		w.run(life)
-	}()
+	fail := func(p *guard.Panic) {
+		if count, due := s.failures.Due(time.Now()); due {
+			s.cfg.Log.Error().Str("source", s.cfg.Name).Str("reason", fmt.Sprint(p.Reason)).Int("count", count).Msg("source: adapter failed")
+		}
+		root.Send(self, p)
+	}
+	guard.Go(fail, func() { w.run(life) }) // ends with the actor
 }
 
 const (
@@ -287,7 +287,7 @@ func (b *book) refresh(ctx context.Context, servers []*election.Server) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
-	var lookups sync.WaitGroup
+	var lookups guard.Group
 	entries := map[string]*entry{}
 	for _, s := range servers {
 		if entries[s.Name] != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"fencepost/internal/config"
+	"fencepost/internal/guard"
 )
 
 // snapshot is one linearizable read of all keys with a prefix. A store without a quorum gives none.
@@ -77,7 +78,7 @@ func (e etcd) follow(ctx context.Context, prefix string, each func(snapshot) err
 	keys, bell := object{"key": []byte(prefix), "range_end": end}, make(chan struct{}, 1)
 	watching, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	go func() { stop(fmt.Errorf("watch %s: %w", e.base, e.watch(watching, keys, bell))) }() // ends with follow
+	guard.Go(func(p *guard.Panic) { stop(p) }, func() { stop(fmt.Errorf("watch %s: %w", e.base, e.watch(watching, keys, bell))) }) // ends with follow
 	for {
 		var answer struct {
 			Header struct {

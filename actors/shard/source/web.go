@@ -15,6 +15,7 @@ import (
 
 	"fencepost/internal/config"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 	"fencepost/internal/textfile"
 )
 
@@ -67,6 +68,11 @@ func newWeb(c config.Source, endpoint string) (*web, error) {
 }
 
 func webAt(base string, secure *tls.Config, limit time.Duration) *web {
+	if secure != nil && secure.VerifyConnection != nil { // Package http calls it on a goroutine of its own.
+		verify := secure.VerifyConnection
+		secure = secure.Clone()
+		secure.VerifyConnection = func(st tls.ConnectionState) error { return guard.Call(func() error { return verify(st) }) }
+	}
 	return &web{base: base, header: http.Header{}, limit: limit, transport: &http.Transport{TLSClientConfig: secure,
 		DialContext: dialWithin(limit), TLSHandshakeTimeout: handshakeLimit, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true}}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gdamore/tcell/v3"
 
 	"fencepost/actors/admin/prose"
+	"fencepost/internal/guard"
 )
 
 // Top takes over the terminal until the user quits or ctx ends, and asks the console every so often.
@@ -56,9 +57,15 @@ func (c *Console) Top(ctx context.Context, every time.Duration) error {
 
 // begin sends the confirmed command, or else the query. The answer is a change of the model, for the screen's goroutine.
 func (c *Console) begin(ctx context.Context, m *model, answers chan<- func() (again bool)) {
+	fail := func(p *guard.Panic) {
+		answers <- func() bool {
+			m.failed(p)
+			return false
+		}
+	}
 	if command := m.confirmed; command != "" {
 		m.confirmed, m.message = "", command+" …"
-		go func() {
+		guard.Go(fail, func() {
 			_, err := c.run(ctx, command)
 			answers <- func() bool {
 				if m.message = command + ": done"; err != nil {
@@ -69,11 +76,11 @@ func (c *Console) begin(ctx context.Context, m *model, answers chan<- func() (ag
 				}
 				return true
 			}
-		}()
+		})
 		return
 	}
 	query := m.query()
-	go func() {
+	guard.Go(fail, func() {
 		tables, err := c.show(ctx, query)
 		answers <- func() bool {
 			if err != nil {
@@ -84,7 +91,7 @@ func (c *Console) begin(ctx context.Context, m *model, answers chan<- func() (ag
 			}
 			return false
 		}
-	}()
+	})
 }
 
 func keyName(k *tcell.EventKey) string {

@@ -18,6 +18,7 @@ import (
 
 	"fencepost/internal/auth/hba"
 	"fencepost/internal/dns"
+	"fencepost/internal/guard"
 	"fencepost/internal/textfile"
 )
 
@@ -143,7 +144,7 @@ func open(ctx, attempt context.Context, o *hba.LDAP, address string) (*ldap.Conn
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { raw.Close() })
+	guard.AfterDone(ctx, guard.LogOnly, func() { raw.Close() })
 	socket := raw
 	if o.Secure {
 		secured := tls.Client(raw, secure)
@@ -166,7 +167,7 @@ func open(ctx, attempt context.Context, o *hba.LDAP, address string) (*ldap.Conn
 
 // startTLS gives up when ctx ends.
 func startTLS(ctx context.Context, c *ldap.Conn, socket net.Conn, secure *tls.Config) error {
-	stopWatching := context.AfterFunc(ctx, func() { socket.Close() })
+	stopWatching := guard.AfterDone(ctx, guard.LogOnly, func() { socket.Close() })
 	err := c.StartTLS(secure)
 	wasInTime := stopWatching()
 	if !wasInTime {

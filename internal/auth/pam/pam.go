@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+
+	"fencepost/internal/guard"
 )
 
 // atOnce bounds the threads in modules. Several are needed: pam_unix sleeps for two seconds after a wrong password.
@@ -28,10 +30,10 @@ func Check(ctx context.Context, service, user, password string, from netip.Addr)
 		return errors.New("too many PAM logins at once: this one could not start in time")
 	}
 	answer := make(chan error, 1)
-	go func() { // a module cannot be interrupted: it keeps its turn until it returns
+	guard.Go(func(p *guard.Panic) { answer <- p }, func() { // a module cannot be interrupted: it keeps its turn until it returns
 		defer func() { <-turns }()
 		answer <- ask(service, user, password, from)
-	}()
+	})
 	select {
 	case err := <-answer:
 		return err

@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/auth"
+	"fencepost/internal/guard"
 	"fencepost/internal/seldom"
 )
 
@@ -193,11 +194,7 @@ func (p *printer) present(ctx context.Context, old *printed) (*printed, error) {
 func (p *printer) start() chan struct{} {
 	done := make(chan struct{})
 	p.running = done
-	go func() {
-		got, err := run(p.args)
-		if err == nil {
-			got.credentials = auth.NewCredentials(p.user, got.password)
-		}
+	ended := func(got *printed, err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.running = nil
@@ -207,7 +204,14 @@ func (p *printer) start() chan struct{} {
 			p.succeeded(got)
 		}
 		close(done)
-	}()
+	}
+	guard.Go(func(failure *guard.Panic) { ended(nil, failure) }, func() {
+		got, err := run(p.args)
+		if err == nil {
+			got.credentials = auth.NewCredentials(p.user, got.password)
+		}
+		ended(got, err)
+	})
 	return done
 }
 
@@ -241,7 +245,7 @@ func (p *printer) renewAfter(d time.Duration) {
 	if p.renewal != nil {
 		p.renewal.Stop()
 	}
-	p.renewal = time.AfterFunc(d, func() {
+	p.renewal = guard.AfterFunc(guard.LogOnly, d, func() {
 		if p.dropped() {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"fencepost/internal/guard"
 )
 
 // The members of a fleet tell each other of the DDL that they relay. A message is a list of texts, three for each database: its shard,
@@ -32,10 +34,11 @@ const (
 
 // announcer gathers the DDL that the other members have not been told of.
 type announcer struct {
-	mu   sync.Mutex // guards what follows; nothing blocks while it is held
-	send func(message []string)
-	// pending is not empty exactly while a timer is going to call flush.
+	mu      sync.Mutex // guards what follows; nothing blocks while it is held
+	send    func(message []string)
 	pending map[Key]DDL
+	// flushAt is when a timer is going to call flush. It is a time and not a flag, so that a timer which panics holds nothing back.
+	flushAt time.Time
 	// nextAt is the earliest time for the next message.
 	nextAt time.Time
 }
@@ -59,7 +62,7 @@ func (w *Watch) Announce(ddl DDL) {
 	if a.send == nil {
 		return
 	}
-	hasTimer := len(a.pending) > 0
+	hasTimer := time.Now().Before(a.flushAt)
 	a.pending[w.key] |= ddl
 	if !hasTimer {
 		a.flush()
@@ -76,7 +79,11 @@ func (a *announcer) flush() {
 	if len(a.pending) == 0 {
 		return
 	}
-	time.AfterFunc(a.nextAt.Sub(now), func() {
+	if a.flushAt.Equal(a.nextAt) { // That timer is set already.
+		return
+	}
+	a.flushAt = a.nextAt
+	guard.AfterFunc(guard.LogOnly, a.nextAt.Sub(now), func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.flush()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 )
 
@@ -55,10 +56,10 @@ func keepNewest(watches []*Watch, room int64) {
 			room -= size
 			continue
 		}
-		w.mu.Lock()
-		w.last = nil
-		w.publish()
-		w.mu.Unlock()
+		guard.Locked(&w.mu, func() {
+			w.last = nil
+			w.publish()
+		})
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 )
 
@@ -56,10 +57,10 @@ func NewRegistry(interval time.Duration, log zerolog.Logger) *Registry {
 func (r *Registry) SetInterval(interval time.Duration) {
 	r.interval.Store(int64(interval))
 	for _, w := range r.all() {
-		w.mu.Lock()
-		w.notBefore = time.Time{}
-		w.publish()
-		w.mu.Unlock()
+		guard.Locked(&w.mu, func() {
+			w.notBefore = time.Time{}
+			w.publish()
+		})
 	}
 }
 
@@ -120,11 +121,11 @@ func (r *Registry) Statuses(now time.Time) (all []Status) {
 		return nil
 	}
 	for _, w := range r.all() {
-		w.mu.Lock()
-		if w.last != nil || w.err != nil {
-			all = append(all, Status{w.key, w.last, w.Known(mono.Of(now)) != nil, now.Sub(w.began), w.interval(), w.cost, w.reads, w.err})
-		}
-		w.mu.Unlock()
+		guard.Locked(&w.mu, func() {
+			if w.last != nil || w.err != nil {
+				all = append(all, Status{w.key, w.last, w.Known(mono.Of(now)) != nil, now.Sub(w.began), w.interval(), w.cost, w.reads, w.err})
+			}
+		})
 	}
 	slices.SortStableFunc(all, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Database, b.Database))

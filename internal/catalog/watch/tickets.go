@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/internal/catalog"
+	"fencepost/internal/guard"
 	"fencepost/internal/mono"
 )
 
@@ -118,23 +119,24 @@ func (t Ticket) Done(now time.Time, c *catalog.Catalog, cost time.Duration, err 
 	if hasChanged && !w.registry.makeRoom(w, c, now) {
 		c, err = nil, catalog.ErrTooLarge
 	}
-	w.mu.Lock()
-	isRepeatedError := errors.Is(err, catalog.ErrTooLarge) && errors.Is(w.err, catalog.ErrTooLarge)
-	if w.reading.Equal(t.began) {
-		w.reading = time.Time{}
-	}
-	switch {
-	case t.began.Before(w.began): // a later read has overtaken this one
-	case err != nil:
-		w.noteFailure(now, err)
-	default:
-		w.noteCatalog(t, c, cost)
-	}
-	if !newCode.IsEmpty() {
-		w.noteDiscovery(now, newCode)
-	}
-	w.publish()
-	w.mu.Unlock()
+	var isRepeatedError bool
+	guard.Locked(&w.mu, func() {
+		isRepeatedError = errors.Is(err, catalog.ErrTooLarge) && errors.Is(w.err, catalog.ErrTooLarge)
+		if w.reading.Equal(t.began) {
+			w.reading = time.Time{}
+		}
+		switch {
+		case t.began.Before(w.began): // a later read has overtaken this one
+		case err != nil:
+			w.noteFailure(now, err)
+		default:
+			w.noteCatalog(t, c, cost)
+		}
+		if !newCode.IsEmpty() {
+			w.noteDiscovery(now, newCode)
+		}
+		w.publish()
+	})
 
 	if isRepeatedError {
 		w.registry.Failed.Add(1)
