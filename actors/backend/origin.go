@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"time"
 	"unique"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,11 +31,17 @@ func (i Identity) Value() catalog.LoginIdentity {
 // readOrigin asks a new connection what the server has resolved for its login. If the server refuses a part of that, the result has
 // the other parts. The error is then that of the last part, which shows the login triggers.
 func readOrigin(ctx context.Context, c *pgconn.PgConn) (catalog.Login, error) {
+	sent := time.Now()
+	rows, err := loginRows(ctx, c)
+	return catalog.ReadLogin(rows, catalog.RoundTrip{Sent: sent, Answered: time.Now()}), err
+}
+
+func loginRows(ctx context.Context, c *pgconn.PgConn) ([][][]byte, error) {
 	rows, err := rowsOf(ctx, c, catalog.LoginQuery)
 	refusal, refused := errors.AsType[*pgconn.PgError](err)
 	refusesAPart := refused && (len(rows) > 0 || refusal.Code == pgerr.InsufficientPrivilege)
 	if !refusesAPart || c.IsClosed() {
-		return catalog.ReadLogin(rows), err
+		return rows, err
 	}
 	answered := min(len(rows), len(catalog.LoginQueryParts)-1)
 	for _, sql := range catalog.LoginQueryParts[answered+1:] {
@@ -42,7 +49,7 @@ func readOrigin(ctx context.Context, c *pgconn.PgConn) (catalog.Login, error) {
 		more, err = rowsOf(ctx, c, sql)
 		rows = append(rows, more...)
 	}
-	return catalog.ReadLogin(rows), err
+	return rows, err
 }
 
 // Identity says as whom the session began.

@@ -5,6 +5,7 @@ import (
 	"fencepost/actors/frontend/receipts"
 	"fencepost/actors/frontend/relay"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/catalog"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
 	"fencepost/internal/wire"
@@ -42,7 +43,8 @@ func (f *Frontend) verifyLoginThenCarry() {
 	}
 	sent := f.Now()
 	f.ask(relay.OwnSQL(relay.BeforeRequest, b.Login().Origin.CheckQuery(b.Began().Settings.Role())), func(f *Frontend, answers []byte) {
-		if relay.FirstError(answers) != nil || !b.Login().Origin.StillHolds(wire.Rows(answers)) {
+		trip := catalog.RoundTrip{Sent: sent.Time(), Answered: f.Now().Time()}
+		if relay.FirstError(answers) != nil || !b.Login().Origin.StillHolds(wire.Rows(answers), trip) {
 			f.retry(unfitConnection, pool.Broken)
 			return
 		}
@@ -53,7 +55,7 @@ func (f *Frontend) verifyLoginThenCarry() {
 
 // loginNeedsCheck reports whether the server must be asked about the connection's login. A server checks a login only once. So a check
 // after the client has connected is enough for that client, and clients that stay connected cause no more queries. The exception
-// are clients that read on standbys, because any server can reload its defaults, and these must stay comparable.
+// are clients that read on standbys, because any server can reload its defaults or set its clock, and these must stay comparable.
 func (f *Frontend) loginNeedsCheck() bool {
 	l := f.lease
 	verifiedAt := l.Backend.VerifiedAt()
@@ -70,10 +72,13 @@ func (f *Frontend) loginNeedsCheck() bool {
 // matchIdentityThenCarry keeps the client's roles on a connection that began with others, or ends the session if it cannot.
 func (f *Frontend) matchIdentityThenCarry() {
 	l, session := f.lease, &f.session
+	if l.standby != nil && f.startup == nil {
+		if why := f.whyStandbyDiffers(); why != 0 {
+			f.leaveStandby(why)
+			return
+		}
+	}
 	switch {
-	case f.standbyHasOtherDefaults():
-		f.leaveStandby(reads.Defaults)
-		return
 	case f.startup != nil || l.HasClientsIdentity():
 	case session.Identity.Value().Cluster != l.Backend.Identity().Value().Cluster:
 		l.CorrectGreeting() // It would bring back an OID.

@@ -203,13 +203,20 @@ func (f *Frontend) syncBeforeRead() {
 	f.ask(relay.OwnMessages(relay.NothingAtStake, syncAlone), func(f *Frontend, _ []byte) { f.resume() })
 }
 
-// standbyHasOtherDefaults reports whether the lease is of a standby whose configuration could give a read another result.
-func (f *Frontend) standbyHasOtherDefaults() bool {
-	if f.lease.standby == nil || f.startup != nil {
-		return false
+// whyStandbyDiffers says why the lease's standby could give a read another result than the primary, or returns 0.
+func (f *Frontend) whyStandbyDiffers() reads.Reason {
+	ofPrimary, ofStandby := f.attempt.PrimarySurroundings, &f.lease.Backend.Login().Origin.Surroundings
+	switch {
+	case ofPrimary == nil:
+		return 0
+	case ofStandby.HasOtherDefaults(ofPrimary):
+		return reads.Defaults
+	case ofStandby.HasOtherCollations(ofPrimary):
+		return reads.Collations
+	case ofStandby.HasOtherClock(ofPrimary):
+		return reads.Clock
 	}
-	ofPrimary, ofStandby := f.attempt.PrimaryDefaults, f.lease.Backend.Login().Origin.ReadDefaults
-	return ofPrimary != ofStandby && ofPrimary != "" && ofStandby != ""
+	return 0
 }
 
 // leaveStandby sends a read to the primary before anything of it has gone to the standby.

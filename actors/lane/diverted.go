@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/lane/conflicts"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/internal/catalog"
 	"fencepost/internal/reads"
 )
 
@@ -103,7 +104,7 @@ func offerDiverted(e *entry, co *Checkout) {
 		declineSerializable(e, co)
 	case admission == catchup.Admitted:
 		hp.diversions.gave, hp.diversions.stuck = l.loop.Now(), time.Time{}
-		co.PrimaryDefaults = primaryDefaults(l)
+		co.PrimarySurroundings = primarySurroundings(l)
 		e.noteMovedRead(co)
 		e.give(co)
 	case admission == catchup.Outlived:
@@ -117,11 +118,11 @@ func offerDiverted(e *entry, co *Checkout) {
 	}
 }
 
-func primaryDefaults(l *Lane) string {
+func primarySurroundings(l *Lane) *catalog.Surroundings {
 	if primary := l.params.primary.Load(); primary != nil {
-		return primary.ReadDefaults
+		return &primary.Surroundings
 	}
-	return ""
+	return nil
 }
 
 // serializableFor is how long the default isolation level of a login is believed. Only a new login shows that it was changed.

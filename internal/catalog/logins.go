@@ -53,14 +53,18 @@ var (
 const (
 	userPart    = `SELECT 'user', rolcanlogin, rolconnlimit >= 0 FROM pg_roles WHERE rolname = session_user;`
 	clusterPart = `SELECT 'cluster', system_identifier FROM pg_control_system();`
+	// fdwPart has NULL without postgres_fdw, and otherwise says whether state.CloseRemoteSessions can work.
+	fdwPart = `SELECT 'fdw', true, (SELECT extversion <> '1.0' AND has_schema_privilege(extnamespace, 'USAGE')` +
+		` FROM pg_extension WHERE extname = 'postgres_fdw');`
 )
 
 // LoginQuery returns the rows for ReadLogin. It is one transaction.
-var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + readDefaultsPart + defaultsPart
+var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + readsPart + collationsPart + fdwPart + defaultsPart
 
 // LoginQueryParts return the same rows, one each. They are for a server that refuses some, because privileges on its catalogs are revoked.
 var LoginQueryParts = []string{
-	loginPrologue + sessionPart, loginPrologue + clusterPart, loginPrologue + userPart, loginPrologue + readDefaultsPart, loginPrologue + defaultsPart,
+	loginPrologue + sessionPart, loginPrologue + clusterPart, loginPrologue + userPart, loginPrologue + readsPart,
+	loginPrologue + collationsPart, loginPrologue + fdwPart, loginPrologue + defaultsPart,
 }
 
 // LoginIdentity says as whom a session begins. The zero value is not known.
@@ -87,16 +91,17 @@ type Login struct {
 	RepeatableRead bool
 	// HasConnectionLimit says that the user or the database has a CONNECTION LIMIT.
 	HasConnectionLimit bool
-	// ReadDefaults is a hash of the defaults that can change the result of a read, such as search_path. It is "" if they are not known.
-	ReadDefaults string
+	// HasFDW says that the database has postgres_fdw, and CanDisconnectFDW that the user can close its remote sessions.
+	HasFDW, CanDisconnectFDW bool
+	Surroundings             Surroundings
 
 	settings, permittedDefaultRoles string
-	// seesUser and seesDefaults say that the server has answered userPart and defaultsPart.
-	seesUser, seesDefaults bool
+	// seesUser, seesFDW and seesDefaults say that the server has answered userPart, fdwPart and defaultsPart.
+	seesUser, seesFDW, seesDefaults bool
 }
 
 // ReadLogin reads the rows of LoginQuery, or those of some LoginQueryParts in their order.
-func ReadLogin(rows [][][]byte) (l Login) {
+func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 	for _, row := range rows {
 		switch {
 		case isLoginRow(row, "session", 7):
@@ -110,8 +115,15 @@ func ReadLogin(rows [][][]byte) (l Login) {
 		case isLoginRow(row, "user", 3):
 			l.seesUser = true
 			l.HasConnectionLimit = string(row[2]) == "t"
-		case isLoginRow(row, "reads", 3):
-			l.ReadDefaults = string(row[2])
+		case isLoginRow(row, "reads", 4):
+			l.Surroundings.defaults = string(row[2])
+			l.Surroundings.clock = readClock(row[3], trip)
+		case isLoginRow(row, "collations", 2):
+			l.Surroundings.collations = string(row[1])
+		case isLoginRow(row, "fdw", 3):
+			l.seesFDW = true
+			l.HasFDW = len(row[2]) > 0
+			l.CanDisconnectFDW = string(row[2]) == "t"
 		case isLoginRow(row, "defaults", 6):
 			l.HasConnectionLimit = l.HasConnectionLimit || string(row[5]) == "t"
 			l.seesDefaults = true
@@ -143,8 +155,11 @@ func (l *Login) CheckQuery(triggered state.Role) string {
 	if l.seesUser {
 		sql += userPart
 	}
-	if l.ReadDefaults != "" {
-		sql += readDefaultsPart
+	if l.Surroundings.defaults != "" {
+		sql += readsPart
+	}
+	if l.seesFDW {
+		sql += fdwPart
 	}
 	if l.seesDefaults {
 		sql += defaultsPart
@@ -154,11 +169,11 @@ func (l *Login) CheckQuery(triggered state.Role) string {
 
 // StillHolds reports whether a new login would be admitted and would begin in the same way. In each row of CheckQuery, the second
 // column is a condition for that.
-func (l *Login) StillHolds(rows [][][]byte) bool {
+func (l *Login) StillHolds(rows [][][]byte, trip RoundTrip) bool {
 	fails := func(row [][]byte) bool { return len(row) < 2 || string(row[1]) != "t" }
-	now := ReadLogin(rows)
-	hasSameDefaults := now.settings == l.settings && now.ReadDefaults == l.ReadDefaults
-	return !slices.ContainsFunc(rows, fails) && hasSameDefaults && now.permittedDefaultRoles == l.permittedDefaultRoles
+	now := ReadLogin(rows, trip)
+	beginsAlike := now.settings == l.settings && now.permittedDefaultRoles == l.permittedDefaultRoles && now.HasFDW == l.HasFDW
+	return !slices.ContainsFunc(rows, fails) && beginsAlike && l.Surroundings.stillHold(&now.Surroundings)
 }
 
 // Differs reports whether the role begins in another way under these Catalog.LoginSettings.

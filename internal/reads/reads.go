@@ -48,6 +48,9 @@ const (
 	Conflict                           // the standby has cancelled it for its recovery
 	Lost                               // the standby's connection has ended
 	Defaults                           // the standby has another default for a setting that can change a result
+	Collations                         // the standby has another libc or ICU
+	Clock                              // the standby's clock differs from the primary's
+	Undescribed                        // the client may rely on a description of the statement that Fencepost no longer has
 	byText                             // and those of ByText
 	reasons          = byText + Reason(catalog.NotARead) - 1
 )
@@ -62,7 +65,7 @@ func ByText(r catalog.Reason) Reason {
 
 var names = [byText]string{"", "pinned", "pipeline", "serializable", "repeatable_read", "transaction_state",
 	"catalog_due", "no_standby", "no_primary", "no_position", "no_answer", "timeline", "behind",
-	"stalled", "hidden_commit", "no_connection", "refused", "conflict", "lost", "defaults"}
+	"stalled", "hidden_commit", "no_connection", "refused", "conflict", "lost", "defaults", "collations", "clock", "undescribed"}
 
 func (r Reason) String() string {
 	if r >= byText {

@@ -12,5 +12,8 @@ const CloseRemoteSessions = `DO $$DECLARE e pg_catalog.record; BEGIN` +
 // CloseRemoteSessionsFrom is the first version of PostgreSQL that has that function.
 const CloseRemoteSessionsFrom = 14
 
-// remoteSessionsRow is a part of ThingsQuery. From PostgreSQL 15 on, this setting exists once the session has loaded postgres_fdw.
+// ShowsLoadedFDWFrom is the first version of PostgreSQL that can return remoteSessionsRow.
+const ShowsLoadedFDWFrom = 15
+
+// remoteSessionsRow is a part of ThingsQuery. This setting exists once the session has loaded postgres_fdw.
 const remoteSessionsRow = ` UNION ALL SELECT 'r', NULL, NULL WHERE pg_catalog.current_setting('postgres_fdw.application_name', true) IS NOT NULL`

@@ -151,22 +151,6 @@ func (l *Lease) residueOf(all *sqltext.Report, reach catalog.Reach) (residue bac
 	return residue
 }
 
-// residueOfForeignTables returns what postgres_fdw leaves on the lease's server.
-func (l *Lease) residueOfForeignTables() backend.Residue {
-	if backend.MajorVersion(l.Backend.Login().Params["server_version"]) < state.CloseRemoteSessionsFrom {
-		return backend.Irremovable
-	}
-	return backend.RemoteSessions
-}
-
-// GiveUpOnRemoteSessions is called after a failed attempt to remove residue. If remote sessions were part of it, each later client
-// might fail in the same way, so the connection is closed instead.
-func (l *Lease) GiveUpOnRemoteSessions() {
-	if l.Backend.ForeignResidue().Has(backend.RemoteSessions) {
-		l.Backend.SuspectResidue(backend.Irremovable)
-	}
-}
-
 // MayUnlistenUnseen reports whether a statement may leave channels that its text does not show, or not as the server spells them. r may be nil.
 func MayUnlistenUnseen(r *sqltext.Report, reach catalog.Reach) bool {
 	return reach.Does&(catalog.Unlistens|catalog.Opaque) != 0 ||

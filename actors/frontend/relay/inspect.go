@@ -190,7 +190,7 @@ func (l *Lease) ReadInspection(answers []byte) {
 	if changes.Asked.Privileges == state.NoCatalogs && answer.TemporarySchema {
 		l.Leftovers.Residue |= backend.UnseenObjects
 	}
-	if changes.May(sqltext.Hidden) && answer.HasLoadedFDW {
+	if changes.May(sqltext.Hidden) && l.mayHaveLoadedFDW(&answer) {
 		l.Leftovers.Residue |= backend.RemoteSessions
 	}
 	if catalog.CallsStick(changes.Functions(), answer.Sources) {

@@ -153,7 +153,9 @@ func (l *Lease) BeforeCheckin() {
 	if l.MayChangeCatalog() { // it may have committed
 		l.publishDDL()
 	}
-	if !isIdle && l.Mode != shared.Session && l.overtakenByDDL() {
+	if l.Mode == shared.Session {
+		l.suspectRemoteSessions()
+	} else if !isIdle && l.overtakenByDDL() {
 		l.Leftovers.NeedsReset = true
 	}
 }

@@ -43,6 +43,8 @@ type Node struct {
 	SocketDir string // folder of the unix socket .s.PGSQL.Port
 	DataDir   string
 	BinDir    string // initdb, pg_ctl, postgres, psql and the rest
+	// Env has more variables for the server's environment, from its next start on.
+	Env []string
 
 	c         *Cluster
 	held      *os.File // the reservation of Port
@@ -73,7 +75,7 @@ func (n *Node) Start(ctx context.Context) error {
 		return fmt.Errorf("start %s: it is running", n.Name)
 	}
 	p, err := program.Start(program.Command{Name: n.Name, Argv: []string{filepath.Join(n.BinDir, "postgres"), "-D", n.DataDir},
-		Env: environ(), Dir: "/", Log: n.LogFile(), As: n.c.as.credential, Outlives: true}) // the sentinel ends it
+		Env: append(environ(), n.Env...), Dir: "/", Log: n.LogFile(), As: n.c.as.credential, Outlives: true}) // the sentinel ends it
 	if err != nil {
 		return err
 	}

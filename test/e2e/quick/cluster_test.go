@@ -40,21 +40,21 @@ func TestFreshReadOnAStandby(t *testing.T) {
 	t.Parallel()
 	g := StartGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`, `reads_wait = "200ms"`, CatalogStaysKnown}})
 	standby := g.Nodes[1]
-	g.SQL("CREATE TABLE notes AS SELECT 'old'::bytea AS note", "GRANT ALL ON notes TO PUBLIC")
-	// A function that names the server would keep the read on the primary. So the standby is recognised by how it prints a bytea.
-	Must(t, standby.Configure(map[string]string{"bytea_output": "escape"}))
+	g.SQL("CREATE TABLE notes AS SELECT 'old'::text AS note", "GRANT ALL ON notes TO PUBLIC")
+	// A function that names the server would keep the read on the primary. So the standby is recognised by a custom setting.
+	Must(t, standby.Configure(map[string]string{"test.server": "standby"}))
 	Must(t, g.Cluster.CatchUp(t.Context()))
 	g.Pooler = StartPooler(t, g.Settings)
 	c := MustLogin(t, g.Transaction())
 	Await(t, "the standby answers", func() bool {
-		note, err := c.Query("SELECT note FROM notes")
+		note, err := c.Query("SELECT concat(note, ' ', current_setting('test.server', true)) FROM notes")
 		Must(t, err)
-		return note == "old"
+		return note == "old standby"
 	})
 
 	Must(t, standby.Exec(t.Context(), "SELECT pg_wal_replay_pause()"))
 	g.SQL("UPDATE notes SET note = 'new'")
-	c.Asks(t, "SELECT encode(note, 'escape') FROM notes", "new")
+	c.Asks(t, "SELECT note FROM notes", "new")
 }
 
 func TestFleetCancelsAndSwitchesOver(t *testing.T) {

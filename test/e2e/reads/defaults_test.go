@@ -11,7 +11,7 @@ import (
 func (g *readers) reloads(t *testing.T, n *pgcluster.Node, name, value string) {
 	t.Helper()
 	Must(t, n.Configure(map[string]string{name: value}))
-	Await(t, "the server has reloaded "+name, func() bool { return g.Holds(n, "current_setting('"+name+"') = '"+value+"'") })
+	Await(t, "the server has reloaded "+name, func() bool { return g.Holds(n, "current_setting('"+name+"', true) IS NOT DISTINCT FROM '"+value+"'") })
 }
 
 func TestReadsAvoidAStandbyWithOtherDefaults(t *testing.T) {
@@ -35,9 +35,10 @@ func TestReadsFollowReloadedDefaults(t *testing.T) {
 	t.Parallel()
 	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "lagging"`, `catalog_interval = "1s"`}})
 	servers := &readers{Group: g}
-	servers.reloads(t, g.Nodes[1], "bytea_output", "escape")
+	servers.reloads(t, g.Node, "test.server", atPrimary)
+	servers.reloads(t, g.Nodes[1], "test.server", atStandby)
 	c := MustLogin(t, g.Transaction())
-	const read = "SELECT 'S'::bytea, 0"
+	const read = "SELECT current_setting('test.server'), 0"
 	servers.diverted(t, c, oneRow, Query(read))
 	servers.reloads(t, g.Nodes[1], "extra_float_digits", "-12")
 	Await(t, "reads leave the standby", func() bool {

@@ -210,9 +210,9 @@ func hiddenInReports(t *testing.T, g *readers) {
 	for _, cancels := range []bool{false, true} {
 		Await(t, "a report is on the standby, without a snapshot", func() bool {
 			c.Does(t, "ROLLBACK", beginReport, "SET LOCAL TimeZone = 'Asia/Tokyo'")
-			format, err := c.Query("SHOW bytea_output")
+			at, err := c.Query("SHOW test.server")
 			Must(t, err)
-			return format == "escape"
+			return at == atStandby
 		})
 		show = g.hide(t, raiseCounter)
 		g.held(t, c, asQuery)

@@ -18,7 +18,7 @@ func TestReadsWithDeferredBeginAndReuse(t *testing.T) {
 	g.inBlock(t, c)
 	c.Does(t, "COMMIT")
 
-	const all = "SELECT 'S'::bytea, * FROM counter"
+	const all = "SELECT current_setting('test.server'), * FROM counter"
 	for range 8 {
 		g.write()
 		g.diverted(t, c, "1 2 "+oneRow, UnnamedRequest(all)...)

@@ -11,7 +11,7 @@ import (
 
 const (
 	// onStandby is true on the standbys of newReaders. It names a column, so that it is not computed while the statement is planned.
-	onStandby = "(n < 0 OR 'S'::bytea::text = 'S')"
+	onStandby = "(n < 0 OR current_setting('test.server') = 'S')"
 	// endlessSeries has one row on the primary.
 	endlessSeries = "generate_series(1, CASE WHEN " + onStandby + " THEN 1e12 ELSE 1 END)"
 	endlessRead   = readCounter + " WHERE (SELECT count(*) FROM (SELECT " + endlessSeries + ") AS s) > 0"
@@ -163,7 +163,7 @@ func readsInNobodysWay(t *testing.T, g *readers) {
 		g.SQL("BEGIN; LOCK written; INSERT INTO written SELECT 'delayed', count(*) FROM written; COMMIT")
 		return g.Holds(standby, "EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay')")
 	})
-	lagging.Asks(t, "SELECT 'S'::bytea FROM written LIMIT 1", atPrimary)
+	lagging.Asks(t, "SELECT current_setting('test.server') FROM written LIMIT 1", atPrimary)
 	report.Asks(t, readCounter, atStandby)
 	report.Does(t, "COMMIT")
 }

@@ -15,6 +15,7 @@ func TestRemoteSessionsAreNotShared(t *testing.T) {
 	}{
 		{name: "known catalog", version: "18", keepsConnection: true},
 		{name: "unknown catalog", version: "15", setting: neverKnown, keepsConnection: true},
+		{name: "unknown catalog and hidden libraries", version: "14", setting: neverKnown, keepsConnection: true},
 		{name: "no privilege", version: "15", sql: `REVOKE ALL ON SCHEMA "Odd one" FROM PUBLIC`},
 		{name: "old server", version: "12"},
 	} {
@@ -36,6 +37,25 @@ func TestRemoteSessionsAreNotShared(t *testing.T) {
 			a.Asks(t, "TABLE shows", "1.")
 			b.Asks(t, "TABLE shows", ".")
 			b.Asks(t, "SELECT (pg_backend_pid() = "+pid+")::text", fmt.Sprint(test.keepsConnection))
+		})
+	}
+}
+
+func TestRemoteSessionsEndInSessionMode(t *testing.T) {
+	t.Parallel()
+	for version, keepsConnection := range map[string]bool{"18": true, "12": false} {
+		t.Run(version, func(t *testing.T) {
+			l := NewLab(t, version, "default_pool_size = 1")
+			createForeignTables(l)
+			a := MustLogin(t, l.Session())
+			pid, err := a.Query("SELECT pg_backend_pid()")
+			Must(t, err)
+			a.Does(t, "TABLE sets")
+			a.Asks(t, "TABLE shows", "1.")
+			a.Terminate()
+			b := MustLogin(t, l.Session())
+			b.Asks(t, "TABLE shows", ".")
+			b.Asks(t, "SELECT (pg_backend_pid() = "+pid+")::text", fmt.Sprint(keepsConnection))
 		})
 	}
 }
