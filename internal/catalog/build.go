@@ -141,7 +141,7 @@ func (b *builder) linkObjects(l link) {
 			}
 		}
 	}
-	var reach Reach
+	reach := Reach{Resets: l.resets}
 	if direct.does&Opaque != 0 {
 		reach.Guesses = l.guesses
 	}

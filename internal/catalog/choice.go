@@ -144,6 +144,16 @@ func (ch *Chooser) ChooseInTransaction(c *Catalog, text []byte) Reason {
 	return reason
 }
 
+// UsesSequence reports whether any statement in a text is known to use a sequence. The bodies of VOLATILE functions and of DO are not read.
+func (ch *Chooser) UsesSequence(c *Catalog, text []byte) bool {
+	if !c.forReads() || len(text) > sqltext.MaxRead || ch.Choose(c, text) < Sequence {
+		return false
+	}
+	s := scanner{choice: c.choice, l: sqltext.Lex(text), takesAnyCommand: true}
+	s.run()
+	return s.usesSequence
+}
+
 // known is r, unless a catalog might have led to another.
 func (r Reason) known() Reason {
 	if r == Unknown {

@@ -157,7 +157,11 @@ func checkClasses(s *server) {
 	})
 	each("SELECT relnamespace::regnamespace || '.' || relname FROM pg_class WHERE relkind IN ('r', 'v')", func(name string) {
 		_, alone, _ := strings.Cut(name, ".")
-		if got := chooser.Choose(c, []byte("TABLE "+name)); got != Server || chooser.Choose(c, []byte("TABLE "+alone)) == Anywhere {
+		want := Server
+		if alone == "pg_sequences" {
+			want = Sequence
+		}
+		if got := chooser.Choose(c, []byte("TABLE "+name)); got != want || chooser.Choose(c, []byte("TABLE "+alone)) == Anywhere {
 			s.Errorf("%s: %v", name, got)
 		}
 	})

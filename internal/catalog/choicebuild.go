@@ -51,6 +51,7 @@ func newChoiceBuilder(b *builder) *choiceBuilder {
 		aRelation: make(map[uint32]int32, expected), aType: make(map[uint32]int32, expected)}
 	g.nodes.add(choiceNode{}) // anyRead
 	g.note(g.byName(sqltext.HashOf("information_schema"), asSchema), Server)
+	g.note(g.byName(sqltext.HashOf("pg_sequences"), asRelation), Sequence)
 	return g
 }
 

@@ -69,13 +69,14 @@ func (s *scanner) mention(n name, w *word, t, next sqltext.Token, selects bool) 
 		return
 	}
 	s.perhaps(n, asRowField)
-	before := s.stays
+	before, usedSequence := s.stays, s.usesSequence
 	s.perhaps(n, asScalarField)
 	if w != nil && n.hash != versionName && n.hash != systemName && n.hash != randomName { // which take no single argument
 		s.note(w.stays)
 	}
 	if !selects && s.needs == nil {
 		s.stays, s.ifScalars = before, max(s.ifScalars, s.stays)
+		s.usesSequence = usedSequence
 	}
 }
 

@@ -24,8 +24,13 @@ type scanner struct {
 	l      sqltext.Lexer
 	pl     bool
 
+	// takesAnyCommand has a client's text read even if it does not begin as a read.
+	takesAnyCommand bool
+
 	stays Reason
 	shape sqltext.Hash
+	// usesSequence is set even if stays has a higher reason than Sequence.
+	usesSequence bool
 
 	last, lead         sqltext.Token // the token before this one, and that before the present qualified name
 	lastPart, leadPart part
@@ -59,7 +64,10 @@ type withQuery struct {
 	visible bool // within its own body the name is a relation's, unless it is recursive
 }
 
-func (s *scanner) note(r Reason) { s.stays = max(s.stays, r) }
+func (s *scanner) note(r Reason) {
+	s.stays = max(s.stays, r)
+	s.usesSequence = s.usesSequence || r == Sequence
+}
 
 func (s *scanner) take() sqltext.Token {
 	t := s.l.Any()
@@ -73,7 +81,7 @@ func (s *scanner) take() sqltext.Token {
 
 func (s *scanner) run() {
 	next := s.take()
-	if s.needs == nil && !isRead(s.l, next) {
+	if s.needs == nil && !s.takesAnyCommand && !isRead(s.l, next) {
 		s.stays = NotARead
 		return
 	}

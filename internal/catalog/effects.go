@@ -137,6 +137,7 @@ type Reach struct {
 	// Settings are the names of the settings that it sets. Guesses are strings in Opaque code or in DDL that may be names of custom
 	// settings. Both are in lower case and sorted. They may belong to the Catalog, so they must not be changed.
 	Settings, Guesses []string
+	Resets            *Resets
 }
 
 // MaxSettings bounds Reach.Settings. More than that count as SetsAny.
@@ -149,14 +150,22 @@ func (r *Reach) Add(other Reach) (grown bool) {
 	if r.Sequence == 0 {
 		r.Sequence = other.Sequence
 	}
+	if !other.hasNames() {
+		return r.Does != effectsBefore
+	}
 	var isComplete bool
 	r.Settings, isComplete = union(r.Settings, other.Settings, MaxSettings)
 	if !isComplete {
 		r.Does |= SetsAny
 	}
 	r.Guesses, _ = union(r.Guesses, other.Guesses, maxGuesses)
-	return r.Does != effectsBefore || len(r.Settings)+len(r.Guesses) != namesBefore
+	resetsBefore := r.Resets
+	r.Resets = r.Resets.with(other.Resets)
+	return r.Does != effectsBefore || r.Resets != resetsBefore || len(r.Settings)+len(r.Guesses) != namesBefore
 }
+
+// hasNames reports whether r names any setting.
+func (r *Reach) hasNames() bool { return len(r.Settings)+len(r.Guesses) > 0 || r.Resets != nil }
 
 // union joins two sorted lists without changing them. Past the limit it leaves out names of the second one.
 func union(first, second []string, limit int) (all []string, isComplete bool) {

@@ -247,11 +247,23 @@ func (g *graph) reachForCallers(n node) int32 {
 	if g.vertex(n).kind == plannerVertex && reach.Does&leavesState == 0 {
 		return 0
 	}
-	if n.role() != attribute || reach.Does&harsh == 0 {
+	mayBeColumn := n.role() == attribute
+	guessesResets := reach.Resets != nil && (mayBeColumn || g.isAnyName(n))
+	guessesHarshEffects := mayBeColumn && reach.Does&harsh != 0
+	if !guessesResets && !guessesHarshEffects {
 		return g.reachID(n)
 	}
-	reach.Does = reach.Does.ifCalled()
+	if mayBeColumn {
+		reach.Does = reach.Does.ifCalled()
+	}
+	reach.Resets = nil // A guess must not have a statement refused.
 	return g.reaches.put(reach)
+}
+
+// isAnyName reports whether a node stands for a name that is computed at run time.
+func (g *graph) isAnyName(n node) bool {
+	all := g.names.get(anyName)
+	return all != nil && all.node.as(n.role()) == n
 }
 
 // close makes every node reach all that it runs. It gives up if mayGoOn, which it calls from time to time, returns false.

@@ -23,7 +23,7 @@ func (s *reachSet) put(r Reach) int32 {
 	if r.Does&Opaque != 0 {
 		r.Does |= Draws | depends
 	}
-	if len(r.Settings)+len(r.Guesses) > 0 {
+	if r.hasNames() {
 		return s.all.add(r)
 	}
 	if s.byEffects[r.Does] == 0 {

@@ -14,6 +14,7 @@ type code struct {
 	converts bool // it has a type or function that may depend on settings; an extension is believed if it says that it does not
 	why      []string
 	settings []string // that it sets for the session
+	resets   *Resets
 	guesses  []string // what may be names of settings
 	uses     []use
 	calls    []string // names that are not built in: Opaque unless the catalog has them
@@ -325,6 +326,9 @@ func (r *reader) use(n name, as roles) {
 			found := r.c.reaches[e.at[role]]
 			if found.Does&Draws != 0 {
 				found.Sequence = uint32(n.hash) | 1
+			}
+			if n.hash == anyName { // A guess must not have the statement refused.
+				found.Resets = nil
 			}
 			r.Add(found)
 		}

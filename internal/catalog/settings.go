@@ -15,6 +15,9 @@ func (r *reader) set(head sqltext.Token) {
 	}
 	l := r.behind(head)
 	a := l.Assignment(head, nil)
+	if a.Back {
+		r.resets(a)
+	}
 	switch name := string(a.Name); {
 	case name == "all" && a.Back:
 		r.does(SetsAny|SetsLocal, "RESET ALL")

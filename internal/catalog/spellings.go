@@ -27,7 +27,9 @@ func (e Effects) ifCalled() Effects {
 	return e &^ harsh
 }
 
-func (c *Catalog) mayBeHarsh() bool { return c != nil && c.all.Does&harsh != 0 }
+func (c *Catalog) mayBeHarsh() bool {
+	return c != nil && (c.all.Does&harsh != 0 || c.all.Resets != nil)
+}
 
 // unaryStateful are the stateful functions that touch the session when they are called with one argument.
 const unaryStateful = `currval nextval setseed ts_stat pg_backup_start pg_start_backup pg_replication_origin_session_setup
@@ -75,9 +77,10 @@ func (r *reader) withoutParenthesis(n name, w *word) {
 
 // mayCall is use for a name that may be no call at all.
 func (r *reader) mayCall(n name, as role) {
-	before := r.Does
+	before, resets := r.Does, r.Resets
 	r.use(n, as.set())
 	r.Does = before | (r.Does &^ before).ifCalled()
+	r.Resets = resets
 }
 
 // constantState follows a constant in parentheses, such as (0.5) or ('s'::regclass). That has no fields, so a name after its dot is a call.

@@ -8,7 +8,7 @@ const onThePrimary = "Start the transaction with /* fencepost: primary */ BEGIN 
 // NotOnStandby is for a statement in a READ ONLY block on a standby that would lock or keep something there.
 func NotOnStandby() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
-		Message: "advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", Hint: onThePrimary}
+		Message: "sequences, advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", Hint: onThePrimary}
 }
 
 // TooLateForPrimary is for a statement that asks for the primary in a READ ONLY transaction which cannot leave its standby any more.

@@ -119,6 +119,13 @@ func NumbersNotKept() *Error {
 			"From now on, Fencepost keeps sequence values for the clients of this database."}
 }
 
+// ResetInFunction refuses a statement whose code would reset a setting to the server's default instead of the client's startup value.
+func ResetInFunction(setting string) *Error {
+	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
+		Message: "a function or DO block cannot reset \"" + setting + "\" to its value in the connection string",
+		Hint:    "Use the function's SET clause instead of SET and RESET, or move the value from the connection string to ALTER ROLE ... SET."}
+}
+
 // Shutdown ends a session because the pooler stops.
 func Shutdown() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "server shutting down", Hint: "Reconnect."}

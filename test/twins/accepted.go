@@ -41,7 +41,7 @@ var accepted = []struct {
 	{emptyForNull, "an empty value where the direct session has NULL"},
 	{nullForEmpty, "NULL where the direct session has an empty value"},
 	{respelledList, "that spelling of search_path, after a reset in the same transaction or the same write"},
-	{serverValueAfterReset, "the server's value for that of the startup packet, in the transaction that called the function"},
+	{serverValueAfterReset, "the server's work_mem for that of the startup packet, in the transaction that called the function"},
 	{missedCode, "a client has lost what a function set in an earlier transaction, after DDL that Fencepost has not seen"},
 	{processNumber, "a number that is constant within a transaction, and that no other open transaction has"},
 	{sharedStatements, "only texts that a client of the script has parsed, and Fencepost's own"},

@@ -26,10 +26,12 @@ const keptDescriptions = 256
 // descriptions are a client's latest ones, by the hash of their SQL.
 type descriptions struct {
 	newer, older map[uint64]description
+	hasForgotten bool
 }
 
 func (d *descriptions) put(key uint64, told description) {
 	if d.newer == nil || len(d.newer) >= keptDescriptions {
+		d.hasForgotten = d.older != nil
 		d.older = d.newer
 		d.newer = map[uint64]description{}
 	}
@@ -77,6 +79,33 @@ func (n *Names) RememberDescription(out []byte, c *Cache, name []byte) []byte {
 
 // HasDescriptions reports whether RememberDescription has kept any.
 func (n *Names) HasDescriptions() bool { return n.descriptions != nil }
+
+// HasForgottenDescriptions reports whether the client was told more descriptions than are kept. n may be nil.
+func (n *Names) HasForgottenDescriptions() bool {
+	return n != nil && n.descriptions != nil && n.descriptions.hasForgotten
+}
+
+// LacksDescription reports whether a Bind could not be compared with what the client was told. It is for a client that
+// HasForgottenDescriptions. text is that of a Parse that is yet to define the name, or nil.
+func (n *Names) LacksDescription(name, text []byte) bool {
+	if text == nil {
+		if n.hasOwnShape(name) {
+			return false
+		}
+		text = n.Text(name)
+	}
+	key, _ := n.splitText(text)
+	_, found := n.descriptions.get(key)
+	return !found
+}
+
+func (n *Names) hasOwnShape(name []byte) bool {
+	if len(name) == 0 {
+		return n.described
+	}
+	o := n.find(name)
+	return o == nil || o.isShapeSettled
+}
 
 // RecallDescription is called for a Bind, before Need or NeedUnnamed. describesPortal says that the client asks for the columns itself.
 func (n *Names) RecallDescription(c *Cache, name []byte, describesPortal bool) {

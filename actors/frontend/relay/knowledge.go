@@ -157,6 +157,7 @@ func (k Knowledge) reachOfTooLongText() catalog.Reach {
 	const tooHarsh = catalog.ReadsSequences | catalog.Sticks | catalog.SetsComputed
 	reach := k.All()
 	reach.Does = reach.Does&^(tooHarsh|catalog.MayStick) | catalog.Opaque | catalog.Draws | catalog.TakesLocks
+	reach.Resets = nil // The statement could be refused for these too.
 	reach.Sequence = UnknownSequence
 	if !k.IsTrusted {
 		reach.Does |= catalog.Unjudged

@@ -30,8 +30,7 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 	if r.refusesAsPinning() && r.RefuseQuery(m, pgerr.StatementPins()) {
 		return nil
 	}
-	if r.mayReadForeignSequenceValue() {
-		e := pgerr.NumbersNotKept()
+	if e := r.refusalOfReach(); e != nil {
 		if r.RefuseQuery(m, e) || r.Server.Skipping() {
 			return nil
 		}
@@ -129,8 +128,8 @@ func (r *Pass) noteFunctionCall(m request.Message) *pgerr.Error {
 		r.Reach = known.Function(function)
 	}
 	r.widenReach(known, sqltext.Facts{})
-	if r.mayReadForeignSequenceValue() {
-		return pgerr.NumbersNotKept()
+	if e := r.refusalOfReach(); e != nil {
+		return e
 	}
 	var facts sqltext.Facts
 	if !largeObjectFunctions[function] {

@@ -58,7 +58,7 @@ func (pl *Planner) judgeFirstRequest(p []byte, r *request.Request, read surveyed
 		t.setup = wire.AppendQuery(t.setup, readOnlyBegins[read.isolation])
 		t.sent.setupLen = len(t.setup)
 		t.sent.isUncountedRead = true
-		return whyCodeNeedsPrimary(pl.Client, r)
+		return whyCodeNeedsPrimary(pl.Client, pl.Recent, r)
 	}
 	if pl.Route.Isolation == shared.IsolateText && !t.asksForStandby { // its first read would move it
 		return reads.ByText(catalog.NoCatalog)
@@ -105,7 +105,7 @@ func judgeRequest(c *client.Client, recent *Recent, t *readOnlyTransaction, p []
 	t.setup = t.setup[:t.answered.setupLen]
 	why := judge.request(p, r)
 	if why == 0 && judge.isReport() {
-		why = whyCodeNeedsPrimary(c, r)
+		why = whyCodeNeedsPrimary(c, recent, r)
 	}
 	judge.state.setupLen = len(t.setup)
 	return judge.state, why

@@ -21,6 +21,9 @@ import (
 // An advisory lock on a standby blocks nobody on the primary, so no request may succeed with one. Reports and lagging transactions run
 // any code there. If the catalog shows a lock in that code, the transaction moves or the statement is refused. If the catalog cannot
 // tell, the standby is queried before the client gets its ReadyForQuery (docs/dev/decisions/0060-detours.md).
+//
+// Sequences are treated in the same way, because their values on a standby are up to 32 ahead. Whatever reads one locks it until the
+// transaction ends, so the same query finds that.
 
 // codeOnStandbys returns the catalog that best shows what a standby would run.
 func codeOnStandbys(c *client.Client) *catalog.Catalog {
@@ -28,11 +31,16 @@ func codeOnStandbys(c *client.Client) *catalog.Catalog {
 	return cmp.Or(standby.Known(c.Now()), primary.Known(c.Now()), standby.Last(), primary.Last(), catalog.None)
 }
 
-// whyCodeNeedsPrimary says why a request of a READ ONLY transaction should not run on a standby, because of the locks in its code.
-func whyCodeNeedsPrimary(c *client.Client, r *request.Request) reads.Reason {
+// whyCodeNeedsPrimary says why a request of a READ ONLY transaction should not run on a standby, because of its locks or sequences.
+func whyCodeNeedsPrimary(c *client.Client, recent *Recent, r *request.Request) reads.Reason {
 	does := r.Reach(codeOnStandbys(c)).Does
 	if does.CallsAdvisoryLock() {
 		return reads.ByText(catalog.Locks)
+	}
+	for i := range r.Statements {
+		if recent.usesSequence(c, c.Reader.StatementText(&r.Statements[i])) {
+			return reads.ByText(catalog.Sequence)
+		}
 	}
 	if does&catalog.Opaque == 0 {
 		return 0
@@ -43,6 +51,15 @@ func whyCodeNeedsPrimary(c *client.Client, r *request.Request) reads.Reason {
 		}
 	}
 	return 0
+}
+
+// usesSequence reports whether the catalog shows a sequence in a text, or in its views and functions.
+func (r *Recent) usesSequence(c *client.Client, text []byte) bool {
+	code := c.Route.Catalog.ForReads(c.Now())
+	if code == nil {
+		code = codeOnStandbys(c)
+	}
+	return r.chooser.UsesSequence(code, text)
 }
 
 // lockCheck is a lease's state for the query of its advisory locks.
@@ -112,11 +129,15 @@ func (s *Read) holdReadyForLockCheck(answers conversation.Answers) conversation.
 	return answers
 }
 
-// failIfLocked releases the session's advisory locks if it has any, and then fails with pgerr.InvalidTextRepresentation. That error
-// aborts the transaction, and its text explains it in the server's log.
-const failIfLocked = `SELECT pg_catalog.concat(pg_catalog.pg_advisory_unlock_all(), 'fencepost refuses an advisory lock on a standby')::pg_catalog.int4` +
+// failIfLocked releases the session's advisory locks and fails with pgerr.InvalidTextRepresentation, if it has such a lock or one on
+// a sequence. That error aborts the transaction, and its text explains it in the server's log.
+const failIfLocked = `SELECT pg_catalog.concat(pg_catalog.pg_advisory_unlock_all(), 'fencepost refuses advisory locks and sequences on a standby')::pg_catalog.int4` +
 	` FROM pg_catalog.pg_lock_status() AS l` +
-	` WHERE l.locktype OPERATOR(pg_catalog.=) 'advisory' AND l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()`
+	` WHERE CASE WHEN l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()` +
+	` THEN l.locktype OPERATOR(pg_catalog.=) 'advisory' OR ` + isSequenceLock + ` END`
+
+// isSequenceLock reads no system table, on which SELECT is more often revoked than EXECUTE on a function. 1259 is the OID of pg_class.
+const isSequenceLock = `(pg_catalog.pg_identify_object(1259, l.relation, 0)).type OPERATOR(pg_catalog.=) 'sequence'`
 
 // lockCheckName names the statement and the portal of the check, because the client may still need its unnamed ones.
 const lockCheckName = state.OwnPrefix + "standby locks"

@@ -1,6 +1,8 @@
 package standby
 
 import (
+	"cmp"
+
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
 	"fencepost/internal/pgerr"
@@ -40,7 +42,7 @@ func (s *Read) whyLeaveStandby(p []byte) reads.Reason {
 	r := s.ReadRequest(p)
 	why := unfitForStandby(s.Reader, r)
 	if why == 0 && s.CanMove {
-		why = whyCodeNeedsPrimary(s.Client, r)
+		why = cmp.Or(whyCodeNeedsPrimary(s.Client, s.recent, r), whyUndescribed(s.Client, s.Session, p, r))
 	}
 	isOpen := s.Server.Status() == wire.TxOpen
 	if why == 0 || s.CanMove && isOpen {
@@ -115,7 +117,9 @@ func (s *Read) noteStatementOf(r *relay.Pass, m request.Message) *pgerr.Error {
 		return pgerr.BehindReadOnlyBlock()
 	case takesLock || course.Shares || facts.May(relay.Pinning):
 		return pgerr.NotOnStandby()
-	case facts.Is(sqltext.NeedsPrimary):
+	case s.runsAnyCode() && s.recent.usesSequence(s.Client, text):
+		return pgerr.NotOnStandby()
+	case facts.Is(sqltext.NeedsPrimary), r.LacksDescription(m):
 		return pgerr.TooLateForPrimary()
 	case course.Ends && m.Type == wire.MsgBind:
 		s.ending = endIsBound

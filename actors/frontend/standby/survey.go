@@ -1,6 +1,8 @@
 package standby
 
 import (
+	"cmp"
+
 	"fencepost/actors/backend/prepared"
 	"fencepost/actors/barrier"
 	"fencepost/actors/frontend/client"
@@ -11,6 +13,7 @@ import (
 	"fencepost/internal/reads"
 	"fencepost/internal/request"
 	"fencepost/internal/sqltext"
+	"fencepost/internal/wire"
 )
 
 // This file decides whether a request is a read that a standby may serve.
@@ -165,12 +168,32 @@ func (pl *Planner) whyReadStays(p []byte, r *request.Request, read surveyedRead)
 		}
 	}
 	if pl.Reading == reads.Lagging {
-		return 0
+		return whyUndescribed(pl.Client, pl.Session, p, r)
 	}
 	if refusal, found := pl.Recent.recentRefusals[pl.Route.Barrier]; found && pl.Loop.Now().Before(refusal.until) {
 		return refusal.why
 	}
 	return barrier.Against(view)
+}
+
+// whyUndescribed keeps a request from a lagging standby, whose columns may be older, if the client may decode its rows by a description
+// that is no longer kept. r was read from p.
+func whyUndescribed(c *client.Client, session *client.State, p []byte, r *request.Request) reads.Reason {
+	if c.Reading != reads.Lagging || !session.Names.HasForgottenDescriptions() {
+		return 0
+	}
+	for m := range wire.Messages(p[:cmp.Or(r.Len, len(p))]) {
+		if m.Type == wire.MsgQuery || m.Type == wire.MsgDescribe { // The standby describes the rows itself.
+			return 0
+		}
+	}
+	for i := range r.Statements {
+		s := &r.Statements[i]
+		if s.Facts.Kind == sqltext.Select && session.Names.LacksDescription(s.Name, s.Text) {
+			return reads.Undescribed
+		}
+	}
+	return 0
 }
 
 // verdictOfCatalog says whether a standby would answer a statement as the primary does, by the primary's catalog.

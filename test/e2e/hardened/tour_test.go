@@ -185,7 +185,7 @@ func (s *site) tourStandby() {
 	}
 	report := MustLogin(s.T, s.Transaction(), "options", "-c fencepost.reads=lagging")
 	defer report.Terminate()
-	s.repeatUntil("advisory lock on a standby", func() {
+	s.repeatUntil("advisory locks and sequences on a standby", func() {
 		report.Does(s.T, "BEGIN READ ONLY", "SELECT n FROM public.one", "SELECT public.run('SELECT 1')", "COMMIT")
 	})
 	s.repeatUntil("'LockBlockers'", func() { c.Does(s.T, "SELECT FROM public.many a, public.many b OFFSET 9000000") })

@@ -1,6 +1,7 @@
 package reads
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -86,6 +87,32 @@ func TestRowsFitADescriptionOfAnEarlierTransaction(t *testing.T) {
 			g.diverted(t, describe(t, sql), "3 1 2 %s C[SELECT 1] Z[I]", CloseStatement(name), Parse(name, sql), floatOne, Execute("", 0), Sync)
 		})
 	}
+}
+
+func TestRowsFitAForgottenDescription(t *testing.T) {
+	t.Parallel()
+	g := newReaders(t, Front{Standbys: 1})
+	c := g.warm(t, g.Transaction(), "options", mayLag)
+	g.replays(t, g.Nodes[1], false)
+	g.SQL("ALTER TABLE counter ALTER n TYPE float4")
+	c.Says(t, "1 t T Z[I]", Parse("", readCounter), DescribeStatement(""), Sync)
+	var latest string
+	for i := range 600 {
+		latest = fmt.Sprintf("SELECT current_setting('test.server'), 0 AS n%d", i)
+		c.Says(t, "1 t T Z[I]", Parse("", latest), DescribeStatement(""), Sync)
+	}
+	again := Script(Run(readCounter), Sync)
+	c.Says(t, "1 2 "+g.row(atPrimary)+" C[SELECT 1] Z[I]", again...)
+	Same(t, "reads without a description", g.stayed("undescribed"), 1)
+	c.Does(t, "BEGIN READ ONLY")
+	c.Says(t, "1 2 "+g.row(atPrimary)+" C[SELECT 1] Z[T]", again...)
+	c.Does(t, "COMMIT")
+	g.inBlock(t, c)
+	c.Says(t, "1 E[0A000] Z[E]", again...)
+	c.Does(t, "ROLLBACK")
+
+	g.diverted(t, c, "1 2 %s C[SELECT 1] Z[I]", Script(Run(latest), Sync)...)
+	g.diverted(t, c, "1 2 T %s C[SELECT 1] Z[I]", Parse("", readCounter), Bind("", ""), DescribePortal(""), Execute("", 0), Sync)
 }
 
 // refusedByStandby repeats a request while the primary answers it. It must then fail with 0A000.

@@ -49,6 +49,9 @@ func TestReadsAvoidAStandbyWithOtherCollations(t *testing.T) {
 		t.Run(library, func(t *testing.T) {
 			t.Parallel()
 			g := newReaders(t, Front{Standbys: 1}, func(g *Group) {
+				if library == "ICU" && !g.Holds(g.Node, "EXISTS (SELECT FROM pg_collation WHERE collprovider = 'i')") {
+					t.Skip("this PostgreSQL was built without ICU")
+				}
 				g.SQL("UPDATE pg_database SET datcollate = 'C.UTF-8' WHERE datname = current_database()") // C needs no library.
 				replaceOnStandby(g, source)
 			})

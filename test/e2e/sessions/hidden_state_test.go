@@ -89,6 +89,34 @@ func TestPipelineAfterAResetInAFunction(t *testing.T) {
 	c.Asks(t, "SHOW work_mem", "2MB")
 }
 
+func TestResetOfAStartupSettingInAFunction(t *testing.T) {
+	t.Parallel()
+	const insertsAnywhere = "$$DECLARE name text = 'u'; BEGIN EXECUTE format('INSERT INTO %I DEFAULT VALUES', name); END$$"
+	l, plain, _ := newSharedConnection(t, "",
+		"CREATE TABLE u ()", "GRANT ALL ON u TO PUBLIC", "CREATE FUNCTION any_table() RETURNS void LANGUAGE plpgsql AS "+insertsAnywhere,
+		"CREATE FUNCTION zone(int) RETURNS void LANGUAGE sql AS 'RESET TimeZone'",
+		"CREATE FUNCTION tenant() RETURNS void LANGUAGE sql AS 'SET LOCAL app.tenant TO DEFAULT'",
+		"CREATE FUNCTION everything() RETURNS void LANGUAGE sql AS 'RESET ALL'",
+		"CREATE FUNCTION others() RETURNS void LANGUAGE sql AS 'RESET app.other; SET app.tenant = 7'",
+		"CREATE FUNCTION fires() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM zone(1); RETURN NULL; END'",
+		"CREATE TABLE t (zone int)", "GRANT ALL ON t TO PUBLIC", "CREATE TRIGGER fires AFTER INSERT ON t EXECUTE FUNCTION fires()",
+		"CREATE FUNCTION columns() RETURNS int LANGUAGE sql AS 'SELECT t.zone FROM t'")
+	c := MustLogin(t, l.Transaction(), "TimeZone", "Asia/Tokyo", "options", "-c app.tenant=7 -c search_path=public")
+	driver := MustLogin(t, l.Transaction(), "application_name", "driver", "extra_float_digits", "3", "client_encoding", "UTF8", "DateStyle", "ISO")
+	for _, sql := range []string{
+		"SELECT zone(1)", "SELECT tenant()", "SELECT everything()", "INSERT INTO t VALUES (1)", "DO 'BEGIN RESET search_path; END'",
+	} {
+		c.Says(t, "E[0A000] Z[I]", Query(sql))
+		c.Says(t, "1 E[0A000] Z[I]", Script(Run(sql), Sync)...)
+		plain.Does(t, sql)
+		driver.Does(t, sql)
+	}
+	c.Does(t, "SELECT others()", "SELECT t.zone FROM t", "SELECT columns()", "DELETE FROM t", "RESET ALL", "SELECT any_table()", "DO "+insertsAnywhere,
+		"CREATE TRIGGER again AFTER DELETE ON t EXECUTE FUNCTION fires()",
+		"CREATE FUNCTION f() RETURNS void LANGUAGE sql AS 'RESET ALL'")
+	c.Asks(t, "SHOW TimeZone", "Asia/Tokyo")
+}
+
 func TestOrdinaryFunctionsKeepTheirPlans(t *testing.T) {
 	t.Parallel()
 	// planned() returns the time at which its plan was made. Fencepost does not look for 'now' in an array.

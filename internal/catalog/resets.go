@@ -1,0 +1,84 @@
+package catalog
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"fencepost/internal/sqltext"
+	"fencepost/internal/state"
+)
+
+// A RESET in a function leads to the server's default, where a direct connection would get the value of the client's startup packet.
+// Nothing can put that right before the function goes on. So the catalog knows which code does so, and the statement is refused.
+
+// Resets are the settings that code resets, as far as they can change a result. They never change, and nil stands for none.
+type Resets struct {
+	names []string // sorted
+}
+
+const (
+	allSettings = "all"
+	// maxResets bounds the names of a Resets.
+	maxResets = 32
+)
+
+// with returns the union, which is r itself if other adds nothing.
+func (r *Resets) with(other *Resets) *Resets {
+	switch {
+	case other == nil:
+		return r
+	case r == nil:
+		return other
+	}
+	all, _ := union(r.names, other.names, maxResets)
+	if len(all) == len(r.names) {
+		return r
+	}
+	return &Resets{all}
+}
+
+// Lost returns the name of one of a client's startup settings that the code would take away, or "".
+func (r *Resets) Lost(startup state.Settings) string {
+	for _, x := range startup.List() {
+		isAmongAll := x.Name != "role" && slices.Contains(r.names, allSettings)
+		isReset := isAmongAll || slices.Contains(r.names, x.Name)
+		if isReset && changesResults(x.Name) && !actsAsDefault(x) {
+			return x.Name
+		}
+	}
+	return ""
+}
+
+// changesResults is false for settings such as work_mem and application_name, which are not worth an error.
+func changesResults(name string) bool {
+	isCustom := strings.Contains(name, ".") && name != sqltext.ReadsOption
+	return isCustom || slices.Contains(resultSettings, name)
+}
+
+var resultSettings = slices.Concat([]string{"role"}, sqltext.Interpreting, strings.Split(readDefaults, ","))
+
+// actsAsDefault recognises the extra_float_digits that several drivers always send. All values from the default of 1 on have one effect.
+func actsAsDefault(x state.Setting) bool {
+	digits, _ := strconv.Atoi(x.Value)
+	return x.Name == "extra_float_digits" && digits > 0
+}
+
+// resets notes a RESET or SET … TO DEFAULT in code.
+func (r *reader) resets(a sqltext.Assignment) {
+	name := string(a.Name)
+	if name == "session_authorization" {
+		name = "role"
+	}
+	if name != allSettings && !changesResults(name) {
+		return
+	}
+	if a.Local { // A Reach without any effect is not kept.
+		r.does(SetsLocal, "")
+	}
+	if r.code != nil {
+		r.code.resets = r.code.resets.with(&Resets{[]string{name}})
+	} else {
+		r.Resets = r.Resets.with(&Resets{[]string{name}})
+	}
+}
