@@ -274,3 +274,14 @@ func TestPrimaryIsRecognisedAtAnotherAddress(t *testing.T) {
 		})
 	}
 }
+
+// The old primary's address is given to a standby that has always replicated from the stale server.
+func TestCascadeAtTheOldPrimarysAddressEndsNoHold(t *testing.T) {
+	inPlace(t, holding(t, hostA, hostB, hostC), func(p *place) {
+		p.run(3*time.Second, func() { p.probed(writing(hostA, 1, fork, 50), streaming(hostB, fork, 1), streaming(hostC, fork, 0)) })
+		p.holdStale()
+		p.crashed(hostA)
+		p.run(5*time.Second, func() { p.probed(promoted(hostB, fork+200, 50), at(hostA, streaming(hostC, fork+200, 0))) })
+		p.wantElected("")
+	})
+}

@@ -6,12 +6,18 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/monitor"
+	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/trail"
 )
 
 // tellTrail logs and counts what the positions of the hosts have shown. It comes behind the view, which opens a failover's story.
 func tellTrail(a *decider, now time.Time) {
 	a.mem.trail.Keep(a.list.has)
+	for _, h := range a.list {
+		if h.Role != election.Any {
+			a.mem.trail.Expect(h.Host)
+		}
+	}
 	for _, e := range a.mem.trail.News() {
 		switch e := e.(type) {
 		case trail.LeftBehind:

@@ -151,6 +151,8 @@ type Writing struct {
 	SynchronousOnRequest bool
 	// NoSenders is set if the server has said that no standby or backup tool replicates from it.
 	NoSenders bool
+	// Quorum is nil unless Synchronous is set and the query was ProbeQuery.
+	Quorum *Quorum
 }
 
 // Proof is what a server said of itself on a connection in answer to an identity query. It holds for the life of the

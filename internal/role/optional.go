@@ -92,8 +92,11 @@ func partOf(function string) (optionalPart, bool) {
 func Fallback(query, code, message string) string {
 	function := ownsql.DeniedFunction(query, message)
 	part, isOptional := partOf(function)
+	isProbe := query == ProbeQuery || query == probeWithoutQuorum
 	switch {
-	case query == ProbeQuery && (pgerr.Unsupported(code) || isFileError(code)):
+	case query == ProbeQuery && code == pgerr.InsufficientPrivilege && function == "pg_stat_get_activity":
+		return probeWithoutQuorum
+	case isProbe && (pgerr.Unsupported(code) || isFileError(code)):
 		return IdentityQuery
 	case code == pgerr.InsufficientPrivilege && isOptional:
 		return part.standIns.Replace(query) + omissionMark + function + " */"

@@ -6,14 +6,20 @@ import (
 	"fencepost/internal/pgerr"
 )
 
-// ProbeQuery is what a monitor asks: IdentityQuery, followed by the three columns of Outcomes. It needs no privilege either.
+// ProbeQuery is what a monitor asks: IdentityQuery, followed by the columns of Outcomes and Quorum. It needs no privilege either.
 // A primary lists its last 500 transactions. A standby lists only those since its oldest running one, which are usually few.
 // Fences do without these columns, because a client waits for each fence.
-const ProbeQuery = `SELECT server.*, ids.xmin, ids.xmax,` +
+const ProbeQuery = probeSelect + quorumColumns + probeFrom
+
+// probeWithoutQuorum is for a role that may not call pg_stat_get_activity().
+const probeWithoutQuorum = probeSelect + `, NULL, NULL` + probeFrom
+
+const probeSelect = `SELECT server.*, ids.xmin, ids.xmax,` +
 	` (SELECT pg_catalog.string_agg(pg_catalog.left(coalesce(pg_catalog.txid_status(id), '?'), 1), '' ORDER BY id)` +
 	` FROM pg_catalog.generate_series(greatest(3, ids.xmax OPERATOR(pg_catalog.-) 500, CASE WHEN server.in_recovery THEN ids.xmin END),` +
-	` ids.xmax OPERATOR(pg_catalog.-) 1) AS id)` +
-	` FROM (` + IdentityQuery + `) AS server,` +
+	` ids.xmax OPERATOR(pg_catalog.-) 1) AS id)`
+
+const probeFrom = ` FROM (` + IdentityQuery + `) AS server,` +
 	` (SELECT pg_catalog.txid_snapshot_xmin(s) AS xmin, pg_catalog.txid_snapshot_xmax(s) AS xmax FROM pg_catalog.txid_current_snapshot() AS s) AS ids`
 
 // isFileError reports whether txid_status may have found a file of pg_xact missing or too short, as after pg_resetwal.
@@ -26,6 +32,8 @@ const (
 	colXmin = columns + iota
 	colXmax
 	colStatuses
+	colStandbyNames
+	colSenderList
 	probeColumns
 )
 
@@ -83,9 +91,12 @@ func ParseProbe(row [][]byte) (Identity, error) {
 	}
 	p := identityParser{row: row}
 	id.Outcomes = Outcomes{
-		Xmin:     p.number(colXmin, 10, 64, true),
-		Xmax:     p.number(colXmax, 10, 64, true),
+		Xmin:     p.number(colXmin, 10, 64, false),
+		Xmax:     p.number(colXmax, 10, 64, false),
 		Statuses: p.text(colStatuses, false),
+	}
+	if names := p.text(colStandbyNames, false); id.Synchronous && names != "" && p.err == nil {
+		id.Quorum, p.err = parseQuorum(names, p.text(colSenderList, false))
 	}
 	if p.err != nil {
 		return Identity{}, p.err

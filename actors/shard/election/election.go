@@ -216,6 +216,7 @@ func (m *Machine) Step(now time.Time, ev Event) []Effect {
 func (m *Machine) apply(ev Event) {
 	switch e := ev.(type) {
 	case Observed:
+		m.contest.Lossless = e.Lossless
 		m.observed(e.Observation)
 	case Late:
 		m.on(e.Host, "late probe", func(h *host) {

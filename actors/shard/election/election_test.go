@@ -12,7 +12,7 @@ var start = time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func seen(h role.Host, timeline uint32, ms int) Observed {
 	asked := start.Add(time.Duration(ms) * time.Millisecond)
-	return Observed{role.Observation{Host: h, Verdict: role.Writable, SystemID: 7, Timeline: timeline, Asked: asked, Answered: asked}}
+	return Observed{Observation: role.Observation{Host: h, Verdict: role.Writable, SystemID: 7, Timeline: timeline, Asked: asked, Answered: asked}}
 }
 
 // TestTimeStandsStill: a clock that is set back makes no evidence younger.

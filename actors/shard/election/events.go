@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/hold"
 	"fencepost/internal/role"
 )
 
@@ -17,7 +18,10 @@ type Event interface {
 
 type (
 	// Observed is an answer of a host to a probe or a fence, or what a login showed.
-	Observed struct{ Observation role.Observation }
+	Observed struct {
+		Observation role.Observation
+		Lossless    hold.Lossless // as known with this answer
+	}
 	// Late says that a probe has not been answered in time; its answer may still come.
 	Late struct{ Host role.Host }
 	// Lost says that a connection to the host was lost. Expected: we closed it, or the server for a reason that says

@@ -29,6 +29,7 @@ func (m *Machine) shard() *hold.Shard {
 	*sh = hold.Shard{
 		Now:         m.now,
 		HoldsAll:    m.cfg.OnPromotion == Hold,
+		AwaitsHosts: m.Waiting(),
 		SystemID:    m.floor.SystemID,
 		Timeline:    m.bar(),
 		Promoted:    m.floorHost,

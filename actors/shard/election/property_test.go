@@ -153,7 +153,7 @@ func (w *cluster) answer() (Event, bool) {
 	if !w.one(20) {
 		w.under = slices.Delete(w.under, i, i+1)
 	}
-	return Observed{o}, true
+	return Observed{Observation: o}, true
 }
 
 func (w *cluster) event() Event {
@@ -209,7 +209,7 @@ func (w *cluster) event() Event {
 	case 2:
 		o.Answered = o.Asked
 	}
-	return Observed{o}
+	return Observed{Observation: o}
 }
 
 // trace is what happened in a history; its text is made only when somebody wants to read it.
@@ -327,7 +327,7 @@ func settles(m *Machine, w *cluster, check *oracle) error {
 			if h == "b" {
 				o.Verdict = role.Writable
 			}
-			events = append(events, Observed{o})
+			events = append(events, Observed{Observation: o})
 		}
 	}
 	for _, ev := range events {

@@ -239,7 +239,7 @@ func (s *scene) observation(w *script.Words, h role.Host, verdict string, starte
 	for _, timeline := range w.All() {
 		fmt.Sscan(timeline, &o.Timeline)
 	}
-	return Observed{o}
+	return Observed{Observation: o}
 }
 
 func (s *scene) state() string {

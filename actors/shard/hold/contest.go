@@ -14,6 +14,8 @@ const probeTimeout = time.Second
 type Contest struct {
 	// Served is the timeline of the last primary. A higher one means that a promotion is not settled.
 	Served uint32
+	// Lossless is kept up to date by the election.
+	Lossless Lossless
 	// settled is the timeline whose server this process has seen chosen. Before that, Served may be a mere guess from the floor.
 	settled uint32
 	// timeline is that of the promotion, and 0 while every promotion is settled.
@@ -40,6 +42,7 @@ func (c *Contest) Facts(sh *Shard, s *Server) Facts {
 		IsUnsettled:       c.IsOpen() && s.Writable.Timeline == c.timeline,
 		HoldsAll:          sh.HoldsAll,
 		IsStale:           c.isStale(s),
+		OldPrimaryFollows: c.oldPrimaryFollows(sh, s),
 		StandbysFollow:    c.standbysFollow(sh, s),
 		IsNamed:           s.IsNamed,
 		HoldingPeer:       c.holdingPeer(sh, s),
@@ -80,10 +83,11 @@ func (c *Contest) Watch(sh *Shard) {
 		return
 	}
 	if c.timeline != sh.Timeline {
+		isRecalled := c.isRemembered && c.timeline == 0 && c.settled == 0
 		c.timeline = sh.Timeline
 		c.since = sh.Now
 		c.overtakers = nil
-		if c.WritableOldPrimary(sh) == nil {
+		if !isRecalled && c.WritableOldPrimary(sh) == nil {
 			c.oldPrimary = ""
 		}
 	}

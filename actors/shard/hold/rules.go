@@ -13,6 +13,8 @@ type Facts struct {
 	// IsStaleAndContested is set if any member has also seen the old primary take writes since.
 	IsStaleAndContested bool
 
+	// OldPrimaryFollows is set if the old primary has become a standby, and streams from the server.
+	OldPrimaryFollows bool
 	// StandbysFollow is set if most of the old primary's own standbys stream from the server.
 	StandbysFollow bool
 	// PeerKnowsCascade is set if HoldingPeer may know better which of them merely cascade, because this member never saw it as a standby.
@@ -59,6 +61,7 @@ func rules(f Facts) []rule {
 		{applies: !f.HoldsAll && !mayBeStale},
 
 		// Somebody else has chosen the server.
+		{applies: f.OldPrimaryFollows && !oldPrimaryWrites},
 		{applies: f.StandbysFollow && !f.PeerKnowsCascade},
 		{applies: f.IsNamed},
 		{applies: !f.IsUnsettled},

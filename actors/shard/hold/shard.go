@@ -11,6 +11,8 @@ type Shard struct {
 	Now      time.Time
 	HoldsAll bool // on_promotion = "hold"
 	SystemID uint64
+	// AwaitsHosts is set while the first election waits for a host that has not answered yet.
+	AwaitsHosts bool
 	// Timeline is the highest one to which any member has seen a server promoted.
 	Timeline uint32
 	// Promoted is the host that this member has seen on the highest timeline, which is OwnTimeline.
@@ -56,6 +58,7 @@ type History struct {
 	// StandbyAt is when the host was last asked and found in recovery, or zero.
 	StandbyAt     time.Time
 	standbyRun    time.Time          // the start time of the server that gave that answer
+	standbySince  time.Time          // when that server first gave such an answer
 	staleAt       time.Time          // when it was last found to be a promoted server that lacks old commits
 	cascade       cascade            // from when it was last a standby itself
 	receiverSince time.Time          // when it first showed its present WAL receiver

@@ -1,13 +1,20 @@
 package hold
 
 import (
+	"slices"
 	"time"
 
 	"fencepost/internal/role"
 )
 
-// A promoted server is stale if it lacks commits from well before its promotion. Once such a promotion has been contested, the server
+// A promoted server is stale if it lacks acknowledged commits from well before its promotion. Once that has been contested, the server
 // is barred like any other copy: the old primary's absence does not elect it, because a restart looks the same as a death.
+
+// Lossless lists the promoted servers that lack only commits which no synchronous standby has confirmed to the primary of a timeline.
+type Lossless struct {
+	Timeline uint32
+	Hosts    []role.Host
+}
 
 // stalePromotion names the server by its timeline, so that the bar holds at any address.
 type stalePromotion struct {
@@ -59,13 +66,18 @@ func (c *Contest) LacksCommits(sh *Shard, o role.Observation, isWithdrawnTimelin
 }
 
 // judgeUnseenPromotion is for a server that was promoted before this process started. Nothing shows how old the commits are that it
-// lacks, so any of them makes it stale.
+// lacks, so any that may have been acknowledged makes it stale.
 func (c *Contest) judgeUnseenPromotion(sh *Shard) {
 	if !sh.HoldsAll || c.isRemembered {
 		return
 	}
 	old, promoted := c.WritableOldPrimary(sh), sh.Servers.Find(sh.Promoted)
 	if old == nil || promoted == nil {
+		return
+	}
+	isLossless := c.Lossless.Timeline == old.Last.Timeline && slices.Contains(c.Lossless.Hosts, promoted.Host)
+	mayProveLossless := old.Last.Synchronous && sh.AwaitsHosts
+	if isLossless || mayProveLossless {
 		return
 	}
 	isUnseen := promoted.StandbyAt.IsZero() && promoted.Last.Timeline == c.timeline

@@ -25,6 +25,28 @@ const (
 	answersKeptFor = longLag + followsFor + 2*time.Second
 )
 
+// oldPrimaryFollows reports whether the old primary streams from the promoted server. It has then given up whatever that one lacks.
+func (c *Contest) oldPrimaryFollows(sh *Shard, promoted *Server) bool {
+	old := sh.Servers.Find(c.lastPrimary(sh))
+	if old == nil || !sh.Servers.follows(old, promoted) {
+		return false
+	}
+	// Its address may lead to another standby by now, such as one that has always replicated from the promoted server.
+	return !slices.ContainsFunc(sh.Servers, func(s *Server) bool {
+		return s != old && s.Last.SameServer(old.Last) && s.standbySince.Before(c.since)
+	})
+}
+
+// lastPrimary is the host from which the promotion has taken the writes, or "". It need not have answered this process.
+func (c *Contest) lastPrimary(sh *Shard) role.Host {
+	for _, p := range []Primary{sh.OwnPrimary, sh.PeerPrimary} {
+		if c.oldPrimary == "" && c.isReplaced(sh, p.Timeline) {
+			return p.Host
+		}
+	}
+	return c.oldPrimary
+}
+
 // standbysFollow reports whether most of the old primary's own standbys follow the promoted server. Standbys that replicate from
 // another standby follow by themselves, so they are not counted.
 func (c *Contest) standbysFollow(sh *Shard, promoted *Server) bool {
@@ -36,7 +58,11 @@ func (c *Contest) standbysFollow(sh *Shard, promoted *Server) bool {
 			continue
 		}
 		followers = append(followers, s)
-		if !slices.Contains(c.overtakers, s.Host) {
+		// The standby may have been given the address of an overtaker, so each of its addresses must be one.
+		wasNotAhead := func(h *Server) bool {
+			return (h == s || h.Last.SameServer(s.Last)) && !slices.Contains(c.overtakers, h.Host)
+		}
+		if slices.ContainsFunc(sh.Servers, wasNotAhead) {
 			mayBeCascaded++
 		}
 	}
@@ -201,6 +227,9 @@ func (l Servers) NoteStandby(h *Server, o role.Observation) {
 	mayBePromoting := !streams(o)
 	if !areSendersNew || !mayBePromoting {
 		h.cascade.count(o.Senders, others)
+	}
+	if !o.Started.Equal(h.standbyRun) {
+		h.standbySince = o.Asked
 	}
 	h.StandbyAt = o.Asked
 	h.standbyRun = o.Started

@@ -2,6 +2,7 @@ package trail
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"fencepost/internal/role"
@@ -18,6 +19,9 @@ const (
 // is true of a delayed standby, a point-in-time recovery and a clone. since is about when the first of them was made. holdsAll says that
 // every contested promotion is held. Call it before the answer is given to Heard.
 func (t *Trail) LacksOldCommits(o role.Observation, last Primary, holdsAll bool) (since time.Time, lacks bool) {
+	if timeline, hosts := t.Lossless(); timeline >= last.Timeline && slices.Contains(hosts, o.Host) {
+		return time.Time{}, false
+	}
 	age := WellBefore
 	if holdsAll && o.Timeline > last.Timeline {
 		age = ShortlyBefore // this delays nothing but a takeover that would lose those commits
@@ -122,6 +126,11 @@ func (t *Trail) ownProgress(primary Primary) Progress {
 		return Progress{}
 	}
 	progress := Progress{Position: min(t.whole.last().lsn, t.line.commits.last().lsn), Ended: t.line.ended.settled.count}
+	bound, isKnown := t.ledger.Bound()
+	if isKnown && t.line.wrote(t.ledger.Primary()) && bound.Position < t.line.commits.last().lsn {
+		progress.Position = min(progress.Position, bound.Position)
+		progress.Ended = min(progress.Ended, bound.Ended)
+	}
 	if started := t.line.last.Started; !started.IsZero() {
 		progress.StartedMicros = started.UnixMicro()
 	}

@@ -2,13 +2,14 @@
 // whether it is left behind on another timeline or has forked, and what a new primary lacks of the old one's WAL.
 //
 // A standby cannot say that of itself: one that receives nothing has replayed all that it has. All times are of this process's
-// clock, and every figure is a lower bound. The election uses only lacks.go. Decision 0038 has the reasons.
+// clock, and every figure is a lower bound. The election uses only lacks.go and acknowledged.go. Decision 0038 has the reasons.
 package trail
 
 import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/trail/confirmed"
 	"fencepost/internal/role"
 )
 
@@ -21,6 +22,7 @@ type Trail struct {
 	former   *former
 	standbys []*standby
 	forks    []*fork
+	ledger   confirmed.Ledger
 	recalled recalledPrimary
 	earlier  ForkedHost // see RecallPrimary
 	replaced time.Time  // when the line last took the place of another
@@ -71,6 +73,7 @@ func (t *Trail) Heard(o role.Observation) {
 // Keep forgets the standbys that are no longer listed.
 func (t *Trail) Keep(listed func(role.Host) bool) {
 	t.standbys = slices.DeleteFunc(t.standbys, func(s *standby) bool { return !listed(s.last.Host) })
+	t.ledger.Keep(listed)
 	t.expireForks(listed)
 }
 

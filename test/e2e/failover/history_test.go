@@ -12,6 +12,21 @@ import (
 	. "fencepost/test/e2e"
 )
 
+// rewind starts a stopped primary as a standby of its successor. It needs wal_log_hints on the first, and full_page_writes on the second.
+func rewind(t *testing.T, old, next *pgcluster.Node) {
+	t.Helper()
+	Must(t, next.Exec(t.Context(), "CHECKPOINT")) // pg_rewind reads the timeline from the control file
+	as, err := process.ServerAccount()
+	Must(t, err)
+	cmd := exec.Command(filepath.Join(old.BinDir, "pg_rewind"), "-N", "-D", old.DataDir, "--source-server", next.URL(pgcluster.Superuser, "", "postgres"))
+	cmd.Dir, cmd.SysProcAttr = old.DataDir, &syscall.SysProcAttr{Credential: as}
+	out, err := cmd.CombinedOutput()
+	Must(t, err, string(out))
+	Must(t, old.Configure(map[string]string{"port": fmt.Sprint(old.Port)})) // the settings were copied, too
+	Must(t, old.Follow(t.Context(), next))
+	Must(t, old.Start(t.Context()))
+}
+
 // The middle one of cascading standbys is promoted beside the living primary, which pg_rewind then makes a standby.
 func TestCascadeAndRewind(t *testing.T) {
 	t.Parallel()
@@ -32,16 +47,7 @@ func TestCascadeAndRewind(t *testing.T) {
 	g.Reads("standby", last)
 
 	Must(t, old.Stop(t.Context(), pgcluster.Fast))
-	Must(t, middle.Exec(t.Context(), "CHECKPOINT")) // pg_rewind reads the timeline from the control file
-	as, err := process.ServerAccount()
-	Must(t, err)
-	rewind := exec.Command(filepath.Join(old.BinDir, "pg_rewind"), "-N", "-D", old.DataDir, "--source-server", middle.URL(pgcluster.Superuser, "", "postgres"))
-	rewind.Dir, rewind.SysProcAttr = old.DataDir, &syscall.SysProcAttr{Credential: as}
-	out, err := rewind.CombinedOutput()
-	Must(t, err, string(out))
-	Must(t, old.Configure(map[string]string{"port": fmt.Sprint(old.Port)})) // the settings were copied, too
-	Must(t, old.Follow(t.Context(), middle))
-	Must(t, old.Start(t.Context()))
+	rewind(t, old, middle)
 	g.Notes(old.Addr(), "role=standby", "reads=yes")
 	g.Writes(middle)
 }
