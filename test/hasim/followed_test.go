@@ -7,7 +7,8 @@ import (
 	"fencepost/actors/shard"
 )
 
-// The oracle's rule that writes resume without an operator when a server is writable and all standbys follow it.
+// The oracle's rule that writes resume without an operator when a server is writable and all standbys follow it, or when it has
+// all that they have confirmed to a primary which is dead.
 
 // followedLimit is how long that may take once a member gets answers from all of them.
 const followedLimit = 5 * time.Second
@@ -31,6 +32,9 @@ func (w *world) followed() *server {
 // a bar or choose between two clusters. With oracle.mu and world.mu held.
 func (o *oracle) mustElect(v *shard.View) *server {
 	p := o.w.followed()
+	if p == nil && !o.w.repaired {
+		p = o.w.lossless
+	}
 	if p == nil || p.mayHaveLost() || floorExcludes(v, p.id.Timeline) {
 		return nil
 	}
@@ -60,7 +64,7 @@ func (o *oracle) awaitsOperator(v *shard.View) {
 	}
 	since := o.unelectedSince
 	if now.Sub(since) > followedLimit && !w.excused(keepsItsPrimary, incident{on: p, began: since, since: since}) {
-		w.problem("all standbys follow %s since %v, and it is not elected: %s", p.addr, since.Sub(epoch), v.Explanation.Tell(now))
+		w.problem("all standbys follow %s, or it has all that they confirmed, since %v, and it is not elected: %s", p.addr, since.Sub(epoch), v.Explanation.Tell(now))
 		o.unelected = nil
 	}
 }

@@ -242,9 +242,10 @@ type setup struct {
 	withForks bool   // with the scenarios of forks; needs fresh
 	without   *rule  // that is switched off; nil: none
 
-	withHolds bool          // with the scenarios of holds, and perhaps monitors without privileges; needs resolves
-	resolves  bool          // resolve_commits is on, and transactions have IDs
-	judge     outcome.Judge // nil: the product's
+	withHolds  bool          // with the scenarios of holds, and perhaps monitors without privileges; needs resolves
+	withQuorum bool          // a synchronous commit needs a standby that has its WAL; counts only with withHolds
+	resolves   bool          // resolve_commits is on, and transactions have IDs
+	judge      outcome.Judge // nil: the product's
 }
 
 // hasWAL reports whether the servers have histories of WAL records.
@@ -255,7 +256,7 @@ func flagged(seed uint64) setup {
 	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
 	resolves := *resolveFlag == "on" || *resolveFlag == "" && resolvesByDefault(seed)
 	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag,
-		withForks: fresh && !*noForksFlag, resolves: resolves, withHolds: resolves && !*noHoldsFlag}
+		withForks: fresh && !*noForksFlag, resolves: resolves, withHolds: resolves && !*noHoldsFlag, withQuorum: !*noQuorumFlag}
 }
 
 // flags are those that play the history again.
@@ -284,6 +285,9 @@ func (s setup) flags() string {
 	}
 	if s.resolves && !s.withHolds {
 		flags += " -no-holds"
+	}
+	if s.withHolds && !s.withQuorum {
+		flags += " -no-quorum"
 	}
 	if s.listeners {
 		flags += " -listeners"

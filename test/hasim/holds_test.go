@@ -33,6 +33,9 @@ func (s *server) show() {
 		id.Disconnected = id.Receiver == 0
 		id.Senders = s.senders()
 	}
+	if s.w.confirmsByWAL() && s.wal.run != nil {
+		s.showQuorum(&id)
+	}
 	if id.InRecovery && s.w.plan.monitorLacksPrivileges {
 		id.Timeline = s.wal.controlTimeline
 	}

@@ -67,6 +67,9 @@ func (w *world) draw(r *rand.Rand) scenario {
 		if w.withHolds {
 			all = slices.Concat(all, holdScenarios)
 		}
+		if w.confirmsByWAL() {
+			all = append(all, brokenReplication)
+		}
 		if w.withForks {
 			all = slices.Concat(all, forkScenarios)
 		}
@@ -78,6 +81,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case w.confirmsByWAL() && w.stakes.IntN(3) == 0:
+		return brokenReplication
 	case w.withHolds && w.errs.IntN(3) == 0:
 		return pick(w.errs, holdScenarios...)
 	case w.resolves && w.errs.IntN(2) == 0:

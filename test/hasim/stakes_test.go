@@ -90,6 +90,9 @@ func (r replication) Confirms(pid uint32) bool {
 	if !w.repaired && (time.Now().Before(w.severed) || !slices.ContainsFunc(w.servers, follows)) {
 		return false
 	}
+	if w.confirmsByWAL() && !r.from.confirm() && !w.repaired {
+		return false
+	}
 	for _, text := range w.waiting[session{r.from, pid}] {
 		w.copied[text] = true
 	}

@@ -134,6 +134,7 @@ func (s transactions) End(pid uint32) {
 	if t := s.transactionOf(pid); t != nil {
 		s.wal.run.lastEnded = max(s.wal.run.lastEnded, t.xid)
 		delete(s.wal.run.open, pid)
+		s.show()
 	}
 }
 

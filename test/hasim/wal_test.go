@@ -172,10 +172,15 @@ func (s *server) ship() {
 func (s *server) replay(from *reign, head *record) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
+	s.receive(from, head)
+}
+
+// receive is replay with world.mu held. It reports whether the WAL has arrived.
+func (s *server) receive(from *reign, head *record) bool {
 	streams := s.life == alive && s.id.InRecovery && s.wal.reign == from
 	lacksReceiver := s.w.resolves && s.id.Receiver == 0
 	if !streams || lacksReceiver || time.Now().Before(s.w.severed) {
-		return
+		return false
 	}
 	if head.has(s.wal.head) {
 		s.wal.head = head
@@ -187,6 +192,7 @@ func (s *server) replay(from *reign, head *record) {
 	}
 	s.id.Received = head.lsn
 	s.show()
+	return true
 }
 
 // churn changes how far standbys are behind, and has somebody write past Fencepost. A step.
@@ -198,7 +204,10 @@ func (w *world) churn() {
 	}
 	primaries := slices.DeleteFunc(slices.Clone(w.servers), func(s *server) bool { return s.life != alive || !s.writes() || w.chance.IntN(3) > 0 })
 	for _, s := range primaries {
-		s.commitPastFencepost().acked = time.Now()
+		r := s.commitPastFencepost()
+		if !w.confirmsByWAL() || s.confirm() { // Otherwise it stands for a commit of autovacuum.
+			r.acked = time.Now()
+		}
 		s.show()
 	}
 	w.mu.Unlock()

@@ -63,6 +63,7 @@ type world struct {
 	moved         time.Time               // when names changed last
 	forgot        time.Time               // when FORGET was given last
 	severed       time.Time               // until when no standby receives anything
+	lossless      *server                 // see expectTakeover
 	repaired      bool                    // the cluster is whole again
 	carried       map[string][]*clientEnd // the connections that a client's text was sent on
 	waiting       map[session][]string    // what was committed last, and no standby has yet

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -144,9 +143,6 @@ func column(name string) pgproto3.FieldDescription {
 	return pgproto3.FieldDescription{Name: []byte(name), DataTypeOID: 25, DataTypeSize: -1, TypeModifier: -1}
 }
 
-// identityColumns is made once: most of what a simulated cluster is asked is who it is.
-var identityColumns = &pgproto3.RowDescription{Fields: slices.Repeat([]pgproto3.FieldDescription{column("?column?")}, len(Ordinary().Row(0)))}
-
 func (e *Engine) describe(s *statement) *pgproto3.RowDescription {
 	d := &pgproto3.RowDescription{}
 	if s.kind == sleep {
@@ -157,7 +153,7 @@ func (e *Engine) describe(s *statement) *pgproto3.RowDescription {
 	}
 	if s.kind == identity {
 		if id, _ := e.Identity(); id.Garbage == "" {
-			return identityColumns
+			return identityColumns[s.text]
 		}
 	}
 	d.Fields = append(d.Fields, column("?column?"))
@@ -231,7 +227,7 @@ func (e *Engine) execute(s *statement, limit int, p *portal) *Error {
 			tag = "SELECT 1"
 		}
 	case identity:
-		return e.tellIdentity()
+		return e.tellIdentity(s.text)
 	case snapshot:
 		return e.tellSnapshot()
 	case position:

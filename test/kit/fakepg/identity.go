@@ -2,6 +2,7 @@ package fakepg
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -34,6 +35,8 @@ type Identity struct {
 	Flushes bool
 	// Synchronous: it names synchronous standbys. Server.Standby makes commits wait for one.
 	Synchronous bool
+	// StandbyNames and SenderList are what a primary adds in answer to role.ProbeQuery. The latter has a SenderLine for each WAL sender.
+	StandbyNames, SenderList string
 	// PID is the process that serves the session; 0: the one named at login.
 	PID uint32
 	// Started is when the server was started, in microseconds since 1970; 0: the same for every server.
@@ -101,6 +104,19 @@ func (id Identity) Row(pid uint32) [][]byte {
 	return row
 }
 
+// SenderLine describes a WAL sender. written is 0 for a role that may not see positions.
+func SenderLine(pid uint32, name string, written uint64) string {
+	if written == 0 {
+		return fmt.Sprintf("%d,,,%s\n", pid, name)
+	}
+	return fmt.Sprintf("%d,quorum,%s,%s\n", pid, lsnText(written), name)
+}
+
+// probeRow is Row for role.ProbeQuery. It leaves the outcomes of transactions unknown.
+func (id Identity) probeRow(pid uint32) [][]byte {
+	return append(id.Row(pid), nil, nil, nil, []byte(id.StandbyNames), []byte(id.SenderList))
+}
+
 // refuses is what a server that cannot write says of a command that does; nil if it can. Whether a transaction is
 // read-only is settled when it begins.
 func (e *Engine) refuses(command string) *Error {
@@ -132,12 +148,16 @@ func (e *Engine) tellRole() {
 	}
 }
 
-func (e *Engine) tellIdentity() *Error {
+func (e *Engine) tellIdentity(query string) *Error {
 	id, pid := e.Identity()
 	if id.Trouble != nil {
 		return id.Trouble
 	}
-	e.Send(&pgproto3.DataRow{Values: id.Row(pid)})
+	row := id.Row
+	if query == role.ProbeQuery && id.Garbage == "" {
+		row = id.probeRow
+	}
+	e.Send(&pgproto3.DataRow{Values: row(pid)})
 	return e.complete("SELECT 1")
 }
 
@@ -153,4 +173,14 @@ func (s *Server) Identity() Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.identity
+}
+
+// identityColumns is made once: most of what a simulated cluster is asked is who it is.
+var identityColumns = map[string]*pgproto3.RowDescription{
+	role.IdentityQuery: unnamedColumns(len(Ordinary().Row(0))),
+	role.ProbeQuery:    unnamedColumns(len(Ordinary().probeRow(0))),
+}
+
+func unnamedColumns(n int) *pgproto3.RowDescription {
+	return &pgproto3.RowDescription{Fields: slices.Repeat([]pgproto3.FieldDescription{column("?column?")}, n)}
 }

@@ -137,7 +137,7 @@ func parse(sql string) (all []statement, ok bool) {
 	}
 	sql = WithoutPrologue(sql)
 	if isIdentityQuery(sql) { // most of what a simulated cluster is asked
-		return []statement{{kind: identity, n: 1}}, true
+		return []statement{{kind: identity, text: sql, n: 1}}, true
 	}
 	if sql == role.SnapshotQuery || sql == role.UncommittedQuery {
 		return []statement{{kind: snapshot}}, true
@@ -185,7 +185,7 @@ func parse(sql string) (all []statement, ok bool) {
 
 func parseOne(text string) (s statement, ok bool) {
 	if isIdentityQuery(text) {
-		return statement{kind: identity, n: 1}, true
+		return statement{kind: identity, text: text, n: 1}, true
 	}
 	if text == role.AuroraCheck {
 		return statement{kind: selectRows, text: "f", n: 1}, true
