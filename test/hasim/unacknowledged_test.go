@@ -103,7 +103,7 @@ func TestUnacknowledgedCommits(t *testing.T) {
 		p.synchronous = true
 		p.scenarios = 1
 	}}
-	for seed := range uint64(8) {
+	for seed := uint64(40); seed < 46; seed++ { // In half of these, another standby goes on confirming.
 		r := play(t, setup{seed: seed, only: brokenReplication.name, resolves: true, withHolds: true, withQuorum: true, without: alone}, false)
 		r.report(t)
 	}

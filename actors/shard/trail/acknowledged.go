@@ -7,6 +7,9 @@ import "fencepost/internal/role"
 // Expect names a host whose role is checked, whether or not it has answered.
 func (t *Trail) Expect(h role.Host) { t.ledger.Expect(h) }
 
+// Lost says that a host's monitor has lost its connection.
+func (t *Trail) Lost(h role.Host) { t.ledger.Lost(h) }
+
 // NoteConfirmations takes an answer of any host, before LacksOldCommits is asked about it.
 func (t *Trail) NoteConfirmations(o role.Observation) {
 	t.ledger.Heard(o)

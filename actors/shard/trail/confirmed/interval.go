@@ -31,7 +31,7 @@ func (i *interval) update(all hosts) {
 
 // positionAt gives the standbys a moment to answer. Each new commit would otherwise count as acknowledged at first.
 func (i *interval) positionAt(now time.Time) uint64 {
-	if now.Sub(i.to.Answered) < answerTime {
+	if now.Sub(i.to.Answered) < outdatedAfter {
 		return i.likely
 	}
 	return i.certain
@@ -99,7 +99,7 @@ func (e estimate) unseen() (positions []uint64) {
 		before, now := e.from.hosts[name], e.hosts[name]
 		isNoStandby := now.last.Verdict.OutOfRecovery() && !now.isPromotedFrom(&e.to)
 		hadSender := slices.Contains(e.from.owners, name) && before.streamsAt(&e.from)
-		hasSender := now.streamsAt(&e.to) && !now.last.Asked.Before(e.since) && len(e.to.senders()) > 0
+		hasSender := now.streamsAt(&e.to) && e.isCurrent(now) && len(e.to.senders()) > 0
 		isCounted := hadSender || hasSender
 		hasAdvanced := e.isFirst() || now.received > before.received
 		if hasAdvanced && !isNoStandby && !isCounted {
@@ -126,10 +126,18 @@ func (e estimate) position(name role.Host) uint64 {
 	}
 	// A standby that has restarted shows only what it has replayed again so far, until it streams.
 	hasRestarted := !before.last.Asked.IsZero() && !now.last.SameServer(before.last) && now.last.Receiver == 0
-	if hasRestarted || now.last.SystemID != e.to.SystemID || now.last.Asked.Before(e.since) {
+	if hasRestarted || now.last.SystemID != e.to.SystemID || !e.isCurrent(now) {
 		return unknown
 	}
 	return now.received
+}
+
+// isCurrent reports whether a host's last answer counts for the end of the interval.
+func (e estimate) isCurrent(h host) bool {
+	if h.isLost {
+		return !h.last.Asked.Before(e.to.Answered)
+	}
+	return !h.last.Asked.Before(e.since)
 }
 
 // highest returns the n highest positions, or all if there are fewer.

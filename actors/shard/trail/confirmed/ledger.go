@@ -17,9 +17,7 @@ import (
 )
 
 const (
-	// answerTime is how long a standby's last position stands in for its next one.
-	answerTime = 500 * time.Millisecond
-	// outdatedAfter is the age from which an answer says nothing about the present connections.
+	// outdatedAfter is the age from which an answer no longer stands in for the next one. An idle shard is probed once a second by default.
 	outdatedAfter = 2 * time.Second
 	// maxIntervals bounds how many intervals can wait for the answers of the standbys.
 	maxIntervals = 64
@@ -65,8 +63,8 @@ func (l *Ledger) Primary() role.Observation { return l.last.Observation }
 // Restart forgets the primary, because another one takes its place.
 func (l *Ledger) Restart() {
 	*l = Ledger{hosts: l.hosts}
-	for name, h := range l.hosts {
-		l.hosts[name] = host{}.after(h.last)
+	for _, name := range l.hosts.names() {
+		l.hosts[name] = host{}.after(l.hosts[name].last)
 	}
 }
 
@@ -86,6 +84,19 @@ func (l *Ledger) Heard(o role.Observation) {
 			i.to = l.last
 		}
 		if before.last.Asked.Before(i.to.Answered) || before.last.Verdict != o.Verdict {
+			i.update(l.hosts)
+		}
+	}
+}
+
+// Lost says that the monitor has lost its connection to a host, which may have confirmed more since its last answer.
+func (l *Ledger) Lost(name role.Host) {
+	l.Expect(name)
+	h := l.hosts[name]
+	h.isLost = true
+	l.hosts[name] = h
+	for n := range l.intervals {
+		if i := &l.intervals[n]; h.last.Asked.Before(i.to.Answered) && name != i.to.Host {
 			i.update(l.hosts)
 		}
 	}
@@ -136,7 +147,7 @@ func (l *Ledger) closeAt(o role.Observation) {
 func (l *Ledger) add(i interval) {
 	if len(l.intervals) == maxIntervals {
 		l.closed.Ended = l.bound().Ended
-		l.closed.Position = max(l.closed.Position, l.intervals[0].positionAt(l.now))
+		l.closed.Position = max(l.closed.Position, l.intervals[0].certain)
 		l.intervals = slices.Delete(l.intervals, 0, 1)
 	}
 	l.intervals = append(l.intervals, i)

@@ -92,7 +92,7 @@ func TestBound(t *testing.T) {
 		c := &cluster{clock: time.Unix(1000, 0)}
 		c.Expect("c")
 		first, last := test.rounds[:1], test.rounds[len(test.rounds)-1:]
-		for _, r := range slices.Concat(first, test.rounds, slices.Repeat(last, 3)) {
+		for _, r := range slices.Concat(first, test.rounds, slices.Repeat(last, 12)) {
 			c.needed = r.needed
 			c.primary(r.position, r.senders)
 			c.standby("b", r.b)
@@ -113,5 +113,24 @@ func TestOldIntervalsKeepCounting(t *testing.T) {
 	}
 	if got, _ := c.Bound(); got != (Bound{100, 100}) {
 		t.Errorf("the bound is %+v", got)
+	}
+}
+
+// In an idle shard, the primary's commit can be seen almost a second before a standby's next answer.
+func TestLastAnswerCountsUntilTheStandbyIsLost(t *testing.T) {
+	c := &cluster{clock: time.Unix(1000, 0), needed: 1}
+	c.primary(100, "BC")
+	c.standby("b", streams(100))
+	c.standby("c", streams(100))
+	c.primary(900, "BC")
+	for range 9 {
+		c.standby("b", streams(100))
+	}
+	if got, _ := c.Bound(); got.Position != 100 {
+		t.Errorf("while c has time to answer: %+v", got)
+	}
+	c.Lost("c")
+	if got, _ := c.Bound(); got.Position != 900 {
+		t.Errorf("once c is lost: %+v", got)
 	}
 }

@@ -20,6 +20,8 @@ type host struct {
 	fork uint64
 	// mayBeOrphaned is set if a sender has left since it last received anything. Its receiver may not have noticed that.
 	mayBeOrphaned bool
+	// isLost is set if its monitor has lost the connection since the last answer.
+	isLost bool
 }
 
 type hosts map[role.Host]host
@@ -39,6 +41,7 @@ func (h host) after(o role.Observation) host {
 		h.fork = min(h.fork, o.Recovered) // the address may lead to another copy by now
 	}
 	h.last = o
+	h.isLost = false
 	return h
 }
 
@@ -92,7 +95,8 @@ func (p *probe) next(o role.Observation, all hosts) probe {
 	next := probe{Observation: o, hosts: maps.Clone(all), owners: p.owners}
 	next.unlisted = p.unlisted + len(next.sendersNotIn(p))
 	if len(p.sendersNotIn(&next)) > 0 {
-		for name, h := range all {
+		for _, name := range all.names() {
+			h := all[name]
 			h.mayBeOrphaned = true
 			all[name] = h
 		}
