@@ -249,10 +249,11 @@ func (f *fleet) heardRecords(ctx actor.Context, now, at time.Time, message []byt
 func (f *fleet) ownRecord(now time.Time, r evidence.Record) {
 	var own evidence.Record
 	var known bool
-	var generation uint64
-	f.store.locked(func(t *evidence.Table) { own, known = t.Get(r.Key); generation = t.GenerationOf(r.Shard) })
-	if !known && r.Seq <= f.store.seq && (r.Kind == evidence.Observed || r.Kind == evidence.Noticed || r.Floor.Generation < generation) {
-		return // what this process said itself, before FORGET or so long ago that it has dropped it
+	f.store.locked(func(t *evidence.Table) { own, known = t.Get(r.Key) })
+	// A number that this process has used, in a register that it no longer has, proves nothing. Members drop records at different
+	// moments, and FORGET voids a claim by its time, whatever its generation.
+	if !known && r.Seq <= f.store.seq {
+		return
 	}
 	if r.Seq < own.Seq || known && r.CopyOf(own) {
 		return

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
+	"fencepost/internal/role"
 )
 
 // TestForgetDespiteAFlood: generations of any number of shards that nobody has leave room for those of the shards there are.
@@ -28,6 +29,23 @@ func TestForgetDespiteAFlood(t *testing.T) {
 			if !has(p.shard, func(f *ForgetOrdered) bool { return f.ForgetOrdered.Generation == 1 }) {
 				t.Errorf("%s does not hear of it", p.cfg.Member)
 			}
+		}
+		closeAll(proxies)
+	})
+}
+
+// A member can hear of a new generation before the FORGET that began it, and claims its floor again in that generation. The order then
+// voids the claim, which other members are still passing on.
+func TestOwnClaimComesBackAfterForget(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(30), 3, nil)
+		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
+		claimant := proxies[0]
+		claimant.send(&PublishFloorClaim{Shard: "main", Host: "10.0.0.1:5432", Floor: role.Floor{SystemID: 7, Generation: 1, Timeline: 2}, At: time.Now()})
+		proxies[1].send(forgetNow("main", 1))
+		time.Sleep(time.Minute)
+		if problem, ok := claimant.problem("another process sent host checks under this member's name"); ok {
+			t.Errorf("a false alarm: %v", problem)
 		}
 		closeAll(proxies)
 	})
