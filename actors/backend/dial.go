@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"fencepost/actors/strategy"
 	"fencepost/internal/guard"
 )
 
@@ -13,9 +12,7 @@ func (b *Backend) dial() {
 	ctx, stop := context.WithTimeout(context.Background(), b.target.Timeout)
 	b.stopDial = stop
 	b.dialledAt = time.Now()
-	guard.Go(strategy.OwnerAt(b.system.Root, b.self), func() {
-		defer stop()
-		login, err := b.deps.Dialer.Dial(ctx, b.target)
+	ended := func(login *Login, err error) {
 		posted := b.loop.Post(func() {
 			b.mb.Run(func() {
 				defer login.discard() // unless it was adopted, also if that has failed halfway
@@ -25,6 +22,11 @@ func (b *Backend) dial() {
 		if !posted {
 			login.discard()
 		}
+	}
+	// A panic counts as a failed login, after which the pool backs off. It would replace a failed actor at once, again and again.
+	guard.Go(func(p *guard.Panic) { ended(nil, p) }, func() {
+		defer stop()
+		ended(b.deps.Dialer.Dial(ctx, b.target))
 	})
 }
 

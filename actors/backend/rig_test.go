@@ -43,7 +43,6 @@ type rig struct {
 	pid    *actor.PID
 
 	backendLoop eventloop.Loop // loop, as the backend sees it
-	mayFail     bool           // the test expects the backend to fail as an actor
 }
 
 func bubble(t *testing.T, f func(r *rig)) {
@@ -64,7 +63,7 @@ func newRig(t *testing.T, kind eventloop.Kind) *rig {
 	t.Helper()
 	r := &rig{t: t, heard: make(chan any, 100), ended: make(chan *backend.CancelEnded, 100), doubts: make(chan time.Time, 100)}
 	var err error
-	if r.group, err = eventloop.NewGroup(eventloop.Options{Kind: kind, Panicked: r.panicked, Escalated: r.escalated}); err != nil {
+	if r.group, err = eventloop.NewGroup(eventloop.Options{Kind: kind, Panicked: r.panicked, Escalated: r.panicked}); err != nil {
 		t.Fatal(err)
 	}
 	r.loop = r.group.Loop(0)
@@ -98,12 +97,6 @@ func (r *rig) watched() {
 }
 
 func (r *rig) panicked(reason any, stack []byte) { r.t.Errorf("panic: %v\n%s", reason, stack) }
-
-func (r *rig) escalated(reason any, stack []byte) {
-	if !r.mayFail {
-		r.panicked(reason, stack)
-	}
-}
 
 func (r *rig) stop() {
 	r.halt()

@@ -87,7 +87,7 @@ func (p *Panic) log(count int) {
 	log.Error().Str("reason", fmt.Sprint(p.Reason)).Int("count", count).Bytes("stack", p.Stack).Msg("panic recovered")
 }
 
-func (p *Panic) print() { fmt.Fprintf(os.Stderr, "%v\n%s", p, p.Stack) }
+func (p *Panic) print() { fmt.Fprintf(os.Stderr, "%v, stack %q\n", p, p.Stack) }
 
 // panicSite returns the first frame below the panic that is not the runtime's.
 func panicSite() string {

@@ -1,7 +1,6 @@
 package hasim
 
 import (
-	"bytes"
 	"os"
 	"slices"
 	"strings"
@@ -123,9 +122,6 @@ var exemptions = []struct {
 	}},
 	{trusts | seesPromotions | letsCommitsWait, "Fencepost has an internal error", func(i incident) bool {
 		return later(i.panicked, i.restarted).After(i.since)
-	}},
-	{logsNoErrors, "Fencepost has an internal error", func(i incident) bool {
-		return bytes.Contains(i.logged, []byte("shard: monitor ended")) // The injected panics have hit it ten times in a row.
 	}},
 }
 
