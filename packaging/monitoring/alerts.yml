@@ -105,6 +105,13 @@ groups:
           summary: "{{ $labels.instance }} is in contact with only {{ $value }} of its fleet's members"
           description: A member that is cut off can miss a promotion. SHOW FLEET names the missing members.
 
+      - alert: FencepostInternalError
+        expr: increase(fencepost_panics_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has survived an internal error"
+          description: Search its log for "panic recovered", and report a bug with that line.
+
       - alert: FencepostCertificateExpires
         expr: fencepost_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 1m

@@ -140,5 +140,7 @@ func TestMonitoringAlerts(t *testing.T) {
 		Must(t, err)
 	})
 	stage("NoPrimary", func() { Must(t, l.Servers[1].Kill()) })
+	rules = strings.Replace(rules, "alert: FencepostInternalError", "", 1) // No fault causes a panic, so this rule gets a made-up series.
+	promtool(t, "", "test", "rules", "testdata/internal-error-alert.yml")
 	Same(t, "alerts without a fault", strings.Count(rules, "alert: "), 0)
 }
