@@ -87,7 +87,11 @@ func open(cfg *Config, s *store, keys *memberlist.Keyring, logs io.Writer, send 
 	l.life, l.end = context.WithCancel(context.Background())
 	l.start(l.deliver)
 	// Even a link that has failed must pass packets on, because the transport's shutdown waits for that.
-	guard.Loop(transport.over, func() { transport.pass(l.joinSender) })
+	l.work.Add(1)
+	guard.Go(guard.LogOnly, func() {
+		defer l.work.Done()
+		guard.Repeat(transport.over, func() { transport.pass(l.joinSender) })
+	})
 	return l, nil
 }
 
