@@ -18,6 +18,7 @@ import (
 	"fencepost/actors/backend"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/source"
+	"fencepost/actors/shard/store"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
 	"fencepost/internal/ownsql"
@@ -73,7 +74,7 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 			say(out, "shard %s: warning: %s", name, warning)
 			isSound = false
 		}
-		if err := shard.CheckStateFile(ctx, cfg.Shards[name].StateFile, name); err != nil {
+		if err := store.Check(ctx, cfg.Shards[name].StateFile); err != nil {
 			say(out, "shard %s: warning: state_file cannot be used (%v). Without it, a restart forgets failovers. "+
 				"Check the path and its disk, and that Fencepost's user can read the file and write to its directory", name, err)
 			isSound = false

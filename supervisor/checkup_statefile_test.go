@@ -31,7 +31,7 @@ func TestCheckupWarnsOfAnUnusableStateFile(t *testing.T) {
 		"a missing directory": {filepath.Join(dir, "missing", "main.state"), "no such file or directory"},
 		"a directory":         {dir, "is not a state file"},
 		"another file":        {file("password", "p"), "is not a state file"},
-		"a damaged file":      {file("cut.state", `{"system_identifier":`), "unexpected EOF"},
+		"a damaged file":      {file("cut.state", `{"system_identifier":`), "unexpected end of JSON input"},
 		"below a file":        {filepath.Join(existing, "main.state"), "not a directory"},
 	} {
 		cfg := &config.Config{Shards: map[string]*config.Shard{"main": {Name: "main", StateFile: c.path}}}

@@ -2,11 +2,11 @@ package supervisor
 
 import "fencepost/actors/shard"
 
-// Messages to the root of the tree, from a reload; nothing answers.
+// Messages to the root of the tree, from a reload.
 type (
-	// spawnShard asks for an actor of a shard that is new in the settings.
+	// spawnShard asks for an actor of a shard that is new in the settings. It is sent back when that exists.
 	spawnShard struct{ shard *shard.Shard }
-	// endShard asks for the end of one that is not in the settings any more.
+	// endShard asks for the end of one that is not in the settings any more. Nothing answers.
 	endShard struct{ name string }
 )
 

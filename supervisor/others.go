@@ -20,6 +20,8 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/known"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
@@ -30,22 +32,26 @@ import (
 
 const (
 	othersLimit = 2 * time.Second // for another process to answer
-	maxQuestion = 1 << 20         // bytes, also of an answer
+	maxQuestion = 16 << 20        // bytes, also of an answer
 	memberMark  = "-m"            // ends the name of the socket of a fleet's member
 	staleAfter  = time.Minute     // a socket's file is older than its listener by a moment
 )
 
-// question gives a notice for a shard; without one it asks for the notices that the other process has.
+// question gives a notice for a shard; without one it gives the asker's records, and asks for those of the other process.
 type question struct {
-	Shard  string            `json:"shard,omitempty"`
-	Notice *shard.KeptNotice `json:"notice,omitempty"`
+	Shard     string            `json:"shard,omitempty"`
+	Notice    *known.Notice     `json:"notice,omitempty"`
+	Knowledge []shard.Knowledge `json:"knowledge,omitempty"`
 }
 
 type answer struct {
-	pid     int
-	member  bool
-	Refusal string                       `json:"refusal,omitempty"` // why the notice is not followed
-	Notices map[string]*shard.KeptNotice `json:"notices,omitempty"` // by shard
+	pid       int
+	member    bool
+	Refusal   string                   `json:"refusal,omitempty"` // why the notice is not followed
+	Notices   map[string]*known.Notice `json:"notices,omitempty"` // by shard, for versions up to 0.4.0
+	Knowledge []shard.Knowledge        `json:"knowledge,omitempty"`
+	// Learns is set by the versions that take the records of a question.
+	Learns bool `json:"learns,omitempty"`
 	// Lingering are the predecessors that it knows of, so that they stay known when it has ended.
 	Lingering []lingerer `json:"lingering,omitempty"`
 }
@@ -64,18 +70,16 @@ type others struct {
 	before atomic.Pointer[predecessor]
 	// earlier are the predecessors that the others knew of when this process started.
 	earlier []lingerer
-	// recalled are the notices that they had when this process started, by shard. The root actor takes them.
-	recalled map[string][]*shard.KeptNotice
 }
 
-// meetOthers lets the others find this process, and then asks for their notices: one that comes in between arrives by both ways.
+// meetOthers lets the others find this process, and then asks what they know: a notice that comes in between arrives by both ways.
 func meetOthers(s *Fencepost, cfg *config.Config) {
 	f := &cfg.Fencepost
 	if f.UnixSocketDir == "" || s.parts.Inherited.Activated || !knowsPeers {
 		return
 	}
 	o := &s.others
-	o.prefix, o.recalled = offerPath(f)+".", map[string][]*shard.KeptNotice{}
+	o.prefix = offerPath(f) + "."
 	name := fmt.Sprintf("%s%d-%.4s", o.prefix, os.Getpid(), rand.Text())
 	if cfg.Fleet != nil {
 		name += memberMark
@@ -89,9 +93,7 @@ func meetOthers(s *Fencepost, cfg *config.Config) {
 			s.log.Warn().Int("pid", a.pid).Str("reason", a.Refusal).Msg("another process on this port did not tell its notices")
 		}
 		o.earlier = append(o.earlier, a.Lingering...)
-		for name, n := range a.Notices {
-			o.recalled[name] = append(o.recalled[name], n)
-		}
+		s.inheritFrom(a)
 	}
 }
 
@@ -107,22 +109,21 @@ func serveOthers(s *Fencepost) {
 		if q.Notice != nil {
 			a.Refusal = followNotice(s, q)
 		} else {
-			a.Notices, a.Lingering = keptNotices(s), s.others.lingering()
+			s.learnFrom(q.Knowledge)
+			a = ownAnswer(s)
 		}
 		_ = json.NewEncoder(c).Encode(a) // who has given up knows that there was no answer
 	})
 }
 
-func keptNotices(s *Fencepost) map[string]*shard.KeptNotice {
-	s.reloading.Lock()
-	defer s.reloading.Unlock()
-	all := map[string]*shard.KeptNotice{}
-	for name, sh := range s.shards {
-		if n := sh.Notice(); n != nil {
-			all[name] = n
+func ownAnswer(s *Fencepost) answer {
+	a := answer{Knowledge: knowledgeOf(s.presentShards()), Learns: true, Notices: map[string]*known.Notice{}, Lingering: s.others.lingering()}
+	for _, k := range a.Knowledge {
+		if k.Record.Notice != nil {
+			a.Notices[k.Shard] = k.Record.Notice
 		}
 	}
-	return all
+	return a
 }
 
 // followNotice gives a notice to its shard, and says why that does not follow it; "" if it does, or if there is no such shard here.
@@ -135,7 +136,7 @@ func followNotice(s *Fencepost, q question) string {
 		return "its shard does not track a primary"
 	}
 	reply := make(chan source.Receipt, 1)
-	s.system.Root.Send(pid, &source.Named{Source: config.Webhook, Notice: q.Notice.Open(time.Now()).Notice, Reply: reply})
+	s.system.Root.Send(pid, &source.Named{Source: config.Webhook, Notice: election.NoticeOf(q.Notice, time.Now()), Reply: reply})
 	select {
 	case r := <-reply:
 		return r.Refusal()
@@ -145,17 +146,22 @@ func followNotice(s *Fencepost, q question) string {
 }
 
 // Others implements admin.Operations.
-func (o *others) Others(ctx context.Context, name string, notice *shard.KeptNotice) (all []admin.Other) {
+func (o *others) Others(ctx context.Context, name string, notice *known.Notice) []admin.Other {
 	var q *question
 	if notice != nil {
-		q = &question{name, notice}
+		q = &question{Shard: name, Notice: notice}
 	}
-	for _, a := range o.ask(ctx, q) {
+	return o.describe(o.ask(ctx, q), "its version cannot receive forwarded reports")
+}
+
+// describe lists those that were asked, and with the refusal tooOld the predecessors that have no socket for questions.
+func (o *others) describe(answers []*answer, tooOld string) (all []admin.Other) {
+	for _, a := range answers {
 		all = append(all, admin.Other{PID: a.pid, Member: a.member, Refusal: a.Refusal})
 	}
 	for _, l := range o.lingering() {
 		if !slices.ContainsFunc(all, func(o admin.Other) bool { return o.PID == l.PID }) {
-			all = append(all, admin.Other{PID: l.PID, Refusal: "its version cannot receive forwarded reports"})
+			all = append(all, admin.Other{PID: l.PID, Refusal: tooOld})
 		}
 	}
 	return all

@@ -29,6 +29,7 @@ func (s *Fencepost) handles(cfg *config.Config) map[string]*shard.Shard {
 			now[name] = shard.NewStatic(name, staticHost(c))
 		}
 	}
+	s.bequeath(cfg, now)
 	s.keys.follow(cfg.Shards, now)
 	return now
 }
@@ -71,8 +72,6 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 	if section := cfg.Shards[sh.Name]; section != nil && section.HasRoles() {
 		c.Settings = shardSettings(t.s, cfg, section)
 	}
-	c.Recalled = t.s.others.recalled[sh.Name]
-	delete(t.s.others.recalled, sh.Name)
 	t.spawned++
 	pid, err := ctx.SpawnNamed(t.s.parts.Shard(c), shardPrefix+url.QueryEscape(sh.Name)+"-"+strconv.Itoa(t.spawned))
 	if err != nil {
@@ -98,8 +97,9 @@ func (t *tree) stopShard(ctx actor.Context, name string) {
 func (s *Fencepost) reshard(cfg *config.Config, before map[string]*shard.Shard) {
 	for name, sh := range s.shards {
 		switch section := cfg.Shards[name]; {
-		case before[name] != sh:
-			s.system.Root.Send(s.root, spawnShard{sh})
+		case before[name] != sh, s.tree.shardPID(name) == nil:
+			// The lanes are told next, and must find the actor. If the root fails, it has logged that.
+			_ = s.system.Root.RequestFuture(s.root, spawnShard{sh}, stopLimit).Wait()
 		case section.HasRoles():
 			s.system.Root.Send(s.tree.shardPID(name), &shard.Configure{Settings: shardSettings(s, cfg, section)})
 		}

@@ -40,6 +40,7 @@ func accept(x *execution, s statement) error {
 	} else {
 		x.notice(fmt.Sprintf("%s is the primary of shard %s; stop the other server, and save its data before you rewind it", answer.Elected, ref.Name))
 	}
+	x.tellOthers()
 	return x.done("ACCEPT")
 }
 

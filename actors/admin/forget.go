@@ -63,6 +63,7 @@ func (x *execution) forget(ref ShardRef) error {
 	if outcome.warning != "" {
 		x.notice(outcome.warning)
 	}
+	x.tellOthers()
 	return x.done("FORGET")
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/frontend/shared"
-	"fencepost/actors/shard"
+	"fencepost/actors/shard/known"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
@@ -65,7 +65,9 @@ type Operations interface {
 	Names() map[string]Name
 	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have
 	// answered, ctx ends or two seconds are over.
-	Others(ctx context.Context, name string, notice *shard.KeptNotice) []Other
+	Others(ctx context.Context, name string, notice *known.Notice) []Other
+	// ShareKnowledge exchanges the shards' records with those processes, and lists them. It blocks for two seconds at most.
+	ShareKnowledge(ctx context.Context) []Other
 	// Version of Fencepost.
 	Version() string
 	// System is the actor system.

@@ -11,7 +11,7 @@ import (
 type Other struct {
 	PID     int    // 0: not known
 	Member  bool   // of a fleet
-	Refusal string // why it does not follow a notice; "": it does
+	Refusal string // why it does not take what it was told; "": it does
 }
 
 func (o Other) String() string {
@@ -34,4 +34,15 @@ func alone(x *execution) *pgerr.Error {
 	}
 	return pgerr.ConsoleError("the clients of " + strings.Join(names, " and ") + " on the same port would go on writing").
 		WithHint("After a restart, the old process still serves its clients. Wait for it to exit, or send it SIGTERM. Then connect to the console again.")
+}
+
+// tellOthers passes the operator's choice of a server to the other processes on this port, and names those that do not learn of it.
+func (x *execution) tellOthers() {
+	for _, o := range x.ops.ShareKnowledge(x.ctx) {
+		hearsFleet := o.Member && x.ops.Fleet() != nil
+		if o.Refusal != "" && !hearsFleet {
+			x.noticeWithDetail(fmt.Sprintf("%s on the same port has not learnt of this command: %s", o, o.Refusal),
+				"Its clients may write to the other server. End it now, with SIGQUIT.")
+		}
+	}
 }

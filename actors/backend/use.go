@@ -18,6 +18,9 @@ func (b *Backend) beginUse() bool {
 	return true
 }
 
+// InUse reports whether Target.Use was last called with true.
+func (b *Backend) InUse() bool { return b.inUse.Armed() }
+
 // checkUse runs when minUse is over.
 func (b *Backend) checkUse() {
 	if b.conversation.AtRest() && b.conn.Queued() == 0 {

@@ -156,7 +156,8 @@ func (e *entry) target() backend.Target {
 	if !l.view.Static {
 		target.Identify, target.Lost, target.Doubt = !l.key.Physical(), l.unsettled.lossRaiser(e), l.unsettled.hintRaiser(e)
 		target.StoodStill = func(writes bool) bool { return e.shard.Current().Holds(writes) }
-		target.Synchronous, target.Use = e.shard.Synchronous.Load, e.use
+		target.Synchronous = func() bool { return e.shard.Synchronous.Load() }
+		target.Use = e.use
 		if l.key.Replication == nil { // replication commands are not SQL, and their answers may have no end
 			target.HostState = e.hostState
 		}

@@ -73,7 +73,11 @@ func (l *Lane) reload(spec *PoolSpec) {
 	for _, hp := range l.hostPools {
 		waiters = append(waiters, hp.unfence(func(*entry) bool { return true })...)
 		hp.step(pool.Reconnect{})
-		if old.Shard != spec.Shard {
+		switch {
+		case old.Shard == spec.Shard:
+		case old.Shard.Knowledge().SharesServer(spec.Shard.Knowledge()):
+			hp.entries((*entry).changeShard)
+		default:
 			hp.leaveShard(old.Shard, "the database is on another shard now")
 		}
 		hp.closeFast()
@@ -86,6 +90,27 @@ func (l *Lane) reload(spec *PoolSpec) {
 	for _, co := range waiters {
 		l.requeue(co)
 	}
+}
+
+// changeShard lets a lease go on under the lane's new shard, which has the same cluster. That shard's views end it if they must.
+func (e *entry) changeShard() {
+	l := e.hp.lane
+	hasDoubtUnderWay := l.unsettled[e.doubtKey(true)]+l.unsettled[e.doubtKey(false)] > 0
+	if hasDoubtUnderWay && e.writing() {
+		e.supersede("the database is on another shard now")
+	}
+	if hasDoubtUnderWay || !e.held() {
+		return // Only the old shard can end a doubt that was raised there.
+	}
+	old := e.shard
+	e.shard = l.spec.Shard
+	if e.b.InUse() {
+		old.Unuse()
+		e.use(true)
+	}
+	e.counted = l.loop.Now()
+	l.reportTo(old, &shard.HostLost{Host: e.hp.host, Backend: e.b.ID(), Expected: true, Opened: e.b.OpenedAt(), At: e.counted})
+	l.report(&shard.Connected{Host: e.hp.host, Backend: e.b.ID(), At: e.b.OpenedAt()})
 }
 
 // leaveShard ends the writes on a shard of whose elections the lane will hear no more. Its connections are being replaced already.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/known"
 	"fencepost/cluster"
 	"fencepost/internal/role"
 )
@@ -31,7 +32,7 @@ func (a *decider) publishSilentBars(now time.Time) {
 		last := a.election.Last(f.Host)
 		// The report would replace the last one about a writable server, which may carry a seat or an objection.
 		isSilentStandby := now.Sub(last.Asked) >= barsEvery && !last.Verdict.OutOfRecovery()
-		isLoser := slices.ContainsFunc(losers, func(l election.Loser) bool { return l.Host == f.Host })
+		isLoser := slices.ContainsFunc(losers, func(l known.Bar) bool { return l.Host == f.Host })
 		if isSilentStandby && !isLoser && a.list.has(f.Host) {
 			a.publishSilent(now, election.Copy{Host: f.Host, SystemID: f.SystemID, Timeline: f.Timeline}, role.NoObjection)
 		}

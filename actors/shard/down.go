@@ -22,6 +22,8 @@ func (a *decider) WhileDown(ctx actor.Context) (keep bool) {
 		v := a.cfg.Shard.View()
 		m.Reply <- Row{Name: a.cfg.Shard.Name, View: *v, State: v.State, StateReason: v.StateWhy, StateSince: v.Since, Counts: a.mem.history.counts}
 	case *Waiting, *cluster.PeerObserved: // They are repeated.
+	case *Learn: // So is this, and the next instance waits for it.
+		a.mem.toldAt = time.Now()
 	default:
 		return true
 	}

@@ -9,7 +9,6 @@ import (
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
-	"fencepost/actors/shard/trail"
 )
 
 // elect gives the election an event, and executes what it decides. at is when the event happened: from then on a
@@ -17,7 +16,7 @@ import (
 func (a *decider) elect(now, at time.Time, e election.Event) {
 	effects := a.election.Step(now, e)
 	a.mem.view, a.mem.named = a.election.View(), a.election.Named(a.mem.named[:0]) // before anything below can fail
-	a.mem.learnt = a.election.Memory()
+	a.mem.record = a.election.Record()
 	if len(effects) == 0 {
 		return
 	}
@@ -129,10 +128,11 @@ func (a *decider) finish(now time.Time) {
 	a.endPause(now, a.mem.pause.over(now, a.election.View()))
 	a.rest.look(now, a.cfg.Shard, &a.monitors)
 	a.feedJudge(now)
-	a.sources.finish(now)
+	a.sources.finish()
 	a.feedProof(now)
 	a.mem.stood = a.mem.stood && a.election.View().Elected == ""
 	a.mem.trail.Elected(a.election.Last(a.election.View().Elected))
+	a.remember(now)
 	a.setPace(now)
 	if a.stale || a.explainer().needed() { // explanations have ages
 		a.publish(now)
@@ -147,8 +147,8 @@ func (a *decider) finish(now time.Time) {
 	}
 	// Behind the view as well: a slow disk must not keep lanes from a new primary. What the file does not hold yet when the
 	// process dies is learnt anew from the hosts.
-	progress := a.mem.trail.Progress(trail.Primary(a.mem.learnt.Primary))
-	a.mem.file.save(now, a.ctx, a.mem.settings.StateFile, a.election, &a.mem.peers, progress, a.mem.trail.Forks(), a.mem.lost.list)
+	a.save(now)
+	a.cfg.Shard.setRecord(a.mem.record)
 	a.arm(now)
 }
 

@@ -2,12 +2,12 @@ package shard
 
 import (
 	"maps"
-	"net/netip"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/known"
 	"fencepost/cluster"
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
@@ -17,17 +17,14 @@ import (
 
 // peers is what is kept of the fleet over a restart of the actor.
 type peers struct {
-	judge     evidence.Judge
-	seat      election.Seat // the one in force
-	ready     bool          // the shard may grant writes, as far as the fleet is concerned
-	isolated  string        // why it may not, because this member may have been cut off; "": it may
-	published map[role.Host]published
-	claimed   map[role.Host]claimed // told to the others: who was seen on the floor
-	ordered   time.Time             // when the last FORGET was given
-	members   []netip.AddrPort
-	kept      []evidence.FloorClaim // those that are adopted, if not stale
-	stale     bool
-	judges    bool // there is something of others to judge
+	judge        evidence.Judge
+	seat         election.Seat // the one in force
+	ready        bool          // the shard may grant writes, as far as the fleet is concerned
+	isolated     string        // why it may not, because this member may have been cut off; "": it may
+	published    map[role.Host]published
+	claimed      map[role.Host]claimed // told to the others: who was seen on the floor
+	hasNewClaims bool                  // the judge may have adopted claims that the record lacks
+	judges       bool                  // there is something of others to judge
 
 	ownOrderAt    time.Time // when the last FORGET was given on this member's own console
 	barsPublished time.Time // see publishSilentBars
@@ -65,17 +62,7 @@ const publishEvery = 500 * time.Millisecond
 
 // joinFleet asks for what the others say.
 func (a *decider) joinFleet(now time.Time) {
-	p, s := &a.mem.peers, &a.mem.file.state
-	p.judges = a.cfg.Fleet != nil || len(s.claims) > 0
-	if p.published == nil { // the first incarnation: what the process before this one has accepted still stands
-		p.published, p.claimed = map[role.Host]published{}, map[role.Host]claimed{}
-		p.ordered, p.members = s.ordered, s.members
-		a.judge(now, evidence.OrderKept{At: s.ordered})
-		a.feedJudge(now)
-		for _, c := range s.claims {
-			a.judge(now, c)
-		}
-	}
+	p := &a.mem.peers
 	if p.seat.Host != "" {
 		a.elect(now, now, p.seat)
 	}
@@ -83,21 +70,27 @@ func (a *decider) joinFleet(now time.Time) {
 		p.ready = true
 		return
 	}
-	var claims []evidence.Record
-	for _, c := range p.adopted() {
-		claims = append(claims, c.Record)
+	subscribe := &cluster.Subscribe{Shard: a.cfg.Shard.Name, To: a.ctx.Self(), Generation: a.mem.record.Generation}
+	for _, c := range a.mem.record.Claims {
+		if claim, ok := c.Evidence(subscribe.Shard, now); ok {
+			subscribe.Claims = append(subscribe.Claims, claim.Record)
+		}
 	}
-	a.ctx.Send(a.cfg.Fleet, &cluster.Subscribe{Shard: a.cfg.Shard.Name, To: a.ctx.Self(), Generation: a.election.View().Floor.Generation,
-		Claims: claims, Members: p.members})
+	for _, member := range a.mem.record.Members.Values() {
+		subscribe.Members = append(subscribe.Members, member.AddrPort)
+	}
+	a.ctx.Send(a.cfg.Fleet, subscribe)
 	a.feedJudge(now)
 }
 
-// adopted are the claims that raise the floor here, for the state file and for members that come later.
-func (p *peers) adopted() []evidence.FloorClaim {
-	if p.stale {
-		p.kept, p.stale = p.judge.Adopted(maxClaims), false
+// adopted are the claims that raise the floor of a cluster here.
+func (p *peers) adopted(cluster uint64) (claims []known.Claim) {
+	for _, c := range p.judge.Adopted(known.MaxClaims) {
+		if c.Record.Floor.SystemID == cluster {
+			claims = append(claims, known.ClaimOf(c))
+		}
 	}
-	return p.kept
+	return claims
 }
 
 // feedJudge gives the judge the shard's own view. It is called after every step.
@@ -117,14 +110,14 @@ func (a *decider) feedJudge(now time.Time) {
 		return
 	}
 	a.publishSilentBars(now)
-	for _, c := range a.mem.peers.unclaimed(a.election, &a.mem.file.state) {
+	for _, c := range a.mem.peers.unclaimed(a.election) {
 		c.Shard = a.cfg.Shard.Name
 		a.ctx.Send(a.cfg.Fleet, c)
 	}
 }
 
 // unclaimed says who was seen on the floor, once for each host and start of its server.
-func (p *peers) unclaimed(m *election.Machine, file *state) (news []*cluster.PublishFloorClaim) {
+func (p *peers) unclaimed(m *election.Machine) (news []*cluster.PublishFloorClaim) {
 	v := m.View()
 	own := v.Floor
 	own.Timeline = v.Own
@@ -143,13 +136,8 @@ func (p *peers) unclaimed(m *election.Machine, file *state) (news []*cluster.Pub
 		seen = true
 		claim(o.Host, o.Asked, o.Started)
 	}
-	isFloorOfFile := file.floor.Timeline == own.Timeline && file.floor.SystemID == own.SystemID
-	switch floorHost := m.Memory().FloorHost; {
-	case seen:
-	case isFloorOfFile && file.host != "":
-		claim(file.host, v.Seen, time.Time{}) // an earlier process saw it there
-	case floorHost != "":
-		claim(floorHost, v.Seen, time.Time{}) // the actor may have failed before it could tell the others
+	if host := m.Record().Floor.Host; !seen && host != "" {
+		claim(host, v.Seen, time.Time{}) // an earlier process or actor saw it there
 	}
 	return news
 }
@@ -209,12 +197,12 @@ func seatOf(v election.View, h role.Host) uint64 {
 func (a *decider) judge(now time.Time, e evidence.Event) {
 	switch e.(type) {
 	case evidence.FloorClaim, evidence.ForgetOrdered, evidence.Hosts:
-		a.mem.peers.stale = true
+		a.mem.peers.hasNewClaims = true
 	}
 	for _, e := range a.mem.peers.judge.Step(now, e) {
 		switch e := e.(type) {
 		case evidence.Floor:
-			a.mem.peers.stale = true
+			a.mem.peers.hasNewClaims = true
 			a.elect(now, now, election.FloorClaim(e))
 		case evidence.Doubt:
 			a.elect(now, now, election.Hint{Host: e.Host, Why: "reported by another member: " + e.Why})
@@ -237,9 +225,6 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 			a.elect(now, now, election.TakeOver{Generation: e.Generation})
 		case evidence.Forget:
 			a.mem.history.counts.Forgets++
-			if e.At.After(a.mem.peers.ordered) {
-				a.mem.peers.ordered = e.At
-			}
 			a.mem.trail.ForgetWriters()
 			clear(a.mem.peers.claimed) // what the others were told before the order may be void for them: tell it again
 			a.logTransition(now, zerolog.WarnLevel, "forget", "", "FORGET: the system identifier and highest timeline were cleared; what was observed after the command is kept")
@@ -250,12 +235,20 @@ func (a *decider) judge(now time.Time, e evidence.Event) {
 	}
 }
 
-// hear: others have come or gone. Where the last one was is kept: a process that starts there looks for it.
-func (p *peers) hear(m *cluster.Members, ttl time.Duration) evidence.MembersHeard {
-	if len(m.Addrs) > 0 {
-		p.members = m.Addrs[:min(len(m.Addrs), maxMembers)]
+// maxMembers is how many addresses of other members are kept.
+const maxMembers = 64
+
+// hearMembers takes in that others have come or gone. The last one's address is kept, so that a later process looks for it.
+func (a *decider) hearMembers(now time.Time, m *cluster.Members) {
+	var present []known.Member
+	for _, addr := range m.Addrs[:min(len(m.Addrs), maxMembers)] {
+		present = append(present, known.Member{AddrPort: addr})
 	}
-	return evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: ttl}
+	if r := a.mem.record; present != nil {
+		r.Members.Replace(now, present)
+		a.learn(now, election.Learnt{Record: r})
+	}
+	a.judge(now, evidence.MembersHeard{Heard: len(m.Addrs) + 1, Quorum: m.Quorum, TTL: a.mem.settings.Election.TTL})
 }
 
 // isolate: this member may have been cut off from the others together with an old primary, or is so no longer.

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"slices"
 	"time"
 
 	"fencepost/actors/shard/trail"
@@ -10,7 +9,7 @@ import (
 )
 
 // Package trail remembers the servers that have WAL of another history than the primary's. This file connects that memory to the
-// barrier of fresh reads, the fleet and the state file.
+// barrier of fresh reads and to the fleet.
 
 // maxForkReports is how many reports of the barrier can wait for the shard's actor.
 const maxForkReports = 16
@@ -62,39 +61,4 @@ func (a *decider) forkToPublish(h role.Host, systemID uint64) role.Fork {
 		return role.Fork{}
 	}
 	return a.mem.trail.ForkOf(h, systemID)
-}
-
-// forkRecord is a trail.ForkedHost in the state file.
-type forkRecord struct {
-	Host          role.Host `json:"host"`
-	SystemID      uint64    `json:"system_identifier,string"`
-	Timeline      uint32    `json:"timeline"`
-	Position      uint64    `json:"position,string"`
-	StartedMicros int64     `json:"started,string"`
-	StillWrites   bool      `json:"still_writes,omitempty"`
-}
-
-func newForkRecords(forks []trail.ForkedHost) (records []forkRecord) {
-	for _, f := range forks {
-		records = append(records, forkRecord{f.Host, f.SystemID, f.Timeline, f.Position, f.StartedMicros, f.StillWrites})
-	}
-	return records
-}
-
-// recallForks gives the trail the forks and the last primary of the state file.
-func (a *decider) recallForks() {
-	file := &a.mem.file.state
-	a.mem.trail.RecallPrimary(trail.Primary(file.learnt.Primary), file.committed, file.seen)
-	for _, r := range a.mem.file.state.forks {
-		fork := role.Fork{Position: r.Position, Timeline: r.Timeline, StartedMicros: r.StartedMicros, StillWrites: r.StillWrites}
-		a.mem.trail.SawFork(trail.ForkedHost{Host: r.Host, SystemID: r.SystemID, Fork: fork}, time.Time{})
-	}
-}
-
-// sameForksButForPositions ignores the positions, which change with every probe of a standby that follows another server.
-func sameForksButForPositions(a, b []forkRecord) bool {
-	return slices.EqualFunc(a, b, func(x, y forkRecord) bool {
-		x.Position = y.Position
-		return x == y
-	})
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/shard/election"
+	"fencepost/actors/shard/known"
 	"fencepost/actors/shard/lost"
 	"fencepost/actors/shard/trail"
 	"fencepost/cluster"
@@ -22,49 +24,46 @@ const LostCommitsVerb = "LOST COMMITS"
 // start later, and makes the others answer if this one has missed the acknowledgement.
 const shareLostEvery = 5 * time.Second
 
-// lostCommits outlives a restart of the actor.
-type lostCommits struct {
-	list    lost.List
-	shareAt time.Time // when the list is sent next; zero for never
-}
-
 // recordLostTail adds what this process has seen itself.
 func (a *decider) recordLostTail(now time.Time, t trail.Tail) {
-	l := &a.mem.lost
-	l.list = l.list.Merge(lost.Failover{SystemID: t.SystemID, Timeline: t.Timeline, Fork: t.Fork,
-		From: t.From, To: t.To, Bytes: t.Bytes, Since: t.Since, Earlier: t.Earlier})
-	l.shareAt = now
+	a.mergeLostCommits(now, lost.List{{SystemID: t.SystemID, Timeline: t.Timeline, Fork: t.Fork,
+		From: t.From, To: t.To, Bytes: t.Bytes, Since: t.Since, Earlier: t.Earlier}})
+	a.mem.shareLostAt = now
 }
 
-// mergeLostCommits adds what another member, an earlier process or the operator says.
-func (a *decider) mergeLostCommits(now time.Time, m *MergeLostCommits) {
-	l := &a.mem.lost
-	waiting := l.list.Unacknowledged()
-	l.list = l.list.Merge(m.Failovers...)
-	for _, f := range waiting {
-		if l.list.HasAcknowledged(f) {
+// mergeLostCommits adds what this member, another one or the operator says.
+func (a *decider) mergeLostCommits(now time.Time, reports lost.List) {
+	a.learn(now, election.Learnt{Record: known.Record{Lost: reports}})
+	senderMissedAcknowledgement := slices.ContainsFunc(reports.Unacknowledged(), a.mem.record.Lost.HasAcknowledged)
+	if senderMissedAcknowledgement {
+		a.mem.shareLostAt = now
+	}
+}
+
+// noteLostCommits acts on a change of the record's list.
+func (a *decider) noteLostCommits(now time.Time, before lost.List) {
+	list := a.mem.record.Lost
+	for _, f := range before.Unacknowledged() {
+		if list.HasAcknowledged(f) {
 			a.logTransition(now, zerolog.InfoLevel, "acknowledge", f.From, "ACKNOWLEDGE: an operator knows of the commits that were lost after "+f.Position())
-			l.shareAt = now
+			a.mem.shareLostAt = now
 		}
 	}
-	senderMissedAcknowledgement := slices.ContainsFunc(m.Failovers.Unacknowledged(), l.list.HasAcknowledged)
-	beginsToShare := l.shareAt.IsZero() && len(l.list.Unacknowledged()) > 0
-	if senderMissedAcknowledgement || beginsToShare {
-		l.shareAt = now
+	if a.mem.shareLostAt.IsZero() && len(list.Unacknowledged()) > 0 {
+		a.mem.shareLostAt = now
 	}
 }
 
 // shareLostCommits sends the list to all members if that is due. Nobody reads their answers, because repetition repairs a failure.
 func (a *decider) shareLostCommits(now time.Time) {
-	l := &a.mem.lost
-	if a.cfg.Fleet == nil || l.shareAt.IsZero() || now.Before(l.shareAt) {
+	if a.cfg.Fleet == nil || a.mem.shareLostAt.IsZero() || now.Before(a.mem.shareLostAt) {
 		return
 	}
-	l.shareAt = time.Time{}
-	if len(l.list.Unacknowledged()) > 0 {
-		l.shareAt = now.Add(shareLostEvery)
+	a.mem.shareLostAt = time.Time{}
+	if len(a.mem.record.Lost.Unacknowledged()) > 0 {
+		a.mem.shareLostAt = now.Add(shareLostEvery)
 	}
-	text, err := json.Marshal(l.list)
+	text, err := json.Marshal(a.mem.record.Lost)
 	if err != nil {
 		logBug(&a.bugs, now, a.log, "encode lost commits: "+err.Error())
 		return

@@ -51,7 +51,7 @@ func (a *decider) describe(now time.Time) Row {
 		Name: a.cfg.Shard.Name, View: v, Floor: a.election.View().Floor,
 		State: a.health.State(), StateReason: a.health.Reason(), StateSince: a.health.Since(),
 		Connections: open, Transitions: slices.Clone(a.mem.history.transitions), Counts: a.mem.history.counts, Stories: &a.cfg.Shard.Stories,
-		Sources: a.mem.notices.rules.Rows(now), Held: a.election.Held(), HoldStart: a.mem.holdStart, LostCommits: a.mem.lost.list.Unacknowledged(),
+		Sources: a.mem.notices.rules.Rows(now), Held: a.election.Held(), HoldStart: a.mem.holdStart, LostCommits: a.mem.record.Lost.Unacknowledged(),
 	}
 	row.Questions.Primary, row.Questions.Standbys = a.cfg.Shard.Questions.Primary.Load(), a.cfg.Shard.Questions.Standbys.Load()
 	if doubted {

@@ -22,8 +22,6 @@ type notices struct {
 	members  map[string][]source.Member // by source
 	discover bool                       // the settings list no hosts: the members are the hosts
 	hold     string                     // as published
-	kept     election.Kept              // the webhook's, as published
-	file     noticeKeeper
 }
 
 // sources runs the actors of a shard's sources and passes their notices to the election.
@@ -107,7 +105,9 @@ func (s *sources) named(now time.Time, m *source.Named) {
 		}
 	}
 	if m.Reply != nil {
-		receipt.Keeping = s.keep(now)
+		if a.mem.settings.StateFile != "" {
+			receipt.Keeping = a.mem.keeper.next()
+		}
 		m.Reply <- receipt
 	}
 }
@@ -160,12 +160,11 @@ func (s *sources) effect(now time.Time, e election.Effect) {
 }
 
 // finish runs before the view is composed.
-func (s *sources) finish(now time.Time) {
+func (s *sources) finish() {
 	a, n := s.a, &s.a.mem.notices
 	if hold := n.rules.WhyPaused(a.election); hold != n.hold {
 		n.hold, a.stale = hold, true
 	}
-	s.keep(now)
 }
 
 // noReads says why a manager keeps reads from a host; "" if none does.

@@ -28,7 +28,7 @@ func TestShardStateFileIsReadLate(t *testing.T) {
 		"an earlier timeline": {`{"system_identifier":"7700","generation":3,"timeline":1}`, false, role.Floor{SystemID: 7700, Generation: 3, Timeline: 2}, hostA},
 		"a later timeline":    {`{"system_identifier":"7700","generation":3,"timeline":9}`, false, role.Floor{SystemID: 7700, Generation: 3, Timeline: 9}, ""},
 		"another cluster":     {`{"system_identifier":"99","timeline":1}`, false, role.Floor{SystemID: 99, Timeline: 1}, ""},
-		"after FORGET":        {`{"system_identifier":"7700","generation":3,"timeline":9}`, true, role.Floor{SystemID: 7700, Generation: 1, Timeline: 2}, hostA},
+		"after FORGET":        {`{"system_identifier":"7700","generation":3,"timeline":9}`, true, role.Floor{SystemID: 7700, Generation: 3, Timeline: 2}, hostA},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := settings(hostA)
@@ -56,7 +56,7 @@ func TestShardStateFileIsReadLate(t *testing.T) {
 				return err == nil && !info.Mode().IsRegular()
 			}
 
-			system.Root.Send(pid, shard.StateOverdue(s.StateFile))
+			system.Root.Send(pid, shard.StateOverdue())
 			if c.forgets {
 				system.Root.Send(pid, &shard.Forget{})
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // claim is the latest report, whoever made it, that a host was on a timeline of a cluster.
@@ -41,13 +42,19 @@ func (j *Judge) forget(e ForgetOrdered) {
 	if e.Order == j.order {
 		return
 	}
-	j.order, j.raised = e.Order, nil
-	if e.At.After(j.ordered) {
-		j.ordered = e.At
-	}
-	j.claims = slices.DeleteFunc(j.claims, func(c *claim) bool { return !c.Record.At.After(e.At) })
-	j.choices = slices.DeleteFunc(j.choices, func(c *choice) bool { return !c.seatedAt.After(e.At) })
+	j.order = e.Order
+	j.voidBefore(e.At)
 	j.emit(Forget{e.Generation, e.At})
+}
+
+// voidBefore drops what the others have said before a FORGET.
+func (j *Judge) voidBefore(at time.Time) {
+	j.raised = nil
+	if at.After(j.ordered) {
+		j.ordered = at
+	}
+	j.claims = slices.DeleteFunc(j.claims, func(c *claim) bool { return !c.Record.At.After(at) })
+	j.choices = slices.DeleteFunc(j.choices, func(c *choice) bool { return !c.seatedAt.After(at) })
 }
 
 // settleClaims adopts what can be judged now, and says which claim makes the floor, if that is new. It runs after every event: the

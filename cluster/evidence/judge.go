@@ -62,7 +62,7 @@ func (j *Judge) Step(now time.Time, ev Event) []Effect {
 	case GenerationKnown:
 		j.takeOver(e.Generation)
 	case OrderKept:
-		j.ordered = e.At
+		j.voidBefore(e.At)
 	case ForgetOrdered:
 		j.forget(e)
 	case MembersHeard:

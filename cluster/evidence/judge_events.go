@@ -53,7 +53,7 @@ type (
 		Order      Order
 		At         time.Time
 	}
-	// OrderKept says when the last FORGET was given that an earlier process has obeyed.
+	// OrderKept says when the last FORGET was given that another process of this member has obeyed.
 	OrderKept struct{ At time.Time }
 )
 

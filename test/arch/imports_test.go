@@ -16,7 +16,7 @@ var pure = []string{
 	"internal/request", "internal/outcome", "internal/safetext", "internal/cacheline",
 	"internal/conversation", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
-	"actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
+	"actors/shard/known", "actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
 	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
 }
 
@@ -38,8 +38,10 @@ var order = [][]string{
 	{"actors/strategy", "actors/backend/cancellease", "cluster/evidence"},
 	{"actors/backend/prepared"},
 	{"actors/monitor", "actors/backend", "cluster"},
-	{"actors/shard/hold", "actors/shard/trail/confirmed"},
-	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost", "actors/shard/story"},
+	{"actors/shard/lost"},
+	{"actors/shard/known"},
+	{"actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/store"},
+	{"actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/story"},
 	{"actors/shard/source"},
 	{"actors/shard"},
 	{"actors/barrier/catchup", "actors/barrier/visible"},

@@ -295,6 +295,7 @@ func (w *world) begin(place int) *process {
 func (w *process) loseFile() {
 	file := w.stateFile()
 	os.Remove(file)
+	_ = os.Remove(file + ".record")
 	if w.rand.IntN(2) == 0 {
 		w.trace("event", "an old state file of a later generation")
 		old := fmt.Sprintf(`{"system_identifier":"%d","generation":%d,"timeline":1,"host":"10.0.0.1:5432","seen":"1999-12-01T00:00:00Z"}`, ourCluster, 3+w.births)

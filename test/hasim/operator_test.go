@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/admin"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/known"
 	"fencepost/cluster"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
@@ -31,7 +32,8 @@ func (d desk) Shards() []admin.ShardRef   { return []admin.ShardRef{{Name: "main
 func (d desk) Fleet() *actor.PID          { return d.p.fleet }
 func (d desk) System() *actor.ActorSystem { return d.p.system }
 
-func (desk) Others(context.Context, string, *shard.KeptNotice) []admin.Other { return nil }
+func (desk) Others(context.Context, string, *known.Notice) []admin.Other { return nil }
+func (desk) ShareKnowledge(context.Context) []admin.Other                { return nil }
 
 // switchoverByConsole gives SWITCHOVER at this process, and does what it says: when writes are paused at every member, and not
 // before, another server takes over.

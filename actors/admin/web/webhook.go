@@ -12,7 +12,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
-	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	notices "fencepost/actors/shard/source"
 	"fencepost/internal/config"
@@ -131,7 +130,7 @@ func (h *webhook) spread(ctx context.Context, name string, notice election.Notic
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), spreadLimit) // also for a sender that does not wait
 	defer cancel()
-	for _, o := range h.ops.Others(ctx, name, shard.Keep(election.Kept{Notice: notice})) {
+	for _, o := range h.ops.Others(ctx, name, notice.Kept()) {
 		if o.Refusal != "" {
 			status, text = http.StatusAccepted, text+"; "+o.String()+" on the same port does not follow it: "+o.Refusal
 			if _, due := h.unfollowedLine.Due(time.Now()); due {

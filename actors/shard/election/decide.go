@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -24,16 +25,16 @@ func unfit(m *Machine, h *host) string {
 		return "its configured role does not allow it to be the primary"
 	case s == role.Demoted, s == role.None:
 		return h.rec.Why(m.now, m.cfg.TTL)
-	case o.SystemID != 0 && m.floor.SystemID == 0:
+	case o.SystemID != 0 && m.record.SystemID == 0:
 		return fmt.Sprintf("its system identifier is %d, and the shard's is not known yet", o.SystemID)
-	case o.SystemID != m.floor.SystemID:
-		return fmt.Sprintf("its system identifier is %d, not %d", o.SystemID, m.floor.SystemID)
+	case o.SystemID != m.record.SystemID:
+		return fmt.Sprintf("its system identifier is %d, not %d", o.SystemID, m.record.SystemID)
 	case m.outnumberedBy() != 0:
 		return m.whyOutnumbered()
 	case m.MissedCutover():
 		return fmt.Sprintf("this member was absent when FORGET was run, and its fleet has since served another cluster, with system identifier %d",
 			m.standing.fleetCluster)
-	case m.losers.withdrew(o):
+	case m.isWithdrawn(copyOf(o)):
 		return whyWithdrawn
 	case o.Timeline < m.bar():
 		return fmt.Sprintf("its timeline %d is below the shard's floor, %d", o.Timeline, m.bar())
@@ -56,7 +57,7 @@ func (m *Machine) decide() {
 			m.view.Since.UTC().Format("15:04:05.000 UTC"), m.seats.fleet.Host)
 		m.emit(Outranked{m.elected.Host, why})
 		m.unseat(why)
-		m.primary = Copy{}
+		m.record.Primary.Set(m.now, known.Primary{})
 	}
 	if m.pardonLosers() {
 		m.raise()
@@ -234,7 +235,7 @@ func (m *Machine) lastPrimary() *host {
 	if m.last != "" {
 		return m.find(m.last)
 	}
-	if h := m.find(m.primary.Host); h != nil && copyOf(h.rec.Evidence()) == m.primary {
+	if h := m.find(m.primary().Host); h != nil && copyOf(h.rec.Evidence()) == m.primary() {
 		return h
 	}
 	return nil

@@ -38,6 +38,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/hold"
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -103,8 +104,8 @@ func (v View) String() string {
 type Machine struct {
 	cfg        Config
 	hosts      hosts
-	floor      role.Floor // as seen here
-	seen       time.Time  // … last
+	record     known.Record
+	seen       time.Time  // record.Floor.Seen by the monotonic clock
 	claim      FloorClaim // the highest one of other members about the cluster of floor
 	dissent    string     // which hosts belong to different clusters while the identifier is not known
 	elected    *host
@@ -123,10 +124,7 @@ type Machine struct {
 
 	contest   hold.Contest
 	described hold.Shard // see shard
-	losers    losers
-	forgotten []Copy    // see Memory
-	floorHost role.Host // see Memory
-	primary   Copy      // see Memory
+	floorHost role.Host  // the first host that was seen out of recovery on this process's own floor
 	standing  standing
 	held      Held // as emitted last
 
@@ -150,44 +148,40 @@ type Machine struct {
 	lately  bool // only by lateness: the probe is under way
 }
 
-// New starts an election. floor is what a state file kept, or zero; last the view published before a restart of the
-// shard's actor, or nil: its floor is kept, and its primary stays, in doubt, if it is in the list. The effects this has
-// come with those of the first Step.
-func New(now time.Time, cfg Config, hosts []HostConfig, floor role.Floor, last *View) *Machine {
-	m := &Machine{cfg: cfg, floor: floor, now: now, sources: &Sources{}, started: now, askingSince: now}
-	if last != nil {
-		m.view, m.began, m.seen = *last, now, last.Seen
-		own := last.Floor
-		own.Timeline = last.Own
-		if last.Floor.SystemID == floor.SystemID || last.Floor.Generation < floor.Generation {
-			m.floor = own.Merge(floor)
-		} else {
-			m.floor = own
-		}
-	}
-	if cfg.SystemID != 0 && m.floor.SystemID != cfg.SystemID {
-		m.floor = role.Floor{SystemID: cfg.SystemID, Generation: m.floor.Generation}
-	}
+// Last is the evidence that a Machine leaves to the next one when the shard's actor is restarted. The zero value is none.
+type Last struct {
+	// View has a primary that stays, in doubt, if it is still in the list.
+	View View
+	// Answers are the result of Named. A host that cannot answer after the restart so still contradicts the others.
+	Answers []role.Observation
+}
+
+// New starts an election that has learnt a record, as by Learnt. The effects of that come with those of the first Step.
+func New(now time.Time, cfg Config, hosts []HostConfig, record known.Record, last Last) *Machine {
+	m := &Machine{cfg: cfg, view: last.View, now: now, sources: &Sources{}, started: now, askingSince: now}
 	if m.view.Since.IsZero() {
 		m.view.Since = now
 	}
-	m.contest.Served = m.floor.Timeline
 	m.replace(hosts)
-	if last != nil {
-		if last.Floor.SystemID == m.floor.SystemID {
-			m.claim = last.Claim
+	m.learn(Learnt{Record: record, IsEarlier: true})
+	m.reasons = nil
+	if last.View.Epoch > 0 {
+		m.began = now
+		if last.View.Floor.SystemID == m.record.SystemID {
+			m.claim = last.View.Claim
 		}
-		m.restore(*last)
+		m.restore(last.View)
 	}
 	m.reason("started")
 	m.settle()
+	m.hosts.keepNamed(last.Answers)
 	return m
 }
 
 // restore seats the primary of the last view again, in doubt.
 func (m *Machine) restore(last View) {
 	h := m.find(last.Elected)
-	if h == nil || last.Evidence.Host != h.Host || last.Floor.Generation != m.floor.Generation {
+	if h == nil || last.Evidence.Host != h.Host || last.Floor.Generation != m.record.Generation {
 		return
 	}
 	h.named = last.Evidence
@@ -208,6 +202,7 @@ func (m *Machine) Step(now time.Time, ev Event) []Effect {
 	m.settle()
 	m.apply(ev)
 	m.settle()
+	m.remember()
 	effects := m.effects
 	m.effects = nil
 	return effects
@@ -270,10 +265,8 @@ func (m *Machine) apply(ev Event) {
 		m.awaitsFleet = false
 	case Accept:
 		m.accept(e.Host)
-	case FloorKept:
-		m.seen = e.Seen
-	case FloorRead:
-		m.floorRead(e)
+	case Learnt:
+		m.learn(e)
 	case FloorClaim:
 		m.claimed(e)
 	case Configure:
@@ -281,6 +274,7 @@ func (m *Machine) apply(ev Event) {
 	case Consult:
 		m.sources = e.Sources
 		m.sources.configure(e.Config)
+		m.sources.recall(m)
 	case Told:
 		m.sources.told(m, e)
 	case SourceFailed:

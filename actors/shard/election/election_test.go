@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -17,7 +18,7 @@ func seen(h role.Host, timeline uint32, ms int) Observed {
 
 // TestTimeStandsStill: a clock that is set back makes no evidence younger.
 func TestTimeStandsStill(t *testing.T) {
-	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, role.Floor{}, nil)
+	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
 	m.Step(start.Add(time.Second), seen("a", 1, 999))
 	m.Step(start.Add(time.Hour), Tick{})
 	m.Step(start, Tick{})
@@ -35,7 +36,7 @@ func TestTimeStandsStill(t *testing.T) {
 
 // TestUnknownEvent: what is no event is told, and puts the elected host in doubt.
 func TestUnknownEvent(t *testing.T) {
-	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, role.Floor{}, nil)
+	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
 	m.Step(start, Tick{})
 	effects := m.Step(start, nil)
 	if len(effects) != 1 || effects[0] != (Bug{"unknown event <nil>"}) {
@@ -48,31 +49,9 @@ func TestUnknownEvent(t *testing.T) {
 	}
 }
 
-// TestFloorsOfARestart: which floor a machine starts with.
-func TestFloorsOfARestart(t *testing.T) {
-	for _, c := range []struct {
-		rule       string
-		kept, last role.Floor
-		set        uint64
-		want       role.Floor
-	}{
-		{"the higher one of one cluster", role.Floor{SystemID: 7, Timeline: 5}, role.Floor{SystemID: 7, Timeline: 4}, 0, role.Floor{SystemID: 7, Timeline: 5}},
-		{"the last view's, of another cluster", role.Floor{SystemID: 9, Timeline: 5}, role.Floor{SystemID: 7, Timeline: 4}, 0, role.Floor{SystemID: 7, Timeline: 4}},
-		{"a later generation's", role.Floor{SystemID: 9, Generation: 2, Timeline: 1}, role.Floor{SystemID: 7, Generation: 1, Timeline: 4}, 0, role.Floor{SystemID: 9, Generation: 2, Timeline: 1}},
-		{"the set identifier's", role.Floor{SystemID: 7, Generation: 2, Timeline: 5}, role.Floor{SystemID: 7, Generation: 2, Timeline: 4}, 8, role.Floor{SystemID: 8, Generation: 2}},
-	} {
-		cfg := Defaults()
-		cfg.SystemID = c.set
-		m := New(start, cfg, []HostConfig{{Host: "a"}}, c.kept, &View{Epoch: 3, Floor: c.last, Own: c.last.Timeline, Since: start})
-		if got := m.View(); got.Floor != c.want || got.Epoch < 3 {
-			t.Errorf("%s: %v", c.rule, got)
-		}
-	}
-}
-
 // TestSeatNotKept: a restart keeps no primary without its evidence, or of another generation.
 func TestSeatNotKept(t *testing.T) {
-	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, role.Floor{}, nil)
+	m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
 	m.Step(start.Add(time.Second), seen("a", 1, 999))
 	good := m.View()
 	for _, c := range []struct {
@@ -86,7 +65,7 @@ func TestSeatNotKept(t *testing.T) {
 		{"another generation", func(v View) View { return v }, role.Floor{SystemID: 7, Generation: 1}, ""},
 	} {
 		v := c.view(good)
-		m := New(start.Add(2*time.Second), Defaults(), []HostConfig{{Host: "a"}}, c.floor, &v)
+		m := New(start.Add(2*time.Second), Defaults(), []HostConfig{{Host: "a"}}, known.Learn(recordOf(c.floor), m.Record()), Last{View: v})
 		if got := m.View(); got.Elected != c.want || got.Epoch < v.Epoch || got.Elected == "" && got.Epoch == v.Epoch {
 			t.Errorf("%s: %v", c.rule, got)
 		}
@@ -106,7 +85,7 @@ func TestEventTimes(t *testing.T) {
 		{Refused{Host: "a", At: at(900)}, false}, {Refused{Host: "a", AfterLoss: true, At: at(900)}, false},
 		{Refused{Host: "a", Code: "53300", At: at(900)}, false}, {Refused{Host: "a", Code: "53300"}, true},
 	} {
-		m := New(start, Defaults(), []HostConfig{{Host: "a"}}, role.Floor{}, nil)
+		m := New(start, Defaults(), []HostConfig{{Host: "a"}}, known.Record{}, Last{})
 		m.Step(at(1001), seen("a", 1, 1000))
 		m.Step(at(1020), c.ev)
 		if _, doubted := m.InDoubt(); doubted != c.doubted || m.View().Elected != "a" {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/hold"
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -82,12 +83,11 @@ type (
 		// HasPeers says that there are other members, whose orders this one may have missed meanwhile.
 		HasPeers bool
 	}
-	// FloorKept says when the floor that New was given was seen last.
-	FloorKept struct{ Seen time.Time }
-	// FloorRead is the floor of a state file that was read too late for New, and when it was seen last.
-	FloorRead struct {
-		Floor role.Floor
-		Seen  time.Time
+	// Learnt is a record from a state file, an earlier shard or another process. It may come at any time, and more than once.
+	Learnt struct {
+		Record known.Record
+		// IsEarlier says that it is from before this election began, so that its choice of the cluster came first.
+		IsEarlier bool
 	}
 	// FloorClaim is what the floor has to be at least by the word of other members, who saw the host on a timeline. The host need not
 	// be in the list. Why says who saw what.
@@ -161,8 +161,7 @@ func (AddressBack) event()  {}
 func (Hosts) event()        {}
 func (Forget) event()       {}
 func (TakeOver) event()     {}
-func (FloorKept) event()    {}
-func (FloorRead) event()    {}
+func (Learnt) event()       {}
 func (StoodStill) event()   {}
 func (FloorClaim) event()   {}
 func (Seat) event()         {}
@@ -193,8 +192,7 @@ func (e Hosts) String() string       { return fmt.Sprintf("hosts %v", e.List) }
 func (e Forget) String() string      { return fmt.Sprintf("forget %d", e.Generation) }
 func (e TakeOver) String() string    { return fmt.Sprintf("take over %d", e.Generation) }
 func (e StoodStill) String() string  { return fmt.Sprintf("stood still for %v", e.For) }
-func (e FloorKept) String() string   { return "floor kept since " + e.Seen.UTC().Format(time.RFC3339) }
-func (e FloorRead) String() string   { return fmt.Sprintf("floor read: %s", e.Floor) }
+func (e Learnt) String() string      { return fmt.Sprintf("learnt: %s", e.Record.OwnFloor()) }
 func (e FloorClaim) String() string  { return fmt.Sprintf("floor claim %s: %s", e.Host, e.Floor) }
 func (e Seat) String() string {
 	return fmt.Sprintf("seat %q on timeline %d since %d", e.Host, e.Timeline, e.Tag)
@@ -260,7 +258,7 @@ type (
 	HoldBegan struct{ Held Held }
 	// HoldOver says that the host is no longer the reason for that: it was elected or withdrawn, or it is gone.
 	HoldOver struct{ Host role.Host }
-	// Barred says that the host has become a Loser. Why begins with "it".
+	// Barred says that the host has become a known.Bar. Why begins with "it".
 	Barred struct {
 		Host role.Host
 		Why  string

@@ -6,18 +6,19 @@ import (
 	"time"
 
 	"fencepost/actors/shard/hold"
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
-// The floor has two parts: what was seen here, and what other members claim. Both only rise, in raise, floorRead and claimed. They are kept apart
+// The floor has two parts: what was seen here, and what other members claim. Both only rise, in raise, learn and claimed. They are kept apart
 // because a member tells the others only what it saw itself.
 
 // bar is the timeline below which nobody is the primary.
-func (m *Machine) bar() uint32 { return max(m.floor.Timeline, m.claim.Floor.Timeline) }
+func (m *Machine) bar() uint32 { return max(m.record.Floor.Timeline, m.claim.Floor.Timeline) }
 
 // claimed takes the word of other members in.
 func (m *Machine) claimed(e FloorClaim) {
-	if m.floor.SystemID == 0 || e.Floor.SystemID != m.floor.SystemID || e.Floor.Timeline < m.claim.Floor.Timeline {
+	if m.record.SystemID == 0 || e.Floor.SystemID != m.record.SystemID || e.Floor.Timeline < m.claim.Floor.Timeline {
 		m.emit(Stale{e.Host, "claim about another cluster, or below an earlier one"})
 		return
 	}
@@ -27,23 +28,6 @@ func (m *Machine) claimed(e FloorClaim) {
 	m.claim = e
 }
 
-// floorRead gives a floor that comes late the effect that it would have had in New.
-func (m *Machine) floorRead(e FloorRead) {
-	why := fmt.Sprintf("the state file was read late, and has %s", e.Floor)
-	mayNameTheCluster := m.cfg.SystemID == 0 && e.Floor.SystemID != 0 && e.Floor.Generation >= m.floor.Generation
-	switch {
-	case e.Floor.SystemID != m.floor.SystemID && mayNameTheCluster:
-		m.restart(e.Floor, why)
-		m.seen = e.Seen
-	case e.Floor.SystemID == m.floor.SystemID && e.Floor.Timeline > m.floor.Timeline:
-		m.floor.Timeline = e.Floor.Timeline
-		m.floorHost = ""
-		m.seen = e.Seen
-		m.reason("%s", why)
-	}
-	m.floor.Generation = max(m.floor.Generation, e.Floor.Generation)
-}
-
 // raise lifts the floor to the highest timeline to which a server was promoted, as far as anybody has seen.
 func (m *Machine) raise() {
 	if m.awaitsFleet {
@@ -51,15 +35,19 @@ func (m *Machine) raise() {
 	}
 	var highest *host
 	for _, h := range m.hosts {
-		if t := h.out(m.floor.SystemID).Timeline; h.votes() && m.floor.SystemID != 0 && t > m.floor.Timeline {
-			m.floor.Timeline, highest = t, h
+		if t := h.out(m.record.SystemID).Timeline; h.votes() && m.record.SystemID != 0 && t > m.record.Floor.Timeline {
+			m.record.Floor.Timeline, highest = t, h
 		}
 	}
 	if highest != nil {
-		m.reason("%s", promotion(highest.out(m.floor.SystemID)))
+		m.reason("%s", promotion(highest.out(m.record.SystemID)))
 	}
-	if o, ok := Latest(m.OnFloor()); ok && o.Asked.After(m.seen) {
-		m.seen = o.Asked
+	if o, ok := Latest(m.OnFloor()); ok && (highest != nil || o.Asked.After(m.seen)) {
+		if o.Asked.After(m.seen) {
+			m.seen = o.Asked
+		}
+		m.record.Floor.Host = o.Host
+		m.record.Floor.Seen = known.Stamp(m.seen)
 	}
 	if m.floorHost == "" || highest != nil {
 		m.floorHost = m.promotedToFloor()
@@ -89,7 +77,7 @@ func promotion(o role.Observation) string {
 func (m *Machine) OnFloor() iter.Seq[role.Observation] {
 	return func(yield func(role.Observation) bool) {
 		for _, h := range m.hosts {
-			if o := h.out(m.floor.SystemID); h.votes() && m.floor.Timeline != 0 && o.Timeline == m.floor.Timeline && !yield(o) {
+			if o := h.out(m.record.SystemID); h.votes() && m.record.Floor.Timeline != 0 && o.Timeline == m.record.Floor.Timeline && !yield(o) {
 				return
 			}
 		}
@@ -99,7 +87,7 @@ func (m *Machine) OnFloor() iter.Seq[role.Observation] {
 // PromotionsInDispute are the last observations of promoted servers while the hosts belong to different clusters. This member has no
 // floor then, but another one may know which cluster is the shard's, and must not go on writing to a server that was replaced.
 func (m *Machine) PromotionsInDispute() (promotions []role.Observation) {
-	if m.dissent == "" || m.floor.SystemID != 0 || m.awaitsFleet {
+	if m.dissent == "" || m.record.SystemID != 0 || m.awaitsFleet {
 		return nil
 	}
 	for _, h := range m.hosts {
@@ -126,39 +114,40 @@ func Latest(all iter.Seq[role.Observation]) (last role.Observation, ok bool) {
 func (m *Machine) forget(e Forget) {
 	m.noteForget(e)
 	m.standbysSinceWithdrawal = nil // this FORGET may mean the promotion of one of them
-	generation := max(e.Generation, m.floor.Generation)
-	why := fmt.Sprintf("FORGET: generation %d begins", generation)
+	m.record.Generation = max(e.Generation, m.record.Generation)
+	why := fmt.Sprintf("FORGET: generation %d begins", m.record.Generation)
 	endsHold := m.holdsPromotion() && !m.contest.Since().After(e.At)
 	if m.seen.After(e.At) && !endsHold {
 		m.claim = FloorClaim{}
-		m.floor.Generation = generation
+		m.record = m.record.SeenAfter(e.At)
 		m.reason("%s; what was observed after the command is kept", why)
 		return
 	}
 	m.notePromotedBeforeForget()
 	if endsHold {
-		m.withdrawAbove(m.floor.SystemID, m.oldPrimaryTimeline())
+		m.withdrawAbove(m.record.SystemID, m.oldPrimaryTimeline())
 	} else if m.arrivedInTime(e) {
 		m.pardonOnlyWriter()
 	}
-	m.restart(role.Floor{SystemID: m.cfg.SystemID, Generation: generation}, why)
+	m.record = m.record.Forget(e.At)
+	m.record.SystemID = m.cfg.SystemID
+	m.restart(why)
 }
 
 func (m *Machine) takeOver(generation uint64) {
-	if generation > m.floor.Generation {
-		m.floor.Generation = generation
+	if generation > m.record.Generation {
+		m.record.Generation = generation
 		m.fellBehind() // unless the order itself follows in time
 		m.standbysSinceWithdrawal = nil
 		m.reason("generation %d was adopted from another member; the highest known timeline is kept", generation)
 	}
 }
 
-// restart drops what is known, for a new generation or another cluster.
-func (m *Machine) restart(floor role.Floor, why string) {
-	m.floor, m.seen, m.claim = floor, time.Time{}, FloorClaim{}
+// restart drops all evidence and conclusions, because the record has begun a new generation or another cluster.
+func (m *Machine) restart(why string) {
+	m.seen, m.claim = time.Time{}, FloorClaim{}
 	m.lineage = lineage{}
 	m.floorHost = ""
-	m.primary = Copy{}
 	m.accepted = Copy{}
 	m.contest = hold.Contest{}
 	m.standing.unconfirmed = false

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -14,7 +15,7 @@ import (
 // It takes two servers, the only host of the shard, or a writable one. That one gets writes at once, so its word is final, too: a
 // host that says otherwise later is refused. Several that do stop the writes (standing.go).
 func (m *Machine) identify() {
-	if m.floor.SystemID != 0 || m.Waiting() {
+	if m.record.SystemID != 0 || m.Waiting() {
 		return
 	}
 	id, servers, dissent := m.hosts.told()
@@ -26,18 +27,18 @@ func (m *Machine) identify() {
 	switch writer := m.witness(); {
 	case id == 0:
 	case servers > 1:
-		m.learn(id, "learnt from the hosts, which agree")
+		m.setIdentifier(id, "learnt from the hosts, which agree")
 	case len(m.hosts.members()) == 1:
 		m.standing.learnFromOneServer(m.hosts)
-		m.learn(id, "learnt from the hosts, which agree")
+		m.setIdentifier(id, "learnt from the hosts, which agree")
 	case writer != nil:
 		m.standing.learnFromOneServer(m.hosts)
-		m.learn(id, fmt.Sprintf("learnt from %s, which is writable", writer.Host))
+		m.setIdentifier(id, fmt.Sprintf("learnt from %s, which is writable", writer.Host))
 	}
 }
 
-func (m *Machine) learn(id uint64, how string) {
-	m.floor.SystemID, m.dissent = id, ""
+func (m *Machine) setIdentifier(id uint64, how string) {
+	m.record.SystemID, m.dissent = id, ""
 	m.reason("system identifier %d %s", id, how)
 }
 
@@ -45,11 +46,12 @@ func (m *Machine) learn(id uint64, how string) {
 func (m *Machine) configure(cfg Config) {
 	m.cfg = cfg
 	switch id := cfg.SystemID; {
-	case id == 0, id == m.floor.SystemID:
-	case m.floor.SystemID != 0:
-		m.restart(role.Floor{SystemID: id, Generation: m.floor.Generation}, fmt.Sprintf("the system identifier was set to %d", id))
+	case id == 0, id == m.record.SystemID:
+	case m.record.SystemID != 0:
+		m.record.Cluster = known.Cluster{SystemID: id}
+		m.restart(fmt.Sprintf("the system identifier was set to %d", id))
 	default:
-		m.learn(id, "was set")
+		m.setIdentifier(id, "was set")
 		for _, h := range m.hosts.members() {
 			if last := h.rec.Last(); last.SystemID != 0 && last.SystemID != id {
 				m.on(h.Host, "", func(h *host) { m.refuseForeign(h, last) })
@@ -58,7 +60,7 @@ func (m *Machine) configure(cfg Config) {
 	}
 }
 
-// Named appends each host's last answer with a system identifier to list. A restarted actor hands them to Recall.
+// Named appends each host's last answer with a system identifier to list.
 func (m *Machine) Named(list []role.Observation) []role.Observation {
 	for _, h := range m.hosts {
 		if h.named.SystemID != 0 {
@@ -68,11 +70,10 @@ func (m *Machine) Named(list []role.Observation) []role.Observation {
 	return list
 }
 
-// Recall makes a new machine know what hosts had said of their cluster before the restart of the shard's actor: a host that cannot
-// answer at that moment still contradicts the others. It is evidence for nothing else. Call it before the first Step.
-func (m *Machine) Recall(answers []role.Observation) {
+// keepNamed restores what Named gave. It is evidence of the hosts' cluster, and of nothing else.
+func (l hosts) keepNamed(answers []role.Observation) {
 	for _, o := range answers {
-		if h := m.find(o.Host); h != nil && o.Asked.After(h.named.Asked) {
+		if h := find(l, o.Host); h != nil && o.Asked.After(h.named.Asked) {
 			h.named = o
 		}
 	}

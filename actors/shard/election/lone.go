@@ -39,5 +39,5 @@ func (l hosts) only(h *host) bool {
 func reader(m *Machine, h *host) bool {
 	o := h.rec.Last()
 	return m.elected == nil && !m.Waiting() && o.Verdict == role.ReadOnly && h.rec.Failure().At.Before(o.Asked) && m.hosts.electable(h) &&
-		o.SystemID == m.floor.SystemID && o.Timeline >= m.bar() && m.sources.objection(h) == ""
+		o.SystemID == m.record.SystemID && o.Timeline >= m.bar() && m.sources.objection(h) == ""
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"fencepost/actors/shard/hold"
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -13,60 +14,27 @@ import (
 // primary's timeline, and a promoted copy that an operator has withdrawn has a higher one. So the election remembers such
 // servers, and does not elect one of them just because the primary is away.
 
-// Copy names a server that is out of recovery. It has no start time, because a restart does not give a copy what it lacks.
-type Copy struct {
-	Host     role.Host
-	SystemID uint64
-	Timeline uint32
-}
+// Copy names a server that is out of recovery.
+type Copy = known.Copy
 
-func copyOf(o role.Observation) Copy { return Copy{o.Host, o.SystemID, o.Timeline} }
-
-// Loser is a server that is not elected until it was seen as a standby, or until somebody who knows better says so.
-type Loser struct {
-	Copy
-	// Withdrawn is set if FORGET has withdrawn the server's promotion. Such a server does not raise the floor either.
-	Withdrawn bool
-	// Why completes a sentence about the host, as in "it was writable at the same time as the primary".
-	Why string
-	// StartedMicros is the start time that the server last showed, or 0. The running server is recognised by it at another address.
-	StartedMicros int64
+func copyOf(o role.Observation) Copy {
+	return Copy{Host: o.Host, SystemID: o.SystemID, Timeline: o.Timeline}
 }
 
 // isRunning reports whether an answer is that of the barred server, at whatever address, and without a restart since it was last seen.
-func (l Loser) isRunning(o role.Observation) bool {
+func isRunning(l known.Bar, o role.Observation) bool {
 	return l.StartedMicros != 0 && l.StartedMicros == o.Started.UnixMicro() && l.SystemID == o.SystemID && l.Timeline == o.Timeline
 }
 
-// Objection is the kind of the bar.
-func (l Loser) Objection() role.Objection {
-	if l.Withdrawn {
-		return role.Withdrawn
-	}
-	return role.LostConflict
+// barOf returns the bar against a server, or nil.
+func (m *Machine) barOf(server Copy) *known.Bar {
+	return m.record.Bars.Find(func(b known.Bar) bool { return b.Copy == server })
 }
 
-// maxLosers bounds the list, since addresses may come and go for ever. The oldest entry makes room.
-const maxLosers = 32
-
-// losers is never changed in place, so that a Memory can share it.
-type losers []Loser
-
-// find returns the entry for the server that gave an answer, or nil.
-func (l losers) find(o role.Observation) *Loser {
-	for i := range l {
-		if l[i].Copy == copyOf(o) {
-			return &l[i]
-		}
-	}
-	return nil
-}
-
-// withdrew reports whether the answer is that of a promoted server which FORGET has withdrawn.
-func (l losers) withdrew(o role.Observation) bool { return l.withdrewCopy(copyOf(o)) }
-
-func (l losers) withdrewCopy(server Copy) bool {
-	return slices.ContainsFunc(l, func(loser Loser) bool { return loser.Copy == server && loser.Withdrawn })
+// isWithdrawn reports whether FORGET has withdrawn the server's promotion.
+func (m *Machine) isWithdrawn(server Copy) bool {
+	bar := m.barOf(server)
+	return bar != nil && bar.Withdrawn
 }
 
 // recogniseLoser keeps the start time of a barred server, and extends its bar to another address at which it answers.
@@ -74,51 +42,54 @@ func (m *Machine) recogniseLoser(o role.Observation) {
 	if !o.Verdict.OutOfRecovery() || o.Started.IsZero() {
 		return
 	}
-	if known := m.losers.find(o); known != nil {
-		if !known.isRunning(o) {
-			m.losers = slices.Clone(m.losers)
-			m.losers.find(o).StartedMicros = o.Started.UnixMicro()
-		}
+	if here := m.barOf(copyOf(o)); here != nil {
+		bar := *here
+		bar.StartedMicros = o.Started.UnixMicro()
+		m.record.Bars.Put(m.now, bar)
 		return
 	}
-	i := slices.IndexFunc(m.losers, func(l Loser) bool { return l.isRunning(o) })
-	if i >= 0 && copyOf(o) != m.primary {
-		loser := m.losers[i]
-		loser.Host = o.Host
-		m.addLoser(loser)
+	elsewhere := m.record.Bars.Find(func(b known.Bar) bool { return isRunning(b, o) })
+	if elsewhere != nil && copyOf(o) != m.primary() {
+		bar := *elsewhere
+		bar.Host = o.Host
+		m.addLoser(bar)
 	}
 }
 
 // addLoser remembers a server that has lost.
-func (m *Machine) addLoser(loser Loser) {
+func (m *Machine) addLoser(loser known.Bar) {
 	h := m.find(loser.Host)
 	if h != nil && copyOf(h.named) == loser.Copy && !h.named.Started.IsZero() {
 		loser.StartedMicros = h.named.Started.UnixMicro()
 	}
-	others := slices.DeleteFunc(slices.Clone(m.losers), func(l Loser) bool { return l.Copy == loser.Copy })
-	m.losers = append(others[max(0, len(others)-maxLosers+1):], loser)
-	if h != nil && loser.Withdrawn {
-		h.outs = slices.DeleteFunc(h.outs, func(o role.Observation) bool { return copyOf(o) == loser.Copy })
-	}
+	m.record.Bars.Put(m.now, loser)
+	m.hosts.dropWithdrawn(loser)
 	m.emit(Barred{loser.Host, loser.Why})
+}
+
+// dropWithdrawn keeps the earlier answers of a withdrawn server from raising the floor.
+func (l hosts) dropWithdrawn(bar known.Bar) {
+	if h := find(l, bar.Host); h != nil && bar.Withdrawn {
+		h.outs = slices.DeleteFunc(h.outs, func(o role.Observation) bool { return copyOf(o) == bar.Copy })
+	}
 }
 
 // pardon lets the server that gave the host's last answer be elected again. The promotion of a withdrawn server counts again, too.
 // A server of another cluster that has the address for a while changes nothing.
 func (m *Machine) pardon(h *host, why string) {
 	last := h.named
-	isServer := func(l Loser) bool { return l.Host == h.Host && l.SystemID == last.SystemID || l.isRunning(last) }
-	if !slices.ContainsFunc(m.losers, isServer) {
+	isServer := func(l known.Bar) bool { return l.Host == h.Host && l.SystemID == last.SystemID || isRunning(l, last) }
+	if m.record.Bars.Find(isServer) == nil {
 		return
 	}
-	if m.losers.withdrew(last) && last.Verdict.OutOfRecovery() {
+	if m.isWithdrawn(copyOf(last)) && last.Verdict.OutOfRecovery() {
 		h.keepOut(last)
 	}
-	m.losers = slices.DeleteFunc(slices.Clone(m.losers), isServer)
+	m.record.Bars.Remove(m.now, isServer)
 	m.emit(Pardoned{h.Host, why})
-	isAnotherServer := h.Host != m.primary.Host && !last.SameServer(m.route.last)
+	isAnotherServer := h.Host != m.primary().Host && !last.SameServer(m.route.last)
 	if last.Verdict.OutOfRecovery() && isAnotherServer {
-		m.replacement = replacement{pardoned: copyOf(last), primary: m.primary}
+		m.replacement = replacement{pardoned: copyOf(last), primary: m.primary()}
 	}
 }
 
@@ -132,14 +103,14 @@ func (m *Machine) barReplacedPrimary(elected Copy) {
 	m.replacement = replacement{}
 	onSameTimeline := primary.SystemID == elected.SystemID && primary.Timeline == elected.Timeline
 	if elected == pardoned && onSameTimeline {
-		m.adoptLoser(Loser{Copy: primary, Why: fmt.Sprintf("it was replaced by the copy %s, and lacks what was written there", elected.Host)})
+		m.adoptLoser(known.Bar{Copy: primary, Why: fmt.Sprintf("it was replaced by the copy %s, and lacks what was written there", elected.Host)})
 	}
 }
 
 // pardonLosers applies what can speak for a loser besides an operator. It reports whether the floor may have to rise.
 func (m *Machine) pardonLosers() (pardoned bool) {
 	for _, h := range m.hosts {
-		if m.losers.find(h.named) == nil {
+		if m.barOf(copyOf(h.named)) == nil {
 			continue
 		}
 		if why := m.whyPardoned(h, h.named); why != "" {
@@ -161,7 +132,7 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 		return fmt.Sprintf("member %s has elected it", m.seats.fleet.Member)
 	case m.electedSinceWithdrawal(o):
 		return "it was this member's primary after the last FORGET"
-	case m.losers.withdrew(o) && m.wasStandbySinceWithdrawal(o):
+	case m.isWithdrawn(copyOf(o)) && m.wasStandbySinceWithdrawal(o):
 		return "its address leads to a server that was promoted after the last FORGET"
 	case m.sources.names(h):
 		return "a cluster manager names it as the primary"
@@ -175,7 +146,7 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 // and promoted again may get the same timeline, and a member that was away meanwhile cannot tell. The fleet must have been heard,
 // since it may bring a later FORGET.
 func (m *Machine) electedSinceWithdrawal(o role.Observation) bool {
-	return !m.awaitsFleet && m.primary == copyOf(o) && m.losers.withdrew(o)
+	return !m.awaitsFleet && m.primary() == copyOf(o) && m.isWithdrawn(copyOf(o))
 }
 
 // noteLosers remembers the servers that are writable beside the primary, on its timeline. Under on_two_writers = refuse the primary
@@ -198,8 +169,8 @@ func (m *Machine) noteLosers() {
 
 // barCopy makes a loser of a server on the primary's timeline, unless it is one already or something speaks for it.
 func (m *Machine) barCopy(h *host, o role.Observation, why string) {
-	if m.losers.find(o) == nil && m.whyPardoned(h, o) == "" {
-		m.addLoser(Loser{Copy: copyOf(o), Why: why})
+	if m.barOf(copyOf(o)) == nil && m.whyPardoned(h, o) == "" {
+		m.addLoser(known.Bar{Copy: copyOf(o), Why: why})
 	}
 }
 
@@ -226,14 +197,14 @@ func (m *Machine) noteWritable(h *host, o role.Observation) {
 func (m *Machine) lacksCommits(e LacksCommits) {
 	o := e.Observation
 	h := m.find(o.Host)
-	isForeign := m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID // FORGET clears the identifier until the hosts have answered
-	if h == nil || h == m.elected || isForeign || m.losers.withdrew(o) {
+	isForeign := m.record.SystemID != 0 && o.SystemID != m.record.SystemID // FORGET clears the identifier until the hosts have answered
+	if h == nil || h == m.elected || isForeign || m.isWithdrawn(copyOf(o)) {
 		return
 	}
 	switch {
 	case o.Timeline > m.contest.Served && o.Timeline >= m.bar():
-		isWithdrawn := func(l Loser) bool { return l.Withdrawn && l.SystemID == o.SystemID && l.Timeline == o.Timeline }
-		m.contest.LacksCommits(m.shard(), o, slices.ContainsFunc(m.losers, isWithdrawn))
+		isWithdrawn := func(l known.Bar) bool { return l.Withdrawn && l.SystemID == o.SystemID && l.Timeline == o.Timeline }
+		m.contest.LacksCommits(m.shard(), o, m.record.Bars.Find(isWithdrawn) != nil)
 	case o.Timeline == m.contest.Served && o.Timeline == m.bar():
 		m.barCopy(h, o, "it is a copy that lacks the primary's commits since "+e.Since.UTC().Format(time.DateTime)+" UTC")
 	}
@@ -241,13 +212,13 @@ func (m *Machine) lacksCommits(e LacksCommits) {
 
 // SilentLosers are the barred servers of the list that have not answered lately. There are none while this member has no primary,
 // because the others may then have chosen one of them.
-func (m *Machine) SilentLosers() (silent []Loser) {
+func (m *Machine) SilentLosers() (silent []known.Bar) {
 	if m.elected == nil {
 		return nil
 	}
-	for _, loser := range m.losers {
+	for _, loser := range m.record.Bars.Values() {
 		h := m.find(loser.Host)
-		if h == nil || h == m.elected || loser.SystemID != m.floor.SystemID {
+		if h == nil || h == m.elected || loser.SystemID != m.record.SystemID {
 			continue
 		}
 		if m.now.Sub(h.rec.Last().Asked) > m.cfg.TTL {
@@ -263,28 +234,27 @@ func (m *Machine) peerObjects(e PeerObjects) {
 	outdated := h != nil && !e.At.After(h.StandbyAt) // a host that is not listed may be once its name has been looked up
 	// The other member cannot know what has become of a server that does not answer there. Whatever was seen here counts more.
 	seenHere := h != nil && (h.named.SystemID != 0 || !h.StandbyAt.IsZero())
-	knowsBetter := e.Remembered && (seenHere || e.Host == m.primary.Host)
+	knowsBetter := e.Remembered && (seenHere || e.Host == m.primary().Host)
 	if outdated || knowsBetter || e.Host == m.last {
 		return
 	}
 	switch e.Objection {
 	case role.NoObjection, role.Contested, role.ContestedAndStale:
-		if m.losers.withdrewCopy(e.Copy) {
+		if m.isWithdrawn(e.Copy) {
 			e.Objection = role.NoObjection
 		}
 		m.contest.NoteReport(m.shard(), hold.Report{Member: e.Member, Host: e.Host, Timeline: e.Timeline, Objection: e.Objection, At: e.At})
 	case role.LostConflict:
-		m.adoptLoser(Loser{Copy: e.Copy, Why: fmt.Sprintf("member %s reports that it is a copy that lacks the primary's commits", e.Member)})
+		m.adoptLoser(known.Bar{Copy: e.Copy, Why: fmt.Sprintf("member %s reports that it is a copy that lacks the primary's commits", e.Member)})
 	case role.Withdrawn:
 		if h == nil || !m.wasStandbySinceWithdrawal(h.named) {
-			m.adoptLoser(Loser{Copy: e.Copy, Withdrawn: true, Why: whyWithdrawn})
+			m.adoptLoser(known.Bar{Copy: e.Copy, Withdrawn: true, Why: whyWithdrawn})
 		}
 	}
 }
 
-func (m *Machine) adoptLoser(loser Loser) {
-	known := slices.ContainsFunc(m.losers, func(l Loser) bool { return l.Copy == loser.Copy })
-	if !known {
+func (m *Machine) adoptLoser(loser known.Bar) {
+	if m.barOf(loser.Copy) == nil {
 		m.addLoser(loser)
 	}
 }

@@ -127,7 +127,7 @@ func (r *report) rejects(m *Machine, ttl time.Duration, n Notice) string {
 }
 
 func otherCluster(m *Machine, n Notice) string {
-	if n.SystemID == 0 || m.floor.SystemID == 0 || n.SystemID == m.floor.SystemID {
+	if n.SystemID == 0 || m.record.SystemID == 0 || n.SystemID == m.record.SystemID {
 		return ""
 	}
 	return fmt.Sprintf("it manages another cluster, with system identifier %d", n.SystemID)

@@ -51,7 +51,7 @@ func (m *Machine) observed(o role.Observation) {
 			h.awaySince = time.Time{}
 			m.contest.NotePosition(m.shard(), m.server(h))
 		}
-		if h.Role != Any && o.SystemID != 0 && m.floor.SystemID != 0 && o.SystemID != m.floor.SystemID {
+		if h.Role != Any && o.SystemID != 0 && m.record.SystemID != 0 && o.SystemID != m.record.SystemID {
 			m.refuseForeign(h, o)
 			return
 		}
@@ -72,7 +72,7 @@ func (m *Machine) observed(o role.Observation) {
 		h.rec.Observe(m.now, m.cfg.TTL, o)
 		if isLatest && o.Verdict == role.InRecovery {
 			m.pardon(h, "it is a standby again")
-			m.dropForgotten(h.Host)
+			m.record.Forgotten.Remove(m.now, func(c Copy) bool { return c.Host == h.Host })
 			m.noteStandbySinceWithdrawal(o)
 		}
 	})
@@ -80,7 +80,7 @@ func (m *Machine) observed(o role.Observation) {
 
 // raisesFloor reports whether an answer shows a server out of recovery whose timeline counts.
 func (m *Machine) raisesFloor(o role.Observation) bool {
-	return o.Verdict.OutOfRecovery() && o.SystemID != 0 && !m.losers.withdrew(o)
+	return o.Verdict.OutOfRecovery() && o.SystemID != 0 && !m.isWithdrawn(copyOf(o))
 }
 
 // name keeps the host's last answer with an identifier. promotion: a server that is in recovery went over to a later timeline while it
@@ -98,7 +98,7 @@ func (h *host) name(o role.Observation) (promotion bool) {
 func (m *Machine) refuseForeign(h *host, o role.Observation) {
 	h.rec.ObserveForeign(m.now, o)
 	if !h.foreign {
-		m.emit(Foreign{h.Host, o.SystemID, m.floor.SystemID})
+		m.emit(Foreign{h.Host, o.SystemID, m.record.SystemID})
 	}
 	h.foreign = true
 }
@@ -147,7 +147,7 @@ func (m *Machine) askAnew(why string) {
 func (m *Machine) stoodStill(d time.Duration) {
 	named := m.Named(nil)
 	m.askAnew(fmt.Sprintf("this process was stalled for %v, so the hosts are checked again", d.Round(time.Millisecond)))
-	m.Recall(named)
+	m.hosts.keepNamed(named)
 	// The standstill itself makes probes time out, and a refusal may have lain in its socket since: such a failure must not hide a server that was promoted meanwhile.
 	m.retryUntil = m.waitUntil
 }

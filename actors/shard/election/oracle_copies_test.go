@@ -3,6 +3,7 @@ package election
 import (
 	"fmt"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -14,6 +15,17 @@ type copies struct {
 	forgotten uint32        // the highest floor that a FORGET has met
 	withdrawn map[Copy]bool // at any time
 	barred    losers        // at the last step
+}
+
+type losers []known.Bar
+
+func (l losers) find(o role.Observation) *known.Bar {
+	for i := range l {
+		if l[i].Copy == copyOf(o) {
+			return &l[i]
+		}
+	}
+	return nil
 }
 
 func newCopies() *copies { return &copies{writers: map[Copy]bool{}, withdrawn: map[Copy]bool{}} }

@@ -371,7 +371,7 @@ func (o *oracle) holds(m *Machine) error {
 			o.served = v.Evidence
 		}
 	}()
-	if err := o.copies.judge(m.Memory().Losers, v); err != nil {
+	if err := o.copies.judge(m.Record().Bars.Values(), v); err != nil {
 		return err
 	}
 	if !o.fresh {

@@ -30,11 +30,11 @@ func (m *Machine) shard() *hold.Shard {
 		Now:         m.now,
 		HoldsAll:    m.cfg.OnPromotion == Hold,
 		AwaitsHosts: m.Waiting(),
-		SystemID:    m.floor.SystemID,
+		SystemID:    m.record.SystemID,
 		Timeline:    m.bar(),
 		Promoted:    m.floorHost,
-		OwnTimeline: m.floor.Timeline,
-		OwnPrimary:  hold.Primary{Host: m.primary.Host, Timeline: m.primary.Timeline},
+		OwnTimeline: m.record.Floor.Timeline,
+		OwnPrimary:  hold.Primary{Host: m.primary().Host, Timeline: m.primary().Timeline},
 		Servers:     sh.Servers[:0],
 	}
 	if seat := m.seats.last; seat.Cluster == 0 {
@@ -61,7 +61,7 @@ func (m *Machine) server(h *host) *hold.Server {
 		Last:         h.named,
 		Writable:     writable,
 		Votes:        h.votes(),
-		IsBarred:     m.losers.find(writable) != nil,
+		IsBarred:     m.barOf(copyOf(writable)) != nil,
 		IsNamed:      m.sources.names(h) || m.nameMovedTo(h),
 		HasStopped:   hasStopped,
 		IsResponsive: !hasStopped && !h.unansweredAt.After(writable.Answered),

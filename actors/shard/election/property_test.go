@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/role"
 )
@@ -239,7 +240,7 @@ func (tr trace) tail() string { return strings.Join(tr[max(0, len(tr)-40):].line
 // run gives one history to a machine and, unless it is only to be repeated, its oracle.
 func run(seed uint64, steps int, judged bool) (tr trace, m *Machine, w *cluster, check *oracle, err error) {
 	w = newCluster(seed)
-	m, check = New(w.now, w.cfg, w.list, role.Floor{}, nil), newOracle(w.now, w.cfg, w.list)
+	m, check = New(w.now, w.cfg, w.list, known.Record{}, Last{}), newOracle(w.now, w.cfg, w.list)
 	step := func(ev Event) {
 		var effects []Effect
 		if judged {
@@ -264,9 +265,8 @@ func run(seed uint64, steps int, judged bool) (tr trace, m *Machine, w *cluster,
 			}
 		}
 		if w.one(100) {
-			v, memory := m.View(), m.Memory()
-			m = New(w.now, w.cfg, w.list, role.Floor{}, &v)
-			m.Remember(memory)
+			v := m.View()
+			m = New(w.now, w.cfg, w.list, m.Record(), Last{View: v})
 			check.restart(w.now, v)
 			tr = append(tr, taken{at: w.now})
 			step(Tick{})

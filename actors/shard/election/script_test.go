@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 	"fencepost/test/kit/script"
 )
@@ -46,9 +47,12 @@ func TestScripts(t *testing.T) {
 				s.Now, s.list = script.Start, hostList(w.List("hosts"))
 				s.consult = Consult{}
 				s.unjudged = w.Has("unjudged")
-				floor := floorOf(w.T, w.Text("floor", "0/0/0"))
+				record := recordOf(floorOf(w.T, w.Text("floor", "0/0/0")))
+				if ago := w.Duration("seen", 0); ago > 0 {
+					record.Floor.Seen = s.Now.Add(-ago)
+				}
 				s.cfg = configured(w, Defaults())
-				s.m, s.check = New(s.Now, s.cfg, s.list, floor, nil), newOracle(s.Now, s.cfg, s.list)
+				s.m, s.check = New(s.Now, s.cfg, s.list, record, Last{}), newOracle(s.Now, s.cfg, s.list)
 				return script.Indent(s.step(Tick{}))
 			case "run":
 				return s.Lines(w, lines, 10*time.Millisecond, s.line)
@@ -85,6 +89,10 @@ func hostList(words []string) (list []HostConfig) {
 	return list
 }
 
+func recordOf(f role.Floor) known.Record {
+	return known.Record{Generation: f.Generation, Cluster: known.Cluster{SystemID: f.SystemID, Floor: known.Sighting{Timeline: f.Timeline}, Settled: f.Timeline}}
+}
+
 func floorOf(t *testing.T, s string) (f role.Floor) {
 	t.Helper()
 	if _, err := fmt.Sscanf(s, "%d/%d/%d", &f.SystemID, &f.Generation, &f.Timeline); err != nil {
@@ -95,22 +103,19 @@ func floorOf(t *testing.T, s string) (f role.Floor) {
 
 func (s *scene) line(w *script.Words) []string {
 	if w.Verb == "restart-process" { // with a state file
-		floor, memory := s.m.floor, s.m.Memory()
-		s.m = New(s.Now, s.cfg, s.list, floor, nil)
-		s.m.Remember(memory)
+		s.m = New(s.Now, s.cfg, s.list, s.m.Record(), Last{})
 		s.check = newOracle(s.Now, s.cfg, s.list)
 		return s.step(Tick{})
 	}
 	if w.Verb != "restart" {
 		return s.step(s.event(w))
 	}
-	v, answers, memory := s.m.View(), s.m.Named(nil), s.m.Memory()
-	s.m = New(s.Now, s.cfg, s.list, role.Floor{}, &v)
-	s.m.Remember(memory)
+	last := Last{View: s.m.View()}
 	if w.Has("answers-kept") {
-		s.m.Recall(answers)
+		last.Answers = s.m.Named(nil)
 	}
-	s.check.restart(s.Now, v)
+	s.m = New(s.Now, s.cfg, s.list, s.m.Record(), last)
+	s.check.restart(s.Now, last.View)
 	return s.step(Tick{})
 }
 
@@ -146,8 +151,6 @@ func (s *scene) event(w *script.Words) Event {
 		return StoodStill{For: w.NextDuration()}
 	case "takeover":
 		return TakeOver{script.NextNumber[uint64](w)}
-	case "kept":
-		return FloorKept{s.Now.Add(-w.NextDuration())}
 	case "hosts":
 		s.list = hostList(w.All())
 		return Hosts{s.list}

@@ -41,14 +41,14 @@ func (m *Machine) probe(h *host) {
 
 func (m *Machine) publish() {
 	v := m.view
-	v.Elected, v.Evidence, v.Floor = "", role.Observation{}, m.floor
-	v.Floor.Timeline, v.Own, v.Claim, v.Seen, v.Seat = m.bar(), m.floor.Timeline, m.claim, m.seen, m.seats.own
+	v.Elected, v.Evidence, v.Floor = "", role.Observation{}, m.record.OwnFloor()
+	v.Floor.Timeline, v.Own, v.Claim, v.Seen, v.Seat = m.bar(), m.record.Floor.Timeline, m.claim, m.seen, m.seats.own
 	if m.elected != nil {
 		v.Elected, v.Evidence = m.elected.Host, m.elected.rec.Evidence()
 		m.last, m.route, m.lineage = m.elected.Host, route{last: v.Evidence}, m.elected.lineage()
 		m.noteSharedNames()
-		if v.Evidence.Timeline != 0 {
-			m.primary = copyOf(v.Evidence)
+		if v.Evidence.Timeline != 0 && copyOf(v.Evidence) != m.primary() {
+			m.record.Primary.Set(m.now, primaryOf(v.Evidence))
 		}
 	}
 	if v.Elected == m.view.Elected && v.Floor == m.view.Floor && m.view.Epoch > 0 {

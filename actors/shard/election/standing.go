@@ -80,7 +80,7 @@ func (m *Machine) Standing() role.Standing {
 
 // confirmIdentifier notes that the settings or a second server have confirmed the identifier.
 func (m *Machine) confirmIdentifier() {
-	if m.standing.unconfirmed && (m.cfg.SystemID != 0 || countServers(m.hosts.members(), m.floor.SystemID) > 1) {
+	if m.standing.unconfirmed && (m.cfg.SystemID != 0 || countServers(m.hosts.members(), m.record.SystemID) > 1) {
 		m.standing.unconfirmed = false
 	}
 }
@@ -93,7 +93,7 @@ func (m *Machine) noteForget(e Forget) {
 	case stillBehind:
 	case m.arrivedInTime(e):
 		m.standing.caughtUp()
-	case e.Generation > m.floor.Generation:
+	case e.Generation > m.record.Generation:
 		m.fellBehind()
 	}
 }
@@ -108,7 +108,7 @@ func (m *Machine) noteFleetCluster() {
 
 // MissedCutover reports whether this member's servers are not of the cluster that its fleet chose while the member was away.
 func (m *Machine) MissedCutover() bool {
-	return m.standing.fleetCluster != 0 && m.standing.fleetCluster != m.floor.SystemID
+	return m.standing.fleetCluster != 0 && m.standing.fleetCluster != m.record.SystemID
 }
 
 // arrivedInTime reports whether a FORGET was given just now. The fleet repeats its last one to every member that joins or returns.
@@ -133,7 +133,7 @@ func (m *Machine) outnumberedBy() uint64 {
 	}
 	witnesses := slices.DeleteFunc(m.hosts.members(), func(h *host) bool { return !slices.ContainsFunc(m.standing.witnesses, h.called) })
 	for _, h := range witnesses {
-		if id := h.named.SystemID; id != 0 && id != m.floor.SystemID && countServers(witnesses, id) > 1 {
+		if id := h.named.SystemID; id != 0 && id != m.record.SystemID && countServers(witnesses, id) > 1 {
 			return id
 		}
 	}

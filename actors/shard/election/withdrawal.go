@@ -3,6 +3,7 @@ package election
 import (
 	"slices"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -18,9 +19,8 @@ func (m *Machine) notePromotedBeforeForget() {
 	}
 	var promoted []Copy
 	add := func(h role.Host) {
-		c := Copy{h, m.floor.SystemID, m.bar()}
-		if h != "" && !slices.Contains(promoted, c) {
-			promoted = append(promoted, c)
+		if h != "" {
+			promoted = append(promoted, Copy{Host: h, SystemID: m.record.SystemID, Timeline: m.bar()})
 		}
 	}
 	for o := range m.OnFloor() {
@@ -29,24 +29,21 @@ func (m *Machine) notePromotedBeforeForget() {
 		}
 	}
 	for _, h := range m.hosts { // several servers may have been promoted since the last primary was elected
-		o := h.out(m.floor.SystemID)
-		if o.Verdict.OutOfRecovery() && o.Timeline > m.oldPrimaryTimeline() && !slices.Contains(promoted, copyOf(o)) {
+		o := h.out(m.record.SystemID)
+		if o.Verdict.OutOfRecovery() && o.Timeline > m.oldPrimaryTimeline() {
 			promoted = append(promoted, copyOf(o))
 		}
 	}
-	if m.floor.Timeline == m.bar() {
+	if m.record.Floor.Timeline == m.bar() {
 		add(m.floorHost)
 	}
 	promoted = slices.DeleteFunc(promoted, m.isStandbyAgain)
 	if m.claim.Floor.Timeline == m.bar() {
 		add(m.claim.Host)
 	}
-	for _, earlier := range m.forgotten {
-		if !slices.Contains(promoted, earlier) && len(promoted) < maxLosers {
-			promoted = append(promoted, earlier)
-		}
+	for _, c := range promoted {
+		m.record.Forgotten.Put(m.now, c)
 	}
-	m.forgotten = promoted
 }
 
 // isStandbyAgain reports whether a promoted server was restarted as a standby since. It has no promotion left to withdraw, and a
@@ -62,12 +59,12 @@ func (m *Machine) isStandbyAgain(c Copy) bool {
 
 // withdrawAbove withdraws the forgotten servers of a cluster that are on a later timeline than the one that gets the writes.
 func (m *Machine) withdrawAbove(cluster uint64, timeline uint32) {
-	for _, c := range m.forgotten {
+	for _, c := range m.record.Forgotten.Values() {
 		if c.SystemID == cluster && c.Timeline > timeline {
-			m.addLoser(Loser{Copy: c, Withdrawn: true, Why: whyWithdrawn})
+			m.addLoser(known.Bar{Copy: c, Withdrawn: true, Why: whyWithdrawn})
 		}
 	}
-	m.forgotten = nil
+	m.record.Forgotten.Replace(m.now, nil)
 }
 
 // oldPrimaryTimeline is the highest timeline that FORGET keeps during a hold. Unless this member sees its own last primary take
@@ -79,23 +76,18 @@ func (m *Machine) oldPrimaryTimeline() uint32 {
 	return m.bar() - 1
 }
 
-// dropForgotten takes a host off the list, because it is a standby again.
-func (m *Machine) dropForgotten(h role.Host) {
-	isHost := func(c Copy) bool { return c.Host == h }
-	if slices.ContainsFunc(m.forgotten, isHost) {
-		m.forgotten = slices.DeleteFunc(slices.Clone(m.forgotten), isHost)
-	}
-}
+// maxStandbysSinceWithdrawal bounds that list, since standbys may restart for ever.
+const maxStandbysSinceWithdrawal = 32
 
 // noteStandbySinceWithdrawal remembers a standby while any server is withdrawn. If that standby is promoted, it gets the withdrawn
 // server's timeline, and it may be given that server's address too. A promotion keeps the start time, which then tells the two apart.
 func (m *Machine) noteStandbySinceWithdrawal(o role.Observation) {
-	anyWithdrawn := slices.ContainsFunc(m.losers, func(l Loser) bool { return l.Withdrawn })
+	anyWithdrawn := m.record.Bars.Find(func(b known.Bar) bool { return b.Withdrawn }) != nil
 	if !anyWithdrawn || o.Started.IsZero() || m.wasStandbySinceWithdrawal(o) {
 		return
 	}
 	starts := append(m.standbysSinceWithdrawal, o.Started)
-	m.standbysSinceWithdrawal = starts[max(0, len(starts)-maxLosers):]
+	m.standbysSinceWithdrawal = starts[max(0, len(starts)-maxStandbysSinceWithdrawal):]
 }
 
 // wasStandbySinceWithdrawal reports whether the answer is that of a server which was still a standby after the last FORGET had
@@ -115,7 +107,7 @@ func (m *Machine) pardonOnlyWriter() {
 		return
 	}
 	for _, h := range writers {
-		isRepetition := m.primary == Copy{} && m.losers.withdrew(h.rec.Evidence())
+		isRepetition := m.primary() == Copy{} && m.isWithdrawn(copyOf(h.rec.Evidence()))
 		if !isRepetition {
 			m.pardon(h, "an operator ran FORGET while it was the only writable server")
 		}

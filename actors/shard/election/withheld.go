@@ -39,7 +39,7 @@ func (m *Machine) holdsPromotion() bool {
 
 // withheld says why a host that has no objection is not elected all the same, and is zero if it may be.
 func (m *Machine) withheld(h *host) hold.Verdict {
-	if loser := m.losers.find(h.rec.Evidence()); loser != nil {
+	if loser := m.barOf(copyOf(h.rec.Evidence())); loser != nil {
 		return hold.Verdict{Why: loser.Why, Shown: loser.Objection(), Told: loser.Objection()}
 	}
 	if !m.contest.IsOpen() {
@@ -56,7 +56,7 @@ func (m *Machine) notWithheld(hosts []*host) []*host {
 // answersAsCandidate reports whether the host is writable now, and only a hold or a lost conflict could speak against it.
 func (m *Machine) answersAsCandidate(h *host) bool {
 	last := h.rec.Evidence()
-	if !m.hosts.electable(h) || m.server(h).HasStopped || last.SystemID != m.floor.SystemID {
+	if !m.hosts.electable(h) || m.server(h).HasStopped || last.SystemID != m.record.SystemID {
 		return false
 	}
 	return last.Timeline != 0 && last.Timeline >= m.bar() && m.now.Before(last.Asked.Add(m.cfg.TTL))
@@ -89,7 +89,7 @@ func (m *Machine) findHeld() (found Held) {
 		if verdict.Shown == role.NoObjection || !m.answersAsCandidate(h) {
 			continue
 		}
-		found = Held{Candidate: h.Host, OldPrimary: cmp.Or(m.lineage.host, m.primary.Host), Objection: verdict.Shown, Why: verdict.Why}
+		found = Held{Candidate: h.Host, OldPrimary: cmp.Or(m.lineage.host, m.primary().Host), Objection: verdict.Shown, Why: verdict.Why}
 		if m.server(h).IsBarred {
 			continue
 		}

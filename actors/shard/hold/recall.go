@@ -3,26 +3,14 @@ package hold
 import (
 	"cmp"
 
-	"fencepost/internal/role"
+	"fencepost/actors/shard/known"
 )
 
-// UnsettledPromotion is what is stored of a contest.
-type UnsettledPromotion struct {
-	// Timeline is the one that the server was promoted to, and Served that of the last primary.
-	Timeline, Served uint32
-	// OldPrimary has answered as writable since the promotion, or is "".
-	OldPrimary role.Host
-	// Stale is set if the promoted server lacks commits from well before its promotion.
-	Stale bool
-	// Contested is set if any member has seen the old primary take writes since that stale server was promoted.
-	Contested bool
-}
-
 // Unsettled is what another process needs to know of the contest, and how many standbys may follow a promoted server by themselves.
-func (c *Contest) Unsettled(sh *Shard) (p UnsettledPromotion, cascaded int) {
+func (c *Contest) Unsettled(sh *Shard) (p known.Promotion, cascaded int) {
 	if c.timeline > 1 { // nobody is promoted to the first timeline
 		stale := c.staleOn(c.timeline)
-		p = UnsettledPromotion{Timeline: c.timeline, Served: c.Served, OldPrimary: c.oldPrimary, Stale: stale != nil}
+		p = known.Promotion{Timeline: c.timeline, Served: c.Served, OldPrimary: c.oldPrimary, Stale: stale != nil}
 		p.Contested = p.Stale && stale.contested
 	}
 	return p, c.largestCascade(sh.Servers)
@@ -30,7 +18,7 @@ func (c *Contest) Unsettled(sh *Shard) (p UnsettledPromotion, cascaded int) {
 
 // Recall takes what Unsettled gave, at any time after the shard has the floor and the last primary that belong to it. It only adds
 // knowledge, and ignores a promotion that is settled.
-func (c *Contest) Recall(sh *Shard, p UnsettledPromotion, cascaded int) {
+func (c *Contest) Recall(sh *Shard, p known.Promotion, cascaded int) {
 	isOpen := sh.SystemID != 0 && p.Timeline > max(c.settled, sh.OwnPrimary.Timeline)
 	if isOpen {
 		if c.Served >= p.Timeline {

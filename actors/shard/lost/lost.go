@@ -45,6 +45,9 @@ func (f Failover) merge(other Failover) Failover {
 	if other.Since.Before(f.Since) {
 		f.Since = other.Since
 	}
+	// Members may know a server by different addresses. Any will do, if all choose alike.
+	f.From = max(f.From, other.From)
+	f.To = max(f.To, other.To)
 	f.Bytes = max(f.Bytes, other.Bytes)
 	f.Earlier = f.Earlier || other.Earlier
 	f.Acknowledged = f.Acknowledged || other.Acknowledged
@@ -66,7 +69,9 @@ func (l List) Merge(reports ...Failover) List {
 			merged[i] = merged[i].merge(report)
 		}
 	}
-	slices.SortFunc(merged, func(a, b Failover) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Fork, b.Fork)) })
+	slices.SortFunc(merged, func(a, b Failover) int {
+		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Fork, b.Fork), cmp.Compare(a.Timeline, b.Timeline), cmp.Compare(a.SystemID, b.SystemID))
+	})
 	for len(merged) > MaxFailovers {
 		i := max(0, slices.IndexFunc(merged, isAcknowledged))
 		merged = slices.Delete(merged, i, i+1)

@@ -4,17 +4,14 @@ import (
 	"cmp"
 	"time"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
 // A process that has just started has no trail. Until it has one, it judges by how far another process has seen the primary come.
 
 // Primary names the server that the election chose last. It is zero after FORGET.
-type Primary struct {
-	Host     role.Host
-	SystemID uint64
-	Timeline uint32
-}
+type Primary = known.Copy
 
 // recalledPrimary is what another process knew of its primary.
 type recalledPrimary struct {
@@ -36,7 +33,7 @@ func (t *Trail) RecallPrimary(primary Primary, p Progress, seen time.Time) {
 	t.recalled = recalledPrimary{primary, p, seen}
 	stillWrites := !isKnown || t.earlier.StillWrites // a repetition does not undo ForgetWriters
 	fork := role.Fork{Position: max(p.Position, 1), Timeline: primary.Timeline, StartedMicros: p.StartedMicros, StillWrites: stillWrites}
-	t.earlier = ForkedHost{primary.Host, primary.SystemID, fork}
+	t.earlier = ForkedHost{Host: primary.Host, SystemID: primary.SystemID, Fork: fork}
 }
 
 // Progress is how far the primary has come with its commits, as this process or another one has seen.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -21,11 +22,7 @@ const (
 )
 
 // ForkedHost is a host and what was seen of its fork.
-type ForkedHost struct {
-	Host     role.Host
-	SystemID uint64
-	role.Fork
-}
+type ForkedHost = known.Fork
 
 // fork is a ForkedHost and its progress towards counting again.
 type fork struct {
@@ -96,6 +93,18 @@ func (t *Trail) HeardOfFork(reported ForkedHost, at time.Time) {
 	t.SawFork(reported, at)
 }
 
+// RecallForks replaces the list of forks by the record's, to which another process may have added or from which it may have removed.
+func (t *Trail) RecallForks(forks []ForkedHost) {
+	t.forks = slices.DeleteFunc(t.forks, func(f *fork) bool {
+		return !slices.ContainsFunc(forks, func(recalled ForkedHost) bool { return recalled.Host == f.Host })
+	})
+	for _, recalled := range forks {
+		if f := t.fork(recalled.Host); f == nil || f.ForkedHost != recalled {
+			t.SawFork(recalled, time.Time{})
+		}
+	}
+}
+
 // ForgetWriters takes the operator's word that no other server still writes on the primary's timeline. Their data stays forked.
 func (t *Trail) ForgetWriters() {
 	t.earlier.StillWrites = false
@@ -105,7 +114,7 @@ func (t *Trail) ForgetWriters() {
 }
 
 func forkAt(o role.Observation) ForkedHost {
-	return ForkedHost{o.Host, o.SystemID, role.Fork{Position: replayed(o), Timeline: o.Timeline, StartedMicros: o.Started.UnixMicro()}}
+	return ForkedHost{Host: o.Host, SystemID: o.SystemID, Fork: role.Fork{Position: replayed(o), Timeline: o.Timeline, StartedMicros: o.Started.UnixMicro()}}
 }
 
 func (t *Trail) dropFork(h role.Host) {

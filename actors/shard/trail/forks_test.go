@@ -53,7 +53,7 @@ func TestStandbyFollowsBeforeTheElection(t *testing.T) {
 
 func TestFalseAlarmEnds(t *testing.T) {
 	w := newWorld(t)
-	accusation := ForkedHost{"b", 7, role.Fork{Position: 50, Timeline: 1, StartedMicros: time.Unix('b', 0).UnixMicro()}}
+	accusation := ForkedHost{Host: "b", SystemID: 7, Fork: role.Fork{Position: 50, Timeline: 1, StartedMicros: time.Unix('b', 0).UnixMicro()}}
 	w.HeardOfFork(accusation, w.now)
 	flushed := uint64(100)
 	lagging := func() Lag {
@@ -80,7 +80,7 @@ func TestStandbyOfASlowerServerStaysForked(t *testing.T) {
 
 func TestForkOfAnUnlistedHostExpires(t *testing.T) {
 	w := newWorld(t)
-	w.SawFork(ForkedHost{"b", 7, role.Fork{Position: 50}}, time.Time{})
+	w.SawFork(ForkedHost{Host: "b", SystemID: 7, Fork: role.Fork{Position: 50}}, time.Time{})
 	for _, want := range []int{1, 0} {
 		w.primary("a", 1, 100, 1)
 		w.Keep(func(role.Host) bool { return false })
@@ -94,7 +94,7 @@ func TestForkOfAnUnlistedHostExpires(t *testing.T) {
 func TestAnotherPrimaryOnTheTimelineAfterARestart(t *testing.T) {
 	for timeline, isRival := range map[uint32]bool{2: true, 3: false} {
 		w := newWorld(t)
-		w.RecallPrimary(Primary{"a", 7, 2}, Progress{Position: 100}, w.now)
+		w.RecallPrimary(Primary{Host: "a", SystemID: 7, Timeline: 2}, Progress{Position: 100}, w.now)
 		w.primary("b", timeline, 100, 1)
 		if fork := w.ForkOf("a", 7); fork.StillWrites != isRival {
 			t.Errorf("beside a primary on timeline %d: %+v", timeline, fork)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/shard/known"
 	"fencepost/internal/role"
 )
 
@@ -110,14 +111,7 @@ func (t *Trail) firstCommitBeyond(lsn uint64) (at time.Time, found bool) {
 func forkOf(o role.Observation) uint64 { return cmp.Or(o.Recovered, o.Flushed) }
 
 // Progress is how far a primary had come with its commits. A field is 0 if it is not known.
-type Progress struct {
-	// Position is a WAL position that a server must have reached to have those commits.
-	Position uint64
-	// Ended is a count of transactions (role.Writing.Ended) that such a server must have reached.
-	Ended uint64
-	// StartedMicros is the primary's start time in microseconds since 1970. It tells the running primary from a copy at any address.
-	StartedMicros int64
-}
+type Progress = known.Progress
 
 // ownProgress is what this process has seen of the primary's progress.
 func (t *Trail) ownProgress(primary Primary) Progress {

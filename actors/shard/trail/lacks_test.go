@@ -14,7 +14,7 @@ func (w *world) lacks(h role.Host, timeline uint32, fork uint64, changes ...chan
 	for _, c := range changes {
 		c(&o)
 	}
-	_, lacks := w.LacksOldCommits(o, Primary{"a", 7, 1}, false)
+	_, lacks := w.LacksOldCommits(o, Primary{Host: "a", SystemID: 7, Timeline: 1}, false)
 	return lacks
 }
 

@@ -18,17 +18,24 @@ import (
 
 const hookSecret = "sixteen-or-more-letters"
 
-// hooked starts a group with a webhook, which refuses writes at once while it has no primary. dir is for its files.
-func hooked(t *testing.T, stateFile bool) (g *Group, dir string) {
+// upgradable returns the settings with which -R leaves a process that lingers, and the folder of their sockets.
+func upgradable(t *testing.T) (dir string, lines []string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "fp") // t.TempDir is too long for a Unix socket
 	Must(t, err)
 	t.Cleanup(func() { Should(t, os.RemoveAll(dir)) })
+	return dir, []string{fmt.Sprintf("unix_socket_dir = %q", dir), `sigterm = "wait_for_clients"`}
+}
+
+// hooked starts a group with a webhook, which refuses writes at once while it has no primary. dir is for its files.
+func hooked(t *testing.T, stateFile bool) (g *Group, dir string) {
+	t.Helper()
+	dir, lines := upgradable(t)
 	shard := []string{`sources = [{ url = "webhook", secret = "` + hookSecret + `" }]`, `source_ttl = "1h"`, `failover_policy = "refuse"`, `evidence_ttl = "1m"`}
 	if stateFile {
 		shard = append(shard, fmt.Sprintf("state_file = %q", filepath.Join(dir, "main.state")))
 	}
-	return NewGroup(t, Front{Standbys: 1, Shard: shard, Lines: []string{fmt.Sprintf("unix_socket_dir = %q", dir), `sigterm = "wait_for_clients"`}}), dir
+	return NewGroup(t, Front{Standbys: 1, Shard: shard, Lines: lines}), dir
 }
 
 // post gives the webhook a notice, checks the status, and returns the body.

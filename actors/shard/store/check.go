@@ -1,4 +1,4 @@
-package shard
+package store
 
 import (
 	"bytes"
@@ -12,19 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"fencepost/internal/guard"
-	"fencepost/internal/textfile"
 )
 
-// CheckStateFile returns an error if the current user could not read or replace a shard's state file. The file need not exist yet.
-func CheckStateFile(ctx context.Context, path, shard string) error {
+// Check returns an error if the current user could not read or replace a state file. The file need not exist yet.
+func Check(ctx context.Context, path string) error {
 	if path == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, statePatience)
+	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	// A call to a disk that hangs cannot be interrupted, so this goroutine may last as long as the process.
 	result := make(chan error, 1)
-	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- checkUsable(path, shard) })
+	guard.Go(func(p *guard.Panic) { result <- p }, func() { result <- checkUsable(path) })
 	select {
 	case err := <-result:
 		return err
@@ -33,11 +32,13 @@ func CheckStateFile(ctx context.Context, path, shard string) error {
 	}
 }
 
-func checkUsable(path, shard string) error {
+func checkUsable(path string) error {
 	if err := checkReplaceable(path); err != nil {
 		return err
 	}
-	if _, err := readState(path, shard); err != nil {
+	found := readAll(path, readText)
+	found.decode(true)
+	if err := found.problems[mainSuffix]; err != nil {
 		return err
 	}
 	// The file is replaced by a rename, so only its directory has to be writable.
@@ -54,34 +55,18 @@ func checkReplaceable(path string) error {
 	if _, err := os.Stat(path + primarySuffix); err == nil {
 		return nil
 	}
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	text, err := readRegularText(path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && looksLikeState(text) {
 		return nil
 	}
-	if err != nil {
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
 		return err
-	}
-	if info.Mode().IsRegular() {
-		content, err := readStateBytes(path)
-		if err != nil {
-			return err
-		}
-		if looksLikeState(content) {
-			return nil
-		}
 	}
 	return fmt.Errorf("%s is not a state file and will not be replaced, so give state_file another path", path)
 }
 
 // looksLikeState accepts an empty file, and JSON with the key that every version writes.
-func looksLikeState(content []byte) bool {
-	text, err := textfile.Decode(content)
-	if err != nil {
-		return false
-	}
+func looksLikeState(text []byte) bool {
 	text = bytes.TrimSpace(text)
-	if len(text) == 0 {
-		return true
-	}
-	return text[0] == '{' && bytes.Contains(text, []byte(`"system_identifier"`))
+	return len(text) == 0 || text[0] == '{' && bytes.Contains(text, []byte(`"system_identifier"`))
 }

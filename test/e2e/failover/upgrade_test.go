@@ -1,0 +1,161 @@
+package failover
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"fencepost/soak/rig/fetch"
+	"fencepost/soak/rig/pgcluster"
+	processes "fencepost/soak/rig/program"
+	. "fencepost/test/e2e"
+)
+
+// heldUpgrade is an upgrade during which the standby is promoted beside the primary. The old process lingers for client.
+type heldUpgrade struct {
+	*Group
+	client          *Raw
+	old, next       *processes.Process
+	primary, copied *pgcluster.Node
+}
+
+func newHeldUpgrade(t *testing.T, oldProgram string, shard ...string) heldUpgrade {
+	t.Helper()
+	_, lines := upgradable(t)
+	g := StartGroup(t, Front{Standbys: 1, Shard: append(shard, holdPromotions), Lines: lines})
+	settings := g.Settings
+	settings.Program = oldProgram
+	g.Pooler = StartPooler(t, settings)
+	u := heldUpgrade{Group: g, client: MustLogin(t, g.Transaction()), old: g.Pooler.Process(), primary: g.Nodes[0], copied: g.Nodes[1]}
+	t.Cleanup(func() { u.client.Terminate() })
+	u.next, _ = successor(g, u.old, g.Pooler.LogFile())
+	g.Elects(u.primary, "healthy")
+	g.Notes(u.copied.Addr(), "role=standby")
+	Promoted(t, u.copied)
+	holdsWrites(g, u.primary, u.copied)
+	g.Logs("writes wait")
+	return u
+}
+
+// passesOver checks that a server, which is the only one that runs, has answered and gets no client.
+func passesOver(g *Group, only *pgcluster.Node) {
+	g.T.Helper()
+	g.Notes(only.Addr(), "read_only=no")
+	refusesWrites(g)
+}
+
+// startAfterKill lets the old process outlive the new one, and starts a third while only the rejected server runs.
+func (u heldUpgrade) startAfterKill() {
+	u.T.Helper()
+	Must(u.T, u.next.Kill())
+	u.client.Terminate()
+	<-u.old.Done()
+	Must(u.T, u.primary.Stop(u.T.Context(), pgcluster.Fast))
+	u.Pooler = StartPooler(u.T, u.Settings)
+}
+
+func TestUpgradeKeepsForget(t *testing.T) {
+	t.Parallel()
+	for _, variant := range []string{"state file", "no state file", "frozen"} {
+		t.Run(variant, func(t *testing.T) {
+			t.Parallel()
+			var shard []string
+			if variant == "state file" {
+				shard = append(shard, stateFile(t))
+			}
+			u := newHeldUpgrade(t, "", shard...)
+			if variant == "frozen" {
+				Must(t, u.old.Signal(syscall.SIGSTOP))
+			}
+			u.Command(forgetHint)
+			Must(t, u.primary.Stop(t.Context(), pgcluster.Fast))
+			Must(t, u.old.Signal(syscall.SIGCONT))
+			Must(t, u.primary.Start(t.Context()))
+			u.Writes(u.primary)
+			u.By("a write of the old process", u.primary)(u.client.Where(true))
+			if variant == "state file" {
+				u.startAfterKill()
+				passesOver(u.Group, u.copied)
+			}
+			Same(t, "writes at the rejected server", written(u.Group, u.copied), "0")
+		})
+	}
+}
+
+func TestUpgradeKeepsAccept(t *testing.T) {
+	t.Parallel()
+	u := newHeldUpgrade(t, "")
+	u.Command("ACCEPT main")
+	u.By("a write of the old process", u.copied)(u.client.Where(true))
+}
+
+// A released process cannot be told. The operator hears so, and what it writes to the state file does not count.
+func TestUpgradeFromTheReleaseKeepsForget(t *testing.T) {
+	t.Parallel()
+	released, _ := ReleasedProgram(t, fetch.LastRelease)
+	u := newHeldUpgrade(t, released, stateFile(t))
+	console := u.Console()
+	defer console.Terminate()
+	said, err := console.Exchange(1, Query(forgetHint))
+	Must(t, err)
+	Mentions(t, "FORGET", said, fmt.Sprint("process ", u.old.PID()))
+	Await(t, "the record has the FORGET", func() bool { return strings.Contains(string(stateText(u.Group, ".record")), `"withdrawn"`) })
+	Must(t, u.next.Kill())
+	Must(t, u.primary.Stop(t.Context(), pgcluster.Fast))
+	Await(t, "the old process has saved its choice", func() bool { return strings.Contains(string(stateText(u.Group, ".primary")), u.copied.Addr()) })
+	Must(t, u.primary.Start(t.Context()))
+	u.startAfterKill()
+	passesOver(u.Group, u.copied)
+}
+
+// bringBackDeposed fails over, and then leaves only the deposed primary running.
+func bringBackDeposed(g *Group) (deposed *pgcluster.Node) {
+	g.T.Helper()
+	deposed, next := g.Nodes[0], g.Nodes[1]
+	Must(g.T, deposed.Stop(g.T.Context(), pgcluster.Fast))
+	g.Promote(next)
+	g.Writes(next)
+	Must(g.T, next.Stop(g.T.Context(), pgcluster.Fast))
+	Must(g.T, deposed.Start(g.T.Context()))
+	return deposed
+}
+
+func TestUpgradeWithoutStateFileKeepsTheFailover(t *testing.T) {
+	t.Parallel()
+	_, lines := upgradable(t)
+	g := NewGroup(t, Front{Standbys: 1, Lines: lines})
+	deposed := bringBackDeposed(g)
+	second, log := successor(g, g.Pooler.Process(), g.Pooler.LogFile())
+	<-g.Pooler.Process().Done()
+	successor(g, second, log)
+	passesOver(g, deposed)
+}
+
+// Each release writes a state file that this version obeys, and obeys the one that this version writes.
+func TestStateFileGoesBothWays(t *testing.T) {
+	t.Parallel()
+	for _, release := range Releases {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			g := StartGroup(t, Front{Standbys: 1, Shard: []string{stateFile(t)}})
+			released, _ := ReleasedProgram(t, release)
+			g.Settings.Program = released
+			g.Pooler = StartPooler(t, g.Settings)
+			g.Writes(g.Node)
+			deposed := bringBackDeposed(g)
+			g.Settings.Program = ""
+			restartPooler(g, `"timeline":2`)
+			passesOver(g, deposed)
+
+			Must(t, g.Node.Start(t.Context()))
+			g.Writes(g.Node)
+			g.Command(forgetHint)
+			g.Writes(g.Node)
+			Must(t, g.Node.Stop(t.Context(), pgcluster.Fast))
+			g.Settings.Program = released
+			restartPooler(g, `"generation":1,"timeline":2`)
+			passesOver(g, deposed)
+		})
+	}
+}
