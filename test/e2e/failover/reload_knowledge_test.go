@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"fencepost/internal/wire"
 	"fencepost/soak/rig/product"
 	. "fencepost/test/e2e"
 )
@@ -62,8 +63,8 @@ func TestRenamedShardKeepsTransactions(t *testing.T) {
 	g.Promote(g.Nodes[1])
 	Await(t, "the election", func() bool { return g.Rows("SHOW SHARDS")[0]["elected"] == g.Node.Addr() })
 	g.Writes(g.Node)
-	if port, err := session.Where(true); err == nil || !strings.Contains(err.Error(), "57P01") {
-		t.Fatalf("a transaction on the deposed primary wrote to %q, %v", port, err)
+	if e, err := Refused(session, "COMMIT"); err != nil || Field(e, wire.FieldCode) != "57P01" {
+		t.Fatalf("a transaction on the deposed primary: %q, %v", e, err)
 	}
 }
 
