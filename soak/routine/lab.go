@@ -52,6 +52,7 @@ type lab struct {
 
 	load       sync.WaitGroup
 	stopLoad   func()
+	news       *channel
 	jobsMayRun sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
 }
 

@@ -18,29 +18,31 @@ import (
 
 // Options says what to run.
 type Options struct {
-	Steps     []string      // the kinds of steps
-	Count     int           // how many steps; 0: one of each kind
-	Seed      uint64        // of the order of the steps, and of the requests
-	Linger    time.Duration // drain_linger; 0: what init writes
-	Binary    string        // Fencepost's program; "": built from this module
-	PgBouncer bool          // whether PgBouncers take the place of the members
-	OutDir    string        // for the logs and the failed requests; "": none
-	Out       io.Writer     // for the progress and the report
+	Steps         []string      // the kinds of steps
+	Count         int           // how many steps; 0: one of each kind
+	FailoverEvery int           // how many steps come between two failovers; 0: there are none
+	Seed          uint64        // of the order of the steps, and of the requests
+	Linger        time.Duration // drain_linger; 0: what init writes
+	Binary        string        // Fencepost's program; "": built from this module
+	PgBouncer     bool          // whether PgBouncers take the place of the members
+	OutDir        string        // for the logs and the failed requests; "": none
+	Out           io.Writer     // for the progress and the report
 }
 
 // DefaultOptions do each kind of step once.
 func DefaultOptions() Options {
-	return Options{Steps: stepNames(), Seed: 1, Linger: 12 * time.Second, OutDir: "out/routine", Out: io.Discard}
+	return Options{Steps: stepNames(), FailoverEvery: 3, Seed: 1, Linger: 12 * time.Second, OutDir: "out/routine", Out: io.Discard}
 }
 
 func (o Options) check() error {
 	var wrong figures.Problems
 	wrong.If(len(o.Steps) == 0, "-steps is empty")
-	wrong.If(o.Count < 0 || o.Linger < 0, "-count and -linger must not be negative")
+	wrong.If(o.Count < 0 || o.FailoverEvery < 0 || o.Linger < 0, "-count, -failover-every and -linger must not be negative")
 	for _, name := range o.Steps {
 		wrong.Unless(slices.Contains(stepNames(), name), "there is no step %q; the steps are %v", name, stepNames())
 	}
 	wrong.If(o.PgBouncer && !slices.Equal(o.Steps, []string{"restart"}), "-pgbouncer needs -steps restart")
+	wrong.If(o.PgBouncer && o.FailoverEvery != 0, "-pgbouncer needs -failover-every 0")
 	return wrong.Err()
 }
 
@@ -68,7 +70,7 @@ func Run(ctx context.Context, o Options) (_ figures.Problems, err error) {
 func (l *lab) play(ctx context.Context) (err error) {
 	defer try.Catch(&err)
 	l.finishStage(ctx)
-	planned := plan(l.options, l.random)
+	planned := withFailovers(plan(l.options, l.random), l.options.FailoverEvery)
 	for i, s := range planned {
 		l.say("step %d of %d: %s", i+1, len(planned), s.name)
 		l.beginStage(s.name, s.promise)

@@ -35,6 +35,20 @@ var steps = []step{
 	{"standby", sparesAll, (*lab).restartStandby},
 }
 
+// failover is no routine, and comes between the steps.
+var failover = step{"failover", sparesNobody, (*lab).failOver}
+
+// withFailovers puts a failover after every so many steps, but not after the last. 0 means none.
+func withFailovers(planned []step, every int) (all []step) {
+	for i, s := range planned {
+		if every > 0 && i > 0 && i%every == 0 {
+			all = append(all, failover)
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
 func stepNames() (names []string) {
 	for _, s := range steps {
 		names = append(names, s.name)
@@ -173,4 +187,35 @@ func (l *lab) restartStandby(ctx context.Context) {
 	try.To(standby.Stop(ctx, pgcluster.Fast))
 	l.awaitTurns(ctx)
 	try.To(standby.Start(ctx))
+}
+
+// failOver promotes a standby without telling the members. The old primary then boots as a primary, and a write that reaches it is
+// lost when it is rebuilt.
+func (l *lab) failOver(ctx context.Context) {
+	old, next := l.cluster.Primary(), l.anyStandby()
+	l.replacePrimary(ctx, old, next)
+	try.To(old.Start(ctx))
+	l.awaitTurns(ctx)
+	try.To(old.Stop(ctx, pgcluster.Fast))
+	try.To(old.Rebuild(ctx, next))
+	try.To(l.cluster.CatchUp(ctx))
+}
+
+// replacePrimary stops the old one cleanly, because asynchronous replication would lose acknowledged writes in a crash.
+func (l *lab) replacePrimary(ctx context.Context, old, next *pgcluster.Node) {
+	// An advisory lock ends with its server, whatever a pooler does.
+	l.jobsMayRun.Lock()
+	defer l.jobsMayRun.Unlock()
+	l.news.mu.Lock()
+	defer l.news.mu.Unlock()
+	try.To(l.cluster.CatchUp(ctx))
+	try.To(old.Stop(ctx, pgcluster.Fast))
+	try.To(next.Promote(ctx))
+	for _, n := range l.cluster.Standbys() {
+		if n != old {
+			try.To(n.Follow(ctx, next))
+		}
+	}
+	pgcluster.HangUp(l.news.conn)
+	l.news.conn = try.Get(next.Connect(ctx, mainDatabase))
 }

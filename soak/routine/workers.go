@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,10 +29,9 @@ const (
 type session func(ctx context.Context, c *client, conn *pgx.Conn) error
 
 func (l *lab) startWorkers(ctx context.Context) {
-	news := &channel{record: l.record}
-	conn := try.Get(l.cluster.Primary().Connect(ctx, mainDatabase))
-	l.load.Go(func() { news.notify(ctx, conn) })
-	l.startWorker(ctx, "listener", news.listen)
+	l.news = &channel{record: l.record, conn: try.Get(l.cluster.Primary().Connect(ctx, mainDatabase))}
+	l.load.Go(func() { l.news.notify(ctx) })
+	l.startWorker(ctx, "listener", l.news.listen)
 	l.startWorker(ctx, "lock job", l.runJobs)
 }
 
@@ -109,13 +109,22 @@ type channel struct {
 	record  *record
 	begun   atomic.Int64 // the last one that may have been sent
 	overdue atomic.Int64 // how many were committed more than deliveryLimit ago
+
+	mu   sync.Mutex // guards conn; the operator holds it while there is no primary
+	conn *pgx.Conn
 }
 
 // notify sends directly on the primary, so that no step makes the outcome of a notification unknown.
-func (ch *channel) notify(ctx context.Context, conn *pgx.Conn) {
-	defer pgcluster.HangUp(conn)
+func (ch *channel) notify(ctx context.Context) {
+	defer func() {
+		ch.mu.Lock()
+		defer ch.mu.Unlock()
+		pgcluster.HangUp(ch.conn)
+	}()
 	for {
-		_, err := conn.Exec(ctx, fmt.Sprintf("NOTIFY news, '%d'", ch.begun.Add(1)))
+		ch.mu.Lock()
+		_, err := ch.conn.Exec(ctx, fmt.Sprintf("NOTIFY news, '%d'", ch.begun.Add(1)))
+		ch.mu.Unlock()
 		if ctx.Err() != nil {
 			return
 		}
