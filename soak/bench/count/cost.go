@@ -73,11 +73,13 @@ func (g *callgrind) measure(ctx context.Context, l load) profile {
 	return cheapestByFunction(profiles, g.symbols.function)
 }
 
-// dump ends a window and returns the name of its file.
+// dump ends a window and returns the name of its file. Now and then callgrind writes a second, nearly empty dump for one request, which
+// must not be taken for the next window.
 func (g *callgrind) dump(ctx context.Context) string {
 	try.Get(g.Get(ctx, "/healthz"))
-	g.dumps++
-	return fmt.Sprint(g.file, ".", g.dumps)
+	window := fmt.Sprint(g.file, ".", g.dumps+1)
+	g.dumps = len(try.Get(filepath.Glob(g.file + ".*")))
+	return window
 }
 
 // read returns the part of a dump that is due to transactions.
