@@ -134,6 +134,8 @@ func (m *Machine) whyPardoned(h *host, o role.Observation) string {
 		return "it was this member's primary after the last FORGET"
 	case m.isWithdrawn(copyOf(o)) && m.wasStandbySinceWithdrawal(o):
 		return "its address leads to a server that was promoted after the last FORGET"
+	case m.elected == nil && m.shard().LastPrimaryFollows(m.server(h)):
+		return "the last primary has become its standby"
 	case m.sources.names(h):
 		return "a cluster manager names it as the primary"
 	case m.nameMovedTo(h):

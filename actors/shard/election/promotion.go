@@ -30,6 +30,7 @@ func (m *Machine) shard() *hold.Shard {
 		Now:         m.now,
 		HoldsAll:    m.cfg.OnPromotion == Hold,
 		AwaitsHosts: m.Waiting(),
+		IsHeld:      m.held.Candidate != "",
 		SystemID:    m.record.SystemID,
 		Timeline:    m.bar(),
 		Promoted:    m.floorHost,

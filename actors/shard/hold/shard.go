@@ -13,6 +13,8 @@ type Shard struct {
 	SystemID uint64
 	// AwaitsHosts is set while the first election waits for a host that has not answered yet.
 	AwaitsHosts bool
+	// IsHeld is set while writes wait for any writable server, also a barred one.
+	IsHeld bool
 	// Timeline is the highest one to which any member has seen a server promoted.
 	Timeline uint32
 	// Promoted is the host that this member has seen on the highest timeline, which is OwnTimeline.

@@ -28,12 +28,20 @@ const (
 // oldPrimaryFollows reports whether the old primary streams from the promoted server. It has then given up whatever that one lacks.
 func (c *Contest) oldPrimaryFollows(sh *Shard, promoted *Server) bool {
 	old := sh.Servers.Find(c.lastPrimary(sh))
-	if old == nil || !sh.Servers.follows(old, promoted) {
-		return false
-	}
+	return old != nil && sh.Servers.hasGoneOver(old, promoted, c.since)
+}
+
+// LastPrimaryFollows is the same for a barred server, which has no contest.
+func (sh *Shard) LastPrimaryFollows(barred *Server) bool {
+	old := sh.Servers.Find(sh.OwnPrimary.Host)
+	return old != nil && sh.Servers.hasGoneOver(old, barred, old.Writable.Asked)
+}
+
+// hasGoneOver reports whether a server that was the primary until some time now streams from another.
+func (l Servers) hasGoneOver(old, to *Server, primaryUntil time.Time) bool {
 	// Its address may lead to another standby by now, such as one that has always replicated from the promoted server.
-	return !slices.ContainsFunc(sh.Servers, func(s *Server) bool {
-		return s != old && s.Last.SameServer(old.Last) && s.standbySince.Before(c.since)
+	return l.follows(old, to) && !slices.ContainsFunc(l, func(s *Server) bool {
+		return s != old && s.Last.SameServer(old.Last) && s.standbySince.Before(primaryUntil)
 	})
 }
 
@@ -180,9 +188,9 @@ func (h *Server) wasAt(standby role.Observation, lag time.Duration) bool {
 	return after == 0 || before <= standby.LSN && standby.LSN <= after
 }
 
-// NotePosition keeps the host's last answer while a promotion is unsettled.
+// NotePosition keeps the host's last answer while a promotion is unsettled, or writes wait.
 func (c *Contest) NotePosition(sh *Shard, h *Server) {
-	if c.timeline == 0 {
+	if c.timeline == 0 && !sh.IsHeld {
 		h.recent = nil
 		return
 	}

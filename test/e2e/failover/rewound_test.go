@@ -52,3 +52,23 @@ func TestFleetResumesWhenTheOldPrimaryFollows(t *testing.T) {
 		ShardShows(t, m, "elected", l.Servers[1].Front)
 	}
 }
+
+// The operator rejects a promotion, and then decides for that server after all.
+func TestBarEndsWhenTheLastPrimaryFollows(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1, Shard: []string{holdPromotions}})
+	old, rejected := g.Nodes[0], g.Nodes[1]
+	Promoted(t, rejected)
+	holdsWrites(g, old, rejected)
+	forget(g, "1")
+	g.Writes(old)
+	Must(t, old.Follow(t.Context(), rejected)) // It cannot, because it has a write that the other lacks.
+	g.Notes(old.Addr(), "role=standby")
+	letCommitsAge(t)
+	refusesWrites(g)
+
+	Must(t, old.Stop(t.Context(), pgcluster.Fast))
+	Must(t, old.Rebuild(t.Context(), rejected))
+	g.Elects(rejected, "healthy")
+	g.Writes(rejected)
+}
