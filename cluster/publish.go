@@ -258,8 +258,11 @@ func (f *fleet) ownRecord(now time.Time, r evidence.Record) {
 	if r.Seq < own.Seq || known && r.CopyOf(own) {
 		return
 	}
-	f.journal.note(zerolog.ErrorLevel, "another process sent host checks under this member's name", r.String())
-	f.counts.forged++
+	// A member that has kept one of our claims passes it on without its start time, and under its shard's present name.
+	if wasKept := r.Kind == evidence.Claimed && r.Seq <= f.store.seq; !wasKept {
+		f.journal.note(zerolog.ErrorLevel, "another process sent host checks under this member's name", r.String())
+		f.counts.forged++
+	}
 	f.store.seq = max(f.store.seq, r.Seq)
 	if known {
 		own.Seq = f.store.nextSeq()

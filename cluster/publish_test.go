@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
+
 	"fencepost/cluster/evidence"
 	"fencepost/internal/role"
 )
@@ -43,6 +45,26 @@ func TestOwnClaimComesBackAfterForget(t *testing.T) {
 		claimant := proxies[0]
 		claimant.send(&PublishFloorClaim{Shard: "main", Host: "10.0.0.1:5432", Floor: role.Floor{SystemID: 7, Generation: 1, Timeline: 2}, At: time.Now()})
 		proxies[1].send(forgetNow("main", 1))
+		time.Sleep(time.Minute)
+		if problem, ok := claimant.problem("another process sent host checks under this member's name"); ok {
+			t.Errorf("a false alarm: %v", problem)
+		}
+		closeAll(proxies)
+	})
+}
+
+// A shard gets its earlier name back, and passes on the claim that it has kept under the other name.
+func TestOwnClaimComesBackAfterARename(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		proxies := memFleet(t, newMemnet(30), 2, nil)
+		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
+		claimant, floor := proxies[0], role.Floor{SystemID: 7, Timeline: 2}
+		for _, name := range []string{"main", "other"} {
+			claimant.send(&PublishFloorClaim{Shard: name, Host: "10.0.0.1:5432", Floor: floor, At: time.Now()})
+		}
+		kept, _ := evidence.NewClaimed(evidence.ShardOf("main"), claimant.cfg.Boot, 2, "10.0.0.1:5432", floor, time.Now())
+		renamed := proxies[1].system.Root.Spawn(actor.PropsFromFunc(func(actor.Context) {}))
+		proxies[1].send(&Subscribe{Shard: "main", To: renamed, Claims: []evidence.Record{kept}})
 		time.Sleep(time.Minute)
 		if problem, ok := claimant.problem("another process sent host checks under this member's name"); ok {
 			t.Errorf("a false alarm: %v", problem)
