@@ -93,8 +93,9 @@ func Fallback(query, code, message string) string {
 	function := ownsql.DeniedFunction(query, message)
 	part, isOptional := partOf(function)
 	isProbe := query == ProbeQuery || query == probeWithoutQuorum
+	deniesQuorum := function == "pg_stat_get_activity" || strings.Contains(message, roleSettings)
 	switch {
-	case query == ProbeQuery && code == pgerr.InsufficientPrivilege && function == "pg_stat_get_activity":
+	case query == ProbeQuery && code == pgerr.InsufficientPrivilege && deniesQuorum:
 		return probeWithoutQuorum
 	case isProbe && (pgerr.Unsupported(code) || isFileError(code)):
 		return IdentityQuery

@@ -11,7 +11,7 @@ import (
 // Fences do without these columns, because a client waits for each fence.
 const ProbeQuery = probeSelect + quorumColumns + probeFrom
 
-// probeWithoutQuorum is for a role that may not call pg_stat_get_activity().
+// probeWithoutQuorum is for a role that may not use pg_stat_get_activity() or pg_db_role_setting.
 const probeWithoutQuorum = probeSelect + `, NULL, NULL` + probeFrom
 
 const probeSelect = `SELECT server.*, ids.xmin, ids.xmax,` +

@@ -10,10 +10,17 @@ import (
 
 // quorumColumns has synchronous_standby_names and, if that is set on a primary, a line for each WAL sender. Every role sees a sender's
 // process and name. Its state and position need pg_read_all_stats.
-const quorumColumns = `, ` + standbyNames + `, (SELECT pg_catalog.string_agg(` +
+const quorumColumns = `, ` + standbyNamesForAll + `, (SELECT pg_catalog.string_agg(` +
 	`pg_catalog.format('%s,%s,%s,%s', w.pid, w.sync_state, w.write_lsn, a.application_name), E'\n')` +
 	` FROM pg_catalog.pg_stat_get_wal_senders() AS w LEFT JOIN pg_catalog.pg_stat_get_activity(w.pid) AS a ON true` +
 	` WHERE NOT server.in_recovery AND ` + standbyNames + ` OPERATOR(pg_catalog.<>) '')`
+
+// standbyNamesForAll is NULL if the commits of some role or database do not wait. A client may then have been told of any commit.
+const standbyNamesForAll = `CASE WHEN server.in_recovery OR ` + standbyNames + ` OPERATOR(pg_catalog.=) '' THEN NULL` +
+	` WHEN NOT EXISTS (SELECT FROM pg_catalog.` + roleSettings + ` AS r, pg_catalog.unnest(r.setconfig) AS s` +
+	` WHERE s OPERATOR(pg_catalog.~*) '^synchronous_commit=(off|local|false|no|0)$') THEN ` + standbyNames + ` END`
+
+const roleSettings = "pg_db_role_setting"
 
 const standbyNames = `pg_catalog.current_setting('synchronous_standby_names')`
 

@@ -142,7 +142,11 @@ func TestSynchronousFailoverThatLostCommitsIsHeld(t *testing.T) {
 		g.Seen(g.Node)
 		requireStandbys(g, "B")
 	}
+	exemptARole := func(g *Group) {
+		Must(g.T, g.Node.Exec(g.T.Context(), "SET synchronous_commit = local; CREATE ROLE hasty; ALTER ROLE hasty SET synchronous_commit = 'Local'"))
+	}
 	for name, h := range map[string]brokenReplication{
+		"a role does not wait":            {names: "B", meanwhile: exemptARole},
 		"the other standby has confirmed": {names: "ANY 1 (B, C)", hasC: true, follows: true, meanwhile: write},
 		"it is down at the start":         {names: "FIRST 1 (B, C)", hasC: true, startsLate: true, meanwhile: writeAndKillC},
 		"it is not listed":                {names: "ANY 1 (*)", hasC: true, isCUnlisted: true, linkHangs: true, meanwhile: writeAndKillC},
