@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -45,26 +46,23 @@ func knowledgeOf(shards map[string]*shard.Shard) (all []shard.Knowledge) {
 	return all
 }
 
-// bequeath gives each new shard what this process has known of its servers, and remembers the shards that end.
+// bequeath gives each new shard what this process has known of its servers, and remembers the shards that end without an heir.
 func (s *Fencepost) bequeath(cfg *config.Config, next map[string]*shard.Shard) {
-	present := knowledgeOf(s.shards)
-	earlier := slices.Concat(present, s.endedShards)
+	earlier := slices.Concat(knowledgeOf(s.shards), s.endedShards)
+	databases := map[string][]string{}
+	for name, db := range cfg.Databases {
+		databases[db.Shard] = append(databases[db.Shard], name)
+	}
 	for name, sh := range next {
 		if section := cfg.Shards[name]; section.HasRoles() {
-			sh.SetServers(serverNames(section))
+			sh.SetServers(serverNames(section), databases[name]...)
 		}
-		if sh == s.shards[name] {
-			continue
-		}
-		own := sh.Knowledge()
-		for _, k := range earlier {
-			if own.SharesServer(k) {
-				sh.Inherit(k.Record)
-			}
+		if sh != s.shards[name] {
+			sh.InheritFrom(earlier)
 		}
 	}
-	ending := slices.DeleteFunc(present, func(k shard.Knowledge) bool { return next[k.Shard] == s.shards[k.Shard] })
-	ended := slices.Concat(ending, s.endedShards)
+	present := knowledgeOf(next)
+	ended := slices.DeleteFunc(earlier, func(k shard.Knowledge) bool { return slices.ContainsFunc(present, k.IsSameShard) })
 	s.endedShards = ended[:min(len(ended), maxEndedShards)]
 }
 
@@ -72,9 +70,7 @@ func (s *Fencepost) bequeath(cfg *config.Config, next map[string]*shard.Shard) {
 func (s *Fencepost) inheritFrom(a *answer) {
 	for name, sh := range s.shards {
 		sh.Inherit(known.Record{Notice: a.Notices[name]}) // Versions up to 0.4.0 tell no more.
-		for _, r := range sh.Knowledge().Among(a.Knowledge) {
-			sh.Inherit(r)
-		}
+		sh.InheritFrom(a.Knowledge)
 	}
 }
 
@@ -97,11 +93,17 @@ func (s *Fencepost) learnFrom(others []shard.Knowledge) {
 // ShareKnowledge implements admin.Operations.
 func (s *Fencepost) ShareKnowledge(ctx context.Context) []admin.Other {
 	const tooOld = "its version is older"
-	answers := s.others.ask(ctx, &question{Knowledge: knowledgeOf(s.presentShards())})
+	own := knowledgeOf(s.presentShards())
+	hasOtherHosts := func(k shard.Knowledge) bool {
+		return !slices.ContainsFunc(own, k.IsSameShard)
+	}
+	answers := s.others.ask(ctx, &question{Knowledge: own})
 	for _, a := range answers {
 		s.learnFrom(a.Knowledge)
-		if a.Refusal == "" && !a.Learns {
-			a.Refusal = tooOld
+		if !a.Learns {
+			a.Refusal = cmp.Or(a.Refusal, tooOld)
+		} else if i := slices.IndexFunc(a.Knowledge, hasOtherHosts); i >= 0 {
+			a.Refusal = "its shard " + a.Knowledge[i].Shard + " has other hosts"
 		}
 	}
 	return s.others.describe(answers, tooOld)

@@ -86,7 +86,7 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 		return pgerr.ConsoleError("ACCEPT cannot choose: " + answer.Err.Error()).WithHint("Stop the server that you do not want, keep its data, and run ACCEPT again if writes still wait.")
 	case !errors.Is(answer.Err, shard.ErrNothingToAccept):
 		return pgerr.ConsoleError("ACCEPT needs a host: " + answer.Err.Error()).
-			WithHint(fmt.Sprintf("Write ACCEPT %s 'host:port'. SHOW REPLICATION shows how much WAL each server has.", name))
+			WithHint(fmt.Sprintf("Write ACCEPT %s 'host:port'. SHOW REPLICATION shows how much WAL each server has.", shard.InCommand(name)))
 	case answer.Elected != "":
 		return err.WithDetail(answer.Elected + " is its primary.")
 	case host != "":

@@ -46,7 +46,7 @@ func acknowledgeCommand(shardName string, f lost.Failover) string {
 	if leadingWord(shardName) != shardName {
 		shardName = `"` + strings.ReplaceAll(shardName, `"`, `""`) + `"`
 	}
-	return fmt.Sprintf("ACKNOWLEDGE %s '%s'", shardName, f.Position())
+	return fmt.Sprintf("ACKNOWLEDGE %s '%s'", shard.InCommand(shardName), f.Position())
 }
 
 // hearOfLostCommits carries out a member's shard.LostCommitsVerb.

@@ -197,7 +197,8 @@ func (e *explanation) change(settings *config.Shard) {
 	case e.withheld != "":
 		e.say("Writes resume when that reason no longer applies.")
 	case e.Held.Objection == role.ContestedAndStale:
-		e.say("%s lacks commits, so it is elected only when a cluster manager names it, when most standbys follow it, or by ACCEPT.", e.Held.Candidate)
+		e.say("%s lacks commits, so it is elected only when a cluster manager or DNS names it, when the old primary or most standbys follow it, or by ACCEPT.",
+			e.Held.Candidate)
 	case e.Held.Objection == role.Contested:
 		e.say("%s is elected when the old primary stops, turns read-only or is silent for %s (unhealthy_after), when a cluster manager names it, or by ACCEPT.",
 			e.Held.Candidate, prose.Duration(settings.UnhealthyAfter))

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"fencepost/actors/admin/prose"
+	"fencepost/actors/shard"
 	"fencepost/internal/role"
 )
 
@@ -38,8 +39,8 @@ func (d shardDiagnosis) twoPrimaries() {
 	d.compareWrites(f)
 	f.step("Find out who promoted %s, and pause your cluster manager. For now, do not stop or restart the old primary, cut it off or make it read-only.", promoted)
 	f.step("Take one of the next two steps. Commits that only the stopped server has will be missing. Save its data before you rewind or rebuild it.")
-	f.step("Keep %s: stop %s, then run FORGET %s; on the admin console.", old, promoted, d.Name)
-	f.step("Or switch to %[1]s: stop %[2]s, or run ACCEPT %[3]s; and then stop %[2]s.", promoted, old, d.Name)
+	f.step("Keep %s: stop %s, then run FORGET %s; on the admin console.", old, promoted, shard.InCommand(d.Name))
+	f.step("Or switch to %[1]s: stop %[2]s, or run ACCEPT %[3]s; and then stop %[2]s.", promoted, old, shard.InCommand(d.Name))
 }
 
 // stalePromotion is the rest of twoPrimaries for a promoted server that the old primary's stop does not elect.
@@ -49,8 +50,8 @@ func (d shardDiagnosis) stalePromotion(f *Finding, old string) {
 	f.fact("It takes over without your choice only if a cluster manager reports it, most standbys follow it, or the primary's DNS name moves to it.")
 	d.compareWrites(f)
 	f.step("Find out who promoted %s, and pause your cluster manager. Save the data of the server that you give up before you rewind or rebuild it.", promoted)
-	f.step("Keep %s: run FORGET %s; on the admin console.", old, d.Name)
-	f.step("Or switch to %s and give up those commits: run ACCEPT %s; and then stop %s.", promoted, d.Name, old)
+	f.step("Keep %s: run FORGET %s; on the admin console.", old, shard.InCommand(d.Name))
+	f.step("Or switch to %s and give up those commits: run ACCEPT %s; and then stop %s.", promoted, shard.InCommand(d.Name), old)
 }
 
 func (d shardDiagnosis) knowsOldPrimary() bool {

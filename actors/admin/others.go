@@ -41,7 +41,7 @@ func (x *execution) tellOthers() {
 	for _, o := range x.ops.ShareKnowledge(x.ctx) {
 		hearsFleet := o.Member && x.ops.Fleet() != nil
 		if o.Refusal != "" && !hearsFleet {
-			x.noticeWithDetail(fmt.Sprintf("%s on the same port has not learnt of this command: %s", o, o.Refusal),
+			x.noticeWithDetail(fmt.Sprintf("%s on the same port may not have learnt of this command: %s", o, o.Refusal),
 				"Its clients may write to the other server. End it now, with SIGQUIT.")
 		}
 	}

@@ -22,8 +22,16 @@ type explainer struct {
 	fixedID  bool // system_identifier is in the settings
 }
 
+// InCommand is a shard's name as the console takes it. The list of hosts that names a database's own shard needs quotes.
+func InCommand(name string) string {
+	if !strings.ContainsAny(name, ":,/ ") {
+		return name
+	}
+	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+}
+
 func (a *decider) explainer() explainer {
-	return explainer{a.cfg.Shard.Name, a.election, a.health, &a.monitors, a.conflict, a.mem.settings.Election.SystemID != 0}
+	return explainer{InCommand(a.cfg.Shard.Name), a.election, a.health, &a.monitors, a.conflict, a.mem.settings.Election.SystemID != 0}
 }
 
 // needed reports whether the view says what each host last said.
@@ -51,6 +59,8 @@ func (e explainer) hint(rows []election.HostRow) string {
 	foreign := slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Foreign && r.Last.Verdict == role.Writable })
 	v := e.election.View()
 	seat, otherCluster := e.election.FleetServesAnotherCluster()
+	floorHost := e.election.Record().Floor.Host
+	isFloorUnlisted := floorHost != "" && !foreign && !slices.ContainsFunc(rows, func(r election.HostRow) bool { return r.Host == floorHost })
 	switch behind := e.election.BehindFloor(); {
 	case otherCluster:
 		return fmt.Sprintf("Member %s writes to %s, which belongs to another cluster than this member's servers. Give all members the same hosts "+
@@ -82,6 +92,9 @@ func (e explainer) hint(rows []election.HostRow) string {
 			"Another server is writable, "+
 			"but its timeline is older or it belongs to a different cluster. Only if you have given up %[1]s for good, run FORGET %[2]s on the admin console."+
 			forgetWarning, absentPrimary(v, rows), e.shard)
+	case behind && isFloorUnlisted:
+		return fmt.Sprintf("Timeline %d was seen at %s, which is not in hosts. Add it and RELOAD. "+
+			"If that server has left the cluster for good, run FORGET %s on the admin console."+forgetWarning, v.Own, floorHost, e.shard)
 	case behind:
 		return "A writable server was refused: its timeline is older than one already used (was another server promoted, perhaps manually while a cluster manager " +
 			"was paused?), or it belongs to a different cluster. " +

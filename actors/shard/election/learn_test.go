@@ -40,7 +40,7 @@ func (u *upgrade) step(m *Machine, e Event) {
 
 func (u *upgrade) see(m *Machine, host role.Host, cluster uint64, timeline uint32) {
 	u.now = u.now.Add(time.Millisecond)
-	u.step(m, Observed{role.Observation{Host: host, Verdict: role.Writable, SystemID: cluster, Timeline: timeline, Source: role.Probe,
+	u.step(m, Observed{Observation: role.Observation{Host: host, Verdict: role.Writable, SystemID: cluster, Timeline: timeline, Source: role.Probe,
 		Asked: u.now, Answered: u.now, Started: time.Unix(int64(host[0]), 0)}})
 }
 

@@ -44,12 +44,15 @@ func catchUp(r, other Record) Record {
 // restsOnWithdrawn reports whether other has withdrawn a promotion to r's floor, and r has never heard of that. The rejected server
 // may still run, so seeing it after the FORGET shows nothing. Neither does it matter whether the bar has been lifted since.
 func restsOnWithdrawn(r, other Record) bool {
+	isOnFloor := func(c Copy) bool { return c.SystemID == r.SystemID && c.Timeline == r.Floor.Timeline }
+	if other.Generation > r.Generation && other.Forgotten.Find(isOnFloor) != nil {
+		return true // Its next election may withdraw that server.
+	}
 	return slices.ContainsFunc(other.Bars, func(e entry[Bar]) bool {
-		isOnFloor := e.Value.SystemID == r.SystemID && e.Value.Timeline == r.Floor.Timeline
 		hasHeard := slices.ContainsFunc(r.Bars, func(own entry[Bar]) bool {
 			return own.Value.Copy == e.Value.Copy && (!own.Removed || own.Since.After(other.ForgetAt))
 		})
-		return e.Value.Withdrawn && isOnFloor && !hasHeard
+		return e.Value.Withdrawn && isOnFloor(e.Value.Copy) && !hasHeard
 	})
 }
 

@@ -82,6 +82,10 @@ func (m maker) record() known.Record {
 	r := m.raw()
 	r.ForgetAt = epoch.Add(time.Duration(m.IntN(5)/4) * time.Hour)
 	r.SystemID = 1<<63 + uint64(m.IntN(5)/4)
+	return mergedIntoNothing(r)
+}
+
+func mergedIntoNothing(r known.Record) known.Record {
 	return known.Merge(known.Record{ForgetAt: r.ForgetAt, Cluster: known.Cluster{SystemID: r.SystemID}}, r)
 }
 
@@ -110,7 +114,7 @@ func TestEveryFieldIsMergedAndEncoded(t *testing.T) {
 		isMerged := false
 		for seed := range uint64(20) {
 			r := newMaker(1 + seed).raw()
-			isMerged = isMerged || !reflect.ValueOf(known.Merge(r, r)).FieldByIndex(field.Index).IsZero()
+			isMerged = isMerged || !reflect.ValueOf(mergedIntoNothing(r)).FieldByIndex(field.Index).IsZero()
 		}
 		if !isMerged {
 			t.Errorf("Merge drops %s", field.Name)

@@ -1,8 +1,10 @@
 // Package known is the record of what a shard must not forget. It is pure.
 //
 // The election holds the record. It is the same value in the state file, over a restart of the actor, over a reload, and between the
-// processes of an upgrade. To remember one more fact, give Record a field with a JSON tag, and give Merge a line for it.
-// See docs/dev/decisions/0100-one-record.md.
+// processes of an upgrade. See docs/dev/decisions/0100-one-record.md.
+//
+// To remember one more fact, give Record a field with a JSON tag, and give Merge a line for it. If FORGET is to clear the fact, use
+// Cluster and mergeCluster. The election sets the field in Machine.record, wherever it learns the fact.
 package known
 
 import (
@@ -16,8 +18,9 @@ import (
 	"fencepost/internal/role"
 )
 
-// Record is what a shard has concluded and cannot ask its hosts again. The zero value knows nothing. No part is changed in place, so
-// goroutines may share copies. An empty list is nil, and every time is a Stamp. Its JSON is stored, so keys may only be added.
+// Record is what a shard has concluded and cannot ask its hosts again. The zero value knows nothing. Its lists and its notice are
+// replaced and never changed, so goroutines may share copies. An empty list is nil, and every time is a Stamp. Its JSON is stored, so
+// keys may only be added.
 type Record struct {
 	// Generation counts the FORGETs of the fleet, including those that this member has missed. It takes nothing back.
 	Generation uint64 `json:"generation"`

@@ -89,10 +89,31 @@ func TestRenamedShardKeepsTheFailover(t *testing.T) {
 	for _, r := range relistings {
 		check(r.name, r.sections)
 	}
+	check("names for addresses", []string{database("transaction", strings.ReplaceAll(Hosts(g.Nodes...), "127.0.0.1", "localhost"))})
 	reloadWith(g, database("transaction", "hosts = [C]"))
 	check("a reload without the cluster", relistings[0].sections)
 	Same(t, "writes at the deposed primary", written(g, deposed), "0")
-	Must(t, g.Node.Start(t.Context()))
+
+	_, command, _ := strings.Cut(g.Rows("SHOW SHARDS")[0]["hint"], "run ")
+	command, _, _ = strings.Cut(command, " on the admin console")
+	g.Command(command)
 	g.Set(`query_wait_timeout = "2m"`)
+	g.Writes(deposed)
+}
+
+// A second shard is made to save the data of the deposed primary. Its FORGET is not meant for the first one.
+func TestRenamedShardIgnoresAnotherShardsForget(t *testing.T) {
+	t.Parallel()
+	g := NewGroup(t, Front{Standbys: 1})
+	deposed := bringBackDeposed(g)
+	Must(t, g.Node.Start(t.Context()))
+	rescue := "[shards.rescue]\nhosts = [A]\n" + database("session", `shard = "rescue"`)
+	reloadWith(g, rescue, database("transaction", "hosts = [A, B]"))
+	Await(t, "the hint names the primary", func() bool {
+		return strings.Contains(fmt.Sprint(g.Rows("SHOW SHARDS")), g.Node.Addr()+", which is not in hosts")
+	})
+	g.Command("FORGET rescue")
+	g.By("the second shard", deposed)(Served(g.Session(), true))
+	reloadWith(g, rescue, database("transaction", "hosts = [A, B, C]"))
 	g.Writes(g.Node)
 }

@@ -109,6 +109,23 @@ func TestUpgradeFromTheReleaseKeepsForget(t *testing.T) {
 	passesOver(u.Group, u.copied)
 }
 
+// The new process needs no FORGET for hosts of its own, but whoever runs one hears of the process that still serves the old cluster.
+func TestUpgradeToAnotherCluster(t *testing.T) {
+	t.Parallel()
+	_, lines := upgradable(t)
+	g, green := NewGroup(t, Front{Lines: lines}), StartGroup(t, Front{})
+	client := MustLogin(t, g.Transaction())
+	defer client.Terminate()
+	g.Pooler.Edit(t, func(text string) string { return ReplaceLine(text, "hosts", Hosts(green.Node)) })
+	successor(g, g.Pooler.Process(), g.Pooler.LogFile())
+	g.Writes(green.Node)
+	console := g.Console()
+	defer console.Terminate()
+	said, err := console.Exchange(1, Query(forgetHint))
+	Must(t, err)
+	Mentions(t, "FORGET", said, "its shard main has other hosts")
+}
+
 // bringBackDeposed fails over, and then leaves only the deposed primary running.
 func bringBackDeposed(g *Group) (deposed *pgcluster.Node) {
 	g.T.Helper()
