@@ -33,7 +33,16 @@ func (i Identity) Value() catalog.LoginIdentity {
 func readOrigin(ctx context.Context, c *pgconn.PgConn) (catalog.Login, error) {
 	sent := time.Now()
 	rows, err := loginRows(ctx, c)
-	return catalog.ReadLogin(rows, catalog.RoundTrip{Sent: sent, Answered: time.Now()}), err
+	trip := catalog.RoundTrip{Sent: sent, Answered: time.Now()}
+	login := catalog.ReadLogin(rows, trip)
+	if err != nil || !login.HasFDW || login.CanDisconnectFDW {
+		return login, err
+	}
+	more, err := rowsOf(ctx, c, catalog.UserMappingQuery)
+	if c.IsClosed() {
+		return login, err
+	}
+	return catalog.ReadLogin(append(rows, more...), trip), nil // After a refusal, the user counts as having a mapping.
 }
 
 func loginRows(ctx context.Context, c *pgconn.PgConn) ([][][]byte, error) {

@@ -117,7 +117,7 @@ func (b *builder) findReaches(chunks []*chunk) {
 
 // linkObjects gives a node what its code does, and the objects that it uses.
 func (b *builder) linkObjects(l link) {
-	direct := code{does: l.does, why: slices.Clone(l.why), settings: slices.Clone(l.settings)}
+	direct := code{does: l.does, why: slices.Clone(l.why), settings: slices.Clone(l.settings), resets: l.resets}
 	if l.converts && (l.of == nil || l.of.extension == "") {
 		direct.does |= depends
 	}
@@ -141,7 +141,7 @@ func (b *builder) linkObjects(l link) {
 			}
 		}
 	}
-	reach := Reach{Resets: l.resets}
+	reach := Reach{Resets: direct.resets}
 	if direct.does&Opaque != 0 {
 		reach.Guesses = l.guesses
 	}
@@ -164,6 +164,9 @@ func (b *builder) builtin(to *code, name string, f ref) {
 	case name == "set_config":
 		r := reader{code: to}
 		r.changes(f.first, f.third == yes)
+		if f.secondIsNull {
+			r.resets(strings.ToLower(f.first))
+		}
 		to.does |= depends
 	case strings.Contains(slotMakers, name) && f.third == no:
 		to.does |= depends | external

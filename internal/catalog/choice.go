@@ -144,8 +144,8 @@ func (ch *Chooser) ChooseInTransaction(c *Catalog, text []byte) Reason {
 	return reason
 }
 
-// UsesSequence reports whether any statement in a text is known to use a sequence. The bodies of VOLATILE functions and of DO are not read.
-func (ch *Chooser) UsesSequence(c *Catalog, text []byte) bool {
+// MayUseSequence reports whether any statement in a text leads to the name of a sequence. The bodies of VOLATILE functions and of DO are not read.
+func (ch *Chooser) MayUseSequence(c *Catalog, text []byte) bool {
 	if !c.forReads() || len(text) > sqltext.MaxRead || ch.Choose(c, text) < Sequence {
 		return false
 	}

@@ -23,6 +23,8 @@ type choiceBuilder struct {
 	symbols     map[string]string // the same by their symbols in C
 	machinery   [][4]uint32       // of casts and operator classes: two types, a function or an operator
 	links       []choiceLink
+	// sequencesView is the OID of pg_sequences, which differs between versions.
+	sequencesView uint32
 }
 
 type choiceNode struct {
@@ -51,7 +53,6 @@ func newChoiceBuilder(b *builder) *choiceBuilder {
 		aRelation: make(map[uint32]int32, expected), aType: make(map[uint32]int32, expected)}
 	g.nodes.add(choiceNode{}) // anyRead
 	g.note(g.byName(sqltext.HashOf("information_schema"), asSchema), Server)
-	g.note(g.byName(sqltext.HashOf("pg_sequences"), asRelation), Sequence)
 	return g
 }
 
@@ -109,6 +110,8 @@ func (g *choiceBuilder) uses(node int32, class class, oids ...uint32) {
 		switch {
 		case oid >= firstUserOID:
 			g.edge(node, g.of(object{class, oid}))
+		case class == aRelation && oid == g.sequencesView:
+			g.note(node, Sequence)
 		case class == aRelation:
 			g.note(node, Server)
 		case class == aFunction:

@@ -12,7 +12,10 @@ import (
 func (g *choiceBuilder) row(r row, body *body) {
 	switch r.letter(0) {
 	case rowSystem:
-		g.note(g.byName(sqltext.HashOf(r.text(1)), asRelation), Server)
+		if r.text(1) == "pg_sequences" {
+			g.sequencesView = r.oid(2)
+		}
+		g.uses(g.byName(sqltext.HashOf(r.text(1)), asRelation), aRelation, r.oid(2))
 	case rowSign:
 		g.byName(sqltext.HashOf(string(r.at(1))), asOperator)
 	case rowImmutable:

@@ -256,7 +256,7 @@ func (g *graph) reachForCallers(n node) int32 {
 	if mayBeColumn {
 		reach.Does = reach.Does.ifCalled()
 	}
-	reach.Resets = nil // A guess must not have a statement refused.
+	reach.Resets = nil // A guess is not worth a warning.
 	return g.reaches.put(reach)
 }
 

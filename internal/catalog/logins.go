@@ -56,7 +56,16 @@ const (
 	// fdwPart has NULL without postgres_fdw, and otherwise says whether state.CloseRemoteSessions can work.
 	fdwPart = `SELECT 'fdw', true, (SELECT extversion <> '1.0' AND has_schema_privilege(extnamespace, 'USAGE')` +
 		` FROM pg_extension WHERE extname = 'postgres_fdw');`
+	// unmappedPart is true if the user can neither use nor create a user mapping. Views, foreign keys and SECURITY DEFINER functions
+	// run as their owner, and so lend that role's mapping.
+	unmappedPart = `SELECT 'unmapped', NOT EXISTS (SELECT FROM pg_user_mappings WHERE CASE WHEN umuser = 0 THEN true ELSE pg_has_role(umuser, 'MEMBER')` +
+		` OR EXISTS (SELECT FROM pg_class WHERE oid >= 16384 AND relowner = umuser AND (relhasrules OR relhastriggers))` +
+		` OR EXISTS (SELECT FROM pg_proc WHERE oid >= 16384 AND proowner = umuser AND prosecdef) END)` +
+		` AND NOT EXISTS (SELECT FROM pg_foreign_server WHERE has_server_privilege(oid, 'USAGE')) AND current_setting('is_superuser') = 'off';`
 )
+
+// UserMappingQuery returns a further row for ReadLogin. It is worth its cost only if remote sessions cannot be closed.
+var UserMappingQuery = loginPrologue + unmappedPart
 
 // LoginQuery returns the rows for ReadLogin. It is one transaction.
 var LoginQuery = loginPrologue + sessionPart + clusterPart + userPart + readsPart + collationsPart + fdwPart + defaultsPart
@@ -93,7 +102,9 @@ type Login struct {
 	HasConnectionLimit bool
 	// HasFDW says that the database has postgres_fdw, and CanDisconnectFDW that the user can close its remote sessions.
 	HasFDW, CanDisconnectFDW bool
-	Surroundings             Surroundings
+	// LacksUserMapping says that UserMappingQuery has found no way for the user to open a remote session.
+	LacksUserMapping bool
+	Surroundings     Surroundings
 
 	settings, permittedDefaultRoles string
 	// seesUser, seesFDW and seesDefaults say that the server has answered userPart, fdwPart and defaultsPart.
@@ -124,6 +135,8 @@ func ReadLogin(rows [][][]byte, trip RoundTrip) (l Login) {
 			l.seesFDW = true
 			l.HasFDW = len(row[2]) > 0
 			l.CanDisconnectFDW = string(row[2]) == "t"
+		case isLoginRow(row, "unmapped", 2):
+			l.LacksUserMapping = string(row[1]) == "t"
 		case isLoginRow(row, "defaults", 6):
 			l.HasConnectionLimit = l.HasConnectionLimit || string(row[5]) == "t"
 			l.seesDefaults = true
@@ -160,6 +173,9 @@ func (l *Login) CheckQuery(triggered state.Role) string {
 	}
 	if l.seesFDW {
 		sql += fdwPart
+	}
+	if l.LacksUserMapping {
+		sql += unmappedPart
 	}
 	if l.seesDefaults {
 		sql += defaultsPart

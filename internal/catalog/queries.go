@@ -90,7 +90,7 @@ var commonQuery = `SELECT 'L', oid, ` + raw(`lanname`) + ` FROM pg_language;` +
 	`SELECT 'R', oid, relname, relnamespace, relkind, false FROM pg_class WHERE relname = 'pg_settings' AND relnamespace = 11;`
 
 // commonReadsQuery returns those that only a Chooser needs.
-const commonReadsQuery = `SELECT 's', relname FROM pg_class WHERE oid < 16384 AND relnamespace = 11 AND relkind IN ('r', 'v');` +
+const commonReadsQuery = `SELECT 's', relname, oid FROM pg_class WHERE oid < 16384 AND relnamespace = 11 AND relkind IN ('r', 'v');` +
 	`SELECT DISTINCT 'o', oprname FROM pg_operator WHERE oid < 16384;` +
 	`SELECT 'b', oid, proname, CASE prolang WHEN 12 THEN prosrc END FROM pg_proc WHERE oid < 16384 AND provolatile = 'i'` +
 	` AND (proname LIKE 'pg!_%' ESCAPE '!' OR proname LIKE '%!_version' ESCAPE '!');`

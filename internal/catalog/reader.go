@@ -327,7 +327,7 @@ func (r *reader) use(n name, as roles) {
 			if found.Does&Draws != 0 {
 				found.Sequence = uint32(n.hash) | 1
 			}
-			if n.hash == anyName { // A guess must not have the statement refused.
+			if n.hash == anyName { // A guess is not worth a warning.
 				found.Resets = nil
 			}
 			r.Add(found)

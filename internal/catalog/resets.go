@@ -10,7 +10,7 @@ import (
 )
 
 // A RESET in a function leads to the server's default, where a direct connection would get the value of the client's startup packet.
-// Nothing can put that right before the function goes on. So the catalog knows which code does so, and the statement is refused.
+// Nothing can put that right before the function goes on. So the catalog knows which code does so, and the client is warned.
 
 // Resets are the settings that code resets, as far as they can change a result. They never change, and nil stands for none.
 type Resets struct {
@@ -38,19 +38,19 @@ func (r *Resets) with(other *Resets) *Resets {
 	return &Resets{all}
 }
 
-// Lost returns the name of one of a client's startup settings that the code would take away, or "".
-func (r *Resets) Lost(startup state.Settings) string {
+// Lost returns the names of the client's startup settings that the code would take away.
+func (r *Resets) Lost(startup state.Settings) (names []string) {
 	for _, x := range startup.List() {
 		isAmongAll := x.Name != "role" && slices.Contains(r.names, allSettings)
 		isReset := isAmongAll || slices.Contains(r.names, x.Name)
 		if isReset && changesResults(x.Name) && !actsAsDefault(x) {
-			return x.Name
+			names = append(names, x.Name)
 		}
 	}
-	return ""
+	return names
 }
 
-// changesResults is false for settings such as work_mem and application_name, which are not worth an error.
+// changesResults is false for settings such as work_mem and application_name, which are not worth a warning.
 func changesResults(name string) bool {
 	isCustom := strings.Contains(name, ".") && name != sqltext.ReadsOption
 	return isCustom || slices.Contains(resultSettings, name)
@@ -64,18 +64,15 @@ func actsAsDefault(x state.Setting) bool {
 	return x.Name == "extra_float_digits" && digits > 0
 }
 
-// resets notes a RESET or SET … TO DEFAULT in code.
-func (r *reader) resets(a sqltext.Assignment) {
-	name := string(a.Name)
+// resets notes a RESET, a SET … TO DEFAULT or a set_config with NULL.
+func (r *reader) resets(name string) {
 	if name == "session_authorization" {
 		name = "role"
 	}
 	if name != allSettings && !changesResults(name) {
 		return
 	}
-	if a.Local { // A Reach without any effect is not kept.
-		r.does(SetsLocal, "")
-	}
+	r.does(SetsLocal, "") // A Reach without any effect is not kept.
 	if r.code != nil {
 		r.code.resets = r.code.resets.with(&Resets{[]string{name}})
 	} else {

@@ -16,7 +16,7 @@ func (r *reader) set(head sqltext.Token) {
 	l := r.behind(head)
 	a := l.Assignment(head, nil)
 	if a.Back {
-		r.resets(a)
+		r.resets(string(a.Name))
 	}
 	switch name := string(a.Name); {
 	case name == "all" && a.Back:
@@ -79,6 +79,10 @@ func (r *reader) builtin(w *word, t, open sqltext.Token) {
 		r.possibleCall(w)
 	case w.text == "set_config":
 		r.does(depends, "")
+		arguments := r.behind(open)
+		if name := arguments.NameSetToNull(); name != "" {
+			r.resets(name)
+		}
 		if !r.own {
 			r.setConfig(open)
 		}

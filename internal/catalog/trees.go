@@ -16,6 +16,8 @@ type ref struct {
 	// of a function: its first argument if that is a constant text, and its third if that is a constant boolean
 	first string
 	third answer
+	// secondIsNull says that its second argument is the constant NULL.
+	secondIsNull bool
 }
 
 type answer int8
@@ -138,6 +140,7 @@ func (n *treeNode) close(c *code) {
 		f := ref{object: object{aFunction, n.oid}, as: read.set()}
 		if args := n.children; len(args) >= 3 {
 			f.first = args[0].constantText()
+			f.secondIsNull = args[1].tag == "CONST" && len(args[1].datum) == 0
 			if a := args[2]; a.tag == "CONST" && a.datumType == boolType && len(a.datum) > 1 {
 				if f.third = no; len(bytes.Trim(a.datum[1:], "\x00")) > 0 {
 					f.third = yes

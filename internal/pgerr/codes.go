@@ -4,6 +4,7 @@ package pgerr
 // (PostgreSQL manual, appendix A).
 const (
 	SuccessfulCompletion       = "00000"
+	Warning                    = "01000"
 	ConnectionFailure          = "08006" // the server is gone; nothing is in doubt
 	TransactionOutcomeUnknown  = "08007" // transaction_resolution_unknown: a request was sent and not answered
 	ProtocolViolated           = "08P01"

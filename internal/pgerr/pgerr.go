@@ -13,6 +13,8 @@ const (
 	SeverityError = "ERROR"
 	// SeverityFatal ends the session.
 	SeverityFatal = "FATAL"
+	// SeverityWarning is for NoticeResponse only.
+	SeverityWarning = "WARNING"
 	// SeverityNotice is for NoticeResponse only.
 	SeverityNotice = "NOTICE"
 	severityPanic  = "PANIC"

@@ -11,6 +11,12 @@ func NotOnStandby() *Error {
 		Message: "sequences, advisory locks, exported snapshots and session state are not available in a READ ONLY transaction that runs on a standby", Hint: onThePrimary}
 }
 
+// SequenceOfStandby warns of a request that may have read a sequence on a standby, where that could not be checked.
+func SequenceOfStandby() *Error {
+	return &Error{Severity: SeverityWarning, Code: Warning,
+		Message: "the statement may have read a sequence on a standby, where its value can be too high", Hint: onThePrimary}
+}
+
 // TooLateForPrimary is for a statement that asks for the primary in a READ ONLY transaction which cannot leave its standby any more.
 func TooLateForPrimary() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,

@@ -119,10 +119,11 @@ func NumbersNotKept() *Error {
 			"From now on, Fencepost keeps sequence values for the clients of this database."}
 }
 
-// ResetInFunction refuses a statement whose code would reset a setting to the server's default instead of the client's startup value.
+// ResetInFunction warns of a statement whose code can reset a setting to the server's default instead of the client's startup value.
 func ResetInFunction(setting string) *Error {
-	return &Error{Severity: SeverityError, Code: FeatureUnsupported,
-		Message: "a function or DO block cannot reset \"" + setting + "\" to its value in the connection string",
+	return &Error{Severity: SeverityWarning, Code: Warning,
+		Message: "a function or DO block may reset \"" + setting + "\" to the server's default",
+		Detail:  "That default then replaces the value from the connection string, possibly for the rest of the session.",
 		Hint:    "Use the function's SET clause instead of SET and RESET, or move the value from the connection string to ALTER ROLE ... SET."}
 }
 

@@ -101,6 +101,16 @@ func (l *Lexer) SetConfig(buffer []byte) (a Assignment) {
 	return a
 }
 
+// NameSetToNull reads the arguments of set_config, from after its parenthesis. If they are a constant name and NULL, which resets that
+// setting, it returns the name in lower case. Otherwise it returns "".
+func (l *Lexer) NameSetToNull() string {
+	name := l.constant(0)
+	if name.Class != String || l.Next().Sign != ',' || !l.Is(l.Next(), "null") {
+		return ""
+	}
+	return string(Lower(l.AppendValue(nil, name)))
+}
+
 // isTrue reports whether a constant becomes the boolean true.
 func (l *Lexer) isTrue(t Token) bool {
 	var b NameBuffer

@@ -39,6 +39,11 @@ func AppendNotice(dst []byte, e *pgerr.Error) []byte {
 	return appendReport(dst, MsgNoticeResponse, pgerr.SeverityNotice, e)
 }
 
+// AppendWarning is AppendNotice with the severity WARNING.
+func AppendWarning(dst []byte, e *pgerr.Error) []byte {
+	return appendReport(dst, MsgNoticeResponse, pgerr.SeverityWarning, e)
+}
+
 func appendReport(dst []byte, typ byte, severity string, e *pgerr.Error) []byte {
 	dst, at := begin(dst, typ)
 	dst = appendField(dst, FieldLocalizedSeverity, severity)

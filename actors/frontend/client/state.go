@@ -32,6 +32,8 @@ type State struct {
 
 	// StartupSettings are the settings of the client's startup packet that its pool's servers do not have by themselves.
 	StartupSettings state.Settings
+	// WarnedResets has those of them for which the client has had pgerr.ResetInFunction.
+	WarnedResets map[string]bool
 	// Greeting is what the client was told at its login. It is nil once a server connection has served it.
 	Greeting *Greeting
 	// Identity is that of the client's last server connection, or of the one that its greeting came from.

@@ -5,7 +5,6 @@ import (
 
 	"fencepost/actors/backend"
 	"fencepost/internal/catalog"
-	"fencepost/internal/pgerr"
 	"fencepost/internal/sqltext"
 	"fencepost/internal/state"
 )
@@ -19,22 +18,6 @@ const Pinning = sqltext.Leaves | sqltext.Sticks
 
 // hiddenCode is the report on code that runs without a text to read.
 var hiddenCode = sqltext.Report{Does: sqltext.Hidden | sqltext.Keeps}
-
-// refusalOfReach returns the error for a statement whose code would give a wrong result on a shared connection, or nil. It is small
-// enough to be inlined, because most statements reach no code.
-func (r *Pass) refusalOfReach() *pgerr.Error {
-	if r.Reach.Does == 0 {
-		return nil
-	}
-	return r.refusalOfCode()
-}
-
-func (r *Pass) refusalOfCode() *pgerr.Error {
-	if r.mayReadForeignSequenceValue() {
-		return pgerr.NumbersNotKept()
-	}
-	return r.refusalOfReset()
-}
 
 // noteStatement notes a statement that is being sent, by its facts and by r.Reach.
 func (r *Pass) noteStatement(facts sqltext.Facts) {
@@ -50,6 +33,9 @@ func (r *Pass) noteStatement(facts sqltext.Facts) {
 	r.suspectLoginChanges(facts, r.Reach.Does)
 	r.NoteEffects(facts.Session, r.Reach)
 	r.mayHaveHiddenReset = r.mayHaveHiddenReset || r.Session.MayResetStartupSetting(r.Reach)
+	if r.Reach.Resets != nil {
+		r.warnOfResets()
+	}
 	r.noteConversions(facts, r.Reach.Does)
 	r.noteSequenceUse(facts, r.Reach)
 }

@@ -157,7 +157,7 @@ func (k Knowledge) reachOfTooLongText() catalog.Reach {
 	const tooHarsh = catalog.ReadsSequences | catalog.Sticks | catalog.SetsComputed
 	reach := k.All()
 	reach.Does = reach.Does&^(tooHarsh|catalog.MayStick) | catalog.Opaque | catalog.Draws | catalog.TakesLocks
-	reach.Resets = nil // The statement could be refused for these too.
+	reach.Resets = nil // A guess is not worth a warning.
 	reach.Sequence = UnknownSequence
 	if !k.IsTrusted {
 		reach.Does |= catalog.Unjudged

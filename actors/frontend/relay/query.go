@@ -30,7 +30,8 @@ func (r *Pass) editQuery(m request.Message) *pgerr.Error {
 	if r.refusesAsPinning() && r.RefuseQuery(m, pgerr.StatementPins()) {
 		return nil
 	}
-	if e := r.refusalOfReach(); e != nil {
+	if r.mayReadForeignSequenceValue() {
+		e := pgerr.NumbersNotKept()
 		if r.RefuseQuery(m, e) || r.Server.Skipping() {
 			return nil
 		}
@@ -128,8 +129,8 @@ func (r *Pass) noteFunctionCall(m request.Message) *pgerr.Error {
 		r.Reach = known.Function(function)
 	}
 	r.widenReach(known, sqltext.Facts{})
-	if e := r.refusalOfReach(); e != nil {
-		return e
+	if r.mayReadForeignSequenceValue() {
+		return pgerr.NumbersNotKept()
 	}
 	var facts sqltext.Facts
 	if !largeObjectFunctions[function] {

@@ -25,10 +25,11 @@ func (l *Lease) GiveUpOnRemoteSessions() {
 
 // suspectRemoteSessions is for session mode, where Fencepost does not follow which tables the client has used.
 func (l *Lease) suspectRemoteSessions() {
-	origin := &l.Backend.Login().Origin
+	login := l.Backend.Login()
+	origin := &login.Origin
 	switch {
-	case l.BytesSent == 0 || !origin.HasFDW:
-	case origin.CanDisconnectFDW:
+	case l.BytesSent == 0 || !origin.HasFDW || origin.LacksUserMapping:
+	case origin.CanDisconnectFDW, backend.MajorVersion(login.Params["server_version"]) >= state.ShowsLoadedFDWFrom:
 		l.Leftovers.Residue |= backend.RemoteSessions
 	default:
 		l.Leftovers.Residue |= backend.Irremovable

@@ -103,10 +103,9 @@ func (r *Pass) editBind(m request.Message) *pgerr.Error {
 	names := r.Session.Names
 	r.judgeBind(bind.Statement)
 	r.recallDescription(m, bind.Statement)
-	if e := r.refusalOfReach(); e != nil {
-		return r.RefuseBind(m, e)
-	}
 	switch {
+	case r.mayReadForeignSequenceValue():
+		return r.RefuseBind(m, pgerr.NumbersNotKept())
 	case len(bind.Statement) == 0:
 		return r.bindUnnamed(m, &bind)
 	case r.nameIsUncertain():

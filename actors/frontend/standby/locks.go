@@ -22,8 +22,9 @@ import (
 // any code there. If the catalog shows a lock in that code, the transaction moves or the statement is refused. If the catalog cannot
 // tell, the standby is queried before the client gets its ReadyForQuery (docs/dev/decisions/0060-detours.md).
 //
-// Sequences are treated in the same way, because their values on a standby are up to 32 ahead. Whatever reads one locks it until the
-// transaction ends, so the same query finds that.
+// The values of sequences are up to 32 ahead on a standby, so a transaction moves for them too. But the catalog knows only names, which a
+// table or a column may share. So nothing is refused on its word. Whatever reads a sequence locks it until the transaction ends, and
+// the same query finds that. If that query cannot run, the client gets a warning.
 
 // codeOnStandbys returns the catalog that best shows what a standby would run.
 func codeOnStandbys(c *client.Client) *catalog.Catalog {
@@ -38,7 +39,7 @@ func whyCodeNeedsPrimary(c *client.Client, recent *Recent, r *request.Request) r
 		return reads.ByText(catalog.Locks)
 	}
 	for i := range r.Statements {
-		if recent.usesSequence(c, c.Reader.StatementText(&r.Statements[i])) {
+		if recent.mayUseSequence(c, c.Reader.StatementText(&r.Statements[i])) && !lagsWithoutPrimary(c) {
 			return reads.ByText(catalog.Sequence)
 		}
 	}
@@ -53,19 +54,21 @@ func whyCodeNeedsPrimary(c *client.Client, recent *Recent, r *request.Request) r
 	return 0
 }
 
-// usesSequence reports whether the catalog shows a sequence in a text, or in its views and functions.
-func (r *Recent) usesSequence(c *client.Client, text []byte) bool {
+// mayUseSequence reports whether the catalog shows the name of a sequence in a text, or in its views and functions.
+func (r *Recent) mayUseSequence(c *client.Client, text []byte) bool {
 	code := c.Route.Catalog.ForReads(c.Now())
 	if code == nil {
 		code = codeOnStandbys(c)
 	}
-	return r.chooser.UsesSequence(code, text)
+	return r.chooser.MayUseSequence(code, text)
 }
 
 // lockCheck is a lease's state for the query of its advisory locks.
 type lockCheck struct {
 	// transactionMayLock stays set after the statement that has set it, because a cursor or portal can run that code later.
 	transactionMayLock, requestMayLock bool
+	// requestMayUseSequence is set until the request was checked, or the client was warned.
+	requestMayUseSequence bool
 	// holdsReady is set while the client's ReadyForQuery waits for the query.
 	holdsReady bool
 	// isDenied is set once the role has lacked a privilege for the query. The transaction then goes on without it.
@@ -95,6 +98,10 @@ func (s *Read) noteLocksOf(m request.Message, text []byte, facts sqltext.Facts) 
 		return false
 	default:
 		does = request.ReachOf(code, text).Does
+		if s.recent.mayUseSequence(s.Client, text) {
+			s.lockCheck.transactionMayLock = true
+			s.lockCheck.requestMayUseSequence = true
+		}
 		if s.mayUseUnknownObject(text) {
 			does |= catalog.Opaque
 		}
@@ -125,8 +132,22 @@ func (s *Read) holdReadyForLockCheck(answers conversation.Answers) conversation.
 		if check.holdsReady {
 			return append(answers[:i], answers[i+1:]...)
 		}
+		if warning := s.takeSequenceWarning(); warning != nil {
+			return slices.Insert(answers, i, conversation.Whole(warning))
+		}
 	}
 	return answers
+}
+
+// takeSequenceWarning is called at the end of a request. It returns nil unless the request may have read a sequence unchecked.
+func (s *Read) takeSequenceWarning() []byte {
+	check := &s.lockCheck
+	isDue := check.requestMayUseSequence && (check.isDenied || !s.InTransaction())
+	check.requestMayUseSequence = false
+	if !isDue {
+		return nil
+	}
+	return wire.AppendWarning(nil, pgerr.SequenceOfStandby())
 }
 
 // failIfLocked releases the session's advisory locks and fails with pgerr.InvalidTextRepresentation, if it has such a lock or one on
@@ -201,7 +222,7 @@ func (s *Read) finishLockCheck(answers []byte) *pgerr.Error {
 		s.NoteError(e)
 		s.Conn.Write(wire.AppendError(nil, e))
 	}
-	s.Conn.Write(wire.AppendReadyForQuery(nil, s.Server.Status()))
+	s.Conn.Write(wire.AppendReadyForQuery(s.takeSequenceWarning(), s.Server.Status()))
 	return nil
 }
 

@@ -117,8 +117,6 @@ func (s *Read) noteStatementOf(r *relay.Pass, m request.Message) *pgerr.Error {
 		return pgerr.BehindReadOnlyBlock()
 	case takesLock || course.Shares || facts.May(relay.Pinning):
 		return pgerr.NotOnStandby()
-	case s.runsAnyCode() && s.recent.usesSequence(s.Client, text):
-		return pgerr.NotOnStandby()
 	case facts.Is(sqltext.NeedsPrimary), r.LacksDescription(m):
 		return pgerr.TooLateForPrimary()
 	case course.Ends && m.Type == wire.MsgBind:

@@ -60,6 +60,32 @@ func TestRemoteSessionsEndInSessionMode(t *testing.T) {
 	}
 }
 
+func TestSessionModeKeepsConnectionsWithoutRemoteSessions(t *testing.T) {
+	t.Parallel()
+	// Neither server lets the user call postgres_fdw_disconnect_all().
+	for version, sql := range map[string]string{
+		"12": "DROP VIEW sets, shows, remote_sets, remote_shows",
+		"15": `REVOKE ALL ON SCHEMA "Odd one" FROM PUBLIC`,
+	} {
+		t.Run(version, func(t *testing.T) {
+			l := NewLab(t, version, "default_pool_size = 1")
+			createForeignTables(l)
+			l.SQL(sql)
+			a := MustLogin(t, l.Session())
+			pid, err := a.Query("SELECT pg_backend_pid()")
+			Must(t, err)
+			a.Terminate()
+			b := MustLogin(t, l.Session())
+			b.Asks(t, "SELECT pg_backend_pid()", pid)
+			if version == "15" {
+				b.Does(t, "TABLE sets")
+				b.Terminate()
+				MustLogin(t, l.Session()).Asks(t, "TABLE shows", ".")
+			}
+		})
+	}
+}
+
 // createForeignTables makes the views sets and shows, which set and show app.tenant in a remote session on the lab's own database.
 // They belong to a superuser, who needs no password for that.
 func createForeignTables(l *Lab) {
