@@ -30,6 +30,12 @@ func (f *Frontend) prepare() {
 		}
 	}
 	f.joinFeatures()
+	if recent := &f.sessions.standbyReads; recent.ComparesCustomDefaults() && f.readsMayUseStandbys() {
+		if q := recent.CustomDefaultsQuery(&l.Lease); q != nil {
+			f.askForFeature(q, (*Frontend).verifyLoginThenCarry)
+			return
+		}
+	}
 	f.verifyLoginThenCarry()
 }
 

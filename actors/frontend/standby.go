@@ -208,7 +208,6 @@ func (f *Frontend) whyStandbyDiffers() reads.Reason {
 	ofPrimary, ofStandby := f.attempt.PrimarySurroundings, &f.lease.Backend.Login().Origin.Surroundings
 	switch {
 	case ofPrimary == nil:
-		return 0
 	case ofStandby.HasOtherDefaults(ofPrimary):
 		return reads.Defaults
 	case ofStandby.HasOtherCollations(ofPrimary):
@@ -216,7 +215,7 @@ func (f *Frontend) whyStandbyDiffers() reads.Reason {
 	case ofStandby.HasOtherClock(ofPrimary):
 		return reads.Clock
 	}
-	return 0
+	return f.lease.standby.WhyCustomDefaultsDiffer()
 }
 
 // leaveStandby sends a read to the primary before anything of it has gone to the standby.

@@ -165,7 +165,7 @@ func (b *builder) builtin(to *code, name string, f ref) {
 		r := reader{code: to}
 		r.changes(f.first, f.third == yes)
 		if f.secondIsNull {
-			r.resets(strings.ToLower(f.first))
+			r.resets(strings.ToLower(f.first), true)
 		}
 		to.does |= depends
 	case strings.Contains(slotMakers, name) && f.third == no:

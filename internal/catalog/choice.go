@@ -18,6 +18,7 @@ type Reason uint8
 // The reasons. docs/read-statements.md has them for users.
 const (
 	Anywhere        Reason = iota // none: a standby answers the text as the primary would
+	CustomSetting                 // counts only if the servers have different defaults for one of Chooser.CustomSettings
 	TransactionTime               // now() and its like, which count only inside a transaction
 	Refused                       // a standby has refused its shape
 	NoCatalog                     // there is no look for reads that holds
@@ -37,7 +38,7 @@ const (
 	Reasons = int(NotARead) + 1
 )
 
-var reasonNames = [Reasons]string{"anywhere", "transaction_time", "refused_before", "no_catalog", "unknown_object", "volatile_function", "server_state",
+var reasonNames = [Reasons]string{"anywhere", "custom_setting", "transaction_time", "refused_before", "no_catalog", "unknown_object", "volatile_function", "server_state",
 	"unreplicated_table", "sequence", "locks", "writes", "unreadable", "comment", "several_statements", "not_a_read"}
 
 // String is the name in the console and the metrics.
@@ -70,7 +71,10 @@ type choice struct {
 	always   Reason            // by what may run in any statement
 	suspect  uint8             // a bit for each usage in which any name has a reason
 	settable map[string]bool
-	seed     maphash.Seed // keeps a Chooser's keys apart from those of other catalogs, and from clients' guesses
+	// custom has the custom settings that are read through a name, and customAlways those that any statement may read.
+	custom       map[usedName][]string
+	customAlways []string
+	seed         maphash.Seed // keeps a Chooser's keys apart from those of other catalogs, and from clients' guesses
 }
 
 // noChoice knows no name.
@@ -91,7 +95,7 @@ func (c *choice) setting(name []byte) Reason {
 	if declared && !settable || slices.ContainsFunc(privilegedPrefixes, func(p string) bool { return strings.HasPrefix(string(name[:min(len(name), len(p))]), p) }) {
 		return Server
 	}
-	return Anywhere
+	return CustomSetting
 }
 
 // Chooser says which texts may go to a standby, and remembers it. It serves any number of catalogs, on one goroutine. The zero value is ready.
@@ -100,6 +104,8 @@ type Chooser struct {
 	outline  []byte
 	refused  map[uint64]time.Time // shapes, with the end of their refusal
 	refusals uint64
+	// customSettings has the results of CustomSettings, by the keys of verdicts.
+	customSettings map[uint64][]string
 	// now is the time of the last Advance, and nextExpiry when that next looks for refusals that have ended.
 	now, nextExpiry time.Time
 }
@@ -107,6 +113,8 @@ type Chooser struct {
 type verdict struct {
 	key    uint64
 	reason Reason
+	// untimed takes the place of TransactionTime outside a transaction.
+	untimed Reason
 }
 
 const (
@@ -117,22 +125,23 @@ const (
 // Choose is the verdict on the body of a Query, or on that of a Parse from its SQL on. c is nil if no catalog holds. Texts with one outline are
 // read once, as long as the verdict is remembered; that takes one pass and a lookup for each name. Only the first calls allocate.
 func (ch *Chooser) Choose(c *Catalog, text []byte) Reason {
-	reason := ch.ChooseInTransaction(c, text)
-	if reason == TransactionTime {
-		return Anywhere
-	}
-	return reason
+	return ch.choose(c, text, false)
 }
 
 // ChooseInTransaction is Choose for a statement of a transaction that may have to move to the primary later. The time at which a
 // transaction has begun cannot move with it.
 func (ch *Chooser) ChooseInTransaction(c *Catalog, text []byte) Reason {
+	return ch.choose(c, text, true)
+}
+
+func (ch *Chooser) choose(c *Catalog, text []byte, inTransaction bool) Reason {
 	sql, types, _ := bytes.Cut(text, []byte{0})
 	if !c.forReads() {
 		reason, _ := noChoice.judge(sql)
 		return max(NoCatalog, reason.known())
 	}
-	reason := ch.verdict(c.choice, sql)
+	v := ch.verdict(c.choice, sql)
+	reason := v.reason
 	for types = types[min(2, len(types)):]; len(types) >= 4; types = types[4:] {
 		if oid := binary.BigEndian.Uint32(types); oid >= firstUserOID {
 			stays, found := c.choice.types[oid]
@@ -140,6 +149,9 @@ func (ch *Chooser) ChooseInTransaction(c *Catalog, text []byte) Reason {
 				reason = max(reason, Unknown)
 			}
 		}
+	}
+	if reason == TransactionTime && !inTransaction {
+		return v.untimed
 	}
 	return reason
 }
@@ -162,7 +174,7 @@ func (r Reason) known() Reason {
 	return r
 }
 
-func (ch *Chooser) verdict(c *choice, sql []byte) Reason {
+func (ch *Chooser) verdict(c *choice, sql []byte) *verdict {
 	if ch.verdicts == nil {
 		ch.verdicts, ch.outline = new([remembered]verdict), make([]byte, 0, maxOutline)
 	}
@@ -173,7 +185,7 @@ func (ch *Chooser) verdict(c *choice, sql []byte) Reason {
 	key := maphash.Bytes(c.seed, outline)
 	v := &ch.verdicts[key%remembered]
 	if v.key == key && key != 0 {
-		return v.reason
+		return v
 	}
 	reason, shape := c.judge(sql)
 	if reason <= TransactionTime && len(ch.refused) > 0 {
@@ -181,8 +193,11 @@ func (ch *Chooser) verdict(c *choice, sql []byte) Reason {
 			reason = Refused
 		}
 	}
-	*v = verdict{key, reason}
-	return reason
+	*v = verdict{key: key, reason: reason}
+	if reason == CustomSetting || reason == TransactionTime && len(c.customSettingsOf(sql)) > 0 {
+		v.untimed = CustomSetting
+	}
+	return v
 }
 
 // Refuse notes that a standby has refused a text. Those with the same names in the same order are Refused for a minute from the last

@@ -64,7 +64,7 @@ func checkChoice(t *testing.T, cluster *pgcluster.Cluster) {
 			got := chooser.Choose(first, []byte(text))
 			if again := chooser.Choose(c, []byte(text)); got.String() != want || again != got {
 				t.Errorf("%s\n     got %v, then %v\n    want %s", text, got, again, want)
-			} else if got == Anywhere && (s.answer(text) != standby.answer(text) || s.answer(text)[0] != '[') {
+			} else if got <= CustomSetting && (s.answer(text) != standby.answer(text) || s.answer(text)[0] != '[') {
 				t.Errorf("%s\n primary %s\n standby %s", text, s.answer(text), standby.answer(text))
 			}
 		}
@@ -227,7 +227,7 @@ func TestChoiceAllocatesNothing(t *testing.T) {
 	for name, text := range ordinaryReads {
 		sql := []byte(text)
 		if n := testing.AllocsPerRun(10, func() {
-			if reason, _ := c.choice.judge(sql); reason != Anywhere || chooser.Choose(c, sql) != Anywhere {
+			if reason, _ := c.choice.judge(sql); reason > CustomSetting || chooser.Choose(c, sql) != reason {
 				t.Errorf("%s: %v", name, reason)
 			}
 		}); n != 0 {
@@ -271,7 +271,7 @@ func FuzzChoose(f *testing.F) {
 			t.Errorf("%q is %v, and its outline %q %v", text, reason, outline, remembered)
 		}
 		facts := sqltext.Read([]byte(text), nil)
-		if new(Chooser).Choose(c, []byte(text)) == Anywhere && facts.Kind != sqltext.Select && !facts.May(sqltext.Hidden) {
+		if new(Chooser).Choose(c, []byte(text)) <= CustomSetting && facts.Kind != sqltext.Select && !facts.May(sqltext.Hidden) {
 			t.Errorf("%q is of kind %v", text, facts.Kind)
 		}
 	})

@@ -203,6 +203,9 @@ func (g *choiceBuilder) close() {
 // finish keeps what a Chooser needs of the closed graph.
 func (g *choiceBuilder) finish() {
 	c := g.c
+	custom := g.spreadCustomSettings()
+	c.custom = map[usedName][]string{}
+	c.customAlways = custom[anyRead]
 	for _, s := range g.names.slots {
 		if s.at == 0 {
 			continue
@@ -211,6 +214,9 @@ func (g *choiceBuilder) finish() {
 		for as, node := range g.names.values[s.at-1] {
 			if node == 0 {
 				continue
+			}
+			if settings := custom[node]; settings != nil {
+				c.custom[usedName{s.name, usage(as)}] = settings
 			}
 			m.known |= 1 << as
 			m.stays[as] = g.nodes.at(node).stays

@@ -51,7 +51,11 @@ func (s *scanner) setting() {
 	} else if name := sqltext.Lower(l.AppendValue(buffer[:0], t)); s.needs != nil {
 		s.needs.settings = append(s.needs.settings, string(name))
 	} else {
-		s.note(s.choice.setting(name))
+		stays := s.choice.setting(name)
+		s.note(stays)
+		if s.listsSettings && stays == CustomSetting {
+			s.customSettings = append(s.customSettings, string(name))
+		}
 	}
 }
 
@@ -105,6 +109,9 @@ func (s *scanner) need(name sqltext.Hash, as usage, certain bool) {
 		s.needs.names = append(s.needs.names, need{name, as, certain})
 	} else if m := s.choice.names.get(name); m != nil && m.known&(1<<as) != 0 {
 		s.note(m.stays[as])
+		if s.listsSettings {
+			s.customSettings = append(s.customSettings, s.choice.custom[usedName{name, as}]...)
+		}
 	} else if certain {
 		s.note(Unknown)
 	}

@@ -31,6 +31,9 @@ type scanner struct {
 	shape sqltext.Hash
 	// usesSequence is set even if stays has a higher reason than Sequence.
 	usesSequence bool
+	// customSettings are collected only if listsSettings is set.
+	customSettings []string
+	listsSettings  bool
 
 	last, lead         sqltext.Token // the token before this one, and that before the present qualified name
 	lastPart, leadPart part

@@ -97,7 +97,7 @@ func (b *builder) keptBytes() int64 {
 	bytes += mapBytes(c.functions) + mapBytes(c.builtins) + mapBytes(c.types)
 	bytes += mapBytes(c.settable) + int64(len(c.settable))*nameBytes
 	if c.choice != nil {
-		bytes += c.choice.names.bytes() + mapBytes(c.choice.types)
+		bytes += c.choice.names.bytes() + mapBytes(c.choice.types) + mapBytes(c.choice.custom)
 	}
 	return bytes
 }

@@ -65,14 +65,16 @@ func actsAsDefault(x state.Setting) bool {
 }
 
 // resets notes a RESET, a SET … TO DEFAULT or a set_config with NULL.
-func (r *reader) resets(name string) {
+func (r *reader) resets(name string, mayBeLocal bool) {
 	if name == "session_authorization" {
 		name = "role"
 	}
 	if name != allSettings && !changesResults(name) {
 		return
 	}
-	r.does(SetsLocal, "") // A Reach without any effect is not kept.
+	if mayBeLocal { // A Reach without any effect is not kept.
+		r.does(SetsLocal, "")
+	}
 	if r.code != nil {
 		r.code.resets = r.code.resets.with(&Resets{[]string{name}})
 	} else {

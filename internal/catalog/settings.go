@@ -16,7 +16,7 @@ func (r *reader) set(head sqltext.Token) {
 	l := r.behind(head)
 	a := l.Assignment(head, nil)
 	if a.Back {
-		r.resets(string(a.Name))
+		r.resets(string(a.Name), a.Local)
 	}
 	switch name := string(a.Name); {
 	case name == "all" && a.Back:
@@ -81,7 +81,7 @@ func (r *reader) builtin(w *word, t, open sqltext.Token) {
 		r.does(depends, "")
 		arguments := r.behind(open)
 		if name := arguments.NameSetToNull(); name != "" {
-			r.resets(name)
+			r.resets(name, true)
 		}
 		if !r.own {
 			r.setConfig(open)

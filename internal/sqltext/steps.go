@@ -1,6 +1,9 @@
 package sqltext
 
-import "bytes"
+import (
+	"bytes"
+	"strconv"
+)
 
 // Step is one statement of a READ ONLY transaction, for whoever may have to continue that transaction on another server.
 type Step struct {
@@ -68,6 +71,42 @@ func (l *Lexer) NextStep(parameter func(n int) []byte) (step Step, found bool) {
 		step.Kind = ReadStep
 	}
 	return step, true
+}
+
+// AppendAssigned appends the names of the settings to which a SetStep or SetConfigStep gives a value, each with a zero byte after it.
+// parameter is that of NextStep.
+func (s Step) AppendAssigned(names []byte, parameter func(n int) []byte) []byte {
+	var buffer NameBuffer
+	l := Lex(s.Text)
+	if s.Kind == SetStep {
+		names = append(names, l.Assignment(l.Next(), buffer[:0]).Name...)
+		return append(names, 0)
+	}
+	argument := func() (value []byte, isNull bool) {
+		t := l.constant(0)
+		l.Next() // This is the comma.
+		if t.Class == String {
+			return l.AppendValue(buffer[:0], t), false
+		}
+		if parameter != nil && t.Class == Parameter {
+			n, _ := strconv.Atoi(string(l.Bytes(t)[1:]))
+			value = parameter(n)
+		}
+		return value, value == nil
+	}
+	for t := l.Next(); t.Class != End; t = l.Next() {
+		if !l.Spells(t, "set_config") || l.Next().Sign != '(' {
+			continue
+		}
+		start := len(names)
+		name, _ := argument()
+		names = append(append(names, name...), 0)
+		Lower(names[start:])
+		if _, isNull := argument(); isNull {
+			names = names[:start]
+		}
+	}
+	return names
 }
 
 // setStep reads what follows SET.

@@ -41,7 +41,11 @@ func (s *Read) Admit(p []byte) (Admission, reads.Reason) {
 	if why := unfitForStandby(s.Reader, r); why != 0 {
 		return ForPrimary, why
 	}
-	next, why := judgeRequest(s.Client, s.recent, s.transaction, p, r)
+	planner := Planner{Client: s.Client, Session: s.Session, Recent: s.recent, Plan: s.plan}
+	next, why := planner.judgeRequest(s.transaction, p, r)
+	if why == 0 {
+		why = s.WhyCustomDefaultsDiffer()
+	}
 	isProved := s.provedUpTo-s.BytesSent >= max(r.Len, 1)
 	switch {
 	case why != 0:

@@ -3,7 +3,6 @@ package standby
 import (
 	"cmp"
 
-	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/shared"
 	"fencepost/internal/catalog"
 	"fencepost/internal/reads"
@@ -26,17 +25,19 @@ type readOnlyTransaction struct {
 	asksForStandby bool
 	// setup has the requests that open the transaction again: its BEGIN, and the statements that have changed its settings.
 	setup []byte
+	// assigned has the names of those settings.
+	assigned []byte
 	// answered is the state that the client knows of, and sent is the state after the last request that the standby was sent.
 	answered, sent transactionState
 }
 
 // transactionState is such a transaction after one of its requests.
 type transactionState struct {
-	// setupLen is how much of readOnlyTransaction.setup counts.
-	setupLen    int
-	isolation   sqltext.Isolation
-	hasSettings bool
-	hasSnapshot bool
+	// setupLen is how much of readOnlyTransaction.setup counts, and assignedLen is the same for assigned.
+	setupLen, assignedLen int
+	isolation             sqltext.Isolation
+	hasSettings           bool
+	hasSnapshot           bool
 	// needsProof says that the request depends on what has been committed. isUncountedRead says that it runs a read which SHOW READS
 	// has yet to count.
 	needsProof, isUncountedRead bool
@@ -53,7 +54,7 @@ var readOnlyBegins = [...]string{
 // judgeFirstRequest begins the record of a transaction, and says why its first request stays on the primary. r was read from p.
 func (pl *Planner) judgeFirstRequest(p []byte, r *request.Request, read surveyedRead) (why reads.Reason) {
 	t := &pl.Plan.transaction
-	*t = readOnlyTransaction{isJudged: pl.Reading == reads.Fresh, asksForStandby: read.asksForStandby, setup: t.setup[:0]}
+	*t = readOnlyTransaction{isJudged: pl.Reading == reads.Fresh, asksForStandby: read.asksForStandby, setup: t.setup[:0], assigned: t.assigned[:0]}
 	if !t.isJudged {
 		t.setup = wire.AppendQuery(t.setup, readOnlyBegins[read.isolation])
 		t.sent.setupLen = len(t.setup)
@@ -64,7 +65,7 @@ func (pl *Planner) judgeFirstRequest(p []byte, r *request.Request, read surveyed
 		return reads.ByText(catalog.NoCatalog)
 	}
 	t.answered.isolation = cmp.Or(read.isolation, pl.Session.DefaultIsolation())
-	t.sent, why = judgeRequest(pl.Client, pl.Recent, t, p, r)
+	t.sent, why = pl.judgeRequest(t, p, r)
 	return why
 }
 
@@ -91,23 +92,25 @@ func (t *readOnlyTransaction) noteAnswer() (isNewRead bool) {
 
 // requestJudge goes through the statements of one request.
 type requestJudge struct {
-	*client.Client
-	recent      *Recent
+	Planner
 	transaction *readOnlyTransaction
 	state       transactionState
 }
 
 // judgeRequest returns the state of t after the request r, which was read from p, or says why the primary must run that request.
 // Nothing counts until the caller makes the result t.sent, so a request may be judged several times.
-func judgeRequest(c *client.Client, recent *Recent, t *readOnlyTransaction, p []byte, r *request.Request) (transactionState, reads.Reason) {
-	judge := requestJudge{Client: c, recent: recent, transaction: t, state: t.answered}
+func (pl *Planner) judgeRequest(t *readOnlyTransaction, p []byte, r *request.Request) (transactionState, reads.Reason) {
+	judge := requestJudge{Planner: *pl, transaction: t, state: t.answered}
 	judge.state.needsProof = false
 	t.setup = t.setup[:t.answered.setupLen]
+	t.assigned = t.assigned[:t.answered.assignedLen]
+	pl.Plan.usedDefaults = pl.Plan.usedDefaults[:0]
 	why := judge.request(p, r)
 	if why == 0 && judge.isReport() {
-		why = whyCodeNeedsPrimary(c, recent, r)
+		why = whyCodeNeedsPrimary(pl.Client, pl.Recent, r)
 	}
 	judge.state.setupLen = len(t.setup)
+	judge.state.assignedLen = len(t.assigned)
 	return judge.state, why
 }
 
@@ -168,6 +171,10 @@ func (j *requestJudge) use(use *request.Use) reads.Reason {
 		if why != 0 {
 			return why
 		}
+		assigns := step.Kind == sqltext.SetStep || step.Kind == sqltext.SetConfigStep
+		if assigns && use.Runs() {
+			j.transaction.assigned = step.AppendAssigned(j.transaction.assigned, parameter)
+		}
 	}
 }
 
@@ -224,10 +231,16 @@ func (j *requestJudge) read(use *request.Use, text []byte) reads.Reason {
 	if j.Route.Isolation == shared.IsolateText {
 		return reads.ByText(catalog.NoCatalog)
 	}
-	j.recent.chooser.Advance(now.Time())
-	verdict := j.recent.chooser.ChooseInTransaction(watch.ForReads(now), text)
+	j.Recent.chooser.Advance(now.Time())
+	known := watch.ForReads(now)
+	verdict := j.Recent.chooser.ChooseInTransaction(known, text)
+	if verdict == catalog.CustomSetting && use.Runs() {
+		if why := j.noteCustomSettings(j.Recent.chooser.CustomSettings(known, text), j.transaction.assigned); why != 0 {
+			return why
+		}
+	}
 	switch {
-	case verdict != catalog.Anywhere:
+	case verdict > catalog.CustomSetting:
 		return reads.ByText(verdict)
 	case sqltext.MayNameTransactionTime(text), use.Type == wire.MsgBind && sqltext.MayNameTransactionTime(use.Body):
 		return reads.ByText(catalog.TransactionTime)

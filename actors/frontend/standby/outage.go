@@ -91,6 +91,7 @@ func (pl *Planner) readStash() *request.Request {
 func (pl *Planner) PlanRedirection(isLogin bool) (canRun, awaitsCatalog bool) {
 	read := &pl.Plan.read
 	*read = surveyedRead{}
+	pl.Plan.usedDefaults = nil
 	switch {
 	case isLogin:
 	case pl.onlyPreparesReads():

@@ -9,6 +9,7 @@ import (
 	"fencepost/actors/barrier"
 	"fencepost/actors/frontend/client"
 	"fencepost/actors/frontend/relay"
+	"fencepost/actors/lane"
 	"fencepost/internal/catalog"
 	"fencepost/internal/reads"
 	"fencepost/internal/request"
@@ -20,6 +21,8 @@ type Plan struct {
 	read surveyedRead
 	// transaction counts if read.isTransaction.
 	transaction readOnlyTransaction
+	// usedDefaults are the custom settings that the request reads although its client has not set them.
+	usedDefaults []string
 	// arrivedBytes is how much the client had sent when the read went to the barrier.
 	arrivedBytes int
 	// PrecedesRead is the result of readFollowsReset, for a request that goes to the primary.
@@ -31,7 +34,9 @@ type Plan struct {
 }
 
 // Memory is the size of the buffers that stay with the plan.
-func (plan *Plan) Memory() int { return cap(plan.transaction.setup) + cap(plan.RefusedText) }
+func (plan *Plan) Memory() int {
+	return cap(plan.transaction.setup) + cap(plan.transaction.assigned) + cap(plan.RefusedText)
+}
 
 // Planner chooses the server for a client's stashed request.
 type Planner struct {
@@ -96,7 +101,8 @@ type Recent struct {
 	// recentRefusals are what the barrier has answered without a wait. That holds for a moment, and saves reads the way to its loop.
 	recentRefusals map[*barrier.Spec]recentRefusal
 	// failedLate has checksums of the texts that a standby has failed after their first rows (refusals.go).
-	failedLate map[uint32]bool
+	failedLate     map[uint32]bool
+	customDefaults map[lane.PoolKey]*customDefaults
 }
 
 type recentRefusal struct {

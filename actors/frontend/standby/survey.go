@@ -147,6 +147,7 @@ func (pl *Planner) seeksStandby(p []byte, r *request.Request, read surveyedRead)
 
 // whyReadStays says why a read stays on the primary, as far as that is known without asking the barrier.
 func (pl *Planner) whyReadStays(p []byte, r *request.Request, read surveyedRead) reads.Reason {
+	pl.Plan.usedDefaults = pl.Plan.usedDefaults[:0]
 	view := pl.Route.Spec.Shard.View()
 	switch {
 	case view.Static || len(view.Standbys) == 0:
@@ -212,6 +213,12 @@ func (pl *Planner) verdictOfCatalog(s *request.Statement, hasPrimary bool) reads
 		verdict = chooser.Choose(known, s.Text)
 	} else {
 		verdict = prepared.Choose(pl.Session.Names, chooser, known, s.Name)
+	}
+	if verdict == catalog.CustomSetting {
+		if why := pl.noteCustomSettings(chooser.CustomSettings(known, pl.Reader.StatementText(s)), nil); why != 0 {
+			return why
+		}
+		verdict = catalog.Anywhere
 	}
 	// Only a lease of the primary has its catalog read. So when that is due, this read goes there.
 	if verdict == catalog.Anywhere && hasPrimary && watch.Due(pl.Now()) {

@@ -23,7 +23,7 @@ WITH a AS (SELECT 1 AS x), b (y) AS NOT MATERIALIZED (TABLE a) SELECT * FROM a, 
 WITH RECURSIVE r(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM r WHERE n < 3) SELECT * FROM r --> anywhere
 (SELECT 1) UNION (SELECT a FROM pg_search_documents) UNION TABLE "größe" UNION SELECT a FROM values --> anywhere
 VALUES (1, make_interval(days => 1)), (2, NULL) --> anywhere
-SELECT xmin, ctid, current_user, current_setting('app.tenant', true), current_setting('TimeZone'::text) FROM ONLY users --> anywhere
+SELECT xmin, ctid, current_user, current_setting('app.tenant', true), current_setting('TimeZone'::text) FROM ONLY users --> custom_setting
 SELECT 1; SELECT 2 --> several_statements
 SHOW port --> not_a_read
 EXPLAIN SELECT 1 --> not_a_read
@@ -100,7 +100,8 @@ CREATE POLICY p ON tenants USING (t = current_setting('app.tenant') OR t = curre
 CREATE POLICY d ON tenants FOR DELETE USING (random() < 1);
 CREATE TABLE guarded (a int); ALTER TABLE guarded ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON guarded FOR SELECT USING (a IN (TABLE scratch));
 CREATE TABLE open (a int); CREATE POLICY p ON open USING (a IN (TABLE scratch));
-SELECT * FROM part, sound, busy, fine, stored, tenants, open --> anywhere
+SELECT * FROM part, sound, busy, fine, stored, open --> anywhere
+SELECT * FROM tenants --> custom_setting
 TABLE whole --> unreplicated_table
 TABLE parent --> unreplicated_table
 TABLE v2 --> unreplicated_table
@@ -139,7 +140,9 @@ CREATE DOMAIN email AS text CHECK (unmarked() = 1); CREATE DOMAIN positive AS in
 CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE moods (m mood); CREATE FUNCTION score(mood) RETURNS int LANGUAGE sql AS 'SELECT 1';
 CREATE CAST (mood AS int) WITH FUNCTION score AS IMPLICIT; CREATE TABLE mails (m email[]);
 CREATE EXTENSION citext; CREATE EXTENSION pg_trgm; CREATE EXTENSION unaccent; CREATE EXTENSION tablefunc; CREATE TABLE people (n citext);
-SELECT tenant(), total(1), tame(a), 1 #+# 2, 1::positive FROM plain --> anywhere
+SELECT total(1) --> custom_setting
+SELECT tame(a), 1 #+# 2, 1::positive FROM plain --> anywhere
+SELECT tenant() --> custom_setting
 SELECT email, t.email AS email FROM typed t WHERE email = 'a' ORDER BY email --> anywhere
 SELECT unaccent(n::text), similarity(n, 'a') FROM people WHERE n = 'a' AND n LIKE 'a' AND n::text % 'a' AND n IN ('a') --> anywhere
 SELECT unmarked() --> volatile_function

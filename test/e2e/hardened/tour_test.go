@@ -32,6 +32,7 @@ type site struct {
 const schema = `ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC;
 CREATE TABLE said (n int); CREATE TABLE notes (n int); CREATE TABLE one AS SELECT 1 AS n;
 CREATE TABLE many AS SELECT generate_series(1, 3000);
+CREATE VIEW region AS SELECT current_setting('app.region', true);
 CREATE FUNCTION run(sql text) RETURNS void LANGUAGE plpgsql AS $$BEGIN EXECUTE sql; END$$;
 CREATE FUNCTION lookup(name, OUT name, OUT text) SECURITY DEFINER SET search_path = pg_catalog LANGUAGE sql
 	AS 'SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1'`
@@ -183,6 +184,7 @@ func (s *site) tourStandby() {
 	for _, sql := range []string{role.PositionQuery, role.ReplayQuery, role.UncommittedQuery} {
 		s.repeatUntil(sql, func() { c.Asks(s.T, "SELECT n FROM public.one", "1") })
 	}
+	s.repeatUntil(catalog.CustomDefaultsQuery([]string{"app.region"}), func() { c.Does(s.T, "TABLE public.region") })
 	report := MustLogin(s.T, s.Transaction(), "options", "-c fencepost.reads=lagging")
 	defer report.Terminate()
 	s.repeatUntil("advisory locks and sequences on a standby", func() {

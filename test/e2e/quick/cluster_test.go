@@ -41,15 +41,15 @@ func TestFreshReadOnAStandby(t *testing.T) {
 	g := StartGroup(t, Front{Standbys: 1, Lines: []string{`reads = "fresh"`, `reads_wait = "200ms"`, CatalogStaysKnown}})
 	standby := g.Nodes[1]
 	g.SQL("CREATE TABLE notes AS SELECT 'old'::text AS note", "GRANT ALL ON notes TO PUBLIC")
-	// A function that names the server would keep the read on the primary. So the standby is recognised by a custom setting.
-	Must(t, standby.Configure(map[string]string{"test.server": "standby"}))
+	g.SQL(CreateServerSign)
+	Must(t, standby.Configure(map[string]string{ServerSign: "off"}))
 	Must(t, g.Cluster.CatchUp(t.Context()))
 	g.Pooler = StartPooler(t, g.Settings)
 	c := MustLogin(t, g.Transaction())
 	Await(t, "the standby answers", func() bool {
-		note, err := c.Query("SELECT concat(note, ' ', current_setting('test.server', true)) FROM notes")
+		note, err := c.Query("SELECT concat(note, ' ', public.server()) FROM notes")
 		Must(t, err)
-		return note == "old standby"
+		return note == "old S"
 	})
 
 	Must(t, standby.Exec(t.Context(), "SELECT pg_wal_replay_pause()"))

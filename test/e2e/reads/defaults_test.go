@@ -3,6 +3,8 @@ package reads
 import (
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
@@ -33,13 +35,26 @@ func TestReadsAvoidAStandbyWithOtherDefaults(t *testing.T) {
 // The client stays connected, so no login shows the reloads.
 func TestReadsFollowReloadedDefaults(t *testing.T) {
 	t.Parallel()
-	g := NewGroup(t, Front{Standbys: 1, Lines: []string{`reads = "lagging"`, `catalog_interval = "1s"`}})
+	g := StartGroup(t, Front{Standbys: 1, Lines: []string{`reads = "lagging"`, `catalog_interval = "1s"`}})
 	servers := &readers{Group: g}
-	servers.reloads(t, g.Node, "test.server", atPrimary)
-	servers.reloads(t, g.Nodes[1], "test.server", atStandby)
+	g.SQL(CreateServerSign)
+	Must(t, g.Cluster.CatchUp(t.Context()))
+	servers.reloads(t, g.Nodes[1], ServerSign, "off")
+	g.Pooler = StartPooler(t, g.Settings)
 	c := MustLogin(t, g.Transaction())
-	const read = "SELECT current_setting('test.server'), 0"
+	const read = "SELECT public.server(), 0"
 	servers.diverted(t, c, oneRow, Query(read))
+
+	const custom = read + " WHERE concat(current_setting('app.region', true)) <> 'none'"
+	servers.diverted(t, c, oneRow, Query(custom))
+	servers.reloads(t, g.Node, "app.region", "east")
+	Await(t, "reads of the setting leave the standby", func() bool {
+		c.Does(t, custom)
+		return servers.stayed("custom_setting") > 0
+	})
+	servers.reloads(t, g.Nodes[1], "app.region", "east")
+	servers.diverted(t, c, oneRow, Query(custom))
+
 	servers.reloads(t, g.Nodes[1], "extra_float_digits", "-12")
 	Await(t, "reads leave the standby", func() bool {
 		c.Does(t, read)
@@ -63,4 +78,48 @@ func TestReadsKeepTheirFormatsWhenAStandbyReloads(t *testing.T) {
 	first.Asks(t, read, "1970-01-01 00:00:00+00")
 	g.diverted(t, first, oneRow, Query(readCounter))
 	first.Asks(t, read, "1970-01-01 00:00:00+00")
+}
+
+func TestReadsUseThePrimarysCustomSettings(t *testing.T) {
+	t.Parallel()
+	g := newReaders(t, Front{Standbys: 1}, func(g *Group) {
+		Must(t, g.Node.Configure(map[string]string{"app.region": "east", "app.same": "x"}))
+		Must(t, g.Nodes[1].Configure(map[string]string{"app.region": "west", "app.same": "x"}))
+		g.SQL("CREATE FUNCTION region() RETURNS text STABLE LANGUAGE sql AS $$SELECT current_setting('app.region')$$",
+			"CREATE VIEW here AS SELECT region()", "CREATE TABLE shops (region) AS VALUES ('east'), ('west'), ('north')",
+			"ALTER TABLE shops ENABLE ROW LEVEL SECURITY", "CREATE POLICY own ON shops USING (region = current_setting('app.region'))",
+			"GRANT SELECT ON here, shops TO PUBLIC")
+	})
+	c := g.warm(t, g.Transaction())
+	lagging := g.warm(t, g.Transaction(), "options", mayLag)
+	for _, sql := range []string{"SELECT current_setting('App.Region')", "TABLE here", "TABLE shops", "SELECT region() WHERE now() IS NOT NULL"} {
+		c.Asks(t, sql, "east")
+		lagging.Asks(t, sql, "east")
+		c.Says(t, "1 Z[I]", Parse(sql, sql), Sync)
+		c.Says(t, "2 D[east] C[SELECT 1] Z[I]", Bind("", sql), Execute("", 0), Sync)
+		c.Asks(t, "BEGIN READ ONLY;"+sql+";COMMIT", "east")
+		g.inBlock(t, c)
+		c.Asks(t, sql, "east")
+		c.Does(t, "COMMIT")
+	}
+	g.diverted(t, c, oneRow, Query(readCounter+" WHERE current_setting('app.same') = 'x' AND current_setting('app.none', true) IS NULL"))
+
+	const ofTenant = readCounter + ", shops WHERE region = 'north'"
+	for _, set := range [][]pgproto3.FrontendMessage{
+		{Query("SET LOCAL app.region = north")},
+		{Query("SELECT set_config('app.other', '', true), set_config('App.Region', 'north', true)")},
+		{Parse("", "SELECT set_config($1, $2, true)"), &pgproto3.Bind{Parameters: [][]byte{[]byte("app.region"), []byte("north")}}, Execute("", 0), Sync},
+	} {
+		g.inBlock(t, c)
+		_, err := c.Exchange(1, set...)
+		Must(t, err)
+		c.Asks(t, ofTenant, atStandby)
+		c.Does(t, "COMMIT")
+	}
+	c.Does(t, "SET app.region = north")
+	g.diverted(t, c, oneRow, Query(ofTenant))
+	c.Does(t, "RESET app.region")
+	for range 5 {
+		c.Asks(t, "TABLE shops", "east")
+	}
 }

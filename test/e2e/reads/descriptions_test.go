@@ -82,7 +82,7 @@ func TestRowsFitADescriptionOfAnEarlierTransaction(t *testing.T) {
 				CloseStatement(name), Parse(name, readCounter), Bind("", name), DescribePortal(""), Execute("", 0), Sync)
 		})
 		t.Run(kind+"/parameter", func(t *testing.T) {
-			const sql = "SELECT current_setting('test.server'), 0 FROM counter WHERE n + $1 = 1"
+			const sql = "SELECT public.server(), 0 FROM counter WHERE n + $1 = 1"
 			floatOne := &pgproto3.Bind{PreparedStatement: name, ParameterFormatCodes: []int16{1}, Parameters: [][]byte{{0x3f, 0x80, 0, 0}}}
 			g.diverted(t, describe(t, sql), "3 1 2 %s C[SELECT 1] Z[I]", CloseStatement(name), Parse(name, sql), floatOne, Execute("", 0), Sync)
 		})
@@ -98,7 +98,7 @@ func TestRowsFitAForgottenDescription(t *testing.T) {
 	c.Says(t, "1 t T Z[I]", Parse("", readCounter), DescribeStatement(""), Sync)
 	var latest string
 	for i := range 600 {
-		latest = fmt.Sprintf("SELECT current_setting('test.server'), 0 AS n%d", i)
+		latest = fmt.Sprintf("SELECT public.server(), 0 AS n%d", i)
 		c.Says(t, "1 t T Z[I]", Parse("", latest), DescribeStatement(""), Sync)
 	}
 	again := Script(Run(readCounter), Sync)

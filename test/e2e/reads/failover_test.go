@@ -46,7 +46,7 @@ func TestFreshReadsAcrossHistories(t *testing.T) {
 	g.diverted(t, c, oneRow, Query(readCounter))
 
 	Must(t, old.Stop(t.Context(), pgcluster.Fast))
-	Must(t, next.Configure(map[string]string{"test.server": atPrimary, "default_transaction_read_only": "off"}))
+	Must(t, next.Configure(map[string]string{ServerSign: "on", "test.server": atPrimary, "default_transaction_read_only": "off"}))
 	g.Promote(next)
 	g.n = kept + 100
 	g.write()
@@ -58,7 +58,7 @@ func TestFreshReadsAcrossHistories(t *testing.T) {
 	g.SQL("GRANT pg_read_all_stats TO " + AnyUser)
 	Must(t, stray.Stop(t.Context(), pgcluster.Immediate))
 	Must(t, stray.Rebuild(t.Context(), next))
-	Must(t, stray.Configure(map[string]string{"test.server": atStandby}))
+	Must(t, stray.Configure(map[string]string{ServerSign: "off", "test.server": atStandby}))
 	g.write()
 	g.diverted(t, c, oneRow, Query(readCounter))
 }

@@ -85,7 +85,7 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 	// The primary passes the fork before the failover, so no standby is ever ahead of the heir.
 	g.Fill("more than the rehearsal", 200)
 	Must(t, old.Stop(ctx, pgcluster.Fast))
-	Must(t, heir.Configure(map[string]string{"test.server": atPrimary, "default_transaction_read_only": "off"}))
+	Must(t, heir.Configure(map[string]string{ServerSign: "on", "test.server": atPrimary, "default_transaction_read_only": "off"}))
 	g.Promote(heir)
 	g.write()
 	g.SQL("CHECKPOINT")
@@ -130,7 +130,7 @@ func forkedRehearsalCopy(t *testing.T, version string) {
 	Must(t, copied.Stop(ctx, pgcluster.Immediate))
 	Must(t, below.Stop(ctx, pgcluster.Immediate))
 	Must(t, copied.Rebuild(ctx, heir))
-	Must(t, copied.Configure(map[string]string{"test.server": atStandby}))
+	Must(t, copied.Configure(map[string]string{ServerSign: "off", "test.server": atStandby}))
 	for _, member := range members {
 		g.Pooler = member
 		g.warm(t, g.Transaction())

@@ -34,20 +34,20 @@ func statementsThatMove(t *testing.T, g *readers, _ *pgcluster.Node) {
 	pid, err := direct.Query("SELECT pg_backend_pid()")
 	Must(t, err)
 	for sql, want := range map[string]string{
-		"SELECT last_value FROM judged":                                            "1",
-		"SELECT pg_is_in_recovery()":                                               "f",
-		"SELECT pg_cancel_backend(" + pid + ")":                                    "t",
-		"TABLE scratch":                                                            "7",
-		"SELECT pg_try_advisory_xact_lock(1)":                                      "t",
-		"SELECT pg_export_snapshot() <> ''":                                        "t",
-		"SHOW test.server":                                                         atPrimary,
-		readCounter + " /* fencepost: primary */":                                  atPrimary,
-		"SAVEPOINT a; " + readCounter:                                              atPrimary,
-		"LOCK counter IN SHARE MODE; " + readCounter:                               atPrimary,
-		"SET work_mem = '5MB'; " + readCounter:                                     atPrimary,
-		"DECLARE c CURSOR FOR " + readCounter + "; FETCH c":                        atPrimary,
-		readCounter + "; COMMIT; BEGIN READ ONLY":                                  atPrimary,
-		"SELECT current_setting('test.server'), set_config('a.b', 'c' || 1, true)": atPrimary,
+		"SELECT last_value FROM judged":                             "1",
+		"SELECT pg_is_in_recovery()":                                "f",
+		"SELECT pg_cancel_backend(" + pid + ")":                     "t",
+		"TABLE scratch":                                             "7",
+		"SELECT pg_try_advisory_xact_lock(1)":                       "t",
+		"SELECT pg_export_snapshot() <> ''":                         "t",
+		"SHOW test.server":                                          atPrimary,
+		readCounter + " /* fencepost: primary */":                   atPrimary,
+		"SAVEPOINT a; " + readCounter:                               atPrimary,
+		"LOCK counter IN SHARE MODE; " + readCounter:                atPrimary,
+		"SET work_mem = '5MB'; " + readCounter:                      atPrimary,
+		"DECLARE c CURSOR FOR " + readCounter + "; FETCH c":         atPrimary,
+		readCounter + "; COMMIT; BEGIN READ ONLY":                   atPrimary,
+		"SELECT public.server(), set_config('a.b', 'c' || 1, true)": atPrimary,
 	} {
 		g.inBlock(t, c)
 		c.Asks(t, sql, want)
@@ -179,7 +179,7 @@ func transactionsThatLoseTheirStandby(t *testing.T, g *readers, standby *pgclust
 	c := MustLogin(t, g.Transaction())
 
 	// The statement never ends on the standby.
-	const endless = readCounter + " WHERE (SELECT count(*) FROM (SELECT generate_series(1, CASE WHEN current_setting('test.server') = 'S' THEN 1e12 ELSE 1 END)) AS s) > 0"
+	const endless = readCounter + " WHERE (SELECT count(*) FROM (SELECT generate_series(1, CASE WHEN public.server() = 'S' THEN 1e12 ELSE 1 END)) AS s) > 0"
 	g.inBlock(t, c)
 	Must(t, c.Send(Script(Run("SET LOCAL app.step = 'one'"), Parse("endless", endless), RunNamed("endless"), Sync)...))
 	Await(t, "it has left the standby", func() bool {

@@ -13,9 +13,9 @@ import (
 	. "fencepost/test/e2e"
 )
 
-// The functions that name a server keep a statement on the primary. So the servers of these tests name their role in a custom setting.
+// The servers of these tests name their role by CreateServerSign, and for SHOW in the setting test.server.
 const (
-	readCounter = "SELECT current_setting('test.server'), n FROM counter"
+	readCounter = "SELECT public.server(), n FROM counter"
 	atPrimary   = "on primary"
 	atStandby   = "S"
 )
@@ -32,14 +32,14 @@ func newReaders(t *testing.T, f Front, prepare ...func(*Group)) *readers {
 	f.Lines = append(f.Lines, `reads = "fresh"`, `reads_wait = "1m"`, `catalog_interval = "1h"`)
 	f.Sections += "\n[databases.brief]\nshard = \"main\"\ndbname = \"e2e\"\nreads_wait = \"20ms\"\n"
 	g := &readers{Group: StartGroup(t, f)}
-	Must(t, g.Node.Configure(map[string]string{"test.server": atPrimary}))
-	g.SQL("CREATE TABLE counter (n int)", "INSERT INTO counter VALUES (0)", "GRANT ALL ON counter TO PUBLIC",
+	Must(t, g.Node.Configure(map[string]string{ServerSign: "on", "test.server": atPrimary}))
+	g.SQL(CreateServerSign, "CREATE TABLE counter (n int)", "INSERT INTO counter VALUES (0)", "GRANT ALL ON counter TO PUBLIC",
 		"CREATE UNLOGGED TABLE scratch AS SELECT 7 AS n", "GRANT ALL ON scratch TO PUBLIC")
 	for _, p := range prepare {
 		p(g.Group)
 	}
 	for _, n := range g.Nodes[1:] {
-		Must(t, n.Configure(map[string]string{"test.server": atStandby, "default_transaction_read_only": "on", "max_standby_streaming_delay": "0"}))
+		Must(t, n.Configure(map[string]string{ServerSign: "off", "test.server": atStandby, "default_transaction_read_only": "on", "max_standby_streaming_delay": "0"}))
 	}
 	Must(t, g.Cluster.CatchUp(t.Context()))
 	g.Pooler = StartPooler(t, g.Settings)
@@ -186,7 +186,7 @@ func readsByEveryProtocol(t *testing.T, g *readers, _ *pgcluster.Node) {
 
 		// The standby's plan is of the old function.
 		c.Does(t, "CREATE FUNCTION next() RETURNS int STABLE LANGUAGE sql AS 'SELECT n FROM counter'")
-		c.Says(t, "1 Z[I]", Parse("f", "SELECT current_setting('test.server'), next()"), Sync)
+		c.Says(t, "1 Z[I]", Parse("f", "SELECT public.server(), next()"), Sync)
 		g.diverted(t, c, "2 %s C[SELECT 1] Z[I]", Script(RunNamed("f"), Sync)...)
 		g.SQL("CREATE OR REPLACE FUNCTION next() RETURNS int STABLE LANGUAGE sql AS 'SELECT n + 1 FROM counter'")
 		g.n++
@@ -198,7 +198,7 @@ func readsByEveryProtocol(t *testing.T, g *readers, _ *pgcluster.Node) {
 
 func readsThatStay(t *testing.T, g *readers, _ *pgcluster.Node) {
 	c := g.warm(t, g.Transaction())
-	for _, sql := range []string{readCounter + " FOR UPDATE", "/* fencepost: primary */" + readCounter, "SELECT current_setting('test.server') FROM scratch",
+	for _, sql := range []string{readCounter + " FOR UPDATE", "/* fencepost: primary */" + readCounter, "SELECT public.server() FROM scratch",
 		readCounter + "; SELECT 1", "BEGIN; " + readCounter + "; COMMIT", "BEGIN READ ONLY, ISOLATION LEVEL SERIALIZABLE; " + readCounter + "; COMMIT"} {
 		c.Asks(t, sql, atPrimary)
 	}
@@ -357,7 +357,7 @@ func readsGivenUp(t *testing.T, g *readers, standby *pgcluster.Node) {
 	Must(t, c.Expect(fmt.Sprintf(oneRow, g.row(atPrimary))))
 
 	// A read that is slow on the standby alone holds a lock which replay needs.
-	slow := readCounter + " WHERE (SELECT count(*) FROM (SELECT generate_series(1, CASE WHEN n < 0 OR current_setting('test.server') = 'S' THEN 1e12 ELSE 1 END)) AS s) > 0"
+	slow := readCounter + " WHERE (SELECT count(*) FROM (SELECT generate_series(1, CASE WHEN n < 0 OR public.server() = 'S' THEN 1e12 ELSE 1 END)) AS s) > 0"
 	const hasLock = "EXISTS (SELECT FROM pg_locks WHERE relation = (SELECT max(relation) FROM pg_locks WHERE database <> 0) AND relation > 16383 AND granted)"
 	Await(t, "it runs there", func() bool {
 		g.diverted(t, c, oneRow, Query(readCounter))

@@ -18,7 +18,7 @@ func TestReadsWithDeferredBeginAndReuse(t *testing.T) {
 	g.inBlock(t, c)
 	c.Does(t, "COMMIT")
 
-	const all = "SELECT current_setting('test.server'), * FROM counter"
+	const all = "SELECT public.server(), * FROM counter"
 	for range 8 {
 		g.write()
 		g.diverted(t, c, "1 2 "+oneRow, UnnamedRequest(all)...)

@@ -22,8 +22,8 @@ func TestNoSequenceOfAStandby(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			c := g.warm(t, g.Transaction(), "options", "-c fencepost.reads="+mode)
 			for _, sql := range []string{
-				"SELECT last_value FROM tickets", "TABLE last_ticket", "SELECT stable_ticket()", "SELECT last_value FROM pg_sequences",
-				"SELECT pg_sequence_last_value('tickets')", "DECLARE c CURSOR FOR TABLE last_ticket; FETCH c", "TABLE all_tickets",
+				"TABLE all_tickets", "SELECT last_value FROM tickets", "TABLE last_ticket", "SELECT stable_ticket()", "SELECT last_value FROM pg_sequences",
+				"SELECT pg_sequence_last_value('tickets')", "DECLARE c CURSOR FOR TABLE last_ticket; FETCH c",
 			} {
 				c.Asks(t, begin+";"+sql+";COMMIT", "1")
 				c.Does(t, begin)

@@ -11,7 +11,7 @@ import (
 
 const (
 	// onStandby is true on the standbys of newReaders. It names a column, so that it is not computed while the statement is planned.
-	onStandby = "(n < 0 OR current_setting('test.server') = 'S')"
+	onStandby = "(n < 0 OR public.server() = 'S')"
 	// endlessSeries has one row on the primary.
 	endlessSeries = "generate_series(1, CASE WHEN " + onStandby + " THEN 1e12 ELSE 1 END)"
 	endlessRead   = readCounter + " WHERE (SELECT count(*) FROM (SELECT " + endlessSeries + ") AS s) > 0"
@@ -163,7 +163,7 @@ func readsInNobodysWay(t *testing.T, g *readers) {
 		g.SQL("BEGIN; LOCK written; INSERT INTO written SELECT 'delayed', count(*) FROM written; COMMIT")
 		return g.Holds(standby, "EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay')")
 	})
-	lagging.Asks(t, "SELECT current_setting('test.server') FROM written LIMIT 1", atPrimary)
+	lagging.Asks(t, "SELECT public.server() FROM written LIMIT 1", atPrimary)
 	report.Asks(t, readCounter, atStandby)
 	report.Does(t, "COMMIT")
 }
@@ -232,7 +232,8 @@ func TestReadsLeaveAReplayedLock(t *testing.T) {
 	for _, mode := range []string{"fresh", "lagging"} {
 		Await(t, "a read waits on the standby that is not promoted", func() bool {
 			c := MustLogin(t, g.Transaction(), "options", "-c fencepost.reads="+mode)
-			Must(t, c.Send(Query(readCounter+" AS "+mode)))
+			// Some of these wait on the primary, from where a read with a user's function would not be repeated.
+			Must(t, c.Send(Query("SELECT n FROM counter AS "+mode)))
 			clients = append(clients, c)
 			g.Seen(orphan)
 			return g.Holds(orphan, "EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '"+mode+"')")
@@ -242,7 +243,8 @@ func TestReadsLeaveAReplayedLock(t *testing.T) {
 	Must(t, g.Node.Kill())
 	promoted := g.Promote(next)
 	for _, c := range clients {
-		g.fresh(t, c)
+		got, err := c.Answers(1)
+		Check(t, "a read", got, err, "T D[0] C[SELECT 1] Z[I]")
 	}
 	t.Logf("the reads were answered %v after the promotion", time.Since(promoted))
 	Await(t, "nothing waits there", func() bool { return g.Holds(orphan, "NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted)") })

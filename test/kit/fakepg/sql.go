@@ -127,9 +127,11 @@ func WithoutPrologue(sql string) string {
 	return sql
 }
 
+var customDefaultsHead, _, _ = strings.Cut(catalog.CustomDefaultsQuery(nil), "{}")
+
 // parse reads statements separated by semicolons; ok is false for what is none of those above, which is a syntax error.
 func parse(sql string) (all []statement, ok bool) {
-	if sql == catalog.LoginQuery {
+	if sql == catalog.LoginQuery || sql == catalog.UserMappingQuery || strings.HasPrefix(sql, customDefaultsHead) {
 		return []statement{{kind: selectRows}}, true
 	}
 	if s, isResolvers := parseResolverQuery(sql); isResolvers {
