@@ -76,7 +76,7 @@ func (l *Lane) reload(spec *PoolSpec) {
 		switch {
 		case old.Shard == spec.Shard:
 		case old.Shard.Knowledge().SharesServer(spec.Shard.Knowledge()):
-			hp.entries((*entry).changeShard)
+			hp.connections(func(e *entry) { e.changeShard(old.Shard) })
 		default:
 			hp.leaveShard(old.Shard, "the database is on another shard now")
 		}
@@ -92,17 +92,20 @@ func (l *Lane) reload(spec *PoolSpec) {
 	}
 }
 
-// changeShard lets a lease go on under the lane's new shard, which has the same cluster. That shard's views end it if they must.
-func (e *entry) changeShard() {
+// changeShard moves a connection to the lane's new shard, which has the same cluster. That shard's views end its lease if they must.
+func (e *entry) changeShard(old *shard.Shard) {
 	l := e.hp.lane
+	if e.shard != old || !e.state.open() {
+		return
+	}
 	hasDoubtUnderWay := l.unsettled[e.doubtKey(true)]+l.unsettled[e.doubtKey(false)] > 0
-	if hasDoubtUnderWay && e.writing() {
+	// After a standstill, requests wait for a check of all hosts. The new shard knows of no standstill, and would let them pass.
+	if hasDoubtUnderWay || old.Current().StoodStill {
 		e.supersede("the database is on another shard now")
 	}
-	if hasDoubtUnderWay || !e.held() {
+	if hasDoubtUnderWay {
 		return // Only the old shard can end a doubt that was raised there.
 	}
-	old := e.shard
 	e.shard = l.spec.Shard
 	if e.b.InUse() {
 		old.Unuse()

@@ -317,10 +317,18 @@ func (l *Lane) whyLate(hp *hostPool, t Target, waited time.Duration) *pgerr.Erro
 		return pgerr.CannotConnect(errors.New(hp.host + ": " + hp.unfit))
 	case hp == l.write && wasMostlySilent:
 		return pgerr.PrimarySilent(hp.host, l.loop.Now().Sub(v.Unanswered), waited)
-	case hp == l.write && !v.Static && l.loop.Now().Sub(v.Since) < waited: // the election took a part of the wait
+	case hp == l.write && l.hasWaitedForElection(waited):
 		return pgerr.CannotConnect(errLateElection)
 	}
 	return pgerr.QueryWaitTimeout(waited)
+}
+
+// hasWaitedForElection reports whether the election took a part of a wait. The moment in which a reload's new shard finds its primary
+// does not count.
+func (l *Lane) hasWaitedForElection(waited time.Duration) bool {
+	v := l.view
+	wasElectedAtOnce := v.Since.Sub(l.spec.Shard.Created()) < waited/10
+	return !v.Static && !wasElectedAtOnce && l.loop.Now().Sub(v.Since) < waited
 }
 
 // hasOnlySlowLogins reports whether the pool has no open connection, and its logins are to blame for a wait. A login that has only just
