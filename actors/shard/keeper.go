@@ -106,12 +106,16 @@ func (a *decider) awaitLoad(message any) {
 			a.begin()
 		}
 	case stateOverdue:
-		a.log.Error().Str("state_file", a.mem.settings.StateFile).
-			Msg("shard: the state file does not answer, so clients are served without it: until it does, a primary on an older timeline than the last one would not be noticed")
+		a.logOverdue()
 		a.begin()
 	default:
 		a.mem.early = append(a.mem.early, message)
 	}
+}
+
+func (a *decider) logOverdue() {
+	a.log.Error().Str("state_file", a.mem.settings.StateFile).
+		Msg("shard: the state file does not answer, so clients are served without it: until it does, a primary on an older timeline than the last one would not be noticed")
 }
 
 // takeVisit learns what a visit has found, if one has ended.

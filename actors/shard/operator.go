@@ -24,6 +24,7 @@ func (a *decider) forget(now time.Time, m *Forget) {
 	if a.cfg.Fleet != nil {
 		a.ctx.Send(a.cfg.Fleet, &cluster.ForgetOrdered{Shard: a.cfg.Shard.Name, ForgetOrdered: order})
 	}
+	a.cfg.Shard.setRecord(a.mem.record) // The console passes it to the other processes as soon as it has the answer.
 	if m.Reply != nil {
 		m.Reply <- a.election.View().Floor.Generation
 	}

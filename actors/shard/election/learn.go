@@ -98,7 +98,10 @@ func (m *Machine) learnBars(before []known.Bar, e Learnt) {
 		m.hosts.dropWithdrawn(bar)
 		// Having been elected speaks for a barred server, but not if it was elected in ignorance of the bar.
 		theirs := e.Record.Only(m.record.SystemID).Primary.Value
-		if m.elected != nil && copyOf(m.elected.rec.Evidence()) == bar.Copy && theirs.Copy != bar.Copy {
+		isElected := m.elected != nil && copyOf(m.elected.rec.Evidence()) == bar.Copy
+		// Two processes may each have barred the other's primary. The first bar counts, or they would swap primaries for ever.
+		first := m.record.Bars.Oldest(func(b known.Bar) bool { return b.Copy == bar.Copy || b.Copy == theirs.Copy })
+		if isElected && first.Copy != theirs.Copy {
 			m.unseat(bar.Why)
 			m.record.Primary.Set(m.now, theirs)
 		}

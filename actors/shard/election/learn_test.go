@@ -111,6 +111,25 @@ func TestLateRecordUnseatsABarredCopy(t *testing.T) {
 	u.want(m, "a", 1)
 }
 
+func TestProcessesThatBarEachOthersPrimaryAgree(t *testing.T) {
+	u := &upgrade{T: t, now: start}
+	first, second := u.start(known.Record{}), u.start(known.Record{})
+	for range 2 {
+		u.see(first, "b", 7, 1)
+		u.see(first, "a", 7, 1)
+		u.see(second, "a", 7, 1)
+		u.see(second, "b", 7, 1)
+	}
+	u.want(second, "a", 1)
+	for range 3 {
+		crossing := second.Record()
+		u.tell(first, second)
+		u.step(first, Learnt{Record: crossing})
+		u.want(first, "b", 1)
+		u.want(second, "b", 1)
+	}
+}
+
 func TestOldForgetUndoesNoFailover(t *testing.T) {
 	u := newUpgrade(t)
 	earlier := recordOf(role.Floor{SystemID: 7, Generation: 1, Timeline: 1})

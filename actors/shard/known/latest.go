@@ -65,6 +65,20 @@ func (s Set[T]) Find(matches func(T) bool) *T {
 	return nil
 }
 
+// Oldest is like Find, but returns the matching value that has been there longest, or the zero value.
+func (s Set[T]) Oldest(matches func(T) bool) T {
+	var oldest Latest[T]
+	isFound := false
+	for _, e := range s {
+		isOlder := !isFound || e.Since.Before(oldest.Since)
+		if isOlder && !e.Removed && matches(e.Value) {
+			oldest = e.Latest
+			isFound = true
+		}
+	}
+	return oldest.Value
+}
+
 // Put adds a value, in place of one with the same key.
 func (s *Set[T]) Put(now time.Time, value T) {
 	if s.Find(func(present T) bool { return present == value }) == nil {
