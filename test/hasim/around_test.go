@@ -55,9 +55,13 @@ func (w *process) reloadHosts() {
 // reloadPool gives the pool another size.
 func (w *process) reloadPool() {
 	w.plan.size = 1 + w.rand.IntN(5)
+	w.trace("event", "pool of %d", w.plan.size)
+	w.reloadLanes()
+}
+
+func (w *process) reloadLanes() {
 	spec := w.plan.spec(w.shard)
 	w.spec.Store(spec)
-	w.trace("event", "pool of %d", spec.Size)
 	for _, lanes := range w.lanes {
 		w.system.Root.Send(lanes, &lane.Reload{Spec: func(lane.PoolKey) *lane.PoolSpec { return spec }})
 	}
@@ -65,11 +69,11 @@ func (w *process) reloadPool() {
 
 // crashActor makes an actor panic: the shard's, a monitor, a lane, a backend or a session.
 func (w *process) crashActor() {
-	prefix := pick(w.rand, "fencepost/shard-main", "fencepost/shard-main", "fencepost/shard-main/", "fencepost/lanes-", "fencepost/sessions-")
+	prefix := pick(w.rand, w.shardPID.Id, w.shardPID.Id, w.shardPID.Id+"/", "fencepost/lanes-", "fencepost/sessions-")
 	var names []string
 	for _, name := range actortest.Names(w.system) {
 		rest, ok := strings.CutPrefix(name, prefix)
-		if ok && (prefix == "fencepost/shard-main") == (rest == "") && len(rest) != 1 { // not the root of a loop's lanes or sessions
+		if ok && (prefix == w.shardPID.Id) == (rest == "") && len(rest) != 1 { // not the root of a loop's lanes or sessions
 			names = append(names, name)
 		}
 	}
@@ -277,15 +281,17 @@ func (w *process) console() {
 // begin starts a process at the place of one that was killed. With its state file it knows what that one knew.
 func (w *world) begin(place int) *process {
 	old, p := w.members[place], w.newProcess(place)
+	p.machine = old.machine
 	p.oracle.heard[ourCluster] = 1 // an old state file has that
 	if old.kept {
-		p.inherit(old)
+		p.inheritFile(old)
 	} else if w.plan.files {
 		old.loseFile()
 	}
 	w.mu.Lock()
 	w.killed, w.members[place] = append(w.killed, old), p
 	w.mu.Unlock()
+	p.joinSibling()
 	p.start()
 	p.trace("event", "started")
 	return p

@@ -154,13 +154,13 @@ func (c *copies) observe(m role.Observation, v *shard.View) {
 	}
 }
 
-// inherit takes over what an earlier process has had the time to write to its state file.
-func (c *copies) inherit(old *copies) {
-	if time.Since(old.primary.Answered) > contact {
+// inherit takes over what an earlier process has known for some time.
+func (c *copies) inherit(old *copies, age time.Duration) {
+	if time.Since(old.primary.Answered) > age {
 		c.primary = old.primary
 	}
 	for host, o := range old.lost {
-		if time.Since(o.Answered) > contact {
+		if time.Since(o.Answered) > age {
 			c.lost[host] = o
 		}
 	}

@@ -20,6 +20,11 @@ import (
 // watchShard looks at the shard's actor before and after each message.
 func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 	return func(c actor.ReceiverContext, e *actor.MessageEnvelope) {
+		if c.Self().Id != "fencepost/shard-"+o.w.shard.Name { // A reload has replaced it.
+			next(c, e)
+			return
+		}
+		isOrder := false
 		o.mu.Lock()
 		o.taking = doubtful(e.Message)
 		if now := time.Now(); !o.beat.IsZero() && now.Sub(o.beat) > o.w.plan.base.Election.TTL {
@@ -34,15 +39,10 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 				o.cut = time.Now()
 			}
 		case *shard.Forget, *cluster.ForgetOrdered: // before: the actor may panic behind it
-			o.cut = time.Now()
-			o.forgetting()
-			clear(o.known)
-			if o.w.fleet == nil { // else a claim that was made since may have come before the order
-				clear(o.heard)
-			}
-			clear(o.shown)
-			o.forgets = true
-			o.w.mark(&o.w.obeyed, 0)
+			o.obeys()
+			isOrder = true
+		case *shard.Learn:
+			o.offered(m.Record)
 		case *monitor.Refused:
 			o.noteLockedOut(string(m.Host))
 		case *shard.HostLost:
@@ -72,8 +72,23 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 		o.w.tellShard(next, c, e)
 		o.mu.Lock()
 		defer o.mu.Unlock()
+		o.noteForgetElsewhere(isOrder)
 		o.taken(e.Message)
+		o.w.shareAfterCommand(e.Message)
 	}
+}
+
+// obeys notes a FORGET. With oracle.mu held.
+func (o *oracle) obeys() {
+	o.cut = time.Now()
+	o.forgetting()
+	clear(o.known)
+	if o.w.fleet == nil { // else a claim that was made since may have come before the order
+		clear(o.heard)
+	}
+	clear(o.shown)
+	o.forgets = true
+	o.w.mark(&o.w.obeyed, 0)
 }
 
 // noteLockedOut notes the time if the process has no connection left to a host that refuses new ones. With oracle.mu held.

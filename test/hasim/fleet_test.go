@@ -50,14 +50,20 @@ type (
 const joinWait = 2 * time.Second
 
 func newGossip(p *process) *gossip {
-	g := &gossip{p: p, rand: rand.New(rand.NewPCG(p.seed, 1<<41+uint64(p.births))), shard: evidence.ShardOf("main"), table: evidence.NewTable(evidence.Limits{}),
+	g := &gossip{p: p, rand: rand.New(rand.NewPCG(p.seed, 1<<41+uint64(p.births))), table: evidence.NewTable(evidence.Limits{}),
 		requests: map[uint64]*request{}, askers: map[uint64]*asked{}, visited: map[*process]time.Time{}, alone: p.off(noWaiting)}
 	g.boot[0], g.boot[1] = byte(p.births), byte(1+p.place)
 	g.table.Joined(g.boot)
-	if !p.off(noMemory) {
+	g.follow(p.shard.Name)
+	return g
+}
+
+// follow makes it gossip about the shard of that name.
+func (g *gossip) follow(name string) {
+	g.shard = evidence.ShardOf(name)
+	if !g.p.off(noMemory) {
 		g.table.Keep(g.shard)
 	}
-	return g
 }
 
 // Receive implements actor.Actor.
@@ -68,6 +74,7 @@ func (g *gossip) Receive(ctx actor.Context) {
 		g.tick(ctx, now)
 	case *cluster.Subscribe:
 		g.to = m.To
+		g.follow(m.Shard)
 		g.generation(now, m.Generation)
 		for _, r := range m.Claims {
 			if !g.p.off(noMemory) {
@@ -170,7 +177,7 @@ func (g *gossip) hear(ctx actor.Context, now time.Time, m *told) {
 			continue
 		}
 		if r.Kind == evidence.Claimed && r.Floor.Generation > before {
-			later, _ := evidence.NewGeneration(g.shard, r.Floor.Generation)
+			later, _ := evidence.NewGeneration(r.Shard, r.Floor.Generation)
 			g.deliver(ctx, later)
 		}
 		g.deliver(ctx, r)
@@ -190,18 +197,18 @@ func (g *gossip) hear(ctx actor.Context, now time.Time, m *told) {
 
 // deliver gives the shard what another member said.
 func (g *gossip) deliver(ctx actor.Context, r evidence.Record) {
-	if g.to == nil || r.Observer == g.boot {
+	if g.to == nil || r.Observer == g.boot || r.Shard != g.shard {
 		return
 	}
 	switch r.Kind {
 	case evidence.Generation:
-		ctx.Send(g.to, &cluster.Generation{Shard: "main", Generation: r.Floor.Generation})
+		ctx.Send(g.to, &cluster.Generation{Shard: g.p.shard.Name, Generation: r.Floor.Generation})
 	case evidence.Ordered:
-		ctx.Send(g.to, &cluster.ForgetOrdered{Shard: "main", ForgetOrdered: evidence.ForgetOrdered{Generation: r.Floor.Generation, Order: r.Order, At: r.At}})
+		ctx.Send(g.to, &cluster.ForgetOrdered{Shard: g.p.shard.Name, ForgetOrdered: evidence.ForgetOrdered{Generation: r.Floor.Generation, Order: r.Order, At: r.At}})
 	case evidence.Claimed:
-		ctx.Send(g.to, &cluster.PeerFloorClaim{Shard: "main", FloorClaim: evidence.FloorClaim{Record: r, Member: string(rune('a' + r.Observer[1] - 1))}})
+		ctx.Send(g.to, &cluster.PeerFloorClaim{Shard: g.p.shard.Name, FloorClaim: evidence.FloorClaim{Record: r, Member: string(rune('a' + r.Observer[1] - 1))}})
 	default:
-		ctx.Send(g.to, &cluster.PeerObserved{Shard: "main", PeerObserved: evidence.PeerObserved{Record: r, Member: string(rune('a' + r.Observer[1] - 1))}})
+		ctx.Send(g.to, &cluster.PeerObserved{Shard: g.p.shard.Name, PeerObserved: evidence.PeerObserved{Record: r, Member: string(rune('a' + r.Observer[1] - 1))}})
 	}
 }
 

@@ -246,6 +246,8 @@ type setup struct {
 	withQuorum bool          // a synchronous commit needs a standby that has its WAL; counts only with withHolds
 	resolves   bool          // resolve_commits is on, and transactions have IDs
 	judge      outcome.Judge // nil: the product's
+
+	withHandovers bool // with renamed shards, upgrades and slow disks
 }
 
 // hasWAL reports whether the servers have histories of WAL records.
@@ -256,7 +258,8 @@ func flagged(seed uint64) setup {
 	fresh := *readsFlag == "fresh" || *readsFlag == "" && seed%2 == 1
 	resolves := *resolveFlag == "on" || *resolveFlag == "" && resolvesByDefault(seed)
 	return setup{seed: seed, fresh: fresh, loops: *loopsFlag, only: *onlyFlag, plain: *plainFlag, noCopies: *noCopiesFlag, listeners: *listenersFlag,
-		withForks: fresh && !*noForksFlag, resolves: resolves, withHolds: resolves && !*noHoldsFlag, withQuorum: !*noQuorumFlag}
+		withForks: fresh && !*noForksFlag, resolves: resolves, withHolds: resolves && !*noHoldsFlag, withQuorum: !*noQuorumFlag,
+		withHandovers: !*noHandoversFlag}
 }
 
 // flags are those that play the history again.
@@ -288,6 +291,9 @@ func (s setup) flags() string {
 	}
 	if s.withHolds && !s.withQuorum {
 		flags += " -no-quorum"
+	}
+	if !s.withHandovers {
+		flags += " -no-handovers"
 	}
 	if s.listeners {
 		flags += " -listeners"

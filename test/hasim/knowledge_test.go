@@ -3,6 +3,7 @@ package hasim
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -131,6 +132,9 @@ func (w *process) acknowledged(text, target string) {
 	wrote := w.standingCommits(text)
 	w.mu.Unlock()
 	for _, c := range wrote {
+		if w.isRejectedBySibling(c) {
+			problem = fmt.Sprintf("%s was acknowledged by %s, which the other process has rejected", text, c)
+		}
 		standby := w.oracle.lastAnswer(c.on.addr).Verdict == role.InRecovery
 		w.mu.Lock()
 		if outranked && strings.Contains(v.Why, "commits that "+c.on.addr+" has acknowledged since") && w.routes[c.on.addr] == c.on {
@@ -152,22 +156,25 @@ func (w *process) acknowledged(text, target string) {
 	}
 }
 
-// inherit has a process know what one before it has written to the state file: all but the last moment's news.
-func (w *process) inherit(old *process) {
+// inherit has a process know what one before it has known for some time.
+func (w *process) inherit(old *process, age time.Duration) {
 	w.mu.Lock()
-	for _, l := range old.lessons {
-		if time.Since(l.at) > contact {
-			w.lessons = append(w.lessons, lesson{l.timeline, time.Now().Add(contact)}) // the file has to be read, and the hosts asked
-		}
+	for _, l := range old.lessonsOlderThan(age) {
+		w.lessons = append(w.lessons, lesson{l.timeline, time.Now().Add(contact)}) // the file has to be read, and the hosts asked
 	}
-	w.stale.inherit(&old.stale)
+	w.stale.inherit(&old.stale, age)
 	w.mu.Unlock()
 	old.oracle.mu.Lock()
 	defer old.oracle.mu.Unlock()
 	maps.Copy(w.oracle.heard, old.oracle.heard)
-	w.oracle.copies.inherit(&old.oracle.copies)
+	w.oracle.copies.inherit(&old.oracle.copies, age)
 	w.oracle.chosen = old.oracle.chosen
 	w.oracle.chosenAmong = old.oracle.chosenAmong
+}
+
+// lessonsOlderThan needs world.mu held.
+func (w *process) lessonsOlderThan(age time.Duration) []lesson {
+	return slices.DeleteFunc(slices.Clone(w.lessons), func(l lesson) bool { return time.Since(l.at) <= age })
 }
 
 // stands reports whether a process does not run, or has begun to a moment ago.

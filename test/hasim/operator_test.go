@@ -26,9 +26,11 @@ type desk struct {
 func (d desk) Config() *config.Config {
 	return &config.Config{Fencepost: config.Fencepost{StatsPeriod: time.Hour}}
 }
-func (d desk) Loops() []eventloop.Loop    { return d.p.group.Loops() }
-func (d desk) Lanes() []*actor.PID        { return d.p.lanes }
-func (d desk) Shards() []admin.ShardRef   { return []admin.ShardRef{{Name: "main", PID: d.p.shardPID}} }
+func (d desk) Loops() []eventloop.Loop { return d.p.group.Loops() }
+func (d desk) Lanes() []*actor.PID     { return d.p.lanes }
+func (d desk) Shards() []admin.ShardRef {
+	return []admin.ShardRef{{Name: d.p.shard.Name, PID: d.p.shardPID}}
+}
 func (d desk) Fleet() *actor.PID          { return d.p.fleet }
 func (d desk) System() *actor.ActorSystem { return d.p.system }
 
@@ -43,6 +45,7 @@ func (w *process) switchoverByConsole() {
 	}
 	w.trace("event", "SWITCHOVER")
 	w.pausing.Store(true)
+	w.mark(&w.noReloadUntil, 5*time.Second)
 	generation, over := w.generation, time.Now().Add(4400*time.Millisecond) // from then on it may give up
 	operator := w.system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 		m, ok := ctx.Message().(*console.Answer)
@@ -65,7 +68,7 @@ func (w *process) switchoverByConsole() {
 			ctx.Stop(ctx.Self())
 		}
 	}))
-	w.system.Root.Send(w.admin, &console.Command{Req: 1, From: operator, Text: "SWITCHOVER main 5", User: "ops", Admin: true})
+	w.system.Root.Send(w.admin, &console.Command{Req: 1, From: operator, Text: "SWITCHOVER " + w.shard.Name + " 5", User: "ops", Admin: true})
 }
 
 // promise notes until when nobody writes on a server, as the console of this process has said.

@@ -47,6 +47,7 @@ type oracle struct {
 	open        map[*backend.Backend]*idle
 	beat        time.Time // when the shard's actor took something in last
 	cut         time.Time // the last FORGET or restart of the shard's actor: what was asked for before is dropped
+	forgetAt    time.Time // when the last FORGET that the shard knows of was given
 	last        *shard.View
 	hosts       []shard.HostSetting
 	chosenAmong []shard.HostSetting // the hosts when the shard got its system identifier

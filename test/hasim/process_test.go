@@ -47,7 +47,13 @@ type process struct {
 	place int    // among the members; who is started anew has that of the one before
 	name  string // in the trace; "" if there is no fleet
 	born  time.Time
+	died  time.Time
 	rand  *rand.Rand // of what happens on its loops
+
+	// machine is the place of the first process there. The two processes of an upgrade share it, and its state file.
+	machine     int
+	hasLateLoad atomic.Bool
+	spawnShard  func([]shard.HostSetting)
 
 	system   *actor.ActorSystem
 	group    *eventloop.Group
@@ -80,6 +86,7 @@ type process struct {
 	stood     time.Duration // until thawed
 	thawed    time.Time
 	lessons   []lesson
+	unread    []lesson // in a state file that is late
 	stale     staleness
 	served    written         // the last write that it has acknowledged
 	first     time.Time       // when it acknowledged one first
@@ -96,9 +103,9 @@ type process struct {
 // newProcess makes the process that is to be the member at a place.
 func (w *world) newProcess(place int) *process {
 	w.births++
-	p := &process{world: w, birth: w.births, place: place, born: time.Now(), complete: time.Now(), rand: rand.New(rand.NewPCG(w.seed, 1<<40+uint64(w.births))), shard: shard.NewShard("main"),
-		budgets: lane.NewBudgets(), buried: make(chan struct{}), stale: newStaleness()}
-	if w.plan.members > 1 {
+	p := &process{world: w, birth: w.births, place: place, born: time.Now(), complete: time.Now(), rand: rand.New(rand.NewPCG(w.seed, 1<<40+uint64(w.births))), shard: w.newShard(),
+		machine: place, budgets: lane.NewBudgets(), buried: make(chan struct{}), stale: newStaleness()}
+	if w.plan.members > 1 || place > 0 {
 		p.name = string(rune('a'+place)) + " "
 	}
 	p.oracle = newOracle(p)
@@ -118,7 +125,7 @@ func (w *process) stateFile() string {
 	if !w.plan.files {
 		return ""
 	}
-	return filepath.Join(w.dir, fmt.Sprintf("%d.json", w.place))
+	return filepath.Join(w.dir, fmt.Sprintf("%d.json", w.machine))
 }
 
 // settingsWith are those of its shard with a list of hosts.
@@ -142,6 +149,7 @@ func turn(group int) {
 func (w *process) kill() {
 	w.trace("event", "killed")
 	w.dead.Store(true)
+	w.died = time.Now()
 	w.oracle.mu.Lock()
 	w.oracle.stopping = true
 	w.oracle.mu.Unlock()
@@ -168,6 +176,7 @@ const leastLease = cluster.PauseLease - 500*time.Millisecond
 func (w *process) freeze(d time.Duration) {
 	w.trace("event", "frozen for %v", d)
 	w.frozen.Store(true)
+	w.mark(&w.noReloadUntil, d)
 	w.mu.Lock()
 	if lapse := time.Now().Add(leastLease); w.promiser == w && d > leastLease && lapse.Before(w.paused) { // the members take it for lost
 		w.paused = lapse
@@ -221,7 +230,7 @@ func (w *process) start() {
 	})
 	ids, clients, cancels := &atomic.Uint64{}, &atomic.Int64{}, &atomic.Int64{}
 	next := func() uint64 { return ids.Add(1) }
-	w.laneDeps = &lane.Deps{Loops: w.plan.loops, Budgets: w.budgets, Log: log, NextID: next, ShardOf: func(string) *actor.PID { return w.shardPID },
+	w.laneDeps = &lane.Deps{Loops: w.plan.loops, Budgets: w.budgets, Log: log, NextID: next, ShardOf: w.shardOf,
 		Backend: &backend.Deps{Group: w.group, Dialer: dialer{w}, Commits: &backend.ServerCommits{Dialer: dialer{w}}, Names: backend.BaseNames, Log: log, Cancels: cancels,
 			CancelLimit: func() time.Duration { return time.Second }, CancelVanished: func() bool { return true },
 			Leases: func() backend.CancelLeases { return &cancellease.Machine{} }}}
@@ -248,6 +257,14 @@ func (w *process) start() {
 	if err != nil {
 		panic(err)
 	}
+}
+
+// shardOf is nil for a shard that a reload has replaced.
+func (w *process) shardOf(name string) *actor.PID {
+	if name != w.shard.Name {
+		return nil
+	}
+	return w.shardPID
 }
 
 // watchRoot shows the oracle what is sent outside of the dispatcher's envelopes: all that lanes, backends and sessions send.
@@ -299,13 +316,19 @@ func (w *process) grow(spawn actortest.Spawn, log zerolog.Logger) {
 		w.fleet = spawn("fleet", actor.PropsFromProducer(func() actor.Actor { return newGossip(w) }, on(control)...))
 		w.admin = spawn("admin", actor.PropsFromProducer(func() actor.Actor { return admin.NewConsole(desk{p: w}, log, new(sync.Map)) }, on(control)...))
 	}
-	cfg := shard.ActorConfig{Shard: w.shard, Settings: w.settingsWith(w.plan.full), Fleet: w.fleet, Lanes: func() []*actor.PID { return w.lanes }, Observer: "sim", Log: log,
+	cfg := shard.ActorConfig{Store: disk{w}, Fleet: w.fleet, Lanes: func() []*actor.PID { return w.lanes }, Observer: "sim", Log: log,
 		Dial: w.dial, Resolver: w.world, Monitor: func(c monitor.Config) *actor.Props {
 			c.Unanswered = cmp.Or(c.Unanswered, w.plan.silence)
 			return monitor.Props(c).Configure(append(on(control), actor.WithReceiverMiddleware(w.drops))...)
 		}}
 	cfg.Source = func(source.Config) *actor.Props { return actor.PropsFromFunc(func(actor.Context) {}, on(control)...) } // the manager speaks for it
-	w.shardPID = spawn("shard-main", shard.ActorProps(cfg).Configure(append(on(control), actor.WithReceiverMiddleware(w.oracle.watchShard))...))
+	w.spawnShard = func(hosts []shard.HostSetting) {
+		cfg.Shard = w.shard
+		cfg.Settings = w.settingsWith(hosts)
+		w.awaitFile()
+		w.shardPID = spawn("shard-"+w.shard.Name, shard.ActorProps(cfg).Configure(append(on(control), actor.WithReceiverMiddleware(w.oracle.watchShard))...))
+	}
+	w.spawnShard(w.plan.full)
 	for i, l := range loops[:w.plan.loops] {
 		w.sessions = append(w.sessions, spawn(fmt.Sprintf("sessions-%d", i), frontend.SessionsProps(&frontend.Sessions{Deps: w.deps, Loop: l})))
 	}
@@ -362,7 +385,8 @@ func (l simLog) WriteLevel(level zerolog.Level, p []byte) (int, error) {
 		panic(actortest.ErrInjected)
 	}
 	w.trace("log", "%s", strings.ReplaceAll(strings.TrimSpace(string(p)), w.dir, ""))
-	if level >= zerolog.ErrorLevel && !bytes.Contains(p, []byte(actortest.ErrInjected.Error())) && !w.exempt(logsNoErrors, incident{logged: p}) {
+	isInjected := bytes.Contains(p, []byte(actortest.ErrInjected.Error())) || w.reportsDiskFault(p)
+	if level >= zerolog.ErrorLevel && !isInjected && !w.exempt(logsNoErrors, incident{logged: p}) {
 		w.problem("logged as an error: %s", bytes.TrimSpace(p))
 	}
 	return len(p), nil
@@ -370,9 +394,8 @@ func (l simLog) WriteLevel(level zerolog.Level, p []byte) (int, error) {
 
 // stop ends the tree as the supervisor does, and looks what is left.
 func (w *process) stop() {
-	if w.dead.Load() {
-		close(w.buried)
-	} else {
+	close(w.buried)
+	if !w.dead.Load() {
 		w.step(w.settled)
 		w.counted()
 	}

@@ -39,6 +39,10 @@ const (
 	noRoll    = "who orders a switchover knows whom it does not hear"
 	noBarrier = "a read sees what was acknowledged before it"
 	noMemory  = "an accepted floor outlives who has seen it"
+
+	noInheritance = "a renamed shard knows what the old one knew"
+	noSharing     = "the processes of an upgrade tell each other what they know"
+	noLateFile    = "a state file counts although it is read late"
 )
 
 var rules = []rule{
@@ -98,6 +102,9 @@ var rules = []rule{
 		told: observing(func(_ *process, o *role.Observation) { o.Ended = 0 })}, // no commit is seen, so none is missed
 	{name: "a hold ends when the standbys have gone over", only: "the standbys go over", seed: 1, copies: true, holds: true, shows: "all standbys follow",
 		told: observing(func(_ *process, o *role.Observation) { o.Receiver, o.LagKnown = 0, false })}, // no standby is seen to stream
+	{name: noInheritance, only: "renamed shard", seed: 1, copies: true, shows: "knew of the later timeline"},
+	{name: noSharing, only: "upgrade", seed: 68, copies: true, shows: "the other process has rejected"},
+	{name: noLateFile, only: "late state file", seed: 22, copies: true, shows: "knew of the later timeline"},
 	{name: noBarrier, only: "reset", seed: 1, fresh: true, shows: "a stale read"},
 	{name: noRoll, only: "SWITCHOVER of a fleet in two parts", seed: 9, shows: "paused at every member"},
 	{name: noExpiry, only: "frozen process", seed: 65, shows: "it stood still", plan: func(p *plan) { p.base.Election.TTL = time.Hour }},
@@ -144,6 +151,7 @@ func TestRules(t *testing.T) {
 				s, tries = setup{seed: *firstFlag, fresh: rule.fresh, without: rule}, *withinFlag
 			}
 			s.resolves, s.withHolds = rule.holds, rule.holds
+			s.withHandovers = slices.ContainsFunc(handoverScenarios, func(h scenario) bool { return h.name == rule.only })
 			for n := range tries {
 				problems := play(t, s, false).problems
 				if i := slices.IndexFunc(problems, func(p string) bool { return strings.Contains(p, rule.shows) }); i >= 0 {

@@ -70,6 +70,9 @@ func (w *world) draw(r *rand.Rand) scenario {
 		if w.confirmsByWAL() {
 			all = append(all, brokenReplication)
 		}
+		if w.withHandovers {
+			all = slices.Concat(all, handoverScenarios, []scenario{reloadOnWaking})
+		}
 		if w.withForks {
 			all = slices.Concat(all, forkScenarios)
 		}
@@ -81,6 +84,8 @@ func (w *world) draw(r *rand.Rand) scenario {
 		}
 	}
 	switch {
+	case w.withHandovers && w.hands.IntN(6) == 0:
+		return pick(w.hands, handoverScenarios...)
 	case w.confirmsByWAL() && w.stakes.IntN(3) == 0:
 		return brokenReplication
 	case w.withHolds && w.errs.IntN(3) == 0:

@@ -41,10 +41,10 @@ func newStaleness() staleness {
 	return staleness{standbys: map[*server]role.Observation{}, copies: map[*reign]*staleCopy{}}
 }
 
-// inherit takes over what an earlier process has had the time to write to its state file.
-func (k *staleness) inherit(old *staleness) {
+// inherit takes over what an earlier process has known for some time.
+func (k *staleness) inherit(old *staleness, age time.Duration) {
 	for promoted, c := range old.copies {
-		if c.knownFor(contact) {
+		if c.knownFor(age) {
 			k.copies[promoted] = c
 		}
 	}

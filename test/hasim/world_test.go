@@ -27,6 +27,7 @@ type world struct {
 	rand   *rand.Rand // of the scenarios
 	chance *rand.Rand // of the WAL; guarded by mu
 	errs   *rand.Rand // of the mistakes that make copies
+	hands  *rand.Rand // of the handovers
 	plan   plan
 	quiet  bool // no trace
 
@@ -34,6 +35,7 @@ type world struct {
 	members []*process       // by place
 	killed  []*process
 	births  int
+	renames int // of the shard
 	clients []*client
 	dir     string // of the state files; "": there are none
 
@@ -71,7 +73,9 @@ type world struct {
 	left          map[string]*process     // texts whose clients have vanished, and from where
 	wrote         map[string][]written    // who has committed what
 	notified      []notification
-	heard         int // of those, by clients
+	heard         int       // of those, by clients
+	noReloadUntil time.Time // see renameShard
+	diskFault     diskFault
 	boots         int64
 	dials         int
 	events        int
@@ -168,6 +172,10 @@ func newWorld(s setup) *world {
 	if s.withHolds {
 		w.plan.monitorLacksPrivileges = w.errs.IntN(2) == 0
 		w.plan.files = w.plan.files || w.errs.IntN(2) == 0
+	}
+	w.hands = rand.New(rand.NewPCG(s.seed, 17))
+	if s.withHandovers {
+		w.plan.files = w.plan.files || w.hands.IntN(4) == 0
 	}
 	if s.listeners || s.fresh {
 		w.plan.mode = shared.Transaction

@@ -1,0 +1,188 @@
+package hasim
+
+import (
+	"bytes"
+	"errors"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"fencepost/actors/shard/known"
+	"fencepost/actors/shard/store"
+	"fencepost/internal/role"
+)
+
+// diskFault is what is wrong with the disks of all machines.
+type diskFault struct {
+	from, until          time.Time
+	loadTakes, saveTakes time.Duration
+	isFull               bool
+}
+
+var errDiskFull = errors.New("the simulated disk is full")
+
+// catchUp is how long after a fault of the disk the state file may still be out of date: a slow save, or the pause after a failed one.
+const catchUp = 6 * time.Second
+
+// slowDiskDuringFault lets the disk fail. During that or afterwards, the state file is needed.
+func (w *process) slowDiskDuringFault() {
+	w.memorableFault()
+	if !w.plan.files {
+		return
+	}
+	f := diskFault{saveTakes: w.upTo(4 * time.Second)}
+	f.loadTakes = pick(w.rand, w.upTo(store.Patience), store.Patience+w.upTo(3*time.Second))
+	if w.rand.IntN(3) == 0 {
+		f.saveTakes = 0
+		f.isFull = true
+	}
+	const lasts = 3 * time.Second
+	begins := w.upTo(4 * time.Second)
+	w.in(begins, func() { w.breakDisk(f, lasts) })
+	needed := begins + w.upTo(lasts-time.Second)
+	over := needed + f.loadTakes + 4*time.Second
+	if w.rand.IntN(4) == 0 {
+		needed = begins + lasts + catchUp + contact
+		over = needed + 4*time.Second
+	}
+	w.in(needed, func() {
+		p := w.members[w.place]
+		restart := func() { p.restartWith(true) }
+		pick(w.rand, restart, restart, p.upgrade, p.renameShard)()
+	})
+	w.last(over)
+}
+
+// startWithLateFile restarts this process while only its state file shows that the one writable server was deposed.
+func (w *process) startWithLateFile() {
+	w.loseSuccessor()
+	if !w.plan.files {
+		return
+	}
+	f := diskFault{loadTakes: store.Patience + w.upTo(time.Second)}
+	w.in(3*time.Second, func() {
+		w.breakDisk(f, 2*time.Second)
+		w.members[w.place].restartWith(true)
+	})
+	w.last(f.loadTakes + 6*time.Second)
+}
+
+func (w *world) breakDisk(f diskFault, lasts time.Duration) {
+	w.trace("event", "for %v a load takes %v and a save %v; the disk is full: %t", lasts, f.loadTakes, f.saveTakes, f.isFull)
+	f.from = time.Now().Add(-w.unsavedFor(time.Now()))
+	f.until = time.Now().Add(lasts)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.diskFault = f
+}
+
+// presentDiskFault is zero while the disk works.
+func (w *world) presentDiskFault() diskFault {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Now().After(w.diskFault.until) {
+		return diskFault{}
+	}
+	return w.diskFault
+}
+
+// unsavedFor is the age of the oldest news that the disk may have kept from the file of a process which ran until some time.
+func (w *world) unsavedFor(ranUntil time.Time) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if f := w.diskFault; ranUntil.Before(f.until.Add(f.loadTakes + catchUp)) {
+		return time.Since(f.from)
+	}
+	return 0
+}
+
+// disk is the product's store behind the history's faults.
+type disk struct{ *process }
+
+// Load implements shard.Store.
+func (d disk) Load(path string, log zerolog.Logger) known.Record {
+	takes := d.presentDiskFault().loadTakes
+	isLate := takes >= store.Patience
+	if isLate {
+		d.hasLateLoad.Store(true)
+	}
+	if !d.wait(takes) {
+		return known.Record{}
+	}
+	if isLate {
+		d.inheritLate()
+	}
+	return d.offer(store.Disk{}.Load(path, log))
+}
+
+// Save implements shard.Store. It is slow before the write and after it, so what it returns is out of date too.
+func (d disk) Save(path string, own known.Record) (known.Record, error) {
+	f := d.presentDiskFault()
+	if !d.wait(f.saveTakes/2) || f.isFull {
+		return known.Record{}, errDiskFull
+	}
+	stored, err := store.Disk{}.Save(path, own)
+	d.wait(f.saveTakes / 2)
+	return d.offer(stored), err
+}
+
+// wait reports whether the process still runs after that time.
+func (d disk) wait(takes time.Duration) bool {
+	if takes == 0 {
+		return true
+	}
+	select {
+	case <-time.After(takes):
+		return !d.dead.Load()
+	case <-d.buried:
+		return false
+	}
+}
+
+// offer shows the oracle what the shard is about to get from the file.
+func (d disk) offer(r known.Record) known.Record {
+	if d.off(noLateFile) && d.hasLateLoad.Load() {
+		return known.Record{}
+	}
+	d.oracle.mu.Lock()
+	defer d.oracle.mu.Unlock()
+	d.oracle.offered(r)
+	return r
+}
+
+// inheritFile has a new process know what the one before it has saved. If the file is late, that counts from when it is read.
+func (w *process) inheritFile(old *process) {
+	unsaved := contact + w.unsavedFor(old.died)
+	if w.presentDiskFault().loadTakes < store.Patience {
+		w.inherit(old, unsaved)
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unread = old.lessonsOlderThan(unsaved)
+}
+
+func (w *process) inheritLate() {
+	w.trace("event", "the state file answers at last")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, l := range w.unread {
+		if w.forgot.Before(l.at) {
+			w.learn(l.timeline)
+		}
+	}
+}
+
+// awaitFile dates the birth of a process that knows nothing from when it stops waiting for its file, since it probes no host before.
+func (w *process) awaitFile() {
+	takes := min(w.presentDiskFault().loadTakes, store.Patience)
+	if w.shard.Knowledge().Record.OwnFloor() == (role.Floor{}) {
+		w.mark(&w.born, takes)
+	}
+}
+
+// reportsDiskFault reports whether a line of the log is true to a fault that this process's disk has had. That does need a person.
+func (w *process) reportsDiskFault(line []byte) bool {
+	isOverdue := w.hasLateLoad.Load() && bytes.Contains(line, []byte("the state file does not answer"))
+	return isOverdue || bytes.Contains(line, []byte(errDiskFull.Error()))
+}

@@ -1,0 +1,135 @@
+package hasim
+
+import (
+	"flag"
+	"testing"
+	"time"
+
+	"fencepost/actors/frontend/shared"
+	"fencepost/actors/shard/known"
+)
+
+// The scenarios in which a shard's record changes hands: by a reload, between the processes of an upgrade, or through a slow disk.
+
+var noHandoversFlag = flag.Bool("no-handovers", false, "as in the tests of past histories: no renamed shards, upgrades or slow disks")
+
+var handoverScenarios = []scenario{
+	{"renamed shard", (*process).renameDuringFault},
+	{"upgrade", (*process).upgradeDuringFault},
+	{"slow disk", (*process).slowDiskDuringFault},
+	{"late state file", (*process).startWithLateFile},
+}
+
+// reloadOnWaking is a rare case of "renamed shard".
+var reloadOnWaking = scenario{"reload on waking", func(w *process) {
+	w.oversleep()
+	w.renameShard()
+	w.last(6 * time.Second)
+}}
+
+// memorableFault begins a fault after which the servers alone cannot tell who must get the writes.
+func (w *process) memorableFault() {
+	faults := []func(){w.loseSuccessor, w.loseSuccessor, w.rejectRunningCopy, w.rejectRunningCopy, w.crashFailover, w.standStill,
+		w.promoteByMistake, w.startClone, w.bootWithdrawnCopy, w.acceptPromoted, w.promoteTwins, w.oversleep}
+	if len(w.members) > 1 {
+		faults = append(faults, w.promoteUnseen)
+	}
+	if w.withHolds {
+		faults = append(faults, w.promoteBehind, w.promoteBehind)
+	}
+	pick(w.rand, faults...)()
+}
+
+// loseSuccessor is a failover after which the new primary dies, and the old one boots as it was.
+func (w *process) loseSuccessor() {
+	old, list := w.primary(), w.standbys()
+	if old == nil || len(list) == 0 {
+		return
+	}
+	old.crash(false)
+	list[0].promote(false)
+	w.in(2*time.Second, func() {
+		list[0].crash(false)
+		old.start(w.upTo(time.Second), false, 0)
+	})
+	w.last(6 * time.Second)
+}
+
+// rejectRunningCopy promotes a standby by mistake and runs FORGET while it is up. Later the primary restarts.
+func (w *process) rejectRunningCopy() {
+	primary, list := w.primary(), w.standbys()
+	if primary == nil || len(list) == 0 {
+		return
+	}
+	list[0].promote(false)
+	w.in(2*time.Second, func() { w.members[w.place].forget() })
+	w.restartBesideCopy(primary, list[0], 2*time.Second+w.upTo(3*time.Second))
+}
+
+// promoteTwins promotes two standbys at once. Each answers some processes a moment later than the others.
+func (w *process) promoteTwins() {
+	old, list := w.primary(), w.standbys()
+	if old == nil || len(list) < 2 {
+		return
+	}
+	old.crash(false)
+	list[0].promote(false)
+	list[1].promote(false)
+	for i, p := range w.members {
+		late := []*server{list[i%2]}
+		p.blind(late, true)
+		w.in(300*time.Millisecond, func() { p.blind(late, p.frozen.Load()) })
+	}
+	w.last(6 * time.Second)
+}
+
+// oversleep freezes this process for long, and promotes a standby beside the primary meanwhile.
+func (w *process) oversleep() {
+	if !w.dead.Load() && !w.frozen.Load() {
+		w.freeze(longest + time.Second)
+		w.promoteBeside(time.Second)
+	}
+}
+
+// Histories with handovers that once showed a fault.
+func TestPastHistoriesWithHandovers(t *testing.T) {
+	// A pool was full over a reload, and its clients were told of a late election.
+	const seed = 81000014
+	resolves := resolvesByDefault(seed)
+	r := play(t, setup{seed: seed, resolves: resolves, withHolds: resolves, withQuorum: true, withHandovers: true}, false)
+	r.report(t)
+}
+
+// Sessions have sent writes to a frozen process, which reloads as soon as it wakes.
+func TestReloadAfterStandstill(t *testing.T) {
+	sessions := &rule{plan: func(p *plan) {
+		p.scenarios = 1
+		p.mode = shared.Session
+		p.size = p.clients
+	}}
+	for seed := uint64(7); seed < 11; seed++ {
+		r := play(t, setup{seed: seed, only: reloadOnWaking.name, withHandovers: true, without: sessions}, false)
+		r.report(t)
+	}
+}
+
+// offered notes the timelines that a record may bring to the shard: those that were seen since the last FORGET. With oracle.mu held.
+func (o *oracle) offered(r known.Record) {
+	if !r.Floor.Seen.Before(o.forgetAt) {
+		o.heard[r.SystemID] = max(o.heard[r.SystemID], r.Floor.Timeline)
+	}
+	for _, c := range r.Claims {
+		o.heard[c.SystemID] = max(o.heard[c.SystemID], c.Timeline)
+	}
+}
+
+// noteForgetElsewhere notes that a record has brought the FORGET of another process. With oracle.mu held.
+func (o *oracle) noteForgetElsewhere(isOwnOrder bool) {
+	r := o.w.shard.Knowledge().Record
+	isNews := r.ForgetAt.After(o.forgetAt) && o.last.Epoch > 0
+	o.forgetAt = r.ForgetAt
+	if isNews && !isOwnOrder {
+		o.obeys()
+		o.offered(r)
+	}
+}
