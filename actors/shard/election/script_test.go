@@ -177,7 +177,7 @@ func (s *scene) event(w *script.Words) Event {
 		return LacksCommits{o, script.Start}
 	case "objects":
 		kinds := map[string]role.Objection{"contested": role.Contested, "stale": role.ContestedAndStale, "lost": role.LostConflict, "withdrawn": role.Withdrawn}
-		server := Copy{h, 7, script.NextNumber[uint32](w)}
+		server := Copy{Host: h, SystemID: 7, Timeline: script.NextNumber[uint32](w)}
 		return PeerObjects{Copy: server, Objection: kinds[w.Next()], Member: "m2", At: s.Now}
 	case "late":
 		return Late{h}
