@@ -283,7 +283,9 @@ func (w *world) begin(place int) *process {
 	old, p := w.members[place], w.newProcess(place)
 	p.machine = old.machine
 	p.oracle.heard[ourCluster] = 1 // an old state file has that
-	if old.kept {
+	isSibling := func(q *process) bool { return q != old && q.machine == old.machine }
+	sharesFile := w.plan.files && slices.ContainsFunc(w.members, isSibling) // One process cannot lose it alone.
+	if old.kept || sharesFile {
 		p.inheritFile(old)
 	} else if w.plan.files {
 		old.loseFile()

@@ -217,7 +217,7 @@ func (o *oracle) elects(v *shard.View) {
 		c.primary = role.Observation{}
 		return
 	}
-	if lost := c.lost[v.Elected]; lost.Timeline == answer.Timeline && !o.w.somebodySaidSo(s, lost.Answered) {
+	if lost := c.lost[v.Elected]; lost.Timeline == answer.Timeline && !o.w.somebodySaidSo(s, lost.Answered) && !o.w.nowFollows(c.primary, s) {
 		o.w.problem("%s is elected, a copy that has lost since %v: %s", v.Elected, lost.Answered.Sub(epoch), v.Why)
 	}
 	o.w.electsStale(s, v)
@@ -235,6 +235,13 @@ func (o *oracle) elects(v *shard.View) {
 	answer.Answered = time.Now()
 	c.primary, c.forgotten = answer, nil
 	s.chosen[o.w] = time.Now()
+}
+
+// nowFollows reports whether the last primary has been rebuilt as a standby of a server, which ends that one's bar. With world.mu held.
+func (w *world) nowFollows(lastPrimary role.Observation, s *server) bool {
+	old := w.answerer(lastPrimary)
+	isStandby := old != nil && old.life == alive && old.id.InRecovery
+	return isStandby && old.id.Timeline == s.id.Timeline && old.wal.reign == s.wal.reign
 }
 
 // answerer is the server that gave an answer, or nil. With world.mu held.

@@ -93,11 +93,17 @@ func (w *process) oversleep() {
 
 // Histories with handovers that once showed a fault.
 func TestPastHistoriesWithHandovers(t *testing.T) {
-	// A pool was full over a reload, and its clients were told of a late election.
-	const seed = 81000014
-	resolves := resolvesByDefault(seed)
-	r := play(t, setup{seed: seed, resolves: resolves, withHolds: resolves, withQuorum: true, withHandovers: true}, false)
-	r.report(t)
+	for _, past := range []setup{
+		{seed: 81000014},                        // a pool was full over a reload, and its clients were told of a late election
+		{seed: 83000066, only: "renamed shard"}, // with failover_policy = refuse, a reload failed the writes that were waiting
+	} {
+		past.resolves = resolvesByDefault(past.seed)
+		past.withHolds = past.resolves
+		past.withQuorum = true
+		past.withHandovers = true
+		r := play(t, past, false)
+		r.report(t)
+	}
 }
 
 // Sessions have sent writes to a frozen process, which reloads as soon as it wakes.

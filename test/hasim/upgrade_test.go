@@ -144,7 +144,7 @@ func (w *process) isRejectedBySibling(c written) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lost := q.oracle.copies.lost[c.on.addr]
-	hasLost := lost.Timeline == c.timeline && w.answerer(lost) == c.on
+	hasLost := lost.Timeline == c.timeline && w.answerer(lost) == c.on && !w.nowFollows(q.oracle.copies.primary, c.on)
 	wasTold := c.sent.Sub(later(lost.Answered, w.meeting(q))) > contact
 	return hasLost && wasTold && !w.somebodySaidSo(c.on, lost.Answered)
 }
