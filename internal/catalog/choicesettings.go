@@ -20,8 +20,11 @@ type usedName struct {
 	as   usage
 }
 
-// CustomSettings returns the names of those that a text with the verdict CustomSetting reads. The caller must not change them.
+// CustomSettings returns the names of those that a text reads. The caller must not change them.
 func (ch *Chooser) CustomSettings(c *Catalog, text []byte) []string {
+	if !c.forReads() {
+		return nil
+	}
 	sql, _, _ := bytes.Cut(text, []byte{0})
 	key := ch.verdict(c.choice, sql).key
 	names, found := ch.customSettings[key]
@@ -39,7 +42,7 @@ func (ch *Chooser) CustomSettings(c *Catalog, text []byte) []string {
 func (c *choice) customSettingsOf(sql []byte) []string {
 	names := slices.Clone(c.customAlways)
 	for _, way := range [...]sqltext.Conforming{sqltext.Conforms, sqltext.Escapes} {
-		s := scanner{choice: c, l: sqltext.Lex(sql), listsSettings: true}
+		s := scanner{choice: c, l: sqltext.Lex(sql), listsSettings: true, takesAnyCommand: true}
 		s.l.Conforming = way
 		s.run()
 		names = append(names, s.customSettings...)

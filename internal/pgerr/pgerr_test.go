@@ -111,6 +111,7 @@ func table() []row {
 		{"NumbersNotKept", NumbersNotKept(), e, "55000", "currval and lastval are not defined on this shared server connection", false},
 		{"ResetInFunction", ResetInFunction("role"), "WARNING", "01000", `a function or DO block may reset "role" to the server's default`, false},
 		{"SequenceOfStandby", SequenceOfStandby(), "WARNING", "01000", "the statement may have read a sequence on a standby, where its value can be too high", false},
+		{"DefaultOfStandby", DefaultOfStandby(), "WARNING", "01000", "the statement may have read a custom setting whose default on this standby is not the primary's", false},
 		{"StatementsUncertain", StatementsUncertain(), f, "0A000", "named statements cannot be used after a COPY that was interrupted by other messages", false},
 		{"Shutdown", Shutdown(), f, "57P01", "server shutting down", false},
 		{"ShutdownLogin", ShutdownLogin(), f, "57P03", "pooler is shutting down", false},

@@ -17,6 +17,13 @@ func SequenceOfStandby() *Error {
 		Message: "the statement may have read a sequence on a standby, where its value can be too high", Hint: onThePrimary}
 }
 
+// DefaultOfStandby warns of a request that has read a custom setting in a transaction which could not leave its standby.
+func DefaultOfStandby() *Error {
+	return &Error{Severity: SeverityWarning, Code: Warning,
+		Message: "the statement may have read a custom setting whose default on this standby is not the primary's",
+		Hint:    "Give all servers the same value, or use ALTER DATABASE ... SET."}
+}
+
 // TooLateForPrimary is for a statement that asks for the primary in a READ ONLY transaction which cannot leave its standby any more.
 func TooLateForPrimary() *Error {
 	return &Error{Severity: SeverityError, Code: FeatureUnsupported,

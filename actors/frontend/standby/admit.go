@@ -41,7 +41,7 @@ func (s *Read) Admit(p []byte) (Admission, reads.Reason) {
 	if why := unfitForStandby(s.Reader, r); why != 0 {
 		return ForPrimary, why
 	}
-	planner := Planner{Client: s.Client, Session: s.Session, Recent: s.recent, Plan: s.plan}
+	planner := s.planner()
 	next, why := planner.judgeRequest(s.transaction, p, r)
 	if why == 0 {
 		why = s.WhyCustomDefaultsDiffer()
@@ -59,6 +59,10 @@ func (s *Read) Admit(p []byte) (Admission, reads.Reason) {
 	s.AwaitsBarrier = true
 	s.provedUpTo = s.BytesSent + len(p)
 	return Unproved, 0
+}
+
+func (s *Read) planner() Planner {
+	return Planner{Client: s.Client, Session: s.Session, Recent: s.recent, Plan: s.plan}
 }
 
 func unless(why reads.Reason) (Admission, reads.Reason) {

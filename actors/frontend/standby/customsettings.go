@@ -10,6 +10,7 @@ import (
 	"fencepost/internal/mono"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/reads"
+	"fencepost/internal/sqltext"
 	"fencepost/internal/wire"
 )
 
@@ -63,6 +64,26 @@ func (pl *Planner) noteCustomSettings(names []string, assigned []byte) reads.Rea
 	return 0
 }
 
+// noteCustomSettingsOf is noteCustomSettings for a text in a transaction that runs any code.
+func (pl *Planner) noteCustomSettingsOf(text []byte) reads.Reason {
+	code, chooser := pl.Route.Catalog.ForReads(pl.Now()), &pl.Recent.chooser
+	if code == nil || len(text) > sqltext.MaxRead || chooser.Choose(code, text) < catalog.CustomSetting {
+		return 0
+	}
+	return pl.noteCustomSettings(chooser.CustomSettings(code, text), pl.Plan.transaction.assigned)
+}
+
+// readsOtherDefault reports whether a text reads a custom setting for which the standby is known to have another default.
+func (s *Read) readsOtherDefault(text []byte) bool {
+	planner := s.planner()
+	s.plan.usedDefaults = s.plan.usedDefaults[:0]
+	planner.noteCustomSettingsOf(text)
+	return slices.ContainsFunc(s.plan.usedDefaults, func(name string) bool {
+		isSampled, isSame := s.compareDefaults(name)
+		return isSampled && !isSame
+	})
+}
+
 func isAmong(name string, assigned []byte) bool {
 	for other := range bytes.SplitSeq(assigned, []byte{0}) {
 		if string(other) == name {
@@ -77,20 +98,25 @@ func (s *Read) WhyCustomDefaultsDiffer() reads.Reason {
 	if len(s.plan.usedDefaults) == 0 || lagsWithoutPrimary(s.Client) {
 		return 0
 	}
-	known := s.recent.customDefaults[s.Route.Pool]
-	if known == nil {
-		return reads.Looking
-	}
-	primary := known.byHost[s.Route.Spec.Shard.View().Elected].hashes
-	standby := known.byHost[s.Backend.Host()].hashes
 	for _, name := range s.plan.usedDefaults {
-		i := slices.Index(known.names, name)
-		isSampled := i >= 0 && i < min(len(primary), len(standby))
-		if !isSampled || primary[i] != standby[i] {
+		if _, isSame := s.compareDefaults(name); !isSame {
 			return forCustomSetting
 		}
 	}
 	return 0
+}
+
+// compareDefaults says whether the primary and the standby have both shown their default of a setting, and whether it is the same.
+func (s *Read) compareDefaults(name string) (isSampled, isSame bool) {
+	known := s.recent.customDefaults[s.Route.Pool]
+	if known == nil {
+		return false, false
+	}
+	primary := known.byHost[s.Route.Spec.Shard.View().Elected].hashes
+	standby := known.byHost[s.Backend.Host()].hashes
+	i := slices.Index(known.names, name)
+	isSampled = i >= 0 && i < min(len(primary), len(standby))
+	return isSampled, isSampled && primary[i] == standby[i]
 }
 
 // ComparesCustomDefaults reports whether CustomDefaultsQuery can return anything.

@@ -59,7 +59,7 @@ func (pl *Planner) judgeFirstRequest(p []byte, r *request.Request, read surveyed
 		t.setup = wire.AppendQuery(t.setup, readOnlyBegins[read.isolation])
 		t.sent.setupLen = len(t.setup)
 		t.sent.isUncountedRead = true
-		return whyCodeNeedsPrimary(pl.Client, pl.Recent, r)
+		return pl.whyCodeNeedsPrimary(r)
 	}
 	if pl.Route.Isolation == shared.IsolateText && !t.asksForStandby { // its first read would move it
 		return reads.ByText(catalog.NoCatalog)
@@ -107,7 +107,7 @@ func (pl *Planner) judgeRequest(t *readOnlyTransaction, p []byte, r *request.Req
 	pl.Plan.usedDefaults = pl.Plan.usedDefaults[:0]
 	why := judge.request(p, r)
 	if why == 0 && judge.isReport() {
-		why = whyCodeNeedsPrimary(pl.Client, pl.Recent, r)
+		why = pl.whyCodeNeedsPrimary(r)
 	}
 	judge.state.setupLen = len(t.setup)
 	judge.state.assignedLen = len(t.assigned)

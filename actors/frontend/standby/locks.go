@@ -32,15 +32,22 @@ func codeOnStandbys(c *client.Client) *catalog.Catalog {
 	return cmp.Or(standby.Known(c.Now()), primary.Known(c.Now()), standby.Last(), primary.Last(), catalog.None)
 }
 
-// whyCodeNeedsPrimary says why a request of a READ ONLY transaction should not run on a standby, because of its locks or sequences.
-func whyCodeNeedsPrimary(c *client.Client, recent *Recent, r *request.Request) reads.Reason {
+// whyCodeNeedsPrimary says why a request of a READ ONLY transaction should not run on a standby, because of its locks, sequences or custom
+// settings. Read.WhyCustomDefaultsDiffer then has the last word on those settings.
+func (pl *Planner) whyCodeNeedsPrimary(r *request.Request) reads.Reason {
+	c := pl.Client
+	pl.Plan.usedDefaults = pl.Plan.usedDefaults[:0]
 	does := r.Reach(codeOnStandbys(c)).Does
 	if does.CallsAdvisoryLock() {
 		return reads.ByText(catalog.Locks)
 	}
 	for i := range r.Statements {
-		if recent.mayUseSequence(c, c.Reader.StatementText(&r.Statements[i])) && !lagsWithoutPrimary(c) {
+		text := c.Reader.StatementText(&r.Statements[i])
+		if pl.Recent.mayUseSequence(c, text) && !lagsWithoutPrimary(c) {
 			return reads.ByText(catalog.Sequence)
+		}
+		if why := pl.noteCustomSettingsOf(text); why != 0 {
+			return why
 		}
 	}
 	if does&catalog.Opaque == 0 {
@@ -69,6 +76,8 @@ type lockCheck struct {
 	transactionMayLock, requestMayLock bool
 	// requestMayUseSequence is set until the request was checked, or the client was warned.
 	requestMayUseSequence bool
+	// requestReadsOtherDefault is set until the client was warned of a custom setting.
+	requestReadsOtherDefault bool
 	// holdsReady is set while the client's ReadyForQuery waits for the query.
 	holdsReady bool
 	// isDenied is set once the role has lacked a privilege for the query. The transaction then goes on without it.
@@ -102,6 +111,10 @@ func (s *Read) noteLocksOf(m request.Message, text []byte, facts sqltext.Facts) 
 			s.lockCheck.transactionMayLock = true
 			s.lockCheck.requestMayUseSequence = true
 		}
+		if s.readsOtherDefault(text) {
+			s.lockCheck.transactionMayLock = true // The warning goes out with the check.
+			s.lockCheck.requestReadsOtherDefault = true
+		}
 		if s.mayUseUnknownObject(text) {
 			does |= catalog.Opaque
 		}
@@ -132,22 +145,26 @@ func (s *Read) holdReadyForLockCheck(answers conversation.Answers) conversation.
 		if check.holdsReady {
 			return append(answers[:i], answers[i+1:]...)
 		}
-		if warning := s.takeSequenceWarning(); warning != nil {
+		if warning := s.takeWarning(); warning != nil {
 			return slices.Insert(answers, i, conversation.Whole(warning))
 		}
 	}
 	return answers
 }
 
-// takeSequenceWarning is called at the end of a request. It returns nil unless the request may have read a sequence unchecked.
-func (s *Read) takeSequenceWarning() []byte {
+// takeWarning is called at the end of a request. It returns nil unless the request may have read a sequence unchecked, or a default
+// that is not the primary's.
+func (s *Read) takeWarning() (warning []byte) {
 	check := &s.lockCheck
-	isDue := check.requestMayUseSequence && (check.isDenied || !s.InTransaction())
-	check.requestMayUseSequence = false
-	if !isDue {
-		return nil
+	switch {
+	case check.requestMayUseSequence && (check.isDenied || !s.InTransaction()):
+		warning = wire.AppendWarning(nil, pgerr.SequenceOfStandby())
+	case check.requestReadsOtherDefault:
+		warning = wire.AppendWarning(nil, pgerr.DefaultOfStandby())
 	}
-	return wire.AppendWarning(nil, pgerr.SequenceOfStandby())
+	check.requestMayUseSequence = false
+	check.requestReadsOtherDefault = false
+	return warning
 }
 
 // failIfLocked releases the session's advisory locks and fails with pgerr.InvalidTextRepresentation, if it has such a lock or one on
@@ -222,7 +239,7 @@ func (s *Read) finishLockCheck(answers []byte) *pgerr.Error {
 		s.NoteError(e)
 		s.Conn.Write(wire.AppendError(nil, e))
 	}
-	s.Conn.Write(wire.AppendReadyForQuery(s.takeSequenceWarning(), s.Server.Status()))
+	s.Conn.Write(wire.AppendReadyForQuery(s.takeWarning(), s.Server.Status()))
 	return nil
 }
 

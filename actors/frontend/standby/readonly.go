@@ -42,7 +42,8 @@ func (s *Read) whyLeaveStandby(p []byte) reads.Reason {
 	r := s.ReadRequest(p)
 	why := unfitForStandby(s.Reader, r)
 	if why == 0 && s.CanMove {
-		why = cmp.Or(whyCodeNeedsPrimary(s.Client, s.recent, r), whyUndescribed(s.Client, s.Session, p, r))
+		planner := s.planner()
+		why = cmp.Or(planner.whyCodeNeedsPrimary(r), s.WhyCustomDefaultsDiffer(), whyUndescribed(s.Client, s.Session, p, r))
 	}
 	isOpen := s.Server.Status() == wire.TxOpen
 	if why == 0 || s.CanMove && isOpen {

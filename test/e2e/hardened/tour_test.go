@@ -167,7 +167,7 @@ func (s *site) tourSessions() {
 	// Fencepost sends these only in rare cases, and their text is fixed.
 	direct := MustLogin(t, s.Direct())
 	defer direct.Terminate()
-	direct.Does(t, state.Reset, state.Reseed, state.CloseRemoteSessions, role.BriefQuery)
+	direct.Does(t, state.Reset, state.Reseed, state.CloseRemoteSessions, catalog.UserMappingQuery, role.BriefQuery)
 }
 
 func (s *site) tourChannels() {

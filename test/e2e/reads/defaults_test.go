@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"fencepost/internal/pgerr"
 	"fencepost/soak/rig/pgcluster"
 	. "fencepost/test/e2e"
 )
@@ -103,6 +104,16 @@ func TestReadsUseThePrimarysCustomSettings(t *testing.T) {
 		c.Does(t, "COMMIT")
 	}
 	g.diverted(t, c, oneRow, Query(readCounter+" WHERE current_setting('app.same') = 'x' AND current_setting('app.none', true) IS NULL"))
+	for client, begin := range map[*Raw]string{c: beginReport, lagging: "BEGIN READ ONLY"} {
+		client.Asks(t, begin+";TABLE here;COMMIT", "east")
+		client.Does(t, begin)
+		client.Asks(t, "TABLE here", "east")
+		client.Does(t, "COMMIT")
+		g.onStandbyAfter(t, client, begin)
+		endsWith(t, client, "SELECT current_setting('app.same')", "C[SELECT 1] Z[T]")
+		endsWith(t, client, "TABLE here", "N["+pgerr.DefaultOfStandby().Message+"] Z[T]")
+		client.Does(t, "COMMIT")
+	}
 
 	const ofTenant = readCounter + ", shops WHERE region = 'north'"
 	for _, set := range [][]pgproto3.FrontendMessage{
