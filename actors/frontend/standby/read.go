@@ -133,11 +133,19 @@ func (s *Read) MayMoveToPrimary() bool {
 	return s.CanMove && kept && !s.Journal.AnswerHasBegun()
 }
 
+// mayHaveSetParameter reports whether the client itself can have caused the report of a parameter.
+func (s *Read) mayHaveSetParameter() bool {
+	hasTransactionSettings := s.IsTransaction && s.transaction.sent.hasSettings
+	return !s.LeavesNoState() || s.HasSentSet || hasTransactionSettings
+}
+
 // TakeBackReloadedValues takes back the values that the standby has reported because it has reloaded its own configuration. The client would
 // otherwise write with them on the primary.
 func (s *Read) TakeBackReloadedValues() {
 	session := s.Session
-	if s.MayChangeSettings || session.Params == s.ParamsBefore {
+	// Until the standby's own catalog is read, any function counts as changing settings, although the read was chosen because it cannot.
+	mayBeOwn := s.MayChangeSettings && s.mayHaveSetParameter()
+	if mayBeOwn || session.Params == s.ParamsBefore {
 		return
 	}
 	heard := session.Told

@@ -71,8 +71,7 @@ func (pl *Planner) retriesOnPrimary(r *request.Request) bool {
 // LeavesErrorToPrimary reports whether the primary should run a read that the standby has failed. If so, it notes the text.
 func (s *Read) LeavesErrorToPrimary(refusal backend.Refusal) bool {
 	if refusal.Reason == reads.Defaults { // The report of a parameter shows a reload only if the client cannot have caused it.
-		mayHaveSetIt := !s.LeavesNoState() || s.HasSentSet || s.IsTransaction && s.transaction.sent.hasSettings
-		return !mayHaveSetIt && !lagsWithoutPrimary(s.Client)
+		return !s.mayHaveSetParameter() && !lagsWithoutPrimary(s.Client)
 	}
 	wouldWaitInVain := lagsWithoutPrimary(s.Client) && !refusal.BlamesServer() // It would most likely get the same error.
 	if s.HasAskedFor(refusal.Code) || wouldWaitInVain {

@@ -30,6 +30,7 @@ type readers struct {
 func newReaders(t *testing.T, f Front, prepare ...func(*Group)) *readers {
 	t.Helper()
 	f.Lines = append(f.Lines, `reads = "fresh"`, `reads_wait = "1m"`, `catalog_interval = "1h"`)
+	f.Lines = append(f.Lines, `failover_replay_functions = ["public.server"]`) // It stands for a plain read, which is retried.
 	f.Sections += "\n[databases.brief]\nshard = \"main\"\ndbname = \"e2e\"\nreads_wait = \"20ms\"\n"
 	g := &readers{Group: StartGroup(t, f)}
 	Must(t, g.Node.Configure(map[string]string{ServerSign: "on", "test.server": atPrimary}))
