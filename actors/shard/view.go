@@ -69,7 +69,7 @@ type View struct {
 	// sessions hold there ends with their transactions. "" for none.
 	ReadOnly string
 	// Outranked: Elected is "", and the fleet has chosen another server than the last primary, or a source has deposed it, or
-	// another host is elected while writes are paused. Leases for writes end as after an election.
+	// another host is elected while writes are paused, or it is itself on hold. Leases for writes end as after an election.
 	Outranked bool
 	// Rivals: Elected is "", and these hosts are out of recovery and known not to be the primary. No view need ever have named them.
 	Rivals []string

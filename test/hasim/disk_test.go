@@ -3,13 +3,13 @@ package hasim
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/shard/known"
 	"fencepost/actors/shard/store"
-	"fencepost/internal/role"
 )
 
 // diskFault is what is wrong with the disks of all machines.
@@ -109,10 +109,11 @@ func (d disk) Load(path string, log zerolog.Logger) known.Record {
 	if !d.wait(takes) {
 		return known.Record{}
 	}
+	r := store.Disk{}.Load(path, log)
 	if isLate {
-		d.inheritLate()
+		d.inheritLate(r)
 	}
-	return d.offer(store.Disk{}.Load(path, log))
+	return d.offer(r)
 }
 
 // Save implements shard.Store. It is slow before the write and after it, so what it returns is out of date too.
@@ -162,10 +163,11 @@ func (w *process) inheritFile(old *process) {
 	w.unread = old.lessonsOlderThan(unsaved)
 }
 
-func (w *process) inheritLate() {
+func (w *process) inheritLate(r known.Record) {
 	w.trace("event", "the state file answers at last")
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.lateBars = r.Bars.Values()
 	for _, l := range w.unread {
 		if w.forgot.Before(l.at) {
 			w.learn(l.timeline)
@@ -173,10 +175,17 @@ func (w *process) inheritLate() {
 	}
 }
 
+// isCopyOfLateFile reports whether the server was elected only because the file with its bar was late, and another one really has been
+// the primary on its timeline. Such a copy is no sound primary. With world.mu held.
+func (w *process) isCopyOfLateFile(s *server) bool {
+	isBarred := slices.ContainsFunc(w.lateBars, func(b known.Bar) bool { return string(b.Host) == s.addr && b.Timeline == s.id.Timeline })
+	return isBarred && incident{process: w, on: s}.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline == s.id.Timeline })
+}
+
 // awaitFile dates the birth of a process that knows nothing from when it stops waiting for its file, since it probes no host before.
 func (w *process) awaitFile() {
 	takes := min(w.presentDiskFault().loadTakes, store.Patience)
-	if w.shard.Knowledge().Record.OwnFloor() == (role.Floor{}) {
+	if w.shard.Knowledge().Record.Floor.Timeline == 0 {
 		w.mark(&w.born, takes)
 	}
 }

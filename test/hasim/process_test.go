@@ -26,6 +26,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
+	"fencepost/actors/shard/known"
 	"fencepost/actors/shard/source"
 	"fencepost/actors/strategy"
 	"fencepost/cluster"
@@ -86,7 +87,8 @@ type process struct {
 	stood     time.Duration // until thawed
 	thawed    time.Time
 	lessons   []lesson
-	unread    []lesson // in a state file that is late
+	unread    []lesson    // in a state file that is late
+	lateBars  []known.Bar // those of a state file that was read late
 	stale     staleness
 	served    written         // the last write that it has acknowledged
 	first     time.Time       // when it acknowledged one first

@@ -49,7 +49,7 @@ func (w *process) wrongs(broken promise, i incident) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i.since = i.began.Add(-settled)
-	return i.on.well(i.since) && !w.excused(broken, i)
+	return i.on.well(i.since) && !w.isCopyOfLateFile(i.on) && !w.excused(broken, i)
 }
 
 // given looks at a view that is new: nobody gives up a sound primary.
