@@ -26,7 +26,6 @@ const (
 	refusesReadOnly                         // a server that is read-only by its own settings gets no writes
 	agrees                                  // members that hear each other have one primary
 	refusesStrangers                        // a server gets no writes while several other hosts belong to another cluster
-	logsNoErrors                            // what a cluster does is no error of Fencepost's
 
 	looks  = seesPromotions | asksAfterStandstill
 	grants = keepsItsPrimary | goesOnServing
@@ -43,7 +42,6 @@ type incident struct {
 	target   string    // of the client
 	standby  bool      // the server was one when it answered last
 	mistaken bool      // an address has moved to the server, which is not the one that was elected there
-	logged   []byte    // the line of the log
 }
 
 // exemptions are all that the oracle excuses. They are called with world.mu held.

@@ -295,7 +295,7 @@ func (o *oracle) write(a *ask, b *backend.Backend, v *shard.View) {
 	if v.Elected != host {
 		bad("elected is %q", v.Elected)
 	}
-	if o.w.fleet != nil && !o.w.joined.Load() && time.Since(o.w.born) < joinWait {
+	if o.w.fleet != nil && !o.w.joined.Load() && time.Since(o.w.launched) < joinWait {
 		bad("the fleet was not heard yet")
 	}
 	if o.w.plan.fence == lane.FenceOff {

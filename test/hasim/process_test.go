@@ -44,12 +44,13 @@ import (
 // process is one Fencepost process with the part of the oracle that watches it. Several are the members of a fleet.
 type process struct {
 	*world
-	birth int    // 1 for the first of the history
-	place int    // among the members; who is started anew has that of the one before
-	name  string // in the trace; "" if there is no fleet
-	born  time.Time
-	died  time.Time
-	rand  *rand.Rand // of what happens on its loops
+	birth    int    // 1 for the first of the history
+	place    int    // among the members; who is started anew has that of the one before
+	name     string // in the trace; "" if there is no fleet
+	born     time.Time
+	launched time.Time // unlike born, it does not move while a state file is awaited
+	died     time.Time
+	rand     *rand.Rand // of what happens on its loops
 
 	// machine is the place of the first process there. The two processes of an upgrade share it, and its state file.
 	machine     int
@@ -105,7 +106,7 @@ type process struct {
 // newProcess makes the process that is to be the member at a place.
 func (w *world) newProcess(place int) *process {
 	w.births++
-	p := &process{world: w, birth: w.births, place: place, born: time.Now(), complete: time.Now(), rand: rand.New(rand.NewPCG(w.seed, 1<<40+uint64(w.births))), shard: w.newShard(),
+	p := &process{world: w, birth: w.births, place: place, born: time.Now(), launched: time.Now(), complete: time.Now(), rand: rand.New(rand.NewPCG(w.seed, 1<<40+uint64(w.births))), shard: w.newShard(),
 		machine: place, budgets: lane.NewBudgets(), buried: make(chan struct{}), stale: newStaleness()}
 	if w.plan.members > 1 || place > 0 {
 		p.name = string(rune('a'+place)) + " "
@@ -388,7 +389,7 @@ func (l simLog) WriteLevel(level zerolog.Level, p []byte) (int, error) {
 	}
 	w.trace("log", "%s", strings.ReplaceAll(strings.TrimSpace(string(p)), w.dir, ""))
 	isInjected := bytes.Contains(p, []byte(actortest.ErrInjected.Error())) || w.reportsDiskFault(p)
-	if level >= zerolog.ErrorLevel && !isInjected && !w.exempt(logsNoErrors, incident{logged: p}) {
+	if level >= zerolog.ErrorLevel && !isInjected {
 		w.problem("logged as an error: %s", bytes.TrimSpace(p))
 	}
 	return len(p), nil

@@ -34,7 +34,12 @@ func (c *Contest) oldPrimaryFollows(sh *Shard, promoted *Server) bool {
 // LastPrimaryFollows is the same for a barred server, which has no contest.
 func (sh *Shard) LastPrimaryFollows(barred *Server) bool {
 	old := sh.Servers.Find(sh.OwnPrimary.Host)
-	return old != nil && sh.Servers.hasGoneOver(old, barred, old.Writable.Asked)
+	if old == nil {
+		return false
+	}
+	// Without positions, only its timeline tells that it does not stream from a standby of the history that the operator chose.
+	showsSource := barred.Last.Flushed != 0 || old.Last.Timeline == barred.Last.Timeline
+	return showsSource && sh.Servers.hasGoneOver(old, barred, old.Writable.Asked)
 }
 
 // hasGoneOver reports whether a server that was the primary until some time now streams from another.
