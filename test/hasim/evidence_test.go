@@ -39,6 +39,9 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 				o.cut = time.Now()
 			}
 		case *shard.Forget, *cluster.ForgetOrdered: // before: the actor may panic behind it
+			if _, isOperators := m.(*shard.Forget); isOperators {
+				o.w.noteForgetRun()
+			}
 			o.obeys()
 			isOrder = true
 		case *shard.Learn:

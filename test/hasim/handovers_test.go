@@ -2,6 +2,7 @@ package hasim
 
 import (
 	"flag"
+	"slices"
 	"testing"
 	"time"
 
@@ -137,8 +138,22 @@ func (o *oracle) noteForgetElsewhere(isOwnOrder bool) {
 	r := o.w.shard.Knowledge().Record
 	isNews := r.ForgetAt.After(o.forgetAt) && o.last.Epoch > 0
 	o.forgetAt = r.ForgetAt
-	if isNews && !isOwnOrder {
+	if isNews && !isOwnOrder && o.w.wasForgetRunAt(r.ForgetAt) {
 		o.obeys()
 		o.offered(r)
 	}
+}
+
+// noteForgetRun notes that a shard takes in an operator's FORGET.
+func (w *world) noteForgetRun() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetsRun = append(w.forgetsRun, time.Now())
+}
+
+// wasForgetRunAt keeps the oracle from believing a FORGET that the product has made up. Stored and gossiped times are rounded.
+func (w *world) wasForgetRunAt(at time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.forgetsRun, func(run time.Time) bool { return run.Sub(at).Abs() <= time.Millisecond })
 }

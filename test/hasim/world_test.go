@@ -64,6 +64,7 @@ type world struct {
 	promiser      *process                // whose console
 	moved         time.Time               // when names changed last
 	forgot        time.Time               // when FORGET was given last
+	forgetsRun    []time.Time             // when each was taken in
 	severed       time.Time               // until when no standby receives anything
 	lossless      *server                 // see expectTakeover
 	repaired      bool                    // the cluster is whole again
