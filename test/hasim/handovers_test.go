@@ -137,6 +137,9 @@ func (o *oracle) offered(r known.Record) {
 func (o *oracle) noteForgetElsewhere(isOwnOrder bool) {
 	r := o.w.shard.Knowledge().Record
 	isNews := r.ForgetAt.After(o.forgetAt) && o.last.Epoch > 0
+	if o.forgets && r.ForgetAt.After(o.forgetAt) { // A shard that waits for its state file runs the command later.
+		o.w.noteForgetRun()
+	}
 	o.forgetAt = r.ForgetAt
 	if isNews && !isOwnOrder && o.w.wasForgetRunAt(r.ForgetAt) {
 		o.obeys()
