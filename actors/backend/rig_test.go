@@ -63,7 +63,8 @@ func newRig(t *testing.T, kind eventloop.Kind) *rig {
 	t.Helper()
 	r := &rig{t: t, heard: make(chan any, 100), ended: make(chan *backend.CancelEnded, 100), doubts: make(chan time.Time, 100)}
 	var err error
-	if r.group, err = eventloop.NewGroup(eventloop.Options{Kind: kind, Panicked: r.panicked, Escalated: r.panicked}); err != nil {
+	r.group, err = eventloop.NewGroup(eventloop.Options{Kind: kind, Panicked: r.panicked, Escalated: r.panicked})
+	if err != nil {
 		t.Fatal(err)
 	}
 	r.loop = r.group.Loop(0)
