@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/known"
 	"fencepost/actors/shard/store"
@@ -91,7 +91,7 @@ func (s *Fencepost) learnFrom(others []shard.Knowledge) {
 }
 
 // ShareKnowledge implements admin.Operations.
-func (s *Fencepost) ShareKnowledge(ctx context.Context) []admin.Other {
+func (s *Fencepost) ShareKnowledge(ctx context.Context) []orders.Other {
 	const tooOld = "its version is older"
 	own := knowledgeOf(s.presentShards())
 	hasOtherHosts := func(k shard.Knowledge) bool {

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/known"
@@ -146,7 +146,7 @@ func followNotice(s *Fencepost, q question) string {
 }
 
 // Others implements admin.Operations.
-func (o *others) Others(ctx context.Context, name string, notice *known.Notice) []admin.Other {
+func (o *others) Others(ctx context.Context, name string, notice *known.Notice) []orders.Other {
 	var q *question
 	if notice != nil {
 		q = &question{Shard: name, Notice: notice}
@@ -155,13 +155,13 @@ func (o *others) Others(ctx context.Context, name string, notice *known.Notice) 
 }
 
 // describe lists those that were asked, and with the refusal tooOld the predecessors that have no socket for questions.
-func (o *others) describe(answers []*answer, tooOld string) (all []admin.Other) {
+func (o *others) describe(answers []*answer, tooOld string) (all []orders.Other) {
 	for _, a := range answers {
-		all = append(all, admin.Other{PID: a.pid, Member: a.member, Refusal: a.Refusal})
+		all = append(all, orders.Other{PID: a.pid, Member: a.member, Refusal: a.Refusal})
 	}
 	for _, l := range o.lingering() {
-		if !slices.ContainsFunc(all, func(o admin.Other) bool { return o.PID == l.PID }) {
-			all = append(all, admin.Other{PID: l.PID, Refusal: tooOld})
+		if !slices.ContainsFunc(all, func(o orders.Other) bool { return o.PID == l.PID }) {
+			all = append(all, orders.Other{PID: l.PID, Refusal: tooOld})
 		}
 	}
 	return all

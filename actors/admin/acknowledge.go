@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/lost"
 	"fencepost/internal/pgerr"
@@ -24,7 +25,7 @@ func acknowledge(x *execution, s statement) error {
 	}
 	ctx, cancel := x.limited()
 	defer cancel()
-	row, ok := Await(ctx, AskShards(x.ops, ref).replies[0])
+	row, ok := ask.Shard(ctx, x.ops, ref)
 	if !ok {
 		return pgerr.ConsoleError(NoAnswer).WithHint("Nothing was acknowledged. See the log.")
 	}
@@ -51,7 +52,7 @@ func acknowledgeCommand(shardName string, f lost.Failover) string {
 
 // hearOfLostCommits carries out a member's shard.LostCommitsVerb.
 func (c *Console) hearOfLostCommits(name, text string) error {
-	ref, ok := c.shardRef(name)
+	ref, ok := ask.FindShard(c.ops, name)
 	if !ok {
 		return pgerr.ConsoleError("no such shard: " + name)
 	}

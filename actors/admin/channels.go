@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/channels"
 )
 
@@ -23,7 +24,7 @@ func AskChannels(ops Operations) ChannelRows {
 
 // Rows waits for them until ctx ends; ok is false if they did not come. They are sorted by database and user.
 func (c ChannelRows) Rows(ctx context.Context) (rows []channels.Row, ok bool) {
-	rows, ok = Await(ctx, (<-chan []channels.Row)(c))
+	rows, ok = ask.Await(ctx, (<-chan []channels.Row)(c))
 	slices.SortFunc(rows, func(a, b channels.Row) int {
 		return cmp.Or(cmp.Compare(a.Pool.Database, b.Pool.Database), cmp.Compare(a.Pool.ServerUser, b.Pool.ServerUser))
 	})

@@ -3,6 +3,7 @@ package admin
 import (
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 )
@@ -94,8 +95,24 @@ func (x *execution) database(s statement, doing string) (string, error) {
 	case config.IsConsole(name):
 		return "", pgerr.ConsoleError("cannot " + doing + " admin db: " + name)
 	}
-	if _, ok := x.ops.Config().Database(name); !ok && !x.c.isPaused(name) {
+	if _, ok := x.ops.Config().Database(name); !ok && !x.c.orders.IsPaused(name) {
 		return "", pgerr.ConsoleError("no such database: " + name)
 	}
 	return name, nil
+}
+
+// shard finds the shard that a command names.
+func (x *execution) shard(s statement, name string) (ask.ShardRef, error) {
+	if ref, ok := ask.FindShard(x.ops, name); ok {
+		return ref, nil
+	}
+	var names []string
+	for _, r := range x.ops.Shards() {
+		names = append(names, r.Name)
+	}
+	err := pgerr.ConsoleError("no such shard: " + name)
+	if len(s.args()) == 0 {
+		err = pgerr.ConsoleError(strings.ToUpper(s.verb()) + " needs the name of a shard")
+	}
+	return ask.ShardRef{}, err.WithHint("The shards are: " + strings.Join(names, ", "))
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -10,6 +9,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/lane"
@@ -38,6 +39,7 @@ type Console struct {
 	log      zerolog.Logger
 	commands map[string]command // the commands, which reach back to here
 	disabled *sync.Map
+	orders   *orders.Orders
 
 	// Of the actor alone.
 	self   *actor.PID
@@ -46,32 +48,22 @@ type Console struct {
 	timer  *time.Timer
 	gen    uint64 // of the timer: a tick of an older one is dropped
 
-	// mu guards what follows. Messages to loops that must arrive in the order of these changes are sent while it is held;
-	// nothing that can block is done then.
-	mu        sync.Mutex
-	paused    map[string]*pause // by database, "" = all
-	running   map[string]context.CancelCauseFunc
-	over      []string // orders to the whole fleet that are withdrawn, the last ones
-	held      []string // orders that made writes wait here, the last ones
-	stats     history
-	suspended bool     // by SUSPEND
-	own       counters // the console's own row of SHOW STATS
+	// mu guards what follows. Nothing that can block is done while it is held.
+	mu      sync.Mutex
+	running map[string]context.CancelCauseFunc
+	stats   history
+	own     counters // the console's own row of SHOW STATS
 
 	crowdLines map[lane.PoolKey]seldom.Line
 
 	failures seldom.Shared // of commands and operations that have panicked
 }
 
-// pause is one PAUSE or KILL, from the command to its RESUME.
-type pause struct {
-	database string
-	order    string // of the PAUSE FLEET that began it; "" for none
-	isKilled bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Console.mu
-}
-
 // NewConsole makes the console of a process. disabled are the databases that take no new clients, by name: DISABLE and ENABLE change them.
 func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console {
-	return &Console{ops: ops, log: log, disabled: disabled, commands: commands, paused: map[string]*pause{}, running: map[string]context.CancelCauseFunc{}}
+	c := &Console{ops: ops, log: log, disabled: disabled, commands: commands, running: map[string]context.CancelCauseFunc{}}
+	c.orders = orders.New(ops, log, c.statement)
+	return c
 }
 
 // Receive implements actor.Actor.
@@ -155,16 +147,11 @@ func (c *Console) keep(s *sample) {
 	c.stats.push(s)
 }
 
-var (
-	errInterrupted = errors.New("interrupted")
-	errClientGone  = errors.New("the session is gone")
-)
-
 func (c *Console) interrupt(from *actor.PID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if cancel := c.running[from.Id]; cancel != nil {
-		cancel(errInterrupted)
+		cancel(ask.ErrInterrupted)
 	}
 }
 
@@ -204,21 +191,22 @@ type execution struct {
 	succeeded bool
 }
 
-// flush sends what there is of the answer; the rest follows.
-func (x *execution) flush() {
+// Flush sends what there is of the answer; the rest follows.
+func (x *execution) Flush() {
 	x.ops.System().Root.Send(x.cmd.From, &console.Answer{Req: x.cmd.Req, Bytes: x.out, More: true})
 	x.sent, x.out = x.sent+len(x.out), nil
 }
 
 // notice adds one to the answer.
-func (x *execution) notice(text string) { x.noticeWithDetail(text, "") }
+func (x *execution) notice(text string) { x.Notice(text, "") }
 
-func (x *execution) noticeWithDetail(text, detail string) {
+// Notice adds one with a detail.
+func (x *execution) Notice(text, detail string) {
 	x.out = wire.AppendNotice(x.out, &pgerr.Error{Code: pgerr.SuccessfulCompletion, Message: safetext.Lines(text), Detail: safetext.Lines(detail)})
 }
 
-// gone reports whether the session that asked has ended.
-func (x *execution) gone() bool {
+// Gone reports whether the session that asked has ended.
+func (x *execution) Gone() bool {
 	if x.cmd.From == nil {
 		return false // another member does
 	}
@@ -252,7 +240,7 @@ func (x *execution) run() {
 	}
 	for _, s := range statements {
 		if err := x.statement(s); err != nil {
-			x.out = wire.AppendError(x.out, asError(err))
+			x.out = wire.AppendError(x.out, ask.AsError(err))
 			return
 		}
 	}
@@ -277,39 +265,20 @@ func (x *execution) statement(s statement) error {
 	case !do.fleet || !s.forFleet():
 		return do.run(x, s)
 	case s.verb() == "forget":
-		return x.forgetFleet(s)
+		return x.command().ForgetFleet(s.args()[0].text, func() error { return x.fleetWide(s) })
 	}
 	return x.fleetWide(s)
 }
 
-// asError is what a client is told of err.
-func asError(err error) *pgerr.Error {
-	var quiet *silent
-	var shard *silentShard
-	switch {
-	case errors.As(err, &quiet):
-		return pgerr.ConsoleError(quiet.Error()).WithHint("The event loop is stuck or overloaded: see SHOW LOOPS and the log. It carries the command out when it responds again.")
-	case errors.As(err, &shard):
-		return pgerr.ConsoleError(shard.Error()).WithHint("See the log. The shard carries the command out when it responds again.")
-	case errors.Is(err, errInterrupted):
-		return pgerr.Canceled()
-	case errors.Is(err, context.Canceled):
-		return pgerr.Shutdown()
-	case errors.Is(err, context.DeadlineExceeded):
-		return pgerr.ConsoleError("the command did not finish in time")
-	}
-	return pgerr.As(err)
-}
-
 // limited is the context for what loops have to answer.
 func (x *execution) limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(x.ctx, answerLimit)
+	return context.WithTimeout(x.ctx, ask.Limit)
 }
 
 // limitedFor is limited with time for the members of a fleet, if they are asked.
 func (x *execution) limitedFor(s Scope) (context.Context, context.CancelFunc) {
 	if s.Fleet {
-		return context.WithTimeout(x.ctx, memberLimit)
+		return context.WithTimeout(x.ctx, ask.MemberLimit)
 	}
 	return x.limited()
 }

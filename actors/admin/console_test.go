@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend/console"
 
 	"github.com/cockroachdb/datadriven"
@@ -68,8 +69,8 @@ func TestLoopThatDoesNotAnswer(t *testing.T) {
 				if got := s.answer(); !strings.Contains(got, want) {
 					t.Errorf("answered %s", got)
 				}
-				if took := time.Since(began); took != answerLimit {
-					t.Errorf("answered after %v, not %v", took, answerLimit)
+				if took := time.Since(began); took != ask.Limit {
+					t.Errorf("answered after %v, not %v", took, ask.Limit)
 				}
 			})
 		})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
@@ -242,11 +243,11 @@ func (c *Console) crowded(m *frontend.Crowded) {
 	}
 }
 
-// logCrowds runs on a goroutine of the actor's that ends within answerLimit.
+// logCrowds runs on a goroutine of the actor's that ends within ask.Limit.
 func (c *Console) logCrowds(ctx context.Context, waits map[lane.PoolKey]time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	ctx, cancel := context.WithTimeout(ctx, ask.Limit)
 	defer cancel()
-	rows, _ := BriefLanes(ctx, c.ops) // a silent loop fails the question for the holders too
+	rows, _ := ask.BriefLanes(ctx, c.ops) // a silent loop fails the question for the holders too
 	for _, crowd := range explainWaits(ctx, c.ops, Pools(rows), waits) {
 		states := frontend.States{}
 		for i := range crowd.holders {

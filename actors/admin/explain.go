@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
@@ -89,7 +90,7 @@ func withoutJargon(reason string) string {
 	return strings.ReplaceAll(reason, "is below the shard's floor,", "is older than the newest known timeline,")
 }
 
-func explain(d Described, cfg *config.Config, queued map[string]queue, now time.Time) []prose.Topic {
+func explain(d ask.Described, cfg *config.Config, queued map[string]queue, now time.Time) []prose.Topic {
 	e := &explanation{Row: d.Row, now: now}
 	if e.topic("Primary"); d.Row == nil {
 		e.say("The part of Fencepost that tracks this shard did not answer in time. Read the log.")

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend/console"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/wire"
@@ -28,7 +29,7 @@ func (x *execution) extended(all []statement) {
 		x.out, err = reshape(x.out, x.cmd)
 	}
 	if x.succeeded = err == nil; err != nil {
-		x.out = wire.AppendError(x.out, asError(err))
+		x.out = wire.AppendError(x.out, ask.AsError(err))
 	}
 }
 

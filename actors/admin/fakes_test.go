@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/backend/cancellease"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend"
@@ -132,9 +133,9 @@ func (p *process) Sessions() (all []*actor.PID) {
 	}
 	return all
 }
-func (p *process) Shards() (all []ShardRef) {
+func (p *process) Shards() (all []ask.ShardRef) {
 	for _, s := range p.shards {
-		all = append(all, ShardRef{s.row.Name, s.pid})
+		all = append(all, ask.ShardRef{s.row.Name, s.pid})
 	}
 	return all
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/lane"
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
@@ -130,7 +131,7 @@ func TestSlowPrimaryIsNamedBeforeTheHolders(t *testing.T) {
 		row := &shard.Row{Hosts: []shard.HostRow{primary}}
 		row.View.Elected = "db1:5432"
 		all := findings{{Shard: "main", Facts: []string{"The pool is full."}, queue: lane.PoolKey{Database: "app"}, blamesPoolSize: true}}
-		all.blameSlowPrimary(Described{Name: "main", Row: row})
+		all.blameSlowPrimary(ask.Described{Name: "main", Row: row})
 		if first := all[0].Facts[0]; strings.HasPrefix(first, "The primary db1:5432 needed 400 ms") != isNamed {
 			t.Errorf("after a probe of %v: %s", took, first)
 		}

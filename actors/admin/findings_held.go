@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/shard"
 	"fencepost/internal/role"
@@ -68,11 +69,11 @@ func (d shardDiagnosis) hint() string {
 
 // compareWrites says what each server has written that the other one lacks.
 func (d shardDiagnosis) compareWrites(f *Finding) {
-	promoted := hostRow(*d.Row, d.Held.Candidate).Last
+	promoted := ask.HostRow(*d.Row, d.Held.Candidate).Last
 	// A crash recovery since the promotion makes this position too late, so the sizes are lower bounds.
 	fork := max(promoted.Recovered, d.HoldStart.Candidate.Recovered)
 	if d.knowsOldPrimary() {
-		old := hostRow(*d.Row, d.Held.OldPrimary).Last
+		old := ask.HostRow(*d.Row, d.Held.OldPrimary).Last
 		first := d.HoldStart.OldPrimary
 		// The promoted server's count includes all that it has replayed, so it reveals the old primary's commits just before the hold.
 		replayed := d.HoldStart.Candidate.Ended

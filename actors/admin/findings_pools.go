@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
@@ -62,11 +63,11 @@ func (all *findings) checkPools(shardName string, pools []*PoolRow, crowds []*Cr
 }
 
 // blameSlowPrimary adds to the findings about a shard's queues that its primary answers slowly. Every holder looks slow then.
-func (all *findings) blameSlowPrimary(d Described) {
+func (all *findings) blameSlowPrimary(d ask.Described) {
 	if d.Row == nil || d.Row.View.Elected == "" {
 		return
 	}
-	primary := hostRow(*d.Row, role.Host(d.Row.View.Elected))
+	primary := ask.HostRow(*d.Row, role.Host(d.Row.View.Elected))
 	took := primary.Last.Answered.Sub(primary.Last.Asked)
 	if took < slowProbe {
 		return

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
@@ -32,7 +33,7 @@ type shardDiagnosis struct {
 }
 
 // checkShard adds the findings of a shard. It runs after checkFleet.
-func (all *findings) checkShard(described Described, now time.Time) {
+func (all *findings) checkShard(described ask.Described, now time.Time) {
 	if described.Row == nil {
 		f := all.add(Outage, AboutShards, described.Name, "Shard "+described.Name+" does not answer")
 		f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
@@ -218,7 +219,7 @@ func (d shardDiagnosis) doubt() {
 	}
 	f := d.add(ClientsWait, "is not sure that its primary works")
 	f.fact("Each write waits for a check of %s. Reason: %s.", d.View.Elected, cmp.Or(d.Doubt, d.StateReason))
-	if h := hostRow(*d.Row, role.Host(d.View.Elected)); h.Monitor == monitor.Rejected {
+	if h := ask.HostRow(*d.Row, role.Host(d.View.Elected)); h.Monitor == monitor.Rejected {
 		f.Headline += ", because it refuses Fencepost's login: " + serverWords(&h)
 		f.step("%s", Hint(d.Row))
 		return

@@ -186,3 +186,21 @@ func (l *fakeLanes) lease(n int) {
 		}
 	})
 }
+
+// What members send to each other. Released members understand these words, so they must not change.
+const (
+	statementVerb = "CONSOLE"
+	undoVerb      = "UNDO"
+	holdVerb      = "HOLD"
+	releaseVerb   = "RELEASE"
+)
+
+// The times that the tests expect of package orders.
+const (
+	pollInterval = 50 * time.Millisecond
+	pauseLimit   = 30 * time.Second
+	holdFor      = cluster.PauseLease
+	heartbeat    = 500 * time.Millisecond
+	firstBeats   = 50 * time.Millisecond
+	beatLimit    = 1500 * time.Millisecond
+)

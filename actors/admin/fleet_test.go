@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"fencepost/actors/admin/ask"
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend/console"
 	"fencepost/cluster"
 )
@@ -73,11 +75,11 @@ func TestPauseFleetIsWholeOrUndone(t *testing.T) {
 			}
 		}, "  a 10.0.1.1:7946: ok\nb 10.0.1.2:7946: ok\nc 10.0.1.3:7946: cannot\n", 0},
 		"a member does not answer": {func(_ *process, c *fakeMember) { c.mute = func(verb string) bool { return verb == statementVerb } },
-			"c 10.0.1.3:7946: no answer in time\n", pauseLimit + returnLimit},
+			"c 10.0.1.3:7946: no answer in time\n", pauseLimit + ask.ReturnLimit},
 		"transactions go on": {func(b *process, _ *fakeMember) { b.lanes[1].set(func(l *fakeLanes) { l.busy = 1 }) },
 			"b 10.0.1.2:7946: transactions did not end in time\n", pauseLimit},
 		"a loop is stuck": {func(b *process, _ *fakeMember) { b.lanes[1].set(func(l *fakeLanes) { l.mute = true }) },
-			"b 10.0.1.2:7946: no answer in time from event loop 1\n", answerLimit},
+			"b 10.0.1.2:7946: no answer in time from event loop 1\n", ask.Limit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fleetTest(t, func(t *testing.T, p, b *process, f *fakeFleet, m *fakeMember) {
@@ -161,7 +163,7 @@ func TestWhatMembersMayAsk(t *testing.T) {
 		}
 		for _, op := range [][]string{{"SHUTDOWN"}, {statementVerb}, {statementVerb, "RELOAD"}, {undoVerb}, {holdVerb, "main", "o"}, {releaseVerb, "main"},
 			{holdVerb, "main", "o", "-5", ""}, {holdVerb, "main", "o", "99999999", ""}, {holdVerb, "main", "o", "x", ""}} {
-			if done := order1(p, time.Minute, op[0], op[1:]...); done.Err != errUnknownOperation.Message {
+			if done := order1(p, time.Minute, op[0], op[1:]...); done.Err != orders.ErrUnknownOperation.Message {
 				t.Errorf("%q: %+v", op, done)
 			}
 		}
@@ -187,7 +189,7 @@ func TestOrdersThatComeLate(t *testing.T) {
 		order1(p, time.Minute, undoVerb, "o1")
 		order1(p, time.Minute, releaseVerb, "main", "o2")
 		for _, op := range [][]string{{statementVerb, "PAUSE", "o1"}, {holdVerb, "main", "o2", "2000", ""}} {
-			if done := order1(p, time.Minute, op[0], op[1:]...); done.Err != errWithdrawn.Message {
+			if done := order1(p, time.Minute, op[0], op[1:]...); done.Err != "the command was cancelled before it began" {
 				t.Errorf("%q: %+v", op, done)
 			}
 		}
@@ -202,25 +204,15 @@ func TestOrdersThatComeLate(t *testing.T) {
 	})
 }
 
-func TestOrdersAreForgotten(t *testing.T) {
-	var orders []string
-	for i := range 3 * maxOrders {
-		orders = remember(remember(orders, fmt.Sprint(i)), fmt.Sprint(i))
-	}
-	if len(orders) != maxOrders || orders[maxOrders-1] != fmt.Sprint(3*maxOrders-1) || orders[0] != fmt.Sprint(2*maxOrders) {
-		t.Error(orders)
-	}
-}
-
 // A fleet's actor that does not answer costs each command its time limit and nothing else.
 func TestFleetThatDoesNotAnswer(t *testing.T) {
-	for query, limit := range map[string]time.Duration{"SHOW FLEET": answerLimit, "SHOW EVIDENCE": answerLimit, "RELOAD FLEET": memberLimit + returnLimit,
-		"PAUSE FLEET": answerLimit, "SWITCHOVER main": answerLimit} {
+	for query, limit := range map[string]time.Duration{"SHOW FLEET": ask.Limit, "SHOW EVIDENCE": ask.Limit, "RELOAD FLEET": ask.MemberLimit + ask.ReturnLimit,
+		"PAUSE FLEET": ask.Limit, "SWITCHOVER main": ask.Limit} {
 		t.Run(query, func(t *testing.T) {
 			fleetTest(t, func(t *testing.T, p, b *process, f *fakeFleet, c *fakeMember) {
 				f.set(func(f *fakeFleet) { f.mute = true })
 				began := time.Now()
-				if got := p.session("ops").query(query); !strings.HasPrefix(got, "ERROR 08P01 ") || !strings.Contains(got, errSilentFleet.Message) {
+				if got := p.session("ops").query(query); !strings.HasPrefix(got, "ERROR 08P01 ") || !strings.Contains(got, silentFleet) {
 					t.Error(got)
 				}
 				if took := time.Since(began); took != limit {
@@ -311,3 +303,9 @@ func TestShowFleetIsBounded(t *testing.T) {
 		}
 	})
 }
+
+const (
+	wasUndone   = "It was undone: the members have resumed what this command paused; what was paused before stays paused."
+	stillPaused = "It could not be undone at every member: check SHOW STATE on each, and run RESUME."
+	silentFleet = "no answer in time from the part of Fencepost that tracks the fleet"
+)

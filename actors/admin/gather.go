@@ -3,13 +3,10 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/asynkron/protoactor-go/actor"
-
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
@@ -17,87 +14,9 @@ import (
 	"fencepost/internal/state"
 )
 
-// answerLimit is how long the loops have to answer before a command gives up.
-const answerLimit = 5 * time.Second
-
-// silent is the error of loops that did not answer in time.
-type silent struct{ loops []int }
-
-func (s *silent) Error() string {
-	words := make([]string, len(s.loops))
-	for i, n := range s.loops {
-		words[i] = fmt.Sprint(n)
-	}
-	return "no answer in time from event loop " + strings.Join(words, ", ")
-}
-
-// ask sends a message to one actor on each loop and waits for their answers until ctx ends. With an error, a *silent,
-// the answers of the others are there.
-func ask[T any](ctx context.Context, system *actor.ActorSystem, of []*actor.PID, message func(chan<- T) any) ([]T, error) {
-	return collect(ctx, sendToAll(system, of, message))
-}
-
-// sendToAll sends a message to one actor on each loop; it does not block. Each has a channel of its own to answer to, with
-// room for the answer.
-func sendToAll[T any](system *actor.ActorSystem, to []*actor.PID, message func(chan<- T) any) []chan T {
-	replies := make([]chan T, len(to))
-	for i, pid := range to {
-		replies[i] = make(chan T, 1)
-		system.Root.Send(pid, message(replies[i]))
-	}
-	return replies
-}
-
-// collect waits for what tell asked for.
-func collect[T any](ctx context.Context, replies []chan T) ([]T, error) {
-	var answers []T
-	var missing []int
-	for i, reply := range replies {
-		if a, ok := Await(ctx, reply); ok {
-			answers = append(answers, a)
-		} else {
-			missing = append(missing, i)
-		}
-	}
-	if missing != nil {
-		return answers, &silent{missing}
-	}
-	return answers, nil
-}
-
-// Await waits for one answer until ctx ends.
-func Await[T any](ctx context.Context, reply <-chan T) (answer T, ok bool) {
-	select {
-	case answer = <-reply:
-		return answer, true
-	default: // what is there counts, also when ctx has ended
-	}
-	select {
-	case answer = <-reply:
-		return answer, true
-	case <-ctx.Done():
-		return answer, false
-	}
-}
-
-// lanes asks for every lane's row.
-func lanes(ctx context.Context, ops Operations) ([]lane.Row, error) {
-	answers, err := ask(ctx, ops.System(), ops.Lanes(), func(r chan<- []lane.Row) any { return &lane.Describe{Reply: r} })
-	return slices.Concat(answers...), err
-}
-
-// BriefLanes is lanes for a caller that wants the counts and no row of each backend.
-func BriefLanes(ctx context.Context, ops Operations) ([]lane.Row, error) {
-	answers, err := ask(ctx, ops.System(), ops.Lanes(), func(r chan<- []lane.Row) any { return &lane.Describe{Reply: r, Brief: true} })
-	if len(answers) == 1 {
-		return answers[0], err
-	}
-	return slices.Concat(answers...), err
-}
-
 // clients asks for every client's row, sorted by id.
 func clients(ctx context.Context, ops Operations) ([]frontend.ClientRow, error) {
-	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []frontend.ClientRow) any { return &frontend.DescribeClients{Reply: r} })
+	answers, err := ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- []frontend.ClientRow) any { return &frontend.DescribeClients{Reply: r} })
 	rows := slices.Concat(answers...)
 	slices.SortFunc(rows, func(a, b frontend.ClientRow) int { return cmp.Compare(a.ID, b.ID) })
 	return rows, err
@@ -105,7 +24,7 @@ func clients(ctx context.Context, ops Operations) ([]frontend.ClientRow, error) 
 
 // consoles counts the console's own sessions.
 func consoles(ctx context.Context, ops Operations) (int, error) {
-	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []frontend.ClientRow) any {
+	answers, err := ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- []frontend.ClientRow) any {
 		return &frontend.DescribeClients{Reply: r, ConsoleOnly: true}
 	})
 	n := 0

@@ -8,6 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/rs/zerolog"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/lane"
 )
 
@@ -113,12 +114,12 @@ func (c *Console) sampleNow(rows []lane.Row) *sample {
 	return s
 }
 
-// takeSample runs on a goroutine of the actor's that ends within answerLimit.
+// takeSample runs on a goroutine of the actor's that ends within ask.Limit.
 func (c *Console) takeSample(ctx context.Context, self *actor.PID, gen uint64) {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	ctx, cancel := context.WithTimeout(ctx, ask.Limit)
 	defer cancel()
 	m := sampled{gen: gen}
-	if rows, err := BriefLanes(ctx, c.ops); err == nil {
+	if rows, err := ask.BriefLanes(ctx, c.ops); err == nil {
 		m.sample = c.sampleNow(rows)
 		if c.Sampled != nil {
 			c.Sampled(m.sample.at, Pools(rows))

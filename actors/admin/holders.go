@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
@@ -42,9 +43,9 @@ type Holder struct {
 
 // holders asks who holds server connections here; the oldest first. With an error some loops are missing.
 func holders(ctx context.Context, ops Operations) ([]Holder, error) {
-	asked := sendToAll(ops.System(), ops.Sessions(), func(r chan<- []frontend.HolderRow) any { return &frontend.DescribeHolders{Reply: r} })
-	rows, lanesErr := lanes(ctx, ops)
-	answers, err := collect(ctx, asked)
+	asked := ask.Send(ops.System(), ops.Sessions(), func(r chan<- []frontend.HolderRow) any { return &frontend.DescribeHolders{Reply: r} })
+	rows, lanesErr := ask.Lanes(ctx, ops)
+	answers, err := ask.Collect(ctx, asked)
 	type server struct {
 		host string
 		pid  uint32
@@ -111,14 +112,14 @@ func sortHolders(all []Holder) {
 
 // shapes asks for the counts of this process. With an error some loops are missing.
 func shapes(ctx context.Context, ops Operations, byApplication bool) ([]queries.Row, error) {
-	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- []queries.Row) any {
+	answers, err := ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- []queries.Row) any {
 		return &frontend.DescribeQueries{ByApplication: byApplication, Reply: r}
 	})
 	return queries.Merge(slices.Concat(answers...), queries.MaxShapes), err
 }
 
 func resetShapes(ctx context.Context, ops Operations) error {
-	_, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- struct{}) any { return &frontend.ResetQueries{Reply: r} })
+	_, err := ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- struct{}) any { return &frontend.ResetQueries{Reply: r} })
 	return err
 }
 

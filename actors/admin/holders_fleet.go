@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/cluster"
 	"fencepost/internal/queries"
 )
@@ -69,7 +70,7 @@ func packedQueries(ctx context.Context, ops Operations, byApplication bool) ([][
 
 // fromMembers asks every member and passes each value to take. gaps name those that gave none, or not all.
 func fromMembers[T any](ctx context.Context, ops Operations, take func(member string, v T), verb string, args ...string) (gaps []string, err error) {
-	answers, err := operate(ctx, ops, answerLimit, verb, args...)
+	answers, err := ask.Members(ctx, ops, ask.Limit, verb, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ func fromMembers[T any](ctx context.Context, ops Operations, take func(member st
 			}
 		}
 	}
-	d, err := (&execution{ops: ops, ctx: ctx}).describeFleet()
+	d, err := ask.Fleet(ctx, ops)
 	if d == nil {
 		return gaps, err
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
 	"fencepost/internal/config"
@@ -49,7 +50,7 @@ func TestHoldersAndQueriesOfAFleet(t *testing.T) {
 		b.clients = []*fakeSessions{{}}
 		b.clients[0].pid = b.spawn(b.clients[0])
 		defer b.stop(b.clients[0].pid)
-		c.script = func(string, []string) ([][]string, string) { return nil, errUnknownOperation.Message }
+		c.script = func(string, []string) ([][]string, string) { return nil, orders.ErrUnknownOperation.Message }
 		busy(p, "web")
 		busy(b, "cron")
 		const left = "NOTICE 00000 member c is left out: this version"

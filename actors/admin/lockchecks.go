@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/locks"
 	"fencepost/actors/backend"
 	"fencepost/actors/barrier"
@@ -80,7 +81,7 @@ func (c *LockChecks) annotate(ctx context.Context, ops Operations, all []Holder,
 	for server := range pending {
 		pending[server] = c.startIfDue(ops, server, active[server])
 	}
-	patience := answerLimit / 2
+	patience := ask.Limit / 2
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/2)
 	}
@@ -88,7 +89,7 @@ func (c *LockChecks) annotate(ctx context.Context, ops Operations, all []Holder,
 	defer cancel()
 	for server, done := range pending {
 		if done != nil {
-			Await(ctx, done)
+			ask.Await(ctx, done)
 		}
 		report := c.lastReport(server)
 		for i := range all {
@@ -160,7 +161,7 @@ func (c *LockChecks) lastReport(address serverAddress) *lockReport {
 	return nil
 }
 
-// check runs on a goroutine of its own, which outlives an impatient caller. It ends within its time limit and answerLimit.
+// check runs on a goroutine of its own, which outlives an impatient caller. It ends within its time limit and ask.Limit.
 func (c *LockChecks) check(ops Operations, active []Holder) *lockReport {
 	logins := c.logins(&active[0])
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckLimit+time.Duration(len(logins))*logins[0].Timeout)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/locks"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
@@ -51,7 +52,7 @@ type lockRoot struct {
 	checked time.Time
 }
 
-// serverWaits reads from a graph what the active holders of one server wait for. It blocks for answerLimit at most.
+// serverWaits reads from a graph what the active holders of one server wait for. It blocks for ask.Limit at most.
 func serverWaits(ops Operations, graph *locks.Graph, active []Holder, asked time.Time) (map[uint32]*serverWait, error) {
 	waits := map[uint32]*serverWait{}
 	byProcess := map[*locks.Process]*lockRoot{}
@@ -136,7 +137,7 @@ func findClients(ops Operations, roots []*lockRoot) error {
 	if len(roots) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answerLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), ask.Limit)
 	defer cancel()
 	own, err := holders(ctx, ops)
 	if err != nil {
@@ -154,7 +155,7 @@ func findClients(ops Operations, roots []*lockRoot) error {
 	if sought == nil || ops.Fleet() == nil {
 		return nil
 	}
-	answers, _ := operate(ctx, ops, rootSearchLimit, holdersVerb, sought...) // The client of a silent member remains a session of the server.
+	answers, _ := ask.Members(ctx, ops, rootSearchLimit, holdersVerb, sought...) // The client of a silent member remains a session of the server.
 	for _, answer := range answers {
 		for _, row := range answer.Rows {
 			h := Holder{Member: answer.Member}

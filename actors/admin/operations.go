@@ -1,24 +1,23 @@
 package admin
 
 import (
-	"context"
 	"net/netip"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend/shared"
-	"fencepost/actors/shard/known"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
-	"fencepost/internal/eventloop"
 	"fencepost/internal/senterrors"
 	"fencepost/internal/tlsconf"
 )
 
 // Operations is what the console needs of the process; the supervisor implements it. Safe for any goroutine.
 type Operations interface {
+	orders.Process
 	// Config is the present settings; not to be changed.
 	Config() *config.Config
 	// ListenAddresses are the entries of listen_addr that the process listens on, as host:port.
@@ -29,14 +28,6 @@ type Operations interface {
 	Set(key, value string) error
 	// Shutdown ends the process: it returns at once and the end follows.
 	Shutdown(how Shutdown)
-	// Loops, Lanes (the parents of all lanes, one a loop) and Sessions (the parents of all frontends, one a loop).
-	Loops() []eventloop.Loop
-	Lanes() []*actor.PID
-	Sessions() []*actor.PID
-	// Shards are the shards with their actors, by name.
-	Shards() []ShardRef
-	// Fleet is the fleet's actor, nil without a fleet.
-	Fleet() *actor.PID
 	// Channels is the actor that listens for clients that share server connections (package channels).
 	Channels() *actor.PID
 	// Clients is the number of admitted clients, console sessions included.
@@ -63,15 +54,8 @@ type Operations interface {
 	SentErrors() senterrors.Recent
 	// Names are the host names that dns_max_ttl watches; not to be changed.
 	Names() map[string]Name
-	// Others are the other processes on this one's port. A notice for a shard, if not nil, is passed to each; that blocks until they have
-	// answered, ctx ends or two seconds are over.
-	Others(ctx context.Context, name string, notice *known.Notice) []Other
-	// ShareKnowledge exchanges the shards' records with those processes, and lists them. It blocks for two seconds at most.
-	ShareKnowledge(ctx context.Context) []Other
 	// Version of Fencepost.
 	Version() string
-	// System is the actor system.
-	System() *actor.ActorSystem
 }
 
 // Logins are Operations.Logins.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/story"
@@ -105,8 +106,8 @@ func TestExplanations(t *testing.T) {
 			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
 			change(&r)
 			var found findings
-			found.checkShard(Described{"main", &r}, time.Now())
-			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
+			found.checkShard(ask.Described{"main", &r}, time.Now())
+			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(ask.Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
 				t.Errorf("no %q in %s", want, got)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/health"
@@ -47,8 +48,8 @@ func TestShardThatDoesNotAnswer(t *testing.T) {
 				if got := p.session("ops").query(query); !strings.Contains(got, want) {
 					t.Errorf("answered %s", got)
 				}
-				if took := time.Since(began); took != answerLimit {
-					t.Errorf("answered after %v, not %v", took, answerLimit)
+				if took := time.Since(began); took != ask.Limit {
+					t.Errorf("answered after %v, not %v", took, ask.Limit)
 				}
 			})
 		})
@@ -96,7 +97,7 @@ func TestShardsWhileALoopIsStuck(t *testing.T) {
 		if w, names := column(t, rows, "waiting"), column(t, rows, "state"); fmt.Sprint(w, names) != "[NULL NULL] [healthy NULL]" {
 			t.Error(rows)
 		}
-		if took := time.Since(began); took != answerLimit {
+		if took := time.Since(began); took != ask.Limit {
 			t.Errorf("answered after %v", took)
 		}
 	})

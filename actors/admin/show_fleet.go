@@ -1,11 +1,11 @@
 package admin
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/cluster"
 )
@@ -13,29 +13,10 @@ import (
 // maxProblems bounds the problems that SHOW FLEET has, the latest ones.
 const maxProblems = 8
 
-// describeFleet asks the fleet's actor what it knows; nil without a fleet.
-func (x *execution) describeFleet() (*cluster.Description, error) {
-	fleet := x.ops.Fleet()
-	if fleet == nil {
-		return nil, nil
-	}
-	ctx, cancel := x.limited()
-	defer cancel()
-	reply := make(chan *cluster.Description, 1)
-	x.ops.System().Root.Send(fleet, &cluster.Describe{Reply: reply})
-	switch d, ok := Await(ctx, reply); {
-	case ok:
-		return d, nil
-	case x.ctx.Err() != nil: // the session has ended: that the fleet is silent means nothing
-		return nil, context.Cause(x.ctx)
-	}
-	return nil, errSilentFleet
-}
-
 // showFleet is SHOW FLEET, which PgBouncer has not: the members as this one sees them. What is wrong with the fleet as a
 // whole is among the problems of this member, whose self is yes.
 func showFleet(x *execution) (*table, error) {
-	d, err := x.describeFleet()
+	d, err := ask.Fleet(x.ctx, x.ops)
 	return fleetTable(d), err
 }
 
@@ -105,7 +86,7 @@ func fleetProblems(d *cluster.Description) (problems []string) {
 func showEvidence(x *execution) (*table, error) {
 	t := &table{columns: "sssssqsqssqqqs", names: []string{"shard", "host", "member", "kind", "verdict", "timeline", "lsn", "age_ms", "source",
 		"system_identifier", "claim_timeline", "claim_generation", "claim_age_ms", "self"}}
-	d, err := x.describeFleet()
+	d, err := ask.Fleet(x.ctx, x.ops)
 	if d == nil || err != nil {
 		return t, err
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/config"
 )
@@ -15,7 +16,7 @@ import (
 func showPools(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func (t *table) sort() {
 func showDatabases(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func showDatabases(x *execution) (*table, error) {
 			clients[name] = 0
 		}
 	}
-	for _, name := range x.c.pausedDatabases() {
+	for _, name := range x.c.orders.PausedDatabases() {
 		clients[name] = 0
 	}
 	for i := range rows {
@@ -91,7 +92,7 @@ func showDatabases(x *execution) (*table, error) {
 		most, _ := cfg.ClientLimits(db, "")
 		_, disabled := x.c.disabled.Load(name)
 		t.row(name, host, port, db.DBName, orNull(db.User), set.Size, set.MinSize, set.Reserve, whole(set.ServerLifetime),
-			orNull(string(db.PoolMode)), hostOrder(cfg, name), set.MaxDBConnections, x.ops.ServerConnections(name), most, n, x.c.isPaused(name), disabled)
+			orNull(string(db.PoolMode)), hostOrder(cfg, name), set.MaxDBConnections, x.ops.ServerConnections(name), most, n, x.c.orders.IsPaused(name), disabled)
 	}
 	f := &cfg.Fencepost
 	t.row(consoleDatabase, null{}, f.ListenPort, consoleDatabase, consoleDatabase, 2, 0, 0, whole(f.ServerLifetime), "statement",
@@ -104,7 +105,7 @@ func showDatabases(x *execution) (*table, error) {
 func showUsers(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +143,7 @@ func showUsers(x *execution) (*table, error) {
 func showLists(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func yesNo(b bool) string {
 
 // showState is SHOW STATE. paused is a PAUSE of everything; SHOW DATABASES has those of one database.
 func showState(x *execution) *table {
-	paused, suspended := x.c.isPaused(""), x.c.isSuspended()
+	paused, suspended := x.c.orders.IsPaused(""), x.c.orders.IsSuspended()
 	t := &table{columns: "ss", names: []string{"key", "value"}}
 	t.row("active", yesNo(!paused && !suspended))
 	t.row("paused", yesNo(paused))

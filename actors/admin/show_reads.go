@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"fencepost/actors/admin/ask"
 )
 
 // Reads counts the reads of the pool's clients that may use standbys.
@@ -19,7 +21,7 @@ func (p *PoolRow) Reads() (all uint64) {
 func showReads(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
@@ -53,10 +54,10 @@ func HostRole(h *shard.HostRow) string {
 func showReplication(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	return replicationTable(AskShards(x.ops, x.ops.Shards()...).Answers(ctx)...)
+	return replicationTable(ask.Shards(x.ops, x.ops.Shards()...).Answers(ctx)...)
 }
 
-func replicationTable(all ...Described) *table {
+func replicationTable(all ...ask.Described) *table {
 	t := &table{columns: "ssssssqsqqqssssss", names: []string{"shard", "host", "address", "role", "configured_role", "strength",
 		"timeline", "lsn", "lag_ms", "lag_bytes", "evidence_age_ms", "source", "system_identifier", "read_only", "reads", "monitor", "note"}}
 	now := time.Now()
@@ -134,15 +135,15 @@ func note(h *shard.HostRow, now time.Time) string {
 func showShards(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
-	question := AskShards(x.ops, x.ops.Shards()...)
-	rows, err := BriefLanes(ctx, x.ops)
+	question := ask.Shards(x.ops, x.ops.Shards()...)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil { // shards are worth showing all the same
 		x.notice("the column waiting is empty: " + err.Error())
 	}
 	return shardsTable(queues(rows, err), question.Answers(ctx)...)
 }
 
-func shardsTable(queued map[string]queue, all ...Described) *table {
+func shardsTable(queued map[string]queue, all ...ask.Described) *table {
 	t := &table{columns: "sssqqqssiisssssi", names: []string{"name", "state", "elected", "epoch", "floor", "generation",
 		"system_identifier", "doubt", "waiting", "connections", "since", "reason", "elected_since", "elected_reason", "hint", "lost_tails"}}
 	for _, d := range all {
@@ -206,7 +207,7 @@ func showElections(x *execution) *table {
 	}
 	var lines []line
 	t := &table{columns: "ssqsssss", names: []string{"at", "shard", "epoch", "kind", "host", "elected", "state", "reason"}}
-	for _, d := range AskShards(x.ops, x.ops.Shards()...).Answers(ctx) {
+	for _, d := range ask.Shards(x.ops, x.ops.Shards()...).Answers(ctx) {
 		if d.Row == nil {
 			t.blank(map[string]any{"shard": d.Name, "reason": NoAnswer})
 			continue

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/internal/config"
@@ -84,7 +85,7 @@ var serverStates = map[pool.State]string{pool.Dialling: "new", pool.Idle: "idle"
 func showServers(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := lanes(ctx, x.ops)
+	rows, err := ask.Lanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
 )
 
@@ -12,7 +13,7 @@ func showSources(x *execution) *table {
 	ctx, cancel := x.limited()
 	defer cancel()
 	t := &table{columns: "ssssqqsss", names: []string{"shard", "url", "state", "named", "generation", "age_ms", "notice", "reason", "last_error"}}
-	for _, d := range AskShards(x.ops, x.ops.Shards()...).Answers(ctx) {
+	for _, d := range ask.Shards(x.ops, x.ops.Shards()...).Answers(ctx) {
 		if d.Row == nil {
 			t.blank(map[string]any{"shard": d.Name, "reason": NoAnswer})
 			continue

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/internal/metrics"
 )
 
@@ -34,7 +35,7 @@ type stat struct {
 func (x *execution) statistics() (by []stat, all stat, err error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, stat{}, err
 	}
@@ -121,7 +122,7 @@ func showTotals(x *execution) (*table, error) {
 func showLatency(x *execution) (*table, error) {
 	ctx, cancel := x.limited()
 	defer cancel()
-	rows, err := BriefLanes(ctx, x.ops)
+	rows, err := ask.BriefLanes(ctx, x.ops)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/admin/prose"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
@@ -28,7 +29,7 @@ type Survey struct {
 
 // SurveyedShard is a shard in a Survey.
 type SurveyedShard struct {
-	Described
+	ask.Described
 	Summary     Row   // of SHOW SHARDS
 	Hosts       []Row // of SHOW REPLICATION
 	Explanation []prose.Topic
@@ -39,14 +40,14 @@ type SurveyedShard struct {
 // TakeSurvey asks all actors, and waits until ctx ends at most. One that is silent costs its part.
 func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	s := &Survey{Console: howToReachConsole(&ops.Config().Fencepost, ops.ListenAddresses())}
-	question := AskShards(ops, ops.Shards()...)
+	question := ask.Shards(ops, ops.Shards()...)
 	var fleet *cluster.Description
 	var fleetErr error
 	var asked guard.Group
 	asked.Go(func() { // beside the loops, so that neither uses up the other's time
-		fleet, fleetErr = (&execution{ops: ops, ctx: ctx}).describeFleet()
+		fleet, fleetErr = ask.Fleet(ctx, ops)
 	})
-	rows, err := BriefLanes(ctx, ops)
+	rows, err := ask.BriefLanes(ctx, ops)
 	queued := queues(rows, err)
 	s.Pools = Pools(rows)
 	s.PoolsErr = err
@@ -55,7 +56,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	var suspended []bool
 	if err == nil {
 		// A loop that does not answer is not known to be suspended.
-		suspended, _ = ask(ctx, ops.System(), ops.Sessions(), func(r chan<- bool) any { return &frontend.DescribeSuspension{Reply: r} })
+		suspended, _ = ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- bool) any { return &frontend.DescribeSuspension{Reply: r} })
 		full = crowds(ctx, ops, s.Pools)
 		blocked = blockedClients(ctx, ops, s.Pools)
 	}

@@ -313,19 +313,3 @@ func TestMemberThatComesLate(t *testing.T) {
 		}
 	})
 }
-
-// A connection to another host, or of another shard, is nobody's write on the primary. One that is being cleaned may still run a write.
-func TestLeases(t *testing.T) {
-	rows := append(laneRows(0, time.Now()), laneRows(1, time.Now())...)
-	rows[0].Backends[1].State, rows[0].Backends[1].Host = rows[0].Backends[0].State, newPrimary
-	for _, c := range []struct {
-		shard, host string
-		want        int
-	}{{"main", oldPrimary, 3}, {"main", newPrimary, 1}, {"reports", "/run/postgresql:5432", 0}, {"other", oldPrimary, 0}} {
-		if got, _ := leases(rows, c.shard, c.host); got != c.want {
-			t.Errorf("%+v: %d", c, got)
-		}
-	}
-	rows[0].Spec = nil
-	leases(rows, "main", oldPrimary)
-}

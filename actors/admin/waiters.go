@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"slices"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 )
 
 // Waiters returns the clients of this process that wait for a server connection, the longest wait first. Each event loop contributes
 // frontend.MaxWaiterRows at most, and total counts them all. With an error some loops are missing.
 func Waiters(ctx context.Context, ops Operations) (rows []frontend.WaiterRow, total int, err error) {
-	answers, err := ask(ctx, ops.System(), ops.Sessions(), func(r chan<- frontend.WaiterRows) any { return &frontend.DescribeWaiters{Reply: r} })
+	answers, err := ask.Each(ctx, ops.System(), ops.Sessions(), func(r chan<- frontend.WaiterRows) any { return &frontend.DescribeWaiters{Reply: r} })
 	for _, answer := range answers {
 		rows = append(rows, answer.Oldest...)
 		total += answer.Total

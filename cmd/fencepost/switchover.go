@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/spf13/cobra"
 
-	"fencepost/actors/admin"
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/shard/source"
 	"fencepost/internal/config"
 	"fencepost/internal/guard"
@@ -68,7 +68,7 @@ func (s *switchover) say(format string, args ...any) {
 func (s *switchover) connect(ctx context.Context, login *pgconn.Config) (*pgconn.PgConn, error) {
 	login.Database, login.ConnectTimeout = "fencepost", 10*time.Second
 	login.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if strings.Contains(n.Message, admin.PausedEverywhere) {
+		if strings.Contains(n.Message, orders.PausedEverywhere) {
 			s.notices <- n.Message // comes once
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
@@ -22,7 +23,7 @@ type quietProcess struct {
 func (p *quietProcess) SentErrors() senterrors.Recent { return p.log.Recent() }
 func (*quietProcess) Config() *config.Config          { return &config.Config{} }
 func (*quietProcess) ListenAddresses() []string       { return nil }
-func (*quietProcess) Shards() []admin.ShardRef        { return nil }
+func (*quietProcess) Shards() []ask.ShardRef          { return nil }
 func (*quietProcess) Lanes() []*actor.PID             { return nil }
 func (*quietProcess) Sessions() []*actor.PID          { return nil }
 func (*quietProcess) Fleet() *actor.PID               { return nil }

@@ -9,6 +9,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/admin"
+	adminask "fencepost/actors/admin/ask"
+	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend/console"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/known"
@@ -28,14 +30,14 @@ func (d desk) Config() *config.Config {
 }
 func (d desk) Loops() []eventloop.Loop { return d.p.group.Loops() }
 func (d desk) Lanes() []*actor.PID     { return d.p.lanes }
-func (d desk) Shards() []admin.ShardRef {
-	return []admin.ShardRef{{Name: d.p.shard.Name, PID: d.p.shardPID}}
+func (d desk) Shards() []adminask.ShardRef {
+	return []adminask.ShardRef{{Name: d.p.shard.Name, PID: d.p.shardPID}}
 }
 func (d desk) Fleet() *actor.PID          { return d.p.fleet }
 func (d desk) System() *actor.ActorSystem { return d.p.system }
 
-func (desk) Others(context.Context, string, *known.Notice) []admin.Other { return nil }
-func (desk) ShareKnowledge(context.Context) []admin.Other                { return nil }
+func (desk) Others(context.Context, string, *known.Notice) []orders.Other { return nil }
+func (desk) ShareKnowledge(context.Context) []orders.Other                { return nil }
 
 // switchoverByConsole gives SWITCHOVER at this process, and does what it says: when writes are paused at every member, and not
 // before, another server takes over.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
@@ -29,8 +30,8 @@ func Source(ops admin.Operations, tracer *tracing.Tracer) metrics.Source {
 		sent, dropped := tracer.Counts()
 		f = append(f, metrics.Family{Name: "trace_spans_total", Type: metrics.Counter, Labels: []string{"outcome"},
 			Samples: append(single(float64(sent), "sent"), single(float64(dropped), "dropped")...), Help: "Trace spans, by result: sent to trace_endpoint, or dropped."})
-		shards, fleet, listening := admin.AskShards(ops, ops.Shards()...), askFleet(ops), admin.AskChannels(ops)
-		rows, err := admin.BriefLanes(ctx, ops)
+		shards, fleet, listening := ask.Shards(ops, ops.Shards()...), askFleet(ops), admin.AskChannels(ops)
+		rows, err := ask.BriefLanes(ctx, ops)
 		f = append(f, metrics.Family{Name: "loops_answered", Type: metrics.Gauge, Samples: single(truth(err == nil)),
 			Help: "1 if every event loop answered this scrape in time; 0 if pools are missing from it."})
 		pools := bound.fold(admin.Pools(rows), ops.Config().Fencepost.MetricsMaxPools, err == nil)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/channels"
 	"fencepost/actors/frontend/shared"
 	"fencepost/cluster"
@@ -63,7 +64,7 @@ func fleetFamilies(ctx context.Context, reply chan []metrics.Family) []metrics.F
 	if reply == nil {
 		return nil
 	}
-	families, ok := admin.Await(ctx, reply)
+	families, ok := ask.Await(ctx, reply)
 	return append(families, metrics.Family{Name: "fleet_answered", Type: metrics.Gauge, Samples: single(truth(ok)),
 		Help: "1 if the fleet metrics were collected in time; 0 if they are missing from this scrape."})
 }

@@ -2,6 +2,7 @@ package web
 
 import (
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/monitor"
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
@@ -37,7 +38,7 @@ var shardStates = []health.State{health.Unhealthy, health.Healthy, health.Failov
 
 // shardFamilies are the metrics of shards and their hosts. A shard whose actor did not answer is missing from them, and
 // shards_answered is 0.
-func shardFamilies(all []admin.Described) []metrics.Family {
+func shardFamilies(all []ask.Described) []metrics.Family {
 	var rows []*shard.Row
 	answered := true
 	for _, d := range all {

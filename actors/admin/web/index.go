@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 )
 
 const routesText = `
@@ -54,7 +55,7 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	plain(w, http.StatusOK, strings.Join(lines, "\n")+"\n")
 }
 
-func shardInBrief(d admin.Described) string {
+func shardInBrief(d ask.Described) string {
 	switch {
 	case d.Row == nil:
 		return admin.NoAnswer

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard/election"
 	notices "fencepost/actors/shard/source"
 	"fencepost/internal/config"
@@ -109,10 +110,10 @@ func (h *webhook) serve(w http.ResponseWriter, r *http.Request) (status int, tex
 		return http.StatusBadRequest, err.Error()
 	}
 	refs, reply := h.ops.Shards(), make(chan notices.Receipt, 1)
-	if i := slices.IndexFunc(refs, func(r admin.ShardRef) bool { return r.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(refs, func(r ask.ShardRef) bool { return r.Name == name }); i >= 0 {
 		h.ops.System().Root.Send(refs[i].PID, &notices.Named{Source: config.Webhook, Notice: notice, Reply: reply})
 	}
-	receipt, ok := admin.Await(ctx, reply)
+	receipt, ok := ask.Await(ctx, reply)
 	switch {
 	case !ok:
 		return http.StatusServiceUnavailable, admin.NoAnswer

@@ -1,4 +1,4 @@
-package admin
+package orders
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
@@ -27,7 +28,11 @@ type holding struct {
 
 // row and readHolding carry it between members.
 func (h *holding) row() []string {
-	row := []string{yesNo(h.held), h.from, h.elected, strconv.Itoa(h.busy), strconv.FormatInt(h.paused.Milliseconds(), 10)}
+	held := "no"
+	if h.held {
+		held = "yes"
+	}
+	row := []string{held, h.from, h.elected, strconv.Itoa(h.busy), strconv.FormatInt(h.paused.Milliseconds(), 10)}
 	if h.pinned != "" {
 		row = append(row, h.pinned)
 	}
@@ -47,7 +52,7 @@ func readHolding(rows [][]string) (h holding, ok bool) {
 	if err != nil {
 		return h, false
 	}
-	return holding{held: r[0] == yesNo(true), from: r[1], elected: r[2], busy: busy, paused: time.Duration(ms) * time.Millisecond,
+	return holding{held: r[0] == "yes", from: r[1], elected: r[2], busy: busy, paused: time.Duration(ms) * time.Millisecond,
 		pinned: strings.Join(r[5:], "")}, true
 }
 
@@ -59,37 +64,37 @@ func (h *holding) moved() bool { return !h.held && h.elected != "" && h.elected 
 
 // holdShard makes writes of a shard of this process wait, or wait longer. args are those of holdVerb; its primary is ""
 // before the first answers.
-func (c *Console) holdShard(ctx context.Context, args []string) (*holding, error) {
+func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error) {
 	name, order, from := args[0], args[1], args[3]
 	ms, err := strconv.Atoi(args[2])
 	if err != nil || ms <= 0 || ms > 60_000 {
-		return nil, errUnknownOperation
+		return nil, ErrUnknownOperation
 	}
-	x := &execution{c: c, ops: c.ops, ctx: ctx}
-	ref, ok := c.shardRef(name)
+	x := o.Command(ctx, nil, "")
+	ref, ok := ask.FindShard(o.ops, name)
 	if !ok {
 		return nil, pgerr.ConsoleError("no such shard: " + name)
 	}
-	row, ok := Await(ctx, AskShards(c.ops, ref).replies[0])
+	row, ok := ask.Shard(ctx, o.ops, ref)
 	switch {
 	case !ok:
 		return nil, x.silence(ref)
 	case row.Static:
 		return nil, pgerr.ConsoleError("shard " + name + " does not track a primary").WithDetail("Its only host has the role any: there is no second host to switch to.")
-	case from != "" && row.View.Elected != "" && row.View.Elected != from && !c.heldFor(order):
+	case from != "" && row.View.Elected != "" && row.View.Elected != from && !o.heldFor(order):
 		// This member came to the fleet after the switchover: to hold the new primary would begin another one.
 		return &holding{from: from, elected: row.View.Elected}, nil
 	}
-	if err := alone(x); err != nil { // at each heartbeat: a successor may come meanwhile
+	if err := x.alone(); err != nil { // at each heartbeat: a successor may come meanwhile
 		return nil, pgerr.ConsoleError(err.Message).WithDetail(err.Hint) // a member's answer carries no hint
 	}
-	state, err := c.holdNow(ctx, ref, order, time.Duration(ms)*time.Millisecond)
+	state, err := o.holdNow(ctx, ref, order, time.Duration(ms)*time.Millisecond)
 	if err != nil {
 		return nil, err
 	}
 	h := &holding{held: state.Paused, from: state.From, elected: state.Elected}
 	// What the shard's actor answers now comes behind its new view, and what the lanes answer behind the notice of it.
-	if row, ok = Await(ctx, AskShards(c.ops, ref).replies[0]); !ok {
+	if row, ok = ask.Shard(ctx, o.ops, ref); !ok {
 		return nil, x.silence(ref)
 	}
 	if !h.held {
@@ -97,7 +102,7 @@ func (c *Console) holdShard(ctx context.Context, args []string) (*holding, error
 		return h, nil
 	}
 	x.barrier()
-	rows, err := lanes(ctx, c.ops)
+	rows, err := ask.Lanes(ctx, o.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -106,34 +111,34 @@ func (c *Console) holdShard(ctx context.Context, args []string) (*holding, error
 }
 
 // holdNow gives the order to the shard's actor, unless it was withdrawn, and waits for the answer.
-func (c *Console) holdNow(ctx context.Context, ref ShardRef, order string, d time.Duration) (shard.PauseState, error) {
+func (o *Orders) holdNow(ctx context.Context, ref ask.ShardRef, order string, d time.Duration) (shard.PauseState, error) {
 	reply := make(chan shard.PauseState, 1)
 	var withdrawn bool
-	guard.Locked(&c.mu, func() {
-		withdrawn = c.withdrawn(order)
+	guard.Locked(&o.mu, func() {
+		withdrawn = o.withdrawn(order)
 		if !withdrawn {
-			c.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, For: d, Reply: reply})
+			o.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, For: d, Reply: reply})
 		}
 	})
 	if withdrawn {
 		return shard.PauseState{}, errWithdrawn
 	}
-	state, ok := Await(ctx, reply)
+	state, ok := ask.Await(ctx, reply)
 	switch {
 	case !ok:
-		return state, &silentShard{ref.Name}
+		return state, &ask.SilentShard{Name: ref.Name}
 	case state.Err != nil:
 		return state, pgerr.ConsoleError(state.Err.Error())
 	}
-	guard.Locked(&c.mu, func() { c.held = remember(c.held, order) })
+	guard.Locked(&o.mu, func() { o.held = remember(o.held, order) })
 	return state, nil
 }
 
 // heldFor reports whether an order has made writes wait here.
-func (c *Console) heldFor(order string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Contains(c.held, order)
+func (o *Orders) heldFor(order string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Contains(o.held, order)
 }
 
 // leases counts the server connections to a shard's host that clients hold, or on which something still runs that a client has left
@@ -173,4 +178,29 @@ func waited(all []shard.Transition, from string) time.Duration {
 		}
 	}
 	return 0
+}
+
+// pauseWrites makes writes of a shard wait here, for the milliseconds it is told, and answers how far that has come.
+func (o *Orders) pauseWrites(ctx context.Context, args []string) ([][]string, error) {
+	h, err := o.holdShard(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	return [][]string{h.row()}, nil
+}
+
+// release lets them go on.
+func (o *Orders) release(name, order string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.withdraw(order)
+	if ref, ok := ask.FindShard(o.ops, name); ok {
+		o.ops.System().Root.Send(ref.PID, &shard.ResumeWrites{ID: order})
+	}
+}
+
+// HasPausedWrites reports whether an answer of Perform says that a switchover makes writes wait here.
+func HasPausedWrites(verb string, rows [][]string) bool {
+	h, ok := readHolding(rows)
+	return ok && verb == holdVerb && h.held
 }

@@ -1,4 +1,4 @@
-package admin
+package orders
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
 	"fencepost/internal/role"
 )
@@ -27,11 +28,11 @@ type forgetOutcome struct {
 }
 
 // awaitForgetOutcome waits for the election that follows a FORGET. before is the shard's row from before the command.
-func (x *execution) awaitForgetOutcome(ref ShardRef, before shard.Row) forgetOutcome {
+func (x *Command) awaitForgetOutcome(ref ask.ShardRef, before shard.Row) forgetOutcome {
 	ctx, cancel := context.WithTimeout(x.ctx, electionLimit)
 	defer cancel()
 	for {
-		after, ok := Await(ctx, AskShards(x.ops, ref).replies[0])
+		after, ok := ask.Shard(ctx, x.ops, ref)
 		isPending := slices.ContainsFunc(after.Hosts, func(h shard.HostRow) bool { return h.Pending })
 		switch {
 		case !ok:
@@ -50,7 +51,7 @@ func (x *execution) awaitForgetOutcome(ref ShardRef, before shard.Row) forgetOut
 
 func electedAfterForget(before, after shard.Row) forgetOutcome {
 	elected := role.Host(after.View.Elected)
-	was, is := hostRow(before, elected), hostRow(after, elected).Last
+	was, is := ask.HostRow(before, elected), ask.HostRow(after, elected).Last
 	text := fmt.Sprintf("%s now gets the writes.", elected)
 	switch {
 	case before.Floor.SystemID != 0 && is.SystemID != before.Floor.SystemID:
@@ -79,14 +80,4 @@ func serverOnFloor(r shard.Row) string {
 		}
 	}
 	return "the primary"
-}
-
-// hostRow returns the zero row for a host that the shard does not list.
-func hostRow(r shard.Row, host role.Host) shard.HostRow {
-	for _, h := range r.Hosts {
-		if h.Host == host {
-			return h
-		}
-	}
-	return shard.HostRow{}
 }

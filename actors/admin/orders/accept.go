@@ -1,10 +1,11 @@
-package admin
+package orders
 
 import (
 	"context"
 	"errors"
 	"fmt"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard"
 	"fencepost/internal/pgerr"
 )
@@ -12,20 +13,12 @@ import (
 // acceptVerb asks a member to accept a server. Its arguments are the shard and the server's address.
 const acceptVerb = "ACCEPT"
 
-// accept is ACCEPT shard [host]: it ends a hold in favour of the server that is kept from the writes. It always applies to the
+// Accept is ACCEPT shard [host]: it ends a hold in favour of the server that is kept from the writes. It always applies to the
 // whole fleet, since members must not write to different servers.
-func accept(x *execution, s statement) error {
-	name, host, err := acceptArguments(s)
-	if err != nil {
-		return err
-	}
-	ref, err := x.shard(s, name)
-	if err != nil {
-		return err
-	}
+func (x *Command) Accept(ref ask.ShardRef, host string) error {
 	ctx, cancel := x.limited()
 	defer cancel()
-	answer, err := x.c.acceptHere(ctx, ref, host)
+	answer, err := x.o.acceptHere(ctx, ref, host)
 	if err != nil {
 		return err
 	}
@@ -41,40 +34,23 @@ func accept(x *execution, s statement) error {
 		x.notice(fmt.Sprintf("%s is the primary of shard %s; stop the other server, and save its data before you rewind it", answer.Elected, ref.Name))
 	}
 	x.tellOthers()
-	return x.done("ACCEPT")
-}
-
-// acceptArguments reads the shard and the optional host. A last word FLEET is allowed, as with FORGET, and changes nothing.
-func acceptArguments(s statement) (name, host string, err error) {
-	args := s.args()
-	if len(args) > 1 && args[len(args)-1].is("fleet") {
-		args = args[:len(args)-1]
-	}
-	switch {
-	case len(args) == 0:
-		return "", "", nil
-	case len(args) == 1 && args[0].name():
-		return args[0].text, "", nil
-	case len(args) == 2 && args[0].name() && args[1].name() && args[1].text != "":
-		return args[0].text, args[1].text, nil
-	}
-	return "", "", pgerr.ConsoleSyntax(s.text).WithHint("Write ACCEPT shard, or ACCEPT shard 'host:port' with the quotes.")
+	return nil
 }
 
 // acceptHere asks this process's shard. An error means that the shard could not be asked; its own refusal is in the answer.
-func (c *Console) acceptHere(ctx context.Context, ref ShardRef, host string) (shard.Accepted, error) {
-	row, ok := Await(ctx, AskShards(c.ops, ref).replies[0])
+func (o *Orders) acceptHere(ctx context.Context, ref ask.ShardRef, host string) (shard.Accepted, error) {
+	row, ok := ask.Shard(ctx, o.ops, ref)
 	if !ok {
-		return shard.Accepted{}, &silentShard{ref.Name}
+		return shard.Accepted{}, &ask.SilentShard{Name: ref.Name}
 	}
 	if row.Static {
 		return shard.Accepted{Err: shard.ErrNothingToAccept, Elected: row.View.Elected}, nil
 	}
 	reply := make(chan shard.Accepted, 1)
-	c.ops.System().Root.Send(ref.PID, &shard.Accept{Host: host, Reply: reply})
-	answer, ok := Await(ctx, reply)
+	o.ops.System().Root.Send(ref.PID, &shard.Accept{Host: host, Reply: reply})
+	answer, ok := ask.Await(ctx, reply)
 	if !ok {
-		return shard.Accepted{}, &silentShard{ref.Name}
+		return shard.Accepted{}, &ask.SilentShard{Name: ref.Name}
 	}
 	return answer, nil
 }
@@ -98,10 +74,10 @@ func whyNotAccepted(name, host string, answer shard.Accepted) error {
 
 // acceptElsewhere tells the other members. One that does not get the order still follows, because a hold also ends when another
 // member has elected the server. So a failure is worth a notice and no error.
-func (x *execution) acceptElsewhere(name, host string) {
-	answers, err := x.everywhere(memberLimit, acceptVerb, name, host)
+func (x *Command) acceptElsewhere(name, host string) {
+	answers, err := x.everywhere(ask.MemberLimit, acceptVerb, name, host)
 	if err != nil {
-		x.notice("the other members were not notified, and will follow when they are in contact with this one: " + inOneLine(asError(err)))
+		x.notice("the other members were not notified, and will follow when they are in contact with this one: " + ask.InOneLine(ask.AsError(err)))
 	}
 	for _, a := range answers {
 		if a.Err != "" {
@@ -111,12 +87,12 @@ func (x *execution) acceptElsewhere(name, host string) {
 }
 
 // acceptForFleet is what each member does for acceptElsewhere.
-func (c *Console) acceptForFleet(ctx context.Context, name, host string) error {
-	ref, ok := c.shardRef(name)
+func (o *Orders) acceptForFleet(ctx context.Context, name, host string) error {
+	ref, ok := ask.FindShard(o.ops, name)
 	if !ok {
 		return pgerr.ConsoleError("no such shard: " + name)
 	}
-	answer, err := c.acceptHere(ctx, ref, host)
+	answer, err := o.acceptHere(ctx, ref, host)
 	if err != nil || answer.Err == nil || answer.Elected == host {
 		return err
 	}

@@ -1,4 +1,4 @@
-package admin
+package orders
 
 import (
 	"fmt"
@@ -6,34 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"fencepost/actors/admin/ask"
 	"fencepost/cluster"
 	"fencepost/internal/pgerr"
 )
 
 // This file is what must hold at every member: SWITCHOVER and PAUSE FLEET. A member that is not heard goes on writing, so it must be
 // named by an operator who knows that it is stopped.
-
-// split takes WITHOUT member[, member …] off the end of a statement: the members that need not take part.
-func (s statement) split() (rest statement, without []string, err *pgerr.Error) {
-	at := slices.IndexFunc(s.tokens, func(t token) bool { return t.is("without") })
-	if at <= 0 {
-		return s, nil, nil
-	}
-	for i, t := range s.tokens[at+1:] {
-		switch {
-		case i%2 == 1 && t.kind == ',':
-		case i%2 == 0 && t.name():
-			without = append(without, t.text)
-		default:
-			return s, nil, pgerr.ConsoleSyntax(s.text)
-		}
-	}
-	if (len(s.tokens)-at)%2 != 0 { // no name follows WITHOUT or a comma
-		return s, nil, pgerr.ConsoleSyntax(s.text)
-	}
-	slices.Sort(without)
-	return statement{text: s.text, tokens: s.tokens[:at]}, slices.Compact(without), nil
-}
 
 // roll is who is in the fleet, as this member knows it.
 type roll struct {
@@ -43,11 +22,15 @@ type roll struct {
 }
 
 // callRoll asks the fleet's actor who is there; nil without a fleet.
-func (x *execution) callRoll() (*roll, error) {
-	d, err := x.describeFleet()
+func (x *Command) callRoll() (*roll, error) {
+	d, err := ask.Fleet(x.ctx, x.ops)
 	if d == nil || err != nil {
 		return nil, err
 	}
+	return rollOf(d), nil
+}
+
+func rollOf(d *cluster.Description) *roll {
 	r := &roll{size: d.Size, state: map[string]cluster.State{}}
 	for _, m := range d.Members {
 		was, known := r.state[m.Member]
@@ -58,7 +41,7 @@ func (x *execution) callRoll() (*roll, error) {
 			r.state[m.Member] = m.State
 		}
 	}
-	return r, nil
+	return r
 }
 
 // checkNames refuses names that make no sense behind WITHOUT.
@@ -146,7 +129,7 @@ func (r *roll) unasked(answers []cluster.Answer) string {
 }
 
 // stillWhole reports who fell silent, or came, while the others carried something out.
-func (x *execution) stillWhole(answers []cluster.Answer, without []string) error {
+func (x *Command) stillWhole(answers []cluster.Answer, without []string) error {
 	r, err := x.callRoll()
 	if err := firstError(err, r.complete(without)); err != nil {
 		return err

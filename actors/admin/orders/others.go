@@ -1,4 +1,4 @@
-package admin
+package orders
 
 import (
 	"fmt"
@@ -22,7 +22,7 @@ func (o Other) String() string {
 }
 
 // alone is an error that names the other processes on this port, which no pause holds; nil if there are none.
-func alone(x *execution) *pgerr.Error {
+func (x *Command) alone() *pgerr.Error {
 	var names []string
 	for _, o := range x.ops.Others(x.ctx, "", nil) {
 		if !o.Member || x.ops.Fleet() == nil { // the fleet's pauses reach its members
@@ -37,11 +37,11 @@ func alone(x *execution) *pgerr.Error {
 }
 
 // tellOthers passes the operator's choice of a server to the other processes on this port, and names those that do not learn of it.
-func (x *execution) tellOthers() {
+func (x *Command) tellOthers() {
 	for _, o := range x.ops.ShareKnowledge(x.ctx) {
 		hearsFleet := o.Member && x.ops.Fleet() != nil
 		if o.Refusal != "" && !hearsFleet {
-			x.noticeWithDetail(fmt.Sprintf("%s on the same port may not have learnt of this command: %s", o, o.Refusal),
+			x.caller.Notice(fmt.Sprintf("%s on the same port may not have learnt of this command: %s", o, o.Refusal),
 				"Its clients may write to the other server. End it now, with SIGQUIT.")
 		}
 	}

@@ -1,0 +1,26 @@
+package orders
+
+import (
+	"testing"
+
+	"fencepost/actors/lane"
+	"fencepost/actors/lane/pool"
+	"fencepost/actors/shard"
+)
+
+// A connection to another host, or of another shard, is nobody's write on the primary. One that is being cleaned may still run a write.
+func TestLeases(t *testing.T) {
+	const oldPrimary, newPrimary = "10.0.0.1:5433", "10.0.0.2:5433"
+	rows := []lane.Row{{}, {Spec: &lane.PoolSpec{Shard: shard.NewShard("main")}, Backends: []lane.BackendRow{
+		{State: pool.Leased, Host: oldPrimary}, {State: pool.Cleaning, Host: oldPrimary}, {State: pool.Leased, Host: newPrimary},
+		{State: pool.Idle, Host: oldPrimary}, {State: pool.Closing, Host: oldPrimary}, {State: pool.Dialling, Host: oldPrimary},
+	}}}
+	for _, c := range []struct {
+		shard, host string
+		want        int
+	}{{"main", oldPrimary, 2}, {"main", newPrimary, 1}, {"other", oldPrimary, 0}} {
+		if got, _ := leases(rows, c.shard, c.host); got != c.want {
+			t.Errorf("%+v: %d", c, got)
+		}
+	}
+}

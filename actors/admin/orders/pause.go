@@ -1,0 +1,183 @@
+package orders
+
+import (
+	"context"
+	"errors"
+
+	"fencepost/actors/admin/ask"
+	"fencepost/actors/frontend"
+	"fencepost/actors/lane"
+	"fencepost/internal/guard"
+	"fencepost/internal/pgerr"
+)
+
+// pause is one PAUSE or KILL, from the command to its RESUME.
+type pause struct {
+	database string
+	order    string // of the PAUSE FLEET that began it; "" for none
+	isKilled bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Orders.mu
+}
+
+// IsPaused reports whether a database has a pause of its own, or with "" whether all are paused.
+func (o *Orders) IsPaused(database string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.paused[database] != nil
+}
+
+// PausedDatabases are those with a PAUSE of their own.
+func (o *Orders) PausedDatabases() (names []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for name := range o.paused {
+		if name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Pause is PAUSE of a database, or with "" of all. It returns when their server connections are closed.
+func (x *Command) Pause(db string) error {
+	if err := x.alone(); err != nil {
+		if x.order != "" { // PAUSE FLEET holds everywhere or nowhere
+			return pgerr.ConsoleError(err.Message).WithDetail(err.Hint)
+		}
+		x.notice(err.Message)
+	}
+	p, replies, err := x.o.pause(db, x.order)
+	if err != nil {
+		return err
+	}
+	err = x.settled(replies)
+	if err == nil {
+		err = x.until(lane.Pause, db, func() error {
+			if !x.o.inForce(p) {
+				return pgerr.ConsoleError("PAUSE was ended by RESUME")
+			}
+			return nil
+		})
+		if errors.Is(err, ask.ErrInterrupted) {
+			x.o.unpause(p) // an interrupted PAUSE is undone, as in PgBouncer
+		}
+	}
+	if err != nil && x.order != "" && p.order == x.order {
+		x.o.unpause(p) // the fleet is paused as a whole or not at all
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return pgerr.ConsoleError("transactions did not end in time")
+	case err != nil:
+		return err
+	}
+	return nil
+}
+
+// pause begins a pause, unless everything is paused already. A database may be paused again: that waits for the same.
+// order is that of a PAUSE FLEET, "" for none.
+func (o *Orders) pause(database, order string) (*pause, []chan int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.paused[""] != nil || o.suspended {
+		return nil, nil, pgerr.ConsoleError("already suspended/paused")
+	}
+	if o.withdrawn(order) {
+		return nil, nil, errWithdrawn
+	}
+	return o.pauseOf(database, order), o.control(lane.Pause, database), nil
+}
+
+// pauseOf returns the pause of a database, which it enters if there is none; o.mu is held.
+func (o *Orders) pauseOf(database, order string) *pause {
+	if o.paused[database] == nil {
+		o.paused[database] = &pause{database: database, order: order}
+	}
+	return o.paused[database]
+}
+
+// pauseForKill begins a pause that only its own RESUME ends, whatever else is paused.
+func (o *Orders) pauseForKill(database string) ([]chan int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.suspended {
+		return nil, pgerr.ConsoleError("already suspended/paused")
+	}
+	o.pauseOf(database, "").isKilled = true
+	return o.control(lane.Pause, database), nil
+}
+
+func (o *Orders) inForce(p *pause) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.paused[p.database] == p
+}
+
+// unpause ends a pause that is still in force.
+func (o *Orders) unpause(p *pause) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.paused[p.database] == p && !p.isKilled {
+		o.resume(p.database) // who interrupts or fails does not wait for the lanes
+	}
+}
+
+// resume ends a pause; o.mu is held. Pauses of all and of one database are independent, as in PgBouncer: the lanes
+// keep whichever is left in force.
+func (o *Orders) resume(database string) []chan int {
+	delete(o.paused, database)
+	return o.control(lane.Resume, database)
+}
+
+// Resume is RESUME: it ends the pause of a database, or with "" the pause of all.
+func (x *Command) Resume(db string) error {
+	var wasPaused bool
+	var replies []chan int
+	guard.Locked(&x.o.mu, func() {
+		wasPaused = x.o.paused[db] != nil
+		if wasPaused {
+			replies = x.o.resume(db)
+		}
+	})
+	if !wasPaused {
+		if db == "" {
+			return pgerr.ConsoleError("pooler is not paused/suspended")
+		}
+		return pgerr.ConsoleError("database " + db + " is not paused")
+	}
+	return x.settled(replies)
+}
+
+// undo ends what a PAUSE FLEET began here, and nothing else: a database that was paused before stays paused.
+func (o *Orders) undo(ctx context.Context, order string) error {
+	x := o.Command(ctx, nil, "")
+	var replies []chan int
+	guard.Locked(&o.mu, func() {
+		o.withdraw(order)
+		for name, p := range o.paused {
+			if p.order == order && !p.isKilled {
+				replies = append(replies, o.resume(name)...)
+			}
+		}
+	})
+	return x.settled(replies)
+}
+
+// Kill is KILL: it ends all clients and server connections of a database, or of all, at once. New clients wait for RESUME.
+func (x *Command) Kill(db string) error {
+	replies, err := x.o.pauseForKill(db)
+	if err != nil {
+		return err
+	}
+	if err := x.settled(replies); err != nil {
+		return err
+	}
+	ctx, cancel := x.limited()
+	defer cancel()
+	if _, err := ask.Each(ctx, x.ops.System(), x.ops.Sessions(), func(r chan<- bool) any { return &frontend.Kill{Database: db, Reply: r} }); err != nil {
+		return err
+	}
+	if err := x.settled(x.o.control(lane.Kill, db)); err != nil {
+		return err
+	}
+	return x.until(lane.Pause, db, func() error { return nil })
+}

@@ -1,0 +1,204 @@
+package orders
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"fencepost/actors/admin/ask"
+	"fencepost/cluster"
+	"fencepost/internal/pgerr"
+)
+
+// The heartbeat of a SWITCHOVER. Each one makes writes wait for holdFor from when it arrives: if this process dies, or is
+// cut off, they go on by themselves.
+const (
+	holdFor    = cluster.PauseLease
+	heartbeat  = 500 * time.Millisecond
+	firstBeats = 50 * time.Millisecond // while running transactions end: writes wait, and the operator has not begun yet
+	beatLimit  = 1500 * time.Millisecond
+)
+
+// PausedEverywhere is part of the notice by which SWITCHOVER asks for the promotion.
+const PausedEverywhere = " are paused at every member"
+
+// switching is one SWITCHOVER.
+type switching struct {
+	x       *Command
+	shard   string
+	order   string
+	from    string   // the primary that writes wait on
+	without []string // members that need not take part
+	ready   bool     // every member has come to rest: said to the client
+}
+
+// Switchover is what an operator asks for with SWITCHOVER.
+type Switchover struct {
+	Shard   string
+	Limit   time.Duration // for the whole command
+	Without []string      // members that need not take part
+}
+
+// Switched is how a switchover went at one member.
+type Switched struct {
+	Member   string // "" without a fleet
+	From, To string
+	// Paused is how long writes waited. It is 0 if the member came later, or saw the new primary before it got the order.
+	Paused time.Duration
+}
+
+// Switchover makes writes wait at every member until another host is the primary, which somebody else sees to.
+func (x *Command) Switchover(s Switchover) ([]Switched, error) {
+	w := &switching{x: x, shard: s.Shard, order: rand.Text(), without: s.Without}
+	r, err := x.callRoll()
+	if err := firstError(err, r.checkNames(s.Without), r.complete(s.Without)); err != nil {
+		return nil, leaves(err, "Nothing was changed: writes go on.")
+	}
+	answers, err := w.run(time.Now().Add(s.Limit))
+	if err != nil {
+		return nil, w.abort(err)
+	}
+	var all []Switched
+	for _, a := range answers {
+		h, _ := readHolding(a.Rows)
+		all = append(all, Switched{Member: a.Member, From: h.from, To: h.elected, Paused: h.paused})
+	}
+	x.o.log.Info().Str("shard", w.shard).Str("from", w.from).Msg("switchover: writes resume at the new primary")
+	return all, nil
+}
+
+// run makes writes wait until every member has another primary, and returns the last answers.
+func (w *switching) run(deadline time.Time) ([]cluster.Answer, error) {
+	for {
+		began := time.Now()
+		answers, err := w.x.everywhere(beatLimit, holdVerb, w.shard, w.order, strconv.Itoa(int(holdFor/time.Millisecond)), w.from)
+		if err != nil {
+			return nil, err
+		}
+		r, err := w.x.callRoll() // behind the answers: a member that was not asked because it is not heard is missed now
+		if err := firstError(err, r.complete(w.without)); err != nil {
+			return nil, err
+		}
+		quiet, moved, err := w.read(answers)
+		whole := r.unasked(answers) == "" // who has come meanwhile is asked next time
+		switch {
+		case err != nil:
+			return nil, err
+		case !whole:
+		case moved:
+			return answers, nil
+		case quiet && !w.ready:
+			w.ready = true
+			w.x.o.log.Info().Str("shard", w.shard).Str("from", w.from).Msg("switchover: writes are paused: switch over now")
+			w.x.notice("writes of shard " + w.shard + PausedEverywhere + w.except() + ": switch over from " + w.from + " now")
+			w.x.caller.Flush()
+		}
+		beat := heartbeat
+		if !w.ready {
+			beat = firstBeats
+		}
+		next := began.Add(beat)
+		if next.After(deadline) {
+			return nil, w.late(answers)
+		}
+		select {
+		case <-w.x.ctx.Done():
+			return nil, context.Cause(w.x.ctx)
+		case <-time.After(time.Until(next)):
+		}
+		if w.x.caller.Gone() {
+			return nil, errClientGone
+		}
+	}
+}
+
+// except names the members that take no part.
+func (w *switching) except() string {
+	if len(w.without) == 0 {
+		return ""
+	}
+	return " but " + strings.Join(w.without, ", ")
+}
+
+// read finds what is doubtful in the members' answers; else whether all are at rest, or all have one other primary.
+func (w *switching) read(answers []cluster.Answer) (quiet, moved bool, err error) {
+	quiet, moved = true, true
+	to := ""
+	for _, a := range answers {
+		h, ok := readHolding(a.Rows)
+		switch {
+		case a.Err != "":
+			return false, false, w.doubt(a, a.Err)
+		case !ok:
+			return false, false, w.doubt(a, "its answer is unreadable")
+		case w.from == "":
+			w.from = h.from
+		}
+		if h.from != w.from {
+			return false, false, w.doubt(a, fmt.Sprintf("its primary is %s, but other members use %s", h.from, w.from))
+		}
+		if !h.held && !h.moved() {
+			return false, false, w.doubt(a, "its writes were no longer paused")
+		}
+		quiet = quiet && h.quiet() // who has another primary already needs nobody to switch over: it would make a second one
+		if !h.moved() {
+			moved = false
+			continue
+		}
+		if to == "" {
+			to = h.elected
+		}
+		moved = moved && h.elected == to
+	}
+	return quiet, moved, nil
+}
+
+func (w *switching) doubt(a cluster.Answer, why string) error {
+	who := "this process"
+	if a.Member != "" {
+		who = "member " + a.Member
+	}
+	return pgerr.ConsoleError(who + ": " + why)
+}
+
+// late is the error when the time is over: who is not where it should be.
+func (w *switching) late(answers []cluster.Answer) error {
+	var lines []string
+	why := "no other primary was elected in time"
+	for _, a := range answers {
+		h, _ := readHolding(a.Rows)
+		state := fmt.Sprintf("no primary other than %s is known", h.from)
+		switch {
+		case h.moved():
+			state = h.elected + " is the primary"
+		case !w.ready && h.busy > 0:
+			why, state = "transactions did not end in time", fmt.Sprintf("%d server connections to %s are still in use", h.busy, h.from)
+			if h.pinned != "" {
+				state += "; pinned clients: " + h.pinned
+			}
+		}
+		lines = append(lines, memberLine(a, state))
+	}
+	return pgerr.ConsoleError(why).WithDetail(strings.Join(lines, "\n"))
+}
+
+// abort lets writes go on everywhere. A member that does not hear of it lets them go on when holdFor is over.
+func (w *switching) abort(err error) error {
+	// Here at once, whatever the fleet's actor does.
+	w.x.o.release(w.shard, w.order)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.x.ctx), holdFor)
+	defer cancel()
+	if w.x.ops.Fleet() != nil {
+		_, _ = w.x.o.everywhere(ctx, holdFor, releaseVerb, w.shard, w.order)
+	}
+	e := ask.AsError(err)
+	w.x.o.log.Warn().Str("shard", w.shard).Str("from", w.from).Str("reason", ask.InOneLine(e)).Msg("switchover: given up, writes resume")
+	given := pgerr.ConsoleError("SWITCHOVER of shard " + w.shard + " was aborted, writes resume")
+	if e.Code != given.Code { // a cancel, the end of the process
+		return e.WithDetail(given.Message)
+	}
+	return given.WithDetail(strings.TrimSuffix(e.Message+"\n"+e.Detail, "\n")).WithHint(e.Hint)
+}
