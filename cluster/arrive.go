@@ -93,6 +93,8 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 	if fresh {
 		f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", msg.node.addr).Stringer("boot", m.Boot).Str("version", m.Version).Msg("fleet: member joined")
 	}
+	f.resolveCollision(seen)
+	f.retryEarlyCancels(now)
 	f.compareSettings(seen)
 	f.recount()
 }

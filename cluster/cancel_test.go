@@ -11,7 +11,7 @@ import (
 )
 
 // TestCancelIsWaitedFor until the member it is for has dealt with it, and no longer than CancelWait; one that goes nowhere
-// is over at once.
+// is over after earlyCancelWait.
 func TestCancelIsWaitedFor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		proxies := memFleet(t, newMemnet(13), 3, nil)
@@ -39,7 +39,7 @@ func TestCancelIsWaitedFor(t *testing.T) {
 			t.Errorf("%d times over after the other member had dealt with it", done.Load())
 		}
 		ask(77)
-		time.Sleep(time.Second)
+		time.Sleep(earlyCancelWait + time.Millisecond)
 		if done.Load() != 2 {
 			t.Error("one for nobody is not over")
 		}

@@ -29,6 +29,9 @@ type Config struct {
 	Version string // of the program, for people
 	// AdminAddr is where the member's own HTTP is reached, for people; "" for none.
 	AdminAddr string
+	// Renumbered is set if PeerID comes from RandomPeerID. The member may then take another number when it meets one with the same. It calls
+	// Renumbered with the number for new cancel keys, which must not block.
+	Renumbered func(peerID uint32)
 
 	Bind      netip.AddrPort // to listen on, TCP and UDP; port 0: a free one
 	Advertise netip.AddrPort // where others reach it; not valid: Bind, or a private address if that is unspecified

@@ -79,6 +79,7 @@ type fleet struct {
 	closing        bool
 	requests       map[uint64]*request
 	served         map[uint64]*servedRequest
+	earlyCancels   []earlyCancel // the oldest first
 }
 
 // Receive implements actor.Actor.
@@ -198,6 +199,7 @@ func (f *fleet) started(ctx actor.Context, now time.Time) {
 	f.send = func(m any) { root.Send(self, m) }
 	if f.meta.Member == "" {
 		f.meta = meta{Boot: f.cfg.Boot, PeerID: f.cfg.PeerID, Member: f.cfg.Member, Version: f.cfg.Version, Admin: f.cfg.AdminAddr}
+		f.meta.HasRandomPeerID = f.cfg.Renumbered != nil
 		f.waitUntil = now.Add(f.cfg.JoinWait)
 	}
 	f.configure(now)
@@ -250,7 +252,7 @@ func (f *fleet) arm(now time.Time) {
 	if f.joining { // joinedRound comes first
 		join = time.Time{}
 	}
-	for _, t := range []time.Time{f.openAgain, join, f.readyAt(), f.firstDeadline()} {
+	for _, t := range []time.Time{f.openAgain, join, f.readyAt(), f.firstDeadline(), f.earlyCancelDeadline()} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
 		}
@@ -282,6 +284,7 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	f.joinAgain(now)
 	f.becomeReady(ctx, now)
 	f.expireRequests(now)
+	f.retryEarlyCancels(now)
 	f.store.locked(func(t *evidence.Table) { t.Expire(now) })
 	f.roster.expire(now)
 	reached, quorum := f.roster.reached(), f.cfg.quorum()

@@ -186,24 +186,7 @@ func (r *roster) name(b evidence.Boot) string {
 	return b.String()[:8]
 }
 
-// byPeerID is the member a cancel goes to: the only one with that number; of two runs of one process the later one. nil if
-// there is none, or if it is not clear which.
-func (r *roster) byPeerID(id uint32) (found *member, ambiguous bool) {
-	for _, m := range r.sorted() {
-		switch {
-		case m.state != Alive || m.PeerID != id || id == 0:
-		case found == nil:
-			found = m
-		case found.Member != m.Member:
-			return nil, true
-		case m.since.After(found.since):
-			found = m
-		}
-	}
-	return found, false
-}
-
-// twins are the problems of members that should not be several: with one peer_id, or with one name for longer than a
+// twins are the problems of members that should not be several: with one configured peer_id, or with one name for longer than a
 // restart takes. There is one problem for each number or name, however many have it.
 func (r *roster) twins(now time.Time) []string {
 	named, numbered := make(map[string][]string), make(map[uint32][]string)
@@ -215,7 +198,7 @@ func (r *roster) twins(now time.Time) []string {
 		if at := m.node.addr.String(); now.Sub(m.since) >= r.twin && !slices.Contains(named[m.Member], at) {
 			named[m.Member] = append(named[m.Member], at)
 		}
-		if m.PeerID != 0 && !slices.Contains(numbered[m.PeerID], m.Member) {
+		if m.PeerID != 0 && !m.HasRandomPeerID && !slices.Contains(numbered[m.PeerID], m.Member) {
 			numbered[m.PeerID] = append(numbered[m.PeerID], m.Member)
 		}
 	}
@@ -227,7 +210,7 @@ func (r *roster) twins(now time.Time) []string {
 	}
 	for _, id := range slices.Sorted(maps.Keys(numbered)) {
 		if of := numbered[id]; len(of) > 1 {
-			problems = append(problems, fmt.Sprintf("%s members have peer_id %d: %s; cancels for it are dropped", number(len(of)), id, firstOf(of)))
+			problems = append(problems, fmt.Sprintf("%s members have peer_id %d: %s", number(len(of)), id, firstOf(of)))
 		}
 	}
 	return problems

@@ -92,8 +92,8 @@ type (
 		Cancels    *actor.PID // gets CancelFor
 		Operations *actor.PID // gets Operation
 	}
-	// CancelFor asks for a cancel to be passed on to the member with that PeerID, and is what that member's Cancels gets.
-	// One for an unknown member, for two members with one PeerID, or for a member that has too many to deal with already, is dropped
+	// CancelFor asks for a cancel to be passed on to the members that have or had that PeerID, and is what their Cancels get.
+	// One for a member that does not appear within earlyCancelWait, or that has too many to deal with already, is dropped
 	// and counted. It is never passed on twice. Key is what the client sent.
 	CancelFor struct {
 		PeerID uint32

@@ -44,7 +44,7 @@ func TestCancelReachesTheMemberOfItsKey(t *testing.T) {
 	})
 }
 
-// TestTwoMembersWithOnePeerID are reported by both, and refuse each other's cancels; others do not know which is meant.
+// TestTwoMembersWithOnePeerID in their settings are reported by all, and both get the cancels for that number.
 func TestTwoMembersWithOnePeerID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newMemnet(12)
@@ -65,16 +65,9 @@ func TestTwoMembersWithOnePeerID(t *testing.T) {
 		time.Sleep(time.Second)
 		for i, p := range proxies {
 			got := p.office.count(func(m any) bool { _, ok := m.(*CancelFor); return ok })
-			if want := map[int]int{0: 2}[i]; got != want {
-				t.Errorf("%s got %d cancels, want %d", p.cfg.Member, got, want)
+			if got != 2 {
+				t.Errorf("m%d got %d cancels, want one from each other member", i, got)
 			}
-		}
-		// A member that does not know of its twin sends one all the same.
-		forged := &message{kind: cancelMessage, from: proxies[2].cfg.Boot, to: proxies[1].cfg.Boot, number: 1000, peerID: 2, key: []byte("key")}
-		b, _ := forged.encode()
-		proxies[1].send(&received{b, time.Now()})
-		if proxies[1].counter("fleet_cancels_total", "refused") != 2 || has(proxies[1].office, any1[*CancelFor]) {
-			t.Error("a cancel of its twin was not refused")
 		}
 		if lines := strings.Count(proxies[0].logs.String(), "two members have peer_id 2: "); lines != 1 {
 			t.Errorf("logged %d times", lines)

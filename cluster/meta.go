@@ -17,7 +17,14 @@ type meta struct {
 	Member   string
 	Version  string
 	Admin    string
+
+	HasRandomPeerID bool
+	// FormerPeerIDs are the numbers that it has given up after collisions, the latest first. Unused places are 0.
+	FormerPeerIDs [8]uint32
 }
+
+// flagRandomPeerID stands for HasRandomPeerID. With it, FormerPeerIDs follow the texts, where version 0.4 ignores them.
+const flagRandomPeerID = 0x80
 
 // The longest texts, in bytes.
 const (
@@ -36,6 +43,9 @@ func (m meta) encode() []byte {
 	if m.Draining {
 		flags = 1
 	}
+	if m.HasRandomPeerID {
+		flags |= flagRandomPeerID
+	}
 	b = append(b, flags)
 	for _, t := range []struct {
 		text string
@@ -43,6 +53,11 @@ func (m meta) encode() []byte {
 	}{{m.Member, maxMemberName}, {m.Version, maxVersion}, {m.Admin, maxAdmin}} {
 		text := t.text[:min(len(t.text), t.most)]
 		b = append(append(b, byte(len(text))), text...)
+	}
+	if m.HasRandomPeerID {
+		for _, peerID := range m.FormerPeerIDs {
+			b = binary.BigEndian.AppendUint32(b, peerID)
+		}
 	}
 	return b
 }
@@ -55,8 +70,15 @@ func decodeMeta(b []byte) (m meta, err error) {
 	}
 	copy(m.Boot[:], in.next(len(m.Boot)))
 	m.PeerID, m.Settings = in.u32(), in.u64()
-	m.Draining = in.u8()&1 != 0
+	flags := in.u8()
+	m.Draining = flags&1 != 0
+	m.HasRandomPeerID = flags&flagRandomPeerID != 0
 	m.Member, m.Version, m.Admin = in.text(int(in.u8())), in.text(int(in.u8())), in.text(int(in.u8()))
+	if m.HasRandomPeerID {
+		for i := range m.FormerPeerIDs {
+			m.FormerPeerIDs[i] = in.u32()
+		}
+	}
 	if in.short || m.Member == "" || m.Boot == (evidence.Boot{}) {
 		return meta{}, errors.New("metadata: cut off or without a name")
 	}

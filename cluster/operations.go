@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -15,65 +14,8 @@ import (
 	"fencepost/cluster/evidence"
 )
 
-// CancelWait is how long the member that a cancel is for may take to say that it has been dealt with.
-const CancelWait = 10 * time.Second
-
 // PauseLease is how long each heartbeat of a switchover makes a member's writes wait.
 const PauseLease = 2 * time.Second
-
-// maxCancels is how many cancels for one member may wait for that. Any client can send them, with any key, and need not stay.
-const maxCancels = 512
-
-// cancelFor passes a cancel on to the one member it is for.
-func (f *fleet) cancelFor(now time.Time, msg *CancelFor) {
-	to, ambiguous := f.roster.byPeerID(msg.PeerID)
-	done := msg.Done
-	if done == nil {
-		done = func() {}
-	}
-	f.requestID++
-	switch id := f.requestID; {
-	case ambiguous:
-		f.counts.cancelsRefused++
-		f.journal.note(zerolog.ErrorLevel, fmt.Sprintf("a cancel was dropped: two members have peer_id %d", msg.PeerID), "")
-	case to == nil || to.self || len(msg.Key) == 0:
-		f.counts.cancelsUnknown++
-	case to.cancels < maxCancels:
-		answered := make(chan struct{})
-		over := func() { close(answered); done() }
-		if f.sendWithRetry(to, &message{kind: cancelMessage, request: id, peerID: msg.PeerID, key: slices.Clone(msg.Key)}, answered) {
-			f.counts.cancelsSent++
-			to.cancels++
-			f.requests[id] = &request{waits: map[evidence.Boot]*Answer{to.Boot: {}}, deadline: now.Add(CancelWait), cancels: to, done: over}
-			return // a tick is never further away than its deadline
-		}
-		f.counts.dropped++
-	default:
-		f.counts.dropped++
-	}
-	done()
-}
-
-// cancelArrived gives a cancel to the process's own; it is never passed on.
-func (f *fleet) cancelArrived(ctx actor.Context, now time.Time, from *member, l *message) {
-	e := &servedRequest{from: from, request: l.request, deadline: now.Add(CancelWait), cancel: true}
-	switch {
-	case from.PeerID == f.cfg.PeerID:
-		f.counts.cancelsRefused++
-		f.journal.note(zerolog.ErrorLevel, fmt.Sprintf("a cancel was refused: two members have peer_id %d", from.PeerID), "from "+from.Member)
-	case l.peerID != f.cfg.PeerID || f.attached.Cancels == nil || len(f.served) >= maxServed:
-		f.counts.cancelsUnknown++
-	default:
-		f.counts.cancelsReceived++
-		f.requestID++
-		id, root, self := f.requestID, ctx.ActorSystem().Root, ctx.Self()
-		f.served[id] = e
-		done := func() { root.Send(self, &OperationDone{ID: id}) }
-		ctx.Send(f.attached.Cancels, &CancelFor{PeerID: l.peerID, Key: l.key, Done: sync.OnceFunc(done)})
-		return
-	}
-	f.respond(e, &OperationDone{})
-}
 
 // request is an operation that members are asked for.
 type request struct {
@@ -273,6 +215,7 @@ func (f *fleet) failRequest(id uint64, r *request, why string) {
 
 // abandonRequests answers all requests under way, because this member leaves.
 func (f *fleet) abandonRequests() {
+	f.abandonEarlyCancels()
 	for _, id := range slices.Sorted(maps.Keys(f.requests)) {
 		f.failRequest(id, f.requests[id], "this member is leaving the fleet")
 	}

@@ -71,6 +71,7 @@ func FuzzMessage(f *testing.F) {
 
 func FuzzMeta(f *testing.F) {
 	f.Add(meta{Boot: evidence.Boot{1}, PeerID: 3, Member: "m", Version: "1", Admin: "a:1"}.encode())
+	f.Add(meta{Boot: evidence.Boot{1}, PeerID: 3000, Member: "m", HasRandomPeerID: true, FormerPeerIDs: [8]uint32{2000}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMeta(b)
 		if err == nil && len(m.encode()) > memberlist.MetaMaxSize {
@@ -83,6 +84,7 @@ func FuzzMeta(f *testing.F) {
 func TestMetaFits(t *testing.T) {
 	long := strings.Repeat("x", 300)
 	m := meta{Boot: evidence.Boot{1}, PeerID: 3, Settings: 9, Draining: true, Member: long, Version: long, Admin: long}
+	m.HasRandomPeerID, m.FormerPeerIDs = true, [8]uint32{0: 2000, 7: 3000}
 	b := m.encode()
 	if len(b) > memberlist.MetaMaxSize {
 		t.Fatalf("%d bytes", len(b))

@@ -15,7 +15,7 @@ import (
 )
 
 // fleetConfig is the section [fleet] as package cluster takes it.
-func (s *Fencepost) fleetConfig(f *config.Fleet, adminHTTP string) (cluster.Config, error) {
+func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (cluster.Config, error) {
 	member := f.Member
 	if member == "" {
 		name, err := os.Hostname()
@@ -24,13 +24,17 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, adminHTTP string) (cluster.Conf
 		}
 		member = name
 	}
-	bind, err := netip.ParseAddrPort(f.Bind)
+	bind, err := fleetBind(f)
 	if err != nil {
 		return cluster.Config{}, fmt.Errorf("fleet.bind: %w", err)
 	}
 	advertise, _ := netip.ParseAddrPort(f.Advertise) // absent: not valid
-	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(f.PeerID), Version: s.version, AdminAddr: adminHTTP, Bind: bind, Advertise: advertise,
+	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
 		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Log: s.log}
+	if c.PeerID == 0 {
+		c.PeerID = cluster.RandomPeerID()
+		c.Renumbered = func(peerID uint32) { s.tree.frontendDeps.PeerID.Store(peerID) }
+	}
 	return c, c.Check()
 }
 

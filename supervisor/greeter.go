@@ -206,7 +206,7 @@ func (g *greeter) secure(ahead []byte, direct bool) bool {
 
 // cancel passes the request on and keeps the connection until it has been dealt with: clients wait for its close.
 func (g *greeter) cancel(key wire.CancelKey) {
-	if g.header == headerMissing && g.l.s.config.Load().Fencepost.PeerID == 0 { // peers forward cancels without a header
+	if g.header == headerMissing && g.l.s.firstPeerID() == 0 { // peers forward cancels without a header
 		g.headerRefused(faultMissing, pgerr.ProxyHeaderMissing()) //nolint:errcheck // a canceller reads no answer
 		g.close()
 		return

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"net"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,11 @@ import (
 	"fencepost/internal/tlsconf"
 	"fencepost/internal/wire"
 )
+
+// firstPeerID is the number in the first cancel keys of this process. It is 0 if there is neither a fleet nor a peer_id.
+func (s *Fencepost) firstPeerID() uint16 {
+	return cmp.Or(uint16(s.sockets.fleet.PeerID), uint16(s.Config().Fencepost.PeerID))
+}
 
 // forwardCancel passes a cancel on to the process that issued its key: to a [peers] section's, as PgBouncer does, else over
 // the fleet. A request for an unknown number is dropped silently, as one with an unknown key is.

@@ -41,12 +41,11 @@ func (l lingerer) lives() bool {
 	return !errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// cancel passes a key back on a goroutine, and calls done within limit.
-func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func()) {
+// cancel passes a key back on a goroutine, and calls done within limit. Without a predecessor it only returns false.
+func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func()) bool {
 	addr := p.socket.Load()
 	if addr == nil {
-		done()
-		return
+		return false
 	}
 	p.passing.start(maxCancelling, done, func() {
 		c, err := net.DialUnix(passBackNetwork, nil, addr)
@@ -62,6 +61,7 @@ func (p *predecessor) cancel(key wire.CancelKey, limit time.Duration, done func(
 			_, _ = io.Copy(io.Discard, c)
 		}
 	})
+	return true
 }
 
 // takeCancelsBack tells the successor where to pass keys, and serves them until the process has stopped.

@@ -143,12 +143,12 @@ func (b *sockets) listenFleet(s *Fencepost, cfg *config.Config) error {
 	if cfg.Fleet == nil {
 		return nil
 	}
-	c, err := s.fleetConfig(cfg.Fleet, cfg.Fencepost.AdminHTTP)
+	c, err := s.fleetConfig(cfg.Fleet, &cfg.Fencepost)
 	if err != nil {
 		return fmt.Errorf("fleet: %w", err)
 	}
 	if b.fleet, b.gossip, err = c.Bound(); err != nil {
-		return fmt.Errorf("%w %s: %w", ErrFleetBind, cfg.Fleet.Bind, err)
+		return fmt.Errorf("%w %s: %w", ErrFleetBind, c.Bind, err)
 	}
 	return nil
 }

@@ -36,7 +36,8 @@ type Fencepost struct {
 	// password files are read first, so they may belong to root. A change to a file that this user cannot read needs a restart.
 	User string `key:"user" default:"" reload:"restart"`
 	// Number that identifies this process among several behind one load balancer. It is part of each cancel key, so that the
-	// other processes can forward a cancel request to this one. 0 means that there are no peers.
+	// other processes can forward a cancel request to this one. With 0, a member of a fleet chooses its own number, and any other
+	// process has no peers.
 	PeerID int `key:"peer_id" default:"0" min:"0" max:"16383" reload:"restart"`
 	// Number of event loops, the threads that serve connections. Raise it when the process keeps one core busy. "auto" starts
 	// one for each available core, at most 8. All loops share each pool's connections.

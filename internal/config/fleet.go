@@ -11,23 +11,30 @@ import (
 	"time"
 )
 
+// DefaultFleetPort is the port on which members listen for each other, unless the settings name another.
+const DefaultFleetPort = "7946"
+
+// maxPeerID is the highest number that fits into a cancel key.
+const maxPeerID = 16383
+
 // Fleet is the section [fleet]: the Fencepost processes that know what each other knows. Absent: a single proxy.
 type Fleet struct {
 	// Name of the fleet, the same for all its members.
 	Name string `key:"name" example:"prod" reload:"restart"`
-	// Unique name of this member. If unset, it is the machine's host name. member, bind and advertise accept "env:NAME", so that
-	// all members can share one settings file.
+	// Unique name of this member. If unset, it is the machine's host name. member, bind, advertise and join accept "env:NAME".
 	Member string `key:"member" example:"proxy-1" reload:"restart"`
-	// Unique number of this member, which the others use to forward cancel requests to it. peer_id in [fencepost] must be the
-	// same or unset. "ordinal" suits a Kubernetes StatefulSet: it adds one to the number after the last hyphen in member, so
-	// "fencepost-0" gets 1.
+	// Number of this member, which the others use to forward cancel requests to it. If unset, the member chooses a free one. Set
+	// it only if you use [peers]. It must then be unique, and peer_id in [fencepost] must be the same or unset. "ordinal" adds one
+	// to the number after the last hyphen in member, so "fencepost-0" gets 1.
 	PeerID int `key:"peer_id" min:"1" max:"16383" example:"1" reload:"restart"`
-	// Address to listen on for the other members, TCP and UDP: "ip:port".
+	// Address to listen on for the other members, TCP and UDP: "ip:port". If unset, it is the entry of join that is an IP address
+	// of this machine. Without such an entry, the member listens on all addresses, on the first port in join or on 7946, and
+	// tells the others the machine's private IP address.
 	Bind string `key:"bind" example:"10.0.0.9:7946" reload:"restart"`
 	// Address ("ip:port") at which the other members reach this one. Set it if that differs from bind, as with NAT.
 	Advertise string `key:"advertise" example:"192.0.2.9:7946" reload:"restart"`
-	// Members to contact in order to join the fleet, each as "host:port". A few are enough. Names are resolved again at every
-	// attempt. If the list is empty, the others must contact this member.
+	// Members to contact in order to join the fleet, each as "host:port". A few are enough, and so is one DNS name for all.
+	// Names are resolved again about every 10 seconds. If the list is empty, the others must contact this member.
 	Join []string `key:"join" example:"fencepost.internal:7946" reload:"yes"`
 	// Key that encrypts the traffic between members: 16, 24 or 32 bytes in base64. It is required unless bind is a loopback
 	// address. To rotate it, list several keys in a file, one per line. The first key encrypts, and all of them decrypt.
@@ -100,14 +107,20 @@ func (r *reader) readFleet(c *Config) {
 		c.Fleet = &Fleet{}
 		setDefaults(c.Fleet, fleetSettings)
 		if table, ok := r.table(raw, "fleet"); ok {
-			r.ownValues(table)
+			isOrdinal := table["peer_id"] == "ordinal"
+			if isOrdinal {
+				delete(table, "peer_id")
+			}
 			r.section(c.Fleet, fleetSettings, table, "fleet")
+			if isOrdinal {
+				c.Fleet.PeerID = r.ordinal(c.Fleet.Member)
+			}
 			r.validateFleet(c)
 		}
 	}
 	for name, table := range r.named("peers") {
 		id, err := strconv.Atoi(name)
-		if err != nil || id < 1 || id > 16383 || strconv.Itoa(id) != name {
+		if err != nil || id < 1 || id > maxPeerID || strconv.Itoa(id) != name {
 			r.problem("must be named by the peer_id of the other process, from 1 to 16383", nil, "peers", name)
 			continue
 		}
@@ -128,24 +141,14 @@ func (r *reader) readFleet(c *Config) {
 	}
 }
 
-// ownValues resolves the keys in which members differ, so that they can share one file.
-func (r *reader) ownValues(fleet map[string]any) {
-	for _, key := range []string{"member", "bind", "advertise"} {
-		text, _ := fleet[key].(string)
-		if name, ok := strings.CutPrefix(text, "env:"); ok {
-			if fleet[key], _ = r.secrets.env(name); fleet[key] == "" {
-				r.problem(fmt.Sprintf("the environment variable %q is not set", name), nil, "fleet", key)
-			}
-		}
+// ordinal is the peer_id that follows from the name of a StatefulSet's pod.
+func (r *reader) ordinal(member string) int {
+	n, err := strconv.ParseUint(member[strings.LastIndexByte(member, '-')+1:], 10, 16)
+	if err != nil || n >= maxPeerID {
+		rule := fmt.Sprintf(`needs member to be set to a name that ends in a hyphen and a number below %d, such as "fencepost-0"`, maxPeerID)
+		r.problem(rule, "ordinal", "fleet", "peer_id")
 	}
-	if fleet["peer_id"] == "ordinal" {
-		member, _ := fleet["member"].(string)
-		n, err := strconv.ParseUint(member[strings.LastIndexByte(member, '-')+1:], 10, 16)
-		if err != nil {
-			r.problem(`needs member to be set to a name that ends in a hyphen and a number, such as "fencepost-0"`, "ordinal", "fleet", "peer_id")
-		}
-		fleet["peer_id"] = int64(n) + 1
-	}
+	return int(n) + 1
 }
 
 func hostAndPort(addr string) bool {
@@ -159,12 +162,8 @@ func hostAndPort(addr string) bool {
 
 func (r *reader) validateFleet(c *Config) {
 	f := c.Fleet
-	need := map[string]string{"name": "must be set: all members use the same name", "peer_id": "must be set: a number that no other member has",
-		"bind": `must be set: the address to listen on for other members, such as "10.0.0.9:7946"`}
-	for _, key := range sortedKeys(need) {
-		if !r.has("fleet", key) {
-			r.problem(need[key], nil, "fleet", key)
-		}
+	if !r.has("fleet", "name") {
+		r.problem("must be set: all members use the same name", nil, "fleet", "name")
 	}
 	if f.Name != "" && !shardName.MatchString(f.Name) && r.sound("fleet", "name") {
 		r.problem("must be letters, digits, dots, dashes and underscores", f.Name, "fleet", "name")
@@ -180,10 +179,11 @@ func (r *reader) validateFleet(c *Config) {
 		}
 	}
 	keys, rule := fleetKeys(f.SecretKey.Reveal())
+	needsKey := r.sound("fleet", "bind") && !bind.Addr().IsLoopback()
 	switch {
 	case rule != "" && r.sound("fleet", "secret_key"):
 		r.problem(rule, nil, "fleet", "secret_key")
-	case len(keys) == 0 && bind.IsValid() && !bind.Addr().IsLoopback() && r.sound("fleet", "secret_key"):
+	case len(keys) == 0 && needsKey && r.sound("fleet", "secret_key"):
 		r.problem("must be set unless bind is a loopback address: it encrypts the traffic between members", nil, "fleet", "secret_key")
 	}
 	own := &c.Fencepost.PeerID

@@ -56,7 +56,7 @@ func TestFleetWarnings(t *testing.T) {
 
 func TestFleetProblems(t *testing.T) {
 	for text, want := range map[string]string{
-		"[fleet]\n": "fleet.bind: must be set",
+		"[fleet]\n": "secret_key: must be set",
 		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"0.0.0.0:7946\"\n":                             "secret_key: must be set unless bind is a loopback address",
 		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"host:7946\"\n":                                "fleet.bind = \"host:7946\": must be \"ip:port\"",
 		"[fleet]\nname = \"x\"\npeer_id = 1\nbind = \"127.0.0.1:7946\"\nsecret_key = \"short\"\n":   "secret_key: must be 16, 24 or 32 bytes in base64",
@@ -115,6 +115,27 @@ func TestMembersShareAFile(t *testing.T) {
 		c, err := parse("f", []byte(file), testSecrets{vars: map[string]string{"POD": pod, "BIND": "127.0.0.1:1"}})
 		if (err != nil) != (want == 0) || err == nil && (c.Fencepost.PeerID != want || c.Fleet.Bind != "127.0.0.1:1") {
 			t.Errorf("%q: %v", pod, err)
+		}
+	}
+}
+
+func TestOwnValuesFromTheEnvironment(t *testing.T) {
+	t.Parallel()
+	const file = "[fencepost]\nlisten_port = 'env:PORT'\nlogin_notify_message = 'env:PORT'\n" + shards + databases +
+		"[users.app]\npassword = 'p'\n[fleet]\nname = 'f'\nbind = '127.0.0.1:1'\njoin = 'env:JOIN'\n"
+	load := func(port string) (*Config, error) {
+		return parse("f", []byte(file), testSecrets{vars: map[string]string{"PORT": port, "JOIN": "a:1,b:2"}})
+	}
+	c, err := load("7000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.Fencepost.ListenPort != 7000 || len(c.Fleet.Join) != 2 || c.Fencepost.LoginNotifyMessage != "env:PORT" {
+		t.Errorf("port %d, join %v, message %q", c.Fencepost.ListenPort, c.Fleet.Join, c.Fencepost.LoginNotifyMessage)
+	}
+	for port, want := range map[string]string{"": `variable "PORT" is not set`, "x": "must be a number", "70000": "from 1 to 65535"} {
+		if _, err := load(port); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("port %q: %v", port, err)
 		}
 	}
 }

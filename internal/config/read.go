@@ -141,7 +141,10 @@ func (r *reader) section(dst any, known []setting, table map[string]any, path ..
 			r.problem(unknownSetting(path[0], key, known), nil, at...)
 			continue
 		}
-		r.value(into.Field(known[i].index), known[i], table[key], at)
+		field := into.Field(known[i].index)
+		if raw, ok := r.ownValue(table[key], field.Type(), at); ok {
+			r.value(field, known[i], raw, at)
+		}
 	}
 }
 

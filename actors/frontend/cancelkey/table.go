@@ -29,15 +29,14 @@ func NewKeys() *Keys {
 type Table struct {
 	Log  zerolog.Logger
 	Keys *Keys
-	// PeerID is this process's; 0: it has none.
+	// PeerID is the number with which this process started; 0: it has none.
 	PeerID uint16
 	// Forward passes a request on to the process that issued its key, and calls done once when that is over or cannot be
 	// done. It does not block. nil: there is nobody else.
 	Forward func(peer uint16, key wire.CancelKey, done func())
-	// PassBack is Forward for an unknown key, which the process before a restart may have issued. It may be nil.
-	PassBack func(key wire.CancelKey, done func())
-
-	unknown uint64 // requests with a key nobody has
+	// PassBack is Forward for an unknown key, which the process before a restart may have issued. If there is no such process, it
+	// returns false and does not call done. It may be nil.
+	PassBack func(key wire.CancelKey, done func()) bool
 }
 
 // Receive implements actor.Actor.
@@ -99,18 +98,17 @@ func (t *Table) cancel(ctx actor.Context, m *CancelRequest) {
 // that take each other for the one that has issued the key, or a balancer in front of several.
 func (t *Table) elsewhere(m *CancelRequest) {
 	peer := Peer(m.Key)
-	isOfAnotherPeer := t.PeerID != 0 && peer != 0 && peer != t.PeerID
+	mayForward := t.PeerID != 0 && peer != 0 && t.Forward != nil && !m.Forwarded
+	mayBeOfPredecessor := !mayForward || peer == t.PeerID
+	if mayBeOfPredecessor && t.PassBack != nil && t.PassBack(m.Key, m.Done) {
+		return
+	}
 	switch left := hops(m.Key); {
-	case !isOfAnotherPeer || t.Forward == nil || m.Forwarded:
-		t.unknown++
+	case !mayForward:
 		t.Log.Debug().Msg("cancel request with an unknown key")
-		if t.PassBack != nil {
-			t.PassBack(m.Key, m.Done)
-			return
-		}
 	case left == 0:
 		t.Log.Debug().Uint16("peer_id", peer).Msg("cancel request was passed on too often")
-	default:
+	default: // This includes keys with our own number, which another member of a fleet may have chosen too.
 		t.Forward(peer, withHops(m.Key, left-1), m.Done)
 		return
 	}

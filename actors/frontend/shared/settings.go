@@ -36,13 +36,11 @@ type Settings struct {
 	MaxStatements int
 	// MaxStatementBytes bounds Deps.StatementBytes (max_prepared_bytes); 0 is no limit.
 	MaxStatementBytes int64
-	// PeerID goes into cancel keys.
-	PeerID         uint16
-	LogConnections bool
-	LogDisconnects bool
-	LogSteps       bool // of each session, at level debug
-	LogErrors      bool
-	TrackQueries   bool
+	LogConnections    bool
+	LogDisconnects    bool
+	LogSteps          bool // of each session, at level debug
+	LogErrors         bool
+	TrackQueries      bool
 	// TimeLimits: some route may have any.
 	TimeLimits    bool
 	LikePgBouncer bool
@@ -92,6 +90,8 @@ type Deps struct {
 	NextID    func() uint64
 	Version   string
 	Log       zerolog.Logger
+	// PeerID goes into new cancel keys. It can change in a member of a fleet.
+	PeerID atomic.Uint32
 }
 
 // MaxLogins is how many connections may be logging in beside as many as there may be clients: after a failover all come at once.

@@ -54,7 +54,7 @@ func TestFleetMisfits(t *testing.T) {
 	joinFleet(t, l, "namesake", func(c *cluster.Config) { c.Member, c.TwinAfter = first.Name, time.Second })
 	joinFleet(t, l, "same-number", func(c *cluster.Config) { c.PeerID = uint32(l.Members[2].PeerID) })
 	shows(t, first, "its settings differ: shards.main.evidence_ttl")
-	shows(t, first, "two members have peer_id 3: m3 and same-number; cancels for it are dropped")
+	shows(t, first, "two members have peer_id 3: m3 and same-number")
 	shows(t, first, "two members are named m1")
 	shows(t, first, "fleet_size is 3")
 	shows(t, first, "messages with another secret_key were refused")
