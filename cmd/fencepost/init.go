@@ -4,12 +4,9 @@ import (
 	"bufio"
 	"cmp"
 	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,10 +20,10 @@ import (
 
 // answers are the choices that init writes into settings.
 type answers struct {
-	hosts, fleet                         []string
+	hosts, join, fleet                   []string
 	user, password, admin, adminPassword string
 	listen, cert, key, serverCA          string
-	port                                 int
+	port, fleetSize                      int
 	service, resolveCommits              bool
 }
 
@@ -39,7 +36,7 @@ func initCommand() *cobra.Command {
 the user and the password unless flags give them. It never overwrites a file.
 
 Give a password literally, or as env:NAME or file:PATH. Paths are relative to the
-settings file. With --fleet it writes a file for each member: fencepost-1.toml, ...`,
+settings file. With --join it writes one file for all members of a fleet.`,
 		Example: "  fencepost init --hosts 10.0.0.1,10.0.0.2 --user app --password env:APP_PASSWORD",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -67,10 +64,13 @@ settings file. With --fleet it writes a file for each member: fencepost-1.toml, 
 	f.StringVar(&a.cert, "tls-cert", "", "require TLS from clients; Fencepost's certificate")
 	f.StringVar(&a.key, "tls-key", "", "the key of that certificate")
 	f.StringVar(&a.serverCA, "server-ca", "", "require TLS to servers, and verify them with this CA")
-	f.StringSliceVar(&a.fleet, "fleet", nil, "the members of a fleet: ip[:7946],...")
+	f.StringSliceVar(&a.join, "join", nil, "a fleet's DNS name, or its members: host[:7946],...")
+	f.IntVar(&a.fleetSize, "fleet-size", 0, "members to expect (default: as in --join, at least 2)")
+	f.StringSliceVar(&a.fleet, "fleet", nil, "write a numbered file for each member: ip[:7946],...")
 	f.BoolVar(&a.service, "service", false, "use the directories of the systemd unit")
 	f.BoolVar(&a.resolveCommits, "resolve-commits", false, "find out if a commit survived a failover")
 	c.MarkFlagsRequiredTogether("tls-cert", "tls-key")
+	c.MarkFlagsMutuallyExclusive("join", "fleet")
 	return c
 }
 
@@ -105,38 +105,25 @@ func (a *answers) ask(in io.Reader, out io.Writer) error {
 	return nil
 }
 
-// draft is the settings file of one process.
+// draft is the plan of one settings file.
 type draft struct {
 	path, listen, fleet string
 	port                int
+	// variables is set if members share the file and one machine, and so differ in their environment. It has the first member's values.
+	variables string
 }
 
-// drafts plans the files. Members at one address get ports ten apart.
-func (a *answers) drafts(path string) (all []draft, err error) {
-	if len(a.fleet) == 0 {
-		return []draft{{path: path, listen: cmp.Or(a.listen, "127.0.0.1"), port: a.port}}, nil
+// drafts plans the files.
+func (a *answers) drafts(path string) ([]draft, error) {
+	switch {
+	case len(a.join) > 0:
+		return []draft{a.sharedDraft(path)}, nil
+	case a.fleetSize != 0:
+		return nil, errors.New("--fleet-size needs --join")
+	case len(a.fleet) > 0:
+		return a.numberedDrafts(path)
 	}
-	var members []netip.AddrPort
-	seen := map[netip.AddrPort]bool{}
-	for _, text := range a.fleet {
-		m, err := netip.ParseAddrPort(text)
-		if err != nil {
-			m, err = netip.ParseAddrPort(net.JoinHostPort(text, "7946"))
-		}
-		if err != nil || seen[m] {
-			return nil, fmt.Errorf("--fleet %s: each member needs an ip or ip:port of its own", text)
-		}
-		members, seen[m] = append(members, m), true
-	}
-	key, before := make([]byte, 32), map[netip.Addr]int{}
-	rand.Read(key)
-	for i, m := range members {
-		all = append(all, draft{path: fmt.Sprintf("%s-%d.toml", strings.TrimSuffix(path, ".toml"), i+1), listen: cmp.Or(a.listen, m.Addr().String()), port: a.port + 10*before[m.Addr()],
-			fleet: "\n[fleet]\n" + keys("name", "main", "member", fmt.Sprint("member-", i+1), "peer_id", i+1, "bind", m, "join", members,
-				"fleet_size", len(members), "secret_key", base64.StdEncoding.EncodeToString(key))})
-		before[m.Addr()]++
-	}
-	return all, nil
+	return []draft{{path: path, listen: cmp.Or(a.listen, "127.0.0.1"), port: a.port}}, nil
 }
 
 // keys is a line of TOML for each key and value.
@@ -149,11 +136,20 @@ func keys(pairs ...any) (text string) {
 }
 
 func (a *answers) text(d draft) []byte {
-	own := keys("listen_addr", d.listen, "listen_port", d.port, "admin_http", fmt.Sprint("127.0.0.1:", d.port+1), "admin_users", []string{a.admin},
-		"pool_mode", "transaction", "default_pool_size", 20)
+	var port any = d.port
+	http := fmt.Sprint("127.0.0.1:", d.port+1)
 	state := strings.TrimSuffix(filepath.Base(d.path), ".toml") + ".state"
 	if a.service {
-		own, state = own+keys("unix_socket_dir", "/run/fencepost"), "/var/lib/fencepost/main.state"
+		state = "/var/lib/fencepost/main.state"
+	}
+	if d.variables != "" {
+		port, http, state = "env:MEMBER_PORT", "env:MEMBER_HTTP", "env:MEMBER_STATE"
+		d.fleet += keys("member", "env:MEMBER_NAME", "bind", "env:MEMBER_BIND")
+	}
+	own := keys("listen_addr", d.listen, "listen_port", port, "admin_http", http, "admin_users", []string{a.admin},
+		"pool_mode", "transaction", "default_pool_size", 20)
+	if a.service {
+		own += keys("unix_socket_dir", "/run/fencepost")
 	}
 	if a.cert != "" {
 		own += keys("client_tls_sslmode", "require", "client_tls_cert_file", a.cert, "client_tls_key_file", a.key)
@@ -195,6 +191,18 @@ func (a *answers) resolveCommitsLines() string {
 	return purpose + prefix + keys("resolve_commits", true) + prefix + keys("failover_max_reconnect", "60s")
 }
 
+func (a *answers) reportWritten(d draft, out io.Writer) {
+	switch {
+	case d.variables != "":
+		fmt.Fprintf(out, "Wrote %s for all members. They share this machine, so give each its own values of these variables:\n", d.path)
+		fmt.Fprintf(out, "\n  export %s\n\n", d.variables)
+	case len(a.join) > 0:
+		fmt.Fprintf(out, "Wrote %s for all members: clients connect to port %d of any of them.\n", d.path, d.port)
+	default:
+		fmt.Fprintf(out, "Wrote %s: clients connect to %s, port %d.\n", d.path, d.listen, d.port)
+	}
+}
+
 // write checks every file before it writes the first one.
 func (a *answers) write(path string, out io.Writer) error {
 	a.adminPassword = cmp.Or(a.adminPassword, rand.Text())
@@ -206,6 +214,7 @@ func (a *answers) write(path string, out io.Writer) error {
 		if _, err := os.Lstat(d.path); err == nil {
 			return fmt.Errorf("%s exists: remove it, or name another file", d.path)
 		}
+		d.variables = "" // They are not set yet, so the check uses plain values.
 		if _, err := config.Parse(d.path, a.text(d)); err != nil {
 			return fmt.Errorf("the settings would not work, so no file was written:\n%w", err)
 		}
@@ -226,7 +235,7 @@ func (a *answers) write(path string, out io.Writer) error {
 		if err := errors.Join(err, f.Chmod(mode), f.Close()); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "Wrote %s: clients connect to %s, port %d.\n", d.path, d.listen, d.port)
+		a.reportWritten(d, out)
 	}
 	if len(all) > 1 {
 		fmt.Fprintln(out, "Each member needs its own file. Repeat the steps below for each.")

@@ -10,11 +10,11 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// The production page shows the file of the first member, as the last init command of docs/first-fleet.md writes it.
+// The production page shows the fleet's file, as the last init command of docs/first-fleet.md writes it.
 func TestProductionPageShowsWhatInitWrites(t *testing.T) {
 	t.Parallel()
 	a := answers{
-		hosts: []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, fleet: []string{"10.0.0.9", "10.0.0.10", "10.0.0.11"},
+		hosts: []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, join: []string{"10.0.0.9", "10.0.0.10", "10.0.0.11"},
 		user: "app", password: "...", admin: "ops", adminPassword: "...",
 		cert: "server.crt", key: "server.key", port: 6432, service: true,
 	}

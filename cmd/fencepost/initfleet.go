@@ -1,0 +1,76 @@
+package main
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+
+	"fencepost/internal/config"
+)
+
+// sharedDraft plans the one file that all members run.
+func (a *answers) sharedDraft(path string) draft {
+	d := draft{path: path, port: a.port}
+	var join []string
+	isOneMachine := true
+	for _, entry := range a.join {
+		entry = withFleetPort(entry)
+		join = append(join, entry)
+		addr, _ := netip.ParseAddrPort(entry) // A name is no loopback address.
+		isOneMachine = isOneMachine && addr.Addr().IsLoopback()
+	}
+	size := cmp.Or(a.fleetSize, max(len(join), 2))
+	d.fleet = "\n[fleet]\n" + keys("name", "main", "join", join, "fleet_size", size, "secret_key", newFleetKey())
+	d.listen = cmp.Or(a.listen, "*")
+	if isOneMachine {
+		d.listen = cmp.Or(a.listen, "127.0.0.1")
+		d.variables = fmt.Sprintf("MEMBER_NAME=member-1 MEMBER_BIND=%s MEMBER_PORT=%d MEMBER_HTTP=127.0.0.1:%d MEMBER_STATE=member-1.state",
+			join[0], a.port, a.port+1)
+	}
+	return d
+}
+
+// numberedDrafts plans a file for each member. Members at one address get ports ten apart.
+func (a *answers) numberedDrafts(path string) ([]draft, error) {
+	var members []netip.AddrPort
+	seen := map[netip.AddrPort]bool{}
+	for _, text := range a.fleet {
+		m, err := netip.ParseAddrPort(withFleetPort(text))
+		if err != nil || seen[m] {
+			return nil, fmt.Errorf("--fleet %s: each member needs an ip or ip:port of its own", text)
+		}
+		members = append(members, m)
+		seen[m] = true
+	}
+	var all []draft
+	key := newFleetKey()
+	before := map[netip.Addr]int{}
+	for i, m := range members {
+		all = append(all, draft{
+			path:   fmt.Sprintf("%s-%d.toml", strings.TrimSuffix(path, ".toml"), i+1),
+			listen: cmp.Or(a.listen, m.Addr().String()),
+			port:   a.port + 10*before[m.Addr()],
+			fleet: "\n[fleet]\n" + keys("name", "main", "member", fmt.Sprint("member-", i+1), "peer_id", i+1, "bind", m, "join", members,
+				"fleet_size", len(members), "secret_key", key),
+		})
+		before[m.Addr()]++
+	}
+	return all, nil
+}
+
+func withFleetPort(addr string) string {
+	if _, _, err := net.SplitHostPort(addr); err == nil {
+		return addr
+	}
+	return net.JoinHostPort(addr, config.DefaultFleetPort)
+}
+
+func newFleetKey() string {
+	key := make([]byte, 32)
+	rand.Read(key)
+	return base64.StdEncoding.EncodeToString(key)
+}
