@@ -15,7 +15,7 @@ type View struct {
 	Static bool
 	// Elected is the address that gets the writes, "" if no primary is known.
 	Elected string
-	// ElectedStart is the start time of the server that answered at that address when it was elected. It is zero if that is not known.
+	// ElectedStart is the start time of the server that the newest connection to that address leads to. It is zero if that is not known.
 	ElectedStart time.Time
 	// StoodStill: this process did not run for a while, and it is not known yet who has been the primary since. Who holds a connection
 	// for writing waits with what it sends.
@@ -109,7 +109,7 @@ func (v *View) ActsLike(w *View) bool {
 		v.Late == w.Late && v.Contested == w.Contested && slices.Equal(v.Promoted, w.Promoted) && slices.Equal(v.Silent, w.Silent) && slices.Equal(v.Draining, w.Draining) &&
 		slices.Equal(v.Standbys, w.Standbys) && slices.Equal(v.Candidates, w.Candidates) &&
 		v.ServesReadOnly == w.ServesReadOnly && v.Reader == w.Reader && slices.Equal(v.Closing, w.Closing) &&
-		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked && slices.Equal(v.Rivals, w.Rivals)
+		v.ReadOnly == w.ReadOnly && v.Outranked == w.Outranked && slices.Equal(v.Rivals, w.Rivals) && v.ElectedStart.Equal(w.ElectedStart)
 }
 
 // ReadsLike reports whether clients that are refused hear the same under both views.

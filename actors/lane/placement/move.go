@@ -192,12 +192,18 @@ func (m *move) supersede(p *Pool, sessions bool) {
 	}
 }
 
-// missesElected reports whether a connection to a standby's address leads to another server than the one that has just been elected
-// there. The address has moved since, and the connection's server may have been promoted too.
+// missesElected reports whether a connection leads to another server than the one that has just become the primary at its address.
+// The address has moved since, and the connection's server may take writes too.
 func (m *move) missesElected(p *Pool, c *Connection) bool {
-	justElected := p.Host == m.now.Elected && m.old.Elected != m.now.Elected && !m.now.ElectedStart.IsZero()
-	toStandby := c.Known != nil && c.Known.InRecovery && !c.Known.Started.IsZero()
-	return justElected && toStandby && !c.Known.Started.Equal(m.now.ElectedStart)
+	wasElected := m.old.Elected == p.Host
+	isNewServer := !wasElected || !m.old.ElectedStart.Equal(m.now.ElectedStart)
+	if p.Host != m.now.Elected || !isNewServer || m.now.ElectedStart.IsZero() {
+		return false
+	}
+	if c.Known == nil || c.Known.Started.IsZero() {
+		return wasElected && !m.old.ElectedStart.IsZero() // Nobody has asked, and it may be older than the move.
+	}
+	return !c.Known.Started.Equal(m.now.ElectedStart)
 }
 
 // replaces reports whether all connections of a pool end: it was the primary's, and another host is elected, here or by the

@@ -21,7 +21,7 @@
 // A server with several addresses is elected at the one that it had last; if that refuses connects, the others wait first_wait for it (route.go).
 //
 // Connections to one address may end at different servers. The newest one is believed: an answer on an older one that shows
-// another server, in another role, is no evidence.
+// another writer, or another server in another role, is no evidence.
 //
 // A shard's only server counts as writable once it has been read-only for unhealthy_after (lone.go).
 //
@@ -87,8 +87,8 @@ type View struct {
 	Seat    uint64     // of Elected, by which a fleet orders its members' primaries (evidence.Seat); 0: nobody is elected
 	Why     string     // what led to this view
 	Since   time.Time  // when Elected became what it is
-	// Evidence on which Elected was chosen, or which it had when the floor rose last. Asked is zero if nobody is elected,
-	// or without evidence (role any).
+	// Evidence on which Elected was chosen, or which it had when the floor rose or the server at its address changed. Asked is zero if
+	// nobody is elected, or without evidence (role any).
 	Evidence role.Observation
 }
 

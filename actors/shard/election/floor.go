@@ -77,7 +77,9 @@ func promotion(o role.Observation) string {
 func (m *Machine) OnFloor() iter.Seq[role.Observation] {
 	return func(yield func(role.Observation) bool) {
 		for _, h := range m.hosts {
-			if o := h.out(m.record.SystemID); h.votes() && m.record.Floor.Timeline != 0 && o.Timeline == m.record.Floor.Timeline && !yield(o) {
+			o := h.out(m.record.SystemID)
+			isOnFloor := o.Timeline != 0 && o.Timeline == m.record.Floor.Timeline
+			if h.votes() && isOnFloor && !yield(o) {
 				return
 			}
 		}

@@ -21,8 +21,10 @@ func (f *flows) believes(o role.Observation) (believed bool, newer role.Observat
 	if o.Dialled.IsZero() || o.Verdict == role.Unknown {
 		return true, newer
 	}
-	contradicts := !f.newest.Dialled.IsZero() && o.Contradicts(f.newest)
 	believed = !o.Dialled.Before(f.newest.Dialled)
+	// A copy on the same timeline looks like a restart, until an older connection shows that the first server still runs.
+	isLeftForCopy := !believed && areTwoWriters(o, f.newest)
+	contradicts := !f.newest.Dialled.IsZero() && o.Contradicts(f.newest) || isLeftForCopy
 	if believed && (o.Dialled.After(f.newest.Dialled) || !o.Asked.Before(f.newest.Asked)) {
 		f.newest = o
 	}
@@ -31,4 +33,12 @@ func (f *flows) believes(o role.Observation) (believed bool, newer role.Observat
 		f.outrun, newer = f.newest.Dialled, f.newest
 	}
 	return believed || !contradicts, newer
+}
+
+// areTwoWriters reports whether two answers out of recovery come from different runs of a server, or from different servers.
+func areTwoWriters(a, b role.Observation) bool {
+	isKnownWriter := func(o role.Observation) bool {
+		return o.Verdict.OutOfRecovery() && o.Timeline != 0 && !o.Started.IsZero()
+	}
+	return isKnownWriter(a) && isKnownWriter(b) && !a.Started.Equal(b.Started)
 }

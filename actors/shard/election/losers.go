@@ -200,7 +200,8 @@ func (m *Machine) lacksCommits(e LacksCommits) {
 	o := e.Observation
 	h := m.find(o.Host)
 	isForeign := m.record.SystemID != 0 && o.SystemID != m.record.SystemID // FORGET clears the identifier until the hosts have answered
-	if h == nil || h == m.elected || isForeign || m.isWithdrawn(copyOf(o)) {
+	isContender := h != nil && h != m.elected
+	if !isContender || isForeign || m.isWithdrawn(copyOf(o)) {
 		return
 	}
 	switch {

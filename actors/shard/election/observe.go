@@ -51,7 +51,8 @@ func (m *Machine) observed(o role.Observation) {
 			h.awaySince = time.Time{}
 			m.contest.NotePosition(m.shard(), m.server(h))
 		}
-		if h.Role != Any && o.SystemID != 0 && m.record.SystemID != 0 && o.SystemID != m.record.SystemID {
+		isForeign := o.SystemID != 0 && m.record.SystemID != 0 && o.SystemID != m.record.SystemID
+		if h.Role != Any && isForeign {
 			m.refuseForeign(h, o)
 			return
 		}

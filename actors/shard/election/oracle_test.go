@@ -279,7 +279,7 @@ func (o *oracle) observed(f *facts, ob role.Observation) {
 	}
 }
 
-// outrun reports whether the newest connection shows another server, in another role; it notes the observation.
+// outrun reports whether the newest connection shows another writer, or another server in another role; it notes the observation.
 func (f *facts) outrun(ob role.Observation) bool {
 	if ob.Dialled.IsZero() || ob.Verdict == role.Unknown {
 		return false
@@ -291,7 +291,7 @@ func (f *facts) outrun(ob role.Observation) bool {
 		}
 	}
 	f.dialled = append(f.dialled, ob)
-	return newest.Dialled.After(ob.Dialled) && ob.Contradicts(newest)
+	return newest.Dialled.After(ob.Dialled) && (ob.Contradicts(newest) || areTwoWriters(ob, newest))
 }
 
 // followed reports whether the last answer shows a standby on a later timeline than any since it began to answer under its address, without

@@ -53,6 +53,9 @@ func (m *Machine) publish() {
 	}
 	if v.Elected == m.view.Elected && v.Floor == m.view.Floor && m.view.Epoch > 0 {
 		m.view.Own, m.view.Claim, m.view.Seen, m.view.Seat = v.Own, v.Claim, v.Seen, v.Seat
+		if areTwoWriters(m.view.Evidence, v.Evidence) {
+			m.view.Evidence = v.Evidence
+		}
 		return
 	}
 	v.Epoch++
