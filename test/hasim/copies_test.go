@@ -154,6 +154,19 @@ func (c *copies) observe(m role.Observation, v *shard.View) {
 	}
 }
 
+// noteMovedAddress notes a writer to which the primary's address has been moved. Whoever has done that has chosen it, for every
+// process. With oracle.mu held.
+func (o *oracle) noteMovedAddress(m role.Observation, v *shard.View) {
+	if string(m.Host) != v.Elected || m.Verdict != role.Writable {
+		return
+	}
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	if s := o.w.answerer(m); s != nil && s != o.w.answerer(o.copies.primary) && !s.disturbed.IsZero() {
+		s.accepted = time.Now()
+	}
+}
+
 // inherit takes over what an earlier process has known for some time.
 func (c *copies) inherit(old *copies, age time.Duration) {
 	if time.Since(old.primary.Answered) > age {

@@ -167,7 +167,7 @@ func (w *process) inheritLate(r known.Record) {
 	w.trace("event", "the state file answers at last")
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.lateBars = r.Bars.Values()
+	w.lateFile, w.lateAt = r, time.Now()
 	for _, l := range w.unread {
 		if w.forgot.Before(l.at) {
 			w.learn(l.timeline)
@@ -175,10 +175,28 @@ func (w *process) inheritLate(r known.Record) {
 	}
 }
 
+// recallsLate reports whether a late file has just named a cluster. That choice is an earlier process's, and was judged there.
+func (w *process) recallsLate(cluster uint64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lateFile.SystemID == cluster && !w.obeyed.After(w.lateAt)
+}
+
+// ignoresLateBar reports whether a write went to a copy although the file with its bar had been read. With world.mu held.
+func (w *process) ignoresLateBar(c written) bool {
+	isUnchanged := !slices.ContainsFunc(w.servers, func(s *server) bool { return s.truth[len(s.truth)-1].at.After(w.lateAt.Add(-contact)) })
+	isKnown := c.sent.Sub(later(w.lateAt, w.thawed)) > slack
+	isBarred := w.isCopyOfLateFile(c.on) && !w.somebodySaidSo(c.on, w.lateFile.Floor.Seen)
+	lastPrimary := w.routes[string(w.lateFile.Primary.Value.Host)]
+	mayBeFollowed := lastPrimary == nil || lastPrimary == c.on || lastPrimary.id.InRecovery
+	barStands := isBarred && isUnchanged && !mayBeFollowed
+	return barStands && isKnown
+}
+
 // isCopyOfLateFile reports whether the server was elected only because the file with its bar was late, and another one really has been
-// the primary on its timeline. Such a copy is no sound primary. With world.mu held.
+// the primary on its timeline. Such a copy must be given up. With world.mu held.
 func (w *process) isCopyOfLateFile(s *server) bool {
-	isBarred := slices.ContainsFunc(w.lateBars, func(b known.Bar) bool { return string(b.Host) == s.addr && b.Timeline == s.id.Timeline })
+	isBarred := slices.ContainsFunc(w.lateFile.Bars.Values(), func(b known.Bar) bool { return string(b.Host) == s.addr && b.Timeline == s.id.Timeline })
 	return isBarred && incident{process: w, on: s}.rivalled(func(t truth, _ time.Time) bool { return t.id.Timeline == s.id.Timeline })
 }
 

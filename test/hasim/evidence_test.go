@@ -209,7 +209,8 @@ func (o *oracle) taken(message any) {
 	if heard := max(o.heard[v.SystemID], o.last.Floor); v.SystemID != 0 && v.Floor > heard && !o.forgets {
 		o.w.problem("the floor is %d, and nobody was seen above %d since it counts", v.Floor, heard)
 	}
-	if v.SystemID != o.last.SystemID && v.SystemID == otherCluster && o.ownServers() > 0 {
+	hasChosen := v.SystemID != o.last.SystemID && !o.w.recallsLate(v.SystemID)
+	if hasChosen && v.SystemID == otherCluster && o.ownServers() > 0 {
 		o.w.problem("the shard has chosen a server that belongs to another cluster than a host that has answered")
 	}
 	isNewChoice := v.SystemID != o.last.SystemID && v.SystemID != o.chosen // not one from the state file
@@ -264,6 +265,7 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 		o.against[host] = later(o.against[host], m.Answered)
 	}
 	o.copies.observe(m, v)
+	o.noteMovedAddress(m, v)
 	o.w.noteStaleness(m, v)
 	raisesFloor := promotion && !o.awaits && !o.w.showsWithdrawn(m)
 	if raisesFloor && m.SystemID == v.SystemID {

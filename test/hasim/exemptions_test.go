@@ -70,7 +70,7 @@ var exemptions = []struct {
 	{refusesStrangers, "At the first start, only a server of another cluster answers", func(i incident) bool {
 		return i.oracle.hostsWereAdded()
 	}},
-	{seesPromotions, "You reject a promoted server with `FORGET`", func(i incident) bool {
+	{looks, "You reject a promoted server with `FORGET`", func(i incident) bool {
 		return i.on.withdrawn == i.on.id.Timeline
 	}},
 	{looks | trusts | agrees, "A DNS name moves", func(i incident) bool {

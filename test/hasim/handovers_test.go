@@ -100,6 +100,10 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 91001598},                        // FORGET put the last primary on hold, and a session went on writing to it
 		{seed: 92000192},                        // the last primary became a standby of its own history, which ended a bar
 		{seed: 91001006},                        // a late state file bars the elected copy
+		{seed: 93000709},                        // the primary's address moved to a twin, and both took writes through it
+		{seed: 93003161},                        // the same address led to two twins in turn, in a fleet
+		{seed: 93004272},                        // a frozen member rejected a promotion that a cut-off one followed
+		{seed: 93002294},                        // a late state file names the cluster that the fleet chose
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves

@@ -140,6 +140,9 @@ func (w *process) acknowledged(text, target string) {
 		if outranked && strings.Contains(v.Why, "commits that "+c.on.addr+" has acknowledged since") && w.routes[c.on.addr] == c.on {
 			problem = text + " was acknowledged although " + v.Why
 		}
+		if w.ignoresLateBar(c) {
+			problem = fmt.Sprintf("%s was acknowledged by %s, which the state file bars", text, c)
+		}
 		if by := w.overslept(c); by != "" {
 			problem = fmt.Sprintf("%s was acknowledged by %s: it stood still while %s was promoted", text, c, by)
 		}

@@ -88,8 +88,9 @@ type process struct {
 	stood     time.Duration // until thawed
 	thawed    time.Time
 	lessons   []lesson
-	unread    []lesson    // in a state file that is late
-	lateBars  []known.Bar // those of a state file that was read late
+	unread    []lesson     // in a state file that is late
+	lateFile  known.Record // a state file that was read late …
+	lateAt    time.Time    // … and when
 	stale     staleness
 	served    written         // the last write that it has acknowledged
 	first     time.Time       // when it acknowledged one first

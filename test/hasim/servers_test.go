@@ -30,7 +30,7 @@ type server struct {
 	truth     []truth // oldest first
 	promoted  time.Time
 	withdrawn uint32                 // a timeline on which FORGET has met it as a promoted server; 0: none
-	accepted  time.Time              // when an operator ran ACCEPT for it last
+	accepted  time.Time              // when an operator last chose it, by ACCEPT or by moving the primary's address
 	chosen    map[*process]time.Time // who has elected it since it was last a standby, and when last
 	// Until when …
 	disturbed time.Time // … an address of it was meddled with
