@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/roll"
 )
 
 // received handles a message of another member: records of evidence, or a message to this member alone.
@@ -17,6 +18,7 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 	if msg.bytes[0] == evidenceMessage {
 		f.counts.packets++
 		f.heardRecords(ctx, now, msg.at, msg.bytes[1:])
+		f.heardAnnex(msg.at, evidence.Annex(msg.bytes[1:]))
 		return
 	}
 	l, err := decodeMessage(msg.bytes)
@@ -26,8 +28,9 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 		return
 	}
 	from := f.roster.byBoot[l.from]
+	mayComeLate := l.kind == answerMessage || l.kind == farewellMessage
 	switch {
-	case l.to != f.cfg.Boot, from == nil, from.self, from.state != Alive && l.kind != answerMessage:
+	case l.to != f.cfg.Boot, from == nil, from.self, from.state != Alive && !mayComeLate:
 		f.counts.misdirected++
 		return
 	case !from.messages.fresh(l.number):
@@ -45,9 +48,11 @@ func (f *fleet) received(ctx actor.Context, now time.Time, msg *received) {
 	case requestMessage:
 		f.requestArrived(ctx, now, from, l)
 	case answerMessage:
+		f.heardAnnex(now, l.tail)
 		f.answerArrived(from, l)
 	case farewellMessage:
-		from.farewell = true
+		f.heardAnnex(now, l.tail)
+		f.farewellArrived(now, from)
 	}
 }
 
@@ -64,12 +69,18 @@ func (f *fleet) receivedState(ctx actor.Context, now time.Time, msg *receivedSta
 	}
 	f.counts.states++
 	f.heardRecords(ctx, now, msg.at, message)
+	knowsOrders := f.heardAnnex(msg.at, evidence.Annex(message))
+	if !knowsOrders { // An older version does not strike off its own earlier runs.
+		f.store.withRoll(func(r *roll.Roll) { r.Answered(now, from) })
+	}
 	if flags&statePaused != 0 && !f.ready && !f.awaitsPause {
 		// The operator was told that all members pause. Within the lease the order arrives here, too, or the others resume.
 		f.awaitsPause, f.waitUntil = true, now.Add(PauseLease)
 		f.cfg.Log.Info().Msg("fleet: a switchover is under way: writes wait")
 	}
-	if f.heard = true; flags&stateReady != 0 {
+	f.heard = true
+	// A member of an older version cannot tell of a pause, so the rest of the round is awaited.
+	if flags&stateReady != 0 && knowsOrders {
 		f.joined = true
 		f.becomeReady(ctx, now)
 	}
@@ -92,6 +103,7 @@ func (f *fleet) nodeSeen(now time.Time, msg *nodeSeen) {
 	f.store.locked(func(t *evidence.Table) { t.Joined(m.Boot) })
 	if fresh {
 		f.cfg.Log.Info().Str("member", m.Member).Stringer("addr", msg.node.addr).Stringer("boot", m.Boot).Str("version", m.Version).Msg("fleet: member joined")
+		f.welcome(now, seen)
 	}
 	f.resolveCollision(seen)
 	f.retryEarlyCancels(now)
@@ -115,11 +127,15 @@ func (f *fleet) nodeGone(now time.Time, msg *nodeGone) {
 func (f *fleet) pinged(now time.Time, msg *pinged) {
 	if m := f.roster.byName[msg.name]; m != nil {
 		m.heard, m.trip, m.clients, m.servers = now, msg.trip, msg.clients, msg.servers
+		f.store.withRoll(func(r *roll.Roll) { r.Answered(now, m.Boot) })
 	}
 }
 
 // recount is after every change of the membership.
-func (f *fleet) recount() { f.store.members.Store(int64(max(1, f.roster.alive()))) }
+func (f *fleet) recount() {
+	f.store.members.Store(int64(max(1, f.roster.alive())))
+	f.noteContacts(time.Now())
+}
 
 func (f *fleet) attach(msg *Attach) {
 	if msg.Cancels != nil {
@@ -178,11 +194,17 @@ func (f *fleet) address(to *member, l *message) []byte {
 	return b
 }
 
-// farewells are goodbyes, so that others know this member did not die.
+// farewells are goodbyes, so that others know this member did not die. An actor that restarts says none, because its clients go on.
 func (f *fleet) farewells() map[node][]byte {
+	if !f.closing {
+		return nil
+	}
+	now := time.Now()
+	f.store.withRoll(func(r *roll.Roll) { r.SayGoodbye(now) })
+	annex := f.store.annex(now)
 	all := make(map[node][]byte)
 	for _, m := range f.roster.others() {
-		l := &message{kind: farewellMessage, from: f.cfg.Boot, to: m.Boot, number: f.store.number.Add(1)}
+		l := &message{kind: farewellMessage, from: f.cfg.Boot, to: m.Boot, number: f.store.number.Add(1), tail: annex}
 		if b, err := l.encode(); err == nil {
 			all[m.node] = b
 		}

@@ -42,9 +42,10 @@ type Config struct {
 	Keys     [][]byte
 	JoinWait time.Duration // before a member that starts is ready on its own; 0: it does not wait
 	Size     int           // fleet_size; above 1 a member waits for others though Join is empty
-	Fence    bool          // a member that hears less than half of Size, or no other member, may have to stop granting writes (isolated = "fence")
+	Fence    bool          // a member that hears less than half of the roll, or no other member, may have to stop granting writes (isolated = "fence")
 
 	// What follows has defaults.
+	Orders    *Orders       // of this process: empty ones
 	Boot      evidence.Boot // drawn at random
 	Lookup    func(ctx context.Context, host string) ([]netip.Addr, error)
 	Transport func(*log.Logger) (memberlist.Transport, error) // sockets at Bind; called at every start of the actor
@@ -84,6 +85,9 @@ func (c Config) withDefaults() Config {
 	if (c.Boot == evidence.Boot{}) {
 		_, _ = rand.Read(c.Boot[:]) // never fails: see crypto/rand
 	}
+	if c.Orders == nil {
+		c.Orders = &Orders{}
+	}
 	if c.Lookup == nil {
 		c.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return dns.Default.LookupNetIP(ctx, "ip", host)
@@ -94,14 +98,6 @@ func (c Config) withDefaults() Config {
 	}
 	c.TwinAfter = cmp.Or(c.TwinAfter, 10*time.Second)
 	return c
-}
-
-// quorum is how many members have to be heard, this one included: half of them, and another one; 0 if that does not matter.
-func (c *Config) quorum() int {
-	if !c.Fence || c.Size < 2 {
-		return 0
-	}
-	return max(2, (c.Size+1)/2)
 }
 
 // sockets is the transport over the network.

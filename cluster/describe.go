@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/roll"
 	"fencepost/internal/guard"
 	"fencepost/internal/metrics"
 	"fencepost/internal/role"
@@ -20,6 +21,7 @@ type Description struct {
 	Open     bool // the address is bound
 	Size     int  // fleet_size
 	Alive    int  // members that are, this one included
+	Unknown  int  // members that fleet_size expects and that are not on the roll
 	Keys     int  // secret keys in use
 	Records  int
 	Members  []MemberRow
@@ -64,8 +66,48 @@ type EvidenceRow struct {
 	NoticeAge   time.Duration
 }
 
-func (f *fleet) memberRows() []MemberRow {
-	all := f.roster.sorted()
+// onRoll returns the members that are alive, and the rest of the roll. It omits a run that has left if its name is in use again.
+func (f *fleet) onRoll(now time.Time) []*member {
+	all := slices.DeleteFunc(f.roster.sorted(), func(m *member) bool { return m.state != Alive || m.farewell })
+	isListed, hasName := map[evidence.Boot]bool{}, map[string]bool{}
+	for _, m := range all {
+		isListed[m.Boot], hasName[m.Member] = true, true
+	}
+	var entries []roll.Entry
+	f.store.withRoll(func(r *roll.Roll) { entries = r.Copy().Entries })
+	slices.SortStableFunc(entries, func(a, b roll.Entry) int { return b.At.Compare(a.At) })
+	for _, e := range entries {
+		if isListed[e.Boot] || e.HasLeft() && hasName[e.Name] {
+			continue
+		}
+		hasName[e.Name] = true
+		all = append(all, f.outOfContact(now, e))
+	}
+	slices.SortFunc(all, compareMembers)
+	return all
+}
+
+// outOfContact describes an entry of the roll, with what this member remembers of it.
+func (f *fleet) outOfContact(now time.Time, e roll.Entry) *member {
+	m := member{meta: meta{Boot: e.Boot, Member: e.Name}, node: node{addr: e.Addr}, heard: e.At}
+	known := f.roster.byBoot[e.Boot]
+	if known != nil {
+		m = *known
+	}
+	m.since = e.At
+	switch {
+	case e.HasLeft():
+		m.state = Left
+	case known == nil && now.Before(f.arriving[e.Boot]):
+		m.state = Alive
+	default:
+		m.state = Dead
+	}
+	return &m
+}
+
+func (f *fleet) memberRows(now time.Time) []MemberRow {
+	all := f.onRoll(now)
 	rows := make([]MemberRow, 0, len(all))
 	for _, m := range all {
 		r := MemberRow{
@@ -73,6 +115,9 @@ func (f *fleet) memberRows() []MemberRow {
 			PeerID: m.PeerID, RoundTrip: m.trip, LastHeard: m.heard, Clients: m.clients, Servers: m.servers, Draining: m.Draining,
 			Admin: m.Admin, Differs: slices.Clone(m.differs),
 			SettingsDiffer: f.meta.Settings != 0 && m.Settings != 0 && f.meta.Settings != m.Settings,
+		}
+		if !m.node.addr.IsValid() {
+			r.Address = ""
 		}
 		if m.self {
 			load := f.store.load.Load()
@@ -86,8 +131,9 @@ func (f *fleet) memberRows() []MemberRow {
 func (f *fleet) describe(now time.Time) *Description {
 	d := &Description{
 		Name: f.cfg.Name, Ready: f.ready, Joined: f.joined, Open: f.link != nil, Size: f.cfg.Size, Alive: f.roster.alive(),
-		Keys: len(f.keys.GetKeys()), Members: f.memberRows(), Problems: f.journal.rows(),
+		Keys: len(f.keys.GetKeys()), Members: f.memberRows(now), Problems: f.journal.rows(),
 	}
+	_, d.Unknown = f.absent()
 	var all []evidence.Record
 	f.store.locked(func(t *evidence.Table) { all = t.All(); d.Records, _ = t.Len() })
 	rows := make(map[evidence.Key]*EvidenceRow)
@@ -147,7 +193,8 @@ func (f *fleet) families() []metrics.Family {
 		return family
 	}
 	states := map[State]int{}
-	for _, m := range f.roster.byName {
+	_, unknown := f.absent()
+	for _, m := range f.onRoll(time.Now()) {
 		states[m.state]++
 	}
 	members := metrics.Family{Name: "fleet_members", Help: "Members by state, this one included.", Type: metrics.Gauge, Labels: []string{"state"}}
@@ -169,7 +216,8 @@ func (f *fleet) families() []metrics.Family {
 	}
 	return []metrics.Family{
 		members,
-		one("fleet_size", "Members the fleet should have (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
+		one("fleet_missing_members", "Members that do not answer and may still be writing.", metrics.Gauge, float64(states[Dead]+unknown)),
+		one("fleet_size", "Members that a starting process expects (fleet_size).", metrics.Gauge, float64(f.cfg.Size)),
 		one("fleet_ready", "Whether this member has contacted the others, or waited long enough, to allow writes.", metrics.Gauge, ready),
 		one("fleet_health_score", "0 if this member communicates normally with the others. The score rises when its pings to them get no answer in time, or when they suspect that it is down. The score comes from memberlist, the library that tracks which members are up.", metrics.Gauge, float64(health)),
 		one("fleet_records", "Stored records of what members have observed about hosts.", metrics.Gauge, float64(records)),

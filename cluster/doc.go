@@ -3,6 +3,7 @@
 // memberlist says who is a member and carries packets and streams between them, encrypted. Over that go
 //
 //	evidence     packages evidence's records: at once and directly to every member, by gossip, and in every push/pull
+//	the annex    the roll and the standing orders: in every push/pull and goodbye, and in answers to a member with another roll
 //	cancels      to the member whose peer_id is in the key
 //	operations   requests to every member with one answer each: PAUSE, RESUME, ..., SWITCHOVER
 //

@@ -19,8 +19,8 @@ func Props(c Config) *actor.Props {
 	cfg := c.withDefaults()
 	keys := &memberlist.Keyring{}
 	shared := &durable{
-		store: newStore(cfg.Boot), subscribers: make(map[string][]*subscriber), names: make(map[evidence.Shard]string),
-		journal: newJournal(cfg.Log), keys: keys, roster: newRoster(cfg.TwinAfter),
+		store: newStore(cfg.Boot, cfg.Orders), subscribers: make(map[string][]*subscriber), names: make(map[evidence.Shard]string),
+		journal: newJournal(cfg.Log), keys: keys, roster: newRoster(cfg.TwinAfter), arriving: make(map[evidence.Boot]time.Time),
 	}
 	setKeys(keys, cfg.Keys)
 	return strategy.Props(func() actor.Actor {
@@ -34,6 +34,7 @@ type durable struct {
 	store       *store
 	journal     *journal
 	roster      *roster
+	arriving    map[evidence.Boot]time.Time // until when; see arrivalTime
 	keys        *memberlist.Keyring
 	subscribers map[string][]*subscriber // by shard
 	names       map[evidence.Shard]string
@@ -139,6 +140,10 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 		f.operate(ctx, now, msg)
 	case *OperationDone:
 		f.operationDone(now, msg)
+	case *Dismiss:
+		f.dismiss(now, msg.Member)
+	case *SpreadOrders:
+		f.sendAnnex(f.store.orders.Encode(), f.roster.others()...)
 	case *Attach:
 		f.attach(msg)
 	case *SetDraining:
@@ -287,7 +292,8 @@ func (f *fleet) tick(ctx actor.Context, now time.Time, msg *tick) {
 	f.retryEarlyCancels(now)
 	f.store.locked(func(t *evidence.Table) { t.Expire(now) })
 	f.roster.expire(now)
-	reached, quorum := f.roster.reached(), f.cfg.quorum()
+	f.tickRoll(now)
+	reached, quorum := f.roster.reached(), f.quorum()
 	for _, subs := range f.subscribers {
 		for _, s := range subs {
 			s.sendMembers(ctx, reached, quorum)

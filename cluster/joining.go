@@ -76,6 +76,7 @@ func (f *fleet) becomeReady(ctx actor.Context, now time.Time) {
 	if !f.ready && (!f.awaitsPause && (f.joined || f.cfg.alone(f.expected)) || !now.Before(f.waitUntil)) {
 		f.ready = true
 		f.store.ready.Store(true)
+		f.store.orders.setCurrent()
 		f.cfg.Log.Info().Bool("joined", f.joined).Int("members", f.roster.alive()).Msg("fleet: ready")
 	}
 	if !f.ready {
@@ -123,7 +124,7 @@ func (s *subscriber) sendMembers(ctx actor.Context, members []netip.AddrPort, qu
 func (f *fleet) sayReady(ctx actor.Context, s *subscriber) {
 	if f.ready && !s.ready {
 		s.ready = true
-		s.sendMembers(ctx, f.roster.reached(), f.cfg.quorum()) // before it grants anything
+		s.sendMembers(ctx, f.roster.reached(), f.quorum()) // before it grants anything
 		ctx.Send(s.to, &Ready{Joined: f.joined})
 	}
 }

@@ -298,12 +298,26 @@ func lookup(ctx context.Context, cfg *Config, name string) []netip.AddrPort {
 	return addrs
 }
 
+// sayGoodbye uses streams, because a member whose goodbye is lost is missing for an hour. It blocks for leaveTimeout at most.
+func (l *link) sayGoodbye(farewells map[node][]byte) {
+	sent := make(chan error, len(farewells))
+	for to, message := range farewells {
+		l.start(func() { sent <- l.list.SendReliable(to.memberlist(), message) })
+	}
+	limit := time.After(leaveTimeout)
+	for range farewells {
+		select {
+		case <-sent: // A member that was not reached learns it from the others.
+		case <-limit:
+			return
+		}
+	}
+}
+
 // leave says goodbye to the members given and ends the link. It blocks for at most three times leaveTimeout.
 func (l *link) leave(farewells map[node][]byte) error {
 	err := guard.Call(func() error { // The address must be freed in any case.
-		for to, message := range farewells {
-			_ = l.list.SendBestEffort(to.memberlist(), message)
-		}
+		l.sayGoodbye(farewells)
 		return l.list.Leave(leaveTimeout)
 	})
 	l.end()
@@ -316,7 +330,7 @@ func (l *link) leave(farewells map[node][]byte) error {
 	})
 	select {
 	case <-idle:
-	case <-time.After(2 * leaveTimeout):
+	case <-time.After(leaveTimeout):
 	}
 	return err
 }

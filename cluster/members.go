@@ -19,8 +19,8 @@ type State uint8
 // The states.
 const (
 	Alive State = iota
-	Left        // it said goodbye
-	Dead        // it does not answer
+	Left        // it said goodbye, or was dismissed
+	Dead        // it is missing: it does not answer, and may be writing
 )
 
 func (s State) String() string {
@@ -61,7 +61,7 @@ const (
 	maxUnheard   = 16 // of them that evidence is still sent to
 )
 
-// roster is who is and was in the fleet, this member included. The actor alone uses it.
+// roster is whom this member is and was in contact with, itself included. The actor alone uses it.
 type roster struct {
 	byName map[string]*member
 	byBoot map[evidence.Boot]*member
@@ -138,10 +138,12 @@ func (r *roster) sorted() []*member {
 	for _, m := range r.byName {
 		all = append(all, m)
 	}
-	slices.SortFunc(all, func(a, b *member) int {
-		return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.state, b.state), cmp.Compare(a.node.name, b.node.name))
-	})
+	slices.SortFunc(all, compareMembers)
 	return all
+}
+
+func compareMembers(a, b *member) int {
+	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.state, b.state), cmp.Compare(a.node.name, b.node.name))
 }
 
 // others are the members that are alive, without this one.

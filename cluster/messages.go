@@ -130,9 +130,9 @@ type (
 		// Paused says that writes wait here for PauseLease from now on. A member that starts meanwhile waits as long.
 		Paused bool
 	}
-	// OperationResult has the answer of every member that was asked, in the order of their names.
+	// OperationResult has the answer of every member that was asked and has not left since, in the order of their names.
 	OperationResult struct{ Answers []Answer }
-	// Answer is one member's. Err says also that there was none in time, or that the member left.
+	// Answer is one member's. Err says also that there was none in time, or that contact was lost.
 	Answer struct {
 		Member  string
 		Boot    evidence.Boot
@@ -140,6 +140,11 @@ type (
 		Err     string
 		Rows    [][]string
 	}
+
+	// Dismiss says that the missing runs of a member are gone for good. The other members are told. Nothing answers.
+	Dismiss struct{ Member string }
+	// SpreadOrders tells the other members of a change of the Orders that no operation brings to them.
+	SpreadOrders struct{}
 
 	// SetDraining says whether this member takes no new clients any more.
 	SetDraining struct{ Draining bool }
@@ -160,7 +165,7 @@ type (
 	// Scrape asks for metrics. Reply must have room for them.
 	Scrape struct{ Reply chan<- []metrics.Family }
 	// Close leaves the fleet, within three times leaveTimeout, and ends the actor: await its end. An actor that is stopped without it
-	// leaves behind its back.
+	// says no goodbye, so the others miss it.
 	Close struct{}
 )
 

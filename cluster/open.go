@@ -92,7 +92,7 @@ func (f *fleet) close() {
 	}
 }
 
-// leaveTimeout bounds saying goodbye; pending sends may take twice that.
+// leaveTimeout bounds each step of leaving: the goodbyes, memberlist's own, and the pending sends.
 const leaveTimeout = time.Second
 
 // leave ends a link behind the actor's back, and says closed.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"hash/fnv"
@@ -12,10 +13,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/standing"
 )
 
 // PauseLease is how long each heartbeat of a switchover makes a member's writes wait.
-const PauseLease = 2 * time.Second
+const PauseLease = standing.Lease
 
 // request is an operation that members are asked for.
 type request struct {
@@ -34,6 +36,7 @@ type servedRequest struct {
 	request  uint64
 	deadline time.Time
 	cancel   bool
+	digest   []byte // of the asker's roll; nil if it sent none
 }
 
 // settingsVerb asks a member for its settings. No operation of others has a name like that.
@@ -50,14 +53,15 @@ func (f *fleet) operate(ctx actor.Context, now time.Time, msg *Operate) {
 	id := f.requestID
 	r := &request{waits: make(map[evidence.Boot]*Answer), deadline: now.Add(timeout), reply: msg.Reply}
 	f.requests[id] = r
-	asked := slices.DeleteFunc(f.roster.sorted(), func(m *member) bool { return m.state != Alive })
+	asked := slices.DeleteFunc(f.roster.sorted(), func(m *member) bool { return m.state != Alive || m.farewell })
+	digest := f.rollDigest()
 	for _, m := range asked { // before a member can answer
 		a := &Answer{Member: m.Member, Boot: m.Boot, Address: m.node.addr.String()}
 		r.answers = append(r.answers, a)
 		r.waits[m.Boot] = a
 	}
 	for _, m := range asked {
-		switch l := (&message{kind: requestMessage, request: id, left: timeout, verb: msg.Verb, args: msg.Args}); {
+		switch l := (&message{kind: requestMessage, request: id, left: timeout, verb: msg.Verb, args: msg.Args, tail: digest}); {
 		case m.self:
 			f.serve(ctx, now, m, l)
 		case f.post(m, l) == nil:
@@ -75,7 +79,7 @@ func (f *fleet) serve(ctx actor.Context, now time.Time, from *member, l *message
 		return
 	}
 	f.requestID++
-	e := &servedRequest{from: from, request: l.request, deadline: now.Add(min(l.left, time.Hour))}
+	e := &servedRequest{from: from, request: l.request, deadline: now.Add(min(l.left, time.Hour)), digest: l.tail}
 	f.served[f.requestID] = e
 	ctx.Send(f.attached.Operations, &Operation{ID: f.requestID, Verb: l.verb, Args: l.args, From: from.Member, FromBoot: from.Boot,
 		Deadline: e.deadline, Reply: ctx.Self()})
@@ -114,8 +118,12 @@ func (f *fleet) respond(e *servedRequest, msg *OperationDone) {
 		return
 	}
 	l := &message{kind: answerMessage, request: e.request, err: msg.Err, rows: msg.Rows}
+	if e.digest != nil && !bytes.HasPrefix(e.digest, f.rollDigest()) {
+		l.tail = f.store.annex(time.Now())
+	}
 	if _, err := l.encode(); err != nil {
 		l.err, l.rows = "it was done, but the answer is too long", nil
+		l.tail = nil
 	}
 	if message := f.post(e.from, l); message != nil && e.cancel {
 		f.link.sendPacket(packet{message, []node{e.from.node}}) // as a datagram, too: it is waited for

@@ -113,7 +113,8 @@ func TestMessagesOfBefore(t *testing.T) {
 // TestMemberGoesWithAnOperation: it is waited for no longer.
 func TestMemberGoesWithAnOperation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		proxies := memFleet(t, newMemnet(26), 3, nil)
+		n := newMemnet(26)
+		proxies := memFleet(t, n, 3, nil)
 		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
 		begun := make(chan struct{}, 1)
 		for i, p := range proxies {
@@ -129,6 +130,7 @@ func TestMemberGoesWithAnOperation(t *testing.T) {
 		begin := time.Now()
 		proxies[0].send(&Operate{Verb: "PAUSE", Timeout: time.Minute, Reply: reply})
 		<-begun
+		n.crash(proxies[2].cfg.Bind)
 		proxies[2].close()
 		got := (<-reply).Answers
 		if took := time.Since(begin); took > 10*time.Second || len(got) != 3 || got[1].Err != "" || got[2].Err != "the member is gone" {

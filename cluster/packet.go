@@ -33,6 +33,9 @@ type message struct {
 	args    []string      // request
 	err     string        // answer
 	rows    [][]string    // answer
+
+	// tail is what versions up to 0.4.0 neither send nor read: the roll's digest in a request, and an annex in an answer or a farewell.
+	tail []byte
 }
 
 const messageVersion = 1
@@ -68,6 +71,7 @@ func (l *message) encode() ([]byte, error) {
 			b = appendTexts(b, row)
 		}
 	}
+	b = append(b, l.tail...)
 	if len(b) > maxMessage {
 		return nil, errors.New("a message is too long")
 	}
@@ -122,6 +126,7 @@ func decodeMessage(b []byte) (*message, error) {
 	if in.short || l.number == 0 {
 		return nil, errors.New("message: cut off")
 	}
+	l.tail = append(l.tail, in.b...)
 	return l, nil
 }
 

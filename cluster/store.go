@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"fencepost/cluster/evidence"
+	"fencepost/cluster/roll"
 	"fencepost/internal/guard"
 )
 
 // store is what memberlist's callbacks read and the actor writes. It outlives a restart of the actor.
 type store struct {
 	boot   evidence.Boot
+	orders *Orders
 	meta   atomic.Pointer[[]byte]
 	load   atomic.Uint64 // clients << 32 | servers
 	ready  atomic.Bool
@@ -30,13 +32,14 @@ type store struct {
 	mu    sync.Mutex
 	table *evidence.Table
 	queue queue
+	roll  *roll.Roll
 }
 
 // maxWaiting is how many messages may wait for the actor.
 const maxWaiting = 4096
 
-func newStore(boot evidence.Boot) *store {
-	s := &store{boot: boot, table: evidence.NewTable(evidence.Limits{}), queue: newQueue()}
+func newStore(boot evidence.Boot, orders *Orders) *store {
+	s := &store{boot: boot, table: evidence.NewTable(evidence.Limits{}), queue: newQueue(), orders: orders, roll: roll.New(time.Now(), boot)}
 	s.table.Joined(boot)
 	s.members.Store(1)
 	s.meta.Store(&[]byte{})
@@ -80,6 +83,20 @@ func (s *store) locked(f func(*evidence.Table)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(s.table)
+}
+
+// withRoll runs f on the roll.
+func (s *store) withRoll(f func(*roll.Roll)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f(s.roll)
+}
+
+// annex encodes the roll and the orders.
+func (s *store) annex(now time.Time) []byte {
+	a := annex{orders: s.orders.all()}
+	s.withRoll(func(r *roll.Roll) { a.roll = r.Copy() })
+	return a.encode(now)
 }
 
 // gossip is the next message of records for a random member, of at most limit bytes; nil if there is nothing to tell.
@@ -138,15 +155,17 @@ func (s *store) packets(now time.Time, keys []evidence.Key) [][]byte {
 
 // state is all there is, for a push/pull.
 func (s *store) state(now time.Time) []byte {
+	flags := s.flags(now) // It is read first, so that a state that says "ready" has the orders that were known by then.
+	annex := s.annex(now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := s.table.All()
 	b := make([]byte, 0, stateHeader+1+len(all)*evidence.MaxRecordLength)
-	b = append(appendState(b, s.boot, s.flags(now)), evidence.Header()...)
+	b = append(appendState(b, s.boot, flags), evidence.Header()...)
 	for _, r := range all {
 		b = evidence.Append(b, now, r)
 	}
-	return b
+	return evidence.AppendAnnex(b, annex)
 }
 
 // flags are those of a state.

@@ -32,6 +32,7 @@ var commands = map[string]command{
 	"forget":      {admin: true, fleet: true, run: forget},
 	"accept":      {admin: true, run: accept},
 	"acknowledge": {admin: true, run: acknowledge},
+	"dismiss":     {admin: true, run: dismiss},
 	"switchover":  {admin: true, run: switchover},
 
 	"disable": {admin: true, run: disable},

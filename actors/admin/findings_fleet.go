@@ -12,46 +12,35 @@ import (
 	"fencepost/cluster"
 )
 
-// checkFleet adds a finding if the fleet has too few or too many members. d is nil without a fleet.
+// checkFleet adds a finding if members are missing. d is nil without a fleet.
 func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 	if d == nil {
 		return
 	}
 	var self string
 	var silent, facts, ports []string
-	left := 0
 	for _, m := range d.Members {
 		_, port, err := net.SplitHostPort(m.Address)
 		if err == nil && !slices.Contains(ports, port) {
 			ports = append(ports, port)
 		}
-		runsAgain := slices.ContainsFunc(d.Members, func(o cluster.MemberRow) bool { return o.Member == m.Member && o.State == cluster.Alive })
 		switch {
 		case m.Self:
 			self = m.Member
-		case runsAgain:
 		case m.State == cluster.Dead:
 			silent = append(silent, m.Member)
 			facts = append(facts, fmt.Sprintf("%s (%s) was last in contact %s ago.", m.Member, m.Address, prose.Duration(now.Sub(m.LastHeard))))
-		default:
-			left++
-			facts = append(facts, fmt.Sprintf("%s was shut down %s ago.", m.Member, prose.Duration(now.Sub(m.Since))))
 		}
 	}
-	size := d.Size
-	if size == 1 && len(silent) > 0 { // Without fleet_size, only the members that have been heard show what is missing.
-		size = d.Alive + len(silent) + left
-	}
-	if d.Alive == size {
+	missing := len(silent) + d.Unknown
+	if missing == 0 {
 		return
 	}
+	size := d.Alive + missing
 	f := all.add(Degraded, AboutFleet, "", fmt.Sprintf("The fleet has %d of %d members", d.Alive, size))
 	f.Facts = facts[:min(len(facts), maxProblems)]
-	unheard := size - d.Alive - left
 	switch {
-	case d.Alive > size:
-		f.step("Look for an unexpected member in SHOW FLEET. If all belong there, correct fleet_size.")
-	case unheard >= d.Alive:
+	case missing >= d.Alive:
 		f.Urgency = CutOff
 		f.Headline = fmt.Sprintf("This Fencepost process, %s, is cut off from the others, or they are down", self)
 		f.fact("Each Fencepost process is a member of the fleet. This one is in contact with %d of %s. "+
@@ -64,7 +53,7 @@ func (all *findings) checkFleet(d *cluster.Description, now time.Time) {
 		f.Headline += ": no answer from " + strings.Join(silent[:min(len(silent), maxProblems)], ", ")
 		f.fact("A member is a Fencepost process. A silent one is down or cut off. If it is cut off, it may miss a failover and keep writing to the old primary.")
 		f.step("Check whether it runs. If it does, take it out of the load balancer, and check the network to its fleet port for TCP and UDP.")
-		f.step("Put off planned switchovers until it is back or stopped.")
+		f.step("Put off planned switchovers until it is back. If it is stopped for good, run DISMISS with its name on the console.")
 	default:
 		f.step("Start the missing members, or correct fleet_size. If they run, read the problems in SHOW FLEET.")
 	}

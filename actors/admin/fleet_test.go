@@ -298,7 +298,7 @@ func TestShowFleetIsBounded(t *testing.T) {
 		})
 		got := column(t, p.session("grafana").query("SHOW FLEET"), "problems")[0]
 		if !strings.Contains(got, "problem 0.") || !strings.Contains(got, fmt.Sprintf("problem %d.", maxProblems-1)) || strings.Contains(got, fmt.Sprintf("problem %d.", maxProblems)) ||
-			!strings.HasPrefix(got, "it is not listening on its fleet address; it waits for the other members before it allows writes; 2 members") {
+			!strings.HasPrefix(got, "it is not listening on its fleet address; it waits for the other members before it allows writes; problem 0.") {
 			t.Error(got)
 		}
 	})

@@ -88,6 +88,14 @@ func forget(x *execution, s statement) error {
 	return x.finish("FORGET", x.command().Forget(ref))
 }
 
+func dismiss(x *execution, s statement) error {
+	name, err := s.argument()
+	if err != nil || name == "" {
+		return pgerr.ConsoleSyntax(s.text)
+	}
+	return x.finish("DISMISS", x.command().Dismiss(name))
+}
+
 func accept(x *execution, s statement) error {
 	name, host, err := acceptArguments(s)
 	if err != nil {

@@ -128,6 +128,7 @@ const help = `
 	ACCEPT <shard> ['<host:port>']
 	ACKNOWLEDGE <shard> '<WAL position>'
 	SWITCHOVER <shard> [<seconds>] [WITHOUT <member>, ...]
+	DISMISS <member>
 	DRAIN
 	SHUTDOWN
 	SHUTDOWN WAIT_FOR_SERVERS|WAIT_FOR_CLIENTS`

@@ -49,6 +49,8 @@ func fleetTable(d *cluster.Description) *table {
 
 func memberProblems(m *cluster.MemberRow) []string {
 	switch {
+	case m.State == cluster.Dead:
+		return []string{"it is missing, and may still be writing"}
 	case m.Self || !m.SettingsDiffer:
 		return nil
 	case len(m.Differs) == 0:
@@ -64,12 +66,8 @@ func fleetProblems(d *cluster.Description) (problems []string) {
 	if !d.Ready {
 		problems = append(problems, "it waits for the other members before it allows writes")
 	}
-	if d.Alive != d.Size {
-		alive := fmt.Sprintf("%d members are alive", d.Alive)
-		if d.Alive == 1 {
-			alive = "1 member is alive"
-		}
-		problems = append(problems, fmt.Sprintf("%s, fleet_size is %d", alive, d.Size))
+	if d.Unknown > 0 {
+		problems = append(problems, fmt.Sprintf("it has never heard of %s, fleet_size is %d", prose.Count(d.Unknown, "member"), d.Size))
 	}
 	for _, p := range d.Problems[:min(len(d.Problems), maxProblems)] { // the latest one is first
 		text := p.What

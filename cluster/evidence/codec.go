@@ -173,23 +173,37 @@ func (r Record) CopyOf(own Record) bool {
 // Decode reads a message and calls take for each record that makes sense. skipped is how many did not, a message cut off
 // in the middle or of another version counting as one. now is when the message arrived. It keeps nothing of b.
 func Decode(b []byte, now time.Time, take func(Record)) (skipped int) {
-	if len(b) == 0 || b[0] != version {
-		return 1
-	}
-	for b = b[1:]; len(b) > 0; {
-		if len(b) < 2 || len(b) < 2+int(b[1]) {
-			return skipped + 1
+	isWhole := eachRecord(b, func(kind Kind, body []byte) {
+		if isAnnex(kind, body) {
+			return
 		}
-		kind, body := Kind(b[0]), b[2:2+int(b[1])]
-		b = b[2+int(b[1]):]
 		r, err := decodeRecord(kind, body, now)
 		if err != nil {
 			skipped++
-			continue
+			return
 		}
 		take(r)
+	})
+	if !isWhole {
+		skipped++
 	}
 	return skipped
+}
+
+// eachRecord reports false for a message that is cut off or of another version.
+func eachRecord(b []byte, visit func(kind Kind, body []byte)) (isWhole bool) {
+	if len(b) == 0 || b[0] != version {
+		return false
+	}
+	for b = b[1:]; len(b) > 0; {
+		if len(b) < 2 || len(b) < 2+int(b[1]) {
+			return false
+		}
+		end := 2 + int(b[1])
+		visit(Kind(b[0]), b[2:end])
+		b = b[end:]
+	}
+	return true
 }
 
 func decodeRecord(kind Kind, b []byte, now time.Time) (Record, error) {

@@ -43,14 +43,16 @@ type Fleet struct {
 	// that it relies on its own checks. A member that knows of no others does not wait. That is the case if join is empty,
 	// fleet_size is 1, and no other members were saved in a shard's state_file before the restart.
 	JoinWait time.Duration `key:"fleet_join_wait" default:"2s" min:"0s" max:"5m" reload:"yes"`
-	// Number of members that the fleet should have. Each gets an equal share of fleet_max_db_connections. If it is above 1, a
-	// starting member waits for the others (fleet_join_wait).
+	// Number of members that a starting process expects, until it has seen that many or has learnt from the others who is in the
+	// fleet. The fleet may then grow and shrink. If it is above 1, a starting member waits for the others (fleet_join_wait). It
+	// also divides fleet_max_db_connections.
 	Size int `key:"fleet_size" default:"1" min:"1" max:"1000" unit:"members" reload:"yes"`
 	// What a member does when it is isolated. A member is isolated if it is in contact with no other member, or with fewer than
-	// half of fleet_size. If it cannot reach one of a shard's standbys either, it cannot tell whether that standby was promoted.
+	// half of the members that have not left.
+	// If it cannot reach one of a shard's standbys either, it cannot tell whether that standby was promoted.
 	// With "serve", the member continues as usual. With "fence", it starts no new writes on that shard. The drawback of "fence"
 	// is that writes to a healthy primary can stop. For example, if two of three members and a standby fail together, the
-	// remaining member stops writing. "fence" needs a fleet_size of at least 2.
+	// remaining member stops writing. With a fleet_size of 1, "fence" has no effect until the member has met another.
 	Isolated Isolation `key:"isolated" default:"serve" reload:"yes"`
 	// Maximum number of connections from the whole fleet to one database on one host. Each member may open
 	// fleet_max_db_connections / fleet_size of them, but at least one. A lower max_db_connections still applies. 0 is no limit.

@@ -25,7 +25,7 @@ func (r *reader) warnOfFleet(c *Config) {
 			"and allows writes before the others can tell it of a failover. Set fleet_size, and a state_file for each shard", nil, "fleet", "join")
 	}
 	if c.Fleet != nil && c.Fleet.Isolated == IsolatedFence && c.Fleet.Size <= 1 {
-		r.warn("has no effect while fleet_size is 1. Set fleet_size to the number of members", nil, "fleet", "isolated")
+		r.warn("has no effect while fleet_size is 1 and this member has met no other since its start. Set fleet_size to the number of members", nil, "fleet", "isolated")
 	}
 }
 

@@ -98,12 +98,12 @@ groups:
           description: Fencepost refuses clients at the limit. Raise it, or find the application that leaks connections.
 
       - alert: FencepostFleetSplit
-        expr: sum without (state) (fencepost_fleet_members{state="alive"}) < fencepost_fleet_size
+        expr: fencepost_fleet_missing_members > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is in contact with only {{ $value }} of its fleet's members"
-          description: A member that is cut off can miss a promotion. SHOW FLEET names the missing members.
+          summary: "{{ $labels.instance }} has no contact with {{ $value }} of its fleet's members"
+          description: A member that is cut off can miss a promotion. SHOW FLEET names the missing members. DISMISS those that are stopped for good.
 
       - alert: FencepostInternalError
         expr: increase(fencepost_panics_total[1h]) > 0

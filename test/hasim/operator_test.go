@@ -164,17 +164,23 @@ func (g *gossip) operation(ctx actor.Context) {
 // describe says who is there, as this member knows it.
 func (g *gossip) describe() *cluster.Description {
 	d := &cluster.Description{Size: g.p.plan.members, Members: []cluster.MemberRow{{Member: g.p.name, Self: true, State: cluster.Alive, Boot: g.boot.String()}}}
+	isAlive := map[string]bool{g.p.name: true} // by the name of each member that it has met
+	for _, f := range g.friends {
+		isAlive[f.p.name] = isAlive[f.p.name] || !f.gone
+	}
 	for _, f := range g.friends {
 		row := cluster.MemberRow{Member: f.p.name, State: cluster.Alive, Boot: f.boot.String()}
-		if f.gone {
+		switch {
+		case !f.gone:
+		case isAlive[f.p.name] || g.p.off(noRoll): // A later run has its address.
+			row.State = cluster.Left
+		default:
 			row.State = cluster.Dead
 		}
-		if !f.gone || !g.p.off(noRoll) {
-			d.Members = append(d.Members, row)
-		}
+		d.Members = append(d.Members, row)
 	}
-	if g.p.off(noRoll) {
-		d.Size = 0
+	if !g.p.off(noRoll) {
+		d.Unknown = max(0, d.Size-len(isAlive))
 	}
 	return d
 }

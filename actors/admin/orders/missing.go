@@ -2,7 +2,6 @@ package orders
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -16,9 +15,10 @@ import (
 
 // roll is who is in the fleet, as this member knows it.
 type roll struct {
-	size  int                      // fleet_size
-	state map[string]cluster.State // by name: of several runs alive, if one is; else dead, if one is
-	alive []cluster.MemberRow
+	alive         []cluster.MemberRow
+	missing, left []string // names, sorted
+	unknown       int      // how many more are missing, whose names are not known
+	size          int      // fleet_size
 }
 
 // callRoll asks the fleet's actor who is there; nil without a fleet.
@@ -31,88 +31,85 @@ func (x *Command) callRoll() (*roll, error) {
 }
 
 func rollOf(d *cluster.Description) *roll {
-	r := &roll{size: d.Size, state: map[string]cluster.State{}}
+	r := &roll{unknown: d.Unknown, size: d.Size}
 	for _, m := range d.Members {
-		was, known := r.state[m.Member]
-		if m.State == cluster.Alive {
+		switch m.State {
+		case cluster.Alive:
 			r.alive = append(r.alive, m)
-		}
-		if !known || m.State == cluster.Alive || was != cluster.Alive && m.State == cluster.Dead {
-			r.state[m.Member] = m.State
+		case cluster.Dead:
+			r.missing = append(r.missing, m.Member)
+		case cluster.Left:
+			r.left = append(r.left, m.Member)
 		}
 	}
+	r.missing = slices.Compact(r.missing)
 	return r
 }
 
-// checkNames refuses names that make no sense behind WITHOUT.
+func (r *roll) isAlive(name string) bool {
+	return slices.ContainsFunc(r.alive, func(m cluster.MemberRow) bool { return m.Member == name })
+}
+
+func (r *roll) has(name string) bool {
+	return r.isAlive(name) || slices.Contains(r.missing, name) || slices.Contains(r.left, name)
+}
+
+var errNoFleet = pgerr.ConsoleError("no fleet is configured")
+
+// checkNames refuses names that make no sense after WITHOUT.
 func (r *roll) checkNames(without []string) error {
-	if r == nil {
-		if len(without) > 0 {
-			return pgerr.ConsoleError("no fleet is configured")
-		}
-		return nil
-	}
-	strange, gone := "", 0
 	for _, name := range without {
-		switch state, known := r.state[name]; {
-		case !known:
-			strange = name // it may have been gone before this member came
-		case state == cluster.Alive:
+		switch {
+		case r == nil:
+			return errNoFleet
+		case slices.Contains(r.missing, name):
+		case r.isAlive(name):
 			return pgerr.ConsoleError("member " + name + " is alive, so it cannot be left out")
-		default:
-			gone++
+		case !r.has(name) && len(r.alive) >= r.size: // In a smaller fleet, a script may name a member that stopped long ago.
+			return pgerr.ConsoleError("no such member: " + name)
 		}
-	}
-	if strange != "" && (r.size <= 1 || r.missing(gone) <= 0) {
-		return pgerr.ConsoleError("no such member: " + strange)
 	}
 	return nil
 }
 
-// heard is how many members are, this one included.
-func (r *roll) heard() (n int) {
-	for _, state := range r.state {
-		if state == cluster.Alive {
-			n++
-		}
-	}
-	return n
-}
-
-// missing is how many of fleet_size are neither heard nor among so many named ones.
-func (r *roll) missing(named int) int { return r.size - r.heard() - named }
-
-// complete refuses while a member is not heard that is not named: of fleet_size, or, without that, of those that were heard within
-// the last hour and did not say goodbye.
+// complete refuses while a member is missing that is not named.
 func (r *roll) complete(without []string) error {
 	if r == nil {
 		return nil
 	}
-	var silent, absent []string
-	for _, name := range slices.Sorted(maps.Keys(r.state)) {
-		switch state := r.state[name]; {
-		case slices.Contains(without, name) || state == cluster.Alive:
-		case state == cluster.Dead:
-			silent, absent = append(silent, name), append(absent, name)
-		default:
-			absent = append(absent, name+" ("+state.String()+")")
-		}
-	}
-	strange := slices.ContainsFunc(without, func(name string) bool { _, known := r.state[name]; return !known })
-	switch enough := r.missing(len(without)) <= 0; {
-	case r.size <= 1 && len(silent) == 0, r.size > 1 && enough && !(strange && len(silent) > 0):
+	unnamed := slices.DeleteFunc(slices.Clone(r.missing), func(name string) bool { return slices.Contains(without, name) })
+	namesOfUnknown := slices.DeleteFunc(slices.Clone(without), r.has)
+	if len(unnamed) == 0 && len(namesOfUnknown) >= r.unknown {
 		return nil
-	case r.size <= 1:
-		absent = silent
 	}
-	why := fmt.Sprintf("%d of %d members are reachable", r.heard(), max(r.size, r.heard()+len(silent)))
-	if len(absent) > 0 {
-		why += "; unreachable: " + strings.Join(absent, ", ")
+	why := fmt.Sprintf("%d of %d members are reachable", len(r.alive), len(r.alive)+len(r.missing)+r.unknown)
+	if len(unnamed) > 0 {
+		why += "; unreachable: " + strings.Join(unnamed, ", ")
 	} else {
 		why += "; this member does not know the others by name"
 	}
 	return pgerr.ConsoleError(why).
-		WithHint("An unreachable member may still be writing. If the missing members are stopped, name them: … WITHOUT \"member\", \"member\".")
+		WithHint(`An unreachable member may still be writing. If it is stopped, run DISMISS "member", or add WITHOUT "member" to this command.`)
+}
+
+// Dismiss is DISMISS: the operator says that a missing member is stopped.
+func (x *Command) Dismiss(name string) error {
+	r, err := x.callRoll()
+	switch {
+	case err != nil:
+		return err
+	case r == nil:
+		return errNoFleet
+	case slices.Contains(r.missing, name):
+	case r.isAlive(name):
+		return pgerr.ConsoleError("member " + name + " is alive, so it cannot be dismissed")
+	case r.has(name):
+		return nil
+	case r.unknown == 0:
+		return pgerr.ConsoleError("no such member: " + name)
+	}
+	x.ops.System().Root.Send(x.ops.Fleet(), &cluster.Dismiss{Member: name})
+	return nil
 }
 
 // unasked names a member that is alive and is not among those that were asked; "" if there is none.

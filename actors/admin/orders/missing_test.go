@@ -39,19 +39,23 @@ func TestWhoIsMissing(t *testing.T) {
 		{"one was never heard", 3, whole[:2], "", "2 of 3 members are reachable; this member does not know the others by name"},
 		{"one was never heard and is named", 3, whole[:2], "c", ""},
 		{"nobody is missing", 3, whole, "d", "no such member: d"},
-		{"one has left", 3, []run{{"a", alive}, {"b", alive}, {"c", left}}, "", "2 of 3 members are reachable; unreachable: c (left)"},
+		{"one has left", 3, []run{{"a", alive}, {"b", alive}, {"c", left}}, "", ""},
 		{"one has left, fleet_size unknown", 1, []run{{"a", alive}, {"b", alive}, {"c", left}}, "", ""},
 		{"one has left and is named", 3, []run{{"a", alive}, {"b", alive}, {"c", left}}, "c", ""},
-		{"one has another in its place", 3, append([]run{{"z", dead}}, whole...), "", ""},
-		{"one runs again", 1, append([]run{{"c", dead}}, whole...), "", ""},
-		{"two runs of one are no two members", 3, []run{{"a", alive}, {"b", alive}, {"b", alive}}, "", "2 of 3 members are reachable"},
+		{"one has another in its place", 3, append([]run{{"z", dead}}, whole...), "", "3 of 4 members are reachable; unreachable: z"},
+		{"a namesake is missing", 1, append([]run{{"c", dead}}, whole...), "", "3 of 4 members are reachable; unreachable: c"},
+		{"a namesake is missing and named", 1, append([]run{{"c", dead}}, whole...), "c", ""},
+		{"two runs of one are no two members", 3, []run{{"a", alive}, {"b", alive}, {"b", alive}}, "", "3 of 4 members are reachable"},
 		{"one left once and is dead now", 1, []run{{"a", alive}, {"b", left}, {"b", dead}}, "", "1 of 2 members are reachable; unreachable: b"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			d := &cluster.Description{Size: c.size}
+			names := map[string]bool{}
 			for _, r := range c.runs {
+				names[r.name] = true
 				d.Members = append(d.Members, cluster.MemberRow{Member: r.name, State: r.state})
 			}
+			d.Unknown = max(0, c.size-len(names))
 			r := rollOf(d)
 			without := strings.Fields(c.without)
 			got := ""

@@ -56,7 +56,6 @@ func TestFleetMisfits(t *testing.T) {
 	shows(t, first, "its settings differ: shards.main.evidence_ttl")
 	shows(t, first, "two members have peer_id 3: m3 and same-number")
 	shows(t, first, "two members are named m1")
-	shows(t, first, "fleet_size is 3")
 	shows(t, first, "messages with another secret_key were refused")
 	shows(t, first, "messages of a fleet with another name were refused")
 	if text, err := first.Problems(t.Context()); err != nil {

@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"fencepost/cluster/evidence"
+	"fencepost/cluster/roll"
+	"fencepost/cluster/standing"
+)
+
+// threeMembers runs a test with members that fence themselves when they are isolated.
+func threeMembers(t *testing.T, size int, test func(*testing.T, *memnet, []*proxy)) {
+	bubble(t, func(t *testing.T) {
+		n := newMemnet(1)
+		proxies := memFleet(t, n, 3, func(_ int, c *Config) { c.Size, c.Fence = size, true })
+		defer closeAll(proxies)
+		eventually(t, 30*time.Second, "all see all", func() bool { return whole(proxies) })
+		test(t, n, proxies)
+	})
+}
+
+func (p *proxy) misses(want float64) {
+	p.t.Helper()
+	eventually(p.t, 30*time.Second, "the number of missing members is right", func() bool { return p.counter("fleet_missing_members", "") == want })
+}
+
+func (p *proxy) lastQuorum() (quorum int) {
+	has(p.shard, func(m *Members) bool {
+		quorum = m.Quorum
+		return false
+	})
+	return quorum
+}
+
+func (p *proxy) isPaused() (is bool) {
+	p.cfg.Orders.Use(func(b *standing.Book) { is = len(b.Binding(time.Now(), standing.Pause)) > 0 })
+	return is
+}
+
+func newcomer(t *testing.T, n *memnet, like *proxy) *proxy {
+	p := memFleetMember(t, n, like, 9, func(c *Config) { c.Member, c.PeerID, c.Bind, c.Orders = "new", 10, memAddr(9), nil })
+	eventually(t, time.Second, "the newcomer is ready", func() bool { return has(p.shard, any1[*Ready]) })
+	return p
+}
+
+func TestDismissedMemberReturns(t *testing.T) {
+	threeMembers(t, 2, func(t *testing.T, n *memnet, proxies []*proxy) {
+		n.split(addrs(proxies[:2]), addrs(proxies[2:]))
+		proxies[0].misses(1)
+		time.Sleep(time.Minute)
+		late := newcomer(t, n, proxies[1])
+		defer late.close()
+		late.misses(1)
+		late.send(&Dismiss{Member: "m2"})
+		proxies[0].misses(0)
+		n.split()
+		time.Sleep(30 * time.Second)
+		n.split(addrs(proxies[:2]), addrs(proxies[2:]))
+		proxies[0].misses(1)
+	})
+}
+
+func TestTheHourLiftsNoFence(t *testing.T) {
+	threeMembers(t, 1, func(t *testing.T, n *memnet, proxies []*proxy) {
+		n.split(addrs(proxies[:2]), addrs(proxies[2:]))
+		time.Sleep(59 * time.Minute)
+		proxies[0].misses(1)
+		time.Sleep(2 * time.Minute)
+		proxies[0].misses(0)
+		if got := proxies[2].lastQuorum(); got != 2 {
+			t.Errorf("the isolated member has a quorum of %d", got)
+		}
+	})
+}
+
+func TestFleetSizeCountsUntilTheRollIsLearnt(t *testing.T) {
+	threeMembers(t, 4, func(t *testing.T, n *memnet, proxies []*proxy) {
+		proxies[0].misses(1)
+		proxies[1].send(&Dismiss{Member: "never started"})
+		proxies[0].misses(0)
+		closeAll(proxies[1:])
+		time.Sleep(2 * time.Second)
+		if got := proxies[0].lastQuorum(); got != 0 {
+			t.Errorf("the last member has a quorum of %d", got)
+		}
+		proxies[1].cfg.Size = 50
+		late := newcomer(t, n, proxies[1])
+		defer late.close()
+		late.misses(0)
+	})
+}
+
+// The clients of a member go on writing while its fleet actor restarts.
+func TestRestartingActorHasNotLeft(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, n *memnet, proxies []*proxy) {
+		proxies[2].send(&received{}) // It panics.
+		time.Sleep(50 * time.Millisecond)
+		n.split(addrs(proxies[:2]), addrs(proxies[2:]))
+		proxies[0].misses(1)
+	})
+}
+
+func TestAnswersNameWhoWasNotAsked(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, _ *memnet, proxies []*proxy) {
+		for _, p := range proxies[:2] {
+			p.office.does(func(ctx actor.Context) { ctx.Send(p.pid, &OperationDone{ID: ctx.Message().(*Operation).ID}) })
+		}
+		proxies[2].office.does(func(ctx actor.Context) { ctx.Send(proxies[2].pid, &Close{}) })
+		now := time.Now()
+		hidden := annex{roll: roll.Copy{Entries: []roll.Entry{{Boot: evidence.Boot{77}, Name: "hidden", Addr: memAddr(77), At: now}}}}
+		proxies[1].send(&received{evidence.AppendAnnex(append([]byte{evidenceMessage}, evidence.Header()...), hidden.encode(now)), now})
+		reply := make(chan OperationResult, 1)
+		proxies[0].send(&Operate{Verb: "any", Reply: reply})
+		if answers := (<-reply).Answers; len(answers) != 2 {
+			t.Errorf("the member that left meanwhile still counts: %+v", answers)
+		}
+		if proxies[0].row("hidden").Member == "" {
+			t.Error("the asker has not learnt of the hidden member")
+		}
+		proxies[0].misses(1)
+	})
+}
+
+func TestOrdersReachWhoWasAway(t *testing.T) {
+	threeMembers(t, 3, func(t *testing.T, n *memnet, proxies []*proxy) {
+		for _, p := range proxies {
+			p.cfg.Orders.Use(func(b *standing.Book) { b.Give(time.Now(), standing.Order{ID: "pause"}) })
+		}
+		late := newcomer(t, n, proxies[1])
+		defer late.close()
+		if !late.isPaused() {
+			t.Error("the newcomer is ready and not paused")
+		}
+		n.split(addrs(proxies[:2]), addrs(proxies[2:]))
+		proxies[0].cfg.Orders.Use(func(b *standing.Book) { b.Resume(time.Now(), "", "resume") })
+		time.Sleep(time.Minute)
+		n.split()
+		eventually(t, 15*time.Second, "all have resumed", func() bool { return !proxies[2].isPaused() && !proxies[0].isPaused() })
+	})
+}

@@ -1,0 +1,66 @@
+package standing
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+var now = time.Unix(1e9, 0)
+
+func TestMergeInAnyOrder(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 1))
+	for range 200 {
+		var orders []Order
+		for range 8 {
+			orders = append(orders, Order{ID: fmt.Sprint(rnd.IntN(3)), Stage: Stage(rnd.IntN(3)), At: now.Add(-time.Duration(rnd.IntN(3)))})
+		}
+		var a, b, between Book
+		a.Merge(now, orders)
+		between.Merge(now, orders[3:])
+		b.Merge(now, between.All())
+		b.Merge(now, orders[:5])
+		if !slices.Equal(a.All(), b.All()) {
+			t.Fatalf("%v differs from %v", a.All(), b.All())
+		}
+	}
+}
+
+func TestLateResumeEndsNoLaterPause(t *testing.T) {
+	var a, cutOff Book
+	a.Give(now, Order{ID: "first"})
+	cutOff.Merge(now, a.All())
+	a.Give(now, Order{ID: "second"})
+	cutOff.Resume(now.Add(time.Minute), "", "resume")
+	a.Merge(now, cutOff.All())
+	if got := a.Binding(now, Pause); len(got) != 1 || got[0].ID != "second" {
+		t.Error(got)
+	}
+}
+
+func TestBrokenPauseBindsNoNewcomer(t *testing.T) {
+	var resumed, other, newcomer Book
+	resumed.Give(now, Order{ID: "pause"})
+	other.Merge(now, resumed.All())
+	resumed.Break(now, "pause")
+	resumed.Merge(now, other.All())
+	other.Merge(now, resumed.All())
+	newcomer.Merge(now, other.All())
+	if got := fmt.Sprint(len(resumed.Binding(now, Pause)), len(other.Binding(now, Pause)), len(newcomer.Binding(now, Pause))); got != "0 1 0" {
+		t.Error(got)
+	}
+}
+
+func TestOnlyPastOrdersAreDropped(t *testing.T) {
+	var b Book
+	b.Give(now, Order{ID: "pause"})
+	b.Give(now, Order{ID: "switchover", Kind: Switchover})
+	for i := range 2 * MaxPast {
+		b.Withdraw(now.Add(time.Duration(i)*time.Hour), Pause, fmt.Sprint(i))
+	}
+	if len(b.All()) != MaxPast+1 || len(b.Binding(now, Pause)) != 1 {
+		t.Errorf("%d orders; binding: %v", len(b.All()), b.Binding(now, Pause))
+	}
+}
