@@ -44,9 +44,6 @@ func acknowledge(x *execution, s statement) error {
 
 // acknowledgeCommand is the command for a failover, as an operator can paste it.
 func acknowledgeCommand(shardName string, f lost.Failover) string {
-	if leadingWord(shardName) != shardName {
-		shardName = `"` + strings.ReplaceAll(shardName, `"`, `""`) + `"`
-	}
 	return fmt.Sprintf("ACKNOWLEDGE %s '%s'", shard.InCommand(shardName), f.Position())
 }
 

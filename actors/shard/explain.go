@@ -22,9 +22,10 @@ type explainer struct {
 	fixedID  bool // system_identifier is in the settings
 }
 
-// InCommand is a shard's name as the console takes it. The list of hosts that names a database's own shard needs quotes.
+// InCommand is a shard's name as the console takes it. The list of hosts that names a database's own shard needs quotes, and so
+// does a name in which a comment would begin.
 func InCommand(name string) string {
-	if !strings.ContainsAny(name, ":,/ ") {
+	if !strings.ContainsAny(name, ":,/ ") && !strings.Contains(name, "--") {
 		return name
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
