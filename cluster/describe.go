@@ -114,7 +114,7 @@ func (f *fleet) memberRows(now time.Time) []MemberRow {
 			Member: m.Member, Self: m.self, Address: m.node.addr.String(), State: m.state, Since: m.since, Version: m.Version, Boot: m.Boot.String(),
 			PeerID: m.PeerID, RoundTrip: m.trip, LastHeard: m.heard, Clients: m.clients, Servers: m.servers, Draining: m.Draining,
 			Admin: m.Admin, Differs: slices.Clone(m.differs),
-			SettingsDiffer: f.meta.Settings != 0 && m.Settings != 0 && f.meta.Settings != m.Settings,
+			SettingsDiffer: f.hasOtherDigest(m) && !m.agrees,
 		}
 		if !m.node.addr.IsValid() {
 			r.Address = ""

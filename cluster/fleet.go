@@ -41,6 +41,7 @@ type durable struct {
 	attached    Attach
 	meta        meta
 	settings    map[string]string
+	mayDiffer   []string
 	ready       bool
 	joined      bool
 	counts      counts
@@ -152,7 +153,7 @@ func (f *fleet) receiveOthers(ctx actor.Context, now time.Time) {
 	case *SetLoad:
 		f.store.load.Store(uint64(msg.Clients)<<32 | uint64(msg.Servers))
 	case *SetSettings:
-		f.setSettings(msg.Settings)
+		f.setSettings(msg)
 	case *Configure:
 		f.configured = msg
 		f.configure(now)

@@ -52,6 +52,7 @@ type member struct {
 	cancels  int           // for it that it has not dealt with yet
 	asked    uint64        // the digest of its settings that it was asked about last
 	differs  []string      // settings in which it differs
+	agrees   bool          // it has answered, and differs only in settings that may differ
 }
 
 // How long, and how many, members that are gone are remembered: to join them again, and for people.

@@ -151,7 +151,11 @@ type (
 	// SetLoad says how many clients and servers are connected. The others hear of it now and then.
 	SetLoad struct{ Clients, Servers uint32 }
 	// SetSettings gives the settings that members should have in common, as text by key; no secrets.
-	SetSettings struct{ Settings map[string]string }
+	SetSettings struct {
+		Settings map[string]string
+		// MayDiffer are keys whose differences are not reported. They stay in Settings because version 0.4 compares them.
+		MayDiffer []string
+	}
 	// Configure replaces what a reload may change.
 	Configure struct {
 		Join []string

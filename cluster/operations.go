@@ -229,8 +229,9 @@ func (f *fleet) abandonRequests() {
 	}
 }
 
-func (f *fleet) setSettings(settings map[string]string) {
-	f.settings = maps.Clone(settings)
+func (f *fleet) setSettings(msg *SetSettings) {
+	f.settings = maps.Clone(msg.Settings)
+	f.mayDiffer = msg.MayDiffer
 	h := fnv.New64a()
 	for _, k := range slices.Sorted(maps.Keys(f.settings)) {
 		fmt.Fprintf(h, "%q=%q\n", k, f.settings[k])
@@ -243,13 +244,19 @@ func (f *fleet) setSettings(settings map[string]string) {
 	}
 }
 
+// hasOtherDigest reports whether both members have told of their settings, and these are not exactly the same.
+func (f *fleet) hasOtherDigest(m *member) bool {
+	return f.meta.Settings != 0 && m.Settings != 0 && f.meta.Settings != m.Settings
+}
+
 // compareSettings asks a member for its settings if they are not the same.
 func (f *fleet) compareSettings(m *member) {
 	switch {
-	case f.meta.Settings == 0 || m.Settings == 0 || f.meta.Settings == m.Settings:
+	case !f.hasOtherDigest(m):
 		m.differs = nil
 	case m.asked != m.Settings && m.state == Alive && f.link != nil:
 		m.asked = m.Settings
+		m.agrees = false
 		f.requestID++
 		f.requests[f.requestID] = &request{deadline: time.Now().Add(defaultTimeout), settings: m}
 		f.post(m, &message{kind: requestMessage, request: f.requestID, left: defaultTimeout, verb: settingsVerb})
@@ -268,6 +275,9 @@ func (f *fleet) settingsArrived(m *member, rows [][]string) {
 	}
 	keys := maps.Clone(f.settings)
 	maps.Copy(keys, theirs)
+	for _, k := range f.mayDiffer {
+		delete(keys, k)
+	}
 	m.differs = nil
 	for _, k := range slices.Sorted(maps.Keys(keys)) {
 		ours, here := f.settings[k]
@@ -281,7 +291,8 @@ func (f *fleet) settingsArrived(m *member, rows [][]string) {
 		}
 		m.differs = append(m.differs, fmt.Sprintf("%s: %s here, %s there", k, shown(ours, here), shown(other, there)))
 	}
-	if len(m.differs) > 0 {
+	m.agrees = len(m.differs) == 0
+	if !m.agrees {
 		f.cfg.Log.Warn().Str("member", m.Member).Strs("settings", m.differs).Msg("fleet: a member's settings differ")
 	}
 }

@@ -47,7 +47,7 @@ func (t *tree) spawnFleet(ctx actor.Context, cfg *config.Config) error {
 	if t.fleet, err = ctx.SpawnNamed(cluster.Props(t.s.sockets.fleet), fleetName); err != nil {
 		return fmt.Errorf("fleet: %w", err)
 	}
-	ctx.Send(t.fleet, &cluster.SetSettings{Settings: common(cfg)})
+	ctx.Send(t.fleet, settingsToCompare(cfg))
 	guard.Loop(t.s.stopped, func() { t.s.tellLoad(t.fleet) })
 	return nil
 }
@@ -70,6 +70,15 @@ func (s *Fencepost) tellLoad(fleet *actor.PID) {
 
 // Fleet implements admin.Operations: the fleet's actor, nil without a fleet.
 func (s *Fencepost) Fleet() *actor.PID { return s.tree.fleet }
+
+// settingsToCompare lets members that were started for different sizes of the fleet agree, unless fleet_size divides a limit.
+func settingsToCompare(cfg *config.Config) *cluster.SetSettings {
+	msg := &cluster.SetSettings{Settings: common(cfg)}
+	if cfg.Fleet.MaxDBConnections == 0 {
+		msg.MayDiffer = []string{"fleet.fleet_size"}
+	}
+	return msg
+}
 
 // common are the settings that members of a fleet should have alike, by key.
 // Members compare a digest, so a further key may enter only where it is not at its default: an older member would report a difference.
@@ -101,7 +110,7 @@ func (s *Fencepost) reloadFleet(cfg *config.Config) {
 	}
 	f := cfg.Fleet
 	s.system.Root.Send(s.tree.fleet, &cluster.Configure{Join: f.Join, Keys: f.Keys(), Size: f.Size, Fence: f.Isolated == config.IsolatedFence})
-	s.system.Root.Send(s.tree.fleet, &cluster.SetSettings{Settings: common(cfg)})
+	s.system.Root.Send(s.tree.fleet, settingsToCompare(cfg))
 }
 
 // leaveFleet says goodbye to the other members and waits until it is said.
