@@ -14,7 +14,7 @@ helm lint --strict --quiet $chart
 [ -z "${UPDATE:-}" ] || render >$manifests
 render | diff $manifests -
 render --set tlsSecret=tls,ipv6=true,persistence.enabled=false >$lab/other.yaml
-render --set source=null,serviceAccount=null,podLabels=null,env=null,mounts=null,onPromotion=null >$lab/with-reused-values.yaml # those of the first release
+render --set kind=null,autoscaling=null,source=null,serviceAccount=null,podLabels=null,env=null,mounts=null,onPromotion=null >$lab/with-reused-values.yaml # those of the first release
 setting() { render -s templates/settings.yaml "${@:2}" | sed -n "s/^ *$1 = //p"; } # KEY HELM-ARGUMENTS
 [ "$(setting on_promotion)" = '"hold"' ]
 [ "$(setting on_promotion --set onPromotion=null)" = '' ]
@@ -22,6 +22,16 @@ setting() { render -s templates/settings.yaml "${@:2}" | sed -n "s/^ *$1 = //p";
 [ "$(setting max_lag_time --set-string 'shard=max_lag_time = "0s"')" = '"0s"' ]
 [ "$(setting tcp_keepcnt --set-string 'fencepost=tcp_keepcnt = 9')" = 9 ]
 [ "$(setting quick_pool_size --set-string 'fencepost=tcp_keepcnt = 9')" = 2 ]
+pods() { render -s templates/members.yaml "$@" | sed -n '/^  template:/,$p'; }
+limited='fleet=fleet_max_db_connections = 90'
+for kind in StatefulSet Deployment; do
+	[ "$(pods --set kind=$kind,replicas=1)" = "$(pods --set kind=$kind,replicas=8)" ] || fail "replicas restarts the pods of a $kind"
+done
+[ "$(pods)" != "$(pods --set onPromotion=follow)" ]
+[ "$(pods --set "$limited")" != "$(pods --set "$limited,replicas=5")" ]
+[ "$(setting fleet_size --set "$limited,replicas=5")" = 5 ]
+[ "$(setting fleet_size --set "$limited"$'\nfleet_size = 8,autoscaling.enabled=true')" = 8 ]
+! render --set "$limited,autoscaling.enabled=true" &>/dev/null || fail "an autoscaler may exceed the fleet's limit"
 render --set 'source.kind=patroni,source.cluster=a,source.namespace=db,podLabels.a=b,env[0].name=A,env[0].value=b' >$lab/with-patroni.yaml
 awk -v to=$lab/values- '/^```/ { on = $0 == "```yaml"; n += on; next } on { print >(to n) }' docs/containers.md
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out $lab/any.crt 2>/dev/null
@@ -50,6 +60,7 @@ echo "$FLEET_KEY" >$lab/secrets/fleet-key
 echo "$APP_PASSWORD" | tee $lab/secrets/{app,ops}-password >/dev/null
 export PGPASSWORD=$APP_PASSWORD
 render -s templates/settings.yaml | sed -n 's/^    //p' >$lab/chart.toml
+render -s templates/settings.yaml --set kind=Deployment,drain.graceSeconds=0 | sed -n 's/^    //p' >$lab/deployment.toml
 whole() { [ "$(psql -XAt -h member-0 -U "$1" fencepost -c 'SHOW FLEET' | grep -c '|alive|')" = 3 ]; }
 
 fleet() { # SETTINGS ADMIN
@@ -71,4 +82,5 @@ fleet() { # SETTINGS ADMIN
 trap '[ $? = 0 ] || tail -30 $lab/log' EXIT
 fleet packaging/compose/fencepost.toml app
 fleet $lab/chart.toml ops
+fleet $lab/deployment.toml ops
 step passed

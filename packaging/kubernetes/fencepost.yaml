@@ -93,8 +93,8 @@ metadata:
   name: fencepost
   labels: {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: "fencepost"}
 spec:
-  serviceName: fencepost-fleet
   replicas: 3
+  serviceName: fencepost-fleet
   podManagementPolicy: Parallel
   minReadySeconds: 5
   selector:
@@ -103,7 +103,7 @@ spec:
     metadata:
       labels: {"app.kubernetes.io/instance":"fencepost","app.kubernetes.io/name":"fencepost"}
       annotations:
-        checksum/settings: 2282f35ea6c39b0e7b3497b09f261d6175768db0ff524a8f71b8522d64061bdb
+        checksum/settings: 8dac7c73feeddf75462cabe0ab7df0ef5f8cf28337957fab9daac29cec10e942
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: 230

@@ -1,4 +1,10 @@
-replicas: 3
+kind: StatefulSet # or Deployment, which has no persistence
+replicas: 3 # with autoscaling, the minimum
+autoscaling:
+  enabled: false
+  maxReplicas: 8
+  cpu: 500m # the average use of a pod at which pods are added
+
 # Build it from packaging/Containerfile and push it to your registry.
 image: localhost/fencepost:latest
 imagePullSecrets: []
@@ -55,7 +61,7 @@ drain:
   lingerSeconds: 150 # then applications' pools have this long to move to other pods
   timeoutSeconds: 60 # then transactions and holders of advisory locks have this long to end
 
-# Keeps the highest timeline when all pods are replaced at once.
+# Keeps the highest timeline when all pods are replaced at once. A Deployment ignores it.
 persistence:
   enabled: true
   storageClass: ""

@@ -3,6 +3,14 @@
 {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: {{ .Release.Name | quote }}}
 {{- end }}
 
+{{- define "fencepost.kind" -}}
+{{- $kind := .Values.kind | default "StatefulSet" }}
+{{- if not (has $kind (list "StatefulSet" "Deployment")) }}
+  {{- fail "kind must be StatefulSet or Deployment" }}
+{{- end }}
+{{- $kind }}
+{{- end }}
+
 {{- define "fencepost.account" -}}
 {{ (.Values.serviceAccount).name | default (ternary .Release.Name "default" (not (empty (.Values.serviceAccount).create))) | quote }}
 {{- end }}
@@ -44,6 +52,23 @@
 {{- end }}
 {{- end }}
 
+{{/* This is not empty if fleet_size divides a limit, and the user has left fleet_size to the chart. */}}
+{{- define "fencepost.needsExactSize" -}}
+{{- $fleet := .Values.fleet | default "" }}
+{{- $usesSize := regexMatch `(?m)^\s*["']?fleet_max_db_connections["']?\s*=` $fleet }}
+{{- $setsSize := regexMatch `(?m)^\s*["']?fleet_size["']?\s*=` $fleet }}
+{{- if and $usesSize (not $setsSize) }}true{{ end }}
+{{- end }}
+
+{{/* The pods restart when this changes. It leaves out replicas unless running pods depend on that number. */}}
+{{- define "fencepost.checksum" -}}
+{{- $values := deepCopy .Values }}
+{{- if not (include "fencepost.needsExactSize" .) }}
+  {{- $values = set $values "replicas" 1 }}
+{{- end }}
+{{- include "fencepost.settings" (dict "Values" $values "Release" .Release) | sha256sum }}
+{{- end }}
+
 {{- define "fencepost.settings" -}}
 [fencepost]
 listen_addr = "*"
@@ -65,11 +90,13 @@ client_tls_key_file = "/tls/tls.key"
 [fleet]
 name = {{ .Release.Name | quote }}
 member = "env:POD_NAME"
+{{- if eq (include "fencepost.kind" .) "StatefulSet" }}
 peer_id = "ordinal"
+{{- end }}
 bind = "env:FLEET_BIND"
 join = ["{{ .Release.Name }}-fleet:7946"]
 secret_key = "file:/secrets/fleet-key"
-fleet_size = {{ max 1 .Values.replicas }}
+{{- include "fencepost.unlessSet" (dict "text" .Values.fleet "settings" (dict "fleet_size" (max 1 .Values.replicas))) }}
 {{ .Values.fleet }}
 [shards.main]
 {{- if (.Values.source).kind }}

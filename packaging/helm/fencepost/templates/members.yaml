@@ -1,12 +1,20 @@
+{{- $kind := include "fencepost.kind" . -}}
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ $kind }}
 metadata:
   name: {{ .Release.Name }}
   labels: {{ include "fencepost.labels" . }}
 spec:
-  serviceName: {{ .Release.Name }}-fleet
+  {{- if not (.Values.autoscaling).enabled }}
   replicas: {{ .Values.replicas }}
+  {{- end }}
+  {{- if eq $kind "StatefulSet" }}
+  serviceName: {{ .Release.Name }}-fleet
   podManagementPolicy: Parallel
+  {{- else }}
+  # A new pod learns of earlier failovers from the old ones, so it starts before one of them stops.
+  strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
+  {{- end }}
   minReadySeconds: 5
   selector:
     matchLabels: {{ include "fencepost.labels" . }}
@@ -14,7 +22,7 @@ spec:
     metadata:
       labels: {{ merge (include "fencepost.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
       annotations:
-        checksum/settings: {{ include "fencepost.settings" . | sha256sum }}
+        checksum/settings: {{ include "fencepost.checksum" . }}
     spec:
       # SIGTERM starts the drain; drain_grace does the work of a preStop hook.
       terminationGracePeriodSeconds: {{ add .Values.drain.graceSeconds .Values.drain.lingerSeconds .Values.drain.timeoutSeconds 10 }}
@@ -78,7 +86,7 @@ spec:
         {{- if .Values.tlsSecret }}
         - {name: tls, secret: {secretName: {{ .Values.tlsSecret | quote }}}}
         {{- end }}
-  {{- if not .Values.persistence.enabled }}
+  {{- if or (eq $kind "Deployment") (not .Values.persistence.enabled) }}
         - {name: state, emptyDir: {}}
   {{- else }}
   volumeClaimTemplates:
