@@ -59,6 +59,7 @@ type EvidenceRow struct {
 	Self        bool
 	Observation role.Observation // Asked is zero if there is a claim only
 	Age         time.Duration    // of Observation
+	Elected     bool             // the observer has the host as its primary
 	Seq         uint64
 	Claim       role.Floor // Timeline 0: none
 	ClaimAge    time.Duration
@@ -160,6 +161,7 @@ func (f *fleet) describe(now time.Time) *Description {
 		}
 		row.Observation, row.Age, row.Seq = r.Observed(""), now.Sub(r.At), r.Seq
 		row.Observation.Source = r.Observation.Source
+		row.Elected = r.Seat != 0
 	}
 	for _, row := range rows {
 		d.Evidence = append(d.Evidence, *row)

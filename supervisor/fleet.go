@@ -80,6 +80,18 @@ func settingsToCompare(cfg *config.Config) *cluster.SetSettings {
 	return msg
 }
 
+// describeFleet needs a fleet. The description is empty if the fleet's actor does not answer within stopLimit.
+func (s *Fencepost) describeFleet() cluster.Description {
+	reply := make(chan *cluster.Description, 1)
+	s.system.Root.Send(s.Fleet(), &cluster.Describe{Reply: reply})
+	select {
+	case fleet := <-reply:
+		return *fleet
+	case <-time.After(stopLimit):
+		return cluster.Description{}
+	}
+}
+
 // common are the settings that members of a fleet should have alike, by key.
 // Members compare a digest, so a further key may enter only where it is not at its default: an older member would report a difference.
 func common(cfg *config.Config) map[string]string {

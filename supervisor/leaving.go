@@ -124,15 +124,8 @@ func (s *Fencepost) clientsHaveAnotherWay() bool {
 	if s.Fleet() == nil {
 		return s.sockets.haveSuccessor()
 	}
-	reply := make(chan *cluster.Description, 1)
-	s.system.Root.Send(s.Fleet(), &cluster.Describe{Reply: reply})
 	isReady := func(m cluster.MemberRow) bool { return !m.Self && m.State == cluster.Alive && !m.Draining }
-	select {
-	case fleet := <-reply:
-		return slices.ContainsFunc(fleet.Members, isReady)
-	case <-time.After(stopLimit):
-		return false
-	}
+	return slices.ContainsFunc(s.describeFleet().Members, isReady)
 }
 
 // haveSuccessor reports whether another process listens on the port that this one has left under so_reuseport.

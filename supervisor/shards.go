@@ -79,13 +79,13 @@ func (t *tree) spawnShard(ctx actor.Context, sh *shard.Shard) {
 		return
 	}
 	t.mu.Lock()
-	t.shards[sh.Name] = pid
+	t.shards[sh.Name] = runningShard{sh, pid}
 	t.mu.Unlock()
 }
 
 func (t *tree) stopShard(ctx actor.Context, name string) {
 	t.mu.Lock()
-	old := t.shards[name]
+	old := t.shards[name].pid
 	delete(t.shards, name)
 	t.mu.Unlock()
 	if old != nil {

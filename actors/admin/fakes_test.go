@@ -26,6 +26,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog"
 	"fencepost/internal/catalog/watch"
@@ -135,7 +136,7 @@ func (p *process) Sessions() (all []*actor.PID) {
 }
 func (p *process) Shards() (all []ask.ShardRef) {
 	for _, s := range p.shards {
-		all = append(all, ask.ShardRef{s.row.Name, s.pid})
+		all = append(all, ask.ShardRef{Name: s.row.Name, PID: s.pid})
 	}
 	return all
 }
@@ -144,6 +145,7 @@ func (p *process) Channels() *actor.PID         { return p.channels }
 func (p *process) Clients() int64               { return 6 }
 func (p *process) ServerConnections(string) int { return 4 }
 func (p *process) Draining() bool               { return p.draining.Load() }
+func (*process) Readiness() readiness.Verdict   { return readiness.Verdict{} }
 func (p *process) Actors() int                  { return 11 }
 func (p *process) Version() string              { return "0.1.0" }
 func (p *process) Failovers() shared.Failovers {

@@ -44,6 +44,7 @@ type Urgency int
 const (
 	DataAtRisk     Urgency = iota // the usual repair would destroy the last copy of commits
 	CutOff                        // this member's other findings may only be its own view
+	LostRoute                     // likewise those about a shard whose primary works for other members
 	Outage                        // writes fail, or can go to the wrong server
 	ClientsWait                   // clients wait, or are refused
 	RepeatedErrors                // clients keep getting an error that may be their own fault

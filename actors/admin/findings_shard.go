@@ -14,6 +14,7 @@ import (
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/health"
 	"fencepost/actors/shard/lost"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/role"
 )
 
@@ -30,21 +31,23 @@ type shardDiagnosis struct {
 	now   time.Time
 	// isCutOff is set if this member hears too little of its fleet to know that a server is down.
 	isCutOff bool
+	verdict  readiness.Verdict
 }
 
 // checkShard adds the findings of a shard. It runs after checkFleet.
-func (all *findings) checkShard(described ask.Described, now time.Time) {
+func (all *findings) checkShard(described ask.Described, verdict readiness.Verdict, now time.Time) {
 	if described.Row == nil {
 		f := all.add(Outage, AboutShards, described.Name, "Shard "+described.Name+" does not answer")
 		f.fact("The part of Fencepost that tracks this shard did not answer in time, so its state is unknown.")
 		f.step("Read Fencepost's log.")
 		return
 	}
-	d := shardDiagnosis{Row: described.Row, found: all, now: now}
+	d := shardDiagnosis{Row: described.Row, found: all, now: now, verdict: verdict}
 	d.isCutOff = slices.ContainsFunc(*all, func(f *Finding) bool { return f.Urgency == CutOff })
 	d.lostCommits()
 	before := len(*all)
 	d.primary()
+	d.lostRoute()
 	stopsClients := d.View.Elected == "" || !d.View.Unanswered.IsZero()
 	if stopsClients && len(*all) > before {
 		(*all)[len(*all)-1].stopsShard = true
@@ -100,6 +103,32 @@ func (d shardDiagnosis) primary() {
 	}
 }
 
+// detour returns the members that have the primary which this one has lost, or nil.
+func (d shardDiagnosis) detour() *readiness.Detour {
+	i := slices.IndexFunc(d.verdict.Detours, func(detour readiness.Detour) bool { return detour.Shard == d.Name })
+	if i < 0 {
+		return nil
+	}
+	return &d.verdict.Detours[i]
+}
+
+func (d shardDiagnosis) lostRoute() {
+	detour := d.detour()
+	if detour == nil {
+		return
+	}
+	writer := detour.Writers[0].Name
+	f := d.add(LostRoute, "has a primary that works for member "+writer+", but not for this one")
+	f.fact("This member refuses the logins that need that primary, so that they try another member.")
+	if d.verdict.Unready {
+		f.fact("Its /readyz returns 503.")
+	} else {
+		f.fact("It stays ready, because no member with that primary serves everything that this one does.")
+	}
+	f.step("Promote nothing. Compare SHOW REPLICATION here and at %s, and check the network from this machine to the primary.", writer)
+	f.step("If the repair takes long, stop this member, so that its connected clients move too.")
+}
+
 // noPrimary advises a promotion only if no server that may be the primary answers.
 func (d shardDiagnosis) noPrimary() {
 	if d.View.Reader != "" {
@@ -110,7 +139,7 @@ func (d shardDiagnosis) noPrimary() {
 	f.fact("This process has had no server to write to for %s. Reason: %s.", prose.Duration(d.now.Sub(d.View.Since)), withoutJargon(d.View.Why))
 	running := d.runningCandidate()
 	switch {
-	case d.isCutOff:
+	case d.isCutOff, d.detour() != nil:
 		f.step("Promote nothing until you have checked from another machine: the primary may be working for the other members.")
 		if hint := Hint(d.Row); hint != "" {
 			f.step("%s", hint)

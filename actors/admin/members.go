@@ -62,6 +62,8 @@ func (c *Console) perform(ctx context.Context, from, verb string, args []string)
 		return packedHolders(ctx, c.ops)
 	case verb == queriesVerb && len(args) == 1:
 		return packedQueries(ctx, c.ops, args[0] == yesNo(true))
+	case verb == offerVerb:
+		return c.offer().Rows(), nil
 	case verb == resetVerb:
 		return nil, resetShapes(ctx, c.ops)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"fencepost/actors/admin/orders"
 	"fencepost/actors/frontend/shared"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/auth/tokens"
 	"fencepost/internal/catalog/watch"
 	"fencepost/internal/config"
@@ -36,6 +37,8 @@ type Operations interface {
 	ServerConnections(database string) int
 	// Draining reports whether the process was ordered to end. New clients are refused, or will be after drain_grace.
 	Draining() bool
+	// Readiness says which clients this member sends to others, because it has lost a primary.
+	Readiness() readiness.Verdict
 	// Actors is the number of live actors of the process.
 	Actors() int
 	// Standstills is how often the process did not run for more than a second, and how long in all.

@@ -16,6 +16,7 @@ import (
 	"fencepost/actors/shard"
 	"fencepost/actors/shard/election"
 	"fencepost/actors/shard/story"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/role"
 )
 
@@ -106,7 +107,7 @@ func TestExplanations(t *testing.T) {
 			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
 			change(&r)
 			var found findings
-			found.checkShard(ask.Described{"main", &r}, time.Now())
+			found.checkShard(ask.Described{"main", &r}, readiness.Verdict{}, time.Now())
 			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(ask.Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
 				t.Errorf("no %q in %s", want, got)
 			}

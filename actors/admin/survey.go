@@ -67,7 +67,7 @@ func TakeSurvey(ctx context.Context, ops Operations, now time.Time) *Survey {
 	found.checkProcess(ops.Draining(), slices.Contains(suspended, true), err, fleetErr)
 	found.checkFleet(fleet, now)
 	for _, d := range question.Answers(ctx) {
-		found.checkShard(d, now)
+		found.checkShard(d, ops.Readiness(), now)
 		found.checkPools(d.Name, s.Pools, full, blocked)
 		found.blameSlowPrimary(d)
 		q := queued[d.Name]

@@ -42,5 +42,6 @@ func (a *decider) withdrawPrimary(now time.Time) {
 	v.State, v.StateWhy = health.Unhealthy, whyDown
 	v.Explanation = role.Facts{{Why: whyDown}}
 	a.cfg.Shard.Publish(&v)
+	a.cfg.Shard.reach.Store(&Reach{LostPrimary: true})
 	a.notifyLanes(nil)
 }

@@ -9,6 +9,7 @@ import (
 
 	"fencepost/actors/admin"
 	"fencepost/actors/admin/ask"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/config"
 	"fencepost/internal/pgerr"
 	"fencepost/internal/senterrors"
@@ -29,6 +30,7 @@ func (*quietProcess) Sessions() []*actor.PID          { return nil }
 func (*quietProcess) Fleet() *actor.PID               { return nil }
 func (*quietProcess) System() *actor.ActorSystem      { return nil }
 func (*quietProcess) Draining() bool                  { return false }
+func (*quietProcess) Readiness() readiness.Verdict    { return readiness.Verdict{} }
 
 // A stream of any of our errors becomes the headline, before and after the login, and also with PgBouncer's codes.
 // TestTableIsComplete keeps a new error from being left out here, and the rule "noted errors" in test/arch from being sent unnoted.

@@ -114,6 +114,7 @@ func table() []row {
 		{"DefaultOfStandby", DefaultOfStandby(), "WARNING", "01000", "the statement may have read a custom setting whose default on this standby is not the primary's", false},
 		{"StatementsUncertain", StatementsUncertain(), f, "0A000", "named statements cannot be used after a COPY that was interrupted by other messages", false},
 		{"Shutdown", Shutdown(), f, "57P01", "server shutting down", false},
+		{"PrimaryElsewhere", PrimaryElsewhere("main", "b"), f, "57P03", `this pooler has lost the primary of shard "main"`, false},
 		{"ShutdownLogin", ShutdownLogin(), f, "57P03", "pooler is shutting down", false},
 		{"AdminDisconnect", AdminDisconnect(), f, "57P01", "admin forced disconnect", false},
 		{"DatabaseChanged", DatabaseChanged(), f, "57P01", "database configuration changed", false},

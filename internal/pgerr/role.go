@@ -37,6 +37,14 @@ func PrimarySilent(host string, silent, waited time.Duration) *Error {
 		Hint: "Nothing was sent, so it is safe to retry. SHOW REPLICATION shows the state of each host."}
 }
 
+// PrimaryElsewhere refuses a login that needs a primary which only other members have. Drivers then try their next host.
+func PrimaryElsewhere(shard, member string) *Error {
+	return &Error{Severity: SeverityFatal, Code: CannotConnectNow,
+		Message: fmt.Sprintf("this pooler has lost the primary of shard %q", shard),
+		Detail:  fmt.Sprintf("Member %s of the fleet still uses it.", member),
+		Hint:    "Connect to another member. SHOW REPLICATION shows the state of each host."}
+}
+
 // FenceUnanswered is for a request whose server, asked whether it still is the primary, did not answer for waited.
 func FenceUnanswered(waited time.Duration) *Error {
 	return &Error{Severity: SeverityError, Code: ConnectionFailure,

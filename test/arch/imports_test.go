@@ -17,7 +17,7 @@ var pure = []string{
 	"internal/conversation", "actors/backend/prepared", "actors/backend/cancellease",
 	"actors/lane/pool", "actors/lane/grant", "actors/lane/placement", "actors/lane/quick",
 	"actors/shard/known", "actors/shard/hold", "actors/shard/trail/confirmed", "actors/shard/election", "actors/shard/health", "actors/shard/trail", "actors/shard/lost",
-	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence",
+	"actors/barrier/catchup", "actors/barrier/visible", "actors/channels/registry", "actors/frontend/phase", "cluster/evidence", "cluster/readiness",
 	"cluster/roll", "cluster/standing",
 }
 
@@ -36,7 +36,7 @@ var order = [][]string{
 	{"internal/auth"},
 	{"internal/auth/tokens", "internal/side"},
 
-	{"actors/strategy", "actors/backend/cancellease", "cluster/evidence"},
+	{"actors/strategy", "actors/backend/cancellease", "cluster/readiness", "cluster/evidence"},
 	{"actors/backend/prepared", "cluster/roll", "cluster/standing"},
 	{"actors/monitor", "actors/backend", "cluster"},
 	{"actors/shard/lost"},

@@ -13,6 +13,8 @@ import (
 type ShardRef struct {
 	Name string
 	PID  *actor.PID
+	// Reach is as of the moment when the shards were listed.
+	Reach shard.Reach
 }
 
 // FindShard finds a shard by its name.

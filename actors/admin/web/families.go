@@ -74,6 +74,8 @@ func processFamilies(ops admin.Operations) []metrics.Family {
 		{Name: "standstills_total", Type: metrics.Counter, Samples: single(float64(standstills)),
 			Help: "Times the process paused for more than a second, because it was frozen, it got no CPU time, its machine was suspended, or Go's runtime stalled."},
 		{Name: "standstill_seconds_total", Type: metrics.Counter, Samples: single(standstill.Seconds()), Help: "Total duration of the pauses that fencepost_standstills_total counts."},
+		{Name: "lost_primaries", Type: metrics.Gauge, Samples: single(float64(len(ops.Readiness().Detours))),
+			Help: "Shards whose primary this member has lost while another member uses it. Logins that need such a primary are refused."},
 		{Name: "draining", Type: metrics.Gauge, Samples: single(truth(ops.Draining())),
 			Help: "1 once a shutdown has begun. New clients are refused after drain_grace."},
 	}

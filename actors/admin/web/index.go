@@ -18,7 +18,7 @@ const routesText = `
 /queries   in a browser, the statements by shape
 /metrics   for Prometheus
 /healthz   200 while every event loop runs
-/readyz    200 while clients are accepted and no shutdown has begun
+/readyz    200 while clients are accepted and no shutdown has begun; 503 if only other members reach a primary
 `
 
 // indexLimit is how long actors have to answer for the first page.

@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/config"
 	"fencepost/internal/eventloop"
 	"fencepost/internal/wire"
@@ -56,10 +57,11 @@ type loopbackConn struct{ net.Conn }
 
 func (loopbackConn) RemoteAddr() net.Addr { return loopbackAddr }
 
-func (b *balancedServer) Config() *config.Config { return b.config.Load() }
-func (*balancedServer) Draining() bool           { return false }
-func (*balancedServer) Loops() []eventloop.Loop  { return nil }
-func (*balancedServer) Addr() net.Addr           { return loopbackAddr }
+func (b *balancedServer) Config() *config.Config     { return b.config.Load() }
+func (*balancedServer) Draining() bool               { return false }
+func (*balancedServer) Readiness() readiness.Verdict { return readiness.Verdict{} }
+func (*balancedServer) Loops() []eventloop.Loop      { return nil }
+func (*balancedServer) Addr() net.Addr               { return loopbackAddr }
 
 func (b *balancedServer) Accept() (net.Conn, error) {
 	if c, open := <-b.incoming; open {

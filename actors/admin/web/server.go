@@ -247,10 +247,15 @@ func stuck(ops admin.Operations, now time.Time) string {
 }
 
 // readyz answers 200 while clients are taken and the process was not ordered to end, also while a shard has no primary:
-// standbys serve and writes wait.
+// standbys serve and writes wait. The exception is a primary that another member has: see package readiness.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if s.ops.Draining() {
 		plain(w, http.StatusServiceUnavailable, "draining\n")
+		return
+	}
+	if s.ops.Readiness().Unready {
+		// This route needs no password, so it names neither the shard nor the member.
+		plain(w, http.StatusServiceUnavailable, "lost a primary that another member still uses\n")
 		return
 	}
 	s.healthz(w, r)

@@ -37,12 +37,18 @@ type Client struct {
 	chose, hasSetReads    bool
 }
 
-// SetRoute makes r the session's route. A target that the client chose outlives its database's.
+// TargetOn is the session's target on a route. One that the client chose outlives its database's.
+func (c *Client) TargetOn(r *shared.Route) lane.Target {
+	if c.aimed {
+		return c.Target
+	}
+	return r.Target
+}
+
+// SetRoute makes r the session's route.
 func (c *Client) SetRoute(r *shared.Route) {
 	c.Route = r
-	if !c.aimed {
-		c.Target = r.Target
-	}
+	c.Target = c.TargetOn(r)
 	if !c.chose {
 		c.DefaultReads = r.Reads
 	}

@@ -88,7 +88,24 @@ func (st *Login) Enter() (*shared.Route, *pgerr.Error) {
 	if _, off := st.Deps.Disabled.Load(st.Database); off {
 		return nil, pgerr.DatabaseDisabled(st.Database)
 	}
+	if member := st.betterMember(route); member != "" {
+		return nil, pgerr.PrimaryElsewhere(route.Spec.Shard.Name, member)
+	}
 	return route.ForReplication(st.takeReplication()), st.Deps.Heads.Enter(st.Database, st.User, route.ClientLimits)
+}
+
+// betterMember names a member that has the primary which the client needs and this member has lost. It returns "" for none.
+func (st *Login) betterMember(route *shared.Route) string {
+	verdict := st.Deps.Readiness.Load()
+	if verdict == nil {
+		return ""
+	}
+	reach, target := route.Spec.Shard.Reach(), st.TargetOn(route)
+	needsPrimary := target == lane.ReadWrite || target != lane.Standby && !reach.HasStandby
+	if !needsPrimary || !reach.LostPrimary {
+		return ""
+	}
+	return verdict.Instead(route.Spec.Shard.Name, st.Database)
 }
 
 // AttachBy is until when the lane may take to say what its servers report: a client that logs in waits for a server no

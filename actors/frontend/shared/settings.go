@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/backend"
+	"fencepost/cluster/readiness"
 	"fencepost/internal/auth"
 	"fencepost/internal/outcome"
 	"fencepost/internal/pgerr"
@@ -76,6 +77,8 @@ type Deps struct {
 	Disabled sync.Map // databases that take no new clients
 	Heads    headcount
 	RoleDDL  roleDDL
+	// Readiness says which logins are sent to other members; nil: none.
+	Readiness atomic.Pointer[readiness.Verdict]
 	// StatementBytes is the memory that the prepared statements of all clients take.
 	StatementBytes atomic.Int64
 	// borrowed is the part of that for long texts which are collected only to be analysed.

@@ -10,7 +10,7 @@ import (
 // Ports is a network of ports of the loopback interface, for whoever is not root. Members know a server, and each other, by
 // an address that is the same for all of them: that of a port here, behind which is the real one. Who is at the other end of
 // a connection is found by the process that has the socket, which Runs has announced, and of a datagram by the address it
-// came from. A member that writes and closes at once may be gone before it was looked for: then it passes, unless somebody is
+// came from. A member that writes and closes at once may be gone before it was looked for: then it passes, unless a member is
 // cut off from where it goes.
 //
 // Between those who are cut off nothing passes: datagrams are lost, bytes and the ends of connections wait until Heal, as TCP
@@ -192,12 +192,13 @@ func (n *Ports) gateOf(from, to string) *gate {
 	return n.shut[way{from, to}]
 }
 
-// cutOff reports whether anybody cannot reach it.
+// cutOff reports whether another member cannot reach it. Servers do not count, because they open no connections.
 func (n *Ports) cutOff(to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for w := range n.shut {
-		if w.to == to {
+		isServer := n.ports[w.from] != nil && n.ports[w.from].udp == nil
+		if w.to == to && !isServer {
 			return true
 		}
 	}
