@@ -300,14 +300,17 @@ func lookup(ctx context.Context, cfg *Config, name string) []netip.AddrPort {
 
 // sayGoodbye uses streams, because a member whose goodbye is lost is missing for an hour. It blocks for leaveTimeout at most.
 func (l *link) sayGoodbye(farewells map[node][]byte) {
-	sent := make(chan error, len(farewells))
+	sent := make(chan struct{}, len(farewells))
 	for to, message := range farewells {
-		l.start(func() { sent <- l.list.SendReliable(to.memberlist(), message) })
+		l.start(func() {
+			_ = l.list.SendReliable(to.memberlist(), message) // A member that is not reached learns it from the others.
+			sent <- struct{}{}
+		})
 	}
 	limit := time.After(leaveTimeout)
 	for range farewells {
 		select {
-		case <-sent: // A member that was not reached learns it from the others.
+		case <-sent:
 		case <-limit:
 			return
 		}

@@ -30,7 +30,7 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 	}
 	advertise, _ := netip.ParseAddrPort(f.Advertise) // absent: not valid
 	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
-		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Log: s.log}
+		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
 	if c.PeerID == 0 {
 		c.PeerID = cluster.RandomPeerID()
 		c.Renumbered = func(peerID uint32) { s.tree.frontendDeps.PeerID.Store(peerID) }

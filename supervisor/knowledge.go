@@ -59,11 +59,23 @@ func (s *Fencepost) bequeath(cfg *config.Config, next map[string]*shard.Shard) {
 		}
 		if sh != s.shards[name] {
 			sh.InheritFrom(earlier)
+			sh.FormerNames = formerNames(databases[name], s.shards, next)
 		}
 	}
 	present := knowledgeOf(next)
 	ended := slices.DeleteFunc(earlier, func(k shard.Knowledge) bool { return slices.ContainsFunc(present, k.IsSameShard) })
 	s.endedShards = ended[:min(len(ended), maxEndedShards)]
+}
+
+// formerNames returns the names of the shards that have served some databases and end with this reload, and the names before those.
+func formerNames(databases []string, before, next map[string]*shard.Shard) (names []string) {
+	isAmong := func(database string) bool { return slices.Contains(databases, database) }
+	for _, k := range knowledgeOf(before) {
+		if next[k.Shard] == nil && slices.ContainsFunc(k.Databases, isAmong) {
+			names = slices.Concat([]string{k.Shard}, names, before[k.Shard].FormerNames)
+		}
+	}
+	return names[:min(len(names), maxEndedShards)]
 }
 
 // inheritFrom gives the shards what another process knows, before their actors start.
@@ -97,9 +109,10 @@ func (s *Fencepost) ShareKnowledge(ctx context.Context) []orders.Other {
 	hasOtherHosts := func(k shard.Knowledge) bool {
 		return !slices.ContainsFunc(own, k.IsSameShard)
 	}
-	answers := s.others.ask(ctx, &question{Knowledge: own})
+	answers := s.others.ask(ctx, &question{Knowledge: own, Orders: s.ordersForPort()})
 	for _, a := range answers {
 		s.learnFrom(a.Knowledge)
+		s.learnOrders(a.Orders)
 		if !a.Learns {
 			a.Refusal = cmp.Or(a.Refusal, tooOld)
 		} else if i := slices.IndexFunc(a.Knowledge, hasOtherHosts); i >= 0 {

@@ -34,22 +34,36 @@ const (
 	othersLimit = 2 * time.Second // for another process to answer
 	maxQuestion = 16 << 20        // bytes, also of an answer
 	memberMark  = "-m"            // ends the name of the socket of a fleet's member
+	obeysMark   = "-o"            // ends that of any other process, in the versions that take operations
 	staleAfter  = time.Minute     // a socket's file is older than its listener by a moment
 )
 
-// question gives a notice for a shard; without one it gives the asker's records, and asks for those of the other process.
+// question gives a notice for a shard, or an operation. Otherwise it gives the asker's records, and asks for those of the other process.
 type question struct {
 	Shard     string            `json:"shard,omitempty"`
 	Notice    *known.Notice     `json:"notice,omitempty"`
 	Knowledge []shard.Knowledge `json:"knowledge,omitempty"`
+	Operation *operation        `json:"operation,omitempty"`
+	Orders    []byte            `json:"orders,omitempty"` // as cluster.Orders encodes them
+}
+
+// limit is how long the answer may take.
+func (q *question) limit() time.Duration {
+	if q != nil && q.Operation != nil {
+		return q.Operation.Limit
+	}
+	return othersLimit
 }
 
 type answer struct {
 	pid       int
 	member    bool
-	Refusal   string                   `json:"refusal,omitempty"` // why the notice is not followed
+	obeys     bool
+	Refusal   string                   `json:"refusal,omitempty"` // why the notice is not followed, or the operation has failed
 	Notices   map[string]*known.Notice `json:"notices,omitempty"` // by shard, for versions up to 0.4.0
 	Knowledge []shard.Knowledge        `json:"knowledge,omitempty"`
+	Orders    []byte                   `json:"orders,omitempty"`
+	Rows      [][]string               `json:"rows,omitempty"` // of an operation
 	// Learns is set by the versions that take the records of a question.
 	Learns bool `json:"learns,omitempty"`
 	// Lingering are the predecessors that it knows of, so that they stay known when it has ended.
@@ -83,6 +97,8 @@ func meetOthers(s *Fencepost, cfg *config.Config) {
 	name := fmt.Sprintf("%s%d-%.4s", o.prefix, os.Getpid(), rand.Text())
 	if cfg.Fleet != nil {
 		name += memberMark
+	} else {
+		name += obeysMark
 	}
 	var err error
 	if o.own, err = net.ListenUnix("unix", &net.UnixAddr{Name: name}); err != nil {
@@ -94,30 +110,45 @@ func meetOthers(s *Fencepost, cfg *config.Config) {
 		}
 		o.earlier = append(o.earlier, a.Lingering...)
 		s.inheritFrom(a)
+		s.learnOrders(a.Orders)
 	}
 }
 
 // serveOthers answers them until the socket is closed.
 func serveOthers(s *Fencepost) {
 	acceptEach(s.others.own, func(c *net.UnixConn) {
-		defer c.Close()
-		var q question
-		if !sameUser(c) || c.SetDeadline(time.Now().Add(othersLimit)) != nil || json.NewDecoder(io.LimitReader(c, maxQuestion)).Decode(&q) != nil {
-			return // a look whether this process lives has no question
+		if !sameUser(c) {
+			_ = c.Close()
+			return
 		}
-		var a answer
-		if q.Notice != nil {
-			a.Refusal = followNotice(s, q)
-		} else {
-			s.learnFrom(q.Knowledge)
-			a = ownAnswer(s)
-		}
-		_ = json.NewEncoder(c).Encode(a) // who has given up knows that there was no answer
+		guard.Go(guard.LogOnly, func() { answerOther(s, c) }) // A PAUSE takes long, and must not hold up a notice.
 	})
+}
+
+func answerOther(s *Fencepost, c *net.UnixConn) {
+	defer c.Close()
+	var q question
+	if c.SetDeadline(time.Now().Add(othersLimit)) != nil || json.NewDecoder(io.LimitReader(c, maxQuestion)).Decode(&q) != nil {
+		return // a look whether this process lives has no question
+	}
+	_ = c.SetDeadline(time.Now().Add(q.limit())) // The write reports a closed socket.
+	s.learnOrders(q.Orders)
+	var a answer
+	switch {
+	case q.Notice != nil:
+		a.Refusal = followNotice(s, q)
+	case q.Operation != nil:
+		a = s.perform(q.Operation)
+	default:
+		s.learnFrom(q.Knowledge)
+		a = ownAnswer(s)
+	}
+	_ = json.NewEncoder(c).Encode(a) // who has given up knows that there was no answer
 }
 
 func ownAnswer(s *Fencepost) answer {
 	a := answer{Knowledge: knowledgeOf(s.presentShards()), Learns: true, Notices: map[string]*known.Notice{}, Lingering: s.others.lingering()}
+	a.Orders = s.ordersForPort()
 	for _, k := range a.Knowledge {
 		if k.Record.Notice != nil {
 			a.Notices[k.Shard] = k.Record.Notice
@@ -157,7 +188,7 @@ func (o *others) Others(ctx context.Context, name string, notice *known.Notice) 
 // describe lists those that were asked, and with the refusal tooOld the predecessors that have no socket for questions.
 func (o *others) describe(answers []*answer, tooOld string) (all []orders.Other) {
 	for _, a := range answers {
-		all = append(all, orders.Other{PID: a.pid, Member: a.member, Refusal: a.Refusal})
+		all = append(all, orders.Other{PID: a.pid, Member: a.member, Obeys: a.obeys, Refusal: a.Refusal})
 	}
 	for _, l := range o.lingering() {
 		if !slices.ContainsFunc(all, func(o orders.Other) bool { return o.PID == l.PID }) {
@@ -183,7 +214,7 @@ func (o *others) lingering() (all []lingerer) {
 	return all
 }
 
-// ask puts a question to all others at once, for othersLimit at most; nil only looks who is there. A process that may be there counts as one that is.
+// ask puts a question to all others at once, for its limit at most; nil only looks who is there. A process that may be there counts as one that is.
 func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
 	if o.prefix == "" {
 		return nil
@@ -192,7 +223,7 @@ func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
 	if err != nil {
 		return []*answer{{Refusal: "the search for it failed: " + err.Error()}}
 	}
-	ctx, cancel := context.WithTimeout(ctx, othersLimit)
+	ctx, cancel := context.WithTimeout(ctx, q.limit())
 	defer cancel()
 	var talks guard.Group
 	for _, name := range names {
@@ -211,7 +242,7 @@ func (o *others) ask(ctx context.Context, q *question) (all []*answer) {
 		case !sameUser(c):
 			_ = c.Close()
 		default:
-			a := &answer{pid: pid, member: strings.HasSuffix(name, memberMark)}
+			a := &answer{pid: pid, member: strings.HasSuffix(name, memberMark), obeys: strings.HasSuffix(name, obeysMark)}
 			all = append(all, a)
 			talks.Go(func() {
 				defer c.Close()

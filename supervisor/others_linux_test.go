@@ -19,6 +19,7 @@ func TestLingererIsHandedOn(t *testing.T) {
 	cfg.Fencepost.UnixSocketDir = "@" + rand.Text()
 	start := func() *Fencepost {
 		s := new(Fencepost)
+		s.config.Store(cfg)
 		meetOthers(s, cfg)
 		go serveOthers(s)
 		t.Cleanup(s.others.leave)

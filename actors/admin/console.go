@@ -66,6 +66,9 @@ func NewConsole(ops Operations, log zerolog.Logger, disabled *sync.Map) *Console
 	return c
 }
 
+// Orders returns the part of the console that carries out orders.
+func (c *Console) Orders() *orders.Orders { return c.orders }
+
 // Receive implements actor.Actor.
 func (c *Console) Receive(ctx actor.Context) {
 	life := c.ctx

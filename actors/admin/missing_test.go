@@ -53,6 +53,21 @@ func TestSwitchoverWithout(t *testing.T) {
 	})
 }
 
+func TestMemberJoinsDuringPause(t *testing.T) {
+	fleetTest(t, func(t *testing.T, p, b *process, f *fakeFleet, m *fakeMember) {
+		f.set(func(f *fakeFleet) { f.members = f.members[:2] })
+		b.lanes[1].set(func(l *fakeLanes) { l.busy = 1 })
+		s := p.session("ops")
+		s.send("PAUSE FLEET")
+		time.Sleep(time.Second)
+		f.set(func(f *fakeFleet) { f.members = append(f.members, m) })
+		b.lanes[1].set(func(l *fakeLanes) { l.busy = 0 })
+		if got := s.answer(); !strings.HasSuffix(got, "c|10.0.1.3:7946|ok\n= PAUSE\n") {
+			t.Error(got)
+		}
+	})
+}
+
 // A PAUSE FLEET that is whole only at its beginning is undone.
 func TestMemberFallsSilentDuringPause(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -86,7 +86,7 @@ func (a *decider) pauseWrites(now time.Time, m *PauseWrites) {
 	a.endPause(now, a.mem.pause.over(now, v)) // its time may be over since before this process was frozen
 	answer, began := a.mem.pause.request(now, m, v)
 	if began {
-		a.logTransition(now, zerolog.InfoLevel, "switchover", v.Elected, "writes wait for another primary")
+		a.logTransition(now, zerolog.InfoLevel, "switchover", a.mem.pause.from, "writes wait for another primary")
 		a.monitors.probeAll(a.ctx)
 	}
 	a.stale = true

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -36,6 +37,7 @@ const maxPastPauses = 100
 func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer PauseState, began bool) {
 	elected := p.primary(v)
 	answer.Elected = string(elected)
+	from := cmp.Or(role.Host(m.From), elected)
 	past := slices.IndexFunc(p.past, func(p pastPause) bool { return p.id == m.ID })
 	switch {
 	case past >= 0:
@@ -43,15 +45,20 @@ func (p *pause) request(now time.Time, m *PauseWrites, v election.View) (answer 
 	case p.id == m.ID && p.ended:
 	case p.id == m.ID:
 		p.until = now.Add(m.For)
+		if p.of.Host == "" && v.Elected == p.from { // The pause has begun before the election.
+			p.of = v.Evidence
+		}
 	case p.active():
 		answer.Err = errors.New("another switchover of the shard is under way")
-	case elected == "":
+	case elected != "" && elected != from: // The switchover is over. To pause the new primary would begin another one.
+		answer.From = m.From
+	case from == "":
 		answer.Err = ErrNoPrimaryToPause
 	default:
 		if p.id != "" {
 			p.past = append(p.past[max(0, len(p.past)-maxPastPauses+1):], pastPause{p.id, p.from})
 		}
-		*p = pause{id: m.ID, from: elected, of: v.Evidence, began: now, until: now.Add(m.For), past: p.past}
+		*p = pause{id: m.ID, from: from, of: v.Evidence, began: now, until: now.Add(m.For), past: p.past}
 		began = true
 	}
 	if p.id == m.ID {

@@ -99,3 +99,16 @@ func TestPauseKnowsItsServerUnderAnotherAddress(t *testing.T) {
 		}
 	})
 }
+
+// A shard that starts during a switchover is told which primary the others have paused.
+func TestPauseBeforeTheFirstElection(t *testing.T) {
+	for from, want := range map[string]string{hostA: "", hostB: hostA} {
+		inPlace(t, settings(hostA, hostB), func(p *place) {
+			p.send(&shard.PauseWrites{ID: "s", From: from, For: time.Minute})
+			p.run(3*time.Second, p.beat)
+			p.wantElected(want)
+			p.send(&shard.PauseWrites{ID: "late", From: hostB, For: time.Minute})
+			p.wantElected(want)
+		})
+	}
+}

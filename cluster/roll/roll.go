@@ -16,9 +16,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"maps"
 	"net/netip"
 	"slices"
+	"sort"
 	"time"
 
 	"fencepost/cluster/evidence"
@@ -60,21 +60,21 @@ type Copy struct {
 type Roll struct {
 	self      evidence.Boot
 	began     time.Time
-	entries   map[evidence.Boot]*Entry
+	entries   []*Entry // sorted by Boot
 	isLearnt  bool
 	isLeaving bool // This member itself has said goodbye.
 }
 
 // New makes the empty roll of a process that starts.
 func New(now time.Time, self evidence.Boot) *Roll {
-	return &Roll{self: self, began: now, entries: map[evidence.Boot]*Entry{}}
+	return &Roll{self: self, began: now}
 }
 
 // Seen notes that a run counts as alive. That may be old news, so it does not bring back a run that has left.
 func (r *Roll) Seen(now time.Time, boot evidence.Boot, name string, addr netip.AddrPort) {
-	e := r.entries[boot]
+	e := r.find(boot)
 	if e == nil {
-		r.entries[boot] = &Entry{Boot: boot, Name: name, Addr: addr, At: now}
+		r.add(Entry{Boot: boot, Name: name, Addr: addr, At: now})
 	} else if !e.HasLeft() {
 		e.At = now
 	}
@@ -83,7 +83,7 @@ func (r *Roll) Seen(now time.Time, boot evidence.Boot, name string, addr netip.A
 // Answered notes that a run itself has just answered. Only one process can listen on an address, so earlier runs there have ended.
 // It reports whether a run has left or returned by that.
 func (r *Roll) Answered(now time.Time, boot evidence.Boot) (isChanged bool) {
-	e := r.entries[boot]
+	e := r.find(boot)
 	if e == nil || r.isLeaving {
 		return false
 	}
@@ -106,7 +106,7 @@ func (r *Roll) Answered(now time.Time, boot evidence.Boot) (isChanged bool) {
 
 // Leave notes that another run writes no more.
 func (r *Roll) Leave(now time.Time, boot evidence.Boot) {
-	if e := r.entries[boot]; e != nil && !e.HasLeft() {
+	if e := r.find(boot); e != nil && !e.HasLeft() {
 		e.Changes++
 		e.At = now
 	}
@@ -131,10 +131,10 @@ func (r *Roll) DismissUnknown(now time.Time, name string) {
 func (r *Roll) Merge(now time.Time, other Copy) (isCorrected bool) {
 	r.isLearnt = r.isLearnt || other.IsLearnt
 	for _, e := range other.Entries {
-		own := r.entries[e.Boot]
+		own := r.find(e.Boot)
 		switch {
 		case own == nil && now.Sub(e.At) < Patience:
-			r.entries[e.Boot] = new(e)
+			r.add(e)
 		case own != nil && cmp.Or(cmp.Compare(e.Changes, own.Changes), e.At.Compare(own.At)) > 0:
 			*own = e
 		}
@@ -162,7 +162,7 @@ func (r *Roll) Unknown(size int) int {
 // Expire writes off the members, known or not, with which nobody has been in contact for an hour.
 func (r *Roll) Expire(now time.Time) {
 	r.isLearnt = r.isLearnt || now.Sub(r.began) >= Patience
-	maps.DeleteFunc(r.entries, func(_ evidence.Boot, e *Entry) bool { return now.Sub(e.At) >= Patience })
+	r.entries = slices.DeleteFunc(r.entries, func(e *Entry) bool { return now.Sub(e.At) >= Patience })
 	r.trim()
 }
 
@@ -188,13 +188,30 @@ func (r *Roll) keepLatest(entries []*Entry, limit int) {
 	}
 	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Or(b.At.Compare(a.At), bytes.Compare(a.Boot[:], b.Boot[:])) })
 	for _, e := range entries[limit:] {
-		delete(r.entries, e.Boot)
+		i, _ := r.search(e.Boot)
+		r.entries = slices.Delete(r.entries, i, i+1)
 	}
+}
+
+func (r *Roll) search(boot evidence.Boot) (index int, isFound bool) {
+	return sort.Find(len(r.entries), func(i int) int { return bytes.Compare(boot[:], r.entries[i].Boot[:]) })
+}
+
+func (r *Roll) find(boot evidence.Boot) *Entry {
+	if i, ok := r.search(boot); ok {
+		return r.entries[i]
+	}
+	return nil
+}
+
+func (r *Roll) add(e Entry) {
+	i, _ := r.search(e.Boot)
+	r.entries = slices.Insert(r.entries, i, &e)
 }
 
 // Get returns the entry of a run.
 func (r *Roll) Get(boot evidence.Boot) (Entry, bool) {
-	if e := r.entries[boot]; e != nil {
+	if e := r.find(boot); e != nil {
 		return *e, true
 	}
 	return Entry{}, false
@@ -206,7 +223,6 @@ func (r *Roll) Copy() Copy {
 	for _, e := range r.entries {
 		c.Entries = append(c.Entries, *e)
 	}
-	slices.SortFunc(c.Entries, func(a, b Entry) int { return bytes.Compare(a.Boot[:], b.Boot[:]) })
 	return c
 }
 

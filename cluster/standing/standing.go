@@ -10,7 +10,6 @@ package standing
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -60,7 +59,8 @@ type Order struct {
 
 // Book is what one process knows. The zero value is empty. It is not safe for concurrent use.
 type Book struct {
-	entries map[string]*entry
+	entries []*entry // in the order of their arrival
+	byID    map[string]*entry
 }
 
 type entry struct {
@@ -68,19 +68,24 @@ type entry struct {
 	isObeyed bool // by this process
 }
 
-// Give enters an order that this process carries out, or a heartbeat of it. It reports false if the order has ended.
-func (b *Book) Give(now time.Time, o Order) bool {
+// Give enters an order that this process carries out, or a heartbeat of it. An order that has ended stays so.
+func (b *Book) Give(now time.Time, o Order) {
 	o.At = now
 	e := b.merge(o)
 	e.isObeyed = e.Stage != Ended
 	b.trim(now)
-	return e.isObeyed
+}
+
+// HasEnded reports whether an order is known to have ended.
+func (b *Book) HasEnded(id string) bool {
+	e := b.byID[id]
+	return e != nil && e.Stage == Ended
 }
 
 // Withdraw ends an order, even one that has not arrived yet.
 func (b *Book) Withdraw(now time.Time, kind Kind, id string) {
 	o := Order{ID: id, Kind: kind}
-	if e := b.entries[id]; e != nil {
+	if e := b.byID[id]; e != nil {
 		o = e.Order
 	}
 	o.Stage, o.At = Ended, now
@@ -106,7 +111,7 @@ func (b *Book) Resume(now time.Time, database, by string) (hasEnded bool) {
 
 // Break ends an order for this process alone.
 func (b *Book) Break(now time.Time, id string) {
-	if e := b.entries[id]; e != nil && e.isObeyed {
+	if e := b.byID[id]; e != nil && e.isObeyed {
 		e.Stage, e.At = Broken, now
 		e.isObeyed = false
 	}
@@ -115,7 +120,7 @@ func (b *Book) Break(now time.Time, id string) {
 // Merge takes in the orders that another process knows.
 func (b *Book) Merge(now time.Time, orders []Order) {
 	for _, o := range orders {
-		if b.entries[o.ID] != nil || len(b.entries) < MaxOrders {
+		if b.byID[o.ID] != nil || len(b.entries) < MaxOrders {
 			b.merge(o)
 		}
 	}
@@ -123,13 +128,14 @@ func (b *Book) Merge(now time.Time, orders []Order) {
 }
 
 func (b *Book) merge(o Order) *entry {
-	if b.entries == nil {
-		b.entries = map[string]*entry{}
+	if b.byID == nil {
+		b.byID = map[string]*entry{}
 	}
-	e := b.entries[o.ID]
+	e := b.byID[o.ID]
 	if e == nil {
 		e = &entry{Order: o, isObeyed: o.Stage == InForce}
-		b.entries[o.ID] = e
+		b.byID[o.ID] = e
+		b.entries = append(b.entries, e)
 	}
 	if cmp.Or(cmp.Compare(o.Stage, e.Stage), cmp.Compare(o.EndedBy, e.EndedBy), o.At.Compare(e.At)) > 0 {
 		e.Order = o
@@ -141,34 +147,36 @@ func (b *Book) merge(o Order) *entry {
 }
 
 func (b *Book) trim(now time.Time) {
-	var past []*entry
-	for id, e := range b.entries {
+	var past, dropped []*entry
+	for _, e := range b.entries {
 		switch {
 		case e.Kind == Switchover && now.Sub(e.At) > keepSwitchover:
-			delete(b.entries, id)
+			dropped = append(dropped, e)
 		case e.Kind == Pause && !e.isObeyed:
 			past = append(past, e)
 		}
 	}
-	if len(past) <= MaxPast {
-		return
+	if len(past) > MaxPast {
+		slices.SortFunc(past, func(a, b *entry) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.ID, b.ID)) })
+		dropped = append(dropped, past[MaxPast:]...)
 	}
-	slices.SortFunc(past, func(a, b *entry) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.ID, b.ID)) })
-	for _, e := range past[MaxPast:] {
-		delete(b.entries, e.ID)
+	for _, e := range dropped {
+		delete(b.byID, e.ID)
 	}
+	b.entries = slices.DeleteFunc(b.entries, func(e *entry) bool { return slices.Contains(dropped, e) })
 }
 
 // All returns every order, sorted by ID.
 func (b *Book) All() []Order {
 	orders := make([]Order, 0, len(b.entries))
-	for _, id := range slices.Sorted(maps.Keys(b.entries)) {
-		orders = append(orders, b.entries[id].Order)
+	for _, e := range b.entries {
+		orders = append(orders, e.Order)
 	}
+	slices.SortFunc(orders, func(a, b Order) int { return cmp.Compare(a.ID, b.ID) })
 	return orders
 }
 
-// Binding returns the orders of one kind that this process must obey now, sorted by ID.
+// Binding returns the orders of one kind that this process must obey now.
 func (b *Book) Binding(now time.Time, kind Kind) (orders []Order) {
 	for _, e := range b.entries {
 		hasLapsed := e.Kind == Switchover && now.Sub(e.At) >= Lease
@@ -176,6 +184,5 @@ func (b *Book) Binding(now time.Time, kind Kind) (orders []Order) {
 			orders = append(orders, e.Order)
 		}
 	}
-	slices.SortFunc(orders, func(a, b Order) int { return cmp.Compare(a.ID, b.ID) })
 	return orders
 }

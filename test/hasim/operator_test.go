@@ -39,6 +39,12 @@ func (d desk) System() *actor.ActorSystem { return d.p.system }
 func (desk) Others(context.Context, string, *known.Notice) []orders.Other { return nil }
 func (desk) ShareKnowledge(context.Context) []orders.Other                { return nil }
 
+func (desk) OperateOnPort(context.Context, time.Duration, string, []string) []cluster.Answer {
+	return nil
+}
+
+func (desk) StandingOrders() *cluster.Orders { return &cluster.Orders{} }
+
 // switchoverByConsole gives SWITCHOVER at this process, and does what it says: when writes are paused at every member, and not
 // before, another server takes over.
 func (w *process) switchoverByConsole() {

@@ -27,6 +27,9 @@ const (
 	undoLimit  = 5 * time.Second
 )
 
+// newcomerRounds is how often a PAUSE is repeated for members that keep joining.
+const newcomerRounds = 3
+
 // AtEveryMember has every member run a statement, and returns their answers. verb is its first word. PAUSE needs PauseFleet instead.
 func (x *Command) AtEveryMember(verb, text string) ([]cluster.Answer, error) {
 	answers, err := x.sendStatement(ask.MemberLimit, verb, text, rand.Text())
@@ -50,6 +53,7 @@ func (x *Command) PauseFleet(text string, without []string) ([]cluster.Answer, e
 	if err != nil {
 		return nil, leaves(err, x.undo(order))
 	}
+	answers = x.askNewcomers(answers, text, order)
 	if failed := failures("PAUSE", answers); failed != nil {
 		return nil, failed.WithHint(x.undo(order))
 	}
@@ -59,8 +63,34 @@ func (x *Command) PauseFleet(text string, without []string) ([]cluster.Answer, e
 	return answers, nil
 }
 
+// askNewcomers repeats a PAUSE for the members that have joined while it waited, and adds their answers. stillWhole reports those that
+// it has not reached.
+func (x *Command) askNewcomers(answers []cluster.Answer, text, order string) []cluster.Answer {
+	for range newcomerRounds {
+		if failures("PAUSE", answers) != nil {
+			break
+		}
+		if r, err := x.callRoll(); err != nil || r.unasked(answers) == "" {
+			break
+		}
+		select {
+		case <-x.ctx.Done():
+			return answers
+		case <-time.After(heartbeat): // This member may not be in contact with the newcomer yet.
+		}
+		again, _ := x.everywhere(pauseLimit+ask.ReturnLimit, statementVerb, text, order)
+		for _, a := range again {
+			if !slices.ContainsFunc(answers, func(earlier cluster.Answer) bool { return earlier.Boot == a.Boot }) {
+				answers = append(answers, a)
+			}
+		}
+	}
+	return answers
+}
+
 func (x *Command) sendStatement(limit time.Duration, verb, text, order string) ([]cluster.Answer, error) {
-	if x.ops.Fleet() == nil {
+	isForPort := verb == "PAUSE" || verb == "RESUME"
+	if x.ops.Fleet() == nil && (!isForPort || len(x.ops.Others(x.ctx, "", nil)) == 0) {
 		x.notice("no fleet is configured: " + verb + " applies to this process only")
 	}
 	return x.everywhere(limit, statementVerb, text, order)
@@ -130,17 +160,21 @@ func (x *Command) undo(order string) string {
 // everywhere has every member do something, or this process where there is no fleet. Without an error each has answered
 // or is said not to have.
 func (o *Orders) everywhere(ctx context.Context, limit time.Duration, verb string, args ...string) ([]cluster.Answer, error) {
-	if o.ops.Fleet() == nil {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		rows, err := o.Perform(ctx, "", verb, args)
-		a := cluster.Answer{Rows: rows}
-		if err != nil {
-			a.Err = ask.InOneLine(ask.AsError(err))
-		}
-		return []cluster.Answer{a}, nil
+	if o.ops.Fleet() != nil {
+		return ask.Members(ctx, o.ops, limit, verb, args...)
 	}
-	return ask.Members(ctx, o.ops, limit, verb, args...)
+	own, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	rows, err := o.Perform(own, "", verb, args)
+	if err != nil {
+		return []cluster.Answer{{Err: ask.InOneLine(ask.AsError(err))}}, nil
+	}
+	answers := []cluster.Answer{{Rows: rows}}
+	// The order is in the book by now. So a successor is either found here, or finds the order when it starts.
+	if reachesPort(verb, args) {
+		answers = append(answers, o.ops.OperateOnPort(ctx, limit, verb, args)...)
+	}
+	return answers, nil
 }
 
 // everywhere is Orders.everywhere for as long as the session is there.

@@ -12,6 +12,7 @@ import (
 	"fencepost/actors/lane"
 	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
+	"fencepost/cluster/standing"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
@@ -71,7 +72,7 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		return nil, ErrUnknownOperation
 	}
 	x := o.Command(ctx, nil, "")
-	ref, ok := ask.FindShard(o.ops, name)
+	ref, ok := o.shardOrHeir(name)
 	if !ok {
 		return nil, pgerr.ConsoleError("no such shard: " + name)
 	}
@@ -81,16 +82,20 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		return nil, x.silence(ref)
 	case row.Static:
 		return nil, pgerr.ConsoleError("shard " + name + " does not track a primary").WithDetail("Its only host has the role any: there is no second host to switch to.")
-	case from != "" && row.View.Elected != "" && row.View.Elected != from && !o.heldFor(order):
+	case from != "" && row.View.Elected != "" && row.View.Elected != from && !o.heldFor(order, ref):
 		// This member came to the fleet after the switchover: to hold the new primary would begin another one.
 		return &holding{from: from, elected: row.View.Elected}, nil
 	}
-	if err := x.alone(); err != nil { // at each heartbeat: a successor may come meanwhile
+	if err := x.unbound(true); err != nil { // at each heartbeat: a successor may come meanwhile
 		return nil, pgerr.ConsoleError(err.Message).WithDetail(err.Hint) // a member's answer carries no hint
 	}
-	state, err := o.holdNow(ctx, ref, order, time.Duration(ms)*time.Millisecond)
+	state, err := o.holdNow(ctx, ref, order, from, time.Duration(ms)*time.Millisecond)
 	if err != nil {
 		return nil, err
+	}
+	if state.Paused {
+		o.give(standing.Order{ID: order, Kind: standing.Switchover, Target: name, From: state.From})
+		o.obey() // A reload may have replaced the shard just now.
 	}
 	h := &holding{held: state.Paused, from: state.From, elected: state.Elected}
 	// What the shard's actor answers now comes behind its new view, and what the lanes answer behind the notice of it.
@@ -106,18 +111,18 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 	if err != nil {
 		return nil, err
 	}
-	h.busy, h.pinned = leases(rows, name, h.from)
+	h.busy, h.pinned = leases(rows, ref.Name, h.from)
 	return h, nil
 }
 
 // holdNow gives the order to the shard's actor, unless it was withdrawn, and waits for the answer.
-func (o *Orders) holdNow(ctx context.Context, ref ask.ShardRef, order string, d time.Duration) (shard.PauseState, error) {
+func (o *Orders) holdNow(ctx context.Context, ref ask.ShardRef, order, from string, d time.Duration) (shard.PauseState, error) {
 	reply := make(chan shard.PauseState, 1)
 	var withdrawn bool
 	guard.Locked(&o.mu, func() {
 		withdrawn = o.withdrawn(order)
 		if !withdrawn {
-			o.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, For: d, Reply: reply})
+			o.ops.System().Root.Send(ref.PID, &shard.PauseWrites{ID: order, From: from, For: d, Reply: reply})
 		}
 	})
 	if withdrawn {
@@ -130,15 +135,15 @@ func (o *Orders) holdNow(ctx context.Context, ref ask.ShardRef, order string, d 
 	case state.Err != nil:
 		return state, pgerr.ConsoleError(state.Err.Error())
 	}
-	guard.Locked(&o.mu, func() { o.held = remember(o.held, order) })
+	guard.Locked(&o.mu, func() { o.held = remember(o.held, heldKey(order, ref)) })
 	return state, nil
 }
 
 // heldFor reports whether an order has made writes wait here.
-func (o *Orders) heldFor(order string) bool {
+func (o *Orders) heldFor(order string, ref ask.ShardRef) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.Contains(o.held, order)
+	return slices.Contains(o.held, heldKey(order, ref))
 }
 
 // leases counts the server connections to a shard's host that clients hold, or on which something still runs that a client has left
@@ -193,8 +198,8 @@ func (o *Orders) pauseWrites(ctx context.Context, args []string) ([][]string, er
 func (o *Orders) release(name, order string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.withdraw(order)
-	if ref, ok := ask.FindShard(o.ops, name); ok {
+	o.withdraw(standing.Switchover, order)
+	if ref, ok := o.shardOrHeir(name); ok {
 		o.ops.System().Root.Send(ref.PID, &shard.ResumeWrites{ID: order})
 	}
 }

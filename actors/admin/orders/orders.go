@@ -8,11 +8,13 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rs/zerolog"
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/shard/known"
+	"fencepost/cluster"
 	"fencepost/internal/pgerr"
 )
 
@@ -24,6 +26,11 @@ type Process interface {
 	Others(ctx context.Context, name string, notice *known.Notice) []Other
 	// ShareKnowledge exchanges the shards' records with those processes, and lists them. It blocks for two seconds at most.
 	ShareKnowledge(ctx context.Context) []Other
+	// OperateOnPort has those processes perform an operation, and returns the answers of those that are still there. It blocks for
+	// limit at most.
+	OperateOnPort(ctx context.Context, limit time.Duration, verb string, args []string) []cluster.Answer
+	// StandingOrders are shared with the fleet and with those processes.
+	StandingOrders() *cluster.Orders
 }
 
 // RunStatement runs a console statement that the member from has given to the whole fleet, as a part of an order.
@@ -34,19 +41,22 @@ type Orders struct {
 	ops       Process
 	log       zerolog.Logger
 	statement RunStatement
+	standing  *cluster.Orders
 
 	// mu guards what follows. Messages to loops that must arrive in the order of these changes are sent while it is held;
 	// nothing that can block is done then.
-	mu        sync.Mutex
-	paused    map[string]*pause // by database, "" = all
-	suspended bool              // by SUSPEND
-	over      []string          // orders to the whole fleet that are withdrawn, the last ones
-	held      []string          // orders that made writes wait here, the last ones
+	mu           sync.Mutex
+	paused       map[string]*pause // by database, "" = all
+	suspended    bool              // by SUSPEND
+	held         []string          // the last switchovers that shards were told of, as heldKey writes them
+	awaitsOrders bool              // see awaitOrders
 }
 
-// New returns the Orders of a process in which nothing is paused.
+// New returns the Orders of a process whose lanes and shards are there. What its standing orders pause is paused at once.
 func New(ops Process, log zerolog.Logger, statement RunStatement) *Orders {
-	return &Orders{ops: ops, log: log, statement: statement, paused: map[string]*pause{}}
+	o := &Orders{ops: ops, log: log, statement: statement, paused: map[string]*pause{}, standing: ops.StandingOrders()}
+	o.standing.EnforceBy(o.obey)
+	return o
 }
 
 // ErrUnknownOperation is the answer to an operation of a later release. Its text is the same in all releases.
@@ -70,17 +80,10 @@ func (o *Orders) Perform(ctx context.Context, from, verb string, args []string) 
 	return nil, ErrUnknownOperation
 }
 
-// maxOrders is how many withdrawn orders are remembered, so that one that comes late begins nothing, and how many that
-// made writes wait here.
+// maxOrders bounds Orders.held.
 const maxOrders = 64
 
 var errWithdrawn = pgerr.ConsoleError("the command was cancelled before it began")
-
-// withdrawn reports whether an order was withdrawn; o.mu is held.
-func (o *Orders) withdrawn(order string) bool { return order != "" && slices.Contains(o.over, order) }
-
-// withdraw remembers that an order was; o.mu is held.
-func (o *Orders) withdraw(order string) { o.over = remember(o.over, order) }
 
 // remember adds an order to the last ones.
 func remember(orders []string, order string) []string {

@@ -11,6 +11,7 @@ import (
 type Other struct {
 	PID     int    // 0: not known
 	Member  bool   // of a fleet
+	Obeys   bool   // it is in no fleet, and its version takes orders from the processes on its port
 	Refusal string // why it does not take what it was told; "": it does
 }
 
@@ -21,11 +22,16 @@ func (o Other) String() string {
 	return fmt.Sprintf("process %d", o.PID)
 }
 
-// alone is an error that names the other processes on this port, which no pause holds; nil if there are none.
-func (x *Command) alone() *pgerr.Error {
+// unbound is an error that names the other processes on this port that a pause does not reach; nil if there are none.
+// isForAll is false for a plain PAUSE.
+func (x *Command) unbound(isForAll bool) *pgerr.Error {
 	var names []string
 	for _, o := range x.ops.Others(x.ctx, "", nil) {
-		if !o.Member || x.ops.Fleet() == nil { // the fleet's pauses reach its members
+		isReached := o.Member
+		if x.ops.Fleet() == nil {
+			isReached = o.Obeys && isForAll
+		}
+		if !isReached {
 			names = append(names, o.String())
 		}
 	}
@@ -45,4 +51,11 @@ func (x *Command) tellOthers() {
 				"Its clients may write to the other server. End it now, with SIGQUIT.")
 		}
 	}
+}
+
+// reachesPort reports whether an operation is also for the other processes on the port, where there is no fleet. They learn of the end
+// of a PAUSE from the standing orders.
+func reachesPort(verb string, args []string) bool {
+	isPause := verb == statementVerb && strings.HasPrefix(args[0], "PAUSE")
+	return isPause || verb == holdVerb || verb == releaseVerb
 }

@@ -7,6 +7,7 @@ import (
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
 	"fencepost/actors/lane"
+	"fencepost/cluster/standing"
 	"fencepost/internal/guard"
 	"fencepost/internal/pgerr"
 )
@@ -14,7 +15,7 @@ import (
 // pause is one PAUSE or KILL, from the command to its RESUME.
 type pause struct {
 	database string
-	order    string // of the PAUSE FLEET that began it; "" for none
+	order    string // of the PAUSE FLEET that began it; "" for none; guarded by Orders.mu
 	isKilled bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Orders.mu
 }
 
@@ -39,7 +40,7 @@ func (o *Orders) PausedDatabases() (names []string) {
 
 // Pause is PAUSE of a database, or with "" of all. It returns when their server connections are closed.
 func (x *Command) Pause(db string) error {
-	if err := x.alone(); err != nil {
+	if err := x.unbound(x.order != ""); err != nil {
 		if x.order != "" { // PAUSE FLEET holds everywhere or nowhere
 			return pgerr.ConsoleError(err.Message).WithDetail(err.Hint)
 		}
@@ -61,8 +62,11 @@ func (x *Command) Pause(db string) error {
 			x.o.unpause(p) // an interrupted PAUSE is undone, as in PgBouncer
 		}
 	}
-	if err != nil && x.order != "" && p.order == x.order {
-		x.o.unpause(p) // the fleet is paused as a whole or not at all
+	if err != nil && x.order != "" { // The fleet is paused as a whole or not at all.
+		guard.Locked(&x.o.mu, func() {
+			x.o.breakOrders(x.order)
+			x.o.obeyPauses()
+		})
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -78,11 +82,16 @@ func (x *Command) Pause(db string) error {
 func (o *Orders) pause(database, order string) (*pause, []chan int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.paused[""] != nil || o.suspended {
+	all := o.paused[""]
+	isSameOrder := all != nil && order != "" && all.order == order // The gossip may be quicker than the command.
+	if all != nil && !isSameOrder || o.suspended {
 		return nil, nil, pgerr.ConsoleError("already suspended/paused")
 	}
 	if o.withdrawn(order) {
 		return nil, nil, errWithdrawn
+	}
+	if order != "" {
+		o.give(standing.Order{ID: order, Kind: standing.Pause, Target: database})
 	}
 	return o.pauseOf(database, order), o.control(lane.Pause, database), nil
 }
@@ -112,13 +121,18 @@ func (o *Orders) inForce(p *pause) bool {
 	return o.paused[p.database] == p
 }
 
-// unpause ends a pause that is still in force.
+// unpause ends a pause that is still in force, unless KILL or the fleet relies on it.
 func (o *Orders) unpause(p *pause) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.paused[p.database] == p && !p.isKilled {
-		o.resume(p.database) // who interrupts or fails does not wait for the lanes
+	if o.paused[p.database] != p || p.isKilled {
+		return
 	}
+	if ids := o.fleetPausesOf(p.database); len(ids) > 0 {
+		p.order = ids[0]
+		return
+	}
+	o.resume(p.database) // who interrupts does not wait for the lanes
 }
 
 // resume ends a pause; o.mu is held. Pauses of all and of one database are independent, as in PgBouncer: the lanes
@@ -133,8 +147,9 @@ func (x *Command) Resume(db string) error {
 	var wasPaused bool
 	var replies []chan int
 	guard.Locked(&x.o.mu, func() {
-		wasPaused = x.o.paused[db] != nil
-		if wasPaused {
+		wasPaused = x.o.recordResume(db, x.order) // The gossip may be quicker than the command.
+		if x.o.paused[db] != nil {
+			wasPaused = true
 			replies = x.o.resume(db)
 		}
 	})
@@ -152,12 +167,8 @@ func (o *Orders) undo(ctx context.Context, order string) error {
 	x := o.Command(ctx, nil, "")
 	var replies []chan int
 	guard.Locked(&o.mu, func() {
-		o.withdraw(order)
-		for name, p := range o.paused {
-			if p.order == order && !p.isKilled {
-				replies = append(replies, o.resume(name)...)
-			}
-		}
+		o.withdraw(standing.Pause, order)
+		replies = o.obeyPauses()
 	})
 	return x.settled(replies)
 }

@@ -191,9 +191,7 @@ func (w *switching) abort(err error) error {
 	w.x.o.release(w.shard, w.order)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.x.ctx), holdFor)
 	defer cancel()
-	if w.x.ops.Fleet() != nil {
-		_, _ = w.x.o.everywhere(ctx, holdFor, releaseVerb, w.shard, w.order)
-	}
+	_, _ = w.x.o.everywhere(ctx, holdFor, releaseVerb, w.shard, w.order)
 	e := ask.AsError(err)
 	w.x.o.log.Warn().Str("shard", w.shard).Str("from", w.from).Str("reason", ask.InOneLine(e)).Msg("switchover: given up, writes resume")
 	given := pgerr.ConsoleError("SWITCHOVER of shard " + w.shard + " was aborted, writes resume")

@@ -114,7 +114,7 @@ func TestNoticeOutlivesTheProcess(t *testing.T) {
 	g.Logs("the kept notice cannot be used")
 }
 
-// After two upgrades the first process still has a client, and the second has ended. Notices and SWITCHOVER reckon with the first.
+// After two upgrades the first process still has a client, and the second has ended. Notices and PAUSE reckon with the first.
 func TestLingeringProcess(t *testing.T) {
 	t.Parallel()
 	g, _ := hooked(t, false)
@@ -129,12 +129,6 @@ func TestLingeringProcess(t *testing.T) {
 
 	console := g.Console()
 	defer console.Terminate()
-	Must(t, console.Send(Query("SWITCHOVER main 1")))
-	if m, err := console.Next(); err != nil || m.Type != 'E' || !strings.Contains(string(m.Body), name) {
-		t.Errorf("SWITCHOVER: %q, %v; want an error that names %s", m.Body, err, name)
-	}
-	_, err := console.Answers(1)
-	Must(t, err)
 	if got, err := console.Exchange(2, Query("PAUSE"), Query("RESUME")); err != nil || !strings.Contains(got, name) {
 		t.Errorf("PAUSE: %s, %v; want a notice that names %s", got, err, name)
 	}
