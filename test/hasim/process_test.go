@@ -250,8 +250,9 @@ func (w *process) start() {
 		Route: func(database, user string) (*shared.Route, *pgerr.Error) {
 			return w.diverted(&shared.Route{Catalog: catalogs.Watch("main", database), Pool: lane.PoolKey{Database: database, ServerUser: user}, Spec: w.spec.Load(), Mode: w.plan.mode, TimeLimits: w.plan.limits, Failover: w.policy()}), nil
 		},
-		PeerID: 1, TimeLimits: w.plan.limits != shared.TimeLimits{},
+		TimeLimits: w.plan.limits != shared.TimeLimits{},
 	})
+	w.deps.PeerID.Store(1)
 	w.root, err = actortest.Tree(w.system, strategy.ByChild(func(child *actor.PID) actor.SupervisorStrategy {
 		if child.Equal(w.shardPID) {
 			return strategy.Restart(log)
