@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"slices"
 	"strings"
 
 	"fencepost/actors/admin/ask"
@@ -12,6 +13,7 @@ import (
 type command struct {
 	admin bool // needs more than stats_users have
 	fleet bool // FLEET behind it gives it to every member
+	force bool // it takes WITH FORCE
 	run   func(x *execution, s statement) error
 }
 
@@ -22,7 +24,7 @@ var commands = map[string]command{
 	"set":         {run: set},
 	"reset":       {run: reset},
 	"reload":      {admin: true, fleet: true, run: reload},
-	"pause":       {admin: true, fleet: true, run: pauseCommand},
+	"pause":       {admin: true, fleet: true, force: true, run: pauseCommand},
 	"resume":      {admin: true, fleet: true, run: resume},
 	"reconnect":   {admin: true, fleet: true, run: reconnect},
 	"wait_close":  {admin: true, run: waitClose},
@@ -33,7 +35,7 @@ var commands = map[string]command{
 	"accept":      {admin: true, run: accept},
 	"acknowledge": {admin: true, run: acknowledge},
 	"dismiss":     {admin: true, run: dismiss},
-	"switchover":  {admin: true, run: switchover},
+	"switchover":  {admin: true, force: true, run: switchover},
 
 	"disable": {admin: true, run: disable},
 	"enable":  {admin: true, run: disable},
@@ -63,6 +65,16 @@ func (s statement) verb() string {
 
 // args are the tokens behind the verb.
 func (s statement) args() []token { return s.tokens[1:] }
+
+// cutForce takes WITH FORCE out of a statement. FORCE alone would be the name of a database.
+func (s statement) cutForce() statement {
+	for i := 1; i+1 < len(s.tokens); i++ {
+		if s.tokens[i].is("with") && s.tokens[i+1].is("force") {
+			return statement{text: s.text, tokens: slices.Concat(s.tokens[:i], s.tokens[i+2:]), isForced: true}
+		}
+	}
+	return s
+}
 
 // argument is the only argument, "" if there is none.
 func (s statement) argument() (string, *pgerr.Error) {

@@ -264,6 +264,9 @@ func (x *execution) statement(s statement) error {
 	case do.admin:
 		x.logCommand(s.text)
 	}
+	if do.force {
+		s = s.cutForce()
+	}
 	switch {
 	case !do.fleet || !s.forFleet():
 		return do.run(x, s)

@@ -264,6 +264,8 @@ func (s *fakeSessions) Receive(ctx actor.Context) {
 		m.Reply <- slices.Clone(s.rows)
 	case *frontend.DescribeHolders:
 		m.Reply <- slices.Clone(s.holders)
+	case *frontend.Vacate:
+		m.Reply <- nil
 	case *frontend.DescribeWaiters:
 		m.Reply <- frontend.WaiterRows{}
 	case *frontend.DescribeQueries:

@@ -26,6 +26,9 @@ func (s statement) here() string {
 			words = append(words, t.text)
 		}
 	}
+	if s.isForced {
+		words = append(words, "WITH FORCE")
+	}
 	return strings.Join(words, " ")
 }
 
@@ -48,7 +51,8 @@ func (s statement) split() (rest statement, without []string, err *pgerr.Error) 
 		return s, nil, pgerr.ConsoleSyntax(s.text)
 	}
 	slices.Sort(without)
-	return statement{text: s.text, tokens: s.tokens[:at]}, slices.Compact(without), nil
+	s.tokens = s.tokens[:at]
+	return s, slices.Compact(without), nil
 }
 
 // fleetWide sends a statement to every member and answers with a row for each.
@@ -59,6 +63,9 @@ func (x *execution) fleetWide(s statement) error {
 	}
 	if _, err := (statement{text: s.text, tokens: s.tokens[:len(s.tokens)-1]}).argument(); err != nil {
 		return err // the same everywhere
+	}
+	if err := x.checkForce(s); err != nil {
+		return err
 	}
 	verb := strings.ToUpper(s.verb())
 	var answers []cluster.Answer
@@ -80,4 +87,11 @@ func (x *execution) fleetWide(s statement) error {
 	}
 	x.out = t.encode(x.out, verb)
 	return nil
+}
+
+func (x *execution) checkForce(s statement) error {
+	if !s.isForced {
+		return nil
+	}
+	return x.command().CheckForce()
 }

@@ -76,7 +76,7 @@ func (c *Console) statement(ctx context.Context, from, text, order string) error
 	switch {
 	case perr != nil:
 		return perr
-	case len(all) != 1 || !c.commands[all[0].verb()].fleet || all[0].forFleet():
+	case len(all) != 1 || !c.commands[all[0].verb()].fleet || all[0].cutForce().forFleet():
 		return pgerr.ConsoleSyntax(text)
 	}
 	user := "member " + from

@@ -22,7 +22,7 @@ func pauseCommand(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	return x.finish("PAUSE", x.command().Pause(db))
+	return x.finish("PAUSE", x.command().Pause(db, s.isForced))
 }
 
 func resume(x *execution, s statement) error {

@@ -26,6 +26,8 @@ func (t token) name() bool { return t.kind == 'w' || t.kind == 'i' || t.kind == 
 type statement struct {
 	text   string // as it was written, without the semicolon
 	tokens []token
+	// isForced says that cutForce has taken WITH FORCE out of the tokens.
+	isForced bool
 }
 
 // parse cuts a query into statements at its semicolons and these into tokens. Comments are left out, and so are
@@ -57,7 +59,7 @@ func parse(query string) ([]statement, *pgerr.Error) {
 			}
 		default:
 			if tokens != nil {
-				all = append(all, statement{strings.TrimSpace(query[start:t.Start]), tokens})
+				all = append(all, statement{text: strings.TrimSpace(query[start:t.Start]), tokens: tokens})
 			}
 			if len(all) > maxStatements {
 				return nil, pgerr.ConsoleError("too many statements in one query")

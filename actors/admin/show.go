@@ -115,7 +115,7 @@ const help = `
 	SHOW STATS|STATS_TOTALS|STATS_AVERAGES|TOTALS|LATENCY
 	RESET QUERIES [FLEET]
 	RELOAD [FLEET]
-	PAUSE [<db>] [FLEET [WITHOUT <member>, ...]]
+	PAUSE [<db>] [FLEET [WITHOUT <member>, ...]] [WITH FORCE]
 	RESUME [<db>] [FLEET]
 	RECONNECT [<db>] [FLEET]
 	WAIT_CLOSE [<db>]
@@ -127,7 +127,7 @@ const help = `
 	FORGET <shard> [FLEET]
 	ACCEPT <shard> ['<host:port>']
 	ACKNOWLEDGE <shard> '<WAL position>'
-	SWITCHOVER <shard> [<seconds>] [WITHOUT <member>, ...]
+	SWITCHOVER <shard> [<seconds>] [WITHOUT <member>, ...] [WITH FORCE]
 	DISMISS <member>
 	DRAIN
 	SHUTDOWN

@@ -14,7 +14,7 @@ const (
 	maxSwitchoverLimit = time.Hour
 )
 
-// switchover is SWITCHOVER shard [SECONDS] [WITHOUT member, …].
+// switchover is SWITCHOVER shard [SECONDS] [WITHOUT member, …] [WITH FORCE].
 func switchover(x *execution, s statement) error {
 	s, without, syntax := s.split()
 	if syntax != nil {
@@ -43,7 +43,10 @@ func switchover(x *execution, s statement) error {
 	if err != nil {
 		return err
 	}
-	members, err := x.command().Switchover(orders.Switchover{Shard: ref.Name, Limit: limit, Without: without})
+	if err := x.checkForce(s); err != nil {
+		return err
+	}
+	members, err := x.command().Switchover(orders.Switchover{Shard: ref.Name, Limit: limit, Without: without, IsForced: s.isForced})
 	if err != nil {
 		return err
 	}

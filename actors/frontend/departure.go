@@ -84,6 +84,9 @@ func (f *Frontend) possiblePins() state.Pins {
 	if inspectionIsPutOff := f.lease != nil && f.session.Changes != nil; inspectionIsPutOff {
 		return state.Unknown
 	}
+	if f.hasServerInSessionMode() {
+		return f.lease.checkedPins
+	}
 	return f.session.Pins
 }
 

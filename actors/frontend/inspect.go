@@ -38,7 +38,7 @@ func (f *Frontend) inspected(answers []byte) {
 // checkPins finds out what a client in session mode would lose with its connection.
 func (f *Frontend) checkPins() {
 	f.ask(relay.PinsQuery(), func(f *Frontend, answers []byte) {
-		f.session.Pins = relay.ReadPins(answers)
+		f.lease.checkedPins = relay.ReadPins(answers)
 		f.lease.pinsAreChecked = true
 		f.resume()
 	})

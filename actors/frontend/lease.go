@@ -11,6 +11,7 @@ import (
 	"fencepost/actors/frontend/shared"
 	"fencepost/actors/frontend/standby"
 	"fencepost/actors/lane/pool"
+	"fencepost/internal/state"
 )
 
 // lease is the session's present use of a server connection. Its memory belongs to the event loop, which uses it again for a later
@@ -41,8 +42,9 @@ type sessionsPart struct {
 	timeout queryTimeout
 	// timesTransaction is set while the time since Frontend.txBegan counts as a transaction in the statistics.
 	timesTransaction bool
-	// pinsAreChecked is set from checkPins until the next request is answered.
+	// pinsAreChecked is set from checkPins until the next request is answered. checkedPins is its last result.
 	pinsAreChecked bool
+	checkedPins    state.Pins
 	// waited is how long the present transaction has waited for the connection.
 	waited time.Duration
 	// unsentAfterPrelude counts the bytes at the end of backend.PrecededRequest that are back in the client's stash.

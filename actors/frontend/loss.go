@@ -53,6 +53,7 @@ func (f *Frontend) superseded(m *lane.Superseded) {
 		f.drain(pgerr.DatabaseChanged(), false)
 	case f.Reading == reads.Fresh && f.canLeaveStandbyNow(): // the client has not asked for this standby
 		f.fallBack(reads.Lost, pool.Broken)
+	case m.Closing && f.lease.Server.OnlyStreams(): // the server ends a stream itself, after it has sent its last WAL
 	case m.Closing && f.canMoveNow():
 		f.loseConnection("Its server, " + m.Why + ", is shutting down.")
 	case m.Closing:

@@ -34,6 +34,17 @@ type (
 	}
 	// DescribeDrained asks how many sessions a Drain has ended. Reply has room for every loop's answer.
 	DescribeDrained struct{ Reply chan<- map[Application]int }
+	// Vacate has the clients that keep certain server connections between transactions make way for PAUSE or SWITCHOVER. Reply gets those
+	// that still have theirs.
+	Vacate struct {
+		// A Vacate replaces an earlier one with the same Subject.
+		Subject  string
+		Backends map[uint64]bool
+		Urgency  Urgency
+		// IsInForce is called on the loops, and must not block.
+		IsInForce func() bool
+		Reply     chan<- []Keeper
+	}
 	// Suspend keeps back what clients send, or lets it go on. Consoles and logins are served. Reply: the number of sessions.
 	Suspend struct {
 		On    bool

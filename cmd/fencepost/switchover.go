@@ -27,6 +27,7 @@ type switchover struct {
 	shard, manager, candidate string
 	ca, cert, key             string
 	limit                     time.Duration
+	isForced                  bool
 	out                       io.Writer
 	began                     time.Time
 }
@@ -58,6 +59,7 @@ Patroni's user comes from PATRONI_RESTAPI_PASSWORD.
 	c.Flags().StringVar(&s.cert, "cert-file", "", "client certificate for the manager")
 	c.Flags().StringVar(&s.key, "key-file", "", "key of the client certificate")
 	c.Flags().DurationVar(&s.limit, "timeout", 30*time.Second, "how long writes wait at most")
+	c.Flags().BoolVar(&s.isForced, "force", false, "end pinned and session-mode clients between transactions")
 	return c
 }
 
@@ -87,7 +89,7 @@ func (s *switchover) run(ctx context.Context, conn *pgconn.PgConn) error {
 	done, refused := make(chan error, 1), make(chan error, 1)
 	guard.Go(func(p *guard.Panic) { done <- p }, func() { // ends with the connection
 		var err error
-		results, err = conn.Exec(ctx, fmt.Sprintf(`SWITCHOVER "%s" %d`, strings.ReplaceAll(s.shard, `"`, `""`), int(s.limit.Seconds()))).ReadAll()
+		results, err = conn.Exec(ctx, s.statement()).ReadAll()
 		done <- err
 	})
 	for {
@@ -105,6 +107,14 @@ func (s *switchover) run(ctx context.Context, conn *pgconn.PgConn) error {
 			return s.report(results, err)
 		}
 	}
+}
+
+func (s *switchover) statement() string {
+	text := fmt.Sprintf(`SWITCHOVER "%s" %d`, strings.ReplaceAll(s.shard, `"`, `""`), int(s.limit.Seconds()))
+	if s.isForced {
+		text += " WITH FORCE"
+	}
+	return text
 }
 
 // plan checks the manager before any write waits; nil without one.
@@ -135,7 +145,7 @@ func (s *switchover) plan(ctx context.Context, conn *pgconn.PgConn) (ask func(co
 
 func (s *switchover) report(results []*pgconn.Result, err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return errors.New(strings.TrimSpace(e.Message + "\n" + e.Detail + "\n" + e.Hint))
+		return errors.New(strings.TrimSpace(e.Message + "\n" + e.Detail + "\n" + strings.ReplaceAll(e.Hint, "WITH FORCE", "--force")))
 	}
 	for _, r := range results {
 		for _, row := range r.Rows { // member, paused_ms, from, to

@@ -46,6 +46,8 @@ type course struct {
 	skipping bool
 	// hasLostTrack is set for good once answers can no longer be matched with messages.
 	hasLostTrack bool
+	// onlyStreams is explained at OnlyStreams.
+	onlyStreams bool
 	// hasEarlyCopy is set once earlyCopyData or earlyCopyEnd has been among the open messages.
 	hasEarlyCopy bool
 	// syncsInCopy counts the Syncs that were sent into the present COPY. surplusReadies is the same after that COPY has failed: see MayOweReady.
@@ -99,6 +101,7 @@ var kinds = [256]kind{
 // Sent notes a message of the connection's holder. It reports false if no client may send one of this type here.
 func (c *Conversation) Sent(messageType byte) bool {
 	if c.hasLostTrack {
+		c.onlyStreams = c.onlyStreams && (messageType == wire.MsgCopyData || messageType == wire.MsgCopyDone)
 		return messageType != wire.MsgTerminate && messageType != wire.MsgPasswordResponse && wire.ClientMessageLimit(messageType) > 0
 	}
 	if kind := kinds[messageType]; kind != other {
@@ -236,6 +239,9 @@ func (c *Conversation) Skipping() bool { return c.skipping }
 // HasLostTrack reports whether answers can no longer be matched with messages, as after a Query in the middle of a COPY, or on a
 // replication stream. The server goes on serving its client, but the connection is never idle again.
 func (c *Conversation) HasLostTrack() bool { return c.hasLostTrack }
+
+// OnlyStreams reports whether a replication stream has begun outside a transaction, and no request has been sent since. So no SQL runs.
+func (c *Conversation) OnlyStreams() bool { return c.onlyStreams }
 
 // Batch is the number of Syncs so far that the server answers.
 func (c *Conversation) Batch() uint32 { return c.batch }

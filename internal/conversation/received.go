@@ -90,6 +90,7 @@ func (c *Conversation) receivedOther(answerType byte, next Message) bool {
 		return runsStatement
 	case wire.MsgCopyBothResponse:
 		c.hasLostTrack = true
+		c.onlyStreams = c.open.len() == 1 && c.status == wire.TxIdle
 		return runsStatement
 	}
 	return IsAsynchronous(answerType)

@@ -142,6 +142,12 @@ func AdminDisconnect() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "admin forced disconnect", Hint: "Reconnect."}
 }
 
+// PlannedWork ends a session between transactions whose server connection is in the way of SWITCHOVER or PAUSE.
+func PlannedWork() *Error {
+	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "terminating connection for a planned switchover or pause",
+		Hint: "Reconnect. No transaction was open; advisory locks and other session state are lost."}
+}
+
 // DatabaseChanged ends a session whose database the reloaded settings define otherwise or no longer have.
 func DatabaseChanged() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "database configuration changed",

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,7 @@ type Front struct {
 	Shard    []string
 	Lines    []string
 	Sections string
+	Conf     map[string]string // for postgresql.conf
 }
 
 // NewGroup starts both, and returns when the primary is elected and every standby serves reads.
@@ -51,6 +53,7 @@ func StartGroup(t testing.TB, f Front) *Group {
 	t.Helper()
 	o := ServerOptions(cmp.Or(f.Version, "15"))
 	o.Standbys, o.Conf["max_prepared_transactions"] = f.Standbys, "1"
+	maps.Copy(o.Conf, f.Conf)
 	o.Databases = []string{"e2e"}
 	c := pgcluster.New(t, o)
 	g := &Group{Lab: &Lab{T: t, Node: c.Primary(), DB: "e2e"}, Cluster: c, Nodes: c.Nodes}

@@ -30,6 +30,7 @@ func (d desk) Config() *config.Config {
 }
 func (d desk) Loops() []eventloop.Loop { return d.p.group.Loops() }
 func (d desk) Lanes() []*actor.PID     { return d.p.lanes }
+func (d desk) Sessions() []*actor.PID  { return d.p.sessions }
 func (d desk) Shards() []adminask.ShardRef {
 	return []adminask.ShardRef{{Name: d.p.shard.Name, PID: d.p.shardPID}}
 }

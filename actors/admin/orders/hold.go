@@ -2,15 +2,12 @@ package orders
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"fencepost/actors/admin/ask"
-	"fencepost/actors/lane"
-	"fencepost/actors/lane/pool"
 	"fencepost/actors/shard"
 	"fencepost/cluster/standing"
 	"fencepost/internal/guard"
@@ -107,12 +104,8 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		return h, nil
 	}
 	x.barrier()
-	rows, err := ask.Lanes(ctx, o.ops)
-	if err != nil {
-		return nil, err
-	}
-	h.busy, h.pinned = leases(rows, ref.Name, h.from)
-	return h, nil
+	h.busy, h.pinned, err = x.vacateHost(order, ref.Name, h.from, slices.Contains(args[4:], forceVerb))
+	return h, err
 }
 
 // holdNow gives the order to the shard's actor, unless it was withdrawn, and waits for the answer.
@@ -144,27 +137,6 @@ func (o *Orders) heldFor(order string, ref ask.ShardRef) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Contains(o.held, heldKey(order, ref))
-}
-
-// leases counts the server connections to a shard's host that clients hold, or on which something still runs that a client has left
-// behind. Reads count too: who promotes another host stops this one. pinned names the first few whose clients are pinned.
-func leases(rows []lane.Row, name, host string) (n int, pinned string) {
-	var names []string
-	for i := range rows {
-		if spec := rows[i].Spec; spec == nil || spec.Shard == nil || spec.Shard.Name != name || rows[i].Pool.Physical() {
-			continue
-		}
-		for _, b := range rows[i].Backends {
-			inUse := b.State == pool.Leased || b.State == pool.Cleaning
-			if inUse && b.Host == host {
-				n++
-				if b.Pins != 0 && len(names) < 3 {
-					names = append(names, fmt.Sprintf("%q of database %s on server process %d (%s)", b.ApplicationName, rows[i].Pool.Database, b.PID, b.Pins))
-				}
-			}
-		}
-	}
-	return n, strings.Join(names, ", ")
 }
 
 // waited is how long writes waited in the last switchover from a host, by the shard's own account: from the transition

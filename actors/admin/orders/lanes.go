@@ -2,7 +2,6 @@ package orders
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"fencepost/actors/admin/ask"
@@ -22,7 +21,7 @@ func (x *Command) Reconnect(db string) error {
 
 // WaitClose is WAIT_CLOSE: it returns when those connections are closed.
 func (x *Command) WaitClose(db string) error {
-	return x.until(lane.Reconnect, db, func() error { return nil })
+	return x.until(lane.Reconnect, db, excuseNone)
 }
 
 // control sends a verb to the lanes of all loops, without waiting. o.mu is held, so that loops see verbs in the order in
@@ -42,8 +41,9 @@ func (x *Command) settled(replies []chan int) error {
 }
 
 // until returns when no lane of the database has anything left that verb waits for, when check fails, or when the
-// session or the process ends. It has no other limit: a transaction may take as long as it likes.
-func (x *Command) until(verb lane.Verb, database string, check func() error) error {
+// session or the process ends. It has no other limit: a transaction may take as long as it likes. check says how many of the
+// connections that were just counted may stay.
+func (x *Command) until(verb lane.Verb, database string, check func() (excused int, err error)) error {
 	x.barrier()
 	for {
 		ctx, cancel := x.limited()
@@ -51,10 +51,15 @@ func (x *Command) until(verb lane.Verb, database string, check func() error) err
 			return &lane.Quiet{Wait: verb, Database: database, Reply: r}
 		})
 		cancel()
+		left := 0
+		for _, n := range counts {
+			left += n
+		}
+		excused, failure := check()
 		// A loop that does not answer has not come to rest.
-		quiet := err == nil && !slices.ContainsFunc(counts, func(n int) bool { return n > 0 })
-		if err := check(); err != nil || quiet {
-			return err
+		quiet := err == nil && left <= excused
+		if failure != nil || quiet {
+			return failure
 		}
 		select {
 		case <-x.ctx.Done():
@@ -66,6 +71,8 @@ func (x *Command) until(verb lane.Verb, database string, check func() error) err
 		}
 	}
 }
+
+func excuseNone() (int, error) { return 0, nil }
 
 // barrier waits until every loop has run what was queued there: lanes hand a verb on to each lane by message, and only a
 // lane that has it counts right.

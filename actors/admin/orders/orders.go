@@ -69,7 +69,9 @@ func (o *Orders) Perform(ctx context.Context, from, verb string, args []string) 
 		return nil, o.statement(ctx, from, args[0], args[1])
 	case verb == undoVerb && len(args) == 1:
 		return nil, o.undo(ctx, args[0])
-	case verb == holdVerb && len(args) == 4:
+	case verb == forceVerb:
+		return nil, nil
+	case verb == holdVerb && len(args) == 4, verb == holdVerb && len(args) == 5 && args[4] == forceVerb:
 		return o.pauseWrites(ctx, args)
 	case verb == acceptVerb && len(args) == 2:
 		return nil, o.acceptForFleet(ctx, args[0], args[1])

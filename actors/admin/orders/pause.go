@@ -3,6 +3,7 @@ package orders
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"fencepost/actors/admin/ask"
 	"fencepost/actors/frontend"
@@ -17,7 +18,11 @@ type pause struct {
 	database string
 	order    string // of the PAUSE FLEET that began it; "" for none; guarded by Orders.mu
 	isKilled bool   // KILL relies on it, so a PAUSE that fails does not undo it; guarded by Orders.mu
+	hasEnded atomic.Bool
 }
+
+// isInForce takes no lock, because the event loops call it.
+func (p *pause) isInForce() bool { return !p.hasEnded.Load() }
 
 // IsPaused reports whether a database has a pause of its own, or with "" whether all are paused.
 func (o *Orders) IsPaused(database string) bool {
@@ -39,7 +44,7 @@ func (o *Orders) PausedDatabases() (names []string) {
 }
 
 // Pause is PAUSE of a database, or with "" of all. It returns when their server connections are closed.
-func (x *Command) Pause(db string) error {
+func (x *Command) Pause(db string, isForced bool) error {
 	if err := x.unbound(x.order != ""); err != nil {
 		if x.order != "" { // PAUSE FLEET holds everywhere or nowhere
 			return pgerr.ConsoleError(err.Message).WithDetail(err.Hint)
@@ -50,14 +55,10 @@ func (x *Command) Pause(db string) error {
 	if err != nil {
 		return err
 	}
+	var pinned string
 	err = x.settled(replies)
 	if err == nil {
-		err = x.until(lane.Pause, db, func() error {
-			if !x.o.inForce(p) {
-				return pgerr.ConsoleError("PAUSE was ended by RESUME")
-			}
-			return nil
-		})
+		pinned, err = x.awaitPause(p, isForced)
 		if errors.Is(err, ask.ErrInterrupted) {
 			x.o.unpause(p) // an interrupted PAUSE is undone, as in PgBouncer
 		}
@@ -70,7 +71,7 @@ func (x *Command) Pause(db string) error {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return pgerr.ConsoleError("transactions did not end in time")
+		return latePause(pinned, isForced)
 	case err != nil:
 		return err
 	}
@@ -115,12 +116,6 @@ func (o *Orders) pauseForKill(database string) ([]chan int, error) {
 	return o.control(lane.Pause, database), nil
 }
 
-func (o *Orders) inForce(p *pause) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.paused[p.database] == p
-}
-
 // unpause ends a pause that is still in force, unless KILL or the fleet relies on it.
 func (o *Orders) unpause(p *pause) {
 	o.mu.Lock()
@@ -138,6 +133,7 @@ func (o *Orders) unpause(p *pause) {
 // resume ends a pause; o.mu is held. Pauses of all and of one database are independent, as in PgBouncer: the lanes
 // keep whichever is left in force.
 func (o *Orders) resume(database string) []chan int {
+	o.paused[database].hasEnded.Store(true)
 	delete(o.paused, database)
 	return o.control(lane.Resume, database)
 }
@@ -190,5 +186,5 @@ func (x *Command) Kill(db string) error {
 	if err := x.settled(x.o.control(lane.Kill, db)); err != nil {
 		return err
 	}
-	return x.until(lane.Pause, db, func() error { return nil })
+	return x.until(lane.Pause, db, excuseNone)
 }

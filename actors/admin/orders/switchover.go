@@ -27,19 +27,21 @@ const PausedEverywhere = " are paused at every member"
 
 // switching is one SWITCHOVER.
 type switching struct {
-	x       *Command
-	shard   string
-	order   string
-	from    string   // the primary that writes wait on
-	without []string // members that need not take part
-	ready   bool     // every member has come to rest: said to the client
+	x        *Command
+	shard    string
+	order    string
+	from     string   // the primary that writes wait on
+	without  []string // members that need not take part
+	isForced bool
+	ready    bool // every member has come to rest: said to the client
 }
 
 // Switchover is what an operator asks for with SWITCHOVER.
 type Switchover struct {
-	Shard   string
-	Limit   time.Duration // for the whole command
-	Without []string      // members that need not take part
+	Shard    string
+	Limit    time.Duration // for the whole command
+	Without  []string      // members that need not take part
+	IsForced bool          // WITH FORCE
 }
 
 // Switched is how a switchover went at one member.
@@ -52,7 +54,7 @@ type Switched struct {
 
 // Switchover makes writes wait at every member until another host is the primary, which somebody else sees to.
 func (x *Command) Switchover(s Switchover) ([]Switched, error) {
-	w := &switching{x: x, shard: s.Shard, order: rand.Text(), without: s.Without}
+	w := &switching{x: x, shard: s.Shard, order: rand.Text(), without: s.Without, isForced: s.IsForced}
 	r, err := x.callRoll()
 	if err := firstError(err, r.checkNames(s.Without), r.complete(s.Without)); err != nil {
 		return nil, leaves(err, "Nothing was changed: writes go on.")
@@ -74,7 +76,7 @@ func (x *Command) Switchover(s Switchover) ([]Switched, error) {
 func (w *switching) run(deadline time.Time) ([]cluster.Answer, error) {
 	for {
 		began := time.Now()
-		answers, err := w.x.everywhere(beatLimit, holdVerb, w.shard, w.order, strconv.Itoa(int(holdFor/time.Millisecond)), w.from)
+		answers, err := w.x.everywhere(beatLimit, holdVerb, w.holdArguments()...)
 		if err != nil {
 			return nil, err
 		}
@@ -113,6 +115,15 @@ func (w *switching) run(deadline time.Time) ([]cluster.Answer, error) {
 			return nil, errClientGone
 		}
 	}
+}
+
+func (w *switching) holdArguments() []string {
+	args := []string{w.shard, w.order, strconv.Itoa(int(holdFor / time.Millisecond)), w.from}
+	// The first round shows whether the members agree on the primary. No session should end before that.
+	if w.isForced && w.from != "" {
+		args = append(args, forceVerb)
+	}
+	return args
 }
 
 // except names the members that take no part.
@@ -167,6 +178,7 @@ func (w *switching) doubt(a cluster.Answer, why string) error {
 // late is the error when the time is over: who is not where it should be.
 func (w *switching) late(answers []cluster.Answer) error {
 	var lines []string
+	var hint string
 	why := "no other primary was elected in time"
 	for _, a := range answers {
 		h, _ := readHolding(a.Rows)
@@ -179,10 +191,13 @@ func (w *switching) late(answers []cluster.Answer) error {
 			if h.pinned != "" {
 				state += "; pinned clients: " + h.pinned
 			}
+			if h.pinned != "" && !w.isForced {
+				hint = forceHint
+			}
 		}
 		lines = append(lines, memberLine(a, state))
 	}
-	return pgerr.ConsoleError(why).WithDetail(strings.Join(lines, "\n"))
+	return pgerr.ConsoleError(why).WithDetail(strings.Join(lines, "\n")).WithHint(hint)
 }
 
 // abort lets writes go on everywhere. A member that does not hear of it lets them go on when holdFor is over.

@@ -12,15 +12,15 @@ import (
 func TestLeases(t *testing.T) {
 	const oldPrimary, newPrimary = "10.0.0.1:5433", "10.0.0.2:5433"
 	rows := []lane.Row{{}, {Spec: &lane.PoolSpec{Shard: shard.NewShard("main")}, Backends: []lane.BackendRow{
-		{State: pool.Leased, Host: oldPrimary}, {State: pool.Cleaning, Host: oldPrimary}, {State: pool.Leased, Host: newPrimary},
-		{State: pool.Idle, Host: oldPrimary}, {State: pool.Closing, Host: oldPrimary}, {State: pool.Dialling, Host: oldPrimary},
+		{ID: 1, State: pool.Leased, Host: oldPrimary}, {ID: 2, State: pool.Cleaning, Host: oldPrimary}, {ID: 3, State: pool.Leased, Host: newPrimary},
+		{ID: 4, State: pool.Idle, Host: oldPrimary}, {ID: 5, State: pool.Closing, Host: oldPrimary}, {ID: 6, State: pool.Dialling, Host: oldPrimary},
 	}}}
 	for _, c := range []struct {
 		shard, host string
 		want        int
 	}{{"main", oldPrimary, 2}, {"main", newPrimary, 1}, {"other", oldPrimary, 0}} {
-		if got, _ := leases(rows, c.shard, c.host); got != c.want {
-			t.Errorf("%+v: %d", c, got)
+		if got, _ := leases(rows, c.shard, c.host); len(got) != c.want {
+			t.Errorf("%+v: %d", c, len(got))
 		}
 	}
 }
