@@ -63,11 +63,10 @@ func TestFleetMisfits(t *testing.T) {
 	} else {
 		t.Logf("SHOW FLEET: %s", text)
 	}
-	// A cancel for a number that two have is nobody's.
-	goesOn(t, l, l.Members[2], func(own fleet.CancelKey) {
-		Should(t, first.Cancel(t.Context(), own))
-	})
-	for _, what := range []string{"members are named m1", "cancels for it are dropped"} {
+	// A cancel for a number that two have still reaches its client.
+	client := MustLogin(t, Place{Addr: l.Members[2].Addr, Database: "transaction"}, "user", fleet.User)
+	cancelsThrough(t, client, Place{Name: first.Name, Addr: first.Addr})
+	for _, what := range []string{"members are named m1", "members have peer_id 3"} {
 		n := 0
 		if err := poll.Eventually(func() (bool, error) { n = len(first.Lines(time.Time{}, what)); return n > 0, nil }); err != nil || n != 1 {
 			t.Errorf("the log has %d lines about %q, want one", n, what)
