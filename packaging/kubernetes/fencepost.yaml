@@ -96,7 +96,7 @@ spec:
   replicas: 3
   serviceName: fencepost-fleet
   podManagementPolicy: Parallel
-  minReadySeconds: 5
+  minReadySeconds: 15 # a new pod needs this long to notice that it cannot reach the primary
   selector:
     matchLabels: {app.kubernetes.io/name: fencepost, app.kubernetes.io/instance: "fencepost"}
   template:

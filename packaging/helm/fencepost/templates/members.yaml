@@ -15,7 +15,7 @@ spec:
   # A new pod learns of earlier failovers from the old ones, so it starts before one of them stops.
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   {{- end }}
-  minReadySeconds: 5
+  minReadySeconds: 15 # a new pod needs this long to notice that it cannot reach the primary
   selector:
     matchLabels: {{ include "fencepost.labels" . }}
   template:
