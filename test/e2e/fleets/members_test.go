@@ -113,16 +113,15 @@ func fleetRestart(t *testing.T, l *fleet.Lab) {
 	key := fleet.CancelKey{PID: old.PID, Secret: old.Secret}
 	Must(t, m.Kill())
 	Must(t, m.Start(t.Context()))
-	goesOn(t, l, m, func(fleet.CancelKey) {
+	goesOn(t, l, m, func() {
 		for _, by := range l.Members {
 			Should(t, by.Cancel(t.Context(), key), "a cancel at", by.Name)
 		}
 	})
 }
 
-// goesOn checks that a statement at a member goes on whatever cancel does. cancel is told the key of its session, and called
-// while the statement runs.
-func goesOn(t *testing.T, l *fleet.Lab, m *fleet.Member, cancel func(own fleet.CancelKey)) {
+// goesOn checks that a statement at a member goes on whatever cancel does. cancel is called while the statement runs.
+func goesOn(t *testing.T, l *fleet.Lab, m *fleet.Member, cancel func()) {
 	t.Helper()
 	holder, err := m.Connect(t.Context(), "session")
 	Must(t, err)
@@ -142,7 +141,7 @@ func goesOn(t *testing.T, l *fleet.Lab, m *fleet.Member, cancel func(own fleet.C
 		return n, err
 	}
 	Must(t, poll.Eventually(runs), "the statement is not seen at its server")
-	cancel(fleet.CancelKey{PID: c.PgConn().PID(), Secret: c.PgConn().SecretKey()})
+	cancel()
 	_, err = holder.Exec(t.Context(), "SELECT pg_advisory_unlock(1)")
 	Must(t, err)
 	Should(t, <-done, "a statement was hit by a cancel that was not for it")
