@@ -37,6 +37,8 @@ var commands = map[string]command{
 	"dismiss":     {admin: true, run: dismiss},
 	"switchover":  {admin: true, force: true, run: switchover},
 
+	"reconnect_clients": {admin: true, fleet: true, run: reconnectClients},
+
 	"disable": {admin: true, run: disable},
 	"enable":  {admin: true, run: disable},
 	"kill":    {admin: true, run: killAll},

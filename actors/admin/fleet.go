@@ -61,7 +61,7 @@ func (x *execution) fleetWide(s statement) error {
 	if syntax != nil {
 		return syntax
 	}
-	if _, err := (statement{text: s.text, tokens: s.tokens[:len(s.tokens)-1]}).argument(); err != nil {
+	if err := s.checkArgumentsBeforeFleet(); err != nil {
 		return err // the same everywhere
 	}
 	if err := x.checkForce(s); err != nil {
@@ -94,4 +94,14 @@ func (x *execution) checkForce(s statement) error {
 		return nil
 	}
 	return x.command().CheckForce()
+}
+
+func (s statement) checkArgumentsBeforeFleet() (err *pgerr.Error) {
+	s.tokens = s.tokens[:len(s.tokens)-1]
+	if s.verb() == "reconnect_clients" {
+		_, _, err = s.cutLinger()
+	} else {
+		_, err = s.argument()
+	}
+	return err
 }

@@ -118,6 +118,7 @@ const help = `
 	PAUSE [<db>] [FLEET [WITHOUT <member>, ...]] [WITH FORCE]
 	RESUME [<db>] [FLEET]
 	RECONNECT [<db>] [FLEET]
+	RECONNECT_CLIENTS <db> [<seconds>] [FLEET]
 	WAIT_CLOSE [<db>]
 	SUSPEND
 	KILL [<db>]

@@ -26,13 +26,12 @@ type departure struct {
 // minPooledAge spares a health check that connects, runs SELECT 1 and leaves. No pool would hide its failure.
 const minPooledAge = time.Second
 
-// interceptsPing takes the client's bytes p while the process lingers. It reports false if they are to be served as usual.
-func (f *Frontend) interceptsPing(p []byte) bool {
+// interceptsPing takes the client's bytes p during a linger. It reports false if they are to be served as usual.
+func (f *Frontend) interceptsPing(p []byte, refusals *PingRefusals, refusal func() *pgerr.Error) bool {
 	mayBePooled := f.isIdle() && f.listening == nil && f.Now().Sub(f.connected) >= minPooledAge
 	if !mayBePooled || f.endsPipeline(p) || !f.Reader.IsPing(p, f.preparedText) {
 		return false
 	}
-	refusals := f.sessions.departure.pings
 	pool := clientPool{Application: f.application(), from: f.Conn.RemoteAddr().Addr()}
 	switch {
 	case refusals.letsPass(pool, f.Now()):
@@ -44,7 +43,7 @@ func (f *Frontend) interceptsPing(p []byte) bool {
 		return false
 	default:
 		refusals.noteRefusal(pool, f.Now())
-		f.fail(pgerr.Shutdown())
+		f.fail(refusal())
 	}
 	return true
 }

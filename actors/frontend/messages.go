@@ -6,6 +6,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"fencepost/actors/lane"
+	"fencepost/internal/mono"
 	"fencepost/internal/queries"
 )
 
@@ -34,6 +35,14 @@ type (
 	}
 	// DescribeDrained asks how many sessions a Drain has ended. Reply has room for every loop's answer.
 	DescribeDrained struct{ Reply chan<- map[Application]int }
+	// Reconnect is a Linger until Deadline, and then a Drain, for the present clients of a database. It replaces an earlier one.
+	Reconnect struct {
+		Database string
+		// Pings is nil if the sessions are to be drained at once.
+		Pings    *PingRefusals
+		Deadline mono.Time
+		Reply    chan<- struct{}
+	}
 	// Vacate has the clients that keep certain server connections between transactions make way for PAUSE or SWITCHOVER. Reply gets those
 	// that still have theirs.
 	Vacate struct {

@@ -5,14 +5,16 @@ import (
 	"time"
 
 	"fencepost/internal/eventloop"
+	"fencepost/internal/pgerr"
 )
 
-// standingOrders are the operator's orders that act on what the clients of a loop send next.
-type standingOrders struct {
+// sessionOrders are the operator's orders that act on what the clients of a loop send next.
+type sessionOrders struct {
 	// intercepts is set while there is such an order, or the process lingers. It is all that an ordinary request has to check.
-	intercepts bool
-	vacates    map[string]*Vacate // by subject
-	review     eventloop.Timer
+	intercepts    bool
+	vacates       map[string]*Vacate      // by subject
+	reconnections map[string]reconnection // by database
+	review        eventloop.Timer
 }
 
 // reviewPeriod is how soon an order is dropped when it is over.
@@ -21,7 +23,7 @@ const reviewPeriod = 100 * time.Millisecond
 // watchOrders is called after each change of the orders.
 func (s *Sessions) watchOrders() {
 	o := &s.orders
-	hasOrders := len(o.vacates) > 0
+	hasOrders := len(o.vacates) > 0 || len(o.reconnections) > 0
 	o.intercepts = hasOrders || s.departure.pings != nil
 	if hasOrders && !o.review.Armed() {
 		s.Loop.SetTimer(&o.review, reviewPeriod)
@@ -29,6 +31,7 @@ func (s *Sessions) watchOrders() {
 }
 
 func (s *Sessions) reviewOrders() {
+	s.finishReconnections()
 	maps.DeleteFunc(s.orders.vacates, func(_ string, m *Vacate) bool { return !s.anyMustVacate(m) })
 	s.watchOrders()
 }
@@ -49,5 +52,9 @@ func (f *Frontend) intercept(p []byte) bool {
 			return true
 		}
 	}
-	return f.sessions.departure.pings != nil && f.interceptsPing(p)
+	if pings := f.sessions.departure.pings; pings != nil {
+		return f.interceptsPing(p, pings, pgerr.Shutdown)
+	}
+	r, isOrdered := f.sessions.orders.reconnections[f.Database]
+	return isOrdered && f.mustReconnect(r) && f.interceptsPing(p, r.Pings, pgerr.ReconnectOrdered)
 }

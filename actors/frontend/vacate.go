@@ -47,6 +47,8 @@ const (
 )
 
 func (f *Frontend) treatment(urgency Urgency) treatment {
+	// Unlike isIdle, this stays true while a notification is arriving. So only the client's own bytes could end its muting.
+	runsNothing := f.phase == phase.Active && f.lease.Server.Idle() && f.scanner.AtBoundary()
 	switch {
 	case f.canBeRestored():
 		return moveSession
@@ -54,7 +56,7 @@ func (f *Frontend) treatment(urgency Urgency) treatment {
 		return awaitSession
 	case f.Route.Pool.Physical(), f.lease.Server.OnlyStreams():
 		return muteSession
-	case !f.isIdle():
+	case !runsNothing, f.loss.resolves():
 		return awaitSession
 	case urgency == EndSessions:
 		return endSession
@@ -123,8 +125,12 @@ func (f *Frontend) vacatesBefore(p []byte, urgency Urgency) bool {
 	if cannotRunSQL := f.Route.Pool.Physical(); cannotRunSQL || f.phase != phase.Active {
 		return false
 	}
+	isHarmless := p[0] == wire.MsgTerminate
+	if f.lease.Server.OnlyStreams() {
+		isHarmless = !hasRequest(p, f.scanner)
+	}
 	switch treatment := f.treatment(urgency); {
-	case treatment == awaitSession, !hasRequest(p, f.scanner):
+	case treatment == awaitSession, isHarmless:
 		return false
 	case treatment == moveSession:
 		f.Conn.Stash(p)
@@ -132,7 +138,7 @@ func (f *Frontend) vacatesBefore(p []byte, urgency Urgency) bool {
 	case f.isIdle():
 		f.ending = pgerr.PlannedWork()
 		f.answerLateRequest(p)
-	default: // A logical replication client can end its stream and run SQL.
+	default: // For example, a logical replication client has ended its stream, and could run SQL now.
 		f.fail(pgerr.PlannedWork())
 	}
 	return true

@@ -229,7 +229,7 @@ func (e *entry) opened() {
 		hp.step(pool.Reconnect{})
 		return
 	}
-	switch w := makeStartupParams(e.b); {
+	switch w := makeStartupParams(e.b, l.view.SystemID); {
 	case e.shard != l.spec.Shard: // what that server reports is of no use any more
 	case e.slot.Retiring() && l.params.doubted.Load(): // it may have begun before the change
 	case hp == l.write:

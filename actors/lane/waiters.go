@@ -187,6 +187,7 @@ func (l *Lane) sync(anew bool) {
 		l.all((*hostPool).proceed)
 	}
 	l.hostPool(v.WarmHost())
+	l.params.forgetOtherClusters(v.SystemID)
 	l.logins.outdate(old)
 	l.logins.aim()
 	l.probeCandidates()

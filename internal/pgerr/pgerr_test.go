@@ -117,6 +117,7 @@ func table() []row {
 		{"PrimaryElsewhere", PrimaryElsewhere("main", "b"), f, "57P03", `this pooler has lost the primary of shard "main"`, false},
 		{"ShutdownLogin", ShutdownLogin(), f, "57P03", "pooler is shutting down", false},
 		{"PlannedWork", PlannedWork(), f, "57P01", "terminating connection for a planned switchover or pause", false},
+		{"ReconnectOrdered", ReconnectOrdered(), f, "57P01", "terminating connection: an administrator asks clients to reconnect", false},
 		{"AdminDisconnect", AdminDisconnect(), f, "57P01", "admin forced disconnect", false},
 		{"DatabaseChanged", DatabaseChanged(), f, "57P01", "database configuration changed", false},
 		{"Internal", Internal(errors.New("x")), f, "58000", "internal error in the pooler", false},

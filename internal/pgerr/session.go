@@ -142,6 +142,12 @@ func AdminDisconnect() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "admin forced disconnect", Hint: "Reconnect."}
 }
 
+// ReconnectOrdered ends a session between transactions for RECONNECT_CLIENTS.
+func ReconnectOrdered() *Error {
+	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "terminating connection: an administrator asks clients to reconnect",
+		Hint: "Reconnect. No transaction was open, so it is safe to retry."}
+}
+
 // PlannedWork ends a session between transactions whose server connection is in the way of SWITCHOVER or PAUSE.
 func PlannedWork() *Error {
 	return &Error{Severity: SeverityFatal, Code: AdminShutdown, Message: "terminating connection for a planned switchover or pause",

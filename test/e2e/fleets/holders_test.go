@@ -85,6 +85,7 @@ func TestSwitchoverPassesIdleClients(t *testing.T) {
 	listeners := []*Raw{holder(t, g.Transaction(), "LISTEN jobs"), holder(t, g.Session(), "LISTEN jobs")}
 	restorable := holder(t, g.Mode("moves"), "SET work_mem = '5MB'")
 	stream, writingStream := logicalStream(t, g, "stays"), logicalStream(t, g, "writes")
+	halting := replicationClient(t, g, "database")
 	writers := map[string]*Raw{"stream": writingStream, "replication": replicationClient(t, g, "database"), "listener": holder(t, g.Session(), "LISTEN other")}
 
 	console := g.Console()
@@ -96,6 +97,8 @@ func TestSwitchoverPassesIdleClients(t *testing.T) {
 		Must(t, c.Send(Query(lateWrite)))
 		endsWith(t, name, c, Administrator)
 	}
+	Must(t, halting.Write([]byte("d\x00\x00\x00\x06x"))) // The rest of this CopyData could bring a Query with it.
+	Should(t, halting.Expect(Administrator))
 	confirm(t, stream, 1)
 	g.Until(g.Node, "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE write_lsn = '0/1')")
 	stream.Terminate()

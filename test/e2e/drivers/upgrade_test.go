@@ -1,0 +1,136 @@
+package drivers
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"fencepost/soak/rig/fetch"
+	"fencepost/soak/rig/pgcluster"
+	"fencepost/soak/rig/program"
+	. "fencepost/test/e2e"
+)
+
+// shop is an application that inserts orders all the time.
+type shop struct {
+	driver      string
+	connections int
+	process     *program.Process
+
+	mu       sync.Mutex
+	tickets  []string // of the orders that were acknowledged
+	failures []string
+}
+
+func startShop(t *testing.T, at Place, driver string, connections int, argv ...string) *shop {
+	s := &shop{driver: driver, connections: connections}
+	process, err := program.Start(program.Command{Name: driver, Argv: argv, Env: at.Environ(), Line: s.note})
+	Must(t, err)
+	t.Cleanup(func() { _ = process.Kill() })
+	s.process = process
+	return s
+}
+
+func (s *shop) note(line string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ticket, ok := strings.CutPrefix(line, "ok "); ok {
+		s.tickets = append(s.tickets, ticket)
+	} else {
+		s.failures = append(s.failures, line)
+	}
+}
+
+func (s *shop) results() (tickets, failures []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.tickets), slices.Clone(s.failures)
+}
+
+// awaitOrders waits for enough further orders that each driver has prepared its statement. Each connection may fail once in all.
+func (s *shop) awaitOrders(t *testing.T) {
+	t.Helper()
+	before, _ := s.results()
+	Await(t, s.driver+" inserts orders", func() bool {
+		Must(t, s.process.Alive())
+		tickets, failures := s.results()
+		if len(failures) > s.connections {
+			t.Fatalf("%s: %q", s.driver, failures)
+		}
+		return len(tickets) >= len(before)+30
+	})
+}
+
+var bashBlock = regexp.MustCompile("(?s)```bash\n(.*?)```")
+
+// The manual's own commands move a database from PostgreSQL 15 to 18 under load. make test-drivers adds pgjdbc, which needs Java.
+func TestDriversFollowALogicalUpgrade(t *testing.T) {
+	t.Parallel()
+	pgcluster.Need(t, "15")
+	pgcluster.Need(t, "18")
+	old := NewGroup(t, Front{Version: "15", Conf: map[string]string{"wal_level": "logical"}, Sections: "[databases.app]\nshard = 'main'\ndbname = 'e2e'"})
+	old.SQL("SET ROLE "+AppUser, "CREATE TYPE order_state AS ENUM ('new', 'paid')", "CREATE SEQUENCE tickets",
+		`CREATE SEQUENCE "Not yet used"`, `ALTER SEQUENCE "Not yet used" RESTART 500`,
+		"CREATE TABLE orders (id bigserial PRIMARY KEY, driver text, state order_state, history order_state[], ticket bigint, version int)", "RESET ROLE")
+	next := StartGroup(t, Front{Version: "18"})
+	next.SQL("DROP TABLE written", "SELECT lo_unlink(lo_create(0)) FROM generate_series(1, 100)") // The types get other OIDs.
+
+	python, err := PythonWithAsyncpg()
+	Must(t, err)
+	shops := []*shop{startShop(t, old.Mode("app"), "asyncpg", 2, python, "testdata/drivers/upgrade/orders.py")}
+	if Full {
+		jar, err := fetch.JDBC()
+		Must(t, err)
+		shops = append(shops, startShop(t, old.Mode("app"), "pgjdbc", 1, "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/drivers/upgrade/Orders.java"))
+	}
+	for _, s := range shops {
+		s.awaitOrders(t)
+	}
+
+	followUpgradePage(t, old, next)
+
+	for _, s := range shops {
+		s.awaitOrders(t)
+		tickets, failures := s.results()
+		t.Logf("%s: %d orders, and %q", s.driver, len(tickets), failures)
+		for _, failure := range failures {
+			Mentions(t, s.driver, failure, "an administrator asks clients to reconnect") // asyncpg has its own SQLSTATE for a FATAL error.
+		}
+		found := next.Value(fmt.Sprintf("SELECT count(*)::text FROM orders WHERE driver = '%s' AND ticket IN (%s)", s.driver, strings.Join(tickets, ",")))
+		Same(t, "acknowledged orders of "+s.driver, Atoi(t, found), len(tickets))
+		Same(t, "the server's version for "+s.driver, next.Value("SELECT version::text FROM orders WHERE ticket = "+tickets[len(tickets)-1]), "18")
+	}
+	Same(t, "repeated tickets", next.Value("SELECT (count(*) - count(DISTINCT ticket))::text FROM orders"), "0")
+	Same(t, "the unused sequence", next.Value(`SELECT nextval('"Not yet used"')::text`), "500")
+}
+
+// followUpgradePage runs the page's blocks, except for the first one, in which the reader names the servers.
+func followUpgradePage(t *testing.T, old, next *Group) {
+	env := []string{
+		"OLD=" + old.Node.URL("postgres", "", old.DB),
+		"NEW=" + next.Node.URL("postgres", "", next.DB),
+		"CONSOLE=postgresql://ops@" + old.Pooler.Addr + "/fencepost",
+		"PATH=" + next.Node.BinDir + ":" + os.Getenv("PATH"),
+	}
+	for _, block := range bashBlock.FindAllStringSubmatch(File(t, "../../docs/upgrade-postgresql.md"), -1)[1:] {
+		commands := block[1]
+		switch {
+		case strings.Contains(commands, "PAUSE"): // The replica lags, so that the page must wait for it.
+			next.SQL("CREATE FUNCTION lag() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM pg_sleep(2); RETURN NEW; END$$",
+				"CREATE TRIGGER lag BEFORE INSERT ON written FOR EACH ROW EXECUTE FUNCTION lag()", "ALTER TABLE written ENABLE REPLICA TRIGGER lag")
+			old.Fill("slow", 1)
+		case strings.Contains(commands, "RELOAD"):
+			old.Pooler.Edit(t, func(text string) string { return ReplaceLine(text, "hosts", Hosts(next.Node)) })
+		}
+		out, err := old.Direct().Command(t, env, "bash", "-euo", "pipefail", "-c", commands)
+		t.Log(commands, out)
+		if err != nil || strings.Contains(out, "ERROR") {
+			t.Fatal("the commands have failed:", err)
+		}
+	}
+	Same(t, "rows of the slow transaction", next.Value("SELECT count(*)::text FROM written"), "1")
+}
