@@ -25,9 +25,13 @@ const (
 	orderRecord
 )
 
+// usualRecord is a guess at the length of a record, in bytes.
+const usualRecord = 80
+
 var errAnnex = errors.New("roll or orders: cut off or out of range")
 
-func (a annex) encode(now time.Time) (b []byte) {
+func (a annex) encode(now time.Time) []byte {
+	b := make([]byte, 0, usualRecord*(len(a.roll.Entries)+len(a.orders)))
 	var body []byte
 	if a.roll.IsLearnt {
 		b = appendRecord(b, learntRecord, nil)

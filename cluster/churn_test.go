@@ -292,10 +292,10 @@ func (c *churn) run(changes int) error {
 			c.heal()
 		}
 		c.joinOrDepart()
-		switch chance := c.rnd.IntN(10); {
+		switch chance := c.rnd.IntN(25); {
 		case chance == 0 && !c.isPaused:
 			c.pause()
-		case chance < 2 && c.isPaused:
+		case chance < 3 && c.isPaused:
 			c.resume()
 		}
 		for _, m := range c.members {

@@ -144,7 +144,7 @@ func (f *fleet) dismiss(now time.Time, name string) {
 			r.Leave(now, e.Boot)
 		}
 		if len(missing) == 0 && unknown > 0 {
-			r.DismissUnknown(now, name)
+			r.DismissUnknown(now, name[:min(len(name), maxMemberName)])
 		}
 		r.Expect(f.cfg.Size)
 	})

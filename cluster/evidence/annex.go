@@ -13,7 +13,10 @@ var annexMark [ageLength + forgetLength]byte
 
 // AppendAnnex appends an annex to a message. A message has one at most.
 func AppendAnnex(message, annex []byte) []byte {
-	for piece := range slices.Chunk(annex, math.MaxUint8-len(annexMark)) {
+	const pieceLength = math.MaxUint8 - len(annexMark)
+	pieces := len(annex)/pieceLength + 1
+	message = slices.Grow(message, pieces*(2+math.MaxUint8))
+	for piece := range slices.Chunk(annex, pieceLength) {
 		message = append(message, byte(Generation), byte(len(annexMark)+len(piece)))
 		message = append(message, annexMark[:]...)
 		message = append(message, piece...)

@@ -150,7 +150,7 @@ func (b *Book) trim(now time.Time) {
 	var past, dropped []*entry
 	for _, e := range b.entries {
 		switch {
-		case e.Kind == Switchover && now.Sub(e.At) > keepSwitchover:
+		case e.ID == "", e.Kind == Switchover && now.Sub(e.At) > keepSwitchover:
 			dropped = append(dropped, e)
 		case e.Kind == Pause && !e.isObeyed:
 			past = append(past, e)

@@ -57,6 +57,7 @@ func TestOnlyPastOrdersAreDropped(t *testing.T) {
 	var b Book
 	b.Give(now, Order{ID: "pause"})
 	b.Give(now, Order{ID: "switchover", Kind: Switchover})
+	b.Give(now, Order{}) // Other members could not read a book with an order that has no ID.
 	for i := range 2 * MaxPast {
 		b.Withdraw(now.Add(time.Duration(i)*time.Hour), Pause, fmt.Sprint(i))
 	}
