@@ -60,9 +60,10 @@ func inUse(rows []lane.Row, isChosen func(*lane.Row, *lane.BackendRow) bool) con
 
 // leases returns the connections in use that can run SQL on a shard's host, and that shard if there are any. Reads count too, because
 // whoever promotes another host stops this one.
-func leases(rows []lane.Row, name, host string) (used connections, of *shard.Shard) {
+func leases(rows []lane.Row, ref ask.ShardRef, host string) (used connections, of *shard.Shard) {
+	names := append([]string{ref.Name}, ref.FormerNames...) // The pools learn of a reload a moment later.
 	used = inUse(rows, func(r *lane.Row, b *lane.BackendRow) bool {
-		isOfShard := r.Spec != nil && r.Spec.Shard != nil && r.Spec.Shard.Name == name
+		isOfShard := r.Spec != nil && r.Spec.Shard != nil && slices.Contains(names, r.Spec.Shard.Name)
 		if isOfShard {
 			of = r.Spec.Shard
 		}
@@ -72,12 +73,15 @@ func leases(rows []lane.Row, name, host string) (used connections, of *shard.Sha
 }
 
 // vacateHost returns the number of connections for which a switchover from a host has to wait, and the names of their pinned clients.
-func (x *Command) vacateHost(order, name, host string, isForced bool) (busy int, pinned string, err error) {
+func (x *Command) vacateHost(order string, ref ask.ShardRef, host string, isForced bool) (busy int, pinned string, err error) {
 	rows, err := ask.Lanes(x.ctx, x.ops)
 	if err != nil {
 		return 0, "", err
 	}
-	used, of := leases(rows, name, host)
+	if heir, ok := x.o.shardOrHeir(ref.Name); ok { // A reload may have renamed the shard before the pools answered.
+		ref = heir
+	}
+	used, of := leases(rows, ref, host)
 	m := frontend.Vacate{Subject: order, Urgency: frontend.MuteReceivers}
 	// This outlasts a switchover that succeeds, because the sessions learn only a moment later that their server is deposed.
 	m.IsInForce = func() bool { return of.View().Elected != host && !x.o.withdrawn(order) }

@@ -104,7 +104,7 @@ func (o *Orders) holdShard(ctx context.Context, args []string) (*holding, error)
 		return h, nil
 	}
 	x.barrier()
-	h.busy, h.pinned, err = x.vacateHost(order, ref.Name, h.from, slices.Contains(args[4:], forceVerb))
+	h.busy, h.pinned, err = x.vacateHost(order, ref, h.from, slices.Contains(args[4:], forceVerb))
 	return h, err
 }
 

@@ -49,7 +49,7 @@ type Orders struct {
 	paused       map[string]*pause // by database, "" = all
 	suspended    bool              // by SUSPEND
 	held         []string          // the last switchovers that shards were told of, as heldKey writes them
-	awaitsOrders bool              // see awaitOrders
+	awaitsOrders bool              // the pools are paused until the fleet has been heard
 }
 
 // New returns the Orders of a process whose lanes and shards are there. What its standing orders pause is paused at once.
