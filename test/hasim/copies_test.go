@@ -122,10 +122,12 @@ type copies struct {
 	lost map[string]role.Observation
 	// forgotten are the servers that were on the floor at the last FORGET.
 	forgotten []role.Observation
+	// standbyRuns are the start times of the servers that have answered as standbys.
+	standbyRuns map[int64]bool
 }
 
 func newCopies() copies {
-	return copies{beside: map[string]role.Observation{}, lost: map[string]role.Observation{}}
+	return copies{beside: map[string]role.Observation{}, lost: map[string]role.Observation{}, standbyRuns: map[int64]bool{}}
 }
 
 // observe notes an answer. A server has lost once the primary has answered after it, and it after the primary.
@@ -136,6 +138,7 @@ func (c *copies) observe(m role.Observation, v *shard.View) {
 	}
 	switch {
 	case m.Verdict == role.InRecovery:
+		c.standbyRuns[m.Started.UnixMicro()] = true
 		delete(c.lost, host)
 		c.forgotten = slices.DeleteFunc(c.forgotten, func(o role.Observation) bool { return o.Host == m.Host })
 	case m.Verdict != role.Writable || m.SystemID != ourCluster || v.Elected == "":
@@ -181,8 +184,8 @@ func (c *copies) inherit(old *copies, age time.Duration) {
 
 // forgetting notes a FORGET before the shard's actor obeys it. It may withdraw the servers on the floor. While nobody is elected it may
 // also withdraw those that were promoted since the last primary was. With oracle.mu held.
-func (o *oracle) forgetting() {
-	lowest := o.last.Floor
+func (o *oracle) forgetting(floor uint32) {
+	lowest := floor
 	if served := cmp.Or(o.copies.primary.Timeline, o.copies.recalled); served != 0 && o.last.Elected == "" {
 		lowest = min(lowest, served+1)
 	}
@@ -192,13 +195,14 @@ func (o *oracle) forgetting() {
 	defer o.w.mu.Unlock()
 	o.w.forgetStaleness()
 	for _, s := range o.w.servers {
-		mayBeMeant := s.id.Timeline >= max(lowest, 2) && s.id.Timeline <= o.last.Floor
+		mayBeMeant := s.id.Timeline >= max(lowest, 2) && s.id.Timeline <= floor
 		if !s.id.InRecovery && mayBeMeant {
 			s.withdrawn = s.id.Timeline
 		}
 	}
 	for _, last := range o.shown {
-		if last.Verdict == role.Writable && last.SystemID == ourCluster && last.Timeline == o.last.Floor && o.w.fleet == nil {
+		isOnFloor := last.SystemID == ourCluster && last.Timeline == floor
+		if last.Verdict == role.Writable && isOnFloor && o.w.fleet == nil {
 			o.copies.forgotten = append(o.copies.forgotten, last)
 		}
 	}
@@ -208,6 +212,20 @@ func (o *oracle) forgetting() {
 func (s *server) isWithdrawn() bool {
 	elected := slices.ContainsFunc(s.w.members, func(p *process) bool { return s.w.routes[p.shard.View().Elected] == s })
 	return !s.id.InRecovery && s.withdrawn == s.id.Timeline && !elected
+}
+
+// noteLookalike counts a server as withdrawn that nothing tells from a restart of a withdrawn one: it has that one's address and
+// timeline, and the process has never seen it as a standby. With oracle.mu held.
+func (o *oracle) noteLookalike(m role.Observation) {
+	if !m.Verdict.OutOfRecovery() || o.copies.standbyRuns[m.Started.UnixMicro()] {
+		return
+	}
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	isWithdrawnThere := func(s *server) bool { return s.addr == string(m.Host) && s.withdrawn == m.Timeline }
+	if s := o.w.answerer(m); s != nil && slices.ContainsFunc(o.w.servers, isWithdrawnThere) {
+		s.withdrawn = m.Timeline
+	}
 }
 
 // showsWithdrawn reports whether an answer may be that of a withdrawn server, which raises no floor.

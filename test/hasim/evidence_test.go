@@ -84,7 +84,7 @@ func (o *oracle) watchShard(next actor.ReceiverFunc) actor.ReceiverFunc {
 // obeys notes a FORGET. With oracle.mu held.
 func (o *oracle) obeys() {
 	o.cut = time.Now()
-	o.forgetting()
+	o.forgetting(o.last.Floor)
 	clear(o.known)
 	if o.w.fleet == nil { // else a claim that was made since may have come before the order
 		clear(o.heard)
@@ -266,6 +266,7 @@ func (o *oracle) observed(m role.Observation, v *shard.View) {
 	}
 	o.copies.observe(m, v)
 	o.noteMovedAddress(m, v)
+	o.noteLookalike(m)
 	o.w.noteStaleness(m, v)
 	raisesFloor := promotion && !o.awaits && !o.w.showsWithdrawn(m)
 	if raisesFloor && m.SystemID == v.SystemID {

@@ -104,6 +104,7 @@ func TestPastHistoriesWithHandovers(t *testing.T) {
 		{seed: 93003161},                        // the same address led to two twins in turn, in a fleet
 		{seed: 93004272},                        // a frozen member rejected a promotion that a cut-off one followed
 		{seed: 93002294},                        // a late state file names the cluster that the fleet chose
+		{seed: 94000062},                        // FORGET waited for the state file, and rejected the promotion in it
 	} {
 		past.resolves = resolvesByDefault(past.seed)
 		past.withHolds = past.resolves
@@ -143,6 +144,9 @@ func (o *oracle) noteForgetElsewhere(isOwnOrder bool) {
 	isNews := r.ForgetAt.After(o.forgetAt) && o.last.Epoch > 0
 	if o.forgets && r.ForgetAt.After(o.forgetAt) { // A shard that waits for its state file runs the command later.
 		o.w.noteForgetRun()
+		if o.last.Epoch == 0 { // No view has shown the file's floor.
+			o.forgetting(o.heard[ourCluster])
+		}
 	}
 	o.forgetAt = r.ForgetAt
 	if isNews && !isOwnOrder && o.w.wasForgetRunAt(r.ForgetAt) {
