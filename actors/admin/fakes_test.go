@@ -250,6 +250,7 @@ type fakeSessions struct {
 	isSuspended bool
 
 	holders []frontend.HolderRow
+	keepers []frontend.Keeper
 	queries []queries.Row
 }
 
@@ -265,7 +266,7 @@ func (s *fakeSessions) Receive(ctx actor.Context) {
 	case *frontend.DescribeHolders:
 		m.Reply <- slices.Clone(s.holders)
 	case *frontend.Vacate:
-		m.Reply <- nil
+		m.Reply <- slices.Clone(s.keepers)
 	case *frontend.DescribeWaiters:
 		m.Reply <- frontend.WaiterRows{}
 	case *frontend.DescribeQueries:

@@ -2,13 +2,16 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"fencepost/actors/frontend"
 	"fencepost/actors/frontend/console"
+	"fencepost/internal/guard"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -312,4 +315,23 @@ func TestMemberThatComesLate(t *testing.T) {
 			t.Error(got)
 		}
 	})
+}
+
+func TestLateCommandsNamePinnedClients(t *testing.T) {
+	for command, suggestsForce := range map[string]bool{
+		"PAUSE FLEET": true, "SWITCHOVER main": true, "PAUSE app FLEET WITH FORCE": false, "SWITCHOVER main 5 WITH FORCE": false,
+	} {
+		inProcess(t, "", func(t *testing.T, p *process) {
+			p.lanes[0].set(func(l *fakeLanes) { l.busy = 12 })
+			keeper := frontend.Keeper{Application: frontend.Application{Name: "cron", Database: "app"}, Client: 7, Backend: 11, Reason: "advisory_locks"}
+			guard.Locked(&p.clients[0].mu, func() { p.clients[0].keepers = slices.Repeat([]frontend.Keeper{keeper}, 12) })
+			o := p.switchOver(command)
+			time.Sleep(time.Minute)
+			got := o.all()
+			namesThem := strings.Contains(got, `id 7 "cron" of database app on server process 4011 (advisory_locks), and 2 more`)
+			if !namesThem || strings.Contains(got, "Add WITH FORCE") != suggestsForce {
+				t.Errorf("%s: %s", command, got)
+			}
+		})
+	}
 }

@@ -187,7 +187,9 @@ func (l *Lane) sync(anew bool) {
 		l.all((*hostPool).proceed)
 	}
 	l.hostPool(v.WarmHost())
-	l.params.forgetOtherClusters(v.SystemID)
+	if v.Elected != "" { // Without a primary, the identifier may be a mistake in the settings.
+		l.params.forgetOtherClusters(v.SystemID)
+	}
 	l.logins.outdate(old)
 	l.logins.aim()
 	l.probeCandidates()

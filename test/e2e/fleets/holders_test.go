@@ -242,4 +242,10 @@ func TestForceNamesAReleasedMember(t *testing.T) {
 		Mentions(t, command, string(refusal), "too old for WITH FORCE: "+l.Members[0].Name, "KILL_CLIENT")
 		c.Asks(t, "SELECT 2", "2")
 	}
+
+	today, err := Program()
+	Must(t, err)
+	at := Place{Addr: l.Members[1].Addr, Database: "fencepost"}
+	out, _ := at.Command(t, nil, today, "switchover", "main", "--force", "--dsn", "postgresql://"+fleet.Admin+"@"+at.Addr)
+	Mentions(t, "fencepost switchover --force", out, "too old for WITH FORCE")
 }
