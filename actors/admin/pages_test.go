@@ -107,8 +107,8 @@ func TestExplanations(t *testing.T) {
 			r.Hosts, r.Doubt, r.Sources = r.Hosts[:2], "", nil
 			change(&r)
 			var found findings
-			found.checkShard(ask.Described{"main", &r}, readiness.Verdict{}, time.Now())
-			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(ask.Described{"main", &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
+			found.checkShard(ask.Described{Name: "main", Row: &r}, readiness.Verdict{}, time.Now())
+			if got := fmt.Sprint(findingTopics(found, "main", ""), explain(ask.Described{Name: "main", Row: &r}, p.config, map[string]queue{}, time.Now())); !strings.Contains(got, want) {
 				t.Errorf("no %q in %s", want, got)
 			}
 		}

@@ -83,12 +83,11 @@ func (r *roll) complete(without []string) error {
 		return nil
 	}
 	why := fmt.Sprintf("%d of %d members are reachable", len(r.alive), len(r.alive)+len(r.missing)+r.unknown)
-	if len(unnamed) > 0 {
-		why += "; unreachable: " + strings.Join(unnamed, ", ")
-	} else {
-		why += "; this member does not know the others by name"
+	if len(unnamed) == 0 {
+		return pgerr.ConsoleError(why + "; this member does not know the others by name").
+			WithHint(fmt.Sprintf("fleet_size expects %d members with different names. Start the others. If there are no others, lower fleet_size and run RELOAD.", r.size))
 	}
-	return pgerr.ConsoleError(why).
+	return pgerr.ConsoleError(why + "; unreachable: " + strings.Join(unnamed, ", ")).
 		WithHint(`An unreachable member may still be writing. If it is stopped, run DISMISS "member", or add WITHOUT "member" to this command.`)
 }
 

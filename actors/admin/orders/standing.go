@@ -73,12 +73,12 @@ func (o *Orders) obeySwitchovers() {
 
 func heldKey(order string, ref ask.ShardRef) string { return order + " " + ref.PID.Id }
 
-// shardOrHeir finds a shard by its name, or by the one that it had before a reload.
+// shardOrHeir finds a shard by its name, or by the one that it had before a reload. A shard that was split is not found, so its
+// switchover fails instead of going on with one part.
 func (o *Orders) shardOrHeir(name string) (ask.ShardRef, bool) {
-	refs := o.ops.Shards()
-	// The heir comes first, because both are there for a moment.
-	if i := slices.IndexFunc(refs, func(r ask.ShardRef) bool { return slices.Contains(r.FormerNames, name) }); i >= 0 {
-		return refs[i], true
+	heirs := slices.DeleteFunc(o.ops.Shards(), func(r ask.ShardRef) bool { return !slices.Contains(r.FormerNames, name) })
+	if len(heirs) == 1 { // The heir comes first, because both are there for a moment.
+		return heirs[0], true
 	}
 	return ask.FindShard(o.ops, name)
 }
