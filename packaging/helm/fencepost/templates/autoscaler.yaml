@@ -2,6 +2,9 @@
 {{- if include "fencepost.needsExactSize" . }}
   {{- fail "an autoscaler would exceed fleet_max_db_connections: set max_db_connections for each pod instead" }}
 {{- end }}
+{{- if lt (int .Values.autoscaling.maxReplicas) (int .Values.replicas) }}
+  {{- fail "autoscaling.maxReplicas must be set, and at least as high as replicas" }}
+{{- end }}
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -10,7 +13,7 @@ metadata:
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: {{ include "fencepost.kind" . }}, name: {{ .Release.Name | quote }}}
   minReplicas: {{ .Values.replicas }}
-  maxReplicas: {{ required "autoscaling.maxReplicas must be set" .Values.autoscaling.maxReplicas }}
+  maxReplicas: {{ .Values.autoscaling.maxReplicas }}
   metrics:
     - type: Resource
       resource:
