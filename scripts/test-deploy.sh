@@ -32,6 +32,7 @@ done
 [ "$(setting fleet_size --set "$limited,replicas=5")" = 5 ]
 [ "$(setting fleet_size --set "$limited"$'\nfleet_size = 8,autoscaling.enabled=true')" = 8 ]
 ! render --set "$limited,autoscaling.enabled=true" &>/dev/null || fail "an autoscaler may exceed the fleet's limit"
+! render --set replicas=9,autoscaling.enabled=true &>/dev/null || fail "an autoscaler's minimum may exceed its maximum"
 render --set 'source.kind=patroni,source.cluster=a,source.namespace=db,podLabels.a=b,env[0].name=A,env[0].value=b' >$lab/with-patroni.yaml
 awk -v to=$lab/values- '/^```/ { on = $0 == "```yaml"; n += on; next } on { print >(to n) }' docs/containers.md
 openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out $lab/any.crt 2>/dev/null
@@ -51,7 +52,9 @@ ip address add 10.1.0.1/24 dev pods
 for n in 0 1 2; do
 	ip netns add pod$n
 	ip link add pod$n up master pods type veth peer eth0 netns pod$n
-	printf '%s\n' 'link set lo up' 'link set eth0 up' "address add 10.1.0.1$n/24 dev eth0" 'route add default via 10.1.0.1' | ip -n pod$n -b -
+	printf '%s\n' 'link set lo up' 'link set eth0 up' "address add 10.1.0.1$n/24 dev eth0" 'route add 10.0.0.0/24 via 10.1.0.1' | ip -n pod$n -b -
+	# The default route is on a second network, over which members cannot reach each other.
+	printf '%s\n' 'link add other up type bridge' 'address add 172.17.0.1/16 dev other' 'route add default via 172.17.0.2' | ip -n pod$n -b -
 	printf '%s\n' "10.1.0.1$n member-$n fencepost-fleet" "10.0.0.$((n + 1)) pg$((n + 1)) postgres-$n.postgres" >>$lab/hosts
 done
 mount --bind $lab/hosts /etc/hosts
@@ -61,7 +64,7 @@ echo "$APP_PASSWORD" | tee $lab/secrets/{app,ops}-password >/dev/null
 export PGPASSWORD=$APP_PASSWORD
 render -s templates/settings.yaml | sed -n 's/^    //p' >$lab/chart.toml
 render -s templates/settings.yaml --set kind=Deployment,drain.graceSeconds=0 | sed -n 's/^    //p' >$lab/deployment.toml
-whole() { [ "$(psql -XAt -h member-0 -U "$1" fencepost -c 'SHOW FLEET' | grep -c '|alive|')" = 3 ]; }
+whole() { [ "$(psql -XAt -h member-0 -U "$1" fencepost -c 'SHOW FLEET' | grep -c '|10.1.0.1.:7946|.*|alive|')" = 3 ]; }
 
 fleet() { # SETTINGS ADMIN
 	step "a fleet with $1"

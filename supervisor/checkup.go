@@ -48,7 +48,7 @@ type visit struct {
 
 // Checkup logs in to every host of the settings as the monitors do, asks what it is, and tries the users that databases log in with. It writes
 // a line for each, and returns an error if any failed. isSound is false then, and after a warning about a shard's hosts or state file,
-// or about a server that has no room for the pools. Nothing is changed anywhere.
+// a name in join, or a server that has no room for the pools. Nothing is changed anywhere.
 func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bool, err error) {
 	cfg, unfit := askSources(ctx, cfg, out)
 	visits := visitsOf(cfg)
@@ -87,6 +87,13 @@ func Checkup(ctx context.Context, cfg *config.Config, out io.Writer) (isSound bo
 		}
 		for _, warning := range aboutConflicts(cfg, cfg.Shards[name], visits) {
 			say(out, "shard %s: warning: %s", name, warning)
+		}
+	}
+	if cfg.Fleet != nil {
+		_, failures := resolveJoin(ctx, cfg.Fleet.Join)
+		for _, err := range failures {
+			say(out, "fleet: warning: a name in join has no address (%v). Correct it, unless it lists only running members and none runs yet", err)
+			isSound = false
 		}
 	}
 	tooSmall := aboutCapacity(cfg, visits)

@@ -2,7 +2,6 @@ package supervisor
 
 import (
 	"fmt"
-	"net/netip"
 	"os"
 	"strings"
 	"time"
@@ -28,7 +27,7 @@ func (s *Fencepost) fleetConfig(f *config.Fleet, process *config.Fencepost) (clu
 	if err != nil {
 		return cluster.Config{}, fmt.Errorf("fleet.bind: %w", err)
 	}
-	advertise, _ := netip.ParseAddrPort(f.Advertise) // absent: not valid
+	advertise := fleetAdvertise(f, bind)
 	c := cluster.Config{Name: f.Name, Member: member, PeerID: uint32(process.PeerID), Version: s.version, AdminAddr: process.AdminHTTP, Bind: bind, Advertise: advertise,
 		Join: f.Join, Keys: f.Keys(), JoinWait: f.JoinWait, Size: f.Size, Fence: f.Isolated == config.IsolatedFence, Orders: &s.orders, Log: s.log}
 	if c.PeerID == 0 {

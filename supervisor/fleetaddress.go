@@ -1,12 +1,19 @@
 package supervisor
 
 import (
+	"cmp"
+	"context"
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"fencepost/internal/config"
+	"fencepost/internal/dns"
 )
+
+// joinLookupLimit is how long a silent DNS server can delay the start of a member.
+const joinLookupLimit = 2 * time.Second
 
 // fleetBind returns the address on which this member listens for the others.
 func fleetBind(f *config.Fleet) (netip.AddrPort, error) {
@@ -27,7 +34,7 @@ func fleetBind(f *config.Fleet) (netip.AddrPort, error) {
 }
 
 // defaultBind prefers an entry of join that is one of the machine's own addresses, because the others evidently reach that one. Otherwise
-// the member listens on all addresses, and memberlist announces the machine's private one.
+// the member listens on all addresses.
 func defaultBind(join []string, own []netip.Addr) (netip.AddrPort, error) {
 	for _, entry := range join {
 		if addr, err := netip.ParseAddrPort(entry); err == nil && slices.Contains(own, addr.Addr()) {
@@ -39,4 +46,61 @@ func defaultBind(join []string, own []netip.Addr) (netip.AddrPort, error) {
 		_, port, _ = net.SplitHostPort(join[0]) // The settings have been checked.
 	}
 	return netip.ParseAddrPort(net.JoinHostPort("0.0.0.0", port))
+}
+
+// fleetAdvertise returns the address that this member tells the others. If it is not valid, memberlist takes bind, or for an
+// unspecified bind some private address of the machine.
+func fleetAdvertise(f *config.Fleet, bind netip.AddrPort) netip.AddrPort {
+	isChosen := f.Advertise != "" || f.Bind != "" || !bind.Addr().IsUnspecified()
+	if isChosen {
+		advertise, _ := netip.ParseAddrPort(f.Advertise) // The settings have been checked.
+		return advertise
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), joinLookupLimit)
+	defer cancel()
+	members, _ := resolveJoin(ctx, f.Join) // The fleet's actor logs the names that have no address.
+	return netip.AddrPortFrom(addressFacing(members, routeSource), bind.Port())
+}
+
+// resolveJoin returns the addresses that the entries of join stand for, and an error for each name that has none.
+func resolveJoin(ctx context.Context, join []string) (members []netip.Addr, failures []error) {
+	for _, entry := range join {
+		host, _, _ := net.SplitHostPort(entry) // The settings have been checked.
+		addrs, err := dns.Default.LookupNetIP(ctx, "ip", host)
+		if err != nil {
+			failures = append(failures, err)
+		}
+		members = append(members, addrs...)
+	}
+	return members, failures
+}
+
+// addressFacing returns the address from which this machine reaches the members, or an invalid one. Its other addresses, such as that
+// of Docker's bridge, may be useless to them.
+func addressFacing(members []netip.Addr, sourceFor func(netip.Addr) netip.Addr) netip.Addr {
+	var own netip.Addr
+	// DNS shuffles its answers. Sorting them gives a restarted member the same address, and puts IPv4 first.
+	for _, member := range slices.SortedFunc(slices.Values(members), netip.Addr.Compare) {
+		source := sourceFor(member)
+		if !source.IsGlobalUnicast() {
+			continue
+		}
+		if source != member {
+			return source
+		}
+		// A machine's own name can stand for any of its addresses, so the route to another member is the better guide.
+		own = cmp.Or(own, source)
+	}
+	return own
+}
+
+// routeSource returns the local address of the route to a host, or an invalid one. Connecting a UDP socket sends nothing.
+func routeSource(host netip.Addr) netip.Addr {
+	const anyPort = 1
+	socket, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, anyPort)))
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer socket.Close()
+	return socket.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 }

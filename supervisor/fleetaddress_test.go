@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"fencepost/internal/config"
 )
 
 func TestDefaultBind(t *testing.T) {
@@ -17,6 +19,46 @@ func TestDefaultBind(t *testing.T) {
 	} {
 		if got, err := defaultBind(strings.Fields(join), own); err != nil || got.String() != want {
 			t.Errorf("join %q: %v, %v; want %s", join, got, err, want)
+		}
+	}
+}
+
+func TestAddressFacingTheMembers(t *testing.T) {
+	t.Parallel()
+	routes := map[string]string{
+		"127.0.1.1": "127.0.0.1", "172.17.0.1": "172.17.0.1", "192.168.0.9": "192.168.0.9", "192.168.0.10": "192.168.0.9", "fd00::10": "fd00::9",
+	}
+	sourceFor := func(host netip.Addr) netip.Addr {
+		source, _ := netip.ParseAddr(routes[host.String()])
+		return source
+	}
+	for listed, want := range map[string]string{
+		"192.168.0.9":             "192.168.0.9",
+		"172.17.0.1 192.168.0.10": "192.168.0.9",
+		"127.0.1.1 192.168.0.10":  "192.168.0.9",
+		"fd00::10 192.168.0.10":   "192.168.0.9",
+		"10.0.0.1 fd00::10":       "fd00::9",
+		"127.0.1.1":               "invalid IP",
+	} {
+		var members []netip.Addr
+		for text := range strings.FieldsSeq(listed) {
+			members = append(members, netip.MustParseAddr(text))
+		}
+		if got := addressFacing(members, sourceFor); got.String() != want {
+			t.Errorf("members %s: %v; want %s", listed, got, want)
+		}
+	}
+}
+
+func TestCheckupResolvesJoin(t *testing.T) {
+	t.Parallel()
+	// The resolver refuses a name with an empty label without asking a server.
+	for entry, resolves := range map[string]bool{"127.0.0.1:7946": true, "fleet..test:7946": false} {
+		var out strings.Builder
+		isSound, err := Checkup(t.Context(), &config.Config{Fleet: &config.Fleet{Size: 1, Join: []string{entry}}}, &out)
+		hasWarned := strings.Contains(out.String(), "a name in join has no address")
+		if err != nil || isSound != resolves || hasWarned == resolves {
+			t.Errorf("%s: sound %v, %v, %q", entry, isSound, err, out.String())
 		}
 	}
 }

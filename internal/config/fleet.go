@@ -29,7 +29,7 @@ type Fleet struct {
 	PeerID int `key:"peer_id" min:"1" max:"16383" example:"1" reload:"restart"`
 	// Address to listen on for the other members, TCP and UDP: "ip:port". If unset, it is the entry of join that is an IP address
 	// of this machine. Without such an entry, the member listens on all addresses, on the first port in join or on 7946, and
-	// tells the others the machine's private IP address.
+	// tells the others the address from which it reaches the hosts in join.
 	Bind string `key:"bind" example:"10.0.0.9:7946" reload:"restart"`
 	// Address ("ip:port") at which the other members reach this one. Set it if that differs from bind, as with NAT.
 	Advertise string `key:"advertise" example:"192.0.2.9:7946" reload:"restart"`
@@ -176,7 +176,11 @@ func (r *reader) validateFleet(c *Config) {
 	bind := r.fleetAddr(f.Bind, "bind")
 	r.fleetAddr(f.Advertise, "advertise")
 	for _, addr := range f.Join {
-		if !hostAndPort(addr) {
+		switch {
+		case hostAndPort(addr):
+		case strings.HasPrefix(addr, "env:"):
+			r.problem(`a variable must hold the whole list: write join = "env:NAME", without brackets`, addr, "fleet", "join")
+		default:
 			r.problem(`must be addresses of other members, "host:port" each`, addr, "fleet", "join")
 		}
 	}
