@@ -38,6 +38,10 @@ func TestFirstMinutes(t *testing.T) {
 		{"init @/all.toml --join a:b" + flags, "", "no file was written"},
 		{"init @/all.toml --join fleet.test" + flags, "", "all.toml for all members: clients connect to port 6432"},
 		{"check @/all.toml", "", "no problems"},
+		{"init @/size.toml --join fleet.test" + flags, "", "It expects 2 members"},
+		{"init @/twice.toml --join localhost,localhost:7947" + flags, "", "names a machine twice"},
+		{"init @/env.toml --join env:NO_SUCH_MEMBERS" + flags, "", `variable "NO_SUCH_MEMBERS" is not set`},
+		{"init @/env.toml --join fleet.test,env:MORE" + flags, "", "a variable must hold the whole list"},
 		{"init @/local.toml --join 127.0.0.1,127.0.0.1:7947" + flags, "", "MEMBER_BIND=127.0.0.1:7946"},
 		{"check @/local.toml", "", `"MEMBER_PORT" is not set`},
 		{"reload 0", "", "not a process id"},
@@ -95,5 +99,23 @@ func TestCheckRecommendsWhatInitWrites(t *testing.T) {
 	out := run("check", path)
 	if !strings.Contains(out, "no problems") || !strings.Contains(out, `advice: shards.main.on_promotion: is not set; "hold" is recommended`) {
 		t.Errorf("without on_promotion:\n%s", out)
+	}
+}
+
+func TestAdviceOnTheVariablesOfTheService(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		path, text string
+		isAdvised  bool
+	}{
+		{defaultConfig, "fleet.bind = 'env:NO_SUCH_ADDRESS'", true},
+		{defaultConfig, "users.app.password = 'env:NO_SUCH_PASSWORD'", true},
+		{defaultConfig, "fleet.bind = 'wrong'", false},
+		{localConfig, "fleet.bind = 'env:NO_SUCH_ADDRESS'", false},
+	} {
+		_, err := config.Parse(c.path, []byte(c.text))
+		if got := adviseOnVariables(err).Error(); strings.Contains(got, serviceEnvironment) != c.isAdvised {
+			t.Errorf("%s with %s: %s", c.path, c.text, got)
+		}
 	}
 }

@@ -59,7 +59,7 @@ settings file. With --join it writes one file for all members of a fleet.`,
 	f.StringVar(&a.password, "password", "", "that user's password")
 	f.StringVar(&a.admin, "admin", "ops", "user of the console")
 	f.StringVar(&a.adminPassword, "admin-password", "", "that user's password (default: a random one)")
-	f.StringVar(&a.listen, "listen", "", "address for clients (default: 127.0.0.1, or the member's)")
+	f.StringVar(&a.listen, "listen", "", "address for clients (default: 127.0.0.1; in a fleet, * or the member's)")
 	f.IntVar(&a.port, "port", 6432, "port for clients; HTTP uses this port + 1")
 	f.StringVar(&a.cert, "tls-cert", "", "require TLS from clients; Fencepost's certificate")
 	f.StringVar(&a.key, "tls-key", "", "the key of that certificate")
@@ -117,7 +117,7 @@ type draft struct {
 func (a *answers) drafts(path string) ([]draft, error) {
 	switch {
 	case len(a.join) > 0:
-		return []draft{a.sharedDraft(path)}, nil
+		return a.sharedDraft(path)
 	case a.fleetSize != 0:
 		return nil, errors.New("--fleet-size needs --join")
 	case len(a.fleet) > 0:
@@ -198,6 +198,7 @@ func (a *answers) reportWritten(d draft, out io.Writer) {
 		fmt.Fprintf(out, "\n  export %s\n\n", d.variables)
 	case len(a.join) > 0:
 		fmt.Fprintf(out, "Wrote %s for all members: clients connect to port %d of any of them.\n", d.path, d.port)
+		fmt.Fprintf(out, "It expects %s. If you start with another number, change fleet_size.\n", counted(a.expectedMembers(), "member"))
 	default:
 		fmt.Fprintf(out, "Wrote %s: clients connect to %s, port %d.\n", d.path, d.listen, d.port)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -13,26 +14,39 @@ import (
 )
 
 // sharedDraft plans the one file that all members run.
-func (a *answers) sharedDraft(path string) draft {
+func (a *answers) sharedDraft(path string) ([]draft, error) {
 	d := draft{path: path, port: a.port}
 	var join []string
+	hosts := map[string]bool{}
 	isOneMachine := true
 	for _, entry := range a.join {
 		entry = withFleetPort(entry)
 		join = append(join, entry)
+		host, _, _ := net.SplitHostPort(entry) // The check of the file reports a malformed entry.
+		hosts[host] = true
 		addr, _ := netip.ParseAddrPort(entry) // A name is no loopback address.
 		isOneMachine = isOneMachine && addr.Addr().IsLoopback()
 	}
-	size := cmp.Or(a.fleetSize, max(len(join), 2))
-	d.fleet = "\n[fleet]\n" + keys("name", "main", "join", join, "fleet_size", size, "secret_key", newFleetKey())
+	if len(hosts) < len(join) && !isOneMachine {
+		return nil, errors.New("--join names a machine twice, so two members would use the same ports. " +
+			"If all members share one machine, write 127.0.0.1 for it. Otherwise use --fleet")
+	}
+	var written any = join
+	if len(join) == 1 && strings.HasPrefix(join[0], "env:") {
+		written = join[0]
+	}
+	d.fleet = "\n[fleet]\n" + keys("name", "main", "join", written, "fleet_size", a.expectedMembers(), "secret_key", newFleetKey())
 	d.listen = cmp.Or(a.listen, "*")
 	if isOneMachine {
 		d.listen = cmp.Or(a.listen, "127.0.0.1")
 		d.variables = fmt.Sprintf("MEMBER_NAME=member-1 MEMBER_BIND=%s MEMBER_PORT=%d MEMBER_HTTP=127.0.0.1:%d MEMBER_STATE=member-1.state",
 			join[0], a.port, a.port+1)
 	}
-	return d
+	return []draft{d}, nil
 }
+
+// expectedMembers is the fleet_size of a shared file.
+func (a *answers) expectedMembers() int { return cmp.Or(a.fleetSize, max(len(a.join), 2)) }
 
 // numberedDrafts plans a file for each member. Members at one address get ports ten apart.
 func (a *answers) numberedDrafts(path string) ([]draft, error) {

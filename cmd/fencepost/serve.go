@@ -48,7 +48,7 @@ func (o options) load() (*config.Config, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		err = fmt.Errorf("%w; name your settings file with -c, or write a first one with fencepost init", err)
 	}
-	return cfg, err
+	return cfg, adviseOnVariables(err)
 }
 
 var errRebootOfMember = errors.New("-R cannot replace a member of a fleet, because the running process keeps its fleet address. " +

@@ -2,10 +2,13 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"fencepost/internal/config"
 )
 
 // Every command finds its settings file in the same way: as its last argument or with -c, and otherwise in one of these two places.
@@ -14,6 +17,18 @@ const (
 	defaultConfig = "/etc/fencepost/fencepost.toml"
 	localConfig   = "fencepost.toml"
 )
+
+// serviceEnvironment is the EnvironmentFile of the systemd unit.
+const serviceEnvironment = "/etc/fencepost/environment"
+
+// adviseOnVariables says where the variables are that the service's settings need. An operator's shell does not have them.
+func adviseOnVariables(err error) error {
+	var problems *config.Problems
+	if errors.As(err, &problems) && problems.LacksVariable && problems.Path == defaultConfig {
+		return fmt.Errorf("%w\nThe systemd service takes its variables from %[2]s. In a shell, first run: set -a; . %[2]s", err, serviceEnvironment)
+	}
+	return err
+}
 
 func configFlag(c *cobra.Command, path *string) {
 	c.Flags().StringVarP(path, "config", "c", defaultConfig, "settings file, or a pgbouncer.ini; ./"+localConfig+" if the default does not exist")

@@ -56,11 +56,20 @@ func stamp(path string) string {
 	return fmt.Sprintf("(%d bytes, %s)", i.Size(), i.ModTime().Format(time.RFC3339Nano))
 }
 
-// noted is a secretSource that remembers the files that were asked for, as they were then.
+// noted is a secretSource that remembers the files that were asked for, as they were then, and the variables that were not set.
 type noted struct {
 	secretSource
 	dir   string
 	files map[string]string
+	unset map[string]bool
+}
+
+func (n noted) env(name string) (string, bool) {
+	value, isSet := n.secretSource.env(name)
+	if !isSet {
+		n.unset[name] = true
+	}
+	return value, isSet
 }
 
 func (n noted) note(path string) {

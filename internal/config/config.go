@@ -93,11 +93,11 @@ type origin struct {
 }
 
 func (o origin) parse(path string, data []byte, secrets secretSource) (*Config, error) {
-	seen := noted{secrets, filepath.Dir(path), map[string]string{}}
+	seen := noted{secrets, filepath.Dir(path), map[string]string{}, map[string]bool{}}
 	r := reader{path: path, data: data, secrets: seen, set: o.set}
 	c := r.read()
 	if len(r.problems) > 0 {
-		return nil, &Problems{Path: path, List: o.made.places(r.inOrder(slices.Concat(r.problems, r.removals)))}
+		return nil, &Problems{Path: path, List: o.made.places(r.inOrder(slices.Concat(r.problems, r.removals))), LacksVariable: len(seen.unset) > 0}
 	}
 	c.warnings = o.made.places(r.inOrder(r.warnings))
 	if o.made != nil {

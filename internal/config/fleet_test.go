@@ -133,7 +133,7 @@ func TestOwnValuesFromTheEnvironment(t *testing.T) {
 	if c.Fencepost.ListenPort != 7000 || len(c.Fleet.Join) != 2 || c.Fencepost.LoginNotifyMessage != "env:PORT" {
 		t.Errorf("port %d, join %v, message %q", c.Fencepost.ListenPort, c.Fleet.Join, c.Fencepost.LoginNotifyMessage)
 	}
-	for port, want := range map[string]string{"": `variable "PORT" is not set`, "x": "must be a number", "70000": "from 1 to 65535"} {
+	for port, want := range map[string]string{"": `variable "PORT" is empty`, "tcp://a:1": `variable "PORT" must be a number`, "70000": "from 1 to 65535"} {
 		if _, err := load(port); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("port %q: %v", port, err)
 		}

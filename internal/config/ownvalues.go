@@ -15,7 +15,7 @@ var ownKeys = map[string][]string{
 	"fleet":     {"member", "bind", "advertise", "join"},
 }
 
-// ownValue resolves "env:NAME" for one of ownKeys, and returns any other value as it is. If the variable is unset or empty, it notes a
+// ownValue resolves "env:NAME" for one of ownKeys, and returns any other value as it is. If the variable has no usable value, it notes a
 // problem and returns false.
 func (r *reader) ownValue(raw any, of reflect.Type, at []string) (any, bool) {
 	written, _ := raw.(string)
@@ -23,10 +23,20 @@ func (r *reader) ownValue(raw any, of reflect.Type, at []string) (any, bool) {
 	if !isVariable || !slices.Contains(ownKeys[at[0]], at[len(at)-1]) {
 		return raw, true
 	}
-	text, _ := r.secrets.env(name)
-	if text == "" {
-		r.problem(fmt.Sprintf("the environment variable %q is not set", name), nil, at...)
-		return nil, false
+	text, isSet := r.secrets.env(name)
+	value := asWritten(of, text)
+	_, isNumber := value.(int64)
+	var fault string
+	switch {
+	case !isSet:
+		fault = "is not set"
+	case strings.TrimSpace(text) == "":
+		fault = "is empty"
+	case of.Kind() == reflect.Int && !isNumber:
+		fault = "must be a number"
+	default:
+		return value, true
 	}
-	return asWritten(of, text), true
+	r.problem(fmt.Sprintf("the environment variable %q %s", name, fault), nil, at...)
+	return nil, false
 }

@@ -37,6 +37,8 @@ type Problem struct {
 type Problems struct {
 	Path string
 	List []Problem
+	// LacksVariable says that the file names an environment variable that is not set.
+	LacksVariable bool
 
 	reduced *Config // the settings, if removals can cause all the problems
 }
