@@ -39,7 +39,7 @@ soak-fleet: ## a fleet of three: split brains, cancels, loss, one-way networks, 
 	$(GO) run ./soak/cmd fleet $(SOAKFLAGS)
 
 .PHONY: soak-routine
-soak-routine: ## six real pools on a fleet of three, through restarts, upgrades, reloads, rotations, migrations and failovers; about four minutes
+soak-routine: ## six real pools on a fleet, through scaling, restarts, upgrades, reloads, rotations, migrations, switchovers and failovers; about five minutes
 	$(call servers)
 	@scripts/install.sh git java node python3-venv
 	@$(TEST_ENV) $(GO) run ./soak/cmd routine $(SOAKFLAGS)

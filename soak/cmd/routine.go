@@ -10,8 +10,8 @@ func routineCommand() *cobra.Command {
 	o := routine.DefaultOptions()
 	c := &cobra.Command{
 		Use:   "routine",
-		Short: "Real applications on a fleet of three, while an operator restarts, upgrades, reloads and migrates",
-		Long: `Start PostgreSQL, three members with the files that init writes, HAProxy and
+		Short: "Real applications on a fleet, while an operator scales, restarts, upgrades, reloads and migrates",
+		Long: `Start PostgreSQL, three members with the one file that init writes, HAProxy and
 applications with six real pools. Then do an operator's routine steps in a random
 order, and count what the applications notice. The exit code is 1 if they noticed
 more than docs/dev/soak.md allows. Run it in the root of the repository.`,

@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 
 	"fencepost/soak/rig/debian"
 	"fencepost/soak/rig/haproxy"
+	"fencepost/soak/rig/program"
 	"fencepost/soak/rig/try"
 )
 
@@ -31,11 +35,12 @@ func (l *lab) startBalancer(ctx context.Context) {
 	l.balancer = l.reserveAddr()
 	conf := "global\nmaxconn 500\n" + addressLines.ReplaceAllString(string(block[1]), "")
 	conf += fmt.Sprintf("bind %s\nsource %s\n", l.balancer, balancerSource)
-	for _, m := range l.members {
-		conf += fmt.Sprintf("server %s %s port %d\n", m.Name, m.Addr, netip.MustParseAddrPort(m.HTTP).Port())
-	}
 	if l.options.PgBouncer { // It has no HTTP port, and accepts no PROXY header.
 		conf = httpLines.ReplaceAllString(conf, "")
+	} else {
+		for _, m := range l.machines {
+			conf += fmt.Sprintf("server port-%d %s port %d\n", m.port, m.addr(), m.httpPort)
+		}
 	}
 	for _, b := range l.bouncers {
 		conf += fmt.Sprintf("server %s %s port %d no-send-proxy-v2\n", b.Name, b.Addr, netip.MustParseAddrPort(b.Addr).Port())
@@ -46,6 +51,19 @@ func (l *lab) startBalancer(ctx context.Context) {
 	try.To(process.Listening(ctx, patience, l.balancer))
 }
 
+// awaitBalancer waits until HAProxy uses exactly the machines that have a member. It begins by using all.
+func (l *lab) awaitBalancer(ctx context.Context) {
+	for _, on := range l.machines {
+		hasMember := slices.ContainsFunc(l.members, func(m *member) bool { return m.machine == on })
+		server := fmt.Sprint("port-", on.port)
+		await(ctx, "HAProxy has checked "+server, func() bool {
+			log := program.ReadLog(filepath.Join(l.dir, "haproxy.log"))
+			isUsed := strings.LastIndex(log, server+" is UP") >= strings.LastIndex(log, server+" is DOWN")
+			return isUsed == hasMember
+		})
+	}
+}
+
 // route is one of the two ways in which clients reach the poolers.
 type route struct {
 	name  string
@@ -54,8 +72,10 @@ type route struct {
 
 func (l *lab) routes() []route {
 	var addrs []string
-	for _, m := range l.members {
-		addrs = append(addrs, m.Addr)
+	if !l.options.PgBouncer {
+		for _, m := range l.machines {
+			addrs = append(addrs, m.addr())
+		}
 	}
 	for _, b := range l.bouncers {
 		addrs = append(addrs, b.Addr)

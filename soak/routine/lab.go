@@ -24,8 +24,10 @@ import (
 )
 
 const (
-	fleetSize = 3
-	appUser   = "app"
+	// fleetSize is the number of members between two steps.
+	fleetSize  = 3
+	maxMembers = 8
+	appUser    = "app"
 	// patience bounds a wait. Only a hang reaches it.
 	patience = 45 * time.Second
 )
@@ -45,15 +47,21 @@ type lab struct {
 
 	present, released string // Fencepost's programs
 	linger            time.Duration
-	members           []*member  // none in the arm with PgBouncer
-	bouncers          []*bouncer // only in that arm
-	replaced          int        // how many turns nextInTurn has given out
-	balancer          string     // HAProxy's address
+	settings          product.Settings // of the fleet's one file
+	machines          []machine        // all on which a member may run
+	vacant            []machine        // those without a member, the longest vacant first
+	named             int              // how many names of members have been given out
+	members           []*member        // the oldest first; none in the arm with PgBouncer
+	bouncers          []*bouncer       // only in that arm
+	replaced          int              // how many turns nextInTurn has given out
+	balancer          string           // HAProxy's address
 
-	load       sync.WaitGroup
-	stopLoad   func()
-	news       *channel
-	jobsMayRun sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
+	load          sync.WaitGroup
+	stopLoad      func()
+	news          *channel
+	jobsMayRun    sync.RWMutex // Each job holds it for reading while it wants or has the advisory lock.
+	cancelsMayRun sync.RWMutex // It is held for reading during each statement that is cancelled.
+	bystanders    *client      // nil before the first kill
 }
 
 func newLab(o Options) *lab {
@@ -82,13 +90,16 @@ func (l *lab) start(ctx context.Context) {
 	l.ca = testcert.New(testcert.Folder(l.dir))
 	l.givePassword("first-password")
 	l.startServers(ctx)
-	settings := l.runInit(ctx)
+	l.beginStage("start", sparesAll)
+	l.reserveMachines()
+	l.runInit(ctx)
 	if l.options.PgBouncer {
 		l.startBouncers(ctx)
+		l.startBalancer(ctx)
 	} else {
-		l.startMembers(ctx, settings)
+		l.startBalancer(ctx)
+		l.addMembers(ctx, fleetSize)
 	}
-	l.startBalancer(ctx)
 	l.say("seed %d, grace %v, linger %v, lifetime %v", l.options.Seed, grace, l.linger, l.lifetime())
 }
 

@@ -43,7 +43,6 @@ func (l *lab) startLoad(ctx context.Context) {
 		cancel()
 		l.load.Wait()
 	}
-	l.beginStage("start", sparesAll)
 	for _, a := range applications {
 		l.load.Go(func() { l.drive(ctx, a) })
 	}
@@ -148,7 +147,9 @@ func pause(ctx context.Context, d time.Duration) { poll.At(time.Now().Add(d), ct
 func (l *lab) awaitTurns(ctx context.Context) {
 	goals := map[*client]int64{}
 	for _, c := range l.record.clients {
-		goals[c] = c.turns.Load() + settlingTurns
+		if !c.isBystander {
+			goals[c] = c.turns.Load() + settlingTurns
+		}
 	}
 	for c, goal := range goals {
 		await(ctx, c.String()+" makes progress", func() bool { return c.turns.Load() >= goal })

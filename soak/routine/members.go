@@ -3,7 +3,6 @@ package routine
 import (
 	"context"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,51 +15,101 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// member is an address for clients, with the process that serves it at present.
+// machine has the ports of one member. The balancer, the clients' lists and join name all machines, whether they are in use or not.
+type machine struct {
+	port, httpPort int
+	bind           string
+}
+
+func (m machine) addr() string { return fmt.Sprint("127.0.0.1:", m.port) }
+
+func (l *lab) reserveMachines() {
+	for range maxMembers {
+		l.machines = append(l.machines, machine{l.reservePort(), l.reservePort(), l.reserveAddr()})
+	}
+	l.vacant = slices.Clone(l.machines)
+}
+
+func (l *lab) vacate(m *member) { l.vacant = append(l.vacant, m.machine) }
+
+// member is a machine with the process that serves it at present.
 type member struct {
 	*product.Fencepost
-	binary        string
-	settings      product.Settings
-	otherIdentity product.Section // the section [fleet] of the process that takes over next
+	machine   machine
+	variables map[string]any // the values of the file's "env:" settings
+}
+
+func (m *member) openConsole() *product.Console {
+	return &product.Console{Addr: m.Addr, User: adminUser, Password: adminPassword, SSLMode: "require"}
 }
 
 func (m *member) console(ctx context.Context, command string) ([]product.Row, error) {
-	console := product.Console{Addr: m.Addr, User: adminUser, Password: adminPassword, SSLMode: "require"}
+	console := m.openConsole()
 	defer console.Close()
 	return console.Run(ctx, command)
 }
 
-func (l *lab) startMembers(ctx context.Context, all []product.Settings) {
-	for i, settings := range all {
-		id := fleetSize + i + 1
-		other := maps.Clone(settings["fleet"])
-		maps.Copy(other, product.Section{"member": fmt.Sprint("member-", id), "peer_id": id, "bind": l.reserveAddr()})
-		l.members = append(l.members, &member{settings: settings, otherIdentity: other})
-	}
+func (l *lab) newName() string {
+	l.named++
+	return fmt.Sprint("member-", l.named)
+}
+
+// addMembers starts new members at once, each with a new name and without a state file.
+func (l *lab) addMembers(ctx context.Context, count int) {
 	var processes []*product.Fencepost
-	for _, m := range l.members {
+	for _, on := range l.vacant[:count] {
+		name := l.newName()
+		m := &member{machine: on, variables: map[string]any{
+			"MEMBER_NAME":  name,
+			"MEMBER_BIND":  on.bind,
+			"MEMBER_PORT":  on.port,
+			"MEMBER_HTTP":  fmt.Sprint("127.0.0.1:", on.httpPort),
+			"MEMBER_STATE": filepath.Join(l.dir, name+".state"),
+		}}
 		l.lay(m, l.present)
+		l.members = append(l.members, m)
 		processes = append(processes, m.Fencepost)
 	}
+	l.vacant = l.vacant[count:]
+	l.record.countMembers(len(l.members))
 	try.To(product.StartAll(ctx, processes))
+	l.awaitFleet(ctx)
+	l.awaitBalancer(ctx)
+}
+
+// removeMembers stops members at once, and for good.
+func (l *lab) removeMembers(ctx context.Context, leaving ...*member) {
+	for _, m := range leaving {
+		try.To(m.Signal(syscall.SIGTERM))
+	}
+	for _, m := range leaving {
+		l.awaitExit(ctx, m.Fencepost)
+		l.vacate(m)
+	}
+	l.members = slices.DeleteFunc(l.members, func(m *member) bool { return slices.Contains(leaving, m) })
 	l.awaitFleet(ctx)
 }
 
 // lay prepares the member's next process.
 func (l *lab) lay(m *member, binary string) {
-	var join []any // A takeover changes these addresses.
-	for _, other := range l.members {
-		join = append(join, other.settings["fleet"]["bind"])
-	}
-	m.settings["fleet"]["join"] = join
-	m.binary = binary
-	m.Fencepost = try.Get(product.Lay(product.Config{
-		Name:      fmt.Sprint(m.settings["fleet"]["member"]),
+	config := product.Config{
+		Name:      fmt.Sprint(m.variables["MEMBER_NAME"]),
 		Program:   binary,
-		Settings:  knownTo(binary, m.settings),
+		File:      l.settingsFile(),
+		Settings:  l.settingsOf(m),
+		Env:       program.Environ("PG", "GOGC", "MEMBER_"),
 		Dir:       l.dir,
 		SharesDir: true,
-	}))
+	}
+	for name, value := range m.variables {
+		config.Env = append(config.Env, fmt.Sprintf("%s=%v", name, value))
+	}
+	if binary == l.released { // It needs a numbered file of its own.
+		config.File = ""
+		config.Settings["fleet"]["peer_id"] = 1
+		removeUnknown(binary, config.Settings)
+	}
+	m.Fencepost = try.Get(product.Lay(config))
 	l.atClose(m.Kill)
 }
 

@@ -13,11 +13,12 @@ import (
 
 // client is an application or a worker, and a row of the report.
 type client struct {
-	number     int // in the ledger
-	name       string
-	route      route
-	configured bool         // false for a pool with its defaults
-	turns      atomic.Int64 // grows as long as it does not hang
+	number      int // in the ledger
+	name        string
+	route       route
+	configured  bool         // false for a pool with its defaults
+	isBystander bool         // it runs only while a member is killed, and does not use that member
+	turns       atomic.Int64 // grows as long as it does not hang
 }
 
 func (c *client) title() string {
@@ -44,6 +45,9 @@ type stage struct {
 	lasted        time.Duration
 	tallies       map[*client]tally
 	sharedLocks   int // how often a job got the lock while another was at work
+	lostCancels   []error
+	members       int           // the most at one time
+	pause         time.Duration // the longest for which a switchover had to keep writes waiting
 	logins        logins
 	pagesNotGreen []string
 }
@@ -81,7 +85,7 @@ func (r *record) addTrouble(err error) { r.troubles.Add(err) }
 func (r *record) begin(name string, p promise) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stages = append(r.stages, &stage{name: name, promise: p, began: time.Now(), tallies: map[*client]tally{}})
+	r.stages = append(r.stages, &stage{name: name, promise: p, members: fleetSize, began: time.Now(), tallies: map[*client]tally{}})
 }
 
 func (r *record) current() *stage { return r.stages[len(r.stages)-1] }
@@ -119,9 +123,27 @@ func (s *stage) addRequest(c *client, checkout time.Duration, err error) {
 func (r *record) addDisconnect(c *client, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.current().promise == sparesAll {
+	if r.current().promise.keepsSessionOf(c) {
 		r.current().addRequest(c, 0, err)
 	}
+}
+
+func (r *record) addLostCancel(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current().lostCancels = append(r.current().lostCancels, err)
+}
+
+func (r *record) countMembers(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current().members = max(r.current().members, n)
+}
+
+func (r *record) addPause(d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.current().pause = max(r.current().pause, d)
 }
 
 func (r *record) lockTaken() {

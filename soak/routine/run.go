@@ -1,5 +1,5 @@
-// Package routine is the soak run of an ordinary week. Real applications use a fleet of three with the files that init writes,
-// while an operator restarts, upgrades, reloads and migrates as the manual says. docs/dev/soak.md describes the verdict.
+// Package routine is the soak run of an ordinary week. Real applications use a fleet with the one file that init writes,
+// while an operator scales, restarts, upgrades, reloads and migrates as the manual says. docs/dev/soak.md describes the verdict.
 //
 // To add a step, write a method of lab and list it in the table of steps.go.
 package routine
@@ -31,7 +31,7 @@ type Options struct {
 
 // DefaultOptions do each kind of step once.
 func DefaultOptions() Options {
-	return Options{Steps: stepNames(), FailoverEvery: 3, Seed: 1, Linger: 12 * time.Second, OutDir: "out/routine", Out: io.Discard}
+	return Options{Steps: stepNames(), FailoverEvery: 4, Seed: 1, Linger: 12 * time.Second, OutDir: "out/routine", Out: io.Discard}
 }
 
 func (o Options) check() error {
@@ -85,6 +85,7 @@ func (l *lab) beginStage(name string, p promise) {
 		p = sparesNobody
 	}
 	l.record.begin(name, p)
+	l.record.countMembers(len(l.members))
 }
 
 // finishStage waits until a stage has had all its effects, and records those that only the servers and the members know.

@@ -33,7 +33,7 @@ func (l *lab) startServers(ctx context.Context) {
 		Auth:      "scram-sha-256",
 		Roles:     []pgcluster.Role{{Name: appUser, Password: l.password}},
 		Databases: databases(),
-		Conf:      map[string]string{"max_connections": "400", "log_connections": "on"},
+		Conf:      map[string]string{"max_connections": "600", "log_connections": "on"},
 		Dir:       l.dir, // So many databases may not fit into the default, which is in memory.
 	}))
 	l.atClose(l.cluster.Stop)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,43 +21,30 @@ const (
 	adminPassword = "console-password"
 	// grace is the drain_grace that docs/fleet.md gives for a load balancer.
 	grace = 5 * time.Second
-	// portSharer is the index of the only member with so_reuseport. That setting changes how a process stops, so the others do without.
-	portSharer = fleetSize - 1
 )
 
-// runInit returns the settings of each member: what init writes (docs/first-fleet.md), with the operator's edits.
-func (l *lab) runInit(ctx context.Context) (all []product.Settings) {
+func (l *lab) settingsFile() string { return filepath.Join(l.dir, "fencepost.toml") }
+
+// runInit has init write the one file of all members (docs/first-fleet.md), and makes the operator's edits.
+func (l *lab) runInit(ctx context.Context) {
 	var binds []string
-	for range fleetSize {
-		binds = append(binds, l.reserveAddr())
+	for _, m := range l.machines {
+		binds = append(binds, m.bind)
 	}
 	certificate := l.issueCertificate()
-	try.To(program.Run(exec.CommandContext(ctx, l.present, "init", filepath.Join(l.dir, "init.toml"),
-		"--hosts", strings.Join(l.hosts(), ","), "--fleet", strings.Join(binds, ","),
+	try.To(program.Run(exec.CommandContext(ctx, l.present, "init", l.settingsFile(),
+		"--hosts", strings.Join(l.hosts(), ","), "--join", strings.Join(binds, ","), "--fleet-size", fmt.Sprint(fleetSize),
 		"--user", appUser, "--password", l.password, "--admin", adminUser, "--admin-password", adminPassword,
 		"--tls-cert", certificate.Cert, "--tls-key", certificate.Key)))
-	for i := range fleetSize {
-		text := try.Get(os.ReadFile(filepath.Join(l.dir, fmt.Sprintf("init-%d.toml", i+1))))
-		settings := product.Settings{}
-		try.To(settings.Add(string(text)))
-		all = append(all, settings)
-	}
-	l.linger = cmp.Or(l.options.Linger, duration(all[0], "drain_linger"))
-	for _, settings := range all {
-		maps.Copy(settings["fencepost"], product.Section{
-			"proxy_protocol_networks": []string{balancerSource},
-			"drain_grace":             grace.String(),
-			"drain_linger":            l.linger.String(),
-			// These keep the run apart from everything else on this machine.
-			"listen_port":     l.reservePort(),
-			"admin_http":      l.reserveAddr(),
-			"unix_socket_dir": l.dir,
-		})
-	}
-	if slices.Contains(l.options.Steps, "takeover") {
-		all[portSharer]["fencepost"]["so_reuseport"] = true
-	}
-	return all
+	l.settings = product.Settings{}
+	try.To(l.settings.Add(string(try.Get(os.ReadFile(l.settingsFile())))))
+	l.linger = cmp.Or(l.options.Linger, duration(l.settings, "drain_linger"))
+	l.edit(product.Settings{"fencepost": {
+		"proxy_protocol_networks": []string{balancerSource},
+		"drain_grace":             grace.String(),
+		"drain_linger":            l.linger.String(),
+		"unix_socket_dir":         l.dir, // This keeps the run apart from everything else on this machine.
+	}})
 }
 
 // duration returns a setting of [fencepost], or 0 if it is not set.
@@ -72,20 +58,31 @@ func (l *lab) lifetime() time.Duration {
 	return max(l.linger*4/5, time.Second).Truncate(time.Second)
 }
 
-// knownTo returns the settings without the keys of [fencepost] that an older program would refuse.
-func knownTo(binary string, settings product.Settings) product.Settings {
-	example := string(try.Get(exec.Command(binary, "example").Output()))
-	known := maps.Clone(settings)
-	known["fencepost"] = maps.Clone(settings["fencepost"])
-	maps.DeleteFunc(known["fencepost"], func(key string, _ any) bool { return !strings.Contains(example, key+" =") })
-	return known
+// settingsOf returns a copy of the settings with a member's values in place of the variables.
+func (l *lab) settingsOf(m *member) product.Settings {
+	text := l.settings.Text()
+	for name, value := range m.variables {
+		text = strings.ReplaceAll(text, `"env:`+name+`"`, fmt.Sprintf("%#v", value))
+	}
+	settings := product.Settings{}
+	try.To(settings.Add(text))
+	return settings
 }
 
-// reload makes one change in every member's file, and applies it.
+// removeUnknown removes the keys of [fencepost] that an older program would refuse.
+func removeUnknown(binary string, settings product.Settings) {
+	example := string(try.Get(exec.Command(binary, "example").Output()))
+	maps.DeleteFunc(settings["fencepost"], func(key string, _ any) bool { return !strings.Contains(example, key+" =") })
+}
+
+// edit makes one change in the file.
+func (l *lab) edit(change product.Settings) {
+	try.To(l.settings.Add(change.Text()))
+	try.To(os.WriteFile(l.settingsFile(), []byte(l.settings.Text()), 0o600))
+}
+
+// reload makes one change in the file, and applies it.
 func (l *lab) reload(ctx context.Context, change product.Settings) {
-	for _, m := range l.members {
-		try.To(m.settings.Add(change.Text()))
-		try.To(m.Rewrite(knownTo(m.binary, m.settings).Text()))
-	}
+	l.edit(change)
 	try.Get(l.members[0].console(ctx, "RELOAD FLEET"))
 }

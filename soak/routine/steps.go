@@ -17,7 +17,7 @@ import (
 	"fencepost/soak/rig/try"
 )
 
-// step is something that an operator does. It leaves all members and servers running.
+// step is something that an operator does. It leaves fleetSize members and all servers running.
 type step struct {
 	name    string
 	promise promise
@@ -33,6 +33,10 @@ var steps = []step{
 	{"certificate", sparesAll, (*lab).renewCertificate},
 	{"migration", sparesAll, (*lab).migrate},
 	{"standby", sparesAll, (*lab).restartStandby},
+	{"grow", sparesAll, (*lab).resize},
+	{"replace", sparesConfigured, (*lab).replace},
+	{"kill", sparesNobody, (*lab).kill},
+	{"switchover", sparesAllButListeners, (*lab).switchOverAndBack},
 }
 
 // failover is no routine, and comes between the steps.
@@ -92,11 +96,17 @@ func (l *lab) upgrade(ctx context.Context) {
 	l.restartMember(ctx, m, l.present)
 }
 
-// takeOver follows "Restarting on the same port" in docs/fleet.md.
+// takeOver follows "Restarting on the same port" in docs/fleet.md. That needs so_reuseport, which changes how a process stops. So only a
+// new member gets that setting, and the oldest one makes room for it.
 func (l *lab) takeOver(ctx context.Context) {
-	m := l.members[portSharer]
+	l.edit(product.Settings{"fencepost": {"so_reuseport": true}})
+	l.addMembers(ctx, 1)
+	l.awaitNewConnections(ctx)
+
+	m := l.members[len(l.members)-1]
 	old := m.Fencepost
-	m.settings["fleet"], m.otherIdentity = m.otherIdentity, m.settings["fleet"]
+	m.variables["MEMBER_NAME"] = l.newName()
+	m.variables["MEMBER_BIND"] = l.reserveAddr()
 	l.lay(m, l.present)
 	began := time.Now()
 	try.To(m.Start(ctx))
@@ -105,8 +115,9 @@ func (l *lab) takeOver(ctx context.Context) {
 		return len(m.Lines(began, `"message":"listening"`)) > 0
 	})
 	try.To(old.Signal(syscall.SIGTERM))
+	l.removeMembers(ctx, l.members[0])
 	l.awaitExit(ctx, old)
-	l.awaitFleet(ctx)
+	l.edit(product.Settings{"fencepost": {"so_reuseport": false}})
 }
 
 // changeHosts takes a standby out of the shard, and puts it back.
@@ -187,35 +198,4 @@ func (l *lab) restartStandby(ctx context.Context) {
 	try.To(standby.Stop(ctx, pgcluster.Fast))
 	l.awaitTurns(ctx)
 	try.To(standby.Start(ctx))
-}
-
-// failOver promotes a standby without telling the members. The old primary then boots as a primary, and a write that reaches it is
-// lost when it is rebuilt.
-func (l *lab) failOver(ctx context.Context) {
-	old, next := l.cluster.Primary(), l.anyStandby()
-	l.replacePrimary(ctx, old, next)
-	try.To(old.Start(ctx))
-	l.awaitTurns(ctx)
-	try.To(old.Stop(ctx, pgcluster.Fast))
-	try.To(old.Rebuild(ctx, next))
-	try.To(l.cluster.CatchUp(ctx))
-}
-
-// replacePrimary stops the old one cleanly, because asynchronous replication would lose acknowledged writes in a crash.
-func (l *lab) replacePrimary(ctx context.Context, old, next *pgcluster.Node) {
-	// An advisory lock ends with its server, whatever a pooler does.
-	l.jobsMayRun.Lock()
-	defer l.jobsMayRun.Unlock()
-	l.news.mu.Lock()
-	defer l.news.mu.Unlock()
-	try.To(l.cluster.CatchUp(ctx))
-	try.To(old.Stop(ctx, pgcluster.Fast))
-	try.To(next.Promote(ctx))
-	for _, n := range l.cluster.Standbys() {
-		if n != old {
-			try.To(n.Follow(ctx, next))
-		}
-	}
-	pgcluster.HangUp(l.news.conn)
-	l.news.conn = try.Get(next.Connect(ctx, mainDatabase))
 }

@@ -11,20 +11,32 @@ import (
 type promise int
 
 const (
-	sparesAll promise = iota
+	sparesAll             promise = iota
+	sparesAllButListeners         // They must reconnect, and that must succeed.
 	sparesConfigured
 	sparesNobody
 )
 
 func (p promise) covers(c *client) bool {
-	return p == sparesAll || p == sparesConfigured && c.configured
+	switch p {
+	case sparesConfigured:
+		return c.configured
+	case sparesNobody:
+		return c.isBystander
+	default:
+		return true
+	}
+}
+
+// keepsSessionOf reports whether a worker must stay connected.
+func (p promise) keepsSessionOf(c *client) bool {
+	return p == sparesAll || p == sparesAllButListeners && c.name != listenerName
 }
 
 const (
 	maxCheckout = 2 * time.Second
-	serverPools = fleetSize * (1 + tenants)
-	// maxLogins is for one stage. It is enough for all members to start from nothing.
-	maxLogins = 4 * serverPools
+	// maxLoginsPerPool is for one stage. It is enough for a member to start from nothing.
+	maxLoginsPerPool = 4
 	// catalogPeriod is how often a member logs in to check a catalog: twice in the default catalog_interval.
 	catalogPeriod = 5 * time.Second
 )
@@ -50,6 +62,11 @@ func (r *record) problems() (p figures.Problems) {
 
 func (s *stage) problems(clients []*client) (p figures.Problems) {
 	p.If(s.sharedLocks > 0, "two jobs held one lock, %d times", s.sharedLocks)
+	for _, err := range s.lostCancels {
+		p = append(p, err.Error())
+	}
+	serverPools := s.members * (1 + tenants)
+	maxLogins := maxLoginsPerPool * serverPools
 	p.If(s.logins.other > maxLogins, "%d server logins, more than %d", s.logins.other, maxLogins)
 	maxCatalogLogins := maxLogins + serverPools*int(s.lasted/catalogPeriod)
 	p.If(s.logins.catalog > maxCatalogLogins, "%d logins for catalogs, more than %d", s.logins.catalog, maxCatalogLogins)
@@ -64,7 +81,7 @@ func (s *stage) problems(clients []*client) (p figures.Problems) {
 		if len(t.failures) > 0 {
 			p = append(p, fmt.Sprintf("%s had %d failed requests, the first at %s", c, len(t.failures), t.failures[0]))
 		}
-		p.If(t.longestCheckout > maxCheckout, "%s waited %v for a checkout", c, t.longestCheckout)
+		p.If(t.longestCheckout > maxCheckout+s.pause, "%s waited %v for a checkout", c, t.longestCheckout)
 	}
 	return p
 }

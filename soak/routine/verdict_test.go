@@ -39,10 +39,11 @@ func (s sample) receive(numbers ...int64) {
 }
 
 func TestVerdictCatchesEachFault(t *testing.T) {
+	const maxLogins = 4 * 3 * 21
 	broken := errors.New("broken")
-	always := []promise{sparesAll, sparesConfigured, sparesNobody}
-	ifConfigured := []promise{sparesAll, sparesConfigured}
-	ifAll := []promise{sparesAll}
+	always := []promise{sparesAll, sparesAllButListeners, sparesConfigured, sparesNobody}
+	ifConfigured := []promise{sparesAll, sparesAllButListeners, sparesConfigured}
+	ifAll := []promise{sparesAll, sparesAllButListeners}
 	for _, c := range []struct {
 		name   string
 		fault  func(sample)
@@ -54,6 +55,17 @@ func TestVerdictCatchesEachFault(t *testing.T) {
 		{"failed request with defaults", func(s sample) { s.addRequest(s.defaults, 0, broken) }, ifAll, "(defaults) by list had 1 failed"},
 		{"slow checkout", func(s sample) { s.addRequest(s.configured, 2001*time.Millisecond, nil) }, ifConfigured, "waited 2.001s"},
 		{"disconnected worker", func(s sample) { s.addDisconnect(s.configured, broken) }, ifAll, "broken"},
+		{"disconnected listener", func(s sample) { s.addDisconnect(s.addClient(listenerName, route{}, true), broken) }, []promise{sparesAll}, "broken"},
+		{"lost cancel", func(s sample) { s.addLostCancel(broken) }, always, "broken"},
+		{"failed bystander", func(s sample) {
+			s.configured.isBystander = true
+			s.addRequest(s.configured, 0, broken)
+		}, always, "broken"},
+		{"slow checkout beyond a pause", func(s sample) {
+			s.addPause(time.Second)
+			s.addRequest(s.defaults, 3*time.Second, nil)
+			s.addRequest(s.configured, 3001*time.Millisecond, nil)
+		}, ifConfigured, "waited 3.001s"},
 		{"lost write", func(s sample) { delete(s.found, s.write) }, always, string(ledger.Lost)},
 		{"doubled write", func(s sample) { s.found[s.write] = ledger.Rows{Count: 2, Of: 1} }, always, string(ledger.Doubled)},
 		{"denied write", func(s sample) { s.book.Set(s.write, ledger.Absent) }, always, string(ledger.Revived)},

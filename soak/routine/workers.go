@@ -18,7 +18,8 @@ import (
 // A worker keeps one connection, which it never checks, and reconnects when that ends.
 
 const (
-	workerPause = 100 * time.Millisecond
+	listenerName = "listener"
+	workerPause  = 100 * time.Millisecond
 	// jobTurns is for how many pauses a job holds its lock.
 	jobTurns = 20
 	// deliveryLimit is how long a notification may be on its way.
@@ -31,8 +32,11 @@ type session func(ctx context.Context, c *client, conn *pgx.Conn) error
 func (l *lab) startWorkers(ctx context.Context) {
 	l.news = &channel{record: l.record, conn: try.Get(l.cluster.Primary().Connect(ctx, mainDatabase))}
 	l.load.Go(func() { l.news.notify(ctx) })
-	l.startWorker(ctx, "listener", l.news.listen)
+	l.startWorker(ctx, listenerName, l.news.listen)
 	l.startWorker(ctx, "lock job", l.runJobs)
+	if !l.options.PgBouncer { // They are not set up as peers.
+		l.startWorker(ctx, "canceller", l.runCancels)
+	}
 }
 
 // startWorker starts a worker on each route.

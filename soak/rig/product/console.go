@@ -19,7 +19,8 @@ type Row = map[string]string
 // goroutine.
 type Console struct {
 	Addr, User, Password string
-	SSLMode              string // as in libpq; "": disable
+	SSLMode              string               // as in libpq; "": disable
+	OnNotice             pgconn.NoticeHandler // may be nil
 	conn                 *pgconn.PgConn
 }
 
@@ -60,6 +61,7 @@ func (c *Console) connect(ctx context.Context) (err error) {
 	cfg := try.Get(pgconn.ParseConfig("postgres://x:x@" + c.Addr + "/fencepost?sslmode=" + cmp.Or(c.SSLMode, "disable")))
 	cfg.User, cfg.Password = c.User, c.Password
 	cfg.RuntimeParams, cfg.Fallbacks = map[string]string{}, nil
+	cfg.OnNotice = c.OnNotice
 	c.conn, err = pgconn.ConnectConfig(ctx, cfg)
 	return err
 }

@@ -39,6 +39,8 @@ type Config struct {
 	// Text takes the place of Settings for a settings file that people read. It is written as it is, so it must name listen_port
 	// and admin_http.
 	Text string
+	// File is an existing settings file to run. Settings then only says at which addresses the process will listen.
+	File string
 	// SharesDir names the files NAME.toml and NAME.log instead of fencepost.toml and log, so that Dir can hold several members.
 	SharesDir bool
 
@@ -93,6 +95,10 @@ func Lay(c Config) (*Fencepost, error) {
 		return nil, err
 	}
 	f := &Fencepost{Name: c.Name, Addr: addr, HTTP: http, File: filepath.Join(c.Dir, "fencepost.toml"), config: c}
+	if c.File != "" {
+		f.File = c.File
+		return f, nil
+	}
 	if c.SharesDir {
 		f.File = filepath.Join(c.Dir, c.Name+".toml")
 	}

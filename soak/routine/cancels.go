@@ -1,0 +1,79 @@
+package routine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"fencepost/soak/raw"
+)
+
+const (
+	// nap sends a notice when it runs. A cancel that came earlier would rightly have no effect.
+	nap           = "DO 'BEGIN RAISE NOTICE ''asleep''; PERFORM pg_sleep(%d); END'"
+	napSeconds    = 5
+	queryCanceled = "57014"
+)
+
+// runCancels is a session that cancels its own statements. It sends the cancels to the balancer, so most of them reach another member.
+func (l *lab) runCancels(ctx context.Context, c *client, conn *pgx.Conn) error {
+	for ctx.Err() == nil {
+		if err := l.cancelNap(ctx, c, conn.PgConn()); err != nil {
+			return err
+		}
+		// The status page would report a statement that never succeeds.
+		if _, err := conn.Exec(ctx, fmt.Sprintf(nap, 0)); err != nil {
+			return err
+		}
+		c.turns.Add(1)
+		pause(ctx, workerPause)
+	}
+	return nil
+}
+
+// cancelNap returns an error if the session cannot go on.
+func (l *lab) cancelNap(ctx context.Context, c *client, conn *pgconn.PgConn) error {
+	l.cancelsMayRun.RLock()
+	defer l.cancelsMayRun.RUnlock()
+	ctx, cancel := uninterrupted(ctx)
+	defer cancel()
+	conn.Frontend().Send(&pgproto3.Query{String: fmt.Sprintf(nap, napSeconds)})
+	if err := conn.Frontend().Flush(); err != nil {
+		return err
+	}
+	if err := receiveUntil[*pgproto3.NoticeResponse](ctx, conn); err != nil {
+		return err
+	}
+	sendErr := new(raw.Meter).Cancel(ctx, l.balancer, conn.PID(), conn.SecretKey())
+	err := receiveUntil[*pgproto3.CommandComplete](ctx, conn)
+	switch answer := raw.ServerError(err); {
+	case err == nil:
+		l.record.addLostCancel(errors.Join(fmt.Errorf("a cancel of %s did not arrive", c), sendErr))
+	case answer != nil && answer.Code == queryCanceled:
+		l.record.addRequest(c, 0, nil)
+	default:
+		l.record.addRequest(c, 0, err)
+		return err
+	}
+	return receiveUntil[*pgproto3.ReadyForQuery](ctx, conn)
+}
+
+// receiveUntil reads up to a message of type M, or up to an error.
+func receiveUntil[M pgproto3.BackendMessage](ctx context.Context, conn *pgconn.PgConn) error {
+	for {
+		message, err := conn.ReceiveMessage(ctx)
+		if err != nil {
+			return err
+		}
+		switch message := message.(type) {
+		case M:
+			return nil
+		case *pgproto3.ErrorResponse:
+			return pgconn.ErrorResponseToPgError(message)
+		}
+	}
+}
