@@ -76,8 +76,12 @@ func TestDriversFollowALogicalUpgrade(t *testing.T) {
 	old.SQL("SET ROLE "+AppUser, "CREATE TYPE order_state AS ENUM ('new', 'paid')", "CREATE SEQUENCE tickets",
 		`CREATE SEQUENCE "Not yet used"`, `ALTER SEQUENCE "Not yet used" RESTART 500`,
 		"CREATE TABLE orders (id bigserial PRIMARY KEY, driver text, state order_state, history order_state[], ticket bigint, version int)", "RESET ROLE")
+	old.SQL("ALTER DATABASE e2e SET work_mem = '7MB'", "SELECT lo_from_bytea(4711, 'invoice')", `CREATE UNLOGGED TABLE "Carts" AS SELECT 3 AS items`,
+		`CREATE MATERIALIZED VIEW totals AS TABLE "Carts"`, "CREATE MATERIALIZED VIEW report AS TABLE totals")
 	next := StartGroup(t, Front{Version: "18"})
 	next.SQL("DROP TABLE written", "SELECT lo_unlink(lo_create(0)) FROM generate_series(1, 100)") // The types get other OIDs.
+	// The page creates the database from template0, which the test servers lack.
+	Must(t, next.Node.Exec(t.Context(), "ALTER DATABASE e2e RENAME TO template0"))
 
 	python, err := PythonWithAsyncpg()
 	Must(t, err)
@@ -106,13 +110,21 @@ func TestDriversFollowALogicalUpgrade(t *testing.T) {
 	}
 	Same(t, "repeated tickets", next.Value("SELECT (count(*) - count(DISTINCT ticket))::text FROM orders"), "0")
 	Same(t, "the unused sequence", next.Value(`SELECT nextval('"Not yet used"')::text`), "500")
+	Same(t, "the database's setting", next.Value("SHOW work_mem"), "7MB")
+	Same(t, "the large object", next.Value("SELECT encode(lo_get(4711), 'escape')"), "invoice")
+	Same(t, "the views of the unlogged table", next.Value("SELECT sum(items)::text FROM report"), "3")
+}
+
+func conninfo(g *Group) string {
+	return fmt.Sprintf("host=%s port=%d user=postgres dbname=%s", g.Node.Host, g.Node.Port, g.DB)
 }
 
 // followUpgradePage runs the page's blocks, except for the first one, in which the reader names the servers.
 func followUpgradePage(t *testing.T, old, next *Group) {
 	env := []string{
-		"OLD=" + old.Node.URL("postgres", "", old.DB),
-		"NEW=" + next.Node.URL("postgres", "", next.DB),
+		"OLD=" + conninfo(old),
+		"NEW=" + conninfo(next),
+		"SLOT=upgrade_app",
 		"CONSOLE=postgresql://ops@" + old.Pooler.Addr + "/fencepost",
 		"PATH=" + next.Node.BinDir + ":" + os.Getenv("PATH"),
 	}
